@@ -60,6 +60,8 @@ type Def struct {
 	Importance string // HIGH, MEDIUM or LOW
 	Internal   bool   // left out of DescribeConfigs
 	Dynamic    Dynamic
+	Status     Status
+	Reason     string // why the setting is not effective
 }
 
 // Sensitive reports whether the value must never leave the node in clear.
@@ -95,10 +97,11 @@ var loadTable = sync.OnceValue(func() table {
 			continue
 		}
 		c := strings.Split(strings.TrimRight(line, "\n"), "\t")
-		for len(c) < 8 {
+		for len(c) < 9 {
 			c = append(c, "")
 		}
 		d := &Def{Scope: Scope(c[0]), Name: c[1], Type: Type(c[2]), Default: c[3], Valid: c[4], Importance: c[5], Internal: c[6] != "", Dynamic: Dynamic(c[7])}
+		d.Status, d.Reason = parseStatus(c[8])
 		d.Null, d.Required = c[3] == "null", c[3] == "(required)"
 		if d.Type == TypeList {
 			d.Default = strings.Join(splitList(strings.Trim(c[3], "[]")), ",")

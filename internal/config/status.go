@@ -1,0 +1,62 @@
+package config
+
+import "strings"
+
+// Status says what Ottla does with a setting.
+type Status string
+
+// The statuses of settings.tsv.
+const (
+	// Effective settings work as in Kafka.
+	Effective Status = "effective"
+	// NotApplicable settings tune a part of Kafka's implementation that Ottla does not have.
+	NotApplicable Status = "n/a"
+	// Unsupported settings have no effect, and the node reports them.
+	Unsupported Status = "unsupported"
+	// Refused settings are unsupported, and ignoring them would endanger data: they stop the start.
+	Refused Status = "refused"
+)
+
+// reasons explains the statuses other than Effective, by the names that settings.tsv uses.
+var reasons = map[string]string{
+	"":           "not implemented",
+	"authorizer": "authorization is not implemented",
+	"buffers":    "Ottla pools buffers across the whole process",
+	"consumer":   "the consumer group protocol (KIP-848) is not implemented",
+	"jca":        "Ottla uses Go's cryptography, not Java security providers",
+	"jmx":        "Ottla serves Prometheus metrics and has no JVM samplers",
+	"kerberos":   "SASL/GSSAPI is not implemented",
+	"linger":     "Ottla batches concurrent appends without waiting",
+	"oauth":      "SASL/OAUTHBEARER is not implemented",
+	"plugin":     "Ottla cannot load Java classes",
+	"policy":     "Ottla cannot load Java classes, so the policy is not enforced",
+	"purgatory":  "Ottla removes completed requests without a periodic purge",
+	"quotas":     "client quotas are not enforced",
+	"sasl":       "SASL is not implemented",
+	"share":      "share groups (KIP-932) are not implemented",
+	"streams":    "streams groups (KIP-1071) are not implemented",
+	"telemetry":  "client telemetry (KIP-714) is not implemented",
+	"threads":    "Ottla has no JVM thread pools or queues between them",
+	"tiered":     "tiered storage (KIP-405) is not implemented",
+	"tls":        "TLS is not implemented",
+}
+
+// parseStatus reads the last column of settings.tsv.
+func parseStatus(column string) (status Status, reason string) {
+	name, why, _ := strings.Cut(column, ":")
+	if status = Status(name); status == Effective {
+		return status, ""
+	}
+	return status, reasons[why]
+}
+
+// Unused lists the given settings that Kafka 4.4.0 knows and that are not effective, sorted.
+func (n *Node) Unused() []string {
+	var out []string
+	for _, e := range n.Originals() {
+		if d := Lookup(ScopeNode, e.Key); d != nil && d.Status != Effective {
+			out = append(out, e.Key)
+		}
+	}
+	return out
+}
