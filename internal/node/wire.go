@@ -119,6 +119,7 @@ type partitions struct {
 func (p *partitions) Apply(d *image.Delta, img *image.Image) {
 	if !p.begun {
 		p.begun = true
+		p.ConfigsChanged(nil, img) // dynamic node settings, before any log is configured with them
 		err := p.logs.RenameStrays(func(tp storage.TopicPartition, id uuid.UUID) bool {
 			t := img.Topics.ByName(tp.Topic)
 			if t == nil || t.ID != id && !id.IsZero() {

@@ -254,7 +254,7 @@ func (c *cleaner) grab() found {
 		_, busy := c.busy[e.log]
 		_, uncleanable := c.uncleanable[e.log]
 		cfg := e.log.cfg.Load()
-		if busy || uncleanable || !cfg.Compact || !e.opened.Load() || e.log.held.Load() || e.log.gone() {
+		if busy || uncleanable || !cfg.Compact || cfg.provisional || e.log.held.Load() || e.log.gone() {
 			continue
 		}
 		d, err := c.assess(e, now, cfg)

@@ -206,7 +206,9 @@ func TestCleanerWaitsForSettings(t *testing.T) {
 	c.own["cleanup.policy"] = "delete"
 	c.reopen()
 	l := c.m.Log(TopicPartition{Topic: "t"})
-	l.Configure(LogConfigFrom(config.Topic{Layers: config.Layers{Node: c.cfg}, Own: map[string]string{"cleanup.policy": "compact"}}, time.Hour))
+	cfg := *l.cfg.Load()
+	cfg.Compact = true // as with log.cleanup.policy=compact
+	l.Configure(cfg)
 	before := c.offsets(l)
 	c.w.RunFor(10 * time.Second)
 	if got := c.offsets(l); !slices.Equal(got, before) {

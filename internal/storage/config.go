@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -39,6 +40,17 @@ type LogConfig struct {
 
 	// ProducerExpiry is producer.id.expiration.ms of the node.
 	ProducerExpiry time.Duration
+
+	// provisional marks the settings of a log that was loaded from disk and that the metadata has not
+	// claimed yet. Retention, compaction and producer expiry leave such a log alone.
+	provisional bool
+}
+
+// asProvisional returns the settings to load a log with. They lack the topic's overrides and the
+// dynamic defaults, so nothing may be deleted because of them.
+func (c LogConfig) asProvisional() LogConfig {
+	c.provisional, c.ProducerExpiry = true, math.MaxInt64
+	return c
 }
 
 // LogConfigFrom takes what a log needs from the effective settings of its topic.

@@ -99,7 +99,6 @@ type entry struct {
 	log    *Log
 	dir    *directory
 	future bool
-	opened atomic.Bool // its settings are those of its topic, not only of the node
 }
 
 // OpenManager locks the directories. Logs are there after Load. Errors: a directory that another process uses, or none that can be
@@ -250,14 +249,15 @@ func (m *Manager) logConfig(settings config.Topic) LogConfig {
 	return LogConfigFrom(settings, m.tuned.Load().producerExpiry)
 }
 
-// Configure changes the settings of the logs of a topic.
+// Configure changes the settings of the logs of a topic. It skips a log that OpenAll has not
+// returned, which may belong to an earlier topic of that name.
 func (m *Manager) Configure(topic string, settings config.Topic) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	cfg := m.logConfig(settings)
 	for _, book := range []map[TopicPartition]*entry{m.logs, m.futures} {
 		for tp, e := range book {
-			if tp.Topic == topic {
+			if tp.Topic == topic && !e.log.cfg.Load().provisional {
 				e.log.Configure(cfg)
 			}
 		}

@@ -242,7 +242,7 @@ func (ld *directoryLoad) openFolder(name string) (*Log, error) {
 	}
 	cleaned, compacted := ld.offsets.cleaned[tp]
 	l, err := m.openLog(ld.d, LogOptions{
-		Compacted: compacted, Dir: path, TopicPartition: tp, TopicID: topicID, Config: m.logConfig(m.o.Settings(tp.Topic)),
+		Compacted: compacted, Dir: path, TopicPartition: tp, TopicID: topicID, Config: m.logConfig(m.o.Settings(tp.Topic)).asProvisional(),
 		Clean: ld.clean, RecoveryPoint: ld.offsets.recovery[tp], StartOffset: ld.offsets.start[tp],
 	})
 	if err != nil {

@@ -177,7 +177,6 @@ func (r *replacement) open(d *directory, folder string, clean bool) (*Log, error
 	if err := m.add(l, d, false); err != nil {
 		return nil, err
 	}
-	m.noteOpened(old.tp)
 	return l, nil
 }
 

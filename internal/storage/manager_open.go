@@ -73,16 +73,8 @@ func (m *Manager) make(dir *directory, w *Wanted) Opened {
 		m.fail(dir, err)
 		return Opened{Err: fmt.Errorf("create log of %s in %s: %w: %w", w, dir.Path, kerr.KafkaStorageError, err)}
 	}
-	m.noteOpened(w.TopicPartition)
 	m.env.Logger().Info(fmt.Sprintf("Created log for partition %s in %s", w, filepath.Join(dir.Path, w.String())))
 	return Opened{Log: l}
-}
-
-// noteOpened notes that a log has the settings of its topic. The log may be gone already, with a directory that has failed.
-func (m *Manager) noteOpened(tp TopicPartition) {
-	if e := m.entry(tp); e != nil {
-		e.opened.Store(true)
-	}
 }
 
 // reopen gives a log that is there to its topic.
@@ -98,7 +90,9 @@ func (m *Manager) reopen(e *entry, topicID uuid.UUID, cfg LogConfig) error {
 		return fmt.Errorf("the log of %s in %s is of topic id %s, not %s: %w", e.log.tp, e.dir.Path, have, topicID, kerr.InconsistentTopicId)
 	}
 	e.log.Configure(cfg)
-	e.opened.Store(true)
+	if future := m.Future(e.log.tp); future != nil {
+		future.Configure(cfg)
+	}
 	return nil
 }
 

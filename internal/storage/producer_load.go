@@ -38,6 +38,7 @@ func (l *Log) reloadProducers(end int64) error {
 // loadProducers brings the producer state to offset end, with the newest snapshot at or below atMost; from is the offset of that one.
 func (l *Log) loadProducers(segments []*segment, atMost, end int64) (from int64, err error) {
 	l.producers.reset()
+	l.producers.expiry = l.cfg.Load().ProducerExpiry
 	l.snapshotted = -1
 	now := l.env.Now().UnixMilli()
 	for _, offset := range slices.Backward(slices.Clone(l.snapshots)) {

@@ -330,10 +330,10 @@ func (l *Log) DeleteOldSegments(nowMs int64) error {
 	defer l.flushMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failure != nil || l.closed {
+	cfg := l.cfg.Load()
+	if l.failure != nil || l.closed || cfg.provisional {
 		return nil
 	}
-	cfg := l.cfg.Load()
 	n, reason := l.countDeletable(nowMs, cfg)
 	if n == 0 {
 		return nil
