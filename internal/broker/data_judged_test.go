@@ -246,6 +246,12 @@ func answerLines(resp protocol.Response) []string {
 				add(t.Name, p.PartitionIndex, "error %d low %d", p.ErrorCode, p.LowWatermark)
 			}
 		}
+	case *protocol.AlterReplicaLogDirsResponse:
+		for _, t := range r.Results {
+			for _, p := range t.Partitions {
+				add(t.TopicName, p.PartitionIndex, "error %d", p.ErrorCode)
+			}
+		}
 	case *protocol.OffsetForLeaderEpochResponse:
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {

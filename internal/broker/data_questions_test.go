@@ -16,7 +16,7 @@ func dataQuestions() []dataQuestion {
 	var all []dataQuestion
 	for _, part := range []func() []dataQuestion{
 		dataSetup, produceQuestions, recordSetQuestions, timestampQuestions, producerQuestions, fetchQuestions, sessionQuestions, transactionQuestions,
-		offsetQuestions, describeDataQuestions, deleteRecordsQuestions, recreateQuestions,
+		offsetQuestions, describeDataQuestions, deleteRecordsQuestions, recreateQuestions, repeatedQuestions, unknownCodecQuestions,
 	} {
 		all = append(all, part()...)
 	}

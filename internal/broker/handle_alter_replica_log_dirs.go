@@ -3,7 +3,6 @@ package broker
 import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -14,18 +13,12 @@ import (
 // 56 the replica is offline, 3 unknown, 9 the partition is others'.
 func (b *Broker) AlterReplicaLogDirs(_ *rpc.Context, req *protocol.AlterReplicaLogDirsRequest, respond func(*protocol.AlterReplicaLogDirsResponse)) {
 	topics := map[string][]protocol.AlterReplicaLogDirsResponseAlterReplicaLogDirPartitionResult{} // one may be on its way to several directories
-	for i := range req.Dirs {
-		d := &req.Dirs[i]
-		for _, t := range d.Topics {
-			for _, p := range t.Partitions {
-				tp := replica.TopicPartition{Topic: t.Name, Partition: p}
-				err := b.data.MoveTo(tp, d.Path)
-				if err != nil {
-					b.env.Logger().Warn("Unable to alter log dirs for "+tp.String(), "err", err)
-				}
-				topics[t.Name] = append(topics[t.Name], protocol.AlterReplicaLogDirsResponseAlterReplicaLogDirPartitionResult{PartitionIndex: p, ErrorCode: kerr.Code(err)})
-			}
+	for _, move := range mergedMoves(req) {
+		err := b.data.MoveTo(move.TopicPartition, move.path)
+		if err != nil {
+			b.env.Logger().Warn("Unable to alter log dirs for "+move.String(), "err", err)
 		}
+		topics[move.Topic] = append(topics[move.Topic], protocol.AlterReplicaLogDirsResponseAlterReplicaLogDirPartitionResult{PartitionIndex: move.Partition, ErrorCode: kerr.Code(err)})
 	}
 	resp := protocol.NewAlterReplicaLogDirsResponse()
 	for _, name := range sortedKeys(topics) {

@@ -16,9 +16,10 @@ import (
 // Errors of a partition, in this order: 3 unknown, 17 an internal topic, 6 another leads, 56 its directory failed, 44 only
 // compacted, 1 negative or above the high watermark, 7 some replica has not followed in time. The low watermark is -1 then.
 func (b *Broker) DeleteRecords(_ *rpc.Context, req *protocol.DeleteRecordsRequest, respond func(*protocol.DeleteRecordsResponse)) {
+	topics := mergedDeletions(req)
 	var all []replica.Deletion
-	for i := range req.Topics {
-		t := &req.Topics[i]
+	for i := range topics {
+		t := &topics[i]
 		for _, p := range t.Partitions {
 			d := replica.Deletion{Offset: p.Offset}
 			d.Partition, d.Err = b.data.Partition(replica.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex})
@@ -30,8 +31,8 @@ func (b *Broker) DeleteRecords(_ *rpc.Context, req *protocol.DeleteRecordsReques
 	}
 	b.data.DeleteRecords(all, time.Duration(req.TimeoutMs)*time.Millisecond, func(all []replica.Deletion) {
 		resp := protocol.NewDeleteRecordsResponse()
-		for i := range req.Topics {
-			t := &req.Topics[i]
+		for i := range topics {
+			t := &topics[i]
 			r := protocol.DeleteRecordsResponseDeleteRecordsTopicResult{Name: t.Name}
 			for _, p := range t.Partitions {
 				r.Partitions = append(r.Partitions, protocol.DeleteRecordsResponseDeleteRecordsPartitionResult{

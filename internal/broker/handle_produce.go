@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -26,7 +27,10 @@ import (
 func (b *Broker) Produce(ctx *rpc.Context, req *protocol.ProduceRequest, respond func(*protocol.ProduceResponse)) {
 	c := b.newProduceCall()
 	c.ctx, c.req, c.respond = ctx, req, respond
-	refusal := c.refusal()
+	refusal := cmp.Or(c.refusal(), c.unknownCodec())
+	if c.mergeRepeated(); refusal != nil {
+		c.malformed = nil
+	}
 	a := b.data.NewAppend()
 	a.Acks, a.Timeout = req.Acks, time.Duration(req.TimeoutMs)*time.Millisecond
 	a.Options = replica.AppendOptions{Origin: replica.FromClient, ProduceVersion: ctx.APIVersion}
@@ -53,6 +57,9 @@ type produceCall struct {
 	respond func(*protocol.ProduceResponse)
 	done    func(*replica.Append) // = answer, made once
 	resp    protocol.ProduceResponse
+
+	seen      map[partKey]struct{} // scratch space of repeats
+	malformed map[partKey]error    // see mergeRepeated
 }
 
 func (b *Broker) newProduceCall() *produceCall {
@@ -80,6 +87,23 @@ func (c *produceCall) refusal() error {
 				return kerr.TransactionalIdAuthorizationFailed
 			case err == nil && batch.IsTransactional():
 				return nil // Kafka looks no further
+			}
+		}
+	}
+	return nil
+}
+
+// unknownCodec fails a whole request before v7 in which a batch has an unknown codec. Kafka finds
+// that while it checks for zstd, before it appends to any partition.
+func (c *produceCall) unknownCodec() error {
+	if c.ctx.APIVersion >= 7 {
+		return nil
+	}
+	for i := range c.req.TopicData {
+		t := &c.req.TopicData[i]
+		for _, p := range t.PartitionData {
+			if batch, _, err := record.Next(p.Records); err == nil && !batch.Compression().Valid() && c.exists(t, p.Index) {
+				return kerr.UnknownServerError
 			}
 		}
 	}
@@ -181,6 +205,9 @@ func (c *produceCall) answer(a *replica.Append) {
 }
 
 func (c *produceCall) partitionAnswer(r *protocol.ProduceResponsePartitionProduceResponse, t *protocol.ProduceRequestTopicProduceData, index int32, e *replica.AppendEntry) {
+	if err := c.malformed[partKey{t.TopicId, t.Name, index}]; err != nil {
+		e.Err, e.Info.BaseOffset, e.Info.AppendTime, e.LogStart = err, -1, -1, -1
+	}
 	r.SetDefaults()
 	r.Index, r.ErrorCode = index, kerr.Code(e.Err)
 	r.BaseOffset, r.LogAppendTimeMs, r.LogStartOffset = e.Info.BaseOffset, e.Info.AppendTime, e.LogStart

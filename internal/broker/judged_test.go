@@ -134,6 +134,8 @@ func dispatch(b *Broker, ctx *rpc.Context, req protocol.Request, respond func(pr
 		b.DeleteRecords(ctx, req, func(r *protocol.DeleteRecordsResponse) { respond(r) })
 	case *protocol.OffsetForLeaderEpochRequest:
 		b.OffsetForLeaderEpoch(ctx, req, func(r *protocol.OffsetForLeaderEpochResponse) { respond(r) })
+	case *protocol.AlterReplicaLogDirsRequest:
+		b.AlterReplicaLogDirs(ctx, req, func(r *protocol.AlterReplicaLogDirsResponse) { respond(r) })
 	case *protocol.DescribeLogDirsRequest:
 		b.DescribeLogDirs(ctx, req, func(r *protocol.DescribeLogDirsResponse) { respond(r) })
 	case *protocol.DescribeProducersRequest:

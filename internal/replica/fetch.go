@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"math"
 	"sync"
 	"time"
 
@@ -240,13 +241,15 @@ func (p *Partition) available(f *Fetch, part *FetchPart) (int, error) {
 	case f.MinBytes <= 1:
 		return 1, nil
 	}
-	s, err := log.Read(part.Offset, int(part.MaxBytes), true, bound)
+	s, err := log.Read(part.Offset, math.MaxInt32, true, bound)
 	if err != nil {
 		return 0, err
 	}
-	n := s.Len
-	s.Release()
-	return n, nil
+	defer s.Release()
+	if s.EndsSegment { // a read never crosses into the next segment, so waiting adds nothing
+		return f.MinBytes, nil
+	}
+	return min(s.Len, int(part.MaxBytes)), nil
 }
 
 // fetch reads the partition for one part of a fetch.

@@ -17,6 +17,8 @@ type Slice struct {
 	// Next is an offset above those of all records in the region.
 	Next int64
 	Pin  Pin
+	// EndsSegment says that the region reaches the end of a segment that is no longer appended to.
+	EndsSegment bool
 }
 
 // Pin keeps a region in place.
@@ -178,7 +180,7 @@ func (l *Log) slice(v view, s *segment, position, size, segmentEnd int64, r read
 		return Slice{Next: r.offset}, err
 	}
 	l.remember(v, place{next, s, end})
-	return Slice{File: file.File, Pos: position, Len: int(end - position), Next: next, Pin: file}, nil
+	return Slice{File: file.File, Pos: position, Len: int(end - position), Next: next, Pin: file, EndsSegment: end == size && s != v.active()}, nil
 }
 
 // extent finds where the batches of a read end, the first of which begins at position, and the offset behind them. segmentEnd is

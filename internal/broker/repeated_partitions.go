@@ -1,0 +1,113 @@
+package broker
+
+import (
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+// A request may name a topic or a partition more than once. As in Kafka, the last entry of a
+// partition counts, and the response names each topic and each partition once.
+
+// mergeRepeated rewrites a Produce request that repeats a topic or a partition. Of several entries for
+// a partition, the last well-formed one is appended. If another one is malformed, the response
+// carries that error.
+func (c *produceCall) mergeRepeated() {
+	c.malformed = nil
+	if !c.repeats() {
+		return
+	}
+	var merged []protocol.ProduceRequestTopicProduceData
+	topics, partitions := map[partKey]int{}, map[partKey]int{}
+	c.malformed = map[partKey]error{}
+	for _, t := range c.req.TopicData {
+		i := slot(topics, partKey{id: t.TopicId, topic: t.Name}, &merged)
+		into := &merged[i]
+		into.Name, into.TopicId = t.Name, t.TopicId
+		for _, p := range t.PartitionData {
+			key := partKey{t.TopicId, t.Name, p.Index}
+			j := slot(partitions, key, &into.PartitionData)
+			into.PartitionData[j].Index = p.Index
+			if _, err := record.FromProduce(p.Records, c.ctx.APIVersion); err == nil {
+				into.PartitionData[j] = p
+			} else if c.exists(&t, p.Index) {
+				c.malformed[key] = err
+			}
+		}
+	}
+	c.req.TopicData = merged
+}
+
+// repeats reports whether the request names a topic twice, or a partition twice within a topic.
+func (c *produceCall) repeats() bool {
+	topics := c.req.TopicData
+	if len(topics) == 1 && len(topics[0].PartitionData) == 1 {
+		return false
+	}
+	if c.seen == nil {
+		c.seen = map[partKey]struct{}{}
+	}
+	defer clear(c.seen)
+	named := 0
+	for i := range topics {
+		t := &topics[i]
+		c.seen[partKey{t.TopicId, t.Name, -1}] = struct{}{} // stands for the topic
+		for j := range t.PartitionData {
+			c.seen[partKey{t.TopicId, t.Name, t.PartitionData[j].Index}] = struct{}{}
+		}
+		named += 1 + len(t.PartitionData)
+	}
+	return len(c.seen) < named
+}
+
+// exists reports whether the metadata knows a partition of the request.
+func (c *produceCall) exists(t *protocol.ProduceRequestTopicProduceData, index int32) bool {
+	return c.b.Image().Topics.Partition(c.topic(t), index) != nil
+}
+
+// mergedDeletions returns the topics of a DeleteRecords request with each partition named once.
+func mergedDeletions(req *protocol.DeleteRecordsRequest) []protocol.DeleteRecordsRequestDeleteRecordsTopic {
+	var merged []protocol.DeleteRecordsRequestDeleteRecordsTopic
+	topics, partitions := map[string]int{}, map[replica.TopicPartition]int{}
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			i := slot(topics, t.Name, &merged)
+			j := slot(partitions, replica.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}, &merged[i].Partitions)
+			merged[i].Name, merged[i].Partitions[j] = t.Name, p
+		}
+	}
+	return merged
+}
+
+// replicaMove is one partition of an AlterReplicaLogDirs request and its target directory.
+type replicaMove struct {
+	replica.TopicPartition
+	path string
+}
+
+// mergedMoves returns the moves of an AlterReplicaLogDirs request with each partition named once.
+func mergedMoves(req *protocol.AlterReplicaLogDirsRequest) []replicaMove {
+	var moves []replicaMove
+	partitions := map[replica.TopicPartition]int{}
+	for _, d := range req.Dirs {
+		for _, t := range d.Topics {
+			for _, p := range t.Partitions {
+				tp := replica.TopicPartition{Topic: t.Name, Partition: p}
+				i := slot(partitions, tp, &moves)
+				moves[i] = replicaMove{tp, d.Path}
+			}
+		}
+	}
+	return moves
+}
+
+// slot returns the index of key's element in list, and appends a zero element for a new key.
+func slot[K comparable, E any](indexes map[K]int, key K, list *[]E) int {
+	i, ok := indexes[key]
+	if !ok {
+		var zero E
+		i = len(*list)
+		indexes[key], *list = i, append(*list, zero)
+	}
+	return i
+}
