@@ -35,6 +35,18 @@ func TestRareStates(t *testing.T) {
 			[]metadata.Record{broker(1, false), broker(2, false), partition(func(r *metadata.PartitionRecord) { r.Directories[1] = gone })},
 			[]string{"broker 2 has lost the log directory of its replica", "replace that disk"},
 		},
+		"the only complete replica is on a failed disk": {
+			[]metadata.Record{broker(1, false), broker(2, false), partition(func(r *metadata.PartitionRecord) { r.Leader, r.Directories[0] = -1, gone })},
+			[]string{"the log directory of its replica is offline", "What would heal it:\n  - repair that disk of broker 1"},
+		},
+		"an interrupted fencing": {
+			[]metadata.Record{broker(1, false), broker(2, false), partition(func(r *metadata.PartitionRecord) { r.Isr, r.Leader, r.EligibleLeaderReplicas = nil, -1, []int32{1} })},
+			[]string{"broker 1 runs and may lead", "What would heal it:\n  - ottla leader-election"},
+		},
+		"the last member of the ISR is fenced": {
+			[]metadata.Record{broker(1, true), partition(func(r *metadata.PartitionRecord) { r.Leader, r.Replicas, r.Directories = -1, r.Isr, r.Directories[:1] })},
+			[]string{"broker 1 is fenced since", "start broker 1"},
+		},
 		"a slow follower": {
 			[]metadata.Record{broker(1, false), broker(2, false), partition(func(*metadata.PartitionRecord) {})},
 			[]string{"broker 2 runs, but is not in sync", "orders-0 was created: replicas=1,2 isr=1 leader=1"},

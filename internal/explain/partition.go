@@ -73,7 +73,8 @@ func (l *Ledger) absent(x *Explanation, topic string, t *image.Topic, name strin
 // missing says why replicas are not in the ISR, and returns them. Those that are being added are told of elsewhere.
 func (l *Ledger) missing(x *Explanation, p *image.Partition) (missing []int32) {
 	for _, id := range p.Replicas {
-		if slices.Contains(p.ISR, id) || slices.Contains(p.AddingReplicas, id) {
+		// Without ELR, the last member stays in the ISR even when it is fenced.
+		if slices.Contains(p.ISR, id) && p.Leader >= 0 || slices.Contains(p.AddingReplicas, id) {
 			continue
 		}
 		missing = append(missing, id)
@@ -84,6 +85,7 @@ func (l *Ledger) missing(x *Explanation, p *image.Partition) (missing []int32) {
 				fmt.Sprintf("mend or replace that disk and start broker %d again, or reassign the partition to other brokers", id))
 		case c.reason != "":
 			x.add(fmt.Sprintf("broker %d %s%s: %s", id, c.state, sinceText(c.since), c.reason), c.cure)
+		case p.Leader < 0 && slices.Contains(slices.Concat(p.ISR, p.ELR), id): // see candidateCures
 		case p.Leader < 0:
 			x.add(fmt.Sprintf("broker %d runs, but may lack committed records: it was not in sync when the last leader went", id), "")
 		default:
@@ -110,11 +112,7 @@ func (l *Ledger) leaderless(x *Explanation, topic string, index int32, p *image.
 		return
 	}
 	if candidates := slices.Concat(p.ISR, p.ELR); len(candidates) > 0 {
-		which := "broker"
-		if len(candidates) > 1 {
-			which = "one of the brokers"
-		}
-		x.Cures = []string{fmt.Sprintf("start %s %s: it has all that was committed, and leads as soon as it is unfenced", which, ids(candidates))}
+		l.candidateCures(x, topic, index, p, candidates)
 		return
 	}
 	reason := "nobody is known to have all that was committed"
@@ -122,6 +120,32 @@ func (l *Ledger) leaderless(x *Explanation, topic string, index int32, p *image.
 		reason += fmt.Sprintf(": broker %s did, and came back after it had not shut down in order, so the end of its log may be gone", ids(p.LastKnownELR))
 	}
 	x.add(reason, fmt.Sprintf("start all replicas: the controller then chooses the last leader, if it can. Or take what is left, and lose what it lacks: an unclean election of %s-%d", topic, index))
+}
+
+// candidateCures says what keeps each replica that has all committed records from leading.
+func (l *Ledger) candidateCures(x *Explanation, topic string, index int32, p *image.Partition, candidates []int32) {
+	x.Cures = nil
+	var down []int32
+	for _, id := range candidates {
+		switch b := l.End.Cluster.Broker(id); {
+		case b != nil && directoryLost(p, b):
+			x.add(fmt.Sprintf("broker %d had all committed records, but the log directory of its replica is offline", id),
+				fmt.Sprintf("repair that disk of broker %d, then restart the broker; if the disk is lost, only an unclean election of another replica helps", id))
+		case b != nil && !b.Fenced && !b.InControlledShutdown:
+			x.add(fmt.Sprintf("broker %d runs and may lead, but no controller has elected it: a controller failover interrupted its fencing or unfencing", id),
+				fmt.Sprintf("ottla leader-election --election-type preferred --topic %s --partition %d", topic, index))
+		default:
+			down = append(down, id)
+		}
+	}
+	if len(down) == 0 {
+		return
+	}
+	which := "broker"
+	if len(down) > 1 {
+		which = "one of the brokers"
+	}
+	x.Cures = append(x.Cures, fmt.Sprintf("start %s %s: it has all that was committed, and leads as soon as it is unfenced", which, ids(down)))
 }
 
 // minISR says what a small ISR keeps from happening.

@@ -17,13 +17,18 @@ type describeRequest struct {
 	version int16
 	req     *protocol.DescribeQuorumRequest
 	respond func(*protocol.DescribeQuorumResponse)
+	explain bool
 }
+
+// ExplainClientID is the client id of `ottla explain quorum`. A controller that does not lead lists
+// its voter set in the Nodes of its error response to that client. Others get Kafka's bare error.
+const ExplainClientID = "ottla-explain"
 
 func (describeRequest) event() string { return "describe" }
 
 // DescribeQuorum tells what the leader knows of voters and observers. Any goroutine.
 func (q *Quorum) DescribeQuorum(ctx *rpc.Context, req *protocol.DescribeQuorumRequest, respond func(*protocol.DescribeQuorumResponse)) {
-	q.post(describeRequest{ctx.APIVersion, req, respond})
+	q.post(describeRequest{ctx.APIVersion, req, respond, ctx.ClientID == ExplainClientID})
 }
 
 func describeError(code int16) *protocol.DescribeQuorumResponse {
@@ -49,6 +54,9 @@ func (q *Quorum) onDescribeRequest(ev describeRequest) {
 		r.Topics = []protocol.DescribeQuorumResponseTopicData{{TopicName: Topic, Partitions: []protocol.DescribeQuorumResponsePartitionData{
 			partitionError(0, kerr.NotLeaderOrFollower, notLeaderMessage),
 		}}}
+		if ev.explain && ev.version >= 2 {
+			r.Nodes = q.describeNodes()
+		}
 	default:
 		q.describe(l, ev.version, r)
 	}
@@ -91,16 +99,20 @@ func (q *Quorum) describe(l *leader, version int16, r *protocol.DescribeQuorumRe
 		return cmp.Or(cmp.Compare(a.ReplicaId, b.ReplicaId), slices.Compare(dirBytes(a.ReplicaDirectoryId), dirBytes(b.ReplicaDirectoryId)))
 	})
 	r.Topics = []protocol.DescribeQuorumResponseTopicData{{TopicName: Topic, Partitions: []protocol.DescribeQuorumResponsePartitionData{p}}}
-	if version < 2 {
-		return
+	if version >= 2 {
+		r.Nodes = q.describeNodes()
 	}
+}
+
+func (q *Quorum) describeNodes() (nodes []protocol.DescribeQuorumResponseNode) {
 	for _, v := range q.voters().All() {
 		n := protocol.DescribeQuorumResponseNode{NodeId: v.Key.ID}
 		for _, e := range v.Endpoints {
 			n.Listeners = append(n.Listeners, protocol.DescribeQuorumResponseListener{Name: e.Name, Host: e.Host, Port: e.Port})
 		}
-		r.Nodes = append(r.Nodes, n)
+		nodes = append(nodes, n)
 	}
+	return nodes
 }
 
 func dirBytes(id uuid.UUID) []byte { return id[:] }

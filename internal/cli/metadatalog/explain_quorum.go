@@ -120,11 +120,15 @@ func printElections(s *command.Streams, l *explain.Ledger) {
 	}
 }
 
-// explainLostQuorum asks each controller for itself. All are voters, as far as the caller says.
+// explainLostQuorum asks each controller for itself. It learns the voter set from one that responds.
 func explainLostQuorum(ctx context.Context, s *command.Streams, from source) error {
 	seeds, err := admin.ParseBootstrap(from.controller)
 	if err != nil {
 		return err
+	}
+	voters := askVoters(ctx, seeds, from.props)
+	if len(voters) > 0 {
+		seeds = voters
 	}
 	var lines []string
 	answering := 0
@@ -142,7 +146,11 @@ func explainLostQuorum(ctx context.Context, s *command.Streams, from source) err
 		}
 	}
 	need := len(seeds)/2 + 1
-	fmt.Fprintf(s.Out, "No controller leads. Of the %d that were named %d answer; %d are needed for an election.\n", len(seeds), answering, need)
+	if len(voters) > 0 {
+		fmt.Fprintf(s.Out, "No controller leads. %d of the %d voters respond; an election needs %d.\n", answering, len(seeds), need)
+	} else {
+		fmt.Fprintf(s.Out, "No controller leads. %d of the %d named controllers respond. None reports the voter set; an election needs a majority of it.\n", answering, len(seeds))
+	}
 	for _, line := range lines {
 		fmt.Fprintln(s.Out, "  - "+line)
 	}
@@ -152,27 +160,61 @@ func explainLostQuorum(ctx context.Context, s *command.Streams, from source) err
 		fmt.Fprintf(s.Out, "  - start %d more of the controllers, with their disks: what is committed is on a majority of them\n", need-answering)
 		fmt.Fprintln(s.Out, "  - if too many disks are lost for good: ottla metadata-quorum recover makes a new quorum of what is left")
 	} else {
-		fmt.Fprintln(s.Out, "  - wait some seconds; if it stays so, they do not reach one another: their logs say whom they ask in vain\n"+
-			"  - if the quorum has more controllers than these, name them all: more of them may be needed")
+		fmt.Fprintln(s.Out, "  - wait some seconds; if it stays so, they do not reach one another: their logs say whom they ask in vain")
+	}
+	if len(voters) == 0 {
+		fmt.Fprintln(s.Out, "  - if the quorum has more controllers than these, name them all: more of them may be needed")
 	}
 	return nil
 }
 
-// askEpoch asks a controller whom it takes for the leader. The question is one that only a leader of epoch 0 could answer with more.
-func askEpoch(ctx context.Context, address string, props map[string]string) (leader, epoch int32, err error) {
+// askVoters returns the voters' addresses from the first controller that reports them. Kafka's do not.
+func askVoters(ctx context.Context, seeds []string, props map[string]string) (voters []string) {
+	props = maps.Clone(props)
+	props["client.id"] = raft.ExplainClientID
+	req := kmsg.NewPtrDescribeQuorumRequest()
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: raft.Topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+	for _, address := range seeds {
+		resp, err := askController(ctx, address, props, req)
+		if err != nil {
+			continue
+		}
+		for _, node := range resp.(*kmsg.DescribeQuorumResponse).Nodes {
+			if len(node.Listeners) > 0 {
+				voters = append(voters, net.JoinHostPort(node.Listeners[0].Host, fmt.Sprint(node.Listeners[0].Port)))
+			}
+		}
+		if len(voters) > 0 {
+			break
+		}
+	}
+	return voters
+}
+
+// askController sends one request to one controller.
+func askController(ctx context.Context, address string, props map[string]string, req kmsg.Request) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, probePatience)
 	defer cancel()
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "tcp", address) // says more than the client does
 	if err != nil {
-		return 0, 0, err
+		return nil, err
 	}
 	conn.Close()
 	a, err := admin.New(&command.Streams{Err: new(strings.Builder)}, address, props)
 	if err != nil {
-		return 0, 0, err
+		return nil, err
 	}
 	defer a.Close()
+	resp, err := a.Ask(ctx, kmsg.NameForKey(req.Key()), req)
+	if err != nil {
+		return nil, errors.New("it accepts connections and says nothing: it hangs")
+	}
+	return resp, nil
+}
+
+// askEpoch asks a controller whom it takes for the leader. The question is one that only a leader of epoch 0 could answer with more.
+func askEpoch(ctx context.Context, address string, props map[string]string) (leader, epoch int32, err error) {
 	req := kmsg.NewPtrFetchRequest()
 	t := kmsg.NewFetchRequestTopic()
 	t.Topic, t.TopicID = raft.Topic, uuid.Metadata
@@ -180,9 +222,9 @@ func askEpoch(ctx context.Context, address string, props map[string]string) (lea
 	p.CurrentLeaderEpoch, p.LastFetchedEpoch = 0, 0
 	t.Partitions = append(t.Partitions, p)
 	req.Topics = append(req.Topics, t)
-	answer, err := a.Ask(ctx, "fetch", req)
+	answer, err := askController(ctx, address, props, req)
 	if err != nil {
-		return 0, 0, errors.New("it accepts connections and says nothing: it hangs")
+		return 0, 0, err
 	}
 	r := answer.(*kmsg.FetchResponse)
 	if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {

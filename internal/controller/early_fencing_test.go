@@ -1,0 +1,36 @@
+package controller
+
+import (
+	"testing"
+
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// testConn counts who waits for its end.
+type testConn struct{ waiting []func() }
+
+func (c *testConn) WhenClosed(fn func()) { c.waiting = append(c.waiting, fn) }
+
+// Heartbeats that are refused leave nothing behind, whatever brokers and epochs they name, for as long as their connection stays.
+func TestStrangersArePresentNowhere(t *testing.T) {
+	w := loaded(t, 1, 0)
+	w.c.cfg.EarlyFencing = true
+	conn, known := &testConn{}, len(w.c.state.cluster.liveness)
+	for i := range 100 {
+		req := protocol.NewBrokerHeartbeatRequest()
+		req.BrokerId, req.BrokerEpoch = int32(i), 1_000_000+int64(i)
+		refused := false
+		w.c.BrokerHeartbeat(&rpc.Context{APIVersion: 2, Conn: conn, ConnID: 1}, req, func(r *protocol.BrokerHeartbeatResponse) { refused = r.ErrorCode != 0 })
+		w.env.run()
+		if !refused {
+			t.Fatalf("a heartbeat of epoch %d was accepted", req.BrokerEpoch)
+		}
+	}
+	if n := len(w.c.tracker.Load().heard); n > 1 {
+		t.Errorf("%d sessions of one broker", n)
+	}
+	if n := len(w.c.state.cluster.liveness) - known; n > 0 || len(conn.waiting) > 0 {
+		t.Errorf("%d of 100 refused incarnations are remembered, %d wait for the end of the connection", n, len(conn.waiting))
+	}
+}
