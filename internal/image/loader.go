@@ -36,6 +36,7 @@ type Loader struct {
 	elapsed   time.Duration
 	inTxn     bool          // a metadata transaction is open: delta holds its records
 	seen      bool          // a record was replayed: the log is more than its leader's control records
+	failed    bool          // a record or snapshot could not be loaded
 	catchUp   bool          // still behind the high watermark of the start
 	told      time.Duration // when that was last said
 	leader    raft.LeaderAndEpoch
@@ -46,7 +47,7 @@ type Loader struct {
 // LoaderOptions are what a Loader may be given besides its log.
 type LoaderOptions struct {
 	// OnFault is called with records that do not fit the state and with unreadable snapshots, on the Loader's queue. If it is not
-	// set they are logged. Either way the Loader goes on.
+	// set they are logged. After a fault the Loader publishes nothing more: an image with a hole could make a broker delete data.
 	OnFault func(error)
 }
 
@@ -119,6 +120,13 @@ func (l *Loader) reset(img *Image) {
 	l.batches, l.bytes, l.elapsed = 0, 0, 0
 }
 
+func (l *Loader) fault(err error) {
+	if !l.failed {
+		l.failed = true
+		l.onFault(err)
+	}
+}
+
 func (l *Loader) commit(batches []raft.Batch) {
 	for i := range batches {
 		l.batch(&batches[i])
@@ -136,7 +144,7 @@ func (l *Loader) batch(b *raft.Batch) {
 			l.publishDelta(i == 0)
 		}
 		if err := l.record(rec.Record); err != nil {
-			l.onFault(fmt.Errorf("Error loading metadata log record from offset %d: %w", b.BaseOffset+int64(i), err)) //nolint:staticcheck // Kafka's words
+			l.fault(fmt.Errorf("Error loading metadata log record from offset %d: %w", b.BaseOffset+int64(i), err)) //nolint:staticcheck // Kafka's words
 		}
 		l.offset, l.epoch, l.time = b.BaseOffset+int64(i), b.Epoch, b.AppendTime
 	}
@@ -173,6 +181,9 @@ func (l *Loader) record(rec metadata.Record) error {
 
 // publishDelta makes an image of what was replayed and hands it on. aligned: it ends with a batch.
 func (l *Loader) publishDelta(aligned bool) {
+	if l.failed {
+		return
+	}
 	d, m := l.delta, Manifest{Batches: l.batches, Bytes: l.bytes, Elapsed: l.elapsed, Leader: l.leader}
 	img := d.Apply(Provenance{Offset: l.offset, Epoch: l.epoch, Time: l.time, BatchAligned: aligned})
 	l.reset(img)
@@ -213,7 +224,7 @@ func (l *Loader) behind(where string) bool {
 
 // welcome gives new publishers their first image.
 func (l *Loader) welcome(where string) {
-	if len(l.fresh) == 0 || l.behind(where) {
+	if l.failed || len(l.fresh) == 0 || l.behind(where) {
 		return
 	}
 	start, img := l.env.Monotonic(), l.image.Load()
@@ -245,7 +256,7 @@ func (l *Loader) loadSnapshot(r snapshotSource) {
 		if err != nil {
 			_ = r.Close()
 			// Half a snapshot is no state: stay at the old one.
-			l.onFault(fmt.Errorf("load snapshot %s: %w", id, err))
+			l.fault(fmt.Errorf("load snapshot %s: %w", id, err))
 			return
 		}
 		if !ok {
@@ -253,11 +264,14 @@ func (l *Loader) loadSnapshot(r snapshotSource) {
 		}
 		for _, rec := range b.Records {
 			if err := d.Replay(rec.Record); err != nil {
-				l.onFault(fmt.Errorf("Error loading metadata log record %d in snapshot at offset %d: %w", index, id.EndOffset, err)) //nolint:staticcheck // Kafka's words
+				l.fault(fmt.Errorf("Error loading metadata log record %d in snapshot at offset %d: %w", index, id.EndOffset, err)) //nolint:staticcheck // Kafka's words
 			}
 			index++
 		}
 		m.Bytes += int64(b.Bytes)
+	}
+	if l.failed {
+		return
 	}
 	l.seen, l.inTxn = true, false
 	old := l.image.Load()

@@ -213,18 +213,21 @@ func TestTransactions(t *testing.T) {
 	}
 }
 
-func TestFaultsAreToldAndPassed(t *testing.T) {
-	w := newWorld(t)
-	w.l.AddPublisher(witness{"a", &w.events})
-	w.commit("x", "y x -q end abort z", "begin begin end")
-	w.want("a @9 [x y z] from -1: [x y z] snapshot", "a leader -1 epoch 0")
-	want := []string{"offset 2: replay TOPIC_RECORD", "offset 3: replay REMOVE_TOPIC_RECORD", "offset 4: the end", "offset 5: the abort", "offset 8: a transaction begins"}
-	if len(w.faults) != len(want) {
-		t.Fatalf("faults: %q", w.faults)
-	}
-	for i, s := range want {
-		if !strings.Contains(w.faults[i], s) {
-			t.Errorf("%q does not tell %q", w.faults[i], s)
+// After a record that does not fit, the loader reports the fault and publishes no further image.
+func TestFaultStopsPublishing(t *testing.T) {
+	for records, want := range map[string]string{
+		"y x": "offset 2: replay TOPIC_RECORD", "y -q": "offset 2: replay REMOVE_TOPIC_RECORD", "y end": "offset 2: the end",
+		"y abort": "offset 2: the abort", "begin begin end": "offset 2: a transaction begins",
+	} {
+		w := newWorld(t)
+		w.l.AddPublisher(witness{"a", &w.events})
+		w.commit("x")
+		w.events = nil
+		w.commit(records, "z")
+		w.l.AddPublisher(witness{"b", &w.events})
+		w.want()
+		if len(w.faults) != 1 || !strings.Contains(w.faults[0], want) || w.l.Image().Provenance.Offset != 0 {
+			t.Errorf("%s: faults %q at image offset %d, want %q at 0", records, w.faults, w.l.Image().Provenance.Offset, want)
 		}
 	}
 }
