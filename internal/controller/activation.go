@@ -23,7 +23,8 @@ func (c *Controller) claim(epoch int32) {
 		},
 		appended: func(int64) {
 			c.periodic.activate()
-			c.askAboutLastLeader()
+			c.repairLeaders()
+			c.suspectLastLeader()
 		},
 		done: func(err error) {
 			if err != nil {
@@ -33,6 +34,19 @@ func (c *Controller) claim(epoch int32) {
 	})
 }
 
+// repairLeaders elects leaders for partitions that have none although an eligible replica is active.
+// A sliced operation that was cut short leaves such partitions (walk.go), and no heartbeat would
+// repair them, because their broker is already unfenced.
+func (c *Controller) repairLeaders() {
+	if c.claimEpoch < 0 || c.state.replication.leaderless.Get() == 0 {
+		return
+	}
+	appendWrite(c, "repairLeaders", 0, inSteps(func() (struct{}, *steps, error) {
+		leaderless := func(p *partition) bool { return !p.HasLeader() }
+		return struct{}{}, &steps{c.state.replication.walk(event("repairLeaders"), leaderless)}, nil
+	}), nil, func(struct{}, error) {}) // it fails only with the term, and the next one repeats it
+}
+
 // renounce ends this controller's term: the state goes back to what is committed, and those who wait learn that they do
 // not know what became of their request.
 func (c *Controller) renounce() {
@@ -40,7 +54,6 @@ func (c *Controller) renounce() {
 	c.claimEpoch = -1
 	c.nextOffset, c.lastAppended = -1, -1
 	c.tracker.Store(nil)
-	c.presences.clear()
 	c.periodic.deactivate()
 	c.state.cluster.deactivate()
 	c.state.registry.RevertTo(c.lastCommitted)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
@@ -26,10 +27,9 @@ type cluster struct {
 	// is busy, it neither leads nor joins an ISR if it is leaving, and nobody leads from directories that are failing.
 	busy, leaving map[int32]bool
 	failing       map[uuid.UUID]bool
-	// local is the incarnation of the broker in this process, zero if there is none.
-	local uuid.UUID
-	// superseded is, of each broker, the incarnation that last lost its session to a successor; of the active controller.
-	superseded map[int32]uuid.UUID
+	// liveness is kept by the active controller, from activeSince on (early_fencing.go).
+	liveness    map[int32]*liveness
+	activeSince time.Duration
 }
 
 func newCluster(log *slog.Logger, clusterID string, f *features, r *timeline.Registry) *cluster {
@@ -45,7 +45,6 @@ func newCluster(log *slog.Logger, clusterID string, f *features, r *timeline.Reg
 // activate starts to follow heartbeats: whoever is unfenced has a whole session to be heard of.
 func (c *cluster) activate(t *tracker) {
 	c.heartbeats = newHeartbeats(c.log, t)
-	c.superseded = map[int32]uuid.UUID{}
 	c.busy, c.leaving, c.failing = map[int32]bool{}, map[int32]bool{}, map[uuid.UUID]bool{}
 	for id, b := range c.brokers.All() {
 		c.heartbeats.register(id, b.fenced)
@@ -53,10 +52,11 @@ func (c *cluster) activate(t *tracker) {
 			t.touch(brokerEpoch{id, b.epoch})
 		}
 	}
+	c.liveness, c.activeSince = map[int32]*liveness{}, t.now()
 }
 
 func (c *cluster) deactivate() {
-	c.heartbeats, c.superseded = nil, nil
+	c.heartbeats, c.liveness = nil, nil
 	c.busy, c.leaving, c.failing = nil, nil, nil
 }
 
@@ -127,7 +127,8 @@ func (c *cluster) registerBroker(req *protocol.BrokerRegistrationRequest, epoch 
 	id := req.BrokerId
 	existing := c.broker(id)
 	sameIncarnation := existing != nil && existing.incarnation == req.IncarnationId
-	if existing != nil && !sameIncarnation && c.hasSession(existing) && !c.supersedes(existing, req) {
+	// Once the cleanup has begun, a late heartbeat of the previous incarnation must not abort it.
+	if existing != nil && !sameIncarnation && last.cleanup == nil && c.hasSession(existing) && !last.hasExited(existing) {
 		return Result[int64]{}, fail(kerr.DuplicateBrokerRegistration, "Another broker is registered with that broker id. If the "+
 			"broker was recently restarted this should self-resolve once the heartbeat manager expires the broker's session.")
 	}
@@ -194,31 +195,15 @@ type lastIncarnation struct {
 	detectClean bool // the request tells whether it stopped cleanly
 	cleanup     step // nil: not begun
 	records     int
+	exited      uuid.UUID // the incarnation that is known to have exited (successor.go), or zero
+}
+
+func (l *lastIncarnation) hasExited(b *broker) bool {
+	return l.exited != uuid.Zero && l.exited == b.incarnation
 }
 
 func (c *cluster) hasSession(b *broker) bool {
 	return c.heartbeats.tracker.hasSession(brokerEpoch{b.id, b.epoch})
-}
-
-// supersedes reports whether a new incarnation shows that the last one is gone, so that nobody waits until its session is over:
-//
-//   - A broker holds the locks of its log directories from before it registers until its process ends, Kafka's as well as ours. Who
-//     registers with every directory of the last incarnation has their locks now, so that process has ended. One that is frozen or cut off
-//     keeps its locks, and its successor does not even start.
-//   - A registration that is as good as a new session is dangerous only if it comes late: of an incarnation that died while its request
-//     was under way, and that another one has followed since. It then takes the place of a broker that is alive, which is no more than
-//     fencing it: what the partitions need happens with the registration (brokerShutdown), and requests with the epoch of before are refused. The
-//     broker sees whom it lost its place to and registers again, at once: the dead one has no session.
-//   - Two processes with copies of one directory would depose one another for ever. Who was deposed has to wait for the end of a
-//     session, like any broker with Kafka.
-func (c *cluster) supersedes(last *broker, req *protocol.BrokerRegistrationRequest) bool {
-	if c.superseded[last.id] == req.IncarnationId {
-		return false
-	}
-	if c.local != uuid.Zero && c.local == req.IncarnationId {
-		return true // of this very process, which has the locks also if the registrations are too old to name directories
-	}
-	return len(last.dirs) > 0 && !slices.ContainsFunc(last.dirs, func(dir uuid.UUID) bool { return !slices.Contains(req.LogDirs, dir) })
 }
 
 func (c *cluster) checkDirs(id int32, dirs []uuid.UUID) error {
@@ -322,7 +307,6 @@ func (c *cluster) replayRegisterBroker(r *metadata.RegisterBrokerRecord, offset 
 	if c.heartbeats != nil {
 		if prev != nil {
 			if prev.incarnation != b.incarnation && c.hasSession(prev) {
-				c.superseded[id] = prev.incarnation
 				c.heartbeats.tracker.forget(brokerEpoch{id, prev.epoch})
 			}
 			c.heartbeats.remove(id)
@@ -348,6 +332,7 @@ func (c *cluster) replayUnregisterBroker(r *metadata.UnregisterBrokerRecord) err
 	c.registered.Delete(r.BrokerId)
 	if c.heartbeats != nil {
 		c.heartbeats.remove(r.BrokerId)
+		delete(c.liveness, r.BrokerId)
 	}
 	if err := c.updateDirs(r.BrokerId, b.dirs, nil); err != nil {
 		return err

@@ -33,7 +33,9 @@ type Config struct {
 	ACLs   bool // authorizer.class.name is set: there are ACLs
 	Tokens TokenSettings
 
-	stepChanges int // how many changes one event of a longer work makes; 0: as the constant. Tests make it small
+	// SliceChanges is how many partition changes one event of a sliced operation makes; 0 means
+	// the default. Tests and the simulator make it tiny, so that faults interrupt such operations.
+	SliceChanges int
 }
 
 // FromNode takes a controller's settings from a node's configuration.

@@ -53,8 +53,7 @@ type Controller struct {
 
 	// tracker is nil unless active. Heartbeats touch it before they get on the queue.
 	tracker atomic.Pointer[tracker]
-	// presences is how brokers have shown themselves to the active controller; lastLeader who was it before this one, -1 if that is not known.
-	presences  presences
+	// lastLeader is the active controller before this one, -1 if that is not known.
 	lastLeader int32
 }
 

@@ -9,20 +9,31 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // BrokerRegistration is key 62, versions 0–4. v2: log directories (KIP-858). v3: the epoch before a clean stop (KIP-966).
 // v4: features whose lowest level is 0.
-// Path: cluster.go registerBroker, which cleans up behind the last incarnation → RegisterBrokerRecord → stable → epoch.
+// Path: successor.go → cluster.go registerBroker, which cleans up behind the last incarnation → RegisterBrokerRecord → stable → epoch.
 // Errors: 104 other cluster, 101 the id is in use by one who may be alive, 119 directories or no metadata.version, 35 features, 41.
 func (c *Controller) BrokerRegistration(ctx *rpc.Context, req *protocol.BrokerRegistrationRequest, respond func(*protocol.BrokerRegistrationResponse)) {
-	last := &lastIncarnation{detectClean: ctx.APIVersion >= 3}
+	c.post("checkPredecessor", func() {
+		c.checkPredecessor(ctx, req, func(exited uuid.UUID) {
+			c.registerBroker(req, &lastIncarnation{detectClean: ctx.APIVersion >= 3, exited: exited}, respond)
+		})
+	})
+}
+
+func (c *Controller) registerBroker(req *protocol.BrokerRegistrationRequest, last *lastIncarnation, respond func(*protocol.BrokerRegistrationResponse)) {
 	appendWrite(c, "registerBroker", 0, func() (Result[int64], error) {
 		return c.state.cluster.registerBroker(req, c.nextOffset, c.quorum.KRaftVersion(), last, c.state.replication.brokerShutdown)
 	}, nil, func(epoch int64, err error) {
 		resp := protocol.NewBrokerRegistrationResponse()
 		if err != nil {
 			resp.ErrorCode, _ = codeAndMessage(err)
+			if last.cleanup != nil {
+				c.repairLeaders()
+			}
 		} else {
 			resp.BrokerEpoch = epoch
 		}
@@ -50,8 +61,8 @@ func (c *Controller) BrokerHeartbeat(ctx *rpc.Context, req *protocol.BrokerHeart
 		if err != nil {
 			resp = protocol.NewBrokerHeartbeatResponse()
 			resp.ErrorCode, _ = codeAndMessage(err)
-		} else if !resp.IsFenced {
-			c.noticePresence(ctx, brokerEpoch{req.BrokerId, req.BrokerEpoch})
+		} else {
+			c.trackHeartbeat(ctx, brokerEpoch{req.BrokerId, req.BrokerEpoch})
 		}
 		respond(resp)
 	})

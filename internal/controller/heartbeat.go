@@ -213,16 +213,11 @@ func (t *tracker) hasSession(b brokerEpoch) bool {
 	return ok && at+t.session >= t.now()
 }
 
-// end lets a session be over, unless the broker was heard of since. It reports whether it was not over before.
-func (t *tracker) end(b brokerEpoch, since time.Duration) bool {
+// heardAfter reports whether a heartbeat has arrived after a time, even one that is still queued.
+func (t *tracker) heardAfter(b brokerEpoch, since time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	at, ok := t.heard[b]
-	if !ok || at > since || at+t.session < t.now() {
-		return false
-	}
-	t.heard[b] = t.now() - t.session - 1
-	return true
+	return t.heard[b] > since
 }
 
 // takeExpired forgets one broker whose session is over, the longest silent first, and returns it. Those in busy have time.

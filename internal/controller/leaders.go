@@ -305,6 +305,11 @@ func (m *replication) heartbeat(req *protocol.BrokerHeartbeatRequest) (*protocol
 // true if there may be more.
 func (m *replication) fenceOneStale() (work *steps, again bool) {
 	beats := m.cluster.heartbeats
+	if b := m.cluster.nextExited(); b != nil {
+		m.log.Info("Fencing broker early because its heartbeat connection closed and its listeners refuse connections", "broker", b.id, "brokerEpoch", b.epoch)
+		beats.fence(b.id)
+		return m.cluster.about(b.id, true, m.brokerFenced(b.id)...), true
+	}
 	stale, ok := beats.tracker.takeExpired(m.cluster.busy)
 	if !ok {
 		return nil, false
@@ -318,6 +323,8 @@ func (m *replication) fenceOneStale() (work *steps, again bool) {
 	case b.epoch != stale.epoch:
 		m.log.Info("Removing heartbeat tracker entry for broker at previous epoch.", "broker", stale.id, "brokerEpoch", stale.epoch, "currentEpoch", b.epoch)
 		return nil, true
+	case b.fenced && m.cluster.livenessOf(stale).exited:
+		return nil, true // it was fenced early
 	}
 	m.log.Info(fmt.Sprintf("Fencing broker %d at epoch %d because its session has timed out.", stale.id, stale.epoch))
 	beats.fence(stale.id)

@@ -44,7 +44,7 @@ func newRandomHistory(t testing.TB, seed uint64) *randomHistory {
 	}
 	cfg.ACLs, cfg.Tokens.Secret = true, "hush"
 	if h.crowded = seed%2 == 1; h.crowded {
-		cfg.stepChanges = 1 + int(seed%3)
+		cfg.SliceChanges = 1 + int(seed%3)
 	}
 	h.open(t, cfg)
 	h.env.rng = rand.New(rand.NewPCG(seed, 4))

@@ -10,8 +10,8 @@ import (
 )
 
 // An event may touch every partition there is: a broker with 200,000 replicas falls silent. It is worked off in steps. Each is an event
-// of its own behind those that wait, and leaves a ledger that is whole: should this controller lose its leadership in between, the next
-// one finds a broker that is still unfenced and has fewer partitions, and fences it itself. Small clusters see one step, and one batch.
+// of its own behind those that wait. If this controller loses its leadership in between, the next one restores the missing leaders
+// (repairLeaders), and the broker's next request or its silence starts the operation again. Small clusters see one step, and one batch.
 const (
 	// stepChanges is how many changes a step makes: at some 5 us each, with what raft does for them, that is a hundredth of a second.
 	stepChanges = 1000

@@ -13,7 +13,7 @@ import (
 // crowd is a cluster whose brokers 0, 1 and 2 have all of so many partitions.
 func crowd(t testing.TB, partitions int) *worldBase {
 	w := loaded(t, 3, 0)
-	w.c.cfg.stepChanges = 100
+	w.c.cfg.SliceChanges = 100
 	w.c.state.replication.stepChanges = 100
 	w.create(t, &protocol.CreateTopicsRequest{Topics: []createTopic{{Name: "many", NumPartitions: int32(partitions), ReplicationFactor: 3}}})
 	w.settle(t)
@@ -122,6 +122,7 @@ func TestRegistrationWaits(t *testing.T) {
 	req := protocol.NewBrokerRegistrationRequest()
 	req.BrokerId, req.ClusterId, req.IncarnationId = 1, testClusterID, incarnation("next")
 	req.LogDirs, req.Features = dirs([]string{"d1"}), allFeatures()
+	req.PreviousBrokerEpoch = w.c.state.cluster.broker(1).epoch
 	epoch := int64(-1)
 	w.c.BrokerRegistration(&rpcContext, req, func(r *protocol.BrokerRegistrationResponse) { epoch = r.BrokerEpoch })
 	w.settle(t)

@@ -19,7 +19,7 @@ func (r *clusterRun) leaderOf(partition int32) (m *Member, epoch int32) {
 	return m, epoch
 }
 
-// When the process of a broker is gone its machine says so: others lead at once, not when the session of three seconds is over.
+// When the process of a broker is gone its machine says so: others lead after the grace period of 500 ms, not when the session of three seconds is over.
 func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
 		r, err := newClusterRun(seed, 1, 3)
@@ -30,9 +30,9 @@ func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
 		dead, _ := r.leaderOf(0)
 		dead.running = false
 		dead.machine.Kill()
-		if !r.RunUntil(100*time.Millisecond, func() bool { m, _ := r.leaderOf(0); return m != dead }) {
+		if !r.RunUntil(700*time.Millisecond, func() bool { m, _ := r.leaderOf(0); return m != dead }) {
 			r.Report(t.Output(), 50)
-			t.Fatalf("seed %d: %s was killed, and still leads 100 ms later", seed, dead.name)
+			t.Fatalf("seed %d: %s was killed, and still leads 700 ms later", seed, dead.name)
 		}
 		r.RunFor(time.Second)
 		r.Restart(dead)
@@ -44,7 +44,7 @@ func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
 
 // A machine with much to do may need longer than that to close the ports of a dead process. They are asked until they refuse.
 func TestADeadLeaderWhosePortsStayForAWhile(t *testing.T) {
-	const ports = 2500 * time.Millisecond
+	const ports = 2000 * time.Millisecond
 	for seed := uint64(1); seed <= 10; seed++ {
 		r, err := newClusterRunIn(seed, envsim.Options{KillTakes: ports}, 1, 3)
 		if err != nil {

@@ -41,7 +41,7 @@ func TestOrderlyRestartsHoldNobodyUp(t *testing.T) {
 	}
 }
 
-// A broker that was killed and comes back has its folders, so its former life is over: it takes part again long before that life's session has
+// A broker that was killed and comes back has its directories and ports, so its former life is over: it takes part again long before that life's session has
 // run out, which is three seconds here.
 func TestKilledBrokersAreBackAtOnce(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
