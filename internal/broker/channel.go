@@ -30,11 +30,17 @@ type ChannelOptions struct {
 	ClientID string
 	// Timeout is how long a request may wait for a controller and for its answer together.
 	Timeout time.Duration
+	// AttemptTimeout, if set, is how long a request waits on one connection before the channel
+	// retries it on a new one. It suits only requests that are safe to repeat.
+	AttemptTimeout time.Duration
+	Dialer         rpc.Dialer
+	// OnDisconnect, if set, runs when the connection breaks or another controller becomes active.
+	OnDisconnect func()
 	// Local carries out a request if this node is a controller; it reports false for an API that controllers do not have.
 	// nil: this node is no controller.
 	Local func(ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) bool
-	// Address is where a controller listens, host:port. Any goroutine.
-	Address func(id int32) (string, bool)
+	// Address is where a controller listens, host:port, or "" if that is unknown. Any goroutine.
+	Address func(id int32) string
 }
 
 // ControllerChannel is the Channel of a node: it calls the controller inside the process, or one elsewhere by connection. Requests that
@@ -124,12 +130,8 @@ func (c *ControllerChannel) try(r *errand) {
 		}
 	default:
 		if c.client == nil {
-			addr, ok := c.Address(c.leader.LeaderID)
-			if !ok {
-				c.wait(r)
-				return
-			}
-			c.client = rpc.NewClient(c.env, addr, c.ClientID)
+			id := c.leader.LeaderID
+			c.client = c.Dialer.NewClient(c.env, rpc.Peer{ClientID: c.ClientID, Address: func() string { return c.Address(id) }, OnDisconnect: c.OnDisconnect})
 		}
 		c.send(r, answer)
 	}
@@ -138,6 +140,8 @@ func (c *ControllerChannel) try(r *errand) {
 func (c *ControllerChannel) answered(r *errand, attempt int, resp protocol.Response, err error) {
 	switch {
 	case r.done == nil || attempt != r.attempt:
+	case errors.Is(err, rpc.ErrUnsupportedVersion), errors.Is(err, errEnvelope):
+		c.finish(r, nil, err)
 	case (err != nil || NotController(resp)) && r.asked != c.leader:
 		c.try(r) // there is another one by now
 	case err != nil || NotController(resp):
@@ -176,8 +180,11 @@ func (c *ControllerChannel) disconnect() {
 // HandleLeaderChange learns who the active controller is.
 func (c *ControllerChannel) HandleLeaderChange(l raft.LeaderAndEpoch) {
 	c.queue.Post("leader change", func() {
-		if l.LeaderID != c.leader.LeaderID {
+		if l != c.leader { // in a new epoch the same id may be a new process, at a new address
 			c.disconnect()
+			if c.OnDisconnect != nil && l.LeaderID != raft.NoNode {
+				c.OnDisconnect()
+			}
 		}
 		c.leader = l
 		c.retry()

@@ -19,7 +19,7 @@ func TestRequestFollowsTheController(t *testing.T) {
 	carriedOut, answered := time.Duration(0), false
 	c := NewControllerChannel(n, "channel", ChannelOptions{
 		NodeID: 1, Timeout: time.Minute,
-		Address: func(int32) (string, bool) { return "n2:9093", true },
+		Address: func(int32) string { return "n2:9093" },
 		Local: func(_ *rpc.Context, _ protocol.Request, respond func(protocol.Response)) bool {
 			carriedOut = w.Now()
 			respond(protocol.NewCreateTopicsResponse())

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/controller"
@@ -13,7 +14,13 @@ import (
 // Where the controller does not answer in time, neither do we know what became of the request: 7.
 func (b *Broker) Forward(ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) {
 	b.ctrl.Send(ctx, req, ctx.APIVersion, func(resp protocol.Response, err error) {
-		if err != nil {
+		switch {
+		case errors.Is(err, rpc.ErrUnsupportedVersion), errors.Is(err, kerr.UnsupportedVersion):
+			resp = errorResponse(req, kerr.UnsupportedVersion)
+		case errors.Is(err, errEnvelope):
+			b.env.Logger().Warn("The controller refused a forwarded request", "err", err)
+			resp = errorResponse(req, kerr.UnknownServerError)
+		case err != nil:
 			resp = errorResponse(req, kerr.RequestTimedOut)
 		}
 		respond(resp)

@@ -88,8 +88,9 @@ type lifecycle struct {
 	caughtUp    func()
 	onFault     func(error)
 
-	epoch     atomic.Int64
-	published atomic.Int32 // = state, for other goroutines
+	epoch      atomic.Int64
+	firstEpoch atomic.Int64 // of this incarnation's first registration
+	published  atomic.Int32 // = state, for other goroutines
 	// heard is when the controller last answered a heartbeat (env's monotonic clock), fenced what it said then.
 	heard  atomic.Int64
 	fenced atomic.Bool
@@ -185,6 +186,17 @@ func (l *lifecycle) setReady() {
 	l.queue.Post("ready to unfence", func() {
 		l.ready = true
 		l.schedule(0)
+	})
+}
+
+// HeartbeatNow sends the next heartbeat at once. After a lost connection or a controller failover,
+// it shows the active controller that this incarnation is alive. Any goroutine.
+func (b *Broker) HeartbeatNow() {
+	l := b.lifecycle
+	l.queue.Post("heartbeat now", func() {
+		if l.registered && !l.inFlight {
+			l.schedule(0)
+		}
 	})
 }
 
@@ -315,6 +327,9 @@ func (l *lifecycle) retry() {
 	if l.failures < 16 {
 		d = min(d, minBackOff<<l.failures)
 	}
+	if l.registered {
+		d = min(d, l.heartbeat) // a longer backoff could cost the session at the next controller
+	}
 	l.failures++
 	l.immediate = false // never at once after a failure
 	l.schedule(d)
@@ -368,6 +383,9 @@ func (l *lifecycle) sendRegistration() {
 			l.log("Unable to register broker %d because the controller returned error %v", l.id, kerr.FromCode(r.ErrorCode))
 			l.retry()
 		default:
+			if !l.everBefore {
+				l.firstEpoch.Store(r.BrokerEpoch)
+			}
 			l.failures, l.registered, l.everBefore = 0, true, true
 			l.epoch.Store(r.BrokerEpoch)
 			l.log("Successfully registered broker %d with broker epoch %d", l.id, r.BrokerEpoch)
@@ -407,7 +425,7 @@ func (l *lifecycle) sendHeartbeat() {
 				l.registered = false // unregistered behind our back, or a controller that has lost us
 			case r.ErrorCode == kerr.StaleBrokerEpoch.Code && as != uuid.Zero && as != l.incarnation:
 				l.log("Broker %d is registered as incarnation %s, not as this one. Registering again.", l.id, as)
-				l.registered = false // a late registration of an incarnation before us, see the controller's supersedes
+				l.registered = false // a late registration of an incarnation before us
 			}
 			l.retry()
 		default:

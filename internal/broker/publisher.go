@@ -16,6 +16,7 @@ type publisher struct {
 	b         *Broker
 	published func() // after the first update
 	seen      bool
+	replaced  bool // see checkIncarnation
 }
 
 // Name is the publisher's name.
@@ -27,6 +28,14 @@ func (p *publisher) OnControllerChange(raft.LeaderAndEpoch) {}
 // OnMetadataUpdate acts on a new image.
 func (p *publisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
 	b := p.b
+	if p.replaced {
+		return
+	}
+	if err := b.lifecycle.checkIncarnation(img); err != nil {
+		p.replaced = true
+		b.lifecycle.onFault(err)
+		return
+	}
 	b.img.Store(img)
 	if !p.seen {
 		b.env.Logger().Info(fmt.Sprintf("Publishing initial metadata at offset OffsetAndEpoch[offset=%d, epoch=%d] with metadata.version %s.",

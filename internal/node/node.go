@@ -30,6 +30,8 @@ type Options struct {
 	// OnFault is told, once or more, why the node cannot go on: a disk that failed, a state that cannot be. What the
 	// node acknowledged is safe, but it must not answer any more; the process should end. Any goroutine.
 	OnFault func(error)
+	// SliceChanges is controller.Config.SliceChanges; only the simulator sets it.
+	SliceChanges int
 }
 
 // Node is one process of a cluster.
@@ -38,6 +40,8 @@ type Node struct {
 	cfg      *config.Node
 	hostname string
 	onFault  func(error)
+
+	sliceChanges int
 
 	incarnation uuid.UUID // of the broker
 	ensemble    *format.Ensemble
@@ -65,7 +69,7 @@ type Node struct {
 // Errors: folders that are not formatted, or of another node or cluster; folders in use by another process; ports in
 // use; settings that cannot be served. Nothing was written then but the lock files.
 func Open(o Options) (*Node, error) {
-	n := &Node{env: o.Env, cfg: o.Config, hostname: o.Hostname, onFault: o.OnFault, addresses: map[string]string{}}
+	n := &Node{env: o.Env, cfg: o.Config, hostname: o.Hostname, onFault: o.OnFault, sliceChanges: o.SliceChanges, addresses: map[string]string{}}
 	if n.onFault == nil {
 		n.onFault = func(err error) { panic(fmt.Sprintf("node: %v", err)) }
 	}
@@ -97,7 +101,7 @@ func (n *Node) open() error {
 		n.env.Logger().Info(fmt.Sprintf("Awaiting socket connections on %s.", n.addresses[l.Name]), "listener", l.Name)
 	}
 	cfg := raft.ConfigFrom(n.cfg, n.ensemble.ClusterID, n.ensemble.MetadataID())
-	cfg.OnFault = n.onFault
+	cfg.OnFault, cfg.Dialer = n.onFault, n.controllerDialer()
 	if cfg.Voter {
 		cfg.Listeners = nil
 		for _, e := range n.controllerEndpoints() {

@@ -27,11 +27,12 @@ func (n *Node) wire() {
 		if n.cfg.HasRole(config.RoleBroker) {
 			c.LocalBroker = n.incarnation
 		}
+		c.SliceChanges = n.sliceChanges
 		n.ctrl = controller.New(n.env, c, n.quorum)
 		n.quorum.Register(n.ctrl)
 	}
 	n.loader = image.NewLoader(n.env, n.quorum, image.LoaderOptions{OnFault: func(err error) {
-		n.env.Logger().Error("Encountered metadata loading fault", "err", err)
+		n.onFault(fmt.Errorf("Encountered metadata loading fault: %w", err))
 	}})
 	n.quorum.Register(n.loader)
 	n.loader.AddPublisher(image.NewSnapshotGenerator(n.env, n.cfg.Long("metadata.log.max.record.bytes.between.snapshots"),
@@ -49,6 +50,7 @@ func (n *Node) wire() {
 
 func (n *Node) wireBroker() {
 	replicas := replica.FromNode(n.cfg)
+	replicas.Fetch.Dialer = n.brokerDialer()
 	replicas.Assign = func(topic uuid.UUID, partition int32, dir uuid.UUID, accepted func()) {
 		n.broker.AssignDirectory(topic, partition, dir, accepted)
 	}
@@ -61,7 +63,7 @@ func (n *Node) wireBroker() {
 	n.broker = broker.New(broker.Deps{
 		Env: n.env, Config: n.cfg, ClusterID: n.ensemble.ClusterID, IncarnationID: n.incarnation, LogDirs: n.logs.DirectoryIDs(), CordonedLogDirs: n.logs.CordonedIDs(),
 		Advertised: n.advertised(), PreviousEpoch: n.logs.PreviousEpoch(),
-		Lifecycle:      n.channel("heartbeat", n.millis("broker.session.timeout.ms")),
+		Lifecycle:      n.heartbeatChannel(),
 		Controller:     n.channel("forwarding", n.millis("controller.socket.timeout.ms")),
 		MetadataOffset: func() int64 { return n.loader.Image().Provenance.Offset },
 		Replicas:       &partitions{Manager: n.replicas, logs: n.logs, cfg: n.cfg, log: n.env.Logger(), cordon: func(ids []uuid.UUID) { n.broker.CordonDirectories(ids) }}, Data: n.replicas, Groups: n.groups,
@@ -74,7 +76,19 @@ func (n *Node) brokerEpoch() int64 { return n.broker.Epoch() }
 
 // channel is a way to the active controller.
 func (n *Node) channel(name string, timeout time.Duration) *broker.ControllerChannel {
-	o := broker.ChannelOptions{NodeID: n.cfg.NodeID, ClientID: strconv.Itoa(int(n.cfg.NodeID)), Timeout: timeout, Address: n.controllerAddress}
+	return n.channelWith(name, broker.ChannelOptions{Timeout: timeout})
+}
+
+// heartbeatChannel replaces a silent or broken connection before the broker's session expires.
+func (n *Node) heartbeatChannel() *broker.ControllerChannel {
+	return n.channelWith("heartbeat", broker.ChannelOptions{
+		Timeout: n.millis("broker.session.timeout.ms"), AttemptTimeout: n.heartbeatTimeout(), OnDisconnect: func() { n.broker.HeartbeatNow() },
+	})
+}
+
+func (n *Node) channelWith(name string, o broker.ChannelOptions) *broker.ControllerChannel {
+	o.NodeID, o.ClientID = n.cfg.NodeID, strconv.Itoa(int(n.cfg.NodeID))
+	o.Address, o.Dialer = n.quorum.ControllerAddress, n.controllerDialer()
 	if n.ctrl != nil {
 		o.Local = broker.LocalController(n.ctrl, n.quorum)
 	}
@@ -82,14 +96,6 @@ func (n *Node) channel(name string, timeout time.Duration) *broker.ControllerCha
 	n.quorum.Register(c)
 	n.channels = append(n.channels, c)
 	return c
-}
-
-func (n *Node) controllerAddress(id int32) (string, bool) {
-	if len(n.cfg.ControllerListeners) == 0 {
-		return "", false
-	}
-	e, ok := n.quorum.ControllerEndpoint(id, n.cfg.ControllerListeners[0])
-	return config.HostPort{Host: e.Host, Port: int(e.Port)}.String(), ok
 }
 
 func (n *Node) createSnapshot(id raft.SnapshotID, lastAppendTime int64) (image.SnapshotWriter, error) {
@@ -148,5 +154,6 @@ func (p *partitions) ConfigsChanged(topics []string, img *image.Image) {
 	if now := p.logs.CordonedIDs(); !slices.Equal(now, before) {
 		p.cordon(now)
 	}
+	p.SetFetchers(replica.Layers(p.cfg, img).Effective().Int("num.replica.fetchers"))
 	p.Manager.ConfigsChanged(topics, img)
 }

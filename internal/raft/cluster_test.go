@@ -26,6 +26,8 @@ type cluster struct {
 	tune func(*Config)
 	// onDisk puts the log on the simulated disk; else it is in memory and loses at a crash what was not synced.
 	onDisk bool
+	// noHandshake keeps the timing of golden traces independent of the connection handshake.
+	noHandshake bool
 	// sent and answered see what goes over the wire; may be nil.
 	sent     func(from *peer, to destination, req protocol.Request)
 	answered func(from *peer, to destination, req protocol.Request, resp protocol.Response, err error)
@@ -50,6 +52,8 @@ type peer struct {
 	fault   error   // that this life ended with
 	badDisk bool    // it has given errors
 	leaving bool    // this life was asked to shut down
+
+	maxVersions map[int16]int16 // by API key, for a peer that acts as an older release
 }
 
 func directoryOf(id int32) uuid.UUID { return uuid.UUID{0: byte(id), 15: 1} }
@@ -150,7 +154,11 @@ func (p *peer) start() {
 			p.broken("open", err)
 			return
 		}
-		q.net = &watchedTransport{newRPCTransport(node, p.id), p}
+		net := newRPCTransport(node, cfg.Dialer, p.id)
+		if p.c.noHandshake {
+			net.newClient = func(address string) *rpc.Client { return rpc.NewClient(node, address, p.name) }
+		}
+		q.net = &watchedTransport{net, p}
 		if _, err := node.Net().Listen(fmt.Sprintf(":%d", p.port()), env.ListenOptions{MaxMessage: 64 << 20}, func(env.Conn) env.Handler { return &serverSide{p: p, q: q} }); err != nil {
 			p.c.fail("%s: listen: %v", p.name, err)
 			return
@@ -273,6 +281,9 @@ func (s *serverSide) Message(conn env.Conn, b *env.Buffer) {
 		s.p.c.fail("%s: request: %v", s.p.name, err)
 		return
 	}
+	if limit, old := s.p.maxVersions[key]; old && version > limit {
+		s.p.c.fail("%s: %T came in version %d", s.p.name, req, version)
+	}
 	slot := new([]byte)
 	s.slots = append(s.slots, slot)
 	answer := func(resp protocol.Response) {
@@ -309,8 +320,14 @@ func (s *serverSide) Message(conn env.Conn, b *env.Buffer) {
 		s.q.UpdateRaftVoter(ctx, req, func(r *protocol.UpdateRaftVoterResponse) { answer(r) })
 	case *protocol.ApiVersionsRequest:
 		r := protocol.NewApiVersionsResponse()
-		if s.p.voter { // brokers only know requests of brokers
-			r.ApiKeys = []protocol.ApiVersionsResponseApiVersion{{ApiKey: protocol.KeyVote, MaxVersion: 2}}
+		for _, api := range protocol.APIs {
+			served := protocol.ApiVersionsResponseApiVersion{ApiKey: api.Key, MaxVersion: api.Max}
+			if version, old := s.p.maxVersions[api.Key]; old {
+				served.MaxVersion = version
+			}
+			if api.Name != "" && (s.p.voter || api.Key != protocol.KeyVote) { // brokers take no votes
+				r.ApiKeys = append(r.ApiKeys, served)
+			}
 		}
 		if s.p.c.features != nil {
 			r.SupportedFeatures = s.p.c.features(s.p)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -28,6 +29,8 @@ type Config struct {
 	Listeners []Endpoint
 	// ListenerName is the first of controller.listener.names: what nodes dial.
 	ListenerName string
+	// Dialer has the settings for connections to other controllers.
+	Dialer rpc.Dialer
 
 	ElectionTimeout    time.Duration // controller.quorum.election.timeout.ms; drawn between one and two of it
 	ElectionBackoffMax time.Duration // controller.quorum.election.backoff.max.ms

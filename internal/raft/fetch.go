@@ -110,7 +110,7 @@ func (q *Quorum) tryFetch(ev fetchRequest, p *protocol.FetchRequestFetchPartitio
 	}
 	something := p.HighWatermark < out.HighWatermark
 	if p.FetchOffset < l.durable {
-		region, err := q.disk.Read(p.FetchOffset, q.fetchBytes(ev.req, p))
+		region, err := q.disk.Read(p.FetchOffset, fetchBytes(ev.req))
 		if err != nil {
 			q.log.Error("read metadata log for a fetch", "offset", p.FetchOffset, "err", err)
 			return q.fetchReply(ev, kerr.UnknownServerError.Code), true
@@ -126,8 +126,9 @@ func (q *Quorum) tryFetch(ev fetchRequest, p *protocol.FetchRequestFetchPartitio
 	return reply, something
 }
 
-func (q *Quorum) fetchBytes(req *protocol.FetchRequest, p *protocol.FetchRequestFetchPartition) int {
-	return int(max(min(req.MaxBytes, p.PartitionMaxBytes, int32(DefaultMaxBatchBytes)), 1))
+// fetchBytes bounds the records in a response. PartitionMaxBytes plays no part: Kafka's nodes leave it 0.
+func fetchBytes(req *protocol.FetchRequest) int {
+	return int(max(min(req.MaxBytes, int32(DefaultMaxBatchBytes)), 1))
 }
 
 // checkLeaderRequest is what requests to the leader have in common.

@@ -159,7 +159,7 @@ func (q *Quorum) discover(d *discovery) {
 // discoveryFailed asks the next one after a while that doubles each time that all were asked.
 func (q *Quorum) discoveryFailed(d *discovery, to destination, err error) {
 	d.failures++
-	q.tellOfFetch(to, err, d.failures)
+	q.tellOfFetch(to, err)
 	q.after(q.retryBackoff(1+(d.failures-1)/len(q.cfg.Bootstrap)), askAgain{q.generation})
 }
 
@@ -314,7 +314,7 @@ func (q *Quorum) onFetchResponse(ev fetchResponse) {
 		q.discoveryFailed(search, ev.to, err)
 	} else if f, ok := q.state.(*follower); ok {
 		q.fetchFailed(f, ev.to, err)
-		q.tellOfFetch(ev.to, err, f.failures)
+		q.tellOfFetch(ev.to, err)
 	}
 }
 

@@ -64,6 +64,7 @@ type Quorum struct {
 // view is what other goroutines may see of the state, as of the last event.
 type view struct {
 	leader        LeaderAndEpoch
+	leaderAddress string
 	highWatermark int64
 	endOffset     int64
 	level         int16
@@ -82,7 +83,7 @@ func Open(e env.Env, cfg Config) (*Quorum, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open metadata log: %w", err), segments.Close())
 	}
-	q.net = newRPCTransport(e, cfg.NodeID)
+	q.net = newRPCTransport(e, cfg.Dialer, cfg.NodeID)
 	return q, nil
 }
 
@@ -383,6 +384,7 @@ func (q *Quorum) publish() {
 		endOffset:     q.disk.EndOffset(),
 		level:         level,
 		voters:        voters,
+		leaderAddress: q.leaderAddress(),
 	}
 	if l, ok := q.state.(*leader); ok {
 		v.endOffset = l.durable
@@ -423,15 +425,6 @@ func (q *Quorum) Voters() *VoterSet { return q.view.Load().voters }
 
 // KRaftVersion is the level of kraft.version. Any goroutine.
 func (q *Quorum) KRaftVersion() int16 { return q.view.Load().level }
-
-// ControllerEndpoint is where a voter listens, by the name of a listener. Any goroutine.
-func (q *Quorum) ControllerEndpoint(id int32, listener string) (Endpoint, bool) {
-	v := q.Voters().Get(id)
-	if v == nil {
-		return Endpoint{}, false
-	}
-	return v.endpoint(listener)
-}
 
 // LatestSnapshot is the newest snapshot on disk. Any goroutine.
 func (q *Quorum) LatestSnapshot() (SnapshotID, bool) { return q.disk.latestSnapshot() }

@@ -215,7 +215,7 @@ func (w *trace) newDisk(p *peer) {
 func (w *trace) quorum() {
 	w.states, w.heard, w.value = map[int32]string{}, map[int32]*traceListener{}, 0
 	world := sim.NewWorld(uint64(w.int("seed", 1)), sim.Options{})
-	w.cluster = &cluster{world: world, kraft: int16(w.int("kraft", 1)), fail: func(format string, args ...any) {
+	w.cluster = &cluster{noHandshake: true, world: world, kraft: int16(w.int("kraft", 1)), fail: func(format string, args ...any) {
 		world.Report(w.t.Output(), 50)
 		w.d.Fatalf(w.t, format, args...)
 	}}

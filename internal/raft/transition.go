@@ -47,7 +47,7 @@ func (q *Quorum) leave(next state) {
 	switch s := q.state.(type) {
 	case *leader:
 		q.prepare.close()
-		q.tail = nil
+		q.tail, q.told = nil, trouble{}
 		q.endChange(s, kerr.NotLeaderOrFollower, "")
 		q.wakeFetches(true)
 	case *follower:

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -26,22 +27,24 @@ type transport interface {
 
 // rpcTransport has one connection to each address.
 type rpcTransport struct {
-	env      env.Env
-	clientID string
+	newClient func(address string) *rpc.Client
 
 	mu      sync.Mutex
 	clients map[string]*rpc.Client
 }
 
-func newRPCTransport(e env.Env, nodeID int32) *rpcTransport {
-	return &rpcTransport{env: e, clientID: "raft-client-" + strconv.Itoa(int(nodeID)), clients: map[string]*rpc.Client{}}
+func newRPCTransport(e env.Env, dialer rpc.Dialer, nodeID int32) *rpcTransport {
+	clientID := "raft-client-" + strconv.Itoa(int(nodeID))
+	return &rpcTransport{clients: map[string]*rpc.Client{}, newClient: func(address string) *rpc.Client {
+		return dialer.NewClient(e, rpc.Peer{ClientID: clientID, Address: rpc.At(address)})
+	}}
 }
 
 func (t *rpcTransport) send(to destination, req protocol.Request, version int16, timeout time.Duration, done func(protocol.Response, error)) {
 	t.mu.Lock()
 	c := t.clients[to.address]
 	if c == nil {
-		c = rpc.NewClient(t.env, to.address, t.clientID)
+		c = t.newClient(to.address)
 		t.clients[to.address] = c
 	}
 	t.mu.Unlock()
@@ -72,4 +75,29 @@ func (q *Quorum) send(to destination, req protocol.Request, version int16, answe
 	q.net.send(to, req, version, q.cfg.RequestTimeout, func(resp protocol.Response, err error) {
 		q.post(answer(resp, err))
 	})
+}
+
+// leaderAddress is where this node fetches from the leader, or "" if it follows none.
+func (q *Quorum) leaderAddress() string {
+	f, ok := q.state.(*follower)
+	if !ok {
+		return ""
+	}
+	to, _ := q.destination(q.election.LeaderID, q.leaderEndpoints)
+	return cmp.Or(f.via, to.address)
+}
+
+// ControllerAddress is a controller's host:port, or "" if it is unknown. For the leader it is the
+// address that this node fetches from, which may be newer than the voter set's. Any goroutine.
+func (q *Quorum) ControllerAddress(id int32) string {
+	v := q.view.Load()
+	if id == v.leader.LeaderID && v.leaderAddress != "" {
+		return v.leaderAddress
+	}
+	voter := v.voters.Get(id)
+	if voter == nil {
+		return ""
+	}
+	to, _ := q.destination(id, voter.Endpoints)
+	return to.address
 }

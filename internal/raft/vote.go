@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -215,7 +216,7 @@ func (q *Quorum) sendVotes(n *nominee, preVote bool) {
 		generation := q.generation
 		q.send(to, req, 2, func(resp protocol.Response, err error) Event {
 			r, _ := resp.(*protocol.VoteResponse)
-			return voteResponse{generation, id, r, err}
+			return voteResponse{generation, id, to, r, err}
 		})
 	}
 }
@@ -223,6 +224,7 @@ func (q *Quorum) sendVotes(n *nominee, preVote bool) {
 type voteResponse struct {
 	generation uint64
 	from       int32
+	to         destination
 	resp       *protocol.VoteResponse
 	err        error
 }
@@ -242,6 +244,13 @@ func (q *Quorum) onVoteResponse(ev voteResponse) {
 	}
 	if n != nil {
 		delete(n.sent, ev.from)
+	}
+	if s, ok := q.state.(*prospective); ok && n != nil && errors.Is(ev.err, rpc.ErrUnsupportedVersion) {
+		// A voter older than Kafka 4.0 has no pre-vote, so only a real election can ask it. That is
+		// justified after the fetch timeout, but not in an early round.
+		n.record(ev.from, s.early == nil)
+		q.countVotes()
+		return
 	}
 	ok := ev.err == nil && ev.resp != nil && ev.resp.ErrorCode == 0 && len(ev.resp.Topics) == 1 && len(ev.resp.Topics[0].Partitions) == 1
 	if ok {
@@ -268,6 +277,7 @@ func (q *Quorum) onVoteResponse(ev voteResponse) {
 		}
 	} else if ev.err != nil {
 		q.log.Debug("no answer to a vote request", "from", ev.from, "err", ev.err)
+		q.warnNoLeader(ev.to, ev.err)
 	} else if ev.resp != nil {
 		q.log.Info("Vote request was refused", "from", ev.from, "error", kerr.FromCode(ev.resp.ErrorCode))
 	}

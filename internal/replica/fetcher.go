@@ -19,7 +19,7 @@ import (
 type fetcher struct {
 	m        *Manager
 	id       fetcherID
-	queue    env.Queue
+	queue    *fetcherQueue
 	assigned int // of Manager.Apply, not of the core
 
 	client *rpc.Client
@@ -62,7 +62,8 @@ type sent struct {
 }
 
 func newFetcher(m *Manager, id fetcherID) *fetcher {
-	return &fetcher{m: m, id: id, queue: m.env.NewQueue(id.String()), byID: map[partitionID]*followed{}}
+	leader := rpc.Peer{ClientID: fmt.Sprintf("broker-%d-%s", m.cfg.NodeID, id), Address: func() string { return m.address(id.leader) }}
+	return &fetcher{m: m, id: id, client: m.cfg.Fetch.Dialer.NewClient(m.env, leader), queue: &fetcherQueue{Queue: m.env.NewQueue(id.String())}, byID: map[partitionID]*followed{}}
 }
 
 // follow begins to copy a partition, or goes on in a new leader epoch. Any goroutine.
@@ -100,9 +101,7 @@ func (f *fetcher) leave(p *Partition) {
 func (f *fetcher) close() {
 	f.queue.Post("close", func() {
 		f.closed = true
-		if f.client != nil {
-			f.client.Close()
-		}
+		f.client.Close()
 		f.queue.Close(nil)
 	})
 }
@@ -164,35 +163,13 @@ func (f *fetcher) next() {
 		}
 	}
 	switch {
-	case len(lost) > 0 && f.connected(lost):
+	case len(lost) > 0:
 		f.ask(lost)
-	case len(ready) > 0 && f.connected(ready):
+	case len(ready) > 0:
 		f.fetch(ready)
-	case soonest >= 0 || len(ready)+len(lost) > 0:
-		if soonest < 0 {
-			soonest = now + f.m.cfg.Fetch.Backoff
-		}
+	case soonest >= 0:
 		f.timer = f.queue.After(soonest-now, "back-off", func() { f.timer = nil; f.next() })
 	}
-}
-
-// connected makes sure that there is a client for where the leader listens now. Without any the partitions rest.
-func (f *fetcher) connected(parts []*followed) bool {
-	addr := f.m.address(f.id.leader)
-	if f.client != nil && f.client.Addr() != addr {
-		f.client.Close()
-		f.client = nil
-		f.endSession()
-	}
-	if f.client == nil && addr != "" {
-		f.client = rpc.NewClient(f.m.env, addr, fmt.Sprintf("broker-%d-%s", f.m.cfg.NodeID, f.id))
-	}
-	if f.client == nil {
-		for _, x := range parts {
-			x.until = f.m.env.Monotonic() + f.m.cfg.Fetch.Backoff
-		}
-	}
-	return f.client != nil
 }
 
 func (f *fetcher) endSession() {

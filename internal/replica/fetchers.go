@@ -1,11 +1,15 @@
 package replica
 
 import (
+	"cmp"
 	"hash/fnv"
+	"maps"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // FetchConfig is how a follower fetches.
@@ -18,6 +22,7 @@ type FetchConfig struct {
 	PartitionBytes int           // replica.fetch.max.bytes
 	Backoff        time.Duration // replica.fetch.backoff.ms, after an error
 	Timeout        time.Duration // replica.socket.timeout.ms
+	Dialer         rpc.Dialer
 }
 
 // fetcherID: a leader has several fetchers, so that a slow partition does not hold all others.
@@ -65,11 +70,29 @@ func (m *Manager) unassign(p *Partition) {
 	}
 }
 
+// SetFetchers changes num.replica.fetchers, and spreads the followed partitions over the new number.
+func (m *Manager) SetFetchers(n int) {
+	m.applying.Lock()
+	defer m.applying.Unlock()
+	if n = max(n, 1); n == m.cfg.Fetch.Fetchers || m.closed.Load() {
+		return
+	}
+	for _, f := range m.sortedFetchers() {
+		f.queue.stop()
+		f.client.Close()
+	}
+	clear(m.fetchers)
+	m.cfg.Fetch.Fetchers = n
+	for _, p := range m.All() {
+		m.assign(p, p.State())
+	}
+}
+
 // closeIdleFetchers ends those that have nothing left to copy.
 func (m *Manager) closeIdleFetchers() {
-	for id, f := range m.fetchers {
+	for _, f := range m.sortedFetchers() {
 		if f.assigned == 0 {
-			delete(m.fetchers, id)
+			delete(m.fetchers, f.id)
 			f.close()
 		}
 	}
@@ -77,9 +100,16 @@ func (m *Manager) closeIdleFetchers() {
 
 // closeFetchers ends all. Nothing is copied after it returns that was not on its way.
 func (m *Manager) closeFetchers() {
-	for _, f := range m.fetchers {
+	for _, f := range m.sortedFetchers() {
 		f.close()
 	}
+}
+
+// sortedFetchers keeps map order out of the order of events, so that a simulator seed replays.
+func (m *Manager) sortedFetchers() []*fetcher {
+	return slices.SortedFunc(maps.Values(m.fetchers), func(a, b *fetcher) int {
+		return cmp.Or(cmp.Compare(a.id.leader, b.id.leader), cmp.Compare(a.id.shard, b.id.shard))
+	})
 }
 
 // address is where a broker listens for others, host:port; empty if the metadata does not say.

@@ -39,6 +39,13 @@ func (l *testLeader) Message(c env.Conn, b *env.Buffer) {
 		panic(err)
 	}
 	out, err := (&protocol.ResponseHeader{CorrelationId: h.CorrelationId}).Encode(nil, protocol.ResponseHeaderVersion(key, version))
+	if err == nil && key == protocol.KeyApiVersions {
+		l.requests--
+		served := &protocol.ApiVersionsResponse{ApiKeys: []protocol.ApiVersionsResponseApiVersion{{ApiKey: protocol.KeyFetch, MaxVersion: 18}, {ApiKey: protocol.KeyListOffsets, MaxVersion: 11}}}
+		out, _ = served.Encode(out, version)
+		c.Send(env.Outgoing{Parts: []env.Part{{Bytes: out}}})
+		return
+	}
 	if err == nil && l.raw == nil {
 		out, err = l.answer(req).Encode(out, version)
 	}

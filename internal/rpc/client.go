@@ -16,23 +16,21 @@ var (
 	ErrTimeout      = errors.New("no answer in time")
 	ErrDisconnected = errors.New("the connection broke before the answer came")
 	ErrClosed       = errors.New("the client is closed")
+	ErrNoAddress    = errors.New("the node has no known address")
 )
 
-const (
-	dialTimeout = 10 * time.Second // socket.connection.setup.timeout.ms
-	minBackoff  = 50 * time.Millisecond
-	maxBackoff  = time.Second
-)
-
-// Client talks to one address over one connection, which it makes when there is something to send, and makes again
+// Client talks to one node over one connection, which it makes when there is something to send, and makes again
 // after it broke. Any goroutine may use it.
 type Client struct {
-	e        env.Env
-	addr     string
-	clientID string
+	e         env.Env
+	dialer    Dialer
+	peer      Peer
+	negotiate bool
 
-	mu       sync.Mutex // never held while somebody else's code runs
-	session  *session   // the connection; nil = none, and perhaps one soon
+	mu       sync.Mutex // never held while a done callback runs
+	addr     string     // the peer's address at the last request
+	session  *session   // the established connection, or nil
+	attempts []*session // connections being set up, oldest first; at most two
 	waiting  []*call    // not yet sent, in order
 	sent     []*call    // in the order of the answers to come
 	next     int32      // correlation id
@@ -43,6 +41,8 @@ type Client struct {
 
 // call is a request under way.
 type call struct {
+	req           protocol.Request
+	build         func(Versions) (protocol.Request, error) // makes req, if set
 	key, version  int16
 	correlationID int32
 	frame         []byte
@@ -51,27 +51,22 @@ type call struct {
 	done          func(protocol.Response, *env.Buffer, error)
 }
 
-// session is one connection of a Client.
-type session struct {
-	client *Client
-	conn   env.Conn
-	opened bool
-}
-
-// NewClient makes a client; it connects when it is first used.
+// NewClient makes a client for a fixed address that sends each request in exactly the version
+// given, without a handshake. It is for probes and test drivers; nodes use Dialer.NewClient.
 func NewClient(e env.Env, addr, clientID string) *Client {
-	return &Client{e: e, addr: addr, clientID: clientID}
+	return &Client{e: e, addr: addr, peer: Peer{ClientID: clientID, Address: At(addr)}}
 }
 
 // Addr is the address that the client talks to.
-func (c *Client) Addr() string { return c.addr }
+func (c *Client) Addr() string { return c.peer.Address() }
 
-// Send sends a request at the given version and calls done once: with the answer, whose bytes stay valid, or with an
-// error. done never runs inside Send. While there is no connection requests wait for one; if it cannot be made, they
-// fail. After a failed attempt the next one comes 50 ms later, then up to a second. A request that was not answered
-// within timeout ends its connection, since answers come in order: other requests that were sent fail with
-// ErrDisconnected. The server may have carried out what fails here. The answer to a Produce request with acks=0 is
-// nil, once it was written.
+// Send sends a request and calls done once, never inside Send: with the response, whose bytes stay
+// valid, or with an error. The caller must not change the request until then.
+//
+// Requests wait for a connection, and fail if the attempt fails. A request in flight that times out
+// closes the connection, because responses come in order; the others in flight then fail with
+// ErrDisconnected. The peer may have carried out a request that fails here. A Produce request with
+// acks=0 completes with a nil response once it is written.
 func (c *Client) Send(req protocol.Request, version int16, timeout time.Duration, done func(protocol.Response, error)) {
 	c.SendLent(req, version, timeout, func(resp protocol.Response, _ *env.Buffer, err error) { done(resp, err) })
 }
@@ -79,49 +74,84 @@ func (c *Client) Send(req protocol.Request, version int16, timeout time.Duration
 // SendLent is Send for large answers: done is given the bytes of the answer too, and releases them when it does not look at the answer any more.
 // There are none with an error.
 func (c *Client) SendLent(req protocol.Request, version int16, timeout time.Duration, done func(protocol.Response, *env.Buffer, error)) {
-	k := &call{key: req.APIKey(), version: version, done: done}
-	if p, ok := req.(*protocol.ProduceRequest); ok && p.Acks == 0 {
-		k.oneWay = true
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	k.correlationID = c.next
-	c.next++
-	frame, err := c.encode(req, k)
-	if err != nil {
-		c.failLater(k, err)
-		return
-	}
-	if c.closed {
-		c.failLater(k, ErrClosed)
-		return
-	}
-	k.frame = frame
-	k.timer = c.e.AfterFunc(timeout, func() { c.timedOut(k) })
-	c.waiting = append(c.waiting, k)
-	switch {
-	case c.session != nil && c.session.opened:
-		c.sendWaiting()
-	case c.session == nil && c.backoff == nil:
-		c.connect()
-	}
+	p, isProduce := req.(*protocol.ProduceRequest)
+	c.enqueue(&call{req: req, version: version, oneWay: isProduce && p.Acks == 0, done: done}, timeout)
 }
 
-func (c *Client) encode(req protocol.Request, k *call) ([]byte, error) {
+// SendBuilt is Send for a request whose content depends on the peer's API versions. build runs at
+// most once, on any goroutine, and must not call the client.
+func (c *Client) SendBuilt(build func(Versions) (protocol.Request, error), version int16, timeout time.Duration, done func(protocol.Response, error)) {
+	c.enqueue(&call{build: build, version: version, done: func(resp protocol.Response, _ *env.Buffer, err error) { done(resp, err) }}, timeout)
+}
+
+func (c *Client) enqueue(k *call, timeout time.Duration) {
+	addr := c.peer.Address()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.closed:
+		c.failLater(k, ErrClosed)
+		return
+	case addr == "":
+		c.failLater(k, ErrNoAddress)
+		return
+	case addr != c.addr:
+		for _, broken := range c.drop() {
+			c.failLater(broken, fmt.Errorf("%w: the node has moved from %s to %s", ErrDisconnected, c.addr, addr))
+		}
+		c.addr, c.failures = addr, 0
+	}
+	k.timer = c.e.AfterFunc(timeout, func() { c.timedOut(k) })
+	c.waiting = append(c.waiting, k)
+	if c.session != nil {
+		c.sendWaiting()
+	}
+	c.connect()
+}
+
+// prepare encodes a call in the highest version that the established connection allows.
+func (c *Client) prepare(k *call) (err error) {
+	if k.build != nil {
+		if k.req, err = k.build(c.session.versions); err != nil {
+			return err
+		}
+	}
+	wanted, version := k.version, k.version
+	if c.negotiate {
+		if version, err = c.session.versions.Pick(k.req.APIKey(), wanted); err != nil {
+			return err
+		}
+	}
+	if err = c.encode(k, k.req, version); err != nil && version < wanted {
+		return fmt.Errorf("%w: %w", ErrUnsupportedVersion, err)
+	}
+	return err
+}
+
+func (c *Client) encode(k *call, req protocol.Request, version int16) error {
+	k.key, k.version, k.correlationID = req.APIKey(), version, c.next
+	c.next++
 	hv := protocol.RequestHeaderVersion(k.key, k.version)
 	if hv < 0 {
-		return nil, fmt.Errorf("encode request: there is no API %d", k.key)
+		return fmt.Errorf("encode request: there is no API %d", k.key)
 	}
 	h := protocol.NewRequestHeader()
-	h.RequestApiKey, h.RequestApiVersion, h.CorrelationId, h.ClientId = k.key, k.version, k.correlationID, &c.clientID
+	h.RequestApiKey, h.RequestApiVersion, h.CorrelationId, h.ClientId = k.key, k.version, k.correlationID, &c.peer.ClientID
 	b, err := h.Encode(make([]byte, 0, 256), hv)
 	if err == nil {
-		b, err = req.Encode(b, k.version)
+		k.frame, err = req.Encode(b, k.version)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("encode request: %w", err)
+		return fmt.Errorf("encode request: %w", err)
 	}
-	return b, nil
+	return nil
+}
+
+// outgoing hands the encoded request over to a connection.
+func (k *call) outgoing() env.Outgoing {
+	o := env.Outgoing{Parts: []env.Part{{Bytes: k.frame}}}
+	k.req, k.frame = nil, nil
+	return o
 }
 
 // failLater ends a call outside the caller's stack.
@@ -140,18 +170,14 @@ func (k *call) finish(resp protocol.Response, b *env.Buffer, err error) {
 // end is finish without an answer.
 func (k *call) end(err error) { k.finish(nil, nil, err) }
 
-// connect is called with the lock held, when there is no session.
-func (c *Client) connect() {
-	s := &session{client: c}
-	c.session = s
-	s.conn = c.e.Net().Dial(c.addr, env.DialOptions{Timeout: dialTimeout}, s)
-}
-
 // sendWaiting is called with the lock held.
 func (c *Client) sendWaiting() {
 	for _, k := range c.waiting {
-		o := env.Outgoing{Parts: []env.Part{{Bytes: k.frame}}}
-		k.frame = nil
+		if err := c.prepare(k); err != nil {
+			c.failLater(k, err)
+			continue
+		}
+		o := k.outgoing()
 		if k.oneWay {
 			o.Done = func() { c.written(k) }
 		}
@@ -183,10 +209,12 @@ func remove(list *[]*call, k *call) bool {
 
 func (c *Client) timedOut(k *call) {
 	c.mu.Lock()
-	found := remove(&c.waiting, k)
+	found, addr := remove(&c.waiting, k), c.addr
 	var broken []*call
-	if found && len(c.waiting) == 0 && c.session != nil && !c.session.opened {
-		c.drop() // nobody waits for this attempt any more; the next request makes one of its own
+	if found {
+		for _, s := range c.attempts {
+			s.overdue = true
+		}
 	}
 	if !found && remove(&c.sent, k) {
 		found = true
@@ -196,42 +224,14 @@ func (c *Client) timedOut(k *call) {
 	if !found {
 		return
 	}
-	k.end(fmt.Errorf("%w from %s", ErrTimeout, c.addr))
-	c.finishAll(broken, fmt.Errorf("%w: %s did not answer another request", ErrDisconnected, c.addr))
+	k.end(fmt.Errorf("%w from %s", ErrTimeout, addr))
+	c.finishAll(broken, fmt.Errorf("%w: %s did not answer another request", ErrDisconnected, addr))
 }
 
 func (c *Client) finishAll(calls []*call, err error) {
 	for _, k := range calls {
 		k.end(err)
 	}
-}
-
-// drop closes the connection and returns the requests that were sent on it. Those that wait get a new one. The lock
-// is held.
-func (c *Client) drop() (sent []*call) {
-	if c.session != nil {
-		c.session.conn.Close()
-		c.session = nil
-	}
-	sent, c.sent = c.sent, nil
-	if len(c.waiting) > 0 && !c.closed {
-		c.connectLater()
-	}
-	return sent
-}
-
-// connectLater waits a while that doubles with each attempt that failed, plus or minus a fifth. The lock is held.
-func (c *Client) connectLater() {
-	d := min(minBackoff<<min(c.failures, 10), maxBackoff)
-	d = d*4/5 + time.Duration(c.e.Rand().IntN(int(d)*2/5))
-	c.backoff = c.e.AfterFunc(d, func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.backoff = nil
-		if !c.closed && c.session == nil && len(c.waiting) > 0 {
-			c.connect()
-		}
-	})
 }
 
 // Close ends the connection. Requests under way fail with ErrClosed.
@@ -249,42 +249,6 @@ func (c *Client) Close() {
 		c.failLater(k, ErrClosed)
 	}
 	c.waiting = nil
-}
-
-// Opened sends what has waited.
-func (s *session) Opened(conn env.Conn) {
-	c := s.client
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.session != s {
-		return
-	}
-	s.conn, s.opened = conn, true
-	c.failures = 0
-	c.sendWaiting()
-}
-
-// Message gives an answer to the oldest request that has none. Answers alias the buffer: it goes to the garbage collector, unless done releases it.
-func (s *session) Message(conn env.Conn, b *env.Buffer) {
-	c := s.client
-	c.mu.Lock()
-	if c.session != s {
-		c.mu.Unlock()
-		return
-	}
-	k, resp, err := c.match(b.B)
-	var broken []*call
-	if err != nil {
-		broken = c.drop()
-	}
-	c.mu.Unlock()
-	switch {
-	case k != nil && err == nil:
-		k.finish(resp, b, nil)
-	case k != nil:
-		k.end(err)
-	}
-	c.finishAll(broken, err)
 }
 
 // match finds the request of an answer and decodes it. The lock is held. After an error the connection is of no use
@@ -321,33 +285,4 @@ func (k *call) decode(b []byte) (protocol.Response, error) {
 		return nil, err
 	}
 	return resp, nil
-}
-
-// Closed fails what was sent; if the connection was never there, also what waits for it.
-func (s *session) Closed(_ env.Conn, err error) {
-	c := s.client
-	c.mu.Lock()
-	if c.session != s {
-		c.mu.Unlock()
-		return
-	}
-	c.session = nil
-	calls := c.sent
-	c.sent = nil
-	if !s.opened {
-		calls, c.waiting = append(calls, c.waiting...), nil
-		c.connectLater()
-		c.failures++
-	} else {
-		if err == nil {
-			err = fmt.Errorf("%w: %s closed it", ErrDisconnected, c.addr)
-		} else {
-			err = fmt.Errorf("%w: %w", ErrDisconnected, err)
-		}
-		if len(c.waiting) > 0 {
-			c.connectLater()
-		}
-	}
-	c.mu.Unlock()
-	c.finishAll(calls, err)
 }

@@ -110,6 +110,9 @@ func (n *network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
 			k.shut(err)
 			return false
 		}
+		k.mu.Lock()
+		k.remote = c.RemoteAddr().String() // the address that the name resolved to
+		k.mu.Unlock()
 		if !k.attach(c) {
 			return false
 		}

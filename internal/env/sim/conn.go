@@ -44,6 +44,7 @@ type conn struct {
 	writing  bool           // an event will send out
 	finished bool           // Close was called: nothing follows what is on its way
 	paused   bool
+	silent   bool     // see Blackhole
 	inbox    []*frame // arrived, not yet delivered
 	draining bool     // an event will deliver the inbox
 
@@ -176,6 +177,10 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // forward lets a frame arrive after the frames before it, or hold it back at a cut link.
 func (c *conn) forward(f *frame) {
+	if c.silent {
+		f.release()
+		return
+	}
 	w, s := c.n.w, &c.peer.in
 	if len(s.held) > 0 || w.cuts[link{c.n.m.name, c.remoteMachine}] {
 		c.hold(f)
@@ -368,7 +373,7 @@ func (c *conn) nodeDied(silently bool) {
 		return
 	}
 	w := c.n.w
-	if w.cuts[link{c.n.m.name, c.remoteMachine}] || silently && w.Net.Chance(0.5) {
+	if c.silent || w.cuts[link{c.n.m.name, c.remoteMachine}] || silently && w.Net.Chance(0.5) {
 		w.Count("half-open connection")
 		c.peerNoticesLater()
 		return

@@ -224,7 +224,7 @@ func (net network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn 
 		return c
 	}
 	fails := w.Net.Chance(w.o.Network.DialFail) || w.refuses[link{net.n.m.name, to.name}]
-	w.schedule(w.latency(), nil, "dial", c.local+">"+to.name+":"+strconv.Itoa(port), func() { w.syn(c, to, port, fails) })
+	w.schedule(w.o.Network.Lookup+w.latency(), nil, "dial", c.local+">"+to.name+":"+strconv.Itoa(port), func() { w.syn(c, to, port, fails) })
 	return c
 }
 

@@ -41,6 +41,8 @@ type NetworkFaults struct {
 	Reset float64
 	// DialFail lets a connection attempt fail although the other side listens.
 	DialFail float64
+	// Lookup is the time that the name lookup of every dial takes.
+	Lookup time.Duration
 	// DeadAfter is the time after which a sender whose frames cannot get through gives its connection up; default
 	// 20 s. The other side notices when it sends, or by keep-alive after three times as long.
 	DeadAfter time.Duration

@@ -58,6 +58,12 @@ func (w *World) Seed() uint64 { return w.seed }
 // Now is the virtual time since the world began.
 func (w *World) Now() time.Duration { return w.now + w.elapsed }
 
+// SkipWallTime moves every wall clock forward at no cost. Records and files age; timers do not fire.
+func (w *World) SkipWallTime(d time.Duration) {
+	w.note(nil, "clock", d.String())
+	w.o.Start = w.o.Start.Add(d)
+}
+
 // Events is the number of events that have run.
 func (w *World) Events() uint64 { return w.ran }
 

@@ -1,0 +1,28 @@
+package node
+
+import (
+	"time"
+
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// controllerDialer has the settings for connections to controllers.
+func (n *Node) controllerDialer() rpc.Dialer { return n.dialer() }
+
+// brokerDialer has the settings for connections to the inter-broker listener of other brokers.
+func (n *Node) brokerDialer() rpc.Dialer { return n.dialer() }
+
+func (n *Node) dialer() rpc.Dialer {
+	return rpc.Dialer{
+		SetupTimeout:    n.millis("socket.connection.setup.timeout.ms"),
+		SetupTimeoutMax: n.millis("socket.connection.setup.timeout.max.ms"),
+	}
+}
+
+// heartbeatTimeout is how long a heartbeat waits on one connection. It is half of the session that
+// remains when the heartbeat is sent, which leaves the other half for a new connection.
+func (n *Node) heartbeatTimeout() time.Duration {
+	session := n.millis("broker.session.timeout.ms")
+	half := max((session-n.millis("broker.heartbeat.interval.ms"))/2, session/4)
+	return min(half, n.millis("controller.socket.timeout.ms"))
+}
