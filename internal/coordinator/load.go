@@ -64,7 +64,7 @@ func (sh *Shard) replay(b []byte) error {
 	defer dec.Release()
 	sh.load.bytes += int64(len(b))
 	for first := true; len(b) > 0; first = false {
-		batch, rest, err := record.Next(b)
+		batch, rest, err := record.NextStored(b)
 		if errors.Is(err, record.ErrShort) && !first {
 			return nil
 		}

@@ -14,7 +14,7 @@ const (
 	// LogOverhead is the size in bytes of the base offset and the length, which the length does
 	// not count.
 	LogOverhead = 12
-	// MagicV2 is the only format version that is written or accepted.
+	// MagicV2 is the only format version that is written, or accepted from producers.
 	MagicV2 = 2
 	// HeaderSizeUpToMagic is how many bytes are needed to learn a batch's size and format.
 	HeaderSizeUpToMagic = 17
@@ -74,7 +74,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Batch is one complete record batch of format 2, header and records, and nothing behind it.
 // The methods read and write its bytes in place and expect at least BatchHeaderSize of them, as
-// Next and Builder give.
+// Next and Builder give. A Batch from NextStored may be a message of an older format: see legacy.go.
 type Batch []byte
 
 // Next splits the first batch off b. The batch aliases b.
@@ -127,22 +127,43 @@ func (b Batch) i32(at int) int32 { return int32(binary.BigEndian.Uint32(b[at:]))
 func (b Batch) i64(at int) int64 { return int64(binary.BigEndian.Uint64(b[at:])) }
 
 // BaseOffset is the offset that the record deltas count from. After compaction no record need have it.
-func (b Batch) BaseOffset() int64 { return b.i64(posBaseOffset) }
+func (b Batch) BaseOffset() int64 {
+	if b.IsLegacy() {
+		first, _ := b.legacyRange()
+		return first
+	}
+	return b.i64(posBaseOffset)
+}
 
 // Length is the size in bytes of the whole batch: the length field plus LogOverhead.
 func (b Batch) Length() int { return int(b.i32(posLength)) + LogOverhead }
 
 // LeaderEpoch is the epoch of the leader that appended the batch; it is outside the CRC.
-func (b Batch) LeaderEpoch() int32 { return b.i32(posLeaderEpoch) }
+func (b Batch) LeaderEpoch() int32 {
+	if b.IsLegacy() {
+		return NoLeaderEpoch
+	}
+	return b.i32(posLeaderEpoch)
+}
 
 // Magic is the format version.
 func (b Batch) Magic() int8 { return int8(b[posMagic]) }
 
 // CRC is the stored CRC-32C of the bytes from the attributes on.
-func (b Batch) CRC() uint32 { return binary.BigEndian.Uint32(b[posCRC:]) }
+func (b Batch) CRC() uint32 {
+	if b.IsLegacy() {
+		return binary.BigEndian.Uint32(b[posLegacyCRC:])
+	}
+	return binary.BigEndian.Uint32(b[posCRC:])
+}
 
 // Attributes is the raw bit field.
-func (b Batch) Attributes() int16 { return b.i16(posAttributes) }
+func (b Batch) Attributes() int16 {
+	if b.IsLegacy() {
+		return b.legacyAttributes()
+	}
+	return b.i16(posAttributes)
+}
 
 // Compression is the codec of the records. Values above Zstd are possible in hostile batches.
 func (b Batch) Compression() Compression { return Compression(b.Attributes() & CompressionMask) }
@@ -159,7 +180,7 @@ func (b Batch) HasDeleteHorizon() bool { return b.Attributes()&DeleteHorizonBit 
 
 // DeleteHorizon is that time in milliseconds; ok is false when the batch has none.
 func (b Batch) DeleteHorizon() (ms int64, ok bool) {
-	return b.i64(posBaseTimestamp), b.HasDeleteHorizon()
+	return b.BaseTimestamp(), b.HasDeleteHorizon()
 }
 
 // TimestampType says whether the records' times are the producer's or the broker's. With
@@ -172,31 +193,66 @@ func (b Batch) TimestampType() TimestampType {
 }
 
 // LastOffsetDelta is LastOffset - BaseOffset.
-func (b Batch) LastOffsetDelta() int32 { return b.i32(posLastOffsetDelta) }
+func (b Batch) LastOffsetDelta() int32 {
+	if b.IsLegacy() {
+		return int32(b.LastOffset() - b.BaseOffset())
+	}
+	return b.i32(posLastOffsetDelta)
+}
 
 // LastOffset is the last offset the batch covers, also when compaction removed that record.
-func (b Batch) LastOffset() int64 { return b.BaseOffset() + int64(b.LastOffsetDelta()) }
+func (b Batch) LastOffset() int64 {
+	if b.IsLegacy() {
+		return b.i64(posBaseOffset)
+	}
+	return b.i64(posBaseOffset) + int64(b.i32(posLastOffsetDelta))
+}
 
 // NextOffset is LastOffset + 1.
 func (b Batch) NextOffset() int64 { return b.LastOffset() + 1 }
 
 // BaseTimestamp is what the record timestamp deltas count from, in milliseconds.
-func (b Batch) BaseTimestamp() int64 { return b.i64(posBaseTimestamp) }
+func (b Batch) BaseTimestamp() int64 {
+	if b.IsLegacy() {
+		return b.legacyTimestamp()
+	}
+	return b.i64(posBaseTimestamp)
+}
 
 // MaxTimestamp is the largest timestamp of a record, in milliseconds, or NoTimestamp.
-func (b Batch) MaxTimestamp() int64 { return b.i64(posMaxTimestamp) }
+func (b Batch) MaxTimestamp() int64 {
+	if b.IsLegacy() {
+		return b.legacyTimestamp()
+	}
+	return b.i64(posMaxTimestamp)
+}
 
 // ProducerID is the id of an idempotent producer, or NoProducerID.
-func (b Batch) ProducerID() int64 { return b.i64(posProducerID) }
+func (b Batch) ProducerID() int64 {
+	if b.IsLegacy() {
+		return NoProducerID
+	}
+	return b.i64(posProducerID)
+}
 
 // HasProducerID says whether the batch comes from an idempotent producer.
 func (b Batch) HasProducerID() bool { return b.ProducerID() > NoProducerID }
 
 // ProducerEpoch is the producer's epoch, or NoProducerEpoch.
-func (b Batch) ProducerEpoch() int16 { return b.i16(posProducerEpoch) }
+func (b Batch) ProducerEpoch() int16 {
+	if b.IsLegacy() {
+		return NoProducerEpoch
+	}
+	return b.i16(posProducerEpoch)
+}
 
 // BaseSequence is the sequence number of the first record, or NoSequence.
-func (b Batch) BaseSequence() int32 { return b.i32(posBaseSequence) }
+func (b Batch) BaseSequence() int32 {
+	if b.IsLegacy() {
+		return NoSequence
+	}
+	return b.i32(posBaseSequence)
+}
 
 // LastSequence is the sequence number of the last record, or NoSequence.
 func (b Batch) LastSequence() int32 {
@@ -208,7 +264,13 @@ func (b Batch) LastSequence() int32 {
 }
 
 // Count is the number of records; it may be negative in hostile batches and 0 after compaction.
-func (b Batch) Count() int32 { return b.i32(posCount) }
+func (b Batch) Count() int32 {
+	if b.IsLegacy() {
+		_, count := b.legacyRange()
+		return count
+	}
+	return b.i32(posCount)
+}
 
 // Payload is the records part, as it stands: compressed if the batch is.
 func (b Batch) Payload() []byte { return b[BatchHeaderSize:] }
@@ -230,7 +292,12 @@ func DecrementSequence(sequence, n int32) int32 {
 }
 
 // ComputeCRC returns the CRC that the batch's bytes should have stored.
-func (b Batch) ComputeCRC() uint32 { return crc32.Checksum(b[posAttributes:], castagnoli) }
+func (b Batch) ComputeCRC() uint32 {
+	if b.IsLegacy() {
+		return b.legacyChecksum()
+	}
+	return crc32.Checksum(b[posAttributes:], castagnoli)
+}
 
 // CheckCRC compares the stored CRC with the bytes. The error is CorruptMessage.
 func (b Batch) CheckCRC() error {

@@ -210,8 +210,10 @@ func putHeader(b Batch, baseOffset int64, leaderEpoch int32, attributes int16, l
 func Recompress(dst []byte, batch Batch, codec Compression, level int, dec *Decompressor) ([]byte, error) {
 	payload := batch.Payload()
 	if from := batch.Compression(); from != None {
+		dec.open(from, payload)
+		defer dec.close() // the payload counts against the budget until it is compressed again
 		var err error
-		if payload, err = dec.Decompress(nil, payload, from); err != nil {
+		if payload, err = dec.readAll(nil); err != nil {
 			return dst, err
 		}
 	}

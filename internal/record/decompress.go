@@ -52,14 +52,18 @@ type Decompressor struct {
 	}
 
 	window []byte // what Iter and Validate look at
+
+	pooled                bool // the bounds of budget.go apply
+	hasSlot, hasLargeSlot bool
 }
 
 var decompressors = sync.Pool{New: func() any { return new(Decompressor) }}
 
-// GetDecompressor takes one from the pool, with the default limit.
+// GetDecompressor takes one from the pool, with the default limit. It shares the memory budget of
+// the process: a goroutine must not have batches open in two of them, and must call Release.
 func GetDecompressor() *Decompressor {
 	d := decompressors.Get().(*Decompressor)
-	d.limit = 0
+	d.limit, d.pooled = 0, true
 	return d
 }
 
@@ -81,6 +85,7 @@ func (d *Decompressor) close() {
 	d.src = nil
 	d.gzip.in.Reset(nil)
 	d.zstdClose()
+	d.unreserve()
 }
 
 // open starts reading src, the payload of a batch. Errors come from fill.
@@ -100,7 +105,10 @@ func (d *Decompressor) open(codec Compression, src []byte) {
 func (d *Decompressor) fill(buf []byte) ([]byte, error) {
 	before := len(buf)
 	for len(buf) == before {
-		var err error
+		err := d.reserve(before)
+		if err != nil {
+			return buf, decompressf("%s: %v", d.codec, err)
+		}
 		switch d.codec {
 		case None:
 			if len(d.src) == 0 {
@@ -141,6 +149,11 @@ func (d *Decompressor) fill(buf []byte) ([]byte, error) {
 func (d *Decompressor) Decompress(dst, src []byte, codec Compression) ([]byte, error) {
 	d.open(codec, src)
 	defer d.close()
+	return d.readAll(dst)
+}
+
+// readAll appends the rest of the open batch to dst.
+func (d *Decompressor) readAll(dst []byte) ([]byte, error) {
 	for {
 		var err error
 		if dst, err = d.fill(dst); errors.Is(err, io.EOF) {

@@ -41,6 +41,7 @@ type lz4Frame struct {
 	blockSum     bool
 	contentSum   bool
 	maxBlock     int
+	anyHeaderSum bool // message format 0 computed the descriptor checksum wrongly (KIP-57)
 }
 
 // lz4Open reads the frame header. Like Kafka's reader it refuses blocks that depend on each other
@@ -64,7 +65,7 @@ func (d *Decompressor) lz4Open() error {
 	if flags&lz4FlagReserved != 0 || flags&lz4FlagIndep == 0 || flags&lz4VersionMask != lz4Version || bd&0x8f != 0 || code < 4 {
 		return errLZ4Descriptor
 	}
-	if src[size] != byte(xxh32(src[4:size])>>8) {
+	if src[size] != byte(xxh32(src[4:size])>>8) && !d.lz4.anyHeaderSum {
 		return errLZ4HeaderSum
 	}
 	d.src = src[size+1:]

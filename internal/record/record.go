@@ -32,12 +32,13 @@ type Record struct {
 // The batch is not copied and its CRC not checked. It need not be valid; errors are of kind
 // InvalidRecord or UnknownServerError.
 type Iter struct {
-	win   []byte // records, from pos on not yet returned
-	pos   int
-	index int32 // of the next record
-	count int32
-	dec   *Decompressor // nil when the batch is not compressed
-	err   error
+	win    []byte // records, from pos on not yet returned
+	pos    int
+	index  int32 // of the next record
+	count  int32
+	dec    *Decompressor // nil when the batch is not compressed
+	err    error
+	legacy bool // win holds messages of format 0 or 1
 
 	baseOffset    int64
 	baseTimestamp int64
@@ -49,6 +50,9 @@ type Iter struct {
 // is made. What Next returns aliases the batch, or, if that is compressed, dec, and then lasts
 // until the next call of Next.
 func (b Batch) Iter(dec *Decompressor) Iter {
+	if b.IsLegacy() {
+		return b.legacyIter(dec)
+	}
 	it := Iter{
 		count:         b.Count(),
 		baseOffset:    b.BaseOffset(),
@@ -85,6 +89,9 @@ func (it *Iter) Err() error { return it.err }
 func (it *Iter) Next(r *Record) bool {
 	if it.err != nil {
 		return false
+	}
+	if it.legacy {
+		return it.nextLegacy(r)
 	}
 	if it.index >= it.count {
 		it.end()

@@ -36,7 +36,7 @@ func (d *Decompressor) snappyFill(buf []byte) ([]byte, error) {
 	}
 	if d.snappy.raw {
 		d.snappy.done = true
-		return snappyBlock(buf, d.src)
+		return d.snappyBlock(buf, d.src)
 	}
 	// A stream may be followed by another one, so headers stand where blocks do. Kafka's reader does
 	// not look at the versions.
@@ -56,16 +56,19 @@ func (d *Decompressor) snappyFill(buf []byte) ([]byte, error) {
 	}
 	block := d.src[4 : 4+n]
 	d.src = d.src[4+n:]
-	return snappyBlock(buf, block)
+	return d.snappyBlock(buf, block)
 }
 
-func snappyBlock(buf, block []byte) ([]byte, error) {
+func (d *Decompressor) snappyBlock(buf, block []byte) ([]byte, error) {
 	n, err := snappy.DecodedLen(block)
 	if err != nil {
 		return buf, err
 	}
 	if n > snappyMaxRatio*len(block) {
 		return buf, errSnappyLength
+	}
+	if err := d.reserve(len(buf) + n); err != nil {
+		return buf, err
 	}
 	buf = room(buf, n)
 	if _, err := snappy.Decode(buf[len(buf):len(buf)+n:len(buf)+n], block); err != nil {

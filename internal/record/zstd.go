@@ -144,6 +144,9 @@ func (d *Decompressor) zstdFill(buf []byte) ([]byte, error) {
 	if f.window > zstdMaxWindow || (need > zstdNeed && need > zstdRatio*int64(len(frame))) {
 		return buf, errZstdWindow
 	}
+	if err := d.reserve(int(f.window)); err != nil {
+		return buf, err
+	}
 	if z.stream == nil {
 		z.stream, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
 			zstd.WithDecoderMaxWindow(zstdMaxWindow))

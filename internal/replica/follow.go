@@ -29,10 +29,11 @@ func (p *Partition) follow(leaderEpoch int32, fn func(log Log) error) error {
 }
 
 // position says where the log ends. One without any epoch is cut to its high watermark: nothing else tells which of its records the
-// leader has.
+// leader has. That happens once per leader epoch, because fetched messages of format 0 or 1 bring no epoch either.
 func (p *Partition) position(leaderEpoch int32) (at position, err error) {
 	err = p.follow(leaderEpoch, func(log Log) error {
-		if log.LatestEpoch() < 0 && log.EndOffset() > log.HighWatermark() {
+		first := p.positioned.Swap(leaderEpoch+1) != leaderEpoch+1
+		if first && log.LatestEpoch() < 0 && log.EndOffset() > log.HighWatermark() {
 			if err := log.TruncateTo(log.HighWatermark()); err != nil {
 				return err
 			}
@@ -75,7 +76,7 @@ func (p *Partition) take(leaderEpoch int32, offset int64, d *protocol.FetchRespo
 func wholeBatches(b []byte, leaderEpoch int32) []byte {
 	n := 0
 	for rest := b; len(rest) > 0; {
-		batch, next, err := record.Next(rest)
+		batch, next, err := record.NextStored(rest)
 		if errors.Is(err, record.ErrShort) || err == nil && batch.LeaderEpoch() > leaderEpoch {
 			return b[:n]
 		}

@@ -56,6 +56,8 @@ type Partition struct {
 
 	minISR atomic.Int32 // min.insync.replicas of the topic
 	readAt atomic.Int64 // monotonic time at which a consumer last read from this follower, 0: never
+	// positioned is one more than the last leader epoch in which a fetcher asked for the position.
+	positioned atomic.Int32
 	// Copies from here, or to here, are among the throttled ones.
 	throttledFrom, throttledTo atomic.Bool
 

@@ -146,7 +146,11 @@ func (a *appending) validate() error {
 	if err != nil {
 		return refused(err, o, a.tp)
 	}
-	if a.cfg.Recompress && a.cfg.Codec != a.batch.Compression() {
+	recompress := a.cfg.Recompress && a.cfg.Codec != a.batch.Compression()
+	if dec != nil && (recompress || a.cfg.Compact) && info.UncompressedBytes > record.MaxBuffered { // both rebuild the batch in memory
+		return fmt.Errorf("the record batch decompresses to %d bytes, more than %d: %w", info.UncompressedBytes, record.MaxBuffered, kerr.MessageTooLarge)
+	}
+	if recompress {
 		if err := a.recompress(dec); err != nil {
 			return err
 		}
@@ -229,7 +233,7 @@ func (l *Log) AppendAsFollower(b []byte) error {
 // checkFollowed looks at what a leader sent: whole batches whose bytes are what was written, with rising offsets.
 func checkFollowed(b []byte) error {
 	for last := int64(-1); len(b) > 0; {
-		batch, rest, err := record.Next(b)
+		batch, rest, err := record.NextStored(b)
 		if err == nil {
 			err = batch.CheckCRC()
 		}
@@ -265,6 +269,7 @@ func (l *Log) write(b []byte, nowMs int64) error {
 		if err := l.writeActive(b[:n], cfg.IndexInterval); err != nil {
 			return l.check(err)
 		}
+		l.published.active().modifiedMs = nowMs
 		b = b[n:]
 	}
 	if cfg.FlushMessages < math.MaxInt64 && l.published.end-l.recoveryPoint.Load() >= cfg.FlushMessages {

@@ -53,7 +53,7 @@ func TestBadInput(t *testing.T) {
 		{"leader epochs of a newer version", "t-0/leader-epoch-checkpoint", content("1\n0\n"), true, "leader-epoch-checkpoint: unrecognized version", 60},
 		{"a producer snapshot of a newer version", "t-0/00000000000000000060.snapshot", overwrite(0, "\x00\x09"), true, "00000000000000000060.snapshot err=", 60},
 		{"a folder in the place of a segment", segment + ".log", func(path string) error { return errors.Join(os.Remove(path), os.Mkdir(path, 0o755)) }, true, segment + ".index", 60},
-		{"batches of a newer format", "t-0/00000000000000000056.log", overwrite(16, "\x03"), true, "00000000000000000056.log at byte offset 0: discarding the", 56},
+		{"batches of a newer format", "t-0/00000000000000000056.log", overwrite(16, "\x03"), true, "00000000000000000056.log is damaged at position 0: a batch has unknown magic 3", -1},
 		{"a mark of a clean shutdown of nobody", CleanShutdownFile, content("?"), false, "", 60},
 		{"no indexes", segment + ".index", os.Remove, false, "", 60},
 		{"no leader epochs", "t-0/leader-epoch-checkpoint", os.Remove, false, "", 60},

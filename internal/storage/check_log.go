@@ -101,6 +101,8 @@ func (l *logCheck) other(name string) {
 		l.left(path, -1, "is deleted and about to be removed")
 	case strings.HasSuffix(name, cleanedSuffix), strings.HasSuffix(name, truncatedSuffix), strings.HasSuffix(name, ".tmp"):
 		l.left(path, -1, "was being written when the node ended")
+	case strings.HasSuffix(name, savedSuffix):
+		l.left(path, -1, "is the copy of a segment from before it was repaired")
 	case strings.HasSuffix(name, swapSuffix):
 		l.left(path, -1, "is about to take the place of what it was made from")
 	default:
@@ -166,9 +168,14 @@ func (l *logCheck) segment(i int, s *segment) {
 	sc := segmentCheck{largest: -1}
 	err := l.batches(s, &sc)
 	l.cut = err != nil
+	if n := len(sc.batches); n > 0 {
+		l.end = sc.batches[n-1].last + 1
+	}
 	var damage *DamageError
 	switch {
 	case err == nil:
+	case errors.As(err, &damage) && s.unknownFormatAt(damage.Position, l.end) != nil:
+		l.failed(path, s.unknownFormatAt(damage.Position, l.end))
 	case errors.As(err, &damage) && l.recovers(i):
 		behind := ""
 		if i < len(l.segments)-1 && filepath.Base(l.dir) != metadataFolder { // of the metadata a snapshot may cover the rest
@@ -177,9 +184,6 @@ func (l *logCheck) segment(i int, s *segment) {
 		l.left(path, damage.Position, "%s: the next start cuts off %d bytes%s", damage.Problem, s.size.Load()-sc.size, behind)
 	default:
 		l.failed(path, err)
-	}
-	if n := len(sc.batches); n > 0 {
-		l.end = sc.batches[n-1].last + 1
 	}
 	x := indexCheck{logCheck: l, s: s, sc: &sc, remade: l.remakes(i), active: i == len(l.segments)-1}
 	x.offsets()
@@ -211,8 +215,7 @@ func (l *logCheck) batches(s *segment, sc *segmentCheck) error {
 	defer f.Unpin()
 	last := s.base - 1
 	var inner error
-	dec := record.GetDecompressor()
-	defer dec.Release()
+	dec := new(record.Decompressor) // a tool is not held to the memory budget of a node
 	err = scanFile(f, 0, s.size.Load(), func(h record.Batch, p int64) bool {
 		b := record.Batch(make([]byte, h.Length()))
 		if _, inner = f.ReadAt(b, p); inner != nil {
@@ -247,7 +250,7 @@ func (l *logCheck) batch(path string, b record.Batch, p int64, s *segment, sc *s
 	it := b.Iter(dec)
 	for it.Next(&r) {
 		l.done.Records++
-		if r.Offset < b.BaseOffset() || r.Offset > b.LastOffset() {
+		if r.Offset < cb.base || r.Offset > b.LastOffset() {
 			l.found(path, p, "a record with offset %d in a batch from %d to %d", r.Offset, b.BaseOffset(), b.LastOffset())
 		}
 	}

@@ -324,7 +324,7 @@ func (l *Log) describe(cfg *LogConfig) (compaction.Log, error) {
 			}
 			d.Largest, d.First = s.maxTimestamp.timestamp, s.firstTimestamp
 			if d.Largest < 0 {
-				d.Largest = s.createdMs
+				d.Largest = s.modifiedMs
 			}
 		}
 		out.Segments = append(out.Segments, d)

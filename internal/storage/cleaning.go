@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"math"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/record"
@@ -234,7 +235,7 @@ func (c *cleaning) endMap() error {
 func (c *cleaning) beginGroup() error {
 	group := c.segments[c.at : c.at+c.groups[0]]
 	c.until = c.at + len(group)
-	c.into = c.l.newCleaned(group[0].base, group[len(group)-1].createdMs)
+	c.into = c.l.newCleaned(group[0].base, group[len(group)-1].modifiedMs)
 	c.filter.LastRecords = c.l.lastRecords()
 	c.beginSegment()
 	return c.into.create(c.cfg)
@@ -265,6 +266,9 @@ func (c *cleaning) clean() (int64, error) {
 		if c.out, err = c.filter.Batch(c.out, b); err != nil {
 			return 0, c.damage(b, err)
 		}
+	}
+	if c.into.size.Load()+int64(len(c.out)) > math.MaxInt32 { // small messages of an old format grow when they are converted
+		return 0, &DamageError{c.segments[c.at].path(logSuffix), c.position, "the compacted segment would be larger than 2 GiB"}
 	}
 	if len(c.out) > 0 {
 		if err := c.into.append(c.out, c.cfg.IndexInterval); err != nil {
@@ -333,7 +337,7 @@ func (c *cleaning) read() ([]byte, error) {
 func wholeBatches(b []byte) ([]byte, error) {
 	n := 0
 	for {
-		batch, _, err := record.Next(b[n:])
+		batch, _, err := record.NextStored(b[n:])
 		switch {
 		case errors.Is(err, record.ErrShort):
 			return b[:n], nil
@@ -351,7 +355,7 @@ func wholeBatches(b []byte) ([]byte, error) {
 func (c *cleaning) grow(s *segment, size int64) error {
 	need := int64(record.HeaderSizeUpToMagic)
 	if int64(len(c.buf)) >= need {
-		n, err := record.NextSize(c.buf)
+		n, err := record.StoredSize(c.buf)
 		if err != nil {
 			return &DamageError{s.path(logSuffix), c.position, err.Error()}
 		}

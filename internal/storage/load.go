@@ -263,6 +263,7 @@ func (ld *loading) loadSegments() error {
 		}
 		s.found(info.Size())
 		s.createdMs = info.ModTime().UnixMilli()
+		s.modifiedMs = s.createdMs
 		if !ld.needsRecovery(i) {
 			if err := ld.openSound(s); err != nil {
 				return err
@@ -355,7 +356,7 @@ func (ld *loading) activate() error {
 }
 
 // findEnd finds the end of the log in its last segment. A stop in order has noted it, with a producer snapshot there: then nothing
-// needs to be read.
+// needs to be read beyond what repairTail has looked at.
 func (ld *loading) findEnd(s *segment) error {
 	p := ld.o.RecoveryPoint
 	switch end, replayed := ld.replayed[s]; {

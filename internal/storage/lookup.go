@@ -53,7 +53,10 @@ func (l *Log) largest(s *segment) (timestampOffset, error) {
 
 // firstAt finds the first record from start on whose time is at least ms.
 func (s *segment) firstAt(ms, start, size int64) (TimestampOffset, bool, error) {
-	t, ok, err := s.times.lookup(ms)
+	t, ok, err := s.times.lookup(ms - 1) // an entry with ms itself cannot be confirmed to be the first
+	if ok && err == nil {
+		_, ok, err = s.confirmTime(t, size)
+	}
 	if err != nil {
 		return TimestampOffset{}, false, err
 	}
@@ -66,11 +69,11 @@ func (s *segment) firstAt(ms, start, size int64) (TimestampOffset, bool, error) 
 		return TimestampOffset{}, false, err
 	}
 	return s.search(position, size, func(h record.Batch) bool { return h.MaxTimestamp() >= ms && h.LastOffset() >= start },
-		func(r *record.Record) bool { return r.Timestamp >= ms && r.Offset >= start })
+		func(offset, timestamp int64) bool { return timestamp >= ms && offset >= start })
 }
 
 // search finds the first record that fits in a batch that may have one.
-func (s *segment) search(position, size int64, mayHave func(header record.Batch) bool, fits func(*record.Record) bool) (TimestampOffset, bool, error) {
+func (s *segment) search(position, size int64, mayHave func(header record.Batch) bool, fits func(offset, timestamp int64) bool) (TimestampOffset, bool, error) {
 	var found TimestampOffset
 	ok := false
 	f, err := s.log.acquire()
@@ -89,7 +92,7 @@ func (s *segment) search(position, size int64, mayHave func(header record.Batch)
 	return found, ok, errors.Join(err, inner)
 }
 
-func searchBatch(f env.File, position int64, size int, fits func(*record.Record) bool) (TimestampOffset, bool, error) {
+func searchBatch(f env.File, position int64, size int, fits func(offset, timestamp int64) bool) (TimestampOffset, bool, error) {
 	b := make([]byte, size)
 	if _, err := f.ReadAt(b, position); err != nil {
 		return TimestampOffset{}, false, fmt.Errorf("read %s at %d: %w", f.Name(), position, err)
@@ -97,14 +100,11 @@ func searchBatch(f env.File, position int64, size int, fits func(*record.Record)
 	batch := record.Batch(b)
 	dec := record.GetDecompressor()
 	defer dec.Release()
-	var r record.Record
-	it := batch.Iter(dec)
-	for it.Next(&r) {
-		if fits(&r) {
-			return TimestampOffset{r.Timestamp, r.Offset, batch.LeaderEpoch()}, true, nil
-		}
+	offset, timestamp, ok, err := batch.Find(dec, fits)
+	if !ok {
+		return TimestampOffset{}, false, err
 	}
-	return TimestampOffset{}, false, it.Err()
+	return TimestampOffset{timestamp, offset, batch.LeaderEpoch()}, true, nil
 }
 
 // MaxTimestamp finds the first record with the largest timestamp; false if the log is empty (KIP-734).
@@ -137,5 +137,5 @@ func (l *Log) maxTimestamp(v view) (TimestampOffset, bool, error) {
 		return TimestampOffset{}, false, err
 	}
 	return s.search(position, size, func(h record.Batch) bool { return h.MaxTimestamp() == largest.timestamp },
-		func(r *record.Record) bool { return r.Timestamp == largest.timestamp })
+		func(_, timestamp int64) bool { return timestamp == largest.timestamp })
 }

@@ -11,11 +11,17 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// openSound opens a segment that is durable. Nothing of it is read but aborted transactions. Its indexes are made again if they are
+// openSound opens a segment that is durable. Nothing of it is read but aborted transactions and the tail of the last one. Its indexes are made again if they are
 // missing.
 func (ld *loading) openSound(s *segment) error {
+	repaired, err := ld.repairTail(s)
+	if err != nil {
+		return err
+	}
 	why := ""
 	switch {
+	case repaired:
+		why = "The last segment does not end as it did at shutdown; rebuilding its indexes"
 	case ld.reread:
 		why = "Reading a segment again"
 	case !ld.has(offsetName(s.base, offsetIndexSuffix)) || !ld.has(offsetName(s.base, timeIndexSuffix)):
@@ -142,6 +148,9 @@ func (ld *loading) recover(i int) (cut bool, err error) {
 		return false, err
 	}
 	if valid < fileSize {
+		if err := ld.protectUnknownFormat(i, valid); err != nil {
+			return false, err
+		}
 		cut, ld.cut = true, true
 		l.logger.Warn(fmt.Sprintf("Found invalid messages in log segment %s at byte offset %d: discarding the %d bytes from there on", s.path(logSuffix), valid, fileSize-valid), "problem", err)
 		err := ld.markCut()

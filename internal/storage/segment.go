@@ -38,12 +38,13 @@ type segment struct {
 	expected       int64           // the size for which room is reserved at once, if the topic wants that
 	roomy          bool            // the indexes have room, and got no entry since that was looked at
 	createdMs      int64
+	modifiedMs     int64 // of the last append; stands in for the timestamp of records that have none
 }
 
 // newSegment names the files of a segment, which is empty until a size says something else.
 func newSegment(files *OpenFiles, dir string, base int64, nowMs int64) *segment {
 	s := &segment{
-		segmentName: segmentName{files, dir, base}, createdMs: nowMs,
+		segmentName: segmentName{files, dir, base}, createdMs: nowMs, modifiedMs: nowMs,
 		known: true, maxTimestamp: timestampOffset{-1, base}, firstTimestamp: -1,
 	}
 	s.log.name, s.log.suffix = &s.segmentName, logSuffix
@@ -133,6 +134,11 @@ func (s *segment) indexedUpTo() (position int64, err error) {
 	sound = sound && alsoSound
 	if ok && sound {
 		if sound, err = s.confirm(e); err != nil {
+			return 0, err
+		}
+	}
+	if sound && t.timestamp >= 0 {
+		if sound, err = s.confirmLastTime(t, e.position); err != nil {
 			return 0, err
 		}
 	}
@@ -329,30 +335,48 @@ func (s *segment) scan(position, end int64, fn func(header record.Batch, positio
 func scanFile(f env.File, position, end int64, fn func(header record.Batch, position int64) bool) error {
 	buf := headerBuffers.Get().(*[]byte)
 	defer headerBuffers.Put(buf)
-	h := *buf
 	for position < end {
-		if end-position < record.BatchHeaderSize {
-			return &DamageError{f.Name(), position, endsInside}
-		}
-		if _, err := f.ReadAt(h, position); err != nil {
-			if errors.Is(err, io.EOF) {
-				return &DamageError{f.Name(), position, endsInside}
-			}
-			return fmt.Errorf("read segment %s at %d: %w", f.Name(), position, err)
-		}
-		n, err := record.NextSize(h)
+		h, err := readHeader(f, *buf, position, end)
 		if err != nil {
-			return &DamageError{f.Name(), position, err.Error()}
-		}
-		if int64(n) > end-position {
-			return &DamageError{f.Name(), position, endsInside}
+			return err
 		}
 		if !fn(h, position) {
 			return nil
 		}
-		position += int64(n)
+		position += int64(h.Length())
 	}
 	return nil
+}
+
+// readHeader reads the header of the batch at a position into buf. It returns a compressed message
+// of format 0 or 1 as a whole, because only its contents tell its base offset.
+func readHeader(f env.File, buf []byte, position, end int64) (record.Batch, error) {
+	h := record.Batch(buf[:min(int64(len(buf)), end-position)])
+	if err := readSegmentAt(f, h, position); err != nil {
+		return nil, err
+	}
+	n, err := record.StoredSize(h)
+	switch {
+	case int64(n) > end-position, err != nil && len(h) < len(buf):
+		return nil, &DamageError{f.Name(), position, endsInside}
+	case err != nil:
+		return nil, &DamageError{f.Name(), position, err.Error()}
+	case h.IsLegacy() && h.Compression() != record.None:
+		h = make(record.Batch, n)
+		return h, readSegmentAt(f, h, position)
+	}
+	return h, nil
+}
+
+func readSegmentAt(f env.File, b []byte, position int64) error {
+	switch _, err := f.ReadAt(b, position); {
+	case err == nil:
+		return nil
+	case errors.Is(err, io.EOF):
+		return &DamageError{f.Name(), position, endsInside}
+	default:
+		return fmt.Errorf("read segment %s at %d: %w", f.Name(), position, err)
+	}
 }
 
 // endsInside is what is wrong with a file that has lost its end, if it was not cut between two batches.

@@ -183,6 +183,8 @@ var otherSyncs = map[string]string{
 	"loading.rebuild syncIndexes":         "TestCrashWhileIndexesAreMadeAgain needs it",
 	"loading.rebuild syncNames":           "TestCrashWhileAllIndexesAreMadeAgain needs it",
 	"loading.rebuild syncNames 2":         "TestCrashWhileIndexesAreMadeAgain needs it",
+	"loading.repairTail syncNames":        "no history changes a segment after a clean shutdown",
+	"loading.saveCopy syncNames":          "only an operator reads the copy",
 	"Log.dropFirst syncNames":             "TestHistoriesFormerFindings needs it",
 	"Log.syncSnapshot Sync":               "TestHistoriesFormerFindings needs it",
 	"loading.removeOrphans syncNames":     "TestCrashAfterKillWhileSegmentsAreDeleted needs it",

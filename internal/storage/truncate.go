@@ -418,7 +418,7 @@ func (l *Log) countDeletable(nowMs int64, cfg *LogConfig) (int, string) {
 	return n, fmt.Sprint(names)
 }
 
-// expired says that retention.ms is over since the largest timestamp of the records, or since the segment was made if they have none.
+// expired says that retention.ms is over since the largest timestamp of the records, or since the last append if they have none.
 func (l *Log) expired(s *segment, nowMs int64, cfg *LogConfig) bool {
 	if _, err := s.ensure(); err != nil {
 		l.logger.Error("A segment is kept because the time of its records cannot be read", "partition", l.tp, "err", err)
@@ -426,7 +426,7 @@ func (l *Log) expired(s *segment, nowMs int64, cfg *LogConfig) bool {
 	}
 	t := s.maxTimestamp.timestamp
 	if t < 0 {
-		t = s.createdMs
+		t = s.modifiedMs
 	}
 	return nowMs-t > cfg.RetentionMs
 }

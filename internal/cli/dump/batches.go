@@ -22,6 +22,9 @@ type BatchReader struct {
 
 // OpenBatches opens a file for its first limit bytes.
 func OpenBatches(name string, limit int64) (*BatchReader, error) {
+	if err := requireRegular(name); err != nil {
+		return nil, err
+	}
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
@@ -31,6 +34,23 @@ func OpenBatches(name string, limit int64) (*BatchReader, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	return &BatchReader{f: f, name: name, end: min(info.Size(), limit)}, nil
+}
+
+// requireRegular refuses a named pipe, a device or a directory, where opening or reading may never
+// return. A missing file is left for the caller's open to report.
+func requireRegular(name string) error {
+	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is not a regular file", name)
+	}
+	return nil
+}
+
+// readRegular reads a whole regular file.
+func readRegular(name string) ([]byte, error) {
+	if err := requireRegular(name); err != nil {
+		return nil, err
+	}
+	return os.ReadFile(name)
 }
 
 // BatchesIn reads batches from memory; errors call that name.
@@ -57,10 +77,7 @@ func (r *BatchReader) size() (int64, error) {
 	if n := int32(binary.BigEndian.Uint32(head[8:])); n < 14 {
 		return 0, fmt.Errorf("Found record size %d smaller than minimum record overhead (14) in file %s.", n, r.name)
 	}
-	if head[16] < record.MagicV2 {
-		return 0, fmt.Errorf("%s at byte %d: %w", r.name, r.pos, record.ErrOldMagic)
-	}
-	n, err := record.NextSize(head[:])
+	n, err := record.StoredSize(head[:])
 	if err != nil {
 		return 0, fmt.Errorf("%s at byte %d: %w", r.name, r.pos, err)
 	}
@@ -83,7 +100,7 @@ func (r *BatchReader) Next() (record.Batch, error) {
 		return nil, err
 	}
 	r.pos += n
-	b, _, err := record.Next(r.buf[:n])
+	b, _, err := record.NextStored(r.buf[:n])
 	if err != nil {
 		return nil, fmt.Errorf("%s at byte %d: %w", r.name, r.pos-n, err)
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"os"
 	"sort"
 	"strings"
 
@@ -31,7 +30,7 @@ func readIndex(name string) (base, size int64, entries []indexEntry, err error) 
 	if base, err = baseOffset(name); err != nil {
 		return 0, 0, nil, err
 	}
-	data, err := os.ReadFile(name)
+	data, err := readRegular(name)
 	if err != nil {
 		return 0, 0, nil, err
 	}
@@ -95,7 +94,7 @@ func (r *BatchReader) lastOffset(limit int64) (int64, error) {
 		return 0, err
 	}
 	var head [record.BatchHeaderSize]byte
-	if _, err := r.f.ReadAt(head[:], r.pos); err != nil {
+	if _, err := r.f.ReadAt(head[:min(n, record.BatchHeaderSize)], r.pos); err != nil {
 		return 0, err
 	}
 	return record.Batch(head[:]).LastOffset(), nil
@@ -107,7 +106,7 @@ func readTimeIndex(name string) (base, size int64, entries []timeEntry, err erro
 	if base, err = baseOffset(name); err != nil {
 		return 0, 0, nil, err
 	}
-	data, err := os.ReadFile(name)
+	data, err := readRegular(name)
 	if err != nil {
 		return 0, 0, nil, err
 	}
@@ -214,7 +213,7 @@ func (d *dump) checkTimeEntry(name string, log *BatchReader, e timeEntry, previo
 
 // producerSnapshot prints the state of idempotent producers at an offset.
 func (d *dump) producerSnapshot(name string) error {
-	data, err := os.ReadFile(name)
+	data, err := readRegular(name)
 	if err != nil {
 		return err
 	}
@@ -265,7 +264,7 @@ func producerEntries(data []byte) (entries []byte, problem string) {
 
 // txnIndex prints the aborted transactions of a segment.
 func (d *dump) txnIndex(name string) error {
-	data, err := os.ReadFile(name)
+	data, err := readRegular(name)
 	if err != nil {
 		return err
 	}

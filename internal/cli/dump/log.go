@@ -274,6 +274,11 @@ func snapshotID(base string) (offset int64, epoch int32, ok bool) {
 }
 
 func (d *dump) batch(b record.Batch, at int64) {
+	if b.IsLegacy() {
+		fmt.Fprintf(d.out, "offset: %d position: %d %s: %d size: %d magic: %d compresscodec: %s crc: %d isvalid: %t\n",
+			b.LastOffset(), at, timestampType(b), b.MaxTimestamp(), len(b), b.Magic(), b.Compression(), b.CRC(), b.CheckCRC() == nil)
+		return
+	}
 	horizon := "OptionalLong.empty"
 	if ms, ok := b.DeleteHorizon(); ok {
 		horizon = fmt.Sprintf("OptionalLong[%d]", ms)
@@ -287,6 +292,9 @@ func (d *dump) batch(b record.Batch, at int64) {
 }
 
 func timestampType(b record.Batch) string {
+	if b.Magic() == 0 {
+		return "NoTimestampType"
+	}
 	if b.Attributes()&record.LogAppendTimeBit != 0 {
 		return "LogAppendTime"
 	}
@@ -304,7 +312,7 @@ func (d *dump) records(name string, b record.Batch, dec *record.Decompressor, la
 		last = r.Offset
 		prefix := "| "
 		if !d.skipMetadata {
-			d.recordMetadata(b, &r)
+			d.recordMetadata(b, &it, &r)
 			prefix = " "
 		}
 		if d.print && !b.IsControl() {
@@ -326,7 +334,13 @@ func (d *dump) records(name string, b record.Batch, dec *record.Decompressor, la
 	return last, it.Err()
 }
 
-func (d *dump) recordMetadata(b record.Batch, r *record.Record) {
+func (d *dump) recordMetadata(b record.Batch, it *record.Iter, r *record.Record) {
+	if b.IsLegacy() {
+		m := it.LegacyMessage()
+		fmt.Fprintf(d.out, "| offset: %d %s: %d keySize: %d valueSize: %d isValid: %t crc: %d", r.Offset,
+			timestampType(b), r.Timestamp, sizeOrMinus(r.Key), sizeOrMinus(r.Value), m.CheckCRC() == nil, m.CRC())
+		return
+	}
 	sequence := record.NoSequence
 	if b.BaseSequence() != record.NoSequence {
 		sequence = record.IncrementSequence(b.BaseSequence(), int32(r.Offset-b.BaseOffset()))

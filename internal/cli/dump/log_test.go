@@ -13,7 +13,7 @@ import (
 
 // No log file makes dump-log panic or hang.
 func FuzzDumpLog(f *testing.F) {
-	for _, seed := range []string{"txn/00000000000000000005.log", "meta/00000000000000000000.log", "codecs/00000000000000000000.log", "remote/00000000000000000000.log"} {
+	for _, seed := range []string{"../../../storage/testdata/legacy/00000000000000000000.log", "txn/00000000000000000005.log", "meta/00000000000000000000.log", "codecs/00000000000000000000.log", "remote/00000000000000000000.log"} {
 		data, err := os.ReadFile(filepath.Join("../testdata/dump", seed))
 		if err != nil {
 			f.Fatal(err)

@@ -2,6 +2,7 @@ package compaction
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/ottla-io/ottla/internal/record"
 )
@@ -64,7 +65,7 @@ func (f *Filter) Batch(dst []byte, b record.Batch) ([]byte, error) {
 		return dst, nil
 	case n == 0:
 		dst, err = f.empty(dst, b)
-	case f.all && !newHorizon:
+	case f.all && !newHorizon && !b.IsLegacy(): // formats 0 and 1 are always converted (KIP-724)
 		dst = append(dst, b...)
 	default:
 		dst, err = f.rebuild(dst, b, newHorizon)
@@ -195,7 +196,11 @@ func (f *Filter) rebuild(dst []byte, b record.Batch, newHorizon bool) ([]byte, e
 
 // header begins a batch with everything of b but its records.
 func (f *Filter) header(b record.Batch, codec record.Compression) {
-	f.builder.Reset(b.BaseOffset(), codec)
+	base := b.BaseOffset()
+	if first := slices.Index(f.retained, true); b.IsLegacy() && first >= 0 { // no sequence depends on its offset range
+		base = f.marks[first].offset
+	}
+	f.builder.Reset(base, codec)
 	f.builder.SetLeaderEpoch(b.LeaderEpoch())
 	f.builder.SetProducer(b.ProducerID(), b.ProducerEpoch(), b.BaseSequence())
 	if b.IsTransactional() {
@@ -210,7 +215,9 @@ func (f *Filter) header(b record.Batch, codec record.Compression) {
 }
 
 func (f *Filter) finish(dst []byte, b record.Batch) ([]byte, error) {
-	f.builder.SetLastOffset(b.LastOffset())
+	if !b.IsLegacy() || f.builder.Count() == 0 {
+		f.builder.SetLastOffset(b.LastOffset())
+	}
 	dst, err := f.builder.AppendTo(dst)
 	if err != nil {
 		return dst, fmt.Errorf("clean batch at %d: %w", b.BaseOffset(), err)

@@ -1,0 +1,87 @@
+package record
+
+import (
+	"fmt"
+	"runtime"
+	"sync"
+)
+
+// Decompression memory is bounded per batch and per process. Most batches are streamed through a
+// small window. A snappy block, a zstd window, a record that Iter returns and a batch that is
+// recompressed have to be in memory as a whole, and the sender chooses their size.
+const (
+	// MaxBuffered is the most decompressed bytes of one batch that a node holds at a time.
+	MaxBuffered = 128 << 20
+	// smallBuffer is how much a Decompressor may hold without the one large slot. It is above the
+	// zstd windows and lz4 blocks that clients use by default.
+	smallBuffer = 9 << 20
+)
+
+// A pooled Decompressor holds one of batchSlots while a batch is open, and largeSlot as well once it
+// needs more than smallBuffer. The holder of largeSlot waits for nothing, so no deadlock is possible.
+var (
+	batchSlots = newSlots(max(8, runtime.GOMAXPROCS(0)))
+	largeSlot  = newSlots(1)
+
+	errTooMuchBuffered = fmt.Errorf("more than %d decompressed bytes would have to be held in memory", MaxBuffered)
+)
+
+// reserve waits until d may hold n decompressed bytes.
+func (d *Decompressor) reserve(n int) error {
+	if !d.pooled {
+		return nil
+	}
+	if n > MaxBuffered {
+		return errTooMuchBuffered
+	}
+	if !d.hasSlot {
+		batchSlots.acquire()
+		d.hasSlot = true
+	}
+	if n > smallBuffer && !d.hasLargeSlot {
+		largeSlot.acquire()
+		d.hasLargeSlot = true
+	}
+	return nil
+}
+
+// unreserve returns the slots, and drops a window that only the large slot allows.
+func (d *Decompressor) unreserve() {
+	if d.hasLargeSlot {
+		d.window = nil
+		largeSlot.release()
+	}
+	if d.hasSlot {
+		batchSlots.release()
+	}
+	d.hasSlot, d.hasLargeSlot = false, false
+}
+
+// slots is a counting semaphore.
+type slots struct {
+	mu    sync.Mutex
+	freed sync.Cond
+	free  int
+}
+
+func newSlots(n int) *slots {
+	s := &slots{free: n}
+	s.freed.L = &s.mu
+	return s
+}
+
+func (s *slots) acquire() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.free == 0 {
+		s.freed.Wait()
+	}
+	s.free--
+}
+
+func (s *slots) release() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.free++
+	s.freed.Signal()
+}

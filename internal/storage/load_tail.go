@@ -1,0 +1,109 @@
+package storage
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/ottla-io/ottla/internal/record"
+)
+
+// savedSuffix ends the name of a copy that was made before bytes were cut off a segment which a torn
+// write does not explain for certain. Nothing reads or removes such a file.
+const savedSuffix = ".damaged"
+
+// repairTail checks that the last segment of a cleanly closed partition still ends where it did: an
+// interrupted copy of the directory, for example, leaves it short. It cuts off what is not a whole
+// batch, so that appends can follow, and reports whether the indexes have to be rebuilt.
+func (ld *loading) repairTail(s *segment) (bool, error) {
+	l, size := ld.l, s.size.Load()
+	if s != ld.segments[len(ld.segments)-1] || ld.o.Gapless {
+		return false, nil
+	}
+	end, err := ld.scanTail(s)
+	damage, damaged := errors.AsType[*DamageError](err)
+	if !damaged && (err != nil || end >= ld.o.RecoveryPoint) {
+		return false, err
+	}
+	if damaged {
+		if err := ld.cutTail(s, damage); err != nil {
+			return false, err
+		}
+	}
+	l.logger.Error("The end of a log changed after its clean shutdown", "partition", l.tp, "file", s.path(logSuffix),
+		"logEndOffset", end, "logEndOffsetAtShutdown", ld.o.RecoveryPoint, "bytesCut", size-s.size.Load())
+	return true, errors.Join(ld.removeSnapshotsBehind(end), l.syncNames())
+}
+
+// scanTail reads the batch headers from the last offset index entry on, and returns the offset that
+// follows the last whole batch.
+func (ld *loading) scanTail(s *segment) (end int64, err error) {
+	size := s.size.Load()
+	if size == 0 {
+		return s.base, nil
+	}
+	scan := func(from int64) error {
+		end = s.base
+		return s.scan(from, size, func(h record.Batch, _ int64) bool {
+			end = h.NextOffset()
+			return true
+		})
+	}
+	if from := ld.lastIndexedPosition(s); from > 0 && scan(from) == nil && end > s.base && end >= ld.o.RecoveryPoint {
+		return end, nil
+	}
+	err = scan(0) // the index may be what is wrong
+	return end, err
+}
+
+// lastIndexedPosition reads only the last entry of a trimmed offset index; 0 if it cannot.
+func (ld *loading) lastIndexedPosition(s *segment) int64 {
+	var entry [offsetEntrySize]byte
+	info, err := ld.l.fsys.Stat(s.path(offsetIndexSuffix))
+	if err != nil || info.Size() < offsetEntrySize {
+		return 0
+	}
+	if s.offsets.file.use(func(f *openFile) error { return readSegmentAt(f, entry[:], info.Size()-offsetEntrySize) }) != nil {
+		return 0
+	}
+	return int64(binary.BigEndian.Uint32(entry[4:]))
+}
+
+// cutTail saves a copy of the segment and truncates it at the damage.
+func (ld *loading) cutTail(s *segment, damage *DamageError) error {
+	if h, err := s.frameAt(damage.Position); err != nil {
+		return err
+	} else if hasUnknownMagic(h) { // a clean shutdown leaves no torn write
+		return s.unknownMagicError(h, damage.Position)
+	}
+	if err := ld.saveCopy(s); err != nil {
+		return err
+	}
+	if _, err := s.cutFile(damage.Position); err != nil {
+		return err
+	}
+	s.found(damage.Position)
+	return nil
+}
+
+// saveCopy durably copies the records of a segment to a file beside it.
+func (ld *loading) saveCopy(s *segment) error {
+	l, path := ld.l, fmt.Sprintf("%s.%d%s", s.path(logSuffix), ld.now, savedSuffix)
+	err := s.log.use(func(f *openFile) error {
+		size, err := f.Size()
+		if err != nil {
+			return err
+		}
+		saved, err := copyFile(l.fsys, f, path, size)
+		if err != nil {
+			return errors.Join(err, l.fsys.Remove(path))
+		}
+		return saved.Close()
+	})
+	if err != nil {
+		return fmt.Errorf("save a copy of %s: %w", s.path(logSuffix), err)
+	}
+	l.logger.Warn("Saved a copy of a damaged segment; remove it when it is no longer needed", "file", path)
+	l.names++
+	return l.syncNames()
+}
