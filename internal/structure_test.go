@@ -20,7 +20,7 @@ import (
 // Arrows that are missing here are missing by intent: two packages that want each other lack a third noun, or the
 // interface belongs to its consumer. Never loosened to fix a build.
 const picture = `
-NONE < uuid, kerr, tree, latency, env, config, acl, /schemas;
+NONE < uuid, kerr, tree, latency, env, config, acl, logging, /schemas;
 tree < timeline;
 env < env/real, env/sim;
 env/real < env/process;
@@ -30,7 +30,7 @@ env/real < env/process;
 uuid < protocol/wire < protocol, metadata;
 protocol, metadata, /schemas < protocol/protocoltest;
 kerr < record;
-env, protocol < rpc;
+env, protocol < rpc, admission;
 
 # the log, and the quorum of the metadata log
 record < storage/compaction;
@@ -49,6 +49,8 @@ coordinator < coordinator/memlog;
 coordinator, rpc, config < coordinator/group, coordinator/txn, coordinator/share;
 
 # one process
+logging < broker;
+admission < server;
 replica, controller, coordinator/group, coordinator/txn, coordinator/share < broker < server;
 storage, raft, controller < format;
 server, format < node;
@@ -92,7 +94,7 @@ var forbidden = []struct {
 	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/sim", "cli", "cli/serve"}},
 	{imports: "math/rand", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim"}},
 	{imports: "math/rand/v2", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim", "cli/partition", "protocol/protocoltest"}},
-	{imports: "net", reason: "the network is behind env", but: []string{"config", "env/real", "monitor", "cli/...", "/ottlatest"}},
+	{imports: "net", reason: "the network is behind env", but: []string{"admission", "config", "env/real", "monitor", "cli/...", "/ottlatest"}},
 	{imports: "github.com/twmb/franz-go/...", reason: "a client is for the tools; the server has a protocol of its own", but: []string{"cli/...", "/ottlatest"}},
 }
 
@@ -101,14 +103,15 @@ var dependencies = map[string]struct {
 	by  []string
 	why string
 }{
-	"github.com/klauspost/compress":    {[]string{"record"}, "gzip, snappy and zstd, faster than the standard library's and with levels"},
-	"github.com/pierrec/lz4/v4":        {[]string{"record"}, "lz4 frames"},
-	"github.com/magiconair/properties": {[]string{"config"}, "Java's properties files"},
-	"golang.org/x/sys":                 {[]string{"env/real"}, "fallocate, sendfile, flock"},
-	"github.com/spf13/cobra":           {[]string{"cli/..."}, "sub-commands and help"},
-	"github.com/spf13/pflag":           {[]string{"cli/command"}, "flags as cobra has them"},
-	"github.com/peterh/liner":          {[]string{"cli/metadatalog"}, "editing, history and completion in the metadata shell"},
-	"github.com/twmb/franz-go":         {[]string{"cli/...", "/ottlatest"}, "the client of the tools"},
+	"github.com/klauspost/compress":         {[]string{"record"}, "gzip, snappy and zstd, faster than the standard library's and with levels"},
+	"github.com/pierrec/lz4/v4":             {[]string{"record"}, "lz4 frames"},
+	"github.com/magiconair/properties":      {[]string{"config"}, "Java's properties files"},
+	"golang.org/x/sys":                      {[]string{"env/real"}, "fallocate, sendfile, flock"},
+	"github.com/KimMachineGun/automemlimit": {[]string{"cli/serve"}, "the memory limit of cgroups v1 and v2"},
+	"github.com/spf13/cobra":                {[]string{"cli/..."}, "sub-commands and help"},
+	"github.com/spf13/pflag":                {[]string{"cli/command"}, "flags as cobra has them"},
+	"github.com/peterh/liner":               {[]string{"cli/metadatalog"}, "editing, history and completion in the metadata shell"},
+	"github.com/twmb/franz-go":              {[]string{"cli/...", "/ottlatest"}, "the client of the tools"},
 }
 
 const module = "github.com/ottla-io/ottla"

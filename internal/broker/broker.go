@@ -35,6 +35,7 @@ type Groups interface {
 type Deps struct {
 	Env       env.Env
 	Config    *config.Node
+	Hooks     ConfigHooks
 	ClusterID string
 	// IncarnationID is that of this life of the process; made here if it is zero.
 	IncarnationID uuid.UUID
@@ -65,6 +66,7 @@ type Deps struct {
 type Broker struct {
 	env       env.Env
 	cfg       *config.Node
+	hooks     ConfigHooks
 	id        int32
 	clusterID string
 	replicas  Replicas
@@ -90,7 +92,7 @@ func New(d Deps) *Broker {
 	}
 	b := &Broker{
 		env: d.Env, cfg: d.Config, id: d.Config.NodeID, clusterID: d.ClusterID, replicas: d.Replicas, data: d.Data, groups: d.Groups, ctrl: d.Controller,
-		fetchMaxBytes: d.Config.Int("fetch.max.bytes"),
+		fetchMaxBytes: d.Config.Int("fetch.max.bytes"), hooks: d.Hooks,
 	}
 	b.img.Store(image.Empty)
 	b.lifecycle = newLifecycle(d)

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -43,16 +41,10 @@ type alterations struct {
 
 // IncrementalAlterConfigs is key 44 at a broker, versions 0–1 (KIP-339). Path: what only this broker can know to be wrong is refused → the
 // rest goes to the controller → both answers, in the order of the request. Errors found here, of a resource: 42 repeated, a key twice,
-// a null value, another broker, an unknown type, a setting of brokers that cannot be changed or not so, or its value; 40 a
-// logger, or appending to what is no list.
+// a null value, another broker, an unknown type, a setting of brokers that cannot be changed or not so, or its value; 40 an unknown
+// logger or level, or appending to what is no list.
 func (b *Broker) IncrementalAlterConfigs(ctx *rpc.Context, req *protocol.IncrementalAlterConfigsRequest, respond func(*protocol.IncrementalAlterConfigsResponse)) {
-	all := make([]alterations, len(req.Resources))
-	for i, r := range req.Resources {
-		all[i] = alterations{kind: r.ResourceType, name: r.ResourceName}
-		for _, c := range r.Configs {
-			all[i].list = append(all[i].list, alteration{c.Name, c.ConfigOperation, c.Value})
-		}
-	}
+	all := incrementalAlterations(req)
 	failed := b.checkAlterations(all, true)
 	rest := protocol.NewIncrementalAlterConfigsRequest()
 	rest.ValidateOnly = req.ValidateOnly
@@ -61,8 +53,10 @@ func (b *Broker) IncrementalAlterConfigs(ctx *rpc.Context, req *protocol.Increme
 		one := incrementalResult{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
 		if e := failed[i]; e != nil {
 			one.ErrorCode, one.ErrorMessage = e.kind.Code, &e.message
-		} else {
+		} else if r.ResourceType != image.ResourceBrokerLogger {
 			rest.Resources = append(rest.Resources, r)
+		} else if !req.ValidateOnly {
+			b.hooks.setLoggers(all[i])
 		}
 		resp.Responses = append(resp.Responses, one)
 	}
@@ -74,7 +68,7 @@ func (b *Broker) IncrementalAlterConfigs(ctx *rpc.Context, req *protocol.Increme
 		answers := answer.(*protocol.IncrementalAlterConfigsResponse).Responses
 		for i := range resp.Responses {
 			one := &resp.Responses[i]
-			if failed[i] != nil {
+			if failed[i] != nil || one.ResourceType == image.ResourceBrokerLogger {
 				continue
 			}
 			j := slices.IndexFunc(answers, func(a incrementalResult) bool {
@@ -88,6 +82,17 @@ func (b *Broker) IncrementalAlterConfigs(ctx *rpc.Context, req *protocol.Increme
 		}
 		respond(resp)
 	})
+}
+
+func incrementalAlterations(req *protocol.IncrementalAlterConfigsRequest) []alterations {
+	all := make([]alterations, len(req.Resources))
+	for i, r := range req.Resources {
+		all[i] = alterations{kind: r.ResourceType, name: r.ResourceName}
+		for _, c := range r.Configs {
+			all[i].list = append(all[i].list, alteration{c.Name, c.ConfigOperation, c.Value})
+		}
+	}
+	return all
 }
 
 // AlterConfigs is key 33 at a broker, versions 0–2: the older form, in which what is not given is removed. Path and errors as
@@ -188,31 +193,12 @@ func (b *Broker) checkAlteration(a alterations, incremental bool) *refusal {
 		return nil
 	case image.ResourceBrokerLogger:
 		if incremental {
-			return b.checkLogger(a)
+			return checkLoggers(b.id, a)
 		}
 	case image.ResourceBroker:
 		return b.checkBrokerConfigs(a, incremental)
 	}
 	return refuse(kerr.InvalidRequest, "Unknown resource type %d", a.kind)
-}
-
-// checkLogger refuses every change: there are no loggers whose level could be set one by one.
-func (b *Broker) checkLogger(a alterations) *refusal {
-	if id, err := strconv.ParseInt(a.name, 10, 32); err != nil {
-		return refuse(kerr.InvalidRequest, "Node id must be an integer, but it is: %s", a.name)
-	} else if int32(id) != b.id {
-		return refuse(kerr.InvalidRequest, "Unexpected node id. Expected %d, but received %s", b.id, a.name)
-	}
-	for _, c := range a.list {
-		return refuse(kerr.InvalidConfig, "Logger %s does not exist!", c.name)
-	}
-	return nil
-}
-
-// securityKeys can be set at run time for single listeners only.
-var securityKeys = []string{
-	"ssl.key.password", "ssl.keystore.certificate.chain", "ssl.keystore.key", "ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.type",
-	"ssl.truststore.certificates", "ssl.truststore.location", "ssl.truststore.password", "ssl.truststore.type",
 }
 
 // checkBrokerConfigs checks the settings of brokers as they would be after the change: those of one broker, or of all.
@@ -224,24 +210,57 @@ func (b *Broker) checkBrokerConfigs(a alterations, incremental bool) *refusal {
 			return refuse(kerr.InvalidRequest, "Unexpected broker id, expected %d, but received %s", b.id, a.name)
 		}
 	}
-	next := map[string]string{}
-	if incremental {
-		maps.Copy(next, b.Image().Configs.Get(image.ResourceBroker, a.name))
+	now, level, next := b.Image().Configs.Layers(b.cfg), config.BrokerLevel, map[string]string{}
+	then := config.Layers{Node: b.cfg, Broker: next, Cluster: now.Cluster}
+	if a.name == "" {
+		level, then.Broker, then.Cluster = config.ClusterLevel, now.Broker, next
+	}
+	for name, value := range now.Stored(level) {
+		// A stored setting that does not count must not block the change of another.
+		if _, counts := now.At(level, name); counts && incremental {
+			next[name] = value
+		}
 	}
 	for _, c := range a.list {
 		if r := apply(next, c); r != nil {
 			return r
 		}
 	}
+	if r := b.checkDynamicKeys(next, level); r != nil {
+		return r
+	}
+	if err := b.checkSwitch(now, then); err != nil {
+		return refuse(kerr.InvalidRequest, "%s", err)
+	}
+	return nil
+}
+
+// checkSwitch says why the running broker cannot change from one set of settings to another.
+func (b *Broker) checkSwitch(now, then config.Layers) error {
+	if err := now.Effective().CheckChange(then.Effective()); err != nil {
+		return err
+	}
+	next, err := then.Derived()
+	if err != nil {
+		return fmt.Errorf("requirement failed: %w", err)
+	}
+	if b.hooks.Validate == nil {
+		return nil
+	}
+	return b.hooks.Validate(next)
+}
+
+// checkDynamicKeys checks each setting of a dynamic layer by itself.
+func (b *Broker) checkDynamicKeys(next map[string]string, level config.Level) *refusal {
 	var fixed, secure, single []string
 	for _, name := range sortedKeys(next) {
 		def := config.Lookup(config.ScopeNode, name)
 		switch {
 		case def != nil && def.Dynamic == config.ReadOnly:
 			fixed = append(fixed, name)
-		case slices.Contains(securityKeys, name):
+		case config.NeedsListenerPrefix(name):
 			secure = append(secure, name)
-		case def != nil && def.Dynamic == config.PerBroker, strings.HasPrefix(name, "listener.name."):
+		case config.IsPerBroker(name):
 			single = append(single, name)
 		}
 	}
@@ -252,37 +271,14 @@ func (b *Broker) checkBrokerConfigs(a alterations, incremental bool) *refusal {
 		return refuse(kerr.InvalidRequest, "These security configs can be dynamically updated only per-listener using the listener prefix: [%s]", strings.Join(secure, ", "))
 	}
 	for _, name := range sortedKeys(next) {
-		if def := brokerDef(name); def != nil {
-			if _, err := def.Parse(next[name]); err != nil {
-				return refuse(kerr.InvalidRequest, "%s", err)
-			}
+		if _, err := (config.Layers{Node: b.cfg, Broker: next}).Parse(config.BrokerLevel, name); err != nil {
+			return refuse(kerr.InvalidRequest, "%s", err)
 		}
 	}
-	if a.name == "" && len(single) > 0 {
+	if level == config.ClusterLevel && len(single) > 0 {
 		return refuse(kerr.InvalidRequest, "Cannot update these configs at default cluster level, broker id must be specified: [%s]", strings.Join(single, ", "))
 	}
-	layers := replica.Layers(b.cfg, b.Image())
-	now := layers.Effective()
-	if a.name == "" {
-		layers.Cluster = next
-	} else {
-		layers.Broker = next
-	}
-	if err := now.CheckChange(layers.Effective()); err != nil {
-		return refuse(kerr.InvalidRequest, "%s", err)
-	}
 	return nil
-}
-
-// brokerDef is the declaration of a setting that brokers can have at run time; nil for one that nobody knows, which Kafka takes.
-func brokerDef(name string) *config.Def {
-	if rest, ok := strings.CutPrefix(name, "listener.name."); ok {
-		_, name, _ = strings.Cut(rest, ".")
-	}
-	if def := config.Lookup(config.ScopeNode, name); def != nil {
-		return def
-	}
-	return config.Lookup(config.ScopeBrokerQuota, name)
 }
 
 // apply changes settings by one alteration.

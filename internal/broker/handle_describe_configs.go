@@ -7,8 +7,10 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/logging"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
@@ -26,6 +28,7 @@ const (
 	sourceCluster       int8 = 3 // set for all brokers at run time
 	sourceStatic        int8 = 4 // the properties file
 	sourceDefault       int8 = 5
+	sourceLogger        int8 = 6
 	sourceClientMetrics int8 = 7
 	sourceGroup         int8 = 8
 )
@@ -33,27 +36,46 @@ const (
 // malformed is Kafka's text for a request that makes no sense.
 const malformed = "This most likely occurs because of a request being malformed by the client library or the message was sent to an incompatible broker. See the broker logs for more details."
 
+// ConfigHooks connect the config handlers with the rest of the node.
+type ConfigHooks struct {
+	Levels *logging.Levels
+	// Validate, which may be nil, says why the running node cannot switch to some settings.
+	Validate   func(next *config.Node) error
+	Controller *controller.Controller // nil without that role
+	// MaxDescribed bounds the settings in one DescribeConfigs response; 0 means no bound.
+	MaxDescribed int
+}
+
 // Configs answers questions about settings, as a broker and as a controller.
 type Configs struct {
+	ConfigHooks
 	cfg   *config.Node
 	image func() *image.Image
 }
 
 // NewConfigs returns the answers of a node: its own settings, and those of an image. Any goroutine.
-func NewConfigs(cfg *config.Node, image func() *image.Image) *Configs { return &Configs{cfg, image} }
+func NewConfigs(cfg *config.Node, image func() *image.Image) *Configs {
+	return &Configs{cfg: cfg, image: image}
+}
 
 // DescribeConfigs is key 32, versions 1–4. v1: synonyms (KIP-226). v3: types and documentation (KIP-569; we have no texts: null). Path: one image → the
 // settings of a resource, all or those named, with where they come from, strongest first. Values of passwords are null. Errors of a
 // resource: 3 unknown topic, 17 its name is illegal, 42 another broker's settings, an empty name, an unknown type.
 func (c *Configs) DescribeConfigs(_ *rpc.Context, req *protocol.DescribeConfigsRequest, respond func(*protocol.DescribeConfigsResponse)) {
 	resp := protocol.NewDescribeConfigsResponse()
-	d := describer{cfg: c.cfg, img: c.image(), synonyms: req.IncludeSynonyms}
+	d := describer{cfg: c.cfg, img: c.image(), levels: c.Levels, synonyms: req.IncludeSynonyms}
 	d.layers = d.img.Configs.Layers(c.cfg)
+	described := 0
 	for _, r := range req.Resources {
 		one := protocol.NewDescribeConfigsResponseDescribeConfigsResult()
 		one.ResourceType, one.ResourceName = r.ResourceType, r.ResourceName
 		d.wanted = r.ConfigurationKeys
-		d.describe(&one)
+		if c.MaxDescribed > 0 && described > c.MaxDescribed {
+			one.ErrorCode, one.ErrorMessage = kerr.InvalidRequest.Code, new("Too many settings for one response: describe fewer resources at once.")
+		} else {
+			d.describe(&one)
+		}
+		described += len(one.Configs)
 		resp.Results = append(resp.Results, one)
 	}
 	respond(resp)
@@ -64,6 +86,7 @@ type describer struct {
 	cfg      *config.Node
 	img      *image.Image
 	layers   config.Layers
+	levels   *logging.Levels
 	synonyms bool
 	wanted   []string // empty: all
 }
@@ -98,7 +121,9 @@ func (d *describer) describe(r *describedResource) {
 			fail(kerr.InvalidRequest, "Unexpected broker id, expected %d but received %s", d.cfg.NodeID, name)
 		case int32(id) != d.cfg.NodeID:
 			fail(kerr.InvalidRequest, "Unexpected broker id, expected %d or empty string, but received %s", d.cfg.NodeID, name)
-		case !logger: // there are no loggers whose level could be set one by one
+		case logger:
+			d.loggers(r)
+		default:
 			d.broker(r)
 		}
 	case image.ResourceClientMetrics:
@@ -148,8 +173,8 @@ func (d *describer) topic(r *describedResource) {
 
 func (d *describer) cluster(r *describedResource) {
 	for _, name := range sortedKeys(d.layers.Cluster) {
-		if def := brokerDef(name); d.wants(name) {
-			value := d.layers.Cluster[name]
+		if value, ok := d.stored(config.ClusterLevel)(name); ok && d.wants(name) {
+			def := config.BrokerDef(name)
 			d.add(r, name, def, value, true, readOnly(config.Lookup(config.ScopeNode, name)), []configSynonym{synonym(def, name, value, sourceCluster)})
 		}
 	}
@@ -174,7 +199,7 @@ func (d *describer) broker(r *describedResource) {
 		if !d.wants(name) {
 			continue
 		}
-		def := brokerDef(name)
+		def := config.BrokerDef(name)
 		synonyms := d.nodeSynonyms(name)
 		value, ok := names[name], true
 		if def != nil {
@@ -285,15 +310,12 @@ func (d *describer) nodeSynonyms(key string) []configSynonym {
 	add := func(get func(string) (string, bool), source int8) {
 		for _, k := range keys {
 			if v, ok := get(k); ok {
-				out = append(out, synonym(brokerDef(key), k, v, source))
+				out = append(out, synonym(config.BrokerDef(key), k, v, source))
 			}
 		}
 	}
-	from := func(m map[string]string) func(string) (string, bool) {
-		return func(k string) (string, bool) { v, ok := m[k]; return v, ok }
-	}
-	add(from(d.layers.Broker), sourceBroker)
-	add(from(d.layers.Cluster), sourceCluster)
+	add(d.stored(config.BrokerLevel), sourceBroker)
+	add(d.stored(config.ClusterLevel), sourceCluster)
 	add(func(k string) (string, bool) { e, ok := d.cfg.Given(k); return e.Value, ok }, sourceStatic)
 	add(func(k string) (string, bool) {
 		def := config.Lookup(config.ScopeNode, k)
@@ -307,6 +329,14 @@ func (d *describer) nodeSynonyms(key string) []configSynonym {
 		return nil
 	}
 	return out[i:]
+}
+
+// stored looks up the text of a dynamic setting as it was written, if the setting counts.
+func (d *describer) stored(level config.Level) func(string) (string, bool) {
+	return func(key string) (string, bool) {
+		_, ok := d.layers.At(level, key)
+		return d.layers.Stored(level)[key], ok
+	}
 }
 
 // sensitive reports whether a value must not be shown: it is a password, or nobody knows what it is.

@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
+	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -27,6 +28,8 @@ type Options struct {
 	Port int
 	// Settings go into the server.properties of each node, and win over what stands there by itself.
 	Settings []Setting
+	// Resources are those of the process; the default limits of the nodes follow from them.
+	Resources server.Resources
 	// Logger is that of a node.
 	Logger func(n *Node) *slog.Logger
 	// Env makes the env of a node's life. Default: real.New.

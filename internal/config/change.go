@@ -43,3 +43,22 @@ func (n *Node) CheckChange(next *Node) error {
 	}
 	return nil
 }
+
+// CheckListenerChange says why the listeners of a running node cannot become those of next. The
+// node registered its advertised and controller listeners when it started, so those stay.
+func (n *Node) CheckListenerChange(next *Node) error {
+	for _, l := range n.Listeners {
+		switch other := next.listener(l.Name); {
+		case other != nil && other.Protocol != l.Protocol:
+			return fmt.Errorf("Security protocol cannot be updated for existing listener %s", l.Name)
+		case other == nil && n.IsControllerListener(l.Name):
+			return fmt.Errorf("controller listener %s cannot be removed at run time", l.Name)
+		}
+	}
+	for _, l := range n.AdvertisedListeners {
+		if !slices.Contains(next.AdvertisedListeners, l) {
+			return fmt.Errorf("advertised listener %s cannot be changed or removed at run time", l.Name)
+		}
+	}
+	return nil
+}

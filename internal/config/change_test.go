@@ -28,7 +28,7 @@ func TestChecksOfChanges(t *testing.T) {
 		{without, "message.max.bytes", "1000", ""},
 	} {
 		got := ""
-		if err := c.n.CheckChange(Layers{Node: c.n, Cluster: map[string]string{c.key: c.value}}.Effective()); err != nil {
+		if err := c.n.CheckChange(Layers{Node: c.n, Broker: map[string]string{c.key: c.value}}.Effective()); err != nil {
 			got = err.Error()
 		}
 		if got != c.want {

@@ -15,6 +15,7 @@ var checks = []struct {
 	{[]string{"node.id", "broker.id"}, (*Node).deriveID},
 	{[]string{"process.roles"}, (*Node).deriveRoles},
 	{nil, (*Node).checkRetention},
+	{[]string{"max.connections.per.ip"}, (*Node).checkConnectionLimits},
 	{[]string{"log.cleaner.dedupe.buffer.size", "log.cleaner.threads"}, (*Node).checkCleaner},
 	{[]string{"log.dirs", "log.dir"}, (*Node).deriveDirs},
 	{[]string{"log.dirs", "log.dir", "process.roles"}, (*Node).checkCordoned},
@@ -88,6 +89,17 @@ func (n *Node) deriveDirs() []error {
 	}
 	if n.MetadataLogDir = n.String("metadata.log.dir"); n.MetadataLogDir == "" {
 		n.MetadataLogDir = n.LogDirs[0]
+	}
+	seen := map[string]bool{}
+	for _, dir := range n.LogDirs {
+		abs := AbsoluteDir(dir)
+		if seen[abs] {
+			return []error{n.problem("log.dirs", "Duplicate log directory found: %s", strings.Join(n.LogDirs, ", "))}
+		}
+		seen[abs] = true
+		if abs == AbsoluteDir(n.MetadataLogDir) {
+			n.MetadataLogDir = dir // one spelling for one directory
+		}
 	}
 	return nil
 }

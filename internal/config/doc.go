@@ -5,8 +5,8 @@
 // Called by cli and node at start-up, by controller (validation of altered settings), by broker
 // (DescribeConfigs, effective topic settings).
 //
-// Never reads a file or the environment by itself: callers hand in bytes and pairs. Cores get
-// typed values and never the map of strings.
+// Never reads a file or the environment except for config providers: callers hand in bytes and
+// pairs. Cores get typed values and never the map of strings.
 //
 // Sources: the settings of Apache Kafka 4.4.0 (settings.tsv), java.util.Properties for the file format,
 // KIP-226 (dynamic settings), KIP-631 (process.roles and the quorum).

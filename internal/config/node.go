@@ -2,10 +2,12 @@ package config
 
 import (
 	"errors"
+	"path/filepath"
 	"slices"
 	"sort"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // Roles a node can play (process.roles).
@@ -19,6 +21,7 @@ const (
 type Node struct {
 	values    map[string]string // canonical text; absent means null
 	originals map[string]Entry  // what was given, the last of duplicates
+	resolved  *sync.Map         // dynamic key → resolution
 
 	NodeID                int32
 	Roles                 []string
@@ -41,10 +44,13 @@ func New(entries []Entry) (*Node, error) { return check(entries, nil) }
 
 // check is New with problems that were found before.
 func check(entries []Entry, problems []error) (*Node, error) {
-	n := &Node{values: map[string]string{}, originals: map[string]Entry{}}
+	n := &Node{values: map[string]string{}, originals: map[string]Entry{}, resolved: new(sync.Map)}
+	entries, unresolved := Resolve(entries)
 	for _, e := range entries {
 		n.originals[e.Key] = e
 	}
+	n.inheritBrokerID()
+	problems = slices.Concat(problems, unresolved, n.parsePrefixed())
 	for _, d := range Defs(ScopeNode) {
 		e, given := n.originals[d.Name]
 		switch {
@@ -72,12 +78,21 @@ func check(entries []Entry, problems []error) (*Node, error) {
 	return nil, errors.Join(problems...)
 }
 
+// inheritBrokerID lets the deprecated broker.id stand for a missing node.id.
+func (n *Node) inheritBrokerID() {
+	e, old := n.originals["broker.id"]
+	if _, given := n.originals["node.id"]; old && !given {
+		e.Key = "node.id"
+		n.originals[e.Key] = e
+	}
+}
+
 // CheckSetting looks at one setting by itself: its key must be one of Kafka's, and its value one that this key can have.
 func CheckSetting(e Entry) error {
 	if !known(e.Key) {
 		return errors.New(e.Where() + ": " + UnknownSetting(e.Key))
 	}
-	if d := Lookup(ScopeNode, e.Key); d != nil {
+	if d := BrokerDef(e.Key); d != nil && !placeholder.MatchString(e.Value) {
 		if _, err := d.Parse(e.Value); err != nil {
 			return &problem{d.Name, e, err}
 		}
@@ -86,7 +101,7 @@ func CheckSetting(e Entry) error {
 }
 
 func known(key string) bool {
-	return Lookup(ScopeNode, key) != nil || strings.HasPrefix(key, "listener.name.") || Lookup(ScopeBrokerQuota, key) != nil
+	return BrokerDef(key) != nil || strings.HasPrefix(key, providersKey+".")
 }
 
 func (n *Node) findUnknown() {
@@ -149,13 +164,26 @@ func (n *Node) Double(key string) float64 {
 // List returns the elements of a list setting, nil if empty or null.
 func (n *Node) List(key string) []string { mustExist(key); return splitList(n.values[key]) }
 
-// CordonedLogDirs are the log directories that take no new logs (KIP-1066).
+// CordonedLogDirs are the log directories that take no new logs (KIP-1066), as AbsoluteDir
+// names them.
 func (n *Node) CordonedLogDirs() []string {
 	dirs := n.List("cordoned.log.dirs")
 	if slices.Contains(dirs, "*") {
-		return n.LogDirs
+		dirs = slices.Clone(n.LogDirs)
+	}
+	for i, dir := range dirs {
+		dirs[i] = AbsoluteDir(dir)
 	}
 	return dirs
+}
+
+// AbsoluteDir returns the name by which requests and responses know a log directory: an absolute
+// path without a trailing separator.
+func AbsoluteDir(dir string) string {
+	if abs, err := filepath.Abs(dir); err == nil {
+		return abs
+	}
+	return filepath.Clean(dir)
 }
 
 func mustExist(key string) {

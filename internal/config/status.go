@@ -49,14 +49,3 @@ func parseStatus(column string) (status Status, reason string) {
 	}
 	return status, reasons[why]
 }
-
-// Unused lists the given settings that Kafka 4.4.0 knows and that are not effective, sorted.
-func (n *Node) Unused() []string {
-	var out []string
-	for _, e := range n.Originals() {
-		if d := Lookup(ScopeNode, e.Key); d != nil && d.Status != Effective {
-			out = append(out, e.Key)
-		}
-	}
-	return out
-}

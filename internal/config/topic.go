@@ -2,7 +2,6 @@ package config
 
 import (
 	_ "embed"
-	"maps"
 	"strconv"
 	"strings"
 	"sync"
@@ -33,49 +32,6 @@ var loadSynonyms = sync.OnceValue(func() map[string][]Synonym {
 // TopicSynonyms lists the node settings behind a topic setting, strongest first.
 func TopicSynonyms(topicKey string) []Synonym { return loadSynonyms()[topicKey] }
 
-// Layers are the dynamic settings of one node: its own, those of the whole cluster, and the file's.
-// Strongest first: broker, cluster, file, default (KIP-226).
-type Layers struct {
-	Node    *Node
-	Broker  map[string]string
-	Cluster map[string]string
-}
-
-// Lookup returns a node setting's text over all layers and whether it is not null.
-func (l Layers) Lookup(key string) (string, bool) {
-	if v, ok := l.Broker[key]; ok {
-		return v, true
-	}
-	if v, ok := l.Cluster[key]; ok {
-		return v, true
-	}
-	return l.Node.Lookup(key)
-}
-
-// Effective are the node's settings with the dynamic ones over those of the file. What is derived from the file stays.
-func (l Layers) Effective() *Node {
-	n := *l.Node
-	n.values = maps.Clone(n.values)
-	for _, dynamic := range []map[string]string{l.Cluster, l.Broker} {
-		for key, text := range dynamic {
-			if d := Lookup(ScopeNode, key); d != nil {
-				if v, err := d.Parse(text); err == nil { // else it was set when nobody checked it
-					n.values[key] = v
-				}
-			}
-		}
-	}
-	return &n
-}
-
-// Given reports whether any layer but the default sets the key.
-func (l Layers) given(key string) bool {
-	_, broker := l.Broker[key]
-	_, cluster := l.Cluster[key]
-	_, file := l.Node.originals[key]
-	return broker || cluster || file
-}
-
 // Topic is the effective configuration of one topic: its own settings over the node's.
 type Topic struct {
 	Layers Layers
@@ -85,7 +41,7 @@ type Topic struct {
 // Lookup returns the effective text of a topic setting and whether it is not null.
 func (t Topic) Lookup(key string) (string, bool) {
 	if v, ok := t.Own[key]; ok {
-		return v, true
+		return canonicalTopicValue(key, v), true
 	}
 	synonyms := TopicSynonyms(key)
 	for _, s := range synonyms { // a stronger key that is given wins over a weaker one's default
@@ -105,6 +61,15 @@ func (t Topic) Lookup(key string) (string, bool) {
 		panic("config: no topic setting is called " + key)
 	}
 	return d.Default, !d.Null
+}
+
+// canonicalTopicValue normalises a stored value: the metadata log keeps the client's blanks and
+// letter case. A value that only an older Kafka allowed, such as a small segment.bytes, stays.
+func canonicalTopicValue(key, stored string) string {
+	if d := Lookup(ScopeTopic, key); d != nil && d.Type == TypeBoolean {
+		stored = strings.ToLower(stored)
+	}
+	return strings.TrimSpace(stored)
 }
 
 func multiply(v string, factor int64) string {

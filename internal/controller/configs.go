@@ -173,8 +173,8 @@ func (c *configs) effective(d *config.Def, topic func(key string) (string, bool)
 		get    func(key string) (string, bool)
 		source int8
 	}{
-		{func(key string) (string, bool) { return c.value(nodeRes, key) }, fromDynamicNode},
-		{func(key string) (string, bool) { return c.value(allRes, key) }, fromDynamicAll},
+		{func(key string) (string, bool) { return c.validValue(nodeRes, key) }, fromDynamicNode},
+		{func(key string) (string, bool) { return c.validValue(allRes, key) }, fromDynamicAll},
 		{func(key string) (string, bool) {
 			e, ok := c.node.Given(key)
 			return e.Value, ok
@@ -192,6 +192,17 @@ func (c *configs) effective(d *config.Def, topic func(key string) (string, bool)
 	}
 	v := d.Default
 	return &v, fromDefault
+}
+
+// validValue is value for a node setting. Like the brokers, it skips one that is invalid or read-only.
+func (c *configs) validValue(res resource, key string) (string, bool) {
+	v, ok := c.value(res, key)
+	if !ok {
+		return "", false
+	}
+	d := config.Lookup(config.ScopeNode, key)
+	_, err := d.Parse(v)
+	return v, err == nil && d.Dynamic != config.ReadOnly
 }
 
 // times turns hours or minutes into milliseconds.

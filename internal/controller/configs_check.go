@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"regexp"
 	"slices"
@@ -19,6 +20,10 @@ import (
 func (c *configs) check(res resource, explicit, implicit []metadata.Versioned, isNew, forwarded bool) error {
 	old := c.own(res)
 	all := c.own(res)
+	if res.kind != resourceBroker {
+		// Keys that an older Kafka stored stay, for a way back, and do not block other changes.
+		maps.DeleteFunc(all, func(key, _ string) bool { return config.Lookup(scopeOf(res.kind), key) == nil })
+	}
 	for _, v := range slices.Concat(explicit, implicit) {
 		r := v.Record.(*metadata.ConfigRecord)
 		if err := c.checkRecord(r, old[cordonedDirsKey], forwarded); err != nil {

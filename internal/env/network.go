@@ -23,6 +23,8 @@ type ListenOptions struct {
 	TLS           *tls.Config   // env/real only
 	SendBuffer    int           // bytes, 0 or -1 = the operating system's choice
 	ReceiveBuffer int
+	Backlog       int  // of the accept queue, 0 = the operating system's limit
+	Gate          Gate // nil admits every connection
 }
 
 // DialOptions are those of a client.

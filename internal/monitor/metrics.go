@@ -24,6 +24,8 @@ type collector struct {
 func (c *collector) collect(e *exposition) {
 	c.quorum(e)
 	c.requests(e)
+	c.limits(e)
+	c.settings(e)
 	if c.n.Controller() != nil {
 		c.controller(e)
 	}

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -15,18 +14,10 @@ import (
 func (n *Node) Start(running func(error)) {
 	log := n.env.Logger()
 	log.Info("Starting node", "node", n.cfg.NodeID, "cluster", n.ensemble.ClusterID)
-	if unused := n.cfg.Unused(); len(unused) > 0 {
-		log.Warn("Settings that Ottla does not use: " + strings.Join(unused, ", "))
-	}
-	for _, e := range n.cfg.Unknown {
-		log.Warn(e.Where() + ": ignored: " + config.UnknownSetting(e.Key))
-	}
+	n.reportStaticSettings()
+	n.loader.AddPublisher(n.settings)
 	n.quorum.Start()
-	for _, l := range n.cfg.Listeners {
-		if n.cfg.IsControllerListener(l.Name) {
-			n.server.Serve(l.Name)
-		}
-	}
+	n.server.ServeAll(server.OnController)
 	if n.register != nil {
 		n.loader.AddPublisher(n.register)
 	}
@@ -57,9 +48,7 @@ func (n *Node) startBroker(running func(error)) {
 			running(err)
 			return
 		}
-		for _, l := range n.cfg.Listeners {
-			n.server.Serve(l.Name)
-		}
+		n.server.ServeAll(server.OnBroker)
 		n.env.Logger().Info(fmt.Sprintf("[BrokerServer id=%d] Transition from STARTING to STARTED", n.cfg.NodeID))
 		n.started(running)
 	})

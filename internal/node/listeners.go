@@ -30,14 +30,11 @@ func Check(e env.Env, cfg *config.Node) error {
 
 // checkListeners refuses listeners, and classes, that would need what is not there.
 func checkListeners(cfg *config.Node) error {
-	var errs []error
+	errs := []error{cfg.CheckSupported()}
 	for _, l := range cfg.Listeners {
 		if l.Protocol != "PLAINTEXT" {
 			errs = append(errs, fmt.Errorf("listener %s uses the security protocol %s, which Ottla does not serve yet: map it to PLAINTEXT in listener.security.protocol.map", l.Name, l.Protocol))
 		}
-	}
-	if class := cfg.String("authorizer.class.name"); class != "" {
-		errs = append(errs, fmt.Errorf("authorizer.class.name is %s: Ottla does not check authorizations yet, and will not run as if it did", class))
 	}
 	if class := cfg.String("replica.selector.class"); class != "" && class != replica.RackAwareSelector {
 		errs = append(errs, fmt.Errorf("replica.selector.class is %s: Ottla has %s only", class, replica.RackAwareSelector))
@@ -48,16 +45,27 @@ func checkListeners(cfg *config.Node) error {
 // listen opens all listeners; clients are served later.
 func (n *Node) listen() error {
 	for _, l := range n.cfg.Listeners {
-		kind := server.OnBroker
-		if n.cfg.IsControllerListener(l.Name) {
-			kind = server.OnController
+		if err := n.openListener(l); err != nil {
+			return err
 		}
-		addr, err := n.server.Listen(l.Name, l.Addr(), kind)
-		if err != nil {
-			return fmt.Errorf("Socket server failed to bind to %s for listener %s: %w", l.Addr(), l.Name, err) //nolint:staticcheck // Kafka's words
-		}
-		n.addresses[l.Name] = addr
 	}
+	n.applied.Store(n.cfg)
+	return nil
+}
+
+func (n *Node) openListener(l config.Listener) error {
+	kind := server.OnBroker
+	if n.cfg.IsControllerListener(l.Name) {
+		kind = server.OnController
+	}
+	addr, err := n.server.Listen(l.Name, l.Addr(), kind)
+	if err != nil {
+		return fmt.Errorf("Socket server failed to bind to %s for listener %s: %w", l.Addr(), l.Name, err) //nolint:staticcheck // Kafka's words
+	}
+	n.listening = append(n.listening, l)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.addresses[l.Name] = addr
 	return nil
 }
 

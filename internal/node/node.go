@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/broker"
 	"github.com/ottla-io/ottla/internal/config"
@@ -27,6 +28,8 @@ type Options struct {
 	Config *config.Node
 	// Hostname is what is advertised for listeners without a host.
 	Hostname string
+	// Resources are what the process may use.
+	Resources server.Resources
 	// OnFault is told, once or more, why the node cannot go on: a disk that failed, a state that cannot be. What the
 	// node acknowledged is safe, but it must not answer any more; the process should end. Any goroutine.
 	OnFault func(error)
@@ -58,6 +61,11 @@ type Node struct {
 	broker      *broker.Broker // nil without the role broker
 	server      *server.Server
 
+	resources server.Resources
+	settings  *settings
+	applied   atomic.Pointer[config.Node] // the settings that the listeners follow
+	listening []config.Listener           // of the loader's queue, once the node has started
+
 	mu        sync.Mutex
 	addresses map[string]string // by listener
 	stopping  bool
@@ -70,6 +78,8 @@ type Node struct {
 // use; settings that cannot be served. Nothing was written then but the lock files.
 func Open(o Options) (*Node, error) {
 	n := &Node{env: o.Env, cfg: o.Config, hostname: o.Hostname, onFault: o.OnFault, sliceChanges: o.SliceChanges, addresses: map[string]string{}}
+	n.resources = o.Resources
+	n.initSettings()
 	if n.onFault == nil {
 		n.onFault = func(err error) { panic(fmt.Sprintf("node: %v", err)) }
 	}
@@ -93,6 +103,7 @@ func (n *Node) open() error {
 	}
 	o := server.OptionsFrom(n.cfg)
 	o.ClusterID, o.Image, o.KRaftVersion = n.ensemble.ClusterID, n.image, func() int16 { return n.quorum.KRaftVersion() }
+	o.Resources = n.resources
 	n.server = server.New(n.env, o)
 	if err := n.listen(); err != nil { // before the first file is written; and endpoints may want to know a port
 		return err
@@ -123,7 +134,8 @@ func (n *Node) openLogs() error {
 	cordoned := n.cfg.CordonedLogDirs()
 	for _, d := range n.ensemble.Dirs {
 		if n.isLogDir(d.Path) {
-			o.Directories = append(o.Directories, storage.DirectoryOptions{Path: d.Path, ID: d.ID, Err: d.Err, Cordoned: slices.Contains(cordoned, d.Path)})
+			path := config.AbsoluteDir(d.Path)
+			o.Directories = append(o.Directories, storage.DirectoryOptions{Path: path, ID: d.ID, Err: d.Err, Cordoned: slices.Contains(cordoned, path)})
 		}
 	}
 	var err error

@@ -45,6 +45,7 @@ func (n *Node) wire() {
 		n.wireBroker()
 		targets.Broker, targets.Groups, targets.Configs = n.broker, n.groups, broker.NewConfigs(n.cfg, n.broker.Image)
 	}
+	targets.Configs.ConfigHooks = n.configHooks()
 	n.server.Bind(targets)
 }
 
@@ -62,7 +63,7 @@ func (n *Node) wireBroker() {
 	})
 	n.broker = broker.New(broker.Deps{
 		Env: n.env, Config: n.cfg, ClusterID: n.ensemble.ClusterID, IncarnationID: n.incarnation, LogDirs: n.logs.DirectoryIDs(), CordonedLogDirs: n.logs.CordonedIDs(),
-		Advertised: n.advertised(), PreviousEpoch: n.logs.PreviousEpoch(),
+		Advertised: n.advertised(), PreviousEpoch: n.logs.PreviousEpoch(), Hooks: n.configHooks(),
 		Lifecycle:      n.heartbeatChannel(),
 		Controller:     n.channel("forwarding", n.millis("controller.socket.timeout.ms")),
 		MetadataOffset: func() int64 { return n.loader.Image().Provenance.Offset },

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/admission"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
@@ -14,10 +15,12 @@ import (
 
 // call is one request from its frame to the end of its answer.
 type call struct {
-	ctx   rpc.Context
-	conn  *connection
-	api   *api
-	frame *env.Buffer // the request; nil once it is answered
+	ctx    rpc.Context
+	conn   *connection
+	api    *api
+	frame  *env.Buffer // the request; nil once it is answered
+	lease  admission.Lease
+	unsent int64 // bytes charged for the response
 
 	// The answer: memory in buf, regions of files between.
 	buf   *env.Buffer
@@ -132,6 +135,10 @@ func (x *typedCall[T, Q, P, PQ, PP]) decode(d *wire.Decoder, version int16) erro
 func (x *typedCall[T, Q, P, PQ, PP]) handle() { x.h.fn(x.target, &x.ctx, &x.req, x.respond) }
 
 func (x *typedCall[T, Q, P, PQ, PP]) answer(p *P) {
+	if x.h.pool != nil {
+		var none Q
+		x.req = none // it would keep the frame alive until the response is written
+	}
 	if p == nil {
 		x.complete(callSilent, nil)
 		return
@@ -247,7 +254,7 @@ func (x *fetchCall[T]) recycle() {
 
 // answer encodes the response around the regions of files that belong into it.
 func (x *fetchCall[T]) answer(r *rpc.FetchReply) {
-	x.release = r.Release
+	x.release, x.req = r.Release, protocol.FetchRequest{}
 	b := x.begin()
 	external := r.External
 	var err error
@@ -273,9 +280,12 @@ func (x *fetchCall[T]) answer(r *rpc.FetchReply) {
 	x.finish(callAnswered)
 }
 
+// maxPresize bounds the buffer that a response gets because earlier ones were large.
+const maxPresize = 1 << 20
+
 // begin starts the answer with its header.
 func (x *call) begin() []byte {
-	x.buf = env.NewBuffer(int(x.api.size.Load()))
+	x.buf = env.NewBuffer(int(min(x.api.size.Load(), maxPresize)))
 	return responseHeader(x.buf.B[:0], &x.ctx)
 }
 
@@ -303,12 +313,18 @@ func (x *call) finish(state callState) {
 	if x.buf != nil {
 		x.api.remember(len(x.buf.B))
 	}
+	x.unsent = x.responseCost()
+	x.conn.account.Queued(x.unsent)
+	x.lease.Release()
 	x.conn.answered(x, state)
 }
 
 // done ends the call: the answer was sent, or dropped.
 func (x *call) done() {
-	x.api.times.Observe(x.conn.s.env.Monotonic() - x.began)
+	took := x.conn.s.env.Monotonic() - x.began
+	x.api.times.Observe(took)
+	x.logCompleted(took)
+	x.conn.account.Written(x.unsent)
 	if x.release != nil {
 		x.release()
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/ottla-io/ottla/internal/admission"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
@@ -21,12 +22,14 @@ type connection struct {
 	s             *Server
 	l             *listener
 	conn          env.Conn
+	account       *admission.Account // nil in the simulator
 	id            uint64
 	remote, local string
 	waiting       bool // for its listener to serve; guarded by Server.mu
 
 	// Of the reader.
 	decoder  wire.Decoder
+	decoding *call
 	clientID string // the last one, so that it is not copied each time
 
 	mu                            sync.Mutex
@@ -67,10 +70,17 @@ func (k *connection) Message(_ env.Conn, b *env.Buffer) {
 		return
 	}
 	x := a.make()
-	k.begin(x.base(), a, h, b)
-	k.decoder.Reset(h.body)
-	if err := x.decode(&k.decoder, h.version); err != nil {
+	if !k.begin(x.base(), a, h, b) {
+		x.base().finish(callSilent)
+		return
+	}
+	if err := k.decode(x, h); err != nil {
 		k.drop("invalid request", fmt.Errorf("%s version %d: %w", a, h.version, err))
+		x.base().finish(callSilent)
+		return
+	}
+	if !k.park(x) {
+		k.drop("too many waiting requests", fmt.Errorf("%s does not fit into ottla.parked.max.request.bytes", a))
 		x.base().finish(callSilent)
 		return
 	}
@@ -78,8 +88,9 @@ func (k *connection) Message(_ env.Conn, b *env.Buffer) {
 	x.handle()
 }
 
-// begin puts a call at the end of those that are under way.
-func (k *connection) begin(c *call, a *api, h header, b *env.Buffer) {
+// begin puts a call at the end of those that are under way, and charges its memory. It returns
+// false if the connection closed meanwhile.
+func (k *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 	if string(h.clientID) != k.clientID {
 		k.clientID = string(h.clientID)
 	}
@@ -92,6 +103,7 @@ func (k *connection) begin(c *call, a *api, h header, b *env.Buffer) {
 	}
 	k.append(c)
 	k.mu.Unlock()
+	return c.lease.Begin(k.account, h.key, c.size)
 }
 
 // append adds a call, and stops reading when there are enough. mu is held.
@@ -105,7 +117,7 @@ func (k *connection) append(c *call) {
 	k.last = c
 	k.calls++
 	k.bytes += c.size
-	if !k.paused && (k.calls >= k.s.o.MaxInFlight || k.bytes >= k.s.o.MaxInFlightBytes) {
+	if !k.paused && (k.calls >= k.s.o.MaxInFlight || k.bytes >= k.s.o.MaxInFlightBytes || k.account.Short()) {
 		k.paused = true
 		k.conn.Pause()
 	}
@@ -142,6 +154,9 @@ func (k *connection) answered(c *call, state callState) {
 		c.frame = nil
 	}
 	c.state = state
+	if k.ended { // Closed has emptied the list
+		silent = append(silent, c)
+	}
 	for k.first != nil && k.first.state != callOpen {
 		c := k.first
 		if k.first = c.next; k.first == nil {
@@ -166,7 +181,7 @@ func (k *connection) finished(c *call) {
 	k.mu.Lock()
 	k.calls--
 	k.bytes -= c.size
-	resume := k.paused && k.calls <= k.s.o.MaxInFlight/2 && k.bytes <= k.s.o.MaxInFlightBytes/2
+	resume := k.paused && k.calls <= k.s.o.MaxInFlight/2 && k.bytes <= k.s.o.MaxInFlightBytes/2 && (k.calls == 0 || !k.account.Short())
 	if resume {
 		k.paused = false
 	}
@@ -204,6 +219,13 @@ func (k *connection) Closed(_ env.Conn, err error) {
 	k.closed, k.ended = true, true
 	tell := k.whenClosed
 	k.whenClosed = nil
+	for k.first != nil { // responses must not stay behind a request that is still parked
+		c := k.first
+		if k.first, c.next = c.next, nil; c.state != callOpen {
+			tell = append(tell, c.done)
+		}
+	}
+	k.last = nil
 	k.mu.Unlock()
 	for _, fn := range tell {
 		fn()
@@ -214,6 +236,8 @@ func (k *connection) Closed(_ env.Conn, err error) {
 	case again || err == nil:
 	case errors.As(err, &frame):
 		k.s.log.line("invalid frame", k, err)
+	case errors.Is(err, admission.ErrStalledRequest), errors.Is(err, admission.ErrUnreadResponses), errors.Is(err, admission.ErrDisplaced):
+		k.s.log.line("limit reached", k, err)
 	case errors.Is(err, env.ErrIdle):
 		k.s.env.Logger().Debug("Closing idle connection", "peer", k.remote, "listener", k.l.name)
 	default:

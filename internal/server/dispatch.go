@@ -96,7 +96,7 @@ var apis = []row{
 	{protocol.KeyRenewDelegationToken, 1, 2, OnController, typed((*controller.Controller).RenewDelegationToken)},               // controller/handle_security.go
 	{protocol.KeyExpireDelegationToken, 1, 2, OnController, typed((*controller.Controller).ExpireDelegationToken)},             // controller/handle_security.go
 	{protocol.KeyElectLeaders, 0, 2, OnController, typed((*controller.Controller).ElectLeaders)},                               // controller/handle_partitions.go
-	{protocol.KeyIncrementalAlterConfigs, 0, 1, OnController, typed((*controller.Controller).IncrementalAlterConfigs)},         // controller/handle_configs.go
+	{protocol.KeyIncrementalAlterConfigs, 0, 1, OnController, typed((*broker.Configs).IncrementalAlterConfigs)},                // broker/handle_loggers.go, controller/handle_configs.go
 	{protocol.KeyAlterPartitionReassignments, 0, 1, OnController, typed((*controller.Controller).AlterPartitionReassignments)}, // controller/handle_partitions.go
 	{protocol.KeyListPartitionReassignments, 0, 0, OnController, typed((*controller.Controller).ListPartitionReassignments)},   // controller/handle_partitions.go
 	{protocol.KeyAlterClientQuotas, 0, 1, OnController, typed((*controller.Controller).AlterClientQuotas)},                     // controller/handle_security.go

@@ -15,9 +15,10 @@ import (
 // envelopes opens what brokers forward for their clients (KIP-590). Ottla's own brokers forward requests as they are; Kafka's put them
 // into an envelope that says who asks, and from where.
 type envelopes struct {
-	table     map[int16]*api // of the listener
-	forwarded map[int16]bool
-	send      func(*rpc.Context, protocol.Request, func(protocol.Response)) bool
+	table       map[int16]*api // of the listener
+	forwarded   map[int16]bool
+	maxElements int
+	send        func(*rpc.Context, protocol.Request, func(protocol.Response)) bool
 }
 
 func newEnvelopes(t *Targets) *envelopes {
@@ -92,7 +93,9 @@ func (e *envelopes) unpack(ctx *rpc.Context, req *protocol.EnvelopeRequest) (*rp
 		return nil, nil, kerr.UnsupportedVersion
 	}
 	body := protocol.NewRequest(h.key)
-	if err := body.Decode(wire.NewDecoder(h.body), h.version); err != nil {
+	d := wire.NewDecoder(h.body)
+	d.LimitElements(0, wire.FixedBudget(e.maxElements))
+	if err := body.Decode(d, h.version); err != nil {
 		return nil, nil, kerr.UnsupportedVersion
 	}
 	inner := *ctx

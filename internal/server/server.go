@@ -1,11 +1,13 @@
 package server
 
 import (
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/admission"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
@@ -17,6 +19,11 @@ type Options struct {
 	IdleTimeout   time.Duration // connections.max.idle.ms
 	SendBuffer    int           // socket.send.buffer.bytes
 	ReceiveBuffer int           // socket.receive.buffer.bytes
+	Backlog       int           // socket.listen.backlog.size, if it is given
+
+	// The node-wide limits come from these two. Without Settings the defaults apply.
+	Settings  *config.Node
+	Resources Resources
 
 	// Of one connection: so many requests, and so many bytes of them, may be unanswered before no more is read.
 	MaxInFlight      int
@@ -37,7 +44,10 @@ func OptionsFrom(n *config.Node) Options {
 	o := Options{
 		MaxRequest: n.Int("socket.request.max.bytes"),
 		SendBuffer: n.Int("socket.send.buffer.bytes"), ReceiveBuffer: n.Int("socket.receive.buffer.bytes"),
-		MaxInFlight: 32, MaxInFlightBytes: 8 << 20, NodeID: n.NodeID,
+		MaxInFlight: 32, MaxInFlightBytes: 8 << 20, NodeID: n.NodeID, Settings: n,
+	}
+	if _, given := n.Given("socket.listen.backlog.size"); given {
+		o.Backlog = n.Int("socket.listen.backlog.size")
 	}
 	if ms := n.Long("connections.max.idle.ms"); ms > 0 {
 		o.IdleTimeout = time.Duration(ms) * time.Millisecond
@@ -51,11 +61,19 @@ type Server struct {
 	o       Options
 	connIDs atomic.Uint64
 	log     *garbageLog
+	limits
 
 	mu        sync.Mutex
 	listeners []*listener
+	roles     [2]role                 // by Kind
 	times     map[int16]*requestTimes // by API; all kinds of listeners share it
 	conns     map[*connection]struct{}
+}
+
+// role is the state that all listeners of a kind share, also those that open later.
+type role struct {
+	table           map[int16]*api
+	serving, closed bool
 }
 
 // listener is one of them. Until it serves, its connections wait.
@@ -64,13 +82,17 @@ type listener struct {
 	name    string
 	kind    Kind
 	l       env.Listener
+	gate    *admission.Gate
+	closed  bool           // guarded by Server.mu
 	table   map[int16]*api // set before it serves
 	serving bool           // guarded by Server.mu
 }
 
 // New makes a server without listeners.
 func New(e env.Env, o Options) *Server {
-	return &Server{env: e, o: o, conns: map[*connection]struct{}{}, times: map[int16]*requestTimes{}, log: newGarbageLog(e)}
+	s := &Server{env: e, o: o, conns: map[*connection]struct{}{}, times: map[int16]*requestTimes{}, log: newGarbageLog(e)}
+	s.initLimits()
+	return s
 }
 
 // Bind says whom the listeners that are there serve. It comes before Serve.
@@ -88,8 +110,9 @@ func (s *Server) Bind(t Targets) {
 			a.times = s.times[key]
 		}
 		if t.envelopes != nil {
-			t.envelopes.table = v.table
+			t.envelopes.table, t.envelopes.maxElements = v.table, s.maxElements
 		}
+		s.roles[kind].table = v.table
 		for _, l := range s.listeners {
 			if l.kind == kind {
 				l.table = v.table
@@ -101,25 +124,33 @@ func (s *Server) Bind(t Targets) {
 // Listen opens a listener and returns its address, with the port filled in. Connections are taken at once and wait until Serve is
 // called with the same name.
 func (s *Server) Listen(name, addr string, kind Kind) (string, error) {
-	l := &listener{s: s, name: name, kind: kind}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.roles[kind]
+	if r.closed {
+		return "", errors.New("the node is shutting down")
+	}
+	l := &listener{s: s, name: name, kind: kind, table: r.table, serving: r.serving, gate: s.newGate(name, kind)}
 	var err error
 	l.l, err = s.env.Net().Listen(addr, env.ListenOptions{
 		MaxMessage: s.o.MaxRequest, IdleTimeout: s.o.IdleTimeout, SendBuffer: s.o.SendBuffer, ReceiveBuffer: s.o.ReceiveBuffer,
+		Backlog: s.o.Backlog, Gate: l.gate,
 	}, l.accept)
 	if err != nil {
 		return "", err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.listeners = append(s.listeners, l)
 	return l.l.Addr(), nil
 }
 
 // accept makes the handler of a connection.
 func (l *listener) accept(c env.Conn) env.Handler {
-	k := &connection{l: l, s: l.s, conn: c, id: l.s.connIDs.Add(1), remote: c.RemoteAddr(), local: c.LocalAddr()}
+	k := &connection{l: l, s: l.s, conn: c, account: admission.AccountOf(c), id: l.s.connIDs.Add(1), remote: c.RemoteAddr(), local: c.LocalAddr()}
 	l.s.mu.Lock()
 	defer l.s.mu.Unlock()
+	if l.closed {
+		return nil
+	}
 	l.s.conns[k] = struct{}{}
 	if !l.serving {
 		k.waiting = true
@@ -129,11 +160,28 @@ func (l *listener) accept(c env.Conn) env.Handler {
 }
 
 // Serve begins to read requests that come in on a listener.
-func (s *Server) Serve(name string) {
+func (s *Server) Serve(name string) { s.serve(func(l *listener) bool { return l.name == name }) }
+
+// ServeAll is Serve for all listeners of a kind, including those that open later.
+func (s *Server) ServeAll(kind Kind) {
+	s.mu.Lock()
+	s.roles[kind].serving = true
+	s.mu.Unlock()
+	s.serve(func(l *listener) bool { return l.kind == kind })
+}
+
+// Serving reports whether a listener reads requests.
+func (s *Server) Serving(name string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.listeners, func(l *listener) bool { return l.name == name && l.serving })
+}
+
+func (s *Server) serve(selected func(*listener) bool) {
 	s.mu.Lock()
 	var waiting []*connection
 	for _, l := range s.listeners {
-		if l.name == name {
+		if selected(l) {
 			l.serving = true
 		}
 	}
@@ -144,6 +192,7 @@ func (s *Server) Serve(name string) {
 		}
 	}
 	s.mu.Unlock()
+	sortByID(waiting)
 	for _, k := range waiting {
 		k.conn.Resume()
 	}
@@ -151,11 +200,28 @@ func (s *Server) Serve(name string) {
 
 // Close ends the listeners of some kinds and their connections; all of them, if no kind is named.
 func (s *Server) Close(kinds ...Kind) {
-	closes := func(l *listener) bool { return len(kinds) == 0 || slices.Contains(kinds, l.kind) }
+	if len(kinds) == 0 {
+		kinds = []Kind{OnBroker, OnController}
+	}
+	s.mu.Lock()
+	for _, kind := range kinds {
+		s.roles[kind].closed = true
+	}
+	s.mu.Unlock()
+	s.close(func(l *listener) bool { return slices.Contains(kinds, l.kind) })
+}
+
+// CloseListener ends one listener and its connections.
+func (s *Server) CloseListener(name string) {
+	s.close(func(l *listener) bool { return l.name == name })
+}
+
+func (s *Server) close(closes func(*listener) bool) {
 	s.mu.Lock()
 	var listeners []*listener
 	for _, l := range s.listeners {
 		if closes(l) {
+			l.closed = true
 			listeners = append(listeners, l)
 		}
 	}
@@ -163,6 +229,7 @@ func (s *Server) Close(kinds ...Kind) {
 	s.mu.Unlock()
 	for _, l := range listeners { // nobody new comes
 		_ = l.l.Close() // there is nothing to be done about it
+		l.gate.Close()
 	}
 	s.mu.Lock()
 	var conns []*connection

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"os/signal"
 	"strings"
 	"syscall"
 	"time"
@@ -53,6 +54,12 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 	if err != nil {
 		return err
 	}
+	if !signal.Ignored(syscall.SIGHUP) {
+		var stop context.CancelFunc
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
+	}
+	defer surviveSignals(s.Err)()
 	began := time.Now()
 	kept := o.Dir != ""
 	if !kept {
@@ -122,6 +129,7 @@ func clusterOptions(s *command.Streams, cmd *cobra.Command) (cluster.Options, er
 		return o, command.Usagef("--log-level %s: it is debug, info, warn or error", text)
 	}
 	log := slog.New(newServerLog(s.Err, level))
+	o.Resources = adoptResources(log)
 	o.Logger = func(n *cluster.Node) *slog.Logger { return log.With("node", n.ID) }
 	return o, nil
 }

@@ -79,8 +79,9 @@ Kafka's container image, and the folders are formatted for the cluster that CLUS
 func serve(_ context.Context, s *command.Streams, cmd *cobra.Command, args []string) error {
 	// From here on: a signal that comes while the folders are opened ends the node when that is done.
 	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	signal.Notify(signals, shutdownSignals()...)
 	defer signal.Stop(signals)
+	defer surviveSignals(s.Out)()
 	if s.AsKafka && len(args) == 0 && !cmd.Flags().Changed("config") { // Kafka's has no defaults to start with
 		fmt.Fprintf(s.Err, "USAGE: %s.sh server.properties [--override property=value]*\n", command.KafkaName(cmd))
 		return command.Exit(1)
@@ -113,7 +114,7 @@ func serve(_ context.Context, s *command.Streams, cmd *cobra.Command, args []str
 		boundGarbage(room)
 	}
 	faults := make(chan error, 1)
-	n, err := node.Open(node.Options{Env: e, Config: cfg, Hostname: canonicalHostname(), OnFault: func(err error) {
+	n, err := node.Open(node.Options{Env: e, Config: cfg, Hostname: canonicalHostname(), Resources: adoptResources(log), OnFault: func(err error) {
 		select {
 		case faults <- err:
 		default: // the first one is the cause
@@ -169,11 +170,8 @@ func runNode(n *node.Node, faults <-chan error, signals <-chan os.Signal) error 
 	slog.Info("Terminating process due to signal " + strings.ToUpper(sig.String()))
 	done := make(chan struct{})
 	n.Shutdown(func() { close(done) })
-	select {
-	case <-done:
-	case err := <-faults:
+	if err := awaitShutdown(done, faults, signals); err != nil {
 		return serverErrors(err)
-	case <-signals:
 	}
 	number, _ := sig.(syscall.Signal)
 	return command.Exit(128 + int(number)) // what a JVM exits with

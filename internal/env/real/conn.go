@@ -31,6 +31,7 @@ type conn struct {
 	env        *Env
 	handler    env.Handler
 	accepted   bool
+	ticket     env.Ticket // nil without a gate
 	idle       time.Duration
 	maxMessage atomic.Int64
 	active     atomic.Int64 // env time of the last whole frame that came, or byte that left
@@ -136,7 +137,7 @@ func (k *conn) shut(reason error) {
 		return
 	}
 	k.closed, k.reason = true, reason
-	c := k.c
+	c, ticket := k.c, k.ticket
 	if k.idleTimer != nil {
 		k.idleTimer.Stop()
 	}
@@ -146,6 +147,9 @@ func (k *conn) shut(reason error) {
 	}
 	k.mu.Unlock()
 	k.resumed.Signal()
+	if ticket != nil {
+		ticket.Close()
+	}
 	if k.cancelDial != nil {
 		k.cancelDial()
 	}
@@ -216,6 +220,9 @@ func (k *conn) read() error {
 			k.handler.Message(k, frame)
 			k.answered(r.more(), &corked)
 		}
+		if r.needsReservation() && !k.reserve() {
+			return nil
+		}
 		switch err := r.fill(); {
 		case errors.Is(err, io.EOF) && !r.partial():
 			return nil
@@ -233,12 +240,17 @@ func (k *conn) admit() bool {
 	k.active.Store(int64(now))
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.awaitResume()
+	k.handling, k.since = true, now
+	return !k.closed
+}
+
+// awaitResume blocks the reader while the connection is paused. The lock is held.
+func (k *conn) awaitResume() {
 	for (k.paused || k.choked) && !k.closed {
 		k.startWriting()
 		k.resumed.Wait()
 	}
-	k.handling, k.since = true, now
-	return !k.closed
 }
 
 // answered follows the handler. If another whole frame is here already, answers wait for its.
@@ -327,6 +339,9 @@ func (k *conn) write(wait bool) bool {
 		}
 		written, full, err := w.write(wait)
 		if written > 0 {
+			if k.ticket != nil {
+				k.ticket.Sent(int(written))
+			}
 			k.active.Store(int64(k.env.Monotonic()))
 		}
 		k.credit(w.finish())

@@ -26,6 +26,11 @@ func (n *network) Listen(addr string, o env.ListenOptions, accept func(env.Conn)
 	if err != nil {
 		return nil, err
 	}
+	if o.Backlog > 0 {
+		if err := setBacklog(l, o.Backlog); err != nil {
+			n.env.logger.Warn("socket.listen.backlog.size has no effect", "err", err)
+		}
+	}
 	ln := &listener{l: l, closed: make(chan struct{})}
 	go n.accept(ln, o, accept)
 	return ln, nil
@@ -70,7 +75,10 @@ func (n *network) accept(l *listener, o env.ListenOptions, accept func(env.Conn)
 		}
 		k := newConn(n.env, o.MaxMessage, o.IdleTimeout)
 		k.accepted = true
-		k.attach(c)
+		if !k.pass(o.Gate, c) || !k.attach(c) {
+			_ = c.Close() // nobody has used it
+			continue
+		}
 		go k.run(func() bool {
 			k.handler = accept(k)
 			return k.handler != nil

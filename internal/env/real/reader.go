@@ -18,9 +18,11 @@ const (
 
 // reader cuts the stream into frames. Small frames are copied out of head, which is filled with one call for many of
 // them and held only while it holds something. The rest of a large frame is read straight to its place. A frame never
-// holds more than firstRoom, or twice what has come of it, or twice the largest frame that came whole.
+// holds more than firstRoom, or twice what has come of it, or twice the largest frame that came whole. With a
+// ticket it holds firstRoom until its whole size is reserved.
 type reader struct {
 	source source
+	ticket env.Ticket  // nil: frames need no reservation
 	head   *env.Buffer // nil when empty
 	lo, hi int         // of the bytes in head
 	stub   [4]byte     // the first bytes of a length when head is not held
@@ -61,6 +63,9 @@ func (r *reader) next(limit int) (*env.Buffer, error) {
 		return frame, nil
 	}
 	room := max(firstRoom, min(2*r.largest, maxTrust))
+	if r.ticket != nil {
+		room = firstRoom
+	}
 	r.frame, r.size = env.NewBuffer(min(int(size), room)), int(size)
 	r.filled = copy(r.frame.B, r.head.B[r.lo:r.hi])
 	r.lo = r.hi
@@ -89,7 +94,7 @@ func (r *reader) fill() error {
 	var room []byte
 	if r.frame != nil {
 		if r.filled == len(r.frame.B) {
-			r.grow()
+			r.resize(min(r.size, 2*len(r.frame.B)))
 		}
 		room = r.frame.B[r.filled:]
 	}
@@ -97,6 +102,9 @@ func (r *reader) fill() error {
 	n, head, err := r.source.read(room, r.frame == nil || len(r.frame.B) == r.size, r.stubs)
 	if err != nil {
 		return err
+	}
+	if r.ticket != nil && r.frame != nil {
+		r.ticket.Received(n)
 	}
 	into := min(n, len(room))
 	r.filled += into
@@ -112,9 +120,15 @@ func (r *reader) fill() error {
 	return nil
 }
 
-func (r *reader) grow() {
-	bigger := env.NewBuffer(min(r.size, 2*len(r.frame.B)))
-	copy(bigger.B, r.frame.B)
+// needsReservation reports whether the frame under way is about to outgrow firstRoom. A length
+// alone reserves nothing.
+func (r *reader) needsReservation() bool {
+	return r.ticket != nil && r.frame != nil && len(r.frame.B) < r.size && r.filled >= firstRoom/2
+}
+
+func (r *reader) resize(size int) {
+	bigger := env.NewBuffer(size)
+	copy(bigger.B, r.frame.B[:r.filled])
 	r.frame.Release()
 	r.frame = bigger
 }

@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	maxBatch  = 64      // frames taken at once
-	maxGather = 1 << 20 // bytes handed to the system at once
+	maxBatch  = 64       // frames taken at once
+	maxGather = 1 << 20  // bytes handed to the system at once
+	maxCopied = 64 << 10 // bytes of files that are read ahead, and held while the peer does not read
 )
 
 // smallRegion: regions of files up to this size are read and leave with what surrounds them; larger ones go from file
@@ -108,8 +109,8 @@ func (w *writer) write(wait bool) (written int64, full bool, err error) {
 // gather returns the pieces to be written next as a list of slices; nothing if the next one goes from file to socket.
 // behind says that such a one follows at once.
 func (w *writer) gather(list [][]byte) (_ [][]byte, behind bool, err error) {
-	bytes := 0
-	for i := w.at; i < len(w.pieces) && bytes < maxGather && len(list) < maxBatch; i++ {
+	bytes, copied := 0, 0
+	for i := w.at; i < len(w.pieces) && bytes < maxGather && copied < maxCopied && len(list) < maxBatch; i++ {
 		p := &w.pieces[i]
 		if p.b == nil {
 			if p.length > smallRegion && w.sink.sendsFiles(p.file) {
@@ -121,6 +122,9 @@ func (w *writer) gather(list [][]byte) (_ [][]byte, behind bool, err error) {
 		}
 		list = append(list, p.b)
 		bytes += len(p.b)
+		if p.buf != nil {
+			copied += len(p.b)
+		}
 	}
 	return list, false, nil
 }

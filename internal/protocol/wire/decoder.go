@@ -32,6 +32,9 @@ type Decoder struct {
 	b   []byte
 	i   int
 	err *Error
+
+	elements, allowance int
+	budget              ElementBudget // nil: no limit
 }
 
 // NewDecoder reads b from its start. It does not write to b.
@@ -284,6 +287,8 @@ func (d *Decoder) NullableArrayLen(minSize int, null, flex bool) int {
 		return 0
 	case n*minSize > len(d.b)-d.i:
 		d.Fail("array longer than its input")
+		return 0
+	case !d.count(n):
 		return 0
 	}
 	return n

@@ -62,7 +62,7 @@ func (d *Decoder) KeepTags() []Tag {
 // KeepTag reads the value of an unknown tagged field; it aliases the input.
 func (d *Decoder) KeepTag(tags []Tag, number, size int) []Tag {
 	v := d.take(size)
-	if d.err != nil {
+	if d.err != nil || !d.count(1) {
 		return tags
 	}
 	return append(tags, Tag{number, v})

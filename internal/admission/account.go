@@ -1,0 +1,160 @@
+package admission
+
+import (
+	"net/netip"
+	"sync/atomic"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// Account is what one connection holds. It implements env.Ticket. The methods that server calls
+// accept a nil Account, which has no limits.
+type Account struct {
+	gate   *Gate
+	m      *Memory
+	ip     netip.Addr
+	conn   env.Controls
+	closed chan struct{}
+
+	used    atomic.Int64 // time of the last request
+	unsent  atomic.Int64 // bytes of responses
+	in, out progress
+
+	// Of the connection's reader.
+	proven   bool // a request has arrived whole
+	reserved bool // Reserve was called for the next request
+
+	// Guarded by Memory.mu.
+	frameLane  lane
+	frameBytes int64 // reserved for the frame that is arriving
+	ended      bool
+}
+
+// progress notes when a direction of a connection last moved progressBytes.
+type progress struct{ bytes, at atomic.Int64 }
+
+func (p *progress) add(n int) {
+	if p.bytes.Add(int64(n)) >= progressBytes {
+		p.restart()
+	}
+}
+
+func (p *progress) restart() {
+	p.bytes.Store(0)
+	p.at.Store(int64(now()))
+}
+
+func (p *progress) last() time.Duration { return time.Duration(p.at.Load()) }
+
+func newAccount(g *Gate, ip netip.Addr, conn env.Controls) *Account {
+	a := &Account{gate: g, m: g.memory, ip: ip, conn: conn, closed: make(chan struct{})}
+	a.used.Store(int64(now()))
+	return a
+}
+
+// AccountOf returns the account of an accepted connection, or nil.
+func AccountOf(c env.Conn) *Account {
+	var a *Account
+	if s, ok := c.(env.Socket); ok {
+		a, _ = s.Ticket().(*Account)
+	}
+	return a
+}
+
+// Received implements env.Ticket.
+func (a *Account) Received(n int) { a.in.add(n) }
+
+// Sent implements env.Ticket.
+func (a *Account) Sent(n int) { a.out.add(n) }
+
+// Reserve implements env.Ticket.
+func (a *Account) Reserve(size int, apiKey int16) bool {
+	l := otherFrames
+	if size > ordinaryFrame {
+		l = largeFrames
+	} else if apiKey == protocol.KeyProduce {
+		l = produceFrames
+	}
+	if !a.m.acquire(a, l, int64(size)) {
+		return false
+	}
+	a.in.restart()
+	a.m.mu.Lock()
+	defer a.m.mu.Unlock()
+	a.reserved, a.frameLane, a.frameBytes = true, l, int64(size)
+	a.m.receiving[a] = struct{}{}
+	if a.ended {
+		a.dropFrame()
+	}
+	return !a.ended
+}
+
+// takeFrame ends the reservation of the arriving frame without releasing it. Memory.mu is held.
+func (a *Account) takeFrame() int64 {
+	bytes := a.frameBytes
+	a.frameBytes = 0
+	delete(a.m.receiving, a)
+	return bytes
+}
+
+// dropFrame releases the reservation of the arriving frame. Memory.mu is held.
+func (a *Account) dropFrame() {
+	a.m.charge(a.frameLane, -a.takeFrame())
+	a.m.grant()
+}
+
+// Close implements env.Ticket. Requests in progress stay charged until they end.
+func (a *Account) Close() {
+	close(a.closed)
+	a.m.mu.Lock()
+	a.ended = true
+	a.dropFrame()
+	delete(a.m.unread, a)
+	a.m.mu.Unlock()
+	a.gate.c.remove(a)
+}
+
+// Short reports whether memory is so short that the connection should have only one request in
+// progress.
+func (a *Account) Short() bool {
+	return a != nil && (a.m.requests.Load() >= a.m.limits.Requests || a.m.responses.Load() >= a.m.limits.Responses/2)
+}
+
+// Queued charges a response until Written. Above the limit, stalled readers are closed; above twice
+// the limit, the slowest readers are closed at once.
+func (a *Account) Queued(bytes int64) {
+	if a == nil {
+		return
+	}
+	m := a.m
+	total, own := m.responses.Add(bytes), a.unsent.Add(bytes)
+	if own <= progressBytes {
+		return
+	}
+	if own-bytes <= progressBytes {
+		a.out.restart()
+	}
+	var slowest []*Account
+	m.mu.Lock()
+	if !a.ended {
+		m.unread[a] = struct{}{}
+	}
+	if total > m.limits.Responses {
+		m.scheduleSweep()
+	}
+	if total/2 > m.limits.Responses {
+		slowest = m.stalledReaders(m.limits.Responses*3/2, 0)
+	}
+	m.mu.Unlock()
+	m.evict(slowest, ErrUnreadResponses)
+}
+
+// Written releases what Queued charged, when the response was written or dropped.
+func (a *Account) Written(bytes int64) {
+	if a != nil {
+		a.m.responses.Add(-bytes)
+		a.unsent.Add(-bytes)
+	}
+}

@@ -1,0 +1,116 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// The statuses of given settings that the settings table does not cover.
+const (
+	// Unknown keys are not settings of Kafka 4.4.0.
+	Unknown Status = "unknown"
+	// Invalid settings have a value, or stand in a place, that keeps them from working.
+	Invalid Status = "invalid"
+)
+
+// Ignored is a setting that was given and has no effect. It never holds the value.
+type Ignored struct {
+	Scope  Scope
+	Key    string
+	Status Status
+	Reason string
+}
+
+// Compare orders settings by scope, key and status.
+func (i Ignored) Compare(o Ignored) int {
+	return cmp.Or(cmp.Compare(i.Scope, o.Scope), cmp.Compare(i.Key, o.Key), cmp.Compare(i.Status, o.Status), cmp.Compare(i.Reason, o.Reason))
+}
+
+// Ignored lists the settings of the file, the environment and the flags that have no effect.
+func (n *Node) Ignored() []Ignored {
+	var out []Ignored
+	for _, e := range n.Originals() {
+		status, reason := n.statusOf(e.Key, e.Value)
+		if Lookup(ScopeBrokerQuota, e.Key) != nil {
+			status, reason = Invalid, "it can be set only at run time"
+		}
+		if status != Effective {
+			out = append(out, Ignored{ScopeNode, e.Key, status, reason})
+		}
+	}
+	return out
+}
+
+// Ignored lists the settings of a dynamic layer that have no effect.
+func (l Layers) Ignored(level Level) []Ignored {
+	var out []Ignored
+	effective := l.Effective()
+	for _, key := range slices.Sorted(maps.Keys(l.Stored(level))) {
+		value, err := l.Parse(level, key)
+		status, reason := effective.statusOf(key, value)
+		if err != nil {
+			status, reason = Invalid, err.Error()
+		}
+		if status != Effective {
+			out = append(out, Ignored{ScopeNode, key, status, reason})
+		}
+	}
+	return out
+}
+
+// IgnoredIn lists the stored settings of a topic, a group or a subscription that have no effect.
+func IgnoredIn(scope Scope, settings map[string]string) []Ignored {
+	var out []Ignored
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		if d := Lookup(scope, key); d == nil {
+			out = append(out, Ignored{scope, key, Unknown, "Kafka 4.4.0 has no such setting"})
+		} else if d.Status != Effective {
+			out = append(out, Ignored{scope, key, d.Status, d.Reason})
+		}
+	}
+	return out
+}
+
+// statusOf says what a node does with one of its settings.
+func (n *Node) statusOf(key, value string) (Status, string) {
+	d := BrokerDef(key)
+	listener, _, prefixed := cutListenerPrefix(key)
+	switch {
+	case !known(key):
+		return Unknown, UnknownSetting(key)
+	case d == nil, d.Status == Refused && strings.EqualFold(strings.TrimSpace(value), d.Default):
+		return Effective, ""
+	case d.Status != Effective:
+		return d.Status, d.Reason
+	case prefixed && !d.perListener():
+		return Invalid, d.Name + " cannot be set per listener"
+	case prefixed && listener != strings.ToLower(listener):
+		return Invalid, "the listener's name must be in lower case"
+	case prefixed && !n.knowsListener(strings.ToUpper(listener)):
+		return Invalid, "listener.security.protocol.map has no listener of that name"
+	case placeholder.MatchString(value):
+		return Invalid, "no config provider resolves its placeholder, which is used as literal text"
+	}
+	return Effective, ""
+}
+
+func (n *Node) knowsListener(name string) bool {
+	protocols, _ := n.securityProtocols()
+	return protocols[name] != ""
+}
+
+// CheckSupported fails if the node sets something that it would be unsafe to ignore.
+func (n *Node) CheckSupported() error {
+	var problems []error
+	for _, i := range n.Ignored() {
+		// A controller stores no partitions: it can lead a cluster whose brokers use tiered storage.
+		if i.Status == Refused && (n.HasRole(RoleBroker) || i.Reason != reasons["tiered"]) {
+			problems = append(problems, n.problem(i.Key, "%s is %s: %s, and Ottla will not run as if it were",
+				i.Key, n.values[i.Key], i.Reason))
+		}
+	}
+	return errors.Join(problems...)
+}

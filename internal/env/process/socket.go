@@ -1,0 +1,13 @@
+package process
+
+import (
+	"crypto/tls"
+
+	"github.com/ottla-io/ottla/internal/env"
+)
+
+// Ticket implements env.Socket for accepted connections.
+func (k *conn) Ticket() env.Ticket { return k.Conn.(env.Socket).Ticket() }
+
+// TLSState implements env.Socket for accepted connections.
+func (k *conn) TLSState() *tls.ConnectionState { return k.Conn.(env.Socket).TLSState() }

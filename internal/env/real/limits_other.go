@@ -1,0 +1,13 @@
+//go:build !unix
+
+package real
+
+import (
+	"errors"
+	"net"
+)
+
+// OpenFileLimit returns how many descriptors the process may have open; 0 if that is unknown.
+func OpenFileLimit() int64 { return 0 }
+
+func setBacklog(net.Listener, int) error { return errors.ErrUnsupported }

@@ -1,0 +1,33 @@
+//go:build unix
+
+package real
+
+import (
+	"errors"
+	"math"
+	"net"
+	"syscall"
+)
+
+// OpenFileLimit returns how many descriptors the process may have open; 0 if that is unknown.
+func OpenFileLimit() int64 {
+	var limit syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil {
+		return 0
+	}
+	return int64(min(limit.Cur, math.MaxInt32))
+}
+
+// setBacklog changes the length of a listener's accept queue by calling listen(2) again.
+func setBacklog(l net.Listener, backlog int) error {
+	socket, ok := l.(syscall.Conn)
+	if !ok {
+		return errors.ErrUnsupported
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return err
+	}
+	controlErr := raw.Control(func(fd uintptr) { err = syscall.Listen(int(fd), backlog) })
+	return errors.Join(controlErr, err)
+}
