@@ -18,10 +18,19 @@ type Log interface {
 	// was appended. Errors: NotLeaderOrFollower, NotEnoughReplicas, RecordTooLarge, a storage error.
 	AppendAsLeader(leaderEpoch int32, batch record.Batch) (lastOffset int64, err error)
 
+	// Writable is the error that an append in leaderEpoch would fail with now, whatever its batch.
+	Writable(leaderEpoch int32) error
+
+	// MaxBatchBytes is the size of the largest batch that the partition accepts.
+	MaxBatchBytes() int
+
 	// OnHighWatermark has fn called, from any goroutine and with no lock held, whenever the high watermark has
 	// moved, until remove is called. fn may be called once more while remove runs.
 	OnHighWatermark(fn func(highWatermark int64)) (remove func())
 }
+
+// Appender is a function like Log.AppendAsLeader.
+type Appender = func(leaderEpoch int32, batch record.Batch) (lastOffset int64, err error)
 
 // Logs finds the log of a partition of the coordinator's topic.
 // Errors: NotLeaderOrFollower, UnknownTopicOrPartition, KafkaStorageError.

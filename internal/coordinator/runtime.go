@@ -19,6 +19,7 @@ type Config struct {
 	CommitTimeout  time.Duration      // how long an answer waits for the commit (offsets.commit.timeout.ms)
 	LoadBufferSize int                // bytes read at a time while loading (offsets.load.buffer.size)
 	Compression    record.Compression // of the batches (offsets.topic.compression.codec)
+	AppendLinger   time.Duration      // how long a batch stays open; not positive: until the queued events have run
 }
 
 // Runtime owns the shards of one coordinator on one node. S is the coordinator's State.
@@ -64,6 +65,23 @@ func (r *Runtime[S]) Load(partition, leaderEpoch int32) {
 		}
 		r.drop(partition, old.shard)
 	}
+	r.load(partition, leaderEpoch)
+}
+
+// discard drops a shard whose state is ahead of its log, and loads the partition again if asked to.
+func (r *Runtime[S]) discard(sh *Shard, reload bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.shards[sh.partition].shard != sh {
+		return
+	}
+	r.drop(sh.partition, sh)
+	if reload {
+		r.load(sh.partition, sh.epoch)
+	}
+}
+
+func (r *Runtime[S]) load(partition, leaderEpoch int32) {
 	logger := r.logger.With("topic", r.cfg.Topic, "partition", partition)
 	logger.Info("Scheduling loading of metadata", "leaderEpoch", leaderEpoch)
 	sh := &Shard{
@@ -75,6 +93,8 @@ func (r *Runtime[S]) Load(partition, leaderEpoch int32) {
 	}
 	sh.highWatermark.Store(-1)
 	sh.expiry = sh.NewTimer("commit timeout", sh.expire)
+	sh.linger = sh.NewTimer("append linger", sh.flush)
+	sh.discard = func(reload bool) { r.discard(sh, reload) }
 	state := r.newState(sh)
 	sh.state = state
 	r.shards[partition] = entry[S]{sh, state}

@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -59,12 +58,17 @@ type Shard struct {
 	builder *record.Builder
 	codec   record.Compression
 
+	batchOpen bool  // builder holds records that are replayed but not appended yet
+	batchBase int64 // offset of the first of them
+	linger    *Timer
+	discard   func(reload bool) // takes the shard out of its runtime
+
 	// committed <= written, except that markers and batches of others may move the high watermark beyond.
 	written   int64 // offset after the last record that was appended or loaded, and replayed
 	committed int64 // high watermark as last seen
 
 	deferred []waiting // offsets and deadlines do not fall
-	expiry   *Timer    // of deferred[0]
+	expiry   *Timer    // due no later than deferred[0]; left running when nobody waits
 
 	highWatermark atomic.Int64 // the newest told
 	told          atomic.Bool  // an event that will read highWatermark is queued
@@ -88,54 +92,19 @@ func (sh *Shard) NewTimer(name string, fn func()) *Timer {
 	return &Timer{queue: sh.queue, now: sh.env.Monotonic, name: name, fn: fn}
 }
 
-// Append writes records as one batch and returns the offset of the first. It does not replay them and does not
-// wait. The error is a protocol error, in the words of a coordinator: NotCoordinator, CoordinatorNotAvailable,
-// UnknownServerError; nothing was written then.
-func (sh *Shard) Append(records []Record) (first int64, err error) {
-	if len(records) == 0 {
-		return 0, fmt.Errorf("append to %s-%d: no records", sh.topic, sh.partition)
-	}
-	if status(sh.status.Load()) != active {
-		return 0, kerr.NotCoordinator
-	}
-	now := sh.env.Now().UnixMilli()
-	sh.builder.Reset(0, sh.codec)
-	sh.builder.SetSequence(0) // as Kafka's coordinator does, without a producer
-	for _, r := range records {
-		sh.builder.Append(now, r.Key, r.Value)
-	}
-	batch, err := sh.builder.Build()
-	if err != nil {
-		return 0, fmt.Errorf("append to %s-%d: %w", sh.topic, sh.partition, err)
-	}
-	last, err := sh.log.AppendAsLeader(sh.epoch, batch)
-	if err != nil {
-		sh.logger.Warn("Failed to append to the coordinator's partition", "error", err)
-		return 0, AppendError(err)
-	}
-	sh.written = last + 1
-	return last + 1 - int64(len(records)), nil
-}
+// Epoch is the leader epoch of the partition: the coordinator epoch.
+func (sh *Shard) Epoch() int32 { return sh.epoch }
 
-// Write appends records as one batch, replays them, and calls done when they are committed, or cannot be
-// any longer. Without records it is WhenCommitted.
-func (sh *Shard) Write(records []Record, done func(error)) {
-	if len(records) > 0 {
-		first, err := sh.Append(records)
-		if err != nil {
-			done(err)
-			return
+// Active reports whether the shard is loaded and still this node's. Any goroutine.
+func (sh *Shard) Active() bool { return status(sh.status.Load()) == active }
+
+// Post runs fn on the shard's queue, unless the shard is unloaded first. Any goroutine.
+func (sh *Shard) Post(name string, fn func()) {
+	sh.queue.Post(name, func() {
+		if sh.Active() {
+			fn()
 		}
-		for i, r := range records {
-			err := sh.state.Replay(first+int64(i), record.NoProducerID, record.NoProducerEpoch, r.Key, r.Value)
-			if err != nil {
-				// What we write we can read back: anything else is a bug of ours, and going on would answer from
-				// a state that no successor will have.
-				panic(fmt.Sprintf("coordinator %s-%d cannot replay its own record at offset %d: %v", sh.topic, sh.partition, first+int64(i), err))
-			}
-		}
-	}
-	sh.WhenCommitted(done)
+	})
 }
 
 // WhenCommitted calls done when everything that was written until now is committed: at once if it is. The error is
@@ -146,7 +115,7 @@ func (sh *Shard) WhenCommitted(done func(error)) {
 		done(kerr.NotCoordinator)
 		return
 	}
-	if sh.committed < sh.written {
+	if len(sh.deferred) == 0 && !sh.batchOpen && sh.committed < sh.written {
 		sh.advance(sh.log.HighWatermark())
 	}
 	if len(sh.deferred) == 0 && sh.committed >= sh.written {
@@ -180,14 +149,15 @@ func (sh *Shard) watch(highWatermark int64) {
 
 // advance answers all who waited for what is now committed.
 func (sh *Shard) advance(highWatermark int64) {
-	if highWatermark > sh.committed {
+	if sh.batchOpen {
+		highWatermark = min(highWatermark, sh.batchBase)
+	}
+	// A follower's high watermark may cover another leader's records at the offsets written here.
+	if highWatermark > sh.committed && status(sh.status.Load()) != closed && sh.leads() {
 		sh.committed = highWatermark
 	}
 	for len(sh.deferred) > 0 && sh.deferred[0].offset <= sh.committed {
 		sh.pop()(nil)
-	}
-	if len(sh.deferred) == 0 && sh.expiry.Running() {
-		sh.expiry.Stop()
 	}
 }
 
@@ -236,6 +206,9 @@ var appendErrors = map[int16]error{
 	kerr.RequestTimedOut.Code:              kerr.CoordinatorNotAvailable,
 	kerr.NotLeaderOrFollower.Code:          kerr.NotCoordinator,
 	kerr.FencedLeaderEpoch.Code:            kerr.NotCoordinator,
+	kerr.InvalidProducerEpoch.Code:         kerr.InvalidProducerEpoch,
+	kerr.InvalidTxnState.Code:              kerr.InvalidTxnState,
+	kerr.TransactionCoordinatorFenced.Code: kerr.TransactionCoordinatorFenced,
 	kerr.KafkaStorageError.Code:            kerr.NotCoordinator,
 }
 

@@ -60,17 +60,40 @@ func (l *CoordinatorLog) Read(offset int64, maxBytes int) ([]byte, error) {
 // AppendAsLeader appends one batch if this node leads the partition in leaderEpoch and enough replicas are in
 // sync, and returns the offset of its last record. It does not wait for them.
 func (l *CoordinatorLog) AppendAsLeader(leaderEpoch int32, batch record.Batch) (lastOffset int64, err error) {
+	return l.AppendWith(leaderEpoch, batch, AppendOptions{})
+}
+
+// MaxBatchBytes is the size of the largest batch that the partition accepts.
+func (l *CoordinatorLog) MaxBatchBytes() int { return l.log().MaxBatchBytes() }
+
+// Writable is the error that an append in leaderEpoch would fail with now, whatever its batch.
+func (l *CoordinatorLog) Writable(leaderEpoch int32) error {
+	l.p.mu.RLock()
+	defer l.p.mu.RUnlock()
+	return l.writableLocked(leaderEpoch)
+}
+
+func (l *CoordinatorLog) writableLocked(leaderEpoch int32) error {
+	switch p := l.p; {
+	case p.deleted || !p.leader || p.log == nil || p.state.LeaderEpoch != leaderEpoch:
+		return kerr.NotLeaderOrFollower
+	case len(p.state.ISR) < p.effectiveMinISR():
+		return kerr.NotEnoughReplicas
+	}
+	return nil
+}
+
+// AppendWith is AppendAsLeader with the options that a transactional batch needs.
+func (l *CoordinatorLog) AppendWith(leaderEpoch int32, batch record.Batch, o AppendOptions) (lastOffset int64, err error) {
+	o.Origin = FromCoordinator
 	p := l.p
 	lastOffset, err = func() (int64, error) {
 		p.mu.RLock()
 		defer p.mu.RUnlock()
-		switch {
-		case p.deleted || !p.leader || p.state.LeaderEpoch != leaderEpoch:
-			return -1, kerr.NotLeaderOrFollower
-		case len(p.state.ISR) < p.effectiveMinISR():
-			return -1, kerr.NotEnoughReplicas
+		if err := l.writableLocked(leaderEpoch); err != nil {
+			return -1, err
 		}
-		info, err := p.log.AppendAsLeader(batch, leaderEpoch, AppendOptions{Origin: FromCoordinator})
+		info, err := p.log.AppendAsLeader(batch, leaderEpoch, o)
 		if err != nil {
 			return -1, diskError(err)
 		}

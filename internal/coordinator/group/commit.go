@@ -187,7 +187,7 @@ func (s *shard) fetch(r *fetchRequest) ([]fetchedTopic, error) {
 // deleteOffsets is OffsetDelete of topics that exist: done gets an error by topic and partition.
 func (s *shard) deleteOffsets(groupID string, topics []protocol.OffsetDeleteRequestTopic, done func([]protocol.OffsetDeleteResponseTopic, error)) {
 	group, ok := s.groups[groupID]
-	if !ok {
+	if !ok || group.groupType() == shareType {
 		done(nil, kerr.GroupIdNotFound)
 		return
 	}
@@ -215,7 +215,7 @@ func (s *shard) deleteOffsets(groupID string, topics []protocol.OffsetDeleteRequ
 		}
 		answer = append(answer, a)
 	}
-	s.rt.Write(records, func(err error) { done(answer, err) })
+	s.rt.WriteEach(records, func(err error) { done(answer, err) })
 }
 
 // deleteTopics removes the offsets of topics that are no more, of all groups. Offsets of another topic of that name stay.
@@ -227,7 +227,7 @@ func (s *shard) deleteTopics(topics []Topic) {
 			if i < 0 {
 				continue
 			}
-			if o, ok := s.offsets.committed[g.groupID()].get(tp.topic, tp.partition); ok && !o.usable(topics[i].ID) {
+			if s.offsets.hasOfOtherTopic(g.groupID(), tp, topics[i].ID) {
 				continue
 			}
 			records = append(records, offsetTombstone(g.groupID(), tp.topic, tp.partition))
@@ -237,7 +237,7 @@ func (s *shard) deleteTopics(topics []Topic) {
 		return
 	}
 	s.rt.Logger().Info("Deleting offsets of deleted topics", "tombstones", len(records))
-	s.rt.Write(records, func(err error) {
+	s.rt.WriteEach(records, func(err error) {
 		if err != nil {
 			s.rt.Logger().Error("Could not delete offsets for deleted topics", "error", err)
 		}

@@ -22,6 +22,7 @@ type Config struct {
 	CommitTimeout          time.Duration // offsets.commit.timeout.ms
 	LoadBufferSize         int           // offsets.load.buffer.size, bytes
 	Compression            record.Compression
+	AppendLinger           time.Duration // group.coordinator.append.linger.ms
 
 	ConsumerSessionTimeout time.Duration // group.consumer.session.timeout.ms
 }
@@ -40,6 +41,7 @@ func NewConfig(n *config.Node) Config {
 		CommitTimeout:           time.Duration(n.Long("offsets.commit.timeout.ms")) * time.Millisecond,
 		LoadBufferSize:          n.Int("offsets.load.buffer.size"),
 		Compression:             record.Compression(n.Int("offsets.topic.compression.codec")),
+		AppendLinger:            time.Duration(n.Long("group.coordinator.append.linger.ms")) * time.Millisecond,
 		ConsumerSessionTimeout:  time.Duration(n.Long("group.consumer.session.timeout.ms")) * time.Millisecond,
 	}
 }

@@ -11,6 +11,11 @@ func (s *shard) expireOffsets() {
 	started := s.nowMs()
 	var records []coordinator.Record
 	for _, g := range s.sorted() {
+		// A share group's progress is in __share_group_state, and Kafka never expires it. A group
+		// with unknown records may be in use in a way that this release cannot see.
+		if g.groupType() == shareType || len(s.unknown[g.groupID()]) > 0 {
+			continue
+		}
 		expired, all := s.expiredOffsets(g, started)
 		records = append(records, expired...)
 		if all && g.isEmpty() && len(s.offsets.open[g.groupID()]) == 0 {
@@ -19,7 +24,7 @@ func (s *shard) expireOffsets() {
 	}
 	s.rt.Logger().Info("Generated tombstone records while cleaning up group metadata", "records", len(records), "ms", s.nowMs()-started)
 	if len(records) > 0 {
-		s.rt.Write(records, func(err error) {
+		s.rt.WriteEach(records, func(err error) {
 			if err != nil {
 				s.rt.Logger().Warn("Failed to write tombstones of expired offsets", "error", err)
 			}

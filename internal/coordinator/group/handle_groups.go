@@ -176,5 +176,5 @@ func (s *shard) deleteGroup(id string, done func(error)) {
 		records = append(records, offsetTombstone(id, tp.topic, tp.partition))
 	}
 	s.rt.Logger().Info("The following groups were deleted", "groups", id, "offsets", len(at))
-	s.rt.Write(append(records, groupTombstones(g)...), done)
+	s.rt.WriteEach(append(records, groupTombstones(g)...), done)
 }

@@ -110,7 +110,7 @@ func (g *modernGroup) protocolType() string {
 // of the members' protocol, counts as all topics.
 func (g *modernGroup) subscribedTo(topic string) bool {
 	if g.kind != consumerType {
-		return false
+		return !g.isEmpty()
 	}
 	for _, m := range g.members {
 		if m.known && (m.regex || slices.Contains(m.topics, topic)) {
@@ -132,6 +132,9 @@ func (g *modernGroup) member(id string) *modernMember {
 // validateOffsets checks the member of an OffsetFetch or OffsetCommit. commit: an empty group takes the offsets of
 // those who belong to no generation.
 func (g *modernGroup) validateOffsets(memberID *string, epoch int32, commit bool) error {
+	if g.kind == shareType {
+		return kerr.GroupIdNotFound
+	}
 	if epoch < 0 && (g.isEmpty() && commit || !commit && (memberID == nil || *memberID == "")) {
 		return nil
 	}

@@ -113,6 +113,18 @@ func (o *offsets) hasPending(group, topic string, partition int32) bool {
 	return false
 }
 
+// hasOfOtherTopic reports whether a committed or pending offset belongs to a topic that has the
+// same name but another id.
+func (o *offsets) hasOfOtherTopic(group string, tp topicPartition, id uuid.UUID) bool {
+	for producer := range o.open[group] {
+		if v, ok := o.pending[producer][group].get(tp.topic, tp.partition); ok && !v.usable(id) {
+			return true
+		}
+	}
+	v, ok := o.committed[group].get(tp.topic, tp.partition)
+	return ok && !v.usable(id)
+}
+
 // allOf lists where a group has a committed or pending offset, in order.
 func (o *offsets) allOf(group string) []topicPartition {
 	set := make(map[topicPartition]struct{})

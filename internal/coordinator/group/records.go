@@ -119,6 +119,7 @@ func (s *shard) replay(recordOffset, producerID int64, key, value []byte) error 
 	family, known := kindOf(kind)
 	if !known {
 		s.rt.Logger().Warn("Unknown record type, maybe the data in the log is newer than this server; ignoring it", "recordType", kind)
+		s.noteUnknown(d.String(false), key, value)
 		return nil
 	}
 	groupID := d.String(false)
@@ -130,6 +131,19 @@ func (s *shard) replay(recordOffset, producerID int64, key, value []byte) error 
 		return d.Err()
 	}
 	return s.replayModern(family, kind, groupID, memberID, key, value)
+}
+
+// noteUnknown tracks a record of an unknown type. Every known key starts with the group id, so
+// this one is assumed to as well.
+func (s *shard) noteUnknown(groupID string, key, value []byte) {
+	if value == nil {
+		delete(s.unknown[groupID], string(key))
+		return
+	}
+	if s.unknown[groupID] == nil {
+		s.unknown[groupID] = make(map[string]struct{})
+	}
+	s.unknown[groupID][string(key)] = struct{}{}
 }
 
 func (s *shard) replayOffset(recordOffset, producerID int64, kind int16, d *wire.Decoder, value []byte) error {

@@ -42,7 +42,7 @@ func NewService(e env.Env, cfg Config, d Deps) *Service {
 	s := &Service{cfg: cfg, topics: d.Topics}
 	s.runtime = coordinator.NewRuntime(e, coordinator.Config{
 		Name: "GroupCoordinator", Topic: OffsetsTopic, CommitTimeout: cfg.CommitTimeout,
-		LoadBufferSize: cfg.LoadBufferSize, Compression: cfg.Compression,
+		LoadBufferSize: cfg.LoadBufferSize, Compression: cfg.Compression, AppendLinger: cfg.AppendLinger,
 	}, d.Logs, func(sh *coordinator.Shard) *shard {
 		return newShard(&s.cfg, s.topics, shardRuntime{sh})
 	})

@@ -2,7 +2,6 @@ package group
 
 import (
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -12,29 +11,21 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// runtime is what a shard's state needs of coordinator.Shard.
-type runtime interface {
-	Now() time.Time
-	Logger() *slog.Logger
-	NewTimer(name string, fn func()) *coordinator.Timer
-	NewMemberID(prefix string) string
-	Append(records []coordinator.Record) (first int64, err error)
-	Write(records []coordinator.Record, done func(error))
-	WhenCommitted(done func(error))
-}
-
 // shard is all groups of one partition. Its methods are events on the partition's queue.
 type shard struct {
 	cfg     *Config
 	topics  Topics
-	rt      runtime
+	rt      shardRuntime
 	groups  map[string]anyGroup
 	offsets offsets
 	cleanup *coordinator.Timer
+	// unknown holds, by group id, the keys of live records whose type this release does not know.
+	unknown map[string]map[string]struct{}
 }
 
-func newShard(cfg *Config, topics Topics, rt runtime) *shard {
+func newShard(cfg *Config, topics Topics, rt shardRuntime) *shard {
 	s := &shard{cfg: cfg, topics: topics, rt: rt, groups: make(map[string]anyGroup), offsets: newOffsets()}
+	s.unknown = make(map[string]map[string]struct{})
 	s.cleanup = rt.NewTimer("expire group metadata", s.expireOffsets)
 	return s
 }

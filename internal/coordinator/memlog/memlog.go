@@ -86,6 +86,9 @@ func (l *Log) Read(offset int64, maxBytes int) ([]byte, error) {
 
 // AppendAsLeader appends a copy of batch.
 func (l *Log) AppendAsLeader(leaderEpoch int32, batch record.Batch) (int64, error) {
+	if len(batch) > l.MaxBatchBytes() {
+		return 0, kerr.MessageTooLarge
+	}
 	l.mu.Lock()
 	if l.refusal != nil {
 		defer l.mu.Unlock()
@@ -104,6 +107,16 @@ func (l *Log) AppendAsLeader(leaderEpoch int32, batch record.Batch) (int64, erro
 	}
 	return last, nil
 }
+
+// Writable is the error given to Refuse.
+func (l *Log) Writable(int32) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.refusal
+}
+
+// MaxBatchBytes is the default of max.message.bytes.
+func (l *Log) MaxBatchBytes() int { return 1048588 }
 
 // OnHighWatermark registers fn.
 func (l *Log) OnHighWatermark(fn func(int64)) (remove func()) {
