@@ -65,6 +65,7 @@ cluster, env/process < /ottlatest;
 NONE < cli/command, cli/java;
 cli/command, storage < cli/admin;
 cli/admin, acl < cli/access;
+cli/admin < cli/transaction;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
 cli/admin, controller < cli/partition;
 cli/admin, cli/java, protocol < cli/nodes;
@@ -72,7 +73,7 @@ cli/nodes, format, env/real < cli/quorum;
 cli/command, cli/java, metadata, protocol, record, /schemas < cli/dump;
 cli/quorum, cli/dump, explain < cli/metadatalog;
 cli/nodes, cluster < cli/serve;
-cli/access, cli/topic, cli/configs, cli/group, cli/console, cli/partition, cli/metadatalog, cli/serve < cli;
+cli/access, cli/transaction, cli/topic, cli/configs, cli/group, cli/console, cli/partition, cli/metadatalog, cli/serve < cli;
 sim, cli, /ottlatest < /cmd/ottla;
 `
 

@@ -10,7 +10,9 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -29,6 +31,7 @@ type Groups interface {
 	OnElection(partition, leaderEpoch int32)
 	OnResignation(partition, leaderEpoch int32)
 	OnTopicsDeleted(topics []group.Topic)
+	CompleteTransaction(partition int32, w coordinator.TxnWriter, marker record.EndTxn, done func(error))
 }
 
 // Deps is what a broker works with.
@@ -50,6 +53,8 @@ type Deps struct {
 	// Lifecycle goes to the active controller and waits for one as long as a session may last; Controller waits for as long as a
 	// client would.
 	Lifecycle, Controller Channel
+	// PeerDialer connects coordinators to other brokers.
+	PeerDialer rpc.Dialer
 	// MetadataOffset is the offset of the last record that was loaded. Any goroutine.
 	MetadataOffset func() int64
 	Replicas       Replicas
@@ -64,6 +69,8 @@ type Deps struct {
 
 // Broker is the broker role of a node. Handlers may be called from any goroutine; the image they see is the last one published.
 type Broker struct {
+	coordinators
+
 	env       env.Env
 	cfg       *config.Node
 	hooks     ConfigHooks
@@ -111,6 +118,7 @@ func New(d Deps) *Broker {
 	b.publisher = &publisher{b: b, published: func() { b.assignments.whenTold(b.lifecycle.setReady) }}
 	b.creations.inFlight = map[string]struct{}{}
 	b.producerIDs = newProducerIDs(b)
+	b.initCoordinators(d)
 	b.assignments = newAssignments(d.Env, d.Controller, b.id, b.Epoch, b.Image)
 	return b
 }

@@ -17,8 +17,7 @@ const (
 
 // FindCoordinator is key 10, versions 0–6. v1: key types. v4: several keys (KIP-699). v6: share coordinators. Path: key → partition of the
 // coordinator's topic, which is created if it is not there → its leader, as seen on the listener the request came in on. Errors of a
-// key: 15 as long as there is no leader; 42 a share coordinator before v6. There is no transaction coordinator here: 15 for good,
-// which clients answer by asking again.
+// key: 15 as long as there is no leader; 42 a share coordinator before v6.
 func (b *Broker) FindCoordinator(ctx *rpc.Context, req *protocol.FindCoordinatorRequest, respond func(*protocol.FindCoordinatorResponse)) {
 	resp := protocol.NewFindCoordinatorResponse()
 	if ctx.APIVersion < 4 {
@@ -62,10 +61,11 @@ func coordinatorMessage(err *kerr.Error) string {
 var noNode = node{id: -1, port: -1}
 
 func (b *Broker) coordinator(ctx *rpc.Context, keyType int8, key string) (node, *kerr.Error) {
+	name := group.OffsetsTopic
 	switch keyType {
 	case coordinatorGroup:
 	case coordinatorTransaction:
-		return noNode, kerr.CoordinatorNotAvailable
+		name = transactionTopic
 	case coordinatorShare:
 		if ctx.APIVersion >= 6 {
 			return noNode, kerr.CoordinatorNotAvailable
@@ -75,9 +75,9 @@ func (b *Broker) coordinator(ctx *rpc.Context, keyType int8, key string) (node, 
 		return noNode, kerr.InvalidRequest
 	}
 	img := b.Image()
-	topic := img.Topics.ByName(group.OffsetsTopic)
+	topic := img.Topics.ByName(name)
 	if topic == nil {
-		b.createTopics(nil, group.OffsetsTopic)
+		b.createTopics(nil, name)
 		return noNode, kerr.CoordinatorNotAvailable
 	}
 	p := topic.Partition(group.PartitionFor(key, int32(len(topic.Partitions))))

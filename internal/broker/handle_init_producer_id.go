@@ -8,10 +8,10 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// InitProducerId is key 22, versions 0–5, for producers that are idempotent and not transactional. v3: the id and epoch that a producer
+// InitProducerId is key 22, versions 0–5; with a transactional id it goes to the transaction coordinator. v3: the id and epoch that a producer
 // has, for a bump (KIP-360). Path: the next id of a block that the controller gave this broker → answer, epoch 0. Errors: 42 an id without
-// epoch or the other way round, an empty transactional id; 15 with a transactional id, whose coordinator is not here; 14 no ids to be had now.
-func (b *Broker) InitProducerId(_ *rpc.Context, req *protocol.InitProducerIdRequest, respond func(*protocol.InitProducerIdResponse)) {
+// epoch or the other way round, an empty transactional id; 14 no ids to be had now.
+func (b *Broker) InitProducerId(ctx *rpc.Context, req *protocol.InitProducerIdRequest, respond func(*protocol.InitProducerIdResponse)) {
 	resp := protocol.NewInitProducerIdResponse()
 	fail := func(e *kerr.Error) {
 		resp.ErrorCode, resp.ProducerId, resp.ProducerEpoch = e.Code, -1, -1
@@ -23,7 +23,7 @@ func (b *Broker) InitProducerId(_ *rpc.Context, req *protocol.InitProducerIdRequ
 	case id != nil && *id == "":
 		fail(kerr.InvalidRequest)
 	case id != nil:
-		fail(kerr.CoordinatorNotAvailable)
+		b.transactions.InitProducerId(ctx, req, respond)
 	default:
 		b.producerIDs.next(func(id int64, err *kerr.Error) {
 			if err != nil {

@@ -21,9 +21,10 @@ import (
 //
 // Errors of the request: 2 a batch whose size or format cannot be, with a text; 53 transactional records without a transactional id.
 // Of a partition, in this order: 3 or (v13) 100 unknown topic; 87 not exactly one batch of format 2, or no bytes at all, 76 zstd
-// before v7; 19 with a text: a transaction that nobody knows; 21 acks; 17 an internal topic; 6 another leads, 56 its directory failed,
+// before v7; 21 acks; 17 an internal topic; 6 another leads, 56 its directory failed,
 // 19 too few in sync for acks=-1; then those of the batch: 10, 2, 87, 32, -1; then those of its producer: 47, 45, 48; then while it
 // waits: 6, 20, 7, which come with the offset. The log start offset is -1 up to 56, and with 10 and 2.
+// The first batch of a transaction is verified before the append: transaction_verification.go.
 func (b *Broker) Produce(ctx *rpc.Context, req *protocol.ProduceRequest, respond func(*protocol.ProduceResponse)) {
 	c := b.newProduceCall()
 	c.ctx, c.req, c.respond = ctx, req, respond
@@ -45,6 +46,10 @@ func (b *Broker) Produce(ctx *rpc.Context, req *protocol.ProduceRequest, respond
 			}
 			a.Entries = append(a.Entries, e)
 		}
+	}
+	if req.TransactionalId != nil {
+		b.appendTransactional(ctx, *req.TransactionalId, a, c.done)
+		return
 	}
 	b.data.Append(a, c.done)
 }
@@ -145,12 +150,10 @@ func (c *produceCall) partition(topic string, p *protocol.ProduceRequestPartitio
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return nil, err
 	}
-	batch, badSet := record.FromProduce(p.Records, c.ctx.APIVersion)
+	_, badSet := record.FromProduce(p.Records, c.ctx.APIVersion)
 	switch {
 	case badSet != nil:
 		return nil, kerr.FromCode(kerr.Code(badSet)) // without a text
-	case c.b.unverified(partition, batch):
-		return nil, errUnverified
 	case c.req.Acks < replica.AcksAll || c.req.Acks > replica.AcksLeader:
 		return nil, kerr.InvalidRequiredAcks
 	case internalTopic(topic) && c.ctx.ClientID != adminClient:
@@ -158,21 +161,6 @@ func (c *produceCall) partition(topic string, p *protocol.ProduceRequestPartitio
 	}
 	return partition, err
 }
-
-// unverified: the coordinator of the transaction has to be asked whether it knows of this partition (KIP-890), and there is none yet.
-func (b *Broker) unverified(p *replica.Partition, batch record.Batch) bool {
-	if p == nil || !batch.IsTransactional() || !batch.HasProducerID() {
-		return false
-	}
-	if on, _ := b.Image().Configs.Layers(b.cfg).Lookup("transaction.partition.verification.enable"); on == "false" {
-		return false
-	}
-	log := p.Log()
-	return log == nil || !log.InTransaction(batch.ProducerID(), batch.ProducerEpoch())
-}
-
-var errUnverified error = &explained{kerr.NotEnoughReplicas,
-	"Unable to verify the partition has been added to the transaction. Underlying error: COORDINATOR_NOT_AVAILABLE"}
 
 // answer makes the response of what became of the entries, which are in the order of the request.
 func (c *produceCall) answer(a *replica.Append) {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/raft"
 )
@@ -44,9 +43,7 @@ func (p *publisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.M
 	if d.Topics() != nil || d.Brokers() != nil || d.Features() != nil {
 		b.replicas.Apply(d, img)
 	}
-	if d.Topics() != nil && b.groups != nil {
-		p.groups(d, img)
-	}
+	b.publishToCoordinators(d, img)
 	if topics, all := topicsToReconfigure(d, img, b.id); all || len(topics) > 0 {
 		b.replicas.ConfigsChanged(topics, img)
 	}
@@ -57,48 +54,6 @@ func (p *publisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.M
 		p.seen = true
 		p.published()
 	}
-}
-
-// groups tells the group coordinator which partitions of its topic it gained and lost, and which topics are gone.
-func (p *publisher) groups(d *image.Delta, img *image.Image) {
-	b := p.b
-	var gone []group.Topic
-	for _, t := range d.Topics().Deleted() {
-		if t.Name == group.OffsetsTopic {
-			for id, part := range t.Partitions {
-				if part.Leader == b.id {
-					b.groups.OnResignation(int32(id), part.LeaderEpoch)
-				}
-			}
-		}
-		gone = append(gone, group.Topic{Name: t.Name, ID: t.ID, Partitions: int32(len(t.Partitions))})
-	}
-	if td := offsetsTopic(d, img); td != nil {
-		c := td.LocalChanges(b.id)
-		for _, l := range c.Deletes {
-			b.groups.OnResignation(l.ID, -1)
-		}
-		for _, l := range c.Leaders {
-			if l.Elected() {
-				b.groups.OnElection(l.ID, l.Partition.LeaderEpoch)
-			}
-		}
-		for _, l := range c.Followers {
-			b.groups.OnResignation(l.ID, l.Partition.LeaderEpoch)
-		}
-	}
-	if len(gone) > 0 {
-		b.groups.OnTopicsDeleted(gone)
-	}
-}
-
-// offsetsTopic is the change of __consumer_offsets, if there is one.
-func offsetsTopic(d *image.Delta, img *image.Image) *image.TopicDelta {
-	t := img.Topics.ByName(group.OffsetsTopic)
-	if t == nil {
-		return nil
-	}
-	return d.Topics().Topic(t.ID)
 }
 
 // topicsToReconfigure are the topics, among those that were there before, whose effective settings may have changed: their own

@@ -9,12 +9,15 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller"
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/storage"
@@ -130,6 +133,10 @@ func (r *told) OnElection(p, epoch int32) {
 
 func (r *told) OnResignation(p, epoch int32) {
 	r.lines = append(r.lines, fmt.Sprintf("resigned %d epoch %d", p, epoch))
+}
+
+func (r *told) CompleteTransaction(_ int32, _ coordinator.TxnWriter, _ record.EndTxn, done func(error)) {
+	done(kerr.NotCoordinator)
 }
 
 func (r *told) OnTopicsDeleted(topics []group.Topic) {

@@ -15,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/quorum"
 	"github.com/ottla-io/ottla/internal/cli/serve"
 	"github.com/ottla-io/ottla/internal/cli/topic"
+	"github.com/ottla-io/ottla/internal/cli/transaction"
 )
 
 // commands is the table of tools: ottla's name, the script of Kafka that it stands in for, and what makes it.
@@ -41,6 +42,7 @@ var commands = []struct {
 	{"log-dirs", "kafka-log-dirs", groupCluster, partition.NewLogDirs},                                  // partition/log_dirs.go
 	{"delete-records", "kafka-delete-records", groupCluster, partition.NewDeleteRecords},                // partition/delete_records.go
 	{"consumer-groups", "kafka-consumer-groups", groupCluster, group.NewConsumerGroups},                 // group/groups.go
+	{"transactions", "kafka-transactions", groupCluster, transaction.NewTransactions},                   // transaction/transactions.go
 	{"get-offsets", "kafka-get-offsets", groupCluster, partition.NewGetOffsets},                         // partition/get_offsets.go
 	{"client-metrics", "kafka-client-metrics", groupCluster, configs.NewClientMetrics},                  // configs/client_metrics.go
 	{"broker-api-versions", "kafka-broker-api-versions", groupCluster, nodes.NewBrokerAPIVersions},      // nodes/api_versions.go

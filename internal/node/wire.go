@@ -43,6 +43,7 @@ func (n *Node) wire() {
 	targets := server.Targets{Controller: n.ctrl, Quorum: n.quorum, Configs: broker.NewConfigs(n.cfg, n.loader.Image)}
 	if n.cfg.HasRole(config.RoleBroker) {
 		n.wireBroker()
+		targets.Transactions = n.broker.Transactions()
 		targets.Broker, targets.Groups, targets.Configs = n.broker, n.groups, broker.NewConfigs(n.cfg, n.broker.Image)
 	}
 	targets.Configs.ConfigHooks = n.configHooks()
@@ -60,12 +61,14 @@ func (n *Node) wireBroker() {
 	n.replicas.Join(replica.Peers{BrokerEpoch: n.brokerEpoch, AlterISR: n.alterISR.Alter})
 	n.groups = group.NewService(n.env, group.NewConfig(n.cfg), group.Deps{
 		Topics: broker.Topics(func() *image.Image { return n.replicas.Image() }), Logs: broker.Logs(n.replicas),
+		Host: broker.GroupHost(n.Broker),
 	})
 	n.broker = broker.New(broker.Deps{
 		Env: n.env, Config: n.cfg, ClusterID: n.ensemble.ClusterID, IncarnationID: n.incarnation, LogDirs: n.logs.DirectoryIDs(), CordonedLogDirs: n.logs.CordonedIDs(),
 		Advertised: n.advertised(), PreviousEpoch: n.logs.PreviousEpoch(), Hooks: n.configHooks(),
 		Lifecycle:      n.heartbeatChannel(),
 		Controller:     n.channel("forwarding", n.millis("controller.socket.timeout.ms")),
+		PeerDialer:     n.brokerDialer(),
 		MetadataOffset: func() int64 { return n.loader.Image().Provenance.Offset },
 		Replicas:       &partitions{Manager: n.replicas, logs: n.logs, cfg: n.cfg, log: n.env.Logger(), cordon: func(ids []uuid.UUID) { n.broker.CordonDirectories(ids) }}, Data: n.replicas, Groups: n.groups,
 		CaughtUp: func() { n.loader.AddPublisher(n.broker.Publishers()...) },

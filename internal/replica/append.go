@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/storage"
 )
 
 // Acks of a produce request.
@@ -35,6 +36,8 @@ type AppendEntry struct {
 	// Records is one or several whole batches. Their headers are changed in place; nobody looks at them
 	// after Append returned.
 	Records []byte
+	// Verification goes with a transactional batch.
+	Verification *storage.Verification
 
 	Err  error      // wraps a *kerr.Error
 	Info AppendInfo // of -1 if nothing was appended
@@ -152,7 +155,9 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 		p.refuse(e, kerr.NotEnoughReplicas)
 		return
 	}
-	info, err := p.log.AppendAsLeader(e.Records, p.state.LeaderEpoch, a.Options)
+	options := a.Options
+	options.Verification = e.Verification
+	info, err := p.log.AppendAsLeader(e.Records, p.state.LeaderEpoch, options)
 	if err != nil {
 		p.refuse(e, diskError(err))
 		return

@@ -4,6 +4,7 @@ import (
 	"github.com/ottla-io/ottla/internal/broker"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
 )
@@ -76,6 +77,13 @@ var apis = []row{
 	{protocol.KeyUnregisterBroker, 0, 0, OnBroker, forward},                                                          // controller/handle_nodes.go
 	{protocol.KeyListConfigResources, 0, 1, OnBroker, typed((*broker.Broker).ListConfigResources)},                   // broker/handle_list_config_resources.go
 	{protocol.KeyDescribeTopicPartitions, 0, 0, OnBroker, typed((*broker.Broker).DescribeTopicPartitions)},           // broker/handle_describe_topic_partitions.go
+	{protocol.KeyAddPartitionsToTxn, 0, 5, OnBroker, typed((*txn.Service).AddPartitionsToTxn)},                       // coordinator/txn/handle_producer.go
+	{protocol.KeyAddOffsetsToTxn, 0, 4, OnBroker, typed((*txn.Service).AddOffsetsToTxn)},                             // coordinator/txn/handle_producer.go
+	{protocol.KeyEndTxn, 0, 5, OnBroker, typed((*txn.Service).EndTxn)},                                               // coordinator/txn/handle_producer.go
+	{protocol.KeyWriteTxnMarkers, 1, 2, OnBroker, typed((*broker.Broker).WriteTxnMarkers)},                           // broker/handle_write_txn_markers.go
+	{protocol.KeyTxnOffsetCommit, 0, 6, OnBroker, typed((*group.Service).TxnOffsetCommit)},                           // coordinator/group/handle_txn_offset_commit.go
+	{protocol.KeyDescribeTransactions, 0, 0, OnBroker, typed((*txn.Service).DescribeTransactions)},                   // coordinator/txn/handle_admin.go
+	{protocol.KeyListTransactions, 0, 2, OnBroker, typed((*txn.Service).ListTransactions)},                           // coordinator/txn/handle_admin.go
 	{protocol.KeyUnregisterController, 0, 0, OnBroker, forward},                                                      // controller/handle_nodes.go
 	{protocol.KeyAddRaftVoter, 0, 1, OnBroker, forward},                                                              // raft/membership.go
 	{protocol.KeyRemoveRaftVoter, 0, 0, OnBroker, forward},                                                           // raft/membership.go
@@ -127,11 +135,12 @@ var forward = generic((*broker.Broker).Forward)
 
 // Targets are what the handlers of a node are methods of. Those of roles that it does not have are nil.
 type Targets struct {
-	Broker     *broker.Broker
-	Groups     *group.Service
-	Controller *controller.Controller
-	Quorum     *raft.Quorum
-	Configs    *broker.Configs
+	Broker       *broker.Broker
+	Groups       *group.Service
+	Transactions *txn.Service
+	Controller   *controller.Controller
+	Quorum       *raft.Quorum
+	Configs      *broker.Configs
 
 	versions  *versions
 	sasl      *sasl
@@ -141,7 +150,7 @@ type Targets struct {
 // targetOf finds the target of a type; false if the node has none.
 func targetOf[T any](t *Targets) (T, bool) {
 	var none T
-	for _, v := range []any{t.Broker, t.Groups, t.Controller, t.Quorum, t.Configs, t.versions, t.sasl, t.envelopes} {
+	for _, v := range []any{t.Broker, t.Groups, t.Transactions, t.Controller, t.Quorum, t.Configs, t.versions, t.sasl, t.envelopes} {
 		if target, ok := v.(T); ok {
 			return target, any(target) != any(none)
 		}

@@ -17,6 +17,8 @@ type AppendOptions struct {
 	ProduceVersion int16
 	// TransactionVersion is that of WriteTxnMarkers, for the end of a transaction.
 	TransactionVersion int16
+	// Verification is what StartVerification gave for a transactional batch; nil: it is not verified.
+	Verification *Verification
 }
 
 // AppendInfo is what an append did.

@@ -94,6 +94,8 @@ type producers struct {
 	// open holds the first offsets of open transactions, ended those whose marker is not below the high watermark yet. Both rise.
 	open  []int64
 	ended []endedTxn
+	// verifying holds the producers whose transaction is about to open here.
+	verifying map[int64]*Verification
 }
 
 func newProducers(expiry time.Duration) *producers { return &producers{expiry: expiry} }
@@ -109,7 +111,7 @@ func (p *producers) check(b record.Batch, o AppendOptions, marker *record.EndTxn
 	e := p.entries[b.ProducerID()]
 	switch {
 	case e == nil:
-		return dup, false, nil
+		return dup, false, p.checkVerified(b, o)
 	case marker != nil:
 		return dup, false, e.checkMarker(b.ProducerEpoch(), *marker, o.TransactionVersion)
 	case b.IsControl():
@@ -120,7 +122,7 @@ func (p *producers) check(b record.Batch, o AppendOptions, marker *record.EndTxn
 			return dup, true, nil
 		}
 	}
-	return dup, false, e.checkData(b, o.Origin)
+	return dup, false, cmp.Or(p.checkVerified(b, o), e.checkData(b, o.Origin))
 }
 
 func (e *producerEntry) checkData(b record.Batch, origin Origin) error {
@@ -187,6 +189,9 @@ func (e *producerEntry) checkSequence(b record.Batch) error {
 func (p *producers) update(b record.Batch, marker *record.EndTxn) {
 	if !b.HasProducerID() || b.IsControl() && marker == nil {
 		return // the cleaner leaves control batches empty
+	}
+	if b.IsTransactional() {
+		p.endVerification(b)
 	}
 	if p.entries == nil {
 		p.entries = map[int64]*producerEntry{}
@@ -265,6 +270,7 @@ func (p *producers) all() []Producer {
 
 // expire forgets producers that were silent for long and have no transaction open.
 func (p *producers) expire(nowMs int64) {
+	p.expireVerifications(nowMs)
 	for id, e := range p.entries {
 		if p.expired(e, nowMs) {
 			delete(p.entries, id)
@@ -276,4 +282,4 @@ func (p *producers) expired(e *producerEntry, nowMs int64) bool {
 	return e.txnStart < 0 && nowMs-e.lastTimestamp >= p.expiry.Milliseconds()
 }
 
-func (p *producers) reset() { p.entries, p.open, p.ended = nil, nil, nil }
+func (p *producers) reset() { p.entries, p.open, p.ended, p.verifying = nil, nil, nil, nil }

@@ -351,7 +351,7 @@ func (g *classicGroup) selectProtocol() string {
 
 // javaBucket is the bucket of a key in a small java.util.HashMap.
 func javaBucket(s string) int32 {
-	h := uint32(javaHash(s))
+	h := uint32(coordinator.JavaHash(s))
 	return int32((h ^ h>>16) & 15)
 }
 

@@ -18,6 +18,7 @@ type commitRequest struct {
 	retentionMs       int64 // -1: the retention of the node
 	version           int16
 	topics            []commitTopic
+	txn               *coordinator.TxnWriter // of a TxnOffsetCommit, which leaves version unset
 }
 
 type commitTopic struct {
@@ -54,32 +55,40 @@ func (s *shard) commit(r *commitRequest, done func(error)) {
 			}))
 		}
 	}
+	if r.txn != nil {
+		s.rt.WriteInTransaction(*r.txn, records, done)
+		return
+	}
 	s.rt.Write(records, done)
 }
 
 // validateCommit checks that whoever commits may, and counts a member's commit as a heartbeat.
 func (s *shard) validateCommit(r *commitRequest) error {
+	anonymous := r.generation < 0 && r.memberID == "" && r.instanceID == nil
+	if g := s.groups[r.groupID]; r.txn != nil && anonymous && g != nil && g.groupType() != shareType {
+		return nil // a producer from before KIP-447, which is fenced by its transactional id alone
+	}
 	switch g := s.groups[r.groupID].(type) {
 	case nil:
 		switch {
 		case r.generation < 0:
 			s.rt.Logger().Info("Creating a simple consumer group via manual offset commit", "group", r.groupID)
 			return nil
-		case r.version >= 9:
+		case r.version >= 9 || r.txn != nil:
 			return kerr.GroupIdNotFound
 		default:
 			return kerr.IllegalGeneration
 		}
 	case *modernGroup:
 		if err := g.validateOffsets(&r.memberID, r.generation, true); err != nil {
-			if errors.Is(err, kerr.StaleMemberEpoch) && r.version < 9 {
+			if errors.Is(err, kerr.StaleMemberEpoch) && r.version < 9 && r.txn == nil {
 				return kerr.UnsupportedVersion // old clients do not know the error
 			}
 			return err
 		}
 		return nil
 	case *classicGroup:
-		if err := g.validateCommit(r.memberID, r.instanceID, r.generation); err != nil {
+		if err := g.validateCommit(r.memberID, r.instanceID, r.generation, r.txn != nil); err != nil || r.txn != nil {
 			return err
 		}
 		if m, ok := g.byID[r.memberID]; ok && (g.state == stable || g.state == preparingRebalance) {
@@ -91,7 +100,7 @@ func (s *shard) validateCommit(r *commitRequest) error {
 	}
 }
 
-func (g *classicGroup) validateCommit(memberID string, instanceID *string, generation int32) error {
+func (g *classicGroup) validateCommit(memberID string, instanceID *string, generation int32, transactional bool) error {
 	if generation < 0 && g.state == empty {
 		return nil // an administrator, or a consumer that assigns partitions to itself
 	}
@@ -105,7 +114,7 @@ func (g *classicGroup) validateCommit(memberID string, instanceID *string, gener
 	} else if g.state != empty {
 		return kerr.UnknownMemberId
 	}
-	if g.state == completingRebalance {
+	if g.state == completingRebalance && !transactional {
 		// It has the new generation but not its assignment, so what it commits belongs to the old one.
 		return kerr.RebalanceInProgress
 	}

@@ -37,20 +37,16 @@ func succeeds(t *testing.T) func(error) {
 	}
 }
 
-func recordOf(key, value keyMessage) coordinator.Record {
-	return coordinator.Record{Key: encodeKey(key), Value: encodeValue(value, 0)}
-}
-
 // ancient is an offset that is past its retention.
 var ancient = offset{offset: 7, commitTimeMs: 5, expireTimeMs: -1}
 
 func TestExpiryKeepsWhatKafkaKeeps(t *testing.T) {
 	topology := &protocol.StreamsGroupTopologyValue{Subtopologies: []protocol.StreamsGroupTopologyValueSubtopology{{SourceTopics: []string{"t"}}}}
 	for name, records := range map[string][]coordinator.Record{
-		"an idle share group": {recordOf(&protocol.ShareGroupMetadataKey{GroupId: "g"}, &protocol.ShareGroupMetadataValue{Epoch: 4})},
+		"an idle share group": {coordinator.NewRecord(&protocol.ShareGroupMetadataKey{GroupId: "g"}, &protocol.ShareGroupMetadataValue{Epoch: 4})},
 		"a source topic of a running streams group": {
-			recordOf(&protocol.StreamsGroupMemberMetadataKey{GroupId: "g", MemberId: "m"}, protocol.NewStreamsGroupMemberMetadataValue()),
-			recordOf(&protocol.StreamsGroupTopologyKey{GroupId: "g"}, topology),
+			coordinator.NewRecord(&protocol.StreamsGroupMemberMetadataKey{GroupId: "g", MemberId: "m"}, protocol.NewStreamsGroupMemberMetadataValue()),
+			coordinator.NewRecord(&protocol.StreamsGroupTopologyKey{GroupId: "g"}, topology),
 			offsetRecord("g", "t", 0, ancient),
 		},
 		"a group of an unknown type": {{Key: []byte{0, 99, 0, 1, 'g'}, Value: []byte{0, 0}}, offsetRecord("g", "t", 0, ancient)},

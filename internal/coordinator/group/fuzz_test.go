@@ -3,14 +3,15 @@ package group
 import (
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
 // FuzzReplay: whatever stands in the log, loading it does not panic, and a node that has loaded it can shut down.
 func FuzzReplay(f *testing.F) {
-	f.Add(offsetKey("g", "t", 1), encodeValue(&protocol.OffsetCommitValue{Offset: 1}, 4), int64(-1))
-	f.Add(groupKey("g"), encodeValue(&protocol.GroupMetadataValue{Members: []protocol.GroupMetadataValueMemberMetadata{{MemberId: "m"}, {MemberId: "m"}}}, 3), int64(7))
-	f.Add(encodeKey(&protocol.ConsumerGroupMemberMetadataKey{GroupId: "g", MemberId: "m"}), encodeValue(protocol.NewConsumerGroupMemberMetadataValue(), 0), int64(-1))
+	f.Add(offsetKey("g", "t", 1), coordinator.EncodeValue(&protocol.OffsetCommitValue{Offset: 1}, 4), int64(-1))
+	f.Add(groupKey("g"), coordinator.EncodeValue(&protocol.GroupMetadataValue{Members: []protocol.GroupMetadataValueMemberMetadata{{MemberId: "m"}, {MemberId: "m"}}}, 3), int64(7))
+	f.Add(coordinator.EncodeKey(&protocol.ConsumerGroupMemberMetadataKey{GroupId: "g", MemberId: "m"}), coordinator.EncodeValue(protocol.NewConsumerGroupMemberMetadataValue(), 0), int64(-1))
 	f.Add([]byte{0, 99}, []byte(nil), int64(-1))
 	f.Fuzz(func(t *testing.T, key, value []byte, producer int64) {
 		w := newWorld()

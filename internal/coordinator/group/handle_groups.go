@@ -21,7 +21,7 @@ func (s *Service) ListGroups(_ *rpc.Context, req *protocol.ListGroupsRequest, re
 		groups []protocol.ListGroupsResponseListedGroup
 		err    error
 	}
-	all := newGather(len(partitions), func(parts []listed) {
+	all := coordinator.NewGather(len(partitions), func(parts []listed) {
 		resp := protocol.NewListGroupsResponse()
 		resp.Groups = []protocol.ListGroupsResponseListedGroup{}
 		for _, p := range parts {
@@ -38,8 +38,8 @@ func (s *Service) ListGroups(_ *rpc.Context, req *protocol.ListGroupsRequest, re
 		respond(resp)
 	})
 	for i, p := range partitions {
-		s.runtime.Do(p, "ListGroups", func(sh *shard) { all.set(i, listed{groups: sh.list(states, types)}) },
-			func(err error) { all.set(i, listed{err: err}) })
+		s.runtime.Do(p, "ListGroups", func(sh *shard) { all.Set(i, listed{groups: sh.list(states, types)}) },
+			func(err error) { all.Set(i, listed{err: err}) })
 	}
 }
 
@@ -77,7 +77,7 @@ func (s *shard) list(states, types map[string]bool) []protocol.ListGroupsRespons
 // Errors by group: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND. Groups of other types than classic are not
 // found.
 func (s *Service) DescribeGroups(ctx *rpc.Context, req *protocol.DescribeGroupsRequest, respond func(*protocol.DescribeGroupsResponse)) {
-	all := newGather(len(req.Groups), func(groups []protocol.DescribeGroupsResponseDescribedGroup) {
+	all := coordinator.NewGather(len(req.Groups), func(groups []protocol.DescribeGroupsResponseDescribedGroup) {
 		resp := protocol.NewDescribeGroupsResponse()
 		resp.Groups = groups
 		respond(resp)
@@ -88,11 +88,11 @@ func (s *Service) DescribeGroups(ctx *rpc.Context, req *protocol.DescribeGroupsR
 			if req.IncludeAuthorizedOperations && d.ErrorCode == 0 {
 				d.AuthorizedOperations = allGroupOperations
 			}
-			all.set(i, d)
+			all.Set(i, d)
 		}, func(err error) {
 			d := protocol.NewDescribeGroupsResponseDescribedGroup()
 			d.GroupId, d.ErrorCode = id, kerr.Code(err)
-			all.set(i, d)
+			all.Set(i, d)
 		})
 	}
 }
@@ -145,7 +145,7 @@ func (s *Service) DeleteGroups(_ *rpc.Context, req *protocol.DeleteGroupsRequest
 			ids = append(ids, id)
 		}
 	}
-	all := newGather(len(ids), func(results []protocol.DeleteGroupsResponseDeletableGroupResult) {
+	all := coordinator.NewGather(len(ids), func(results []protocol.DeleteGroupsResponseDeletableGroupResult) {
 		resp := protocol.NewDeleteGroupsResponse()
 		resp.Results = results
 		respond(resp)
@@ -154,7 +154,7 @@ func (s *Service) DeleteGroups(_ *rpc.Context, req *protocol.DeleteGroupsRequest
 		done := func(err error) {
 			r := protocol.NewDeleteGroupsResponseDeletableGroupResult()
 			r.GroupId, r.ErrorCode = id, kerr.Code(err)
-			all.set(i, r)
+			all.Set(i, r)
 		}
 		s.do("DeleteGroups", id, func(sh *shard) { sh.deleteGroup(id, done) }, done)
 	}

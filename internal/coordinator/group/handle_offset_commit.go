@@ -14,17 +14,29 @@ import (
 // COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND (v9+) or ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID,
 // ILLEGAL_GENERATION, REBALANCE_IN_PROGRESS; by partition OFFSET_METADATA_TOO_LARGE.
 func (s *Service) OffsetCommit(ctx *rpc.Context, req *protocol.OffsetCommitRequest, respond func(*protocol.OffsetCommitResponse)) {
-	resp := protocol.NewOffsetCommitResponse()
-	resp.Topics = make([]protocol.OffsetCommitResponseTopic, 0, len(req.Topics))
 	r := &commitRequest{
 		groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
 		generation: req.GenerationIdOrMemberEpoch, retentionMs: req.RetentionTimeMs, version: ctx.APIVersion,
 	}
+	finish := s.resolveTopics(r, req.Topics, ctx.APIVersion >= 10)
+	done := func(err error) { respond(finish(err)) }
+	if len(r.topics) == 0 {
+		done(nil)
+		return
+	}
+	s.do("OffsetCommit", r.groupID, func(sh *shard) { sh.commit(r, done) }, done)
+}
+
+// resolveTopics puts the partitions that exist into r. finish makes the response, given the outcome
+// of their commit.
+func (s *Service) resolveTopics(r *commitRequest, topics []protocol.OffsetCommitRequestTopic, byID bool) (finish func(error) *protocol.OffsetCommitResponse) {
+	resp := protocol.NewOffsetCommitResponse()
+	resp.Topics = make([]protocol.OffsetCommitResponseTopic, 0, len(topics))
 	// places says for each partition of r.topics where its answer is in resp.
 	type place struct{ topic, partition int }
 	var places [][]place
-	for _, t := range req.Topics {
-		topic, ok, unknown := s.findTopic(ctx.APIVersion >= 10, t.Name, t.TopicId)
+	for _, t := range topics {
+		topic, ok, unknown := s.findTopic(byID, t.Name, t.TopicId)
 		a := protocol.NewOffsetCommitResponseTopic()
 		a.Name, a.TopicId = t.Name, t.TopicId
 		c := commitTopic{name: topic.Name, id: topic.ID}
@@ -48,11 +60,7 @@ func (s *Service) OffsetCommit(ctx *rpc.Context, req *protocol.OffsetCommitReque
 			r.topics, places = append(r.topics, c), append(places, at)
 		}
 	}
-	if len(r.topics) == 0 {
-		respond(resp)
-		return
-	}
-	done := func(err error) {
+	return func(err error) *protocol.OffsetCommitResponse {
 		for i, t := range r.topics {
 			for j, at := range places[i] {
 				code := kerr.Code(err)
@@ -62,9 +70,8 @@ func (s *Service) OffsetCommit(ctx *rpc.Context, req *protocol.OffsetCommitReque
 				resp.Topics[at.topic].Partitions[at.partition].ErrorCode = code
 			}
 		}
-		respond(resp)
+		return resp
 	}
-	s.do("OffsetCommit", r.groupID, func(sh *shard) { sh.commit(r, done) }, done)
 }
 
 // findTopic finds the topic of a request that names it, or gives its id; the error is for when it is not there.

@@ -3,6 +3,7 @@ package group
 import (
 	"errors"
 
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -21,7 +22,7 @@ func (s *Service) OffsetFetch(ctx *rpc.Context, req *protocol.OffsetFetchRequest
 		return
 	}
 	byID := ctx.APIVersion >= 10
-	all := newGather(len(req.Groups), func(groups []protocol.OffsetFetchResponseGroup) {
+	all := coordinator.NewGather(len(req.Groups), func(groups []protocol.OffsetFetchResponseGroup) {
 		resp := protocol.NewOffsetFetchResponse()
 		resp.Groups = groups
 		respond(resp)
@@ -55,7 +56,7 @@ func (s *Service) OffsetFetch(ctx *rpc.Context, req *protocol.OffsetFetchRequest
 				}
 				a.Topics = append(a.Topics, unknown...)
 			}
-			all.set(i, a)
+			all.Set(i, a)
 		})
 	}
 }

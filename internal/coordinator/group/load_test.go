@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/memlog"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -158,7 +159,7 @@ func TestPendingOffsets(t *testing.T) {
 	b := record.NewBuilder(0, record.None)
 	b.SetProducer(7, 0, 0)
 	b.SetTransactional()
-	b.Append(1, offsetKey("p", "t", 0), encodeValue(&protocol.OffsetCommitValue{Offset: 5, CommitTimestamp: 1}, 3))
+	b.Append(1, offsetKey("p", "t", 0), coordinator.EncodeValue(&protocol.OffsetCommitValue{Offset: 5, CommitTimestamp: 1}, 3))
 	batch, err := b.Build()
 	if err != nil {
 		t.Fatal(err)

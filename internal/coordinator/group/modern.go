@@ -223,7 +223,7 @@ func memberOf(key int16) bool {
 const stableMember = 0
 
 // apply takes in a record of the group. decode reads the value into a message.
-func (g *modernGroup) apply(key int16, memberID string, decode func(valueMessage) error) error {
+func (g *modernGroup) apply(key int16, memberID string, decode func(coordinator.Message) error) error {
 	switch key {
 	case keyConsumerGroup:
 		var v protocol.ConsumerGroupMetadataValue

@@ -1,8 +1,6 @@
 package group
 
 import (
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -18,43 +16,8 @@ const (
 	offsetCommitExpireVersion = 1 // the only one with an expiry time: for commits with a retention time
 )
 
-type valueMessage interface {
-	Decode(d *wire.Decoder, version int16) error
-}
-
-type keyMessage interface {
-	Encode(b []byte, version int16) ([]byte, error)
-	RecordKey() int16
-}
-
-// encodeKey is the record type, then the key. Keys have strings below 32 KiB, so it cannot fail for what came in
-// through the protocol.
-func encodeKey(m keyMessage) []byte {
-	b, err := m.Encode(binary.BigEndian.AppendUint16(nil, uint16(m.RecordKey())), 0)
-	if err != nil {
-		panic(fmt.Sprintf("encode key of coordinator record %d: %v", m.RecordKey(), err))
-	}
-	return b
-}
-
-// encodeValue is the version, then the value.
-func encodeValue(m keyMessage, version int16) []byte {
-	b, err := m.Encode(binary.BigEndian.AppendUint16(nil, uint16(version)), version)
-	if err != nil {
-		panic(fmt.Sprintf("encode value of coordinator record %d version %d: %v", m.RecordKey(), version, err))
-	}
-	return b
-}
-
-func decodeValue(m valueMessage, b []byte) error {
-	if len(b) < 2 {
-		return fmt.Errorf("value has %d bytes", len(b))
-	}
-	return m.Decode(wire.NewDecoder(b[2:]), int16(binary.BigEndian.Uint16(b)))
-}
-
 func offsetKey(group, topic string, partition int32) []byte {
-	return encodeKey(&protocol.OffsetCommitKey{Group: group, Topic: topic, Partition: partition})
+	return coordinator.EncodeKey(&protocol.OffsetCommitKey{Group: group, Topic: topic, Partition: partition})
 }
 
 // offsetRecord is a committed offset.
@@ -65,7 +28,7 @@ func offsetRecord(group, topic string, partition int32, o offset) coordinator.Re
 	}
 	return coordinator.Record{
 		Key: offsetKey(group, topic, partition),
-		Value: encodeValue(&protocol.OffsetCommitValue{
+		Value: coordinator.EncodeValue(&protocol.OffsetCommitValue{
 			Offset: o.offset, LeaderEpoch: o.leaderEpoch, Metadata: o.metadata, CommitTimestamp: o.commitTimeMs,
 			ExpireTimestamp: o.expireTimeMs, TopicId: o.topicID,
 		}, version),
@@ -91,21 +54,18 @@ func groupRecord(g *classicGroup, assignments map[string][]byte) coordinator.Rec
 		}
 		v.Members = append(v.Members, d)
 	}
-	return coordinator.Record{Key: groupKey(g.id), Value: encodeValue(v, groupMetadataVersion)}
+	return coordinator.Record{Key: groupKey(g.id), Value: coordinator.EncodeValue(v, groupMetadataVersion)}
 }
 
-func groupKey(id string) []byte { return encodeKey(&protocol.GroupMetadataKey{Group: id}) }
-
-var errShortKey = errors.New("coordinator record has no record type in its key")
+func groupKey(id string) []byte { return coordinator.EncodeKey(&protocol.GroupMetadataKey{Group: id}) }
 
 // replay applies one record of the log, of whatever type. Types that are not known are left alone: a newer
 // release has written them, and may come back.
 func (s *shard) replay(recordOffset, producerID int64, key, value []byte) error {
-	if len(key) < 2 {
-		return errShortKey
+	kind, d, err := coordinator.SplitKey(key)
+	if err != nil {
+		return err
 	}
-	kind := int16(binary.BigEndian.Uint16(key))
-	d := wire.NewDecoder(key[2:])
 	switch kind {
 	case keyLegacyOffset, keyOffset:
 		return s.replayOffset(recordOffset, producerID, kind, d, value)
@@ -156,7 +116,7 @@ func (s *shard) replayOffset(recordOffset, producerID int64, kind int16, d *wire
 		return nil
 	}
 	v := protocol.NewOffsetCommitValue()
-	if err := decodeValue(v, value); err != nil {
+	if err := coordinator.DecodeValue(v, value); err != nil {
 		return err
 	}
 	if _, ok := s.groups[k.Group]; !ok {
@@ -179,7 +139,7 @@ func (s *shard) replayClassic(id string, value []byte) error {
 		return nil
 	}
 	v := protocol.NewGroupMetadataValue()
-	if err := decodeValue(v, value); err != nil {
+	if err := coordinator.DecodeValue(v, value); err != nil {
 		return err
 	}
 	g := s.newClassic(id)
@@ -246,5 +206,5 @@ func (s *shard) replayModern(family groupType, kind int16, id, memberID string, 
 		s.groups[id] = g
 	}
 	g.keys[string(key)] = kind
-	return g.apply(kind, memberID, func(m valueMessage) error { return decodeValue(m, value) })
+	return g.apply(kind, memberID, func(m coordinator.Message) error { return coordinator.DecodeValue(m, value) })
 }

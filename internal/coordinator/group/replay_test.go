@@ -189,7 +189,9 @@ func TestForeignRecords(t *testing.T) {
 		}
 		return k
 	}
-	add := func(k []byte, m keyMessage, version int16) { b.Append(1, k, encodeValue(m, version)) }
+	add := func(k []byte, m coordinator.Message, version int16) {
+		b.Append(1, k, coordinator.EncodeValue(m, version))
+	}
 	add(key(keyShareMember, "share-0", "m1"), protocol.NewShareGroupMemberMetadataValue(), 0)
 	share := protocol.NewShareGroupMetadataValue()
 	share.Epoch = 4
@@ -208,7 +210,7 @@ func TestForeignRecords(t *testing.T) {
 	b.Append(1, key(99, "future"), []byte{0, 9, 1, 2, 3})
 	b.Append(1, key(99, "future"), nil)
 	add(offsetKey("co", "t", 1), &protocol.OffsetCommitValue{Offset: 7, LeaderEpoch: 1, Metadata: "v0", CommitTimestamp: 5}, 0)
-	add(encodeKey(&protocol.LegacyOffsetCommitKey{Group: "old-0", Topic: "t"}), &protocol.LegacyOffsetCommitValue{Offset: 8, CommitTimestamp: 5}, 0)
+	add(coordinator.EncodeKey(&protocol.LegacyOffsetCommitKey{Group: "old-0", Topic: "t"}), &protocol.LegacyOffsetCommitValue{Offset: 8, CommitTimestamp: 5}, 0)
 	batch, err := b.Build()
 	if err != nil {
 		t.Fatal(err)
@@ -264,7 +266,7 @@ func TestPartitionFor(t *testing.T) {
 		{"consumer-group-ä", 147483199, 49},
 		{"\U0001F600", 1772899, 49}, // two UTF-16 code units
 	} {
-		if h := javaHash(c.group); h != c.hash {
+		if h := coordinator.JavaHash(c.group); h != c.hash {
 			t.Errorf("hash of %q is %d, want %d", c.group, h, c.hash)
 		}
 		if p := PartitionFor(c.group, 50); p != c.of50 {

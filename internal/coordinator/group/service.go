@@ -3,7 +3,6 @@ package group
 import (
 	"encoding/hex"
 	"slices"
-	"sync"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/env"
@@ -28,18 +27,20 @@ type Topic struct {
 type Deps struct {
 	Topics Topics
 	Logs   coordinator.Logs
+	Host   Host
 }
 
 // Service is the group coordinator of one node. Its methods may be called from any goroutine; answers come from any.
 type Service struct {
 	cfg     Config
 	topics  Topics
+	host    Host
 	runtime *coordinator.Runtime[*shard]
 }
 
 // NewService makes a coordinator that has no partitions yet: OnElection brings them.
 func NewService(e env.Env, cfg Config, d Deps) *Service {
-	s := &Service{cfg: cfg, topics: d.Topics}
+	s := &Service{cfg: cfg, topics: d.Topics, host: d.Host}
 	s.runtime = coordinator.NewRuntime(e, coordinator.Config{
 		Name: "GroupCoordinator", Topic: OffsetsTopic, CommitTimeout: cfg.CommitTimeout,
 		LoadBufferSize: cfg.LoadBufferSize, Compression: cfg.Compression, AppendLinger: cfg.AppendLinger,
@@ -96,31 +97,4 @@ func (s *Service) PartitionOf(groupID string) int32 {
 // do runs an event of one group on its shard.
 func (s *Service) do(name, groupID string, event func(*shard), refuse func(error)) {
 	s.runtime.Do(s.PartitionOf(groupID), name, event, refuse)
-}
-
-// gather collects n results that come in any order and from any goroutine, and hands them over in order.
-type gather[T any] struct {
-	mu      sync.Mutex
-	results []T
-	left    int
-	done    func([]T)
-}
-
-func newGather[T any](n int, done func([]T)) *gather[T] {
-	g := &gather[T]{results: make([]T, n), left: n, done: done}
-	if n == 0 {
-		done(nil)
-	}
-	return g
-}
-
-func (g *gather[T]) set(i int, v T) {
-	g.mu.Lock()
-	g.results[i] = v
-	g.left--
-	last := g.left == 0
-	g.mu.Unlock()
-	if last {
-		g.done(g.results)
-	}
 }

@@ -1,0 +1,14 @@
+// Package txn is the transaction coordinator. It owns the state of every transactional id on the
+// partitions of __transaction_state that this node leads, and sends the markers that end
+// transactions. It also holds the partition leader's side of the protocol (enlist.go).
+//
+// Called by server (one handler per API), by the image publisher (OnElection, OnResignation) and by
+// broker (InitProducerId, Enlist), from any goroutine. The state machine in transitions.go is pure;
+// shard.go runs it on the partition's queue.
+//
+// Never sends a marker before the decision is committed, and never changes a decision. Never
+// responds before the state that the response rests on is committed.
+//
+// Sources: KIP-98, KIP-360 (epoch bump), KIP-588 (PRODUCER_FENCED), KIP-664 (describe and list),
+// KIP-890 (verification, transaction version 2), KIP-939 (two-phase commit), KIP-1228 (marker version).
+package txn

@@ -1,0 +1,175 @@
+package txn
+
+import (
+	"fmt"
+	"math"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/coordinator/memlog"
+	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// rig is a coordinator whose cluster has one topic, t, on a broker that the test can take down.
+// The responses of single requests are compared with Kafka's in test/requests.
+type rig struct {
+	t       *testing.T
+	world   *sim.World
+	logs    memlog.Logs
+	svc     *Service
+	epoch   int32
+	lastID  int64
+	level   int16
+	down    bool
+	deleted bool
+	markers []string
+}
+
+func (r *rig) Leader(string, int32) (int32, bool)          { return 2, !r.deleted }
+func (r *rig) PartitionCount(string) int32                 { return 1 }
+func (r *rig) IsInternal(string) bool                      { return false }
+func (r *rig) OffsetsPartition(string) Partition           { return Partition{"t", 0} }
+func (r *rig) FeatureLevel(string) int16                   { return r.level }
+func (r *rig) NewProducerID(done func(int64, *kerr.Error)) { r.lastID++; done(r.lastID, nil) }
+
+func (r *rig) Send(_ int32, req protocol.Request, _ int16, done func(protocol.Response, error)) {
+	if r.down {
+		done(nil, kerr.NetworkException)
+		return
+	}
+	resp := protocol.NewWriteTxnMarkersResponse()
+	for _, m := range req.(*protocol.WriteTxnMarkersRequest).Markers {
+		r.markers = append(r.markers, fmt.Sprintf("%d/%d commit=%t", m.ProducerId, m.ProducerEpoch, m.TransactionResult))
+		resp.Markers = append(resp.Markers, protocol.WriteTxnMarkersResponseWritableTxnMarkerResult{
+			ProducerId: m.ProducerId, Topics: []protocol.WriteTxnMarkersResponseWritableTxnMarkerTopicResult{
+				{Name: "t", Partitions: make([]protocol.WriteTxnMarkersResponseWritableTxnMarkerPartitionResult, 1)},
+			},
+		})
+	}
+	done(resp, nil)
+}
+
+// newRig starts with an open transaction of producer 7 under the transactional id x.
+func newRig(t *testing.T, epoch int16, timeoutMs int32) *rig {
+	r := &rig{t: t, world: sim.NewWorld(1, sim.Options{}), lastID: 7, level: 2}
+	r.svc = NewService(r.world.NewNode("n"), Config{
+		NodeID: 1, MaxTimeoutMs: 60_000, IDExpiration: time.Hour, AbortInterval: 10 * time.Second, ExpiryInterval: time.Minute,
+		CommitTimeout: 5 * time.Second, LoadBufferSize: 1000, MarkerWait: 20 * time.Millisecond,
+	}, r, &r.logs)
+	r.failOver()
+	r.run(func(t transaction, in input) (*transaction, error) {
+		t.producer, t.timeoutMs = Producer{7, epoch}, timeoutMs
+		return t.addPartitions(in, t.producer, []Partition{{"t", 0}}, version2)
+	})
+	return r
+}
+
+func (r *rig) failOver() {
+	r.epoch++
+	r.svc.OnElection(0, r.epoch)
+	r.world.RunFor(time.Second)
+}
+
+func (r *rig) run(step transition) (result string) {
+	r.svc.run("test", "x", step, func(t transaction, err error) {
+		if result = fmt.Sprint(t.status, t.successor()); err != nil {
+			result = err.Error()
+		}
+	})
+	r.world.RunFor(time.Second)
+	return result
+}
+
+func (r *rig) state() string {
+	return fmt.Sprint(r.run(func(transaction, input) (*transaction, error) { return nil, nil }), " ", r.markers)
+}
+
+func (r *rig) commit(p Producer) string {
+	return r.run(func(t transaction, in input) (*transaction, error) { return t.endV2(in, p, true) })
+}
+
+func (r *rig) init(p Producer) string {
+	return r.run(func(t transaction, in input) (*transaction, error) { return t.initProducer(in, p, 1000) })
+}
+
+func (r *rig) expect(got, want string) {
+	r.t.Helper()
+	if got != want {
+		r.t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestEpochOverflowAtCommit(t *testing.T) {
+	r, last := newRig(t, 32766, 60_000), Producer{7, 32766}
+	r.down = true
+	r.expect(r.commit(last), "PrepareCommit {8 0}")
+	r.failOver()
+	r.expect(r.commit(last), "CONCURRENT_TRANSACTIONS")
+	r.expect(r.run(func(t transaction, in input) (*transaction, error) {
+		return t.addPartitions(in, Producer{8, 0}, nil, version2)
+	}),
+		"CONCURRENT_TRANSACTIONS")
+	r.down = false
+	r.failOver()
+	r.expect(r.commit(last), "CompleteCommit {8 0}")
+	r.expect(r.state(), "CompleteCommit {8 0} [7/32767 commit=true]")
+}
+
+func TestEpochOverflowAtInit(t *testing.T) {
+	r := newRig(t, 32765, 60_000)
+	r.commit(Producer{7, 32765})
+	r.expect(r.init(Producer{7, 32766}), "Empty {8 0}")
+	r.expect(r.init(Producer{7, 32766}), "Empty {8 0}")
+	r.expect(r.init(Producer{7, 32765}), "PRODUCER_FENCED")
+}
+
+func TestEpochOverflowAtFencing(t *testing.T) {
+	for level, want := range []string{"Empty {8 0}", "Empty {8 0}", "Empty {8 1}"} {
+		r := newRig(t, 32766, 60_000)
+		r.level = int16(level)
+		r.expect(r.init(noProducer), "CONCURRENT_TRANSACTIONS")
+		r.expect(r.init(noProducer), want)
+		r.expect(r.state(), want+" [7/32767 commit=false]")
+	}
+}
+
+func TestMarkersWaitForTheDecision(t *testing.T) {
+	r := newRig(t, 0, 60_000)
+	r.logs.Partition(0).Hold()
+	r.commit(Producer{7, 0})
+	r.world.RunFor(20 * time.Second)
+	r.expect(fmt.Sprint(r.markers), "[]")
+	r.logs.Partition(0).Commit()
+	r.world.RunFor(time.Second)
+	r.expect(r.state(), "CompleteCommit {7 1} [7/1 commit=true]")
+}
+
+func TestDeletedTopicNeedsNoMarker(t *testing.T) {
+	r := newRig(t, 0, 60_000)
+	r.down = true
+	r.commit(Producer{7, 0})
+	r.world.RunFor(2 * time.Hour)
+	r.expect(r.state(), "PrepareCommit {7 1} []")
+	r.deleted = true
+	r.world.RunFor(time.Second)
+	r.expect(r.state(), "CompleteCommit {7 1} []")
+}
+
+func TestTimeoutAndExpiry(t *testing.T) {
+	r := newRig(t, 0, 60_000)
+	r.world.RunFor(50 * time.Second)
+	r.expect(r.state(), "Ongoing {7 0} []")
+	r.world.RunFor(59 * time.Minute)
+	r.expect(r.state(), "CompleteAbort {7 1} [7/1 commit=false]")
+	r.world.RunFor(5 * time.Minute)
+	r.failOver()
+	r.expect(r.commit(Producer{7, 1}), "INVALID_PRODUCER_ID_MAPPING")
+}
+
+func TestTwoPhaseCommitNeverTimesOut(t *testing.T) {
+	if (transaction{status: ongoing, timeoutMs: math.MaxInt32}).timedOut(math.MaxInt64) {
+		t.Error("a transaction with an external coordinator timed out")
+	}
+}

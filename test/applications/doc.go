@@ -1,0 +1,3 @@
+// Package applications runs what applications do with transactions and groups, written with
+// franz-go, against clusters of ottlatest whose nodes are killed and frozen meanwhile.
+package applications
