@@ -116,10 +116,11 @@ func (a *Account) Close() {
 	a.gate.c.remove(a)
 }
 
-// Short reports whether memory is so short that the connection should have only one request in
-// progress.
+// Short reports whether the connection should have only one request in progress: its client is
+// behind with reading, or the node's memory is short.
 func (a *Account) Short() bool {
-	return a != nil && (a.m.requests.Load() >= a.m.limits.Requests || a.m.responses.Load() >= a.m.limits.Responses/2)
+	return a != nil && (a.unsent.Load() > 2*progressBytes ||
+		a.m.requests.Load() >= a.m.limits.Requests || a.m.responses.Load() >= a.m.limits.Responses/2)
 }
 
 // Queued charges a response until Written. Above the limit, stalled readers are closed; above twice

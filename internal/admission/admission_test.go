@@ -1,0 +1,69 @@
+package admission
+
+import (
+	"log/slog"
+	"math"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// idleConn is a connection that nothing happens to.
+type idleConn struct{}
+
+func (idleConn) Abort(error) {}
+func (idleConn) Flush()      {}
+
+func testGate(rate int, requestBytes int64) *Gate {
+	limits := ConnectionLimits{Total: Limit{1000, rate}, PerIP: 1000, RateWindow: 10 * time.Second, MaxDelay: time.Second}
+	return NewConnections(slog.New(slog.DiscardHandler), limits).Gate("L", NewMemory(MemoryLimits{requestBytes, 1 << 20, 1 << 20}))
+}
+
+func connect(g *Gate) *Account { return g.Admit("127.0.0.1:1", idleConn{}).(*Account) }
+
+// In virtual time: one window's worth of connections passes at once, the rest at the rate.
+func TestCreationRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, start := testGate(5, 1), time.Now()
+		g.c.rate.at = now()
+		for _, want := range []time.Duration{0, 10 * time.Second, 20 * time.Second} {
+			for range 50 {
+				connect(g)
+			}
+			if got := time.Since(start).Round(time.Millisecond); got != want {
+				t.Errorf("50 more connections were admitted after %v, want %v", got, want)
+			}
+		}
+	})
+}
+
+// Produce requests that wait for followers hold back other producers, but not the followers.
+func TestProducersCannotStarveFollowers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := testGate(math.MaxInt32, 1<<20)
+		g.c.rate.at = now()
+		receive := func(key int16) *Lease {
+			a, l := connect(g), new(Lease)
+			if !a.Reserve(1<<20, key) || !l.Begin(a, key, 1<<20) || l.Grow(5000, 1<<20) < 5000 {
+				t.Error("a request was refused")
+			}
+			l.Decoded(5000)
+			return l
+		}
+		first := receive(protocol.KeyProduce)
+		var second sync.WaitGroup
+		second.Go(func() { receive(protocol.KeyProduce).Release() })
+		synctest.Wait()
+		receive(protocol.KeyFetch).Release()
+		var during, after Usage
+		g.memory.AddUsage(&during)
+		first.Release()
+		second.Wait()
+		if g.memory.AddUsage(&after); during.Waiting != 1 || after != (Usage{}) {
+			t.Errorf("usage is %+v while the first Produce waits, and %+v at the end", during, after)
+		}
+	})
+}
