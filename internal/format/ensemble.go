@@ -131,6 +131,11 @@ func Verify(world env.Env, cfg *config.Node) (*Ensemble, error) {
 			return nil, err
 		}
 	}
+	if cfg.HasRole(config.RoleBroker) {
+		if err := e.refuseTiered(fsys); err != nil {
+			return nil, err
+		}
+	}
 	return e, e.giveIDs(world)
 }
 

@@ -54,6 +54,9 @@ func (m *Manager) ConfigsChanged(topics []string, img *image.Image) {
 		}
 		settings := m.cfg.Settings(img, name)
 		m.logs.Configure(name, settings)
+		if storage.IsTiered(settings) {
+			m.refuseTiered(ps)
+		}
 		for _, p := range ps {
 			if p != nil {
 				p.configure(settings)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/ottla-io/ottla/internal/storage"
 )
 
 // Offline takes partitions out of service whose log directory has failed. They answer with KafkaStorageError until the node is
@@ -26,6 +28,17 @@ func (m *Manager) Offline(partitions, futures []TopicPartition) {
 		}
 	}
 	m.env.Logger().Warn(fmt.Sprintf("Broker %d stopped serving partitions %s because they are in a failed log directory", m.cfg.NodeID, strings.Join(names, ",")))
+}
+
+// refuseTiered takes the replicas of a topic offline that has become tiered. Their files stay as they are.
+func (m *Manager) refuseTiered(partitions []*Partition) {
+	for _, p := range partitions {
+		if p != nil && p.Log() != nil {
+			m.env.Logger().Error("The replica goes offline", "topic", p.Topic, "partition", p.Index, "error", storage.ErrTiered)
+			m.endMove(p)
+			p.goOffline()
+		}
+	}
 }
 
 func (p *Partition) goOffline() {

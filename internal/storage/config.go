@@ -1,8 +1,10 @@
 package storage
 
 import (
+	"errors"
 	"math"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -42,7 +44,7 @@ type LogConfig struct {
 	ProducerExpiry time.Duration
 
 	// provisional marks the settings of a log that was loaded from disk and that the metadata has not
-	// claimed yet. Retention, compaction and producer expiry leave such a log alone.
+	// claimed yet, or of a tiered topic. Retention, compaction and producer expiry skip such a log.
 	provisional bool
 }
 
@@ -59,7 +61,7 @@ func LogConfigFrom(t config.Topic, producerExpiry time.Duration) LogConfig {
 		SegmentBytes: t.Int("segment.bytes"), SegmentMs: t.Long("segment.ms"), SegmentJitterMs: t.Long("segment.jitter.ms"),
 		IndexBytes: t.Int("segment.index.bytes"), IndexInterval: t.Int("index.interval.bytes"),
 		Preallocate: t.Bool("preallocate"), FlushMessages: t.Long("flush.messages"), FlushMs: t.Long("flush.ms"),
-		RetentionBytes: t.Long("retention.bytes"), RetentionMs: t.Long("retention.ms"),
+		RetentionBytes: retentionLimit(t, "retention.bytes"), RetentionMs: retentionLimit(t, "retention.ms"),
 		DeleteDelay:     time.Duration(t.Long("file.delete.delay.ms")) * time.Millisecond,
 		MaxMessageBytes: t.Int("max.message.bytes"), MaxRecordBytes: t.Int("max.decompressed.message.bytes"),
 		Before: t.Long("message.timestamp.before.max.ms"), After: t.Long("message.timestamp.after.max.ms"),
@@ -76,8 +78,27 @@ func LogConfigFrom(t config.Topic, producerExpiry time.Duration) LogConfig {
 		c.TimestampType = record.LogAppendTime
 	}
 	c.compression(t)
+	if IsTiered(t) {
+		return c.asProvisional()
+	}
 	return c
 }
+
+// retentionLimit reads a retention setting. Stored text that is no number means no limit, because
+// zero would delete everything.
+func retentionLimit(t config.Topic, key string) int64 {
+	n, err := strconv.ParseInt(t.String(key), 10, 64)
+	if err != nil {
+		return -1
+	}
+	return n
+}
+
+// ErrTiered says why the log of a tiered topic (KIP-405) is neither opened nor created.
+var ErrTiered = errors.New("the topic has remote.storage.enable=true, and tiered storage is not supported")
+
+// IsTiered reports whether a topic keeps its older segments in remote storage.
+func IsTiered(t config.Topic) bool { return t.Bool("remote.storage.enable") }
 
 // maxSegmentMs is how long a segment is written to. The cleaner leaves that one alone, so it must not keep records beyond max.compaction.lag.ms.
 func (c *LogConfig) maxSegmentMs() int64 {

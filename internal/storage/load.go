@@ -106,7 +106,9 @@ func (ld *loading) run() error {
 	}
 	l.start.Store(max(ld.o.StartOffset, ld.segments[0].base))
 	l.epochs.truncateEnd(ld.end)
-	l.epochs.truncateStart(l.start.Load())
+	if !ld.o.Config.provisional { // else see claim
+		l.epochs.truncateStart(l.start.Load())
+	}
 	l.high.Store(l.start.Load())
 	l.recoveryPoint.Store(min(ld.o.RecoveryPoint, ld.end))
 	if ld.o.Clean {

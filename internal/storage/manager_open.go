@@ -45,6 +45,10 @@ func (m *Manager) OpenAll(wanted []Wanted) []Opened {
 	chosen := map[*directory]int{}
 	for i := range wanted {
 		w, o := &wanted[i], &opened[i]
+		if IsTiered(w.Settings) {
+			o.Err = fmt.Errorf("open log of %s: %w: %w", w, kerr.KafkaStorageError, ErrTiered)
+			continue
+		}
 		if e := m.entry(w.TopicPartition); e != nil {
 			o.Log, o.Err = e.log, m.reopen(e, w.TopicID, m.logConfig(w.Settings))
 			continue
@@ -89,11 +93,20 @@ func (m *Manager) reopen(e *entry, topicID uuid.UUID, cfg LogConfig) error {
 	if have != topicID {
 		return fmt.Errorf("the log of %s in %s is of topic id %s, not %s: %w", e.log.tp, e.dir.Path, have, topicID, kerr.InconsistentTopicId)
 	}
-	e.log.Configure(cfg)
+	e.log.claim(cfg)
 	if future := m.Future(e.log.tp); future != nil {
-		future.Configure(cfg)
+		future.claim(cfg)
 	}
 	return nil
+}
+
+// claim replaces the provisional settings of a loaded log. Only now is it known that no records
+// precede the first local segment, so that their leader epochs can go.
+func (l *Log) claim(cfg LogConfig) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.Configure(cfg)
+	l.epochs.truncateStart(l.start.Load())
 }
 
 // choose finds a directory for a new log. Where one is named that is not online, while others are offline, the log may be there: an

@@ -110,3 +110,9 @@ func markedDir(tp TopicPartition, id uuid.UUID, suffix string) string {
 	}
 	return topic + tail
 }
+
+// TopicOfDirectory returns the topic whose log or future log is in a directory of that name.
+func TopicOfDirectory(name string) (string, bool) {
+	tp, _, ok := parseLogDir(name)
+	return tp.Topic, ok
+}

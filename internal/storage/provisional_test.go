@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -72,4 +73,34 @@ func TestNothingExpiresBeforeTheMetadataClaimsALog(t *testing.T) {
 	expect(kept, 0, 0)
 	expect(expiring, 1, 0)
 	expect(stray, 0, 1)
+}
+
+// The leader epochs below the first local segment may describe records in remote storage.
+func TestAnUnclaimedLogKeepsItsLeaderEpochs(t *testing.T) {
+	const path, epochs = "/a/t-0/" + LeaderEpochFile, "0\n2\n0 0\n1 50\n"
+	m := newManaged(t, nil)
+	m.restart(func() {
+		batch := record.Batch(someBatch(t, nil))
+		batch.SetBaseOffset(100)
+		batch.SetLeaderEpoch(1)
+		m.must(m.fsys.Mkdir("/a/t-0", 0o755))
+		m.must(env.WriteFileAtomic(m.fsys, "/a/t-0/"+offsetName(100, logSuffix), batch, 0o644))
+		m.must(env.WriteFileAtomic(m.fsys, path, []byte(epochs), 0o644))
+	})
+	m.w.RunFor(time.Hour)
+	m.restart(func() {
+		if got, err := env.ReadFile(m.fsys, path); string(got) != epochs {
+			t.Errorf("the checkpoint is %q, %v", got, err)
+		}
+	})
+}
+
+func TestAnUnusualRetentionIsNeverZero(t *testing.T) {
+	for text, want := range map[string]int64{"-1 ": -1, " 5000": 5000, "": -1, "7d": -1} {
+		settings := indexedSettings(t)
+		settings.Own["retention.ms"], settings.Own["retention.bytes"] = text, text
+		if c := LogConfigFrom(settings, 0); c.RetentionMs != want || c.RetentionBytes != want {
+			t.Errorf("%q: %d ms, %d bytes", text, c.RetentionMs, c.RetentionBytes)
+		}
+	}
 }
