@@ -27,6 +27,10 @@ func (e Entry) Where() string {
 
 // Load is the configuration of a file's text and of entries that win over it. Errors: as New, and what cannot be read.
 func Load(file string, text []byte, more ...Entry) (*Node, error) {
+	text, err := DecodeText(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
 	if at := bytes.IndexByte(text, 0); at >= 0 { // each of its lines would be a problem
 		return nil, fmt.Errorf("%s is no text: byte %d is zero", file, at)
 	}
@@ -36,8 +40,12 @@ func Load(file string, text []byte, more ...Entry) (*Node, error) {
 
 // ParseProperties reads a file as java.util.Properties does: ISO 8859-1 with \u escapes, '#' and '!' comments,
 // '=', ':' or blanks between key and value, '\' at the end of a line continues it. Entries come in file order,
-// duplicates included: the last one wins. Each problem names its line.
+// duplicates included: the last one wins. Each problem names its line. For byte order marks and UTF-16 see DecodeText.
 func ParseProperties(file string, data []byte) ([]Entry, []error) {
+	data, err := DecodeText(data)
+	if err != nil {
+		return nil, []error{&problem{at: Entry{File: file}, err: err}}
+	}
 	var entries []Entry
 	var problems []error
 	loader := properties.Loader{Encoding: properties.ISO_8859_1, DisableExpansion: true}

@@ -91,7 +91,11 @@ func flagError(d Dialect, err error) error {
 }
 
 // Given says whether a flag was on the command line.
-func Given(cmd *cobra.Command, name string) bool { return cmd.Flags().Changed(name) }
+// A switch that is turned off, as in --execute=false, counts as not given.
+func Given(cmd *cobra.Command, name string) bool {
+	f := cmd.Flags().Lookup(name)
+	return f != nil && f.Changed && (f.Value.Type() != "bool" || f.Value.String() != "false")
+}
 
 // Text is the value of a flag, empty or its default where it was not given.
 func Text(cmd *cobra.Command, name string) string {

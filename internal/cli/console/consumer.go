@@ -363,6 +363,10 @@ func (j *consumeJob) run(ctx context.Context, s *command.Streams, opts []kgo.Opt
 		if count == j.maxMessages {
 			return nil
 		}
+		if err := unreadableBatch(fetches); err != nil { // after the records before it were printed
+			fmt.Fprintf(s.Err, "Error processing message, terminating consumer process: %v\n", err)
+			return nil
+		}
 		client.AllowRebalance()
 	}
 }
@@ -377,7 +381,7 @@ func (j *consumeJob) poll(ctx context.Context, s *command.Streams, client *kgo.C
 	}
 	for {
 		fetches := client.PollFetches(ctx)
-		if fetches.NumRecords() > 0 {
+		if fetches.NumRecords() > 0 || unreadableBatch(fetches) != nil {
 			return fetches, nil
 		}
 		if err := ctx.Err(); err != nil {

@@ -90,8 +90,8 @@ func deletionOffsets(path string) (map[storage.TopicPartition]int64, error) {
 		if err != nil {
 			return nil, err
 		}
-		var offset int64
-		if err := item.get("offset", &offset); err != nil {
+		offset, err := required(item, "offset", parseOffset)
+		if err != nil {
 			return nil, err
 		}
 		if _, twice := offsets[tp]; twice {

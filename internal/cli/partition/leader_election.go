@@ -102,11 +102,10 @@ func electionPartitions(cmd *cobra.Command) ([]storage.TopicPartition, error) {
 		partition, err := command.Int32(cmd, "partition")
 		return []storage.TopicPartition{{Topic: command.Text(cmd, "topic"), Partition: partition}}, err
 	}
-	path := command.Text(cmd, "path-to-json-file")
-	if path == "" {
+	if !command.Given(cmd, "path-to-json-file") {
 		return nil, nil
 	}
-	file, err := readJSON(path)
+	file, err := readJSON(command.Text(cmd, "path-to-json-file"))
 	if err != nil {
 		return nil, err
 	}

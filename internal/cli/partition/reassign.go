@@ -158,9 +158,6 @@ func (t *reassignment) readPlan() (*plan, error) {
 		return nil, err
 	}
 	p := &plan{replicas: map[storage.TopicPartition][]int32{}, dirs: map[replicaOf]string{}}
-	if file["partitions"] == nil {
-		return p, nil
-	}
 	list, err := file.objects("partitions")
 	if err != nil {
 		return nil, err
@@ -170,13 +167,13 @@ func (t *reassignment) readPlan() (*plan, error) {
 		if err != nil {
 			return nil, err
 		}
-		var replicas []int32
-		if err := item.get("replicas", &replicas); err != nil {
+		replicas, err := required(item, "replicas", listOf(parseID))
+		if err != nil {
 			return nil, err
 		}
 		var dirs []string
 		if item["log_dirs"] != nil {
-			if err := item.get("log_dirs", &dirs); err != nil {
+			if dirs, err = required(item, "log_dirs", listOf(parseName)); err != nil {
 				return nil, err
 			}
 			if len(dirs) != len(replicas) {

@@ -73,7 +73,7 @@ func (t *reassignment) generateArguments() (brokers []int32, topics []string, er
 		}
 		brokers = append(brokers, int32(id))
 	}
-	if err := file.version(); err != nil || file["topics"] == nil {
+	if err := file.version(); err != nil {
 		return brokers, nil, err
 	}
 	items, err := file.objects("topics")
@@ -81,8 +81,8 @@ func (t *reassignment) generateArguments() (brokers []int32, topics []string, er
 		return nil, nil, err
 	}
 	for _, item := range items {
-		var topic string
-		if err := item.get("topic", &topic); err != nil {
+		topic, err := required(item, "topic", parseName)
+		if err != nil {
 			return nil, nil, err
 		}
 		if slices.Contains(topics, topic) {

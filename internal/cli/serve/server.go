@@ -102,7 +102,7 @@ func serve(_ context.Context, s *command.Streams, cmd *cobra.Command, args []str
 	slog.SetDefault(log)
 	e := real.New(real.Options{Logger: log})
 	if settings.ownDefaults {
-		if err := formatDefaults(e, cfg, log); err != nil {
+		if err := formatDefaults(e, cfg, settings, log); err != nil {
 			return advised(err, cfg, settings)
 		}
 	}
@@ -218,7 +218,7 @@ func readSettings(cmd *cobra.Command, args []string) (settings, error) {
 }
 
 // formatDefaults formats the folders of a server that has no configuration file, unless they are formatted.
-func formatDefaults(e *real.Env, cfg *config.Node, log *slog.Logger) error {
+func formatDefaults(e *real.Env, cfg *config.Node, s settings, log *slog.Logger) error {
 	dirs := cfg.LogDirs
 	if !slices.Contains(dirs, cfg.MetadataLogDir) {
 		dirs = append(slices.Clone(dirs), cfg.MetadataLogDir)
@@ -236,16 +236,13 @@ func formatDefaults(e *real.Env, cfg *config.Node, log *slog.Logger) error {
 	if err := node.Check(e, cfg); err != nil {
 		return err // before there is a folder
 	}
-	id := os.Getenv("CLUSTER_ID") // as for Kafka's container image
-	o := format.Options{Config: cfg, ClusterID: id, Now: e.Now()}
-	o.Standalone = cfg.HasRole(config.RoleController) && len(cfg.QuorumVoters) == 0 && len(cfg.QuorumBootstrapServer) == 1
-	switch {
-	case id != "":
-	case o.Standalone || len(cfg.QuorumVoters) == 1 && cfg.HasRole(config.RoleController):
+	hostname, _ := os.Hostname() // without one, fewer addresses count as the node's own
+	o, err := selfFormatOptions(cfg, s, os.Getenv("CLUSTER_ID"), hostname)
+	if err != nil {
+		return err
+	}
+	if o.Now = e.Now(); o.ClusterID == "" {
 		o.ClusterID = uuid.Draw(e.Rand().Read).String()
-	default:
-		return errors.New("this node has a cluster to join: set CLUSTER_ID in the environment of all nodes to the same id; ottla storage " +
-			"random-uuid makes one")
 	}
 	if _, err := format.Format(e.FS(), e.Rand(), o); err != nil {
 		return err

@@ -1,0 +1,73 @@
+package serve
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/format"
+)
+
+// selfFormatOptions decides how a node without a configuration file formats its empty directories. A
+// controller founds a quorum only if its configuration names no controller but itself: a second
+// founder would accept writes for the same cluster. An empty ClusterID in the result asks for a new one.
+func selfFormatOptions(cfg *config.Node, s settings, clusterID, hostname string) (format.Options, error) {
+	o := format.Options{Config: cfg, ClusterID: clusterID}
+	servers := cfg.QuorumBootstrapServer
+	founder := false
+	switch {
+	case !cfg.HasRole(config.RoleController):
+	case len(cfg.QuorumVoters) > 0:
+		founder = len(cfg.QuorumVoters) == 1 && cfg.QuorumVoters[0].ID == cfg.NodeID
+	case len(servers) == 1 && isOwnAddress(cfg, servers[0], hostname),
+		s.builtInQuorum() && (clusterID == "" || cfg.NodeID == 1): // node 2 with a cluster id may mean to join node 1
+		founder, o.Standalone = true, true
+	case len(servers) > 0 && !slices.ContainsFunc(servers, func(a config.HostPort) bool { return mayBeOwnAddress(cfg, a, hostname) }):
+		o.NoInitialControllers = true
+	default:
+		return o, fmt.Errorf("controller.quorum.bootstrap.servers=%v does not tell whether this controller founds a quorum or joins one: "+
+			"put its controller listener into advertised.listeners and name only the founder as bootstrap server, or run "+
+			"ottla storage format with --standalone, --initial-controllers or --no-initial-controllers", servers)
+	}
+	if !founder && clusterID == "" {
+		return o, errors.New("this node has a cluster to join: set CLUSTER_ID in the environment of all nodes to the same id; " +
+			"ottla storage random-uuid makes one")
+	}
+	return o, nil
+}
+
+// builtInQuorum reports whether the bootstrap server comes from defaultProperties and not from the user.
+func (s settings) builtInQuorum() bool {
+	return len(s.text) > 0 && !slices.ContainsFunc(s.more, func(e config.Entry) bool { return e.Key == "controller.quorum.bootstrap.servers" })
+}
+
+// isOwnAddress reports whether a is certainly a controller listener of this node.
+func isOwnAddress(cfg *config.Node, a config.HostPort, hostname string) bool {
+	return slices.ContainsFunc(slices.Concat(cfg.Listeners, cfg.AdvertisedListeners), func(l config.Listener) bool {
+		if !cfg.IsControllerListener(l.Name) || l.Port != a.Port {
+			return false
+		}
+		return strings.EqualFold(l.Host, a.Host) || isLocalhost(l.Host) && isLocalhost(a.Host) ||
+			isWildcard(l.Host) && (isLocalhost(a.Host) || strings.EqualFold(a.Host, hostname))
+	})
+}
+
+// mayBeOwnAddress also counts any name with the port of a controller listener that has no host name.
+func mayBeOwnAddress(cfg *config.Node, a config.HostPort, hostname string) bool {
+	return isOwnAddress(cfg, a, hostname) || slices.ContainsFunc(cfg.Listeners, func(l config.Listener) bool {
+		named := slices.ContainsFunc(cfg.AdvertisedListeners, func(adv config.Listener) bool { return adv.Name == l.Name && !isWildcard(adv.Host) })
+		return cfg.IsControllerListener(l.Name) && l.Port == a.Port && isWildcard(l.Host) && !named
+	})
+}
+
+func isLocalhost(host string) bool {
+	return strings.EqualFold(host, "localhost") || host == "127.0.0.1" || host == "::1"
+}
+
+func isWildcard(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return host == "" || err == nil && ip.IsUnspecified()
+}

@@ -1,0 +1,46 @@
+package serve
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/ottla-io/ottla/internal/config"
+)
+
+func TestOnlyAControllerThatNamesItselfFoundsAQuorum(t *testing.T) {
+	const (
+		founds, joins = "standalone=true joins=false <nil>", "standalone=false joins=true <nil>"
+		servers       = " controller.quorum.bootstrap.servers="
+		otherPorts    = "listeners=PLAINTEXT://localhost:19092,CONTROLLER://localhost:19093"
+		wildcard      = "listeners=PLAINTEXT://:9092,CONTROLLER://:9093"
+		named         = wildcard + " advertised.listeners=PLAINTEXT://c2:9092,CONTROLLER://c2:9093"
+	)
+	for _, c := range []struct{ overrides, clusterID, want string }{
+		{"", "", founds},
+		{otherPorts, "", founds},
+		{servers + "127.0.0.1:9093", "id", founds},
+		{wildcard + servers + "this-host:9093", "", founds},
+		{named + servers + "c2:9093", "id", founds},
+		{named + servers + "c1:9093", "id", joins},
+		{otherPorts + servers + "localhost:9093", "id", joins},
+		{otherPorts + " node.id=2", "id", joins},
+		{named + servers + "c1:9093", "", "set CLUSTER_ID"},
+		{wildcard + servers + "c1:9093", "id", "does not tell"},
+		{named + servers + "c1:9093,c2:9093", "id", "does not tell"},
+	} {
+		s := settings{text: []byte(defaultProperties)}
+		for o := range strings.FieldsSeq(c.overrides) {
+			key, value, _ := strings.Cut(o, "=")
+			s.more = append(s.more, config.Entry{Key: key, Value: value})
+		}
+		cfg, err := config.Load("", s.text, s.more...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		o, err := selfFormatOptions(cfg, s, c.clusterID, "this-host")
+		if got := fmt.Sprintf("standalone=%t joins=%t %v", o.Standalone, o.NoInitialControllers, err); !strings.Contains(got, c.want) {
+			t.Errorf("%s: %s, want %s", c.overrides, got, c.want)
+		}
+	}
+}
