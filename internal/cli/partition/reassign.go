@@ -158,6 +158,9 @@ func (t *reassignment) readPlan() (*plan, error) {
 		return nil, err
 	}
 	p := &plan{replicas: map[storage.TopicPartition][]int32{}, dirs: map[replicaOf]string{}}
+	if file["partitions"] == nil && command.Given(t.cmd, "execute") {
+		return p, nil // check refuses it with Kafka's message
+	}
 	list, err := file.objects("partitions")
 	if err != nil {
 		return nil, err
