@@ -200,10 +200,13 @@ func (c *fetchCall) reply(err error, session int32) {
 
 // sent ends the call.
 func (c *fetchCall) sent() {
+	wide := max(cap(c.f.Parts), cap(c.forgotten)) > replica.MaxPooledPartitions
 	c.f.Release()
 	c.f, c.ctx, c.respond = nil, nil, nil
 	clear(c.external)
-	c.b.fetchCalls.Put(c)
+	if !wide {
+		c.b.fetchCalls.Put(c)
+	}
 }
 
 // results puts the partitions into the answer, those of a topic together as far as they follow each other.

@@ -186,10 +186,13 @@ func (c *produceCall) answer(a *replica.Append) {
 	default:
 		c.respond(nil)
 	}
+	wide := max(len(a.Entries), len(c.req.TopicData)) > replica.MaxPooledPartitions
 	a.Release()
 	c.ctx, c.req, c.respond = nil, nil, nil
 	c.resp.NodeEndpoints = c.resp.NodeEndpoints[:0]
-	c.b.produceCalls.Put(c)
+	if !wide {
+		c.b.produceCalls.Put(c)
+	}
 }
 
 func (c *produceCall) partitionAnswer(r *protocol.ProduceResponsePartitionProduceResponse, t *protocol.ProduceRequestTopicProduceData, index int32, e *replica.AppendEntry) {

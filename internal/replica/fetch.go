@@ -75,6 +75,9 @@ type FetchResult struct {
 
 var noAborted = []AbortedTxn{}
 
+// MaxPooledPartitions is the widest request whose buffers are kept for reuse.
+const MaxPooledPartitions = 1 << 15
+
 var fetchPool = sync.Pool{New: func() any { return new(Fetch) }}
 
 // NewFetch returns an empty fetch.
@@ -94,7 +97,9 @@ func (f *Fetch) Release() {
 	f.MaxWait, f.MinBytes, f.MaxBytes = 0, 0, 0
 	f.Rack, f.Listener = "", ""
 	f.m, f.use, f.done = nil, sessionUse{}, nil
-	fetchPool.Put(f)
+	if cap(f.Parts) <= MaxPooledPartitions {
+		fetchPool.Put(f)
+	}
 }
 
 func (f *Fetch) unpin() {

@@ -20,9 +20,10 @@ const (
 // need to name only what changed (KIP-227). It is bounded: a session is the fetcher's to lose at any
 // time, it then sends everything again.
 type Sessions struct {
-	env      env.Env
-	slots    int
-	eviction time.Duration
+	env           env.Env
+	slots         int
+	maxPartitions int // of all sessions together
+	eviction      time.Duration
 
 	mu       sync.Mutex
 	sessions map[int32]*session
@@ -79,7 +80,7 @@ const (
 // NewSessions keeps up to slots sessions (max.incremental.fetch.session.cache.slots). One that was not used
 // for eviction may be evicted by any other, KIP-227 has the other rules.
 func NewSessions(e env.Env, slots int, eviction time.Duration) *Sessions {
-	return &Sessions{env: e, slots: slots, eviction: eviction, sessions: map[int32]*session{}}
+	return &Sessions{env: e, slots: slots, maxPartitions: maxSessionPartitions, eviction: eviction, sessions: map[int32]*session{}}
 }
 
 // Len is the number of sessions.
@@ -143,7 +144,9 @@ func (c *Sessions) Begin(f *Fetch, r SessionRequest) error {
 	for _, p := range r.Forgotten {
 		s.forget(s.key(p.Topic, p.TopicID, p.Index))
 	}
-	s.partitions.Store(int32(len(s.byKey)))
+	if n := int32(len(s.byKey)); n > s.partitions.Swap(n) && c.dropIfOverLimit(s) {
+		return kerr.FetchSessionIdNotFound
+	}
 	if len(s.byKey) == 0 {
 		c.mu.Lock()
 		delete(c.sessions, s.id)
@@ -235,8 +238,10 @@ func (c *Sessions) open(f *Fetch) int32 {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.sessions) >= c.slots && !c.evict(follower, int32(len(f.Parts)), now) {
-		return 0
+	for len(c.sessions) >= c.slots || c.cached()+len(f.Parts) > c.maxPartitions {
+		if len(f.Parts) > c.maxPartitions || !c.evict(follower, int32(len(f.Parts)), now) {
+			return 0
+		}
 	}
 	for i := range f.Parts {
 		p := s.put(&f.Parts[i])
@@ -248,6 +253,28 @@ func (c *Sessions) open(f *Fetch) int32 {
 	}
 	c.sessions[s.id] = s
 	return s.id
+}
+
+// maxSessionPartitions bounds the memory of the cache: clients may name partitions that do not exist.
+const maxSessionPartitions = 250_000
+
+// cached counts the partitions of all sessions. mu is held.
+func (c *Sessions) cached() (n int) {
+	for _, s := range c.sessions {
+		n += int(s.partitions.Load())
+	}
+	return n
+}
+
+// dropIfOverLimit closes a session that has grown the cache past its limit.
+func (c *Sessions) dropIfOverLimit(s *session) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	over := c.cached() > c.maxPartitions
+	if over {
+		delete(c.sessions, s.id)
+	}
+	return over
 }
 
 // evict makes room for a session of n partitions, if one may go: the longest unused if it was unused for

@@ -211,3 +211,17 @@ func TestSessionsAreBounded(t *testing.T) {
 		t.Error("a session that was not used for long keeps its place")
 	}
 }
+
+func TestSessionsShareALimitOfPartitions(t *testing.T) {
+	w := newWorld(t)
+	w.Sessions.maxPartitions = 3
+	open := func() int32 { return w.session(0, 0, 0, nil, part("a", 0), part("b", 0)).id }
+	id := open()
+	if id == 0 || open() != 0 {
+		t.Fatal("only the first of two sessions fits")
+	}
+	must(t, w.session(id, 1, 0, nil, part("c", 0)).err)
+	if err := w.session(id, 2, 0, nil, part("d", 0)).err; !errors.Is(err, kerr.FetchSessionIdNotFound) || open() == 0 {
+		t.Errorf("a session that outgrew the limit was kept: %v", err)
+	}
+}
