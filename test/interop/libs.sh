@@ -1,15 +1,17 @@
 #!/usr/bin/env bash
 # Prints the folder that holds the jars of Apache Kafka 4.4.0, fetching them with Maven the first time.
-# KAFKA_LIBS names a folder that has them already.
+# KAFKA_LIBS names a folder that has them already. With a release as its argument, it does the same for pom-RELEASE.xml.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-libs=${KAFKA_LIBS:-${XDG_CACHE_HOME:-$HOME/.cache}/ottla-interop/kafka-4.4.0}
-version=$(cksum <"$here/pom.xml" | cut -d' ' -f1)
+pom=$here/pom${1:+-$1}.xml
+[ $# -eq 0 ] || unset KAFKA_LIBS
+libs=${KAFKA_LIBS:-${XDG_CACHE_HOME:-$HOME/.cache}/ottla-interop/kafka-${1:-4.4.0}}
+version=$(cksum <"$pom" | cut -d' ' -f1)
 if [ "$(cat "$libs/.complete" 2>/dev/null)" != "$version" ] && [ -z "${KAFKA_LIBS:-}" ]; then
   command -v mvn >/dev/null || { echo "libs.sh: Maven is needed to fetch Apache Kafka's jars (install mvn, or set KAFKA_LIBS)" >&2; exit 1; }
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
-  cp "$here/pom.xml" "$work/"
+  cp "$pom" "$work/pom.xml"
   (cd "$work" && mvn -q -B dependency:copy-dependencies -DoutputDirectory="$libs" -DincludeScope=runtime) >&2
   echo "$version" >"$libs/.complete"
 fi

@@ -30,6 +30,7 @@ type Cluster struct {
 	Under      []string // what runs the server, if it is to be somewhere else: the beginning of the command
 	Heap       string   // of Apache Kafka; "512m" if it is empty
 	how        []string // to format it: the last arguments
+	libs       string   // the jars of Apache Kafka, if not those of Libs
 }
 
 // ClusterID is the id of every cluster here.
@@ -125,7 +126,8 @@ func (c *Cluster) DirectoryID(t testing.TB) string {
 // FormatByKafka formats the folders with Kafka's tool.
 func (c *Cluster) FormatByKafka(t testing.TB) {
 	t.Helper()
-	Kafka(t, "kafka.tools.StorageTool", append([]string{"format", "-t", ClusterID, "-c", c.Properties}, c.how...)...)
+	tool := []string{"-XX:TieredStopAtLevel=1", "-cp", cmp.Or(c.libs, Libs(t)) + "/*", "kafka.tools.StorageTool", "format", "-t", ClusterID, "-c", c.Properties}
+	Run(t, "", "java", append(tool, c.how...)...)
 }
 
 // built is the folder of the binary, once there is one.
@@ -214,7 +216,7 @@ func (c *Cluster) LaunchKafka(t testing.TB) *Server {
 		t.Fatal(err)
 	}
 	return launch(t, c.command("java", "-Xmx"+cmp.Or(c.Heap, "512m"), "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-		"-Dlog4j2.configurationFile="+config, "-cp", Libs(t)+"/*", "kafka.Kafka", c.Properties))
+		"-Dlog4j2.configurationFile="+config, "-cp", cmp.Or(c.libs, Libs(t))+"/*", "kafka.Kafka", c.Properties))
 }
 
 func (c *Cluster) command(words ...string) *exec.Cmd {

@@ -1,0 +1,41 @@
+package servertest
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// UseOldestKafka makes FormatByKafka and LaunchKafka run Kafka 3.9 on these nodes.
+func UseOldestKafka(t testing.TB, nodes []*Cluster) {
+	t.Helper()
+	root, err := source()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(filepath.Join(root, "test", "interop", "libs.sh"), "3.9.1")
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("find the jars of Kafka 3.9: %v", err)
+	}
+	for _, n := range nodes {
+		n.libs = strings.TrimSpace(string(out))
+	}
+}
+
+// UseStaticQuorum makes combined nodes find each other by controller.quorum.voters.
+func UseStaticQuorum(t testing.TB, nodes []*Cluster) {
+	t.Helper()
+	var voters []string
+	for _, n := range nodes {
+		voters = append(voters, fmt.Sprintf("%d@%s", n.ID, n.Controller))
+	}
+	for _, n := range nodes {
+		n.how = nil
+		n.Set(t, "controller.quorum.bootstrap.servers=", "controller.quorum.voters="+strings.Join(voters, ","))
+	}
+}
