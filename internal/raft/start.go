@@ -23,7 +23,12 @@ func (q *Quorum) onStart() {
 		q.enterUnattached(Election{Epoch: last, LeaderID: NoNode, Voted: ReplicaKey{ID: NoNode}}, q.deadlineIn(q.randomElectionTimeout()))
 	case e.LeaderID == q.cfg.NodeID:
 		// It led before it stopped. In that epoch it appends nothing more.
-		q.enterResigned(q.newResigned(nil), true)
+		// Naming successors lets them start an election without the full backoff.
+		var successors []ReplicaKey
+		for _, v := range voters.others(q.cfg.NodeID) {
+			successors = append(successors, v.Key)
+		}
+		q.enterResigned(q.newResigned(successors), true)
 	case e.votedFor(own) && q.isVoter():
 		q.enterCandidate(e)
 	case e.LeaderID != NoNode && len(q.endpointsOf(e.LeaderID)) > 0:

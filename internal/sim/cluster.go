@@ -36,21 +36,24 @@ group.initial.rebalance.delay.ms=0
 type Cluster struct {
 	*envsim.World
 	Members []*Member // controllers first
+	layout  Layout
 	client  *envsim.Node
 	conns   map[string]*rpc.Client
 }
 
 // Member is a node of a cluster.
 type Member struct {
-	ID      int32
-	Broker  bool
-	cfg     *config.Node
-	name    string
-	addr    string
-	machine *envsim.Node // the present life
-	node    *node.Node
-	running bool
-	err     error // why it did not start, or cannot go on
+	ID         int32
+	Broker     bool
+	Controller bool
+	shift      int // of its ports; see Move
+	cfg        *config.Node
+	name       string
+	addr       string
+	machine    *envsim.Node // the present life
+	node       *node.Node
+	running    bool
+	err        error // why it did not start, or cannot go on
 	// diskFailed: see disks.go.
 	diskFailed bool
 }
@@ -62,21 +65,19 @@ const (
 
 // NewCluster makes formatted members that do not run yet.
 func NewCluster(seed uint64, o envsim.Options, controllers, brokers int) (*Cluster, error) {
+	return NewClusterOf(seed, o, Layout{Controllers: controllers, Brokers: brokers})
+}
+
+// NewClusterOf is NewCluster for any layout.
+func NewClusterOf(seed uint64, o envsim.Options, l Layout) (*Cluster, error) {
 	o.KillTakes = cmp.Or(o.KillTakes, 10*time.Millisecond)
-	c := &Cluster{World: envsim.NewWorld(seed, o), conns: map[string]*rpc.Client{}}
-	var voters, bootstrap []string
-	for i := range controllers {
-		id := firstController + i
-		voters = append(voters, fmt.Sprintf("%d@c%d:9093:AAAAAAAAAAAAAAAAAAAA%02d", id, id, i+10))
-		bootstrap = append(bootstrap, fmt.Sprintf("c%d:9093", id))
+	c := &Cluster{World: envsim.NewWorld(seed, o), Members: l.members(), layout: l, conns: map[string]*rpc.Client{}}
+	var voters []string
+	for i, m := range c.Controllers() {
+		voters = append(voters, fmt.Sprintf("%d@%s:AAAAAAAAAAAAAAAAAAA%02dA", m.ID, m.controllerAddr(), i+10))
 	}
-	for i := range controllers {
-		if err := c.add(int32(firstController+i), false, bootstrap, voters); err != nil {
-			return nil, err
-		}
-	}
-	for i := range brokers {
-		if err := c.add(int32(i+1), true, bootstrap, voters); err != nil {
+	for _, m := range c.Members {
+		if err := c.add(m, voters); err != nil {
 			return nil, err
 		}
 	}
@@ -85,27 +86,20 @@ func NewCluster(seed uint64, o envsim.Options, controllers, brokers int) (*Clust
 }
 
 // add formats a machine.
-func (c *Cluster) add(id int32, broker bool, bootstrap, voters []string) error {
-	m := &Member{ID: id, Broker: broker, name: fmt.Sprintf("c%d", id), addr: fmt.Sprintf("c%d:9093", id)}
-	role, listener, dirs := "controller", "CONTROLLER://"+m.addr, []string{firstDir}
-	if broker {
-		m.name, m.addr = fmt.Sprintf("b%d", id), fmt.Sprintf("b%d:9092", id)
-		role, listener, dirs = "broker", "PLAINTEXT://"+m.addr, []string{firstDir, secondDir}
-	}
-	entries, _ := config.ParseProperties("server.properties", fmt.Appendf(nil, memberProperties, role, id, strings.Join(bootstrap, ","), listener, strings.Join(dirs, ",")))
-	var err error
-	if m.cfg, err = config.New(entries); err != nil {
+func (c *Cluster) add(m *Member, voters []string) error {
+	err := c.configure(m)
+	if err != nil {
 		return err
 	}
 	m.machine = c.NewNode(m.name)
 	m.machine.Do("format", func() {
 		o := format.Options{Config: m.cfg, ClusterID: clusterID, Now: m.machine.Now()}
-		if broker {
+		if !m.Controller {
 			o.NoInitialControllers = true
 		} else {
 			o.InitialControllers = strings.Join(voters, ",")
 		}
-		for _, dir := range dirs {
+		for _, dir := range m.cfg.LogDirs {
 			if err == nil {
 				err = m.machine.FS().MkdirAll(dir, 0o755)
 			}
@@ -118,7 +112,6 @@ func (c *Cluster) add(id int32, broker bool, bootstrap, voters []string) error {
 		}
 	})
 	c.RunFor(10 * time.Millisecond)
-	c.Members = append(c.Members, m)
 	return err
 }
 
@@ -132,7 +125,7 @@ func (c *Cluster) Start(m *Member) {
 		}
 	}
 	machine.Do("start", func() {
-		n, err := node.Open(node.Options{Env: machineEnv{machine, failingFS{machine.FS(), &m.diskFailed}}, Config: m.cfg, Hostname: m.name, OnFault: fault})
+		n, err := node.Open(node.Options{Env: machineEnv{machine, failingFS{machine.FS(), &m.diskFailed}}, Config: m.cfg, Hostname: m.name, OnFault: fault, SliceChanges: c.layout.SliceChanges})
 		if err != nil {
 			fault(err)
 			return

@@ -30,12 +30,16 @@ func newClusterRun(seed uint64, controllers, brokers int) (*clusterRun, error) {
 }
 
 func newClusterRunIn(seed uint64, o envsim.Options, controllers, brokers int) (*clusterRun, error) {
+	return newClusterRunOf(seed, o, Layout{Controllers: controllers, Brokers: brokers})
+}
+
+func newClusterRunOf(seed uint64, o envsim.Options, l Layout) (*clusterRun, error) {
 	o.TraceLength, _ = strconv.Atoi(os.Getenv("OTTLA_SIM_TRACE")) // how many events a failure tells of, instead of the last 100
 	o.Disk = envsim.DiskFaults{Torn: 0.3, Garbled: 0.2}
 	if seed%4 > 1 { // slow disks: much happens while the controller has not answered
 		o.Disk.MinSync, o.Disk.MaxSync = time.Millisecond, 40*time.Millisecond
 	}
-	c, err := NewCluster(seed, o, controllers, brokers)
+	c, err := NewClusterOf(seed, o, l)
 	if err != nil {
 		return nil, err
 	}
@@ -43,16 +47,8 @@ func newClusterRunIn(seed uint64, o envsim.Options, controllers, brokers int) (*
 	if err := c.StartAll(); err != nil {
 		return r, err
 	}
-	req := protocol.NewCreateTopicsRequest()
-	topic := protocol.NewCreateTopicsRequestCreatableTopic()
-	topic.Name, topic.NumPartitions, topic.ReplicationFactor = r.topic, r.partitions, 3
-	req.Topics = append(req.Topics, topic)
-	resp, err := c.ask(c.broker(1), req, 7)
-	if err != nil {
-		return r, err
-	}
-	if code := resp.(*protocol.CreateTopicsResponse).Topics[0].ErrorCode; code != kerr.None {
-		return r, fmt.Errorf("create topic: %w", kerr.FromCode(code))
+	if err := c.createTopic(r.topic, r.partitions, 3, "retention.ms=-1"); err != nil {
+		return r, fmt.Errorf("create topic: %w", err)
 	}
 	for p := range r.partitions {
 		for i := range 2 {

@@ -19,9 +19,15 @@ import (
 //	go test -tags mutants -run 'TestMutants$' -timeout 60m -v ./internal/sim
 func TestMutants(t *testing.T) {
 	binary := buildMutants(t)
+	for test, list := range mutantsByTest {
+		t.Run(test, func(t *testing.T) { findMutants(t, binary, test, list) })
+	}
+}
+
+func findMutants(t *testing.T, binary, test string, mutants []mutant) {
 	seeds := number(t, "OTTLA_SIM_SEEDS", 1000)
 	run := func(t *testing.T, name string, seeds int) (out string, found bool) {
-		cmd := exec.Command(binary, "-test.run", "TestClusterSeeds$", "-test.timeout", "20m")
+		cmd := exec.Command(binary, "-test.run", test+"$", "-test.timeout", "20m")
 		cmd.Env = append(os.Environ(), fmt.Sprintf("OTTLA_SIM_SEEDS=%d", seeds), "OTTLA_MUTANT="+name)
 		b, err := cmd.CombinedOutput()
 		return string(b), err != nil
@@ -52,13 +58,20 @@ import "os"
 var alive = os.Getenv("OTTLA_MUTANT")
 
 func Is(name string) bool { return alive == name }
+
+func Pick[T any](on bool, mutant, sound T) T {
+	if on {
+		return mutant
+	}
+	return sound
+}
 `
 
 func buildMutants(t *testing.T) (binary string) {
 	t.Helper()
 	dir := t.TempDir()
 	changed := map[string]string{}
-	for _, m := range mutants {
+	for _, m := range allMutants() {
 		path, err := filepath.Abs(filepath.Join("..", filepath.FromSlash(m.file)))
 		if err != nil {
 			t.Fatal(err)

@@ -1,8 +1,10 @@
 package sim
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -35,9 +37,23 @@ var mutants = []mutant{
 	{"a reassignment ends before the new replicas are in sync", "controller/change.go", "	if !containsAll(isr, c.targetAdding) {", "	if !ON && !containsAll(isr, c.targetAdding) {"},
 }
 
+// operationsMutants each remove the fix of a fault that operators hit.
+var operationsMutants = []mutant{
+	{"retention runs on default settings before the metadata has loaded", "storage/manager_load.go", "logConfig(m.o.Settings(tp.Topic)).asProvisional()", "planted.Pick(ON, logConfig(m.o.Settings(tp.Topic)), logConfig(m.o.Settings(tp.Topic)).asProvisional())"},
+	{"equal directory ids prove that the old process is dead", "controller/successor.go", "	case req.PreviousBrokerEpoch == last.epoch &&", "	case (ON || req.PreviousBrokerEpoch == last.epoch) &&"},
+	{"interrupted slices are not repaired", "controller/activation.go", "	if c.claimEpoch < 0 || c.state.replication.leaderless", "	if ON || c.claimEpoch < 0 || c.state.replication.leaderless"},
+	{"a channel keeps the first address of a controller", "broker/channel.go", "	return &ControllerChannel{", "	if first, current := map[int32]string{}, o.Address; ON {\n		o.Address = func(id int32) string {\n			if first[id] == \"\" {\n				first[id] = current(id)\n			}\n			return first[id]\n		}\n	}\n	return &ControllerChannel{"},
+	{"a heartbeat waits a whole session on one connection", "broker/envelope.go", "	if c.AttemptTimeout > 0 {", "	if !ON && c.AttemptTimeout > 0 {"},
+}
+
+// mutantsByTest names the seeds test that has to find each list.
+var mutantsByTest = map[string][]mutant{"TestClusterSeeds": mutants, "TestOperationsSeeds": operationsMutants}
+
+func allMutants() []mutant { return slices.Concat(slices.Collect(maps.Values(mutantsByTest))...) }
+
 // Every mutant has a place in the product.
 func TestMutantsHaveTheirPlaces(t *testing.T) {
-	for _, m := range mutants {
+	for _, m := range allMutants() {
 		text, err := os.ReadFile(filepath.Join("..", filepath.FromSlash(m.file)))
 		if err != nil {
 			t.Error(err)

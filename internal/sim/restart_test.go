@@ -9,7 +9,8 @@ import (
 
 // A broker that ends in order hands its partitions over: nobody waits longer for an acknowledgement than for a new look at the metadata.
 func TestOrderlyRestartsHoldNobodyUp(t *testing.T) {
-	for seed := uint64(1); seed <= 10; seed++ {
+	first := uint64(number(t, "OTTLA_SIM_FIRST", 1))
+	for seed := first; seed < first+uint64(number(t, "OTTLA_SIM_SEEDS", 10)); seed++ {
 		r, err := newClusterRun(seed, 1, 3)
 		if err != nil {
 			t.Fatal(err)
@@ -29,8 +30,8 @@ func TestOrderlyRestartsHoldNobodyUp(t *testing.T) {
 			}
 			for _, w := range r.writers {
 				if w.longest > time.Second {
-					r.Report(t.Output(), 50)
-					t.Fatalf("seed %d: while %s was restarted %s waited %s for an acknowledgement", seed, m.name, w.name, w.longest)
+					r.Report(t.Output(), number(t, "OTTLA_SIM_TRACE", 50))
+					t.Errorf("seed %d: while %s was restarted %s waited %s for an acknowledgement", seed, m.name, w.name, w.longest)
 				}
 			}
 			r.RunFor(time.Second)
