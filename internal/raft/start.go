@@ -26,7 +26,9 @@ func (q *Quorum) onStart() {
 		// Naming successors lets them start an election without the full backoff.
 		var successors []ReplicaKey
 		for _, v := range voters.others(q.cfg.NodeID) {
-			successors = append(successors, v.Key)
+			if q.cfg.EarlyPreVote {
+				successors = append(successors, v.Key)
+			}
 		}
 		q.enterResigned(q.newResigned(successors), true)
 	case e.votedFor(own) && q.isVoter():

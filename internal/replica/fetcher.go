@@ -29,6 +29,9 @@ type fetcher struct {
 	closed bool
 	timer  env.Timer // set while there is nothing to fetch before it
 
+	sentAt, nextInterrupt time.Duration // of the last Fetch; see interrupt
+	interrupting          bool
+
 	session      int32
 	sessionEpoch int32
 	gone         []*followed // left the fetcher, but not its session
@@ -62,8 +65,34 @@ type sent struct {
 }
 
 func newFetcher(m *Manager, id fetcherID) *fetcher {
-	leader := rpc.Peer{ClientID: fmt.Sprintf("broker-%d-%s", m.cfg.NodeID, id), Address: func() string { return m.address(id.leader) }}
-	return &fetcher{m: m, id: id, client: m.cfg.Fetch.Dialer.NewClient(m.env, leader), queue: &fetcherQueue{Queue: m.env.NewQueue(id.String())}, byID: map[partitionID]*followed{}}
+	return &fetcher{m: m, id: id, client: m.newLeaderClient(id), queue: &fetcherQueue{Queue: m.env.NewQueue(id.String())}, byID: map[partitionID]*followed{}}
+}
+
+func (m *Manager) newLeaderClient(id fetcherID) *rpc.Client {
+	return m.cfg.Fetch.Dialer.NewClient(m.env, rpc.Peer{
+		ClientID: fmt.Sprintf("broker-%d-%s", m.cfg.NodeID, id), Address: func() string { return m.address(id.leader) },
+	})
+}
+
+// interruptDelay gives a fetch that is not parked the time to complete by itself.
+const interruptDelay = 20 * time.Millisecond
+
+// interrupt abandons the fetch in flight, which the leader may park for replica.fetch.wait.max.ms
+// while the producers of a partition that it has just taken over wait for this follower. Only closing
+// the connection cancels a fetch, so a fetcher does that at most once per wait time.
+func (f *fetcher) interrupt() {
+	now, sentAt := f.m.env.Monotonic(), f.sentAt
+	if !f.busy || f.interrupting || now < f.nextInterrupt || now >= sentAt+f.m.cfg.Fetch.MaxWait {
+		return
+	}
+	f.interrupting = true
+	f.queue.After(interruptDelay, "interrupt", func() {
+		if f.interrupting = false; f.busy && f.sentAt == sentAt {
+			f.nextInterrupt = now + f.m.cfg.Fetch.MaxWait
+			f.client.Close()
+			f.client = f.m.newLeaderClient(f.id)
+		}
+	})
 }
 
 // follow begins to copy a partition, or goes on in a new leader epoch. Any goroutine.
@@ -78,6 +107,9 @@ func (f *fetcher) follow(p *Partition, epoch int32) {
 		if x := f.parts[i]; x.epoch != epoch {
 			x.epoch, x.until, x.behind, x.outOf, x.inStep = epoch, 0, 0, false, false
 			f.place(x)
+			if epoch > 0 {
+				f.interrupt()
+			}
 		}
 		f.next()
 	})
@@ -166,7 +198,11 @@ func (f *fetcher) next() {
 	case len(lost) > 0:
 		f.ask(lost)
 	case len(ready) > 0:
-		f.fetch(ready)
+		wait := f.m.cfg.Fetch.MaxWait
+		if soonest >= 0 { // a partition's backoff must not be prolonged by a parked fetch
+			wait = min(wait, soonest-now+time.Millisecond)
+		}
+		f.fetch(ready, wait)
 	case soonest >= 0:
 		f.timer = f.queue.After(soonest-now, "back-off", func() { f.timer = nil; f.next() })
 	}
@@ -180,10 +216,11 @@ func (f *fetcher) endSession() {
 }
 
 // fetch sends a Fetch for what is ready. Whatever else the session has leaves it.
-func (f *fetcher) fetch(ready []*followed) {
+func (f *fetcher) fetch(ready []*followed, wait time.Duration) {
 	version := f.m.img.Load().Features.MetadataVersion().FetchVersion()
 	req := f.request(ready, version)
-	f.busy = true
+	req.MaxWaitMs = int32(wait.Milliseconds())
+	f.busy, f.sentAt = true, f.m.env.Monotonic()
 	f.client.SendLent(req, version, f.m.cfg.Fetch.Timeout+f.m.cfg.Fetch.MaxWait, func(resp protocol.Response, b *env.Buffer, err error) {
 		f.queue.Post("fetched", func() {
 			f.busy = false
@@ -209,7 +246,7 @@ func (f *fetcher) request(ready []*followed, version int16) *protocol.FetchReque
 	} else {
 		req.ReplicaState.ReplicaId, req.ReplicaState.ReplicaEpoch = f.m.cfg.NodeID, f.m.peers.BrokerEpoch()
 	}
-	req.MaxWaitMs, req.MinBytes, req.MaxBytes = int32(c.MaxWait.Milliseconds()), int32(c.MinBytes), int32(c.MaxBytes)
+	req.MinBytes, req.MaxBytes = int32(c.MinBytes), int32(c.MaxBytes)
 	req.SessionId, req.SessionEpoch = f.session, f.sessionEpoch
 	for _, x := range f.parts {
 		if x.inside && (x.until > 0 || x.outOf) {
@@ -282,7 +319,12 @@ func (f *fetcher) fetched(ready []*followed, resp *protocol.FetchResponse, err e
 
 // lost lets all partitions rest after an error of the whole request. An answer that the session is not known needs no rest.
 func (f *fetcher) lost(ready []*followed, err error) {
+	session := f.session
 	f.endSession()
+	if errors.Is(err, rpc.ErrClosed) {
+		f.session = session // interrupted: a full fetch that names the old session frees it on the leader
+		return
+	}
 	for _, k := range []error{kerr.FetchSessionIdNotFound, kerr.InvalidFetchSessionEpoch, kerr.FetchSessionTopicIdError} {
 		if errors.Is(err, k) {
 			return

@@ -39,6 +39,8 @@ type Cluster struct {
 	layout  Layout
 	client  *envsim.Node
 	conns   map[string]*rpc.Client
+	// unreachable is the last broker that failed a Metadata request.
+	unreachable *Member
 }
 
 // Member is a node of a cluster.

@@ -31,7 +31,7 @@ func TestOrderlyRestartsHoldNobodyUp(t *testing.T) {
 			for _, w := range r.writers {
 				if w.longest > time.Second {
 					r.Report(t.Output(), number(t, "OTTLA_SIM_TRACE", 50))
-					t.Errorf("seed %d: while %s was restarted %s waited %s for an acknowledgement", seed, m.name, w.name, w.longest)
+					t.Fatalf("seed %d: while %s was restarted %s waited %s for an acknowledgement", seed, m.name, w.name, w.longest)
 				}
 			}
 			r.RunFor(time.Second)

@@ -132,8 +132,14 @@ func (w *writer) rest() time.Duration {
 func (c *Cluster) findLeader(topic string, partition int32, done func(leader int32)) {
 	req := protocol.NewMetadataRequest()
 	req.Topics, req.AllowAutoTopicCreation = []protocol.MetadataRequestTopic{{Name: &topic}}, false
-	c.send("metadata", c.broker(-1), req, 12, func(resp protocol.Response, err error) {
-		if err == nil {
+	m := c.broker(-1)
+	for m == c.unreachable && len(c.Brokers()) > 1 { // real clients also skip a node that has just failed
+		m = c.broker(-1)
+	}
+	c.send("metadata", m, req, 12, func(resp protocol.Response, err error) {
+		if err != nil {
+			c.unreachable = m
+		} else {
 			for _, t := range resp.(*protocol.MetadataResponse).Topics {
 				for _, p := range t.Partitions {
 					if p.PartitionIndex == partition && p.ErrorCode == kerr.None {
