@@ -48,9 +48,14 @@ env, record, protocol < coordinator;
 coordinator < coordinator/memlog;
 coordinator, rpc, config < coordinator/group, coordinator/txn, coordinator/share;
 
+# TLS and SASL
+NONE < security/jaas, security/principal;
+config < security/certs < security/oauth;
+security/oauth, security/jaas, security/principal < security/sasl < security;
+
 # one process
 logging < broker;
-admission < server;
+admission, security < server;
 replica, controller, coordinator/group, coordinator/txn, coordinator/share < broker < server;
 storage, raft, controller < format;
 server, format < node;
@@ -63,7 +68,7 @@ cluster, env/process < /ottlatest;
 
 # the tools
 NONE < cli/command, cli/java;
-cli/command, storage < cli/admin;
+cli/command, storage, security/sasl < cli/admin;
 cli/admin, acl < cli/access;
 cli/admin < cli/transaction;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
@@ -91,12 +96,12 @@ var forbidden = []struct {
 	{imports: "C", reason: "the binary is static"},
 	{imports: "testing", reason: "test code does not belong into the product", but: []string{"/ottlatest", "protocol/protocoltest"}},
 	{imports: "os/exec", reason: "the product starts no processes"},
-	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"cli/serve", "monitor"}},
+	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"cli/serve", "monitor", "security/oauth"}},
 	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/sim", "cli", "cli/serve"}},
 	{imports: "math/rand", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim"}},
 	{imports: "math/rand/v2", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim", "cli/partition", "protocol/protocoltest"}},
-	{imports: "net", reason: "the network is behind env", but: []string{"admission", "config", "env/real", "monitor", "cli/...", "/ottlatest"}},
-	{imports: "github.com/twmb/franz-go/...", reason: "a client is for the tools; the server has a protocol of its own", but: []string{"cli/...", "/ottlatest"}},
+	{imports: "net", reason: "the network is behind env", but: []string{"admission", "security/certs", "config", "env/real", "monitor", "cli/...", "/ottlatest"}},
+	{imports: "github.com/twmb/franz-go/...", reason: "a client is for the tools; the server has a protocol of its own", but: []string{"cli/...", "security/sasl", "/ottlatest"}},
 }
 
 // dependencies are the modules of others in the product, each with where it may be used and why.
@@ -112,7 +117,14 @@ var dependencies = map[string]struct {
 	"github.com/spf13/cobra":                {[]string{"cli/..."}, "sub-commands and help"},
 	"github.com/spf13/pflag":                {[]string{"cli/command"}, "flags as cobra has them"},
 	"github.com/peterh/liner":               {[]string{"cli/metadatalog"}, "editing, history and completion in the metadata shell"},
-	"github.com/twmb/franz-go":              {[]string{"cli/...", "/ottlatest"}, "the client of the tools"},
+	"github.com/twmb/franz-go":              {[]string{"cli/...", "/ottlatest", "security/sasl"}, "the client of the tools, and the SCRAM client"},
+
+	"software.sslmate.com/src/go-pkcs12":         {[]string{"security/certs"}, "PKCS12 stores and encrypted keys"},
+	"github.com/pavlo-v-chernykh/keystore-go/v4": {[]string{"security/certs"}, "JKS stores"},
+	"github.com/xdg-go/scram":                    {[]string{"security/sasl"}, "the SCRAM server"},
+	"github.com/go-jose/go-jose/v4":              {[]string{"security/oauth"}, "JWT signatures and key sets, without further dependencies"},
+	"github.com/jcmturner/gokrb5/v8":             {[]string{"security/sasl"}, "Kerberos"},
+	"github.com/jcmturner/gofork":                {[]string{"security/sasl"}, "the ASN.1 dialect of the Kerberos library"},
 }
 
 const module = "github.com/ottla-io/ottla"

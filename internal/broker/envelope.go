@@ -88,18 +88,18 @@ func wrap(ctx *rpc.Context, req protocol.Request) (*protocol.EnvelopeRequest, er
 		return nil, fmt.Errorf("put request %d of version %d into an envelope: %w", ctx.APIKey, ctx.APIVersion, err)
 	}
 	envelope := protocol.NewEnvelopeRequest()
-	envelope.RequestData, envelope.RequestPrincipal, envelope.ClientHostAddress = b, principalBytes(ctx.Principal), ctx.HostBytes()
+	envelope.RequestData, envelope.RequestPrincipal, envelope.ClientHostAddress = b, principalBytes(ctx), ctx.HostBytes()
 	return envelope, nil
 }
 
 // principalBytes is a principal as Kafka's default builder writes it: a version, and DefaultPrincipalData in it.
-func principalBytes(principal string) []byte {
-	kind, name, _ := strings.Cut(principal, ":")
+func principalBytes(ctx *rpc.Context) []byte {
+	kind, name, _ := strings.Cut(ctx.Principal, ":")
 	e := wire.NewEncoder(nil)
 	e.Int16(0)
 	e.String(kind, true)
 	e.String(name, true)
-	e.Bool(false)
+	e.Bool(ctx.TokenAuthenticated)
 	e.Uvarint(0)
 	b, _ := e.Result("DefaultPrincipalData", 0) // there is nothing in it that could fail
 	return b

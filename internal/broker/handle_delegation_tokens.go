@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
@@ -14,9 +13,7 @@ import (
 
 // tokensAllowed reports whether a connection says who is at its other end: nobody else gets a token (KIP-48).
 func (b *Broker) tokensAllowed(ctx *rpc.Context) bool {
-	return slices.ContainsFunc(b.cfg.Listeners, func(l config.Listener) bool {
-		return l.Name == ctx.Listener && (l.Protocol == config.SASLPlaintext || l.Protocol == config.SASLSSL)
-	})
+	return ctx.Authenticated && !ctx.TokenAuthenticated
 }
 
 // CreateDelegationToken is key 38, versions 1–3 (KIP-48). v3: tokens for others (KIP-373). Path: forwarded; the work is done in

@@ -77,7 +77,7 @@ func IgnoredIn(scope Scope, settings map[string]string) []Ignored {
 // statusOf says what a node does with one of its settings.
 func (n *Node) statusOf(key, value string) (Status, string) {
 	d := BrokerDef(key)
-	listener, _, prefixed := cutListenerPrefix(key)
+	listener, rest, prefixed := cutListenerPrefix(key)
 	switch {
 	case !known(key):
 		return Unknown, UnknownSetting(key)
@@ -89,17 +89,14 @@ func (n *Node) statusOf(key, value string) (Status, string) {
 		return Invalid, d.Name + " cannot be set per listener"
 	case prefixed && listener != strings.ToLower(listener):
 		return Invalid, "the listener's name must be in lower case"
-	case prefixed && !n.knowsListener(strings.ToUpper(listener)):
+	case prefixed && n.SecurityProtocol(strings.ToUpper(listener)) == "":
 		return Invalid, "listener.security.protocol.map has no listener of that name"
+	case key == "sasl.jaas.config" || rest == "sasl.jaas.config":
+		return Invalid, "a node takes it only with the prefix listener.name.LISTENER.MECHANISM."
 	case placeholder.MatchString(value):
 		return Invalid, "no config provider resolves its placeholder, which is used as literal text"
 	}
 	return Effective, ""
-}
-
-func (n *Node) knowsListener(name string) bool {
-	protocols, _ := n.securityProtocols()
-	return protocols[name] != ""
 }
 
 // CheckSupported fails if the node sets something that it would be unsafe to ignore.

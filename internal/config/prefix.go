@@ -50,8 +50,12 @@ func isSASLKey(key string) bool {
 
 // perListener reports whether a listener prefix has an effect on a setting.
 func (d *Def) perListener() bool {
-	return slices.Contains(listenerLimits, d.Name) || isSASLKey(d.Name) ||
-		strings.HasPrefix(d.Name, "ssl.") || d.Name == "principal.builder.class"
+	return slices.Contains(listenerLimits, d.Name) || d.IsSecurity()
+}
+
+// IsSecurity reports whether a setting configures TLS or SASL.
+func (d *Def) IsSecurity() bool {
+	return isSASLKey(d.Name) || strings.HasPrefix(d.Name, "ssl.") || d.Name == "principal.builder.class"
 }
 
 // parsePrefixed checks the values of the keys with a listener prefix.

@@ -20,25 +20,23 @@ const (
 // reasons explains the statuses other than Effective, by the names that settings.tsv uses.
 var reasons = map[string]string{
 	"":           "not implemented",
+	"assertion":  "a node cannot log in with a JWT assertion",
+	"relogin":    "Ottla renews credentials when a connection needs them, without a login thread",
 	"authorizer": "authorization is not implemented",
 	"buffers":    "Ottla pools buffers across the whole process",
 	"consumer":   "the consumer group protocol (KIP-848) is not implemented",
 	"jca":        "Ottla uses Go's cryptography, not Java security providers",
 	"jmx":        "Ottla serves Prometheus metrics and has no JVM samplers",
-	"kerberos":   "SASL/GSSAPI is not implemented",
 	"linger":     "Ottla batches concurrent appends without waiting",
-	"oauth":      "SASL/OAUTHBEARER is not implemented",
 	"plugin":     "Ottla cannot load Java classes",
 	"policy":     "Ottla cannot load Java classes, so the policy is not enforced",
 	"purgatory":  "Ottla removes completed requests without a periodic purge",
 	"quotas":     "client quotas are not enforced",
-	"sasl":       "SASL is not implemented",
 	"share":      "share groups (KIP-932) are not implemented",
 	"streams":    "streams groups (KIP-1071) are not implemented",
 	"telemetry":  "client telemetry (KIP-714) is not implemented",
 	"threads":    "Ottla has no JVM thread pools or queues between them",
 	"tiered":     "tiered storage (KIP-405) is not implemented",
-	"tls":        "TLS is not implemented",
 }
 
 // parseStatus reads the last column of settings.tsv.

@@ -3,7 +3,6 @@ package controller
 import (
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -117,13 +116,8 @@ func (c *Controller) DeleteAcls(_ *rpc.Context, req *protocol.DeleteAclsRequest,
 
 // tokensAllowed: who is nobody in particular gets no token. A broker looks at that before it forwards.
 func (c *Controller) tokensAllowed(ctx *rpc.Context) error {
-	if c.forwarded(ctx) {
+	if !ctx.TokenAuthenticated && (ctx.Authenticated || c.forwarded(ctx)) {
 		return nil
-	}
-	for _, l := range c.cfg.Node.Listeners {
-		if l.Name == ctx.Listener && l.Protocol != config.Plaintext {
-			return nil
-		}
 	}
 	return fail(kerr.DelegationTokenRequestNotAllowed, "")
 }

@@ -18,13 +18,14 @@ type Network interface {
 
 // ListenOptions bound what a stranger can do to a listener.
 type ListenOptions struct {
-	MaxMessage    int           // bytes; a larger frame closes the connection with a FrameError
-	IdleTimeout   time.Duration // without a complete frame or a write for so long: closed with ErrIdle; 0 = never
-	TLS           *tls.Config   // env/real only
-	SendBuffer    int           // bytes, 0 or -1 = the operating system's choice
-	ReceiveBuffer int
-	Backlog       int  // of the accept queue, 0 = the operating system's limit
-	Gate          Gate // nil admits every connection
+	MaxMessage       int           // bytes; a larger frame closes the connection with a FrameError
+	IdleTimeout      time.Duration // without a complete frame or a write for so long: closed with ErrIdle; 0 = never
+	TLS              *tls.Config   // env/real only
+	SendBuffer       int           // bytes, 0 or -1 = the operating system's choice
+	ReceiveBuffer    int
+	HandshakeTimeout time.Duration // of TLS; 0 = 30 s
+	Backlog          int           // of the accept queue, 0 = the operating system's limit
+	Gate             Gate          // nil admits every connection
 }
 
 // DialOptions are those of a client.
@@ -81,6 +82,9 @@ func (e *FrameError) Error() string {
 
 // ErrIdle ends a connection that was quiet for longer than ListenOptions.IdleTimeout.
 var ErrIdle = errors.New("idle for too long")
+
+// ErrHandshake marks the error of a failed TLS handshake.
+var ErrHandshake = errors.New("TLS handshake failed")
 
 // ErrRefused is what a dialled connection ends with, if nobody listens there and the other machine said so itself: all
 // addresses of the name that was dialled refused. No answer, or one from elsewhere on the way, is never that.

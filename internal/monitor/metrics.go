@@ -25,6 +25,7 @@ func (c *collector) collect(e *exposition) {
 	c.quorum(e)
 	c.requests(e)
 	c.limits(e)
+	c.security(e)
 	c.settings(e)
 	if c.n.Controller() != nil {
 		c.controller(e)

@@ -7,13 +7,14 @@ import (
 )
 
 // controllerDialer has the settings for connections to controllers.
-func (n *Node) controllerDialer() rpc.Dialer { return n.dialer() }
+func (n *Node) controllerDialer() rpc.Dialer { return n.dialer(n.cfg.ControllerListeners[0]) }
 
 // brokerDialer has the settings for connections to the inter-broker listener of other brokers.
-func (n *Node) brokerDialer() rpc.Dialer { return n.dialer() }
+func (n *Node) brokerDialer() rpc.Dialer { return n.dialer(n.cfg.InterBrokerListener) }
 
-func (n *Node) dialer() rpc.Dialer {
+func (n *Node) dialer(listener string) rpc.Dialer {
 	return rpc.Dialer{
+		Security:        n.security.All()[listener],
 		SetupTimeout:    n.millis("socket.connection.setup.timeout.ms"),
 		SetupTimeoutMax: n.millis("socket.connection.setup.timeout.max.ms"),
 	}

@@ -10,11 +10,12 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/server"
 )
 
-// plaintext is the security protocol that is served, by its number in the metadata log.
-const plaintext int16 = 0
+// securityProtocols are the numbers of the security protocols in the metadata log.
+var securityProtocols = map[string]int16{config.Plaintext: 0, config.SSL: 1, config.SASLPlaintext: 2, config.SASLSSL: 3}
 
 // Check says what would keep a node from opening, its folders aside: settings that cannot be served, ports in use.
 // Who makes the folders asks before.
@@ -23,6 +24,9 @@ func Check(e env.Env, cfg *config.Node) error {
 		return err
 	}
 	n := &Node{env: e, cfg: cfg, server: server.New(e, server.OptionsFrom(cfg)), addresses: map[string]string{}}
+	if err := n.openSecurity(); err != nil {
+		return err
+	}
 	err := n.listen()
 	n.server.Close()
 	return err
@@ -30,12 +34,7 @@ func Check(e env.Env, cfg *config.Node) error {
 
 // checkListeners refuses listeners, and classes, that would need what is not there.
 func checkListeners(cfg *config.Node) error {
-	errs := []error{cfg.CheckSupported()}
-	for _, l := range cfg.Listeners {
-		if l.Protocol != "PLAINTEXT" {
-			errs = append(errs, fmt.Errorf("listener %s uses the security protocol %s, which Ottla does not serve yet: map it to PLAINTEXT in listener.security.protocol.map", l.Name, l.Protocol))
-		}
-	}
+	errs := []error{cfg.CheckSupported(), security.CheckPrincipalBuilder(cfg)}
 	if class := cfg.String("replica.selector.class"); class != "" && class != replica.RackAwareSelector {
 		errs = append(errs, fmt.Errorf("replica.selector.class is %s: Ottla has %s only", class, replica.RackAwareSelector))
 	}
@@ -104,7 +103,7 @@ func find(list []config.Listener, name string) (config.Listener, bool) {
 
 // endpoint is a listener as others see it: with a host, and the port that it really has.
 func (n *Node) endpoint(l config.Listener) image.Endpoint {
-	e := image.Endpoint{Name: l.Name, Host: l.Host, Port: uint16(l.Port), SecurityProtocol: plaintext}
+	e := image.Endpoint{Name: l.Name, Host: l.Host, Port: uint16(l.Port), SecurityProtocol: securityProtocols[l.Protocol]}
 	if e.Host == "" {
 		e.Host = n.hostname
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -61,6 +62,7 @@ type Node struct {
 	broker      *broker.Broker // nil without the role broker
 	server      *server.Server
 
+	security  *security.Endpoints
 	resources server.Resources
 	settings  *settings
 	applied   atomic.Pointer[config.Node] // the settings that the listeners follow
@@ -86,6 +88,9 @@ func Open(o Options) (*Node, error) {
 	if err := checkListeners(n.cfg); err != nil {
 		return nil, err
 	}
+	if err := n.openSecurity(); err != nil {
+		return nil, err
+	}
 	if err := n.open(); err != nil {
 		n.abandon()
 		return nil, err
@@ -103,7 +108,7 @@ func (n *Node) open() error {
 	}
 	o := server.OptionsFrom(n.cfg)
 	o.ClusterID, o.Image, o.KRaftVersion = n.ensemble.ClusterID, n.image, func() int16 { return n.quorum.KRaftVersion() }
-	o.Resources = n.resources
+	o.Resources, o.Security = n.resources, n.security
 	n.server = server.New(n.env, o)
 	if err := n.listen(); err != nil { // before the first file is written; and endpoints may want to know a port
 		return err

@@ -8,6 +8,13 @@ import (
 
 // validateSettings says why the running node cannot switch to next. Any goroutine.
 func (n *Node) validateSettings(next *config.Node) error {
+	if err := n.validateListeners(next); err != nil {
+		return err
+	}
+	return n.security.Validate(next)
+}
+
+func (n *Node) validateListeners(next *config.Node) error {
 	if err := n.applied.Load().CheckListenerChange(next); err != nil {
 		return err
 	}
@@ -18,7 +25,10 @@ func (n *Node) validateSettings(next *config.Node) error {
 func (n *Node) reconfigure(layers config.Layers) {
 	next, err := layers.Derived()
 	if err == nil {
-		err = n.validateSettings(next)
+		err = n.validateListeners(next)
+	}
+	if err == nil {
+		err = n.security.Reconfigure(next)
 	}
 	if err != nil { // a controller stores settings without asking the node
 		n.env.Logger().Error("The dynamic settings are invalid; listeners and connection limits stay as they are", "err", err)

@@ -27,16 +27,17 @@ type Client struct {
 	peer      Peer
 	negotiate bool
 
-	mu       sync.Mutex // never held while a done callback runs
-	addr     string     // the peer's address at the last request
-	session  *session   // the established connection, or nil
-	attempts []*session // connections being set up, oldest first; at most two
-	waiting  []*call    // not yet sent, in order
-	sent     []*call    // in the order of the answers to come
-	next     int32      // correlation id
-	failures int        // attempts to connect, since the last that succeeded
-	backoff  env.Timer  // will connect
-	closed   bool
+	mu         sync.Mutex // never held while a done callback runs
+	addr       string     // the peer's address at the last request
+	session    *session   // the established connection, or nil
+	attempts   []*session // connections being set up, oldest first; at most two
+	waiting    []*call    // not yet sent, in order
+	sent       []*call    // in the order of the answers to come
+	next       int32      // correlation id
+	failures   int        // attempts to connect, since the last that succeeded
+	rejections int        // failures of TLS or SASL
+	backoff    env.Timer  // will connect
+	closed     bool
 }
 
 // call is a request under way.
@@ -103,7 +104,7 @@ func (c *Client) enqueue(k *call, timeout time.Duration) {
 	}
 	k.timer = c.e.AfterFunc(timeout, func() { c.timedOut(k) })
 	c.waiting = append(c.waiting, k)
-	if c.session != nil {
+	if c.session != nil && c.session.ready() {
 		c.sendWaiting()
 	}
 	c.connect()
@@ -214,6 +215,10 @@ func (c *Client) timedOut(k *call) {
 	if found {
 		for _, s := range c.attempts {
 			s.overdue = true
+		}
+		if c.session != nil { // its re-authentication has stalled
+			broken = c.drop()
+			c.connect()
 		}
 	}
 	if !found && remove(&c.sent, k) {

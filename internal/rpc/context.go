@@ -26,6 +26,9 @@ type Context struct {
 	LocalAddr     string
 	ConnID        uint64 // unique within the node's life
 
+	Authenticated      bool // by SASL or a client certificate
+	TokenAuthenticated bool // by a delegation token
+
 	ClientSoftwareName    string // from ApiVersions v3, KIP-511
 	ClientSoftwareVersion string
 

@@ -13,6 +13,8 @@ type Dialer struct {
 	// SetupTimeout bounds the name lookup, the connect and the handshake together
 	// (socket.connection.setup.timeout.ms). It doubles with each failure, up to SetupTimeoutMax.
 	SetupTimeout, SetupTimeoutMax time.Duration
+	// Security is nil for plaintext.
+	Security Security
 }
 
 // Peer describes the node that a client talks to.

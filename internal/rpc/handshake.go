@@ -46,8 +46,7 @@ func (s *session) onAPIVersions(resp protocol.Response) error {
 	for _, api := range r.ApiKeys {
 		s.versions[api.ApiKey] = api
 	}
-	s.established()
-	return nil
+	return s.login()
 }
 
 // exchange sends one request of the handshake. then runs with the client's lock held, and starts
@@ -58,6 +57,7 @@ func (s *session) exchange(req protocol.Request, version int16, then func(protoc
 		return err
 	}
 	s.onHandshake = func(frame []byte) error {
+		s.onHandshake = func([]byte) error { return errors.New("the peer sent an unrequested response") }
 		resp, err := k.decode(frame)
 		if err != nil {
 			return err

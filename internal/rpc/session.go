@@ -30,6 +30,10 @@ type session struct {
 	overdue     bool
 	onHandshake func(frame []byte) error // takes the next response of the handshake
 	versions    Versions
+
+	authenticating bool          // SASL is in progress, and requests wait
+	lifetime       time.Duration // of the SASL session; 0 means no limit
+	renewAt        time.Duration // monotonic; 0 means never
 }
 
 // connect starts a connection attempt if requests are waiting for one. The lock is held.
@@ -51,7 +55,7 @@ func (c *Client) connect() {
 		defer c.mu.Unlock()
 		s.failAttempt(fmt.Errorf("%w: connection setup with %s took more than %v", ErrTimeout, c.addr, timeout))
 	})
-	s.conn = c.e.Net().Dial(c.addr, env.DialOptions{Timeout: timeout, MaxMessage: maxHandshakeBytes}, s)
+	s.conn = c.e.Net().Dial(c.addr, env.DialOptions{Timeout: timeout, MaxMessage: maxHandshakeBytes, TLS: c.tlsConfig()}, s)
 }
 
 // connectLater delays the next attempt by an exponential backoff with 20% jitter. The lock is held.
@@ -110,6 +114,7 @@ func (s *session) failAttempt(err error) {
 		c.waiting = nil
 		c.connectLater()
 	}
+	c.warnIfRejected(err)
 	c.failures++
 	s.abandon()
 }

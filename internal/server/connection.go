@@ -29,6 +29,7 @@ type connection struct {
 
 	// Of the reader.
 	decoder  wire.Decoder
+	login    login
 	decoding *call
 	clientID string // the last one, so that it is not copied each time
 
@@ -39,6 +40,7 @@ type connection struct {
 	paused                        bool
 	closed                        bool
 	ended                         bool // Closed was called
+	closeWhenDone                 bool // once the last response is written
 	whenClosed                    []func()
 	softwareName, softwareVersion string
 }
@@ -48,6 +50,10 @@ func (k *connection) Opened(env.Conn) {}
 
 // Message starts a request.
 func (k *connection) Message(_ env.Conn, b *env.Buffer) {
+	if k.login.state == exchanging && k.login.bare {
+		k.bareMessage(b)
+		return
+	}
 	h, err := parseHeader(b.B)
 	if err != nil {
 		b.Release()
@@ -56,6 +62,9 @@ func (k *connection) Message(_ env.Conn, b *env.Buffer) {
 	}
 	a := k.l.table[h.key]
 	switch {
+	case !k.permits(h.key):
+		b.Release()
+		return
 	case a == nil:
 		b.Release()
 		k.drop("unsupported api", fmt.Errorf("api key %d, version %d", h.key, h.version))
@@ -98,7 +107,8 @@ func (k *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 	k.mu.Lock()
 	c.ctx = rpc.Context{
 		ClientID: k.clientID, APIKey: h.key, APIVersion: h.version, CorrelationID: h.correlationID, Listener: k.l.name,
-		Principal: anonymous, RemoteAddr: k.remote, LocalAddr: k.local, ConnID: k.id,
+		Principal: k.login.principal, Authenticated: k.login.identified, TokenAuthenticated: k.login.token,
+		RemoteAddr: k.remote, LocalAddr: k.local, ConnID: k.id,
 		ClientSoftwareName: k.softwareName, ClientSoftwareVersion: k.softwareVersion, CloseConn: k.closeFor, Conn: k,
 	}
 	k.append(c)
@@ -185,8 +195,11 @@ func (k *connection) finished(c *call) {
 	if resume {
 		k.paused = false
 	}
+	last := k.closeWhenDone && k.calls == 0
 	k.mu.Unlock()
-	if resume {
+	if last {
+		k.conn.Close()
+	} else if resume {
 		k.conn.Resume()
 	}
 }
@@ -231,6 +244,7 @@ func (k *connection) Closed(_ env.Conn, err error) {
 		fn()
 	}
 	k.s.forget(k)
+	k.login.stopTimer()
 	var frame *env.FrameError
 	switch {
 	case again || err == nil:
@@ -238,6 +252,8 @@ func (k *connection) Closed(_ env.Conn, err error) {
 		k.s.log.line("invalid frame", k, err)
 	case errors.Is(err, admission.ErrStalledRequest), errors.Is(err, admission.ErrUnreadResponses), errors.Is(err, admission.ErrDisplaced):
 		k.s.log.line("limit reached", k, err)
+	case errors.Is(err, env.ErrHandshake):
+		k.logFailedLogin(err)
 	case errors.Is(err, env.ErrIdle):
 		k.s.env.Logger().Debug("Closing idle connection", "peer", k.remote, "listener", k.l.name)
 	default:

@@ -73,7 +73,7 @@ func (e *envelopes) Open(ctx *rpc.Context, req *protocol.EnvelopeRequest, respon
 
 // unpack reads what is in an envelope, in the order in which Kafka does.
 func (e *envelopes) unpack(ctx *rpc.Context, req *protocol.EnvelopeRequest) (*rpc.Context, protocol.Request, *kerr.Error) {
-	principal, ok := readPrincipal(req.RequestPrincipal)
+	principal, token, ok := readPrincipal(req.RequestPrincipal)
 	if !ok {
 		return nil, nil, kerr.PrincipalDeserializationFailure
 	}
@@ -101,20 +101,21 @@ func (e *envelopes) unpack(ctx *rpc.Context, req *protocol.EnvelopeRequest) (*rp
 	inner := *ctx
 	inner.ClientID, inner.APIKey, inner.APIVersion, inner.CorrelationID = string(h.clientID), h.key, h.version, h.correlationID
 	inner.Principal, inner.RemoteAddr, inner.Forwarded = principal, addr.String(), true
+	inner.TokenAuthenticated = token
 	inner.ClientSoftwareName, inner.ClientSoftwareVersion = "", ""
 	return &inner, body, nil
 }
 
 // readPrincipal reads a principal as Kafka's default builder writes it: a version, and DefaultPrincipalData in it.
-func readPrincipal(b []byte) (string, bool) {
+func readPrincipal(b []byte) (principal string, token, ok bool) {
 	d := wire.NewDecoder(b)
 	if version := d.Int16(); version != 0 {
-		return "", false
+		return "", false, false
 	}
 	kind, name := d.String(true), d.String(true)
-	d.Bool() // whether a delegation token spoke for it
+	token = d.Bool() // whether a delegation token spoke for it
 	d.SkipTags()
-	return kind + ":" + name, !d.Failed()
+	return kind + ":" + name, token, !d.Failed()
 }
 
 // responseHeader begins an answer.

@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/security"
 )
 
 // Options bound what clients can do.
@@ -24,6 +25,8 @@ type Options struct {
 	// The node-wide limits come from these two. Without Settings the defaults apply.
 	Settings  *config.Node
 	Resources Resources
+	// Security has the listeners with TLS or SASL; nil means that all are plaintext.
+	Security *security.Endpoints
 
 	// Of one connection: so many requests, and so many bytes of them, may be unanswered before no more is read.
 	MaxInFlight      int
@@ -61,6 +64,7 @@ type Server struct {
 	o       Options
 	connIDs atomic.Uint64
 	log     *garbageLog
+	logins  loginCounts
 	limits
 
 	mu        sync.Mutex
@@ -78,14 +82,15 @@ type role struct {
 
 // listener is one of them. Until it serves, its connections wait.
 type listener struct {
-	s       *Server
-	name    string
-	kind    Kind
-	l       env.Listener
-	gate    *admission.Gate
-	closed  bool           // guarded by Server.mu
-	table   map[int16]*api // set before it serves
-	serving bool           // guarded by Server.mu
+	s        *Server
+	name     string
+	kind     Kind
+	l        env.Listener
+	security *security.Endpoint // nil for plaintext
+	gate     *admission.Gate
+	closed   bool           // guarded by Server.mu
+	table    map[int16]*api // set before it serves
+	serving  bool           // guarded by Server.mu
 }
 
 // New makes a server without listeners.
@@ -131,10 +136,15 @@ func (s *Server) Listen(name, addr string, kind Kind) (string, error) {
 		return "", errors.New("the node is shutting down")
 	}
 	l := &listener{s: s, name: name, kind: kind, table: r.table, serving: r.serving, gate: s.newGate(name, kind)}
+	l.security = s.o.Security.All()[name]
+	var handshakeTimeout time.Duration
+	if l.security != nil {
+		handshakeTimeout = l.security.Profile().Timeout
+	}
 	var err error
 	l.l, err = s.env.Net().Listen(addr, env.ListenOptions{
 		MaxMessage: s.o.MaxRequest, IdleTimeout: s.o.IdleTimeout, SendBuffer: s.o.SendBuffer, ReceiveBuffer: s.o.ReceiveBuffer,
-		Backlog: s.o.Backlog, Gate: l.gate,
+		Backlog: s.o.Backlog, Gate: l.gate, TLS: l.security.ServerTLS(), HandshakeTimeout: handshakeTimeout,
 	}, l.accept)
 	if err != nil {
 		return "", err
@@ -151,6 +161,7 @@ func (l *listener) accept(c env.Conn) env.Handler {
 	if l.closed {
 		return nil
 	}
+	k.startLogin()
 	l.s.conns[k] = struct{}{}
 	if !l.serving {
 		k.waiting = true

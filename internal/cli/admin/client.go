@@ -96,6 +96,9 @@ func ReadProperties(file string) (map[string]string, error) {
 		return nil, err
 	}
 	entries, problems := config.ParseProperties(file, data)
+	if len(problems) == 0 {
+		entries, problems = config.Resolve(entries)
+	}
 	if len(problems) > 0 {
 		return nil, errors.Join(problems...)
 	}
@@ -210,6 +213,8 @@ func (a *Client) Ask(ctx context.Context, call string, req kmsg.Request) (kmsg.R
 				return resp, nil
 			case ctx.Err() != nil:
 				return nil, errTimedOut{call}
+			case Rejected(err):
+				return nil, err
 			case errors.Is(err, kerr.UnsupportedVersion) || unsupported(err):
 				return nil, kerr.UnsupportedVersion
 			case tries == 0 && !serves(ctx, broker, req.Key()):

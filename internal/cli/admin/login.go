@@ -1,53 +1,106 @@
 package admin
 
 import (
+	"cmp"
+	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
-	"regexp"
+	"log/slog"
+	"net"
 	"strings"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/sasl"
-	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
-	saslscram "github.com/twmb/franz-go/pkg/sasl/scram"
+	kgosasl "github.com/twmb/franz-go/pkg/sasl"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/security/certs"
+	"github.com/ottla-io/ottla/internal/security/sasl"
 )
 
-// loginOptions are the options of a client that has to log in, from its properties: sasl.mechanism and sasl.jaas.config, over connections
-// without TLS.
-func loginOptions(props map[string]string) ([]kgo.Opt, error) {
-	switch protocol := strings.ToUpper(props["security.protocol"]); protocol {
-	case "", "PLAINTEXT":
-		return nil, nil
-	case "SASL_PLAINTEXT":
+// loginOptions translates security.protocol and the ssl.* and sasl.* properties of a Java client.
+func loginOptions(props map[string]string) (opts []kgo.Opt, err error) {
+	v := config.ClientView(props)
+	var layers []func(config.View) (kgo.Opt, error)
+	switch protocol := strings.ToUpper(v.String("security.protocol")); protocol {
+	case "", config.Plaintext:
+	case config.SSL:
+		layers = append(layers, tlsOption)
+	case config.SASLPlaintext:
+		layers = append(layers, saslOption)
+	case config.SASLSSL:
+		layers = append(layers, tlsOption, saslOption)
 	default:
-		return nil, fmt.Errorf("security.protocol %s: ottla's tools speak PLAINTEXT and SASL_PLAINTEXT only", protocol)
+		return nil, fmt.Errorf("security.protocol is %s: it must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol)
 	}
-	options := jaasOptions(props["sasl.jaas.config"])
-	user, password := options["username"], options["password"]
-	if user == "" {
-		return nil, errors.New("sasl.jaas.config names no user: it is MODULE required username=\"…\" password=\"…\";")
+	for _, layer := range layers {
+		opt, err := layer(v)
+		if err != nil {
+			return nil, err
+		}
+		opts = append(opts, opt)
 	}
-	var mechanism sasl.Mechanism
-	switch name := props["sasl.mechanism"]; name {
-	case "PLAIN":
-		mechanism = saslplain.Auth{User: user, Pass: password}.AsMechanism()
-	case "SCRAM-SHA-256":
-		mechanism = saslscram.Auth{User: user, Pass: password, IsToken: options["tokenauth"] == "true"}.AsSha256Mechanism()
-	case "SCRAM-SHA-512":
-		mechanism = saslscram.Auth{User: user, Pass: password, IsToken: options["tokenauth"] == "true"}.AsSha512Mechanism()
-	default:
-		return nil, fmt.Errorf("sasl.mechanism %s: ottla's tools know PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512", name)
-	}
-	return []kgo.Opt{kgo.SASL(mechanism)}, nil
+	return opts, nil
 }
 
-var jaasOption = regexp.MustCompile(`(\w+)\s*=\s*(?:"([^"]*)"|([^\s;"]+))`)
+func tlsOption(v config.View) (kgo.Opt, error) {
+	store, err := certs.Open(v, slog.Default())
+	return kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+		d := tls.Dialer{NetDialer: &net.Dialer{Timeout: 10 * time.Second}, Config: store.Client(hostOf(addr))}
+		return d.DialContext(ctx, network, addr)
+	}), err
+}
 
-// jaasOptions are the options of the login module that a line of JAAS configuration names.
-func jaasOptions(line string) map[string]string {
-	options := map[string]string{}
-	for _, m := range jaasOption.FindAllStringSubmatch(line, -1) {
-		options[m[1]] = m[2] + m[3]
+func saslOption(v config.View) (kgo.Opt, error) {
+	name := cmp.Or(v.String("sasl.mechanism"), "GSSAPI")
+	modules, err := sasl.LoginModules("sasl.jaas.config", v.String("sasl.jaas.config"), "KafkaClient")
+	if err != nil {
+		return nil, err
 	}
-	return options
+	client, err := sasl.NewClient(sasl.Options{Mechanism: name, Settings: v, Modules: modules, Log: slog.Default()})
+	if err != nil {
+		return nil, fmt.Errorf("sasl.mechanism %s: %w", name, err)
+	}
+	return kgo.SASL(mechanism{name, client}), nil
+}
+
+func hostOf(addr string) string {
+	host, _, _ := net.SplitHostPort(addr)
+	return host
+}
+
+// errLogin marks a failure on the client's side of SASL, such as a token endpoint that refuses.
+var errLogin = errors.New("SASL login failed")
+
+// mechanism adapts a mechanism to franz-go.
+type mechanism struct {
+	name   string
+	client sasl.Client
+}
+
+func (m mechanism) Name() string { return m.name }
+
+func (m mechanism) Authenticate(_ context.Context, addr string) (kgosasl.Session, []byte, error) {
+	s := session{step: m.client(hostOf(addr))}
+	_, message, err := s.Challenge(nil)
+	return s, message, err
+}
+
+type session struct{ step sasl.ClientStep }
+
+func (s session) Challenge(reply []byte) (done bool, message []byte, err error) {
+	if message, err = s.step(reply); err != nil {
+		return false, nil, fmt.Errorf("%w: %w", errLogin, err)
+	}
+	return message == nil, message, nil
+}
+
+// Rejected reports whether TLS or SASL failed in a way that a retry cannot fix.
+func Rejected(err error) bool {
+	alert, ok := errors.AsType[*net.OpError](err)
+	return ok && alert.Op == "remote error" || errors.As(err, new(*tls.CertificateVerificationError)) ||
+		errors.Is(err, errLogin) || errors.Is(err, kerr.SaslAuthenticationFailed) ||
+		errors.Is(err, kerr.UnsupportedSaslMechanism) || errors.Is(err, kerr.IllegalSaslState)
 }

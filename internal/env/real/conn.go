@@ -1,6 +1,7 @@
 package real
 
 import (
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -153,12 +154,16 @@ func (k *conn) shut(reason error) {
 	if k.cancelDial != nil {
 		k.cancelDial()
 	}
-	switch c.(type) {
+	switch c := c.(type) {
 	case nil:
-	case *net.TCPConn:
-		_ = c.Close() // whatever it says, the connection is over
+	case *tls.Conn:
+		if reason == nil {
+			go c.Close() // TLS says good-bye, and may wait for that
+		} else {
+			_ = c.NetConn().Close()
+		}
 	default:
-		go c.Close() // TLS says good-bye, and may wait for that
+		_ = c.Close() // whatever it says, the connection is over
 	}
 }
 

@@ -71,7 +71,7 @@ func (n *network) accept(l *listener, o env.ListenOptions, accept func(env.Conn)
 		pause = time.Millisecond
 		tune(c, o)
 		if o.TLS != nil {
-			c = tls.Server(c, o.TLS)
+			c = tls.Server(newBatchingConn(c), o.TLS)
 		}
 		k := newConn(n.env, o.MaxMessage, o.IdleTimeout)
 		k.accepted = true
@@ -81,7 +81,7 @@ func (n *network) accept(l *listener, o env.ListenOptions, accept func(env.Conn)
 		}
 		go k.run(func() bool {
 			k.handler = accept(k)
-			return k.handler != nil
+			return k.handler != nil && k.handshake(o.HandshakeTimeout)
 		})
 	}
 }
@@ -148,9 +148,13 @@ func dial(ctx context.Context, addr string, config *tls.Config) (net.Conn, error
 			config.ServerName = host
 		}
 	}
-	t := tls.Client(c, config)
+	t := tls.Client(newBatchingConn(c), config)
 	if err := t.HandshakeContext(ctx); err != nil {
-		return nil, errors.Join(err, c.Close())
+		_ = c.Close() // the handshake may have closed it
+		if ctx.Err() == nil {
+			err = handshakeError(err)
+		}
+		return nil, err
 	}
 	return t, nil
 }

@@ -1,6 +1,7 @@
 package real
 
 import (
+	"crypto/tls"
 	"encoding/binary"
 	"fmt"
 	"net"
@@ -223,22 +224,41 @@ func (s streamSink) write(w *writer, wait bool) (written int64, full bool, err e
 	if !wait {
 		return 0, true, nil
 	}
-	buf := env.NewBuffer(streamChunk)
-	defer buf.Release()
-	filled := 0
-	for filled < len(buf.B) && w.at < len(w.pieces) {
-		p := &w.pieces[w.at]
-		if p.b == nil {
-			if err := p.read(); err != nil {
-				return 0, false, err
-			}
-		}
-		n := copy(buf.B[filled:], p.b)
-		filled += n
-		w.advance(int64(n))
+	buf, err := w.nextChunk()
+	if err != nil {
+		return 0, false, err
 	}
-	n, err := s.c.Write(buf.B[:filled])
+	var n int
+	if t, ok := s.c.(*tls.Conn); ok {
+		n, err = t.NetConn().(*batchingConn).writeRecords(t, buf)
+	} else {
+		n, err = s.c.Write(buf.B)
+		buf.Release()
+	}
 	return int64(n), false, err
 }
 
-const streamChunk = 64 << 10
+// nextChunk copies the next pieces into one buffer, those of files directly, and advances w.
+func (w *writer) nextChunk() (*env.Buffer, error) {
+	size := int64(0)
+	for i := w.at; i < len(w.pieces) && size < streamChunk; i++ {
+		size += int64(len(w.pieces[i].b)) + w.pieces[i].length
+	}
+	buf := env.NewBuffer(int(min(size, streamChunk)))
+	for rest := buf.B; len(rest) > 0; {
+		p := &w.pieces[w.at]
+		n := copy(rest, p.b)
+		if p.b == nil {
+			n = int(min(int64(len(rest)), p.length))
+			if _, err := p.file.ReadAt(rest[:n], p.offset); err != nil {
+				buf.Release()
+				return nil, fmt.Errorf("read %d bytes at %d of %s to send them: %w", n, p.offset, p.file.Name(), err)
+			}
+		}
+		rest = rest[n:]
+		w.advance(int64(n))
+	}
+	return buf, nil
+}
+
+const streamChunk = 96 << 10

@@ -1,0 +1,107 @@
+package real
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+)
+
+// handshake completes TLS on an accepted connection, once its listener serves; false if it failed.
+func (k *conn) handshake(timeout time.Duration) bool {
+	c, ok := k.c.(*tls.Conn)
+	if !ok {
+		return true
+	}
+	k.mu.Lock()
+	k.awaitResume()
+	k.mu.Unlock()
+	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(timeout, defaultDialTimeout))
+	defer cancel()
+	done := make(chan error)
+	go func() { done <- c.HandshakeContext(ctx) }() // so that the connection's own stack stays small
+	err := <-done
+	if err != nil {
+		k.shut(handshakeError(err))
+	}
+	return err == nil
+}
+
+// handshakeError marks a failed handshake, unless the peer just left, as health checks do.
+func handshakeError(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", env.ErrHandshake, err)
+}
+
+// batchingConn lies between crypto/tls and a socket. crypto/tls makes a system call for each record
+// of 16 KB; batchingConn reads ahead and collects writes, in buffers that an idle connection does
+// not hold.
+type batchingConn struct {
+	net.Conn
+
+	source source
+	ahead  *env.Buffer
+	unread []byte // of ahead
+
+	mu     sync.Mutex // crypto/tls also writes from its reader
+	corked *env.Buffer
+}
+
+func newBatchingConn(c net.Conn) *batchingConn { return &batchingConn{Conn: c, source: newSource(c)} }
+
+func (c *batchingConn) Read(p []byte) (int, error) {
+	if c.ahead == nil {
+		n, ahead, err := c.source.read(p, true, 0)
+		if n > len(p) {
+			c.ahead, c.unread = ahead, ahead.B[:n-len(p)]
+		} else if ahead != nil {
+			ahead.Release()
+		}
+		return min(n, len(p)), err
+	}
+	n := copy(p, c.unread)
+	if c.unread = c.unread[n:]; len(c.unread) == 0 {
+		c.ahead.Release()
+		c.ahead, c.unread = nil, nil
+	}
+	return n, nil
+}
+
+func (c *batchingConn) Write(p []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.corked == nil {
+		return c.Conn.Write(p)
+	}
+	c.corked.B = append(c.corked.B, p...)
+	return len(p), nil
+}
+
+// writeRecords encrypts plain, releases it, and sends all its records with one system call.
+func (c *batchingConn) writeRecords(t *tls.Conn, plain *env.Buffer) (int, error) {
+	const overhead = 1 << 10
+	records := env.NewBuffer(len(plain.B) + overhead)
+	defer records.Release()
+	records.B = records.B[:0]
+	c.mu.Lock()
+	c.corked = records
+	c.mu.Unlock()
+	n, err := t.Write(plain.B)
+	plain.Release()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.corked = nil; err == nil {
+		_, err = c.Conn.Write(records.B)
+	}
+	return n, err
+}

@@ -1,0 +1,85 @@
+package certs
+
+import (
+	"crypto"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// pemBlock also matches blocks without line breaks, as a properties file leaves them and
+// encoding/pem rejects them.
+var pemBlock = regexp.MustCompile(`-+BEGIN\s+([A-Z0-9 ]+?)\s*-+([A-Za-z0-9+/=\s]*)-+END`)
+
+type block struct {
+	label string
+	der   []byte
+}
+
+// pemBlocks decodes the blocks whose label ends in suffix; there is at least one.
+func pemBlocks(text, suffix string) (blocks []block, err error) {
+	if strings.Count(text, "-BEGIN") != strings.Count(text, "-END") {
+		return nil, errors.New("a PEM block is cut off")
+	}
+	for _, m := range pemBlock.FindAllStringSubmatch(text, -1) {
+		if !strings.HasSuffix(m[1], suffix) {
+			continue
+		}
+		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(m[2]), ""))
+		if err != nil {
+			return nil, fmt.Errorf("PEM block %s: %w", m[1], err)
+		}
+		blocks = append(blocks, block{m[1], der})
+	}
+	if len(blocks) == 0 {
+		return nil, fmt.Errorf("there is no PEM block of type %s", suffix)
+	}
+	return blocks, nil
+}
+
+func pemCertificates(text string) ([]*x509.Certificate, error) {
+	blocks, err := pemBlocks(text, "CERTIFICATE")
+	if err != nil {
+		return nil, err
+	}
+	list := make([]*x509.Certificate, len(blocks))
+	for i, b := range blocks {
+		if list[i], err = x509.ParseCertificate(b.der); err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
+}
+
+func pemKeyStore(keyText, chainText, password string) ([]tls.Certificate, error) {
+	chain, err := pemCertificates(chainText)
+	if err != nil {
+		return nil, err
+	}
+	blocks, err := pemBlocks(keyText, "PRIVATE KEY")
+	if err != nil {
+		return nil, err
+	}
+	var key crypto.PrivateKey
+	switch b := blocks[0]; {
+	case len(blocks) > 1:
+		err = errors.New("there is more than one private key")
+	case b.label == "ENCRYPTED PRIVATE KEY":
+		key, err = decryptKey(b.der, password, chain[0])
+	case b.label == "RSA PRIVATE KEY":
+		key, err = x509.ParsePKCS1PrivateKey(b.der)
+	case b.label == "EC PRIVATE KEY":
+		key, err = x509.ParseECPrivateKey(b.der)
+	default:
+		key, err = x509.ParsePKCS8PrivateKey(b.der)
+	}
+	if err != nil {
+		return nil, err
+	}
+	pair, err := keyPair(key, chain)
+	return []tls.Certificate{pair}, err
+}

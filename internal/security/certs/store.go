@@ -1,0 +1,200 @@
+package certs
+
+import (
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+)
+
+// refreshInterval is how often, at most, a handshake looks whether the files were replaced.
+const refreshInterval = time.Second
+
+// Store is the TLS configuration of a listener or a client. It follows its files when they are
+// replaced; open connections are not affected. Any goroutine may use it.
+type Store struct {
+	settings config.View
+	log      *slog.Logger
+	base     *tls.Config // protocols and cipher suites
+	current  atomic.Pointer[material]
+
+	mu      sync.Mutex
+	checked time.Time
+	digest  [sha256.Size]byte // of the files at the last attempt to load them
+}
+
+// material is the content of the key store and the trust store.
+type material struct {
+	keys    []tls.Certificate
+	trusted []*x509.Certificate
+	roots   *x509.CertPool // nil: the system's
+}
+
+// Open reads the ssl.* settings and the stores that they name.
+func Open(settings config.View, log *slog.Logger) (*Store, error) {
+	base, err := baseConfig(settings, log)
+	if err != nil {
+		return nil, err
+	}
+	s := &Store{settings: settings, log: log, base: base, checked: time.Now()}
+	s.digest = s.digestFiles()
+	m, err := s.load()
+	if err != nil {
+		return nil, err
+	}
+	s.current.Store(m)
+	return s, nil
+}
+
+func (s *Store) load() (m *material, err error) {
+	defer func() { // the decoders of key formats panic on some damaged input
+		if recover() != nil {
+			m, err = nil, errors.New("the key store or the trust store is damaged")
+		}
+	}()
+	m = new(material)
+	if m.keys, err = loadKeyStore(s.settings); err != nil {
+		return nil, err
+	}
+	if m.trusted, err = loadTrustStore(s.settings); err != nil {
+		return nil, err
+	}
+	if len(m.trusted) > 0 {
+		m.roots = poolOf(m.trusted)
+	}
+	for _, k := range m.keys {
+		if time.Now().After(k.Leaf.NotAfter) {
+			s.log.Warn("The certificate has expired", "subject", DistinguishedName(k.Leaf), "notAfter", k.Leaf.NotAfter)
+		}
+	}
+	return m, nil
+}
+
+func poolOf(list []*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, c := range list {
+		pool.AddCert(c)
+	}
+	return pool
+}
+
+func (s *Store) digestFiles() [sha256.Size]byte {
+	keys, _ := config.ReadReferencedFile(s.settings.String("ssl.keystore.location")) // load reports errors
+	trusted, _ := config.ReadReferencedFile(s.settings.String("ssl.truststore.location"))
+	return sha256.Sum256(append(keys, trusted...))
+}
+
+// fresh returns the current material, after a look at the files if one is due.
+func (s *Store) fresh() *material {
+	if s.mu.TryLock() {
+		defer s.mu.Unlock()
+		if time.Since(s.checked) >= refreshInterval {
+			s.refresh()
+		}
+	}
+	return s.current.Load()
+}
+
+// Refresh loads the files now if they were replaced.
+func (s *Store) Refresh() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refresh()
+}
+
+func (s *Store) refresh() {
+	last := s.digest
+	if s.checked, s.digest = time.Now(), s.digestFiles(); s.digest == last {
+		return
+	}
+	next, err := s.load()
+	if err == nil {
+		err = s.checkIdentity(next)
+	}
+	if err != nil {
+		s.log.Warn("The replaced TLS files are not used; the previous certificates stay", "err", err)
+		return
+	}
+	s.current.Store(next)
+	s.log.Info("Reloaded the TLS certificates")
+}
+
+// checkIdentity fails if a new key store would change the node's principal, or drop a host name.
+func (s *Store) checkIdentity(next *material) error {
+	for _, old := range s.current.Load().keys {
+		successors := slices.DeleteFunc(slices.Clone(next.keys), func(k tls.Certificate) bool {
+			return !s.settings.Bool("ssl.allow.dn.changes") && DistinguishedName(k.Leaf) != DistinguishedName(old.Leaf)
+		})
+		if len(successors) == 0 {
+			return fmt.Errorf("the new key store has no certificate for %s (see ssl.allow.dn.changes)", DistinguishedName(old.Leaf))
+		}
+		for _, name := range alternativeNames(old.Leaf) {
+			kept := slices.ContainsFunc(successors, func(k tls.Certificate) bool { return slices.Contains(alternativeNames(k.Leaf), name) })
+			if !kept && !s.settings.Bool("ssl.allow.san.changes") {
+				return fmt.Errorf("the new certificate lacks the subject alternative name %s (see ssl.allow.san.changes)", name)
+			}
+		}
+	}
+	return nil
+}
+
+func alternativeNames(c *x509.Certificate) []string {
+	names := slices.Concat(c.DNSNames, c.EmailAddresses)
+	for _, ip := range c.IPAddresses {
+		names = append(names, ip.String())
+	}
+	for _, uri := range c.URIs {
+		names = append(names, uri.String())
+	}
+	return names
+}
+
+// CheckSuccessor says why next cannot replace s at run time. Between brokers, one with the old
+// stores and one with the new must also trust each other.
+func (s *Store) CheckSuccessor(next *Store, interBroker bool) error {
+	old, m := s.current.Load(), next.current.Load()
+	if err := s.checkIdentity(m); err != nil || !interBroker {
+		return err
+	}
+	if err := old.trusts(m); err != nil {
+		return fmt.Errorf("the current trust store does not accept the new certificate: %w", err)
+	}
+	if err := m.trusts(old); err != nil && old.trusts(old) == nil { // an expired one can be replaced
+		return fmt.Errorf("the new trust store does not accept the current certificate: %w", err)
+	}
+	return nil
+}
+
+// HasKey reports whether a key store is configured.
+func (s *Store) HasKey() bool { return len(s.current.Load().keys) > 0 }
+
+// Expiry returns when the first certificate of each configured store expires, by "keystore" and
+// "truststore".
+func (s *Store) Expiry() map[string]time.Time {
+	m, first := s.fresh(), map[string]time.Time{}
+	note := func(store string, list []*x509.Certificate) {
+		for _, c := range list {
+			if at, ok := first[store]; !ok || c.NotAfter.Before(at) {
+				first[store] = c.NotAfter
+			}
+		}
+	}
+	for _, k := range m.keys {
+		note("keystore", chainOf(k))
+	}
+	note("truststore", m.trusted)
+	return first
+}
+
+func chainOf(k tls.Certificate) []*x509.Certificate {
+	chain, _ := x509.ParseCertificates(slices.Concat(k.Certificate...)) // they were parsed when loaded
+	return chain
+}

@@ -1,0 +1,106 @@
+package oauth
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/security/certs"
+)
+
+// Options configure a validator or a source of tokens.
+type Options struct {
+	Settings config.View
+	Module   map[string]string // the options of the login module
+	Log      *slog.Logger
+	// Prefetch makes NewValidator load the key set, and fail if it cannot.
+	Prefetch bool
+}
+
+// AllowedURLs is the Java system property that lists the URLs which settings may name.
+const AllowedURLs = "org.apache.kafka.sasl.oauthbearer.allowed.urls"
+
+const (
+	kafkaClasses   = "org.apache.kafka.common.security.oauthbearer."
+	defaultTimeout = 5 * time.Second
+	maxResponse    = 1 << 20
+)
+
+// endpoint is a URL of the identity provider, or a file that stands in for it.
+type endpoint struct {
+	key    string // the setting
+	url    *url.URL
+	client *http.Client // nil for a file
+}
+
+// endpoint reads the URL of a setting. The ssl.* options of the login module apply to it.
+func (o Options) endpoint(key string) (*endpoint, error) {
+	text := o.Settings.String(key)
+	u, err := url.Parse(text)
+	if err != nil || !slices.Contains([]string{"http", "https", "file"}, u.Scheme) {
+		return nil, fmt.Errorf("%s must be an http, https or file URL", key)
+	}
+	if allowed, ok := config.SystemProperty(AllowedURLs); ok && !slices.Contains(strings.Split(allowed, ","), text) {
+		return nil, fmt.Errorf("%s is %s, which -D%s in KAFKA_OPTS does not allow", key, u.Redacted(), AllowedURLs)
+	}
+	if u.Scheme == "file" {
+		return &endpoint{key: key, url: u}, nil
+	}
+	store, err := certs.Open(config.ClientView(o.Module), o.Log)
+	if err != nil {
+		return nil, err
+	}
+	return &endpoint{key, u, &http.Client{
+		Timeout: cmp.Or(o.Settings.Millis("sasl.login.connect.timeout.ms"), defaultTimeout) +
+			cmp.Or(o.Settings.Millis("sasl.login.read.timeout.ms"), defaultTimeout),
+		Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: store.Client(u.Hostname()), DisableKeepAlives: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}}, nil
+}
+
+// errPermanent marks a failure that a retry cannot fix.
+var errPermanent = errors.New("the request was refused")
+
+// get reads the endpoint.
+func (e *endpoint) get() ([]byte, error) {
+	if e.client == nil {
+		return config.ReadReferencedFile(cmp.Or(e.url.Path, e.url.Opaque))
+	}
+	return e.read(e.client.Get(e.url.String()))
+}
+
+func (e *endpoint) read(resp *http.Response, err error) ([]byte, error) {
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	switch {
+	case resp.StatusCode >= http.StatusInternalServerError || resp.StatusCode == http.StatusTooManyRequests:
+		return nil, fmt.Errorf("%s responded with status %d", e.url.Redacted(), resp.StatusCode)
+	case resp.StatusCode >= http.StatusMultipleChoices:
+		return nil, fmt.Errorf("%w: %s responded with status %d", errPermanent, e.url.Redacted(), resp.StatusCode)
+	}
+	return io.ReadAll(io.LimitReader(resp.Body, maxResponse))
+}
+
+// retry repeats a request with exponential backoff, for at most total.
+func (e *endpoint) retry(backoff, total time.Duration, request func() error) error {
+	for deadline := time.Now().Add(total); ; backoff *= 2 {
+		err := request()
+		if err == nil {
+			return nil
+		}
+		if e.client == nil || errors.Is(err, errPermanent) || backoff <= 0 || time.Until(deadline) < backoff {
+			return fmt.Errorf("%s: %w", e.key, err)
+		}
+		time.Sleep(backoff)
+	}
+}

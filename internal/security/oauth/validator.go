@@ -1,0 +1,77 @@
+package oauth
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/go-jose/go-jose/v4/json"
+	"github.com/go-jose/go-jose/v4/jwt"
+)
+
+// Validator checks tokens. Any goroutine may use it.
+type Validator struct {
+	verify                   func(token string) (payload []byte, err error)
+	expected                 jwt.Expected
+	skew                     time.Duration
+	subjectClaim, scopeClaim string
+	requiredScope            []string
+}
+
+// NewValidator returns the equivalent of OAuthBearerValidatorCallbackHandler.
+func NewValidator(o Options) (*Validator, error) {
+	s := o.Settings
+	if err := s.CheckClass("sasl.oauthbearer.jwt.validator.class", kafkaClasses+"DefaultJwtValidator", kafkaClasses+"BrokerJwtValidator"); err != nil {
+		return nil, err
+	}
+	e, err := o.endpoint("sasl.oauthbearer.jwks.endpoint.url")
+	if err != nil {
+		return nil, err
+	}
+	keys := &keySet{endpoint: e, maxAge: s.Millis("sasl.oauthbearer.jwks.endpoint.refresh.ms"), log: o.Log}
+	keys.current.Store(new(loadedKeys))
+	v := &Validator{
+		verify:       keys.verify,
+		expected:     jwt.Expected{Issuer: s.String("sasl.oauthbearer.expected.issuer"), AnyAudience: s.List("sasl.oauthbearer.expected.audience")},
+		skew:         time.Duration(s.Long("sasl.oauthbearer.clock.skew.seconds")) * time.Second,
+		subjectClaim: s.String("sasl.oauthbearer.sub.claim.name"), scopeClaim: s.String("sasl.oauthbearer.scope.claim.name"),
+	}
+	switch {
+	case len(v.expected.AnyAudience) == 0 && !s.Bool("sasl.oauthbearer.allow.unverified.audience"):
+		err = errors.New("set sasl.oauthbearer.expected.audience, or sasl.oauthbearer.allow.unverified.audience=true")
+	case v.expected.Issuer == "" && !s.Bool("sasl.oauthbearer.allow.unverified.issuer"):
+		err = errors.New("set sasl.oauthbearer.expected.issuer, or sasl.oauthbearer.allow.unverified.issuer=true")
+	case o.Prefetch:
+		err = e.retry(s.Millis("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"), s.Millis("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"), keys.load)
+	}
+	return v, err
+}
+
+// Validate returns the user of a valid token, and when the token expires.
+func (v *Validator) Validate(token string) (user string, expires time.Time, err error) {
+	payload, err := v.verify(token)
+	if err != nil {
+		return "", expires, err
+	}
+	var claims jwt.Claims
+	var all map[string]json.RawMessage
+	if json.Unmarshal(payload, &claims) != nil || json.Unmarshal(payload, &all) != nil || claims.Expiry == nil {
+		return "", expires, errors.New("the token's claims are malformed, or lack exp")
+	}
+	if err := claims.ValidateWithLeeway(v.expected, v.skew); err != nil {
+		return "", expires, err
+	}
+	if json.Unmarshal(all[v.subjectClaim], &user) != nil || strings.TrimSpace(user) == "" {
+		return "", expires, fmt.Errorf("the token lacks the claim %s", v.subjectClaim)
+	}
+	var scope jwt.Audience                        // also a string or a list of strings
+	_ = json.Unmarshal(all[v.scopeClaim], &scope) // the claim is optional
+	for _, required := range v.requiredScope {
+		if !slices.Contains(scope, required) {
+			return "", expires, fmt.Errorf("the token lacks the scope %s", required)
+		}
+	}
+	return strings.TrimSpace(user), claims.Expiry.Time(), nil
+}

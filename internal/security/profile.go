@@ -1,0 +1,174 @@
+package security
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/security/certs"
+	"github.com/ottla-io/ottla/internal/security/oauth"
+	"github.com/ottla-io/ottla/internal/security/principal"
+	"github.com/ottla-io/ottla/internal/security/sasl"
+)
+
+const defaultPrincipalBuilder = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"
+
+// Profile is the security configuration of one listener at one time. It is immutable.
+type Profile struct {
+	Store *certs.Store // nil without TLS
+	// Mechanisms are those that clients may use; empty without SASL.
+	Mechanisms []Mechanism
+	// MaxLoginBytes bounds a request before authentication.
+	MaxLoginBytes int
+	// FailureDelay holds back the response to a failed authentication.
+	FailureDelay time.Duration
+	// Timeout bounds the TLS handshake, and the time until SASL is complete.
+	Timeout time.Duration
+
+	settings       map[string]string
+	clientAuth     string
+	rules          principal.CertificateRules
+	loginMechanism string
+	login          sasl.Client // nil unless the node itself logs in with this listener's settings
+}
+
+// Mechanism is an enabled SASL mechanism.
+type Mechanism struct {
+	Name        string
+	Start       sasl.Server
+	MaxLifetime time.Duration // connections.max.reauth.ms; not positive means no limit
+}
+
+// CheckPrincipalBuilder refuses a custom principal builder, which also applies without TLS or SASL.
+func CheckPrincipalBuilder(n *config.Node) error {
+	for _, l := range n.Listeners {
+		if err := n.ListenerView(l.Name).CheckClass("principal.builder.class", defaultPrincipalBuilder); err != nil {
+			return fmt.Errorf("listener %s: %w", l.Name, err)
+		}
+	}
+	return nil
+}
+
+// CertificateUser returns the user name of a verified client certificate.
+func (p *Profile) CertificateUser(c *x509.Certificate) (string, error) {
+	return p.rules.Map(certs.DistinguishedName(c))
+}
+
+// builder makes the profile of one listener.
+type builder struct {
+	*Profile
+	node      *config.Node
+	listener  string
+	view      config.View
+	serves    bool // false for the controller listener of a node that is only a broker
+	endpoints *Endpoints
+	log       *slog.Logger
+}
+
+func (e *Endpoints) newProfile(n *config.Node, listener string, log *slog.Logger) (*Profile, error) {
+	v := n.ListenerView(listener)
+	b := builder{
+		Profile: &Profile{
+			settings: securitySettings(n, listener), MaxLoginBytes: int(v.Long("sasl.server.max.receive.size")),
+			FailureDelay: v.Millis("connection.failed.authentication.delay.ms"), Timeout: v.Millis("socket.connection.setup.timeout.max.ms"),
+		},
+		node: n, listener: listener, view: v, endpoints: e, log: log,
+		serves: slices.ContainsFunc(n.Listeners, func(l config.Listener) bool { return l.Name == listener }),
+	}
+	switch n.SecurityProtocol(listener) {
+	case config.SSL:
+		b.clientAuth = v.String("ssl.client.auth")
+		return b.Profile, b.addTLS()
+	case config.SASLPlaintext:
+		return b.Profile, b.addSASL()
+	case config.SASLSSL:
+		key := config.ListenerKey(listener, "ssl.client.auth")
+		if b.clientAuth, _ = n.Lookup(key); b.clientAuth == "" && b.serves && v.String("ssl.client.auth") != "none" {
+			log.Warn("ssl.client.auth applies to a SASL_SSL listener only with the listener's prefix", "key", key)
+		}
+		return b.Profile, errors.Join(b.addTLS(), b.addSASL())
+	}
+	return nil, errors.New("listener.security.protocol.map does not have it")
+}
+
+func (b builder) addTLS() (err error) {
+	if b.Store, err = certs.Open(b.view, b.log); err != nil {
+		return err
+	}
+	if b.serves && !b.Store.HasKey() {
+		return errors.New("TLS needs a certificate: set ssl.keystore.location, or ssl.keystore.key")
+	}
+	if b.rules, err = principal.ParseCertificateRules(b.view.String("ssl.principal.mapping.rules")); err != nil {
+		return fmt.Errorf("ssl.principal.mapping.rules: %w", err)
+	}
+	return nil
+}
+
+func (b builder) addSASL() error {
+	enabled := b.view.List("sasl.enabled.mechanisms")
+	if b.serves {
+		if err := b.addMechanisms(enabled); err != nil {
+			return err
+		}
+	}
+	key := "sasl.mechanism.controller.protocol"
+	if b.listener == b.node.InterBrokerListener {
+		key = "sasl.mechanism.inter.broker.protocol"
+		if !slices.Contains(enabled, b.node.String(key)) {
+			return fmt.Errorf("%s is %s, which sasl.enabled.mechanisms does not include", key, b.node.String(key))
+		}
+	} else if b.listener != b.node.ControllerListeners[0] {
+		return nil
+	}
+	b.loginMechanism = b.node.String(key)
+	o, err := b.options(b.loginMechanism)
+	if err == nil {
+		b.login, err = sasl.NewClient(o)
+	}
+	if err != nil {
+		return fmt.Errorf("%s is %s: %w", key, b.loginMechanism, err)
+	}
+	return nil
+}
+
+func (b builder) addMechanisms(names []string) error {
+	if len(names) == 0 {
+		return errors.New("sasl.enabled.mechanisms is empty")
+	}
+	for _, name := range names {
+		o, err := b.options(name)
+		m := Mechanism{Name: name, MaxLifetime: o.Settings.Millis("connections.max.reauth.ms")}
+		if err == nil {
+			m.Start, err = sasl.NewServer(o)
+		}
+		if err != nil {
+			return fmt.Errorf("%s in sasl.enabled.mechanisms: %w", name, err)
+		}
+		b.Mechanisms = append(b.Mechanisms, m)
+	}
+	return nil
+}
+
+// options collects the settings of a mechanism. A node's sasl.jaas.config needs both prefixes.
+func (b builder) options(mechanism string) (o sasl.Options, err error) {
+	o = sasl.Options{
+		Mechanism: mechanism, Settings: b.node.MechanismView(b.listener, mechanism),
+		Credentials: b.endpoints.credentials, Starting: !b.endpoints.started, Log: b.log,
+	}
+	// The node reads these URLs and sends them secrets, so a client must not choose them freely.
+	_, listed := config.SystemProperty(oauth.AllowedURLs)
+	for _, key := range []string{"sasl.oauthbearer.jwks.endpoint.url", "sasl.oauthbearer.token.endpoint.url"} {
+		if !listed && o.Settings(key) != b.endpoints.static.MechanismView(b.listener, mechanism)(key) {
+			return o, fmt.Errorf("%s can be set at run time only to a URL of -D%s in KAFKA_OPTS", key, oauth.AllowedURLs)
+		}
+	}
+	key := config.MechanismKey(b.listener, mechanism, "sasl.jaas.config")
+	inline, _ := b.node.Lookup(key)
+	o.Modules, err = sasl.LoginModules(key, strings.TrimSpace(inline), strings.ToLower(b.listener)+".KafkaServer", "KafkaServer")
+	return o, err
+}

@@ -1,0 +1,169 @@
+package sasl
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jcmturner/gofork/encoding/asn1"
+	"github.com/jcmturner/gokrb5/v8/asn1tools"
+	"github.com/jcmturner/gokrb5/v8/crypto"
+	"github.com/jcmturner/gokrb5/v8/gssapi"
+	"github.com/jcmturner/gokrb5/v8/iana"
+	"github.com/jcmturner/gokrb5/v8/iana/asnAppTag"
+	"github.com/jcmturner/gokrb5/v8/iana/flags"
+	"github.com/jcmturner/gokrb5/v8/iana/keyusage"
+	"github.com/jcmturner/gokrb5/v8/iana/msgtype"
+	"github.com/jcmturner/gokrb5/v8/messages"
+	"github.com/jcmturner/gokrb5/v8/service"
+	"github.com/jcmturner/gokrb5/v8/spnego"
+	"github.com/jcmturner/gokrb5/v8/types"
+
+	"github.com/ottla-io/ottla/internal/security/principal"
+)
+
+var gssapiMechanism = mechanism{
+	module: "com.sun.security.auth.module.Krb5LoginModule",
+	handlers: []string{
+		kafkaSecurity + "kerberos.KerberosLogin", kafkaSecurity + "kerberos.KerberosClientCallbackHandler",
+		kafkaSecurity + "authenticator.SaslServerCallbackHandler",
+	},
+	server: gssapiServer, client: gssapiClient,
+}
+
+// noSecurityLayer is the offer, and the choice, of authentication without wrapping (RFC 4752).
+var noSecurityLayer = []byte{1, 0, 0, 0}
+
+func gssapiServer(o Options, options map[string]string) (Server, error) {
+	if _, err := loadKeytab(options); err != nil {
+		return nil, err
+	}
+	name, realm, _ := strings.Cut(options["principal"], "@")
+	if conf, err := loadKrb5Conf(); err == nil { // a server needs only the default realm from it
+		realm = cmp.Or(conf.LibDefaults.DefaultRealm, realm)
+	}
+	rules, err := principal.ParseKerberosRules(o.Settings.List("sasl.kerberos.principal.to.local.rules"), realm)
+	if err != nil {
+		return nil, fmt.Errorf("sasl.kerberos.principal.to.local.rules: %w", err)
+	}
+	return func() ServerStep { return (&gssapiExchange{options: options, service: name, rules: rules}).step }, nil
+}
+
+// gssapiExchange is the server side of one authentication: the client's ticket, the reply to it if
+// the client wants one, and the negotiation of the security layer.
+type gssapiExchange struct {
+	options map[string]string
+	service string
+	rules   principal.KerberosRules
+
+	id       *Identity // of the ticket
+	key      types.EncryptionKey
+	sequence uint32
+	offered  bool
+}
+
+func (x *gssapiExchange) step(message []byte) (reply []byte, id *Identity, err error) {
+	defer recoverMalformed(&err)
+	if x.offered {
+		if err := unwrapLayer(message, x.key, false); err != nil {
+			return nil, nil, err
+		}
+		return nil, x.id, nil
+	}
+	if x.id == nil {
+		if reply, err = x.accept(message); reply != nil || err != nil {
+			return reply, nil, err
+		}
+	}
+	x.offered = true
+	const sentByAcceptor = 1
+	offer := gssapi.WrapToken{Flags: sentByAcceptor, SndSeqNum: uint64(x.sequence), Payload: noSecurityLayer}
+	if err := offer.SetCheckSum(x.key, keyusage.GSSAPI_ACCEPTOR_SEAL); err != nil {
+		return nil, nil, err
+	}
+	offer.EC = uint16(len(offer.CheckSum))
+	reply, err = offer.Marshal()
+	return reply, nil, err
+}
+
+// recoverMalformed turns a panic of the Kerberos library, which short ciphertexts cause, into an error.
+func recoverMalformed(err *error) {
+	if recover() != nil {
+		*err = errors.New("the Kerberos data is malformed")
+	}
+}
+
+// accept verifies an AP-REQ, and returns the AP-REP if the client asked for mutual authentication.
+func (x *gssapiExchange) accept(message []byte) ([]byte, error) {
+	var token spnego.KRB5Token
+	if token.Unmarshal(slices.Clone(message)) != nil || !token.IsAPReq() {
+		return nil, errors.New("the message is not a Kerberos AP-REQ")
+	}
+	req := &token.APReq
+	if name := req.Ticket.SName.PrincipalNameString(); name != x.service && x.service != "*" {
+		return nil, fmt.Errorf("the ticket is for %.100q, not for %s", name, x.service)
+	}
+	keys, err := loadKeytab(x.options) // for each ticket, so that keys can rotate
+	if err != nil {
+		return nil, err
+	}
+	if ok, _, err := service.VerifyAPREQ(req, service.NewSettings(keys, service.DecodePAC(false))); !ok {
+		return nil, cmp.Or(err, errors.New("the ticket is not valid"))
+	}
+	// The name comes from the ticket. The library's is from the authenticator, whose realm the client chooses.
+	ticket, auth := req.Ticket.DecryptedEncPart, req.Authenticator
+	user, err := x.rules.Map(ticket.CName.NameString, ticket.CRealm)
+	if err != nil {
+		return nil, err
+	}
+	x.id, x.key, x.sequence = &Identity{User: user}, ticket.Key, uint32(auth.SeqNumber)
+	if len(auth.SubKey.KeyValue) > 0 {
+		x.key = auth.SubKey
+	}
+	if !types.IsFlagSet(&req.APOptions, flags.APOptionMutualRequired) {
+		return nil, nil
+	}
+	return mutualReply(messages.EncAPRepPart{CTime: auth.CTime, Cusec: auth.Cusec, SequenceNumber: int64(x.sequence)}, ticket.Key)
+}
+
+// mutualReply encodes an AP-REP as a GSS token (RFC 4121), which the library can only decode.
+func mutualReply(part messages.EncAPRepPart, key types.EncryptionKey) ([]byte, error) {
+	plain, err := asn1.Marshal(part)
+	if err != nil {
+		return nil, err
+	}
+	sealed, err := crypto.GetEncryptedData(asn1tools.AddASNAppTag(plain, asnAppTag.EncAPRepPart), key, keyusage.AP_REP_ENCPART, 0)
+	if err != nil {
+		return nil, err
+	}
+	rep, repErr := asn1.Marshal(messages.APRep{PVNO: iana.PVNO, MsgType: msgtype.KRB_AP_REP, EncPart: sealed})
+	oid, oidErr := asn1.Marshal(gssapi.OIDKRB5.OID())
+	tokenID := []byte{2, 0}
+	return asn1tools.AddASNAppTag(slices.Concat(oid, tokenID, asn1tools.AddASNAppTag(rep, asnAppTag.APREP)), 0), errors.Join(repErr, oidErr)
+}
+
+// unwrapLayer verifies the peer's message about the security layer.
+func unwrapLayer(message []byte, key types.EncryptionKey, fromAcceptor bool) error {
+	if body := len(message) - gssapi.HdrLen; body > 0 { // Windows rotates the body
+		split := gssapi.HdrLen + int(binary.BigEndian.Uint16(message[6:]))%body
+		message = slices.Concat(message[:gssapi.HdrLen], message[split:], message[gssapi.HdrLen:split])
+	}
+	var token gssapi.WrapToken
+	if err := token.Unmarshal(message, fromAcceptor); err != nil {
+		return fmt.Errorf("read the GSS wrap token, which must use an AES key: %w", err)
+	}
+	usage := uint32(keyusage.GSSAPI_INITIATOR_SEAL)
+	if fromAcceptor {
+		usage = keyusage.GSSAPI_ACCEPTOR_SEAL
+	}
+	if ok, _ := token.Verify(key, usage); !ok { // the error holds the right checksum
+		return errors.New("the GSS wrap token has a wrong checksum")
+	}
+	if len(token.Payload) < len(noSecurityLayer) || token.Payload[0]&noSecurityLayer[0] == 0 {
+		return errors.New("the peer insists on a SASL security layer")
+	}
+	return nil
+}

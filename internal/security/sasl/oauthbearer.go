@@ -1,0 +1,100 @@
+package sasl
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/security/oauth"
+)
+
+const (
+	oauthValidatorHandler = kafkaSecurity + "oauthbearer.OAuthBearerValidatorCallbackHandler"
+	oauthLoginHandler     = kafkaSecurity + "oauthbearer.OAuthBearerLoginCallbackHandler"
+)
+
+var oauthMechanism = mechanism{
+	module: kafkaSecurity + "oauthbearer.OAuthBearerLoginModule",
+	handlers: []string{
+		oauthValidatorHandler, oauthLoginHandler,
+		kafkaSecurity + "oauthbearer.internals.OAuthBearerRefreshingLogin",
+		kafkaSecurity + "oauthbearer.internals.OAuthBearerSaslClientCallbackHandler",
+		kafkaSecurity + "oauthbearer.internals.unsecured.OAuthBearerUnsecuredLoginCallbackHandler",
+		kafkaSecurity + "oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler",
+	},
+	server: oauthServer, client: oauthClient,
+}
+
+// bearerMessage is the client's message (RFC 7628): an authorization id, and the token among extensions.
+var bearerMessage = regexp.MustCompile(`^n,(?:a=([^,]*))?,\x01(?:[A-Za-z]+=[^\x01]*\x01)*?auth=(?i:bearer) +([^\x01]+)\x01(?:[A-Za-z]+=[^\x01]*\x01)*\x01$`)
+
+const invalidToken Rejection = `{"status":"invalid_token"}`
+
+func (o Options) oauth(module map[string]string) oauth.Options {
+	return oauth.Options{Settings: o.Settings, Module: module, Log: o.Log, Prefetch: o.Starting}
+}
+
+func oauthServer(o Options, options map[string]string) (Server, error) {
+	newValidator := oauth.NewUnsecuredValidator
+	if o.Settings.String("sasl.server.callback.handler.class") == oauthValidatorHandler || o.Settings.String("sasl.oauthbearer.jwks.endpoint.url") != "" {
+		newValidator = oauth.NewValidator
+	}
+	v, err := newValidator(o.oauth(options))
+	return func() ServerStep { return (&bearerExchange{validator: v}).step }, err
+}
+
+// bearerExchange is the server side of one authentication.
+type bearerExchange struct {
+	validator *oauth.Validator
+	failure   error // the client has been told, and has to acknowledge it
+}
+
+func (x *bearerExchange) step(message []byte) ([]byte, *Identity, error) {
+	if x.failure != nil {
+		return nil, nil, x.failure
+	}
+	m := bearerMessage.FindStringSubmatch(string(message))
+	if m == nil {
+		return nil, nil, errors.New("the OAUTHBEARER message is malformed")
+	}
+	user, expires, err := x.validator.Validate(m[2])
+	switch {
+	case err != nil:
+		x.failure = fmt.Errorf("%w: %w", invalidToken, err)
+		return []byte(invalidToken), nil, nil
+	case m[1] != "" && m[1] != user:
+		return nil, nil, errOtherAuthorizationID
+	}
+	return []byte{}, &Identity{User: user, Expires: expires}, nil
+}
+
+func oauthClient(o Options, options map[string]string) (Client, error) {
+	newSource, prefix := oauth.NewUnsecuredSource, "unsecuredLoginExtension_"
+	if o.Settings.String("sasl.login.callback.handler.class") == oauthLoginHandler {
+		newSource, prefix = oauth.NewSource, "extension_"
+	}
+	source, err := newSource(o.oauth(options))
+	extensions := ""
+	for _, key := range slices.Sorted(maps.Keys(options)) {
+		if name, ok := strings.CutPrefix(key, prefix); ok {
+			extensions += name + "=" + options[key] + "\x01"
+		}
+	}
+	return func(string) ClientStep {
+		sent := false
+		return func(reply []byte) ([]byte, error) {
+			switch {
+			case sent && len(reply) > 0:
+				return []byte{1}, nil // acknowledges the error, which the server then repeats
+			case sent:
+				return nil, nil
+			}
+			sent = true
+			token, err := source()
+			return []byte("n,,\x01auth=Bearer " + token + "\x01" + extensions + "\x01"), err
+		}
+	}, err
+}

@@ -1,0 +1,56 @@
+package sasl
+
+import (
+	"crypto/sha256"
+	"crypto/subtle"
+	"fmt"
+	"strings"
+)
+
+var plainMechanism = mechanism{
+	module:   kafkaSecurity + "plain.PlainLoginModule",
+	handlers: []string{kafkaSecurity + "plain.internals.PlainServerCallbackHandler"},
+	server: func(_ Options, options map[string]string) (Server, error) {
+		return func() ServerStep { return plainUsers(options).verify }, nil
+	},
+	client: plainClient,
+}
+
+// plainUsers are the options of PlainLoginModule: user_NAME="password".
+type plainUsers map[string]string
+
+func (users plainUsers) verify(message []byte) ([]byte, *Identity, error) {
+	fields := strings.SplitN(string(message), "\x00", 4)
+	if len(fields) != 3 {
+		return nil, nil, Rejection(fmt.Sprintf("Invalid SASL/PLAIN response: expected 3 tokens, got %d", len(fields)))
+	}
+	authorizationID, user, password := fields[0], fields[1], fields[2]
+	// Comparing digests hides the password's length. An unknown user has the empty password,
+	// which is refused first.
+	want, got := sha256.Sum256([]byte(users["user_"+user])), sha256.Sum256([]byte(password))
+	switch {
+	case user == "":
+		return nil, nil, Rejection("Authentication failed: username not specified")
+	case password == "":
+		return nil, nil, Rejection("Authentication failed: password not specified")
+	case subtle.ConstantTimeCompare(want[:], got[:]) != 1:
+		return nil, nil, Rejection("Authentication failed: Invalid username or password")
+	case authorizationID != "" && authorizationID != user:
+		return nil, nil, errOtherAuthorizationID
+	}
+	return []byte{}, &Identity{User: user}, nil
+}
+
+func plainClient(o Options, options map[string]string) (Client, error) {
+	user, password, err := o.password(options)
+	if err != nil {
+		return nil, err
+	}
+	return func(string) ClientStep {
+		next := []byte("\x00" + user + "\x00" + password)
+		return func([]byte) (message []byte, _ error) {
+			message, next = next, nil
+			return message, nil
+		}
+	}, nil
+}

@@ -1,0 +1,179 @@
+package sasl
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/security/jaas"
+)
+
+// Identity is the result of an authentication.
+type Identity struct {
+	User    string
+	Token   bool      // a delegation token stood in for the user
+	Expires time.Time // of the credential; zero if it does not expire
+}
+
+// ServerStep takes the next message of a client. It returns the reply, nil if there is none, and the
+// identity once the client has proven it.
+// The step is not called again after an identity or an error.
+type ServerStep func(message []byte) (reply []byte, id *Identity, err error)
+
+// Server starts the server side of one authentication.
+type Server func() ServerStep
+
+// ClientStep takes the server's last reply, nil at first, and returns the next message, or nil
+// when the authentication is complete. It may block on an identity provider.
+type ClientStep = func(reply []byte) (message []byte, err error)
+
+// Client starts the client side of one authentication with a host.
+type Client func(host string) ClientStep
+
+// Rejection is an error whose text the client may see. Other errors are only logged.
+type Rejection string
+
+func (r Rejection) Error() string { return string(r) }
+
+const errOtherAuthorizationID Rejection = "Authentication failed: Client requested an authorization id that is different from username"
+
+// Options configure one mechanism.
+type Options struct {
+	Mechanism   string
+	Settings    config.View
+	Modules     []jaas.Module
+	Credentials Credentials // of a server
+	Log         *slog.Logger
+	// Starting allows NewServer to wait for an identity provider.
+	Starting bool
+}
+
+// kafkaSecurity is the package of Kafka's built-in classes.
+const kafkaSecurity = "org.apache.kafka.common.security."
+
+// mechanism is an implementation, and the classes of Kafka that select it.
+type mechanism struct {
+	module   string
+	handlers []string // callback handlers and logins
+	server   func(Options, map[string]string) (Server, error)
+	client   func(Options, map[string]string) (Client, error)
+}
+
+var mechanisms = map[string]mechanism{
+	"PLAIN": plainMechanism, "SCRAM-SHA-256": scramMechanism, "SCRAM-SHA-512": scramMechanism,
+	"OAUTHBEARER": oauthMechanism, "GSSAPI": gssapiMechanism,
+}
+
+// NewServer configures the server side of a mechanism.
+func NewServer(o Options) (Server, error) {
+	m, options, err := o.resolve("sasl.server.callback.handler.class")
+	if err != nil {
+		return nil, err
+	}
+	return m.server(o, options)
+}
+
+// NewClient configures the client side of a mechanism.
+func NewClient(o Options) (Client, error) {
+	m, options, err := o.resolve("sasl.client.callback.handler.class")
+	if err != nil {
+		return nil, err
+	}
+	return m.client(o, options)
+}
+
+// resolve finds the mechanism and the options of its login module, and refuses unknown classes.
+func (o Options) resolve(handlerKey string) (mechanism, map[string]string, error) {
+	m, ok := mechanisms[o.Mechanism]
+	if !ok {
+		return m, nil, fmt.Errorf("Ottla has only the SASL mechanisms %s", strings.Join(slices.Sorted(maps.Keys(mechanisms)), ", "))
+	}
+	builtIn := append([]string{
+		kafkaSecurity + "authenticator.DefaultLogin", kafkaSecurity + "authenticator.SaslClientCallbackHandler",
+		kafkaSecurity + "authenticator.AbstractLogin$DefaultLoginCallbackHandler",
+	}, m.handlers...)
+	for _, key := range []string{handlerKey, "sasl.login.class", "sasl.login.callback.handler.class"} {
+		if err := o.Settings.CheckClass(key, builtIn...); err != nil {
+			return m, nil, err
+		}
+	}
+	options := map[string]string{}
+	for _, module := range slices.Backward(o.Modules) { // the first one wins
+		if !slices.ContainsFunc(slices.Collect(maps.Values(mechanisms)), func(m mechanism) bool { return m.module == module.Class }) {
+			return m, nil, fmt.Errorf("the login module is %s: Ottla cannot load Java classes", module.Class)
+		}
+		if module.Class == m.module {
+			maps.Copy(options, module.Options)
+		}
+	}
+	return m, options, nil
+}
+
+// password returns a client's user name and password. As in Kafka, the login module of another
+// mechanism may supply them.
+func (o Options) password(options map[string]string) (user, password string, err error) {
+	for _, module := range o.Modules {
+		if options["username"] == "" {
+			options = module.Options
+		}
+	}
+	if options["username"] == "" || options["password"] == "" {
+		return "", "", fmt.Errorf(`the JAAS configuration for %s names no user: it is MODULE required username="…" password="…";`, o.Mechanism)
+	}
+	return options["username"], options["password"], nil
+}
+
+// LoginModules returns the modules of an inline JAAS configuration or, without one, those of the
+// first of some sections that the JAAS file has. key names the inline setting in errors.
+func LoginModules(key, inline string, sections ...string) ([]jaas.Module, error) {
+	const property = "java.security.auth.login.config"
+	if inline != "" {
+		modules, err := jaas.ParseModules(inline)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", key, err)
+		}
+		return modules, nil
+	}
+	path, ok := config.SystemProperty(property)
+	if !ok {
+		return nil, fmt.Errorf("there is no JAAS configuration: set %s, or -D%s=FILE in KAFKA_OPTS", key, property)
+	}
+	path = strings.TrimPrefix(strings.TrimPrefix(path, "="), "file:")
+	text, err := config.ReadReferencedFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("read the JAAS file: %w", err)
+	}
+	all, err := jaas.ParseFile(string(text))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	for _, name := range sections {
+		if modules := all[name]; len(modules) > 0 {
+			return modules, expandProperties(path, modules)
+		}
+	}
+	return nil, fmt.Errorf("%s has no section %s, and %s is not set", path, strings.Join(sections, " or "), key)
+}
+
+var systemProperty = regexp.MustCompile(`\$\{[^}]*\}`)
+
+// expandProperties replaces ${name} in the options of a JAAS file by Java system properties.
+func expandProperties(path string, modules []jaas.Module) (err error) {
+	for _, m := range modules {
+		for key, value := range m.Options {
+			m.Options[key] = systemProperty.ReplaceAllStringFunc(value, func(reference string) string {
+				v, ok := config.SystemProperty(reference[2 : len(reference)-1])
+				if !ok {
+					err = fmt.Errorf("%s: option %s names a system property that KAFKA_OPTS does not set", path, key)
+				}
+				return v
+			})
+		}
+	}
+	return err
+}

@@ -1,0 +1,146 @@
+package sasl
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	clientsasl "github.com/twmb/franz-go/pkg/sasl"
+	clientscram "github.com/twmb/franz-go/pkg/sasl/scram"
+	"github.com/xdg-go/scram"
+)
+
+// Credentials looks up what the cluster's metadata holds. Any goroutine may call it.
+type Credentials interface {
+	// Scram returns a user's credential for SCRAM-SHA-256 (1) or SCRAM-SHA-512 (2).
+	Scram(mechanism int8, user string) (ScramCredential, bool)
+	DelegationToken(id string) (DelegationToken, bool)
+}
+
+// ScramCredential is what a server keeps in place of a password.
+type ScramCredential struct {
+	Salt, StoredKey, ServerKey []byte
+	Iterations                 int
+}
+
+// DelegationToken lets its holder authenticate by SCRAM as the token's owner.
+type DelegationToken struct {
+	Owner   string // a user name
+	HMAC    []byte
+	Expires time.Time
+}
+
+const minIterations = 4096
+
+var scramMechanism = mechanism{
+	module:   kafkaSecurity + "scram.ScramLoginModule",
+	handlers: []string{kafkaSecurity + "scram.internals.ScramServerCallbackHandler"},
+	server:   scramServer, client: scramClient,
+}
+
+func scramServer(o Options, _ map[string]string) (Server, error) {
+	return func() ServerStep {
+		x := &scramExchange{credentials: o.Credentials, hash: scram.SHA256, number: 1}
+		if o.Mechanism == "SCRAM-SHA-512" {
+			x.hash, x.number = scram.SHA512, 2
+		}
+		return x.step
+	}, nil
+}
+
+// scramExchange is the server side of one authentication.
+type scramExchange struct {
+	credentials  Credentials
+	hash         scram.HashGeneratorFcn
+	number       int8
+	conversation *scram.ServerConversation
+	id           Identity
+	lookupErr    error
+}
+
+func (x *scramExchange) step(message []byte) ([]byte, *Identity, error) {
+	if len(message) > 64<<10 {
+		return nil, nil, errors.New("the SCRAM message is too long")
+	}
+	if x.conversation == nil {
+		x.id.Token = slices.ContainsFunc(strings.Split(string(message), ","), func(f string) bool { return strings.EqualFold(f, "tokenauth=true") })
+		server, err := x.hash.NewServer(func(name string) (c scram.StoredCredentials, _ error) {
+			c, x.lookupErr = x.lookup(name)
+			return c, x.lookupErr
+		})
+		if err != nil {
+			return nil, nil, err
+		}
+		x.conversation = server.NewConversation()
+	}
+	c := x.conversation
+	switch reply, err := c.Step(string(message)); {
+	case x.lookupErr != nil:
+		return nil, nil, x.lookupErr
+	case reply == scram.ErrInvalidProof:
+		return nil, nil, fmt.Errorf("wrong password for %q", c.Username())
+	case err != nil: // its text quotes the message
+		return nil, nil, errors.New("the SCRAM message is malformed, or has the wrong nonce")
+	case c.AuthzID() != "" && c.AuthzID() != c.Username():
+		return nil, nil, errOtherAuthorizationID
+	case c.Valid():
+		return []byte(reply), &x.id, nil
+	default:
+		return []byte(reply), nil, nil
+	}
+}
+
+func (x *scramExchange) lookup(name string) (scram.StoredCredentials, error) {
+	if x.id.Token {
+		return x.lookupToken(name)
+	}
+	c, ok := x.credentials.Scram(x.number, name)
+	if !ok || c.Iterations < minIterations {
+		return scram.StoredCredentials{}, fmt.Errorf("user %.100q has no credential for this mechanism", name)
+	}
+	x.id.User = name
+	return scram.StoredCredentials{KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: c.Iterations}, StoredKey: c.StoredKey, ServerKey: c.ServerKey}, nil
+}
+
+// lookupToken derives a credential from a token's password, which is its HMAC in base64.
+func (x *scramExchange) lookupToken(id string) (scram.StoredCredentials, error) {
+	token, ok := x.credentials.DelegationToken(id)
+	if !ok || time.Now().After(token.Expires) {
+		return scram.StoredCredentials{}, errors.New("the delegation token is unknown or has expired")
+	}
+	x.id.User, x.id.Expires = token.Owner, token.Expires
+	holder, err := x.hash.NewClientUnprepped(id, base64.StdEncoding.EncodeToString(token.HMAC), "")
+	if err != nil {
+		return scram.StoredCredentials{}, err
+	}
+	return holder.GetStoredCredentialsWithError(scram.KeyFactors{Salt: rand.Text(), Iters: minIterations})
+}
+
+// scramClient uses franz-go's implementation, which has Kafka's tokenauth extension.
+func scramClient(o Options, options map[string]string) (Client, error) {
+	user, password, err := o.password(options)
+	if err != nil {
+		return nil, err
+	}
+	auth := clientscram.Auth{User: user, Pass: password, IsToken: strings.EqualFold(options["tokenauth"], "true")}
+	m := auth.AsSha256Mechanism()
+	if o.Mechanism == "SCRAM-SHA-512" {
+		m = auth.AsSha512Mechanism()
+	}
+	return func(host string) ClientStep {
+		var session clientsasl.Session
+		return func(reply []byte) (message []byte, err error) {
+			if session == nil {
+				session, message, err = m.Authenticate(context.Background(), host)
+			} else {
+				_, message, err = session.Challenge(reply)
+			}
+			return message, err
+		}
+	}, nil
+}
