@@ -32,6 +32,9 @@ type Config struct {
 	// ThrottleWindow is replication.quota.window.size.seconds, ThrottleWindows replication.quota.window.num.
 	ThrottleWindow  time.Duration
 	ThrottleWindows int
+	// MoveWindow and MoveWindows are the same for moves between log directories.
+	MoveWindow  time.Duration
+	MoveWindows int
 	// Settings are the effective settings of a topic.
 	Settings func(img *image.Image, topic string) config.Topic
 	// Movers is num.replica.alter.log.dirs.threads: so many replicas are moved between log directories at the same time.
@@ -58,6 +61,8 @@ func FromNode(n *config.Node) Config {
 		Movers:          movers(n),
 		RackAware:       n.String("replica.selector.class") == RackAwareSelector,
 		ThrottleWindow:  time.Duration(n.Long("replication.quota.window.size.seconds")) * time.Second,
+		MoveWindow:      time.Duration(n.Long("alter.log.dirs.replication.quota.window.size.seconds")) * time.Second,
+		MoveWindows:     n.Int("alter.log.dirs.replication.quota.window.num"),
 		ThrottleWindows: n.Int("replication.quota.window.num"),
 		Settings: func(img *image.Image, topic string) config.Topic {
 			return config.Topic{Layers: Layers(n, img), Own: img.Configs.Get(image.ResourceTopic, topic)}

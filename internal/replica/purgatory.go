@@ -112,7 +112,7 @@ func (p *purgatory) notify(l *watchList) {
 func (p *purgatory) check(w *waiter, index int32) {
 	w.mu.Lock()
 	r := w.w
-	if r == nil || int(index) >= len(w.watches) || !r.changed(int(index)) {
+	if r == nil || int(index) >= len(w.watches) || w.watches[index].list == nil || !r.changed(int(index)) {
 		w.mu.Unlock()
 		return
 	}

@@ -110,7 +110,7 @@ type throttles struct {
 
 func newThrottles(e env.Env, cfg *Config) throttles {
 	one := func() *throttle { return newThrottle(e, cfg.ThrottleWindow, cfg.ThrottleWindows) }
-	return throttles{one(), one(), one()}
+	return throttles{one(), one(), newThrottle(e, cfg.MoveWindow, cfg.MoveWindows)}
 }
 
 // configure takes the rates from the settings of this broker, or else from those of all brokers.

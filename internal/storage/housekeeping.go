@@ -34,7 +34,11 @@ func (m *Manager) every(name string, interval time.Duration, fn func()) {
 		fn()
 		m.queue.After(interval, name, again)
 	}
-	m.queue.After(min(firstCheck, interval), name, again)
+	first := min(firstCheck, interval)
+	if m.o.InitialDelay != nil {
+		first = *m.o.InitialDelay
+	}
+	m.queue.After(first, name, again)
 }
 
 // all are the logs, sorted.

@@ -21,13 +21,14 @@ type ManagerOptions struct {
 	// Settings are the effective settings of a topic as far as they are known when logs are loaded: the node's.
 	Settings func(topic string) config.Topic
 
-	ProducerExpiry        time.Duration // producer.id.expiration.ms
-	ProducerCheck         time.Duration // producer.id.expiration.check.interval.ms
-	RetentionCheck        time.Duration // log.retention.check.interval.ms
-	FlushCheck            time.Duration // log.flush.scheduler.interval.ms
-	RecoveryPointInterval time.Duration // log.flush.offset.checkpoint.interval.ms
-	LogStartInterval      time.Duration // log.flush.start.offset.checkpoint.interval.ms
-	DeleteDelay           time.Duration // log.segment.delete.delay.ms, of whole logs
+	ProducerExpiry        time.Duration  // producer.id.expiration.ms
+	ProducerCheck         time.Duration  // producer.id.expiration.check.interval.ms
+	InitialDelay          *time.Duration // log.initial.task.delay.ms, if it is given
+	RetentionCheck        time.Duration  // log.retention.check.interval.ms
+	FlushCheck            time.Duration  // log.flush.scheduler.interval.ms
+	RecoveryPointInterval time.Duration  // log.flush.offset.checkpoint.interval.ms
+	LogStartInterval      time.Duration  // log.flush.start.offset.checkpoint.interval.ms
+	DeleteDelay           time.Duration  // log.segment.delete.delay.ms, of whole logs
 	Cleaner               CleanerOptions
 	RecoveryThreads       int // num.recovery.threads.per.data.dir: for loading and closing
 	OpenFiles             int // how many files the logs keep open; 0: as many as seem good
@@ -54,7 +55,12 @@ func ManagerOptionsFrom(n *config.Node) ManagerOptions {
 		}
 		return time.Duration(v) * time.Millisecond
 	}
+	var initialDelay *time.Duration
+	if _, given := n.Given("log.initial.task.delay.ms"); given {
+		initialDelay = new(ms("log.initial.task.delay.ms"))
+	}
 	return ManagerOptions{
+		InitialDelay:   initialDelay,
 		ProducerExpiry: ms("producer.id.expiration.ms"), ProducerCheck: ms("producer.id.expiration.check.interval.ms"),
 		RetentionCheck: ms("log.retention.check.interval.ms"), FlushCheck: ms("log.flush.scheduler.interval.ms"),
 		RecoveryPointInterval: ms("log.flush.offset.checkpoint.interval.ms"), LogStartInterval: ms("log.flush.start.offset.checkpoint.interval.ms"),
