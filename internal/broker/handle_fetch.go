@@ -7,6 +7,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/quota"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -93,6 +94,9 @@ func (c *fetchCall) parameters(req *protocol.FetchRequest) {
 	f.ReadCommitted = req.IsolationLevel == 1
 	f.MaxWait = time.Duration(req.MaxWaitMs) * time.Millisecond
 	f.MaxBytes = min(int(req.MaxBytes), c.b.fetchMaxBytes)
+	if c.resp.ThrottleTimeMs = 0; c.metered() {
+		f.MaxBytes = int(min(float64(f.MaxBytes), c.ctx.Quotas.Burst(quota.Fetch, c.client())))
+	}
 	f.MinBytes = min(int(req.MinBytes), f.MaxBytes)
 }
 
@@ -181,8 +185,19 @@ func (c *fetchCall) check(part *replica.FetchPart) {
 	}
 }
 
-// read answers with what was read.
+func (c *fetchCall) metered() bool { return c.f.ReplicaID < 0 && c.ctx.Quotas.Limits(quota.Fetch) }
+
+func (c *fetchCall) client() quota.Client { return quota.ClientOf(c.ctx.Principal, c.ctx.ClientID) }
+
+// read answers with what was read, or with nothing if that exceeds the client's quota.
 func (c *fetchCall) read(f *replica.Fetch) {
+	if c.metered() {
+		if delay := c.ctx.Quotas.TryCharge(quota.Fetch, c.client(), float64(f.Bytes())); delay > 0 {
+			c.resp.ThrottleTimeMs = int32(delay.Milliseconds())
+			c.reply(nil, f.Discard())
+			return
+		}
+	}
 	id, err := c.b.data.Sessions.Finish(f)
 	c.reply(err, id)
 }

@@ -31,7 +31,6 @@ var reasons = map[string]string{
 	"plugin":     "Ottla cannot load Java classes",
 	"policy":     "Ottla cannot load Java classes, so the policy is not enforced",
 	"purgatory":  "Ottla removes completed requests without a periodic purge",
-	"quotas":     "client quotas are not enforced",
 	"share":      "share groups (KIP-932) are not implemented",
 	"streams":    "streams groups (KIP-1071) are not implemented",
 	"telemetry":  "client telemetry (KIP-714) is not implemented",

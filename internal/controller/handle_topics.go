@@ -44,9 +44,9 @@ func (c *Controller) CreateTopics(ctx *rpc.Context, req *protocol.CreateTopicsRe
 			effective.Topics = append(effective.Topics, req.Topics[i])
 		}
 	}
-	forwarded := c.forwarded(ctx)
+	forwarded, q := c.forwarded(ctx), newMutationQuota(ctx, strictCreateTopics)
 	appendWrite(c, "createTopics", millis(req.TimeoutMs), func() (Result[*protocol.CreateTopicsResponse], error) {
-		return c.state.replication.createTopics(&effective, forwarded)
+		return c.state.replication.createTopics(&effective, forwarded, q)
 	}, nil, func(resp *protocol.CreateTopicsResponse, err error) {
 		if err != nil {
 			resp = protocol.NewCreateTopicsResponse()
@@ -54,7 +54,7 @@ func (c *Controller) CreateTopics(ctx *rpc.Context, req *protocol.CreateTopicsRe
 				resp.Topics = append(resp.Topics, createError(effective.Topics[i].Name, err))
 			}
 		}
-		resp.Topics = append(resp.Topics, refused...)
+		resp.Topics, resp.ThrottleTimeMs = append(resp.Topics, refused...), q.throttleMs()
 		respond(resp)
 	})
 }
@@ -85,13 +85,15 @@ func (c *Controller) DeleteTopics(ctx *rpc.Context, req *protocol.DeleteTopicsRe
 		}
 		return
 	}
+	q := newMutationQuota(ctx, strictDeleteTopics)
 	appendWrite(c, "deleteTopics", millis(req.TimeoutMs), func() (Result[*protocol.DeleteTopicsResponse], error) {
-		return c.state.replication.deleteTopics(asked)
+		return c.state.replication.deleteTopics(asked, q)
 	}, nil, func(resp *protocol.DeleteTopicsResponse, err error) {
 		if err != nil {
 			failAll(err)
 			return
 		}
+		resp.ThrottleTimeMs = q.throttleMs()
 		respond(resp)
 	})
 }
@@ -104,7 +106,7 @@ func deleteAnswer(name *string, id uuid.UUID, err error) deleteResult {
 }
 
 // deleteTopics answers each topic that a request names, those that are deleted last.
-func (m *replication) deleteTopics(asked []protocol.DeleteTopicsRequestDeleteTopicState) (Result[*protocol.DeleteTopicsResponse], error) {
+func (m *replication) deleteTopics(asked []protocol.DeleteTopicsRequestDeleteTopicState, q *mutationQuota) (Result[*protocol.DeleteTopicsResponse], error) {
 	resp := protocol.NewDeleteTopicsResponse()
 	res := Result[*protocol.DeleteTopicsResponse]{Response: resp, Atomic: true}
 	names, ids := map[string]int{}, map[uuid.UUID]int{}
@@ -161,6 +163,10 @@ func (m *replication) deleteTopics(asked []protocol.DeleteTopicsRequestDeleteTop
 		}
 	}
 	for _, t := range doomed {
+		if err := q.charge(t.partitions.Len()); err != nil {
+			say(&t.name, t.id, err)
+			continue
+		}
 		rec := metadata.NewRemoveTopicRecord()
 		rec.TopicId = t.id
 		res.Records = append(res.Records, metadata.Versioned{Record: rec})
@@ -178,7 +184,7 @@ type createPartitionsResult = protocol.CreatePartitionsResponseCreatePartitionsT
 // CreatePartitions is key 37, versions 0–3.
 // Path: repeated names → topics.go createPartitions → PartitionRecords → stable → answer.
 // Errors of a topic: 42 repeated, 3 unknown, 37 no increase, 39 assignment, 38 placement. Of the request: 44, 41, 7.
-func (c *Controller) CreatePartitions(_ *rpc.Context, req *protocol.CreatePartitionsRequest, respond func(*protocol.CreatePartitionsResponse)) {
+func (c *Controller) CreatePartitions(ctx *rpc.Context, req *protocol.CreatePartitionsRequest, respond func(*protocol.CreatePartitionsResponse)) {
 	count := map[string]int{}
 	for i := range req.Topics {
 		count[req.Topics[i].Name]++
@@ -200,9 +206,9 @@ func (c *Controller) CreatePartitions(_ *rpc.Context, req *protocol.CreatePartit
 			topics = append(topics, t)
 		}
 	}
-	errs := make([]error, len(topics))
+	errs, q := make([]error, len(topics)), newMutationQuota(ctx, strictCreatePartitions)
 	appendWrite(c, "createPartitions", millis(req.TimeoutMs), func() (Result[struct{}], error) {
-		records, err := c.state.replication.createAllPartitions(topics, errs)
+		records, err := c.state.replication.createAllPartitions(topics, errs, q)
 		if req.ValidateOnly {
 			records = nil
 		}
@@ -214,13 +220,14 @@ func (c *Controller) CreatePartitions(_ *rpc.Context, req *protocol.CreatePartit
 			}
 			say(t.Name, errs[i])
 		}
+		resp.ThrottleTimeMs = q.throttleMs()
 		respond(resp)
 	})
 }
 
 // createAllPartitions works out the records of those topics of a request that can have more partitions; errs gets why
 // the others cannot.
-func (m *replication) createAllPartitions(topics []*protocol.CreatePartitionsRequestCreatePartitionsTopic, errs []error) ([]metadata.Versioned, error) {
+func (m *replication) createAllPartitions(topics []*protocol.CreatePartitionsRequestCreatePartitionsTopic, errs []error, q *mutationQuota) ([]metadata.Versioned, error) {
 	total := int64(0)
 	for _, t := range topics {
 		if found := m.topicByName(t.Name); found != nil && t.Count >= 0 {
@@ -233,7 +240,12 @@ func (m *replication) createAllPartitions(topics []*protocol.CreatePartitionsReq
 	var records []metadata.Versioned
 	for i, t := range topics {
 		more, err := m.createPartitions(t)
-		errs[i] = err
+		if err == nil {
+			err = q.charge(len(more))
+		}
+		if errs[i] = err; err != nil {
+			continue
+		}
 		if records = append(records, more...); len(records) > maxRecordsPerUserOp {
 			return nil, errTooManyRecords
 		}

@@ -28,7 +28,7 @@ type (
 )
 
 // createTopics works out the records of all topics of a request that can be created, and an answer for each.
-func (m *replication) createTopics(req *protocol.CreateTopicsRequest, forwarded bool) (Result[*protocol.CreateTopicsResponse], error) {
+func (m *replication) createTopics(req *protocol.CreateTopicsRequest, forwarded bool, q *mutationQuota) (Result[*protocol.CreateTopicsResponse], error) {
 	resp := protocol.NewCreateTopicsResponse()
 	res := Result[*protocol.CreateTopicsResponse]{Response: resp, Atomic: true}
 	total := int64(0)
@@ -49,6 +49,9 @@ func (m *replication) createTopics(req *protocol.CreateTopicsRequest, forwarded 
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		records, result, err := m.createTopic(t, forwarded)
+		if err == nil {
+			err = q.charge(int(result.NumPartitions))
+		}
 		if err != nil {
 			result = createError(t.Name, err)
 			lines = append(lines, fmt.Sprintf("%s: %s", t.Name, err))

@@ -24,6 +24,7 @@ func (c *collector) settings(e *exposition) {
 
 // limits reports the use of the node-wide bounds.
 func (c *collector) limits(e *exposition) {
+	e.family(counter, "ottla_throttled_total", "Requests and connections that a client quota has throttled.")(float64(c.n.Server().Throttled()))
 	s := c.n.Server().Usage()
 	e.gauge("kafka_network_socketserver_memorypoolused", "Bytes charged to requests in progress.", float64(s.RequestBytes))
 	e.gauge("ottla_parked_request_bytes", "Bytes charged to long polls and rebalances.", float64(s.ParkedBytes))

@@ -15,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/quota"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/security"
@@ -109,6 +110,7 @@ func (n *Node) open() error {
 	o := server.OptionsFrom(n.cfg)
 	o.ClusterID, o.Image, o.KRaftVersion = n.ensemble.ClusterID, n.image, func() int16 { return n.quorum.KRaftVersion() }
 	o.Resources, o.Security = n.resources, n.security
+	o.Quotas = quota.NewManager(n.cfg, n.env.Monotonic)
 	n.server = server.New(n.env, o)
 	if err := n.listen(); err != nil { // before the first file is written; and endpoints may want to know a port
 		return err
@@ -128,6 +130,7 @@ func (n *Node) open() error {
 		return err
 	}
 	n.wire()
+	n.loader.AddPublisher(&quotaPublisher{quotas: o.Quotas, log: n.env.Logger()})
 	return nil
 }
 

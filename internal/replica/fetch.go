@@ -89,6 +89,7 @@ func (m *Manager) NewFetch() *Fetch {
 
 // Release unpins the records of f and gives it back. Nobody may use f or its results afterwards.
 func (f *Fetch) Release() {
+	f.count()
 	f.unpin()
 	clear(f.Parts)
 	clear(f.Results)
@@ -100,6 +101,26 @@ func (f *Fetch) Release() {
 	if cap(f.Parts) <= MaxPooledPartitions {
 		fetchPool.Put(f)
 	}
+}
+
+// Bytes is the size of the records that were read.
+func (f *Fetch) Bytes() (n int) {
+	for i := range f.Results {
+		n += f.Results[i].Records.Len
+	}
+	return n
+}
+
+// Discard drops the results, in place of Sessions.Finish, and returns the session id for an empty
+// response. The session's next fetch reads them again.
+func (f *Fetch) Discard() (sessionID int32) {
+	f.unpin()
+	clear(f.Results)
+	f.Results = f.Results[:0]
+	if f.use.kind == sessionIncremental {
+		return f.use.session.id
+	}
+	return 0
 }
 
 func (f *Fetch) unpin() {
@@ -210,7 +231,6 @@ func (f *Fetch) finish(bool) {
 }
 
 func (f *Fetch) answer() {
-	f.count()
 	f.m.throttles.leader.copied(f.copied)
 	f.done(f)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/quota"
 )
 
 // Context is one request as its handler sees it.
@@ -32,6 +33,8 @@ type Context struct {
 	ClientSoftwareName    string // from ApiVersions v3, KIP-511
 	ClientSoftwareVersion string
 
+	// Quotas meters the client; nil for a request that the node makes itself. Set by server.
+	Quotas *quota.Manager
 	// Conn is the connection that the request came by; nil if it came from inside the process. Set by server.
 	Conn Conn
 	// CloseConn ends the connection after a request that cannot be answered. Set by server.

@@ -30,6 +30,7 @@ type call struct {
 	sent    func() // = done, made once
 
 	began time.Duration
+	timed bool      // counts toward the request time quota
 	state callState // guarded by conn.mu
 	next  *call     // of the connection
 	size  int       // bytes that the connection accounts for it
@@ -255,6 +256,7 @@ func (x *fetchCall[T]) recycle() {
 // answer encodes the response around the regions of files that belong into it.
 func (x *fetchCall[T]) answer(r *rpc.FetchReply) {
 	x.release, x.req = r.Release, protocol.FetchRequest{}
+	x.throttle(r.Response)
 	b := x.begin()
 	external := r.External
 	var err error
@@ -291,6 +293,7 @@ func (x *call) begin() []byte {
 
 // complete encodes the response, if there is one.
 func (x *call) complete(state callState, p protocol.Response) {
+	x.throttle(p)
 	if p != nil {
 		b, err := p.Encode(x.begin(), x.ctx.APIVersion)
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/admission"
 	"github.com/ottla-io/ottla/internal/env"
@@ -38,6 +39,8 @@ type connection struct {
 	calls                         int   // whose answers are not written yet
 	bytes                         int   // of their requests
 	paused                        bool
+	mutedUntil                    time.Duration // the end of the throttle time, or 0
+	unmute                        env.Timer
 	closed                        bool
 	ended                         bool // Closed was called
 	closeWhenDone                 bool // once the last response is written
@@ -94,7 +97,7 @@ func (k *connection) Message(_ env.Conn, b *env.Buffer) {
 		return
 	}
 	k.noteSoftware(x)
-	x.handle()
+	k.run(x)
 }
 
 // begin puts a call at the end of those that are under way, and charges its memory. It returns
@@ -108,7 +111,7 @@ func (k *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 	c.ctx = rpc.Context{
 		ClientID: k.clientID, APIKey: h.key, APIVersion: h.version, CorrelationID: h.correlationID, Listener: k.l.name,
 		Principal: k.login.principal, Authenticated: k.login.identified, TokenAuthenticated: k.login.token,
-		RemoteAddr: k.remote, LocalAddr: k.local, ConnID: k.id,
+		RemoteAddr: k.remote, LocalAddr: k.local, ConnID: k.id, Quotas: k.s.o.Quotas,
 		ClientSoftwareName: k.softwareName, ClientSoftwareVersion: k.softwareVersion, CloseConn: k.closeFor, Conn: k,
 	}
 	k.append(c)
@@ -192,15 +195,14 @@ func (k *connection) finished(c *call) {
 	k.calls--
 	k.bytes -= c.size
 	resume := k.paused && k.calls <= k.s.o.MaxInFlight/2 && k.bytes <= k.s.o.MaxInFlightBytes/2 && (k.calls == 0 || !k.account.Short())
-	if resume {
-		k.paused = false
-	}
 	last := k.closeWhenDone && k.calls == 0
+	if resume && !last {
+		k.paused = false
+		k.resume()
+	}
 	k.mu.Unlock()
 	if last {
 		k.conn.Close()
-	} else if resume {
-		k.conn.Resume()
 	}
 }
 
@@ -230,6 +232,7 @@ func (k *connection) Closed(_ env.Conn, err error) {
 	k.mu.Lock()
 	again := k.closed
 	k.closed, k.ended = true, true
+	k.stopUnmute()
 	tell := k.whenClosed
 	k.whenClosed = nil
 	for k.first != nil { // responses must not stay behind a request that is still parked

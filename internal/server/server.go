@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/quota"
 	"github.com/ottla-io/ottla/internal/security"
 )
 
@@ -25,6 +26,8 @@ type Options struct {
 	// The node-wide limits come from these two. Without Settings the defaults apply.
 	Settings  *config.Node
 	Resources Resources
+	// Quotas meters clients; nil means no quotas.
+	Quotas *quota.Manager
 	// Security has the listeners with TLS or SASL; nil means that all are plaintext.
 	Security *security.Endpoints
 
@@ -60,11 +63,12 @@ func OptionsFrom(n *config.Node) Options {
 
 // Server is the listeners of a node and their connections.
 type Server struct {
-	env     env.Env
-	o       Options
-	connIDs atomic.Uint64
-	log     *garbageLog
-	logins  loginCounts
+	env       env.Env
+	o         Options
+	connIDs   atomic.Uint64
+	throttled atomic.Int64
+	log       *garbageLog
+	logins    loginCounts
 	limits
 
 	mu        sync.Mutex
@@ -163,7 +167,7 @@ func (l *listener) accept(c env.Conn) env.Handler {
 	}
 	k.startLogin()
 	l.s.conns[k] = struct{}{}
-	if !l.serving {
+	if !k.overConnectionQuota() && !l.serving {
 		k.waiting = true
 		c.Pause()
 	}

@@ -1,0 +1,69 @@
+package node
+
+import (
+	"log/slog"
+	"net/netip"
+
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/quota"
+	"github.com/ottla-io/ottla/internal/raft"
+)
+
+// quotaPublisher puts the client quotas of each image into force.
+type quotaPublisher struct {
+	quotas *quota.Manager
+	log    *slog.Logger
+	last   *image.ClientQuotas
+}
+
+func (*quotaPublisher) Name() string { return "DynamicClientQuotaPublisher" }
+
+func (*quotaPublisher) OnControllerChange(raft.LeaderAndEpoch) {}
+
+func (p *quotaPublisher) OnMetadataUpdate(_ *image.Delta, img *image.Image, _ image.Manifest) {
+	if img.ClientQuotas == p.last {
+		return
+	}
+	p.last = img.ClientQuotas
+	for kind, key := range quota.Keys {
+		rates := quota.Rates{}
+		for q := range img.ClientQuotas.All() {
+			if rate, ok := q.Values[key]; ok {
+				rates[p.entity(q.Entity)] = rate
+			}
+		}
+		p.quotas.Set(quota.Kind(kind), rates)
+	}
+}
+
+func (p *quotaPublisher) entity(parts []image.QuotaEntity) (e quota.Entity) {
+	for _, part := range parts {
+		selector := quota.Default()
+		if part.Name != nil {
+			selector = quota.Named(*part.Name)
+		}
+		switch part.Type {
+		case "user":
+			e.User = selector
+		case "client-id":
+			e.ClientID = selector
+		default:
+			if e.IP = selector; part.Name != nil {
+				e.IP = quota.Named(p.canonicalIP(*part.Name))
+			}
+		}
+	}
+	return e
+}
+
+func (p *quotaPublisher) canonicalIP(name string) string {
+	if name == "localhost" {
+		return "127.0.0.1"
+	}
+	addr, err := netip.ParseAddr(name)
+	if err != nil {
+		p.log.Warn("A connection_creation_rate for a host name is not enforced; set it for the IP address", "host", name)
+		return name
+	}
+	return addr.Unmap().String()
+}

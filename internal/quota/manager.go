@@ -1,0 +1,135 @@
+package quota
+
+import (
+	"maps"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+)
+
+const (
+	// maxThrottle is the largest throttle time that a response can state.
+	maxThrottle = math.MaxInt32 * time.Millisecond
+	// minSweep is the number of buckets from which empty ones are dropped.
+	minSweep = 1024
+)
+
+// Manager meters clients against their quotas. A nil Manager has no quotas.
+type Manager struct {
+	now    func() time.Duration
+	meters [kinds]meter
+}
+
+// meter keeps a leaky bucket for each group of clients that share a quota of one kind.
+type meter struct {
+	burst    time.Duration         // a bucket holds this much time's worth of its rate
+	maxDelay time.Duration         // bounds one throttle time
+	rates    atomic.Pointer[Rates] // nil without quotas
+
+	mu      sync.Mutex
+	buckets map[Client]*bucket
+	sweepAt int
+}
+
+type bucket struct {
+	rate, level float64
+	at          time.Duration
+}
+
+// NewManager returns a Manager without quotas. now is a monotonic clock.
+func NewManager(n *config.Node, now func() time.Duration) *Manager {
+	m := &Manager{now: now}
+	window := time.Duration(n.Int("quota.window.size.seconds")) * time.Second
+	for kind := range m.meters {
+		x := &m.meters[kind]
+		x.burst, x.maxDelay = time.Duration(max(n.Int("quota.window.num")-1, 1))*window, maxThrottle
+		x.buckets = map[Client]*bucket{}
+	}
+	m.meters[RequestTime].maxDelay, m.meters[Connections].maxDelay = window, window
+	m.meters[Mutations].burst = time.Duration(n.Int("controller.quota.window.num")*n.Int("controller.quota.window.size.seconds")) * time.Second
+	return m
+}
+
+// Set replaces the quotas of one kind. Past use still counts.
+func (m *Manager) Set(kind Kind, rates Rates) {
+	if len(rates) == 0 {
+		m.meters[kind].rates.Store(nil)
+	} else {
+		m.meters[kind].rates.Store(&rates)
+	}
+}
+
+// Limits reports whether any client has a quota of a kind.
+func (m *Manager) Limits(kind Kind) bool { return m != nil && m.meters[kind].rates.Load() != nil }
+
+func (m *Manager) resolve(kind Kind, c Client) (rate float64, group Client, ok bool) {
+	if m != nil {
+		if rates := m.meters[kind].rates.Load(); rates != nil {
+			return rates.resolve(c)
+		}
+	}
+	return 0, group, false
+}
+
+// Burst is the most that a client can use at once without being throttled.
+func (m *Manager) Burst(kind Kind, c Client) float64 {
+	if rate, _, ok := m.resolve(kind, c); ok {
+		return rate * m.meters[kind].burst.Seconds()
+	}
+	return math.Inf(1)
+}
+
+// Charge records use that has happened, and returns the time until the client is within its quota.
+func (m *Manager) Charge(kind Kind, c Client, amount float64) time.Duration {
+	return m.charge(kind, c, amount, true)
+}
+
+// TryCharge records use only if it fits the quota, and otherwise returns the time until it would.
+// An amount above the burst fits an empty bucket, so that one large batch cannot block a consumer.
+func (m *Manager) TryCharge(kind Kind, c Client, amount float64) time.Duration {
+	return m.charge(kind, c, amount, false)
+}
+
+func (m *Manager) charge(kind Kind, c Client, amount float64, force bool) time.Duration {
+	rate, group, ok := m.resolve(kind, c)
+	if !ok {
+		return 0
+	}
+	x := &m.meters[kind]
+	if rate <= 0 {
+		return x.maxDelay
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	b, capacity := x.bucket(group, rate, m.now()), rate*x.burst.Seconds()
+	excess := b.level + amount - capacity
+	if !force {
+		excess = min(excess, b.level)
+	}
+	if force || excess <= 0 {
+		b.level = min(b.level+amount, 2*capacity+rate*x.maxDelay.Seconds())
+	}
+	return time.Duration(math.Ceil(1000*min(max(excess, 0)/rate, x.maxDelay.Seconds()))) * time.Millisecond
+}
+
+// bucket returns a group's bucket as of now. mu is held.
+func (x *meter) bucket(group Client, rate float64, now time.Duration) *bucket {
+	b := x.buckets[group]
+	if b == nil {
+		if len(x.buckets) >= x.sweepAt {
+			maps.DeleteFunc(x.buckets, func(_ Client, b *bucket) bool { return b.levelAt(now) == 0 })
+			x.sweepAt = max(2*len(x.buckets), minSweep)
+		}
+		b = &bucket{}
+		x.buckets[group] = b
+	}
+	b.level, b.at, b.rate = b.levelAt(now), now, rate
+	return b
+}
+
+func (b *bucket) levelAt(now time.Duration) float64 {
+	return max(b.level-(now-b.at).Seconds()*b.rate, 0)
+}
