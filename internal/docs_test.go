@@ -9,12 +9,16 @@ import (
 )
 
 // pages are what a newcomer reads first, relative to the root of the repository.
-var pages = []string{"*.md", "bench/*.md", "docs/*.md", "examples/*/*.md"}
+var pages = []string{"*.md", "bench/*.md", "docs/*.md", "docs/*/*.md", "examples/*/*.md"}
 
 var (
 	// codePath is a file between backquotes, from the root or from internal/. A name without a folder speaks of any such file.
 	codePath = regexp.MustCompile("`([a-z0-9_.-]+(?:/[a-z0-9_.-]+)+\\.(?:go|md|txt|sh|tsv))`")
-	link     = regexp.MustCompile(`\]\(([^)#:]+)\)`)
+	// link captures the path and the anchor of a relative link; either may be empty.
+	link        = regexp.MustCompile(`\]\(([^)#:]*)(?:#([^)]+))?\)`)
+	codeBlock   = regexp.MustCompile("(?s)```.*?```")
+	heading     = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	punctuation = regexp.MustCompile(`[^\pL\pN_ -]`)
 )
 
 func allPages(t *testing.T) (names []string) {
@@ -46,16 +50,32 @@ func TestPagesNameWhatIsThere(t *testing.T) {
 				t.Errorf("%s names %s, which is neither there nor in internal", page, m[1])
 			}
 		}
-		for _, m := range link.FindAllStringSubmatch(text, -1) {
+		for _, m := range link.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
 			n++
-			if !there(filepath.Join(filepath.Dir(page), m[1])) {
+			target := page
+			if m[1] != "" {
+				target = filepath.Join(filepath.Dir(page), m[1])
+			}
+			if !there(target) {
 				t.Errorf("%s has a link to %s, which is not there", page, m[1])
+			} else if m[2] != "" && !hasAnchor(readPage(t, target), m[2]) {
+				t.Errorf("%s links to #%s, which is no heading of %s", page, m[2], target)
 			}
 		}
 	}
 	if n < 10 {
 		t.Errorf("only %d paths were found in %v", n, pages)
 	}
+}
+
+// hasAnchor reports whether a heading of the page has this anchor, by GitHub's rules.
+func hasAnchor(text, anchor string) bool {
+	for _, m := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
+		if strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-") == anchor {
+			return true
+		}
+	}
+	return false
 }
 
 // TestTableOfPackages: ARCHITECTURE.md says of each package below internal what it owns, and of no other.

@@ -1,0 +1,148 @@
+package manual
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+const (
+	docs  = "../../docs/"
+	ready = "ottla ready server.properties --wait 80s"
+)
+
+var codeBlock = regexp.MustCompile("(?s)```\\w*\n(.*?)```")
+
+// blockID names a code block by its section's heading and its position in the section.
+type blockID struct {
+	heading string
+	index   int
+}
+
+// walkthrough follows the how-to pages on a site.
+type walkthrough struct {
+	*site
+	blocks map[blockID]string
+	used   map[blockID]bool
+}
+
+// TestHowToPages takes one cluster through every code block of the how-to pages. A record that is
+// written at the start must survive each procedure.
+func TestHowToPages(t *testing.T) {
+	t.Parallel()
+	w := &walkthrough{site: newSite(t, 4), blocks: map[blockID]string{}, used: map[blockID]bool{}}
+	for _, page := range []string{"three-nodes.md", "operations.md", "migration.md"} {
+		w.read(page)
+	}
+	for _, procedure := range []func(){w.setUp, w.restart, w.replaceNode, w.addBroker, w.recoverQuorum, w.removeBroker} {
+		procedure()
+		w.await(1, w.block("Check replication", 0), `^$`)
+		w.await(1, "ottla metadata-quorum --bootstrap-server kafka-1:9092 describe --status", `CurrentVoters:(.*"id"){3}`)
+		w.await(1, "ottla console-consumer --bootstrap-server kafka-1:9092 --topic orders --partition 0 --offset 0 --max-messages 1", "first-order")
+	}
+	w.run(1, w.block("Troubleshoot", 0))
+	for id := range w.blocks {
+		if !w.used[id] {
+			t.Errorf("code block %d under %q was not run", id.index, id.heading)
+		}
+	}
+}
+
+func (w *walkthrough) read(page string) {
+	text, err := os.ReadFile(docs + page)
+	check(w.t, err)
+	for section := range strings.SplitSeq(string(text), "\n## ") {
+		heading, _, _ := strings.Cut(section, "\n")
+		for i, m := range codeBlock.FindAllStringSubmatch(section, -1) {
+			w.blocks[blockID{heading, i}] = m[1]
+		}
+	}
+}
+
+func (w *walkthrough) block(heading string, index int) string {
+	id := blockID{heading, index}
+	if w.blocks[id] == "" {
+		w.t.Fatalf("no code block %d under %q", index, heading)
+	}
+	w.used[id] = true
+	return w.blocks[id]
+}
+
+// properties is the documented file for machine id, with a shorter session to save time.
+func (w *walkthrough) properties(id int) string {
+	own := strings.NewReplacer("node.id=1", fmt.Sprint("node.id=", id), "://kafka-1", fmt.Sprint("://kafka-", id))
+	return own.Replace(w.block("Configure", 0)) + w.block("Monitor", 0) +
+		"broker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=200\n"
+}
+
+func (w *walkthrough) setUp() {
+	for id := 1; id <= 3; id++ {
+		w.configure(id, w.properties(id))
+		w.run(id, w.block("Format and start", 0))
+	}
+	for id := 1; id <= 3; id++ {
+		w.run(id, ready)
+	}
+	w.run(1, w.block("Check the cluster", 0))
+}
+
+func (w *walkthrough) restart() {
+	for _, heading := range []string{"Upgrade", "Replace each node"} {
+		w.signal(syscall.SIGTERM, 2)
+		w.run(2, w.block(heading, 0))
+		w.run(2, ready)
+	}
+}
+
+func (w *walkthrough) replaceNode() {
+	w.lose(3)
+	w.run(1, w.block("Remove a controller", 0))
+	w.rebuild(3)
+}
+
+func (w *walkthrough) rebuild(id int) {
+	w.run(id, w.block("Replace a broker or a disk", 0))
+	w.run(id, w.block("Add a controller", 0))
+}
+
+func (w *walkthrough) addBroker() {
+	w.configure(4, regexp.MustCompile(`,CONTROLLER://.*|,controller`).ReplaceAllString(w.properties(4), ""))
+	w.run(4, w.block("Add a broker", 0))
+	w.start(4)
+	w.run(4, ready)
+	w.move("[1, 2, 4]")
+}
+
+func (w *walkthrough) move(replicas string) {
+	w.run(1, strings.ReplaceAll(w.block("Move partitions", 0), "[1, 2, 4]", replicas))
+	w.await(1, w.block("Move partitions", 1), "orders-0 is completed")
+}
+
+func (w *walkthrough) recoverQuorum() {
+	const heading = "Recover a lost quorum"
+	// Only one replica of this topic survives, and it is not the leader.
+	const payments = " --bootstrap-server kafka-1:9092 --topic payments"
+	w.run(1, "ottla topics --create --if-not-exists --replica-assignment 2:3:1"+payments)
+	w.run(1, "echo first-payment | ottla console-producer"+payments)
+	w.await(1, w.block("Check replication", 0), `^$`)
+	w.lose(2, 3)
+	w.signal(syscall.SIGTERM, 1, 4)
+	w.await(1, w.block(heading, 0), "nothing is changed without --execute")
+	w.run(1, w.block(heading, 1))
+	w.start(4)
+	w.await(1, w.block(heading, 2), `^ID.*\n([14] .*\n){2}$`)
+	w.run(1, w.block(heading, 3))
+	w.await(1, w.block(heading, 4), `^$`)
+	w.rebuild(2)
+	w.rebuild(3)
+	w.await(1, "ottla console-consumer --partition 0 --offset 0 --max-messages 1"+payments, "first-payment")
+}
+
+func (w *walkthrough) removeBroker() {
+	w.move("[3, 2, 1]")
+	w.signal(syscall.SIGTERM, 4)
+	w.run(1, w.block("Add or remove a broker", 0))
+}
