@@ -31,6 +31,7 @@ uuid < protocol/wire < protocol, metadata;
 protocol, metadata, /schemas < protocol/protocoltest;
 kerr < record;
 env, protocol < rpc, admission;
+config < quota < rpc;
 
 # the log, and the quorum of the metadata log
 record < storage/compaction;
@@ -46,7 +47,11 @@ raft, registration, tree < image < explain;
 storage, image < replica;
 env, record, protocol < coordinator;
 coordinator < coordinator/memlog;
-coordinator, rpc, config < coordinator/group, coordinator/txn, coordinator/share;
+coordinator, rpc, config < coordinator/txn, coordinator/share;
+coordinator < coordinator/group/membership < coordinator/group/assignor < coordinator/group/consumer, coordinator/group/streams;
+coordinator/group/assignor, coordinator/share < coordinator/group/sharegroup;
+coordinator/group/consumer, coordinator/group/streams, coordinator/group/sharegroup < coordinator/group;
+coordinator/group/membership, coordinator/share < coordinator/sharepartition;
 
 # TLS and SASL
 NONE < security/jaas, security/principal;
@@ -56,7 +61,7 @@ security/oauth, security/jaas, security/principal < security/sasl < security;
 # one process
 logging < broker;
 admission, security < server;
-replica, controller, coordinator/group, coordinator/txn, coordinator/share < broker < server;
+replica, controller, coordinator/group, coordinator/txn, coordinator/sharepartition < broker < server;
 storage, raft, controller < format;
 server, format < node;
 
@@ -70,13 +75,13 @@ cluster, env/process < /ottlatest;
 NONE < cli/command, cli/java;
 cli/command, storage, security/sasl < cli/admin;
 cli/admin, acl < cli/access;
-cli/admin < cli/transaction;
+cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
 cli/admin, controller < cli/partition;
 cli/admin, cli/java, protocol < cli/nodes;
 cli/nodes, format, env/real < cli/quorum;
 cli/command, cli/java, metadata, protocol, record, /schemas < cli/dump;
-cli/quorum, cli/dump, explain < cli/metadatalog;
+cli/quorum, cli/dump, cli/group, explain < cli/metadatalog;
 cli/nodes, cluster < cli/serve;
 cli/access, cli/transaction, cli/topic, cli/configs, cli/group, cli/console, cli/partition, cli/metadatalog, cli/serve < cli;
 sim, cli, /ottlatest < /cmd/ottla;

@@ -1,19 +1,24 @@
 package broker
 
 import (
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/coordinator/sharepartition"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // coordinators is the part of a Broker that runs coordinators and talks to those of other brokers.
 type coordinators struct {
 	transactions   *txn.Service
+	shareState     *share.Service
+	shares         *sharepartition.Manager
+	topicsVersion  atomic.Int64 // see membership.Cluster
 	produceOrder   produceOrder
 	peers          peers
 	requestTimeout time.Duration // request.timeout.ms
@@ -24,18 +29,25 @@ func (b *Broker) initCoordinators(d Deps) {
 	b.requestTimeout = time.Duration(b.cfg.Long("request.timeout.ms")) * time.Millisecond
 	b.peers.clients = make(map[peerKey]*rpc.Client)
 	b.produceOrder.waiting = make(map[uint64][]func())
-	b.transactions = txn.NewService(b.env, txn.NewConfig(b.cfg), clusterView{b}, Logs(b.data))
+	host := GroupHost(func() *Broker { return b })
+	b.transactions = txn.NewService(b.env, txn.NewConfig(b.cfg), host, Logs(b.data))
+	b.shareState = share.NewService(b.env, share.NewConfig(b.cfg), host, Logs(b.data))
+	b.shares = sharepartition.NewManager(b.env, host)
 }
 
 // Transactions is the broker's transaction coordinator.
 func (b *Broker) Transactions() *txn.Service { return b.transactions }
 
+// ShareCoordinator is the broker's share coordinator.
+func (b *Broker) ShareCoordinator() *share.Service { return b.shareState }
+
+// SharePartitions delivers the records of the partitions that the broker leads to share groups.
+func (b *Broker) SharePartitions() *sharepartition.Manager { return b.shares }
+
 // CloseCoordinators unloads the coordinators that the broker made, and calls done.
 func (b *Broker) CloseCoordinators(done func()) {
-	b.transactions.Close(func() {
-		b.dropPeers(true)
-		done()
-	})
+	b.dropPeers(true)
+	b.shares.Close(func() { b.shareState.Close(func() { b.transactions.Close(done) }) })
 }
 
 // publishToCoordinators tells the coordinators of a new image, after the partitions have seen it.
@@ -46,6 +58,12 @@ func (b *Broker) publishToCoordinators(d *image.Delta, img *image.Image) {
 	if d.Topics() == nil {
 		return
 	}
+	resized := func(t *image.TopicDelta) bool { return t.Old == nil || len(t.Old.Partitions) != len(t.New.Partitions) }
+	if len(d.Topics().Deleted()) > 0 || slices.ContainsFunc(d.Topics().Changed(), resized) {
+		b.topicsVersion.Store(img.Provenance.Offset)
+	}
+	b.shares.OnLeadersChanged()
+	b.publishElections(d, img, share.StateTopic, b.shareState)
 	b.publishElections(d, img, txn.StateTopic, b.transactions)
 	if b.groups == nil {
 		return
@@ -92,39 +110,3 @@ func (b *Broker) publishElections(d *image.Delta, img *image.Image, topic string
 		c.OnResignation(l.ID, l.Partition.LeaderEpoch)
 	}
 }
-
-// clusterView is the cluster as coordinators see it. It implements txn.Cluster.
-type clusterView struct{ b *Broker }
-
-func (v clusterView) Leader(topic string, partition int32) (broker int32, exists bool) {
-	if p := v.b.Image().Topics.Partition(topic, partition); p != nil {
-		return p.Leader, true
-	}
-	return image.NoLeader, false
-}
-
-func (v clusterView) PartitionCount(topic string) int32 {
-	if t := v.b.Image().Topics.ByName(topic); t != nil {
-		return int32(len(t.Partitions))
-	}
-	return 0
-}
-
-func (v clusterView) OffsetsPartition(groupID string) txn.Partition {
-	n := v.PartitionCount(group.OffsetsTopic)
-	if n == 0 {
-		n = int32(v.b.cfg.Int("offsets.topic.num.partitions"))
-	}
-	return txn.Partition{Topic: group.OffsetsTopic, Index: group.PartitionFor(groupID, n)}
-}
-
-func (v clusterView) IsInternal(topic string) bool                { return internalTopic(topic) }
-func (v clusterView) FeatureLevel(name string) int16              { return v.b.Image().Features.Level(name) }
-func (v clusterView) NewProducerID(done func(int64, *kerr.Error)) { v.b.producerIDs.next(done) }
-
-func (v clusterView) Send(broker int32, req protocol.Request, version int16, done func(protocol.Response, error)) {
-	v.b.sendToPeer(broker, req, version, done)
-}
-
-// GroupHost gives the group coordinator the services of a broker that is made after it.
-type GroupHost func() *Broker

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -67,10 +68,11 @@ func (b *Broker) coordinator(ctx *rpc.Context, keyType int8, key string) (node, 
 	case coordinatorTransaction:
 		name = transactionTopic
 	case coordinatorShare:
-		if ctx.APIVersion >= 6 {
-			return noNode, kerr.CoordinatorNotAvailable
+		parsed, ok := share.ParseKey(key)
+		if !ok || ctx.APIVersion < 6 {
+			return noNode, kerr.InvalidRequest
 		}
-		return noNode, kerr.InvalidRequest
+		name, key = shareTopic, parsed.String()
 	default:
 		return noNode, kerr.InvalidRequest
 	}

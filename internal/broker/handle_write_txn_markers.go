@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"errors"
-
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
@@ -57,7 +55,7 @@ func (b *Broker) writeMarker(m *txnMarker, tp replica.TopicPartition, done func(
 	if tp.Topic == group.OffsetsTopic {
 		w := b.offsetsWriter(tp.Partition, txn.Producer{ID: m.ProducerId, Epoch: m.ProducerEpoch}, options)
 		b.groups.CompleteTransaction(tp.Partition, w, end, func(err error) {
-			if coordinatorUnavailable(err) {
+			if coordinator.Unavailable(err) {
 				err = kerr.NotLeaderOrFollower // which transaction coordinators retry
 			}
 			done(err)
@@ -86,8 +84,4 @@ func (b *Broker) offsetsWriter(partition int32, p txn.Producer, o replica.Append
 		}
 		return log.AppendWith(leaderEpoch, batch, o)
 	}}
-}
-
-func coordinatorUnavailable(err error) bool {
-	return errors.Is(err, kerr.NotCoordinator) || errors.Is(err, kerr.CoordinatorNotAvailable) || errors.Is(err, kerr.CoordinatorLoadInProgress)
 }

@@ -75,9 +75,10 @@ func (b *Broker) dropPeers(shutdown bool) {
 	}
 }
 
-// sendToPeer sends a coordinator's request to a broker; to this one by a function call.
+// sendToPeer sends a coordinator's request to a broker. Markers for this one are a function call.
 func (b *Broker) sendToPeer(broker int32, req protocol.Request, version int16, done func(protocol.Response, error)) {
-	if broker == b.id && b.serveLocally(&rpc.Context{APIKey: req.APIKey(), APIVersion: version}, req, done) {
+	if markers, ok := req.(*protocol.WriteTxnMarkersRequest); ok && broker == b.id {
+		b.WriteTxnMarkers(nil, markers, func(resp *protocol.WriteTxnMarkersResponse) { done(resp, nil) })
 		return
 	}
 	c := b.peer(peerKey{broker, req.APIKey()})
@@ -86,19 +87,4 @@ func (b *Broker) sendToPeer(broker int32, req protocol.Request, version int16, d
 		return
 	}
 	c.Send(req, version, b.requestTimeout, done)
-}
-
-// local adapts the callback of a request to a handler.
-func local[R protocol.Response](done func(protocol.Response, error)) func(R) {
-	return func(resp R) { done(resp, nil) }
-}
-
-func (b *Broker) serveLocally(ctx *rpc.Context, req protocol.Request, done func(protocol.Response, error)) bool {
-	switch req := req.(type) {
-	case *protocol.WriteTxnMarkersRequest:
-		b.WriteTxnMarkers(ctx, req, local[*protocol.WriteTxnMarkersResponse](done))
-	default:
-		return false
-	}
-	return true
 }

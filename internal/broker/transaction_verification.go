@@ -39,7 +39,7 @@ func (c txnClient) produceError(err error) error {
 	switch err = c.translate(err); {
 	case errors.Is(err, kerr.InvalidTxnState):
 		return &explained{kerr.InvalidTxnState, "Partition was not added to the transaction"}
-	case coordinatorUnavailable(err), errors.Is(err, kerr.NetworkException), errors.Is(err, kerr.OperationNotAttempted),
+	case coordinator.Unavailable(err), errors.Is(err, kerr.NetworkException), errors.Is(err, kerr.OperationNotAttempted),
 		errors.Is(err, kerr.ConcurrentTransactions) && !c.bumpsEpoch:
 		return &explained{kerr.NotEnoughReplicas, "Unable to verify the partition has been added to the transaction. Underlying error: " + err.Error()}
 	}

@@ -80,3 +80,11 @@ func (o *Outbox[K, T]) take(broker int32) (items []T) {
 	}
 	return items
 }
+
+// Each starts work for all items at once, and calls done with the results in the order of the items.
+func Each[T, R any](items []T, work func(item T, done func(R)), done func([]R)) {
+	all := NewGather(len(items), done)
+	for i, item := range items {
+		work(item, func(r R) { all.Set(i, r) })
+	}
+}

@@ -95,6 +95,7 @@ func (r *Runtime[S]) load(partition, leaderEpoch int32) {
 	sh.expiry = sh.NewTimer("commit timeout", sh.expire)
 	sh.linger = sh.NewTimer("append linger", sh.flush)
 	sh.discard = func(reload bool) { r.discard(sh, reload) }
+	sh.enqueue = func(name string, fn func(), refuse func(error)) { r.Do(partition, name, func(S) { fn() }, refuse) }
 	state := r.newState(sh)
 	sh.state = state
 	r.shards[partition] = entry[S]{sh, state}

@@ -61,7 +61,8 @@ type Shard struct {
 	batchOpen bool  // builder holds records that are replayed but not appended yet
 	batchBase int64 // offset of the first of them
 	linger    *Timer
-	discard   func(reload bool) // takes the shard out of its runtime
+	discard   func(reload bool)                                // takes the shard out of its runtime
+	enqueue   func(name string, fn func(), refuse func(error)) // Runtime.Do for the partition
 
 	// committed <= written, except that markers and batches of others may move the high watermark beyond.
 	written   int64 // offset after the last record that was appended or loaded, and replayed
@@ -97,6 +98,17 @@ func (sh *Shard) Epoch() int32 { return sh.epoch }
 
 // Active reports whether the shard is loaded and still this node's. Any goroutine.
 func (sh *Shard) Active() bool { return status(sh.status.Load()) == active }
+
+// Resume is Post for an event that owes a response: exactly one of fn and refuse runs. Any goroutine.
+func (sh *Shard) Resume(name string, fn func(), refuse func(error)) {
+	sh.enqueue(name, func() {
+		if sh.Active() {
+			fn()
+		} else { // this is the queue of a later shard of the partition
+			refuse(kerr.NotCoordinator)
+		}
+	}, refuse)
+}
 
 // Post runs fn on the shard's queue, unless the shard is unloaded first. Any goroutine.
 func (sh *Shard) Post(name string, fn func()) {

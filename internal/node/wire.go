@@ -43,7 +43,7 @@ func (n *Node) wire() {
 	targets := server.Targets{Controller: n.ctrl, Quorum: n.quorum, Configs: broker.NewConfigs(n.cfg, n.loader.Image)}
 	if n.cfg.HasRole(config.RoleBroker) {
 		n.wireBroker()
-		targets.Transactions = n.broker.Transactions()
+		targets.Transactions, targets.ShareState, targets.Shares = n.broker.Transactions(), n.broker.ShareCoordinator(), n.broker.SharePartitions()
 		targets.Broker, targets.Groups, targets.Configs = n.broker, n.groups, broker.NewConfigs(n.cfg, n.broker.Image)
 	}
 	targets.Configs.ConfigHooks = n.configHooks()

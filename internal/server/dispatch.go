@@ -4,6 +4,8 @@ import (
 	"github.com/ottla-io/ottla/internal/broker"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/coordinator/sharepartition"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
@@ -27,66 +29,83 @@ type row struct {
 
 // apis is the table. ApiVersions answers from it; the versions are those of Apache Kafka 4.4.0.
 var apis = []row{
-	{protocol.KeyProduce, 3, 13, OnBroker, typedPooled((*broker.Broker).Produce)},                                    // broker/handle_produce.go
-	{protocol.KeyFetch, 4, 18, OnBroker, fetch((*broker.Broker).Fetch)},                                              // broker/handle_fetch.go
-	{protocol.KeyListOffsets, 1, 11, OnBroker, typed((*broker.Broker).ListOffsets)},                                  // broker/handle_list_offsets.go
-	{protocol.KeyMetadata, 0, 13, OnBroker, typed((*broker.Broker).Metadata)},                                        // broker/handle_metadata.go
-	{protocol.KeyOffsetCommit, 2, 10, OnBroker, typed((*group.Service).OffsetCommit)},                                // coordinator/group/handle_offset_commit.go
-	{protocol.KeyOffsetFetch, 1, 10, OnBroker, typed((*group.Service).OffsetFetch)},                                  // coordinator/group/handle_offset_fetch.go
-	{protocol.KeyFindCoordinator, 0, 6, OnBroker, typed((*broker.Broker).FindCoordinator)},                           // broker/handle_find_coordinator.go
-	{protocol.KeyJoinGroup, 0, 9, OnBroker, typed((*group.Service).JoinGroup)},                                       // coordinator/group/handle_join_group.go
-	{protocol.KeyHeartbeat, 0, 4, OnBroker, typed((*group.Service).Heartbeat)},                                       // coordinator/group/handle_heartbeat.go
-	{protocol.KeyLeaveGroup, 0, 5, OnBroker, typed((*group.Service).LeaveGroup)},                                     // coordinator/group/handle_leave_group.go
-	{protocol.KeySyncGroup, 0, 5, OnBroker, typed((*group.Service).SyncGroup)},                                       // coordinator/group/handle_sync_group.go
-	{protocol.KeyDescribeGroups, 0, 6, OnBroker, typed((*group.Service).DescribeGroups)},                             // coordinator/group/handle_groups.go
-	{protocol.KeyListGroups, 0, 5, OnBroker, typed((*group.Service).ListGroups)},                                     // coordinator/group/handle_groups.go
-	{protocol.KeySaslHandshake, 0, 1, OnBroker, typed((*sasl).Handshake)},                                            // server/sasl.go
-	{protocol.KeyApiVersions, 0, 5, OnBroker, typed((*versions).answer)},                                             // server/api_versions.go
-	{protocol.KeyCreateTopics, 2, 7, OnBroker, forward},                                                              // broker/forward.go, controller/handle_topics.go
-	{protocol.KeyDeleteTopics, 1, 6, OnBroker, forward},                                                              // controller/handle_topics.go
-	{protocol.KeyDeleteRecords, 0, 2, OnBroker, typed((*broker.Broker).DeleteRecords)},                               // broker/handle_delete_records.go
-	{protocol.KeyInitProducerId, 0, 5, OnBroker, typed((*broker.Broker).InitProducerId)},                             // broker/handle_init_producer_id.go
-	{protocol.KeyOffsetForLeaderEpoch, 2, 4, OnBroker, typed((*broker.Broker).OffsetForLeaderEpoch)},                 // broker/handle_offset_for_leader_epoch.go
-	{protocol.KeyDescribeAcls, 1, 3, OnBroker, typed((*broker.Broker).DescribeAcls)},                                 // broker/handle_describe_acls.go
-	{protocol.KeyCreateAcls, 1, 3, OnBroker, forward},                                                                // controller/handle_security.go
-	{protocol.KeyDeleteAcls, 1, 3, OnBroker, forward},                                                                // controller/handle_security.go
-	{protocol.KeyDescribeConfigs, 1, 4, OnBroker, typed((*broker.Configs).DescribeConfigs)},                          // broker/handle_describe_configs.go
-	{protocol.KeyAlterConfigs, 0, 2, OnBroker, typed((*broker.Broker).AlterConfigs)},                                 // broker/handle_alter_configs.go
-	{protocol.KeyAlterReplicaLogDirs, 1, 2, OnBroker, typed((*broker.Broker).AlterReplicaLogDirs)},                   // broker/handle_alter_replica_log_dirs.go
-	{protocol.KeyDescribeLogDirs, 1, 5, OnBroker, typed((*broker.Broker).DescribeLogDirs)},                           // broker/handle_describe_log_dirs.go
-	{protocol.KeySaslAuthenticate, 0, 2, OnBroker, typed((*sasl).Authenticate)},                                      // server/sasl.go
-	{protocol.KeyCreatePartitions, 0, 3, OnBroker, forward},                                                          // controller/handle_topics.go
-	{protocol.KeyCreateDelegationToken, 1, 3, OnBroker, typed((*broker.Broker).CreateDelegationToken)},               // broker/handle_delegation_tokens.go
-	{protocol.KeyRenewDelegationToken, 1, 2, OnBroker, typed((*broker.Broker).RenewDelegationToken)},                 // broker/handle_delegation_tokens.go
-	{protocol.KeyExpireDelegationToken, 1, 2, OnBroker, typed((*broker.Broker).ExpireDelegationToken)},               // broker/handle_delegation_tokens.go
-	{protocol.KeyDescribeDelegationToken, 1, 3, OnBroker, typed((*broker.Broker).DescribeDelegationToken)},           // broker/handle_delegation_tokens.go
-	{protocol.KeyDeleteGroups, 0, 3, OnBroker, typed((*group.Service).DeleteGroups)},                                 // coordinator/group/handle_groups.go
-	{protocol.KeyElectLeaders, 0, 2, OnBroker, forward},                                                              // controller/handle_partitions.go
-	{protocol.KeyIncrementalAlterConfigs, 0, 1, OnBroker, typed((*broker.Broker).IncrementalAlterConfigs)},           // broker/handle_alter_configs.go
-	{protocol.KeyAlterPartitionReassignments, 0, 1, OnBroker, forward},                                               // controller/handle_partitions.go
-	{protocol.KeyListPartitionReassignments, 0, 0, OnBroker, forward},                                                // controller/handle_partitions.go
-	{protocol.KeyOffsetDelete, 0, 0, OnBroker, typed((*group.Service).OffsetDelete)},                                 // coordinator/group/handle_offset_delete.go
-	{protocol.KeyDescribeClientQuotas, 0, 1, OnBroker, typed((*broker.Broker).DescribeClientQuotas)},                 // broker/handle_describe_client_quotas.go
-	{protocol.KeyAlterClientQuotas, 0, 1, OnBroker, forward},                                                         // controller/handle_security.go
-	{protocol.KeyDescribeUserScramCredentials, 0, 0, OnBroker, typed((*broker.Broker).DescribeUserScramCredentials)}, // broker/handle_describe_user_scram_credentials.go
-	{protocol.KeyAlterUserScramCredentials, 0, 0, OnBroker, forward},                                                 // controller/handle_security.go
-	{protocol.KeyDescribeQuorum, 0, 2, OnBroker, forward},                                                            // raft/describe.go
-	{protocol.KeyUpdateFeatures, 0, 2, OnBroker, forward},                                                            // controller/handle_nodes.go
-	{protocol.KeyDescribeCluster, 0, 2, OnBroker, typed((*broker.Broker).DescribeCluster)},                           // broker/handle_describe_cluster.go
-	{protocol.KeyDescribeProducers, 0, 0, OnBroker, typed((*broker.Broker).DescribeProducers)},                       // broker/handle_describe_producers.go
-	{protocol.KeyUnregisterBroker, 0, 0, OnBroker, forward},                                                          // controller/handle_nodes.go
-	{protocol.KeyListConfigResources, 0, 1, OnBroker, typed((*broker.Broker).ListConfigResources)},                   // broker/handle_list_config_resources.go
-	{protocol.KeyDescribeTopicPartitions, 0, 0, OnBroker, typed((*broker.Broker).DescribeTopicPartitions)},           // broker/handle_describe_topic_partitions.go
-	{protocol.KeyAddPartitionsToTxn, 0, 5, OnBroker, typed((*txn.Service).AddPartitionsToTxn)},                       // coordinator/txn/handle_producer.go
-	{protocol.KeyAddOffsetsToTxn, 0, 4, OnBroker, typed((*txn.Service).AddOffsetsToTxn)},                             // coordinator/txn/handle_producer.go
-	{protocol.KeyEndTxn, 0, 5, OnBroker, typed((*txn.Service).EndTxn)},                                               // coordinator/txn/handle_producer.go
-	{protocol.KeyWriteTxnMarkers, 1, 2, OnBroker, typed((*broker.Broker).WriteTxnMarkers)},                           // broker/handle_write_txn_markers.go
-	{protocol.KeyTxnOffsetCommit, 0, 6, OnBroker, typed((*group.Service).TxnOffsetCommit)},                           // coordinator/group/handle_txn_offset_commit.go
-	{protocol.KeyDescribeTransactions, 0, 0, OnBroker, typed((*txn.Service).DescribeTransactions)},                   // coordinator/txn/handle_admin.go
-	{protocol.KeyListTransactions, 0, 2, OnBroker, typed((*txn.Service).ListTransactions)},                           // coordinator/txn/handle_admin.go
-	{protocol.KeyUnregisterController, 0, 0, OnBroker, forward},                                                      // controller/handle_nodes.go
-	{protocol.KeyAddRaftVoter, 0, 1, OnBroker, forward},                                                              // raft/membership.go
-	{protocol.KeyRemoveRaftVoter, 0, 0, OnBroker, forward},                                                           // raft/membership.go
+	{protocol.KeyProduce, 3, 13, OnBroker, typedPooled((*broker.Broker).Produce)},                                                      // broker/handle_produce.go
+	{protocol.KeyFetch, 4, 18, OnBroker, fetch((*broker.Broker).Fetch)},                                                                // broker/handle_fetch.go
+	{protocol.KeyListOffsets, 1, 11, OnBroker, typed((*broker.Broker).ListOffsets)},                                                    // broker/handle_list_offsets.go
+	{protocol.KeyMetadata, 0, 13, OnBroker, typed((*broker.Broker).Metadata)},                                                          // broker/handle_metadata.go
+	{protocol.KeyOffsetCommit, 2, 10, OnBroker, typed((*group.Service).OffsetCommit)},                                                  // coordinator/group/handle_offset_commit.go
+	{protocol.KeyOffsetFetch, 1, 10, OnBroker, typed((*group.Service).OffsetFetch)},                                                    // coordinator/group/handle_offset_fetch.go
+	{protocol.KeyFindCoordinator, 0, 6, OnBroker, typed((*broker.Broker).FindCoordinator)},                                             // broker/handle_find_coordinator.go
+	{protocol.KeyJoinGroup, 0, 9, OnBroker, typed((*group.Service).JoinGroup)},                                                         // coordinator/group/handle_join_group.go
+	{protocol.KeyHeartbeat, 0, 4, OnBroker, typed((*group.Service).Heartbeat)},                                                         // coordinator/group/handle_heartbeat.go
+	{protocol.KeyLeaveGroup, 0, 5, OnBroker, typed((*group.Service).LeaveGroup)},                                                       // coordinator/group/handle_leave_group.go
+	{protocol.KeySyncGroup, 0, 5, OnBroker, typed((*group.Service).SyncGroup)},                                                         // coordinator/group/handle_sync_group.go
+	{protocol.KeyDescribeGroups, 0, 6, OnBroker, typed((*group.Service).DescribeGroups)},                                               // coordinator/group/handle_groups.go
+	{protocol.KeyListGroups, 0, 5, OnBroker, typed((*group.Service).ListGroups)},                                                       // coordinator/group/handle_groups.go
+	{protocol.KeySaslHandshake, 0, 1, OnBroker, typed((*sasl).Handshake)},                                                              // server/sasl.go
+	{protocol.KeyApiVersions, 0, 5, OnBroker, typed((*versions).answer)},                                                               // server/api_versions.go
+	{protocol.KeyCreateTopics, 2, 7, OnBroker, forward},                                                                                // broker/forward.go, controller/handle_topics.go
+	{protocol.KeyDeleteTopics, 1, 6, OnBroker, forward},                                                                                // controller/handle_topics.go
+	{protocol.KeyDeleteRecords, 0, 2, OnBroker, typed((*broker.Broker).DeleteRecords)},                                                 // broker/handle_delete_records.go
+	{protocol.KeyInitProducerId, 0, 5, OnBroker, typed((*broker.Broker).InitProducerId)},                                               // broker/handle_init_producer_id.go
+	{protocol.KeyOffsetForLeaderEpoch, 2, 4, OnBroker, typed((*broker.Broker).OffsetForLeaderEpoch)},                                   // broker/handle_offset_for_leader_epoch.go
+	{protocol.KeyDescribeAcls, 1, 3, OnBroker, typed((*broker.Broker).DescribeAcls)},                                                   // broker/handle_describe_acls.go
+	{protocol.KeyCreateAcls, 1, 3, OnBroker, forward},                                                                                  // controller/handle_security.go
+	{protocol.KeyDeleteAcls, 1, 3, OnBroker, forward},                                                                                  // controller/handle_security.go
+	{protocol.KeyDescribeConfigs, 1, 4, OnBroker, typed((*broker.Configs).DescribeConfigs)},                                            // broker/handle_describe_configs.go
+	{protocol.KeyAlterConfigs, 0, 2, OnBroker, typed((*broker.Broker).AlterConfigs)},                                                   // broker/handle_alter_configs.go
+	{protocol.KeyAlterReplicaLogDirs, 1, 2, OnBroker, typed((*broker.Broker).AlterReplicaLogDirs)},                                     // broker/handle_alter_replica_log_dirs.go
+	{protocol.KeyDescribeLogDirs, 1, 5, OnBroker, typed((*broker.Broker).DescribeLogDirs)},                                             // broker/handle_describe_log_dirs.go
+	{protocol.KeySaslAuthenticate, 0, 2, OnBroker, typed((*sasl).Authenticate)},                                                        // server/sasl.go
+	{protocol.KeyCreatePartitions, 0, 3, OnBroker, forward},                                                                            // controller/handle_topics.go
+	{protocol.KeyCreateDelegationToken, 1, 3, OnBroker, typed((*broker.Broker).CreateDelegationToken)},                                 // broker/handle_delegation_tokens.go
+	{protocol.KeyRenewDelegationToken, 1, 2, OnBroker, typed((*broker.Broker).RenewDelegationToken)},                                   // broker/handle_delegation_tokens.go
+	{protocol.KeyExpireDelegationToken, 1, 2, OnBroker, typed((*broker.Broker).ExpireDelegationToken)},                                 // broker/handle_delegation_tokens.go
+	{protocol.KeyDescribeDelegationToken, 1, 3, OnBroker, typed((*broker.Broker).DescribeDelegationToken)},                             // broker/handle_delegation_tokens.go
+	{protocol.KeyDeleteGroups, 0, 3, OnBroker, typed((*group.Service).DeleteGroups)},                                                   // coordinator/group/handle_groups.go
+	{protocol.KeyElectLeaders, 0, 2, OnBroker, forward},                                                                                // controller/handle_partitions.go
+	{protocol.KeyIncrementalAlterConfigs, 0, 1, OnBroker, typed((*broker.Broker).IncrementalAlterConfigs)},                             // broker/handle_alter_configs.go
+	{protocol.KeyAlterPartitionReassignments, 0, 1, OnBroker, forward},                                                                 // controller/handle_partitions.go
+	{protocol.KeyListPartitionReassignments, 0, 0, OnBroker, forward},                                                                  // controller/handle_partitions.go
+	{protocol.KeyOffsetDelete, 0, 0, OnBroker, typed((*group.Service).OffsetDelete)},                                                   // coordinator/group/handle_offset_delete.go
+	{protocol.KeyDescribeClientQuotas, 0, 1, OnBroker, typed((*broker.Broker).DescribeClientQuotas)},                                   // broker/handle_describe_client_quotas.go
+	{protocol.KeyAlterClientQuotas, 0, 1, OnBroker, forward},                                                                           // controller/handle_security.go
+	{protocol.KeyDescribeUserScramCredentials, 0, 0, OnBroker, typed((*broker.Broker).DescribeUserScramCredentials)},                   // broker/handle_describe_user_scram_credentials.go
+	{protocol.KeyAlterUserScramCredentials, 0, 0, OnBroker, forward},                                                                   // controller/handle_security.go
+	{protocol.KeyDescribeQuorum, 0, 2, OnBroker, forward},                                                                              // raft/describe.go
+	{protocol.KeyUpdateFeatures, 0, 2, OnBroker, forward},                                                                              // controller/handle_nodes.go
+	{protocol.KeyDescribeCluster, 0, 2, OnBroker, typed((*broker.Broker).DescribeCluster)},                                             // broker/handle_describe_cluster.go
+	{protocol.KeyDescribeProducers, 0, 0, OnBroker, typed((*broker.Broker).DescribeProducers)},                                         // broker/handle_describe_producers.go
+	{protocol.KeyUnregisterBroker, 0, 0, OnBroker, forward},                                                                            // controller/handle_nodes.go
+	{protocol.KeyListConfigResources, 0, 1, OnBroker, typed((*broker.Broker).ListConfigResources)},                                     // broker/handle_list_config_resources.go
+	{protocol.KeyDescribeTopicPartitions, 0, 0, OnBroker, typed((*broker.Broker).DescribeTopicPartitions)},                             // broker/handle_describe_topic_partitions.go
+	{protocol.KeyAddPartitionsToTxn, 0, 5, OnBroker, typed((*txn.Service).AddPartitionsToTxn)},                                         // coordinator/txn/handle_producer.go
+	{protocol.KeyAddOffsetsToTxn, 0, 4, OnBroker, typed((*txn.Service).AddOffsetsToTxn)},                                               // coordinator/txn/handle_producer.go
+	{protocol.KeyEndTxn, 0, 5, OnBroker, typed((*txn.Service).EndTxn)},                                                                 // coordinator/txn/handle_producer.go
+	{protocol.KeyWriteTxnMarkers, 1, 2, OnBroker, typed((*broker.Broker).WriteTxnMarkers)},                                             // broker/handle_write_txn_markers.go
+	{protocol.KeyTxnOffsetCommit, 0, 6, OnBroker, typed((*group.Service).TxnOffsetCommit)},                                             // coordinator/group/handle_txn_offset_commit.go
+	{protocol.KeyDescribeTransactions, 0, 0, OnBroker, typed((*txn.Service).DescribeTransactions)},                                     // coordinator/txn/handle_admin.go
+	{protocol.KeyListTransactions, 0, 2, OnBroker, typed((*txn.Service).ListTransactions)},                                             // coordinator/txn/handle_admin.go
+	{protocol.KeyConsumerGroupHeartbeat, 0, 1, OnBroker, typed((*group.Service).ConsumerGroupHeartbeat)},                               // coordinator/group/handle_group_heartbeats.go
+	{protocol.KeyConsumerGroupDescribe, 0, 1, OnBroker, typed((*group.Service).ConsumerGroupDescribe)},                                 // coordinator/group/handle_group_describes.go
+	{protocol.KeyShareGroupHeartbeat, 1, 1, OnBroker, typed((*group.Service).ShareGroupHeartbeat)},                                     // coordinator/group/handle_group_heartbeats.go
+	{protocol.KeyShareGroupDescribe, 1, 1, OnBroker, typed((*group.Service).ShareGroupDescribe)},                                       // coordinator/group/handle_group_describes.go
+	{protocol.KeyShareFetch, 1, 2, OnBroker, typed((*sharepartition.Manager).ShareFetch)},                                              // coordinator/sharepartition/handle_share_fetch.go
+	{protocol.KeyShareAcknowledge, 1, 2, OnBroker, typed((*sharepartition.Manager).ShareAcknowledge)},                                  // coordinator/sharepartition/handle_share_fetch.go
+	{protocol.KeyInitializeShareGroupState, 0, 0, OnBroker, typed((*share.Service).InitializeShareGroupState)},                         // coordinator/share/handle_state.go
+	{protocol.KeyReadShareGroupState, 0, 0, OnBroker, typed((*share.Service).ReadShareGroupState)},                                     // coordinator/share/handle_state.go
+	{protocol.KeyWriteShareGroupState, 0, 1, OnBroker, typed((*share.Service).WriteShareGroupState)},                                   // coordinator/share/handle_state.go
+	{protocol.KeyDeleteShareGroupState, 0, 0, OnBroker, typed((*share.Service).DeleteShareGroupState)},                                 // coordinator/share/handle_state.go
+	{protocol.KeyReadShareGroupStateSummary, 0, 1, OnBroker, typed((*share.Service).ReadShareGroupStateSummary)},                       // coordinator/share/handle_state.go
+	{protocol.KeyStreamsGroupHeartbeat, 0, 1, OnBroker, typed((*group.Service).StreamsGroupHeartbeat)},                                 // coordinator/group/handle_group_heartbeats.go
+	{protocol.KeyStreamsGroupDescribe, 0, 1, OnBroker, typed((*group.Service).StreamsGroupDescribe)},                                   // coordinator/group/handle_group_describes.go
+	{protocol.KeyDescribeShareGroupOffsets, 0, 1, OnBroker, typed((*group.Service).DescribeShareGroupOffsets)},                         // coordinator/group/handle_share_offsets.go
+	{protocol.KeyAlterShareGroupOffsets, 0, 0, OnBroker, typed((*group.Service).AlterShareGroupOffsets)},                               // coordinator/group/handle_share_offsets.go
+	{protocol.KeyDeleteShareGroupOffsets, 0, 0, OnBroker, typed((*group.Service).DeleteShareGroupOffsets)},                             // coordinator/group/handle_share_offsets.go
+	{protocol.KeyStreamsGroupTopologyDescriptionUpdate, 0, 0, OnBroker, typed((*group.Service).StreamsGroupTopologyDescriptionUpdate)}, // coordinator/group/handle_group_heartbeats.go
+	{protocol.KeyUnregisterController, 0, 0, OnBroker, forward},                                                                        // controller/handle_nodes.go
+	{protocol.KeyAddRaftVoter, 0, 1, OnBroker, forward},                                                                                // raft/membership.go
+	{protocol.KeyRemoveRaftVoter, 0, 0, OnBroker, forward},                                                                             // raft/membership.go
 
 	{protocol.KeyFetch, 4, 18, OnController, fetch((*raft.Quorum).Fetch)},                                                      // raft/fetch.go
 	{protocol.KeySaslHandshake, 0, 1, OnController, typed((*sasl).Handshake)},                                                  // server/sasl.go
@@ -138,6 +157,8 @@ type Targets struct {
 	Broker       *broker.Broker
 	Groups       *group.Service
 	Transactions *txn.Service
+	ShareState   *share.Service
+	Shares       *sharepartition.Manager
 	Controller   *controller.Controller
 	Quorum       *raft.Quorum
 	Configs      *broker.Configs
@@ -150,7 +171,7 @@ type Targets struct {
 // targetOf finds the target of a type; false if the node has none.
 func targetOf[T any](t *Targets) (T, bool) {
 	var none T
-	for _, v := range []any{t.Broker, t.Groups, t.Transactions, t.Controller, t.Quorum, t.Configs, t.versions, t.sasl, t.envelopes} {
+	for _, v := range []any{t.Broker, t.Groups, t.Transactions, t.ShareState, t.Shares, t.Controller, t.Quorum, t.Configs, t.versions, t.sasl, t.envelopes} {
 		if target, ok := v.(T); ok {
 			return target, any(target) != any(none)
 		}

@@ -19,6 +19,8 @@ import (
 	"github.com/ottla-io/ottla/internal/broker"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/coordinator/sharepartition"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata"
@@ -331,7 +333,7 @@ func judgedServer(t *testing.T) []string {
 		}
 		addrs = append(addrs, addr)
 	}
-	s.Bind(Targets{Broker: new(broker.Broker), Groups: new(group.Service), Transactions: new(txn.Service), Controller: new(controller.Controller), Quorum: new(raft.Quorum), Configs: new(broker.Configs)})
+	s.Bind(Targets{Broker: new(broker.Broker), Groups: new(group.Service), Transactions: new(txn.Service), ShareState: new(share.Service), Shares: new(sharepartition.Manager), Controller: new(controller.Controller), Quorum: new(raft.Quorum), Configs: new(broker.Configs)})
 	s.listeners[1].table[protocol.KeyMetadata] = &api{key: protocol.KeyMetadata, min: 0, max: 13, name: "Metadata", times: new(requestTimes), make: func() exchange {
 		return newTyped((*testMetadata).answer).with(nil)
 	}}

@@ -47,7 +47,10 @@ var operationsMutants = []mutant{
 }
 
 // mutantsByTest names the seeds test that has to find each list.
-var mutantsByTest = map[string][]mutant{"TestClusterSeeds": mutants, "TestOperationsSeeds": operationsMutants}
+var mutantsByTest = map[string][]mutant{
+	"TestClusterSeeds": mutants, "TestOperationsSeeds": operationsMutants,
+	"TestTransactionSeeds": transactionMutants, "TestConsumerGroupSeeds": consumerGroupMutants, "TestShareGroupSeeds": shareGroupMutants,
+}
 
 func allMutants() []mutant { return slices.Concat(slices.Collect(maps.Values(mutantsByTest))...) }
 

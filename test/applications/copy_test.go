@@ -156,7 +156,7 @@ func checkCopy(ctx context.Context, t *testing.T, c *ottlatest.Cluster) {
 	}
 }
 
-var groupProtocols = map[string][]kgo.Opt{"classic": nil}
+var groupProtocols = map[string][]kgo.Opt{"classic": nil, "consumer": {kgo.ServerSideBalancer()}}
 
 func TestTransactionOnOneNodeWithDefaults(t *testing.T) {
 	t.Parallel()

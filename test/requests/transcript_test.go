@@ -1,6 +1,7 @@
 package requests
 
 import (
+	"cmp"
 	"encoding/hex"
 	"flag"
 	"fmt"
@@ -32,7 +33,6 @@ type transcript struct {
 
 func newTranscript(n *node) *transcript {
 	s := &transcript{node: n, conn: n.dial(), names: map[uuid.UUID]string{}}
-	_ = s.conn.SetDeadline(time.Now().Add(5 * patience))
 	n.t.Cleanup(s.compare)
 	return s
 }
@@ -49,13 +49,19 @@ func (s *transcript) compare() {
 		s.t.Fatal(err)
 	}
 	want := slices.Collect(strings.Lines(string(text)))
-	is(s.t, "lines", len(s.lines), len(want))
-	for i, shown := 0, 0; i < min(len(want), len(s.lines)) && shown < 10; i++ {
-		if s.lines[i] != want[i] {
-			s.t.Errorf("%s:%d\nKafka: %shere:  %s", file, i+1, want[i], s.lines[i])
-			shown++
+	if slices.Equal(want, s.lines) {
+		return
+	}
+	var report strings.Builder
+	for i := range max(len(want), len(s.lines)) {
+		if i < len(want) && !slices.Contains(s.lines, want[i]) {
+			fmt.Fprintf(&report, "%d Kafka: %s", i+1, want[i])
+		}
+		if i < len(s.lines) && !slices.Contains(want, s.lines[i]) {
+			fmt.Fprintf(&report, "%d here:  %s", i+1, s.lines[i])
 		}
 	}
+	s.t.Errorf("the transcript differs from %s:\n%s", file, cmp.Or(report.String(), "in the order or number of its lines"))
 }
 
 // topic creates a topic, whose id the transcript then prints as its name.
@@ -70,6 +76,7 @@ func (s *transcript) note(what, result string) { s.lines = append(s.lines, what+
 // tell sends a request and notes its response.
 func tell[P protocol.Response](s *transcript, what string, version int16, req protocol.Request) P {
 	s.t.Helper()
+	_ = s.conn.SetDeadline(time.Now().Add(patience / 2))
 	resp := ask[P](s.conn, version, req)
 	s.note(fmt.Sprintf("%s v%d, %s", protocol.Lookup(req.APIKey()).Name, version, what), s.format("", reflect.ValueOf(resp)))
 	return resp

@@ -1,10 +1,10 @@
 package group
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -19,6 +19,16 @@ type commitRequest struct {
 	version           int16
 	topics            []commitTopic
 	txn               *coordinator.TxnWriter // of a TxnOffsetCommit, which leaves version unset
+}
+
+func (r *commitRequest) partitions(yield func(Topic, int32) bool) {
+	for _, t := range r.topics {
+		for _, p := range t.partitions {
+			if !yield(Topic{Name: t.name, ID: t.id}, p.PartitionIndex) {
+				return
+			}
+		}
+	}
 }
 
 type commitTopic struct {
@@ -79,14 +89,8 @@ func (s *shard) validateCommit(r *commitRequest) error {
 		default:
 			return kerr.IllegalGeneration
 		}
-	case *modernGroup:
-		if err := g.validateOffsets(&r.memberID, r.generation, true); err != nil {
-			if errors.Is(err, kerr.StaleMemberEpoch) && r.version < 9 && r.txn == nil {
-				return kerr.UnsupportedVersion // old clients do not know the error
-			}
-			return err
-		}
-		return nil
+	case *assignedGroup:
+		return g.ValidateCommit(membership.Commit{MemberID: r.memberID, Epoch: r.generation, KnowsEpoch: r.version >= 9 || r.txn != nil, Partitions: r.partitions})
 	case *classicGroup:
 		if err := g.validateCommit(r.memberID, r.instanceID, r.generation, r.txn != nil); err != nil || r.txn != nil {
 			return err
@@ -156,8 +160,8 @@ var noOffset = offset{offset: -1, leaderEpoch: -1}
 // fetch is OffsetFetch of one group, as the state is now.
 func (s *shard) fetch(r *fetchRequest) ([]fetchedTopic, error) {
 	group, known := s.groups[r.groupID]
-	if g, ok := group.(*modernGroup); ok {
-		if err := g.validateOffsets(r.memberID, r.epoch, false); err != nil {
+	if g, ok := group.(*assignedGroup); ok {
+		if err := g.ValidateFetch(r.memberID, r.epoch); err != nil {
 			return nil, err
 		}
 	}

@@ -24,7 +24,7 @@ type Config struct {
 	Compression            record.Compression
 	AppendLinger           time.Duration // group.coordinator.append.linger.ms
 
-	ConsumerSessionTimeout time.Duration // group.consumer.session.timeout.ms
+	Protocols []string // group.coordinator.rebalance.protocols
 }
 
 // NewConfig reads the settings of a node.
@@ -42,6 +42,6 @@ func NewConfig(n *config.Node) Config {
 		LoadBufferSize:          n.Int("offsets.load.buffer.size"),
 		Compression:             record.Compression(n.Int("offsets.topic.compression.codec")),
 		AppendLinger:            time.Duration(n.Long("group.coordinator.append.linger.ms")) * time.Millisecond,
-		ConsumerSessionTimeout:  time.Duration(n.Long("group.consumer.session.timeout.ms")) * time.Millisecond,
+		Protocols:               n.List("group.coordinator.rebalance.protocols"),
 	}
 }

@@ -6,8 +6,8 @@
 // shard, and goes on as an event on the shard's queue: handle_<api>.go → shard state → records → answer.
 //
 // What is in memory: shard.go (all groups and offsets of one partition), classic.go (one classic group), offsets.go,
-// modern.go (consumer, share and streams groups that a Kafka node wrote: they are listed, deleted and taken over by
-// classic members when empty, and their offsets served; their own heartbeats are not offered).
+// group_types.go (the way to the packages consumer, sharegroup and streams, which have the other three protocols),
+// conversion.go (between classic and consumer groups).
 //
 // Never answers a commit before the high watermark has passed its record. Never lets a generation's assignment be
 // seen before it is committed. Never reads a clock or a random source other than env's.

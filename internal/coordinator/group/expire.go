@@ -2,6 +2,7 @@ package group
 
 import (
 	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/streams"
 )
 
 // expireOffsets removes offsets whose retention has passed, and empty groups that then have none (KIP-211). It runs
@@ -18,6 +19,9 @@ func (s *shard) expireOffsets() {
 		}
 		expired, all := s.expiredOffsets(g, started)
 		records = append(records, expired...)
+		if app, ok := coreOf[*streams.Group](s, g.groupID()); ok && app.HasStoredDescription() {
+			continue
+		}
 		if all && g.isEmpty() && len(s.offsets.open[g.groupID()]) == 0 {
 			records = append(records, groupTombstones(g)...)
 		}
@@ -63,7 +67,7 @@ func retentionStart(g anyGroup) (since func(offset) int64, may bool) {
 	fromCommit := func(o offset) int64 { return o.commitTimeMs }
 	c, ok := g.(*classicGroup)
 	switch {
-	case !ok || c.protocolType == nil: // modern groups, and simple ones
+	case !ok || c.protocolType == nil: // consumer and streams groups, and simple ones
 		return fromCommit, true
 	case c.state == empty && c.stateTimeMs >= 0:
 		return func(offset) int64 { return c.stateTimeMs }, true
@@ -77,8 +81,8 @@ func retentionStart(g anyGroup) (since func(offset) int64, may bool) {
 
 // groupTombstones deletes a group.
 func groupTombstones(g anyGroup) []coordinator.Record {
-	if m, ok := g.(*modernGroup); ok {
-		return m.tombstones()
+	if m, ok := g.(*assignedGroup); ok {
+		return m.Tombstones()
 	}
 	return []coordinator.Record{{Key: groupKey(g.groupID())}}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/sharegroup"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -52,10 +53,18 @@ func filter(names []string) map[string]bool {
 	return set
 }
 
+// filterName is the name under which a filter selects a state.
+func filterName(state string) string {
+	if state == "NotReady" {
+		return "not_ready"
+	}
+	return strings.ToLower(state)
+}
+
 func (s *shard) list(states, types map[string]bool) []protocol.ListGroupsResponseListedGroup {
 	var groups []protocol.ListGroupsResponseListedGroup
 	for _, g := range s.sorted() {
-		if len(states) > 0 && !states[strings.ToLower(g.stateName())] || len(types) > 0 && !types[g.groupType().String()] {
+		if len(states) > 0 && !states[filterName(g.stateName())] || len(types) > 0 && !types[g.groupType().String()] {
 			continue
 		}
 		l := protocol.NewListGroupsResponseListedGroup()
@@ -63,8 +72,8 @@ func (s *shard) list(states, types map[string]bool) []protocol.ListGroupsRespons
 		switch g := g.(type) {
 		case *classicGroup:
 			l.ProtocolType = deref(g.protocolType, "")
-		case *modernGroup:
-			l.ProtocolType = g.protocolType()
+		case *assignedGroup:
+			l.ProtocolType = g.kind.String()
 		}
 		groups = append(groups, l)
 	}
@@ -160,7 +169,23 @@ func (s *Service) DeleteGroups(_ *rpc.Context, req *protocol.DeleteGroupsRequest
 	}
 }
 
+// deleteGroup deletes a share group's state in the share coordinator, then the group.
 func (s *shard) deleteGroup(id string, done func(error)) {
+	g, ok := coreOf[*sharegroup.Group](s, id)
+	if !ok {
+		s.deleteRecords(id, done)
+		return
+	}
+	g.DeleteState(func(Topic) bool { return true }, func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		s.deleteRecords(id, done)
+	})
+}
+
+func (s *shard) deleteRecords(id string, done func(error)) {
 	g, ok := s.groups[id]
 	switch {
 	case !ok:

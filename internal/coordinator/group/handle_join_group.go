@@ -34,7 +34,7 @@ func (s *Service) JoinGroup(ctx *rpc.Context, req *protocol.JoinGroupRequest, re
 	}
 	r := &joinRequest{
 		groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
-		clientID: ctx.ClientID, clientHost: ctx.ClientHost(),
+		clientID: ctx.ClientID, clientHost: ctx.ClientHost(), mayDescribe: s.clientOf(ctx).MayDescribe,
 		protocolType: req.ProtocolType, candidates: candidates(req.Protocols),
 		sessionTimeoutMs: req.SessionTimeoutMs, rebalanceTimeoutMs: req.RebalanceTimeoutMs,
 		reason:        deref(req.Reason, "not provided"),

@@ -33,8 +33,8 @@ func (s *Service) LeaveGroup(ctx *rpc.Context, req *protocol.LeaveGroupRequest, 
 		members = []protocol.LeaveGroupRequestMemberIdentity{m}
 	}
 	s.do("LeaveGroup", req.GroupId, func(sh *shard) {
-		left := sh.leave(req.GroupId, members)
-		sh.rt.WhenCommitted(func(err error) {
+		left, err := sh.leave(req.GroupId, members)
+		sh.whenCommitted(err, func(err error) {
 			if err != nil {
 				left = nil
 			}

@@ -3,6 +3,7 @@ package group
 import (
 	"bytes"
 
+	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -30,7 +31,13 @@ func (s *Service) SyncGroup(ctx *rpc.Context, req *protocol.SyncGroupRequest, re
 	for _, a := range req.Assignments {
 		r.assignments[a.MemberId] = bytes.Clone(a.Assignment)
 	}
-	s.do("SyncGroup", r.groupID, func(sh *shard) { sh.sync(r, respond) }, func(err error) {
+	s.do("SyncGroup", r.groupID, func(sh *shard) {
+		if g, ok := coreOf[*consumer.Group](sh, r.groupID); ok {
+			sh.syncConsumerGroup(g, r, respond)
+			return
+		}
+		sh.sync(r, respond)
+	}, func(err error) {
 		respond(syncError(protocolError(err)))
 	})
 }

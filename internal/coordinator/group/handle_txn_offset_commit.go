@@ -10,13 +10,6 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// Host is what the group coordinator needs of its broker. Any goroutine may call it.
-type Host interface {
-	// VerifyOffsetCommit checks with the transaction coordinator that a partition of
-	// __consumer_offsets is part of the request's transaction (KIP-890).
-	VerifyOffsetCommit(partition int32, req *protocol.TxnOffsetCommitRequest, version int16, done func(coordinator.TxnWriter, error))
-}
-
 // TxnOffsetCommit (28), versions 0-6: v2 leader epoch, v3 member and generation (KIP-447), v4
 // TRANSACTION_ABORTABLE, v5 adds the partition to the transaction (KIP-890), v6 topic ids,
 // GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
@@ -17,6 +18,7 @@ type joinRequest struct {
 	instanceID         *string
 	clientID           string
 	clientHost         string
+	mayDescribe        func(topic string) bool
 	protocolType       string
 	candidates         []candidate
 	sessionTimeoutMs   int32
@@ -31,6 +33,10 @@ type joinAnswer = func(*protocol.JoinGroupResponse)
 // join is JoinGroup. The answer comes when the group's next generation begins, or at once with an error, a member id
 // to come back with, or, to a member that knows nothing new, the generation that is.
 func (s *shard) join(r *joinRequest, answer joinAnswer) {
+	if g, ok := coreOf[*consumer.Group](s, r.groupID); ok && !g.IsEmpty() {
+		s.joinConsumerGroup(g, r, answer)
+		return
+	}
 	g, err := s.groupToJoin(r)
 	switch {
 	case err != nil:
@@ -48,20 +54,17 @@ func (s *shard) join(r *joinRequest, answer joinAnswer) {
 }
 
 // groupToJoin finds the classic group, or makes it: then the log knows of it before anybody else does. An empty consumer
-// group becomes a classic one.
+// or streams group becomes a classic one.
 func (s *shard) groupToJoin(r *joinRequest) (*classicGroup, *kerr.Error) {
 	var records []coordinator.Record
 	switch g := s.groups[r.groupID].(type) {
 	case *classicGroup:
 		return g, nil
-	case *modernGroup:
-		if g.kind != consumerType {
+	case *assignedGroup:
+		if g.kind == shareType || !g.isEmpty() {
 			return nil, kerr.InconsistentGroupProtocol
 		}
-		if !g.isEmpty() {
-			return nil, kerr.RebalanceInProgress // its members, of another protocol, are about to expire
-		}
-		records = g.tombstones()
+		records = g.Tombstones()
 	}
 	if r.memberID != "" {
 		return nil, kerr.UnknownMemberId

@@ -82,15 +82,7 @@ func (s *shard) replay(recordOffset, producerID int64, key, value []byte) error 
 		s.noteUnknown(d.String(false), key, value)
 		return nil
 	}
-	groupID := d.String(false)
-	memberID := ""
-	if memberOf(kind) {
-		memberID = d.String(false)
-	}
-	if d.Failed() {
-		return d.Err()
-	}
-	return s.replayModern(family, kind, groupID, memberID, key, value)
+	return s.replayAssigned(family, kind, d, value)
 }
 
 // noteUnknown tracks a record of an unknown type. Every known key starts with the group id, so
@@ -180,31 +172,4 @@ func (s *shard) memberFromRecord(g *classicGroup, v *protocol.GroupMetadataValue
 	}
 	m.heartbeat = s.heartbeatTimer(g, m)
 	return m
-}
-
-func (s *shard) replayModern(family groupType, kind int16, id, memberID string, key, value []byte) error {
-	g, ok := s.groups[id].(*modernGroup)
-	if ok && g.kind != family && value != nil {
-		ok = false // the group was deleted and made again under another protocol
-	}
-	if value == nil {
-		if !ok || g.kind != family {
-			return nil
-		}
-		delete(g.keys, string(key))
-		g.applyTombstone(kind, memberID)
-		if kind == keyConsumerGroup || kind == keyShareGroup || kind == keyStreamsGroup {
-			delete(s.groups, id)
-		}
-		return nil
-	}
-	if !ok {
-		if old, classic := s.groups[id].(*classicGroup); classic {
-			s.stopTimers(old) // upgraded to the new protocol
-		}
-		g = newModernGroup(id, family)
-		s.groups[id] = g
-	}
-	g.keys[string(key)] = kind
-	return g.apply(kind, memberID, func(m coordinator.Message) error { return coordinator.DecodeValue(m, value) })
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -221,18 +222,18 @@ func TestForeignRecords(t *testing.T) {
 	}
 	w.start()
 	want := strings.TrimLeft(`
-co consumer Reconciling epoch=3 target=3 members=1 records=4
+co consumer Reconciling epoch=3 target=3 members=1
   offset t-1=7/-1/"v0" at=5 expire=-1 topicId=false record=11
 old-0 classic Empty type=null gen=0 protocol=null leader=null
   offset t-0=8/-1/"" at=5 expire=-1 topicId=false record=12
-share-0 share Stable epoch=4 target=0 members=1 records=2
-streams-0 streams Assigning epoch=2 target=0 members=1 records=3
+share-0 share Stable epoch=4 target=1 members=1
+streams-0 streams NotReady epoch=2 target=1 members=1
 `, "\n")
 	if diff := cmp.Diff(want, w.state()); diff != "" {
 		t.Errorf("state (-want +got):\n%s", diff)
 	}
 	// Their members are not heard of: one session later the groups are empty, then the offsets' owner can be deleted.
-	w.clock.advance(testConfig().ConsumerSessionTimeout)
+	w.clock.advance(45 * time.Second)
 	if got := w.state(); !strings.Contains(got, "co consumer Empty") || !strings.Contains(got, "streams-0 streams Empty") {
 		t.Errorf("after the session timeout:\n%s", got)
 	}

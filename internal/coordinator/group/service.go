@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -17,11 +18,7 @@ type Topics interface {
 }
 
 // Topic is a topic of the cluster.
-type Topic struct {
-	Name       string
-	ID         uuid.UUID
-	Partitions int32
-}
+type Topic = membership.Topic
 
 // Deps is what a Service works with.
 type Deps struct {
@@ -32,6 +29,7 @@ type Deps struct {
 
 // Service is the group coordinator of one node. Its methods may be called from any goroutine; answers come from any.
 type Service struct {
+	env     env.Env
 	cfg     Config
 	topics  Topics
 	host    Host
@@ -40,12 +38,12 @@ type Service struct {
 
 // NewService makes a coordinator that has no partitions yet: OnElection brings them.
 func NewService(e env.Env, cfg Config, d Deps) *Service {
-	s := &Service{cfg: cfg, topics: d.Topics, host: d.Host}
+	s := &Service{env: e, cfg: cfg, topics: d.Topics, host: d.Host}
 	s.runtime = coordinator.NewRuntime(e, coordinator.Config{
 		Name: "GroupCoordinator", Topic: OffsetsTopic, CommitTimeout: cfg.CommitTimeout,
 		LoadBufferSize: cfg.LoadBufferSize, Compression: cfg.Compression, AppendLinger: cfg.AppendLinger,
 	}, d.Logs, func(sh *coordinator.Shard) *shard {
-		return newShard(&s.cfg, s.topics, shardRuntime{sh})
+		return newShard(&s.cfg, s.host, shardRuntime{sh})
 	})
 	return s
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
@@ -18,6 +20,9 @@ func (s *shard) heartbeatTimer(g *classicGroup, m *member) *coordinator.Timer {
 
 // heartbeat is Heartbeat.
 func (s *shard) heartbeat(groupID, memberID string, instanceID *string, generation int32) error {
+	if g, ok := coreOf[*consumer.Group](s, groupID); ok {
+		return g.HeartbeatClassic(membership.Heartbeat{MemberID: memberID, InstanceID: instanceID, Epoch: generation})
+	}
 	g, ok := s.groups[groupID].(*classicGroup)
 	if !ok {
 		return kerr.UnknownMemberId
@@ -71,7 +76,10 @@ func (s *shard) expireMember(g *classicGroup, id string) {
 }
 
 // leave is LeaveGroup: of members themselves, or by an administrator who knows their instance ids.
-func (s *shard) leave(groupID string, members []protocol.LeaveGroupRequestMemberIdentity) []protocol.LeaveGroupResponseMemberResponse {
+func (s *shard) leave(groupID string, members []protocol.LeaveGroupRequestMemberIdentity) ([]protocol.LeaveGroupResponseMemberResponse, error) {
+	if g, ok := coreOf[*consumer.Group](s, groupID); ok {
+		return g.LeaveClassic(members)
+	}
 	answers := make([]protocol.LeaveGroupResponseMemberResponse, 0, len(members))
 	g, ok := s.groups[groupID].(*classicGroup)
 	var left []string
@@ -97,7 +105,7 @@ func (s *shard) leave(groupID string, members []protocol.LeaveGroupRequestMember
 		default:
 		}
 	}
-	return answers
+	return answers, nil
 }
 
 func (s *shard) leaveOne(g *classicGroup, id string, instanceID *string, reason string) error {

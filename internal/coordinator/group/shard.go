@@ -14,7 +14,7 @@ import (
 // shard is all groups of one partition. Its methods are events on the partition's queue.
 type shard struct {
 	cfg     *Config
-	topics  Topics
+	host    Host
 	rt      shardRuntime
 	groups  map[string]anyGroup
 	offsets offsets
@@ -23,8 +23,8 @@ type shard struct {
 	unknown map[string]map[string]struct{}
 }
 
-func newShard(cfg *Config, topics Topics, rt shardRuntime) *shard {
-	s := &shard{cfg: cfg, topics: topics, rt: rt, groups: make(map[string]anyGroup), offsets: newOffsets()}
+func newShard(cfg *Config, host Host, rt shardRuntime) *shard {
+	s := &shard{cfg: cfg, host: host, rt: rt, groups: make(map[string]anyGroup), offsets: newOffsets()}
 	s.unknown = make(map[string]map[string]struct{})
 	s.cleanup = rt.NewTimer("expire group metadata", s.expireOffsets)
 	return s
@@ -56,12 +56,8 @@ func (s *shard) Loaded() {
 				s.prepareRebalance(g, fmt.Sprintf("Freshly-loaded group %s (size %d) is over capacity %d. "+
 					"Rebalancing in order to give a chance for consumers to commit offsets", g.id, len(g.members), s.cfg.MaxSize))
 			}
-		case *modernGroup:
-			s.rt.Logger().Info("Loaded "+g.kind.String()+" group", "group", g.id, "members", g.memberCount())
-			if !g.isEmpty() {
-				g.expiry = s.rt.NewTimer("session of a "+g.kind.String()+" group", func() { s.expireModern(g) })
-				g.expiry.Reset(s.cfg.ConsumerSessionTimeout)
-			}
+		case *assignedGroup:
+			g.Loaded()
 		}
 	}
 	s.cleanup.Reset(s.cfg.RetentionCheckInterval)
@@ -75,12 +71,7 @@ func (s *shard) Unloaded() {
 			continue
 		}
 		g.logger.Info("Unloading group metadata", "generation", g.generation)
-		s.stopTimers(g)
-		g.transition(dead, s.nowMs())
-		for _, m := range g.members {
-			g.answerJoin(m, joinError(m.id, kerr.NotCoordinator))
-			g.answerSync(m, syncError(kerr.NotCoordinator))
-		}
+		s.dissolve(g, kerr.NotCoordinator)
 	}
 	s.cleanup.Stop()
 }
@@ -116,21 +107,14 @@ func (s *shard) stopTimers(g *classicGroup) {
 	}
 }
 
-// expireModern removes members that cannot be heard of: a node that offers their protocol wrote them, this one does
-// not, and as long as they are there nobody else may join.
-func (s *shard) expireModern(g *modernGroup) {
-	if s.groups[g.id] != anyGroup(g) || g.isEmpty() {
-		return
+// dissolve ends a classic group in memory, and fails the requests that wait for it.
+func (s *shard) dissolve(g *classicGroup, err *kerr.Error) {
+	s.stopTimers(g)
+	g.transition(dead, s.nowMs())
+	for _, m := range g.members {
+		g.answerJoin(m, joinError(m.id, err))
+		g.answerSync(m, syncError(err))
 	}
-	s.rt.Logger().Info("Members of the group have not been heard of within the session timeout, removing them",
-		"group", g.id, "members", g.memberCount())
-	var records []coordinator.Record
-	for _, r := range g.tombstones() {
-		if memberOf(g.keys[string(r.Key)]) {
-			records = append(records, r)
-		}
-	}
-	s.rt.Write(records, func(error) {})
 }
 
 func ms(n int32) time.Duration { return time.Duration(n) * time.Millisecond }

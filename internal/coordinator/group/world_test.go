@@ -48,17 +48,18 @@ func testConfig() Config {
 		OffsetsTopicPartitions: 2, MinSessionTimeoutMs: 1000, MaxSessionTimeoutMs: 1_800_000,
 		InitialRebalanceDelayMs: 1000, MaxSize: 4, OffsetMetadataMaxBytes: 4096,
 		OffsetsRetention: 7 * 24 * time.Hour, RetentionCheckInterval: 10 * time.Minute, CommitTimeout: 5 * time.Second,
-		LoadBufferSize: 5 << 20, ConsumerSessionTimeout: 45 * time.Second,
+		LoadBufferSize: 5 << 20, Protocols: groupTypeNames[:],
 	}
 }
 
 // world is a Service with its surroundings.
 type world struct {
-	clock  *clock
-	logs   *memlog.Logs
-	topics topicTable
-	svc    *Service
-	epoch  int32
+	clock    *clock
+	logs     *memlog.Logs
+	topics   topicTable
+	svc      *Service
+	epoch    int32
+	settings map[string]string // of the broker, over the defaults
 }
 
 func newWorld() *world { return newSeededWorld(1) }
@@ -75,7 +76,7 @@ func newSeededWorld(seed uint64) *world {
 
 // start makes a node that is elected for everything.
 func (w *world) start() {
-	w.svc = NewService(w.clock, testConfig(), Deps{Topics: w.topics, Logs: w.logs})
+	w.svc = NewService(w.clock, testConfig(), Deps{Topics: w.topics, Logs: w.logs, Host: testHost{w: w}})
 	for p := range int32(2) {
 		w.svc.OnElection(p, w.epoch)
 	}
@@ -107,8 +108,8 @@ func (s *shard) dump() string {
 				fmt.Fprintf(&out, "  member %s instance=%s client=%s%s session=%d rebalance=%d reads=%s assignment=%q\n", m.id, ptr(m.instanceID),
 					m.clientID, m.clientHost, m.sessionTimeoutMs, m.rebalanceTimeoutMs, subscribed(m.metadata(deref(g.protocol, ""))), m.assignment)
 			}
-		case *modernGroup:
-			fmt.Fprintf(&out, " epoch=%d target=%d members=%d records=%d\n", g.epoch, g.targetEpoch, g.memberCount(), len(g.keys))
+		case *assignedGroup:
+			out.WriteString(dumpAssigned(g))
 		}
 		for tp, o := range s.offsets.committed[g.groupID()].all() {
 			fmt.Fprintf(&out, "  offset %s-%d=%d/%d/%q at=%d expire=%d topicId=%v record=%d\n", tp.topic, tp.partition, o.offset, o.leaderEpoch,

@@ -1,0 +1,187 @@
+package group
+
+import (
+	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/group/sharegroup"
+	"github.com/ottla-io/ottla/internal/coordinator/group/streams"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol/wire"
+)
+
+// groupType is the protocol that a group uses, as ListGroups has it.
+type groupType int8
+
+const (
+	classicType groupType = iota
+	consumerType
+	shareType
+	streamsType
+)
+
+var groupTypeNames = [...]string{"classic", "consumer", "share", "streams"}
+
+func (t groupType) String() string { return groupTypeNames[t] }
+
+// anyGroup is a *classicGroup or an *assignedGroup.
+type anyGroup interface {
+	groupID() string
+	groupType() groupType
+	stateName() string
+	isEmpty() bool
+	subscribedTo(topic string) bool
+}
+
+// core is a *consumer.Group, a *sharegroup.Group or a *streams.Group.
+type core interface {
+	// Replay applies any record of the group except the tombstone that deletes it.
+	Replay(recordType int16, name string, value []byte) error
+	Loaded()
+	Replaces(tombstones []coordinator.Record)
+	Written() bool
+	Tombstones() []coordinator.Record
+	StateName() string
+	IsEmpty() bool
+	SubscribedTo(topic string) bool
+	ValidateCommit(membership.Commit) error
+	ValidateFetch(memberID *string, epoch int32) error
+}
+
+// assignedGroup is a group whose assignment the coordinator computes.
+type assignedGroup struct {
+	core
+	id   string
+	kind groupType
+}
+
+func (g *assignedGroup) groupID() string                { return g.id }
+func (g *assignedGroup) groupType() groupType           { return g.kind }
+func (g *assignedGroup) stateName() string              { return g.StateName() }
+func (g *assignedGroup) isEmpty() bool                  { return g.IsEmpty() }
+func (g *assignedGroup) subscribedTo(topic string) bool { return g.SubscribedTo(topic) }
+
+func (s *shard) newAssigned(id string, kind groupType) *assignedGroup {
+	g := &assignedGroup{id: id, kind: kind}
+	switch kind {
+	case shareType:
+		g.core = sharegroup.New(id, s.rt.Shard, s.host, s.host)
+	case streamsType:
+		g.core = streams.New(id, s.rt.Shard, s.host)
+	default:
+		g.core = consumer.New(id, s.rt.Shard, s.host, s.downgrade)
+	}
+	return g
+}
+
+// coreOf finds a group of one protocol.
+func coreOf[G core](s *shard, id string) (g G, ok bool) {
+	if a, assigned := s.groups[id].(*assignedGroup); assigned {
+		g, ok = a.core.(G)
+	}
+	return g, ok
+}
+
+// notFound has Kafka's messages, which tools print.
+func (s *shard) notFound(id string, kind groupType) error {
+	if s.groups[id] == nil {
+		return coordinator.Errorf(kerr.GroupIdNotFound, "Group %s not found.", id)
+	}
+	return coordinator.Errorf(kerr.GroupIdNotFound, "Group %s is not a %s group.", id, kind)
+}
+
+// withGroup runs fn on a group of one protocol. With create it makes the group if the id is free
+// or, except for share groups, belongs to an empty classic group, whose offsets it takes over.
+func withGroup[G core](s *shard, id string, kind groupType, create bool, fn func(G) error) error {
+	if g, ok := coreOf[G](s, id); ok {
+		return fn(g)
+	}
+	if old := s.groups[id]; create && (old == nil || old.groupType() == classicType && old.isEmpty() && kind != shareType) {
+		return withNewGroup(s, id, kind, fn)
+	}
+	return s.notFound(id, kind)
+}
+
+// withNewGroup runs fn on a new group, which takes the id, and the place of a classic group that
+// has it, only if fn writes something.
+func withNewGroup[G core](s *shard, id string, kind groupType, fn func(G) error) error {
+	old, _ := s.groups[id].(*classicGroup)
+	g := s.newAssigned(id, kind)
+	if s.groups[id] = g; old != nil {
+		g.Replaces(groupTombstones(old))
+	}
+	err := fn(g.core.(G))
+	switch {
+	case old != nil && g.Written():
+		s.dissolve(old, kerr.RebalanceInProgress)
+	case old != nil:
+		s.groups[id] = old
+	case !g.Written():
+		delete(s.groups, id)
+	}
+	return err
+}
+
+// Record types of __consumer_offsets: the first two bytes of a key.
+const (
+	keyLegacyOffset              int16 = 0
+	keyOffset                    int16 = 1
+	keyClassicGroup              int16 = 2
+	keyConsumerGroup             int16 = 3
+	keyConsumerPartitions        int16 = 4
+	keyConsumerMember            int16 = 5
+	keyConsumerTargetMetadata    int16 = 6
+	keyConsumerTargetMember      int16 = 7
+	keyConsumerCurrentAssignment int16 = 8
+	keyShareMember               int16 = 10
+	keyShareGroup                int16 = 11
+	keyShareTargetMetadata       int16 = 12
+	keyShareTargetMember         int16 = 13
+	keyShareCurrentAssignment    int16 = 14
+	keyShareStatePartitions      int16 = 15
+	keyConsumerRegex             int16 = 16
+	keyStreamsGroup              int16 = 17
+	keyStreamsMember             int16 = 19
+	keyStreamsTargetMetadata     int16 = 20
+	keyStreamsTargetMember       int16 = 21
+	keyStreamsCurrentAssignment  int16 = 22
+	keyStreamsTopology           int16 = 23
+)
+
+// kindOf is the protocol that a record type belongs to; false for types that this release does not know.
+func kindOf(key int16) (groupType, bool) {
+	switch key {
+	case keyConsumerGroup, keyConsumerPartitions, keyConsumerMember, keyConsumerTargetMetadata, keyConsumerTargetMember,
+		keyConsumerCurrentAssignment, keyConsumerRegex:
+		return consumerType, true
+	case keyShareMember, keyShareGroup, keyShareTargetMetadata, keyShareTargetMember, keyShareCurrentAssignment, keyShareStatePartitions:
+		return shareType, true
+	case keyStreamsGroup, keyStreamsMember, keyStreamsTargetMetadata, keyStreamsTargetMember, keyStreamsCurrentAssignment, keyStreamsTopology:
+		return streamsType, true
+	}
+	return classicType, false
+}
+
+// replayAssigned routes a record to its group. Compaction may have removed the tombstone of an
+// earlier group with the same id, so a value of another protocol replaces that group.
+func (s *shard) replayAssigned(kind groupType, recordType int16, key *wire.Decoder, value []byte) error {
+	id, name := key.String(false), ""
+	if key.Remaining() > 0 {
+		name = key.String(false)
+	}
+	if key.Failed() {
+		return key.Err()
+	}
+	g, ok := s.groups[id].(*assignedGroup)
+	switch exists := ok && g.kind == kind; {
+	case !exists && value == nil:
+		return nil
+	case !exists:
+		g = s.newAssigned(id, kind)
+		s.groups[id] = g
+	case value == nil && (recordType == keyConsumerGroup || recordType == keyShareGroup || recordType == keyStreamsGroup):
+		delete(s.groups, id)
+		return nil
+	}
+	return g.Replay(recordType, name, value)
+}

@@ -1,0 +1,113 @@
+package group
+
+import (
+	"cmp"
+
+	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/group/sharegroup"
+	"github.com/ottla-io/ottla/internal/coordinator/group/streams"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// whenCommitted calls done with err at once, or without one when all that was written is committed.
+func (s *shard) whenCommitted(err error, done func(error)) {
+	if err != nil {
+		done(err)
+		return
+	}
+	s.rt.WhenCommitted(done)
+}
+
+// update runs an event on a group's shard, unless refusal is set, and calls done as whenCommitted does.
+func (s *Service) update(name, groupID string, refusal error, event func(*shard) error, done func(error)) {
+	if refusal != nil {
+		done(refusal)
+		return
+	}
+	s.do(name, groupID, func(sh *shard) { sh.whenCommitted(event(sh), done) }, done)
+}
+
+// ConsumerGroupHeartbeat (68), versions 0-1 (KIP-848): v1 has regular expressions, and the client
+// makes up its member id (KIP-1082).
+//
+// Path: validate → convert a classic group → consumer.Group.Heartbeat → commit → respond.
+// Errors in order: UNSUPPORTED_VERSION, INVALID_REQUEST, UNSUPPORTED_ASSIGNOR,
+// INVALID_REGULAR_EXPRESSION, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND,
+// GROUP_MAX_SIZE_REACHED, UNKNOWN_MEMBER_ID, UNRELEASED_INSTANCE_ID, FENCED_INSTANCE_ID, FENCED_MEMBER_EPOCH.
+func (s *Service) ConsumerGroupHeartbeat(ctx *rpc.Context, req *protocol.ConsumerGroupHeartbeatRequest, respond func(*protocol.ConsumerGroupHeartbeatResponse)) {
+	joins := req.MemberEpoch == membership.JoinEpoch
+	if ctx.APIVersion == 0 && joins && req.MemberId == "" {
+		req.MemberId = uuid.Draw(s.env.Rand().Read).String()
+	}
+	var resp *protocol.ConsumerGroupHeartbeatResponse
+	s.update("ConsumerGroupHeartbeat", req.GroupId, cmp.Or(s.checkEnabled(consumerType), consumer.Validate(req, s.host)), func(sh *shard) error {
+		if err := sh.upgrade(req); err != nil {
+			return err
+		}
+		return withGroup(sh, req.GroupId, consumerType, joins, func(g *consumer.Group) (err error) {
+			resp, err = g.Heartbeat(s.clientOf(ctx), req)
+			return err
+		})
+	}, func(err error) {
+		if err != nil {
+			resp = protocol.NewConsumerGroupHeartbeatResponse()
+			resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
+		}
+		respond(resp)
+	})
+}
+
+// ShareGroupHeartbeat (76), version 1 (KIP-932). Errors: those of ConsumerGroupHeartbeat that do not
+// concern assignors, regular expressions or static members.
+func (s *Service) ShareGroupHeartbeat(ctx *rpc.Context, req *protocol.ShareGroupHeartbeatRequest, respond func(*protocol.ShareGroupHeartbeatResponse)) {
+	var resp *protocol.ShareGroupHeartbeatResponse
+	s.update("ShareGroupHeartbeat", req.GroupId, cmp.Or(s.checkEnabled(shareType), sharegroup.Validate(req)), func(sh *shard) error {
+		return withGroup(sh, req.GroupId, shareType, req.MemberEpoch == membership.JoinEpoch, func(g *sharegroup.Group) (err error) {
+			resp, err = g.Heartbeat(s.clientOf(ctx), req)
+			return err
+		})
+	}, func(err error) {
+		if err != nil {
+			resp = protocol.NewShareGroupHeartbeatResponse()
+			resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
+		}
+		respond(resp)
+	})
+}
+
+// StreamsGroupHeartbeat (88), versions 0-1 (KIP-1071): v1 has a 64-bit recovery lag and the status
+// MISSING_CLIENT_TAGS. Errors: STREAMS_INVALID_TOPOLOGY, and those of ConsumerGroupHeartbeat that do
+// not concern assignors or regular expressions. A missing topic is a status, not an error.
+func (s *Service) StreamsGroupHeartbeat(ctx *rpc.Context, req *protocol.StreamsGroupHeartbeatRequest, respond func(*protocol.StreamsGroupHeartbeatResponse)) {
+	client := streams.Client{Client: s.clientOf(ctx), Version: ctx.APIVersion}
+	client.CreateTopics = func(topics []protocol.CreateTopicsRequestCreatableTopic, done func(error)) {
+		s.host.CreateTopics(ctx, topics, done)
+	}
+	var resp *protocol.StreamsGroupHeartbeatResponse
+	s.update("StreamsGroupHeartbeat", req.GroupId, cmp.Or(s.checkEnabled(streamsType), streams.Validate(req, s.host.IsUserTopic)), func(sh *shard) error {
+		return withGroup(sh, req.GroupId, streamsType, req.MemberEpoch == membership.JoinEpoch, func(g *streams.Group) (err error) {
+			resp, err = g.Heartbeat(client, req)
+			return err
+		})
+	}, func(err error) {
+		if err != nil {
+			resp = protocol.NewStreamsGroupHeartbeatResponse()
+			resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
+		}
+		respond(resp)
+	})
+}
+
+// StreamsGroupTopologyDescriptionUpdate (93), version 0. Kafka hands the description to a Java plugin.
+// The response is that of a Kafka broker without one, which never asks clients for a description.
+func (s *Service) StreamsGroupTopologyDescriptionUpdate(_ *rpc.Context, _ *protocol.StreamsGroupTopologyDescriptionUpdateRequest,
+	respond func(*protocol.StreamsGroupTopologyDescriptionUpdateResponse),
+) {
+	message := "This broker does not store topology descriptions."
+	respond(&protocol.StreamsGroupTopologyDescriptionUpdateResponse{ErrorCode: kerr.UnsupportedVersion.Code, ErrorMessage: &message})
+}

@@ -1,0 +1,146 @@
+package group
+
+import (
+	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/group/sharegroup"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+type (
+	shareTopicQuery  = protocol.DescribeShareGroupOffsetsRequestTopic
+	shareGroupOffset = protocol.DescribeShareGroupOffsetsResponseGroup
+	shareTopicOffset = protocol.DescribeShareGroupOffsetsResponseTopic
+	shareOffset      = protocol.DescribeShareGroupOffsetsResponsePartition
+)
+
+// DescribeShareGroupOffsets (90), versions 0-1: v1 has the lag (KIP-1226). Null topics stand for all
+// that the group has state for.
+//
+// Path: the share coordinator has the start offset, the partition's leader the end.
+// Errors by group: UNSUPPORTED_VERSION, INVALID_GROUP_ID, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS.
+func (s *Service) DescribeShareGroupOffsets(_ *rpc.Context, req *protocol.DescribeShareGroupOffsetsRequest, respond func(*protocol.DescribeShareGroupOffsetsResponse)) {
+	coordinator.Each(req.Groups, func(q protocol.DescribeShareGroupOffsetsRequestGroup, done func(shareGroupOffset)) {
+		describe := func(err error) {
+			if err != nil {
+				q.Topics = nil
+			}
+			coordinator.Each(q.Topics, func(t shareTopicQuery, done func(shareTopicOffset)) { s.describeShareTopic(q.GroupId, t, done) },
+				func(topics []shareTopicOffset) {
+					done(shareGroupOffset{GroupId: q.GroupId, Topics: topics, ErrorCode: kerr.Code(err)})
+				})
+		}
+		if err := s.checkGroupID(shareType, q.GroupId); err != nil || q.Topics != nil {
+			describe(err)
+			return
+		}
+		s.do("DescribeShareGroupOffsets", q.GroupId, func(sh *shard) {
+			if g, ok := coreOf[*sharegroup.Group](sh, q.GroupId); ok {
+				for t, partitions := range g.Initialized().ByTopic(s.host) {
+					q.Topics = append(q.Topics, shareTopicQuery{TopicName: t.Name, Partitions: partitions})
+				}
+			}
+			describe(nil)
+		}, describe)
+	}, func(groups []shareGroupOffset) { respond(&protocol.DescribeShareGroupOffsetsResponse{Groups: groups}) })
+}
+
+func (s *Service) describeShareTopic(groupID string, q shareTopicQuery, done func(shareTopicOffset)) {
+	topic, _ := s.host.TopicByName(q.TopicName)
+	coordinator.Each(q.Partitions, func(partition int32, done func(shareOffset)) {
+		o := shareOffset{PartitionIndex: partition, StartOffset: share.NoOffset, Lag: -1}
+		if partition < 0 || partition >= topic.Partitions {
+			done(o)
+			return
+		}
+		s.host.ShareState(share.Summarize, share.Key{Group: groupID, Topic: topic.ID, Partition: partition}, share.State{}, func(state share.State, err error) {
+			if o.ErrorCode = kerr.Code(err); err == nil {
+				o.StartOffset, o.LeaderEpoch = state.StartOffset, state.LeaderEpoch
+			}
+			if o.StartOffset == share.NoOffset || state.Completed < 0 {
+				done(o)
+				return
+			}
+			s.host.EndOffset(topic.Name, partition, func(end int64, err error) {
+				if o.ErrorCode = kerr.Code(err); err == nil {
+					o.Lag = end - o.StartOffset - int64(state.Completed)
+				}
+				done(o)
+			})
+		})
+	}, func(offsets []shareOffset) {
+		done(shareTopicOffset{TopicName: q.TopicName, TopicId: topic.ID, Partitions: offsets})
+	})
+}
+
+// changeShareState runs an administrator's change on a share group, and calls done when it is committed.
+func (s *Service) changeShareState(groupID string, create bool, change func(*sharegroup.Group, func(error)), done func(error)) {
+	if err := s.checkGroupID(shareType, groupID); err != nil {
+		done(err)
+		return
+	}
+	s.do("change share offsets", groupID, func(sh *shard) {
+		if err := withGroup(sh, groupID, shareType, create, func(g *sharegroup.Group) error {
+			change(g, func(err error) { sh.whenCommitted(err, done) })
+			return nil
+		}); err != nil {
+			done(err)
+		}
+	}, done)
+}
+
+// AlterShareGroupOffsets (91), version 0. It creates a group that does not exist.
+//
+// Errors: those of DescribeShareGroupOffsets, GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP; by partition
+// UNKNOWN_TOPIC_OR_PARTITION.
+func (s *Service) AlterShareGroupOffsets(_ *rpc.Context, req *protocol.AlterShareGroupOffsetsRequest, respond func(*protocol.AlterShareGroupOffsetsResponse)) {
+	resp, starts := protocol.NewAlterShareGroupOffsetsResponse(), make(map[membership.Unit]int64)
+	for _, t := range req.Topics {
+		topic, _ := s.host.TopicByName(t.TopicName)
+		result := protocol.AlterShareGroupOffsetsResponseTopic{TopicName: t.TopicName, TopicId: topic.ID}
+		for _, p := range t.Partitions {
+			r := protocol.AlterShareGroupOffsetsResponsePartition{PartitionIndex: p.PartitionIndex}
+			if p.PartitionIndex < 0 || p.PartitionIndex >= topic.Partitions {
+				r.ErrorCode = kerr.UnknownTopicOrPartition.Code
+			} else {
+				starts[membership.Unit{Key: membership.TopicKey(topic.ID), Partition: p.PartitionIndex}] = p.StartOffset
+			}
+			result.Partitions = append(result.Partitions, r)
+		}
+		resp.Responses = append(resp.Responses, result)
+	}
+	s.changeShareState(req.GroupId, true, func(g *sharegroup.Group, done func(error)) { g.AlterOffsets(starts, done) }, func(err error) {
+		if resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err); err != nil {
+			resp.Responses = nil
+		}
+		respond(resp)
+	})
+}
+
+// DeleteShareGroupOffsets (92), version 0. Errors: those of AlterShareGroupOffsets, with
+// UNKNOWN_TOPIC_OR_PARTITION also for a topic that the group has no state for.
+func (s *Service) DeleteShareGroupOffsets(_ *rpc.Context, req *protocol.DeleteShareGroupOffsetsRequest, respond func(*protocol.DeleteShareGroupOffsetsResponse)) {
+	resp := protocol.NewDeleteShareGroupOffsetsResponse()
+	s.changeShareState(req.GroupId, false, func(g *sharegroup.Group, done func(error)) {
+		chosen := make(map[uuid.UUID]bool)
+		for _, t := range req.Topics {
+			r := protocol.DeleteShareGroupOffsetsResponseTopic{TopicName: t.TopicName}
+			if topic, _ := s.host.TopicByName(t.TopicName); g.HasState(topic) {
+				r.TopicId, chosen[topic.ID] = topic.ID, true
+			} else {
+				r.ErrorCode, r.ErrorMessage = coordinator.ErrorFields(coordinator.Errorf(kerr.UnknownTopicOrPartition, "The group has no offsets for this topic."))
+			}
+			resp.Responses = append(resp.Responses, r)
+		}
+		g.DeleteState(func(t Topic) bool { return chosen[t.ID] }, done)
+	}, func(err error) {
+		if resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err); err != nil {
+			resp.Responses = nil
+		}
+		respond(resp)
+	})
+}

@@ -1,0 +1,45 @@
+package group
+
+import (
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// Host is what the group coordinator needs of its broker. Any goroutine may call it.
+type Host interface {
+	membership.Cluster
+	share.Store
+	// FeatureLevel is the finalized level of a feature.
+	FeatureLevel(name string) int16
+	// IsUserTopic reports whether a name is legal and not that of an internal topic.
+	IsUserTopic(name string) bool
+	// MayDescribe reports whether the sender of a request may know of a topic.
+	MayDescribe(ctx *rpc.Context, topic string) bool
+	// CreateTopics creates topics in the name of a request's sender. It does not keep ctx.
+	CreateTopics(ctx *rpc.Context, topics []protocol.CreateTopicsRequestCreatableTopic, done func(error))
+	// EndOffset asks a partition's leader for its high watermark.
+	EndOffset(topic string, partition int32, done func(int64, error))
+	// VerifyOffsetCommit checks with the transaction coordinator that a partition of
+	// __consumer_offsets is part of the request's transaction (KIP-890).
+	VerifyOffsetCommit(partition int32, req *protocol.TxnOffsetCommitRequest, version int16, done func(coordinator.TxnWriter, error))
+}
+
+func (s *Service) clientOf(ctx *rpc.Context) membership.Client {
+	return membership.Client{ID: ctx.ClientID, Host: ctx.ClientHost(), MayDescribe: func(topic string) bool { return s.host.MayDescribe(ctx, topic) }}
+}
+
+var features = [...]string{consumerType: "group.version", shareType: "share.version", streamsType: "streams.version"}
+
+// checkEnabled is UNSUPPORTED_VERSION for a protocol that the cluster or this broker has turned off.
+func (s *Service) checkEnabled(kind groupType) error {
+	if s.host.FeatureLevel(features[kind]) < 1 || kind != shareType && !slices.Contains(s.cfg.Protocols, kind.String()) {
+		return kerr.UnsupportedVersion
+	}
+	return nil
+}

@@ -1,0 +1,171 @@
+package sharegroup
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/assignor"
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+type (
+	metadata   = protocol.ShareGroupMemberMetadataValue
+	member     = membership.Member[metadata]
+	assignment = membership.Assignment
+	request    = protocol.ShareGroupHeartbeatRequest
+	response   = protocol.ShareGroupHeartbeatResponse
+)
+
+var kind = membership.Kind{
+	Name: "share", Shared: true,
+	SessionTimeout:     membership.Setting{Group: "share.session.timeout.ms", Broker: "group.share.session.timeout.ms"},
+	HeartbeatInterval:  membership.Setting{Group: "share.heartbeat.interval.ms", Broker: "group.share.heartbeat.interval.ms"},
+	AssignmentInterval: membership.Setting{Group: "share.assignment.interval.ms", Broker: "group.share.assignment.interval.ms"},
+	MaxSize:            membership.Setting{Broker: "group.share.max.size"},
+}
+
+// Group is a share group.
+type Group struct {
+	membership.Group[metadata]
+	inventory
+	store share.Store
+
+	busy bool // a change of state is on its way to the share coordinator
+	// settled says that, as of topicsVersion, all subscribed partitions are initialized and assigned.
+	settled       bool
+	topicsVersion int64
+}
+
+// New makes an empty group that is not in the log yet.
+func New(id string, sh *coordinator.Shard, c membership.Cluster, store share.Store) *Group {
+	g := &Group{store: store}
+	g.Group = membership.NewGroup(id, &kind, g, sh, c)
+	return g
+}
+
+// Validate makes the checks of a heartbeat that need no state. Errors: INVALID_REQUEST.
+func Validate(req *request) error {
+	if req.MemberEpoch == membership.JoinEpoch && len(req.SubscribedTopicNames) == 0 {
+		return membership.Invalid("A joining member must send SubscribedTopicNames.")
+	}
+	return membership.Heartbeat{MemberID: req.MemberId, Epoch: req.MemberEpoch}.Validate(req.GroupId, req.RackId)
+}
+
+// Heartbeat handles a ShareGroupHeartbeat that Validate has accepted.
+func (g *Group) Heartbeat(client membership.Client, req *request) (*response, error) {
+	h, resp := membership.Heartbeat{MemberID: req.MemberId, Epoch: req.MemberEpoch}, &response{MemberId: &req.MemberId, MemberEpoch: req.MemberEpoch}
+	if h.Epoch < 0 {
+		return resp, g.Leave(h)
+	}
+	old, err := g.Admit(h)
+	if err == nil {
+		err = g.update(old, client, req)
+	}
+	if err != nil {
+		return nil, err
+	}
+	m := g.Members[h.MemberID]
+	before, full := m.Current, req.SubscribedTopicNames != nil
+	g.Heard(m)
+	if err = g.UpdateTarget(g.assign); err == nil && (full || !g.Reconciled(m)) {
+		err = g.Reconcile(m, nil, membership.OfTopics(g.Cluster, m.Meta.SubscribedTopicNames))
+	}
+	g.initializeSubscribed()
+	resp.MemberEpoch, resp.HeartbeatIntervalMs = m.Epoch, g.HeartbeatIntervalMs()
+	if full || !before.Assigned.Equal(m.Assigned) {
+		resp.Assignment = &protocol.ShareGroupHeartbeatResponseAssignment{}
+		for t, partitions := range m.Assigned.ByTopic(g.Cluster) {
+			resp.Assignment.TopicPartitions = append(resp.Assignment.TopicPartitions,
+				protocol.ShareGroupHeartbeatResponseTopicPartitions{TopicId: t.ID, Partitions: partitions})
+		}
+	}
+	return resp, err
+}
+
+// update stores the member, and starts a new group epoch if the assignor's input changed.
+func (g *Group) update(old *member, client membership.Client, req *request) error {
+	before := cmp.Or(old, &member{}).Meta
+	meta := metadata{ClientId: client.ID, ClientHost: client.Host, RackId: cmp.Or(req.RackId, before.RackId), SubscribedTopicNames: before.SubscribedTopicNames}
+	if req.SubscribedTopicNames != nil {
+		meta.SubscribedTopicNames = membership.SortedNames(req.SubscribedTopicNames)
+	}
+	records, changed := g.MemberUpdate(old, req.MemberId, &meta)
+	if version := g.Cluster.TopicsVersion(); version != g.topicsVersion {
+		g.topicsVersion, g.settled = version, false
+	}
+	if !changed && g.settled {
+		return nil
+	}
+	topics := membership.SortedNames(append(g.topicsWithout(old), meta.SubscribedTopicNames...))
+	if !slices.Equal(before.SubscribedTopicNames, meta.SubscribedTopicNames) || g.hash(topics) != g.Hash ||
+		g.TargetEpoch == g.Epoch && !g.allAssigned(topics) {
+		records = append(records, g.nextEpochRecord(topics))
+	}
+	return g.Apply(records...)
+}
+
+func (g *Group) hash(topics []string) int64 {
+	return membership.TopicsHash(g.Cluster, slices.Values(topics))
+}
+
+// topicsWithout is what all other members subscribe to, sorted.
+func (g *Group) topicsWithout(members ...*member) []string {
+	topics := membership.Counts{}
+	for _, m := range g.Members {
+		if !slices.Contains(members, m) {
+			topics.Add(1, m.Meta.SubscribedTopicNames...)
+		}
+	}
+	return slices.Sorted(maps.Keys(topics))
+}
+
+// allAssigned reports whether each initialized partition of the topics is in some member's target.
+func (g *Group) allAssigned(topics []string) bool {
+	wanted, _ := g.initialized.Split(membership.OfTopics(g.Cluster, topics))
+	return len(wanted.Without(slices.Concat(slices.Collect(maps.Values(g.Targets))...).Sorted())) == 0
+}
+
+func (g *Group) assign(members []*member) []assignment {
+	return assignor.Shared(membership.Map(members, func(m *member) assignor.Member {
+		return assignor.Member{Topics: m.Meta.SubscribedTopicNames, Previous: g.Targets[m.ID]}
+	}), func(name string) assignment {
+		topic, _ := g.Cluster.TopicByName(name)
+		ready, _ := topic.Units().Split(g.initialized.Has)
+		return ready
+	})
+}
+
+// Remove implements membership.Protocol.
+func (g *Group) Remove(members ...*member) error {
+	return g.RemoveWith(members, g.nextEpochRecord(g.topicsWithout(members...)))
+}
+
+// SubscribedTo reports whether a member reads the topic.
+func (g *Group) SubscribedTo(topic string) bool { return slices.Contains(g.topicsWithout(), topic) }
+
+// ValidateCommit refuses: a share group has no committed offsets.
+func (g *Group) ValidateCommit(membership.Commit) error { return kerr.GroupIdNotFound }
+
+// ValidateFetch accepts everybody; there is nothing to fetch.
+func (g *Group) ValidateFetch(*string, int32) error { return nil }
+
+// Describe fills in the group's part of a ShareGroupDescribe response.
+func (g *Group) Describe(d *protocol.ShareGroupDescribeResponseDescribedGroup) {
+	d.GroupState, d.GroupEpoch, d.AssignmentEpoch, d.AssignorName = g.StateName(), g.Epoch, g.TargetEpoch, "simple"
+	for _, m := range g.Sorted() {
+		dm := protocol.ShareGroupDescribeResponseMember{
+			MemberId: m.ID, RackId: m.Meta.RackId, MemberEpoch: m.Epoch, ClientId: m.Meta.ClientId, ClientHost: m.Meta.ClientHost,
+			SubscribedTopicNames: m.Meta.SubscribedTopicNames,
+		}
+		for t, partitions := range m.Assigned.ByTopic(g.Cluster) {
+			dm.Assignment.TopicPartitions = append(dm.Assignment.TopicPartitions,
+				protocol.ShareGroupDescribeResponseTopicPartitions{TopicId: t.ID, TopicName: t.Name, Partitions: partitions})
+		}
+		d.Members = append(d.Members, dm)
+	}
+}

@@ -1,0 +1,105 @@
+package sharepartition
+
+import (
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/env"
+)
+
+// recordLimitMode is the ShareAcquireMode in which MaxRecords is a strict limit.
+const recordLimitMode = 1
+
+// fetch is the part of a ShareFetch that waits for records.
+type fetch struct {
+	*exchange
+	demand
+	minBytes   int
+	partitions []*partition
+	timer      env.Timer
+	finished   bool
+}
+
+func (x *exchange) startFetch(s *session) {
+	req, l := x.req, x.lane
+	s.endFetch()
+	maxBytes := int(min(int64(req.MaxBytes), membership.Number(l.host, "", membership.Setting{Broker: "fetch.max.bytes"})))
+	f := &fetch{exchange: x, minBytes: min(int(req.MinBytes), maxBytes)}
+	f.demand = demand{s.member, int64(req.MaxRecords), max(maxBytes, 1), int64(req.BatchSize), req.ShareAcquireMode == recordLimitMode}
+	s.fetch = f
+	x.pending++
+	keys := s.sortedKeys()
+	for i := range keys {
+		key := keys[(i+int(s.epoch)-1)%len(keys)] // each partition gets its turn to be first
+		if s.keys[key] {
+			x.result(key)
+		}
+		p, err := l.open(key)
+		if s.keys[key] = err != nil; err != nil {
+			x.fail(key, err)
+			continue
+		}
+		f.partitions, p.fetches = append(f.partitions, p), append(p.fetches, f)
+	}
+	if f.try(); len(f.partitions) == 0 || f.records <= 0 {
+		f.finish()
+	}
+	if !f.finished {
+		f.timer = l.queue.After(time.Duration(max(req.MaxWaitMs, 0))*time.Millisecond, "share fetch wait", func() {
+			f.minBytes = 0
+			f.try()
+			f.finish()
+		})
+	}
+}
+
+// try acquires records, and finishes the fetch if it got some or a partition has failed.
+func (f *fetch) try() {
+	if f.finished || f.minBytes > 1 && !f.hasMinBytes() {
+		return
+	}
+	news := false
+	for _, p := range f.partitions {
+		var records []byte
+		var ranges []acquiredRange
+		err := p.err
+		if err == nil && p.ready && f.records > 0 && f.bytes > 0 {
+			records, ranges, err = p.acquire(&f.demand)
+		}
+		if err != nil {
+			f.fail(p.key, err)
+		} else if len(ranges) > 0 {
+			r := f.result(p.key)
+			r.Records, r.AcquiredRecords = records, ranges
+		}
+		news = news || err != nil || len(ranges) > 0
+	}
+	if news {
+		f.finish()
+	}
+}
+
+func (f *fetch) hasMinBytes() bool {
+	n := 0
+	for _, p := range f.partitions {
+		if n += p.readableBytes(f.bytes); p.err != nil || n >= f.minBytes {
+			return true
+		}
+	}
+	return false
+}
+
+func (f *fetch) finish() {
+	if f.finished {
+		return
+	}
+	if f.finished = true; f.timer != nil {
+		f.timer.Stop()
+	}
+	for _, p := range f.partitions {
+		p.fetches = slices.DeleteFunc(p.fetches, func(other *fetch) bool { return other == f })
+	}
+	f.partDone()
+	f.exchange = nil // the session keeps the fetch, and need not keep its records
+}

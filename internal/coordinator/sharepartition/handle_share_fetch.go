@@ -1,0 +1,212 @@
+package sharepartition
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// maxMemberID is the length of a UUID in its longer text form.
+const maxMemberID = 36
+
+type partitionResult = protocol.ShareFetchResponsePartitionData
+
+// ShareFetch (78), versions 1-2: v2 has the record limit mode and lock renewal.
+//
+// Path: session → acknowledgements → acquire, or wait for records → the acknowledgements are stored
+// → respond.
+// Errors: UNSUPPORTED_VERSION, INVALID_REQUEST, SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH,
+// SHARE_SESSION_LIMIT_REACHED. By partition: those of Host.OpenLog, COORDINATOR_NOT_AVAILABLE; for
+// acknowledgements also INVALID_REQUEST and INVALID_RECORD_STATE.
+func (m *Manager) ShareFetch(ctx *rpc.Context, req *protocol.ShareFetchRequest, respond func(*protocol.ShareFetchResponse)) {
+	m.serve(&exchange{ctx: ctx, req: req, respond: respond})
+}
+
+// ShareAcknowledge (79), versions 1-2, is a ShareFetch that neither fetches nor opens a session.
+func (m *Manager) ShareAcknowledge(ctx *rpc.Context, req *protocol.ShareAcknowledgeRequest, respond func(*protocol.ShareAcknowledgeResponse)) {
+	asFetch := &protocol.ShareFetchRequest{GroupId: req.GroupId, MemberId: req.MemberId, ShareSessionEpoch: req.ShareSessionEpoch, IsRenewAck: req.IsRenewAck}
+	for _, t := range req.Topics {
+		topic := protocol.ShareFetchRequestFetchTopic{TopicId: t.TopicId}
+		for _, p := range t.Partitions {
+			batches := membership.Map(p.AcknowledgementBatches, func(b protocol.ShareAcknowledgeRequestAcknowledgementBatch) ackBatch { return ackBatch(b) })
+			topic.Partitions = append(topic.Partitions, protocol.ShareFetchRequestFetchPartition{PartitionIndex: p.PartitionIndex, AcknowledgementBatches: batches})
+		}
+		asFetch.Topics = append(asFetch.Topics, topic)
+	}
+	m.serve(&exchange{ctx: ctx, req: asFetch, ackOnly: true, respond: func(r *protocol.ShareFetchResponse) { respond(acknowledgeResponse(r)) }})
+}
+
+func acknowledgeResponse(r *protocol.ShareFetchResponse) *protocol.ShareAcknowledgeResponse {
+	resp := &protocol.ShareAcknowledgeResponse{ErrorCode: r.ErrorCode, ErrorMessage: r.ErrorMessage, AcquisitionLockTimeoutMs: r.AcquisitionLockTimeoutMs}
+	for _, t := range r.Responses {
+		topic := protocol.ShareAcknowledgeResponseShareAcknowledgeTopicResponse{TopicId: t.TopicId}
+		for _, p := range t.Partitions {
+			topic.Partitions = append(topic.Partitions, protocol.ShareAcknowledgeResponsePartitionData{
+				PartitionIndex: p.PartitionIndex, ErrorCode: p.AcknowledgeErrorCode, ErrorMessage: p.AcknowledgeErrorMessage,
+				CurrentLeader: protocol.ShareAcknowledgeResponseLeaderIdAndEpoch(p.CurrentLeader),
+			})
+		}
+		resp.Responses = append(resp.Responses, topic)
+	}
+	for _, e := range r.NodeEndpoints {
+		resp.NodeEndpoints = append(resp.NodeEndpoints, protocol.ShareAcknowledgeResponseNodeEndpoint(e))
+	}
+	return resp
+}
+
+// exchange is one request until its response.
+type exchange struct {
+	ctx     *rpc.Context
+	req     *protocol.ShareFetchRequest
+	ackOnly bool
+	respond func(*protocol.ShareFetchResponse)
+
+	lane    *lane
+	results map[share.Key]*partitionResult
+	pending int // parts that the response waits for
+}
+
+func (m *Manager) serve(x *exchange) {
+	req, member := x.req, membership.Text(x.req.MemberId)
+	switch {
+	case m.host.FeatureLevel("share.version") < 1:
+		x.refuse(kerr.UnsupportedVersion)
+	case membership.Text(req.GroupId) == "" || member == "" || len(member) > maxMemberID:
+		x.refuse(membership.Invalid("The request needs a group id, and a member id of at most 36 characters."))
+	case req.IsRenewAck && req.MaxBytes|req.MinBytes|req.MaxRecords|req.MaxWaitMs != 0:
+		x.refuse(membership.Invalid("A request that renews locks must not ask for records."))
+	case !m.post(*req.GroupId, x.run):
+		x.refuse(kerr.ShareSessionNotFound)
+	}
+}
+
+func (x *exchange) refuse(err error) {
+	resp := protocol.NewShareFetchResponse()
+	resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
+	x.respond(resp)
+}
+
+// named yields the partitions of the request with their acknowledgements.
+func (x *exchange) named(yield func(share.Key, []ackBatch) bool) {
+	for _, t := range x.req.Topics {
+		for _, p := range t.Partitions {
+			if !yield(share.Key{Group: *x.req.GroupId, Topic: t.TopicId, Partition: p.PartitionIndex}, p.AcknowledgementBatches) {
+				return
+			}
+		}
+	}
+}
+
+func (x *exchange) session() (*session, error) {
+	key := sessionKey{*x.req.GroupId, *x.req.MemberId}
+	switch {
+	case x.req.ShareSessionEpoch != openEpoch:
+		return x.lane.continueSession(key, x.req.ShareSessionEpoch)
+	case x.ackOnly:
+		return nil, kerr.InvalidShareSessionEpoch
+	}
+	for _, batches := range x.named {
+		if len(batches) > 0 {
+			return nil, membership.Invalid("The first request of a session cannot acknowledge records.")
+		}
+	}
+	return x.lane.openSession(x.ctx, key)
+}
+
+func (x *exchange) run(l *lane) {
+	x.lane, x.results, x.pending = l, make(map[share.Key]*partitionResult), 1
+	s, err := x.session()
+	if errors.Is(err, kerr.ShareSessionLimitReached) { // the delay keeps clients from spinning
+		l.queue.After(time.Duration(max(x.req.MaxWaitMs, 0))*time.Millisecond, "share session limit", func() { x.refuse(err) })
+		return
+	} else if err != nil {
+		x.refuse(err)
+		return
+	}
+	for key, batches := range x.named {
+		if !x.ackOnly {
+			l.remember(s, key)
+		}
+		if x.ackOnly || len(batches) > 0 {
+			x.acknowledge(key, batches)
+		}
+	}
+	for _, t := range x.req.ForgottenTopicsData {
+		l.forget(s, membership.Map(t.Partitions, func(p int32) share.Key { return share.Key{Group: s.group, Topic: t.TopicId, Partition: p} })...)
+	}
+	if x.req.ShareSessionEpoch == closeEpoch {
+		l.closeSession(s)
+	} else if !x.ackOnly && !x.req.IsRenewAck {
+		x.startFetch(s)
+	}
+	x.partDone()
+}
+
+func (x *exchange) acknowledge(key share.Key, batches []ackBatch) {
+	x.pending++
+	done := func(err error) {
+		if r := x.result(key); err != nil {
+			r.AcknowledgeErrorCode, r.AcknowledgeErrorMessage = coordinator.ErrorFields(err)
+		}
+		x.partDone()
+	}
+	p := x.lane.current(key)
+	if err := validateAcks(batches, x.req.IsRenewAck); err != nil || len(batches) == 0 {
+		done(err)
+	} else if p == nil {
+		_, err := x.lane.host.OpenLog(key.Topic, key.Partition)
+		done(cmp.Or[error](err, kerr.InvalidRecordState))
+	} else {
+		p.acknowledge(*x.req.MemberId, batches, done)
+	}
+}
+
+func (x *exchange) result(key share.Key) *partitionResult {
+	if x.results[key] == nil {
+		x.results[key] = &partitionResult{PartitionIndex: key.Partition, Records: []byte{}}
+	}
+	return x.results[key]
+}
+
+func (x *exchange) fail(key share.Key, err error) {
+	r := x.result(key)
+	r.ErrorCode, r.ErrorMessage = coordinator.ErrorFields(err)
+}
+
+// partDone responds when nothing is pending any more.
+func (x *exchange) partDone() {
+	if x.pending--; x.pending > 0 {
+		return
+	}
+	resp := &protocol.ShareFetchResponse{AcquisitionLockTimeoutMs: int32(membership.Number(x.lane.host, *x.req.GroupId, lockDuration))}
+	for _, key := range slices.SortedFunc(maps.Keys(x.results), share.Key.Compare) {
+		r := x.results[key]
+		if moved := kerr.NotLeaderOrFollower.Code; r.ErrorCode == moved || r.AcknowledgeErrorCode == moved {
+			x.redirect(resp, key, r)
+		}
+		if n := len(resp.Responses); n == 0 || resp.Responses[n-1].TopicId != key.Topic {
+			resp.Responses = append(resp.Responses, protocol.ShareFetchResponseShareFetchableTopicResponse{TopicId: key.Topic})
+		}
+		topic := &resp.Responses[len(resp.Responses)-1]
+		topic.Partitions = append(topic.Partitions, *r)
+	}
+	x.respond(resp)
+}
+
+// redirect tells the client of a partition's leader (KIP-951).
+func (x *exchange) redirect(resp *protocol.ShareFetchResponse, key share.Key, r *partitionResult) {
+	leader, endpoint := x.lane.host.CurrentLeader(key.Topic, key.Partition, x.ctx.Listener)
+	listed := slices.ContainsFunc(resp.NodeEndpoints, func(e protocol.ShareFetchResponseNodeEndpoint) bool { return e.NodeId == leader.LeaderId })
+	if r.CurrentLeader = leader; endpoint != nil && !listed {
+		resp.NodeEndpoints = append(resp.NodeEndpoints, *endpoint)
+	}
+}

@@ -1,0 +1,225 @@
+package sharepartition
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
+)
+
+var (
+	lockDuration   = membership.Setting{Group: "share.record.lock.duration.ms", Broker: "group.share.record.lock.duration.ms"}
+	deliveryLimit  = membership.Setting{Group: "share.delivery.count.limit", Broker: "group.share.delivery.count.limit"}
+	maxRecordLocks = membership.Setting{Group: "share.partition.max.record.locks", Broker: "group.share.partition.max.record.locks"}
+	offsetReset    = membership.Setting{Group: "share.auto.offset.reset"}
+	isolationLevel = membership.Setting{Group: "share.isolation.level"}
+	renewalEnabled = membership.Setting{Group: "share.renew.acknowledge.enable"}
+)
+
+// partition is a share-partition in one leader epoch. Its methods run on its lane's queue.
+type partition struct {
+	window
+	lane *lane
+	key  share.Key
+	log  Log
+
+	stateEpoch  int32
+	ready       bool  // the state is read, and a start offset is stored
+	err         error // why it was dropped
+	storedStart int64
+	writing     bool
+	confirm     []func(error) // wait for the next write
+	forwarding  bool          // records are on their way to the dead-letter topic
+
+	fetches     []*fetch // wait for records
+	recordBytes int      // average size of the records read last
+	lockTimer   env.Timer
+	lockDue     time.Duration
+	unwatch     func()
+	wakePosted  atomic.Bool
+}
+
+func (p *partition) setting(s membership.Setting) string { return p.lane.host.Setting(p.key.Group, s) }
+func (p *partition) number(s membership.Setting) int64 {
+	return membership.Number(p.lane.host, p.key.Group, s)
+}
+
+// open starts to read the state, which fences earlier leaders.
+func (p *partition) open() {
+	p.unwatch = p.log.OnHighWatermark(func(int64) {
+		if p.wakePosted.CompareAndSwap(false, true) {
+			p.lane.queue.Post("records to share", func() { p.wakePosted.Store(false); p.wake() })
+		}
+	})
+	p.call(share.Read, share.State{}, func(s share.State, err error) {
+		start := s.StartOffset
+		if err == nil && start < 0 {
+			start, err = p.resetOffset()
+		}
+		if err != nil {
+			p.drop(err)
+			return
+		}
+		p.window, p.stateEpoch, p.storedStart = newWindow(start, s.Batches), s.StateEpoch, s.StartOffset
+		p.save(func(err error) { p.ready = err == nil })
+		p.wake()
+	})
+}
+
+// call runs an operation of the share coordinator; done gets the error that clients are to see.
+func (p *partition) call(op share.Op, in share.State, done func(share.State, error)) {
+	in.StateEpoch, in.LeaderEpoch = p.stateEpoch, p.log.LeaderEpoch()
+	p.lane.host.ShareState(op, p.key, in, func(out share.State, err error) {
+		switch {
+		case errors.Is(err, kerr.FencedLeaderEpoch), errors.Is(err, kerr.FencedStateEpoch):
+			err = kerr.NotLeaderOrFollower
+		case err != nil && !kerr.Retriable(err):
+			err = coordinator.Errorf(kerr.UnknownServerError, "The share coordinator refused: %v", err)
+		}
+		p.lane.queue.Post("share state", func() { done(out, err) })
+	})
+}
+
+// The timestamps of ListOffsets that stand for the ends of a log.
+const (
+	latest   = -1
+	earliest = -2
+)
+
+// resetOffset applies share.auto.offset.reset.
+func (p *partition) resetOffset() (int64, error) {
+	strategy := p.setting(offsetReset)
+	if strategy == "earliest" {
+		return p.log.OffsetAt(earliest)
+	}
+	if text, ok := strings.CutPrefix(strategy, "by_duration:"); ok {
+		age, ok := config.ParseISODuration(text)
+		if !ok {
+			return 0, coordinator.Errorf(kerr.UnknownServerError, "share.auto.offset.reset has an invalid duration: %s", text)
+		}
+		if offset, err := p.log.OffsetAt(max(p.lane.env.Now().Add(-age).UnixMilli(), 0)); offset >= 0 || err != nil {
+			return offset, err
+		}
+	}
+	return p.log.OffsetAt(latest)
+}
+
+// save stores what has changed, one write at a time. done, unless it is nil, is called when all
+// changes up to now are stored.
+func (p *partition) save(done func(error)) {
+	if done != nil {
+		p.confirm = append(p.confirm, done)
+	}
+	if p.tidy(); p.writing {
+		return
+	}
+	change, confirm := p.takeUnsaved(), p.confirm
+	if p.confirm = nil; p.err != nil || len(change.Batches) == 0 && change.StartOffset == p.storedStart {
+		callAll(confirm, p.err)
+		p.forwardDeadLetters()
+		p.dropIfUnused()
+		return
+	}
+	p.writing = true
+	p.call(share.Write, change, func(_ share.State, err error) {
+		if p.writing, p.storedStart = false, change.StartOffset; err != nil {
+			p.drop(err)
+		}
+		for s := range p.all() {
+			s.saving = false
+		}
+		callAll(confirm, err)
+		p.forwardDeadLetters()
+		p.save(nil)
+		p.wake()
+	})
+}
+
+func callAll(callbacks []func(error), err error) {
+	for _, done := range callbacks {
+		done(err)
+	}
+}
+
+// wake lets the waiting fetches try again, the oldest first.
+func (p *partition) wake() {
+	for _, f := range slices.Clone(p.fetches) {
+		f.try()
+	}
+}
+
+// drop forgets the share-partition. The next fetch reads its state again.
+func (p *partition) drop(err error) {
+	if p.err != nil {
+		return
+	}
+	p.err = err
+	delete(p.lane.partitions, p.key)
+	if p.unwatch(); p.lockTimer != nil {
+		p.lockTimer.Stop()
+	}
+	p.lane.queue.Post("share-partition dropped", p.wake)
+}
+
+// dropIfUnused frees what no session needs, so that an idle group's state can be reset or deleted.
+func (p *partition) dropIfUnused() {
+	if p.lane.users[p.key] > 0 || !p.ready || p.writing {
+		return
+	}
+	if _, busy := p.find(func(d delivery) bool { return d.state == acquired || d.state == archiving }); !busy {
+		p.drop(kerr.NotLeaderOrFollower)
+	}
+}
+
+// newLock returns the deadline of a lock that starts now.
+func (p *partition) newLock() time.Duration {
+	deadline := p.lane.env.Monotonic() + time.Duration(p.number(lockDuration))*time.Millisecond
+	p.expireAt(deadline)
+	return deadline
+}
+
+func (p *partition) expireAt(deadline time.Duration) {
+	if p.lockTimer != nil {
+		if p.lockDue <= deadline {
+			return
+		}
+		p.lockTimer.Stop()
+	}
+	p.lockDue = deadline
+	p.lockTimer = p.lane.queue.After(deadline-p.lane.env.Monotonic(), "acquisition locks", func() {
+		now := p.lane.env.Monotonic()
+		p.lockTimer = nil
+		p.releaseWhere(func(d delivery) bool { return d.deadline <= now })
+	})
+}
+
+// releaseWhere releases the acquired records that match.
+func (p *partition) releaseWhere(match func(delivery) bool) {
+	if !p.ready {
+		return
+	}
+	for s := range p.all() {
+		if s.state == acquired && match(s.delivery) {
+			p.release(s)
+		} else if s.state == acquired {
+			p.expireAt(s.deadline)
+		}
+	}
+	p.save(nil)
+}
+
+func (p *partition) release(s *span) {
+	if int64(s.count) < p.number(deliveryLimit) {
+		s.become(available)
+	} else {
+		p.giveUp(s, false)
+	}
+}

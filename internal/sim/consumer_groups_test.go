@@ -1,0 +1,136 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// TestConsumerGroupSeeds has members join, leave, crash and hang. No partition may have two owners,
+// a former owner may not commit, and after healing every partition must find an owner.
+func TestConsumerGroupSeeds(t *testing.T) {
+	runSeeds(t, []string{group.OffsetsTopic}, func(r *workloadRun) func(*actor) error {
+		for _, id := range []string{"a", "b", "c"} {
+			g := &modelGroup{id: id}
+			for i := range 4 {
+				r.spawn(fmt.Sprint(id, i), func(a *actor) { (&modelConsumer{actor: a, group: g}).run() })
+			}
+		}
+		return func(*actor) error { return nil } // members return only when their group has converged
+	}, "partition handed over", "fenced member", "refused commit")
+}
+
+// lease is how long after a heartbeat a member counts on its partitions. It is the session timeout
+// less the time for which a deposed coordinator may go on responding in a storm.
+const lease = 20 * time.Second
+
+type modelGroup struct {
+	id        string
+	members   []*modelConsumer
+	owners    [workloadPartitions]*modelConsumer // who was given each partition last
+	converged bool
+}
+
+func (g *modelGroup) hasConverged() bool {
+	owned := 0
+	for _, m := range g.members {
+		if owned += len(m.owned); !m.stopping || m.epoch != g.members[0].epoch || m.Now() > m.heard+time.Second || len(m.owned) > 1 {
+			return g.converged
+		}
+	}
+	g.converged = g.converged || owned == workloadPartitions
+	return g.converged
+}
+
+type modelConsumer struct {
+	*actor
+	group       *modelGroup
+	incarnation int
+	epoch       int32
+	target      []int32
+	owned       []int32       // includes what it is slow to revoke
+	heard       time.Duration // when its last successful heartbeat was sent
+}
+
+func (m *modelConsumer) memberID() string { return fmt.Sprint(m.name, "-", m.incarnation) }
+
+func (m *modelConsumer) run() {
+	for m.group.members = append(m.group.members, m); !m.group.hasConverged(); m.sleep(5 * pause) {
+		if m.Workload.Chance(0.5) {
+			m.owned = m.target
+		}
+		switch m.heartbeat(); {
+		case m.stopping:
+		case m.Workload.Chance(0.05):
+			if m.epoch, m.owned = -1, nil; m.Workload.Chance(0.95) { // else it crashes
+				m.heartbeat()
+			}
+			m.restart()
+			m.sleep(4 * time.Second)
+		case m.Workload.Chance(0.002):
+			m.sleep(90 * time.Second)
+		case m.epoch > 1 && m.Workload.Chance(0.2):
+			m.commitLate()
+		}
+	}
+}
+
+func (m *modelConsumer) restart() {
+	m.incarnation++
+	m.epoch, m.target, m.owned = 0, nil, nil
+}
+
+func (m *modelConsumer) heartbeat() {
+	req := &protocol.ConsumerGroupHeartbeatRequest{
+		GroupId: m.group.id, MemberId: m.memberID(), MemberEpoch: m.epoch, RebalanceTimeoutMs: 60_000, SubscribedTopicNames: []string{workloadTopic},
+		TopicPartitions: []protocol.ConsumerGroupHeartbeatRequestTopicPartitions{{TopicId: m.topicID, Partitions: m.owned}}[:min(len(m.owned), 1)],
+	}
+	sent := m.Now()
+	resp, err := retry(m.actor, m.coordinatorOf(group.OffsetsTopic, m.group.id), 1, req, func(r *protocol.ConsumerGroupHeartbeatResponse) int16 { return r.ErrorCode })
+	if m.epoch < 0 {
+		return
+	}
+	if err != nil {
+		m.Count("fenced member")
+		m.restart()
+		return
+	}
+	m.epoch, m.heard, m.target = resp.MemberEpoch, sent, nil
+	for _, t := range resp.Assignment.TopicPartitions {
+		m.target = t.Partitions
+	}
+	for _, p := range m.target {
+		m.take(p)
+	}
+}
+
+func (m *modelConsumer) take(p int32) {
+	if other := m.group.owners[p]; other != nil && other != m {
+		if m.Count("partition handed over"); slices.Contains(other.owned, p) && m.Now() < other.heard+lease {
+			m.fail(fmt.Errorf("partition %d is owned twice: by %s and %s", p, other.memberID(), m.memberID()))
+		}
+	}
+	if m.group.owners[p] = m; !slices.Contains(m.owned, p) {
+		m.owned = append(slices.Clone(m.owned), p)
+	}
+}
+
+// commitLate commits in an earlier epoch for a partition that another member has by now.
+func (m *modelConsumer) commitLate() {
+	p := int32(m.Workload.IntN(workloadPartitions))
+	if owner := m.group.owners[p]; owner == nil || owner == m {
+		return
+	}
+	resp, ok := call[*protocol.OffsetCommitResponse](m.actor, m.coordinatorOf(group.OffsetsTopic, m.group.id)(), 9, &protocol.OffsetCommitRequest{
+		GroupId: m.group.id, MemberId: m.memberID(), GenerationIdOrMemberEpoch: m.epoch - 1, RetentionTimeMs: -1,
+		Topics: []protocol.OffsetCommitRequestTopic{{Name: workloadTopic, Partitions: []protocol.OffsetCommitRequestPartition{{PartitionIndex: p}}}},
+	})
+	if m.Count("refused commit"); ok && resp.Topics[0].Partitions[0].ErrorCode == kerr.None {
+		m.fail(fmt.Errorf("%s committed for partition %d, which it does not own", m.memberID(), p))
+	}
+}
