@@ -20,6 +20,12 @@ import (
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
+// lostBrokersWarning is needed because a restarted survivor leaves the ISR while the lost brokers
+// still count as in sync, so it is not among the eligible leader replicas.
+const lostBrokersWarning = `If brokers lost their data too, wait until they are fenced. Then, before you start any empty
+replacement, run: ottla leader-election --election-type unclean --all-topic-partitions
+Otherwise an empty replica can become leader, and the surviving replicas truncate their logs.`
+
 func newRecover(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover --config FILE [DIR...] [--execute]",
@@ -34,7 +40,9 @@ longest log of all is taken. Without --execute nothing is changed: it only says 
 Afterwards start this controller, then the other nodes. Controllers that were lost must not start again as they are: format their
 directories (storage format --no-initial-controllers), start them, and add them (metadata-quorum add-controller). Those that are left are added
 in the same way, without being formatted. Where configurations have controller.quorum.voters, replace it by
-controller.quorum.bootstrap.servers: the voters are in the log from now on.`,
+controller.quorum.bootstrap.servers: the voters are in the log from now on.
+
+` + lostBrokersWarning,
 		Example: `  ottla metadata-quorum recover --config controller-1.properties /mnt/controller-2/data /mnt/broker-7/data
   ottla metadata-quorum recover --config controller-1.properties /mnt/controller-2/data /mnt/broker-7/data --execute`,
 		RunE: func(cmd *cobra.Command, args []string) error { return recoverQuorum(s, cmd, args) },
@@ -94,6 +102,7 @@ func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error 
 		return err
 	}
 	fmt.Fprintf(s.Out, "\nDone. Start controller %d, then the other nodes. Format lost controllers before they start again.\n", cfg.NodeID)
+	fmt.Fprintf(s.Out, "\n%s\n", lostBrokersWarning)
 	return nil
 }
 
