@@ -7,11 +7,15 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/security/certs"
 )
 
 const (
-	docs  = "../../docs/"
-	ready = "ottla ready server.properties --wait 80s"
+	docs     = "../../docs/"
+	securing = "Secure the listeners"
+	ready    = "ottla ready server.properties --wait 80s"
 )
 
 var codeBlock = regexp.MustCompile("(?s)```\\w*\n(.*?)```")
@@ -33,7 +37,17 @@ type walkthrough struct {
 // written at the start must survive each procedure.
 func TestHowToPages(t *testing.T) {
 	t.Parallel()
+	t.Run("plaintext", func(t *testing.T) { walk(t, false) })
+	t.Run("mutual TLS", func(t *testing.T) { walk(t, true) })
+}
+
+func walk(t *testing.T, secured bool) {
+	t.Helper()
+	t.Parallel()
 	w := &walkthrough{site: newSite(t, 4), blocks: map[blockID]string{}, used: map[blockID]bool{}}
+	if w.secured = secured; secured {
+		w.issueCertificates()
+	}
 	for _, page := range []string{"three-nodes.md", "operations.md", "migration.md"} {
 		w.read(page)
 	}
@@ -45,7 +59,7 @@ func TestHowToPages(t *testing.T) {
 	}
 	w.run(1, w.block("Troubleshoot", 0))
 	for id := range w.blocks {
-		if !w.used[id] {
+		if !w.used[id] && (secured || id.heading != securing) {
 			t.Errorf("code block %d under %q was not run", id.index, id.heading)
 		}
 	}
@@ -78,9 +92,31 @@ func (w *walkthrough) properties(id int) string {
 		"broker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=200\n"
 }
 
+func (w *walkthrough) issueCertificates() {
+	expiry := time.Now().AddDate(1, 0, 0)
+	ca, err := certs.NewAuthority(expiry)
+	check(w.t, err)
+	for id := 1; id <= 4; id++ {
+		keyStore, err := ca.Issue(fmt.Sprint("kafka-", id), expiry, "127.0.0.1")
+		check(w.t, err)
+		check(w.t, os.WriteFile(w.path(id, "node.pem"), keyStore, 0o600))
+		check(w.t, os.WriteFile(w.path(id, "ca.pem"), ca.PEM, 0o600))
+	}
+}
+
+// install writes the settings of machine id, with the documented changes if the site is secured.
+func (w *walkthrough) install(id int, properties string) {
+	if !w.secured {
+		w.configure(id, properties)
+		return
+	}
+	w.configure(id, strings.ReplaceAll(properties, "PLAINTEXT://", "SSL://")+w.block(securing, 0))
+	w.run(id, w.block(securing, 1))
+}
+
 func (w *walkthrough) setUp() {
 	for id := 1; id <= 3; id++ {
-		w.configure(id, w.properties(id))
+		w.install(id, w.properties(id))
 		w.run(id, w.block("Format and start", 0))
 	}
 	for id := 1; id <= 3; id++ {
@@ -109,7 +145,7 @@ func (w *walkthrough) rebuild(id int) {
 }
 
 func (w *walkthrough) addBroker() {
-	w.configure(4, regexp.MustCompile(`,CONTROLLER://.*|,controller`).ReplaceAllString(w.properties(4), ""))
+	w.install(4, regexp.MustCompile(`,CONTROLLER://.*|,controller`).ReplaceAllString(w.properties(4), ""))
 	w.run(4, w.block("Add a broker", 0))
 	w.start(4)
 	w.run(4, ready)

@@ -40,6 +40,7 @@ type site struct {
 	root      string
 	addresses []string // pairs of documented and actual address
 	variables []string // shell variables that the commands have set
+	secured   bool     // tools need admin.properties
 	servers   map[int]*exec.Cmd
 }
 
@@ -82,6 +83,7 @@ func (s *site) localize(id int, text string) string {
 		"://:", fmt.Sprintf("://kafka-%d:", id),
 		"127.0.0.1:9095", fmt.Sprintf("kafka-%d:9095", id),
 		"/var/lib/ottla", s.path(id, "data"),
+		"/etc/ottla", s.path(id, ""),
 		"/mnt/kafka-4", s.path(4, "data"),
 	).Replace(text)
 	text = strings.NewReplacer(s.addresses...).Replace(text)
@@ -160,6 +162,10 @@ func (s *site) await(id int, line, want string) {
 	s.t.Helper()
 	if strings.Contains(line, "ottla ") && !explicitTarget.MatchString(line) {
 		s.t.Fatalf("the command names no server: %s", line)
+	}
+	if s.secured {
+		line = strings.NewReplacer("--command-config server.properties", "",
+			"--bootstrap-", "--command-config admin.properties --bootstrap-").Replace(line)
 	}
 	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
 	defer cancel()
