@@ -17,13 +17,16 @@ func main() {
 	flag.IntVar(&s.megabytes, "mb", 1000, "MB to produce")
 	flag.IntVar(&s.seconds, "seconds", 20, "how long records are sent at a fixed rate")
 	flag.IntVar(&s.partitions, "partitions", 1000, "how many partitions the broker has that is killed and restarted")
-	flag.StringVar(&s.steps, "steps", "throughput,latency,gap,restart,replace,reassign,idle", "what is measured")
+	flag.IntVar(&s.idle, "idle", 10_000, "idle partitions of the step partitions")
+	flag.IntVar(&s.warmup, "warmup", 120, "seconds of traffic before the steps partitions and wide measure")
+	flag.StringVar(&s.steps, "steps", "throughput,latency,gap,restart,replace,reassign,idle", "what is measured; also: partitions, wide")
 	beside.Main(func(dir string, k *beside.Kind, out *beside.Figures) error { return measure(dir, k, s, out) })
 }
 
 // size is how much is measured.
 type size struct {
 	megabytes, seconds, partitions int
+	idle, warmup                   int
 	steps                          string
 }
 
@@ -41,6 +44,7 @@ func measure(dir string, k *beside.Kind, s size, out *beside.Figures) error {
 	}
 	steps := map[string]func(context.Context, size, *beside.Figures) error{
 		"throughput": c.throughput, "latency": c.latency, "gap": c.gap, "restart": c.restart, "replace": c.replace, "reassign": c.reassign, "idle": c.idle,
+		"partitions": c.partitions, "wide": c.wide,
 	}
 	for name := range strings.SplitSeq(s.steps, ",") {
 		step := steps[name]

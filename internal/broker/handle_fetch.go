@@ -41,9 +41,7 @@ func (b *Broker) Fetch(ctx *rpc.Context, req *protocol.FetchRequest, respond fun
 		c.reply(err, 0)
 		return
 	}
-	for i := range f.Parts {
-		c.check(&f.Parts[i])
-	}
+	f.Check = c.checkPart
 	b.data.Fetch(f, c.done)
 }
 
@@ -63,6 +61,7 @@ type fetchCall struct {
 	// Methods, bound once.
 	done      func(*replica.Fetch)
 	release   func()
+	checkPart func(*replica.FetchPart)
 	topicName func(uuid.UUID) string
 }
 
@@ -71,7 +70,7 @@ func (b *Broker) newFetchCall() *fetchCall {
 		return c
 	}
 	c := &fetchCall{b: b}
-	c.done, c.release, c.topicName = c.read, c.sent, c.nameOf
+	c.done, c.release, c.topicName, c.checkPart = c.read, c.sent, c.nameOf, c.check
 	return c
 }
 

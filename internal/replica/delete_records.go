@@ -38,6 +38,7 @@ func (m *Manager) DeleteRecords(all []Deletion, timeout time.Duration, done func
 		d.LowWatermark = -1
 		if d.Err == nil {
 			d.Err = d.Partition.deleteTo(d)
+			d.Partition.wake()
 		}
 		if d.done = d.Err != nil || d.LowWatermark >= d.Offset; !d.done {
 			ds.waiting++

@@ -24,12 +24,15 @@ type Fetch struct {
 
 	// Parts is what to read, in order of preference.
 	Parts []FetchPart
+	// Check, if set, may set the Err of each part before it is read. A session adds parts during a wait.
+	Check func(*FetchPart)
 	// Results has an entry for each of Parts.
 	Results []FetchResult
 
 	m    *Manager
 	use  sessionUse
 	done func(*Fetch)
+	idle int // partitions of the session that are not in Parts
 
 	waiter waiter
 	copied int // bytes in Results that count for the leader's throttle
@@ -53,7 +56,8 @@ type FetchPart struct {
 	// Err is an error known before the read: the part is answered with it, and does not end a wait.
 	Err int16
 
-	partition *Partition // found by the read, nil after an error
+	partition *Partition        // found by the read, nil after an error
+	entry     *sessionPartition // nil outside an incremental fetch
 }
 
 // FetchResult is the answer for one partition. Offsets are -1 if there is an error.
@@ -71,6 +75,8 @@ type FetchResult struct {
 	Records Slice
 	// Omit says that the session knows all this.
 	Omit bool
+
+	settled bool // see Partition.settled
 }
 
 var noAborted = []AbortedTxn{}
@@ -97,7 +103,7 @@ func (f *Fetch) Release() {
 	f.ReplicaID, f.ReplicaEpoch, f.Version, f.ReadCommitted = 0, 0, 0, false
 	f.MaxWait, f.MinBytes, f.MaxBytes = 0, 0, 0
 	f.Rack, f.Listener = "", ""
-	f.m, f.use, f.done = nil, sessionUse{}, nil
+	f.m, f.use, f.done, f.Check, f.idle = nil, sessionUse{}, nil, nil, 0
 	if cap(f.Parts) <= MaxPooledPartitions {
 		fetchPool.Put(f)
 	}
@@ -150,6 +156,17 @@ func (m *Manager) Fetch(f *Fetch, done func(*Fetch)) {
 		return
 	}
 	f.unpin()
+	if s := f.use.session; s != nil {
+		s.park(f)
+		f.waiter.watchAt(1, func(int) *watchList { return &s.fetches })
+	} else {
+		f.watchParts()
+	}
+	m.purgatory.wait(&f.waiter, f, m.env.Monotonic()+f.MaxWait)
+}
+
+// watchParts prepares the wait of a fetch that has no session to notify it.
+func (f *Fetch) watchParts() {
 	n := len(f.Parts)
 	if cap(f.readable) < n {
 		f.readable = make([]int, n)
@@ -163,19 +180,21 @@ func (m *Manager) Fetch(f *Fetch, done func(*Fetch)) {
 		}
 		return nil
 	})
-	m.purgatory.wait(&f.waiter, f, m.env.Monotonic()+f.MaxWait)
 }
 
 // read reads all parts; enough says that the answer should not wait.
 func (f *Fetch) read(first bool) (enough bool) {
 	f.Results, f.copied = f.Results[:0], 0
 	limit, minOne := f.MaxBytes, true
-	bytes, interesting := 0, false
+	bytes, interesting := 0, f.idle > 0
 	for i := range f.Parts {
 		f.Results = append(f.Results, FetchResult{
 			HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1, DivergingEpoch: -1, DivergingEnd: -1, PreferredReplica: -1,
 		})
 		part, r := &f.Parts[i], &f.Results[i]
+		if f.Check != nil && (first || part.entry != nil) {
+			f.Check(part)
+		}
 		if part.Err != 0 {
 			r.Err, r.Aborted = part.Err, noAborted
 			continue
@@ -214,6 +233,9 @@ func (f *Fetch) wantsHigh(part *FetchPart, high int64) bool {
 
 // changed implements waiting: part i has more to read, or an error.
 func (f *Fetch) changed(i int) bool {
+	if s := f.use.session; s != nil {
+		return !s.isParked(f)
+	}
 	part := &f.Parts[i]
 	n, err := part.partition.available(f, part)
 	if err != nil {
@@ -226,6 +248,9 @@ func (f *Fetch) changed(i int) bool {
 
 // finish implements waiting.
 func (f *Fetch) finish(bool) {
+	if s := f.use.session; s != nil {
+		s.unpark(f)
+	}
 	f.read(false)
 	f.answer()
 }
@@ -306,10 +331,11 @@ func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first
 	end := log.EndOffset()
 	moved := false
 	if err = p.readLog(log, f, part, maxBytes, minOne, r); err == nil && f.follower() && first && r.DivergingEpoch < 0 {
-		if moved, err = p.fetched(f.ReplicaID, f.ReplicaEpoch, part.Offset, part.LogStart, end); err != nil && r.Records.Len > 0 {
+		if moved, err = p.fetched(f.ReplicaID, f.ReplicaEpoch, part.Offset, part.LogStart, end, part.entry); err != nil && r.Records.Len > 0 {
 			r.Records.Release()
 		}
 	}
+	r.settled = err == nil && p.settled(f, part, r)
 	p.mu.RUnlock()
 	if moved {
 		p.wake()

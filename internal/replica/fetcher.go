@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -25,9 +26,12 @@ type fetcher struct {
 	client *rpc.Client
 	parts  []*followed // by topic and index
 	byID   map[partitionID]*followed
-	busy   bool
-	closed bool
-	timer  env.Timer // set while there is nothing to fetch before it
+	// pending are the partitions that the next request may have to name or forget. All others are in
+	// the session as they are, so a round costs what has changed.
+	pending []*followed
+	busy    bool
+	closed  bool
+	timer   env.Timer // set while there is nothing to fetch before it
 
 	sentAt, nextInterrupt time.Duration // of the last Fetch; see interrupt
 	interrupting          bool
@@ -45,16 +49,17 @@ type partitionID struct {
 
 // followed is a partition that a fetcher copies.
 type followed struct {
-	p      *Partition
-	epoch  int32 // of the leader
-	at     position
-	until  time.Duration // not before: an error came
-	behind int           // how often in a row the leader had not heard yet that it leads
-	outOf  bool          // the leader does not have its offset
-	inStep bool          // the last answer left nothing that is committed to be fetched
-	gone   bool
-	inside bool // the session has it,
-	sent   sent // like this
+	p       *Partition
+	epoch   int32 // of the leader
+	at      position
+	until   time.Duration // not before: an error came
+	behind  int           // how often in a row the leader had not heard yet that it leads
+	outOf   bool          // the leader does not have its offset
+	inStep  bool          // the last answer left nothing that is committed to be fetched
+	gone    bool
+	pending bool // in fetcher.pending
+	inside  bool // the session has it,
+	sent    sent // like this
 }
 
 // sent is what a session knows of a partition, and so what an answer is about.
@@ -107,6 +112,7 @@ func (f *fetcher) follow(p *Partition, epoch int32) {
 		if x := f.parts[i]; x.epoch != epoch {
 			x.epoch, x.until, x.behind, x.outOf, x.inStep = epoch, 0, 0, false, false
 			f.place(x)
+			f.touch(x)
 			if epoch > 0 {
 				f.interrupt()
 			}
@@ -139,10 +145,28 @@ func (f *fetcher) close() {
 }
 
 func (f *fetcher) find(p *Partition) (int, bool) {
-	i, found := slices.BinarySearchFunc(f.parts, p, func(x *followed, p *Partition) int {
-		return cmp.Or(strings.Compare(x.p.Topic, p.Topic), cmp.Compare(x.p.Index, p.Index), x.p.ID.Compare(p.ID))
-	})
+	i, found := slices.BinarySearchFunc(f.parts, p, (*followed).compare)
 	return i, found && f.parts[i].p == p
+}
+
+func (x *followed) compare(p *Partition) int {
+	return cmp.Or(strings.Compare(x.p.Topic, p.Topic), cmp.Compare(x.p.Index, p.Index), x.p.ID.Compare(p.ID))
+}
+
+// touch makes the next round look at a partition.
+func (f *fetcher) touch(x *followed) {
+	if !x.pending {
+		x.pending, f.pending = true, append(f.pending, x)
+	}
+}
+
+// prune keeps only those partitions pending that can change without a response: by a backoff, a
+// throttle, or a local consumer going away.
+func (f *fetcher) prune() {
+	f.pending = slices.DeleteFunc(f.pending, func(x *followed) bool {
+		x.pending = x.until > 0 || x.outOf || !x.inStep && x.p.throttledTo.Load() || x.sent.high != math.MaxInt64
+		return !x.pending
+	})
 }
 
 // place looks where the log ends. A partition that does not follow any more waits to be told.
@@ -178,8 +202,10 @@ func (f *fetcher) next() {
 	now := f.m.env.Monotonic()
 	soonest := time.Duration(-1)
 	throttled := f.m.throttles.follower.wait()
+	f.pending = slices.DeleteFunc(f.pending, func(x *followed) bool { return x.gone })
+	slices.SortFunc(f.pending, func(a, b *followed) int { return a.compare(b.p) })
 	var ready, lost []*followed
-	for _, x := range f.parts {
+	for _, x := range f.pending {
 		if throttled > 0 && !x.inStep && x.p.throttledTo.Load() {
 			x.until = max(x.until, now+throttled)
 		}
@@ -197,7 +223,7 @@ func (f *fetcher) next() {
 	switch {
 	case len(lost) > 0:
 		f.ask(lost)
-	case len(ready) > 0:
+	case len(ready) > 0 || len(f.pending) < len(f.parts):
 		wait := f.m.cfg.Fetch.MaxWait
 		if soonest >= 0 { // a partition's backoff must not be prolonged by a parked fetch
 			wait = min(wait, soonest-now+time.Millisecond)
@@ -212,10 +238,11 @@ func (f *fetcher) endSession() {
 	f.session, f.sessionEpoch, f.gone = 0, initialSessionEpoch, nil
 	for _, x := range f.parts {
 		x.inside = false
+		f.touch(x)
 	}
 }
 
-// fetch sends a Fetch for what is ready. Whatever else the session has leaves it.
+// fetch sends a Fetch that updates the ready partitions. The other pending ones leave the session.
 func (f *fetcher) fetch(ready []*followed, wait time.Duration) {
 	version := f.m.img.Load().Features.MetadataVersion().FetchVersion()
 	req := f.request(ready, version)
@@ -228,7 +255,7 @@ func (f *fetcher) fetch(ready []*followed, wait time.Duration) {
 				return
 			}
 			r, _ := resp.(*protocol.FetchResponse)
-			f.fetched(ready, r, err)
+			f.fetched(r, err)
 			if b != nil {
 				b.Release() // what it held is in the logs
 			}
@@ -248,7 +275,7 @@ func (f *fetcher) request(ready []*followed, version int16) *protocol.FetchReque
 	}
 	req.MinBytes, req.MaxBytes = int32(c.MinBytes), int32(c.MaxBytes)
 	req.SessionId, req.SessionEpoch = f.session, f.sessionEpoch
-	for _, x := range f.parts {
+	for _, x := range f.pending {
 		if x.inside && (x.until > 0 || x.outOf) {
 			f.gone = append(f.gone, x)
 		}
@@ -274,6 +301,7 @@ func (f *fetcher) request(ready []*followed, version int16) *protocol.FetchReque
 		req.ForgottenTopicsData = f.forgotten()
 	}
 	f.gone = nil
+	f.prune()
 	return req
 }
 
@@ -281,6 +309,9 @@ func (f *fetcher) forgotten() (list []protocol.FetchRequestForgottenTopic) {
 	for _, x := range f.gone {
 		if !x.gone && x.until == 0 && !x.outOf {
 			continue // it is asked for again
+		}
+		if again := f.byID[partitionID{x.p.ID, x.p.Index}]; x.gone && again != nil && again.inside {
+			continue // it has come back, and the leader applies forgotten partitions last
 		}
 		x.inside = false
 		if n := len(list); n == 0 || list[n-1].TopicId != x.p.ID {
@@ -292,13 +323,13 @@ func (f *fetcher) forgotten() (list []protocol.FetchRequestForgottenTopic) {
 	return list
 }
 
-// fetched takes the answer to a request that ready took part in.
-func (f *fetcher) fetched(ready []*followed, resp *protocol.FetchResponse, err error) {
+// fetched takes the answer to a Fetch.
+func (f *fetcher) fetched(resp *protocol.FetchResponse, err error) {
 	if err == nil {
 		err = kerr.FromCode(resp.ErrorCode)
 	}
 	if err != nil {
-		f.lost(ready, err)
+		f.lost(err)
 		return
 	}
 	f.session = resp.SessionId
@@ -311,6 +342,7 @@ func (f *fetcher) fetched(ready []*followed, resp *protocol.FetchResponse, err e
 			d := &t.Partitions[j]
 			// What left, or has a new leader epoch since it was asked for, is not looked at.
 			if x := f.byID[partitionID{t.TopicId, d.PartitionIndex}]; x != nil && x.epoch == x.sent.epoch {
+				f.touch(x)
 				f.got(x, d)
 			}
 		}
@@ -318,8 +350,8 @@ func (f *fetcher) fetched(ready []*followed, resp *protocol.FetchResponse, err e
 }
 
 // lost lets all partitions rest after an error of the whole request. An answer that the session is not known needs no rest.
-func (f *fetcher) lost(ready []*followed, err error) {
-	session := f.session
+func (f *fetcher) lost(err error) {
+	session, asked := f.session, slices.DeleteFunc(slices.Clone(f.parts), func(x *followed) bool { return !x.inside || x.epoch != x.sent.epoch })
 	f.endSession()
 	if errors.Is(err, rpc.ErrClosed) {
 		f.session = session // interrupted: a full fetch that names the old session frees it on the leader
@@ -331,7 +363,7 @@ func (f *fetcher) lost(ready []*followed, err error) {
 		}
 	}
 	f.m.env.Logger().Warn("Error in response for fetch request", "leader", f.id.leader, "fetcher", f.id.shard, "err", err)
-	for _, x := range ready {
+	for _, x := range asked {
 		x.until = f.m.env.Monotonic() + f.m.cfg.Fetch.Backoff
 	}
 }

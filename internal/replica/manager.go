@@ -138,6 +138,11 @@ func NewManager(e env.Env, cfg Config, logs Logs) *Manager {
 	m.movers = make([]*mover, max(cfg.Movers, 1))
 	m.fetchers = map[fetcherID]*fetcher{}
 	m.throttles = newThrottles(e, &cfg)
+	logs.OnRetention(func(tp TopicPartition) {
+		if p, err := m.Partition(tp); err == nil {
+			p.wake()
+		}
+	})
 	m.peers = Peers{BrokerEpoch: func() int64 { return -1 }, AlterISR: func(ISRChange, func(ISRAnswer, error)) {}}
 	m.img.Store(image.Empty)
 	return m

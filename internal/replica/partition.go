@@ -65,7 +65,8 @@ type Partition struct {
 	produces watchList // wait for the high watermark
 	deletes  watchList // wait for the low watermark
 
-	listeners atomic.Pointer[[]*hwListener]
+	subscribers subscribers
+	listeners   atomic.Pointer[[]*hwListener]
 }
 
 // follower is what the leader knows of another replica.
@@ -80,6 +81,8 @@ type follower struct {
 	lastFetch time.Duration
 	// leaderEnd is the leader's log end at the last fetch: who reaches it is caught up as of then.
 	leaderEnd int64
+	// entry is the partition in the follower's fetch session, or nil.
+	entry *sessionPartition
 }
 
 type hwListener struct{ fn func(int64) }
@@ -265,12 +268,13 @@ func (p *Partition) advanceAndWake() {
 }
 
 func (f *follower) isCaughtUp(leaderEnd int64, now, lagMax time.Duration) bool {
-	return leaderEnd == f.logEnd || now-f.caughtUp <= lagMax && f.caughtUp > 0
+	caughtUp := max(f.caughtUp, f.entry.lastIdle())
+	return leaderEnd == f.logEnd || now-caughtUp <= lagMax && caughtUp > 0
 }
 
 // fetched notes what a follower's fetch says: it has everything below offset. A fetch from a life of the follower that is over says nothing.
 // mu is held shared. It reports whether the high watermark or the low watermark may have moved.
-func (p *Partition) fetched(id int32, brokerEpoch, offset, logStart, leaderEnd int64) (moved bool, err error) {
+func (p *Partition) fetched(id int32, brokerEpoch, offset, logStart, leaderEnd int64, entry *sessionPartition) (moved bool, err error) {
 	now := p.m.env.Monotonic()
 	p.progress.Lock()
 	i := slices.IndexFunc(p.followers, func(f follower) bool { return f.id == id })
@@ -279,6 +283,10 @@ func (p *Partition) fetched(id int32, brokerEpoch, offset, logStart, leaderEnd i
 		return false, kerr.NotLeaderOrFollower
 	}
 	f := &p.followers[i]
+	f.caughtUp = max(f.caughtUp, f.entry.lastIdle())
+	if entry != nil {
+		f.entry = entry
+	}
 	switch {
 	case offset >= leaderEnd:
 		f.caughtUp = max(f.caughtUp, now)
@@ -346,6 +354,7 @@ func (p *Partition) reached(offset int64) (bool, error) {
 func (p *Partition) wake() {
 	p.m.purgatory.notify(&p.produces)
 	p.m.purgatory.notify(&p.fetches)
+	p.subscribers.notify()
 	p.m.purgatory.notify(&p.deletes)
 	if ls := p.listeners.Load(); ls != nil && p.Log() != nil {
 		high := p.HighWatermark()

@@ -41,9 +41,24 @@ type session struct {
 	mu    sync.Mutex
 	epoch int32 // that the next request has to state
 	byKey map[sessionKey]*sessionPartition
-	// root is the ring of partitions in the order in which they are read. Who had records goes to the end:
-	// so that nobody starves when an answer has room for a few only.
-	root sessionPartition
+
+	// The ready set; see session_ready.go.
+	m        *Manager
+	reader   readerKind
+	ready    []*sessionPartition
+	turns    uint64
+	parked   *Fetch    // the fetch that waits for more bytes, or nil
+	readable int       // bytes that it could return
+	fetches  watchList // its place in the purgatory
+	closed   bool
+}
+
+// readerKind holds the fields of a request that change what a read of any partition returns.
+type readerKind struct {
+	replicaID     int32
+	replicaEpoch  int64
+	readCommitted bool
+	rack          string
 }
 
 type sessionKey struct {
@@ -57,7 +72,8 @@ type sessionPartition struct {
 	part          FetchPart // as last asked for
 	highWatermark int64     // as last told, -1 after an error or a divergence: it is told again when that is over
 	logStart      int64     // as last told
-	prev, next    *sessionPartition
+	session       *session
+	subscription
 }
 
 // sessionUse is how a fetch uses sessions.
@@ -108,15 +124,13 @@ type SessionRequest struct {
 }
 
 // Begin finds or closes the session that the request names and makes f.Parts what is to be read: the parts
-// of the request, which f.Parts holds before, or those of the session. The error is one of
+// of the request, which f.Parts holds before, or the ready ones of the session. The error is one of
 // FetchSessionIDNotFound, InvalidFetchSessionEpoch, FetchSessionTopicIDError.
 func (c *Sessions) Begin(f *Fetch, r SessionRequest) error {
 	f.use = sessionUse{kind: sessionless, epoch: r.Epoch, usesIDs: r.UsesIDs}
 	if r.Epoch == initialSessionEpoch || r.Epoch == finalSessionEpoch {
 		if r.ID != 0 {
-			c.mu.Lock()
-			delete(c.sessions, r.ID)
-			c.mu.Unlock()
+			c.remove(r.ID)
 		}
 		if r.Epoch == initialSessionEpoch {
 			f.use.kind = sessionFull
@@ -130,13 +144,25 @@ func (c *Sessions) Begin(f *Fetch, r SessionRequest) error {
 	if s == nil {
 		return kerr.FetchSessionIdNotFound
 	}
+	ended, err := c.update(s, f, r)
+	if ended {
+		c.remove(s.id)
+	}
+	s.wakeFetch() // one that this request has overtaken
+	return err
+}
+
+// update applies an incremental request to its session, and reports whether that ends the session.
+func (c *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
+	case s.closed:
+		return false, kerr.FetchSessionIdNotFound
 	case s.epoch != r.Epoch:
-		return kerr.InvalidFetchSessionEpoch
+		return false, kerr.InvalidFetchSessionEpoch
 	case s.usesIDs != r.UsesIDs:
-		return kerr.FetchSessionTopicIdError
+		return false, kerr.FetchSessionTopicIdError
 	}
 	for i := range f.Parts {
 		s.put(&f.Parts[i])
@@ -144,27 +170,40 @@ func (c *Sessions) Begin(f *Fetch, r SessionRequest) error {
 	for _, p := range r.Forgotten {
 		s.forget(s.key(p.Topic, p.TopicID, p.Index))
 	}
-	if n := int32(len(s.byKey)); n > s.partitions.Swap(n) && c.dropIfOverLimit(s) {
-		return kerr.FetchSessionIdNotFound
+	if n := int32(len(s.byKey)); n > s.partitions.Swap(n) && c.overLimit() {
+		return true, kerr.FetchSessionIdNotFound
 	}
 	if len(s.byKey) == 0 {
-		c.mu.Lock()
-		delete(c.sessions, s.id)
-		c.mu.Unlock()
 		f.use.kind = sessionless
-		return nil
+		return true, nil
+	}
+	if reader := (readerKind{f.ReplicaID, f.ReplicaEpoch, f.ReadCommitted, f.Rack}); reader != s.reader {
+		s.reader = reader
+		for _, p := range s.byKey {
+			s.markReady(p)
+		}
 	}
 	s.lastUsed.Store(int64(c.env.Monotonic()))
-	s.epoch = nextSessionEpoch(s.epoch)
+	s.epoch, s.parked = nextSessionEpoch(s.epoch), nil
 	f.use.kind, f.use.session = sessionIncremental, s
-	f.Parts = f.Parts[:0]
-	for p := s.root.next; p != &s.root; p = p.next {
+	for _, p := range s.ready {
 		if p.part.Topic == "" && r.TopicName != nil {
 			p.part.Topic = r.TopicName(p.part.TopicID)
 		}
-		f.Parts = append(f.Parts, p.part)
 	}
-	return nil
+	s.collect(f)
+	return false, nil
+}
+
+// remove closes the session with an id, if there is one.
+func (c *Sessions) remove(id int32) {
+	c.mu.Lock()
+	s := c.sessions[id]
+	delete(c.sessions, id)
+	c.mu.Unlock()
+	if s != nil {
+		s.close()
+	}
 }
 
 // Finish decides what of f.Results is told: it sets Omit where nothing changed, opens the session that
@@ -184,19 +223,11 @@ func (c *Sessions) Finish(f *Fetch) (id int32, err error) {
 	if s.epoch != nextSessionEpoch(f.use.epoch) {
 		return s.id, kerr.InvalidFetchSessionEpoch
 	}
-	// f.Parts was made from the session under its lock, and only the one request with the right epoch may
-	// change the session: the two are in step unless a part was dropped, which cannot be.
-	p := s.root.next
 	for i := range f.Results {
-		next := p.next
 		r := &f.Results[i]
-		r.Omit = !p.tell(r)
-		if r.Records.Len > 0 {
-			s.unlink(p)
-			s.link(p)
-		}
-		p = next
+		r.Omit = !f.Parts[i].entry.tell(r)
 	}
+	s.settle(f)
 	return s.id, nil
 }
 
@@ -230,18 +261,26 @@ func (c *Sessions) open(f *Fetch) int32 {
 	follower := f.ReplicaID >= 0
 	now := c.env.Monotonic()
 	s := &session{
-		follower: follower, usesIDs: f.use.usesIDs, created: now, epoch: initialSessionEpoch + 1,
+		m: f.m, follower: follower, usesIDs: f.use.usesIDs, created: now, epoch: initialSessionEpoch + 1,
 		byKey: make(map[sessionKey]*sessionPartition, len(f.Parts)),
 	}
 	s.lastUsed.Store(int64(now))
-	s.root.prev, s.root.next = &s.root, &s.root
+	var evicted []*session
+	defer func() { // after the cache is unlocked
+		for _, old := range evicted {
+			old.close()
+		}
+	}()
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for len(c.sessions) >= c.slots || c.cached()+len(f.Parts) > c.maxPartitions {
-		if len(f.Parts) > c.maxPartitions || !c.evict(follower, int32(len(f.Parts)), now) {
+		old := c.victim(follower, int32(len(f.Parts)), now)
+		if len(f.Parts) > c.maxPartitions || old == nil {
 			return 0
 		}
+		delete(c.sessions, old.id)
+		evicted = append(evicted, old)
 	}
 	for i := range f.Parts {
 		p := s.put(&f.Parts[i])
@@ -266,22 +305,17 @@ func (c *Sessions) cached() (n int) {
 	return n
 }
 
-// dropIfOverLimit closes a session that has grown the cache past its limit.
-func (c *Sessions) dropIfOverLimit(s *session) bool {
+func (c *Sessions) overLimit() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	over := c.cached() > c.maxPartitions
-	if over {
-		delete(c.sessions, s.id)
-	}
-	return over
+	return c.cached() > c.maxPartitions
 }
 
-// evict makes room for a session of n partitions, if one may go: the longest unused if it was unused for
+// victim is the session to evict for one of n partitions, if one may go: the longest unused if it was unused for
 // the eviction time; else the least worth of those that may be evicted, if it is not worth more than the
 // new one. A follower's session is worth more than a consumer's, then more partitions more than fewer.
 // Consumers evict only what is older than the eviction time, followers also consumers' that are not.
-func (c *Sessions) evict(follower bool, n int32, now time.Duration) bool {
+func (c *Sessions) victim(follower bool, n int32, now time.Duration) *session {
 	var oldest, least *session
 	for _, s := range c.sessions { // the choice does not depend on the order
 		if oldest == nil || s.lastUsed.Load() < oldest.lastUsed.Load() ||
@@ -296,15 +330,13 @@ func (c *Sessions) evict(follower bool, n int32, now time.Duration) bool {
 	}
 	switch {
 	case oldest == nil:
-		return false
+		return nil
 	case now-time.Duration(oldest.lastUsed.Load()) > c.eviction:
-		delete(c.sessions, oldest.id)
-		return true
+		return oldest
 	case least == nil || worthLess(follower, n, 0, least.follower, least.partitions.Load(), least.id):
-		return false
+		return nil
 	}
-	delete(c.sessions, least.id)
-	return true
+	return least
 }
 
 func worthLess(follower bool, n, id int32, than bool, thanN, thanID int32) bool {
@@ -329,15 +361,16 @@ func (s *session) put(f *FetchPart) *sessionPartition {
 	k := s.key(f.Topic, f.TopicID, f.Index)
 	p := s.byKey[k]
 	if p == nil {
-		p = &sessionPartition{part: *f, highWatermark: -1, logStart: -1}
-		p.part.partition, p.part.Err = nil, 0
-		s.byKey[k] = p
-		s.link(p)
+		p = &sessionPartition{session: s, part: *f, highWatermark: -1, logStart: -1}
+		p.part.partition, p.part.Err, p.part.entry = nil, 0, p
+		s.byKey[k], s.ready = p, append(s.ready, p)
+		s.nextTurn(p)
 		return p
 	}
 	topic := p.part.Topic
 	p.part = *f
-	p.part.partition, p.part.Err = nil, 0
+	p.part.partition, p.part.Err, p.part.entry = nil, 0, p
+	s.markReady(p)
 	if topic != "" {
 		// The name stays what it was: a topic that was created again shows as another id (error 103), not as
 		// an unknown one.
@@ -349,16 +382,6 @@ func (s *session) put(f *FetchPart) *sessionPartition {
 func (s *session) forget(k sessionKey) {
 	if p := s.byKey[k]; p != nil {
 		delete(s.byKey, k)
-		s.unlink(p)
+		s.drop(p)
 	}
-}
-
-func (s *session) link(p *sessionPartition) {
-	p.prev, p.next = s.root.prev, &s.root
-	p.prev.next, s.root.prev = p, p
-}
-
-func (s *session) unlink(p *sessionPartition) {
-	p.prev.next, p.next.prev = p.next, p.prev
-	p.prev, p.next = nil, nil
 }

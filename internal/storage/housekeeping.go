@@ -60,9 +60,16 @@ func (m *Manager) isEnded() bool {
 func (m *Manager) deleteOldSegments() {
 	now := m.env.Now().UnixMilli()
 	for _, e := range m.all() {
+		start := e.log.StartOffset()
 		_ = e.log.DeleteOldSegments(now) // an error has taken the directory offline
+		if notify := m.onRetention.Load(); notify != nil && e.log.StartOffset() != start {
+			(*notify)(e.log.tp)
+		}
 	}
 }
+
+// OnRetention has fn called, without locks, whenever retention has moved the start of a log.
+func (m *Manager) OnRetention(fn func(TopicPartition)) { m.onRetention.Store(&fn) }
 
 func (m *Manager) expireProducers() {
 	now := m.env.Now().UnixMilli()

@@ -75,7 +75,9 @@ type Manager struct {
 	fsys  env.FS
 	files *OpenFiles
 	o     ManagerOptions
-	queue env.Queue
+
+	onRetention atomic.Pointer[func(TopicPartition)]
+	queue       env.Queue
 
 	cleaner *cleaner
 	// tuned are the options that may change while the node runs.
