@@ -48,7 +48,7 @@ storage, image < replica;
 env, record, protocol < coordinator;
 coordinator < coordinator/memlog;
 coordinator, rpc, config < coordinator/txn, coordinator/share;
-coordinator < coordinator/group/membership < coordinator/group/assignor < coordinator/group/consumer, coordinator/group/streams;
+coordinator, config < coordinator/group/membership < coordinator/group/assignor < coordinator/group/consumer, coordinator/group/streams;
 coordinator/group/assignor, coordinator/share < coordinator/group/sharegroup;
 coordinator/group/consumer, coordinator/group/streams, coordinator/group/sharegroup < coordinator/group;
 coordinator/group/membership, coordinator/share < coordinator/sharepartition;

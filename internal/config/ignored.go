@@ -85,6 +85,8 @@ func (n *Node) statusOf(key, value string) (Status, string) {
 		return Effective, ""
 	case d.Status != Effective:
 		return d.Status, d.Reason
+	case namesCustomAssignor(key, value):
+		return Unsupported, reasons["plugin"] + ", so only the built-in assignors are used"
 	case prefixed && !d.perListener():
 		return Invalid, d.Name + " cannot be set per listener"
 	case prefixed && listener != strings.ToLower(listener):

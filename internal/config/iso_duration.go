@@ -24,3 +24,12 @@ func ParseISODuration(text string) (d time.Duration, ok bool) {
 	}
 	return time.Duration(min(total, 1<<62)), true
 }
+
+// checkOffsetReset returns what is wrong with a value of share.auto.offset.reset, or nothing.
+func checkOffsetReset(value string) string {
+	age, byDuration := strings.CutPrefix(value, "by_duration:")
+	if _, ok := ParseISODuration(age); ok && byDuration || value == "earliest" || value == "latest" {
+		return ""
+	}
+	return "The value must be earliest, latest or by_duration:PnDTnHnMn.nS"
+}

@@ -51,7 +51,9 @@ func checkString(rule, v string) string {
 			}
 		}
 		return "String must be one of (case insensitive): " + strings.Join(options, ", ")
-	case strings.HasPrefix(rule, "[") && !strings.Contains(rule, "...") && !strings.Contains(rule, "by_duration"):
+	case strings.Contains(rule, "by_duration"):
+		return checkOffsetReset(v)
+	case strings.HasPrefix(rule, "[") && !strings.Contains(rule, "..."):
 		options := splitList(strings.Trim(rule, "[]"))
 		if !slices.Contains(options, v) {
 			return "String must be one of: " + strings.Join(options, ", ")

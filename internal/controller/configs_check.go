@@ -273,6 +273,9 @@ func (c *configs) checkGroup(all map[string]string) error {
 			return fail(kerr.InvalidConfig, session+" must be greater than "+heartbeat)
 		}
 	}
+	if name, ok := set["streams.assignor.name"]; ok && name != "sticky" {
+		return fail(kerr.InvalidConfig, "streams.assignor.name must be sticky, the only task assignor.")
+	}
 	if strings.HasPrefix(set["errors.deadletterqueue.topic.name"], "__") {
 		return fail(kerr.InvalidConfig, "errors.deadletterqueue.topic.name: DLQ topic name must not start with '__'")
 	}

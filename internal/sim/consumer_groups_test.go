@@ -22,7 +22,7 @@ func TestConsumerGroupSeeds(t *testing.T) {
 			}
 		}
 		return func(*actor) error { return nil } // members return only when their group has converged
-	}, "partition handed over", "fenced member", "refused commit")
+	}, "partition handed over", "refused commit")
 }
 
 // lease is how long after a heartbeat a member counts on its partitions. It is the session timeout

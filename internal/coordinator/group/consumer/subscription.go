@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -56,19 +57,9 @@ func (s subscriptions) assignor(c membership.Cluster) string {
 	return slices.MaxFunc(configuredAssignors(c), func(a, b string) int { return s.assignors[a] - s.assignors[b] })
 }
 
-// AssignorName is the short name of a value of group.consumer.assignors; "" if it is not built in.
-func AssignorName(configured string) string {
-	switch configured {
-	case "uniform", "org.apache.kafka.coordinator.group.assignor.UniformAssignor":
-		return "uniform"
-	case "range", "org.apache.kafka.coordinator.group.assignor.RangeAssignor":
-		return "range"
-	}
-	return ""
-}
-
 func configuredAssignors(c membership.Cluster) []string {
-	names := membership.Map(membership.List(c, "", membership.Setting{Broker: "group.consumer.assignors"}), AssignorName)
+	const key = "group.consumer.assignors"
+	names := membership.Map(membership.List(c, "", membership.Setting{Broker: key}), func(item string) string { return config.AssignorName(key, item) })
 	if names = slices.DeleteFunc(names, func(name string) bool { return name == "" }); len(names) == 0 {
 		return []string{"uniform"}
 	}
