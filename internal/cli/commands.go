@@ -26,31 +26,35 @@ var commands = []struct {
 	group  string
 	make   func(s *command.Streams) *cobra.Command
 }{
-	{"server", "kafka-server-start", groupServer, serve.NewServer},                                      // serve/server.go
-	{"cluster", "kafka-cluster", groupServer, serve.NewCluster},                                         // serve/cluster.go
-	{"ready", "", groupServer, serve.NewReady},                                                          // serve/ready.go
-	{"storage", "kafka-storage", groupServer, quorum.NewStorage},                                        // quorum/storage.go
-	{"topics", "kafka-topics", groupCluster, topic.NewTopics},                                           // topic/topics.go
-	{"metadata-quorum", "kafka-metadata-quorum", groupCluster, quorum.NewMetadataQuorum},                // quorum/quorum.go
-	{"explain", "", groupCluster, metadatalog.NewExplain},                                               // metadatalog/explain.go
-	{"configs", "kafka-configs", groupCluster, configs.NewConfigs},                                      // configs/configs.go
-	{"features", "kafka-features", groupCluster, quorum.NewFeatures},                                    // quorum/features.go
-	{"acls", "kafka-acls", groupCluster, access.NewACLs},                                                // access/acls.go
-	{"delegation-tokens", "kafka-delegation-tokens", groupCluster, access.NewDelegationTokens},          // access/delegation_tokens.go
-	{"leader-election", "kafka-leader-election", groupCluster, partition.NewLeaderElection},             // partition/leader_election.go
-	{"reassign-partitions", "kafka-reassign-partitions", groupCluster, partition.NewReassignPartitions}, // partition/reassign.go
-	{"log-dirs", "kafka-log-dirs", groupCluster, partition.NewLogDirs},                                  // partition/log_dirs.go
-	{"delete-records", "kafka-delete-records", groupCluster, partition.NewDeleteRecords},                // partition/delete_records.go
-	{"consumer-groups", "kafka-consumer-groups", groupCluster, group.NewConsumerGroups},                 // group/groups.go
-	{"transactions", "kafka-transactions", groupCluster, transaction.NewTransactions},                   // transaction/transactions.go
-	{"get-offsets", "kafka-get-offsets", groupCluster, partition.NewGetOffsets},                         // partition/get_offsets.go
-	{"client-metrics", "kafka-client-metrics", groupCluster, configs.NewClientMetrics},                  // configs/client_metrics.go
-	{"broker-api-versions", "kafka-broker-api-versions", groupCluster, nodes.NewBrokerAPIVersions},      // nodes/api_versions.go
-	{"console-producer", "kafka-console-producer", groupRecords, console.NewConsoleProducer},            // console/producer.go
-	{"console-consumer", "kafka-console-consumer", groupRecords, console.NewConsoleConsumer},            // console/consumer.go
-	{"metadata-shell", "kafka-metadata-shell", groupFiles, metadatalog.NewMetadataShell},                // metadatalog/shell.go
-	{"dump-log", "kafka-dump-log", groupFiles, dump.NewDumpLog},                                         // dump/log.go
-	{"version", "", groupOther, newVersion},                                                             // version.go
+	{"server", "kafka-server-start", groupServer, serve.NewServer},                                            // serve/server.go
+	{"cluster", "kafka-cluster", groupServer, serve.NewCluster},                                               // serve/cluster.go
+	{"ready", "", groupServer, serve.NewReady},                                                                // serve/ready.go
+	{"storage", "kafka-storage", groupServer, quorum.NewStorage},                                              // quorum/storage.go
+	{"topics", "kafka-topics", groupCluster, topic.NewTopics},                                                 // topic/topics.go
+	{"metadata-quorum", "kafka-metadata-quorum", groupCluster, quorum.NewMetadataQuorum},                      // quorum/quorum.go
+	{"explain", "", groupCluster, metadatalog.NewExplain},                                                     // metadatalog/explain.go
+	{"configs", "kafka-configs", groupCluster, configs.NewConfigs},                                            // configs/configs.go
+	{"features", "kafka-features", groupCluster, quorum.NewFeatures},                                          // quorum/features.go
+	{"acls", "kafka-acls", groupCluster, access.NewACLs},                                                      // access/acls.go
+	{"delegation-tokens", "kafka-delegation-tokens", groupCluster, access.NewDelegationTokens},                // access/delegation_tokens.go
+	{"leader-election", "kafka-leader-election", groupCluster, partition.NewLeaderElection},                   // partition/leader_election.go
+	{"reassign-partitions", "kafka-reassign-partitions", groupCluster, partition.NewReassignPartitions},       // partition/reassign.go
+	{"log-dirs", "kafka-log-dirs", groupCluster, partition.NewLogDirs},                                        // partition/log_dirs.go
+	{"delete-records", "kafka-delete-records", groupCluster, partition.NewDeleteRecords},                      // partition/delete_records.go
+	{"consumer-groups", "kafka-consumer-groups", groupCluster, group.NewConsumerGroups},                       // group/groups.go
+	{"share-groups", "kafka-share-groups", groupCluster, group.NewShareGroups},                                // group/share_groups.go
+	{"streams-groups", "kafka-streams-groups", groupCluster, group.NewStreamsGroups},                          // group/streams_groups.go
+	{"groups", "kafka-groups", groupCluster, group.NewGroups},                                                 // group/all_groups.go
+	{"transactions", "kafka-transactions", groupCluster, transaction.NewTransactions},                         // transaction/transactions.go
+	{"get-offsets", "kafka-get-offsets", groupCluster, partition.NewGetOffsets},                               // partition/get_offsets.go
+	{"client-metrics", "kafka-client-metrics", groupCluster, configs.NewClientMetrics},                        // configs/client_metrics.go
+	{"broker-api-versions", "kafka-broker-api-versions", groupCluster, nodes.NewBrokerAPIVersions},            // nodes/api_versions.go
+	{"console-producer", "kafka-console-producer", groupRecords, console.NewConsoleProducer},                  // console/producer.go
+	{"console-consumer", "kafka-console-consumer", groupRecords, console.NewConsoleConsumer},                  // console/consumer.go
+	{"console-share-consumer", "kafka-console-share-consumer", groupRecords, console.NewConsoleShareConsumer}, // console/share_consumer.go
+	{"metadata-shell", "kafka-metadata-shell", groupFiles, metadatalog.NewMetadataShell},                      // metadatalog/shell.go
+	{"dump-log", "kafka-dump-log", groupFiles, dump.NewDumpLog},                                               // dump/log.go
+	{"version", "", groupOther, newVersion},                                                                   // version.go
 }
 
 const (

@@ -15,7 +15,7 @@ func main() { os.Exit(Main(os.Args, os.Stdin, os.Stdout, os.Stderr)) }
 func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){
 		"ottla": main, "kafka-topics.sh": main, "kafka-metadata-quorum.sh": main, "kafka-storage.sh": main,
-		"kafka-server-start.sh": main, "kafka-server-stop.sh": main, "kafka-streams-groups.sh": main,
+		"kafka-server-start.sh": main, "kafka-server-stop.sh": main, "kafka-jmx.sh": main,
 		"kafka-metadata-shell.sh": main,
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
@@ -23,6 +24,7 @@ type groupView struct {
 	coordinator         kadm.BrokerDetail
 	epoch, targetEpoch  int32
 	members             []memberView
+	streams             kmsg.StreamsGroupDescribeResponseGroup
 }
 
 type memberView struct {
@@ -60,6 +62,12 @@ func (t *groupTool) described(ctx context.Context, ids []string) ([]groupView, e
 }
 
 func (t *groupTool) view(ctx context.Context, id string) (groupView, error) {
+	switch t.kind {
+	case shareKind:
+		return t.shareView(ctx, id)
+	case streamsKind:
+		return t.streamsView(ctx, id)
+	}
 	v := groupView{id: id, epoch: -1, targetEpoch: -1}
 	found, err := t.adm.DescribeConsumerGroups(ctx, id)
 	if g := found[id]; err == nil && g.Err == nil && g.Group != "" {
@@ -245,6 +253,9 @@ func (t *groupTool) offsetRows(ctx context.Context, v groupView) ([][]string, er
 
 // committed are the offsets of a group.
 func (t *groupTool) committed(ctx context.Context, id string) (map[storage.TopicPartition]kadm.Offset, error) {
+	if t.kind == shareKind {
+		return t.shareStarts(ctx, id)
+	}
 	var fetched kadm.OffsetResponses
 	err := patiently(ctx, func() (err error) {
 		fetched, err = t.adm.FetchOffsets(ctx, id)

@@ -1,4 +1,5 @@
-// Package group owns the tool that shows consumer groups, and moves and deletes their offsets.
+// Package group owns the tools that list, describe, explain and delete groups of every type, and
+// reset and delete their offsets.
 //
 // Called by cli through the table of tools.
 package group

@@ -49,7 +49,7 @@ func NewConsumerGroups(s *command.Streams) *cobra.Command {
 	command.Optional(cmd, "type", " ")
 	f.Bool("verbose", false, "describe more")
 	f.String("timeout", "30000", "how long to try, in `ms`")
-	resetFlags(cmd)
+	resetFlags(cmd, "")
 	return cmd
 }
 
@@ -70,8 +70,9 @@ var groupActions = []groupAction{
 // groupTool is one run of the tool.
 type groupTool struct {
 	*admin.Client
-	cmd *cobra.Command
-	adm *kadm.Client
+	cmd  *cobra.Command
+	adm  *kadm.Client
+	kind string // shareKind, streamsKind, or empty for consumer and classic groups
 }
 
 func consumerGroups(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
@@ -107,7 +108,7 @@ func consumerGroups(ctx context.Context, s *command.Streams, cmd *cobra.Command)
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
 	if _, err = a.DescribeCluster(ctx, false); err == nil { // waits until there is a broker
-		err = chosen[0].run(ctx, &groupTool{a, cmd, a.Kadm()})
+		err = chosen[0].run(ctx, &groupTool{Client: a, cmd: cmd, adm: a.Kadm()})
 	}
 	if err == nil || command.IsUsage(err) {
 		return err
@@ -193,13 +194,16 @@ func (t *groupTool) groups(ctx context.Context) ([]string, error) {
 	return names, err
 }
 
-// listed are the groups of consumers, by id.
+// listed are the groups of the tool's type, by id.
 func (t *groupTool) listed(ctx context.Context, types, states []string) ([]kadm.ListedGroup, error) {
 	all, err := t.adm.ListGroupsByType(ctx, types, states...)
 	if err != nil {
 		return nil, err
 	}
 	groups := slices.DeleteFunc(all.Sorted(), func(g kadm.ListedGroup) bool {
+		if t.kind != "" {
+			return !strings.EqualFold(g.GroupType, t.kind)
+		}
 		return strings.EqualFold(g.GroupType, "share") || strings.EqualFold(g.GroupType, "streams") || g.ProtocolType != "consumer" && g.ProtocolType != ""
 	})
 	return groups, nil

@@ -18,18 +18,21 @@ import (
 )
 
 // resetTargets are the flags that say where offsets are to go; exactly one is given.
-var resetTargets = []string{"to-offset", "shift-by", "to-datetime", "to-earliest", "to-latest", "to-current"}
+var resetTargets = []string{"to-offset", "shift-by", "to-datetime", "to-earliest", "to-latest", "to-current", "by-duration", "from-file"}
 
-func resetFlags(cmd *cobra.Command) {
+func resetFlags(cmd *cobra.Command, kind string) {
+	topic, allTopics := topicFlags(kind)
 	f := cmd.Flags()
-	f.StringArray("topic", nil, "the `topic` whose offsets are meant, or some of its partitions as TOPIC:0,1; may be repeated")
-	f.Bool("all-topics", false, "all topics of which the group has offsets")
+	f.StringArray(topic, nil, "the `topic` whose offsets are meant, or some of its partitions as TOPIC:0,1; may be repeated")
+	f.Bool(allTopics, false, "all topics of which the group has offsets")
 	f.Bool("to-earliest", false, "to the oldest record")
 	f.Bool("to-latest", false, "to the end")
 	f.Bool("to-current", false, "to where they are; those without one to the end")
 	f.String("to-offset", "", "to this `offset`")
 	f.String("shift-by", "", "this `number` of records further, or back if it is negative")
 	f.String("to-datetime", "", "to the first record since a `time`, as 2006-01-02T15:04:05.000 in UTC or with a zone such as +02:00")
+	f.String("by-duration", "", "to the first record that is at most this old, as an ISO 8601 `duration` such as PT15M")
+	f.String("from-file", "", "to the offsets in a CSV `file`, as --export prints it")
 	f.Bool("dry-run", false, "show what would change, and change nothing")
 	f.Bool("execute", false, "change the offsets")
 	f.Bool("export", false, "print the new offsets as CSV")
@@ -57,7 +60,7 @@ func checkResetFlags(s *command.Streams, cmd *cobra.Command, scoped bool) error 
 	if len(command.GivenOf(cmd, resetTargets...)) == 0 {
 		return command.Usagef("Option '[reset-offsets]' requires one of the following scenarios: [%s]", strings.Join(resetTargets, ", "))
 	}
-	if !command.Given(cmd, "all-topics") && !command.Given(cmd, "topic") {
+	if len(command.GivenOf(cmd, "all-topics", "topic", "from-file")) == 0 {
 		return command.Usage("One of the reset scopes should be defined: --all-topics, --topic.")
 	}
 	return nil
@@ -65,7 +68,8 @@ func checkResetFlags(s *command.Streams, cmd *cobra.Command, scoped bool) error 
 
 // topicPartitions are those that --topic names.
 func (t *groupTool) topicPartitions(ctx context.Context) ([]storage.TopicPartition, error) {
-	names := command.Texts(t.cmd, "topic")
+	flag, _ := topicFlags(t.kind)
+	names := command.Texts(t.cmd, flag)
 	var found []storage.TopicPartition
 	var whole []string
 	for _, name := range names {
@@ -121,7 +125,11 @@ func resetOffsets(ctx context.Context, t *groupTool) error {
 	}
 	var rows [][]string
 	for _, id := range ids {
-		if v, err := t.view(ctx, id); err == nil && v.state != "Empty" && v.state != "Dead" {
+		v, err := t.view(ctx, id)
+		if err != nil && t.kind == streamsKind { // only its members can create a streams group
+			return err
+		}
+		if err == nil && v.state != "Empty" && v.state != "Dead" {
 			groupError(t.Streams, fmt.Sprintf("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", id, v.state))
 			continue
 		}
@@ -134,7 +142,7 @@ func resetOffsets(ctx context.Context, t *groupTool) error {
 			for tp, offset := range offsets {
 				commit.AddOffset(tp.Topic, tp.Partition, offset, -1)
 			}
-			if err := patiently(ctx, func() error { return t.adm.CommitAllOffsets(ctx, id, commit) }); err != nil {
+			if err := t.executeReset(ctx, v, commit); err != nil {
 				return err
 			}
 		}
@@ -152,21 +160,26 @@ func resetOffsets(ctx context.Context, t *groupTool) error {
 		fmt.Fprintln(t.Out)
 		return nil
 	}
-	printColumns(t, table([]column{{-15, "GROUP"}, {-15, "TOPIC"}, {10, "PARTITION"}, {0, "NEW-OFFSET"}}, rows))
+	columns := []column{{-15, "GROUP"}, {-15, "TOPIC"}, {10, "PARTITION"}, {0, "NEW-OFFSET"}}
+	if t.kind == streamsKind {
+		columns = []column{{30, "GROUP"}, {30, "TOPIC"}, {10, "PARTITION"}, {15, "NEW-OFFSET"}}
+	}
+	printColumns(t, table(columns, rows))
 	return nil
 }
 
 // newOffsets are where the offsets of a group are to go.
 func (t *groupTool) newOffsets(ctx context.Context, id string) (map[storage.TopicPartition]int64, error) {
+	if command.Given(t.cmd, "from-file") {
+		return t.plannedOffsets(ctx, id)
+	}
 	committed, err := t.committed(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	partitions := admin.SortedPartitions(committed)
-	if !command.Given(t.cmd, "all-topics") {
-		if partitions, err = t.topicPartitions(ctx); err != nil {
-			return nil, err
-		}
+	partitions, err := t.scope(ctx, id)
+	if err != nil {
+		return nil, err
 	}
 	starts, err := t.offsetsOf(ctx, partitions, admin.OffsetTimes["earliest"])
 	if err != nil || command.Given(t.cmd, "to-earliest") {
@@ -178,8 +191,8 @@ func (t *groupTool) newOffsets(ctx context.Context, id string) (map[storage.Topi
 	}
 	offsets := map[storage.TopicPartition]int64{}
 	switch {
-	case command.Given(t.cmd, "to-datetime"):
-		when, err := parseDateTime(command.Text(t.cmd, "to-datetime"))
+	case command.Given(t.cmd, "to-datetime"), command.Given(t.cmd, "by-duration"):
+		when, err := t.resetTime()
 		if err != nil {
 			return nil, err
 		}
@@ -196,7 +209,7 @@ func (t *groupTool) newOffsets(ctx context.Context, id string) (map[storage.Topi
 	case command.Given(t.cmd, "to-current"):
 		for _, tp := range partitions {
 			offsets[tp] = ends[tp]
-			if c, ok := committed[tp]; ok {
+			if c, ok := committed[tp]; ok && c.At >= 0 {
 				offsets[tp] = c.At
 			}
 		}
@@ -208,7 +221,7 @@ func (t *groupTool) newOffsets(ctx context.Context, id string) (map[storage.Topi
 		}
 		for _, tp := range partitions {
 			c, ok := committed[tp]
-			if !ok {
+			if !ok || c.At < 0 {
 				return nil, command.Usagef("Cannot shift offset for partition %s since there is no current committed offset", tp)
 			}
 			offsets[tp] = c.At + by
@@ -240,7 +253,7 @@ func parseDateTime(text string) (time.Time, error) {
 
 func deleteOffsets(ctx context.Context, t *groupTool) error {
 	names := command.Texts(t.cmd, "group")
-	partitions, err := t.topicPartitions(ctx)
+	partitions, err := t.scope(ctx, names[0])
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,9 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/group"
 	"github.com/ottla-io/ottla/internal/cli/quorum"
+	"github.com/ottla-io/ottla/internal/cli/transaction"
 	"github.com/ottla-io/ottla/internal/explain"
 )
 
@@ -17,17 +19,18 @@ import (
 func NewExplain(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain",
-		Short: "Say why a partition, a broker or the quorum is as it is, and what would heal it",
+		Short: "Say why a partition, a group, a broker or the quorum is as it is, and what would heal it",
 		Long: `Say in a few lines why something is offline, fenced, lagging or out of sync, which records of the metadata log led there, and what would
 heal it. The log is read from the active controller, which any broker or controller names, or with --snapshot from files, of a node
 that runs or not.`,
 		Example: `  ottla explain partition orders-0
+  ottla explain group billing
   ottla explain broker 3 --bootstrap-server kafka-1:9092
   ottla explain quorum --bootstrap-controller kafka-1:9093,kafka-2:9093,kafka-3:9093
   ottla explain partition orders-0 --snapshot /var/lib/ottla`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return command.Usagef("%q cannot be explained: it is partition, broker or quorum", args[0])
+				return command.Usagef("%q cannot be explained: it is partition, group, broker or quorum", args[0])
 			}
 			return nil
 		},
@@ -39,6 +42,7 @@ that runs or not.`,
 	p.String("command-config", "", "a properties `file` with settings of the client")
 	p.StringP("snapshot", "s", "", "read files instead: a `path` of a log directory, of its folder "+metadataFolder+", or of a file in there")
 	cmd.AddCommand(
+		group.NewExplainGroup(s),
 		&cobra.Command{
 			Use: "partition TOPIC-N", Short: "Explain a partition, such as orders-0", Args: cobra.ExactArgs(1),
 			RunE: func(cmd *cobra.Command, args []string) error {
@@ -46,7 +50,11 @@ that runs or not.`,
 				if !ok {
 					return command.Usagef("%s is no partition: it is the name of a topic, a dash and a number", args[0])
 				}
-				return explainWith(cmd.Context(), s, cmd, func(l *explain.Ledger) *explain.Explanation { return l.Partition(topic, index) })
+				err := explainWith(cmd.Context(), s, cmd, func(l *explain.Ledger) *explain.Explanation { return l.Partition(topic, index) })
+				if err != nil || len(command.GivenOf(cmd, "snapshot", "bootstrap-controller")) > 0 {
+					return err
+				}
+				return transaction.PrintBlocking(s, cmd, topic, index)
 			},
 		},
 		&cobra.Command{

@@ -44,17 +44,20 @@ type producer struct {
 	kmsg.DescribeProducersResponseTopicPartitionActiveProducer
 }
 
-func (t *tool) producers(ctx context.Context, partitions ...storage.TopicPartition) (all []producer, err error) {
+func (t *tool) producers(ctx context.Context, partitions ...storage.TopicPartition) ([]producer, error) {
+	if t.given("broker-id") {
+		return describeProducers(ctx, t.Routed().Broker(int(t.broker)), partitions)
+	}
+	return describeProducers(ctx, t.Routed(), partitions)
+}
+
+func describeProducers(ctx context.Context, to kmsg.Requestor, partitions []storage.TopicPartition) (all []producer, err error) {
 	if len(partitions) == 0 {
 		return nil, nil
 	}
 	req := kmsg.NewPtrDescribeProducersRequest()
 	for _, p := range partitions {
 		req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{Topic: p.Topic, Partitions: []int32{p.Partition}})
-	}
-	var to kmsg.Requestor = t.Routed()
-	if t.given("broker-id") {
-		to = t.Routed().Broker(int(t.broker))
 	}
 	resp, err := req.RequestWith(ctx, to)
 	if err != nil {
@@ -146,9 +149,9 @@ func (t *tool) findHanging(ctx context.Context) error {
 		if p.CurrentTxnStartOffset < 0 || idle.Minutes() <= float64(t.timeoutMinutes) {
 			continue
 		}
-		if known, err := t.coordinatorKnows(ctx, p); err != nil {
+		if known, err := transactionOf(ctx, t.Kadm(), p); err != nil {
 			return fmt.Errorf("look up the transaction of producer %d: %w", p.ProducerID, err)
-		} else if !known {
+		} else if known == nil {
 			rows = append(rows, []string{
 				p.Topic, number(p.Partition), number(p.ProducerID), number(p.ProducerEpoch), number(p.CoordinatorEpoch),
 				number(p.CurrentTxnStartOffset), number(p.LastTimestamp), number(int64(idle.Minutes())),
@@ -184,20 +187,20 @@ func (t *tool) searchScope(ctx context.Context) (partitions []storage.TopicParti
 	return partitions, nil
 }
 
-// coordinatorKnows reports whether a coordinator has the partition in a transaction of the producer.
-func (t *tool) coordinatorKnows(ctx context.Context, p producer) (bool, error) {
-	listed, err := t.Kadm().ListTransactions(ctx, []int64{p.ProducerID}, nil)
+// transactionOf is the producer's transaction that includes the partition; nil if no coordinator has one.
+func transactionOf(ctx context.Context, client *kadm.Client, p producer) (*kadm.DescribedTransaction, error) {
+	listed, err := client.ListTransactions(ctx, []int64{p.ProducerID}, nil)
 	if err != nil || len(listed) == 0 {
-		return false, err
+		return nil, err
 	}
-	described, err := t.Kadm().DescribeTransactions(ctx, listed.TransactionalIDs()...)
+	described, err := client.DescribeTransactions(ctx, listed.TransactionalIDs()...)
 	for _, d := range described {
 		if d.Topics.Lookup(p.Topic, p.Partition) {
-			return true, nil
+			return &d, nil
 		}
 		if !errors.Is(d.Err, kerr.TransactionalIDNotFound) {
 			err = cmp.Or(err, d.Err)
 		}
 	}
-	return false, err
+	return nil, err
 }

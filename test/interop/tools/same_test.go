@@ -286,7 +286,6 @@ func tell(t *testing.T, kafka, ours, own *side, story string) {
 			byJava := ours.run(t, command)
 			if kafka != nil {
 				want, got = printed(kafka, kafka.run(t, command), marks), printed(ours, byJava, marks)
-				want, got = withoutUnsupported(want, got), withoutUnsupported(got, got)
 			}
 			wantOwn, gotOwn = terse(ours, byJava, marks), terse(own, own.run(t, command), marks)
 		}
@@ -307,21 +306,11 @@ func tell(t *testing.T, kafka, ours, own *side, story string) {
 var (
 	// errorText is what a server says of an error, behind the name of its class.
 	errorText = regexp.MustCompile(`(?m)((?:org\.apache\.kafka|java)\.[\w.$]*(?:Exception|Error)):.*$`)
-	// unsupported are the lines of broker-api-versions about requests that are not answered.
-	unsupported = regexp.MustCompile(`(?m)^\t(\w+)\(\d+\): UNSUPPORTED`)
 	// replicas are those that log-dirs names, in the order of a hash table.
 	replicas = regexp.MustCompile(`\{"partition"[^}]*\}`)
 	number   = regexp.MustCompile(`-?\d+(\.\d+)?`)
 	blanks   = regexp.MustCompile(` +`)
 )
-
-// withoutUnsupported leaves out of an answer of broker-api-versions the requests that Ottla does not answer.
-func withoutUnsupported(text, ours string) string {
-	for _, m := range unsupported.FindAllStringSubmatch(ours, -1) {
-		text = regexp.MustCompile(`(?m)^\t`+m[1]+`\(\d+\): .*\n`).ReplaceAllString(text, "")
-	}
-	return text
-}
 
 // printed is what one tool printed, without what has to differ.
 func printed(s *side, o servertest.Output, marks string) string {

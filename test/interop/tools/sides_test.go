@@ -104,6 +104,10 @@ var classes = map[string]string{
 	"producer-performance": "org.apache.kafka.tools.ProducerPerformance",
 	"client-metrics":       "org.apache.kafka.tools.ClientMetricsCommand",
 	"consumer-groups":      "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+	"groups":               "org.apache.kafka.tools.GroupsCommand",
+	"share-groups":         "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
+	"streams-groups":       "org.apache.kafka.tools.streams.StreamsGroupCommand",
+	"transactions":         "org.apache.kafka.tools.TransactionsCommand",
 	"get-offsets":          "org.apache.kafka.tools.GetOffsetShell",
 }
 

@@ -1,0 +1,147 @@
+package console
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+)
+
+// NewConsoleShareConsumer makes the command console-share-consumer, which stands in for
+// kafka-console-share-consumer.
+func NewConsoleShareConsumer(s *command.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "console-share-consumer --topic NAME [flags]",
+		Short: "Print the records of a topic as a member of a share group",
+		Long: `Print the records of a topic as a member of a share group, and accept each one that is printed.
+A new group starts where its config share.auto.offset.reset says: by default at the end. Stop with ctrl-C.`,
+		Example:     "  ottla console-share-consumer --topic jobs --group workers",
+		Annotations: command.ReadAs(command.JoptSimple),
+		RunE:        func(cmd *cobra.Command, _ []string) error { return consoleShareConsumer(s, cmd) },
+	}
+	admin.Flags(cmd)
+	command.VersionFlag(s, cmd)
+	f, common := cmd.Flags(), NewConsoleConsumer(s).Flags()
+	for _, name := range []string{
+		"topic", "max-messages", "timeout-ms", "formatter", "formatter-config", "formatter-property", "key-deserializer",
+		"value-deserializer", "enable-systest-events", "command-property", "property", "consumer-property",
+	} {
+		f.AddFlag(common.Lookup(name))
+	}
+	f.String("group", "", "the share `group` (default "+defaultShareGroup+")")
+	f.Bool("release", false, "release each record, so that it is delivered again")
+	f.Bool("reject", false, "reject each record")
+	f.Bool("reject-message-on-error", false, "reject a record that cannot be printed, instead of stopping")
+	f.String("consumer-config", "", "deprecated: use --command-config")
+	_ = f.MarkHidden("consumer-config")
+	return cmd
+}
+
+const defaultShareGroup = "console-share-consumer"
+
+// shareJob is one run of the command.
+type shareJob struct {
+	consumeJob
+	ack   kgo.AckStatus
+	count int64
+}
+
+func parseShareJob(s *command.Streams, cmd *cobra.Command) (*shareJob, error) {
+	if err := cmp.Or(command.Require(cmd, "topic"), admin.RequireBootstrap(s, cmd), command.RefuseTogether(cmd, "reject", "release"),
+		renamedFlags(s, cmd, true, "Option --%s is deprecated and will be removed in a future version. Use --%s instead.\n",
+			renamed{"consumer-property", "command-property"}, renamed{"property", "formatter-property"}, renamed{"consumer-config", "command-config"}),
+	); err != nil {
+		return nil, err
+	}
+	j := &shareJob{ack: kgo.AckAccept}
+	j.topic, j.skipErrors, j.timeout = command.Text(cmd, "topic"), command.Given(cmd, "reject-message-on-error"), math.MaxInt64
+	if command.Given(cmd, "release") {
+		j.ack = kgo.AckRelease
+	} else if command.Given(cmd, "reject") {
+		j.ack = kgo.AckReject
+	}
+	bootstrap, _ := admin.Bootstrap(s, cmd)
+	var errs [6]error
+	var timeoutMs int64
+	j.seeds, errs[0] = admin.ParseBootstrap(bootstrap)
+	j.props, errs[1] = joined(cmd, []string{"consumer-config", "command-config"}, []string{"consumer-property", "command-property"})
+	j.group, errs[2] = consumerGroup(cmd, j.props["group.id"], "")
+	j.maxMessages, errs[3] = limit(cmd, "max-messages")
+	j.print, errs[4] = recordPrinter(cmd)
+	if timeoutMs, errs[5] = limit(cmd, "timeout-ms"); timeoutMs >= 0 {
+		j.timeout = time.Duration(timeoutMs) * time.Millisecond
+	}
+	return j, cmp.Or(errs[:]...)
+}
+
+func consoleShareConsumer(s *command.Streams, cmd *cobra.Command) error {
+	j, err := parseShareJob(s, cmd)
+	if err != nil {
+		return err
+	}
+	j.props["client.id"] = cmp.Or(j.props["client.id"], defaultShareGroup)
+	opts, err := admin.Options(j.seeds, j.props)
+	if err != nil {
+		return err
+	}
+	if j.maxMessages > 0 { // a record that is acquired and not printed uses up one of its deliveries
+		opts = append(opts, kgo.ShareMaxRecords(int32(min(j.maxMessages, 500))), kgo.ShareMaxRecordsStrict())
+	}
+	client, err := kgo.NewClient(append(opts, kgo.ShareGroup(cmp.Or(j.group, defaultShareGroup)), kgo.ConsumeTopics(j.topic),
+		kgo.FetchMaxWait(500*time.Millisecond), kgo.AllowAutoTopicCreation(), kgo.WithHooks(admin.NewOutage(s.Err)))...)
+	if err != nil {
+		return err
+	}
+	err = j.consume(cmd.Context(), s, client)
+	client.Close() // sends the last acknowledgements
+	fmt.Fprintf(s.Err, "Processed a total of %d messages\n", j.count)
+	if command.Given(cmd, "enable-systest-events") {
+		fmt.Fprintln(s.Out, "shutdown_complete")
+	}
+	return err
+}
+
+func (j *shareJob) consume(ctx context.Context, s *command.Streams, client *kgo.Client) (failure error) {
+	for j.count != j.maxMessages && failure == nil {
+		fetches, err := j.poll(ctx, s, client)
+		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+			return nil
+		}
+		for _, r := range fetches.Records() {
+			ack := kgo.AckRelease
+			if j.count != j.maxMessages && failure == nil {
+				ack, failure = j.show(s, r)
+			}
+			r.Ack(ack)
+		}
+		failure = cmp.Or(failure, err, unreadableBatch(fetches))
+	}
+	return failure
+}
+
+// show prints a record and returns its acknowledgement. One that did not reach the output is released.
+func (j *shareJob) show(s *command.Streams, r *kgo.Record) (kgo.AckStatus, error) {
+	j.count++
+	var line bytes.Buffer
+	err := j.print(&line, r)
+	if err != nil && j.skipErrors {
+		fmt.Fprintf(s.Err, "rejecting offset %d of %s-%d: %v\n", r.Offset, r.Topic, r.Partition, err)
+		return kgo.AckReject, nil
+	}
+	if err == nil {
+		_, err = line.WriteTo(s.Out)
+	}
+	if err != nil {
+		return kgo.AckRelease, err
+	}
+	return j.ack, nil
+}

@@ -1,0 +1,183 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/transaction"
+	"github.com/ottla-io/ottla/internal/storage"
+)
+
+// NewExplainGroup makes the subcommand group of explain.
+func NewExplainGroup(s *command.Streams) *cobra.Command {
+	return &cobra.Command{
+		Use: "group ID", Short: "Explain why a group of any type rebalances or lags", Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(command.GivenOf(cmd, "snapshot", "bootstrap-controller")) > 0 {
+				return command.Usage("Groups are not in the metadata log: explain group needs --bootstrap-server.")
+			}
+			return (&groupTool{cmd: cmd}).connect(s, func(ctx context.Context, t *groupTool) error { return t.explain(ctx, args[0]) })
+		},
+	}
+}
+
+// shown is how many members or partitions an explanation names.
+const shown = 5
+
+func (t *groupTool) explain(ctx context.Context, id string) (err error) {
+	var views []groupView
+	for _, t.kind = range []string{"", shareKind, streamsKind} {
+		if views, err = t.described(ctx, []string{id}); !isNotFound(err) {
+			break
+		}
+	}
+	if err != nil {
+		return err
+	}
+	v, kind := views[0], cmp.Or(t.kind, "consumer")
+	if v.epoch < 0 {
+		kind = "classic"
+	}
+	fmt.Fprintf(t.Out, "%q is a %s group in state %s. Members: %d. Coordinator: broker %d.\n", id, kind, v.state, len(v.members), v.coordinator.NodeID)
+	reasons, err := t.stateReasons(ctx, v)
+	if t.printSome(reasons); err != nil {
+		return err
+	}
+	return t.explainLag(ctx, v)
+}
+
+func (t *groupTool) printSome(lines []string) {
+	for _, line := range lines[:min(len(lines), shown)] {
+		fmt.Fprintln(t.Out, " ", line)
+	}
+	if len(lines) > shown {
+		fmt.Fprintf(t.Out, "  ... and %d more.\n", len(lines)-shown)
+	}
+}
+
+func (t *groupTool) stateReasons(ctx context.Context, v groupView) ([]string, error) {
+	switch v.state {
+	case "PreparingRebalance":
+		return []string{"The coordinator waits until all members have rejoined, for at most their max.poll.interval.ms.",
+			`Its log names the cause in the line "Preparing to rebalance group".`}, nil
+	case "CompletingRebalance":
+		return []string{"All members have rejoined. The coordinator waits for the group leader's assignment."}, nil
+	case "Assigning":
+		return []string{fmt.Sprintf("Members, subscriptions or topics changed after epoch %d. A heartbeat computes the assignment of epoch %d "+
+			"once the assignment interval or the initial delay has passed.", v.targetEpoch, v.epoch)}, nil
+	case "Reconciling":
+		return reconciliationReasons(v), nil
+	case "NotReady":
+		topics, err := t.adm.ListTopics(ctx)
+		sources, internal := v.topologyTopics()
+		if missing := slices.DeleteFunc(append(sources, internal...), topics.Has); len(missing) > 0 {
+			return []string{"No task is assigned until these topics exist: " + strings.Join(missing, ", ") + "."}, err
+		}
+		return []string{"The partition counts of the topics do not fit the topology. The application's log names them."}, err
+	}
+	return nil, nil
+}
+
+// reconciliationReasons lists first the members that hold others up.
+func reconciliationReasons(v groupView) []string {
+	var holding, waiting []string
+	for _, m := range v.members {
+		who := fmt.Sprintf("Member %q (client %q on %s)", m.id, m.client, m.host)
+		switch revoking, missing := without(m.assigned, m.target), without(m.target, m.assigned); {
+		case m.epoch == -2:
+			holding = append(holding, who+" is a static member that has left. It keeps its partitions until it returns or its session expires.")
+		case len(revoking) > 0:
+			holding = append(holding, who+" has to revoke "+assignmentText(revoking)+". It is removed if that takes longer than its max.poll.interval.ms.")
+		case m.epoch < v.targetEpoch:
+			holding = append(holding, fmt.Sprintf("%s is in epoch %d and has not moved to epoch %d yet.", who, m.epoch, v.targetEpoch))
+		case len(missing) > 0:
+			waiting = append(waiting, who+" waits for "+assignmentText(missing)+".")
+		}
+	}
+	return append(holding, waiting...)
+}
+
+func without(a, b kadm.TopicsSet) (rest kadm.TopicsSet) {
+	a.Each(func(topic string, p int32) {
+		if !b.Lookup(topic, p) {
+			rest.Add(topic, p)
+		}
+	})
+	return rest
+}
+
+func (t *groupTool) explainLag(ctx context.Context, v groupView) error {
+	all, err := t.progress(ctx, v)
+	if err != nil {
+		return err
+	}
+	all = slices.DeleteFunc(all, func(p partitionProgress) bool { return p.lag <= 0 })
+	slices.SortStableFunc(all, func(a, b partitionProgress) int { return cmp.Compare(b.lag, a.lag) })
+	var total int64
+	lines := make([]string, len(all))
+	for i, p := range all {
+		if total += p.lag; i < shown {
+			lines[i] = fmt.Sprintf("%s: lag %d. %s", p.TopicPartition, p.lag, t.lagReason(ctx, p))
+		}
+	}
+	fmt.Fprintf(t.Out, "Total lag: %d.\n", total)
+	t.printSome(lines)
+	return nil
+}
+
+func (t *groupTool) lagReason(ctx context.Context, p partitionProgress) string {
+	reason := fmt.Sprintf("Member %q has it and is at offset %d.", p.owner, p.offset)
+	if p.owner == "" {
+		reason = "No member has it."
+	} else if p.offset < 0 {
+		reason = fmt.Sprintf("Member %q has it and has committed nothing.", p.owner)
+	}
+	return strings.TrimSpace(reason + " " + transaction.Blocking(ctx, t.Client, p.TopicPartition))
+}
+
+// partitionProgress is how far a group is in a partition. Unknown numbers are -1.
+type partitionProgress struct {
+	storage.TopicPartition
+	owner            string
+	offset, end, lag int64
+	leaderEpoch      int32
+}
+
+// progress covers the partitions that are assigned or have an offset. Without an offset the lag is
+// the whole log.
+func (t *groupTool) progress(ctx context.Context, v groupView) (all []partitionProgress, err error) {
+	owners := map[storage.TopicPartition]string{}
+	for _, m := range v.members {
+		m.assigned.Each(func(topic string, p int32) { owners[storage.TopicPartition{Topic: topic, Partition: p}] = m.id })
+	}
+	if t.kind == shareKind {
+		offsets, err := t.shareOffsets(ctx, v.id)
+		for _, tp := range admin.SortedPartitions(offsets) {
+			all = append(all, partitionProgress{tp, owners[tp], offsets[tp].StartOffset, -1, offsets[tp].Lag, offsets[tp].LeaderEpoch})
+		}
+		return all, err
+	}
+	committed, err := t.committed(ctx, v.id)
+	if err != nil {
+		return nil, err
+	}
+	for tp := range owners {
+		committed[tp] = cmp.Or(committed[tp], kadm.Offset{At: -1, LeaderEpoch: -1})
+	}
+	partitions := admin.SortedPartitions(committed)
+	starts, noStarts := t.offsetsOf(ctx, partitions, admin.OffsetTimes["earliest"])
+	ends, noEnds := t.offsetsOf(ctx, partitions, admin.OffsetTimes["latest"])
+	for _, tp := range partitions {
+		c := committed[tp]
+		all = append(all, partitionProgress{tp, owners[tp], c.At, ends[tp], ends[tp] - max(c.At, starts[tp]), c.LeaderEpoch})
+	}
+	return all, cmp.Or(noStarts, noEnds)
+}

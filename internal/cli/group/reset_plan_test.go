@@ -1,0 +1,25 @@
+package group
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestParsePlan(t *testing.T) {
+	for text, want := range map[string]string{
+		"t,0,5\nt,1,6\n\n":             "map[t-0:5 t-1:6]",
+		"\ufefft,0,5\r\n t , 1, 6\r\n": "map[t-0:5 t-1:6]",
+		"g,t,0,5\n\"a,b\",t,0,9":       "map[t-0:5]",
+		"":                             "map[]",
+		"t,,5":                         "error",
+		"t,0,1.5":                      "error",
+		"t,4294967296,5":               "error",
+		"t;0;5":                        "error",
+		"t,0,5\ng,t,1,5":               "error",
+	} {
+		plan, err := parsePlan([]byte(text), "g", true)
+		if got := fmt.Sprint(plan); (err != nil) != (want == "error") || err == nil && got != want {
+			t.Errorf("%q: %s, %v; want %s", text, got, err, want)
+		}
+	}
+}

@@ -1,0 +1,203 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+)
+
+// NewStreamsGroups makes the command streams-groups, which stands in for kafka-streams-groups.
+func NewStreamsGroups(s *command.Streams) *cobra.Command {
+	cmd := newTypedTool(s, streamsKind, []groupAction{
+		{"list", "list the groups", listTyped},
+		{"describe", "describe groups", describeStreamsGroups},
+		{"delete", "delete groups without members", deleteTyped},
+		{"reset-offsets", "move the input offsets of groups without members", resetOffsets},
+		{"delete-offsets", "delete a group's offsets for input topics", deleteOffsets},
+	})
+	cmd.Example = `  ottla streams-groups --describe --group word-count --members
+  ottla streams-groups --reset-offsets --group word-count --all-input-topics --to-earliest --execute`
+	f := cmd.Flags()
+	f.Bool("topology", false, "describe the processor topology (not supported: it needs a Java plugin on the broker)")
+	f.StringArray("delete-internal-topic", nil, "with --delete or --reset-offsets: also delete this internal `topic`; may be repeated")
+	f.Bool("delete-all-internal-topics", false, "with --delete or --reset-offsets: also delete all internal topics")
+	return cmd
+}
+
+// streamsView shows the active tasks of members as the partitions that they read.
+func (t *groupTool) streamsView(ctx context.Context, id string) (v groupView, err error) {
+	g := &v.streams
+	v.coordinator, err = askCoordinator(ctx, t, id, &kmsg.StreamsGroupDescribeRequest{Groups: []string{id}}, func(r *kmsg.StreamsGroupDescribeResponse) error {
+		*g = only(r.Groups)
+		return responseError(g.ErrorCode, g.ErrorMessage)
+	})
+	v.id, v.state, v.assignor, v.epoch, v.targetEpoch = id, g.State, orEmpty(g.AssignorName), g.Epoch, g.AssignmentEpoch
+	if err != nil || len(g.Members) == 0 {
+		return v, err
+	}
+	topics, err := t.adm.ListTopics(ctx)
+	for _, m := range g.Members {
+		v.members = append(v.members, memberView{
+			m.MemberID, orEmpty(m.InstanceID), m.ClientHost, m.ClientID, m.MemberEpoch, -1,
+			v.inputsOf(m.Assignment.ActiveTasks, topics), v.inputsOf(m.TargetAssignment.ActiveTasks, topics),
+		})
+	}
+	return v, err
+}
+
+// topology is empty for a group of another type.
+func (v groupView) topology() *kmsg.StreamsGroupDescribeResponseGroupTopology {
+	return cmp.Or(v.streams.Topology, &kmsg.StreamsGroupDescribeResponseGroupTopology{})
+}
+
+func topicNames(topics []kmsg.TopicInfo) (names []string) {
+	for _, t := range topics {
+		names = append(names, t.Topic)
+	}
+	return names
+}
+
+// topologyTopics are the source topics, and the repartition and changelog topics, of a streams group.
+func (v groupView) topologyTopics() (sources, internal []string) {
+	for _, s := range v.topology().Subtopologies {
+		sources = append(sources, s.SourceTopics...)
+		internal = slices.Concat(internal, topicNames(s.RepartitionSourceTopics), topicNames(s.StateChangelogTopics))
+	}
+	return sources, slices.DeleteFunc(internal, func(name string) bool { return slices.Contains(sources, name) })
+}
+
+func (v groupView) inputsOf(tasks []kmsg.TaskIDs, existing kadm.TopicDetails) kadm.TopicsSet {
+	topics, inputs := map[string][]string{}, kadm.TopicsSet{}
+	for _, s := range v.topology().Subtopologies {
+		topics[s.SubtopologyID] = slices.Concat(s.SourceTopics, topicNames(s.RepartitionSourceTopics))
+	}
+	for _, task := range tasks {
+		for _, topic := range topics[task.SubtopologyID] {
+			for _, p := range task.Partitions {
+				if int(p) < len(existing[topic].Partitions) {
+					inputs.Add(topic, p)
+				}
+			}
+		}
+	}
+	return inputs
+}
+
+func describeStreamsGroups(ctx context.Context, t *groupTool) error {
+	if command.Given(t.cmd, "topology") {
+		return errors.New("--topology is not supported: Ottla's brokers store no topology descriptions")
+	}
+	views, err := t.views(ctx)
+	for _, v := range views {
+		if command.Given(t.cmd, "state") && len(v.members) == 0 {
+			groupError(t.Streams, fmt.Sprintf("Streams group '%s' has no active members.", v.id))
+		}
+		switch c := v.coordinator; {
+		case command.Given(t.cmd, "state"):
+			t.printLines(t.grid([]column{
+				{-15, "GROUP"}, {-25, "COORDINATOR (ID)"}, {-15, "ASSIGNOR"}, {25, "STATE"}, {15, "+GROUP-EPOCH"}, {25, "+TARGET-ASSIGNMENT-EPOCH"}, {0, "#MEMBERS"},
+			}, [][]string{{
+				v.id, fmt.Sprintf("%s:%d (%d)", c.Host, c.Port, c.NodeID), orDash(v.assignor), v.state, numberText(v.epoch), numberText(v.targetEpoch), numberText(len(v.members)),
+			}}))
+		case len(v.members) == 0:
+		case command.Given(t.cmd, "members"):
+			t.printStreamsMembers(v)
+		default:
+			err = cmp.Or(err, t.printStreamsOffsets(ctx, v))
+		}
+	}
+	return err
+}
+
+func (t *groupTool) printStreamsMembers(v groupView) {
+	var rows [][]string
+	for _, m := range v.streams.Members {
+		tasks := tasksText("", m.Assignment)
+		if command.Given(t.cmd, "verbose") {
+			tasks += tasksText("TARGET-", m.TargetAssignment)
+		}
+		rows = append(rows, []string{
+			v.id, numberText(v.targetEpoch), numberText(v.topology().Epoch), m.MemberID, streamsKind, numberText(m.MemberEpoch), m.ProcessID, m.ClientID, tasks,
+		})
+	}
+	t.printLines(t.grid([]column{
+		{-15, "GROUP"}, {25, "+TARGET-ASSIGNMENT-EPOCH"}, {14, "+TOPOLOGY-EPOCH"}, {-15, "MEMBER"}, {15, "+MEMBER-PROTOCOL"}, {15, "+MEMBER-EPOCH"},
+		{-15, "PROCESS"}, {-15, "CLIENT-ID"}, {0, "ASSIGNMENTS"},
+	}, rows))
+}
+
+func tasksText(prefix string, a kmsg.StreamsAssignment) string {
+	var text strings.Builder
+	for role, tasks := range [][]kmsg.TaskIDs{a.ActiveTasks, a.StandbyTasks, a.WarmupTasks} {
+		if len(tasks) > 0 {
+			text.WriteString(prefix + []string{"ACTIVE", "STANDBY", "WARMUP"}[role] + ": ")
+		}
+		for _, task := range tasks {
+			fmt.Fprintf(&text, "%s:[%s]; ", task.SubtopologyID, admin.JoinIDs(task.Partitions))
+		}
+	}
+	return text.String()
+}
+
+func (t *groupTool) printStreamsOffsets(ctx context.Context, v groupView) error {
+	all, err := t.progress(ctx, v)
+	if err != nil {
+		return err
+	}
+	var rows [][]string
+	for _, p := range all {
+		if p.owner != "" {
+			rows = append(rows, []string{v.id, p.Topic, numberText(p.Partition), numberText(p.offset), numberText(p.leaderEpoch), numberText(p.end), numberText(p.lag)})
+		}
+	}
+	lag := column{0, "OFFSET-LAG"}
+	if command.Given(t.cmd, "verbose") {
+		lag.width = 15
+	}
+	t.printLines(t.grid([]column{{-15, "GROUP"}, {-15, "TOPIC"}, {10, "PARTITION"}, {15, "+CURRENT-OFFSET"}, {15, "+LEADER-EPOCH"}, {15, "+LOG-END-OFFSET"}, lag}, rows))
+	return nil
+}
+
+// generatedName matches the endings that Kafka Streams gives to the topics it names itself.
+var generatedName = regexp.MustCompile(`(?i)-(changelog|repartition|subscription-(registration|response)(-\d+)?-topic)$`)
+
+// chosenInternalTopics are the topics that the flags ask to delete. A topic counts as internal only
+// if the topology and its name both say so.
+func (t *groupTool) chosenInternalTopics(v groupView) ([]string, error) {
+	_, internal := v.topologyTopics()
+	internal = slices.DeleteFunc(internal, func(name string) bool { return !strings.HasPrefix(name, v.id+"-") || !generatedName.MatchString(name) })
+	if command.Given(t.cmd, "delete-all-internal-topics") {
+		return internal, nil
+	}
+	if !command.Given(t.cmd, "delete-internal-topic") {
+		return nil, nil
+	}
+	chosen := strings.Split(strings.Join(command.Texts(t.cmd, "delete-internal-topic"), ","), ",")
+	for _, name := range chosen {
+		if !slices.Contains(internal, name) {
+			return nil, fmt.Errorf("%s is not an internal topic of group %s", name, v.id)
+		}
+	}
+	return chosen, nil
+}
+
+func (t *groupTool) deleteTopics(ctx context.Context, names []string) error {
+	for _, name := range names {
+		if _, err := t.adm.DeleteTopic(ctx, name); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return fmt.Errorf("delete internal topic %s: %w", name, err)
+		}
+	}
+	return nil
+}

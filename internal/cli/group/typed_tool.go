@@ -1,0 +1,238 @@
+package group
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+)
+
+// The group types that have a tool of their own besides consumer-groups.
+const (
+	shareKind   = "share"
+	streamsKind = "streams"
+)
+
+// newTypedTool makes what share-groups and streams-groups have in common.
+func newTypedTool(s *command.Streams, kind string, actions []groupAction) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:         kind + "-groups (--list | --describe | --delete | --reset-offsets | --delete-offsets) [flags]",
+		Short:       "List, describe and delete " + kind + " groups; reset or delete their offsets",
+		Annotations: command.ReadAs(command.JoptSimple),
+	}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		chosen := slices.DeleteFunc(slices.Clone(actions), func(a groupAction) bool { return !command.Given(cmd, a.name) })
+		if len(chosen) != 1 {
+			return command.Usage("Command must include exactly one action: --list, --describe, --delete, --reset-offsets, --delete-offsets.")
+		}
+		t := &groupTool{cmd: cmd, kind: kind}
+		if err := cmp.Or(admin.RequireBootstrap(s, cmd), t.checkTypedFlags(chosen[0].name)); err != nil {
+			return err
+		}
+		return t.connect(s, chosen[0].run)
+	}
+	admin.Flags(cmd)
+	command.VersionFlag(s, cmd)
+	f := cmd.Flags()
+	for _, a := range actions {
+		f.Bool(a.name, false, a.text)
+	}
+	f.StringArray("group", nil, "the group's `id`; may be repeated")
+	f.Bool("all-groups", false, "all "+kind+" groups")
+	f.Bool("offsets", false, "describe the offsets and the lag (the default)")
+	f.Bool("members", false, "describe the members")
+	f.String("state", "", "describe the state; or list only groups in these `states`, separated by commas")
+	command.Optional(cmd, "state", " ")
+	f.Bool("verbose", false, "describe more")
+	f.String("timeout", "30000", "how long to try, in `ms`")
+	resetFlags(cmd, kind)
+	return cmd
+}
+
+// connect runs an action against the cluster.
+func (t *groupTool) connect(s *command.Streams, action func(context.Context, *groupTool) error) (err error) {
+	if t.Client, err = admin.Dial(t.cmd.Context(), s, t.cmd); err != nil {
+		return err
+	}
+	defer t.Close()
+	if t.adm = t.Kadm(); t.cmd.Flags().Lookup("timeout") != nil {
+		ms, err := command.Int64(t.cmd, "timeout")
+		if err != nil {
+			return err
+		}
+		t.Timeout = min(t.Timeout, millis(ms))
+	}
+	ctx, cancel := context.WithTimeout(t.cmd.Context(), t.Timeout)
+	defer cancel()
+	if _, err := t.DescribeCluster(ctx, false); err != nil { // waits until there is a broker
+		return err
+	}
+	return action(ctx, t)
+}
+
+func (t *groupTool) checkTypedFlags(action string) error {
+	count := func(flags ...string) int { return len(command.GivenOf(t.cmd, flags...)) }
+	topic, allTopics := topicFlags(t.kind)
+	switch resets := action == "reset-offsets"; {
+	case action != "list" && count("group", "all-groups") != 1:
+		return command.Usagef("Option [%s] takes one of these options: [all-groups], [group]", action)
+	case count("members", "offsets", "state", "topology") > 1:
+		return command.Usage("Option [describe] takes at most one of these options: [members], [offsets], [state]")
+	case action == "delete-offsets" && (len(command.Texts(t.cmd, "group")) != 1 || count(topic, allTopics) != 1):
+		return command.Usagef("Option [delete-offsets] takes one [group], and [%s] or [%s]", topic, allTopics)
+	case resets && count("dry-run", "execute") != 1:
+		return command.Usage("Option [reset-offsets] takes one of [execute] and [dry-run]")
+	case resets && count(resetTargets...) != 1:
+		return command.Usagef("Option [reset-offsets] takes one of these options: [%s]", strings.Join(resetTargets, ", "))
+	case resets && count(topic, allTopics, "from-file") == 0:
+		return command.Usagef("Option [reset-offsets] takes one of these options: [%s], [%s]", allTopics, topic)
+	}
+	return command.Exclude(t.cmd, [][]string{{"group", "list"}, {topic, "list", "describe", "delete"}, {"dry-run", "delete", "delete-offsets"}})
+}
+
+// askCoordinator sends a request to a group's coordinator until check finds no retriable error in the response.
+func askCoordinator[R kmsg.Response](ctx context.Context, t *groupTool, id string, req kmsg.Request, check func(R) error) (node kadm.BrokerDetail, err error) {
+	err = patiently(ctx, func() error {
+		found := t.adm.FindGroupCoordinators(ctx, id)[id]
+		if node = (kadm.BrokerDetail{NodeID: found.NodeID, Host: found.Host, Port: found.Port}); found.Err != nil {
+			return found.Err
+		}
+		resp, err := t.Routed().Broker(int(found.NodeID)).RetriableRequest(ctx, req)
+		if err != nil {
+			return err
+		}
+		return check(resp.(R))
+	})
+	return node, err
+}
+
+// responseError is the error of a response, with the broker's message if there is one.
+func responseError(code int16, message *string) error {
+	err := kerr.TypedErrorForCode(code)
+	if err == nil {
+		return nil
+	}
+	explained := *err
+	explained.Description = cmp.Or(orEmpty(message), err.Description)
+	return &explained
+}
+
+// isNotFound reports whether a group does not exist, or is of another type.
+func isNotFound(err error) bool {
+	var raw *kerr.Error
+	var answered admin.Error
+	return errors.As(err, &raw) && raw.Code == kerr.GroupIDNotFound.Code || errors.As(err, &answered) && answered.Code == kerr.GroupIDNotFound.Code
+}
+
+// views describes the groups that the flags name.
+func (t *groupTool) views(ctx context.Context) ([]groupView, error) {
+	ids, err := t.groups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return t.described(ctx, ids)
+}
+
+// grid is table without the columns that only --verbose shows, whose titles start with "+".
+func (t *groupTool) grid(columns []column, rows [][]string) [][]string {
+	for i := len(columns) - 1; i >= 0; i-- {
+		title, optional := strings.CutPrefix(columns[i].title, "+")
+		if columns[i].title = title; optional && !command.Given(t.cmd, "verbose") {
+			columns = slices.Delete(columns, i, i+1)
+			for j := range rows {
+				rows[j] = slices.Delete(rows[j], i, i+1)
+			}
+		}
+	}
+	return table(columns, rows)
+}
+
+func (t *groupTool) printLines(rows [][]string) {
+	for _, row := range rows {
+		fmt.Fprintln(t.Out, strings.Join(row, " "))
+	}
+}
+
+// numberText is a number, or - for a negative one, which stands for none.
+func numberText[N int | int32 | int64](n N) string {
+	if n < 0 {
+		return "-"
+	}
+	return strconv.FormatInt(int64(n), 10)
+}
+
+func listTyped(ctx context.Context, t *groupTool) error {
+	states := strings.FieldsFunc(strings.ToLower(command.Text(t.cmd, "state")), func(r rune) bool { return r == ',' || r == ' ' })
+	for _, state := range states {
+		if !slices.Contains([]string{"empty", "stable", "dead", "assigning", "reconciling", "notready"}, state) {
+			return command.Usagef("%q is not a state of %s groups.", state, t.kind)
+		}
+	}
+	groups, err := t.listed(ctx, nil, nil)
+	if err != nil {
+		return err
+	}
+	var rows [][]string
+	for _, g := range groups {
+		if !command.Given(t.cmd, "state") {
+			fmt.Fprintln(t.Out, g.Group)
+		} else if len(states) == 0 || slices.Contains(states, strings.ToLower(g.State)) {
+			rows = append(rows, []string{g.Group, g.State})
+		}
+	}
+	if command.Given(t.cmd, "state") {
+		t.printLines(table([]column{{-15, "GROUP"}, {0, "STATE"}}, rows))
+	}
+	return nil
+}
+
+// deleteTyped deletes groups after checking their type: DeleteGroups would take any.
+func deleteTyped(ctx context.Context, t *groupTool) error {
+	ids, err := t.groups(ctx)
+	if err != nil {
+		return err
+	}
+	var deleted, failures []string
+	for _, id := range ids {
+		if err := t.deleteOne(ctx, id); err != nil {
+			failures = append(failures, fmt.Sprintf("* Group '%s' could not be deleted due to: %s", id, admin.WithClass(asKafkaError(err))))
+		} else {
+			deleted = append(deleted, "'"+id+"'")
+		}
+	}
+	if len(failures) == 0 {
+		fmt.Fprintf(t.Out, "Deletion of requested %s groups (%s) was successful.\n", t.kind, strings.Join(deleted, ", "))
+		return nil
+	}
+	groupError(t.Streams, "Deletion of some "+t.kind+" groups failed:\n"+strings.Join(failures, "\n"))
+	if len(deleted) > 0 {
+		fmt.Fprintf(t.Out, "\nThese %s groups were deleted successfully: %s\n", t.kind, strings.Join(deleted, ", "))
+	}
+	return command.Exit(1)
+}
+
+func (t *groupTool) deleteOne(ctx context.Context, id string) error {
+	v, err := t.view(ctx, id)
+	if err != nil {
+		return err
+	}
+	topics, err := t.chosenInternalTopics(v)
+	if err == nil {
+		_, err = t.adm.DeleteGroup(ctx, id)
+	}
+	if err != nil {
+		return err
+	}
+	return t.deleteTopics(ctx, topics)
+}
