@@ -200,6 +200,12 @@ func (b *Broker) HeartbeatNow() {
 	})
 }
 
+// ForgetCleanShutdown makes the broker register without its previous epoch. Call it before Start.
+func (b *Broker) ForgetCleanShutdown() {
+	l := b.lifecycle
+	l.queue.Post("forget clean shutdown", func() { l.previous = -1 })
+}
+
 // resendRegistration registers the same incarnation again, with what is known now.
 func (l *lifecycle) resendRegistration() {
 	l.queue.Post("resend registration", func() {

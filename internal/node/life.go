@@ -43,6 +43,9 @@ func (n *Node) startBroker(running func(error)) {
 		running(errStopping)
 		return
 	}
+	if n.logs.LostRecords() {
+		n.broker.ForgetCleanShutdown()
+	}
 	n.broker.Start(func(err error) {
 		if err != nil {
 			running(err)

@@ -84,6 +84,8 @@ type Manager struct {
 	tuned atomic.Pointer[tuning]
 
 	dirs []*directory
+	// lostRecords: see LostRecords.
+	lostRecords atomic.Bool
 
 	// loading is held while logs are loaded; before all others.
 	loading sync.Mutex

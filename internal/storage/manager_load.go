@@ -145,6 +145,9 @@ func (ld *directoryLoad) run() error {
 		return errEnded
 	}
 	ld.noteStale()
+	if err := ld.checkLostRecords(); err != nil {
+		return err
+	}
 	if err := m.writeRecoveryPoints(d); err != nil {
 		return err
 	}
