@@ -1,9 +1,11 @@
 package controller
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -20,7 +22,9 @@ import (
 //   - It runs inside the quorum's only voter, so any previous process had a quorum of its own.
 //   - It has restarted in place: it has the same directories and endpoints, and it registers from the
 //     host that those endpoints lead to, so it has bound the previous process's ports. In addition,
-//     the previous process has had no heartbeat connection for fencingGrace.
+//     the previous process has had no heartbeat connection for fencingGrace, and those endpoints
+//     serve no requests: a broker serves only once it is registered, so a response would come from
+//     the previous process, behind a proxy or NAT that it shares with a clone.
 
 // checkPredecessor calls then, on the queue, with the incarnation that a registration proves to have
 // exited, or with zero.
@@ -55,9 +59,13 @@ func (c *Controller) checkRestartInPlace(ctx *rpc.Context, req *protocol.BrokerR
 		}
 		return r.err == nil && sameHost(r.remote, ctx.RemoteAddr)
 	}
-	c.queue.After(lostAt+fencingGrace-c.env.Monotonic(), "probeRestartedBroker", func() {
-		c.probeAll(addrs, c.probeConnect, func(results []probeResult) {
-			if slices.ContainsFunc(results, leadsToRequester) && c.state.cluster.silentSince(l, lostAt) {
+	probeAt := func(at time.Duration, p probe, done func([]probeResult)) {
+		c.queue.After(at-c.env.Monotonic(), "probeRestartedBroker", func() { c.probeAll(addrs, p, done) })
+	}
+	probeAt(lostAt+fencingGrace-requestProbeTimeout, c.probeRequest, func(requests []probeResult) {
+		probeAt(lostAt+fencingGrace, c.probeConnect, func(connects []probeResult) {
+			unserved := slices.ContainsFunc(requests, probeResult.timedOut) && !slices.ContainsFunc(requests, probeResult.served)
+			if unserved && slices.ContainsFunc(connects, leadsToRequester) && c.state.cluster.silentSince(l, lostAt) {
 				then(last.incarnation)
 			} else {
 				then(uuid.Zero)
@@ -65,6 +73,11 @@ func (c *Controller) checkRestartInPlace(ctx *rpc.Context, req *protocol.BrokerR
 		})
 	})
 }
+
+func (r probeResult) timedOut() bool { return errors.Is(r.err, rpc.ErrTimeout) }
+
+// served reports whether a request probe got a response or, as from a TLS listener, was disconnected.
+func (r probeResult) served() bool { return r.err == nil || errors.Is(r.err, rpc.ErrDisconnected) }
 
 func (c *Controller) isLocalBroker(req *protocol.BrokerRegistrationRequest) bool {
 	return c.cfg.LocalBroker != uuid.Zero && c.cfg.LocalBroker == req.IncarnationId
