@@ -27,7 +27,13 @@ type ControllerRegistration struct {
 	registered bool
 	inFlight   bool
 	failures   int
+	accepted   bool // the active controller has accepted this incarnation before
+	paused     bool // for replacedBackoff
 }
+
+// replacedBackoff keeps two processes with one node id from flooding the metadata log by replacing
+// each other's registration.
+const replacedBackoff = 5 * time.Second
 
 // NewControllerRegistration returns a publisher for a controller with an id, the incarnation of its process and the endpoints of its
 // controller listeners.
@@ -71,6 +77,7 @@ func (c *ControllerRegistration) look() {
 		c.registered = false
 	case r.IncarnationID != c.incarnation:
 		c.env.Logger().Info(fmt.Sprintf("Found registration for %s instead of our incarnation.", r.IncarnationID))
+		c.pause(r.IncarnationID)
 		c.registered = false
 	default:
 		c.env.Logger().Info("Our registration has been persisted to the metadata log.")
@@ -78,8 +85,23 @@ func (c *ControllerRegistration) look() {
 	}
 }
 
+// pause delays the next registration if another incarnation may have replaced this one.
+func (c *ControllerRegistration) pause(other uuid.UUID) {
+	if c.paused || !c.accepted && !c.registered {
+		return
+	}
+	if c.registered {
+		c.env.Logger().Warn("Another process has registered with this controller's node.id", "node", c.id, "incarnation", other)
+	}
+	c.paused = true
+	c.queue.After(replacedBackoff, "register again", func() {
+		c.paused = false
+		c.register()
+	})
+}
+
 func (c *ControllerRegistration) register() {
-	if c.registered || c.inFlight || !c.img.Features.MetadataVersion().ControllerRegistration() {
+	if c.registered || c.paused || c.inFlight || !c.img.Features.MetadataVersion().ControllerRegistration() {
 		return
 	}
 	req := protocol.NewControllerRegistrationRequest()
@@ -100,7 +122,7 @@ func (c *ControllerRegistration) answered(resp protocol.Response, err error) {
 	c.inFlight = false
 	r, _ := resp.(*protocol.ControllerRegistrationResponse)
 	if err == nil && r != nil && r.ErrorCode == kerr.None {
-		c.failures = 0
+		c.failures, c.accepted = 0, true
 		c.env.Logger().Info("RegistrationResponseHandler: controller acknowledged ControllerRegistrationRequest.")
 		return
 	}
