@@ -61,9 +61,11 @@ func declaredProviders(settings map[string]string) (providers, error) {
 				return nil, fmt.Errorf("%s.param.allowlist.pattern: %w", prefix, err)
 			}
 			out[alias] = environment(allowed)
-		default:
-			return nil, fmt.Errorf("%s.class is %s: Ottla cannot load Java classes, and has only Kafka's "+
-				"FileConfigProvider, DirectoryConfigProvider and EnvVarConfigProvider", prefix, class)
+		default: // deployment tools declare providers that no setting may use
+			out[alias] = func(string, string) (string, bool, error) {
+				return "", false, fmt.Errorf("%s.class is %s: Ottla cannot load Java classes, and has only Kafka's "+
+					"FileConfigProvider, DirectoryConfigProvider and EnvVarConfigProvider", prefix, class)
+			}
 		}
 	}
 	return out, nil

@@ -27,7 +27,8 @@ func TestProviders(t *testing.T) {
 		{class: directoryProvider, value: "${p:DIR/sub:../ok2}", want: unchanged},
 		{class: envProvider, value: "${p:TEST_VALUE}", want: "${p:TEST_VALUE}!"},
 		{class: envProvider, param: "allowlist.pattern=TEST", value: "${p:TEST_VALUE}", want: unchanged},
-		{class: "com.example.Vault", value: "x", problem: "com.example.Vault"},
+		{class: "com.example.Vault", value: "${p:secret:k}", problem: "com.example.Vault"},
+		{class: "com.example.Vault", value: "x", want: unchanged},
 	} {
 		value := strings.ReplaceAll(c.value, "DIR", dir)
 		param, allowed, _ := strings.Cut(strings.ReplaceAll(c.param, "DIR", dir), "=")

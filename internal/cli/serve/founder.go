@@ -1,8 +1,10 @@
 package serve
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -23,6 +25,8 @@ func selfFormatOptions(cfg *config.Node, s settings, clusterID, hostname string)
 	case len(cfg.QuorumVoters) > 0:
 		founder = len(cfg.QuorumVoters) == 1 && cfg.QuorumVoters[0].ID == cfg.NodeID
 	case len(servers) == 1 && isOwnAddress(cfg, servers[0], hostname),
+		len(servers) == 1 && mayBeOwnAddress(cfg, servers[0], hostname) && advertisesHost(cfg, servers[0].Host) &&
+			(clusterID == "" || resolvesToThisMachine(servers[0].Host)),
 		s.builtInQuorum() && (clusterID == "" || cfg.NodeID == 1): // node 2 with a cluster id may mean to join node 1
 		founder, o.Standalone = true, true
 	case len(servers) > 0 && !slices.ContainsFunc(servers, func(a config.HostPort) bool { return mayBeOwnAddress(cfg, a, hostname) }):
@@ -61,6 +65,25 @@ func mayBeOwnAddress(cfg *config.Node, a config.HostPort, hostname string) bool 
 		named := slices.ContainsFunc(cfg.AdvertisedListeners, func(adv config.Listener) bool { return adv.Name == l.Name && !isWildcard(adv.Host) })
 		return cfg.IsControllerListener(l.Name) && l.Port == a.Port && isWildcard(l.Host) && !named
 	})
+}
+
+// advertisesHost reports whether clients reach this node by a name. Nodes can share one, so it
+// counts only if it resolves to this machine, or without CLUSTER_ID, which a node needs in order to join.
+func advertisesHost(cfg *config.Node, host string) bool {
+	return slices.ContainsFunc(cfg.AdvertisedListeners, func(l config.Listener) bool { return strings.EqualFold(l.Host, host) })
+}
+
+// resolvesToThisMachine reports whether every address of host belongs to a local network interface.
+func resolvesToThisMachine(host string) bool {
+	ips, err := net.DefaultResolver.LookupIP(context.Background(), "ip", host)
+	local, _ := net.InterfaceAddrs() // without them, no name counts as the node's own
+	foreign := func(ip net.IP) bool {
+		return !ip.IsLoopback() && !slices.ContainsFunc(local, func(a net.Addr) bool {
+			network, ok := a.(*net.IPNet)
+			return ok && network.IP.Equal(ip)
+		})
+	}
+	return err == nil && !slices.ContainsFunc(ips, foreign)
 }
 
 func isLocalhost(host string) bool {
