@@ -27,6 +27,7 @@ env/real < env/process;
 /schemas < protocol/gen;
 
 # bytes
+acl < rpc;
 uuid < protocol/wire < protocol, metadata;
 protocol, metadata, /schemas < protocol/protocoltest;
 kerr < record;
@@ -61,7 +62,7 @@ security/oauth, security/jaas, security/principal < security/sasl < security;
 # one process
 logging < broker;
 admission, security < server;
-replica, controller, coordinator/group, coordinator/txn, coordinator/sharepartition < broker < server;
+replica, controller, coordinator/group, coordinator/txn, coordinator/sharepartition < broker < authz < server;
 storage, raft, controller < format;
 server, format < node;
 
@@ -88,7 +89,7 @@ sim, cli, /ottlatest < /cmd/ottla;
 `
 
 // cores run on queues of env: no goroutine and no channel of their own, and nothing of the outside but through env.
-var cores = []string{"raft", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "record", "metadata", "broker", "sim", "format", "node", "server", "rpc", "protocol"}
+var cores = []string{"raft", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "record", "metadata", "broker", "sim", "format", "node", "server", "authz", "rpc", "protocol"}
 
 // forbidden imports, by path or by a path that ends in /..., in code that is not a test. What may have them is named in the same way.
 var forbidden = []struct {

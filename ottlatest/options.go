@@ -3,6 +3,7 @@ package ottlatest
 import (
 	"log/slog"
 
+	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/cluster"
 )
 
@@ -13,6 +14,8 @@ type options struct {
 	brokers, controllers int
 	topics               []topic
 	settings             []cluster.Setting
+	security             cluster.Security
+	acls                 []acl.Binding
 	level                slog.Level
 }
 

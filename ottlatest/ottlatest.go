@@ -47,7 +47,7 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 	})
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: o.level}))
 	c.c, err = cluster.New(cluster.Options{
-		Dir: dir, Brokers: o.brokers, Controllers: o.controllers,
+		Dir: dir, Brokers: o.brokers, Controllers: o.controllers, Security: o.security,
 		Settings: append([]cluster.Setting{{Key: "offsets.topic.num.partitions", Value: "5"}, {Key: "transaction.state.log.num.partitions", Value: "5"}}, o.settings...),
 		Logger:   func(n *cluster.Node) *slog.Logger { return log.With("node", n.ID) },
 		Env:      func(n *cluster.Node, o real.Options) env.Env { return c.node(n).begin(o) },
@@ -62,6 +62,7 @@ func Start(t testing.TB, opts ...Option) *Cluster {
 	if err := within(c.c.Start); err != nil {
 		t.Fatalf("ottlatest: start: %v", err)
 	}
+	c.createACLs(o.acls)
 	for _, topic := range o.topics {
 		c.CreateTopic(topic.name, topic.partitions)
 	}

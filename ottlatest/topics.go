@@ -37,7 +37,7 @@ func (k *client) close() {
 func send[P protocol.Response](k *client, n *Node, req protocol.Request, version int16) (P, error) {
 	c := k.conns[n.Addr()]
 	if c == nil {
-		c = rpc.NewClient(k.e, n.Addr(), "ottlatest")
+		c = n.n.Dialer().NewClient(k.e, rpc.Peer{ClientID: "ottlatest", Address: rpc.At(n.Addr())})
 		k.conns[n.Addr()] = c
 	}
 	type answer struct {

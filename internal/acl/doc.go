@@ -1,8 +1,9 @@
-// Package acl owns the words of access control entries: their types and names, and which entries a filter means.
+// Package acl owns the words of access control entries: their types and names, which entries a filter means,
+// and what a set of entries allows.
 //
-// Called by controller and broker, which keep and list entries, and by the tools. Any goroutine; nothing here changes.
+// Called by controller and broker, which keep and list entries, and by the tools. authz keeps an Index.
 //
-// Never decides whether somebody may do something.
+// Never knows which operation a request needs.
 //
 // Sources: KIP-11, KIP-290 (prefixed patterns), KIP-801 (entries in the metadata log).
 package acl

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
@@ -88,7 +89,9 @@ func (h GroupHost) IsInternal(topic string) bool { return internalTopic(topic) }
 func (h GroupHost) IsUserTopic(name string) bool { return legalTopicName(name) && !internalTopic(name) }
 
 // MayDescribe reports whether the sender of a request may know of a topic.
-func (h GroupHost) MayDescribe(*rpc.Context, string) bool { return true }
+func (h GroupHost) MayDescribe(ctx *rpc.Context, topic string) bool {
+	return ctx.May(acl.Describe, acl.ResourceTopic, topic)
+}
 
 // FeatureLevel is the finalized level of a feature.
 func (h GroupHost) FeatureLevel(name string) int16 { return h().Image().Features.Level(name) }

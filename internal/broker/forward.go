@@ -16,20 +16,20 @@ func (b *Broker) Forward(ctx *rpc.Context, req protocol.Request, respond func(pr
 	b.ctrl.Send(ctx, req, ctx.APIVersion, func(resp protocol.Response, err error) {
 		switch {
 		case errors.Is(err, rpc.ErrUnsupportedVersion), errors.Is(err, kerr.UnsupportedVersion):
-			resp = errorResponse(req, kerr.UnsupportedVersion)
+			resp = ErrorResponse(req, kerr.UnsupportedVersion)
 		case errors.Is(err, errEnvelope):
 			b.env.Logger().Warn("The controller refused a forwarded request", "err", err)
-			resp = errorResponse(req, kerr.UnknownServerError)
+			resp = ErrorResponse(req, kerr.UnknownServerError)
 		case err != nil:
-			resp = errorResponse(req, kerr.RequestTimedOut)
+			resp = ErrorResponse(req, kerr.RequestTimedOut)
 		}
 		respond(resp)
 	})
 }
 
-// errorResponse is the answer that says of everything a request asks for that it failed. The messages are Kafka's forms of saying
+// ErrorResponse is the answer that says of everything a request asks for that it failed. The messages are Kafka's forms of saying
 // nothing further.
-func errorResponse(req protocol.Request, e *kerr.Error) protocol.Response {
+func ErrorResponse(req protocol.Request, e *kerr.Error) protocol.Response {
 	code := e.Code
 	switch req := req.(type) {
 	case *protocol.CreateTopicsRequest:

@@ -8,7 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// securityErrorResponse is errorResponse for what is about credentials, tokens, quotas and ACLs.
+// securityErrorResponse is ErrorResponse for what is about credentials, tokens, quotas and ACLs.
 func securityErrorResponse(req protocol.Request, code int16) protocol.Response {
 	switch req := req.(type) {
 	case *protocol.AlterUserScramCredentialsRequest:

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
@@ -63,7 +64,7 @@ func (b *Broker) ExpireDelegationToken(ctx *rpc.Context, req *protocol.ExpireDel
 }
 
 // DescribeDelegationToken is key 41, versions 1–3 (KIP-48). v3: who asked for them (KIP-373). Path: one image → the tokens that
-// the requester owns or may renew, of the named owners if there are any. Errors: 64 on a connection without
+// the requester owns, may renew or may describe, of the named owners if there are any. Errors: 64 on a connection without
 // authentication, 61 without a secret.
 func (b *Broker) DescribeDelegationToken(ctx *rpc.Context, req *protocol.DescribeDelegationTokenRequest, respond func(*protocol.DescribeDelegationTokenResponse)) {
 	resp := protocol.NewDescribeDelegationTokenResponse()
@@ -78,7 +79,7 @@ func (b *Broker) DescribeDelegationToken(ctx *rpc.Context, req *protocol.Describ
 			named := req.Owners == nil || slices.ContainsFunc(req.Owners, func(o protocol.DescribeDelegationTokenRequestDescribeDelegationTokenOwner) bool {
 				return ownsOrRenews(r, o.PrincipalType+":"+o.PrincipalName)
 			})
-			if named && ownsOrRenews(r, ctx.Principal) {
+			if named && (ownsOrRenews(r, ctx.Principal) || ctx.May(acl.Describe, acl.ResourceDelegationToken, r.TokenId) || ctx.May(acl.DescribeTokens, acl.ResourceUser, r.Owner)) {
 				resp.Tokens = append(resp.Tokens, describedToken(r, secret, ctx.APIVersion))
 			}
 		}

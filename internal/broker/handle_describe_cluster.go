@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -41,7 +42,7 @@ func (b *Broker) DescribeCluster(ctx *rpc.Context, req *protocol.DescribeCluster
 		resp.ControllerId = id
 	}
 	if req.IncludeClusterAuthorizedOperations {
-		resp.ClusterAuthorizedOperations = clusterOperations
+		resp.ClusterAuthorizedOperations = ctx.AuthorizedOperations(acl.ResourceCluster, acl.ClusterName)
 	}
 	resp.ClusterId, resp.EndpointType = b.clusterID, endpointBroker
 	respond(resp)

@@ -3,6 +3,7 @@ package broker
 import (
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -33,7 +34,7 @@ func (b *Broker) DescribeTopicPartitions(ctx *rpc.Context, req *protocol.Describ
 	page := &partitionPage{view: topicView{img: img, listener: ctx.Listener, version: 13}, left: limit, resp: resp}
 	if len(req.Topics) == 0 {
 		for t := range img.Topics.From(fromTopic) {
-			if !page.add(t.Name, t, start(t.Name, fromTopic, fromPartition)) {
+			if ctx.May(acl.Describe, acl.ResourceTopic, t.Name) && !page.add(t.Name, t, start(t.Name, fromTopic, fromPartition)) {
 				break
 			}
 		}
@@ -46,13 +47,17 @@ func (b *Broker) DescribeTopicPartitions(ctx *rpc.Context, req *protocol.Describ
 		}
 		slices.Sort(names)
 		for _, name := range slices.Compact(names) {
-			if !page.add(name, img.Topics.ByName(name), start(name, fromTopic, fromPartition)) {
+			if !ctx.Authorize(acl.Describe, acl.ResourceTopic, name) {
+				resp.Topics = append(resp.Topics, failedTopic(name, kerr.TopicAuthorizationFailed, false))
+			} else if !page.add(name, img.Topics.ByName(name), start(name, fromTopic, fromPartition)) {
 				break
 			}
 		}
 	}
 	for i := range resp.Topics {
-		resp.Topics[i].TopicAuthorizedOperations = topicOperations
+		if t := &resp.Topics[i]; t.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+			t.TopicAuthorizedOperations = ctx.AuthorizedOperations(acl.ResourceTopic, *t.Name)
+		}
 	}
 	respond(resp)
 }

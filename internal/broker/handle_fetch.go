@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -27,6 +28,9 @@ func (b *Broker) Fetch(ctx *rpc.Context, req *protocol.FetchRequest, respond fun
 	f := b.data.NewFetch()
 	c.f = f
 	c.parameters(req)
+	if c.impostor = f.ReplicaID >= 0 && !ctx.AuthorizeCluster(acl.ClusterAction); c.impostor {
+		f.ReplicaID, req.SessionId, req.SessionEpoch = -1, 0, -1 // it must not touch a follower's session or state
+	}
 	c.parts(req)
 	c.dropRepeated()
 	if req.IsolationLevel < 0 || req.IsolationLevel > 1 {
@@ -51,6 +55,8 @@ type fetchCall struct {
 	ctx     *rpc.Context
 	respond func(*rpc.FetchReply)
 	f       *replica.Fetch
+	// impostor marks a client that claims to be a follower and lacks ClusterAction.
+	impostor bool
 
 	seen      map[partKey]int
 	forgotten []replica.ForgottenPart
@@ -175,8 +181,12 @@ func (c *fetchCall) refuse() {
 
 // check finds the errors of a part that are not worth a read.
 func (c *fetchCall) check(part *replica.FetchPart) {
-	if part.Topic == "" && c.ctx.APIVersion >= 13 {
+	switch {
+	case part.Topic == "" && c.ctx.APIVersion >= 13 && !c.impostor:
 		part.Err = kerr.UnknownTopicId.Code
+		return
+	case c.impostor || c.f.ReplicaID < 0 && !c.ctx.Authorize(acl.Read, acl.ResourceTopic, part.Topic):
+		part.Err = kerr.TopicAuthorizationFailed.Code
 		return
 	}
 	if _, err := c.b.data.Partition(replica.TopicPartition{Topic: part.Topic, Partition: part.Index}); errors.Is(err, kerr.UnknownTopicOrPartition) {

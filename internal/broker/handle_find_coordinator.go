@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/image"
@@ -53,6 +54,10 @@ func coordinatorMessage(err *kerr.Error) string {
 	switch err {
 	case nil:
 		return "NONE"
+	case kerr.GroupAuthorizationFailed:
+		return "Group authorization failed."
+	case kerr.TransactionalIdAuthorizationFailed:
+		return "Transactional Id authorization failed."
 	case kerr.CoordinatorNotAvailable:
 		return "The coordinator is not available."
 	}
@@ -65,9 +70,18 @@ func (b *Broker) coordinator(ctx *rpc.Context, keyType int8, key string) (node, 
 	name := group.OffsetsTopic
 	switch keyType {
 	case coordinatorGroup:
+		if !ctx.Authorize(acl.Describe, acl.ResourceGroup, key) {
+			return noNode, kerr.GroupAuthorizationFailed
+		}
 	case coordinatorTransaction:
+		if !ctx.Authorize(acl.Describe, acl.ResourceTransactionalID, key) {
+			return noNode, kerr.TransactionalIdAuthorizationFailed
+		}
 		name = transactionTopic
 	case coordinatorShare:
+		if ctx.APIVersion >= 6 && !ctx.AuthorizeCluster(acl.ClusterAction) {
+			return noNode, kerr.ClusterAuthorizationFailed
+		}
 		parsed, ok := share.ParseKey(key)
 		if !ok || ctx.APIVersion < 6 {
 			return noNode, kerr.InvalidRequest

@@ -3,17 +3,12 @@ package broker
 import (
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
-)
-
-// What a principal may do where nobody is denied anything: bit n stands for operation n.
-const (
-	clusterOperations int32 = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
-	topicOperations   int32 = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
 )
 
 // Metadata is key 3, versions 0–13. v1: null for all topics (v0: an empty list), controller, racks. v4: whether to create topics. v5: offline
@@ -41,18 +36,22 @@ func (b *Broker) Metadata(ctx *rpc.Context, req *protocol.MetadataRequest, respo
 	switch {
 	case all:
 		for t := range img.Topics.All() {
-			resp.Topics = append(resp.Topics, v.topic(t))
+			if ctx.May(acl.Describe, acl.ResourceTopic, t.Name) {
+				resp.Topics = append(resp.Topics, v.topic(t))
+			}
 		}
 	default:
 		b.metadataTopics(ctx, req, v, resp)
 	}
 	if ctx.APIVersion >= 8 && req.IncludeTopicAuthorizedOperations {
 		for i := range resp.Topics {
-			resp.Topics[i].TopicAuthorizedOperations = topicOperations
+			if t := &resp.Topics[i]; t.Name != nil && t.ErrorCode != kerr.TopicAuthorizationFailed.Code {
+				t.TopicAuthorizedOperations = ctx.AuthorizedOperations(acl.ResourceTopic, *t.Name)
+			}
 		}
 	}
 	if ctx.APIVersion >= 8 && ctx.APIVersion <= 10 && req.IncludeClusterAuthorizedOperations {
-		resp.ClusterAuthorizedOperations = clusterOperations
+		resp.ClusterAuthorizedOperations = ctx.AuthorizedOperations(acl.ResourceCluster, acl.ClusterName)
 	}
 	for _, n := range aliveNodes(img, ctx.Listener) {
 		resp.Brokers = append(resp.Brokers, protocol.MetadataResponseBroker{NodeId: n.id, Host: n.host, Port: n.port, Rack: n.rack})
@@ -71,13 +70,7 @@ func (b *Broker) metadataTopics(ctx *rpc.Context, req *protocol.MetadataRequest,
 				continue
 			}
 			seen[t.TopicId] = true
-			if topic := v.img.Topics.ByID(t.TopicId); topic != nil {
-				resp.Topics = append(resp.Topics, v.topic(topic))
-				continue
-			}
-			unknown := protocol.NewMetadataResponseTopic()
-			unknown.ErrorCode, unknown.TopicId, unknown.Name = kerr.UnknownTopicId.Code, t.TopicId, nil
-			resp.Topics = append(resp.Topics, unknown)
+			resp.Topics = append(resp.Topics, v.byID(ctx, t.TopicId))
 		}
 		return
 	}
@@ -90,7 +83,15 @@ func (b *Broker) metadataTopics(ctx *rpc.Context, req *protocol.MetadataRequest,
 		}
 		name := *t.Name
 		seen[name] = true
-		if topic := v.img.Topics.ByName(name); topic != nil {
+		topic := v.img.Topics.ByName(name)
+		if !ctx.Authorize(acl.Describe, acl.ResourceTopic, name) ||
+			topic == nil && create && !ctx.MayCluster(acl.Create) && !ctx.Authorize(acl.Create, acl.ResourceTopic, name) {
+			denied := protocol.NewMetadataResponseTopic()
+			denied.Name, denied.ErrorCode = &name, kerr.TopicAuthorizationFailed.Code
+			resp.Topics = append(resp.Topics, denied)
+			continue
+		}
+		if topic != nil {
 			resp.Topics = append(resp.Topics, v.topic(topic))
 			continue
 		}
@@ -174,6 +175,19 @@ type topicView struct {
 	img      *image.Image
 	listener string
 	version  int16
+}
+
+// byID describes the topic with an id. A client without Describe does not learn its name.
+func (v *topicView) byID(ctx *rpc.Context, id uuid.UUID) protocol.MetadataResponseTopic {
+	r := protocol.NewMetadataResponseTopic()
+	r.ErrorCode, r.TopicId, r.Name = kerr.UnknownTopicId.Code, id, nil
+	if topic := v.img.Topics.ByID(id); topic != nil {
+		if ctx.Authorize(acl.Describe, acl.ResourceTopic, topic.Name) {
+			return v.topic(topic)
+		}
+		r.ErrorCode = kerr.TopicAuthorizationFailed.Code
+	}
+	return r
 }
 
 func (v *topicView) topic(t *image.Topic) protocol.MetadataResponseTopic {

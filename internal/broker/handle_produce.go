@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -37,11 +38,14 @@ func (b *Broker) Produce(ctx *rpc.Context, req *protocol.ProduceRequest, respond
 	a.Options = replica.AppendOptions{Origin: replica.FromClient, ProduceVersion: ctx.APIVersion}
 	for i := range req.TopicData {
 		t := &req.TopicData[i]
-		name := c.topic(t)
+		name, topicErr := c.topic(t), refusal
+		if topicErr == nil {
+			topicErr = c.authorize(name)
+		}
 		for j := range t.PartitionData {
 			p := &t.PartitionData[j]
-			e := replica.AppendEntry{Records: p.Records, Err: refusal}
-			if refusal == nil {
+			e := replica.AppendEntry{Records: p.Records, Err: topicErr}
+			if topicErr == nil {
 				e.Partition, e.Err = c.partition(name, p)
 			}
 			a.Entries = append(a.Entries, e)
@@ -88,7 +92,7 @@ func (c *produceCall) refusal() error {
 			switch {
 			case errors.As(err, &bad) && bad.Kind == kerr.CorruptMessage && !belowHeader(p.Records): // Kafka stumbles before it looks at partitions
 				return &explained{kerr.CorruptMessage, bad.Reason}
-			case err == nil && batch.IsTransactional() && c.req.TransactionalId == nil:
+			case err == nil && batch.IsTransactional() && (c.req.TransactionalId == nil || !c.ctx.Authorize(acl.Write, acl.ResourceTransactionalID, *c.req.TransactionalId)):
 				return kerr.TransactionalIdAuthorizationFailed
 			case err == nil && batch.IsTransactional():
 				return nil // Kafka looks no further
@@ -107,7 +111,7 @@ func (c *produceCall) unknownCodec() error {
 	for i := range c.req.TopicData {
 		t := &c.req.TopicData[i]
 		for _, p := range t.PartitionData {
-			if batch, _, err := record.Next(p.Records); err == nil && !batch.Compression().Valid() && c.exists(t, p.Index) {
+			if batch, _, err := record.Next(p.Records); err == nil && !batch.Compression().Valid() && c.exists(t, p.Index) && c.authorize(c.topic(t)) == nil {
 				return kerr.UnknownServerError
 			}
 		}
@@ -141,11 +145,19 @@ func (c *produceCall) topic(t *protocol.ProduceRequestTopicProduceData) string {
 	return ""
 }
 
+// authorize fails with UNKNOWN_TOPIC_ID, or unless the client may write to the topic.
+func (c *produceCall) authorize(topic string) error {
+	switch {
+	case topic == "" && c.ctx.APIVersion >= 13:
+		return kerr.UnknownTopicId
+	case !c.ctx.Authorize(acl.Write, acl.ResourceTopic, topic):
+		return kerr.TopicAuthorizationFailed
+	}
+	return nil
+}
+
 // partition finds where records go, if they may.
 func (c *produceCall) partition(topic string, p *protocol.ProduceRequestPartitionProduceData) (*replica.Partition, error) {
-	if topic == "" && c.ctx.APIVersion >= 13 {
-		return nil, kerr.UnknownTopicId
-	}
 	partition, err := c.b.data.Partition(replica.TopicPartition{Topic: topic, Partition: p.Index})
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return nil, err
@@ -196,7 +208,7 @@ func (c *produceCall) answer(a *replica.Append) {
 }
 
 func (c *produceCall) partitionAnswer(r *protocol.ProduceResponsePartitionProduceResponse, t *protocol.ProduceRequestTopicProduceData, index int32, e *replica.AppendEntry) {
-	if err := c.malformed[partKey{t.TopicId, t.Name, index}]; err != nil {
+	if err := c.malformed[partKey{t.TopicId, t.Name, index}]; err != nil && !errors.Is(e.Err, kerr.TopicAuthorizationFailed) {
 		e.Err, e.Info.BaseOffset, e.Info.AppendTime, e.LogStart = err, -1, -1, -1
 	}
 	r.SetDefaults()

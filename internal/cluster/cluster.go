@@ -30,6 +30,8 @@ type Options struct {
 	Settings []Setting
 	// Resources are those of the process; the default limits of the nodes follow from them.
 	Resources server.Resources
+	// Security applies to a new cluster.
+	Security Security
 	// Logger is that of a node.
 	Logger func(n *Node) *slog.Logger
 	// Env makes the env of a node's life. Default: real.New.
@@ -71,6 +73,9 @@ func New(o Options) (*Cluster, error) {
 	}
 	if err == nil {
 		err = c.load(e.FS())
+	}
+	if err == nil && o.Security.protocol() != config.Plaintext && c.ClientFile() == "" {
+		err = fmt.Errorf("%s holds a cluster without security: name another directory", o.Dir)
 	}
 	if err != nil {
 		return nil, errors.Join(err, c.ports.Close())
@@ -127,6 +132,9 @@ func (c *Cluster) create(e *real.Env) error {
 		return err
 	}
 	p := &plan{o: c.o}
+	if err := p.secure(e.FS()); err != nil {
+		return err
+	}
 	var bootstrap, voters []string
 	for _, n := range c.Nodes {
 		if n.Controller {
@@ -141,7 +149,7 @@ func (c *Cluster) create(e *real.Env) error {
 		if err != nil {
 			return err
 		}
-		o := format.Options{Config: cfg, ClusterID: clusterID, Now: e.Now(), InitialControllers: strings.Join(voters, ",")}
+		o := format.Options{Config: cfg, ClusterID: clusterID, Now: e.Now(), Scram: p.scram, InitialControllers: strings.Join(voters, ",")}
 		if !n.Controller {
 			o.InitialControllers, o.NoInitialControllers = "", true
 		}
@@ -151,7 +159,7 @@ func (c *Cluster) create(e *real.Env) error {
 		if _, err := format.Format(e.FS(), e.Rand(), o); err != nil {
 			return err
 		}
-		return env.WriteFileAtomic(e.FS(), filepath.Join(n.Dir, propertiesFile), []byte(p.properties(n)), 0o644)
+		return env.WriteFileAtomic(e.FS(), filepath.Join(n.Dir, propertiesFile), []byte(p.properties(n)), 0o600)
 	})
 }
 

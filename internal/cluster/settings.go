@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -15,6 +16,8 @@ const propertiesFile = "server.properties"
 type plan struct {
 	o         Options
 	bootstrap string // controllers, host:port,...
+	security  []Setting
+	scram     []string // the credentials to format with
 }
 
 // properties is the configuration of a node. The cluster lives on one machine: nobody there is slow because of a network, so elections
@@ -23,8 +26,9 @@ func (p *plan) properties(n *Node) string {
 	var b strings.Builder
 	set := func(key string, value any) { fmt.Fprintf(&b, "%s=%v\n", key, value) }
 	var listeners []string
+	protocol := p.o.Security.protocol()
 	if n.Broker {
-		listeners = append(listeners, "PLAINTEXT://"+n.Addr)
+		listeners = append(listeners, protocol+"://"+n.Addr)
 	}
 	if n.Controller {
 		listeners = append(listeners, "CONTROLLER://"+n.ControllerAddr)
@@ -34,7 +38,7 @@ func (p *plan) properties(n *Node) string {
 	set("controller.quorum.bootstrap.servers", p.bootstrap)
 	set("listeners", strings.Join(listeners, ","))
 	set("controller.listener.names", "CONTROLLER")
-	set("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT")
+	set("listener.security.protocol.map", protocol+":"+protocol+",CONTROLLER:"+protocol)
 	set("log.dirs", strings.ReplaceAll(n.Dir, `\`, `\\`)+"/data")
 	set("controller.quorum.election.timeout.ms", 100)
 	set("controller.quorum.election.backoff.max.ms", 100)
@@ -46,7 +50,7 @@ func (p *plan) properties(n *Node) string {
 	}
 	set("transaction.state.log.min.isr", min(2, factor))
 	set("share.coordinator.state.topic.min.isr", min(2, factor))
-	for _, s := range p.o.Settings {
+	for _, s := range slices.Concat(p.security, p.o.Settings) {
 		set(s.Key, s.Value)
 	}
 	return b.String()

@@ -22,7 +22,6 @@ var reasons = map[string]string{
 	"":           "not implemented",
 	"assertion":  "a node cannot log in with a JWT assertion",
 	"relogin":    "Ottla renews credentials when a connection needs them, without a login thread",
-	"authorizer": "authorization is not implemented",
 	"buffers":    "Ottla pools buffers across the whole process",
 	"initialize": "Ottla retries a failed initialization of share state at the next heartbeat",
 	"jca":        "Ottla uses Go's cryptography, not Java security providers",

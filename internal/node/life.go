@@ -17,7 +17,7 @@ func (n *Node) Start(running func(error)) {
 	n.reportStaticSettings()
 	n.loader.AddPublisher(n.settings)
 	n.quorum.Start()
-	n.server.ServeAll(server.OnController)
+	n.serveEarlyListeners()
 	if n.register != nil {
 		n.loader.AddPublisher(n.register)
 	}

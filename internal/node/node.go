@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/broker"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller"
@@ -63,11 +64,12 @@ type Node struct {
 	broker      *broker.Broker // nil without the role broker
 	server      *server.Server
 
-	security  *security.Endpoints
-	resources server.Resources
-	settings  *settings
-	applied   atomic.Pointer[config.Node] // the settings that the listeners follow
-	listening []config.Listener           // of the loader's queue, once the node has started
+	security   *security.Endpoints
+	authorizer *authz.Authorizer // nil without authorization
+	resources  server.Resources
+	settings   *settings
+	applied    atomic.Pointer[config.Node] // the settings that the listeners follow
+	listening  []config.Listener           // of the loader's queue, once the node has started
 
 	mu        sync.Mutex
 	addresses map[string]string // by listener
@@ -111,6 +113,7 @@ func (n *Node) open() error {
 	o.ClusterID, o.Image, o.KRaftVersion = n.ensemble.ClusterID, n.image, func() int16 { return n.quorum.KRaftVersion() }
 	o.Resources, o.Security = n.resources, n.security
 	o.Quotas = quota.NewManager(n.cfg, n.env.Monotonic)
+	o.Authorizer = n.authorizer
 	n.server = server.New(n.env, o)
 	if err := n.listen(); err != nil { // before the first file is written; and endpoints may want to know a port
 		return err

@@ -1,19 +1,57 @@
 package node
 
 import (
+	"fmt"
 	"strings"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/security/sasl"
+	"github.com/ottla-io/ottla/internal/server"
 )
 
-// openSecurity loads certificates and login configurations.
+// openSecurity makes the authorizer, and loads certificates and login configurations.
 func (n *Node) openSecurity() (err error) {
+	if n.authorizer, err = authz.New(n.env, n.cfg); err != nil {
+		return err
+	}
+	for _, name := range n.earlyListeners() {
+		if _, ok := find(n.cfg.Listeners, name); !ok && !n.cfg.IsControllerListener(name) {
+			return fmt.Errorf("early.start.listeners has %s, which is neither in listeners nor in controller.listener.names", name)
+		}
+	}
 	n.security, err = security.Open(n.cfg, credentials{n}, n.env.Logger())
 	return err
 }
+
+// earlyListeners serve super users before the ACLs are loaded, which takes a quorum (KIP-801).
+func (n *Node) earlyListeners() (names []string) {
+	if _, given := n.cfg.Lookup("early.start.listeners"); !given {
+		return n.cfg.ControllerListeners
+	}
+	for _, name := range n.cfg.List("early.start.listeners") {
+		names = append(names, strings.ToUpper(name))
+	}
+	return names
+}
+
+// serveEarlyListeners serves the controller listeners that do not wait for the ACLs. The broker's
+// listeners wait until it is unfenced, which is later still.
+func (n *Node) serveEarlyListeners() {
+	if n.authorizer == nil {
+		n.server.ServeAll(server.OnController)
+	}
+	for _, name := range n.earlyListeners() {
+		if n.cfg.IsControllerListener(name) {
+			n.server.Serve(name)
+		}
+	}
+}
+
+// Authorizer returns the node's authorizer, or nil.
+func (n *Node) Authorizer() *authz.Authorizer { return n.authorizer }
 
 // Security returns the secured listeners.
 func (n *Node) Security() *security.Endpoints { return n.security }

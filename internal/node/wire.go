@@ -35,6 +35,10 @@ func (n *Node) wire() {
 		n.onFault(fmt.Errorf("Encountered metadata loading fault: %w", err))
 	}})
 	n.quorum.Register(n.loader)
+	if n.authorizer != nil { // before the broker, which must not see an image that the authorizer has not
+		n.authorizer.OnLoaded = func() { n.server.ServeAll(server.OnController) }
+		n.loader.AddPublisher(n.authorizer)
+	}
 	n.loader.AddPublisher(image.NewSnapshotGenerator(n.env, n.cfg.Long("metadata.log.max.record.bytes.between.snapshots"),
 		n.millis("metadata.log.max.snapshot.interval.ms"), n.createSnapshot))
 	if n.ctrl != nil {
@@ -94,7 +98,7 @@ func (n *Node) channelWith(name string, o broker.ChannelOptions) *broker.Control
 	o.NodeID, o.ClientID = n.cfg.NodeID, strconv.Itoa(int(n.cfg.NodeID))
 	o.Address, o.Dialer = n.quorum.ControllerAddress, n.controllerDialer()
 	if n.ctrl != nil {
-		o.Local = broker.LocalController(n.ctrl, n.quorum)
+		o.Local = server.Checked(broker.LocalController(n.ctrl, n.quorum))
 	}
 	c := broker.NewControllerChannel(n.env, fmt.Sprintf("to-controller-%s", name), o)
 	n.quorum.Register(c)

@@ -29,6 +29,8 @@ type Context struct {
 
 	Authenticated      bool // by SASL or a client certificate
 	TokenAuthenticated bool // by a delegation token
+	// Authorizer is nil without authorization, and for a node's requests to itself.
+	Authorizer Authorizer
 
 	ClientSoftwareName    string // from ApiVersions v3, KIP-511
 	ClientSoftwareVersion string

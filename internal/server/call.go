@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/admission"
+	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
@@ -52,6 +53,7 @@ type exchange interface {
 	request() any
 	decode(d *wire.Decoder, version int16) error
 	handle()
+	handleChecked(req protocol.Request, respond func(protocol.Response))
 }
 
 // handler makes exchanges for a target.
@@ -194,15 +196,7 @@ func (x *genericCall[T]) decode(d *wire.Decoder, version int16) error {
 	return x.req.Decode(d, version)
 }
 
-func (x *genericCall[T]) handle() {
-	x.h.fn(x.target, &x.ctx, x.req, func(p protocol.Response) {
-		if p == nil {
-			x.complete(callSilent, nil)
-			return
-		}
-		x.complete(callAnswered, p)
-	})
-}
+func (x *genericCall[T]) handle() { x.handleChecked(x.req, x.respondWith) }
 
 // fetch is the handler of Fetch where records are sent from files.
 func fetch[T any](fn func(T, *rpc.Context, *protocol.FetchRequest, func(*rpc.FetchReply))) handler {
@@ -358,6 +352,7 @@ func (a *api) remember(n int) {
 type api struct {
 	key, min, max int16
 	name          string
+	check         *authz.Check
 	make          func() exchange
 	size          atomic.Int64 // of answers, about
 	times         *requestTimes

@@ -114,6 +114,9 @@ func (k *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 		RemoteAddr: k.remote, LocalAddr: k.local, ConnID: k.id, Quotas: k.s.o.Quotas,
 		ClientSoftwareName: k.softwareName, ClientSoftwareVersion: k.softwareVersion, CloseConn: k.closeFor, Conn: k,
 	}
+	if a := k.s.o.Authorizer; a != nil {
+		c.ctx.Authorizer = a
+	}
 	k.append(c)
 	k.mu.Unlock()
 	return c.lease.Begin(k.account, h.key, c.size)

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/ottla-io/ottla/internal/authz"
 )
 
 // TestTableNamesTheCode: the comment beside each row leads to the function that answers.
@@ -26,13 +28,13 @@ func TestTableNamesTheCode(t *testing.T) {
 	for _, d := range file.Decls {
 		ast.Inspect(d, func(n ast.Node) bool {
 			lit, ok := n.(*ast.CompositeLit)
-			if !ok || lit.Type != nil || len(lit.Elts) != 5 { // the elements of apis leave their type out
+			if !ok || lit.Type != nil || len(lit.Elts) != 6 { // the elements of apis leave their type out
 				return true
 			}
 			rows++
 			line := fset.Position(lit.End()).Line
 			key := strings.TrimPrefix(lit.Elts[0].(*ast.SelectorExpr).Sel.Name, "Key")
-			checkRow(t, line, strings.TrimSpace(comments[line]), key, methodOf(lit.Elts[4], key))
+			checkRow(t, line, strings.TrimSpace(comments[line]), key, methodOf(lit.Elts[5], key))
 			return false
 		})
 	}
@@ -65,5 +67,20 @@ func checkRow(t *testing.T, line int, comment, key, method string) {
 	}
 	if !found {
 		t.Errorf("dispatch.go:%d: %s is in none of: %s", line, method, comment)
+	}
+}
+
+// Each row has a check, and what a broker leaves to the controller is checked there.
+func TestEveryRowIsChecked(t *testing.T) {
+	controller := map[int16]*authz.Check{}
+	for _, r := range apis {
+		if r.kind == OnController {
+			controller[r.key] = r.check
+		}
+	}
+	for _, r := range apis {
+		if c := controller[r.key]; r.check == nil || r.check == authz.ByController && (c == nil || c == authz.Public || c == authz.ByController) {
+			t.Errorf("API key %d is not checked", r.key)
+		}
 	}
 }

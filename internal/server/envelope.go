@@ -36,7 +36,7 @@ func newEnvelopes(t *Targets) *envelopes {
 			forwarded[r.key] = true
 		}
 	}
-	return &envelopes{forwarded: forwarded, send: broker.LocalController(t.Controller, t.Quorum)}
+	return &envelopes{forwarded: forwarded, send: Checked(broker.LocalController(t.Controller, t.Quorum))}
 }
 
 // Open is Envelope, key 58, version 0. Errors: 97 a principal that cannot be read; 42 an address that is none, an API that is not

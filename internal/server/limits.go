@@ -166,18 +166,25 @@ func (k *connection) park(x exchange) bool {
 	lease := &x.base().lease
 	switch req := x.request().(type) {
 	case *protocol.FetchRequest:
-		wait := time.Duration(req.MaxWaitMs) * time.Millisecond
-		if wait > shortPoll && !lease.Park(true) {
-			wait = shortPoll
-		}
-		if idle := k.s.o.IdleTimeout; idle > 0 {
-			wait = min(wait, idle) // by then the connection is closed
-		}
-		req.MaxWaitMs = int32(wait.Milliseconds())
+		req.MaxWaitMs = k.pollWait(lease, req.MaxWaitMs)
+	case *protocol.ShareFetchRequest:
+		req.MaxWaitMs = k.pollWait(lease, req.MaxWaitMs)
 	case *protocol.JoinGroupRequest, *protocol.SyncGroupRequest:
 		return lease.Park(false)
 	}
 	return true
+}
+
+// pollWait returns how many milliseconds a poll may wait.
+func (k *connection) pollWait(lease *admission.Lease, askedMs int32) int32 {
+	wait := time.Duration(askedMs) * time.Millisecond
+	if wait > shortPoll && !lease.Park(true) {
+		wait = shortPoll
+	}
+	if idle := k.s.o.IdleTimeout; idle > 0 {
+		wait = min(wait, idle) // by then the connection is closed
+	}
+	return int32(wait.Milliseconds())
 }
 
 // responseCost estimates the memory that an encoded response holds until it is written.

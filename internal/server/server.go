@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/admission"
+	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
@@ -30,6 +31,8 @@ type Options struct {
 	Quotas *quota.Manager
 	// Security has the listeners with TLS or SASL; nil means that all are plaintext.
 	Security *security.Endpoints
+	// Authorizer is nil if every client may do everything.
+	Authorizer *authz.Authorizer
 
 	// Of one connection: so many requests, and so many bytes of them, may be unanswered before no more is read.
 	MaxInFlight      int

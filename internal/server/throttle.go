@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/quota"
 )
@@ -16,11 +17,11 @@ import (
 func (k *connection) run(x exchange) {
 	c, quotas := x.base(), k.s.o.Quotas
 	if c.timed = quotas.Limits(quota.RequestTime) && k.l.kind == OnBroker && !exempt(x); !c.timed {
-		x.handle()
+		k.authorizeAndHandle(x)
 		return
 	}
 	client, began := c.client(), k.s.env.Monotonic()
-	x.handle() // the call may be reused from here on
+	k.authorizeAndHandle(x) // the call may be reused from here on
 	quotas.Charge(quota.RequestTime, client, 100*(k.s.env.Monotonic()-began).Seconds())
 }
 
@@ -28,15 +29,15 @@ func (k *connection) run(x exchange) {
 func exempt(x exchange) bool {
 	switch req := x.request().(type) {
 	case *protocol.FetchRequest:
-		return req.ReplicaId >= 0 || req.ReplicaState.ReplicaId >= 0
+		return (req.ReplicaId >= 0 || req.ReplicaState.ReplicaId >= 0) && x.base().ctx.MayCluster(acl.ClusterAction)
 	case *protocol.AddPartitionsToTxnRequest:
-		return len(req.Transactions) > 0
+		return len(req.Transactions) > 0 && x.base().ctx.MayCluster(acl.ClusterAction)
 	case *protocol.ProduceRequest:
 		return req.Acks == 0
 	case *protocol.ApiVersionsRequest, *protocol.SaslHandshakeRequest, *protocol.SaslAuthenticateRequest:
 		return true
 	}
-	return protocol.Lookup(x.base().api.key).ClusterAction
+	return protocol.Lookup(x.base().api.key).ClusterAction && x.base().ctx.MayCluster(acl.ClusterAction)
 }
 
 func (x *call) client() quota.Client { return quota.ClientOf(x.ctx.Principal, x.ctx.ClientID) }

@@ -12,7 +12,7 @@ func (a *Client) AlterConfigs(ctx context.Context, req *kmsg.IncrementalAlterCon
 	owned := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	for _, r := range req.Resources {
 		ofBroker := r.ResourceType == kmsg.ConfigResourceTypeBroker || r.ResourceType == kmsg.ConfigResourceTypeBrokerLogger
-		if !ofBroker || r.ResourceName == "" || a.Controllers {
+		if !ofBroker || r.ResourceName == "" || a.Controllers && r.ResourceType == kmsg.ConfigResourceTypeBroker {
 			owned.Resources = append(owned.Resources, r)
 			continue
 		}

@@ -30,7 +30,7 @@ that runs or not.`,
   ottla explain partition orders-0 --snapshot /var/lib/ottla`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return command.Usagef("%q cannot be explained: it is partition, group, broker or quorum", args[0])
+				return command.Usagef("%q cannot be explained: it is access, partition, group, broker or quorum", args[0])
 			}
 			return nil
 		},
@@ -42,6 +42,7 @@ that runs or not.`,
 	p.String("command-config", "", "a properties `file` with settings of the client")
 	p.StringP("snapshot", "s", "", "read files instead: a `path` of a log directory, of its folder "+metadataFolder+", or of a file in there")
 	cmd.AddCommand(
+		newExplainAccess(s),
 		group.NewExplainGroup(s),
 		&cobra.Command{
 			Use: "partition TOPIC-N", Short: "Explain a partition, such as orders-0", Args: cobra.ExactArgs(1),

@@ -41,6 +41,7 @@ its data, and the next run goes on with them. Brokers have the ids 1, 2 and so o
 	f.Int("controllers", 3, "a `number` of controllers (default 3); with 0 the first broker is one")
 	f.String("data", "", "a `folder` that keeps the cluster (default: none, it is gone at the end)")
 	f.Int("port", 9092, "the `port` of the first broker (default 9092; 0: any free ones); the other nodes have those that follow")
+	f.Bool("secure", false, "use TLS, SASL and ACLs, with generated certificates, and write a properties file for clients")
 	f.StringArray("override", nil, "a setting of all nodes, `key=value`; may be repeated. For new clusters: later see server.properties")
 	f.String("log-level", "error", "the `level` from which to log: debug, info, warn or error (the default)")
 	command.CompleteWith(cmd, "log-level", "debug", "info", "warn", "error")
@@ -108,6 +109,9 @@ func clusterOptions(s *command.Streams, cmd *cobra.Command) (cluster.Options, er
 	o.Controllers, _ = f.GetInt("controllers")
 	o.Dir, _ = f.GetString("data")
 	o.Port, _ = f.GetInt("port")
+	if secure, _ := f.GetBool("secure"); secure {
+		o.Security = cluster.Security{TLS: true, SASL: true, ACLs: true}
+	}
 	overrides, _ := f.GetStringArray("override")
 	var problems []error
 	for _, setting := range overrides {
@@ -145,6 +149,9 @@ func describeCluster(s *command.Streams, c *cluster.Cluster, kept bool, took tim
 			}
 		}
 		fmt.Fprintln(s.Out, strings.Join(parts, ", "))
+	}
+	if path := c.ClientFile(); path != "" {
+		fmt.Fprintf(s.Out, "The super user %s connects with --command-config %s\n", cluster.SuperUser, path)
 	}
 	where := "its data will be gone when it ends"
 	if kept {

@@ -35,7 +35,11 @@ func (x *exchange) startFetch(s *session) {
 		if s.keys[key] {
 			x.result(key)
 		}
-		p, err := l.open(key)
+		var p *partition
+		err := x.authorize(key)
+		if err == nil {
+			p, err = l.open(key)
+		}
 		if s.keys[key] = err != nil; err != nil {
 			x.fail(key, err)
 			continue

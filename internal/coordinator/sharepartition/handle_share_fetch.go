@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
@@ -160,7 +161,7 @@ func (x *exchange) acknowledge(key share.Key, batches []ackBatch) {
 		x.partDone()
 	}
 	p := x.lane.current(key)
-	if err := validateAcks(batches, x.req.IsRenewAck); err != nil || len(batches) == 0 {
+	if err := cmp.Or(validateAcks(batches, x.req.IsRenewAck), x.authorize(key)); err != nil || len(batches) == 0 {
 		done(err)
 	} else if p == nil {
 		_, err := x.lane.host.OpenLog(key.Topic, key.Partition)
@@ -168,6 +169,21 @@ func (x *exchange) acknowledge(key share.Key, batches []ackBatch) {
 	} else {
 		p.acknowledge(*x.req.MemberId, batches, done)
 	}
+}
+
+// authorize fails unless the client may read a partition's topic. Each request checks all partitions
+// of its session, so that a revoked ACL takes effect.
+func (x *exchange) authorize(key share.Key) error {
+	if x.ctx.Authorizer == nil {
+		return nil
+	}
+	switch topic, known := x.lane.host.TopicByID(key.Topic); {
+	case !known:
+		return kerr.UnknownTopicId
+	case !x.ctx.Authorize(acl.Read, acl.ResourceTopic, topic.Name):
+		return kerr.TopicAuthorizationFailed
+	}
+	return nil
 }
 
 func (x *exchange) result(key share.Key) *partitionResult {

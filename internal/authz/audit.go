@@ -1,0 +1,70 @@
+package authz
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// denialsPerSecond bounds the lines about denials: one request can name a million resources.
+const denialsPerSecond = 100
+
+// auditLog is kafka.authorizer.logger: denials at INFO, grants at DEBUG.
+type auditLog struct {
+	env    env.Env
+	denied atomic.Int64
+
+	mu             sync.Mutex
+	since          time.Duration
+	lines, skipped int
+}
+
+func (l *auditLog) record(apiKey int16, a acl.Action, d acl.Decision) {
+	level, message, skipped := slog.LevelDebug, "Allowed operation", 0
+	if !d.Allowed {
+		l.denied.Add(1)
+		var ok bool
+		if skipped, ok = l.admit(); !ok {
+			return
+		}
+		level, message = slog.LevelInfo, "Denied operation"
+	}
+	log := l.env.Logger()
+	if !log.Enabled(context.Background(), level) {
+		return
+	}
+	attrs := []slog.Attr{
+		slog.String("principal", a.Principal), slog.String("operation", acl.OperationText(a.Operation)),
+		slog.String("resource", fmt.Sprintf("%s:%.300s", acl.ResourceText(a.ResourceType), a.ResourceName)),
+		slog.String("peer", a.Address), slog.String("request", protocol.Lookup(apiKey).Name), slog.String("rule", string(d.Rule)),
+	}
+	if d.ACL != nil {
+		attrs = append(attrs, slog.String("acl", d.ACL.String()))
+	}
+	if skipped > 0 {
+		attrs = append(attrs, slog.Int("notLogged", skipped))
+	}
+	log.LogAttrs(context.Background(), level, message, attrs...)
+}
+
+// admit reports whether a denial is logged, and how many before it were not.
+func (l *auditLog) admit() (skipped int, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if now := l.env.Monotonic(); now-l.since >= time.Second {
+		l.since, l.lines = now, 0
+	}
+	if l.lines++; l.lines > denialsPerSecond {
+		l.skipped++
+		return 0, false
+	}
+	skipped, l.skipped = l.skipped, 0
+	return skipped, true
+}

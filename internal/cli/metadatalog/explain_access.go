@@ -1,0 +1,145 @@
+package metadatalog
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/config"
+)
+
+// resourceFlags are the flags that name a resource, with its type.
+var resourceFlags = map[string]int8{
+	"topic": acl.ResourceTopic, "group": acl.ResourceGroup, "transactional-id": acl.ResourceTransactionalID,
+	"delegation-token": acl.ResourceDelegationToken, "user-principal": acl.ResourceUser,
+}
+
+func newExplainAccess(s *command.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "access PRINCIPAL OPERATION", Short: "Say whether a principal may do an operation on a resource, and which ACL decides",
+		Example: `  ottla explain access User:alice Read --topic orders --host 10.0.0.7
+  ottla explain access User:bob Alter --cluster --config server.properties`,
+		Args: cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error { return explainAccess(s, cmd, args) },
+	}
+	f := cmd.Flags()
+	for _, name := range slices.Sorted(maps.Keys(resourceFlags)) {
+		f.String(name, "", "the resource is the "+strings.ReplaceAll(name, "-", " ")+" of this `name`")
+	}
+	f.Bool("cluster", false, "the resource is the cluster")
+	f.String("host", "", "the client's IP `address` (default: one that no ACL names)")
+	f.String("config", "", "a node's properties `file`, for super.users and allow.everyone.if.no.acl.found")
+	return cmd
+}
+
+func explainAccess(s *command.Streams, cmd *cobra.Command, args []string) error {
+	a, err := readAction(cmd, args)
+	if err != nil {
+		return err
+	}
+	settings, err := admin.ReadProperties(command.Text(cmd, "config"))
+	if err != nil {
+		return err
+	}
+	index, err := acl.NewIndex(settings["super.users"], config.ClientView(settings).Bool("allow.everyone.if.no.acl.found"))
+	if err != nil {
+		return err
+	}
+	bindings, err := coveringACLs(s, cmd, a)
+	if err != nil {
+		return err
+	}
+	for _, b := range bindings {
+		index.Add(b)
+	}
+	d := index.Decide(a)
+	printDecision(s.Out, a, d)
+	for _, b := range bindings {
+		if (b.Principal == a.Principal || b.Principal == "User:*") && (d.ACL == nil || *d.ACL != b) {
+			fmt.Fprintf(s.Out, "Also on this resource: %s\n", b)
+		}
+	}
+	if !d.Allowed && len(settings) == 0 {
+		fmt.Fprintln(s.Out, "Give --config to take super.users and allow.everyone.if.no.acl.found into account.")
+	}
+	return nil
+}
+
+func readAction(cmd *cobra.Command, args []string) (acl.Action, error) {
+	a := acl.Action{
+		Principal: args[0], Operation: acl.ParseOperation(args[1]), Address: command.Text(cmd, "host"),
+		ResourceType: acl.ResourceCluster, ResourceName: acl.ClusterName,
+	}
+	switch given := command.GivenOf(cmd, append(slices.Collect(maps.Keys(resourceFlags)), "cluster")...); {
+	case !strings.Contains(a.Principal, ":"):
+		return a, command.Usagef("%q is not a principal: write User:name", a.Principal)
+	case a.Operation <= acl.OperationAll:
+		return a, command.Usagef("%q is not an operation, such as Read, Write or DescribeConfigs", args[1])
+	case a.Address != "" && net.ParseIP(a.Address) == nil:
+		return a, command.Usagef("--host %q is not an IP address", a.Address)
+	case command.Text(cmd, "snapshot") != "":
+		return a, command.Usagef("explain access asks a running cluster, and does not take --snapshot")
+	case len(given) != 1:
+		return a, command.Usagef("name one resource, with --topic, --group, --cluster, --transactional-id, --delegation-token or --user-principal")
+	}
+	for name, resourceType := range resourceFlags {
+		if cmd.Flags().Changed(name) {
+			a.ResourceType, a.ResourceName = resourceType, command.Text(cmd, name)
+		}
+	}
+	return a, nil
+}
+
+// coveringACLs asks the cluster for the ACLs whose patterns match the action's resource.
+func coveringACLs(s *command.Streams, cmd *cobra.Command, a acl.Action) (bindings []acl.Binding, err error) {
+	client, err := admin.Dial(cmd.Context(), s, cmd)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	answer, err := client.Ask(cmd.Context(), "describeAcls", &kmsg.DescribeACLsRequest{
+		ResourceType: kmsg.ACLResourceType(a.ResourceType), ResourceName: &a.ResourceName, ResourcePatternType: kmsg.ACLResourcePatternTypeMatch,
+		Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny,
+	})
+	if err != nil {
+		return nil, err
+	}
+	resp := answer.(*kmsg.DescribeACLsResponse)
+	for _, r := range resp.Resources {
+		for _, e := range r.ACLs {
+			bindings = append(bindings, acl.Binding{
+				ResourceType: int8(r.ResourceType), ResourceName: r.ResourceName, PatternType: int8(r.ResourcePatternType),
+				Principal: e.Principal, Host: e.Host, Operation: int8(e.Operation), Permission: int8(e.PermissionType),
+			})
+		}
+	}
+	slices.SortFunc(bindings, func(a, b acl.Binding) int { return strings.Compare(a.String(), b.String()) })
+	return bindings, admin.AnswerError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+func printDecision(out io.Writer, a acl.Action, d acl.Decision) {
+	verdict := "may not"
+	if d.Allowed {
+		verdict = "may"
+	}
+	fmt.Fprintf(out, "%s %s %s %s %q.\n", a.Principal, verdict, acl.OperationText(a.Operation), acl.ResourceText(a.ResourceType), a.ResourceName)
+	switch d.Rule {
+	case acl.SuperUser:
+		fmt.Fprintln(out, "The principal is in super.users.")
+	case acl.MatchingACL:
+		fmt.Fprintf(out, "This ACL decides: %s\n", d.ACL)
+	case acl.DefaultAllow:
+		fmt.Fprintln(out, "The resource has no ACL, and allow.everyone.if.no.acl.found is true.")
+	case acl.DefaultDeny:
+		fmt.Fprintln(out, "No ACL allows it.")
+	}
+}
