@@ -2,7 +2,7 @@ package controller
 
 import (
 	"errors"
-	"net/netip"
+	"net/netip" //nolint:depguard // parses addresses and does no I/O
 	"slices"
 	"strings"
 	"time"
