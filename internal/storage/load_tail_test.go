@@ -48,6 +48,9 @@ func reopenedWith(t *testing.T, suffix string, change func([]byte) []byte) (*man
 func TestALastSegmentOfTheWrongLengthIsRepaired(t *testing.T) {
 	for delta, end := range map[int]int64{-20: 19, -60: 19, -69: 19, -150: 17, -20 * 69: 0, 5: 20, 4096: 20} {
 		m, l := reopenedWith(t, logSuffix, func(b []byte) []byte { return append(b, make([]byte, 4096)...)[:len(b)+delta] })
+		if m.LostRecords() != (end < 20) {
+			t.Errorf("%+d bytes: LostRecords is %t", delta, m.LostRecords())
+		}
 		m.do(func() {
 			m.appendAt(l, 5000)
 			m.must(l.Flush())
@@ -105,5 +108,59 @@ func TestRecordsWithoutTimestampsAgeFromTheLastAppend(t *testing.T) {
 		if m.w.RunFor(5 * time.Second); l.StartOffset() != start {
 			t.Errorf("the log starts at %d, want %d", l.StartOffset(), start)
 		}
+	}
+}
+
+func TestFilesRemovedAfterACleanShutdownAreLostRecords(t *testing.T) {
+	for path, lost := range map[string]bool{"": true, "/" + offsetName(0, logSuffix): true, "/" + offsetName(0, timeIndexSuffix): false} {
+		m := newManaged(t, nil)
+		m.do(func() {
+			m.fill(m.create(TopicPartition{"t", 0}, 1, 1), 3)
+			m.fill(m.create(TopicPartition{"deleted", 0}, 2, 1), 3)
+			m.must(m.Delete(TopicPartition{"deleted", 0}))
+		})
+		m.restart(func() { m.must(m.fsys.RemoveAll("/a/t-0" + path)) })
+		if m.LostRecords() != lost {
+			t.Errorf("without t-0%s: LostRecords is %t", path, !lost)
+		}
+		if m.restart(nil); m.LostRecords() {
+			t.Errorf("without t-0%s: the second start reports a loss too", path)
+		}
+	}
+}
+
+func TestASealedSegmentCutInsideABatchBlocksNeitherLookupsNorRetention(t *testing.T) {
+	for _, cut := range []int{3, 20, 700} {
+		m, tp := newManaged(t, nil), TopicPartition{"t", 0}
+		open := func() *Log {
+			l, err := m.Open(tp, uuid.UUID{1}, uuid.UUID{1}, indexedSettings(t))
+			m.must(err)
+			return l
+		}
+		m.do(func() {
+			for l, i := open(), int64(0); i < 40; i++ { // two segments
+				m.appendAt(l, 1000+i)
+			}
+		})
+		m.restart(func() {
+			path := "/a/t-0/" + offsetName(0, logSuffix)
+			b, err := env.ReadFile(m.fsys, path)
+			m.must(err)
+			m.must(env.WriteFileAtomic(m.fsys, path, b[:len(b)-cut], 0o644))
+		})
+		m.do(func() {
+			l := open()
+			for _, offset := range []int64{5, 35} {
+				if found, _, err := l.OffsetForTimestamp(1000 + offset); err != nil || found.Offset != offset {
+					t.Errorf("%d bytes cut: offset %d is found at %+v, %v", cut, offset, found, err)
+				}
+			}
+			for week, start := range []int64{0, 40} { // the file ages, not its readable records
+				m.must(l.DeleteOldSegments(m.node.Now().AddDate(0, 0, 1+7*week).UnixMilli()))
+				if l.StartOffset() != start {
+					t.Errorf("%d bytes cut: in week %d the log starts at %d, want %d", cut, week, l.StartOffset(), start)
+				}
+			}
+		})
 	}
 }

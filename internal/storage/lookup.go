@@ -47,8 +47,21 @@ func (l *Log) offsetForTimestamp(v view, ms int64) (TimestampOffset, bool, error
 func (l *Log) largest(s *segment) (timestampOffset, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, err := s.ensure()
+	err := l.ensureTimestamps(s)
 	return s.maxTimestamp, err
+}
+
+// ensureTimestamps is segment.ensure that accepts a sealed segment which ends inside a batch: its
+// whole batches supply the timestamps. Reads of the incomplete batch still fail. mu is held.
+func (l *Log) ensureTimestamps(s *segment) error {
+	_, err := s.ensure()
+	damage, damaged := errors.AsType[*DamageError](err)
+	if !damaged || damage.Problem != endsInside || s == l.published.active() {
+		return err
+	}
+	l.logger.Error("A sealed segment ends inside a batch", "partition", l.tp, "file", damage.File, "position", damage.Position)
+	s.known, s.cutShort = true, true
+	return nil
 }
 
 // firstAt finds the first record from start on whose time is at least ms.

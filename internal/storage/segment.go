@@ -31,6 +31,7 @@ type segment struct {
 
 	// What appends and retention need to know, once it is known (see ensure). Guarded by the log's lock.
 	known          bool
+	cutShort       bool            // sealed, and ends inside a batch
 	maxTimestamp   timestampOffset // largest timestamp and the last offset of the batch that brought it; -1 if empty
 	firstTimestamp int64           // largest timestamp of the first batch, -1 if it is empty
 	sinceIndexed   int             // bytes since the last index entry

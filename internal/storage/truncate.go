@@ -420,13 +420,13 @@ func (l *Log) countDeletable(nowMs int64, cfg *LogConfig) (int, string) {
 
 // expired says that retention.ms is over since the largest timestamp of the records, or since the last append if they have none.
 func (l *Log) expired(s *segment, nowMs int64, cfg *LogConfig) bool {
-	if _, err := s.ensure(); err != nil {
+	if err := l.ensureTimestamps(s); err != nil {
 		l.logger.Error("A segment is kept because the time of its records cannot be read", "partition", l.tp, "err", err)
 		return false
 	}
 	t := s.maxTimestamp.timestamp
-	if t < 0 {
-		t = s.modifiedMs
+	if t < 0 || s.cutShort { // the unreadable bytes are no newer than the file
+		t = max(t, s.modifiedMs)
 	}
 	return nowMs-t > cfg.RetentionMs
 }
