@@ -25,6 +25,17 @@ func refusal(req protocol.Request, version int16, err *kerr.Error) protocol.Resp
 		if version == 0 {
 			resp.ErrorCode = kerr.None
 		}
+	case *protocol.FetchResponse:
+		if version < 13 {
+			resp.Responses = refuseAll(req.(*protocol.FetchRequest).Topics, err, refuseQuorumFetch)
+		}
+	case *protocol.AlterPartitionReassignmentsResponse:
+		resp.Responses = refuseAll(req.(*protocol.AlterPartitionReassignmentsRequest).Topics, err, refuseReassignment)
+	case *protocol.DescribeUserScramCredentialsResponse:
+		for _, user := range req.(*protocol.DescribeUserScramCredentialsRequest).Users {
+			r := add(&resp.Results)
+			r.User, r.ErrorCode = user.Name, err.Code
+		}
 	case *protocol.InitProducerIdResponse:
 		resp.ProducerEpoch = -1
 	case *protocol.WriteTxnMarkersResponse:
@@ -98,6 +109,24 @@ func refuseMove(t protocol.AlterReplicaLogDirsRequestAlterReplicaLogDirTopic, co
 	for _, index := range t.Partitions {
 		p := add(&r.Partitions)
 		p.PartitionIndex, p.ErrorCode = index, code
+	}
+	return r
+}
+
+func refuseQuorumFetch(t protocol.FetchRequestFetchTopic, code int16) (r protocol.FetchResponseFetchableTopicResponse) {
+	r.Topic = t.Topic
+	for _, asked := range t.Partitions {
+		p := add(&r.Partitions)
+		p.PartitionIndex, p.ErrorCode, p.HighWatermark, p.Records = asked.Partition, code, -1, []byte{}
+	}
+	return r
+}
+
+func refuseReassignment(t protocol.AlterPartitionReassignmentsRequestReassignableTopic, code int16) (r protocol.AlterPartitionReassignmentsResponseReassignableTopicResponse) {
+	r.Name = t.Name
+	for _, asked := range t.Partitions {
+		p := add(&r.Partitions)
+		p.PartitionIndex, p.ErrorCode = asked.PartitionIndex, code
 	}
 	return r
 }

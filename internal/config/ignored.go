@@ -87,6 +87,8 @@ func (n *Node) statusOf(key, value string) (Status, string) {
 		return d.Status, d.Reason
 	case namesCustomAssignor(key, value):
 		return Unsupported, reasons["plugin"] + ", so only the built-in assignors are used"
+	case d.Name == "principal.builder.class" && strings.TrimSpace(value) != d.Default:
+		return Unsupported, reasons["plugin"]
 	case prefixed && !d.perListener():
 		return Invalid, d.Name + " cannot be set per listener"
 	case prefixed && listener != strings.ToLower(listener):

@@ -44,8 +44,12 @@ type Mechanism struct {
 	MaxLifetime time.Duration // connections.max.reauth.ms; not positive means no limit
 }
 
-// CheckPrincipalBuilder refuses a custom principal builder, which also applies without TLS or SASL.
+// CheckPrincipalBuilder refuses a custom principal builder, which also applies to plaintext listeners.
+// A node without any security only reports it, because no access depends on the principal there.
 func CheckPrincipalBuilder(n *config.Node) error {
+	if len(securedNames(n)) == 0 && n.String("authorizer.class.name") == "" {
+		return nil
+	}
 	for _, l := range n.Listeners {
 		if err := n.ListenerView(l.Name).CheckClass("principal.builder.class", defaultPrincipalBuilder); err != nil {
 			return fmt.Errorf("listener %s: %w", l.Name, err)

@@ -192,7 +192,7 @@ func TestIgnoredSettingsAreReported(t *testing.T) {
 	const ofGroup = 32
 	metrics := freeAddr(t)
 	n := start(t, "ottla.http.listener="+metrics, "create.topic.policy.class.name=com.example.Policy",
-		"listener.name.plaintext.connections.max.idle.ms=5")
+		"listener.name.plaintext.connections.max.idle.ms=5", "principal.builder.class=com.example.Builder")
 	n.create("t", 1, "local.retention.ms", "1000")
 	is(t, "cluster", n.put(ofBroker, "", "metric.reporters=com.example.Reporter"), 0)
 	is(t, "group", n.put(ofGroup, "g", "streams.num.standby.replicas=1"), 0)
@@ -204,6 +204,7 @@ func TestIgnoredSettingsAreReported(t *testing.T) {
 		for _, s := range [][3]string{
 			{"node", "create.topic.policy.class.name", "unsupported"}, {"node", "metric.reporters", "unsupported"},
 			{"node", "listener.name.plaintext.connections.max.idle.ms", "invalid"}, {"node", "log.segment.bytes", "invalid"},
+			{"node", "principal.builder.class", "unsupported"},
 			{"topic", "local.retention.ms", "unsupported"}, {"group", "streams.num.standby.replicas", "unsupported"},
 		} {
 			n.WaitFor(t, "WARN Setting has no effect (key="+s[1])
