@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/metadatalog"
 	"github.com/ottla-io/ottla/internal/cli/nodes"
 	"github.com/ottla-io/ottla/internal/cli/partition"
+	"github.com/ottla-io/ottla/internal/cli/perf"
 	"github.com/ottla-io/ottla/internal/cli/quorum"
 	"github.com/ottla-io/ottla/internal/cli/serve"
 	"github.com/ottla-io/ottla/internal/cli/topic"
@@ -51,6 +52,8 @@ var commands = []struct {
 	{"broker-api-versions", "kafka-broker-api-versions", groupCluster, nodes.NewBrokerAPIVersions},            // nodes/api_versions.go
 	{"console-producer", "kafka-console-producer", groupRecords, console.NewConsoleProducer},                  // console/producer.go
 	{"console-consumer", "kafka-console-consumer", groupRecords, console.NewConsoleConsumer},                  // console/consumer.go
+	{"producer-perf-test", "kafka-producer-perf-test", groupRecords, perf.NewProducer},                        // perf/producer.go
+	{"consumer-perf-test", "kafka-consumer-perf-test", groupRecords, perf.NewConsumer},                        // perf/consumer.go
 	{"console-share-consumer", "kafka-console-share-consumer", groupRecords, console.NewConsoleShareConsumer}, // console/share_consumer.go
 	{"metadata-shell", "kafka-metadata-shell", groupFiles, metadatalog.NewMetadataShell},                      // metadatalog/shell.go
 	{"dump-log", "kafka-dump-log", groupFiles, dump.NewDumpLog},                                               // dump/log.go

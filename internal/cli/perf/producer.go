@@ -1,0 +1,162 @@
+package perf
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+)
+
+// NewProducer makes the command producer-perf-test.
+func NewProducer(streams *command.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:         "producer-perf-test --topic NAME --num-records N --throughput N [flags]",
+		Short:       "Measure produce throughput and latency",
+		Long:        "Produce generated records and report throughput and latency, as kafka-producer-perf-test.sh does.",
+		Example:     "  ottla producer-perf-test --topic load --num-records 1000000 --record-size 1000 --throughput -1",
+		Annotations: command.ReadAs(command.Argparse4j),
+		Args:        cobra.ArbitraryArgs, // further values of --command-property
+		RunE:        func(cmd *cobra.Command, args []string) error { return runProducer(streams, cmd, args) },
+	}
+	admin.Flags(cmd)
+	f := cmd.Flags()
+	f.String("topic", "", "the topic's `name` (required)")
+	f.Int64("num-records", 0, "the `number` of records (required)")
+	f.Float64("throughput", 0, "the most `records` per second, or -1 for no limit (required)")
+	f.Int64("record-size", 0, "send random values of so many `bytes`")
+	f.String("payload-file", "", "send values picked at random from a `file`")
+	f.String("payload-delimiter", `\n`, "the `pattern` between the values of --payload-file")
+	f.Bool("payload-monotonic", false, "send increasing numbers as values")
+	f.String("key-distribution", "none", "the `kind` of keys: none, range or random")
+	f.Int64("record-key-range", 0, "keys are integers below this `number`")
+	f.Int64("random-seed", 0, "the `seed` of random keys and values")
+	f.Int64("warmup-records", 0, "the `number` of first records that the steady state summary leaves out")
+	f.Int64("reporting-interval", 5000, "`milliseconds` between progress lines")
+	f.String("transactional-id", "", "produce in transactions with this `id`")
+	f.Int64("transaction-duration-ms", 3000, "commit each transaction after so many `milliseconds`")
+	f.Bool("print-metrics", false, "print the client's traffic counters at the end")
+	f.StringArray("command-property", nil, "producer properties, as one or more `key=value`")
+	f.StringArray("producer-props", nil, "deprecated: use --command-property")
+	f.String("producer.config", "", "deprecated: use --command-config")
+	return cmd
+}
+
+func runProducer(streams *command.Streams, cmd *cobra.Command, args []string) error {
+	s, err := readSettings(cmd, "producer.config", slices.Concat(command.Texts(cmd, "producer-props"), command.Texts(cmd, "command-property"), args))
+	if err != nil {
+		return err
+	}
+	err = cmp.Or(command.ArgparseRequired(cmd, "topic", "num-records", "throughput"),
+		s.requirePositive("num-records", "record-size", "record-key-range", "reporting-interval", "transaction-duration-ms"))
+	if err != nil {
+		return err
+	}
+	if s.flag("warmup-records") >= s.flag("num-records") {
+		return command.Usage("--warmup-records must be less than --num-records.")
+	}
+	p := &producerRun{settings: s, stats: newProducerStats(streams.Out, s)}
+	if p.records, err = newRecordSource(streams.Out, s); err != nil {
+		return err
+	}
+	var metrics clientMetrics
+	if p.client, err = s.connect(streams, "perf-producer-client", append(p.options(), kgo.WithHooks(&metrics))...); err != nil {
+		return err
+	}
+	defer p.client.Close()
+	err = p.produce(cmd.Context())
+	p.stats.printSummary()
+	metrics.print(streams.Out, "producer-metrics", s)
+	return err
+}
+
+type producerRun struct {
+	*settings
+	client  *kgo.Client
+	records *recordSource
+	stats   *producerStats
+	// transaction is how long each transaction stays open; 0 means no transactions.
+	transaction time.Duration
+}
+
+func (p *producerRun) options() []kgo.Opt {
+	const batchOverhead = 1024
+	acks := choice(p.settings, "acks", "all", map[string]kgo.Acks{"all": kgo.AllISRAcks(), "-1": kgo.AllISRAcks(), "1": kgo.LeaderAck(), "0": kgo.NoAck()})
+	opts := []kgo.Opt{
+		kgo.DefaultProduceTopic(command.Text(p.cmd, "topic")), kgo.RequiredAcks(acks), kgo.UnknownTopicRetries(20),
+		kgo.ProducerLinger(p.millis("linger.ms", 5)), kgo.ProduceRequestTimeout(p.millis("request.timeout.ms", 30_000)),
+		kgo.RecordDeliveryTimeout(p.millis("delivery.timeout.ms", 120_000)),
+		kgo.ProducerBatchMaxBytes(max(p.number("batch.size", 16384), int32(p.records.largest+batchOverhead))),
+		kgo.MaxBufferedBytes(int(p.number("buffer.memory", 32*mebibyte))), kgo.MaxBufferedRecords(1 << 18),
+		kgo.ProducerBatchCompression(choice(p.settings, "compression.type", "none", map[string]kgo.CompressionCodec{
+			"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+		})),
+	}
+	if !choice(p.settings, "enable.idempotence", "true", map[string]bool{"true": true, "false": false}) || acks != kgo.AllISRAcks() {
+		opts = append(opts, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(int(p.number("max.in.flight.requests.per.connection", 5))))
+	}
+	if id := cmp.Or(command.Text(p.cmd, "transactional-id"), p.text("transactional.id", "")); id != "" || command.Given(p.cmd, "transaction-duration-ms") {
+		p.transaction = time.Duration(p.flag("transaction-duration-ms")) * time.Millisecond
+		opts = append(opts, kgo.TransactionalID(cmp.Or(id, "performance-producer-"+rand.Text())), kgo.TransactionTimeout(p.millis("transaction.timeout.ms", 60_000)))
+	}
+	return opts
+}
+
+// produce sends all records at the given rate, and stops at the first one that fails.
+func (p *producerRun) produce(ctx context.Context) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	rate, _ := p.cmd.Flags().GetFloat64("throughput")
+	began, total := time.Now(), p.flag("num-records")
+	var opened time.Time // of the open transaction
+	for i := int64(0); i < total && ctx.Err() == nil; i++ {
+		if p.transaction > 0 && opened.IsZero() {
+			if err := p.client.BeginTransaction(); err != nil {
+				return err
+			}
+			opened = time.Now()
+		}
+		sent := time.Now()
+		p.client.Produce(ctx, p.records.record(i), func(r *kgo.Record, err error) {
+			if err != nil {
+				fail(err)
+				return
+			}
+			p.stats.add(i, sent, len(r.Value))
+		})
+		if p.transaction > 0 && (time.Since(opened) >= p.transaction || i == total-1) {
+			if err := p.commit(ctx); err != nil {
+				return err
+			}
+			opened = time.Time{}
+		}
+		pace(ctx, began, i+1, rate)
+	}
+	err := p.client.Flush(ctx)
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+func (p *producerRun) commit(ctx context.Context) error {
+	if err := p.client.Flush(ctx); err != nil || ctx.Err() != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return p.client.EndTransaction(ctx, kgo.TryCommit)
+}
+
+// pace waits until so many records are due. A negative rate never waits, and 0 waits for good.
+func pace(ctx context.Context, began time.Time, sent int64, rate float64) {
+	if rate == 0 {
+		<-ctx.Done()
+	} else if ahead := time.Duration(float64(sent)/rate*float64(time.Second)) - time.Since(began); ahead > time.Millisecond {
+		select {
+		case <-ctx.Done():
+		case <-time.After(ahead):
+		}
+	}
+}
