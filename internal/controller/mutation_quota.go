@@ -31,7 +31,7 @@ func (q *mutationQuota) charge(partitions int) error {
 	}
 	if delay := q.quotas.Charge(quota.Mutations, q.client, 0); delay > 0 {
 		q.throttle = delay
-		return fail(kerr.ThrottlingQuotaExceeded, "The throttling quota has been exceeded.")
+		return fail(kerr.ThrottlingQuotaExceeded, "")
 	}
 	q.quotas.Charge(quota.Mutations, q.client, float64(partitions))
 	return nil
