@@ -60,6 +60,8 @@ config < security/certs < security/oauth;
 security/oauth, security/jaas, security/principal < security/sasl < security;
 
 # one process
+image < telemetry < server;
+telemetry < telemetry/otlp < node;
 logging < broker;
 admission, security < server;
 replica, controller, coordinator/group, coordinator/txn, coordinator/sharepartition < broker < authz < server;
@@ -76,6 +78,7 @@ cluster, env/process < /ottlatest;
 NONE < cli/command, cli/java;
 cli/command, storage, security/sasl < cli/admin;
 cli/admin, acl < cli/access;
+cli/admin < cli/perf < cli;
 cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
 cli/admin, controller < cli/partition;
@@ -102,10 +105,10 @@ var forbidden = []struct {
 	{imports: "C", reason: "the binary is static"},
 	{imports: "testing", reason: "test code does not belong into the product", but: []string{"/ottlatest", "protocol/protocoltest"}},
 	{imports: "os/exec", reason: "the product starts no processes"},
-	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"cli/serve", "monitor", "security/oauth"}},
+	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"cli/serve", "monitor", "telemetry/otlp", "security/oauth"}},
 	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/sim", "cli", "cli/serve"}},
 	{imports: "math/rand", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim"}},
-	{imports: "math/rand/v2", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim", "cli/partition", "protocol/protocoltest"}},
+	{imports: "math/rand/v2", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim", "cli/partition", "cli/perf", "protocol/protocoltest"}},
 	{imports: "net", reason: "the network is behind env", but: []string{"admission", "security/certs", "config", "env/real", "monitor", "cli/...", "/ottlatest"}},
 	{imports: "github.com/twmb/franz-go/...", reason: "a client is for the tools; the server has a protocol of its own", but: []string{"cli/...", "security/sasl", "/ottlatest"}},
 }
@@ -120,6 +123,7 @@ var dependencies = map[string]struct {
 	"github.com/magiconair/properties":      {[]string{"config"}, "Java's properties files"},
 	"golang.org/x/sys":                      {[]string{"env/real"}, "fallocate, sendfile, flock"},
 	"github.com/KimMachineGun/automemlimit": {[]string{"cli/serve"}, "the memory limit of cgroups v1 and v2"},
+	"google.golang.org/protobuf":            {[]string{"telemetry/otlp"}, "the wire format of OTLP"},
 	"github.com/spf13/cobra":                {[]string{"cli/..."}, "sub-commands and help"},
 	"github.com/spf13/pflag":                {[]string{"cli/command"}, "flags as cobra has them"},
 	"github.com/peterh/liner":               {[]string{"cli/metadatalog"}, "editing, history and completion in the metadata shell"},

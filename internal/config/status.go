@@ -31,7 +31,6 @@ var reasons = map[string]string{
 	"policy":     "Ottla cannot load Java classes, so the policy is not enforced",
 	"purgatory":  "Ottla removes completed requests without a periodic purge",
 	"sticky":     "the only task assignor is sticky, which assigns no warm-up tasks",
-	"telemetry":  "client telemetry (KIP-714) is not implemented",
 	"threads":    "Ottla has no JVM thread pools or queues between them",
 	"tiered":     "tiered storage (KIP-405) is not implemented",
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/telemetry"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -63,6 +64,7 @@ type Node struct {
 	groups      *group.Service
 	broker      *broker.Broker // nil without the role broker
 	server      *server.Server
+	telemetry   *telemetry.Service // nil without a collector
 
 	security   *security.Endpoints
 	authorizer *authz.Authorizer // nil without authorization
@@ -104,6 +106,9 @@ func Open(o Options) (*Node, error) {
 func (n *Node) open() error {
 	var err error
 	if n.ensemble, err = format.Verify(n.env, n.cfg); err != nil {
+		return err
+	}
+	if err := n.openTelemetry(); err != nil {
 		return err
 	}
 	if err := n.openLogs(); err != nil {

@@ -44,7 +44,7 @@ func (n *Node) wire() {
 	if n.ctrl != nil {
 		n.register = broker.NewControllerRegistration(n.env, n.channel("controller-registration", n.millis("controller.quorum.request.timeout.ms")), n.cfg.NodeID, uuid.Draw(n.env.Rand().Read), n.controllerEndpoints())
 	}
-	targets := server.Targets{Controller: n.ctrl, Quorum: n.quorum, Configs: broker.NewConfigs(n.cfg, n.loader.Image)}
+	targets := server.Targets{Controller: n.ctrl, Quorum: n.quorum, Telemetry: n.telemetry, Configs: broker.NewConfigs(n.cfg, n.loader.Image)}
 	if n.cfg.HasRole(config.RoleBroker) {
 		n.wireBroker()
 		targets.Transactions, targets.ShareState, targets.Shares = n.broker.Transactions(), n.broker.ShareCoordinator(), n.broker.SharePartitions()

@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/telemetry"
 )
 
 // Kind is the kind of a listener: who is behind it.
@@ -79,6 +80,8 @@ var apis = []row{
 	{protocol.KeyDescribeCluster, 0, 2, OnBroker, authz.DescribeBrokers, typed((*broker.Broker).DescribeCluster)},                                            // broker/handle_describe_cluster.go
 	{protocol.KeyDescribeProducers, 0, 0, OnBroker, authz.DescribeProducers, typed((*broker.Broker).DescribeProducers)},                                      // broker/handle_describe_producers.go
 	{protocol.KeyUnregisterBroker, 0, 0, OnBroker, authz.ByController, forward},                                                                              // controller/handle_nodes.go
+	{protocol.KeyGetTelemetrySubscriptions, 0, 0, OnBroker, authz.Public, typed((*telemetry.Service).GetTelemetrySubscriptions)},                             // telemetry/service.go
+	{protocol.KeyPushTelemetry, 0, 0, OnBroker, authz.Public, typed((*telemetry.Service).PushTelemetry)},                                                     // telemetry/service.go
 	{protocol.KeyListConfigResources, 0, 1, OnBroker, authz.ClusterDescribeConfigs, typed((*broker.Broker).ListConfigResources)},                             // broker/handle_list_config_resources.go
 	{protocol.KeyDescribeTopicPartitions, 0, 0, OnBroker, authz.InHandler, typed((*broker.Broker).DescribeTopicPartitions)},                                  // broker/handle_describe_topic_partitions.go
 	{protocol.KeyAddPartitionsToTxn, 0, 5, OnBroker, authz.AddPartitionsToTxn, typed((*txn.Service).AddPartitionsToTxn)},                                     // coordinator/txn/handle_producer.go
@@ -164,6 +167,7 @@ type Targets struct {
 	Controller   *controller.Controller
 	Quorum       *raft.Quorum
 	Configs      *broker.Configs
+	Telemetry    *telemetry.Service // nil without a collector
 
 	versions  *versions
 	sasl      *sasl
@@ -173,7 +177,7 @@ type Targets struct {
 // targetOf finds the target of a type; false if the node has none.
 func targetOf[T any](t *Targets) (T, bool) {
 	var none T
-	for _, v := range []any{t.Broker, t.Groups, t.Transactions, t.ShareState, t.Shares, t.Controller, t.Quorum, t.Configs, t.versions, t.sasl, t.envelopes} {
+	for _, v := range []any{t.Broker, t.Groups, t.Transactions, t.ShareState, t.Shares, t.Controller, t.Quorum, t.Configs, t.Telemetry, t.versions, t.sasl, t.envelopes} {
 		if target, ok := v.(T); ok {
 			return target, any(target) != any(none)
 		}

@@ -1,0 +1,23 @@
+package node
+
+import (
+	"fmt"
+
+	"github.com/ottla-io/ottla/internal/telemetry"
+	"github.com/ottla-io/ottla/internal/telemetry/otlp"
+)
+
+// openTelemetry enables client telemetry if a collector is configured. Without one the broker does
+// not advertise the APIs, like Kafka without a receiver plugin.
+func (n *Node) openTelemetry() error {
+	const key = "ottla.telemetry.otlp.url"
+	if n.cfg.String(key) == "" {
+		return nil
+	}
+	export, err := otlp.NewExporter(n.cfg.String(key), n.env.Logger())
+	if err != nil {
+		return fmt.Errorf("%s: %w", key, err)
+	}
+	n.telemetry = telemetry.NewService(n.env, telemetry.Options{MaxBytes: n.cfg.Int("telemetry.max.bytes"), Image: n.image, Export: export})
+	return nil
+}

@@ -1,0 +1,6 @@
+// Package otlp forwards client metrics to an OpenTelemetry collector over OTLP/HTTP.
+//
+// Called by telemetry, as its Exporter.
+//
+// Never makes a client wait for the collector: it drops what it cannot deliver, and logs that.
+package otlp
