@@ -84,8 +84,8 @@ func (c *Controller) CreateAcls(_ *rpc.Context, req *protocol.CreateAclsRequest,
 	})
 }
 
-// DescribeAcls is key 29 at a controller, versions 1–3 (KIP-140). Ottla authorizes nothing yet, and does not start with an
-// authorizer: there is nothing to describe. Error: 54, always.
+// DescribeAcls is key 29 at a controller, versions 1–3 (KIP-140). With an authorizer,
+// authz.DescribeAcls responds instead. Error: SECURITY_DISABLED.
 func (c *Controller) DescribeAcls(_ *rpc.Context, _ *protocol.DescribeAclsRequest, respond func(*protocol.DescribeAclsResponse)) {
 	resp := protocol.NewDescribeAclsResponse()
 	text := "No Authorizer is configured on the broker"

@@ -104,3 +104,17 @@ func Rejected(err error) bool {
 		errors.Is(err, errLogin) || errors.Is(err, kerr.SaslAuthenticationFailed) ||
 		errors.Is(err, kerr.UnsupportedSaslMechanism) || errors.Is(err, kerr.IllegalSaslState)
 }
+
+// CheckLogin returns the error if a broker rejects a client's TLS or SASL. Producers and consumers
+// would retry that for ever.
+func CheckLogin(ctx context.Context, client *kgo.Client, props map[string]string) error {
+	if strings.EqualFold(cmp.Or(props["security.protocol"], config.Plaintext), config.Plaintext) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	if err := client.Ping(ctx); Rejected(err) {
+		return err
+	}
+	return nil
+}

@@ -318,6 +318,10 @@ func (j *consumeJob) run(ctx context.Context, s *command.Streams, opts []kgo.Opt
 	if err != nil {
 		return err
 	}
+	if err := admin.CheckLogin(ctx, client, j.props); err != nil {
+		client.Close()
+		return err
+	}
 	defer func() {
 		if j.group != "" && j.props["enable.auto.commit"] != "false" {
 			commit, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)

@@ -142,6 +142,9 @@ func consoleProducer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 		return err
 	}
 	defer client.Close()
+	if err := admin.CheckLogin(ctx, client, props); err != nil {
+		return err
+	}
 	patience, _ := strconv.ParseInt(fromFlag(cmd, props, "max-block-ms", "max.block.ms"), 10, 64) // producerOptions has found it good
 	admin.AwaitBroker(ctx, client, time.Duration(patience)*time.Millisecond)
 	sync, _ := cmd.Flags().GetBool("sync")

@@ -101,7 +101,9 @@ func consoleShareConsumer(s *command.Streams, cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	err = j.consume(cmd.Context(), s, client)
+	if err = admin.CheckLogin(cmd.Context(), client, j.props); err == nil {
+		err = j.consume(cmd.Context(), s, client)
+	}
 	client.Close() // sends the last acknowledgements
 	fmt.Fprintf(s.Err, "Processed a total of %d messages\n", j.count)
 	if command.Given(cmd, "enable-systest-events") {

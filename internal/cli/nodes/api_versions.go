@@ -58,7 +58,9 @@ func brokerAPIVersions(ctx context.Context, s *command.Streams, cmd *cobra.Comma
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{}
 	answer, err := a.Ask(ctx, "metadata", req)
-	if err != nil {
+	if admin.Rejected(err) {
+		return err
+	} else if err != nil {
 		return fmt.Errorf("Request METADATA failed on brokers [%s]", strings.Join(unknownNodes(a.Seeds), ", "))
 	}
 	brokers := answer.(*kmsg.MetadataResponse).Brokers

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/ottla-io/ottla/internal/config"
 )
 
 // pemBlock also matches blocks without line breaks, as a properties file leaves them and
@@ -22,7 +24,11 @@ type block struct {
 
 // pemBlocks decodes the blocks whose label ends in suffix; there is at least one.
 func pemBlocks(text, suffix string) (blocks []block, err error) {
-	if strings.Count(text, "-BEGIN") != strings.Count(text, "-END") {
+	decoded, err := config.DecodeText([]byte(text))
+	if err != nil {
+		return nil, err
+	}
+	if text = string(decoded); strings.Count(text, "-BEGIN") != strings.Count(text, "-END") {
 		return nil, errors.New("a PEM block is cut off")
 	}
 	for _, m := range pemBlock.FindAllStringSubmatch(text, -1) {

@@ -145,6 +145,9 @@ func LoginModules(key, inline string, sections ...string) ([]jaas.Module, error)
 	}
 	path = strings.TrimPrefix(strings.TrimPrefix(path, "="), "file:")
 	text, err := config.ReadReferencedFile(path)
+	if err == nil {
+		text, err = config.DecodeText(text)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read the JAAS file: %w", err)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 
-// secured is what both tools do on a cluster of Apache Kafka with users and an authorizer, which Ottla's server does not have. $H is the HMAC of the
+// secured is what both tools do on a cluster of Apache Kafka with users and an authorizer. $H is the HMAC of the
 // last token, ~ asks again until the node that answers knows that token (brokers and the controller learn of it after its creation is
 // acknowledged), and the other marks are those of story.
 const secured = `
