@@ -117,13 +117,18 @@ type classicGroup struct {
 }
 
 func newClassicGroup(id string, logger *slog.Logger) *classicGroup {
-	return &classicGroup{
-		id: id, logger: logger.With("group", id), stateTimeMs: -1,
-		byID: make(map[string]*member), static: make(map[string]string),
-		pendingJoin: make(map[string]*coordinator.Timer), pendingSync: make(map[string]struct{}),
-		offers: make(map[string]int),
+	return &classicGroup{id: id, logger: logger, stateTimeMs: -1}
+}
+
+// expectMembers makes the maps, which the many groups that only hold offsets do without.
+func (g *classicGroup) expectMembers() {
+	if g.byID == nil {
+		g.byID, g.static, g.offers = make(map[string]*member), make(map[string]string), make(map[string]int)
+		g.pendingJoin, g.pendingSync = make(map[string]*coordinator.Timer), make(map[string]struct{})
 	}
 }
+
+func (g *classicGroup) log() *slog.Logger { return g.logger.With("group", g.id) }
 
 func (g *classicGroup) groupID() string      { return g.id }
 func (g *classicGroup) groupType() groupType { return classicType }
@@ -165,6 +170,7 @@ func (g *classicGroup) transition(to groupState, nowMs int64) {
 
 // add takes a member in. It must support what the group uses (supports).
 func (g *classicGroup) add(m *member, join func(*protocol.JoinGroupResponse)) {
+	g.expectMembers()
 	if m.instanceID != nil {
 		g.static[*m.instanceID] = m.id
 	}
@@ -296,12 +302,12 @@ func (g *classicGroup) electJoinedLeader() bool {
 	for _, m := range g.members {
 		if m.awaitJoin != nil {
 			g.leader = &m.id
-			g.logger.Info("Group leader failed to join before the rebalance timeout, another member was elected",
+			g.log().Info("Group leader failed to join before the rebalance timeout, another member was elected",
 				"leader", current.id, "instanceId", deref(current.instanceID, "None"), "elected", m.id)
 			return true
 		}
 	}
-	g.logger.Info("Group leader failed to join before the rebalance timeout and the group couldn't proceed to the "+
+	g.log().Info("Group leader failed to join before the rebalance timeout and the group couldn't proceed to the "+
 		"next generation because no member joined", "leader", current.id, "instanceId", deref(current.instanceID, "None"))
 	return false
 }
@@ -374,7 +380,7 @@ func (g *classicGroup) validate(memberID string, instanceID *string, operation s
 		case !ok:
 			return kerr.UnknownMemberId
 		case existing != memberID:
-			g.logger.Info("Request for static member is fenced by the existing member", "memberId", memberID,
+			g.log().Info("Request for static member is fenced by the existing member", "memberId", memberID,
 				"instanceId", *instanceID, "existing", existing, "operation", operation)
 			return kerr.FencedInstanceId
 		}
@@ -412,7 +418,7 @@ func (g *classicGroup) subscriptions() map[string]struct{} {
 		d.Int16()
 		var s protocol.ConsumerProtocolSubscription
 		if d.Failed() || s.Decode(d, 0) != nil {
-			g.logger.Warn("Failed to parse the consumer protocol, the coordinator is not aware of the subscribed topics",
+			g.log().Warn("Failed to parse the consumer protocol, the coordinator is not aware of the subscribed topics",
 				"protocol", *g.protocol, "memberId", m.id)
 			return nil
 		}

@@ -72,7 +72,7 @@ func (s *shard) groupToJoin(r *joinRequest) (*classicGroup, *kerr.Error) {
 	g := s.newClassic(r.groupID)
 	g.stateTimeMs = s.nowMs()
 	if _, err := s.rt.Append(append(records, groupRecord(g, nil))); err != nil {
-		g.logger.Warn("Failed to write empty metadata for group", "error", err)
+		g.log().Warn("Failed to write empty metadata for group", "error", err)
 		return nil, protocolError(err)
 	}
 	s.groups[g.id] = g
@@ -98,26 +98,27 @@ func (s *shard) joinNew(g *classicGroup, r *joinRequest, answer joinAnswer) {
 	if r.instanceID != nil {
 		id := s.rt.NewMemberID(*r.instanceID)
 		if old, ok := g.static[*r.instanceID]; ok {
-			g.logger.Info("Static member with unknown member id joins group. Replacing previously mapped member",
+			g.log().Info("Static member with unknown member id joins group. Replacing previously mapped member",
 				"instanceId", *r.instanceID, "state", g.state.String(), "memberId", id, "replaced", old)
 			s.replaceStatic(g, r, old, id, answer)
 			return
 		}
-		g.logger.Info("Static member with unknown member id joins group. Created a new member id",
+		g.log().Info("Static member with unknown member id joins group. Created a new member id",
 			"instanceId", *r.instanceID, "state", g.state.String(), "memberId", id)
 		s.addMember(g, r, id, answer)
 		return
 	}
 	id := s.rt.NewMemberID(r.clientID)
 	if !r.knownMemberID {
-		g.logger.Info("Dynamic member with unknown member id joins group. Created a new member id and added the member to the group",
+		g.log().Info("Dynamic member with unknown member id joins group. Created a new member id and added the member to the group",
 			"state", g.state.String(), "memberId", id)
 		s.addMember(g, r, id, answer)
 		return
 	}
-	g.logger.Info("Dynamic member with unknown member id joins group. Created a new member id and requesting the member to rejoin with this id",
+	g.log().Info("Dynamic member with unknown member id joins group. Created a new member id and requesting the member to rejoin with this id",
 		"state", g.state.String(), "memberId", id)
 	t := s.rt.NewTimer("pending member "+id, func() { s.expireMember(g, id) })
+	g.expectMembers()
 	g.pendingJoin[id] = t
 	t.Reset(ms(r.sessionTimeoutMs))
 	answer(joinError(id, kerr.MemberIdRequired))
@@ -131,7 +132,7 @@ func (s *shard) joinExisting(g *classicGroup, r *joinRequest, answer joinAnswer)
 			answer(joinError(r.memberID, kerr.UnknownServerError))
 			return
 		}
-		g.logger.Info("Pending dynamic member joins group. Adding to the group now", "state", g.state.String(), "memberId", r.memberID)
+		g.log().Info("Pending dynamic member joins group. Adding to the group now", "state", g.state.String(), "memberId", r.memberID)
 		s.addMember(g, r, r.memberID, answer)
 		return
 	}
@@ -165,7 +166,7 @@ func (s *shard) joinExisting(g *classicGroup, r *joinRequest, answer joinAnswer)
 			answer(resp)
 		}
 	default:
-		g.logger.Warn("Attempt to add rejoining member in unexpected group state", "memberId", m.id, "state", g.state.String())
+		g.log().Warn("Attempt to add rejoining member in unexpected group state", "memberId", m.id, "state", g.state.String())
 		answer(joinError(m.id, kerr.UnknownMemberId))
 	}
 }
@@ -221,7 +222,7 @@ func (s *shard) replaceStatic(g *classicGroup, r *joinRequest, oldID, newID stri
 				"joined with change of protocol; client reason: %s", newID, *r.instanceID, r.reason))
 			return
 		}
-		g.logger.Info("Static member which joins during Stable stage and doesn't affect the selected protocol will not trigger a rebalance")
+		g.log().Info("Static member which joins during Stable stage and doesn't affect the selected protocol will not trigger a rebalance")
 		stored := func(err error) { s.staticStored(g, m, &before, r, oldID, formerLeader, err) }
 		if _, err := s.rt.Append([]coordinator.Record{groupRecord(g, nil)}); err != nil {
 			stored(err)
@@ -244,7 +245,7 @@ func (s *shard) staticStored(g *classicGroup, m, before *member, r *joinRequest,
 		return // it has left, was replaced again, or the group is gone: it has had its answer
 	}
 	if err != nil {
-		g.logger.Warn("Failed to persist metadata for group static member, reverting to the old member id",
+		g.log().Warn("Failed to persist metadata for group static member, reverting to the old member id",
 			"memberId", m.id, "instanceId", *r.instanceID, "old", oldID, "error", err)
 		resp := joinError("", protocolError(err))
 		resp.GenerationId, resp.ProtocolName, resp.ProtocolType, resp.Leader = g.generation, g.protocol, g.protocolType, formerLeader
@@ -301,7 +302,7 @@ func (s *shard) prepareRebalance(g *classicGroup, reason string) {
 		g.joinTimer.Start(ms(delay), func() { s.initialDelayOver(g, delay, remaining) })
 	}
 	g.transition(preparingRebalance, s.nowMs())
-	g.logger.Info("Preparing to rebalance group", "state", g.state.String(), "oldGeneration", g.generation, "reason", reason)
+	g.log().Info("Preparing to rebalance group", "state", g.state.String(), "oldGeneration", g.generation, "reason", reason)
 	if initial {
 		return
 	}
@@ -341,25 +342,25 @@ func (s *shard) completeJoin(g *classicGroup) {
 		}
 	}
 	if len(absent) > 0 {
-		g.logger.Info("Group removed dynamic members who haven't joined", "members", strings.Join(absent, ","))
+		g.log().Info("Group removed dynamic members who haven't joined", "members", strings.Join(absent, ","))
 	}
 	if !g.electJoinedLeader() && len(g.members) > 0 {
 		// Only static members are left, and none is here: wait until their sessions end.
-		g.logger.Error("Group could not complete rebalance because no members rejoined")
+		g.log().Error("Group could not complete rebalance because no members rejoined")
 		g.joinTimer.Start(ms(g.rebalanceTimeoutMs()), func() { s.completeJoin(g) })
 		return
 	}
 	g.nextGeneration(s.nowMs())
 	if g.state == empty {
-		g.logger.Info("Group is now empty", "generation", g.generation)
+		g.log().Info("Group is now empty", "generation", g.generation)
 		// If this is lost the last generation comes back when the group is loaded, without members that could take
 		// part in it: no harm.
 		if _, err := s.rt.Append([]coordinator.Record{groupRecord(g, nil)}); err != nil {
-			g.logger.Warn("Failed to write empty metadata for group", "error", err)
+			g.log().Warn("Failed to write empty metadata for group", "error", err)
 		}
 		return
 	}
-	g.logger.Info("Stabilized group", "generation", g.generation, "members", len(g.members))
+	g.log().Info("Stabilized group", "generation", g.generation, "members", len(g.members))
 	for _, m := range g.members {
 		g.answerJoin(m, s.joined(g, m))
 		m.heartbeat.Reset(ms(m.sessionTimeoutMs))

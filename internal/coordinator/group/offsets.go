@@ -28,28 +28,21 @@ func (o offset) usable(topicID uuid.UUID) bool {
 }
 
 // topicOffsets is offsets by topic and partition.
-type topicOffsets map[string]map[int32]offset
+type topicOffsets map[topicPartition]*offset
 
 func (t topicOffsets) get(topic string, partition int32) (offset, bool) {
-	o, ok := t[topic][partition]
-	return o, ok
-}
-
-func (t topicOffsets) remove(topic string, partition int32) {
-	delete(t[topic], partition)
-	if len(t[topic]) == 0 {
-		delete(t, topic)
+	if o := t[topicPartition{topic, partition}]; o != nil {
+		return *o, true
 	}
+	return offset{}, false
 }
 
 // all walks in the order of topic and partition.
 func (t topicOffsets) all() iter.Seq2[topicPartition, offset] {
 	return func(yield func(topicPartition, offset) bool) {
-		for _, topic := range slices.Sorted(maps.Keys(t)) {
-			for _, p := range slices.Sorted(maps.Keys(t[topic])) {
-				if !yield(topicPartition{topic, p}, t[topic][p]) {
-					return
-				}
+		for _, tp := range slices.SortedFunc(maps.Keys(t), compareTopicPartition) {
+			if o := t[tp]; o != nil && !yield(tp, *o) {
+				return
 			}
 		}
 	}
@@ -73,12 +66,13 @@ func (g groupOffsets) put(group, topic string, partition int32, o offset) {
 		topics = make(topicOffsets)
 		g[group] = topics
 	}
-	partitions := topics[topic]
-	if partitions == nil {
-		partitions = make(map[int32]offset)
-		topics[topic] = partitions
+	tp := topicPartition{topic, partition}
+	stored := topics[tp]
+	if stored == nil {
+		stored = new(offset)
+		topics[tp] = stored
 	}
-	partitions[partition] = o
+	*stored = o
 }
 
 func (g groupOffsets) remove(group, topic string, partition int32) {
@@ -86,7 +80,7 @@ func (g groupOffsets) remove(group, topic string, partition int32) {
 	if !ok {
 		return
 	}
-	topics.remove(topic, partition)
+	delete(topics, topicPartition{topic, partition})
 	if len(topics) == 0 {
 		delete(g, group)
 	}

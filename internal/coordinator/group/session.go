@@ -53,7 +53,7 @@ func (s *shard) expireMember(g *classicGroup, id string) {
 		return
 	}
 	if _, pending := g.pendingJoin[id]; pending {
-		g.logger.Info("Pending member in group has been removed after session timeout expiration", "memberId", id)
+		g.log().Info("Pending member in group has been removed after session timeout expiration", "memberId", id)
 		g.remove(id)
 		if g.state == preparingRebalance && g.allJoined() {
 			s.completeJoin(g)
@@ -64,7 +64,7 @@ func (s *shard) expireMember(g *classicGroup, id string) {
 	if !ok || m.heartbeatSatisfied() {
 		return
 	}
-	g.logger.Info("Member in group has failed, removing it from the group", "memberId", id)
+	g.log().Info("Member in group has failed, removing it from the group", "memberId", id)
 	g.answerJoin(m, joinError("", kerr.UnknownMemberId))
 	g.remove(id)
 	switch {
@@ -115,13 +115,13 @@ func (s *shard) leaveOne(g *classicGroup, id string, instanceID *string, reason 
 		}
 		id = g.static[*instanceID]
 	} else if _, pending := g.pendingJoin[id]; pending {
-		g.logger.Info("Pending member has left group through explicit `LeaveGroup` request", "memberId", id, "reason", reason)
+		g.log().Info("Pending member has left group through explicit `LeaveGroup` request", "memberId", id, "reason", reason)
 		g.remove(id)
 		return nil
 	} else if err := g.validate(id, instanceID, "leave-group"); err != nil {
 		return err
 	}
-	g.logger.Info("Member has left group through explicit `LeaveGroup` request", "memberId", id, "reason", reason)
+	g.log().Info("Member has left group through explicit `LeaveGroup` request", "memberId", id, "reason", reason)
 	m := g.byID[id]
 	g.answerJoin(m, joinError("", kerr.UnknownMemberId))
 	g.answerSync(m, syncError(kerr.UnknownMemberId))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
@@ -45,7 +46,7 @@ func (s *shard) ReplayEndTxn(producerID int64, _ int16, commit bool) error {
 
 // Loaded gives every member of the loaded groups one session timeout to be heard of.
 func (s *shard) Loaded() {
-	for _, g := range s.sorted() {
+	for _, g := range s.withMembers() {
 		switch g := g.(type) {
 		case *classicGroup:
 			s.rt.Logger().Info("Loaded classic group", "group", g.id, "members", len(g.members))
@@ -65,12 +66,12 @@ func (s *shard) Loaded() {
 
 // Unloaded tells everybody who waits for a rebalance to look for the new coordinator.
 func (s *shard) Unloaded() {
-	for _, g := range s.sorted() {
+	for _, g := range s.withMembers() {
 		g, ok := g.(*classicGroup)
 		if !ok {
 			continue
 		}
-		g.logger.Info("Unloading group metadata", "generation", g.generation)
+		g.log().Info("Unloading group metadata", "generation", g.generation)
 		s.dissolve(g, kerr.NotCoordinator)
 	}
 	s.cleanup.Stop()
@@ -85,11 +86,22 @@ func (s *shard) sorted() []anyGroup {
 	return all
 }
 
+// withMembers is sorted without the classic groups that have had no member since they were loaded.
+func (s *shard) withMembers() (busy []anyGroup) {
+	for _, g := range s.groups {
+		if c, classic := g.(*classicGroup); !classic || c.byID != nil {
+			busy = append(busy, g)
+		}
+	}
+	slices.SortFunc(busy, func(a, b anyGroup) int { return strings.Compare(a.groupID(), b.groupID()) })
+	return busy
+}
+
 // newClassic makes an empty group that is not known yet.
 func (s *shard) newClassic(id string) *classicGroup {
 	g := newClassicGroup(id, s.rt.Logger())
-	g.joinTimer = s.rt.NewTimer("join of group "+id, func() {})
-	g.syncTimer = s.rt.NewTimer("sync of group "+id, func() {})
+	g.joinTimer = s.rt.NewTimer("group join", func() {})
+	g.syncTimer = s.rt.NewTimer("group sync", func() {})
 	return g
 }
 

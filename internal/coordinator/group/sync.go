@@ -78,7 +78,7 @@ func assigned(g *classicGroup, m *member) *protocol.SyncGroupResponse {
 
 // storeAssignment writes the leader's assignment; it counts when it is committed.
 func (s *shard) storeAssignment(g *classicGroup, r *syncRequest) {
-	g.logger.Info("Assignment received from leader", "leader", r.memberID, "generation", g.generation,
+	g.log().Info("Assignment received from leader", "leader", r.memberID, "generation", g.generation,
 		"members", len(g.members), "static", len(g.static))
 	assignments := make(map[string][]byte, len(g.members))
 	var missing []string
@@ -90,7 +90,7 @@ func (s *shard) storeAssignment(g *classicGroup, r *syncRequest) {
 		assignments[m.id] = a
 	}
 	if len(missing) > 0 {
-		g.logger.Warn("Setting empty assignments for members", "members", strings.Join(missing, ","), "generation", g.generation)
+		g.log().Warn("Setting empty assignments for members", "members", strings.Join(missing, ","), "generation", g.generation)
 	}
 	stored := func(err error) {
 		// Somebody may have joined or left while this was on its way: then this generation is over, and whoever
@@ -132,7 +132,7 @@ func (s *shard) propagate(g *classicGroup, e *kerr.Error) {
 		if e != nil {
 			resp = syncError(e)
 		} else if len(m.assignment) == 0 {
-			g.logger.Warn("Sending empty assignment to member with no errors", "memberId", m.id, "generation", g.generation)
+			g.log().Warn("Sending empty assignment to member with no errors", "memberId", m.id, "generation", g.generation)
 		}
 		if g.answerSync(m, resp) {
 			m.heartbeat.Reset(ms(m.sessionTimeoutMs))
@@ -154,6 +154,6 @@ func (s *shard) expireSync(g *classicGroup, generation int32) {
 		}
 	}
 	list := strings.Join(gone, ",")
-	g.logger.Info("Group removed members who haven't sent their sync requests", "members", list)
+	g.log().Info("Group removed members who haven't sent their sync requests", "members", list)
 	s.prepareRebalance(g, "Removing ["+list+"] on pending sync request expiration")
 }
