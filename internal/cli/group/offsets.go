@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -180,6 +181,10 @@ func (t *groupTool) newOffsets(ctx context.Context, id string) (map[storage.Topi
 	partitions, err := t.scope(ctx, id)
 	if err != nil {
 		return nil, err
+	}
+	if t.kind == streamsKind && slices.ContainsFunc(partitions, func(tp storage.TopicPartition) bool { _, ok := committed[tp]; return !ok }) {
+		fmt.Fprintf(t.Out, "\nError: One or more topics are not part of the group '%s'.", id)
+		return nil, nil
 	}
 	starts, err := t.offsetsOf(ctx, partitions, admin.OffsetTimes["earliest"])
 	if err != nil || command.Given(t.cmd, "to-earliest") {
