@@ -1,5 +1,5 @@
 // Command coordinators measures transactions and groups on two nodes of Ottla, then of Apache Kafka
-// 4.4.0. Every topic has two replicas. docs/groups.md explains the figures.
+// 4.4.0. Every topic has two replicas.
 package main
 
 import (

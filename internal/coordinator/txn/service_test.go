@@ -173,3 +173,12 @@ func TestTwoPhaseCommitNeverTimesOut(t *testing.T) {
 		t.Error("a transaction with an external coordinator timed out")
 	}
 }
+
+// The zombie would otherwise get its successor's epoch, in which its batches count as duplicates.
+func TestZombieEndTxnIsNoRetryOfAnOlderClient(t *testing.T) {
+	r := newRig(t, 5, 60_000)
+	r.run(func(t transaction, in input) (*transaction, error) { return t.endV1(in, t.producer, true) })
+	if got := r.commit(Producer{7, 4}); got != kerr.ProducerFenced.Error() {
+		t.Errorf("got %s, want PRODUCER_FENCED", got)
+	}
+}

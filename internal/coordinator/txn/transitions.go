@@ -120,7 +120,8 @@ func (t transaction) endV1(in input, p Producer, commit bool) (*transaction, err
 
 // endV2 is EndTxn in transaction version 2, where a retry has the epoch before the current one.
 func (t transaction) endV2(in input, p Producer, commit bool) (*transaction, error) {
-	afterBump := p.ID == t.producer.ID && int(p.Epoch)+1 == int(t.producer.Epoch)
+	// If an older client ended the last transaction, the epoch was bumped by its InitProducerId.
+	afterBump := t.version >= version2 && p.ID == t.producer.ID && int(p.Epoch)+1 == int(t.producer.Epoch)
 	afterRotation := p.ID == t.previousID && p.Epoch == math.MaxInt16-1 && t.producer.Epoch == 0
 	switch err := t.checkWriter(p); {
 	case afterBump && t.status.ending(), (afterBump || afterRotation) && t.status.complete():
