@@ -2,6 +2,9 @@ module github.com/ottla-io/ottla
 
 go 1.26.0
 
+// Java accepts certificates with negative serial numbers, so existing stores may hold them.
+godebug x509negativeserial=1
+
 require (
 	github.com/google/go-cmp v0.7.0
 	github.com/klauspost/compress v1.20.4

@@ -104,6 +104,7 @@ func (b builder) addTLS() (err error) {
 	if b.Store, err = certs.Open(b.view, b.log); err != nil {
 		return err
 	}
+	b.Store.BetweenNodes = b.listener == b.node.InterBrokerListener || b.listener == b.node.ControllerListeners[0]
 	if b.serves && !b.Store.HasKey() {
 		return errors.New("TLS needs a certificate: set ssl.keystore.location, or ssl.keystore.key")
 	}
@@ -158,10 +159,23 @@ func (b builder) addMechanisms(names []string) error {
 	return nil
 }
 
+// mechanismView returns the settings of a mechanism. A built-in class that is set without a
+// mechanism's prefix applies only to the mechanism that it belongs to.
+func (b builder) mechanismView(mechanism string) config.View {
+	view := b.node.MechanismView(b.listener, mechanism)
+	return func(key string) string {
+		_, prefixed := b.node.Given(config.MechanismKey(b.listener, mechanism, key))
+		if !prefixed && sasl.BelongsToOther(view.String(key), mechanism) {
+			return ""
+		}
+		return view(key)
+	}
+}
+
 // options collects the settings of a mechanism. A node's sasl.jaas.config needs both prefixes.
 func (b builder) options(mechanism string) (o sasl.Options, err error) {
 	o = sasl.Options{
-		Mechanism: mechanism, Settings: b.node.MechanismView(b.listener, mechanism),
+		Mechanism: mechanism, Settings: b.mechanismView(mechanism),
 		Credentials: b.endpoints.credentials, Starting: !b.endpoints.started, Log: b.log,
 	}
 	// The node reads these URLs and sends them secrets, so a client must not choose them freely.

@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
@@ -21,6 +22,9 @@ const refreshInterval = time.Second
 // Store is the TLS configuration of a listener or a client. It follows its files when they are
 // replaced; open connections are not affected. Any goroutine may use it.
 type Store struct {
+	// BetweenNodes marks a listener that other nodes connect to. It is set before the first use.
+	BetweenNodes bool
+
 	settings config.View
 	log      *slog.Logger
 	base     *tls.Config // protocols and cipher suites
@@ -29,6 +33,7 @@ type Store struct {
 	mu      sync.Mutex
 	checked time.Time
 	digest  [sha256.Size]byte // of the files at the last attempt to load them
+	retryAt time.Time         // when a refused certificate becomes valid; zero if there is none
 }
 
 // material is the content of the key store and the trust store.
@@ -97,7 +102,7 @@ func (s *Store) fresh() *material {
 	if s.mu.TryLock() {
 		defer s.mu.Unlock()
 		if time.Since(s.checked) >= refreshInterval {
-			s.refresh()
+			s.refresh(time.Now())
 		}
 	}
 	return s.current.Load()
@@ -107,17 +112,19 @@ func (s *Store) fresh() *material {
 func (s *Store) Refresh() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refresh()
+	s.refresh(time.Now())
 }
 
-func (s *Store) refresh() {
-	last := s.digest
-	if s.checked, s.digest = time.Now(), s.digestFiles(); s.digest == last {
+func (s *Store) refresh(now time.Time) {
+	last, retry := s.digest, !s.retryAt.IsZero() && !now.Before(s.retryAt)
+	if s.checked, s.digest = now, s.digestFiles(); s.digest == last && !retry {
 		return
 	}
+	s.retryAt = time.Time{}
 	next, err := s.load()
 	if err == nil {
-		err = s.checkIdentity(next)
+		s.retryAt = next.nextStart(now)
+		err = cmp.Or(s.checkIdentity(next), s.checkValidity(next, now), s.checkSelfTrust(next))
 	}
 	if err != nil {
 		s.log.Warn("The replaced TLS files are not used; the previous certificates stay", "err", err)
@@ -146,6 +153,37 @@ func (s *Store) checkIdentity(next *material) error {
 	return nil
 }
 
+// checkValidity fails if a valid certificate would give way to one that is expired or not yet valid.
+func (s *Store) checkValidity(next *material, now time.Time) error {
+	valid := func(k tls.Certificate) bool { return !now.Before(k.Leaf.NotBefore) && !now.After(k.Leaf.NotAfter) }
+	if len(next.keys) == 0 || slices.ContainsFunc(next.keys, valid) || !slices.ContainsFunc(s.current.Load().keys, valid) {
+		return nil
+	}
+	leaf := next.keys[0].Leaf
+	return fmt.Errorf("the new certificate is valid only from %s to %s", leaf.NotBefore.Format(time.RFC3339), leaf.NotAfter.Format(time.RFC3339))
+}
+
+// nextStart returns when the next certificate becomes valid; zero if all have started.
+func (m *material) nextStart(now time.Time) (first time.Time) {
+	for _, k := range m.keys {
+		if at := k.Leaf.NotBefore; at.After(now) && (first.IsZero() || at.Before(first)) {
+			first = at
+		}
+	}
+	return first
+}
+
+// checkSelfTrust fails if nodes with the new files would stop accepting each other.
+func (s *Store) checkSelfTrust(next *material) error {
+	if old := s.current.Load(); !s.BetweenNodes || old.trusts(old) != nil {
+		return nil
+	}
+	if err := next.trusts(next); err != nil {
+		return fmt.Errorf("the trust store does not accept the node's own certificate: %w", err)
+	}
+	return nil
+}
+
 func alternativeNames(c *x509.Certificate) []string {
 	names := slices.Concat(c.DNSNames, c.EmailAddresses)
 	for _, ip := range c.IPAddresses {
@@ -161,7 +199,7 @@ func alternativeNames(c *x509.Certificate) []string {
 // stores and one with the new must also trust each other.
 func (s *Store) CheckSuccessor(next *Store, interBroker bool) error {
 	old, m := s.current.Load(), next.current.Load()
-	if err := s.checkIdentity(m); err != nil || !interBroker {
+	if err := cmp.Or(s.checkIdentity(m), s.checkValidity(m, time.Now())); err != nil || !interBroker {
 		return err
 	}
 	if err := old.trusts(m); err != nil {
