@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/quota"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -47,6 +48,7 @@ type traceWorld struct {
 	out    strings.Builder
 	asked  map[int16]bool
 	tokens [][]byte // HMACs, in the order of their creation
+	quotas *quota.Manager
 }
 
 // worldBase is what traces and random histories share.
@@ -336,5 +338,14 @@ func errText(code int16, message *string) string {
 
 func (w *traceWorld) ctx(key int16) *rpc.Context {
 	w.asked[key] = true
-	return &rpc.Context{APIKey: key, APIVersion: int16(w.num("version", int64(protocol.Lookup(key).MaxStable()))), Listener: "PLAINTEXT"}
+	return &rpc.Context{APIKey: key, APIVersion: int16(w.num("version", int64(protocol.Lookup(key).MaxStable()))), Listener: "PLAINTEXT", Quotas: w.mutationRate()}
+}
+
+// mutationRate puts the argument mutation-rate into force for this request and all later ones.
+func (w *traceWorld) mutationRate() *quota.Manager {
+	if rate := w.num("mutation-rate", 0); rate > 0 {
+		w.quotas = quota.NewManager(w.c.cfg.Node, w.env.Monotonic)
+		w.quotas.Set(quota.Mutations, quota.Rates{{ClientID: quota.Default()}: float64(rate)})
+	}
+	return w.quotas
 }
