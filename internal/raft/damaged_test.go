@@ -54,3 +54,23 @@ func TestDamagedFilesAtStart(t *testing.T) {
 		})
 	}
 }
+
+// Recovery cuts the log at a corrupt batch, and keeps a copy of what it could not read.
+func TestCorruptLogIsSavedBeforeItIsCut(t *testing.T) {
+	c, run := earlyCluster(t, 1, 1, 0)
+	p := c.peers[0]
+	p.kill()
+	disk, segment := p.node.Disk(), filepath.Join(p.cfg.LogDir(), "00000000000000000000.log")
+	if err := disk.Corrupt(segment, 70, 1); err != nil {
+		t.Fatal(err)
+	}
+	want, _ := disk.ReadFile(segment)
+	p.restart()
+	run(time.Second, nil)
+	for _, name := range disk.Files() {
+		if got, _ := disk.ReadFile(name); strings.HasSuffix(name, ".damaged") && bytes.Equal(got, want) {
+			return
+		}
+	}
+	t.Errorf("no copy of the segment among %v", disk.Files())
+}

@@ -151,6 +151,9 @@ func (ld *loading) recover(i int) (cut bool, err error) {
 		if err := ld.protectUnknownFormat(i, valid); err != nil {
 			return false, err
 		}
+		if err := ld.protectMetadata(i, valid); err != nil {
+			return false, err
+		}
 		cut, ld.cut = true, true
 		l.logger.Warn(fmt.Sprintf("Found invalid messages in log segment %s at byte offset %d: discarding the %d bytes from there on", s.path(logSuffix), valid, fileSize-valid), "problem", err)
 		err := ld.markCut()

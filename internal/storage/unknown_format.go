@@ -25,6 +25,27 @@ func (ld *loading) protectUnknownFormat(i int, position int64) error {
 	if err := s.unknownFormatAt(position, ld.replayed[s]); err != nil {
 		return err
 	}
+	return ld.saveFrom(i)
+}
+
+// protectMetadata saves what recovery is about to cut from the metadata log, unless that is just an
+// incomplete last batch. That log is recovered at every start, and a single voter has no other copy.
+func (ld *loading) protectMetadata(i int, position int64) error {
+	if !ld.o.Gapless {
+		return nil
+	}
+	const smallRest = 4 << 10
+	s := ld.segments[i]
+	h, err := s.frameAt(position)
+	incomplete := h == nil && i == len(ld.segments)-1 && s.size.Load()-position < smallRest
+	if err != nil || incomplete || hasUnknownMagic(h) { // protectUnknownFormat has saved the last kind
+		return err
+	}
+	return ld.saveFrom(i)
+}
+
+// saveFrom saves a copy of segment i and of all later ones.
+func (ld *loading) saveFrom(i int) error {
 	for _, s := range ld.segments[i:] {
 		if err := ld.saveCopy(s); err != nil {
 			return err
