@@ -195,7 +195,7 @@ func TestIgnoredSettingsAreReported(t *testing.T) {
 		"listener.name.plaintext.connections.max.idle.ms=5", "principal.builder.class=com.example.Builder")
 	n.create("t", 1, "local.retention.ms", "1000")
 	is(t, "cluster", n.put(ofBroker, "", "metric.reporters=com.example.Reporter"), 0)
-	is(t, "group", n.put(ofGroup, "g", "streams.num.standby.replicas=1"), 0)
+	is(t, "group", n.put(ofGroup, "g", "streams.num.warmup.replicas=1"), 0)
 	is(t, "invalid", n.atController().put(ofBroker, "1", "log.segment.bytes=x"), 0)
 	sample := func(scope, key, status string) float64 {
 		return metric(t, metrics, fmt.Sprintf("ottla_ignored_settings{scope=%q,key=%q,status=%q}", scope, key, status))
@@ -205,9 +205,13 @@ func TestIgnoredSettingsAreReported(t *testing.T) {
 			{"node", "create.topic.policy.class.name", "unsupported"}, {"node", "metric.reporters", "unsupported"},
 			{"node", "listener.name.plaintext.connections.max.idle.ms", "invalid"}, {"node", "log.segment.bytes", "invalid"},
 			{"node", "principal.builder.class", "unsupported"},
-			{"topic", "local.retention.ms", "unsupported"}, {"group", "streams.num.standby.replicas", "unsupported"},
+			{"topic", "local.retention.ms", "unsupported"}, {"group", "streams.num.warmup.replicas", "n/a"},
 		} {
-			n.WaitFor(t, "WARN Setting has no effect (key="+s[1])
+			report := "WARN Setting has no effect"
+			if s[2] == "n/a" {
+				report = "INFO Setting does not apply to Ottla"
+			}
+			n.WaitFor(t, report+" (key="+s[1])
 			is(t, "metric of "+s[1], sample(s[0], s[1], s[2]), 1)
 		}
 		n.Stop(t)
