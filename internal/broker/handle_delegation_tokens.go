@@ -64,7 +64,7 @@ func (b *Broker) ExpireDelegationToken(ctx *rpc.Context, req *protocol.ExpireDel
 }
 
 // DescribeDelegationToken is key 41, versions 1–3 (KIP-48). v3: who asked for them (KIP-373). Path: one image → the tokens that
-// the client is party to or may describe, of the named owners if there are any. Errors: 64 on a connection without
+// the requester owns, may renew or may describe, of the named owners if there are any. Errors: 64 on a connection without
 // authentication, 61 without a secret.
 func (b *Broker) DescribeDelegationToken(ctx *rpc.Context, req *protocol.DescribeDelegationTokenRequest, respond func(*protocol.DescribeDelegationTokenResponse)) {
 	resp := protocol.NewDescribeDelegationTokenResponse()
@@ -77,9 +77,9 @@ func (b *Broker) DescribeDelegationToken(ctx *rpc.Context, req *protocol.Describ
 	default:
 		for r := range b.Image().DelegationTokens.All() {
 			named := req.Owners == nil || slices.ContainsFunc(req.Owners, func(o protocol.DescribeDelegationTokenRequestDescribeDelegationTokenOwner) bool {
-				return isPartyTo(r, o.PrincipalType+":"+o.PrincipalName)
+				return ownsOrRenews(r, o.PrincipalType+":"+o.PrincipalName)
 			})
-			if named && (isPartyTo(r, ctx.Principal) || ctx.May(acl.Describe, acl.ResourceDelegationToken, r.TokenId) || ctx.May(acl.DescribeTokens, acl.ResourceUser, r.Owner)) {
+			if named && (ownsOrRenews(r, ctx.Principal) || ctx.May(acl.Describe, acl.ResourceDelegationToken, r.TokenId) || ctx.May(acl.DescribeTokens, acl.ResourceUser, r.Owner)) {
 				resp.Tokens = append(resp.Tokens, describedToken(r, secret, ctx.APIVersion))
 			}
 		}
@@ -87,9 +87,8 @@ func (b *Broker) DescribeDelegationToken(ctx *rpc.Context, req *protocol.Describ
 	respond(resp)
 }
 
-// isPartyTo reports whether a principal owns a token, has requested it, or may renew it.
-func isPartyTo(r *metadata.DelegationTokenRecord, principal string) bool {
-	return r.Owner == principal || r.Requester == principal || slices.Contains(r.Renewers, principal)
+func ownsOrRenews(r *metadata.DelegationTokenRecord, principal string) bool {
+	return r.Owner == principal || slices.Contains(r.Renewers, principal)
 }
 
 func describedToken(r *metadata.DelegationTokenRecord, secret string, version int16) protocol.DescribeDelegationTokenResponseDescribedDelegationToken {
