@@ -235,6 +235,9 @@ const log4j = `Configuration:
       level: INFO
       AppenderRef:
         - ref: STDOUT
+    Logger:
+      - name: kafka
+        level: INFO
 `
 
 func launch(t testing.TB, cmd *exec.Cmd) *Server {

@@ -88,6 +88,8 @@ configs --bootstrap-server $B --alter --entity-type client-metrics --entity-name
 configs --bootstrap-server $B --describe --entity-type client-metrics
 configs --bootstrap-server $B --alter --entity-type client-metrics --entity-name m --add-config interval.ms=1
 configs --bootstrap-server $B --alter --entity-type broker-loggers --entity-name 1 --add-config kafka=DEBUG
+configs --bootstrap-server $B --alter --entity-type broker-loggers --entity-name 1 --add-config kafka=INFO
+configs --bootstrap-server $B --alter --entity-type broker-loggers --entity-name 1 --add-config no.such.logger=DEBUG
 configs --bootstrap-server $B
 configs --bootstrap-server $B --describe
 client-metrics --bootstrap-server $B --list
