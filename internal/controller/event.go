@@ -144,6 +144,7 @@ func (c *Controller) append(batch []metadata.Versioned) (last int64, err error) 
 			panic(fmt.Sprintf("controller: apply %T at offset %d on active controller, from the batch with base offset %d: %v", v.Record, base+int64(i), base, err))
 		}
 	}
+	c.metrics.countElections(batch)
 	c.nextOffset = last + 1
 	c.lastAppended = last
 	c.state.registry.Snapshot(last)

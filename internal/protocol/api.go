@@ -71,6 +71,9 @@ func Lookup(key int16) *API {
 		i -= 4
 	}
 	if i < 0 || i >= len(APIs) || APIs[i].Key != key {
+		if key == KeyInspect {
+			return &inspectAPI
+		}
 		return nil
 	}
 	return &APIs[i]

@@ -193,6 +193,7 @@ func (q *Quorum) onAppendScheduled() {
 			return
 		}
 		q.tail = append(q.tail, p.batch)
+		q.Counters.Appended.Add(b.NextOffset() - b.BaseOffset())
 	}
 	q.prepare.recycle(batches)
 	q.syncLeaderLog(l)

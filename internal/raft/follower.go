@@ -429,6 +429,7 @@ func (q *Quorum) appendFetched(records []byte) error {
 		q.fault(fmt.Errorf("sync metadata log: %w", err))
 		return nil
 	}
+	q.Counters.Fetched.Add(end - start)
 	if err := eachBatch(records[:size], q.noteControls); err != nil {
 		q.fault(fmt.Errorf("control records of the metadata log behind offset %d: %w", start, err))
 		return nil

@@ -55,16 +55,21 @@ type Quorum struct {
 	told         trouble
 	wasVoter     bool // this replica was a voter by a voter set that is committed, as far as anybody has looked
 
+	handling Event // the event that runs, or nil
+	steps    []Step
+
 	view atomic.Pointer[view]
 
 	// CommitLatency is how long it took from the append of a batch on this leader until a majority had it.
 	CommitLatency latency.Histogram
+	Counters      Counters
 }
 
 // view is what other goroutines may see of the state, as of the last event.
 type view struct {
 	leader        LeaderAndEpoch
 	leaderAddress string
+	voted         int32
 	highWatermark int64
 	endOffset     int64
 	level         int16
@@ -83,6 +88,7 @@ func Open(e env.Env, cfg Config) (*Quorum, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open metadata log: %w", err), segments.Close())
 	}
+	cfg.Dialer.Traffic = &q.Counters.Channel
 	q.net = newRPCTransport(e, cfg.Dialer, cfg.NodeID)
 	return q, nil
 }
@@ -228,6 +234,7 @@ func (q *Quorum) Handle(ev Event) {
 		q.refuse(ev)
 		return
 	}
+	q.handling = ev
 	switch ev := ev.(type) {
 	case start:
 		q.onStart() // start.go
@@ -310,6 +317,7 @@ func (q *Quorum) Handle(ev Event) {
 	default:
 		panic(fmt.Sprintf("raft: no handler for %T", ev))
 	}
+	q.handling = nil
 	q.checkInvariants(ev)
 	q.publish()
 }
@@ -385,6 +393,7 @@ func (q *Quorum) publish() {
 		level:         level,
 		voters:        voters,
 		leaderAddress: q.leaderAddress(),
+		voted:         q.election.Voted.ID,
 	}
 	if l, ok := q.state.(*leader); ok {
 		v.endOffset = l.durable

@@ -39,6 +39,7 @@ func (q *Quorum) become(next state, e Election, endpoints []Endpoint, durable bo
 	q.generation++
 	q.election, q.leaderEndpoints, q.state, q.started = e, endpoints, next, true
 	q.log.Info("Completed transition to " + to + " from " + from)
+	q.noteTransition()
 	q.fireLeaderChange()
 }
 

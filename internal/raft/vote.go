@@ -67,6 +67,7 @@ func (q *Quorum) answerVote(version int16, req *protocol.VoteRequest) *protocol.
 	candidate := ReplicaKey{p.ReplicaId, p.ReplicaDirectoryId}
 	upToDate := position{p.LastOffsetEpoch, p.LastOffset}.atLeast(q.disk.end())
 	granted := q.canGrant(candidate, upToDate, p.PreVote)
+	q.noteBallot(Ballot{candidate.ID, p.PreVote, granted}, upToDate)
 	if f, ok := q.state.(*follower); ok && p.PreVote {
 		q.yieldTo(f, granted)
 	}

@@ -139,6 +139,7 @@ func (a *Append) finish(timedOut bool) {
 // append writes an entry to the log.
 func (p *Partition) append(a *Append, e *AppendEntry) {
 	e.Info, e.LogStart = nothingAppended, -1
+	p.traffic.ProduceRequests.Add(1)
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	switch {
@@ -164,6 +165,8 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	}
 	p.m.Traffic.MessagesIn.Add(info.LastOffset - info.BaseOffset + 1)
 	p.m.Traffic.BytesIn.Add(int64(len(e.Records)))
+	p.traffic.MessagesIn.Add(info.LastOffset - info.BaseOffset + 1)
+	p.traffic.BytesIn.Add(int64(len(e.Records)))
 	e.Info, e.LogStart = info, p.log.StartOffset()
 	p.advance()
 }
@@ -180,4 +183,5 @@ func (p *Partition) refuse(e *AppendEntry, err error) {
 	}
 	e.LogStart = p.log.StartOffset()
 	p.m.Traffic.FailedProduceRequests.Add(1)
+	p.traffic.FailedProduceRequests.Add(1)
 }

@@ -140,7 +140,7 @@ func (m *Manager) become(img *image.Image, c image.LocalPartition, logs map[Topi
 	m.mu.RUnlock()
 	var log Log
 	if p == nil {
-		p = &Partition{m: m, Topic: c.Topic.Name, ID: c.Topic.ID, Index: c.ID}
+		p = &Partition{m: m, Topic: c.Topic.Name, ID: c.Topic.ID, Index: c.ID, traffic: m.trafficOf(c.Topic.Name)}
 		p.state.PartitionEpoch, p.state.LeaderEpoch, p.state.Leader = -1, -1, NoLeader
 		p.takeSettings(m.cfg.Settings(img, p.Topic))
 		log = logs[p.Name()]

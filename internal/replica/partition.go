@@ -30,7 +30,8 @@ type Partition struct {
 	ID    uuid.UUID
 	Index int32
 
-	m *Manager
+	m       *Manager
+	traffic *TopicTraffic
 
 	// mu guards what follows. It is held shared while the log is appended to or read, so that a change of
 	// leadership has everything of the old epoch behind it when it returns.

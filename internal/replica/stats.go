@@ -71,13 +71,27 @@ var expectedOfFetches = []int16{
 func (f *Fetch) count() {
 	bytes := int64(0)
 	for i := range f.Results {
-		if bytes += int64(f.Results[i].Records.Len); !slices.Contains(expectedOfFetches, f.Results[i].Err) {
+		size, failed := int64(f.Results[i].Records.Len), !slices.Contains(expectedOfFetches, f.Results[i].Err)
+		if bytes += size; failed {
 			f.m.Traffic.FailedFetchRequests.Add(1)
+		}
+		if i < len(f.Parts) && f.Parts[i].partition != nil {
+			f.Parts[i].partition.traffic.countFetch(size, f.follower(), failed)
 		}
 	}
 	if f.follower() {
 		f.m.Traffic.ReplicationBytesOut.Add(bytes)
 	} else {
 		f.m.Traffic.BytesOut.Add(bytes)
+	}
+}
+
+func (t *TopicTraffic) countFetch(size int64, follower, failed bool) {
+	t.FetchRequests.Add(1)
+	if failed {
+		t.FailedFetchRequests.Add(1)
+	}
+	if size > 0 && !follower {
+		t.BytesOut.Add(size)
 	}
 }

@@ -118,7 +118,7 @@ func (c *Client) prepare(k *call) (err error) {
 		}
 	}
 	wanted, version := k.version, k.version
-	if c.negotiate {
+	if c.negotiate && k.req.APIKey() != protocol.KeyInspect { // which is not advertised
 		if version, err = c.session.versions.Pick(k.req.APIKey(), wanted); err != nil {
 			return err
 		}
@@ -178,6 +178,7 @@ func (c *Client) sendWaiting() {
 			c.failLater(k, err)
 			continue
 		}
+		c.dialer.Traffic.sent(k.frame)
 		o := k.outgoing()
 		if k.oneWay {
 			o.Done = func() { c.written(k) }
@@ -269,6 +270,7 @@ func (c *Client) match(b []byte) (*call, protocol.Response, error) {
 	}
 	k := c.sent[0]
 	c.sent = c.sent[1:]
+	c.dialer.Traffic.received(b)
 	resp, err := k.decode(b)
 	if err != nil {
 		return k, nil, fmt.Errorf("decode answer of %s: %w", c.addr, err)
@@ -286,6 +288,9 @@ func (k *call) decode(b []byte) (protocol.Response, error) {
 		return nil, fmt.Errorf("correlation id is %d, not %d", h.CorrelationId, k.correlationID)
 	}
 	resp := protocol.NewResponse(k.key)
+	if k.key == protocol.KeyInspect {
+		resp = new(protocol.InspectResponse)
+	}
 	if err := resp.Decode(d, k.version); err != nil {
 		return nil, err
 	}

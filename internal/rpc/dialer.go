@@ -15,6 +15,8 @@ type Dialer struct {
 	SetupTimeout, SetupTimeoutMax time.Duration
 	// Security is nil for plaintext.
 	Security Security
+	// Traffic may be nil.
+	Traffic *Traffic
 }
 
 // Peer describes the node that a client talks to.

@@ -38,7 +38,9 @@ func (v *versions) answer(ctx *rpc.Context, req *protocol.ApiVersionsRequest, re
 		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(v.table)) {
-		resp.ApiKeys = append(resp.ApiKeys, advertised(v.table[key]))
+		if key != protocol.KeyInspect {
+			resp.ApiKeys = append(resp.ApiKeys, advertised(v.table[key]))
+		}
 	}
 	v.features(resp, ctx.APIVersion)
 	respond(resp)

@@ -103,6 +103,7 @@ func (k *connection) permits(key int16) bool {
 		}
 		l.state = refused
 		k.s.logins.expired.Add(1)
+		k.l.logins.expired.Add(1)
 		k.drop("session expired", errors.New("the client did not re-authenticate"))
 		return false
 	}
@@ -125,6 +126,7 @@ func (k *connection) readCertificate() bool {
 	}
 	l.state = loggedIn
 	k.s.logins.succeeded.Add(1)
+	k.l.logins.succeeded.Add(1)
 	return true
 }
 
@@ -141,5 +143,6 @@ func (k *connection) refuseLogin(reason error, last func()) {
 
 func (k *connection) logFailedLogin(reason error) {
 	k.s.logins.failed.Add(1)
+	k.l.logins.failed.Add(1)
 	k.s.log.line("failed authentication", k, reason)
 }

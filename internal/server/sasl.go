@@ -98,6 +98,7 @@ func (k *connection) advanceLogin(message []byte) (reply []byte, lifetime time.D
 	l.stopTimer()
 	k.conn.SetMaxMessage(k.s.o.MaxRequest)
 	k.s.logins.succeeded.Add(1)
+	k.l.logins.succeeded.Add(1)
 	return reply, lifetime, nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/quota"
 	"github.com/ottla-io/ottla/internal/security"
 )
@@ -73,6 +74,7 @@ type Server struct {
 	log       *garbageLog
 	logins    loginCounts
 	limits
+	inspection inspection
 
 	mu        sync.Mutex
 	listeners []*listener
@@ -95,6 +97,8 @@ type listener struct {
 	l        env.Listener
 	security *security.Endpoint // nil for plaintext
 	gate     *admission.Gate
+	accepted atomic.Int64
+	logins   loginCounts
 	closed   bool           // guarded by Server.mu
 	table    map[int16]*api // set before it serves
 	serving  bool           // guarded by Server.mu
@@ -115,6 +119,7 @@ func (s *Server) Bind(t Targets) {
 		v := &versions{o: &s.o, kind: kind}
 		t.versions, t.sasl, t.envelopes = v, new(sasl), newEnvelopes(&t)
 		v.table = bind(&t, kind)
+		v.table[protocol.KeyInspect] = s.inspection.api()
 		for key, a := range v.table {
 			if s.times[key] == nil {
 				s.times[key] = &requestTimes{name: a.name}
@@ -168,6 +173,7 @@ func (l *listener) accept(c env.Conn) env.Handler {
 	if l.closed {
 		return nil
 	}
+	l.accepted.Add(1)
 	k.startLogin()
 	l.s.conns[k] = struct{}{}
 	if !k.overConnectionQuota() && !l.serving {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -33,4 +34,55 @@ func (s *Server) Requests(quantiles ...float64) []RequestStats {
 		}
 	}
 	return out
+}
+
+// ListenerStats describes the connections of one listener.
+type ListenerStats struct {
+	Name                          string
+	Open                          int
+	Accepted                      int64
+	Logins, FailedLogins, Expired int64
+	Software                      map[Software]int // open connections
+}
+
+// Software is what a client says about itself in ApiVersions (KIP-511).
+type Software struct{ Name, Version string }
+
+// Clients choose these names, so their length and their number per listener are bounded.
+const maxSoftwareText, maxSoftwareKinds = 64, 100
+
+// Listeners describes each open listener. Any goroutine.
+func (s *Server) Listeners() []ListenerStats {
+	s.mu.Lock()
+	listeners, conns := slices.Clone(s.listeners), slices.Collect(maps.Keys(s.conns))
+	s.mu.Unlock()
+	sortByID(conns)
+	out := make([]ListenerStats, len(listeners))
+	for i, l := range listeners {
+		out[i] = ListenerStats{
+			Name: l.name, Accepted: l.accepted.Load(), Software: map[Software]int{},
+			Logins: l.logins.succeeded.Load(), FailedLogins: l.logins.failed.Load(), Expired: l.logins.expired.Load(),
+		}
+	}
+	for _, k := range conns {
+		if i := slices.Index(listeners, k.l); i >= 0 {
+			out[i].add(k.software())
+		}
+	}
+	return out
+}
+
+func (l *ListenerStats) add(s Software) {
+	if l.Software[s] == 0 && len(l.Software) >= maxSoftwareKinds {
+		s = Software{"other", "other"}
+	}
+	l.Open++
+	l.Software[s]++
+}
+
+func (k *connection) software() Software {
+	short := func(s string) string { return cmp.Or(s[:min(len(s), maxSoftwareText)], "unknown") }
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return Software{short(k.softwareName), short(k.softwareVersion)}
 }

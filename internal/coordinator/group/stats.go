@@ -1,0 +1,23 @@
+package group
+
+import "github.com/ottla-io/ottla/internal/coordinator"
+
+// Summary is a group in a listing.
+type Summary struct {
+	ID, Type, State string
+	Offsets         int // partitions with a committed offset
+}
+
+// Summaries lists the groups of the active shards, in no order.
+func (s *Service) Summaries(done func([]Summary)) {
+	coordinator.Survey(s.runtime, func(sh *shard) []Summary {
+		list := make([]Summary, 0, len(sh.groups))
+		for id, g := range sh.groups {
+			list = append(list, Summary{id, g.groupType().String(), g.stateName(), len(sh.offsets.committed[id])})
+		}
+		return list
+	}, done)
+}
+
+// Stats counts the coordinator's shards.
+func (s *Service) Stats() coordinator.Stats { return s.runtime.Stats() }

@@ -1,0 +1,31 @@
+package txn
+
+import (
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/coordinator"
+)
+
+// Summary is a transactional id in a listing.
+type Summary struct {
+	ID, State  string
+	ProducerID int64
+	StartMs    int64 // of the current or the last transaction
+}
+
+// Open reports whether a transaction has begun and is not complete.
+func (s Summary) Open() bool { return s.State == "Ongoing" || strings.HasPrefix(s.State, "Prepare") }
+
+// Summaries lists the transactional ids of the active shards, in no order.
+func (s *Service) Summaries(done func([]Summary)) {
+	coordinator.Survey(s.runtime, func(sh *shard) []Summary {
+		list := make([]Summary, 0, len(sh.transactions))
+		for id, t := range sh.transactions {
+			list = append(list, Summary{id, t.status.String(), t.producer.ID, t.startMs})
+		}
+		return list
+	}, done)
+}
+
+// Stats counts the coordinator's shards.
+func (s *Service) Stats() coordinator.Stats { return s.runtime.Stats() }

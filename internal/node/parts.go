@@ -1,0 +1,19 @@
+package node
+
+import (
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// Config returns the node's static settings.
+func (n *Node) Config() *config.Node { return n.cfg }
+
+// ClusterID returns the id of the node's cluster.
+func (n *Node) ClusterID() string { return n.ensemble.ClusterID }
+
+// Groups returns the group coordinator; nil without the role broker.
+func (n *Node) Groups() *group.Service { return n.groups }
+
+// Dialer returns the settings for connections to a listener of other nodes.
+func (n *Node) Dialer(listener string) rpc.Dialer { return n.dialer(listener) }

@@ -1,0 +1,101 @@
+package replica
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// TopicTraffic counts the client traffic of a topic while this node has a replica of it. A request
+// counts once for each of its partitions, as in Kafka. Any goroutine.
+type TopicTraffic struct {
+	MessagesIn, BytesIn, BytesOut              atomic.Int64
+	ProduceRequests, FetchRequests             atomic.Int64
+	FailedProduceRequests, FailedFetchRequests atomic.Int64
+}
+
+// trafficOf returns the counters for a new partition of a topic.
+func (m *Manager) trafficOf(name string) *TopicTraffic {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if t := m.byName[name]; t != nil {
+		for _, p := range slices.Backward(t.partitions) {
+			if p != nil {
+				return p.traffic
+			}
+		}
+	}
+	return new(TopicTraffic)
+}
+
+// Traffic returns the counters of the partition's topic.
+func (p *Partition) Traffic() *TopicTraffic { return p.traffic }
+
+// Status is a replica as its broker sees it. The slices of State must not be changed.
+type Status struct {
+	State
+	Leads, Offline                              bool
+	MinISR                                      int
+	LogStart, LastStable, HighWatermark, LogEnd int64
+	// Followers and PendingISR, the ISR of an AlterPartition in flight, are set on the leader.
+	Followers  []FollowerStatus
+	PendingISR []int32
+}
+
+// FollowerStatus is a follower as its leader sees it. Unknown values are negative.
+type FollowerStatus struct {
+	ID                        int32
+	LogEnd                    int64
+	SinceFetch, SinceCaughtUp time.Duration
+}
+
+// Describe overwrites s, reusing its Followers. now is the monotonic time.
+func (p *Partition) Describe(s *Status, now time.Duration) {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	*s = Status{State: p.state, Leads: p.leader, Offline: p.log == nil, MinISR: p.effectiveMinISR(), Followers: s.Followers[:0]}
+	if s.Offline {
+		return
+	}
+	// In ascending order, so that concurrent appends cannot invert it.
+	s.LogStart, s.LastStable, s.HighWatermark = p.log.StartOffset(), p.log.LastStableOffset(), p.log.HighWatermark()
+	if p.leader {
+		p.describeFollowers(s, now)
+	}
+	s.LogEnd = p.log.EndOffset()
+}
+
+func (p *Partition) describeFollowers(s *Status, now time.Duration) {
+	p.progress.Lock()
+	defer p.progress.Unlock()
+	for i := range p.followers {
+		f := &p.followers[i]
+		since := func(at time.Duration) time.Duration {
+			if at = max(at, f.entry.lastIdle()); at <= 0 || f.logEnd < 0 {
+				return -1
+			}
+			return max(now-at, 0)
+		}
+		s.Followers = append(s.Followers, FollowerStatus{f.id, f.logEnd, since(f.lastFetch), since(f.caughtUp)})
+	}
+	if p.asked != nil {
+		s.PendingISR = p.asked.isr
+	}
+}
+
+// Each visits this node's partitions by topic name and index, without holding a lock.
+func (m *Manager) Each(visit func(*Partition)) {
+	m.mu.RLock()
+	topics := slices.Collect(maps.Values(m.byName))
+	m.mu.RUnlock()
+	slices.SortFunc(topics, func(a, b *topic) int { return strings.Compare(a.name, b.name) })
+	for _, t := range topics {
+		for _, p := range t.partitions {
+			if p != nil {
+				visit(p)
+			}
+		}
+	}
+}

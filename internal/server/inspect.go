@@ -1,0 +1,46 @@
+package server
+
+import (
+	"sync/atomic"
+
+	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/authz"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// Inspector evaluates a query of another node's console. It must not block, and calls respond once.
+type Inspector func(query []byte, respond func(result []byte))
+
+// OnInspect sets the handler of protocol.KeyInspect on all listeners.
+func (s *Server) OnInspect(fn Inspector) { s.inspection.handler.Store(&fn) }
+
+type inspection struct{ handler atomic.Pointer[Inspector] }
+
+// api is the entry of a listener's table. It has no row in dispatch.go, which lists Kafka's APIs.
+func (i *inspection) api() *api {
+	h := newTyped((*inspection).inspect)
+	return &api{
+		key: protocol.KeyInspect, name: protocol.Lookup(protocol.KeyInspect).Name, check: authz.InHandler,
+		make: func() exchange { return h.with(i) },
+	}
+}
+
+// Errors: CLUSTER_AUTHORIZATION_FAILED without ClusterAction, UNSUPPORTED_VERSION without a handler.
+func (i *inspection) inspect(ctx *rpc.Context, req *protocol.InspectRequest, respond func(*protocol.InspectResponse)) {
+	resp := new(protocol.InspectResponse)
+	switch handler := i.handler.Load(); {
+	case !ctx.AuthorizeCluster(acl.ClusterAction):
+		resp.ErrorCode = kerr.ClusterAuthorizationFailed.Code
+		respond(resp)
+	case handler == nil:
+		resp.ErrorCode = kerr.UnsupportedVersion.Code
+		respond(resp)
+	default:
+		(*handler)(req.Query, func(result []byte) {
+			resp.ResponseData = result
+			respond(resp)
+		})
+	}
+}
