@@ -28,6 +28,11 @@ func (f *Figures) Add(name, unit string, limit, value float64) {
 	*f = append(*f, &figure{name, unit, limit, []float64{value}})
 }
 
+// AddAtMost notes a number whose target is absolute, and names the target beside it.
+func (f *Figures) AddAtMost(name, unit string, target, value float64) {
+	f.Add(fmt.Sprintf("%s (target %g)", name, target), unit, 0, value)
+}
+
 // Print writes a line for each number: one column a kind, the ratio, and whether the limit was reached.
 func (f *Figures) Print() {
 	for _, x := range *f {

@@ -13,7 +13,13 @@ import (
 
 func main() {
 	partitions := flag.Int("partitions", 200_000, "how many partitions the cluster grows to, of three replicas each")
-	beside.Main(func(dir string, k *beside.Kind, out *beside.Figures) error { return measure(dir, k, *partitions, out) })
+	tenfold := flag.Bool("scale", false, "compare the cluster with one that has ten times the partitions")
+	beside.Main(func(dir string, k *beside.Kind, out *beside.Figures) error {
+		if *tenfold {
+			return scale(dir, k, *partitions, out)
+		}
+		return measure(dir, k, *partitions, out)
+	})
 }
 
 // measure runs a cluster of one kind through everything, and says each figure as soon as it is known.

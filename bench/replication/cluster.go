@@ -22,10 +22,11 @@ type cluster struct {
 	controller *beside.Node
 	brokers    []*beside.Node // 1, 2, 3
 	admin      *kgo.Client
-	topics     []string // that were made
+	topics     []string     // that were made
+	baselines  map[int]cost // by rate; nil before the warm-up
 }
 
-func start(ctx context.Context, dir string, k *beside.Kind) (*cluster, error) {
+func start(ctx context.Context, dir string, k *beside.Kind, settings ...string) (*cluster, error) {
 	addrs, err := real.FreeAddrs(4)
 	if err != nil {
 		return nil, err
@@ -36,6 +37,7 @@ func start(ctx context.Context, dir string, k *beside.Kind) (*cluster, error) {
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
 		"default.replication.factor=3", "min.insync.replicas=2",
 	}
+	common = append(common, settings...)
 	c.controller, err = k.NewNode(dir, 100, addrs[0], append([]string{"process.roles=controller", "listeners=CONTROLLER://" + addrs[0]}, common...), "--standalone")
 	if err != nil {
 		return nil, err
@@ -96,16 +98,7 @@ func (c *cluster) client(o ...kgo.Opt) (*kgo.Client, error) {
 }
 
 // cpu is the processor time of all four processes.
-func (c *cluster) cpu() (sum time.Duration, err error) {
-	for _, n := range c.nodes() {
-		d, err := n.CPU()
-		if err != nil {
-			return 0, err
-		}
-		sum += d
-	}
-	return sum, nil
-}
+func (c *cluster) cpu() (time.Duration, error) { return beside.TotalCPU(c.nodes()) }
 
 // until asks again and again, until something is so.
 func (c *cluster) until(ctx context.Context, what string, is func() (bool, error)) error {
@@ -139,7 +132,6 @@ func (c *cluster) metadata(ctx context.Context, topics ...string) (*kmsg.Metadat
 
 // create makes a topic. The brokers of its partitions are named, or the controller chooses three for each.
 func (c *cluster) create(ctx context.Context, name string, partitions int, on ...[]int32) error {
-	req := kmsg.NewPtrCreateTopicsRequest()
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = name, int32(partitions), 3
 	if len(on) > 0 {
@@ -150,8 +142,13 @@ func (c *cluster) create(ctx context.Context, name string, partitions int, on ..
 			t.ReplicaAssignment = append(t.ReplicaAssignment, a)
 		}
 	}
+	return c.createTopic(ctx, t)
+}
+
+func (c *cluster) createTopic(ctx context.Context, t kmsg.CreateTopicsRequestTopic) error {
+	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Topics, req.TimeoutMillis = append(req.Topics, t), 60_000
-	c.topics = append(c.topics, name)
+	c.topics = append(c.topics, t.Topic)
 	resp, err := req.RequestWith(ctx, c.admin)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.Topics[0].ErrorCode)
@@ -159,7 +156,7 @@ func (c *cluster) create(ctx context.Context, name string, partitions int, on ..
 	if err != nil {
 		return err
 	}
-	return c.whole(ctx, name)
+	return c.whole(ctx, t.Topic)
 }
 
 // whole waits until every partition of the topics has a leader and all its replicas in the ISR.

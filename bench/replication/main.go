@@ -4,8 +4,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
+	"log"
+	"os"
 	"strings"
 	"time"
 
@@ -13,20 +16,27 @@ import (
 )
 
 func main() {
+	if dir := os.Getenv(bareCopyVariable); dir != "" {
+		if err := serveBareCopy(dir); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
 	s := size{}
+	flag.IntVar(&s.replicas, "replicas", 50_000, "idle replicas of the step replicas")
 	flag.IntVar(&s.megabytes, "mb", 1000, "MB to produce")
 	flag.IntVar(&s.seconds, "seconds", 20, "how long records are sent at a fixed rate")
 	flag.IntVar(&s.partitions, "partitions", 1000, "how many partitions the broker has that is killed and restarted")
 	flag.IntVar(&s.idle, "idle", 10_000, "idle partitions of the step partitions")
-	flag.IntVar(&s.warmup, "warmup", 120, "seconds of traffic before the steps partitions and wide measure")
-	flag.StringVar(&s.steps, "steps", "throughput,latency,gap,restart,replace,reassign,idle", "what is measured; also: partitions, wide")
+	flag.IntVar(&s.warmup, "warmup", 120, "seconds of traffic before keyed traffic is measured")
+	flag.StringVar(&s.steps, "steps", "throughput,latency,gap,restart,replace,reassign,idle", "what is measured; also: keyed, java, fanout, flush, retention, backlog, ceiling, partitions, wide, replicas, copy")
 	beside.Main(func(dir string, k *beside.Kind, out *beside.Figures) error { return measure(dir, k, s, out) })
 }
 
 // size is how much is measured.
 type size struct {
 	megabytes, seconds, partitions int
-	idle, warmup                   int
+	idle, replicas, warmup         int
 	steps                          string
 }
 
@@ -34,7 +44,11 @@ type size struct {
 func measure(dir string, k *beside.Kind, s size, out *beside.Figures) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
 	defer cancel()
-	c, err := start(ctx, dir, k)
+	var settings []string
+	if strings.Contains(s.steps, "retention") {
+		settings = append(settings, "log.retention.check.interval.ms=1000")
+	}
+	c, err := start(ctx, dir, k, settings...)
 	if err != nil {
 		return err
 	}
@@ -44,14 +58,17 @@ func measure(dir string, k *beside.Kind, s size, out *beside.Figures) error {
 	}
 	steps := map[string]func(context.Context, size, *beside.Figures) error{
 		"throughput": c.throughput, "latency": c.latency, "gap": c.gap, "restart": c.restart, "replace": c.replace, "reassign": c.reassign, "idle": c.idle,
-		"partitions": c.partitions, "wide": c.wide,
+		"partitions": c.partitions, "wide": c.wide, "replicas": c.replicas, "copy": c.bareCopy,
+		"keyed": c.keyed, "java": c.java, "fanout": c.fanOut, "flush": c.flush, "retention": c.retention, "backlog": c.backlog, "ceiling": c.ceiling,
 	}
 	for name := range strings.SplitSeq(s.steps, ",") {
 		step := steps[name]
 		if step == nil {
 			return fmt.Errorf("there is no step %s", name)
 		}
-		if err := step(ctx, s, out); err != nil {
+		if err := step(ctx, s, out); errors.Is(err, errOverloaded) {
+			fmt.Fprintf(os.Stderr, "  %s: %v\n", name, errOverloaded)
+		} else if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}

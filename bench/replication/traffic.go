@@ -1,0 +1,176 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"github.com/ottla-io/ottla/bench/beside"
+)
+
+// lightRate saturates neither server on two cores.
+const lightRate = 300
+
+// warmUp creates the topic "keyed" and runs traffic on it, once per cluster.
+func (c *cluster) warmUp(ctx context.Context, s size) error {
+	if c.baselines != nil {
+		return nil
+	}
+	c.baselines = map[int]cost{}
+	if err := c.create(ctx, "keyed", 30); err != nil {
+		return err
+	}
+	_, err := c.run(ctx, load{"keyed", keyedRate, s.warmup, 1})
+	unix.Sync()
+	return err
+}
+
+// baseline is the cost of keyed traffic on 30 partitions, measured once per rate.
+func (c *cluster) baseline(ctx context.Context, s size, rate int, out *beside.Figures) (cost, error) {
+	err := c.warmUp(ctx, s)
+	if _, measured := c.baselines[rate]; !measured && err == nil {
+		c.baselines[rate], err = c.reportLoad(ctx, "30 partitions", load{"keyed", rate, s.seconds, 1}, out)
+	}
+	return c.baselines[rate], err
+}
+
+// keyed measures the cost per record.
+func (c *cluster) keyed(ctx context.Context, s size, out *beside.Figures) error {
+	if _, err := c.baseline(ctx, s, keyedRate, out); err != nil {
+		return err
+	}
+	r, err := c.baseline(ctx, s, lightRate, out)
+	out.Add(fmt.Sprintf("30 partitions, %d/s: cores in use", lightRate), "", 0.25, lightRate*r.cpuPerRecord.Seconds())
+	return err
+}
+
+// ceiling finds the highest rate with a p99 under 100 ms: it doubles the rate, then bisects twice.
+func (c *cluster) ceiling(ctx context.Context, s size, out *beside.Figures) error {
+	if err := c.warmUp(ctx, s); err != nil {
+		return err
+	}
+	good, bad := 0, 0
+	for bisections := 0; bisections < 2; {
+		rate := max(2*good, keyedRate)
+		if bad > 0 {
+			rate, bisections = (good+bad)/2, bisections+1
+		}
+		r, err := c.run(ctx, load{"keyed", rate, max(s.seconds/4, 3), 1})
+		switch {
+		case errors.Is(err, errOverloaded), err == nil && r.p99 >= 100*time.Millisecond:
+			bad = rate
+		case err != nil:
+			return err
+		default:
+			good = rate
+		}
+		fmt.Fprintf(os.Stderr, "    %d/s: p99 %s\n", rate, r.p99.Round(time.Millisecond))
+		unix.Sync()
+	}
+	out.Add("highest rate with a p99 under 100 ms", "1/s", 0, float64(good))
+	return nil
+}
+
+// flush runs the keyed traffic with an fsync before every acknowledgement.
+func (c *cluster) flush(ctx context.Context, s size, out *beside.Figures) error {
+	plain, err := c.baseline(ctx, s, keyedRate, out)
+	if err != nil {
+		return err
+	}
+	if err := c.createWith(ctx, "flushed", map[string]string{"flush.messages": "1"}); err != nil {
+		return err
+	}
+	r, err := c.reportLoad(ctx, "flush.messages=1", load{"flushed", keyedRate, s.seconds, 1}, out)
+	if err == nil {
+		out.AddAtMost("with / without flush.messages=1: p99", "x", 2, ratio(r.p99, plain.p99))
+	}
+	return err
+}
+
+// fanOut lets 50 consumers read every record.
+func (c *cluster) fanOut(ctx context.Context, s size, out *beside.Figures) error {
+	if err := c.warmUp(ctx, s); err != nil {
+		return err
+	}
+	_, err := c.reportLoad(ctx, "50 consumers", load{"keyed", lightRate, s.seconds, 50}, out)
+	return err
+}
+
+// retention runs the keyed traffic while each partition rolls and deletes a segment every few seconds.
+func (c *cluster) retention(ctx context.Context, s size, out *beside.Figures) error {
+	settings := map[string]string{"segment.ms": "3000", "segment.jitter.ms": "2000", "retention.ms": "3000", "file.delete.delay.ms": "100"}
+	if err := errors.Join(c.warmUp(ctx, s), c.createWith(ctx, "expiring", settings)); err != nil {
+		return err
+	}
+	if _, err := c.run(ctx, load{"expiring", keyedRate, 5, 1}); err != nil {
+		return err
+	}
+	if _, err := c.reportLoad(ctx, "retention deleting", load{"expiring", keyedRate, s.seconds, 1}, out); err != nil {
+		return err
+	}
+	if _, err := os.Stat(filepath.Join(c.brokers[0].Data, "expiring-0", fmt.Sprintf("%020d.log", 0))); err == nil {
+		return errors.New("retention deleted nothing")
+	}
+	return nil
+}
+
+// backlog runs the keyed traffic while a consumer reads another topic from the disk, over and over.
+func (c *cluster) backlog(ctx context.Context, s size, out *beside.Figures) error {
+	if err := errors.Join(c.warmUp(ctx, s), c.create(ctx, "backlog", 6), c.produce(ctx, "backlog", s.megabytes)); err != nil {
+		return err
+	}
+	unix.Sync()
+	draining, stop := context.WithCancel(ctx)
+	var drainer errgroup.Group
+	records, begin := 0, time.Now()
+	drainer.Go(func() (err error) {
+		for n := 0; err == nil && draining.Err() == nil; records += n {
+			n, err = c.drainCold(draining, "backlog", s.megabytes*1_000_000/recordSize)
+		}
+		return err
+	})
+	_, err := c.reportLoad(ctx, "beside a cold backlog", load{"keyed", keyedRate, s.seconds, 1}, out)
+	stop()
+	err = errors.Join(err, drainer.Wait())
+	out.Add("backlog drained meanwhile", "MB/s", 0, float64(records)*recordSize/1e6/time.Since(begin).Seconds())
+	return err
+}
+
+// drainCold evicts a topic from the page cache and consumes it. It returns the records read.
+func (c *cluster) drainCold(ctx context.Context, topic string, records int) (read int, err error) {
+	for _, b := range c.brokers {
+		segments, _ := filepath.Glob(filepath.Join(b.Data, topic+"-*", "*.log")) // the pattern is valid
+		for _, path := range segments {
+			if err := evict(path); err != nil {
+				return 0, err
+			}
+		}
+	}
+	consumer, err := c.client(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	if err != nil {
+		return 0, err
+	}
+	defer consumer.Close()
+	for read < records && ctx.Err() == nil {
+		read += consumer.PollFetches(ctx).NumRecords()
+	}
+	return read, nil
+}
+
+// createWith creates a topic of 30 partitions with settings of its own.
+func (c *cluster) createWith(ctx context.Context, name string, settings map[string]string) error {
+	t := kmsg.NewCreateTopicsRequestTopic()
+	t.Topic, t.NumPartitions, t.ReplicationFactor = name, 30, 3
+	for key, value := range settings {
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
+	}
+	return c.createTopic(ctx, t)
+}
