@@ -137,7 +137,7 @@ func (c *fetchCall) dropRepeated() {
 	if len(parts) < 2 {
 		return
 	}
-	if c.seen == nil {
+	if c.seen == nil || len(c.seen) > max(64, 4*len(parts)) { // clearing costs what the map once held
 		c.seen = map[partKey]int{}
 	}
 	clear(c.seen)

@@ -189,6 +189,7 @@ func (c *produceCall) answer(a *replica.Append) {
 			entries = entries[1:]
 		}
 	}
+	wide := max(len(a.Entries), len(c.req.TopicData)) > replica.MaxPooledPartitions
 	switch {
 	case c.req.Acks != replica.AcksNone:
 		c.respond(&c.resp)
@@ -198,7 +199,6 @@ func (c *produceCall) answer(a *replica.Append) {
 	default:
 		c.respond(nil)
 	}
-	wide := max(len(a.Entries), len(c.req.TopicData)) > replica.MaxPooledPartitions
 	a.Release()
 	c.ctx, c.req, c.respond = nil, nil, nil
 	c.resp.NodeEndpoints = c.resp.NodeEndpoints[:0]

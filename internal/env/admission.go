@@ -36,4 +36,8 @@ type Socket interface {
 	// TLSState returns the result of the TLS handshake, or nil without TLS. It is valid from the
 	// first message on.
 	TLSState() *tls.ConnectionState
+	// Cork holds back what is sent until Uncork, which writes it on the caller's goroutine as far as
+	// the socket takes it at once. That saves a thread wake-up. Done may run inside Uncork.
+	Cork()
+	Uncork()
 }

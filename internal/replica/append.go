@@ -99,9 +99,7 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 	} else {
 		a.wait()
 	}
-	for _, p := range wake {
-		p.wake()
-	}
+	wakeAll(wake...)
 }
 
 func (a *Append) wait() {

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,6 +35,7 @@ type Fetch struct {
 	done func(*Fetch)
 	idle int // partitions of the session that are not in Parts
 
+	moved  []*Partition // whose watermarks this follower's positions have moved
 	waiter waiter
 	copied int // bytes in Results that count for the leader's throttle
 	// readable is how many bytes each part could return while the fetch waits, sum their sum.
@@ -151,7 +153,10 @@ func (f *Fetch) onlyLeader() bool { return f.follower() || f.Version < 11 }
 // offset. A fetch offset between the high watermark and the log end is no error, it finds nothing.
 func (m *Manager) Fetch(f *Fetch, done func(*Fetch)) {
 	f.done = done
-	if enough := f.read(true); enough || f.MaxWait <= 0 {
+	enough := f.read(true)
+	wakeAll(f.moved...)
+	f.moved = slices.Delete(f.moved, 0, len(f.moved))
+	if enough || f.MaxWait <= 0 {
 		f.answer()
 		return
 	}
@@ -338,7 +343,7 @@ func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first
 	r.settled = err == nil && p.settled(f, part, r)
 	p.mu.RUnlock()
 	if moved {
-		p.wake()
+		f.moved = append(f.moved, p)
 	}
 	return err
 }

@@ -249,7 +249,7 @@ func (f *fetcher) fetch(ready []*followed, wait time.Duration) {
 	req.MaxWaitMs = int32(wait.Milliseconds())
 	f.busy, f.sentAt = true, f.m.env.Monotonic()
 	f.client.SendLent(req, version, f.m.cfg.Fetch.Timeout+f.m.cfg.Fetch.MaxWait, func(resp protocol.Response, b *env.Buffer, err error) {
-		f.queue.Post("fetched", func() {
+		f.queue.run(func() {
 			f.busy = false
 			if f.closed {
 				return

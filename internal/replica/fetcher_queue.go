@@ -22,13 +22,15 @@ func (q *fetcherQueue) After(d time.Duration, name string, fn func()) env.Timer 
 	return q.Queue.After(d, name, q.guard(fn))
 }
 
-func (q *fetcherQueue) guard(fn func()) func() {
-	return func() {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		if !q.stopped {
-			fn()
-		}
+func (q *fetcherQueue) guard(fn func()) func() { return func() { q.run(fn) } }
+
+// run runs an event on the caller's goroutine, ahead of the posted ones. A fetch round thus stays on
+// its connection's goroutine, from reading the response to writing the next request.
+func (q *fetcherQueue) run(fn func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.stopped {
+		fn()
 	}
 }
 

@@ -67,14 +67,11 @@ func (m *Manager) epochOf(id int32) int64 {
 	return -1
 }
 
-// shrink asks for an ISR without the followers that have not been in step for replica.lag.time.max.ms. It reports whether the partition is
-// one with followers that this node leads.
-func (p *Partition) shrink(now time.Duration) bool {
-	led := p.askToShrink(now)
-	if led {
+// shrink asks for an ISR without the followers that have not been in step for replica.lag.time.max.ms.
+func (p *Partition) shrink(now time.Duration) {
+	if p.askToShrink(now) {
 		p.advanceAndWake() // it may have waited for a follower outside the ISR that does not catch up after all
 	}
-	return led
 }
 
 func (p *Partition) askToShrink(now time.Duration) bool {
@@ -183,26 +180,4 @@ func waitsForMetadata(err error) bool {
 		}
 	}
 	return false
-}
-
-// watchISR makes sure that followers are looked at every half of replica.lag.time.max.ms while there are any.
-func (m *Manager) watchISR() {
-	if m.cfg.ReplicaLagMax <= 0 || m.closed.Load() || m.isrArmed.Swap(true) {
-		return
-	}
-	m.env.AfterFunc(m.cfg.ReplicaLagMax/2, func() { m.env.Go("shrink ISRs", m.shrinkAll) })
-}
-
-func (m *Manager) shrinkAll() {
-	m.isrArmed.Store(false)
-	if m.closed.Load() {
-		return
-	}
-	now, again := m.env.Monotonic(), false
-	for _, p := range m.All() {
-		again = p.shrink(now) || again
-	}
-	if again {
-		m.watchISR()
-	}
 }

@@ -117,7 +117,7 @@ type Manager struct {
 
 	// The checkpoint of high watermarks runs only while they move.
 	noteArmed atomic.Bool
-	isrArmed  atomic.Bool // the next look at the followers is scheduled
+	lagging   laggingSet
 	closed    atomic.Bool
 }
 

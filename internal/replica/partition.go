@@ -55,8 +55,9 @@ type Partition struct {
 	asked     *isrChange // of the ISR, not answered
 	fetcher   *fetcher   // that copies the partition here; only Manager.Apply uses it
 
-	minISR atomic.Int32 // min.insync.replicas of the topic
-	readAt atomic.Int64 // monotonic time at which a consumer last read from this follower, 0: never
+	lagging atomic.Bool  // in Manager.lagging
+	minISR  atomic.Int32 // min.insync.replicas of the topic
+	readAt  atomic.Int64 // monotonic time at which a consumer last read from this follower, 0: never
 	// positioned is one more than the last leader epoch in which a fetcher asked for the position.
 	positioned atomic.Int32
 	// Copies from here, or to here, are among the throttled ones.
@@ -173,9 +174,6 @@ func (p *Partition) become(s State, log Log) (newEpoch bool, err error) {
 		}
 		p.resetFollowers(newEpoch, changed)
 		p.advance()
-		if len(p.followers) > 0 {
-			p.m.watchISR()
-		}
 	} else {
 		p.progress.Lock()
 		p.followers, p.asked = nil, nil
@@ -236,12 +234,15 @@ func (p *Partition) maximalISR() int {
 // advance moves the high watermark to where every in-sync replica is, and reports whether it moved. mu is
 // held, shared or not; this node is the leader.
 func (p *Partition) advance() bool {
-	if len(p.state.ISR) < p.effectiveMinISR() {
-		return false // KIP-966
-	}
 	p.progress.Lock()
 	defer p.progress.Unlock()
 	high := p.log.EndOffset()
+	if slices.ContainsFunc(p.followers, func(f follower) bool { return f.logEnd != high }) {
+		p.m.watchISR(p)
+	}
+	if len(p.state.ISR) < p.effectiveMinISR() {
+		return false // KIP-966
+	}
 	now := p.m.env.Monotonic
 	for i := range p.followers {
 		f := &p.followers[i]
@@ -294,17 +295,14 @@ func (p *Partition) fetched(id int32, brokerEpoch, offset, logStart, leaderEnd i
 	case offset >= f.leaderEnd:
 		f.caughtUp = max(f.caughtUp, f.lastFetch)
 	}
-	moved = f.logEnd != offset || f.logStart != logStart
+	endMoved, startMoved := f.logEnd != offset, f.logStart != logStart
 	f.epoch, f.logEnd, f.logStart, f.lastFetch, f.leaderEnd = brokerEpoch, offset, logStart, now, leaderEnd
 	outside := !f.inISR && !f.joining
 	p.progress.Unlock()
 	if outside {
 		p.maybeExpand(id)
 	}
-	if moved {
-		p.advance()
-	}
-	return moved, nil
+	return endMoved && p.advance() || startMoved, nil
 }
 
 // holds reports whether a follower has to wait because of the leader's throttle: only those do that are not in the ISR. mu is held; this node leads.
@@ -349,20 +347,6 @@ func (p *Partition) reached(offset int64) (bool, error) {
 		return true, kerr.NotEnoughReplicasAfterAppend
 	}
 	return true, nil
-}
-
-// wake lets everybody look who waits for something of this partition. No lock is held.
-func (p *Partition) wake() {
-	p.m.purgatory.notify(&p.produces)
-	p.m.purgatory.notify(&p.fetches)
-	p.subscribers.notify()
-	p.m.purgatory.notify(&p.deletes)
-	if ls := p.listeners.Load(); ls != nil && p.Log() != nil {
-		high := p.HighWatermark()
-		for _, l := range *ls {
-			l.fn(high)
-		}
-	}
 }
 
 // listen registers fn for moves of the high watermark. Calls may be late, come for nothing, and come from

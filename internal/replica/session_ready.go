@@ -38,17 +38,21 @@ type subscribers struct {
 	list []*sessionPartition
 }
 
-func (l *subscribers) notify() {
+// notify marks the partition ready in each session, and appends the sessions whose wait is over.
+func (l *subscribers) notify(unparked []*session) []*session {
 	if l.n.Load() == 0 {
-		return
+		return unparked
 	}
 	var buffer [16]*sessionPartition
 	l.mu.Lock()
 	list := append(buffer[:0], l.list...)
 	l.mu.Unlock()
 	for _, p := range list {
-		p.session.onChange(p)
+		if p.session.onChange(p) {
+			unparked = append(unparked, p.session)
+		}
 	}
+	return unparked
 }
 
 // subscribe moves the subscription to source; nil ends it. session.mu is held.
@@ -96,19 +100,16 @@ func (s *session) markReady(p *sessionPartition) {
 	}
 }
 
-// onChange runs after a subscribed partition has changed.
-func (s *session) onChange(p *sessionPartition) {
+// onChange runs after a subscribed partition has changed, and reports whether that ends a wait.
+func (s *session) onChange(p *sessionPartition) bool {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.markReady(p)
 	if p.changed && s.parked == nil {
 		p.subscribe(nil) // until the next fetch: an abandoned session must not slow down appends
 	}
 	p.changed = true
-	over := s.parked != nil && s.endsWait(p)
-	s.mu.Unlock()
-	if over {
-		s.wakeFetch()
-	}
+	return s.parked != nil && s.endsWait(p)
 }
 
 func (s *session) wakeFetch() { s.m.purgatory.notify(&s.fetches) }

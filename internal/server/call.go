@@ -313,7 +313,27 @@ func (x *call) finish(state callState) {
 	x.unsent = x.responseCost()
 	x.conn.account.Queued(x.unsent)
 	x.lease.Release()
+	if socket, ok := x.conn.conn.(env.Socket); ok && x.writesDirectly() {
+		socket.Cork()
+		defer socket.Uncork()
+	}
 	x.conn.answered(x, state)
+}
+
+// maxDirectWrite is the largest response that costs less to write than to hand to another goroutine.
+const maxDirectWrite = 64 << 10
+
+// writesDirectly reports whether the goroutine that completes the call also writes the response.
+// Only a broker's Produce and Fetch do: they are frequent, and complete without a lock held.
+func (x *call) writesDirectly() bool {
+	if x.conn.l.kind != OnBroker || x.api.key != protocol.KeyProduce && x.api.key != protocol.KeyFetch {
+		return false
+	}
+	var size int64
+	for _, p := range x.parts {
+		size += p.Size()
+	}
+	return size <= maxDirectWrite
 }
 
 // done ends the call: the answer was sent, or dropped.

@@ -11,3 +11,9 @@ func (k *conn) Ticket() env.Ticket { return k.Conn.(env.Socket).Ticket() }
 
 // TLSState implements env.Socket for accepted connections.
 func (k *conn) TLSState() *tls.ConnectionState { return k.Conn.(env.Socket).TLSState() }
+
+// Cork implements env.Socket for accepted connections.
+func (k *conn) Cork() { k.Conn.(env.Socket).Cork() }
+
+// Uncork implements env.Socket for accepted connections.
+func (k *conn) Uncork() { k.Conn.(env.Socket).Uncork() }

@@ -50,6 +50,7 @@ type conn struct {
 	queued     int  // memory of frames not yet written, with frameCost
 	writing    bool // somebody is at it
 	handling   bool // the handler runs: the reader writes when it is done
+	corks      int  // callers between Cork and Uncork
 	since      time.Duration
 	paused     bool
 	choked     bool // queued went above maxQueued
@@ -243,6 +244,7 @@ func (k *conn) read() error {
 func (k *conn) admit() bool {
 	now := k.env.Monotonic()
 	k.active.Store(int64(now))
+	k.env.directWrites.Store(0)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.awaitResume()
@@ -313,8 +315,7 @@ func (k *conn) Send(o env.Outgoing) {
 	if k.accepted && k.queued > maxQueued {
 		k.choked = true
 	}
-	// While the handler runs this is probably its own answer, and the reader will write it in a moment.
-	if !k.handling || k.env.Monotonic()-k.since > patience {
+	if k.corks == 0 && !k.readerWrites() {
 		k.startWriting()
 	}
 	k.mu.Unlock()

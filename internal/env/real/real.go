@@ -38,6 +38,8 @@ type Env struct {
 	logger  *slog.Logger
 	onPanic func(where string, reason any, stack []byte)
 	net     *network
+
+	directWrites atomic.Int32 // since the last frame received; see maxDirectWrites
 }
 
 var _ env.Env = (*Env)(nil)
