@@ -104,7 +104,7 @@ func (k *connection) Message(_ env.Conn, b *env.Buffer) {
 // false if the connection closed meanwhile.
 func (k *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 	if string(h.clientID) != k.clientID {
-		k.clientID = string(h.clientID)
+		k.clientID = wire.String(h.clientID)
 	}
 	c.conn, c.api, c.frame, c.size, c.state, c.began = k, a, b, len(b.B), callOpen, k.s.env.Monotonic()
 	k.mu.Lock()

@@ -7,6 +7,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/protocol/wire"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -51,14 +52,16 @@ func NewService(e env.Env, cfg Config, d Deps) *Service {
 // shardRuntime adds to a shard what only groups need.
 type shardRuntime struct{ *coordinator.Shard }
 
-// NewMemberID is the prefix and a random UUID (version 4) in its usual text.
+// NewMemberID is the prefix and a random UUID (version 4) in its usual text. It shortens a prefix
+// with which the id would not fit into a string of the protocol.
 func (r shardRuntime) NewMemberID(prefix string) string {
 	var u [16]byte
 	r.Env().Rand().Read(u[:])
 	u[6] = u[6]&0x0f | 0x40
 	u[8] = u[8]&0x3f | 0x80
 	h := hex.EncodeToString(u[:])
-	return prefix + "-" + h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
+	suffix := "-" + h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
+	return wire.Truncate(prefix, wire.MaxStringLen-len(suffix)) + suffix
 }
 
 // OnElection makes this node the coordinator of a partition of __consumer_offsets that it leads now.

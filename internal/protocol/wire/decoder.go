@@ -214,7 +214,7 @@ func (d *Decoder) String(flex bool) string {
 		d.Fail("string too long")
 		return ""
 	}
-	return text(d.take(n))
+	return String(d.take(n))
 }
 
 // NullableString reads a string; nil is null, which is an error unless null is set.
@@ -232,7 +232,7 @@ func (d *Decoder) NullableString(null, flex bool) *string {
 	case n == 0:
 		return &Empty
 	}
-	s := text(d.take(n))
+	s := String(d.take(n))
 	return &s
 }
 

@@ -1,9 +1,24 @@
 package wire
 
-import "unicode/utf8"
+import (
+	"strings"
+	"unicode/utf8"
+)
 
 // Text is the string that b holds for Kafka: what is not UTF-8 becomes U+FFFD, as Java's decoder does it.
 func Text(b []byte) string { return text(b) }
+
+// String is Text for a string of the protocol. Replacing malformed UTF-8 can triple its length, and
+// what was decoded must be encodable again, so the result is cut to MaxStringLen.
+func String(b []byte) string { return Truncate(text(b), MaxStringLen) }
+
+// Truncate cuts s to at most n bytes, between two characters.
+func Truncate(s string, n int) string {
+	if len(s) <= n {
+		return s
+	}
+	return strings.ToValidUTF8(s[:n], "")
+}
 
 // text is the string that b holds. Java's decoder puts U+FFFD in place of what is not UTF-8, so that to Kafka two
 // strings may be one; to be the same group, topic or client here as there, ours does it as Java does.
