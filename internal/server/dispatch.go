@@ -127,11 +127,13 @@ var apis = []row{
 	{protocol.KeyCreateDelegationToken, 1, 3, OnController, authz.CreateDelegationToken, typed((*controller.Controller).CreateDelegationToken)},     // controller/handle_security.go
 	{protocol.KeyRenewDelegationToken, 1, 2, OnController, authz.InHandler, typed((*controller.Controller).RenewDelegationToken)},                   // controller/handle_security.go
 	{protocol.KeyExpireDelegationToken, 1, 2, OnController, authz.InHandler, typed((*controller.Controller).ExpireDelegationToken)},                 // controller/handle_security.go
+	{protocol.KeyDescribeDelegationToken, 1, 3, OnController, authz.Public, typed((*brokerOnly).DescribeDelegationToken)},                           // server/broker_only.go
 	{protocol.KeyElectLeaders, 0, 2, OnController, authz.ClusterAlter, typed((*controller.Controller).ElectLeaders)},                                // controller/handle_partitions.go
 	{protocol.KeyIncrementalAlterConfigs, 0, 1, OnController, authz.AlterControllerConfigs, typed((*broker.Configs).IncrementalAlterConfigs)},       // broker/handle_loggers.go, controller/handle_configs.go
 	{protocol.KeyAlterPartitionReassignments, 0, 1, OnController, authz.ClusterAlter, typed((*controller.Controller).AlterPartitionReassignments)},  // controller/handle_partitions.go
 	{protocol.KeyListPartitionReassignments, 0, 0, OnController, authz.ClusterDescribe, typed((*controller.Controller).ListPartitionReassignments)}, // controller/handle_partitions.go
 	{protocol.KeyAlterClientQuotas, 0, 1, OnController, authz.ClusterAlterConfigs, typed((*controller.Controller).AlterClientQuotas)},               // controller/handle_security.go
+	{protocol.KeyDescribeUserScramCredentials, 0, 0, OnController, authz.Public, typed((*brokerOnly).DescribeUserScramCredentials)},                 // server/broker_only.go
 	{protocol.KeyAlterUserScramCredentials, 0, 0, OnController, authz.ClusterAlter, typed((*controller.Controller).AlterUserScramCredentials)},      // controller/handle_security.go
 	{protocol.KeyVote, 0, 2, OnController, authz.ClusterAction, typed((*raft.Quorum).Vote)},                                                         // raft/vote.go
 	{protocol.KeyBeginQuorumEpoch, 0, 1, OnController, authz.ClusterAction, typed((*raft.Quorum).BeginQuorumEpoch)},                                 // raft/epoch.go
@@ -177,7 +179,7 @@ type Targets struct {
 // targetOf finds the target of a type; false if the node has none.
 func targetOf[T any](t *Targets) (T, bool) {
 	var none T
-	for _, v := range []any{t.Broker, t.Groups, t.Transactions, t.ShareState, t.Shares, t.Controller, t.Quorum, t.Configs, t.Telemetry, t.versions, t.sasl, t.envelopes} {
+	for _, v := range []any{t.Broker, t.Groups, t.Transactions, t.ShareState, t.Shares, t.Controller, t.Quorum, t.Configs, t.Telemetry, t.versions, t.sasl, t.envelopes, &brokerOnly{}} {
 		if target, ok := v.(T); ok {
 			return target, any(target) != any(none)
 		}

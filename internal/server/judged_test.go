@@ -257,16 +257,6 @@ func rangesText(r *protocol.ApiVersionsResponse) string {
 	return strings.Join(line, " ") + "\n" + strings.Join(append([]string{"features"}, features...), " ") + "\n"
 }
 
-// served leaves of a line of APIs those that are in our table.
-func served(line string, kind Kind) string {
-	if !strings.HasPrefix(line, "apis ") {
-		return line
-	}
-	return strings.Join(slices.DeleteFunc(strings.Fields(line), func(s string) bool {
-		return s != "apis" && !slices.ContainsFunc(apis, func(r row) bool { return r.kind == kind && strings.HasPrefix(s, fmt.Sprint(r.key, ":")) })
-	}), " ")
-}
-
 var kindNames = []string{OnBroker: "broker", OnController: "controller"}
 
 // TestJudgedByKafka sends what clients and strangers may send, and compares with what Apache Kafka 4.4.0 did.
@@ -281,15 +271,7 @@ func TestJudgedByKafka(t *testing.T) {
 		}
 		for _, s := range strings.Split(string(data), "## ")[1:] {
 			name, text, _ := strings.Cut(s, "\n")
-			kind := OnBroker
-			if strings.HasPrefix(name, kindNames[OnController]) {
-				kind = OnController
-			}
-			lines := strings.Split(text, "\n")
-			for i := range lines {
-				lines[i] = served(lines[i], kind)
-			}
-			judged[name] = strings.Join(lines, "\n")
+			judged[name] = text
 		}
 	}
 	var out bytes.Buffer

@@ -112,7 +112,7 @@ func compareMatrix(t *testing.T, got []string) {
 			t.Errorf("%s\n got %s\nwant %s", request, outcomes, want[request])
 		}
 	}
-	if t.Logf("%d of Kafka's %d requests, as %d users", len(got), len(want), len(matrixUsers)); len(got) < len(want)*95/100 {
+	if t.Logf("%d of Kafka's %d requests, as %d users", len(got), len(want), len(matrixUsers)); len(got) < len(want) {
 		t.Error("too few requests were compared")
 	}
 }
