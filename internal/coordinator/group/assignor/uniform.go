@@ -24,6 +24,23 @@ type Member struct {
 // Partitions lists the assignable partitions of a topic, ascending.
 type Partitions func(topic string) assignment
 
+// Work estimates the cost of an assignment. It stops counting above membership.InlineWork.
+func Work(members []Member, c membership.Cluster) (work int) {
+	seen := make(map[string]bool)
+	for _, m := range members {
+		for _, name := range m.Topics {
+			if work++; !seen[name] {
+				topic, _ := c.TopicByName(name)
+				seen[name], work = true, work+int(topic.Partitions)
+			}
+			if work > membership.InlineWork {
+				return work
+			}
+		}
+	}
+	return work
+}
+
 // pool is units that the same members may get.
 type pool struct {
 	units   []unit

@@ -38,6 +38,8 @@ type Group struct {
 
 	topicsVersion int64         // at which the hash and the regular expressions were last checked
 	refreshAt     time.Duration // when they are checked in any case, since ACLs may have changed
+	matching      bool          // a job matches regular expressions
+	matched       *matches      // its result, until a heartbeat takes it
 }
 
 // New makes an empty group that is not in the log yet.
@@ -146,18 +148,20 @@ func (g *Group) advance(m *member, owned *assignment, resubscribed bool) error {
 	return g.Reconcile(m, owned, membership.OfTopics(g.Cluster, g.topicsOf(&m.Meta)))
 }
 
-func (g *Group) assign(members []*member) []assignment {
+func (g *Group) assign(members []*member) membership.Plan {
 	assign := assignor.Uniform
 	if g.assignor(g.Cluster) == "range" {
 		assign = assignor.Range
 		slices.SortStableFunc(members, staticFirst)
 	}
-	return assign(membership.Map(members, func(m *member) assignor.Member {
+	input := membership.Map(members, func(m *member) assignor.Member {
 		return assignor.Member{Topics: g.topicsOf(&m.Meta), Previous: g.Targets[m.ID]}
-	}), func(name string) assignment {
+	})
+	partitions := func(name string) assignment {
 		topic, _ := g.Cluster.TopicByName(name)
 		return topic.Units()
-	})
+	}
+	return membership.Plan{Work: assignor.Work(input, g.Cluster), Run: func() []assignment { return assign(input, partitions) }}
 }
 
 // staticFirst orders by instance id, so that a restarted static member gets the same range.

@@ -6,15 +6,8 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
-	"github.com/ottla-io/ottla/internal/protocol"
 )
-
-// resolution is the topics that a regular expression matched.
-type resolution = protocol.ConsumerGroupRegularExpressionValue
-
-var regexRefreshInterval = membership.Setting{Broker: "group.consumer.regex.refresh.interval.ms"}
 
 // subscriptions sums up what the members ask for. A heartbeat works out its change on a clone.
 type subscriptions struct {
@@ -46,10 +39,14 @@ func (s subscriptions) hash(c membership.Cluster) int64 {
 
 // topicsOf is the topics that a member reads, sorted.
 func (s subscriptions) topicsOf(meta *metadata) []string {
-	if r := s.resolved[membership.Text(meta.SubscribedTopicRegex)]; r != nil {
+	switch r := s.resolved[membership.Text(meta.SubscribedTopicRegex)]; {
+	case r == nil:
+		return meta.SubscribedTopicNames
+	case len(meta.SubscribedTopicNames) == 0:
+		return r.Topics
+	default:
 		return membership.SortedNames(slices.Concat(meta.SubscribedTopicNames, r.Topics))
 	}
-	return meta.SubscribedTopicNames
 }
 
 // assignor is the one that most members name; the first configured one breaks a tie.
@@ -81,50 +78,13 @@ func contains(sorted []string, name string) bool {
 	return ok
 }
 
-// dropUnusedRegexes removes the resolutions that no member needs from s, and returns their tombstones.
-func (g *Group) dropUnusedRegexes(s subscriptions) (tombstones []coordinator.Record) {
-	for _, expr := range slices.Sorted(maps.Keys(s.resolved)) {
-		if s.regexes[expr] == 0 {
-			delete(s.resolved, expr)
-			tombstones = append(tombstones, coordinator.Tombstone(g.regexKey(expr)))
-		}
-	}
-	return tombstones
-}
-
-// resolveRegexes resolves the new expressions of s, or all with refresh, and returns records for
-// those whose topics changed.
-func (g *Group) resolveRegexes(s subscriptions, refresh bool, client membership.Client) (records []coordinator.Record) {
-	for _, expr := range slices.Sorted(maps.Keys(s.regexes)) {
-		old := s.resolved[expr]
-		if old != nil && !refresh {
-			continue
-		}
-		matches, err := coordinator.CompilePattern(expr)
-		if err != nil { // Kafka accepted it
-			g.Shard.Logger().Warn("Cannot refresh the topics of a regular expression", "group", g.ID, "error", err)
-			continue
-		}
-		r := &resolution{Version: g.Cluster.TopicsVersion(), Timestamp: g.Shard.Now().UnixMilli()}
-		for name := range g.Cluster.TopicNames() {
-			if matches(name) && client.MayDescribe(name) {
-				r.Topics = append(r.Topics, name)
-			}
-		}
-		if slices.Sort(r.Topics); old == nil || !slices.Equal(old.Topics, r.Topics) {
-			s.resolved[expr], records = r, append(records, coordinator.NewRecord(g.regexKey(expr), r))
-		}
-	}
-	return records
-}
-
 // subscribe stores a member's metadata, and starts a new group epoch if that or the cluster's topics
 // changed what the assignor would see. old is nil for a new member.
 func (g *Group) subscribe(old *member, id string, meta *metadata, client membership.Client) (resubscribed bool, err error) {
 	records, changed := g.MemberUpdate(old, id, meta)
 	version, now := g.Cluster.TopicsVersion(), g.Shard.Env().Monotonic()
 	refresh := version != g.topicsVersion || now >= g.refreshAt
-	if !changed && !refresh {
+	if !changed && (!refresh || g.matching) {
 		return false, g.Apply(records...)
 	}
 	before, next := &metadata{}, g.clone()
@@ -133,14 +93,16 @@ func (g *Group) subscribe(old *member, id string, meta *metadata, client members
 	}
 	next.count(before, -1)
 	next.count(meta, 1)
-	resolved := g.resolveRegexes(next, refresh, client)
+	resolved, complete := g.resolveRegexes(next, refresh, client)
 	records = slices.Concat(records, g.dropUnusedRegexes(next), resolved)
 	resubscribed = !slices.Equal(before.SubscribedTopicNames, meta.SubscribedTopicNames) ||
 		membership.Text(before.SubscribedTopicRegex) != membership.Text(meta.SubscribedTopicRegex)
 	if hash := next.hash(g.Cluster); resubscribed || len(resolved) > 0 || hash != g.Hash || next.assignor(g.Cluster) != g.assignor(g.Cluster) {
 		records = append(records, g.epochRecord(g.Epoch+1, hash))
 	}
-	if err = g.Apply(records...); err == nil && refresh {
+	if err = g.Apply(records...); !complete {
+		g.refreshAt = 0
+	} else if err == nil && refresh {
 		g.topicsVersion, g.refreshAt = version, now+time.Duration(g.Number(regexRefreshInterval))*time.Millisecond
 	}
 	return resubscribed, err

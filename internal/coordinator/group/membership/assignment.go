@@ -81,7 +81,12 @@ func (a Assignment) Has(u Unit) bool { _, ok := a.find(u); return ok }
 func (a Assignment) Equal(b Assignment) bool { return slices.EqualFunc(a, b, sameUnit) }
 
 // Union is the units of both.
-func (a Assignment) Union(b Assignment) Assignment { return slices.Concat(a, b).Sorted() }
+func (a Assignment) Union(b Assignment) Assignment {
+	if len(b) == 0 {
+		return a
+	}
+	return slices.Concat(a, b).Sorted()
+}
 
 // Split separates the units that match from the rest.
 func (a Assignment) Split(match func(Unit) bool) (matching, rest Assignment) {
@@ -96,7 +101,20 @@ func (a Assignment) Split(match func(Unit) bool) (matching, rest Assignment) {
 }
 
 // Without is the units of a that b does not have.
-func (a Assignment) Without(b Assignment) Assignment { _, rest := a.Split(b.Has); return rest }
+func (a Assignment) Without(b Assignment) (rest Assignment) {
+	for _, e := range a {
+		if len(b) > 0 && b[0].compare(e.Unit) < 0 {
+			i, _ := b.find(e.Unit)
+			b = b[i:]
+		}
+		if len(b) > 0 && b[0].Unit == e.Unit {
+			b = b[1:]
+		} else {
+			rest = append(rest, e)
+		}
+	}
+	return rest
+}
 
 // Since is a copy in which all units have the given epoch.
 func (a Assignment) Since(epoch int32) Assignment {

@@ -88,10 +88,14 @@ func (t Topic) Units() Assignment {
 
 // OfTopics matches the partitions of the named topics; names is sorted.
 func OfTopics(c Cluster, names []string) func(Unit) bool {
+	key, matches := "", false // of the last call: units come sorted
 	return func(u Unit) bool {
-		t, exists := c.TopicByID(TopicID(u.Key))
-		_, named := slices.BinarySearch(names, t.Name)
-		return exists && named
+		if u.Key != key {
+			t, exists := c.TopicByID(TopicID(u.Key))
+			_, named := slices.BinarySearch(names, t.Name)
+			key, matches = u.Key, exists && named
+		}
+		return matches
 	}
 }
 

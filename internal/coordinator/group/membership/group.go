@@ -83,6 +83,9 @@ type Group[M any] struct {
 	holders  map[Unit][]*Member[M] // more than one per active unit only while a compacted log is loading
 	replaces []coordinator.Record
 	written  bool
+
+	jobs      int  // that Offload has started and that have not finished
+	assigning bool // one of them computes a target assignment
 }
 
 // NewGroup makes a group without members. Epochs start at 1, because 0 is that of a joining member.
@@ -113,9 +116,6 @@ func (g *Group[M]) Apply(records ...coordinator.Record) error {
 
 // Number is the value of a numeric setting for this group.
 func (g *Group[M]) Number(s Setting) int64 { return Number(g.Cluster, g.ID, s) }
-
-// HeartbeatIntervalMs is how often members are to send heartbeats.
-func (g *Group[M]) HeartbeatIntervalMs() int32 { return int32(g.Number(g.kind.HeartbeatInterval)) }
 
 // IsEmpty reports whether the group has no members.
 func (g *Group[M]) IsEmpty() bool { return len(g.Members) == 0 }
@@ -200,12 +200,13 @@ func (g *Group[M]) ReplayCurrent(id string, c *Current) {
 	if m.Current = *c; g.kind.Shared || old.Assigned.Equal(c.Assigned) && old.Revoking.Equal(c.Revoking) {
 		return
 	}
-	for _, e := range slices.Concat(old.Assigned, old.Revoking) {
+	before, after := old.Assigned.Union(old.Revoking), c.Assigned.Union(c.Revoking)
+	for _, e := range before.Without(after) {
 		if g.holders[e.Unit] = slices.DeleteFunc(g.holders[e.Unit], func(h *Member[M]) bool { return h == m }); len(g.holders[e.Unit]) == 0 {
 			delete(g.holders, e.Unit)
 		}
 	}
-	for _, e := range slices.Concat(c.Assigned, c.Revoking) {
+	for _, e := range after.Without(before) {
 		g.holders[e.Unit] = append(g.holders[e.Unit], m)
 	}
 }

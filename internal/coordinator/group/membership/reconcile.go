@@ -4,33 +4,6 @@ import (
 	"slices"
 )
 
-// UpdateTarget computes the target assignment of the group epoch, unless it exists or the last one
-// is younger than the assignment interval (KIP-1263). assign may reorder the members, and returns
-// a target for each.
-//
-// The records need not share a batch, however large the group: the last one completes the
-// assignment, and until then Reconcile keeps overlapping targets from having two owners.
-func (g *Group[M]) UpdateTarget(assign func([]*Member[M]) []Assignment) error {
-	if g.TargetEpoch >= g.Epoch {
-		return nil
-	}
-	now := g.Shard.Now().UnixMilli()
-	if age := now - g.TargetTimeMs; age >= 0 && age < g.Number(g.kind.AssignmentInterval) {
-		return nil
-	}
-	members := g.Sorted()
-	for i, target := range assign(members) {
-		if old, ok := g.Targets[members[i].ID]; ok && old.Equal(target) {
-			continue
-		}
-		if err := g.Apply(g.protocol.TargetRecord(members[i].ID, target)); err != nil {
-			return err
-		}
-	}
-	g.Shard.Logger().Info("Computed a target assignment", "group", g.ID, "type", g.kind.Name, "epoch", g.Epoch, "members", len(members))
-	return g.Apply(g.protocol.TargetEpochRecord(g.Epoch, now))
-}
-
 // Reconciled reports whether a member has its target.
 func (g *Group[M]) Reconciled(m *Member[M]) bool {
 	return m.State == Stable && m.Epoch == g.TargetEpoch

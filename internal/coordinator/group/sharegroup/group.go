@@ -130,14 +130,17 @@ func (g *Group) allAssigned(topics []string) bool {
 	return len(wanted.Without(slices.Concat(slices.Collect(maps.Values(g.Targets))...).Sorted())) == 0
 }
 
-func (g *Group) assign(members []*member) []assignment {
-	return assignor.Shared(membership.Map(members, func(m *member) assignor.Member {
+func (g *Group) assign(members []*member) membership.Plan {
+	initialized := g.initialized
+	input := membership.Map(members, func(m *member) assignor.Member {
 		return assignor.Member{Topics: m.Meta.SubscribedTopicNames, Previous: g.Targets[m.ID]}
-	}), func(name string) assignment {
-		topic, _ := g.Cluster.TopicByName(name)
-		ready, _ := topic.Units().Split(g.initialized.Has)
-		return ready
 	})
+	partitions := func(name string) assignment {
+		topic, _ := g.Cluster.TopicByName(name)
+		ready, _ := topic.Units().Split(initialized.Has)
+		return ready
+	}
+	return membership.Plan{Work: assignor.Work(input, g.Cluster), Run: func() []assignment { return assignor.Shared(input, partitions) }}
 }
 
 // Remove implements membership.Protocol.

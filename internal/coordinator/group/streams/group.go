@@ -108,9 +108,9 @@ func (g *Group) Remove(members ...*member) error {
 	return nil
 }
 
-func (g *Group) assign(members []*member) []assignment {
+func (g *Group) assign(members []*member) membership.Plan {
 	if g.layout.problem != nil {
-		return make([]assignment, len(members))
+		return membership.Plan{Run: func() []assignment { return make([]assignment, len(members)) }}
 	}
 	var stateful, stateless []membership.Unit
 	for _, s := range g.topology.Subtopologies {
@@ -122,7 +122,11 @@ func (g *Group) assign(members []*member) []assignment {
 			}
 		}
 	}
-	return assignor.Tasks(membership.Map(members, g.worker), stateful, stateless, int(g.Number(standbyReplicas)))
+	workers, standbys := membership.Map(members, g.worker), int(g.Number(standbyReplicas))
+	return membership.Plan{
+		Work: len(workers) + len(stateless) + len(stateful)*(1+standbys*len(workers)),
+		Run:  func() []assignment { return assignor.Tasks(workers, stateful, stateless, standbys) },
+	}
 }
 
 func (g *Group) worker(m *member) assignor.Worker {
