@@ -101,7 +101,7 @@ func (g *Group) Heartbeat(client Client, req *request) (*response, error) {
 	if err == nil && !g.Reconciled(m) {
 		err = g.Reconcile(m, h.Owned, func(membership.Unit) bool { return true })
 	}
-	return g.respond(&before, m, req, client.Version), err
+	return g.respond(&before, m, req, h.Owned, client.Version), err
 }
 
 // updated is a member's metadata after a heartbeat, in which null means unchanged.
@@ -222,14 +222,15 @@ func (g *Group) createMissingTopics(client Client, now time.Duration) {
 	})
 }
 
-func (g *Group) respond(before, m *member, req *request, version int16) *response {
+func (g *Group) respond(before, m *member, req *request, owned *assignment, version int16) *response {
 	resp := &response{
 		MemberId: m.ID, MemberEpoch: m.Epoch, HeartbeatIntervalMs: g.HeartbeatIntervalMs(), Status: g.statuses(m, version),
 		TaskOffsetIntervalMs: int32(g.Number(taskOffsetInterval)), AcceptableRecoveryLag: g.Number(recoveryLag),
 	}
 	moved := !before.Assigned.Equal(m.Assigned)
-	// A member that still has its previous epoch has missed the response with its tasks.
-	if moved || req.MemberEpoch == membership.JoinEpoch || req.MemberEpoch != before.Epoch {
+	// A member with its previous epoch, or with other tasks, may have missed the response with its tasks.
+	missed := req.MemberEpoch != before.Epoch || owned != nil && !owned.Equal(m.Assigned)
+	if moved || missed || req.MemberEpoch == membership.JoinEpoch {
 		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = byRole(m.Assigned, func(r membership.Run) protocol.StreamsGroupHeartbeatResponseTaskIds {
 			return protocol.StreamsGroupHeartbeatResponseTaskIds{SubtopologyId: r.Key, Partitions: r.Partitions}
 		})
@@ -259,7 +260,7 @@ func (g *Group) statuses(m *member, version int16) []status {
 		add(staleTopology, fmt.Sprintf("The member has topology epoch %d, the group has %d.", m.Meta.TopologyEpoch, g.topology.Epoch))
 	}
 	if g.TargetEpoch < g.Epoch {
-		add(assignmentDelayed, "The assignment waits for the initial rebalance delay or the assignment interval.")
+		add(assignmentDelayed, "The assignment is being computed, or waits for the initial rebalance delay or the assignment interval.")
 	}
 	if p := g.layout.problem; p != nil {
 		add(p.StatusCode, p.StatusDetail+g.createError)
