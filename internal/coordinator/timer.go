@@ -34,10 +34,12 @@ func (t *Timer) Start(d time.Duration, fn func()) {
 	t.Reset(d)
 }
 
-// Stop has the function not called.
+// Stop has the function not called. A nil timer counts as stopped.
 func (t *Timer) Stop() {
-	t.set = false
-	t.disarm()
+	if t != nil {
+		t.set = false
+		t.disarm()
+	}
 }
 
 // Running says whether a call is to come.

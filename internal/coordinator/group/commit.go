@@ -165,7 +165,7 @@ func (s *shard) fetch(r *fetchRequest) ([]fetchedTopic, error) {
 			return nil, err
 		}
 	}
-	var committed topicOffsets
+	var committed *topicOffsets
 	if known {
 		committed = s.offsets.committed[r.groupID]
 	}

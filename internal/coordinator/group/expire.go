@@ -39,7 +39,7 @@ func (s *shard) expireOffsets() {
 // expiredOffsets are the tombstones for a group's expired offsets; all: nothing is left after them.
 func (s *shard) expiredOffsets(g anyGroup, nowMs int64) (tombstones []coordinator.Record, all bool) {
 	offsets := s.offsets.committed[g.groupID()]
-	if len(offsets) == 0 {
+	if offsets == nil {
 		return nil, true
 	}
 	since, may := retentionStart(g)

@@ -292,6 +292,7 @@ func (s *shard) prepareRebalance(g *classicGroup, reason string) {
 		s.resetAssignment(g, kerr.RebalanceInProgress)
 	}
 	clear(g.pendingSync)
+	s.expectRebalance(g)
 	g.syncTimer.Stop()
 
 	initial := g.state == empty

@@ -1,8 +1,6 @@
 package group
 
 import (
-	"cmp"
-	"iter"
 	"maps"
 	"slices"
 
@@ -25,65 +23,6 @@ type offset struct {
 // another id. A zero id, on either side, is not compared.
 func (o offset) usable(topicID uuid.UUID) bool {
 	return o.topicID == uuid.Zero || topicID == uuid.Zero || o.topicID == topicID
-}
-
-// topicOffsets is offsets by topic and partition.
-type topicOffsets map[topicPartition]*offset
-
-func (t topicOffsets) get(topic string, partition int32) (offset, bool) {
-	if o := t[topicPartition{topic, partition}]; o != nil {
-		return *o, true
-	}
-	return offset{}, false
-}
-
-// all walks in the order of topic and partition.
-func (t topicOffsets) all() iter.Seq2[topicPartition, offset] {
-	return func(yield func(topicPartition, offset) bool) {
-		for _, tp := range slices.SortedFunc(maps.Keys(t), compareTopicPartition) {
-			if o := t[tp]; o != nil && !yield(tp, *o) {
-				return
-			}
-		}
-	}
-}
-
-type topicPartition struct {
-	topic     string
-	partition int32
-}
-
-func compareTopicPartition(a, b topicPartition) int {
-	return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
-}
-
-// groupOffsets is offsets by group.
-type groupOffsets map[string]topicOffsets
-
-func (g groupOffsets) put(group, topic string, partition int32, o offset) {
-	topics := g[group]
-	if topics == nil {
-		topics = make(topicOffsets)
-		g[group] = topics
-	}
-	tp := topicPartition{topic, partition}
-	stored := topics[tp]
-	if stored == nil {
-		stored = new(offset)
-		topics[tp] = stored
-	}
-	*stored = o
-}
-
-func (g groupOffsets) remove(group, topic string, partition int32) {
-	topics, ok := g[group]
-	if !ok {
-		return
-	}
-	delete(topics, topicPartition{topic, partition})
-	if len(topics) == 0 {
-		delete(g, group)
-	}
 }
 
 // offsets is what the groups of one partition have committed, and what open transactions have pending.

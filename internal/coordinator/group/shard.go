@@ -98,11 +98,13 @@ func (s *shard) withMembers() (busy []anyGroup) {
 }
 
 // newClassic makes an empty group that is not known yet.
-func (s *shard) newClassic(id string) *classicGroup {
-	g := newClassicGroup(id, s.rt.Logger())
-	g.joinTimer = s.rt.NewTimer("group join", func() {})
-	g.syncTimer = s.rt.NewTimer("group sync", func() {})
-	return g
+func (s *shard) newClassic(id string) *classicGroup { return newClassicGroup(id, s.rt.Logger()) }
+
+// expectRebalance makes the timers, which the many groups that only hold offsets do without.
+func (s *shard) expectRebalance(g *classicGroup) {
+	if g.joinTimer == nil {
+		g.joinTimer, g.syncTimer = s.rt.NewTimer("group join", nil), s.rt.NewTimer("group sync", nil)
+	}
 }
 
 // current says whether g still is the group of its id.

@@ -13,7 +13,7 @@ func (s *Service) Summaries(done func([]Summary)) {
 	coordinator.Survey(s.runtime, func(sh *shard) []Summary {
 		list := make([]Summary, 0, len(sh.groups))
 		for id, g := range sh.groups {
-			list = append(list, Summary{id, g.groupType().String(), g.stateName(), len(sh.offsets.committed[id])})
+			list = append(list, Summary{id, g.groupType().String(), g.stateName(), sh.offsets.committed[id].count()})
 		}
 		return list
 	}, done)

@@ -1,0 +1,122 @@
+package group
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+)
+
+type topicPartition struct {
+	topic     string
+	partition int32
+}
+
+func compareTopicPartition(a, b topicPartition) int {
+	return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
+}
+
+// topicOffsets is one group's offsets by topic and partition. A nil pointer reads as empty.
+type topicOffsets struct {
+	entries []offsetEntry          // in no order
+	index   map[topicPartition]int // into entries; nil until there are more than maxScanned
+}
+
+type offsetEntry struct {
+	key   topicPartition
+	value offset
+}
+
+// maxScanned is how many offsets a group keeps without an index, which would double their memory.
+const maxScanned = 16
+
+func (t *topicOffsets) count() int {
+	if t == nil {
+		return 0
+	}
+	return len(t.entries)
+}
+
+func (t *topicOffsets) find(tp topicPartition) (int, bool) {
+	if t == nil {
+		return 0, false
+	}
+	if t.index != nil {
+		i, ok := t.index[tp]
+		return i, ok
+	}
+	for i := range t.entries {
+		if t.entries[i].key == tp {
+			return i, true
+		}
+	}
+	return 0, false
+}
+
+func (t *topicOffsets) get(topic string, partition int32) (offset, bool) {
+	if i, ok := t.find(topicPartition{topic, partition}); ok {
+		return t.entries[i].value, true
+	}
+	return offset{}, false
+}
+
+// all yields a snapshot, in the order of topic and partition.
+func (t *topicOffsets) all() iter.Seq2[topicPartition, offset] {
+	return func(yield func(topicPartition, offset) bool) {
+		if t == nil {
+			return
+		}
+		sorted := slices.Clone(t.entries)
+		slices.SortFunc(sorted, func(a, b offsetEntry) int { return compareTopicPartition(a.key, b.key) })
+		for _, e := range sorted {
+			if !yield(e.key, e.value) {
+				return
+			}
+		}
+	}
+}
+
+func (t *topicOffsets) put(tp topicPartition, o offset) {
+	if i, ok := t.find(tp); ok {
+		t.entries[i].value = o
+		return
+	}
+	t.entries = append(t.entries, offsetEntry{tp, o})
+	if t.index == nil && len(t.entries) > maxScanned {
+		t.index = make(map[topicPartition]int)
+	}
+	for i := len(t.index); t.index != nil && i < len(t.entries); i++ {
+		t.index[t.entries[i].key] = i
+	}
+}
+
+// removeAt fills the gap with the last entry.
+func (t *topicOffsets) removeAt(i int) {
+	last := len(t.entries) - 1
+	if t.index != nil {
+		t.index[t.entries[last].key] = i
+		delete(t.index, t.entries[i].key)
+	}
+	t.entries[i] = t.entries[last]
+	t.entries = slices.Delete(t.entries, last, last+1)
+}
+
+// groupOffsets is offsets by group. A group without offsets has no entry.
+type groupOffsets map[string]*topicOffsets
+
+func (g groupOffsets) put(group, topic string, partition int32, o offset) {
+	t := g[group]
+	if t == nil {
+		t = new(topicOffsets)
+		g[group] = t
+	}
+	t.put(topicPartition{topic, partition}, o)
+}
+
+func (g groupOffsets) remove(group, topic string, partition int32) {
+	t := g[group]
+	if i, ok := t.find(topicPartition{topic, partition}); ok {
+		if t.removeAt(i); len(t.entries) == 0 {
+			delete(g, group)
+		}
+	}
+}
