@@ -28,6 +28,7 @@ type actor struct {
 // workloadRun is a cluster in which actors use the coordinators and the topic workloadTopic.
 type workloadRun struct {
 	*Cluster
+	storm    *Storm
 	topicID  uuid.UUID
 	stopping bool // the storm is over: actors finish what they are doing
 	active   int  // actors that have not returned
@@ -119,7 +120,8 @@ func runSeeds(t *testing.T, topics []string, begin func(*workloadRun) (check fun
 	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 10)
 	total := map[string]int{}
 	for seed := first; seed < first+n; seed++ {
-		c, err := NewCluster(uint64(seed), envsim.Options{TraceLength: number(t, "OTTLA_SIM_TRACE", 0)}, 1, 3)
+		c, err := NewClusterOf(uint64(seed), envsim.Options{TraceLength: number(t, "OTTLA_SIM_TRACE", 0)},
+			Layout{Controllers: 1, Brokers: 3, Settings: []string{"group.streams.num.standby.replicas=1"}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -148,12 +150,13 @@ func (r *workloadRun) play(topics []string, begin func(*workloadRun) func(*actor
 	if err := r.setUp(topics); err != nil {
 		return err
 	}
-	check, storm := begin(r), NewStorm(r.Cluster, workloadTopic, workloadPartitions)
+	check := begin(r)
+	r.storm = NewStorm(r.Cluster, workloadTopic, workloadPartitions)
 	for range 12 {
-		storm.Step()
+		r.storm.Step()
 	}
 	r.stopping = true
-	storm.Calm()
+	r.storm.Calm()
 	r.awaitActors("the clients")
 	r.spawn("checker", func(a *actor) { r.fail(check(a)) })
 	r.awaitActors("the checks")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
@@ -16,9 +17,15 @@ import (
 func TestConsumerGroupSeeds(t *testing.T) {
 	runSeeds(t, []string{group.OffsetsTopic}, func(r *workloadRun) func(*actor) error {
 		for _, id := range []string{"a", "b", "c"} {
-			g := &modelGroup{id: id}
+			g := &modelGroup{id: id, topics: []string{workloadTopic}}
+			for id == "c" && len(g.topics) <= membership.InlineWork/3 { // from three members on, a job assigns
+				g.topics = append(g.topics, fmt.Sprint(len(g.topics)))
+			}
 			for i := range 4 {
-				r.spawn(fmt.Sprint(id, i), func(a *actor) { (&modelConsumer{actor: a, group: g}).run() })
+				r.spawn(fmt.Sprint(id, i), func(a *actor) {
+					m := &modelConsumer{actor: a, group: g}
+					m.run(m.heartbeat)
+				})
 			}
 		}
 		return func(*actor) error { return nil } // members return only when their group has converged
@@ -34,16 +41,19 @@ type modelGroup struct {
 	members   []*modelConsumer
 	owners    [workloadPartitions]*modelConsumer // who was given each partition last
 	converged bool
+	topics    []string // of a consumer group; only workloadTopic exists
+	standbys  int      // how many standby tasks a streams group needs
 }
 
 func (g *modelGroup) hasConverged() bool {
-	owned := 0
+	owned, standbys := 0, 0
 	for _, m := range g.members {
+		standbys += len(m.standby)
 		if owned += len(m.owned); !m.stopping || m.epoch != g.members[0].epoch || m.Now() > m.heard+time.Second || len(m.owned) > 1 {
 			return g.converged
 		}
 	}
-	g.converged = g.converged || owned == workloadPartitions
+	g.converged = g.converged || owned == workloadPartitions && standbys == g.standbys
 	return g.converged
 }
 
@@ -55,20 +65,24 @@ type modelConsumer struct {
 	target      []int32
 	owned       []int32       // includes what it is slow to revoke
 	heard       time.Duration // when its last successful heartbeat was sent
+
+	// In a streams group, partitions stand for tasks.
+	process string
+	standby []int32
 }
 
 func (m *modelConsumer) memberID() string { return fmt.Sprint(m.name, "-", m.incarnation) }
 
-func (m *modelConsumer) run() {
+func (m *modelConsumer) run(heartbeat func()) {
 	for m.group.members = append(m.group.members, m); !m.group.hasConverged(); m.sleep(5 * pause) {
 		if m.Workload.Chance(0.5) {
 			m.owned = m.target
 		}
-		switch m.heartbeat(); {
+		switch heartbeat(); {
 		case m.stopping:
 		case m.Workload.Chance(0.05):
-			if m.epoch, m.owned = -1, nil; m.Workload.Chance(0.95) { // else it crashes
-				m.heartbeat()
+			if m.epoch, m.owned, m.standby = -1, nil, nil; m.Workload.Chance(0.95) { // else it crashes
+				heartbeat()
 			}
 			m.restart()
 			m.sleep(4 * time.Second)
@@ -82,22 +96,29 @@ func (m *modelConsumer) run() {
 
 func (m *modelConsumer) restart() {
 	m.incarnation++
-	m.epoch, m.target, m.owned = 0, nil, nil
+	m.epoch, m.target, m.owned, m.standby = 0, nil, nil, nil
+}
+
+// stillMember takes the error of a heartbeat, and restarts a member that was fenced.
+func (m *modelConsumer) stillMember(err error) bool {
+	if m.epoch >= 0 && err != nil {
+		m.Count("fenced member")
+		m.restart()
+	}
+	return m.epoch >= 0 && err == nil
 }
 
 func (m *modelConsumer) heartbeat() {
 	req := &protocol.ConsumerGroupHeartbeatRequest{
-		GroupId: m.group.id, MemberId: m.memberID(), MemberEpoch: m.epoch, RebalanceTimeoutMs: 60_000, SubscribedTopicNames: []string{workloadTopic},
+		GroupId: m.group.id, MemberId: m.memberID(), MemberEpoch: m.epoch, RebalanceTimeoutMs: 60_000, SubscribedTopicRegex: new(""),
 		TopicPartitions: []protocol.ConsumerGroupHeartbeatRequestTopicPartitions{{TopicId: m.topicID, Partitions: m.owned}}[:min(len(m.owned), 1)],
+	}
+	if m.epoch == 0 {
+		req.SubscribedTopicNames = m.group.topics
 	}
 	sent := m.Now()
 	resp, err := retry(m.actor, m.coordinatorOf(group.OffsetsTopic, m.group.id), 1, req, func(r *protocol.ConsumerGroupHeartbeatResponse) int16 { return r.ErrorCode })
-	if m.epoch < 0 {
-		return
-	}
-	if err != nil {
-		m.Count("fenced member")
-		m.restart()
+	if !m.stillMember(err) {
 		return
 	}
 	m.epoch, m.heard, m.target = resp.MemberEpoch, sent, nil

@@ -20,6 +20,10 @@ var (
 		{"a new coordinator starts no sessions", "coordinator/group/shard.go", "			g.Loaded()\n", "if !ON {\ng.Loaded()\n}\n"},
 		{"an old epoch may commit for any partition", "coordinator/group/membership/session.go", "!ok || c.Epoch < held[i].Epoch {", "!ON && (!ok || c.Epoch < held[i].Epoch) {"},
 	}
+	streamsGroupMutants = []mutant{
+		{"two members of a process share a task", "coordinator/group/membership/reconcile.go", `|| m.Process != "" &&`, `|| !ON && m.Process != "" &&`},
+		{"tasks in a lost response are not sent again", "coordinator/group/streams/heartbeat.go", "|| owned != nil &&", "|| !ON && owned != nil &&"},
+	}
 	shareGroupMutants = []mutant{
 		{"an acknowledgement is confirmed before it is stored", "coordinator/sharepartition/acknowledge.go", "	p.save(done)\n", "if ON {\ndone(nil)\ndone = nil\n}\np.save(done)\n"},
 		{"a new leader skips records that were in flight", "coordinator/sharepartition/window.go", "w.extend(b.FirstOffset, delivery{})", "w.extend(b.FirstOffset, planted.Pick(ON, d, delivery{}))"},

@@ -50,6 +50,7 @@ var operationsMutants = []mutant{
 var mutantsByTest = map[string][]mutant{
 	"TestClusterSeeds": mutants, "TestOperationsSeeds": operationsMutants,
 	"TestTransactionSeeds": transactionMutants, "TestConsumerGroupSeeds": consumerGroupMutants, "TestShareGroupSeeds": shareGroupMutants,
+	"TestStreamsGroupSeeds": streamsGroupMutants,
 }
 
 func allMutants() []mutant { return slices.Concat(slices.Collect(maps.Values(mutantsByTest))...) }

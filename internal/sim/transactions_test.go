@@ -25,7 +25,7 @@ func TestTransactionSeeds(t *testing.T) {
 		}
 		readers := make([]committedReader, workloadPartitions)
 		for p := range readers {
-			readers[p].partition = int32(p)
+			readers[p] = committedReader{partition: int32(p), open: map[int64]bool{}}
 			r.spawn(fmt.Sprint("reader", p), func(a *actor) {
 				for !a.stopping {
 					readers[p].poll(a)
@@ -33,7 +33,7 @@ func TestTransactionSeeds(t *testing.T) {
 			})
 		}
 		return func(a *actor) error { return l.check(a, ids, readers) }
-	}, "committed transaction", "failed transaction", "late request")
+	}, "committed transaction", "failed transaction", "late request", "failover after a marker")
 }
 
 func (l *ledger) check(a *actor, ids []string, readers []committedReader) error {
@@ -87,6 +87,7 @@ type committedReader struct {
 	partition int32
 	offset    int64
 	values    []string
+	open      map[int64]bool // by producer id: its last batch was not a marker
 }
 
 // poll fetches once and reports whether the reader has reached the high watermark.
@@ -104,6 +105,10 @@ func (r *committedReader) poll(a *actor) (atEnd bool) {
 		covers := func(t protocol.FetchResponseAbortedTransaction) bool {
 			return t.ProducerId == batch.ProducerID() && t.FirstOffset <= batch.BaseOffset()
 		}
+		if r.open[batch.ProducerID()] && !batch.IsControl() { // a transaction writes one batch per partition
+			a.fail(fmt.Errorf("lost marker before offset %d of partition %d", batch.BaseOffset(), r.partition))
+		}
+		r.open[batch.ProducerID()] = !batch.IsControl()
 		var rec record.Record
 		if it := batch.Iter(nil); batch.IsControl() {
 			p.AbortedTransactions = slices.DeleteFunc(p.AbortedTransactions, covers)

@@ -167,7 +167,29 @@ func (c *counter) commitOffset(offset int64) error {
 	return err
 }
 
+// failOverAfterMarker cuts a partition's leader off from a follower, and kills it soon after it got
+// the marker. That follower may lead next, and lack the marker.
+func (c *counter) failOverAfterMarker() {
+	leader, via := c.leader(workloadTopic, int32(c.Workload.IntN(workloadPartitions)))(), c.transactionCoordinator()
+	for _, follower := range c.Brokers() {
+		if c.stopping || leader == via || follower == leader || follower == via {
+			continue
+		}
+		c.Cut(leader.name, follower.name)
+		c.After(50*time.Millisecond, "kill after a marker", func() {
+			if c.storm.mayEnd(leader, false) {
+				c.Count("failover after a marker")
+				c.storm.end(leader, leader.machine.Kill)
+			}
+		})
+		c.After(2*time.Second, "heal", func() { c.Heal(leader.name, follower.name) })
+	}
+}
+
 func (c *counter) end(commit bool) error {
+	if c.Workload.Chance(0.005) {
+		c.failOverAfterMarker()
+	}
 	req := &protocol.EndTxnRequest{TransactionalId: c.id, ProducerId: c.producer.ID, ProducerEpoch: c.producer.Epoch, Committed: commit}
 	if c.Workload.Chance(0.2) {
 		c.sendLate(c.transactionCoordinator(), c.version(4, 5), req, pause)
