@@ -119,7 +119,15 @@ func (s *settings) connect(streams *command.Streams, clientID string, opts ...kg
 			fmt.Fprintf(streams.Err, "Warning: the property %s has no effect in this tool.\n", key)
 		}
 	}
-	return kgo.NewClient(append(slices.Concat(common, opts), kgo.AllowAutoTopicCreation(), kgo.WithHooks(admin.NewOutage(streams.Err)))...)
+	client, err := kgo.NewClient(append(slices.Concat(common, opts), kgo.AllowAutoTopicCreation(), kgo.WithHooks(admin.NewOutage(streams.Err)))...)
+	if err != nil {
+		return nil, err
+	}
+	if err := admin.CheckLogin(s.cmd.Context(), client, s.props); err != nil {
+		client.Close()
+		return nil, err
+	}
+	return client, nil
 }
 
 // clientMetrics counts a client's traffic for --print-metrics.
