@@ -23,6 +23,7 @@ type entry struct {
 	offset       int64 // of the snapshot in the log
 	updates      int
 	newestLeader int32 // survives Initialize, which resets LeaderEpoch
+	inUse        bool  // a partition leader has written in this state epoch
 }
 
 // shard is the keys of one partition. Its methods run on the partition's queue.
@@ -65,12 +66,14 @@ func (s *shard) Replay(offset, _ int64, _ int16, key, value []byte) error {
 		return nil
 	}
 	e := cmp.Or(s.entries[id], &entry{offset: offset})
+	stateEpoch := e.StateEpoch
 	if s.entries[id] = e; recordType == snapshotType {
 		e.SetDefaults()
 		e.offset, e.updates, err = offset, 0, coordinator.DecodeValue(&e.ShareSnapshotValue, bytes.Clone(value))
 	} else {
 		err = e.replayUpdate(value)
 	}
+	e.inUse = recordType == updateType || e.inUse && e.StateEpoch == stateEpoch
 	e.newestLeader = max(e.newestLeader, e.LeaderEpoch)
 	return err
 }
@@ -132,6 +135,8 @@ func (s *shard) run(op Op, key Key, in State) (out State, records []coordinator.
 		out = State{e.StateEpoch, e.LeaderEpoch, e.StartOffset, e.DeliveryCompleteCount, e.StateBatches}
 	}
 	switch {
+	case op == Initialize && in.StartOffset == NoOffset && e != nil && e.StateEpoch == in.StateEpoch && e.inUse:
+		// A late duplicate. With share.auto.offset.reset=latest, a reset would skip records.
 	case op == Initialize:
 		v := protocol.ShareSnapshotValue{StateEpoch: in.StateEpoch, StartOffset: in.StartOffset, CreateTimestamp: s.rt.Now().UnixMilli()}
 		if in.StartOffset == NoOffset {

@@ -83,3 +83,13 @@ func TestUnknownRecordsAreNotPruned(t *testing.T) {
 	}, func(err error) { t.Error(err) })
 	r.expectPruned(24*time.Hour, 0)
 }
+
+func TestLateInitializeKeepsProgress(t *testing.T) {
+	r := newRig(t)
+	for partition, want := range []int64{NoOffset, 9} { // no leader has written to partition 0
+		r.run(Initialize, int32(partition), NoOffset)
+		if got := r.run(Summarize, int32(partition), 0); got != want {
+			t.Errorf("partition %d starts at %d, want %d", partition, got, want)
+		}
+	}
+}
