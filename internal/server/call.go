@@ -324,9 +324,10 @@ func (x *call) finish(state callState) {
 const maxDirectWrite = 64 << 10
 
 // writesDirectly reports whether the goroutine that completes the call also writes the response.
-// Only a broker's Produce and Fetch do: they are frequent, and complete without a lock held.
+// Only a broker's Produce, Fetch and OffsetCommit do: they are frequent, and complete without a
+// lock held.
 func (x *call) writesDirectly() bool {
-	if x.conn.l.kind != OnBroker || x.api.key != protocol.KeyProduce && x.api.key != protocol.KeyFetch {
+	if x.conn.l.kind != OnBroker || x.api.key != protocol.KeyProduce && x.api.key != protocol.KeyFetch && x.api.key != protocol.KeyOffsetCommit {
 		return false
 	}
 	var size int64
