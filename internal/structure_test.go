@@ -70,7 +70,7 @@ server, format < node;
 
 # who makes processes
 node, env/sim < sim;
-node < monitor;
+node < inspect < monitor;
 monitor, env/real < cluster;
 cluster, env/process < /ottlatest;
 
@@ -128,6 +128,10 @@ var dependencies = map[string]struct {
 	"github.com/spf13/pflag":                {[]string{"cli/command"}, "flags as cobra has them"},
 	"github.com/peterh/liner":               {[]string{"cli/metadatalog"}, "editing, history and completion in the metadata shell"},
 	"github.com/twmb/franz-go":              {[]string{"cli/...", "/ottlatest", "security/sasl"}, "the client of the tools, and the SCRAM client"},
+
+	"github.com/prometheus/client_golang": {[]string{"monitor"}, "the metrics endpoint, and the metrics of runtime and process"},
+	"github.com/prometheus/client_model":  {[]string{"monitor"}, "the samples that client_golang encodes"},
+	"github.com/prometheus/procfs":        {[]string{"monitor"}, "disk I/O of the process"},
 
 	"software.sslmate.com/src/go-pkcs12":         {[]string{"security/certs"}, "PKCS12 stores and encrypted keys"},
 	"github.com/pavlo-v-chernykh/keystore-go/v4": {[]string{"security/certs"}, "JKS stores"},

@@ -8,6 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/monitor"
 	"github.com/ottla-io/ottla/internal/node"
 )
@@ -33,10 +34,13 @@ type life struct {
 	node *node.Node
 	over chan struct{}    // closed when it was given up without shutting down
 	http *monitor.Monitor // nil without ottla.http.listener
+
+	inspector *inspect.Inspector
 }
 
 // end closes what is beside the node.
 func (l *life) end() {
+	l.inspector.Close()
 	if l.http != nil {
 		l.http.Close()
 	}
@@ -93,8 +97,9 @@ func (n *Node) open(report func(error)) (*life, error) {
 	if err != nil {
 		return nil, err
 	}
+	l.inspector = inspect.Attach(l.node)
 	if addr := n.cfg.String("ottla.http.listener"); addr != "" {
-		if l.http, err = monitor.Open(l.node, addr); err != nil {
+		if l.http, err = monitor.Open(l.inspector, addr); err != nil {
 			ended := make(chan struct{})
 			l.node.Shutdown(func() { close(ended) })
 			<-ended // the next start needs its folders
@@ -164,4 +169,17 @@ func (n *Node) Leader() (int32, bool) {
 	}
 	id := l.node.Quorum().LeaderAndEpoch().LeaderID
 	return id, id >= 0
+}
+
+// Config returns the node's settings.
+func (n *Node) Config() *config.Node { return n.cfg }
+
+// Inspector returns the view into the node; nil if it does not run.
+func (n *Node) Inspector() *inspect.Inspector {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.life == nil {
+		return nil
+	}
+	return n.life.inspector
 }

@@ -81,13 +81,7 @@ func Wrap(log *slog.Logger) (*slog.Logger, *Levels) {
 
 // Get returns the level of a logger: its own, or that of its nearest ancestor.
 func (l *Levels) Get(name string) string {
-	set := *l.set.Load()
-	for ; name != ""; name = name[:max(strings.LastIndexByte(name, '.'), 0)] {
-		if level, ok := set[name]; ok {
-			return level
-		}
-	}
-	return set[Root]
+	return ByLogger[string](*l.set.Load()).Lookup(name)
 }
 
 // Set gives a logger one of LevelNames. An empty level makes the logger inherit again.

@@ -1,41 +1,45 @@
 package monitor
 
 import (
-	"fmt"
-	"io"
+	"slices"
 	"strconv"
-	"strings"
 	"time"
+	"unicode/utf8"
+
+	dto "github.com/prometheus/client_model/go"
 
 	"github.com/ottla-io/ottla/internal/latency"
 )
 
-// exposition is metrics in Prometheus' text format, version 0.0.4. The samples of a metric have to stand together, so each has a text of its own.
+// exposition collects one scrape as the metric families that a prometheus.Gatherer returns. It
+// bypasses prometheus.Registry, which hashes, checks and sorts every sample of every partition.
 type exposition struct {
-	metrics []*metric
+	families []*dto.MetricFamily
+	declared []Family
 }
 
-// metric is the text of one metric.
-type metric struct {
-	name   string
-	labels []string
-	text   []byte
+// Family describes a metric.
+type Family struct {
+	Name, Help string
+	Type       dto.MetricType
+	Labels     []string
 }
-
-func (e *exposition) writeTo(w io.Writer) {
-	for _, m := range e.metrics {
-		_, _ = w.Write(m.text) // who asked may be gone
-	}
-}
-
-// kind is the type of a metric.
-type kind string
 
 const (
-	gauge   kind = "gauge"
-	counter kind = "counter"
-	summary kind = "summary"
+	gauge   = dto.MetricType_GAUGE
+	counter = dto.MetricType_COUNTER
 )
+
+// gathered returns the families that have samples.
+func (e *exposition) gathered() []*dto.MetricFamily {
+	return slices.DeleteFunc(e.families, func(f *dto.MetricFamily) bool { return len(f.Metric) == 0 })
+}
+
+func (e *exposition) declare(kind dto.MetricType, name, help string, labels []string) *dto.MetricFamily {
+	f := &dto.MetricFamily{Name: &name, Help: &help, Type: &kind}
+	e.families, e.declared = append(e.families, f), append(e.declared, Family{name, help, kind, labels})
+	return f
+}
 
 func (e *exposition) gauge(name, help string, value float64) { e.family(gauge, name, help)(value) }
 
@@ -43,58 +47,79 @@ func (e *exposition) counter(name, help string, value int64) {
 	e.family(counter, name, help)(float64(value))
 }
 
-// family begins a metric with labels: the function adds one sample, with the values of the labels.
-func (e *exposition) family(k kind, name, help string, labels ...string) func(value float64, values ...string) {
-	m := e.begin(k, name, help, labels)
-	return func(value float64, values ...string) { m.sample("", value, values) }
+// family declares a gauge or a counter. The function adds a sample with the values of the labels;
+// without values it adds the total, which has no labels.
+func (e *exposition) family(kind dto.MetricType, name, help string, labels ...string) func(value float64, values ...string) {
+	f := e.declare(kind, name, help, labels)
+	return func(value float64, values ...string) {
+		m := &dto.Metric{Label: pairs(labels, values...)}
+		if kind == counter {
+			m.Counter = &dto.Counter{Value: &value}
+		} else {
+			m.Gauge = &dto.Gauge{Value: &value}
+		}
+		f.Metric = append(f.Metric, m)
+	}
 }
 
-func (e *exposition) begin(k kind, name, help string, labels []string) *metric {
-	m := &metric{name: name, labels: labels}
-	m.text = fmt.Appendf(nil, "# HELP %s %s\n# TYPE %s %s\n", name, escapeHelp.Replace(help), name, k)
-	e.metrics = append(e.metrics, m)
-	return m
+var partitionLabels = []string{"topic", "partition"}
+
+// partitionGauge is family for a gauge of each partition. Families share the labels, and samples
+// are allocated in blocks.
+func (e *exposition) partitionGauge(name, help string) func(value int64, labels []*dto.LabelPair) {
+	type sample struct {
+		metric dto.Metric
+		gauge  dto.Gauge
+		value  float64
+	}
+	f := e.declare(gauge, name, help, partitionLabels)
+	var block []sample
+	return func(value int64, labels []*dto.LabelPair) {
+		if len(block) == 0 {
+			block = make([]sample, 128)
+		}
+		s := &block[0]
+		block = block[1:]
+		s.value, s.gauge.Value, s.metric.Gauge, s.metric.Label = float64(value), &s.value, &s.gauge, labels
+		f.Metric = append(f.Metric, &s.metric)
+	}
 }
 
-var (
-	escapeHelp  = strings.NewReplacer(`\`, `\\`, "\n", `\n`)
-	escapeValue = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
-)
-
-// sample adds a line. Further pairs of label and value may follow those of the metric.
-func (m *metric) sample(suffix string, value float64, values []string, more ...string) {
-	b := append(append(m.text, m.name...), suffix...)
-	before := byte('{')
-	label := func(name, value string) {
-		b = append(append(append(b, before), name...), `="`...)
-		b = append(append(b, escapeValue.Replace(value)...), '"')
-		before = ','
-	}
-	for i, name := range m.labels {
-		label(name, values[i])
-	}
-	for i := 0; i+1 < len(more); i += 2 {
-		label(more[i], more[i+1])
-	}
-	if before == ',' {
-		b = append(b, '}')
-	}
-	m.text = append(strconv.AppendFloat(append(b, ' '), value, 'g', -1, 64), '\n')
+func labelsOf(topic string, partition int32) []*dto.LabelPair {
+	return pairs(partitionLabels, topic, strconv.Itoa(int(partition)))
 }
 
-// quantiles are those of every histogram.
+func pairs(names []string, values ...string) []*dto.LabelPair {
+	out := make([]*dto.LabelPair, len(values))
+	for i, v := range values {
+		if !utf8.ValidString(v) { // Prometheus would reject the whole scrape
+			v = strconv.Quote(v)
+		}
+		out[i] = &dto.LabelPair{Name: &names[i], Value: &v}
+	}
+	return out
+}
+
+// quantiles are those of every summary.
 var quantiles = []float64{0.5, 0.75, 0.95, 0.99, 0.999}
 
-// summaries begins a histogram of Kafka's, in milliseconds: the function adds one of its members.
+// summaries declares a histogram of Kafka's, in milliseconds. The function adds one member.
 func (e *exposition) summaries(name, help string, labels ...string) func(s latency.Summary, values ...string) {
-	m := e.begin(summary, name, help, labels)
+	f := e.declare(dto.MetricType_SUMMARY, name, help, labels)
 	return func(s latency.Summary, values ...string) {
-		for i, q := range quantiles {
-			m.sample("", millis(s.Quantiles[i]), values, "quantile", strconv.FormatFloat(q, 'g', -1, 64))
+		out := &dto.Summary{SampleCount: new(uint64(s.Count)), SampleSum: new(millis(s.Sum))}
+		for i := range quantiles {
+			out.Quantile = append(out.Quantile, &dto.Quantile{Quantile: &quantiles[i], Value: new(millis(s.Quantiles[i]))})
 		}
-		m.sample("_sum", millis(s.Sum), values)
-		m.sample("_count", float64(s.Count), values)
+		f.Metric = append(f.Metric, &dto.Metric{Label: pairs(labels, values...), Summary: out})
 	}
 }
 
 func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+
+func flag(set bool) int64 {
+	if set {
+		return 1
+	}
+	return 0
+}

@@ -1,11 +1,11 @@
 package monitor
 
 import (
-	"runtime/metrics"
-	"strconv"
 	"sync"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/node"
 	"github.com/ottla-io/ottla/internal/raft"
 )
@@ -13,17 +13,23 @@ import (
 // collector looks a node up each time it is asked. The names are those that Prometheus' JMX exporter makes of Kafka's metrics with the rules that
 // come with it, so that dashboards and alerts for Kafka go on working: a meter XPerSec is a counter x_total, a histogram has quantiles.
 type collector struct {
-	n *node.Node
+	n         *node.Node
+	inspector *inspect.Inspector
+	opened    time.Duration
 
-	mu     sync.Mutex // guards the last count of the image's partitions
+	mu     sync.Mutex // guards the last count of the image's partitions, and the rates
 	topics *image.Topics
 	counts partitionCounts
+
+	appended, fetched rate
 }
 
 // collect looks at every part that the node has.
 func (c *collector) collect(e *exposition) {
 	c.quorum(e)
+	c.quorumTraffic(e)
 	c.requests(e)
+	c.listeners(e)
 	c.limits(e)
 	c.security(e)
 	c.settings(e)
@@ -32,7 +38,10 @@ func (c *collector) collect(e *exposition) {
 	}
 	if c.n.Broker() != nil {
 		c.broker(e)
+		c.traffic(e)
+		c.replicas(e)
 		c.logs(e)
+		c.coordinators(e)
 	}
 	process(e)
 }
@@ -46,6 +55,8 @@ func (c *collector) quorum(e *exposition) {
 	e.gauge("kafka_server_raftmetrics_log_end_offset", "The offset at which this node's metadata log ends.", float64(q.LogEndOffset()))
 	e.gauge("kafka_server_raftmetrics_number_of_voters", "How many controllers vote.", float64(q.Voters().Len()))
 	e.family(gauge, "kafka_server_raftmetrics_current_state", "What this node is in the quorum.", "current_state")(1, quorumState(c.n, l))
+	e.gauge("kafka_server_raftmetrics_current_vote", "The candidate that this node voted for in the epoch, or -1.", float64(q.Voted()))
+	e.gauge("kafka_server_brokermetadatametrics_last_applied_record_offset", "The offset of the metadata that this node has loaded.", float64(c.n.Image().Provenance.Offset))
 	commits := q.CommitLatency.Summarize(c.n.Env().Monotonic(), 1)
 	if commits.Count > 0 {
 		e.gauge("kafka_server_raftmetrics_commit_latency_avg", "Milliseconds from the append of a batch until it was committed, on average since this node's start.",
@@ -103,6 +114,7 @@ func (c *collector) controller(e *exposition) {
 	e.gauge(prefix+"lastcommittedrecordoffset", "The last offset of the metadata log that this controller has seen committed.", float64(m.Committed.Load()))
 	e.gauge(prefix+"newactivecontrollerscount", "How often a controller became active, as far as this one knows.", float64(m.NewActiveControllers.Load()))
 	e.gauge(prefix+"eventqueueoperationstimedoutcount", "Changes that were not begun because their time was over.", float64(m.TimedOut.Load()))
+	e.counter("kafka_controller_controllerstats_uncleanleaderelections_total", "Unclean leader elections that this controller made.", m.UncleanElections.Load())
 	e.summaries("kafka_controller_controllereventmanager_eventqueuetimems", "Milliseconds that events waited for their turn.")(m.QueueTime.Summarize(now, quantiles...))
 	e.summaries("kafka_controller_controllereventmanager_eventqueueprocessingtimems", "Milliseconds that events took.")(m.ProcessingTime.Summarize(now, quantiles...))
 }
@@ -148,22 +160,19 @@ func (c *collector) broker(e *exposition) {
 	e.counter(replicas+"isrexpands_total", "ISRs that grew by this leader's request.", t.ISRExpands.Load())
 	e.counter(replicas+"failedisrupdates_total", "Changes of ISRs that the controller refused.", t.ISRUpdatesThatFail.Load())
 	const topics = "kafka_server_brokertopicmetrics_"
-	e.counter(topics+"messagesin_total", "Records produced to this broker.", t.MessagesIn.Load())
-	e.counter(topics+"bytesin_total", "Bytes produced to this broker.", t.BytesIn.Load())
-	e.counter(topics+"bytesout_total", "Bytes that consumers fetched from this broker.", t.BytesOut.Load())
 	e.counter(topics+"replicationbytesin_total", "Bytes that this broker fetched from leaders.", t.ReplicationBytesIn.Load())
 	e.counter(topics+"replicationbytesout_total", "Bytes that followers fetched from this broker.", t.ReplicationBytesOut.Load())
-	e.counter(topics+"failedproducerequests_total", "Appends to a partition that failed.", t.FailedProduceRequests.Load())
-	e.counter(topics+"failedfetchrequests_total", "Fetches of a partition that failed.", t.FailedFetchRequests.Load())
 }
 
 func (c *collector) logs(e *exposition) {
 	left := e.family(gauge, "kafka_log_logmanager_remaininglogstorecover", "Logs that are still to be loaded since the start.", "dir")
 	offline := e.family(gauge, "kafka_log_logmanager_logdirectoryoffline", "1 if the log directory is offline.", "logDirectory")
 	uncleanable := e.family(gauge, "kafka_log_logcleanermanager_uncleanable_partitions_count", "Logs whose compaction has failed.", "logDirectory")
-	size := e.family(gauge, "kafka_log_log_size", "Bytes of a log.", "topic", "partition")
-	start := e.family(gauge, "kafka_log_log_logstartoffset", "The first offset of a log.", "topic", "partition")
-	end := e.family(gauge, "kafka_log_log_logendoffset", "The offset behind the last record of a log.", "topic", "partition")
+	size := e.partitionGauge("kafka_log_log_size", "Bytes of a log.")
+	start := e.partitionGauge("kafka_log_log_logstartoffset", "The first offset of a log.")
+	end := e.partitionGauge("kafka_log_log_logendoffset", "The offset behind the last record of a log.")
+	total := e.family(gauge, "ottla_log_directory_size_bytes", "Size of the volume of a log directory.", "logDirectory")
+	usable := e.family(gauge, "ottla_log_directory_usable_bytes", "Free space on the volume of a log directory.", "logDirectory")
 	failed := 0
 	for _, d := range c.n.Logs().Directories() {
 		left(float64(d.ToLoad), d.Path)
@@ -174,25 +183,19 @@ func (c *collector) logs(e *exposition) {
 			continue
 		}
 		offline(0, d.Path)
+		if d.Total > 0 {
+			total(float64(d.Total), d.Path)
+			usable(float64(d.Usable), d.Path)
+		}
 		for _, l := range d.Logs {
 			if l.Future { // the log of the same partition that is in use is the one to watch
 				continue
 			}
-			partition := strconv.Itoa(int(l.Partition))
-			size(float64(l.Size), l.Topic, partition)
-			start(float64(l.Start), l.Topic, partition)
-			end(float64(l.End), l.Topic, partition)
+			labels := labelsOf(l.Topic, l.Partition)
+			size(l.Size, labels)
+			start(l.Start, labels)
+			end(l.End, labels)
 		}
 	}
 	e.gauge("kafka_log_logmanager_offlinelogdirectorycount", "Log directories that are offline.", float64(failed))
-}
-
-// process tells of the process as Go's metrics do everywhere; nodes of one process share them.
-func process(e *exposition) {
-	samples := []metrics.Sample{{Name: "/sched/goroutines:goroutines"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/gc/cycles/total:gc-cycles"}}
-	metrics.Read(samples)
-	e.gauge("go_goroutines", "Goroutines of the process.", float64(samples[0].Value.Uint64()))
-	e.gauge("go_memstats_heap_alloc_bytes", "Bytes of the heap that are in use.", float64(samples[1].Value.Uint64()))
-	e.gauge("go_memstats_sys_bytes", "Bytes that the process has from the system.", float64(samples[2].Value.Uint64()))
-	e.counter("go_gc_cycles_total", "Runs of the garbage collector.", int64(samples[3].Value.Uint64()))
 }

@@ -4,9 +4,15 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/pprof"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/node"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/ottla-io/ottla/internal/inspect"
 )
 
 // Paths of the HTTP listener.
@@ -28,13 +34,13 @@ type Monitor struct {
 }
 
 // Open listens on host:port. Errors: the port is in use, or the address none of this machine.
-func Open(n *node.Node, addr string) (*Monitor, error) {
+func Open(i *inspect.Inspector, addr string) (*Monitor, error) {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("listen for HTTP on ottla.http.listener: %w", err)
 	}
 	m := &Monitor{Addr: l.Addr().String(), ended: make(chan struct{})}
-	m.server = http.Server{Handler: Handler(n), ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10}
+	m.server = http.Server{Handler: Handler(i), WriteTimeout: time.Minute, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10}
 	go func() {
 		defer close(m.ended)
 		_ = m.server.Serve(l) // until Close
@@ -49,8 +55,8 @@ func (m *Monitor) Close() {
 }
 
 // Handler answers about a node.
-func Handler(n *node.Node) http.Handler {
-	c := &collector{n: n}
+func Handler(i *inspect.Inspector) http.Handler {
+	n := i.Node()
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+HealthPath, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET "+ReadyPath, func(w http.ResponseWriter, _ *http.Request) {
@@ -60,11 +66,48 @@ func Handler(n *node.Node) http.Handler {
 		}
 		fmt.Fprintln(w, "ready")
 	})
-	mux.HandleFunc("GET "+MetricsPath, func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-		e := &exposition{}
-		c.collect(e)
-		e.writeTo(w)
-	})
+	mux.Handle("GET "+MetricsPath, metricsHandler(i))
+	if n.Config().Bool("ottla.http.pprof.enable") { // without cmdline: overrides may hold passwords
+		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
+		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
+		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+	}
 	return mux
+}
+
+// maxScrapes bounds the scrapes in memory. Further ones wait.
+const maxScrapes = 4
+
+func metricsHandler(i *inspect.Inspector) http.Handler {
+	runtime := prometheus.NewRegistry()
+	runtime.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	c := newCollector(i)
+	gather := func() ([]*dto.MetricFamily, error) {
+		var e exposition
+		c.collect(&e)
+		families, err := runtime.Gather()
+		return append(e.gathered(), families...), err
+	}
+	// gzip would take more CPU than the rest of a scrape.
+	next := promhttp.HandlerFor(prometheus.GathererFunc(gather), promhttp.HandlerOpts{DisableCompression: true, ErrorHandling: promhttp.ContinueOnError})
+	slots := make(chan struct{}, maxScrapes)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
+			next.ServeHTTP(w, r)
+		case <-r.Context().Done():
+		}
+	})
+}
+
+func newCollector(i *inspect.Inspector) *collector {
+	return &collector{n: i.Node(), inspector: i, opened: i.Node().Env().Monotonic()}
+}
+
+// Families lists the metrics of a node, also those without samples, but not the library's.
+func Families(i *inspect.Inspector) []Family {
+	var e exposition
+	newCollector(i).collect(&e)
+	return e.declared
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/logging"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/server"
@@ -37,6 +38,12 @@ func checkListeners(cfg *config.Node) error {
 	errs := []error{cfg.CheckSupported(), security.CheckPrincipalBuilder(cfg)}
 	if class := cfg.String("replica.selector.class"); class != "" && class != replica.RackAwareSelector {
 		errs = append(errs, fmt.Errorf("replica.selector.class is %s: Ottla has %s only", class, replica.RackAwareSelector))
+	}
+	if _, err := logging.ParseLevels(cfg.List("ottla.log.levels")); err != nil {
+		errs = append(errs, fmt.Errorf("ottla.log.levels: %w", err))
+	}
+	if cfg.Bool("ottla.http.pprof.enable") && cfg.String("ottla.http.listener") == "" {
+		errs = append(errs, errors.New("ottla.http.pprof.enable needs ottla.http.listener"))
 	}
 	return errors.Join(errs...)
 }

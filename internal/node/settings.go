@@ -39,6 +39,10 @@ type settings struct {
 // initSettings puts the log levels in front of the env's logger. It runs before anything logs.
 func (n *Node) initSettings() {
 	log, levels := logging.Wrap(n.env.Logger())
+	initial, _ := logging.ParseLevels(n.cfg.List("ottla.log.levels")) // checkListeners reports an error
+	for name, level := range initial {
+		levels.Set(name, level)
+	}
 	n.env = loggedEnv{n.env, log}
 	n.settings = &settings{n: n, levels: levels, ignored: map[image.ConfigResource][]config.Ignored{}}
 }

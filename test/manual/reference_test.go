@@ -3,10 +3,8 @@ package manual
 import (
 	"flag"
 	"fmt"
-	"io"
-	"net/http"
+	"log/slog"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ottla-io/ottla/internal/cli"
+	"github.com/ottla-io/ottla/internal/cluster"
+	"github.com/ottla-io/ottla/internal/monitor"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate docs/commands.md and docs/metrics.md")
@@ -83,54 +83,21 @@ func ottla(t *testing.T, args []string) string {
 	return stdout.String()
 }
 
-// TestMetricReference scrapes a combined node. A partition and an ignored setting give the labelled
-// metrics a sample.
+// TestMetricReference lists the metrics of a combined node.
 func TestMetricReference(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, 1)
-	s.configure(1, `process.roles=broker,controller
-node.id=1
-listeners=PLAINTEXT://:9092,CONTROLLER://:9093
-controller.listener.names=CONTROLLER
-controller.quorum.bootstrap.servers=kafka-1:9093
-log.dirs=/var/lib/ottla
-ottla.http.listener=kafka-1:9095
-create.topic.policy.class.name=example.Policy
-`)
-	s.run(1, "ottla storage format --config server.properties --cluster-id Zm9ybWF0LWZhY3RzLTAwMQ --standalone")
-	s.start(1)
-	s.run(1, ready)
-	s.run(1, "ottla topics --bootstrap-server kafka-1:9092 --create --if-not-exists --topic orders")
-	s.await(1, "ottla get-offsets --bootstrap-server kafka-1:9092 --topic orders", "orders:0:0")
-
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.localize(1, "http://kafka-1:9095/metrics"), nil)
+	c, err := cluster.New(cluster.Options{Dir: t.TempDir(), Brokers: 1, Logger: func(*cluster.Node) *slog.Logger { return slog.New(slog.DiscardHandler) }})
 	check(t, err)
-	response, err := (&http.Client{Timeout: patience}).Do(request)
-	check(t, err)
-	defer response.Body.Close()
-	body, err := io.ReadAll(response.Body)
-	check(t, err)
-	requireCurrent(t, "metrics.md", metricTable(string(body)))
-}
-
-var (
-	// metricFamily captures name, help, type and the first sample, if there is one.
-	metricFamily = regexp.MustCompile(`# HELP (\S+) (.*)\n# TYPE \S+ (\w+)\n([^#].*)?`)
-	labelName    = regexp.MustCompile(`[{,](\w+)="`)
-)
-
-func metricTable(exposition string) string {
+	defer c.Close()
+	check(t, c.Start())
 	var rows []string
-	for _, m := range metricFamily.FindAllStringSubmatch(exposition, -1) {
+	for _, f := range monitor.Families(c.Nodes[0].Inspector()) {
 		var labels []string
-		for _, l := range labelName.FindAllStringSubmatch(m[4], -1) {
-			labels = append(labels, "`"+l[1]+"`")
+		for _, l := range f.Labels {
+			labels = append(labels, "`"+l+"`")
 		}
-		if m[4] == "" {
-			labels = []string{"(no samples until used)"}
-		}
-		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |\n", m[1], m[3], strings.Join(labels, ", "), m[2]))
+		rows = append(rows, fmt.Sprintf("| `%s` | %s | %s | %s |\n", f.Name, strings.ToLower(f.Type.String()), strings.Join(labels, ", "), f.Help))
 	}
 	slices.Sort(rows)
-	return "\n| Metric | Type | Labels | Meaning |\n|---|---|---|---|\n" + strings.Join(rows, "")
+	requireCurrent(t, "metrics.md", "\n| Metric | Type | Labels | Meaning |\n|---|---|---|---|\n"+strings.Join(rows, ""))
 }

@@ -51,10 +51,18 @@ its data, and the next run goes on with them. Brokers have the ids 1, 2 and so o
 
 // runCluster runs a cluster until ctx ends, or a node cannot go on.
 func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
-	o, err := clusterOptions(s, cmd)
+	o, err := clusterOptions(cmd)
 	if err != nil {
 		return err
 	}
+	var level slog.Level
+	if text, _ := cmd.Flags().GetString("log-level"); level.UnmarshalText([]byte(text)) != nil {
+		return command.Usagef("--log-level %s: it is debug, info, warn or error", text)
+	}
+	outputs, loggers := newLogOutputs(s.Err, level), map[int32]*slog.Logger{}
+	defer outputs.close()
+	o.Resources = adoptResources(slog.New(newServerLog(s.Err, level)))
+	o.Logger = func(n *cluster.Node) *slog.Logger { return loggers[n.ID].With("node", n.ID) }
 	if !signal.Ignored(syscall.SIGHUP) {
 		var stop context.CancelFunc
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
@@ -84,6 +92,11 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 		return clusterError(err)
 	}
 	defer c.Close()
+	for _, n := range c.Nodes {
+		if loggers[n.ID], err = outputs.logger(n.Config()); err != nil {
+			return clusterError(err)
+		}
+	}
 	started := make(chan error, 1)
 	go func() { started <- c.Start() }()
 	for {
@@ -102,7 +115,7 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 }
 
 // clusterOptions reads the flags.
-func clusterOptions(s *command.Streams, cmd *cobra.Command) (cluster.Options, error) {
+func clusterOptions(cmd *cobra.Command) (cluster.Options, error) {
 	f := cmd.Flags()
 	var o cluster.Options
 	o.Brokers, _ = f.GetInt("brokers")
@@ -128,13 +141,6 @@ func clusterOptions(s *command.Streams, cmd *cobra.Command) (cluster.Options, er
 	if len(problems) > 0 {
 		return o, clusterError(errors.Join(problems...))
 	}
-	var level slog.Level
-	if text, _ := f.GetString("log-level"); level.UnmarshalText([]byte(text)) != nil {
-		return o, command.Usagef("--log-level %s: it is debug, info, warn or error", text)
-	}
-	log := slog.New(newServerLog(s.Err, level))
-	o.Resources = adoptResources(log)
-	o.Logger = func(n *cluster.Node) *slog.Logger { return log.With("node", n.ID) }
 	return o, nil
 }
 

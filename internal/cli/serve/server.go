@@ -19,6 +19,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
+	"github.com/ottla-io/ottla/internal/inspect"
 	"github.com/ottla-io/ottla/internal/monitor"
 	"github.com/ottla-io/ottla/internal/node"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -98,7 +99,12 @@ func serve(_ context.Context, s *command.Streams, cmd *cobra.Command, args []str
 	if text := command.Text(cmd, "log-level"); level.UnmarshalText([]byte(text)) != nil {
 		return command.Usagef("--log-level %s: it is debug, info, warn or error", text)
 	}
-	log := slog.New(newServerLog(s.Out, level))
+	outputs := newLogOutputs(s.Out, level)
+	defer outputs.close()
+	log, err := outputs.logger(cfg)
+	if err != nil {
+		return serverErrors(err)
+	}
 	slog.SetDefault(log)
 	e := real.New(real.Options{Logger: log})
 	if settings.ownDefaults {
@@ -123,8 +129,10 @@ func serve(_ context.Context, s *command.Streams, cmd *cobra.Command, args []str
 	if err != nil {
 		return advised(err, cfg, settings)
 	}
+	inspector := inspect.Attach(n)
+	defer inspector.Close()
 	if addr := cfg.String("ottla.http.listener"); addr != "" {
-		m, err := monitor.Open(n, addr)
+		m, err := monitor.Open(inspector, addr)
 		if err != nil {
 			return serverErrors(err)
 		}

@@ -1,0 +1,206 @@
+package inspect
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+const (
+	// RecordsPerPage bounds the result of Records.
+	RecordsPerPage = 25
+
+	maxText, maxHex = 1024, 64 // bytes shown of a key, a value or a name
+	maxHeaders      = 10
+	// maxBatch bounds a batch that is opened, as stored and as decompressed, and what a page reads.
+	maxBatch = 16 << 20
+)
+
+// Records reads committed records from a replica's local log.
+var Records = defineOnBroker("records", (*Inspector).records)
+
+// Place is an offset in a partition. For Records, a negative offset means the last page.
+type Place struct {
+	replica.TopicPartition
+	Offset int64
+}
+
+// RecordPage is the result of Records. It covers the offsets from First to before Next.
+type RecordPage struct {
+	LogStart, HighWatermark, First, Next int64
+	Records                              []Record
+}
+
+// Record is the beginning of a record. Without Value it is a marker or a batch, as Note says.
+type Record struct {
+	Offset, Timestamp int64
+	Key, Value        *Payload
+	Headers           []Header
+	MoreHeaders       int
+	Note              string
+}
+
+// Header is a header of a record.
+type Header struct{ Key, Value *Payload }
+
+// Payload is the beginning of some bytes: as text if they are text, else in hex.
+type Payload struct {
+	Text                    string
+	Size                    int
+	Null, Binary, Truncated bool
+}
+
+func payload(b []byte) *Payload {
+	n := min(len(b), maxText)
+	for n < len(b) && n > maxText-utf8.UTFMax && !utf8.RuneStart(b[n]) {
+		n--
+	}
+	p := &Payload{Text: string(b[:n]), Size: len(b), Null: b == nil}
+	control := func(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune("\t\r\n", r) }
+	if p.Binary = !utf8.ValidString(p.Text) || strings.ContainsFunc(p.Text, control); p.Binary {
+		n = min(len(b), maxHex)
+		p.Text = fmt.Sprintf("% x", b[:n])
+	}
+	p.Truncated = n < len(b)
+	return p
+}
+
+// Clip shortens text whose length a client has chosen.
+func Clip(s string) string {
+	if len(s) <= maxText {
+		return s
+	}
+	return strings.ToValidUTF8(s[:maxText], "") + "…"
+}
+
+func (i *Inspector) records(ctx context.Context, at Place) (RecordPage, error) {
+	_, log := i.replica(at.Topic, at.Partition)
+	if log == nil {
+		return RecordPage{}, kerr.NotLeaderOrFollower
+	}
+	p := RecordPage{LogStart: log.StartOffset(), HighWatermark: log.HighWatermark()}
+	if at.Offset < 0 {
+		at.Offset = p.HighWatermark - RecordsPerPage
+	}
+	p.First = max(min(at.Offset, p.HighWatermark), p.LogStart)
+	p.Next = p.First
+	for read := 0; p.Next < p.HighWatermark && len(p.Records) < RecordsPerPage && read < maxBatch && ctx.Err() == nil; {
+		batch, size, err := readBatch(log, p.Next, maxBatch)
+		if err != nil || batch == nil {
+			return p, err
+		}
+		read += len(batch) + p.add(batch, size, aborted(log, batch))
+	}
+	return p, nil
+}
+
+// readBatch returns the committed batch at an offset, or nil. Of a batch that is larger than limit
+// it reads only the header.
+func readBatch(log replica.Log, offset int64, limit int) (_ record.Batch, size int, _ error) {
+	region, err := log.Read(offset, 1, true, log.HighWatermark())
+	if err != nil || region.Len == 0 {
+		return nil, 0, err
+	}
+	defer region.Release()
+	if region.Len > max(limit, record.BatchHeaderSize) {
+		header := make(record.Batch, record.BatchHeaderSize)
+		_, err := region.File.ReadAt(header, region.Pos)
+		return header, region.Len, err
+	}
+	b, err := region.Bytes()
+	if err != nil {
+		return nil, 0, err
+	}
+	batch, _, err := record.NextStored(b)
+	return batch, len(batch), err
+}
+
+func aborted(log replica.Log, b record.Batch) bool {
+	if b.IsLegacy() || !b.IsTransactional() {
+		return false
+	}
+	for _, t := range log.AbortedTxns(b.BaseOffset(), b.NextOffset()) {
+		if t.ProducerID == b.ProducerID() {
+			return true
+		}
+	}
+	return false
+}
+
+// add takes records of a batch until the page is full, and returns the bytes that it decompressed.
+func (p *RecordPage) add(b record.Batch, size int, aborted bool) (decompressed int) {
+	skip := func(why string) {
+		p.Records = append(p.Records, Record{Offset: p.Next, Timestamp: b.MaxTimestamp(), Note: fmt.Sprintf("The batch of %d bytes up to offset %d %s", size, b.LastOffset(), why)})
+		p.Next = b.NextOffset()
+	}
+	if len(b) < size {
+		skip("is too large to show.")
+		return 0
+	}
+	decompressor := record.GetDecompressor()
+	defer decompressor.Release()
+	decompressor.SetLimit(maxBatch)
+	var r record.Record
+	it := b.Iter(decompressor)
+	for it.Next(&r) {
+		if b.Compression() != record.None {
+			decompressed += len(r.Key) + len(r.Value)
+		}
+		if len(p.Records) == RecordsPerPage {
+			return decompressed
+		}
+		if r.Offset >= p.Next {
+			p.Records, p.Next = append(p.Records, describeRecord(b, &r, aborted)), r.Offset+1
+		}
+	}
+	if err := it.Err(); err != nil {
+		skip("cannot be shown: " + err.Error())
+		return maxBatch
+	}
+	p.Next = b.NextOffset()
+	return decompressed
+}
+
+func describeRecord(b record.Batch, r *record.Record, aborted bool) Record {
+	out := Record{Offset: r.Offset, Timestamp: r.Timestamp}
+	if b.IsControl() {
+		switch marker, ok, _ := r.EndTxn(); {
+		case !ok:
+			out.Note = "control record"
+		case marker.Commit:
+			out.Note = fmt.Sprintf("COMMIT marker of producer %d", b.ProducerID())
+		default:
+			out.Note = fmt.Sprintf("ABORT marker of producer %d", b.ProducerID())
+		}
+		return out
+	}
+	if aborted {
+		out.Note = "aborted"
+	}
+	out.Key, out.Value, out.MoreHeaders = payload(r.Key), payload(r.Value), max(len(r.Headers)-maxHeaders, 0)
+	for _, h := range r.Headers[:len(r.Headers)-out.MoreHeaders] {
+		out.Headers = append(out.Headers, Header{payload(h.Key), payload(h.Value)})
+	}
+	return out
+}
+
+// Timestamps returns, for up to PageSize places, the largest timestamp of the batch there. It is -1
+// for a partition that the broker does not lead.
+var Timestamps = defineOnBroker("timestamps", func(i *Inspector, _ context.Context, places []Place) (all []int64, _ error) {
+	for _, at := range firstPage(places) {
+		timestamp := record.NoTimestamp
+		if p, log := i.replica(at.Topic, at.Partition); log != nil && p.IsLeader() {
+			if b, _, err := readBatch(log, max(at.Offset, log.StartOffset()), 0); err == nil && b != nil {
+				timestamp = b.MaxTimestamp()
+			}
+		}
+		all = append(all, timestamp)
+	}
+	return all, nil
+})

@@ -1,0 +1,66 @@
+package monitor
+
+import (
+	"sync/atomic"
+
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+// traffic reports client traffic by topic and, as Kafka does, the broker's total without a label.
+func (c *collector) traffic(e *exposition) {
+	var first []*replica.Partition // of each topic
+	c.n.Replicas().Each(func(p *replica.Partition) {
+		if len(first) == 0 || first[len(first)-1].Topic != p.Topic {
+			first = append(first, p)
+		}
+	})
+	type topic = *replica.TopicTraffic
+	report := func(name, help string, total *atomic.Int64, of func(topic) int64) {
+		sample := e.family(counter, "kafka_server_brokertopicmetrics_"+name, help, "topic")
+		if total != nil {
+			sample(float64(total.Load()))
+		}
+		for _, p := range first {
+			sample(float64(of(p.Traffic())), p.Topic)
+		}
+	}
+	all := &c.n.Replicas().Traffic
+	report("messagesin_total", "Records produced to this broker.", &all.MessagesIn, func(t topic) int64 { return t.MessagesIn.Load() })
+	report("bytesin_total", "Bytes produced to this broker.", &all.BytesIn, func(t topic) int64 { return t.BytesIn.Load() })
+	report("bytesout_total", "Bytes that consumers fetched from this broker.", &all.BytesOut, func(t topic) int64 { return t.BytesOut.Load() })
+	report("failedproducerequests_total", "Appends to a partition that failed.", &all.FailedProduceRequests, func(t topic) int64 { return t.FailedProduceRequests.Load() })
+	report("failedfetchrequests_total", "Fetches of a partition that failed.", &all.FailedFetchRequests, func(t topic) int64 { return t.FailedFetchRequests.Load() })
+	report("totalproducerequests_total", "Appends to a partition. Only by topic.", nil, func(t topic) int64 { return t.ProduceRequests.Load() })
+	report("totalfetchrequests_total", "Fetches of a partition, without the idle ones of a fetch session. Only by topic.", nil, func(t topic) int64 { return t.FetchRequests.Load() })
+}
+
+// replicas reports each replica. As in Kafka, the ISR gauges are 0 on a follower.
+func (c *collector) replicas(e *exposition) {
+	const prefix = "kafka_cluster_partition_"
+	count := e.partitionGauge(prefix+"replicascount", "Replicas of a partition; 0 on a follower.")
+	inSync := e.partitionGauge(prefix+"insyncreplicascount", "Size of the ISR; 0 on a follower.")
+	under := e.partitionGauge(prefix+"underreplicated", "1 on the leader if the ISR lacks a replica.")
+	underMin := e.partitionGauge(prefix+"underminisr", "1 on the leader if the ISR is smaller than min.insync.replicas.")
+	atMin := e.partitionGauge(prefix+"atminisr", "1 on the leader if the ISR has exactly min.insync.replicas members.")
+	unstable := e.partitionGauge(prefix+"laststableoffsetlag", "Offsets between the last stable offset and the high watermark.")
+	var s replica.Status
+	var maxLag int64
+	now := c.n.Env().Monotonic()
+	c.n.Replicas().Each(func(p *replica.Partition) {
+		p.Describe(&s, now)
+		labels, leads := labelsOf(p.Topic, p.Index), flag(s.Leads)
+		count(leads*int64(len(s.Replicas)), labels)
+		inSync(leads*int64(len(s.ISR)), labels)
+		under(leads*flag(len(s.ISR) < len(s.Replicas)-len(s.Adding)), labels)
+		underMin(leads*flag(len(s.ISR) < s.MinISR), labels)
+		atMin(leads*flag(len(s.ISR) == s.MinISR), labels)
+		unstable(max(s.HighWatermark-s.LastStable, 0), labels)
+		for _, f := range s.Followers {
+			if f.LogEnd >= 0 {
+				maxLag = max(maxLag, s.LogEnd-f.LogEnd)
+			}
+		}
+	})
+	e.gauge("ottla_follower_max_lag", "Offsets by which the slowest follower of a partition led here is behind.", float64(maxLag))
+	e.gauge("ottla_purgatory_requests", "Produce, Fetch and DeleteRecords requests that wait.", float64(c.n.Replicas().Waiting()))
+}
