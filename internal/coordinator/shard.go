@@ -93,6 +93,9 @@ func (sh *Shard) NewTimer(name string, fn func()) *Timer {
 	return &Timer{queue: sh.queue, now: sh.env.Monotonic, name: name, fn: fn}
 }
 
+// Backlog is how many events wait on the shard's queue.
+func (sh *Shard) Backlog() int { return sh.queue.Len() }
+
 // Epoch is the leader epoch of the partition: the coordinator epoch.
 func (sh *Shard) Epoch() int32 { return sh.epoch }
 

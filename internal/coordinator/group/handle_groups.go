@@ -121,7 +121,7 @@ func (s *shard) describe(id string, version int16) protocol.DescribeGroupsRespon
 			if s.groups[id] != nil {
 				text = "Group " + id + " is not a classic group."
 			}
-			d.ErrorMessage = &text
+			d.ErrorMessage = new(coordinator.Shorten(text))
 		}
 		return d
 	}

@@ -62,14 +62,14 @@ func groupKey(id string) []byte { return coordinator.EncodeKey(&protocol.GroupMe
 // replay applies one record of the log, of whatever type. Types that are not known are left alone: a newer
 // release has written them, and may come back.
 func (s *shard) replay(recordOffset, producerID int64, key, value []byte) error {
+	if len(key) >= 2 && key[0] == 0 && (int16(key[1]) == keyOffset || int16(key[1]) == keyLegacyOffset) {
+		return s.replayOffset(recordOffset, producerID, key[2:], value)
+	}
 	kind, d, err := coordinator.SplitKey(key)
 	if err != nil {
 		return err
 	}
-	switch kind {
-	case keyLegacyOffset, keyOffset:
-		return s.replayOffset(recordOffset, producerID, kind, d, value)
-	case keyClassicGroup:
+	if kind == keyClassicGroup {
 		var k protocol.GroupMetadataKey
 		if err := k.Decode(d, 0); err != nil {
 			return err
@@ -98,17 +98,19 @@ func (s *shard) noteUnknown(groupID string, key, value []byte) {
 	s.unknown[groupID][string(key)] = struct{}{}
 }
 
-func (s *shard) replayOffset(recordOffset, producerID int64, kind int16, d *wire.Decoder, value []byte) error {
+// replayOffset handles nearly all records of the log. It decodes without the Message interface,
+// which would move the decoders and the value to the heap.
+func (s *shard) replayOffset(recordOffset, producerID int64, key, value []byte) error {
 	var k protocol.OffsetCommitKey // the legacy key has the same fields
-	if err := k.Decode(d, 0); err != nil {
+	if err := k.Decode(wire.NewDecoder(key), 0); err != nil {
 		return err
 	}
 	if value == nil {
 		s.offsets.replayTombstone(k.Group, k.Topic, k.Partition)
 		return nil
 	}
-	v := protocol.NewOffsetCommitValue()
-	if err := coordinator.DecodeValue(v, value); err != nil {
+	v, d := protocol.NewOffsetCommitValue(), wire.NewDecoder(value)
+	if err := v.Decode(d, d.Int16()); err != nil {
 		return err
 	}
 	if _, ok := s.groups[k.Group]; !ok {

@@ -48,7 +48,8 @@ func (g *Group[M]) UpdateTarget(prepare func([]*Member[M]) Plan) error {
 	}
 	members, epoch := g.Sorted(), g.Epoch
 	plan := prepare(members)
-	if plan.Work <= InlineWork {
+	// Work on the queue delays each waiting event. In a wave of joins, one job also covers many epochs.
+	if plan.Work*max(g.Shard.Backlog(), 1) <= InlineWork {
 		return g.installTarget(epoch, members, plan.Run())
 	}
 	var targets []Assignment
