@@ -38,8 +38,8 @@ func NewStreamsGroups(s *command.Streams) *cobra.Command {
 
 // streamsView shows the active tasks of members as the partitions that they read.
 func (t *groupTool) streamsView(ctx context.Context, id string) (v groupView, err error) {
-	g := &v.streams
-	v.coordinator, err = askCoordinator(ctx, t, id, &kmsg.StreamsGroupDescribeRequest{Groups: []string{id}}, func(r *kmsg.StreamsGroupDescribeResponse) error {
+	g, described := &v.streams, command.Given(t.cmd, "topology")
+	v.coordinator, err = askCoordinator(ctx, t, id, &kmsg.StreamsGroupDescribeRequest{Groups: []string{id}, IncludeTopologyDescription: described}, func(r *kmsg.StreamsGroupDescribeResponse) error {
 		*g = only(r.Groups)
 		return responseError(g.ErrorCode, g.ErrorMessage)
 	})
@@ -96,10 +96,10 @@ func (v groupView) inputsOf(tasks []kmsg.TaskIDs, existing kadm.TopicDetails) ka
 }
 
 func describeStreamsGroups(ctx context.Context, t *groupTool) error {
-	if command.Given(t.cmd, "topology") {
-		return errors.New("--topology is not supported: Ottla's brokers store no topology descriptions")
-	}
 	views, err := t.views(ctx)
+	if command.Given(t.cmd, "topology") && err == nil {
+		return t.reportTopologies(views)
+	}
 	for _, v := range views {
 		if command.Given(t.cmd, "state") && len(v.members) == 0 {
 			groupError(t.Streams, fmt.Sprintf("Streams group '%s' has no active members.", v.id))
@@ -117,6 +117,21 @@ func describeStreamsGroups(ctx context.Context, t *groupTool) error {
 		default:
 			err = cmp.Or(err, t.printStreamsOffsets(ctx, v))
 		}
+	}
+	return err
+}
+
+// descriptionNotStored is the TopologyDescriptionStatus of every broker without a description plugin.
+const descriptionNotStored = 1
+
+// reportTopologies does what Kafka's tool does with such brokers.
+func (t *groupTool) reportTopologies(views []groupView) (err error) {
+	for _, v := range views {
+		if v.streams.TopologyDescriptionStatus > descriptionNotStored {
+			return fmt.Errorf("a broker plugin has the topology description of group %s: use kafka-streams-groups.sh", v.id)
+		}
+		groupError(t.Streams, fmt.Sprintf("No topology description is stored for streams group '%s'.", v.id))
+		err = command.Exit(1)
 	}
 	return err
 }

@@ -43,6 +43,7 @@ streams-groups --describe --group app --state --verbose
 streams-groups --describe --group app --members
 streams-groups --describe --group app --members --verbose
 streams-groups --describe --group app
+streams-groups --describe --group app --topology
 transactions list
 # transactions describe --transactional-id x
 # transactions describe-producers --topic t --partition 0
