@@ -1,4 +1,5 @@
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Properties;
 import org.apache.kafka.clients.consumer.AcknowledgeType;
@@ -94,20 +95,33 @@ public class Apps {
         streams.start();
     }
 
-    /** Releases each record at its first delivery; later it copies it, with the delivery count as key. */
+    /**
+     * Releases each record at its first delivery; later it copies it, with the delivery count as key.
+     * The key is "stale" if a delivery contradicts an acknowledgement that the broker confirmed.
+     */
     static void share() {
         Properties p = settings("", "group.id=share", "share.acknowledgement.mode=explicit");
+        var spent = new HashMap<String, Short>(); // by value: no count up to this one may come again
         try (var in = new KafkaShareConsumer<>(p, new StringDeserializer(), new StringDeserializer()); var out = producer()) {
             in.subscribe(List.of("in"));
             while (true) {
-                for (var r : in.poll(Duration.ofMillis(200))) {
+                var records = in.poll(Duration.ofMillis(200));
+                for (var r : records) {
                     short deliveries = r.deliveryCount().orElseThrow();
-                    if (deliveries > 1) {
-                        out.send(new ProducerRecord<>("share", r.partition(), "" + deliveries, r.value()));
+                    boolean stale = deliveries <= spent.getOrDefault(r.value(), (short) 0);
+                    if (deliveries > 1 || stale) {
+                        out.send(new ProducerRecord<>("share", r.partition(), stale ? "stale" : "" + deliveries, r.value()));
                     }
                     in.acknowledge(r, deliveries > 1 ? AcknowledgeType.ACCEPT : AcknowledgeType.RELEASE);
                 }
                 out.flush();
+                in.commitSync(Duration.ofSeconds(5)).forEach((partition, error) -> {
+                    if (error.isEmpty()) {
+                        for (var r : records.records(partition.topicPartition())) {
+                            spent.put(r.value(), r.deliveryCount().orElseThrow() > 1 ? Short.MAX_VALUE : 1);
+                        }
+                    }
+                });
             }
         }
     }

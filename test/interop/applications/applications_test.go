@@ -7,6 +7,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"syscall"
@@ -40,7 +41,8 @@ type rig struct {
 	servers []*servertest.Server
 	apps    []string
 	client  *kgo.Client
-	faulted bool
+	// calmFrom is the first record whose deliveries no fault has disturbed.
+	calmFrom int
 
 	fed    int
 	done   map[string]int // by application
@@ -152,16 +154,29 @@ func (r *rig) check(rec *kgo.Record) {
 	case "copy":
 		key += fmt.Sprint(rec.Partition)
 		want = r.counts[key]*partitions + int(rec.Partition)
-	case "share": // at least once, and without faults at the second delivery
-		if key, got, want = "share/"+got, string(rec.Key), 2; r.faulted && r.counts[key] > 0 {
-			return
-		}
+	case "share":
+		r.checkDelivery(rec)
+		return
 	}
-	if got != strconv.Itoa(want) && (rec.Topic != "share" || !r.faulted) {
+	if got != strconv.Itoa(want) {
 		r.t.Fatalf("%s at offset %d: %s, want %d", key, rec.Offset, got, want)
 	}
 	r.counts[key]++
 	r.done[rec.Topic]++
+}
+
+// checkDelivery checks the share consumer, which copies each record at its second delivery. A fault
+// may add deliveries, but must not undo a confirmed acknowledgement.
+func (r *rig) checkDelivery(rec *kgo.Record) {
+	number, err := strconv.Atoi(string(rec.Value))
+	r.must(err)
+	key := fmt.Sprint("share/", number)
+	if count := string(rec.Key); count == "stale" || number >= r.calmFrom && (count != "2" || r.counts[key] > 0) {
+		r.t.Fatalf("record %d has the delivery count %s, after %d copies", number, count, r.counts[key])
+	}
+	if r.counts[key]++; r.counts[key] == 1 {
+		r.done[rec.Topic]++
+	}
 }
 
 // awaitAll waits until every application has processed exactly what was fed.
@@ -175,7 +190,7 @@ func (r *rig) awaitAll() {
 		}
 	}
 	r.t.Logf("%d records processed", r.fed)
-	r.faulted = true
+	r.calmFrom = math.MaxInt
 }
 
 func TestApplicationsSurviveFaults(t *testing.T) {
@@ -206,6 +221,9 @@ func TestApplicationsSurviveFaults(t *testing.T) {
 		fault()
 		r.awaitAll()
 	}
+	r.calmFrom = r.fed
+	r.feed(r.client)
+	r.awaitAll()
 }
 
 // One of two brokers is Kafka, and every partition has one replica, so each coordinator works with
