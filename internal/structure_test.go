@@ -36,7 +36,14 @@ config < quota < rpc;
 
 # the log, and the quorum of the metadata log
 record < storage/compaction;
-env, config, uuid, storage/compaction < storage;
+uuid < storage/layout;
+env, storage/layout < storage/filecache < storage/index;
+env, config, storage/layout < storage/checkpoint;
+record < storage/producer;
+record, storage/index < storage/segment;
+storage/segment, storage/checkpoint, storage/producer < storage/check, storage;
+storage/compaction < storage < storage/cleaner < storage/logdir;
+env/real, config < storage/storagetest;
 storage, rpc, metadata, latency < raft;
 
 # what is in it
@@ -45,7 +52,7 @@ raft, registration, timeline, latency, acl < controller;
 raft, registration, tree < image < explain;
 
 # partitions, and the coordinators over them, which get their log as an interface
-storage, image < replica;
+storage/logdir, image < replica;
 env, record, protocol < coordinator;
 coordinator < coordinator/memlog;
 coordinator, rpc, config < coordinator/txn, coordinator/share;
@@ -83,7 +90,7 @@ cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
 cli/admin, controller < cli/partition;
 cli/admin, cli/java, protocol < cli/nodes;
-cli/nodes, format, env/real < cli/quorum;
+cli/nodes, format, env/real, storage/check, storage/logdir < cli/quorum;
 cli/command, cli/java, metadata, protocol, record, /schemas < cli/dump;
 cli/quorum, cli/dump, cli/group, explain < cli/metadatalog;
 cli/nodes, cluster < cli/serve;
@@ -103,7 +110,7 @@ var forbidden = []struct {
 	{imports: "io/ioutil", reason: "it is deprecated"},
 	{imports: "unsafe", reason: "nothing was measured yet that needs it"},
 	{imports: "C", reason: "the binary is static"},
-	{imports: "testing", reason: "test code does not belong into the product", but: []string{"/ottlatest", "protocol/protocoltest"}},
+	{imports: "testing", reason: "test code does not belong into the product", but: []string{"/ottlatest", "protocol/protocoltest", "storage/storagetest"}},
 	{imports: "os/exec", reason: "the product starts no processes"},
 	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"cli/serve", "monitor", "telemetry/otlp", "security/oauth"}},
 	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/sim", "cli", "cli/serve"}},

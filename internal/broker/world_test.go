@@ -20,7 +20,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -192,7 +192,7 @@ type testNode struct {
 	loader  *image.Loader
 	channel *ControllerChannel
 	broker  *Broker
-	logs    *storage.Manager
+	logs    *logdir.Manager
 	data    *replica.Manager
 	told    *told
 	running error
@@ -230,10 +230,10 @@ func (n *testNode) openLogs(cfg *config.Node) {
 		if err = n.node.FS().MkdirAll(dir, 0o755); err != nil {
 			return
 		}
-		o := storage.ManagerOptionsFrom(cfg)
-		o.Directories = []storage.DirectoryOptions{{Path: dir, ID: uuid.UUID{7, 1}}}
+		o := logdir.ManagerOptionsFrom(cfg)
+		o.Directories = []logdir.DirectoryOptions{{Path: dir, ID: uuid.UUID{7, 1}}}
 		o.Settings = func(string) config.Topic { return config.Topic{Layers: config.Layers{Node: cfg}} }
-		if n.logs, err = storage.OpenManager(n.node, o); err == nil {
+		if n.logs, err = logdir.OpenManager(n.node, o); err == nil {
 			n.logs.Load(func(e error) { err, loaded = e, true })
 		}
 	})

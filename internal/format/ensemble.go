@@ -11,7 +11,8 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/raft"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -30,7 +31,7 @@ type Dir struct {
 	Err  error // its meta.properties cannot be read: it is offline
 
 	formatted bool
-	props     storage.MetaProperties
+	props     checkpoint.MetaProperties
 }
 
 // MetadataID is the id of the directory of the metadata log.
@@ -58,7 +59,7 @@ func load(fsys env.FS, cfg *config.Node) *Ensemble {
 	for _, path := range directories(cfg) {
 		d := Dir{Path: path}
 		var err error
-		d.props, err = storage.ReadMetaProperties(fsys, path)
+		d.props, err = checkpoint.ReadMetaProperties(fsys, path)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
@@ -92,7 +93,7 @@ func (e *Ensemble) verify(clusterID string, nodeID int32) error {
 		if !d.formatted {
 			continue
 		}
-		path := filepath.Join(d.Path, storage.MetaPropertiesFile)
+		path := filepath.Join(d.Path, layout.MetaPropertiesFile)
 		hasCluster := d.props.Version > 0 || d.props.ClusterID != ""
 		switch {
 		case hasCluster && !expectCluster:
@@ -190,10 +191,10 @@ func (e *Ensemble) giveIDs(world env.Env) error {
 		if !d.formatted || !d.ID.IsZero() {
 			continue
 		}
-		world.Logger().Info("Rewriting " + filepath.Join(d.Path, storage.MetaPropertiesFile))
+		world.Logger().Info("Rewriting " + filepath.Join(d.Path, layout.MetaPropertiesFile))
 		d.ID = uuid.Draw(world.Rand().Read)
 		d.props.DirectoryID = d.ID
-		if err := storage.WriteMetaProperties(world.FS(), d.Path, d.props, world.Now()); err != nil {
+		if err := checkpoint.WriteMetaProperties(world.FS(), d.Path, d.props, world.Now()); err != nil {
 			return err
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -134,8 +134,8 @@ func (f *formatting) format(dir string) (kind string, err error) {
 			return kind, err
 		}
 	}
-	p := storage.MetaProperties{Version: 1, ClusterID: f.o.ClusterID, NodeID: f.o.Config.NodeID, DirectoryID: id}
-	if err := storage.WriteMetaProperties(f.fsys, dir, p, f.o.Now); err != nil {
+	p := checkpoint.MetaProperties{Version: 1, ClusterID: f.o.ClusterID, NodeID: f.o.Config.NodeID, DirectoryID: id}
+	if err := checkpoint.WriteMetaProperties(f.fsys, dir, p, f.o.Now); err != nil {
 		return kind, fmt.Errorf("Error while writing meta.properties file %s: %w", dir, err)
 	}
 	return kind, nil

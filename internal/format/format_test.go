@@ -15,7 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
 const someID, otherID = "JEXY6aqzQY-32P5TStzaFg", "MvDxzVmcRsaTz33bUuRU6A"
@@ -325,7 +325,7 @@ func checkWhole(t *testing.T, where string, n *sim.Node, cfg *config.Node) {
 		t.Errorf("%s: %s", where, got)
 	}
 	for _, f := range n.Disk().Files() {
-		if strings.HasSuffix(f, ".part") || filepath.Base(f) == storage.MetaPropertiesFile+".tmp" {
+		if strings.HasSuffix(f, ".part") || filepath.Base(f) == layout.MetaPropertiesFile+".tmp" {
 			t.Errorf("%s: %s is left", where, f)
 		}
 	}

@@ -8,13 +8,14 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
 // Info is what the storage tool tells of the directories of a node.
 type Info struct {
-	Found    []string                // directories, sorted
-	Metadata *storage.MetaProperties // of the first that could be read
+	Found    []string                   // directories, sorted
+	Metadata *checkpoint.MetaProperties // of the first that could be read
 	Problems []string
 }
 
@@ -41,7 +42,7 @@ func ReadInfo(fsys env.FS, cfg *config.Node) *Info {
 			if cause == nil {
 				cause = d.Err
 			}
-			out.problem("Error loading %s: %v", filepath.Join(d.Path, storage.MetaPropertiesFile), cause)
+			out.problem("Error loading %s: %v", filepath.Join(d.Path, layout.MetaPropertiesFile), cause)
 		case !d.formatted:
 			out.problem("%s is not formatted.", d.Path)
 		case out.Metadata == nil:

@@ -9,6 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -23,7 +24,7 @@ func (e *Ensemble) refuseTiered(fsys env.FS) error {
 	for _, d := range e.Dirs {
 		entries, _ := fsys.ReadDir(d.Path) // an unreadable directory goes offline when its logs are loaded
 		for _, entry := range entries {
-			if topic, ok := storage.TopicOfDirectory(entry.Name()); ok && tiered[topic] {
+			if topic, ok := layout.TopicOfDirectory(entry.Name()); ok && tiered[topic] {
 				return fmt.Errorf("%s belongs to topic %s: %w. No file was changed. Run this node with Apache Kafka until "+
 					"the topic is moved to other brokers, deleted or no longer tiered", filepath.Join(d.Path, entry.Name()), topic, storage.ErrTiered)
 			}

@@ -21,7 +21,7 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/server"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/telemetry"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -52,8 +52,8 @@ type Node struct {
 
 	incarnation uuid.UUID // of the broker
 	ensemble    *format.Ensemble
-	logs        *storage.Manager // nil without the role broker
-	lock        io.Closer        // of the metadata directory, if logs does not have it
+	logs        *logdir.Manager // nil without the role broker
+	lock        io.Closer       // of the metadata directory, if logs does not have it
 	quorum      *raft.Quorum
 	ctrl        *controller.Controller // nil without the role controller
 	loader      *image.Loader
@@ -144,21 +144,21 @@ func (n *Node) open() error {
 
 // openLogs locks the directories.
 func (n *Node) openLogs() error {
-	o := storage.ManagerOptionsFrom(n.cfg)
+	o := logdir.ManagerOptionsFrom(n.cfg)
 	o.Settings = func(topic string) config.Topic { return n.image().Configs.Topic(n.cfg, topic) }
 	o.OnOffline = n.directoryOffline
 	cordoned := n.cfg.CordonedLogDirs()
 	for _, d := range n.ensemble.Dirs {
 		if n.isLogDir(d.Path) {
 			path := config.AbsoluteDir(d.Path)
-			o.Directories = append(o.Directories, storage.DirectoryOptions{Path: path, ID: d.ID, Err: d.Err, Cordoned: slices.Contains(cordoned, path)})
+			o.Directories = append(o.Directories, logdir.DirectoryOptions{Path: path, ID: d.ID, Err: d.Err, Cordoned: slices.Contains(cordoned, path)})
 		}
 	}
 	var err error
-	if n.logs, err = storage.OpenManager(n.env, o); err != nil || n.isLogDir(n.cfg.MetadataLogDir) {
+	if n.logs, err = logdir.OpenManager(n.env, o); err != nil || n.isLogDir(n.cfg.MetadataLogDir) {
 		return err
 	}
-	n.lock, err = storage.LockDirectory(n.env.FS(), n.cfg.MetadataLogDir)
+	n.lock, err = logdir.LockDirectory(n.env.FS(), n.cfg.MetadataLogDir)
 	return err
 }
 
@@ -195,7 +195,7 @@ func (n *Node) Controller() *controller.Controller { return n.ctrl }
 func (n *Node) Server() *server.Server { return n.server }
 
 // Logs are the log directories.
-func (n *Node) Logs() *storage.Manager { return n.logs }
+func (n *Node) Logs() *logdir.Manager { return n.logs }
 
 // Image is the cluster as this node last saw it.
 func (n *Node) Image() *image.Image { return n.image() }

@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -122,7 +123,7 @@ func (n *Node) millis(key string) time.Duration {
 // more: their topics were deleted while it was away.
 type partitions struct {
 	*replica.Manager
-	logs   *storage.Manager
+	logs   *logdir.Manager
 	cfg    *config.Node
 	log    *slog.Logger
 	cordon func(directories []uuid.UUID) // tells the controller

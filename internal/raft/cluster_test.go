@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 	"github.com/ottla-io/ottla/internal/rpc"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -226,8 +226,8 @@ func (c *cluster) leader() *peer {
 
 // remains is what is left on the disk of a machine that does not run its node.
 func (c *cluster) remains(p *peer) *Remains {
-	meta := storage.MetaProperties{Version: 1, ClusterID: p.cfg.ClusterID, NodeID: p.id, DirectoryID: p.cfg.DirectoryID}
-	if err := storage.WriteMetaProperties(p.node.FS(), p.cfg.MetadataDir, meta, p.node.Now()); err != nil {
+	meta := checkpoint.MetaProperties{Version: 1, ClusterID: p.cfg.ClusterID, NodeID: p.id, DirectoryID: p.cfg.DirectoryID}
+	if err := checkpoint.WriteMetaProperties(p.node.FS(), p.cfg.MetadataDir, meta, p.node.Now()); err != nil {
 		c.fail("%s: %v", p.name, err)
 	}
 	r, err := ReadRemains(p.node.FS(), p.cfg.MetadataDir)

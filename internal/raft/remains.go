@@ -13,7 +13,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/record"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 )
 
 // Remains is what a stopped node has of the metadata log.
@@ -41,7 +41,7 @@ func (r *Remains) end() position { return position{r.LastEpoch, r.EndOffset} }
 // ReadRemains reads the metadata directory of a node that does not run, as its next start would find it, and changes nothing.
 // Errors: a directory that is not formatted; a damaged quorum-state or snapshot.
 func ReadRemains(fsys env.FS, metadataDir string) (*Remains, error) {
-	meta, err := storage.ReadMetaProperties(fsys, metadataDir)
+	meta, err := checkpoint.ReadMetaProperties(fsys, metadataDir)
 	if err != nil {
 		return nil, err
 	}

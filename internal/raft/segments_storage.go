@@ -7,6 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -28,9 +29,9 @@ func openSegments(e env.Env, cfg *Config) (segments, error) {
 	if err := e.FS().MkdirAll(dir, 0o755); err != nil {
 		return nil, fmt.Errorf("make folder of the metadata log: %w", err)
 	}
-	id, err := storage.ReadPartitionMetadata(e.FS(), dir)
+	id, err := checkpoint.ReadPartitionMetadata(e.FS(), dir)
 	if err == nil && id.IsZero() {
-		err = storage.WritePartitionMetadata(e.FS(), dir, uuid.Metadata)
+		err = checkpoint.WritePartitionMetadata(e.FS(), dir, uuid.Metadata)
 	}
 	if err == nil {
 		err = e.FS().SyncDir(filepath.Dir(dir))

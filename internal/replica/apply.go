@@ -8,6 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -101,11 +102,11 @@ func (m *Manager) becomeAll(img *image.Image, changes []image.LocalPartition) {
 
 // openNew opens the logs of those partitions that are not known yet.
 func (m *Manager) openNew(img *image.Image, changes []image.LocalPartition) map[TopicPartition]Log {
-	var wanted []storage.Wanted
+	var wanted []logdir.Wanted
 	m.mu.RLock()
 	for _, c := range changes {
 		if m.byName[c.Topic.Name].partition(c.ID) == nil { // one that is there and has no log is offline, and stays so
-			wanted = append(wanted, storage.Wanted{
+			wanted = append(wanted, logdir.Wanted{
 				TopicPartition: TopicPartition{Topic: c.Topic.Name, Partition: c.ID}, TopicID: c.Topic.ID, Directory: c.Partition.Directory(m.cfg.NodeID),
 			})
 		}

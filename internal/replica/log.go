@@ -1,6 +1,9 @@
 package replica
 
-import "github.com/ottla-io/ottla/internal/storage"
+import (
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+)
 
 // What a partition says and hears about its log is in the words of package storage.
 type (
@@ -15,9 +18,9 @@ type (
 	AbortedTxn      = storage.AbortedTxn
 	TimestampOffset = storage.TimestampOffset
 	Producer        = storage.Producer
-	Directory       = storage.Directory
-	DirectoryLog    = storage.DirectoryLog
-	Logs            = *storage.Manager
+	Directory       = logdir.Directory
+	DirectoryLog    = logdir.DirectoryLog
+	Logs            = *logdir.Manager
 )
 
 // Who may write.

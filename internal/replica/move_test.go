@@ -18,6 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -46,18 +47,18 @@ func (w *moving) begin() {
 	if err != nil || len(errs) > 0 {
 		w.t.Fatal(err, errs)
 	}
-	o := storage.ManagerOptionsFrom(cfg)
+	o := logdir.ManagerOptionsFrom(cfg)
 	o.Settings = func(string) config.Topic { return config.Topic{Layers: config.Layers{Node: cfg}} }
-	o.Directories = []storage.DirectoryOptions{{Path: "/a", ID: uuid.UUID{1}}, {Path: "/b", ID: uuid.UUID{2}}}
+	o.Directories = []logdir.DirectoryOptions{{Path: "/a", ID: uuid.UUID{1}}, {Path: "/b", ID: uuid.UUID{2}}}
 	o.OnOffline = func(_ uuid.UUID, logs, futures []storage.TopicPartition, _ error) { w.Offline(logs, futures) }
-	var logs *storage.Manager
+	var logs *logdir.Manager
 	loaded := false
 	w.do(func() {
 		for _, d := range o.Directories {
 			must(w.t, w.node.FS().MkdirAll(d.Path, 0o755))
 		}
 		must(w.t, w.node.FS().SyncDir("/"))
-		logs, err = storage.OpenManager(brokenEnv{w.node, &w.broken}, o)
+		logs, err = logdir.OpenManager(brokenEnv{w.node, &w.broken}, o)
 		must(w.t, err)
 		logs.Load(func(err error) {
 			must(w.t, err)

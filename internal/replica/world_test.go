@@ -13,7 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/record"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -47,12 +47,12 @@ func newTestManager(t testing.TB, e env.Env, dir string, run func(done func() bo
 	if err := e.FS().MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	o := storage.ManagerOptionsFrom(cfg)
-	o.Directories = []storage.DirectoryOptions{{Path: dir, ID: uuid.UUID{7, 1}}}
+	o := logdir.ManagerOptionsFrom(cfg)
+	o.Directories = []logdir.DirectoryOptions{{Path: dir, ID: uuid.UUID{7, 1}}}
 	o.Settings = func(string) config.Topic { return config.Topic{Layers: config.Layers{Node: cfg}} }
 	m := &testManager{t: t, img: image.Empty}
 	o.OnOffline = func(_ uuid.UUID, logs, futures []TopicPartition, _ error) { m.Offline(logs, futures) }
-	logs, err := storage.OpenManager(e, o)
+	logs, err := logdir.OpenManager(e, o)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,7 +39,7 @@ var mutants = []mutant{
 
 // operationsMutants each remove the fix of a fault that operators hit.
 var operationsMutants = []mutant{
-	{"retention runs on default settings before the metadata has loaded", "storage/manager_load.go", "m.logConfig(m.o.Settings(tp.Topic)).asProvisional()", "planted.Pick(ON, m.logConfig(m.o.Settings(tp.Topic)), m.logConfig(m.o.Settings(tp.Topic)).asProvisional())"},
+	{"retention runs on default settings before the metadata has loaded", "storage/logdir/load.go", "m.logConfig(m.o.Settings(tp.Topic)).AsProvisional()", "planted.Pick(ON, m.logConfig(m.o.Settings(tp.Topic)), m.logConfig(m.o.Settings(tp.Topic)).AsProvisional())"},
 	{"equal directory ids prove that the old process is dead", "controller/successor.go", "	case req.PreviousBrokerEpoch == last.epoch &&", "	case (ON || req.PreviousBrokerEpoch == last.epoch) &&"},
 	{"interrupted slices are not repaired", "controller/activation.go", "	if c.claimEpoch < 0 || c.state.replication.leaderless", "	if ON || c.claimEpoch < 0 || c.state.replication.leaderless"},
 	{"a channel keeps the first address of a controller", "broker/channel.go", "	return &ControllerChannel{", "	if first, current := map[int32]string{}, o.Address; ON {\n		o.Address = func(id int32) string {\n			if first[id] == \"\" {\n				first[id] = current(id)\n			}\n			return first[id]\n		}\n	}\n	return &ControllerChannel{"},

@@ -8,18 +8,10 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/index"
+	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
-
-// AppendOptions say how to check batches.
-type AppendOptions struct {
-	Origin Origin
-	// ProduceVersion is the version of the request, for the rules that depend on it; 0 for coordinators.
-	ProduceVersion int16
-	// TransactionVersion is that of WriteTxnMarkers, for the end of a transaction.
-	TransactionVersion int16
-	// Verification is what StartVerification gave for a transactional batch; nil: it is not verified.
-	Verification *Verification
-}
 
 // AppendInfo is what an append did.
 type AppendInfo struct {
@@ -64,13 +56,13 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 	if l.failure != nil || l.closed {
 		return a.info, l.unusable()
 	}
-	dup, isDup, err := l.producers.check(a.batch, o, a.marker)
+	dup, isDup, err := l.producers.Check(a.batch, o, a.marker)
 	switch {
 	case err != nil:
 		return a.info, err
 	case isDup:
 		// Kafka gives the batch's largest timestamp as the time of the append, whatever the topic's timestamps are.
-		a.info.BaseOffset, a.info.LastOffset, a.info.AppendTime, a.info.Duplicate = dup.firstOffset(), dup.lastOffset, dup.timestamp, true
+		a.info.BaseOffset, a.info.LastOffset, a.info.AppendTime, a.info.Duplicate = dup.FirstOffset(), dup.LastOffset, dup.Timestamp, true
 		return a.info, nil
 	}
 	if len(a.batch) > cfg.SegmentBytes {
@@ -108,7 +100,7 @@ func (a *appending) prepare(b []byte, version int16) error {
 			return fmt.Errorf("%d bytes behind the batch of a coordinator: %w", len(rest), kerr.InvalidRecord)
 		}
 		a.batch = batch
-		if a.marker, err = markerOf(batch); err != nil {
+		if a.marker, err = producer.MarkerOf(batch); err != nil {
 			return err
 		}
 		return a.checkSize()
@@ -198,23 +190,6 @@ func refused(err error, o record.ValidateOptions, tp TopicPartition) error {
 	return r
 }
 
-// markerOf reads the end of a transaction out of a control batch; nil if it is none.
-func markerOf(b record.Batch) (*record.EndTxn, error) {
-	if !b.IsControl() || !b.HasProducerID() {
-		return nil, nil
-	}
-	var r record.Record
-	it := b.Iter(nil)
-	if !it.Next(&r) {
-		return nil, it.Err()
-	}
-	m, ok, err := r.EndTxn()
-	if err != nil || !ok {
-		return nil, err
-	}
-	return &m, nil
-}
-
 // AppendAsFollower appends batches that have offsets and epochs already, as a leader or the quorum gave them: all, or none if one
 // of them cannot be right. Offsets must not lie below the end of the log. b is not kept.
 func (l *Log) AppendAsFollower(b []byte) error {
@@ -240,7 +215,7 @@ func checkFollowed(b []byte) error {
 			err = batch.CheckCRC()
 		}
 		if err == nil {
-			_, err = markerOf(batch)
+			_, err = producer.MarkerOf(batch)
 		}
 		switch {
 		case err != nil:
@@ -267,11 +242,11 @@ func (l *Log) write(b []byte, nowMs int64) error {
 		if err := l.maybeRoll(b[:record.Batch(b).Length()], nowMs, cfg); err != nil {
 			return l.check(err)
 		}
-		n := l.published.active().room(b, cfg.SegmentBytes)
+		n := l.published.active().Room(b, cfg.SegmentBytes)
 		if err := l.writeActive(b[:n], cfg.IndexInterval); err != nil {
 			return l.check(err)
 		}
-		l.published.active().modifiedMs = nowMs
+		l.published.active().ModifiedMs = nowMs
 		b = b[n:]
 	}
 	if cfg.FlushMessages < math.MaxInt64 && l.published.end-l.recoveryPoint.Load() >= cfg.FlushMessages {
@@ -283,7 +258,7 @@ func (l *Log) write(b []byte, nowMs int64) error {
 // writeActive appends batches to the active segment, and shows them to readers. mu is held.
 func (l *Log) writeActive(b []byte, indexInterval int) error {
 	s := l.published.active()
-	if err := s.append(b, indexInterval); err != nil {
+	if err := s.Append(b, indexInterval); err != nil {
 		return err
 	}
 	var end int64
@@ -295,21 +270,21 @@ func (l *Log) writeActive(b []byte, indexInterval int) error {
 		end, b = batch.NextOffset(), b[len(batch):]
 	}
 	l.pub.Lock()
-	l.published.end, l.published.size = end, s.size.Load()
+	l.published.end, l.published.size = end, s.Size.Load()
 	l.pub.Unlock()
 	return nil
 }
 
 // take notes what a batch that was just written to a segment says of epochs, producers and transactions. mu is held.
-func (l *Log) take(b record.Batch, s *segment) error {
-	if b.LeaderEpoch() > l.epochs.latestLocked() {
+func (l *Log) take(b record.Batch, s *segment.Segment) error {
+	if b.LeaderEpoch() > l.epochs.LatestLocked() {
 		l.assignEpoch(b.LeaderEpoch(), b.BaseOffset())
 	}
-	marker, err := markerOf(b)
+	marker, err := producer.MarkerOf(b)
 	if err != nil {
 		return err
 	}
-	l.producers.update(b, marker)
+	l.producers.Update(b, marker)
 	if marker != nil {
 		if err := l.noteAborted(b.LastOffset(), s); err != nil {
 			return err
@@ -322,14 +297,20 @@ func (l *Log) take(b record.Batch, s *segment) error {
 }
 
 // noteAborted puts the transaction that ended with the marker at an offset into the index of aborted ones, if it was aborted.
-func (l *Log) noteAborted(marker int64, s *segment) error {
-	n := len(l.producers.ended)
+func (l *Log) noteAborted(marker int64, s *segment.Segment) error {
+	n := len(l.producers.Ended)
 	if n == 0 {
 		return nil
 	}
-	t := l.producers.ended[n-1]
-	if !t.aborted || t.marker != marker {
+	t := l.producers.Ended[n-1]
+	if !t.Aborted || t.Marker != marker {
 		return nil
 	}
-	return s.txns.append(abortedTxn{t.producerID, t.firstOffset, t.marker, l.producers.stableAfter(t)})
+	return s.Txns.Append(index.TxnEntry{ProducerID: t.ProducerID, First: t.FirstOffset, Last: t.Marker, LastStable: l.producers.StableAfter(t)})
+}
+
+// MaxBatchBytes is the size of the largest batch that AppendAsLeader accepts.
+func (l *Log) MaxBatchBytes() int {
+	cfg := l.cfg.Load()
+	return min(cfg.MaxMessageBytes, cfg.SegmentBytes)
 }

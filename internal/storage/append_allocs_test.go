@@ -1,10 +1,12 @@
-package storage
+package storage_test
 
 import (
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -12,13 +14,13 @@ import (
 func TestAppendsDoNotAllocate(t *testing.T) {
 	m := openManager(t, t.TempDir())
 	defer m.Abandon()
-	l, err := m.Open(TopicPartition{Topic: "t"}, uuid.UUID{1}, uuid.Zero, config.Topic{Layers: config.Layers{Node: nodeSettings(t)}})
+	l, err := m.Open(storage.TopicPartition{Topic: "t"}, uuid.UUID{1}, uuid.Zero, config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	builder := record.NewBuilder(0, record.None)
 	for range 100 {
-		builder.Append(l.env.Now().UnixMilli(), []byte("key"), make([]byte, 100))
+		builder.Append(l.Env().Now().UnixMilli(), []byte("key"), make([]byte, 100))
 	}
 	batch, err := builder.Build()
 	if err != nil {
@@ -27,7 +29,7 @@ func TestAppendsDoNotAllocate(t *testing.T) {
 	for name, appendOnce := range map[string]func() error{
 		"leader": func() error {
 			batch.SetBaseOffset(0)
-			_, err := l.AppendAsLeader(batch, 0, AppendOptions{ProduceVersion: 9})
+			_, err := l.AppendAsLeader(batch, 0, storage.AppendOptions{ProduceVersion: 9})
 			return err
 		},
 		"follower": func() error {

@@ -1,10 +1,11 @@
-package storage
+package storage_test
 
 import (
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
 )
 
 func TestABatchTooLargeToRebuildIsRefusedOnlyWhereItWouldBeRebuilt(t *testing.T) {
@@ -14,12 +15,12 @@ func TestABatchTooLargeToRebuildIsRefusedOnlyWhereItWouldBeRebuilt(t *testing.T)
 	batch, err := b.Build()
 	m.must(err)
 	m.do(func() {
-		l := m.create(TopicPartition{"t", 0}, 1, 1)
+		l := m.create(storage.TopicPartition{Topic: "t", Partition: 0}, 1, 1)
 		for _, c := range []struct {
 			compact, recompress bool
 			want                error
 		}{{true, false, kerr.MessageTooLarge}, {false, true, kerr.MessageTooLarge}, {false, false, nil}} {
-			cfg := *l.cfg.Load()
+			cfg := *l.Config()
 			cfg.Compact, cfg.Recompress = c.compact, c.recompress
 			l.Configure(cfg)
 			if problem := expectError(l, batch, c.want); problem != "" {

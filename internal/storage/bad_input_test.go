@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"errors"
@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -19,11 +22,11 @@ func TestBadInput(t *testing.T) {
 	overlap := func(path string) error {
 		own, err := os.ReadFile(path)
 		next, err2 := os.ReadFile(filepath.Join(filepath.Dir(path), "00000000000000000056.log"))
-		return errors.Join(err, err2, os.WriteFile(path, append(own, next...), 0o644), os.Remove(filepath.Join(filepath.Dir(path), "..", RecoveryPointCheckpoint)))
+		return errors.Join(err, err2, os.WriteFile(path, append(own, next...), 0o644), os.Remove(filepath.Join(filepath.Dir(path), "..", layout.RecoveryPointCheckpoint)))
 	}
 	// The eleventh batch is another one; all of the log is read again.
 	damaged := func(path string) error {
-		return errors.Join(overwrite(10*71+65, "?")(path), os.Remove(filepath.Join(filepath.Dir(path), "..", RecoveryPointCheckpoint)))
+		return errors.Join(overwrite(10*71+65, "?")(path), os.Remove(filepath.Join(filepath.Dir(path), "..", layout.RecoveryPointCheckpoint)))
 	}
 	for _, c := range []struct {
 		name, file string
@@ -40,21 +43,21 @@ func TestBadInput(t *testing.T) {
 		{"a segment that is missing", segment + ".log", os.Remove, false, "orphaned index file, whose segment does not exist\" file=", 60},
 		{"damage in the middle, after a crash", segment + ".log", damaged, true, "28.log at byte offset 710: discarding the", 38},
 		{"a segment without records at the end", "t-0/00000000000000000056.log", content(""), true, "", 56},
-		{"a checkpoint of a newer version", RecoveryPointCheckpoint, content("1\n0\n"), true, RecoveryPointCheckpoint + ": unrecognized version", 60},
-		{"high watermarks of a newer version", HighWatermarkCheckpoint, content("1\n0\n"), false, HighWatermarkCheckpoint + ": unrecognized version", 60},
-		{"starts of a newer version", LogStartCheckpoint, content("1\n0\n"), false, LogStartCheckpoint + ": unrecognized version", 60},
-		{"cleaner's offsets of a newer version", CleanerCheckpoint, content("1\n0\n"), false, CleanerCheckpoint + ": unrecognized version", 60},
-		{"starts that cannot be", LogStartCheckpoint, content("0\n1\nt 0 -5\n"), false, LogStartCheckpoint + " partition=t-0 offset=-5", 60},
-		{"a start that cannot be, of a log without segments", LogStartCheckpoint, func(path string) error {
+		{"a checkpoint of a newer version", layout.RecoveryPointCheckpoint, content("1\n0\n"), true, layout.RecoveryPointCheckpoint + ": unrecognized version", 60},
+		{"high watermarks of a newer version", layout.HighWatermarkCheckpoint, content("1\n0\n"), false, layout.HighWatermarkCheckpoint + ": unrecognized version", 60},
+		{"starts of a newer version", layout.LogStartCheckpoint, content("1\n0\n"), false, layout.LogStartCheckpoint + ": unrecognized version", 60},
+		{"cleaner's offsets of a newer version", layout.CleanerCheckpoint, content("1\n0\n"), false, layout.CleanerCheckpoint + ": unrecognized version", 60},
+		{"starts that cannot be", layout.LogStartCheckpoint, content("0\n1\nt 0 -5\n"), false, layout.LogStartCheckpoint + " partition=t-0 offset=-5", 60},
+		{"a start that cannot be, of a log without segments", layout.LogStartCheckpoint, func(path string) error {
 			dir := filepath.Join(filepath.Dir(path), "t-0")
 			return errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755), content("0\n1\nt 0 -5\n")(path))
-		}, true, LogStartCheckpoint + " partition=t-0 offset=-5", 0},
-		{"starts of another partition's log", LogStartCheckpoint, content("0\n1\nt 7 500\n"), false, "", 60},
+		}, true, layout.LogStartCheckpoint + " partition=t-0 offset=-5", 0},
+		{"starts of another partition's log", layout.LogStartCheckpoint, content("0\n1\nt 7 500\n"), false, "", 60},
 		{"leader epochs of a newer version", "t-0/leader-epoch-checkpoint", content("1\n0\n"), true, "leader-epoch-checkpoint: unrecognized version", 60},
 		{"a producer snapshot of a newer version", "t-0/00000000000000000060.snapshot", overwrite(0, "\x00\x09"), true, "00000000000000000060.snapshot err=", 60},
 		{"a folder in the place of a segment", segment + ".log", func(path string) error { return errors.Join(os.Remove(path), os.Mkdir(path, 0o755)) }, true, segment + ".index", 60},
 		{"batches of a newer format", "t-0/00000000000000000056.log", overwrite(16, "\x03"), true, "00000000000000000056.log is damaged at position 0: a batch has unknown magic 3", -1},
-		{"a mark of a clean shutdown of nobody", CleanShutdownFile, content("?"), false, "", 60},
+		{"a mark of a clean shutdown of nobody", layout.CleanShutdownFile, content("?"), false, "", 60},
 		{"no indexes", segment + ".index", os.Remove, false, "", 60},
 		{"no leader epochs", "t-0/leader-epoch-checkpoint", os.Remove, false, "", 60},
 		{"a foreign folder", "t-0/leader-epoch-checkpoint", func(path string) error {
@@ -69,17 +72,17 @@ func TestBadInput(t *testing.T) {
 				t.Fatal(err)
 			}
 			if c.crashed {
-				if err := os.Remove(filepath.Join(bad, CleanShutdownFile)); err != nil {
+				if err := os.Remove(filepath.Join(bad, layout.CleanShutdownFile)); err != nil {
 					t.Fatal(err)
 				}
 			}
 			var lines lineWriter
-			m := openManagerTo(t, &lines, bad, func(o *ManagerOptions) {
-				o.Directories = []DirectoryOptions{{Path: bad, ID: uuid.UUID{1}}, {Path: good, ID: uuid.UUID{2}}}
+			m := openManagerTo(t, &lines, bad, func(o *logdir.ManagerOptions) {
+				o.Directories = []logdir.DirectoryOptions{{Path: bad, ID: uuid.UUID{1}}, {Path: good, ID: uuid.UUID{2}}}
 			})
 			defer m.Abandon()
 			online := m.DirectoryIDs()
-			l := m.Log(TopicPartition{"t", 0})
+			l := m.Log(storage.TopicPartition{Topic: "t", Partition: 0})
 			switch {
 			case !slices.Contains(online, uuid.UUID{2}) || slices.Contains(online, uuid.UUID{1}) != (c.end >= 0):
 				t.Errorf("online: %v", online)

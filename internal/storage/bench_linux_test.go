@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"context"
@@ -22,6 +22,11 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/cleaner"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -29,11 +34,11 @@ import (
 // so that other work on the machine slows both, and reports the log's share of the raw speed (100: as fast).
 
 // benchLog is a log in a folder of its own.
-func benchLog(b *testing.B, own map[string]string) (*Manager, *Log) {
+func benchLog(b *testing.B, own map[string]string) (*logdir.Manager, *storage.Log) {
 	b.Helper()
 	m := openQuietly(b, b.TempDir())
 	b.Cleanup(m.Abandon)
-	l, err := m.Open(TopicPartition{Topic: "t"}, uuid.UUID{1}, uuid.Zero, config.Topic{Layers: config.Layers{Node: nodeSettings(b)}, Own: own})
+	l, err := m.Open(storage.TopicPartition{Topic: "t"}, uuid.UUID{1}, uuid.Zero, config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(b)}, Own: own})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -41,12 +46,12 @@ func benchLog(b *testing.B, own map[string]string) (*Manager, *Log) {
 }
 
 // openQuietly opens the logs of a folder, and writes nothing about them among the results. Nothing is cleaned but by the benchmark.
-func openQuietly(b *testing.B, dir string) *Manager {
+func openQuietly(b *testing.B, dir string) *logdir.Manager {
 	b.Helper()
-	n := nodeSettings(b)
-	o := ManagerOptionsFrom(n)
-	o.Directories, o.Settings, o.Cleaner.Threads = []DirectoryOptions{{Path: dir}}, topicSettings(n), 0
-	m, err := OpenManager(real.New(real.Options{Logger: slog.New(slog.DiscardHandler)}), o)
+	n := storagetest.NodeSettings(b)
+	o := logdir.ManagerOptionsFrom(n)
+	o.Directories, o.Settings, o.Cleaner.Threads = []logdir.DirectoryOptions{{Path: dir}}, storagetest.TopicSettings(n), 0
+	m, err := logdir.OpenManager(real.New(real.Options{Logger: slog.New(slog.DiscardHandler)}), o)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -133,7 +138,7 @@ func benchAppend(b *testing.B, batch record.Batch, leader bool) {
 	appendOnce := func() error {
 		if leader {
 			batch.SetBaseOffset(0)
-			_, err := l.AppendAsLeader(batch, 0, AppendOptions{ProduceVersion: 9})
+			_, err := l.AppendAsLeader(batch, 0, storage.AppendOptions{ProduceVersion: 9})
 			return err
 		}
 		next := l.EndOffset()
@@ -186,7 +191,7 @@ func BenchmarkRead(b *testing.B) {
 	batch := batchOf(b, 16, 1000, 0)
 	for range benchVolume / len(batch) {
 		batch.SetBaseOffset(0)
-		if _, err := l.AppendAsLeader(batch, 0, AppendOptions{ProduceVersion: 9}); err != nil {
+		if _, err := l.AppendAsLeader(batch, 0, storage.AppendOptions{ProduceVersion: 9}); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -235,10 +240,10 @@ func listen(addr string) (net.Listener, error) {
 }
 
 // newRawSender sends a log's segment with sendfile.
-func newRawSender(b *testing.B, m *Manager, l *Log) func() error {
+func newRawSender(b *testing.B, m *logdir.Manager, l *storage.Log) func() error {
 	b.Helper()
-	s := l.view().active()
-	f, err := os.Open(s.path(logSuffix))
+	s := l.Active()
+	f, err := os.Open(s.Path(layout.LogSuffix))
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -255,7 +260,7 @@ func newRawSender(b *testing.B, m *Manager, l *Log) func() error {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _, _, _, _ = f.Close(), listener.Close(), client.Close(), peer.Close() })
-	size, buf := s.size.Load(), make([]byte, 256<<10)
+	size, buf := s.Size.Load(), make([]byte, 256<<10)
 	raw, err := peer.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		b.Fatal(err)
@@ -285,7 +290,7 @@ func newRawSender(b *testing.B, m *Manager, l *Log) func() error {
 
 // logSender answers each message with the next region of a log.
 type logSender struct {
-	l      *Log
+	l      *storage.Log
 	offset int64
 }
 
@@ -306,7 +311,7 @@ func (h *logSender) Message(c env.Conn, m *env.Buffer) {
 }
 
 // newLogSender fetches a log from the beginning to the end, two requests ahead.
-func newLogSender(b *testing.B, l *Log) func() error {
+func newLogSender(b *testing.B, l *storage.Log) func() error {
 	b.Helper()
 	e := real.New(real.Options{Listen: listen})
 	listener, err := e.Net().Listen("127.0.0.1:0", env.ListenOptions{MaxMessage: 1 << 20, IdleTimeout: time.Hour}, func(env.Conn) env.Handler {
@@ -355,11 +360,11 @@ func BenchmarkOpen(b *testing.B) {
 	const partitions = 20_000
 	dir := b.TempDir()
 	m := openQuietly(b, dir)
-	settings := topicSettings(nodeSettings(b))("")
+	settings := storagetest.TopicSettings(storagetest.NodeSettings(b))("")
 	for i := range partitions {
-		l, err := m.Open(TopicPartition{"t", int32(i)}, uuid.UUID{1}, uuid.Zero, settings)
+		l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: int32(i)}, uuid.UUID{1}, uuid.Zero, settings)
 		if err == nil {
-			_, err = l.AppendAsLeader(someBatch(b, []byte("value")), 0, AppendOptions{ProduceVersion: 9})
+			_, err = l.AppendAsLeader(someBatch(b, []byte("value")), 0, storage.AppendOptions{ProduceVersion: 9})
 		}
 		if err != nil {
 			b.Fatal(err)
@@ -411,28 +416,32 @@ func BenchmarkCompaction(b *testing.B) {
 		for range rounds {
 			for key := 0; key < keys; key += perBatch {
 				batch := batchOf(b, perBatch, 200, key)
-				if _, err := l.AppendAsLeader(batch, 0, AppendOptions{ProduceVersion: 9}); err != nil {
+				if _, err := l.AppendAsLeader(batch, 0, storage.AppendOptions{ProduceVersion: 9}); err != nil {
 					b.Fatal(err)
 				}
 				volume += int64(len(batch))
 			}
 		}
 		l.SetHighWatermark(l.EndOffset())
-		f := m.cleaner.grab()
-		if f.entry == nil {
-			b.Fatal("nothing to clean")
-		}
+		host, queue := oneLog{l, make(chan struct{}, 1)}, l.Env().NewQueue("cleaner")
+		c := cleaner.New(l.Env(), queue, host, cleaner.OptionsFrom(storagetest.NodeSettings(b)))
 		b.StartTimer()
-		pass := newCleaning(f, m.env.Logger(), m.cleaner.o)
-		for done := false; !done; {
-			var err error
-			if _, done, err = pass.step(); err != nil {
-				b.Fatal(err)
-			}
-		}
+		c.Start()
+		<-host.cleaned
 		b.StopTimer()
+		queue.Close(nil)
 		m.Abandon()
 		b.StartTimer()
 	}
 	b.SetBytes(volume)
 }
+
+// oneLog hosts a cleaner for one pass over one log.
+type oneLog struct {
+	l       *storage.Log
+	cleaned chan struct{}
+}
+
+func (h oneLog) Logs() []*storage.Log             { return []*storage.Log{h.l} }
+func (h oneLog) Secure(*storage.Log, int64) error { return nil }
+func (h oneLog) Cleaned(*storage.Log)             { h.cleaned <- struct{}{} }

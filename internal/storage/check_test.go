@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"errors"
@@ -12,13 +12,17 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/check"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // checkDir gives what is found in a directory, notes apart.
-func checkDir(t testing.TB, fsys env.FS, dir string) (done Checked, problems, notes []string) {
+func checkDir(t testing.TB, fsys env.FS, dir string) (done check.Checked, problems, notes []string) {
 	t.Helper()
-	done, err := CheckDirectory(fsys, dir, CheckOptions{Found: func(f Finding) {
+	done, err := check.Directory(fsys, dir, check.Options{Found: func(f check.Finding) {
 		rel, err := filepath.Rel(dir, f.Path)
 		if err != nil {
 			t.Error(err)
@@ -45,7 +49,7 @@ func TestCheckOfGoodFolders(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := unpack(t, name)
 			for life := range 2 {
-				done, problems, notes := checkDir(t, realFS(), dir)
+				done, problems, notes := checkDir(t, storagetest.RealFS(), dir)
 				if len(problems) > 0 || done.Logs == 0 || done.Records == 0 || done.Bytes == 0 {
 					t.Errorf("life %d: %+v\n%s", life, done, strings.Join(problems, "\n"))
 				}
@@ -107,25 +111,25 @@ func TestCheckFindsDamage(t *testing.T) {
 		{"t-0/leader-epoch-checkpoint", content("0\n1\n5 0\n"), "t-0/leader-epoch-checkpoint -1: says that offset 0 is of leader epoch 5, its batch says 0"},
 		{"t-0/leader-epoch-checkpoint", content("0\n2\n0 0\n"), "t-0/leader-epoch-checkpoint -1: read "},
 		{"t-0/partition.metadata", content("version: 7\n"), "t-0/partition.metadata -1: "},
-		{RecoveryPointCheckpoint, content("0\n1\nt 0 61\n"), RecoveryPointCheckpoint + " -1: gives t-0 the offset 61, but its log ends at 60"},
-		{HighWatermarkCheckpoint, content("0\n1\nt 0 -5\n"), HighWatermarkCheckpoint + " -1: gives t-0 the offset -5"},
-		{LogStartCheckpoint, content("what\n"), LogStartCheckpoint + " -1: read "},
-		{MetaPropertiesFile, content("version=9\n"), MetaPropertiesFile + " -1: read "},
-		{MetaPropertiesFile, os.Remove, MetaPropertiesFile + " -1: is missing"},
+		{layout.RecoveryPointCheckpoint, content("0\n1\nt 0 61\n"), layout.RecoveryPointCheckpoint + " -1: gives t-0 the offset 61, but its log ends at 60"},
+		{layout.HighWatermarkCheckpoint, content("0\n1\nt 0 -5\n"), layout.HighWatermarkCheckpoint + " -1: gives t-0 the offset -5"},
+		{layout.LogStartCheckpoint, content("what\n"), layout.LogStartCheckpoint + " -1: read "},
+		{layout.MetaPropertiesFile, content("version=9\n"), layout.MetaPropertiesFile + " -1: read "},
+		{layout.MetaPropertiesFile, os.Remove, layout.MetaPropertiesFile + " -1: is missing"},
 	} {
 		t.Run(c.want, func(t *testing.T) {
 			dir := t.TempDir()
 			withBatches(t, dir, 60)
-			if err := content("version=1\ncluster.id=c\nnode.id=1\n")(filepath.Join(dir, MetaPropertiesFile)); err != nil {
+			if err := content("version=1\ncluster.id=c\nnode.id=1\n")(filepath.Join(dir, layout.MetaPropertiesFile)); err != nil {
 				t.Fatal(err)
 			}
-			if _, problems, _ := checkDir(t, realFS(), dir); len(problems) > 0 {
+			if _, problems, _ := checkDir(t, storagetest.RealFS(), dir); len(problems) > 0 {
 				t.Fatalf("before the damage: %v", problems)
 			}
 			if err := c.damage(filepath.Join(dir, c.file)); err != nil {
 				t.Fatal(err)
 			}
-			_, problems, notes := checkDir(t, realFS(), dir)
+			_, problems, notes := checkDir(t, storagetest.RealFS(), dir)
 			if len(problems) == 0 || !strings.HasPrefix(problems[0], c.want) {
 				t.Errorf("problems:\n%s\nnotes:\n%s", strings.Join(problems, "\n"), strings.Join(notes, "\n"))
 			}
@@ -151,7 +155,7 @@ func TestCheckOfGaps(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
 			withBatches(t, dir, 60)
-			err := errors.Join(content("version=1\ncluster.id=c\nnode.id=1\n")(filepath.Join(dir, MetaPropertiesFile)), content(c.cleaned)(filepath.Join(dir, CleanerCheckpoint)))
+			err := errors.Join(content("version=1\ncluster.id=c\nnode.id=1\n")(filepath.Join(dir, layout.MetaPropertiesFile)), content(c.cleaned)(filepath.Join(dir, layout.CleanerCheckpoint)))
 			for _, suffix := range strings.Fields(c.lost) {
 				err = errors.Join(err, os.Remove(filepath.Join(dir, "t-0/00000000000000000028"+suffix)))
 			}
@@ -161,7 +165,7 @@ func TestCheckOfGaps(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			done, problems, notes := checkDir(t, realFS(), dir)
+			done, problems, notes := checkDir(t, storagetest.RealFS(), dir)
 			notes = slices.DeleteFunc(notes, func(n string) bool { return !strings.Contains(n, "has no records") })
 			if got := strings.Join(problems, "\n"); got != c.problem {
 				t.Errorf("problems:\n%s", got)
@@ -180,7 +184,7 @@ func TestCheckOfGaps(t *testing.T) {
 func TestCheckOfAPartitionsFolder(t *testing.T) {
 	dir := t.TempDir()
 	withBatches(t, dir, 3)
-	_, err := CheckDirectory(realFS(), filepath.Join(dir, "t-0"), CheckOptions{Found: func(f Finding) { t.Errorf("%+v", f) }})
+	_, err := check.Directory(storagetest.RealFS(), filepath.Join(dir, "t-0"), check.Options{Found: func(f check.Finding) { t.Errorf("%+v", f) }})
 	if err == nil || !strings.HasSuffix(err.Error(), "t-0 is the folder of one partition; what can be checked is the log directory it is in: "+dir) {
 		t.Error(err)
 	}
@@ -191,13 +195,13 @@ func TestCheckOfIndexesWithoutRoom(t *testing.T) {
 	for _, indexBytes := range []string{"4", "8", "12"} {
 		t.Run(indexBytes, func(t *testing.T) {
 			dir := t.TempDir()
-			if err := content("version=1\ncluster.id=c\nnode.id=1\n")(filepath.Join(dir, MetaPropertiesFile)); err != nil {
+			if err := content("version=1\ncluster.id=c\nnode.id=1\n")(filepath.Join(dir, layout.MetaPropertiesFile)); err != nil {
 				t.Fatal(err)
 			}
 			settings := indexedSettings(t)
 			settings.Own["segment.index.bytes"] = indexBytes
 			m := openManager(t, dir)
-			l, err := m.Open(TopicPartition{"t", 0}, uuid.UUID{1}, uuid.Zero, settings)
+			l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, uuid.Zero, settings)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -215,7 +219,7 @@ func TestCheckOfIndexesWithoutRoom(t *testing.T) {
 			if err := m.Shutdown(1); err != nil {
 				t.Fatal(err)
 			}
-			if _, problems, _ := checkDir(t, realFS(), dir); len(problems) > 0 {
+			if _, problems, _ := checkDir(t, storagetest.RealFS(), dir); len(problems) > 0 {
 				t.Errorf("problems:\n%s", strings.Join(problems, "\n"))
 			}
 		})
@@ -227,10 +231,10 @@ func TestCheckAfterACrash(t *testing.T) {
 	dir := t.TempDir()
 	withBatches(t, dir, 60)
 	for path, damage := range map[string]func(string) error{
-		MetaPropertiesFile:                     content("version=1\ncluster.id=c\nnode.id=1\n"),
-		CleanShutdownFile:                      os.Remove,
-		RecoveryPointCheckpoint:                content("0\n1\nt 0 28\n"),
-		HighWatermarkCheckpoint:                content("0\n1\nt 0 70\n"),
+		layout.MetaPropertiesFile:              content("version=1\ncluster.id=c\nnode.id=1\n"),
+		layout.CleanShutdownFile:               os.Remove,
+		layout.RecoveryPointCheckpoint:         content("0\n1\nt 0 28\n"),
+		layout.HighWatermarkCheckpoint:         content("0\n1\nt 0 70\n"),
 		"t-0/00000000000000000056.log":         overwrite(-1, "garbage"),
 		"t-0/00000000000000000028.log":         overwrite(100, "garbage"),
 		"t-0/00000000000000000056.index":       content("garbage"),
@@ -246,7 +250,7 @@ func TestCheckAfterACrash(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	done, problems, notes := checkDir(t, realFS(), dir)
+	done, problems, notes := checkDir(t, storagetest.RealFS(), dir)
 	if len(problems) > 0 || len(notes) < 9 {
 		t.Errorf("%+v\nproblems:\n%s\nnotes:\n%s", done, strings.Join(problems, "\n"), strings.Join(notes, "\n"))
 	}

@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"fmt"
@@ -9,6 +9,10 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/cleaner"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -16,15 +20,15 @@ import (
 // detector watches, and the last value of each key is there at each time.
 func TestCleanerBesideOthers(t *testing.T) {
 	const appends, keys = 1500, 10
-	m := openManagerWith(t, t.TempDir(), func(o *ManagerOptions) {
-		o.Cleaner = CleanerOptions{Threads: 2, DedupeBuffer: 2 * 24 * 8, LoadFactor: 0.9, IOBuffer: 4 * 512, MaxBytesPerSecond: math.MaxFloat64, Backoff: time.Millisecond}
+	m := openManagerWith(t, t.TempDir(), func(o *logdir.ManagerOptions) {
+		o.Cleaner = cleaner.Options{Threads: 2, DedupeBuffer: 2 * 24 * 8, LoadFactor: 0.9, IOBuffer: 4 * 512, MaxBytesPerSecond: math.MaxFloat64, Backoff: time.Millisecond}
 	})
-	settings := config.Topic{Layers: config.Layers{Node: nodeSettings(t)}, Own: map[string]string{
+	settings := config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}, Own: map[string]string{
 		"cleanup.policy": "compact", "internal.segment.bytes": "800", "min.cleanable.dirty.ratio": "0", "file.delete.delay.ms": "0", "index.interval.bytes": "100",
 	}}
 	var wg sync.WaitGroup
 	for i := range 2 {
-		l, err := m.Open(TopicPartition{Topic: "t", Partition: int32(i)}, uuid.UUID{9}, uuid.Zero, settings)
+		l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: int32(i)}, uuid.UUID{9}, uuid.Zero, settings)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -36,7 +40,7 @@ func TestCleanerBesideOthers(t *testing.T) {
 				b.Append(int64(n), []byte(fmt.Sprint(n%keys)), []byte(fmt.Sprint(n)))
 				batch, err := b.Build()
 				if err == nil {
-					_, err = l.AppendAsLeader(batch, 0, AppendOptions{ProduceVersion: 9})
+					_, err = l.AppendAsLeader(batch, 0, storage.AppendOptions{ProduceVersion: 9})
 				}
 				if err != nil {
 					t.Error(err)
@@ -63,8 +67,8 @@ func TestCleanerBesideOthers(t *testing.T) {
 	}
 	wg.Wait()
 	for i := range 2 {
-		l := m.Log(TopicPartition{Topic: "t", Partition: int32(i)})
-		if l.cleaned.Load() < 0 {
+		l := m.Log(storage.TopicPartition{Topic: "t", Partition: int32(i)})
+		if l.CleanedOffset() < 0 {
 			t.Error("nothing was cleaned")
 		}
 	}
@@ -74,7 +78,7 @@ func TestCleanerBesideOthers(t *testing.T) {
 }
 
 // lastValues reads a log that counts up: of the keys that were written before, none is missing, and each has one of the last values.
-func lastValues(t *testing.T, l *Log, keys int64) {
+func lastValues(t *testing.T, l *storage.Log, keys int64) {
 	end := l.EndOffset()
 	last := map[string]int64{}
 	for offset := l.StartOffset(); offset < end; {

@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"errors"
@@ -15,6 +15,11 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/filecache"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -23,15 +28,15 @@ type cleaned struct {
 	t    *testing.T
 	w    *sim.World
 	node *sim.Node
-	m    *Manager
+	m    *logdir.Manager
 	own  map[string]string
 	cfg  *config.Node
 }
 
-func newCleaned(t *testing.T, own map[string]string, change func(*ManagerOptions)) *cleaned {
+func newCleaned(t *testing.T, own map[string]string, change func(*logdir.ManagerOptions)) *cleaned {
 	t.Helper()
 	w := sim.NewWorld(1, sim.Options{})
-	c := &cleaned{t: t, w: w, node: w.NewNode("n1"), cfg: nodeSettings(t), own: map[string]string{
+	c := &cleaned{t: t, w: w, node: w.NewNode("n1"), cfg: storagetest.NodeSettings(t), own: map[string]string{
 		"cleanup.policy": "compact", "internal.segment.bytes": "500", "min.cleanable.dirty.ratio": "0.01", "file.delete.delay.ms": "0",
 	}}
 	maps.Copy(c.own, own)
@@ -39,10 +44,10 @@ func newCleaned(t *testing.T, own map[string]string, change func(*ManagerOptions
 	return c
 }
 
-func (c *cleaned) open(change func(*ManagerOptions)) {
+func (c *cleaned) open(change func(*logdir.ManagerOptions)) {
 	c.t.Helper()
-	o := ManagerOptionsFrom(c.cfg)
-	o.Directories, o.Settings = []DirectoryOptions{{Path: "/logs", ID: uuid.UUID{1}}}, topicSettings(c.cfg)
+	o := logdir.ManagerOptionsFrom(c.cfg)
+	o.Directories, o.Settings = []logdir.DirectoryOptions{{Path: "/logs", ID: uuid.UUID{1}}}, storagetest.TopicSettings(c.cfg)
 	o.Cleaner.Backoff = time.Second
 	if change != nil {
 		change(&o)
@@ -50,7 +55,7 @@ func (c *cleaned) open(change func(*ManagerOptions)) {
 	c.do(func() {
 		err := c.node.FS().MkdirAll("/logs", 0o755)
 		if err == nil {
-			c.m, err = OpenManager(c.node, o)
+			c.m, err = logdir.OpenManager(c.node, o)
 		}
 		if err != nil {
 			c.t.Fatal(err)
@@ -83,12 +88,12 @@ func (c *cleaned) do(fn func()) {
 }
 
 // log opens a log with its settings, as when the node becomes its replica.
-func (c *cleaned) log(topic string) *Log {
+func (c *cleaned) log(topic string) *storage.Log {
 	c.t.Helper()
-	var l *Log
+	var l *storage.Log
 	c.do(func() {
 		var err error
-		l, err = c.m.Open(TopicPartition{Topic: topic}, uuid.UUID{9}, uuid.Zero, config.Topic{Layers: config.Layers{Node: c.cfg}, Own: c.own})
+		l, err = c.m.Open(storage.TopicPartition{Topic: topic}, uuid.UUID{9}, uuid.Zero, config.Topic{Layers: config.Layers{Node: c.cfg}, Own: c.own})
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -97,7 +102,7 @@ func (c *cleaned) log(topic string) *Log {
 }
 
 // fill appends a record each for n times the same three keys, and commits them.
-func (c *cleaned) fill(l *Log, n int) {
+func (c *cleaned) fill(l *storage.Log, n int) {
 	c.t.Helper()
 	c.do(func() {
 		for range n {
@@ -106,7 +111,7 @@ func (c *cleaned) fill(l *Log, n int) {
 				b.Append(c.node.Now().UnixMilli(), []byte{byte('a' + key)}, []byte("value"))
 				batch, err := b.Build()
 				if err == nil {
-					_, err = l.AppendAsLeader(batch, 0, AppendOptions{ProduceVersion: 9})
+					_, err = l.AppendAsLeader(batch, 0, storage.AppendOptions{ProduceVersion: 9})
 				}
 				if err != nil {
 					c.t.Fatal(err)
@@ -118,7 +123,7 @@ func (c *cleaned) fill(l *Log, n int) {
 }
 
 // offsets are those of the records in a log.
-func (c *cleaned) offsets(l *Log) []int64 {
+func (c *cleaned) offsets(l *storage.Log) []int64 {
 	c.t.Helper()
 	var out []int64
 	c.do(func() {
@@ -149,7 +154,7 @@ func (c *cleaned) offsets(l *Log) []int64 {
 }
 
 func (c *cleaned) checkpoint() string {
-	b, err := c.node.Disk().ReadFile("/logs/" + CleanerCheckpoint)
+	b, err := c.node.Disk().ReadFile("/logs/" + layout.CleanerCheckpoint)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.t.Fatal(err)
 	}
@@ -161,9 +166,9 @@ func TestCleanerWhileRunning(t *testing.T) {
 	c := newCleaned(t, nil, nil)
 	l := c.log("t")
 	c.fill(l, 20)
-	active := l.view().active().base
-	if active < 10 || len(l.view().segments) < 5 {
-		t.Fatalf("segments: %v", l.view().segments)
+	active := l.Active().Base
+	if active < 10 || len(l.Segments()) < 5 {
+		t.Fatalf("segments: %v", l.Segments())
 	}
 	c.w.RunFor(3 * time.Second)
 	want := []int64{active - 3, active - 2, active - 1}
@@ -176,14 +181,14 @@ func TestCleanerWhileRunning(t *testing.T) {
 	if got, want := c.checkpoint(), fmt.Sprintf("0\n1\nt 0 %d\n", active); got != want {
 		t.Errorf("the checkpoint is %q, not %q", got, want)
 	}
-	first := l.view().segments[0]
+	first := l.Segments()[0]
 	c.w.RunFor(time.Minute)
-	if l.view().segments[0] != first {
+	if l.Segments()[0] != first {
 		t.Error("a clean log was cleaned")
 	}
 	c.reopen()
 	l = c.log("t")
-	if got := l.cleaned.Load(); got != active {
+	if got := l.CleanedOffset(); got != active {
 		t.Errorf("the next life begins at %d, not at %d", got, active)
 	}
 	if got := c.offsets(l); !slices.Equal(got, want) {
@@ -191,11 +196,11 @@ func TestCleanerWhileRunning(t *testing.T) {
 	}
 	c.fill(l, 20)
 	c.w.RunFor(3 * time.Second)
-	if got := c.offsets(l); got[0] < l.view().active().base-3 {
-		t.Errorf("what was clean before is not compacted with the rest: %v, active from %d on", got, l.view().active().base)
+	if got := c.offsets(l); got[0] < l.Active().Base-3 {
+		t.Errorf("what was clean before is not compacted with the rest: %v, active from %d on", got, l.Active().Base)
 	}
-	if n := len(l.view().segments); n > 12 {
-		t.Errorf("segments that had become small are not put together: %v", l.view().segments)
+	if n := len(l.Segments()); n > 12 {
+		t.Errorf("segments that had become small are not put together: %v", l.Segments())
 	}
 }
 
@@ -205,8 +210,8 @@ func TestCleanerWaitsForSettings(t *testing.T) {
 	c.fill(c.log("t"), 20)
 	c.own["cleanup.policy"] = "delete"
 	c.reopen()
-	l := c.m.Log(TopicPartition{Topic: "t"})
-	cfg := *l.cfg.Load()
+	l := c.m.Log(storage.TopicPartition{Topic: "t"})
+	cfg := *l.Config()
 	cfg.Compact = true // as with log.cleanup.policy=compact
 	l.Configure(cfg)
 	before := c.offsets(l)
@@ -218,14 +223,14 @@ func TestCleanerWaitsForSettings(t *testing.T) {
 
 // Of several logs the dirtiest comes first; with one thread they are cleaned one after the other.
 func TestCleanerTakesTheDirtiest(t *testing.T) {
-	c := newCleaned(t, nil, func(o *ManagerOptions) { o.Cleaner.MaxBytesPerSecond = 5000 })
+	c := newCleaned(t, nil, func(o *logdir.ManagerOptions) { o.Cleaner.MaxBytesPerSecond = 5000 })
 	clean, dirty := c.log("clean"), c.log("dirty")
 	c.fill(clean, 20)
 	c.w.RunFor(20 * time.Second)
 	c.fill(clean, 3)
 	c.fill(dirty, 20)
 	c.w.RunUntil(time.Minute, func() bool { return strings.Contains(c.checkpoint(), "dirty") })
-	if got := clean.cleaned.Load(); got == clean.view().active().base {
+	if got := clean.CleanedOffset(); got == clean.Active().Base {
 		t.Errorf("the other one was cleaned before, up to %d", got)
 	}
 }
@@ -237,7 +242,7 @@ func TestCleanerLeavesDamage(t *testing.T) {
 	c.fill(bad, 20)
 	c.fill(good, 10)
 	c.do(func() {
-		err := bad.view().segments[1].log.use(func(f *openFile) error {
+		err := bad.Segments()[1].Log.Use(func(f *filecache.Handle) error {
 			_, err := f.WriteAt([]byte{0xff}, record.BatchHeaderSize+3)
 			return err
 		})
@@ -245,22 +250,22 @@ func TestCleanerLeavesDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	segments := bad.view().segments
+	segments := bad.Segments()
 	c.w.RunFor(20 * time.Second)
-	if got := c.m.Uncleanable(); !slices.Equal(got, []TopicPartition{{Topic: "bad"}}) {
+	if got := c.m.Uncleanable(); !slices.Equal(got, []storage.TopicPartition{{Topic: "bad"}}) {
 		t.Errorf("uncleanable are %v", got)
 	}
-	if !slices.Equal(bad.view().segments, segments) {
-		t.Errorf("segments were replaced: %v", bad.view().segments)
+	if !slices.Equal(bad.Segments(), segments) {
+		t.Errorf("segments were replaced: %v", bad.Segments())
 	}
-	if good.cleaned.Load() < 0 {
+	if good.CleanedOffset() < 0 {
 		t.Error("the other log is not clean")
 	}
 	if c.m.DirectoryIDs() == nil {
 		t.Error("the directory is offline")
 	}
 	c.do(func() {
-		if err := c.m.Delete(TopicPartition{Topic: "bad"}); err != nil {
+		if err := c.m.Delete(storage.TopicPartition{Topic: "bad"}); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -274,32 +279,29 @@ func TestCleanerLeavesDamage(t *testing.T) {
 // So are one that is deleted, and one that begins anew.
 func TestCleaningIsAborted(t *testing.T) {
 	const later = 30
-	for name, change := range map[string]func(c *cleaned, l *Log) error{
-		"cut off behind what is next": func(_ *cleaned, l *Log) error { return l.TruncateTo(later) },
-		"cut off":                     func(_ *cleaned, l *Log) error { return l.TruncateTo(4) },
-		"emptied":                     func(_ *cleaned, l *Log) error { return l.TruncateFullyAndStartAt(4) },
-		"deleted":                     func(c *cleaned, l *Log) error { return c.m.Delete(l.tp) },
-		"shut down":                   func(c *cleaned, l *Log) error { return c.m.Shutdown(1) },
-		"old segments deleted": func(_ *cleaned, l *Log) error {
+	for name, change := range map[string]func(c *cleaned, l *storage.Log) error{
+		"cut off behind what is next": func(_ *cleaned, l *storage.Log) error { return l.TruncateTo(later) },
+		"cut off":                     func(_ *cleaned, l *storage.Log) error { return l.TruncateTo(4) },
+		"emptied":                     func(_ *cleaned, l *storage.Log) error { return l.TruncateFullyAndStartAt(4) },
+		"deleted":                     func(c *cleaned, l *storage.Log) error { return c.m.Delete(l.TopicPartition()) },
+		"shut down":                   func(c *cleaned, l *storage.Log) error { return c.m.Shutdown(1) },
+		"old segments deleted": func(_ *cleaned, l *storage.Log) error {
 			return errors.Join(l.AdvanceStart(30), l.DeleteOldSegments(0))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCleaned(t, map[string]string{"file.delete.delay.ms": "1000000"}, func(o *ManagerOptions) {
+			c := newCleaned(t, map[string]string{"file.delete.delay.ms": "1000000"}, func(o *logdir.ManagerOptions) {
 				o.Cleaner.MaxBytesPerSecond, o.Cleaner.Backoff = 2000, time.Hour
 				o.DeleteDelay = time.Hour
 			})
 			l := c.log("t")
 			c.fill(l, 20)
 			c.w.RunFor(time.Hour + time.Second) // the first look found nothing
-			l.cleanMu.Lock()
-			p := l.cleaning
-			l.cleanMu.Unlock()
-			if p == nil {
+			if !l.BeingCleaned() {
 				t.Fatal("the log is not being cleaned")
 			}
-			c.w.RunUntil(time.Minute, func() bool { return p.into != nil })
-			before, bound := l.view().segments, int64(4)
+			c.w.RunUntil(time.Minute, func() bool { return l.HasCleanedFile() })
+			before, bound := l.Segments(), int64(4)
 			if name == "cut off behind what is next" {
 				bound = later
 			}
@@ -309,11 +311,11 @@ func TestCleaningIsAborted(t *testing.T) {
 				}
 			})
 			c.w.RunFor(time.Minute)
-			if l.cleaned.Load() >= 0 {
-				t.Errorf("it counts as clean up to %d", l.cleaned.Load())
+			if l.CleanedOffset() >= 0 {
+				t.Errorf("it counts as clean up to %d", l.CleanedOffset())
 			}
-			for _, s := range l.view().segments {
-				if s.base < bound && !slices.Contains(before, s) {
+			for _, s := range l.Segments() {
+				if s.Base < bound && !slices.Contains(before, s) {
 					t.Errorf("%v is new", s)
 				}
 			}
@@ -325,7 +327,7 @@ func TestCleaningIsAborted(t *testing.T) {
 				for _, d := range dirs {
 					files, _ := c.node.FS().ReadDir("/logs/" + d.Name())
 					for _, f := range files {
-						if strings.HasSuffix(f.Name(), cleanedSuffix) || strings.HasSuffix(f.Name(), swapSuffix) {
+						if strings.HasSuffix(f.Name(), layout.CleanedSuffix) || strings.HasSuffix(f.Name(), layout.SwapSuffix) {
 							t.Errorf("%s is left in %s", f.Name(), d.Name())
 						}
 					}
@@ -350,7 +352,7 @@ func TestCleanerCheckpointGoesBack(t *testing.T) {
 		t.Errorf("after it was cut off at %d: %q", l.EndOffset(), got)
 	}
 	c.do(func() {
-		if err := c.m.Delete(l.tp); err != nil {
+		if err := c.m.Delete(l.TopicPartition()); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -361,7 +363,7 @@ func TestCleanerCheckpointGoesBack(t *testing.T) {
 
 // With compact,delete segments go by their time, too.
 func TestCompactAndDelete(t *testing.T) {
-	c := newCleaned(t, map[string]string{"cleanup.policy": "compact,delete", "retention.ms": "600000"}, func(o *ManagerOptions) { o.RetentionCheck = time.Minute })
+	c := newCleaned(t, map[string]string{"cleanup.policy": "compact,delete", "retention.ms": "600000"}, func(o *logdir.ManagerOptions) { o.RetentionCheck = time.Minute })
 	l := c.log("t")
 	c.fill(l, 20)
 	c.w.RunFor(5 * time.Second)
@@ -382,43 +384,19 @@ func TestNodeIsConfigured(t *testing.T) {
 		dynamic := map[string]string{"log.cleaner.threads": fmt.Sprint(threads), "log.cleaner.backoff.ms": "1000", "log.cleaner.io.max.bytes.per.second": "5000", "producer.id.expiration.ms": "60000"}
 		c.do(func() { c.m.ConfigureNode(config.Layers{Node: c.cfg, Cluster: dynamic}.Effective()) })
 		c.w.RunFor(2 * time.Second)
-		if got := len(c.m.cleaner.threads); got != threads {
+		if got := c.m.CleanerThreads(); got != threads {
 			t.Errorf("%d threads, not %d", got, threads)
 		}
 	}
 	l := c.log("t")
-	if got := l.cfg.Load().ProducerExpiry; got != time.Minute {
+	if got := l.Config().ProducerExpiry; got != time.Minute {
 		t.Errorf("producers are remembered for %v", got)
 	}
 	c.fill(l, 50)
 	begin := c.node.Monotonic()
-	c.w.RunUntil(time.Minute, func() bool { return l.cleaned.Load() > 0 })
+	c.w.RunUntil(time.Minute, func() bool { return l.CleanedOffset() > 0 })
 	if took := c.node.Monotonic() - begin; took < time.Second || took > 10*time.Second {
 		t.Errorf("some ten thousand bytes took %v", took)
-	}
-}
-
-func TestThrottle(t *testing.T) {
-	var p throttle
-	if got := p.pace(0, 500, 1000); got != 500*time.Millisecond {
-		t.Errorf("half a second's bytes: %v", got)
-	}
-	if got := p.pace(500*time.Millisecond, 1, 1000); got != 0 {
-		t.Errorf("a millisecond is no wait: %v", got)
-	}
-	if got := p.pace(500*time.Millisecond, 999, 1000); got != time.Second {
-		t.Errorf("but it counts: %v", got)
-	}
-	if got := p.pace(time.Hour, 1<<40, math.MaxFloat64); got != 0 {
-		t.Errorf("without a bound: %v", got)
-	}
-}
-
-func TestFigures(t *testing.T) {
-	for want, f := range map[string]float64{"0.0": 0, "999.9": 999.94, "1,000.0": 999.95, "1,234,567.9": 1234567.89, "-1,234.5": -1234.5, "NaN": math.NaN(), "Infinity": math.Inf(1)} {
-		if got := figure(f); got != want {
-			t.Errorf("%v: %s, not %s", f, got, want)
-		}
 	}
 }
 
@@ -433,7 +411,7 @@ func TestFinishSwaps(t *testing.T) {
 		}
 		return out
 	}
-	name := offsetName
+	name := layout.OffsetName
 	for what, c := range map[string]struct{ before, after []string }{
 		"nothing":                      {[]string{name(0, ".log"), name(0, ".index")}, []string{name(0, ".log"), name(0, ".index")}},
 		"cleaned only":                 {[]string{name(0, ".log"), name(0, ".log.cleaned"), name(0, ".index.cleaned")}, []string{name(0, ".log")}},
@@ -448,17 +426,16 @@ func TestFinishSwaps(t *testing.T) {
 	} {
 		w := sim.NewWorld(1, sim.Options{})
 		n := w.NewNode("n")
-		l := &Log{env: n, fsys: n.FS(), logger: n.Logger(), dir: "/l"}
 		n.Do("test", func() {
 			err := n.FS().Mkdir("/l", 0o755)
 			for _, f := range c.before {
 				content := []byte(f)
-				if base, suffix, ok := parseSegmentFile(f, swapSuffix); ok && suffix == logSuffix {
+				if base, suffix, ok := storage.ParseSegmentFile(f, layout.SwapSuffix); ok && suffix == layout.LogSuffix {
 					content = batch(base, base+9)
 				}
 				err = errors.Join(err, env.WriteFileAtomic(n.FS(), "/l/"+f, content, 0o644))
 			}
-			entries, err2 := l.finishSwaps()
+			entries, err2 := storage.FinishSwaps(n, "/l")
 			if err := errors.Join(err, err2); err != nil {
 				t.Fatal(err)
 			}
@@ -472,7 +449,7 @@ func TestFinishSwaps(t *testing.T) {
 			}
 			for _, f := range got {
 				b, err := env.ReadFile(n.FS(), "/l/"+f)
-				if swapped := slices.Contains(c.before, f+swapSuffix) && what != "not all are .swap"; err != nil || swapped == (string(b) == f) {
+				if swapped := slices.Contains(c.before, f+layout.SwapSuffix) && what != "not all are .swap"; err != nil || swapped == (string(b) == f) {
 					t.Errorf("%s: %s has %q", what, f, b)
 				}
 			}

@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"bytes"
@@ -12,6 +12,11 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/cleaner"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
 // compactHistory is a compacted log on a simulated disk beside the batches that were written to it. It is appended to, cleaned,
@@ -47,8 +52,8 @@ func newCompactHistory(seed uint64, node *config.Node, wrap func(env.Env) env.En
 	if n(2) == 0 {
 		rate = float64(1000 + n(10_000))
 	}
-	c.adjust = func(o *ManagerOptions) {
-		o.Cleaner = CleanerOptions{
+	c.adjust = func(o *logdir.ManagerOptions) {
+		o.Cleaner = cleaner.Options{
 			Threads: threads, DedupeBuffer: int64(24 * keys * threads), LoadFactor: 0.9, IOBuffer: 2 * buffer * threads,
 			MaxBytesPerSecond: rate, Backoff: time.Second,
 		}
@@ -143,7 +148,7 @@ func (c *compactHistory) append() {
 	c.appendBatch(batch, o)
 }
 
-func (c *compactHistory) appendBatch(b record.Batch, o AppendOptions) {
+func (c *compactHistory) appendBatch(b record.Batch, o storage.AppendOptions) {
 	after := slices.Clone(b)
 	after.SetBaseOffset(c.end)
 	after.SetLeaderEpoch(c.epoch)
@@ -194,7 +199,7 @@ func (c *compactHistory) cutOff(offset int64) {
 // recount makes some batches those that were written, in a log that ends at end.
 func (c *compactHistory) recount(batches []record.Batch, end int64) {
 	c.batches = slices.Clone(batches)
-	c.naive, c.content = newProducers(time.Hour*24*365), nil
+	c.naive, c.content = producer.NewState(time.Hour*24*365), nil
 	c.appended(c.batches...)
 	c.end, c.high = end, min(c.high, end)
 }
@@ -223,7 +228,7 @@ func (c *compactHistory) stop() {
 func (c *compactHistory) afterCrash() {
 	flushed := int64(0)
 	if c.l != nil {
-		flushed = c.l.recoveryPoint.Load()
+		flushed = c.l.RecoveryPoint()
 	}
 	c.reopen()
 	c.do(func() {
@@ -280,9 +285,9 @@ func (c *compactHistory) verify() {
 		c.high = c.end
 		c.l.SetHighWatermark(c.end)
 		stable := c.l.LastStableOffset()
-		for _, e := range c.naive.entries {
-			if e.txnStart >= 0 && stable > e.txnStart {
-				c.fail("the last stable offset is %d, and a transaction is open from %d on", stable, e.txnStart)
+		for _, e := range c.naive.Entries {
+			if e.TxnStart >= 0 && stable > e.TxnStart {
+				c.fail("the last stable offset is %d, and a transaction is open from %d on", stable, e.TxnStart)
 			}
 		}
 		aborted := c.l.AbortedTxns(0, stable)
@@ -320,12 +325,11 @@ func (c *compactHistory) checkBatches(got []record.Batch) {
 
 // checkSegments looks whether each segment ends before the next begins.
 func (c *compactHistory) checkSegments() {
-	v := c.l.view()
-	for i, s := range v.segments {
-		size, end := v.bounds(i)
-		err := s.scan(0, size, func(b record.Batch, _ int64) bool {
-			if b.BaseOffset() < s.base || b.LastOffset() >= end {
-				c.fail("segment %d has %v, and ends at %d", s.base, b, end)
+	for i, s := range c.l.Segments() {
+		size, end := c.l.Bounds(i)
+		err := s.Scan(0, size, func(b record.Batch, _ int64) bool {
+			if b.BaseOffset() < s.Base || b.LastOffset() >= end {
+				c.fail("segment %d has %v, and ends at %d", s.Base, b, end)
 			}
 			return true
 		})
@@ -351,20 +355,20 @@ func (c *compactHistory) checkEpochStarts() {
 // checkSequences looks whether producers may go on where they were.
 func (c *compactHistory) checkSequences() {
 	for _, p := range c.l.Producers() {
-		e := c.naive.entries[p.ID]
-		if e == nil || e.lastSequence() != p.LastSequence || e.epoch != p.Epoch {
+		e := c.naive.Entries[p.ID]
+		if e == nil || e.LastSequence() != p.LastSequence || e.Epoch != p.Epoch {
 			c.fail("producer %d is said to be %+v, it is %+v", p.ID, p, e)
 		}
 	}
-	if have := len(c.l.Producers()); have != len(c.naive.entries) {
-		c.fail("%d producers are known, there are %d", have, len(c.naive.entries))
+	if have := len(c.l.Producers()); have != len(c.naive.Entries) {
+		c.fail("%d producers are known, there are %d", have, len(c.naive.Entries))
 	}
 }
 
 // checkClean looks whether no key is there twice in what counts as clean.
 func (c *compactHistory) checkClean(got []record.Batch) {
 	last := map[string]int64{}
-	clean := c.l.cleaned.Load()
+	clean := c.l.CleanedOffset()
 	for _, b := range got {
 		if b.IsControl() || b.LastOffset() >= clean {
 			continue
@@ -395,10 +399,10 @@ func recordsOf(b record.Batch) map[int64]string {
 }
 
 // consumed is what a consumer makes of batches up to the last stable offset: the last value of each key.
-func consumed(batches []record.Batch, aborted []AbortedTxn, stable int64) map[string]string {
+func consumed(batches []record.Batch, aborted []storage.AbortedTxn, stable int64) map[string]string {
 	out := map[string]string{}
 	skip := map[int64]bool{}
-	slices.SortStableFunc(aborted, func(a, b AbortedTxn) int { return int(a.FirstOffset - b.FirstOffset) })
+	slices.SortStableFunc(aborted, func(a, b storage.AbortedTxn) int { return int(a.FirstOffset - b.FirstOffset) })
 	for _, b := range batches {
 		if b.BaseOffset() >= stable {
 			break
@@ -409,7 +413,7 @@ func consumed(batches []record.Batch, aborted []AbortedTxn, stable int64) map[st
 		}
 		switch {
 		case b.IsControl():
-			if m, err := markerOf(b); err == nil && m != nil && !m.Commit {
+			if m, err := producer.MarkerOf(b); err == nil && m != nil && !m.Commit {
 				delete(skip, b.ProducerID())
 			}
 		case !b.IsTransactional() || !skip[b.ProducerID()]:
@@ -454,7 +458,7 @@ var compactMarks = []string{"something is clean", "clean shutdown", "crash while
 // Seeds that have found something, in the code of their time: a truncation after which a transaction counted as decided whose marker was
 // above the high watermark (281); a recovery that forgot a leader epoch of which compaction had left nothing (115, with kills).
 func TestCompactHistoriesFormerFindings(t *testing.T) {
-	node := nodeSettings(t)
+	node := storagetest.NodeSettings(t)
 	for seed, kills := range map[uint64]bool{281: false, 115: true, 8421090: true} {
 		c := newCompactHistory(seed, node, func(e env.Env) env.Env { return e })
 		c.kills = kills
@@ -471,7 +475,7 @@ func TestCompactHistories(t *testing.T) { compactHistories(t, 300, false) }
 func TestCompactHistoriesWithKills(t *testing.T) { compactHistories(t, 100, true) }
 
 func compactHistories(t *testing.T, n uint64, kills bool) {
-	node := nodeSettings(t)
+	node := storagetest.NodeSettings(t)
 	counts := map[string]int{}
 	for seed := range seeds(n) {
 		c := newCompactHistory(seed, node, func(e env.Env) env.Env { return e })

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
 // LogConfig are the settings of a topic that concern its logs.
@@ -43,15 +44,15 @@ type LogConfig struct {
 	// ProducerExpiry is producer.id.expiration.ms of the node.
 	ProducerExpiry time.Duration
 
-	// provisional marks the settings of a log that was loaded from disk and that the metadata has not
+	// Provisional marks the settings of a log that was loaded from disk and that the metadata has not
 	// claimed yet, or of a tiered topic. Retention, compaction and producer expiry skip such a log.
-	provisional bool
+	Provisional bool
 }
 
-// asProvisional returns the settings to load a log with. They lack the topic's overrides and the
+// AsProvisional returns the settings to load a log with. They lack the topic's overrides and the
 // dynamic defaults, so nothing may be deleted because of them.
-func (c LogConfig) asProvisional() LogConfig {
-	c.provisional, c.ProducerExpiry = true, math.MaxInt64
+func (c LogConfig) AsProvisional() LogConfig {
+	c.Provisional, c.ProducerExpiry = true, math.MaxInt64
 	return c
 }
 
@@ -79,7 +80,7 @@ func LogConfigFrom(t config.Topic, producerExpiry time.Duration) LogConfig {
 	}
 	c.compression(t)
 	if IsTiered(t) {
-		return c.asProvisional()
+		return c.AsProvisional()
 	}
 	return c
 }
@@ -126,4 +127,9 @@ func (c *LogConfig) compression(t config.Topic) {
 		c.Level = t.Int("compression." + name + ".level")
 	case record.None, record.Snappy:
 	}
+}
+
+// SegmentLimits returns the settings that size the files of a segment.
+func (c *LogConfig) SegmentLimits() segment.Limits {
+	return segment.Limits{SegmentBytes: c.SegmentBytes, IndexBytes: c.IndexBytes, Preallocate: c.Preallocate}
 }

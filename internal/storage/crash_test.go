@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"flag"
@@ -11,6 +11,8 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
 // historySteps is how long a history is.
@@ -18,7 +20,7 @@ const historySteps = 200
 
 // A log keeps what was flushed, and of the rest a prefix, whatever a crash takes; it says of itself what its batches say.
 func TestHistories(t *testing.T) {
-	node := nodeSettings(t)
+	node := storagetest.NodeSettings(t)
 	counts := map[string]int{}
 	for seed := range seeds(400) {
 		h := historyOf(seed, node, func(e env.Env) env.Env { return e })
@@ -39,7 +41,7 @@ func TestHistories(t *testing.T) {
 
 // The same with kills in the middle of something: what the next life finds is not durable, whatever the last one was about to do.
 func TestHistoriesWithKills(t *testing.T) {
-	node := nodeSettings(t)
+	node := storagetest.NodeSettings(t)
 	kills := 0
 	for seed := range seeds(200) {
 		h := historyOf(seed, node, func(e env.Env) env.Env { return e })
@@ -60,7 +62,7 @@ func TestHistoriesWithKills(t *testing.T) {
 // not durable (309), or came back without their own (5694); a torn write that gave a batch another offset (9658). With kills: producer
 // snapshots that were not durable (614); a batch that a recovery had cut off, and that came back among what was appended next (1281).
 func TestHistoriesFormerFindings(t *testing.T) {
-	node := nodeSettings(t)
+	node := storagetest.NodeSettings(t)
 	for seed, kills := range map[uint64]bool{309: false, 5694: false, 3571: false, 4375: false, 9658: false, 11241: false, 614: true, 1281: true} {
 		h := historyOf(seed, node, func(e env.Env) env.Env { return e })
 		h.kills = kills
@@ -110,12 +112,12 @@ func seeds(n uint64) iter.Seq[uint64] {
 
 // Without any one sort of sync the same histories come to grief: TestHistories sees what it should.
 func TestHistoriesNeedEverySync(t *testing.T) {
-	node := nodeSettings(t)
+	node := storagetest.NodeSettings(t)
 	for name, needless := range map[string]func(path string, dir bool) bool{
-		"records":             func(path string, dir bool) bool { return strings.HasSuffix(path, logSuffix) },
-		"copies of records":   func(path string, dir bool) bool { return strings.HasSuffix(path, truncatedSuffix) },
-		"indexes":             func(path string, dir bool) bool { return strings.HasSuffix(path, offsetIndexSuffix) },
-		"transaction indexes": func(path string, dir bool) bool { return strings.HasSuffix(path, txnIndexSuffix) },
+		"records":             func(path string, dir bool) bool { return strings.HasSuffix(path, layout.LogSuffix) },
+		"copies of records":   func(path string, dir bool) bool { return strings.HasSuffix(path, layout.TruncatedSuffix) },
+		"indexes":             func(path string, dir bool) bool { return strings.HasSuffix(path, layout.OffsetIndexSuffix) },
+		"transaction indexes": func(path string, dir bool) bool { return strings.HasSuffix(path, layout.TxnIndexSuffix) },
 		"checkpoints":         func(path string, dir bool) bool { return strings.HasSuffix(path, "checkpoint.tmp") },
 		"folder of the log":   func(path string, dir bool) bool { return dir && path == "/logs/"+historyPartition.String() },
 		"log directory":       func(path string, dir bool) bool { return dir && path == "/logs" },

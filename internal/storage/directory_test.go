@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"errors"
@@ -16,6 +16,11 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -56,37 +61,37 @@ func TestOneDirectoryFails(t *testing.T) {
 	w := sim.NewWorld(1, sim.Options{})
 	node := w.NewNode("n")
 	broken := ""
-	n := nodeSettings(t)
-	settings := topicSettings(n)("")
+	n := storagetest.NodeSettings(t)
+	settings := storagetest.TopicSettings(n)("")
 	dirs := []string{"/a", "/b"}
 	var told []string
-	var m *Manager
+	var m *logdir.Manager
 	do := func(fn func()) {
 		node.Do("step", fn)
 		w.RunFor(time.Minute)
 	}
-	open := func(tp TopicPartition) *Log {
+	open := func(tp storage.TopicPartition) *storage.Log {
 		l, err := m.Open(tp, uuid.UUID{1}, uuid.DirUnassigned, settings)
 		if err != nil {
 			t.Errorf("open %s: %v", tp, err)
 		}
 		return l
 	}
-	var logs []*Log
+	var logs []*storage.Log
 	do(func() {
-		o := ManagerOptionsFrom(n)
-		o.Settings = topicSettings(n)
-		o.OnOffline = func(id uuid.UUID, logs, _ []TopicPartition, err error) {
+		o := logdir.ManagerOptionsFrom(n)
+		o.Settings = storagetest.TopicSettings(n)
+		o.OnOffline = func(id uuid.UUID, logs, _ []storage.TopicPartition, err error) {
 			told = append(told, fmt.Sprint(id[0], logs, errors.Is(err, errBroken)))
 		}
 		for i, path := range dirs {
 			if err := errors.Join(node.FS().MkdirAll(path, 0o755), node.FS().SyncDir("/")); err != nil {
 				t.Error(err)
 			}
-			o.Directories = append(o.Directories, DirectoryOptions{Path: path, ID: uuid.UUID{byte(i + 1)}})
+			o.Directories = append(o.Directories, logdir.DirectoryOptions{Path: path, ID: uuid.UUID{byte(i + 1)}})
 		}
 		var err error
-		if m, err = OpenManager(brokenEnv{node, &broken}, o); err != nil {
+		if m, err = logdir.OpenManager(brokenEnv{node, &broken}, o); err != nil {
 			t.Error(err)
 		}
 	})
@@ -99,11 +104,11 @@ func TestOneDirectoryFails(t *testing.T) {
 	})
 	do(func() {
 		for i := range int32(4) { // by turns in both
-			logs = append(logs, open(TopicPartition{"t", i}))
+			logs = append(logs, open(storage.TopicPartition{Topic: "t", Partition: i}))
 		}
 	})
 	add := func(i int) error {
-		_, err := logs[i].AppendAsLeader(someBatch(t, []byte("v")), 0, AppendOptions{ProduceVersion: 9})
+		_, err := logs[i].AppendAsLeader(someBatch(t, []byte("v")), 0, storage.AppendOptions{ProduceVersion: 9})
 		return err
 	}
 	do(func() {
@@ -138,10 +143,10 @@ func TestOneDirectoryFails(t *testing.T) {
 		if !errors.Is(d[0].Err, errBroken) || len(d[0].Logs) != 0 || d[1].Err != nil || len(d[1].Logs) != 2 {
 			t.Errorf("directories: %+v", d)
 		}
-		open(TopicPartition{"u", 0})
+		open(storage.TopicPartition{Topic: "u", Partition: 0})
 		// A log that the metadata knows to be in the failed directory is not made anew in another.
 		for _, dir := range []uuid.UUID{{1}, {9}, uuid.DirLost} {
-			if _, err := m.Open(TopicPartition{"t", 0}, uuid.UUID{1}, dir, settings); !errors.Is(err, kerr.KafkaStorageError) {
+			if _, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, dir, settings); !errors.Is(err, kerr.KafkaStorageError) {
 				t.Errorf("open a log of directory %s: %v", dir, err)
 			}
 		}
@@ -152,7 +157,7 @@ func TestOneDirectoryFails(t *testing.T) {
 			t.Errorf("shut down: %v", err)
 		}
 		for i, path := range dirs {
-			if _, clean, err := ReadCleanShutdown(node.FS(), path); err != nil || clean != (i == 1) {
+			if _, clean, err := checkpoint.ReadCleanShutdown(node.FS(), path); err != nil || clean != (i == 1) {
 				t.Errorf("%s is marked: %t, %v", path, clean, err)
 			}
 		}
@@ -165,20 +170,20 @@ func TestLoadingSaysHowFarItIs(t *testing.T) {
 	for _, dir := range []string{good, bad} {
 		m := openManager(t, dir)
 		for i := range int32(7) {
-			if _, err := m.Open(TopicPartition{"t" + filepath.Base(dir), i}, uuid.UUID{1}, uuid.Zero, topicSettings(nodeSettings(t))("")); err != nil {
+			if _, err := m.Open(storage.TopicPartition{Topic: "t" + filepath.Base(dir), Partition: i}, uuid.UUID{1}, uuid.Zero, storagetest.TopicSettings(storagetest.NodeSettings(t))("")); err != nil {
 				t.Fatal(err)
 			}
 		}
 		m.Abandon()
 	}
-	broken := filepath.Join(bad, "t"+filepath.Base(bad)+"-3", PartitionMetadataFile)
+	broken := filepath.Join(bad, "t"+filepath.Base(bad)+"-3", layout.PartitionMetadataFile)
 	if err := os.WriteFile(broken, []byte("what is this\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	var lines lineWriter
-	m := openManagerTo(t, &lines, good, func(o *ManagerOptions) {
+	m := openManagerTo(t, &lines, good, func(o *logdir.ManagerOptions) {
 		o.RecoveryThreads = 3
-		o.Directories = []DirectoryOptions{{Path: good, ID: uuid.UUID{1}}, {Path: bad, ID: uuid.UUID{2}}}
+		o.Directories = []logdir.DirectoryOptions{{Path: good, ID: uuid.UUID{1}}, {Path: bad, ID: uuid.UUID{2}}}
 	})
 	if got := m.DirectoryIDs(); !slices.Equal(got, []uuid.UUID{{1}}) {
 		t.Errorf("online: %v", got)

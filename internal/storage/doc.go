@@ -1,19 +1,16 @@
-// Package storage owns logs on disk: segments with their indexes, what a log knows of leader epochs and producers, the
-// checkpoints beside them, and what is made of all that after a crash.
+// Package storage owns the log of one partition: its segments, leader epochs and producer state,
+// and their recovery after a crash.
 //
-// Called by replica (the logs of partitions), by raft (the metadata log), by format and node for the files at the top of
-// a log directory, and by the tools. A Log has one lock for those who change it; readers take none for longer than
-// it takes to copy a few words, and keep what they were given by pinning the segment.
+// Called by replica (partition logs), raft (the metadata log), logdir and cleaner. A Log has one
+// lock for writers. Readers copy a view of the log and pin the segment they read.
 //
-// Never decides what is committed: the high watermark is told. Never retries a failed sync, never guesses about damage
-// in the middle of a log: it says which file and where. Never keeps a timer per log.
+// Never decides what is committed: the caller sets the high watermark. Never retries a failed
+// fsync. Never guesses about damage in the middle of a log: it names the file and the position.
 //
-// Where to start: log.go is what a log is made of, append.go and read.go the two ways through it, load.go what
-// happens when it is opened, manager.go and directory.go the directories, open_files.go who has which file open, check.go a look at
-// everything without touching it, cleaner.go compaction. Locks: Manager.changes, then Log.cleanMu, Log.flushMu, Log.mu, Manager.mu;
-// those of indexes and files come last.
+// Start at log.go, then append.go, read.go and load.go. The packages below are layout, filecache,
+// index, checkpoint, producer and segment; cleaner and logdir are above. Lock order: Log.cleanMu,
+// Log.flushMu, Log.mu, then indexes and files.
 //
-// Sources: KIP-32, KIP-33 (time index), KIP-98 (producer state, transaction index), KIP-101 and KIP-279 (leader epochs),
-// KIP-107 (log start offset), KIP-112 and KIP-858 (several directories), KIP-516 (partition.metadata), KIP-966 (clean
-// shutdown); compaction: KIP-58, KIP-354, KIP-534.
+// Sources: KIP-32, KIP-98 (producer state), KIP-101 and KIP-279 (leader epochs), KIP-107 (log start
+// offset), KIP-516 (partition.metadata).
 package storage

@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"archive/tar"
@@ -14,9 +14,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -56,39 +59,25 @@ func unpack(t testing.TB, name string) string {
 	}
 }
 
-func nodeSettings(t testing.TB) *config.Node {
+func openManager(t testing.TB, dir string) *logdir.Manager {
 	t.Helper()
-	entries, _ := config.ParseProperties("", []byte("process.roles=broker\nnode.id=1\ncontroller.quorum.bootstrap.servers=a:1\ncontroller.listener.names=C\nlog.segment.delete.delay.ms=0\n"))
-	n, err := config.New(entries)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
+	return openManagerWith(t, dir, func(*logdir.ManagerOptions) {})
 }
 
-func topicSettings(n *config.Node) func(string) config.Topic {
-	return func(string) config.Topic { return config.Topic{Layers: config.Layers{Node: n}} }
-}
-
-func openManager(t testing.TB, dir string) *Manager {
-	t.Helper()
-	return openManagerWith(t, dir, func(*ManagerOptions) {})
-}
-
-func openManagerWith(t testing.TB, dir string, change func(*ManagerOptions)) *Manager {
+func openManagerWith(t testing.TB, dir string, change func(*logdir.ManagerOptions)) *logdir.Manager {
 	t.Helper()
 	return openManagerTo(t, t.Output(), dir, change)
 }
 
 // openManagerTo writes what the node logs somewhere else.
-func openManagerTo(t testing.TB, log io.Writer, dir string, change func(*ManagerOptions)) *Manager {
+func openManagerTo(t testing.TB, log io.Writer, dir string, change func(*logdir.ManagerOptions)) *logdir.Manager {
 	t.Helper()
 	e := real.New(real.Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
-	n := nodeSettings(t)
-	o := ManagerOptionsFrom(n)
-	o.Directories, o.Settings = []DirectoryOptions{{Path: dir}}, topicSettings(n)
+	n := storagetest.NodeSettings(t)
+	o := logdir.ManagerOptionsFrom(n)
+	o.Directories, o.Settings = []logdir.DirectoryOptions{{Path: dir}}, storagetest.TopicSettings(n)
 	change(&o)
-	m, err := OpenManager(e, o)
+	m, err := logdir.OpenManager(e, o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +102,7 @@ func (c contents) String() string {
 }
 
 // read reads a log as a consumer does. Committed readers stop at the last stable offset and skip aborted transactions.
-func read(t testing.TB, l *Log, committed bool) contents {
+func read(t testing.TB, l *storage.Log, committed bool) contents {
 	t.Helper()
 	l.SetHighWatermark(l.EndOffset())
 	c := contents{start: l.StartOffset(), end: l.EndOffset(), stable: l.LastStableOffset(), first: -1, last: -1}
@@ -121,7 +110,7 @@ func read(t testing.TB, l *Log, committed bool) contents {
 	if committed {
 		upTo = c.stable
 	}
-	var aborted []AbortedTxn
+	var aborted []storage.AbortedTxn
 	if committed {
 		aborted = l.AbortedTxns(c.start, upTo)
 	}
@@ -210,8 +199,8 @@ crash-1     committed 0 15 10 4 0 3 32c467a0a08864a890641f35ed590ee21102a581b1fd
 crash-2     all       0 2300 2300 2300 0 2299 cc3eb2626bffea5f79f546af8ef6b61f1fb6d0e3499c8f79553c4e385523f5ff
 `
 
-// check compares partitions with what Apache Kafka answered.
-func check(t *testing.T, m *Manager, answers string) {
+// checkContents compares partitions with what Apache Kafka answered.
+func checkContents(t *testing.T, m *logdir.Manager, answers string) {
 	t.Helper()
 	for line := range strings.Lines(strings.TrimSpace(answers)) {
 		if strings.TrimSpace(line) == "" {
@@ -222,7 +211,7 @@ func check(t *testing.T, m *Manager, answers string) {
 		if _, err := fmt.Sscan(line, &name, &isolation, &want.start, &want.end, &want.stable, &want.records, &want.first, &want.last, &want.hash); err != nil {
 			t.Fatal(err)
 		}
-		tp, _ := parsePartitionDir(name)
+		tp, _ := layout.ParsePartitionDir(name)
 		l := m.Log(tp)
 		if l == nil {
 			t.Errorf("%s is not there", name)
@@ -284,7 +273,7 @@ func TestFoldersOfKafka(t *testing.T) {
 				c.damage(t, dir)
 			}
 			m := openManager(t, dir)
-			check(t, m, c.answers)
+			checkContents(t, m, c.answers)
 			if err := m.Shutdown(7); err != nil {
 				t.Fatal(err)
 			}
@@ -292,10 +281,10 @@ func TestFoldersOfKafka(t *testing.T) {
 			if epoch := again.PreviousEpoch(); epoch != -1 {
 				t.Errorf("the mark of the clean shutdown is there although the logs are open: epoch %d", epoch)
 			}
-			check(t, again, c.answers)
+			checkContents(t, again, c.answers)
 			again.Abandon()
 			third := openManager(t, dir)
-			check(t, third, c.answers)
+			checkContents(t, third, c.answers)
 			third.Abandon()
 		})
 	}
@@ -335,7 +324,7 @@ func TestStrays(t *testing.T) {
 	dir := unpack(t, "kill9")
 	m := openManager(t, dir)
 	defer m.Abandon()
-	if err := m.RenameStrays(func(tp TopicPartition, _ uuid.UUID) bool { return tp.Topic != "lat" }); err != nil {
+	if err := m.RenameStrays(func(tp storage.TopicPartition, _ uuid.UUID) bool { return tp.Topic != "lat" }); err != nil {
 		t.Fatal(err)
 	}
 	found, _ := filepath.Glob(filepath.Join(dir, "lat-0.*-stray"))

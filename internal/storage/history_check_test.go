@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"bytes"
@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
 // checkAll compares everything that the log says with the slice of batches.
@@ -50,7 +53,7 @@ func (h *history) checkAll() {
 
 // present are the batches that are not deleted.
 func (h *history) present() []record.Batch {
-	first := h.l.view().segments[0].base
+	first := h.l.Segments()[0].Base
 	return slices.DeleteFunc(slices.Clone(h.content), func(b record.Batch) bool { return b.LastOffset() < first })
 }
 
@@ -78,27 +81,27 @@ func (h *history) checkEpochs(batches []record.Batch) {
 
 // checkProducers compares the producer state with what the batches say. What only deleted batches say may be forgotten.
 func (h *history) checkProducers(batches []record.Batch) {
-	rest := newProducers(time.Hour * 24 * 365)
+	rest := producer.NewState(time.Hour * 24 * 365)
 	for _, b := range batches {
-		m, _ := markerOf(b)
-		rest.update(b, m)
+		m, _ := producer.MarkerOf(b)
+		rest.Update(b, m)
 	}
-	all := h.naive.all()
+	all := h.naive.All()
 	for _, p := range h.l.Producers() {
 		// Of a producer whose batches are deleted the end of a transaction may be left. As with Kafka it has to begin anew.
-		if e := h.naive.entries[p.ID]; p.LastSequence == -1 && e != nil && e.kept > 0 && e.batches[e.kept-1].lastOffset < h.start {
-			e.kept, all = 0, append(all, p)
+		if e := h.naive.Entries[p.ID]; p.LastSequence == -1 && e != nil && e.LastOffset() >= 0 && e.LastOffset() < h.start {
+			e.Kept, all = 0, append(all, p)
 		}
-		same := func(q Producer) bool {
+		same := func(q storage.Producer) bool {
 			return p == q || q.TxnStart < h.start && p.ID == q.ID && p.Epoch == q.Epoch && p.LastSequence == q.LastSequence
 		}
-		if !slices.ContainsFunc(all, same) && !slices.ContainsFunc(rest.all(), same) {
-			h.fail("the state of producer %d is %+v; all that was written says %+v, all that is left %+v", p.ID, p, all, rest.all())
+		if !slices.ContainsFunc(all, same) && !slices.ContainsFunc(rest.All(), same) {
+			h.fail("the state of producer %d is %+v; all that was written says %+v, all that is left %+v", p.ID, p, all, rest.All())
 		}
 	}
-	for id, e := range rest.entries {
-		if e.kept > 0 && e.batches[e.kept-1].lastOffset >= h.start && !slices.ContainsFunc(h.l.Producers(), func(p Producer) bool { return p.ID == id }) {
-			h.fail("producer %d is forgotten, its last batch is at %d", id, e.batches[e.kept-1].lastOffset)
+	for id, e := range rest.Entries {
+		if e.LastOffset() >= 0 && e.LastOffset() >= h.start && !slices.ContainsFunc(h.l.Producers(), func(p storage.Producer) bool { return p.ID == id }) {
+			h.fail("producer %d is forgotten, its last batch is at %d", id, e.LastOffset())
 		}
 	}
 }
@@ -108,16 +111,16 @@ func (h *history) checkCommitted(batches []record.Batch) {
 	h.l.SetHighWatermark(h.end)
 	stable := h.l.LastStableOffset()
 	want := h.end
-	for _, e := range h.naive.entries {
-		if e.txnStart >= 0 {
-			want = min(want, max(e.txnStart, h.start))
+	for _, e := range h.naive.Entries {
+		if e.TxnStart >= 0 {
+			want = min(want, max(e.TxnStart, h.start))
 		}
 	}
 	if stable != want && !(stable > want && h.firstOpen(batches) == stable) {
 		h.fail("the last stable offset is %d, it should be %d", stable, want)
 	}
 	aborted := h.l.AbortedTxns(h.start, stable)
-	slices.SortStableFunc(aborted, func(a, b AbortedTxn) int { return int(a.FirstOffset - b.FirstOffset) })
+	slices.SortStableFunc(aborted, func(a, b storage.AbortedTxn) int { return int(a.FirstOffset - b.FirstOffset) })
 	skip := map[int64]bool{}
 	for _, b := range batches {
 		if b.BaseOffset() >= stable || b.LastOffset() < h.start {
@@ -152,7 +155,7 @@ func (h *history) firstOpen(batches []record.Batch) int64 {
 func fate(batches []record.Batch, of record.Batch) (commit, known bool) {
 	for _, b := range batches {
 		if b.BaseOffset() > of.BaseOffset() && b.ProducerID() == of.ProducerID() && b.IsControl() {
-			m, err := markerOf(b)
+			m, err := producer.MarkerOf(b)
 			return err == nil && m.Commit, err == nil
 		}
 	}
@@ -189,7 +192,7 @@ func (h *history) checkRead() {
 		if len(want)+len(b) > maxBytes && (!minOne || len(want) > 0) {
 			break
 		}
-		if len(want) > 0 && slices.ContainsFunc(h.l.view().segments, func(s *segment) bool { return s.base > h.content[i-1].BaseOffset() && s.base <= b.BaseOffset() }) {
+		if len(want) > 0 && slices.ContainsFunc(h.l.Segments(), func(s *segment.Segment) bool { return s.Base > h.content[i-1].BaseOffset() && s.Base <= b.BaseOffset() }) {
 			break // regions end with their segments
 		}
 		want, next = append(want, b...), b.NextOffset()

@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"bytes"
@@ -8,6 +8,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/producer"
 )
 
 // around runs a step of which a crash may leave the state before or, if that is not nil, the one after.
@@ -30,7 +32,7 @@ func (h *history) appendAsLeader() {
 	h.around(append(slices.Clone(h.content), after), func() {
 		before := h.l.EndOffset()
 		info, err := h.l.AppendAsLeader(b, epoch, o)
-		if errors.Is(err, kerr.RecordListTooLarge) && len(b) > h.l.cfg.Load().SegmentBytes {
+		if errors.Is(err, kerr.RecordListTooLarge) && len(b) > h.l.Config().SegmentBytes {
 			return
 		}
 		if h.refused("append", err) {
@@ -40,7 +42,7 @@ func (h *history) appendAsLeader() {
 			h.fail("append at %d: %+v, now the end is %d", before, info, h.l.EndOffset())
 		}
 		h.appended(after)
-		switch unflushed, bound := h.end-h.l.recoveryPoint.Load(), h.l.cfg.Load().FlushMessages; {
+		switch unflushed, bound := h.end-h.l.RecoveryPoint(), h.l.Config().FlushMessages; {
 		case unflushed >= bound:
 			h.fail("%d records are not flushed", unflushed)
 		case unflushed == 0:
@@ -50,27 +52,27 @@ func (h *history) appendAsLeader() {
 }
 
 // draw makes a batch as a client or a coordinator sends it.
-func (h *history) draw() (record.Batch, AppendOptions) {
+func (h *history) draw() (record.Batch, storage.AppendOptions) {
 	w := h.w.Workload
 	b := record.NewBuilder(0, record.None)
-	o := AppendOptions{ProduceVersion: 9}
+	o := storage.AppendOptions{ProduceVersion: 9}
 	now := h.node.Now().UnixMilli()
 	if id := int64(w.IntN(6)); id > 0 {
-		e := h.naive.entries[id]
+		e := h.naive.Entries[id]
 		if e == nil {
-			e = &producerEntry{epoch: 0, txnStart: -1}
+			e = &producer.Entry{Epoch: 0, TxnStart: -1}
 		}
-		if e.txnStart >= 0 && w.Chance(0.4) {
-			b.AppendEndTxn(now, id, e.epoch, record.EndTxn{Commit: w.Chance(0.5), CoordinatorEpoch: max(0, e.coordinatorEpoch)})
+		if e.TxnStart >= 0 && w.Chance(0.4) {
+			b.AppendEndTxn(now, id, e.Epoch, record.EndTxn{Commit: w.Chance(0.5), CoordinatorEpoch: max(0, e.CoordinatorEpoch)})
 			batch, _ := b.Build()
-			return batch, AppendOptions{Origin: FromCoordinator, TransactionVersion: 1}
+			return batch, storage.AppendOptions{Origin: storage.FromCoordinator, TransactionVersion: 1}
 		}
 		sequence := int32(0)
-		if e.kept > 0 {
-			sequence = record.IncrementSequence(e.lastSequence(), 1)
+		if e.Kept > 0 {
+			sequence = record.IncrementSequence(e.LastSequence(), 1)
 		}
-		b.SetProducer(id, e.epoch, sequence)
-		if e.txnStart >= 0 || w.Chance(0.3) {
+		b.SetProducer(id, e.Epoch, sequence)
+		if e.TxnStart >= 0 || w.Chance(0.3) {
 			b.SetTransactional()
 		}
 	}
@@ -136,7 +138,7 @@ func (h *history) truncate() {
 	keep := n - 1 - w.IntN(1+w.IntN(min(n, 1+w.IntN(30))))
 	offset := h.content[keep].BaseOffset() + int64(w.IntN(int(h.content[keep].LastOffsetDelta())+1))
 	h.branches = append(h.branches, slices.Clone(h.content))
-	if offset <= h.l.view().segments[0].base {
+	if offset <= h.l.Segments()[0].Base {
 		keep, h.restarted = 0, true // nothing is left, and what was deleted before is forgotten
 	}
 	h.flushed = min(h.flushed, keep)
@@ -154,7 +156,7 @@ func (h *history) truncate() {
 // settle makes a prefix the content.
 func (h *history) settle(content []record.Batch, end int64) {
 	all := slices.Clone(content)
-	h.content, h.naive = nil, newProducers(time.Hour*24*365)
+	h.content, h.naive = nil, producer.NewState(time.Hour*24*365)
 	h.appended(all...)
 	h.end, h.start = end, min(h.start, end)
 	h.asked = min(h.asked, end)

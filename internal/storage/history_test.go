@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"bytes"
@@ -15,6 +15,12 @@ import (
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/check"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -25,10 +31,10 @@ type history struct {
 	node   *sim.Node
 	wrap   func(env.Env) env.Env
 	node0  *config.Node
-	adjust func(*ManagerOptions)
+	adjust func(*logdir.ManagerOptions)
 	own    map[string]string // of the topic
-	m      *Manager
-	l      *Log
+	m      *logdir.Manager
+	l      *storage.Log
 	ending bool  // an error of the disk ends this life
 	broken error // what is wrong
 
@@ -36,7 +42,7 @@ type history struct {
 	start   int64
 	end     int64
 	epoch   int32
-	naive   *producers // of content
+	naive   *producer.State // of content
 	pins    []pinned
 	// asked is the largest start that was asked for. It is noted late: after a crash the log may begin earlier, without the epochs.
 	asked int64
@@ -61,18 +67,18 @@ type history struct {
 
 // pinned is a region that somebody reads for long.
 type pinned struct {
-	slice Slice
+	slice storage.Slice
 	want  []byte
 }
 
-var historyPartition = TopicPartition{"history", 3}
+var historyPartition = storage.TopicPartition{Topic: "history", Partition: 3}
 
 // newHistory draws the settings from the seed.
 func newHistory(seed uint64, node *config.Node, faults sim.DiskFaults, wrap func(env.Env) env.Env) *history {
 	w := sim.NewWorld(seed, sim.Options{Disk: faults, LogLevel: slog.LevelInfo})
 	n := w.Workload.IntN
 	h := &history{
-		w: w, node: w.NewNode("n1"), wrap: wrap, node0: node, naive: newProducers(time.Hour * 24 * 365), openCrashes: 0.1,
+		w: w, node: w.NewNode("n1"), wrap: wrap, node0: node, naive: producer.NewState(time.Hour * 24 * 365), openCrashes: 0.1,
 		own: map[string]string{
 			"internal.segment.bytes": fmt.Sprint(300 + n(1+n(8000))),
 			"index.interval.bytes":   fmt.Sprint(1 + n(600)),
@@ -184,18 +190,18 @@ func (h *history) endAfter(operations int) {
 func (h *history) open() {
 	e := h.wrap(h.node)
 	opened := h.do(func() {
-		o := ManagerOptionsFrom(h.node0)
-		o.Directories, o.Settings = []DirectoryOptions{{Path: "/logs", ID: uuid.UUID{1}}}, h.settings
+		o := logdir.ManagerOptionsFrom(h.node0)
+		o.Directories, o.Settings = []logdir.DirectoryOptions{{Path: "/logs", ID: uuid.UUID{1}}}, h.settings
 		o.OpenFiles = 1 + int(h.w.Seed()%6)
 		if h.adjust != nil {
 			h.adjust(&o)
 		}
-		o.OnOffline = func(_ uuid.UUID, _, _ []TopicPartition, err error) {
+		o.OnOffline = func(_ uuid.UUID, _, _ []storage.TopicPartition, err error) {
 			h.refused("between steps", fmt.Errorf("%w: %w", kerr.KafkaStorageError, err))
 		}
 		err := errors.Join(e.FS().MkdirAll("/logs", 0o755), e.FS().SyncDir("/"))
 		if err == nil {
-			h.m, err = OpenManager(e, o)
+			h.m, err = logdir.OpenManager(e, o)
 		}
 		h.notOpened(err)
 	})
@@ -256,9 +262,9 @@ func (h *history) faulty() bool {
 func (h *history) appended(batches ...record.Batch) {
 	for _, b := range batches {
 		h.content = append(h.content, b)
-		m, _ := markerOf(b)
-		h.naive.update(b, m)
-		h.naive.onHighWatermark(b.NextOffset())
+		m, _ := producer.MarkerOf(b)
+		h.naive.Update(b, m)
+		h.naive.OnHighWatermark(b.NextOffset())
 		h.end, h.epoch = b.NextOffset(), max(h.epoch, b.LeaderEpoch())
 	}
 }
@@ -290,7 +296,7 @@ func (h *history) shutdown() {
 	if h.w.Workload.Chance(0.5) {
 		h.node.Crash()
 	}
-	if _, err := clean.ReadFile("/logs/" + CleanShutdownFile); err != nil && !h.faulty() { // else the directory may be offline
+	if _, err := clean.ReadFile("/logs/" + layout.CleanShutdownFile); err != nil && !h.faulty() { // else the directory may be offline
 		h.fail("no mark of the clean shutdown: %w", err)
 	}
 	h.reopen()
@@ -334,8 +340,8 @@ func (h *history) reopen() (crashed bool) {
 func (h *history) checkFiles() {
 	n := len(h.content)
 	gap := n == 0 || h.end > h.content[n-1].NextOffset() // truncated to where no record was: the files do not say where the log ends
-	_, err := CheckDirectory(h.node.FS(), "/logs", CheckOptions{Found: func(f Finding) {
-		if !f.Harmless && filepath.Base(f.Path) != MetaPropertiesFile && !(gap && strings.Contains(f.Problem, "log ends at")) {
+	_, err := check.Directory(h.node.FS(), "/logs", check.Options{Found: func(f check.Finding) {
+		if !f.Harmless && filepath.Base(f.Path) != layout.MetaPropertiesFile && !(gap && strings.Contains(f.Problem, "log ends at")) {
 			h.fail("after a stop in order: %s at %d: %s", f.Path, f.Position, f.Problem)
 		}
 	}})
@@ -347,7 +353,7 @@ func (h *history) checkFiles() {
 // checkDurable looks whether a crash could still change a log that was closed in order. What was of no use any more may come back.
 func (h *history) checkDurable() {
 	for _, path := range h.node.Disk().Unsynced() {
-		if !slices.Contains([]string{deletedSuffix, cleanedSuffix, truncatedSuffix, ".tmp", LockFile}, filepath.Ext(path)) && !h.faulty() {
+		if !slices.Contains([]string{layout.DeletedSuffix, layout.CleanedSuffix, layout.TruncatedSuffix, ".tmp", layout.LockFile}, filepath.Ext(path)) && !h.faulty() {
 			h.fail("after a stop in order: %s is not durable", path)
 		}
 	}
@@ -384,7 +390,7 @@ func (h *history) found() {
 
 // accept makes what was found after a crash the content, if it may be.
 func (h *history) accept(got []record.Batch) {
-	first := h.l.view().segments[0].base
+	first := h.l.Segments()[0].Base
 	if s := h.l.StartOffset(); s > h.start && !h.restarted {
 		h.fail("the log began at %d and begins at %d after a crash", h.start, s)
 	}
@@ -444,7 +450,7 @@ func (h *history) fits(got, content []record.Batch, first int64) ([]record.Batch
 // mayLack says that something may be missing before b: the unflushed end of a segment while the next one is there. Kafka leaves such
 // gaps, too.
 func (h *history) mayLack(b record.Batch) bool {
-	return slices.ContainsFunc(h.l.view().segments, func(s *segment) bool { return s.base == b.BaseOffset() })
+	return slices.ContainsFunc(h.l.Segments(), func(s *segment.Segment) bool { return s.Base == b.BaseOffset() })
 }
 
 func summary(batches []record.Batch) string {
@@ -457,9 +463,8 @@ func summary(batches []record.Batch) string {
 // readAll reads every batch from the first segment on.
 func (h *history) readAll() ([]record.Batch, error) {
 	var all []record.Batch
-	v := h.l.view()
-	for offset := v.segments[0].base; ; {
-		s, err := h.l.Read(offset, 1<<20, true, v.end)
+	for offset := h.l.Segments()[0].Base; ; {
+		s, err := h.l.Read(offset, 1<<20, true, h.l.EndOffset())
 		if err != nil {
 			return all, err
 		}

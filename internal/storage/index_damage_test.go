@@ -1,21 +1,27 @@
-package storage
+package storage_test
 
 import (
 	"encoding/binary"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/index"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // indexedSettings are those of a topic with an index entry for each batch, and small segments.
 func indexedSettings(t testing.TB) config.Topic {
 	own := map[string]string{"index.interval.bytes": "0", "internal.segment.bytes": "2000"}
-	return config.Topic{Layers: config.Layers{Node: nodeSettings(t)}, Own: own}
+	return config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}, Own: own}
 }
 
 // someBatch is one with a single record.
@@ -34,12 +40,12 @@ func someBatch(t testing.TB, value []byte) []byte {
 func withBatches(t testing.TB, dir string, n int) {
 	t.Helper()
 	m := openManager(t, dir)
-	l, err := m.Open(TopicPartition{"t", 0}, uuid.UUID{1}, uuid.Zero, indexedSettings(t))
+	l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, uuid.Zero, indexedSettings(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range n {
-		if _, err := l.AppendAsLeader(someBatch(t, fmt.Appendf(nil, "%03d", i)), 0, AppendOptions{ProduceVersion: 9}); err != nil {
+		if _, err := l.AppendAsLeader(someBatch(t, fmt.Appendf(nil, "%03d", i)), 0, storage.AppendOptions{ProduceVersion: 9}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -69,11 +75,11 @@ func TestDamagedIndexesAreNotUsed(t *testing.T) {
 		name, file string
 		damage     func(t *testing.T, path string)
 	}{
-		{"position inside a batch", sealed + ".index", overwrite(4, beside, offsetEntrySize)},
-		{"position inside a batch, active", active + ".index", overwrite(2, binary.BigEndian.AppendUint32([]byte{0, 0, 0, 3}, 3*71+24), offsetEntrySize)},
-		{"offset of another batch", sealed + ".index", overwrite(6, binary.BigEndian.AppendUint32(nil, 6), offsetEntrySize)},
-		{"garbage for a time", active + ".timeindex", overwrite(0, []byte{0x80}, timeEntrySize)},
-		{"garbage behind the last time", active + ".timeindex", overwrite(1, []byte("garbage that was never a time..."), timeEntrySize)},
+		{"position inside a batch", sealed + ".index", overwrite(4, beside, index.OffsetEntrySize)},
+		{"position inside a batch, active", active + ".index", overwrite(2, binary.BigEndian.AppendUint32([]byte{0, 0, 0, 3}, 3*71+24), index.OffsetEntrySize)},
+		{"offset of another batch", sealed + ".index", overwrite(6, binary.BigEndian.AppendUint32(nil, 6), index.OffsetEntrySize)},
+		{"garbage for a time", active + ".timeindex", overwrite(0, []byte{0x80}, index.TimeEntrySize)},
+		{"garbage behind the last time", active + ".timeindex", overwrite(1, []byte("garbage that was never a time..."), index.TimeEntrySize)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -85,17 +91,17 @@ func TestDamagedIndexesAreNotUsed(t *testing.T) {
 			}
 			c.damage(t, path)
 			for life := range 2 {
-				m := openManagerWith(t, dir, func(o *ManagerOptions) {
+				m := openManagerWith(t, dir, func(o *logdir.ManagerOptions) {
 					o.Settings = func(string) config.Topic { return indexedSettings(t) }
 				})
-				l := m.Log(TopicPartition{"t", 0})
+				l := m.Log(storage.TopicPartition{Topic: "t", Partition: 0})
 				for round := range 2 { // the second one finds what the first has noticed
 					checkEveryOffset(t, l, batches)
 					if found, ok, err := l.MaxTimestamp(); err != nil || !ok || found.Offset != 0 {
 						t.Errorf("life %d, round %d: largest timestamp %+v %t %v", life, round, found, ok, err)
 					}
 				}
-				if _, err := l.AppendAsLeader(someBatch(t, []byte("more")), 0, AppendOptions{ProduceVersion: 9}); err != nil {
+				if _, err := l.AppendAsLeader(someBatch(t, []byte("more")), 0, storage.AppendOptions{ProduceVersion: 9}); err != nil {
 					t.Fatal(err)
 				}
 				checkEveryOffset(t, l, batches)
@@ -113,7 +119,7 @@ func TestDamagedIndexesAreNotUsed(t *testing.T) {
 	}
 }
 
-func checkEveryOffset(t *testing.T, l *Log, n int) {
+func checkEveryOffset(t *testing.T, l *storage.Log, n int) {
 	t.Helper()
 	for i := range int64(n) {
 		offset := i * 7 % int64(n) // readers that go on where they ended use no index
@@ -139,15 +145,36 @@ func TestMissingRecordsAreNotMade(t *testing.T) {
 	withBatches(t, dir, 60)
 	m := openManager(t, dir)
 	defer m.Abandon()
-	path := filepath.Join(dir, "t-0", offsetName(28, logSuffix))
+	path := filepath.Join(dir, "t-0", layout.OffsetName(28, layout.LogSuffix))
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	l := m.Log(TopicPartition{"t", 0})
+	l := m.Log(storage.TopicPartition{Topic: "t", Partition: 0})
 	if s, err := l.Read(30, 1, true, 60); err == nil {
 		t.Errorf("read %d bytes of a file that is not there", s.Len)
 	}
 	if _, err := os.Stat(path); err == nil {
 		t.Error("reading has made the file")
+	}
+}
+
+// A damaged transaction index of a log that was closed in order is made again: readers must not see what was aborted.
+func TestDamagedTxnIndexIsMadeAgain(t *testing.T) {
+	dir := unpack(t, "clean")
+	path := filepath.Join(dir, "txn-0", layout.OffsetName(5, layout.TxnIndexSuffix))
+	want, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, want[:50], 0o644); err != nil {
+		t.Fatal(err)
+	}
+	m := openManager(t, dir)
+	checkContents(t, m, inBoth)
+	if err := m.Shutdown(-1); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadFile(path); err != nil || !slices.Equal(got, want) {
+		t.Errorf("% x, %v\nwant % x", got, err, want)
 	}
 }

@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"bytes"
@@ -13,6 +13,11 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/check"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -28,7 +33,7 @@ func legacyFile(t *testing.T, name string) []byte {
 }
 
 // readBytes returns the batches of one read.
-func (m *managed) readBytes(l *Log, offset int64, maxBytes int) record.Batch {
+func (m *managed) readBytes(l *storage.Log, offset int64, maxBytes int) record.Batch {
 	m.t.Helper()
 	s, err := l.Read(offset, maxBytes, true, math.MaxInt64)
 	m.must(err)
@@ -39,7 +44,7 @@ func (m *managed) readBytes(l *Log, offset int64, maxBytes int) record.Batch {
 }
 
 // checkLegacyLog reads every offset of the fixture and looks up its timestamps.
-func (m *managed) checkLegacyLog(l *Log, want []byte) {
+func (m *managed) checkLegacyLog(l *storage.Log, want []byte) {
 	m.t.Helper()
 	var all []byte
 	for offset := range int64(legacyRecords) {
@@ -62,30 +67,30 @@ func (m *managed) checkLegacyLog(l *Log, want []byte) {
 }
 
 func TestOldFormatsAreReplicatedRecoveredAndServed(t *testing.T) {
-	segment, tp := legacyFile(t, offsetName(0, logSuffix)), TopicPartition{"t", 0}
+	stored, tp := legacyFile(t, layout.OffsetName(0, layout.LogSuffix)), storage.TopicPartition{Topic: "t", Partition: 0}
 	for _, segmentBytes := range []string{"200", "1000", "100000"} {
 		m := newManaged(t, nil)
-		check := func() { m.checkLegacyLog(m.Log(tp), segment) }
+		verify := func() { m.checkLegacyLog(m.Log(tp), stored) }
 		m.do(func() {
 			settings := indexedSettings(t)
 			settings.Own["internal.segment.bytes"] = segmentBytes
 			l, err := m.Open(tp, uuid.UUID{1}, uuid.UUID{1}, settings)
 			m.must(err)
-			m.must(l.AppendAsFollower(segment))
+			m.must(l.AppendAsFollower(stored))
 			m.must(l.Flush())
-			check()
+			verify()
 		})
 		m.again()
-		m.do(check)
+		m.do(verify)
 		m.restart(func() {
-			m.must(WriteMetaProperties(m.fsys, "/a", MetaProperties{Version: 1, ClusterID: "c", NodeID: 1, DirectoryID: uuid.UUID{1}}, m.node.Now()))
-			checked, err := CheckDirectory(m.fsys, "/a", CheckOptions{Found: func(f Finding) { t.Errorf("check: %+v", f) }})
+			m.must(checkpoint.WriteMetaProperties(m.node.FS(), "/a", checkpoint.MetaProperties{Version: 1, ClusterID: "c", NodeID: 1, DirectoryID: uuid.UUID{1}}, m.node.Now()))
+			checked, err := check.Directory(m.node.FS(), "/a", check.Options{Found: func(f check.Finding) { t.Errorf("check: %+v", f) }})
 			if err != nil || checked.Records != legacyRecords {
 				t.Errorf("check: %+v, %v", checked, err)
 			}
 		})
 		m.do(func() {
-			check()
+			verify()
 			if err := m.Log(tp).TruncateTo(26); err != nil || m.Log(tp).EndOffset() != 24 {
 				t.Errorf("a truncation inside the wrapper of 24 to 27 ends the log at %d: %v", m.Log(tp).EndOffset(), err)
 			}
@@ -110,8 +115,8 @@ func TestOldFormatsAreCompactedAsKafkaDoes(t *testing.T) {
 	l := c.log("t")
 	m := &managed{t: t}
 	c.do(func() {
-		m.must(l.AppendAsFollower(legacyFile(t, offsetName(0, logSuffix))))
-		m.must(l.roll(legacyRecords, 0, l.cfg.Load()))
+		m.must(l.AppendAsFollower(legacyFile(t, layout.OffsetName(0, layout.LogSuffix))))
+		m.must(l.RollAt(legacyRecords))
 		l.SetHighWatermark(legacyRecords)
 	})
 	c.w.RunFor(time.Minute)
@@ -124,24 +129,24 @@ func TestOldFormatsAreCompactedAsKafkaDoes(t *testing.T) {
 
 // Whichever batch has an unknown magic, the bytes of the segment survive an attempt to open the log.
 func TestAnUnknownFormatIsNeverLost(t *testing.T) {
-	segment := legacyFile(t, offsetName(0, logSuffix))
-	for position := 0; position < len(segment); position += record.Batch(segment[position:]).Length() {
+	stored := legacyFile(t, layout.OffsetName(0, layout.LogSuffix))
+	for position := 0; position < len(stored); position += record.Batch(stored[position:]).Length() {
 		for _, clean := range []bool{false, true} {
 			m := newManaged(t, nil)
 			m.do(func() {
-				want, path := slices.Clone(segment), "/a/t-0/"+offsetName(0, logSuffix)
+				want, path := slices.Clone(stored), "/a/t-0/"+layout.OffsetName(0, layout.LogSuffix)
 				want[position+16] = 3
-				m.must(m.fsys.Mkdir("/a/t-0", 0o755))
-				m.must(env.WriteFileAtomic(m.fsys, path, want, 0o644))
-				saved := fmt.Sprintf("%s.%d%s", path, m.node.Now().UnixMilli(), savedSuffix)
-				_, err := OpenLog(m.node, LogOptions{Dir: "/a/t-0", Config: LogConfigFrom(indexedSettings(t), 0), Clean: clean})
+				m.must(m.node.FS().Mkdir("/a/t-0", 0o755))
+				m.must(env.WriteFileAtomic(m.node.FS(), path, want, 0o644))
+				saved := fmt.Sprintf("%s.%d%s", path, m.node.Now().UnixMilli(), layout.SavedSuffix)
+				_, err := storage.OpenLog(m.node, storage.LogOptions{Dir: "/a/t-0", Config: storage.LogConfigFrom(indexedSettings(t), 0), Clean: clean})
 				// The CRC of an old message does not match under another magic, and a wrapper has its last offset.
-				if b := record.Batch(segment[position:]); !clean && b.IsLegacy() && (b.Count() > 1 || mayHaveTornOffset(int64(position))) {
+				if b := record.Batch(stored[position:]); !clean && b.IsLegacy() && (b.Count() > 1 || segment.MayHaveTornOffset(int64(position))) {
 					path = saved
 				} else if !bytes.Contains(fmt.Append(nil, err), []byte("unknown magic 3")) {
 					t.Errorf("position %d, clean %t: %v", position, clean, err)
 				}
-				if got, err := env.ReadFile(m.fsys, path); !bytes.Equal(got, want) {
+				if got, err := env.ReadFile(m.node.FS(), path); !bytes.Equal(got, want) {
 					t.Errorf("position %d, clean %t: %d of %d bytes are left: %v", position, clean, len(got), len(want), err)
 				}
 			})

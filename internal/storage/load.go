@@ -10,6 +10,11 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/filecache"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -34,7 +39,7 @@ type LogOptions struct {
 	// KeepIndexes: see Log.
 	KeepIndexes bool
 	// Files are shared with other logs; nil: the log has a bound of its own.
-	Files *OpenFiles
+	Files *filecache.Cache
 	// OnFailure is told once of an error of the disk, under the log's lock; OnDirty that FlushEpochs has something to do.
 	OnFailure func(error)
 	OnDirty   func(*Log)
@@ -48,10 +53,10 @@ type LogOptions struct {
 func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 	l := &Log{
 		env: e, fsys: e.FS(), files: o.Files, tp: o.TopicPartition, topicID: o.TopicID, logger: e.Logger(), keepIndexes: o.KeepIndexes, gapless: o.Gapless,
-		onFailure: o.OnFailure, onDirty: o.OnDirty, onRetreat: o.OnRetreat, dir: o.Dir, producers: newProducers(o.Config.ProducerExpiry),
+		onFailure: o.OnFailure, onDirty: o.OnDirty, onRetreat: o.OnRetreat, dir: o.Dir, producers: producer.NewState(o.Config.ProducerExpiry),
 	}
 	if l.files == nil {
-		l.files = NewOpenFiles(l.fsys, 0)
+		l.files = filecache.New(l.fsys, 0)
 	}
 	cfg := o.Config // not all of o is kept
 	l.cfg.Store(&cfg)
@@ -59,7 +64,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 	l.cleaned.Store(-1)
 	l.noted.Store(o.RecoveryPoint)
 	l.lastFlush = e.Now().UnixMilli()
-	ld := loading{l: l, o: o, now: l.lastFlush, replayed: map[*segment]int64{}, recovered: math.MaxInt64}
+	ld := loading{l: l, o: o, now: l.lastFlush, replayed: map[*segment.Segment]int64{}, recovered: math.MaxInt64}
 	if err := ld.run(); err != nil {
 		_ = ld.abandon()
 		return nil, fmt.Errorf("load log of %s in %s: %w", o.TopicPartition, o.Dir, err)
@@ -72,13 +77,13 @@ type loading struct {
 	l        *Log
 	o        LogOptions
 	now      int64
-	segments []*segment
+	segments []*segment.Segment
 	end      int64
-	replayed map[*segment]int64 // where the recovered segments end
-	names    []string           // of the files, sorted
-	reread   bool               // all segments are read, for the leader epochs
-	noted    []epochStart       // the leader epochs of the checkpoint, from the first recovered segment on
-	cut      bool               // something at the end of a segment was not sound
+	replayed map[*segment.Segment]int64 // where the recovered segments end
+	names    []string                   // of the files, sorted
+	reread   bool                       // all segments are read, for the leader epochs
+	noted    []checkpoint.EpochStart    // the leader epochs of the checkpoint, from the first recovered segment on
+	cut      bool                       // something at the end of a segment was not sound
 	// recovered is where the first segment begins that is recovered
 	recovered int64
 }
@@ -89,11 +94,11 @@ func (ld *loading) run() error {
 	if err = ld.list(); err != nil {
 		return err
 	}
-	l.epochs = &leaderEpochs{fsys: l.fsys, path: l.path(LeaderEpochFile)}
-	if ld.has(LeaderEpochFile) {
-		if l.epochs, err = openLeaderEpochs(l.fsys, l.path(LeaderEpochFile)); err != nil {
+	l.epochs = checkpoint.NewLeaderEpochs(l.fsys, l.path(layout.LeaderEpochFile), false)
+	if ld.has(layout.LeaderEpochFile) {
+		if l.epochs, err = checkpoint.OpenLeaderEpochs(l.fsys, l.path(layout.LeaderEpochFile)); err != nil {
 			l.logger.Warn("The leader epochs are unreadable and are read from the log again", "partition", l.tp, "err", err)
-			l.epochs = &leaderEpochs{fsys: l.fsys, path: l.path(LeaderEpochFile), dirty: true}
+			l.epochs = checkpoint.NewLeaderEpochs(l.fsys, l.path(layout.LeaderEpochFile), true)
 			ld.reread = true
 		}
 	}
@@ -104,17 +109,17 @@ func (ld *loading) run() error {
 	if err := ld.activate(); err != nil {
 		return err
 	}
-	l.start.Store(max(ld.o.StartOffset, ld.segments[0].base))
-	l.epochs.truncateEnd(ld.end)
-	if !ld.o.Config.provisional { // else see claim
-		l.epochs.truncateStart(l.start.Load())
+	l.start.Store(max(ld.o.StartOffset, ld.segments[0].Base))
+	l.epochs.TruncateEnd(ld.end)
+	if !ld.o.Config.Provisional { // else see claim
+		l.epochs.TruncateStart(l.start.Load())
 	}
 	l.high.Store(l.start.Load())
 	l.recoveryPoint.Store(min(ld.o.RecoveryPoint, ld.end))
 	if ld.o.Clean {
 		l.recoveryPoint.Store(ld.end)
 	}
-	l.publish(view{segments: ld.segments, size: ld.segments[len(ld.segments)-1].size.Load(), end: ld.end})
+	l.publish(view{segments: ld.segments, size: ld.segments[len(ld.segments)-1].Size.Load(), end: ld.end})
 	if err := ld.removeSnapshotsBehind(ld.end); err != nil {
 		return err
 	}
@@ -154,7 +159,7 @@ func (ld *loading) markCut() error {
 func (ld *loading) abandon() error {
 	var errs []error
 	for _, s := range ld.segments {
-		errs = append(errs, s.close())
+		errs = append(errs, s.Close())
 	}
 	return errors.Join(errs...)
 }
@@ -174,22 +179,22 @@ func (ld *loading) list() error {
 		}
 		name := e.Name()
 		ld.names = append(ld.names, name)
-		base, isLog := parseOffsetName(name, logSuffix)
+		base, isLog := layout.ParseOffsetName(name, layout.LogSuffix)
 		switch {
-		case (strings.HasSuffix(name, deletedSuffix) || strings.HasSuffix(name, truncatedSuffix)) && !ld.o.Clean:
+		case (strings.HasSuffix(name, layout.DeletedSuffix) || strings.HasSuffix(name, layout.TruncatedSuffix)) && !ld.o.Clean:
 			l.remains = append(l.remains, name) // for the next life, if this one ends before what was removed is gone for good
-		case strings.HasSuffix(name, deletedSuffix), strings.HasSuffix(name, truncatedSuffix):
+		case strings.HasSuffix(name, layout.DeletedSuffix), strings.HasSuffix(name, layout.TruncatedSuffix):
 			l.names++
 			if err := l.fsys.Remove(l.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) { // the life before may just have done it
 				return fmt.Errorf("remove %s: %w", name, err)
 			}
 		case isLog:
 			bases[base] = true
-		case strings.HasSuffix(name, snapshotSuffix):
-			if offset, ok := parseOffsetName(name, snapshotSuffix); ok {
+		case strings.HasSuffix(name, layout.SnapshotSuffix):
+			if offset, ok := layout.ParseOffsetName(name, layout.SnapshotSuffix); ok {
 				l.snapshots = append(l.snapshots, offset) // sorted, as names are
 			}
-		case isIndexName(name):
+		case layout.IsIndexName(name):
 			indexes = append(indexes, name)
 		}
 	}
@@ -197,10 +202,10 @@ func (ld *loading) list() error {
 		return err
 	}
 	for base := range bases {
-		ld.segments = append(ld.segments, newSegment(l.files, l.dir, base, ld.now))
+		ld.segments = append(ld.segments, segment.New(l.files, l.dir, base, ld.now))
 	}
-	slices.SortFunc(ld.segments, func(a, b *segment) int {
-		if a.base < b.base {
+	slices.SortFunc(ld.segments, func(a, b *segment.Segment) int {
+		if a.Base < b.Base {
 			return -1
 		}
 		return 1
@@ -212,7 +217,7 @@ func (ld *loading) list() error {
 func (ld *loading) removeOrphans(indexes []string, bases map[int64]bool) error {
 	l := ld.l
 	indexes = slices.DeleteFunc(indexes, func(name string) bool {
-		base, _ := parseOffsetName(strings.TrimSuffix(name, filepath.Ext(name))+logSuffix, logSuffix)
+		base, _ := layout.ParseOffsetName(strings.TrimSuffix(name, filepath.Ext(name))+layout.LogSuffix, layout.LogSuffix)
 		return bases[base]
 	})
 	if len(indexes) == 0 {
@@ -238,15 +243,6 @@ func (ld *loading) has(name string) bool {
 	return ok
 }
 
-func isIndexName(name string) bool {
-	for _, suffix := range []string{offsetIndexSuffix, timeIndexSuffix, txnIndexSuffix} {
-		if _, ok := parseOffsetName(name, suffix); ok {
-			return true
-		}
-	}
-	return false
-}
-
 // loadSegments opens all segments; those that may have been written to since the recovery point are recovered.
 func (ld *loading) loadSegments() error {
 	l := ld.l
@@ -259,23 +255,23 @@ func (ld *loading) loadSegments() error {
 	recovered := 0
 	for i := 0; i < len(ld.segments); i++ {
 		s := ld.segments[i]
-		info, err := l.fsys.Stat(s.path(logSuffix))
+		info, err := l.fsys.Stat(s.Path(layout.LogSuffix))
 		if err != nil {
 			return err
 		}
-		s.found(info.Size())
-		s.createdMs = info.ModTime().UnixMilli()
-		s.modifiedMs = s.createdMs
+		s.Found(info.Size())
+		s.CreatedMs = info.ModTime().UnixMilli()
+		s.ModifiedMs = s.CreatedMs
 		if !ld.needsRecovery(i) {
 			if err := ld.openSound(s); err != nil {
 				return err
 			}
-			if s.size.Load() == 0 {
-				ld.noteHole(i, s.base)
+			if s.Size.Load() == 0 {
+				ld.noteHole(i, s.Base)
 			}
 			continue
 		}
-		l.logger.Info(fmt.Sprintf("Recovering unflushed segment %d. %d/%d recovered for %s.", s.base, recovered, unflushed, l.tp))
+		l.logger.Info(fmt.Sprintf("Recovering unflushed segment %d. %d/%d recovered for %s.", s.Base, recovered, unflushed, l.tp))
 		recovered++
 		cut, err := ld.recover(i)
 		if err != nil {
@@ -284,9 +280,9 @@ func (ld *loading) loadSegments() error {
 		if i == len(ld.segments)-1 {
 			break
 		}
-		next := ld.segments[i+1].base
+		next := ld.segments[i+1].Base
 		if next < ld.replayed[s] {
-			return &DamageError{ld.segments[i+1].path(logSuffix), 0, fmt.Sprintf("begins at offset %d, but the segment before it ends at %d", next, ld.replayed[s])}
+			return &DamageError{File: ld.segments[i+1].Path(layout.LogSuffix), Position: 0, Problem: fmt.Sprintf("begins at offset %d, but the segment before it ends at %d", next, ld.replayed[s])}
 		}
 		switch follows := !cut && (next == ld.replayed[s] || !ld.o.Gapless); {
 		case follows:
@@ -305,9 +301,9 @@ func (ld *loading) loadSegments() error {
 
 // noteHole says that records are missing between the end of segment i and the next one, if they are.
 func (ld *loading) noteHole(i int, end int64) {
-	if i+1 < len(ld.segments) && ld.segments[i+1].base > end && !ld.o.Compacted {
-		ld.l.logger.Warn(fmt.Sprintf("There are no records from offset %d to %d of %s: they were compacted, or are lost", end, ld.segments[i+1].base-1, ld.l.tp),
-			"file", ld.segments[i].path(logSuffix))
+	if i+1 < len(ld.segments) && ld.segments[i+1].Base > end && !ld.o.Compacted {
+		ld.l.logger.Warn(fmt.Sprintf("There are no records from offset %d to %d of %s: they were compacted, or are lost", end, ld.segments[i+1].Base-1, ld.l.tp),
+			"file", ld.segments[i].Path(layout.LogSuffix))
 	}
 }
 
@@ -318,7 +314,7 @@ func (ld *loading) dropHollow() error {
 	for i := len(ld.segments) - 1; i > 0; i-- {
 		s := ld.segments[i]
 		end, recovered := ld.replayed[ld.segments[i-1]]
-		if !recovered || end == s.base || s.size.Load() > 0 {
+		if !recovered || end == s.Base || s.Size.Load() > 0 {
 			return nil
 		}
 		if err := ld.dropAfter(i - 1); err != nil {
@@ -333,7 +329,7 @@ func (ld *loading) needsRecovery(i int) bool {
 	if ld.o.Clean {
 		return false
 	}
-	return i == len(ld.segments)-1 || ld.segments[i+1].base > ld.o.RecoveryPoint
+	return i == len(ld.segments)-1 || ld.segments[i+1].Base > ld.o.RecoveryPoint
 }
 
 // activate makes the last segment, or a first one, the one that is written to, and finds the end of the log.
@@ -353,37 +349,37 @@ func (ld *loading) activate() error {
 		}
 		return ld.begin()
 	}
-	s.limit(&ld.o.Config)
+	s.Limit(ld.o.Config.SegmentLimits())
 	return nil
 }
 
 // findEnd finds the end of the log in its last segment. A stop in order has noted it, with a producer snapshot there: then nothing
 // needs to be read beyond what repairTail has looked at.
-func (ld *loading) findEnd(s *segment) error {
+func (ld *loading) findEnd(s *segment.Segment) error {
 	p := ld.o.RecoveryPoint
 	switch end, replayed := ld.replayed[s]; {
 	case replayed:
 		ld.end = end
 		return nil
-	case s.size.Load() == 0:
-		ld.end = s.base
+	case s.Size.Load() == 0:
+		ld.end = s.Base
 		return nil
-	case ld.o.Clean && p > s.base && slices.Contains(ld.l.snapshots, p):
+	case ld.o.Clean && p > s.Base && slices.Contains(ld.l.snapshots, p):
 		ld.end = p
 		return nil
 	}
 	var err error
-	ld.end, err = s.ensure()
+	ld.end, err = s.Ensure()
 	return err
 }
 
 // begin makes an empty log. What is left of an older one, of which all segments are gone, says nothing about it.
 func (ld *loading) begin() error {
 	l := ld.l
-	s := newSegment(l.files, l.dir, ld.o.StartOffset, ld.now)
-	ld.segments, ld.end = []*segment{s}, ld.o.StartOffset
+	s := segment.New(l.files, l.dir, ld.o.StartOffset, ld.now)
+	ld.segments, ld.end = []*segment.Segment{s}, ld.o.StartOffset
 	l.names++
-	l.epochs.clear()
+	l.epochs.Clear()
 	l.snapshotted = -1
-	return errors.Join(ld.removeSnapshotsBehind(-1), s.create(&ld.o.Config))
+	return errors.Join(ld.removeSnapshotsBehind(-1), s.Create(ld.o.Config.SegmentLimits()))
 }

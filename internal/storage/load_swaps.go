@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
 // finishSwaps ends what a cleaner was about to do when the last life ended, and lists the folder then. Segments are cleaned into
@@ -22,7 +24,7 @@ func (l *Log) finishSwaps() ([]fs.DirEntry, error) {
 	}
 	incomplete := int64(math.MaxInt64)
 	for _, e := range entries {
-		if base, _, ok := parseSegmentFile(e.Name(), cleanedSuffix); ok {
+		if base, _, ok := parseSegmentFile(e.Name(), layout.CleanedSuffix); ok {
 			incomplete = min(incomplete, base)
 		}
 	}
@@ -30,13 +32,13 @@ func (l *Log) finishSwaps() ([]fs.DirEntry, error) {
 	ranges := map[int64]int64{} // that the new segments cover
 	for _, e := range entries {
 		name := e.Name()
-		base, suffix, ok := parseSegmentFile(name, swapSuffix)
+		base, suffix, ok := parseSegmentFile(name, layout.SwapSuffix)
 		switch {
-		case strings.HasSuffix(name, cleanedSuffix), ok && base >= incomplete:
+		case strings.HasSuffix(name, layout.CleanedSuffix), ok && base >= incomplete:
 			obsolete = append(obsolete, name)
-		case !strings.HasSuffix(name, swapSuffix):
-		case ok && suffix == logSuffix:
-			l.logger.Info(fmt.Sprintf("Found log file %s from interrupted swap operation, which is recoverable from %s files by renaming.", l.path(name), swapSuffix))
+		case !strings.HasSuffix(name, layout.SwapSuffix):
+		case ok && suffix == layout.LogSuffix:
+			l.logger.Info(fmt.Sprintf("Found log file %s from interrupted swap operation, which is recoverable from %s files by renaming.", l.path(name), layout.SwapSuffix))
 			if ranges[base], err = l.nextOffsetIn(name, base); err != nil {
 				return nil, err
 			}
@@ -75,8 +77,8 @@ func parseSegmentFile(name, mark string) (base int64, suffix string, ok bool) {
 	if !ok {
 		return 0, "", false
 	}
-	for _, suffix := range []string{logSuffix, offsetIndexSuffix, timeIndexSuffix, txnIndexSuffix} {
-		if base, ok := parseOffsetName(name, suffix); ok {
+	for _, suffix := range []string{layout.LogSuffix, layout.OffsetIndexSuffix, layout.TimeIndexSuffix, layout.TxnIndexSuffix} {
+		if base, ok := layout.ParseOffsetName(name, suffix); ok {
 			return base, suffix, true
 		}
 	}
@@ -105,7 +107,7 @@ func (l *Log) nextOffsetIn(name string, base int64) (int64, error) {
 		return 0, err
 	}
 	next := base
-	err = scanFile(f, 0, size, func(h record.Batch, _ int64) bool {
+	err = segment.ScanFile(f, 0, size, func(h record.Batch, _ int64) bool {
 		next = h.NextOffset()
 		return true
 	})
@@ -115,8 +117,8 @@ func (l *Log) nextOffsetIn(name string, base int64) (int64, error) {
 // unmark renames .swap files.
 func (l *Log) unmark(names []string) error {
 	for _, name := range names {
-		l.logger.Info(fmt.Sprintf("Recovering file %s by renaming from %s files.", name, swapSuffix))
-		if err := l.fsys.Rename(l.path(name), l.path(strings.TrimSuffix(name, swapSuffix))); err != nil {
+		l.logger.Info(fmt.Sprintf("Recovering file %s by renaming from %s files.", name, layout.SwapSuffix))
+		if err := l.fsys.Rename(l.path(name), l.path(strings.TrimSuffix(name, layout.SwapSuffix))); err != nil {
 			return fmt.Errorf("finish swap of %s: %w", name, err)
 		}
 	}

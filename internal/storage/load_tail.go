@@ -6,17 +6,17 @@ import (
 	"fmt"
 
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/filecache"
+	"github.com/ottla-io/ottla/internal/storage/index"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
-
-// savedSuffix ends the name of a copy that was made before bytes were cut off a segment which a torn
-// write does not explain for certain. Nothing reads or removes such a file.
-const savedSuffix = ".damaged"
 
 // repairTail checks that the last segment of a cleanly closed partition still ends where it did: an
 // interrupted copy of the directory, for example, leaves it short. It cuts off what is not a whole
 // batch, so that appends can follow, and reports whether the indexes have to be rebuilt.
-func (ld *loading) repairTail(s *segment) (bool, error) {
-	l, size := ld.l, s.size.Load()
+func (ld *loading) repairTail(s *segment.Segment) (bool, error) {
+	l, size := ld.l, s.Size.Load()
 	if s != ld.segments[len(ld.segments)-1] || ld.o.Gapless {
 		return false, nil
 	}
@@ -30,26 +30,26 @@ func (ld *loading) repairTail(s *segment) (bool, error) {
 			return false, err
 		}
 	}
-	l.logger.Error("The end of a log changed after its clean shutdown", "partition", l.tp, "file", s.path(logSuffix),
-		"logEndOffset", end, "logEndOffsetAtShutdown", ld.o.RecoveryPoint, "bytesCut", size-s.size.Load())
+	l.logger.Error("The end of a log changed after its clean shutdown", "partition", l.tp, "file", s.Path(layout.LogSuffix),
+		"logEndOffset", end, "logEndOffsetAtShutdown", ld.o.RecoveryPoint, "bytesCut", size-s.Size.Load())
 	return true, errors.Join(ld.removeSnapshotsBehind(end), l.syncNames())
 }
 
 // scanTail reads the batch headers from the last offset index entry on, and returns the offset that
 // follows the last whole batch.
-func (ld *loading) scanTail(s *segment) (end int64, err error) {
-	size := s.size.Load()
+func (ld *loading) scanTail(s *segment.Segment) (end int64, err error) {
+	size := s.Size.Load()
 	if size == 0 {
-		return s.base, nil
+		return s.Base, nil
 	}
 	scan := func(from int64) error {
-		end = s.base
-		return s.scan(from, size, func(h record.Batch, _ int64) bool {
+		end = s.Base
+		return s.Scan(from, size, func(h record.Batch, _ int64) bool {
 			end = h.NextOffset()
 			return true
 		})
 	}
-	if from := ld.lastIndexedPosition(s); from > 0 && scan(from) == nil && end > s.base && end >= ld.o.RecoveryPoint {
+	if from := ld.lastIndexedPosition(s); from > 0 && scan(from) == nil && end > s.Base && end >= ld.o.RecoveryPoint {
 		return end, nil
 	}
 	err = scan(0) // the index may be what is wrong
@@ -57,51 +57,51 @@ func (ld *loading) scanTail(s *segment) (end int64, err error) {
 }
 
 // lastIndexedPosition reads only the last entry of a trimmed offset index; 0 if it cannot.
-func (ld *loading) lastIndexedPosition(s *segment) int64 {
-	var entry [offsetEntrySize]byte
-	info, err := ld.l.fsys.Stat(s.path(offsetIndexSuffix))
-	if err != nil || info.Size() < offsetEntrySize {
+func (ld *loading) lastIndexedPosition(s *segment.Segment) int64 {
+	var entry [index.OffsetEntrySize]byte
+	info, err := ld.l.fsys.Stat(s.Path(layout.OffsetIndexSuffix))
+	if err != nil || info.Size() < index.OffsetEntrySize {
 		return 0
 	}
-	if s.offsets.file.use(func(f *openFile) error { return readSegmentAt(f, entry[:], info.Size()-offsetEntrySize) }) != nil {
+	if s.Offsets.File.Use(func(f *filecache.Handle) error { return segment.ReadAt(f, entry[:], info.Size()-index.OffsetEntrySize) }) != nil {
 		return 0
 	}
 	return int64(binary.BigEndian.Uint32(entry[4:]))
 }
 
 // cutTail saves a copy of the segment and truncates it at the damage.
-func (ld *loading) cutTail(s *segment, damage *DamageError) error {
-	if h, err := s.frameAt(damage.Position); err != nil {
+func (ld *loading) cutTail(s *segment.Segment, damage *DamageError) error {
+	if h, err := s.FrameAt(damage.Position); err != nil {
 		return err
-	} else if hasUnknownMagic(h) { // a clean shutdown leaves no torn write
-		return s.unknownMagicError(h, damage.Position)
+	} else if segment.HasUnknownMagic(h) { // a clean shutdown leaves no torn write
+		return s.UnknownMagicError(h, damage.Position)
 	}
 	if err := ld.saveCopy(s); err != nil {
 		return err
 	}
-	if _, err := s.cutFile(damage.Position); err != nil {
+	if _, err := s.Log.Cut(damage.Position); err != nil {
 		return err
 	}
-	s.found(damage.Position)
+	s.Found(damage.Position)
 	return nil
 }
 
 // saveCopy durably copies the records of a segment to a file beside it.
-func (ld *loading) saveCopy(s *segment) error {
-	l, path := ld.l, fmt.Sprintf("%s.%d%s", s.path(logSuffix), ld.now, savedSuffix)
-	err := s.log.use(func(f *openFile) error {
+func (ld *loading) saveCopy(s *segment.Segment) error {
+	l, path := ld.l, fmt.Sprintf("%s.%d%s", s.Path(layout.LogSuffix), ld.now, layout.SavedSuffix)
+	err := s.Log.Use(func(f *filecache.Handle) error {
 		size, err := f.Size()
 		if err != nil {
 			return err
 		}
-		saved, err := copyFile(l.fsys, f, path, size)
+		saved, err := filecache.CopyFile(l.fsys, f, path, size)
 		if err != nil {
 			return errors.Join(err, l.fsys.Remove(path))
 		}
 		return saved.Close()
 	})
 	if err != nil {
-		return fmt.Errorf("save a copy of %s: %w", s.path(logSuffix), err)
+		return fmt.Errorf("save a copy of %s: %w", s.Path(layout.LogSuffix), err)
 	}
 	l.logger.Warn("Saved a copy of a damaged segment; remove it when it is no longer needed", "file", path)
 	l.names++

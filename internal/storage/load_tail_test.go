@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"encoding/binary"
@@ -7,25 +7,28 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-func (m *managed) appendAt(l *Log, timestamp int64) {
+func (m *managed) appendAt(l *storage.Log, timestamp int64) {
 	m.t.Helper()
 	b := record.NewBuilder(0, record.None)
 	b.Append(timestamp, nil, []byte("v"))
 	batch, err := b.Build()
 	m.must(err)
-	_, err = l.AppendAsLeader(batch, 0, AppendOptions{ProduceVersion: 9})
+	_, err = l.AppendAsLeader(batch, 0, storage.AppendOptions{ProduceVersion: 9})
 	m.must(err)
 	l.SetHighWatermark(l.EndOffset())
 }
 
 // reopenedWith writes 20 batches of 69 bytes with timestamps 1000, 1010 and so on, and changes one
 // file of their segment after a clean shutdown.
-func reopenedWith(t *testing.T, suffix string, change func([]byte) []byte) (*managed, *Log) {
+func reopenedWith(t *testing.T, suffix string, change func([]byte) []byte) (*managed, *storage.Log) {
 	t.Helper()
-	m, tp := newManaged(t, nil), TopicPartition{"t", 0}
+	m, tp := newManaged(t, nil), storage.TopicPartition{Topic: "t", Partition: 0}
 	m.do(func() {
 		l, err := m.Open(tp, uuid.UUID{1}, uuid.UUID{1}, indexedSettings(t))
 		m.must(err)
@@ -34,10 +37,10 @@ func reopenedWith(t *testing.T, suffix string, change func([]byte) []byte) (*man
 		}
 	})
 	m.restart(func() {
-		path := "/a/t-0/" + offsetName(0, suffix)
-		b, err := env.ReadFile(m.fsys, path)
+		path := "/a/t-0/" + layout.OffsetName(0, suffix)
+		b, err := env.ReadFile(m.node.FS(), path)
 		m.must(err)
-		m.must(env.WriteFileAtomic(m.fsys, path, change(b), 0o644))
+		m.must(env.WriteFileAtomic(m.node.FS(), path, change(b), 0o644))
 	})
 	if m.Log(tp) == nil {
 		t.Fatal("the directory is offline")
@@ -47,7 +50,7 @@ func reopenedWith(t *testing.T, suffix string, change func([]byte) []byte) (*man
 
 func TestALastSegmentOfTheWrongLengthIsRepaired(t *testing.T) {
 	for delta, end := range map[int]int64{-20: 19, -60: 19, -69: 19, -150: 17, -20 * 69: 0, 5: 20, 4096: 20} {
-		m, l := reopenedWith(t, logSuffix, func(b []byte) []byte { return append(b, make([]byte, 4096)...)[:len(b)+delta] })
+		m, l := reopenedWith(t, layout.LogSuffix, func(b []byte) []byte { return append(b, make([]byte, 4096)...)[:len(b)+delta] })
 		if m.LostRecords() != (end < 20) {
 			t.Errorf("%+d bytes: LostRecords is %t", delta, m.LostRecords())
 		}
@@ -57,7 +60,7 @@ func TestALastSegmentOfTheWrongLengthIsRepaired(t *testing.T) {
 		})
 		m.again()
 		m.do(func() {
-			if got, err := readOn(m.Log(l.tp)); err != nil || int64(len(got)) != end+1 || got[end] != end {
+			if got, err := readOn(m.Log(l.TopicPartition())); err != nil || int64(len(got)) != end+1 || got[end] != end {
 				t.Errorf("%+d bytes: offsets %v, %v; want 0 to %d", delta, got, err, end)
 			}
 		})
@@ -77,7 +80,7 @@ func TestADamagedTimeIndexGivesRightOffsets(t *testing.T) {
 		"last timestamp too low": entries(1100, 19), "last timestamp too high": entries(9000, 19),
 		"offset past the end": entries(1190, 700),
 	} {
-		m, l := reopenedWith(t, timeIndexSuffix, func([]byte) []byte { return index })
+		m, l := reopenedWith(t, layout.TimeIndexSuffix, func([]byte) []byte { return index })
 		m.do(func() {
 			for ms := int64(995); ms <= 1190; ms += 5 {
 				if found, ok, err := l.OffsetForTimestamp(ms); !ok || found.Offset != (ms-995)/10 {
@@ -92,10 +95,10 @@ func TestADamagedTimeIndexGivesRightOffsets(t *testing.T) {
 }
 
 func TestRecordsWithoutTimestampsAgeFromTheLastAppend(t *testing.T) {
-	m := newManaged(t, func(o *ManagerOptions) { o.RetentionCheck = time.Second })
-	var l *Log
+	m := newManaged(t, func(o *logdir.ManagerOptions) { o.RetentionCheck = time.Second })
+	var l *storage.Log
 	m.do(func() {
-		l = m.create(TopicPartition{"t", 0}, 1, 1)
+		l = m.create(storage.TopicPartition{Topic: "t", Partition: 0}, 1, 1)
 		settings := indexedSettings(t)
 		settings.Own["retention.ms"] = "8000"
 		m.Configure("t", settings)
@@ -112,14 +115,14 @@ func TestRecordsWithoutTimestampsAgeFromTheLastAppend(t *testing.T) {
 }
 
 func TestFilesRemovedAfterACleanShutdownAreLostRecords(t *testing.T) {
-	for path, lost := range map[string]bool{"": true, "/" + offsetName(0, logSuffix): true, "/" + offsetName(0, timeIndexSuffix): false} {
+	for path, lost := range map[string]bool{"": true, "/" + layout.OffsetName(0, layout.LogSuffix): true, "/" + layout.OffsetName(0, layout.TimeIndexSuffix): false} {
 		m := newManaged(t, nil)
 		m.do(func() {
-			m.fill(m.create(TopicPartition{"t", 0}, 1, 1), 3)
-			m.fill(m.create(TopicPartition{"deleted", 0}, 2, 1), 3)
-			m.must(m.Delete(TopicPartition{"deleted", 0}))
+			m.fill(m.create(storage.TopicPartition{Topic: "t", Partition: 0}, 1, 1), 3)
+			m.fill(m.create(storage.TopicPartition{Topic: "deleted", Partition: 0}, 2, 1), 3)
+			m.must(m.Delete(storage.TopicPartition{Topic: "deleted", Partition: 0}))
 		})
-		m.restart(func() { m.must(m.fsys.RemoveAll("/a/t-0" + path)) })
+		m.restart(func() { m.must(m.node.FS().RemoveAll("/a/t-0" + path)) })
 		if m.LostRecords() != lost {
 			t.Errorf("without t-0%s: LostRecords is %t", path, !lost)
 		}
@@ -131,8 +134,8 @@ func TestFilesRemovedAfterACleanShutdownAreLostRecords(t *testing.T) {
 
 func TestASealedSegmentCutInsideABatchBlocksNeitherLookupsNorRetention(t *testing.T) {
 	for _, cut := range []int{3, 20, 700} {
-		m, tp := newManaged(t, nil), TopicPartition{"t", 0}
-		open := func() *Log {
+		m, tp := newManaged(t, nil), storage.TopicPartition{Topic: "t", Partition: 0}
+		open := func() *storage.Log {
 			l, err := m.Open(tp, uuid.UUID{1}, uuid.UUID{1}, indexedSettings(t))
 			m.must(err)
 			return l
@@ -143,10 +146,10 @@ func TestASealedSegmentCutInsideABatchBlocksNeitherLookupsNorRetention(t *testin
 			}
 		})
 		m.restart(func() {
-			path := "/a/t-0/" + offsetName(0, logSuffix)
-			b, err := env.ReadFile(m.fsys, path)
+			path := "/a/t-0/" + layout.OffsetName(0, layout.LogSuffix)
+			b, err := env.ReadFile(m.node.FS(), path)
 			m.must(err)
-			m.must(env.WriteFileAtomic(m.fsys, path, b[:len(b)-cut], 0o644))
+			m.must(env.WriteFileAtomic(m.node.FS(), path, b[:len(b)-cut], 0o644))
 		})
 		m.do(func() {
 			l := open()

@@ -13,6 +13,10 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/filecache"
+	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -20,7 +24,7 @@ import (
 type Log struct {
 	env     env.Env
 	fsys    env.FS
-	files   *OpenFiles
+	files   *filecache.Cache
 	tp      TopicPartition
 	topicID uuid.UUID
 	logger  *slog.Logger
@@ -37,12 +41,12 @@ type Log struct {
 	// mu is held by whoever changes the log.
 	mu        sync.Mutex
 	dir       string
-	epochs    *leaderEpochs
-	producers *producers
-	unsynced  []*segment // sealed, and not durable with their indexes yet
-	names     uint64     // changes of names in the folder so far
-	synced    uint64     // so many of them are durable
-	lastFlush int64      // ms
+	epochs    *checkpoint.LeaderEpochs
+	producers *producer.State
+	unsynced  []*segment.Segment // sealed, and not durable with their indexes yet
+	names     uint64             // changes of names in the folder so far
+	synced    uint64             // so many of them are durable
+	lastFlush int64              // ms
 	// snapshotted is the offset of the newest producer snapshot if that says all that is known of producers up to there; else -1.
 	snapshotted int64
 	snapshots   []int64 // offsets of the producer snapshots in the folder, rising
@@ -69,8 +73,8 @@ type Log struct {
 	// cleanMu is held through each step of a cleaning, and before flushMu by whoever ends the log or cuts it off: what is being
 	// cleaned stays what it was.
 	cleanMu  sync.Mutex
-	cleaning *cleaning // under way; guarded by cleanMu
-	cuts     uint64    // so often the log was cut off; guarded by cleanMu
+	cleaning *Rewrite // under way; guarded by cleanMu
+	cuts     uint64   // so often the log was cut off; guarded by cleanMu
 	// cleaned is the offset below which the cleaner has looked at everything, -1 if it never came by.
 	cleaned atomic.Int64
 	// held says that the log is being copied to another directory, or is such a copy, and is not compacted meanwhile: of a key whose
@@ -86,8 +90,8 @@ type Log struct {
 
 // view is a log as a reader sees it.
 type view struct {
-	segments []*segment // never empty, by base; not changed in place
-	size     int64      // of the last one
+	segments []*segment.Segment // never empty, by base; not changed in place
+	size     int64              // of the last one
 	end      int64
 	// generation counts the times that something was taken away. Positions of another generation mean nothing.
 	generation uint64
@@ -96,7 +100,7 @@ type view struct {
 // place is where the batch begins that holds offset, or that comes first behind it.
 type place struct {
 	offset   int64
-	segment  *segment
+	segment  *segment.Segment
 	position int64
 }
 
@@ -148,20 +152,20 @@ func (l *Log) explain(err error) error {
 func (v view) bytes() int64 {
 	n := v.size
 	for _, s := range v.segments[:len(v.segments)-1] {
-		n += s.size.Load()
+		n += s.Size.Load()
 	}
 	return n
 }
 
-func (v view) active() *segment { return v.segments[len(v.segments)-1] }
+func (v view) active() *segment.Segment { return v.segments[len(v.segments)-1] }
 
 // find is the index of the segment that offset lies in; -1 if it is below all.
 func (v view) find(offset int64) int {
-	i, exact := slices.BinarySearchFunc(v.segments, offset, func(s *segment, offset int64) int {
+	i, exact := slices.BinarySearchFunc(v.segments, offset, func(s *segment.Segment, offset int64) int {
 		switch {
-		case s.base < offset:
+		case s.Base < offset:
 			return -1
-		case s.base > offset:
+		case s.Base > offset:
 			return 1
 		}
 		return 0
@@ -177,7 +181,7 @@ func (v view) bounds(i int) (size, end int64) {
 	if i == len(v.segments)-1 {
 		return v.size, v.end
 	}
-	return v.segments[i].size.Load(), v.segments[i+1].base
+	return v.segments[i].Size.Load(), v.segments[i+1].Base
 }
 
 // TopicPartition is whose log this is.
@@ -188,17 +192,6 @@ func (l *Log) TopicID() uuid.UUID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.topicID
-}
-
-// adopt gives a log the id of its topic: a new one, or one from whose folder a crash has taken it.
-func (l *Log) adopt(id uuid.UUID) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err := WritePartitionMetadata(l.fsys, l.dir, id); err != nil {
-		return l.check(err)
-	}
-	l.topicID, l.synced = id, l.names
-	return nil
 }
 
 // StartOffset is where the log begins for readers.
@@ -222,19 +215,19 @@ func (l *Log) SetHighWatermark(offset int64) {
 	if l.waiting.Load() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.producers.onHighWatermark(l.high.Load())
+		l.producers.OnHighWatermark(l.high.Load())
 		l.noteUndecided()
 	}
 }
 
 // noteUndecided shows readers what the producer state says. mu is held.
 func (l *Log) noteUndecided() {
-	first, ok := l.producers.firstUndecided()
+	first, ok := l.producers.FirstUndecided()
 	if !ok {
 		first = math.MaxInt64
 	}
 	l.undecided.Store(first)
-	l.waiting.Store(len(l.producers.ended) > 0)
+	l.waiting.Store(len(l.producers.Ended) > 0)
 }
 
 // Configure changes the settings.
@@ -250,16 +243,16 @@ func (l *Log) Deletable() bool {
 func (l *Log) Size() int64 { return l.view().bytes() }
 
 // LatestEpoch is the leader epoch that began last, -1 if none is known.
-func (l *Log) LatestEpoch() int32 { return l.epochs.latest() }
+func (l *Log) LatestEpoch() int32 { return l.epochs.Latest() }
 
 // EndOffsetForEpoch gives the largest epoch up to epoch that the log knows, and where it ended; -1, -1 if there is none, or if
 // epoch is larger than all (KIP-279).
 func (l *Log) EndOffsetForEpoch(epoch int32) (int32, int64) {
-	return l.epochs.endOffsetFor(epoch, l.EndOffset())
+	return l.epochs.EndOffsetFor(epoch, l.EndOffset())
 }
 
 // EpochAt is the leader epoch of the record at offset, -1 if it is not known.
-func (l *Log) EpochAt(offset int64) int32 { return l.epochs.at(offset) }
+func (l *Log) EpochAt(offset int64) int32 { return l.epochs.At(offset) }
 
 // AssignEpochStart notes that an epoch begins at offset, if it is newer than the last.
 func (l *Log) AssignEpochStart(epoch int32, offset int64) error {
@@ -268,7 +261,7 @@ func (l *Log) AssignEpochStart(epoch int32, offset int64) error {
 	if l.failure != nil {
 		return l.failure
 	}
-	if epoch > l.epochs.latest() {
+	if epoch > l.epochs.Latest() {
 		l.assignEpoch(epoch, offset)
 	}
 	return nil
@@ -276,7 +269,7 @@ func (l *Log) AssignEpochStart(epoch int32, offset int64) error {
 
 // assignEpoch notes an epoch; the file follows. mu is held.
 func (l *Log) assignEpoch(epoch int32, offset int64) {
-	if l.epochs.assign(epoch, offset) && l.onDirty != nil {
+	if l.epochs.Assign(epoch, offset) && l.onDirty != nil {
 		l.onDirty(l)
 	}
 }
@@ -288,53 +281,30 @@ func (l *Log) FlushEpochs() error {
 	if l.closed || l.failure != nil {
 		return l.failure
 	}
-	return l.check(l.epochs.flush())
+	return l.check(l.epochs.Flush())
 }
 
 // Producers are the idempotent producers that the log knows, by id.
 func (l *Log) Producers() []Producer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.producers.all()
+	return l.producers.All()
 }
 
 // InTransaction reports whether a producer has a transaction open here, in this epoch.
 func (l *Log) InTransaction(producer int64, epoch int16) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e := l.producers.entries[producer]
-	return e != nil && e.epoch == epoch && e.txnStart >= 0
+	e := l.producers.Entries[producer]
+	return e != nil && e.Epoch == epoch && e.TxnStart >= 0
 }
 
 // ExpireProducers forgets producers that were silent for producer.id.expiration.ms.
 func (l *Log) ExpireProducers(nowMs int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.producers.expiry = l.cfg.Load().ProducerExpiry
-	l.producers.expire(nowMs)
-}
-
-// noteRecoveryPoint is the offset below which everything is durable, indexes included: where recovery begins after a crash. The caller
-// writes it into the checkpoint.
-func (l *Log) noteRecoveryPoint() int64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p := l.recoverFrom()
-	l.noted.Store(p)
-	return p
-}
-
-func (l *Log) recoverFrom() int64 {
-	p := l.recoveryPoint.Load()
-	if !l.sealed {
-		// Of the last segment only the records are flushed. It is recovered after a crash whatever is noted; but if it was not the last
-		// any more when the power failed, its indexes would count as durable.
-		p = min(p, l.published.active().base)
-	}
-	if len(l.unsynced) > 0 {
-		p = min(p, l.unsynced[0].base)
-	}
-	return p
+	l.producers.Expiry = l.cfg.Load().ProducerExpiry
+	l.producers.Expire(nowMs)
 }
 
 // check makes an error of the disk the end of the log. mu is held.

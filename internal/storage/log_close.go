@@ -3,18 +3,20 @@ package storage
 import (
 	"errors"
 	"slices"
+
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
 // Close ends the log in order: everything is flushed, and a producer snapshot at the end spares the next life to read the log.
 // An error means that the log must be recovered.
 func (l *Log) Close() error {
 	if err := l.Flush(); err != nil {
-		return errors.Join(err, l.closeFiles())
+		return errors.Join(err, l.CloseFiles())
 	}
 	l.mu.Lock()
 	err := l.seal()
 	l.mu.Unlock()
-	return errors.Join(err, l.closeFiles())
+	return errors.Join(err, l.CloseFiles())
 }
 
 // seal writes what a log in order has at its end. Of a log to which nothing was done since it was opened no file is opened. mu is held.
@@ -28,14 +30,14 @@ func (l *Log) seal() error {
 			return err
 		}
 	}
-	if s := v.active(); s.known { // else it is as the last life sealed it
+	if s := v.active(); s.Known { // else it is as the last life sealed it
 		if !l.keepIndexes {
-			if err := s.seal(); err != nil {
+			if err := s.Seal(); err != nil {
 				return err
 			}
 		}
 		// The flush before had nothing to do for a segment that was cut off where it was durable; its indexes were cut, too.
-		if err := s.syncIndexes(); err != nil {
+		if err := s.SyncIndexes(); err != nil {
 			return err
 		}
 	}
@@ -44,15 +46,15 @@ func (l *Log) seal() error {
 		return nil
 	}
 	if err := l.removeSnapshots(func(o int64) bool {
-		return o != v.end && !slices.ContainsFunc(v.segments, func(s *segment) bool { return s.base == o })
+		return o != v.end && !slices.ContainsFunc(v.segments, func(s *segment.Segment) bool { return s.Base == o })
 	}); err != nil {
 		return err
 	}
 	return l.syncNames()
 }
 
-// closeFiles closes the log as it is.
-func (l *Log) closeFiles() error {
+// CloseFiles closes the log as it is.
+func (l *Log) CloseFiles() error {
 	l.cleanMu.Lock()
 	defer l.cleanMu.Unlock()
 	l.flushMu.Lock()
@@ -65,10 +67,10 @@ func (l *Log) closeFiles() error {
 	l.closed = true
 	var errs []error
 	if l.cleaning != nil {
-		errs = append(errs, l.cleaning.discard())
+		errs = append(errs, l.cleaning.abort())
 	}
 	for _, s := range l.published.segments {
-		errs = append(errs, s.close())
+		errs = append(errs, s.Close())
 	}
 	return errors.Join(errs...)
 }

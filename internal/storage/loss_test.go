@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"errors"
@@ -11,11 +11,14 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // readOn reads a log as a consumer does: whole batches from an offset on, then from behind the last one. It returns the offsets.
-func readOn(l *Log) (got []int64, err error) {
+func readOn(l *storage.Log) (got []int64, err error) {
 	for offset := int64(0); offset < l.EndOffset(); {
 		s, err := l.Read(offset, 150, true, l.EndOffset())
 		if err != nil {
@@ -49,13 +52,13 @@ func TestReadersPassWhatIsLost(t *testing.T) {
 	}{{0, 28}, {10, 28}, {size, 29}, {5*size + 60, 33}, {5*size + 70, 33}, {20 * size, 48}} {
 		dir := t.TempDir()
 		withBatches(t, dir, batches)
-		path := filepath.Join(dir, "t-0", offsetName(perSegment, logSuffix))
+		path := filepath.Join(dir, "t-0", layout.OffsetName(perSegment, layout.LogSuffix))
 		if err := os.Truncate(path, c.size); err != nil {
 			t.Fatal(err)
 		}
 		var out lineWriter
-		m := openManagerTo(t, &out, dir, func(*ManagerOptions) {})
-		l, err := m.Open(TopicPartition{"t", 0}, uuid.UUID{1}, uuid.Zero, indexedSettings(t))
+		m := openManagerTo(t, &out, dir, func(*logdir.ManagerOptions) {})
+		l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, uuid.Zero, indexedSettings(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -87,7 +90,7 @@ func TestReadersPassWhatIsLost(t *testing.T) {
 func TestReadersAreToldOfDamage(t *testing.T) {
 	dir := t.TempDir()
 	withBatches(t, dir, 60)
-	f, err := os.OpenFile(filepath.Join(dir, "t-0", offsetName(28, logSuffix)), os.O_RDWR, 0)
+	f, err := os.OpenFile(filepath.Join(dir, "t-0", layout.OffsetName(28, layout.LogSuffix)), os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,12 +100,12 @@ func TestReadersAreToldOfDamage(t *testing.T) {
 	}
 	m := openManager(t, dir)
 	defer m.Abandon()
-	l, err := m.Open(TopicPartition{"t", 0}, uuid.UUID{1}, uuid.Zero, indexedSettings(t))
+	l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, uuid.Zero, indexedSettings(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	got, err := readOn(l)
-	var damage *DamageError
+	var damage *storage.DamageError
 	if !errors.As(err, &damage) || damage.Position != 3*71 || len(got) != 31 {
 		t.Errorf("%d batches, then %v", len(got), err)
 	}
@@ -113,21 +116,21 @@ func TestNothingIsPassedInGaplessLogs(t *testing.T) {
 	for _, size := range []int64{10, 71, 5*71 + 60} { // inside the first batch, behind it, inside another
 		dir := t.TempDir()
 		withBatches(t, dir, 60)
-		if err := os.Truncate(filepath.Join(dir, "t-0", offsetName(28, logSuffix)), size); err != nil {
+		if err := os.Truncate(filepath.Join(dir, "t-0", layout.OffsetName(28, layout.LogSuffix)), size); err != nil {
 			t.Fatal(err)
 		}
-		l, err := OpenLog(real.New(real.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}), LogOptions{
-			Dir: filepath.Join(dir, "t-0"), TopicPartition: TopicPartition{"t", 0}, Config: LogConfigFrom(indexedSettings(t), 0), Clean: true, RecoveryPoint: 60, Gapless: true,
+		l, err := storage.OpenLog(real.New(real.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}), storage.LogOptions{
+			Dir: filepath.Join(dir, "t-0"), TopicPartition: storage.TopicPartition{Topic: "t", Partition: 0}, Config: storage.LogConfigFrom(indexedSettings(t), 0), Clean: true, RecoveryPoint: 60, Gapless: true,
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		got, err := readOn(l)
-		var damage *DamageError
+		var damage *storage.DamageError
 		if want := 28 + int(size/71); !errors.As(err, &damage) || len(got) != want {
 			t.Errorf("%d bytes left: %d batches, not %d, then %v", size, len(got), want, err)
 		}
-		if err := l.closeFiles(); err != nil {
+		if err := l.CloseFiles(); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,26 +1,29 @@
-package storage
+package storage_test
 
 import (
 	"errors"
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // Logs that are made at once are spread over the directories, in their order, whoever is done first; where one is named they are there.
 func TestOpenAll(t *testing.T) {
-	m := openManagerWith(t, t.TempDir(), func(o *ManagerOptions) {
-		o.Directories = []DirectoryOptions{{Path: t.TempDir(), ID: uuid.UUID{1}}, {Path: t.TempDir(), ID: uuid.UUID{2}}, {Path: t.TempDir(), ID: uuid.UUID{3}}}
+	m := openManagerWith(t, t.TempDir(), func(o *logdir.ManagerOptions) {
+		o.Directories = []logdir.DirectoryOptions{{Path: t.TempDir(), ID: uuid.UUID{1}}, {Path: t.TempDir(), ID: uuid.UUID{2}}, {Path: t.TempDir(), ID: uuid.UUID{3}}}
 	})
 	defer m.Abandon()
-	settings := topicSettings(nodeSettings(t))("")
-	if _, err := m.Open(TopicPartition{"t", 7}, uuid.UUID{9}, uuid.UUID{2}, settings); err != nil { // another topic of that name
+	settings := storagetest.TopicSettings(storagetest.NodeSettings(t))("")
+	if _, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 7}, uuid.UUID{9}, uuid.UUID{2}, settings); err != nil { // another topic of that name
 		t.Fatal(err)
 	}
-	var wanted []Wanted
+	var wanted []logdir.Wanted
 	for i := range int32(40) {
-		wanted = append(wanted, Wanted{TopicPartition{"t", i}, uuid.UUID{8}, uuid.DirUnassigned, settings})
+		wanted = append(wanted, logdir.Wanted{TopicPartition: storage.TopicPartition{Topic: "t", Partition: i}, TopicID: uuid.UUID{8}, Directory: uuid.DirUnassigned, Settings: settings})
 	}
 	wanted[20].Directory = uuid.UUID{1}
 	want := []byte{1, 3, 1, 2, 3, 1} // always the first of those that have the fewest

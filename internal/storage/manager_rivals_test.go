@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"errors"
@@ -6,25 +6,28 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // While a directory is offline its topic is deleted and made again, so that two directories have logs of that name afterwards.
 func TestLogsOfOneNameInTwoDirectories(t *testing.T) {
-	tp := TopicPartition{Topic: "t"}
+	tp := storage.TopicPartition{Topic: "t"}
 	for _, current := range []byte{1, 2} {
 		w := sim.NewWorld(1, sim.Options{})
 		node := w.NewNode("n")
-		n := nodeSettings(t)
+		n := storagetest.NodeSettings(t)
 		// life is one of the broker, with these directories online.
-		life := func(online []bool, fn func(m *Manager)) {
+		life := func(online []bool, fn func(m *logdir.Manager)) {
 			t.Helper()
-			o := ManagerOptionsFrom(n)
-			o.Settings = topicSettings(n)
+			o := logdir.ManagerOptionsFrom(n)
+			o.Settings = storagetest.TopicSettings(n)
 			done := false
 			node.Do("life", func() {
 				for i, path := range []string{"/a", "/b"} {
-					d := DirectoryOptions{Path: path, ID: uuid.UUID{byte(i + 1)}}
+					d := logdir.DirectoryOptions{Path: path, ID: uuid.UUID{byte(i + 1)}}
 					if err := errors.Join(node.FS().MkdirAll(path, 0o755), node.FS().SyncDir("/")); err != nil {
 						t.Error(err)
 					}
@@ -32,7 +35,7 @@ func TestLogsOfOneNameInTwoDirectories(t *testing.T) {
 						o.Directories = append(o.Directories, d)
 					}
 				}
-				m, err := OpenManager(node, o)
+				m, err := logdir.OpenManager(node, o)
 				if err != nil {
 					t.Error(err)
 					return
@@ -53,22 +56,22 @@ func TestLogsOfOneNameInTwoDirectories(t *testing.T) {
 			}
 		}
 		for i, online := range [][]bool{{true, false}, {false, true}} {
-			life(online, func(m *Manager) {
-				if _, err := m.Open(tp, uuid.UUID{byte(i + 1)}, uuid.DirUnassigned, topicSettings(n)("t")); err != nil {
+			life(online, func(m *logdir.Manager) {
+				if _, err := m.Open(tp, uuid.UUID{byte(i + 1)}, uuid.DirUnassigned, storagetest.TopicSettings(n)("t")); err != nil {
 					t.Error(err)
 				}
 			})
 		}
-		life([]bool{true, true}, func(m *Manager) {
-			if err := m.RenameStrays(func(_ TopicPartition, id uuid.UUID) bool { return id[0] == current }); err != nil {
+		life([]bool{true, true}, func(m *logdir.Manager) {
+			if err := m.RenameStrays(func(_ storage.TopicPartition, id uuid.UUID) bool { return id[0] == current }); err != nil {
 				t.Error(err)
 			}
 			if dir, ok := m.DirectoryOf(tp); !ok || dir[0] != current {
 				t.Errorf("of topic %d the log in directory %v is taken, %t", current, dir, ok)
 			}
 		})
-		life([]bool{true, true}, func(m *Manager) {
-			if l, err := m.Open(tp, uuid.UUID{current}, uuid.DirUnassigned, topicSettings(n)("t")); err != nil || l.TopicID()[0] != current {
+		life([]bool{true, true}, func(m *logdir.Manager) {
+			if l, err := m.Open(tp, uuid.UUID{current}, uuid.DirUnassigned, storagetest.TopicSettings(n)("t")); err != nil || l.TopicID()[0] != current {
 				t.Errorf("in the life after: %v", err)
 			}
 		})

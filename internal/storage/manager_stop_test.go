@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"context"
@@ -9,6 +9,11 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -35,11 +40,11 @@ func TestShutdownWhileLoading(t *testing.T) {
 	for _, clean := range []bool{false, true} {
 		dir := t.TempDir()
 		m := openManager(t, dir)
-		settings := topicSettings(nodeSettings(t))("")
+		settings := storagetest.TopicSettings(storagetest.NodeSettings(t))("")
 		for i := range 3 {
-			l, err := m.Open(TopicPartition{"t", int32(i)}, uuid.UUID{1}, uuid.Zero, settings)
+			l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: int32(i)}, uuid.UUID{1}, uuid.Zero, settings)
 			if err == nil {
-				_, err = l.AppendAsLeader(someBatch(t, []byte("value")), 0, AppendOptions{ProduceVersion: 9})
+				_, err = l.AppendAsLeader(someBatch(t, []byte("value")), 0, storage.AppendOptions{ProduceVersion: 9})
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -51,22 +56,22 @@ func TestShutdownWhileLoading(t *testing.T) {
 			}
 		}
 		m.Abandon()
-		before, err := ReadOffsetCheckpoint(m.fsys, dir+"/"+RecoveryPointCheckpoint)
+		before, err := checkpoint.ReadOffsets(storagetest.RealFS(), dir+"/"+layout.RecoveryPointCheckpoint)
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		interruptLoad(t, dir)
-		if _, marked, err := ReadCleanShutdown(m.fsys, dir); err != nil || marked != clean {
+		if _, marked, err := checkpoint.ReadCleanShutdown(storagetest.RealFS(), dir); err != nil || marked != clean {
 			t.Errorf("clean shutdown before: %t, after an interrupted start: %t, %v", clean, marked, err)
 		}
-		after, err := ReadOffsetCheckpoint(m.fsys, dir+"/"+RecoveryPointCheckpoint)
+		after, err := checkpoint.ReadOffsets(storagetest.RealFS(), dir+"/"+layout.RecoveryPointCheckpoint)
 		if err != nil || len(after) != len(before) {
 			t.Errorf("recovery points before %v, after %v, %v", before, after, err)
 		}
 		m = openManager(t, dir)
 		for i := range 3 {
-			if l := m.Log(TopicPartition{"t", int32(i)}); l == nil || l.EndOffset() != 1 {
+			if l := m.Log(storage.TopicPartition{Topic: "t", Partition: int32(i)}); l == nil || l.EndOffset() != 1 {
 				t.Errorf("clean %t: partition %d is not what it was", clean, i)
 			}
 		}
@@ -77,18 +82,18 @@ func TestShutdownWhileLoading(t *testing.T) {
 // interruptLoad shuts a manager down when it has loaded its first log.
 func interruptLoad(t *testing.T, dir string) {
 	t.Helper()
-	var m *Manager
+	var m *logdir.Manager
 	down := make(chan error, 1)
 	first := &atMessage{Handler: slog.DiscardHandler, prefix: "Completed load of log", call: func() {
 		go func() { down <- m.Shutdown(6) }()
-		for !m.isEnded() {
+		for !m.IsEnded() {
 			time.Sleep(time.Millisecond) // it comes
 		}
 	}}
-	n := nodeSettings(t)
-	o := ManagerOptionsFrom(n)
-	o.Directories, o.Settings, o.RecoveryThreads = []DirectoryOptions{{Path: dir}}, topicSettings(n), 1
-	m, err := OpenManager(real.New(real.Options{Logger: slog.New(first)}), o)
+	n := storagetest.NodeSettings(t)
+	o := logdir.ManagerOptionsFrom(n)
+	o.Directories, o.Settings, o.RecoveryThreads = []logdir.DirectoryOptions{{Path: dir}}, storagetest.TopicSettings(n), 1
+	m, err := logdir.OpenManager(real.New(real.Options{Logger: slog.New(first)}), o)
 	if err != nil {
 		t.Fatal(err)
 	}

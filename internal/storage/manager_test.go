@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"errors"
@@ -7,6 +7,9 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -21,21 +24,21 @@ func TestTopicIDs(t *testing.T) {
 	}
 	m := openManager(t, dir)
 	defer m.Abandon()
-	if err := WritePartitionMetadata(m.fsys, filepath.Join(dir, "other-0"), uuid.UUID{9}); err != nil {
+	if err := checkpoint.WritePartitionMetadata(storagetest.RealFS(), filepath.Join(dir, "other-0"), uuid.UUID{9}); err != nil {
 		t.Fatal(err)
 	}
 	m.Abandon()
 	m = openManager(t, dir)
-	settings := topicSettings(nodeSettings(t))("")
+	settings := storagetest.TopicSettings(storagetest.NodeSettings(t))("")
 	id := uuid.UUID{1, 2, 3}
-	l, err := m.Open(TopicPartition{"fresh", 0}, id, uuid.Zero, settings)
+	l, err := m.Open(storage.TopicPartition{Topic: "fresh", Partition: 0}, id, uuid.Zero, settings)
 	if err != nil || l.TopicID() != id {
 		t.Fatalf("open: %v", err)
 	}
-	if got, err := ReadPartitionMetadata(m.fsys, filepath.Join(dir, "fresh-0")); err != nil || got != id {
+	if got, err := checkpoint.ReadPartitionMetadata(storagetest.RealFS(), filepath.Join(dir, "fresh-0")); err != nil || got != id {
 		t.Errorf("the folder says %s, %v", got, err)
 	}
-	if _, err := m.Open(TopicPartition{"other", 0}, id, uuid.Zero, settings); !errors.Is(err, kerr.InconsistentTopicId) {
+	if _, err := m.Open(storage.TopicPartition{Topic: "other", Partition: 0}, id, uuid.Zero, settings); !errors.Is(err, kerr.InconsistentTopicId) {
 		t.Errorf("open a log of another topic: %v", err)
 	}
 }

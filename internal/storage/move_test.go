@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"fmt"
@@ -10,19 +10,23 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // managed is a Manager with two directories in the simulator.
 type managed struct {
-	*Manager
+	*logdir.Manager
 	t    *testing.T
 	w    *sim.World
 	node *sim.Node
 	wrap func(env.Env) env.Env // what a life sees of the node; may be nil
 }
 
-func newManaged(t *testing.T, adjust func(*ManagerOptions)) *managed {
+func newManaged(t *testing.T, adjust func(*logdir.ManagerOptions)) *managed {
 	w := sim.NewWorld(1, sim.Options{})
 	m := &managed{t: t, w: w, node: w.NewNode("n")}
 	m.open(adjust)
@@ -30,13 +34,13 @@ func newManaged(t *testing.T, adjust func(*ManagerOptions)) *managed {
 }
 
 // open begins a life.
-func (m *managed) open(adjust func(*ManagerOptions)) {
+func (m *managed) open(adjust func(*logdir.ManagerOptions)) {
 	m.t.Helper()
-	n := nodeSettings(m.t)
-	o := ManagerOptionsFrom(n)
-	o.Settings = topicSettings(n)
+	n := storagetest.NodeSettings(m.t)
+	o := logdir.ManagerOptionsFrom(n)
+	o.Settings = storagetest.TopicSettings(n)
 	for i, path := range []string{"/a", "/b"} {
-		o.Directories = append(o.Directories, DirectoryOptions{Path: path, ID: uuid.UUID{byte(i + 1)}})
+		o.Directories = append(o.Directories, logdir.DirectoryOptions{Path: path, ID: uuid.UUID{byte(i + 1)}})
 	}
 	if adjust != nil {
 		adjust(&o)
@@ -52,7 +56,7 @@ func (m *managed) open(adjust func(*ManagerOptions)) {
 		if m.wrap != nil {
 			e = m.wrap(e)
 		}
-		m.Manager, err = OpenManager(e, o)
+		m.Manager, err = logdir.OpenManager(e, o)
 		m.must(err)
 		m.Load(func(err error) {
 			m.must(err)
@@ -88,19 +92,19 @@ func (m *managed) must(err error) {
 	}
 }
 
-func (m *managed) create(tp TopicPartition, id byte, dir byte) *Log {
+func (m *managed) create(tp storage.TopicPartition, id byte, dir byte) *storage.Log {
 	m.t.Helper()
-	settings := topicSettings(nodeSettings(m.t))(tp.Topic)
+	settings := storagetest.TopicSettings(storagetest.NodeSettings(m.t))(tp.Topic)
 	settings.Own = map[string]string{"retention.ms": "-1"}
 	l, err := m.Open(tp, uuid.UUID{id}, uuid.UUID{dir}, settings)
 	m.must(err)
 	return l
 }
 
-func (m *managed) fill(l *Log, batches int) {
+func (m *managed) fill(l *storage.Log, batches int) {
 	m.t.Helper()
 	for range batches {
-		_, err := l.AppendAsLeader(someBatch(m.t, []byte("value")), 0, AppendOptions{ProduceVersion: 9})
+		_, err := l.AppendAsLeader(someBatch(m.t, []byte("value")), 0, storage.AppendOptions{ProduceVersion: 9})
 		m.must(err)
 	}
 	l.SetHighWatermark(l.EndOffset())
@@ -110,7 +114,7 @@ func (m *managed) fill(l *Log, batches int) {
 // again: what they said of the old log is not true of the new one.
 func TestACheckpointDoesNotSpeakOfANewLog(t *testing.T) {
 	for _, nextLife := range []bool{false, true} {
-		tp := TopicPartition{"t", 0}
+		tp := storage.TopicPartition{Topic: "t", Partition: 0}
 		m := newManaged(t, nil)
 		m.do(func() {
 			l := m.create(tp, 1, 1)
@@ -140,16 +144,16 @@ func TestACheckpointDoesNotSpeakOfANewLog(t *testing.T) {
 
 // A check of a directory knows a copy that is on its way into it.
 func TestCheckOfACopy(t *testing.T) {
-	tp := TopicPartition{"t", 0}
+	tp := storage.TopicPartition{Topic: "t", Partition: 0}
 	m := newManaged(t, nil)
 	m.do(func() {
 		m.create(tp, 1, 1)
-		l, err := m.OpenFuture(tp, "/b", topicSettings(nodeSettings(t))("t"))
+		l, err := m.OpenFuture(tp, "/b", storagetest.TopicSettings(storagetest.NodeSettings(t))("t"))
 		m.must(err)
 		m.fill(l, 3)
 		m.must(l.Flush())
-		m.must(m.writeHighWatermarks(m.dirs[1]))
-		m.must(m.node.Disk().WriteFile("/b/"+MetaPropertiesFile, []byte("version=1\ncluster.id=c\nnode.id=1\n"), 0o644))
+		m.must(m.NoteHighWatermarks())
+		m.must(m.node.Disk().WriteFile("/b/"+layout.MetaPropertiesFile, []byte("version=1\ncluster.id=c\nnode.id=1\n"), 0o644))
 		done, problems, notes := checkDir(t, m.node.FS(), "/b")
 		if done.Records != 3 || len(problems) > 0 || !slices.ContainsFunc(notes, func(n string) bool { return strings.HasSuffix(n, "is on its way to this directory from another") }) {
 			t.Errorf("%d records, problems %v, notes %v", done.Records, problems, notes)
@@ -159,11 +163,11 @@ func TestCheckOfACopy(t *testing.T) {
 
 // Two copies of one log may be left by failures. One goes on, and nothing is deleted.
 func TestASecondCopyIsPutAside(t *testing.T) {
-	tp := TopicPartition{"t", 0}
+	tp := storage.TopicPartition{Topic: "t", Partition: 0}
 	m := newManaged(t, nil)
 	m.do(func() {
 		m.create(tp, 1, 1)
-		_, err := m.OpenFuture(tp, "/b", topicSettings(nodeSettings(t))("t"))
+		_, err := m.OpenFuture(tp, "/b", storagetest.TopicSettings(storagetest.NodeSettings(t))("t"))
 		m.must(err)
 		m.must(m.node.FS().Mkdir("/b/t-0.0123456789abcdef0123456789abcdef-future", 0o755))
 		m.must(m.node.FS().SyncDir("/b"))
@@ -187,7 +191,7 @@ func TestASecondCopyIsPutAside(t *testing.T) {
 // Which directories are cordoned changes while the node runs. One that is takes new logs only if all are, or if it is named.
 func TestCordonedDirectories(t *testing.T) {
 	m := newManaged(t, nil)
-	n := nodeSettings(t)
+	n := storagetest.NodeSettings(t)
 	n.LogDirs = []string{"/a", "/b"}
 	topics := 0
 	cordon := func(value, want string) {
@@ -196,7 +200,7 @@ func TestCordonedDirectories(t *testing.T) {
 		got := fmt.Sprint(len(m.CordonedIDs()), " cordoned, moves to /a: ", m.CanMoveTo("/a"), ", new logs in")
 		for range 3 {
 			topics++
-			tp := TopicPartition{fmt.Sprint("t", topics), 0}
+			tp := storage.TopicPartition{Topic: fmt.Sprint("t", topics), Partition: 0}
 			m.do(func() { m.create(tp, byte(topics), 0) })
 			got += " " + m.PathOf(tp, false)
 		}
@@ -208,8 +212,8 @@ func TestCordonedDirectories(t *testing.T) {
 	cordon("/a", "1 cordoned, moves to /a: "+refused+", new logs in /b /b /b")
 	cordon("", "0 cordoned, moves to /a: <nil>, new logs in /a /a /a")
 	cordon("*", "2 cordoned, moves to /a: "+refused+", new logs in /a /a /a")
-	m.do(func() { m.create(TopicPartition{"named", 0}, 99, 2) })
-	if got := m.PathOf(TopicPartition{"named", 0}, false); got != "/b" {
+	m.do(func() { m.create(storage.TopicPartition{Topic: "named", Partition: 0}, 99, 2) })
+	if got := m.PathOf(storage.TopicPartition{Topic: "named", Partition: 0}, false); got != "/b" {
 		t.Errorf("a log that is to be in /b is in %s", got)
 	}
 }

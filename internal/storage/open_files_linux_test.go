@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"bytes"
@@ -8,6 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -20,7 +24,7 @@ func descriptors(t testing.TB, dir string) int {
 	}
 	n := 0
 	for _, fd := range fds {
-		if path, err := os.Readlink("/proc/self/fd/" + fd.Name()); err == nil && strings.HasPrefix(path, dir+"/") && filepath.Base(path) != LockFile {
+		if path, err := os.Readlink("/proc/self/fd/" + fd.Name()); err == nil && strings.HasPrefix(path, dir+"/") && filepath.Base(path) != layout.LockFile {
 			n++
 		}
 	}
@@ -31,11 +35,11 @@ func descriptors(t testing.TB, dir string) int {
 func TestOpenFilesAreBounded(t *testing.T) {
 	const logs, limit = 40, 7
 	dir := t.TempDir()
-	m := openManagerWith(t, dir, func(o *ManagerOptions) { o.OpenFiles = limit })
-	settings := topicSettings(nodeSettings(t))("")
-	var all []*Log
+	m := openManagerWith(t, dir, func(o *logdir.ManagerOptions) { o.OpenFiles = limit })
+	settings := storagetest.TopicSettings(storagetest.NodeSettings(t))("")
+	var all []*storage.Log
 	for i := range logs {
-		l, err := m.Open(TopicPartition{"t", int32(i)}, uuid.UUID{1}, uuid.Zero, settings)
+		l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: int32(i)}, uuid.UUID{1}, uuid.Zero, settings)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,15 +50,15 @@ func TestOpenFilesAreBounded(t *testing.T) {
 	}
 	for round := range 3 {
 		for i, l := range all {
-			if _, err := l.AppendAsLeader(someBatch(t, fmt.Appendf(nil, "%d/%d", round, i)), 0, AppendOptions{ProduceVersion: 9}); err != nil {
+			if _, err := l.AppendAsLeader(someBatch(t, fmt.Appendf(nil, "%d/%d", round, i)), 0, storage.AppendOptions{ProduceVersion: 9}); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	if n := descriptors(t, dir); n > limit || n != m.files.Count() {
-		t.Errorf("%d files are open, %d are counted, the limit is %d", n, m.files.Count(), limit)
+	if n := descriptors(t, dir); n > limit || n != m.OpenFileCount() {
+		t.Errorf("%d files are open, %d are counted, the limit is %d", n, m.OpenFileCount(), limit)
 	}
-	var pins []Slice
+	var pins []storage.Slice
 	for _, l := range all {
 		s, err := l.Read(0, 1<<20, true, l.EndOffset())
 		if err != nil {
@@ -74,41 +78,13 @@ func TestOpenFilesAreBounded(t *testing.T) {
 		}
 		s.Release()
 	}
-	if _, err := all[0].AppendAsLeader(someBatch(t, nil), 0, AppendOptions{ProduceVersion: 9}); err != nil {
+	if _, err := all[0].AppendAsLeader(someBatch(t, nil), 0, storage.AppendOptions{ProduceVersion: 9}); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.Shutdown(1); err != nil {
 		t.Fatal(err)
 	}
-	if n := descriptors(t, dir); n != 0 || m.files.Count() != 0 {
-		t.Errorf("%d files are open after the shutdown, %d are counted", n, m.files.Count())
-	}
-}
-
-// Files with nothing to sync are closed before others.
-func TestUnsyncedFilesAreClosedLast(t *testing.T) {
-	c := NewOpenFiles(realFS(), 3)
-	dir := t.TempDir()
-	open := func(base int64) *lazyFile {
-		s := newSegment(c, dir, base, 0)
-		if err := s.create(&LogConfig{}); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.log.use(func(o *openFile) error { _, err := o.WriteAt([]byte("x"), 0); return err }); err != nil {
-			t.Fatal(err)
-		}
-		return &s.log
-	}
-	a, b, clean := open(1), open(2), open(3)
-	if err := clean.use((*openFile).Sync); err != nil {
-		t.Fatal(err)
-	}
-	d := open(4)
-	if a.file == nil || b.file == nil || d.file == nil || clean.file != nil {
-		t.Errorf("open: %t %t %t, and the synced one %t", a.file != nil, b.file != nil, d.file != nil, clean.file != nil)
-	}
-	open(5)
-	if n := c.Count(); n != 3 {
-		t.Errorf("%d files are open", n)
+	if n := descriptors(t, dir); n != 0 || m.OpenFileCount() != 0 {
+		t.Errorf("%d files are open after the shutdown, %d are counted", n, m.OpenFileCount())
 	}
 }

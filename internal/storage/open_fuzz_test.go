@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"errors"
@@ -9,6 +9,10 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/check"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
 // FuzzOpenLog puts any bytes into the files of a log. Opening it ends, with an error or with a log that can be read to its end, appended to, cut,
@@ -17,7 +21,7 @@ func FuzzOpenLog(f *testing.F) {
 	dir := f.TempDir()
 	withBatches(f, dir, 60)
 	files := []string{"00000000000000000028.log", "00000000000000000028.index", "00000000000000000028.timeindex", "00000000000000000028.txnindex",
-		"00000000000000000060.snapshot", LeaderEpochFile, PartitionMetadataFile}
+		"00000000000000000060.snapshot", layout.LeaderEpochFile, layout.PartitionMetadataFile}
 	var seeds [7][]byte
 	for i, name := range files {
 		data, err := os.ReadFile(filepath.Join(dir, "t-0", name))
@@ -30,7 +34,7 @@ func FuzzOpenLog(f *testing.F) {
 		f.Add(seeds[0], seeds[1], seeds[2], seeds[3], seeds[4], seeds[5], seeds[6], flags, int64(30))
 		f.Add(seeds[0][:200], seeds[1][:9], seeds[2][:13], []byte{0, 0, 1}, seeds[4][:11], []byte("0\n1\n"), []byte{}, flags, int64(1000))
 	}
-	node := nodeSettings(f)
+	node := storagetest.NodeSettings(f)
 	f.Fuzz(func(t *testing.T, log, index, times, txns, snapshot, epochs, metadata []byte, flags uint8, offset int64) {
 		w := sim.NewWorld(1, sim.Options{})
 		n := w.NewNode("n")
@@ -50,11 +54,11 @@ func FuzzOpenLog(f *testing.F) {
 					t.Fatal(err)
 				}
 			}
-			if _, err := CheckDirectory(n.FS(), "/d", CheckOptions{Found: func(Finding) {}}); err != nil {
+			if _, err := check.Directory(n.FS(), "/d", check.Options{Found: func(check.Finding) {}}); err != nil {
 				t.Fatal(err)
 			}
 		})
-		o := LogOptions{Dir: "/d/t-0", TopicPartition: TopicPartition{"t", 0}, Config: LogConfigFrom(topicSettings(node)("t"), time.Hour), Clean: flags&1 != 0}
+		o := storage.LogOptions{Dir: "/d/t-0", TopicPartition: storage.TopicPartition{Topic: "t", Partition: 0}, Config: storage.LogConfigFrom(storagetest.TopicSettings(node)("t"), time.Hour), Clean: flags&1 != 0}
 		if o.RecoveryPoint = max(offset, 0); flags&2 != 0 {
 			o.StartOffset = o.RecoveryPoint
 		}
@@ -66,9 +70,9 @@ func FuzzOpenLog(f *testing.F) {
 }
 
 // useLog does with a log what a broker does.
-func useLog(t *testing.T, n *sim.Node, o LogOptions) {
+func useLog(t *testing.T, n *sim.Node, o storage.LogOptions) {
 	t.Helper()
-	l, err := OpenLog(n, o)
+	l, err := storage.OpenLog(n, o)
 	if err != nil {
 		return
 	}
@@ -91,7 +95,7 @@ func useLog(t *testing.T, n *sim.Node, o LogOptions) {
 	_, _, _ = l.OffsetForTimestamp(1_700_000_000_000)
 	_, _, _ = l.MaxTimestamp()
 	l.AbortedTxns(l.StartOffset(), l.EndOffset())
-	if _, err := l.AppendAsLeader(someBatch(t, []byte("x")), 0, AppendOptions{ProduceVersion: 9}); err == nil {
+	if _, err := l.AppendAsLeader(someBatch(t, []byte("x")), 0, storage.AppendOptions{ProduceVersion: 9}); err == nil {
 		_ = l.TruncateTo(l.EndOffset() - 1)
 	}
 	_ = l.Close()

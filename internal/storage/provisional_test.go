@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"errors"
@@ -8,6 +8,9 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -26,10 +29,10 @@ func (m *managed) restart(between func()) {
 // A broker may wait for its quorum for any length of time. The default retention and producer expiry
 // must not touch its logs meanwhile, nor a log that the metadata never claims.
 func TestNothingExpiresBeforeTheMetadataClaimsALog(t *testing.T) {
-	kept, expiring, stray := TopicPartition{"kept", 0}, TopicPartition{"expiring", 0}, TopicPartition{"stray", 0}
-	defaults := topicSettings(nodeSettings(t))("")
+	kept, expiring, stray := storage.TopicPartition{Topic: "kept", Partition: 0}, storage.TopicPartition{Topic: "expiring", Partition: 0}, storage.TopicPartition{Topic: "stray", Partition: 0}
+	defaults := storagetest.TopicSettings(storagetest.NodeSettings(t))("")
 	m := newManaged(t, nil)
-	write := func(l *Log) {
+	write := func(l *storage.Log) {
 		b := record.NewBuilder(0, record.None)
 		b.SetProducer(7, 0, 0)
 		b.Append(m.node.Now().Add(-8*24*time.Hour).UnixMilli(), []byte("key"), []byte("value"))
@@ -39,7 +42,7 @@ func TestNothingExpiresBeforeTheMetadataClaimsALog(t *testing.T) {
 		l.SetHighWatermark(1)
 	}
 	m.do(func() {
-		for _, tp := range []TopicPartition{kept, expiring, stray} {
+		for _, tp := range []storage.TopicPartition{kept, expiring, stray} {
 			write(m.create(tp, 1, 1))
 			future, err := m.OpenFuture(tp, "/b", defaults)
 			m.must(err)
@@ -48,11 +51,11 @@ func TestNothingExpiresBeforeTheMetadataClaimsALog(t *testing.T) {
 		m.must(m.NoteHighWatermarks())
 	})
 	m.restart(nil)
-	expect := func(tp TopicPartition, start int64, producers int) {
+	expect := func(tp storage.TopicPartition, start int64, producers int) {
 		t.Helper()
-		for _, l := range []*Log{m.Log(tp), m.Future(tp)} {
+		for _, l := range []*storage.Log{m.Log(tp), m.Future(tp)} {
 			if l.StartOffset() != start || len(l.Producers()) != producers {
-				t.Errorf("%s starts at %d with %d producers, want %d with %d", l.dir, l.StartOffset(), len(l.Producers()), start, producers)
+				t.Errorf("%s starts at %d with %d producers, want %d with %d", l.Dir(), l.StartOffset(), len(l.Producers()), start, producers)
 			}
 		}
 	}
@@ -77,19 +80,19 @@ func TestNothingExpiresBeforeTheMetadataClaimsALog(t *testing.T) {
 
 // The leader epochs below the first local segment may describe records in remote storage.
 func TestAnUnclaimedLogKeepsItsLeaderEpochs(t *testing.T) {
-	const path, epochs = "/a/t-0/" + LeaderEpochFile, "0\n2\n0 0\n1 50\n"
+	const path, epochs = "/a/t-0/" + layout.LeaderEpochFile, "0\n2\n0 0\n1 50\n"
 	m := newManaged(t, nil)
 	m.restart(func() {
 		batch := record.Batch(someBatch(t, nil))
 		batch.SetBaseOffset(100)
 		batch.SetLeaderEpoch(1)
-		m.must(m.fsys.Mkdir("/a/t-0", 0o755))
-		m.must(env.WriteFileAtomic(m.fsys, "/a/t-0/"+offsetName(100, logSuffix), batch, 0o644))
-		m.must(env.WriteFileAtomic(m.fsys, path, []byte(epochs), 0o644))
+		m.must(m.node.FS().Mkdir("/a/t-0", 0o755))
+		m.must(env.WriteFileAtomic(m.node.FS(), "/a/t-0/"+layout.OffsetName(100, layout.LogSuffix), batch, 0o644))
+		m.must(env.WriteFileAtomic(m.node.FS(), path, []byte(epochs), 0o644))
 	})
 	m.w.RunFor(time.Hour)
 	m.restart(func() {
-		if got, err := env.ReadFile(m.fsys, path); string(got) != epochs {
+		if got, err := env.ReadFile(m.node.FS(), path); string(got) != epochs {
 			t.Errorf("the checkpoint is %q, %v", got, err)
 		}
 	})
@@ -99,7 +102,7 @@ func TestAnUnusualRetentionIsNeverZero(t *testing.T) {
 	for text, want := range map[string]int64{"-1 ": -1, " 5000": 5000, "": -1, "7d": -1} {
 		settings := indexedSettings(t)
 		settings.Own["retention.ms"], settings.Own["retention.bytes"] = text, text
-		if c := LogConfigFrom(settings, 0); c.RetentionMs != want || c.RetentionBytes != want {
+		if c := storage.LogConfigFrom(settings, 0); c.RetentionMs != want || c.RetentionBytes != want {
 			t.Errorf("%q: %d ms, %d bytes", text, c.RetentionMs, c.RetentionBytes)
 		}
 	}

@@ -6,7 +6,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
 // Slice is a region of a log's file. It stays as it is until Release, whatever happens to the log.
@@ -47,7 +48,7 @@ func (s Slice) Bytes() ([]byte, error) {
 func (l *Log) Read(offset int64, maxBytes int, minOne bool, upTo int64) (Slice, error) {
 	for {
 		v := l.view()
-		s, err := l.read(v, reading{offset, maxBytes, minOne, min(upTo, v.end)})
+		s, err := l.read(v, segment.ReadRequest{Offset: offset, MaxBytes: maxBytes, MinOne: minOne, UpTo: min(upTo, v.end)})
 		if l.view().generation == v.generation {
 			return s, l.explain(err)
 		}
@@ -55,23 +56,15 @@ func (l *Log) Read(offset int64, maxBytes int, minOne bool, upTo int64) (Slice, 
 	}
 }
 
-// reading is what one read asks for.
-type reading struct {
-	offset   int64
-	maxBytes int
-	minOne   bool
-	upTo     int64
-}
-
-func (l *Log) read(v view, r reading) (Slice, error) {
-	if r.offset < v.segments[0].base || r.offset > v.end {
-		return Slice{}, fmt.Errorf("offset %d of %s, whose log has offsets from %d to %d: %w", r.offset, l.tp, v.segments[0].base, v.end, kerr.OffsetOutOfRange)
+func (l *Log) read(v view, r segment.ReadRequest) (Slice, error) {
+	if r.Offset < v.segments[0].Base || r.Offset > v.end {
+		return Slice{}, fmt.Errorf("offset %d of %s, whose log has offsets from %d to %d: %w", r.Offset, l.tp, v.segments[0].Base, v.end, kerr.OffsetOutOfRange)
 	}
-	for i := v.find(r.offset); i < len(v.segments) && r.offset < r.upTo; i++ {
+	for i := v.find(r.Offset); i < len(v.segments) && r.Offset < r.UpTo; i++ {
 		s := v.segments[i]
 		size, end := v.bounds(i)
-		position, found, err := l.locate(s, r.offset, size)
-		if err = l.passLoss(s, err, !found && i < len(v.segments)-1, r.offset, end); err != nil {
+		position, found, err := l.locate(s, r.Offset, size)
+		if err = l.passLoss(s, err, !found && i < len(v.segments)-1, r.Offset, end); err != nil {
 			return Slice{}, err
 		}
 		if !found {
@@ -84,64 +77,64 @@ func (l *Log) read(v view, r reading) (Slice, error) {
 		}
 		return out, err
 	}
-	return Slice{Next: r.offset}, nil // compaction has removed everything from offset on
+	return Slice{Next: r.Offset}, nil // compaction has removed everything from offset on
 }
 
 // passLoss has readers go on behind records that a file has lost, as Kafka does, and says so once; behind says that there is more of the log. Who
 // meets anything else that makes no sense gets the error, and so does who needs every record.
-func (l *Log) passLoss(s *segment, err error, behind bool, from, to int64) error {
+func (l *Log) passLoss(s *segment.Segment, err error, behind bool, from, to int64) error {
 	var damage *DamageError
 	switch {
 	case errors.As(err, &damage):
-	case err == nil && behind && s.offsets.leadsBehind():
-		damage = &DamageError{s.path(logSuffix), s.size.Load(), "the file ends before batches that its index names"}
+	case err == nil && behind && s.Offsets.LeadsBehind():
+		damage = &DamageError{File: s.Path(layout.LogSuffix), Position: s.Size.Load(), Problem: "the file ends before batches that its index names"}
 	default:
 		return err
 	}
-	if !s.told.Swap(true) {
+	if !s.Told.Swap(true) {
 		l.logger.Error("Records are damaged or lost, and readers do not get them", "partition", l.tp, "file", damage.File, "position", damage.Position,
 			"problem", damage.Problem, "fromOffset", from, "toOffset", to-1)
 	}
-	if behind && !l.gapless && (err == nil || damage.Problem == endsInside) {
+	if behind && !l.gapless && (err == nil || damage.Problem == layout.EndsInside) {
 		return nil
 	}
 	return damage
 }
 
 // locate finds the batch that a read begins with; readers that go on where they ended need no index.
-func (l *Log) locate(s *segment, offset, size int64) (int64, bool, error) {
+func (l *Log) locate(s *segment.Segment, offset, size int64) (int64, bool, error) {
 	if position, ok := l.remembered(s, offset); ok && position < size {
 		return position, true, nil
 	}
-	position, _, found, err := s.locate(offset, size)
+	position, _, found, err := s.Locate(offset, size)
 	return position, found, err
 }
 
 // recheckIndex looks again, while nothing changes, at an entry of an offset index that did not lead to its batch. If it is wrong
 // indeed the log does without the indexes of the segment, which is read from its beginning, until they are made again at the next
 // start.
-func (l *Log) recheckIndex(s *segment) error {
-	if s.suspect.Load() == nil {
+func (l *Log) recheckIndex(s *segment.Segment) error {
+	if s.Suspect.Load() == nil {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e := s.suspect.Swap(nil)
+	e := s.Suspect.Swap(nil)
 	if e == nil {
 		return nil
 	}
-	now, ok, err := s.offsets.lookup(e.offset)
+	now, ok, err := s.Offsets.Lookup(e.Offset)
 	if err != nil || !ok || now != *e {
 		return err
 	}
-	if right, err := s.confirm(now); err != nil || right {
+	if right, err := s.ConfirmEntry(now); err != nil || right {
 		return err
 	}
-	l.logger.Warn("An index is damaged: it is not used, and made again at the next start", "file", s.path(offsetIndexSuffix), "offset", e.offset)
-	return s.discardIndexes()
+	l.logger.Warn("An index is damaged: it is not used, and made again at the next start", "file", s.Path(layout.OffsetIndexSuffix), "offset", e.Offset)
+	return s.DiscardIndexes()
 }
 
-func (l *Log) remembered(s *segment, offset int64) (int64, bool) {
+func (l *Log) remembered(s *segment.Segment, offset int64) (int64, bool) {
 	l.pub.Lock()
 	defer l.pub.Unlock()
 	for i := range l.recent {
@@ -169,70 +162,18 @@ func (l *Log) remember(v view, p place) {
 }
 
 // slice pins the batches from position on.
-func (l *Log) slice(v view, s *segment, position, size, segmentEnd int64, r reading) (Slice, error) {
-	file, err := s.log.acquire()
+func (l *Log) slice(v view, s *segment.Segment, position, size, segmentEnd int64, r segment.ReadRequest) (Slice, error) {
+	file, err := s.Log.Acquire()
 	if err != nil {
 		return Slice{}, err
 	}
-	end, next, err := s.extent(position, size, segmentEnd, r)
+	end, next, err := s.Extent(position, size, segmentEnd, r)
 	if err != nil || end == position {
 		file.Unpin()
-		return Slice{Next: r.offset}, err
+		return Slice{Next: r.Offset}, err
 	}
 	l.remember(v, place{next, s, end})
 	return Slice{File: file.File, Pos: position, Len: int(end - position), Next: next, Pin: file, EndsSegment: end == size && s != v.active()}, nil
-}
-
-// extent finds where the batches of a read end, the first of which begins at position, and the offset behind them. segmentEnd is
-// the offset behind the first size bytes of the segment.
-func (s *segment) extent(position, size, segmentEnd int64, r reading) (end, next int64, err error) {
-	limit := position + int64(r.maxBytes)
-	bounded := r.upTo < segmentEnd
-	if !bounded && limit >= size {
-		return size, segmentEnd, nil
-	}
-	from, err := s.skip(position, limit, size, bounded, r.upTo)
-	if err != nil {
-		return 0, 0, err
-	}
-	end, next = from, r.offset
-	err = s.scan(from, size, func(h record.Batch, p int64) bool {
-		behind := p + int64(h.Length())
-		fits := behind <= limit || r.minOne && p == position
-		if !fits || bounded && h.BaseOffset() >= r.upTo {
-			if p > position {
-				next = h.BaseOffset()
-			}
-			return false
-		}
-		end, next = behind, h.NextOffset()
-		return true
-	})
-	var damage *DamageError
-	if errors.As(err, &damage) && end > position { // what comes before can be read
-		return end, segmentEnd, nil
-	}
-	return end, next, err
-}
-
-// skip finds a position, the start of a batch, from which the end of a read is not far.
-func (s *segment) skip(position, limit, size int64, bounded bool, upTo int64) (int64, error) {
-	from := size
-	if limit < size {
-		p, err := s.hint(s.offsets.before(limit, size))
-		if err != nil {
-			return 0, err
-		}
-		from = p
-	}
-	if bounded {
-		p, err := s.hint(s.offsets.lookup(upTo - 1))
-		if err != nil {
-			return 0, err
-		}
-		from = min(from, p)
-	}
-	return max(position, from), nil
 }
 
 // AbortedTxns are the aborted transactions with records in [from, to), in the order of the index.
@@ -241,7 +182,7 @@ func (l *Log) AbortedTxns(from, to int64) []AbortedTxn {
 	var out []AbortedTxn
 	for _, s := range v.segments[max(0, v.find(from)):] {
 		var done bool
-		if out, done = s.txns.collect(out, from, to); done {
+		if out, done = s.Txns.Collect(out, from, to); done {
 			break
 		}
 	}

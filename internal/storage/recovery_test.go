@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"fmt"
@@ -7,6 +7,9 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -20,18 +23,18 @@ func onSync(fn func()) func(env.Env) env.Env {
 // killed is the life after a kill of a node that has a record in each of so many logs.
 func killed(t *testing.T, logs int, settings map[string]string, sync func()) *managed {
 	m := newManaged(t, nil)
-	topic := config.Topic{Layers: config.Layers{Node: nodeSettings(t)}, Own: settings}
+	topic := config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}, Own: settings}
 	m.do(func() {
 		for i := range logs {
-			l, err := m.Open(TopicPartition{"t", int32(i)}, uuid.UUID{1}, uuid.Zero, topic)
+			l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: int32(i)}, uuid.UUID{1}, uuid.Zero, topic)
 			m.must(err)
-			_, err = l.AppendAsLeader(someBatch(t, []byte("first")), 0, AppendOptions{ProduceVersion: 9})
+			_, err = l.AppendAsLeader(someBatch(t, []byte("first")), 0, storage.AppendOptions{ProduceVersion: 9})
 			m.must(err)
 		}
 	})
 	m.node.Kill()
 	m.node, m.wrap = m.node.Restart(), onSync(sync)
-	m.open(func(o *ManagerOptions) { o.Settings = func(string) config.Topic { return topic } })
+	m.open(func(o *logdir.ManagerOptions) { o.Settings = func(string) config.Topic { return topic } })
 	return m
 }
 
@@ -43,10 +46,10 @@ func TestRecoveryLeavesSyncsForLater(t *testing.T) {
 		syncs = 0
 		m := killed(t, logs, nil, func() { syncs++ })
 		loadedWith[logs] = syncs
-		m.w.RunFor(firstCheck + time.Minute)
+		m.w.RunFor(logdir.FirstCheck + time.Minute)
 		for i := range logs {
-			if l := m.Log(TopicPartition{"t", int32(i)}); l.recoveryPoint.Load() != 1 || len(l.unsynced) > 0 {
-				t.Errorf("partition %d is durable up to %d, later", i, l.recoveryPoint.Load())
+			if l := m.Log(storage.TopicPartition{Topic: "t", Partition: int32(i)}); l.RecoveryPoint() != 1 || l.Unsynced() > 0 {
+				t.Errorf("partition %d is durable up to %d, later", i, l.RecoveryPoint())
 			}
 		}
 	}
@@ -58,8 +61,8 @@ func TestRecoveryLeavesSyncsForLater(t *testing.T) {
 // Where the settings want each record flushed before it is acknowledged, a duplicate of one that was found is not acknowledged earlier.
 func TestRecoveryKeepsToFlushMessages(t *testing.T) {
 	m := killed(t, 1, map[string]string{"flush.messages": "1"}, func() {})
-	if l := m.Log(TopicPartition{"t", 0}); l.recoveryPoint.Load() != 1 {
-		t.Errorf("durable up to %d", l.recoveryPoint.Load())
+	if l := m.Log(storage.TopicPartition{Topic: "t", Partition: 0}); l.RecoveryPoint() != 1 {
+		t.Errorf("durable up to %d", l.RecoveryPoint())
 	}
 }
 
@@ -73,16 +76,16 @@ func TestRollDuringFlushOfRecovered(t *testing.T) {
 		}
 	})
 	m.do(func() {
-		l := m.Log(TopicPartition{"t", 0})
+		l := m.Log(storage.TopicPartition{Topic: "t", Partition: 0})
 		meanwhile = func() {
-			for i := 0; len(l.view().segments) == 1; i++ {
-				_, err := l.AppendAsLeader(someBatch(t, fmt.Append(nil, i)), 0, AppendOptions{ProduceVersion: 9})
+			for i := 0; len(l.Segments()) == 1; i++ {
+				_, err := l.AppendAsLeader(someBatch(t, fmt.Append(nil, i)), 0, storage.AppendOptions{ProduceVersion: 9})
 				m.must(err)
 			}
 		}
 		m.must(l.Flush())
-		if p := l.noteRecoveryPoint(); p != 0 || len(l.view().segments) != 2 {
-			t.Errorf("%d segments, and recovery would begin at %d", len(l.view().segments), p)
+		if p := l.NoteRecoveryPoint(); p != 0 || len(l.Segments()) != 2 {
+			t.Errorf("%d segments, and recovery would begin at %d", len(l.Segments()), p)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"os"
@@ -8,6 +8,10 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/segment"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -26,18 +30,18 @@ func TestReservedRoomIsGivenBack(t *testing.T) {
 	for _, c := range []struct {
 		own    map[string]string
 		enough int64 // for the log to reserve something
-	}{{nil, firstReserve}, {map[string]string{"preallocate": "true", "segment.bytes": "8000000"}, 0}} {
+	}{{nil, segment.FirstReserve}, {map[string]string{"preallocate": "true", "segment.bytes": "8000000"}, 0}} {
 		for _, killed := range []bool{false, true} {
 			dir := t.TempDir()
-			path := filepath.Join(dir, "t-0", offsetName(0, logSuffix))
+			path := filepath.Join(dir, "t-0", layout.OffsetName(0, layout.LogSuffix))
 			m := openManager(t, dir)
-			l, err := m.Open(TopicPartition{"t", 0}, uuid.UUID{1}, uuid.Zero, config.Topic{Layers: config.Layers{Node: nodeSettings(t)}, Own: c.own})
+			l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, uuid.Zero, config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}, Own: c.own})
 			if err != nil {
 				t.Fatal(err)
 			}
 			batch := someBatch(t, make([]byte, 500_000))
 			for l.Size() < c.enough+int64(len(batch)) {
-				if _, err := l.AppendAsLeader(slices.Clone(batch), 0, AppendOptions{ProduceVersion: 9}); err != nil {
+				if _, err := l.AppendAsLeader(slices.Clone(batch), 0, storage.AppendOptions{ProduceVersion: 9}); err != nil {
 					t.Fatal(err)
 				}
 			}

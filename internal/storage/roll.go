@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
 // maybeRoll begins a new segment if b does not belong into the active one. mu is held.
@@ -18,15 +20,15 @@ func (l *Log) maybeRoll(b record.Batch, nowMs int64, cfg *LogConfig) error {
 	if err := l.ensureActive(v); err != nil {
 		return err
 	}
-	size := s.size.Load()
+	size := s.Size.Load()
 	full := size > int64(cfg.SegmentBytes)-int64(len(b))
 	switch {
-	case b.LastOffset()-s.base > math.MaxInt32:
+	case b.LastOffset()-s.Base > math.MaxInt32:
 	case size == 0:
 		return nil
 	case full, l.tooOld(s, b, nowMs, cfg):
 	default:
-		if indexFull, err := s.indexFull(); err != nil || !indexFull {
+		if indexFull, err := s.IndexFull(); err != nil || !indexFull {
 			return err
 		}
 	}
@@ -37,37 +39,37 @@ func (l *Log) maybeRoll(b record.Batch, nowMs int64, cfg *LogConfig) error {
 // ensureActive looks at the segment that is written to before the first append of this life: it ends where the log does.
 func (l *Log) ensureActive(v *view) error {
 	s := v.active()
-	if s.known {
+	if s.Known {
 		return nil
 	}
-	end, err := s.ensure()
+	end, err := s.Ensure()
 	switch {
 	case err != nil:
 		return err
 	case end > v.end:
-		return &DamageError{s.path(logSuffix), s.size.Load(), fmt.Sprintf("its batches end at offset %d, the log ends at %d", end, v.end)}
-	case end < v.end && end > s.base: // as after a truncation behind the last batch
-		l.logger.Warn("The last segment ends below the end of the log", "file", s.path(logSuffix), "end", end, "logEnd", v.end)
+		return &DamageError{File: s.Path(layout.LogSuffix), Position: s.Size.Load(), Problem: fmt.Sprintf("its batches end at offset %d, the log ends at %d", end, v.end)}
+	case end < v.end && end > s.Base: // as after a truncation behind the last batch
+		l.logger.Warn("The last segment ends below the end of the log", "file", s.Path(layout.LogSuffix), "end", end, "logEnd", v.end)
 	}
 	return nil
 }
 
 // tooOld says that a segment has been waiting for so long that it ends: by the clock of the records if they have times, else by ours.
-func (l *Log) tooOld(s *segment, b record.Batch, nowMs int64, cfg *LogConfig) bool {
+func (l *Log) tooOld(s *segment.Segment, b record.Batch, nowMs int64, cfg *LogConfig) bool {
 	limit := cfg.maxSegmentMs() - l.jitter(s, cfg)
-	if s.firstTimestamp >= 0 {
-		return b.MaxTimestamp()-s.firstTimestamp > limit
+	if s.FirstTimestamp >= 0 {
+		return b.MaxTimestamp()-s.FirstTimestamp > limit
 	}
-	return nowMs-s.createdMs > limit
+	return nowMs-s.CreatedMs > limit
 }
 
 // jitter spreads the rolls of many logs; it is the same for a segment each time it is asked for.
-func (l *Log) jitter(s *segment, cfg *LogConfig) int64 {
+func (l *Log) jitter(s *segment.Segment, cfg *LogConfig) int64 {
 	bound := min(cfg.SegmentJitterMs, cfg.SegmentMs)
 	if bound <= 0 {
 		return 0
 	}
-	h := uint64(s.base) + uint64(s.createdMs)*0x9e3779b97f4a7c15
+	h := uint64(s.Base) + uint64(s.CreatedMs)*0x9e3779b97f4a7c15
 	for _, c := range l.tp.String() {
 		h = (h ^ uint64(c)) * 0x100000001b3
 	}
@@ -78,19 +80,19 @@ func (l *Log) jitter(s *segment, cfg *LogConfig) int64 {
 func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
 	v := l.published
 	old := v.active()
-	if old.base == base {
-		return fmt.Errorf("roll segment %s: it is empty", old.path(logSuffix))
+	if old.Base == base {
+		return fmt.Errorf("roll segment %s: it is empty", old.Path(layout.LogSuffix))
 	}
-	if err := old.seal(); err != nil {
+	if err := old.Seal(); err != nil {
 		return err
 	}
 	l.unsynced = append(l.unsynced, old)
 	if err := l.writeSnapshot(base); err != nil {
 		return err
 	}
-	next := newSegment(l.files, l.dir, base, nowMs)
+	next := segment.New(l.files, l.dir, base, nowMs)
 	l.names++
-	if err := next.create(cfg); err != nil {
+	if err := next.Create(cfg.SegmentLimits()); err != nil {
 		return err
 	}
 	v.segments, v.size = append(slices.Clip(v.segments), next), 0
@@ -109,7 +111,7 @@ func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
 // writeSnapshot writes the producer state at an offset. It becomes durable with the segment before it; if it does not, the state
 // is read from the log again.
 func (l *Log) writeSnapshot(offset int64) error {
-	path := l.path(offsetName(offset, snapshotSuffix))
+	path := l.path(layout.OffsetName(offset, layout.SnapshotSuffix))
 	f, err := l.fsys.Open(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
 	if err != nil {
 		return fmt.Errorf("create producer snapshot %s: %w", path, err)
@@ -118,7 +120,7 @@ func (l *Log) writeSnapshot(offset int64) error {
 	if i, there := slices.BinarySearch(l.snapshots, offset); !there {
 		l.snapshots = slices.Insert(l.snapshots, i, offset)
 	}
-	if _, err := f.WriteAt(l.producers.encodeSnapshot(), 0); err != nil {
+	if _, err := f.WriteAt(l.producers.EncodeSnapshot(), 0); err != nil {
 		return errors.Join(fmt.Errorf("write producer snapshot %s: %w", path, err), f.Close())
 	}
 	if err := f.Sync(); err != nil {
@@ -130,7 +132,7 @@ func (l *Log) writeSnapshot(offset int64) error {
 
 // syncSnapshot makes a producer snapshot durable, if it is still there.
 func (l *Log) syncSnapshot(offset int64) error {
-	path := l.path(offsetName(offset, snapshotSuffix))
+	path := l.path(layout.OffsetName(offset, layout.SnapshotSuffix))
 	f, err := l.fsys.Open(path, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -166,7 +168,7 @@ func (l *Log) flushTo(offset int64) error {
 		return l.check(err)
 	}
 	l.flushed(job)
-	if err := errors.Join(l.epochs.flush(), l.removeOldSnapshots()); err != nil || len(l.unsynced) > 0 {
+	if err := errors.Join(l.epochs.Flush(), l.removeOldSnapshots()); err != nil || len(l.unsynced) > 0 {
 		return l.check(err)
 	}
 	return l.check(l.clearRemains())
@@ -180,16 +182,16 @@ func (l *Log) flushLocked(nowMs int64) error {
 	}
 	l.flushed(job)
 	l.lastFlush = nowMs
-	return l.epochs.flush()
+	return l.epochs.Flush()
 }
 
 // flushing is a flush under way.
 type flushing struct {
 	l      *Log
-	sealed []*segment
-	active *segment // nil if it is not to be synced
-	names  uint64   // changes of names that will be durable
-	dir    string   // the folder to be synced; empty if that is not needed
+	sealed []*segment.Segment
+	active *segment.Segment // nil if it is not to be synced
+	names  uint64           // changes of names that will be durable
+	dir    string           // the folder to be synced; empty if that is not needed
 	// snapshots of producers that the last life may not have made durable
 	snapshots []int64
 	upTo      int64
@@ -203,11 +205,11 @@ func (l *Log) flushJob(offset int64) flushing {
 		j.dir = l.dir
 	}
 	for _, s := range l.unsynced {
-		if s.base < offset {
+		if s.Base < offset {
 			j.sealed = append(j.sealed, s)
 		}
 	}
-	if a := v.active(); a.base < j.upTo && l.recoveryPoint.Load() < j.upTo && !slices.Contains(j.sealed, a) {
+	if a := v.active(); a.Base < j.upTo && l.recoveryPoint.Load() < j.upTo && !slices.Contains(j.sealed, a) {
 		j.active = a
 	}
 	l.lastFlush = l.env.Now().UnixMilli()
@@ -216,12 +218,12 @@ func (l *Log) flushJob(offset int64) flushing {
 
 func (j flushing) run() error {
 	for _, s := range j.sealed {
-		if err := s.sync(); err != nil {
+		if err := s.Sync(); err != nil {
 			return err
 		}
 	}
 	if j.active != nil {
-		if err := j.active.syncRecords(); err != nil {
+		if err := j.active.SyncRecords(); err != nil {
 			return err
 		}
 	}

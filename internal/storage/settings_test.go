@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"errors"
@@ -12,83 +12,86 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
 // Each setting of a topic that concerns its log is changed while the log is in use, and counts from then on.
 func TestSettingsChangeWhileRunning(t *testing.T) {
-	tp := TopicPartition{"t", 0}
-	add := func(m *managed, l *Log, batches int) { m.do(func() { m.fill(l, batches) }) } // of 74 bytes each
+	tp := storage.TopicPartition{Topic: "t", Partition: 0}
+	add := func(m *managed, l *storage.Log, batches int) { m.do(func() { m.fill(l, batches) }) } // of 74 bytes each
 	expect := func(what string, got, want int64) string {
 		if got != want {
 			return fmt.Sprintf("%s: %d, expected %d", what, got, want)
 		}
 		return ""
 	}
-	segments := func(l *Log) int64 { return int64(len(l.view().segments)) }
+	segments := func(l *storage.Log) int64 { return int64(len(l.Segments())) }
 	unlikely := strings.Repeat("x", 1000)
-	for setting, check := range map[string]func(m *managed, l *Log) string{
-		"internal.segment.bytes=400": func(m *managed, l *Log) string {
+	for setting, check := range map[string]func(m *managed, l *storage.Log) string{
+		"internal.segment.bytes=400": func(m *managed, l *storage.Log) string {
 			add(m, l, 10)
 			return expect("segments", segments(l), 3)
 		},
 		"segment.ms=60000": rollsAfterAMinute,
 		"cleanup.policy=compact max.compaction.lag.ms=60000": rollsAfterAMinute,
-		"segment.index.bytes=8 index.interval.bytes=0": func(m *managed, l *Log) string {
+		"segment.index.bytes=8 index.interval.bytes=0": func(m *managed, l *storage.Log) string {
 			add(m, l, 1)
-			m.must(l.roll(l.EndOffset(), 0, l.cfg.Load())) // the size of an index counts from the next segment on
+			m.must(l.RollAt(l.EndOffset())) // the size of an index counts from the next segment on
 			add(m, l, 4)
 			if n := segments(l); n < 4 {
 				return fmt.Sprintf("%d segments", n)
 			}
 			return ""
 		},
-		"retention.ms=3600000": func(m *managed, l *Log) string {
+		"retention.ms=3600000": func(m *managed, l *storage.Log) string {
 			m.w.RunFor(10 * time.Minute)
 			return expect("start", l.StartOffset(), 10)
 		},
-		"retention.bytes=0": func(m *managed, l *Log) string {
+		"retention.bytes=0": func(m *managed, l *storage.Log) string {
 			m.w.RunFor(10 * time.Minute)
 			return expect("start", l.StartOffset(), 10)
 		},
-		"flush.messages=3": func(m *managed, l *Log) string {
+		"flush.messages=3": func(m *managed, l *storage.Log) string {
 			add(m, l, 2)
-			before := l.recoveryPoint.Load()
+			before := l.RecoveryPoint()
 			add(m, l, 1)
-			return expect("durable before", before, 10) + expect("durable", l.recoveryPoint.Load(), 13)
+			return expect("durable before", before, 10) + expect("durable", l.RecoveryPoint(), 13)
 		},
-		"flush.ms=1000": func(m *managed, l *Log) string {
+		"flush.ms=1000": func(m *managed, l *storage.Log) string {
 			add(m, l, 2)
-			before := l.recoveryPoint.Load()
+			before := l.RecoveryPoint()
 			m.w.RunFor(5 * time.Second)
-			return expect("durable before", before, 10) + expect("durable", l.recoveryPoint.Load(), 12)
+			return expect("durable before", before, 10) + expect("durable", l.RecoveryPoint(), 12)
 		},
-		"max.message.bytes=500": func(m *managed, l *Log) string {
+		"max.message.bytes=500": func(m *managed, l *storage.Log) string {
 			return expectError(l, someBatch(m.t, []byte(unlikely)), kerr.MessageTooLarge)
 		},
-		"max.decompressed.message.bytes=500": func(m *managed, l *Log) string {
+		"max.decompressed.message.bytes=500": func(m *managed, l *storage.Log) string {
 			packed, err := record.Recompress(nil, someBatch(m.t, []byte(unlikely)), record.Gzip, record.DefaultLevel, nil)
 			m.must(err)
 			return expectError(l, packed, kerr.InvalidRecord) + expectError(l, someBatch(m.t, []byte(unlikely)), nil)
 		},
-		"compression.type=gzip": func(m *managed, l *Log) string {
+		"compression.type=gzip": func(m *managed, l *storage.Log) string {
 			add(m, l, 1)
 			return expect("codec", int64(lastBatch(m, l).Compression()), int64(record.Gzip))
 		},
-		"message.timestamp.type=LogAppendTime": func(m *managed, l *Log) string {
+		"message.timestamp.type=LogAppendTime": func(m *managed, l *storage.Log) string {
 			add(m, l, 1)
 			return expect("timestamp", lastBatch(m, l).MaxTimestamp(), m.node.Now().UnixMilli())
 		},
-		"message.timestamp.before.max.ms=1000": func(m *managed, l *Log) string {
+		"message.timestamp.before.max.ms=1000": func(m *managed, l *storage.Log) string {
 			return expectError(l, someBatch(m.t, []byte("x")), kerr.InvalidTimestamp)
 		},
-		"cleanup.policy= retention.bytes=0": func(m *managed, l *Log) string { // all is kept, but for what is deleted on request
+		"cleanup.policy= retention.bytes=0": func(m *managed, l *storage.Log) string { // all is kept, but for what is deleted on request
 			m.w.RunFor(10 * time.Minute)
 			if !l.Deletable() {
 				return "records cannot be deleted"
 			}
 			return expect("start", l.StartOffset(), 0)
 		},
-		"cleanup.policy=compact": func(m *managed, l *Log) string {
+		"cleanup.policy=compact": func(m *managed, l *storage.Log) string {
 			if l.Deletable() {
 				return "records can be deleted"
 			}
@@ -96,8 +99,8 @@ func TestSettingsChangeWhileRunning(t *testing.T) {
 		},
 	} {
 		t.Run(setting, func(t *testing.T) {
-			m := newManaged(t, func(o *ManagerOptions) { o.FlushCheck = time.Second })
-			var l *Log
+			m := newManaged(t, func(o *logdir.ManagerOptions) { o.FlushCheck = time.Second })
+			var l *storage.Log
 			m.do(func() {
 				l = m.create(tp, 1, 1)
 				m.fill(l, 10)
@@ -107,7 +110,7 @@ func TestSettingsChangeWhileRunning(t *testing.T) {
 					key, value, _ := strings.Cut(one, "=")
 					own[key] = value
 				}
-				m.Configure("t", config.Topic{Layers: config.Layers{Node: nodeSettings(t)}, Own: own})
+				m.Configure("t", config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}, Own: own})
 			})
 			if problem := check(m, l); problem != "" {
 				t.Error(problem)
@@ -117,29 +120,29 @@ func TestSettingsChangeWhileRunning(t *testing.T) {
 }
 
 // rollsAfterAMinute appends a record that is a minute younger than the first one. The time of the records counts, where they have any.
-func rollsAfterAMinute(m *managed, l *Log) string {
+func rollsAfterAMinute(m *managed, l *storage.Log) string {
 	b := record.NewBuilder(0, record.None)
 	b.Append(1_700_000_000_000+60_001, []byte("key"), nil)
 	batch, err := b.Build()
 	m.must(err)
 	m.do(func() {
-		_, err := l.AppendAsLeader(batch, 0, AppendOptions{ProduceVersion: 9})
+		_, err := l.AppendAsLeader(batch, 0, storage.AppendOptions{ProduceVersion: 9})
 		m.must(err)
 	})
-	if n := len(l.view().segments); n != 2 {
+	if n := len(l.Segments()); n != 2 {
 		return fmt.Sprintf("%d segments, expected 2", n)
 	}
 	return ""
 }
 
-func expectError(l *Log, batch []byte, want error) string {
-	if _, err := l.AppendAsLeader(batch, 0, AppendOptions{ProduceVersion: 9}); !errors.Is(err, want) {
+func expectError(l *storage.Log, batch []byte, want error) string {
+	if _, err := l.AppendAsLeader(batch, 0, storage.AppendOptions{ProduceVersion: 9}); !errors.Is(err, want) {
 		return fmt.Sprintf("append: %v, expected %v", err, want)
 	}
 	return ""
 }
 
-func lastBatch(m *managed, l *Log) record.Batch {
+func lastBatch(m *managed, l *storage.Log) record.Batch {
 	var b []byte
 	m.do(func() {
 		s, err := l.Read(l.EndOffset()-1, 1, true, math.MaxInt64)
@@ -149,29 +152,6 @@ func lastBatch(m *managed, l *Log) record.Batch {
 		s.Release()
 	})
 	return record.Batch(b)
-}
-
-// segment.jitter.ms lets logs that began together roll at different times, none of them later than segment.ms and none earlier than the jitter
-// allows; and each log at the same time whenever it is asked.
-func TestJitterSpreadsRolls(t *testing.T) {
-	cfg := &LogConfig{SegmentMs: 10_000, SegmentJitterMs: 4_000}
-	times := map[int64]int{}
-	for i := range int32(100) {
-		l := &Log{tp: TopicPartition{"t", i}}
-		s := newSegment(NewOpenFiles(nil, 1), "", 0, 1_700_000_000_000)
-		jitter := l.jitter(s, cfg)
-		if jitter < 0 || jitter >= 4_000 || jitter != l.jitter(s, cfg) {
-			t.Fatalf("jitter %d", jitter)
-		}
-		times[jitter/1000]++
-		old := func(age int64) bool { return l.tooOld(s, record.Batch(nil), 1_700_000_000_000+age, cfg) }
-		if old(10_000-jitter) || !old(10_001-jitter) {
-			t.Errorf("partition %d with jitter %d does not roll after %d ms", i, jitter, 10_000-jitter)
-		}
-	}
-	if len(times) < 4 {
-		t.Errorf("100 logs roll in these seconds: %v", times)
-	}
 }
 
 // A segment holds offsets up to the largest int32 above its own, and segment.bytes, whether batches come one by one or at once.
@@ -191,16 +171,16 @@ func TestSegmentsAreFilled(t *testing.T) {
 			t.Run(name+" "+way, func(t *testing.T) {
 				m := newManaged(t, nil)
 				m.do(func() {
-					l := m.create(TopicPartition{"t", 0}, 1, 1)
-					cfg := *l.cfg.Load()
+					l := m.create(storage.TopicPartition{Topic: "t", Partition: 0}, 1, 1)
+					cfg := *l.Config()
 					cfg.SegmentBytes = 4*size - 1
 					l.Configure(cfg)
 					for b := range slices.Chunk(all, atOnce) {
 						m.must(l.AppendAsFollower(b))
 					}
 					var bases []int64
-					for _, s := range l.view().segments {
-						bases = append(bases, s.base)
+					for _, s := range l.Segments() {
+						bases = append(bases, s.Base)
 					}
 					if !slices.Equal(bases, c.segments) {
 						t.Errorf("segments %v, expected %v", bases, c.segments)
@@ -215,12 +195,12 @@ func TestSegmentsAreFilled(t *testing.T) {
 func TestRefusedRecordsAreTold(t *testing.T) {
 	m := newManaged(t, nil)
 	m.do(func() {
-		l := m.create(TopicPartition{"t", 3}, 1, 1)
-		cfg := *l.cfg.Load()
+		l := m.create(storage.TopicPartition{Topic: "t", Partition: 3}, 1, 1)
+		cfg := *l.Config()
 		cfg.Compact = true
 		l.Configure(cfg)
-		_, err := l.AppendAsLeader(someBatch(t, []byte("x")), 0, AppendOptions{ProduceVersion: 9})
-		var refused *RefusedError
+		_, err := l.AppendAsLeader(someBatch(t, []byte("x")), 0, storage.AppendOptions{ProduceVersion: 9})
+		var refused *storage.RefusedError
 		const one = "Compacted topic cannot accept message without key in topic partition t-3"
 		const all = "One or more records have been rejected due to 1 record errors in total, and only showing the first three errors at most: [RecordError(batchIndex=0, message='" + one + "')]"
 		if !errors.As(err, &refused) || refused.Message != all || refused.Records[0].Message != one {

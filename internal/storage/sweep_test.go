@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"path/filepath"
@@ -9,6 +9,9 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
 // A sweep cuts the power at each operation on the disk of one and the same short life, and looks at what is left. What a crash leaves
@@ -50,7 +53,7 @@ func newCompactSweep(seed uint64, node *config.Node, wrap func(env.Env) env.Env)
 	c.openCrashes = 0
 	c.own["segment.index.bytes"] = "10000" // so that small segments become one
 	adjust := c.adjust
-	c.adjust = func(o *ManagerOptions) {
+	c.adjust = func(o *logdir.ManagerOptions) {
 		adjust(o)
 		o.Cleaner.Threads, o.Cleaner.MaxBytesPerSecond, o.Cleaner.Backoff = 1, 1e9, 10*time.Second
 	}
@@ -97,7 +100,7 @@ func stride() int {
 }
 
 func TestCrashAtEachOperation(t *testing.T) {
-	node := nodeSettings(t)
+	node := storagetest.NodeSettings(t)
 	for seed := range seeds(2) {
 		for operation, crashed := 1, true; crashed; operation += stride() {
 			h := newSweep(seed, node, func(e env.Env) env.Env { return e })
@@ -114,7 +117,7 @@ func TestCrashAtEachOperation(t *testing.T) {
 }
 
 func TestCrashAtEachOperationOfACompaction(t *testing.T) {
-	node := nodeSettings(t)
+	node := storagetest.NodeSettings(t)
 	for seed := range seeds(2) {
 		for operation, crashed := 1, true; crashed; operation += stride() {
 			c := newCompactSweep(seed, node, func(e env.Env) env.Env { return e })
@@ -129,7 +132,7 @@ func TestCrashAtEachOperationOfACompaction(t *testing.T) {
 
 // A power failure while indexes are made again that were missing leaves no part of them that would count as whole.
 func TestCrashWhileIndexesAreMadeAgain(t *testing.T) {
-	node := nodeSettings(t)
+	node := storagetest.NodeSettings(t)
 	for seed := range seeds(4) {
 		for operation, crashed := 1, true; crashed; operation += stride() {
 			h := newSweep(seed, node, func(e env.Env) env.Env { return e })
@@ -139,7 +142,7 @@ func TestCrashWhileIndexesAreMadeAgain(t *testing.T) {
 			}
 			h.do(func() { h.refused("shut down", h.m.Shutdown(5)) })
 			for _, path := range h.node.Disk().Files() {
-				if strings.HasSuffix(path, offsetIndexSuffix) {
+				if strings.HasSuffix(path, layout.OffsetIndexSuffix) {
 					if err := h.node.Disk().RemoveFile(path); err != nil {
 						t.Fatal(err)
 					}
@@ -175,14 +178,14 @@ func (f renameFS) Rename(from, to string) error {
 // Somebody has removed all indexes. While they are made again the power fails, and what says which transactions were aborted, which nobody would
 // miss, is there before those that would be missed.
 func TestCrashWhileAllIndexesAreMadeAgain(t *testing.T) {
-	node := nodeSettings(t)
+	node := storagetest.NodeSettings(t)
 	tried := 0
 	for seed := range seeds(400) {
 		var h *history
 		made := false
 		h = newSweep(seed, node, func(e env.Env) env.Env {
 			return wrappedEnv{e, renameFS{e.FS(), func(name string) {
-				if made && strings.HasSuffix(name, txnIndexSuffix+cleanedSuffix) {
+				if made && strings.HasSuffix(name, layout.TxnIndexSuffix+layout.CleanedSuffix) {
 					h.node.CrashAfter(1 + int(seed%8))
 				}
 			}}}
@@ -193,7 +196,7 @@ func TestCrashWhileAllIndexesAreMadeAgain(t *testing.T) {
 		}
 		h.do(func() { h.refused("shut down", h.m.Shutdown(5)) })
 		for _, path := range h.node.Disk().Files() {
-			if isIndexName(filepath.Base(path)) {
+			if layout.IsIndexName(filepath.Base(path)) {
 				if err := h.node.Disk().RemoveFile(path); err != nil {
 					t.Fatal(err)
 				}
@@ -233,7 +236,7 @@ func TestCrashAfterKillWhileSegmentsAreDeleted(t *testing.T) {
 
 // crashWhileDeleting ends a life at the first sync of a deletion, and calls next before the life after that.
 func crashWhileDeleting(t *testing.T, end func(n *sim.Node, operations int), next func(h *history, seed uint64)) {
-	node := nodeSettings(t)
+	node := storagetest.NodeSettings(t)
 	for seed := range seeds(400) {
 		var h *history
 		deleting := false

@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"fmt"
@@ -16,10 +16,11 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
 // syncing are the names of the functions that make something durable, of the disk's as well as of ours that are made of those.
-var syncing = []string{"Sync", "SyncDir", "sync", "syncRecords", "syncIndexes", "syncNames", "complete", "WriteFileAtomic"}
+var syncing = []string{"Sync", "SyncDir", "SyncRecords", "SyncIndexes", "syncNames", "Complete", "WriteFileAtomic"}
 
 // syncSite is a place in the code where something is made durable.
 type syncSite struct {
@@ -29,13 +30,18 @@ type syncSite struct {
 	to   string // the callee
 }
 
-// syncSites finds all places in the sources of this package and of the writing of small files.
+// syncSites finds all places in the sources of the storage packages and of the writing of small files.
 func syncSites(t *testing.T) []syncSite {
 	t.Helper()
 	paths, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
+	below, err := filepath.Glob("*/*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	paths = append(paths, below...)
 	var sites []syncSite
 	for _, path := range append(paths, filepath.Join("..", "env", "fs.go")) {
 		if strings.HasSuffix(path, "_test.go") {
@@ -79,7 +85,7 @@ func syncSitesOf(set *token.FileSet, fn *ast.FuncDecl) []syncSite {
 			if seen[name]++; seen[name] > 1 {
 				name += fmt.Sprint(" ", seen[name])
 			}
-			sites = append(sites, syncSite{name, filepath.Base(at.Filename), at.Line, to})
+			sites = append(sites, syncSite{name, filepath.Join("/storage", at.Filename), at.Line, to})
 		}
 		return true
 	})
@@ -116,7 +122,7 @@ func (s syncSite) isAt(pc uintptr) bool {
 	frames := runtime.CallersFrames([]uintptr{pc})
 	for {
 		f, more := frames.Next()
-		if f.Line == s.line && filepath.Base(f.File) == s.file && !strings.HasSuffix(f.File, "_test.go") {
+		if f.Line == s.line && strings.HasSuffix(f.File, s.file) && !strings.HasSuffix(f.File, "_test.go") {
 			return true
 		}
 		if !more {
@@ -178,9 +184,9 @@ const swapOrder = "keeps the steps of a swap in order, whatever the folder would
 // otherSyncs are not what histories are about, for the reason that is given.
 var otherSyncs = map[string]string{
 	"WriteMetaProperties WriteFileAtomic": "no history formats a directory",
-	"Log.moveTo SyncDir":                  "a log whose deletion comes undone is deleted again when the metadata says so",
+	"Log.MoveTo SyncDir":                  "a log whose deletion comes undone is deleted again when the metadata says so",
 	"loading.dropBehindCut syncNames":     "only a log that may not have gaps needs it, and that of the histories may",
-	"loading.rebuild syncIndexes":         "TestCrashWhileIndexesAreMadeAgain needs it",
+	"loading.rebuild SyncIndexes":         "TestCrashWhileIndexesAreMadeAgain needs it",
 	"loading.rebuild syncNames":           "TestCrashWhileAllIndexesAreMadeAgain needs it",
 	"loading.rebuild syncNames 2":         "TestCrashWhileIndexesAreMadeAgain needs it",
 	"loading.repairTail syncNames":        "no history changes a segment after a clean shutdown",
@@ -188,16 +194,16 @@ var otherSyncs = map[string]string{
 	"Log.dropFirst syncNames":             "TestHistoriesFormerFindings needs it",
 	"Log.syncSnapshot Sync":               "TestHistoriesFormerFindings needs it",
 	"loading.removeOrphans syncNames":     "TestCrashAfterKillWhileSegmentsAreDeleted needs it",
-	"segment.markDeleted SyncDir":         "TestCrashWhileSegmentsAreDeleted needs it",
+	"Segment.MarkDeleted SyncDir":         "TestCrashWhileSegmentsAreDeleted needs it",
 	"replacement.open SyncDir":            "a copy that is alone after a crash takes the name of the log then",
 	"Log.restartAt syncNames":             "the removal before it is durable already, and an empty segment holds nothing",
 	"Log.finishSwaps syncNames":           swapOrder,
 	"Log.removeFiles syncNames":           swapOrder,
 	"Log.unmark syncNames":                swapOrder,
-	"Log.replace SyncDir 2":               swapOrder,
-	"Log.replace SyncDir 3":               swapOrder,
-	"Log.replace SyncDir 4":               swapOrder,
-	"segment.complete SyncDir":            swapOrder,
+	"Log.ReplaceSegments SyncDir 2":       swapOrder,
+	"Log.ReplaceSegments SyncDir 3":       swapOrder,
+	"Log.ReplaceSegments SyncDir 4":       swapOrder,
+	"Segment.Complete SyncDir":            swapOrder,
 }
 
 // breaks is what goes wrong with a sync left out, with some of the seeds.
@@ -230,7 +236,7 @@ func TestEverySyncCounts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("hundreds of histories; TestHistoriesNeedEverySync takes fewer")
 	}
-	node := nodeSettings(t)
+	node := storagetest.NodeSettings(t)
 	sites := syncSites(t)
 	names := map[string]bool{}
 	for _, s := range sites {

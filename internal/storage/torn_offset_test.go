@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"os"
@@ -6,6 +6,9 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/storagetest"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -14,7 +17,7 @@ import (
 func TestTornOffsetBehindDurableBatch(t *testing.T) {
 	dir := t.TempDir()
 	m := openManager(t, dir)
-	l, err := m.Open(TopicPartition{"t", 0}, uuid.UUID{1}, uuid.Zero, topicSettings(nodeSettings(t))(""))
+	l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, uuid.Zero, storagetest.TopicSettings(storagetest.NodeSettings(t))(""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +40,7 @@ func TestTornOffsetBehindDurableBatch(t *testing.T) {
 	size := l.Size()
 	add(301, value)
 	m.Abandon()
-	f, err := os.OpenFile(filepath.Join(dir, "t-0", offsetName(0, logSuffix)), os.O_RDWR, 0)
+	f, err := os.OpenFile(filepath.Join(dir, "t-0", layout.OffsetName(0, layout.LogSuffix)), os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +52,7 @@ func TestTornOffsetBehindDurableBatch(t *testing.T) {
 	}
 	m = openManager(t, dir)
 	defer m.Abandon()
-	if end := m.Log(TopicPartition{"t", 0}).EndOffset(); end != 301 {
+	if end := m.Log(storage.TopicPartition{Topic: "t", Partition: 0}).EndOffset(); end != 301 {
 		t.Errorf("the log ends at %d, though it was durable up to 301", end)
 	}
 }

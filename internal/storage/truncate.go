@@ -7,8 +7,10 @@ import (
 	"os"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/storage/index"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
 // TruncateTo removes everything at and above offset. A batch that reaches above it goes as a whole. What was removed stays removed
@@ -18,9 +20,9 @@ func (l *Log) TruncateTo(offset int64) error {
 		switch {
 		case offset >= v.end:
 			// There may be an epoch at the end in which this replica led and wrote nothing. It is not the leader's.
-			l.epochs.truncateEnd(offset)
-			return l.epochs.flush()
-		case offset <= v.segments[0].base:
+			l.epochs.TruncateEnd(offset)
+			return l.epochs.Flush()
+		case offset <= v.segments[0].Base:
 			return l.restartAt(offset)
 		}
 		l.logger.Info(fmt.Sprintf("Truncating %s to offset %d", l.tp, offset))
@@ -63,14 +65,14 @@ func (l *Log) retreat(truncate func(v view) error) error {
 // that is durable, the next one sees it done, and would not know that it still has to be: so there is a file meanwhile. That needs no sync.
 // After a power failure there is nothing to be known.
 func (l *Log) markCut() error {
-	if slices.Contains(l.remains, cutMark) {
+	if slices.Contains(l.remains, layout.CutMark) {
 		return nil
 	}
-	f, err := l.fsys.Open(l.path(cutMark), os.O_CREATE|os.O_RDWR, 0o644)
+	f, err := l.fsys.Open(l.path(layout.CutMark), os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
 		return fmt.Errorf("note a truncation: %w", err)
 	}
-	l.remains = append(l.remains, cutMark)
+	l.remains = append(l.remains, layout.CutMark)
 	return f.Close()
 }
 
@@ -87,12 +89,12 @@ func (l *Log) clearRemains() error {
 
 func (l *Log) truncate(v view, offset int64) error {
 	keep := v.find(offset)
-	if v.segments[keep].base == offset {
+	if v.segments[keep].Base == offset {
 		keep-- // it would be empty
 	}
 	s := v.segments[keep]
 	size, _ := v.bounds(keep)
-	position, end, found, err := s.locate(offset, size)
+	position, end, found, err := s.Locate(offset, size)
 	if err == nil {
 		err = l.markCut()
 	}
@@ -114,9 +116,9 @@ func (l *Log) truncate(v view, offset int64) error {
 			return err
 		}
 	}
-	s.limit(l.cfg.Load())
-	l.epochs.truncateEnd(end)
-	if err := l.epochs.flush(); err != nil {
+	s.Limit(l.cfg.Load().SegmentLimits())
+	l.epochs.TruncateEnd(end)
+	if err := l.epochs.Flush(); err != nil {
 		return err
 	}
 	return l.reloadProducers(end)
@@ -124,9 +126,9 @@ func (l *Log) truncate(v view, offset int64) error {
 
 // removeLast removes segments at the end of the log and the producer snapshots behind end, one after the other: whatever a crash
 // leaves of them has no gap.
-func (l *Log) removeLast(segments []*segment, end int64) error {
+func (l *Log) removeLast(segments []*segment.Segment, end int64) error {
 	for _, s := range slices.Backward(segments) {
-		if err := errors.Join(l.removeSegments([]*segment{s}), l.syncNames()); err != nil {
+		if err := errors.Join(l.removeSegments([]*segment.Segment{s}), l.syncNames()); err != nil {
 			return err
 		}
 	}
@@ -146,8 +148,8 @@ func (l *Log) syncNames() error {
 }
 
 // cut shortens a segment to its first size bytes, behind which the batch with the offset base began.
-func (l *Log) cut(s *segment, size, base int64) error {
-	copied, err := s.cutFile(size)
+func (l *Log) cut(s *segment.Segment, size, base int64) error {
+	copied, err := s.Log.Cut(size)
 	if err != nil {
 		return err
 	}
@@ -157,75 +159,19 @@ func (l *Log) cut(s *segment, size, base int64) error {
 			return err
 		}
 	}
-	s.size.Store(size)
-	s.reserved = 0
-	if err := errors.Join(s.offsets.truncate(base), s.times.truncate(base), s.txns.truncate(base)); err != nil {
+	s.Size.Store(size)
+	s.Reserved = 0
+	if err := errors.Join(s.Offsets.Truncate(base), s.Times.Truncate(base), s.Txns.Truncate(base)); err != nil {
 		return err
 	}
 	l.names++ // the file of aborted transactions may be new, and nothing else changes names until the log is closed
-	s.found(size)
+	s.Found(size)
 	if size == 0 {
-		s.firstTimestamp, s.sinceIndexed, s.maxTimestamp = -1, 0, timestampOffset{-1, s.base}
+		s.FirstTimestamp, s.SinceIndexed, s.MaxTimestamp = -1, 0, index.TimeEntry{Timestamp: -1, Offset: s.Base}
 		return nil
 	}
-	_, err = s.ensure()
+	_, err = s.Ensure()
 	return err
-}
-
-// cutFile shortens the file of the records for good. Where somebody reads it, a copy takes its place.
-func (s *segment) cutFile(size int64) (copied bool, err error) {
-	f := &s.log
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	o, err := f.acquireLocked()
-	if err != nil {
-		return false, err
-	}
-	defer o.Unpin()
-	if o.refs.Load() == 2 { // the segment's and ours
-		if err := o.Truncate(size); err != nil {
-			return false, fmt.Errorf("truncate segment %s to %d: %w", o.Name(), size, err)
-		}
-		if err := o.Sync(); err != nil {
-			return false, fmt.Errorf("sync segment %s: %w", o.Name(), err)
-		}
-		return false, nil
-	}
-	path, fsys := f.path(), s.files.fsys
-	next, err := copyFile(fsys, o, path+truncatedSuffix, size)
-	if err != nil {
-		return false, fmt.Errorf("copy segment %s: %w", path, err)
-	}
-	if err := fsys.Rename(path+truncatedSuffix, path); err != nil {
-		return false, errors.Join(err, next.Close())
-	}
-	if err := f.closeLocked(); err != nil {
-		return false, errors.Join(err, next.Close())
-	}
-	f.setLocked(next)
-	return true, nil
-}
-
-func copyFile(fsys env.FS, from env.File, path string, size int64) (env.File, error) {
-	to, err := fsys.Open(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o644)
-	if err != nil {
-		return nil, err
-	}
-	buf := make([]byte, 1<<20)
-	for at := int64(0); at < size; {
-		n := min(size-at, int64(len(buf)))
-		if _, err := from.ReadAt(buf[:n], at); err != nil {
-			return nil, errors.Join(err, to.Close())
-		}
-		if _, err := to.WriteAt(buf[:n], at); err != nil {
-			return nil, errors.Join(err, to.Close())
-		}
-		at += n
-	}
-	if err := to.Sync(); err != nil {
-		return nil, errors.Join(err, to.Close())
-	}
-	return to, nil
 }
 
 // TruncateFullyAndStartAt removes everything; the log is empty at offset.
@@ -239,40 +185,40 @@ func (l *Log) restartAt(offset int64) error {
 		return err
 	}
 	old := l.published.segments
-	s := newSegment(l.files, l.dir, offset, l.env.Now().UnixMilli())
+	s := segment.New(l.files, l.dir, offset, l.env.Now().UnixMilli())
 	l.start.Store(offset)
 	l.high.Store(offset)
 	l.recoveryPoint.Store(min(l.recoveryPoint.Load(), offset))
-	l.retract(view{segments: []*segment{s}, end: offset})
-	l.epochs.clear()
-	l.producers.reset()
+	l.retract(view{segments: []*segment.Segment{s}, end: offset})
+	l.epochs.Clear()
+	l.producers.Reset()
 	l.snapshotted = -1
 	l.noteUndecided()
 	if err := l.removeLast(old, -1); err != nil {
 		return err
 	}
 	l.names++
-	return errors.Join(s.create(l.cfg.Load()), l.epochs.flush(), l.syncNames())
+	return errors.Join(s.Create(l.cfg.Load().SegmentLimits()), l.epochs.Flush(), l.syncNames())
 }
 
 // removeSegments takes segments away at once: files are renamed, and removed after the delay of the settings. mu and flushMu are
 // held.
-func (l *Log) removeSegments(segments []*segment) error {
+func (l *Log) removeSegments(segments []*segment.Segment) error {
 	if len(segments) == 0 {
 		return nil
 	}
 	l.names++
 	for _, s := range segments {
-		l.logger.Info(fmt.Sprintf("Deleting segment of %s with base offset %d and size %d", l.tp, s.base, s.size.Load()))
-		if err := errors.Join(s.close(), s.markDeleted()); err != nil {
+		l.logger.Info(fmt.Sprintf("Deleting segment of %s with base offset %d and size %d", l.tp, s.Base, s.Size.Load()))
+		if err := errors.Join(s.Close(), s.MarkDeleted()); err != nil {
 			return err
 		}
-		l.unsynced = slices.DeleteFunc(l.unsynced, func(u *segment) bool { return u == s })
+		l.unsynced = slices.DeleteFunc(l.unsynced, func(u *segment.Segment) bool { return u == s })
 	}
 	segments = slices.Clone(segments)
 	l.env.AfterFunc(l.cfg.Load().DeleteDelay, func() {
 		for _, s := range segments {
-			if err := s.removeMarked(); err != nil {
+			if err := s.RemoveMarked(); err != nil {
 				l.logger.Warn("Files of a deleted segment stay", "partition", l.tp, "err", err)
 			}
 		}
@@ -294,7 +240,7 @@ func (l *Log) removeSnapshots(fits func(offset int64) bool) error {
 }
 
 func (l *Log) removeSnapshot(offset int64) error {
-	if err := l.fsys.Remove(l.path(offsetName(offset, snapshotSuffix))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := l.fsys.Remove(l.path(layout.OffsetName(offset, layout.SnapshotSuffix))); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove producer snapshot: %w", err)
 	}
 	l.names++
@@ -316,7 +262,7 @@ func (l *Log) AdvanceStart(offset int64) error {
 		return nil
 	}
 	l.start.Store(offset)
-	l.epochs.truncateStart(offset)
+	l.epochs.TruncateStart(offset)
 	if l.onDirty != nil {
 		l.onDirty(l)
 	}
@@ -331,7 +277,7 @@ func (l *Log) DeleteOldSegments(nowMs int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	cfg := l.cfg.Load()
-	if l.failure != nil || l.closed || cfg.provisional {
+	if l.failure != nil || l.closed || cfg.Provisional {
 		return nil
 	}
 	n, reason := l.countDeletable(nowMs, cfg)
@@ -352,13 +298,13 @@ func (l *Log) DeleteOldSegments(nowMs int64) error {
 // dropFirst deletes the first n segments; others follow.
 func (l *Log) dropFirst(v view, n int) error {
 	rest := slices.Clone(v.segments[n:])
-	base := rest[0].base
+	base := rest[0].Base
 	if base > l.start.Load() {
 		l.start.Store(base)
-		l.epochs.truncateStart(base)
+		l.epochs.TruncateStart(base)
 	}
 	l.retract(view{segments: rest, size: v.size, end: v.end})
-	if len(l.unsynced) > 0 && l.unsynced[0].base < base { // the producer snapshot at base is all that will tell of what they hold
+	if len(l.unsynced) > 0 && l.unsynced[0].Base < base { // the producer snapshot at base is all that will tell of what they hold
 		if err := l.syncNames(); err != nil {
 			return err
 		}
@@ -366,7 +312,7 @@ func (l *Log) dropFirst(v view, n int) error {
 	if err := l.removeSegments(v.segments[:n]); err != nil {
 		return err
 	}
-	return l.epochs.flush()
+	return l.epochs.Flush()
 }
 
 // removeOldSnapshots removes producer snapshots below the first segment, once those are gone for good that they belong to: one that came
@@ -375,7 +321,7 @@ func (l *Log) removeOldSnapshots() error {
 	if l.names != l.synced {
 		return nil
 	}
-	first := l.published.segments[0].base
+	first := l.published.segments[0].Base
 	return l.removeSnapshots(func(o int64) bool { return o < first })
 }
 
@@ -419,14 +365,14 @@ func (l *Log) countDeletable(nowMs int64, cfg *LogConfig) (int, string) {
 }
 
 // expired says that retention.ms is over since the largest timestamp of the records, or since the last append if they have none.
-func (l *Log) expired(s *segment, nowMs int64, cfg *LogConfig) bool {
+func (l *Log) expired(s *segment.Segment, nowMs int64, cfg *LogConfig) bool {
 	if err := l.ensureTimestamps(s); err != nil {
 		l.logger.Error("A segment is kept because the time of its records cannot be read", "partition", l.tp, "err", err)
 		return false
 	}
-	t := s.maxTimestamp.timestamp
-	if t < 0 || s.cutShort { // the unreadable bytes are no newer than the file
-		t = max(t, s.modifiedMs)
+	t := s.MaxTimestamp.Timestamp
+	if t < 0 || s.CutShort { // the unreadable bytes are no newer than the file
+		t = max(t, s.ModifiedMs)
 	}
 	return nowMs-t > cfg.RetentionMs
 }

@@ -1,28 +1,21 @@
 package storage
 
 import (
-	"encoding/binary"
-	"fmt"
-	"math"
-
-	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
 // A batch with an unknown magic may come from a newer version, and then it must not be truncated. It
 // may also be noise from a torn write, and then the node has to start. Recovery refuses the log where
 // noise is no plausible explanation, and saves a copy where it is in doubt.
 
-// maxFutureMagic is the largest magic that counts as a newer format without a matching CRC.
-const maxFutureMagic = 9
-
 // protectUnknownFormat runs before recovery truncates segment i at a position and removes the later
 // segments.
 func (ld *loading) protectUnknownFormat(i int, position int64) error {
 	s := ld.segments[i]
-	if h, err := s.frameAt(position); !hasUnknownMagic(h) {
+	if h, err := s.FrameAt(position); !segment.HasUnknownMagic(h) {
 		return err
 	}
-	if err := s.unknownFormatAt(position, ld.replayed[s]); err != nil {
+	if err := s.UnknownFormatAt(position, ld.replayed[s]); err != nil {
 		return err
 	}
 	return ld.saveFrom(i)
@@ -36,9 +29,9 @@ func (ld *loading) protectMetadata(i int, position int64) error {
 	}
 	const smallRest = 4 << 10
 	s := ld.segments[i]
-	h, err := s.frameAt(position)
-	incomplete := h == nil && i == len(ld.segments)-1 && s.size.Load()-position < smallRest
-	if err != nil || incomplete || hasUnknownMagic(h) { // protectUnknownFormat has saved the last kind
+	h, err := s.FrameAt(position)
+	incomplete := h == nil && i == len(ld.segments)-1 && s.Size.Load()-position < smallRest
+	if err != nil || incomplete || segment.HasUnknownMagic(h) { // protectUnknownFormat has saved the last kind
 		return err
 	}
 	return ld.saveFrom(i)
@@ -52,51 +45,4 @@ func (ld *loading) saveFrom(i int) error {
 		}
 	}
 	return nil
-}
-
-// unknownFormatAt returns a *DamageError if an intact batch with an unknown magic starts at the
-// position: its CRC matches, or it has the offset that comes next and ends where the file does or
-// another batch starts. Other errors are I/O errors.
-func (s *segment) unknownFormatAt(position, nextOffset int64) error {
-	h, err := s.frameAt(position)
-	if !hasUnknownMagic(h) {
-		return err
-	}
-	b := make(record.Batch, h.Length())
-	if err := s.readAt(b, position); err != nil {
-		return err
-	}
-	end := position + int64(len(b))
-	following, err := s.frameAt(end)
-	inSequence := h.BaseOffset() == nextOffset && (following != nil || end == s.size.Load())
-	if len(b) >= record.BatchHeaderSize && b.CheckCRC() == nil ||
-		inSequence && uint8(h.Magic()) <= maxFutureMagic && !mayHaveTornOffset(position) {
-		return s.unknownMagicError(h, position)
-	}
-	return err
-}
-
-func (s *segment) unknownMagicError(h record.Batch, position int64) error {
-	return &DamageError{s.path(logSuffix), position,
-		fmt.Sprintf("a batch has unknown magic %d, so a newer version may have written it; it is not truncated", h.Magic())}
-}
-
-func hasUnknownMagic(h record.Batch) bool { return h != nil && uint8(h.Magic()) > record.MagicV2 }
-
-// frameAt returns the bytes up to the magic at a position if the offset and the length, which all
-// formats share, fit the segment; else nil.
-func (s *segment) frameAt(position int64) (record.Batch, error) {
-	h := make(record.Batch, record.HeaderSizeUpToMagic)
-	if err := s.readAt(h, position); err != nil {
-		return nil, ignoreDamage(err)
-	}
-	offset := int64(binary.BigEndian.Uint64(h))
-	if offset < s.base || offset-s.base > math.MaxInt32 || h.Length() < len(h) || int64(h.Length()) > s.size.Load()-position {
-		return nil, nil
-	}
-	return h, nil
-}
-
-func (s *segment) readAt(b []byte, position int64) error {
-	return s.log.use(func(f *openFile) error { return readSegmentAt(f, b, position) })
 }

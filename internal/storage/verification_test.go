@@ -1,4 +1,4 @@
-package storage
+package storage_test
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -19,9 +20,9 @@ func TestMarkerInvalidatesVerification(t *testing.T) {
 		}
 	}
 	defer func() { expect(m.Shutdown(1), nil) }()
-	l, err := m.Open(TopicPartition{"t", 0}, uuid.UUID{1}, uuid.Zero, indexedSettings(t))
+	l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, uuid.Zero, indexedSettings(t))
 	expect(err, nil)
-	write := func(o AppendOptions, fill func(*record.Builder)) error {
+	write := func(o storage.AppendOptions, fill func(*record.Builder)) error {
 		b := record.NewBuilder(0, record.None)
 		fill(b)
 		batch, err := b.Build()
@@ -30,13 +31,13 @@ func TestMarkerInvalidatesVerification(t *testing.T) {
 		return err
 	}
 	abort := func() error {
-		return write(AppendOptions{Origin: FromCoordinator}, func(b *record.Builder) { b.AppendEndTxn(1, 7, 0, record.EndTxn{}) })
+		return write(storage.AppendOptions{Origin: storage.FromCoordinator}, func(b *record.Builder) { b.AppendEndTxn(1, 7, 0, record.EndTxn{}) })
 	}
 	verify := func(sequence int32) (produce func() error) {
 		v, err := l.StartVerification(7, 0, sequence, false)
 		expect(err, nil)
 		return func() error {
-			return write(AppendOptions{ProduceVersion: 9, Verification: v}, func(b *record.Builder) {
+			return write(storage.AppendOptions{ProduceVersion: 9, Verification: v}, func(b *record.Builder) {
 				b.SetProducer(7, 0, sequence)
 				b.SetTransactional()
 				b.Append(1, nil, nil)

@@ -17,7 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/nodes"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/raft"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -101,7 +101,7 @@ func controllerToAdd(cmd *cobra.Command, props map[string]string) (v raft.Voter,
 		}
 		dir, _, _ = strings.Cut(strings.TrimSpace(dir), ",")
 	}
-	meta, err := storage.ReadMetaProperties(real.New(real.Options{}).FS(), dir)
+	meta, err := checkpoint.ReadMetaProperties(real.New(real.Options{}).FS(), dir)
 	switch {
 	case err != nil:
 		return v, fmt.Errorf("Unable to read meta.properties from %s", dir)

@@ -17,7 +17,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/raft"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
 )
 
 // lostBrokersWarning is needed because a restarted survivor leaves the ISR while the lost brokers
@@ -108,10 +109,10 @@ func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error 
 
 // lockStopped keeps nodes off a directory that none uses. What cannot be written to, like a snapshot of a volume, is used by none.
 func lockStopped(fsys env.FS, dir string) (unlock func(), err error) {
-	if _, err := fsys.Stat(filepath.Join(dir, storage.LockFile)); err != nil {
+	if _, err := fsys.Stat(filepath.Join(dir, layout.LockFile)); err != nil {
 		return func() {}, nil // nobody was ever here, and a dry run makes no file
 	}
-	lock, err := storage.LockDirectory(fsys, dir)
+	lock, err := logdir.LockDirectory(fsys, dir)
 	if errors.Is(err, env.ErrLocked) {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -230,7 +230,7 @@ func printList(s *command.Streams, one, many string, items []string) {
 }
 
 // metaText is how Kafka prints meta.properties.
-func metaText(p storage.MetaProperties) string {
+func metaText(p checkpoint.MetaProperties) string {
 	fields := []string{"version=" + strconv.Itoa(p.Version)}
 	if p.Version > 0 {
 		fields = append(fields, "node.id="+strconv.Itoa(int(p.NodeID)))

@@ -12,7 +12,9 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/raft"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/check"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
 )
 
 func newStorageCheck(s *command.Streams) *cobra.Command {
@@ -31,7 +33,7 @@ missing records that may have been compacted. Ends with 1 if anything else was f
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var sum storage.Checked
+			var sum check.Checked
 			for _, dir := range args {
 				done, err := checkDirectory(s, real.New(real.Options{}).FS(), dir)
 				if err != nil {
@@ -46,7 +48,7 @@ missing records that may have been compacted. Ends with 1 if anything else was f
 }
 
 // conclude says what all findings come to.
-func conclude(out io.Writer, sum storage.Checked) error {
+func conclude(out io.Writer, sum check.Checked) error {
 	fmt.Fprintf(out, "Checked %d logs in %d files: %d batches with %d records, %d bytes.\n", sum.Logs, sum.Files, sum.Batches, sum.Records, sum.Bytes)
 	switch {
 	case sum.Problems == 1:
@@ -62,16 +64,16 @@ func conclude(out io.Writer, sum storage.Checked) error {
 }
 
 // checkDirectory checks one directory, if nobody uses it.
-func checkDirectory(s *command.Streams, fsys env.FS, dir string) (storage.Checked, error) {
-	if _, err := fsys.Stat(filepath.Join(dir, storage.LockFile)); err == nil { // a check makes no file
-		lock, err := storage.LockDirectory(fsys, dir)
+func checkDirectory(s *command.Streams, fsys env.FS, dir string) (check.Checked, error) {
+	if _, err := fsys.Stat(filepath.Join(dir, layout.LockFile)); err == nil { // a check makes no file
+		lock, err := logdir.LockDirectory(fsys, dir)
 		if err != nil {
-			return storage.Checked{}, err
+			return check.Checked{}, err
 		}
 		defer lock.Close()
 	}
-	return storage.CheckDirectory(fsys, dir, storage.CheckOptions{
-		Found: func(f storage.Finding) {
+	return check.Directory(fsys, dir, check.Options{
+		Found: func(f check.Finding) {
 			note, at := "", ""
 			if f.Harmless {
 				note = "note: "

@@ -4,19 +4,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/check"
 )
 
 // Missing records are no error where they may have been compacted, but nobody is told that all is well.
 func TestCheckConcludes(t *testing.T) {
 	for _, c := range []struct {
-		sum       storage.Checked
+		sum       check.Checked
 		last, err string
 	}{
-		{storage.Checked{}, "\nNothing is wrong.\n", ""},
-		{storage.Checked{Gaps: 1}, "\nRecords are missing, see the notes. Nothing else is wrong.\n", ""},
-		{storage.Checked{Gaps: 1, Problems: 1}, " bytes.\n", "1 problem was found"},
-		{storage.Checked{Problems: 2}, " bytes.\n", "2 problems were found"},
+		{check.Checked{}, "\nNothing is wrong.\n", ""},
+		{check.Checked{Gaps: 1}, "\nRecords are missing, see the notes. Nothing else is wrong.\n", ""},
+		{check.Checked{Gaps: 1, Problems: 1}, " bytes.\n", "1 problem was found"},
+		{check.Checked{Problems: 2}, " bytes.\n", "2 problems were found"},
 	} {
 		var out strings.Builder
 		text := ""

@@ -24,6 +24,10 @@ import (
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/cleaner"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -128,10 +132,10 @@ func (w *world) ottla(i, cleaners int, fn func(l *storage.Log)) {
 		w.t.Fatal(err)
 	}
 	topic := config.Topic{Layers: config.Layers{Node: node}, Own: w.settings}
-	o := storage.ManagerOptionsFrom(node)
-	o.Directories, o.Settings = []storage.DirectoryOptions{{Path: w.dirs[i], ID: uuid.UUID{1}}}, func(string) config.Topic { return topic }
-	o.Cleaner = storage.CleanerOptions{Threads: cleaners, DedupeBuffer: int64(24 * w.slots), LoadFactor: 0.9, IOBuffer: 1 << 12, MaxBytesPerSecond: 1e12, Backoff: time.Millisecond}
-	m, err := storage.OpenManager(frozen{real.New(real.Options{Logger: slog.New(slog.NewTextHandler(w.t.Output(), nil))}), w.now}, o)
+	o := logdir.ManagerOptionsFrom(node)
+	o.Directories, o.Settings = []logdir.DirectoryOptions{{Path: w.dirs[i], ID: uuid.UUID{1}}}, func(string) config.Topic { return topic }
+	o.Cleaner = cleaner.Options{Threads: cleaners, DedupeBuffer: int64(24 * w.slots), LoadFactor: 0.9, IOBuffer: 1 << 12, MaxBytesPerSecond: 1e12, Backoff: time.Millisecond}
+	m, err := logdir.OpenManager(frozen{real.New(real.Options{Logger: slog.New(slog.NewTextHandler(w.t.Output(), nil))}), w.now}, o)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -235,14 +239,14 @@ func (w *world) clean(byKafka, byOttla int) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	path := filepath.Join(w.dirs[byOttla], storage.CleanerCheckpoint)
+	path := filepath.Join(w.dirs[byOttla], layout.CleanerCheckpoint)
 	fsys := real.New(real.Options{}).FS()
-	if err := storage.WriteOffsetCheckpoint(fsys, path, map[storage.TopicPartition]int64{partition: w.first}); err != nil {
+	if err := checkpoint.WriteOffsets(fsys, path, map[storage.TopicPartition]int64{partition: w.first}); err != nil {
 		w.t.Fatal(err)
 	}
 	w.ottla(byOttla, 1, func(*storage.Log) {
 		for begin := time.Now(); ; time.Sleep(time.Millisecond) {
-			offsets, err := storage.ReadOffsetCheckpoint(fsys, path)
+			offsets, err := checkpoint.ReadOffsets(fsys, path)
 			if err == nil && offsets[partition] == end {
 				return
 			}

@@ -19,7 +19,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 
@@ -154,7 +154,7 @@ func (n *node) runOurs(cfg *config.Node) {
 	n.t.Helper()
 	before := n.election().Epoch
 	e := real.New(real.Options{Logger: slog.New(slog.DiscardHandler)})
-	meta, err := storage.ReadMetaProperties(e.FS(), filepath.Dir(n.log))
+	meta, err := checkpoint.ReadMetaProperties(e.FS(), filepath.Dir(n.log))
 	if err != nil {
 		n.t.Fatal(err)
 	}

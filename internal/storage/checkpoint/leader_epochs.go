@@ -1,0 +1,170 @@
+package checkpoint
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/ottla-io/ottla/internal/env"
+)
+
+// EpochStart says where the records of a leader epoch begin.
+type EpochStart struct {
+	Epoch int32
+	Start int64
+}
+
+// LeaderEpochs are the epochs in a log, and the file leader-epoch-checkpoint that keeps them. Epochs and starts rise.
+type LeaderEpochs struct {
+	fsys env.FS
+	path string
+
+	mu      sync.RWMutex
+	entries []EpochStart
+	dirty   bool
+}
+
+// NewLeaderEpochs returns an empty list. If dirty, the next Flush replaces the file in any case.
+func NewLeaderEpochs(fsys env.FS, path string, dirty bool) *LeaderEpochs {
+	return &LeaderEpochs{fsys: fsys, path: path, dirty: dirty}
+}
+
+// OpenLeaderEpochs reads the file, which may be missing.
+func OpenLeaderEpochs(fsys env.FS, path string) (*LeaderEpochs, error) {
+	c := &LeaderEpochs{fsys: fsys, path: path}
+	lines, err := readCheckpoint(fsys, path, 2)
+	if err != nil {
+		return nil, err
+	}
+	for i, l := range lines {
+		epoch, err1 := strconv.ParseInt(l[0], 10, 32)
+		start, err2 := strconv.ParseInt(l[1], 10, 64)
+		if err1 != nil || err2 != nil || epoch < 0 || start < 0 {
+			return nil, fmt.Errorf("read %s: malformed line %d", path, i+3)
+		}
+		c.Assign(int32(epoch), start)
+	}
+	c.dirty = false
+	return c, nil
+}
+
+// Flush writes the file if anything changed since it was written.
+func (c *LeaderEpochs) Flush() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.dirty {
+		return nil
+	}
+	lines := make([]string, len(c.entries))
+	for i, e := range c.entries {
+		lines[i] = fmt.Sprintf("%d %d", e.Epoch, e.Start)
+	}
+	if err := writeCheckpoint(c.fsys, c.path, lines); err != nil {
+		return err
+	}
+	c.dirty = false
+	return nil
+}
+
+// Assign notes that an epoch begins at start. Entries of later epochs, or that begin later, contradict it and go. It
+// reports whether anything changed.
+func (c *LeaderEpochs) Assign(epoch int32, start int64) bool {
+	if epoch < 0 || start < 0 {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if n := len(c.entries); n > 0 && c.entries[n-1].Epoch == epoch && c.entries[n-1].Start <= start {
+		return false
+	}
+	for len(c.entries) > 0 {
+		last := c.entries[len(c.entries)-1]
+		if last.Epoch < epoch && last.Start < start {
+			break
+		}
+		c.entries = c.entries[:len(c.entries)-1]
+	}
+	c.entries = append(c.entries, EpochStart{epoch, start})
+	c.dirty = true
+	return true
+}
+
+// Latest is the last epoch, -1 if there is none.
+func (c *LeaderEpochs) Latest() int32 {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.LatestLocked()
+}
+
+// LatestLocked is latest for who holds the log's lock, without which nothing changes.
+func (c *LeaderEpochs) LatestLocked() int32 {
+	if n := len(c.entries); n > 0 {
+		return c.entries[n-1].Epoch
+	}
+	return -1
+}
+
+// EndOffsetFor gives the largest epoch up to epoch that is known, and where it ended, given the end of the log; -1, -1 if epoch
+// lies behind all that is known. Of an epoch before all that is known only that it ended where they begin (KIP-279).
+func (c *LeaderEpochs) EndOffsetFor(epoch int32, logEnd int64) (int32, int64) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	n := len(c.entries)
+	switch {
+	case epoch == -1 || n == 0 || epoch > c.entries[n-1].Epoch:
+		return -1, -1
+	case epoch == c.entries[n-1].Epoch:
+		return epoch, logEnd
+	}
+	i, _ := slices.BinarySearchFunc(c.entries, epoch+1, func(e EpochStart, epoch int32) int { return int(e.Epoch) - int(epoch) })
+	if i == 0 {
+		return epoch, c.entries[0].Start
+	}
+	return c.entries[i-1].Epoch, c.entries[i].Start
+}
+
+// At is the epoch of the record at offset, -1 if it lies before all that is known.
+func (c *LeaderEpochs) At(offset int64) int32 {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	for i := len(c.entries) - 1; i >= 0; i-- {
+		if c.entries[i].Start <= offset {
+			return c.entries[i].Epoch
+		}
+	}
+	return -1
+}
+
+// TruncateEnd forgets what begins at or above offset.
+func (c *LeaderEpochs) TruncateEnd(offset int64) (gone []EpochStart) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for n := len(c.entries); n > 0 && c.entries[n-1].Start >= offset; n = len(c.entries) {
+		gone = append(gone, c.entries[n-1])
+		c.entries, c.dirty = c.entries[:n-1], true
+	}
+	return gone
+}
+
+// TruncateStart forgets epochs that ended at or below offset; the one that offset lies in begins there now.
+func (c *LeaderEpochs) TruncateStart(offset int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n := 0
+	for n < len(c.entries) && c.entries[n].Start <= offset {
+		n++
+	}
+	if n == 0 || n == 1 && c.entries[0].Start == offset {
+		return
+	}
+	c.entries = slices.Clone(c.entries[n-1:])
+	c.entries[0].Start, c.dirty = offset, true
+}
+
+func (c *LeaderEpochs) Clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.dirty = c.dirty || len(c.entries) > 0
+	c.entries = nil
+}

@@ -1,0 +1,29 @@
+package storage
+
+import (
+	"io/fs"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/segment"
+)
+
+// The tests of package storage_test drive logs through logdir.Manager and look inside with these.
+
+var ParseSegmentFile = parseSegmentFile
+
+func FinishSwaps(e env.Env, dir string) ([]fs.DirEntry, error) {
+	return (&Log{env: e, fsys: e.FS(), logger: e.Logger(), dir: dir}).finishSwaps()
+}
+
+func (l *Log) Env() env.Env                   { return l.env }
+func (l *Log) Active() *segment.Segment       { return l.view().active() }
+func (l *Log) Bounds(i int) (size, end int64) { return l.view().bounds(i) }
+func (l *Log) Unsynced() int                  { return len(l.unsynced) }
+func (l *Log) RollAt(base int64) error        { return l.roll(base, 0, l.cfg.Load()) }
+func (l *Log) BeingCleaned() bool             { return l.cleaning != nil }
+
+func (l *Log) HasCleanedFile() bool {
+	_, err := l.fsys.Stat(l.view().segments[0].Path(layout.LogSuffix) + layout.CleanedSuffix)
+	return err == nil
+}

@@ -1,0 +1,95 @@
+package producer
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/record"
+)
+
+// The file of a producer snapshot: version, CRC-32C of what follows it, count, entries.
+const (
+	producerSnapshotVersion = 1
+	producerSnapshotHeader  = 2 + 4 + 4
+	producerSnapshotEntry   = 8 + 2 + 4 + 8 + 4 + 8 + 4 + 8
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+var ErrBadSnapshot = errors.New("the producer snapshot is damaged")
+
+// EncodeSnapshot writes the state as the file <offset>.snapshot has it: of each producer the last batch.
+func (p *State) EncodeSnapshot() []byte {
+	entries := make([]*Entry, 0, len(p.Entries))
+	for _, e := range p.Entries {
+		entries = append(entries, e)
+	}
+	slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Compare(a.ID, b.ID) })
+	b := make([]byte, producerSnapshotHeader, producerSnapshotHeader+len(entries)*producerSnapshotEntry)
+	binary.BigEndian.PutUint16(b, producerSnapshotVersion)
+	binary.BigEndian.PutUint32(b[6:], uint32(len(entries)))
+	for _, e := range entries {
+		last := Batch{lastSequence: record.NoSequence, LastOffset: -1}
+		if e.Kept > 0 {
+			last = e.batches[e.Kept-1]
+		}
+		b = binary.BigEndian.AppendUint64(b, uint64(e.ID))
+		b = binary.BigEndian.AppendUint16(b, uint16(e.Epoch))
+		b = binary.BigEndian.AppendUint32(b, uint32(last.lastSequence))
+		b = binary.BigEndian.AppendUint64(b, uint64(last.LastOffset))
+		b = binary.BigEndian.AppendUint32(b, uint32(last.offsetDelta))
+		b = binary.BigEndian.AppendUint64(b, uint64(e.lastTimestamp))
+		b = binary.BigEndian.AppendUint32(b, uint32(e.CoordinatorEpoch))
+		b = binary.BigEndian.AppendUint64(b, uint64(e.TxnStart))
+	}
+	binary.BigEndian.PutUint32(b[2:], crc32.Checksum(b[6:], castagnoli))
+	return b
+}
+
+// LoadSnapshot replaces the state by what a snapshot says, without producers that have expired.
+func (p *State) LoadSnapshot(b []byte, nowMs int64) error {
+	p.Reset()
+	if len(b) < producerSnapshotHeader || binary.BigEndian.Uint16(b) != producerSnapshotVersion ||
+		binary.BigEndian.Uint32(b[2:]) != crc32.Checksum(b[6:], castagnoli) {
+		return ErrBadSnapshot
+	}
+	count := int(binary.BigEndian.Uint32(b[6:]))
+	b = b[producerSnapshotHeader:]
+	if len(b) != count*producerSnapshotEntry {
+		return ErrBadSnapshot
+	}
+	p.Entries = make(map[int64]*Entry, count)
+	for ; len(b) > 0; b = b[producerSnapshotEntry:] {
+		if e := parseSnapshotEntry(b); !p.expired(e, nowMs) {
+			p.Entries[e.ID] = e
+			if e.TxnStart >= 0 {
+				p.open = append(p.open, e.TxnStart)
+			}
+		}
+	}
+	slices.Sort(p.open)
+	return nil
+}
+
+func parseSnapshotEntry(b []byte) *Entry {
+	e := &Entry{
+		ID:               int64(binary.BigEndian.Uint64(b)),
+		Epoch:            int16(binary.BigEndian.Uint16(b[8:])),
+		lastTimestamp:    int64(binary.BigEndian.Uint64(b[26:])),
+		CoordinatorEpoch: int32(binary.BigEndian.Uint32(b[34:])),
+		TxnStart:         max(-1, int64(binary.BigEndian.Uint64(b[38:]))),
+	}
+	last := Batch{
+		lastSequence: int32(binary.BigEndian.Uint32(b[10:])),
+		LastOffset:   int64(binary.BigEndian.Uint64(b[14:])),
+		offsetDelta:  max(0, int32(binary.BigEndian.Uint32(b[22:]))),
+		Timestamp:    e.lastTimestamp,
+	}
+	if last.LastOffset >= 0 {
+		e.add(last)
+	}
+	return e
+}

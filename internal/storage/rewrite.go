@@ -1,0 +1,126 @@
+package storage
+
+import (
+	"math"
+
+	"github.com/ottla-io/ottla/internal/storage/compaction"
+)
+
+// Rewrite is the cleaner's claim on the sealed segments of a log. The cleaner locks it for each
+// step, so that truncating or closing the log waits for one step at most.
+type Rewrite struct {
+	l     *Log
+	cuts  uint64
+	abort func() error
+}
+
+// BeginRewrite returns a locked claim. Closing the log calls abort, with the claim locked.
+func (l *Log) BeginRewrite(abort func() error) *Rewrite {
+	l.cleanMu.Lock()
+	r := &Rewrite{l: l, cuts: l.cuts, abort: abort}
+	if !l.Gone() {
+		l.cleaning = r
+	}
+	return r
+}
+
+// Lock keeps the log from being truncated or closed.
+func (r *Rewrite) Lock() { r.l.cleanMu.Lock() }
+
+// Unlock ends a step.
+func (r *Rewrite) Unlock() { r.l.cleanMu.Unlock() }
+
+// Valid reports whether the log has been neither truncated, closed nor held since BeginRewrite. The
+// claim is locked.
+func (r *Rewrite) Valid() bool { return r.l.cleaning == r && r.l.cuts == r.cuts && !r.l.held.Load() }
+
+// End gives the locked claim up.
+func (r *Rewrite) End() {
+	if r.l.cleaning == r {
+		r.l.cleaning = nil
+	}
+}
+
+// CleanedOffset returns the offset below which the log is compacted, or -1.
+func (l *Log) CleanedOffset() int64 { return l.cleaned.Load() }
+
+// SetCleanedOffset records how far the log is compacted.
+func (l *Log) SetCleanedOffset(offset int64) { l.cleaned.Store(offset) }
+
+// Held reports whether Hold keeps the cleaner off the log.
+func (l *Log) Held() bool { return l.held.Load() }
+
+// ReleaseHold undoes Hold.
+func (l *Log) ReleaseHold() { l.held.Store(false) }
+
+// ReportDiskError fails the log and its directory.
+func (l *Log) ReportDiskError(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_ = l.check(err)
+}
+
+// Hold keeps the cleaner off a log. What it was about to do is given up.
+func (l *Log) Hold() {
+	l.cleanMu.Lock()
+	defer l.cleanMu.Unlock()
+	l.held.Store(true)
+}
+
+// DescribeForCleaner collects what the decision about a log needs.
+func (l *Log) DescribeForCleaner(cfg *LogConfig) (compaction.Log, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	v := l.published
+	out := compaction.Log{
+		Start: l.start.Load(), End: v.end, Stable: l.LastStableOffset(), Noted: l.cleaned.Load(),
+		MinLag: cfg.MinCompactionLagMs, MaxLag: cfg.MaxCompactionLagMs,
+	}
+	for i, s := range v.segments {
+		size, _ := v.bounds(i)
+		d := compaction.Segment{Base: s.Base, Size: size}
+		if i < len(v.segments)-1 && (cfg.MinCompactionLagMs > 0 || cfg.MaxCompactionLagMs < math.MaxInt64) {
+			if _, err := s.Ensure(); err != nil {
+				return out, err
+			}
+			d.Largest, d.First = s.MaxTimestamp.Timestamp, s.FirstTimestamp
+			if d.Largest < 0 {
+				d.Largest = s.ModifiedMs
+			}
+		}
+		out.Segments = append(out.Segments, d)
+	}
+	return out, nil
+}
+
+// AbortedIn are the index entries of aborted transactions with records in [from, to).
+func (l *Log) AbortedIn(from, to int64) []compaction.AbortedTxn {
+	v := l.view()
+	var out []compaction.AbortedTxn
+	for _, s := range v.segments[max(0, v.find(from)):] {
+		done := false
+		for _, e := range s.Txns.All {
+			if e.Last >= from && e.First < to {
+				out = append(out, compaction.AbortedTxn{ProducerID: e.ProducerID, First: e.First, Last: e.Last, LastStable: e.LastStable})
+			}
+			if done = e.LastStable >= to; done {
+				break
+			}
+		}
+		if done {
+			break
+		}
+	}
+	return out
+}
+
+// LastRecords says where the producers are that the log knows.
+func (l *Log) LastRecords() map[int64]compaction.LastRecord {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	out := make(map[int64]compaction.LastRecord, len(l.producers.Entries))
+	for id, e := range l.producers.Entries {
+		out[id] = compaction.LastRecord{Offset: e.LastOffset(), Epoch: e.Epoch}
+	}
+	return out
+}

@@ -1,0 +1,41 @@
+package storagetest
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/real"
+)
+
+func RealFS() env.FS { return real.New(real.Options{}).FS() }
+
+func FuzzFile(f *testing.F, name string, seeds []string, read func(t *testing.T, fsys env.FS, dir string, data []byte)) {
+	for _, s := range seeds {
+		f.Add([]byte(s))
+	}
+	fsys := RealFS()
+	f.Fuzz(func(t *testing.T, data []byte) {
+		dir := t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, name), data, 0o644); err != nil { //nolint:forbidigo // a test fixture
+			t.Fatal(err)
+		}
+		read(t, fsys, dir, data)
+	})
+}
+
+func NodeSettings(t testing.TB) *config.Node {
+	t.Helper()
+	entries, _ := config.ParseProperties("", []byte("process.roles=broker\nnode.id=1\ncontroller.quorum.bootstrap.servers=a:1\ncontroller.listener.names=C\nlog.segment.delete.delay.ms=0\n"))
+	n, err := config.New(entries)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+func TopicSettings(n *config.Node) func(string) config.Topic {
+	return func(string) config.Topic { return config.Topic{Layers: config.Layers{Node: n}} }
+}
