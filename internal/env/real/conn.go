@@ -223,6 +223,9 @@ func (k *conn) read() error {
 				frame.Release()
 				return nil
 			}
+			if !k.isQuick(frame.B) {
+				wakeMonitor()
+			}
 			k.handler.Message(k, frame)
 			k.answered(r.more(), &corked)
 		}
@@ -238,6 +241,12 @@ func (k *conn) read() error {
 			return err
 		}
 	}
+}
+
+// isQuick reports whether a frame is a small Produce or Fetch request, or a small response.
+func (k *conn) isQuick(frame []byte) bool {
+	const small, fetchKey = 4 << 10, 1
+	return len(frame) <= small && (!k.accepted || len(frame) >= 2 && frame[0] == 0 && frame[1] <= fetchKey)
 }
 
 // admit waits until the handler may run; false = the connection is closed.

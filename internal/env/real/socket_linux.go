@@ -88,7 +88,7 @@ func (s *socketSource) try(fd uintptr) bool {
 		var n int
 		var err error
 		if len(list) == 1 {
-			n, err = unix.Read(int(fd), list[0])
+			n, err = receive(fd, list[0])
 		} else {
 			n, err = unix.Readv(int(fd), list)
 		}
@@ -154,7 +154,7 @@ func (s *socketSink) try(fd uintptr) bool {
 			if behind {
 				flags |= unix.MSG_MORE // leave together with what follows
 			}
-			n, err = unix.SendmsgBuffers(int(fd), list, nil, nil, flags)
+			n, err = send(fd, list, flags)
 		default:
 			p := &s.w.pieces[s.w.at]
 			n, err = sendFile(int(fd), p)
