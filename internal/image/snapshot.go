@@ -10,6 +10,7 @@ import (
 )
 
 // SnapshotWriter is a snapshot under way. Freeze makes it visible; Close without Freeze drops it.
+// Append keeps no record.
 type SnapshotWriter interface {
 	Writer
 	Freeze() error
@@ -29,7 +30,16 @@ type SnapshotGenerator struct {
 	last  time.Duration // when that was
 
 	busy atomic.Bool // one is being written
+	// restUntil is the monotonic time before which no snapshot starts.
+	restUntil atomic.Int64
 }
+
+// A snapshot that takes longer than slowSnapshot is followed by a rest of restFactor times as long.
+// An image many times the size of maxBytes would otherwise be rewritten without pause under load.
+const (
+	slowSnapshot = 250 * time.Millisecond
+	restFactor   = 9
+)
 
 // NewSnapshotGenerator returns a generator. create begins a snapshot; it is called from a job of its own, and returns nil if that
 // snapshot is there already.
@@ -52,7 +62,7 @@ func (g *SnapshotGenerator) OnMetadataUpdate(_ *Delta, img *Image, m Manifest) {
 	g.bytes += m.Bytes
 	since := g.env.Monotonic() - g.last
 	switch {
-	case !img.Provenance.BatchAligned || g.busy.Load():
+	case !img.Provenance.BatchAligned || g.busy.Load() || g.env.Monotonic() < time.Duration(g.restUntil.Load()):
 		// A snapshot ends where a batch ends, and two at a time would be a waste. The next update will do.
 	case g.bytes >= g.maxBytes:
 		g.write(img, fmt.Sprintf("%d bytes have been written since the last snapshot, which is at least the limit of %d", g.bytes, g.maxBytes))
@@ -65,7 +75,7 @@ func (g *SnapshotGenerator) write(img *Image, reason string) {
 	g.bytes, g.last = 0, g.env.Monotonic()
 	g.busy.Store(true)
 	g.env.Go("metadata-snapshot", func() {
-		defer g.busy.Store(false)
+		defer g.rest(g.env.Monotonic())
 		id := raft.SnapshotID{EndOffset: img.Provenance.Offset + 1, Epoch: img.Provenance.Epoch}
 		log := g.env.Logger()
 		log.Info(fmt.Sprintf("Creating new KRaft snapshot file snapshot %s because %s.", id, reason))
@@ -77,6 +87,14 @@ func (g *SnapshotGenerator) write(img *Image, reason string) {
 	})
 }
 
+// rest ends the snapshot that started at begin.
+func (g *SnapshotGenerator) rest(begin time.Duration) {
+	if now := g.env.Monotonic(); now-begin > slowSnapshot {
+		g.restUntil.Store(int64(now + min(restFactor*(now-begin), time.Minute)))
+	}
+	g.busy.Store(false)
+}
+
 func (g *SnapshotGenerator) writeTo(img *Image, id raft.SnapshotID) error {
 	w, err := g.create(id, img.Provenance.Time)
 	if err != nil {
@@ -85,7 +103,7 @@ func (g *SnapshotGenerator) writeTo(img *Image, id raft.SnapshotID) error {
 	if w == nil {
 		return nil
 	}
-	err = img.Write(w, WriteOptions{})
+	err = img.Write(w, WriteOptions{Transient: true})
 	if err == nil {
 		err = w.Freeze()
 	}

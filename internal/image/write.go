@@ -23,6 +23,8 @@ type WriteOptions struct {
 	Version metadata.Version
 	// OnLoss is called, if set, with what cannot be said at that version.
 	OnLoss func(what string)
+	// Transient says that the Writer keeps no record after Append, so that their memory can be reused.
+	Transient bool
 }
 
 // Write writes the image as records, in the order in which Kafka writes a snapshot: a reader that replays them into an empty
@@ -35,6 +37,9 @@ func (img *Image) Write(w Writer, o WriteOptions) error {
 		o.OnLoss = func(string) {}
 	}
 	r := &rewriter{w: w, WriteOptions: o}
+	if o.Transient {
+		r.partitions = make([]metadata.PartitionRecord, batchRecords)
+	}
 	r.features(img.Features)
 	r.cluster(img.Cluster)
 	r.topics(img.Topics)
@@ -74,9 +79,10 @@ func (img *Image) Write(w Writer, o WriteOptions) error {
 // rewriter collects records into batches. After an error it drops what it gets.
 type rewriter struct {
 	WriteOptions
-	w     Writer
-	batch []metadata.Versioned
-	err   error
+	w          Writer
+	batch      []metadata.Versioned
+	err        error
+	partitions []metadata.PartitionRecord // by place in batch, if Transient
 }
 
 func (r *rewriter) add(rec metadata.Record) {
@@ -90,7 +96,9 @@ func (r *rewriter) flush() {
 	if r.err == nil && len(r.batch) > 0 {
 		r.err = r.w.Append(r.batch)
 	}
-	r.batch = nil
+	if r.batch = r.batch[:0]; !r.Transient {
+		r.batch = nil
+	}
 }
 
 func (r *rewriter) features(f *Features) {
@@ -167,7 +175,11 @@ func (r *rewriter) partition(topic *Topic, id int32, p *Partition) {
 	if !r.Version.DirectoryAssignment() && slices.ContainsFunc(p.Directories, func(dir uuid.UUID) bool { return !dir.IsZero() }) {
 		r.OnLoss("the directory assignment state of one or more replicas")
 	}
-	r.add(p.Record(topic.ID, id, r.Version))
+	if r.Transient {
+		r.add(p.FillRecord(&r.partitions[len(r.batch)], topic.ID, id, r.Version))
+	} else {
+		r.add(p.Record(topic.ID, id, r.Version))
+	}
 }
 
 func (r *rewriter) quota(q *ClientQuota) {

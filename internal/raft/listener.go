@@ -62,12 +62,13 @@ func (q *Quorum) onDeliver() {
 	}
 	q.publish() // listeners look at it
 	more := false
+	var decoded []Batch
 	for _, l := range q.listeners {
 		if l.follows == nil {
 			l.next = q.highWatermark
 			continue
 		}
-		behind, err := q.deliverTo(l)
+		behind, err := q.deliverTo(l, &decoded)
 		if err != nil {
 			q.fault(fmt.Errorf("hand committed records to %T: %w", l.listener, err))
 			return
@@ -92,7 +93,8 @@ func (q *Quorum) onDeliver() {
 }
 
 // deliverTo reports whether there is more to hand over now. A node that ends reads no more of its log for that.
-func (q *Quorum) deliverTo(l *listenerContext) (bool, error) {
+// decoded holds the batches last read from the log, which the next listener usually needs too.
+func (q *Quorum) deliverTo(l *listenerContext, decoded *[]Batch) (bool, error) {
 	if q.stopping == nil && !l.busy && (l.next < 0 || l.next < q.disk.StartOffset()) {
 		if err := q.deliverSnapshot(l); err != nil {
 			return false, err
@@ -112,6 +114,11 @@ func (q *Quorum) deliverTo(l *listenerContext) (bool, error) {
 			return !l.busy, nil
 		}
 		read = true
+		if batches := *decoded; len(batches) > 0 && batches[0].BaseOffset == l.next {
+			l.next = batches[len(batches)-1].LastOffset + 1
+			l.follows.HandleCommit(batches)
+			continue
+		}
 		var batches []Batch
 		next := l.next
 		err := q.readBatches(next, deliverBytes, func(b record.Batch) error {
@@ -132,6 +139,7 @@ func (q *Quorum) deliverTo(l *listenerContext) (bool, error) {
 		if len(batches) == 0 {
 			return false, fmt.Errorf("no batch at offset %d below the high watermark %d", next, q.highWatermark)
 		}
+		*decoded = batches
 		l.follows.HandleCommit(batches)
 	}
 	return false, nil

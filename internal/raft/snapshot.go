@@ -168,9 +168,11 @@ func (q *Quorum) deleteBefore(id SnapshotID, reason string) {
 		q.log.Info(fmt.Sprintf("Marking snapshot %s for deletion because of %s; the log starts at %d", o, reason, q.disk.StartOffset()))
 	}
 	q.queue.After(q.cfg.DeleteDelay, "delete-snapshots", func() {
-		if err := q.disk.removeDeleted(old); err != nil {
-			q.log.Error("delete snapshots", "err", err)
-		}
+		q.env.Go("delete-snapshots", func() { // unlinking a large file takes long
+			if err := q.disk.removeDeleted(old); err != nil {
+				q.log.Error("delete snapshots", "err", err)
+			}
+		})
 	})
 }
 

@@ -305,12 +305,30 @@ func (w *SnapshotWriter) write(b record.Batch) error {
 	if w.failed != nil {
 		return w.failed
 	}
-	if _, err := w.file.WriteAt(b, w.pos); err != nil {
+	if err := writeInSteps(w.file, b, w.pos); err != nil {
 		w.failed = fmt.Errorf("write snapshot %s: %w", w.temp, err)
 		return w.failed
 	}
 	w.pos += int64(len(b))
 	w.nextBatch = b.NextOffset()
+	return nil
+}
+
+// syncStep is how much of a snapshot is written between two fsyncs. One fsync of a whole large snapshot
+// would make the metadata log's own fsyncs wait behind it.
+const syncStep = 2 << 20
+
+// writeInSteps writes b, and fsyncs at each multiple of syncStep.
+func writeInSteps(f env.File, b []byte, pos int64) error {
+	for len(b) > 0 {
+		n, err := f.WriteAt(b[:min(int64(len(b)), syncStep-pos%syncStep)], pos)
+		if b, pos = b[n:], pos+int64(n); err == nil && pos%syncStep == 0 {
+			err = f.Sync()
+		}
+		if err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

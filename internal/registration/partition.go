@@ -56,14 +56,31 @@ var settled = &Unsettled{}
 // recent are the last placements by their hash. What is like one of them shares it, and what nobody else holds can go. Any goroutine.
 var recent [4096]atomic.Pointer[Placement]
 
-// shared returns the placement, or an equal one that was seen lately. Neither may be changed afterwards.
+// recentPartitions does the same for whole registrations. The partitions of a topic go through the same
+// changes, so the GC has few objects to visit even among millions of partitions.
+var recentPartitions [4096]atomic.Pointer[Partition]
+
+// share returns a copy of p, or an equal registration that was seen lately.
+func share(p Partition) *Partition {
+	h := ((p.hash()*31+uint64(p.Leader))*31+uint64(p.LeaderEpoch))*31 + uint64(p.PartitionEpoch)
+	place := &recentPartitions[h%uint64(len(recentPartitions))]
+	if old := place.Load(); old != nil && *old == p {
+		return old
+	}
+	kept := new(p)
+	place.Store(kept)
+	return kept
+}
+
+// shared returns a copy of the placement, or an equal one that was seen lately. Neither may be changed afterwards.
 func (p *Placement) shared() *Placement {
 	place := &recent[p.hash()%uint64(len(recent))]
 	if old := place.Load(); old != nil && old.equal(p) {
 		return old
 	}
-	place.Store(p)
-	return p
+	kept := new(*p)
+	place.Store(kept)
+	return kept
 }
 
 // New reads the record of a partition. It fails if the record names some directories, but not one for each replica.
@@ -72,7 +89,7 @@ func New(r *metadata.PartitionRecord) (*Partition, error) {
 		Placement{Replicas: r.Replicas, Directories: r.Directories, ISR: r.Isr},
 		Unsettled{r.RemovingReplicas, r.AddingReplicas, r.EligibleLeaderReplicas, r.LastKnownElr, r.LeaderRecoveryState},
 	)
-	return &Partition{where, r.Leader, r.LeaderEpoch, r.PartitionEpoch}, err
+	return share(Partition{where, r.Leader, r.LeaderEpoch, r.PartitionEpoch}), err
 }
 
 // Merge returns the partition after a change, which the record must leave with a directory for each replica. The partition epoch always
@@ -102,7 +119,7 @@ func (p *Partition) Merge(r *metadata.PartitionChangeRecord) (*Partition, error)
 		next.Leader = r.Leader
 		next.LeaderEpoch++
 	}
-	return next, err
+	return share(next), err
 }
 
 // WithoutELR returns the partition after its lists of eligible leader replicas were cleared.
@@ -110,13 +127,13 @@ func (p *Partition) WithoutELR() *Partition {
 	state := *p.Unsettled
 	state.ELR, state.LastKnownELR = nil, nil
 	next, _ := p.moved(*p.Placement, state) // there are as many directories as before
-	return next
+	return share(next)
 }
 
 // moved is the partition in the next partition epoch.
-func (p *Partition) moved(where Placement, state Unsettled) (*Partition, error) {
+func (p *Partition) moved(where Placement, state Unsettled) (Partition, error) {
 	placed, err := Place(where, state)
-	return &Partition{placed, p.Leader, p.LeaderEpoch, p.PartitionEpoch + 1}, err
+	return Partition{placed, p.Leader, p.LeaderEpoch, p.PartitionEpoch + 1}, err
 }
 
 // Place returns a placement that may be shared, in the form in which equal ones are deeply equal: empty lists are nil, and there is a
@@ -142,7 +159,7 @@ func Place(p Placement, u Unsettled) (*Placement, error) {
 		}
 	}
 	if p.Unsettled = settled; !u.equal(settled) {
-		p.Unsettled = &u
+		p.Unsettled = new(u)
 	}
 	return p.shared(), err
 }
@@ -202,7 +219,12 @@ func (p *Partition) IsReassigning() bool {
 
 // Record is the partition as it is written when it is created, or in a snapshot, with what a metadata.version can say.
 func (p *Partition) Record(topicID uuid.UUID, id int32, v metadata.Version) *metadata.PartitionRecord {
-	r := metadata.NewPartitionRecord()
+	return p.FillRecord(new(metadata.PartitionRecord), topicID, id, v)
+}
+
+// FillRecord is Record into the caller's memory. It returns r.
+func (p *Partition) FillRecord(r *metadata.PartitionRecord, topicID uuid.UUID, id int32, v metadata.Version) *metadata.PartitionRecord {
+	r.SetDefaults()
 	r.PartitionId, r.TopicId = id, topicID
 	r.Replicas, r.Isr = p.Replicas, p.ISR
 	r.RemovingReplicas, r.AddingReplicas = p.RemovingReplicas, p.AddingReplicas
