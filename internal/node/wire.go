@@ -135,6 +135,12 @@ func (p *partitions) Apply(d *image.Delta, img *image.Image) {
 	if !p.begun {
 		p.begun = true
 		p.ConfigsChanged(nil, img) // dynamic node settings, before any log is configured with them
+		assigned := func(tp storage.TopicPartition) uuid.UUID {
+			if part := img.Topics.Partition(tp.Topic, tp.Partition); part != nil {
+				return part.Directory(p.cfg.NodeID)
+			}
+			return uuid.DirLost
+		}
 		err := p.logs.RenameStrays(func(tp storage.TopicPartition, id uuid.UUID) bool {
 			t := img.Topics.ByName(tp.Topic)
 			if t == nil || t.ID != id && !id.IsZero() {
@@ -142,16 +148,11 @@ func (p *partitions) Apply(d *image.Delta, img *image.Image) {
 			}
 			part := img.Topics.Partition(tp.Topic, tp.Partition)
 			return part != nil && part.HasReplica(p.cfg.NodeID)
-		})
+		}, assigned)
 		if err != nil {
 			p.log.Error("Stray logs could not be put aside", "err", err)
 		}
-		p.logs.FinishMoves(func(tp storage.TopicPartition) uuid.UUID {
-			if part := img.Topics.Partition(tp.Topic, tp.Partition); part != nil {
-				return part.Directory(p.cfg.NodeID)
-			}
-			return uuid.DirLost
-		})
+		p.logs.FinishMoves(assigned)
 	}
 	p.Manager.Apply(d, img)
 }

@@ -324,7 +324,7 @@ func TestStrays(t *testing.T) {
 	dir := unpack(t, "kill9")
 	m := openManager(t, dir)
 	defer m.Abandon()
-	if err := m.RenameStrays(func(tp storage.TopicPartition, _ uuid.UUID) bool { return tp.Topic != "lat" }); err != nil {
+	if err := m.RenameStrays(func(tp storage.TopicPartition, _ uuid.UUID) bool { return tp.Topic != "lat" }, nil); err != nil {
 		t.Fatal(err)
 	}
 	found, _ := filepath.Glob(filepath.Join(dir, "lat-0.*-stray"))

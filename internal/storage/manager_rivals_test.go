@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/storage/storagetest"
@@ -13,9 +14,17 @@ import (
 )
 
 // While a directory is offline its topic is deleted and made again, so that two directories have logs of that name afterwards.
+// The same happens to one topic whose replica is reassigned away and back.
 func TestLogsOfOneNameInTwoDirectories(t *testing.T) {
 	tp := storage.TopicPartition{Topic: "t"}
-	for _, current := range []byte{1, 2} {
+	for _, c := range []struct {
+		topics                  [2]byte // of the logs in directories 1 and 2; the second has the later leader epoch
+		current, assigned, want byte
+	}{
+		{[2]byte{1, 2}, 1, 0, 1}, {[2]byte{1, 2}, 2, 0, 2},
+		{[2]byte{1, 1}, 1, 1, 1}, {[2]byte{1, 1}, 1, 2, 2}, {[2]byte{1, 1}, 1, 0, 2},
+	} {
+		current := c.current
 		w := sim.NewWorld(1, sim.Options{})
 		node := w.NewNode("n")
 		n := storagetest.NodeSettings(t)
@@ -57,16 +66,27 @@ func TestLogsOfOneNameInTwoDirectories(t *testing.T) {
 		}
 		for i, online := range [][]bool{{true, false}, {false, true}} {
 			life(online, func(m *logdir.Manager) {
-				if _, err := m.Open(tp, uuid.UUID{byte(i + 1)}, uuid.DirUnassigned, storagetest.TopicSettings(n)("t")); err != nil {
+				l, err := m.Open(tp, uuid.UUID{c.topics[i]}, uuid.DirUnassigned, storagetest.TopicSettings(n)("t"))
+				if err == nil {
+					b := record.NewBuilder(0, record.None)
+					b.Append(1, nil, []byte("value"))
+					batch, _ := b.Build()
+					_, err = l.AppendAsLeader(batch, int32(i), storage.AppendOptions{Origin: storage.FromCoordinator})
+				}
+				if err != nil {
 					t.Error(err)
 				}
 			})
 		}
 		life([]bool{true, true}, func(m *logdir.Manager) {
-			if err := m.RenameStrays(func(_ storage.TopicPartition, id uuid.UUID) bool { return id[0] == current }); err != nil {
+			if c.topics[0] == c.topics[1] && !m.LostRecords() {
+				t.Error("a broker with two logs of one partition would register as clean")
+			}
+			assigned := func(storage.TopicPartition) uuid.UUID { return uuid.UUID{c.assigned} }
+			if err := m.RenameStrays(func(_ storage.TopicPartition, id uuid.UUID) bool { return id[0] == current }, assigned); err != nil {
 				t.Error(err)
 			}
-			if dir, ok := m.DirectoryOf(tp); !ok || dir[0] != current {
+			if dir, ok := m.DirectoryOf(tp); !ok || dir[0] != c.want {
 				t.Errorf("of topic %d the log in directory %v is taken, %t", current, dir, ok)
 			}
 		})

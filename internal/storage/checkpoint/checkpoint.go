@@ -84,10 +84,31 @@ func ReadOffsets(fsys env.FS, path string) (map[layout.TopicPartition]int64, err
 
 // WriteOffsets replaces such a file. It is durable when nil is returned.
 func WriteOffsets(fsys env.FS, path string, offsets map[layout.TopicPartition]int64) error {
-	keys := slices.SortedFunc(maps.Keys(offsets), layout.TopicPartition.Compare)
-	lines := make([]string, len(keys))
-	for i, tp := range keys {
-		lines[i] = fmt.Sprintf("%s %d %d", tp.Topic, tp.Partition, offsets[tp])
+	var o Offsets
+	for _, tp := range slices.SortedFunc(maps.Keys(offsets), layout.TopicPartition.Compare) {
+		o.Add(tp, offsets[tp])
 	}
-	return writeCheckpoint(fsys, path, lines)
+	return o.Write(fsys, path)
+}
+
+// Offsets builds such a file in a buffer that can be reused.
+type Offsets struct {
+	lines []byte
+	count int
+}
+
+// Reset removes all entries.
+func (o *Offsets) Reset() { o.lines, o.count = o.lines[:0], 0 }
+
+// Add appends an entry.
+func (o *Offsets) Add(tp layout.TopicPartition, offset int64) {
+	b := append(append(o.lines, tp.Topic...), ' ')
+	b = append(strconv.AppendInt(b, int64(tp.Partition), 10), ' ')
+	o.lines, o.count = append(strconv.AppendInt(b, offset, 10), '\n'), o.count+1
+}
+
+// Write replaces the file durably.
+func (o *Offsets) Write(fsys env.FS, path string) error {
+	header := fmt.Appendf(nil, "%s\n%d\n", checkpointVersion, o.count)
+	return env.WriteFileAtomic(fsys, path, append(header, o.lines...), 0o644)
 }

@@ -16,7 +16,8 @@ func (m *Manager) Delete(tp storage.TopicPartition) error {
 }
 
 // RenameStrays puts the logs aside that keep does not want: a topic that was deleted while the node was down, or that is another's.
-func (m *Manager) RenameStrays(keep func(storage.TopicPartition, uuid.UUID) bool) error {
+// assigned gives a partition's directory in the metadata.
+func (m *Manager) RenameStrays(keep func(storage.TopicPartition, uuid.UUID) bool, assigned func(storage.TopicPartition) uuid.UUID) error {
 	var errs []error
 	for _, e := range m.all() {
 		if tp := e.log.TopicPartition(); !keep(tp, e.log.TopicID()) {
@@ -24,7 +25,7 @@ func (m *Manager) RenameStrays(keep func(storage.TopicPartition, uuid.UUID) bool
 			errs = append(errs, m.remove(tp, e.future, layout.StrayDirSuffix))
 		}
 	}
-	return errors.Join(append(errs, m.settleRivals(keep))...)
+	return errors.Join(append(errs, m.settleRivals(keep, assigned))...)
 }
 
 // remove gives the folder of a log another name.
@@ -62,6 +63,7 @@ func (m *Manager) forget(tp storage.TopicPartition, future bool) *entry {
 	if e == nil {
 		return nil
 	}
+	m.sorted = nil
 	delete(book, tp)
 	delete(e.dir.logs, tp)
 	delete(m.dirty, e.log)

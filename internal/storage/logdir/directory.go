@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -31,7 +32,8 @@ type directory struct {
 
 	toLoad atomic.Int32 // folders that were not looked at yet
 
-	checkpoints sync.Mutex // its files are written by one at a time
+	checkpoints sync.Mutex         // its files are written by one at a time
+	offsets     checkpoint.Offsets // scratch space; guarded by checkpoints
 	// loaded: all logs were loaded. Until then the checkpoints and the mark of a clean shutdown say what the last life left.
 	loaded atomic.Bool
 }
@@ -266,6 +268,7 @@ func (m *Manager) disown(d *directory, err error) (logs, futures []*storage.Log,
 		delete(m.dirty, l)
 	}
 	clear(d.logs)
+	m.sorted = nil
 	if d.lock != nil {
 		_ = d.lock.Close()
 		d.lock = nil

@@ -3,12 +3,10 @@ package logdir
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/storage"
-	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
@@ -204,17 +202,20 @@ func (m *Manager) writeOffsets(d *directory, name string, offset func(*storage.L
 	d.checkpoints.Lock()
 	defer d.checkpoints.Unlock()
 	m.mu.Lock()
-	logs := maps.Clone(d.logs)
+	entries := m.sortedLocked()
 	delete(d.stale, name) // one whose file cannot be written is of no use any more
 	m.mu.Unlock()
-	offsets := make(map[storage.TopicPartition]int64, len(logs))
-	for tp, l := range logs {
-		if o, ok := offset(l); ok {
-			offsets[tp] = o
+	d.offsets.Reset()
+	for _, e := range entries {
+		if e.dir != d {
+			continue
+		}
+		if o, ok := offset(e.log); ok {
+			d.offsets.Add(e.log.TopicPartition(), o)
 		}
 	}
 	if err := m.failure(d); err != nil { // the logs are gone, but not for good
 		return fmt.Errorf("write %s: the directory is offline: %w", filepath.Join(d.Path, name), err)
 	}
-	return checkpoint.WriteOffsets(m.fsys, filepath.Join(d.Path, name), offsets)
+	return d.offsets.Write(m.fsys, filepath.Join(d.Path, name))
 }

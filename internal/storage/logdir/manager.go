@@ -103,6 +103,7 @@ type Manager struct {
 	futures   map[storage.TopicPartition]*entry // each to replace the log of its partition, which is in another directory
 	preferred map[storage.TopicPartition]string // the directory in which a log is to be made
 	dirty     map[*storage.Log]struct{}         // leader epochs to be written
+	sorted    []*entry                          // the result of sortedLocked; nil after a change
 	ended     bool
 	// rivals are logs whose names others have, see manager_rivals.go.
 	rivals []*entry
@@ -281,7 +282,10 @@ func (m *Manager) Configure(topic string, settings config.Topic) {
 // sortedLocked are all logs by topic and partition, copies under way behind those of partitions. mu is held.
 func (m *Manager) sortedLocked() []*entry {
 	byName := func(a, b *entry) int { return a.log.TopicPartition().Compare(b.log.TopicPartition()) }
-	return append(slices.SortedFunc(maps.Values(m.logs), byName), slices.SortedFunc(maps.Values(m.futures), byName)...)
+	if m.sorted == nil {
+		m.sorted = slices.Concat(slices.SortedFunc(maps.Values(m.logs), byName), slices.SortedFunc(maps.Values(m.futures), byName))
+	}
+	return slices.Clone(m.sorted)
 }
 
 // OpenFileCount returns how many files the logs have open.

@@ -178,8 +178,12 @@ func (m *Manager) add(l *storage.Log, dir *directory, future bool) error {
 	other, err := book[l.TopicPartition()], dir.err
 	if other == nil && err == nil {
 		book[l.TopicPartition()], dir.logs[l.TopicPartition()] = &entry{log: l, dir: dir, future: future}, l
+		m.sorted = nil
 	}
-	if other != nil && err == nil && !future && l.IsRival(other.log) {
+	if other != nil && err == nil && !future {
+		if !l.IsRival(other.log) {
+			m.lostRecords.Store(true) // whichever log stays, it may lack records that the other has
+		}
 		m.rivals = append(m.rivals, &entry{log: l, dir: dir})
 		m.mu.Unlock()
 		return nil
