@@ -16,7 +16,7 @@ import (
 	"github.com/ottla-io/ottla/bench/beside"
 )
 
-// lightRate saturates neither server on two cores.
+// lightRate leaves room for expensive clients on two cores.
 const lightRate = 300
 
 // warmUp creates the topic "keyed" and runs traffic on it, once per cluster.
@@ -42,14 +42,16 @@ func (c *cluster) baseline(ctx context.Context, s size, rate int, out *beside.Fi
 	return c.baselines[rate], err
 }
 
-// keyed measures the cost per record.
+// keyed measures the cost per record. The cores in use tell at which rates a server is saturated.
 func (c *cluster) keyed(ctx context.Context, s size, out *beside.Figures) error {
-	if _, err := c.baseline(ctx, s, keyedRate, out); err != nil {
-		return err
+	for _, rate := range []int{keyedRate, lightRate, 100} {
+		r, err := c.baseline(ctx, s, rate, out)
+		if err != nil {
+			return err
+		}
+		out.Add(fmt.Sprintf("30 partitions, %d/s: cores in use", rate), "", 0, float64(rate)*r.cpuPerRecord.Seconds())
 	}
-	r, err := c.baseline(ctx, s, lightRate, out)
-	out.Add(fmt.Sprintf("30 partitions, %d/s: cores in use", lightRate), "", 0.25, lightRate*r.cpuPerRecord.Seconds())
-	return err
+	return nil
 }
 
 // ceiling finds the highest rate with a p99 under 100 ms: it doubles the rate, then bisects twice.
