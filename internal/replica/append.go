@@ -27,6 +27,7 @@ type Append struct {
 	m       *Manager
 	done    func(*Append)
 	waiter  waiter
+	owed    []owedFlush
 	waiting int // entries that are not committed yet
 }
 
@@ -79,7 +80,6 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 	for i := range a.Entries {
 		e := &a.Entries[i]
 		if e.Err != nil {
-			e.committed = true
 			e.Info, e.LogStart = nothingAppended, -1
 			continue
 		}
@@ -87,6 +87,13 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 		if e.Err == nil {
 			wake = append(wake, e.Partition)
 		}
+	}
+	if len(a.owed) > 0 {
+		wakeAll(wake...)
+		a.flush()
+	}
+	for i := range a.Entries {
+		e := &a.Entries[i]
 		if e.committed = e.Err != nil || a.Acks != AcksAll; e.committed {
 			continue
 		}
@@ -155,7 +162,7 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 		return
 	}
 	options := a.Options
-	options.Verification = e.Verification
+	options.Verification, options.DeferFlush = e.Verification, true
 	info, err := p.log.AppendAsLeader(e.Records, p.state.LeaderEpoch, options)
 	if err != nil {
 		p.refuse(e, diskError(err))
@@ -166,6 +173,10 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	p.traffic.MessagesIn.Add(info.LastOffset - info.BaseOffset + 1)
 	p.traffic.BytesIn.Add(int64(len(e.Records)))
 	e.Info, e.LogStart = info, p.log.StartOffset()
+	if p.log.OwesFlush() { // also after a duplicate, whose original may still wait for its fsync
+		a.owed = append(a.owed, owedFlush{e, p.log, p.state.LeaderEpoch})
+		return
+	}
 	p.advance()
 }
 

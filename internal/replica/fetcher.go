@@ -204,6 +204,7 @@ func (f *fetcher) next() {
 	throttled := f.m.throttles.follower.wait()
 	f.pending = slices.DeleteFunc(f.pending, func(x *followed) bool { return x.gone })
 	slices.SortFunc(f.pending, func(a, b *followed) int { return a.compare(b.p) })
+	f.flush()
 	var ready, lost []*followed
 	for _, x := range f.pending {
 		if throttled > 0 && !x.inStep && x.p.throttledTo.Load() {

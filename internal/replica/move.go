@@ -173,7 +173,7 @@ func appendCopied(log Log, b []byte) error {
 			return err
 		}
 	}
-	return log.AppendAsFollower(b)
+	return log.AppendUnflushed(b) // a fetcher flushes before its next request, a move before it completes
 }
 
 // tell has the controller told where a replica is, or soon will be, and calls accepted, if it is not nil, when it knows: at once if the metadata

@@ -75,7 +75,7 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 	a.batch.SetBaseOffset(end)
 	a.batch.SetLeaderEpoch(leaderEpoch)
 	a.info.BaseOffset, a.info.LastOffset = end, a.batch.LastOffset()
-	return a.info, l.write(a.batch, a.now)
+	return a.info, l.write(a.batch, a.now, o.DeferFlush)
 }
 
 // appending is an append before it gets its place.
@@ -192,7 +192,12 @@ func refused(err error, o record.ValidateOptions, tp TopicPartition) error {
 
 // AppendAsFollower appends batches that have offsets and epochs already, as a leader or the quorum gave them: all, or none if one
 // of them cannot be right. Offsets must not lie below the end of the log. b is not kept.
-func (l *Log) AppendAsFollower(b []byte) error {
+func (l *Log) AppendAsFollower(b []byte) error { return l.appendAsFollower(b, false) }
+
+// AppendUnflushed is AppendAsFollower that leaves flush.messages to the caller.
+func (l *Log) AppendUnflushed(b []byte) error { return l.appendAsFollower(b, true) }
+
+func (l *Log) appendAsFollower(b []byte, deferFlush bool) error {
 	if err := checkFollowed(b); err != nil {
 		return err
 	}
@@ -204,7 +209,7 @@ func (l *Log) AppendAsFollower(b []byte) error {
 	if first := record.Batch(b); len(b) > 0 && first.BaseOffset() < l.published.end {
 		return fmt.Errorf("batch with base offset %d below the end %d of the log of %s: %w", first.BaseOffset(), l.published.end, l.tp, kerr.OffsetOutOfRange)
 	}
-	return l.write(b, l.env.Now().UnixMilli())
+	return l.write(b, l.env.Now().UnixMilli(), deferFlush)
 }
 
 // checkFollowed looks at what a leader sent: whole batches whose bytes are what was written, with rising offsets.
@@ -236,7 +241,7 @@ func (l *Log) unusable() error {
 }
 
 // write appends batches that are all set, those that go into the same segment at once. mu is held.
-func (l *Log) write(b []byte, nowMs int64) error {
+func (l *Log) write(b []byte, nowMs int64, deferFlush bool) error {
 	cfg := l.cfg.Load()
 	for len(b) > 0 {
 		if err := l.maybeRoll(b[:record.Batch(b).Length()], nowMs, cfg); err != nil {
@@ -249,7 +254,7 @@ func (l *Log) write(b []byte, nowMs int64) error {
 		l.published.active().ModifiedMs = nowMs
 		b = b[n:]
 	}
-	if cfg.FlushMessages < math.MaxInt64 && l.published.end-l.recoveryPoint.Load() >= cfg.FlushMessages {
+	if !deferFlush && l.OwesFlush() {
 		return l.check(l.flushLocked(nowMs))
 	}
 	return nil

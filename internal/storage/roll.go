@@ -153,6 +153,11 @@ func (l *Log) Flush() error { return l.flushTo(math.MaxInt64) }
 func (l *Log) flushTo(offset int64) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
+	return l.flushExclusively(offset)
+}
+
+// flushExclusively is flushTo with flushMu held.
+func (l *Log) flushExclusively(offset int64) error {
 	l.mu.Lock()
 	if l.failure != nil || l.closed {
 		err := l.failure

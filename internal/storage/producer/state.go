@@ -316,6 +316,8 @@ type AppendOptions struct {
 	ProduceVersion int16
 	// TransactionVersion is that of WriteTxnMarkers, for the end of a transaction.
 	TransactionVersion int16
+	// DeferFlush leaves flush.messages to the caller: see Log.OwesFlush and Log.GroupFlush.
+	DeferFlush bool
 	// Verification is what StartVerification gave for a transactional batch; nil: it is not verified.
 	Verification *Verification
 }

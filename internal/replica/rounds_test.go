@@ -1,0 +1,94 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+)
+
+// produceToAll sends one request with a record for each partition.
+func (w *world) produceToAll(acks int16, partitions []*Partition, done func(*Append)) {
+	a := w.NewAppend()
+	a.Acks, a.Timeout = acks, time.Minute
+	for _, p := range partitions {
+		a.Entries = append(a.Entries, AppendEntry{Partition: p, Records: records(1)})
+	}
+	w.Append(a, done)
+}
+
+// leading creates three partitions that broker 1 leads and broker 2 follows.
+func leading(t *testing.T) (w *world, partitions []*Partition, parts []FetchPart) {
+	w = newWorld(t)
+	for i := range byte(3) {
+		partitions, parts = append(partitions, w.create(fmt.Sprint(i), i+1, 1, 2)), append(parts, part(fmt.Sprint(i), 0))
+	}
+	return w, partitions, parts
+}
+
+func TestOneFetchRoundCarriesAllPartitionsOfARequest(t *testing.T) {
+	w, partitions, parts := leading(t)
+	id, _ := w.followerRound(0, 0, parts...)
+	w.followerRound(id, 1)
+	f := (&scanModel{w: w, replica: 2}).newFetch(nil, 1<<20, 1)
+	must(t, w.Sessions.Begin(f, SessionRequest{ID: id, Epoch: 2}))
+	bytes := 0
+	w.Fetch(f, func(f *Fetch) { bytes = f.Bytes() })
+	w.produceToAll(AcksLeader, partitions, func(*Append) {})
+	if want := 3 * len(records(1)); bytes != want {
+		t.Errorf("the parked fetch returned %d bytes, want %d", bytes, want)
+	}
+}
+
+func TestISRCheckVisitsOnlyLaggingPartitions(t *testing.T) {
+	w, partitions, parts := leading(t)
+	var shrunk []string
+	w.Join(Peers{BrokerEpoch: func() int64 { return 1 }, AlterISR: func(c ISRChange, _ func(ISRAnswer, error)) { shrunk = append(shrunk, c.Partition.Topic) }})
+	w.followerRound(0, 0, parts...)
+	w.sim.RunFor(time.Minute)
+	if n := len(w.lagging.partitions); n != 0 {
+		t.Fatalf("%d idle partitions are still checked", n)
+	}
+	w.produceToAll(AcksLeader, partitions[1:2], func(*Append) {})
+	w.sim.RunFor(time.Minute)
+	if fmt.Sprint(shrunk) != "[1]" {
+		t.Errorf("shrunk the ISRs of %v, want only that of topic 1", shrunk)
+	}
+}
+
+func TestLeaderFlushesBesideReplicationAndBeforeItsResponse(t *testing.T) {
+	w, partitions, parts := leading(t)
+	w.replay(setting("0", "flush.messages", "1"), setting("1", "flush.messages", "2"), setting("2", "flush.messages", "1"))
+	durable := func() string {
+		return fmt.Sprint(partitions[0].Log().RecoveryPoint(), partitions[1].Log().RecoveryPoint(), partitions[2].Log().RecoveryPoint())
+	}
+	var atFetch, atResponse string
+	w.Fetch((&scanModel{w: w, replica: 2}).newFetch(parts, 1<<20, 1), func(*Fetch) { atFetch = durable() })
+	w.produceToAll(AcksLeader, partitions, func(*Append) { atResponse = durable() })
+	if atFetch != "0 0 0" || atResponse != "1 0 1" {
+		t.Errorf("durable offsets: %q at the follower's response, %q at the producer's", atFetch, atResponse)
+	}
+}
+
+func TestLeaderChangeDuringAFlushFailsTheAppend(t *testing.T) {
+	w, partitions, parts := leading(t)
+	w.replay(setting("0", "flush.messages", "1"))
+	w.Fetch((&scanModel{w: w, replica: 2}).newFetch(parts, 1<<20, 1), func(*Fetch) { w.replay(change(1, 2, 1, 2), change(1, 1, 1, 2)) })
+	var err error
+	w.produceToAll(AcksLeader, partitions, func(a *Append) { err = a.Entries[0].Err })
+	if !errors.Is(err, kerr.NotLeaderOrFollower) {
+		t.Errorf("got %v, want NOT_LEADER_OR_FOLLOWER", err)
+	}
+}
+
+func TestFollowerFlushesBeforeItsNextFetch(t *testing.T) {
+	w, p := following(t)
+	w.replay(setting("t", "flush.messages", "1"))
+	must(t, p.take(0, 0, answerOf(0, 0, leaderBatch(0, 0, 3))))
+	w.sim.RunUntil(time.Second, func() bool { return p.fetcher.busy })
+	if sent, durable := p.fetcher.parts[0].sent.at.offset, p.Log().RecoveryPoint(); sent != 3 || durable != 3 {
+		t.Errorf("the follower confirmed offset %d with %d durable, want 3 and 3", sent, durable)
+	}
+}
