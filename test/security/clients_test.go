@@ -146,3 +146,32 @@ func TestMechanisms(t *testing.T) {
 		}
 	}
 }
+
+// A current librdkafka logs in with SCRAM and OAUTHBEARER. It needs Python's confluent-kafka.
+func TestLibrdkafkaMechanisms(t *testing.T) {
+	p, idp, stranger := newPKI(t), startProvider(t), startProvider(t)
+	n := start(t, "SASL_SSL", p.settings(p.issue("node", time.Hour)), passwordSettings, idp.serverSettings(),
+		"sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER")
+	const (
+		password = " sasl.username=alice sasl.password="
+		oidc     = "OAUTHBEARER sasl.oauthbearer.method=oidc sasl.oauthbearer.client.id=alice sasl.oauthbearer.client.secret=" + secret +
+			" sasl.oauthbearer.token.endpoint.url="
+	)
+	for login, want := range map[string]string{
+		"SCRAM-SHA-256" + password + secret: "served",
+		"SCRAM-SHA-512" + password + secret: "served",
+		"SCRAM-SHA-512" + password + "no":   "invalid credentials",
+		oidc + idp.url + "/token":           "served",
+		oidc + stranger.url + "/token":      "invalid_token",
+	} {
+		args := []string{"rdkafka_login.py", "bootstrap.servers=" + n.addr, "security.protocol=SASL_SSL", "ssl.ca.location=" + p.trust}
+		contains(t, login, servertest.Run(t, "", "python3", append(args, strings.Fields("sasl.mechanism="+login)...)...), want)
+	}
+}
+
+func TestKerberosBetweenNodes(t *testing.T) {
+	const service = "sasl.kerberos.service.name=kafka"
+	login := `sasl.jaas.config=com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true keyTab="` +
+		startKDC(t) + `keytab" principal="kafka/localhost@TEST";`
+	runOver(t, "GSSAPI", "kafka", service+"\n"+login, service, "listener.name.plaintext.gssapi."+login, "listener.name.controller.gssapi."+login)
+}
