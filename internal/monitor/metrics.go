@@ -41,6 +41,7 @@ func (c *collector) collect(e *exposition) {
 		c.traffic(e)
 		c.replicas(e)
 		c.logs(e)
+		c.cleaner(e)
 		c.coordinators(e)
 	}
 	process(e)

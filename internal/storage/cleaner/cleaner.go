@@ -70,6 +70,9 @@ type Cleaner struct {
 	busy        map[*storage.Log]struct{}
 	uncleanable map[*storage.Log]struct{} // cleaning them has failed
 	throttle    throttle
+
+	statsMu sync.Mutex // mu is held while logs are assessed
+	stats   Stats
 }
 
 // Host owns the logs and their checkpoint files.
@@ -167,6 +170,7 @@ func (c *Cleaner) look(id int) {
 		return
 	}
 	f := c.grab()
+	c.countSearch(f)
 	if f.log == nil {
 		c.later(id, o.Backoff)
 		return
@@ -183,6 +187,7 @@ func (c *Cleaner) look(id int) {
 func (c *Cleaner) proceed(id int, l *storage.Log, p *cleaning) {
 	for {
 		bytes, done, err := p.step()
+		c.countStep(p, bytes, done && err == nil)
 		if done || err != nil {
 			c.done(id, l, p, err)
 			return

@@ -1,0 +1,13 @@
+package monitor
+
+// cleaner reports log compaction.
+func (c *collector) cleaner(e *exposition) {
+	s := c.n.Logs().CleanerStats()
+	e.gauge("kafka_log_logcleanermanager_max_dirty_percent", "Dirty share of the log that the cleaner chose last; 0 if it found none.", 100*s.DirtyRatio)
+	e.gauge("kafka_log_logcleanermanager_time_since_last_run_ms", "Milliseconds since the cleaner last looked for a dirty log.", millis(c.n.Env().Monotonic()-max(s.Searched, c.opened)))
+	e.gauge("kafka_log_logcleaner_max_compaction_delay_secs", "Seconds by which a log has exceeded max.compaction.lag.ms.", s.MaxDelay.Seconds())
+	e.gauge("kafka_log_logcleaner_max_clean_time_secs", "Seconds that the last compaction took.", s.CleanTime.Seconds())
+	e.gauge("kafka_log_logcleaner_max_buffer_utilization_percent", "Share of the dedupe buffer that the last compaction used.", 100*s.BufferUtilization)
+	e.counter("ottla_log_cleaner_passes_total", "Completed compactions.", s.Passes)
+	e.counter("ottla_log_cleaner_io_bytes_total", "Bytes that compaction has read and written.", s.Bytes)
+}

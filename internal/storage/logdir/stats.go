@@ -1,0 +1,43 @@
+package logdir
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/cleaner"
+)
+
+// CleanerStats describes the work of log compaction.
+func (m *Manager) CleanerStats() cleaner.Stats { return m.cleaner.Stats() }
+
+// Usage is a log directory with the sums of its logs. Total and Usable are -1 if unknown.
+type Usage struct {
+	Path                string
+	Err                 error // it is offline
+	Cordoned            bool
+	Logs, ToLoad        int
+	Size, Total, Usable int64
+}
+
+// Usage is Directories without the sorted list of logs, for callers that ask every second.
+func (m *Manager) Usage() []Usage {
+	all := make([]Usage, len(m.dirs))
+	for i, d := range m.dirs {
+		u := &all[i]
+		if *u = (Usage{Path: d.Path, Err: m.failure(d), Cordoned: m.cordoned(d), Total: -1, Usable: -1}); u.Err != nil {
+			continue
+		}
+		if total, usable, err := m.fsys.Usage(d.Path); err == nil {
+			u.Total, u.Usable = total, usable
+		}
+		m.mu.Lock()
+		logs := slices.AppendSeq(make([]*storage.Log, 0, len(d.logs)), maps.Values(d.logs))
+		m.mu.Unlock()
+		u.Logs, u.ToLoad = len(logs), int(d.toLoad.Load())
+		for _, l := range logs {
+			u.Size += l.Size()
+		}
+	}
+	return all
+}
