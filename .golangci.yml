@@ -42,5 +42,5 @@ linters:
   exclusions:
     generated: strict
     rules:
-      - path: '(_test\.go|^cmd/|^bench/|^test/|^examples/|^ottlatest/|internal/(admission|security|cli|cluster|env|node|protocol|sim)/)'
+      - path: '(_test\.go|^cmd/|^bench/|^test/|^examples/|^ottlatest/|internal/(admission|security|cli|cluster|console|inspect|env|node|protocol|sim)/)'
         linters: [forbidigo]

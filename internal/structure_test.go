@@ -42,7 +42,7 @@ env, config, storage/layout < storage/checkpoint;
 record < storage/producer;
 record, storage/index < storage/segment;
 storage/segment, storage/checkpoint, storage/producer < storage/check, storage;
-storage/compaction < storage < storage/cleaner < storage/logdir;
+storage/compaction, latency < storage < storage/cleaner < storage/logdir;
 env/real, config < storage/storagetest;
 storage, rpc, metadata, latency < raft;
 
@@ -78,8 +78,8 @@ server, format < node;
 # who makes processes
 node, env/sim < sim;
 node < inspect < monitor;
-monitor, env/real < cluster;
-cluster, env/process < /ottlatest;
+inspect, explain < console;
+monitor, console, env/process < cluster < /ottlatest;
 
 # the tools
 NONE < cli/command, cli/java;
@@ -112,11 +112,11 @@ var forbidden = []struct {
 	{imports: "C", reason: "the binary is static"},
 	{imports: "testing", reason: "test code does not belong into the product", but: []string{"/ottlatest", "protocol/protocoltest", "storage/storagetest"}},
 	{imports: "os/exec", reason: "the product starts no processes"},
-	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"cli/serve", "monitor", "telemetry/otlp", "security/oauth"}},
+	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"cli/serve", "monitor", "console", "telemetry/otlp", "security/oauth"}},
 	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/sim", "cli", "cli/serve"}},
 	{imports: "math/rand", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim"}},
 	{imports: "math/rand/v2", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim", "cli/partition", "cli/perf", "protocol/protocoltest"}},
-	{imports: "net", reason: "the network is behind env", but: []string{"admission", "security/certs", "config", "env/real", "monitor", "cli/...", "/ottlatest"}},
+	{imports: "net", reason: "the network is behind env", but: []string{"admission", "security/certs", "config", "env/real", "monitor", "console", "cli/...", "/ottlatest"}},
 	{imports: "github.com/twmb/franz-go/...", reason: "a client is for the tools; the server has a protocol of its own", but: []string{"cli/...", "security/sasl", "/ottlatest"}},
 }
 
@@ -138,6 +138,7 @@ var dependencies = map[string]struct {
 
 	"github.com/prometheus/client_golang": {[]string{"monitor"}, "the metrics endpoint, and the metrics of runtime and process"},
 	"github.com/prometheus/client_model":  {[]string{"monitor"}, "the samples that client_golang encodes"},
+	"golang.org/x/net":                    {[]string{"console"}, "a listener with a connection limit"},
 	"github.com/prometheus/procfs":        {[]string{"monitor"}, "disk I/O of the process"},
 
 	"software.sslmate.com/src/go-pkcs12":         {[]string{"security/certs"}, "PKCS12 stores and encrypted keys"},

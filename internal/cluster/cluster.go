@@ -36,6 +36,8 @@ type Options struct {
 	Logger func(n *Node) *slog.Logger
 	// Env makes the env of a node's life. Default: real.New.
 	Env func(n *Node, o real.Options) env.Env
+	// Lab replaces Env, and the consoles of single nodes, by those of OpenConsole.
+	Lab bool
 	// OnFault is told why a node cannot go on. Any goroutine.
 	OnFault func(n *Node, err error)
 }
@@ -47,6 +49,7 @@ type Setting struct{ Key, Value string }
 type Cluster struct {
 	o     Options
 	ports *real.Ports
+	lab   *lab    // nil without Options.Lab
 	Nodes []*Node // brokers first
 }
 
@@ -65,7 +68,9 @@ func New(o Options) (*Cluster, error) {
 	}
 	o.Dir = dir
 	c := &Cluster{o: o, ports: &real.Ports{}}
-	c.shape()
+	if c.shape(); o.Lab {
+		c.lab = newLab(c)
+	}
 	e := real.New(real.Options{})
 	found, err := c.find(e.FS())
 	if err == nil && !found {
@@ -217,6 +222,9 @@ func (c *Cluster) Start() error { return c.each((*Node).Start) }
 
 // Close stops what runs: controllers last, as brokers need one to leave in order.
 func (c *Cluster) Close() {
+	if c.lab != nil {
+		c.lab.close()
+	}
 	for _, controllers := range []bool{false, true} {
 		_ = c.each(func(n *Node) error {
 			if n.Controller == controllers {

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/console"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/inspect"
@@ -36,10 +37,14 @@ type life struct {
 	http *monitor.Monitor // nil without ottla.http.listener
 
 	inspector *inspect.Inspector
+	console   *console.Console // nil without one of its own
 }
 
 // end closes what is beside the node.
 func (l *life) end() {
+	if l.console != nil {
+		l.console.Close()
+	}
 	l.inspector.Close()
 	if l.http != nil {
 		l.http.Close()
@@ -48,7 +53,10 @@ func (l *life) end() {
 
 // Start starts the node, and returns when it serves; at once if it runs. Errors: what node.Open says; a fault before it served;
 // it was stopped or given up meanwhile.
-func (n *Node) Start() error {
+func (n *Node) Start() error { return n.launch()() }
+
+// launch opens the node. The function starts it, and waits until it serves.
+func (n *Node) launch() (wait func() error) {
 	result := make(chan error, 1)
 	report := func(err error) {
 		select {
@@ -59,20 +67,22 @@ func (n *Node) Start() error {
 	n.mu.Lock()
 	if n.life != nil {
 		n.mu.Unlock()
-		return nil
+		return func() error { return nil }
 	}
 	l, err := n.open(report)
 	n.life = l
 	n.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	l.node.Start(report)
-	select {
-	case err := <-result:
-		return err
-	case <-l.over:
-		return errors.New("the node was killed before it served")
+	return func() error {
+		if err != nil {
+			return err
+		}
+		l.node.Start(report)
+		select {
+		case err := <-result:
+			return err
+		case <-l.over:
+			return errors.New("the node was killed before it served")
+		}
 	}
 }
 
@@ -99,12 +109,17 @@ func (n *Node) open(report func(error)) (*life, error) {
 	}
 	l.inspector = inspect.Attach(l.node)
 	if addr := n.cfg.String("ottla.http.listener"); addr != "" {
-		if l.http, err = monitor.Open(l.inspector, addr); err != nil {
-			ended := make(chan struct{})
-			l.node.Shutdown(func() { close(ended) })
-			<-ended // the next start needs its folders
-			return nil, err
-		}
+		l.http, err = monitor.Open(l.inspector, addr)
+	}
+	if addr := n.cfg.String(console.ListenerKey); addr != "" && n.c.lab == nil && err == nil {
+		l.console, err = console.OpenOn(l.inspector, addr)
+	}
+	if err != nil {
+		l.end()
+		ended := make(chan struct{})
+		l.node.Shutdown(func() { close(ended) })
+		<-ended // the next start needs its folders
+		return nil, err
 	}
 	return l, nil
 }

@@ -22,7 +22,7 @@ var Status = define("status", (*Inspector).status)
 
 // NodeStatus is the result of Status.
 type NodeStatus struct {
-	Time     int64 // of the node's clock, ms since 1970
+	Time     time.Time // of the node's clock
 	Quorum   raft.Status
 	Sessions []controller.Session // on the active controller
 	State    string               // of the broker's lifecycle
@@ -30,13 +30,14 @@ type NodeStatus struct {
 	MessagesIn, BytesIn, BytesOut, ReplicationBytesIn int64
 }
 
-// status includes the quorum's last so many steps.
-func (i *Inspector) status(ctx context.Context, steps int) (s NodeStatus, err error) {
+// status includes the quorum's steps after the time that have gives for this node, if it gives one.
+func (i *Inspector) status(ctx context.Context, have map[int32]int64) (s NodeStatus, err error) {
 	if s.Quorum, err = Await(ctx, i.n.Quorum().Status); err != nil {
 		return s, err
 	}
-	s.Time = i.n.Env().Now().UnixMilli()
-	s.Quorum.Steps = s.Quorum.Steps[max(len(s.Quorum.Steps)-max(steps, 0), 0):]
+	s.Time = i.n.Env().Now()
+	after, wanted := have[i.n.ID()]
+	s.Quorum.Steps = slices.DeleteFunc(s.Quorum.Steps, func(step raft.Step) bool { return !wanted || step.Time <= after })
 	if c := i.n.Controller(); c != nil && c.Active() {
 		ctx, cancel := context.WithTimeout(ctx, Timeout/4)
 		defer cancel()
@@ -70,6 +71,9 @@ type Directory struct {
 	Cordoned            bool
 }
 
+// Used is what the volume holds.
+func (d Directory) Used() int64 { return d.Total - d.Usable }
+
 // Request is the latency of an API.
 type Request struct {
 	API         string
@@ -85,13 +89,10 @@ type Client struct {
 
 func (i *Inspector) broker(ctx context.Context, _ struct{}) (BrokerDetail, error) {
 	d := BrokerDetail{Waiting: i.n.Replicas().Waiting(), Settings: i.Settings(ctx, image.ResourceBroker, strconv.Itoa(int(i.n.ID())))}
-	for _, dir := range i.n.Logs().Directories() {
-		out := Directory{Path: dir.Path, Logs: len(dir.Logs), ToLoad: dir.ToLoad, Total: dir.Total, Usable: dir.Usable, Cordoned: dir.Cordoned}
+	for _, dir := range i.n.Logs().Usage() {
+		out := Directory{Path: dir.Path, Logs: dir.Logs, Size: dir.Size, ToLoad: dir.ToLoad, Total: dir.Total, Usable: dir.Usable, Cordoned: dir.Cordoned}
 		if dir.Err != nil {
 			out.Error = dir.Err.Error()
-		}
-		for _, l := range dir.Logs {
-			out.Size += l.Size
 		}
 		d.Directories = append(d.Directories, out)
 	}

@@ -18,7 +18,7 @@ type Counters struct {
 
 // Step is a transition of this node or, if Ballot is set, its response to a vote request.
 type Step struct {
-	Time   int64 // ms since 1970
+	Time   int64 // microseconds since 1970
 	Epoch  int32
 	State  string // Unattached, Prospective, Candidate, Leader, Follower or Resigned
 	Leader int32
@@ -35,9 +35,12 @@ type Ballot struct {
 // maxSteps is how many steps a node remembers.
 const maxSteps = 1000
 
+// Started is the Reason of a node's first step.
+const Started = "the node started"
+
 // causes gives, by event, the reason for a transition.
 var causes = map[string]string{
-	"start":            "the node started",
+	"start":            "it is the only voter",
 	"early-pre-vote":   "the leader refuses connections",
 	"fetch-timeout":    "the fetch timeout expired",
 	"election-timeout": "the election timeout expired",
@@ -55,20 +58,20 @@ func (q *Quorum) noteStep(reason string, b *Ballot) {
 	if len(q.steps) == maxSteps {
 		q.steps = q.steps[1:]
 	}
-	q.steps = append(q.steps, Step{q.env.Now().UnixMilli(), q.election.Epoch, q.stateName(), q.election.LeaderID, reason, b})
+	q.steps = append(q.steps, Step{q.env.Now().UnixMicro(), q.election.Epoch, q.stateName(), q.election.LeaderID, reason, b})
 }
 
 func (q *Quorum) noteTransition() {
 	reason := ""
-	switch q.state.(type) {
-	case *leader:
+	switch state := q.stateName(); {
+	case len(q.steps) == 0:
+		reason = Started
+	case state == "Leader":
 		reason = "a majority granted the vote"
-	case *candidate:
+	case state == "Candidate":
 		reason = "a majority granted the pre-vote"
-	default:
-		if q.handling != nil {
-			reason = causes[q.handling.event()]
-		}
+	case q.handling != nil:
+		reason = causes[q.handling.event()]
 	}
 	q.noteStep(reason, nil)
 }

@@ -28,7 +28,9 @@ func NewCluster(s *command.Streams) *cobra.Command {
 loopback connections; clients and tools find the first broker at localhost:9092.
 
 Without --data everything is gone at the end. With it each node has a folder there, with its server.properties, its log and
-its data, and the next run goes on with them. Brokers have the ids 1, 2 and so on, controllers those from 101.`,
+its data, and the next run goes on with them. Brokers have the ids 1, 2 and so on, controllers those from 101.
+
+The web console is at http://127.0.0.1:9080, or on ottla.console.listener. Its lab page kills, freezes and isolates nodes.`,
 		Example: `  ottla cluster
   ottla cluster --brokers 3 --controllers 3 --data my-cluster
   ottla cluster --brokers 1 --controllers 0 --port 19092 --override num.partitions=6
@@ -97,6 +99,13 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 			return clusterError(err)
 		}
 	}
+	return superviseCluster(ctx, c, clusterConsoleListener(c, o), faults, func(consoleURL string) {
+		describeCluster(s, c, kept, time.Since(began), consoleURL)
+	})
+}
+
+// superviseCluster starts the nodes and the console, calls ready, and waits for a fault or for ctx.
+func superviseCluster(ctx context.Context, c *cluster.Cluster, consoleListener string, faults <-chan error, ready func(consoleURL string)) error {
 	started := make(chan error, 1)
 	go func() { started <- c.Start() }()
 	for {
@@ -105,7 +114,16 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 			if err != nil {
 				return clusterError(err)
 			}
-			describeCluster(s, c, kept, time.Since(began))
+			if consoleListener == "" {
+				ready("")
+				continue
+			}
+			console, err := openOnAnyPort(consoleListener, c.OpenConsole)
+			if err != nil {
+				return clusterError(err)
+			}
+			defer console.Close()
+			ready(console.URL)
 		case err := <-faults:
 			return clusterError(err)
 		case <-ctx.Done():
@@ -117,7 +135,7 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 // clusterOptions reads the flags.
 func clusterOptions(cmd *cobra.Command) (cluster.Options, error) {
 	f := cmd.Flags()
-	var o cluster.Options
+	o := cluster.Options{Lab: true}
 	o.Brokers, _ = f.GetInt("brokers")
 	o.Controllers, _ = f.GetInt("controllers")
 	o.Dir, _ = f.GetString("data")
@@ -144,7 +162,7 @@ func clusterOptions(cmd *cobra.Command) (cluster.Options, error) {
 	return o, nil
 }
 
-func describeCluster(s *command.Streams, c *cluster.Cluster, kept bool, took time.Duration) {
+func describeCluster(s *command.Streams, c *cluster.Cluster, kept bool, took time.Duration, consoleURL string) {
 	for _, n := range c.Nodes {
 		var parts []string
 		for _, part := range []struct{ what, addr string }{
@@ -163,8 +181,11 @@ func describeCluster(s *command.Streams, c *cluster.Cluster, kept bool, took tim
 	if kept {
 		where = "its data is in " + c.Dir()
 	}
-	fmt.Fprintf(s.Out, "The cluster was up after %d ms; %s. End it with ctrl-C.\nClients connect to %s\n",
-		took.Milliseconds(), where, c.BootstrapServers())
+	if consoleURL != "" {
+		consoleURL = " The console is at " + consoleURL
+	}
+	fmt.Fprintf(s.Out, "The cluster was up after %d ms; %s. End it with ctrl-C.%s\nClients connect to %s\n",
+		took.Milliseconds(), where, consoleURL, c.BootstrapServers())
 }
 
 // clusterError names the program in front of every problem, and what can be done about a port.

@@ -43,6 +43,7 @@ transaction.state.log.min.isr=1
 share.coordinator.state.topic.replication.factor=1
 share.coordinator.state.topic.min.isr=1
 group.initial.rebalance.delay.ms=0
+ottla.console.listener=` + defaultConsole + `
 `
 
 // NewServer makes the command server, which stands in for kafka-server-start.
@@ -55,7 +56,9 @@ variables and --override win over it. Its directories must have been formatted, 
 
 Without a configuration the server is a broker and controller of its own on localhost:9092, and formats ./ottla-data
 by itself when there is none. With KAFKA_PROCESS_ROLES in the environment the variables are the whole configuration, as for
-Kafka's container image, and the folders are formatted for the cluster that CLUSTER_ID names.`,
+Kafka's container image, and the folders are formatted for the cluster that CLUSTER_ID names.
+
+The web console listens on ottla.console.listener, and without a configuration on http://127.0.0.1:9080.`,
 		Example: `  ottla server
   ottla server --override log.dirs=/tmp/data --override listeners=PLAINTEXT://localhost:19092,CONTROLLER://localhost:19093
   ottla server /etc/kafka/server.properties`,
@@ -139,6 +142,11 @@ func serve(_ context.Context, s *command.Streams, cmd *cobra.Command, args []str
 		defer m.Close()
 		log.Info(fmt.Sprintf("Listening for HTTP on %s: %s, %s, %s", m.Addr, monitor.HealthPath, monitor.ReadyPath, monitor.MetricsPath))
 	}
+	closeConsole, err := openServerConsole(inspector, settings, log)
+	if err != nil {
+		return serverErrors(err)
+	}
+	defer closeConsole()
 	return runNode(n, faults, signals)
 }
 

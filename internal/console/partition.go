@@ -1,0 +1,164 @@
+package console
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/inspect"
+)
+
+type partitionPage struct {
+	Topic             string
+	Partition         partitionRow
+	MinISR            int
+	LastStable        int64
+	PendingISR        []int32
+	Replicas          []replicaBar
+	Epochs            []inspect.Epoch // oldest first
+	Reasons, Remedies []string
+	History           []logRow
+	Producers         []producerRow
+	MayRead           bool
+	Axis              axis `json:"-"`
+}
+
+// replicaBar is a replica as its leader sees it, and as it sees itself. Unknown numbers are -1.
+type replicaBar struct {
+	Broker                            int32
+	Role, Move, Trouble               string
+	LogEnd, Lag                       int64 // LogEnd is the replica's own if the leader does not know it
+	SinceFetch, SinceCaughtUp         time.Duration
+	OwnLogEnd, OwnHighWatermark, Size int64
+	Fill                              string `json:"-"`
+}
+
+// axis is the range of offsets that the bars show. It zooms in on the end of the log, where the
+// replicas differ.
+type axis struct{ From, To, HighWatermark int64 }
+
+// At is the position of an offset.
+func (a axis) At(offset int64) string {
+	if offset >= a.To { // also in an empty log
+		return "100%"
+	}
+	return percent(offset-a.From, a.To-a.From)
+}
+
+// LabelRight reports whether the high watermark is in the left half.
+func (a axis) LabelRight() bool { return a.HighWatermark-a.From < a.To-a.HighWatermark }
+
+// Committed is the length of a bar up to the high watermark.
+func (a axis) Committed(logEnd int64) string {
+	if a.HighWatermark < 0 {
+		return a.At(logEnd)
+	}
+	return a.At(min(logEnd, a.HighWatermark))
+}
+
+func newAxis(logStart, highWatermark int64, bars []replicaBar) axis {
+	offsets := []int64{highWatermark}
+	for _, b := range bars {
+		offsets = append(offsets, b.LogEnd)
+	}
+	if offsets = slices.DeleteFunc(offsets, func(n int64) bool { return n < 0 }); len(offsets) == 0 {
+		return axis{HighWatermark: -1}
+	}
+	low, high := slices.Min(offsets), slices.Max(offsets)
+	span := int64(100) // doubles, so that the scale rarely changes between refreshes
+	for span/3*2 < high-low && span < 1<<61 {
+		span *= 2
+	}
+	return axis{max(high-span, min(logStart, low), 0), high, highWatermark}
+}
+
+const maxHistory = 15
+
+func (r *request) partition(t *image.Topic, index int32) page {
+	state, need := t.Partition(index), minISR(r.img, r.node.Node().Config(), t.Name)
+	var replies replicaReplies = inspect.Replicas.AskAll(r.ctx, r.node, state.Replicas, inspect.Range{Topic: t.Name, First: index, Count: 1})
+	leader := replies.leader(index, state)
+	p := partitionPage{
+		Topic: t.Name, Partition: newPartitionRow(index, state, need, leader), MinISR: need, LastStable: -1,
+		Producers: r.producers(t.Name, index, leader), MayRead: r.mayTopic(acl.Read, t.Name),
+	}
+	if leader != nil {
+		p.LastStable, p.PendingISR, p.Epochs = leader.LastStable, leader.PendingISR, leader.Epochs
+		slices.Reverse(p.Epochs)
+	}
+	for _, reply := range replies {
+		bar := newReplicaBar(reply.Node, state)
+		bar.addOwnView(reply.Value[index], reply.Err)
+		bar.addLeaderView(leader)
+		p.Replicas = append(p.Replicas, bar)
+	}
+	p.Axis = newAxis(p.Partition.LogStart, p.Partition.HighWatermark, p.Replicas)
+	r.explainPartition(&p, partitionID{t.ID, index})
+	name := fmt.Sprintf("%s-%d", t.Name, index)
+	return page{
+		Title: name, Parents: []link{{"Topics", "/topics"}, {t.Name, "/topics/" + t.Name}}, template: "partition", data: p,
+		Command: r.command("explain partition " + name),
+	}
+}
+
+func (r *request) explainPartition(p *partitionPage, id partitionID) {
+	x := r.ledger().Partition(p.Topic, id.index)
+	for _, reason := range x.Reasons {
+		p.Reasons = append(p.Reasons, sentence(reason))
+	}
+	for _, remedy := range x.Cures {
+		p.Remedies = append(p.Remedies, sentence(remedy))
+	}
+	for _, e := range slices.Backward(r.recent()) {
+		if about, ok := e.partition(); ok && about == id && len(p.History) < maxHistory {
+			p.History = appendRow(p.History, e)
+		}
+	}
+}
+
+func newReplicaBar(id int32, p *image.Partition) replicaBar {
+	b := replicaBar{Broker: id, Role: "out of sync", Fill: "out", LogEnd: -1, Lag: -1, SinceFetch: -1, SinceCaughtUp: -1, OwnLogEnd: -1, OwnHighWatermark: -1, Size: -1}
+	switch {
+	case id == p.Leader:
+		b.Role, b.Fill = "leader", "isr"
+	case slices.Contains(p.ISR, id):
+		b.Role, b.Fill = stateInSync, "isr"
+	case slices.Contains(p.ELR, id):
+		b.Role, b.Fill = "ELR", "elr"
+	}
+	if slices.Contains(p.AddingReplicas, id) {
+		b.Move = "adding"
+	} else if slices.Contains(p.RemovingReplicas, id) {
+		b.Move = "removing"
+	}
+	return b
+}
+
+func (b *replicaBar) addOwnView(own *inspect.Replica, err error) {
+	switch {
+	case err != nil:
+		b.Trouble = err.Error()
+	case own == nil:
+		b.Trouble = "no log yet"
+	case own.Offline:
+		b.Trouble = "log directory offline"
+	default:
+		b.LogEnd, b.OwnLogEnd, b.OwnHighWatermark, b.Size = own.LogEnd, own.LogEnd, own.HighWatermark, own.Size
+	}
+}
+
+func (b *replicaBar) addLeaderView(leader *inspect.Replica) {
+	if leader == nil {
+		return
+	}
+	for _, f := range leader.Followers {
+		if f.ID == b.Broker && f.LogEnd >= 0 {
+			b.LogEnd, b.SinceFetch, b.SinceCaughtUp = f.LogEnd, f.SinceFetch, f.SinceCaughtUp
+		}
+	}
+	if b.LogEnd >= 0 {
+		b.Lag = max(leader.LogEnd-b.LogEnd, 0)
+	}
+}

@@ -1,0 +1,146 @@
+package console
+
+import (
+	"fmt"
+	"html"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ottla-io/ottla/internal/cluster"
+	"github.com/ottla-io/ottla/test/console/shop"
+)
+
+func TestPages(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, cluster.Options{Brokers: 3})
+	v := openConsole(t, c, "127.0.0.1:0")
+	shop.Run(t, c.BootstrapServers())
+	shop.CreateTopic(t, shop.Client(t, c.BootstrapServers()), "orders.json", 1)
+	escaped := html.EscapeString(shop.Markup)
+	for path, texts := range map[string][]string{
+		"/":                           {"Healthy: 1 of 1 voter, 3 of 3 brokers", "topic reviews was created"},
+		"/problems":                   {"No problems"},
+		"/quorum":                     {"Controller 1 elected", "observer"},
+		"/metadata-log?topic=ord":     {"topic orders: min.insync.replicas = 2", "orders-2 was created", "Committed below offset"},
+		"/metadata-log?to=0":          {"controller 1 leads epoch 1"},
+		"/metadata-log?to=2000-01-01": {"No committed record"},
+		"/metadata-log?to=2999-01-01&broker=2&type=RegisterBroker": {"broker 2 registered"},
+		"/brokers":                  {"of session left", `title="RUNNING" aria-current`},
+		"/brokers/2":                {"broker-2/data", "kgo", "STATIC_BROKER_CONFIG", "From broker"},
+		"/topics?q=pay":             {"1 topic<", "payments"},
+		"/topics/payments":          {"open from offset 0"},
+		"/topics/orders.json":       {"<h2>Partitions"},
+		"/topics/stock.json":        {`"Name":"cleanup.policy","Value":"compact","Source":"DYNAMIC_TOPIC_CONFIG"`},
+		"/topics/payments/0.json":   {`"Role":"in sync","Move":"","Trouble":"","LogEnd":5,"Lag":0`, `"LastStable":0`, `{"Epoch":0,"Start":0,"End":5}`},
+		"/topics/payments/0":        {"high watermark", "payments-0 was created"},
+		"/topics/reviews/0/records": {escaped, "00 ff 00 ff", "binary, truncated, 1,000 bytes", "€…", ">truncated, 900,000 bytes"},
+		"/groups":                   {escaped, "billing", "3 groups"},
+		"/groups.json?q=audit":      {`"Lag":3`},
+		"/group.json?id=audit":      {`"Offset":2,"End":5,"Lag":3`, `"Waiting":[1`},
+		"/transactions?open=on":     {"checkout", "Ongoing", "payments: 0", "payments-0"},
+		"/lab":                      {"Broker 3", "freeze"},
+		"/group?id=" + url.QueryEscape(shop.Markup):           {escaped, "reviews: 0", "--group GROUP"},
+		"/topics?q=" + url.QueryEscape(shop.Markup):           {escaped},
+		"/metadata-log?topic=" + url.QueryEscape(shop.Markup): {escaped},
+	} {
+		if body := v.await(path, texts...); strings.Contains(body, "<img src=x") || strings.Contains(body, "<script>") || len(body) > 200_000 {
+			t.Errorf("%s has markup of a client, or is too large with %d bytes", path, len(body))
+		}
+	}
+	for _, path := range []string{"/nothing", "/brokers/9", "/brokers/x", "/topics/none", "/topics/orders/3", "/topics/orders/-1", "/group?id=none"} {
+		v.expect(http.StatusNotFound, path, nil)
+	}
+	for _, path := range []string{"/metadata-log?to=soon", "/metadata-log?broker=x", "/topics/orders/0/records?offset=-2"} {
+		v.expect(http.StatusBadRequest, path, nil)
+	}
+	for _, path := range []string{"/topics?", "/topics/orders?", "/quorum?", "/group?id=audit&"} {
+		v.expect(http.StatusOK, path+"skip=99999999999", nil)
+	}
+}
+
+func TestGroupsOfAllCoordinatorsArePaged(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, cluster.Options{Brokers: 2})
+	v, client := openConsole(t, c, "127.0.0.1:0"), shop.Client(t, c.BootstrapServers())
+	shop.CreateTopic(t, client, "orders", 1)
+	var want, got []string
+	for i := range 120 {
+		want = append(want, fmt.Sprintf("g/%03d&", i))
+		shop.Commit(t, client, want[i], "orders", 0)
+	}
+	type listing struct {
+		Entries []struct{ ID string }
+		Pager   struct{ Next string }
+	}
+	for path := "/groups.json"; path != "" && len(got) <= len(want); {
+		page := data[listing](v, path, `"Total":120`)
+		for _, g := range page.Entries {
+			got = append(got, g.ID)
+		}
+		path = page.Pager.Next
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the pages have %v", got)
+	}
+
+	sharing := shop.Client(t, c.BootstrapServers(), kgo.ShareGroup("workers"), kgo.ConsumeTopics("orders"), kgo.ClientID("worker-1"))
+	go sharing.PollFetches(t.Context())
+	v.await("/group?id=workers", "worker-1", "ottla share-groups")
+}
+
+func TestHugeAndAbortedRecords(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, cluster.Options{Brokers: 1}, "message.max.bytes=30000000")
+	v := openConsole(t, c, "127.0.0.1:0")
+	shop.CreateTopic(t, shop.Client(t, c.BootstrapServers()), "blobs", 1)
+	for _, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.Lz4Compression()} {
+		client := shop.Client(t, c.BootstrapServers(), kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(30e6))
+		shop.Check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "blobs", Value: make([]byte, 17<<20)}).FirstErr())
+	}
+	client := shop.Client(t, c.BootstrapServers(), kgo.TransactionalID("t"))
+	for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort, kgo.TryCommit} {
+		shop.Check(t, client.BeginTransaction())
+		shop.Check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "blobs", Value: []byte("v")}).FirstErr())
+		shop.Check(t, client.EndTransaction(t.Context(), end))
+	}
+	v.await("/topics/blobs/0/records", "offset 0 is too large to show", "offset 1 cannot be shown")
+	var notes []string
+	for _, r := range data[struct{ Records []struct{ Note string } }](v, "/topics/blobs/0/records.json?offset=2", `"Next":8`).Records {
+		notes = append(notes, strings.Split(r.Note, " ")[0])
+	}
+	if want := []string{"", "COMMIT", "aborted", "ABORT", "", "COMMIT"}; !slices.Equal(notes, want) {
+		t.Errorf("the notes are %q, want %q", notes, want)
+	}
+}
+
+// The console looks through node 1 at first, and must move on when the lab kills it.
+func TestFaults(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, cluster.Options{Brokers: 2, Controllers: 1})
+	v := openConsole(t, c, "127.0.0.1:0")
+	shop.CreateTopic(t, shop.Client(t, c.BootstrapServers()), "orders", 2, "min.insync.replicas=2")
+	v.await("/topics/orders/0")
+	v.lab("kill", 1)
+	v.expect(http.StatusConflict, "/lab", action("freeze", 1))
+	v.expect(http.StatusConflict, "/lab", action("kill", 7))
+	v.await("/problems", "Node 2 ·", "Broker 1 is fenced since", "2 partitions", "2 under min ISR")
+	v.await("/metadata-log", "leader 1 → 2, ISR 1,2 → 2, ELR none → 1, leader epoch 1", "broker 1 was fenced")
+	v.await("/topics/orders/0", ">ELR<", "no response for")
+	v.lab("start", 1)
+	v.await("/", "Healthy", "Node 1 ·")
+	v.await("/problems", "The preferred replica does not lead: 1 partition")
+	v.lab("kill", 101)
+	for _, path := range shop.Pages {
+		if !strings.Contains(path, "id=") && !strings.Contains(path, "reviews") {
+			v.await(path, "The quorum is lost: 0 of 1 voters respond")
+		}
+	}
+	v.lab("kill", 1)
+	v.lab("freeze", 2)
+	v.await("/lab", "thaw")
+}
