@@ -42,6 +42,7 @@ func (c *collector) collect(e *exposition) {
 		c.replicas(e)
 		c.logs(e)
 		c.cleaner(e)
+		c.flushes(e)
 		c.coordinators(e)
 	}
 	process(e)

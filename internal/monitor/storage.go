@@ -11,3 +11,8 @@ func (c *collector) cleaner(e *exposition) {
 	e.counter("ottla_log_cleaner_passes_total", "Completed compactions.", s.Passes)
 	e.counter("ottla_log_cleaner_io_bytes_total", "Bytes that compaction has read and written.", s.Bytes)
 }
+
+func (c *collector) flushes(e *exposition) {
+	times := c.n.Logs().FlushTimes.Summarize(c.n.Env().Monotonic(), quantiles...)
+	e.summaries("kafka_log_logflushstats_logflushrateandtimems", "Milliseconds that the fsyncs of a log took.")(times)
+}

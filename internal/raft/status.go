@@ -114,7 +114,7 @@ type Status struct {
 	State                           string
 	Epoch, Leader, Voted            int32
 	LogStart, LogEnd, HighWatermark int64
-	Snapshot                        string // the latest, if any
+	Snapshot                        string // end offset and epoch of the latest, if any
 	Steps                           []Step
 	// Replicas are the voters and the observers. Only a leader has them.
 	Replicas []protocol.DescribeQuorumResponseReplicaState
@@ -131,7 +131,7 @@ func (q *Quorum) Status(done func(Status)) {
 			LogStart: q.disk.StartOffset(), LogEnd: q.disk.EndOffset(), HighWatermark: q.highWatermark, Steps: slices.Clone(q.steps),
 		}
 		if id, ok := q.disk.latestSnapshot(); ok {
-			s.Snapshot = id.String()
+			s.Snapshot = fmt.Sprintf("%d-%d", id.EndOffset, id.Epoch)
 		}
 		if l, ok := q.state.(*leader); ok {
 			var r protocol.DescribeQuorumResponse

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/latency"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/layout"
@@ -40,6 +41,8 @@ type LogOptions struct {
 	KeepIndexes bool
 	// Files are shared with other logs; nil: the log has a bound of its own.
 	Files *filecache.Cache
+	// FlushTimes, which may be nil, counts how long flushes take.
+	FlushTimes *latency.Histogram
 	// OnFailure is told once of an error of the disk, under the log's lock; OnDirty that FlushEpochs has something to do.
 	OnFailure func(error)
 	OnDirty   func(*Log)
@@ -53,7 +56,7 @@ type LogOptions struct {
 func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 	l := &Log{
 		env: e, fsys: e.FS(), files: o.Files, tp: o.TopicPartition, topicID: o.TopicID, logger: e.Logger(), keepIndexes: o.KeepIndexes, gapless: o.Gapless,
-		onFailure: o.OnFailure, onDirty: o.OnDirty, onRetreat: o.OnRetreat, dir: o.Dir, producers: producer.NewState(o.Config.ProducerExpiry),
+		onFailure: o.OnFailure, onDirty: o.OnDirty, flushTimes: o.FlushTimes, onRetreat: o.OnRetreat, dir: o.Dir, producers: producer.NewState(o.Config.ProducerExpiry),
 	}
 	if l.files == nil {
 		l.files = filecache.New(l.fsys, 0)

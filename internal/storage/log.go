@@ -13,6 +13,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/latency"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/producer"
@@ -30,9 +31,10 @@ type Log struct {
 	logger  *slog.Logger
 	// keepIndexes: at a close in order indexes stay as large as they are, as those of the metadata log do.
 	keepIndexes bool
-	gapless     bool        // see LogOptions
-	onFailure   func(error) // told once; may be nil
-	onDirty     func(*Log)  // leader epochs changed and are not on disk; may be nil
+	gapless     bool               // see LogOptions
+	onFailure   func(error)        // told once; may be nil
+	onDirty     func(*Log)         // leader epochs changed and are not on disk; may be nil
+	flushTimes  *latency.Histogram // may be nil
 	// onRetreat is called when what the checkpoints say of the log has become too much, without locks; may be nil.
 	onRetreat func() error
 

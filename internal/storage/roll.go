@@ -222,6 +222,10 @@ func (l *Log) flushJob(offset int64) flushing {
 }
 
 func (j flushing) run() error {
+	if l := j.l; l.flushTimes != nil && (len(j.sealed) > 0 || j.active != nil) {
+		began := l.env.Monotonic()
+		defer func() { l.flushTimes.Observe(l.env.Monotonic() - began) }()
+	}
 	for _, s := range j.sealed {
 		if err := s.Sync(); err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/latency"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/cleaner"
@@ -75,6 +76,9 @@ func ManagerOptionsFrom(n *config.Node) ManagerOptions {
 
 // Manager keeps the log directories of a node and the logs in them. Its methods may be called from any goroutine.
 type Manager struct {
+	// FlushTimes counts how long the fsyncs of a log take.
+	FlushTimes latency.Histogram
+
 	env   env.Env
 	fsys  env.FS
 	files *filecache.Cache
