@@ -67,7 +67,7 @@ func (c *cluster) replicas(ctx context.Context, s size, out *beside.Figures) err
 	if err := c.createIdle(ctx, "replicas", s.replicas, []int32{1, 2}, []int32{3, 1}); err != nil {
 		return err
 	}
-	const span = time.Minute // the interval of the checkpoints
+	const span = 2 * time.Minute // includes the checkpoints and the GC that Go forces
 	b := c.brokers[0]
 	before, err1 := b.CPU()
 	time.Sleep(span) // what is measured

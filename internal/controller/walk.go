@@ -13,8 +13,8 @@ import (
 // of its own behind those that wait. If this controller loses its leadership in between, the next one restores the missing leaders
 // (repairLeaders), and the broker's next request or its silence starts the operation again. Small clusters see one step, and one batch.
 const (
-	// stepChanges is how many changes a step makes: at some 5 us each, with what raft does for them, that is a hundredth of a second.
-	stepChanges = 1000
+	// stepChanges is how many changes a step makes: at some 5 us each, with what raft does for them, that is about 5 ms.
+	stepChanges = 500
 	// stepLooks is how many partitions a step looks at, in some ms.
 	stepLooks = 50_000
 )

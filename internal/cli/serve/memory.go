@@ -13,7 +13,7 @@ const (
 	// leastGarbage is that of a heap of any size: below it the collector would take the processor for itself.
 	leastGarbage = 50
 	// garbageRoom is how many bytes of garbage there may be between those two.
-	garbageRoom = 256 << 20
+	garbageRoom = 128 << 20
 	// controllerRoom is that of a controller without a broker, which has no buffers full of records.
 	controllerRoom = 64 << 20
 )

@@ -16,6 +16,10 @@ import (
 // defaultOpenFiles is how many files logs keep open if nothing is said about it, and the process may have twice as many.
 const defaultOpenFiles = 4096
 
+// maxOpenFiles bounds the quarter of a higher descriptor limit that logs take. With fewer files than
+// busy partitions, every append opens one.
+const maxOpenFiles = 65536
+
 // Cache are the files that logs have open: opened when they are needed, and closed again, those first that were not used for long,
 // when there are more than a limit. Files that somebody uses at the moment stay open, even above it.
 type Cache struct {
@@ -30,7 +34,7 @@ type Cache struct {
 // New bounds the open files of some logs. A limit below 1 leaves as many to others, sockets above all.
 func New(fsys env.FS, limit int) *Cache {
 	if limit < 1 {
-		limit = max(1, min(defaultOpenFiles, fsys.FileLimit()/2))
+		limit = max(1, min(defaultOpenFiles, fsys.FileLimit()/2), min(maxOpenFiles, fsys.FileLimit()/4))
 	}
 	return &Cache{fsys: fsys, limit: limit}
 }
