@@ -51,7 +51,6 @@ type Console struct {
 	URL string
 
 	o       Options
-	log     *slog.Logger
 	exposed bool     // other machines can reach it, directly or through a proxy
 	hosts   []string // the names that requests may use
 	server  http.Server
@@ -69,14 +68,14 @@ type Console struct {
 // Open listens and serves until Close.
 func Open(o Options) (*Console, error) {
 	n := o.Node().Node()
-	c := &Console{o: o, log: n.Env().Logger(), ended: make(chan struct{}), renders: make(chan struct{}, maxRenders)}
+	c := &Console{o: o, ended: make(chan struct{}), renders: make(chan struct{}, maxRenders)}
 	c.journal.reading = make(chan struct{}, 1)
 	l, err := c.listen(n.Config())
 	if err != nil {
 		return nil, fmt.Errorf("%s=%s: %w", ListenerKey, o.Listener, err)
 	}
 	c.server = http.Server{
-		Handler: c.guard(c.routes()), ErrorLog: slog.NewLogLogger(c.log.Handler(), slog.LevelDebug), MaxHeaderBytes: 64 << 10,
+		Handler: c.guard(c.routes()), ErrorLog: slog.NewLogLogger(c.log().Handler(), slog.LevelDebug), MaxHeaderBytes: 64 << 10,
 		ReadHeaderTimeout: 5 * time.Second, ReadTimeout: writeTimeout, WriteTimeout: writeTimeout, IdleTimeout: 10 * time.Second,
 	}
 	go func() {
@@ -90,6 +89,8 @@ func Open(o Options) (*Console, error) {
 func OpenOn(i *inspect.Inspector, listener string) (*Console, error) {
 	return Open(Options{Listener: listener, Node: func() *inspect.Inspector { return i }})
 }
+
+func (c *Console) log() *slog.Logger { return c.o.Node().Node().Env().Logger() }
 
 // Close closes the listener and its connections.
 func (c *Console) Close() {
@@ -127,7 +128,7 @@ func (c *Console) listen(cfg *config.Node) (net.Listener, error) {
 		return tls.NewListener(l, secure), nil
 	}
 	if !bound.IP.IsLoopback() {
-		c.log.Warn("The console receives passwords without TLS; prefix its listener with https://", "key", ListenerKey)
+		c.log().Warn("The console receives passwords without TLS; prefix its listener with https://", "key", ListenerKey)
 	}
 	return l, nil
 }
@@ -135,7 +136,7 @@ func (c *Console) listen(cfg *config.Node) (net.Listener, error) {
 // serverTLS uses the node's ssl.* settings, which listener.name.console.ssl.* override.
 func (c *Console) serverTLS(cfg *config.Node) (*tls.Config, error) {
 	const name = "CONSOLE"
-	store, err := certs.Open(cfg.ListenerView(name), c.log)
+	store, err := certs.Open(cfg.ListenerView(name), c.log())
 	if err != nil {
 		return nil, err
 	}

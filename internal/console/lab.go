@@ -53,6 +53,6 @@ func (r *request) labAction() page {
 	if err := r.c.o.Lab.Do(int32(id), action); err != nil {
 		return failed(http.StatusConflict, sentence(err.Error()))
 	}
-	r.c.log.Info("Lab action", "action", action, "target", id, "principal", r.viewer.Principal)
+	r.c.log().Info("Lab action", "action", action, "target", id, "principal", r.viewer.Principal)
 	return page{redirect: "/lab"}
 }

@@ -115,6 +115,8 @@ func (e *logEntry) summary() string {
 	case *metadata.AccessControlEntryRecord:
 		return fmt.Sprintf("%s %s %s on %s %s (%s)", acl.PermissionText(r.PermissionType), r.Principal, acl.OperationText(r.Operation),
 			acl.ResourceText(r.ResourceType), r.ResourceName, acl.PatternText(r.PatternType))
+	case *metadata.ClearElrRecord:
+		return "the ELRs of " + cmp.Or(e.topic, "all topics") + " were cleared"
 	case *metadata.NoOpRecord:
 		return "the active controller is idle"
 	}

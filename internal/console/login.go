@@ -97,7 +97,7 @@ func (c *Console) checkPassword(n *node.Node, r *http.Request, user, password st
 	if scram := scramCredential(n, user, password); scram != nil {
 		return scram
 	}
-	c.log.Info("Failed console login", "user", inspect.Clip(user), "peer", r.RemoteAddr)
+	c.log().Info("Failed console login", "user", inspect.Clip(user), "peer", r.RemoteAddr)
 	<-delay
 	return nil
 }
@@ -185,7 +185,7 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 		c.askToLogIn(w, loginForm{next, true})
 		return
 	}
-	c.log.Info("Console login", "user", user, "peer", r.RemoteAddr)
+	c.log().Info("Console login", "user", user, "peer", r.RemoteAddr)
 	http.SetCookie(w, &http.Cookie{
 		Name: c.logins.cookie, Value: c.logins.add(session{user, time.Now().Add(sessionLifetime), valid}), Path: "/",
 		HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https:"),

@@ -48,7 +48,8 @@ func (r *request) problems() []problem {
 	return all
 }
 
-const quorumRemedy = "Start the voters that are down. If their disks are lost, ottla metadata-quorum recover rebuilds the quorum from a survivor."
+const quorumRemedy = "Check this node's network, and start the voters that are down. " +
+	"If their disks are lost, ottla metadata-quorum recover rebuilds the quorum from a survivor."
 
 func (r *request) quorumProblems() (all []problem) {
 	const effect = "Leaders keep serving, but no leader, ISR or topic can change."

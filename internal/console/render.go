@@ -211,14 +211,17 @@ func percent[N ~int | ~int64](part, whole N) string {
 
 // tone is the CSS class of a state.
 func tone(state string) string {
+	if strings.HasPrefix(state, "no response") {
+		return "bad"
+	}
 	switch state {
 	case "Stable", "CompleteCommit", "Follower", "running", "unfenced", "in sync":
 		return "good"
 	case "Leader", "leader", "Ongoing":
 		return "accent"
-	case "fenced", "offline", "under min ISR", "killed":
+	case "fenced", "offline", "under min ISR", "killed", "log directory offline":
 		return "bad"
-	case "Empty", "Dead", "CompleteAbort", "stopped":
+	case "Empty", "Dead", "CompleteAbort", "stopped", inspect.ErrUnsupported.Error():
 		return "plain"
 	}
 	return "warn"

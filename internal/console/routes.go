@@ -127,7 +127,7 @@ func (r *request) render(build builder) (out response) {
 	defer func(began time.Time) {
 		time.AfterFunc(min(time.Since(began), maxRest), func() { <-r.c.renders })
 		if reason := recover(); reason != nil {
-			r.c.log.Error("Console page failed", "path", r.http.URL.Path, "reason", reason, "stack", string(debug.Stack()))
+			r.c.log().Error("Console page failed", "path", r.http.URL.Path, "reason", reason, "stack", string(debug.Stack()))
 			out = internalError("see the node's log")
 		}
 	}(time.Now())

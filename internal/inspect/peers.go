@@ -1,10 +1,13 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -16,7 +19,7 @@ const (
 	// silenceTTL is how long a failed request makes later ones fail at once, while a probe checks the
 	// node in the background. So only the first page waits for a frozen node.
 	silenceTTL = 5 * time.Second
-	// unsupportedTTL is how long a node without the API is left alone: Kafka logs an error each time.
+	// unsupportedTTL is how long a node without the API gets no query: Kafka logs an error each time.
 	unsupportedTTL = 5 * time.Minute
 )
 
@@ -38,13 +41,13 @@ type peerKey struct {
 }
 
 type peer struct {
-	client *rpc.Client
+	client           *rpc.Client
+	probing          atomic.Bool
+	unsupportedUntil atomic.Int64 // seconds since 1970
 
-	mu               sync.Mutex
-	silentSince      time.Time // zero if the last request succeeded
-	failedAt         time.Time
-	unsupportedUntil time.Time
-	probing          bool
+	mu          sync.Mutex
+	silentSince time.Time // zero if the last request succeeded
+	failedAt    time.Time
 }
 
 // route returns where a node serves an API. It prefers the controller listener, which serves while
@@ -67,7 +70,7 @@ func (i *Inspector) route(node int32, api int16) (listener, addr string, err err
 	if b == nil {
 		return "", "", errors.New("not registered")
 	}
-	e, ok := b.Endpoint(cfg.InterBrokerListener)
+	e, ok := b.Endpoint(cmp.Or(cfg.InterBrokerListener, strings.ToUpper(cfg.String("inter.broker.listener.name")), config.Plaintext))
 	if !ok || e.SecurityProtocol != 0 && i.n.Security().All()[e.Name] == nil {
 		return "", "", errors.New("only a broker's console can connect to it")
 	}
@@ -111,41 +114,72 @@ func (i *Inspector) Close() {
 func (i *Inspector) send(ctx context.Context, node int32, req protocol.Request, version int16) (protocol.Response, error) {
 	p, err := i.peer(node, req.APIKey())
 	if err == nil {
-		err = p.admit(req.APIKey())
+		err = p.admit()
 	}
 	if err != nil {
 		return nil, err
 	}
-	sent := time.Now()
 	r, err := Await(ctx, func(done func(Reply[protocol.Response])) {
-		p.client.Send(req, version, Timeout, func(resp protocol.Response, err error) {
-			done(Reply[protocol.Response]{Value: resp, Err: p.note(sent, err)})
-		})
+		p.send(req, version, func(resp protocol.Response, err error) { done(Reply[protocol.Response]{Value: resp, Err: err}) })
 	})
-	if err != nil {
-		return nil, err
-	}
-	return r.Value, r.Err
+	return r.Value, cmp.Or(err, r.Err)
 }
 
-// admit returns why a request is not worth sending.
-func (p *peer) admit(api int16) error {
+// admit fails for a node that was silent a moment ago, and has it probed.
+func (p *peer) admit() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch {
-	case time.Now().Before(p.unsupportedUntil):
-		return ErrUnsupported
-	case time.Since(p.failedAt) > silenceTTL:
+	if time.Since(p.failedAt) > silenceTTL {
 		p.silentSince = time.Time{} // nobody has watched the node meanwhile
 	}
 	if p.silentSince.IsZero() {
 		return nil
 	}
-	if !p.probing {
-		p.probing = true
-		p.probe(api)
+	if !p.probing.Swap(true) {
+		p.probe(func(error) { p.probing.Store(false) })
 	}
 	return SilentError{p.silentSince}
+}
+
+// send repeats a request whose connection broke, if the node responds to a probe. A node that then
+// closes the connection again does not have the API, and gets only probes.
+func (p *peer) send(req protocol.Request, version int16, done func(protocol.Response, error)) {
+	sent := time.Now()
+	if sent.Unix() < p.unsupportedUntil.Load() {
+		p.probe(func(err error) { done(nil, cmp.Or(err, ErrUnsupported)) })
+		return
+	}
+	attempt := func(disconnected func()) {
+		p.client.Send(req, version, Timeout, func(resp protocol.Response, err error) {
+			if errors.Is(err, rpc.ErrDisconnected) && req.APIKey() == protocol.KeyInspect {
+				disconnected()
+			} else {
+				done(resp, p.note(sent, err))
+			}
+		})
+	}
+	ifAlive := func(next func()) func() {
+		return func() {
+			p.probe(func(err error) {
+				if err != nil {
+					done(nil, err)
+				} else {
+					next()
+				}
+			})
+		}
+	}
+	giveUp := func() {
+		p.unsupportedUntil.Store(time.Now().Add(unsupportedTTL).Unix())
+		done(nil, ErrUnsupported)
+	}
+	attempt(ifAlive(func() { attempt(ifAlive(giveUp)) }))
+}
+
+// probe checks with ApiVersions whether the node responds.
+func (p *peer) probe(done func(error)) {
+	sent := time.Now()
+	p.client.Send(protocol.NewApiVersionsRequest(), 0, Timeout, func(_ protocol.Response, err error) { done(p.note(sent, err)) })
 }
 
 // note records the outcome of a request, and returns the error to show.
@@ -156,30 +190,9 @@ func (p *peer) note(sent time.Time, err error) error {
 		p.silentSince = time.Time{}
 		return nil
 	}
+	p.unsupportedUntil.Store(0) // the node may come back as another program
 	if p.failedAt = time.Now(); p.silentSince.IsZero() {
 		p.silentSince = sent
 	}
 	return SilentError{p.silentSince}
-}
-
-// probe checks with ApiVersions whether the node is back, and then whether it takes queries.
-func (p *peer) probe(api int16) {
-	sent := time.Now()
-	finish := func(err error, unsupported bool) {
-		_ = p.note(sent, err)
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if p.probing = false; unsupported {
-			p.unsupportedUntil = time.Now().Add(unsupportedTTL)
-		}
-	}
-	p.client.Send(protocol.NewApiVersionsRequest(), 0, Timeout, func(_ protocol.Response, err error) {
-		if err != nil || api != protocol.KeyInspect {
-			finish(err, false)
-			return
-		}
-		p.client.Send(new(protocol.InspectRequest), 0, Timeout, func(_ protocol.Response, err error) {
-			finish(err, errors.Is(err, rpc.ErrDisconnected))
-		})
-	})
 }

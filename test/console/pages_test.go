@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/test/console/shop"
@@ -91,6 +92,13 @@ func TestGroupsOfAllCoordinatorsArePaged(t *testing.T) {
 	sharing := shop.Client(t, c.BootstrapServers(), kgo.ShareGroup("workers"), kgo.ConsumeTopics("orders"), kgo.ClientID("worker-1"))
 	go sharing.PollFetches(t.Context())
 	v.await("/group?id=workers", "worker-1", "ottla share-groups")
+
+	join := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+	join.Group, join.MemberID, join.RebalanceTimeoutMillis = "modern", "member-1", 60_000
+	join.SubscribedTopicNames, join.Topics = []string{"orders"}, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+	_, err := join.RequestWith(t.Context(), client)
+	shop.Check(t, err)
+	v.await("/group.json?id=modern", `"Type":"consumer"`, `"ID":"member-1"`)
 }
 
 func TestHugeAndAbortedRecords(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -26,10 +27,11 @@ var screenshots = flag.String("screenshots", "", "a `directory` for screenshots 
 func TestMain(m *testing.M) { servertest.Main(m) }
 
 // startCluster runs the command as a user does, and reads the addresses that it prints.
-func startCluster(t *testing.T) (console, bootstrap string) {
-	cmd := exec.CommandContext(t.Context(), servertest.Binary(t), "cluster", "--port", "0", "--data", t.TempDir(),
+func startCluster(t *testing.T, dir string, flags ...string) (console, bootstrap string) {
+	cmd := exec.CommandContext(t.Context(), servertest.Binary(t), "cluster", "--port", "0", "--data", dir,
 		"--override", "broker.session.timeout.ms=4000", "--override", "broker.heartbeat.interval.ms=500",
 		"--override", "offsets.topic.num.partitions=3", "--override", "transaction.state.log.num.partitions=3")
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Stderr, cmd.WaitDelay, cmd.Cancel = os.Stderr, time.Minute, func() error { return cmd.Process.Signal(os.Interrupt) }
 	out, err := cmd.StdoutPipe()
 	shop.Check(t, err)
@@ -138,11 +140,17 @@ func (b tab) screenshot(name, scheme string, width int64) {
 
 // TestConsole breaks the cluster in one window and watches it in another.
 func TestConsole(t *testing.T) {
-	console, bootstrap := startCluster(t)
+	console, bootstrap := startCluster(t, t.TempDir())
 	shop.Run(t, bootstrap)
 	lab, view := startBrowser(t, console)
 	lab.open("/lab")
 	markupStaysText(view)
+	long := strings.Repeat("n", 249)
+	shop.CreateTopic(t, shop.Client(t, bootstrap), long, 1)
+	view.open("/topics")
+	view.await("tbody", long)
+	view.open("/topics/" + long + "/0")
+	view.inspect("long-name")
 	typingSurvivesUpdates(view)
 	leader := killActiveController(lab, view)
 	freezeFollower(lab, view)
@@ -235,4 +243,20 @@ func freezeFollower(lab, view tab) {
 	if log := view.await("#committed", fenced, changed); strings.Index(log, fenced) > strings.Index(log, changed) {
 		view.t.Error("the fencing is not newer than the change of the partition")
 	}
+}
+
+func TestLogin(t *testing.T) {
+	dir := t.TempDir()
+	console, _ := startCluster(t, dir, "--secure")
+	client, err := os.ReadFile(filepath.Join(dir, "client.properties"))
+	shop.Check(t, err)
+	password := regexp.MustCompile(`password="(.*)"`).FindSubmatch(client)[1]
+	_, view := startBrowser(t, console)
+	view.open("/brokers")
+	view.screenshot("login", "light", 1280)
+	view.eval(fmt.Sprintf(`(f = document.forms[0], f.user.value = "admin", f.password.value = %q, f.requestSubmit())`, password))
+	view.await("#broker-3", "of session left")
+	view.inspect("logged-in")
+	view.eval(`document.querySelector(".user button").click()`)
+	view.await("button", "Log in")
 }

@@ -1,0 +1,56 @@
+//go:build interop
+
+package console
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/ottla-io/ottla/test/console/shop"
+	"github.com/ottla-io/ottla/test/interop/servertest"
+)
+
+func TestMain(m *testing.M) { servertest.Main(m) }
+
+func visit(t *testing.T, s *servertest.Server) visitor {
+	t.Helper()
+	s.WaitFor(t, servertest.Started)
+	return visitor{t, regexp.MustCompile(`The console is at (\S+)`).FindStringSubmatch(s.Log())[1], new(http.Transport), http.Header{}}
+}
+
+func TestProcessWithABusyConsolePort(t *testing.T) {
+	busy, err := net.Listen("tcp", "127.0.0.1:0")
+	shop.Check(t, err)
+	defer busy.Close()
+	setting, ports := "ottla.console.listener="+busy.Addr().String(), servertest.FreePorts(t, 2)
+	v := visit(t, servertest.LaunchProgram(t, servertest.Binary(t), "server", "--override", setting, "--override", "log.dirs="+t.TempDir(),
+		"--override", fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[0], ports[1])))
+	v.await("/", "Healthy")
+	v.expect(http.StatusNotFound, "/lab", action("kill", 1))
+
+	configured := servertest.New(t, setting)
+	configured.Format(t)
+	if out, err := servertest.Ottla(t, "server", configured.Properties); err == nil || !strings.Contains(fmt.Sprint(out, err), setting) {
+		t.Errorf("with a configuration file: %v\n%s", err, out)
+	}
+}
+
+// During a migration, a Kafka node must not look dead, and a dead one must.
+func TestProcessesBesideKafka(t *testing.T) {
+	controllers, brokers := servertest.Nodes(t, 2, 1, "ottla.console.listener=127.0.0.1:0")
+	for _, n := range append(controllers, brokers...) {
+		n.Format(t)
+	}
+	kafka, controller, broker := controllers[0].LaunchKafka(t), controllers[1].Launch(t), brokers[0].Launch(t)
+	kafka.WaitFor(t, servertest.Started)
+	v := visit(t, broker)
+	v.await("/quorum", "runs Apache Kafka")
+	v.await("/", "Healthy: 2 of 2 voters")
+	visit(t, controller).await("/brokers/1", "Log directories")
+	kafka.Kill()
+	v.await("/quorum", "The quorum is lost: 1 of 2", "no response for")
+}
