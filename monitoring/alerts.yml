@@ -1,0 +1,110 @@
+# Prometheus alert rules for Ottla. They expect one scrape job for each cluster.
+groups:
+  - name: ottla
+    rules:
+      - alert: OttlaNodeDown
+        expr: up == 0 and on (job) last_over_time(ottla_throttled_total[1d])
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not respond to scrapes."
+
+      - alert: OttlaNoActiveController
+        expr: (sum by (job) (kafka_controller_kafkacontroller_activecontrollercount) or 0 * sum by (job) (last_over_time(ottla_throttled_total[1h]))) != 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has {{ $value }} active controllers. Run ottla explain quorum."
+
+      - alert: OttlaFrequentElections
+        expr: max by (job) (changes(kafka_server_raftmetrics_current_epoch[15m])) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "The quorum of {{ $labels.job }} changed its epoch {{ $value }} times in 15 minutes."
+
+      - alert: OttlaBrokerFenced
+        expr: kafka_controller_kafkacontroller_fencedbrokercount > 0 and kafka_controller_kafkacontroller_activecontrollercount == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has {{ $value }} fenced brokers. Run ottla explain broker."
+
+      - alert: OttlaOfflinePartitions
+        expr: kafka_controller_kafkacontroller_offlinepartitionscount > 0 and kafka_controller_kafkacontroller_activecontrollercount == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions of {{ $labels.job }} have no leader."
+
+      - alert: OttlaUnderMinISR
+        expr: kafka_server_replicamanager_underminisrpartitioncount > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions led by {{ $labels.instance }} refuse writes with acks=all."
+
+      - alert: OttlaUnderReplicated
+        expr: kafka_server_replicamanager_underreplicatedpartitions > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions led by {{ $labels.instance }} lack replicas in their ISR."
+
+      - alert: OttlaUncleanElection
+        expr: increase(kafka_controller_controllerstats_uncleanleaderelections_total[15m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "An unclean election in {{ $labels.job }} may have lost committed records."
+
+      - alert: OttlaLogDirectoryOffline
+        expr: kafka_log_logmanager_logdirectoryoffline == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.logDirectory }} on {{ $labels.instance }} is offline."
+
+      - alert: OttlaDiskAlmostFull
+        expr: ottla_log_directory_usable_bytes / ottla_log_directory_size_bytes < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.logDirectory }} on {{ $labels.instance }} has less than 10% free space."
+
+      - alert: OttlaCompactionFailed
+        expr: kafka_log_logcleanermanager_uncleanable_partitions_count > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot compact {{ $value }} logs."
+
+      - alert: OttlaCoordinatorUnavailable
+        expr: ottla_coordinator_partitions{state!="active"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Partitions of the {{ $labels.coordinator }} coordinator on {{ $labels.instance }} are {{ $labels.state }}."
+
+      - alert: OttlaTransactionStuck
+        expr: ottla_oldest_open_transaction_seconds > 1200
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A transaction on {{ $labels.instance }} has been open for more than 20 minutes."
+
+      - alert: OttlaConsumerStalled
+        expr: sum by (job, consumergroup, topic) (kafka_consumergroup_lag > 0 and changes(kafka_consumergroup_current_offset[10m]) == 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.consumergroup }} has a lag on {{ $labels.topic }} and does not advance."
+
+      - alert: OttlaCertificateExpires
+        expr: ottla_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires within 14 days."
+
+      - alert: OttlaUnsupportedSetting
+        expr: ottla_ignored_settings{status="unsupported"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.key }} has no effect on {{ $labels.instance }}."
