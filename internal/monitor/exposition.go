@@ -1,8 +1,11 @@
 package monitor
 
 import (
+	"fmt"
+	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -12,10 +15,11 @@ import (
 )
 
 // exposition collects one scrape as the metric families that a prometheus.Gatherer returns. It
-// bypasses prometheus.Registry, which hashes, checks and sorts every sample of every partition.
+// bypasses prometheus.Registry, which hashes, checks and sorts every sample.
 type exposition struct {
-	families []*dto.MetricFamily
-	declared []Family
+	families   []*dto.MetricFamily
+	declared   []Family
+	partitions []*net.Buffers // the text of each partitionGauge
 }
 
 // Family describes a metric.
@@ -62,40 +66,41 @@ func (e *exposition) family(kind dto.MetricType, name, help string, labels ...st
 	}
 }
 
-var partitionLabels = []string{"topic", "partition"}
-
-// partitionGauge is family for a gauge of each partition. Families share the labels, and samples
-// are allocated in blocks.
-func (e *exposition) partitionGauge(name, help string) func(value int64, labels []*dto.LabelPair) {
-	type sample struct {
-		metric dto.Metric
-		gauge  dto.Gauge
-		value  float64
-	}
-	f := e.declare(gauge, name, help, partitionLabels)
-	var block []sample
-	return func(value int64, labels []*dto.LabelPair) {
-		if len(block) == 0 {
-			block = make([]sample, 128)
+// partitionGauge declares a gauge of each partition. Its samples are most of a scrape, and are
+// written as text at once: the library takes 1 µs and 200 bytes for each.
+func (e *exposition) partitionGauge(name, help string) func(value int64, labels string) {
+	const blockSize, maxLine = 64 << 10, 512
+	e.declare(gauge, name, help, []string{"topic", "partition"})
+	blocks := &net.Buffers{fmt.Appendf(nil, "# HELP %s %s\n# TYPE %[1]s gauge\n", name, help)}
+	e.partitions = append(e.partitions, blocks)
+	return func(value int64, labels string) {
+		if len((*blocks)[len(*blocks)-1]) > blockSize-maxLine {
+			*blocks = append(*blocks, make([]byte, 0, blockSize))
 		}
-		s := &block[0]
-		block = block[1:]
-		s.value, s.gauge.Value, s.metric.Gauge, s.metric.Label = float64(value), &s.value, &s.gauge, labels
-		f.Metric = append(f.Metric, &s.metric)
+		b := &(*blocks)[len(*blocks)-1]
+		*b = append(strconv.AppendInt(append(append(*b, name...), labels...), value, 10), '\n')
 	}
 }
 
-func labelsOf(topic string, partition int32) []*dto.LabelPair {
-	return pairs(partitionLabels, topic, strconv.Itoa(int(partition)))
+// labelsOf is the text between the name and the value of a partitionGauge.
+func labelsOf(topic string, partition int32) string {
+	return `{topic="` + labelEscapes.Replace(validLabel(topic)) + `",partition="` + strconv.Itoa(int(partition)) + `"} `
+}
+
+var labelEscapes = strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`)
+
+// validLabel quotes invalid UTF-8, for which Prometheus would reject the whole scrape.
+func validLabel(v string) string {
+	if !utf8.ValidString(v) {
+		return strconv.Quote(v)
+	}
+	return v
 }
 
 func pairs(names []string, values ...string) []*dto.LabelPair {
 	out := make([]*dto.LabelPair, len(values))
 	for i, v := range values {
-		if !utf8.ValidString(v) { // Prometheus would reject the whole scrape
-			v = strconv.Quote(v)
-		}
-		out[i] = &dto.LabelPair{Name: &names[i], Value: &v}
+		out[i] = &dto.LabelPair{Name: &names[i], Value: new(validLabel(v))}
 	}
 	return out
 }

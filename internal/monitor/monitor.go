@@ -82,23 +82,32 @@ func metricsHandler(i *inspect.Inspector) http.Handler {
 	runtime := prometheus.NewRegistry()
 	runtime.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	c := newCollector(i)
-	gather := func() ([]*dto.MetricFamily, error) {
-		var e exposition
-		c.collect(&e)
-		families, err := runtime.Gather()
-		return append(e.gathered(), families...), err
-	}
-	// gzip would take more CPU than the rest of a scrape.
-	next := promhttp.HandlerFor(prometheus.GathererFunc(gather), promhttp.HandlerOpts{DisableCompression: true, ErrorHandling: promhttp.ContinueOnError})
 	slots := make(chan struct{}, maxScrapes)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case slots <- struct{}{}:
 			defer func() { <-slots }()
-			next.ServeHTTP(w, r)
+			c.scrape(w, r, runtime)
 		case <-r.Context().Done():
 		}
 	})
+}
+
+// scrape always responds in uncompressed text, to which it can append the partitions. gzip would
+// also take more CPU than all the rest.
+func (c *collector) scrape(w http.ResponseWriter, r *http.Request, runtime prometheus.Gatherer) {
+	var e exposition
+	c.collect(&e)
+	gather := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		families, err := runtime.Gather()
+		return append(e.gathered(), families...), err
+	})
+	r = r.Clone(r.Context())
+	r.Header.Set("Accept", "text/plain; version=0.0.4")
+	promhttp.HandlerFor(gather, promhttp.HandlerOpts{DisableCompression: true, ErrorHandling: promhttp.ContinueOnError}).ServeHTTP(w, r)
+	for _, text := range e.partitions {
+		_, _ = text.WriteTo(w) // the scraper may be gone
+	}
 }
 
 func newCollector(i *inspect.Inspector) *collector {
