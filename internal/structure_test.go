@@ -22,7 +22,8 @@ import (
 const picture = `
 NONE < uuid, kerr, tree, latency, env, config, acl, logging, /schemas;
 tree < timeline;
-env < env/real, env/sim;
+env < env/objectstore < env/real;
+env < env/sim;
 env/real < env/process;
 /schemas < protocol/gen;
 
@@ -51,8 +52,14 @@ metadata < registration;
 raft, registration, timeline, latency, acl < controller;
 raft, registration, tree < image < explain;
 
+# tiered storage
+protocol, storage/checkpoint < tiered/catalog < tiered/objects;
+storage, tiered/objects < tiered/reader;
+image, tiered/catalog < tiered/metalog;
+tiered/reader, tiered/metalog < tiered;
+
 # partitions, and the coordinators over them, which get their log as an interface
-storage/logdir, image < replica;
+storage/logdir, tiered, image < replica;
 env, record, protocol < coordinator;
 coordinator < coordinator/memlog;
 coordinator, rpc, config < coordinator/txn, coordinator/share;
@@ -99,7 +106,7 @@ sim, cli, /ottlatest < /cmd/ottla;
 `
 
 // cores run on queues of env: no goroutine and no channel of their own, and nothing of the outside but through env.
-var cores = []string{"raft", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "record", "metadata", "broker", "sim", "format", "node", "server", "authz", "rpc", "protocol"}
+var cores = []string{"raft", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "tiered", "record", "metadata", "broker", "sim", "format", "node", "server", "authz", "rpc", "protocol"}
 
 // forbidden imports, by path or by a path that ends in /..., in code that is not a test. What may have them is named in the same way.
 var forbidden = []struct {
@@ -112,7 +119,7 @@ var forbidden = []struct {
 	{imports: "C", reason: "the binary is static"},
 	{imports: "testing", reason: "test code does not belong into the product", but: []string{"/ottlatest", "protocol/protocoltest", "storage/storagetest"}},
 	{imports: "os/exec", reason: "the product starts no processes"},
-	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"cli/serve", "monitor", "console", "telemetry/otlp", "security/oauth"}},
+	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"env/objectstore", "cli/serve", "monitor", "console", "telemetry/otlp", "security/oauth"}},
 	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/sim", "cli", "cli/serve"}},
 	{imports: "math/rand", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim"}},
 	{imports: "math/rand/v2", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim", "cli/partition", "cli/perf", "protocol/protocoltest"}},
@@ -143,6 +150,7 @@ var dependencies = map[string]struct {
 
 	"software.sslmate.com/src/go-pkcs12":         {[]string{"security/certs"}, "PKCS12 stores and encrypted keys"},
 	"github.com/pavlo-v-chernykh/keystore-go/v4": {[]string{"security/certs"}, "JKS stores"},
+	"github.com/minio/minio-go/v7":               {[]string{"env/objectstore"}, "S3 requests, signatures and credentials"},
 	"github.com/xdg-go/scram":                    {[]string{"security/sasl"}, "the SCRAM server"},
 	"github.com/go-jose/go-jose/v4":              {[]string{"security/oauth"}, "JWT signatures and key sets, without further dependencies"},
 	"github.com/jcmturner/gokrb5/v8":             {[]string{"security/sasl"}, "Kerberos"},

@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"errors"
-
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
@@ -22,27 +20,30 @@ func (b *Broker) ListOffsets(ctx *rpc.Context, req *protocol.ListOffsetsRequest,
 	resp := protocol.NewListOffsetsResponse()
 	resp.Topics = make([]protocol.ListOffsetsResponseListOffsetsTopicResponse, len(req.Topics))
 	twice := duplicates(req)
+	lookups := &offsetLookups{version: ctx.APIVersion, respond: func() { respond(resp) }}
+	lookups.mu.Lock()
 	for i := range req.Topics {
 		t, r := &req.Topics[i], &resp.Topics[i]
 		r.Name = t.Name
 		r.Partitions = make([]protocol.ListOffsetsResponseListOffsetsPartitionResponse, 0, len(t.Partitions))
 		for j := range t.Partitions {
 			tp := replica.TopicPartition{Topic: t.Name, Partition: t.Partitions[j].PartitionIndex}
-			answer := protocol.NewListOffsetsResponseListOffsetsPartitionResponse()
-			answer.PartitionIndex = tp.Partition
-			switch again, ok := twice[tp]; {
-			case ok && again:
+			again, ok := twice[tp]
+			if !ok {
+				continue // it has its response
+			}
+			r.Partitions = append(r.Partitions, protocol.NewListOffsetsResponseListOffsetsPartitionResponse())
+			answer := &r.Partitions[len(r.Partitions)-1]
+			if answer.PartitionIndex = tp.Partition; again {
 				answer.ErrorCode = kerr.InvalidRequest.Code
 				delete(twice, tp)
-			case !ok:
-				continue // it has its answer
-			default:
-				b.listOffset(ctx.APIVersion, req, &t.Partitions[j], tp, &answer)
+				continue
 			}
-			r.Partitions = append(r.Partitions, answer)
+			found, err := b.findOffset(ctx.APIVersion, req, tp, &t.Partitions[j], lookups.later(answer))
+			lookups.record(answer, found, err)
 		}
 	}
-	respond(resp)
+	lookups.wait(b, req.TimeoutMs)
 }
 
 // duplicates says of the partitions of a request whether it names them twice.
@@ -58,21 +59,8 @@ func duplicates(req *protocol.ListOffsetsRequest) map[replica.TopicPartition]boo
 	return seen
 }
 
-func (b *Broker) listOffset(version int16, req *protocol.ListOffsetsRequest, p *protocol.ListOffsetsRequestListOffsetsPartition,
-	tp replica.TopicPartition, answer *protocol.ListOffsetsResponseListOffsetsPartitionResponse) {
-	found, err := b.findOffset(version, req, tp, p)
-	if err != nil {
-		answer.ErrorCode = kerr.Code(err)
-		return
-	}
-	answer.Timestamp, answer.Offset = found.Timestamp, found.Offset
-	if version >= 4 {
-		answer.LeaderEpoch = found.LeaderEpoch
-	}
-}
-
 func (b *Broker) findOffset(version int16, req *protocol.ListOffsetsRequest, tp replica.TopicPartition,
-	p *protocol.ListOffsetsRequestListOffsetsPartition) (replica.TimestampOffset, error) {
+	p *protocol.ListOffsetsRequestListOffsetsPartition, later func(replica.TimestampOffset, error)) (replica.TimestampOffset, error) {
 	if !timestampKnown(p.Timestamp, version) {
 		return replica.TimestampOffset{}, kerr.UnsupportedVersion
 	}
@@ -80,14 +68,10 @@ func (b *Broker) findOffset(version int16, req *protocol.ListOffsetsRequest, tp 
 	if err != nil {
 		return replica.TimestampOffset{}, err
 	}
-	found, err := partition.FindOffset(replica.OffsetQuery{
+	return partition.FindOffset(replica.OffsetQuery{
 		Timestamp: p.Timestamp, CurrentLeaderEpoch: p.CurrentLeaderEpoch, Client: req.ReplicaId == -1, ReadCommitted: req.IsolationLevel == 1,
-		AnyReplica: req.ReplicaId == debuggingReplica,
+		AnyReplica: req.ReplicaId == debuggingReplica, Later: later,
 	})
-	if version < 5 && errors.Is(err, kerr.OffsetNotAvailable) {
-		err = kerr.LeaderNotAvailable // older clients do not know the other
-	}
-	return found, err
 }
 
 // timestampKnown: negative timestamps are names of positions, and came one after the other.

@@ -121,6 +121,9 @@ func (l *sharedLog) Leads() bool        { return !errors.Is(l.Writable(l.epoch),
 
 func (l *sharedLog) OffsetAt(timestamp int64) (int64, error) {
 	found, err := l.partition.FindOffset(replica.OffsetQuery{Timestamp: timestamp, CurrentLeaderEpoch: l.epoch, Client: true})
+	if errors.Is(err, replica.ErrRemotePending) || errors.Is(err, kerr.ReplicaNotAvailable) {
+		err = kerr.NotLeaderOrFollower // the client retries, and then the cache has the segment
+	}
 	return found.Offset, err
 }
 
@@ -156,10 +159,28 @@ func (l *sharedLog) Read(offset int64, maxBytes int, committed bool) (data []byt
 		data, err = s.Bytes()
 		return err
 	})
+	if log := l.partition.Log(); log != nil && log.IsRemote(offset) {
+		return l.readRemote(log, replica.RemoteRead{Offset: offset, MaxBytes: maxBytes, MinOne: true, ReadCommitted: committed})
+	}
 	return data, aborted, err
 }
 
+// readRemote returns no records until they are cached. The partition's listeners hear of that.
+func (l *sharedLog) readRemote(log replica.Log, r replica.RemoteRead) ([]byte, []sharepartition.AbortedTxn, error) {
+	r.UpTo = log.LastStableOffset()
+	s, aborted, err := l.partition.ReadRemote(log, r)
+	defer s.Release()
+	if errors.Is(err, kerr.ReplicaNotAvailable) {
+		err = nil
+	}
+	data, readErr := s.Bytes()
+	return data, membership.Map(aborted, func(t replica.AbortedTxn) sharepartition.AbortedTxn { return sharepartition.AbortedTxn(t) }), cmp.Or(err, readErr)
+}
+
 func (l *sharedLog) ReadableBytes(offset int64, maxBytes int, committed bool) (n int) {
+	if log := l.partition.Log(); log != nil && log.IsRemote(offset) {
+		return l.partition.RemoteBytes(offset, maxBytes)
+	}
 	if l.region(offset, maxBytes, committed, func(_ replica.Log, s replica.Slice) error { n = s.Len; return nil }) != nil {
 		return maxBytes // so that Read reports the error without a wait
 	}

@@ -76,6 +76,9 @@ func IgnoredIn(scope Scope, settings map[string]string) []Ignored {
 
 // statusOf says what a node does with one of its settings.
 func (n *Node) statusOf(key, value string) (Status, string) {
+	if d, ok := n.pluginSetting(key); ok {
+		return n.pluginStatus(key, value, d)
+	}
 	d := BrokerDef(key)
 	listener, rest, prefixed := cutListenerPrefix(key)
 	switch {
@@ -105,10 +108,10 @@ func (n *Node) statusOf(key, value string) (Status, string) {
 
 // CheckSupported fails if the node sets something that it would be unsafe to ignore.
 func (n *Node) CheckSupported() error {
-	var problems []error
+	_, err := n.RemoteStorage()
+	problems := []error{err}
 	for _, i := range n.Ignored() {
-		// A controller stores no partitions: it can lead a cluster whose brokers use tiered storage.
-		if i.Status == Refused && (n.HasRole(RoleBroker) || i.Reason != reasons["tiered"]) {
+		if i.Status == Refused {
 			problems = append(problems, n.problem(i.Key, "%s is %s: %s, and Ottla will not run as if it were",
 				i.Key, n.values[i.Key], i.Reason))
 		}

@@ -89,7 +89,7 @@ func (n *Node) inheritBrokerID() {
 
 // CheckSetting looks at one setting by itself: its key must be one of Kafka's, and its value one that this key can have.
 func CheckSetting(e Entry) error {
-	if !known(e.Key) {
+	if !known(e.Key) && !knownToPlugin(e.Key) {
 		return errors.New(e.Where() + ": " + UnknownSetting(e.Key))
 	}
 	if d := BrokerDef(e.Key); d != nil && !placeholder.MatchString(e.Value) {
@@ -106,7 +106,7 @@ func known(key string) bool {
 
 func (n *Node) findUnknown() {
 	for key, e := range n.originals {
-		if !known(key) {
+		if _, plugin := n.pluginSetting(key); !known(key) && !plugin {
 			n.Unknown = append(n.Unknown, e)
 		}
 	}

@@ -19,20 +19,22 @@ const (
 
 // reasons explains the statuses other than Effective, by the names that settings.tsv uses.
 var reasons = map[string]string{
-	"":           "not implemented",
-	"assertion":  "a node cannot log in with a JWT assertion",
-	"relogin":    "Ottla renews credentials when a connection needs them, without a login thread",
-	"buffers":    "Ottla pools buffers across the whole process",
-	"initialize": "Ottla retries a failed initialization of share state at the next heartbeat",
-	"jca":        "Ottla uses Go's cryptography, not Java security providers",
-	"jmx":        "Ottla serves Prometheus metrics and has no JVM samplers",
-	"linger":     "Ottla batches concurrent appends without waiting",
-	"plugin":     "Ottla cannot load Java classes",
-	"policy":     "Ottla cannot load Java classes, so the policy is not enforced",
-	"purgatory":  "Ottla removes completed requests without a periodic purge",
-	"sticky":     "the only task assignor is sticky, which assigns no warm-up tasks",
-	"threads":    "Ottla has no JVM thread pools or queues between them",
-	"tiered":     "tiered storage (KIP-405) is not implemented",
+	"":            "not implemented",
+	"assertion":   "a node cannot log in with a JWT assertion",
+	"relogin":     "Ottla renews credentials when a connection needs them, without a login thread",
+	"buffers":     "Ottla pools buffers across the whole process",
+	"initialize":  "Ottla retries a failed initialization of share state at the next heartbeat",
+	"jca":         "Ottla uses Go's cryptography, not Java security providers",
+	"jmx":         "Ottla serves Prometheus metrics and has no JVM samplers",
+	"linger":      "Ottla batches concurrent appends without waiting",
+	"plugin":      "Ottla cannot load Java classes",
+	"policy":      "Ottla cannot load Java classes, so the policy is not enforced",
+	"purgatory":   "Ottla removes completed requests without a periodic purge",
+	"sticky":      "the only task assignor is sticky, which assigns no warm-up tasks",
+	"threads":     "Ottla has no JVM thread pools or queues between them",
+	"builtin":     "the remote stores are built in and write no custom metadata",
+	"interbroker": "a broker uses its inter-broker listener and identity for __remote_log_metadata",
+	"ondemand":    "a broker reads __remote_log_metadata on demand and retries without a limit",
 }
 
 // parseStatus reads the last column of settings.tsv.

@@ -25,6 +25,8 @@ type Env interface {
 	NewQueue(name string) Queue
 	FS() FS
 	Net() Network
+	// OpenObjectStore returns a store without contacting it.
+	OpenObjectStore(ObjectStoreOptions) (ObjectStore, error)
 	Rand() Rand
 	// Logger has the node's id and, in the simulator, virtual time attached.
 	Logger() *slog.Logger

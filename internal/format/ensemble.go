@@ -132,7 +132,7 @@ func Verify(world env.Env, cfg *config.Node) (*Ensemble, error) {
 			return nil, err
 		}
 	}
-	if cfg.HasRole(config.RoleBroker) {
+	if cfg.HasRole(config.RoleBroker) && !cfg.Bool("remote.log.storage.system.enable") {
 		if err := e.refuseTiered(fsys); err != nil {
 			return nil, err
 		}

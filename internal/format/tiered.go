@@ -25,8 +25,8 @@ func (e *Ensemble) refuseTiered(fsys env.FS) error {
 		entries, _ := fsys.ReadDir(d.Path) // an unreadable directory goes offline when its logs are loaded
 		for _, entry := range entries {
 			if topic, ok := layout.TopicOfDirectory(entry.Name()); ok && tiered[topic] {
-				return fmt.Errorf("%s belongs to topic %s: %w. No file was changed. Run this node with Apache Kafka until "+
-					"the topic is moved to other brokers, deleted or no longer tiered", filepath.Join(d.Path, entry.Name()), topic, storage.ErrTiered)
+				return fmt.Errorf("%s belongs to topic %s: %w. No file was changed. "+
+					"Enable tiered storage with the store that the other brokers use", filepath.Join(d.Path, entry.Name()), topic, storage.ErrTiered)
 			}
 		}
 	}

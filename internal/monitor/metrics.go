@@ -42,6 +42,7 @@ func (c *collector) collect(e *exposition) {
 		c.replicas(e)
 		c.logs(e)
 		c.cleaner(e)
+		c.tieredStorage(e)
 		c.flushes(e)
 		c.coordinators(e)
 	}

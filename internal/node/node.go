@@ -23,6 +23,7 @@ import (
 	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/telemetry"
+	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -60,6 +61,7 @@ type Node struct {
 	channels    []*broker.ControllerChannel
 	register    *broker.ControllerRegistration // nil without the role controller
 	replicas    *replica.Manager
+	tier        *tiered.Manager // nil without tiered storage
 	alterISR    *broker.AlterPartitions
 	groups      *group.Service
 	broker      *broker.Broker // nil without the role broker
@@ -105,6 +107,9 @@ func Open(o Options) (*Node, error) {
 
 func (n *Node) open() error {
 	var err error
+	if n.tier, err = tiered.Open(n.env, n.cfg, tierHost{n}); err != nil {
+		return err
+	}
 	if n.ensemble, err = format.Verify(n.env, n.cfg); err != nil {
 		return err
 	}
@@ -223,6 +228,7 @@ func (n *Node) NotReady() error {
 
 // abandon gives up what was opened, without having started.
 func (n *Node) abandon() {
+	n.tier.Close()
 	if n.server != nil {
 		n.server.Close()
 	}

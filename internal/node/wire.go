@@ -57,7 +57,7 @@ func (n *Node) wire() {
 
 func (n *Node) wireBroker() {
 	replicas := replica.FromNode(n.cfg)
-	replicas.Fetch.Dialer = n.brokerDialer()
+	replicas.Fetch.Dialer, replicas.Tier = n.brokerDialer(), n.tier
 	replicas.Assign = func(topic uuid.UUID, partition int32, dir uuid.UUID, accepted func()) {
 		n.broker.AssignDirectory(topic, partition, dir, accepted)
 	}
@@ -76,7 +76,7 @@ func (n *Node) wireBroker() {
 		PeerDialer:     n.brokerDialer(),
 		MetadataOffset: func() int64 { return n.loader.Image().Provenance.Offset },
 		Replicas:       &partitions{Manager: n.replicas, logs: n.logs, cfg: n.cfg, log: n.env.Logger(), cordon: func(ids []uuid.UUID) { n.broker.CordonDirectories(ids) }}, Data: n.replicas, Groups: n.groups,
-		CaughtUp: func() { n.loader.AddPublisher(n.broker.Publishers()...) },
+		CaughtUp: func() { n.loader.AddPublisher(n.brokerPublishers()...) },
 		OnFault:  n.onFault,
 	})
 }

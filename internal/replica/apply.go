@@ -55,7 +55,7 @@ func (m *Manager) ConfigsChanged(topics []string, img *image.Image) {
 		}
 		settings := m.cfg.Settings(img, name)
 		m.logs.Configure(name, settings)
-		if storage.IsTiered(settings) {
+		if storage.TierUnavailable(settings) {
 			m.refuseTiered(ps)
 		}
 		for _, p := range ps {

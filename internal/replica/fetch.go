@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"math"
 	"slices"
 	"sync"
@@ -205,7 +206,9 @@ func (f *Fetch) read(first bool) (enough bool) {
 			continue
 		}
 		interesting = true
-		if err := f.readPart(part, min(int(part.MaxBytes), limit), minOne, first, r); err != nil {
+		if err := f.readPart(part, min(int(part.MaxBytes), limit), minOne, first, r); errors.Is(err, kerr.OffsetMovedToTieredStorage) {
+			r.Err = kerr.Code(err) // a Kafka follower takes the log start offset from this response
+		} else if err != nil {
 			*r = FetchResult{
 				Err: kerr.Code(err), HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1,
 				DivergingEpoch: -1, DivergingEnd: -1, PreferredReplica: -1,
@@ -293,6 +296,8 @@ func (p *Partition) available(f *Fetch, part *FetchPart) (int, error) {
 			return 0, kerr.OffsetOutOfRange
 		}
 		return 0, nil
+	case log.IsRemote(part.Offset):
+		return p.RemoteBytes(part.Offset, f.MinBytes), nil
 	case f.MinBytes <= 1:
 		return 1, nil
 	}
@@ -384,6 +389,14 @@ func (p *Partition) readLog(log Log, f *Fetch, part *FetchPart, maxBytes int, mi
 		maxBytes, minOne = int(min(int64(maxBytes), room)), true // or a batch that is larger would never come
 	}
 	s, err := log.Read(part.Offset, maxBytes, minOne, bound)
+	var aborted []AbortedTxn
+	if f.ReadCommitted && s.Len > 0 {
+		aborted = log.AbortedTxns(part.Offset, s.Next)
+	}
+	if log.IsRemote(part.Offset) { // checked last, because local retention may run meanwhile
+		s.Release()
+		return p.fetchRemote(log, f, RemoteRead{Offset: part.Offset, UpTo: bound, MaxBytes: maxBytes, MinOne: minOne, ReadCommitted: f.ReadCommitted}, r)
+	}
 	if err != nil {
 		return diskError(err)
 	}
@@ -391,10 +404,8 @@ func (p *Partition) readLog(log Log, f *Fetch, part *FetchPart, maxBytes int, mi
 	if f.follower() && p.throttledFrom.Load() {
 		f.copied += s.Len
 	}
-	if f.ReadCommitted && s.Len > 0 {
-		if a := log.AbortedTxns(part.Offset, s.Next); len(a) > 0 {
-			r.Aborted = a
-		}
+	if len(aborted) > 0 {
+		r.Aborted = aborted
 	}
 	return nil
 }

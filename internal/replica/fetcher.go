@@ -373,6 +373,9 @@ func (f *fetcher) lost(err error) {
 func (f *fetcher) got(x *followed, d *protocol.FetchResponsePartitionData) {
 	err := kerr.FromCode(d.ErrorCode)
 	switch {
+	case f.needsRebuild(x, err):
+		f.rebuild(x)
+		return
 	case errors.Is(err, kerr.OffsetOutOfRange):
 		x.outOf = true
 		return

@@ -21,6 +21,8 @@ type OffsetQuery struct {
 	Client             bool  // sees nothing above the high watermark or, with ReadCommitted, the last stable offset
 	ReadCommitted      bool
 	AnyReplica         bool // a follower may answer (debugging)
+	// Later, if set, gets the result after ErrRemotePending, on another goroutine.
+	Later func(TimestampOffset, error)
 }
 
 // noOffset is the answer if there is no such record.
@@ -51,9 +53,12 @@ func (p *Partition) FindOffset(q OffsetQuery) (TimestampOffset, error) {
 		return TimestampOffset{Timestamp: -1, Offset: end, LeaderEpoch: p.state.LeaderEpoch}, behind
 	case EarliestTimestamp, EarliestLocalTimestamp:
 		start := log.StartOffset()
+		if q.Timestamp == EarliestLocalTimestamp {
+			start = log.LocalStartOffset()
+		}
 		return TimestampOffset{Timestamp: -1, Offset: start, LeaderEpoch: log.EpochAt(start)}, nil
 	case LatestTieredTimestamp, EarliestPendingUploadTimestamp:
-		return noOffset, nil // nothing is tiered
+		return p.tieredPosition(log, q.Timestamp), nil
 	case MaxTimestamp:
 		found, ok, err = log.MaxTimestamp()
 	default:
@@ -62,6 +67,11 @@ func (p *Partition) FindOffset(q OffsetQuery) (TimestampOffset, error) {
 	switch {
 	case err != nil:
 		return noOffset, diskError(err)
+	case q.Timestamp >= 0 && log.IsRemote(log.StartOffset()):
+		if !ok {
+			found = noOffset
+		}
+		return p.findRemoteOffset(log, q, found, end, behind)
 	case ok && found.Offset < end:
 		return found, nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -35,6 +36,8 @@ type Config struct {
 	// MoveWindow and MoveWindows are the same for moves between log directories.
 	MoveWindow  time.Duration
 	MoveWindows int
+	// Tier is nil unless tiered storage is enabled.
+	Tier *tiered.Manager
 	// Settings are the effective settings of a topic.
 	Settings func(img *image.Image, topic string) config.Topic
 	// Movers is num.replica.alter.log.dirs.threads: so many replicas are moved between log directories at the same time.

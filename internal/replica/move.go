@@ -157,6 +157,8 @@ func cutToCommon(from, to Log) error {
 		}
 	}
 	switch start := from.StartOffset(); {
+	case from.IsRemote(max(common, start)):
+		return copyRemotePrefix(from, to)
 	case common < start && to.EndOffset() != start:
 		return to.TruncateFullyAndStartAt(start)
 	case common < to.EndOffset():

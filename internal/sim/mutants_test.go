@@ -49,6 +49,7 @@ var operationsMutants = []mutant{
 // mutantsByTest names the seeds test that has to find each list.
 var mutantsByTest = map[string][]mutant{
 	"TestClusterSeeds": mutants, "TestOperationsSeeds": operationsMutants,
+	"TestTieredSeeds":      tieredMutants,
 	"TestTransactionSeeds": transactionMutants, "TestConsumerGroupSeeds": consumerGroupMutants, "TestShareGroupSeeds": shareGroupMutants,
 	"TestStreamsGroupSeeds": streamsGroupMutants,
 }

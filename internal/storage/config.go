@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"math"
 	"slices"
 	"strconv"
@@ -41,18 +40,22 @@ type LogConfig struct {
 	Codec      record.Compression
 	Level      int
 
+	// Tier is nil unless remote.storage.enable is true.
+	Tier *TierConfig
+
 	// ProducerExpiry is producer.id.expiration.ms of the node.
 	ProducerExpiry time.Duration
 
 	// Provisional marks the settings of a log that was loaded from disk and that the metadata has not
-	// claimed yet, or of a tiered topic. Retention, compaction and producer expiry skip such a log.
+	// claimed yet, or of a tiered topic on a broker without tiered storage.
+	// Retention, compaction and producer expiry skip such a log.
 	Provisional bool
 }
 
 // AsProvisional returns the settings to load a log with. They lack the topic's overrides and the
 // dynamic defaults, so nothing may be deleted because of them.
 func (c LogConfig) AsProvisional() LogConfig {
-	c.Provisional, c.ProducerExpiry = true, math.MaxInt64
+	c.Provisional, c.ProducerExpiry, c.Tier = true, math.MaxInt64, nil
 	return c
 }
 
@@ -79,9 +82,10 @@ func LogConfigFrom(t config.Topic, producerExpiry time.Duration) LogConfig {
 		c.TimestampType = record.LogAppendTime
 	}
 	c.compression(t)
-	if IsTiered(t) {
+	if TierUnavailable(t) {
 		return c.AsProvisional()
 	}
+	c.Tier = tierConfigFrom(t)
 	return c
 }
 
@@ -94,12 +98,6 @@ func retentionLimit(t config.Topic, key string) int64 {
 	}
 	return n
 }
-
-// ErrTiered says why the log of a tiered topic (KIP-405) is neither opened nor created.
-var ErrTiered = errors.New("the topic has remote.storage.enable=true, and tiered storage is not supported")
-
-// IsTiered reports whether a topic keeps its older segments in remote storage.
-func IsTiered(t config.Topic) bool { return t.Bool("remote.storage.enable") }
 
 // maxSegmentMs is how long a segment is written to. The cleaner leaves that one alone, so it must not keep records beyond max.compaction.lag.ms.
 func (c *LogConfig) maxSegmentMs() int64 {

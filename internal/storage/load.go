@@ -30,6 +30,7 @@ type LogOptions struct {
 	Clean         bool
 	RecoveryPoint int64
 	StartOffset   int64 // of the checkpoint; 0 if there is none
+	StartKnown    bool  // the checkpoint has an entry for the log
 	// Gapless says that every offset has a record, as in a log that was never compacted and has one writer. Where one segment does
 	// not end where the next begins, files were lost in a crash: what lies behind goes, or, where the gap lies below CoveredTo, what
 	// lies before. Everything below CoveredTo is kept elsewhere too.
@@ -65,6 +66,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 	l.cfg.Store(&cfg)
 	l.undecided.Store(math.MaxInt64)
 	l.cleaned.Store(-1)
+	l.copied.Store(-1)
 	l.noted.Store(o.RecoveryPoint)
 	l.lastFlush = e.Now().UnixMilli()
 	ld := loading{l: l, o: o, now: l.lastFlush, replayed: map[*segment.Segment]int64{}, recovered: math.MaxInt64}
@@ -104,6 +106,8 @@ func (ld *loading) run() error {
 			l.epochs = checkpoint.NewLeaderEpochs(l.fsys, l.path(layout.LeaderEpochFile), true)
 			ld.reread = true
 		}
+	} else { // a tiered log finds its remote segments by epoch
+		ld.reread = ld.o.StartKnown && len(ld.segments) > 0 && ld.o.StartOffset < ld.segments[0].Base
 	}
 	l.start.Store(ld.o.StartOffset)
 	if err := ld.loadSegments(); err != nil {
@@ -112,12 +116,12 @@ func (ld *loading) run() error {
 	if err := ld.activate(); err != nil {
 		return err
 	}
-	l.start.Store(max(ld.o.StartOffset, ld.segments[0].Base))
+	ld.setStart()
 	l.epochs.TruncateEnd(ld.end)
 	if !ld.o.Config.Provisional { // else see claim
 		l.epochs.TruncateStart(l.start.Load())
 	}
-	l.high.Store(l.start.Load())
+	l.high.Store(max(l.start.Load(), ld.segments[0].Base))
 	l.recoveryPoint.Store(min(ld.o.RecoveryPoint, ld.end))
 	if ld.o.Clean {
 		l.recoveryPoint.Store(ld.end)

@@ -76,12 +76,17 @@ type Log struct {
 	// cleaned stays what it was.
 	cleanMu  sync.Mutex
 	cleaning *Rewrite // under way; guarded by cleanMu
-	cuts     uint64   // so often the log was cut off; guarded by cleanMu
+	cuts     uint64   // so often the log was cut off; written under cleanMu and mu
 	// cleaned is the offset below which the cleaner has looked at everything, -1 if it never came by.
 	cleaned atomic.Int64
 	// held says that the log is being copied to another directory, or is such a copy, and is not compacted meanwhile: of a key whose
 	// tombstone has gone the copy would keep a value.
 	held atomic.Bool
+
+	// copied is the offset below which the local segments are in remote storage; see Copied.
+	copied atomic.Int64
+	// loadedStart is the start that a provisional log gets if it turns out to be tiered.
+	loadedStart int64
 
 	// published is what readers see. It is replaced under pub, which is held for a few instructions only.
 	pub       sync.Mutex
@@ -233,7 +238,11 @@ func (l *Log) noteUndecided() {
 }
 
 // Configure changes the settings.
-func (l *Log) Configure(c LogConfig) { l.cfg.Store(&c) }
+func (l *Log) Configure(c LogConfig) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.configure(c)
+}
 
 // Deletable says that records may be deleted on request: all but those of a log that is only compacted.
 func (l *Log) Deletable() bool {

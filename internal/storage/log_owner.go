@@ -24,7 +24,7 @@ func (l *Log) Gone() bool {
 func (l *Log) Claim(cfg LogConfig) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.Configure(cfg)
+	l.configure(cfg)
 	l.epochs.TruncateStart(l.start.Load())
 }
 

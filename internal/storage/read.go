@@ -18,6 +18,8 @@ type Slice struct {
 	// Next is an offset above those of all records in the region.
 	Next int64
 	Pin  Pin
+	// Data holds the records in place of File if they come from remote storage.
+	Data []byte
 	// EndsSegment says that the region reaches the end of a segment that is no longer appended to.
 	EndsSegment bool
 }
@@ -35,7 +37,7 @@ func (s Slice) Release() {
 // Bytes reads the region.
 func (s Slice) Bytes() ([]byte, error) {
 	b := make([]byte, s.Len)
-	if s.Len > 0 {
+	if copy(b, s.Data) < s.Len {
 		if _, err := s.File.ReadAt(b, s.Pos); err != nil {
 			return nil, fmt.Errorf("read %s at %d: %w", s.File.Name(), s.Pos, err)
 		}

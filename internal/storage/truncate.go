@@ -22,8 +22,9 @@ func (l *Log) TruncateTo(offset int64) error {
 			// There may be an epoch at the end in which this replica led and wrote nothing. It is not the leader's.
 			l.epochs.TruncateEnd(offset)
 			return l.epochs.Flush()
-		case offset <= v.segments[0].Base:
-			return l.restartAt(offset)
+		case offset == v.segments[0].Base && l.start.Load() < offset: // the remote records stay
+		case offset <= v.segments[0].Base: // a tiered follower then rebuilds its state
+			return l.restartAt(min(offset, l.start.Load()))
 		}
 		l.logger.Info(fmt.Sprintf("Truncating %s to offset %d", l.tp, offset))
 		return l.truncate(v, offset)
@@ -43,6 +44,7 @@ func (l *Log) retreat(truncate func(v view) error) error {
 		return l.unusable()
 	}
 	l.cuts++
+	l.copied.Store(-1)
 	start := l.start.Load()
 	err := truncate(l.published)
 	if err == nil {
@@ -89,7 +91,7 @@ func (l *Log) clearRemains() error {
 
 func (l *Log) truncate(v view, offset int64) error {
 	keep := v.find(offset)
-	if v.segments[keep].Base == offset {
+	if v.segments[keep].Base == offset && keep > 0 {
 		keep-- // it would be empty
 	}
 	s := v.segments[keep]
@@ -251,6 +253,11 @@ func (l *Log) removeSnapshot(offset int64) error {
 // AdvanceStart moves the start forward. What lies below is not read any more, and is deleted with whole segments. Errors:
 // OffsetOutOfRange above the high watermark.
 func (l *Log) AdvanceStart(offset int64) error {
+	return l.AdvanceStartFor(offset, "client delete records request")
+}
+
+// AdvanceStartFor is AdvanceStart with the reason to log.
+func (l *Log) AdvanceStartFor(offset int64, reason string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -266,18 +273,21 @@ func (l *Log) AdvanceStart(offset int64) error {
 	if l.onDirty != nil {
 		l.onDirty(l)
 	}
-	l.logger.Info(fmt.Sprintf("Incremented log start offset of %s to %d due to client delete records request", l.tp, offset))
+	l.logger.Info(fmt.Sprintf("Incremented log start offset of %s to %d due to %s", l.tp, offset, reason))
 	return nil
 }
 
 // DeleteOldSegments removes the segments whose time is over or that lie below the start, and what the log has too much.
 func (l *Log) DeleteOldSegments(nowMs int64) error {
+	if l.cfg.Load().uploads() {
+		return l.deleteCopiedSegments(nowMs)
+	}
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	cfg := l.cfg.Load()
-	if l.failure != nil || l.closed || cfg.Provisional {
+	if l.failure != nil || l.closed || cfg.Provisional || cfg.uploads() {
 		return nil
 	}
 	n, reason := l.countDeletable(nowMs, cfg)
@@ -297,12 +307,17 @@ func (l *Log) DeleteOldSegments(nowMs int64) error {
 
 // dropFirst deletes the first n segments; others follow.
 func (l *Log) dropFirst(v view, n int) error {
-	rest := slices.Clone(v.segments[n:])
-	base := rest[0].Base
-	if base > l.start.Load() {
+	if base := v.segments[n].Base; base > l.start.Load() {
 		l.start.Store(base)
 		l.epochs.TruncateStart(base)
 	}
+	return l.removeFirst(v, n)
+}
+
+// removeFirst is dropFirst without a change of the log start offset.
+func (l *Log) removeFirst(v view, n int) error {
+	rest := slices.Clone(v.segments[n:])
+	base := rest[0].Base
 	l.retract(view{segments: rest, size: v.size, end: v.end})
 	if len(l.unsynced) > 0 && l.unsynced[0].Base < base { // the producer snapshot at base is all that will tell of what they hold
 		if err := l.syncNames(); err != nil {

@@ -193,7 +193,6 @@ func TestIgnoredSettingsAreReported(t *testing.T) {
 	metrics := freeAddr(t)
 	n := start(t, "ottla.http.listener="+metrics, "create.topic.policy.class.name=com.example.Policy",
 		"listener.name.plaintext.connections.max.idle.ms=5", "principal.builder.class=com.example.Builder")
-	n.create("t", 1, "local.retention.ms", "1000")
 	is(t, "cluster", n.put(ofBroker, "", "metric.reporters=com.example.Reporter"), 0)
 	is(t, "group", n.put(ofGroup, "g", "streams.num.warmup.replicas=1"), 0)
 	is(t, "invalid", n.atController().put(ofBroker, "1", "log.segment.bytes=x"), 0)
@@ -205,7 +204,7 @@ func TestIgnoredSettingsAreReported(t *testing.T) {
 			{"node", "create.topic.policy.class.name", "unsupported"}, {"node", "metric.reporters", "unsupported"},
 			{"node", "listener.name.plaintext.connections.max.idle.ms", "invalid"}, {"node", "log.segment.bytes", "invalid"},
 			{"node", "principal.builder.class", "unsupported"},
-			{"topic", "local.retention.ms", "unsupported"}, {"group", "streams.num.warmup.replicas", "n/a"},
+			{"group", "streams.num.warmup.replicas", "n/a"},
 		} {
 			report := "WARN Setting has no effect"
 			if s[2] == "n/a" {
@@ -217,11 +216,11 @@ func TestIgnoredSettingsAreReported(t *testing.T) {
 		n.Stop(t)
 		n.Server = n.Start(t)
 	}
-	n.deleteTopic("t")
-	n.eventually("the report ends", func() bool { return sample("topic", "local.retention.ms", "unsupported") < 0 })
+	is(t, "a valid value", n.atController().put(ofBroker, "1", "log.segment.bytes=2000000"), 0)
+	n.eventually("the report ends", func() bool { return sample("node", "log.segment.bytes", "invalid") < 0 })
 	n.Stop(t)
 	out, err := servertest.Ottla(t, "server", n.Properties, "--override", "remote.log.storage.system.enable=true")
 	if err == nil || !strings.Contains(out, "--override: remote.log.storage.system.enable is true") {
-		t.Errorf("tiered storage did not stop the start: %v\n%s", err, out)
+		t.Errorf("tiered storage without a store did not stop the start: %v\n%s", err, out)
 	}
 }

@@ -34,6 +34,7 @@ type World struct {
 	trace    []line // a ring
 	lines    int
 	nextConn int
+	bucket   *Bucket
 	stopped  error
 }
 

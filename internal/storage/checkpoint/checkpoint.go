@@ -1,7 +1,6 @@
 package checkpoint
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -27,6 +26,10 @@ func readCheckpoint(fsys env.FS, path string, words int) ([][]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
+	return parseCheckpoint(path, data, words)
+}
+
+func parseCheckpoint(path string, data []byte, words int) ([][]string, error) {
 	lines := strings.Split(strings.TrimSuffix(strings.ReplaceAll(string(data), "\r\n", "\n"), "\n"), "\n")
 	bad := func(line int) error { return fmt.Errorf("read %s: malformed line %d", path, line+1) }
 	if lines[0] != checkpointVersion {
@@ -51,17 +54,6 @@ func readCheckpoint(fsys env.FS, path string, words int) ([][]string, error) {
 		out = append(out, f)
 	}
 	return out, nil
-}
-
-// writeCheckpoint replaces a checkpoint file.
-func writeCheckpoint(fsys env.FS, path string, lines []string) error {
-	var b bytes.Buffer
-	fmt.Fprintf(&b, "%s\n%d\n", checkpointVersion, len(lines))
-	for _, l := range lines {
-		b.WriteString(l)
-		b.WriteByte('\n')
-	}
-	return env.WriteFileAtomic(fsys, path, b.Bytes(), 0o644)
 }
 
 // ReadOffsets reads one of the four files that hold an offset for each partition of a directory.

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
 // EpochStart says where the records of a leader epoch begin.
@@ -32,11 +33,37 @@ func NewLeaderEpochs(fsys env.FS, path string, dirty bool) *LeaderEpochs {
 
 // OpenLeaderEpochs reads the file, which may be missing.
 func OpenLeaderEpochs(fsys env.FS, path string) (*LeaderEpochs, error) {
-	c := &LeaderEpochs{fsys: fsys, path: path}
 	lines, err := readCheckpoint(fsys, path, 2)
 	if err != nil {
 		return nil, err
 	}
+	return leaderEpochsOf(fsys, path, lines)
+}
+
+// ParseLeaderEpochs reads the contents of a leader-epoch-checkpoint file.
+func ParseLeaderEpochs(data []byte) ([]EpochStart, error) {
+	lines, err := parseCheckpoint(layout.LeaderEpochFile, data, 2)
+	if err != nil {
+		return nil, err
+	}
+	c, err := leaderEpochsOf(nil, layout.LeaderEpochFile, lines)
+	if err != nil {
+		return nil, err
+	}
+	return c.entries, nil
+}
+
+// EncodeLeaderEpochs is the reverse of ParseLeaderEpochs.
+func EncodeLeaderEpochs(epochs []EpochStart) []byte {
+	b := fmt.Appendf(nil, "%s\n%d\n", checkpointVersion, len(epochs))
+	for _, e := range epochs {
+		b = fmt.Appendf(b, "%d %d\n", e.Epoch, e.Start)
+	}
+	return b
+}
+
+func leaderEpochsOf(fsys env.FS, path string, lines [][]string) (*LeaderEpochs, error) {
+	c := &LeaderEpochs{fsys: fsys, path: path}
 	for i, l := range lines {
 		epoch, err1 := strconv.ParseInt(l[0], 10, 32)
 		start, err2 := strconv.ParseInt(l[1], 10, 64)
@@ -56,11 +83,7 @@ func (c *LeaderEpochs) Flush() error {
 	if !c.dirty {
 		return nil
 	}
-	lines := make([]string, len(c.entries))
-	for i, e := range c.entries {
-		lines[i] = fmt.Sprintf("%d %d", e.Epoch, e.Start)
-	}
-	if err := writeCheckpoint(c.fsys, c.path, lines); err != nil {
+	if err := env.WriteFileAtomic(c.fsys, c.path, EncodeLeaderEpochs(c.entries), 0o644); err != nil {
 		return err
 	}
 	c.dirty = false
@@ -167,4 +190,22 @@ func (c *LeaderEpochs) Clear() {
 	defer c.mu.Unlock()
 	c.dirty = c.dirty || len(c.entries) > 0
 	c.entries = nil
+}
+
+// All returns a copy of the entries.
+func (c *LeaderEpochs) All() []EpochStart {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return slices.Clone(c.entries)
+}
+
+// Replace swaps all entries at once. Repeated epochs are merged.
+func (c *LeaderEpochs) Replace(epochs []EpochStart) {
+	var next LeaderEpochs
+	for _, e := range epochs {
+		next.Assign(e.Epoch, e.Start)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entries, c.dirty = next.entries, true
 }

@@ -158,10 +158,7 @@ func (m *Manager) writeRecoveryPoints(d *directory) error {
 
 // writeLogStarts notes starts that cannot be seen from the segments.
 func (m *Manager) writeLogStarts(d *directory) error {
-	return m.writeOffsets(d, layout.LogStartCheckpoint, func(l *storage.Log) (int64, bool) {
-		start := l.StartOffset()
-		return start, start > l.Segments()[0].Base
-	})
+	return m.writeOffsets(d, layout.LogStartCheckpoint, (*storage.Log).StartCheckpoint)
 }
 
 // offsetFiles are the checkpoints of a directory.

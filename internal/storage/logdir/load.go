@@ -244,10 +244,11 @@ func (ld *directoryLoad) openFolder(name string) (*storage.Log, error) {
 	if err != nil {
 		return nil, err
 	}
+	start, startKnown := ld.offsets.start[tp]
 	cleaned, compacted := ld.offsets.cleaned[tp]
 	l, err := m.openLog(ld.d, storage.LogOptions{
 		Compacted: compacted, Dir: path, TopicPartition: tp, TopicID: topicID, Config: m.logConfig(m.o.Settings(tp.Topic)).AsProvisional(),
-		Clean: ld.clean, RecoveryPoint: ld.offsets.recovery[tp], StartOffset: ld.offsets.start[tp],
+		Clean: ld.clean, RecoveryPoint: ld.offsets.recovery[tp], StartOffset: start, StartKnown: startKnown,
 	})
 	if err != nil {
 		return nil, err

@@ -271,14 +271,10 @@ func (m *Manager) logConfig(settings config.Topic) storage.LogConfig {
 // Configure changes the settings of the logs of a topic. It skips a log that OpenAll has not
 // returned, which may belong to an earlier topic of that name.
 func (m *Manager) Configure(topic string, settings config.Topic) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	cfg := m.logConfig(settings)
-	for _, book := range []map[storage.TopicPartition]*entry{m.logs, m.futures} {
-		for tp, e := range book {
-			if tp.Topic == topic && !e.log.Config().Provisional {
-				e.log.Configure(cfg)
-			}
+	for _, e := range m.all() {
+		if e.log.TopicPartition().Topic == topic && !e.log.Config().Provisional {
+			e.log.Configure(cfg)
 		}
 	}
 }

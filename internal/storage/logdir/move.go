@@ -159,7 +159,8 @@ func (r *replacement) open(d *directory, folder string, clean bool) (*storage.Lo
 	if err := errors.Join(m.fsys.Rename(folder, path), m.fsys.SyncDir(d.Path)); err != nil {
 		return nil, fmt.Errorf("rename %s: %w", folder, err)
 	}
-	o := storage.LogOptions{Dir: path, TopicPartition: old.TopicPartition(), TopicID: old.TopicID(), Config: *old.Config(), Clean: clean, StartOffset: old.StartOffset()}
+	o := storage.LogOptions{Dir: path, TopicPartition: old.TopicPartition(), TopicID: old.TopicID(), Config: *old.Config(), Clean: clean}
+	o.StartOffset, o.StartKnown = old.StartCheckpoint()
 	if o.RecoveryPoint = old.RecoveryPoint(); clean {
 		o.RecoveryPoint = r.end
 	}

@@ -46,7 +46,7 @@ func (m *Manager) OpenAll(wanted []Wanted) []Opened {
 	chosen := map[*directory]int{}
 	for i := range wanted {
 		w, o := &wanted[i], &opened[i]
-		if storage.IsTiered(w.Settings) {
+		if storage.TierUnavailable(w.Settings) {
 			o.Err = fmt.Errorf("open log of %s: %w: %w", w, kerr.KafkaStorageError, storage.ErrTiered)
 			continue
 		}

@@ -1,0 +1,23 @@
+package process
+
+import (
+	"errors"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/objectstore"
+)
+
+// OpenObjectStore opens a store whose callbacks pass the gate, and that Kill closes.
+func (e *Env) OpenObjectStore(o env.ObjectStoreOptions) (env.ObjectStore, error) {
+	store, err := objectstore.Open(o, e.Env.FS(), e.Go)
+	if err != nil {
+		return nil, err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.dead {
+		return nil, errors.Join(ErrKilled, store.Close())
+	}
+	e.open[store] = struct{}{}
+	return store, nil
+}

@@ -1,0 +1,128 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+)
+
+// Bucket is the one object store of a world. A test may read and change its fields between events.
+type Bucket struct {
+	Objects map[string][]byte
+	// Latency is the longest time that a request, and then its response, takes.
+	Latency time.Duration
+	// FailureRate is the share of requests that fail. A failed Put leaves nothing, a part of the
+	// object or all of it, and a failed Delete may have deleted.
+	FailureRate float64
+	// Outage, if set, is the error of every request.
+	Outage error
+
+	rand *Rand
+}
+
+// Bucket returns the world's object store.
+func (w *World) Bucket() *Bucket {
+	if w.bucket == nil {
+		w.bucket = &Bucket{Objects: map[string][]byte{}, Latency: 5 * time.Millisecond, rand: newRand(w.seed, "bucket")}
+	}
+	return w.bucket
+}
+
+// OpenObjectStore connects to the world's bucket, whatever the options name.
+func (n *Node) OpenObjectStore(env.ObjectStoreOptions) (env.ObjectStore, error) {
+	return bucketClient{n, n.w.Bucket()}, nil
+}
+
+type bucketClient struct {
+	n *Node
+	b *Bucket
+}
+
+var errRequestFailed = errors.New("simulated failure of the object store")
+
+// request runs effect at the store, even if the node has died since, and done on the node.
+func (c bucketClient) request(name string, effect func(failed bool) error, done func(error)) {
+	if c.n.dead {
+		return
+	}
+	w, b := c.n.w, c.b
+	w.Count(name)
+	w.After(b.rand.Between(0, b.Latency), name, func() {
+		err := b.Outage
+		switch {
+		case err != nil:
+		case !b.rand.Chance(b.FailureRate):
+			err = effect(false)
+		case b.rand.Chance(0.5):
+			err = cmp.Or(effect(true), errRequestFailed)
+		default:
+			err = errRequestFailed
+		}
+		w.schedule(b.rand.Between(0, b.Latency), c.n, "store", name, func() { done(err) })
+	})
+}
+
+func (c bucketClient) Put(key string, body *io.SectionReader, done func(error)) {
+	data := make([]byte, body.Size())
+	_, err := io.ReadFull(body, data)
+	c.request("object put", func(failed bool) error {
+		if err != nil {
+			return err
+		}
+		if (failed || c.n.dead) && c.b.rand.Chance(0.7) {
+			c.n.w.Count("object half written")
+			data = data[:c.b.rand.IntN(len(data)+1)]
+		}
+		c.b.Objects[key] = data
+		return nil
+	}, done)
+}
+
+func (c bucketClient) ReadAt(key string, p []byte, offset int64, done func(error)) {
+	c.Get(key, math.MaxInt64, func(data []byte, err error) {
+		if err == nil && copy(p, data[min(offset, int64(len(data))):]) < len(p) {
+			err = fmt.Errorf("get %s: %w", key, env.ErrObjectShort)
+		}
+		done(err)
+	})
+}
+
+func (c bucketClient) Get(key string, maxBytes int64, done func([]byte, error)) {
+	var data []byte
+	c.request("object get", func(bool) error {
+		found, ok := c.b.Objects[key]
+		switch {
+		case !ok:
+			return fmt.Errorf("get %s: %w", key, env.ErrObjectMissing)
+		case int64(len(found)) > maxBytes:
+			return fmt.Errorf("get %s: the object is larger than %d bytes", key, maxBytes)
+		}
+		data = found
+		return nil
+	}, func(err error) { done(data, err) })
+}
+
+func (c bucketClient) Delete(key string, done func(error)) {
+	c.request("object delete", func(bool) error {
+		delete(c.b.Objects, key)
+		return nil
+	}, done)
+}
+
+func (c bucketClient) List(prefix string, done func([]string, error)) {
+	var keys []string
+	c.request("object list", func(bool) error {
+		keys = slices.DeleteFunc(slices.Sorted(maps.Keys(c.b.Objects)), func(key string) bool { return !strings.HasPrefix(key, prefix) })
+		return nil
+	}, func(err error) { done(keys, err) })
+}
+
+func (bucketClient) Close() error { return nil }

@@ -1,0 +1,203 @@
+package sim
+
+import (
+	"bytes"
+	"errors"
+	"math"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/tiered"
+)
+
+// eachLayout plays a story on a partition whose first 60 batches are remote.
+func eachLayout(t *testing.T, story func(*tierRun), settings ...string) {
+	t.Helper()
+	for seed := 1; seed <= 2; seed++ {
+		playTiered(t, seed, settings, func(r *tierRun) {
+			r.create(3)
+			r.fill(1, 60)
+			r.settle()
+			story(r)
+		})
+	}
+}
+
+func (r *tierRun) failures(operation tiered.Operation, cause string) int64 {
+	return r.leading().node.Tier().Stats().Failures[tiered.Failure{Operation: operation, Cause: cause}]
+}
+
+func TestTieredStoreOutages(t *testing.T) {
+	for cause, outage := range map[string]error{"denied": env.ErrStoreDenied, "throttled": env.ErrStoreThrottled, "unavailable": errors.New("down")} {
+		eachLayout(t, func(r *tierRun) {
+			r.Bucket().Outage = outage
+			local, puts, records, began := r.listOffset(replica.EarliestLocalTimestamp).Offset, r.Counted("object put"), r.replayed, r.Now()
+			r.fill(2, 100)
+			r.readReplica(r.leading(), local)
+			puts = r.Counted("object put") - puts
+			r.expect(puts > 3 && puts < 6+int((r.Now()-began)/(1600*time.Millisecond)), "%d attempts in %v", puts, r.Now()-began)
+			r.expect(r.replayed == records+1, "the retries wrote %d records", r.replayed-records)
+			r.expect(r.fetch(r.leading(), 0).ErrorCode == kerr.UnknownServerError.Code, "a remote read does not fail")
+			r.expect(r.failures(tiered.Copy, cause) > 3 && r.failures(tiered.Fetch, cause) == 1, "the failures are not counted as %s", cause)
+			r.Bucket().Outage = nil
+			r.settle()
+			r.check()
+		})
+	}
+}
+
+func TestTieredDamageIsNeverSkipped(t *testing.T) {
+	flip := func(at int, bits byte) func([]byte) []byte {
+		return func(b []byte) []byte { b[at] ^= bits; return b }
+	}
+	damages := []func([]byte) []byte{
+		func([]byte) []byte { return nil },
+		func(b []byte) []byte { return b[:30] },
+		func(b []byte) []byte { return make([]byte, len(b)) },
+		flip(7, 1), flip(7, 2), flip(0, 1), flip(8, 64), flip(11, 1), flip(16, 4), flip(65, 1), // offset, length, magic, record
+	}
+	eachLayout(t, func(r *tierRun) {
+		s := r.remote().Segments[1]
+		key, store := r.objects.Keys(s)[0], r.Bucket().Objects
+		intact := store[key]
+		for i, damage := range damages {
+			want := kerr.CorruptMessage
+			if store[key] = damage(bytes.Clone(intact)); store[key] == nil {
+				delete(store, key)
+				want = kerr.UnknownServerError
+			}
+			p := r.fetch(r.leading(), s.Base)
+			r.expect(p.ErrorCode == want.Code && len(p.Records) == 0, "damage %d: %v and %d bytes", i, kerr.FromCode(p.ErrorCode), len(p.Records))
+			r.expect(len(r.fetch(r.leading(), s.Next).Records) > 0, "damage %d affects the next segment", i)
+			r.RunFor(6 * time.Second)
+		}
+		store[key] = intact
+		r.check()
+	})
+}
+
+func TestTieredListOffsets(t *testing.T) {
+	eachLayout(t, func(r *tierRun) {
+		local := r.log(r.leading()).Segments()[0].Base
+		for position, want := range []int64{0, r.log(r.leading()).EndOffset(), 0, 4: local, local - 1, local} {
+			got := r.listOffset(int64(-position))
+			r.expect(position == 3 || got.Offset == want && got.LeaderEpoch == 0, "timestamp %d: %+v, want offset %d", -position, got, want)
+		}
+		r.Bucket().Latency = time.Hour
+		got := r.listOffset(r.remote().Segments[3].MaxTimestamp)
+		r.expect(got.ErrorCode == kerr.RequestTimedOut.Code, "with a silent store: %+v", got)
+	})
+}
+
+// Neither a restart nor the loss of the leader epochs moves the start or deletes a segment.
+func TestTieredLogSurvivesLostCheckpoints(t *testing.T) {
+	eachLayout(t, func(r *tierRun) {
+		for i, lost := range []string{"nothing", "leader-epoch-checkpoint"} {
+			for _, m := range r.Brokers() {
+				r.must(r.StopInOrder(m))
+				r.removeFiles(m, lost)
+			}
+			for _, m := range r.Brokers() {
+				r.Restart(m)
+			}
+			r.fill(int64(3+2*i), 30)
+			r.settle()
+			r.check()
+		}
+	})
+}
+
+func TestTieredLogMovesBetweenDirectories(t *testing.T) {
+	eachLayout(t, func(r *tierRun) {
+		m := r.leading()
+		for _, dir := range []string{firstDir, secondDir} {
+			_, err := r.ask(m, &protocol.AlterReplicaLogDirsRequest{Dirs: []protocol.AlterReplicaLogDirsRequestAlterReplicaLogDir{{
+				Path: dir, Topics: []protocol.AlterReplicaLogDirsRequestAlterReplicaLogDirTopic{{Name: workloadTopic, Partitions: []int32{0}}},
+			}}}, 2)
+			r.must(err)
+			r.await("the log has moved", func() bool { return filepath.Dir(r.log(m).Dir()) == dir })
+			r.check()
+		}
+	})
+}
+
+func TestTieredRetentionByTime(t *testing.T) {
+	eachLayout(t, func(r *tierRun) {
+		log := r.log(r.leading())
+		r.alter("local.retention.ms=1000")
+		r.await("the idle active segment is uploaded", func() bool { return log.Size() == 0 })
+		r.check()
+		r.mayStartAt = log.EndOffset()
+		r.alter("retention.ms=5000")
+		r.awaitEmptyStore()
+		r.expect(log.StartOffset() == log.EndOffset(), "the log starts at %d", log.StartOffset())
+	})
+}
+
+func TestTieredCopyCanBePausedDelayedAndDisabled(t *testing.T) {
+	eachLayout(t, func(r *tierRun) {
+		log, puts := r.log(r.leading()), r.Counted("object put")
+		r.alter("remote.log.copy.disable=true", "local.retention.bytes=-2")
+		r.fill(2, 60)
+		r.check()
+		r.expect(r.Counted("object put") == puts, "a read-only tier got uploads")
+
+		r.alter("remote.log.copy.disable=false", "remote.copy.lag.ms=3600000", "remote.copy.lag.bytes=5000")
+		_, sealed, active := log.SizeFrom(log.Copied())
+		r.expect(sealed+active >= 5000 && sealed+active < 7000, "%d bytes are not uploaded", sealed+active)
+
+		r.mayStartAt = log.LocalStartOffset()
+		r.alter("remote.storage.enable=false", "remote.log.delete.on.disable=true")
+		r.awaitEmptyStore()
+		r.alter("remote.storage.enable=true", "local.retention.bytes=1", "remote.copy.lag.bytes=0")
+		r.settle()
+		r.check()
+	})
+}
+
+func TestTieredDeletionSurvivesRestarts(t *testing.T) {
+	eachLayout(t, func(r *tierRun) {
+		r.Bucket().Outage, r.start, r.mayStartAt = env.ErrStoreDenied, math.MaxInt64, math.MaxInt64
+		r.deleteTopic()
+		r.RunFor(time.Second)
+		for _, m := range r.Brokers() {
+			r.must(r.StopInOrder(m))
+			r.Restart(m)
+			r.await("the broker is back", r.allRun)
+		}
+		r.Bucket().Outage = nil
+		r.awaitEmptyStore()
+	})
+}
+
+func TestTieredQuotas(t *testing.T) {
+	const rate, segment = 300, 2000
+	eachLayout(t, func(r *tierRun) {
+		stats := func() tiered.TopicStats { return r.leading().node.Tier().Stats().Topics[workloadTopic] }
+		within := func(bytes int64, took time.Duration) bool {
+			return float64(bytes-segment) <= rate*took.Seconds() && float64(bytes) > rate*took.Seconds()/2
+		}
+		r.expect(within(stats().Copied.Bytes, r.Now()), "%+v copied in %v", stats().Copied, r.Now())
+		began := r.Now()
+		r.readReplica(r.leading(), 0)
+		r.expect(within(stats().Fetched.Bytes, r.Now()-began), "%+v fetched in %v", stats().Fetched, r.Now()-began)
+	}, "remote.log.manager.copy.max.bytes.per.second=300", "remote.log.manager.copy.quota.window.num=1",
+		"remote.log.manager.fetch.max.bytes.per.second=300", "remote.log.manager.fetch.quota.window.num=1")
+}
+
+func TestTieredCachesAreBounded(t *testing.T) {
+	eachLayout(t, func(r *tierRun) {
+		r.check()
+		s := r.leading().node.Tier().Stats()
+		r.expect(s.ChunkCacheBytes > 0 && s.ChunkCacheBytes <= 8000 && s.IndexCacheBytes <= 8000, "after reads: %+v", s)
+		r.RunFor(10 * time.Second)
+		s = r.leading().node.Tier().Stats()
+		r.expect(s.ChunkCacheBytes+s.IndexCacheBytes == 0, "when idle: %+v", s)
+	}, "rsm.config.fetch.chunk.cache.size=8000", "remote.log.index.file.cache.total.size.bytes=8000",
+		"rsm.config.fetch.chunk.cache.retention.ms=5000", "remote.log.index.file.cache.ttl.ms=5000")
+}

@@ -1,0 +1,108 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/segment"
+)
+
+// Sealed describes a segment that is no longer appended to.
+type Sealed struct {
+	Base, Next   int64
+	Size         int64
+	MaxTimestamp int64 // the file's modification time if no record has one
+	BytesAfter   int64 // of the later segments
+	HasAborted   bool
+
+	segment *segment.Segment
+	cuts    uint64
+}
+
+// SealedAt returns the sealed segment that holds an offset, or nil.
+func (l *Log) SealedAt(offset int64) (*Sealed, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	v := l.published
+	i := v.find(offset)
+	if i < 0 || i == len(v.segments)-1 {
+		return nil, nil
+	}
+	s := v.segments[i]
+	if err := l.ensureTimestamps(s); err != nil {
+		return nil, err
+	}
+	out := &Sealed{Base: s.Base, MaxTimestamp: s.MaxTimestamp.Timestamp, HasAborted: s.Txns.Any(), segment: s, cuts: l.cuts}
+	out.Size, out.Next = v.bounds(i)
+	v.segments = v.segments[i+1:]
+	if out.BytesAfter = v.bytes(); out.MaxTimestamp < 0 {
+		out.MaxTimestamp = s.ModifiedMs
+	}
+	return out, nil
+}
+
+// SizeFrom returns the number and the size of the sealed segments that end above an offset, and the
+// size of the active segment.
+func (l *Log) SizeFrom(offset int64) (sealed int, sealedBytes, activeBytes int64) {
+	v := l.view()
+	v.segments = v.segments[max(v.find(offset), 0):]
+	return len(v.segments) - 1, v.bytes() - v.size, v.size
+}
+
+// SealedFiles are the open files of a sealed segment.
+type SealedFiles struct {
+	Records, Offsets, Times, Txns *io.SectionReader
+	Snapshot                      []byte // of the producers at the segment's end
+
+	closers []func()
+}
+
+// Close closes the files.
+func (f *SealedFiles) Close() {
+	for _, closeFile := range f.closers {
+		closeFile()
+	}
+}
+
+// OpenSealed opens the files of a segment that is still as SealedAt found it.
+func (l *Log) OpenSealed(s *Sealed) (*SealedFiles, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cuts != s.cuts {
+		return nil, fmt.Errorf("the log of %s has been truncated", l.tp)
+	}
+	records, err := s.segment.Log.Acquire()
+	if err != nil {
+		return nil, err
+	}
+	f := &SealedFiles{Records: io.NewSectionReader(records, 0, s.Size), closers: []func(){records.Unpin}}
+	var errs [4]error
+	f.Offsets, errs[0] = l.openIndex(f, s.segment.Path(layout.OffsetIndexSuffix), false)
+	f.Times, errs[1] = l.openIndex(f, s.segment.Path(layout.TimeIndexSuffix), false)
+	f.Txns, errs[2] = l.openIndex(f, s.segment.Path(layout.TxnIndexSuffix), s.HasAborted)
+	f.Snapshot, errs[3] = l.producersAt(s.Next)
+	if err := errors.Join(errs[:]...); err != nil {
+		f.Close()
+		return nil, err
+	}
+	return f, nil
+}
+
+// openIndex treats a missing index as empty, unless it is required.
+func (l *Log) openIndex(owner *SealedFiles, path string, required bool) (*io.SectionReader, error) {
+	f, err := l.fsys.Open(path, os.O_RDONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) && !required {
+		return io.NewSectionReader(bytes.NewReader(nil), 0, 0), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	owner.closers = append(owner.closers, func() { _ = f.Close() })
+	size, err := f.Size()
+	return io.NewSectionReader(f, 0, size), err
+}

@@ -1,0 +1,267 @@
+package storage
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/segment"
+)
+
+// The start offset and the leader epochs of a tiered log (KIP-405) cover its remote segments too.
+// Package tiered tells the log how far its local segments are copied.
+
+// TierConfig holds the topic settings of tiered storage, with their defaults resolved.
+type TierConfig struct {
+	CopyDisabled                          bool  // remote.log.copy.disable
+	LocalRetentionMs, LocalRetentionBytes int64 // negative for no limit
+	CopyLagMs, CopyLagBytes               int64 // negative for no limit
+}
+
+// ErrTiered says why the log of a tiered topic is neither opened nor created.
+var ErrTiered = errors.New("the topic has remote.storage.enable=true, but this broker has remote.log.storage.system.enable=false")
+
+// TierUnavailable reports whether a topic is tiered and the broker has no remote storage.
+func TierUnavailable(t config.Topic) bool {
+	return t.Bool("remote.storage.enable") && !t.Layers.Node.Bool("remote.log.storage.system.enable")
+}
+
+// tierConfigFrom returns nil unless the topic is tiered.
+func tierConfigFrom(t config.Topic) *TierConfig {
+	if !t.Bool("remote.storage.enable") {
+		return nil
+	}
+	limits := func(totalKey, localKey, lagKey string) (local, lag int64) {
+		if local = retentionLimit(t, localKey); local == -2 {
+			local = retentionLimit(t, totalKey)
+		}
+		if lag = t.Long(lagKey); lag == -1 {
+			lag = local
+		}
+		return local, lag
+	}
+	c := &TierConfig{CopyDisabled: t.Bool("remote.log.copy.disable")}
+	c.LocalRetentionMs, c.CopyLagMs = limits("retention.ms", "local.retention.ms", "remote.copy.lag.ms")
+	c.LocalRetentionBytes, c.CopyLagBytes = limits("retention.bytes", "local.retention.bytes", "remote.copy.lag.bytes")
+	return c
+}
+
+// uploads reports whether local retention applies in place of the topic's total retention.
+func (c *LogConfig) uploads() bool { return c.Tier != nil && !c.Tier.CopyDisabled }
+
+// LocalStartOffset returns the first offset that the local segments serve.
+func (l *Log) LocalStartOffset() int64 { return max(l.start.Load(), l.view().segments[0].Base) }
+
+// IsRemote reports whether an offset of the log is only in remote storage.
+func (l *Log) IsRemote(offset int64) bool {
+	return l.cfg.Load().Tier != nil && offset >= l.start.Load() && offset < l.LocalStartOffset()
+}
+
+// Extent is a consistent view of a log's offsets and leader epochs.
+type Extent struct {
+	Start, LocalStart, End int64
+	Epochs                 []checkpoint.EpochStart
+
+	cuts uint64
+}
+
+// Extent returns the log's current extent.
+func (l *Log) Extent() Extent {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return Extent{l.start.Load(), l.LocalStartOffset(), l.published.end, l.epochs.All(), l.cuts}
+}
+
+// SetCopied lets local retention delete the segments below offset, unless the log has been truncated
+// since the extent was taken.
+func (l *Log) SetCopied(offset int64, of Extent) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cuts == of.cuts && l.cfg.Load().Tier != nil {
+		l.copied.Store(offset)
+	}
+}
+
+// Copied returns what SetCopied has set. It is -1 before that, and after a truncation.
+func (l *Log) Copied() int64 { return l.copied.Load() }
+
+// PrependEpochs restores leader epochs that precede those of the extent.
+func (l *Log) PrependEpochs(epochs []checkpoint.EpochStart, of Extent) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cuts != of.cuts || l.closed {
+		return nil
+	}
+	l.epochs.Replace(append(epochs, l.epochs.All()...))
+	return l.check(l.epochs.Flush())
+}
+
+// setStart sets the start offset of a loaded log.
+func (ld *loading) setStart() {
+	start := max(ld.o.StartOffset, ld.segments[0].Base)
+	if ld.l.loadedStart = ld.tieredStart(); ld.o.Config.Tier != nil {
+		start = ld.l.loadedStart
+	}
+	ld.l.start.Store(start)
+}
+
+// tieredStart works out where a loaded log starts if the metadata should call it tiered. Too high
+// a start would have the leader delete remote segments, so in doubt it is 0.
+func (ld *loading) tieredStart() int64 {
+	first, epochs := ld.segments[0].Base, ld.l.epochs.All()
+	switch {
+	case len(epochs) > 0 && epochs[0].Start < first:
+		return max(ld.o.StartOffset, epochs[0].Start)
+	case ld.o.StartKnown || ld.reread || !ld.has(layout.LeaderEpochFile):
+		return ld.o.StartOffset
+	}
+	return max(ld.o.StartOffset, first)
+}
+
+// StartCheckpoint returns the log's line in log-start-offset-checkpoint, if it needs one.
+func (l *Log) StartCheckpoint() (int64, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	cfg, start := l.cfg.Load(), l.start.Load()
+	if cfg.Provisional {
+		start = min(start, l.loadedStart)
+	}
+	return start, cfg.Tier != nil || start != l.published.segments[0].Base
+}
+
+// configure applies settings. A log that is not tiered starts with its local segments. mu is held.
+func (l *Log) configure(cfg LogConfig) {
+	switch old := l.cfg.Swap(&cfg); {
+	case cfg.Provisional:
+		l.loadedStart = l.start.Load()
+	case old.Provisional && cfg.Tier != nil:
+		l.start.Store(min(l.start.Load(), l.loadedStart))
+	case old.Tier != nil && cfg.Tier == nil:
+		l.copied.Store(-1)
+		l.start.Store(l.LocalStartOffset())
+		l.epochs.TruncateStart(l.start.Load())
+		if l.onDirty != nil {
+			l.onDirty(l)
+		}
+	}
+}
+
+// deleteCopiedSegments applies local retention. Each deletion is durable before the next, because a
+// crash that undid only an earlier one would leave a gap that hides remote records.
+func (l *Log) deleteCopiedSegments(nowMs int64) error {
+	for {
+		if deleted, err := l.deleteCopiedSegment(nowMs); err != nil || !deleted {
+			return err
+		}
+		if err := l.flushTo(l.view().segments[0].Base); err != nil {
+			return err
+		}
+	}
+}
+
+func (l *Log) deleteCopiedSegment(nowMs int64) (deleted bool, err error) {
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	cfg, v := l.cfg.Load(), l.published
+	size, end := v.bounds(0)
+	if l.failure != nil || l.closed || cfg.Tier == nil || end > l.high.Load() {
+		return false, nil
+	}
+	breached := l.breachesLocalRetention(v, cfg.Tier, nowMs)
+	if len(v.segments) == 1 {
+		if breached && size > 0 { // only a sealed segment can be uploaded
+			err = l.check(l.roll(v.end, nowMs, cfg))
+		}
+		return false, err
+	}
+	if end > l.start.Load() && (!breached || end > l.copied.Load()) {
+		return false, nil
+	}
+	if err := l.epochs.Flush(); err != nil { // recovery cannot read them from remote segments
+		return false, l.check(err)
+	}
+	return true, l.check(l.removeFirst(v, 1))
+}
+
+func (l *Log) breachesLocalRetention(v view, cfg *TierConfig, nowMs int64) bool {
+	s := v.segments[0]
+	if size, _ := v.bounds(0); cfg.LocalRetentionBytes >= 0 && v.bytes()-size >= cfg.LocalRetentionBytes {
+		return true
+	}
+	if cfg.LocalRetentionMs < 0 || l.ensureTimestamps(s) != nil {
+		return false
+	}
+	newest := s.MaxTimestamp.Timestamp
+	if newest < 0 || newest > nowMs { // a record from the future must not fill the disk
+		newest = s.ModifiedMs
+	}
+	return nowMs-newest > cfg.LocalRetentionMs
+}
+
+// Prefix is what a log has to know of the records before its first local segment.
+type Prefix struct {
+	Start, End int64
+	Epochs     []checkpoint.EpochStart
+	Snapshot   []byte // of the producers at End
+}
+
+// RemotePrefix returns the log's own prefix.
+func (l *Log) RemotePrefix() (Prefix, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	base := l.published.segments[0].Base
+	snapshot, err := l.producersAt(base)
+	return Prefix{l.start.Load(), base, l.epochs.All(), snapshot}, err
+}
+
+// producersAt encodes the producer state at a segment boundary. It replays the log if the snapshot
+// there is missing or damaged. mu is held.
+func (l *Log) producersAt(offset int64) ([]byte, error) {
+	scratch := &Log{env: l.env, fsys: l.fsys, dir: l.dir, logger: l.logger, producers: producer.NewState(0), snapshots: slices.Clone(l.snapshots)}
+	scratch.cfg.Store(l.cfg.Load())
+	_, err := scratch.loadProducers(l.published.segments, offset, offset)
+	return scratch.producers.EncodeSnapshot(), err
+}
+
+// RestartAfter removes all local records, and continues the log after a prefix in remote storage.
+// The new segment is created last: recovery discards the prefix of a log without segments.
+func (l *Log) RestartAfter(p Prefix) error {
+	return l.retreat(func(v view) error {
+		if p.Start >= p.End {
+			return l.restartAt(p.Start)
+		}
+		l.logger.Info("Restarting the log after its remote segments", "partition", l.tp, "start", p.Start, "localStart", p.End)
+		if err := l.markCut(); err != nil {
+			return err
+		}
+		s := segment.New(l.files, l.dir, p.End, l.env.Now().UnixMilli())
+		l.start.Store(p.Start)
+		l.high.Store(p.End)
+		l.recoveryPoint.Store(min(l.recoveryPoint.Load(), p.End))
+		l.retract(view{segments: []*segment.Segment{s}, end: p.End})
+		if err := l.removeLast(v.segments, -1); err != nil {
+			return err
+		}
+		if err := l.writePrefix(p); err != nil {
+			return err
+		}
+		l.names++
+		return errors.Join(s.Create(l.cfg.Load().SegmentLimits()), l.syncNames())
+	})
+}
+
+func (l *Log) writePrefix(p Prefix) error {
+	if err := l.producers.LoadSnapshot(p.Snapshot, l.env.Now().UnixMilli()); err != nil {
+		return err
+	}
+	l.noteUndecided()
+	l.epochs.Replace(p.Epochs)
+	l.epochs.TruncateEnd(p.End)
+	l.epochs.TruncateStart(p.Start)
+	return errors.Join(l.writeSnapshot(p.End), l.epochs.Flush()) // the flush makes both names durable
+}

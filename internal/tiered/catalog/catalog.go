@@ -1,0 +1,117 @@
+package catalog
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// PartitionID names a partition across topics of the same name.
+type PartitionID struct {
+	Topic     string
+	TopicID   uuid.UUID
+	Partition int32
+}
+
+func (p PartitionID) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+
+// Compare orders partitions by topic id and index.
+func (p PartitionID) Compare(o PartitionID) int {
+	return cmp.Or(p.TopicID.Compare(o.TopicID), cmp.Compare(p.Partition, o.Partition))
+}
+
+// State is the stage of a remote segment. It only grows, and only CopyFinished may be skipped.
+type State int8
+
+// The states, with the ids of Kafka's records.
+const (
+	CopyStarted State = iota
+	CopyFinished
+	DeleteStarted
+	DeleteFinished
+)
+
+// Segment is one upload of a log segment.
+type Segment struct {
+	PartitionID
+	ID            uuid.UUID
+	Base, Next    int64 // the offsets are [Base, Next)
+	Size          int64
+	MaxTimestamp  int64
+	Epochs        []checkpoint.EpochStart // ascending and never empty
+	TxnIndexEmpty bool
+	State         State
+	Broker        int32 // that uploaded it
+	StartedMs     int64
+
+	custom []byte // a plugin's metadata, which updates repeat
+}
+
+// Partition holds the remote segments of one partition.
+type Partition struct {
+	// Segments are ordered by base offset. They can overlap, because replicas roll at different
+	// offsets.
+	Segments []*Segment
+	// DeletedTo is the highest Next of the finished segments whose deletion has started.
+	DeletedTo int64
+	// Abandoned are the uploads that were deleted unfinished. Their broker may have written objects
+	// after that.
+	Abandoned []*Segment
+	// Marked says that the topic was deleted.
+	Marked bool
+
+	byID map[uuid.UUID]*Segment
+}
+
+// Segment returns a segment in its current state, or nil.
+func (p *Partition) Segment(id uuid.UUID) *Segment { return p.byID[id] }
+
+func (p *Partition) position(s *Segment) int {
+	i, _ := slices.BinarySearchFunc(p.Segments, s, func(a, b *Segment) int {
+		return cmp.Or(cmp.Compare(a.Base, b.Base), a.ID.Compare(b.ID))
+	})
+	return i
+}
+
+func (p *Partition) add(s *Segment) {
+	if p.byID[s.ID] == nil {
+		p.byID[s.ID] = s
+		p.Segments = slices.Insert(p.Segments, p.position(s), s)
+	}
+}
+
+// update ignores an invalid transition, as Kafka does: two brokers may race.
+func (p *Partition) update(id uuid.UUID, state State, custom []byte) {
+	old := p.byID[id]
+	if old == nil || state <= old.State || state == DeleteFinished && old.State != DeleteStarted {
+		return
+	}
+	i := p.position(old)
+	switch {
+	case state == DeleteFinished:
+		delete(p.byID, id)
+		p.Segments = slices.Delete(p.Segments, i, i+1)
+		return
+	case state == DeleteStarted && old.State == CopyStarted:
+		p.Abandoned = append(p.Abandoned, old)
+	case state == DeleteStarted:
+		p.DeletedTo = max(p.DeletedTo, old.Next)
+	}
+	s := *old
+	s.State, s.custom = state, custom
+	p.Segments[i], p.byID[id] = &s, &s
+}
+
+// Catalog is the state that the records of one metadata partition add up to.
+type Catalog map[PartitionID]*Partition
+
+// Partition returns the entry of a partition, and creates an empty one if needed.
+func (c Catalog) Partition(id PartitionID) *Partition {
+	if c[id] == nil {
+		c[id] = &Partition{byID: map[uuid.UUID]*Segment{}}
+	}
+	return c[id]
+}

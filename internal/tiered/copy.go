@@ -1,0 +1,145 @@
+package tiered
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/tiered/catalog"
+	"github.com/ottla-io/ottla/internal/tiered/objects"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// upload is the copying of one segment. A retry keeps its id, so that an outage of the store adds
+// neither records nor orphans.
+type upload struct {
+	*catalog.Segment
+	leaderEpoch int32
+	// stored says that all objects are written. They are not written again, because an unanswered
+	// COPY_SEGMENT_FINISHED may have been committed.
+	stored bool
+}
+
+// copyNext uploads the first segment that is not in the remote tier, if it is due.
+func (p *partition) copyNext(done func(error)) {
+	log, epoch := p.leaderLog()
+	sealed, err := p.nextToCopy(log)
+	if sealed == nil {
+		p.upload = nil
+		done(err)
+		return
+	}
+	if wait := p.m.copyQuota.charge(p.m.env.Monotonic(), 0); wait > 0 {
+		p.copier.schedule(wait)
+		done(nil)
+		return
+	}
+	p.m.copyQuota.charge(p.m.env.Monotonic(), sealed.Size)
+	lineage := lineageOf(log.Extent())
+	u := p.uploadOf(sealed, epoch, lineage)
+	sequence(done,
+		func(done func(error)) { p.announce(u, done) },
+		func(done func(error)) { p.store(u, log, sealed, lineage, done) },
+		func(done func(error)) { p.commit(u, done) })
+}
+
+// nextToCopy returns nil unless the segment is stable and old enough for remote.copy.lag.*.
+func (p *partition) nextToCopy(log *storage.Log) (*storage.Sealed, error) {
+	if log == nil {
+		return nil, nil
+	}
+	cfg, copied := log.Config().Tier, log.Copied()
+	if cfg == nil || cfg.CopyDisabled || copied < 0 {
+		return nil, nil
+	}
+	s, err := log.SealedAt(max(copied, log.StartOffset()))
+	if s == nil || s.Next > log.LastStableOffset() {
+		return nil, err
+	}
+	age := p.m.nowMs() - s.MaxTimestamp
+	if cfg.CopyLagMs >= 0 && (age < 0 || age >= cfg.CopyLagMs) || cfg.CopyLagBytes >= 0 && s.BytesAfter >= cfg.CopyLagBytes {
+		return s, nil
+	}
+	return nil, nil
+}
+
+// uploadOf continues the last upload if that is of the same segment, and else starts a new one.
+func (p *partition) uploadOf(s *storage.Sealed, leaderEpoch int32, lineage catalog.Lineage) *upload {
+	if u := p.upload; u != nil && u.leaderEpoch == leaderEpoch && u.Base == s.Base && u.Next == s.Next {
+		if known := p.catalog().Segment(u.ID); known != nil && known.State == catalog.CopyStarted {
+			return u
+		}
+	}
+	p.upload = &upload{leaderEpoch: leaderEpoch, Segment: &catalog.Segment{
+		PartitionID: p.id, ID: uuid.Draw(p.m.env.Rand().Read), Base: s.Base, Next: s.Next, Size: s.Size,
+		MaxTimestamp: s.MaxTimestamp, Epochs: lineage.Between(s.Base, s.Next), TxnIndexEmpty: !s.HasAborted,
+		Broker: p.m.node.NodeID, StartedMs: p.m.nowMs(),
+	}}
+	return p.upload
+}
+
+// announce commits COPY_SEGMENT_STARTED, so that no object exists that the metadata does not name.
+func (p *partition) announce(u *upload, done func(error)) {
+	switch {
+	case len(u.Epochs) == 0:
+		done(fmt.Errorf("the segment at offset %d has no leader epoch", u.Base))
+	case p.catalog().Segment(u.ID) == nil:
+		p.shard.Append(u.StartRecord, done)
+	default:
+		done(nil)
+	}
+}
+
+func (p *partition) store(u *upload, log *storage.Log, sealed *storage.Sealed, lineage catalog.Lineage, done func(error)) {
+	if u.stored {
+		done(nil)
+		return
+	}
+	finish := p.m.onQueue(func(err error) {
+		u.stored = err == nil
+		done(err)
+	})
+	p.m.env.Go("remote-copy", func() {
+		files, err := log.OpenSealed(sealed)
+		if err != nil {
+			finish(err)
+			return
+		}
+		p.m.putObjects(u.Segment, files, lineage.Between(0, u.Next), func(err error) {
+			files.Close()
+			finish(err)
+		})
+	})
+}
+
+// putObjects runs off the queue.
+func (m *Manager) putObjects(s *catalog.Segment, f *storage.SealedFiles, epochs []checkpoint.EpochStart, done func(error)) {
+	all, err := m.layout.Pack(s, objects.Files{Records: f.Records, Indexes: [...]*io.SectionReader{
+		objects.OffsetIndex: f.Offsets, objects.TimeIndex: f.Times, objects.TxnIndex: f.Txns,
+		objects.ProducerSnapshot: objects.InMemory(f.Snapshot),
+		objects.LeaderEpochs:     objects.InMemory(checkpoint.EncodeLeaderEpochs(epochs)),
+	}})
+	if err != nil {
+		done(err)
+		return
+	}
+	each(all, func(o objects.Object, done func(error)) { m.store.Put(o.Key, o.Body, done) }, done)
+}
+
+// commit writes COPY_SEGMENT_FINISHED, unless the log may have been truncated during the upload.
+func (p *partition) commit(u *upload, done func(error)) {
+	p.copier.schedule(0)
+	if log, epoch := p.leaderLog(); log == nil || epoch != u.leaderEpoch {
+		done(errNotLeader)
+		return
+	}
+	p.m.update(u.Segment, catalog.CopyFinished)(func(err error) {
+		if err == nil {
+			p.upload = nil
+			p.counters.copy.add(u.Size)
+			p.m.env.Logger().Info("Copied a segment to remote storage", "partition", p.id, "baseOffset", u.Base, "bytes", u.Size, "id", u.ID)
+		}
+		done(err)
+	})
+}

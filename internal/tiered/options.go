@@ -1,0 +1,118 @@
+package tiered
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/tiered/metalog"
+	"github.com/ottla-io/ottla/internal/tiered/objects"
+	"github.com/ottla-io/ottla/internal/tiered/reader"
+)
+
+// options are the node settings, as they are now.
+type options struct {
+	interval, backoff, maxBackoff time.Duration
+	jitter                        float64
+	fetchWait, listOffsetsTimeout time.Duration
+	fromLastTiered                bool
+}
+
+func millis(ms int64) time.Duration {
+	const century = 100 * 365 * 24 * time.Hour
+	return time.Duration(min(ms, century.Milliseconds())) * time.Millisecond
+}
+
+// configure applies static and dynamic settings.
+func (m *Manager) configure(n *config.Node) {
+	m.options.Store(&options{
+		interval:           millis(n.Long("remote.log.manager.task.interval.ms")),
+		backoff:            millis(n.Long("remote.log.manager.task.retry.backoff.ms")),
+		maxBackoff:         millis(n.Long("remote.log.manager.task.retry.backoff.max.ms")),
+		jitter:             n.Double("remote.log.manager.task.retry.jitter"),
+		fetchWait:          millis(n.Long("remote.fetch.max.wait.ms")),
+		listOffsetsTimeout: millis(n.Long("remote.list.offsets.request.timeout.ms")),
+		fromLastTiered:     n.Bool("follower.fetch.last.tiered.offset.enable"),
+	})
+	window := func(num, seconds string) time.Duration {
+		return time.Duration((n.Long(num)-1)*n.Long(seconds)) * time.Second
+	}
+	m.copyQuota.set(min(n.Long("remote.log.manager.copy.max.bytes.per.second"), m.remote.Long("upload.rate.limit.bytes.per.second")),
+		window("remote.log.manager.copy.quota.window.num", "remote.log.manager.copy.quota.window.size.seconds"))
+	m.fetchQuota.set(n.Long("remote.log.manager.fetch.max.bytes.per.second"),
+		window("remote.log.manager.fetch.quota.window.num", "remote.log.manager.fetch.quota.window.size.seconds"))
+	m.copiers.size = n.Int("remote.log.manager.copier.thread.pool.size")
+	m.expirers.size = n.Int("remote.log.manager.expiration.thread.pool.size")
+	m.reader.Configure(readerOptions(n, m.remote))
+}
+
+const maxChunkBytes = 16 << 20
+
+func readerOptions(n *config.Node, r *config.RemoteStorage) reader.Options {
+	return reader.Options{
+		ChunkBytes:      min(r.Long("chunk.size"), maxChunkBytes),
+		ReadAheadBytes:  min(r.Long("fetch.chunk.cache.prefetch.max.size"), r.Long("fetch.chunk.cache.size")),
+		ChunkCacheBytes: r.Long("fetch.chunk.cache.size"),
+		IndexCacheBytes: min(r.Long("fetch.indexes.cache.size"), n.Long("remote.log.index.file.cache.total.size.bytes")),
+		ChunkTTL:        millis(r.Long("fetch.chunk.cache.retention.ms")),
+		IndexTTL:        millis(n.Long("remote.log.index.file.cache.ttl.ms")),
+		Concurrency:     n.Int("remote.log.reader.threads"),
+		MaxPending:      n.Int("remote.log.reader.max.pending.tasks"),
+	}
+}
+
+func topicOptions(r *config.RemoteStorage) metalog.TopicOptions {
+	return metalog.TopicOptions{
+		Partitions:        int(r.Long("remote.log.metadata.topic.num.partitions")),
+		ReplicationFactor: int(r.Long("remote.log.metadata.topic.replication.factor")),
+		MinISR:            int(r.Long("remote.log.metadata.topic.min.isr")),
+		RetentionMs:       r.Long("remote.log.metadata.topic.retention.ms"),
+	}
+}
+
+func layoutOf(r *config.RemoteStorage) objects.Layout {
+	if r.AivenLayout {
+		return objects.Aiven{KeyPrefix: r.KeyPrefix, ChunkBytes: r.Long("chunk.size")}
+	}
+	return objects.Local{}
+}
+
+func storeOptions(fsys env.FS, r *config.RemoteStorage) env.ObjectStoreOptions {
+	o := env.ObjectStoreOptions{
+		Dir: r.Dir, Bucket: r.Bucket, Region: r.String("storage.s3.region"), Endpoint: r.String("storage.s3.endpoint.url"),
+		StorageClass: r.String("storage.s3.storage.class"), Timeout: millis(r.Long("storage.s3.api.call.timeout")),
+		SendMD5: r.Bool("storage.aws.checksum.check.enabled"), SkipTLSVerify: !r.Bool("storage.aws.certificate.check.enabled"),
+	}
+	if key := "storage.s3.path.style.access.enabled"; r.String(key) != "" {
+		o.PathStyle = new(r.Bool(key))
+	}
+	if path := r.String("storage.aws.credentials.file"); path != "" {
+		o.Credentials = func() (env.ObjectCredentials, error) { return readCredentials(fsys, path) }
+	} else if c := credentialsOf(func(key string) string { return r.String("storage." + key) }); c.AccessKeyID != "" {
+		o.Credentials = func() (env.ObjectCredentials, error) { return c, nil }
+	}
+	return o
+}
+
+func credentialsOf(value func(key string) string) env.ObjectCredentials {
+	return env.ObjectCredentials{
+		AccessKeyID: value("aws.access.key.id"), SecretAccessKey: value("aws.secret.access.key"), SessionToken: value("aws.session.token"),
+	}
+}
+
+// readCredentials reads a properties file, whose keys may have the prefix rsm.config.storage.
+func readCredentials(fsys env.FS, path string) (env.ObjectCredentials, error) {
+	text, err := env.ReadFile(fsys, path)
+	entries, _ := config.ParseProperties(path, text) // a syntax error could quote the secret
+	values := map[string]string{}
+	for _, e := range entries {
+		values[strings.TrimPrefix(e.Key, "rsm.config.storage.")] = strings.TrimSpace(e.Value)
+	}
+	c := credentialsOf(func(key string) string { return values[key] })
+	if err == nil && (c.AccessKeyID == "" || c.SecretAccessKey == "") {
+		err = fmt.Errorf("%s lacks aws.access.key.id or aws.secret.access.key", path)
+	}
+	return c, err
+}

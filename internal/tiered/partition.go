@@ -1,0 +1,151 @@
+package tiered
+
+import (
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/tiered/catalog"
+	"github.com/ottla-io/ottla/internal/tiered/metalog"
+)
+
+var errNotLeader = errors.New("this broker no longer leads the partition")
+
+// partition is the remote tier of one local replica.
+type partition struct {
+	m       *Manager
+	id      catalog.PartitionID
+	replica Replica
+
+	// Any goroutine may use these.
+	view       atomic.Pointer[view]
+	refreshing atomic.Bool
+	counters   counters
+
+	// The Manager's queue owns the rest.
+	shard           *metalog.Shard
+	copier, expirer task
+	disabled        bool    // remote.log.delete.on.disable applies
+	upload          *upload // in progress, or to be retried
+	nextSweep       time.Duration
+	rebuildFailures int
+}
+
+// view is the part of the metadata that belongs to the replica's lineage. It is immutable.
+type view struct {
+	spans    catalog.Spans
+	tieredTo int64 // one above the highest offset that was uploaded; 0 if none was
+	deleting int   // segments whose deletion is due
+}
+
+func newPartition(m *Manager, id catalog.PartitionID, replica Replica) *partition {
+	p := &partition{m: m, id: id, replica: replica, shard: m.metadata.ShardOf(id)}
+	p.view.Store(&view{})
+	p.copier = task{m: m, operation: Copy, partition: id, run: func(done func(error)) {
+		sequence(done, p.whileLeader, p.sync, m.copiers.limit(p.copyNext))
+	}}
+	p.expirer = task{m: m, operation: Delete, partition: id, run: func(done func(error)) {
+		sequence(done, p.sync, p.whileLeader, m.expirers.limit(p.expire), m.expirers.limit(p.sweep))
+	}}
+	return p
+}
+
+func (p *partition) stop() {
+	p.copier.stop()
+	p.expirer.stop()
+}
+
+func (p *partition) catalog() *catalog.Partition { return p.shard.Catalog.Partition(p.id) }
+
+// leaderLog returns the log and the leader epoch if this broker leads the partition, and else nil.
+func (p *partition) leaderLog() (*storage.Log, int32) {
+	leader, epoch := p.replica.Leadership()
+	if leader != p.m.node.NodeID || p.copier.stopped {
+		return nil, epoch
+	}
+	return p.replica.Log(), epoch
+}
+
+// whileLeader is a step that ends its sequence on a follower.
+func (p *partition) whileLeader(done func(error)) {
+	if log, _ := p.leaderLog(); log == nil {
+		done(errNotLeader)
+		return
+	}
+	done(nil)
+}
+
+func lineageOf(e storage.Extent) catalog.Lineage {
+	return catalog.Lineage{Epochs: e.Epochs, End: e.End}
+}
+
+// sync reads the latest metadata and applies it to the log.
+func (p *partition) sync(done func(error)) {
+	sequence(done, p.shard.Sync, func(done func(error)) { done(p.reconcile()) })
+}
+
+// reconcile publishes the view, and only then lets the log delete what the view can serve.
+func (p *partition) reconcile() error {
+	log, known := p.replica.Log(), p.catalog()
+	if log == nil || log.Config().Tier == nil {
+		p.view.Store(&view{deleting: len(known.Segments)})
+		return nil
+	}
+	if err := p.repairEpochs(log); err != nil {
+		return err
+	}
+	extent := log.Extent()
+	v := &view{spans: known.Spans(lineageOf(extent), false).After(extent.Start)}
+	whole := known.Spans(lineageOf(extent), true)
+	if len(whole) > 0 {
+		v.tieredTo = whole[len(whole)-1].To
+	} else if known.DeletedTo <= extent.Start {
+		v.tieredTo = known.DeletedTo
+	}
+	for _, s := range known.Segments {
+		if s.Next <= extent.Start || s.State == catalog.DeleteStarted {
+			v.deleting++
+		}
+	}
+	p.view.Store(v)
+	log.SetCopied(whole.Reach(extent.LocalStart), extent)
+
+	// An earlier leader may have deleted segments before this replica heard of the new start.
+	first := known.DeletedTo
+	if len(v.spans) > 0 {
+		first = v.spans[0].From
+	}
+	return p.advanceStart(min(first, extent.LocalStart))
+}
+
+// repairEpochs restores the leader epochs of remote records, if the log has lost its checkpoint.
+func (p *partition) repairEpochs(log *storage.Log) error {
+	extent := log.Extent()
+	if len(extent.Epochs) == 0 {
+		return nil
+	}
+	lost := p.catalog().EpochsBefore(extent.Epochs[0], extent.Start)
+	if len(lost) == 0 {
+		return nil
+	}
+	p.m.env.Logger().Info("Restoring leader epochs from the remote log metadata", "partition", p.id, "from", lost[0].Start)
+	return log.PrependEpochs(lost, extent)
+}
+
+// advanceStart moves the log start offset on the leader. Followers adopt it from Fetch responses.
+func (p *partition) advanceStart(offset int64) error {
+	log, _ := p.leaderLog()
+	if log == nil || offset <= log.StartOffset() {
+		return nil
+	}
+	defer p.replica.Wake()
+	return log.AdvanceStartFor(offset, "remote segment deletion")
+}
+
+// update returns the step that commits a segment's new state.
+func (m *Manager) update(s *catalog.Segment, state catalog.State) step {
+	return func(done func(error)) {
+		m.metadata.ShardOf(s.PartitionID).Append(func() ([]byte, error) { return s.UpdateRecord(state, m.node.NodeID, m.nowMs()) }, done)
+	}
+}

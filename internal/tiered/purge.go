@@ -1,0 +1,93 @@
+package tiered
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/tiered/catalog"
+	"github.com/ottla-io/ottla/internal/tiered/metalog"
+)
+
+// When a tiered topic is deleted, the leader of each partition marks it in the metadata and deletes
+// its segments. The followers and the leader of the metadata partition do the same a little later.
+// The latter also adopts marked partitions, so that a restart cannot leave objects behind.
+
+// adoptIntervals is the number of task intervals between two searches for marked partitions.
+const adoptIntervals = 10
+
+func (m *Manager) topicDeleted(t *image.Topic, before *image.Image) {
+	if tiered, disabled := m.mode(before, t.Name); !tiered && !disabled {
+		return
+	}
+	for i := range int32(len(t.Partitions)) {
+		id := catalog.PartitionID{Topic: t.Name, TopicID: t.ID, Partition: i}
+		switch p := t.Partition(i); {
+		case p.Leader == m.node.NodeID:
+			m.purge(id, 0)
+		case p.HasReplica(m.node.NodeID), m.leadsShard(id.MetadataPartition(m.metadata.Options.Partitions)):
+			m.purge(id, m.options.Load().interval)
+		}
+	}
+}
+
+func (m *Manager) leadsShard(index int32) bool {
+	p := m.img.Topics.Partition(metalog.Topic, index)
+	return p != nil && p.Leader == m.node.NodeID
+}
+
+// adoptDeletions also creates the metadata topic. It leaves errors to the tasks of the partitions.
+func (m *Manager) adoptDeletions() {
+	m.queue.After(adoptIntervals*min(m.options.Load().interval, time.Hour), "adopt deletions", m.adoptDeletions)
+	t := m.img.Topics.ByName(metalog.Topic)
+	if t == nil {
+		m.metadata.Create(func(error) {})
+		return
+	}
+	for i := range int32(len(t.Partitions)) {
+		if !m.leadsShard(i) {
+			continue
+		}
+		shard := m.metadata.Shard(i)
+		shard.Sync(func(error) {
+			for _, id := range slices.SortedFunc(maps.Keys(shard.Catalog), catalog.PartitionID.Compare) {
+				if p := shard.Catalog[id]; p.Marked && len(p.Segments) > 0 && m.img.Topics.ByID(id.TopicID) == nil {
+					m.purge(id, 0)
+				}
+			}
+		})
+	}
+}
+
+// purge starts the task that removes all objects of a deleted partition. The task lists them twice,
+// because an upload may have been in flight the first time.
+func (m *Manager) purge(id catalog.PartitionID, delay time.Duration) {
+	if m.purges[id] != nil {
+		return
+	}
+	t, shard, listings := &task{m: m, operation: Delete, partition: id}, m.metadata.ShardOf(id), 0
+	next := func(done func(error)) {
+		known := shard.Catalog.Partition(id)
+		if len(known.Segments) > 0 {
+			t.schedule(0)
+			if known.Marked {
+				m.deleteSegment(known.Segments[0], done)
+			} else {
+				shard.Append(func() ([]byte, error) { return id.MarkRecord(m.node.NodeID, m.nowMs()) }, done)
+			}
+			return
+		}
+		m.deleteListed(id, func(string) bool { return true }, func(err error) {
+			t.delay = adoptIntervals * min(t.delay, time.Hour)
+			if listings++; err == nil && listings > 1 {
+				t.stop()
+				delete(m.purges, id)
+			}
+			done(err)
+		})
+	}
+	t.run = func(done func(error)) { sequence(done, shard.Sync, m.expirers.limit(next)) }
+	m.purges[id] = t
+	t.schedule(delay)
+}

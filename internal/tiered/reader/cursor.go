@@ -1,0 +1,163 @@
+package reader
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/index"
+	"github.com/ottla-io/ottla/internal/tiered/catalog"
+	"github.com/ottla-io/ottla/internal/tiered/objects"
+)
+
+// cursor walks the batches of a remote segment. It can outlive an attempt, so that a long scan
+// resumes where it missed the cache.
+type cursor struct {
+	*catalog.Segment
+	key      string
+	position int64
+	next     int64 // the offset that the batch at position should have
+}
+
+func (c *cursor) corrupt(problem error) error {
+	return fmt.Errorf("%s at position %d: %w: %s", c.key, c.position, objects.ErrCorrupt, problem.Error())
+}
+
+func corruptIndex(s *catalog.Segment, name string, problem error) error {
+	return fmt.Errorf("%s of segment %s at offset %d: %w: %s", name, s.ID, s.Base, objects.ErrCorrupt, problem.Error())
+}
+
+// seek returns a cursor at or before the batch with an offset.
+func (a *attempt) seek(s *catalog.Segment, offset int64) (*cursor, error) {
+	key, err := a.r.layout.RecordsKey(s, a.source)
+	c := &cursor{Segment: s, key: key, next: s.Base}
+	if err != nil || offset <= s.Base {
+		return c, err
+	}
+	entries, err := a.r.layout.Index(s, objects.OffsetIndex, a.source)
+	if err != nil {
+		return nil, err
+	}
+	if c.position = index.FloorPosition(entries, s.Base, offset); c.position == 0 {
+		return c, nil
+	}
+	// The index has no checksum, so the batch has to confirm it.
+	err = a.peek(c, c.position, func(b record.Batch) { c.next = b.BaseOffset() })
+	if err == nil && (c.next > offset || c.next < s.Base) {
+		err = c.corrupt(fmt.Errorf("the index leads from offset %d to offset %d", offset, c.next))
+	}
+	return c, err
+}
+
+func (r *Reader) chunkAt(c *cursor, position int64) objects.Range {
+	start := position - position%r.chunkBytes
+	return objects.Range{Key: c.key, Offset: start, Length: min(r.chunkBytes, c.Size-start)}
+}
+
+// bytes returns n bytes of a segment, and a buffer that the caller releases. It copies them only
+// if they cross a chunk boundary.
+func (a *attempt) bytes(c *cursor, position, n int64) ([]byte, *env.Buffer, error) {
+	if n <= 0 || position+n > c.Size {
+		return nil, nil, c.corrupt(errors.New("a batch reaches past the end of the segment"))
+	}
+	chunks := make([]*entry, 0, 2)
+	for at := position; at < position+n; {
+		e, err := a.get(&a.r.chunks, a.r.chunkAt(c, at))
+		if err != nil {
+			return nil, nil, err
+		}
+		chunks, at = append(chunks, e), e.Offset+e.Length
+	}
+	if e := chunks[0]; len(chunks) == 1 {
+		e.buffer.Retain()
+		return e.data[position-e.Offset:][:n], e.buffer, nil
+	}
+	joined, filled := env.NewBuffer(int(n)), 0
+	for _, e := range chunks {
+		filled += copy(joined.B[filled:], e.data[max(position-e.Offset, 0):])
+	}
+	return joined.B, joined, nil
+}
+
+// maxBatchBytes keeps a corrupt length from pulling a whole segment into memory.
+const maxBatchBytes = 256 << 20
+
+// batchSize reads the length of the batch at a position.
+func (a *attempt) batchSize(c *cursor, position int64) (int64, error) {
+	header, buffer, err := a.bytes(c, position, record.HeaderSizeUpToMagic)
+	if err != nil {
+		return 0, err
+	}
+	defer buffer.Release()
+	size, err := record.StoredSize(header)
+	if err != nil || size > maxBatchBytes {
+		return 0, c.corrupt(cmp.Or(err, fmt.Errorf("a batch of %d bytes", size)))
+	}
+	return int64(size), nil
+}
+
+// peek lends use the batch at a position, with its CRC checked.
+func (a *attempt) peek(c *cursor, position int64, use func(record.Batch)) error {
+	size, err := a.batchSize(c, position)
+	if err != nil {
+		return err
+	}
+	b, buffer, err := a.bytes(c, position, size)
+	if err != nil {
+		return err
+	}
+	defer buffer.Release()
+	if err := record.Batch(b).CheckCRC(); err != nil {
+		return c.corrupt(err)
+	}
+	use(b)
+	return nil
+}
+
+// checkOrder verifies the base offset of the batch at the cursor, which no CRC covers. A topic that
+// was once compacted has gaps, so the following batch has to confirm a gap.
+func (a *attempt) checkOrder(c *cursor, b record.Batch) error {
+	limit, end := c.Next, c.position+int64(len(b))
+	if b.BaseOffset() > c.next && end < c.Size {
+		if err := a.peek(c, end, func(following record.Batch) { limit = following.BaseOffset() }); err != nil {
+			return err
+		}
+	}
+	if b.BaseOffset() < c.next || b.NextOffset() > limit {
+		return c.corrupt(fmt.Errorf("a batch has offset %d where %d is due", b.BaseOffset(), c.next))
+	}
+	return nil
+}
+
+// scan advances the cursor over the verified batches for which pass returns true.
+func (a *attempt) scan(c *cursor, pass func(record.Batch) (bool, error)) error {
+	for more := true; more && c.position < c.Size; {
+		var inner error
+		err := a.peek(c, c.position, func(b record.Batch) {
+			if inner = a.checkOrder(c, b); inner != nil {
+				return
+			}
+			if more, inner = pass(b); inner != nil {
+				inner = c.corrupt(inner)
+			} else if more {
+				c.position, c.next = c.position+int64(len(b)), b.NextOffset()
+			}
+		})
+		if err = cmp.Or(err, inner); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// consume marks the pinned chunks that end at or before a position as the first to be evicted.
+func (a *attempt) consume(position int64) {
+	a.r.mu.Lock()
+	defer a.r.mu.Unlock()
+	for _, e := range a.pinned {
+		e.consumed = e.Offset+e.Length <= position
+	}
+	a.r.dispatch()
+}

@@ -1,0 +1,151 @@
+package tiered
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/tiered/catalog"
+	"github.com/ottla-io/ottla/internal/tiered/metalog"
+	"github.com/ottla-io/ottla/internal/tiered/objects"
+	"github.com/ottla-io/ottla/internal/tiered/reader"
+)
+
+// Operation is a kind of work, as logs and metrics name it.
+type Operation string
+
+// The operations.
+const (
+	Copy    Operation = "copy"
+	Fetch   Operation = "fetch"
+	Delete  Operation = "delete"
+	Rebuild Operation = "rebuild"
+)
+
+const causeCorrupt = "corrupt"
+
+// causeOf names the reason of a failure for a metric's label.
+func causeOf(err error) string {
+	switch {
+	case errors.Is(err, metalog.ErrUnavailable):
+		return "metadata"
+	case errors.Is(err, env.ErrStoreDenied):
+		return "denied"
+	case errors.Is(err, env.ErrStoreThrottled):
+		return "throttled"
+	case errors.Is(err, env.ErrObjectMissing), errors.Is(err, reader.ErrNoSegment):
+		return "missing"
+	case errors.Is(err, objects.ErrCorrupt), errors.Is(err, env.ErrObjectShort):
+		return causeCorrupt
+	case errors.Is(err, objects.ErrUnsupported):
+		return "unsupported"
+	}
+	return "unavailable"
+}
+
+// Failure is a kind of error.
+type Failure struct {
+	Operation Operation
+	Cause     string
+}
+
+// failures counts errors, and limits how often each kind is logged.
+type failures struct {
+	mu      sync.Mutex
+	counts  map[Failure]int64
+	nextLog map[Failure]time.Duration
+}
+
+const logInterval = 5 * time.Second
+
+func (m *Manager) report(operation Operation, id catalog.PartitionID, err error) {
+	if errors.Is(err, metalog.ErrCreating) {
+		return
+	}
+	f, kind, now := &m.failures, Failure{operation, causeOf(err)}, m.env.Monotonic()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.counts == nil {
+		f.counts, f.nextLog = map[Failure]int64{}, map[Failure]time.Duration{}
+	}
+	if f.counts[kind]++; now >= f.nextLog[kind] {
+		f.nextLog[kind] = now + logInterval
+		m.env.Logger().Warn("A tiered storage operation failed", "operation", operation, "cause", kind.Cause, "partition", id, "error", err)
+	}
+}
+
+type counter struct{ count, bytes atomic.Int64 }
+
+func (c *counter) add(bytes int64) {
+	c.count.Add(1)
+	c.bytes.Add(bytes)
+}
+
+type counters struct{ copy, fetch, delete, rebuild counter }
+
+// Amount is a number of segments or requests, and their size.
+type Amount struct{ Count, Bytes int64 }
+
+func (a *Amount) add(count, bytes int64) { a.Count, a.Bytes = a.Count+count, a.Bytes+bytes }
+
+// TopicStats describe the local replicas of a tiered topic.
+type TopicStats struct {
+	Copied, Fetched, Deleted, Rebuilt Amount
+	// These count only the partitions that this broker leads.
+	Remote, CopyLag Amount
+	DeleteLag       int64 // segments
+}
+
+// Stats is a snapshot for metrics.
+type Stats struct {
+	Topics                           map[string]TopicStats
+	Failures                         map[Failure]int64
+	ChunkCacheBytes, IndexCacheBytes int64
+	QueuedReads                      int
+	CopyThrottle, FetchThrottle      time.Duration
+}
+
+// Stats may be called from any goroutine, and on a nil Manager.
+func (m *Manager) Stats() Stats {
+	s := Stats{Topics: map[string]TopicStats{}}
+	if m == nil {
+		return s
+	}
+	s.ChunkCacheBytes, s.IndexCacheBytes, s.QueuedReads = m.reader.Usage()
+	s.CopyThrottle, s.FetchThrottle = m.copyQuota.charge(m.env.Monotonic(), 0), m.fetchQuota.charge(m.env.Monotonic(), 0)
+	m.failures.mu.Lock()
+	s.Failures = maps.Clone(m.failures.counts)
+	m.failures.mu.Unlock()
+	m.mu.RLock()
+	partitions := slices.Collect(maps.Values(m.partitions))
+	m.mu.RUnlock()
+	for _, p := range partitions {
+		s.Topics[p.id.Topic] = p.addTo(s.Topics[p.id.Topic])
+	}
+	return s
+}
+
+func (p *partition) addTo(t TopicStats) TopicStats {
+	add := func(a *Amount, c *counter) { a.add(c.count.Load(), c.bytes.Load()) }
+	add(&t.Copied, &p.counters.copy)
+	add(&t.Fetched, &p.counters.fetch)
+	add(&t.Deleted, &p.counters.delete)
+	add(&t.Rebuilt, &p.counters.rebuild)
+	log, v := p.replica.Log(), p.view.Load()
+	if leader, _ := p.replica.Leadership(); leader != p.m.node.NodeID || log == nil {
+		return t
+	}
+	for _, span := range v.spans {
+		t.Remote.add(1, span.Size)
+	}
+	if cfg := log.Config().Tier; cfg != nil && !cfg.CopyDisabled {
+		segments, bytes, _ := log.SizeFrom(log.Copied())
+		t.CopyLag.add(int64(segments), bytes)
+	}
+	t.DeleteLag += int64(v.deleting)
+	return t
+}

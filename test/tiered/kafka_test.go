@@ -1,0 +1,85 @@
+//go:build interop
+
+package tiered
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// Broker 1 goes from Kafka to Ottla and back, beside an Ottla broker, on one directory store.
+func TestMixedWithKafka(t *testing.T) {
+	plugin, err := exec.Command("../interop/libs.sh", "tiered").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	c := startCluster(t, 2, nil, "ottla.remote.storage.url=file://"+dir, "rsm.config.dir="+dir,
+		"remote.log.storage.manager.class.name=org.apache.kafka.server.log.remote.storage.LocalTieredStorage",
+		"remote.log.storage.manager.class.path="+strings.TrimSpace(string(plugin))+"/*", "remote.log.metadata.manager.listener.name=PLAINTEXT")
+	var segments []string
+	serve := func(i int, what string) {
+		t.Log(what)
+		c.lead(i)
+		c.transact()
+		c.awaitTiered(perMiB)
+		c.verify()
+		now, _ := filepath.Glob(dir + "/kafka-tiered-storage/*/*.log")
+		if len(now) <= len(segments) || slices.ContainsFunc(segments, func(s string) bool { return !slices.Contains(now, s) }) {
+			t.Fatalf("the store had %v, and has %v", segments, now)
+		}
+		segments = now
+	}
+	serve(1, "Ottla uploads")
+
+	c.wipe(0)
+	c.servers[0] = c.nodes[0].StartKafka(t)
+	serve(0, "an empty Kafka broker rebuilds its state from Ottla's objects, reads them and uploads")
+
+	c.wipe(1)
+	c.servers[1] = c.nodes[1].Start(t)
+	c.awaitISR(2)
+	timestamps := c.verify()
+	ofKafka := c.describe(timestamps)
+	c.servers[0].Stop(t)
+	c.servers[0] = c.nodes[0].Start(t)
+	c.lead(0)
+	c.verify()
+	if ofOttla := c.describe(timestamps); ofOttla != ofKafka {
+		t.Errorf("on the same directory Kafka says\n%s\nand Ottla\n%s", ofKafka, ofOttla)
+	}
+	serve(1, "an empty Ottla broker has rebuilt its state from Kafka's objects, and reads them")
+	serve(0, "Ottla continues Kafka's directory")
+
+	c.servers[0].Stop(t)
+	c.servers[0] = c.nodes[0].StartKafka(t)
+	serve(0, "Kafka takes its directory back")
+
+	c.lead(1)
+	c.deleteTopic()
+	await(t, "the store is empty", func() bool {
+		files, _ := filepath.Glob(dir + "/kafka-tiered-storage/*/*")
+		return len(files) == 0
+	})
+}
+
+// describe lists the leader's producers and its responses to ListOffsets.
+func (c *cluster) describe(timestamps []int64) string {
+	var b strings.Builder
+	for _, timestamp := range []int64{-2, -3, -4, -5, -6, 0, timestamps[len(timestamps)/3], timestamps[len(timestamps)*2/3]} {
+		o := c.offset(timestamp)
+		fmt.Fprintf(&b, "time %d: offset %d, epoch %d, time %d\n", timestamp, o.Offset, o.LeaderEpoch, o.Timestamp)
+	}
+	producers, err := c.admin.DescribeProducers(c.deadline(), kadm.TopicsSet{name: {0: {}}})
+	c.must(err)
+	for _, p := range producers.SortedProducers() {
+		fmt.Fprintf(&b, "producer %d, epoch %d\n", p.ProducerID, p.ProducerEpoch)
+	}
+	return b.String()
+}

@@ -1,0 +1,163 @@
+//go:build interop
+
+package tiered
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"os"
+	"path"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/ottla-io/ottla/test/interop/servertest"
+)
+
+const (
+	bucket, region       = "segments", "us-east-1"
+	accessKey, secretKey = "test-access", "test-secret"
+)
+
+// startSeaweed runs an S3 server on the loopback interface, with an empty bucket.
+func startSeaweed(t testing.TB) *minio.Client {
+	t.Helper()
+	dir, ports := t.TempDir(), servertest.FreePorts(t, 8)
+	identities := fmt.Sprintf(`{"identities":[{"name":"test","credentials":[{"accessKey":%q,"secretKey":%q}],"actions":["Admin"]}]}`, accessKey, secretKey)
+	if err := os.WriteFile(dir+"/s3.json", []byte(identities), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	args := []string{"-logtostderr", "server", "-dir=" + dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3", "-s3.ip.bind=127.0.0.1",
+		"-s3.config=" + dir + "/s3.json", "-s3.port.iceberg=0", "-master.telemetry=false", "-master.peers=none",
+		"-master.volumeSizeLimitMB=1024", "-volume.max=32", "-volume.minFreeSpace=0", "-volume.preStopSeconds=0"}
+	for i, part := range []string{"s3", "master", "volume", "filer"} {
+		args = append(args, fmt.Sprintf("-%s.port=%d", part, ports[2*i]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[2*i+1]))
+	}
+	server := servertest.LaunchProgram(t, "weed", args...)
+	client, err := minio.New(fmt.Sprint("127.0.0.1:", ports[0]), &minio.Options{Creds: credentials.NewStaticV4(accessKey, secretKey, ""), Region: region, MaxRetries: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	await(t, "SeaweedFS serves", func() bool {
+		if !server.Running() {
+			t.Fatal(server.Log())
+		}
+		return client.MakeBucket(t.Context(), bucket, minio.MakeBucketOptions{}) == nil
+	})
+	return client
+}
+
+func s3Settings(endpoint string) []string {
+	return []string{
+		"ottla.remote.storage.url=s3://" + bucket + "/cluster", "rsm.config.storage.s3.endpoint.url=" + endpoint, "rsm.config.storage.s3.region=" + region,
+		"rsm.config.storage.aws.access.key.id=" + accessKey, "rsm.config.storage.aws.secret.access.key=" + secretKey,
+	}
+}
+
+func (c *cluster) objects(s3 *minio.Client, suffix string) (found []minio.ObjectInfo) {
+	for o := range s3.ListObjectsIter(c.deadline(), bucket, minio.ListObjectsOptions{Recursive: true}) {
+		if c.must(o.Err); strings.HasSuffix(o.Key, suffix) {
+			found = append(found, o)
+		}
+	}
+	return found
+}
+
+// trap passes requests to S3, but holds the next upload whose key has a suffix.
+type trap struct {
+	proxy  *httputil.ReverseProxy
+	suffix atomic.Pointer[string]
+	caught chan string // the path of the held upload, without the suffix
+}
+
+func (p *trap) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if s := p.suffix.Load(); s != nil && r.Method == http.MethodPut && strings.HasSuffix(r.URL.Path, *s) && p.suffix.CompareAndSwap(s, nil) {
+		p.caught <- strings.TrimSuffix(r.URL.Path, *s)
+		_, _ = io.Copy(io.Discard, r.Body)
+		<-r.Context().Done()
+		return
+	}
+	p.proxy.ServeHTTP(w, r)
+}
+
+func TestS3(t *testing.T) {
+	const localMiB = 3
+	s3 := startSeaweed(t)
+	p := &trap{proxy: httputil.NewSingleHostReverseProxy(s3.EndpointURL()), caught: make(chan string, 1)}
+	front := httptest.NewServer(p)
+	t.Cleanup(front.Close)
+	c := startCluster(t, 3, map[string]*string{"local.retention.bytes": new(fmt.Sprint(localMiB << 20))}, s3Settings(front.URL)...)
+	c.transact()
+
+	producer := c.client()
+	for i, suffix := range []string{".log", ".indexes", ".rsm-manifest"} {
+		c.lead(i)
+		p.suffix.Store(&suffix)
+		c.send(producer, 10*perMiB)
+		await(t, "an upload is in flight", func() bool { return len(p.caught) > 0 })
+		orphan := path.Base(<-p.caught)
+		c.servers[i].Kill()
+		c.send(producer, 10*perMiB)
+		c.servers[i] = c.nodes[i].Start(t)
+		c.awaitTiered((localMiB + 1) * perMiB)
+		await(t, "the orphan is deleted", func() bool { return len(c.objects(s3, orphan+".log"))+len(c.objects(s3, orphan+".indexes")) == 0 })
+	}
+	c.verify()
+	c.awaitISR(3)
+
+	metrics := fmt.Sprint("127.0.0.1:", servertest.FreePorts(t, 1)[0])
+	c.lead(1)
+	c.awaitTiered((localMiB + 1) * perMiB)
+	c.wipe(0)
+	c.nodes[0].Set(t, "ottla.http.listener="+metrics)
+	c.servers[0] = c.nodes[0].Start(t)
+	c.lead(0)
+	copied := c.metric(metrics, `\w+replicationbytesin\w*`) / (1 << 20)
+	if t.Logf("the wiped broker copied %.1f of %d MiB", copied, c.written/perMiB); copied < 1 || copied > localMiB+1.5 {
+		t.Error("that is not the local tail")
+	}
+	c.verify()
+
+	c.servers[0].Stop(t)
+	c.nodes[0].Set(t, "rsm.config.storage.aws.secret.access.key=wrong")
+	c.servers[0] = c.nodes[0].Start(t)
+	c.lead(0)
+	c.send(producer, 2*perMiB)
+	c.servers[0].WaitFor(t, "denies access: SignatureDoesNotMatch")
+	if c.metric(metrics, `ottla_remote_errors_total\S*denied\S*`) < 1 {
+		t.Error("no metric counts the denied uploads")
+	}
+
+	c.deleteTopic()
+	await(t, "the bucket is empty", func() bool { return len(c.objects(s3, "")) == 0 })
+}
+
+// metric returns the first sample whose name and labels match a pattern.
+func (c *cluster) metric(addr, pattern string) float64 {
+	c.Helper()
+	resp, err := http.Get("http://" + addr + "/metrics")
+	c.must(err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	c.must(err)
+	return c.number(text, `(?m)^`+pattern+` (\S+)$`)
+}
+
+func (c *cluster) number(text []byte, pattern string) float64 {
+	c.Helper()
+	match := regexp.MustCompile(pattern).FindSubmatch(text)
+	if match == nil {
+		c.Fatalf("nothing matches %s", pattern)
+	}
+	v, err := strconv.ParseFloat(string(match[1]), 64)
+	c.must(err)
+	return v
+}
