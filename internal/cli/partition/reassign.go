@@ -46,7 +46,8 @@ A file of topics: {"topics": [{"topic": "orders"}]}`,
 	f.Bool("disable-rack-aware", false, "pay no attention to racks (generate)")
 	f.String("throttle", "-1", "a limit for replication between brokers, in `bytes` a second (execute)")
 	f.String("replica-alter-log-dirs-throttle", "-1", "a limit for moves between directories, in `bytes` a second (execute)")
-	f.String("timeout", "10000", "how long to try to begin moves between directories, in `ms` (execute, cancel)")
+	f.String("timeout", "10000", "how long to try to begin moves between directories, or how long --wait lets brokers learn the result, in `ms`")
+	f.Bool("wait", false, "wait until the plan is complete, with a progress bar on a terminal, then verify it (execute, verify)")
 	f.Bool("additional", false, "begin even if something else moves; may also change the limits of what moves (execute)")
 	f.Bool("disallow-replication-factor-change", false, "refuse to change how many replicas a partition has (execute)")
 	f.Bool("preserve-throttles", false, "leave limits as they are (verify, cancel)")
@@ -63,8 +64,8 @@ type reassignAction struct {
 var reassignActions = []reassignAction{
 	{"generate", []string{"topics-to-move-json-file", "broker-list"}, []string{"disable-rack-aware"}, generateReassignment},
 	{"execute", []string{"reassignment-json-file"},
-		[]string{"additional", "throttle", "replica-alter-log-dirs-throttle", "timeout", "disallow-replication-factor-change"}, executeReassignment},
-	{"verify", []string{"reassignment-json-file"}, []string{"preserve-throttles"}, verifyReassignment},
+		[]string{"additional", "throttle", "replica-alter-log-dirs-throttle", "timeout", "disallow-replication-factor-change", "wait"}, executeReassignment},
+	{"verify", []string{"reassignment-json-file"}, []string{"preserve-throttles", "wait"}, verifyReassignment},
 	{"cancel", []string{"reassignment-json-file"}, []string{"bootstrap-controller", "preserve-throttles", "timeout"}, cancelReassignment},
 	{"list", nil, []string{"bootstrap-controller"}, listReassignments},
 }
@@ -91,6 +92,9 @@ func reassignPartitions(ctx context.Context, s *command.Streams, cmd *cobra.Comm
 		return err
 	}
 	allowed := slices.Concat(action.needs, action.allows, []string{action.name, "bootstrap-server", "command-config"})
+	if command.Given(cmd, "wait") {
+		allowed = append(allowed, "timeout", "preserve-throttles")
+	}
 	for _, name := range reassignFlags {
 		if command.Given(cmd, name) && !slices.Contains(allowed, name) {
 			return command.Usagef("Option \"[%s]\" can't be used with action \"[%s]\"", name, action.name)
@@ -116,7 +120,7 @@ func reassignPartitions(ctx context.Context, s *command.Streams, cmd *cobra.Comm
 
 // reassignFlags are those that not every action takes.
 var reassignFlags = []string{"reassignment-json-file", "topics-to-move-json-file", "broker-list", "disable-rack-aware", "throttle",
-	"replica-alter-log-dirs-throttle", "timeout", "additional", "disallow-replication-factor-change", "preserve-throttles", "bootstrap-controller"}
+	"replica-alter-log-dirs-throttle", "timeout", "additional", "disallow-replication-factor-change", "preserve-throttles", "bootstrap-controller", "wait"}
 
 // plainError is an error that the tool prints as it is.
 type plainError struct{ text string }

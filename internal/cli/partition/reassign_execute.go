@@ -56,7 +56,10 @@ func executeReassignment(ctx context.Context, t *reassignment) error {
 		return errors.Join(err, problemsOf("Error reassigning partition(s):", problems))
 	}
 	fmt.Fprintf(t.Out, "Successfully started partition reassignment%s for %s\n", plural(len(changes)), joinedPartitions(changes))
-	return t.move(ctx, p.dirs)
+	if err := t.move(ctx, p.dirs); err != nil || !command.Given(t.cmd, "wait") {
+		return err
+	}
+	return t.waitAndVerify(ctx, p)
 }
 
 // problemsOf are errors of partitions, one a line.

@@ -18,6 +18,14 @@ func verifyReassignment(ctx context.Context, t *reassignment) error {
 	if err != nil {
 		return err
 	}
+	if command.Given(t.cmd, "wait") {
+		return t.waitAndVerify(ctx, p)
+	}
+	return t.verify(ctx, p)
+}
+
+// verify prints the state of a plan, and removes the throttles if nothing moves any more.
+func (t *reassignment) verify(ctx context.Context, p *plan) error {
 	current, err := t.current(ctx)
 	if err != nil {
 		return err

@@ -34,8 +34,9 @@ missing records that may have been compacted. Ends with 1 if anything else was f
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var sum check.Checked
+			bar := newCheckProgress(s.Err, args)
 			for _, dir := range args {
-				done, err := checkDirectory(s, real.New(real.Options{}).FS(), dir)
+				done, err := checkDirectory(s, real.New(real.Options{}).FS(), dir, bar)
 				if err != nil {
 					return err
 				}
@@ -64,7 +65,8 @@ func conclude(out io.Writer, sum check.Checked) error {
 }
 
 // checkDirectory checks one directory, if nobody uses it.
-func checkDirectory(s *command.Streams, fsys env.FS, dir string) (check.Checked, error) {
+func checkDirectory(s *command.Streams, fsys env.FS, dir string, bar *checkProgress) (check.Checked, error) {
+	defer bar.Clear()
 	if _, err := fsys.Stat(filepath.Join(dir, layout.LockFile)); err == nil { // a check makes no file
 		lock, err := logdir.LockDirectory(fsys, dir)
 		if err != nil {
@@ -73,7 +75,9 @@ func checkDirectory(s *command.Streams, fsys env.FS, dir string) (check.Checked,
 		defer lock.Close()
 	}
 	return check.Directory(fsys, dir, check.Options{
+		Progress: bar.add,
 		Found: func(f check.Finding) {
+			bar.Clear()
 			note, at := "", ""
 			if f.Harmless {
 				note = "note: "

@@ -37,6 +37,8 @@ type Options struct {
 	Found func(Finding)
 	// Other checks a file of a log's folder that this package does not know; known is false for one that nobody does.
 	Other func(path string) (known bool, err error)
+	// Progress, if set, is told the size of each batch that has been read.
+	Progress func(bytes int)
 }
 
 // Directory reads every file of a log directory, changes nothing, and says what is wrong with them. Nobody may use the directory

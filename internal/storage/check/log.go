@@ -240,6 +240,9 @@ func (l *logCheck) batches(s *segment.Segment, sc *segmentCheck) error {
 // batch looks into a batch whose bytes are what was written.
 func (l *logCheck) batch(path string, b record.Batch, p int64, s *segment.Segment, sc *segmentCheck, dec *record.Decompressor) {
 	l.done.Batches++
+	if l.o.Progress != nil {
+		l.o.Progress(len(b))
+	}
 	cb := checkedBatch{p, b.BaseOffset(), b.LastOffset(), b.MaxTimestamp(), -1}
 	if b.LastOffset()-s.Base > math.MaxInt32 {
 		l.found(path, p, "offset %d is too far from the segment's base %d", b.LastOffset(), s.Base)
