@@ -1,4 +1,8 @@
 // Command ottla is a Kafka 4.4 cluster as one static binary: server and tools.
+//
+// The directive repeats that of go.mod, which go install ignores when it is given a version.
+//
+//go:debug x509negativeserial=1
 package main
 
 import (

@@ -31,7 +31,7 @@ func openServerConsole(i *inspect.Inspector, s settings, log *slog.Logger) (clos
 	switch listener := i.Node().Config().String(console.ListenerKey); {
 	case listener == "":
 		return func() {}, nil
-	case s.ownDefaults && len(s.text) > 0:
+	case s.builtIn():
 		c, err = openOnAnyPort(listener, open)
 	default:
 		c, err = open(listener)

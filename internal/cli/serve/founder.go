@@ -45,7 +45,7 @@ func selfFormatOptions(cfg *config.Node, s settings, clusterID, hostname string)
 
 // builtInQuorum reports whether the bootstrap server comes from defaultProperties and not from the user.
 func (s settings) builtInQuorum() bool {
-	return len(s.text) > 0 && !slices.ContainsFunc(s.more, func(e config.Entry) bool { return e.Key == "controller.quorum.bootstrap.servers" })
+	return s.builtIn() && !slices.ContainsFunc(s.more, func(e config.Entry) bool { return e.Key == "controller.quorum.bootstrap.servers" })
 }
 
 // isOwnAddress reports whether a is certainly a controller listener of this node.

@@ -109,6 +109,9 @@ func serve(_ context.Context, s *command.Streams, cmd *cobra.Command, args []str
 		return serverErrors(err)
 	}
 	slog.SetDefault(log)
+	if len(settings.ignoredLevels) > 0 {
+		log.Warn("Levels in KAFKA_LOG4J_* variables have no effect; see ottla.log.levels", "levels", settings.ignoredLevels)
+	}
 	e := real.New(real.Options{Logger: log})
 	if settings.ownDefaults {
 		if err := formatDefaults(e, cfg, settings, log); err != nil {
@@ -199,6 +202,24 @@ type settings struct {
 	text        []byte // of the file
 	more        []config.Entry
 	ownDefaults bool // there is no file: the server may format its own folders
+
+	ignoredLevels []string // of the log4j variables in a container
+}
+
+// builtIn reports whether the text is defaultProperties.
+func (s settings) builtIn() bool { return s.path == "" && len(s.text) > 0 }
+
+// LoadConfig returns the configuration that ottla server would have with the same arguments and
+// environment. It is a usage error if they give none.
+func LoadConfig(cmd *cobra.Command, args []string) (*config.Node, error) {
+	s, err := readSettings(cmd, args)
+	if err != nil {
+		return nil, command.Usage(err.Error())
+	}
+	if s.builtIn() {
+		return nil, command.Usage("the node's server.properties is missing")
+	}
+	return config.Load(s.path, s.text, s.more...)
 }
 
 // readSettings collects file, environment and flags.
@@ -229,6 +250,11 @@ func readSettings(cmd *cobra.Command, args []string) (settings, error) {
 			return out, fmt.Errorf("--override %s: it must be key=value", o)
 		}
 		out.more = append(out.more, config.Entry{Key: strings.TrimSpace(key), Value: strings.TrimSpace(value), File: "--override"})
+	}
+	if os.Getenv(containerVariable) == "true" {
+		if err := out.adaptToContainer("/"); err != nil {
+			return out, err
+		}
 	}
 	return out, nil
 }

@@ -1,0 +1,151 @@
+package serve
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/logging"
+)
+
+// containerVariable is true in Ottla's image, which has no shell: the server itself follows the
+// conventions of the apache/kafka image's start script.
+const containerVariable = "OTTLA_CONTAINER"
+
+// The paths of the apache/kafka image.
+const (
+	mountedProperties = "mnt/shared/config/server.properties"
+	secretsDir        = "etc/kafka/secrets"
+	containerData     = "var/lib/kafka/data"
+)
+
+// container applies the image's conventions to settings.
+type container struct {
+	*settings
+	root  string
+	given map[string]config.Entry // by the user
+}
+
+// adaptToContainer completes the settings of a server whose image is at root.
+func (s *settings) adaptToContainer(root string) (err error) {
+	if mounted := filepath.Join(root, mountedProperties); s.path == "" && !missing(mounted) {
+		s.path = mounted
+		if s.text, err = os.ReadFile(mounted); err != nil {
+			return fmt.Errorf("read the configuration: %w", err)
+		}
+	}
+	c := container{s, root, map[string]config.Entry{}}
+	var file []config.Entry
+	if !s.builtIn() {
+		file, _ = config.ParseProperties(s.path, s.text) // config.Load reports the problems
+	}
+	for _, e := range slices.Concat(file, s.more) {
+		c.given[e.Key] = e
+	}
+	c.setDefault("log.dir", c.logDir())
+	c.setListeners()
+	c.setLogLevels()
+	return c.readSecrets()
+}
+
+func missing(path string) bool {
+	_, err := os.Lstat(path)
+	return os.IsNotExist(err)
+}
+
+func (c container) setDefault(key, value string) {
+	if _, given := c.given[key]; !given {
+		c.given[key] = config.Entry{Key: key, Value: value, File: "the image's defaults"}
+		c.more = append(c.more, c.given[key])
+	}
+}
+
+// logDir is the image's volume, unless one is mounted where Kafka's image writes by default.
+func (c container) logDir() string {
+	candidates := []string{containerData, "tmp/kafka-logs", "tmp/kraft-combined-logs"}
+	for _, dir := range candidates {
+		if !missing(filepath.Join(c.root, dir, "meta.properties")) {
+			return filepath.Join(c.root, dir)
+		}
+	}
+	for _, dir := range candidates[1:] {
+		if !missing(filepath.Join(c.root, dir)) {
+			return filepath.Join(c.root, dir)
+		}
+	}
+	return filepath.Join(c.root, containerData)
+}
+
+var listenerHost = regexp.MustCompile(`://[^,]*:`)
+
+// setListeners binds the advertised ports on all interfaces, where published ports arrive.
+func (c container) setListeners() {
+	if c.builtIn() {
+		c.setDefault("ottla.console.listener", "") // nobody can reach a container's loopback
+	}
+	if _, given := c.given["listeners"]; given {
+		return
+	}
+	if c.builtIn() {
+		c.setDefault("advertised.listeners", "PLAINTEXT://localhost:9092")
+	}
+	listeners := listenerHost.ReplaceAllString(c.given["advertised.listeners"].Value, "://:")
+	if c.builtIn() && !strings.Contains(listeners, "CONTROLLER:") {
+		listeners += ",CONTROLLER://localhost:9093"
+	}
+	if listeners != "" {
+		c.setDefault("listeners", listeners)
+	}
+}
+
+// setLogLevels translates the log4j variables. A logger or level that Ottla lacks is only a warning.
+func (c container) setLogLevels() {
+	items := strings.Split(os.Getenv("KAFKA_LOG4J_LOGGERS"), ",")
+	if level := os.Getenv("KAFKA_LOG4J_ROOT_LOGLEVEL"); level != "" {
+		items = append(items, logging.Root+"="+level)
+	}
+	_, overridden := c.given["ottla.log.levels"]
+	var levels []string
+	for _, item := range items {
+		if _, err := logging.ParseLevels(append(levels, item)); err == nil && !overridden {
+			levels = append(levels, item)
+		} else if strings.TrimSpace(item) != "" {
+			c.ignoredLevels = append(c.ignoredLevels, item)
+		}
+	}
+	if len(levels) > 0 {
+		c.setDefault("ottla.log.levels", strings.Join(levels, ","))
+	}
+}
+
+// secretFiles maps the variables that name a file in secretsDir to the settings they stand for.
+var secretFiles = map[string]string{
+	"ssl.keystore.filename":      "ssl.keystore.location",
+	"ssl.keystore.credentials":   "ssl.keystore.password",
+	"ssl.key.credentials":        "ssl.key.password",
+	"ssl.truststore.filename":    "ssl.truststore.location",
+	"ssl.truststore.credentials": "ssl.truststore.password",
+}
+
+func (c container) readSecrets() error {
+	for i, e := range c.more {
+		key, ok := secretFiles[e.Key]
+		if !ok {
+			continue
+		}
+		value := filepath.Join(c.root, secretsDir, e.Value)
+		if strings.HasSuffix(key, ".password") {
+			data, err := config.ReadReferencedFile(value)
+			if err != nil { // it has the file's name, which may be a password given by mistake
+				return fmt.Errorf("%s must name a readable file in /%s", e.Where(), secretsDir)
+			}
+			value = strings.TrimRight(string(data), "\r\n")
+		}
+		c.more[i].Key, c.more[i].Value = key, value
+	}
+	return nil
+}
