@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/dump"
 	"github.com/ottla-io/ottla/internal/cli/group"
 	"github.com/ottla-io/ottla/internal/cli/metadatalog"
+	"github.com/ottla-io/ottla/internal/cli/migrate"
 	"github.com/ottla-io/ottla/internal/cli/nodes"
 	"github.com/ottla-io/ottla/internal/cli/partition"
 	"github.com/ottla-io/ottla/internal/cli/perf"
@@ -31,6 +32,7 @@ var commands = []struct {
 	{"cluster", "kafka-cluster", groupServer, serve.NewCluster},                                               // serve/cluster.go
 	{"ready", "", groupServer, serve.NewReady},                                                                // serve/ready.go
 	{"storage", "kafka-storage", groupServer, quorum.NewStorage},                                              // quorum/storage.go
+	{"migrate", "", groupServer, migrate.NewMigrate},                                                          // migrate/check.go
 	{"topics", "kafka-topics", groupCluster, topic.NewTopics},                                                 // topic/topics.go
 	{"metadata-quorum", "kafka-metadata-quorum", groupCluster, quorum.NewMetadataQuorum},                      // quorum/quorum.go
 	{"explain", "", groupCluster, metadatalog.NewExplain},                                                     // metadatalog/explain.go

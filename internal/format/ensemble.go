@@ -119,7 +119,15 @@ func (e *Ensemble) verify(clusterID string, nodeID int32) error {
 // Verify reads meta.properties of all directories of a node, and compares them with one another and with its settings. A directory
 // without an id is given one. Those that cannot be read are offline, as long as others can and the metadata log is in none of them.
 func Verify(world env.Env, cfg *config.Node) (*Ensemble, error) {
-	fsys := world.FS()
+	e, err := Inspect(world.FS(), cfg)
+	if err != nil {
+		return nil, err
+	}
+	return e, e.giveIDs(world)
+}
+
+// Inspect makes the checks of Verify and writes nothing, so another process may use the directories.
+func Inspect(fsys env.FS, cfg *config.Node) (*Ensemble, error) {
 	e := load(fsys, cfg)
 	if !slices.ContainsFunc(e.Dirs, func(d Dir) bool { return d.formatted }) {
 		return nil, e.unreadable()
@@ -137,7 +145,7 @@ func Verify(world env.Env, cfg *config.Node) (*Ensemble, error) {
 			return nil, err
 		}
 	}
-	return e, e.giveIDs(world)
+	return e, nil
 }
 
 // ErrNotFormatted says that none of a node's directories was formatted.

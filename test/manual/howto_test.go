@@ -126,6 +126,7 @@ func (w *walkthrough) setUp() {
 }
 
 func (w *walkthrough) restart() {
+	w.await(2, w.block("Check each node", 0), "Nothing blocks")
 	for _, heading := range []string{"Upgrade", "Replace each node"} {
 		w.signal(syscall.SIGTERM, 2)
 		w.run(2, w.block(heading, 0))

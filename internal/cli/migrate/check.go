@@ -1,0 +1,86 @@
+package migrate
+
+import (
+	"context"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/serve"
+	"github.com/ottla-io/ottla/internal/config"
+)
+
+// requestTimeout is shorter than that of other tools, because the cluster is already running.
+const requestTimeout = 15 * time.Second
+
+// NewMigrate makes the command migrate.
+func NewMigrate(s *command.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "migrate",
+		Short: "Prepare a migration from Apache Kafka",
+		Args:  cobra.NoArgs,
+		RunE:  func(*cobra.Command, []string) error { return command.Usage("the subcommand check is missing") },
+	}
+	cmd.AddCommand(newCheck(s))
+	return cmd
+}
+
+func newCheck(s *command.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "check server.properties [flags]",
+		Short: "List what would block or change if Ottla replaced a Kafka node",
+		Long: `Check one node's configuration, its directories and the running cluster, and change nothing. Run it
+on each node's machine, as Kafka's user and with Kafka's KAFKA_* variables.
+
+Each line is a BLOCK (fix it first), a WARN (a risk, or a check that was skipped) or a CHANGE
+(behaviour that differs afterwards). The exit code is 1 if there is a BLOCK, and otherwise 0.
+
+With ACLs, the user needs Describe and DescribeConfigs on the cluster and on all topics.`,
+		Example: `  ottla migrate check /etc/kafka/server.properties --bootstrap-server kafka-1:9092
+  ottla migrate check server.properties --bootstrap-server kafka-1:9094 --command-config admin.properties`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return run(cmd.Context(), s, cmd, args) },
+	}
+	admin.Flags(cmd)
+	cmd.Flags().String("config", "", "the node's configuration, a `file` of properties")
+	cmd.Flags().StringArray("override", nil, "a setting that wins over the file, `key=value`; may be repeated")
+	return cmd
+}
+
+// checker is one run of the check.
+type checker struct {
+	report
+	cfg             *config.Node // nil if the configuration is invalid
+	client          *admin.Client
+	storedClusterID string  // empty if the directories were not read
+	brokers         []int32 // unfenced
+}
+
+func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []string) error {
+	cfg, err := serve.LoadConfig(cmd, args)
+	if command.IsUsage(err) {
+		return err
+	}
+	c := &checker{cfg: cfg}
+	if c.refuse(err); err == nil {
+		c.checkFile()
+		c.checkDirectories()
+	}
+	if c.client, err = admin.Dial(ctx, s, cmd); err == nil {
+		defer c.client.Close()
+		if c.client.Props["default.api.timeout.ms"] == "" {
+			c.client.Timeout = requestTimeout
+		}
+		err = c.checkCluster(ctx)
+	}
+	if err != nil {
+		c.add(block, "cannot read the cluster; check --bootstrap-server and --command-config: %s", withoutValue(err))
+	}
+	c.add(change, "JVM, log4j and JMX options do not apply; Ottla serves Prometheus metrics on ottla.http.listener")
+	if blocked := c.print(s.Out); blocked {
+		return command.Exit(1)
+	}
+	return nil
+}

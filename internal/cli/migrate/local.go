@@ -1,0 +1,99 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/format"
+	"github.com/ottla-io/ottla/internal/node"
+)
+
+// checkFile reports what the server would refuse or ignore in the static configuration.
+func (c *checker) checkFile() {
+	c.checkStart(c.cfg)
+	var notApplicable []string
+	for _, i := range c.cfg.Ignored() {
+		switch e, _ := c.cfg.Given(i.Key); i.Status {
+		case config.Refused: // checkStart has reported it
+		case config.NotApplicable:
+			notApplicable = append(notApplicable, i.Key)
+		default:
+			c.add(change, "%s: %s", e.Where(), describeIgnored(i))
+		}
+	}
+	if len(notApplicable) > 0 {
+		c.add(change, "settings that tune parts of Kafka that Ottla does not have: %s", strings.Join(notApplicable, ", "))
+	}
+}
+
+func describeIgnored(i config.Ignored) string {
+	if i.Status == config.Unknown && i.Scope == config.ScopeNode {
+		return "ignored: " + i.Reason // which names the key
+	}
+	return i.Key + " has no effect: " + i.Reason
+}
+
+// checkStart reports the errors and warnings of a server that starts with cfg.
+func (c *checker) checkStart(cfg *config.Node) {
+	log := new(warnings)
+	c.refuse(node.CheckSettings(real.New(real.Options{Logger: slog.New(log)}), cfg))
+	log.mu.Lock()
+	defer log.mu.Unlock()
+	for _, line := range log.lines {
+		c.add(warn, "%s", line)
+	}
+}
+
+// warnings is a slog.Handler that collects warnings.
+type warnings struct {
+	mu    sync.Mutex
+	lines []string
+}
+
+func (w *warnings) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelWarn }
+func (w *warnings) WithAttrs([]slog.Attr) slog.Handler               { return w }
+func (w *warnings) WithGroup(string) slog.Handler                    { return w }
+
+func (w *warnings) Handle(_ context.Context, r slog.Record) error {
+	parts := []string{r.Message}
+	for a := range r.Attrs {
+		parts = append(parts, a.String())
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.lines = append(w.lines, strings.Join(parts, ", "))
+	return nil
+}
+
+// checkDirectories reads the node's directories if they are on this machine.
+func (c *checker) checkDirectories() {
+	dirs := append(slices.Clone(c.cfg.LogDirs), c.cfg.MetadataLogDir)
+	if !slices.ContainsFunc(dirs, exists) {
+		c.addList(warn, "directories that were not checked, because they are not on this machine", dirs)
+		return
+	}
+	ensemble, err := format.Inspect(real.New(real.Options{}).FS(), c.cfg)
+	if err != nil {
+		c.add(block, "Ottla would not open %s: %v", strings.Join(c.cfg.LogDirs, ", "), err)
+		return
+	}
+	c.storedClusterID = ensemble.ClusterID
+	for _, d := range ensemble.Dirs {
+		if d.Err != nil {
+			c.add(block, "%s would be offline: %v", d.Path, d.Err)
+		}
+	}
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
