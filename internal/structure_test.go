@@ -90,6 +90,7 @@ monitor, console, env/process < cluster < /ottlatest;
 
 # the tools
 NONE < cli/command, cli/java;
+cli/command < cli/progress < cli/partition, cli/quorum;
 cli/command, storage, security/sasl < cli/admin;
 cli/admin, acl < cli/access;
 cli/admin < cli/perf < cli;
@@ -100,7 +101,7 @@ cli/admin, cli/java, protocol < cli/nodes;
 cli/nodes, format, env/real, storage/check, storage/logdir < cli/quorum;
 cli/command, cli/java, metadata, protocol, record, /schemas < cli/dump;
 cli/quorum, cli/dump, cli/group, explain < cli/metadatalog;
-cli/nodes, cluster < cli/serve;
+cli/nodes, cluster < cli/serve < cli/migrate < cli;
 cli/access, cli/transaction, cli/topic, cli/configs, cli/group, cli/console, cli/partition, cli/metadatalog, cli/serve < cli;
 sim, cli, /ottlatest < /cmd/ottla;
 `
@@ -140,6 +141,7 @@ var dependencies = map[string]struct {
 	"google.golang.org/protobuf":            {[]string{"telemetry/otlp"}, "the wire format of OTLP"},
 	"github.com/spf13/cobra":                {[]string{"cli/..."}, "sub-commands and help"},
 	"github.com/spf13/pflag":                {[]string{"cli/command"}, "flags as cobra has them"},
+	"github.com/schollz/progressbar/v3":     {[]string{"cli/progress"}, "progress bars"},
 	"github.com/peterh/liner":               {[]string{"cli/metadatalog"}, "editing, history and completion in the metadata shell"},
 	"github.com/twmb/franz-go":              {[]string{"cli/...", "/ottlatest", "security/sasl"}, "the client of the tools, and the SCRAM client"},
 
@@ -174,7 +176,7 @@ func TestPackages(t *testing.T) {
 		if !p.doc {
 			t.Errorf("%s has no package comment: say what it owns, who calls it and what it never does", p.dir)
 		}
-		if strings.HasPrefix(p.name, "/test/") || strings.HasPrefix(p.name, "/bench") || strings.HasPrefix(p.name, "/examples") {
+		if strings.HasPrefix(p.name, "/test/") || strings.HasPrefix(p.name, "/bench") || strings.HasPrefix(p.name, "/examples") || p.name == "/packaging" {
 			continue
 		}
 		if _, ok := may[p.name]; !ok && p.name != "" {

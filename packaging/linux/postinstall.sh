@@ -1,0 +1,29 @@
+#!/bin/sh
+# Creates the user and the data directory. It never starts or restarts the node: the nodes of a
+# cluster must restart one at a time.
+set -e
+root=${DPKG_ROOT:-} # set when dpkg installs into another directory
+
+# Prints the entry of ottla in the database passwd or group.
+entry() {
+	if [ -n "$root" ]; then grep '^ottla:' "$root/etc/$1"; else getent "$1" ottla; fi
+}
+
+entry group >/dev/null || groupadd ${root:+--prefix "$root"} --system ottla
+gid=$(entry group | cut -d: -f3)
+if ! entry passwd >/dev/null; then
+	useradd ${root:+--prefix "$root"} --system --no-log-init --gid "$gid" --no-create-home \
+		--home-dir /var/lib/ottla --shell /usr/sbin/nologin ottla
+fi
+
+# The configuration may come to hold passwords. An upgrade keeps the administrator's permissions.
+case "$1:${2:-}" in configure: | 1:)
+	chgrp "$gid" "$root/etc/ottla"
+	chmod 750 "$root/etc/ottla"
+esac
+if [ ! -e "$root/var/lib/ottla" ]; then
+	install -d -m 750 -o "$(entry passwd | cut -d: -f3)" -g "$gid" "$root/var/lib/ottla"
+fi
+if [ -z "$root" ] && [ -d /run/systemd/system ]; then
+	systemctl daemon-reload || true
+fi

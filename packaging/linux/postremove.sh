@@ -1,0 +1,6 @@
+#!/bin/sh
+# The user and /var/lib/ottla stay, even after a purge.
+set -e
+if [ -z "${DPKG_ROOT:-}" ] && [ -d /run/systemd/system ]; then
+	systemctl daemon-reload || true
+fi

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+const checksumFile = "SHA256SUMS"
+
+var allPlatforms = []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64"}
+
+func main() {
+	out := flag.String("out", "../dist", "the output `directory`, absolute or relative to packaging/")
+	platforms := flag.String("platforms", strings.Join(allPlatforms, ","), "a comma-separated `list` of platforms")
+	flag.Parse()
+	if flag.NArg() > 0 {
+		flag.Usage()
+		os.Exit(2)
+	}
+	if err := run(*out, strings.Split(*platforms, ","), os.Stdout); err != nil {
+		fmt.Fprintln(os.Stderr, "packaging:", err)
+		os.Exit(1)
+	}
+}
+
+// artifact is one file of a release.
+type artifact struct {
+	suffix string
+	write  func(io.Writer) error
+}
+
+func (b *build) artifacts() []artifact {
+	if b.os != "linux" {
+		return []artifact{{".tar.gz", b.writeArchive}}
+	}
+	return []artifact{{".tar.gz", b.writeArchive}, {".deb", b.writeDeb}, {".rpm", b.writeRPM}, {".oci.tar", b.writeImage}}
+}
+
+// run writes the artifacts of the platforms, and their checksums, to the directory out.
+func run(out string, platforms []string, log io.Writer) error {
+	for _, p := range platforms {
+		if !slices.Contains(allPlatforms, p) {
+			return fmt.Errorf("unknown platform %q: choose from %s", p, strings.Join(allPlatforms, ", "))
+		}
+	}
+	r, err := readRelease()
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(out, 0o755); err != nil {
+		return err
+	}
+	var sums bytes.Buffer
+	for _, p := range platforms {
+		if err := r.pack(p, out, io.MultiWriter(&sums, log)); err != nil {
+			return fmt.Errorf("%s: %w", p, err)
+		}
+	}
+	return os.WriteFile(filepath.Join(out, checksumFile), sums.Bytes(), 0o644)
+}
+
+// pack writes the artifacts of one platform, and a line for each in the format of sha256sum.
+func (r release) pack(platform, out string, sums io.Writer) error {
+	work, err := os.MkdirTemp("", "ottla-packaging")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(work)
+	b, err := r.compile(platform, work)
+	if err != nil {
+		return err
+	}
+	for _, a := range b.artifacts() {
+		var data bytes.Buffer
+		name := b.name() + a.suffix
+		if err := a.write(&data); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		if err := os.WriteFile(filepath.Join(out, name), data.Bytes(), 0o644); err != nil {
+			return err
+		}
+		fmt.Fprintf(sums, "%x  %s\n", sha256.Sum256(data.Bytes()), name)
+	}
+	return nil
+}
