@@ -46,7 +46,9 @@ func (s *settings) adaptToContainer(root string) (err error) {
 	for _, e := range slices.Concat(file, s.more) {
 		c.given[e.Key] = e
 	}
-	c.setDefault("log.dir", c.logDir())
+	if _, given := c.given["log.dirs"]; !given {
+		c.setDefault("log.dir", c.logDir())
+	}
 	c.setListeners()
 	c.setLogLevels()
 	return c.readSecrets()
