@@ -38,7 +38,7 @@ type walkthrough struct {
 func TestHowToPages(t *testing.T) {
 	t.Parallel()
 	t.Run("plaintext", func(t *testing.T) { walk(t, false) })
-	t.Run("mutual TLS", func(t *testing.T) { walk(t, true) })
+	t.Run("secured", func(t *testing.T) { walk(t, true) })
 }
 
 func walk(t *testing.T, secured bool) {
@@ -56,6 +56,9 @@ func walk(t *testing.T, secured bool) {
 		w.await(1, w.block("Check replication", 0), `^$`)
 		w.await(1, "ottla metadata-quorum --bootstrap-server kafka-1:9092 describe --status", `CurrentVoters:(.*"id"){3}`)
 		w.await(1, "ottla console-consumer --bootstrap-server kafka-1:9092 --topic orders --partition 0 --offset 0 --max-messages 1", "first-order")
+		if secured {
+			w.await(1, w.block(securing, 4), "^orders\n$")
+		}
 	}
 	w.run(1, w.block("Troubleshoot", 0))
 	for id := range w.blocks {
@@ -110,6 +113,7 @@ func (w *walkthrough) install(id int, properties string) {
 		w.configure(id, properties)
 		return
 	}
+	properties = regexp.MustCompile(`PLAINTEXT(://.*):9092.*`).ReplaceAllString(properties, "${0},CLIENTS${1}:9094")
 	w.configure(id, strings.ReplaceAll(properties, "PLAINTEXT://", "SSL://")+w.block(securing, 0))
 	w.run(id, w.block(securing, 1))
 }
@@ -123,6 +127,10 @@ func (w *walkthrough) setUp() {
 		w.run(id, ready)
 	}
 	w.run(1, w.block("Check the cluster", 0))
+	if w.secured {
+		w.run(1, w.block(securing, 2))
+		check(w.t, os.WriteFile(w.path(1, "shop.properties"), []byte(w.localize(1, w.block(securing, 3))), 0o600))
+	}
 }
 
 func (w *walkthrough) restart() {

@@ -34,7 +34,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// site stands in for the manual's machines: kafka-N is a directory and three free loopback ports.
+// site stands in for the manual's machines: kafka-N is a directory and four free loopback ports.
 type site struct {
 	t         *testing.T
 	root      string
@@ -50,12 +50,12 @@ func newSite(t *testing.T, machines int) *site {
 	self, err := os.Executable()
 	check(t, err)
 	check(t, os.Symlink(self, filepath.Join(s.root, "ottla")))
-	free, err := real.FreeAddrs(3 * machines)
+	free, err := real.FreeAddrs(4 * machines)
 	check(t, err)
 	for id := 1; id <= machines; id++ {
 		check(t, os.Mkdir(s.path(id, ""), 0o755))
-		for i, port := range []int{9092, 9093, 9095} {
-			s.addresses = append(s.addresses, fmt.Sprintf("kafka-%d:%d", id, port), free[3*(id-1)+i])
+		for i, port := range []int{9092, 9093, 9094, 9095} {
+			s.addresses = append(s.addresses, fmt.Sprintf("kafka-%d:%d", id, port), free[4*(id-1)+i])
 		}
 	}
 	t.Cleanup(func() {
@@ -164,8 +164,9 @@ func (s *site) await(id int, line, want string) {
 		s.t.Fatalf("the command names no server: %s", line)
 	}
 	if s.secured {
-		line = strings.NewReplacer("--command-config server.properties", "",
-			"--bootstrap-", "--command-config admin.properties --bootstrap-").Replace(line)
+		if line = strings.ReplaceAll(line, "--command-config server.properties", ""); !strings.Contains(line, "--command-config") {
+			line = strings.ReplaceAll(line, "--bootstrap-", "--command-config admin.properties --bootstrap-")
+		}
 	}
 	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
 	defer cancel()
