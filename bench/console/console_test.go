@@ -113,11 +113,14 @@ func measure(b *testing.B, url string) {
 }
 
 func BenchmarkIdleNode(b *testing.B) {
-	var startups, idle, viewed []float64
+	var startups, idle, anonymous, viewed []float64
 	for b.Loop() {
 		s := start(b)
 		time.Sleep(time.Second)
 		before, _ := s.usage(b)
+		status, err := s.process.NewStatus()
+		shop.Check(b, err)
+		anonymous = append(anonymous, float64(status.RssAnon)/1e6) // the rest is pages of the executable
 		shop.Check(b, fetch(b.Context(), s.console+"/", io.Discard))
 		shop.Check(b, fetch(b.Context(), s.metrics+"/metrics", io.Discard))
 		after, _ := s.usage(b)
@@ -125,6 +128,7 @@ func BenchmarkIdleNode(b *testing.B) {
 	}
 	report(b, "start-ms", startups)
 	report(b, "idle-MB", idle)
+	report(b, "anonymous-MB", anonymous)
 	report(b, "viewed-MB", viewed)
 }
 

@@ -1,8 +1,9 @@
 package monitor
 
 import (
+	"bufio"
 	"fmt"
-	"net"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,7 +20,7 @@ import (
 type exposition struct {
 	families   []*dto.MetricFamily
 	declared   []Family
-	partitions []*net.Buffers // the text of each partitionGauge
+	partitions []*partitionFamily
 }
 
 // Family describes a metric.
@@ -67,19 +68,43 @@ func (e *exposition) family(kind dto.MetricType, name, help string, labels ...st
 }
 
 // partitionGauge declares a gauge of each partition. Its samples are most of a scrape, and are
-// written as text at once: the library takes 1 µs and 200 bytes for each.
+// written by writePartitions: the library takes 1 µs and 200 bytes for each.
 func (e *exposition) partitionGauge(name, help string) func(value int64, labels string) {
-	const blockSize, maxLine = 64 << 10, 512
+	const blockSize = 512
 	e.declare(gauge, name, help, []string{"topic", "partition"})
-	blocks := &net.Buffers{fmt.Appendf(nil, "# HELP %s %s\n# TYPE %[1]s gauge\n", name, help)}
-	e.partitions = append(e.partitions, blocks)
+	f := &partitionFamily{name: name, help: help}
+	e.partitions = append(e.partitions, f)
 	return func(value int64, labels string) {
-		if len((*blocks)[len(*blocks)-1]) > blockSize-maxLine {
-			*blocks = append(*blocks, make([]byte, 0, blockSize))
+		if n := len(f.blocks); n == 0 || len(f.blocks[n-1]) == blockSize {
+			f.blocks = append(f.blocks, make([]partitionSample, 0, blockSize))
 		}
-		b := &(*blocks)[len(*blocks)-1]
-		*b = append(strconv.AppendInt(append(append(*b, name...), labels...), value, 10), '\n')
+		last := &f.blocks[len(f.blocks)-1]
+		*last = append(*last, partitionSample{labels, value})
 	}
+}
+
+type partitionFamily struct {
+	name, help string
+	blocks     [][]partitionSample // so that growing copies nothing
+}
+
+type partitionSample struct {
+	labels string
+	value  int64
+}
+
+func (e *exposition) writePartitions(w io.Writer) error {
+	out := bufio.NewWriterSize(w, 128<<10)
+	for _, f := range e.partitions {
+		fmt.Fprintf(out, "# HELP %s %s\n# TYPE %[1]s gauge\n", f.name, f.help)
+		for _, block := range f.blocks {
+			for _, s := range block {
+				line := append(append(out.AvailableBuffer(), f.name...), s.labels...)
+				_, _ = out.Write(append(strconv.AppendInt(line, s.value, 10), '\n')) // Flush has the error
+			}
+		}
+	}
+	return out.Flush()
 }
 
 // labelsOf is the text between the name and the value of a partitionGauge.

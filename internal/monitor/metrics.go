@@ -177,7 +177,7 @@ func (c *collector) logs(e *exposition) {
 	total := e.family(gauge, "ottla_log_directory_size_bytes", "Size of the volume of a log directory.", "logDirectory")
 	usable := e.family(gauge, "ottla_log_directory_usable_bytes", "Free space on the volume of a log directory.", "logDirectory")
 	failed := 0
-	for _, d := range c.n.Logs().Directories() {
+	for _, d := range c.n.Logs().Usage() {
 		left(float64(d.ToLoad), d.Path)
 		uncleanable(float64(d.Uncleanable), d.Path)
 		if d.Err != nil {
@@ -190,15 +190,12 @@ func (c *collector) logs(e *exposition) {
 			total(float64(d.Total), d.Path)
 			usable(float64(d.Usable), d.Path)
 		}
-		for _, l := range d.Logs {
-			if l.Future { // the log of the same partition that is in use is the one to watch
-				continue
-			}
-			labels := labelsOf(l.Topic, l.Partition)
-			size(l.Size, labels)
-			start(l.Start, labels)
-			end(l.End, labels)
-		}
+	}
+	for _, l := range c.n.Logs().CurrentLogs() {
+		labels := labelsOf(l.TopicPartition().Topic, l.TopicPartition().Partition)
+		size(l.Size(), labels)
+		start(l.StartOffset(), labels)
+		end(l.EndOffset(), labels)
 	}
 	e.gauge("kafka_log_logmanager_offlinelogdirectorycount", "Log directories that are offline.", float64(failed))
 }

@@ -105,9 +105,7 @@ func (c *collector) scrape(w http.ResponseWriter, r *http.Request, runtime prome
 	r = r.Clone(r.Context())
 	r.Header.Set("Accept", "text/plain; version=0.0.4")
 	promhttp.HandlerFor(gather, promhttp.HandlerOpts{DisableCompression: true, ErrorHandling: promhttp.ContinueOnError}).ServeHTTP(w, r)
-	for _, text := range e.partitions {
-		_, _ = text.WriteTo(w) // the scraper may be gone
-	}
+	_ = e.writePartitions(w) // the scraper may be gone
 }
 
 func newCollector(i *inspect.Inspector) *collector {

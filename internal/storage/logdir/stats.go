@@ -16,13 +16,14 @@ type Usage struct {
 	Path                string
 	Err                 error // it is offline
 	Cordoned            bool
+	Uncleanable         int
 	Logs, ToLoad        int
 	Size, Total, Usable int64
 }
 
 // Usage is Directories without the sorted list of logs, for callers that ask every second.
 func (m *Manager) Usage() []Usage {
-	all := make([]Usage, len(m.dirs))
+	all, anyUncleanable := make([]Usage, len(m.dirs)), len(m.cleaner.Uncleanable()) > 0
 	for i, d := range m.dirs {
 		u := &all[i]
 		if *u = (Usage{Path: d.Path, Err: m.failure(d), Cordoned: m.cordoned(d), Total: -1, Usable: -1}); u.Err != nil {
@@ -36,8 +37,21 @@ func (m *Manager) Usage() []Usage {
 		m.mu.Unlock()
 		u.Logs, u.ToLoad = len(logs), int(d.toLoad.Load())
 		for _, l := range logs {
-			u.Size += l.Size()
+			if u.Size += l.Size(); anyUncleanable && m.cleaner.FailedOn(l) {
+				u.Uncleanable++
+			}
 		}
 	}
 	return all
+}
+
+// CurrentLogs returns the logs in use, in no order and without the copies of a move.
+func (m *Manager) CurrentLogs() []*storage.Log {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	logs := make([]*storage.Log, 0, len(m.logs))
+	for _, e := range m.logs {
+		logs = append(logs, e.log)
+	}
+	return logs
 }

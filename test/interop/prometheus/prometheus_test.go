@@ -127,6 +127,7 @@ func TestPrometheus(t *testing.T) {
 		`sum(kafka_server_brokertopicmetrics_messagesin_total{topic="payments"}) == 5`, `sum(kafka_server_brokertopicmetrics_bytesout_total{topic="payments"}) == 0`,
 		`kafka_server_brokertopicmetrics_bytesout_total{topic="orders"} > 0`, `kafka_server_brokertopicmetrics_bytesin_total{topic=""} > 0`,
 		`sum(kafka_cluster_partition_replicascount{topic="orders"}) == 9`, `kafka_cluster_partition_laststableoffsetlag{topic="payments"} == 5`,
+		`sum(kafka_log_log_logendoffset{topic="payments",partition="0"}) == 15`,
 		`sum(ottla_open_transactions) == 1`, `ottla_log_cleaner_io_bytes_total > 0`, `kafka_log_logflushstats_logflushrateandtimems_count > 0`,
 		`kafka_server_raftchannelmetrics_incoming_byte_total > 0`, `kafka_server_raftmetrics_append_records_rate > 0`, `kafka_server_raftmetrics_fetch_records_rate > 0`)
 
