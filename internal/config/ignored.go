@@ -96,7 +96,7 @@ func (n *Node) statusOf(key, value string) (Status, string) {
 		return Invalid, d.Name + " cannot be set per listener"
 	case prefixed && listener != strings.ToLower(listener):
 		return Invalid, "the listener's name must be in lower case"
-	case prefixed && n.SecurityProtocol(strings.ToUpper(listener)) == "":
+	case prefixed && n.SecurityProtocol(strings.ToUpper(listener)) == "" && !n.securesConsole(key):
 		return Invalid, "listener.security.protocol.map has no listener of that name"
 	case key == "sasl.jaas.config" || rest == "sasl.jaas.config":
 		return Invalid, "a node takes it only with the prefix listener.name.LISTENER.MECHANISM."
@@ -117,4 +117,11 @@ func (n *Node) CheckSupported() error {
 		}
 	}
 	return errors.Join(problems...)
+}
+
+// securesConsole reports whether a static TLS setting applies to the web console.
+func (n *Node) securesConsole(key string) bool {
+	_, static := n.Given(key)
+	return static && strings.HasPrefix(key, ListenerKey("CONSOLE", "ssl.")) &&
+		strings.HasPrefix(strings.ToLower(n.String("ottla.console.listener")), "https://")
 }

@@ -84,7 +84,7 @@ func (i *Inspector) records(ctx context.Context, at Place) (RecordPage, error) {
 	if log == nil {
 		return RecordPage{}, kerr.NotLeaderOrFollower
 	}
-	p := RecordPage{LogStart: log.StartOffset(), HighWatermark: log.HighWatermark()}
+	p := RecordPage{LogStart: log.LocalStartOffset(), HighWatermark: log.HighWatermark()}
 	if at.Offset < 0 {
 		at.Offset = p.HighWatermark - RecordsPerPage
 	}
@@ -191,7 +191,7 @@ func describeRecord(b record.Batch, r *record.Record, aborted bool) Record {
 }
 
 // Timestamps returns, for up to PageSize places, the largest timestamp of the batch there. It is -1
-// for a partition that the broker does not lead.
+// for a partition that the broker does not lead, and for an offset in remote storage.
 var Timestamps = defineOnBroker("timestamps", func(i *Inspector, _ context.Context, places []Place) (all []int64, _ error) {
 	for _, at := range firstPage(places) {
 		timestamp := record.NoTimestamp

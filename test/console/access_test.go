@@ -96,7 +96,13 @@ func TestACLsOverTLS(t *testing.T) {
 	t.Parallel()
 	const password = "hunter2"
 	users := map[string]string{"admin": password, "dev": password, "ops": password}
-	c := startCluster(t, cluster.Options{Brokers: 2, Controllers: 1, Security: cluster.Security{TLS: true, SASL: true, ACLs: true, Users: users}})
+	c := startCluster(t, cluster.Options{Brokers: 2, Controllers: 1, Security: cluster.Security{TLS: true, SASL: true, ACLs: true, Users: users}},
+		"ottla.console.listener=https://127.0.0.1:0", "listener.name.console.ssl.keystore.type=PEM")
+	for _, ignored := range c.Nodes[0].Config().Ignored() {
+		if strings.Contains(ignored.Key, "console") {
+			t.Errorf("reported as without effect: %v", ignored)
+		}
+	}
 	authority, err := os.ReadFile(filepath.Join(c.Dir(), cluster.AuthorityFile))
 	shop.Check(t, err)
 	trust := &tls.Config{RootCAs: x509.NewCertPool()}

@@ -215,7 +215,7 @@ func killActiveController(lab, view tab) (successor string) {
 		}
 		return nil
 	})
-	view.await(".election", "Controller "+successor+" elected", "grants "+successor+" its pre-vote", "grants "+successor+" its vote", "follows "+successor)
+	view.await("#content", "Controller "+successor+" elected", "grants "+successor+" its pre-vote", "grants "+successor+" its vote", "follows "+successor)
 	view.t.Logf("the page showed the election %v after the click", time.Since(began))
 	view.await("#members", "no response for")
 	view.inspect("election")
