@@ -3,6 +3,7 @@
 package tiered
 
 import (
+	"flag"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -13,16 +14,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// Broker 1 goes from Kafka to Ottla and back, beside an Ottla broker, on one directory store.
-func TestMixedWithKafka(t *testing.T) {
-	plugin, err := exec.Command("../interop/libs.sh", "tiered").Output()
+var aiven = flag.String("aiven", "", "a directory with the jars of Aiven's plugin, to use in place of LocalTieredStorage")
+
+// pluginSettings returns the settings of a store in dir, which Kafka and Ottla both understand.
+func pluginSettings(t *testing.T, dir string) []string {
+	const class, path = "remote.log.storage.manager.class.name=", "remote.log.storage.manager.class.path="
+	if *aiven != "" {
+		return []string{class + "io.aiven.kafka.tieredstorage.RemoteStorageManager", path + *aiven + "/*",
+			"rsm.config.storage.backend.class=io.aiven.kafka.tieredstorage.storage.filesystem.FileSystemStorage",
+			"rsm.config.storage.root=" + dir, "rsm.config.key.prefix=cluster-", "rsm.config.chunk.size=300000"}
+	}
+	jars, err := exec.Command("../interop/libs.sh", "tiered").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
+	return []string{class + "org.apache.kafka.server.log.remote.storage.LocalTieredStorage", path + strings.TrimSpace(string(jars)) + "/*",
+		"rsm.config.dir=" + dir, "ottla.remote.storage.url=file://" + dir}
+}
+
+// Broker 1 goes from Kafka to Ottla and back, beside an Ottla broker, on one directory store.
+func TestMixedWithKafka(t *testing.T) {
 	dir := t.TempDir()
-	c := startCluster(t, 2, nil, "ottla.remote.storage.url=file://"+dir, "rsm.config.dir="+dir,
-		"remote.log.storage.manager.class.name=org.apache.kafka.server.log.remote.storage.LocalTieredStorage",
-		"remote.log.storage.manager.class.path="+strings.TrimSpace(string(plugin))+"/*", "remote.log.metadata.manager.listener.name=PLAINTEXT")
+	c := startCluster(t, 2, nil, append(pluginSettings(t, dir), "remote.log.metadata.manager.listener.name=PLAINTEXT")...)
 	var segments []string
 	serve := func(i int, what string) {
 		t.Log(what)
@@ -30,7 +43,7 @@ func TestMixedWithKafka(t *testing.T) {
 		c.transact()
 		c.awaitTiered(perMiB)
 		c.verify()
-		now, _ := filepath.Glob(dir + "/kafka-tiered-storage/*/*.log")
+		now, _ := filepath.Glob(dir + "/*/*/*.log")
 		if len(now) <= len(segments) || slices.ContainsFunc(segments, func(s string) bool { return !slices.Contains(now, s) }) {
 			t.Fatalf("the store had %v, and has %v", segments, now)
 		}
@@ -64,7 +77,7 @@ func TestMixedWithKafka(t *testing.T) {
 	c.lead(1)
 	c.deleteTopic()
 	await(t, "the store is empty", func() bool {
-		files, _ := filepath.Glob(dir + "/kafka-tiered-storage/*/*")
+		files, _ := filepath.Glob(dir + "/*/*/*")
 		return len(files) == 0
 	})
 }

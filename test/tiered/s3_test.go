@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
@@ -96,6 +98,11 @@ func TestS3(t *testing.T) {
 	t.Cleanup(front.Close)
 	c := startCluster(t, 3, map[string]*string{"local.retention.bytes": new(fmt.Sprint(localMiB << 20))}, s3Settings(front.URL)...)
 	c.transact()
+	described, err := c.admin.DescribeBrokerConfigs(c.deadline(), 1)
+	c.must(err)
+	if slices.ContainsFunc(described[0].Configs, func(c kadm.Config) bool { return c.MaybeValue() == secretKey }) {
+		t.Error("DescribeConfigs reveals the secret key")
+	}
 
 	producer := c.client()
 	for i, suffix := range []string{".log", ".indexes", ".rsm-manifest"} {

@@ -145,6 +145,7 @@ type attempt struct {
 	r       *Reader
 	mayLoad bool
 	pinned  []*entry
+	chunk   *entry // the pinned chunk that it read last
 	missing *entry // the download that it waits for
 }
 

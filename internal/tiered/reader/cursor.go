@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/record"
@@ -29,6 +31,33 @@ func corruptIndex(s *catalog.Segment, name string, problem error) error {
 	return fmt.Errorf("%s of segment %s at offset %d: %w: %s", name, s.ID, s.Base, objects.ErrCorrupt, problem.Error())
 }
 
+// bookmarks remember where the latest Fetches stopped. A sequential consumer then needs no index,
+// and the search in a segment with a sparse index resumes without keeping its chunks.
+type bookmarks struct {
+	mu   sync.Mutex
+	ring [256]cursor
+	next int
+}
+
+func (b *bookmarks) add(c *cursor) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !slices.Contains(b.ring[:], *c) {
+		b.ring[b.next], b.next = *c, (b.next+1)%len(b.ring)
+	}
+}
+
+// advance moves c to the last bookmark of its segment that is not past an offset.
+func (b *bookmarks) advance(c *cursor, offset int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, mark := range &b.ring {
+		if mark.Segment == c.Segment && mark.next <= offset && mark.position > c.position {
+			*c = mark
+		}
+	}
+}
+
 // seek returns a cursor at or before the batch with an offset.
 func (a *attempt) seek(s *catalog.Segment, offset int64) (*cursor, error) {
 	key, err := a.r.layout.RecordsKey(s, a.source)
@@ -36,13 +65,18 @@ func (a *attempt) seek(s *catalog.Segment, offset int64) (*cursor, error) {
 	if err != nil || offset <= s.Base {
 		return c, err
 	}
+	if a.r.bookmarks.advance(c, offset); c.next == offset {
+		return c, nil
+	}
 	entries, err := a.r.layout.Index(s, objects.OffsetIndex, a.source)
 	if err != nil {
 		return nil, err
 	}
-	if c.position = index.FloorPosition(entries, s.Base, offset); c.position == 0 {
+	indexed := index.FloorPosition(entries, s.Base, offset)
+	if indexed <= c.position {
 		return c, nil
 	}
+	c.position = indexed
 	// The index has no checksum, so the batch has to confirm it.
 	err = a.peek(c, c.position, func(b record.Batch) { c.next = b.BaseOffset() })
 	if err == nil && (c.next > offset || c.next < s.Base) {
@@ -56,6 +90,18 @@ func (r *Reader) chunkAt(c *cursor, position int64) objects.Range {
 	return objects.Range{Key: c.key, Offset: start, Length: min(r.chunkBytes, c.Size-start)}
 }
 
+// getChunk takes the lock once per chunk, not once per batch.
+func (a *attempt) getChunk(what objects.Range) (*entry, error) {
+	if a.chunk == nil || a.chunk.Range != what {
+		e, err := a.get(&a.r.chunks, what)
+		if err != nil {
+			return nil, err
+		}
+		a.chunk = e
+	}
+	return a.chunk, nil
+}
+
 // bytes returns n bytes of a segment, and a buffer that the caller releases. It copies them only
 // if they cross a chunk boundary.
 func (a *attempt) bytes(c *cursor, position, n int64) ([]byte, *env.Buffer, error) {
@@ -64,7 +110,7 @@ func (a *attempt) bytes(c *cursor, position, n int64) ([]byte, *env.Buffer, erro
 	}
 	chunks := make([]*entry, 0, 2)
 	for at := position; at < position+n; {
-		e, err := a.get(&a.r.chunks, a.r.chunkAt(c, at))
+		e, err := a.getChunk(a.r.chunkAt(c, at))
 		if err != nil {
 			return nil, nil, err
 		}

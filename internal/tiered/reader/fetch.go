@@ -63,9 +63,12 @@ func (r *Reader) await(f Fetch, continues bool, wake func()) {
 		},
 		done: func(error) {
 			r.mu.Lock()
-			delete(r.awaited, at)
+			r.awaited[at] = false
 			r.mu.Unlock()
 			wake()
+			r.mu.Lock()
+			delete(r.awaited, at)
+			r.mu.Unlock()
 		},
 	}
 	if !continues {
@@ -74,7 +77,7 @@ func (r *Reader) await(f Fetch, continues bool, wake func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, ok := r.awaited[at]; !ok && errors.Is(r.submit(j), ErrPending) {
-		r.awaited[at] = struct{}{}
+		r.awaited[at] = true
 	}
 }
 
@@ -91,6 +94,7 @@ func (a *attempt) fetch(f Fetch) (Records, error) {
 				found = b.NextOffset() > f.Offset && b.BaseOffset() < min(f.UpTo, f.Spans[0].To)
 				return b.NextOffset() <= f.Offset, nil
 			})
+			a.r.bookmarks.add(c)
 		}
 		if err != nil {
 			return Records{}, err
@@ -131,6 +135,7 @@ func (a *attempt) take(c *cursor, f Fetch) (Records, error) {
 	}
 	if !a.mayLoad { // a job only prepares the consumer's read
 		a.consume(c.position)
+		a.r.bookmarks.add(c)
 	}
 	out.Slice = storage.Slice{Data: data, Len: len(data), Next: c.next, Pin: bufferPin{buffer}}
 	return out, nil

@@ -37,7 +37,8 @@ type Reader struct {
 	chunks, indexes cache
 	queue           []*job
 	running         int
-	awaited         map[position]struct{}
+	awaited         map[position]bool // true while a job loads it, false while the job wakes its Fetch
+	bookmarks       bookmarks
 	timer           env.Timer // set while there are entries or jobs
 	closed          bool
 }
@@ -63,7 +64,7 @@ const (
 
 // New returns a Reader with empty caches.
 func New(e env.Env, store env.ObjectStore, layout objects.Layout, o Options) *Reader {
-	r := &Reader{env: e, store: store, layout: layout, chunkBytes: o.ChunkBytes, awaited: map[position]struct{}{}}
+	r := &Reader{env: e, store: store, layout: layout, chunkBytes: o.ChunkBytes, awaited: map[position]bool{}}
 	r.chunks.entries, r.indexes.entries = map[objects.Range]*entry{}, map[objects.Range]*entry{}
 	r.Configure(o)
 	return r
@@ -96,8 +97,8 @@ func (r *Reader) Usage() (chunkBytes, indexBytes int64, queued int) {
 func (r *Reader) Waits(partition catalog.PartitionID, offset int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	_, ok := r.awaited[position{partition, offset}]
-	return ok || len(r.queue) >= r.o.MaxPending
+	loading, ok := r.awaited[position{partition, offset}]
+	return loading || !ok && len(r.queue) >= r.o.MaxPending
 }
 
 // submit queues a job, and returns ErrPending or ErrBusy. mu is held.
@@ -111,12 +112,12 @@ func (r *Reader) submit(j *job) error {
 	return ErrPending
 }
 
-// dispatch starts jobs. A new consumer waits while the cache is full of chunks that others are
+// dispatch starts jobs. A new consumer waits while half of the cache holds chunks that others are
 // about to read, because they would evict each other's downloads. mu is held.
 func (r *Reader) dispatch() {
 	for len(r.queue) > 0 && r.running < r.o.Concurrency {
 		now := r.env.Monotonic()
-		room := r.chunks.reservedBytes(now)+int64(r.running)*r.chunkBytes <= r.chunks.limit/4*3
+		room := r.chunks.reservedBytes(now)+int64(r.running)*r.chunkBytes <= r.chunks.limit/2
 		i := slices.IndexFunc(r.queue, func(j *job) bool { return room || j.startBy <= now })
 		if i < 0 {
 			return
