@@ -45,7 +45,8 @@ type AppendEntry struct {
 	// LogStart is the log start offset after the append; with an error it is -1 or the log start, as Kafka has it.
 	LogStart int64
 
-	committed bool
+	committed   bool
+	leaderEpoch int32 // of the append
 }
 
 var appendPool = sync.Pool{New: func() any { return new(Append) }}
@@ -172,9 +173,9 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	p.m.Traffic.BytesIn.Add(int64(len(e.Records)))
 	p.traffic.MessagesIn.Add(info.LastOffset - info.BaseOffset + 1)
 	p.traffic.BytesIn.Add(int64(len(e.Records)))
-	e.Info, e.LogStart = info, p.log.StartOffset()
+	e.Info, e.LogStart, e.leaderEpoch = info, p.log.StartOffset(), p.state.LeaderEpoch
 	if p.log.OwesFlush() { // also after a duplicate, whose original may still wait for its fsync
-		a.owed = append(a.owed, owedFlush{e, p.log, p.state.LeaderEpoch})
+		a.owed = append(a.owed, owedFlush{e, p.log})
 		return
 	}
 	p.advance()

@@ -25,7 +25,12 @@ func (p *Partition) follow(leaderEpoch int32, fn func(log Log) error) error {
 	if p.deleted || p.leader || p.log == nil || p.state.LeaderEpoch != leaderEpoch {
 		return errNotFollowing
 	}
-	return fn(p.log)
+	high := p.log.HighWatermark()
+	err := fn(p.log)
+	if p.log.HighWatermark() != high { // a truncation may lower it
+		p.m.highMoved()
+	}
+	return err
 }
 
 // position says where the log ends. One without any epoch is cut to its high watermark: nothing else tells which of its records the
@@ -58,7 +63,6 @@ func (p *Partition) take(leaderEpoch int32, offset int64, d *protocol.FetchRespo
 		}
 		if high := min(d.HighWatermark, log.EndOffset()); high > log.HighWatermark() {
 			log.SetHighWatermark(high)
-			p.m.highMoved()
 		}
 		if start := min(d.LogStartOffset, log.HighWatermark()); start > log.StartOffset() {
 			return log.AdvanceStart(start)
