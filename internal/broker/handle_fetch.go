@@ -37,11 +37,14 @@ func (b *Broker) Fetch(ctx *rpc.Context, req *protocol.FetchRequest, respond fun
 		c.refuse()
 		return
 	}
-	err := b.data.Sessions.Begin(f, replica.SessionRequest{
+	session := replica.SessionRequest{
 		ID: req.SessionId, Epoch: req.SessionEpoch, Forgotten: c.forgets(req), UsesIDs: ctx.APIVersion >= 13, Follower: f.ReplicaID >= 0,
 		TopicName: c.topicName,
-	})
-	if err != nil {
+	}
+	if !session.Follower {
+		session.ACLs = b.Image().ACLs // the authorizer gets each image before the broker does
+	}
+	if err := b.data.Sessions.Begin(f, session); err != nil {
 		c.reply(err, 0)
 		return
 	}

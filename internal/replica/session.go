@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -59,6 +60,7 @@ type readerKind struct {
 	replicaEpoch  int64
 	readCommitted bool
 	rack          string
+	acls          *image.ACLs
 }
 
 type sessionKey struct {
@@ -119,6 +121,8 @@ type SessionRequest struct {
 	Forgotten []ForgottenPart
 	UsesIDs   bool // version 13 and up
 	Follower  bool
+	// ACLs are those that Fetch.Check applies. When they change, idle partitions are checked again.
+	ACLs *image.ACLs
 	// TopicName names a topic by its id, "" if there is none.
 	TopicName func(uuid.UUID) string
 }
@@ -177,7 +181,7 @@ func (c *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, e
 		f.use.kind = sessionless
 		return true, nil
 	}
-	if reader := (readerKind{f.ReplicaID, f.ReplicaEpoch, f.ReadCommitted, f.Rack}); reader != s.reader {
+	if reader := (readerKind{f.ReplicaID, f.ReplicaEpoch, f.ReadCommitted, f.Rack, r.ACLs}); reader != s.reader {
 		s.reader = reader
 		for _, p := range s.byKey {
 			s.markReady(p)

@@ -75,17 +75,33 @@ func TestSessionsObeyACLs(t *testing.T) {
 	fetch := w.request(protocol.KeyFetch, 12, one).(*protocol.FetchRequest)
 	fetch.SessionEpoch = 0
 	fetch.SessionId = w.send("broker", "TRead", fetch, 12).(*protocol.FetchResponse).SessionId
+	idle := idleSession(w)
 	w.must(&protocol.DeleteAclsRequest{Filters: []protocol.DeleteAclsRequestDeleteAclsFilter{{
 		ResourceTypeFilter: acl.ResourceAny, PatternTypeFilter: acl.PatternAny, PrincipalFilter: new("User:TRead"),
 		Operation: acl.OperationAny, PermissionType: acl.PermissionAny,
 	}}}, 3)
 	w.ensureTopic("later") // the broker has seen the removal too
+	if r := w.send("broker", "TRead", idle, 12).(*protocol.FetchResponse).Responses; len(r) != 1 || r[0].Partitions[0].ErrorCode != kerr.TopicAuthorizationFailed.Code {
+		t.Errorf("the idle session got %+v, want TOPIC_AUTHORIZATION_FAILED", r)
+	}
 	w.must(w.request(protocol.KeyProduce, 9, one), 9)
 	fetch.SessionEpoch, fetch.Topics = 1, nil
 	if p := w.send("broker", "TRead", fetch, 12).(*protocol.FetchResponse).Responses[0].Partitions[0]; p.ErrorCode != kerr.TopicAuthorizationFailed.Code || len(p.Records) > 0 {
 		t.Errorf("the session delivered %+v", p)
 	}
 	s.WaitFor(t, "INFO Denied operation (principal=User:TRead, operation=READ, resource=TOPIC:a-topic")
+}
+
+// idleSession reads a partition to its end, and returns the session's next request.
+func idleSession(w *world) *protocol.FetchRequest {
+	fetch := w.request(protocol.KeyFetch, 12, commonVariants[0]).(*protocol.FetchRequest)
+	fetch.SessionEpoch = 0
+	first := w.send("broker", "TRead", fetch, 12).(*protocol.FetchResponse)
+	fetch.SessionId, fetch.SessionEpoch = first.SessionId, 1
+	fetch.Topics[0].Partitions[0].FetchOffset = first.Responses[0].Partitions[0].HighWatermark
+	w.send("broker", "TRead", fetch, 12)
+	fetch.SessionEpoch, fetch.Topics = 2, nil
+	return fetch
 }
 
 // A controller without a quorum does not know the ACLs, so "no ACL found" must not let anyone in.
