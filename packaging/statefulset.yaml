@@ -52,7 +52,7 @@ spec:
             - name: KAFKA_ADVERTISED_LISTENERS
               value: PLAINTEXT://$(POD).ottla.$(NAMESPACE).svc:9092,CONTROLLER://$(POD).ottla:9093
             - name: KAFKA_LOG_DIRS
-              value: /var/lib/kafka/data/log # the volume's root may hold lost+found
+              value: /var/lib/kafka/data/log # Kafka refuses the lost+found at a volume's root
             - name: KAFKA_DEFAULT_REPLICATION_FACTOR
               value: "3"
             - name: KAFKA_MIN_INSYNC_REPLICAS

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/netip"
 	"slices"
@@ -94,3 +95,6 @@ func isWildcard(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return host == "" || err == nil && ip.IsUnspecified()
 }
+
+// holdsData is false for lost+found, which mkfs puts at the root of a new volume.
+func holdsData(e fs.DirEntry) bool { return e.Name() != "lost+found" || !e.IsDir() }

@@ -2,10 +2,14 @@ package serve
 
 import (
 	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env/real"
 )
 
 func TestOnlyAControllerThatNamesItselfFoundsAQuorum(t *testing.T) {
@@ -44,6 +48,35 @@ func TestOnlyAControllerThatNamesItselfFoundsAQuorum(t *testing.T) {
 		o, err := selfFormatOptions(cfg, s, c.clusterID, "this-host")
 		if got := fmt.Sprintf("standalone=%t joins=%t %v", o.Standalone, o.NoInitialControllers, err); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s, want %s", c.overrides, got, c.want)
+		}
+	}
+}
+
+func TestANewVolumeIsFormatted(t *testing.T) {
+	for names, want := range map[string]bool{"lost+found": true, "lost+found orders-0": false} {
+		dir := t.TempDir()
+		for name := range strings.FieldsSeq(names) {
+			if err := os.Mkdir(filepath.Join(dir, name), 0o700); err != nil {
+				t.Fatal(err)
+			}
+		}
+		addrs, err := real.FreeAddrs(2)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := settings{text: []byte(defaultProperties), more: []config.Entry{
+			{Key: "log.dirs", Value: dir}, {Key: "listeners", Value: "PLAINTEXT://" + addrs[0] + ",CONTROLLER://" + addrs[1]},
+		}}
+		cfg, err := config.Load("", s.text, s.more...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		log := slog.New(slog.DiscardHandler)
+		if err := formatDefaults(real.New(real.Options{Logger: log}), cfg, s, log); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := os.Stat(filepath.Join(dir, "meta.properties")); (err == nil) != want {
+			t.Errorf("with %s: formatted is %t, want %t", names, err == nil, want)
 		}
 	}
 }

@@ -271,7 +271,7 @@ func formatDefaults(e *real.Env, cfg *config.Node, s settings, log *slog.Logger)
 		case errors.Is(err, os.ErrNotExist):
 		case err != nil:
 			return fmt.Errorf("look into %s: %w", dir, err)
-		case len(entries) > 0:
+		case slices.ContainsFunc(entries, holdsData):
 			return nil // whatever it is, it is not ours to overwrite; opening it says what is wrong
 		}
 	}
