@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/sha512"
+	"errors"
 	"fmt"
 	"hash"
 	"net/http"
@@ -25,6 +26,11 @@ const (
 	sessionLifetime = 12 * time.Hour
 	maxSessions     = 1000
 	failureDelay    = 250 * time.Millisecond // one password is checked at a time, so this bounds guessing
+)
+
+var (
+	errNoLogin = errors.New("no valid password or session")
+	errBusy    = errors.New("too many logins wait")
 )
 
 // logins holds the sessions of a console.
@@ -67,39 +73,43 @@ func (c *Console) needsLogin(n *node.Node) bool {
 
 // authenticate returns the user of a request: by session or by Basic authentication. The user is
 // empty where the console needs no login.
-func (c *Console) authenticate(n *node.Node, r *http.Request) (user string, ok bool) {
+func (c *Console) authenticate(n *node.Node, r *http.Request) (user string, err error) {
 	if !c.needsLogin(n) {
-		return "", true
+		return "", nil
 	}
 	if user, password, ok := r.BasicAuth(); ok {
-		return user, c.checkPassword(n, r, user, password) != nil
+		_, err := c.checkPassword(n, r, user, password)
+		return user, err
 	}
 	cookie, err := r.Cookie(c.logins.cookie)
 	if err != nil {
-		return "", false
+		return "", errNoLogin
 	}
 	c.logins.mu.Lock()
 	s, ok := c.logins.sessions[cookie.Value]
 	c.logins.mu.Unlock()
-	return s.user, ok && time.Now().Before(s.expires) && s.valid(n)
+	if !ok || time.Now().After(s.expires) || !s.valid(n) {
+		return "", errNoLogin
+	}
+	return s.user, nil
 }
 
-// checkPassword returns nil for a wrong password.
-func (c *Console) checkPassword(n *node.Node, r *http.Request, user, password string) credential {
+// checkPassword returns errNoLogin for a wrong password, and errBusy for one that it did not check.
+func (c *Console) checkPassword(n *node.Node, r *http.Request, user, password string) (credential, error) {
 	if !acquire(r.Context(), c.logins.checking) {
-		return nil
+		return nil, errBusy
 	}
 	defer func() { <-c.logins.checking }()
 	delay := time.After(failureDelay) // started first, so that the time does not tell whether the user exists
 	if plain := plainCredential(user, password); plain(n) {
-		return plain
+		return plain, nil
 	}
 	if scram := scramCredential(n, user, password); scram != nil {
-		return scram
+		return scram, nil
 	}
 	c.log().Info("Failed console login", "user", inspect.Clip(user), "peer", r.RemoteAddr)
 	<-delay
-	return nil
+	return nil, errNoLogin
 }
 
 // acquire takes a slot, unless that takes longer than queueTimeout.
@@ -180,8 +190,12 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 	if !strings.HasPrefix(next, "/") || strings.HasPrefix(next, "//") || strings.ContainsAny(next, "\\\t\r\n") {
 		next = "/"
 	}
-	valid := c.checkPassword(c.o.Node().Node(), r, user, r.PostFormValue("password"))
-	if valid == nil {
+	valid, err := c.checkPassword(c.o.Node().Node(), r, user, r.PostFormValue("password"))
+	if errors.Is(err, errBusy) {
+		refuseBusy(w)
+		return
+	}
+	if err != nil {
 		c.askToLogIn(w, loginForm{next, true})
 		return
 	}

@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"net/http"
@@ -107,12 +108,14 @@ func (c *Console) serve(w http.ResponseWriter, hr *http.Request, build builder) 
 		return
 	}
 	r := &request{c: c, http: hr, ctx: hr.Context(), query: hr.URL.Query(), node: c.o.Node()}
-	var ok bool
-	switch r.user, ok = c.authenticate(r.node.Node(), hr); {
-	case !ok && r.wantsJSON():
+	var err error
+	switch r.user, err = c.authenticate(r.node.Node(), hr); {
+	case errors.Is(err, errBusy):
+		refuseBusy(w)
+	case err != nil && r.wantsJSON():
 		w.Header().Set("WWW-Authenticate", `Basic realm="Ottla", charset="UTF-8"`)
 		http.Error(w, "A user name and password are required.", http.StatusUnauthorized)
-	case !ok:
+	case err != nil:
 		c.askToLogIn(w, loginForm{Next: hr.URL.RequestURI()})
 	case !acquire(r.ctx, c.renders):
 		refuseBusy(w)
