@@ -1,9 +1,7 @@
 package console
 
 import (
-	"cmp"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -21,7 +19,6 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/inspect"
-	"github.com/ottla-io/ottla/internal/security/certs"
 )
 
 // ListenerKey is the setting that opens a console.
@@ -99,54 +96,27 @@ func (c *Console) Close() {
 }
 
 func (c *Console) listen(cfg *config.Node) (net.Listener, error) {
-	scheme, addr, found := strings.Cut(c.o.Listener, "://")
-	if !found {
-		scheme, addr = "http", c.o.Listener
+	e, err := newEndpoint(cfg, c.o.Listener, c.log())
+	if err != nil {
+		return nil, err
 	}
-	scheme, addr = strings.ToLower(scheme), strings.TrimSuffix(addr, "/")
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil || scheme != "http" && scheme != "https" {
-		return nil, errors.New("it must be host:port or https://host:port")
-	}
-	var secure *tls.Config
-	if scheme == "https" {
-		if secure, err = c.serverTLS(cfg); err != nil {
-			return nil, err
-		}
-	}
-	l, err := net.Listen("tcp", addr)
+	l, err := net.Listen("tcp", net.JoinHostPort(e.host, e.port))
 	if err != nil {
 		return nil, err
 	}
 	bound := l.Addr().(*net.TCPAddr)
-	c.expose(cfg, cfg.List("ottla.console.hosts"), host, bound.IP.IsLoopback())
+	c.expose(cfg, cfg.List(hostsKey), e.host, bound.IP.IsLoopback())
 	if bound.IP.IsUnspecified() {
-		host = "localhost"
+		e.host = "localhost"
 	}
-	c.URL, c.logins = scheme+"://"+net.JoinHostPort(host, strconv.Itoa(bound.Port)), newLogins(bound.Port)
-	if l = netutil.LimitListener(l, maxConnections); secure != nil {
-		return tls.NewListener(l, secure), nil
+	c.URL, c.logins = e.scheme+"://"+net.JoinHostPort(e.host, strconv.Itoa(bound.Port)), newLogins(bound.Port)
+	if l = netutil.LimitListener(l, maxConnections); e.tls != nil {
+		return tls.NewListener(l, e.tls), nil
 	}
 	if !bound.IP.IsLoopback() {
 		c.log().Warn("The console receives passwords without TLS; prefix its listener with https://", "key", ListenerKey)
 	}
 	return l, nil
-}
-
-// serverTLS uses the node's ssl.* settings, which listener.name.console.ssl.* override.
-func (c *Console) serverTLS(cfg *config.Node) (*tls.Config, error) {
-	const name = "CONSOLE"
-	store, err := certs.Open(cfg.ListenerView(name), c.log())
-	if err != nil {
-		return nil, err
-	}
-	if !store.HasKey() {
-		return nil, errors.New("TLS needs a certificate: set ssl.keystore.location or listener.name.console.ssl.keystore.location")
-	}
-	clientAuth, _ := cfg.Lookup(config.ListenerKey(name, "ssl.client.auth"))
-	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		return store.Server(cmp.Or(clientAuth, "none")), nil
-	}}, nil
 }
 
 // expose decides under which names the console responds.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/ottla-io/ottla/internal/cli/serve"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
@@ -45,6 +46,7 @@ func describeIgnored(i config.Ignored) string {
 func (c *checker) checkStart(cfg *config.Node) {
 	log := new(warnings)
 	c.refuse(node.CheckSettings(real.New(real.Options{Logger: slog.New(log)}), cfg))
+	c.refuse(serve.CheckSettings(cfg, slog.New(log)))
 	log.mu.Lock()
 	defer log.mu.Unlock()
 	for _, line := range log.lines {
