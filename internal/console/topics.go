@@ -174,9 +174,13 @@ func (r *request) records(t *image.Topic, index int32) page {
 	if p.Next < p.HighWatermark {
 		p.Newer = r.with("offset", fmt.Sprint(p.Next))
 	}
+	from := p.First
+	if p.Remote > 0 && p.First == p.LogStart { // a consumer also reads what the page cannot show
+		from = min(max(at.Offset, p.LogStart-p.Remote), from)
+	}
 	return page{
 		Title: "Records", Still: true, template: "records", data: p,
 		Parents: []link{{"Topics", "/topics"}, {t.Name, "/topics/" + t.Name}, {fmt.Sprint("Partition ", index), fmt.Sprintf("/topics/%s/%d", t.Name, index)}},
-		Command: r.command("console-consumer", "--topic", t.Name, "--partition", fmt.Sprint(index), "--offset", fmt.Sprint(p.First)),
+		Command: r.command("console-consumer", "--topic", t.Name, "--partition", fmt.Sprint(index), "--offset", fmt.Sprint(from)),
 	}
 }

@@ -34,6 +34,7 @@ type Place struct {
 // RecordPage is the result of Records. It covers the offsets from First to before Next.
 type RecordPage struct {
 	LogStart, HighWatermark, First, Next int64
+	Remote                               int64 // offsets before LogStart that are only in remote storage
 	Records                              []Record
 }
 
@@ -85,6 +86,7 @@ func (i *Inspector) records(ctx context.Context, at Place) (RecordPage, error) {
 		return RecordPage{}, kerr.NotLeaderOrFollower
 	}
 	p := RecordPage{LogStart: log.LocalStartOffset(), HighWatermark: log.HighWatermark()}
+	p.Remote = max(p.LogStart-log.StartOffset(), 0)
 	if at.Offset < 0 {
 		at.Offset = p.HighWatermark - RecordsPerPage
 	}

@@ -101,6 +101,43 @@ func TestGroupsOfAllCoordinatorsArePaged(t *testing.T) {
 	v.await("/group.json?id=modern", `"Type":"consumer"`, `"ID":"member-1"`)
 }
 
+func TestStreamsGroup(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, cluster.Options{Brokers: 1}, "group.streams.initial.rebalance.delay.ms=0")
+	v, client := openConsole(t, c, "127.0.0.1:0"), shop.Client(t, c.BootstrapServers())
+	shop.CreateTopic(t, client, "orders", 2)
+	shop.Commit(t, client, "app", "orders", 0)
+	join := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+	join.Group, join.MemberID, join.ProcessID, join.RebalanceTimeoutMillis = "app", "member-1", new("process"), 60_000
+	join.ActiveTasks, join.StandbyTasks, join.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
+	join.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{
+		Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "count", SourceTopics: []string{"orders"}}},
+	}
+	shop.Eventually(t, func() error {
+		resp, err := join.RequestWith(t.Context(), client.SeedBrokers()[0]) // franz-go does not route this API
+		if err == nil && len(resp.ActiveTasks) == 0 {
+			return fmt.Errorf("no tasks in %+v", resp)
+		}
+		return err
+	})
+	v.await("/groups.json", `"Type":"streams"`)
+	v.await("/group?id=app", "member-1", "active tasks of count: 0 1", "orders-0", "ottla streams-groups")
+}
+
+func TestRecordsOfATieredLog(t *testing.T) {
+	t.Parallel()
+	const metadataTopic = "rlmm.config.remote.log.metadata.topic."
+	c := startCluster(t, cluster.Options{Brokers: 1}, "remote.log.storage.system.enable=true", "ottla.remote.storage.url=file://"+t.TempDir(),
+		metadataTopic+"replication.factor=1", metadataTopic+"num.partitions=1", metadataTopic+"min.isr=1",
+		"remote.log.manager.task.interval.ms=50", "log.retention.check.interval.ms=50", "log.initial.task.delay.ms=0")
+	v, client := openConsole(t, c, "127.0.0.1:0"), shop.Client(t, c.BootstrapServers(), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	shop.CreateTopic(t, client, "events", 1, "remote.storage.enable=true", "segment.bytes=1048576", "local.retention.bytes=500000")
+	for _, letter := range []string{"a", "b", "c"} { // a segment each
+		shop.Check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "events", Value: []byte(strings.Repeat(letter, 600_000))}).FirstErr())
+	}
+	v.await("/topics/events/0/records?offset=1", "before offset 2 are in remote storage", "cccccccc", "--offset 1")
+}
+
 func TestHugeAndAbortedRecords(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, cluster.Options{Brokers: 1}, "message.max.bytes=30000000")
@@ -142,6 +179,10 @@ func TestFaults(t *testing.T) {
 	v.lab("start", 1)
 	v.await("/", "Healthy", "Node 1 ·")
 	v.await("/problems", "The preferred replica does not lead: 1 partition")
+	v.lab("isolate", 101)
+	v.await("/", "Voter 101: no response")
+	v.lab("reconnect", 101)
+	v.await("/", "Healthy")
 	v.lab("kill", 101)
 	for _, path := range shop.Pages {
 		if !strings.Contains(path, "id=") && !strings.Contains(path, "reviews") {
