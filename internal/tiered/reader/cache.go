@@ -147,6 +147,22 @@ type attempt struct {
 	pinned  []*entry
 	chunk   *entry // the pinned chunk that it read last
 	missing *entry // the download that it waits for
+	checked checkedBatch
+}
+
+// checkedBatch is the batch whose CRC an attempt checked last. A Fetch finds, counts and returns its
+// first batch in three steps, which share one check and at most one copy.
+type checkedBatch struct {
+	objects.Range
+	data   []byte
+	buffer *env.Buffer
+}
+
+func (b *checkedBatch) replace(next checkedBatch) {
+	if b.buffer != nil {
+		b.buffer.Release()
+	}
+	*b = next
 }
 
 func (a *attempt) get(c *cache, what objects.Range) (*entry, error) {
@@ -187,6 +203,7 @@ func (a *attempt) source(what objects.Range) ([]byte, error) {
 // release unpins the entries. If the attempt found corruption they expire, because another download
 // may be intact.
 func (a *attempt) release(result error) {
+	a.checked.replace(checkedBatch{})
 	a.r.mu.Lock()
 	defer a.r.mu.Unlock()
 	for _, e := range a.pinned {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 
@@ -108,6 +109,10 @@ func (a *attempt) bytes(c *cursor, position, n int64) ([]byte, *env.Buffer, erro
 	if n <= 0 || position+n > c.Size {
 		return nil, nil, c.corrupt(errors.New("a batch reaches past the end of the segment"))
 	}
+	if a.checked.Range == (objects.Range{Key: c.key, Offset: position, Length: n}) {
+		a.checked.buffer.Retain()
+		return a.checked.data, a.checked.buffer, nil
+	}
 	chunks := make([]*entry, 0, 2)
 	for at := position; at < position+n; {
 		e, err := a.getChunk(a.r.chunkAt(c, at))
@@ -155,8 +160,12 @@ func (a *attempt) peek(c *cursor, position int64, use func(record.Batch)) error 
 		return err
 	}
 	defer buffer.Release()
-	if err := record.Batch(b).CheckCRC(); err != nil {
-		return c.corrupt(err)
+	if where := (objects.Range{Key: c.key, Offset: position, Length: size}); where != a.checked.Range {
+		if err := record.Batch(b).CheckCRC(); err != nil {
+			return c.corrupt(err)
+		}
+		buffer.Retain()
+		a.checked.replace(checkedBatch{where, b, buffer})
 	}
 	use(b)
 	return nil
@@ -179,7 +188,15 @@ func (a *attempt) checkOrder(c *cursor, b record.Batch) error {
 
 // scan advances the cursor over the verified batches for which pass returns true.
 func (a *attempt) scan(c *cursor, pass func(record.Batch) (bool, error)) error {
-	for more := true; more && c.position < c.Size; {
+	return a.scanTo(c, math.MaxInt64, pass)
+}
+
+// scanTo is scan, but stops before a batch that ends beyond limit, unless that is the first.
+func (a *attempt) scanTo(c *cursor, limit int64, pass func(record.Batch) (bool, error)) error {
+	for start, more := c.position, true; more && c.position < c.Size; {
+		if size, err := a.batchSize(c, c.position); err != nil || c.position > start && c.position+size > limit {
+			return err
+		}
 		var inner error
 		err := a.peek(c, c.position, func(b record.Batch) {
 			if inner = a.checkOrder(c, b); inner != nil {

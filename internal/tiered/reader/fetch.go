@@ -115,7 +115,7 @@ func (a *attempt) take(c *cursor, f Fetch) (Records, error) {
 	start, transactional := c.position, false
 	limit, upTo := start+min(int64(f.MaxBytes), maxFetchChunks*a.r.chunkBytes), min(f.UpTo, f.Spans[0].To)
 	a.readAhead(c, f)
-	err := a.scan(c, func(b record.Batch) (bool, error) {
+	err := a.scanTo(c, limit, func(b record.Batch) (bool, error) {
 		fits := b.BaseOffset() < upTo && (c.position+int64(len(b)) <= limit || f.MinOne && c.position == start)
 		transactional = transactional || fits && b.IsTransactional()
 		return fits, nil
