@@ -119,6 +119,11 @@ type sharedLog struct {
 func (l *sharedLog) LeaderEpoch() int32 { return l.epoch }
 func (l *sharedLog) Leads() bool        { return !errors.Is(l.Writable(l.epoch), kerr.NotLeaderOrFollower) }
 
+func (l *sharedLog) IsRemote(offset int64) bool {
+	log := l.partition.Log()
+	return log != nil && log.IsRemote(offset)
+}
+
 func (l *sharedLog) OffsetAt(timestamp int64) (int64, error) {
 	found, err := l.partition.FindOffset(replica.OffsetQuery{Timestamp: timestamp, CurrentLeaderEpoch: l.epoch, Client: true})
 	if errors.Is(err, replica.ErrRemotePending) || errors.Is(err, kerr.ReplicaNotAvailable) {

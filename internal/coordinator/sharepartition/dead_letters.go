@@ -21,6 +21,8 @@ var (
 const (
 	deadLetterAttempts = 240
 	deadLetterBackoff  = 250 * time.Millisecond
+	// remoteReadAttempts of them wait for remote records. Later ones write only the headers.
+	remoteReadAttempts = deadLetterAttempts / 2
 )
 
 // giveUp ends the deliveries of records that were rejected or have reached the delivery limit.
@@ -50,7 +52,7 @@ func (p *partition) forward(s span, attempt int) {
 	var batch record.Batch
 	maxBytes, err := p.lane.host.PrepareDeadLetterTopic(topic)
 	if err == nil {
-		batch, s.last, err = p.deadLetters(s, maxBytes)
+		batch, s.last, err = p.deadLetters(s, maxBytes, attempt <= remoteReadAttempts)
 	}
 	done := func(err error) { p.lane.queue.Post("dead letters written", func() { p.forwarded(s, attempt, err) }) }
 	if err != nil {
@@ -77,10 +79,13 @@ func (p *partition) forwarded(s span, attempt int, err error) {
 }
 
 // deadLetters builds one batch for the beginning of a span, and returns the last offset it covers.
-func (p *partition) deadLetters(s span, maxBytes int) (batch record.Batch, last int64, err error) {
+func (p *partition) deadLetters(s span, maxBytes int, awaitRemote bool) (batch record.Batch, last int64, err error) {
 	var originals map[int64]record.Record
 	if strings.EqualFold(p.setting(deadLetterCopy), "true") {
 		originals, s.last = p.originals(s, maxBytes)
+		if awaitRemote && len(originals) == 0 && p.log.IsRemote(s.first) {
+			return nil, s.last, kerr.ReplicaNotAvailable
+		}
 	}
 	b, now := record.NewBuilder(0, record.None), p.lane.env.Now().UnixMilli()
 	for offset := s.first; offset <= s.last; offset++ {

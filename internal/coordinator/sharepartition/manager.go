@@ -39,6 +39,9 @@ type Log interface {
 	// Leads reports whether this broker still leads in that epoch.
 	Leads() bool
 	StartOffset() int64
+	// IsRemote reports whether an offset is only in remote storage, where Read returns nothing until
+	// the records have been downloaded.
+	IsRemote(offset int64) bool
 	// OffsetAt is ListOffsets; -1 if no record is that new.
 	OffsetAt(timestamp int64) (int64, error)
 	// Read returns whole batches, at least one, up to the high watermark. With committed it stops at
