@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/tiered"
+	"github.com/ottla-io/ottla/internal/tiered/catalog"
+	"github.com/ottla-io/ottla/internal/tiered/metalog"
 )
 
 // eachLayout plays a story on a partition whose first 60 batches are remote.
@@ -200,4 +203,83 @@ func TestTieredCachesAreBounded(t *testing.T) {
 		r.expect(s.ChunkCacheBytes+s.IndexCacheBytes == 0, "when idle: %+v", s)
 	}, "rsm.config.fetch.chunk.cache.size=8000", "remote.log.index.file.cache.total.size.bytes=8000",
 		"rsm.config.fetch.chunk.cache.retention.ms=5000", "remote.log.index.file.cache.ttl.ms=5000")
+}
+
+// A leader that is cut off from the controller still believes that tiering is disabled.
+func TestTieredDeposedLeaderKeepsItsSuccessorsUploads(t *testing.T) {
+	for seed, played := 1, false; !played; seed++ {
+		if seed > 20 {
+			t.Fatal("one broker always leads both the partition and its metadata")
+		}
+		playTiered(t, seed, nil, func(r *tierRun) {
+			r.create(3)
+			r.alter("remote.storage.enable=false", "remote.log.delete.on.disable=true")
+			r.fill(2, 60)
+			old, controller := r.leading(), r.Controllers()[0]
+			if played = !onlineReplica(old, metalog.Topic).IsLeader(); !played {
+				return
+			}
+			r.Cut(old.name, controller.name)
+			r.Cut(controller.name, old.name)
+			old.running = false // hides it from leading
+			r.await("another broker leads", func() bool { return r.leading() != nil })
+			r.alter("remote.storage.enable=true")
+			r.RunFor(10 * time.Second)
+			old.running = true
+			r.HealAll()
+			r.await("the old leader follows", func() bool { return !onlineReplica(old, workloadTopic).IsLeader() })
+			r.settle()
+			r.check()
+		})
+	}
+}
+
+func TestTieredEmptiedTransactionIndexIsCorrupt(t *testing.T) {
+	playTiered(t, 1, nil, func(r *tierRun) {
+		r.create(3)
+		r.fill(1, 150)
+		r.settle()
+		i := slices.IndexFunc(r.remote().Segments, func(s *catalog.Segment) bool { return !s.TxnIndexEmpty })
+		r.expect(i >= 0, "no transaction was aborted")
+		s := r.remote().Segments[i]
+		keys := r.objects.Keys(s)
+		r.Bucket().Objects[keys[len(keys)-1]] = []byte{}
+		p := r.fetch(r.leading(), s.Base)
+		r.expect(p.ErrorCode == kerr.CorruptMessage.Code, "%v and %d bytes", kerr.FromCode(p.ErrorCode), len(p.Records))
+	})
+}
+
+// The record leaves the chunk cache between its delivery and its rejection.
+func TestTieredDeadLetterCopiesAnUncachedRecord(t *testing.T) {
+	const groupResource, reject = 32, 3
+	eachLayout(t, func(r *tierRun) {
+		r.must(r.createTopic("dlq.t", 1, 3, "errors.deadletterqueue.group.enable=true"))
+		r.alterResource(groupResource, "g", "share.auto.offset.reset=earliest",
+			"errors.deadletterqueue.topic.name=dlq.t", "errors.deadletterqueue.copy.record.enable=true")
+		r.await("the member has joined", func() bool {
+			_, err := r.ask(r.leading(), &protocol.FindCoordinatorRequest{CoordinatorKeys: []string{"g"}}, 4)
+			r.must(err)
+			resp, err := r.ask(r.broker(-1), &protocol.ShareGroupHeartbeatRequest{GroupId: "g", MemberId: "m", SubscribedTopicNames: []string{workloadTopic}}, 1)
+			r.must(err)
+			return resp.(*protocol.ShareGroupHeartbeatResponse).ErrorCode == kerr.None
+		})
+		acquires := func(epoch int32, acks ...protocol.ShareFetchRequestAcknowledgementBatch) bool {
+			resp, err := r.ask(r.leading(), &protocol.ShareFetchRequest{
+				GroupId: new("g"), MemberId: new("m"), ShareSessionEpoch: epoch, MaxWaitMs: 1000, MaxBytes: 1000, MaxRecords: 1, BatchSize: 1,
+				Topics: []protocol.ShareFetchRequestFetchTopic{{TopicId: r.topicID, Partitions: []protocol.ShareFetchRequestFetchPartition{{AcknowledgementBatches: acks}}}},
+			}, 2)
+			r.must(err)
+			topics := resp.(*protocol.ShareFetchResponse).Responses
+			return len(topics) > 0 && len(topics[0].Partitions[0].AcquiredRecords) > 0
+		}
+		r.await("the first record is acquired", func() bool { return acquires(0) })
+		r.await("the cache is empty", func() bool { return r.leading().node.Tier().Stats().ChunkCacheBytes == 0 })
+		r.Bucket().Latency = 500 * time.Millisecond
+		acquires(-1, protocol.ShareFetchRequestAcknowledgementBatch{AcknowledgeTypes: []int8{reject}})
+		r.await("the dead letter is written", func() bool { return onlineReplica(r.leading(), "dlq.t").Log().HighWatermark() > 0 })
+		resp, err := r.ask(r.leading(), fetchRequest("dlq.t", 0, 0), 12)
+		r.must(err)
+		got := firstValue(resp.(*protocol.FetchResponse).Responses[0].Partitions[0].Records)
+		r.expect(string(got) == r.acked[0], "the dead letter has the value %q", got)
+	}, "rsm.config.fetch.chunk.cache.retention.ms=2000", "offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1")
 }

@@ -111,8 +111,10 @@ func (r *tierRun) create(replicas int16, settings ...string) {
 	r.topicID = r.log(r.leading()).TopicID()
 }
 
-func (r *tierRun) alter(settings ...string) {
-	resource := protocol.IncrementalAlterConfigsRequestAlterConfigsResource{ResourceType: 2, ResourceName: workloadTopic}
+func (r *tierRun) alter(settings ...string) { r.alterResource(2, workloadTopic, settings...) }
+
+func (r *tierRun) alterResource(kind int8, name string, settings ...string) {
+	resource := protocol.IncrementalAlterConfigsRequestAlterConfigsResource{ResourceType: kind, ResourceName: name}
 	for _, s := range settings {
 		key, value, _ := strings.Cut(s, "=")
 		resource.Configs = append(resource.Configs, protocol.IncrementalAlterConfigsRequestAlterableConfig{Name: key, Value: &value})

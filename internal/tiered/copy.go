@@ -83,7 +83,7 @@ func (p *partition) uploadOf(s *storage.Sealed, leaderEpoch int32, lineage catal
 func (p *partition) announce(u *upload, done func(error)) {
 	switch {
 	case len(u.Epochs) == 0:
-		done(fmt.Errorf("the segment at offset %d has no leader epoch", u.Base))
+		done(fmt.Errorf("the segment at offset %d has no leader epoch; uploads resume when the records below offset %d are deleted", u.Base, u.Next))
 	case p.catalog().Segment(u.ID) == nil:
 		p.shard.Append(u.StartRecord, done)
 	default:

@@ -57,7 +57,8 @@ func (p *partition) retainedFrom(log *storage.Log) int64 {
 
 // nextGarbage returns the first segment that no replica needs, or nil. This broker may have been
 // deposed without knowing it, so an unfinished upload can be its successor's. It is garbage only
-// once finished segments hold the same records.
+// once finished segments hold the same records. Likewise, another broker's upload that appears after
+// tiering was disabled can mean that it has been enabled again.
 func (p *partition) nextGarbage(log *storage.Log, leaderEpoch int32) *catalog.Segment {
 	extent, tiered := log.Extent(), log.Config().Tier != nil
 	if tiered == p.disabled { // the log has newer settings than this queue
@@ -70,7 +71,7 @@ func (p *partition) nextGarbage(log *storage.Log, leaderEpoch int32) *catalog.Se
 		case s.State == catalog.DeleteStarted:
 			return s
 		case s.Epochs[len(s.Epochs)-1].Epoch > leaderEpoch, p.upload != nil && p.upload.ID == s.ID:
-		case p.disabled, s.Next <= extent.Start:
+		case p.disabled && (p.disowned[s.ID] || s.Broker == p.m.node.NodeID), s.Next <= extent.Start:
 			return s
 		case s.State == catalog.CopyStarted && lineage.SharedTo(s) == s.Next && finished.Reach(max(s.Base, extent.Start)) >= s.Next:
 			return s

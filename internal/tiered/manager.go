@@ -152,7 +152,7 @@ func (m *Manager) track(t *image.Topic, index int32) {
 		m.partitions[id] = newPartition(m, id, replica)
 	}
 	p := m.partitions[id]
-	p.disabled = disabled
+	p.disabled, p.disowned = disabled, nil
 	p.copier.schedule(0)
 	p.expirer.schedule(0)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 	"github.com/ottla-io/ottla/internal/tiered/metalog"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 var errNotLeader = errors.New("this broker no longer leads the partition")
@@ -30,6 +31,9 @@ type partition struct {
 	upload          *upload // in progress, or to be retried
 	nextSweep       time.Duration
 	rebuildFailures int
+	// disowned holds the segments that existed when this broker learned that tiering is disabled. It
+	// is nil until the metadata has been read.
+	disowned map[uuid.UUID]bool
 }
 
 // view is the part of the metadata that belongs to the replica's lineage. It is immutable.
@@ -88,6 +92,12 @@ func (p *partition) sync(done func(error)) {
 // reconcile publishes the view, and only then lets the log delete what the view can serve.
 func (p *partition) reconcile() error {
 	log, known := p.replica.Log(), p.catalog()
+	if p.disabled && p.disowned == nil {
+		p.disowned = map[uuid.UUID]bool{}
+		for _, s := range known.Segments {
+			p.disowned[s.ID] = true
+		}
+	}
 	if log == nil || log.Config().Tier == nil {
 		p.view.Store(&view{deleting: len(known.Segments)})
 		return nil

@@ -114,5 +114,10 @@ func (l Local) RecordsKey(s *catalog.Segment, _ Source) (string, error) {
 
 // Index implements Layout.
 func (l Local) Index(s *catalog.Segment, i Index, read Source) ([]byte, error) {
-	return read(Range{key(l, s, localSuffixes[i]), 0, Whole})
+	name := key(l, s, localSuffixes[i])
+	data, err := read(Range{name, 0, Whole})
+	if err == nil && len(data) == 0 && i == TxnIndex && !s.TxnIndexEmpty {
+		err = fmt.Errorf("%s: %w: it is empty, but the segment has aborted transactions", name, ErrCorrupt)
+	}
+	return data, err
 }
