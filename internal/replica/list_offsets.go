@@ -47,7 +47,8 @@ func (p *Partition) FindOffset(q OffsetQuery) (TimestampOffset, error) {
 	if q.Client && p.leader && p.epochStart > log.HighWatermark() {
 		behind = kerr.OffsetNotAvailable
 	}
-	found, ok := noOffset, false
+	var found TimestampOffset
+	var ok bool
 	switch q.Timestamp {
 	case LatestTimestamp:
 		return TimestampOffset{Timestamp: -1, Offset: end, LeaderEpoch: p.state.LeaderEpoch}, behind

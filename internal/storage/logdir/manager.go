@@ -109,7 +109,7 @@ type Manager struct {
 	dirty     map[*storage.Log]struct{}         // leader epochs to be written
 	sorted    []*entry                          // the result of sortedLocked; nil after a change
 	ended     bool
-	// rivals are logs whose names others have, see manager_rivals.go.
+	// rivals are logs whose names others have, see rivals.go.
 	rivals []*entry
 }
 

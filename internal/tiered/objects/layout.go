@@ -40,7 +40,7 @@ type Range struct {
 	Offset, Length int64
 }
 
-// Whole, as a Range's length, stands for an object of unknown size.
+// Whole is a Range's length for an object of unknown size.
 const Whole = -1
 
 // ErrCorrupt says that an object is not what was uploaded.
