@@ -7,6 +7,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"sync/atomic"
 )
 
 // Ports are addresses that are kept for nodes until they listen on them. Others may then connect already, and wait.
@@ -22,10 +23,19 @@ const (
 	endPort   = 32 << 10
 )
 
+var (
+	portOrigin = rand.Uint32()
+	portsTried atomic.Uint32
+)
+
+// nextPort counts up from a random port. A port is free while its node is down, so random choices
+// would sometimes give it to a second cluster of the same process.
+func nextPort() int { return firstPort + int((portOrigin+portsTried.Add(1))%(endPort-firstPort)) }
+
 // Reserve takes a free port of the loopback interface, and returns it with its host.
 func (p *Ports) Reserve() (addr string, err error) {
 	for range 1000 {
-		addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(firstPort+rand.IntN(endPort-firstPort)))
+		addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(nextPort()))
 		if err = p.Keep(addr); err == nil {
 			return addr, nil
 		}
