@@ -15,6 +15,8 @@ const (
 	maxThrottle = math.MaxInt32 * time.Millisecond
 	// minSweep is the number of buckets from which empty ones are dropped.
 	minSweep = 1024
+	// periodBursts is the length of a bucket's period in bursts: 30 s by default.
+	periodBursts = 3
 )
 
 // Manager meters clients against their quotas. A nil Manager has no quotas.
@@ -27,6 +29,7 @@ type Manager struct {
 type meter struct {
 	burst    time.Duration         // a bucket holds this much time's worth of its rate
 	maxDelay time.Duration         // bounds one throttle time
+	period   time.Duration         // debt expires after one to two periods; 0 means never
 	rates    atomic.Pointer[Rates] // nil without quotas
 
 	mu      sync.Mutex
@@ -37,6 +40,8 @@ type meter struct {
 type bucket struct {
 	rate, level float64
 	at          time.Duration
+	// used is the use in the period that contains at, and usedBefore that in the period before it.
+	used, usedBefore float64
 }
 
 // NewManager returns a Manager without quotas. now is a monotonic clock.
@@ -49,11 +54,14 @@ func NewManager(n *config.Node, now func() time.Duration) *Manager {
 		x.buckets = map[Client]*bucket{}
 	}
 	m.meters[RequestTime].maxDelay, m.meters[Connections].maxDelay = window, window
+	for _, kind := range []Kind{Produce, Fetch} {
+		m.meters[kind].period = periodBursts * m.meters[kind].burst
+	}
 	m.meters[Mutations].burst = time.Duration(n.Int("controller.quota.window.num")*n.Int("controller.quota.window.size.seconds")) * time.Second
 	return m
 }
 
-// Set replaces the quotas of one kind. Past use still counts.
+// Set replaces the quotas of one kind. Past use still counts, but a lower rate does not prolong it.
 func (m *Manager) Set(kind Kind, rates Rates) {
 	if len(rates) == 0 {
 		m.meters[kind].rates.Store(nil)
@@ -111,6 +119,7 @@ func (m *Manager) charge(kind Kind, c Client, amount float64, force bool) time.D
 	}
 	if force || excess <= 0 {
 		b.level = min(b.level+amount, 2*capacity+rate*x.maxDelay.Seconds())
+		b.used += amount
 	}
 	return time.Duration(math.Ceil(1000*min(max(excess, 0)/rate, x.maxDelay.Seconds()))) * time.Millisecond
 }
@@ -120,16 +129,31 @@ func (x *meter) bucket(group Client, rate float64, now time.Duration) *bucket {
 	b := x.buckets[group]
 	if b == nil {
 		if len(x.buckets) >= x.sweepAt {
-			maps.DeleteFunc(x.buckets, func(_ Client, b *bucket) bool { return b.levelAt(now) == 0 })
+			maps.DeleteFunc(x.buckets, func(_ Client, b *bucket) bool {
+				x.drain(b, now)
+				return b.level == 0
+			})
 			x.sweepAt = max(2*len(x.buckets), minSweep)
 		}
 		b = &bucket{}
 		x.buckets[group] = b
 	}
-	b.level, b.at, b.rate = b.levelAt(now), now, rate
+	if x.drain(b, now); rate < b.rate {
+		b.level *= rate / b.rate // use that the old quota allowed must not become debt
+	}
+	b.rate = rate
 	return b
 }
 
-func (b *bucket) levelAt(now time.Duration) float64 {
-	return max(b.level-(now-b.at).Seconds()*b.rate, 0)
+// drain advances a bucket to now. Old debt expires, as it leaves Kafka's sample window: clients that
+// reconnect instead of waiting would otherwise raise their group's throttle time without bound.
+func (x *meter) drain(b *bucket, now time.Duration) {
+	b.level = max(b.level-(now-b.at).Seconds()*b.rate, 0)
+	if x.period > 0 {
+		for range min(now/x.period-b.at/x.period, 2) {
+			b.used, b.usedBefore = 0, b.used
+		}
+		b.level = min(b.level, b.rate*x.burst.Seconds()+b.used+b.usedBefore)
+	}
+	b.at = now
 }

@@ -2,6 +2,7 @@ package quota
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -85,5 +86,42 @@ func TestIdleClientsAreForgotten(t *testing.T) {
 	}
 	if n := len(m.meters[Produce].buckets); n > minSweep || m.Charge(Produce, app, 0) == 0 {
 		t.Errorf("%d buckets are kept, or a client's debt is not", n)
+	}
+}
+
+func TestSharedRateHolds(t *testing.T) {
+	m, now := newManager(t, Produce, 1000)
+	ready, used := make([]time.Duration, 25), 0.0 // when each connection sends its next request
+	for ; *now < time.Hour; used += 1000 {
+		slices.Sort(ready)
+		*now = ready[0]
+		ready[0] += m.Charge(Produce, app, 1000)
+	}
+	if rate := used / now.Seconds(); rate < 990 || rate > 1020 {
+		t.Errorf("%v per second", rate)
+	}
+}
+
+func TestLoweringAQuotaCreatesNoDebt(t *testing.T) {
+	for _, kind := range []Kind{Produce, Fetch, Mutations} {
+		m, _ := newManager(t, kind, 128_000)
+		m.Charge(kind, app, m.Burst(kind, app))
+		m.Set(kind, Rates{{ClientID: Default()}: 1000})
+		if delay := m.Charge(kind, app, 1000); delay != time.Second {
+			t.Errorf("%s: one second's worth is throttled for %v", Keys[kind], delay)
+		}
+	}
+}
+
+// Producers that connect for a single request never wait out a throttle time.
+func TestDebtExpires(t *testing.T) {
+	m, now := newManager(t, Produce, 1000)
+	var longest time.Duration
+	for ; *now < 10*time.Hour; *now += time.Second {
+		longest = max(longest, m.Charge(Produce, app, 2000))
+	}
+	*now += time.Minute
+	if later := m.Charge(Produce, app, 0); longest > 2*time.Minute || later != 0 {
+		t.Errorf("twice the rate is throttled for %v, and a minute after it for %v", longest, later)
 	}
 }
