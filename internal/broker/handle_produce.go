@@ -178,6 +178,7 @@ func (c *produceCall) partition(topic string, p *protocol.ProduceRequestPartitio
 func (c *produceCall) answer(a *replica.Append) {
 	entries := a.Entries
 	failed := false
+	c.resp.ThrottleTimeMs = 0 // the server may have set it for the last client of this call
 	c.resp.Responses = resize(c.resp.Responses, len(c.req.TopicData))
 	for i := range c.req.TopicData {
 		t, r := &c.req.TopicData[i], &c.resp.Responses[i]
