@@ -124,7 +124,7 @@ func lockStopped(fsys env.FS, dir string) (unlock func(), err error) {
 
 // printRemains tells what is there and what could be lost.
 func printRemains(w io.Writer, plan *raft.Recovery, all []*raft.Remains) error {
-	rows := [][]string{{"NodeId", "DirectoryId", "Voter", "LastEpoch", "LogEndOffset", "LastAppend", "Committed", "Directory"}}
+	rows := [][]string{{"NodeId", "DirectoryId", "Voter", "LastEpoch", "LogEndOffset", "LastAppend", "LastSnapshot", "Directory"}}
 	voters := plan.Longest.Voters
 	here := 0
 	for _, r := range all {
@@ -134,7 +134,7 @@ func printRemains(w io.Writer, plan *raft.Recovery, all []*raft.Remains) error {
 			voter = "yes"
 		}
 		rows = append(rows, []string{strconv.Itoa(int(r.Key.ID)), r.Key.DirectoryID.String(), voter, strconv.Itoa(int(r.LastEpoch)),
-			strconv.FormatInt(r.EndOffset, 10), timeText(r.LastAppend), strconv.FormatInt(r.Snapshot.EndOffset, 10), r.Dir})
+			strconv.FormatInt(r.EndOffset, 10), timeText(r.LastAppend), snapshotText(r.Snapshot), r.Dir})
 	}
 	if err := printTable(w, rows); err != nil {
 		return err
@@ -147,10 +147,18 @@ func printRemains(w io.Writer, plan *raft.Recovery, all []*raft.Remains) error {
 	_, err := fmt.Fprintf(w, `
 The voters are %s; %d of %d are here, and it takes %d to elect a leader.
 The longest log is that of node %d. It ends at offset %d, with a record of %s.
-Could be lost: whatever the other voters committed after that.
-Comes into force: whatever this log has from offset %d on, even if it was never committed.
-`, strings.Join(ids, ", "), here, voters.Len(), voters.Len()/2+1, l.Key.ID, l.EndOffset, timeText(l.LastAppend), l.Snapshot.EndOffset)
+Kept: all of this log. If its last changes were not committed yet, they take effect too.
+Could be lost: only changes that the missing voters committed and this log did not receive.
+`, strings.Join(ids, ", "), here, voters.Len(), voters.Len()/2+1, l.Key.ID, l.EndOffset, timeText(l.LastAppend))
 	return err
+}
+
+// snapshotText is the end offset of a snapshot. A young log has none.
+func snapshotText(id raft.SnapshotID) string {
+	if id.EndOffset == 0 {
+		return "-"
+	}
+	return strconv.FormatInt(id.EndOffset, 10)
 }
 
 func timeText(ms int64) string {

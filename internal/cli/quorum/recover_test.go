@@ -1,0 +1,24 @@
+package quorum
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/ottla-io/ottla/internal/raft"
+)
+
+// A stopped node does not store its high watermark, so the report must not state one.
+func TestRecoveryReport(t *testing.T) {
+	young := &raft.Remains{Dir: "young", EndOffset: 120, LastAppend: -1, Voters: raft.NewVoterSet()}
+	old := &raft.Remains{Dir: "old", EndOffset: 90, LastAppend: -1, Snapshot: raft.SnapshotID{EndOffset: 70}}
+	var out strings.Builder
+	if err := printRemains(&out, &raft.Recovery{Node: young, Longest: young}, []*raft.Remains{young, old}); err != nil {
+		t.Fatal(err)
+	}
+	text := strings.Join(strings.Fields(out.String()), " ")
+	for _, want := range []string{"LastAppend LastSnapshot Directory", "120 - - young", "90 - 70 old", "Kept: all of this log."} {
+		if !strings.Contains(text, want) {
+			t.Errorf("the report lacks %q:\n%s", want, &out)
+		}
+	}
+}
