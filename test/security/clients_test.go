@@ -85,10 +85,10 @@ func startKDC(t *testing.T) (dir string) {
 	t.Helper()
 	addr, db := fmt.Sprint("127.0.0.1:", servertest.FreePorts(t, 1)[0]), t.TempDir()
 	conf := file(t, "[libdefaults]", "default_realm = TEST", "dns_lookup_kdc = false", "dns_lookup_realm = false", "rdns = false",
-		"dns_canonicalize_hostname = false", `qualify_shortname = ""`, "udp_preference_limit = 1",
+		"dns_canonicalize_hostname = fallback", `qualify_shortname = ""`, "udp_preference_limit = 1",
 		"[realms]", "TEST = {", "kdc = "+addr, "kdc_listen = "+addr, "kdc_tcp_listen = "+addr,
 		"database_name = "+db+"/db", "key_stash_file = "+db+"/stash", "}", "[domain_realm]", "localhost = TEST")
-	t.Setenv("KRB5_CONFIG", conf)
+	t.Setenv("KRB5_CONFIG", file(t, "include "+conf))
 	t.Setenv("KRB5_KDC_PROFILE", conf)
 	dir = shell(t, `kdb5_util create -s -P $P
 		for p in kafka/localhost alice; do kadmin.local addprinc -randkey $p; kadmin.local ktadd -k keytab $p; done`)

@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/jcmturner/gokrb5/v8/client"
-	krb5config "github.com/jcmturner/gokrb5/v8/config"
 	"github.com/jcmturner/gokrb5/v8/credentials"
 	"github.com/jcmturner/gokrb5/v8/gssapi"
 	"github.com/jcmturner/gokrb5/v8/keytab"
@@ -34,15 +33,6 @@ func loadKeytab(options map[string]string) (_ *keytab.Keytab, err error) {
 		return nil, fmt.Errorf("%s is not a keytab", path)
 	}
 	return keys, nil
-}
-
-func loadKrb5Conf() (*krb5config.Config, error) {
-	path, _ := config.SystemProperty("java.security.krb5.conf")
-	conf, err := krb5config.Load(cmp.Or(path, os.Getenv("KRB5_CONFIG"), "/etc/krb5.conf"))
-	if errors.As(err, new(krb5config.UnsupportedDirective)) {
-		err = nil
-	}
-	return conf, err
 }
 
 // kerberosLogin gets service tickets with a keytab or a ticket cache.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 
@@ -44,6 +45,8 @@ func gssapiServer(o Options, options map[string]string) (Server, error) {
 	name, realm, _ := strings.Cut(options["principal"], "@")
 	if conf, err := loadKrb5Conf(); err == nil { // a server needs only the default realm from it
 		realm = cmp.Or(conf.LibDefaults.DefaultRealm, realm)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		o.Log.Warn("The realm of the node's principal serves as the default realm", "realm", realm, "err", err)
 	}
 	rules, err := principal.ParseKerberosRules(o.Settings.List("sasl.kerberos.principal.to.local.rules"), realm)
 	if err != nil {
