@@ -87,7 +87,12 @@ func ParseBootstrap(list string) ([]string, error) {
 }
 
 // ReadProperties reads the properties file that a flag names; there are none where it names no file.
-func ReadProperties(file string) (map[string]string, error) {
+func ReadProperties(file string) (map[string]string, error) { return readProperties(file, true) }
+
+// ReadUnresolved is ReadProperties for settings that go to a node, which resolves their placeholders.
+func ReadUnresolved(file string) (map[string]string, error) { return readProperties(file, false) }
+
+func readProperties(file string, resolve bool) (map[string]string, error) {
 	if file == "" {
 		return map[string]string{}, nil
 	}
@@ -96,7 +101,7 @@ func ReadProperties(file string) (map[string]string, error) {
 		return nil, err
 	}
 	entries, problems := config.ParseProperties(file, data)
-	if len(problems) == 0 {
+	if resolve && len(problems) == 0 {
 		entries, problems = config.Resolve(entries)
 	}
 	if len(problems) > 0 {

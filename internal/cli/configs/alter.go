@@ -60,7 +60,7 @@ var configKey = regexp.MustCompile(`^[$a-zA-Z0-9._-]*$`)
 
 // added reads --add-config and --add-config-file.
 func (t *configs) added() (map[string]string, error) {
-	added, err := admin.ReadProperties(command.Text(t.cmd, "add-config-file"))
+	added, err := admin.ReadUnresolved(command.Text(t.cmd, "add-config-file"))
 	if err != nil {
 		return nil, err
 	}
