@@ -20,7 +20,6 @@ const (
 // reasons explains the statuses other than Effective, by the names that settings.tsv uses.
 var reasons = map[string]string{
 	"":            "not implemented",
-	"assertion":   "a node cannot log in with a JWT assertion",
 	"relogin":     "Ottla renews credentials when a connection needs them, without a login thread",
 	"buffers":     "Ottla pools buffers across the whole process",
 	"initialize":  "Ottla retries a failed initialization of share state at the next heartbeat",

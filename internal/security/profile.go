@@ -108,6 +108,11 @@ func (b builder) addTLS() (err error) {
 	if b.serves && !b.Store.HasKey() {
 		return errors.New("TLS needs a certificate: set ssl.keystore.location, or ssl.keystore.key")
 	}
+	if b.serves && b.Store.BetweenNodes {
+		if err := b.Store.VerifyOwn(); err != nil {
+			b.log.Warn("Nodes with this trust store will reject this node's certificate", "err", err)
+		}
+	}
 	if b.rules, err = principal.ParseCertificateRules(b.view.String("ssl.principal.mapping.rules")); err != nil {
 		return fmt.Errorf("ssl.principal.mapping.rules: %w", err)
 	}
@@ -178,12 +183,8 @@ func (b builder) options(mechanism string) (o sasl.Options, err error) {
 		Mechanism: mechanism, Settings: b.mechanismView(mechanism),
 		Credentials: b.endpoints.credentials, Starting: !b.endpoints.started, Log: b.log,
 	}
-	// The node reads these URLs and sends them secrets, so a client must not choose them freely.
-	_, listed := config.SystemProperty(oauth.AllowedURLs)
-	for _, key := range []string{"sasl.oauthbearer.jwks.endpoint.url", "sasl.oauthbearer.token.endpoint.url"} {
-		if !listed && o.Settings(key) != b.endpoints.static.MechanismView(b.listener, mechanism)(key) {
-			return o, fmt.Errorf("%s can be set at run time only to a URL of -D%s in KAFKA_OPTS", key, oauth.AllowedURLs)
-		}
+	if err := oauth.CheckDynamic(o.Settings, b.endpoints.static.MechanismView(b.listener, mechanism)); err != nil {
+		return o, err
 	}
 	key := config.MechanismKey(b.listener, mechanism, "sasl.jaas.config")
 	inline, _ := b.node.Lookup(key)

@@ -127,3 +127,24 @@ func TestSettingsThatStopTheStart(t *testing.T) {
 		toolFails(t, text, "server", n.Properties, "--override", setting)
 	}
 }
+
+func TestUntrustedOwnCertificateIsReported(t *testing.T) {
+	t.Parallel()
+	n := configure(t, "SSL", newPKI(t).settings(newPKI(t).issue("node", time.Hour)), "inter.broker.listener.name=CLIENTS")
+	n.Launch(t).WaitFor(t, "WARN Nodes with this trust store will reject this node's certificate")
+}
+
+// The broker resolves the placeholders of a dynamic setting. The tool must not store the secret.
+func TestAddConfigFileKeepsPlaceholders(t *testing.T) {
+	t.Parallel()
+	p := newPKI(t)
+	n := start(t, "SSL", p.settings(p.issue("node", time.Hour)))
+	placeholder := "${file:" + file(t, "password="+secret) + ":password}"
+	tool(t, "configs", "--bootstrap-server", n.Bootstrap, "--broker", "1", "--alter", "--add-config-file", file(t, "config.providers=file",
+		"config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider", clients+"ssl.key.password="+placeholder))
+	log, err := os.ReadFile(n.Data + "/__cluster_metadata-0/00000000000000000000.log")
+	check(t, err)
+	if strings.Contains(string(log), secret) || !strings.Contains(string(log), placeholder) {
+		t.Error("the metadata log has the secret instead of the placeholder")
+	}
+}

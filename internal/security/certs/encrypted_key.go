@@ -5,30 +5,58 @@ import (
 	"crypto/hmac"
 	"crypto/pbkdf2"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/asn1"
+	"encoding/pem"
 	"errors"
+	"fmt"
 	"slices"
+	"time"
 
 	"software.sslmate.com/src/go-pkcs12"
+
+	"github.com/ottla-io/ottla/internal/config"
 )
 
 // decryptKey decrypts a PKCS #8 key. Kafka's users encrypt with PBE-SHA1-3DES as often as with
 // PBES2, and the PKCS #12 library is the only one that has both. So the key goes into a PKCS #12
-// container (RFC 7292, with the MAC of RFC 9579), which needs a certificate beside it.
-func decryptKey(encrypted []byte, password string, certificate *x509.Certificate) (crypto.PrivateKey, error) {
+// container.
+func decryptKey(encrypted []byte, v config.View, passwordKey string) (key crypto.PrivateKey, err error) {
+	defer func() { // the library panics on some damaged input
+		if recover() != nil {
+			key, err = nil, errors.New("the private key is damaged")
+		}
+	}()
+	password := v.String(passwordKey)
 	if password == "" {
-		return nil, errors.New("the private key is encrypted, and ssl.key.password is not set")
+		return nil, fmt.Errorf("the private key is encrypted, and %s is not set", passwordKey)
 	}
+	container, err := wrapKey(encrypted, password)
+	if err != nil {
+		return nil, err
+	}
+	if key, _, _, err = pkcs12.DecodeChain(container, password); err != nil {
+		return nil, fmt.Errorf("%s does not decrypt the private key, or its cipher is neither PBES2 with AES nor PBE-SHA1-3DES", passwordKey)
+	}
+	return key, nil
+}
+
+// wrapKey builds the container (RFC 7292, with the MAC of RFC 9579). The library needs a
+// certificate beside the key, but any will do.
+func wrapKey(encrypted []byte, password string) ([]byte, error) {
+	filler, err := NewAuthority(time.Now())
+	if err != nil {
+		return nil, err
+	}
+	certificate, _ := pem.Decode(filler.PEM)
 	var (
 		data, x509Certificate   = rsadsi(1, 7, 1), rsadsi(1, 9, 22, 1)
 		shroudedKeyBag, certBag = rsadsi(1, 12, 10, 1, 2), rsadsi(1, 12, 10, 1, 3)
 		pbkdf, pbmac1           = rsadsi(1, 5, 12), rsadsi(1, 5, 14)
 		hmacSHA256              = sequence(rsadsi(2, 9))
 	)
-	bags := sequence(typed(shroudedKeyBag, encrypted), typed(certBag, typed(x509Certificate, der(certificate.Raw))))
+	bags := sequence(typed(shroudedKeyBag, encrypted), typed(certBag, typed(x509Certificate, der(certificate.Bytes))))
 	content := sequence(typed(data, der(bags)))
-	salt := make([]byte, 16) // the container never leaves this function
+	salt := make([]byte, 16) // the container never leaves the process
 	macKey, err := pbkdf2.Key(sha256.New, password, salt, 1, sha256.Size)
 	if err != nil {
 		return nil, err
@@ -36,12 +64,7 @@ func decryptKey(encrypted []byte, password string, certificate *x509.Certificate
 	mac := hmac.New(sha256.New, macKey)
 	mac.Write(content)
 	algorithm := sequence(pbmac1, sequence(sequence(pbkdf, sequence(der(salt), der(1), der(sha256.Size), hmacSHA256)), hmacSHA256))
-	container := sequence(der(3), typed(data, der(content)), sequence(sequence(algorithm, der(mac.Sum(nil))), der(salt)))
-	key, _, _, err := pkcs12.DecodeChain(container, password)
-	if err != nil {
-		return nil, errors.New("ssl.key.password does not decrypt the private key, or its cipher is neither PBES2 with AES nor PBE-SHA1-3DES")
-	}
-	return key, nil
+	return sequence(der(3), typed(data, der(content)), sequence(sequence(algorithm, der(mac.Sum(nil))), der(salt))), nil
 }
 
 func der[T int | []byte | asn1.ObjectIdentifier | asn1.RawValue](v T) []byte {

@@ -61,31 +61,42 @@ func pemCertificates(text string) ([]*x509.Certificate, error) {
 	return list, nil
 }
 
-func pemKeyStore(keyText, chainText, password string) ([]tls.Certificate, error) {
+func pemKeyStore(keyText, chainText string, v config.View) ([]tls.Certificate, error) {
 	chain, err := pemCertificates(chainText)
 	if err != nil {
 		return nil, err
 	}
-	blocks, err := pemBlocks(keyText, "PRIVATE KEY")
-	if err != nil {
-		return nil, err
-	}
-	var key crypto.PrivateKey
-	switch b := blocks[0]; {
-	case len(blocks) > 1:
-		err = errors.New("there is more than one private key")
-	case b.label == "ENCRYPTED PRIVATE KEY":
-		key, err = decryptKey(b.der, password, chain[0])
-	case b.label == "RSA PRIVATE KEY":
-		key, err = x509.ParsePKCS1PrivateKey(b.der)
-	case b.label == "EC PRIVATE KEY":
-		key, err = x509.ParseECPrivateKey(b.der)
-	default:
-		key, err = x509.ParsePKCS8PrivateKey(b.der)
-	}
+	key, err := ParsePrivateKey(keyText, v, "ssl.key.password")
 	if err != nil {
 		return nil, err
 	}
 	pair, err := keyPair(key, chain)
 	return []tls.Certificate{pair}, err
+}
+
+// ParsePrivateKey reads the one private key of a PEM text, or a PKCS #8 key in bare base64. The
+// setting passwordKey decrypts it.
+func ParsePrivateKey(text string, v config.View, passwordKey string) (crypto.PrivateKey, error) {
+	if der, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text)); err == nil && len(der) > 0 {
+		if v.String(passwordKey) != "" {
+			return decryptKey(der, v, passwordKey)
+		}
+		return x509.ParsePKCS8PrivateKey(der)
+	}
+	blocks, err := pemBlocks(text, "PRIVATE KEY")
+	if err != nil {
+		return nil, err
+	}
+	switch b := blocks[0]; {
+	case len(blocks) > 1:
+		return nil, errors.New("there is more than one private key")
+	case b.label == "ENCRYPTED PRIVATE KEY":
+		return decryptKey(b.der, v, passwordKey)
+	case b.label == "RSA PRIVATE KEY":
+		return x509.ParsePKCS1PrivateKey(b.der)
+	case b.label == "EC PRIVATE KEY":
+		return x509.ParseECPrivateKey(b.der)
+	default:
+		return x509.ParsePKCS8PrivateKey(b.der)
+	}
 }

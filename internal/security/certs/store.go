@@ -49,7 +49,7 @@ func Open(settings config.View, log *slog.Logger) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{settings: settings, log: log, base: base, checked: time.Now()}
+	s := &Store{settings: withJVMTrustStore(settings, log), log: log, base: base, checked: time.Now()}
 	s.digest = s.digestFiles()
 	m, err := s.load()
 	if err != nil {

@@ -41,7 +41,7 @@ func loadKeyStore(v config.View) ([]tls.Certificate, error) {
 	case key+chain != "" && (!pem || path != "" || key == "" || chain == ""):
 		return nil, errors.New("ssl.keystore.key and ssl.keystore.certificate.chain go together, with ssl.keystore.type=PEM and without ssl.keystore.location")
 	case key != "":
-		keys, err := pemKeyStore(key, chain, keyPassword)
+		keys, err := pemKeyStore(key, chain, v)
 		return keys, describe("ssl.keystore.key", err)
 	case path == "":
 		return nil, nil
@@ -51,7 +51,7 @@ func loadKeyStore(v config.View) ([]tls.Certificate, error) {
 	case readErr != nil:
 		err = readErr
 	case pem:
-		keys, err = pemKeyStore(string(data), string(data), keyPassword)
+		keys, err = pemKeyStore(string(data), string(data), v)
 	case bytes.HasPrefix(data, jksMagic):
 		keys, err = jksKeyStore(data, password, cmp.Or(keyPassword, password))
 	default:
@@ -133,6 +133,9 @@ func pkcs12KeyStore(data []byte, password string) ([]tls.Certificate, error) {
 
 func pkcs12TrustStore(data []byte, password string) ([]*x509.Certificate, error) {
 	trusted, err := pkcs12.DecodeTrustStore(data, password)
+	if err != nil && strings.Contains(err.Error(), "no MAC") { // Java opens such a store with any password
+		trusted, err = pkcs12.DecodeTrustStore(data, "")
+	}
 	if err == nil {
 		return trusted, nil
 	}

@@ -6,5 +6,5 @@
 // Never accepts an unsigned or symmetrically signed token when a key set is configured, and never
 // puts a token or a client secret into an error.
 //
-// Sources: KIP-255, KIP-768, RFC 6749 (client credentials), RFC 7519.
+// Sources: KIP-255, KIP-768, RFC 6749 (client credentials), RFC 7519, RFC 7523 (assertions).
 package oauth

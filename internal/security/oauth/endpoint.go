@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -25,8 +26,26 @@ type Options struct {
 	Prefetch bool
 }
 
-// AllowedURLs is the Java system property that lists the URLs which settings may name.
-const AllowedURLs = "org.apache.kafka.sasl.oauthbearer.allowed.urls"
+// The Java system properties that list the URLs and the files which settings may name.
+const (
+	allowedURLs  = "org.apache.kafka.sasl.oauthbearer.allowed.urls"
+	allowedFiles = "org.apache.kafka.sasl.oauthbearer.allowed.files"
+)
+
+// CheckDynamic fails if a URL or a file differs from the static settings and KAFKA_OPTS has no list
+// for it. The node sends secrets and the files' content to these URLs, so a client must not choose
+// them freely.
+func CheckDynamic(settings, static config.View) error {
+	for _, r := range []struct{ key, property string }{
+		{"sasl.oauthbearer.jwks.endpoint.url", allowedURLs}, {"sasl.oauthbearer.token.endpoint.url", allowedURLs},
+		{assertionFile, allowedFiles}, {assertionKey, allowedFiles}, {assertionTemplate, allowedFiles},
+	} {
+		if _, listed := config.SystemProperty(r.property); !listed && settings(r.key) != static(r.key) {
+			return fmt.Errorf("%s can be set at run time only to an entry of -D%s in KAFKA_OPTS", r.key, r.property)
+		}
+	}
+	return nil
+}
 
 const (
 	kafkaClasses   = "org.apache.kafka.common.security.oauthbearer."
@@ -48,8 +67,8 @@ func (o Options) endpoint(key string) (*endpoint, error) {
 	if err != nil || !slices.Contains([]string{"http", "https", "file"}, u.Scheme) {
 		return nil, fmt.Errorf("%s must be an http, https or file URL", key)
 	}
-	if allowed, ok := config.SystemProperty(AllowedURLs); ok && !slices.Contains(strings.Split(allowed, ","), text) {
-		return nil, fmt.Errorf("%s is %s, which -D%s in KAFKA_OPTS does not allow", key, u.Redacted(), AllowedURLs)
+	if allowed, ok := config.SystemProperty(allowedURLs); ok && !slices.Contains(strings.Split(allowed, ","), text) {
+		return nil, fmt.Errorf("%s is %s, which -D%s in KAFKA_OPTS does not allow", key, u.Redacted(), allowedURLs)
 	}
 	if u.Scheme == "file" {
 		return &endpoint{key: key, url: u}, nil
@@ -86,9 +105,21 @@ func (e *endpoint) read(resp *http.Response, err error) ([]byte, error) {
 	case resp.StatusCode >= http.StatusInternalServerError || resp.StatusCode == http.StatusTooManyRequests:
 		return nil, fmt.Errorf("%s responded with status %d", e.url.Redacted(), resp.StatusCode)
 	case resp.StatusCode >= http.StatusMultipleChoices:
-		return nil, fmt.Errorf("%w: %s responded with status %d", errPermanent, e.url.Redacted(), resp.StatusCode)
+		return nil, fmt.Errorf("%w: %s responded with status %d%s", errPermanent, e.url.Redacted(), resp.StatusCode, errorCode(resp.Body))
 	}
 	return io.ReadAll(io.LimitReader(resp.Body, maxResponse))
+}
+
+// errorCode returns the standard code of an error response (RFC 6749, section 5.2) in parentheses.
+// The rest of the response may quote a secret.
+func errorCode(body io.Reader) string {
+	var response struct{ Error string }
+	_ = json.NewDecoder(io.LimitReader(body, maxResponse)).Decode(&response) // the code is optional
+	switch response.Error {
+	case "invalid_request", "invalid_client", "invalid_grant", "invalid_scope", "unauthorized_client", "unsupported_grant_type":
+		return " (" + response.Error + ")"
+	}
+	return ""
 }
 
 // retry repeats a request with exponential backoff, for at most total.

@@ -3,10 +3,7 @@ package oauth
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,11 +16,11 @@ import (
 type Source func() (string, error)
 
 // NewSource returns the equivalent of OAuthBearerLoginCallbackHandler: the client credentials
-// grant, or a token in a file.
+// grant, the JWT bearer grant, or a token in a file.
 func NewSource(o Options) (Source, error) {
 	s := o.Settings
 	e, err := o.endpoint("sasl.oauthbearer.token.endpoint.url")
-	err = cmp.Or(s.CheckClass("sasl.oauthbearer.jwt.retriever.class",
+	err = cmp.Or(s.CheckClass(retrieverClass, jwtBearerRetriever,
 		kafkaClasses+"DefaultJwtRetriever", kafkaClasses+"ClientCredentialsJwtRetriever", kafkaClasses+"FileJwtRetriever"), err)
 	if err != nil {
 		return nil, err
@@ -34,32 +31,23 @@ func NewSource(o Options) (Source, error) {
 			return strings.TrimSpace(string(token)), err
 		}, nil
 	}
-	c := &clientCredentials{
-		Options: o, endpoint: e,
-		id:     cmp.Or(s.String("sasl.oauthbearer.client.credentials.client.id"), o.Module["clientId"]),
-		secret: cmp.Or(s.String("sasl.oauthbearer.client.credentials.client.secret"), o.Module["clientSecret"]),
+	if _, err := o.grant(); err != nil { // a mistake in the settings stops the start
+		return nil, err
 	}
-	if c.id == "" || c.secret == "" {
-		return nil, errors.New("set sasl.oauthbearer.client.credentials.client.id and .client.secret: Ottla does not have sasl.oauthbearer.assertion.*")
-	}
-	if s.Bool("sasl.oauthbearer.header.urlencode") {
-		c.id, c.secret = url.QueryEscape(c.id), url.QueryEscape(c.secret)
-	}
-	return c.current, nil
+	return (&tokenCache{Options: o, endpoint: e}).current, nil
 }
 
-// clientCredentials retrieves a token when a login needs one, and keeps it for most of its lifetime.
-type clientCredentials struct {
+// tokenCache retrieves a token when a login needs one, and keeps it for most of its lifetime.
+type tokenCache struct {
 	Options
-	endpoint   *endpoint
-	id, secret string
+	endpoint *endpoint
 
 	mu               sync.Mutex
 	token            string
 	refresh, expires time.Time
 }
 
-func (c *clientCredentials) current() (string, error) {
+func (c *tokenCache) current() (string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch now := time.Now(); {
@@ -75,32 +63,27 @@ func (c *clientCredentials) current() (string, error) {
 	return c.token, nil
 }
 
-func (c *clientCredentials) retrieve() error {
-	form := url.Values{"grant_type": {"client_credentials"}}
-	if scope := cmp.Or(c.Settings.String("sasl.oauthbearer.scope"), c.Module["scope"]); scope != "" {
-		form.Set("scope", scope)
-	}
-	req, err := http.NewRequest(http.MethodPost, c.endpoint.url.String(), strings.NewReader(form.Encode()))
+func (c *tokenCache) retrieve() error {
+	g, err := c.grant()
 	if err != nil {
 		return err
 	}
-	req.SetBasicAuth(c.id, c.secret)
-	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	req.Header.Set("Accept", "application/json")
-	body, err := c.endpoint.read(c.endpoint.client.Do(req))
+	body, err := c.endpoint.post(g)
 	if err != nil {
 		return err
 	}
 	var response struct {
 		AccessToken string `json:"access_token"`
+		IDToken     string `json:"id_token"`
 	}
 	var claims jwt.Claims
 	_ = json.Unmarshal(body, &response) // a malformed response leaves the token empty
-	if payload, err := unverifiedPayload(response.AccessToken); err != nil || json.Unmarshal(payload, &claims) != nil || claims.Expiry == nil {
-		return fmt.Errorf("%w: the response has no JWT with an expiry in access_token", errPermanent)
+	token := strings.TrimSpace(cmp.Or(response.AccessToken, response.IDToken))
+	if payload, err := unverifiedPayload(token); err != nil || json.Unmarshal(payload, &claims) != nil || claims.Expiry == nil {
+		return fmt.Errorf("%w: the response has no JWT with an expiry in access_token or id_token", errPermanent)
 	}
 	factor, _ := strconv.ParseFloat(c.Settings.String("sasl.login.refresh.window.factor"), 64)
-	c.token, c.expires = response.AccessToken, claims.Expiry.Time()
+	c.token, c.expires = token, claims.Expiry.Time()
 	c.refresh = time.Now().Add(time.Duration(factor * float64(time.Until(c.expires))))
 	return nil
 }
