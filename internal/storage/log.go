@@ -285,14 +285,20 @@ func (l *Log) assignEpoch(epoch int32, offset int64) {
 	}
 }
 
-// FlushEpochs writes leader-epoch-checkpoint if it is outdated.
+// FlushEpochs writes leader-epoch-checkpoint if it is outdated. Appends do not wait for its two
+// fsyncs: a fetcher that waited would stall all of its other partitions too.
 func (l *Log) FlushEpochs() error {
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	if l.closed || l.failure != nil {
+		defer l.mu.Unlock()
 		return l.failure
 	}
-	return l.check(l.epochs.Flush())
+	write := l.epochs.BeginFlush()
+	l.mu.Unlock()
+	err := write()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.check(err)
 }
 
 // Producers are the idempotent producers that the log knows, by id.

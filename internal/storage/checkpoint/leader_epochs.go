@@ -21,6 +21,8 @@ type LeaderEpochs struct {
 	fsys env.FS
 	path string
 
+	writing sync.Mutex // held through a flush, before mu
+
 	mu      sync.RWMutex
 	entries []EpochStart
 	dirty   bool
@@ -77,17 +79,36 @@ func leaderEpochsOf(fsys env.FS, path string, lines [][]string) (*LeaderEpochs, 
 }
 
 // Flush writes the file if anything changed since it was written.
-func (c *LeaderEpochs) Flush() error {
+func (c *LeaderEpochs) Flush() error { return c.BeginFlush()() }
+
+// BeginFlush captures the entries and returns the function that writes them, which must be called.
+// The entries may be read and changed meanwhile; other flushes wait.
+func (c *LeaderEpochs) BeginFlush() (write func() error) {
+	c.writing.Lock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.dirty {
-		return nil
+		c.writing.Unlock()
+		return func() error { return nil }
 	}
-	if err := env.WriteFileAtomic(c.fsys, c.path, EncodeLeaderEpochs(c.entries), 0o644); err != nil {
+	data := EncodeLeaderEpochs(c.entries)
+	c.dirty = false
+	return func() error {
+		defer c.writing.Unlock()
+		err := env.WriteFileAtomic(c.fsys, c.path, data, 0o644)
+		if err != nil {
+			c.mu.Lock()
+			c.dirty = true
+			c.mu.Unlock()
+		}
 		return err
 	}
-	c.dirty = false
-	return nil
+}
+
+// AwaitFlush returns when a flush that has begun is over.
+func (c *LeaderEpochs) AwaitFlush() {
+	c.writing.Lock()
+	defer c.writing.Unlock()
 }
 
 // Assign notes that an epoch begins at start. Entries of later epochs, or that begin later, contradict it and go. It

@@ -1,0 +1,78 @@
+package storage_test
+
+import (
+	"errors"
+	"math"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+)
+
+// renameHook calls a function once, before the next rename.
+type renameHook struct {
+	env.FS
+	before func() error
+}
+
+func (h *renameHook) Rename(from, to string) error {
+	if before := h.before; before != nil {
+		h.before = nil
+		if err := before(); err != nil {
+			return err
+		}
+	}
+	return h.FS.Rename(from, to)
+}
+
+type renameHookEnv struct {
+	env.Env
+	hook *renameHook
+}
+
+func (e renameHookEnv) FS() env.FS { return e.hook }
+
+// An append goes through while the epochs are written, and the next flush writes its new epoch.
+func TestAppendDuringEpochFlush(t *testing.T) {
+	e, dir := real.New(real.Options{}), t.TempDir()
+	hook := &renameHook{FS: e.FS()}
+	l, err := storage.OpenLog(renameHookEnv{e, hook}, storage.LogOptions{Dir: dir, Config: storage.LogConfig{
+		SegmentBytes: 1 << 20, SegmentMs: math.MaxInt32, IndexBytes: 4096, IndexInterval: 4096, MaxMessageBytes: 4096,
+		FlushMessages: math.MaxInt64, FlushMs: math.MaxInt64, Before: math.MaxInt64, After: math.MaxInt64,
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	batch := someBatch(t, []byte("value"))
+	appendIn := func(epoch int32) error {
+		_, err := l.AppendAsLeader(batch, epoch, storage.AppendOptions{ProduceVersion: 9})
+		return err
+	}
+	if err := appendIn(1); err != nil {
+		t.Fatal(err)
+	}
+	hook.before = func() error {
+		appended := make(chan error, 1)
+		go func() { appended <- appendIn(2) }()
+		select {
+		case err := <-appended:
+			return err
+		case <-time.After(20 * time.Second):
+			return errors.New("the append waits for the checkpoint")
+		}
+	}
+	for _, want := range []string{"0\n1\n1 0\n", "0\n2\n1 0\n2 1\n"} {
+		if err := l.FlushEpochs(); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := os.ReadFile(filepath.Join(dir, layout.LeaderEpochFile)); string(got) != want {
+			t.Errorf("the checkpoint is %q (%v), want %q", got, err, want)
+		}
+	}
+}
