@@ -11,3 +11,5 @@ import (
 func OpenFileLimit() int64 { return 0 }
 
 func setBacklog(net.Listener, int) error { return errors.ErrUnsupported }
+
+func setReceiveBuffer(net.Listener, int) error { return errors.ErrUnsupported }

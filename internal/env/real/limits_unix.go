@@ -20,6 +20,16 @@ func OpenFileLimit() int64 {
 
 // setBacklog changes the length of a listener's accept queue by calling listen(2) again.
 func setBacklog(l net.Listener, backlog int) error {
+	return controlListener(l, func(fd int) error { return syscall.Listen(fd, backlog) })
+}
+
+// setReceiveBuffer sets the size that accepted sockets inherit. The kernel derives a connection's
+// largest window from it during the handshake, before accept returns.
+func setReceiveBuffer(l net.Listener, size int) error {
+	return controlListener(l, func(fd int) error { return syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_RCVBUF, size) })
+}
+
+func controlListener(l net.Listener, call func(fd int) error) error {
 	socket, ok := l.(syscall.Conn)
 	if !ok {
 		return errors.ErrUnsupported
@@ -28,6 +38,6 @@ func setBacklog(l net.Listener, backlog int) error {
 	if err != nil {
 		return err
 	}
-	controlErr := raw.Control(func(fd uintptr) { err = syscall.Listen(int(fd), backlog) })
+	controlErr := raw.Control(func(fd uintptr) { err = call(int(fd)) })
 	return errors.Join(controlErr, err)
 }

@@ -31,6 +31,9 @@ func (n *network) Listen(addr string, o env.ListenOptions, accept func(env.Conn)
 			n.env.logger.Warn("socket.listen.backlog.size has no effect", "err", err)
 		}
 	}
+	if o.ReceiveBuffer > 0 {
+		_ = setReceiveBuffer(l, o.ReceiveBuffer) // tune sets it for each connection, too
+	}
 	ln := &listener{l: l, closed: make(chan struct{})}
 	go n.accept(ln, o, accept)
 	return ln, nil
