@@ -65,9 +65,23 @@ func createTopic(ctx context.Context, cl *kgo.Client, name string, partitions in
 	return err
 }
 
+// warmUps is how often the loads run before they count, so that Kafka's JIT compiler has seen them.
+const warmUps = 3
+
+func warmUp(ctx context.Context, s *server, megabytes int) error {
+	for pass := range warmUps {
+		for _, l := range loadMeasures() {
+			if err := l.run(ctx, s, megabytes, pass); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // run produces and consumes so many MB of values.
-func (l *load) run(ctx context.Context, s *server, megabytes int) error {
-	topic := fmt.Sprintf("load-%d", l.size)
+func (l *load) run(ctx context.Context, s *server, megabytes, pass int) error {
+	topic := fmt.Sprintf("load-%d-%d", l.size, pass)
 	n := megabytes * 1_000_000 / l.size
 	gb := float64(n*l.size) / 1e9
 	cl, err := kgo.NewClient(kgo.SeedBrokers(s.addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(l.codec),

@@ -122,8 +122,11 @@ func (s *server) run(megabytes int, startup, idle, after, create, tool *measure,
 		return err
 	}
 	tool.add(s, d.Seconds())
+	if err := warmUp(ctx, s, megabytes); err != nil {
+		return err
+	}
 	for _, l := range loads {
-		if err := l.run(ctx, s, megabytes); err != nil {
+		if err := l.run(ctx, s, megabytes, warmUps); err != nil {
 			return err
 		}
 	}

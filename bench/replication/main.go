@@ -28,6 +28,7 @@ func main() {
 	flag.IntVar(&s.seconds, "seconds", 20, "how long records are sent at a fixed rate")
 	flag.IntVar(&s.partitions, "partitions", 1000, "how many partitions the broker has that is killed and restarted")
 	flag.IntVar(&s.idle, "idle", 10_000, "idle partitions of the step partitions")
+	flag.IntVar(&s.rate, "rate", keyedRate, "records per second of the steps flush and wide")
 	flag.IntVar(&s.warmup, "warmup", 120, "seconds of traffic before keyed traffic is measured")
 	flag.StringVar(&s.steps, "steps", "throughput,latency,gap,restart,replace,reassign,idle", "what is measured; also: keyed, java, fanout, flush, retention, backlog, ceiling, partitions, wide, replicas, copy")
 	beside.Main(func(dir string, k *beside.Kind, out *beside.Figures) error { return measure(dir, k, s, out) })
@@ -36,7 +37,7 @@ func main() {
 // size is how much is measured.
 type size struct {
 	megabytes, seconds, partitions int
-	idle, replicas, warmup         int
+	idle, replicas, warmup, rate   int
 	steps                          string
 }
 

@@ -45,7 +45,7 @@ func (c *cluster) createIdle(ctx context.Context, prefix string, partitions int,
 
 // wide runs the keyed traffic on 3,000 partitions.
 func (c *cluster) wide(ctx context.Context, s size, out *beside.Figures) error {
-	narrow, err := c.baseline(ctx, s, keyedRate, out)
+	narrow, err := c.baseline(ctx, s, s.rate, out)
 	if err != nil {
 		return err
 	}
@@ -55,7 +55,7 @@ func (c *cluster) wide(ctx context.Context, s size, out *beside.Figures) error {
 	if _, err := c.run(ctx, load{"wide", keyedRate, s.warmup, 1}); err != nil {
 		return err
 	}
-	r, err := c.reportLoad(ctx, "3000 partitions", load{"wide", keyedRate, s.seconds, 1}, out)
+	r, err := c.reportLoad(ctx, "3000 partitions", load{"wide", s.rate, s.seconds, 1}, out)
 	if err == nil {
 		out.AddAtMost("3000 / 30 partitions: p99", "x", 2, ratio(r.p99, narrow.p99))
 	}

@@ -83,14 +83,14 @@ func (c *cluster) ceiling(ctx context.Context, s size, out *beside.Figures) erro
 
 // flush runs the keyed traffic with an fsync before every acknowledgement.
 func (c *cluster) flush(ctx context.Context, s size, out *beside.Figures) error {
-	plain, err := c.baseline(ctx, s, keyedRate, out)
+	plain, err := c.baseline(ctx, s, s.rate, out)
 	if err != nil {
 		return err
 	}
 	if err := c.createWith(ctx, "flushed", map[string]string{"flush.messages": "1"}); err != nil {
 		return err
 	}
-	r, err := c.reportLoad(ctx, "flush.messages=1", load{"flushed", keyedRate, s.seconds, 1}, out)
+	r, err := c.reportLoad(ctx, "flush.messages=1", load{"flushed", s.rate, s.seconds, 1}, out)
 	if err == nil {
 		out.AddAtMost("with / without flush.messages=1: p99", "x", 2, ratio(r.p99, plain.p99))
 	}

@@ -31,7 +31,7 @@ func value() []byte {
 
 // throughput produces with acks=all to the six partitions of a topic that is always there, once to warm up and once that counts.
 func (c *cluster) throughput(ctx context.Context, s size, out *beside.Figures) error {
-	if err := c.produce(ctx, "load", s.megabytes); err != nil {
+	if err := c.produce(ctx, "load", 3*s.megabytes); err != nil { // the warm-up
 		return err
 	}
 	before, err := c.cpu()
