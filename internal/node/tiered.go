@@ -1,8 +1,11 @@
 package node
 
 import (
+	"errors"
+
 	"github.com/ottla-io/ottla/internal/broker"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
@@ -28,6 +31,17 @@ func (h tierHost) Send(to int32, req protocol.Request, version int16, done func(
 
 func (h tierHost) CreateTopic(topic protocol.CreateTopicsRequestCreatableTopic, done func(error)) {
 	broker.GroupHost(h.n.Broker).CreateTopics(nil, []protocol.CreateTopicsRequestCreatableTopic{topic}, done)
+}
+
+// MetadataEnd falls back on what the broker has fetched if its principal may not describe the quorum.
+// The refusal and the heartbeats then show that the broker is not cut off.
+func (h tierHost) MetadataEnd(done func(int64, error)) {
+	h.n.broker.MetadataEnd(func(end int64, err error) {
+		if errors.Is(err, kerr.ClusterAuthorizationFailed) {
+			end, err = h.n.quorum.HighWatermark(), h.n.broker.NotReady()
+		}
+		done(end, err)
+	})
 }
 
 func (h tierHost) Replica(id catalog.PartitionID) tiered.Replica {

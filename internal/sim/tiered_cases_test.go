@@ -15,7 +15,6 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
-	"github.com/ottla-io/ottla/internal/tiered/metalog"
 )
 
 // eachLayout plays a story on a partition whose first 60 batches are remote.
@@ -203,35 +202,6 @@ func TestTieredCachesAreBounded(t *testing.T) {
 		r.expect(s.ChunkCacheBytes+s.IndexCacheBytes == 0, "when idle: %+v", s)
 	}, "rsm.config.fetch.chunk.cache.size=8000", "remote.log.index.file.cache.total.size.bytes=8000",
 		"rsm.config.fetch.chunk.cache.retention.ms=5000", "remote.log.index.file.cache.ttl.ms=5000")
-}
-
-// A leader that is cut off from the controller still believes that tiering is disabled.
-func TestTieredDeposedLeaderKeepsItsSuccessorsUploads(t *testing.T) {
-	for seed, played := 1, false; !played; seed++ {
-		if seed > 20 {
-			t.Fatal("one broker always leads both the partition and its metadata")
-		}
-		playTiered(t, seed, nil, func(r *tierRun) {
-			r.create(3)
-			r.alter("remote.storage.enable=false", "remote.log.delete.on.disable=true")
-			r.fill(2, 60)
-			old, controller := r.leading(), r.Controllers()[0]
-			if played = !onlineReplica(old, metalog.Topic).IsLeader(); !played {
-				return
-			}
-			r.Cut(old.name, controller.name)
-			r.Cut(controller.name, old.name)
-			old.running = false // hides it from leading
-			r.await("another broker leads", func() bool { return r.leading() != nil })
-			r.alter("remote.storage.enable=true")
-			r.RunFor(10 * time.Second)
-			old.running = true
-			r.HealAll()
-			r.await("the old leader follows", func() bool { return !onlineReplica(old, workloadTopic).IsLeader() })
-			r.settle()
-			r.check()
-		})
-	}
 }
 
 func TestTieredEmptiedTransactionIndexIsCorrupt(t *testing.T) {

@@ -151,6 +151,6 @@ var tieredMutants = []mutant{
 	{"abandoned uploads stay", "tiered/expire.go", "case s.State == catalog.CopyStarted &&", "case !ON && s.State == catalog.CopyStarted &&"},
 	{"segments of an overruled leader are served", "tiered/catalog/lineage.go", "reached), l.SharedTo(s)", "reached), planted.Pick(ON, s.Next, l.SharedTo(s))"},
 	{"a follower restarts without producer state", "tiered/reader/search.go", "if lineage.SharedTo(source) !=", "if ON || lineage.SharedTo(source) !="},
-	{"abort markers in later segments are missed", "tiered/reader/fetch.go", "if e.First < to {", "if e.First < to && !(ON && span.From > f.Offset) {"},
+	{"abort markers in later segments are missed", "tiered/reader/aborted.go", "if e.First < to {", "if e.First < to && !(ON && span.From > f.Offset) {"},
 	{"a restarted log forgets its remote start", "storage/tiered.go", "case old.Provisional &&", "case !ON && old.Provisional &&"},
 }

@@ -290,6 +290,9 @@ func (l *Log) DeleteOldSegments(nowMs int64) error {
 	if l.failure != nil || l.closed || cfg.Provisional || cfg.uploads() {
 		return nil
 	}
+	if l.IsRemote(l.start.Load()) { // a new start would give up the remote segments; they expire first
+		return nil
+	}
 	n, reason := l.countDeletable(nowMs, cfg)
 	if n == 0 {
 		return nil

@@ -19,6 +19,8 @@ type upload struct {
 	// stored says that all objects are written. They are not written again, because an unanswered
 	// COPY_SEGMENT_FINISHED may have been committed.
 	stored bool
+	// damage is what verify has found. The transfer is not repeated in this leader epoch.
+	damage error
 }
 
 // copyNext uploads the first segment that is not in the remote tier, if it is due.
@@ -35,9 +37,13 @@ func (p *partition) copyNext(done func(error)) {
 		done(nil)
 		return
 	}
-	p.m.copyQuota.charge(p.m.env.Monotonic(), sealed.Size)
 	lineage := lineageOf(log.Extent())
 	u := p.uploadOf(sealed, epoch, lineage)
+	if u.damage != nil {
+		done(u.damage)
+		return
+	}
+	p.m.copyQuota.charge(p.m.env.Monotonic(), sealed.Size)
 	sequence(done,
 		func(done func(error)) { p.announce(u, done) },
 		func(done func(error)) { p.store(u, log, sealed, lineage, done) },
@@ -98,6 +104,9 @@ func (p *partition) store(u *upload, log *storage.Log, sealed *storage.Sealed, l
 	}
 	finish := p.m.onQueue(func(err error) {
 		u.stored = err == nil
+		if causeOf(err) == causeCorrupt {
+			u.damage = err
+		}
 		done(err)
 	})
 	p.m.env.Go("remote-copy", func() {
@@ -107,10 +116,23 @@ func (p *partition) store(u *upload, log *storage.Log, sealed *storage.Sealed, l
 			return
 		}
 		p.m.putObjects(u.Segment, files, lineage.Between(0, u.Next), func(err error) {
+			if err == nil {
+				err = verify(files, sealed)
+			}
 			files.Close()
 			finish(err)
 		})
 	})
+}
+
+// verify keeps the upload of a damaged segment from being committed, after which the other replicas
+// would delete their intact copies. It follows the transfer, so that retries during an outage of the
+// store do not read the segment.
+func verify(files *storage.SealedFiles, sealed *storage.Sealed) error {
+	if err := files.Verify(sealed); err != nil {
+		return fmt.Errorf("%w; uploads resume when another replica leads, or the records below offset %d are deleted", err, sealed.Next)
+	}
+	return nil
 }
 
 // putObjects runs off the queue.

@@ -10,19 +10,35 @@ import (
 
 // expire applies retention.ms and retention.bytes, and deletes one remote segment that is garbage.
 // The log start offset moves first, so that no consumer is sent to a deleted object.
+//
+// This broker's settings and leadership may be stale. It therefore does only what is due both before
+// and after the controller has confirmed them.
 func (p *partition) expire(done func(error)) {
 	log, epoch := p.leaderLog()
 	if log == nil {
 		done(errNotLeader)
 		return
 	}
-	err := p.advanceStart(p.retainedFrom(log))
-	s := p.nextGarbage(log, epoch)
-	if err != nil || s == nil {
-		done(err)
+	start, garbage := p.retainedFrom(log), p.nextGarbage(log, epoch)
+	if start <= log.StartOffset() && garbage == nil {
+		done(nil)
 		return
 	}
 	p.expirer.schedule(0)
+	sequence(done, p.m.confirm, func(done func(error)) { p.expireConfirmed(start, garbage, done) })
+}
+
+func (p *partition) expireConfirmed(start int64, s *catalog.Segment, done func(error)) {
+	log, epoch := p.leaderLog()
+	if log == nil {
+		done(errNotLeader)
+		return
+	}
+	due := s != nil && s == p.nextGarbage(log, epoch)
+	if err := p.advanceStart(min(start, p.retainedFrom(log))); err != nil || !due {
+		done(err)
+		return
+	}
 	p.m.deleteSegment(s, func(err error) {
 		if err == nil {
 			p.counters.delete.add(s.Size)
@@ -35,7 +51,12 @@ func (p *partition) expire(done func(error)) {
 func (p *partition) retainedFrom(log *storage.Log) int64 {
 	cfg, start := log.Config(), log.StartOffset()
 	spans := p.view.Load().spans.After(start)
-	if cfg.Tier == nil || !cfg.Delete || log.Copied() < 0 || len(spans) == 0 {
+	switch {
+	case cfg.Tier == nil || !cfg.Delete || log.Copied() < 0:
+		return start
+	case cfg.Tier.CopyDisabled && len(p.catalog().Segments) == 0: // else local retention waits forever
+		return log.LocalStartOffset()
+	case len(spans) == 0:
 		return start
 	}
 	_, sealed, active := log.SizeFrom(spans[len(spans)-1].To)
@@ -55,10 +76,8 @@ func (p *partition) retainedFrom(log *storage.Log) int64 {
 	return start
 }
 
-// nextGarbage returns the first segment that no replica needs, or nil. This broker may have been
-// deposed without knowing it, so an unfinished upload can be its successor's. It is garbage only
-// once finished segments hold the same records. Likewise, another broker's upload that appears after
-// tiering was disabled can mean that it has been enabled again.
+// nextGarbage returns the first segment that no replica needs, or nil. An unfinished upload may
+// still be committed, so it is garbage only once finished segments hold the same records.
 func (p *partition) nextGarbage(log *storage.Log, leaderEpoch int32) *catalog.Segment {
 	extent, tiered := log.Extent(), log.Config().Tier != nil
 	if tiered == p.disabled { // the log has newer settings than this queue
@@ -71,7 +90,7 @@ func (p *partition) nextGarbage(log *storage.Log, leaderEpoch int32) *catalog.Se
 		case s.State == catalog.DeleteStarted:
 			return s
 		case s.Epochs[len(s.Epochs)-1].Epoch > leaderEpoch, p.upload != nil && p.upload.ID == s.ID:
-		case p.disabled && (p.disowned[s.ID] || s.Broker == p.m.node.NodeID), s.Next <= extent.Start:
+		case p.disabled, s.Next <= extent.Start:
 			return s
 		case s.State == catalog.CopyStarted && lineage.SharedTo(s) == s.Next && finished.Reach(max(s.Base, extent.Start)) >= s.Next:
 			return s

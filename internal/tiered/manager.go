@@ -31,6 +31,8 @@ type Host interface {
 	metalog.Cluster
 	// Replica returns nil if the broker has no replica of the partition.
 	Replica(catalog.PartitionID) Replica
+	// MetadataEnd asks the active controller for the high watermark of the cluster's metadata log.
+	MetadataEnd(done func(int64, error))
 }
 
 // Manager runs the remote tier of one broker.
@@ -152,7 +154,7 @@ func (m *Manager) track(t *image.Topic, index int32) {
 		m.partitions[id] = newPartition(m, id, replica)
 	}
 	p := m.partitions[id]
-	p.disabled, p.disowned = disabled, nil
+	p.disabled = disabled
 	p.copier.schedule(0)
 	p.expirer.schedule(0)
 }

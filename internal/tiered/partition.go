@@ -8,7 +8,6 @@ import (
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 	"github.com/ottla-io/ottla/internal/tiered/metalog"
-	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 var errNotLeader = errors.New("this broker no longer leads the partition")
@@ -31,9 +30,6 @@ type partition struct {
 	upload          *upload // in progress, or to be retried
 	nextSweep       time.Duration
 	rebuildFailures int
-	// disowned holds the segments that existed when this broker learned that tiering is disabled. It
-	// is nil until the metadata has been read.
-	disowned map[uuid.UUID]bool
 }
 
 // view is the part of the metadata that belongs to the replica's lineage. It is immutable.
@@ -92,12 +88,6 @@ func (p *partition) sync(done func(error)) {
 // reconcile publishes the view, and only then lets the log delete what the view can serve.
 func (p *partition) reconcile() error {
 	log, known := p.replica.Log(), p.catalog()
-	if p.disabled && p.disowned == nil {
-		p.disowned = map[uuid.UUID]bool{}
-		for _, s := range known.Segments {
-			p.disowned[s.ID] = true
-		}
-	}
 	if log == nil || log.Config().Tier == nil {
 		p.view.Store(&view{deleting: len(known.Segments)})
 		return nil
@@ -127,20 +117,6 @@ func (p *partition) reconcile() error {
 		first = v.spans[0].From
 	}
 	return p.advanceStart(min(first, extent.LocalStart))
-}
-
-// repairEpochs restores the leader epochs of remote records, if the log has lost its checkpoint.
-func (p *partition) repairEpochs(log *storage.Log) error {
-	extent := log.Extent()
-	if len(extent.Epochs) == 0 {
-		return nil
-	}
-	lost := p.catalog().EpochsBefore(extent.Epochs[0], extent.Start)
-	if len(lost) == 0 {
-		return nil
-	}
-	p.m.env.Logger().Info("Restoring leader epochs from the remote log metadata", "partition", p.id, "from", lost[0].Start)
-	return log.PrependEpochs(lost, extent)
 }
 
 // advanceStart moves the log start offset on the leader. Followers adopt it from Fetch responses.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 	"github.com/ottla-io/ottla/internal/tiered/metalog"
 	"github.com/ottla-io/ottla/internal/tiered/objects"
@@ -30,7 +31,10 @@ const causeCorrupt = "corrupt"
 
 // causeOf names the reason of a failure for a metric's label.
 func causeOf(err error) string {
+	var damage *storage.DamageError
 	switch {
+	case errors.Is(err, errUnconfirmed):
+		return "controller"
 	case errors.Is(err, metalog.ErrUnavailable):
 		return "metadata"
 	case errors.Is(err, env.ErrStoreDenied):
@@ -39,7 +43,7 @@ func causeOf(err error) string {
 		return "throttled"
 	case errors.Is(err, env.ErrObjectMissing), errors.Is(err, reader.ErrNoSegment):
 		return "missing"
-	case errors.Is(err, objects.ErrCorrupt), errors.Is(err, env.ErrObjectShort):
+	case errors.Is(err, objects.ErrCorrupt), errors.Is(err, env.ErrObjectShort), errors.As(err, &damage):
 		return causeCorrupt
 	case errors.Is(err, objects.ErrUnsupported):
 		return "unsupported"

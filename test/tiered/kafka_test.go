@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 )
@@ -36,6 +37,8 @@ func pluginSettings(t *testing.T, dir string) []string {
 func TestMixedWithKafka(t *testing.T) {
 	dir := t.TempDir()
 	c := startCluster(t, 2, nil, append(pluginSettings(t, dir), "remote.log.metadata.manager.listener.name=PLAINTEXT")...)
+	// The highest timestamp becomes remote, where Kafka's ListOffsets does not look for it.
+	c.stamps = map[int]time.Time{4*perMiB + 10: time.Now().Add(30 * time.Minute)}
 	var segments []string
 	serve := func(i int, what string) {
 		t.Log(what)
@@ -60,6 +63,9 @@ func TestMixedWithKafka(t *testing.T) {
 	c.awaitISR(2)
 	timestamps := c.verify()
 	ofKafka := c.describe(timestamps)
+	if o := c.offset(-3); o.Offset < 0 || o.Timestamp == slices.Max(timestamps) {
+		t.Errorf("Kafka's maximum timestamp is not that of the local segments: %+v", o)
+	}
 	c.servers[0].Stop(t)
 	c.servers[0] = c.nodes[0].Start(t)
 	c.lead(0)

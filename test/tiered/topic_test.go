@@ -41,6 +41,7 @@ type topic struct {
 	options []kgo.Opt
 	admin   *kadm.Client
 	written int
+	stamps  map[int]time.Time // of the records that do not get the current time
 }
 
 func newTopic(t testing.TB, replicas int16, settings map[string]*string, options ...kgo.Opt) *topic {
@@ -94,7 +95,7 @@ func (x *topic) send(c *kgo.Client, n int) {
 	x.Helper()
 	records := make([]*kgo.Record, n)
 	for i := range records {
-		records[i] = &kgo.Record{Value: value(x.written + i)}
+		records[i] = &kgo.Record{Value: value(x.written + i), Timestamp: x.stamps[x.written+i]}
 	}
 	x.must(c.ProduceSync(x.deadline(), records...).FirstErr())
 	x.written += n

@@ -59,9 +59,21 @@ func (b *bookmarks) advance(c *cursor, offset int64) {
 	}
 }
 
+// recordsKey asks the layout once per segment, because the layout may have to parse a manifest.
+func (a *attempt) recordsKey(s *catalog.Segment) (string, error) {
+	if key, ok := a.r.recordsKeys.get(s); ok {
+		return key, nil
+	}
+	key, err := a.r.layout.RecordsKey(s, a.source)
+	if err == nil {
+		a.r.recordsKeys.put(s, key)
+	}
+	return key, err
+}
+
 // seek returns a cursor at or before the batch with an offset.
 func (a *attempt) seek(s *catalog.Segment, offset int64) (*cursor, error) {
-	key, err := a.r.layout.RecordsKey(s, a.source)
+	key, err := a.recordsKey(s)
 	c := &cursor{Segment: s, key: key, next: s.Base}
 	if err != nil || offset <= s.Base {
 		return c, err

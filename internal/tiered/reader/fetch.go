@@ -8,7 +8,6 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
-	"github.com/ottla-io/ottla/internal/storage/index"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 	"github.com/ottla-io/ottla/internal/tiered/objects"
 )
@@ -141,52 +140,6 @@ func (a *attempt) take(c *cursor, f Fetch) (Records, error) {
 	return out, nil
 }
 
-// aborted collects the aborted transactions with records in [f.Offset, to). Their markers can be in
-// any later segment.
-func (a *attempt) aborted(f Fetch, to int64) (txns []storage.AbortedTxn, incomplete bool, err error) {
-	reached := f.Offset
-	for _, span := range f.Spans {
-		if reached >= f.LocalStart || span.From > reached {
-			break
-		}
-		entries, err := a.txnIndex(span.Segment)
-		if err != nil {
-			return nil, false, err
-		}
-		for _, e := range entries {
-			if e.Last < reached || e.Last >= min(span.To, f.LocalStart) {
-				continue
-			}
-			if e.First < to {
-				txns = append(txns, storage.AbortedTxn{ProducerID: e.ProducerID, FirstOffset: e.First})
-			}
-			if e.LastStable >= to {
-				return txns, false, nil
-			}
-		}
-		reached = span.To
-	}
-	if reached < f.LocalStart {
-		return nil, false, fmt.Errorf("%w %d", ErrNoSegment, reached)
-	}
-	return txns, true, nil
-}
-
-func (a *attempt) txnIndex(s *catalog.Segment) ([]index.TxnEntry, error) {
-	if s.TxnIndexEmpty {
-		return nil, nil
-	}
-	data, err := a.r.layout.Index(s, objects.TxnIndex, a.source)
-	if err != nil {
-		return nil, err
-	}
-	entries, err := index.ParseTxns(data, s.Base)
-	if err != nil {
-		return nil, corruptIndex(s, "transaction index", err)
-	}
-	return entries, nil
-}
-
 // readAhead starts the downloads that follow the cursor, into later segments too, while half of the
 // cache is free and no other read waits.
 func (a *attempt) readAhead(c *cursor, f Fetch) {
@@ -205,7 +158,9 @@ func (a *attempt) readAhead(c *cursor, f Fetch) {
 			if err != nil {
 				return
 			}
-			_, _ = r.layout.Index(next.Segment, objects.OffsetIndex, ahead.source) // only starts the download
+			if spans[0].From > next.Base { // the consumer enters this segment in the middle
+				_, _ = r.layout.Index(next.Segment, objects.OffsetIndex, ahead.source) // only starts the download
+			}
 			c, position, spans = next, 0, spans[1:]
 		}
 		if !r.prefetch(r.chunkAt(c, position)) {

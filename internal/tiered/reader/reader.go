@@ -32,6 +32,9 @@ type Reader struct {
 	layout     objects.Layout
 	chunkBytes int64
 
+	recordsKeys memo[string]
+	abortScans  memo[*abortScan]
+
 	mu              sync.Mutex
 	o               Options
 	chunks, indexes cache

@@ -154,14 +154,11 @@ func (s *StateSearch) readSnapshot(a *attempt) error {
 		if lineage.SharedTo(source) != source.Next {
 			continue
 		}
-		data, err := a.r.layout.Index(source, objects.ProducerSnapshot, a.source)
+		producers, err := a.producersAfter(source)
 		if err != nil {
 			return err
 		}
-		if err := s.Producers.LoadSnapshot(data, 0); err != nil {
-			return corruptIndex(source, "producer snapshot", err)
-		}
-		s.replayFrom = source.Next
+		s.Producers, s.replayFrom = producers, source.Next
 		break
 	}
 	return nil
