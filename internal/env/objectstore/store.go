@@ -32,14 +32,16 @@ var errStalled = errors.New("the object store stopped responding")
 type store struct {
 	backend backend
 	deliver func(name string, callback func())
+	yield   func()
 	timeout time.Duration
 	ctx     context.Context
 	cancel  context.CancelFunc
 }
 
-// Open returns a store without contacting it. deliver runs the callbacks.
-func Open(o env.ObjectStoreOptions, fsys env.FS, deliver func(name string, callback func())) (env.ObjectStore, error) {
-	s := &store{backend: directory{fsys, o.Dir}, deliver: deliver, timeout: o.Timeout}
+// Open returns a store without contacting it. deliver runs the callbacks, and uploads call yield to
+// give up the CPU.
+func Open(o env.ObjectStoreOptions, fsys env.FS, deliver func(name string, callback func()), yield func()) (env.ObjectStore, error) {
+	s := &store{backend: directory{fsys, o.Dir}, deliver: deliver, yield: yield, timeout: o.Timeout}
 	if o.Dir == "" {
 		var err error
 		if s.backend, err = openS3(o); err != nil {
@@ -73,6 +75,7 @@ type watchedBody struct {
 	ctx      context.Context
 	body     io.ReaderAt
 	progress func()
+	yielder  *yielder
 }
 
 func (w watchedBody) ReadAt(p []byte, offset int64) (int, error) {
@@ -80,12 +83,13 @@ func (w watchedBody) ReadAt(p []byte, offset int64) (int, error) {
 		return 0, err
 	}
 	w.progress()
+	w.yielder.moved(len(p))
 	return w.body.ReadAt(p, offset)
 }
 
 func (s *store) Put(key string, body *io.SectionReader, done func(error)) {
 	s.run("put", key, func(ctx context.Context, progress func()) error {
-		return s.backend.put(ctx, key, io.NewSectionReader(watchedBody{ctx, body, progress}, 0, body.Size()))
+		return s.backend.put(ctx, key, io.NewSectionReader(watchedBody{ctx, body, progress, &yielder{yield: s.timedYield}}, 0, body.Size()))
 	}, done)
 }
 

@@ -2,6 +2,7 @@ package process
 
 import (
 	"errors"
+	"runtime"
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/objectstore"
@@ -9,7 +10,7 @@ import (
 
 // OpenObjectStore opens a store whose callbacks pass the gate, and that Kill closes.
 func (e *Env) OpenObjectStore(o env.ObjectStoreOptions) (env.ObjectStore, error) {
-	store, err := objectstore.Open(o, e.Env.FS(), e.Go)
+	store, err := objectstore.Open(o, e.Env.FS(), e.Go, runtime.Gosched)
 	if err != nil {
 		return nil, err
 	}

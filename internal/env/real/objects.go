@@ -7,5 +7,5 @@ import (
 
 // OpenObjectStore implements env.Env.
 func (e *Env) OpenObjectStore(o env.ObjectStoreOptions) (env.ObjectStore, error) {
-	return objectstore.Open(o, e.FS(), e.Go)
+	return objectstore.Open(o, e.FS(), e.Go, yieldCPU)
 }

@@ -81,7 +81,12 @@ func (l *Log) Create(done func(error)) {
 			{Name: "remote.storage.enable", Value: new("false")},
 			{Name: "retention.ms", Value: new(strconv.FormatInt(o.RetentionMs, 10))},
 		},
-	}, func(err error) { l.Queue.Post("topic created", func() { done(err) }) })
+	}, func(err error) {
+		if errors.Is(err, kerr.InvalidReplicationFactor) {
+			err = fmt.Errorf("rlmm.config.remote.log.metadata.topic.replication.factor is %d: %w", o.ReplicationFactor, err)
+		}
+		l.Queue.Post("topic created", func() { done(err) })
+	})
 }
 
 // withLeader calls either use or fail.

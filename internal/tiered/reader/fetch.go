@@ -54,6 +54,9 @@ func (r *Reader) Fetch(f Fetch, wake func()) (Records, error) {
 // await has the cache filled for a Fetch, unless that is under way or the queue is full.
 func (r *Reader) await(f Fetch, continues bool, wake func()) {
 	at := position{f.Partition, f.Offset}
+	if !f.ReadCommitted { // the first batch is enough; the Fetch checks the CRCs of the others
+		f.MaxBytes = 0
+	}
 	j := &job{
 		read: func(a *attempt) error {
 			records, err := a.fetch(f)

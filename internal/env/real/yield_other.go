@@ -1,0 +1,7 @@
+//go:build !linux
+
+package real
+
+import "runtime"
+
+func yieldCPU() { runtime.Gosched() }
