@@ -1,0 +1,29 @@
+//go:build interop
+
+package manual
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// TestCertificateRecipe secures the three nodes of the manual with the files that the OpenSSL
+// commands of security.md create.
+func TestCertificateRecipe(t *testing.T) {
+	t.Parallel()
+	w := &walkthrough{site: newSite(t, 3), blocks: map[blockID]string{}, used: map[blockID]bool{}}
+	w.secured = true
+	for _, page := range []string{"three-nodes.md", "operations.md", "security.md"} {
+		w.read(page)
+	}
+	// The nodes advertise an IP address, for which the page says to write IP: instead of DNS:.
+	recipe := strings.ReplaceAll(w.block("TLS", 0), "DNS:$host", "DNS:$host,IP:127.0.0.1")
+	cmd := exec.Command("sh", "-ec", recipe+"for host in kafka-?; do cp ca.pem $host; cp $host.pem $host/node.pem; done")
+	cmd.Dir = w.root
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	w.setUp()
+	w.await(1, w.block(securing, 4), "^orders\n$")
+}
