@@ -159,7 +159,27 @@ func (w *world) prepareAPI(key int16) {
 		r := w.request(protocol.KeyStreamsGroupHeartbeat, 0, one).(*protocol.StreamsGroupHeartbeatRequest)
 		r.RebalanceTimeoutMs = 60_000
 		w.must(r, 0)
+	case protocol.KeyShareAcknowledge:
+		w.holdSharePartition()
 	}
+}
+
+// holdSharePartition opens a share session that stays, and waits until its partition is loaded.
+// Otherwise each new session reloads the partition, and an early acknowledgement gets
+// INVALID_RECORD_STATE.
+func (w *world) holdSharePartition() {
+	fetch := w.request(protocol.KeyShareFetch, 1, commonVariants[0]).(*protocol.ShareFetchRequest)
+	ack := w.request(protocol.KeyShareAcknowledge, 1, commonVariants[0]).(*protocol.ShareAcknowledgeRequest)
+	fetch.MemberId = new("AAAAAAAAAAAAAAAAAAAABA")
+	ack.MemberId = fetch.MemberId
+	w.must(fetch, 1)
+	eventually(w.t, "the share partition is loaded", func() error {
+		resp := w.send("broker", "admin", ack, 1).(*protocol.ShareAcknowledgeResponse)
+		if ack.ShareSessionEpoch++; len(resp.Responses) == 0 || resp.Responses[0].Partitions[0].ErrorCode != 0 {
+			return fmt.Errorf("%+v", resp)
+		}
+		return nil
+	})
 }
 
 // prepareRequest restores what a request uses up: a topic to delete, or a share session.
