@@ -52,6 +52,8 @@ var mutantsByTest = map[string][]mutant{
 	"TestTieredSeeds":      tieredMutants,
 	"TestTransactionSeeds": transactionMutants, "TestConsumerGroupSeeds": consumerGroupMutants, "TestShareGroupSeeds": shareGroupMutants,
 	"TestStreamsGroupSeeds": streamsGroupMutants,
+
+	"TestTiered.*(OldRetention|Uploaded)": tieredSafetyMutants,
 }
 
 func allMutants() []mutant { return slices.Concat(slices.Collect(maps.Values(mutantsByTest))...) }

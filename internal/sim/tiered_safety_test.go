@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/tiered"
@@ -79,6 +81,32 @@ func TestTieredDeposedLeaderDoesNotApplyOldRetention(t *testing.T) {
 			r.awaitEmptyStore()
 		})
 	}
+}
+
+func TestTieredRetentionWorksWithoutDescribeOnTheCluster(t *testing.T) {
+	const cluster, literal, all, describe, deny, allow = 4, 3, 2, 8, 2, 3
+	settings := []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true"}
+	playTiered(t, 1, settings, func(r *tierRun) {
+		r.create(3)
+		r.fill(2, 30)
+		r.settle()
+		req := &protocol.CreateAclsRequest{}
+		for _, rule := range [][2]int8{{all, allow}, {describe, deny}} {
+			req.Creations = append(req.Creations, protocol.CreateAclsRequestAclCreation{
+				ResourceType: cluster, ResourceName: "kafka-cluster", ResourcePatternType: literal,
+				Principal: "User:*", Host: "*", Operation: rule[0], PermissionType: rule[1],
+			})
+		}
+		_, err := r.ask(r.leading(), req, 3)
+		r.must(err)
+		r.RunFor(time.Second)
+		resp, err := r.ask(r.leading(), &protocol.DescribeQuorumRequest{}, 0)
+		r.must(err)
+		r.expect(resp.(*protocol.DescribeQuorumResponse).ErrorCode == kerr.ClusterAuthorizationFailed.Code, "DescribeQuorum is allowed")
+		r.mayStartAt = r.log(r.leading()).EndOffset()
+		r.alter("retention.ms=1000")
+		r.awaitEmptyStore()
+	})
 }
 
 // The other replicas would delete their intact copies after the upload.
@@ -181,4 +209,12 @@ func TestTieredSegmentsWithoutEpochsAreUploaded(t *testing.T) {
 		}
 		r.expect(r.listOffset(13).Offset == 12, "the timestamp of a message is not found")
 	})
+}
+
+// tieredSafetyMutants are the bugs that the stories of this file have to find.
+var tieredSafetyMutants = []mutant{
+	{"deletions do not wait for the controller", "tiered/expire.go", "p.m.confirm,", "planted.Pick(ON, p.whileLeader, p.m.confirm),"},
+	{"local retention gives up remote segments", "storage/truncate.go", "if l.IsRemote(", "if !ON && l.IsRemote("},
+	{"a damaged segment is committed", "tiered/copy.go", "files.Verify(sealed); err != nil", "files.Verify(sealed); !ON && err != nil"},
+	{"all unknown epochs count as 0", "tiered/epochs.go", "case found > epoch:", "case !ON && found > epoch:"},
 }
