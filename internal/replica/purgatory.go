@@ -34,10 +34,12 @@ type waiting interface {
 }
 
 // waiter is a request's place in the purgatory. It may be used again when finish was called: a late
-// notification then finds another request in it, or none, and does no harm.
+// notification then finds another request in it, or none, and does no harm. That request can be
+// another broker's, because the brokers of one process share the pools.
 type waiter struct {
 	mu       sync.Mutex
-	w        waiting // nil unless it waits
+	w        waiting    // nil unless it waits
+	in       *purgatory // nil unless it waits
 	deadline time.Duration
 	watches  []watch
 	heapAt   int // index in the heap plus one, 0 if it is not there; guarded by purgatory.mu
@@ -112,7 +114,7 @@ func (p *purgatory) notify(l *watchList) {
 func (p *purgatory) check(w *waiter, index int32) {
 	w.mu.Lock()
 	r := w.w
-	if r == nil || int(index) >= len(w.watches) || w.watches[index].list == nil || !r.changed(int(index)) {
+	if w.in != p || int(index) >= len(w.watches) || w.watches[index].list == nil || !r.changed(int(index)) {
 		w.mu.Unlock()
 		return
 	}
@@ -137,7 +139,7 @@ func (w *waiter) watchAt(n int, list func(i int) *watchList) {
 // that partition is not watched. A waiter that watches nothing waits for its time.
 func (p *purgatory) wait(w *waiter, r waiting, deadline time.Duration) {
 	w.mu.Lock()
-	w.w, w.deadline = r, deadline
+	w.w, w.in, w.deadline = r, p, deadline
 	for i := range w.watches {
 		if l := w.watches[i].list; l != nil {
 			l.add(&w.watches[i])
@@ -160,7 +162,7 @@ func (p *purgatory) wait(w *waiter, r waiting, deadline time.Duration) {
 
 // leave takes w out of everything. w.mu is held.
 func (p *purgatory) leave(w *waiter) {
-	w.w = nil
+	w.w, w.in = nil, nil
 	for i := range w.watches {
 		if l := w.watches[i].list; l != nil {
 			l.remove(&w.watches[i])
@@ -207,7 +209,7 @@ func (p *purgatory) expire() {
 		w.mu.Lock()
 		// It may have been done in between, and even wait for something else by now.
 		r := w.w
-		if r == nil || w.deadline > now {
+		if w.in != p || w.deadline > now {
 			w.mu.Unlock()
 			continue
 		}
