@@ -109,6 +109,15 @@ func TestTieredRetentionWorksWithoutDescribeOnTheCluster(t *testing.T) {
 	})
 }
 
+func TestTieredMetadataIsDurableOnceUploaded(t *testing.T) {
+	eachLayout(t, func(r *tierRun) {
+		for _, m := range r.Brokers() {
+			name := filepath.Join(onlineReplica(m, metalog.Topic).Log().Dir(), layout.OffsetName(0, layout.LogSuffix))
+			r.expect(!slices.Contains(m.machine.Disk().Unsynced(), name), "%s has not fsynced %s", m.name, name)
+		}
+	})
+}
+
 // The other replicas would delete their intact copies after the upload.
 func TestTieredDamagedSegmentIsNotUploaded(t *testing.T) {
 	for _, damage := range []func([]byte) []byte{
@@ -213,6 +222,7 @@ func TestTieredSegmentsWithoutEpochsAreUploaded(t *testing.T) {
 
 // tieredSafetyMutants are the bugs that the stories of this file have to find.
 var tieredSafetyMutants = []mutant{
+	{"commits are not fsynced", "tiered/metalog/log.go", `new("1")`, `new(planted.Pick(ON, "1000", "1"))`},
 	{"deletions do not wait for the controller", "tiered/expire.go", "p.m.confirm,", "planted.Pick(ON, p.whileLeader, p.m.confirm),"},
 	{"local retention gives up remote segments", "storage/truncate.go", "if l.IsRemote(", "if !ON && l.IsRemote("},
 	{"a damaged segment is committed", "tiered/copy.go", "files.Verify(sealed); err != nil", "files.Verify(sealed); !ON && err != nil"},

@@ -77,6 +77,8 @@ func (l *Log) Create(done func(error)) {
 		Name: Topic, NumPartitions: int32(o.Partitions), ReplicationFactor: int16(o.ReplicationFactor),
 		Configs: []protocol.CreateTopicsRequestCreatableTopicConfig{
 			{Name: "cleanup.policy", Value: new("delete")},
+			// Replicas delete a segment once its upload is committed, so a power failure must not undo that.
+			{Name: "flush.messages", Value: new("1")},
 			{Name: "min.insync.replicas", Value: new(strconv.Itoa(o.MinISR))},
 			{Name: "remote.storage.enable", Value: new("false")},
 			{Name: "retention.ms", Value: new(strconv.FormatInt(o.RetentionMs, 10))},
