@@ -38,14 +38,29 @@ func loadKrb5Conf() (*krb5config.Config, error) {
 	path, _ := config.SystemProperty("java.security.krb5.conf")
 	path = cmp.Or(path, os.Getenv("KRB5_CONFIG"), "/etc/krb5.conf")
 	c := krb5Conf{kdcs: map[string][]string{}}
-	if err := c.readFile(path); err != nil {
+	realm, _ := config.SystemProperty("java.security.krb5.realm")
+	kdcs, _ := config.SystemProperty("java.security.krb5.kdc")
+	if (realm == "") != (kdcs == "") {
+		return nil, errors.New("set both java.security.krb5.realm and java.security.krb5.kdc, or neither")
+	}
+	if err := c.readFile(path); err != nil && (realm == "" || !errors.Is(err, fs.ErrNotExist)) {
 		return nil, fmt.Errorf("read the Kerberos configuration: %w", err)
+	}
+	if realm != "" {
+		c.overrideRealm(realm, kdcs)
 	}
 	conf, err := krb5config.NewFromString(c.text())
 	if err != nil && !errors.As(err, new(krb5config.UnsupportedDirective)) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return conf, nil
+}
+
+// overrideRealm replaces the default realm and its KDCs. As in Java, colons separate the hosts.
+func (c *krb5Conf) overrideRealm(realm, kdcs string) {
+	c.defaults = slices.Insert(c.defaults, 0, "default_realm = "+realm)
+	delete(c.kdcs, realm)
+	c.add("realms", []string{realm}, "kdc", strings.ReplaceAll(kdcs, ":", " "))
 }
 
 func (c *krb5Conf) readFile(path string) error {

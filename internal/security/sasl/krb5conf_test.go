@@ -48,3 +48,26 @@ includedir DIR/missing
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestKrb5RealmFromSystemProperties(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "krb5.conf")
+	text := "[libdefaults]\ndefault_realm = OLD.TEST\n[realms]\nCORP.TEST = {\nkdc = old.test\n}\n"
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range []string{path, path + ".missing"} {
+		options := "-Djava.security.krb5.conf=" + file + " -Djava.security.krb5.realm=CORP.TEST"
+		t.Setenv("KAFKA_OPTS", options)
+		if _, err := loadKrb5Conf(); err == nil || !strings.Contains(err.Error(), "java.security.krb5.kdc") {
+			t.Errorf("a realm without a KDC: got %v", err)
+		}
+		t.Setenv("KAFKA_OPTS", options+" -Djava.security.krb5.kdc=a.test:b.test")
+		c, err := loadKrb5Conf()
+		if err != nil || len(c.Realms) != 1 {
+			t.Fatalf("got %+v, %v", c, err)
+		}
+		if got, want := fmt.Sprintln(c.LibDefaults.DefaultRealm, c.Realms[0].KDC), "CORP.TEST [a.test:88 b.test:88]\n"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
