@@ -187,6 +187,9 @@ func follows(before, p *image.Partition) error {
 		return nil
 	}
 	for _, id := range p.Replicas {
+		if before.HasReplica(id) && slices.Contains(p.RemovingReplicas, id) {
+			continue // another reassignment has replaced the one that added it
+		}
 		if added := !before.HasReplica(id) || slices.Contains(before.AddingReplicas, id); added && !slices.Contains(p.ISR, id) {
 			return fmt.Errorf("a reassignment has ended that adds broker %d, which is not in the ISR %v", id, p.ISR)
 		}
