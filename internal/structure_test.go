@@ -69,7 +69,8 @@ coordinator/group/consumer, coordinator/group/streams, coordinator/group/sharegr
 coordinator/group/membership, coordinator/share < coordinator/sharepartition;
 
 # TLS and SASL
-NONE < security/jaas, security/principal;
+NONE < security/jaas, security/principal, security/refresh;
+security/refresh < security/oauth;
 config < security/certs < security/oauth;
 security/oauth, security/jaas, security/principal < security/sasl < security;
 

@@ -16,6 +16,16 @@ func (c *collector) security(e *exposition) {
 		denied = a.Denied()
 	}
 	e.counter("ottla_authorization_denied_total", "Operations that the authorizer denied.", denied)
+	up := e.family(gauge, "ottla_credential_refresh_up", "0 while a token endpoint, JWKS URL or KDC fails, otherwise 1.", "dependency")
+	failures := e.family(counter, "ottla_credential_refresh_failures_total", "Failed requests to a token endpoint, JWKS URL or KDC.", "dependency")
+	for _, s := range c.n.Security().Dependencies() {
+		if s.Failing {
+			up(0, string(s.Dependency))
+		} else {
+			up(1, string(s.Dependency))
+		}
+		failures(float64(s.Failures), string(s.Dependency))
+	}
 	sample := e.family(gauge, "ottla_certificate_expiry_timestamp_seconds", "When the first certificate of a store expires.", "listener", "store")
 	endpoints := c.n.Security().All()
 	for _, listener := range slices.Sorted(maps.Keys(endpoints)) {

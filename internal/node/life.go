@@ -123,6 +123,7 @@ func (n *Node) closeQuorum() {
 			n.logs.Abandon()
 		}
 		n.unlock()
+		n.security.Close()
 		n.env.Logger().Info("App info kafka.server for " + fmt.Sprint(n.cfg.NodeID) + " unregistered")
 		n.mu.Lock()
 		stopped := n.stopped

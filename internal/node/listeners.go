@@ -30,6 +30,7 @@ func Check(e env.Env, cfg *config.Node) error {
 	}
 	err := n.listen()
 	n.server.Close()
+	n.security.Close()
 	return err
 }
 

@@ -228,6 +228,7 @@ func (n *Node) NotReady() error {
 
 // abandon gives up what was opened, without having started.
 func (n *Node) abandon() {
+	n.security.Close()
 	n.tier.Close()
 	if n.server != nil {
 		n.server.Close()

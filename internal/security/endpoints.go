@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/security/refresh"
 	"github.com/ottla-io/ottla/internal/security/sasl"
 )
 
@@ -19,6 +20,7 @@ type Endpoints struct {
 	static      *config.Node
 	credentials sasl.Credentials
 	log         *slog.Logger
+	caches      *refresh.Group
 	started     bool
 	byName      atomic.Pointer[map[string]*Endpoint]
 }
@@ -28,11 +30,28 @@ type Endpoint struct{ profile atomic.Pointer[Profile] }
 
 // Open loads the certificates and login configurations that a node's settings name.
 func Open(n *config.Node, credentials sasl.Credentials, log *slog.Logger) (*Endpoints, error) {
-	e := &Endpoints{static: n, credentials: credentials, log: log}
+	e := &Endpoints{static: n, credentials: credentials, log: log, caches: refresh.NewGroup(log)}
 	e.byName.Store(&map[string]*Endpoint{})
 	err := e.Reconfigure(n)
-	e.started = true
+	if e.started = true; err != nil {
+		e.Close()
+	}
 	return e, err
+}
+
+// Close stops the renewal of tokens, keys and tickets.
+func (e *Endpoints) Close() {
+	if e != nil {
+		e.caches.Keep()
+	}
+}
+
+// Dependencies reports on the identity providers and KDCs that the node uses.
+func (e *Endpoints) Dependencies() []refresh.Status {
+	if e == nil {
+		return nil
+	}
+	return e.caches.Statuses()
 }
 
 // All returns the endpoints by name. The map must not be changed.
@@ -88,13 +107,16 @@ func (e *Endpoints) Reconfigure(next *config.Node) (err error) {
 		profiles[name] = p
 	}
 	endpoints := map[string]*Endpoint{}
+	var leases []*refresh.Lease
 	for name, p := range profiles {
+		leases = append(leases, p.lease)
 		if endpoints[name] = e.All()[name]; endpoints[name] == nil {
 			endpoints[name] = new(Endpoint)
 		}
 		endpoints[name].profile.Store(p)
 	}
 	e.byName.Store(&endpoints)
+	e.caches.Keep(leases...)
 	return nil
 }
 

@@ -13,10 +13,15 @@ import (
 	"github.com/ottla-io/ottla/internal/security/certs"
 	"github.com/ottla-io/ottla/internal/security/oauth"
 	"github.com/ottla-io/ottla/internal/security/principal"
+	"github.com/ottla-io/ottla/internal/security/refresh"
 	"github.com/ottla-io/ottla/internal/security/sasl"
 )
 
 const defaultPrincipalBuilder = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"
+
+// defaultRefreshFactor replaces Kafka's 0.8, so that a node's token outlasts an outage of the
+// provider for half its lifetime, whenever the outage starts.
+const defaultRefreshFactor = "0.33"
 
 // Profile is the security configuration of one listener at one time. It is immutable.
 type Profile struct {
@@ -31,6 +36,7 @@ type Profile struct {
 	Timeout time.Duration
 
 	settings       map[string]string
+	lease          *refresh.Lease
 	clientAuth     string
 	rules          principal.CertificateRules
 	loginMechanism string
@@ -78,7 +84,7 @@ func (e *Endpoints) newProfile(n *config.Node, listener string, log *slog.Logger
 	v := n.ListenerView(listener)
 	b := builder{
 		Profile: &Profile{
-			settings: securitySettings(n, listener), MaxLoginBytes: int(v.Long("sasl.server.max.receive.size")),
+			lease: e.caches.NewLease(), settings: securitySettings(n, listener), MaxLoginBytes: int(v.Long("sasl.server.max.receive.size")),
 			FailureDelay: v.Millis("connection.failed.authentication.delay.ms"), Timeout: v.Millis("socket.connection.setup.timeout.max.ms"),
 		},
 		node: n, listener: listener, view: v, endpoints: e, log: log,
@@ -173,6 +179,9 @@ func (b builder) mechanismView(mechanism string) config.View {
 		if !prefixed && sasl.BelongsToOther(view.String(key), mechanism) {
 			return ""
 		}
+		if key == oauth.RefreshFactor && !prefixed && b.settings[key] == "" && b.settings[config.ListenerKey(b.listener, key)] == "" {
+			return defaultRefreshFactor
+		}
 		return view(key)
 	}
 }
@@ -181,7 +190,7 @@ func (b builder) mechanismView(mechanism string) config.View {
 func (b builder) options(mechanism string) (o sasl.Options, err error) {
 	o = sasl.Options{
 		Mechanism: mechanism, Settings: b.mechanismView(mechanism),
-		Credentials: b.endpoints.credentials, Starting: !b.endpoints.started, Log: b.log,
+		Credentials: b.endpoints.credentials, Starting: !b.endpoints.started, Log: b.log, Lease: b.lease,
 	}
 	if err := oauth.CheckDynamic(o.Settings, b.endpoints.static.MechanismView(b.listener, mechanism)); err != nil {
 		return o, err

@@ -2,11 +2,12 @@ package oauth
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/security/certs"
+	"github.com/ottla-io/ottla/internal/security/refresh"
 )
 
 // Options configure a validator or a source of tokens.
@@ -22,6 +24,7 @@ type Options struct {
 	Settings config.View
 	Module   map[string]string // the options of the login module
 	Log      *slog.Logger
+	Lease    *refresh.Lease // nil in a tool
 	// Prefetch makes NewValidator load the key set, and fail if it cannot.
 	Prefetch bool
 }
@@ -85,15 +88,44 @@ func (o Options) endpoint(key string) (*endpoint, error) {
 	}}, nil
 }
 
-// errPermanent marks a failure that a retry cannot fix.
-var errPermanent = errors.New("the request was refused")
+// cacheKey covers the given settings, the timeouts, and the module's options with a prefix.
+func (o Options) cacheKey(optionPrefix string, settings ...string) string {
+	var parts []string
+	for _, key := range slices.Concat(settings, []string{"sasl.login.connect.timeout.ms", "sasl.login.read.timeout.ms"}) {
+		parts = append(parts, o.Settings.String(key))
+	}
+	for _, key := range slices.Sorted(maps.Keys(o.Module)) {
+		if strings.HasPrefix(key, optionPrefix) {
+			parts = append(parts, key, o.Module[key])
+		}
+	}
+	return fmt.Sprintf("%q", parts)
+}
+
+// wrap names the setting in an error.
+func (e *endpoint) wrap(err error) error {
+	if err != nil {
+		return fmt.Errorf("%s: %w", e.key, err)
+	}
+	return nil
+}
 
 // get reads the endpoint.
-func (e *endpoint) get() ([]byte, error) {
+func (e *endpoint) get(ctx context.Context) ([]byte, error) {
 	if e.client == nil {
 		return config.ReadReferencedFile(cmp.Or(e.url.Path, e.url.Opaque))
 	}
-	return e.read(e.client.Get(e.url.String()))
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, e.url.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+	return e.read(e.client.Do(req))
+}
+
+// retriable reports whether a status says that the provider is overloaded or failing.
+func retriable(status int) bool {
+	return status >= http.StatusInternalServerError ||
+		status == http.StatusRequestTimeout || status == http.StatusTooEarly || status == http.StatusTooManyRequests
 }
 
 func (e *endpoint) read(resp *http.Response, err error) ([]byte, error) {
@@ -102,10 +134,10 @@ func (e *endpoint) read(resp *http.Response, err error) ([]byte, error) {
 	}
 	defer resp.Body.Close()
 	switch {
-	case resp.StatusCode >= http.StatusInternalServerError || resp.StatusCode == http.StatusTooManyRequests:
+	case retriable(resp.StatusCode):
 		return nil, fmt.Errorf("%s responded with status %d", e.url.Redacted(), resp.StatusCode)
 	case resp.StatusCode >= http.StatusMultipleChoices:
-		return nil, fmt.Errorf("%w: %s responded with status %d%s", errPermanent, e.url.Redacted(), resp.StatusCode, errorCode(resp.Body))
+		return nil, fmt.Errorf("%w: %s responded with status %d%s", refresh.ErrRefused, e.url.Redacted(), resp.StatusCode, errorCode(resp.Body))
 	}
 	return io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 }
@@ -120,18 +152,4 @@ func errorCode(body io.Reader) string {
 		return " (" + response.Error + ")"
 	}
 	return ""
-}
-
-// retry repeats a request with exponential backoff, for at most total.
-func (e *endpoint) retry(backoff, total time.Duration, request func() error) error {
-	for deadline := time.Now().Add(total); ; backoff *= 2 {
-		err := request()
-		if err == nil {
-			return nil
-		}
-		if e.client == nil || errors.Is(err, errPermanent) || backoff <= 0 || time.Until(deadline) < backoff {
-			return fmt.Errorf("%s: %w", e.key, err)
-		}
-		time.Sleep(backoff)
-	}
 }

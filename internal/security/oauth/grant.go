@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"maps"
 	"net/http"
@@ -63,8 +64,8 @@ func (o Options) secretGrant(id, scope string) (grant, error) {
 }
 
 // post sends a token request, and returns the body of the response.
-func (e *endpoint) post(g grant) ([]byte, error) {
-	req, err := http.NewRequest(http.MethodPost, e.url.String(), strings.NewReader(g.form.Encode()))
+func (e *endpoint) post(ctx context.Context, g grant) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url.String(), strings.NewReader(g.form.Encode()))
 	if err != nil {
 		return nil, err
 	}

@@ -1,85 +1,133 @@
 package oauth
 
 import (
+	"context"
+	"crypto/rsa"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
-	"log/slog"
-	"sync"
-	"sync/atomic"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/ottla-io/ottla/internal/security/refresh"
 )
 
-// minRefresh keeps tokens with invented key ids from flooding the identity provider.
-const minRefresh = time.Second
+const (
+	jwksURL        = "sasl.oauthbearer.jwks.endpoint.url"
+	jwksRefresh    = "sasl.oauthbearer.jwks.endpoint.refresh.ms"
+	jwksBackoff    = "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"
+	jwksMaxBackoff = "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"
+	minRSABits     = 2048 // RFC 7518, section 3.3
+)
 
 // algorithms are the accepted signatures. All are asymmetric, because the keys are public.
 var algorithms = []jose.SignatureAlgorithm{
 	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
 }
 
-// keySet caches a JSON Web Key Set. It reloads when the cache is old, or a token names a new key.
-type keySet struct {
-	endpoint *endpoint
-	maxAge   time.Duration
-	log      *slog.Logger
-	current  atomic.Pointer[loadedKeys]
-	failing  atomic.Bool // the last reload failed
+// keySet is a JSON Web Key Set that is reloaded in the background, and when a token names a new key.
+type keySet struct{ cache *refresh.Cache[[]webKey] }
 
-	mu    sync.Mutex // held during a reload
-	tried time.Time
+// webKey is a key of the set.
+type webKey struct {
+	jose.JSONWebKey
+	unusable error // why it verifies no token
 }
 
-type loadedKeys struct {
-	keys []jose.JSONWebKey
-	at   time.Time
-}
-
-func (s *keySet) load() error {
-	data, err := s.endpoint.get()
+func (o Options) keySet() (keySet, error) {
+	e, err := o.endpoint(jwksURL)
 	if err != nil {
-		return err
+		return keySet{}, err
 	}
+	interval := o.Settings.Millis(jwksRefresh)
+	return keySet{refresh.Open(o.Lease, o.cacheKey("ssl.", jwksURL, jwksRefresh, jwksBackoff, jwksMaxBackoff), refresh.Source[[]webKey]{
+		Dependency: refresh.JWKS, Address: e.url.Redacted(),
+		Backoff: o.Settings.Millis(jwksBackoff), MaxBackoff: o.Settings.Millis(jwksMaxBackoff),
+		Fetch: func(ctx context.Context, _ string) (item refresh.Item[[]webKey], _ error) {
+			data, err := e.get(ctx)
+			if err == nil {
+				item.Value, err = parseKeySet(data)
+			}
+			if err != nil && e.client == nil {
+				err = fmt.Errorf("%w: %w", refresh.ErrRefused, err)
+			}
+			item.RenewAt = time.Now().Add(interval - refresh.Jitter(interval/10))
+			return item, e.wrap(err)
+		},
+	})}, nil
+}
+
+func parseKeySet(data []byte) (keys []webKey, _ error) {
 	var document struct{ Keys []json.RawMessage }
 	if json.Unmarshal(data, &document) != nil || document.Keys == nil {
-		return errors.New("it is not a JSON Web Key Set")
+		return nil, errors.New("it is not a JSON Web Key Set")
 	}
-	loaded := &loadedKeys{at: time.Now()}
 	for _, raw := range document.Keys {
-		var key jose.JSONWebKey
-		if key.UnmarshalJSON(raw) == nil && key.Use != "enc" { // RFC 7517: skip keys of unknown types
-			loaded.keys = append(loaded.keys, key.Public())
-		}
+		keys = append(keys, parseKey(raw))
 	}
-	s.current.Store(loaded)
-	return nil
+	return keys, nil
 }
 
-// reload refreshes the cache. While the provider is down, logins use the old keys without waiting.
-func (s *keySet) reload() {
-	if !s.failing.Load() {
-		s.mu.Lock()
-		s.reloadAndUnlock()
-	} else if s.mu.TryLock() {
-		go s.reloadAndUnlock()
-	}
+// publicMembers are the members of a JSON Web Key that verification needs. The library would also
+// validate certificates and thumbprints, which providers encode in ways that Kafka tolerates.
+type publicMembers struct {
+	ID         string   `json:"kid,omitempty"`
+	Type       string   `json:"kty"`
+	Use        string   `json:"use,omitempty"`
+	Operations []string `json:"key_ops,omitempty"`
+	Algorithm  string   `json:"alg,omitempty"`
+	Curve      string   `json:"crv,omitempty"`
+	N          string   `json:"n,omitempty"`
+	E          string   `json:"e,omitempty"`
+	X          string   `json:"x,omitempty"`
+	Y          string   `json:"y,omitempty"`
 }
 
-func (s *keySet) reloadAndUnlock() {
-	defer s.mu.Unlock()
-	if time.Since(s.tried) < minRefresh {
-		return
+var coordinateBytes = map[string]int{"P-256": 32, "P-384": 48, "P-521": 66}
+
+func parseKey(raw json.RawMessage) (key webKey) {
+	var m publicMembers
+	err := json.Unmarshal(raw, &m)
+	size := coordinateBytes[m.Curve]
+	m.N, m.E, m.X, m.Y = canonicalNumber(m.N, 0), canonicalNumber(m.E, 0), canonicalNumber(m.X, size), canonicalNumber(m.Y, size)
+	if err == nil {
+		canonical, _ := json.Marshal(m)
+		err = key.UnmarshalJSON(canonical)
 	}
-	err := s.load()
-	if s.tried = time.Now(); !s.failing.Swap(err != nil) && err != nil {
-		s.log.Warn("The JSON Web Key Set could not be refreshed; the previous keys stay", "err", err)
+	key.KeyID, key.Algorithm = m.ID, m.Algorithm
+	switch public, isRSA := key.Key.(*rsa.PublicKey); {
+	case err != nil || !key.IsPublic():
+		key.unusable = errors.New("it is not a well-formed RSA, EC or Ed25519 public key")
+	case m.Use != "" && m.Use != "sig", m.Operations != nil && !slices.Contains(m.Operations, "verify"):
+		key.unusable = errors.New("its use or key_ops does not allow verification")
+	case isRSA && public.N.BitLen() < minRSABits:
+		key.unusable = fmt.Errorf("it has %d bits, and RSA needs %d", public.N.BitLen(), minRSABits)
 	}
+	return key
 }
 
-// candidates lists the keys that may have made a signature.
-func (l *loadedKeys) candidates(h jose.Header) (keys []jose.JSONWebKey) {
-	for _, k := range l.keys {
+// canonicalNumber rewrites either base64 alphabet, with or without padding, as base64url. If size
+// is set, leading zeros are added or removed to reach it.
+func canonicalNumber(text string, size int) string {
+	text = strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(text)
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil || size == 0 || len(b) == 0 {
+		return text
+	}
+	for len(b) > size && b[0] == 0 {
+		b = b[1:]
+	}
+	return base64.RawURLEncoding.EncodeToString(append(make([]byte, max(size-len(b), 0)), b...))
+}
+
+// candidates lists the cached keys that may have made a signature.
+func (s keySet) candidates(h jose.Header) (keys []webKey) {
+	all, _ := s.cache.Cached("")
+	for _, k := range all {
 		if (h.KeyID == "" || h.KeyID == k.KeyID) && (k.Algorithm == "" || k.Algorithm == h.Algorithm) {
 			keys = append(keys, k)
 		}
@@ -87,20 +135,24 @@ func (l *loadedKeys) candidates(h jose.Header) (keys []jose.JSONWebKey) {
 	return keys
 }
 
-// verify returns the payload of a token with a valid signature.
-func (s *keySet) verify(token string) ([]byte, error) {
+// verify returns the payload of a token with a valid signature. Only a token with an unknown key
+// waits for the provider.
+func (s keySet) verify(token string) ([]byte, error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
 		return nil, errors.New("the token is malformed, or has no public-key signature")
 	}
 	header := signed.Signatures[0].Header
-	if l := s.current.Load(); time.Since(l.at) > s.maxAge || len(l.candidates(header)) == 0 {
-		s.reload()
+	if len(s.candidates(header)) == 0 {
+		s.cache.Reload("")
 	}
-	for _, key := range s.current.Load().candidates(header) {
-		if payload, err := signed.Verify(key); err == nil {
+	failure := errors.New("no key of the JSON Web Key Set verifies the token's signature")
+	for _, key := range s.candidates(header) {
+		if key.unusable != nil {
+			failure = fmt.Errorf("key %.100q of the JSON Web Key Set cannot verify tokens: %w", key.KeyID, key.unusable)
+		} else if payload, err := signed.Verify(key.JSONWebKey); err == nil {
 			return payload, nil
 		}
 	}
-	return nil, errors.New("no key of the JSON Web Key Set verifies the token's signature")
+	return nil, failure
 }

@@ -26,12 +26,10 @@ func NewValidator(o Options) (*Validator, error) {
 	if err := s.CheckClass("sasl.oauthbearer.jwt.validator.class", kafkaClasses+"DefaultJwtValidator", kafkaClasses+"BrokerJwtValidator"); err != nil {
 		return nil, err
 	}
-	e, err := o.endpoint("sasl.oauthbearer.jwks.endpoint.url")
+	keys, err := o.keySet()
 	if err != nil {
 		return nil, err
 	}
-	keys := &keySet{endpoint: e, maxAge: s.Millis("sasl.oauthbearer.jwks.endpoint.refresh.ms"), log: o.Log}
-	keys.current.Store(new(loadedKeys))
 	v := &Validator{
 		verify:       keys.verify,
 		expected:     jwt.Expected{Issuer: s.String("sasl.oauthbearer.expected.issuer"), AnyAudience: s.List("sasl.oauthbearer.expected.audience")},
@@ -44,7 +42,7 @@ func NewValidator(o Options) (*Validator, error) {
 	case v.expected.Issuer == "" && !s.Bool("sasl.oauthbearer.allow.unverified.issuer"):
 		err = errors.New("set sasl.oauthbearer.expected.issuer, or sasl.oauthbearer.allow.unverified.issuer=true")
 	case o.Prefetch:
-		err = e.retry(s.Millis("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"), s.Millis("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"), keys.load)
+		_, err = keys.cache.Get("")
 	}
 	return v, err
 }

@@ -2,20 +2,25 @@ package sasl
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
-	"sync"
+	"time"
 
 	"github.com/jcmturner/gokrb5/v8/client"
 	"github.com/jcmturner/gokrb5/v8/credentials"
 	"github.com/jcmturner/gokrb5/v8/gssapi"
+	"github.com/jcmturner/gokrb5/v8/iana/nametype"
 	"github.com/jcmturner/gokrb5/v8/keytab"
+	"github.com/jcmturner/gokrb5/v8/krberror"
+	"github.com/jcmturner/gokrb5/v8/messages"
 	"github.com/jcmturner/gokrb5/v8/spnego"
 	"github.com/jcmturner/gokrb5/v8/types"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/security/refresh"
 )
 
 func loadKeytab(options map[string]string) (_ *keytab.Keytab, err error) {
@@ -39,62 +44,120 @@ func loadKeytab(options map[string]string) (_ *keytab.Keytab, err error) {
 type kerberosLogin struct {
 	options map[string]string
 	service string
-
-	mu     sync.Mutex
-	client *client.Client // nil after a failure, so that the files are read again
+	tickets *refresh.Cache[ticket] // by host
 }
+
+// ticket is what a client needs to present a Kerberos ticket.
+type ticket struct {
+	messages.Ticket
+	key     types.EncryptionKey
+	owner   *credentials.Credentials
+	expires time.Time
+}
+
+// ticketWindow lets a ticket outlast an outage of the KDC for half its lifetime.
+var ticketWindow = refresh.Window{Factor: 0.33, Jitter: 0.05}
 
 func gssapiClient(o Options, options map[string]string) (Client, error) {
 	l := &kerberosLogin{options: options, service: cmp.Or(options["serviceName"], o.Settings.String("sasl.kerberos.service.name"))}
 	if l.service == "" {
 		return nil, errors.New("sasl.kerberos.service.name is not set")
 	}
-	return l.start, l.load()
+	if _, _, err := l.load(); err != nil {
+		return nil, err
+	}
+	backoff, maxBackoff := o.Settings.Millis("sasl.login.retry.backoff.ms"), o.Settings.Millis("sasl.login.retry.backoff.max.ms")
+	l.tickets = refresh.Open(o.Lease, fmt.Sprintf("%q %q %v %v", l.service, options, backoff, maxBackoff), refresh.Source[ticket]{
+		Dependency: refresh.KDC, Address: l.service + "/", Backoff: backoff, MaxBackoff: maxBackoff,
+		Fetch: func(_ context.Context, host string) (refresh.Item[ticket], error) {
+			t, err := l.fetch(host)
+			if e, ok := errors.AsType[krberror.Krberror](err); err != nil && (!ok || e.RootCause != krberror.NetworkingError) {
+				err = fmt.Errorf("%w: %w", refresh.ErrRefused, err)
+			}
+			return refresh.Item[ticket]{Value: t, RenewAt: ticketWindow.RenewAt(t.expires), Expires: t.expires}, err
+		},
+	})
+	return l.start, nil
 }
 
-func (l *kerberosLogin) load() (err error) {
+// load reads the files, which may have been replaced. tgt is set if it comes from a ticket cache.
+func (l *kerberosLogin) load() (c *client.Client, tgt *ticket, err error) {
 	defer recoverMalformed(&err)
 	conf, err := loadKrb5Conf()
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	if l.options["keyTab"] == "" && strings.EqualFold(l.options["useTicketCache"], "true") {
 		path := cmp.Or(l.options["ticketCache"], os.Getenv("KRB5CCNAME"), fmt.Sprint("/tmp/krb5cc_", os.Getuid()))
 		cache, err := credentials.LoadCCache(strings.TrimPrefix(path, "FILE:"))
-		if err == nil {
-			l.client, err = client.NewFromCCache(cache, conf)
+		if err != nil {
+			return nil, nil, err
 		}
-		return err
+		if c, err = client.NewFromCCache(cache, conf); err != nil {
+			return nil, nil, err
+		}
+		entry, _ := cache.GetEntry(ticketGrantingService(cache.DefaultPrincipal.Realm)) // NewFromCCache has found it
+		tgt = &ticket{key: entry.Key}
+		return c, tgt, tgt.Unmarshal(entry.Ticket)
 	}
 	keys, err := loadKeytab(l.options)
-	if err == nil {
-		name, realm, _ := strings.Cut(l.options["principal"], "@")
-		l.client = client.NewWithKeytab(name, cmp.Or(realm, conf.LibDefaults.DefaultRealm), keys, conf, client.DisablePAFXFAST(true))
+	if err != nil {
+		return nil, nil, err
 	}
-	return err
+	name, realm, _ := strings.Cut(l.options["principal"], "@")
+	return client.NewWithKeytab(name, cmp.Or(realm, conf.LibDefaults.DefaultRealm), keys, conf, client.DisablePAFXFAST(true)), nil, nil
+}
+
+func ticketGrantingService(realm string) types.PrincipalName {
+	return types.NewPrincipalName(nametype.KRB_NT_SRV_INST, "krbtgt/"+realm)
+}
+
+// fetch asks the KDC for a service ticket. The library's GetServiceTicket does not tell its expiry.
+func (l *kerberosLogin) fetch(host string) (_ ticket, err error) {
+	defer recoverMalformed(&err)
+	c, tgt, err := l.load()
+	if err != nil {
+		return ticket{}, err
+	}
+	defer c.Destroy()
+	home := c.Credentials.Domain()
+	if tgt == nil {
+		req, err := messages.NewASReqForTGT(home, c.Config, c.Credentials.CName())
+		if err != nil {
+			return ticket{}, err
+		}
+		rep, err := c.ASExchange(home, req, 0)
+		if err != nil {
+			return ticket{}, err
+		}
+		tgt = &ticket{Ticket: rep.Ticket, key: rep.DecryptedEncPart.Key}
+	}
+	realm := cmp.Or(c.Config.ResolveRealm(host), home)
+	if realm != home {
+		if *tgt, err = exchangeTicket(c, *tgt, ticketGrantingService(realm), home); err != nil {
+			return ticket{}, err
+		}
+	}
+	return exchangeTicket(c, *tgt, types.NewPrincipalName(nametype.KRB_NT_PRINCIPAL, l.service+"/"+host), realm)
+}
+
+func exchangeTicket(c *client.Client, tgt ticket, service types.PrincipalName, realm string) (ticket, error) {
+	_, rep, err := c.TGSREQGenerateAndExchange(service, realm, tgt.Ticket, tgt.key, false)
+	return ticket{rep.Ticket, rep.DecryptedEncPart.Key, c.Credentials, rep.DecryptedEncPart.EndTime}, err
 }
 
 // request returns an AP-REQ for a host, and its session key.
 func (l *kerberosLogin) request(host string) (_ []byte, key types.EncryptionKey, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.client == nil {
-		if err := l.load(); err != nil {
-			return nil, key, err
-		}
-	}
-	ticket, key, err := l.client.GetServiceTicket(l.service + "/" + strings.ToLower(host))
+	t, err := l.tickets.Get(strings.ToLower(host))
 	if err != nil {
-		l.client.Destroy()
-		l.client = nil
 		return nil, key, err
 	}
-	token, err := spnego.NewKRB5TokenAPREQ(l.client, ticket, key, []int{gssapi.ContextFlagInteg}, nil)
+	token, err := spnego.NewKRB5TokenAPREQ(&client.Client{Credentials: t.owner}, t.Ticket, t.key, []int{gssapi.ContextFlagInteg}, nil)
 	if err != nil {
 		return nil, key, err
 	}
 	message, err := token.Marshal()
-	return message, key, err
+	return message, t.key, err
 }
 
 // start asks for no AP-REP: the server's wrap token proves that it knows the session key.

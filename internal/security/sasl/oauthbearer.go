@@ -34,7 +34,7 @@ var bearerMessage = regexp.MustCompile(`^n,(?:a=([^,]*))?,\x01(?:[A-Za-z]+=[^\x0
 const invalidToken Rejection = `{"status":"invalid_token"}`
 
 func (o Options) oauth(module map[string]string) oauth.Options {
-	return oauth.Options{Settings: o.Settings, Module: module, Log: o.Log, Prefetch: o.Starting}
+	return oauth.Options{Settings: o.Settings, Module: module, Log: o.Log, Lease: o.Lease, Prefetch: o.Starting}
 }
 
 func oauthServer(o Options, options map[string]string) (Server, error) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/security/jaas"
+	"github.com/ottla-io/ottla/internal/security/refresh"
 )
 
 // Identity is the result of an authentication.
@@ -49,6 +50,7 @@ type Options struct {
 	Modules     []jaas.Module
 	Credentials Credentials // of a server
 	Log         *slog.Logger
+	Lease       *refresh.Lease // nil in a tool
 	// Starting allows NewServer to wait for an identity provider.
 	Starting bool
 }
