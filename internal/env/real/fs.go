@@ -17,8 +17,7 @@ func (osFS) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	fd := int(f.Fd())
-	return &osFile{File: f, fd: fd, noAccessTime: skipAccessTime(fd, flag)}, nil
+	return &osFile{File: f, fd: int(f.Fd())}, nil
 }
 
 func (osFS) Mkdir(name string, perm fs.FileMode) error    { return os.Mkdir(name, perm) }
@@ -68,8 +67,7 @@ func (osFS) Usage(dir string) (total, usable int64, err error) { return usage(di
 // osFile is an open file. Its descriptor is used for sending regions; whoever does that holds the file open meanwhile.
 type osFile struct {
 	*os.File
-	fd           int
-	noAccessTime bool
+	fd int
 }
 
 func (f *osFile) Size() (int64, error) {

@@ -8,7 +8,9 @@ import (
 
 // An ordinary system call wakes the Go runtime's monitor thread, in case the call blocks. On a broker
 // that idles between small requests, that thread takes a fifth of the CPU time. The calls in this file
-// cannot block, so they do not tell the runtime. File writes can, and remain ordinary calls.
+// use non-blocking sockets, so they do not tell the runtime. No such call may touch a file: even a read
+// with RWF_NOWAIT sleeps in readahead while the disk's queue is full, and the next GC then stops the
+// whole process.
 
 // maxNoWait bounds the bytes of such a call, because the runtime cannot preempt it.
 const maxNoWait = 64 << 10
@@ -45,25 +47,6 @@ func send(fd uintptr, list [][]byte, flags int) (int, error) {
 	message.SetIovlen(len(list))
 	n, _, errno := unix.RawSyscall(unix.SYS_SENDMSG, fd, uintptr(unsafe.Pointer(&message)), uintptr(flags))
 	return result(n, errno)
-}
-
-// readCached fills b if the page cache has all of it. The caller keeps the file open.
-func (f *osFile) readCached(b []byte, offset int64) bool {
-	if len(b) > maxNoWait || !f.noAccessTime {
-		return false
-	}
-	vector := unix.Iovec{Base: unsafe.SliceData(b)}
-	vector.SetLen(len(b))
-	n, _, errno := unix.RawSyscall6(unix.SYS_PREADV2, uintptr(f.fd), uintptr(unsafe.Pointer(&vector)), 1,
-		uintptr(offset), uintptr(offset>>32), unix.RWF_NOWAIT)
-	return errno == 0 && int(n) == len(b)
-}
-
-// skipAccessTime keeps reads from updating the inode, which could wait for the file system's journal.
-// It fails for another user's file.
-func skipAccessTime(fd, openFlags int) bool {
-	_, err := unix.FcntlInt(uintptr(fd), unix.F_SETFL, openFlags|unix.O_NOATIME)
-	return err == nil
 }
 
 // wakeMonitor precedes work that may take long. The monitor thread polls the network meanwhile.

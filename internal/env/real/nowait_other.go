@@ -2,8 +2,4 @@
 
 package real
 
-func (*osFile) readCached([]byte, int64) bool { return false }
-
-func skipAccessTime(int, int) bool { return false }
-
 func wakeMonitor() {}

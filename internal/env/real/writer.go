@@ -133,10 +133,6 @@ func (w *writer) gather(list [][]byte) (_ [][]byte, behind bool, err error) {
 // read brings a piece of a file into memory.
 func (p *piece) read() error {
 	buf := env.NewBuffer(int(p.length))
-	if f, ok := p.file.(*osFile); ok && f.readCached(buf.B, p.offset) {
-		p.b, p.buf = buf.B, buf
-		return nil
-	}
 	if _, err := p.file.ReadAt(buf.B, p.offset); err != nil {
 		buf.Release()
 		return fmt.Errorf("read %d bytes at %d of %s to send them: %w", p.length, p.offset, p.file.Name(), err)
