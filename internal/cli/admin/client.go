@@ -165,6 +165,7 @@ type Client struct {
 	Controllers      bool              // those asked are controllers
 
 	kgo   *kgo.Client
+	opts  []kgo.Opt
 	told  bool              // that the cluster is out of reach
 	nodes map[int32]*Client // that were asked by their id
 }
@@ -183,7 +184,7 @@ func New(s *command.Streams, bootstrap string, props map[string]string) (*Client
 	if err != nil {
 		return nil, err
 	}
-	return &Client{Streams: s, kgo: client, Seeds: seeds, Props: props, Timeout: Patience(props)}, nil
+	return &Client{Streams: s, kgo: client, opts: opts, Seeds: seeds, Props: props, Timeout: Patience(props)}, nil
 }
 
 // Kadm is a client of the same brokers with whole questions about groups. It is closed with a.
@@ -211,7 +212,7 @@ func (a *Client) Ask(ctx context.Context, call string, req kmsg.Request) (kmsg.R
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
 	for tries := 0; ; tries++ {
-		for _, broker := range a.kgo.SeedBrokers() {
+		for i, broker := range a.kgo.SeedBrokers() {
 			resp, err := broker.Request(ctx, req)
 			switch {
 			case err == nil:
@@ -222,7 +223,7 @@ func (a *Client) Ask(ctx context.Context, call string, req kmsg.Request) (kmsg.R
 				return nil, err
 			case errors.Is(err, kerr.UnsupportedVersion) || unsupported(err):
 				return nil, kerr.UnsupportedVersion
-			case tries == 0 && !serves(ctx, broker, req.Key()):
+			case a.lacksAPI(ctx, i, req.Key()):
 				return nil, errNotServed{strings.Join(a.Seeds, ","), kmsg.NameForKey(req.Key())}
 			}
 			if !a.told && time.Since(began) > min(quiet, a.Timeout/20) {
@@ -238,16 +239,20 @@ func (a *Client) Ask(ctx context.Context, call string, req kmsg.Request) (kmsg.R
 	}
 }
 
-// serves asks a node that did not answer a request whether it knows such requests. The client does not see it when a controller does not.
-func serves(ctx context.Context, node *kgo.Broker, key int16) bool {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "ottla", command.OttlaVersion() // who does not say it gets an error
-	resp, err := node.Request(ctx, req)
+// lacksAPI reports whether a seed that failed a request is known not to serve its API, as a controller
+// does not serve Metadata. The probe has a connection of its own, because the failed request's may
+// still be closing. Ask repeats it after every failure, so a probe that fails decides nothing.
+func (a *Client) lacksAPI(ctx context.Context, seed int, key int16) bool {
+	probe, err := kgo.NewClient(append(slices.Clip(a.opts), kgo.SeedBrokers(a.Seeds[seed]))...)
 	if err != nil {
-		return true // as far as anybody knows
+		return false
 	}
-	answer := resp.(*kmsg.ApiVersionsResponse)
-	return answer.ErrorCode != 0 || slices.ContainsFunc(answer.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key })
+	defer probe.Close()
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.ClientSoftwareName, req.ClientSoftwareVersion = "ottla", command.OttlaVersion()
+	resp, err := req.RequestWith(ctx, probe.SeedBrokers()[0])
+	return err == nil && resp.ErrorCode == 0 &&
+		!slices.ContainsFunc(resp.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key })
 }
 
 // errNotServed is that a node serves no requests of a kind.

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"errors"
 	"io"
 	"net"
 	"testing"
@@ -11,21 +12,21 @@ import (
 	"github.com/ottla-io/ottla/ottlatest"
 )
 
-// lateBroker is the address of a broker that ends the first connection, as one does that is just about to start.
-func lateBroker(t *testing.T, broker string) string {
+// lateBroker is the address of a broker that ends the first connections, as one does that is just about to start.
+func lateBroker(t *testing.T, broker string, ended int) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = l.Close() })
 	go func() {
-		for first := true; ; first = false {
+		for ; ; ended-- {
 			in, err := l.Accept()
 			if err != nil {
 				return
 			}
 			out, err := net.Dial("tcp", broker)
-			if first || err != nil {
+			if ended > 0 || err != nil {
 				_ = in.Close()
 				continue
 			}
@@ -40,7 +41,7 @@ func lateBroker(t *testing.T, broker string) string {
 func TestABrokerThatIsLate(t *testing.T) {
 	c := ottlatest.Start(t)
 	s := &command.Streams{Err: t.Output()}
-	a, err := New(s, lateBroker(t, c.BootstrapServers()), nil)
+	a, err := New(s, lateBroker(t, c.BootstrapServers(), 1), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,5 +56,20 @@ func TestABrokerThatIsLate(t *testing.T) {
 	}
 	if code := resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode; code != 0 {
 		t.Errorf("create topic: error %d", code)
+	}
+}
+
+// A controller is recognized although the first probes fail.
+func TestAControllerThatIsLate(t *testing.T) {
+	controller := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.Controllers(1)).Controllers()[0].Addr()
+	for _, ended := range []int{0, 2, 6} {
+		a, err := New(&command.Streams{Err: t.Output()}, lateBroker(t, controller, ended), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := a.Ask(t.Context(), "listTopics", kmsg.NewPtrMetadataRequest()); !errors.As(err, new(errNotServed)) {
+			t.Errorf("after %d closed connections: %v", ended, err)
+		}
+		a.Close()
 	}
 }
