@@ -179,6 +179,7 @@ func (q *Quorum) onFetchSnapshotResponse(ev fetchSnapshotResponse) {
 		if generation != q.generation || !current {
 			return
 		}
+		id := f.snapshot.id // the last part ends the fetch, also if the snapshot is then refused
 		switch {
 		case !answered && p.ErrorCode == 0:
 			if err = q.takeSnapshotPart(f, p); err == nil {
@@ -190,7 +191,7 @@ func (q *Quorum) onFetchSnapshotResponse(ev fetchSnapshotResponse) {
 		default:
 			err = kerr.FromCode(p.ErrorCode)
 		}
-		q.log.Info(fmt.Sprintf("Abandoning the fetch of snapshot %s: %v", f.snapshot.id, err))
+		q.log.Info(fmt.Sprintf("Abandoning the fetch of snapshot %s: %v", id, err))
 		q.dropFetchedSnapshot(f)
 	}
 	if !current {

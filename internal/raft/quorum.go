@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -36,7 +37,7 @@ type Quorum struct {
 	state           state
 	// generation counts transitions: what was armed or sent in an earlier state is told apart by it.
 	generation uint64
-	timers     []env.Timer // of this generation
+	timers     []env.Timer // of this generation, until they go off
 	// highWatermark: everything below is on a majority of the voters. It never goes back, and
 	// log start <= highWatermark <= log end. -1 until it is known.
 	highWatermark int64
@@ -355,10 +356,12 @@ func (q *Quorum) post(ev Event) {
 
 // after posts an event once d has passed, unless the state changes before.
 func (q *Quorum) after(d time.Duration, ev Event) {
-	if len(q.timers) > 32 { // those that went off are never looked at again
-		q.timers = q.timers[len(q.timers)-16:]
-	}
-	q.timers = append(q.timers, q.queue.After(max(d, 0), ev.event(), func() { q.Handle(ev) }))
+	var t env.Timer
+	t = q.queue.After(max(d, 0), ev.event(), func() {
+		q.timers = slices.DeleteFunc(q.timers, func(armed env.Timer) bool { return armed == t })
+		q.Handle(ev)
+	})
+	q.timers = append(q.timers, t)
 }
 
 // fault stops everything: the disk no longer does what it must.
