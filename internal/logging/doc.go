@@ -3,5 +3,6 @@
 //
 // Called by node, which wraps the logger of its env, and by the config handlers of broker.
 //
-// Never formats or writes a line: it decides which records reach the wrapped handler.
+// Never formats a line: it decides which records reach the wrapped handler. Its Queue keeps a blocked
+// output from stopping the node.
 package logging

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -17,13 +18,29 @@ import (
 // logOutputs are the destinations of a process's log: a standard stream and the files that
 // ottla.log.files names. The nodes of one process share them.
 type logOutputs struct {
-	stream *lockedWriter
+	stream *logging.Queue
 	level  slog.Level
 	files  map[string]*logFile
+	first  atomic.Pointer[slog.Logger] // reports dropped lines
 }
 
+const (
+	// maxQueuedLog is how many bytes of lines wait for one output before further lines are dropped.
+	maxQueuedLog = 4 << 20
+	// logFlushTimeout is how long an exiting process waits for one output.
+	logFlushTimeout = 5 * time.Second
+)
+
 func newLogOutputs(stream io.Writer, level slog.Level) *logOutputs {
-	return &logOutputs{stream: &lockedWriter{w: stream}, level: level, files: map[string]*logFile{}}
+	o := &logOutputs{level: level, files: map[string]*logFile{}}
+	o.stream = o.queue(stream, "standard stream")
+	return o
+}
+
+func (o *logOutputs) queue(w io.Writer, name string) *logging.Queue {
+	return logging.NewQueue(w, maxQueuedLog, func(dropped int) {
+		o.first.Load().Warn("Dropped log lines because their output was blocked; check the process that reads it", "output", name, "lines", dropped)
+	})
 }
 
 // logger returns the logger that a node's settings describe.
@@ -40,11 +57,13 @@ func (o *logOutputs) logger(cfg *config.Node) (*slog.Logger, error) {
 			if err := f.open(); err != nil {
 				return nil, fmt.Errorf("ottla.log.files: %w", err)
 			}
-			o.files[path] = f
+			f.queue, o.files[path] = o.queue(f, path), f
 		}
-		r.handlers[name] = o.handler(o.files[path], r.json)
+		r.handlers[name] = o.handler(o.files[path].queue, r.json)
 	}
-	return slog.New(r), nil
+	log := slog.New(r)
+	o.first.CompareAndSwap(nil, log)
+	return log, nil
 }
 
 func (o *logOutputs) handler(w io.Writer, json bool) slog.Handler {
@@ -62,12 +81,28 @@ func jsonAttr(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-func (o *logOutputs) close() {
+func (o *logOutputs) flush() {
 	for _, f := range o.files {
-		f.mu.Lock()
-		_ = f.file.Close() // nothing is buffered
-		f.mu.Unlock()
+		f.queue.Flush(logFlushTimeout)
 	}
+	o.stream.Flush(logFlushTimeout) // last, because it is the files' fallback
+}
+
+func (o *logOutputs) close() {
+	o.flush()
+	for _, f := range o.files {
+		if f.mu.TryLock() { // a write to a hung disk holds the lock
+			_ = f.file.Close() // nothing is buffered
+			f.mu.Unlock()
+		}
+	}
+}
+
+// exitOnPanic is the real.Options.OnPanic of a server: it writes the reason before it exits.
+func (o *logOutputs) exitOnPanic(where string, reason any, stack []byte) {
+	o.first.Load().Error("a broken invariant stops the node", "where", where, "reason", fmt.Sprint(reason), "stack", string(stack))
+	o.flush()
+	os.Exit(1)
 }
 
 // logRouter gives each record to the handler of its logger.
@@ -116,22 +151,12 @@ func (r *logRouter) WithAttrs(attrs []slog.Attr) slog.Handler {
 
 func (r *logRouter) WithGroup(string) slog.Handler { return r }
 
-type lockedWriter struct {
-	mu sync.Mutex
-	w  io.Writer
-}
-
-func (l *lockedWriter) Write(line []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.w.Write(line)
-}
-
 // logFile appends to a path. It starts a new file within a second after logrotate has moved the old
 // one, because SIGHUP shuts the node down. Lines that it cannot write go to fallback.
 type logFile struct {
 	path     string
 	fallback io.Writer
+	queue    *logging.Queue // in front of this file
 
 	mu      sync.Mutex
 	file    *os.File

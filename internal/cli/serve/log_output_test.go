@@ -25,12 +25,14 @@ func loggerFor(t *testing.T, o *logOutputs, settings string) (*slog.Logger, erro
 
 func TestJSONLog(t *testing.T) {
 	var out strings.Builder
-	log, err := loggerFor(t, newLogOutputs(&out, slog.LevelInfo), "ottla.log.format=json")
+	o := newLogOutputs(&out, slog.LevelInfo)
+	log, err := loggerFor(t, o, "ottla.log.format=json")
 	if err != nil {
 		t.Fatal(err)
 	}
 	const forged = "g\"}\n{\"level\":\"ERROR"
 	log.With("node", 3).Warn("Joined", "group", forged, "level", 7, "err", errors.New(strings.Repeat("x", 1<<20)))
+	o.flush()
 	var line struct {
 		Level, Msg, Logger, Group, Err string
 		Node                           int
@@ -51,11 +53,13 @@ func TestLogFileIsInheritedAndFollowsRotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	log.Info("first")
+	o.flush()
 	if err := os.Rename(path, path+".1"); err != nil {
 		t.Fatal(err)
 	}
 	o.files[path].checked = time.Time{}
 	log.Info("second")
+	o.flush()
 	for file, want := range map[string]string{path + ".1": "INFO first\n", path: "INFO second\n"} {
 		if got, _ := os.ReadFile(file); !strings.HasSuffix(string(got), want) || out.Len() > 0 {
 			t.Errorf("%s has %q, the stream %q", file, got, &out)

@@ -112,7 +112,7 @@ func serve(_ context.Context, s *command.Streams, cmd *cobra.Command, args []str
 	if len(settings.ignoredLevels) > 0 {
 		log.Warn("Levels in KAFKA_LOG4J_* variables have no effect; see ottla.log.levels", "levels", settings.ignoredLevels)
 	}
-	e := real.New(real.Options{Logger: log})
+	e := real.New(real.Options{Logger: log, OnPanic: outputs.exitOnPanic})
 	if settings.ownDefaults {
 		if err := formatDefaults(e, cfg, settings, log); err != nil {
 			return advised(err, cfg, settings)
