@@ -277,7 +277,7 @@ func (c *fetchCall) result(p *protocol.FetchResponsePartitionData, part *replica
 		p.AbortedTransactions = aborted
 	}
 	if r.Records.Len > 0 {
-		c.external = append(c.external, env.Part{Bytes: r.Records.Data, File: r.Records.File, Offset: r.Records.Pos, Length: int64(r.Records.Len)})
+		c.external = append(c.external, r.Records.Part())
 	} else {
 		p.Records = noRecords
 		c.external = append(c.external, env.Part{})

@@ -104,6 +104,21 @@ type Part struct {
 	File   File
 	Offset int64
 	Length int64
+	Owner  FileOwner // may be nil
+}
+
+// FileOwner is told when a part of its file could not be read for sending.
+type FileOwner interface{ ReadFailed() }
+
+// ErrFileRead closes a connection whose outgoing frame could not be read from its file.
+var ErrFileRead = errors.New("cannot read the file to send")
+
+// ReadFailed tells the part's owner of a read error, and returns the reason to close the connection.
+func (p Part) ReadFailed(err error) error {
+	if p.Owner != nil {
+		p.Owner.ReadFailed()
+	}
+	return fmt.Errorf("%w: %d bytes at %d of %s: %w", ErrFileRead, p.Length, p.Offset, p.File.Name(), err)
 }
 
 // Size is the number of bytes that the part stands for.

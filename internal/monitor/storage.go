@@ -15,4 +15,5 @@ func (c *collector) cleaner(e *exposition) {
 func (c *collector) flushes(e *exposition) {
 	times := c.n.Logs().FlushTimes.Summarize(c.n.Env().Monotonic(), quantiles...)
 	e.summaries("kafka_log_logflushstats_logflushrateandtimems", "Milliseconds that the fsyncs of a log took.")(times)
+	e.counter("ottla_log_read_errors_total", "Reads of a log that failed with an I/O error.", c.n.Logs().ReadErrors.Load())
 }

@@ -258,6 +258,8 @@ func (k *connection) Closed(_ env.Conn, err error) {
 		k.s.log.line("invalid frame", k, err)
 	case errors.Is(err, admission.ErrStalledRequest), errors.Is(err, admission.ErrUnreadResponses), errors.Is(err, admission.ErrDisplaced):
 		k.s.log.line("limit reached", k, err)
+	case errors.Is(err, env.ErrFileRead):
+		k.s.env.Logger().Error("Closed a connection because its response could not be read from disk; check the disk", "peer", k.remote, "error", err)
 	case errors.Is(err, env.ErrHandshake):
 		k.logFailedLogin(err)
 	case errors.Is(err, env.ErrIdle):

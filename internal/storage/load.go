@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/latency"
@@ -44,6 +45,8 @@ type LogOptions struct {
 	Files *filecache.Cache
 	// FlushTimes, which may be nil, counts how long flushes take.
 	FlushTimes *latency.Histogram
+	// ReadErrors, which may be nil, counts the reads that fail with an I/O error.
+	ReadErrors *atomic.Int64
 	// OnFailure is told once of an error of the disk, under the log's lock; OnDirty that FlushEpochs has something to do.
 	OnFailure func(error)
 	OnDirty   func(*Log)
@@ -57,7 +60,7 @@ type LogOptions struct {
 func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 	l := &Log{
 		env: e, fsys: e.FS(), files: o.Files, tp: o.TopicPartition, topicID: o.TopicID, logger: e.Logger(), keepIndexes: o.KeepIndexes, gapless: o.Gapless,
-		onFailure: o.OnFailure, onDirty: o.OnDirty, flushTimes: o.FlushTimes, onRetreat: o.OnRetreat, dir: o.Dir, producers: producer.NewState(o.Config.ProducerExpiry),
+		onFailure: o.OnFailure, onDirty: o.OnDirty, flushTimes: o.FlushTimes, readErrors: o.ReadErrors, onRetreat: o.OnRetreat, dir: o.Dir, producers: producer.NewState(o.Config.ProducerExpiry),
 	}
 	if l.files == nil {
 		l.files = filecache.New(l.fsys, 0)

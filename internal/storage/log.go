@@ -35,6 +35,10 @@ type Log struct {
 	onFailure   func(error)        // told once; may be nil
 	onDirty     func(*Log)         // leader epochs changed and are not on disk; may be nil
 	flushTimes  *latency.Histogram // may be nil
+	readErrors  *atomic.Int64      // may be nil
+
+	nextReadErrorLog atomic.Int64 // monotonic time
+
 	// onRetreat is called when what the checkpoints say of the log has become too much, without locks; may be nil.
 	onRetreat func() error
 
@@ -148,6 +152,7 @@ func (l *Log) steady(read func(v view) error) error {
 // explain says of a read that found a file closed that the log is.
 func (l *Log) explain(err error) error {
 	if !errors.Is(err, fs.ErrClosed) {
+		l.noteReadError(err)
 		return err
 	}
 	l.mu.Lock()

@@ -170,6 +170,9 @@ func (l *Log) slice(v view, s *segment.Segment, position, size, segmentEnd int64
 		return Slice{}, err
 	}
 	end, next, err := s.Extent(position, size, segmentEnd, r)
+	if err == nil && end > position && !l.gapless { // the metadata log has a connection to itself
+		err = checkReadable(file, position, end)
+	}
 	if err != nil || end == position {
 		file.Unpin()
 		return Slice{Next: r.Offset}, err

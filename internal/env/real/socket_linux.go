@@ -195,10 +195,14 @@ func sendFile(fd int, p *piece) (int, error) {
 		if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
 			return 0, err
 		}
+		// The error may be the socket's or the file's. A read of the same place tells which.
+		if _, readErr := p.file.ReadAt(make([]byte, 1), p.offset); readErr != nil || errors.Is(err, unix.EIO) {
+			return 0, p.readFailed(err)
+		}
 		return 0, fmt.Errorf("send %d bytes at %d of %s: %w", p.length, p.offset, p.file.Name(), err)
 	}
 	if n == 0 {
-		return 0, fmt.Errorf("send %d bytes at %d of %s: %w", p.length, p.offset, p.file.Name(), io.ErrUnexpectedEOF)
+		return 0, p.readFailed(io.ErrUnexpectedEOF)
 	}
 	return n, nil
 }

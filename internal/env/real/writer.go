@@ -3,7 +3,6 @@ package real
 import (
 	"crypto/tls"
 	"encoding/binary"
-	"fmt"
 	"net"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -35,6 +34,7 @@ type piece struct {
 	b      []byte
 	buf    *env.Buffer // b's, if it was read from a file
 	file   env.File
+	owner  env.FileOwner
 	offset int64
 	length int64
 	last   bool // of its frame
@@ -89,12 +89,12 @@ func (w *writer) add(o env.Outgoing) {
 // addRegion cuts a region that has to be read into pieces that are read when their turn comes.
 func (w *writer) addRegion(p env.Part) {
 	if p.Length > smallRegion && w.sink.sendsFiles(p.File) {
-		w.pieces = append(w.pieces, piece{file: p.File, offset: p.Offset, length: p.Length})
+		w.pieces = append(w.pieces, piece{file: p.File, owner: p.Owner, offset: p.Offset, length: p.Length})
 		return
 	}
 	for done := int64(0); done < p.Length; {
 		n := min(p.Length-done, readPiece)
-		w.pieces = append(w.pieces, piece{file: p.File, offset: p.Offset + done, length: n})
+		w.pieces = append(w.pieces, piece{file: p.File, owner: p.Owner, offset: p.Offset + done, length: n})
 		done += n
 	}
 }
@@ -135,10 +135,14 @@ func (p *piece) read() error {
 	buf := env.NewBuffer(int(p.length))
 	if _, err := p.file.ReadAt(buf.B, p.offset); err != nil {
 		buf.Release()
-		return fmt.Errorf("read %d bytes at %d of %s to send them: %w", p.length, p.offset, p.file.Name(), err)
+		return p.readFailed(err)
 	}
 	p.b, p.buf = buf.B, buf
 	return nil
+}
+
+func (p *piece) readFailed(err error) error {
+	return env.Part{File: p.file, Offset: p.offset, Length: p.length, Owner: p.owner}.ReadFailed(err)
 }
 
 // advance counts bytes as written.
@@ -169,7 +173,7 @@ func (p *piece) release() {
 		p.buf.Release()
 		p.buf = nil
 	}
-	p.b, p.file = nil, nil
+	p.b, p.file, p.owner = nil, nil, nil
 }
 
 // finish calls Done of the frames that are written and returns their memory, with frameCost.
@@ -252,7 +256,7 @@ func (w *writer) nextChunk() (*env.Buffer, error) {
 			n = int(min(int64(len(rest)), p.length))
 			if _, err := p.file.ReadAt(rest[:n], p.offset); err != nil {
 				buf.Release()
-				return nil, fmt.Errorf("read %d bytes at %d of %s to send them: %w", n, p.offset, p.file.Name(), err)
+				return nil, p.readFailed(err)
 			}
 		}
 		rest = rest[n:]

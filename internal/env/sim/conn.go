@@ -143,7 +143,7 @@ func (c *conn) writeFrame(o env.Outgoing) {
 		}
 		if _, err := p.File.ReadAt(b.B[at:at+int(p.Length)], p.Offset); err != nil {
 			b.Release()
-			c.breakNow(fmt.Errorf("read %s to send it: %w", p.File.Name(), err))
+			c.breakNow(p.ReadFailed(err))
 			return
 		}
 		at += int(p.Length)

@@ -83,6 +83,12 @@ func (o *Handle) Sync() error {
 	return o.File.Sync()
 }
 
+// ReadFailed implements env.FileOwner. The mark outlives the handle.
+func (o *Handle) ReadFailed() { o.owner.failedRead.Store(true) }
+
+// HasFailedRead reports whether ReadFailed was ever called for the file.
+func (o *Handle) HasFailedRead() bool { return o.owner.failedRead.Load() }
+
 // Unpin is how a reader gives it up.
 func (o *Handle) Unpin() { _ = o.release() }
 
@@ -193,7 +199,9 @@ type File struct {
 	mu    sync.Mutex
 	file  *Handle
 	ended bool
-	err   atomic.Pointer[error] // of closing the file when others were needed
+
+	failedRead atomic.Bool
+	err        atomic.Pointer[error] // of closing the file when others were needed
 }
 
 func (f *File) Path() string {

@@ -78,6 +78,8 @@ func ManagerOptionsFrom(n *config.Node) ManagerOptions {
 type Manager struct {
 	// FlushTimes counts how long the fsyncs of a log take.
 	FlushTimes latency.Histogram
+	// ReadErrors counts the reads that have failed with an I/O error.
+	ReadErrors atomic.Int64
 
 	env   env.Env
 	fsys  env.FS
