@@ -91,6 +91,8 @@ type Log struct {
 	copied atomic.Int64
 	// loadedStart is the start that a provisional log gets if it turns out to be tiered.
 	loadedStart int64
+	// partitionStart is one above the offset that NotePartitionStart has noted; 0 for none.
+	partitionStart atomic.Int64
 
 	// published is what readers see. It is replaced under pub, which is held for a few instructions only.
 	pub       sync.Mutex

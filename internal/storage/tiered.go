@@ -99,6 +99,38 @@ func (l *Log) PrependEpochs(epochs []checkpoint.EpochStart, of Extent) error {
 	return l.check(l.epochs.Flush())
 }
 
+// NotePartitionStart notes the leader's log start offset on a follower. The follower's own can be
+// higher, because each replica of a topic that is not tiered starts with its local segments.
+func (l *Log) NotePartitionStart(offset int64) {
+	if offset >= l.partitionStart.Load() {
+		l.partitionStart.Store(offset + 1)
+	}
+}
+
+// PartitionStart returns the highest offset that NotePartitionStart has noted, or -1.
+func (l *Log) PartitionStart() int64 { return l.partitionStart.Load() - 1 }
+
+// ForgetPartitionStart is for a leader, whose own log start offset is the partition's.
+func (l *Log) ForgetPartitionStart() { l.partitionStart.Store(0) }
+
+// ExtendStart lowers the log start offset to that of remote records, whose epochs precede those of
+// the extent. It does nothing if the log or the partition's start has changed meanwhile.
+func (l *Log) ExtendStart(start int64, epochs []checkpoint.EpochStart, of Extent) error {
+	l.mu.Lock()
+	if l.cuts != of.cuts || l.closed || l.start.Load() != of.Start || start < l.PartitionStart() || l.cfg.Load().Tier == nil {
+		l.mu.Unlock()
+		return nil
+	}
+	l.epochs.Replace(append(epochs, l.epochs.All()...))
+	l.start.Store(start)
+	err := l.check(l.epochs.Flush())
+	l.mu.Unlock()
+	if err != nil || l.onRetreat == nil {
+		return err
+	}
+	return l.onRetreat()
+}
+
 // setStart sets the start offset of a loaded log.
 func (ld *loading) setStart() {
 	start := max(ld.o.StartOffset, ld.segments[0].Base)
@@ -152,8 +184,12 @@ func (l *Log) configure(cfg LogConfig) {
 // deleteCopiedSegments applies local retention. Each deletion is durable before the next, because a
 // crash that undid only an earlier one would leave a gap that hides remote records.
 func (l *Log) deleteCopiedSegments(nowMs int64) error {
+	durableStart, err := l.checkpointStart()
+	if err != nil {
+		return err
+	}
 	for {
-		if deleted, err := l.deleteCopiedSegment(nowMs); err != nil || !deleted {
+		if deleted, err := l.deleteCopiedSegment(nowMs, durableStart); err != nil || !deleted {
 			return err
 		}
 		if err := l.flushTo(l.view().segments[0].Base); err != nil {
@@ -162,7 +198,20 @@ func (l *Log) deleteCopiedSegments(nowMs int64) error {
 	}
 }
 
-func (l *Log) deleteCopiedSegment(nowMs int64) (deleted bool, err error) {
+// checkpointStart makes the log start offset durable if it has passed a local segment, and returns it;
+// else 0. That segment may have no upload, so the start must not fall back below it after a crash.
+func (l *Log) checkpointStart() (int64, error) {
+	start, segments := l.start.Load(), l.view().segments
+	switch {
+	case len(segments) == 1 || segments[1].Base > start:
+		return 0, nil
+	case l.onRetreat == nil:
+		return start, nil
+	}
+	return start, l.onRetreat()
+}
+
+func (l *Log) deleteCopiedSegment(nowMs, durableStart int64) (deleted bool, err error) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	l.mu.Lock()
@@ -179,7 +228,7 @@ func (l *Log) deleteCopiedSegment(nowMs int64) (deleted bool, err error) {
 		}
 		return false, err
 	}
-	if end > l.start.Load() && (!breached || end > l.copied.Load()) {
+	if end > min(durableStart, l.start.Load()) && (end <= l.start.Load() || !breached || end > l.copied.Load()) {
 		return false, nil
 	}
 	if err := l.epochs.Flush(); err != nil { // recovery cannot read them from remote segments

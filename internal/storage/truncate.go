@@ -260,6 +260,9 @@ func (l *Log) AdvanceStart(offset int64) error {
 func (l *Log) AdvanceStartFor(offset int64, reason string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.partitionStart.Load() > 0 && offset <= l.high.Load() {
+		l.NotePartitionStart(offset)
+	}
 	switch {
 	case l.failure != nil || l.closed:
 		return l.unusable()

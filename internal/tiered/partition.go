@@ -110,13 +110,22 @@ func (p *partition) reconcile() error {
 	}
 	p.view.Store(v)
 	log.SetCopied(whole.Reach(extent.LocalStart), extent)
+	return p.advanceStart(firstHeld(known, v.spans, extent))
+}
 
-	// An earlier leader may have deleted segments before this replica heard of the new start.
-	first := known.DeletedTo
-	if len(v.spans) > 0 {
-		first = v.spans[0].From
+// firstHeld returns the first offset of the log that some tier holds. The log start offset can be
+// lower: an earlier leader may have deleted segments before this replica heard of the new start, and a
+// crash may have undone a new start after the local segments below it were deleted.
+func firstHeld(known *catalog.Partition, spans catalog.Spans, e storage.Extent) int64 {
+	switch {
+	case len(spans) > 0:
+		return min(spans[0].From, e.LocalStart)
+	case e.Start == e.LocalStart, len(known.Containing(e.LocalStart-1)) == 0:
+		return e.LocalStart
+	case len(e.Epochs) == 0: // the lineage is unknown
+		return e.Start
 	}
-	return p.advanceStart(min(first, extent.LocalStart))
+	return min(known.DeletedTo, e.LocalStart)
 }
 
 // advanceStart moves the log start offset on the leader. Followers adopt it from Fetch responses.
