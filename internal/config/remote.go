@@ -49,6 +49,9 @@ var storeSettings = []Def{
 	{Name: "storage.s3.path.style.access.enabled", Type: TypeBoolean},
 	{Name: "storage.s3.storage.class", Type: TypeString},
 	{Name: "storage.s3.api.call.timeout", Type: TypeLong, Valid: "[1,...]"},
+	{Name: "storage.s3.api.call.attempt.timeout", Type: TypeLong, Valid: "[1,...]"},
+	{Name: "storage.s3.multipart.upload.part.size", Type: TypeInt, Default: "26214400", Valid: "[5242880,...]"},
+	{Name: "storage.s3.legacy.md5.plugin.enabled", Type: TypeBoolean, Default: "true"},
 	{Name: "storage.aws.access.key.id", Type: TypePassword},
 	{Name: "storage.aws.secret.access.key", Type: TypePassword},
 	{Name: "storage.aws.session.token", Type: TypePassword},
@@ -92,6 +95,10 @@ func (n *Node) pluginStatus(key, value string, d *Def) (Status, string) {
 		return Unsupported, "the built-in remote store has no such setting"
 	case d.Name == "fetch.chunk.cache.size" && strings.Contains(cache, "Disk"):
 		return Unsupported, "it sizes a disk cache, and Ottla caches remote chunks in memory"
+	case d.Name == "storage.s3.legacy.md5.plugin.enabled" && strings.EqualFold(strings.TrimSpace(value), "false"):
+		return Unsupported, "uploads always carry Content-MD5"
+	case d.Type == TypePassword && n.originals[n.values[storePrefixKey]+"storage.aws.credentials.file"].Value != "":
+		return Unsupported, "the credentials come from storage.aws.credentials.file"
 	case strings.HasSuffix(d.Name, "cache.size") && strings.TrimSpace(value) == "-1":
 		return Unsupported, "the caches are always bounded"
 	}

@@ -12,6 +12,10 @@ func (c *collector) tieredStorage(e *exposition) {
 	for f, n := range stats.Failures {
 		failures(float64(n), string(f.Operation), f.Cause)
 	}
+	retries := e.family(counter, "ottla_remote_retries_total", "Requests to the remote store that failed or stalled and were retried.", "operation", "cause")
+	for f, n := range stats.Retries {
+		retries(float64(n), string(f.Operation), f.Cause)
+	}
 	cached := e.family(gauge, "ottla_remote_cache_bytes", "Memory of the caches of remote chunks and indexes.", "cache")
 	queued := e.family(gauge, "ottla_remote_queued_reads", "Remote reads that wait for a reader or for cache space.")
 	throttle := e.family(gauge, "ottla_remote_throttle_seconds", "Time until a quota admits the next transfer.", "operation")

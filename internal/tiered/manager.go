@@ -47,7 +47,7 @@ type Manager struct {
 
 	options               atomic.Pointer[options]
 	copyQuota, fetchQuota quota
-	failures              failures
+	failures, retries     failures
 
 	// mu guards partitions against readers. Only the queue writes it.
 	mu         sync.RWMutex
@@ -72,7 +72,7 @@ func Open(e env.Env, n *config.Node, host Host) (*Manager, error) {
 		env: e, node: n, remote: remote, host: host, layout: layoutOf(remote), img: image.Empty,
 		partitions: map[catalog.PartitionID]*partition{}, purges: map[catalog.PartitionID]*task{},
 	}
-	if m.store, err = e.OpenObjectStore(storeOptions(e.FS(), remote)); err != nil {
+	if m.store, err = e.OpenObjectStore(m.storeOptions()); err != nil {
 		return nil, fmt.Errorf("open the remote store: %w", err)
 	}
 	m.queue, m.reader = e.NewQueue("tiered-storage"), reader.New(e, m.store, m.layout, readerOptions(n, remote))

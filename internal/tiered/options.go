@@ -1,8 +1,6 @@
 package tiered
 
 import (
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -39,7 +37,7 @@ func (m *Manager) configure(n *config.Node) {
 	window := func(num, seconds string) time.Duration {
 		return time.Duration((n.Long(num)-1)*n.Long(seconds)) * time.Second
 	}
-	m.copyQuota.set(min(n.Long("remote.log.manager.copy.max.bytes.per.second"), m.remote.Long("upload.rate.limit.bytes.per.second")),
+	m.copyQuota.set(n.Long("remote.log.manager.copy.max.bytes.per.second"),
 		window("remote.log.manager.copy.quota.window.num", "remote.log.manager.copy.quota.window.size.seconds"))
 	m.fetchQuota.set(n.Long("remote.log.manager.fetch.max.bytes.per.second"),
 		window("remote.log.manager.fetch.quota.window.num", "remote.log.manager.fetch.quota.window.size.seconds"))
@@ -79,40 +77,25 @@ func layoutOf(r *config.RemoteStorage) objects.Layout {
 	return objects.Local{}
 }
 
-func storeOptions(fsys env.FS, r *config.RemoteStorage) env.ObjectStoreOptions {
+func (m *Manager) storeOptions() env.ObjectStoreOptions {
+	r := m.remote
 	o := env.ObjectStoreOptions{
-		Dir: r.Dir, Bucket: r.Bucket, Region: r.String("storage.s3.region"), Endpoint: r.String("storage.s3.endpoint.url"),
-		StorageClass: r.String("storage.s3.storage.class"), Timeout: millis(r.Long("storage.s3.api.call.timeout")),
-		SendMD5: r.Bool("storage.aws.checksum.check.enabled"), SkipTLSVerify: !r.Bool("storage.aws.certificate.check.enabled"),
+		UploadBytesPerSecond: r.Long("upload.rate.limit.bytes.per.second"), OnDelay: m.storeDelayed, Dir: r.Dir,
 	}
+	if r.Dir != "" {
+		return o
+	}
+	o.Bucket, o.Region, o.Endpoint = r.Bucket, r.String("storage.s3.region"), r.String("storage.s3.endpoint.url")
+	o.StorageClass, o.PartBytes = r.String("storage.s3.storage.class"), r.Long("storage.s3.multipart.upload.part.size")
+	o.Timeout, o.AttemptTimeout = millis(r.Long("storage.s3.api.call.timeout")), millis(r.Long("storage.s3.api.call.attempt.timeout"))
+	o.SignPayload, o.SkipTLSVerify = r.Bool("storage.aws.checksum.check.enabled"), !r.Bool("storage.aws.certificate.check.enabled")
 	if key := "storage.s3.path.style.access.enabled"; r.String(key) != "" {
 		o.PathStyle = new(r.Bool(key))
 	}
 	if path := r.String("storage.aws.credentials.file"); path != "" {
-		o.Credentials = func() (env.ObjectCredentials, error) { return readCredentials(fsys, path) }
+		o.Credentials = (&credentialsFile{fsys: m.env.FS(), path: path, report: m.storeDelayed}).get
 	} else if c := credentialsOf(func(key string) string { return r.String("storage." + key) }); c.AccessKeyID != "" {
 		o.Credentials = func() (env.ObjectCredentials, error) { return c, nil }
 	}
 	return o
-}
-
-func credentialsOf(value func(key string) string) env.ObjectCredentials {
-	return env.ObjectCredentials{
-		AccessKeyID: value("aws.access.key.id"), SecretAccessKey: value("aws.secret.access.key"), SessionToken: value("aws.session.token"),
-	}
-}
-
-// readCredentials reads a properties file, whose keys may have the prefix rsm.config.storage.
-func readCredentials(fsys env.FS, path string) (env.ObjectCredentials, error) {
-	text, err := env.ReadFile(fsys, path)
-	entries, _ := config.ParseProperties(path, text) // a syntax error could quote the secret
-	values := map[string]string{}
-	for _, e := range entries {
-		values[strings.TrimPrefix(e.Key, "rsm.config.storage.")] = strings.TrimSpace(e.Value)
-	}
-	c := credentialsOf(func(key string) string { return values[key] })
-	if err == nil && (c.AccessKeyID == "" || c.SecretAccessKey == "") {
-		err = fmt.Errorf("%s lacks aws.access.key.id or aws.secret.access.key", path)
-	}
-	return c, err
 }

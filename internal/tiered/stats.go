@@ -25,6 +25,7 @@ const (
 	Fetch   Operation = "fetch"
 	Delete  Operation = "delete"
 	Rebuild Operation = "rebuild"
+	Sign    Operation = "sign" // the renewal of credentials
 )
 
 const causeCorrupt = "corrupt"
@@ -37,6 +38,10 @@ func causeOf(err error) string {
 		return "controller"
 	case errors.Is(err, metalog.ErrUnavailable):
 		return "metadata"
+	case errors.Is(err, env.ErrNoCredentials):
+		return "credentials"
+	case errors.Is(err, env.ErrDamagedInTransit):
+		return "checksum"
 	case errors.Is(err, env.ErrStoreDenied):
 		return "denied"
 	case errors.Is(err, env.ErrStoreThrottled):
@@ -66,19 +71,40 @@ type failures struct {
 
 const logInterval = 5 * time.Second
 
-func (m *Manager) report(operation Operation, id catalog.PartitionID, err error) {
-	if errors.Is(err, metalog.ErrCreating) {
-		return
-	}
-	f, kind, now := &m.failures, Failure{operation, causeOf(err)}, m.env.Monotonic()
+// count reports whether the failure is to be logged.
+func (f *failures) count(kind Failure, now time.Duration) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.counts == nil {
 		f.counts, f.nextLog = map[Failure]int64{}, map[Failure]time.Duration{}
 	}
-	if f.counts[kind]++; now >= f.nextLog[kind] {
-		f.nextLog[kind] = now + logInterval
+	if f.counts[kind]++; now < f.nextLog[kind] {
+		return false
+	}
+	f.nextLog[kind] = now + logInterval
+	return true
+}
+
+func (f *failures) snapshot() map[Failure]int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return maps.Clone(f.counts)
+}
+
+func (m *Manager) report(operation Operation, id catalog.PartitionID, err error) {
+	if kind := (Failure{operation, causeOf(err)}); !errors.Is(err, metalog.ErrCreating) && m.failures.count(kind, m.env.Monotonic()) {
 		m.env.Logger().Warn("A tiered storage operation failed", "operation", operation, "cause", kind.Cause, "partition", id, "error", err)
+	}
+}
+
+var operationOf = map[env.ObjectVerb]Operation{
+	env.ObjectPut: Copy, env.ObjectGet: Fetch, env.ObjectDelete: Delete, env.ObjectList: Delete, env.ObjectSign: Sign,
+}
+
+// storeDelayed reports a failure that clients and tasks do not see, because it is retried.
+func (m *Manager) storeDelayed(verb env.ObjectVerb, err error) {
+	if kind := (Failure{operationOf[verb], causeOf(err)}); m.retries.count(kind, m.env.Monotonic()) {
+		m.env.Logger().Warn("Retrying a request to the remote store", "operation", kind.Operation, "cause", kind.Cause, "error", err)
 	}
 }
 
@@ -107,7 +133,7 @@ type TopicStats struct {
 // Stats is a snapshot for metrics.
 type Stats struct {
 	Topics                           map[string]TopicStats
-	Failures                         map[Failure]int64
+	Failures, Retries                map[Failure]int64
 	ChunkCacheBytes, IndexCacheBytes int64
 	QueuedReads                      int
 	CopyThrottle, FetchThrottle      time.Duration
@@ -121,9 +147,7 @@ func (m *Manager) Stats() Stats {
 	}
 	s.ChunkCacheBytes, s.IndexCacheBytes, s.QueuedReads = m.reader.Usage()
 	s.CopyThrottle, s.FetchThrottle = m.copyQuota.charge(m.env.Monotonic(), 0), m.fetchQuota.charge(m.env.Monotonic(), 0)
-	m.failures.mu.Lock()
-	s.Failures = maps.Clone(m.failures.counts)
-	m.failures.mu.Unlock()
+	s.Failures, s.Retries = m.failures.snapshot(), m.retries.snapshot()
 	m.mu.RLock()
 	partitions := slices.Collect(maps.Values(m.partitions))
 	m.mu.RUnlock()

@@ -22,26 +22,49 @@ type directory struct {
 
 func (d directory) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }
 
-func (d directory) put(_ context.Context, key string, body *io.SectionReader) error {
-	if err := d.fsys.MkdirAll(d.path(path.Dir(key)), 0o755); err != nil {
+func (d directory) put(r request, body *io.SectionReader) error {
+	var f env.File
+	err := r.call(func(attempt) (err error) {
+		if err = d.fsys.MkdirAll(d.path(path.Dir(r.key)), 0o755); err == nil {
+			f, err = d.fsys.Open(d.path(r.key), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
+		}
 		return fileError(err)
-	}
-	f, err := d.fsys.Open(d.path(key), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
+	})
 	if err != nil {
-		return fileError(err)
+		return err
 	}
-	buf := env.NewBuffer(pieceBytes)
+	if err := writePieces(r, f, body); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	return r.call(func(attempt) error {
+		err := errors.Join(f.Sync(), f.Close())
+		for dir := r.key; err == nil && dir != path.Dir(dir); {
+			dir = path.Dir(dir)
+			err = d.fsys.SyncDir(d.path(dir))
+		}
+		return err
+	})
+}
+
+func writePieces(r request, f env.File, body *io.SectionReader) error {
+	buf, w := env.NewBuffer(pieceBytes), io.NewOffsetWriter(f, 0)
 	defer buf.Release()
-	n, err := io.CopyBuffer(io.NewOffsetWriter(f, 0), body, buf.B)
-	if err == nil && n < body.Size() {
-		err = io.ErrUnexpectedEOF
+	for _, piece := range pieces(body, pieceBytes) {
+		if err := r.pace(piece.Size()); err != nil {
+			return err
+		}
+		err := r.call(func(a attempt) error {
+			n, err := io.ReadFull(a.watch(piece), buf.B[:piece.Size()])
+			if err == nil {
+				_, err = w.Write(buf.B[:n])
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
 	}
-	err = errors.Join(err, f.Sync(), f.Close())
-	for dir := key; err == nil && dir != path.Dir(dir); {
-		dir = path.Dir(dir)
-		err = d.fsys.SyncDir(d.path(dir))
-	}
-	return err
+	return nil
 }
 
 func (d directory) open(_ context.Context, key string, offset, length int64) (io.ReadCloser, int64, error) {
@@ -66,7 +89,7 @@ func (d directory) delete(_ context.Context, key string) error {
 	return fileError(d.fsys.Remove(d.path(key)))
 }
 
-func (d directory) list(_ context.Context, prefix string, found func(string)) error {
+func (d directory) list(_ context.Context, prefix, _ string, found func(string)) error {
 	entries, err := d.fsys.ReadDir(d.path(prefix))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -76,6 +99,10 @@ func (d directory) list(_ context.Context, prefix string, found func(string)) er
 	}
 	return fileError(err)
 }
+
+func (directory) abortUploads(request) error { return nil }
+
+func (directory) transient(error) bool { return false }
 
 func (directory) close() {}
 

@@ -1,5 +1,6 @@
 // Package objectstore implements env.ObjectStore with a directory and with S3.
 //
-// Called by env/real and env/process. Never retries: the caller owns the backoff, so that it can
-// report each failure. Never holds more than a small buffer of an upload in memory.
+// Called by env/real and env/process. It retries a request to S3 a few times, as the AWS SDK does; the
+// caller owns the backoff of a longer outage. Never uploads to S3 without a checksum, and never holds
+// more than a small buffer of an upload in memory.
 package objectstore

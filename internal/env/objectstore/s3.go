@@ -6,76 +6,67 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/ottla-io/ottla/internal/env"
 )
 
 // s3 is one bucket.
 type s3 struct {
-	o         env.ObjectStoreOptions
-	client    *minio.Core
-	transport *http.Transport
+	o                    env.ObjectStoreOptions
+	client               *minio.Core
+	transport            *http.Transport
+	ambient              *ambientCredentials // nil if the options give credentials
+	sendMD5, signPayload bool
+	unaborted            sync.Map // keys whose failed multipart upload may still hold parts
 }
 
-func openS3(o env.ObjectStoreOptions) (*s3, error) {
+func openS3(ctx context.Context, o env.ObjectStoreOptions) (*s3, error) {
 	endpoint, err := url.Parse(cmp.Or(o.Endpoint, "https://s3.amazonaws.com"))
 	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.User != nil || len(endpoint.Path) > 1 {
 		return nil, errors.New("the S3 endpoint must be http://HOST[:PORT] or https://HOST[:PORT]")
 	}
-	options := &minio.Options{Creds: credentialsOf(o), Secure: endpoint.Scheme == "https", Region: o.Region, MaxRetries: 1}
-	transport, err := minio.DefaultTransport(options.Secure)
-	if err != nil {
+	options := &minio.Options{Secure: endpoint.Scheme == "https", Region: o.Region, MaxRetries: 1, BucketLookup: bucketLookup(o, endpoint)}
+	s := &s3{o: o, sendMD5: !s3utils.IsS3ExpressBucket(o.Bucket)}
+	s.signPayload = o.SignPayload || !options.Secure || !s.sendMD5
+	source := o.Credentials
+	if source == nil {
+		s.ambient = newAmbientCredentials(ctx, o)
+		source = s.ambient.get
+	}
+	options.Creds = credentials.New(provider(source))
+	if s.transport, err = minio.DefaultTransport(options.Secure); err != nil {
 		return nil, err
 	}
-	if options.Transport = transport; options.Secure {
-		transport.TLSClientConfig.InsecureSkipVerify = o.SkipTLSVerify
+	if options.Transport = s.transport; options.Secure {
+		s.transport.TLSClientConfig.InsecureSkipVerify = o.SkipTLSVerify
 	}
-	if o.PathStyle != nil {
-		if options.BucketLookup = minio.BucketLookupDNS; *o.PathStyle {
-			options.BucketLookup = minio.BucketLookupPath
-		}
+	if s.client, err = minio.NewCore(endpoint.Host, options); err != nil {
+		return nil, err
 	}
-	client, err := minio.NewCore(endpoint.Host, options)
-	return &s3{o, client, transport}, err
+	s.client.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack.")) // firewalls know the plain names
+	return s, nil
 }
 
-func credentialsOf(o env.ObjectStoreOptions) *credentials.Credentials {
-	if o.Credentials != nil {
-		return credentials.New(givenCredentials(o.Credentials))
+// bucketLookup uses path style also where the bucket cannot be part of the host name, as the AWS SDK
+// does.
+func bucketLookup(o env.ObjectStoreOptions, endpoint *url.URL) minio.BucketLookupType {
+	switch {
+	case o.PathStyle == nil:
+		return minio.BucketLookupAuto
+	case *o.PathStyle, net.ParseIP(endpoint.Hostname()) != nil, endpoint.Scheme == "https" && strings.Contains(o.Bucket, "."):
+		return minio.BucketLookupPath
 	}
-	return credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.IAM{}})
-}
-
-// givenCredentials is a provider that is asked for every request, so that a file can be rotated.
-type givenCredentials func() (env.ObjectCredentials, error)
-
-func (g givenCredentials) IsExpired() bool { return true }
-
-func (g givenCredentials) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
-	return g.Retrieve()
-}
-
-func (g givenCredentials) Retrieve() (credentials.Value, error) {
-	c, err := g()
-	return credentials.Value{
-		AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, SessionToken: c.SessionToken,
-		SignerType: credentials.SignatureV4,
-	}, err
-}
-
-// put uses one request. A segment is at most 2 GiB, and a killed multipart upload would leave parts
-// that no listing of objects shows.
-func (s *s3) put(ctx context.Context, key string, body *io.SectionReader) error {
-	_, err := s.client.Client.PutObject(ctx, s.o.Bucket, key, body, body.Size(), minio.PutObjectOptions{
-		DisableMultipart: true, DisableContentSha256: true, SendContentMd5: s.o.SendMD5, StorageClass: s.o.StorageClass,
-	})
-	return s3Error(err)
+	return minio.BucketLookupDNS
 }
 
 func (s *s3) open(ctx context.Context, key string, offset, length int64) (io.ReadCloser, int64, error) {
@@ -86,17 +77,17 @@ func (s *s3) open(ctx context.Context, key string, offset, length int64) (io.Rea
 		}
 	}
 	r, info, _, err := s.client.GetObject(ctx, s.o.Bucket, key, o)
-	return r, info.Size, s3Error(err)
+	return r, info.Size, s.explain(err)
 }
 
 func (s *s3) delete(ctx context.Context, key string) error {
-	return s3Error(s.client.RemoveObject(ctx, s.o.Bucket, key, minio.RemoveObjectOptions{}))
+	return s.explain(s.client.RemoveObject(ctx, s.o.Bucket, key, minio.RemoveObjectOptions{}))
 }
 
-func (s *s3) list(ctx context.Context, prefix string, found func(string)) error {
-	for object := range s.client.ListObjectsIter(ctx, s.o.Bucket, minio.ListObjectsOptions{Prefix: prefix}) {
+func (s *s3) list(ctx context.Context, prefix, after string, found func(string)) error {
+	for object := range s.client.ListObjectsIter(ctx, s.o.Bucket, minio.ListObjectsOptions{Prefix: prefix, StartAfter: after}) {
 		if object.Err != nil {
-			return s3Error(object.Err)
+			return s.explain(object.Err)
 		}
 		found(object.Key)
 	}
@@ -105,16 +96,40 @@ func (s *s3) list(ctx context.Context, prefix string, found func(string)) error 
 
 func (s *s3) close() { s.transport.CloseIdleConnections() }
 
-func s3Error(err error) error {
+// checksumCodes are the error codes with which servers refuse a body that was damaged in transit.
+var checksumCodes = []string{"BadDigest", "InvalidDigest", "XAmzContentSHA256Mismatch"}
+
+// explain adds the cause that callers tell apart.
+func (s *s3) explain(err error) error {
 	switch r := minio.ToErrorResponse(err); {
 	case r.Code == "NoSuchKey":
 		return env.ErrObjectMissing
 	case r.StatusCode == http.StatusRequestedRangeNotSatisfiable:
 		return env.ErrObjectShort
 	case r.StatusCode == http.StatusForbidden, r.StatusCode == http.StatusUnauthorized, r.Code == "ExpiredToken":
+		if why := s.ambient.whyUnsigned(); why != nil {
+			err = fmt.Errorf("%w (the request was not signed: %s)", err, why.Error())
+		}
 		return fmt.Errorf("%w: %s: %w", env.ErrStoreDenied, r.Code, err)
 	case r.StatusCode == http.StatusTooManyRequests, strings.HasPrefix(r.Code, "SlowDown"):
 		return fmt.Errorf("%w: %s: %w", env.ErrStoreThrottled, r.Code, err)
+	case slices.Contains(checksumCodes, r.Code):
+		return fmt.Errorf("%w: %s: %w", env.ErrDamagedInTransit, r.Code, err)
 	}
 	return err
+}
+
+func (s *s3) transient(err error) bool {
+	is := func(target error) bool { return errors.Is(err, target) }
+	var r minio.ErrorResponse
+	switch {
+	case is(env.ErrStoreThrottled), is(env.ErrDamagedInTransit):
+		return true
+	case is(env.ErrObjectMissing), is(env.ErrObjectShort), is(env.ErrNoCredentials), is(errRangeIgnored), is(errTooLarge):
+		return false
+	case !errors.As(err, &r): // the connection failed, or the response was garbled
+		return true
+	}
+	return r.StatusCode >= http.StatusInternalServerError && r.StatusCode != http.StatusNotImplemented ||
+		r.StatusCode == http.StatusRequestTimeout || slices.Contains([]string{"RequestTimeout", "InternalError", "IncompleteBody"}, r.Code)
 }

@@ -1,12 +1,10 @@
 package objectstore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -14,68 +12,83 @@ import (
 
 // backend is a store with blocking requests.
 type backend interface {
-	put(ctx context.Context, key string, body *io.SectionReader) error
+	put(r request, body *io.SectionReader) error
 	// open returns length bytes from offset on, or the whole object if length is negative, and
 	// their actual number.
 	open(ctx context.Context, key string, offset, length int64) (io.ReadCloser, int64, error)
 	delete(ctx context.Context, key string) error
-	list(ctx context.Context, prefix string, found func(key string)) error
+	// list finds the keys that sort after a key.
+	list(ctx context.Context, prefix, after string, found func(key string)) error
+	abortUploads(r request) error
+	// transient reports whether an API call is worth repeating at once.
+	transient(err error) bool
 	close()
 }
 
-// stallTimeout ends a request during which no byte has moved.
-const stallTimeout = 30 * time.Second
-
-var errStalled = errors.New("the object store stopped responding")
+var (
+	errRangeIgnored = errors.New("the object store ignores byte ranges")
+	errTooLarge     = errors.New("the object is too large")
+)
 
 // store runs each request of a backend on a goroutine.
 type store struct {
-	backend backend
-	deliver func(name string, callback func())
-	yield   func()
-	timeout time.Duration
-	ctx     context.Context
-	cancel  context.CancelFunc
+	o            env.ObjectStoreOptions
+	backend      backend
+	deliver      func(name string, callback func())
+	yield        func()
+	pacer        pacer
+	stallTimeout time.Duration
+	ctx          context.Context
+	cancel       context.CancelFunc
 }
 
 // Open returns a store without contacting it. deliver runs the callbacks, and uploads call yield to
 // give up the CPU.
 func Open(o env.ObjectStoreOptions, fsys env.FS, deliver func(name string, callback func()), yield func()) (env.ObjectStore, error) {
-	s := &store{backend: directory{fsys, o.Dir}, deliver: deliver, yield: yield, timeout: o.Timeout}
-	if o.Dir == "" {
-		var err error
-		if s.backend, err = openS3(o); err != nil {
-			return nil, err
+	s := &store{o: o, backend: directory{fsys, o.Dir}, deliver: deliver, yield: yield, stallTimeout: stallTimeout}
+	s.pacer.bytesPerSecond = o.UploadBytesPerSecond
+	s.o.OnDelay = func(verb env.ObjectVerb, err error) {
+		if o.OnDelay != nil {
+			deliver("object-store", func() { o.OnDelay(verb, err) })
 		}
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	if o.Dir == "" {
+		var err error
+		if s.backend, err = openS3(s.ctx, s.o); err != nil {
+			s.cancel()
+			return nil, err
+		}
+	}
 	return s, nil
 }
 
-// run starts a request, which calls progress whenever it has moved bytes.
-func (s *store) run(verb, key string, request func(ctx context.Context, progress func()) error, done func(error)) {
+func (s *store) run(verb env.ObjectVerb, key string, serve func(request) error, done func(error)) {
 	go func() {
-		ctx, cancel := context.WithCancelCause(s.ctx)
-		defer cancel(nil)
-		if s.timeout > 0 {
-			defer time.AfterFunc(s.timeout, func() { cancel(context.DeadlineExceeded) }).Stop()
-		}
-		stall := time.AfterFunc(stallTimeout, func() { cancel(errStalled) })
-		defer stall.Stop()
-		err := request(ctx, func() { stall.Reset(stallTimeout) })
+		r := request{s, verb, key}
+		err := serve(r)
 		if err != nil {
-			err = fmt.Errorf("%s %s: %w", verb, key, cmp.Or(context.Cause(ctx), err))
+			err = r.describe(err)
 		}
 		s.deliver("object-store", func() { done(err) })
 	}()
 }
 
-// watchedBody reports the progress of an upload, and ends it with its context.
+// yieldingBody gives up the CPU between the reads of an upload.
+type yieldingBody struct {
+	body    io.ReaderAt
+	yielder *yielder
+}
+
+func (y yieldingBody) ReadAt(p []byte, offset int64) (int, error) {
+	y.yielder.moved(len(p))
+	return y.body.ReadAt(p, offset)
+}
+
+// watchedBody reports the progress of an upload, and ends it with its attempt.
 type watchedBody struct {
-	ctx      context.Context
-	body     io.ReaderAt
-	progress func()
-	yielder  *yielder
+	attempt
+	body io.ReaderAt
 }
 
 func (w watchedBody) ReadAt(p []byte, offset int64) (int, error) {
@@ -83,65 +96,94 @@ func (w watchedBody) ReadAt(p []byte, offset int64) (int, error) {
 		return 0, err
 	}
 	w.progress()
-	w.yielder.moved(len(p))
 	return w.body.ReadAt(p, offset)
 }
 
+func (a attempt) watch(body *io.SectionReader) *io.SectionReader {
+	return io.NewSectionReader(watchedBody{a, body}, 0, body.Size())
+}
+
+// pieces cuts a body into pieces of a size; the last one may be shorter.
+func pieces(body *io.SectionReader, size int64) (all []*io.SectionReader) {
+	for offset := int64(0); offset < body.Size(); offset += size {
+		all = append(all, io.NewSectionReader(body, offset, min(size, body.Size()-offset)))
+	}
+	return all
+}
+
 func (s *store) Put(key string, body *io.SectionReader, done func(error)) {
-	s.run("put", key, func(ctx context.Context, progress func()) error {
-		return s.backend.put(ctx, key, io.NewSectionReader(watchedBody{ctx, body, progress, &yielder{yield: s.timedYield}}, 0, body.Size()))
+	s.run(env.ObjectPut, key, func(r request) error {
+		return s.backend.put(r, io.NewSectionReader(yieldingBody{body, &yielder{yield: s.timedYield}}, 0, body.Size()))
 	}, done)
 }
 
 func (s *store) ReadAt(key string, p []byte, offset int64, done func(error)) {
-	s.run("get", key, func(ctx context.Context, progress func()) error {
-		r, size, err := s.backend.open(ctx, key, offset, int64(len(p)))
-		if err != nil {
-			return err
-		}
-		defer r.Close()
-		switch {
-		case size > int64(len(p)):
-			return errors.New("the object store ignores byte ranges")
-		case size < int64(len(p)):
-			return env.ErrObjectShort
-		}
-		return readFull(r, p, progress)
+	d := &download{missing: p, offset: offset}
+	s.run(env.ObjectGet, key, func(r request) error {
+		return r.call(func(a attempt) error { return d.resume(r, a) })
 	}, done)
 }
 
 func (s *store) Get(key string, maxBytes int64, done func([]byte, error)) {
 	var data []byte
-	s.run("get", key, func(ctx context.Context, progress func()) error {
-		r, size, err := s.backend.open(ctx, key, 0, -1)
-		if err != nil {
-			return err
-		}
-		defer r.Close()
-		if size < 0 || size > maxBytes {
-			return fmt.Errorf("the object has %d bytes, and the limit is %d", size, maxBytes)
-		}
-		data = make([]byte, size)
-		return readFull(r, data, progress)
+	var d download
+	s.run(env.ObjectGet, key, func(r request) error {
+		return r.call(func(a attempt) error {
+			if data != nil {
+				return d.resume(r, a)
+			}
+			body, size, err := s.backend.open(a.ctx, key, 0, -1)
+			if err != nil {
+				return err
+			}
+			defer body.Close()
+			if size < 0 || size > maxBytes {
+				return fmt.Errorf("%w: it has %d bytes, and the limit is %d", errTooLarge, size, maxBytes)
+			}
+			data = make([]byte, size)
+			d.missing = data
+			return d.receive(a, body)
+		})
 	}, func(err error) { done(data, err) })
+}
+
+// download is what remains of a read. A retry asks only for that.
+type download struct {
+	missing []byte
+	offset  int64
+}
+
+func (d *download) resume(r request, a attempt) error {
+	body, size, err := r.backend.open(a.ctx, r.key, d.offset, int64(len(d.missing)))
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	switch {
+	case size > int64(len(d.missing)):
+		return errRangeIgnored
+	case size < int64(len(d.missing)):
+		return env.ErrObjectShort
+	}
+	return d.receive(a, body)
 }
 
 // pieceBytes is how much one system call moves at most.
 const pieceBytes = 256 << 10
 
-func readFull(r io.Reader, p []byte, progress func()) error {
-	for piece := range slices.Chunk(p, pieceBytes) {
-		if _, err := io.ReadFull(r, piece); err != nil {
+func (d *download) receive(a attempt, body io.Reader) error {
+	for a.responded(); len(d.missing) > 0; a.progress() {
+		n, err := body.Read(d.missing[:min(len(d.missing), pieceBytes)])
+		if d.missing, d.offset = d.missing[n:], d.offset+int64(n); err != nil && len(d.missing) > 0 {
 			return err
 		}
-		progress()
 	}
 	return nil
 }
 
 func (s *store) Delete(key string, done func(error)) {
-	s.run("delete", key, func(ctx context.Context, _ func()) error {
-		if err := s.backend.delete(ctx, key); !errors.Is(err, env.ErrObjectMissing) {
+	s.run(env.ObjectDelete, key, func(r request) error {
+		if err := r.call(func(a attempt) error { return s.backend.delete(a.ctx, key) }); !errors.Is(err, env.ErrObjectMissing) {
 			return err
 		}
 		return nil
@@ -150,12 +192,20 @@ func (s *store) Delete(key string, done func(error)) {
 
 func (s *store) List(prefix string, done func([]string, error)) {
 	var keys []string
-	s.run("list", prefix, func(ctx context.Context, progress func()) error {
-		return s.backend.list(ctx, prefix, func(key string) {
-			keys = append(keys, key)
-			progress()
+	var last string
+	s.run(env.ObjectList, prefix, func(r request) error {
+		return r.call(func(a attempt) error {
+			return s.backend.list(a.ctx, prefix, last, func(key string) {
+				keys, last = append(keys, key), key
+				a.responded()
+				a.progress()
+			})
 		})
 	}, func(err error) { done(keys, err) })
+}
+
+func (s *store) AbortUploads(prefix string, done func(error)) {
+	s.run(env.ObjectDelete, prefix, s.backend.abortUploads, done)
 }
 
 func (s *store) Close() error {

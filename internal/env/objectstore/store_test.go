@@ -67,14 +67,16 @@ func TestDirectory(t *testing.T) {
 	}
 }
 
-func TestS3ErrorsAreClassifiedAndNotRetried(t *testing.T) {
+func TestS3ErrorsAreClassifiedAndOnlyTransientOnesRetried(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
-		status int
-		code   string
-		want   error
+		status   int
+		code     string
+		want     error
+		attempts int32
 	}{
-		{403, "AccessDenied", env.ErrStoreDenied}, {503, "SlowDown", env.ErrStoreThrottled}, {429, "TooMany", env.ErrStoreThrottled},
-		{404, "NoSuchKey", env.ErrObjectMissing}, {416, "InvalidRange", env.ErrObjectShort},
+		{403, "AccessDenied", env.ErrStoreDenied, 1}, {503, "SlowDown", env.ErrStoreThrottled, 4}, {429, "TooMany", env.ErrStoreThrottled, 4},
+		{404, "NoSuchKey", env.ErrObjectMissing, 1}, {416, "InvalidRange", env.ErrObjectShort, 1},
 	} {
 		var requests atomic.Int32
 		store := scripted(t, 0, func(w http.ResponseWriter, _ *http.Request) {
@@ -82,7 +84,7 @@ func TestS3ErrorsAreClassifiedAndNotRetried(t *testing.T) {
 			w.WriteHeader(c.status)
 			fmt.Fprintf(w, "<Error><Code>%s</Code></Error>", c.code)
 		})
-		if err := wait(func(done func(error)) { store.ReadAt("k", make([]byte, 1), 0, done) }); !errors.Is(err, c.want) || requests.Load() != 1 {
+		if err := wait(func(done func(error)) { store.ReadAt("k", make([]byte, 1), 0, done) }); !errors.Is(err, c.want) || requests.Load() != c.attempts {
 			t.Errorf("%s: %v after %d requests", c.code, err, requests.Load())
 		}
 		if err := wait(func(done func(error)) { store.Delete("k", done) }); (err == nil) != (c.code == "NoSuchKey") {
@@ -92,6 +94,7 @@ func TestS3ErrorsAreClassifiedAndNotRetried(t *testing.T) {
 }
 
 func TestS3ListingsAreReadToTheEnd(t *testing.T) {
+	t.Parallel()
 	var failing atomic.Bool
 	store := scripted(t, 0, func(w http.ResponseWriter, r *http.Request) {
 		page, _ := strconv.Atoi(r.FormValue("continuation-token"))

@@ -125,4 +125,8 @@ func (c bucketClient) List(prefix string, done func([]string, error)) {
 	}, func(err error) { done(keys, err) })
 }
 
+func (c bucketClient) AbortUploads(_ string, done func(error)) {
+	c.request("object abort", func(bool) error { return nil }, done)
+}
+
 func (bucketClient) Close() error { return nil }

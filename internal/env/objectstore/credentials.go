@@ -1,0 +1,169 @@
+package objectstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/ottla-io/ottla/internal/env"
+)
+
+// provider is asked for every request. Empty credentials leave the request unsigned.
+type provider func() (env.ObjectCredentials, error)
+
+func (p provider) IsExpired() bool { return true }
+
+func (p provider) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
+	return p.Retrieve()
+}
+
+func (p provider) Retrieve() (credentials.Value, error) {
+	c, err := p()
+	if err != nil {
+		return credentials.Value{}, fmt.Errorf("%w: %w", env.ErrNoCredentials, err)
+	}
+	if c.AccessKeyID == "" {
+		return credentials.Value{SignerType: credentials.SignatureAnonymous}, nil
+	}
+	return credentials.Value{
+		AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, SessionToken: c.SessionToken, SignerType: credentials.SignatureV4,
+	}, nil
+}
+
+const (
+	lookupTimeout     = 10 * time.Second
+	minLookupInterval = time.Second
+	maxLookupBackoff  = time.Minute
+	// staticLifetime is how often credentials without an expiry are looked up again.
+	staticLifetime = 5 * time.Minute
+)
+
+// ambientCredentials come from the environment, a profile or a role. They are renewed in the
+// background after half of their lifetime, and stay in use until they expire.
+type ambientCredentials struct {
+	ctx    context.Context
+	report func(env.ObjectVerb, error)
+	now    func() time.Time
+	// optional allows unsigned requests while no credentials were ever found: the server is not
+	// Amazon's, and nothing in the environment names a source.
+	optional bool
+
+	mu       sync.Mutex
+	value    credentials.Value
+	err      error // of the last lookup
+	failures int
+	renewAt  time.Time
+	renewing chan struct{} // closed when the lookup in progress ends
+}
+
+// The variables of the AWS SDK that name a source of credentials.
+const (
+	webIdentityVariable      = "AWS_WEB_IDENTITY_TOKEN_FILE"
+	profileVariable          = "AWS_PROFILE"
+	instanceEndpointVariable = "AWS_EC2_METADATA_SERVICE_ENDPOINT"
+)
+
+func containerRole() string {
+	return cmp.Or(os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"), os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
+}
+
+func newAmbientCredentials(ctx context.Context, o env.ObjectStoreOptions) *ambientCredentials {
+	named := cmp.Or(os.Getenv(webIdentityVariable), os.Getenv(profileVariable), containerRole(), os.Getenv(instanceEndpointVariable))
+	return &ambientCredentials{ctx: ctx, report: o.OnDelay, now: time.Now, optional: o.Endpoint != "" && named == ""}
+}
+
+func (a *ambientCredentials) get() (env.ObjectCredentials, error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.renewing == nil && !a.now().Before(a.renewAt) {
+		a.renewing = make(chan struct{})
+		go a.renew()
+	}
+	if renewing := a.renewing; renewing != nil && !a.valid() && !a.unsigned() {
+		a.mu.Unlock()
+		<-renewing
+		a.mu.Lock()
+	}
+	if !a.valid() && !a.unsigned() {
+		return env.ObjectCredentials{}, cmp.Or(a.err, errors.New("they have expired"))
+	}
+	return env.ObjectCredentials{AccessKeyID: a.value.AccessKeyID, SecretAccessKey: a.value.SecretAccessKey, SessionToken: a.value.SessionToken}, nil
+}
+
+func (a *ambientCredentials) valid() bool {
+	return a.value.AccessKeyID != "" && (a.value.Expiration.IsZero() || a.now().Before(a.value.Expiration))
+}
+
+func (a *ambientCredentials) unsigned() bool {
+	return a.optional && a.err != nil && a.value.AccessKeyID == ""
+}
+
+// whyUnsigned returns nil if requests are signed. a may be nil.
+func (a *ambientCredentials) whyUnsigned() error {
+	if a == nil {
+		return nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if !a.unsigned() {
+		return nil
+	}
+	return a.err
+}
+
+func (a *ambientCredentials) renew() {
+	ctx, cancel := context.WithTimeout(a.ctx, lookupTimeout)
+	defer cancel()
+	value, err := lookUpCredentials(ctx)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	wait := staticLifetime
+	if a.err = err; err != nil {
+		wait = min(minLookupInterval<<min(a.failures, 10), maxLookupBackoff)
+		if a.failures++; a.valid() {
+			a.report(env.ObjectSign, fmt.Errorf("%w: the current ones stay in use: %w", env.ErrNoCredentials, err))
+		}
+	} else if a.value, a.failures = value, 0; !value.Expiration.IsZero() {
+		wait = max(value.Expiration.Sub(a.now())/2, minLookupInterval)
+	}
+	a.renewAt = a.now().Add(wait - rand.N(wait/5))
+	close(a.renewing)
+	a.renewing = nil
+}
+
+// lookUpCredentials tries the sources in the order of the AWS SDK for Java.
+func lookUpCredentials(ctx context.Context) (credentials.Value, error) {
+	client := &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}, Timeout: lookupTimeout}
+	from := func(source string, p credentials.Provider) (credentials.Value, error) {
+		value, err := p.RetrieveWithCredContext(&credentials.CredContext{Client: client, Context: ctx})
+		if err != nil || value.AccessKeyID == "" || value.SecretAccessKey == "" {
+			return credentials.Value{}, fmt.Errorf("%s: %w", source, cmp.Or(err, errors.New("no access key")))
+		}
+		return value, nil
+	}
+	if value, err := from("environment", &credentials.EnvAWS{}); err == nil {
+		return value, nil
+	}
+	if os.Getenv(webIdentityVariable) != "" {
+		return from("web identity role", &credentials.IAM{})
+	}
+	if value, err := from("AWS profile", &credentials.FileAWSCredentials{}); err == nil || os.Getenv(profileVariable) != "" {
+		return value, err
+	}
+	switch {
+	case containerRole() != "":
+		return from("container role", &credentials.IAM{})
+	case strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true"):
+		return credentials.Value{}, errors.New("the settings and the environment have none, and AWS_EC2_METADATA_DISABLED is true")
+	}
+	return from("instance role", &credentials.IAM{Endpoint: strings.TrimSuffix(os.Getenv(instanceEndpointVariable), "/")})
+}
