@@ -11,6 +11,12 @@ func (c *collector) security(e *exposition) {
 	e.counter("kafka_server_socketservermetrics_successful_authentication_total", "Successful authentications and re-authentications.", succeeded)
 	e.counter("kafka_server_socketservermetrics_failed_authentication_total", "Failed TLS handshakes and SASL exchanges.", failed)
 	e.counter("kafka_server_socketservermetrics_expired_connections_killed_count", "Connections closed because their session expired.", expired)
+	loginBytes, refused := c.n.Server().LoginMemory()
+	e.gauge("ottla_login_bytes", "Bytes charged to SASL exchanges in progress.", float64(loginBytes))
+	refusals := e.family(counter, "ottla_logins_refused_total", "Logins refused for lack of memory. Addresses after the first 20 count as other.", "address")
+	for _, address := range slices.Sorted(maps.Keys(refused)) {
+		refusals(float64(refused[address]), address)
+	}
 	var denied int64
 	if a := c.n.Authorizer(); a != nil {
 		denied = a.Denied()

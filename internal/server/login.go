@@ -41,10 +41,16 @@ type login struct {
 	bare      bool          // SASL messages come without a request header
 	expires   time.Duration // monotonic; 0 means never
 	timer     env.Timer     // closes a connection that does not complete SASL
+
+	charged         int64 // to the listener's loginMemory
+	releasesOnClose bool
 }
 
-// loginCounts count the results of authentications.
-type loginCounts struct{ succeeded, failed, expired atomic.Int64 }
+// loginCounts count the results of authentications, and the memory of those in progress.
+type loginCounts struct {
+	succeeded, failed, expired atomic.Int64
+	memory                     loginMemory
+}
 
 // Logins returns how many authentications succeeded and failed, and how many sessions expired.
 func (s *Server) Logins() (succeeded, failed, expired int64) {
@@ -134,6 +140,7 @@ func (k *connection) readCertificate() bool {
 // calls last, and the connection closes when the responses are written.
 func (k *connection) refuseLogin(reason error, last func()) {
 	k.login.state = refused
+	k.endExchange()
 	k.logFailedLogin(reason)
 	k.mu.Lock()
 	k.closeWhenDone = true

@@ -54,6 +54,10 @@ func (*sasl) Authenticate(ctx *rpc.Context, req *protocol.SaslAuthenticateReques
 		respond(resp)
 		return
 	}
+	if !k.admitLoginMessage(len(req.AuthBytes)) {
+		respond(nil)
+		return
+	}
 	reply, lifetime, err := k.advanceLogin(req.AuthBytes)
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = kerr.SaslAuthenticationFailed.Code, new(k.login.publicReason(err))
@@ -69,6 +73,9 @@ func (*sasl) Authenticate(ctx *rpc.Context, req *protocol.SaslAuthenticateReques
 // bareMessage handles a SASL message after SaslHandshake v0, which has no way to report an error.
 func (k *connection) bareMessage(b *env.Buffer) {
 	defer b.Release()
+	if !k.admitLoginMessage(len(b.B)) {
+		return
+	}
 	if reply, _, err := k.advanceLogin(b.B); err != nil {
 		k.refuseLogin(err, k.conn.Close)
 	} else if reply != nil {
@@ -94,7 +101,8 @@ func (k *connection) advanceLogin(message []byte) (reply []byte, lifetime time.D
 	if l.expires = 0; lifetime > 0 {
 		l.expires = k.s.env.Monotonic() + lifetime
 	}
-	l.state, l.step, l.principal, l.identified, l.token = loggedIn, nil, principal, true, id.Token
+	l.state, l.principal, l.identified, l.token = loggedIn, principal, true, id.Token
+	k.endExchange()
 	l.stopTimer()
 	k.conn.SetMaxMessage(k.s.o.MaxRequest)
 	k.s.logins.succeeded.Add(1)

@@ -43,13 +43,7 @@ func runOver(t *testing.T, mechanism, user, client string, settings ...string) {
 func TestOAuthBetweenNodes(t *testing.T) {
 	t.Parallel()
 	p := startProvider(t)
-	settings := []string{"sasl.oauthbearer.token.endpoint.url=" + p.url + "/token"}
-	for _, listener := range []string{"listener.name.plaintext.", "listener.name.controller."} {
-		settings = append(settings, strings.ReplaceAll(p.serverSettings(), clients, listener),
-			listener+"oauthbearer."+oauthModule+` clientId=alice clientSecret="`+secret+`";`,
-			listener+"oauthbearer.sasl.login.callback.handler.class="+kafkaClass+"oauthbearer.OAuthBearerLoginCallbackHandler")
-	}
-	runOver(t, "OAUTHBEARER", "alice", p.clientSettings(secret), settings...)
+	runOver(t, "OAUTHBEARER", "alice", p.clientSettings(secret), p.nodeSettings()...)
 }
 
 // A controller listener that early.start.listeners leaves out serves nobody until the ACLs are loaded.

@@ -22,14 +22,16 @@ import (
 
 // provider is an identity provider with a key set and a token endpoint.
 type provider struct {
-	t   *testing.T
-	url string
-	key atomic.Pointer[jose.JSONWebKey]
+	t        testing.TB
+	fault    atomic.Pointer[fault]
+	lifetime time.Duration // of tokens
+	url      string
+	key      atomic.Pointer[jose.JSONWebKey]
 }
 
-func startProvider(t *testing.T) *provider {
+func startProvider(t testing.TB) *provider {
 	t.Helper()
-	p, mux := &provider{t: t}, http.NewServeMux()
+	p, mux := &provider{t: t, lifetime: time.Hour}, http.NewServeMux()
 	p.rotate()
 	mux.HandleFunc("GET /jwks", func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{p.key.Load().Public()}})
@@ -43,7 +45,11 @@ func startProvider(t *testing.T) *provider {
 		w.Header().Set("Content-Type", "application/json")
 		fmt.Fprintf(w, `{"access_token":%q}`, p.sign(func(c *jwt.Claims) { c.Subject = id }))
 	})
-	server := httptest.NewServer(mux)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if f := p.fault.Load(); f == nil || !(*f)(w, r) {
+			mux.ServeHTTP(w, r)
+		}
+	}))
 	t.Cleanup(server.Close)
 	p.url = server.URL
 	return p
@@ -58,7 +64,7 @@ func (p *provider) rotate() {
 func (p *provider) sign(edits ...func(*jwt.Claims)) string {
 	claims := jwt.Claims{
 		Subject: "alice", Issuer: "issuer", Audience: jwt.Audience{"kafka"},
-		IssuedAt: jwt.NewNumericDate(time.Now()), Expiry: jwt.NewNumericDate(time.Now().Add(time.Hour)),
+		IssuedAt: jwt.NewNumericDate(time.Now()), Expiry: jwt.NewNumericDate(time.Now().Add(p.lifetime)),
 	}
 	for _, edit := range edits {
 		edit(&claims)

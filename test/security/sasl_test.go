@@ -129,7 +129,7 @@ func TestSessionStates(t *testing.T) {
 }
 
 // launchAll starts nodes together, and creates a topic that needs two brokers to acknowledge.
-func launchAll(t *testing.T, nodes []*servertest.Cluster, client string, replicas int, launch func(*servertest.Cluster, testing.TB) *servertest.Server) (servers []*servertest.Server) {
+func launchAll(t testing.TB, nodes []*servertest.Cluster, client string, replicas int, launch func(*servertest.Cluster, testing.TB) *servertest.Server) (servers []*servertest.Server) {
 	t.Helper()
 	for _, n := range nodes {
 		n.FormatWith(scramUser...)

@@ -149,7 +149,7 @@ func (s keySet) verify(token string) ([]byte, error) {
 	failure := errors.New("no key of the JSON Web Key Set verifies the token's signature")
 	for _, key := range s.candidates(header) {
 		if key.unusable != nil {
-			failure = fmt.Errorf("key %.100q of the JSON Web Key Set cannot verify tokens: %w", key.KeyID, key.unusable)
+			failure = fmt.Errorf("key %.100s of the JSON Web Key Set cannot verify tokens: %w", key.KeyID, key.unusable)
 		} else if payload, err := signed.Verify(key.JSONWebKey); err == nil {
 			return payload, nil
 		}

@@ -27,6 +27,7 @@ func NewUnsecuredValidator(o Options) (*Validator, error) {
 			}
 			return unverifiedPayload(token)
 		},
+		unsecured:     true,
 		skew:          time.Duration(skew) * time.Millisecond,
 		subjectClaim:  cmp.Or(o.Module["unsecuredValidatorPrincipalClaimName"], "sub"),
 		scopeClaim:    cmp.Or(o.Module["unsecuredValidatorScopeClaimName"], "scope"),

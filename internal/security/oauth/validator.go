@@ -18,6 +18,7 @@ type Validator struct {
 	skew                     time.Duration
 	subjectClaim, scopeClaim string
 	requiredScope            []string
+	unsecured                bool
 }
 
 // NewValidator returns the equivalent of OAuthBearerValidatorCallbackHandler.
@@ -57,6 +58,9 @@ func (v *Validator) Validate(token string) (user string, expires time.Time, err 
 	var all map[string]json.RawMessage
 	if json.Unmarshal(payload, &claims) != nil || json.Unmarshal(payload, &all) != nil || claims.Expiry == nil {
 		return "", expires, errors.New("the token's claims are malformed, or lack exp")
+	}
+	if !v.unsecured {
+		claims.IssuedAt = nil // it only informs (RFC 7519), and the provider's clock may be ahead
 	}
 	if err := claims.ValidateWithLeeway(v.expected, v.skew); err != nil {
 		return "", expires, err

@@ -1,0 +1,53 @@
+package security
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/ottla-io/ottla/test/interop/servertest"
+)
+
+// metrics is the HTTP listener of a node.
+type metrics struct {
+	t    testing.TB
+	addr string
+}
+
+func newMetrics(t testing.TB) metrics {
+	return metrics{t, fmt.Sprint("127.0.0.1:", servertest.FreePorts(t, 1)[0])}
+}
+
+func (m metrics) setting() string { return "ottla.http.listener=" + m.addr }
+
+// value returns the sample with a name and labels, or NaN.
+func (m metrics) value(series string) float64 {
+	m.t.Helper()
+	resp, err := http.Get("http://" + m.addr + "/metrics")
+	check(m.t, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	check(m.t, err)
+	for line := range strings.Lines(string(text)) {
+		if number, ok := strings.CutPrefix(line, series+" "); ok {
+			value, err := strconv.ParseFloat(strings.TrimSpace(number), 64)
+			check(m.t, err)
+			return value
+		}
+	}
+	return math.NaN()
+}
+
+func (m metrics) await(series string, want float64) {
+	m.t.Helper()
+	eventually(m.t, series, func() error {
+		if got := m.value(series); got != want {
+			return fmt.Errorf("it is %v, want %v", got, want)
+		}
+		return nil
+	})
+}
