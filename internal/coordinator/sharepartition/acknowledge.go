@@ -54,7 +54,7 @@ func (p *partition) acknowledge(member string, batches []ackBatch, done func(err
 				to = b.FirstOffset + int64(i)
 			}
 			for s := range p.between(from, to) {
-				p.applyAck(s, kind)
+				p.applyAck(s, member, kind)
 			}
 		}
 	}
@@ -74,14 +74,17 @@ func (p *partition) checkAck(member string, b ackBatch) error {
 		return coordinator.Errorf(kerr.InvalidRecordState, "share.renew.acknowledge.enable is false for this group.")
 	}
 	for s := range p.between(b.FirstOffset, b.LastOffset+1) {
-		if s.state != acquired || s.owner != member {
+		if s.owner != member && s.ackedBy != member {
 			return notHeld(s.first)
 		}
 	}
 	return nil
 }
 
-func (p *partition) applyAck(s *span, kind int8) {
+func (p *partition) applyAck(s *span, member string, kind int8) {
+	if s.state != acquired { // the member repeats an acknowledgement that has timed out
+		return
+	}
 	switch kind {
 	case ackAccept:
 		s.become(acknowledged)
@@ -91,7 +94,9 @@ func (p *partition) applyAck(s *span, kind int8) {
 		p.giveUp(s, true)
 	case ackRenew:
 		s.deadline = p.newLock()
+		return
 	default:
 		s.become(archived)
 	}
+	s.ackedBy = member
 }

@@ -2,7 +2,9 @@ package sharepartition
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,14 +18,32 @@ var (
 	deadLetterCopy  = membership.Setting{Group: "errors.deadletterqueue.copy.record.enable"}
 )
 
-// A dead letter that fails with a retriable error is retried for about a minute. Then its record is
-// archived without one, as in Kafka, so that the group is not held up for ever.
+// Dead letters that fail with a retriable error are retried for a minute. Then all records that wait
+// are archived without one, as in Kafka, so that the group is not held up for ever.
 const (
-	deadLetterAttempts = 240
-	deadLetterBackoff  = 250 * time.Millisecond
-	// remoteReadAttempts of them wait for remote records. Later ones write only the headers.
-	remoteReadAttempts = deadLetterAttempts / 2
+	deadLetterTimeout = time.Minute
+	deadLetterBackoff = 250 * time.Millisecond
+	// remoteReadTimeout is how long dead letters wait for remote records. Then they have only headers.
+	remoteReadTimeout = deadLetterTimeout / 2
 )
+
+var errRemotePending = errors.New("the records are being downloaded")
+
+// forwarder is the state of a share-partition's writes to the dead-letter topic. An outage has one
+// deadline, for the records that wait at its start and for those that follow.
+type forwarder struct {
+	busy          bool
+	failing       bool
+	since, latest time.Duration // the first and the last attempt that failed
+}
+
+// waited returns how long attempts have been failing. A pause ends an outage, as a success does.
+func (f *forwarder) waited(now time.Duration) time.Duration {
+	if f.failing = f.failing && now-f.latest < deadLetterTimeout; !f.failing {
+		f.since = now
+	}
+	return now - f.since
+}
 
 // giveUp ends the deliveries of records that were rejected or have reached the delivery limit.
 func (p *partition) giveUp(s *span, rejected bool) {
@@ -35,26 +55,23 @@ func (p *partition) giveUp(s *span, rejected bool) {
 	s.rejected = rejected
 }
 
-// forwardDeadLetters starts on the first span whose state archiving is stored. A leader that takes
-// over resumes from that state, so a dead letter may be written twice.
-func (p *partition) forwardDeadLetters() {
-	if s, ok := p.find(func(d delivery) bool { return d.state == archiving && d.stored() }); ok && !p.forwarding {
-		p.forwarding = true
-		p.forward(s, 1)
-	}
-}
+func (d delivery) awaitsDeadLetter() bool { return d.state == archiving && d.stored() }
 
-func (p *partition) forward(s span, attempt int) {
-	if p.err != nil {
+// forwardDeadLetters starts on the spans whose state archiving is stored. A leader that takes over
+// resumes from that state, so a dead letter may be written twice.
+func (p *partition) forwardDeadLetters() {
+	if _, ok := p.find(delivery.awaitsDeadLetter); !ok || p.forwarder.busy || p.err != nil {
 		return
 	}
-	topic := p.setting(deadLetterTopic)
+	p.forwarder.busy = true
+	topic, waited := p.setting(deadLetterTopic), p.forwarder.waited(p.lane.env.Monotonic())
+	spans := slices.DeleteFunc(slices.Clone(p.spans), func(s span) bool { return !s.awaitsDeadLetter() })
 	var batch record.Batch
 	maxBytes, err := p.lane.host.PrepareDeadLetterTopic(topic)
 	if err == nil {
-		batch, s.last, err = p.deadLetters(s, maxBytes, attempt <= remoteReadAttempts)
+		batch, spans, err = p.deadLetters(spans, maxBytes, waited < remoteReadTimeout)
 	}
-	done := func(err error) { p.lane.queue.Post("dead letters written", func() { p.forwarded(s, attempt, err) }) }
+	done := func(err error) { p.lane.queue.Post("dead letters written", func() { p.forwarded(spans, err) }) }
 	if err != nil {
 		done(err)
 		return
@@ -62,44 +79,79 @@ func (p *partition) forward(s span, attempt int) {
 	p.lane.host.ProduceDeadLetters(topic, p.key.Partition, batch, done)
 }
 
-func (p *partition) forwarded(s span, attempt int, err error) {
-	if err != nil && kerr.Retriable(err) && attempt < deadLetterAttempts {
-		p.lane.queue.After(deadLetterBackoff, "retry dead letters", func() { p.forward(s, attempt+1) })
+func (p *partition) forwarded(spans []span, err error) {
+	f, downloading := &p.forwarder, errors.Is(err, errRemotePending)
+	if f.failing, f.latest = err != nil, p.lane.env.Monotonic(); err != nil && !downloading {
+		p.reportOutage(DeadLetterTopic, err)
+	}
+	if downloading || kerr.Retriable(err) && f.latest-f.since < deadLetterTimeout {
+		p.lane.queue.After(deadLetterBackoff, "retry dead letters", func() {
+			f.busy = false
+			p.forwardDeadLetters()
+		})
 		return
 	}
-	if err != nil {
+	if kerr.Retriable(err) {
+		spans = slices.DeleteFunc(slices.Clone(p.spans), func(s span) bool { return !s.awaitsDeadLetter() })
+	} else {
+		f.failing = false // an error in the settings says nothing about the next write
+	}
+	var records int64
+	for _, s := range spans {
+		records += s.size()
+		for done := range p.between(s.first, s.last+1) {
+			done.become(archived)
+		}
+	}
+	if err != nil && records > 0 && p.err == nil {
+		p.lane.outages.lose(records)
 		p.lane.env.Logger().Error("Archiving records without dead letters", "group", p.key.Group, "topicId", p.key.Topic.String(),
-			"partition", p.key.Partition, "firstOffset", s.first, "lastOffset", s.last, "error", err)
+			"partition", p.key.Partition, "records", records, "firstOffset", spans[0].first, "lastOffset", spans[len(spans)-1].last, "error", err)
 	}
-	for done := range p.between(s.first, s.last+1) {
-		done.become(archived)
-	}
-	p.forwarding = false
+	f.busy = false
 	p.save(nil)
 }
 
-// deadLetters builds one batch for the beginning of a span, and returns the last offset it covers.
-func (p *partition) deadLetters(s span, maxBytes int, awaitRemote bool) (batch record.Batch, last int64, err error) {
-	var originals map[int64]record.Record
-	if strings.EqualFold(p.setting(deadLetterCopy), "true") {
-		originals, s.last = p.originals(s, maxBytes)
-		if awaitRemote && len(originals) == 0 && p.log.IsRemote(s.first) {
-			return nil, s.last, kerr.ReplicaNotAvailable
+// deadLetters builds one batch for as many records of the spans as fit, and returns what it covers.
+func (p *partition) deadLetters(spans []span, maxBytes int, awaitRemote bool) (batch record.Batch, covered []span, err error) {
+	b, copies := record.NewBuilder(0, record.None), strings.EqualFold(p.setting(deadLetterCopy), "true")
+	for _, whole := range spans {
+		s := whole
+		var originals map[int64]record.Record
+		if copies {
+			originals, s.last = p.originals(s, maxBytes)
+			if awaitRemote && len(originals) == 0 && p.log.IsRemote(s.first) {
+				break
+			}
+		}
+		if s.last = p.appendDeadLetters(b, s, originals, maxBytes); s.size() > 0 {
+			covered = append(covered, s)
+		}
+		if s.last < whole.last {
+			break
 		}
 	}
-	b, now := record.NewBuilder(0, record.None), p.lane.env.Now().UnixMilli()
+	if len(covered) == 0 {
+		return nil, nil, errRemotePending
+	}
+	batch, err = b.Build()
+	return batch, covered, err
+}
+
+// appendDeadLetters returns the last offset of the span that has fitted.
+func (p *partition) appendDeadLetters(b *record.Builder, s span, originals map[int64]record.Record, maxBytes int) int64 {
+	now := p.lane.env.Now().UnixMilli()
 	for offset := s.first; offset <= s.last; offset++ {
 		r, headers := originals[offset], p.deadLetterHeaders(offset, s.delivery)
 		if b.SizeWith(now, r.Key, r.Value, headers) > maxBytes {
 			if b.Count() > 0 {
-				break
+				return offset - 1
 			}
 			r = record.Record{} // too large to copy; the headers still say where it is
 		}
 		b.Append(now, r.Key, r.Value, headers...)
 	}
-	batch, err = b.Build()
-	return batch, s.first + int64(b.Count()) - 1, err
+	return s.last
 }
 
 // originals reads about maxBytes of a span's records, and returns how far it got. Records that

@@ -1,6 +1,7 @@
 package sharepartition
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -60,7 +61,10 @@ func (x *exchange) startFetch(s *session) {
 
 // try acquires records, and finishes the fetch if it got some or a partition has failed.
 func (f *fetch) try() {
-	if f.finished || f.minBytes > 1 && !f.hasMinBytes() {
+	if f.finished {
+		return
+	}
+	if f.reopenStale(); f.minBytes > 1 && !f.hasMinBytes() {
 		return
 	}
 	news := false
@@ -68,7 +72,7 @@ func (f *fetch) try() {
 		var records []byte
 		var ranges []acquiredRange
 		err := p.err
-		if err == nil && p.ready && f.records > 0 && f.bytes > 0 {
+		if err == nil && p.ready && p.verifying == 0 && f.records > 0 && f.bytes > 0 {
 			records, ranges, err = p.acquire(&f.demand)
 		}
 		if err != nil {
@@ -81,6 +85,18 @@ func (f *fetch) try() {
 	}
 	if news {
 		f.finish()
+	}
+}
+
+// reopenStale spares the client a round trip for share-partitions that only have to be read again.
+func (f *fetch) reopenStale() {
+	for i, p := range f.partitions {
+		if !errors.Is(p.err, errStale) {
+			continue
+		}
+		if fresh, err := f.lane.open(p.key); err == nil {
+			f.partitions[i], fresh.fetches = fresh, append(fresh.fetches, f)
+		}
 	}
 }
 
@@ -105,5 +121,5 @@ func (f *fetch) finish() {
 		p.fetches = slices.DeleteFunc(p.fetches, func(other *fetch) bool { return other == f })
 	}
 	f.partDone()
-	f.exchange = nil // the session keeps the fetch, and need not keep its records
+	f.exchange, f.partitions = nil, nil // the session keeps the fetch, and need not keep these
 }

@@ -26,8 +26,8 @@ type partitionResult = protocol.ShareFetchResponsePartitionData
 // Path: session → acknowledgements → acquire, or wait for records → the acknowledgements are stored
 // → respond.
 // Errors: UNSUPPORTED_VERSION, INVALID_REQUEST, SHARE_SESSION_NOT_FOUND, INVALID_SHARE_SESSION_EPOCH,
-// SHARE_SESSION_LIMIT_REACHED. By partition: those of Host.OpenLog, COORDINATOR_NOT_AVAILABLE; for
-// acknowledgements also INVALID_REQUEST and INVALID_RECORD_STATE.
+// SHARE_SESSION_LIMIT_REACHED. By partition: fetchErrors; for acknowledgements also INVALID_REQUEST,
+// INVALID_RECORD_STATE and COORDINATOR_NOT_AVAILABLE.
 func (m *Manager) ShareFetch(ctx *rpc.Context, req *protocol.ShareFetchRequest, respond func(*protocol.ShareFetchResponse)) {
 	m.serve(&exchange{ctx: ctx, req: req, respond: respond})
 }
@@ -93,14 +93,20 @@ func (m *Manager) serve(x *exchange) {
 func (x *exchange) refuse(err error) {
 	resp := protocol.NewShareFetchResponse()
 	resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
-	x.respond(resp)
+	x.send(resp)
+}
+
+func (x *exchange) send(resp *protocol.ShareFetchResponse) {
+	if x.respond(resp); x.lane != nil {
+		x.lane.responded()
+	}
 }
 
 // named yields the partitions of the request with their acknowledgements.
 func (x *exchange) named(yield func(share.Key, []ackBatch) bool) {
 	for _, t := range x.req.Topics {
 		for _, p := range t.Partitions {
-			if !yield(share.Key{Group: *x.req.GroupId, Topic: t.TopicId, Partition: p.PartitionIndex}, p.AcknowledgementBatches) {
+			if !yield(share.Key{Group: x.lane.group, Topic: t.TopicId, Partition: p.PartitionIndex}, p.AcknowledgementBatches) {
 				return
 			}
 		}
@@ -108,10 +114,9 @@ func (x *exchange) named(yield func(share.Key, []ackBatch) bool) {
 }
 
 func (x *exchange) session() (*session, error) {
-	key := sessionKey{*x.req.GroupId, *x.req.MemberId}
 	switch {
 	case x.req.ShareSessionEpoch != openEpoch:
-		return x.lane.continueSession(key, x.req.ShareSessionEpoch)
+		return x.lane.continueSession(*x.req.MemberId, x.req.ShareSessionEpoch)
 	case x.ackOnly:
 		return nil, kerr.InvalidShareSessionEpoch
 	}
@@ -120,7 +125,7 @@ func (x *exchange) session() (*session, error) {
 			return nil, membership.Invalid("The first request of a session cannot acknowledge records.")
 		}
 	}
-	return x.lane.openSession(x.ctx, key)
+	return x.lane.openSession(x.ctx, *x.req.MemberId)
 }
 
 func (x *exchange) run(l *lane) {
@@ -142,7 +147,7 @@ func (x *exchange) run(l *lane) {
 		}
 	}
 	for _, t := range x.req.ForgottenTopicsData {
-		l.forget(s, membership.Map(t.Partitions, func(p int32) share.Key { return share.Key{Group: s.group, Topic: t.TopicId, Partition: p} })...)
+		l.forget(s, membership.Map(t.Partitions, func(p int32) share.Key { return share.Key{Group: l.group, Topic: t.TopicId, Partition: p} })...)
 	}
 	if x.req.ShareSessionEpoch == closeEpoch {
 		l.closeSession(s)
@@ -193,7 +198,22 @@ func (x *exchange) result(key share.Key) *partitionResult {
 	return x.results[key]
 }
 
+// fetchErrors are the errors of a partition that the Java share consumer handles. Any other makes its
+// poll throw an IllegalStateException.
+var fetchErrors = []error{
+	kerr.NotLeaderOrFollower, kerr.ReplicaNotAvailable, kerr.KafkaStorageError, kerr.FencedLeaderEpoch, kerr.UnknownLeaderEpoch,
+	kerr.OffsetNotAvailable, kerr.UnknownTopicOrPartition, kerr.UnknownTopicId, kerr.InconsistentTopicId,
+	kerr.TopicAuthorizationFailed, kerr.CorruptMessage, kerr.UnknownServerError,
+}
+
 func (x *exchange) fail(key share.Key, err error) {
+	switch {
+	case slices.ContainsFunc(fetchErrors, func(handled error) bool { return errors.Is(err, handled) }):
+	case kerr.Retriable(err):
+		err = kerr.NotLeaderOrFollower
+	default:
+		err = coordinator.Errorf(kerr.UnknownServerError, "Cannot read the partition: %v", err)
+	}
 	r := x.result(key)
 	r.ErrorCode, r.ErrorMessage = coordinator.ErrorFields(err)
 }
@@ -215,7 +235,7 @@ func (x *exchange) partDone() {
 		topic := &resp.Responses[len(resp.Responses)-1]
 		topic.Partitions = append(topic.Partitions, *r)
 	}
-	x.respond(resp)
+	x.send(resp)
 }
 
 // redirect tells the client of a partition's leader (KIP-951).

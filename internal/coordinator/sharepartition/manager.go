@@ -1,9 +1,9 @@
 package sharepartition
 
 import (
-	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -22,6 +22,7 @@ type Host interface {
 	membership.Cluster
 	share.Store
 	FeatureLevel(name string) int16
+	HasPartition(topic uuid.UUID, partition int32) bool
 	// OpenLog finds a partition that this broker leads.
 	// Errors: UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
 	OpenLog(topic uuid.UUID, partition int32) (Log, error)
@@ -55,66 +56,89 @@ type Log interface {
 // AbortedTxn is an aborted transaction in a log.
 type AbortedTxn struct{ ProducerID, FirstOffset int64 }
 
-// laneCount is how many groups can be served at the same time.
-const laneCount = 4
-
 // Manager holds the share sessions and share-partitions of one broker. Any goroutine may call it.
 type Manager struct {
 	env          env.Env
 	host         Host
 	sessionCount atomic.Int64
+	outages      outages
 
 	mu     sync.Mutex
-	lanes  [laneCount]*lane // nil until first used
+	lanes  map[string]*lane             // by group
+	conns  map[uint64]map[*session]bool // the sessions that end with a connection
 	closed bool
 }
 
-// lane is a queue, and the state of the groups that it serves.
+// lane is the queue and the state of one group. It exists while the group has any.
 type lane struct {
 	*Manager
+	group      string
 	queue      env.Queue
-	sessions   map[sessionKey]*session
+	requests   int                 // that await their response; guarded by Manager.mu
+	sessions   map[string]*session // by member
 	partitions map[share.Key]*partition
-	users      map[share.Key]int // how many sessions have a share-partition
-	watched    map[uint64]bool   // connections that report when they close
 }
 
 // NewManager makes a manager without sessions.
-func NewManager(e env.Env, host Host) *Manager { return &Manager{env: e, host: host} }
+func NewManager(e env.Env, host Host) *Manager {
+	return &Manager{env: e, host: host, lanes: map[string]*lane{}, conns: map[uint64]map[*session]bool{}}
+}
 
-// post runs an event on a group's lane; false after Close.
-func (m *Manager) post(groupID string, event func(*lane)) bool {
-	i := coordinator.PartitionFor(groupID, laneCount)
+// post runs a request on its group's lane; false after Close. The request ends with lane.responded.
+func (m *Manager) post(groupID string, request func(*lane)) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
 		return false
 	}
-	if m.lanes[i] == nil {
-		m.lanes[i] = &lane{
-			Manager: m, queue: m.env.NewQueue(fmt.Sprint("share-", i)), sessions: map[sessionKey]*session{},
-			partitions: map[share.Key]*partition{}, users: map[share.Key]int{}, watched: map[uint64]bool{},
+	l := m.lanes[groupID]
+	if l == nil {
+		l = &lane{
+			Manager: m, group: groupID, queue: m.env.NewQueue("share-group"),
+			sessions: map[string]*session{}, partitions: map[share.Key]*partition{},
 		}
+		m.lanes[groupID] = l
 	}
-	l := m.lanes[i]
-	l.queue.Post("share request", func() { event(l) })
+	l.requests++
+	l.queue.Post("share request", func() { request(l) })
 	return true
+}
+
+func (l *lane) responded() {
+	l.mu.Lock()
+	l.requests--
+	l.mu.Unlock()
+	l.closeIfIdle()
+}
+
+// closeIfIdle checks in a later event, because the current one may go on to add state.
+func (l *lane) closeIfIdle() {
+	if len(l.sessions)+len(l.partitions) > 0 {
+		return
+	}
+	l.queue.Post("close an idle lane", func() {
+		l.mu.Lock()
+		idle := !l.closed && l.lanes[l.group] == l && l.requests+len(l.sessions)+len(l.partitions) == 0
+		if idle {
+			delete(l.lanes, l.group)
+		}
+		l.mu.Unlock()
+		if idle {
+			l.queue.Close(nil)
+		}
+	})
 }
 
 func (m *Manager) activeLanes() []*lane {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(m.lanes[:]), func(l *lane) bool { return l == nil })
+	return slices.SortedFunc(maps.Values(m.lanes), func(a, b *lane) int { return strings.Compare(a.group, b.group) })
 }
 
 // OnLeadersChanged drops the share-partitions that this broker no longer leads.
 func (m *Manager) OnLeadersChanged() {
 	for _, l := range m.activeLanes() {
-		l.queue.Post("leaders changed", func() {
-			for _, key := range slices.SortedFunc(maps.Keys(l.partitions), share.Key.Compare) {
-				l.current(key)
-			}
-		})
+		l.queue.Post("leaders changed", func() { l.eachPartition(func(*partition) {}) })
 	}
 }
 
@@ -126,10 +150,23 @@ func (m *Manager) Close(done func()) {
 	coordinator.Each(m.activeLanes(), func(l *lane, closed func(struct{})) { l.queue.Close(func() { closed(struct{}{}) }) }, func([]struct{}) { done() })
 }
 
-// current is the open share-partition of a key; nil if there is none in the present leader epoch.
+// eachPartition visits the share-partitions that this broker still leads, and drops the others.
+func (l *lane) eachPartition(visit func(*partition)) {
+	for _, key := range slices.SortedFunc(maps.Keys(l.partitions), share.Key.Compare) {
+		if p := l.current(key); p != nil {
+			visit(p)
+		}
+	}
+}
+
+// current is the open share-partition of a key; nil if there is none, or another broker leads.
 func (l *lane) current(key share.Key) *partition {
 	if p := l.partitions[key]; p != nil && !p.log.Leads() {
-		p.drop(kerr.NotLeaderOrFollower)
+		if log, err := l.host.OpenLog(key.Topic, key.Partition); err == nil {
+			p.enterEpoch(log)
+		} else {
+			p.drop(kerr.NotLeaderOrFollower)
+		}
 	}
 	return l.partitions[key]
 }
@@ -142,8 +179,14 @@ func (l *lane) open(key share.Key) (*partition, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &partition{lane: l, key: key, log: log}
+	p := &partition{lane: l, key: key, leaderEpoch: log.LeaderEpoch()}
+	for _, s := range l.sessions {
+		if _, uses := s.keys[key]; uses {
+			p.users++
+		}
+	}
 	l.partitions[key] = p
-	p.open()
+	p.watch(log)
+	p.load()
 	return p, nil
 }

@@ -1,7 +1,6 @@
 package sharepartition
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -24,20 +23,26 @@ var (
 	renewalEnabled = membership.Setting{Group: "share.renew.acknowledge.enable"}
 )
 
-// partition is a share-partition in one leader epoch. Its methods run on its lane's queue.
+// partition is a share-partition for as long as this broker leads it. Its methods run on its lane's
+// queue.
 type partition struct {
 	window
-	lane *lane
-	key  share.Key
-	log  Log
+	lane  *lane
+	key   share.Key
+	log   Log
+	users int // sessions that have it
 
+	// leaderEpoch is the epoch in which the state was read. Writes go on carrying it in later epochs, so
+	// that the coordinator fences them if another broker has read the state in between.
+	leaderEpoch int32
 	stateEpoch  int32
 	ready       bool  // the state is read, and a start offset is stored
+	verifying   int   // checks that acquisitions wait for
 	err         error // why it was dropped
 	storedStart int64
 	writing     bool
 	confirm     []func(error) // wait for the next write
-	forwarding  bool          // records are on their way to the dead-letter topic
+	forwarder   forwarder
 
 	fetches     []*fetch // wait for records
 	recordBytes int      // average size of the records read last
@@ -52,40 +57,24 @@ func (p *partition) number(s membership.Setting) int64 {
 	return membership.Number(p.lane.host, p.key.Group, s)
 }
 
-// open starts to read the state, which fences earlier leaders.
-func (p *partition) open() {
-	p.unwatch = p.log.OnHighWatermark(func(int64) {
+// watch makes log the partition's log, and has its new records wake the fetches.
+func (p *partition) watch(log Log) {
+	p.log = log
+	p.unwatch = log.OnHighWatermark(func(int64) {
 		if p.wakePosted.CompareAndSwap(false, true) {
 			p.lane.queue.Post("records to share", func() { p.wakePosted.Store(false); p.wake() })
 		}
 	})
-	p.call(share.Read, share.State{}, func(s share.State, err error) {
-		start := s.StartOffset
-		if err == nil && start < 0 {
-			start, err = p.resetOffset()
-		}
-		if err != nil {
-			p.drop(err)
-			return
-		}
-		p.window, p.stateEpoch, p.storedStart = newWindow(start, s.Batches), s.StateEpoch, s.StartOffset
-		p.save(func(err error) { p.ready = err == nil })
-		p.wake()
-	})
 }
 
-// call runs an operation of the share coordinator; done gets the error that clients are to see.
-func (p *partition) call(op share.Op, in share.State, done func(share.State, error)) {
-	in.StateEpoch, in.LeaderEpoch = p.stateEpoch, p.log.LeaderEpoch()
-	p.lane.host.ShareState(op, p.key, in, func(out share.State, err error) {
-		switch {
-		case errors.Is(err, kerr.FencedLeaderEpoch), errors.Is(err, kerr.FencedStateEpoch):
-			err = kerr.NotLeaderOrFollower
-		case err != nil && !kerr.Retriable(err):
-			err = coordinator.Errorf(kerr.UnknownServerError, "The share coordinator refused: %v", err)
-		}
-		p.lane.queue.Post("share state", func() { done(out, err) })
-	})
+// enterEpoch keeps the locks in a new leader epoch of this broker, as after a reassignment.
+func (p *partition) enterEpoch(log Log) {
+	p.unwatch()
+	if p.watch(log); p.ready {
+		p.verify(true)
+	} else {
+		p.drop(errStale)
+	}
 }
 
 // The timestamps of ListOffsets that stand for the ends of a log.
@@ -112,43 +101,6 @@ func (p *partition) resetOffset() (int64, error) {
 	return p.log.OffsetAt(latest)
 }
 
-// save stores what has changed, one write at a time. done, unless it is nil, is called when all
-// changes up to now are stored.
-func (p *partition) save(done func(error)) {
-	if done != nil {
-		p.confirm = append(p.confirm, done)
-	}
-	if p.tidy(); p.writing {
-		return
-	}
-	change, confirm := p.takeUnsaved(), p.confirm
-	if p.confirm = nil; p.err != nil || len(change.Batches) == 0 && change.StartOffset == p.storedStart {
-		callAll(confirm, p.err)
-		p.forwardDeadLetters()
-		p.dropIfUnused()
-		return
-	}
-	p.writing = true
-	p.call(share.Write, change, func(_ share.State, err error) {
-		if p.writing, p.storedStart = false, change.StartOffset; err != nil {
-			p.drop(err)
-		}
-		for s := range p.all() {
-			s.saving = false
-		}
-		callAll(confirm, err)
-		p.forwardDeadLetters()
-		p.save(nil)
-		p.wake()
-	})
-}
-
-func callAll(callbacks []func(error), err error) {
-	for _, done := range callbacks {
-		done(err)
-	}
-}
-
 // wake lets the waiting fetches try again, the oldest first.
 func (p *partition) wake() {
 	for _, f := range slices.Clone(p.fetches) {
@@ -167,11 +119,12 @@ func (p *partition) drop(err error) {
 		p.lockTimer.Stop()
 	}
 	p.lane.queue.Post("share-partition dropped", p.wake)
+	p.lane.closeIfIdle()
 }
 
 // dropIfUnused frees what no session needs, so that an idle group's state can be reset or deleted.
 func (p *partition) dropIfUnused() {
-	if p.lane.users[p.key] > 0 || !p.ready || p.writing {
+	if p.users > 0 || !p.ready || p.writing {
 		return
 	}
 	if _, busy := p.find(func(d delivery) bool { return d.state == acquired || d.state == archiving }); !busy {

@@ -20,13 +20,12 @@ const (
 
 var maxSessions = membership.Setting{Broker: "group.share.max.share.sessions"}
 
-type sessionKey struct{ group, member string }
-
 // session is the partitions that one member fetches from this broker.
 type session struct {
-	sessionKey
-	conn  uint64
-	epoch int32 // of the next request
+	lane   *lane
+	member string
+	conn   uint64
+	epoch  int32 // of the next request
 	// keys is true where the next response has to list the partition even without records.
 	keys  map[share.Key]bool
 	fetch *fetch // the latest
@@ -44,8 +43,8 @@ func (s *session) endFetch() {
 }
 
 // continueSession checks the epoch of a request in an open session.
-func (l *lane) continueSession(key sessionKey, epoch int32) (*session, error) {
-	s := l.sessions[key]
+func (l *lane) continueSession(member string, epoch int32) (*session, error) {
+	s := l.sessions[member]
 	switch {
 	case s == nil:
 		return nil, kerr.ShareSessionNotFound
@@ -57,49 +56,81 @@ func (l *lane) continueSession(key sessionKey, epoch int32) (*session, error) {
 }
 
 // openSession starts a member's session, or restarts it; records that it has acquired stay its own.
-func (l *lane) openSession(ctx *rpc.Context, key sessionKey) (*session, error) {
-	if old := l.sessions[key]; old != nil {
-		old.endFetch()
-		l.forget(old, old.sortedKeys()...)
-	} else if l.sessionCount.Add(1) > membership.Number(l.host, "", maxSessions) {
+func (l *lane) openSession(ctx *rpc.Context, member string) (*session, error) {
+	if old := l.sessions[member]; old != nil {
+		l.removeSession(old)
+	}
+	if l.sessionCount.Add(1) > membership.Number(l.host, "", maxSessions) {
 		l.sessionCount.Add(-1)
 		return nil, kerr.ShareSessionLimitReached
 	}
-	s := &session{sessionKey: key, conn: ctx.ConnID, epoch: 1, keys: make(map[share.Key]bool)}
-	l.sessions[key] = s
-	if ctx.Conn != nil && !l.watched[s.conn] {
-		l.watched[s.conn] = true
-		ctx.Conn.WhenClosed(func() { l.queue.Post("share connection closed", func() { l.disconnected(s.conn) }) })
+	s := &session{lane: l, member: member, conn: ctx.ConnID, epoch: 1, keys: make(map[share.Key]bool)}
+	if l.sessions[member] = s; ctx.Conn != nil {
+		l.closeWith(ctx.Conn, s)
 	}
 	return s, nil
 }
 
-func (l *lane) disconnected(conn uint64) {
-	delete(l.watched, conn)
-	ended := slices.DeleteFunc(slices.Collect(maps.Values(l.sessions)), func(s *session) bool { return s.conn != conn })
-	slices.SortFunc(ended, func(a, b *session) int { return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.member, b.member)) })
-	for _, s := range ended {
-		l.closeSession(s)
+// closeWith has a session end with its connection.
+func (m *Manager) closeWith(conn rpc.Conn, s *session) {
+	id := s.conn
+	m.mu.Lock()
+	first := m.conns[id] == nil
+	if first {
+		m.conns[id] = map[*session]bool{}
+	}
+	m.conns[id][s] = true
+	m.mu.Unlock()
+	if first {
+		conn.WhenClosed(func() { m.disconnected(id) })
 	}
 }
 
-// closeSession releases what the member still holds.
+func (m *Manager) disconnected(conn uint64) {
+	m.mu.Lock()
+	ended := slices.SortedFunc(maps.Keys(m.conns[conn]), func(a, b *session) int {
+		return cmp.Or(cmp.Compare(a.lane.group, b.lane.group), cmp.Compare(a.member, b.member))
+	})
+	delete(m.conns, conn)
+	m.mu.Unlock()
+	for _, s := range ended {
+		s.lane.queue.Post("share connection closed", func() {
+			if s.lane.sessions[s.member] == s {
+				s.lane.closeSession(s)
+			}
+		})
+	}
+}
+
+// closeSession releases what the member still holds, also in partitions that have left its session.
 func (l *lane) closeSession(s *session) {
 	s.endFetch()
-	delete(l.sessions, s.sessionKey)
-	l.sessionCount.Add(-1)
-	for _, key := range s.sortedKeys() {
-		if p := l.current(key); p != nil {
-			p.releaseWhere(func(d delivery) bool { return d.owner == s.member })
-		}
-		l.forget(s, key)
-	}
+	l.eachPartition(func(p *partition) { p.releaseWhere(func(d delivery) bool { return d.owner == s.member }) })
+	l.removeSession(s)
+	l.closeIfIdle()
 }
 
+func (l *lane) removeSession(s *session) {
+	s.endFetch()
+	l.forget(s, s.sortedKeys()...)
+	delete(l.sessions, s.member)
+	l.sessionCount.Add(-1)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.conns[s.conn], s)
+}
+
+// remember adds a partition to a session. The group's offsets may have been reset since an open
+// share-partition was read, which is likely only if no session has it.
 func (l *lane) remember(s *session, key share.Key) {
-	if _, known := s.keys[key]; !known {
-		s.keys[key] = true
-		l.users[key]++
+	if _, known := s.keys[key]; known {
+		return
+	}
+	s.keys[key] = true
+	if p := l.partitions[key]; p != nil {
+		if p.users++; p.ready {
+			p.verify(p.users == 1)
+		}
 	}
 }
 
@@ -109,10 +140,8 @@ func (l *lane) forget(s *session, keys ...share.Key) {
 			continue
 		}
 		delete(s.keys, key)
-		if l.users[key]--; l.users[key] == 0 {
-			delete(l.users, key)
-		}
 		if p := l.partitions[key]; p != nil {
+			p.users--
 			p.dropIfUnused()
 		}
 	}

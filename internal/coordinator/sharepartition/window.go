@@ -28,6 +28,7 @@ type delivery struct {
 	state    deliveryState
 	count    int16
 	owner    string        // the member that has acquired it
+	ackedBy  string        // the member whose acknowledgement is not stored yet, and may be repeated
 	deadline time.Duration // of the owner's lock
 	rejected bool          // why it is archiving; else it reached the delivery limit
 	unsaved  bool          // changed since the last write began
@@ -151,4 +152,20 @@ func (w *window) takeUnsaved() share.State {
 	}
 	change.Completed = int32(min(completed, math.MaxInt32))
 	return change
+}
+
+// markSaved ends a write that has succeeded.
+func (w *window) markSaved() {
+	for s := range w.all() {
+		if s.saving = false; !s.unsaved {
+			s.ackedBy = ""
+		}
+	}
+}
+
+// markUnsaved has the next write repeat one that has failed.
+func (w *window) markUnsaved() {
+	for s := range w.all() {
+		s.unsaved, s.saving = s.unsaved || s.saving, false
+	}
 }

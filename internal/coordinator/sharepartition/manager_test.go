@@ -1,0 +1,78 @@
+package sharepartition
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/env/real"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// stuckHost leads empty partitions. A read of partition 0 blocks, as no real disk can be made to.
+type stuckHost struct {
+	Host
+	reading  func()
+	released chan struct{}
+}
+
+func (stuckHost) FeatureLevel(string) int16                 { return 1 }
+func (stuckHost) Setting(string, membership.Setting) string { return "1000" }
+
+func (stuckHost) ShareState(_ share.Op, _ share.Key, _ share.State, done func(share.State, error)) {
+	done(share.State{}, nil)
+}
+
+func (h stuckHost) OpenLog(_ uuid.UUID, partition int32) (Log, error) {
+	return stuckLog{host: h, stuck: partition == 0}, nil
+}
+
+type stuckLog struct {
+	Log
+	host  stuckHost
+	stuck bool
+}
+
+func (stuckLog) LeaderEpoch() int32                 { return 0 }
+func (stuckLog) Leads() bool                        { return true }
+func (stuckLog) StartOffset() int64                 { return 0 }
+func (stuckLog) OnHighWatermark(func(int64)) func() { return func() {} }
+
+func (l stuckLog) Read(int64, int, bool) ([]byte, []AbortedTxn, error) {
+	if l.stuck {
+		l.host.reading()
+		<-l.host.released
+	}
+	return nil, nil, nil
+}
+
+func TestASlowDiskHoldsUpNoOtherGroup(t *testing.T) {
+	reading := make(chan struct{})
+	host := stuckHost{reading: sync.OnceFunc(func() { close(reading) }), released: make(chan struct{})}
+	m := NewManager(real.New(real.Options{}), host)
+	send := func(group string, partition, epoch, waitMs int32) <-chan *protocol.ShareFetchResponse {
+		response := make(chan *protocol.ShareFetchResponse, 1)
+		m.ShareFetch(&rpc.Context{}, &protocol.ShareFetchRequest{
+			GroupId: &group, MemberId: new("m"), ShareSessionEpoch: epoch, MaxRecords: 1, MaxBytes: 1, MaxWaitMs: waitMs,
+			Topics: []protocol.ShareFetchRequestFetchTopic{{Partitions: []protocol.ShareFetchRequestFetchPartition{{PartitionIndex: partition}}}},
+		}, func(r *protocol.ShareFetchResponse) { response <- r })
+		return response
+	}
+	send("slow", 0, openEpoch, 3_600_000)
+	<-reading
+	for i := range 100 {
+		for _, epoch := range []int32{openEpoch, closeEpoch} {
+			if r := <-send(fmt.Sprint(i), 1, epoch, 0); r.ErrorCode != 0 {
+				t.Fatalf("group %d: error code %d", i, r.ErrorCode)
+			}
+		}
+	}
+	close(host.released)
+	closed := make(chan struct{})
+	m.Close(func() { close(closed) })
+	<-closed
+}

@@ -1,0 +1,146 @@
+package sharepartition
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/kerr"
+)
+
+const (
+	// confirmTimeout is how long an acknowledgement waits to be stored. It is well below the clients'
+	// request.timeout.ms, at which they would close the connection and lose their locks.
+	confirmTimeout = 15 * time.Second
+	stateBackoff   = 500 * time.Millisecond
+)
+
+// errStale says that the coordinator has newer state. The broker may still lead the partition.
+var errStale = fmt.Errorf("the share-partition has to be read again: %w", kerr.NotLeaderOrFollower)
+
+// call runs an operation of the share coordinator. An error for which coordinator.Unavailable holds
+// is worth a retry; any other is one that clients are to see.
+func (p *partition) call(op share.Op, in share.State, done func(share.State, error)) {
+	in.StateEpoch, in.LeaderEpoch = p.stateEpoch, p.leaderEpoch
+	p.lane.host.ShareState(op, p.key, in, func(out share.State, err error) {
+		switch {
+		case errors.Is(err, kerr.FencedLeaderEpoch), errors.Is(err, kerr.FencedStateEpoch):
+			err = kerr.NotLeaderOrFollower
+		case coordinator.Unavailable(err):
+			p.reportOutage(StateTopic, err)
+		case err != nil && !kerr.Retriable(err):
+			err = coordinator.Errorf(kerr.UnknownServerError, "The share coordinator refused: %v", err)
+		}
+		p.lane.queue.Post("share state", func() { done(out, err) })
+	})
+}
+
+// load reads the state, which fences earlier leaders. Fetches get no records until it has.
+func (p *partition) load() {
+	p.call(share.Read, share.State{}, func(s share.State, err error) {
+		if coordinator.Unavailable(err) && p.err == nil && p.users > 0 {
+			p.lane.queue.After(stateBackoff, "retry reading share state", p.load)
+			return
+		}
+		start := s.StartOffset
+		if err == nil && start < 0 {
+			start, err = p.resetOffset()
+		}
+		if err != nil {
+			p.drop(err)
+			return
+		}
+		p.window, p.stateEpoch, p.storedStart = newWindow(start, s.Batches), s.StateEpoch, s.StartOffset
+		p.save(nil)
+		p.wake()
+	})
+}
+
+// verify drops the share-partition if its offsets were reset or another leader has taken it over,
+// which it would otherwise learn only from its next write.
+func (p *partition) verify(holdAcquisitions bool) {
+	if holdAcquisitions {
+		p.verifying++
+	}
+	p.call(share.Read, share.State{}, func(s share.State, err error) {
+		if holdAcquisitions {
+			p.verifying--
+		}
+		if !coordinator.Unavailable(err) && (err != nil || s.StateEpoch != p.stateEpoch) {
+			p.drop(errStale)
+		}
+		p.wake()
+	})
+}
+
+// save stores what has changed, one write at a time. done, unless it is nil, is called when all
+// changes up to now are stored, or after confirmTimeout.
+func (p *partition) save(done func(error)) {
+	if done != nil {
+		p.confirm = append(p.confirm, p.withTimeout(done))
+	}
+	if p.tidy(); p.writing {
+		return
+	}
+	change, confirm := p.takeUnsaved(), p.confirm
+	if p.confirm = nil; p.err != nil || len(change.Batches) == 0 && change.StartOffset == p.storedStart {
+		p.ready = p.ready || p.err == nil
+		callAll(confirm, p.err)
+		p.forwardDeadLetters()
+		p.dropIfUnused()
+		return
+	}
+	p.writing = true
+	p.call(share.Write, change, func(_ share.State, err error) {
+		if coordinator.Unavailable(err) && p.err == nil {
+			p.retryWrite(confirm, err)
+			return
+		}
+		if p.writing, p.storedStart = false, change.StartOffset; err != nil {
+			p.drop(err)
+		}
+		p.ready = p.ready || p.err == nil
+		p.markSaved()
+		callAll(confirm, err)
+		p.forwardDeadLetters()
+		p.save(nil)
+		p.wake()
+	})
+}
+
+// retryWrite fails the acknowledgements that wait, but keeps their changes and all locks.
+func (p *partition) retryWrite(confirm []func(error), err error) {
+	confirm, p.confirm = append(confirm, p.confirm...), nil
+	p.markUnsaved()
+	callAll(confirm, err)
+	p.lane.queue.After(stateBackoff, "retry writing share state", func() {
+		p.writing = false
+		p.save(nil)
+	})
+}
+
+// withTimeout returns a function that passes on its first result, or else the timeout.
+func (p *partition) withTimeout(done func(error)) func(error) {
+	once := func(err error) {
+		if first := done; first != nil {
+			done = nil
+			first(err)
+		}
+	}
+	timer := p.lane.queue.After(confirmTimeout, "acknowledgement timeout", func() {
+		p.reportOutage(StateTopic, kerr.RequestTimedOut)
+		once(kerr.CoordinatorNotAvailable)
+	})
+	return func(err error) {
+		timer.Stop()
+		once(err)
+	}
+}
+
+func callAll(callbacks []func(error), err error) {
+	for _, done := range callbacks {
+		done(err)
+	}
+}

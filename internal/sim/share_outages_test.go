@@ -1,0 +1,312 @@
+package sim
+
+import (
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/coordinator/sharepartition"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+const (
+	ackReject       = 3
+	groupConfig     = 32
+	topicConfig     = 2
+	deadLetterTopic = "dlq.t"
+)
+
+// shareRun is a share group that starts at offset 0 of a partition with three replicas.
+type shareRun struct{ *tierRun }
+
+func playShared(t *testing.T, records int, story func(shareRun), settings ...string) {
+	t.Helper()
+	settings = append(settings, "offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1")
+	playTiered(t, 1, settings, func(base *tierRun) {
+		r := shareRun{base}
+		r.must(r.createTopic(workloadTopic, 1, 3))
+		r.await("the topic has a leader", func() bool { return r.leading() != nil })
+		r.topicID = r.log(r.leading()).TopicID()
+		for range records / 100 {
+			r.produce(100)
+		}
+		r.resetOffset(0)
+		story(r)
+	})
+}
+
+func (r shareRun) produce(records int) {
+	b := record.NewBuilder(0, record.None)
+	for range records {
+		b.Append(r.client.Now().UnixMilli(), nil, []byte("v"))
+	}
+	batch, err := b.Build()
+	r.must(err)
+	resp, err := r.ask(r.leading(), &protocol.ProduceRequest{Acks: -1, TimeoutMs: 3000, TopicData: []protocol.ProduceRequestTopicProduceData{{
+		Name: workloadTopic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}},
+	}}}, 9)
+	r.must(err)
+	r.must(kerr.FromCode(resp.(*protocol.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode))
+}
+
+func (r *tierRun) leaderOf(topic string) *Member {
+	for _, m := range r.Brokers() {
+		if p := onlineReplica(m, topic); p != nil && p.IsLeader() {
+			return m
+		}
+	}
+	return nil
+}
+
+func (r shareRun) resetOffset(offset int64) {
+	r.await("the offset is reset", func() bool {
+		_, err := r.ask(r.leading(), &protocol.FindCoordinatorRequest{CoordinatorKeys: []string{shareGroupID}}, 4)
+		if r.must(err); r.leaderOf(group.OffsetsTopic) == nil {
+			return false
+		}
+		resp, err := r.ask(r.leaderOf(group.OffsetsTopic), &protocol.AlterShareGroupOffsetsRequest{GroupId: shareGroupID, Topics: []protocol.AlterShareGroupOffsetsRequestTopic{{
+			TopicName: workloadTopic, Partitions: []protocol.AlterShareGroupOffsetsRequestPartition{{StartOffset: offset}},
+		}}}, 0)
+		r.must(err)
+		altered := resp.(*protocol.AlterShareGroupOffsetsResponse)
+		return altered.ErrorCode == kerr.None && altered.Responses[0].Partitions[0].ErrorCode == kerr.None
+	})
+}
+
+// bystander is a broker that leads neither the partition nor a topic, nor the state if possible.
+func (r shareRun) bystander(topic string) *Member {
+	others := slices.DeleteFunc(r.Brokers(), func(m *Member) bool { return m == r.leading() || m == r.leaderOf(topic) })
+	if others[0] == r.leaderOf(share.StateTopic) {
+		return others[len(others)-1]
+	}
+	return others[0]
+}
+
+func (r shareRun) stats() sharepartition.Stats {
+	return r.leading().node.Broker().SharePartitions().Stats()
+}
+
+// shareClient is a member with a connection of its own, and the request timeout of the Java client.
+type shareClient struct {
+	shareRun
+	id    string
+	epoch int32
+	conn  *rpc.Client
+}
+
+func (r shareRun) member(id string) *shareClient {
+	return &shareClient{shareRun: r, id: id, conn: rpc.NewClient(r.client, r.leading().addr, id)}
+}
+
+type shareAck = protocol.ShareFetchRequestAcknowledgementBatch
+
+func ack(first, last int64, kind int8) shareAck {
+	return shareAck{FirstOffset: first, LastOffset: last, AcknowledgeTypes: []int8{kind}}
+}
+
+func (c *shareClient) send(req *protocol.ShareFetchRequest) (resp *protocol.ShareFetchResponse) {
+	req.GroupId, req.MemberId, req.ShareSessionEpoch = &shareGroupID, &c.id, c.epoch
+	var failure error
+	c.client.Do("share fetch", func() {
+		c.conn.Send(req, 2, 30*time.Second, func(r protocol.Response, err error) {
+			resp, _ = r.(*protocol.ShareFetchResponse)
+			failure = err
+		})
+	})
+	c.RunUntil(time.Minute, func() bool { return resp != nil || failure != nil })
+	c.must(failure)
+	c.epoch++
+	return resp
+}
+
+// poll fails the story at any error that the Java client would throw for.
+func (c *shareClient) poll(records int32, acks ...shareAck) (p protocol.ShareFetchResponsePartitionData) {
+	resp := c.send(&protocol.ShareFetchRequest{
+		MaxWaitMs: 500, MaxBytes: 1 << 20, MaxRecords: records, BatchSize: records, ShareAcquireMode: 1,
+		Topics: []protocol.ShareFetchRequestFetchTopic{{TopicId: c.topicID, Partitions: []protocol.ShareFetchRequestFetchPartition{{AcknowledgementBatches: acks}}}},
+	})
+	if c.must(kerr.FromCode(resp.ErrorCode)); len(resp.Responses) > 0 {
+		p = resp.Responses[0].Partitions[0]
+	}
+	c.must(kerr.FromCode(p.ErrorCode))
+	return p
+}
+
+func (c *shareClient) acquires(first, last int64, deliveries int16) {
+	got := c.poll(int32(last - first + 1)).AcquiredRecords
+	want := protocol.ShareFetchResponseAcquiredRecords{FirstOffset: first, LastOffset: last, DeliveryCount: deliveries}
+	c.expect(len(got) == 1 && got[0].FirstOffset == first && got[0].LastOffset == last && got[0].DeliveryCount == deliveries, "%s acquires %+v, want %+v", c.id, got, want)
+}
+
+func (c *shareClient) acknowledges(a shareAck, want int16) {
+	got := c.poll(0, a).AcknowledgeErrorCode
+	c.expect(got == want, "%s acknowledges %v: %s, want %s", c.id, a, kerr.Name(got), kerr.Name(want))
+}
+
+func (c *shareClient) heartbeat(epoch int32) {
+	resp, err := c.ask(c.leaderOf(group.OffsetsTopic), &protocol.ShareGroupHeartbeatRequest{
+		GroupId: shareGroupID, MemberId: c.id, MemberEpoch: epoch, SubscribedTopicNames: []string{workloadTopic},
+	}, 1)
+	c.must(err)
+	c.must(kerr.FromCode(resp.(*protocol.ShareGroupHeartbeatResponse).ErrorCode))
+}
+
+func (c *shareClient) forgetPartition() {
+	c.send(&protocol.ShareFetchRequest{ForgottenTopicsData: []protocol.ShareFetchRequestForgottenTopic{{TopicId: c.topicID, Partitions: []int32{0}}}})
+}
+
+func (c *shareClient) close() {
+	c.epoch = -1
+	c.send(&protocol.ShareFetchRequest{})
+}
+
+func TestShareLocksEndWithTheSessionThatDroppedTheirPartition(t *testing.T) {
+	playShared(t, 100, func(r shareRun) {
+		a := r.member("a")
+		a.acquires(0, 9, 1)
+		a.forgetPartition()
+		a.close()
+		r.RunFor(time.Second)
+		r.member("b").acquires(0, 9, 2)
+	})
+}
+
+func TestShareOffsetResetReachesAnOpenPartition(t *testing.T) {
+	for _, leave := range []func(*shareClient){
+		func(a *shareClient) { a.forgetPartition(); a.close() },
+		(*shareClient).forgetPartition,
+		func(*shareClient) {},
+	} {
+		playShared(t, 100, func(r shareRun) {
+			a := r.member("a")
+			a.heartbeat(0)
+			a.acquires(0, 99, 1)
+			leave(a)
+			a.heartbeat(-1)
+			r.resetOffset(50)
+			r.member("b").acquires(50, 59, 1)
+		})
+	}
+}
+
+func TestShareLocksSurviveANewEpochOfTheSameLeader(t *testing.T) {
+	playShared(t, 100, func(r shareRun) {
+		a, leader := r.member("a"), r.leading()
+		a.acquires(0, 9, 1)
+		_, before := onlineReplica(leader, workloadTopic).Leadership()
+		r.reassign(leader.ID, r.replicaThat(false).ID)
+		r.await("the leader has a new epoch", func() bool {
+			_, epoch := onlineReplica(leader, workloadTopic).Leadership()
+			return epoch > before
+		})
+		r.member("b").acquires(10, 19, 1)
+		a.acknowledges(ack(0, 9, ackAccept), kerr.None)
+	})
+}
+
+func TestShareStateTopicOutage(t *testing.T) {
+	for _, hung := range []bool{false, true} {
+		playShared(t, 100, func(r shareRun) {
+			r.alterResource(groupConfig, shareGroupID, "share.record.lock.duration.ms=60000")
+			r.alterResource(topicConfig, share.StateTopic, "min.insync.replicas=3")
+			a, b, down := r.member("a"), r.member("b"), r.bystander(share.StateTopic)
+			a.acquires(0, 9, 1)
+			b.acquires(10, 19, 1)
+			if hung {
+				r.Cut(down.name, r.leaderOf(share.StateTopic).name)
+			} else {
+				r.must(r.StopInOrder(down))
+			}
+			began := r.Now()
+			b.acknowledges(ack(10, 14, ackAccept), kerr.CoordinatorNotAvailable.Code)
+			b.acknowledges(ack(15, 19, ackAccept), kerr.CoordinatorNotAvailable.Code)
+			r.expect(r.Now()-began < 32*time.Second, "two acknowledgements have waited for %v", r.Now()-began)
+			r.member("c").acquires(20, 29, 1)
+			r.expect(r.stats().Failures[sharepartition.StateTopic] > 0, "the outage is not counted")
+
+			if r.HealAll(); !hung {
+				r.Restart(down)
+			}
+			a.acknowledges(ack(0, 9, ackAccept), kerr.None)
+			r.member("d").acquires(30, 39, 1)
+		})
+	}
+}
+
+func TestShareFetchWaitsForAnUnavailableStateTopic(t *testing.T) {
+	playShared(t, 100, func(r shareRun) {
+		r.alterResource(groupConfig, shareGroupID, "share.auto.offset.reset=earliest")
+		r.resetOffset(-1) // the leader has to store a start offset before it delivers
+		r.alterResource(topicConfig, share.StateTopic, "min.insync.replicas=3")
+		a, down := r.member("a"), r.bystander(share.StateTopic)
+		r.must(r.StopInOrder(down))
+		for end := r.Now() + 35*time.Second; r.Now() < end; {
+			r.expect(len(a.poll(10).AcquiredRecords) == 0, "records are delivered without a stored start offset")
+		}
+		r.Restart(down)
+		r.await("records are delivered", func() bool { return len(a.poll(10).AcquiredRecords) > 0 })
+	})
+}
+
+// drain accepts the records up to an offset, but rejects every hundredth.
+func (c *shareClient) drain(to int64) {
+	var acks []shareAck
+	for next, deadline := int64(0), c.Now()+10*time.Minute; next < to || len(acks) > 0; {
+		p := c.poll(int32(min(to-next, 500)), acks...)
+		c.expect(p.AcknowledgeErrorCode == kerr.None && c.Now() < deadline, "at offset %d: %s", next, kerr.Name(p.AcknowledgeErrorCode))
+		acks = nil
+		for _, got := range p.AcquiredRecords {
+			for next = got.FirstOffset; next <= got.LastOffset; next++ {
+				acks = append(acks, ack(next, next, map[bool]int8{true: ackReject, false: ackAccept}[next%100 == 0]))
+			}
+		}
+	}
+}
+
+func TestShareDeadLetterTopicOutage(t *testing.T) {
+	const records, rejected = 5000, 50
+	for _, c := range []struct {
+		name       string
+		hung       bool
+		lasts      time.Duration
+		maxSeconds int
+		lost       int64
+	}{
+		{"refusing", false, math.MaxInt64, 70, rejected},
+		{"hung", true, math.MaxInt64, 100, rejected},
+		{"refusing and back", false, 20 * time.Second, 40, 0},
+		{"slow", true, 10 * time.Second, 20, 0},
+	} {
+		playShared(t, records, func(r shareRun) {
+			r.must(r.createTopic(deadLetterTopic, 1, 3, "errors.deadletterqueue.group.enable=true", "min.insync.replicas=3"))
+			r.alterResource(groupConfig, shareGroupID, "errors.deadletterqueue.topic.name="+deadLetterTopic)
+			r.alterResource(topicConfig, share.StateTopic, "min.insync.replicas=1")
+			down := r.bystander(deadLetterTopic)
+			if c.hung {
+				r.Cut(down.name, r.leaderOf(deadLetterTopic).name)
+			} else {
+				r.must(r.StopInOrder(down))
+			}
+			if c.lasts < math.MaxInt64 {
+				r.After(c.lasts, "the outage ends", func() {
+					if r.HealAll(); !c.hung {
+						r.Restart(down)
+					}
+				})
+			}
+			began := r.Now()
+			r.member("a").drain(records)
+			r.expect(r.Now()-began < time.Duration(c.maxSeconds)*time.Second, "%s: the records have taken %v", c.name, r.Now()-began)
+			r.RunFor(5 * time.Second)
+			stats, written := r.stats(), onlineReplica(r.leaderOf(deadLetterTopic), deadLetterTopic).Log().HighWatermark()
+			r.expect(stats.LostDeadLetters == c.lost && written >= rejected-c.lost && stats.Failures[sharepartition.DeadLetterTopic] > 0,
+				"%s: %d dead letters are written; %+v", c.name, written, stats)
+		})
+	}
+}
