@@ -20,7 +20,9 @@ func (c *collector) tieredStorage(e *exposition) {
 	cached := e.family(gauge, "ottla_remote_cache_bytes", "Memory of the caches of remote chunks and indexes.", "cache")
 	queued := e.family(gauge, "ottla_remote_queued_reads", "Remote reads that wait for a reader or for cache space.")
 	throttle := e.family(gauge, "ottla_remote_throttle_seconds", "Time until a quota admits the next transfer.", "operation")
+	known := e.family(gauge, "ottla_remote_known_segments", "Remote segments whose metadata the broker keeps in memory.")
 	if c.n.Tier() != nil {
+		known(float64(stats.KnownSegments))
 		cached(float64(stats.ChunkCacheBytes), "chunks")
 		cached(float64(stats.IndexCacheBytes), "indexes")
 		queued(float64(stats.QueuedReads))

@@ -96,7 +96,7 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-func number(t *testing.T, name string, dflt int) int {
+func number(t testing.TB, name string, dflt int) int {
 	s := os.Getenv(name)
 	if s == "" {
 		return dflt

@@ -204,7 +204,7 @@ func TestTieredCachesAreBounded(t *testing.T) {
 		"rsm.config.fetch.chunk.cache.retention.ms=5000", "remote.log.index.file.cache.ttl.ms=5000")
 }
 
-func TestTieredEmptiedTransactionIndexIsCorrupt(t *testing.T) {
+func TestTieredDamagedTransactionIndexIsCorrupt(t *testing.T) {
 	playTiered(t, 1, nil, func(r *tierRun) {
 		r.create(3)
 		r.fill(1, 150)
@@ -213,9 +213,18 @@ func TestTieredEmptiedTransactionIndexIsCorrupt(t *testing.T) {
 		r.expect(i >= 0, "no transaction was aborted")
 		s := r.remote().Segments[i]
 		keys := r.objects.Keys(s)
-		r.Bucket().Objects[keys[len(keys)-1]] = []byte{}
-		p := r.fetch(r.leading(), s.Base)
-		r.expect(p.ErrorCode == kerr.CorruptMessage.Code, "%v and %d bytes", kerr.FromCode(p.ErrorCode), len(p.Records))
+		key := keys[len(keys)-1]
+		intact := r.Bucket().Objects[key]
+		otherProducer := bytes.Clone(intact)
+		otherProducer[9] ^= 4
+		for _, damaged := range [][]byte{{}, otherProducer} {
+			r.Bucket().Objects[key] = damaged
+			p := r.fetch(r.leading(), s.Base)
+			r.expect(p.ErrorCode == kerr.CorruptMessage.Code, "%v and %d bytes", kerr.FromCode(p.ErrorCode), len(p.Records))
+			r.RunFor(6 * time.Second)
+		}
+		r.Bucket().Objects[key] = intact
+		r.check()
 	})
 }
 

@@ -1,12 +1,22 @@
 package sim
 
 import (
+	"fmt"
+	"math"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/tiered/catalog"
+	"github.com/ottla-io/ottla/internal/tiered/metalog"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // DeleteRecords passes segments that have no upload, and all brokers crash before the periodic
@@ -49,4 +59,169 @@ func TestTieredStartNeverFallsBackToDeletedRecords(t *testing.T) {
 			r.check()
 		})
 	}
+}
+
+func (r *tierRun) reassign(replicas ...int32) {
+	_, err := r.ask(r.leading(), &protocol.AlterPartitionReassignmentsRequest{
+		TimeoutMs: 3000, AllowReplicationFactorChange: true, Topics: []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{
+			Name: workloadTopic, Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{{Replicas: replicas}},
+		}},
+	}, 0)
+	r.must(err)
+}
+
+// The replicas roll at different offsets, and the leader changes. retention.bytes is then one byte more
+// than what would remain without the first segment, and then exactly that.
+func TestTieredRetentionCountsOverlapsOnce(t *testing.T) {
+	for seed := 1; seed <= 6; seed++ {
+		playTiered(t, seed, nil, func(r *tierRun) {
+			r.create(3, "segment.ms=1500", "segment.jitter.ms=1400")
+			r.fill(2, 40)
+			r.settle()
+			old := r.leading()
+			r.must(r.StopInOrder(old))
+			r.Restart(old)
+			if seed%2 == 0 { // else the overlap is between the tiers
+				r.fill(4, 20)
+			}
+			r.settle()
+			first := r.remote().Segments[0]
+			rest := int64(r.check()) - first.Size
+			r.alter(fmt.Sprint("retention.bytes=", rest+1))
+			r.check()
+			r.mayStartAt = first.Next
+			r.alter(fmt.Sprint("retention.bytes=", rest))
+			r.await("the first segment has expired", func() bool { return r.start == first.Next })
+		})
+	}
+}
+
+func TestTieredOverruledSegmentsExpire(t *testing.T) {
+	for _, retention := range []string{"retention.ms=5000", "retention.bytes=1"} {
+		playTiered(t, 1, nil, func(r *tierRun) {
+			r.create(2, "unclean.leader.election.enable=true", "min.insync.replicas=1")
+			old, empty := r.leading(), r.replicaThat(false)
+			r.must(r.StopInOrder(empty))
+			r.fill(2, 100)
+			r.RunFor(3 * time.Second)
+			r.Kill(old)
+			r.Restart(empty)
+			r.await("the empty replica leads", func() bool { return r.leading() == empty })
+			clear(r.acked)
+			r.fill(4, 3)
+			overruled := len(r.remote().Segments)
+			r.RunFor(10 * time.Second)
+			r.expect(overruled > 5 && len(r.remote().Segments) == overruled, "%d of %d segments stay without a limit", len(r.remote().Segments), overruled)
+			r.mayStartAt = math.MaxInt64
+			r.alter(retention)
+			r.awaitEmptyStore()
+		})
+	}
+}
+
+func TestTieredTopicDeletedDuringAMetadataOutageIsPurged(t *testing.T) {
+	settings := []string{"rlmm.config.remote.log.metadata.topic.replication.factor=1", "rlmm.config.remote.log.metadata.topic.min.isr=1"}
+	playTiered(t, 1, settings, func(r *tierRun) {
+		r.create(3)
+		r.fill(2, 40)
+		r.settle()
+		holder := r.Brokers()[slices.IndexFunc(r.Brokers(), func(m *Member) bool { return onlineReplica(m, metalog.Topic) != nil })]
+		r.must(r.StopInOrder(holder))
+		r.await("the topic has a leader", func() bool { return r.leading() != nil })
+		r.start, r.mayStartAt = math.MaxInt64, math.MaxInt64
+		r.deleteTopic()
+		r.RunFor(time.Minute)
+		for _, m := range r.Brokers() {
+			if m != holder {
+				r.must(r.StopInOrder(m))
+			}
+		}
+		for _, m := range r.Brokers() {
+			r.Restart(m)
+		}
+		r.awaitEmptyStore()
+	})
+}
+
+func TestTieredSweepsEnd(t *testing.T) {
+	playTiered(t, 1, []string{"remote.log.manager.task.interval.ms=100"}, func(r *tierRun) {
+		r.create(3)
+		r.Bucket().Outage = env.ErrStoreThrottled
+		r.fill(2, 20)
+		old := r.leading()
+		r.must(r.StopInOrder(old))
+		r.Restart(old)
+		r.Bucket().Outage = nil
+		r.await("the interrupted upload is deleted", func() bool { return len(r.remote().Abandoned) > 0 })
+		r.RunFor(90 * time.Second)
+		listings := r.Counted("object list")
+		r.RunFor(30 * time.Second)
+		r.expect(listings > 1 && r.Counted("object list") == listings && r.Counted("object abort") > 0, "%d listings, then %d", listings, r.Counted("object list"))
+	})
+}
+
+func TestTieredBrokerKnowsOnlyItsOwnSegments(t *testing.T) {
+	playTiered(t, 1, nil, func(r *tierRun) {
+		r.create(1)
+		r.must(r.createTopic("other", 1, 3, "remote.storage.enable=true"))
+		r.fill(2, 60)
+		r.settle()
+		old := r.leading()
+		expectKnownOnlyTo := func(owner *Member) {
+			r.RunFor(12 * time.Second)
+			for _, m := range r.Brokers() {
+				known := m.node.Tier().Stats().KnownSegments
+				r.expect(known == map[*Member]int64{owner: int64(len(r.remote().Segments))}[m], "%s knows %d segments", m.name, known)
+			}
+		}
+		expectKnownOnlyTo(old)
+		next := r.Brokers()[(slices.Index(r.Brokers(), old)+1)%3]
+		r.reassign(next.ID)
+		r.await("the partition has moved", func() bool { return r.leading() == next })
+		expectKnownOnlyTo(next)
+		r.check()
+	})
+}
+
+// BenchmarkTieredExpiry reports what the whole simulated cluster spends on deleting one of n segments.
+func BenchmarkTieredExpiry(b *testing.B) {
+	for _, n := range []int{2000, 20_000} {
+		b.Run(fmt.Sprint(n), func(b *testing.B) {
+			playTiered(b, 2, []string{"remote.log.manager.task.interval.ms=30000"}, func(r *tierRun) {
+				r.create(3)
+				r.fill(2, 2)
+				r.RunFor(time.Second)
+				r.unwatched = true
+				r.announceSegments(n)
+				r.deleteRecords(1)
+				began, tier := time.Now(), r.leading().node.Tier()
+				for tier.Stats().Topics[workloadTopic].Deleted.Count < int64(n) && r.err == nil {
+					r.RunFor(10 * time.Second)
+				}
+				b.ReportMetric(float64(time.Since(began).Microseconds())/float64(n), "µs/segment")
+			})
+		})
+	}
+}
+
+// announceSegments commits uploads of offset 0 that have no objects.
+func (r *tierRun) announceSegments(n int) {
+	builder := record.NewBuilder(0, record.Zstd)
+	for i := range n {
+		s := &catalog.Segment{
+			PartitionID: catalog.PartitionID{Topic: workloadTopic, TopicID: r.topicID}, ID: uuid.UUID{1, byte(i), byte(i >> 8), byte(i >> 16)},
+			Next: 1, Epochs: []checkpoint.EpochStart{{}},
+		}
+		started, _ := s.StartRecord()
+		finished, _ := s.UpdateRecord(catalog.CopyFinished, 0, 0)
+		builder.Append(r.client.Now().UnixMilli(), nil, started)
+		builder.Append(r.client.Now().UnixMilli(), nil, finished)
+	}
+	batch, err := builder.Build()
+	r.must(err)
+	resp, err := r.ask(r.leaderOf(metalog.Topic), &protocol.ProduceRequest{Acks: -1, TimeoutMs: 3000, TopicData: []protocol.ProduceRequestTopicProduceData{{
+		Name: metalog.Topic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}},
+	}}}, 9)
+	r.must(err)
+	r.must(kerr.FromCode(resp.(*protocol.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode))
 }

@@ -29,9 +29,10 @@ type tierRun struct {
 	// mayStartAt is the highest log start offset that DeleteRecords or retention allows.
 	mayStartAt int64
 
-	metadata catalog.Catalog // as far as it is committed
-	replayed int64
-	start    int64 // the highest that any replica has had
+	metadata  catalog.Catalog // as far as it is committed
+	replayed  int64
+	unwatched bool  // a benchmark leaves out the checks
+	start     int64 // the highest that any replica has had
 }
 
 var tierSettings = []string{
@@ -44,14 +45,14 @@ var tierSettings = []string{
 }
 
 // playTiered runs a story. Odd seeds use the directory layout, and even ones the S3 layout.
-func playTiered(t *testing.T, seed int, settings []string, story func(*tierRun)) *tierRun {
+func playTiered(t testing.TB, seed int, settings []string, story func(*tierRun)) *tierRun {
 	t.Helper()
 	r := &tierRun{objects: objects.Local{}, acked: map[int64]string{}, metadata: catalog.Catalog{}}
-	url := "file:///remote"
+	url, traced := "file:///remote", number(t, "OTTLA_SIM_TRACE", 0)
 	if seed%2 == 0 {
 		r.objects, url = objects.Aiven{KeyPrefix: "p/"}, "s3://bucket/p"
 	}
-	c, err := NewClusterOf(uint64(seed), envsim.Options{TraceLength: number(t, "OTTLA_SIM_TRACE", 0)},
+	c, err := NewClusterOf(uint64(seed), envsim.Options{TraceLength: traced},
 		Layout{Controllers: 1, Brokers: 3, Settings: slices.Concat(tierSettings, settings, []string{"ottla.remote.storage.url=" + url})})
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +72,7 @@ func playTiered(t *testing.T, seed int, settings []string, story func(*tierRun))
 		stop()
 	}
 	if r.err != nil {
-		c.Report(t.Output(), number(t, "OTTLA_SIM_TRACE", 0))
+		c.Report(t.Output(), traced)
 		t.Fatalf("seed %d: %v\n%s", seed, r.err, r.describe())
 	}
 	return r
@@ -172,6 +173,9 @@ func (r *tierRun) describe() string {
 
 // watch checks that whatever a replica lacks locally is committed and complete in the store.
 func (r *tierRun) watch() {
+	if r.unwatched {
+		return
+	}
 	r.After(50*time.Millisecond, "watch the remote tier", r.watch)
 	current := r.replayMetadata()
 	for _, m := range r.Brokers() {

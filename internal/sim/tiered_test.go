@@ -148,9 +148,9 @@ func (r *tierRun) uncleanStory() {
 var tieredMutants = []mutant{
 	{"local retention does not wait for the upload", "storage/tiered.go", "|| end > l.copied.Load())", "|| !ON && end > l.copied.Load())"},
 	{"a failed upload is not repeated", "tiered/copy.go", "u.stored = err == nil", "u.stored = ON || err == nil"},
-	{"abandoned uploads stay", "tiered/expire.go", "case s.State == catalog.CopyStarted &&", "case !ON && s.State == catalog.CopyStarted &&"},
+	{"abandoned uploads stay", "tiered/expire.go", "g.redundant = finished", "g.redundant = !ON && finished"},
 	{"segments of an overruled leader are served", "tiered/catalog/lineage.go", "reached), l.SharedTo(s)", "reached), planted.Pick(ON, s.Next, l.SharedTo(s))"},
 	{"a follower restarts without producer state", "tiered/reader/search.go", "if lineage.SharedTo(source) !=", "if ON || lineage.SharedTo(source) !="},
-	{"abort markers in later segments are missed", "tiered/reader/aborted.go", "if e.First < to {", "if e.First < to && !(ON && span.From > f.Offset) {"},
+	{"abort markers in later segments are missed", "tiered/reader/aborted.go", "e.First < first.Next {", "e.First < first.Next && !(ON && span.From > first.From) {"},
 	{"a restarted log forgets its remote start", "storage/tiered.go", "case old.Provisional &&", "case !ON && old.Provisional &&"},
 }

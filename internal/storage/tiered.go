@@ -88,6 +88,35 @@ func (l *Log) SetCopied(offset int64, of Extent) {
 // Copied returns what SetCopied has set. It is -1 before that, and after a truncation.
 func (l *Log) Copied() int64 { return l.copied.Load() }
 
+// BytesFrom returns the size of the local batches that end above an offset.
+func (l *Log) BytesFrom(offset int64) (int64, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	v := l.published
+	v.segments = v.segments[max(v.find(offset), 0):]
+	if offset <= v.segments[0].Base {
+		return v.bytes(), nil
+	}
+	size, _ := v.bounds(0)
+	position, _, found, err := v.segments[0].Locate(offset, size)
+	if !found {
+		position = size
+	}
+	return v.bytes() - position, err
+}
+
+// BytesBelow returns the size of the batches of a sealed segment that end at or below an offset.
+func (s *Sealed) BytesBelow(offset int64) (int64, error) {
+	if offset <= s.Base {
+		return 0, nil
+	}
+	position, _, found, err := s.segment.Locate(offset, s.Size)
+	if !found {
+		position = s.Size
+	}
+	return position, err
+}
+
 // PrependEpochs restores leader epochs that precede those of the extent.
 func (l *Log) PrependEpochs(epochs []checkpoint.EpochStart, of Extent) error {
 	l.mu.Lock()
@@ -121,6 +150,7 @@ func (l *Log) ExtendStart(start int64, epochs []checkpoint.EpochStart, of Extent
 		l.mu.Unlock()
 		return nil
 	}
+	l.epochs.TruncateStart(of.Start)
 	l.epochs.Replace(append(epochs, l.epochs.All()...))
 	l.start.Store(start)
 	err := l.check(l.epochs.Flush())

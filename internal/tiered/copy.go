@@ -19,6 +19,7 @@ type upload struct {
 	// stored says that all objects are written. They are not written again, because an unanswered
 	// COPY_SEGMENT_FINISHED may have been committed.
 	stored bool
+	notes  catalog.Notes // set with stored
 	// damage is what verify has found. The transfer is not repeated in this leader epoch.
 	damage error
 }
@@ -102,8 +103,10 @@ func (p *partition) store(u *upload, log *storage.Log, sealed *storage.Sealed, l
 		done(nil)
 		return
 	}
+	notes := catalog.Notes{OverlapTo: p.view.Load().spans.StartOf(u.Segment)}
 	finish := p.m.onQueue(func(err error) {
 		u.stored = err == nil
+		u.notes = notes
 		if causeOf(err) == causeCorrupt {
 			u.damage = err
 		}
@@ -115,7 +118,13 @@ func (p *partition) store(u *upload, log *storage.Log, sealed *storage.Sealed, l
 			finish(err)
 			return
 		}
-		p.m.putObjects(u.Segment, files, lineage.Between(0, u.Next), func(err error) {
+		epochs := checkpoint.EncodeLeaderEpochs(lineage.Between(0, u.Next))
+		if err := takeNotes(&notes, sealed, files, epochs); err != nil {
+			files.Close()
+			finish(err)
+			return
+		}
+		p.m.putObjects(u.Segment, files, epochs, func(err error) {
 			if err == nil {
 				err = verify(files, sealed)
 			}
@@ -123,6 +132,16 @@ func (p *partition) store(u *upload, log *storage.Log, sealed *storage.Sealed, l
 			finish(err)
 		})
 	})
+}
+
+func takeNotes(n *catalog.Notes, sealed *storage.Sealed, files *storage.SealedFiles, epochs []byte) error {
+	txns, err := io.ReadAll(io.NewSectionReader(files.Txns, 0, files.Txns.Size()))
+	if err != nil {
+		return err
+	}
+	n.TxnIndexCRC, n.LeaderEpochsCRC = catalog.Checksum(txns), catalog.Checksum(epochs)
+	n.OverlapBytes, _ = sealed.BytesBelow(n.OverlapTo) // verify reports a damaged segment
+	return nil
 }
 
 // verify keeps the upload of a damaged segment from being committed, after which the other replicas
@@ -136,11 +155,11 @@ func verify(files *storage.SealedFiles, sealed *storage.Sealed) error {
 }
 
 // putObjects runs off the queue.
-func (m *Manager) putObjects(s *catalog.Segment, f *storage.SealedFiles, epochs []checkpoint.EpochStart, done func(error)) {
+func (m *Manager) putObjects(s *catalog.Segment, f *storage.SealedFiles, epochs []byte, done func(error)) {
 	all, err := m.layout.Pack(s, objects.Files{Records: f.Records, Indexes: [...]*io.SectionReader{
 		objects.OffsetIndex: f.Offsets, objects.TimeIndex: f.Times, objects.TxnIndex: f.Txns,
 		objects.ProducerSnapshot: objects.InMemory(f.Snapshot),
-		objects.LeaderEpochs:     objects.InMemory(checkpoint.EncodeLeaderEpochs(epochs)),
+		objects.LeaderEpochs:     objects.InMemory(epochs),
 	}})
 	if err != nil {
 		done(err)
@@ -156,7 +175,7 @@ func (p *partition) commit(u *upload, done func(error)) {
 		done(errNotLeader)
 		return
 	}
-	p.m.update(u.Segment, catalog.CopyFinished)(func(err error) {
+	p.m.update(u.WithNotes(u.notes), catalog.CopyFinished)(func(err error) {
 		if err == nil {
 			p.upload = nil
 			p.counters.copy.add(u.Size)

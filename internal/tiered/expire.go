@@ -1,102 +1,157 @@
 package tiered
 
 import (
+	"cmp"
+	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 )
 
-// expire applies retention.ms and retention.bytes, and deletes one remote segment that is garbage.
-// The log start offset moves first, so that no consumer is sent to a deleted object.
+// expire applies retention.ms and retention.bytes, and deletes the remote segments that are garbage.
+// The log start offset moves first, so that no consumer is sent to a deleted object. One pass over the
+// segments finds all garbage, so that each deletion has a constant cost.
 //
-// This broker's settings and leadership may be stale. It therefore does only what is due both before
-// and after the controller has confirmed them.
+// This broker's settings and leadership may be stale. It therefore takes each step only if it is due
+// both before and after the controller has confirmed them.
 func (p *partition) expire(done func(error)) {
 	log, epoch := p.leaderLog()
 	if log == nil {
 		done(errNotLeader)
 		return
 	}
-	start, garbage := p.retainedFrom(log), p.nextGarbage(log, epoch)
-	if start <= log.StartOffset() && garbage == nil {
-		done(nil)
-		return
-	}
-	p.expirer.schedule(0)
-	sequence(done, p.m.confirm, func(done func(error)) { p.expireConfirmed(start, garbage, done) })
-}
-
-func (p *partition) expireConfirmed(start int64, s *catalog.Segment, done func(error)) {
-	log, epoch := p.leaderLog()
-	if log == nil {
-		done(errNotLeader)
-		return
-	}
-	due := s != nil && s == p.nextGarbage(log, epoch)
-	if err := p.advanceStart(min(start, p.retainedFrom(log))); err != nil || !due {
+	start, size, err := p.retainedFrom(log)
+	if err != nil {
 		done(err)
 		return
 	}
-	p.m.deleteSegment(s, func(err error) {
-		if err == nil {
-			p.counters.delete.add(s.Size)
+	confirmed := func(s step) step {
+		p.expirer.schedule(0)
+		return p.m.expirers.limit(func(done func(error)) { sequence(done, p.m.confirm, p.whileLeading(log, epoch), s) })
+	}
+	collect := func(done func(error)) {
+		each(p.findGarbage(log, epoch, size), func(g garbage, done func(error)) {
+			confirmed(func(done func(error)) { p.deleteGarbage(log, g, done) })(done)
+		}, done)
+	}
+	if start <= log.StartOffset() {
+		collect(done)
+		return
+	}
+	sequence(done, confirmed(func(done func(error)) {
+		again, _, err := p.retainedFrom(log)
+		done(cmp.Or(err, p.advanceStart(min(start, again))))
+	}), collect)
+}
+
+// whileLeading returns a step that ends its sequence unless this broker leads a log in an epoch.
+func (p *partition) whileLeading(log *storage.Log, epoch int32) step {
+	return func(done func(error)) {
+		if current, currentEpoch := p.leaderLog(); current != log || currentEpoch != epoch {
+			done(errNotLeader)
+			return
 		}
-		done(err)
-	})
+		done(nil)
+	}
 }
 
-// retainedFrom returns the log start offset that the topic's total retention calls for.
-func (p *partition) retainedFrom(log *storage.Log) int64 {
+// retainedFrom returns the log start offset that the topic's total retention calls for. size is that
+// of the whole log, if retention.bytes applies.
+func (p *partition) retainedFrom(log *storage.Log) (start, size int64, err error) {
 	cfg, start := log.Config(), log.StartOffset()
-	spans := p.view.Load().spans.After(start)
+	spans, uploadedTo := p.view.Load().spans.After(start), start
 	switch {
 	case cfg.Tier == nil || !cfg.Delete || log.Copied() < 0:
-		return start
+		return start, 0, nil
 	case cfg.Tier.CopyDisabled && len(p.catalog().Segments) == 0: // else local retention waits forever
-		return log.LocalStartOffset()
-	case len(spans) == 0:
-		return start
-	}
-	_, sealed, active := log.SizeFrom(spans[len(spans)-1].To)
-	total := sealed + active
-	for _, s := range spans {
-		total += s.Bytes()
+		return log.LocalStartOffset(), 0, nil
 	}
 	for _, s := range spans {
-		total -= s.Bytes()
-		tooOld := cfg.RetentionMs >= 0 && p.m.nowMs()-s.MaxTimestamp > cfg.RetentionMs
-		tooLarge := cfg.RetentionBytes >= 0 && total >= cfg.RetentionBytes
-		if !tooOld && !tooLarge || s.To > log.HighWatermark() {
+		size, uploadedTo = size+s.Bytes(), s.To
+	}
+	if cfg.RetentionBytes >= 0 {
+		local, err := log.BytesFrom(uploadedTo)
+		if err != nil {
+			return start, 0, err
+		}
+		size += local
+	}
+	rest := size
+	for _, s := range spans {
+		if rest -= s.Bytes(); !p.exceedsRetention(log, s.Segment, rest) || s.To > log.HighWatermark() {
 			break
 		}
 		start = s.To
 	}
-	return start
+	return start, size, nil
 }
 
-// nextGarbage returns the first segment that no replica needs, or nil. An unfinished upload may
-// still be committed, so it is garbage only once finished segments hold the same records.
-func (p *partition) nextGarbage(log *storage.Log, leaderEpoch int32) *catalog.Segment {
-	extent, tiered := log.Extent(), log.Config().Tier != nil
-	if tiered == p.disabled { // the log has newer settings than this queue
-		return nil
-	}
-	lineage := lineageOf(extent)
+// exceedsRetention reports whether a segment is too old, or the rest of the log too large.
+func (p *partition) exceedsRetention(log *storage.Log, s *catalog.Segment, rest int64) bool {
+	cfg := log.Config()
+	return cfg.Delete && (cfg.RetentionMs >= 0 && p.m.nowMs()-s.MaxTimestamp > cfg.RetentionMs || cfg.RetentionBytes >= 0 && rest >= cfg.RetentionBytes)
+}
+
+// garbage is a segment that no replica needs.
+type garbage struct {
+	*catalog.Segment
+	// redundant is an unfinished upload whose records finished segments hold. Until then it may still
+	// be committed.
+	redundant bool
+	// overruled is a segment that an unclean election has left without a record of the log. It expires
+	// as if it came before the log, and rest is the size of what follows it.
+	overruled bool
+	rest      int64
+}
+
+// findGarbage is given the size of the log.
+func (p *partition) findGarbage(log *storage.Log, leaderEpoch int32, size int64) (all []garbage) {
+	extent := log.Extent()
+	lineage, epochsKnown := lineageOf(extent), len(extent.Epochs) > 0 && extent.Epochs[0].Start <= extent.Start
 	finished := p.catalog().Spans(lineage, true)
-	for _, s := range p.catalog().Segments {
+	for _, s := range slices.Backward(p.catalog().Segments) {
+		g, lastEpoch := garbage{Segment: s}, s.Epochs[len(s.Epochs)-1].Epoch
 		switch {
 		case s.State == catalog.DeleteStarted:
-			return s
-		case s.Epochs[len(s.Epochs)-1].Epoch > leaderEpoch, p.upload != nil && p.upload.ID == s.ID:
-		case p.disabled, s.Next <= extent.Start:
-			return s
-		case s.State == catalog.CopyStarted && lineage.SharedTo(s) == s.Next && finished.Reach(max(s.Base, extent.Start)) >= s.Next:
-			return s
+		case lastEpoch > leaderEpoch, p.upload != nil && p.upload.ID == s.ID:
+			continue
+		case s.Next <= extent.Start:
+		case s.State == catalog.CopyStarted && lineage.SharedTo(s) == s.Next:
+			g.redundant = finished.Reach(max(s.Base, extent.Start)) >= s.Next
+		case epochsKnown && lastEpoch < leaderEpoch && lineage.SharedTo(s) <= max(s.Base, extent.Start):
+			g.overruled, g.rest, size = true, size, size+s.Size
+		}
+		if p.isDue(log, g) {
+			all = append(all, g)
 		}
 	}
-	return nil
+	slices.Reverse(all)
+	return all
+}
+
+// isDue takes constant time.
+func (p *partition) isDue(log *storage.Log, g garbage) bool {
+	if tiered := log.Config().Tier != nil; tiered == p.disabled { // the log has newer settings than this queue
+		return false
+	}
+	return g.State == catalog.DeleteStarted || p.disabled || g.Next <= log.StartOffset() || g.redundant ||
+		g.overruled && p.exceedsRetention(log, g.Segment, g.rest)
+}
+
+func (p *partition) deleteGarbage(log *storage.Log, g garbage, done func(error)) {
+	if current := p.catalog().Segment(g.ID); current == nil || current.State != g.State || !p.isDue(log, g) {
+		done(errOutdated)
+		return
+	}
+	p.m.deleteSegment(g.Segment, func(err error) {
+		if err == nil {
+			p.counters.delete.add(g.Size)
+		}
+		done(err)
+	})
 }
 
 // deleteSegment removes a segment's objects between DELETE_SEGMENT_STARTED and _FINISHED.
@@ -117,38 +172,62 @@ func (m *Manager) deleteSegment(s *catalog.Segment, done func(error)) {
 	}, steps...)
 }
 
-// sweepIntervals is the number of task intervals between two listings of a partition's objects.
-const sweepIntervals = 120
+const (
+	// sweepIntervals is the number of task intervals between two listings of a partition's objects.
+	sweepIntervals = 120
+	// sweepsPerUpload is for how many of those an abandoned upload may still write objects.
+	sweepsPerUpload = 6
+)
 
 // sweep removes the objects that a deposed leader wrote after its upload had been deleted.
 func (p *partition) sweep(done func(error)) {
-	now, abandoned := p.m.env.Monotonic(), p.catalog().Abandoned
-	if len(abandoned) == 0 || now < p.nextSweep {
+	period, now, nowMs := sweepIntervals*min(p.m.options.Load().interval, time.Hour), p.m.env.Monotonic(), p.m.nowMs()
+	if now < p.nextSweep {
 		done(nil)
 		return
 	}
-	orphans := map[string]bool{}
-	for _, s := range abandoned {
-		for _, key := range p.m.layout.Keys(s) {
+	orphans, uploads := map[string]bool{}, []string(nil)
+	for _, s := range p.catalog().Abandoned {
+		if s.DeletedMs+sweepsPerUpload*period.Milliseconds() < p.sweptMs {
+			continue
+		}
+		keys := p.m.layout.Keys(s.Segment)
+		for _, key := range keys {
 			orphans[key] = true
 		}
+		uploads = append(uploads, strings.TrimSuffix(keys[0], path.Ext(keys[0])))
 	}
-	p.m.deleteListed(p.id, func(key string) bool { return orphans[key] }, func(err error) {
+	if len(orphans) == 0 {
+		done(nil)
+		return
+	}
+	p.m.deleteListed(p.id, uploads, func(key string) bool { return orphans[key] }, func(err error) {
 		if err == nil {
-			p.nextSweep = now + sweepIntervals*min(p.m.options.Load().interval, time.Hour)
+			p.nextSweep, p.sweptMs = now+period, nowMs
 		}
 		done(err)
 	})
 }
 
-// deleteListed deletes the objects of a partition that match. match runs off the queue.
-func (m *Manager) deleteListed(id catalog.PartitionID, match func(key string) bool, done func(error)) {
-	done = m.onQueue(done)
-	m.store.List(m.layout.Prefix(id), func(keys []string, err error) {
-		if err != nil {
-			done(err)
-			return
-		}
-		each(slices.DeleteFunc(keys, func(key string) bool { return !match(key) }), m.store.Delete, done)
-	})
+// deleteListed deletes the objects of a partition that match, and the parts of the interrupted uploads
+// under some prefixes. match runs off the queue.
+func (m *Manager) deleteListed(id catalog.PartitionID, uploads []string, match func(key string) bool, done func(error)) {
+	deleteObjects := func(done func(error)) {
+		m.store.List(m.layout.Prefix(id), func(keys []string, err error) {
+			if err != nil {
+				done(err)
+				return
+			}
+			each(slices.DeleteFunc(keys, func(key string) bool { return !match(key) }), m.store.Delete, done)
+		})
+	}
+	abortUploads := func(done func(error)) {
+		each(uploads, m.store.AbortUploads, func(err error) {
+			if err != nil { // a store or a policy may not allow it, so it must not hold up the deletions
+				m.env.Logger().Warn("Could not discard the parts of interrupted uploads; a lifecycle rule of the bucket can", "partition", id, "error", err)
+			}
+			done(nil)
+		})
+	}
+	sequence(m.onQueue(done), deleteObjects, abortUploads)
 }

@@ -47,6 +47,7 @@ type Manager struct {
 
 	options               atomic.Pointer[options]
 	copyQuota, fetchQuota quota
+	knownSegments         atomic.Int64 // in memory, as of the last search for deleted topics
 	failures, retries     failures
 
 	// mu guards partitions against readers. Only the queue writes it.
@@ -59,6 +60,7 @@ type Manager struct {
 	metadata          *metalog.Log
 	copiers, expirers pool
 	purges            map[catalog.PartitionID]*task
+	topicless         map[catalog.PartitionID]bool // had segments but no topic in the last search
 }
 
 // Open checks the settings and returns a Manager, or nil if tiered storage is off. It writes no file
@@ -71,12 +73,13 @@ func Open(e env.Env, n *config.Node, host Host) (*Manager, error) {
 	m := &Manager{
 		env: e, node: n, remote: remote, host: host, layout: layoutOf(remote), img: image.Empty,
 		partitions: map[catalog.PartitionID]*partition{}, purges: map[catalog.PartitionID]*task{},
+		topicless: map[catalog.PartitionID]bool{},
 	}
 	if m.store, err = e.OpenObjectStore(m.storeOptions()); err != nil {
 		return nil, fmt.Errorf("open the remote store: %w", err)
 	}
-	m.queue, m.reader = e.NewQueue("tiered-storage"), reader.New(e, m.store, m.layout, readerOptions(n, remote))
-	m.metadata = &metalog.Log{Env: e, Queue: m.queue, Cluster: host, Image: func() *image.Image { return m.img }, Options: topicOptions(remote)}
+	m.queue, m.reader = e.NewQueue("tiered-storage"), reader.New(e, m.store, m.layout, m.readerOptions(n))
+	m.metadata = &metalog.Log{Env: e, Queue: m.queue, Cluster: host, Image: func() *image.Image { return m.img }, Options: topicOptions(remote), Wanted: m.wants}
 	m.configure(n)
 	return m, nil
 }
@@ -157,6 +160,12 @@ func (m *Manager) track(t *image.Topic, index int32) {
 	p.disabled = disabled
 	p.copier.schedule(0)
 	p.expirer.schedule(0)
+}
+
+// wants reports whether the broker has a replica of a partition, or may have to delete its objects.
+func (m *Manager) wants(id catalog.PartitionID) bool {
+	return m.partitions[id] != nil || m.purges[id] != nil ||
+		m.img.Topics.ByID(id.TopicID) == nil && m.leadsShard(id.MetadataPartition(m.metadata.Options.Partitions))
 }
 
 // onQueue wraps a callback of the store.

@@ -43,12 +43,13 @@ func (m *Manager) configure(n *config.Node) {
 		window("remote.log.manager.fetch.quota.window.num", "remote.log.manager.fetch.quota.window.size.seconds"))
 	m.copiers.size = n.Int("remote.log.manager.copier.thread.pool.size")
 	m.expirers.size = n.Int("remote.log.manager.expiration.thread.pool.size")
-	m.reader.Configure(readerOptions(n, m.remote))
+	m.reader.Configure(m.readerOptions(n))
 }
 
 const maxChunkBytes = 16 << 20
 
-func readerOptions(n *config.Node, r *config.RemoteStorage) reader.Options {
+func (m *Manager) readerOptions(n *config.Node) reader.Options {
+	r := m.remote
 	return reader.Options{
 		ChunkBytes:      min(r.Long("chunk.size"), maxChunkBytes),
 		ReadAheadBytes:  min(r.Long("fetch.chunk.cache.prefetch.max.size"), r.Long("fetch.chunk.cache.size")),
@@ -58,6 +59,7 @@ func readerOptions(n *config.Node, r *config.RemoteStorage) reader.Options {
 		IndexTTL:        millis(n.Long("remote.log.index.file.cache.ttl.ms")),
 		Concurrency:     n.Int("remote.log.reader.threads"),
 		MaxPending:      n.Int("remote.log.reader.max.pending.tasks"),
+		OnDamage:        func(err error) { m.storeDelayed(env.ObjectGet, err) },
 	}
 }
 

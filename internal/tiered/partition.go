@@ -6,11 +6,16 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 	"github.com/ottla-io/ottla/internal/tiered/metalog"
 )
 
-var errNotLeader = errors.New("this broker no longer leads the partition")
+// These end a task's run without being failures.
+var (
+	errNotLeader = errors.New("this broker no longer leads the partition")
+	errOutdated  = errors.New("the segments or the settings have changed")
+)
 
 // partition is the remote tier of one local replica.
 type partition struct {
@@ -29,6 +34,7 @@ type partition struct {
 	disabled        bool    // remote.log.delete.on.disable applies
 	upload          *upload // in progress, or to be retried
 	nextSweep       time.Duration
+	sweptMs         int64 // when the last sweep began
 	rebuildFailures int
 }
 
@@ -46,7 +52,7 @@ func newPartition(m *Manager, id catalog.PartitionID, replica Replica) *partitio
 		sequence(done, p.whileLeader, p.sync, m.copiers.limit(p.copyNext))
 	}}
 	p.expirer = task{m: m, operation: Delete, partition: id, run: func(done func(error)) {
-		sequence(done, p.sync, p.whileLeader, m.expirers.limit(p.expire), m.expirers.limit(p.sweep))
+		sequence(done, p.sync, p.whileLeader, p.expire, m.expirers.limit(p.sweep))
 	}}
 	return p
 }
@@ -88,11 +94,17 @@ func (p *partition) sync(done func(error)) {
 // reconcile publishes the view, and only then lets the log delete what the view can serve.
 func (p *partition) reconcile() error {
 	log, known := p.replica.Log(), p.catalog()
+	if leading, _ := p.leaderLog(); leading != nil {
+		defer leading.ForgetPartitionStart()
+	}
 	if log == nil || log.Config().Tier == nil {
 		p.view.Store(&view{deleting: len(known.Segments)})
 		return nil
 	}
 	if err := p.repairEpochs(log); err != nil {
+		return err
+	}
+	if err := p.extendStart(log); err != nil {
 		return err
 	}
 	extent := log.Extent()
@@ -111,6 +123,22 @@ func (p *partition) reconcile() error {
 	p.view.Store(v)
 	log.SetCopied(whole.Reach(extent.LocalStart), extent)
 	return p.advanceStart(firstHeld(known, v.spans, extent))
+}
+
+// extendStart lowers a follower's log start offset to the partition's, as far as the leader has uploaded
+// the records. While the topic was not tiered, the follower's started with its own segments. As the
+// next leader it would otherwise delete those uploads.
+func (p *partition) extendStart(log *storage.Log) error {
+	extent, start := log.Extent(), log.PartitionStart()
+	if start < 0 || start >= extent.Start || len(extent.Epochs) == 0 || extent.Epochs[0].Start > extent.Start {
+		return nil
+	}
+	epochs := p.catalog().EpochsBefore(checkpoint.EpochStart{Epoch: lineageOf(extent).EpochAt(extent.Start), Start: extent.Start}, start)
+	if len(epochs) == 0 {
+		return nil
+	}
+	p.m.env.Logger().Info("Lowering the log start offset to records that the leader has uploaded", "partition", p.id, "from", extent.Start, "to", epochs[0].Start)
+	return log.ExtendStart(epochs[0].Start, epochs, extent)
 }
 
 // firstHeld returns the first offset of the log that some tier holds. The log start offset can be

@@ -12,9 +12,10 @@ import (
 
 // When a tiered topic is deleted, the leader of each partition marks it in the metadata and deletes
 // its segments. The followers and the leader of the metadata partition do the same a little later.
-// The latter also adopts marked partitions, so that a restart cannot leave objects behind.
+// The latter also adopts the partitions whose topic no longer exists, so that neither a restart nor an
+// outage of the metadata topic can leave objects behind.
 
-// adoptIntervals is the number of task intervals between two searches for marked partitions.
+// adoptIntervals is the number of task intervals between two searches for such partitions.
 const adoptIntervals = 10
 
 func (m *Manager) topicDeleted(t *image.Topic, before *image.Image) {
@@ -40,6 +41,8 @@ func (m *Manager) leadsShard(index int32) bool {
 // adoptDeletions also creates the metadata topic. It leaves errors to the tasks of the partitions.
 func (m *Manager) adoptDeletions() {
 	m.queue.After(adoptIntervals*min(m.options.Load().interval, time.Hour), "adopt deletions", m.adoptDeletions)
+	m.metadata.Trim()
+	m.knownSegments.Store(int64(m.metadata.Segments()))
 	t := m.img.Topics.ByName(metalog.Topic)
 	if t == nil {
 		m.metadata.Create(func(error) {})
@@ -50,14 +53,45 @@ func (m *Manager) adoptDeletions() {
 			continue
 		}
 		shard := m.metadata.Shard(i)
-		shard.Sync(func(error) {
-			for _, id := range slices.SortedFunc(maps.Keys(shard.Catalog), catalog.PartitionID.Compare) {
-				if p := shard.Catalog[id]; p.Marked && len(p.Segments) > 0 && m.img.Topics.ByID(id.TopicID) == nil {
-					m.purge(id, 0)
-				}
+		shard.Sync(func(err error) {
+			if err == nil {
+				m.adoptIn(shard)
 			}
 		})
 	}
+}
+
+// adoptIn purges a partition without a mark only if its topic is missing in two searches, and after
+// the controller has confirmed the image. The topic was created before its first upload, so the
+// confirmed image can lack it only because it was deleted.
+func (m *Manager) adoptIn(shard *metalog.Shard) {
+	missing := func(id catalog.PartitionID) bool { return m.img.Topics.ByID(id.TopicID) == nil && m.purges[id] == nil }
+	var unmarked []catalog.PartitionID
+	for _, id := range slices.SortedFunc(maps.Keys(shard.Catalog), catalog.PartitionID.Compare) {
+		switch p := shard.Catalog[id]; {
+		case len(p.Segments) == 0 || !missing(id):
+			delete(m.topicless, id)
+		case p.Marked:
+			m.purge(id, 0)
+		case m.topicless[id]:
+			unmarked = append(unmarked, id)
+		default:
+			m.topicless[id] = true
+		}
+	}
+	if len(unmarked) == 0 {
+		return
+	}
+	m.confirm(func(err error) {
+		for _, id := range unmarked {
+			if err != nil {
+				m.report(Delete, id, err)
+			} else if missing(id) {
+				m.env.Logger().Info("Deleting the remote segments of a deleted topic", "partition", id, "topicId", id.TopicID.String())
+				m.purge(id, 0)
+			}
+		}
+	})
 }
 
 // purge starts the task that removes all objects of a deleted partition. The task lists them twice,
@@ -78,7 +112,7 @@ func (m *Manager) purge(id catalog.PartitionID, delay time.Duration) {
 			}
 			return
 		}
-		m.deleteListed(id, func(string) bool { return true }, func(err error) {
+		m.deleteListed(id, []string{m.layout.Prefix(id)}, func(string) bool { return true }, func(err error) {
 			t.delay = adoptIntervals * min(t.delay, time.Hour)
 			if listings++; err == nil && listings > 1 {
 				t.stop()

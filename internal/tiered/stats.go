@@ -135,6 +135,7 @@ type Stats struct {
 	Topics                           map[string]TopicStats
 	Failures, Retries                map[Failure]int64
 	ChunkCacheBytes, IndexCacheBytes int64
+	KnownSegments                    int64 // of all partitions that the broker keeps in memory
 	QueuedReads                      int
 	CopyThrottle, FetchThrottle      time.Duration
 }
@@ -147,7 +148,7 @@ func (m *Manager) Stats() Stats {
 	}
 	s.ChunkCacheBytes, s.IndexCacheBytes, s.QueuedReads = m.reader.Usage()
 	s.CopyThrottle, s.FetchThrottle = m.copyQuota.charge(m.env.Monotonic(), 0), m.fetchQuota.charge(m.env.Monotonic(), 0)
-	s.Failures, s.Retries = m.failures.snapshot(), m.retries.snapshot()
+	s.Failures, s.Retries, s.KnownSegments = m.failures.snapshot(), m.retries.snapshot(), m.knownSegments.Load()
 	m.mu.RLock()
 	partitions := slices.Collect(maps.Values(m.partitions))
 	m.mu.RUnlock()

@@ -65,7 +65,7 @@ func (t *task) schedule(delay time.Duration) {
 
 func (t *task) finish(err error) {
 	t.running = false
-	if err == nil || t.stopped || errors.Is(err, errNotLeader) {
+	if err == nil || t.stopped || errors.Is(err, errNotLeader) || errors.Is(err, errOutdated) {
 		t.failures = 0
 	} else {
 		t.delay = t.m.backoff(t.failures)

@@ -59,20 +59,28 @@ type Partition struct {
 	DeletedTo int64
 	// Abandoned are the uploads that were deleted unfinished. Their broker may have written objects
 	// after that.
-	Abandoned []*Segment
+	Abandoned []Abandoned
 	// Marked says that the topic was deleted.
 	Marked bool
 
 	byID map[uuid.UUID]*Segment
 }
 
+// Abandoned is an upload that was deleted unfinished.
+type Abandoned struct {
+	*Segment
+	DeletedMs int64
+}
+
 // Segment returns a segment in its current state, or nil.
 func (p *Partition) Segment(id uuid.UUID) *Segment { return p.byID[id] }
 
+func compareSegments(a, b *Segment) int {
+	return cmp.Or(cmp.Compare(a.Base, b.Base), a.ID.Compare(b.ID))
+}
+
 func (p *Partition) position(s *Segment) int {
-	i, _ := slices.BinarySearchFunc(p.Segments, s, func(a, b *Segment) int {
-		return cmp.Or(cmp.Compare(a.Base, b.Base), a.ID.Compare(b.ID))
-	})
+	i, _ := slices.BinarySearchFunc(p.Segments, s, compareSegments)
 	return i
 }
 
@@ -83,8 +91,19 @@ func (p *Partition) add(s *Segment) {
 	}
 }
 
+// remove shifts the shorter side, so that retention, which removes from the front, takes constant time.
+func (p *Partition) remove(i int) {
+	if i >= len(p.Segments)/2 {
+		p.Segments = slices.Delete(p.Segments, i, i+1)
+		return
+	}
+	copy(p.Segments[1:], p.Segments[:i])
+	p.Segments[0] = nil
+	p.Segments = p.Segments[1:]
+}
+
 // update ignores an invalid transition, as Kafka does: two brokers may race.
-func (p *Partition) update(id uuid.UUID, state State, custom []byte) {
+func (p *Partition) update(id uuid.UUID, state State, custom []byte, atMs int64) {
 	old := p.byID[id]
 	if old == nil || state <= old.State || state == DeleteFinished && old.State != DeleteStarted {
 		return
@@ -93,10 +112,10 @@ func (p *Partition) update(id uuid.UUID, state State, custom []byte) {
 	switch {
 	case state == DeleteFinished:
 		delete(p.byID, id)
-		p.Segments = slices.Delete(p.Segments, i, i+1)
+		p.remove(i)
 		return
 	case state == DeleteStarted && old.State == CopyStarted:
-		p.Abandoned = append(p.Abandoned, old)
+		p.Abandoned = append(p.Abandoned, Abandoned{old, atMs})
 	case state == DeleteStarted:
 		p.DeletedTo = max(p.DeletedTo, old.Next)
 	}

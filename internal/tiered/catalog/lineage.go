@@ -101,6 +101,17 @@ func (s Spans) Reach(offset int64) int64 {
 	return offset
 }
 
+// StartOf returns where the span of a new segment will begin.
+func (s Spans) StartOf(segment *Segment) int64 {
+	from := segment.Base
+	for _, span := range s.After(from) {
+		if compareSegments(span.Segment, segment) < 0 {
+			from = span.To
+		}
+	}
+	return from
+}
+
 // Containing returns the finished segments, of any lineage, that hold an offset.
 func (p *Partition) Containing(offset int64) (found []*Segment) {
 	for _, s := range p.Segments {
@@ -130,7 +141,14 @@ func (p *Partition) EpochsBefore(first checkpoint.EpochStart, start int64) (epoc
 	return epochs
 }
 
-// Bytes estimates the span's share of its segment, so that an overlap does not count twice.
+// Bytes returns the span's share of its segment, so that an overlap does not count twice. It is an
+// estimate if the upload has not noted that overlap.
 func (s Span) Bytes() int64 {
+	if s.From == s.Base && s.To == s.Next {
+		return s.Size
+	}
+	if n, ok := s.Notes(); ok && n.OverlapTo == s.From && s.To == s.Next {
+		return s.Size - n.OverlapBytes
+	}
 	return int64(float64(s.Size) * (float64(s.To-s.From) / float64(s.Next-s.Base)))
 }

@@ -58,6 +58,11 @@ func (p PartitionID) MarkRecord(broker int32, nowMs int64) ([]byte, error) {
 
 // Apply replays the value of one record. After an error the catalog is unchanged.
 func (c Catalog) Apply(value []byte) error {
+	return c.ApplyIf(value, func(PartitionID) bool { return true })
+}
+
+// ApplyIf is Apply, but only checks the record of a partition that keep rejects.
+func (c Catalog) ApplyIf(value []byte, keep func(PartitionID) bool) error {
 	d := wire.NewDecoder(bytes.Clone(value))
 	frame, kind, version := d.Uvarint(), d.Uvarint(), d.Uvarint()
 	switch {
@@ -66,20 +71,22 @@ func (c Catalog) Apply(value []byte) error {
 	case frame != frameVersion || version != 0 || kind > deletionRecord:
 		return fmt.Errorf("unknown record: frame version %d, type %d, version %d", frame, kind, version)
 	case kind == segmentRecord:
-		return c.applyStart(d)
+		return c.applyStart(d, keep)
 	case kind == updateRecord:
-		return c.applyUpdate(d)
+		return c.applyUpdate(d, keep)
 	}
 	var r protocol.RemotePartitionDeleteMetadataRecord
 	if err := r.Decode(d, 0); err != nil {
 		return err
 	}
 	p := r.TopicIdPartition
-	c.Partition(PartitionID{p.Name, p.Id, p.Partition}).Marked = true
+	if id := (PartitionID{p.Name, p.Id, p.Partition}); keep(id) {
+		c.Partition(id).Marked = true
+	}
 	return nil
 }
 
-func (c Catalog) applyStart(d *wire.Decoder) error {
+func (c Catalog) applyStart(d *wire.Decoder, keep func(PartitionID) bool) error {
 	var r protocol.RemoteLogSegmentMetadataRecord
 	if err := r.Decode(d, 0); err != nil {
 		return err
@@ -98,11 +105,13 @@ func (c Catalog) applyStart(d *wire.Decoder) error {
 	if s.Base < 0 || s.Next <= s.Base || s.Size < 0 || len(s.Epochs) == 0 || strings.ContainsAny(s.Topic, `/\`) {
 		return fmt.Errorf("segment %s has an invalid topic, offset range, size or epoch list", s.ID)
 	}
-	c.Partition(s.PartitionID).add(s)
+	if keep(s.PartitionID) {
+		c.Partition(s.PartitionID).add(s)
+	}
 	return nil
 }
 
-func (c Catalog) applyUpdate(d *wire.Decoder) error {
+func (c Catalog) applyUpdate(d *wire.Decoder, keep func(PartitionID) bool) error {
 	var r protocol.RemoteLogSegmentMetadataUpdateRecord
 	if err := r.Decode(d, 0); err != nil {
 		return err
@@ -111,7 +120,9 @@ func (c Catalog) applyUpdate(d *wire.Decoder) error {
 	if state < CopyStarted || state > DeleteFinished {
 		return fmt.Errorf("unknown segment state %d", state)
 	}
-	c.Partition(PartitionID{p.Name, p.Id, p.Partition}).update(r.RemoteLogSegmentId.Id, state, r.CustomMetadata)
+	if id := (PartitionID{p.Name, p.Id, p.Partition}); keep(id) {
+		c.Partition(id).update(r.RemoteLogSegmentId.Id, state, r.CustomMetadata, r.EventTimestampMs)
+	}
 	return nil
 }
 

@@ -37,21 +37,71 @@ type Log struct {
 	Cluster Cluster
 	Image   func() *image.Image
 	Options TopicOptions
+	// Wanted reports whether the broker needs a partition's segments in memory.
+	Wanted func(catalog.PartitionID) bool
 
 	shards map[int32]*Shard
 }
 
 // Shard is one partition of the topic.
 type Shard struct {
-	// Catalog reflects a committed prefix of the partition.
-	Catalog catalog.Catalog
+	*replayed
 
-	log     *Log
-	index   int32
-	topicID uuid.UUID
-	next    int64 // offset to replay
+	log   *Log
+	index int32
+	// reload takes the place of replayed once it has caught up, so that no entry of Catalog goes back.
+	reload  *replayed
 	syncing bool
 	waiting []func(error) // for the next sync
+}
+
+// replayed is what a committed prefix of a shard adds up to.
+type replayed struct {
+	// Catalog is complete, after a Sync, for the partitions that were wanted when Sync was called.
+	Catalog catalog.Catalog
+
+	skipped map[catalog.PartitionID]bool // partitions with records that Catalog lacks
+	topicID uuid.UUID
+	next    int64 // offset to replay
+}
+
+func newReplayed(topicID uuid.UUID) *replayed {
+	return &replayed{Catalog: catalog.Catalog{}, skipped: map[catalog.PartitionID]bool{}, topicID: topicID}
+}
+
+// Trim frees the segments of the partitions that are no longer wanted.
+func (l *Log) Trim() {
+	for _, s := range l.shards {
+		for id := range s.Catalog {
+			if !l.Wanted(id) {
+				delete(s.Catalog, id)
+				s.skipped[id] = true
+			}
+		}
+	}
+}
+
+// Segments returns how many segments are in memory.
+func (l *Log) Segments() (n int) {
+	for _, s := range l.shards {
+		for _, p := range s.Catalog {
+			n += len(p.Segments)
+		}
+	}
+	return n
+}
+
+// serves reports whether replaying the rest of a topic's partition makes r complete.
+func (r *replayed) serves(topicID uuid.UUID, end int64, wanted func(catalog.PartitionID) bool) bool {
+	if r == nil || r.topicID != topicID || end < r.next { // recreated or truncated
+		return false
+	}
+	for id := range r.skipped {
+		if wanted(id) {
+			return false
+		}
+	}
+	return true
 }
 
 // Shard returns a partition of the topic.
@@ -60,7 +110,7 @@ func (l *Log) Shard(index int32) *Shard {
 		l.shards = map[int32]*Shard{}
 	}
 	if l.shards[index] == nil {
-		l.shards[index] = &Shard{Catalog: catalog.Catalog{}, log: l, index: index}
+		l.shards[index] = &Shard{replayed: newReplayed(uuid.UUID{}), log: l, index: index}
 	}
 	return l.shards[index]
 }
@@ -161,72 +211,94 @@ func (s *Shard) startSync() {
 				finish(err)
 				return
 			}
-			if s.topicID != leader.Partition.TopicID || end < s.next { // recreated or truncated
-				s.topicID, s.next, s.Catalog = leader.Partition.TopicID, 0, catalog.Catalog{}
-			}
-			s.readTo(leader, end, finish)
+			s.catchUp(leader, end, finish)
 		})
 	})
 }
 
-func (s *Shard) readTo(leader Leader, end int64, done func(error)) {
-	from := s.next
+// catchUp replays the shard from its start if it has skipped a partition that is wanted now.
+func (s *Shard) catchUp(leader Leader, end int64, done func(error)) {
+	topicID := leader.Partition.TopicID
+	if s.serves(topicID, end, s.log.Wanted) {
+		s.reload = nil
+		s.readTo(s.replayed, leader, end, done)
+		return
+	}
+	if !s.reload.serves(topicID, end, s.log.Wanted) {
+		s.reload = newReplayed(topicID)
+	}
+	s.readTo(s.reload, leader, end, func(err error) {
+		if err == nil {
+			s.replayed, s.reload = s.reload, nil
+		}
+		done(err)
+	})
+}
+
+func (s *Shard) readTo(r *replayed, leader Leader, end int64, done func(error)) {
+	from := r.next
 	if from >= end {
 		done(nil)
 		return
 	}
 	proceed := func(err error) {
-		if err != nil || s.next <= from {
+		if err != nil || r.next <= from {
 			done(cmp.Or(err, fmt.Errorf("the leader returns no record at offset %d", from)))
 			return
 		}
-		s.readTo(leader, end, done)
+		s.readTo(r, leader, end, done)
 	}
 	leader.fetch(from, func(records []byte, err error) {
 		if !errors.Is(err, kerr.OffsetOutOfRange) {
-			proceed(cmp.Or(err, s.replay(records)))
+			proceed(cmp.Or(err, r.replay(records, s.log.Wanted)))
 			return
 		}
 		leader.ListOffset(Earliest, func(start int64, err error) { // the topic has a finite retention
-			s.next = max(s.next, start)
+			r.next = max(r.next, start)
 			proceed(err)
 		})
 	})
 }
 
-func (s *Shard) replay(records []byte) error {
+func (r *replayed) replay(records []byte, wanted func(catalog.PartitionID) bool) error {
 	dec := record.GetDecompressor()
 	defer dec.Release()
+	keep := func(id catalog.PartitionID) bool {
+		if !r.skipped[id] && r.Catalog[id] == nil && !wanted(id) {
+			r.skipped[id] = true
+		}
+		return !r.skipped[id]
+	}
 	for len(records) > 0 {
 		batch, rest, err := record.Next(records)
 		if errors.Is(err, record.ErrShort) {
 			break
 		}
 		if err == nil {
-			err = s.replayBatch(batch, dec)
+			err = r.replayBatch(batch, dec, keep)
 		}
 		if err != nil {
-			return fmt.Errorf("record at offset %d: %w", s.next, err)
+			return fmt.Errorf("record at offset %d: %w", r.next, err)
 		}
-		records, s.next = rest, batch.NextOffset()
+		records, r.next = rest, batch.NextOffset()
 	}
 	return nil
 }
 
-func (s *Shard) replayBatch(batch record.Batch, dec *record.Decompressor) error {
+func (r *replayed) replayBatch(batch record.Batch, dec *record.Decompressor, keep func(catalog.PartitionID) bool) error {
 	if err := batch.CheckCRC(); err != nil || batch.IsControl() {
 		return err
 	}
-	var r record.Record
+	var rec record.Record
 	it := batch.Iter(dec)
-	for it.Next(&r) {
-		if r.Offset < s.next {
+	for it.Next(&rec) {
+		if rec.Offset < r.next {
 			continue
 		}
-		if err := s.Catalog.Apply(r.Value); err != nil {
+		if err := r.Catalog.ApplyIf(rec.Value, keep); err != nil {
 			return err
 		}
-		s.next = r.Offset + 1
+		r.next = rec.Offset + 1
 	}
 	return it.Err()
 }

@@ -134,6 +134,9 @@ func (a Aiven) RecordsKey(s *catalog.Segment, read Source) (string, error) {
 	return key(a, s, recordsSuffix), err
 }
 
+// RecordsIndexSizes implements Layout.
+func (Aiven) RecordsIndexSizes() bool { return true }
+
 // Index implements Layout.
 func (a Aiven) Index(s *catalog.Segment, i Index, read Source) ([]byte, error) {
 	m, err := a.manifest(s, read)

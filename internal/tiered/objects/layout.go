@@ -64,6 +64,8 @@ type Layout interface {
 	RecordsKey(s *catalog.Segment, read Source) (string, error)
 	// Index returns an index.
 	Index(s *catalog.Segment, i Index, read Source) ([]byte, error)
+	// RecordsIndexSizes reports whether Index notices an index that has lost its end.
+	RecordsIndexSizes() bool
 }
 
 // InMemory returns a body with the given bytes.
@@ -111,6 +113,9 @@ func (l Local) Pack(s *catalog.Segment, f Files) ([]Object, error) {
 func (l Local) RecordsKey(s *catalog.Segment, _ Source) (string, error) {
 	return key(l, s, recordsSuffix), nil
 }
+
+// RecordsIndexSizes implements Layout.
+func (Local) RecordsIndexSizes() bool { return false }
 
 // Index implements Layout.
 func (l Local) Index(s *catalog.Segment, i Index, read Source) ([]byte, error) {

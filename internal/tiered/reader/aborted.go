@@ -5,165 +5,162 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"sync"
-	"sync/atomic"
+	"slices"
 
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/index"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 	"github.com/ottla-io/ottla/internal/tiered/objects"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// aborted collects the aborted transactions with records in [f.Offset, to). Their markers can be in
-// any later segment.
+// walk is the search for the abort markers of a span's records in later segments. The Reader remembers
+// how far it has got, so that a cache miss does not restart it. A walk is immutable.
+type walk struct {
+	reached int64
+	last    uuid.UUID // the segment that ends at reached, which identifies the lineage
+	stable  int64     // all transactions that begin below it end below reached
+	aborted []index.TxnEntry
+}
+
+// aborted collects the aborted transactions with records in [f.Offset, to), which lie in the first span.
 func (a *attempt) aborted(f Fetch, to int64) (txns []storage.AbortedTxn, incomplete bool, err error) {
-	reached := f.Offset
-	for i, span := range f.Spans {
-		if reached >= f.LocalStart || span.From > reached {
-			break
-		}
-		entries, stable, err := a.txnIndex(span.Segment, f.Spans[:i])
-		if err != nil {
-			return nil, false, err
-		}
-		end := min(span.To, f.LocalStart)
+	collect := func(entries []index.TxnEntry, end int64) (complete bool) {
 		for _, e := range entries {
-			if e.Last < reached || e.Last >= end {
+			if e.Last < f.Offset || e.Last >= end {
 				continue
 			}
 			if e.First < to {
 				txns = append(txns, storage.AbortedTxn{ProducerID: e.ProducerID, FirstOffset: e.First})
 			}
 			if e.LastStable >= to {
-				return txns, false, nil
+				return true
 			}
 		}
-		if end == span.Next && stable >= to {
-			return txns, false, nil
-		}
-		reached = span.To
+		return false
 	}
-	if reached < f.LocalStart {
-		return nil, false, fmt.Errorf("%w %d", ErrNoSegment, reached)
+	own, err := a.txnIndex(f.Spans[0].Segment, nil)
+	if err != nil || collect(own, min(f.Spans[0].To, f.LocalStart)) {
+		return txns, false, err
 	}
-	return txns, true, nil
+	w, err := a.walkTo(f, to)
+	if err != nil || collect(w.aborted, f.LocalStart) {
+		return txns, false, err
+	}
+	return txns, w.stable < to || w.reached > f.LocalStart, nil
 }
 
-// txnIndex returns the transaction index of a segment that a read reaches after the earlier spans.
-// stable is the last stable offset at the segment's end, or 0 if that is unknown.
-func (a *attempt) txnIndex(s *catalog.Segment, earlier catalog.Spans) (entries []index.TxnEntry, stable int64, err error) {
-	if s.TxnIndexEmpty {
-		return nil, 0, nil
+// walkTo continues the walk of the first span until the transactions below an offset are decided, or
+// the local segments begin.
+func (a *attempt) walkTo(f Fetch, to int64) (walk, error) {
+	first, next := f.Spans[0], 0
+	w, known := a.r.walks.get(first.Segment)
+	if rest := f.Spans.After(w.reached - 1); known && len(rest) > 0 && rest[0].ID == w.last && rest[0].To == w.reached {
+		next = len(f.Spans) - len(rest) + 1
+	} else {
+		w = walk{reached: first.From}
 	}
-	scan, started := a.r.abortScans.get(s)
-	if started && scan.done.Load() && !scan.aborted && len(scan.leading) == 0 {
-		return nil, scan.stable, nil
-	}
-	data, err := a.r.layout.Index(s, objects.TxnIndex, a.source)
-	switch {
-	case errors.Is(err, env.ErrObjectMissing), errors.Is(err, objects.ErrCorrupt):
-		if !started {
-			scan = &abortScan{open: map[int64]bool{}, leading: map[int64]int64{}}
-			a.r.abortScans.put(s, scan)
+	for ; w.stable < to && w.reached < f.LocalStart; next++ {
+		if next == len(f.Spans) || f.Spans[next].From > w.reached {
+			return walk{}, fmt.Errorf("%w %d", ErrNoSegment, w.reached)
 		}
-		if needed, scanErr := scan.needsIndex(a, s, earlier); needed || scanErr != nil {
-			return nil, 0, cmp.Or(scanErr, err)
+		span := f.Spans[next]
+		entries, err := a.txnIndex(span.Segment, f.Spans[:next])
+		if err != nil {
+			return walk{}, err
 		}
-		return nil, scan.stable, nil
-	case err != nil:
-		return nil, 0, err
-	}
-	if entries, err = index.ParseTxns(data, s.Base); err != nil {
-		return nil, 0, corruptIndex(s, "transaction index", err)
-	}
-	return entries, 0, nil
-}
-
-// abortScan tells a transaction index that was lost from one that never existed. Older Kafka
-// versions do not set TxnIndexEmpty, so their metadata is the same in both cases. The segment's
-// markers differ.
-type abortScan struct {
-	mu     sync.Mutex // taken before Reader.mu
-	cursor *cursor
-	open   map[int64]bool // by producer: its latest transactional batch is not a marker
-
-	// The result is immutable once done is set.
-	done    atomic.Bool
-	aborted bool            // a marker aborts records of this segment
-	leading map[int64]int64 // by producer: the offset of an abort marker that is its first batch
-	stable  int64           // the last stable offset at the segment's end
-}
-
-// needsIndex reports whether a marker of s aborts records of s or of the earlier spans.
-func (x *abortScan) needsIndex(a *attempt, s *catalog.Segment, earlier catalog.Spans) (bool, error) {
-	if err := x.run(a, s); err != nil {
-		return false, err
-	}
-	if x.aborted || len(x.leading) == 0 || len(earlier) == 0 {
-		return x.aborted, nil
-	}
-	previous := earlier[len(earlier)-1]
-	if previous.To != previous.Next { // its snapshot is of another lineage
-		return true, nil
-	}
-	producers, err := a.producersAfter(previous.Segment)
-	if err != nil {
-		return false, err
-	}
-	for _, p := range producers.All() {
-		if p.TxnStart >= 0 && x.leading[p.ID] >= previous.To {
-			return true, nil
+		if w = w.over(span, entries, first); w.stable >= to && !a.vouchedFor(span.Segment) {
+			return w, nil // enough for this read even if the index is cut, but not for later reads
+		}
+		if err := a.finishSpan(&w, span, entries, f.Spans[:next], to); err != nil {
+			return walk{}, err
+		}
+		if span.To == span.Next && (!span.TxnIndexEmpty || w.reached >= f.LocalStart) {
+			a.r.walks.put(first.Segment, w)
 		}
 	}
-	return false, nil // the abort of a transaction without records has no index entry
+	return w, nil
 }
 
-// run continues the scan.
-func (x *abortScan) run(a *attempt, s *catalog.Segment) error {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.done.Load() {
+// over returns the walk after a span with these entries.
+func (w walk) over(span catalog.Span, entries []index.TxnEntry, first catalog.Span) walk {
+	w.aborted = slices.Clip(w.aborted)
+	for _, e := range entries {
+		if e.Last < w.reached || e.Last >= span.To {
+			continue
+		}
+		if w.stable = max(w.stable, e.LastStable); span != first && e.First < first.Next {
+			w.aborted = append(w.aborted, e)
+		}
+	}
+	w.reached, w.last = span.To, span.ID
+	return w
+}
+
+// finishSpan makes sure that a span's index was whole. It then tries to end the walk with the span's
+// producer snapshot, because without TxnIndexEmpty each further segment costs a download.
+func (a *attempt) finishSpan(w *walk, span catalog.Span, entries []index.TxnEntry, earlier catalog.Spans, to int64) error {
+	if len(entries) > 0 && !a.vouchedFor(span.Segment) {
+		switch cut, err := a.abortsAfter(span.Segment, entries[len(entries)-1].Last, earlier); {
+		case err != nil:
+			return err
+		case cut:
+			return corruptIndex(span.Segment, "transaction index", errors.New("it ends before the segment's last abort marker"))
+		}
+	}
+	if w.stable >= to || span.TxnIndexEmpty || span.To != span.Next {
 		return nil
 	}
-	if x.cursor == nil {
-		c, err := a.seek(s, s.Base)
-		if err != nil {
-			return err
-		}
-		x.cursor = c
-	}
-	err := a.scan(x.cursor, x.note)
-	if a.consume(x.cursor.position); err != nil {
+	producers, err := a.producersAfter(span.Segment)
+	if err == nil {
+		undecided, _ := producers.FirstUndecided()
+		w.stable = max(w.stable, min(undecided, span.Next))
+	} else if !lost(err) {
 		return err
 	}
-	producers, err := a.producersAfter(s)
-	if err != nil {
-		return err
-	}
-	undecided, _ := producers.FirstUndecided()
-	x.stable, x.open = min(undecided, s.Next), nil
-	x.done.Store(true)
 	return nil
 }
 
-func (x *abortScan) note(b record.Batch) (more bool, err error) {
-	if !b.IsTransactional() {
-		return true, nil
+// vouchedFor reports whether a checksum or a size proves that a transaction index is whole.
+func (a *attempt) vouchedFor(s *catalog.Segment) bool {
+	_, noted := s.Notes()
+	return noted || a.r.layout.RecordsIndexSizes()
+}
+
+// lost reports whether an object is missing or damaged, as opposed to out of reach.
+func lost(err error) bool {
+	return errors.Is(err, env.ErrObjectMissing) || errors.Is(err, env.ErrObjectShort) || errors.Is(err, objects.ErrCorrupt)
+}
+
+var errChecksum = errors.New("its checksum is not that of the upload")
+
+// txnIndex returns the transaction index of a segment that a read reaches after the earlier spans.
+func (a *attempt) txnIndex(s *catalog.Segment, earlier catalog.Spans) ([]index.TxnEntry, error) {
+	if s.TxnIndexEmpty {
+		return nil, nil
 	}
-	marker, err := producer.MarkerOf(b)
-	if err != nil {
-		return false, err
+	if scan, ok := a.r.abortScans.get(s); ok && scan.foundNoAbort() {
+		return nil, nil
 	}
-	if open, seen := x.open[b.ProducerID()]; marker != nil && !marker.Commit {
-		if x.aborted = x.aborted || open; !seen {
-			x.leading[b.ProducerID()] = b.BaseOffset()
+	data, err := a.r.layout.Index(s, objects.TxnIndex, a.source)
+	switch notes, noted := s.Notes(); {
+	case !noted && lost(err):
+		if needed, scanErr := a.abortsAfter(s, -1, earlier); needed || scanErr != nil {
+			return nil, cmp.Or(scanErr, err)
 		}
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case noted && catalog.Checksum(data) != notes.TxnIndexCRC:
+		return nil, corruptIndex(s, "transaction index", errChecksum)
 	}
-	x.open[b.ProducerID()] = marker == nil
-	return !x.aborted, nil
+	entries, err := index.ParseTxns(data, s.Base)
+	if err != nil {
+		return nil, corruptIndex(s, "transaction index", err)
+	}
+	return entries, nil
 }
 
 // producersAfter returns the producer state at the end of a segment.

@@ -19,6 +19,10 @@ const (
 	maxIndexBytes = 256 << 20
 	minRetryDelay = 100 * time.Millisecond
 	maxRetryDelay = 5 * time.Second
+	// maxRedownloads is how often data that looks damaged is downloaded again before a read fails.
+	maxRedownloads = 2
+	// suspects is how many of the entries that a read has touched last can be to blame for damage.
+	suspects = 4
 )
 
 // entry is a range of an object, or the error of its download. Reader.mu guards it; data and buffer
@@ -31,13 +35,14 @@ type entry struct {
 	data    []byte
 	err     error
 
-	loading   bool
-	waiters   []func()
-	pins      int
-	usedAt    time.Duration
-	consumed  bool // a read has passed its end
-	failures  int
-	expiresAt time.Duration // of an error or of suspect bytes; 0 for never
+	loading     bool
+	waiters     []func()
+	pins        int
+	usedAt      time.Duration
+	consumed    bool // a read has passed its end
+	failures    int
+	redownloads int
+	expiresAt   time.Duration // of an error or of suspect bytes; 0 for never
 }
 
 // cache is a least-recently-used cache that evicts consumed entries first.
@@ -97,7 +102,7 @@ func (c *cache) reservedBytes(now time.Duration) (bytes int64) {
 func (r *Reader) download(c *cache, what objects.Range) *entry {
 	e := &entry{Range: what, cache: c, loading: true}
 	if old := c.entries[what]; old != nil {
-		e.failures = old.failures
+		e.failures, e.redownloads = old.failures, old.redownloads
 		c.remove(old)
 	}
 	c.makeRoom(what.Length+entryOverhead, r.env.Monotonic())
@@ -198,6 +203,37 @@ func (a *attempt) source(what objects.Range) ([]byte, error) {
 		return nil, err
 	}
 	return e.data, nil
+}
+
+// retryDamage turns the result of a read that has found damage into ErrPending, and downloads the data
+// again, unless that has not helped before. A ranged GET has no checksum, so the stored object may well
+// be intact.
+func (a *attempt) retryDamage(result error) error {
+	if !errors.Is(result, objects.ErrCorrupt) && !errors.Is(result, objects.ErrUnsupported) && !errors.Is(result, env.ErrObjectShort) {
+		return result
+	}
+	r, blamed := a.r, a.pinned[max(len(a.pinned)-suspects, 0):]
+	r.mu.Lock()
+	report := r.o.OnDamage
+	retry := slices.ContainsFunc(blamed, func(e *entry) bool { return e.redownloads < maxRedownloads })
+	if retry {
+		for _, old := range blamed {
+			e := old.cache.entries[old.Range]
+			if e == nil || e == old && !e.loading {
+				e = r.download(old.cache, old.Range)
+				e.redownloads = old.redownloads + 1
+			}
+			e.pins, a.pinned, a.missing = e.pins+1, append(a.pinned, e), e
+		}
+	}
+	r.mu.Unlock()
+	if !retry {
+		return result
+	}
+	if report != nil {
+		report(result)
+	}
+	return ErrPending
 }
 
 // release unpins the entries. If the attempt found corruption they expire, because another download

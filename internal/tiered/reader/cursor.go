@@ -81,18 +81,32 @@ func (a *attempt) seek(s *catalog.Segment, offset int64) (*cursor, error) {
 	if a.r.bookmarks.advance(c, offset); c.next == offset {
 		return c, nil
 	}
-	entries, err := a.r.layout.Index(s, objects.OffsetIndex, a.source)
-	if err != nil {
+	indexed, err := a.lookUp(*c, offset)
+	switch err = a.retryDamage(err); {
+	case lost(err): // the records may be intact, and a scan finds the offset too
+	case err != nil:
 		return nil, err
+	default:
+		*c = indexed
 	}
-	indexed := index.FloorPosition(entries, s.Base, offset)
-	if indexed <= c.position {
-		return c, nil
+	return c, nil
+}
+
+// lookUp advances a cursor with the offset index. Neither the index nor a batch's base offset has a
+// checksum, so each has to confirm the other.
+func (a *attempt) lookUp(c cursor, offset int64) (cursor, error) {
+	entries, err := a.r.layout.Index(c.Segment, objects.OffsetIndex, a.source)
+	position := index.FloorPosition(entries, c.Base, offset)
+	if err != nil || position <= c.position {
+		return c, err
 	}
-	c.position = indexed
-	// The index has no checksum, so the batch has to confirm it.
-	err = a.peek(c, c.position, func(b record.Batch) { c.next = b.BaseOffset() })
-	if err == nil && (c.next > offset || c.next < s.Base) {
+	var last, end int64
+	err = a.peek(&c, position, func(b record.Batch) { c.next, last, end = b.BaseOffset(), b.LastOffset(), position+int64(len(b)) })
+	confirmed := index.FloorPosition(entries, c.Base, last) == position && index.FloorPosition(entries, c.Base, last-1) < position
+	if err == nil && !confirmed && end < c.Size { // a follower's entry can stand for several batches
+		err = a.peek(&c, end, func(following record.Batch) { confirmed = following.BaseOffset() == last+1 })
+	}
+	if c.position = position; err == nil && (!confirmed || c.next > offset || c.next < c.Base) {
 		err = c.corrupt(fmt.Errorf("the index leads from offset %d to offset %d", offset, c.next))
 	}
 	return c, err

@@ -44,6 +44,7 @@ func (p bufferPin) Unpin() { p.Release() }
 func (r *Reader) Fetch(f Fetch, wake func()) (Records, error) {
 	a := &attempt{r: r}
 	records, err := a.fetch(f)
+	err = a.retryDamage(err)
 	continues := slices.ContainsFunc(a.pinned, func(e *entry) bool { return e.cache == &r.chunks })
 	if a.release(err); errors.Is(err, ErrPending) {
 		r.await(f, continues, wake)

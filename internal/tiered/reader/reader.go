@@ -23,6 +23,8 @@ type Options struct {
 	ChunkCacheBytes, IndexCacheBytes int64
 	ChunkTTL, IndexTTL               time.Duration // of an unused entry; negative for none
 	Concurrency, MaxPending          int
+	// OnDamage, if set, hears of damaged data that is downloaded again. It must not block.
+	OnDamage func(error)
 }
 
 // Reader reads the remote segments of one broker.
@@ -34,6 +36,7 @@ type Reader struct {
 
 	recordsKeys memo[string]
 	abortScans  memo[*abortScan]
+	walks       memo[walk]
 
 	mu              sync.Mutex
 	o               Options
@@ -134,7 +137,7 @@ func (r *Reader) dispatch() {
 // step runs a job once more. The previous attempt's pins guarantee progress in a full cache.
 func (r *Reader) step(j *job, previous *attempt) {
 	a := &attempt{r: r, mayLoad: true}
-	err := j.read(a)
+	err := a.retryDamage(j.read(a))
 	previous.release(nil)
 	pending := errors.Is(err, ErrPending)
 	if !pending {
@@ -157,7 +160,7 @@ func (r *Reader) step(j *job, previous *attempt) {
 // run tries a read on the cache. If it returns ErrPending, later gets the result.
 func (r *Reader) run(read func(*attempt) error, later func(error)) error {
 	a := &attempt{r: r}
-	err := read(a)
+	err := a.retryDamage(read(a))
 	if a.release(err); !errors.Is(err, ErrPending) {
 		return err
 	}

@@ -1,6 +1,8 @@
 package reader
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"math"
 	"testing"
@@ -119,5 +121,45 @@ func TestStateIsRebuiltInsideASegment(t *testing.T) {
 	}
 	if all := search.Producers.All(); len(all) != 60 || all[59].ID != 59 {
 		t.Errorf("the producers at offset 60 are %v", all)
+	}
+}
+
+func TestAWrongOffsetIndexLeadsToAScan(t *testing.T) {
+	entry := func(offset, position int64) []byte {
+		return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, uint32(offset)), uint32(position))
+	}
+	for name, indexOf := range map[string]func(batchBytes int64) []byte{
+		"inside a batch":   func(n int64) []byte { return entry(40, 40*n+3) },
+		"a later batch":    func(n int64) []byte { return entry(40, 70*n) },
+		"beyond the end":   func(n int64) []byte { return entry(40, 500*n) },
+		"an earlier batch": func(n int64) []byte { return entry(40, 10*n) },
+		"missing":          func(int64) []byte { return nil },
+	} {
+		f := newFixture(t)
+		s := f.upload(0, 100)
+		store, key := f.w.Bucket().Objects, objects.Local{}.Keys(s)[1]
+		if store[key] = indexOf(s.Size / 100); store[key] == nil {
+			delete(store, key)
+		}
+		if got, err := f.fetchOnce(Fetch{Spans: catalog.Spans{{Segment: s, To: s.Next}}, Offset: 50}); err != nil || got.Next != 51 {
+			t.Errorf("%s: read up to offset %d: %v", name, got.Next, err)
+		}
+	}
+}
+
+func TestADownloadThatIsDamagedInTransitIsRepeatedUnnoticed(t *testing.T) {
+	for _, at := range []int64{7, 500} { // the base offset, which no CRC covers, and a record
+		f := newFixture(t)
+		s := f.upload(0, 100)
+		store, keys, batchBytes := f.w.Bucket().Objects, objects.Local{}.Keys(s), s.Size/100
+		store[keys[1]] = binary.BigEndian.AppendUint32([]byte{0, 0, 0, 51}, uint32(51*batchBytes))
+		intact, reports := store[keys[0]], 0
+		store[keys[0]] = bytes.Clone(intact)
+		store[keys[0]][51*batchBytes+at] ^= 1
+		f.o.OnDamage = func(error) { store[keys[0]], reports = intact, reports+1 }
+		got, err := f.fetchOnce(Fetch{Spans: catalog.Spans{{Segment: s, To: s.Next}}, Offset: 51})
+		if err != nil || got.Next != 52 || reports != 1 {
+			t.Errorf("byte %d: read up to offset %d after %d reports: %v", at, got.Next, reports, err)
+		}
 	}
 }

@@ -67,7 +67,7 @@ func (s *TimestampSearch) searchSpan(a *attempt, span catalog.Span) (err error) 
 // seekTime returns a cursor before which all records are older than ms.
 func (a *attempt) seekTime(s *catalog.Segment, ms int64) (*cursor, error) {
 	entries, err := a.r.layout.Index(s, objects.TimeIndex, a.source)
-	if err != nil {
+	if err != nil && !lost(err) {
 		return nil, err
 	}
 	e, ok := index.TimeBefore(entries, s.Base, ms)
@@ -135,6 +135,9 @@ func (s *StateSearch) readEpochs(a *attempt) error {
 	text, err := a.r.layout.Index(s.Segment, objects.LeaderEpochs, a.source)
 	if err != nil {
 		return err
+	}
+	if notes, noted := s.Segment.Notes(); noted && catalog.Checksum(text) != notes.LeaderEpochsCRC {
+		return corruptIndex(s.Segment, "leader epochs", errChecksum)
 	}
 	epochs, err := checkpoint.ParseLeaderEpochs(text)
 	lineage := catalog.Lineage{Epochs: epochs, End: s.Offset}
