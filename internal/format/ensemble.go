@@ -140,10 +140,8 @@ func Inspect(fsys env.FS, cfg *config.Node) (*Ensemble, error) {
 			return nil, err
 		}
 	}
-	if cfg.HasRole(config.RoleBroker) && !cfg.Bool("remote.log.storage.system.enable") {
-		if err := e.refuseTiered(fsys); err != nil {
-			return nil, err
-		}
+	if err := e.refuseStored(fsys, cfg); err != nil {
+		return nil, err
 	}
 	return e, nil
 }

@@ -16,6 +16,7 @@ type Delta struct {
 	configs     *configsDelta
 	quotas      *quotasDelta
 	producerIDs *ProducerIDs
+	zkMigration *metadata.ZkMigration
 	acls        *aclsDelta
 	scram       *scramDelta
 	tokens      *tokensDelta
@@ -31,6 +32,7 @@ func Between(base, next *Image) *Delta {
 		base: base, features: newFeaturesDelta(base.Features), cluster: newClusterDelta(base.Cluster), topics: newTopicsDelta(base.Topics),
 		configs: newConfigsDelta(base.Configs), quotas: newQuotasDelta(base.ClientQuotas), acls: newACLsDelta(base.ACLs),
 		scram: newScramDelta(base.Scram), tokens: newTokensDelta(base.DelegationTokens), producerIDs: &ProducerIDs{next.ProducerIDs.Next},
+		zkMigration: new(next.ZkMigration),
 	}
 	d.features.replaceBy(next.Features)
 	d.cluster.replace(next.Cluster)
@@ -171,8 +173,12 @@ func (d *Delta) replay(rec metadata.Record) error {
 		d.getTokens().put(r.TokenId, r)
 	case *metadata.RemoveDelegationTokenRecord:
 		return d.getTokens().remove(r)
-	case *metadata.NoOpRecord, *metadata.ZkMigrationStateRecord:
-		// Nothing to remember: the first only moves the offset, the second is of a past migration.
+	case *metadata.ZkMigrationStateRecord:
+		if d.zkMigration = new(metadata.ZkMigration(r.ZkMigrationState)); *d.zkMigration == metadata.ZkMigrationFinalized {
+			*d.zkMigration = metadata.ZkMigrationNone // Kafka 4 forgets it too
+		}
+	case *metadata.NoOpRecord:
+		// It only moves the offset.
 	case *metadata.BeginTransactionRecord, *metadata.EndTransactionRecord, *metadata.AbortTransactionRecord:
 		// The Loader, which sees the batches, acts on these.
 	default:
@@ -199,6 +205,9 @@ func (d *Delta) Apply(p Provenance) *Image {
 	}
 	if d.quotas != nil {
 		img.ClientQuotas = d.quotas.apply()
+	}
+	if d.zkMigration != nil {
+		img.ZkMigration = *d.zkMigration
 	}
 	if d.producerIDs != nil {
 		img.ProducerIDs = *d.producerIDs

@@ -1,5 +1,7 @@
 package image
 
+import "github.com/ottla-io/ottla/internal/metadata"
+
 // Image is the state of the cluster at an offset of the metadata log. It is immutable, and its zero value is the empty
 // cluster. Nil areas are empty: their methods may be called.
 type Image struct {
@@ -13,6 +15,8 @@ type Image struct {
 	ACLs             *ACLs
 	Scram            *Scram
 	DelegationTokens *DelegationTokens
+	// ZkMigration is the state of an unfinished migration from ZooKeeper, or ZkMigrationNone.
+	ZkMigration metadata.ZkMigration
 }
 
 // Provenance says which part of the log an image comes from.

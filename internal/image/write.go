@@ -41,6 +41,9 @@ func (img *Image) Write(w Writer, o WriteOptions) error {
 		r.partitions = make([]metadata.PartitionRecord, batchRecords)
 	}
 	r.features(img.Features)
+	if img.ZkMigration != metadata.ZkMigrationNone {
+		r.add(&metadata.ZkMigrationStateRecord{ZkMigrationState: int8(img.ZkMigration)})
+	}
 	r.cluster(img.Cluster)
 	r.topics(img.Topics)
 	for resource, settings := range img.Configs.All() {
