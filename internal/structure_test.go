@@ -137,6 +137,7 @@ var dependencies = map[string]struct {
 	"github.com/klauspost/compress":         {[]string{"record"}, "gzip, snappy and zstd, faster than the standard library's and with levels"},
 	"github.com/pierrec/lz4/v4":             {[]string{"record"}, "lz4 frames"},
 	"github.com/magiconair/properties":      {[]string{"config"}, "Java's properties files"},
+	"golang.org/x/text":                     {[]string{"config"}, "upper and lower case as Java has them"},
 	"golang.org/x/sys":                      {[]string{"env/real"}, "fallocate, sendfile, flock"},
 	"github.com/KimMachineGun/automemlimit": {[]string{"cli/serve"}, "the memory limit of cgroups v1 and v2"},
 	"google.golang.org/protobuf":            {[]string{"telemetry/otlp"}, "the wire format of OTLP"},

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -226,7 +227,8 @@ func (b *Broker) checkBrokerConfigs(a alterations, incremental bool) *refusal {
 			return r
 		}
 	}
-	if r := b.checkDynamicKeys(next, level); r != nil {
+	then = then.Resolved()
+	if r := checkDynamicKeys(then, level); r != nil {
 		return r
 	}
 	if err := b.checkSwitch(now, then); err != nil {
@@ -240,18 +242,18 @@ func (b *Broker) checkSwitch(now, then config.Layers) error {
 	if err := now.Effective().CheckChange(then.Effective()); err != nil {
 		return err
 	}
-	next, err := then.Derived()
-	if err != nil {
+	if _, err := then.Derived(); err != nil {
 		return fmt.Errorf("requirement failed: %w", err)
 	}
 	if b.hooks.Validate == nil {
 		return nil
 	}
-	return b.hooks.Validate(next)
+	return b.hooks.Validate(now.Listening(), then.Listening())
 }
 
 // checkDynamicKeys checks each setting of a dynamic layer by itself.
-func (b *Broker) checkDynamicKeys(next map[string]string, level config.Level) *refusal {
+func checkDynamicKeys(then config.Layers, level config.Level) *refusal {
+	next := then.Stored(level)
 	var fixed, secure, single []string
 	for _, name := range sortedKeys(next) {
 		def := config.Lookup(config.ScopeNode, name)
@@ -271,7 +273,10 @@ func (b *Broker) checkDynamicKeys(next map[string]string, level config.Level) *r
 		return refuse(kerr.InvalidRequest, "These security configs can be dynamically updated only per-listener using the listener prefix: [%s]", strings.Join(secure, ", "))
 	}
 	for _, name := range sortedKeys(next) {
-		if _, err := (config.Layers{Node: b.cfg, Broker: next}).Parse(config.BrokerLevel, name); err != nil {
+		if _, err := then.Value(level, name); err != nil {
+			if _, named := errors.AsType[*config.ValueError](err); !named && config.BrokerDef(name) != nil && strings.Contains(next[name], "${") {
+				err = fmt.Errorf("resolve %s: %w", name, err)
+			}
 			return refuse(kerr.InvalidRequest, "%s", err)
 		}
 	}

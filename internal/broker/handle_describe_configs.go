@@ -40,7 +40,7 @@ const malformed = "This most likely occurs because of a request being malformed 
 type ConfigHooks struct {
 	Levels *logging.Levels
 	// Validate, which may be nil, says why the running node cannot switch to some settings.
-	Validate   func(next *config.Node) error
+	Validate   func(now, then config.Listening) error
 	Controller *controller.Controller // nil without that role
 	// MaxDescribed bounds the settings in one DescribeConfigs response; 0 means no bound.
 	MaxDescribed int

@@ -225,15 +225,3 @@ func unique(items []string) []string {
 	}
 	return out
 }
-
-func splitList(v string) []string {
-	v = strings.TrimSpace(v)
-	if v == "" {
-		return nil
-	}
-	items := strings.Split(v, ",")
-	for i := range items {
-		items[i] = strings.TrimSpace(items[i])
-	}
-	return items
-}

@@ -53,6 +53,8 @@ func (l Layers) Ignored(level Level) []Ignored {
 		status, reason := effective.statusOf(key, value)
 		if err != nil {
 			status, reason = Invalid, err.Error()
+		} else if why := l.Node.NotApplied(key); why != "" && status != NotApplicable {
+			status, reason = Invalid, why
 		}
 		if status != Effective {
 			out = append(out, Ignored{ScopeNode, key, status, reason})
@@ -80,7 +82,8 @@ func (n *Node) statusOf(key, value string) (Status, string) {
 		return n.pluginStatus(key, value, d)
 	}
 	d := BrokerDef(key)
-	listener, rest, prefixed := cutListenerPrefix(key)
+	owner, overridden := cutListenerPrefix(key)
+	prefixed := overridden != nil
 	switch {
 	case !known(key):
 		return Unknown, UnknownSetting(key)
@@ -94,22 +97,39 @@ func (n *Node) statusOf(key, value string) (Status, string) {
 		return Unsupported, reasons["plugin"]
 	case prefixed && !d.perListener():
 		return Invalid, d.Name + " cannot be set per listener"
-	case prefixed && listener != strings.ToLower(listener):
+	case prefixed && owner != Lower(owner):
 		return Invalid, "the listener's name must be in lower case"
-	case prefixed && n.SecurityProtocol(strings.ToUpper(listener)) == "" && !n.securesConsole(key):
+	case prefixed && n.listenerOf(key) == "" && !n.securesConsole(key):
 		return Invalid, "listener.security.protocol.map has no listener of that name"
-	case key == "sasl.jaas.config" || rest == "sasl.jaas.config":
+	case d.Name == "sasl.jaas.config" && (!prefixed || owner == Lower(n.listenerOf(key))):
 		return Invalid, "a node takes it only with the prefix listener.name.LISTENER.MECHANISM."
-	case placeholder.MatchString(value):
+	case !isSecurityKey(key) && hasPlaceholder(value):
 		return Invalid, "no config provider resolves its placeholder, which is used as literal text"
 	}
 	return Effective, ""
 }
 
+// listenerOf returns the name in listener.security.protocol.map that a prefixed key belongs to.
+func (n *Node) listenerOf(key string) string {
+	protocols, _ := n.securityProtocols()
+	for _, name := range slices.Sorted(maps.Keys(protocols)) {
+		if BelongsTo(key, name) {
+			return name
+		}
+	}
+	return ""
+}
+
+const zkMigrationKey = "zookeeper.metadata.migration.enable"
+
 // CheckSupported fails if the node sets something that it would be unsafe to ignore.
 func (n *Node) CheckSupported() error {
 	_, err := n.RemoteStorage()
 	problems := []error{err}
+	if e, _ := n.Given(zkMigrationKey); strings.EqualFold(Trim(e.Value), "true") {
+		problems = append(problems, n.problem(zkMigrationKey, "%s is true: Ottla cannot take part in a migration from ZooKeeper. "+
+			"Finalize the migration with Kafka 3.9, which includes removing this setting", zkMigrationKey))
+	}
 	for _, i := range n.Ignored() {
 		if i.Status == Refused {
 			problems = append(problems, n.problem(i.Key, "%s is %s: %s, and Ottla will not run as if it were",

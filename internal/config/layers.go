@@ -37,22 +37,48 @@ func (l Layers) Stored(level Level) map[string]string {
 
 // Parse returns the canonical text of a stored setting, or the reason why it does not count.
 func (l Layers) Parse(level Level, key string) (string, error) {
+	if err := l.checkPlace(level, key); err != nil {
+		return "", err
+	}
+	return l.Value(level, key)
+}
+
+// checkPlace says why a key is not allowed in a dynamic layer.
+func (Layers) checkPlace(level Level, key string) error {
 	switch d := Lookup(ScopeNode, key); {
 	case d != nil && d.Dynamic == ReadOnly:
-		return "", errors.New("it cannot change at run time")
+		return errors.New("it cannot change at run time")
 	case NeedsListenerPrefix(key):
-		return "", errors.New("it can change at run time only with a listener prefix")
+		return errors.New("it can change at run time only with a listener prefix")
 	case level == ClusterLevel && IsPerBroker(key):
-		return "", errors.New("it can be set for single brokers only")
+		return errors.New("it can be set for single brokers only")
 	}
-	text, err := l.Node.resolveDynamic(l.Stored(level), key, false)
-	if d := BrokerDef(key); d != nil && err == nil {
-		text, err = d.Parse(text)
+	return nil
+}
+
+// Value returns the canonical text of a stored setting, whether or not the layer may hold it.
+func (l Layers) Value(level Level, key string) (string, error) {
+	stored := l.Stored(level)[key]
+	text, err := l.expanded(level, key)
+	d := BrokerDef(key)
+	if d == nil || err != nil {
+		return text, err
 	}
-	if key == "log.retention.ms" && text == "0" {
+	if text != stored && !l.declaresProviders(level, stored) {
+		// Kafka checks a value with the providers of its own layer, so other providers can
+		// supply only free text, such as a password or a path.
+		if _, err := d.Parse(stored); err != nil {
+			return "", err
+		}
+	}
+	value, err := d.Parse(text)
+	switch {
+	case err != nil && text != stored: // what a provider supplies may be a secret
+		return "", &ValueError{d.Name, stored, "its config provider supplies an invalid value"}
+	case key == "log.retention.ms" && value == "0":
 		return "", errors.New("requirement failed: log.retention.ms must be unlimited (-1) or, greater than or equal to 1")
 	}
-	return text, err
+	return value, err
 }
 
 // At returns the canonical text of a setting in one dynamic layer, if it is there and counts.
@@ -86,13 +112,12 @@ func (l Layers) given(key string) bool {
 	return dynamic || file
 }
 
-// Effective returns the node's settings with the dynamic ones over those of the file. It asks the
-// config providers again. The derived fields, such as Listeners, stay those of the file.
+// Effective returns the node's settings with the dynamic ones over those of the file. The
+// derived fields, such as Listeners, stay those of the file.
 func (l Layers) Effective() *Node {
 	n := l.Node.clone()
 	for _, level := range []Level{ClusterLevel, BrokerLevel} {
 		for key := range l.Stored(level) {
-			_, _ = l.Node.resolveDynamic(l.Stored(level), key, true) // after a failure the last value stays
 			if v, ok := l.At(level, key); ok {
 				n.values[key], n.originals[key] = v, Entry{Key: key, Value: v}
 			}
@@ -103,13 +128,14 @@ func (l Layers) Effective() *Node {
 
 // Derived is Effective with the derived fields computed anew. It fails if the settings contradict
 // one another.
-func (l Layers) Derived() (*Node, error) {
-	effective := l.Effective()
-	n := &Node{values: effective.values, originals: effective.originals, resolved: effective.resolved}
-	if problems := n.derive(nil); len(problems) > 0 {
+func (l Layers) Derived() (*Node, error) { return l.Effective().rederived() }
+
+func (n *Node) rederived() (*Node, error) {
+	next := &Node{values: n.values, originals: n.originals, resolution: n.resolution}
+	if problems := next.derive(nil); len(problems) > 0 {
 		return nil, withoutPlace(problems[0])
 	}
-	return n, nil
+	return next, nil
 }
 
 // withoutPlace drops the file and line from a problem that a dynamic setting caused.
@@ -126,39 +152,15 @@ func (n *Node) clone() *Node {
 	return &c
 }
 
-// resolution is the last successful expansion of a dynamic setting's placeholders.
-type resolution struct{ text, value string }
-
-// resolveDynamic expands a dynamic setting with the providers that its own layer declares. The
-// result is cached, so that request handlers read no files.
-func (n *Node) resolveDynamic(layer map[string]string, key string, refresh bool) (string, error) {
-	text := layer[key]
-	if !strings.Contains(text, "${") || layer[providersKey] == "" {
-		return text, nil
-	}
-	if last, ok := n.resolved.Load(key); ok && !refresh && last.(resolution).text == text {
-		return last.(resolution).value, nil
-	}
-	p, err := declaredProviders(layer)
-	if err != nil {
-		return "", err
-	}
-	value, err := p.expand(text)
-	if err == nil && value != text && BrokerDef(key) != nil {
-		n.resolved.Store(key, resolution{text, value})
-	}
-	return value, err
-}
-
 // NeedsListenerPrefix reports whether a key can change at run time only for a single listener.
 func NeedsListenerPrefix(key string) bool {
-	return Lookup(ScopeNode, key) != nil &&
-		(key == "ssl.key.password" || strings.HasPrefix(key, "ssl.keystore.") || strings.HasPrefix(key, "ssl.truststore."))
+	return Lookup(ScopeNode, key) != nil && isStoreKey(key)
 }
 
 // IsPerBroker reports whether a dynamic setting cannot be a cluster-wide default.
 func IsPerBroker(key string) bool {
-	if _, rest, ok := cutListenerPrefix(key); ok {
+	if rest, ok := strings.CutPrefix(key, listenerPrefix); ok && strings.Contains(rest, ".") {
+		_, rest, _ = strings.Cut(rest, ".") // as in Kafka, even if the listener's name has a dot
 		return !slices.Contains(listenerLimits, rest)
 	}
 	d := Lookup(ScopeNode, key)

@@ -7,7 +7,7 @@ import (
 	"sort"
 	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
 )
 
 // Roles a node can play (process.roles).
@@ -19,9 +19,9 @@ const (
 // Node is the checked configuration of one process: every node setting with a value or its default.
 // It is immutable.
 type Node struct {
-	values    map[string]string // canonical text; absent means null
-	originals map[string]Entry  // what was given, the last of duplicates
-	resolved  *sync.Map         // dynamic key → resolution
+	values     map[string]string           // canonical text; absent means null
+	originals  map[string]Entry            // what was given, the last of duplicates
+	resolution *atomic.Pointer[Resolution] // of the dynamic settings
 
 	NodeID                int32
 	Roles                 []string
@@ -44,8 +44,8 @@ func New(entries []Entry) (*Node, error) { return check(entries, nil) }
 
 // check is New with problems that were found before.
 func check(entries []Entry, problems []error) (*Node, error) {
-	n := &Node{values: map[string]string{}, originals: map[string]Entry{}, resolved: new(sync.Map)}
-	entries, unresolved := Resolve(entries)
+	n := &Node{values: map[string]string{}, originals: map[string]Entry{}, resolution: new(atomic.Pointer[Resolution])}
+	entries, unresolved := resolve(entries, isSecurityKey)
 	for _, e := range entries {
 		n.originals[e.Key] = e
 	}
@@ -61,6 +61,9 @@ func check(entries []Entry, problems []error) (*Node, error) {
 				continue
 			}
 			n.values[d.Name] = v
+		case d.Name == "process.roles" && n.originals["zookeeper.connect"].Value != "":
+			problems = append(problems, n.problem(d.Name, "the file has zookeeper.connect and no process.roles: Ottla cannot run in ZooKeeper mode. "+
+				"Migrate the cluster to KRaft with Kafka 3.9 first (KIP-866)"))
 		case d.Required:
 			problems = append(problems, n.problem(d.Name, "Missing required configuration %q which has no default value.", d.Name))
 		case !d.Null:

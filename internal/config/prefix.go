@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -12,36 +13,50 @@ const listenerPrefix = "listener.name."
 // listenerLimits are the keys other than security settings that a listener can override.
 var listenerLimits = []string{"max.connections", "max.connection.creation.rate", "num.network.threads"}
 
-// cutListenerPrefix splits a prefixed key into the listener's name and the rest.
-func cutListenerPrefix(key string) (listener, rest string, ok bool) {
-	if key, ok = strings.CutPrefix(key, listenerPrefix); !ok {
-		return "", "", false
+// cutListenerPrefix splits a prefixed key into the declaration at its end and what stands before
+// that: a listener's name, which may have dots, and perhaps a mechanism. d is nil for other keys.
+func cutListenerPrefix(key string) (owner string, d *Def) {
+	rest, ok := strings.CutPrefix(key, listenerPrefix)
+	for i := 0; ok && i < len(rest); i++ {
+		if rest[i] == '.' {
+			if d := Lookup(ScopeNode, rest[i+1:]); d != nil {
+				return rest[:i], d
+			}
+		}
 	}
-	return strings.Cut(key, ".")
+	return "", nil
 }
+
+// BelongsTo reports whether a key overrides a setting for a listener or one of its SASL mechanisms.
+func BelongsTo(key, listener string) bool {
+	owner, d := cutListenerPrefix(key)
+	rest, ok := strings.CutPrefix(owner, Lower(listener))
+	return d != nil && ok && (rest == "" || isSASLKey(d.Name) && slices.Contains(mechanismSuffixes, rest))
+}
+
+var mechanismSuffixes = []string{".plain", ".scram-sha-256", ".scram-sha-512", ".gssapi", ".oauthbearer"}
 
 // ListenerKey returns the key that overrides a setting for one listener.
 func ListenerKey(listener, key string) string {
-	return listenerPrefix + strings.ToLower(listener) + "." + key
+	return listenerPrefix + Lower(listener) + "." + key
 }
 
 // BrokerDef returns the declaration behind a key of a node, which may have a listener prefix, or
 // nil for an unknown key.
 func BrokerDef(key string) *Def {
-	_, rest, prefixed := cutListenerPrefix(key)
-	if !prefixed {
-		if d := Lookup(ScopeNode, key); d != nil {
-			return d
-		}
-		return Lookup(ScopeBrokerQuota, key)
-	}
-	if d := Lookup(ScopeNode, rest); d != nil {
-		return d
-	}
-	if _, rest, _ = strings.Cut(rest, "."); isSASLKey(rest) {
-		return Lookup(ScopeNode, rest)
-	}
-	return nil
+	_, prefixed := cutListenerPrefix(key)
+	return cmp.Or(prefixed, Lookup(ScopeNode, key), Lookup(ScopeBrokerQuota, key))
+}
+
+func isListenerLimit(key string) bool {
+	_, d := cutListenerPrefix(key)
+	return d != nil && slices.Contains(listenerLimits, d.Name)
+}
+
+// isSecurityKey reports whether a key of a node decides who gets access.
+func isSecurityKey(key string) bool {
+	d := BrokerDef(key)
+	return d != nil && (d.IsSecurity() || d.Sensitive())
 }
 
 func isSASLKey(key string) bool {

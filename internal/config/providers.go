@@ -71,25 +71,39 @@ func declaredProviders(settings map[string]string) (providers, error) {
 	return out, nil
 }
 
-// expand replaces the placeholders in a value. As in Kafka, one without a value stays as it is.
-func (p providers) expand(value string) (string, error) {
+// expand replaces the placeholders in a setting's value. As in Kafka, one without a value
+// stays as it is. With strict that is an error, so that a placeholder is never a password.
+func (p providers) expand(value string, strict bool) (string, error) {
 	var failure error
 	out := placeholder.ReplaceAllStringFunc(value, func(text string) string {
 		m := placeholder.FindStringSubmatch(text)
+		problem := errNoProvider
 		if lookup := p[m[1]]; lookup != nil {
 			v, ok, err := lookup(m[2], m[3])
 			if failure = errors.Join(failure, err); ok {
 				return v
 			}
+			problem = fmt.Errorf("config provider %s has no value for a placeholder, or may not read it", m[1])
+		}
+		if failure == nil && strict {
+			failure = problem
 		}
 		return text
 	})
 	return out, failure
 }
 
+// errNoProvider does not quote the placeholder, which may be part of a password.
+var errNoProvider = errors.New("it has a placeholder ${NAME:...}, but config.providers declares no provider of that name")
+
 // Resolve returns the entries with their placeholders replaced by the config providers that the
 // entries declare. Of duplicate keys it resolves only the last.
 func Resolve(entries []Entry) ([]Entry, []error) {
+	return resolve(entries, func(string) bool { return false })
+}
+
+// resolve is Resolve that refuses a placeholder without a value in the strict keys.
+func resolve(entries []Entry, strict func(key string) bool) ([]Entry, []error) {
 	settings, last := map[string]string{}, map[string]int{}
 	for i, e := range entries {
 		settings[e.Key], last[e.Key] = e.Value, i
@@ -101,10 +115,10 @@ func Resolve(entries []Entry) ([]Entry, []error) {
 	var problems []error
 	out := slices.Clone(entries)
 	for i, e := range entries {
-		if len(p) == 0 || last[e.Key] != i {
+		if last[e.Key] != i {
 			continue
 		}
-		if out[i].Value, err = p.expand(e.Value); err != nil {
+		if out[i].Value, err = p.expand(e.Value, strict(e.Key)); err != nil {
 			problems = append(problems, &problem{e.Key, e, fmt.Errorf("resolve %s: %w", e.Key, err)})
 		}
 	}

@@ -20,7 +20,7 @@ const (
 // reasons explains the statuses other than Effective, by the names that settings.tsv uses.
 var reasons = map[string]string{
 	"":            "not implemented",
-	"relogin":     "Ottla renews credentials when a connection needs them, without a login thread",
+	"relogin":     "Ottla renews Kerberos tickets in the background after a third of their lifetime, without kinit",
 	"buffers":     "Ottla pools buffers across the whole process",
 	"initialize":  "Ottla retries a failed initialization of share state at the next heartbeat",
 	"jca":         "Ottla uses Go's cryptography, not Java security providers",

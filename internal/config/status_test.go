@@ -14,7 +14,7 @@ import (
 
 // notConsumers matches the files that validate, describe or write settings without acting on them.
 var notConsumers = regexp.MustCompile(`_(test|gen)\.go$|^\.\./(cli|sim)/|cluster/settings\.go|` +
-	`handle_(describe|alter)_configs\.go|configs_check\.go|config/(change|status|ignored|layers|prefix)\.go`)
+	`handle_(describe|alter)_configs\.go|configs_check\.go|config/(change|status|ignored|layers|listening|prefix)\.go`)
 
 // composed are the keys whose names the code builds from parts.
 var composed = []string{"compression.gzip.level", "compression.lz4.level", "compression.zstd.level"}

@@ -79,6 +79,9 @@ func (v View) CheckClass(key string, builtIn ...string) error {
 
 // SecurityProtocol returns the protocol of a listener name; empty if the name is not mapped.
 func (n *Node) SecurityProtocol(listener string) string {
+	if l := n.listener(listener); l != nil {
+		return l.Protocol
+	}
 	protocols, _ := n.securityProtocols()
 	return protocols[listener]
 }

@@ -94,6 +94,23 @@ func (l *Loader) HandleCommit(batches []raft.Batch) {
 // WorkedOff calls fn when what it was given so far is in the image.
 func (l *Loader) WorkedOff(fn func()) { l.queue.Post("worked off", fn) }
 
+// Reannounce publishes the current image again, with the settings of a resource marked as changed.
+// It is for values that come from outside the log, through a config provider.
+func (l *Loader) Reannounce(r ConfigResource) {
+	l.queue.Post("reannounce", func() {
+		if l.failed {
+			return
+		}
+		img := l.image.Load()
+		d := NewDelta(img)
+		d.configs = newConfigsDelta(img.Configs)
+		d.configs.mutable(r.key())
+		for _, p := range l.publisher {
+			p.OnMetadataUpdate(d, img, Manifest{Leader: l.leader})
+		}
+	})
+}
+
 // HandleLoadSnapshot takes a snapshot that stands for the log up to its end.
 func (l *Loader) HandleLoadSnapshot(r *raft.SnapshotReader) {
 	l.queue.Post("load snapshot", func() { l.loadSnapshot(r) })

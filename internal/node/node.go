@@ -73,7 +73,7 @@ type Node struct {
 	resources  server.Resources
 	settings   *settings
 	applied    atomic.Pointer[config.Node] // the settings that the listeners follow
-	listening  []config.Listener           // of the loader's queue, once the node has started
+	listening  []config.Listener           // of the job that applies settings, once the node has started
 
 	mu        sync.Mutex
 	addresses map[string]string // by listener
@@ -214,6 +214,9 @@ func (n *Node) Env() env.Env { return n.env }
 // NotReady says why the node is of no use yet, or any more: a broker is ready when it is registered, caught up and unfenced, whoever leads
 // the quorum; a node that is only a controller when it knows who does. nil if it is ready. Any goroutine.
 func (n *Node) NotReady() error {
+	if err := n.settings.own.notReady(); err != nil {
+		return err
+	}
 	if n.broker != nil {
 		return n.broker.NotReady()
 	}

@@ -2,6 +2,9 @@ package node
 
 import (
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/config"
@@ -17,6 +20,26 @@ func CheckSettings(e env.Env, cfg *config.Node) error {
 	if _, err := authz.New(e, cfg); err != nil { // openSecurity stopped before the listeners
 		_, err = security.Open(cfg, credentials{n}, e.Logger())
 		problems = append(problems, err)
+	}
+	return errors.Join(problems...)
+}
+
+// CheckDynamicSettings returns why listeners would not serve with a node's dynamic settings. It
+// leaves errors in the file to CheckSettings.
+func CheckDynamicSettings(e env.Env, layers config.Layers) error {
+	wanted := layers.Listening()
+	problems := wanted.Skipped
+	n := &Node{env: e, cfg: layers.Node}
+	if checkListeners(n.cfg) == nil && n.openSecurity() == nil {
+		defer n.security.Close()
+		n.applied.Store(n.cfg)
+		failed := n.secure(wanted)
+		for _, name := range slices.Sorted(maps.Keys(failed)) {
+			problems = append(problems, fmt.Errorf("listener %s would refuse connections: %w", name, failed[name]))
+		}
+	}
+	for i, err := range problems {
+		problems[i] = fmt.Errorf("dynamic configuration: %w", err)
 	}
 	return errors.Join(problems...)
 }

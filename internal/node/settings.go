@@ -31,6 +31,8 @@ func (e loggedEnv) Logger() *slog.Logger { return e.log }
 type settings struct {
 	n      *Node
 	levels *logging.Levels
+	own    *dynamic
+	last   *image.Image // nil before the first one
 
 	mu      sync.Mutex
 	ignored map[image.ConfigResource][]config.Ignored
@@ -44,7 +46,7 @@ func (n *Node) initSettings() {
 		levels.Set(name, level)
 	}
 	n.env = loggedEnv{n.env, log}
-	n.settings = &settings{n: n, levels: levels, ignored: map[image.ConfigResource][]config.Ignored{}}
+	n.settings = &settings{n: n, levels: levels, own: &dynamic{n: n, secured: map[string]bool{}}, ignored: map[image.ConfigResource][]config.Ignored{}}
 }
 
 // configHooks connects the config handlers with this node.
@@ -90,6 +92,9 @@ func (n *Node) IgnoredSettings() map[config.Ignored]int {
 	for _, i := range n.cfg.Ignored() {
 		counts[i]++
 	}
+	for _, name := range n.settings.own.closedListeners() {
+		counts[config.Ignored{Scope: config.ScopeNode, Key: config.ListenerKey(name, "*"), Status: config.Invalid}]++
+	}
 	n.settings.mu.Lock()
 	defer n.settings.mu.Unlock()
 	for _, list := range n.settings.ignored {
@@ -108,14 +113,32 @@ func (s *settings) OnControllerChange(raft.LeaderAndEpoch) {}
 
 // OnMetadataUpdate acts on the resources whose settings changed.
 func (s *settings) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
+	if err := img.ZkMigration.CheckFinalized(); err != nil { // a node with new directories has joined
+		s.n.onFault(err)
+	}
+	first, reannounced := s.last == nil, s.last == img
+	s.last = img
 	changed := d.Configs()
-	if len(changed) == 0 {
-		return
+	if !reannounced && slices.ContainsFunc(changed, s.concernsNode) {
+		s.own.update(img.Configs.Layers(s.n.cfg))
+	} else if first {
+		s.own.skip()
 	}
-	s.report(changed, img)
-	if slices.ContainsFunc(changed, s.concernsNode) {
-		s.n.reconfigure(img.Configs.Layers(s.n.cfg))
+	changed = slices.DeleteFunc(changed, func(r image.ConfigResource) bool { return r.Type == image.ResourceBroker })
+	if len(changed) > 0 {
+		s.report(changed, func(r image.ConfigResource) []config.Ignored { return ignoredIn(r, img) })
 	}
+}
+
+// reportOwn reports the node's own dynamic settings, once their placeholders are resolved.
+func (s *settings) reportOwn(layers config.Layers) {
+	own := []image.ConfigResource{{Type: image.ResourceBroker}, {Type: image.ResourceBroker, Name: strconv.Itoa(int(s.n.cfg.NodeID))}}
+	s.report(own, func(r image.ConfigResource) []config.Ignored {
+		if r.Name == "" {
+			return layers.Ignored(config.ClusterLevel)
+		}
+		return layers.Ignored(config.BrokerLevel)
+	})
 }
 
 func (s *settings) concernsNode(r image.ConfigResource) bool {
@@ -123,12 +146,12 @@ func (s *settings) concernsNode(r image.ConfigResource) bool {
 }
 
 // report logs one line for each newly ignored setting, however many resources have it.
-func (s *settings) report(changed []image.ConfigResource, img *image.Image) {
+func (s *settings) report(changed []image.ConfigResource, ignored func(image.ConfigResource) []config.Ignored) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	fresh := map[config.Ignored][]string{}
 	for _, r := range changed {
-		now := s.ignoredIn(r, img)
+		now := ignored(r)
 		for _, i := range now {
 			if !slices.Contains(s.ignored[r], i) {
 				fresh[i] = append(fresh[i], cmp.Or(r.Name, "defaults"))
@@ -147,19 +170,26 @@ func (s *settings) report(changed []image.ConfigResource, img *image.Image) {
 	}
 }
 
-func (s *settings) ignoredIn(r image.ConfigResource, img *image.Image) []config.Ignored {
+func ignoredIn(r image.ConfigResource, img *image.Image) []config.Ignored {
 	stored := img.Configs.Get(r.Type, r.Name)
-	switch {
-	case r.Type == image.ResourceTopic:
+	switch r.Type {
+	case image.ResourceTopic:
 		return config.IgnoredIn(config.ScopeTopic, stored)
-	case r.Type == image.ResourceGroup:
+	case image.ResourceGroup:
 		return config.IgnoredIn(config.ScopeGroup, stored)
-	case r.Type == image.ResourceClientMetrics:
+	case image.ResourceClientMetrics:
 		return config.IgnoredIn(config.ScopeClientMetrics, stored)
-	case !s.concernsNode(r):
-		return nil
-	case r.Name == "":
-		return img.Configs.Layers(s.n.cfg).Ignored(config.ClusterLevel)
 	}
-	return img.Configs.Layers(s.n.cfg).Ignored(config.BrokerLevel)
+	return nil
 }
+
+// firstImage is a publisher that calls fn once, when the publishers before it have had an image.
+type firstImage struct {
+	once sync.Once
+	fn   func()
+}
+
+func (*firstImage) Name() string                           { return "DynamicConfigBarrier" }
+func (*firstImage) OnControllerChange(raft.LeaderAndEpoch) {}
+
+func (f *firstImage) OnMetadataUpdate(*image.Delta, *image.Image, image.Manifest) { f.once.Do(f.fn) }

@@ -76,7 +76,7 @@ func (n *Node) wireBroker() {
 		PeerDialer:     n.brokerDialer(),
 		MetadataOffset: func() int64 { return n.loader.Image().Provenance.Offset },
 		Replicas:       &partitions{Manager: n.replicas, logs: n.logs, cfg: n.cfg, log: n.env.Logger(), cordon: func(ids []uuid.UUID) { n.broker.CordonDirectories(ids) }}, Data: n.replicas, Groups: n.groups,
-		CaughtUp: func() { n.loader.AddPublisher(n.brokerPublishers()...) },
+		CaughtUp: func() { n.settings.own.whenApplied(func() { n.loader.AddPublisher(n.brokerPublishers()...) }) },
 		OnFault:  n.onFault,
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/serve"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/format"
 )
 
 // requestTimeout is shorter than that of other tools, because the cluster is already running.
@@ -54,8 +55,9 @@ type checker struct {
 	report
 	cfg             *config.Node // nil if the configuration is invalid
 	client          *admin.Client
-	storedClusterID string  // empty if the directories were not read
-	brokers         []int32 // unfenced
+	storedClusterID string         // empty if the directories were not read
+	stored          *format.Stored // nil if the node's metadata log was not read
+	brokers         []int32        // unfenced
 }
 
 func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []string) error {

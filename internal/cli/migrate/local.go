@@ -12,6 +12,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/serve"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/node"
@@ -19,11 +20,13 @@ import (
 
 // checkFile reports what the server would refuse or ignore in the static configuration.
 func (c *checker) checkFile() {
-	c.checkStart(c.cfg)
+	c.collect(func(e env.Env, log *slog.Logger) error {
+		return errors.Join(node.CheckSettings(e, c.cfg), serve.CheckSettings(c.cfg, log))
+	})
 	var notApplicable []string
 	for _, i := range c.cfg.Ignored() {
 		switch e, _ := c.cfg.Given(i.Key); i.Status {
-		case config.Refused: // checkStart has reported it
+		case config.Refused: // reported above
 		case config.NotApplicable:
 			notApplicable = append(notApplicable, i.Key)
 		default:
@@ -42,11 +45,10 @@ func describeIgnored(i config.Ignored) string {
 	return i.Key + " has no effect: " + i.Reason
 }
 
-// checkStart reports the errors and warnings of a server that starts with cfg.
-func (c *checker) checkStart(cfg *config.Node) {
+// collect reports the errors and the logged warnings of one of the server's own checks.
+func (c *checker) collect(check func(env.Env, *slog.Logger) error) {
 	log := new(warnings)
-	c.refuse(node.CheckSettings(real.New(real.Options{Logger: slog.New(log)}), cfg))
-	c.refuse(serve.CheckSettings(cfg, slog.New(log)))
+	c.refuse(check(real.New(real.Options{Logger: slog.New(log)}), slog.New(log)))
 	log.mu.Lock()
 	defer log.mu.Unlock()
 	for _, line := range log.lines {
@@ -82,12 +84,17 @@ func (c *checker) checkDirectories() {
 		c.addList(warn, "directories that were not checked, because they are not on this machine", dirs)
 		return
 	}
-	ensemble, err := format.Inspect(real.New(real.Options{}).FS(), c.cfg)
+	fsys := real.New(real.Options{}).FS()
+	ensemble, err := format.Inspect(fsys, c.cfg)
 	if err != nil {
 		c.add(block, "Ottla would not open %s: %v", strings.Join(c.cfg.LogDirs, ", "), err)
 		return
 	}
 	c.storedClusterID = ensemble.ClusterID
+	if stored := format.ReadStored(fsys, c.cfg); stored.HasBrokers {
+		c.stored = stored
+		c.checkDynamic(stored.Settings, true)
+	}
 	for _, d := range ensemble.Dirs {
 		if d.Err != nil {
 			c.add(block, "%s would be offline: %v", d.Path, d.Err)

@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/node"
 )
 
 type resource = kmsg.DescribeConfigsResponseResource
@@ -75,7 +78,9 @@ func (c *checker) checkRunningSettings(ctx context.Context) error {
 	}
 	resources, err := c.describe(ctx, kmsg.ConfigResourceTypeBroker, name)
 	for _, r := range resources {
-		c.checkDynamic(r)
+		if c.stored == nil {
+			c.checkDescribed(r)
+		}
 		if name != "" {
 			c.compareStatic(r)
 			c.compareDefaults(r)
@@ -84,19 +89,44 @@ func (c *checker) checkRunningSettings(ctx context.Context) error {
 	return err
 }
 
-func (c *checker) checkDynamic(r resource) {
+// checkDescribed checks the dynamic settings that a broker shows, if its directories were not read.
+func (c *checker) checkDescribed(r resource) {
 	own, ownWithheld := layer(r, kmsg.ConfigSourceDynamicBrokerConfig)
 	defaults, withheld := layer(r, kmsg.ConfigSourceDynamicDefaultBrokerConfig)
-	layers := config.Layers{Node: c.cfg, Broker: own, Cluster: defaults}
-	for _, i := range slices.Concat(layers.Ignored(config.ClusterLevel), layers.Ignored(config.BrokerLevel)) {
-		c.add(change, "dynamic configuration: %s", describeIgnored(i))
+	for _, key := range ownWithheld {
+		if why := c.cfg.NotApplied(key); why != "" {
+			c.add(warn, "dynamic configuration: %s has no effect: %s", key, why)
+		} else {
+			withheld = append(withheld, key)
+		}
 	}
-	if withheld = append(withheld, ownWithheld...); len(withheld) > 0 {
-		c.addList(warn, "dynamic listener and security settings were not checked, because the broker withholds values", withheld)
-	} else if effective, err := layers.Derived(); err != nil {
-		c.refuse(fmt.Errorf("dynamic configuration: %w", err))
-	} else if len(own)+len(defaults) > 0 {
-		c.checkStart(effective)
+	c.addList(warn, "dynamic listener and security settings were not checked, because the broker withholds values", withheld)
+	c.checkDynamic(config.Layers{Node: c.cfg, Broker: own, Cluster: defaults}, len(withheld) == 0)
+}
+
+// checkDynamic names the dynamic settings without effect and, if the layers are complete, loads them.
+func (c *checker) checkDynamic(layers config.Layers, complete bool) {
+	failed := layers.Resolve().Failed()
+	for _, key := range slices.Sorted(maps.Keys(failed)) {
+		c.add(block, "dynamic configuration: cannot resolve %s: %v", key, failed[key])
+	}
+	layers = layers.Resolved()
+	for _, i := range slices.Concat(layers.Ignored(config.ClusterLevel), layers.Ignored(config.BrokerLevel)) {
+		value, counts := layers.At(config.BrokerLevel, i.Key)
+		file, _ := c.cfg.Lookup(i.Key)
+		switch {
+		case !counts || i.Status != config.Invalid || c.cfg.NotApplied(i.Key) == "":
+			c.add(change, "dynamic configuration: %s", describeIgnored(i))
+		case c.cfg.HasRole(config.RoleBroker) && config.Lookup(config.ScopeNode, i.Key) != nil && value != file:
+			// Kafka 4.4 applies these keys if they are in the snapshot that a broker starts from.
+			c.add(block, "dynamic configuration: %s differs from the file, and Kafka may be using either value; "+
+				"Ottla uses the file's. Put the right one into the file, and delete the dynamic one", i.Key)
+		default:
+			c.add(warn, "dynamic configuration: %s", describeIgnored(i))
+		}
+	}
+	if complete && len(layers.Broker)+len(layers.Cluster) > 0 {
+		c.collect(func(e env.Env, _ *slog.Logger) error { return node.CheckDynamicSettings(e, layers) })
 	}
 }
 
