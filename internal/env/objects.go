@@ -39,6 +39,7 @@ type ObjectStore interface {
 // ObjectStoreOptions name a directory or an S3 bucket.
 type ObjectStoreOptions struct {
 	UploadBytesPerSecond int64 // of all uploads together; 0 for no limit
+	Rand                 Rand  // for the jitter of retries; nil retries at once
 	// OnDelay, if set, hears of a failure that has not ended its request: the store retries it, still
 	// waits, or goes on with the credentials that it has. It runs on any goroutine.
 	OnDelay func(ObjectVerb, error)

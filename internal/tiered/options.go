@@ -82,7 +82,7 @@ func layoutOf(r *config.RemoteStorage) objects.Layout {
 func (m *Manager) storeOptions() env.ObjectStoreOptions {
 	r := m.remote
 	o := env.ObjectStoreOptions{
-		UploadBytesPerSecond: r.Long("upload.rate.limit.bytes.per.second"), OnDelay: m.storeDelayed, Dir: r.Dir,
+		UploadBytesPerSecond: r.Long("upload.rate.limit.bytes.per.second"), Rand: m.env.Rand(), OnDelay: m.storeDelayed, Dir: r.Dir,
 	}
 	if r.Dir != "" {
 		return o

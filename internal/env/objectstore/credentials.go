@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -53,6 +53,7 @@ type ambientCredentials struct {
 	ctx    context.Context
 	report func(env.ObjectVerb, error)
 	now    func() time.Time
+	rand   env.Rand
 	// optional allows unsigned requests while no credentials were ever found: the server is not
 	// Amazon's, and nothing in the environment names a source.
 	optional bool
@@ -78,7 +79,7 @@ func containerRole() string {
 
 func newAmbientCredentials(ctx context.Context, o env.ObjectStoreOptions) *ambientCredentials {
 	named := cmp.Or(os.Getenv(webIdentityVariable), os.Getenv(profileVariable), containerRole(), os.Getenv(instanceEndpointVariable))
-	return &ambientCredentials{ctx: ctx, report: o.OnDelay, now: time.Now, optional: o.Endpoint != "" && named == ""}
+	return &ambientCredentials{ctx: ctx, report: o.OnDelay, now: time.Now, rand: o.Rand, optional: o.Endpoint != "" && named == ""}
 }
 
 func (a *ambientCredentials) get() (env.ObjectCredentials, error) {
@@ -135,7 +136,7 @@ func (a *ambientCredentials) renew() {
 	} else if a.value, a.failures = value, 0; !value.Expiration.IsZero() {
 		wait = max(value.Expiration.Sub(a.now())/2, minLookupInterval)
 	}
-	a.renewAt = a.now().Add(wait - rand.N(wait/5))
+	a.renewAt = a.now().Add(wait - jitter(a.rand, wait/5))
 	close(a.renewing)
 	a.renewing = nil
 }
@@ -156,7 +157,7 @@ func lookUpCredentials(ctx context.Context) (credentials.Value, error) {
 	if os.Getenv(webIdentityVariable) != "" {
 		return from("web identity role", &credentials.IAM{})
 	}
-	if value, err := from("AWS profile", &credentials.FileAWSCredentials{}); err == nil || os.Getenv(profileVariable) != "" {
+	if value, err := from("AWS profile", readProfile()); err == nil || os.Getenv(profileVariable) != "" {
 		return value, err
 	}
 	switch {
@@ -166,4 +167,23 @@ func lookUpCredentials(ctx context.Context) (credentials.Value, error) {
 		return credentials.Value{}, errors.New("the settings and the environment have none, and AWS_EC2_METADATA_DISABLED is true")
 	}
 	return from("instance role", &credentials.IAM{Endpoint: strings.TrimSuffix(os.Getenv(instanceEndpointVariable), "/")})
+}
+
+// readProfile returns the static keys of a profile in the shared credentials file, if it has any. The
+// library's reader would also run a profile's credential_process, and the product starts no processes.
+func readProfile() *credentials.Static {
+	home, _ := os.UserHomeDir()
+	text, _ := os.ReadFile(cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), filepath.Join(home, ".aws", "credentials")))
+	keys, inProfile := map[string]string{}, false
+	for line := range strings.Lines(string(text)) {
+		if section, ok := strings.CutPrefix(strings.TrimSpace(line), "["); ok {
+			name, _, _ := strings.Cut(section, "]")
+			inProfile = strings.TrimSpace(name) == cmp.Or(os.Getenv(profileVariable), "default")
+		} else if key, value, ok := strings.Cut(line, "="); ok && inProfile {
+			keys[strings.TrimSpace(key)] = strings.TrimSpace(value)
+		}
+	}
+	return &credentials.Static{Value: credentials.Value{
+		AccessKeyID: keys["aws_access_key_id"], SecretAccessKey: keys["aws_secret_access_key"], SessionToken: keys["aws_session_token"],
+	}}
 }

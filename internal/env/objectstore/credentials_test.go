@@ -24,7 +24,6 @@ func isolate(t *testing.T) (profiles string) {
 	}
 	profiles = filepath.Join(t.TempDir(), "credentials")
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", profiles)
-	t.Setenv("AWS_CONFIG_FILE", profiles+".config")
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
 	return profiles
 }
@@ -107,7 +106,7 @@ func TestCredentialsComeFromTheEnvironmentThenAProfile(t *testing.T) {
 	if _, err := b.signer(); !errors.Is(err, env.ErrStoreDenied) || !strings.Contains(err.Error(), "not signed: the settings and the environment have none") {
 		t.Errorf("a server that wants a signature: %v", err)
 	}
-	if err := os.WriteFile(profiles, []byte("[default]\naws_access_key_id=profile\naws_secret_access_key=s\n"), 0o600); err != nil {
+	if err := os.WriteFile(profiles, []byte("[default]\naws_access_key_id=profile\naws_secret_access_key = s\n[other]\naws_access_key_id=other\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"profile", "environment"} {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -52,7 +51,7 @@ func (r request) call(send func(attempt) error) error {
 			return err
 		}
 		r.o.OnDelay(r.verb, r.describe(err))
-		if cause := sleep(ctx, rand.N(minBackoff<<(n-1))); cause != nil {
+		if cause := sleep(ctx, jitter(r.o.Rand, minBackoff<<(n-1))); cause != nil {
 			return fmt.Errorf("%w after: %w", cause, err)
 		}
 	}
@@ -78,6 +77,15 @@ func (r request) try(ctx context.Context, stopCallTimeout func(), send func(atte
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	return nil
+}
+
+// jitter returns a random duration below a limit, or 0 without a source.
+func jitter(source env.Rand, limit time.Duration) time.Duration {
+	if source == nil {
+		return 0
+	}
+	const steps = 1000
+	return limit / steps * time.Duration(source.IntN(steps))
 }
 
 // cancelAfter does nothing for a timeout of 0.

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -60,10 +60,10 @@ func openS3(ctx context.Context, o env.ObjectStoreOptions) (*s3, error) {
 // bucketLookup uses path style also where the bucket cannot be part of the host name, as the AWS SDK
 // does.
 func bucketLookup(o env.ObjectStoreOptions, endpoint *url.URL) minio.BucketLookupType {
-	switch {
+	switch _, notAnAddress := netip.ParseAddr(endpoint.Hostname()); {
 	case o.PathStyle == nil:
 		return minio.BucketLookupAuto
-	case *o.PathStyle, net.ParseIP(endpoint.Hostname()) != nil, endpoint.Scheme == "https" && strings.Contains(o.Bucket, "."):
+	case *o.PathStyle, notAnAddress == nil, endpoint.Scheme == "https" && strings.Contains(o.Bucket, "."):
 		return minio.BucketLookupPath
 	}
 	return minio.BucketLookupDNS

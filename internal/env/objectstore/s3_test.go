@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -149,15 +148,17 @@ func (b *bucket) upload(data []byte) error {
 	})
 }
 
-func noise(n int) []byte {
+func pattern(n int) []byte {
 	data := make([]byte, n)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
+	for i := range data {
+		data[i] = byte(i % 251)
+	}
 	return data
 }
 
 func TestAnUploadThatIsDamagedInTransitIsRefusedAndRepeated(t *testing.T) {
 	t.Parallel()
-	data := noise(2500)
+	data := pattern(2500)
 	for _, c := range []struct {
 		partBytes int64
 		script    []fault
@@ -180,11 +181,11 @@ func TestPartsOfFailedUploadsAreDiscarded(t *testing.T) {
 	t.Parallel()
 	deny := refuse(http.StatusForbidden, "AccessDenied")
 	b := newBucket(t, signed(env.ObjectStoreOptions{PartBytes: 1000}), pass, pass, deny)
-	if err := b.upload(noise(2500)); !errors.Is(err, env.ErrStoreDenied) || b.parts != nil {
+	if err := b.upload(pattern(2500)); !errors.Is(err, env.ErrStoreDenied) || b.parts != nil {
 		t.Errorf("%d parts stay after: %v", len(b.parts), err)
 	}
 	b = newBucket(t, signed(env.ObjectStoreOptions{PartBytes: 1000}), pass, pass, deny, deny)
-	if err := b.upload(noise(2500)); err == nil || len(b.parts) != 1 {
+	if err := b.upload(pattern(2500)); err == nil || len(b.parts) != 1 {
 		t.Fatalf("%d parts after a refused abort: %v", len(b.parts), err)
 	}
 	if err := await(func(done func(error)) { b.AbortUploads("k", done) }); err != nil || b.parts != nil {
@@ -194,7 +195,7 @@ func TestPartsOfFailedUploadsAreDiscarded(t *testing.T) {
 
 func TestADownloadResumesAfterEachKindOfFailure(t *testing.T) {
 	t.Parallel()
-	data := noise(4000)
+	data := pattern(4000)
 	script := []fault{refuse(http.StatusServiceUnavailable, "ServiceUnavailable"), cutResponse, cutResponse}
 	b, got := newBucket(t, signed(env.ObjectStoreOptions{}), slices.Concat(script, []fault{pass}, script)...), make([]byte, 2000)
 	b.object = data
@@ -223,7 +224,7 @@ func TestAHungRequestIsReportedAndRetried(t *testing.T) {
 	} {
 		b := newBucket(t, signed(env.ObjectStoreOptions{}), hang, hang, hang, hang)
 		shorten(b.store)
-		if err := b.upload(noise(10)); !errors.Is(err, want) || len(b.delays) != maxAttempts-1 || !errors.Is(b.delays[0], want) {
+		if err := b.upload(pattern(10)); !errors.Is(err, want) || len(b.delays) != maxAttempts-1 || !errors.Is(b.delays[0], want) {
 			t.Errorf("%v after %v, want %v", err, b.delays, want)
 		}
 	}
