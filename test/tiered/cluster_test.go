@@ -13,8 +13,6 @@ import (
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 
-func TestMain(m *testing.M) { servertest.Main(m) }
-
 // cluster is an Ottla controller and brokers that run Ottla or Kafka. Broker i has the id i+1.
 type cluster struct {
 	*topic

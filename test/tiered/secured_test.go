@@ -35,14 +35,8 @@ func TestSecuredCluster(t *testing.T) {
 	c.AwaitISR(name, 0, c.Brokers()...)
 	x.verify()
 
-	req := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "queue",
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			{Name: "share.auto.offset.reset", Value: new("by_duration:PT1H")}, {Name: "share.isolation.level", Value: new("read_committed")},
-		},
-	}}}
-	_, err := req.RequestWith(x.deadline(), x.client())
-	x.must(err)
+	x.configureGroup("queue", kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: "share.auto.offset.reset", Value: new("by_duration:PT1H")},
+		kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: "share.isolation.level", Value: new("read_committed")})
 	c.Leader(name, 0).Stop() // the next leader has nothing cached
 	x.consume(kgo.ShareGroup("queue"), kgo.ConsumeTopics(name))
 }

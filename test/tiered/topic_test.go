@@ -14,12 +14,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 
 const (
 	name       = "events"
 	valueBytes = 8 << 10
 	perMiB     = (1 << 20) / valueBytes
+	quickWait  = 100 * time.Millisecond
 	patience   = 90 * time.Second
 )
 
@@ -34,6 +39,8 @@ var nodeSettings = []string{
 	"log.retention.check.interval.ms=200", "log.initial.task.delay.ms=0", "log.segment.delete.delay.ms=0",
 	"rlmm.config.remote.log.metadata.topic.num.partitions=7", "transaction.state.log.num.partitions=1",
 }
+
+func TestMain(m *testing.M) { servertest.Main(m) }
 
 // topic is a tiered topic of one partition whose n-th committed record holds value(n).
 type topic struct {
@@ -74,6 +81,20 @@ func (x *topic) client(options ...kgo.Opt) *kgo.Client {
 	x.must(err)
 	x.Cleanup(c.Close)
 	return c
+}
+
+func loginAs(user string) kgo.Opt {
+	return kgo.SASL(scram.Auth{User: user, Pass: user + "-secret"}.AsSha256Mechanism())
+}
+
+func (x *topic) configureGroup(group string, configs ...kmsg.IncrementalAlterConfigsRequestResourceConfig) {
+	x.Helper()
+	req := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group, Configs: configs,
+	}}}
+	resp, err := req.RequestWith(x.deadline(), x.client())
+	x.must(err)
+	x.must(kerr.ErrorForCode(resp.Resources[0].ErrorCode))
 }
 
 func await(t testing.TB, what string, cond func() bool) {
