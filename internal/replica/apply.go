@@ -35,6 +35,7 @@ func (m *Manager) Apply(d *image.Delta, img *image.Image) {
 	if len(d.Brokers()) > 0 {
 		for _, p := range m.All() {
 			p.advanceAndWake() // it may have waited for a follower that is fenced now
+			m.purgatory.notify(&p.deletes)
 		}
 	}
 }

@@ -174,7 +174,11 @@ func TestDeleteRecordsWaitsForTheFollowers(t *testing.T) {
 	}
 	gone := metadata.NewUnregisterBrokerRecord()
 	gone.BrokerId, gone.BrokerEpoch = 2, 1
+	ask(3)
 	w.replay(gone)
+	if len(got) != 1 || got[0].Err != nil {
+		t.Errorf("a deletion still waits for a broker that has gone: %+v", got)
+	}
 	ask(3)
 	if len(got) != 1 || got[0].Err != nil || got[0].LowWatermark != 3 {
 		t.Errorf("nobody waits for brokers that are not there: %+v", got)
