@@ -29,6 +29,7 @@ env/real < env/process;
 
 # bytes
 acl < rpc;
+env < budget < rpc, storage/producer, coordinator;
 uuid < protocol/wire < protocol, metadata;
 protocol, metadata, /schemas < protocol/protocoltest;
 kerr < record;
@@ -108,7 +109,7 @@ sim, cli, /ottlatest < /cmd/ottla;
 `
 
 // cores run on queues of env: no goroutine and no channel of their own, and nothing of the outside but through env.
-var cores = []string{"raft", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "tiered", "record", "metadata", "broker", "sim", "format", "node", "server", "authz", "rpc", "protocol"}
+var cores = []string{"raft", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "tiered", "record", "metadata", "broker", "sim", "format", "node", "server", "authz", "budget", "rpc", "protocol"}
 
 // forbidden imports, by path or by a path that ends in /..., in code that is not a test. What may have them is named in the same way.
 var forbidden = []struct {
@@ -149,7 +150,7 @@ var dependencies = map[string]struct {
 
 	"github.com/prometheus/client_golang": {[]string{"monitor"}, "the metrics endpoint, and the metrics of runtime and process"},
 	"github.com/prometheus/client_model":  {[]string{"monitor"}, "the samples that client_golang encodes"},
-	"golang.org/x/net":                    {[]string{"console"}, "a listener with a connection limit"},
+	"golang.org/x/net":                    {[]string{"console", "monitor"}, "a listener with a connection limit"},
 	"github.com/prometheus/procfs":        {[]string{"monitor"}, "disk I/O of the process"},
 
 	"software.sslmate.com/src/go-pkcs12":         {[]string{"security/certs"}, "PKCS12 stores and encrypted keys"},

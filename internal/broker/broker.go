@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
@@ -65,6 +66,8 @@ type Deps struct {
 	CaughtUp func()
 	// OnFault is told why the broker has to end; from any goroutine.
 	OnFault func(error)
+	// The bounds on client state; each may be nil.
+	ProducerBudget, TransactionBudget, GroupBudget *budget.Budget
 }
 
 // Broker is the broker role of a node. Handlers may be called from any goroutine; the image they see is the last one published.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/coordinator/sharepartition"
@@ -22,6 +23,7 @@ type coordinators struct {
 	produceOrder   produceOrder
 	peers          peers
 	requestTimeout time.Duration // request.timeout.ms
+	producerBudget *budget.Budget
 }
 
 func (b *Broker) initCoordinators(d Deps) {
@@ -30,8 +32,10 @@ func (b *Broker) initCoordinators(d Deps) {
 	b.peers.clients = make(map[peerKey]*rpc.Client)
 	b.produceOrder.waiting = make(map[uint64][]func())
 	host := GroupHost(func() *Broker { return b })
-	b.transactions = txn.NewService(b.env, txn.NewConfig(b.cfg), host, Logs(b.data))
-	b.shareState = share.NewService(b.env, share.NewConfig(b.cfg), host, Logs(b.data))
+	transactions, shares := txn.NewConfig(b.cfg), share.NewConfig(b.cfg)
+	b.producerBudget, transactions.Budget, shares.Runtime.Budget = d.ProducerBudget, d.TransactionBudget, d.GroupBudget
+	b.transactions = txn.NewService(b.env, transactions, host, Logs(b.data))
+	b.shareState = share.NewService(b.env, shares, host, Logs(b.data))
 	b.shares = sharepartition.NewManager(b.env, host)
 }
 

@@ -39,7 +39,7 @@ func (b *Broker) Fetch(ctx *rpc.Context, req *protocol.FetchRequest, respond fun
 	}
 	session := replica.SessionRequest{
 		ID: req.SessionId, Epoch: req.SessionEpoch, Forgotten: c.forgets(req), UsesIDs: ctx.APIVersion >= 13, Follower: f.ReplicaID >= 0,
-		TopicName: c.topicName,
+		TopicName: c.topicName, From: ctx,
 	}
 	if !session.Follower {
 		session.ACLs = b.Image().ACLs // the authorizer gets each image before the broker does

@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/producer"
 )
 
 // Produce is key 0, versions 3–13. v5: log start offset. v7: zstd. v8: errors of single records (KIP-467). v10: who leads instead
@@ -208,6 +209,9 @@ func (c *produceCall) answer(a *replica.Append) {
 	}
 }
 
+var errNoRoomForProducer = &explained{kerr.NotEnoughReplicas,
+	"the broker's producer state is at its memory limit, ottla.producer.state.max.bytes; retry later, and reuse producers instead of creating new ones"}
+
 func (c *produceCall) partitionAnswer(r *protocol.ProduceResponsePartitionProduceResponse, t *protocol.ProduceRequestTopicProduceData, index int32, e *replica.AppendEntry) {
 	if err := c.malformed[partKey{t.TopicId, t.Name, index}]; err != nil && !errors.Is(e.Err, kerr.TopicAuthorizationFailed) {
 		e.Err, e.Info.BaseOffset, e.Info.AppendTime, e.LogStart = err, -1, -1, -1
@@ -217,6 +221,10 @@ func (c *produceCall) partitionAnswer(r *protocol.ProduceResponsePartitionProduc
 	r.BaseOffset, r.LogAppendTimeMs, r.LogStartOffset = e.Info.BaseOffset, e.Info.AppendTime, e.LogStart
 	if e.Err == nil {
 		return
+	}
+	if errors.Is(e.Err, producer.ErrNoRoom) {
+		c.b.producerBudget.Refuse(c.ctx)
+		e.Err = errNoRoomForProducer
 	}
 	var said *explained
 	if errors.As(e.Err, &said) {

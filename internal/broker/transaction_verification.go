@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
@@ -14,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/storage"
+	producerstate "github.com/ottla-io/ottla/internal/storage/producer"
 )
 
 // txnClient is what the version of a request says about a transactional client (KIP-890).
@@ -65,7 +67,7 @@ func (b *Broker) startVerification(p *replica.Partition, c txnClient, producer t
 func (b *Broker) appendTransactional(ctx *rpc.Context, transactionalID string, a *replica.Append, done func(*replica.Append)) {
 	conn, client := ctx.ConnID, txnClient{knowsAbortable: ctx.APIVersion >= 11, bumpsEpoch: ctx.APIVersion >= 12}
 	b.produceOrder.enter(conn, func() {
-		e := txn.Enlistment{TransactionalID: transactionalID, VerifyOnly: !client.bumpsEpoch}
+		e := txn.Enlistment{TransactionalID: transactionalID, VerifyOnly: !client.bumpsEpoch, From: ctx}
 		unverified := b.startVerifications(a.Entries, client, &e)
 		proceed := func(errs []error) {
 			for i, err := range errs {
@@ -110,7 +112,7 @@ func (b *Broker) startVerifications(entries []replica.AppendEntry, client txnCli
 }
 
 // VerifyOffsetCommit implements group.Host.
-func (h GroupHost) VerifyOffsetCommit(partition int32, req *protocol.TxnOffsetCommitRequest, version int16, done func(coordinator.TxnWriter, error)) {
+func (h GroupHost) VerifyOffsetCommit(partition int32, req *protocol.TxnOffsetCommitRequest, version int16, from budget.Requester, done func(coordinator.TxnWriter, error)) {
 	b, client := h(), txnClient{knowsAbortable: version >= 4, bumpsEpoch: version >= 5}
 	producer := txn.Producer{ID: req.ProducerId, Epoch: req.ProducerEpoch}
 	var v *storage.Verification
@@ -121,13 +123,17 @@ func (h GroupHost) VerifyOffsetCommit(partition int32, req *protocol.TxnOffsetCo
 	if err == nil {
 		v, err = b.startVerification(p, client, producer, record.NoSequence)
 	}
+	if errors.Is(err, producerstate.ErrNoRoom) {
+		b.producerBudget.Refuse(from)
+		err = kerr.CoordinatorLoadInProgress
+	}
 	w := b.offsetsWriter(partition, producer, replica.AppendOptions{Verification: v})
 	if v == nil || !v.Needed() {
 		done(w, err)
 		return
 	}
 	b.transactions.Enlist(txn.Enlistment{
-		TransactionalID: req.TransactionalId, Producer: producer, VerifyOnly: !client.bumpsEpoch,
+		TransactionalID: req.TransactionalId, Producer: producer, VerifyOnly: !client.bumpsEpoch, From: from,
 		Partitions: []txn.Partition{{Topic: group.OffsetsTopic, Index: partition}},
 	}, func(errs []error) { done(w, client.translate(errs[0])) })
 }

@@ -121,6 +121,7 @@ func (sh *Shard) activate(end int64) {
 	took := sh.env.Monotonic() - sh.load.started
 	sh.logger.Info("Finished loading of metadata", "leaderEpoch", sh.epoch, "ms", took.Milliseconds(),
 		"records", sh.load.records, "bytes", sh.load.bytes)
+	sh.startCharging()
 	sh.state.Loaded()
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
@@ -20,6 +21,7 @@ type Config struct {
 	LoadBufferSize int                // bytes read at a time while loading (offsets.load.buffer.size)
 	Compression    record.Compression // of the batches (offsets.topic.compression.codec)
 	AppendLinger   time.Duration      // how long a batch stays open; not positive: until the queued events have run
+	Budget         *budget.Budget     // is charged for a Sized state; may be nil
 }
 
 // Runtime owns the shards of one coordinator on one node. S is the coordinator's State.

@@ -54,6 +54,7 @@ type Shard struct {
 	state  State
 	loaded bool // state.Loaded was called
 	load   load
+	memory memory
 
 	builder *record.Builder
 	codec   record.Compression
@@ -210,6 +211,7 @@ func (sh *Shard) unload() {
 		sh.pop()(kerr.NotCoordinator)
 	}
 	sh.expiry.Stop()
+	sh.stopCharging()
 	sh.logger.Info("Finished unloading metadata", "leaderEpoch", sh.epoch)
 }
 

@@ -99,6 +99,7 @@ func (sh *Shard) resetBatch(codec record.Compression) error {
 }
 
 func (sh *Shard) fill(records []Record) {
+	sh.chargeRecords(records)
 	now := sh.env.Now().UnixMilli()
 	for _, r := range records {
 		sh.builder.Append(now, r.Key, r.Value)

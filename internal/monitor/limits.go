@@ -25,6 +25,7 @@ func (c *collector) settings(e *exposition) {
 // limits reports the use of the node-wide bounds.
 func (c *collector) limits(e *exposition) {
 	e.family(counter, "ottla_throttled_total", "Requests and connections that a client quota has throttled.")(float64(c.n.Server().Throttled()))
+	c.clientState(e)
 	s := c.n.Server().Usage()
 	e.gauge("kafka_network_socketserver_memorypoolused", "Bytes charged to requests in progress.", float64(s.RequestBytes))
 	e.gauge("ottla_parked_request_bytes", "Bytes charged to long polls and rebalances.", float64(s.ParkedBytes))
@@ -32,4 +33,23 @@ func (c *collector) limits(e *exposition) {
 	e.gauge("ottla_requests_awaiting_memory", "Connections that wait for request memory.", float64(s.Waiting))
 	e.counter("ottla_connections_evicted_total", "Connections closed because they stalled while memory was short.", s.Evicted)
 	e.counter("ottla_connections_rejected_total", "Connections closed because of a connection limit.", s.Rejected)
+}
+
+// clientState reports the budgets, and the clients that a budget or a quota has held back.
+func (c *collector) clientState(e *exposition) {
+	const others = " Clients after the first 50 have empty labels."
+	used := e.family(gauge, "ottla_client_state_bytes", "Estimated memory of a kind of client state.", "state")
+	limit := e.family(gauge, "ottla_client_state_limit_bytes", "The size from which new state of that kind is refused.", "state")
+	refused := e.family(counter, "ottla_client_state_refused_total", "Refusals at that limit."+others, "state", "principal", "client_id", "address")
+	for _, b := range c.n.Budgets() {
+		used(float64(b.Used()), b.Name)
+		limit(float64(b.Limit), b.Name)
+		for client, n := range b.Refused.Counts() {
+			refused(float64(n), b.Name, client.Principal, client.ID, client.Address)
+		}
+	}
+	throttled := e.family(counter, "ottla_client_throttled_total", "Requests and connections that a quota has throttled."+others, "principal", "client_id", "address")
+	for client, n := range c.n.Server().ThrottledClients.Counts() {
+		throttled(float64(n), client.Principal, client.ID, client.Address)
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
+	"golang.org/x/net/netutil"
 
 	"github.com/ottla-io/ottla/internal/inspect"
 )
@@ -24,6 +25,9 @@ const (
 	// MetricsPath has the metrics.
 	MetricsPath = "/metrics"
 )
+
+// maxConnections keeps HTTP clients within the descriptors that the node reserves.
+const maxConnections = 64
 
 // Monitor is an HTTP listener beside a node.
 type Monitor struct {
@@ -43,7 +47,7 @@ func Open(i *inspect.Inspector, addr string) (*Monitor, error) {
 	m.server = http.Server{Handler: Handler(i), WriteTimeout: time.Minute, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10}
 	go func() {
 		defer close(m.ended)
-		_ = m.server.Serve(l) // until Close
+		_ = m.server.Serve(netutil.LimitListener(l, maxConnections)) // until Close
 	}()
 	return m, nil
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/telemetry"
 	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -71,6 +72,7 @@ type Node struct {
 	security   *security.Endpoints
 	authorizer *authz.Authorizer // nil without authorization
 	resources  server.Resources
+	budgets    budgets
 	settings   *settings
 	applied    atomic.Pointer[config.Node] // the settings that the listeners follow
 	listening  []config.Listener           // of the job that applies settings, once the node has started
@@ -88,6 +90,7 @@ type Node struct {
 func Open(o Options) (*Node, error) {
 	n := &Node{env: o.Env, cfg: o.Config, hostname: o.Hostname, onFault: o.OnFault, sliceChanges: o.SliceChanges, addresses: map[string]string{}}
 	n.resources = o.Resources
+	n.budgets = n.newBudgets()
 	n.initSettings()
 	if n.onFault == nil {
 		n.onFault = func(err error) { panic(fmt.Sprintf("node: %v", err)) }
@@ -151,7 +154,7 @@ func (n *Node) open() error {
 func (n *Node) openLogs() error {
 	o := logdir.ManagerOptionsFrom(n.cfg)
 	o.Settings = func(topic string) config.Topic { return n.image().Configs.Topic(n.cfg, topic) }
-	o.OnOffline = n.directoryOffline
+	o.OnOffline, o.Producers = n.directoryOffline, producer.NewLedger(n.budgets.producers)
 	cordoned := n.cfg.CordonedLogDirs()
 	for _, d := range n.ensemble.Dirs {
 		if n.isLogDir(d.Path) {

@@ -57,14 +57,16 @@ func (n *Node) wire() {
 
 func (n *Node) wireBroker() {
 	replicas := replica.FromNode(n.cfg)
-	replicas.Fetch.Dialer, replicas.Tier = n.brokerDialer(), n.tier
+	replicas.Fetch.Dialer, replicas.Tier, replicas.SessionBudget = n.brokerDialer(), n.tier, n.budgets.fetchSessions
 	replicas.Assign = func(topic uuid.UUID, partition int32, dir uuid.UUID, accepted func()) {
 		n.broker.AssignDirectory(topic, partition, dir, accepted)
 	}
 	n.replicas = replica.NewManager(n.env, replicas, n.logs)
 	n.alterISR = broker.NewAlterPartitions(n.env, n.channel("alter-partition", n.millis("controller.socket.timeout.ms")), n.cfg.NodeID, n.brokerEpoch)
 	n.replicas.Join(replica.Peers{BrokerEpoch: n.brokerEpoch, AlterISR: n.alterISR.Alter})
-	n.groups = group.NewService(n.env, group.NewConfig(n.cfg), group.Deps{
+	groups := group.NewConfig(n.cfg)
+	groups.Budget = n.budgets.groups
+	n.groups = group.NewService(n.env, groups, group.Deps{
 		Topics: broker.Topics(func() *image.Image { return n.replicas.Image() }), Logs: broker.Logs(n.replicas),
 		Host: broker.GroupHost(n.Broker),
 	})
@@ -78,6 +80,8 @@ func (n *Node) wireBroker() {
 		Replicas:       &partitions{Manager: n.replicas, logs: n.logs, cfg: n.cfg, log: n.env.Logger(), cordon: func(ids []uuid.UUID) { n.broker.CordonDirectories(ids) }}, Data: n.replicas, Groups: n.groups,
 		CaughtUp: func() { n.settings.own.whenApplied(func() { n.loader.AddPublisher(n.brokerPublishers()...) }) },
 		OnFault:  n.onFault,
+
+		ProducerBudget: n.budgets.producers, TransactionBudget: n.budgets.transactions, GroupBudget: n.budgets.groups,
 	})
 }
 

@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"crypto/sha256"
 	"maps"
 	"math"
 	"sync"
@@ -15,6 +16,10 @@ const (
 	maxThrottle = math.MaxInt32 * time.Millisecond
 	// minSweep is the number of buckets from which empty ones are dropped.
 	minSweep = 1024
+	// maxBuckets bounds the buckets of one kind. Further groups share one until there is room.
+	maxBuckets = 1 << 16
+	// maxKeyBytes is the longest name that a bucket keeps in place of its digest.
+	maxKeyBytes = 64
 	// periodBursts is the length of a bucket's period in bursts: 30 s by default.
 	periodBursts = 3
 )
@@ -32,9 +37,11 @@ type meter struct {
 	period   time.Duration         // debt expires after one to two periods; 0 means never
 	rates    atomic.Pointer[Rates] // nil without quotas
 
-	mu      sync.Mutex
-	buckets map[Client]*bucket
-	sweepAt int
+	mu       sync.Mutex
+	buckets  map[Client]*bucket
+	sweepAt  int
+	sweptAt  time.Duration
+	overflow bucket
 }
 
 type bucket struct {
@@ -126,23 +133,34 @@ func (m *Manager) charge(kind Kind, c Client, amount float64, force bool) time.D
 
 // bucket returns a group's bucket as of now. mu is held.
 func (x *meter) bucket(group Client, rate float64, now time.Duration) *bucket {
+	group.User, group.ClientID = shortKey(group.User), shortKey(group.ClientID)
 	b := x.buckets[group]
 	if b == nil {
-		if len(x.buckets) >= x.sweepAt {
+		if full := len(x.buckets) >= maxBuckets; !full && len(x.buckets) >= x.sweepAt || full && now >= x.sweptAt+time.Second {
 			maps.DeleteFunc(x.buckets, func(_ Client, b *bucket) bool {
 				x.drain(b, now)
 				return b.level == 0
 			})
-			x.sweepAt = max(2*len(x.buckets), minSweep)
+			x.sweepAt, x.sweptAt = max(2*len(x.buckets), minSweep), now
 		}
-		b = &bucket{}
-		x.buckets[group] = b
+		if b = &x.overflow; len(x.buckets) < maxBuckets {
+			b = &bucket{}
+			x.buckets[group] = b
+		}
 	}
 	if x.drain(b, now); rate < b.rate {
 		b.level *= rate / b.rate // use that the old quota allowed must not become debt
 	}
 	b.rate = rate
 	return b
+}
+
+func shortKey(name string) string {
+	if len(name) <= maxKeyBytes {
+		return name
+	}
+	digest := sha256.Sum256([]byte(name))
+	return string(digest[:])
 }
 
 // drain advances a bucket to now. Old debt expires, as it leaves Kafka's sample window: clients that

@@ -378,7 +378,7 @@ func (p *Partition) readLog(log Log, f *Fetch, part *FetchPart, maxBytes int, mi
 		return nil
 	case maxBytes < 0:
 		return kerr.UnknownServerError
-	case maxBytes == 0 && !minOne:
+	case !minOne && (maxBytes == 0 || log.FilesExhausted()): // a region keeps its file open until it is sent
 		return nil
 	}
 	if f.follower() && p.holds(f.ReplicaID) {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
@@ -28,6 +29,8 @@ type Config struct {
 	// be unused before any other may take its place, two minutes in Kafka.
 	SessionSlots    int
 	SessionEviction time.Duration
+	// SessionBudget, which may be nil, bounds the memory of fetch sessions.
+	SessionBudget *budget.Budget
 	// RackAware lets leaders send consumers to a follower of their rack (replica.selector.class, KIP-392).
 	RackAware bool
 	// ThrottleWindow is replication.quota.window.size.seconds, ThrottleWindows replication.quota.window.num.
@@ -137,6 +140,7 @@ func NewManager(e env.Env, cfg Config, logs Logs) *Manager {
 		env: e, cfg: cfg, logs: logs, Sessions: NewSessions(e, cfg.SessionSlots, cfg.SessionEviction),
 		byName: map[string]*topic{}, byID: map[uuid.UUID]*topic{},
 	}
+	m.Sessions.budget = cfg.SessionBudget
 	m.purgatory.env = e
 	m.movers = make([]*mover, max(cfg.Movers, 1))
 	m.fetchers = map[fetcherID]*fetcher{}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -25,9 +26,11 @@ type Sessions struct {
 	slots         int
 	maxPartitions int // of all sessions together
 	eviction      time.Duration
+	budget        *budget.Budget // may be nil
 
-	mu       sync.Mutex
-	sessions map[int32]*session
+	mu          sync.Mutex
+	sessions    map[int32]*session
+	expiryArmed bool
 }
 
 // session is one fetcher's.
@@ -38,6 +41,8 @@ type session struct {
 	created    time.Duration
 	lastUsed   atomic.Int64 // monotonic nanoseconds
 	partitions atomic.Int32 // = len(byKey), for the choice of whom to evict
+	bytes      atomic.Int64 // charged to budget
+	budget     *budget.Budget
 
 	mu    sync.Mutex
 	epoch int32 // that the next request has to state
@@ -84,6 +89,7 @@ type sessionUse struct {
 	session *session // for incremental
 	epoch   int32    // that the request stated
 	usesIDs bool
+	from    budget.Requester
 }
 
 type sessionKind int8
@@ -121,6 +127,7 @@ type SessionRequest struct {
 	Forgotten []ForgottenPart
 	UsesIDs   bool // version 13 and up
 	Follower  bool
+	From      budget.Requester
 	// ACLs are those that Fetch.Check applies. When they change, idle partitions are checked again.
 	ACLs *image.ACLs
 	// TopicName names a topic by its id, "" if there is none.
@@ -131,7 +138,7 @@ type SessionRequest struct {
 // of the request, which f.Parts holds before, or the ready ones of the session. The error is one of
 // FetchSessionIDNotFound, InvalidFetchSessionEpoch, FetchSessionTopicIDError.
 func (c *Sessions) Begin(f *Fetch, r SessionRequest) error {
-	f.use = sessionUse{kind: sessionless, epoch: r.Epoch, usesIDs: r.UsesIDs}
+	f.use = sessionUse{kind: sessionless, epoch: r.Epoch, usesIDs: r.UsesIDs, from: r.From}
 	if r.Epoch == initialSessionEpoch || r.Epoch == finalSessionEpoch {
 		if r.ID != 0 {
 			c.remove(r.ID)
@@ -168,13 +175,15 @@ func (c *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, e
 	case s.usesIDs != r.UsesIDs:
 		return false, kerr.FetchSessionTopicIdError
 	}
+	before := s.bytes.Load()
 	for i := range f.Parts {
 		s.put(&f.Parts[i])
 	}
 	for _, p := range r.Forgotten {
 		s.forget(s.key(p.Topic, p.TopicID, p.Index))
 	}
-	if n := int32(len(s.byKey)); n > s.partitions.Swap(n) && c.overLimit() {
+	s.charge(len(f.Rack) - len(s.reader.rack))
+	if n := int32(len(s.byKey)); n > s.partitions.Swap(n) && c.overLimit() || s.bytes.Load() > before && !c.budget.Fits(budget.New, 0) {
 		return true, kerr.FetchSessionIdNotFound
 	}
 	if len(s.byKey) == 0 {
@@ -265,7 +274,7 @@ func (c *Sessions) open(f *Fetch) int32 {
 	follower := f.ReplicaID >= 0
 	now := c.env.Monotonic()
 	s := &session{
-		m: f.m, follower: follower, usesIDs: f.use.usesIDs, created: now, epoch: initialSessionEpoch + 1,
+		budget: c.budget, m: f.m, follower: follower, usesIDs: f.use.usesIDs, created: now, epoch: initialSessionEpoch + 1,
 		byKey: make(map[sessionKey]*sessionPartition, len(f.Parts)),
 	}
 	s.lastUsed.Store(int64(now))
@@ -278,12 +287,21 @@ func (c *Sessions) open(f *Fetch) int32 {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for len(c.sessions) >= c.slots || c.cached()+len(f.Parts) > c.maxPartitions {
+	var size, freed int64
+	for i := range f.Parts {
+		size += int64(sessionPartitionBytes + len(s.key(f.Parts[i].Topic, uuid.Zero, 0).name))
+	}
+	tooLarge := len(f.Parts) > c.maxPartitions || c.budget != nil && size > c.budget.Limit
+	for len(c.sessions) >= c.slots || c.cached()+len(f.Parts) > c.maxPartitions || !c.budget.Fits(budget.New, size-freed) {
 		old := c.victim(follower, int32(len(f.Parts)), now)
-		if len(f.Parts) > c.maxPartitions || old == nil {
+		if tooLarge || old == nil {
+			if !c.budget.Fits(budget.New, size-freed) {
+				c.budget.Refuse(f.use.from)
+			}
 			return 0
 		}
 		delete(c.sessions, old.id)
+		freed += old.bytes.Load()
 		evicted = append(evicted, old)
 	}
 	for i := range f.Parts {
@@ -295,11 +313,23 @@ func (c *Sessions) open(f *Fetch) int32 {
 		s.id = int32(c.env.Rand().IntN(1<<31 - 1))
 	}
 	c.sessions[s.id] = s
+	c.scheduleExpiry()
 	return s.id
 }
 
 // maxSessionPartitions bounds the memory of the cache: clients may name partitions that do not exist.
 const maxSessionPartitions = 250_000
+
+// sessionPartitionBytes is the memory of a partition in a session, without a name that the client gave.
+const sessionPartitionBytes = 320
+
+// charge changes the session's size. mu is held, or nobody else knows the session yet.
+func (s *session) charge(bytes int) {
+	if bytes != 0 {
+		s.bytes.Add(int64(bytes))
+		s.budget.Add(int64(bytes))
+	}
+}
 
 // cached counts the partitions of all sessions. mu is held.
 func (c *Sessions) cached() (n int) {
@@ -369,6 +399,7 @@ func (s *session) put(f *FetchPart) *sessionPartition {
 		p.part.partition, p.part.Err, p.part.entry = nil, 0, p
 		s.byKey[k], s.ready = p, append(s.ready, p)
 		s.nextTurn(p)
+		s.charge(sessionPartitionBytes + len(k.name))
 		return p
 	}
 	topic := p.part.Topic
@@ -386,6 +417,7 @@ func (s *session) put(f *FetchPart) *sessionPartition {
 func (s *session) forget(k sessionKey) {
 	if p := s.byKey[k]; p != nil {
 		delete(s.byKey, k)
+		s.charge(-sessionPartitionBytes - len(k.name))
 		s.drop(p)
 	}
 }

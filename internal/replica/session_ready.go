@@ -220,6 +220,7 @@ func (s *session) close() {
 	for _, p := range s.byKey {
 		s.drop(p)
 	}
+	s.charge(-int(s.bytes.Load()))
 	s.closed, s.parked, s.byKey, s.ready = true, nil, nil, nil
 	s.mu.Unlock()
 	s.wakeFetch()

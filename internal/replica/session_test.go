@@ -225,3 +225,20 @@ func TestSessionsShareALimitOfPartitions(t *testing.T) {
 		t.Errorf("a session that outgrew the limit was kept: %v", err)
 	}
 }
+
+func TestAbandonedSessionsExpire(t *testing.T) {
+	w := newWorld(t)
+	w.Sessions.eviction = time.Minute
+	w.create("t", 1, 1)
+	w.session(0, 0, 0, nil, part("t", 0))
+	used := w.session(0, 0, 0, nil, part("t", 0)).id
+	for epoch := range int32(4) {
+		w.sim.RunFor(50 * time.Second)
+		if got := w.session(used, epoch+1, 0, nil); got.err != nil {
+			t.Fatalf("a session in use: %v", got.err)
+		}
+	}
+	if w.Sessions.Len() != 1 {
+		t.Errorf("%d sessions are left, and one is in use", w.Sessions.Len())
+	}
+}

@@ -9,6 +9,7 @@ package rpc
 import (
 	"net/netip"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/quota"
@@ -47,6 +48,11 @@ type Context struct {
 type Conn interface {
 	// WhenClosed calls fn once, when the connection has ended; fn must not block.
 	WhenClosed(fn func())
+}
+
+// Client implements budget.Requester.
+func (c *Context) Client() budget.Client {
+	return budget.Client{Principal: c.Principal, ID: c.ClientID, Address: c.ClientHost()[1:]}
 }
 
 // ClientHost is the peer's address as Java prints an address without a name: a slash, and IPv6 with all its zeros. Group

@@ -27,13 +27,8 @@ const (
 	shortPoll = 500 * time.Millisecond
 )
 
-func (r Resources) memory() int64 { return cmp.Or(r.MemoryBytes, assumedMemory) }
-
-// connections is the default of max.connections. A quarter of the descriptors stays for files.
-func (r Resources) connections() int {
-	files := cmp.Or(r.OpenFiles, math.MaxInt32)
-	return int(min(r.memory()/connectionCost, files-files/4))
-}
+// Memory is the M of docs/limits.md.
+func (r Resources) Memory() int64 { return cmp.Or(r.MemoryBytes, assumedMemory) }
 
 // limits are the node-wide bounds. The controller's listeners, a dedicated inter-broker listener
 // and the clients' listeners have separate budgets, so that clients cannot starve the cluster.
@@ -52,7 +47,7 @@ func (s *Server) initLimits() {
 		}
 		return fallback
 	}
-	total := s.o.Resources.memory()
+	total := s.o.Resources.Memory()
 	budgets := admission.MemoryLimits{
 		Requests:  setting("queued.max.request.bytes", min(total/8, 512<<20)),
 		Parked:    setting("ottla.parked.max.request.bytes", min(total/8, 512<<20)),
@@ -62,20 +57,25 @@ func (s *Server) initLimits() {
 	s.interBroker = admission.NewMemory(budgets)
 	for _, kind := range []Kind{OnBroker, OnController} {
 		s.memory[kind] = admission.NewMemory(budgets)
-		s.connections[kind] = admission.NewConnections(s.env.Logger(), s.connectionLimits(s.o.Settings))
+		s.connections[kind] = admission.NewConnections(s.env.Logger(), s.connectionLimits(kind, s.o.Settings))
 	}
 }
 
-func (s *Server) connectionLimits(n *config.Node) admission.ConnectionLimits {
+func (s *Server) connectionLimits(kind Kind, n *config.Node) admission.ConnectionLimits {
+	descriptors := s.o.Resources.descriptors(kind, n)
+	byDefault := int(min(s.o.Resources.Memory()/connectionCost, int64(descriptors)))
 	l := admission.ConnectionLimits{
-		Total: admission.Limit{Connections: s.o.Resources.connections(), Rate: math.MaxInt32},
+		Total: admission.Limit{Connections: byDefault, Rate: math.MaxInt32},
 		PerIP: math.MaxInt32, Listeners: map[string]admission.Limit{}, Protected: dedicatedListener(n),
 	}
 	if n == nil {
 		return l
 	}
 	if given := n.Int("max.connections"); given != math.MaxInt32 {
-		l.Total.Connections = given
+		if l.Total.Connections = min(given, descriptors); given > descriptors && (kind == OnBroker) == n.HasRole(config.RoleBroker) {
+			s.env.Logger().Warn("max.connections does not fit into the open file limit, so a lower value applies; raise ulimit -n",
+				"configured", given, "applied", descriptors, "openFileLimit", s.o.Resources.OpenFiles)
+		}
 	}
 	l.Total.Rate, l.PerIP = n.Int("max.connection.creation.rate"), n.Int("max.connections.per.ip")
 	l.Overrides, _ = n.ConnectionOverrides() // config has validated them
@@ -89,7 +89,7 @@ func (s *Server) connectionLimits(n *config.Node) admission.ConnectionLimits {
 			return fallback
 		}
 		l.Listeners[listener.Name] = admission.Limit{
-			Connections: own("max.connections", max(l.Total.Connections, s.o.Resources.connections())),
+			Connections: own("max.connections", max(l.Total.Connections, byDefault)),
 			Rate:        own("max.connection.creation.rate", math.MaxInt32),
 		}
 	}
@@ -117,8 +117,8 @@ func (s *Server) newGate(name string, kind Kind) *admission.Gate {
 
 // Reconfigure applies the connection limits of new effective settings.
 func (s *Server) Reconfigure(n *config.Node) {
-	for _, c := range s.connections {
-		c.Configure(s.connectionLimits(n))
+	for kind, c := range s.connections {
+		c.Configure(s.connectionLimits(Kind(kind), n))
 	}
 }
 

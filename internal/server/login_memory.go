@@ -26,7 +26,7 @@ type loginMemory struct {
 	refused   map[string]int64
 }
 
-func (s *Server) loginMemoryLimit() int64 { return min(s.o.Resources.memory()/16, 128<<20) }
+func (s *Server) loginMemoryLimit() int64 { return min(s.o.Resources.Memory()/16, 128<<20) }
 
 // LoginMemory returns the bytes that logins in progress hold, and the refused logins by client
 // address. Any goroutine.

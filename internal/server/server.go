@@ -9,6 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/admission"
 	"github.com/ottla-io/ottla/internal/authz"
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
@@ -71,8 +72,10 @@ type Server struct {
 	o         Options
 	connIDs   atomic.Uint64
 	throttled atomic.Int64
-	log       *garbageLog
-	logins    loginCounts
+	// ThrottledClients counts the same by client.
+	ThrottledClients *budget.Tally
+	log              *garbageLog
+	logins           loginCounts
 	limits
 	inspection inspection
 
@@ -107,6 +110,7 @@ type listener struct {
 // New makes a server without listeners.
 func New(e env.Env, o Options) *Server {
 	s := &Server{env: e, o: o, conns: map[*connection]struct{}{}, times: map[int16]*requestTimes{}, log: newGarbageLog(e)}
+	s.ThrottledClients = budget.NewTally(e.Monotonic)
 	s.initLimits()
 	return s
 }

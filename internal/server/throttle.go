@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/quota"
 )
@@ -63,6 +64,7 @@ func (x *call) throttle(resp protocol.Response) {
 			field.SetInt(delay.Milliseconds())
 		}
 	}
+	x.conn.s.noteThrottled(x.ctx.Client(), x.api.String(), delay)
 	x.conn.mute(delay)
 }
 
@@ -92,7 +94,6 @@ func shareFetchBytes(resp *protocol.ShareFetchResponse) (n int) {
 
 // mute stops reading requests for at least d.
 func (k *connection) mute(d time.Duration) {
-	k.s.throttled.Add(1)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	until := k.s.env.Monotonic() + d
@@ -135,11 +136,19 @@ func (k *connection) overConnectionQuota() bool {
 	}
 	delay := k.s.o.Quotas.TryCharge(quota.Connections, quota.Client{IP: peer.Addr().Unmap().WithZone("").String()}, 1)
 	if delay > 0 {
-		k.s.throttled.Add(1)
+		k.s.noteThrottled(budget.Client{Address: peer.Addr().Unmap().String()}, "a new connection", delay)
 		k.conn.Pause()
 		k.s.env.AfterFunc(delay, func() { k.drop("connection_creation_rate exceeded", nil) })
 	}
 	return delay > 0
+}
+
+func (s *Server) noteThrottled(client budget.Client, request string, delay time.Duration) {
+	s.throttled.Add(1)
+	if s.ThrottledClients.Count(client) {
+		s.env.Logger().Info("Throttled a client that exceeds its quota", "principal", client.Principal, "clientId", client.ID,
+			"address", client.Address, "request", request, "delay", delay)
+	}
 }
 
 // Throttled counts the requests and connections that a client quota has throttled.

@@ -65,6 +65,9 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 		a.info.BaseOffset, a.info.LastOffset, a.info.AppendTime, a.info.Duplicate = dup.FirstOffset(), dup.LastOffset, dup.Timestamp, true
 		return a.info, nil
 	}
+	if err := l.producers.Admit(a.batch.ProducerID(), a.batch.BaseSequence(), o, a.now); err != nil {
+		return a.info, err
+	}
 	if len(a.batch) > cfg.SegmentBytes {
 		return a.info, fmt.Errorf("the record batch has %d bytes, more than segment.bytes = %d: %w", len(a.batch), cfg.SegmentBytes, kerr.RecordListTooLarge)
 	}

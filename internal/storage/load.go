@@ -45,6 +45,8 @@ type LogOptions struct {
 	Files *filecache.Cache
 	// FlushTimes, which may be nil, counts how long flushes take.
 	FlushTimes *latency.Histogram
+	// Producers, which may be nil, is charged for the log's producer state.
+	Producers *producer.Ledger
 	// ReadErrors, which may be nil, counts the reads that fail with an I/O error.
 	ReadErrors *atomic.Int64
 	// OnFailure is told once of an error of the disk, under the log's lock; OnDirty that FlushEpochs has something to do.
@@ -62,6 +64,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 		env: e, fsys: e.FS(), files: o.Files, tp: o.TopicPartition, topicID: o.TopicID, logger: e.Logger(), keepIndexes: o.KeepIndexes, gapless: o.Gapless,
 		onFailure: o.OnFailure, onDirty: o.OnDirty, flushTimes: o.FlushTimes, readErrors: o.ReadErrors, onRetreat: o.OnRetreat, dir: o.Dir, producers: producer.NewState(o.Config.ProducerExpiry),
 	}
+	l.producers.Ledger = o.Producers
 	if l.files == nil {
 		l.files = filecache.New(l.fsys, 0)
 	}
@@ -75,6 +78,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 	ld := loading{l: l, o: o, now: l.lastFlush, replayed: map[*segment.Segment]int64{}, recovered: math.MaxInt64}
 	if err := ld.run(); err != nil {
 		_ = ld.abandon()
+		l.producers.Release()
 		return nil, fmt.Errorf("load log of %s in %s: %w", o.TopicPartition, o.Dir, err)
 	}
 	return l, nil

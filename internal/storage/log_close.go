@@ -65,6 +65,7 @@ func (l *Log) CloseFiles() error {
 		return nil
 	}
 	l.closed = true
+	l.producers.Release()
 	l.epochs.AwaitFlush() // the directory may be renamed next
 	var errs []error
 	if l.cleaning != nil {

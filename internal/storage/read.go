@@ -181,6 +181,9 @@ func (l *Log) slice(v view, s *segment.Segment, position, size, segmentEnd int64
 	return Slice{File: file.File, Pos: position, Len: int(end - position), Next: next, Pin: file, EndsSegment: end == size && s != v.active()}, nil
 }
 
+// FilesExhausted reports whether readers keep more files open than the logs of this node may have.
+func (l *Log) FilesExhausted() bool { return l.files.Exhausted() }
+
 // AbortedTxns are the aborted transactions with records in [from, to), in the order of the index.
 func (l *Log) AbortedTxns(from, to int64) []AbortedTxn {
 	v := l.view()

@@ -3,6 +3,7 @@ package group
 import (
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -12,6 +13,7 @@ import (
 
 // commitRequest is an OffsetCommit of topics that exist.
 type commitRequest struct {
+	from              budget.Requester
 	groupID, memberID string
 	instanceID        *string
 	generation        int32 // or member epoch; -1 from those who belong to no generation
@@ -41,6 +43,10 @@ type commitTopic struct {
 // commit is OffsetCommit: done is called when the offsets are committed, or with the error of all of them.
 func (s *shard) commit(r *commitRequest, done func(error)) {
 	if err := s.validateCommit(r); err != nil {
+		done(err)
+		return
+	}
+	if err := s.admitCommit(r); err != nil {
 		done(err)
 		return
 	}
@@ -82,7 +88,7 @@ func (s *shard) validateCommit(r *commitRequest) error {
 	case nil:
 		switch {
 		case r.generation < 0:
-			s.rt.Logger().Info("Creating a simple consumer group via manual offset commit", "group", r.groupID)
+			s.rt.Logger().Debug("A commit without a generation creates a group", "group", r.groupID)
 			return nil
 		case r.version >= 9 || r.txn != nil:
 			return kerr.GroupIdNotFound

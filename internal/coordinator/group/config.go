@@ -3,6 +3,7 @@ package group
 import (
 	"time"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/record"
 )
@@ -25,6 +26,8 @@ type Config struct {
 	AppendLinger           time.Duration // group.coordinator.append.linger.ms
 
 	Protocols []string // group.coordinator.rebalance.protocols
+
+	Budget *budget.Budget // bounds the memory of groups and offsets; may be nil
 }
 
 // NewConfig reads the settings of a node.

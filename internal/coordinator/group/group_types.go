@@ -53,6 +53,9 @@ type assignedGroup struct {
 	core
 	id   string
 	kind groupType
+
+	recordSizes map[recordName]int // see noteRecord
+	bytes       int
 }
 
 func (g *assignedGroup) groupID() string                { return g.id }
@@ -183,5 +186,6 @@ func (s *shard) replayAssigned(kind groupType, recordType int16, key *wire.Decod
 		delete(s.groups, id)
 		return nil
 	}
+	g.noteRecord(recordName{recordType, name}, value)
 	return g.Replay(recordType, name, value)
 }

@@ -46,6 +46,9 @@ func (s *Service) ConsumerGroupHeartbeat(ctx *rpc.Context, req *protocol.Consume
 	}
 	var resp *protocol.ConsumerGroupHeartbeatResponse
 	s.update("ConsumerGroupHeartbeat", req.GroupId, cmp.Or(s.checkEnabled(consumerType), consumer.Validate(req, s.host)), func(sh *shard) error {
+		if err := sh.admitHeartbeat(req.GroupId, req.MemberEpoch, req.SubscribedTopicNames != nil || req.SubscribedTopicRegex != nil, ctx); err != nil {
+			return err
+		}
 		if err := sh.upgrade(req); err != nil {
 			return err
 		}
@@ -67,6 +70,9 @@ func (s *Service) ConsumerGroupHeartbeat(ctx *rpc.Context, req *protocol.Consume
 func (s *Service) ShareGroupHeartbeat(ctx *rpc.Context, req *protocol.ShareGroupHeartbeatRequest, respond func(*protocol.ShareGroupHeartbeatResponse)) {
 	var resp *protocol.ShareGroupHeartbeatResponse
 	s.update("ShareGroupHeartbeat", req.GroupId, cmp.Or(s.checkEnabled(shareType), sharegroup.Validate(req)), func(sh *shard) error {
+		if err := sh.admitHeartbeat(req.GroupId, req.MemberEpoch, req.SubscribedTopicNames != nil, ctx); err != nil {
+			return err
+		}
 		return withGroup(sh, req.GroupId, shareType, req.MemberEpoch == membership.JoinEpoch, func(g *sharegroup.Group) (err error) {
 			resp, err = g.Heartbeat(s.clientOf(ctx), req)
 			return err
@@ -90,6 +96,9 @@ func (s *Service) StreamsGroupHeartbeat(ctx *rpc.Context, req *protocol.StreamsG
 	}
 	var resp *protocol.StreamsGroupHeartbeatResponse
 	s.update("StreamsGroupHeartbeat", req.GroupId, cmp.Or(s.checkEnabled(streamsType), streams.Validate(req, s.host.IsUserTopic)), func(sh *shard) error {
+		if err := sh.admitHeartbeat(req.GroupId, req.MemberEpoch, req.ClientTags != nil, ctx); err != nil {
+			return err
+		}
 		return withGroup(sh, req.GroupId, streamsType, req.MemberEpoch == membership.JoinEpoch, func(g *streams.Group) (err error) {
 			resp, err = g.Heartbeat(client, req)
 			return err

@@ -33,7 +33,7 @@ func (s *Service) JoinGroup(ctx *rpc.Context, req *protocol.JoinGroupRequest, re
 		return
 	}
 	r := &joinRequest{
-		groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
+		from: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
 		clientID: ctx.ClientID, clientHost: ctx.ClientHost(), mayDescribe: s.clientOf(ctx).MayDescribe,
 		protocolType: req.ProtocolType, candidates: candidates(req.Protocols),
 		sessionTimeoutMs: req.SessionTimeoutMs, rebalanceTimeoutMs: req.RebalanceTimeoutMs,

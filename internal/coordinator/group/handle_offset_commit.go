@@ -15,7 +15,7 @@ import (
 // ILLEGAL_GENERATION, REBALANCE_IN_PROGRESS; by partition OFFSET_METADATA_TOO_LARGE.
 func (s *Service) OffsetCommit(ctx *rpc.Context, req *protocol.OffsetCommitRequest, respond func(*protocol.OffsetCommitResponse)) {
 	r := &commitRequest{
-		groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
+		from: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
 		generation: req.GenerationIdOrMemberEpoch, retentionMs: req.RetentionTimeMs, version: ctx.APIVersion,
 	}
 	finish := s.resolveTopics(r, req.Topics, ctx.APIVersion >= 10)

@@ -24,7 +24,7 @@ func (s *Service) SyncGroup(ctx *rpc.Context, req *protocol.SyncGroupRequest, re
 		return
 	}
 	r := &syncRequest{
-		groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId, generation: req.GenerationId,
+		from: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId, generation: req.GenerationId,
 		protocolType: req.ProtocolType, protocol: req.ProtocolName,
 		assignments: make(map[string][]byte, len(req.Assignments)),
 	}

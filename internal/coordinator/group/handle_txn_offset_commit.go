@@ -21,7 +21,7 @@ import (
 func (s *Service) TxnOffsetCommit(ctx *rpc.Context, req *protocol.TxnOffsetCommitRequest, respond func(*protocol.TxnOffsetCommitResponse)) {
 	version := ctx.APIVersion
 	r := &commitRequest{
-		groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
+		from: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
 		generation: req.GenerationIdOrMemberEpoch, retentionMs: -1,
 	}
 	finish := s.resolveTopics(r, plainTopics(req.Topics), version >= 6)
@@ -31,7 +31,7 @@ func (s *Service) TxnOffsetCommit(ctx *rpc.Context, req *protocol.TxnOffsetCommi
 		return
 	}
 	s.do("verify TxnOffsetCommit", r.groupID, func(sh *shard) {
-		s.host.VerifyOffsetCommit(sh.rt.Partition(), req, version, func(w coordinator.TxnWriter, err error) {
+		s.host.VerifyOffsetCommit(sh.rt.Partition(), req, version, ctx, func(w coordinator.TxnWriter, err error) {
 			if err != nil {
 				done(err)
 				return

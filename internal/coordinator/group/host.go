@@ -3,6 +3,7 @@ package group
 import (
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
@@ -27,7 +28,7 @@ type Host interface {
 	EndOffset(topic string, partition int32, done func(int64, error))
 	// VerifyOffsetCommit checks with the transaction coordinator that a partition of
 	// __consumer_offsets is part of the request's transaction (KIP-890).
-	VerifyOffsetCommit(partition int32, req *protocol.TxnOffsetCommitRequest, version int16, done func(coordinator.TxnWriter, error))
+	VerifyOffsetCommit(partition int32, req *protocol.TxnOffsetCommitRequest, version int16, from budget.Requester, done func(coordinator.TxnWriter, error))
 }
 
 func (s *Service) clientOf(ctx *rpc.Context) membership.Client {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -14,6 +15,7 @@ import (
 
 // joinRequest is a JoinGroup as the state needs it; the bytes are its own.
 type joinRequest struct {
+	from               budget.Requester
 	groupID, memberID  string
 	instanceID         *string
 	clientID           string
@@ -33,6 +35,10 @@ type joinAnswer = func(*protocol.JoinGroupResponse)
 // join is JoinGroup. The answer comes when the group's next generation begins, or at once with an error, a member id
 // to come back with, or, to a member that knows nothing new, the generation that is.
 func (s *shard) join(r *joinRequest, answer joinAnswer) {
+	if err := s.admitJoin(r); err != nil {
+		answer(joinError(r.memberID, protocolError(err)))
+		return
+	}
 	if g, ok := coreOf[*consumer.Group](s, r.groupID); ok && !g.IsEmpty() {
 		s.joinConsumerGroup(g, r, answer)
 		return

@@ -42,7 +42,7 @@ func NewService(e env.Env, cfg Config, d Deps) *Service {
 	s := &Service{env: e, cfg: cfg, topics: d.Topics, host: d.Host}
 	s.runtime = coordinator.NewRuntime(e, coordinator.Config{
 		Name: "GroupCoordinator", Topic: OffsetsTopic, CommitTimeout: cfg.CommitTimeout,
-		LoadBufferSize: cfg.LoadBufferSize, Compression: cfg.Compression, AppendLinger: cfg.AppendLinger,
+		LoadBufferSize: cfg.LoadBufferSize, Compression: cfg.Compression, AppendLinger: cfg.AppendLinger, Budget: cfg.Budget,
 	}, d.Logs, func(sh *coordinator.Shard) *shard {
 		return newShard(&s.cfg, s.host, shardRuntime{sh})
 	})

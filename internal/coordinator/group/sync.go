@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -11,6 +12,7 @@ import (
 
 // syncRequest is a SyncGroup as the state needs it; the bytes are its own.
 type syncRequest struct {
+	from                   budget.Requester
 	groupID, memberID      string
 	instanceID             *string
 	generation             int32
@@ -34,6 +36,10 @@ func (s *shard) sync(r *syncRequest, answer func(*protocol.SyncGroupResponse)) {
 	case preparingRebalance:
 		answer(syncError(kerr.RebalanceInProgress))
 	case completingRebalance:
+		if err := s.admitAssignment(g, r); err != nil {
+			answer(syncError(protocolError(err)))
+			return
+		}
 		g.answerSync(m, syncError(kerr.RebalanceInProgress)) // an earlier request whose client has given up
 		m.awaitSync = answer
 		s.synced(g, m)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
@@ -15,6 +16,7 @@ type Enlistment struct {
 	Partitions      []Partition
 	// VerifyOnly says that the client adds partitions itself, as before transaction version 2.
 	VerifyOnly bool
+	From       budget.Requester // named if the coordinator has no room for the partitions
 }
 
 type enlistCall struct {

@@ -39,7 +39,7 @@ func (s *Service) InitProducerId(ctx *rpc.Context, req *protocol.InitProducerIdR
 		done(unused, kerr.InvalidTransactionTimeout)
 		return
 	}
-	s.run("InitProducerId", *req.TransactionalId, func(t transaction, in input) (*transaction, error) {
+	s.run("InitProducerId", *req.TransactionalId, ctx, func(t transaction, in input) (*transaction, error) {
 		return t.initProducer(in, Producer{req.ProducerId, req.ProducerEpoch}, req.TransactionTimeoutMs)
 	}, done)
 }
@@ -69,7 +69,7 @@ func (s *Service) AddPartitionsToTxn(ctx *rpc.Context, req *protocol.AddPartitio
 		respond(resp)
 	})
 	for i, r := range requests {
-		e := Enlistment{TransactionalID: r.TransactionalId, Producer: Producer{r.ProducerId, r.ProducerEpoch}, VerifyOnly: r.VerifyOnly}
+		e := Enlistment{TransactionalID: r.TransactionalId, Producer: Producer{r.ProducerId, r.ProducerEpoch}, VerifyOnly: r.VerifyOnly, From: ctx}
 		for _, t := range r.Topics {
 			for _, index := range t.Partitions {
 				e.Partitions = append(e.Partitions, Partition{t.Name, index})
@@ -98,7 +98,7 @@ func (s *Service) addOrVerify(e Enlistment, fromBroker bool, done func(outcomes)
 		done(refused)
 		return
 	}
-	s.run("AddPartitionsToTxn", e.TransactionalID, func(t transaction, in input) (*transaction, error) {
+	s.run("AddPartitionsToTxn", e.TransactionalID, e.From, func(t transaction, in input) (*transaction, error) {
 		switch {
 		case e.VerifyOnly:
 			return nil, t.checkWriter(e.Producer)
@@ -138,7 +138,7 @@ func (s *Service) refusePartitions(partitions []Partition, fromBroker bool) (ref
 // PRODUCER_FENCED. Errors: those of AddPartitionsToTxn from INVALID_REQUEST on.
 func (s *Service) AddOffsetsToTxn(ctx *rpc.Context, req *protocol.AddOffsetsToTxnRequest, respond func(*protocol.AddOffsetsToTxnResponse)) {
 	partitions := []Partition{s.cluster.OffsetsPartition(req.GroupId)}
-	s.run("AddOffsetsToTxn", req.TransactionalId, func(t transaction, in input) (*transaction, error) {
+	s.run("AddOffsetsToTxn", req.TransactionalId, ctx, func(t transaction, in input) (*transaction, error) {
 		return t.addPartitions(in, Producer{req.ProducerId, req.ProducerEpoch}, partitions, 0)
 	}, func(_ transaction, err error) {
 		respond(&protocol.AddOffsetsToTxnResponse{ErrorCode: errorCode(err, ctx.APIVersion >= 2)})
@@ -155,7 +155,7 @@ func (s *Service) EndTxn(ctx *rpc.Context, req *protocol.EndTxnRequest, respond 
 	if ctx.APIVersion >= 5 {
 		end = transaction.endV2
 	}
-	s.run("EndTxn", req.TransactionalId, func(t transaction, in input) (*transaction, error) {
+	s.run("EndTxn", req.TransactionalId, nil, func(t transaction, in input) (*transaction, error) {
 		return end(t, in, Producer{req.ProducerId, req.ProducerEpoch}, req.Committed)
 	}, func(t transaction, err error) {
 		resp := protocol.NewEndTxnResponse()

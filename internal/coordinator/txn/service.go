@@ -3,6 +3,7 @@ package txn
 import (
 	"time"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/env"
@@ -25,6 +26,8 @@ type Config struct {
 	// MarkerWait is how long a request waits for the markers of the previous transaction before it
 	// gets CONCURRENT_TRANSACTIONS. A partition leader retries that error for RetryTimeout.
 	MarkerWait, RetryTimeout time.Duration
+	// Budget, which may be nil, bounds the memory of transactional ids.
+	Budget *budget.Budget
 }
 
 // NewConfig reads the settings of a node.
@@ -76,6 +79,7 @@ func NewService(e env.Env, cfg Config, cluster Cluster, logs coordinator.Logs) *
 	s := &Service{env: e, cfg: cfg, cluster: cluster}
 	s.runtime = coordinator.NewRuntime(e, coordinator.Config{
 		Name: "TransactionCoordinator", Topic: StateTopic, CommitTimeout: cfg.CommitTimeout, LoadBufferSize: cfg.LoadBufferSize,
+		Budget: cfg.Budget,
 	}, logs, s.newShard)
 	s.markers.Key, s.markers.Send = func(w *markerWrite) int64 { return w.marker.ProducerId }, s.sendMarkers
 	s.enlistments.Key, s.enlistments.Send = func(c *enlistCall) string { return c.TransactionalID }, s.sendEnlistments
@@ -98,12 +102,12 @@ func (s *Service) partitionOf(id string) int32 {
 }
 
 // run runs a transition on the shard of a transactional id. done gets the state after it, once that
-// is committed.
-func (s *Service) run(name, id string, step transition, done func(transaction, error)) {
+// is committed. from is nil for a transition that cannot add state.
+func (s *Service) run(name, id string, from budget.Requester, step transition, done func(transaction, error)) {
 	if id == "" {
 		done(unused, kerr.InvalidRequest)
 		return
 	}
-	op := &operation{id: id, step: step, done: done, newID: -1}
+	op := &operation{id: id, from: from, step: step, done: done, newID: -1}
 	s.runtime.Do(s.partitionOf(id), name, func(sh *shard) { sh.run(op) }, op.fail)
 }

@@ -73,7 +73,7 @@ func (r *rig) failOver() {
 }
 
 func (r *rig) run(step transition) (result string) {
-	r.svc.run("test", "x", step, func(t transaction, err error) {
+	r.svc.run("test", "x", nil, step, func(t transaction, err error) {
 		if result = fmt.Sprint(t.status, t.successor()); err != nil {
 			result = err.Error()
 		}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -84,6 +85,7 @@ func (s *shard) where(match func(transaction) bool) []string {
 // operation is a transition on its way through a shard.
 type operation struct {
 	id     string
+	from   budget.Requester
 	step   transition
 	done   func(transaction, error)
 	newID  int64
@@ -103,6 +105,12 @@ func (s *shard) run(op *operation) {
 	}
 	in := s.input(op.newID)
 	next, result := op.step(t, in)
+	if next != nil || errors.Is(result, errNeedsID) {
+		if err := s.admit(op, t, ok, next); err != nil {
+			op.fail(err)
+			return
+		}
+	}
 	switch {
 	case errors.Is(result, errNeedsID):
 		s.runWithNewID(op)

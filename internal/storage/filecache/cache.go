@@ -29,14 +29,29 @@ type Cache struct {
 	mu   sync.Mutex
 	ring []*Handle
 	hand int
+	over atomic.Bool // the last trim left more than limit
 }
 
 // New bounds the open files of some logs. A limit below 1 leaves as many to others, sockets above all.
 func New(fsys env.FS, limit int) *Cache {
 	if limit < 1 {
-		limit = max(1, min(defaultOpenFiles, fsys.FileLimit()/2), min(maxOpenFiles, fsys.FileLimit()/4))
+		limit = DefaultLimit(fsys.FileLimit())
 	}
 	return &Cache{fsys: fsys, limit: limit}
+}
+
+// DefaultLimit is the share of a process's open file limit that logs take.
+func DefaultLimit(fileLimit int) int {
+	return max(1, min(defaultOpenFiles, fileLimit/2), min(maxOpenFiles, fileLimit/4))
+}
+
+// Exhausted reports whether the files that are in use exceed the limit.
+func (c *Cache) Exhausted() bool {
+	if c.over.Load() {
+		c.mu.Lock()
+		c.trimUnlock()
+	}
+	return c.over.Load()
 }
 
 // Count is how many are open now.
@@ -104,6 +119,11 @@ func (c *Cache) add(o *Handle) {
 	c.mu.Lock()
 	o.at = len(c.ring)
 	c.ring = append(c.ring, o)
+	c.trimUnlock()
+}
+
+// trimUnlock closes the files above the limit that nobody uses, and releases mu.
+func (c *Cache) trimUnlock() {
 	var victims []*Handle
 	for len(c.ring) > c.limit {
 		v := c.takeVictim()
@@ -112,6 +132,7 @@ func (c *Cache) add(o *Handle) {
 		}
 		victims = append(victims, v)
 	}
+	c.over.Store(len(c.ring) > c.limit)
 	c.mu.Unlock()
 	for _, v := range victims {
 		v.owner.noteClosed(v.release())

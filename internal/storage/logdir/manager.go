@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/cleaner"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
+	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -37,6 +38,8 @@ type ManagerOptions struct {
 	Cleaner               cleaner.Options
 	RecoveryThreads       int // num.recovery.threads.per.data.dir: for loading and closing
 	OpenFiles             int // how many files the logs keep open; 0: as many as seem good
+	// Producers, which may be nil, bounds the producer state of all logs.
+	Producers *producer.Ledger
 
 	// OnOffline is told of a directory that failed, and whose logs went with it, sorted: the partitions' own, and copies on their way into
 	// the directory. Any goroutine.

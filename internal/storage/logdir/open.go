@@ -165,7 +165,7 @@ func (m *Manager) create(dir *directory, name string, tp storage.TopicPartition,
 // openLog opens a log that tells the Manager of what happens to it.
 func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, error) {
 	o.Files, o.OnFailure, o.OnDirty, o.OnRetreat = m.files, m.failed(dir), m.noteDirty, m.retreated(dir)
-	o.FlushTimes, o.ReadErrors = &m.FlushTimes, &m.ReadErrors
+	o.FlushTimes, o.ReadErrors, o.Producers = &m.FlushTimes, &m.ReadErrors, m.o.Producers
 	return storage.OpenLog(m.env, o)
 }
 

@@ -61,9 +61,15 @@ func (p *State) LoadSnapshot(b []byte, nowMs int64) error {
 	if len(b) != count*producerSnapshotEntry {
 		return ErrBadSnapshot
 	}
+	for id := range p.Entries {
+		p.Ledger.remove(id)
+	}
 	p.Entries = make(map[int64]*Entry, count)
 	for ; len(b) > 0; b = b[producerSnapshotEntry:] {
 		if e := parseSnapshotEntry(b); !p.expired(e, nowMs) {
+			if p.Entries[e.ID] == nil {
+				p.Ledger.add(e.ID, false)
+			}
 			p.Entries[e.ID] = e
 			if e.TxnStart >= 0 {
 				p.open = append(p.open, e.TxnStart)

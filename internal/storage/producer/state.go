@@ -104,9 +104,15 @@ type State struct {
 	Ended []EndedTxn
 	// verifying holds the producers whose transaction is about to open here.
 	verifying map[int64]*Verification
+
+	// Ledger, which may be nil, is charged for Entries and verifying.
+	Ledger    *Ledger
+	admitted  int64 // the producer that Admit accepted last
+	refusedMs int64 // when a producer last found no room; 0: never
+	peak      int   // the largest size of Entries since it was made
 }
 
-func NewState(expiry time.Duration) *State { return &State{Expiry: expiry} }
+func NewState(expiry time.Duration) *State { return &State{Expiry: expiry, admitted: -1} }
 
 // Check says whether a leader may append a batch: one that is there already is returned, with ok true. marker is what the batch
 // says if it is the end of a transaction. A producer that is not known may begin with any sequence, one that is known with the
@@ -208,6 +214,7 @@ func (p *State) Update(b record.Batch, marker *record.EndTxn) {
 	if e == nil {
 		e = &Entry{ID: b.ProducerID(), Epoch: b.ProducerEpoch(), CoordinatorEpoch: -1, TxnStart: -1}
 		p.Entries[e.ID] = e
+		p.Ledger.add(e.ID, e.ID == p.admitted)
 	}
 	if marker != nil {
 		p.end(e, b, *marker)
@@ -279,18 +286,24 @@ func (p *State) All() []Info {
 // Expire forgets producers that were silent for long and have no transaction open.
 func (p *State) Expire(nowMs int64) {
 	p.expireVerifications(nowMs)
+	peak := max(p.peak, len(p.Entries))
 	for id, e := range p.Entries {
 		if p.expired(e, nowMs) {
 			delete(p.Entries, id)
+			p.Ledger.remove(id)
 		}
 	}
+	p.Entries, p.peak = shrunk(p.Entries, peak)
 }
 
 func (p *State) expired(e *Entry, nowMs int64) bool {
 	return e.TxnStart < 0 && nowMs-e.lastTimestamp >= p.Expiry.Milliseconds()
 }
 
-func (p *State) Reset() { p.Entries, p.open, p.Ended, p.verifying = nil, nil, nil, nil }
+func (p *State) Reset() {
+	p.uncharge()
+	p.Entries, p.open, p.Ended, p.verifying = nil, nil, nil, nil
+}
 
 // MarkerOf reads the end of a transaction out of a control batch; nil if it is none.
 func MarkerOf(b record.Batch) (*record.EndTxn, error) {

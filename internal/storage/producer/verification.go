@@ -2,7 +2,6 @@ package producer
 
 import (
 	"fmt"
-	"maps"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
@@ -60,15 +59,21 @@ func (p *State) endVerification(b record.Batch) {
 		return
 	}
 	delete(p.verifying, b.ProducerID())
+	p.Ledger.remove(b.ProducerID())
 }
 
 // expireVerifications drops verifications that no write followed.
 func (p *State) expireVerifications(nowMs int64) {
-	maps.DeleteFunc(p.verifying, func(_ int64, v *Verification) bool { return nowMs-v.startedMs >= p.Expiry.Milliseconds() })
+	for id, v := range p.verifying {
+		if nowMs-v.startedMs >= p.Expiry.Milliseconds() {
+			delete(p.verifying, id)
+			p.Ledger.remove(id)
+		}
+	}
 }
 
 // StartVerification returns what a transactional batch has to present in AppendOptions.
-// Errors: INVALID_PRODUCER_EPOCH.
+// Errors: INVALID_PRODUCER_EPOCH, ErrNoRoom.
 func (p *State) StartVerification(producerID int64, epoch int16, sequence int32, bumpsEpoch bool, nowMs int64) (*Verification, error) {
 	if open, err := p.inTransaction(producerID, epoch); open || err != nil {
 		return alreadyOpen, err
@@ -76,6 +81,12 @@ func (p *State) StartVerification(producerID int64, epoch int16, sequence int32,
 	v := p.verifying[producerID]
 	switch {
 	case v == nil:
+		if p.Entries[producerID] == nil {
+			if err := p.admit(producerID, sequence, nowMs); err != nil {
+				return nil, err
+			}
+		}
+		p.Ledger.add(producerID, true)
 		v = &Verification{epoch, sequence, bumpsEpoch, nowMs}
 		if p.verifying == nil {
 			p.verifying = make(map[int64]*Verification)

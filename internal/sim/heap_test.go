@@ -1,0 +1,112 @@
+package sim
+
+import (
+	"fmt"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// liveBytes returns the live heap by allocating function, without the simulator's own disks and traces.
+func liveBytes() map[string]int64 {
+	for range 3 { // pools empty over two cycles, and the profile lags by one
+		runtime.GC()
+	}
+	n, _ := runtime.MemProfile(nil, false)
+	records := make([]runtime.MemProfileRecord, n+100)
+	n, _ = runtime.MemProfile(records, false)
+	live := map[string]int64{}
+	for _, r := range records[:n] {
+		for frames, more := runtime.CallersFrames(r.Stack()), true; more; {
+			var f runtime.Frame
+			f, more = frames.Next()
+			if _, name, ours := strings.Cut(f.Function, "/ottla/internal/"); ours {
+				if !strings.HasPrefix(name, "sim.") && !strings.HasPrefix(name, "env/sim.") {
+					live[name] += r.InUseBytes()
+				}
+				break
+			}
+		}
+	}
+	return live
+}
+
+// Three nodes keep nothing of short-lived topics, producers, groups and transactional ids.
+func TestHeapIsSteadyUnderChurn(t *testing.T) {
+	minutes := number(t, "OTTLA_SIM_CHURN_MINUTES", 0)
+	if minutes == 0 {
+		t.Skip("needs OTTLA_SIM_CHURN_MINUTES, and a process of its own")
+	}
+	runtime.MemProfileRate = 256
+	c, err := NewClusterOf(1, envsim.Options{}, Layout{Controllers: 3, Brokers: 3, Combined: true, Settings: []string{
+		"producer.id.expiration.ms=10000", "producer.id.expiration.check.interval.ms=10000", "transactional.id.expiration.ms=10000",
+		"transaction.remove.expired.transaction.cleanup.interval.ms=10000", "transaction.state.log.num.partitions=2",
+		"offsets.retention.minutes=1", "offsets.retention.check.interval.ms=10000",
+	}})
+	if err == nil {
+		err = c.StartAll()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	var live [2]map[string]int64
+	for phase := range live {
+		for round := range 30 * minutes {
+			churnOnce(t, c, fmt.Sprint("n", phase, "-", round))
+		}
+		c.RunFor(7 * time.Minute)
+		live[phase] = liveBytes()
+	}
+	var growth int64
+	var lines []string
+	for name, n := range live[1] {
+		if growth += n; n > live[0][name]+2000 {
+			lines = append(lines, fmt.Sprintf("%9d %s", n-live[0][name], name))
+		}
+	}
+	for _, n := range live[0] {
+		growth -= n
+	}
+	slices.Sort(lines)
+	t.Logf("%d bytes more after %d rounds:\n%s", growth, 30*minutes, strings.Join(lines, "\n"))
+	if perRound := growth / int64(30*minutes); perRound > 100 {
+		t.Errorf("the heap grows by %d bytes a round", perRound)
+	}
+	runtime.KeepAlive(c)
+}
+
+func churnOnce(t *testing.T, c *Cluster, name string) {
+	if err := c.createTopic(name, 1, 3); err != nil {
+		t.Fatal(err)
+	}
+	w := newWriter(c, "w", name, 0)
+	w.begin()
+	c.RunFor(200 * time.Millisecond)
+	w.stop = true
+	commit := protocol.NewOffsetCommitRequest()
+	commit.GroupId, commit.Topics = name, []protocol.OffsetCommitRequestTopic{{Name: name, Partitions: []protocol.OffsetCommitRequestPartition{{}}}}
+	for _, m := range c.Brokers() { // one of them is the coordinator
+		for _, r := range []struct {
+			protocol.Request
+			version int16
+		}{
+			{&protocol.FindCoordinatorRequest{CoordinatorKeys: []string{name}}, 4},
+			{&protocol.FindCoordinatorRequest{KeyType: 1, CoordinatorKeys: []string{name}}, 4},
+			{&protocol.InitProducerIdRequest{TransactionalId: &name, TransactionTimeoutMs: 1000, ProducerId: -1, ProducerEpoch: -1}, 4},
+			{commit, 8},
+		} {
+			if _, err := c.ask(m, r.Request, r.version); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if _, err := c.ask(c.broker(-1), &protocol.DeleteTopicsRequest{TopicNames: []string{name}, TimeoutMs: 5000}, 5); err != nil {
+		t.Fatal(err)
+	}
+	c.RunFor(1800 * time.Millisecond)
+}

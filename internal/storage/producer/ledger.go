@@ -1,0 +1,125 @@
+package producer
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+
+	"github.com/ottla-io/ottla/internal/budget"
+	"github.com/ottla-io/ottla/internal/kerr"
+)
+
+// ErrNoRoom refuses a producer that is new to a partition. All clients retry NOT_ENOUGH_REPLICAS.
+var ErrNoRoom = fmt.Errorf("the broker's producer state is at its memory limit: %w", kerr.NotEnoughReplicas)
+
+const (
+	// entryBytes is an Entry, its slot in the map, and its share of the ledger.
+	entryBytes = 224
+	// orderWindowMs is how long the later batches of a refused producer may still be in flight.
+	orderWindowMs = 5000
+)
+
+// Ledger charges the producer state of all logs of a broker to one budget. A nil Ledger bounds nothing.
+type Ledger struct {
+	budget *budget.Budget
+
+	mu   sync.Mutex
+	uses map[int64]int32 // entries and verifications, by producer id
+	peak int
+}
+
+// NewLedger returns a ledger without producers.
+func NewLedger(b *budget.Budget) *Ledger { return &Ledger{budget: b, uses: map[int64]int32{}} }
+
+// fits favours a producer that another partition knows.
+func (l *Ledger) fits(id int64) bool {
+	if l == nil {
+		return true
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.uses[id] > 0 {
+		return l.budget.Fits(budget.Established, entryBytes)
+	}
+	return l.budget.Fits(budget.New, entryBytes)
+}
+
+func (l *Ledger) add(id int64, admitted bool) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.uses[id]++
+	if admitted {
+		l.budget.Add(entryBytes)
+	} else {
+		l.budget.AddStored(entryBytes)
+	}
+}
+
+func (l *Ledger) remove(id int64) {
+	if l == nil {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.peak = max(l.peak, len(l.uses))
+	if l.uses[id]--; l.uses[id] == 0 {
+		delete(l.uses, id)
+		l.uses, l.peak = shrunk(l.uses, l.peak)
+	}
+	l.budget.Add(-entryBytes)
+}
+
+// shrunk copies a map that has lost most of its entries, because a map never gives memory back.
+func shrunk[V any](m map[int64]V, peak int) (_ map[int64]V, newPeak int) {
+	if peak < 64 || len(m) > peak/4 {
+		return m, peak
+	}
+	small := make(map[int64]V, len(m))
+	maps.Copy(small, m)
+	return small, len(m)
+}
+
+// admit decides whether a producer that this log does not know may start with a sequence. An unknown
+// producer may start anywhere, so after a refusal a later batch must not overtake the refused first one.
+func (p *State) admit(id int64, sequence int32, nowMs int64) error {
+	if !p.Ledger.fits(id) {
+		p.refusedMs = nowMs
+		return ErrNoRoom
+	}
+	if since := nowMs - p.refusedMs; sequence > 0 && p.refusedMs != 0 && since >= 0 && since < orderWindowMs {
+		return ErrNoRoom
+	}
+	return nil
+}
+
+// Admit precedes the leader's append of a batch that Check has accepted. Errors: ErrNoRoom.
+func (p *State) Admit(id int64, sequence int32, o AppendOptions, nowMs int64) error {
+	if p.Ledger == nil || id < 0 || p.Entries[id] != nil {
+		return nil
+	}
+	if o.Origin == FromClient && o.Verification == nil { // StartVerification has admitted the others
+		if err := p.admit(id, sequence, nowMs); err != nil {
+			return err
+		}
+	}
+	p.admitted = id
+	return nil
+}
+
+// Release takes the state off its ledger, when its log is closed.
+func (p *State) Release() {
+	p.uncharge()
+	p.Ledger = nil
+}
+
+func (p *State) uncharge() {
+	for id := range p.Entries {
+		p.Ledger.remove(id)
+	}
+	for id := range p.verifying {
+		p.Ledger.remove(id)
+	}
+}
