@@ -108,3 +108,16 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.key }} has no effect on {{ $labels.instance }}."
+
+      - alert: OttlaClientStateNearLimit
+        expr: ottla_client_state_bytes > 0.8 * ottla_client_state_limit_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "State of {{ $labels.state }} on {{ $labels.instance }} is near the limit at which new clients are refused."
+
+      - alert: OttlaLogReadErrors
+        expr: increase(ottla_log_read_errors_total[10m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot read a log. Its log output names the partition and the file."

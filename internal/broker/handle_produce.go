@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/acl"
@@ -179,6 +180,9 @@ func (c *produceCall) partition(topic string, p *protocol.ProduceRequestPartitio
 func (c *produceCall) answer(a *replica.Append) {
 	entries := a.Entries
 	failed := false
+	if slices.ContainsFunc(entries, func(e replica.AppendEntry) bool { return errors.Is(e.Err, producer.ErrNoRoom) }) {
+		c.b.producerBudget.Refuse(c.ctx)
+	}
 	c.resp.ThrottleTimeMs = 0 // the server may have set it for the last client of this call
 	c.resp.Responses = resize(c.resp.Responses, len(c.req.TopicData))
 	for i := range c.req.TopicData {
@@ -223,7 +227,6 @@ func (c *produceCall) partitionAnswer(r *protocol.ProduceResponsePartitionProduc
 		return
 	}
 	if errors.Is(e.Err, producer.ErrNoRoom) {
-		c.b.producerBudget.Refuse(c.ctx)
 		e.Err = errNoRoomForProducer
 	}
 	var said *explained

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -65,6 +66,7 @@ func TestMemoryOfFetchSessions(t *testing.T) {
 	}
 	var last *protocol.FetchResponse
 	for range sessions {
+		_ = p.SetDeadline(time.Now().Add(patience))
 		last = askAs[*protocol.FetchResponse](p, "leaky", 12, session(0, 0, long...))
 	}
 	is(t, "session id at the limit", last.SessionId, 0)
@@ -87,6 +89,7 @@ func TestMemoryOfProducerState(t *testing.T) {
 			parts = append(parts, protocol.ProduceRequestPartitionProduceData{Index: i, Records: records})
 		}
 		req.TopicData[0].PartitionData = parts
+		_ = p.SetDeadline(time.Now().Add(patience))
 		last = askAs[*protocol.ProduceResponse](p, "leaky", 9, req).Responses[0].PartitionResponses[0]
 	}
 	is(t, "error at the limit", last.ErrorCode, kerr.NotEnoughReplicas.Code)
@@ -97,7 +100,9 @@ func TestMemoryOfProducerState(t *testing.T) {
 	n.servesNormally()
 
 	used := n.used("producers")
+	began := time.Now()
 	n.restart("ottla.producer.state.max.bytes=10000")
+	t.Logf("restart: %v", time.Since(began))
 	is(t, "state loaded above the limit", n.used("producers"), used)
 	is(t, "offset of a retried batch", n.produce("normal", 0, batch(1, producer(1, 0, 1))).BaseOffset, 1)
 	is(t, "an established producer after the restart", n.produce("wide", 1, batch(1, producer(1, 0, 0))).ErrorCode, 0)
