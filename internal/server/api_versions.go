@@ -32,6 +32,9 @@ func validSoftware(req *protocol.ApiVersionsRequest) bool {
 // versions that do not exist.
 func (v *versions) answer(ctx *rpc.Context, req *protocol.ApiVersionsRequest, respond func(*protocol.ApiVersionsResponse)) {
 	resp := protocol.NewApiVersionsResponse()
+	if refuseDuringExchange(ctx, func() { resp.ErrorCode = kerr.IllegalSaslState.Code; respond(resp) }) {
+		return
+	}
 	if err := v.check(ctx.APIVersion, req); err != nil {
 		resp.ErrorCode = err.Code
 		respond(resp)

@@ -100,7 +100,7 @@ func (k *connection) permits(key int16) bool {
 			return true
 		}
 	case exchanging:
-		if key == protocol.KeySaslAuthenticate {
+		if key == protocol.KeySaslAuthenticate || key == protocol.KeyApiVersions || key == protocol.KeySaslHandshake { // see refuseDuringExchange
 			return true
 		}
 	case loggedIn:

@@ -20,6 +20,9 @@ type sasl struct{}
 // ILLEGAL_SASL_STATE without SASL or in a session that does not expire, UNSUPPORTED_SASL_MECHANISM.
 func (*sasl) Handshake(ctx *rpc.Context, req *protocol.SaslHandshakeRequest, respond func(*protocol.SaslHandshakeResponse)) {
 	k, resp := ctx.Conn.(*connection), protocol.NewSaslHandshakeResponse()
+	if refuseDuringExchange(ctx, func() { resp.ErrorCode = kerr.IllegalSaslState.Code; respond(resp) }) {
+		return
+	}
 	l := &k.login
 	again := l.state == loggedIn
 	if again && (l.expires == 0 || ctx.APIVersion == 0) {
@@ -43,6 +46,17 @@ func (*sasl) Handshake(ctx *rpc.Context, req *protocol.SaslHandshakeRequest, res
 		k.restrict()
 	}
 	respond(resp)
+}
+
+// refuseDuringExchange fails a login in which another request comes in place of SaslAuthenticate.
+// The connection closes after the response.
+func refuseDuringExchange(ctx *rpc.Context, respond func()) bool {
+	k, ok := ctx.Conn.(*connection)
+	if !ok || k.login.state != exchanging {
+		return false
+	}
+	k.refuseLogin(fmt.Errorf("a request with API key %d came in place of SaslAuthenticate", ctx.APIKey), respond)
+	return true
 }
 
 // Authenticate is SaslAuthenticate, key 36, versions 0–2. v1: the session's lifetime (KIP-368).

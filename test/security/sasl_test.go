@@ -101,6 +101,22 @@ func (c rawClient) login(user string) *kmsg.SASLAuthenticateResponse {
 	return c.ask(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00" + user + "\x00" + secret)}).(*kmsg.SASLAuthenticateResponse)
 }
 
+func TestRequestsInPlaceOfSaslAuthenticate(t *testing.T) {
+	t.Parallel()
+	n, handshake := start(t, "SASL_PLAINTEXT", passwordSettings), &kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"}
+	for _, req := range []kmsg.Request{&kmsg.ApiVersionsRequest{}, handshake} {
+		c := dialRaw(t, n.addr)
+		c.ask(handshake)
+		resp := c.ask(req)
+		if resp == nil || int16(binary.BigEndian.Uint16(resp.AppendTo(nil))) != kerr.IllegalSaslState.Code { // both start with the error
+			t.Errorf("API key %d: %+v, want ILLEGAL_SASL_STATE", req.Key(), resp)
+		}
+		if c.ask(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00alice\x00" + secret)}) != nil {
+			t.Errorf("API key %d: the login goes on", req.Key())
+		}
+	}
+}
+
 func TestSessionStates(t *testing.T) {
 	t.Parallel()
 	n := start(t, "SASL_PLAINTEXT", passwordSettings, clients+"plain.connections.max.reauth.ms=100")
