@@ -32,6 +32,11 @@ func (c *collector) security(e *exposition) {
 		}
 		failures(float64(s.Failures), string(s.Dependency))
 	}
+	var lookupFailures int64
+	if network, ok := c.n.Env().Net().(interface{ LookupFailures() int64 }); ok {
+		lookupFailures = network.LookupFailures()
+	}
+	e.counter("ottla_dns_lookup_failures_total", "Connections to other nodes for which DNS failed or was too slow.", lookupFailures)
 	sample := e.family(gauge, "ottla_certificate_expiry_timestamp_seconds", "When the first certificate of a store expires.", "listener", "store")
 	endpoints := c.n.Security().All()
 	for _, listener := range slices.Sorted(maps.Keys(endpoints)) {

@@ -13,6 +13,8 @@ import (
 type network struct {
 	env  *Env
 	open func(addr string) (net.Listener, error)
+
+	lookups lookups
 }
 
 const (
@@ -116,7 +118,7 @@ func (n *network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
 	k.handler, k.remote, k.cancelDial = h, addr, cancel
 	go k.run(func() bool {
 		defer cancel()
-		c, err := dial(ctx, addr, o.TLS)
+		c, err := n.dial(ctx, addr, o.TLS)
 		if err != nil {
 			k.shut(err)
 			return false
@@ -136,12 +138,8 @@ func (n *network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
 	return k
 }
 
-func dial(ctx context.Context, addr string, config *tls.Config) (net.Conn, error) {
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", addr)
-	if err != nil && isRefused(err) {
-		c, err = dialEach(ctx, &d, addr, err)
-	}
+func (n *network) dial(ctx context.Context, addr string, config *tls.Config) (net.Conn, error) {
+	c, err := n.lookups.connect(ctx, addr, n.env.logger)
 	if err != nil || config == nil {
 		return c, err
 	}
