@@ -64,6 +64,7 @@ func (p *Partition) take(leaderEpoch int32, offset int64, d *protocol.FetchRespo
 		if high := min(d.HighWatermark, log.EndOffset()); high > log.HighWatermark() {
 			log.SetHighWatermark(high)
 		}
+		log.NotePartitionStart(d.LogStartOffset)
 		if start := min(d.LogStartOffset, log.HighWatermark()); start > log.StartOffset() {
 			return log.AdvanceStart(start)
 		}

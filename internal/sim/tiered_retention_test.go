@@ -1,8 +1,11 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"math"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -20,34 +23,43 @@ import (
 )
 
 // DeleteRecords passes segments that have no upload, and all brokers crash before the periodic
-// checkpoint. Kafka and earlier versions leave such a directory without the checkpoint.
+// checkpoint. Kafka and earlier versions leave a stale checkpoint then.
 func TestTieredStartNeverFallsBackToDeletedRecords(t *testing.T) {
-	for _, c := range []struct{ uploaded, loseCheckpoint bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
-		playTiered(t, 1, []string{"log.flush.start.offset.checkpoint.interval.ms=3600000"}, func(r *tierRun) {
+	for _, c := range []struct{ uploaded, staleCheckpoint bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
+		playTiered(t, 1, nil, func(r *tierRun) {
 			if r.create(3, "flush.messages=1"); c.uploaded {
 				r.fill(2, 30)
 				r.settle()
 			}
 			r.Bucket().Outage = env.ErrStoreThrottled
 			r.fill(4, 60)
+			checkpointOf := func(m *Member) string { return filepath.Join(filepath.Dir(r.log(m).Dir()), layout.LogStartCheckpoint) }
+			stale := "0\n1\n" + workloadTopic + " 0 0\n"
+			r.await("the start is checkpointed", func() bool {
+				return !slices.ContainsFunc(r.Brokers(), func(m *Member) bool {
+					text, _ := m.machine.Disk().ReadFile(checkpointOf(m))
+					return string(text) != stale
+				})
+			})
 			segments := r.log(r.leading()).Segments()
 			start := segments[len(segments)-2].Base
 			r.deleteRecords(start)
 			r.await("the local segments are deleted", func() bool { return r.log(r.leading()).Segments()[0].Base == start })
 			r.RunFor(time.Second)
 			for _, m := range r.Brokers() {
-				r.Kill(m)
-				for _, dir := range []string{firstDir, secondDir} {
-					if c.loseCheckpoint {
-						_ = m.machine.Disk().RemoveFile(dir + "/" + layout.LogStartCheckpoint)
-					}
+				if c.staleCheckpoint {
+					f, err := m.machine.FS().Open(checkpointOf(m), os.O_WRONLY|os.O_TRUNC, 0)
+					r.must(err)
+					_, err = f.WriteAt([]byte(stale), 0)
+					r.must(errors.Join(err, f.Close()))
 				}
+				r.Kill(m)
 			}
 			for _, m := range r.Brokers() {
 				r.Restart(m)
 			}
-			r.await("a broker leads", func() bool { return r.leading() != nil })
-			r.expect(c.loseCheckpoint || r.log(r.leading()).StartOffset() == start, "the log starts at %d after the crash", r.log(r.leading()).StartOffset())
+			r.expect(r.RunUntil(time.Minute, func() bool { return r.leading() != nil }), "no broker leads")
+			r.expect(c.staleCheckpoint || r.log(r.leading()).StartOffset() == start, "the log starts at %d after the crash", r.log(r.leading()).StartOffset())
 			r.await("the log starts with its records", func() bool { return r.listOffset(replica.EarliestTimestamp).Offset == start })
 
 			r.Bucket().Outage = nil
@@ -224,4 +236,39 @@ func (r *tierRun) announceSegments(n int) {
 	}}}, 9)
 	r.must(err)
 	r.must(kerr.FromCode(resp.(*protocol.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode))
+}
+
+// While the topic is not tiered, each replica's log starts with its own segments.
+func TestTieredFollowerKeepsUploadsBelowItsOwnStart(t *testing.T) {
+	playTiered(t, 1, nil, func(r *tierRun) {
+		r.must(r.createTopic(workloadTopic, 1, 2, "remote.storage.enable=true", "internal.segment.bytes=2000", "retention.ms=-1"))
+		r.await("the topic has a leader", func() bool { return r.leading() != nil })
+		r.topicID, r.unwatched = r.log(r.leading()).TopicID(), true
+		r.fill(2, 60)
+		old, next := r.leading(), r.replicaThat(false)
+		r.RunFor(2 * time.Second)
+		handOver := func(from, to *Member, meanwhile func()) {
+			r.must(r.StopInOrder(from))
+			r.await("the other replica leads", func() bool { return r.leading() == to })
+			meanwhile()
+			r.Restart(from)
+			r.await("the replicas are in sync", func() bool { return r.allRun() && r.whole() })
+		}
+		handOver(old, next, func() {
+			r.alter("local.retention.bytes=1")
+			r.await("one replica has deleted its segments", func() bool { return len(r.log(next).Segments()) == 1 })
+			r.alter("local.retention.bytes=-2")
+		})
+		handOver(next, old, func() {})
+		r.alter("remote.storage.enable=false", "remote.log.delete.on.disable=true")
+		r.expect(r.log(next).StartOffset() > 0 && r.log(old).StartOffset() == 0, "the replicas start at the same offset")
+		r.await("the store is empty", func() bool { return len(r.Bucket().Objects) == 0 })
+
+		r.alter("remote.storage.enable=true")
+		r.await("the leader has uploaded its segments", func() bool { return r.log(old).Copied() >= r.log(next).LocalStartOffset() })
+		handOver(old, next, func() {})
+		r.RunFor(5 * time.Second)
+		r.expect(r.log(next).StartOffset() == 0, "the log starts at %d", r.log(next).StartOffset())
+		r.readReplica(next, 0)
+	})
 }
