@@ -67,7 +67,7 @@ type Deps struct {
 	// OnFault is told why the broker has to end; from any goroutine.
 	OnFault func(error)
 	// The bounds on client state; each may be nil.
-	ProducerBudget, TransactionBudget, GroupBudget *budget.Budget
+	ProducerBudget, TransactionBudget, GroupBudget, ShareSessionBudget *budget.Budget
 }
 
 // Broker is the broker role of a node. Handlers may be called from any goroutine; the image they see is the last one published.

@@ -37,6 +37,7 @@ func (b *Broker) initCoordinators(d Deps) {
 	b.transactions = txn.NewService(b.env, transactions, host, Logs(b.data))
 	b.shareState = share.NewService(b.env, shares, host, Logs(b.data))
 	b.shares = sharepartition.NewManager(b.env, host)
+	b.shares.Budget = d.ShareSessionBudget
 }
 
 // Transactions is the broker's transaction coordinator.

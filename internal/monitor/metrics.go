@@ -45,6 +45,7 @@ func (c *collector) collect(e *exposition) {
 		c.tieredStorage(e)
 		c.flushes(e)
 		c.coordinators(e)
+		c.sharePartitions(e)
 	}
 	process(e)
 }

@@ -6,7 +6,6 @@ import (
 
 // tieredStorage reports the remote tier. Without one, the families have no samples.
 func (c *collector) tieredStorage(e *exposition) {
-	c.sharePartitions(e)
 	stats := c.n.Tier().Stats()
 	tieredTopics(e, stats.Topics)
 	failures := e.family(counter, "ottla_remote_errors_total", "Failed operations of tiered storage.", "operation", "cause")

@@ -3,7 +3,7 @@ package node
 import "github.com/ottla-io/ottla/internal/budget"
 
 // budgets bound the state that clients make a broker keep; see docs/limits.md.
-type budgets struct{ producers, transactions, groups, fetchSessions *budget.Budget }
+type budgets struct{ producers, transactions, groups, fetchSessions, shareSessions *budget.Budget }
 
 func (n *Node) newBudgets() budgets {
 	share := func(name, setting string, divisor int64) *budget.Budget {
@@ -18,10 +18,11 @@ func (n *Node) newBudgets() budgets {
 		transactions:  share("transactions", "ottla.transaction.state.max.bytes", 16),
 		groups:        share("groups", "ottla.group.state.max.bytes", 8),
 		fetchSessions: share("fetch_sessions", "ottla.fetch.session.max.bytes", 8),
+		shareSessions: share("share_sessions", "ottla.share.session.max.bytes", 16),
 	}
 }
 
 // Budgets lists the bounds on client state.
 func (n *Node) Budgets() []*budget.Budget {
-	return []*budget.Budget{n.budgets.fetchSessions, n.budgets.groups, n.budgets.producers, n.budgets.transactions}
+	return []*budget.Budget{n.budgets.fetchSessions, n.budgets.groups, n.budgets.producers, n.budgets.shareSessions, n.budgets.transactions}
 }

@@ -81,7 +81,7 @@ func (n *Node) wireBroker() {
 		CaughtUp: func() { n.settings.own.whenApplied(func() { n.loader.AddPublisher(n.brokerPublishers()...) }) },
 		OnFault:  n.onFault,
 
-		ProducerBudget: n.budgets.producers, TransactionBudget: n.budgets.transactions, GroupBudget: n.budgets.groups,
+		ProducerBudget: n.budgets.producers, TransactionBudget: n.budgets.transactions, GroupBudget: n.budgets.groups, ShareSessionBudget: n.budgets.shareSessions,
 	})
 }
 

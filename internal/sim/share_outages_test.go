@@ -1,11 +1,14 @@
 package sim
 
 import (
+	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
 	"github.com/ottla-io/ottla/internal/coordinator/sharepartition"
@@ -13,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 const (
@@ -309,4 +313,42 @@ func TestShareDeadLetterTopicOutage(t *testing.T) {
 				"%s: %d dead letters are written; %+v", c.name, written, stats)
 		})
 	}
+}
+
+func TestShareSessionsAreBoundedInBytes(t *testing.T) {
+	const limit = 1 << 20
+	playShared(t, 100, func(r shareRun) {
+		budgets := r.leading().node.Budgets()
+		sessions := budgets[slices.IndexFunc(budgets, func(b *budget.Budget) bool { return b.Name == "share_sessions" })]
+		name := func(c *shareClient, from, partitions int32) int16 {
+			topic := protocol.ShareFetchRequestFetchTopic{TopicId: uuid.UUID{9}}
+			for i := range partitions {
+				topic.Partitions = append(topic.Partitions, protocol.ShareFetchRequestFetchPartition{PartitionIndex: from + i})
+			}
+			return c.send(&protocol.ShareFetchRequest{Topics: []protocol.ShareFetchRequestFetchTopic{topic}}).ErrorCode
+		}
+		established, refused := r.member("established"), kerr.ShareSessionLimitReached.Code
+		established.acquires(0, 9, 1)
+		used := sessions.Used()
+		r.expect(name(r.member("greedy"), 0, 60_000) == refused && sessions.Used() == used, "a session of 60,000 unknown partitions holds %d bytes", sessions.Used()-used)
+		growing := r.member("greedy")
+		r.expect(name(growing, 0, 600) == kerr.None && name(growing, 600, 600) == refused, "a session grows without a bound")
+
+		var open []*shareClient
+		for c := r.member("0"); name(c, 0, 1000) == kerr.None; c = r.member(fmt.Sprint(len(open))) {
+			open = append(open, c)
+			r.expect(sessions.Used() <= limit*9/8, "%d sessions hold %d bytes", len(open), sessions.Used())
+		}
+		established.acknowledges(ack(0, 9, ackAccept), kerr.None)
+		refusals := map[string]int64{}
+		for client, n := range sessions.Refused.Counts() {
+			refusals[client.ID] += n
+		}
+		r.expect(len(open) > 2 && maps.Equal(refusals, map[string]int64{"greedy": 2, fmt.Sprint(len(open)): 1}), "after %d sessions, the refusals are %v", len(open), refusals)
+
+		for _, c := range open {
+			r.client.Do("disconnect", func() { c.conn.Close() })
+		}
+		r.await("the sessions have ended with their connections", func() bool { return sessions.Used() == used })
+	}, fmt.Sprint("ottla.share.session.max.bytes=", limit))
 }

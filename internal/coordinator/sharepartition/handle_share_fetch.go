@@ -131,6 +131,12 @@ func (x *exchange) session() (*session, error) {
 func (x *exchange) run(l *lane) {
 	x.lane, x.results, x.pending = l, make(map[share.Key]*partitionResult), 1
 	s, err := x.session()
+	grows := !x.ackOnly && x.req.ShareSessionEpoch != closeEpoch
+	if err == nil && grows {
+		if err = x.admit(s); err != nil {
+			l.closeSession(s)
+		}
+	}
 	if errors.Is(err, kerr.ShareSessionLimitReached) { // the delay keeps clients from spinning
 		l.queue.After(time.Duration(max(x.req.MaxWaitMs, 0))*time.Millisecond, "share session limit", func() { x.refuse(err) })
 		return
@@ -139,7 +145,7 @@ func (x *exchange) run(l *lane) {
 		return
 	}
 	for key, batches := range x.named {
-		if !x.ackOnly {
+		if grows {
 			l.remember(s, key)
 		}
 		if x.ackOnly || len(batches) > 0 {

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
@@ -58,6 +59,9 @@ type AbortedTxn struct{ ProducerID, FirstOffset int64 }
 
 // Manager holds the share sessions and share-partitions of one broker. Any goroutine may call it.
 type Manager struct {
+	// Budget bounds the sessions. It may be nil, and is set before the first request.
+	Budget *budget.Budget
+
 	env          env.Env
 	host         Host
 	sessionCount atomic.Int64

@@ -27,8 +27,9 @@ type session struct {
 	conn   uint64
 	epoch  int32 // of the next request
 	// keys is true where the next response has to list the partition even without records.
-	keys  map[share.Key]bool
-	fetch *fetch // the latest
+	keys    map[share.Key]bool
+	fetch   *fetch // the latest
+	charged int64  // to the budget
 }
 
 func (s *session) sortedKeys() []share.Key {
@@ -62,7 +63,7 @@ func (l *lane) openSession(ctx *rpc.Context, member string) (*session, error) {
 	}
 	if l.sessionCount.Add(1) > membership.Number(l.host, "", maxSessions) {
 		l.sessionCount.Add(-1)
-		return nil, kerr.ShareSessionLimitReached
+		return nil, l.refuseSession(ctx, "the broker has group.share.max.share.sessions sessions")
 	}
 	s := &session{lane: l, member: member, conn: ctx.ConnID, epoch: 1, keys: make(map[share.Key]bool)}
 	if l.sessions[member] = s; ctx.Conn != nil {
@@ -114,6 +115,7 @@ func (l *lane) removeSession(s *session) {
 	s.endFetch()
 	l.forget(s, s.sortedKeys()...)
 	delete(l.sessions, s.member)
+	l.Budget.Add(-s.charged)
 	l.sessionCount.Add(-1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
