@@ -3,7 +3,6 @@ package acl
 import (
 	"fmt"
 	"iter"
-	"net/netip"
 	"slices"
 	"strings"
 )
@@ -69,7 +68,8 @@ type Index struct {
 func NewIndex(superUsers string, allowIfNoACL bool) (*Index, error) {
 	x := &Index{allowIfNoACL: allowIfNoACL, byPrincipal: map[string]map[pattern][]*Binding{}, patterns: map[pattern]int{}}
 	for user := range strings.SplitSeq(superUsers, ";") {
-		if user = strings.TrimSpace(user); strings.Contains(user, ":") {
+		// As in Java, a Unicode space is part of the name.
+		if user = strings.TrimFunc(user, func(r rune) bool { return r <= ' ' }); strings.Contains(user, ":") {
 			x.superUsers = append(x.superUsers, user)
 		} else if user != "" {
 			return nil, fmt.Errorf("super.users has the entry %q: write User:name, with semicolons between entries", user)
@@ -178,21 +178,5 @@ func (b *Binding) applies(a Action) bool {
 	implied := a.Operation == Describe && slices.Contains([]int8{Read, Write, Delete, Alter}, b.Operation) ||
 		a.Operation == DescribeConfigs && b.Operation == AlterConfigs
 	return (b.Operation == a.Operation || b.Operation == OperationAll || implied && b.Permission == Allow) &&
-		(b.Host == wildcard || hostMatches(b.Host, a.Address))
-}
-
-// hostMatches compares a client's address with an address or a CIDR range.
-func hostMatches(host, address string) bool {
-	peer, err := netip.ParseAddrPort(address)
-	client := peer.Addr()
-	if err != nil {
-		client, _ = netip.ParseAddr(address)
-	}
-	client = client.Unmap().WithZone("")
-	if strings.Contains(host, "/") {
-		network, err := netip.ParsePrefix(host)
-		return err == nil && network.Contains(client)
-	}
-	single, err := netip.ParseAddr(host)
-	return err == nil && single.Unmap().WithZone("") == client
+		b.matchesHost(a.Address)
 }

@@ -37,13 +37,30 @@ func TestIndexAgainstScan(t *testing.T) {
 }
 
 func TestHosts(t *testing.T) {
-	for c, want := range map[[2]string]bool{
-		{"10.0.0.1", "10.0.0.1:5"}: true, {"10.0.0.1", "10.0.0.10:5"}: false, {"10.0.0.0/24", "[::ffff:10.0.0.9]:5"}: true,
-		{"10.0.0.0/24", "10.0.1.1"}: false, {"0:0:0:0:0:0:0:1", "[::1]:5"}: true, {"localhost", "127.0.0.1:5"}: false, {"name", ""}: false,
+	for _, c := range []struct {
+		host, client   string
+		allows, denies bool
+	}{
+		{"10.0.0.1", "10.0.0.1:5", true, true}, {"10.0.0.1", "10.0.0.10:5", false, false},
+		{"10.0.0.0/24", "[::ffff:10.0.0.9]:5", true, true}, {"10.0.0.0/24", "10.0.1.1", false, false},
+		{"010.0.0.7/08", "10.1.1.1", true, true}, {"[2001:db8::]/32", "[2001:db8::1]:5", true, true}, {"::/0", "10.0.0.1", false, false},
+		{"0:0:0:0:0:0:0:1", "[::1]:5", true, true}, {"localhost", "127.0.0.1:5", false, false}, {"name", "", false, false},
+		// Kafka matches none of these.
+		{"::1", "[::1]:5", false, true}, {"::ffff:10.0.0.1", "10.0.0.1:5", false, true}, {"010.0.0.1", "10.0.0.1:5", false, true},
+		{"127.0.0.0/8,10.0.0.0/8", "10.0.0.1:5", false, true}, {"127.0.0.0/8,10.0.0.0/8", "11.0.0.1:5", false, false},
 	} {
-		if hostMatches(c[0], c[1]) != want {
-			t.Errorf("host %s, client %s: want %t", c[0], c[1], want)
+		for permission, want := range map[int8]bool{Allow: c.allows, Deny: c.denies} {
+			if b := (Binding{Host: c.host, Permission: permission}); b.matchesHost(c.client) != want {
+				t.Errorf("%s for host %s, client %s: want %t", PermissionText(permission), c.host, c.client, want)
+			}
 		}
+	}
+}
+
+func TestSuperUsersKeepUnicodeSpaces(t *testing.T) {
+	x, err := NewIndex(" User:a\u00a0;\tUser:b ", false)
+	if err != nil || x.IsSuperUser("User:a") || !x.IsSuperUser("User:a\u00a0") || !x.IsSuperUser("User:b") {
+		t.Errorf("super users %q, error %v", x.superUsers, err)
 	}
 }
 

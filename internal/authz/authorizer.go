@@ -60,9 +60,24 @@ func (a *Authorizer) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.
 			a.index.Add(binding(r))
 		}
 		a.mu.Unlock()
+		a.reportUnmatchable(added)
 	}
 	if first := a.image.Swap(img) == nil; first && a.OnLoaded != nil {
 		a.OnLoaded()
+	}
+}
+
+// reportUnmatchable logs one line for the ACLs whose host no client can have.
+func (a *Authorizer) reportUnmatchable(added []*metadata.AccessControlEntryRecord) {
+	var unmatchable []acl.Binding
+	for _, r := range added {
+		if b := binding(r); b.MatchesNoHost() {
+			unmatchable = append(unmatchable, b)
+		}
+	}
+	if len(unmatchable) > 0 {
+		a.audit.env.Logger().Warn("ACLs match no client, because their host is not an address as Java prints it or a CIDR range; recreate them",
+			"count", len(unmatchable), "first", unmatchable[0].String())
 	}
 }
 

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -21,14 +22,14 @@ func bindingOf(r *metadata.AccessControlEntryRecord) acl.Binding {
 
 // createACLs works out the records of a CreateAcls request. What is there already is created successfully, and not
 // written again.
-func (s *security) createACLs(req *protocol.CreateAclsRequest, newID func() uuid.UUID) (Result[*protocol.CreateAclsResponse], error) {
+func (s *security) createACLs(req *protocol.CreateAclsRequest, version metadata.Version, newID func() uuid.UUID) (Result[*protocol.CreateAclsResponse], error) {
 	resp := protocol.NewCreateAclsResponse()
 	var records []metadata.Versioned
 	created := map[acl.Binding]bool{}
 	for _, c := range req.Creations {
 		b := acl.Binding{ResourceType: c.ResourceType, ResourceName: c.ResourceName, PatternType: c.ResourcePatternType, Principal: c.Principal, Host: c.Host, Operation: c.Operation, Permission: c.PermissionType}
 		result := protocol.NewCreateAclsResponseAclCreationResult()
-		if err := checkBinding(b); err != nil {
+		if err := cmp.Or(checkBinding(b), checkHost(b.Host, version)); err != nil {
 			result.ErrorCode, result.ErrorMessage = codeAndMessage(err)
 		} else if !created[b] && !s.bindings.Has(b) {
 			created[b] = true
@@ -64,6 +65,20 @@ func checkBinding(b acl.Binding) *apiError {
 		return invalid("Invalid permissionType %s", acl.PermissionText(b.Permission))
 	case !strings.Contains(b.Principal, ":"):
 		return invalid("Could not parse principal from `%s` (no colon is present separating the principal type from the principal name)", b.Principal)
+	}
+	return nil
+}
+
+// checkHost refuses a range that no authorizer of the cluster would enforce.
+func checkHost(host string, version metadata.Version) *apiError {
+	switch _, valid := acl.ParseRange(host); {
+	case host == "":
+		return fail(kerr.InvalidRequest, "the ACL's host is empty; use * for all hosts")
+	case !acl.IsRange(host):
+	case !version.CIDRACLs():
+		return fail(kerr.UnsupportedVersion, fmt.Sprintf("host %s is a CIDR range, which needs metadata.version %s; the cluster has %s", host, metadata.V4_4_IV1, version))
+	case !valid:
+		return fail(kerr.InvalidRequest, fmt.Sprintf("host %s is not one CIDR range, such as 10.0.0.0/8; create one ACL for each range", host))
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ func (c *Controller) CreateAcls(_ *rpc.Context, req *protocol.CreateAclsRequest,
 		if !c.cfg.ACLs {
 			return Result[*protocol.CreateAclsResponse]{}, errNoACLs
 		}
-		return c.state.security.createACLs(req, c.newID)
+		return c.state.security.createACLs(req, c.state.features.version(), c.newID)
 	}, nil, func(resp *protocol.CreateAclsResponse, err error) {
 		if err != nil {
 			resp = protocol.NewCreateAclsResponse()
