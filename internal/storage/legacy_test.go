@@ -121,7 +121,12 @@ func TestOldFormatsAreCompactedAsKafkaDoes(t *testing.T) {
 	})
 	c.w.RunFor(time.Minute)
 	c.do(func() {
-		if diff := cmp.Diff(describeBatches(legacyFile(t, "compacted.log")), describeBatches(m.readBytes(l, 0, 1<<20))); diff != "" {
+		// Kafka 4.4 writes leader epoch -1, which a follower that runs Kafka 3.9 cannot copy.
+		want := record.Batch(legacyFile(t, "compacted.log"))
+		for b := want; len(b) > 0; b = b[b.Length():] {
+			b.SetLeaderEpoch(max(b.LeaderEpoch(), 0))
+		}
+		if diff := cmp.Diff(describeBatches(want), describeBatches(m.readBytes(l, 0, 1<<20))); diff != "" {
 			t.Errorf("(-Kafka +Ottla)\n%s", diff)
 		}
 	})

@@ -84,7 +84,7 @@ func (c *cleaning) beginMap() {
 	c.buf = make([]byte, c.o.buffer())
 	c.filter = compaction.Filter{
 		Map:          compaction.NewOffsetMap(c.o.memory(), c.o.LoadFactor, to-from),
-		Transactions: compaction.NewTransactions(), Decompressor: record.GetDecompressor(),
+		Transactions: compaction.NewTransactions(), Decompressor: record.GetDecompressor(), EpochAt: c.l.EpochAt,
 	}
 	c.filter.Transactions.Expect(c.l.AbortedIn(from, to))
 }

@@ -29,6 +29,7 @@ type Filter struct {
 	LastRecords        map[int64]LastRecord
 	HighWatermark      int64
 	Decompressor       *record.Decompressor
+	EpochAt            func(offset int64) int32 // the log's leader epochs; nil leaves those of the batches
 	Stats              Stats
 	builder            record.Builder
 	marks              []mark // of the records of the batch
@@ -67,6 +68,7 @@ func (f *Filter) Batch(dst []byte, b record.Batch) ([]byte, error) {
 		dst, err = f.empty(dst, b)
 	case f.all && !newHorizon && !b.IsLegacy(): // formats 0 and 1 are always converted (KIP-724)
 		dst = append(dst, b...)
+		record.Batch(dst[start:]).SetLeaderEpoch(f.leaderEpoch(b))
 	default:
 		dst, err = f.rebuild(dst, b, newHorizon)
 	}
@@ -201,7 +203,7 @@ func (f *Filter) header(b record.Batch, codec record.Compression) {
 		base = f.marks[first].offset
 	}
 	f.builder.Reset(base, codec)
-	f.builder.SetLeaderEpoch(b.LeaderEpoch())
+	f.builder.SetLeaderEpoch(f.leaderEpoch(b))
 	f.builder.SetProducer(b.ProducerID(), b.ProducerEpoch(), b.BaseSequence())
 	if b.IsTransactional() {
 		f.builder.SetTransactional()
@@ -212,6 +214,15 @@ func (f *Filter) header(b record.Batch, codec record.Compression) {
 	if b.TimestampType() == record.LogAppendTime {
 		f.builder.SetLogAppendTime(b.MaxTimestamp())
 	}
+}
+
+// leaderEpoch returns the epoch of what is left of b. Formats 0 and 1 have none, and a follower that
+// runs Kafka 3.9 cannot append a batch of format 2 with epoch -1. No epoch is before 0.
+func (f *Filter) leaderEpoch(b record.Batch) int32 {
+	if b.LeaderEpoch() < 0 && f.EpochAt != nil {
+		return max(f.EpochAt(b.LastOffset()), 0)
+	}
+	return b.LeaderEpoch()
 }
 
 func (f *Filter) finish(dst []byte, b record.Batch) ([]byte, error) {
