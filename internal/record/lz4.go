@@ -44,6 +44,21 @@ type lz4Frame struct {
 	anyHeaderSum bool // message format 0 computed the descriptor checksum wrongly (KIP-57)
 }
 
+// StandardLZ4 returns a frame that any LZ4 library reads. Before version 0.10, Kafka included the
+// magic number in the header checksum (KIP-57). Such a frame is copied, and any other returned as it is.
+func StandardLZ4(frame []byte) []byte {
+	size := 6
+	if len(frame) > size && frame[4]&lz4FlagSize != 0 {
+		size += 8
+	}
+	if len(frame) <= size || frame[size] != byte(xxh32(frame[:size])>>8) {
+		return frame
+	}
+	fixed := append([]byte(nil), frame...)
+	fixed[size] = byte(xxh32(frame[4:size]) >> 8)
+	return fixed
+}
+
 // lz4Open reads the frame header. Like Kafka's reader it refuses blocks that depend on each other
 // and a preset dictionary, and does not look at the content size.
 func (d *Decompressor) lz4Open() error {

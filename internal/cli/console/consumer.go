@@ -314,7 +314,7 @@ func (j *consumeJob) run(ctx context.Context, s *command.Streams, opts []kgo.Opt
 	if j.maxMessages == 0 {
 		return nil
 	}
-	client, err := kgo.NewClient(append(opts, kgo.WithHooks(admin.NewOutage(s.Err)))...)
+	client, err := kgo.NewClient(append(opts, admin.ReadOldLZ4(), kgo.WithHooks(admin.NewOutage(s.Err)))...)
 	if err != nil {
 		return err
 	}

@@ -96,7 +96,7 @@ func consoleShareConsumer(s *command.Streams, cmd *cobra.Command) error {
 	if j.maxMessages > 0 { // a record that is acquired and not printed uses up one of its deliveries
 		opts = append(opts, kgo.ShareMaxRecords(int32(min(j.maxMessages, 500))), kgo.ShareMaxRecordsStrict())
 	}
-	client, err := kgo.NewClient(append(opts, kgo.ShareGroup(cmp.Or(j.group, defaultShareGroup)), kgo.ConsumeTopics(j.topic),
+	client, err := kgo.NewClient(append(opts, admin.ReadOldLZ4(), kgo.ShareGroup(cmp.Or(j.group, defaultShareGroup)), kgo.ConsumeTopics(j.topic),
 		kgo.FetchMaxWait(500*time.Millisecond), kgo.AllowAutoTopicCreation(), kgo.WithHooks(admin.NewOutage(s.Err)))...)
 	if err != nil {
 		return err

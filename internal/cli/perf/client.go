@@ -119,7 +119,7 @@ func (s *settings) connect(streams *command.Streams, clientID string, opts ...kg
 			fmt.Fprintf(streams.Err, "Warning: the property %s has no effect in this tool.\n", key)
 		}
 	}
-	client, err := kgo.NewClient(append(slices.Concat(common, opts), kgo.AllowAutoTopicCreation(), kgo.WithHooks(admin.NewOutage(streams.Err)))...)
+	client, err := kgo.NewClient(append(slices.Concat(common, opts), kgo.AllowAutoTopicCreation(), admin.ReadOldLZ4(), kgo.WithHooks(admin.NewOutage(streams.Err)))...)
 	if err != nil {
 		return nil, err
 	}
