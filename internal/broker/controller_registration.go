@@ -7,6 +7,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -15,6 +16,9 @@ import (
 // ControllerRegistration keeps a controller of the quorum registered with the active one (KIP-919): it asks for a RegisterControllerRecord
 // as long as the metadata log has none of this incarnation. A publisher, and a core on its own queue.
 type ControllerRegistration struct {
+	// UnstableFeatures is unstable.feature.versions.enable. It is set before the first image.
+	UnstableFeatures bool
+
 	env         env.Env
 	queue       env.Queue
 	channel     Channel
@@ -109,7 +113,7 @@ func (c *ControllerRegistration) register() {
 	for _, e := range c.endpoints {
 		req.Listeners = append(req.Listeners, protocol.ControllerRegistrationRequestListener{Name: e.Name, Host: e.Host, Port: e.Port, SecurityProtocol: e.SecurityProtocol})
 	}
-	for _, f := range supportedFeatures() {
+	for _, f := range metadata.Supported(c.UnstableFeatures) {
 		req.Features = append(req.Features, protocol.ControllerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 	}
 	c.inFlight = true

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -77,6 +76,7 @@ type lifecycle struct {
 	cordoned    []uuid.UUID // belongs to the queue
 	// cordonedSupported reports whether the cluster's metadata.version knows cordoned directories.
 	cordonedSupported func() bool
+	features          []metadata.Feature // that the broker announces
 	// registeredAs is the incarnation that this broker's id is registered with, as far as the metadata is known; zero if it is not.
 	registeredAs func() uuid.UUID
 	// listed reports whether clients that ask for the cluster are told of this broker.
@@ -117,6 +117,7 @@ func newLifecycle(d Deps) *lifecycle {
 	l := &lifecycle{
 		env: d.Env, queue: d.Env.NewQueue("broker-lifecycle"), channel: d.Lifecycle, offset: d.MetadataOffset, id: d.Config.NodeID,
 		clusterID: d.ClusterID, incarnation: d.IncarnationID, previous: d.PreviousEpoch, endpoints: d.Advertised, logDirs: slices.Clone(d.LogDirs),
+		features: metadata.Supported(d.Config.Bool("unstable.feature.versions.enable")),
 		cordoned: d.CordonedLogDirs, cordonedSupported: func() bool { return false },
 		registeredAs: func() uuid.UUID { return uuid.Zero }, listed: func() bool { return true },
 		heartbeat:  millis(d.Config, "broker.heartbeat.interval.ms"),
@@ -376,7 +377,7 @@ func (l *lifecycle) sendRegistration() {
 	for _, e := range l.endpoints {
 		req.Listeners = append(req.Listeners, protocol.BrokerRegistrationRequestListener{Name: e.Name, Host: e.Host, Port: e.Port, SecurityProtocol: e.SecurityProtocol})
 	}
-	for _, f := range supportedFeatures() {
+	for _, f := range l.features {
 		req.Features = append(req.Features, protocol.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 	}
 	l.send("registration answer", req, 4, func(resp protocol.Response, err error) {
@@ -398,11 +399,6 @@ func (l *lifecycle) sendRegistration() {
 			l.schedule(0)
 		}
 	})
-}
-
-// supportedFeatures are the features that a broker announces: all it knows, at all levels it knows.
-func supportedFeatures() []metadata.Feature {
-	return slices.SortedFunc(slices.Values(metadata.Features[:]), func(a, b metadata.Feature) int { return strings.Compare(a.Name, b.Name) })
 }
 
 func (l *lifecycle) sendHeartbeat() {

@@ -1,6 +1,10 @@
 package metadata
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
 
 // Names of the features.
 const (
@@ -33,6 +37,16 @@ var Features = [...]Feature{
 	{Name: FeatureShare, Max: 2, from: [2]Version{V4_2_IV0, V4_4_IV0}},
 	{Name: FeatureStreams, Max: 1, from: [2]Version{V4_2_IV1}},
 	{Name: FeatureTransaction, Max: 2, from: [2]Version{V4_0_IV2, V4_0_IV2}},
+}
+
+// Supported lists the features that a node announces, sorted by name. unstable adds the
+// metadata.version that is not for production (unstable.feature.versions.enable).
+func Supported(unstable bool) []Feature {
+	all := Features
+	if unstable {
+		all[0].Max = int16(TestingVersion)
+	}
+	return slices.SortedFunc(slices.Values(all[:]), func(a, b Feature) int { return strings.Compare(a.Name, b.Name) })
 }
 
 // LookupFeature returns a feature by name; nil if there is none.

@@ -44,6 +44,7 @@ func (n *Node) wire() {
 		n.millis("metadata.log.max.snapshot.interval.ms"), n.createSnapshot))
 	if n.ctrl != nil {
 		n.register = broker.NewControllerRegistration(n.env, n.channel("controller-registration", n.millis("controller.quorum.request.timeout.ms")), n.cfg.NodeID, uuid.Draw(n.env.Rand().Read), n.controllerEndpoints())
+		n.register.UnstableFeatures = n.cfg.Bool("unstable.feature.versions.enable")
 	}
 	targets := server.Targets{Controller: n.ctrl, Quorum: n.quorum, Telemetry: n.telemetry, Configs: broker.NewConfigs(n.cfg, n.loader.Image)}
 	if n.cfg.HasRole(config.RoleBroker) {
