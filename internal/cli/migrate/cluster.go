@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -108,9 +109,28 @@ func (c *checker) checkQuorum(ctx context.Context) error {
 				return admin.AnswerError(p.ErrorCode, nil)
 			}
 			c.judgeQuorum(c.cfg.NodeID, c.cfg.HasRole(config.RoleController), p)
+			c.checkRetiredControllers(p)
 		}
 	}
 	return admin.AnswerError(quorum.ErrorCode, nil)
+}
+
+// checkRetiredControllers names the registrations that no running controller will renew.
+func (c *checker) checkRetiredControllers(q kmsg.DescribeQuorumResponseTopicPartition) {
+	if c.stored == nil {
+		return
+	}
+	var now int64
+	for _, v := range q.CurrentVoters {
+		now = max(now, v.LastCaughtUpTimestamp)
+	}
+	running := slices.DeleteFunc(slices.Clone(q.Observers), func(s replicaState) bool { return now-s.LastFetchTimestamp > maxVoterLagMillis })
+	for _, id := range slices.Sorted(maps.Keys(c.stored.Controllers)) {
+		if !slices.ContainsFunc(slices.Concat(q.CurrentVoters, running), func(s replicaState) bool { return s.ReplicaID == id }) {
+			c.add(warn, "controller %d is still registered but not in the quorum, and blocks upgrades to feature levels that its release lacks; "+
+				"see \"Retired controllers\" in docs/migration.md", id)
+		}
+	}
 }
 
 type replicaState = kmsg.DescribeQuorumResponseTopicPartitionReplicaState

@@ -94,11 +94,22 @@ func (c *checker) checkDirectories() {
 	if stored := format.ReadStored(fsys, c.cfg); stored.HasBrokers {
 		c.stored = stored
 		c.checkDynamic(stored.Settings, true)
+		c.checkMinISR(stored.Settings)
 	}
 	for _, d := range ensemble.Dirs {
 		if d.Err != nil {
 			c.add(block, "%s would be offline: %v", d.Path, d.Err)
 		}
+	}
+}
+
+// checkMinISR warns of a value that a later feature upgrade would replace with the controller's.
+func (c *checker) checkMinISR(layers config.Layers) {
+	const key = "min.insync.replicas"
+	value, _ := layers.Lookup(key)
+	if _, clusterWide := layers.At(config.ClusterLevel, key); !clusterWide && value != "1" && c.cfg.HasRole(config.RoleBroker) {
+		c.add(warn, "%s=%s is not set for the whole cluster, so a feature upgrade may lower it; keep it with "+
+			"ottla configs --alter --entity-type brokers --entity-default --add-config %[1]s=%[2]s", key, value)
 	}
 }
 

@@ -216,6 +216,11 @@ func (f *features) update(ctx context.Context, levels map[string]int16, kind int
 	if len(levels) == 0 {
 		return fmt.Errorf("You must specify at least one feature to %s", op)
 	}
+	if kind == featureUpgrade {
+		if err := f.checkMinISR(ctx, levels); err != nil {
+			return err
+		}
+	}
 	req := kmsg.NewPtrUpdateFeaturesRequest()
 	req.TimeoutMillis, req.ValidateOnly = 30000, command.Given(f.cmd, "dry-run")
 	for _, name := range slices.Sorted(maps.Keys(levels)) {
