@@ -158,7 +158,7 @@ func topicNameProblem(name string) string {
 
 func (d *describer) topic(r *describedResource) {
 	topic := d.img.Configs.Topic(d.cfg, r.ResourceName)
-	for _, def := range d.defs(config.ScopeTopic) {
+	for _, def := range d.defs(config.ScopeTopic, topic.Own) {
 		var synonyms []configSynonym
 		value, ok := topic.Lookup(def.Name)
 		if _, own := topic.Own[def.Name]; own {
@@ -175,7 +175,7 @@ func (d *describer) cluster(r *describedResource) {
 	for _, name := range sortedKeys(d.layers.Cluster) {
 		if value, ok := d.stored(config.ClusterLevel)(name); ok && d.wants(name) {
 			def := config.BrokerDef(name)
-			d.add(r, name, def, value, true, readOnly(config.Lookup(config.ScopeNode, name)), []configSynonym{synonym(def, name, value, sourceCluster)})
+			d.add(r, name, def, value, true, readOnly(name), []configSynonym{synonym(def, name, value, sourceCluster)})
 		}
 	}
 }
@@ -209,14 +209,15 @@ func (d *describer) broker(r *describedResource) {
 			value, ok = strconv.Itoa(int(d.cfg.NodeID)), true
 			synonyms = []configSynonym{synonym(def, name, value, sourceStatic), synonym(def, name, def.Default, sourceDefault)}
 		}
-		d.add(r, name, def, value, ok, readOnly(config.Lookup(config.ScopeNode, name)), synonyms)
+		d.add(r, name, def, value, ok, readOnly(name), synonyms)
 	}
 }
 
 func (d *describer) clientMetrics(r *describedResource) {
 	own := d.img.Configs.Get(image.ResourceClientMetrics, r.ResourceName)
-	for _, def := range d.defs(config.ScopeClientMetrics) {
+	for _, def := range d.defs(config.ScopeClientMetrics, own) {
 		value, ok := own[def.Name]
+		value = def.Canonical(value)
 		var synonyms []configSynonym
 		if ok {
 			synonyms = append(synonyms, synonym(def, def.Name, value, sourceClientMetrics))
@@ -229,8 +230,9 @@ func (d *describer) clientMetrics(r *describedResource) {
 
 func (d *describer) group(r *describedResource) {
 	own := d.img.Configs.Get(image.ResourceGroup, r.ResourceName)
-	for _, def := range d.defs(config.ScopeGroup) {
+	for _, def := range d.defs(config.ScopeGroup, own) {
 		value, set := own[def.Name]
+		value = def.Canonical(value)
 		var synonyms []configSynonym
 		if set {
 			synonyms = append(synonyms, synonym(def, def.Name, value, sourceGroup))
@@ -261,11 +263,15 @@ func groupNodeKey(name string) string {
 	return ""
 }
 
-// defs are the settings of a scope that can be described and are wanted.
-func (d *describer) defs(s config.Scope) []*config.Def {
+// defs are the wanted settings of a scope. An internal one is described only if it is set.
+func (d *describer) defs(s config.Scope, own map[string]string) []*config.Def {
 	var out []*config.Def
 	for _, def := range config.Defs(s) {
-		if !def.Internal && d.wants(def.Name) {
+		_, set := own[def.Name]
+		if s == config.ScopeGroup && def.Internal && !set {
+			set = d.layers.Given(groupNodeKey(def.Name))
+		}
+		if (!def.Internal || set) && d.wants(def.Name) {
 			out = append(out, def)
 		}
 	}
@@ -342,12 +348,16 @@ func (d *describer) stored(level config.Level) func(string) (string, bool) {
 // sensitive reports whether a value must not be shown: it is a password, or nobody knows what it is.
 func sensitive(def *config.Def) bool { return def == nil || def.Sensitive() }
 
-func readOnly(def *config.Def) bool { return def == nil || def.Dynamic == config.ReadOnly }
+// readOnly is true for keys with a listener prefix, as in Kafka, although they can be altered.
+func readOnly(key string) bool {
+	def := config.BrokerDef(key)
+	return def == nil || def.Name != key || def.Dynamic == config.ReadOnly
+}
 
 func synonym(def *config.Def, name, value string, source int8) configSynonym {
 	s := configSynonym{Name: name, Source: source}
 	if !sensitive(def) {
-		s.Value = &value
+		s.Value = new(config.Redact(name, value))
 	}
 	return s
 }
@@ -357,7 +367,7 @@ func (d *describer) add(r *describedResource, name string, def *config.Def, valu
 	c := protocol.NewDescribeConfigsResponseDescribeConfigsResourceResult()
 	c.Name, c.ReadOnly, c.IsSensitive, c.ConfigSource, c.ConfigType, c.Documentation = name, readOnly, sensitive(def), sourceDefault, configType(def), nil
 	if ok && !c.IsSensitive {
-		c.Value = &value
+		c.Value = new(config.Redact(name, value))
 	} else {
 		c.Value = nil
 	}

@@ -29,7 +29,7 @@ func (b *Broker) DescribeLogDirs(_ *rpc.Context, req *protocol.DescribeLogDirsRe
 		if d.Err != nil {
 			r.ErrorCode = kerr.KafkaStorageError.Code
 		} else {
-			r.TotalBytes, r.UsableBytes, r.IsCordoned = d.Total, d.Usable, d.Cordoned
+			r.TotalBytes, r.UsableBytes, r.IsCordoned = d.Total, d.Usable, d.Cordoned && b.Image().Features.MetadataVersion().CordonedLogDirs()
 			r.Topics = logsByTopic(d.Logs, wanted)
 		}
 		resp.Results = append(resp.Results, r)

@@ -3,7 +3,6 @@ package config
 import (
 	_ "embed"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -128,7 +127,7 @@ func Lookup(s Scope, name string) *Def { return loadTable().byName[s][name] }
 // Parse checks a value against the type and the rule of the setting and returns it in canonical form:
 // numbers without blanks, booleans in lower case, lists joined by single commas. Errors are *ValueError.
 func (d *Def) Parse(value string) (string, error) {
-	v := strings.TrimSpace(value)
+	v := Trim(value)
 	bad := func(problem string) (string, error) { return "", &ValueError{d.Name, value, problem} }
 	switch d.Type {
 	case TypeBoolean:
@@ -141,7 +140,7 @@ func (d *Def) Parse(value string) (string, error) {
 		return bad("Expected value to be either true or false")
 	case TypeShort, TypeInt, TypeLong:
 		bits := map[Type]int{TypeShort: 16, TypeInt: 32, TypeLong: 64}[d.Type]
-		n, err := strconv.ParseInt(v, 10, bits)
+		n, err := parseInt(v, bits)
 		if err != nil {
 			return bad("Not a number of type " + string(d.Type))
 		}
@@ -161,8 +160,8 @@ func (d *Def) Parse(value string) (string, error) {
 		}
 		return strconv.FormatInt(n, 10), nil
 	case TypeDouble:
-		f, err := strconv.ParseFloat(v, 64)
-		if err != nil || math.IsNaN(f) {
+		f, ok := parseDouble(v)
+		if !ok {
 			return bad("Not a number of type DOUBLE")
 		}
 		if problem := checkNumber(d.Valid, f, func(limit string) int {
@@ -179,9 +178,12 @@ func (d *Def) Parse(value string) (string, error) {
 		}); problem != "" {
 			return "", &ValueError{d.Name, javaDouble(f), problem}
 		}
-		return v, nil
+		return javaDouble(f), nil
 	case TypeList:
-		items := unique(splitList(v))
+		items := splitList(v)
+		if !strings.HasSuffix(d.Name, ".throttled.replicas") {
+			items = unique(items)
+		}
 		if options := mustNotBeEmpty(d); options != "" && len(items) == 0 {
 			return "", fmt.Errorf("Configuration '%s' must not be empty. Valid values include: %s", d.Name, options) //nolint:staticcheck // Kafka's words
 		}
@@ -193,7 +195,7 @@ func (d *Def) Parse(value string) (string, error) {
 		}
 		return strings.Join(items, ","), nil
 	case TypePassword:
-		return value, nil
+		return v, nil
 	}
 	if problem := checkString(d.Valid, v); problem != "" {
 		return bad(problem)
@@ -201,13 +203,13 @@ func (d *Def) Parse(value string) (string, error) {
 	return v, nil
 }
 
-// javaDouble prints whole numbers with a fraction, as Java does.
-func javaDouble(f float64) string {
-	s := strconv.FormatFloat(f, 'g', -1, 64)
-	if !strings.ContainsAny(s, ".e") {
-		s += ".0"
+// Canonical returns a value as Parse does, but without applying the setting's rule: an older Kafka
+// may have stored what that refuses. A value of the wrong type is only trimmed.
+func (d *Def) Canonical(value string) string {
+	if v, err := (&Def{Name: d.Name, Type: d.Type}).Parse(value); err == nil {
+		return v
 	}
-	return s
+	return Trim(value)
 }
 
 // firstBad is the element that a list's rule does not know.

@@ -87,13 +87,13 @@ func (n *Node) statusOf(key, value string) (Status, string) {
 	switch {
 	case !known(key):
 		return Unknown, UnknownSetting(key)
-	case d == nil, d.Status == Refused && strings.EqualFold(strings.TrimSpace(value), d.Default):
+	case d == nil, d.Status == Refused && strings.EqualFold(Trim(value), d.Default):
 		return Effective, ""
 	case d.Status != Effective:
 		return d.Status, d.Reason
 	case namesCustomAssignor(key, value):
 		return Unsupported, reasons["plugin"] + ", so only the built-in assignors are used"
-	case d.Name == "principal.builder.class" && strings.TrimSpace(value) != d.Default:
+	case d.Name == "principal.builder.class" && Trim(value) != d.Default:
 		return Unsupported, reasons["plugin"]
 	case prefixed && !d.perListener():
 		return Invalid, d.Name + " cannot be set per listener"
@@ -125,7 +125,7 @@ const zkMigrationKey = "zookeeper.metadata.migration.enable"
 // CheckSupported fails if the node sets something that it would be unsafe to ignore.
 func (n *Node) CheckSupported() error {
 	_, err := n.RemoteStorage()
-	problems := []error{err}
+	problems := append(n.checkJVMOptions(), err)
 	if e, _ := n.Given(zkMigrationKey); strings.EqualFold(Trim(e.Value), "true") {
 		problems = append(problems, n.problem(zkMigrationKey, "%s is true: Ottla cannot take part in a migration from ZooKeeper. "+
 			"Finalize the migration with Kafka 3.9, which includes removing this setting", zkMigrationKey))

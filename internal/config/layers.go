@@ -105,8 +105,8 @@ func (l Layers) Lookup(key string) (string, bool) {
 	return l.Node.Lookup(key)
 }
 
-// given reports whether any layer but the default sets the key.
-func (l Layers) given(key string) bool {
+// Given reports whether any layer but the default sets the key.
+func (l Layers) Given(key string) bool {
 	_, dynamic := l.dynamic(key)
 	_, file := l.Node.originals[key]
 	return dynamic || file

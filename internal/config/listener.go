@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,7 +47,7 @@ type Voter struct {
 
 // ParseHostPort reads host:port, the host of IPv6 in brackets.
 func ParseHostPort(s string) (HostPort, error) {
-	host, port, err := net.SplitHostPort(strings.TrimSpace(s))
+	host, port, err := net.SplitHostPort(Trim(s))
 	if err != nil {
 		return HostPort{}, fmt.Errorf("%q is not host:port", s)
 	}
@@ -78,43 +79,62 @@ func ParseVoters(items []string) ([]Voter, error) {
 	return out, nil
 }
 
+// listenerSyntax is Kafka's, in which an IPv6 address needs no brackets.
+var listenerSyntax = regexp.MustCompile(`^([^\n\r\x{85}\x{2028}\x{2029}]*)://\[?([0-9a-zA-Z%._:-]*)\]?:(-?[0-9]+)$`)
+
 func parseListener(s string) (Listener, error) {
-	name, addr, ok := strings.Cut(s, "://")
-	if !ok || name == "" {
+	if name, _, ok := strings.Cut(s, "://"); !ok || Trim(name) == "" {
 		return Listener{}, fmt.Errorf("Unable to parse a listener name from %s: write NAME://host:port", s) //nolint:staticcheck // Kafka's words
 	}
+	m := listenerSyntax.FindStringSubmatch(s)
+	_, addr, _ := strings.Cut(s, "://")
+	if m != nil {
+		addr = net.JoinHostPort(m[2], m[3])
+	}
 	hp, err := ParseHostPort(addr)
+	if err == nil && m == nil {
+		err = errors.New("a host has only ASCII letters, digits and -%._:, and a port only digits")
+	}
 	if err != nil {
 		return Listener{}, fmt.Errorf("Unable to parse %s to a broker endpoint: %w", s, err) //nolint:staticcheck // Kafka's words
 	}
-	return Listener{Name: strings.ToUpper(name), Host: hp.Host, Port: hp.Port}, nil
+	return Listener{Name: Upper(m[1]), Host: hp.Host, Port: hp.Port}, nil
 }
 
-// securityProtocols is listener.security.protocol.map; a controller listener that it does not name is plain text
-// as long as the map was left at its default (KIP-631).
+// securityProtocols is listener.security.protocol.map. Without that setting a controller listener is
+// plaintext, unless any listener is named after a secure protocol (KIP-631).
 func (n *Node) securityProtocols() (map[string]string, error) {
-	m := map[string]string{}
-	for _, item := range n.List("listener.security.protocol.map") {
-		name, protocol, ok := strings.Cut(item, ":")
-		protocol = strings.ToUpper(strings.TrimSpace(protocol))
-		if !ok || !slices.Contains([]string{Plaintext, SSL, SASLPlaintext, SASLSSL}, protocol) {
-			return nil, n.problem("listener.security.protocol.map", "Invalid security protocol `%s` defined in listener.security.protocol.map: write NAME:PROTOCOL with one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", protocol)
+	m, spellings := map[string]string{}, map[string]string{}
+	for _, item := range splitMap(n.String(protocolMapKey)) {
+		colon := strings.LastIndexByte(item, ':')
+		name, protocol := Trim(item[:max(colon, 0)]), Upper(Trim(item[colon+1:]))
+		if name == "" || protocol != Plaintext && !isSecure(protocol) {
+			return nil, n.problem(protocolMapKey, "Invalid security protocol `%s` defined in listener.security.protocol.map: write NAME:PROTOCOL with one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", protocol)
 		}
-		m[strings.ToUpper(strings.TrimSpace(name))] = protocol
+		if other, ok := spellings[Upper(name)]; ok && other != name {
+			return nil, n.problem(protocolMapKey, "%s has both %s and %s, which are one listener: remove one", protocolMapKey, other, name)
+		}
+		m[Upper(name)], spellings[Upper(name)] = protocol, name
 	}
-	if _, given := n.originals["listener.security.protocol.map"]; !given {
+	_, given := n.originals[protocolMapKey]
+	if !given && !slices.ContainsFunc(slices.Concat(n.ControllerListeners, n.List("listeners")), func(item string) bool {
+		name, _, _ := strings.Cut(item, ":")
+		return isSecure(Upper(name))
+	}) {
 		for _, name := range n.ControllerListeners {
-			if _, ok := m[name]; !ok {
-				m[name] = Plaintext
-			}
+			m[name] = Plaintext
 		}
 	}
 	return m, nil
 }
 
+func isSecure(protocol string) bool {
+	return protocol == SSL || protocol == SASLPlaintext || protocol == SASLSSL
+}
+
 func (n *Node) deriveControllerListeners() []error {
 	for _, name := range n.List("controller.listener.names") {
-		n.ControllerListeners = append(n.ControllerListeners, strings.ToUpper(name))
+		n.ControllerListeners = append(n.ControllerListeners, Upper(name))
 	}
 	return nil
 }
@@ -165,6 +185,11 @@ func (n *Node) giveProtocols() []error {
 	}
 	give("listeners", n.Listeners)
 	give("advertised.listeners", n.AdvertisedListeners)
+	for _, name := range n.ControllerListeners {
+		if protocols[name] == "" && !n.HasRole(RoleController) {
+			problems = append(problems, n.problem("controller.listener.names", "the broker cannot tell how to connect to controller listener %s: add it to %s", name, protocolMapKey))
+		}
+	}
 	return problems
 }
 
@@ -239,9 +264,12 @@ func (n *Node) deriveInterBroker(brokerListeners []string) []error {
 	if !n.HasRole(RoleBroker) {
 		return nil
 	}
-	name := strings.ToUpper(n.String("inter.broker.listener.name"))
+	name := Upper(n.String("inter.broker.listener.name"))
+	if _, both := n.originals["security.inter.broker.protocol"]; both && name != "" {
+		return []error{n.problem("security.inter.broker.protocol", "security.inter.broker.protocol would have no effect beside inter.broker.listener.name: remove one of them")}
+	}
 	if name == "" {
-		protocol := strings.ToUpper(n.String("security.inter.broker.protocol"))
+		protocol := Upper(n.String("security.inter.broker.protocol"))
 		i := slices.IndexFunc(n.Listeners, func(l Listener) bool {
 			return l.Name == protocol && slices.Contains(brokerListeners, l.Name)
 		})

@@ -49,6 +49,11 @@ func check(entries []Entry, problems []error) (*Node, error) {
 	for _, e := range entries {
 		n.originals[e.Key] = e
 	}
+	for _, e := range n.Originals() {
+		if e.Err != nil {
+			problems = append(problems, &problem{e.Key, e, e.Err})
+		}
+	}
 	n.inheritBrokerID()
 	problems = slices.Concat(problems, unresolved, n.parsePrefixed())
 	for _, d := range Defs(ScopeNode) {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"sort"
 	"strings"
 
 	"github.com/magiconair/properties"
@@ -15,6 +14,8 @@ type Entry struct {
 	Key, Value string
 	File       string
 	Line       int
+
+	Err error // why the value could not be read
 }
 
 // Where says where the entry stands, for messages.
@@ -125,28 +126,4 @@ func logicalLines(data []byte) []logicalLine {
 func endsInBackslash(line []byte) bool {
 	n := len(line) - len(bytes.TrimRight(line, `\`))
 	return n%2 == 1
-}
-
-// notSettings are variables that Kafka's container image uses for the JVM and its logs, not for the server.
-var notSettings = map[string]bool{
-	"KAFKA_VERSION": true, "KAFKA_HEAP_OPTS": true, "KAFKA_LOG4J_OPTS": true, "KAFKA_OPTS": true, "KAFKA_JMX_OPTS": true,
-	"KAFKA_JVM_PERFORMANCE_OPTS": true, "KAFKA_GC_LOG_OPTS": true, "KAFKA_LOG4J_ROOT_LOGLEVEL": true,
-	"KAFKA_LOG4J_LOGGERS": true, "KAFKA_TOOLS_LOG4J_LOGLEVEL": true, "KAFKA_JMX_HOSTNAME": true,
-}
-
-// FromEnvironment turns KAFKA_* variables ("NAME=value") into entries, sorted by key, as Kafka's container image does:
-// the prefix goes, letters become small, ___ becomes -, __ becomes _, _ becomes a dot.
-func FromEnvironment(environ []string) []Entry {
-	var entries []Entry
-	for _, kv := range environ {
-		name, value, _ := strings.Cut(kv, "=")
-		rest, ok := strings.CutPrefix(name, "KAFKA_")
-		if !ok || notSettings[name] {
-			continue
-		}
-		key := strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(strings.ToLower(rest))
-		entries = append(entries, Entry{Key: key, Value: value, File: "environment variable " + name})
-	}
-	sort.Slice(entries, func(i, j int) bool { return entries[i].Key < entries[j].Key })
-	return entries
 }

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"unicode/utf8"
 )
 
@@ -37,7 +36,7 @@ func declaredProviders(settings map[string]string) (providers, error) {
 	out := providers{}
 	for _, alias := range splitList(settings[providersKey]) {
 		prefix := providersKey + "." + alias
-		class := strings.TrimSpace(settings[prefix+".class"])
+		class := Trim(settings[prefix+".class"])
 		if class == "" {
 			continue
 		}
@@ -213,15 +212,4 @@ func ReadReferencedFile(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%s is not a regular file of at most 16 MiB", path)
 	}
 	return os.ReadFile(path)
-}
-
-// SystemProperty returns the value of -Dname=value in KAFKA_OPTS, where Kafka's scripts take Java
-// system properties from.
-func SystemProperty(name string) (value string, ok bool) {
-	for option := range strings.FieldsSeq(os.Getenv("KAFKA_OPTS")) {
-		if v, found := strings.CutPrefix(option, "-D"+name+"="); found {
-			value, ok = v, true
-		}
-	}
-	return value, ok
 }

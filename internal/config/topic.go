@@ -45,7 +45,7 @@ func (t Topic) Lookup(key string) (string, bool) {
 	}
 	synonyms := TopicSynonyms(key)
 	for _, s := range synonyms { // a stronger key that is given wins over a weaker one's default
-		if t.Layers.given(s.NodeKey) {
+		if t.Layers.Given(s.NodeKey) {
 			if v, ok := t.Layers.Lookup(s.NodeKey); ok {
 				return multiply(v, s.Multiplier), true
 			}
@@ -66,10 +66,10 @@ func (t Topic) Lookup(key string) (string, bool) {
 // canonicalTopicValue normalises a stored value: the metadata log keeps the client's blanks and
 // letter case. A value that only an older Kafka allowed, such as a small segment.bytes, stays.
 func canonicalTopicValue(key, stored string) string {
-	if d := Lookup(ScopeTopic, key); d != nil && d.Type == TypeBoolean {
-		stored = strings.ToLower(stored)
+	if d := Lookup(ScopeTopic, key); d != nil {
+		return d.Canonical(stored)
 	}
-	return strings.TrimSpace(stored)
+	return Trim(stored)
 }
 
 func multiply(v string, factor int64) string {

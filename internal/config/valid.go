@@ -46,7 +46,7 @@ func checkString(rule, v string) string {
 	case strings.HasPrefix(rule, "(case insensitive) ["):
 		options := splitList(strings.Trim(strings.TrimPrefix(rule, "(case insensitive) "), "[]"))
 		for _, o := range options {
-			if strings.EqualFold(o, v) {
+			if Upper(o) == Upper(v) {
 				return ""
 			}
 		}
@@ -75,6 +75,8 @@ func checkList(d *Def, items []string) string {
 				return "String must be one of: " + strings.Join(options, ", ")
 			}
 		}
+	case slices.Contains(items, "") && !strings.HasPrefix(d.Name, "ottla."):
+		return "an element is empty; remove the extra comma"
 	}
 	return ""
 }
@@ -82,9 +84,9 @@ func checkList(d *Def, items []string) string {
 // mustNotBeEmpty names what a list that must have an element may hold, or nothing if it may be empty.
 func mustNotBeEmpty(d *Def) string {
 	switch d.Name {
-	case "process.roles":
+	case "process.roles", "group.coordinator.rebalance.protocols":
 		return d.Valid
-	case "controller.listener.names", "log.dirs", "log.dir":
+	case "controller.listener.names", "log.dirs", "log.dir", "listeners", "group.consumer.assignors", "group.share.assignors", "group.streams.assignors":
 		return "any non-empty value"
 	}
 	return ""
@@ -96,8 +98,8 @@ func checkThrottledReplicas(name string, items []string) string {
 		return ""
 	}
 	for _, item := range items {
-		p, b, ok := strings.Cut(item, ":")
-		if !ok || !isDigits(p) || !isDigits(b) {
+		p, b, ok := strings.Cut(Trim(item), ":")
+		if Trim(item) != "" && (!ok || !isDigits(p) || !isDigits(b)) {
 			return name + " must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],..."
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -25,7 +24,7 @@ func (n *Node) ListenerView(listener string) View {
 
 // MechanismKey returns the key that overrides a setting for one SASL mechanism of a listener.
 func MechanismKey(listener, mechanism, key string) string {
-	return ListenerKey(listener, strings.ToLower(mechanism)+"."+key)
+	return ListenerKey(listener, Lower(mechanism)+"."+key)
 }
 
 // MechanismView returns the settings of a mechanism: its overrides, then the listener's.
@@ -50,7 +49,7 @@ func ClientView(properties map[string]string) View {
 }
 
 // String returns a setting's text. As in Kafka, blanks around it do not count, even in a password.
-func (v View) String(key string) string { return strings.TrimSpace(v(key)) }
+func (v View) String(key string) string { return Trim(v(key)) }
 
 // List returns the elements of a list setting.
 func (v View) List(key string) []string { return splitList(v(key)) }
@@ -60,7 +59,7 @@ func (v View) Bool(key string) bool { return strings.EqualFold(v.String(key), "t
 
 // Long returns a whole number.
 func (v View) Long(key string) int64 {
-	n, _ := strconv.ParseInt(v.String(key), 10, 64)
+	n, _ := parseInt(v.String(key), 64)
 	return n
 }
 

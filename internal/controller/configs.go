@@ -115,7 +115,7 @@ func (c *configs) replay(r *metadata.ConfigRecord) {
 	case c.isSensitive(res.kind, r.Name):
 		value = "[hidden]"
 	case r.Value != nil:
-		value = *r.Value
+		value = config.Redact(r.Name, *r.Value)
 	}
 	c.log.Info(fmt.Sprintf("Replayed ConfigRecord for %s which set configuration %s to %s", res, r.Name, value))
 }
@@ -165,7 +165,7 @@ func (c *configs) isSensitive(kind int8, key string) bool {
 // the cluster's, the node's file, the default.
 func (c *configs) effective(d *config.Def, topic func(key string) (string, bool)) (value *string, source int8) {
 	if v, ok := topic(d.Name); ok {
-		return &v, fromDynamicTopic
+		return new(d.Canonical(v)), fromDynamicTopic
 	}
 	synonyms := config.TopicSynonyms(d.Name)
 	nodeRes, allRes := resource{resourceBroker, strconv.Itoa(int(c.nodeID))}, resource{resourceBroker, clusterWideName}
@@ -182,7 +182,7 @@ func (c *configs) effective(d *config.Def, topic func(key string) (string, bool)
 	} {
 		for _, s := range synonyms {
 			if v, ok := layer.get(s.NodeKey); ok {
-				v = times(v, s.Multiplier)
+				v = times(d.Canonical(v), s.Multiplier)
 				return &v, layer.source
 			}
 		}

@@ -224,3 +224,80 @@ func TestIgnoredSettingsAreReported(t *testing.T) {
 		t.Errorf("tiered storage without a store did not stop the start: %v\n%s", err, out)
 	}
 }
+
+func TestDescribedValues(t *testing.T) {
+	const ofGroup, invalidConfig = 32, 40
+	n := start(t)
+	n.create("t", 1)
+	is(t, "topic", n.put(ofTopic, "t", "cleanup.policy=compact, delete", "min.cleanable.dirty.ratio=0.10", "retention.ms=+0050000", "internal.segment.bytes=4096"), 0)
+	for key, want := range map[string]string{"cleanup.policy": "compact,delete/1", "min.cleanable.dirty.ratio": "0.1/1", "retention.ms": "50000/1", "internal.segment.bytes": "4096/1"} {
+		n.becomes(ofTopic, "t", key, want)
+	}
+	is(t, "an empty tag", n.put(ofGroup, "g", "streams.rack.aware.assignment.tags=a,,b"), invalidConfig)
+	is(t, "group", n.put(ofGroup, "g", "streams.num.warmup.replicas=1", "streams.rack.aware.assignment.tags=a, b"), 0)
+	n.becomes(ofGroup, "g", "streams.num.warmup.replicas", "1/8")
+	n.becomes(ofGroup, "g", "streams.rack.aware.assignment.tags", "a,b/8")
+
+	const rate = "leader.replication.throttled.rate"
+	is(t, "broker", n.put(ofBroker, "1", rate+"=1000"), 0)
+	n.becomes(ofBroker, "1", rate, "1000/2")
+	req := protocol.NewDescribeConfigsRequest()
+	req.Resources = []protocol.DescribeConfigsRequestDescribeConfigsResource{{ResourceType: ofBroker, ResourceName: "1", ConfigurationKeys: []string{rate}}}
+	is(t, "read-only", ask[*protocol.DescribeConfigsResponse](n.dial(), 4, req).Results[0].Configs[0].ReadOnly, false)
+}
+
+func TestCordonNeedsItsMetadataVersion(t *testing.T) {
+	c := servertest.New(t, "cordoned.log.dirs=*")
+	c.FormatWith("--release-version", "4.2")
+	req := protocol.NewDescribeLogDirsRequest()
+	is(t, "cordoned", ask[*protocol.DescribeLogDirsResponse](run(t, c).dial(), 5, req).Results[0].IsCordoned, false)
+}
+
+func TestUnstableFeatureLevels(t *testing.T) {
+	n := start(t, "unstable.feature.versions.enable=true")
+	n.create("t", 1)
+	if out, err := servertest.Ottla(t, "features", "--bootstrap-server", n.Bootstrap, "describe"); err != nil || !strings.Contains(out, "FinalizedVersionLevel: 4.5-IV0") {
+		t.Errorf("features describe: %v\n%s", err, out)
+	}
+}
+
+func TestFeatureUpgradeKeepsMinISR(t *testing.T) {
+	onlyOurs(t)
+	c := servertest.New(t, "min.insync.replicas=2")
+	c.FormatWith("--release-version", "3.9")
+	n := run(t, c)
+	upgrade := func(flag, address, want string) {
+		t.Helper()
+		out, err := servertest.Ottla(t, "features", flag, address, "upgrade", "--release-version", "4.4", "--dry-run")
+		if (err == nil) != (want == "") || !strings.Contains(out, want) {
+			t.Errorf("want %q, got %v\n%s", want, err, out)
+		}
+	}
+	upgrade("--bootstrap-server", n.Bootstrap, "") // the controller's file has the same value
+	upgrade("--bootstrap-controller", n.Controller, "use --bootstrap-server")
+	is(t, "a broker's own value", n.put(ofBroker, "1", "min.insync.replicas=3"), 0)
+	n.becomes(ofBroker, "1", "min.insync.replicas", "3/2")
+	upgrade("--bootstrap-server", n.Bootstrap, "--entity-default --add-config min.insync.replicas=3")
+	is(t, "the cluster's value", n.put(ofBroker, "", "min.insync.replicas=3"), 0)
+	n.becomes(ofBroker, "", "min.insync.replicas", "3/3")
+	upgrade("--bootstrap-server", n.Bootstrap, "")
+}
+
+// The segment has formats 0 and 1 with every codec, and LZ4 with the header checksum of Kafka 0.9.
+func TestConsoleConsumerReadsOldFormats(t *testing.T) {
+	onlyOurs(t)
+	n := start(t)
+	n.create("t", 1)
+	is(t, "retention", n.put(ofTopic, "t", "retention.ms=-1"), 0)
+	n.Stop(t)
+	old, err := os.ReadFile("../../internal/storage/testdata/legacy/00000000000000000000.log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, filepath.Join(n.Data, "t-0", "00000000000000000000.log"), string(old))
+	n.Server = n.Start(t)
+	out, err := servertest.Ottla(t, "console-consumer", "--bootstrap-server", n.Bootstrap, "--topic", "t", "--partition", "0", "--offset", "0", "--max-messages", "64")
+	if err != nil || !strings.Contains(out, "total of 64 messages") {
+		t.Errorf("console-consumer: %v\n%s", err, out)
+	}
+}

@@ -146,7 +146,7 @@ func (c *checker) differs(key, running string) bool {
 		}
 		return text
 	}
-	return canonical(ours) != canonical(running)
+	return config.Redact(key, canonical(ours)) != config.Redact(key, canonical(running))
 }
 
 // identityKeys decide whose data a node serves, and to whom.
