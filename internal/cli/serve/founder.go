@@ -18,11 +18,13 @@ import (
 // controller founds a quorum only if its configuration names no controller but itself: a second
 // founder would accept writes for the same cluster. An empty ClusterID in the result asks for a new one.
 func selfFormatOptions(cfg *config.Node, s settings, clusterID, hostname string) (format.Options, error) {
-	o := format.Options{Config: cfg, ClusterID: clusterID}
+	o := format.Options{Config: cfg, ClusterID: clusterID, Scram: s.scram}
 	servers := cfg.QuorumBootstrapServer
 	founder := false
 	switch {
 	case !cfg.HasRole(config.RoleController):
+	case s.initialControllers != "":
+		o.InitialControllers = s.initialControllers
 	case len(cfg.QuorumVoters) > 0:
 		founder = len(cfg.QuorumVoters) == 1 && cfg.QuorumVoters[0].ID == cfg.NodeID
 	case len(servers) == 1 && isOwnAddress(cfg, servers[0], hostname),

@@ -204,6 +204,10 @@ type settings struct {
 	ownDefaults bool // there is no file: the server may format its own folders
 
 	ignoredLevels []string // of the log4j variables in a container
+
+	// How to format empty directories, if Bitnami's variables say so.
+	clusterID, initialControllers string
+	scram                         []string
 }
 
 // builtIn reports whether the text is defaultProperties.
@@ -232,7 +236,10 @@ func readSettings(cmd *cobra.Command, args []string) (settings, error) {
 		}
 		path = args[0]
 	}
-	out.path, out.more = path, config.FromEnvironment(os.Environ())
+	out.path = path
+	if err := out.readEnvironment(os.Environ(), "/"); err != nil {
+		return out, err
+	}
 	switch {
 	case path != "":
 		var err error
@@ -249,7 +256,7 @@ func readSettings(cmd *cobra.Command, args []string) (settings, error) {
 		if !ok {
 			return out, fmt.Errorf("--override %s: it must be key=value", o)
 		}
-		out.more = append(out.more, config.Entry{Key: strings.TrimSpace(key), Value: strings.TrimSpace(value), File: "--override"})
+		out.more = append(out.more, config.Entry{Key: config.Trim(key), Value: config.Trim(value), File: "--override"})
 	}
 	if os.Getenv(containerVariable) == "true" {
 		if err := out.adaptToContainer("/"); err != nil {
@@ -279,7 +286,7 @@ func formatDefaults(e *real.Env, cfg *config.Node, s settings, log *slog.Logger)
 		return err // before there is a folder
 	}
 	hostname, _ := os.Hostname() // without one, fewer addresses count as the node's own
-	o, err := selfFormatOptions(cfg, s, os.Getenv("CLUSTER_ID"), hostname)
+	o, err := selfFormatOptions(cfg, s, s.formatClusterID(), hostname)
 	if err != nil {
 		return err
 	}
