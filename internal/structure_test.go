@@ -153,7 +153,7 @@ var dependencies = map[string]struct {
 	"golang.org/x/net":                    {[]string{"console", "monitor"}, "a listener with a connection limit"},
 	"github.com/prometheus/procfs":        {[]string{"monitor"}, "disk I/O of the process"},
 
-	"software.sslmate.com/src/go-pkcs12":         {[]string{"security/certs"}, "PKCS12 stores and encrypted keys"},
+	"golang.org/x/text":                          {[]string{"security/certs", "security/principal"}, "Unicode case mapping, normalization and UTF-8 repair as in Java"},
 	"github.com/pavlo-v-chernykh/keystore-go/v4": {[]string{"security/certs"}, "JKS stores"},
 	"github.com/minio/minio-go/v7":               {[]string{"env/objectstore"}, "S3 requests, signatures and credentials"},
 	"github.com/xdg-go/scram":                    {[]string{"security/sasl"}, "the SCRAM server"},

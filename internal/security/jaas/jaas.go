@@ -42,8 +42,8 @@ func ParseFile(text string) (map[string][]Module, error) {
 }
 
 var (
-	blank  = regexp.MustCompile(`^(?:\s+|//[^\r\n]*|(?s:/\*.*?\*/))*`)
-	word   = regexp.MustCompile(`^(?:"(?:\\.|[^"\\\r\n])*"|'(?:\\.|[^'\\\r\n])*'|[^\s"'=;{}/]+)`)
+	blank  = regexp.MustCompile(`^(?:[\x00- ]+|//[^\r\n]*|(?s:/\*.*?\*/))*`)
+	word   = regexp.MustCompile(`^(?:"(?:\\.|[^"\\\r\n])*"|'(?:\\.|[^'\\\r\n])*'|[^\x00- "'=;{}/]+)`)
 	escape = regexp.MustCompile(`\\(?:[0-3][0-7]{2}|[0-7]{1,2}|.)`)
 )
 

@@ -3,7 +3,7 @@
 //
 // Called by security and its mechanisms.
 //
-// Never guesses: a rule that Go's regular expressions cannot express is an error, and a name that
+// Never guesses: a pattern that it cannot match exactly as Java does is an error, and a name that
 // no rule matches fails authentication.
 //
 // Sources: KIP-309, KIP-371.

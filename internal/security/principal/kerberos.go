@@ -3,8 +3,10 @@ package principal
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 // KerberosRules map Kerberos principals to user names. The first rule that matches decides.
@@ -16,15 +18,15 @@ type KerberosRules struct {
 type kerberosRule struct {
 	isDefault  bool
 	components int
-	format     string         // $0 is the realm, $1 the first component
-	filter     *regexp.Regexp // nil matches all
-	edit       substitution   // its pattern may be nil
-	limit      int            // of replacements
+	format     string       // $0 is the realm, $1 the first component
+	filter     *pattern     // nil matches all
+	edit       substitution // its pattern may be nil
+	global     bool         // edit replaces all matches
 	letterCase string
 }
 
 var (
-	kerberosRuleText   = regexp.MustCompile(`^RULE:\[(\d):([^\]]*)\](?:\(([^)]*)\))?(?:s/([^/]*)/([^/]*)/(g)?)?/?([LU])?$`)
+	kerberosRuleText   = regexp.MustCompile(`^RULE:\[(\d):([^\]]*)\](\([^)]*\))?(?:(s/[^/]*)/([^/]*)/(g)?)?/?([LU])?$`)
 	componentReference = regexp.MustCompile(`\$\d*`)
 )
 
@@ -49,20 +51,21 @@ func parseKerberosRule(text string) (r kerberosRule, err error) {
 	if m == nil {
 		return r, fmt.Errorf("it is neither DEFAULT nor RULE:[n:format](filter)s/pattern/replacement/")
 	}
-	r = kerberosRule{components: int(m[1][0] - '0'), format: m[2], limit: 1, letterCase: m[7]}
+	r = kerberosRule{components: int(m[1][0] - '0'), format: m[2], global: m[6] == "g", letterCase: m[7]}
 	for _, ref := range componentReference.FindAllString(r.format, -1) {
 		if n, err := strconv.Atoi(ref[1:]); err != nil || n > r.components {
 			return r, fmt.Errorf("%s names no component", ref)
 		}
 	}
-	if m[6] == "g" {
-		r.limit = -1
+	if m[3] != "" {
+		r.filter, err = compile(m[3][1 : len(m[3])-1])
 	}
-	if m[3] != "" || strings.Contains(text, "]()") {
-		r.filter, err = compileWhole(m[3])
+	if m[4] == "" || err != nil {
+		return r, err
 	}
-	if m[4]+m[5] != "" && err == nil {
-		r.edit, err = newSubstitution(m[4], m[5])
+	from, err := compile(strings.TrimPrefix(m[4], "s/"))
+	if err == nil {
+		r.edit, err = newSubstitution(from, m[5])
 	}
 	return r, err
 }
@@ -70,37 +73,46 @@ func parseKerberosRule(text string) (r kerberosRule, err error) {
 // Map returns the user name for a principal of the form name[/host]@realm.
 func (k KerberosRules) Map(components []string, realm string) (string, error) {
 	full := strings.Join(components, "/") + "@" + realm
-	if len(components) < 1 || len(components) > 2 {
-		return "", fmt.Errorf("%s is not of the form name[/host]@realm", full)
+	parts := append([]string{realm}, components...)
+	ambiguous := func(part string) bool { return strings.ContainsAny(part, "/@") || !utf8.ValidString(part) }
+	if len(components) < 1 || len(components) > 2 || realm == "" || slices.ContainsFunc(parts, ambiguous) {
+		return "", fmt.Errorf("%q is not of the form name[/host]@realm", full)
 	}
-	for _, r := range k.rules {
-		name, ok := components[0], realm == k.defaultRealm
+	for i, r := range k.rules {
+		name, ok, err := components[0], realm == k.defaultRealm, error(nil)
 		if !r.isDefault {
-			name, ok = r.apply(append([]string{realm}, components...))
+			name, ok, err = r.apply(parts)
 		}
-		if ok && strings.ContainsAny(name, "/@") {
+		switch {
+		case err != nil:
+			return "", fmt.Errorf("rule %d of sasl.kerberos.principal.to.local.rules cannot map %q: %w", i+1, full, err)
+		case ok && strings.ContainsAny(name, "/@"):
 			return "", fmt.Errorf("sasl.kerberos.principal.to.local.rules maps %s to %s, which is not a simple name", full, name)
-		}
-		if ok {
+		case ok:
 			return name, nil
 		}
 	}
 	return "", fmt.Errorf("no rule of sasl.kerberos.principal.to.local.rules matches %s", full)
 }
 
-func (r kerberosRule) apply(parts []string) (string, bool) {
+func (r kerberosRule) apply(parts []string) (name string, ok bool, err error) {
 	if len(parts)-1 != r.components {
-		return "", false
+		return "", false, nil
 	}
-	name := componentReference.ReplaceAllStringFunc(r.format, func(ref string) string {
+	name = componentReference.ReplaceAllStringFunc(r.format, func(ref string) string {
 		n, _ := strconv.Atoi(ref[1:]) // checked by the parser
 		return parts[n]
 	})
-	if r.filter != nil && !r.filter.MatchString(name) {
-		return "", false
+	if r.filter != nil {
+		if ok, err := r.filter.matches(name); !ok || err != nil {
+			return "", false, err
+		}
 	}
 	if r.edit.pattern != nil {
-		name = r.edit.apply(name, r.limit)
+		name, err = r.edit.apply(name, r.global)
 	}
-	return changeCase(name, r.letterCase), true
+	if err == nil {
+		name, err = changeCase(name, r.letterCase)
+	}
+	return name, true, err
 }
