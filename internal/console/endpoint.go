@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -64,7 +63,11 @@ func serverTLS(cfg *config.Node, log *slog.Logger) (*tls.Config, error) {
 		return nil, errors.New("TLS needs a certificate: set ssl.keystore.location or listener.name.console.ssl.keystore.location")
 	}
 	clientAuth, _ := cfg.Lookup(config.ListenerKey(name, "ssl.client.auth"))
+	clientAuth = strings.TrimSpace(clientAuth)
+	if err := store.CheckServer(clientAuth); err != nil {
+		return nil, err
+	}
 	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		return store.Server(cmp.Or(clientAuth, "none")), nil
+		return store.Server(clientAuth), nil
 	}}, nil
 }

@@ -98,7 +98,8 @@ func (e *Endpoints) newProfile(n *config.Node, listener string, log *slog.Logger
 		return b.Profile, b.addSASL()
 	case config.SASLSSL:
 		key := config.ListenerKey(listener, "ssl.client.auth")
-		if b.clientAuth, _ = n.Lookup(key); b.clientAuth == "" && b.serves && v.String("ssl.client.auth") != "none" {
+		given, _ := n.Lookup(key)
+		if b.clientAuth = strings.TrimSpace(given); b.clientAuth == "" && b.serves && v.String("ssl.client.auth") != "none" {
 			log.Warn("ssl.client.auth applies to a SASL_SSL listener only with the listener's prefix", "key", key)
 		}
 		return b.Profile, errors.Join(b.addTLS(), b.addSASL())
@@ -113,6 +114,11 @@ func (b builder) addTLS() (err error) {
 	b.Store.BetweenNodes = b.listener == b.node.InterBrokerListener || b.listener == b.node.ControllerListeners[0]
 	if b.serves && !b.Store.HasKey() {
 		return errors.New("TLS needs a certificate: set ssl.keystore.location, or ssl.keystore.key")
+	}
+	if b.serves {
+		if err := b.Store.CheckServer(b.clientAuth); err != nil {
+			return err
+		}
 	}
 	if b.serves && b.Store.BetweenNodes {
 		if err := b.Store.VerifyOwn(); err != nil {

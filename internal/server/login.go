@@ -9,6 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/security"
+	"github.com/ottla-io/ottla/internal/security/certs"
 	mechanisms "github.com/ottla-io/ottla/internal/security/sasl"
 )
 
@@ -121,8 +122,8 @@ func (k *connection) permits(key int16) bool {
 func (k *connection) readCertificate() bool {
 	l := &k.login
 	if s, ok := k.conn.(env.Socket); ok {
-		if chains := s.TLSState().VerifiedChains; len(chains) > 0 {
-			user, err := l.profile.CertificateUser(chains[0][0])
+		if chain := s.TLSState().PeerCertificates; len(chain) > 0 { // certs.Store has verified it
+			user, err := l.profile.CertificateUser(chain[0])
 			if err != nil {
 				k.refuseLogin(err, k.conn.Close)
 				return false
@@ -151,5 +152,5 @@ func (k *connection) refuseLogin(reason error, last func()) {
 func (k *connection) logFailedLogin(reason error) {
 	k.s.logins.failed.Add(1)
 	k.l.logins.failed.Add(1)
-	k.s.log.line("failed authentication", k, reason)
+	k.s.log.line("failed authentication", k, certs.Explain(reason))
 }

@@ -15,9 +15,12 @@ import (
 const defaultEngineFactory = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"
 
 // baseConfig translates the protocols and the cipher suites.
-func baseConfig(v config.View, log *slog.Logger) (*tls.Config, error) {
+func baseConfig(v config.View, log *slog.Logger) (_ *tls.Config, tls13 []uint16, _ error) {
 	if err := v.CheckClass("ssl.engine.factory.class", defaultEngineFactory); err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	if name := v.String("ssl.trustmanager.algorithm"); !slices.Contains([]string{"", "PKIX", "SUNPKIX", "X509", "X.509", "SUNX509"}, strings.ToUpper(name)) {
+		return nil, nil, fmt.Errorf("ssl.trustmanager.algorithm is %s: Ottla verifies certificates only as PKIX does", name)
 	}
 	protocols := v.List("ssl.enabled.protocols")
 	if len(protocols) == 0 {
@@ -31,21 +34,17 @@ func baseConfig(v config.View, log *slog.Logger) (*tls.Config, error) {
 	// Without resumption, each connection is verified against the current trust store.
 	c := &tls.Config{MinVersion: tls.VersionTLS13, MaxVersion: tls.VersionTLS12, SessionTicketsDisabled: true}
 	names := v.List("ssl.cipher.suites")
-	var tls13 []uint16
 	c.CipherSuites, tls13 = cipherSuites(names, log)
 	if slices.Contains(protocols, "TLSv1.2") && (len(names) == 0 || len(c.CipherSuites) > 0) {
 		c.MinVersion = tls.VersionTLS12
 	}
 	if slices.Contains(protocols, "TLSv1.3") && (len(names) == 0 || len(tls13) > 0) {
 		c.MaxVersion = tls.VersionTLS13
-		if len(names) > 0 && len(tls13) < 3 {
-			log.Warn("ssl.cipher.suites cannot restrict TLSv1.3: AES-128-GCM, AES-256-GCM and ChaCha20-Poly1305 are all enabled")
-		}
 	}
 	if c.MinVersion > c.MaxVersion {
-		return nil, errors.New("ssl.enabled.protocols and ssl.cipher.suites leave no protocol with a cipher suite that Ottla has")
+		return nil, nil, errors.New("ssl.enabled.protocols and ssl.cipher.suites leave no protocol with a cipher suite that Ottla has")
 	}
-	return c, nil
+	return c, tls13, nil
 }
 
 // cipherSuites looks up suites by their standard names, which Java and Go share.
@@ -64,16 +63,55 @@ func cipherSuites(names []string, log *slog.Logger) (tls12, tls13 []uint16) {
 	return tls12, tls13
 }
 
-// Server returns the configuration for one inbound handshake. clientAuth is a value of
-// ssl.client.auth.
+// CheckServer says why a listener cannot use the store. clientAuth is a value of ssl.client.auth.
+func (s *Store) CheckServer(clientAuth string) error {
+	switch {
+	case !slices.Contains([]string{"", "none", "requested", "required"}, strings.ToLower(clientAuth)):
+		return fmt.Errorf("ssl.client.auth is %q: it must be required, requested or none", clientAuth)
+	case s.servesTLS13():
+	case s.base.MinVersion == tls.VersionTLS13:
+		return errors.New("Ottla cannot serve TLSv1.3 without TLS_AES_128_GCM_SHA256: add it, or a TLSv1.2 suite, to ssl.cipher.suites")
+	case s.base.MaxVersion == tls.VersionTLS13:
+		s.log.Warn("TLSv1.3 is disabled, because ssl.cipher.suites lacks TLS_AES_128_GCM_SHA256")
+	}
+	return nil
+}
+
+// servesTLS13 reports whether the TLSv1.3 suite that Go picks for most clients is allowed.
+func (s *Store) servesTLS13() bool {
+	return len(s.tls13Suites) == 0 || slices.Contains(s.tls13Suites, tls.TLS_AES_128_GCM_SHA256)
+}
+
+func (s *Store) checkSuite(state tls.ConnectionState) error {
+	if state.Version == tls.VersionTLS13 && len(s.tls13Suites) > 0 && !slices.Contains(s.tls13Suites, state.CipherSuite) {
+		return fmt.Errorf("the handshake chose %s, which ssl.cipher.suites does not have", tls.CipherSuiteName(state.CipherSuite))
+	}
+	return nil
+}
+
+// Server returns the configuration for one inbound handshake. A connection has PeerCertificates
+// only if they are verified.
 func (s *Store) Server(clientAuth string) *tls.Config {
 	m, c := s.fresh(), s.base.Clone()
 	c.Certificates, c.ClientCAs = m.keys, m.roots
+	if !s.servesTLS13() {
+		c.MaxVersion = tls.VersionTLS12
+	}
 	switch strings.ToLower(clientAuth) {
-	case "required":
-		c.ClientAuth = tls.RequireAndVerifyClientCert
+	case "", "none":
 	case "requested":
-		c.ClientAuth = tls.VerifyClientCertIfGiven
+		c.ClientAuth = tls.RequestClientCert
+	default:
+		c.ClientAuth = tls.RequireAnyClientCert
+	}
+	c.VerifyConnection = func(state tls.ConnectionState) error {
+		if err := s.checkSuite(state); err != nil || len(state.PeerCertificates) == 0 {
+			return err
+		}
+		if err := m.verify(state.PeerCertificates, x509.ExtKeyUsageClientAuth); err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: err}
+		}
+		return nil
 	}
 	return c
 }
@@ -89,6 +127,9 @@ func (s *Store) Client(host string) *tls.Config {
 	// fall back to the common name.
 	c.InsecureSkipVerify = true
 	c.VerifyConnection = func(state tls.ConnectionState) error {
+		if err := s.checkSuite(state); err != nil {
+			return err
+		}
 		err := m.verifyServer(state.PeerCertificates)
 		if err == nil && s.settings.String("ssl.endpoint.identification.algorithm") != "" {
 			err = verifyHost(state.PeerCertificates[0], host)
@@ -105,8 +146,7 @@ func (m *material) verifyServer(chain []*x509.Certificate) error {
 	if len(chain) == 0 {
 		return errors.New("the server sent no certificate")
 	}
-	_, err := chain[0].Verify(x509.VerifyOptions{Roots: m.roots, Intermediates: poolOf(chain[1:])})
-	return err
+	return m.verify(chain, x509.ExtKeyUsageServerAuth)
 }
 
 // trusts verifies the certificates of other's key store against m's trust store.

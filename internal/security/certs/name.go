@@ -6,6 +6,8 @@ import (
 	"encoding/hex"
 	"slices"
 	"strings"
+
+	"golang.org/x/text/encoding/unicode"
 )
 
 // keywords are the attribute types that RFC 2253 names. Java prints the others as numbers.
@@ -13,6 +15,9 @@ var keywords = map[string]string{
 	"2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.9": "STREET", "2.5.4.10": "O",
 	"2.5.4.11": "OU", "0.9.2342.19200300.100.1.1": "UID", "0.9.2342.19200300.100.1.25": "DC",
 }
+
+// textTags are the types that Java prints as text. Java 17 reads all of them as UTF-8, even a BMPString.
+var textTags = []int{asn1.TagPrintableString, asn1.TagT61String, asn1.TagIA5String, asn1.TagGeneralString, asn1.TagBMPString, asn1.TagUTF8String}
 
 type attribute struct {
 	Type  asn1.ObjectIdentifier
@@ -45,10 +50,10 @@ func (a attribute) String() string {
 	if !known {
 		keyword = a.Type.String()
 	}
-	var text string
-	if _, err := asn1.Unmarshal(a.Value.FullBytes, &text); err != nil || !known {
+	if !known || a.Value.Class != asn1.ClassUniversal || a.Value.IsCompound || !slices.Contains(textTags, a.Value.Tag) {
 		return keyword + "=#" + hex.EncodeToString(a.Value.FullBytes)
 	}
+	text, _ := unicode.UTF8.NewDecoder().String(string(a.Value.Bytes)) // malformed bytes become U+FFFD
 	var b strings.Builder
 	lead, trail := len(text)-len(strings.TrimLeft(text, " \r")), len(strings.TrimRight(text, " \r"))
 	for i, r := range text {

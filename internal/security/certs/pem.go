@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -47,24 +48,21 @@ func pemBlocks(text, suffix string) (blocks []block, err error) {
 	return blocks, nil
 }
 
-func pemCertificates(text string) ([]*x509.Certificate, error) {
+func pemCertificates(text string) (list [][]byte, _ error) {
 	blocks, err := pemBlocks(text, "CERTIFICATE")
-	if err != nil {
-		return nil, err
+	for _, b := range blocks {
+		list = append(list, b.der)
 	}
-	list := make([]*x509.Certificate, len(blocks))
-	for i, b := range blocks {
-		if list[i], err = x509.ParseCertificate(b.der); err != nil {
-			return nil, err
-		}
-	}
-	return list, nil
+	return list, err
 }
 
 func pemKeyStore(keyText, chainText string, v config.View) ([]tls.Certificate, error) {
 	chain, err := pemCertificates(chainText)
 	if err != nil {
 		return nil, err
+	}
+	if _, err := x509.ParseCertificates(slices.Concat(chain...)); err != nil {
+		return nil, Explain(err)
 	}
 	key, err := ParsePrivateKey(keyText, v, "ssl.key.password")
 	if err != nil {
@@ -81,7 +79,7 @@ func ParsePrivateKey(text string, v config.View, passwordKey string) (crypto.Pri
 		if v.String(passwordKey) != "" {
 			return decryptKey(der, v, passwordKey)
 		}
-		return x509.ParsePKCS8PrivateKey(der)
+		return parsePKCS8(der)
 	}
 	blocks, err := pemBlocks(text, "PRIVATE KEY")
 	if err != nil {
@@ -97,6 +95,6 @@ func ParsePrivateKey(text string, v config.View, passwordKey string) (crypto.Pri
 	case b.label == "EC PRIVATE KEY":
 		return x509.ParseECPrivateKey(b.der)
 	default:
-		return x509.ParsePKCS8PrivateKey(b.der)
+		return parsePKCS8(b.der)
 	}
 }

@@ -100,7 +100,7 @@ func TestReplacementFromAnotherAuthority(t *testing.T) {
 
 // The certificate is from openssl req -x509 -set_serial -5.
 func TestNegativeSerialNumber(t *testing.T) {
-	trusted, err := loadTrustStore(config.ClientView(map[string]string{"ssl.truststore.type": "PEM", "ssl.truststore.location": "testdata/negative_serial.pem"}))
+	trusted, err := loadTrustStore(config.ClientView(map[string]string{"ssl.truststore.type": "PEM", "ssl.truststore.location": "testdata/negative_serial.pem"}), slog.Default())
 	if err != nil || trusted[0].SerialNumber.Int64() != -5 {
 		t.Errorf("got %v, %v", trusted, err)
 	}

@@ -25,10 +25,11 @@ type Store struct {
 	// BetweenNodes marks a listener that other nodes connect to. It is set before the first use.
 	BetweenNodes bool
 
-	settings config.View
-	log      *slog.Logger
-	base     *tls.Config // protocols and cipher suites
-	current  atomic.Pointer[material]
+	settings    config.View
+	log         *slog.Logger
+	base        *tls.Config // protocols and cipher suites
+	tls13Suites []uint16    // those of ssl.cipher.suites, which Go cannot be told
+	current     atomic.Pointer[material]
 
 	mu      sync.Mutex
 	checked time.Time
@@ -45,11 +46,14 @@ type material struct {
 
 // Open reads the ssl.* settings and the stores that they name.
 func Open(settings config.View, log *slog.Logger) (*Store, error) {
-	base, err := baseConfig(settings, log)
+	base, tls13Suites, err := baseConfig(settings, log)
+	if err == nil {
+		settings, err = withJVMTrustStore(settings)
+	}
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{settings: withJVMTrustStore(settings, log), log: log, base: base, checked: time.Now()}
+	s := &Store{settings: settings, log: log, base: base, tls13Suites: tls13Suites, checked: time.Now()}
 	s.digest = s.digestFiles()
 	m, err := s.load()
 	if err != nil {
@@ -66,10 +70,10 @@ func (s *Store) load() (m *material, err error) {
 		}
 	}()
 	m = new(material)
-	if m.keys, err = loadKeyStore(s.settings); err != nil {
+	if m.keys, err = loadKeyStore(s.settings, s.log); err != nil {
 		return nil, err
 	}
-	if m.trusted, err = loadTrustStore(s.settings); err != nil {
+	if m.trusted, err = loadTrustStore(s.settings, s.log); err != nil {
 		return nil, err
 	}
 	if len(m.trusted) > 0 {
@@ -81,14 +85,6 @@ func (s *Store) load() (m *material, err error) {
 		}
 	}
 	return m, nil
-}
-
-func poolOf(list []*x509.Certificate) *x509.CertPool {
-	pool := x509.NewCertPool()
-	for _, c := range list {
-		pool.AddCert(c)
-	}
-	return pool
 }
 
 func (s *Store) digestFiles() [sha256.Size]byte {

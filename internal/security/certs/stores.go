@@ -6,13 +6,14 @@ import (
 	"crypto"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/asn1"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
-	"software.sslmate.com/src/go-pkcs12"
 
 	"github.com/ottla-io/ottla/internal/config"
 )
@@ -21,17 +22,19 @@ import (
 // writes PKCS12 whatever the file is called.
 var jksMagic = []byte{0xfe, 0xed, 0xfe, 0xed}
 
+const convertHint = "`keytool -importkeystore -srckeystore FILE -destkeystore NEW.p12 -deststoretype PKCS12` converts it"
+
 // isPEM reads ssl.keystore.type or ssl.truststore.type.
 func isPEM(v config.View, key string) (bool, error) {
 	kind := strings.ToUpper(v.String(key))
 	if !slices.Contains([]string{"JKS", "PKCS12", "PEM"}, kind) {
-		return false, fmt.Errorf("%s is %s: Ottla reads JKS, PKCS12 and PEM", key, kind)
+		return false, fmt.Errorf("%s is %s: Ottla reads JKS, PKCS12 and PEM; %s", key, kind, convertHint)
 	}
 	return kind == "PEM", nil
 }
 
 // loadKeyStore returns the keys with their certificate chains; none if no key store is configured.
-func loadKeyStore(v config.View) ([]tls.Certificate, error) {
+func loadKeyStore(v config.View, log *slog.Logger) ([]tls.Certificate, error) {
 	path, password := v.String("ssl.keystore.location"), v.String("ssl.keystore.password")
 	key, chain, keyPassword := v.String("ssl.keystore.key"), v.String("ssl.keystore.certificate.chain"), v.String("ssl.key.password")
 	pem, err := isPEM(v, "ssl.keystore.type")
@@ -52,16 +55,17 @@ func loadKeyStore(v config.View) ([]tls.Certificate, error) {
 		err = readErr
 	case pem:
 		keys, err = pemKeyStore(string(data), string(data), v)
-	case bytes.HasPrefix(data, jksMagic):
-		keys, err = jksKeyStore(data, password, cmp.Or(keyPassword, password))
 	default:
-		keys, err = pkcs12KeyStore(data, password)
+		var entries []keyEntry
+		if entries, err = keyEntries(data, password, cmp.Or(keyPassword, password)); err == nil {
+			keys, err = usableKeys(entries, log.With("file", path))
+		}
 	}
 	return keys, describe("ssl.keystore.location "+path, err)
 }
 
 // loadTrustStore returns the trusted certificates; none if no trust store is configured.
-func loadTrustStore(v config.View) (trusted []*x509.Certificate, err error) {
+func loadTrustStore(v config.View, log *slog.Logger) (trusted []*x509.Certificate, err error) {
 	path, password := v.String("ssl.truststore.location"), v.String("ssl.truststore.password")
 	inline := v.String("ssl.truststore.certificates")
 	pem, err := isPEM(v, "ssl.truststore.type")
@@ -71,25 +75,31 @@ func loadTrustStore(v config.View) (trusted []*x509.Certificate, err error) {
 	case inline != "" && (!pem || path != ""):
 		return nil, errors.New("ssl.truststore.certificates goes with ssl.truststore.type=PEM and without ssl.truststore.location")
 	case inline != "":
-		trusted, err = pemCertificates(inline)
+		list, err := pemCertificates(inline)
+		if err == nil {
+			trusted, err = usableAuthorities(list, log)
+		}
 		return trusted, describe("ssl.truststore.certificates", err)
 	case path == "" && password != "":
 		return nil, errors.New("ssl.truststore.password is set, but ssl.truststore.location is not")
 	case path == "":
 		return nil, nil
 	}
+	var list [][]byte
 	switch data, readErr := config.ReadReferencedFile(path); {
 	case readErr != nil:
 		err = readErr
 	case pem:
-		trusted, err = pemCertificates(string(data))
+		list, err = pemCertificates(string(data))
 	case bytes.HasPrefix(data, jksMagic):
-		trusted, err = jksTrustStore(data, password)
+		list, err = jksTrustStore(data, password)
 	default:
-		trusted, err = pkcs12TrustStore(data, password)
+		var f pkcs12File
+		f, err = openPKCS12(data, password)
+		list = f.trusted()
 	}
-	if err == nil && len(trusted) == 0 { // which must not mean the system's authorities
-		err = errors.New("it holds no certificate")
+	if err == nil {
+		trusted, err = usableAuthorities(list, log.With("file", path))
 	}
 	return trusted, describe("ssl.truststore.location "+path, err)
 }
@@ -102,7 +112,16 @@ func describe(source string, err error) error {
 }
 
 // keyPair finds the certificate of a key, and its issuers in order, among unordered certificates.
-func keyPair(key crypto.PrivateKey, all []*x509.Certificate) (tls.Certificate, error) {
+func keyPair(key crypto.PrivateKey, candidates [][]byte) (tls.Certificate, error) {
+	var all []*x509.Certificate
+	failure := errors.New("no certificate matches the private key")
+	for _, der := range candidates {
+		if c, err := x509.ParseCertificate(der); err == nil {
+			all = append(all, c)
+		} else {
+			failure = fmt.Errorf("no readable certificate matches the private key: %w", Explain(err))
+		}
+	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
 		return tls.Certificate{}, fmt.Errorf("a key of type %T cannot sign", key)
@@ -110,7 +129,7 @@ func keyPair(key crypto.PrivateKey, all []*x509.Certificate) (tls.Certificate, e
 	public, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool })
 	i := slices.IndexFunc(all, func(c *x509.Certificate) bool { return ok && public.Equal(c.PublicKey) })
 	if i < 0 {
-		return tls.Certificate{}, errors.New("no certificate matches the private key")
+		return tls.Certificate{}, failure
 	}
 	pair, rest := tls.Certificate{PrivateKey: key, Leaf: all[i]}, slices.Clone(all)
 	for i >= 0 {
@@ -122,46 +141,67 @@ func keyPair(key crypto.PrivateKey, all []*x509.Certificate) (tls.Certificate, e
 	return pair, nil
 }
 
-func pkcs12KeyStore(data []byte, password string) ([]tls.Certificate, error) {
-	key, first, more, err := pkcs12.DecodeChain(data, password)
-	if err != nil {
-		return nil, pkcs12Error(data, err)
+// usableAuthorities skips well-formed certificates that Go cannot use, which only narrows the trust.
+func usableAuthorities(list [][]byte, log *slog.Logger) (trusted []*x509.Certificate, _ error) {
+	failure := errors.New("it holds no certificate that is marked as trusted; `keytool -importcert` adds one")
+	for i, der := range list {
+		c, err := x509.ParseCertificate(der)
+		if err == nil {
+			trusted = append(trusted, c)
+			continue
+		}
+		failure = fmt.Errorf("certificate %d: %w", i+1, err)
+		var fields []asn1.RawValue
+		if _, err := asn1.Unmarshal(der, &fields); err != nil {
+			return nil, failure
+		}
+		log.Warn("Skipped a certificate of the trust store; its peers will be refused", "position", i+1, "err", err)
 	}
-	pair, err := keyPair(key, append([]*x509.Certificate{first}, more...))
-	return []tls.Certificate{pair}, err
-}
-
-func pkcs12TrustStore(data []byte, password string) ([]*x509.Certificate, error) {
-	trusted, err := pkcs12.DecodeTrustStore(data, password)
-	if err != nil && strings.Contains(err.Error(), "no MAC") { // Java opens such a store with any password
-		trusted, err = pkcs12.DecodeTrustStore(data, "")
-	}
-	if err == nil {
-		return trusted, nil
-	}
-	key, first, more, keyErr := pkcs12.DecodeChain(data, password)
-	if keyErr != nil {
-		return nil, pkcs12Error(data, err)
-	}
-	// A key store serves as trust store. Java trusts the key's own certificate and the imported
-	// ones, but not the rest of the key's chain; an imported issuer is in the file twice.
-	trusted = append([]*x509.Certificate{first}, more...)
-	pair, err := keyPair(key, trusted)
-	if err != nil {
-		return nil, err
-	}
-	for _, issuer := range pair.Certificate[1:] {
-		i := slices.IndexFunc(trusted, func(c *x509.Certificate) bool { return bytes.Equal(c.Raw, issuer) })
-		trusted = slices.Delete(trusted, i, i+1)
+	if len(trusted) == 0 { // which must not mean the system's authorities
+		return nil, failure
 	}
 	return trusted, nil
 }
 
-func pkcs12Error(data []byte, err error) error {
-	if bytes.Contains(data, []byte("-----BEGIN")) {
-		return errors.New("it is a PEM file: set the store's type to PEM")
+// keyEntry is a PKCS #8 key, and certificates among which its chain is.
+type keyEntry struct {
+	key          []byte
+	certificates [][]byte
+}
+
+func keyEntries(data []byte, password, keyPassword string) ([]keyEntry, error) {
+	if bytes.HasPrefix(data, jksMagic) {
+		return jksKeyStore(data, password, keyPassword)
 	}
-	return err
+	f, err := openPKCS12(data, password)
+	if err != nil {
+		return nil, err
+	}
+	return f.entries(keyPassword, password)
+}
+
+// usableKeys skips keys that Go cannot use, if the store has another.
+func usableKeys(entries []keyEntry, log *slog.Logger) (keys []tls.Certificate, _ error) {
+	var failures []error
+	for _, e := range entries {
+		key, err := parsePKCS8(e.key)
+		var pair tls.Certificate
+		if err == nil {
+			pair, err = keyPair(key, e.certificates)
+		}
+		if err == nil {
+			keys = append(keys, pair)
+		} else {
+			failures = append(failures, err)
+		}
+	}
+	if len(keys) == 0 {
+		return nil, cmp.Or(errors.Join(failures...), errors.New("it holds no private key"))
+	}
+	for _, err := range failures {
+		log.Warn("Skipped a key of the key store", "err", err)
+	}
+	return keys, nil
 }
 
 // openJKS reads a JKS file. As in Java, an empty password skips the integrity check.
@@ -170,8 +210,10 @@ func openJKS(data []byte, password string) (keystore.KeyStore, error) {
 	switch err := store.Load(bytes.NewReader(data), jksPassword(password)); {
 	case err == nil || !strings.Contains(err.Error(), "invalid digest"):
 		return store, err
+	case strings.ContainsFunc(password, func(r rune) bool { return r > 0xff }):
+		return store, errors.New("Ottla cannot open a JKS file whose password has characters outside ISO 8859-1; " + convertHint)
 	case password != "":
-		return store, errors.New("the password is incorrect, or the file is damaged")
+		return store, errPassword
 	}
 	return store, nil
 }
@@ -184,15 +226,7 @@ func jksPassword(password string) (b []byte) {
 	return b
 }
 
-func jksCertificates(list []keystore.Certificate) ([]*x509.Certificate, error) {
-	var der []byte
-	for _, c := range list {
-		der = append(der, c.Content...)
-	}
-	return x509.ParseCertificates(der)
-}
-
-func jksKeyStore(data []byte, password, keyPassword string) (keys []tls.Certificate, err error) {
+func jksKeyStore(data []byte, password, keyPassword string) (entries []keyEntry, err error) {
 	store, err := openJKS(data, password)
 	if err != nil {
 		return nil, err
@@ -202,32 +236,26 @@ func jksKeyStore(data []byte, password, keyPassword string) (keys []tls.Certific
 		if err != nil {
 			return nil, fmt.Errorf("ssl.key.password does not decrypt the key %q: %w", alias, err)
 		}
-		key, keyErr := x509.ParsePKCS8PrivateKey(entry.PrivateKey)
-		chain, chainErr := jksCertificates(entry.CertificateChain)
-		pair, pairErr := keyPair(key, chain)
-		if err := cmp.Or(keyErr, chainErr, pairErr); err != nil {
-			return nil, fmt.Errorf("key %q: %w", alias, err)
+		e := keyEntry{key: entry.PrivateKey}
+		for _, c := range entry.CertificateChain {
+			e.certificates = append(e.certificates, c.Content)
 		}
-		keys = append(keys, pair)
+		entries = append(entries, e)
 	}
-	if len(keys) == 0 {
-		return nil, errors.New("it holds no private key")
-	}
-	return keys, nil
+	return entries, nil
 }
 
-func jksTrustStore(data []byte, password string) ([]*x509.Certificate, error) {
+func jksTrustStore(data []byte, password string) (trusted [][]byte, _ error) {
 	store, err := openJKS(data, password)
 	if err != nil {
 		return nil, err
 	}
-	var trusted []keystore.Certificate
 	for _, alias := range store.Aliases() {
 		if entry, err := store.GetTrustedCertificateEntry(alias); err == nil {
-			trusted = append(trusted, entry.Certificate)
+			trusted = append(trusted, entry.Certificate.Content)
 		} else if chain, _ := store.GetPrivateKeyEntryCertificateChain(alias); len(chain) > 0 {
-			trusted = append(trusted, chain[0])
+			trusted = append(trusted, chain[0].Content)
 		}
 	}
-	return jksCertificates(trusted)
+	return trusted, nil
 }
