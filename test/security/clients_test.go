@@ -83,6 +83,12 @@ func TestStores(t *testing.T) {
 // and alice's ticket cache.
 func startKDC(t *testing.T) (dir string) {
 	t.Helper()
+	dir, _ = startKDCProcess(t)
+	return dir
+}
+
+func startKDCProcess(t *testing.T) (dir string, _ *os.Process) {
+	t.Helper()
 	addr, db := fmt.Sprint("127.0.0.1:", servertest.FreePorts(t, 1)[0]), t.TempDir()
 	conf := file(t, "[libdefaults]", "default_realm = TEST", "dns_lookup_kdc = false", "dns_lookup_realm = false", "rdns = false",
 		"dns_canonicalize_hostname = fallback", `qualify_shortname = ""`, "udp_preference_limit = 1",
@@ -97,7 +103,7 @@ func startKDC(t *testing.T) (dir string) {
 	check(t, kdc.Start())
 	t.Cleanup(func() { _ = kdc.Wait() })
 	eventually(t, "kinit", func() error { return exec.Command("kinit", "-k", "-t", dir+"keytab", "alice").Run() })
-	return dir
+	return dir, kdc.Process
 }
 
 // Java and Ottla's tools log in to Ottla and to Kafka with each mechanism, and kcat to Ottla.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/go-jose/go-jose/v4/json"
 	"github.com/go-jose/go-jose/v4/jwt"
@@ -65,8 +66,8 @@ func (v *Validator) Validate(token string) (user string, expires time.Time, err 
 	if err := claims.ValidateWithLeeway(v.expected, v.skew); err != nil {
 		return "", expires, err
 	}
-	if json.Unmarshal(all[v.subjectClaim], &user) != nil || strings.TrimSpace(user) == "" {
-		return "", expires, fmt.Errorf("the token lacks the claim %s", v.subjectClaim)
+	if user, err = v.subject(all[v.subjectClaim]); err != nil {
+		return "", expires, err
 	}
 	var scope jwt.Audience                        // also a string or a list of strings
 	_ = json.Unmarshal(all[v.scopeClaim], &scope) // the claim is optional
@@ -75,5 +76,21 @@ func (v *Validator) Validate(token string) (user string, expires time.Time, err 
 			return "", expires, fmt.Errorf("the token lacks the scope %s", required)
 		}
 	}
-	return strings.TrimSpace(user), claims.Expiry.Time(), nil
+	return user, claims.Expiry.Time(), nil
+}
+
+// subject returns the user that a claim names. As in Java, only ASCII blanks and control characters
+// are trimmed, and only in a signed token.
+func (v *Validator) subject(claim json.RawMessage) (user string, _ error) {
+	err := json.Unmarshal(claim, &user)
+	trimmed := strings.TrimFunc(user, func(r rune) bool { return r <= ' ' })
+	switch {
+	case err != nil || trimmed == "":
+		return "", fmt.Errorf("the token lacks the claim %s", v.subjectClaim)
+	case strings.ContainsRune(user, utf8.RuneError): // Go decodes all unpaired surrogates to it
+		return "", fmt.Errorf("the claim %s is not valid Unicode", v.subjectClaim)
+	case v.unsecured:
+		return user, nil
+	}
+	return trimmed, nil
 }

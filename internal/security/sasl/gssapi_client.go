@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -38,6 +41,50 @@ func loadKeytab(options map[string]string) (_ *keytab.Keytab, err error) {
 		return nil, fmt.Errorf("%s is not a keytab", path)
 	}
 	return keys, nil
+}
+
+// assumeKeyVersion gives a version number that the keytab lacks to the principal's newest keys, as
+// Java does. ktutil and ktpass write whatever number they are told.
+func assumeKeyVersion(keys *keytab.Keytab, name types.PrincipalName, version int) {
+	type kind struct {
+		realm  string
+		cipher int32
+	}
+	best := map[kind]int{}
+	for i, e := range keys.Entries {
+		k := kind{e.Principal.Realm, e.Key.KeyType}
+		j, seen := best[k]
+		better := !seen || int(keys.Entries[j].KVNO) != version && (int(e.KVNO) == version || e.KVNO > keys.Entries[j].KVNO)
+		if better && slices.Equal(e.Principal.Components, name.NameString) {
+			best[k] = i
+		}
+	}
+	for _, i := range best {
+		keys.Entries[i].KVNO = uint32(version)
+	}
+}
+
+// missingVersion finds, in the library's error, the key version that the KDC has used.
+var missingVersion = regexp.MustCompile(`matching key not found in keytab.* kvno: (\d+)`)
+
+// logIn gets a ticket-granting ticket with the client's keytab.
+func logIn(c *client.Client) (*ticket, error) {
+	for retried := false; ; retried = true {
+		req, err := messages.NewASReqForTGT(c.Credentials.Domain(), c.Config, c.Credentials.CName())
+		if err != nil {
+			return nil, err
+		}
+		rep, err := c.ASExchange(c.Credentials.Domain(), req, 0)
+		if err == nil {
+			return &ticket{Ticket: rep.Ticket, key: rep.DecryptedEncPart.Key}, nil
+		}
+		m := missingVersion.FindStringSubmatch(err.Error())
+		if m == nil || retried {
+			return nil, err
+		}
+		version, _ := strconv.Atoi(m[1])
+		assumeKeyVersion(c.Credentials.Keytab(), c.Credentials.CName(), version)
+	}
 }
 
 // kerberosLogin gets service tickets with a keytab or a ticket cache.
@@ -122,15 +169,9 @@ func (l *kerberosLogin) fetch(host string) (_ ticket, err error) {
 	defer c.Destroy()
 	home := c.Credentials.Domain()
 	if tgt == nil {
-		req, err := messages.NewASReqForTGT(home, c.Config, c.Credentials.CName())
-		if err != nil {
+		if tgt, err = logIn(c); err != nil {
 			return ticket{}, err
 		}
-		rep, err := c.ASExchange(home, req, 0)
-		if err != nil {
-			return ticket{}, err
-		}
-		tgt = &ticket{Ticket: rep.Ticket, key: rep.DecryptedEncPart.Key}
 	}
 	realm := cmp.Or(c.Config.ResolveRealm(host), home)
 	if realm != home {

@@ -11,10 +11,12 @@ import (
 
 	"github.com/jcmturner/gofork/encoding/asn1"
 	"github.com/jcmturner/gokrb5/v8/asn1tools"
+	krb5config "github.com/jcmturner/gokrb5/v8/config"
 	"github.com/jcmturner/gokrb5/v8/crypto"
 	"github.com/jcmturner/gokrb5/v8/gssapi"
 	"github.com/jcmturner/gokrb5/v8/iana"
 	"github.com/jcmturner/gokrb5/v8/iana/asnAppTag"
+	"github.com/jcmturner/gokrb5/v8/iana/etypeID"
 	"github.com/jcmturner/gokrb5/v8/iana/flags"
 	"github.com/jcmturner/gokrb5/v8/iana/keyusage"
 	"github.com/jcmturner/gokrb5/v8/iana/msgtype"
@@ -42,25 +44,34 @@ func gssapiServer(o Options, options map[string]string) (Server, error) {
 	if _, err := loadKeytab(options); err != nil {
 		return nil, err
 	}
-	name, realm, _ := strings.Cut(options["principal"], "@")
-	if conf, err := loadKrb5Conf(); err == nil { // a server needs only the default realm from it
-		realm = cmp.Or(conf.LibDefaults.DefaultRealm, realm)
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		o.Log.Warn("The realm of the node's principal serves as the default realm", "realm", realm, "err", err)
+	conf, err := loadKrb5Conf()
+	if errors.Is(err, fs.ErrNotExist) { // a server needs no KDC
+		conf, err = krb5config.New(), nil
 	}
-	rules, err := principal.ParseKerberosRules(o.Settings.List("sasl.kerberos.principal.to.local.rules"), realm)
+	if err != nil {
+		return nil, err
+	}
+	texts := o.Settings.List("sasl.kerberos.principal.to.local.rules")
+	if conf.LibDefaults.DefaultRealm == "" && slices.Contains(texts, "DEFAULT") {
+		o.Log.Warn("The rule DEFAULT of sasl.kerberos.principal.to.local.rules matches nobody: set default_realm in krb5.conf")
+	}
+	rules, err := principal.ParseKerberosRules(texts, conf.LibDefaults.DefaultRealm)
 	if err != nil {
 		return nil, fmt.Errorf("sasl.kerberos.principal.to.local.rules: %w", err)
 	}
-	return func() ServerStep { return (&gssapiExchange{options: options, service: name, rules: rules}).step }, nil
+	name, realm, _ := strings.Cut(options["principal"], "@")
+	return func() ServerStep {
+		return (&gssapiExchange{options: options, service: name, realm: realm, defaults: &conf.LibDefaults, rules: rules}).step
+	}, nil
 }
 
 // gssapiExchange is the server side of one authentication: the client's ticket, the reply to it if
 // the client wants one, and the negotiation of the security layer.
 type gssapiExchange struct {
-	options map[string]string
-	service string
-	rules   principal.KerberosRules
+	options        map[string]string
+	service, realm string // realm may be empty
+	defaults       *krb5config.LibDefaults
+	rules          principal.KerberosRules
 
 	id       *Identity // of the ticket
 	key      types.EncryptionKey
@@ -106,14 +117,15 @@ func (x *gssapiExchange) accept(message []byte) ([]byte, error) {
 		return nil, errors.New("the message is not a Kerberos AP-REQ")
 	}
 	req := &token.APReq
-	if name := req.Ticket.SName.PrincipalNameString(); name != x.service && x.service != "*" {
-		return nil, fmt.Errorf("the ticket is for %.100q, not for %s", name, x.service)
+	if err := x.checkTicket(req.Ticket); err != nil {
+		return nil, err
 	}
 	keys, err := loadKeytab(x.options) // for each ticket, so that keys can rotate
 	if err != nil {
 		return nil, err
 	}
-	if ok, _, err := service.VerifyAPREQ(req, service.NewSettings(keys, service.DecodePAC(false))); !ok {
+	assumeKeyVersion(keys, req.Ticket.SName, req.Ticket.EncPart.KVNO)
+	if ok, _, err := service.VerifyAPREQ(req, service.NewSettings(keys, service.DecodePAC(false), service.MaxClockSkew(x.defaults.Clockskew))); !ok {
 		return nil, cmp.Or(err, errors.New("the ticket is not valid"))
 	}
 	// The name comes from the ticket. The library's is from the authenticator, whose realm the client chooses.
@@ -130,6 +142,21 @@ func (x *gssapiExchange) accept(message []byte) ([]byte, error) {
 		return nil, nil
 	}
 	return mutualReply(messages.EncAPRepPart{CTime: auth.CTime, Cusec: auth.Cusec, SequenceNumber: int64(x.sequence)}, ticket.Key)
+}
+
+// checkTicket checks what a ticket shows before it is decrypted: its service and its cipher.
+func (x *gssapiExchange) checkTicket(t messages.Ticket) error {
+	cipher, name := t.EncPart.EType, t.SName.PrincipalNameString()
+	restricted := !slices.Equal(x.defaults.PermittedEnctypes, krb5config.New().LibDefaults.PermittedEnctypes)
+	switch {
+	case x.service != "*" && (name != x.service || x.realm != "" && t.Realm != x.realm):
+		return fmt.Errorf("the ticket is for %.100q, not for %s", name+"@"+t.Realm, x.options["principal"])
+	case (cipher == etypeID.RC4_HMAC || cipher == etypeID.DES3_CBC_SHA1_KD) && !x.defaults.AllowWeakCrypto:
+		return errors.New("the ticket is encrypted with RC4 or 3DES, which needs allow_weak_crypto in krb5.conf")
+	case restricted && !slices.Contains(x.defaults.PermittedEnctypeIDs, cipher):
+		return fmt.Errorf("permitted_enctypes in krb5.conf does not have the ticket's encryption type %d", cipher)
+	}
+	return nil
 }
 
 // mutualReply encodes an AP-REP as a GSS token (RFC 4121), which the library can only decode.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"os"
+	"os/user"
 	"regexp"
 	"slices"
 	"strings"
@@ -165,14 +167,17 @@ func LoginModules(key, inline string, sections ...string) ([]jaas.Module, error)
 	return nil, fmt.Errorf("%s has no section %s, and %s is not set", path, strings.Join(sections, " or "), key)
 }
 
-var systemProperty = regexp.MustCompile(`\$\{[^}]*\}`)
+var systemProperty = regexp.MustCompile(`\$\{\{.*?(?:\}\}|$)|\$\{[^}]*\}`)
 
 // expandProperties replaces ${name} in the options of a JAAS file by Java system properties.
 func expandProperties(path string, modules []jaas.Module) (err error) {
 	for _, m := range modules {
 		for key, value := range m.Options {
 			m.Options[key] = systemProperty.ReplaceAllStringFunc(value, func(reference string) string {
-				v, ok := config.SystemProperty(reference[2 : len(reference)-1])
+				if strings.HasPrefix(reference, "${{") { // Java leaves it as it is
+					return reference
+				}
+				v, ok := javaProperty(reference[2 : len(reference)-1])
 				if !ok {
 					err = fmt.Errorf("%s: option %s names a system property that KAFKA_OPTS does not set", path, key)
 				}
@@ -181,4 +186,32 @@ func expandProperties(path string, modules []jaas.Module) (err error) {
 		}
 	}
 	return err
+}
+
+// javaProperty returns a system property of KAFKA_OPTS, or one that every JVM defines.
+func javaProperty(name string) (value string, ok bool) {
+	if value, ok = config.SystemProperty(name); ok {
+		return value, true
+	}
+	switch name {
+	case "user.name", "user.home":
+		u, err := user.Current()
+		if err != nil {
+			return "", false
+		}
+		if name == "user.home" {
+			return u.HomeDir, true
+		}
+		return u.Username, true
+	case "user.dir":
+		dir, err := os.Getwd()
+		return dir, err == nil
+	case "/", "file.separator":
+		return string(os.PathSeparator), true
+	case "path.separator":
+		return string(os.PathListSeparator), true
+	case "java.io.tmpdir":
+		return os.TempDir(), true
+	}
+	return "", false
 }

@@ -68,7 +68,10 @@ func (x *scramExchange) step(message []byte) ([]byte, *Identity, error) {
 		return nil, nil, errors.New("the SCRAM message is too long")
 	}
 	if x.conversation == nil {
-		x.id.Token = slices.ContainsFunc(strings.Split(string(message), ","), func(f string) bool { return strings.EqualFold(f, "tokenauth=true") })
+		x.id.Token = slices.ContainsFunc(strings.Split(string(message), ","), func(field string) bool {
+			value, ok := strings.CutPrefix(field, "tokenauth=")
+			return ok && strings.EqualFold(value, "true")
+		})
 		server, err := x.hash.NewServer(func(name string) (c scram.StoredCredentials, _ error) {
 			c, x.lookupErr = x.lookup(name)
 			return c, x.lookupErr
