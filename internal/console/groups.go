@@ -82,6 +82,9 @@ func (r *request) group() page {
 		return notFound("There is no such group.")
 	default:
 		p.Group, p.Waiting, p.Pager = g, r.waitingSince(g.Offsets), r.pager(max(g.MemberCount, g.OffsetCount))
+		if g.MembersHidden {
+			p.Gaps = []string{"The members are hidden: " + r.viewer.Principal + " needs Describe on all topics of the group."}
+		}
 		out.Command = r.command(strings.Replace(g.Type, "classic", "consumer", 1)+"-groups", "--describe", "--group", shellWord(id))
 	}
 	return out

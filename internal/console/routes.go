@@ -48,18 +48,34 @@ func (c *Console) routes() http.Handler {
 	mux.Handle("GET /login", http.RedirectHandler("/", http.StatusSeeOther))
 	mux.HandleFunc("POST /login", c.logIn)
 	mux.HandleFunc("POST /logout", c.logOut)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { mux.ServeHTTP(w, c.withoutJSONSuffix(r)) })
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { mux.ServeHTTP(w, withoutJSONSuffix(r)) })
 }
 
-// withoutJSONSuffix turns PATH.json into PATH?format=json, unless the suffix belongs to a topic.
-func (c *Console) withoutJSONSuffix(r *http.Request) *http.Request {
+// originalRequest is the context key of a request before withoutJSONSuffix.
+type originalRequest struct{}
+
+// withoutJSONSuffix turns PATH.json into PATH?format=json. It does not look at the topics, so that
+// a response does not tell a stranger which exist.
+func withoutJSONSuffix(r *http.Request) *http.Request {
 	path, ok := strings.CutSuffix(r.URL.Path, ".json")
-	if !ok || c.o.Node().Node().Image().Topics.ByName(strings.TrimPrefix(r.URL.Path, "/topics/")) != nil {
+	if !ok || strings.TrimRight(path, ".") == "/topics/" {
 		return r
 	}
-	r = r.Clone(r.Context())
+	r = r.Clone(context.WithValue(r.Context(), originalRequest{}, r))
 	r.URL.Path, r.URL.RawPath, r.URL.RawQuery = path, "", "format=json&"+r.URL.RawQuery
 	return r
+}
+
+// restoreTopicSuffix undoes withoutJSONSuffix if the suffix belongs to a topic that the viewer may see.
+func (r *request) restoreTopicSuffix() {
+	original, ok := r.ctx.Value(originalRequest{}).(*http.Request)
+	if !ok {
+		return
+	}
+	if name := strings.TrimPrefix(original.URL.Path, "/topics/"); r.img.Topics.ByName(name) != nil && r.mayTopic(acl.Describe, name) {
+		r.http.URL, r.query = original.URL, original.URL.Query()
+		r.http.SetPathValue("topic", name)
+	}
 }
 
 // request is one page being built.
@@ -137,6 +153,7 @@ func (r *request) render(build builder) (out response) {
 	r.viewer = inspect.Viewer{Principal: "User:" + cmp.Or(r.user, "ANONYMOUS"), Address: r.http.RemoteAddr}
 	r.access, r.cluster = r.node.Context(r.viewer), r.c.watcher.snapshot(r.node)
 	r.img = r.node.Node().Image()
+	r.restoreTopicSuffix()
 	return r.frame(build(r))
 }
 

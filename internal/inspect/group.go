@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,8 @@ type GroupDetail struct {
 	Offsets                  []Position
 	MemberCount, OffsetCount int
 	Lag                      int64 // -1 if any part is unknown
+	// MembersHidden says that the viewer may not describe a topic of the group.
+	MembersHidden bool `json:",omitempty"`
 }
 
 // Member is a member of a group.
@@ -85,8 +88,19 @@ func (i *Inspector) group(ctx context.Context, page GroupPage) (*GroupDetail, er
 	return nil, nil
 }
 
+// requireTopic hides the members unless the viewer may describe a topic. The describe APIs of all
+// group types but classic have that rule.
+func (d *groupDescriber) requireTopic(name string) {
+	if !d.out.MembersHidden && !d.Context(d.Viewer).May(acl.Describe, acl.ResourceTopic, name) {
+		d.out = GroupDetail{Type: d.out.Type, State: d.out.State, MembersHidden: true}
+	}
+}
+
 // member counts a member, and adds it if it is on the page.
 func (d *groupDescriber) member(id string, instance *string, client, host string, assign func(*partitionList)) {
+	if d.out.MembersHidden {
+		return
+	}
 	if d.out.MemberCount++; d.out.MemberCount > d.Skip && len(d.out.Members) < PageSize {
 		list := partitionList{access: d.Context(d.Viewer)}
 		assign(&list)
@@ -123,6 +137,9 @@ func (d *groupDescriber) consumer(ctx context.Context) error {
 	g := &resp.Groups[0]
 	d.out = GroupDetail{Type: "consumer", State: g.GroupState, Assignor: g.AssignorName}
 	for _, m := range g.Members {
+		for _, t := range slices.Concat(m.Assignment.TopicPartitions, m.TargetAssignment.TopicPartitions) {
+			d.requireTopic(t.TopicName)
+		}
 		d.member(m.MemberId, m.InstanceId, m.ClientId, m.ClientHost, func(l *partitionList) {
 			for _, t := range m.Assignment.TopicPartitions {
 				l.addTopic(t.TopicName, t.Partitions)
@@ -140,6 +157,9 @@ func (d *groupDescriber) share(ctx context.Context) error {
 	g := &resp.Groups[0]
 	d.out = GroupDetail{Type: "share", State: g.GroupState, Assignor: g.AssignorName}
 	for _, m := range g.Members {
+		for _, t := range m.Assignment.TopicPartitions {
+			d.requireTopic(t.TopicName)
+		}
 		d.member(m.MemberId, nil, m.ClientId, m.ClientHost, func(l *partitionList) {
 			for _, t := range m.Assignment.TopicPartitions {
 				l.addTopic(t.TopicName, t.Partitions)
@@ -156,6 +176,14 @@ func (d *groupDescriber) streams(ctx context.Context) error {
 	}
 	g := &resp.Groups[0]
 	d.out = GroupDetail{Type: "streams", State: g.GroupState, Assignor: deref(g.AssignorName)}
+	for _, s := range cmp.Or(g.Topology, new(protocol.StreamsGroupDescribeResponseTopology)).Subtopologies {
+		for _, name := range slices.Concat(s.SourceTopics, s.RepartitionSinkTopics) {
+			d.requireTopic(name)
+		}
+		for _, t := range slices.Concat(s.RepartitionSourceTopics, s.StateChangelogTopics) {
+			d.requireTopic(t.Name)
+		}
+	}
 	for _, m := range g.Members {
 		d.member(m.MemberId, m.InstanceId, m.ClientId, m.ClientHost, func(l *partitionList) {
 			for _, t := range m.Assignment.ActiveTasks {

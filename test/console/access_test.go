@@ -135,6 +135,21 @@ func TestACLsOverTLS(t *testing.T) {
 		dev.expect(http.StatusForbidden, path, nil)
 	}
 
+	// Nobody learns from the suffix of a path whether the hidden topic payroll.json exists.
+	admin.await("/topics/payroll.json", "<title>payroll.json")
+	for _, viewer := range []visitor{v, dev} {
+		existing, missing := viewer.send("/topics/payroll.json", nil), viewer.send("/topics/missing.json", nil)
+		if existing.status != missing.status || strings.ReplaceAll(existing.body, "payroll", "missing") != missing.body {
+			t.Errorf("an existing topic gives %+v, a missing one %+v", existing, missing)
+		}
+	}
+
+	// Describe on a group does not show the members that read a hidden topic.
+	shop.Client(t, c.BootstrapServers(), options[0], options[1], kgo.ServerSideBalancer(), kgo.ClientID("clerk"), kgo.ConsumerGroup("audit"), kgo.ConsumeTopics("payroll"))
+	admin.await("/group.json?id=audit", `"Type":"consumer"`, "clerk", "payroll: 0")
+	dev.await("/group?id=audit", "The members are hidden")
+	dev.lacks("/group.json?id=audit", "clerk", "payroll")
+
 	ops.expect(http.StatusForbidden, "/lab", action("kill", 2))
 	admin.lab("stop", 2)
 	admin.await("/problems", "payroll-0")
@@ -153,8 +168,9 @@ func populateSecured(t *testing.T, client *kgo.Client, secret string) {
 		shop.Commit(t, client, "billing", topic, 0)
 	}
 	shop.Commit(t, client, "payroll", "orders", 0)
+	shop.CreateTopic(t, client, "payroll.json", 1)
 	admin := kadm.NewClient(client)
-	for _, b := range []*kadm.ACLBuilder{kadm.NewACLs().Allow("User:ops").Clusters(), kadm.NewACLs().Allow("User:dev").Topics("orders").Groups("billing")} {
+	for _, b := range []*kadm.ACLBuilder{kadm.NewACLs().Allow("User:ops").Clusters(), kadm.NewACLs().Allow("User:dev").Topics("orders").Groups("billing", "audit")} {
 		_, err := admin.CreateACLs(t.Context(), b.Operations(kadm.OpDescribe).ResourcePatternType(kadm.ACLPatternLiteral))
 		shop.Check(t, err)
 	}
