@@ -17,6 +17,7 @@ func (c *collector) security(e *exposition) {
 	for _, address := range slices.Sorted(maps.Keys(refused)) {
 		refusals(float64(refused[address]), address)
 	}
+	c.telemetry(e)
 	var denied int64
 	if a := c.n.Authorizer(); a != nil {
 		denied = a.Denied()

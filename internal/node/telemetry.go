@@ -14,10 +14,13 @@ func (n *Node) openTelemetry() error {
 	if n.cfg.String(key) == "" {
 		return nil
 	}
-	export, err := otlp.NewExporter(n.cfg.String(key), n.env.Logger())
+	exporter, err := otlp.NewExporter(n.cfg.String(key), n.env.Logger())
 	if err != nil {
 		return fmt.Errorf("%s: %w", key, err)
 	}
-	n.telemetry = telemetry.NewService(n.env, telemetry.Options{MaxBytes: n.cfg.Int("telemetry.max.bytes"), Image: n.image, Export: export})
+	n.telemetry = telemetry.NewService(n.env, telemetry.Options{MaxBytes: n.cfg.Int("telemetry.max.bytes"), Image: n.image, Exporter: exporter})
 	return nil
 }
+
+// Telemetry returns the service for client metrics, or nil.
+func (n *Node) Telemetry() *telemetry.Service { return n.telemetry }

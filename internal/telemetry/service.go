@@ -21,15 +21,30 @@ const (
 	maxExpansion = 4
 )
 
-// Exporter takes one OTLP MetricsData payload, which it must not keep. It must not block, and fails
-// only for a malformed payload.
-type Exporter func(client Labels, payload []byte) error
+// Exporter delivers the metrics of clients.
+type Exporter interface {
+	// Export takes one OTLP MetricsData payload, which it must not keep. It must not block, and
+	// fails only for a malformed payload.
+	Export(client Labels, payload []byte) error
+	Stats() ExportStats
+	// Close drops what is not delivered yet.
+	Close()
+}
+
+// ExportStats are the counters of an Exporter.
+type ExportStats struct {
+	Delivered, Dropped int64 // pushes
+	Retries            int64
+	RejectedPoints     int64 // in pushes that the collector accepted in part
+	QueuedBytes        int64
+	Failing            bool // the last request failed
+}
 
 // Options configure a Service.
 type Options struct {
 	MaxBytes int // telemetry.max.bytes
 	Image    func() *image.Image
-	Export   Exporter
+	Exporter Exporter
 }
 
 // Service handles the two telemetry APIs.
@@ -53,6 +68,16 @@ type instance struct {
 // NewService returns a Service that knows no client.
 func NewService(e env.Env, o Options) *Service {
 	return &Service{env: e, o: o, instances: map[uuid.UUID]*instance{}}
+}
+
+// Stats returns the exporter's counters.
+func (s *Service) Stats() ExportStats { return s.o.Exporter.Stats() }
+
+// Close stops the exporter. s may be nil.
+func (s *Service) Close() {
+	if s != nil {
+		s.o.Exporter.Close()
+	}
 }
 
 // lookup returns a client's subscription and state. A changed subscription resets the state. mu is held.
@@ -147,5 +172,5 @@ func (s *Service) export(req *protocol.PushTelemetryRequest, client Labels) (err
 			return err
 		}
 	}
-	return s.o.Export(client, payload)
+	return s.o.Exporter.Export(client, payload)
 }
