@@ -130,13 +130,13 @@ func (g *Group) assign(members []*member) membership.Plan {
 }
 
 func (g *Group) worker(m *member) assignor.Worker {
-	w := assignor.Worker{Process: m.Process, Previous: g.Targets[m.ID]}
+	w := assignor.Worker{Process: m.Process, Previous: g.Targets[m.ID], Stored: map[membership.Unit]int64{}}
 	for _, key := range membership.List(g.Cluster, g.ID, rackAwareTags) {
 		value, _ := tag(m, key)
 		w.Tags = append(w.Tags, value)
 	}
 	for _, o := range g.progress[m.ID].offsets {
-		w.Stored = w.Stored.Append(membership.Active, o.SubtopologyId, []int32{o.Partition})
+		w.Stored[membership.Unit{Key: o.SubtopologyId, Partition: o.Partition}] = o.Offset
 	}
 	return w
 }
