@@ -138,7 +138,7 @@ var dependencies = map[string]struct {
 	"github.com/klauspost/compress":         {[]string{"record"}, "gzip, snappy and zstd, faster than the standard library's and with levels"},
 	"github.com/pierrec/lz4/v4":             {[]string{"record"}, "lz4 frames"},
 	"github.com/magiconair/properties":      {[]string{"config"}, "Java's properties files"},
-	"golang.org/x/text":                     {[]string{"config"}, "upper and lower case as Java has them"},
+	"golang.org/x/text":                     {[]string{"config", "security/certs", "security/principal"}, "case mapping, normalization and UTF-8 repair as Java has them"},
 	"golang.org/x/sys":                      {[]string{"env/real"}, "fallocate, sendfile, flock"},
 	"github.com/KimMachineGun/automemlimit": {[]string{"cli/serve"}, "the memory limit of cgroups v1 and v2"},
 	"google.golang.org/protobuf":            {[]string{"telemetry/otlp"}, "the wire format of OTLP"},
@@ -153,7 +153,6 @@ var dependencies = map[string]struct {
 	"golang.org/x/net":                    {[]string{"console", "monitor"}, "a listener with a connection limit"},
 	"github.com/prometheus/procfs":        {[]string{"monitor"}, "disk I/O of the process"},
 
-	"golang.org/x/text":                          {[]string{"security/certs", "security/principal"}, "Unicode case mapping, normalization and UTF-8 repair as in Java"},
 	"github.com/pavlo-v-chernykh/keystore-go/v4": {[]string{"security/certs"}, "JKS stores"},
 	"github.com/minio/minio-go/v7":               {[]string{"env/objectstore"}, "S3 requests, signatures and credentials"},
 	"github.com/xdg-go/scram":                    {[]string{"security/sasl"}, "the SCRAM server"},

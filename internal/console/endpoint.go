@@ -63,7 +63,7 @@ func serverTLS(cfg *config.Node, log *slog.Logger) (*tls.Config, error) {
 		return nil, errors.New("TLS needs a certificate: set ssl.keystore.location or listener.name.console.ssl.keystore.location")
 	}
 	clientAuth, _ := cfg.Lookup(config.ListenerKey(name, "ssl.client.auth"))
-	clientAuth = strings.TrimSpace(clientAuth)
+	clientAuth = config.Trim(clientAuth)
 	if err := store.CheckServer(clientAuth); err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/authz"
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/security/sasl"
@@ -32,7 +33,7 @@ func (n *Node) earlyListeners() (names []string) {
 		return n.cfg.ControllerListeners
 	}
 	for _, name := range n.cfg.List("early.start.listeners") {
-		names = append(names, strings.ToUpper(name))
+		names = append(names, config.Upper(name))
 	}
 	return names
 }

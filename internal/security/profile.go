@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -99,7 +98,7 @@ func (e *Endpoints) newProfile(n *config.Node, listener string, log *slog.Logger
 	case config.SASLSSL:
 		key := config.ListenerKey(listener, "ssl.client.auth")
 		given, _ := n.Lookup(key)
-		if b.clientAuth = strings.TrimSpace(given); b.clientAuth == "" && b.serves && v.String("ssl.client.auth") != "none" {
+		if b.clientAuth = config.Trim(given); b.clientAuth == "" && b.serves && v.String("ssl.client.auth") != "none" {
 			log.Warn("ssl.client.auth applies to a SASL_SSL listener only with the listener's prefix", "key", key)
 		}
 		return b.Profile, errors.Join(b.addTLS(), b.addSASL())
@@ -203,6 +202,6 @@ func (b builder) options(mechanism string) (o sasl.Options, err error) {
 	}
 	key := config.MechanismKey(b.listener, mechanism, "sasl.jaas.config")
 	inline, _ := b.node.Lookup(key)
-	o.Modules, err = sasl.LoginModules(key, strings.TrimSpace(inline), strings.ToLower(b.listener)+".KafkaServer", "KafkaServer")
+	o.Modules, err = sasl.LoginModules(key, config.Trim(inline), config.Lower(b.listener)+".KafkaServer", "KafkaServer")
 	return o, err
 }

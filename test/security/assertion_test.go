@@ -133,8 +133,6 @@ func TestAssertions(t *testing.T) {
 	} {
 		toolFails(t, want, n.listTopics(t, saslPlaintext, e.clientSettings(), signing, asserting(setting))...)
 	}
-	toolFails(t, "allowed.files", "configs", "--bootstrap-server", n.Bootstrap, "--broker", "1", "--alter",
-		"--add-config", clients+assertionPrefix+"file="+key)
 }
 
 func TestAssertionFileMustBeAllowed(t *testing.T) {

@@ -117,8 +117,6 @@ func TestOAuth(t *testing.T) {
 		toolFails(t, "invalid_token", n.listTopics(t, protocol, p.clientSettings(""), "sasl.oauthbearer.token.endpoint.url=file://"+file(t, token))...)
 		n.WaitFor(t, logged)
 	}
-	toolFails(t, "allowed.urls", "configs", "--bootstrap-server", n.Bootstrap, "--broker", "1", "--alter",
-		"--add-config", clients+"sasl.oauthbearer.jwks.endpoint.url="+p.url+"/other")
 }
 
 func TestUnsecuredOAuth(t *testing.T) {

@@ -9,6 +9,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
 )
 
 const (
@@ -26,8 +28,8 @@ type grant struct {
 // credentials grant an assertion takes precedence over a secret.
 func (o Options) grant() (g grant, err error) {
 	s := o.Settings
-	id := cmp.Or(s.String("sasl.oauthbearer.client.credentials.client.id"), strings.TrimSpace(o.Module["clientId"]))
-	scope := cmp.Or(s.String("sasl.oauthbearer.scope"), strings.TrimSpace(o.Module["scope"]))
+	id := cmp.Or(s.String("sasl.oauthbearer.client.credentials.client.id"), config.Trim(o.Module["clientId"]))
+	scope := cmp.Or(s.String("sasl.oauthbearer.scope"), config.Trim(o.Module["scope"]))
 	var signed string
 	switch {
 	case s.String(retrieverClass) == jwtBearerRetriever:
@@ -49,7 +51,7 @@ func (o Options) grant() (g grant, err error) {
 }
 
 func (o Options) secretGrant(id, scope string) (grant, error) {
-	secret := cmp.Or(o.Settings.String("sasl.oauthbearer.client.credentials.client.secret"), strings.TrimSpace(o.Module["clientSecret"]))
+	secret := cmp.Or(o.Settings.String("sasl.oauthbearer.client.credentials.client.secret"), config.Trim(o.Module["clientSecret"]))
 	if id == "" || secret == "" {
 		return grant{}, errors.New("set sasl.oauthbearer.client.credentials.client.id and .client.secret, or " + assertionIssuer + ", or " + assertionFile)
 	}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/go-jose/go-jose/v4/json"
 	"github.com/go-jose/go-jose/v4/jwt"
+
+	"github.com/ottla-io/ottla/internal/config"
 )
 
 // Validator checks tokens. Any goroutine may use it.
@@ -83,7 +85,7 @@ func (v *Validator) Validate(token string) (user string, expires time.Time, err 
 // are trimmed, and only in a signed token.
 func (v *Validator) subject(claim json.RawMessage) (user string, _ error) {
 	err := json.Unmarshal(claim, &user)
-	trimmed := strings.TrimFunc(user, func(r rune) bool { return r <= ' ' })
+	trimmed := config.Trim(user)
 	switch {
 	case err != nil || trimmed == "":
 		return "", fmt.Errorf("the token lacks the claim %s", v.subjectClaim)
