@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -28,6 +29,9 @@ func TestMutualTLS(t *testing.T) {
 	n.refuses(t, "has expired", kgo.DialTLSConfig(p.config(p.issue("Alice", -time.Hour))))
 	n.refuses(t, "matches CN=Bob", kgo.DialTLSConfig(p.config(p.issue("Bob", time.Hour))))
 	n.refuses(t, "does not look like a TLS handshake")
+	long := p.config(alice)
+	long.Certificates[0].Certificate = slices.Repeat(long.Certificates[0].Certificate, 300)
+	n.refuses(t, "more than 48 KiB", kgo.DialTLSConfig(long))
 	old := p.config(alice)
 	old.MaxVersion = tls.VersionTLS12
 	n.refuses(t, "unsupported versions", kgo.DialTLSConfig(old))

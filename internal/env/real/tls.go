@@ -15,6 +15,12 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
+// maxHandshakeBytes bounds what a client sends before its handshake is complete. crypto/tls would
+// buffer 256 KiB of certificates for each connection; Java takes 32 KiB.
+const maxHandshakeBytes = 48 << 10
+
+var errLongHandshake = errors.New("the client sent more than 48 KiB; shorten its certificate chain")
+
 // handshake completes TLS on an accepted connection, once its listener serves; false if it failed.
 func (k *conn) handshake(timeout time.Duration) bool {
 	c, ok := k.c.(*tls.Conn)
@@ -26,10 +32,12 @@ func (k *conn) handshake(timeout time.Duration) bool {
 	k.mu.Unlock()
 	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(timeout, defaultDialTimeout))
 	defer cancel()
+	socket := c.NetConn().(*batchingConn)
+	socket.inHandshake = true
 	done := make(chan error)
 	go func() { done <- c.HandshakeContext(ctx) }() // so that the connection's own stack stays small
 	err := <-done
-	if err != nil {
+	if socket.inHandshake = false; err != nil {
 		k.shut(handshakeError(err))
 	}
 	return err == nil
@@ -53,6 +61,9 @@ type batchingConn struct {
 	ahead  *env.Buffer
 	unread []byte // of ahead
 
+	inHandshake    bool // of an accepted connection
+	handshakeBytes int
+
 	mu     sync.Mutex // crypto/tls also writes from its reader
 	corked *env.Buffer
 }
@@ -60,6 +71,18 @@ type batchingConn struct {
 func newBatchingConn(c net.Conn) *batchingConn { return &batchingConn{Conn: c, source: newSource(c)} }
 
 func (c *batchingConn) Read(p []byte) (int, error) {
+	if !c.inHandshake {
+		return c.read(p)
+	}
+	if c.handshakeBytes >= maxHandshakeBytes {
+		return 0, errLongHandshake
+	}
+	n, err := c.read(p[:min(len(p), maxHandshakeBytes-c.handshakeBytes)])
+	c.handshakeBytes += n
+	return n, err
+}
+
+func (c *batchingConn) read(p []byte) (int, error) {
 	if c.ahead == nil {
 		n, ahead, err := c.source.read(p, true, 0)
 		if n > len(p) {
