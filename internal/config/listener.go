@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"regexp"
 	"slices"
@@ -104,14 +105,18 @@ func parseListener(s string) (Listener, error) {
 // securityProtocols is listener.security.protocol.map. Without that setting a controller listener is
 // plaintext, unless any listener is named after a secure protocol (KIP-631).
 func (n *Node) securityProtocols() (map[string]string, error) {
-	m, spellings := map[string]string{}, map[string]string{}
+	written := map[string]string{}
 	for _, item := range splitMap(n.String(protocolMapKey)) {
 		colon := strings.LastIndexByte(item, ':')
-		name, protocol := Trim(item[:max(colon, 0)]), Upper(Trim(item[colon+1:]))
+		written[Trim(item[:max(colon, 0)])] = Upper(Trim(item[colon+1:]))
+	}
+	m, spellings := map[string]string{}, map[string]string{}
+	for _, name := range slices.Sorted(maps.Keys(written)) {
+		protocol := written[name]
 		if name == "" || protocol != Plaintext && !isSecure(protocol) {
 			return nil, n.problem(protocolMapKey, "Invalid security protocol `%s` defined in listener.security.protocol.map: write NAME:PROTOCOL with one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", protocol)
 		}
-		if other, ok := spellings[Upper(name)]; ok && other != name {
+		if other, ok := spellings[Upper(name)]; ok {
 			return nil, n.problem(protocolMapKey, "%s has both %s and %s, which are one listener: remove one", protocolMapKey, other, name)
 		}
 		m[Upper(name)], spellings[Upper(name)] = protocol, name

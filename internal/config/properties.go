@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/magiconair/properties"
 )
@@ -43,19 +46,23 @@ func Load(file string, text []byte, more ...Entry) (*Node, error) {
 // '=', ':' or blanks between key and value, '\' at the end of a line continues it. Entries come in file order,
 // duplicates included: the last one wins. Each problem names its line. For byte order marks and UTF-16 see DecodeText.
 func ParseProperties(file string, data []byte) ([]Entry, []error) {
+	return parseProperties(file, data, properties.ISO_8859_1)
+}
+
+func parseProperties(file string, data []byte, encoding properties.Encoding) ([]Entry, []error) {
 	data, err := DecodeText(data)
 	if err != nil {
 		return nil, []error{&problem{at: Entry{File: file}, err: err}}
 	}
 	var entries []Entry
 	var problems []error
-	loader := properties.Loader{Encoding: properties.ISO_8859_1, DisableExpansion: true}
+	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
 	for _, l := range logicalLines(data) {
 		if rest, ok := withoutKey(l.text); ok { // which the loader refuses
 			entries = append(entries, Entry{Value: rest, File: file, Line: l.number})
 			continue
 		}
-		p, err := loader.LoadBytes(append(l.text, '\n'))
+		p, err := loader.LoadBytes([]byte(decodeLine(l.text, encoding) + "\n"))
 		if err != nil {
 			problems = append(problems, &problem{at: Entry{File: file, Line: l.number}, err: parseError(err)})
 			continue
@@ -66,6 +73,29 @@ func ParseProperties(file string, data []byte) ([]Entry, []error) {
 		}
 	}
 	return entries, problems
+}
+
+// surrogatePair matches the two escapes of a character above U+FFFF, or an escaped backslash.
+var surrogatePair = regexp.MustCompile(`\\\\|\\u([dD][89abAB][[:xdigit:]]{2})\\u([dD][c-fC-F][[:xdigit:]]{2})`)
+
+// decodeLine converts a line to UTF-8 and joins surrogate pairs, which the loader would turn into
+// two replacement characters. Invalid UTF-8 is read as ISO 8859-1.
+func decodeLine(line []byte, encoding properties.Encoding) string {
+	text := string(line)
+	if encoding != properties.UTF8 || !utf8.Valid(line) {
+		runes := make([]rune, len(line))
+		for i, b := range line {
+			runes[i] = rune(b)
+		}
+		text = string(runes)
+	}
+	return surrogatePair.ReplaceAllStringFunc(text, func(match string) string {
+		var high, low rune
+		if _, err := fmt.Sscanf(match, `\u%4x\u%4x`, &high, &low); err != nil {
+			return match
+		}
+		return string(utf16.DecodeRune(high, low))
+	})
 }
 
 // withoutKey is the value of a line that begins with its separator: Java takes that for an empty key, as it does a last line that is

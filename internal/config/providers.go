@@ -8,7 +8,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"unicode/utf8"
+
+	"github.com/magiconair/properties"
 )
 
 // The config providers that come with Kafka (KIP-421, KIP-632, KIP-887, KIP-993).
@@ -143,37 +144,13 @@ func (a allowedPaths) property(path, key string) (value string, ok bool, err err
 	if err != nil {
 		return "", false, err
 	}
-	entries, problems := parseUTF8Properties(path, text)
+	entries, problems := parseProperties(path, text, properties.UTF8)
 	for _, e := range entries {
 		if e.Key == key {
 			value, ok = e.Value, true
 		}
 	}
 	return value, ok, errors.Join(problems...)
-}
-
-// parseUTF8Properties is ParseProperties for a file in UTF-8 instead of ISO 8859-1.
-func parseUTF8Properties(path string, text []byte) ([]Entry, []error) {
-	entries, problems := ParseProperties(path, text)
-	for i, e := range entries {
-		entries[i].Key, entries[i].Value = recodeUTF8(e.Key), recodeUTF8(e.Value)
-	}
-	return entries, problems
-}
-
-// recodeUTF8 repairs UTF-8 that was decoded as ISO 8859-1. Other text stays as it is.
-func recodeUTF8(s string) string {
-	var raw []byte
-	for _, r := range s {
-		if r > 0xff {
-			return s
-		}
-		raw = append(raw, byte(r))
-	}
-	if !utf8.Valid(raw) {
-		return s
-	}
-	return string(raw)
 }
 
 // file is DirectoryConfigProvider: the whole content of a file in a directory.

@@ -90,6 +90,7 @@ func TestVariablesAreReadAsProperties(t *testing.T) {
 		"KAFKA_X=Module required\n  user_a=\"b\";":      "Module required\nuser_a=\"b\";",
 		`KAFKA_X=RULE:^CN=(\\w+)$/$1/`:                  `RULE:^CN=(\w+)$/$1/`,
 		`KAFKA_X=a\nb\u00e9\`:                           "a\nbé",
+		`KAFKA_X=\ud83d\uDE00\\ud83d`:                   `😀\ud83d`,
 		`KAFKA_LOG_DIRS=C:\données`:                     `C:\données`,
 	} {
 		if e := FromEnvironment([]string{variable})[0]; e.Value != want || e.Err != nil {
