@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -94,6 +95,10 @@ func (r shareRun) bystander(topic string) *Member {
 
 func (r shareRun) stats() sharepartition.Stats {
 	return r.leading().node.Broker().SharePartitions().Stats()
+}
+
+func (r shareRun) expectJustLogged(message string) {
+	r.expect(slices.ContainsFunc(r.LastEvents(200), func(line string) bool { return strings.Contains(line, message) }), "no node has logged %q", message)
 }
 
 // shareClient is a member with a connection of its own, and the request timeout of the Java client.
@@ -229,6 +234,7 @@ func TestShareStateTopicOutage(t *testing.T) {
 			}
 			began := r.Now()
 			b.acknowledges(ack(10, 14, ackAccept), kerr.CoordinatorNotAvailable.Code)
+			r.expectJustLogged("Cannot reach a share group's state")
 			b.acknowledges(ack(15, 19, ackAccept), kerr.CoordinatorNotAvailable.Code)
 			r.expect(r.Now()-began < 32*time.Second, "two acknowledgements have waited for %v", r.Now()-began)
 			r.member("c").acquires(20, 29, 1)
@@ -258,10 +264,10 @@ func TestShareFetchWaitsForAnUnavailableStateTopic(t *testing.T) {
 	})
 }
 
-// drain accepts the records up to an offset, but rejects every hundredth.
-func (c *shareClient) drain(to int64) {
+// drain accepts a range of records, but rejects every hundredth.
+func (c *shareClient) drain(from, to int64) {
 	var acks []shareAck
-	for next, deadline := int64(0), c.Now()+10*time.Minute; next < to || len(acks) > 0; {
+	for next, deadline := from, c.Now()+10*time.Minute; next < to || len(acks) > 0; {
 		p := c.poll(int32(min(to-next, 500)), acks...)
 		c.expect(p.AcknowledgeErrorCode == kerr.None && c.Now() < deadline, "at offset %d: %s", next, kerr.Name(p.AcknowledgeErrorCode))
 		acks = nil
@@ -305,7 +311,12 @@ func TestShareDeadLetterTopicOutage(t *testing.T) {
 				})
 			}
 			began := r.Now()
-			r.member("a").drain(records)
+			a := r.member("a")
+			a.acquires(0, 0, 1)
+			a.acknowledges(ack(0, 0, ackReject), kerr.None)
+			r.RunUntil(time.Minute, func() bool { return r.stats().Failures[sharepartition.DeadLetterTopic] > 0 })
+			r.expectJustLogged("Cannot write dead letters")
+			a.drain(1, records)
 			r.expect(r.Now()-began < time.Duration(c.maxSeconds)*time.Second, "%s: the records have taken %v", c.name, r.Now()-began)
 			r.RunFor(5 * time.Second)
 			stats, written := r.stats(), onlineReplica(r.leaderOf(deadLetterTopic), deadLetterTopic).Log().HighWatermark()
