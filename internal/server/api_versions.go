@@ -4,7 +4,6 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
@@ -74,7 +73,7 @@ func advertised(a *api) protocol.ApiVersionsResponseApiVersion {
 }
 
 func (v *versions) features(resp *protocol.ApiVersionsResponse, version int16) {
-	for _, f := range slices.SortedFunc(slices.Values(metadata.Features[:]), func(a, b metadata.Feature) int { return strings.Compare(a.Name, b.Name) }) {
+	for _, f := range metadata.Supported(v.o.Settings != nil && v.o.Settings.Bool("unstable.feature.versions.enable")) {
 		if f.Min == 0 && version < 4 {
 			continue
 		}

@@ -256,8 +256,8 @@ func TestCordonNeedsItsMetadataVersion(t *testing.T) {
 func TestUnstableFeatureLevels(t *testing.T) {
 	n := start(t, "unstable.feature.versions.enable=true")
 	n.create("t", 1)
-	if out, err := servertest.Ottla(t, "features", "--bootstrap-server", n.Bootstrap, "describe"); err != nil || !strings.Contains(out, "FinalizedVersionLevel: 4.5-IV0") {
-		t.Errorf("features describe: %v\n%s", err, out)
+	if out, err := servertest.Ottla(t, "features", "--bootstrap-server", n.Bootstrap, "describe"); err != nil || strings.Count(out, ": 4.5-IV0") != 2 {
+		t.Errorf("4.5-IV0 is not both supported and finalized: %v\n%s", err, out)
 	}
 }
 
