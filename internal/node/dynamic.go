@@ -18,6 +18,8 @@ const (
 	// providerPatience is how long a change waits for the config providers before the settings that
 	// need none are applied.
 	providerPatience = 2 * time.Second
+	// storePatience is how long key and trust stores may take to load before the node logs that.
+	storePatience = 10 * time.Second
 	// The backoff between attempts to resolve or load a dynamic setting.
 	minRetryBackoff, maxRetryBackoff = time.Second, 30 * time.Second
 )
@@ -136,7 +138,7 @@ func (d *dynamic) applyAll() {
 	}
 	d.applying = false
 	var waiting []func()
-	if !d.resolving {
+	if !d.resolving && !d.again {
 		waiting, d.waiting = d.waiting, nil
 	}
 	d.mu.Unlock()
@@ -149,7 +151,12 @@ func (d *dynamic) applyAll() {
 func (d *dynamic) apply(layers config.Layers, unresolved map[string]error) (closed []string, incomplete bool, fault error) {
 	d.n.settings.reportOwn(layers)
 	wanted := layers.Listening()
+	slow := d.n.env.AfterFunc(storePatience, func() {
+		d.n.env.Logger().Warn("Loading the listeners' dynamic settings is slow; later changes and a starting broker wait for it. " +
+			"Check the file system of their key and trust stores")
+	})
 	failed := d.reconfigure(wanted)
+	slow.Stop()
 	if err := d.essentialFailure(failed); err != nil && !errors.Is(err, config.ErrUnresolved) {
 		return nil, false, err
 	}

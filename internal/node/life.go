@@ -124,6 +124,7 @@ func (n *Node) closeQuorum() {
 		}
 		n.unlock()
 		n.security.Close()
+		n.telemetry.Close()
 		n.env.Logger().Info("App info kafka.server for " + fmt.Sprint(n.cfg.NodeID) + " unregistered")
 		n.mu.Lock()
 		stopped := n.stopped

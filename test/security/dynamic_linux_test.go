@@ -58,6 +58,9 @@ func TestHungConfigProvider(t *testing.T) {
 	if strings.Contains(n.Log(), "Kafka Server started") {
 		t.Error("the broker serves without its stored retention")
 	}
+	n.Stop(t)
+	n.Server = n.Launch(t)
+	n.WaitFor(t, "Transitioning from STARTING to RECOVERY")
 	release()
 	n.WaitFor(t, "Kafka Server started")
 	check(t, retention())
