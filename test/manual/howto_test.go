@@ -51,7 +51,7 @@ func walk(t *testing.T, secured bool) {
 	for _, page := range []string{"three-nodes.md", "operations.md", "migration.md"} {
 		w.read(page)
 	}
-	for _, procedure := range []func(){w.setUp, w.restart, w.replaceNode, w.addBroker, w.recoverQuorum, w.removeBroker} {
+	for _, procedure := range []func(){w.setUp, w.restart, w.finishMigration, w.replaceNode, w.addBroker, w.recoverQuorum, w.removeBroker} {
 		procedure()
 		w.await(1, w.block("Check replication", 0), `^$`)
 		w.await(1, "ottla metadata-quorum --bootstrap-server kafka-1:9092 describe --status", `CurrentVoters:(.*"id"){3}`)
@@ -140,6 +140,17 @@ func (w *walkthrough) restart() {
 		w.run(2, w.block(heading, 0))
 		w.run(2, ready)
 	}
+}
+
+func (w *walkthrough) finishMigration() {
+	w.run(1, "ottla configs --bootstrap-server kafka-1:9092 --broker 1 --alter --add-config ssl.client.auth=none")
+	w.run(1, w.block("Check each node", 1))
+	w.run(1, w.block("Upgrade the features", 0))
+	w.run(1, w.block("Upgrade the features", 1))
+	// These need a controller of Kafka 3.9 and a static quorum, which test/interop/zookeeper has.
+	w.block("Upgrade the features", 2)
+	w.block("Upgrade the features", 3)
+	w.block("Make the quorum dynamic", 0)
 }
 
 func (w *walkthrough) replaceNode() {
