@@ -205,7 +205,7 @@ func configValue(r *metadata.ConfigRecord) string {
 	case def == nil || def.Sensitive():
 		return inspect.Hidden
 	}
-	return *r.Value
+	return config.Redact(r.Name, *r.Value)
 }
 
 type field struct{ Name, Value string }

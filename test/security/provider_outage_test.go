@@ -165,6 +165,7 @@ func TestLoginsOutlastKeySetURL(t *testing.T) {
 	t.Parallel()
 	p, ca, m := startProvider(t), newPKI(t), newMetrics(t)
 	n := start(t, "SASL_SSL", ca.settings(ca.issue("node", time.Hour)), "sasl.enabled.mechanisms=OAUTHBEARER", p.serverSettings(), m.setting(),
+		"sasl.oauthbearer.jwks.endpoint.url="+p.url+"/jwks?key="+secret, // start checks that the log hides it
 		neverTimesOut, "sasl.oauthbearer.jwks.endpoint.refresh.ms=100", "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms=200")
 	const up, expiry = `ottla_credential_refresh_up{dependency="jwks"}`, `ottla_certificate_expiry_timestamp_seconds{listener="CLIENTS",store="keystore"}`
 	secure, withdrawn := kgo.DialTLSConfig(ca.config()), p.sign()

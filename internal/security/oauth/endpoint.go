@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -71,7 +72,7 @@ func (o Options) endpoint(key string) (*endpoint, error) {
 		return nil, fmt.Errorf("%s must be an http, https or file URL", key)
 	}
 	if allowed, ok := config.SystemProperty(allowedURLs); ok && !slices.Contains(strings.Split(allowed, ","), text) {
-		return nil, fmt.Errorf("%s is %s, which -D%s in KAFKA_OPTS does not allow", key, u.Redacted(), allowedURLs)
+		return nil, fmt.Errorf("%s is %s, which -D%s in KAFKA_OPTS does not allow", key, config.Redact(key, text), allowedURLs)
 	}
 	if u.Scheme == "file" {
 		return &endpoint{key: key, url: u}, nil
@@ -102,6 +103,9 @@ func (o Options) cacheKey(optionPrefix string, settings ...string) string {
 	return fmt.Sprintf("%q", parts)
 }
 
+// address is the URL without the parts that may hold a secret.
+func (e *endpoint) address() string { return config.Redact(e.key, e.url.String()) }
+
 // wrap names the setting in an error.
 func (e *endpoint) wrap(err error) error {
 	if err != nil {
@@ -130,14 +134,14 @@ func retriable(status int) bool {
 
 func (e *endpoint) read(resp *http.Response, err error) ([]byte, error) {
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s: %w", e.address(), errors.Unwrap(err)) // the outer error quotes the URL
 	}
 	defer resp.Body.Close()
 	switch {
 	case retriable(resp.StatusCode):
-		return nil, fmt.Errorf("%s responded with status %d", e.url.Redacted(), resp.StatusCode)
+		return nil, fmt.Errorf("%s responded with status %d", e.address(), resp.StatusCode)
 	case resp.StatusCode >= http.StatusMultipleChoices:
-		return nil, fmt.Errorf("%w: %s responded with status %d%s", refresh.ErrRefused, e.url.Redacted(), resp.StatusCode, errorCode(resp.Body))
+		return nil, fmt.Errorf("%w: %s responded with status %d%s", refresh.ErrRefused, e.address(), resp.StatusCode, errorCode(resp.Body))
 	}
 	return io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 }

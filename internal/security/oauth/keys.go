@@ -45,7 +45,7 @@ func (o Options) keySet() (keySet, error) {
 	}
 	interval := o.Settings.Millis(jwksRefresh)
 	return keySet{refresh.Open(o.Lease, o.cacheKey("ssl.", jwksURL, jwksRefresh, jwksBackoff, jwksMaxBackoff), refresh.Source[[]webKey]{
-		Dependency: refresh.JWKS, Address: e.url.Redacted(),
+		Dependency: refresh.JWKS, Address: e.address(),
 		Backoff: o.Settings.Millis(jwksBackoff), MaxBackoff: o.Settings.Millis(jwksMaxBackoff),
 		Fetch: func(ctx context.Context, _ string) (item refresh.Item[[]webKey], _ error) {
 			data, err := e.get(ctx)

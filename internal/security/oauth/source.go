@@ -62,7 +62,7 @@ func NewSource(o Options) (Source, error) {
 	window.Factor, _ = strconv.ParseFloat(s.String(RefreshFactor), 64)
 	window.Jitter, _ = strconv.ParseFloat(s.String(refreshJitter), 64)
 	cache := refresh.Open(o.Lease, o.cacheKey("", tokenSettings...), refresh.Source[string]{
-		Dependency: refresh.TokenEndpoint, Address: e.url.Redacted(), Backoff: s.Millis(loginBackoff), MaxBackoff: s.Millis(loginMaxBackoff),
+		Dependency: refresh.TokenEndpoint, Address: e.address(), Backoff: s.Millis(loginBackoff), MaxBackoff: s.Millis(loginMaxBackoff),
 		Fetch: func(ctx context.Context, _ string) (refresh.Item[string], error) {
 			token, expires, err := o.retrieve(ctx, e)
 			return refresh.Item[string]{Value: token, RenewAt: window.RenewAt(expires), Expires: expires}, e.wrap(err)

@@ -260,6 +260,8 @@ func (t *translator) members(atStart bool) (set runeSet, ampersand bool) {
 	}
 	if count == 0 {
 		t.fail("an empty class or side of &&")
+	} else if count > 1 && !atStart && strings.HasPrefix(t.rest, "&&") { // Java's precedence depends on their order
+		t.fail("several members between two && of a class")
 	}
 	return set, ampersand
 }

@@ -83,7 +83,7 @@ func TestPatternsMeanWhatTheyMeanInJava(t *testing.T) {
 func TestInexactPatternsAreRefusedByName(t *testing.T) {
 	for source, named := range map[string]string{
 		`(?=a)a`: "(?=a", `(a)\1`: `\1`, `a*+`: "*+", `\ba`: `\b`, `(?iu)é`: "flag u", `(?U)\w+`: "flag U", `(a*)*`: "can be empty",
-		`\p{javaLowerCase}`: "javaLowerCase", `((a)b)*`: "$2", `[a`: "unfinished",
+		`\p{javaLowerCase}`: "javaLowerCase", `((a)b)*`: "$2", `[a`: "unfinished", `[a&&[a]b&&[^a]]`: "between two &&",
 	} {
 		if _, err := ParseCertificateRules("RULE:" + source + "/$2/"); err == nil || !strings.Contains(strings.SplitN(err.Error(), "/: ", 2)[1], named) {
 			t.Errorf("%s: %v; want an error that names %s", source, err, named)
