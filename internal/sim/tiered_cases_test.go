@@ -35,7 +35,13 @@ func (r *tierRun) failures(operation tiered.Operation, cause string) int64 {
 }
 
 func TestTieredStoreOutages(t *testing.T) {
-	for cause, outage := range map[string]error{"denied": env.ErrStoreDenied, "throttled": env.ErrStoreThrottled, "unavailable": errors.New("down")} {
+	for cause, outage := range map[string]error{
+		"denied": env.ErrStoreDenied, "throttled": env.ErrStoreThrottled, "credentials": env.ErrNoCredentials, "unavailable": errors.New("down"),
+	} {
+		want := kerr.ReplicaNotAvailable
+		if cause == "denied" { // it does not pass by itself
+			want = kerr.UnknownServerError
+		}
 		eachLayout(t, func(r *tierRun) {
 			r.Bucket().Outage = outage
 			local, puts, records, began := r.listOffset(replica.EarliestLocalTimestamp).Offset, r.Counted("object put"), r.replayed, r.Now()
@@ -44,7 +50,8 @@ func TestTieredStoreOutages(t *testing.T) {
 			puts = r.Counted("object put") - puts
 			r.expect(puts > 3 && puts < 6+int((r.Now()-began)/(1600*time.Millisecond)), "%d attempts in %v", puts, r.Now()-began)
 			r.expect(r.replayed == records+1, "the retries wrote %d records", r.replayed-records)
-			r.expect(r.fetch(r.leading(), 0).ErrorCode == kerr.UnknownServerError.Code, "a remote read does not fail")
+			got := r.fetch(r.leading(), 0).ErrorCode
+			r.expect(got == want.Code, "%s: a remote read gets %v", cause, kerr.FromCode(got))
 			r.expect(r.failures(tiered.Copy, cause) > 3 && r.failures(tiered.Fetch, cause) == 1, "the failures are not counted as %s", cause)
 			r.Bucket().Outage = nil
 			r.settle()

@@ -95,15 +95,19 @@ func (p *partition) read(log *storage.Log, r Read, localStart int64) (reader.Rec
 }
 
 // readError reports a failed read and picks its protocol error. That is never OFFSET_OUT_OF_RANGE,
-// at which a consumer would skip the records.
+// at which a consumer would skip the records. An outage gets one that clients retry by themselves;
+// librdkafka passes UNKNOWN_SERVER_ERROR to the application.
 func (p *partition) readError(err error) error {
 	if err == nil || errors.Is(err, ErrPending) {
 		return err
 	}
 	p.refresh()
 	p.m.report(Fetch, p.id, err)
-	if causeOf(err) == causeCorrupt {
+	switch causeOf(err) {
+	case causeCorrupt:
 		return kerr.CorruptMessage
+	case causeUnavailable, causeThrottled, causeCredentials:
+		return kerr.ReplicaNotAvailable
 	}
 	return kerr.UnknownServerError
 }

@@ -28,7 +28,12 @@ const (
 	Sign    Operation = "sign" // the renewal of credentials
 )
 
-const causeCorrupt = "corrupt"
+const (
+	causeCorrupt     = "corrupt"
+	causeCredentials = "credentials"
+	causeThrottled   = "throttled"
+	causeUnavailable = "unavailable"
+)
 
 // causeOf names the reason of a failure for a metric's label.
 func causeOf(err error) string {
@@ -39,13 +44,13 @@ func causeOf(err error) string {
 	case errors.Is(err, metalog.ErrUnavailable):
 		return "metadata"
 	case errors.Is(err, env.ErrNoCredentials):
-		return "credentials"
+		return causeCredentials
 	case errors.Is(err, env.ErrDamagedInTransit):
 		return "checksum"
 	case errors.Is(err, env.ErrStoreDenied):
 		return "denied"
 	case errors.Is(err, env.ErrStoreThrottled):
-		return "throttled"
+		return causeThrottled
 	case errors.Is(err, env.ErrObjectMissing), errors.Is(err, reader.ErrNoSegment):
 		return "missing"
 	case errors.Is(err, objects.ErrCorrupt), errors.Is(err, env.ErrObjectShort), errors.As(err, &damage):
@@ -53,7 +58,7 @@ func causeOf(err error) string {
 	case errors.Is(err, objects.ErrUnsupported):
 		return "unsupported"
 	}
-	return "unavailable"
+	return causeUnavailable
 }
 
 // Failure is a kind of error.

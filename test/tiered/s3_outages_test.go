@@ -80,7 +80,7 @@ func TestS3Outages(t *testing.T) {
 		c.send(producer, 2*perMiB)
 		await(t, "a remote read fails", func() bool {
 			_, err := c.fetchRemote()
-			if err != nil && !errors.Is(err, kerr.UnknownServerError) {
+			if err != nil && !errors.Is(err, kerr.ReplicaNotAvailable) {
 				t.Fatalf("%s: a Fetch gets %v", o.cause, err)
 			}
 			return strings.Contains(node.Log(), "operation=fetch, cause="+o.cause+", partition")
