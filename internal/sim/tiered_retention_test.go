@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -131,8 +132,12 @@ func TestTieredOverruledSegmentsExpire(t *testing.T) {
 	}
 }
 
+// To the restarted brokers this looks like a quorum that has lost the topic, so they warn and wait.
 func TestTieredTopicDeletedDuringAMetadataOutageIsPurged(t *testing.T) {
-	settings := []string{"rlmm.config.remote.log.metadata.topic.replication.factor=1", "rlmm.config.remote.log.metadata.topic.min.isr=1"}
+	settings := []string{
+		"rlmm.config.remote.log.metadata.topic.replication.factor=1", "rlmm.config.remote.log.metadata.topic.min.isr=1",
+		"remote.log.manager.task.interval.ms=40", // a grace period of 115 s
+	}
 	playTiered(t, 1, settings, func(r *tierRun) {
 		r.create(3)
 		r.fill(2, 40)
@@ -148,9 +153,15 @@ func TestTieredTopicDeletedDuringAMetadataOutageIsPurged(t *testing.T) {
 				r.must(r.StopInOrder(m))
 			}
 		}
+		objects := len(r.Bucket().Objects)
 		for _, m := range r.Brokers() {
 			r.Restart(m)
 		}
+		r.expect(r.RunUntil(time.Minute, func() bool {
+			return slices.ContainsFunc(r.LastEvents(10), func(line string) bool { return strings.Contains(line, "a topic that does not exist") })
+		}), "no broker has warned")
+		r.RunFor(100 * time.Second)
+		r.expect(objects > 0 && len(r.Bucket().Objects) == objects, "%d of %d objects outlast the grace period", len(r.Bucket().Objects), objects)
 		r.awaitEmptyStore()
 	})
 }

@@ -60,7 +60,7 @@ type Manager struct {
 	metadata          *metalog.Log
 	copiers, expirers pool
 	purges            map[catalog.PartitionID]*task
-	topicless         map[catalog.PartitionID]bool // had segments but no topic in the last search
+	topicless         map[catalog.PartitionID]*absence
 }
 
 // Open checks the settings and returns a Manager, or nil if tiered storage is off. It writes no file
@@ -73,7 +73,7 @@ func Open(e env.Env, n *config.Node, host Host) (*Manager, error) {
 	m := &Manager{
 		env: e, node: n, remote: remote, host: host, layout: layoutOf(remote), img: image.Empty,
 		partitions: map[catalog.PartitionID]*partition{}, purges: map[catalog.PartitionID]*task{},
-		topicless: map[catalog.PartitionID]bool{},
+		topicless: map[catalog.PartitionID]*absence{},
 	}
 	if m.store, err = e.OpenObjectStore(m.storeOptions()); err != nil {
 		return nil, fmt.Errorf("open the remote store: %w", err)

@@ -15,8 +15,19 @@ import (
 // The latter also adopts the partitions whose topic no longer exists, so that neither a restart nor an
 // outage of the metadata topic can leave objects behind.
 
-// adoptIntervals is the number of task intervals between two searches for such partitions.
-const adoptIntervals = 10
+const (
+	// adoptIntervals is the number of task intervals between two searches for such partitions.
+	adoptIntervals = 10
+	// graceIntervals is for how many task intervals, by default a day, the segments of a topic stay
+	// if no broker has recorded its deletion.
+	graceIntervals = 2880
+)
+
+// absence is a partition that has segments, but neither a topic nor a mark.
+type absence struct {
+	since  time.Duration
+	logged bool
+}
 
 func (m *Manager) topicDeleted(t *image.Topic, before *image.Image) {
 	if tiered, disabled := m.mode(before, t.Name); !tiered && !disabled {
@@ -42,6 +53,7 @@ func (m *Manager) leadsShard(index int32) bool {
 func (m *Manager) adoptDeletions() {
 	m.queue.After(adoptIntervals*min(m.options.Load().interval, time.Hour), "adopt deletions", m.adoptDeletions)
 	m.metadata.Trim()
+	maps.DeleteFunc(m.topicless, func(id catalog.PartitionID, _ *absence) bool { return !m.wants(id) })
 	m.knownSegments.Store(int64(m.metadata.Segments()))
 	t := m.img.Topics.ByName(metalog.Topic)
 	if t == nil {
@@ -61,22 +73,27 @@ func (m *Manager) adoptDeletions() {
 	}
 }
 
-// adoptIn purges a partition without a mark only if its topic is missing in two searches, and after
-// the controller has confirmed the image. The topic was created before its first upload, so the
-// confirmed image can lack it only because it was deleted.
+// adoptIn purges a partition without a mark only after a grace period, and after the controller has
+// confirmed the image. The topic was created before its first upload, so the confirmed image lacks it
+// because it was deleted, or because the quorum has lost metadata. The two look the same from here.
 func (m *Manager) adoptIn(shard *metalog.Shard) {
 	missing := func(id catalog.PartitionID) bool { return m.img.Topics.ByID(id.TopicID) == nil && m.purges[id] == nil }
+	now, grace := m.env.Monotonic(), graceIntervals*min(m.options.Load().interval, time.Hour)
 	var unmarked []catalog.PartitionID
 	for _, id := range slices.SortedFunc(maps.Keys(shard.Catalog), catalog.PartitionID.Compare) {
-		switch p := shard.Catalog[id]; {
+		switch p, absent := shard.Catalog[id], m.topicless[id]; {
 		case len(p.Segments) == 0 || !missing(id):
 			delete(m.topicless, id)
 		case p.Marked:
 			m.purge(id, 0)
-		case m.topicless[id]:
+		case absent == nil: // the image may only be behind
+			m.topicless[id] = &absence{since: now}
+		case !absent.logged:
+			absent.logged = true
+			m.env.Logger().Warn("Found remote segments of a topic that does not exist, and will delete them; unless the topic was deleted, restore the cluster's metadata or copy the objects",
+				"partition", id, "topicId", id.TopicID.String(), "prefix", m.layout.Prefix(id), "deleteAfter", grace)
+		case now-absent.since >= grace:
 			unmarked = append(unmarked, id)
-		default:
-			m.topicless[id] = true
 		}
 	}
 	if len(unmarked) == 0 {
