@@ -188,6 +188,9 @@ func TestPartsOfFailedUploadsAreDiscarded(t *testing.T) {
 	if err := b.upload(pattern(2500)); err == nil || len(b.parts) != 1 {
 		t.Fatalf("%d parts after a refused abort: %v", len(b.parts), err)
 	}
+	if err := await(func(done func(error)) { b.AbortUploads("other/", done) }); err == nil || len(b.parts) != 1 { // the server ignores the prefix
+		t.Errorf("%d parts stay after AbortUploads of another prefix: %v", len(b.parts), err)
+	}
 	if err := await(func(done func(error)) { b.AbortUploads("k", done) }); err != nil || b.parts != nil {
 		t.Errorf("%d parts stay after AbortUploads: %v", len(b.parts), err)
 	}

@@ -6,7 +6,9 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
+	"fmt"
 	"io"
+	"strings"
 
 	"github.com/minio/minio-go/v7"
 
@@ -122,6 +124,9 @@ func (s *s3) abortUploads(r request) error {
 			return err
 		}
 		for _, upload := range page.Uploads {
+			if !strings.HasPrefix(upload.Key, r.key) { // it may be another broker's, and in progress
+				return fmt.Errorf("the object store ignores the prefix, and lists the upload of %s", upload.Key)
+			}
 			if err := s.abort(r, upload.Key, upload.UploadID); err != nil {
 				return err
 			}
