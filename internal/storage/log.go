@@ -38,6 +38,7 @@ type Log struct {
 	readErrors  *atomic.Int64      // may be nil
 
 	nextReadErrorLog atomic.Int64 // monotonic time
+	futureWarned     atomic.Int64 // 1 + the base offset of the last segment reported for a future timestamp
 
 	// onRetreat is called when what the checkpoints say of the log has become too much, without locks; may be nil.
 	onRetreat func() error

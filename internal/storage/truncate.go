@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/storage/index"
@@ -394,6 +395,10 @@ func (l *Log) expired(s *segment.Segment, nowMs int64, cfg *LogConfig) bool {
 	t := s.MaxTimestamp.Timestamp
 	if t < 0 || s.CutShort { // the unreadable bytes are no newer than the file
 		t = max(t, s.ModifiedMs)
+	}
+	if t > nowMs && l.futureWarned.Swap(s.Base+1) != s.Base+1 {
+		l.logger.Warn("A record with a future timestamp delays retention of its segment and all later ones; check the producer's clock and message.timestamp.after.max.ms",
+			"partition", l.tp, "segment", s.Base, "timestamp", time.UnixMilli(t).UTC().Format(time.RFC3339))
 	}
 	return nowMs-t > cfg.RetentionMs
 }
