@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/budget"
@@ -31,6 +32,8 @@ type Runtime[S State] struct {
 	logs     Logs
 	newState func(*Shard) S
 	logger   *slog.Logger
+
+	writeErrors atomic.Int64
 
 	// mu is held while an event is posted, so that none is posted to a queue that has been closed. Nothing is
 	// called back under it.
@@ -88,8 +91,8 @@ func (r *Runtime[S]) load(partition, leaderEpoch int32) {
 	logger.Info("Scheduling loading of metadata", "leaderEpoch", leaderEpoch)
 	sh := &Shard{
 		env: r.env, cfg: r.cfg, topic: r.cfg.Topic, partition: partition, epoch: leaderEpoch,
-		queue:   r.env.NewQueue(r.cfg.Name + "-" + strconv.Itoa(int(partition))),
-		logger:  logger,
+		queue:  r.env.NewQueue(r.cfg.Name + "-" + strconv.Itoa(int(partition))),
+		logger: logger, writeErrors: &r.writeErrors,
 		builder: record.NewBuilder(0, r.cfg.Compression),
 		codec:   r.cfg.Compression,
 	}

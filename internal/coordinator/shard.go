@@ -75,6 +75,9 @@ type Shard struct {
 	highWatermark atomic.Int64 // the newest told
 	told          atomic.Bool  // an event that will read highWatermark is queued
 	removeWatch   func()
+
+	writeErrors  *atomic.Int64 // the runtime's
+	nextErrorLog time.Duration
 }
 
 // Env is the node's environment.
@@ -191,6 +194,7 @@ func (sh *Shard) pop() func(error) {
 func (sh *Shard) expire() {
 	now := sh.env.Monotonic()
 	for len(sh.deferred) > 0 && sh.deferred[0].deadline <= now {
+		sh.noteWriteError(errCommitTimeout)
 		sh.pop()(kerr.CoordinatorNotAvailable)
 	}
 	if len(sh.deferred) > 0 {

@@ -108,6 +108,7 @@ func TestAnswersWait(t *testing.T) {
 	r.world.RunFor(500 * time.Millisecond)
 	expect(t, "after the second", got[5:], []string{"5 COORDINATOR_NOT_AVAILABLE"})
 	expect(t, "what was written stays", r.last.sum, 15)
+	expect(t, "counted errors", r.rt.Stats().WriteErrors, int64(2))
 }
 
 // TestRefusedAppend changes nothing and says why in the coordinator's words.
@@ -129,6 +130,7 @@ func TestRefusedAppend(t *testing.T) {
 		r.add(1, &got)
 		expect(t, c.log.Error(), got, []string{"1 " + c.client.Error()})
 	}
+	expect(t, "counted errors, without the changes of leader", r.rt.Stats().WriteErrors, int64(5))
 	expect(t, "sum", r.last.sum, 0)
 	expect(t, "end", r.logs.Partition(0).EndOffset(), 0)
 }

@@ -3,12 +3,16 @@ package coordinator
 import "slices"
 
 // Stats counts the shards of a runtime by state, and the events in their queues.
-type Stats struct{ Loading, Active, Failed, Queued int }
+type Stats struct {
+	Loading, Active, Failed, Queued int
+	WriteErrors                     int64 // since the start
+}
 
 // Stats may be called from any goroutine.
 func (r *Runtime[S]) Stats() (s Stats) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
+	s.WriteErrors = r.writeErrors.Load()
 	for _, e := range r.shards {
 		s.Queued += e.shard.queue.Len()
 		switch status(e.shard.status.Load()) {

@@ -75,6 +75,7 @@ func (sh *Shard) openBatch() error {
 		return err
 	}
 	if err := sh.log.Writable(sh.epoch); err != nil {
+		sh.noteWriteError(err)
 		return AppendError(err)
 	}
 	sh.builder.SetSequence(0) // as Kafka's coordinator does, without a producer
@@ -130,7 +131,7 @@ func (sh *Shard) appendBatch(to Appender) error {
 	}
 	last, err := to(sh.epoch, batch)
 	if err != nil {
-		sh.logger.Warn("Failed to append to the coordinator's partition", "error", err)
+		sh.noteWriteError(err)
 		return AppendError(err)
 	}
 	sh.written = last + 1

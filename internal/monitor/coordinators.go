@@ -16,11 +16,13 @@ import (
 func (c *collector) coordinators(e *exposition) {
 	shards := e.family(gauge, "ottla_coordinator_partitions", "Partitions of a coordinator's topic that this broker leads.", "coordinator", "state")
 	queued := e.family(gauge, "ottla_coordinator_queued_events", "Events that wait in a coordinator's queues.", "coordinator")
+	failed := e.family(counter, "ottla_coordinator_write_errors_total", "Writes that a coordinator's topic refused or did not commit in time.", "coordinator")
 	report := func(name string, s coordinator.Stats) {
 		shards(float64(s.Loading), name, "loading")
 		shards(float64(s.Active), name, "active")
 		shards(float64(s.Failed), name, "failed")
 		queued(float64(s.Queued), name)
+		failed(float64(s.WriteErrors), name)
 	}
 	report("group", c.n.Groups().Stats())
 	report("transaction", c.n.Broker().Transactions().Stats())

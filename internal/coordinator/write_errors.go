@@ -1,0 +1,25 @@
+package coordinator
+
+import (
+	"errors"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+)
+
+const errorLogInterval = time.Minute
+
+var errCommitTimeout = errors.New("the in-sync replicas did not acknowledge the write in time")
+
+// noteWriteError counts a write that the partition refused or did not commit, and logs one a minute.
+// A change of leader is no outage.
+func (sh *Shard) noteWriteError(err error) {
+	if errors.Is(err, kerr.NotLeaderOrFollower) || errors.Is(err, kerr.FencedLeaderEpoch) {
+		return
+	}
+	sh.writeErrors.Add(1)
+	if now := sh.env.Monotonic(); now >= sh.nextErrorLog {
+		sh.nextErrorLog = now + errorLogInterval
+		sh.logger.Warn("Coordinator writes fail, and clients retry; run ottla explain partition for this partition", "error", err)
+	}
+}
