@@ -94,6 +94,9 @@ func (t *tokens) create(req *protocol.CreateDelegationTokenRequest, owner, reque
 		}
 		r.Renewers = append(r.Renewers, p.PrincipalType+":"+p.PrincipalName)
 	}
+	if err := t.admit(r); err != nil {
+		return nil, err
+	}
 	now := t.millis()
 	r.TokenId = t.newID().String()
 	r.IssueTimestamp, r.MaxTimestamp = now, later(now, life)
