@@ -78,12 +78,18 @@ func (s *Service) describeShareTopic(groupID string, q shareTopicQuery, done fun
 }
 
 // changeShareState runs an administrator's change on a share group, and calls done when it is committed.
-func (s *Service) changeShareState(groupID string, create bool, change func(*sharegroup.Group, func(error)), done func(error)) {
+func (s *Service) changeShareState(ctx *rpc.Context, groupID string, create bool, change func(*sharegroup.Group, func(error)), done func(error)) {
 	if err := s.checkGroupID(shareType, groupID); err != nil {
 		done(err)
 		return
 	}
 	s.do("change share offsets", groupID, func(sh *shard) {
+		if create {
+			if err := sh.rt.Admit(sh.standing(groupID), groupBytes+len(groupID), ctx); err != nil {
+				done(err)
+				return
+			}
+		}
 		if err := withGroup(sh, groupID, shareType, create, func(g *sharegroup.Group) error {
 			change(g, func(err error) { sh.whenCommitted(err, done) })
 			return nil
@@ -97,7 +103,7 @@ func (s *Service) changeShareState(groupID string, create bool, change func(*sha
 //
 // Errors: those of DescribeShareGroupOffsets, GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP; by partition
 // UNKNOWN_TOPIC_OR_PARTITION.
-func (s *Service) AlterShareGroupOffsets(_ *rpc.Context, req *protocol.AlterShareGroupOffsetsRequest, respond func(*protocol.AlterShareGroupOffsetsResponse)) {
+func (s *Service) AlterShareGroupOffsets(ctx *rpc.Context, req *protocol.AlterShareGroupOffsetsRequest, respond func(*protocol.AlterShareGroupOffsetsResponse)) {
 	resp, starts := protocol.NewAlterShareGroupOffsetsResponse(), make(map[membership.Unit]int64)
 	for _, t := range req.Topics {
 		topic, _ := s.host.TopicByName(t.TopicName)
@@ -113,7 +119,7 @@ func (s *Service) AlterShareGroupOffsets(_ *rpc.Context, req *protocol.AlterShar
 		}
 		resp.Responses = append(resp.Responses, result)
 	}
-	s.changeShareState(req.GroupId, true, func(g *sharegroup.Group, done func(error)) { g.AlterOffsets(starts, done) }, func(err error) {
+	s.changeShareState(ctx, req.GroupId, true, func(g *sharegroup.Group, done func(error)) { g.AlterOffsets(starts, done) }, func(err error) {
 		if resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err); err != nil {
 			resp.Responses = nil
 		}
@@ -123,9 +129,9 @@ func (s *Service) AlterShareGroupOffsets(_ *rpc.Context, req *protocol.AlterShar
 
 // DeleteShareGroupOffsets (92), version 0. Errors: those of AlterShareGroupOffsets, with
 // UNKNOWN_TOPIC_OR_PARTITION also for a topic that the group has no state for.
-func (s *Service) DeleteShareGroupOffsets(_ *rpc.Context, req *protocol.DeleteShareGroupOffsetsRequest, respond func(*protocol.DeleteShareGroupOffsetsResponse)) {
+func (s *Service) DeleteShareGroupOffsets(ctx *rpc.Context, req *protocol.DeleteShareGroupOffsetsRequest, respond func(*protocol.DeleteShareGroupOffsetsResponse)) {
 	resp := protocol.NewDeleteShareGroupOffsetsResponse()
-	s.changeShareState(req.GroupId, false, func(g *sharegroup.Group, done func(error)) {
+	s.changeShareState(ctx, req.GroupId, false, func(g *sharegroup.Group, done func(error)) {
 		chosen := make(map[uuid.UUID]bool)
 		for _, t := range req.Topics {
 			r := protocol.DeleteShareGroupOffsetsResponseTopic{TopicName: t.TopicName}
