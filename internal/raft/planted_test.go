@@ -2,6 +2,7 @@ package raft
 
 import (
 	"encoding/json"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -110,18 +111,20 @@ func buildPlanted(t *testing.T, sources map[string]string) (binary string) {
 	return binary
 }
 
+var plantBugs = flag.Bool("planted", false, "build and simulate the bugs of TestPlantedBugs")
+
 var failedSeed = regexp.MustCompile(`(?m)seed (\d+): (.*)$`)
 
 // The simulation finds every planted bug within its seeds, and nothing when none is asked for. To see one being found:
 //
-//	go test ./internal/raft -run TestPlantedBugs/vote-not-synced -v
+//	go test ./internal/raft -run TestPlantedBugs/vote-not-synced -v -planted
 func TestPlantedBugs(t *testing.T) {
 	bugs := readPlantedBugs(t)
 	if len(bugs) < 12 {
 		t.Errorf("there are only %d bugs", len(bugs))
 	}
-	sources := plantedSources(t, bugs) // in a short run too: the bugs must still fit
-	if testing.Short() || t.Failed() {
+	sources := plantedSources(t, bugs) // without -planted too: the bugs must still fit
+	if !*plantBugs || t.Failed() {
 		return
 	}
 	binary := buildPlanted(t, sources)

@@ -323,6 +323,7 @@ func TestHostileInput(t *testing.T) {
 
 // Many who send garbage leave nothing behind, and cannot fill the log.
 func TestManyHostileConnections(t *testing.T) {
+	began := time.Now() // the log's limit is per second
 	s, addr, _, log := testServer(t, Options{})
 	heap := func() uint64 {
 		runtime.GC()
@@ -356,7 +357,7 @@ func TestManyHostileConnections(t *testing.T) {
 	if after := heap(); after > before+8<<20 {
 		t.Errorf("the heap grew from %d to %d bytes", before, after)
 	}
-	if n := strings.Count(log.take(), "\n"); n > 25*int(1+time.Since(deadline.Add(-10*time.Second)).Seconds())+100 {
+	if n := strings.Count(log.take(), "\n"); n > 25*int(1+time.Since(began).Seconds())+100 {
 		t.Errorf("%d lines were logged", n)
 	}
 }

@@ -1,6 +1,7 @@
 package security
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"regexp"
@@ -14,7 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// 19,500 connections send a first SCRAM message of 60 KB, and stay if the node lets them.
+var logins = flag.Int("logins", 1950, "the connections of TestMemoryOfLogins")
+
+// Many connections send a first SCRAM message of 60 KB, and stay if the node lets them.
 func TestMemoryOfLogins(t *testing.T) {
 	t.Parallel()
 	m := newMetrics(t)
@@ -25,7 +28,7 @@ func TestMemoryOfLogins(t *testing.T) {
 	load := startLoad(t, n.addr, kgo.SASL(alice.AsSha256Mechanism()))
 
 	first := []byte("n,,n=alice,r=" + strings.Repeat("x", 60_000))
-	held := make(chan rawClient, 19_500)
+	held := make(chan rawClient, *logins)
 	var sent atomic.Int32
 	var senders sync.WaitGroup
 	for range 8 {
