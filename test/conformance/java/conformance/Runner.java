@@ -1,0 +1,181 @@
+package conformance;
+
+import java.io.File;
+import java.io.FileOutputStream;
+import java.io.IOException;
+import java.io.PrintStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.regex.Pattern;
+import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
+import org.junit.jupiter.api.extension.ConditionEvaluationResult;
+import org.junit.jupiter.api.extension.ExecutionCondition;
+import org.junit.jupiter.api.extension.ExtensionContext;
+import org.junit.platform.engine.DiscoverySelector;
+import org.junit.platform.engine.TestExecutionResult;
+import org.junit.platform.engine.discovery.DiscoverySelectors;
+import org.junit.platform.engine.support.descriptor.MethodSource;
+import org.junit.platform.launcher.Launcher;
+import org.junit.platform.launcher.LauncherDiscoveryRequest;
+import org.junit.platform.launcher.TestExecutionListener;
+import org.junit.platform.launcher.TestIdentifier;
+import org.junit.platform.launcher.TestPlan;
+import org.junit.platform.launcher.core.LauncherDiscoveryRequestBuilder;
+import org.junit.platform.launcher.core.LauncherFactory;
+import org.slf4j.LoggerFactory;
+
+/**
+ * Runs test methods on several lanes. Each method leaves NAME.log, and NAME.result with a line per case:
+ * status, milliseconds, the case's name and the failure, separated by tabs. A method that has a log
+ * already is skipped, so several JVMs can share a directory.
+ */
+public final class Runner implements ExecutionCondition, AfterTestExecutionCallback {
+    private static final long CASE_TIMEOUT_MILLIS = 150_000;
+
+    private record Method(String name, String id) { }
+
+    /** Takes the results directory, the lanes, the seconds after which no method starts, a pattern for CLASS#METHOD, and the classes. */
+    public static void main(String[] args) throws Exception {
+        File results = new File(args[0]);
+        long deadline = System.currentTimeMillis() + 1000 * Long.parseLong(args[2]);
+        Runtime.getRuntime().addShutdownHook(new Thread(() -> ProcessHandle.current().children().forEach(ProcessHandle::destroyForcibly)));
+        LoggerFactory.getLogger(Runner.class).isErrorEnabled(); // sets up logging before the lanes race to do so
+        Queue<Method> methods = discover(List.of(args).subList(4, args.length), Pattern.compile(args[3]));
+        Lane.routeStandardStreams();
+        List<Thread> lanes = new ArrayList<>();
+        for (int i = 0; i < Integer.parseInt(args[1]); i++) {
+            Thread lane = new Thread(() -> runLane(methods, results, deadline));
+            lane.start();
+            lanes.add(lane);
+        }
+        for (Thread lane : lanes) {
+            lane.join();
+        }
+        System.exit(0);
+    }
+
+    private static LauncherDiscoveryRequest request(DiscoverySelector selector) {
+        return LauncherDiscoveryRequestBuilder.request().selectors(selector)
+            .configurationParameter("junit.jupiter.extensions.autodetection.enabled", "true")
+            .configurationParameter("junit.jupiter.params.displayname.default", "{displayName}.{argumentsWithNames}").build();
+    }
+
+    private static Queue<Method> discover(List<String> classes, Pattern wanted) {
+        Queue<Method> methods = new ConcurrentLinkedQueue<>();
+        Launcher launcher = LauncherFactory.create();
+        for (String c : classes) {
+            TestPlan plan = launcher.discover(request(DiscoverySelectors.selectClass(c)));
+            for (TestIdentifier root : plan.getRoots()) {
+                for (TestIdentifier test : plan.getDescendants(root)) {
+                    if (test.getSource().orElse(null) instanceof MethodSource source) {
+                        String name = c.substring(c.lastIndexOf('.') + 1) + "#" + source.getMethodName();
+                        if (wanted.matcher(name).find()) {
+                            methods.add(new Method(name, test.getUniqueId()));
+                        }
+                    }
+                }
+            }
+        }
+        return methods;
+    }
+
+    private static void runLane(Queue<Method> methods, File results, long deadline) {
+        Lane lane = Lane.enterNew();
+        Thread thread = Thread.currentThread();
+        Lane.background(() -> {
+            while (true) {
+                Thread.sleep(2000);
+                long started = lane.startedMillis;
+                if (started > 0 && System.currentTimeMillis() - started > CASE_TIMEOUT_MILLIS) {
+                    thread.interrupt();
+                }
+            }
+        });
+        Launcher launcher = LauncherFactory.create();
+        try {
+            for (Method m; System.currentTimeMillis() < deadline && (m = methods.poll()) != null;) {
+                lane.log = new File(results, m.name() + ".log");
+                if (lane.log.createNewFile()) {
+                    Files.writeString(Path.of(results.getPath(), m.name() + ".result"), run(launcher, lane, m));
+                }
+            }
+        } catch (IOException e) {
+            e.printStackTrace();
+            System.exit(1);
+        }
+    }
+
+    private static String run(Launcher launcher, Lane lane, Method method) throws IOException {
+        PrintStream log = new PrintStream(new FileOutputStream(lane.log, true), true);
+        lane.out = lane.err = log;
+        lane.ranIsolated = false;
+        lane.exitProcedures.clear();
+        StringBuilder lines = new StringBuilder();
+        launcher.execute(request(DiscoverySelectors.selectUniqueId(method.id())), new TestExecutionListener() {
+            @Override
+            public void executionStarted(TestIdentifier test) {
+                if (test.isTest()) {
+                    lane.missingInternal = null;
+                    lane.tearingDown = false;
+                    lane.keysUsed.set(0);
+                    lane.startedMillis = System.currentTimeMillis();
+                }
+            }
+
+            @Override
+            public void executionFinished(TestIdentifier test, TestExecutionResult result) {
+                if (test.isTest() || result.getThrowable().isPresent()) {
+                    result.getThrowable().ifPresent(failure -> failure.printStackTrace(log));
+                    lines.append(finish(lane, test, result));
+                }
+            }
+        });
+        Thread.interrupted();
+        log.close();
+        return lines.toString();
+    }
+
+    private static String finish(Lane lane, TestIdentifier test, TestExecutionResult result) {
+        long millis = lane.startedMillis == 0 ? 0 : System.currentTimeMillis() - lane.startedMillis;
+        lane.startedMillis = 0;
+        Thread.interrupted();
+        boolean usedNodes = Servers.killAll(lane) || !Servers.OTTLA;
+        String status = switch (result.getStatus()) {
+            case SUCCESSFUL -> usedNodes ? "pass" : "no-server";
+            case ABORTED -> "skipped";
+            case FAILED -> lane.missingInternal == null ? "fail" : "internals";
+        };
+        String detail = status.equals("internals") ? lane.missingInternal : result.getThrowable().map(Runner::describe).orElse("");
+        return String.join("\t", status, Long.toString(millis), oneLine(test.getDisplayName()), oneLine(detail)) + "\n";
+    }
+
+    private static String describe(Throwable failure) {
+        Throwable cause = failure;
+        while (cause.getCause() != null) {
+            cause = cause.getCause();
+        }
+        return failure.toString().contains(cause.toString()) ? failure.toString() : failure + " <- " + cause;
+    }
+
+    private static String oneLine(String text) {
+        return text.replaceAll("\\s+", " ");
+    }
+
+    /** Skips the variant with combined nodes of a method that has run with separate controllers. */
+    @Override
+    public ConditionEvaluationResult evaluateExecutionCondition(ExtensionContext context) {
+        Lane lane = Lane.current();
+        lane.ranIsolated |= context.getDisplayName().contains("Raft-Isolated");
+        return lane.ranIsolated && context.getDisplayName().contains("Raft-Combined")
+            ? ConditionEvaluationResult.disabled("ran with separate controllers") : ConditionEvaluationResult.enabled("");
+    }
+
+    @Override
+    public void afterTestExecution(ExtensionContext context) {
+        Lane.current().tearingDown = true;
+    }
+}

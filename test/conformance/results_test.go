@@ -1,0 +1,102 @@
+//go:build interop && linux
+
+package conformance
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// readLines returns the fields of a file's lines, without comments.
+func readLines(t *testing.T, path string) (lines [][]string) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		if fields := strings.Fields(line); len(fields) > 0 && !strings.HasPrefix(line, "#") {
+			lines = append(lines, fields)
+		}
+	}
+	return lines
+}
+
+func readClasses(t *testing.T, onlyQuick bool) (parallel, serial []string) {
+	for _, line := range readLines(t, "testdata/classes.txt") {
+		switch {
+		case slices.Contains(line, "omit") || onlyQuick && !slices.Contains(line, "quick"):
+		case slices.Contains(line, "serial"):
+			serial = append(serial, line[0])
+		default:
+			parallel = append(parallel, line[0])
+		}
+	}
+	return parallel, serial
+}
+
+// result is one case: a test method with one set of arguments. Its status is pass, fail, skipped,
+// internals (it asked for an object inside Kafka's server) or no-server (it started none).
+type result struct{ method, status, name, detail string }
+
+func readResults(t *testing.T, dir string) (all []result) {
+	files, _ := filepath.Glob(filepath.Join(dir, "*.result"))
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(text)) {
+			f := strings.SplitN(strings.TrimSuffix(line, "\n"), "\t", 4)
+			all = append(all, result{strings.TrimSuffix(filepath.Base(file), ".result"), f[0], f[2], f[3]})
+		}
+	}
+	return all
+}
+
+// judge fails for a case that does not pass and is not listed, and for a listed method that passes.
+func judge(t *testing.T, all []result, dir string) {
+	expected := map[string]string{}
+	for _, line := range readLines(t, "testdata/failures.txt") {
+		if len(line) < 3 {
+			t.Fatalf("testdata/failures.txt: %s needs a kind and a reason", line[0])
+		}
+		expected[line[0]] = line[1]
+	}
+	counts, passes := map[string]int{}, map[string]bool{}
+	for _, r := range all {
+		kind, listed := expected[r.method]
+		failed := r.status == "fail" || r.status == "internals"
+		if others, seen := passes[r.method]; !seen || others {
+			passes[r.method] = !failed
+		}
+		switch {
+		case !failed:
+			counts[r.status]++
+		case listed && !*kafka:
+			counts["expected: "+kind]++
+		default:
+			counts["unexpected"]++
+			t.Errorf("%s %s: %s: %s", r.method, r.name, r.status, r.detail)
+			if *results == "" {
+				t.Log(logTail(filepath.Join(dir, r.method+".log")))
+			}
+		}
+	}
+	for method, kind := range expected {
+		if passes[method] && kind != "order" && !*kafka {
+			t.Errorf("%s passes: remove it from testdata/failures.txt", method)
+		}
+	}
+	if counts["pass"] == 0 {
+		t.Error("no case passed")
+	}
+	t.Logf("%d cases: %v", len(all), counts)
+}
+
+func logTail(path string) string {
+	text, _ := os.ReadFile(path)
+	return string(text[max(0, len(text)-8<<10):])
+}

@@ -1,0 +1,118 @@
+//go:build interop && linux
+
+package conformance
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/test/interop/servertest"
+)
+
+var (
+	quick   = flag.Bool("quick", false, "run only the classes marked quick")
+	cases   = flag.String("cases", "", "run only the methods whose CLASS#METHOD has this `regexp`")
+	kafka   = flag.Bool("kafka", false, "run against Kafka, where every failure is reported")
+	results = flag.String("results", "", "keep logs and results in this `directory`, and skip the methods that it has")
+	stop    = flag.Duration("stop-after", 24*time.Hour, "start no method after this time; a later run with the same -results resumes")
+	lanes   = flag.Int("lanes", 8, "methods that run at once")
+)
+
+// serialJVMs run the classes that need a JVM to themselves.
+const serialJVMs = 3
+
+func TestMain(m *testing.M) { servertest.Main(m) }
+
+func TestKafkasSuite(t *testing.T) {
+	dir := *results
+	if dir == "" {
+		dir = t.TempDir()
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	forgetUnfinished(t, dir)
+	s := suite{classPath: build(t), results: dir, deadline: time.Now().Add(*stop)}
+	parallel, serial := readClasses(t, *quick)
+	s.run(t, 1, *lanes, parallel)
+	s.run(t, min(serialJVMs, *lanes), 1, serial)
+	judge(t, readResults(t, dir), dir)
+}
+
+// build compiles the harness and rewrites Kafka's classes. It returns the class path.
+func build(t *testing.T) string {
+	libs, err := exec.Command("../interop/libs.sh", "conformance").Output()
+	if err != nil {
+		t.Fatalf("fetch Kafka's test jars: %v", err)
+	}
+	jars, classes := strings.TrimSpace(string(libs)), t.TempDir()
+	classPath := classes + ":" + filepath.Join(jars, "*")
+	sources, _ := filepath.Glob("java/conformance/*.java")
+	servertest.Run(t, "", "javac", append([]string{"-J-XX:TieredStopAtLevel=1", "-proc:none", "-Xlint:rawtypes,unchecked", "-cp", classPath, "-d", classes}, sources...)...)
+	servertest.Run(t, "", "java", "-XX:TieredStopAtLevel=1", "-cp", classPath, "conformance.Patcher", jars, classes)
+	resources, _ := filepath.Abs("java/resources")
+	return resources + ":" + classPath
+}
+
+type suite struct {
+	classPath, results string
+	deadline           time.Time
+}
+
+// run runs classes on several JVMs, which share the methods among them.
+func (s suite) run(t *testing.T, jvms, lanes int, classes []string) {
+	if len(classes) == 0 || time.Now().After(s.deadline) {
+		return
+	}
+	var wg sync.WaitGroup
+	for range jvms {
+		cmd := s.jvm(t, lanes, classes)
+		wg.Go(func() {
+			if out, err := cmd.CombinedOutput(); err != nil {
+				t.Errorf("the JVM of the tests failed: %v\n%s", err, out)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// jvm runs in new network and process namespaces: the tests use fixed ports and can reach only their
+// own loopback, and no node outlives them.
+func (s suite) jvm(t *testing.T, lanes int, classes []string) *exec.Cmd {
+	args := []string{"--net", "--pid", "--fork", "--kill-child", "--mount-proc"}
+	if os.Geteuid() != 0 {
+		args = append(args, "--map-root-user")
+	}
+	work := t.TempDir()
+	args = append(args, "sh", "-c", `ip link set lo up && exec "$@"`, "sh",
+		"java", "-ea", "-da:org.mockito...", "-Xmx3g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Djava.io.tmpdir="+work, "-Dlog4j2.configurationFile=conformance-log4j2.properties",
+		"-cp", s.classPath)
+	if !*kafka {
+		args = append(args, "-Dottla.binary="+servertest.Binary(t))
+	}
+	results, _ := filepath.Abs(s.results)
+	args = append(args, "conformance.Runner", results, strconv.Itoa(lanes), fmt.Sprint(int(time.Until(s.deadline).Seconds())), *cases)
+	cmd := exec.CommandContext(t.Context(), "unshare", append(args, classes...)...)
+	cmd.Dir = work
+	return cmd
+}
+
+// forgetUnfinished removes the logs of methods that an interrupted run had started, so that they run again.
+func forgetUnfinished(t *testing.T, dir string) {
+	logs, _ := filepath.Glob(filepath.Join(dir, "*.log"))
+	for _, log := range logs {
+		if _, err := os.Stat(strings.TrimSuffix(log, ".log") + ".result"); err != nil {
+			if err := os.Remove(log); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
