@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -27,7 +28,8 @@ const (
 // dynamic applies a node's own dynamic settings. Config providers and key stores are files that can
 // hang, so it reads them in jobs, and the metadata loader never waits for one.
 type dynamic struct {
-	n *Node
+	n        *Node
+	caughtUp atomic.Bool // the broker has read its own registration, so its image is current
 
 	mu         sync.Mutex
 	layers     config.Layers
@@ -192,11 +194,16 @@ func (d *dynamic) apply(layers config.Layers, unresolved map[string]error) (clos
 // must not serve clients, or enforce retention, with only the settings of its file.
 func (d *dynamic) whenApplied(fn func()) {
 	if l := d.n.image().Configs.Layers(d.n.cfg); len(l.Broker)+len(l.Cluster) == 0 {
+		d.caughtUp.Store(true)
 		fn()
 		return
 	}
 	d.n.loader.AddPublisher(&firstImage{fn: func() { // which runs after the settings publisher
 		d.mu.Lock()
+		d.caughtUp.Store(true)
+		if d.applying || !d.resolving && len(d.closed) > 0 {
+			d.startApplying() // a closed inter-broker listener now stops the start
+		}
 		busy := d.resolving || d.applying
 		if busy {
 			d.waiting = append(d.waiting, fn)

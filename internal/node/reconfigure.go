@@ -66,14 +66,17 @@ func (n *Node) secure(wanted config.Listening) (failed map[string]error) {
 // reconfigure applies dynamic settings to the listeners, and returns those that it failed for.
 //
 // The file's settings are no fallback, because the stored ones may have retired a CA. So a listener
-// that has not had its stored settings since the start is closed. Any other keeps its last good ones.
+// that has not had its stored settings since the start is closed. Any other keeps its last good ones,
+// but only if it serves: the first images of a starting node may be old.
 func (d *dynamic) reconfigure(wanted config.Listening) (failed map[string]error) {
 	n := d.n
 	failed = n.secure(wanted)
 	n.server.Reconfigure(n.applied.Load())
 	maps.DeleteFunc(d.secured, func(name string, _ bool) bool { return !slices.Contains(wanted.ListenerNames(), name) })
 	for _, name := range wanted.ListenerNames() {
-		d.secured[name] = d.secured[name] || failed[name] == nil
+		_, open := find(n.listening, name)
+		starting := open && !n.server.Serving(name)
+		d.secured[name] = failed[name] == nil || d.secured[name] && !starting
 	}
 	for _, l := range slices.Clone(n.listening) {
 		if !d.secured[l.Name] {
@@ -93,7 +96,11 @@ func (d *dynamic) reconfigure(wanted config.Listening) (failed map[string]error)
 
 // essentialFailure returns an error if the node cannot reach other nodes with its stored settings.
 func (d *dynamic) essentialFailure(failed map[string]error) error {
-	for _, name := range []string{d.n.cfg.ControllerListeners[0], d.n.cfg.InterBrokerListener} {
+	essential := []string{d.n.cfg.ControllerListeners[0]}
+	if d.caughtUp.Load() { // an older image may name a store that was replaced long ago
+		essential = append(essential, d.n.cfg.InterBrokerListener)
+	}
+	for _, name := range essential {
 		if err := failed[name]; err != nil && !d.secured[name] {
 			return fmt.Errorf("the dynamic settings of listener %s, which nodes use among themselves, cannot be loaded: %w. "+
 				"Restore the files that they name, or change them with ottla configs --bootstrap-controller", name, err)
