@@ -104,16 +104,20 @@ func (b *bitnami) mounted(name string) (path string, exists bool) {
 }
 
 func (b *bitnami) derive() {
-	if file, exists := b.mounted("server.properties"); exists && b.path == "" {
+	path := b.path
+	if mounted := filepath.Join(b.root, mountedProperties); path == "" && os.Getenv(containerVariable) == "true" && !missing(mounted) {
+		path = mounted // see adaptToContainer
+	}
+	if file, exists := b.mounted("server.properties"); exists && path == "" {
 		b.fail("%s is mounted beside %s* variables: give it as the argument of ottla server", file, bitnamiPrefix)
 	}
 	if b.given["zookeeper.connect"] != "" && b.given["process.roles"] == "" {
 		b.fail("environment variable %sZOOKEEPER_CONNECT: Ottla cannot run in ZooKeeper mode", bitnamiPrefix)
 	}
 	b.clusterID, b.initialControllers = cmp.Or(b.variables["CLUSTER_ID"], b.variables["KRAFT_CLUSTER_ID"]), b.variables["INITIAL_CONTROLLERS"]
-	if b.path != "" { // the variables only adjust the file, so no default may override it
+	if path != "" { // the variables only adjust the file, so no default may override it
 		for _, name := range slices.Sorted(maps.Keys(b.variables)) {
-			b.fail("environment variable KAFKA_%s works only without a properties file: put its settings into %s", name, b.path)
+			b.fail("environment variable KAFKA_%s works only without a properties file: put its settings into %s", name, path)
 		}
 		return
 	}
@@ -140,8 +144,11 @@ func (b *bitnami) derive() {
 // protocols returns the security protocol of each listener that the node serves or connects to.
 func (b *bitnami) protocols() map[string]string {
 	split := func(key string) []string { return strings.FieldsFunc(config.Upper(b.given[key]), isSeparator) }
-	protocols := map[string]string{}
-	for _, item := range slices.Concat(split("listeners"), split("controller.listener.names")) {
+	protocols, listeners := map[string]string{}, split("listeners")
+	if len(listeners) == 0 { // a container then binds the advertised ones
+		listeners = split("advertised.listeners")
+	}
+	for _, item := range slices.Concat(listeners, split("controller.listener.names")) {
 		name, _, _ := strings.Cut(item, ":")
 		protocols[name] = name
 	}

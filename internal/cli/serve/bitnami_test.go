@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -73,5 +74,45 @@ func TestBitnamiSettings(t *testing.T) {
 	err := s.readEnvironment(bitnamiNode("SASL_PLAINTEXT", append(users, "KAFKA_KRAFT_CLUSTER_ID=abc")...), root)
 	if err != nil || s.formatClusterID() != "abc" || !slices.Contains(s.scram, `SCRAM-SHA-512=[name="b",password="y"]`) {
 		t.Errorf("cluster id %q, SCRAM users %q, error %v", s.formatClusterID(), s.scram, err)
+	}
+}
+
+// bitnamiContainer reads the environment of a container in which one properties file may be mounted.
+func bitnamiContainer(t *testing.T, mounted string, environ ...string) (map[string]string, error) {
+	t.Helper()
+	t.Setenv(containerVariable, "true")
+	root := t.TempDir()
+	if mounted != "" {
+		path := filepath.Join(root, mounted)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte("offsets.topic.replication.factor=3"), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var s settings
+	err := s.readEnvironment(environ, root)
+	if err == nil {
+		err = s.adaptToContainer(root)
+	}
+	overrides := map[string]string{}
+	for _, e := range s.more {
+		overrides[e.Key] = e.Value
+	}
+	return overrides, err
+}
+
+func TestBitnamiContainerIsNeverWeakerThanItsInputs(t *testing.T) {
+	got, err := bitnamiContainer(t, "", "KAFKA_CFG_ADVERTISED_LISTENERS=SSL://kafka:9092", "KAFKA_TLS_CLIENT_AUTH=required")
+	if err != nil || got["listeners"] != "SSL://:9092" || got["ssl.client.auth"] != "required" {
+		t.Errorf("a listener that is only advertised: %v, %v", got, err)
+	}
+	got, err = bitnamiContainer(t, mountedProperties, "KAFKA_CFG_NODE_ID=1")
+	if err != nil || got["offsets.topic.replication.factor"] != "" {
+		t.Errorf("a default overrides the mounted file: %v, %v", got, err)
+	}
+	if _, err = bitnamiContainer(t, mountedProperties, "KAFKA_CFG_NODE_ID=1", "KAFKA_TLS_CLIENT_AUTH=required"); err == nil {
+		t.Error("KAFKA_TLS_CLIENT_AUTH is ignored beside a mounted file")
+	}
+	if _, err = bitnamiContainer(t, "bitnami/kafka/config/server.properties"); err == nil {
+		t.Error("Bitnami's mounted file is ignored without KAFKA_CFG_* variables")
 	}
 }

@@ -38,6 +38,9 @@ func (s *settings) adaptToContainer(root string) (err error) {
 			return fmt.Errorf("read the configuration: %w", err)
 		}
 	}
+	if file, exists := (&bitnami{root: root}).mounted("server.properties"); exists && s.path == "" {
+		return fmt.Errorf("%s is mounted but would not be read: give it as the argument of ottla server", file)
+	}
 	c := container{s, root, map[string]config.Entry{}}
 	var file []config.Entry
 	if !s.builtIn() {
