@@ -31,7 +31,7 @@ func (m *material) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) err
 	}
 	paths, err := leaf.Verify(x509.VerifyOptions{Roots: m.roots, Intermediates: poolOf(chain[1:]), KeyUsages: []x509.ExtKeyUsage{usage}})
 	for _, path := range paths {
-		if err = checkConstraints(path); err == nil {
+		if err = checkConstraints(path, usage); err == nil {
 			break
 		}
 	}
@@ -50,7 +50,7 @@ func poolOf(list []*x509.Certificate) *x509.CertPool {
 }
 
 // checkConstraints applies each issuer's name constraints to the certificates below it.
-func checkConstraints(path []*x509.Certificate) error {
+func checkConstraints(path []*x509.Certificate, usage x509.ExtKeyUsage) error {
 	for i, issuer := range path {
 		der := extension(issuer, oidNameConstraints)
 		if i == 0 || der == nil {
@@ -63,7 +63,11 @@ func checkConstraints(path []*x509.Certificate) error {
 				err = cmp.Or(err, limits.check(c))
 			}
 		}
-		if err = cmp.Or(err, checkCommonName(issuer, path[0])); err != nil {
+		// A client's common name is no host name, and Java takes it for one only below a sub-CA.
+		if inTrustStore := i == len(path)-1; !inTrustStore || usage != x509.ExtKeyUsageClientAuth {
+			err = cmp.Or(err, checkCommonName(issuer, path[0]))
+		}
+		if err != nil {
 			return fmt.Errorf("the name constraints of %s do not allow %s: %w", DistinguishedName(issuer), DistinguishedName(path[0]), err)
 		}
 	}

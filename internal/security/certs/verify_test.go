@@ -119,6 +119,17 @@ func TestNameConstraints(t *testing.T) {
 	}
 }
 
+func TestDomainsOfATrustedAuthorityDoNotBindUserNames(t *testing.T) {
+	root := issueBy(t, nil, &x509.Certificate{Subject: subjectOf("", "root"), IsCA: true, PermittedDNSDomains: []string{"team.example"}})
+	if _, err := handshake(t, root, presenting(issueBy(t, root, &x509.Certificate{Subject: subjectOf("", "alice")})), "required"); err != nil {
+		t.Error(err)
+	}
+	foreign := issueBy(t, root, &x509.Certificate{Subject: subjectOf("", "alice"), DNSNames: []string{"other.example"}})
+	if _, err := handshake(t, root, presenting(foreign), "required"); err == nil {
+		t.Error("an alternative name outside the permitted domains was admitted")
+	}
+}
+
 func TestRefusedClientCertificates(t *testing.T) {
 	root := issueBy(t, nil, &x509.Certificate{Subject: subjectOf("", "root"), IsCA: true})
 	underscore, _ := asn1.Marshal(pkix.RDNSequence{{{Type: asn1.ObjectIdentifier{2, 5, 4, 3}, Value: asn1.RawValue{Tag: asn1.TagPrintableString, Bytes: []byte("my_app")}}}})
