@@ -23,25 +23,37 @@ const (
 type Ledger struct {
 	budget *budget.Budget
 
-	mu   sync.Mutex
-	uses map[int64]int32 // entries and verifications, by producer id
-	peak int
+	mu        sync.Mutex
+	uses      map[int64]use // by producer id
+	peak      int
+	refusedMs int64 // when any producer last found no room; 0: never
+}
+
+// use is what the logs of a broker hold of one producer.
+type use struct {
+	count int32 // entries and verifications
+	// refusedMs is the ledger's when the producer became known. It was not refused as a new one later.
+	refusedMs int64
 }
 
 // NewLedger returns a ledger without producers.
-func NewLedger(b *budget.Budget) *Ledger { return &Ledger{budget: b, uses: map[int64]int32{}} }
+func NewLedger(b *budget.Budget) *Ledger { return &Ledger{budget: b, uses: map[int64]use{}} }
 
 // fits favours a producer that another partition knows.
-func (l *Ledger) fits(id int64) bool {
+func (l *Ledger) fits(id, nowMs int64) (u use, ok bool) {
 	if l == nil {
-		return true
+		return u, true
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.uses[id] > 0 {
-		return l.budget.Fits(budget.Established, entryBytes)
+	standing := budget.New
+	if u = l.uses[id]; u.count > 0 {
+		standing = budget.Established
 	}
-	return l.budget.Fits(budget.New, entryBytes)
+	if ok = l.budget.Fits(standing, entryBytes); !ok {
+		l.refusedMs = nowMs
+	}
+	return u, ok
 }
 
 func (l *Ledger) add(id int64, admitted bool) {
@@ -50,7 +62,11 @@ func (l *Ledger) add(id int64, admitted bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.uses[id]++
+	u := l.uses[id]
+	if u.count++; u.count == 1 {
+		u.refusedMs = l.refusedMs
+	}
+	l.uses[id] = u
 	if admitted {
 		l.budget.Add(entryBytes)
 	} else {
@@ -65,7 +81,10 @@ func (l *Ledger) remove(id int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.peak = max(l.peak, len(l.uses))
-	if l.uses[id]--; l.uses[id] == 0 {
+	if u := l.uses[id]; u.count > 1 {
+		u.count--
+		l.uses[id] = u
+	} else {
 		delete(l.uses, id)
 		l.uses, l.peak = shrunk(l.uses, l.peak)
 	}
@@ -84,12 +103,18 @@ func shrunk[V any](m map[int64]V, peak int) (_ map[int64]V, newPeak int) {
 
 // admit decides whether a producer that this log does not know may start with a sequence. An unknown
 // producer may start anywhere, so after a refusal a later batch must not overtake the refused first one.
+// Refusals of new producers do not hold back one that the broker has known for longer.
 func (p *State) admit(id int64, sequence int32, nowMs int64) error {
-	if !p.Ledger.fits(id) {
-		p.refusedMs = nowMs
+	u, ok := p.Ledger.fits(id, nowMs)
+	if !ok {
+		if p.refusedMs = nowMs; u.count > 0 {
+			p.refusedKnownMs = nowMs
+		}
 		return ErrNoRoom
 	}
-	if since := nowMs - p.refusedMs; sequence > 0 && p.refusedMs != 0 && since >= 0 && since < orderWindowMs {
+	recent := func(ms int64) bool { return ms != 0 && nowMs >= ms && nowMs-ms < orderWindowMs }
+	wasNew := u.count == 0 || recent(u.refusedMs)
+	if sequence > 0 && (recent(p.refusedKnownMs) || wasNew && recent(p.refusedMs)) {
 		return ErrNoRoom
 	}
 	return nil
@@ -100,7 +125,12 @@ func (p *State) Admit(id int64, sequence int32, o AppendOptions, nowMs int64) er
 	if p.Ledger == nil || id < 0 || p.Entries[id] != nil {
 		return nil
 	}
-	if o.Origin == FromClient && o.Verification == nil { // StartVerification has admitted the others
+	switch {
+	case o.Verification != nil: // StartVerification has admitted it
+	case o.Origin != FromClient:
+		// A marker cannot be refused. It counts as stored state, which leaves known producers their share.
+		id = -1
+	default:
 		if err := p.admit(id, sequence, nowMs); err != nil {
 			return err
 		}

@@ -44,3 +44,58 @@ func TestLedger(t *testing.T) {
 	p.Release()
 	expect("a closed log", nil, nil, 0)
 }
+
+// twoLogs returns the producer state of two logs of one broker, with room for eight new entries.
+func twoLogs() (a, b *State) {
+	a, b = NewState(time.Hour), NewState(time.Hour)
+	a.Ledger = NewLedger(&budget.Budget{Limit: 8 * entryBytes})
+	b.Ledger = a.Ledger
+	return a, b
+}
+
+func admitAndWrite(p *State, id int64, sequence int32, o AppendOptions, nowMs int64) error {
+	builder := record.NewBuilder(0, record.None)
+	builder.SetProducer(id, 0, sequence)
+	builder.Append(nowMs, nil, nil)
+	batch, _ := builder.Build()
+	err := p.Admit(id, sequence, o, nowMs)
+	if err == nil {
+		p.Update(batch, nil)
+	}
+	return err
+}
+
+func TestRefusalsHoldBackOnlyProducersThatMayHaveBeenRefused(t *testing.T) {
+	a, b := twoLogs()
+	expect := func(what string, p *State, id int64, sequence int32, want error) {
+		t.Helper()
+		if got := admitAndWrite(p, id, sequence, AppendOptions{}, 10_000); !errors.Is(got, want) {
+			t.Errorf("%s: %v, want %v", what, got, want)
+		}
+	}
+	for id := range int64(8) {
+		expect("a producer below the limit", a, id, 0, nil)
+	}
+	expect("a new producer", b, 100, 0, ErrNoRoom)
+	expect("a known producer whose entry here has expired", b, 0, 7, nil)
+	if err := admitAndWrite(a, 100, 0, AppendOptions{Origin: FromCoordinator}, 10_000); err != nil {
+		t.Fatal(err)
+	}
+	expect("the second batch of the refused producer, which is known by now", b, 100, 1, ErrNoRoom)
+	expect("its first batch", b, 100, 0, nil)
+	expect("a known producer above its share", b, 1, 0, ErrNoRoom)
+	a.Ledger.budget.Limit *= 2
+	expect("its second batch", b, 1, 1, ErrNoRoom)
+}
+
+func TestCoordinatorWritesLeaveKnownProducersTheirShare(t *testing.T) {
+	a, b := twoLogs()
+	for id := range int64(100) {
+		if err := admitAndWrite(a, id, 0, AppendOptions{Origin: FromCoordinator}, 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := admitAndWrite(b, 0, 0, AppendOptions{}, 1); err != nil {
+		t.Errorf("a known producer on a new partition: %v", err)
+	}
+}

@@ -110,6 +110,8 @@ type State struct {
 	admitted  int64 // the producer that Admit accepted last
 	refusedMs int64 // when a producer last found no room; 0: never
 	peak      int   // the largest size of Entries since it was made
+
+	refusedKnownMs int64 // like refusedMs, for a producer that another log knows
 }
 
 func NewState(expiry time.Duration) *State { return &State{Expiry: expiry, admitted: -1} }
