@@ -2,6 +2,7 @@ package group
 
 import (
 	"bytes"
+	"errors"
 
 	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -12,8 +13,9 @@ import (
 // SyncGroup (14), versions 0-5: v3 static members, v4 flexible, v5 the protocol must be named (KIP-559).
 //
 // Path: check → shard.sync → the leader's assignment is committed → respond.
-// Errors in order: INCONSISTENT_GROUP_PROTOCOL (v5 without protocol), INVALID_GROUP_ID, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS,
-// UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION, INCONSISTENT_GROUP_PROTOCOL, REBALANCE_IN_PROGRESS.
+// Errors in order: INCONSISTENT_GROUP_PROTOCOL (v5 without protocol), INVALID_GROUP_ID, NOT_COORDINATOR,
+// UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION, INCONSISTENT_GROUP_PROTOCOL, REBALANCE_IN_PROGRESS (also while the
+// coordinator loads), COORDINATOR_NOT_AVAILABLE.
 func (s *Service) SyncGroup(ctx *rpc.Context, req *protocol.SyncGroupRequest, respond func(*protocol.SyncGroupResponse)) {
 	switch {
 	case ctx.APIVersion >= 5 && (req.ProtocolType == nil || req.ProtocolName == nil):
@@ -38,6 +40,9 @@ func (s *Service) SyncGroup(ctx *rpc.Context, req *protocol.SyncGroupRequest, re
 		}
 		sh.sync(r, respond)
 	}, func(err error) {
+		if errors.Is(err, kerr.CoordinatorLoadInProgress) { // fatal to Java clients here
+			err = kerr.RebalanceInProgress
+		}
 		respond(syncError(protocolError(err)))
 	})
 }

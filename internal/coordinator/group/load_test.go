@@ -51,6 +51,13 @@ func TestLoading(t *testing.T) {
 		if h, c := heartbeat(), commit(); h != 0 || c != kerr.CoordinatorLoadInProgress.Code {
 			t.Fatalf("while loading: heartbeat %s, commit %s", kerr.Name(h), kerr.Name(c))
 		}
+		var synced int16
+		(&ourSide{w: w}).send(protocol.KeySyncGroup, 3, &protocol.SyncGroupRequest{GroupId: "g-classic"}, func(r protocol.Response) {
+			synced = r.(*protocol.SyncGroupResponse).ErrorCode
+		})
+		if synced != kerr.RebalanceInProgress.Code {
+			t.Fatalf("SyncGroup while loading: %s", kerr.Name(synced))
+		}
 		told++
 		if !w.clock.world.Step() {
 			t.Fatal("loading has stopped")

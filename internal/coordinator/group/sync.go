@@ -36,8 +36,9 @@ func (s *shard) sync(r *syncRequest, answer func(*protocol.SyncGroupResponse)) {
 	case preparingRebalance:
 		answer(syncError(kerr.RebalanceInProgress))
 	case completingRebalance:
-		if err := s.admitAssignment(g, r); err != nil {
-			answer(syncError(protocolError(err)))
+		if s.admitAssignment(g, r) != nil {
+			// Java clients back off and retry this error. COORDINATOR_LOAD_IN_PROGRESS is fatal to them here.
+			answer(syncError(kerr.CoordinatorNotAvailable))
 			return
 		}
 		g.answerSync(m, syncError(kerr.RebalanceInProgress)) // an earlier request whose client has given up
