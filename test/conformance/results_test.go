@@ -57,7 +57,7 @@ func readResults(t *testing.T, dir string) (all []result) {
 }
 
 // judge fails for a case that does not pass and is not listed, and for a listed method that passes.
-func judge(t *testing.T, all []result, dir string) {
+func judge(t *testing.T, all []result, dir string) (passed int) {
 	expected := map[string]string{}
 	for _, line := range readLines(t, "testdata/failures.txt") {
 		if len(line) < 3 {
@@ -90,10 +90,8 @@ func judge(t *testing.T, all []result, dir string) {
 			t.Errorf("%s passes: remove it from testdata/failures.txt", method)
 		}
 	}
-	if counts["pass"] == 0 {
-		t.Error("no case passed")
-	}
 	t.Logf("%d cases: %v", len(all), counts)
+	return counts["pass"]
 }
 
 func logTail(path string) string {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -29,6 +30,9 @@ var (
 // serialJVMs run the classes that need a JVM to themselves.
 const serialJVMs = 3
 
+// These keep a run from passing although its cases were skipped.
+const minPassed, minPassedQuick = 1400, 450
+
 func TestMain(m *testing.M) { servertest.Main(m) }
 
 func TestKafkasSuite(t *testing.T) {
@@ -39,12 +43,28 @@ func TestKafkasSuite(t *testing.T) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	forgetUnfinished(t, dir)
+	for _, log := range unfinished(dir) { // of an interrupted run: their methods run again
+		if err := os.Remove(log); err != nil {
+			t.Fatal(err)
+		}
+	}
 	s := suite{classPath: build(t), results: dir, deadline: time.Now().Add(*stop)}
 	parallel, serial := readClasses(t, *quick)
 	s.run(t, 1, *lanes, parallel)
 	s.run(t, min(serialJVMs, *lanes), 1, serial)
-	judge(t, readResults(t, dir), dir)
+	for _, log := range unfinished(dir) {
+		t.Errorf("%s did not finish:\n%s", filepath.Base(log), logTail(log))
+	}
+	passed, want := judge(t, readResults(t, dir), dir), minPassed
+	if *quick {
+		want = minPassedQuick
+	}
+	if *cases != "" {
+		want = 1
+	}
+	if passed < want {
+		t.Errorf("%d cases passed, and at least %d must", passed, want)
+	}
 }
 
 // build compiles the harness and rewrites Kafka's classes. It returns the class path.
@@ -105,14 +125,11 @@ func (s suite) jvm(t *testing.T, lanes int, classes []string) *exec.Cmd {
 	return cmd
 }
 
-// forgetUnfinished removes the logs of methods that an interrupted run had started, so that they run again.
-func forgetUnfinished(t *testing.T, dir string) {
+// unfinished lists the logs of methods that have no result.
+func unfinished(dir string) []string {
 	logs, _ := filepath.Glob(filepath.Join(dir, "*.log"))
-	for _, log := range logs {
-		if _, err := os.Stat(strings.TrimSuffix(log, ".log") + ".result"); err != nil {
-			if err := os.Remove(log); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
+	return slices.DeleteFunc(logs, func(log string) bool {
+		_, err := os.Stat(strings.TrimSuffix(log, ".log") + ".result")
+		return err == nil
+	})
 }
