@@ -45,7 +45,7 @@ func (c *cluster) strangers() *strangers {
 		c.t.Fatal(err)
 	}
 	s.producer = servertest.LaunchTool(c.t, "org.apache.kafka.tools.VerifiableProducer", "--bootstrap-server", c.seeds(), "--topic", javaTopic, "--acks", "-1", "--throughput", "200",
-		"--command-config", retries)
+		"--command-config", retries, "--repeating-keys", "30")
 	s.consumer = servertest.LaunchTool(c.t, "org.apache.kafka.tools.VerifiableConsumer", "--bootstrap-server", c.seeds(), "--topic", javaTopic, "--group-id", "verifiable", "--verbose")
 	s.kcat = exec.Command("kcat", "-P", "-E", "-b", c.seeds(), "-t", kcatTopic, "-X", "acks=all", "-X", "enable.idempotence=true", "-X", "linger.ms=5")
 	in, err := s.kcat.StdinPipe()
@@ -57,7 +57,12 @@ func (c *cluster) strangers() *strangers {
 		c.t.Fatal(err)
 	}
 	go s.feed(in)
-	s.producer.WaitFor(c.t, "producer_send_success")
+	// As in Kafka, a producer that a partition does not know may start with any sequence. If its first batch
+	// is in flight to a frozen leader, the next leader accepts a later one, and the Java client retries the
+	// first until it times out. So the producer writes to every partition before the faults begin.
+	for partition := range 3 {
+		s.producer.WaitFor(c.t, fmt.Sprintf(`"topic":%q,"partition":%d`, javaTopic, partition))
+	}
 	s.consumer.WaitFor(c.t, "record_data")
 	return s
 }
