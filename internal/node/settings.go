@@ -113,7 +113,8 @@ func (s *settings) OnControllerChange(raft.LeaderAndEpoch) {}
 
 // OnMetadataUpdate acts on the resources whose settings changed.
 func (s *settings) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
-	if err := img.ZkMigration.CheckFinalized(); err != nil { // a node with new directories has joined
+	// A node with new directories has joined. Its first images may be from before the finalization.
+	if err := img.ZkMigration.CheckFinalized(); err != nil && s.n.quorum.CoversJoin(img.Provenance.Offset) {
 		s.n.onFault(err)
 	}
 	first, reannounced := s.last == nil, s.last == img

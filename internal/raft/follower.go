@@ -368,6 +368,7 @@ func (q *Quorum) takeFetched(f *follower, end position, p *protocol.FetchRespons
 	}
 	q.fetched(f)
 	if !q.failed {
+		q.joinedAt.CompareAndSwap(0, max(p.HighWatermark, 0))
 		q.followHighWatermark(p.HighWatermark)
 	}
 	return nil

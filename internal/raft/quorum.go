@@ -60,6 +60,8 @@ type Quorum struct {
 	steps    []Step
 
 	view atomic.Pointer[view]
+	// joinedAt is the first high watermark that a leader reported with records, or 0.
+	joinedAt atomic.Int64
 
 	// CommitLatency is how long it took from the append of a batch on this leader until a majority had it.
 	CommitLatency latency.Histogram
@@ -428,6 +430,13 @@ func (q *Quorum) LeaderAndEpoch() LeaderAndEpoch { return q.view.Load().leader }
 
 // HighWatermark is the offset below which everything is committed; -1 while that is not known. Any goroutine.
 func (q *Quorum) HighWatermark() int64 { return q.view.Load().highWatermark }
+
+// CoversJoin reports whether the records up to an offset include all that were committed when this node
+// first fetched from a leader. HighWatermark cannot tell: a follower's ends with its own log. Any goroutine.
+func (q *Quorum) CoversJoin(offset int64) bool {
+	joined := q.joinedAt.Load()
+	return joined > 0 && offset+1 >= joined
+}
 
 // LogEndOffset is the offset behind the last record that is in the log. Any goroutine.
 func (q *Quorum) LogEndOffset() int64 { return q.view.Load().endOffset }
