@@ -191,7 +191,7 @@ func (q *Quorum) onFetchSnapshotResponse(ev fetchSnapshotResponse) {
 		default:
 			err = kerr.FromCode(p.ErrorCode)
 		}
-		q.log.Info(fmt.Sprintf("Abandoning the fetch of snapshot %s: %v", id, err))
+		q.log.Info("Snapshot download abandoned", "snapshot", id.String(), "err", err)
 		q.dropFetchedSnapshot(f)
 	}
 	if !current {
