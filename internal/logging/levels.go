@@ -14,7 +14,13 @@ import (
 // Root is the logger that all others inherit their level from.
 const Root = "root"
 
-const requestLogger = "kafka.request.logger"
+const (
+	requestLogger     = "kafka.request.logger"
+	stateChangeLogger = "state.change.logger"
+)
+
+// stateChangeFile is the name of the files, in any package, that log to stateChangeLogger.
+const stateChangeFile = "/state_change_log.go"
 
 // levels are the level names of log4j.
 var levels = map[string]slog.Level{
@@ -37,7 +43,6 @@ var loggers = []struct{ source, name string }{
 	{"coordinator/", "org.apache.kafka.coordinator"},
 	{"storage/clean", "org.apache.kafka.storage.internals.log.LogCleaner"},
 	{"storage/", "org.apache.kafka.storage"},
-	{"replica/apply.go", "state.change.logger"},
 	{"replica/", "kafka.server.ReplicaManager"},
 	{"broker/handle_", "kafka.server.KafkaApis"},
 	{"", "kafka.server"},
@@ -45,7 +50,7 @@ var loggers = []struct{ source, name string }{
 
 // Names lists the loggers, sorted.
 func Names() []string {
-	names := []string{Root, "kafka", "org.apache.kafka"}
+	names := []string{Root, "kafka", "org.apache.kafka", stateChangeLogger}
 	for _, l := range loggers {
 		names = append(names, l.name)
 	}
@@ -129,6 +134,9 @@ func (h *handler) WithGroup(name string) slog.Handler {
 func loggerAt(pc uintptr) string {
 	const top = "/internal/"
 	frame, _ := runtime.CallersFrames([]uintptr{pc}).Next()
+	if strings.HasSuffix(frame.File, stateChangeFile) {
+		return stateChangeLogger
+	}
 	if i := strings.LastIndex(frame.File, top); i >= 0 {
 		for _, l := range loggers {
 			if strings.HasPrefix(frame.File[i+len(top):], l.source) {
