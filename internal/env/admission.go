@@ -2,14 +2,14 @@ package env
 
 import "crypto/tls"
 
-// Gate decides when a listener takes a connection. Only env/real consults it.
+// Gate decides when a listener accepts a connection. Only env/real consults it.
 type Gate interface {
 	// Admit blocks until the connection may be served; the listener accepts no other meanwhile. It
 	// returns nil to refuse the connection.
 	Admit(remoteAddr string, c Controls) Ticket
 }
 
-// Controls are what a Gate may do to a connection, from any goroutine.
+// Controls are the operations that a Gate may perform on a connection, from any goroutine.
 type Controls interface {
 	// Abort closes the connection; the handler's Closed gets the reason.
 	Abort(reason error)
@@ -25,19 +25,20 @@ type Ticket interface {
 	// Received and Sent report progress in bytes.
 	Received(n int)
 	Sent(n int)
-	// Close gives the share back.
+	// Close releases the share.
 	Close()
 }
 
-// Socket is implemented by the connections that have a real socket underneath.
+// Socket is implemented by connections that are backed by a real socket.
 type Socket interface {
-	// Ticket returns what the listener's Gate admitted the connection with, or nil.
+	// Ticket returns the ticket that the listener's Gate issued for the connection, or nil.
 	Ticket() Ticket
 	// TLSState returns the result of the TLS handshake, or nil without TLS. It is valid from the
 	// first message on.
 	TLSState() *tls.ConnectionState
-	// Cork holds back what is sent until Uncork, which writes it on the caller's goroutine as far as
-	// the socket takes it at once. That saves a thread wake-up. Done may run inside Uncork.
+	// Cork holds back sent frames until Uncork. Uncork writes them on the caller's goroutine, as
+	// far as the socket accepts them without blocking, which saves a thread wake-up. A frame's Done
+	// may run inside Uncork.
 	Cork()
 	Uncork()
 }

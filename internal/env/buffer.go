@@ -6,76 +6,76 @@ import (
 	"sync/atomic"
 )
 
-// Buffer is a run of pooled bytes with a count of owners. Whoever holds it last releases it; then nobody may look at
-// B again.
+// Buffer is a reference-counted byte slice from a pool. B must not be used after the last Release.
 type Buffer struct {
-	B     []byte
-	all   []byte // what B was at first, whatever its owner made of it
-	refs  atomic.Int32
-	class int // in pools; -1 = not pooled
+	B       []byte
+	backing []byte // the original B, which an owner may reslice
+	refs    atomic.Int32
+	class   int // size class; -1 if the buffer is not pooled
 }
 
-// Poison makes released buffers unreadable, so that a use after release shows. Tests and the simulator turn it on.
+// Poison makes Release overwrite a buffer, which exposes a use after release. Tests and the
+// simulator set it.
 var Poison atomic.Bool
 
 const (
-	smallest = 512      // bytes of the smallest class
-	largest  = 16 << 20 // of the largest; larger buffers are rare and go to the garbage collector
+	minPooledBytes = 512
+	maxPooledBytes = 16 << 20 // larger buffers are rare and are left to the GC
 )
 
-// classOf gives the class that holds n bytes, and its size. There are four classes from one power of two to the next,
-// so that a buffer is a quarter larger than asked for at most.
+// classOf returns the size class for n bytes, and the capacity of its buffers. There are four
+// classes per power of two, so a buffer wastes at most a quarter of n.
 func classOf(n int) (class, size int) {
-	if n <= smallest {
-		return 0, smallest
+	if n <= minPooledBytes {
+		return 0, minPooledBytes
 	}
 	below := 1 << (bits.Len(uint(n-1)) - 1) // below < n <= 2*below
 	quarter := below / 4
 	q := (n - below + quarter - 1) / quarter
-	return 4*(bits.Len(uint(below))-bits.Len(uint(smallest))) + q, below + q*quarter
+	return 4*(bits.Len(uint(below))-bits.Len(uint(minPooledBytes))) + q, below + q*quarter
 }
 
-// classes are 4 for each of the 15 doublings from smallest to largest.
-const classes = 4*15 + 1
+// numClasses covers the 15 doublings from minPooledBytes to maxPooledBytes.
+const numClasses = 4*15 + 1
 
-// pools have the buffers of the classes below firstLarge, shelf has the others.
+// pools holds the free buffers below firstLargeClass, and largeBuffers holds the rest.
 var (
-	pools [classes]sync.Pool
-	shelf shelves
+	pools        [numClasses]sync.Pool
+	largeBuffers largePool
 )
 
-// NewBuffer returns a buffer of n bytes with one owner. The bytes are not cleared.
+// NewBuffer returns a buffer of n bytes with one reference. The bytes are not zeroed.
 func NewBuffer(n int) *Buffer {
-	if n > largest {
-		b := &Buffer{all: make([]byte, n), class: -1}
-		b.B = b.all
+	if n > maxPooledBytes {
+		b := &Buffer{backing: make([]byte, n), class: -1}
+		b.B = b.backing
 		b.refs.Store(1)
 		return b
 	}
 	class, size := classOf(n)
 	var b *Buffer
-	if class >= firstLarge {
-		b = shelf.take(class)
+	if class >= firstLargeClass {
+		b = largeBuffers.get(class)
 	} else {
 		b, _ = pools[class].Get().(*Buffer)
 	}
 	if b == nil {
-		b = &Buffer{all: make([]byte, size), class: class}
+		b = &Buffer{backing: make([]byte, size), class: class}
 	}
-	b.all = b.all[:n]
-	b.B = b.all
+	b.backing = b.backing[:n]
+	b.B = b.backing
 	b.refs.Store(1)
 	return b
 }
 
-// Retain adds an owner.
+// Retain adds a reference.
 func (b *Buffer) Retain() {
 	if b.refs.Add(1) <= 1 {
 		panic("env: buffer retained after its release")
 	}
 }
 
-// Release takes one owner away; the last one returns the bytes to the pool.
+// Release drops a reference. The last release returns the buffer to its pool.
 func (b *Buffer) Release() {
 	switch n := b.refs.Add(-1); {
 	case n > 0:
@@ -84,17 +84,17 @@ func (b *Buffer) Release() {
 		panic("env: buffer released twice")
 	}
 	if Poison.Load() {
-		for i := range b.all {
-			b.all[i] = 0xdb
+		for i := range b.backing {
+			b.backing[i] = 0xdb
 		}
 	}
 	b.B = nil
 	if b.class < 0 {
-		b.all = nil
+		b.backing = nil
 		return
 	}
-	if b.class >= firstLarge {
-		shelf.put(b)
+	if b.class >= firstLargeClass {
+		largeBuffers.put(b)
 		return
 	}
 	pools[b.class].Put(b)

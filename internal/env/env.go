@@ -1,11 +1,10 @@
-// Package env owns what a core may ask of the outside world: time, a queue of its own, files, the network,
-// random numbers and a logger.
+// Package env defines a core's interface to the outside world: time, event queues, files, the
+// network, random numbers and a logger.
 //
-// Called by every package that does anything but compute. Two implementations exist: env/real for processes and
-// env/sim for the simulator, and the code above cannot tell them apart.
+// Called by every package that does I/O or reads a clock. env/real implements it with the operating
+// system and env/sim with the simulator; callers cannot tell them apart.
 //
-// Never decides anything by itself, and never calls back while the caller is inside one of its methods, except
-// where a method says so.
+// Never runs a callback inside the method that was given it, unless that method says so.
 package env
 
 import (
@@ -13,34 +12,34 @@ import (
 	"time"
 )
 
-// Env is the world of one node.
+// Env is the environment of one node.
 type Env interface {
-	// Now is the wall clock. It may step forwards and backwards.
+	// Now returns the wall clock time, which may step forwards and backwards.
 	Now() time.Time
-	// Monotonic is the time since the env began; it never goes back.
+	// Monotonic returns the time since the Env was created. It never decreases.
 	Monotonic() time.Duration
-	// AfterFunc calls fn once, d from now, on no queue in particular. fn must not block.
+	// AfterFunc calls fn once after d, outside any queue. fn must not block.
 	AfterFunc(d time.Duration, fn func()) Timer
-	// NewQueue makes a queue; the name appears in traces and in stack dumps.
+	// NewQueue creates an event queue. Its name appears in traces and panic reports.
 	NewQueue(name string) Queue
 	FS() FS
 	Net() Network
 	// OpenObjectStore returns a store without contacting it.
 	OpenObjectStore(ObjectStoreOptions) (ObjectStore, error)
 	Rand() Rand
-	// Logger has the node's id and, in the simulator, virtual time attached.
+	// Logger returns the node's logger. In the simulator, its lines carry virtual time.
 	Logger() *slog.Logger
-	// Go runs a job that may take long and touches only files (recovery, cleaning). The simulator runs it to its
-	// end as one event.
+	// Go runs a long job that touches only files, such as log recovery or cleaning. The simulator
+	// runs the whole job as one event.
 	Go(name string, fn func())
-	// Each calls fn(0) to fn(n-1), up to threads of them at the same time, and returns when all have. They are jobs like those of
-	// Go, and so is who calls it. The simulator runs them one after the other.
+	// Each calls fn(0) to fn(n-1) on up to the given number of threads and waits for all calls.
+	// Only a job started by Go may call it. The simulator makes the calls in sequence.
 	Each(name string, threads, n int, fn func(i int))
 }
 
-// Timer is something that will happen unless it is stopped.
+// Timer is a scheduled function call that can be cancelled.
 type Timer interface {
-	// Stop reports whether it kept the function from running.
+	// Stop reports whether it prevented the call.
 	Stop() bool
 }
 

@@ -2,11 +2,11 @@ package env
 
 import "testing"
 
-func TestBuffersAreAQuarterTooLargeAtMost(t *testing.T) {
+func TestSizeClassesWasteAtMostAQuarter(t *testing.T) {
 	last := -1
-	for n := 0; n <= largest; n += 1 + n/100 {
+	for n := 0; n <= maxPooledBytes; n += 1 + n/100 {
 		class, size := classOf(n)
-		if size < n || n > smallest && size > n+n/4+1 {
+		if size < n || n > minPooledBytes && size > n+n/4+1 {
 			t.Fatalf("%d bytes get a buffer of %d", n, size)
 		}
 		if class < last || class > last+1 {
@@ -14,7 +14,7 @@ func TestBuffersAreAQuarterTooLargeAtMost(t *testing.T) {
 		}
 		last = class
 	}
-	if class, size := classOf(largest); class != len(pools)-1 || size != largest {
+	if class, size := classOf(maxPooledBytes); class != len(pools)-1 || size != maxPooledBytes {
 		t.Errorf("the largest buffer has %d bytes and is in class %d of %d", size, class, len(pools))
 	}
 }
@@ -27,7 +27,7 @@ func TestOwnership(t *testing.T) {
 	b.Release()
 	clear(b.B)
 	kept := b.B
-	b.B = b.B[10:20] // an owner may
+	b.B = b.B[10:20] // an owner may reslice B
 	b.Release()
 	if kept[99] != 0xdb {
 		t.Error("a released buffer is readable")
@@ -45,34 +45,34 @@ func mustPanic(t *testing.T, what string, fn func()) {
 	fn()
 }
 
-// Large buffers are used again, also for less, and stay as long as they are.
-func TestShelves(t *testing.T) {
-	s := &shelves{begun: true} // the collector is played here
+// The pool reuses a large buffer for a smaller request, and drops buffers that stay unused.
+func TestLargePool(t *testing.T) {
+	s := &largePool{watchingGC: true} // the test calls trim in place of the GC
 	buffer := func(n int) *Buffer {
 		class, size := classOf(n)
-		return &Buffer{all: make([]byte, size), class: class}
+		return &Buffer{backing: make([]byte, size), class: class}
 	}
 	take := func(n int) *Buffer {
 		class, _ := classOf(n)
-		return s.take(class)
+		return s.get(class)
 	}
 	one, two := buffer(1<<20), buffer(1<<20)
 	s.put(one)
 	s.put(two)
 	if b := take(600 << 10); b != two {
-		t.Error("not the buffer that was used last")
+		t.Error("get did not return the most recently used buffer")
 	}
 	if take(300<<10) != nil || take(2<<20) != nil {
-		t.Error("a buffer of another size")
+		t.Error("get returned a buffer of an unsuitable size")
 	}
 	s.put(two)
-	s.clear() // both were in use since the last run
+	s.trim() // both were used during this cycle
 	if b := take(1 << 20); b != two {
-		t.Error("what was in use is gone")
+		t.Error("trim dropped a buffer that was in use")
 	}
 	s.put(two)
-	s.clear()
+	s.trim()
 	if take(1<<20) != two || take(1<<20) != nil {
-		t.Error("what nobody needed is still there")
+		t.Error("trim kept an unused buffer")
 	}
 }

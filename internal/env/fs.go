@@ -9,11 +9,12 @@ import (
 	"path/filepath"
 )
 
-// ErrLocked says that another process holds the lock on a file.
+// ErrLocked means that another process holds the lock on a file.
 var ErrLocked = errors.New("locked by another process")
 
-// FS is a file system with the durability rules of POSIX: a file's bytes survive a crash once the file was synced, its
-// name once the folder was. Errors are those of package os (*fs.PathError, fs.ErrNotExist and so on).
+// FS is a file system with POSIX durability rules: a file's contents survive a crash after an fsync
+// of the file, and its name after an fsync of the directory. Errors are those of package os, such
+// as *fs.PathError and fs.ErrNotExist.
 type FS interface {
 	// Open takes the flags of os.OpenFile.
 	Open(name string, flag int, perm fs.FileMode) (File, error)
@@ -23,20 +24,21 @@ type FS interface {
 	RemoveAll(name string) error
 	// Rename replaces newName atomically.
 	Rename(oldName, newName string) error
-	// ReadDir lists a folder sorted by name.
+	// ReadDir lists a directory, sorted by name.
 	ReadDir(name string) ([]fs.DirEntry, error)
 	Stat(name string) (fs.FileInfo, error)
-	// SyncDir makes the names in a folder durable.
+	// SyncDir fsyncs a directory, which makes its entries durable.
 	SyncDir(name string) error
-	// Lock takes the advisory lock that Kafka takes on .lock, creating the file; ErrLocked if somebody has it.
+	// Lock creates the file and takes the same advisory lock that Kafka takes on .lock. It returns
+	// ErrLocked if the lock is held.
 	Lock(name string) (io.Closer, error)
-	// Usage tells the size of the volume and what is left of it, in bytes.
+	// Usage returns the total and the available bytes of the volume that holds dir.
 	Usage(dir string) (total, usable int64, err error)
-	// FileLimit is how many files and sockets the process may have open at once.
+	// FileLimit returns the number of files and sockets that the process may have open.
 	FileLimit() int
 }
 
-// File is an open file. Reads and writes at disjoint places may go on at the same time.
+// File is an open file. Reads and writes of disjoint ranges may run concurrently.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
@@ -44,10 +46,12 @@ type File interface {
 	Name() string
 	Size() (int64, error)
 	Truncate(size int64) error
-	// Reserve has the disk keep room for bytes that will be written, which the size does not show: one call costs less than to find room for
-	// each block. If that is not possible nothing happens. Truncate gives back what is behind the end.
+	// Reserve preallocates disk blocks for a range without changing the file's size, which is
+	// cheaper than allocating them one write at a time. It is best effort. Truncate frees blocks
+	// past the end.
 	Reserve(from, to int64)
-	// Sync returns once the bytes are durable. An error is final: what was written may be lost.
+	// Sync returns once the contents are durable. After an error, written data may be lost, and a
+	// retry does not bring it back.
 	Sync() error
 }
 
@@ -70,8 +74,8 @@ func ReadFile(fsys FS, name string) ([]byte, error) {
 	return b[:n], nil
 }
 
-// WriteFileAtomic replaces a file so that after a crash either the old or the new bytes are there: a file with the
-// suffix .tmp is written and synced, renamed, and the folder synced.
+// WriteFileAtomic replaces a file so that a crash leaves either the old or the new contents. It
+// writes and fsyncs name.tmp, renames it, and fsyncs the directory.
 func WriteFileAtomic(fsys FS, name string, data []byte, perm fs.FileMode) error {
 	tmp := name + ".tmp"
 	if err := writeSynced(fsys, tmp, data, perm); err != nil {
@@ -81,7 +85,7 @@ func WriteFileAtomic(fsys FS, name string, data []byte, perm fs.FileMode) error 
 		return fmt.Errorf("rename %s: %w", tmp, err)
 	}
 	if err := fsys.SyncDir(filepath.Dir(name)); err != nil {
-		return fmt.Errorf("sync folder of %s: %w", name, err)
+		return fmt.Errorf("fsync directory of %s: %w", name, err)
 	}
 	return nil
 }
@@ -95,7 +99,7 @@ func writeSynced(fsys FS, name string, data []byte, perm fs.FileMode) error {
 		return errors.Join(fmt.Errorf("write %s: %w", name, err), f.Close())
 	}
 	if err := f.Sync(); err != nil {
-		return errors.Join(fmt.Errorf("sync %s: %w", name, err), f.Close())
+		return errors.Join(fmt.Errorf("fsync %s: %w", name, err), f.Close())
 	}
 	return f.Close()
 }

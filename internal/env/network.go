@@ -7,19 +7,20 @@ import (
 	"time"
 )
 
-// Network carries Kafka's frames: an int32 length and that many bytes. Framing is done here, on both sides.
+// Network carries Kafka frames: an int32 length followed by that many bytes. It adds and removes
+// the length itself.
 type Network interface {
-	// Listen takes connections on host:port; port 0 means any free one. accept runs for each connection before its
-	// first message and returns who handles it.
+	// Listen accepts connections on host:port; port 0 picks a free port. It calls accept for each
+	// connection before the first message, and accept returns the connection's handler.
 	Listen(addr string, o ListenOptions, accept func(Conn) Handler) (Listener, error)
-	// Dial returns at once; h learns by Opened or Closed how it went.
+	// Dial returns immediately. It reports the result through h.Opened or h.Closed.
 	Dial(addr string, o DialOptions, h Handler) Conn
 }
 
-// ListenOptions bound what a stranger can do to a listener.
+// ListenOptions configure a listener and limit the resources of its connections.
 type ListenOptions struct {
 	MaxMessage       int           // bytes; a larger frame closes the connection with a FrameError
-	IdleTimeout      time.Duration // without a complete frame or a write for so long: closed with ErrIdle; 0 = never
+	IdleTimeout      time.Duration // closes with ErrIdle after so long without a whole frame or a write; 0 = never
 	TLS              *tls.Config   // env/real only
 	SendBuffer       int           // bytes, 0 or -1 = the operating system's choice
 	ReceiveBuffer    int
@@ -28,26 +29,27 @@ type ListenOptions struct {
 	Gate             Gate          // nil admits every connection
 }
 
-// DialOptions are those of a client.
+// DialOptions configure an outbound connection.
 type DialOptions struct {
 	Timeout    time.Duration // to connect; 0 = 30 s
 	MaxMessage int           // bytes; 0 = 100 MiB
 	TLS        *tls.Config   // env/real only
 }
 
-// Listener accepts connections until it is closed. Its connections live on.
+// Listener accepts connections until it is closed. Closing it leaves its connections open.
 type Listener interface {
-	Addr() string // host:port, the port filled in
+	Addr() string // host:port, with the port that was bound
 	Close() error
 }
 
 // Conn is one connection. Its methods may be called from any goroutine.
 type Conn interface {
-	// Send queues a frame; frames leave in the order of the calls. o.Done is called in any case, never inside Send.
+	// Send queues a frame. Frames are written in call order. o.Done is always called, but never
+	// inside Send.
 	Send(o Outgoing)
-	// Close drops what is queued. The handler's Closed follows.
+	// Close drops the queued frames. The handler's Closed is called later.
 	Close()
-	// Pause stops delivery of messages after the one being handled; Resume goes on. They do not nest.
+	// Pause stops the delivery of messages after the current one, until Resume. Calls do not nest.
 	Pause()
 	Resume()
 	SetMaxMessage(bytes int)
@@ -55,19 +57,21 @@ type Conn interface {
 	RemoteAddr() string
 }
 
-// Handler is told what happens to a connection. Calls for one connection come one at a time and must not block. What
-// Message sends before it returns leaves together with the answers to other frames that came in the same read.
+// Handler receives the events of a connection. Calls for one connection are serialized and must not
+// block. Responses that Message sends before it returns are batched with the responses to other
+// frames from the same read.
 type Handler interface {
-	// Opened says that a dialled connection is there. Accepted connections do not get it.
+	// Opened reports that a dialled connection is established. Accepted connections skip it.
 	Opened(c Conn)
 	// Message delivers a frame without its length. The handler owns b and releases it.
 	Message(c Conn, b *Buffer)
-	// Closed is the last call; frames that were sent may still wait for their Done. A nil error means that the peer or we closed in order; a *FrameError that the peer
-	// sent a length we do not take.
+	// Closed is the last call, although the Done of a sent frame may still follow. err is nil if
+	// either side closed the connection cleanly, and a *FrameError if the peer sent an invalid
+	// length.
 	Closed(c Conn, err error)
 }
 
-// FrameError says that a peer announced a frame of a size that is not allowed.
+// FrameError means that a peer announced a frame with a negative or excessive length.
 type FrameError struct {
 	Size  int32
 	Limit int
@@ -80,14 +84,14 @@ func (e *FrameError) Error() string {
 	return fmt.Sprintf("invalid frame: %d bytes announced, at most %d allowed", e.Size, e.Limit)
 }
 
-// ErrIdle ends a connection that was quiet for longer than ListenOptions.IdleTimeout.
+// ErrIdle closes a connection that was idle for longer than ListenOptions.IdleTimeout.
 var ErrIdle = errors.New("idle for too long")
 
 // ErrHandshake marks the error of a failed TLS handshake.
 var ErrHandshake = errors.New("TLS handshake failed")
 
-// ErrRefused is what a dialled connection ends with, if nobody listens there and the other machine said so itself: all
-// addresses of the name that was dialled refused. No answer, or one from elsewhere on the way, is never that.
+// ErrRefused means that every address of the dialled host refused the connection, so nothing
+// listens on that port. A timeout or an unreachable host is never reported as ErrRefused.
 var ErrRefused = errors.New("connection refused")
 
 // Refused marks an error as ErrRefused and keeps its text.
@@ -98,7 +102,7 @@ type refused struct{ error }
 func (r refused) Unwrap() error      { return r.error }
 func (refused) Is(target error) bool { return target == ErrRefused }
 
-// Part is a run of bytes to send: from memory, or Length bytes of File from Offset.
+// Part is one section of an outgoing frame: either Bytes, or Length bytes of File from Offset.
 type Part struct {
 	Bytes  []byte
 	File   File
@@ -107,13 +111,14 @@ type Part struct {
 	Owner  FileOwner // may be nil
 }
 
-// FileOwner is told when a part of its file could not be read for sending.
+// FileOwner is notified when a part of its file cannot be read for sending.
 type FileOwner interface{ ReadFailed() }
 
 // ErrFileRead closes a connection whose outgoing frame could not be read from its file.
 var ErrFileRead = errors.New("cannot read the file to send")
 
-// ReadFailed tells the part's owner of a read error, and returns the reason to close the connection.
+// ReadFailed notifies the part's owner of a read error, and returns the reason for closing the
+// connection.
 func (p Part) ReadFailed(err error) error {
 	if p.Owner != nil {
 		p.Owner.ReadFailed()
@@ -121,7 +126,7 @@ func (p Part) ReadFailed(err error) error {
 	return fmt.Errorf("%w: %d bytes at %d of %s: %w", ErrFileRead, p.Length, p.Offset, p.File.Name(), err)
 }
 
-// Size is the number of bytes that the part stands for.
+// Size returns the length of the part in bytes.
 func (p Part) Size() int64 {
 	if p.File != nil {
 		return p.Length
@@ -129,8 +134,8 @@ func (p Part) Size() int64 {
 	return int64(len(p.Bytes))
 }
 
-// Outgoing is one frame, without its length, in parts. Done is called once when nothing reads the parts any more:
-// after the frame was written, or when it was dropped. It may be nil.
+// Outgoing is one frame, without its length prefix. Done, if set, is called once after the frame
+// has been written or dropped; the caller may then reuse the parts.
 type Outgoing struct {
 	Parts []Part
 	Done  func()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// The causes of a failed ObjectStore request that callers tell apart.
+// The causes of a failed ObjectStore request that callers handle differently.
 var (
 	ErrObjectMissing    = errors.New("the object does not exist")
 	ErrObjectShort      = errors.New("the object is shorter than expected")
@@ -40,8 +40,8 @@ type ObjectStore interface {
 type ObjectStoreOptions struct {
 	UploadBytesPerSecond int64 // of all uploads together; 0 for no limit
 	Rand                 Rand  // for the jitter of retries; nil retries at once
-	// OnDelay, if set, hears of a failure that has not ended its request: the store retries it, still
-	// waits, or goes on with the credentials that it has. It runs on any goroutine.
+	// OnDelay, if set, is called for a failure that does not end its request: the store retries,
+	// keeps waiting, or keeps using its current credentials. It runs on any goroutine.
 	OnDelay func(ObjectVerb, error)
 
 	Dir string // if set, the fields below are unused
@@ -60,7 +60,7 @@ type ObjectStoreOptions struct {
 	Credentials func() (ObjectCredentials, error)
 }
 
-// ObjectVerb is what a request to an ObjectStore does.
+// ObjectVerb is the kind of a request to an ObjectStore.
 type ObjectVerb string
 
 // The verbs. ObjectSign is the renewal of credentials.

@@ -2,15 +2,17 @@ package env
 
 import "time"
 
-// Queue runs posted functions one at a time, first in first out: the thread of one core. Posting never blocks and is
-// allowed from anywhere, the queue's own functions included.
+// Queue runs posted functions one at a time in FIFO order. Each core has one, in place of a thread.
+// Post never blocks and may be called from anywhere, including the queue's own functions.
 type Queue interface {
-	// Post adds fn at the end. After Close it does nothing.
+	// Post appends fn to the queue. After Close it does nothing.
 	Post(name string, fn func())
-	// After posts fn once d has passed. A timer that was stopped before its function began never runs it.
+	// After posts fn once d has passed. Stopping the timer prevents the call even if fn is already
+	// queued.
 	After(d time.Duration, name string, fn func()) Timer
-	// Len is the number of functions waiting.
+	// Len returns the number of queued functions.
 	Len() int
-	// Close runs what has been posted, drops timers and later posts, then calls done (which may be nil).
+	// Close runs the queued functions, drops timers and later posts, and then calls done, which may
+	// be nil.
 	Close(done func())
 }

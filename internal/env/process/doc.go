@@ -1,8 +1,9 @@
-// Package process is the env of a node that shares its process with others, and to which can be done what can be done to a process of
-// its own: it is frozen (kill -STOP), cut off from the network, killed (kill -9).
+// Package process implements env for a node that shares its process with other nodes, and lets a
+// test treat it as a separate process: freeze it (SIGSTOP), cut it off from the network, or kill it
+// (SIGKILL).
 //
-// Called by ottlatest. It wraps env/real: time, files and sockets are the real ones.
+// Called by ottlatest. It wraps env/real, so clocks, files and sockets are real.
 //
-// Never stops a function in the middle: a frozen node ends what it is at up to its next event or file access, and then stands. What a
-// killed node has written stays, as the page cache outlives a process.
+// Never interrupts a running function: a frozen node blocks at its next event or file access. A
+// killed node's writes are kept, as the page cache outlives a process.
 package process

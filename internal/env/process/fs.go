@@ -7,7 +7,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// FS is the operating system's file system, for as long as the node lives.
+// FS returns the operating system's file system, which fails with ErrKilled after Kill.
 func (e *Env) FS() env.FS { return &fileSystem{e.Env.FS(), e} }
 
 type fileSystem struct {
@@ -15,8 +15,9 @@ type fileSystem struct {
 	e *Env
 }
 
-// keep notes something to be closed when the node is killed; if it was meanwhile, it is closed.
-func (e *Env) keep(c io.Closer) error {
+// track registers c for Kill to close. If the node is already dead, it closes c and returns
+// ErrKilled.
+func (e *Env) track(c io.Closer) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.dead {
@@ -27,67 +28,67 @@ func (e *Env) keep(c io.Closer) error {
 	return nil
 }
 
-func (e *Env) forget(c io.Closer) {
+func (e *Env) untrack(c io.Closer) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	delete(e.open, c)
 }
 
-// access does something to a file, unless the node is dead.
-func (e *Env) access(fn func() error) error {
-	if !e.gate.pass() {
+// ifAlive runs a file operation once the node is not frozen, unless the node is dead.
+func (e *Env) ifAlive(fn func() error) error {
+	if !e.gate.awaitThaw() {
 		return ErrKilled
 	}
 	return fn()
 }
 
 func (f *fileSystem) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
-	if !f.e.gate.pass() {
+	if !f.e.gate.awaitThaw() {
 		return nil, ErrKilled
 	}
 	inner, err := f.FS.Open(name, flag, perm)
 	if err != nil {
 		return nil, err
 	}
-	if err := f.e.keep(inner); err != nil {
+	if err := f.e.track(inner); err != nil {
 		return nil, err
 	}
 	return &file{inner, f.e}, nil
 }
 
 func (f *fileSystem) Mkdir(name string, perm fs.FileMode) error {
-	return f.e.access(func() error { return f.FS.Mkdir(name, perm) })
+	return f.e.ifAlive(func() error { return f.FS.Mkdir(name, perm) })
 }
 
 func (f *fileSystem) MkdirAll(name string, perm fs.FileMode) error {
-	return f.e.access(func() error { return f.FS.MkdirAll(name, perm) })
+	return f.e.ifAlive(func() error { return f.FS.MkdirAll(name, perm) })
 }
 
 func (f *fileSystem) Remove(name string) error {
-	return f.e.access(func() error { return f.FS.Remove(name) })
+	return f.e.ifAlive(func() error { return f.FS.Remove(name) })
 }
 
 func (f *fileSystem) RemoveAll(name string) error {
-	return f.e.access(func() error { return f.FS.RemoveAll(name) })
+	return f.e.ifAlive(func() error { return f.FS.RemoveAll(name) })
 }
 
 func (f *fileSystem) Rename(oldName, newName string) error {
-	return f.e.access(func() error { return f.FS.Rename(oldName, newName) })
+	return f.e.ifAlive(func() error { return f.FS.Rename(oldName, newName) })
 }
 
 func (f *fileSystem) SyncDir(name string) error {
-	return f.e.access(func() error { return f.FS.SyncDir(name) })
+	return f.e.ifAlive(func() error { return f.FS.SyncDir(name) })
 }
 
 func (f *fileSystem) Lock(name string) (io.Closer, error) {
-	if !f.e.gate.pass() {
+	if !f.e.gate.awaitThaw() {
 		return nil, ErrKilled
 	}
 	inner, err := f.FS.Lock(name)
 	if err != nil {
 		return nil, err
 	}
-	if err := f.e.keep(inner); err != nil {
+	if err := f.e.track(inner); err != nil {
 		return nil, err
 	}
 	return &lock{inner, f.e}, nil
@@ -99,7 +100,7 @@ type lock struct {
 }
 
 func (l *lock) Close() error {
-	l.e.forget(l.Closer)
+	l.e.untrack(l.Closer)
 	return l.Closer.Close()
 }
 
@@ -110,32 +111,32 @@ type file struct {
 }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
-	if !f.e.gate.pass() {
+	if !f.e.gate.awaitThaw() {
 		return 0, ErrKilled
 	}
 	return f.File.ReadAt(p, off)
 }
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
-	if !f.e.gate.pass() {
+	if !f.e.gate.awaitThaw() {
 		return 0, ErrKilled
 	}
 	return f.File.WriteAt(p, off)
 }
 
 func (f *file) Truncate(size int64) error {
-	return f.e.access(func() error { return f.File.Truncate(size) })
+	return f.e.ifAlive(func() error { return f.File.Truncate(size) })
 }
 
 func (f *file) Reserve(from, to int64) {
-	if f.e.gate.pass() {
+	if f.e.gate.awaitThaw() {
 		f.File.Reserve(from, to)
 	}
 }
 
-func (f *file) Sync() error { return f.e.access(f.File.Sync) }
+func (f *file) Sync() error { return f.e.ifAlive(f.File.Sync) }
 
 func (f *file) Close() error {
-	f.e.forget(f.File)
+	f.e.untrack(f.File)
 	return f.File.Close()
 }

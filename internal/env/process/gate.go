@@ -2,30 +2,30 @@ package process
 
 import "sync"
 
-// gate is what the node's functions pass before they run.
+// gate blocks a node's callbacks while the node is frozen or cut off, and drops them after a kill.
 type gate struct {
-	mu      sync.Mutex
-	changed sync.Cond
-	frozen  bool
-	killed  bool
-	cut     bool            // off from everybody
-	cutFrom map[string]bool // off from these addresses, as far as this node has dialled them
-	running int             // functions
-	sending int             // frames that are not done
+	mu       sync.Mutex
+	changed  sync.Cond
+	frozen   bool
+	killed   bool
+	cutAll   bool            // the node is cut off from the whole network
+	cutAddrs map[string]bool // outbound connections to these addresses are cut off
+	running  int             // callbacks in progress
+	sending  int             // frames whose Done has not been called
 }
 
 func newGate() *gate {
-	g := &gate{cutFrom: map[string]bool{}}
+	g := &gate{cutAddrs: map[string]bool{}}
 	g.changed.L = &g.mu
 	return g
 }
 
-// enter waits while the node is frozen, or as long as what it is for is held up. False means that the function must not run any
-// more; else leave follows.
-func (g *gate) enter(held func() bool) bool {
+// enter waits while the node is frozen or blocked returns true. It returns false if the node was
+// killed. Otherwise the caller runs its callback and then calls leave.
+func (g *gate) enter(blocked func() bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for !g.killed && (g.frozen || held != nil && held()) {
+	for !g.killed && (g.frozen || blocked != nil && blocked()) {
 		g.changed.Wait()
 	}
 	if g.killed {
@@ -42,7 +42,7 @@ func (g *gate) leave() {
 	g.changed.Broadcast()
 }
 
-// run runs fn if the node lives, and when it is not frozen.
+// run calls fn once the node is not frozen, unless the node was killed.
 func (g *gate) run(fn func()) {
 	if g.enter(nil) {
 		defer g.leave()
@@ -50,8 +50,9 @@ func (g *gate) run(fn func()) {
 	}
 }
 
-// pass waits while the node is frozen, inside a function that runs already. False: it was killed.
-func (g *gate) pass() bool {
+// awaitThaw blocks a running callback while the node is frozen. It returns false if the node was
+// killed.
+func (g *gate) awaitThaw() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for g.frozen && !g.killed {
@@ -60,19 +61,19 @@ func (g *gate) pass() bool {
 	return !g.killed
 }
 
-// set changes the state, and lets everybody look at it.
-func (g *gate) set(change func()) {
+// update changes the gate's state and wakes all waiters.
+func (g *gate) update(change func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	change()
 	g.changed.Broadcast()
 }
 
-// await waits for a state.
-func (g *gate) await(state func() bool) {
+// await blocks until cond is true. cond runs with mu held.
+func (g *gate) await(cond func() bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for !state() {
+	for !cond() {
 		g.changed.Wait()
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// Net is TCP, as far as the node is not frozen, cut off or dead.
+// Net returns real TCP, subject to Freeze, CutOff and Kill.
 func (e *Env) Net() env.Network { return &network{e.Env.Net(), e} }
 
 type network struct {
@@ -14,7 +14,7 @@ type network struct {
 	e     *Env
 }
 
-// Listen takes connections; whoever connects to a frozen node is not answered.
+// Listen accepts connections. A frozen node accepts them but does not respond.
 func (n *network) Listen(addr string, o env.ListenOptions, accept func(env.Conn) env.Handler) (env.Listener, error) {
 	inner, err := n.inner.Listen(addr, o, func(c env.Conn) env.Handler {
 		k := n.e.newConn("")
@@ -23,13 +23,13 @@ func (n *network) Listen(addr string, o env.ListenOptions, accept func(env.Conn)
 		}
 		k.Conn = c
 		h := &handler{k: k}
-		if !n.e.gate.enter(k.held) {
-			k.end()
+		if !n.e.gate.enter(k.isCutOff) {
+			k.finish()
 			return nil
 		}
 		defer n.e.gate.leave()
 		if h.Handler = accept(k); h.Handler == nil {
-			k.end()
+			k.finish()
 			return nil
 		}
 		return h
@@ -38,7 +38,7 @@ func (n *network) Listen(addr string, o env.ListenOptions, accept func(env.Conn)
 		return nil, err
 	}
 	l := &listener{inner, n.e}
-	return l, n.e.keep(inner)
+	return l, n.e.track(inner)
 }
 
 type listener struct {
@@ -47,17 +47,17 @@ type listener struct {
 }
 
 func (l *listener) Close() error {
-	l.e.forget(l.Listener)
+	l.e.untrack(l.Listener)
 	return l.Listener.Close()
 }
 
-// Dial connects.
+// Dial connects to addr. A dead node gets a connection that drops every frame.
 func (n *network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
 	k := n.e.newConn(addr)
 	if k == nil {
 		return &conn{Conn: deadConn{}, e: n.e}
 	}
-	k.mu.Lock() // the handler waits until k is whole
+	k.mu.Lock() // the handler waits in awaitDial until k.Conn is set
 	defer k.mu.Unlock()
 	k.Conn = n.inner.Dial(addr, o, &handler{Handler: h, k: k})
 	return k
@@ -66,16 +66,16 @@ func (n *network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
 // conn is a connection of the node.
 type conn struct {
 	env.Conn
-	e      *Env
-	addr   string        // that was dialled; empty if it was accepted
-	closed chan struct{} // when the handler was told, or does not exist
-	ending bool          // closed by the node itself, or over; guarded by gate.mu
+	e       *Env
+	addr    string        // the dialled address; empty for an accepted connection
+	closed  chan struct{} // closed by finish
+	closing bool          // guarded by gate.mu
 
 	mu      sync.Mutex
-	waiting []env.Outgoing // held up
+	waiting []env.Outgoing // frames held back while the connection is cut off
 }
 
-// newConn notes a connection; nil if the node is dead.
+// newConn registers a connection. It returns nil if the node is dead.
 func (e *Env) newConn(addr string) *conn {
 	k := &conn{e: e, addr: addr, closed: make(chan struct{})}
 	e.mu.Lock()
@@ -87,14 +87,14 @@ func (e *Env) newConn(addr string) *conn {
 	return k
 }
 
-// held says that nothing gets through now. The gate is locked.
-func (k *conn) held() bool {
-	return !k.ending && (k.e.gate.cut || k.addr != "" && k.e.gate.cutFrom[k.addr])
+// isCutOff reports whether the connection's traffic is blocked. The caller holds gate.mu.
+func (k *conn) isCutOff() bool {
+	return !k.closing && (k.e.gate.cutAll || k.addr != "" && k.e.gate.cutAddrs[k.addr])
 }
 
-// end forgets the connection.
-func (k *conn) end() {
-	k.e.gate.set(func() { k.ending = true })
+// finish unregisters a closed connection and drops its held frames.
+func (k *conn) finish() {
+	k.e.gate.update(func() { k.closing = true })
 	k.e.mu.Lock()
 	delete(k.e.conns, k)
 	k.e.mu.Unlock()
@@ -108,7 +108,7 @@ func (k *conn) end() {
 	close(k.closed)
 }
 
-// Send passes a frame on, or keeps it until the network is there again.
+// Send forwards a frame, or holds it until Reconnect.
 func (k *conn) Send(o env.Outgoing) {
 	for i, p := range o.Parts {
 		if f, ok := p.File.(*file); ok {
@@ -120,11 +120,11 @@ func (k *conn) Send(o env.Outgoing) {
 		if done != nil {
 			done()
 		}
-		g.set(func() { g.sending-- })
+		g.update(func() { g.sending-- })
 	}
 	g.mu.Lock()
 	g.sending++
-	held := k.held() && !g.killed
+	held := k.isCutOff() && !g.killed
 	if held {
 		k.mu.Lock()
 		k.waiting = append(k.waiting, o)
@@ -137,7 +137,7 @@ func (k *conn) Send(o env.Outgoing) {
 	}
 }
 
-// flush sends what waits.
+// flush sends the held frames.
 func (k *conn) flush() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -147,28 +147,28 @@ func (k *conn) flush() {
 	k.waiting = nil
 }
 
-// Close ends the connection, whatever is held up.
+// Close closes the connection, even while it is cut off.
 func (k *conn) Close() {
-	k.e.gate.set(func() { k.ending = true })
+	k.e.gate.update(func() { k.closing = true })
 	k.Conn.Close()
 }
 
-// handler is told what happens to a connection when the gate lets it.
+// handler passes a connection's events through the gate.
 type handler struct {
 	env.Handler
 	k *conn
 }
 
 func (h *handler) Opened(env.Conn) {
-	h.k.whole()
-	if h.k.e.gate.enter(h.k.held) {
+	h.k.awaitDial()
+	if h.k.e.gate.enter(h.k.isCutOff) {
 		defer h.k.e.gate.leave()
 		h.Handler.Opened(h.k)
 	}
 }
 
 func (h *handler) Message(_ env.Conn, b *env.Buffer) {
-	if !h.k.e.gate.enter(h.k.held) {
+	if !h.k.e.gate.enter(h.k.isCutOff) {
 		b.Release()
 		return
 	}
@@ -177,21 +177,21 @@ func (h *handler) Message(_ env.Conn, b *env.Buffer) {
 }
 
 func (h *handler) Closed(_ env.Conn, err error) {
-	h.k.whole()
-	defer h.k.end()
-	if h.k.e.gate.enter(h.k.held) {
+	h.k.awaitDial()
+	defer h.k.finish()
+	if h.k.e.gate.enter(h.k.isCutOff) {
 		defer h.k.e.gate.leave()
 		h.Handler.Closed(h.k, err)
 	}
 }
 
-// whole waits until Dial has made the connection.
-func (k *conn) whole() {
+// awaitDial waits until Dial has set k.Conn.
+func (k *conn) awaitDial() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 }
 
-// deadConn is what a dead node dials.
+// deadConn is the connection that Dial returns to a dead node.
 type deadConn struct{}
 
 func (deadConn) Send(o env.Outgoing) {

@@ -12,24 +12,25 @@ import (
 	"github.com/ottla-io/ottla/internal/env/real"
 )
 
-// ErrKilled is what a killed node's file accesses end with.
+// ErrKilled is the error of every file access by a killed node.
 var ErrKilled = errors.New("the node was killed")
 
-// Env implements env.Env for one life of a node.
+// Env implements env.Env for one incarnation of a node.
 type Env struct {
 	*real.Env
 	gate *gate
 
 	mu     sync.Mutex
 	dead   bool
-	queues map[env.Queue]struct{} // inner ones that were not closed
+	queues map[env.Queue]struct{} // the underlying queues that are still open
 	open   map[io.Closer]struct{} // files, locks, listeners
-	conns  map[*conn]struct{}     // whose Closed is to come
+	conns  map[*conn]struct{}     // connections whose Closed has not been called
 }
 
 var _ env.Env = (*Env)(nil)
 
-// New makes the env of a node's life. A panic of a node that was killed is none; others go to o.OnPanic.
+// New creates the environment of one incarnation. It ignores panics after Kill, and passes others
+// to o.OnPanic.
 func New(o real.Options) *Env {
 	e := &Env{gate: newGate(), queues: map[env.Queue]struct{}{}, open: map[io.Closer]struct{}{}, conns: map[*conn]struct{}{}}
 	if onPanic := o.OnPanic; onPanic != nil {
@@ -46,32 +47,33 @@ func New(o real.Options) *Env {
 	return e
 }
 
-// Freeze stops the node, as kill -STOP does: its connections stay, and nobody answers there.
-func (e *Env) Freeze() { e.gate.set(func() { e.gate.frozen = true }) }
+// Freeze stops the node as SIGSTOP does. Its connections stay open, but it does not respond.
+func (e *Env) Freeze() { e.gate.update(func() { e.gate.frozen = true }) }
 
-// Thaw lets a frozen node go on.
-func (e *Env) Thaw() { e.gate.set(func() { e.gate.frozen = false }) }
+// Thaw resumes a frozen node.
+func (e *Env) Thaw() { e.gate.update(func() { e.gate.frozen = false }) }
 
-// CutOff holds up everything that goes between the node and the network: what is sent and what arrives waits for Reconnect. With
-// addresses, only what goes over connections that this node has made to them.
+// CutOff holds back the node's traffic in both directions until Reconnect. If addresses are given,
+// it affects only the connections that this node has dialled to them.
 func (e *Env) CutOff(addresses ...string) {
-	e.gate.set(func() {
-		e.gate.cut = e.gate.cut || len(addresses) == 0
+	e.gate.update(func() {
+		e.gate.cutAll = e.gate.cutAll || len(addresses) == 0
 		for _, a := range addresses {
-			e.gate.cutFrom[a] = true
+			e.gate.cutAddrs[a] = true
 		}
 	})
 }
 
-// Reconnect ends what CutOff began, for these addresses or altogether. What was held up goes on its way.
+// Reconnect undoes CutOff for the given addresses, or entirely if there are none. Held frames are
+// then delivered.
 func (e *Env) Reconnect(addresses ...string) {
-	e.gate.set(func() {
+	e.gate.update(func() {
 		if len(addresses) == 0 {
-			e.gate.cut = false
-			clear(e.gate.cutFrom)
+			e.gate.cutAll = false
+			clear(e.gate.cutAddrs)
 		}
 		for _, a := range addresses {
-			delete(e.gate.cutFrom, a)
+			delete(e.gate.cutAddrs, a)
 		}
 	})
 	e.mu.Lock()
@@ -85,9 +87,10 @@ func (e *Env) Reconnect(addresses ...string) {
 	}
 }
 
-// Kill ends the node at once, as kill -9 does, and returns when nothing of it is left: no goroutine, socket, file or lock.
+// Kill ends the node as SIGKILL does. It returns once all of the node's goroutines, sockets, files
+// and locks are released.
 func (e *Env) Kill() {
-	e.gate.set(func() { e.gate.killed = true })
+	e.gate.update(func() { e.gate.killed = true })
 	e.mu.Lock()
 	e.dead = true
 	conns, queues, open := e.conns, e.queues, e.open
@@ -100,23 +103,23 @@ func (e *Env) Kill() {
 		}
 	}
 	for k := range conns {
-		k.whole()
+		k.awaitDial()
 		k.Close()
 		<-k.closed
 	}
 	e.gate.await(func() bool { return e.gate.running == 0 && e.gate.sending == 0 })
-	var all sync.WaitGroup
+	var closing sync.WaitGroup
 	for q := range queues {
-		all.Add(1)
-		q.Close(all.Done)
+		closing.Add(1)
+		q.Close(closing.Done)
 	}
-	all.Wait()
+	closing.Wait()
 	for c := range open {
 		_ = c.Close()
 	}
 }
 
-// logHandler writes what a node logs while it lives.
+// logHandler drops the log lines of a killed node.
 type logHandler struct {
 	slog.Handler
 	e *Env
@@ -150,7 +153,7 @@ func (e *Env) Go(name string, fn func()) {
 	e.Env.Go(name, func() { e.gate.run(fn) })
 }
 
-// NewQueue makes a queue whose functions pass the gate.
+// NewQueue creates a queue whose functions pass through the gate.
 func (e *Env) NewQueue(name string) env.Queue {
 	q := e.Env.NewQueue(name)
 	e.mu.Lock()

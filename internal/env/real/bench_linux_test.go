@@ -146,11 +146,11 @@ func BenchmarkRegions(b *testing.B) {
 	for _, size := range []int{4 << 10, 16 << 10, 32 << 10, 64 << 10, 128 << 10, 1 << 20, 8 << 20} {
 		for _, way := range []string{"sendfile", "read"} {
 			b.Run(fmt.Sprintf("%dKiB/%s", size>>10, way), func(b *testing.B) {
-				old := smallRegion
-				defer func() { smallRegion = old }()
-				smallRegion = 0
+				old := sendfileThreshold
+				defer func() { sendfileThreshold = old }()
+				sendfileThreshold = 0
 				if way == "read" {
-					smallRegion = 1 << 40
+					sendfileThreshold = 1 << 40
 				}
 				runPeer(b, answerRegion{f, size}, 80, 2, int64(size))
 			})

@@ -13,21 +13,27 @@ import (
 )
 
 const (
-	// maxQueued is the memory of frames that wait to be written above which an accepted connection is read no more:
-	// a client that asks and does not listen costs this much, and what its requests under way add.
-	maxQueued = 4 << 20
-	// frameCost is what a queued frame costs besides its bytes.
-	frameCost = 256
-	// corkTime is how long answers wait for those of requests that came in the same read.
-	corkTime = 100 * time.Microsecond
-	// patience is how long a frame waits for the handler to return before another goroutine writes it.
-	patience = time.Millisecond
+	// maxQueuedBytes is the size of the send queue above which an accepted connection is no longer
+	// read. It bounds the memory of a client that sends requests and does not read the responses,
+	// apart from its requests in flight.
+	maxQueuedBytes = 4 << 20
+	// frameOverheadBytes is the memory that a queued frame uses in addition to its bytes.
+	frameOverheadBytes = 256
+	// maxCorkTime is how long a response waits for the responses to other requests from the same
+	// read.
+	maxCorkTime = 100 * time.Microsecond
+	// maxHandlerWait is how long after the start of a handler Send still leaves the write to the
+	// reader. After that, Send starts a writer goroutine.
+	maxHandlerWait = time.Millisecond
 )
 
-// conn is one connection. Its goroutine reads, calls the handler, and writes what the handler sent, so that a request
-// that is answered at once needs no other goroutine, and requests that came together are answered with one call to
-// the system. What others send, and what the socket does not take at once, is written by a goroutine that lives until
-// the queue is empty. Nothing is written, and Done is not called, inside Send.
+// conn is one TCP connection. Its goroutine reads frames, calls the handler, and writes the frames
+// that the handler sent. An immediate response therefore needs no other goroutine, and the
+// responses to pipelined requests share one system call.
+//
+// A temporary writer goroutine writes the frames that other goroutines send, and any that the
+// socket does not accept immediately. It exits when the queue is empty. Send itself never writes
+// and never calls Done.
 type conn struct {
 	env        *Env
 	handler    env.Handler
@@ -35,27 +41,27 @@ type conn struct {
 	ticket     env.Ticket // nil without a gate
 	idle       time.Duration
 	maxMessage atomic.Int64
-	active     atomic.Int64 // env time of the last whole frame that came, or byte that left
-	reader     reader       // the connection's own goroutine's
-	writer     writer       // whoever set writing
+	lastActive atomic.Int64 // monotonic time of the last whole frame read or byte written
+	reader     reader       // used only by the connection's goroutine
+	writer     writer       // used only by the goroutine that set writing
 
-	mu         sync.Mutex // guards what follows
-	resumed    sync.Cond  // the reader may go on
-	c          net.Conn   // nil until dialled
-	local      string
-	remote     string
-	cancelDial func()
-	idleTimer  *time.Timer
-	out        []env.Outgoing
-	queued     int  // memory of frames not yet written, with frameCost
-	writing    bool // somebody is at it
-	handling   bool // the handler runs: the reader writes when it is done
-	corks      int  // callers between Cork and Uncork
-	since      time.Duration
-	paused     bool
-	choked     bool // queued went above maxQueued
-	closed     bool
-	reason     error
+	mu            sync.Mutex // guards the fields below
+	resumed       sync.Cond  // signalled when the reader may continue
+	socket        net.Conn   // nil until dialled
+	local         string
+	remote        string
+	cancelDial    func()
+	idleTimer     *time.Timer
+	sendQueue     []env.Outgoing
+	queuedBytes   int  // memory of unwritten frames, including frameOverheadBytes
+	writing       bool // a goroutine owns the writer
+	handling      bool // the handler is running, and the reader writes when it returns
+	corks         int  // callers between Cork and Uncork
+	handlingSince time.Duration
+	paused        bool
+	backlogged    bool // queuedBytes exceeded maxQueuedBytes and has not halved since
+	closed        bool
+	reason        error
 }
 
 func newConn(e *Env, maxMessage int, idle time.Duration) *conn {
@@ -92,35 +98,36 @@ func (k *conn) Resume() {
 	k.resumed.Signal()
 }
 
-// Close may be called from anywhere.
-func (k *conn) Close() { k.shut(nil) }
+// Close may be called from any goroutine.
+func (k *conn) Close() { k.closeWith(nil) }
 
-// attach takes the connected socket; false if Close came first.
+// attach adopts the connected socket. It returns false if the connection is already closed.
 func (k *conn) attach(c net.Conn) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.closed {
-		_ = c.Close() // nobody has used it
+		_ = c.Close()
 		return false
 	}
-	k.c, k.local = c, c.LocalAddr().String()
+	k.socket, k.local = c, c.LocalAddr().String()
 	if k.remote == "" {
 		k.remote = c.RemoteAddr().String()
 	}
 	k.reader.attach(c)
 	k.writer.attach(c)
 	if k.idle > 0 {
-		k.active.Store(int64(k.env.Monotonic()))
+		k.lastActive.Store(int64(k.env.Monotonic()))
 		k.idleTimer = time.AfterFunc(k.idle, k.checkIdle)
 	}
 	return true
 }
 
-// checkIdle runs when the connection may have been quiet for too long. Half a frame is quiet too.
+// checkIdle closes the connection if it has been idle for too long. A partial frame does not count
+// as activity.
 func (k *conn) checkIdle() {
-	left := k.idle - (k.env.Monotonic() - time.Duration(k.active.Load()))
+	left := k.idle - (k.env.Monotonic() - time.Duration(k.lastActive.Load()))
 	if left <= 0 {
-		k.shut(env.ErrIdle)
+		k.closeWith(env.ErrIdle)
 		return
 	}
 	k.mu.Lock()
@@ -130,20 +137,20 @@ func (k *conn) checkIdle() {
 	k.mu.Unlock()
 }
 
-// shut ends the connection, the first time, and drops what nobody is writing. The connection's goroutine notices and
-// tells the handler.
-func (k *conn) shut(reason error) {
+// closeWith closes the connection and drops its queued frames. Only the first call has an effect.
+// The connection's goroutine then notifies the handler.
+func (k *conn) closeWith(reason error) {
 	k.mu.Lock()
 	if k.closed {
 		k.mu.Unlock()
 		return
 	}
 	k.closed, k.reason = true, reason
-	c, ticket := k.c, k.ticket
+	c, ticket := k.socket, k.ticket
 	if k.idleTimer != nil {
 		k.idleTimer.Stop()
 	}
-	if len(k.out) > 0 && !k.writing {
+	if len(k.sendQueue) > 0 && !k.writing {
 		k.writing = true
 		go k.env.guard("connection", "drop", k.drop)
 	}
@@ -159,29 +166,29 @@ func (k *conn) shut(reason error) {
 	case nil:
 	case *tls.Conn:
 		if reason == nil {
-			go c.Close() // TLS says good-bye, and may wait for that
+			go c.Close() // sending TLS close_notify may block
 		} else {
 			_ = c.NetConn().Close()
 		}
 	default:
-		_ = c.Close() // whatever it says, the connection is over
+		_ = c.Close() // the connection is unusable whether or not this fails
 	}
 }
 
-// drop ends the frames that will not be written. Only whoever set writing calls it, once the connection is closed.
+// drop calls Done for the frames of a closed connection. The caller must have set writing.
 func (k *conn) drop() {
 	k.writer.drop()
 	for {
 		k.mu.Lock()
-		out := k.out
-		k.out = nil
-		if len(out) == 0 {
+		sendQueue := k.sendQueue
+		k.sendQueue = nil
+		if len(sendQueue) == 0 {
 			k.writing = false
 			k.mu.Unlock()
 			return
 		}
 		k.mu.Unlock()
-		for _, o := range out {
+		for _, o := range sendQueue {
 			if o.Done != nil {
 				o.Done()
 			}
@@ -193,10 +200,10 @@ func (k *conn) drop() {
 func (k *conn) run(open func() bool) {
 	k.env.guard("connection", k.RemoteAddr(), func() {
 		if open() {
-			k.shut(k.read())
+			k.closeWith(k.read())
 		}
 	})
-	k.shut(nil) // after a panic, or if nobody wants the connection
+	k.closeWith(nil) // after a panic, or if the connection was rejected
 	k.reader.release()
 	k.mu.Lock()
 	reason := k.reason
@@ -206,10 +213,10 @@ func (k *conn) run(open func() bool) {
 	}
 }
 
-// read delivers frames until the connection ends, and returns why it did.
+// read delivers frames until the connection ends, and returns the reason.
 func (k *conn) read() error {
 	r := &k.reader
-	var corked time.Duration // when the first answer began to wait; 0 = none does
+	var corkedAt time.Duration // when the oldest unwritten response was queued; 0 if there is none
 	for {
 		for {
 			frame, err := r.next(int(k.maxMessage.Load()))
@@ -219,21 +226,21 @@ func (k *conn) read() error {
 			if frame == nil {
 				break
 			}
-			if !k.admit() {
+			if !k.beginMessage() {
 				frame.Release()
 				return nil
 			}
-			if !k.isQuick(frame.B) {
+			if !k.isSmallDataFrame(frame.B) {
 				wakeMonitor()
 			}
 			k.handler.Message(k, frame)
-			k.answered(r.more(), &corked)
+			k.afterMessage(r.hasFrame(), &corkedAt)
 		}
 		if r.needsReservation() && !k.reserve() {
 			return nil
 		}
 		switch err := r.fill(); {
-		case errors.Is(err, io.EOF) && !r.partial():
+		case errors.Is(err, io.EOF) && !r.midFrame():
 			return nil
 		case errors.Is(err, io.EOF):
 			return io.ErrUnexpectedEOF
@@ -243,52 +250,54 @@ func (k *conn) read() error {
 	}
 }
 
-// isQuick reports whether a frame is a small Produce or Fetch request, or a small response.
-func (k *conn) isQuick(frame []byte) bool {
+// isSmallDataFrame reports whether a frame is a small Produce or Fetch request, or a small
+// response. Handling one takes only microseconds.
+func (k *conn) isSmallDataFrame(frame []byte) bool {
 	const small, fetchKey = 4 << 10, 1
 	return len(frame) <= small && (!k.accepted || len(frame) >= 2 && frame[0] == 0 && frame[1] <= fetchKey)
 }
 
-// admit waits until the handler may run; false = the connection is closed.
-func (k *conn) admit() bool {
+// beginMessage waits until the handler may run. It returns false if the connection is closed.
+func (k *conn) beginMessage() bool {
 	now := k.env.Monotonic()
-	k.active.Store(int64(now))
+	k.lastActive.Store(int64(now))
 	k.env.directWrites.Store(0)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.awaitResume()
-	k.handling, k.since = true, now
+	k.handling, k.handlingSince = true, now
 	return !k.closed
 }
 
-// awaitResume blocks the reader while the connection is paused. The lock is held.
+// awaitResume blocks the reader while the connection is paused or backlogged. The caller holds mu.
 func (k *conn) awaitResume() {
-	for (k.paused || k.choked) && !k.closed {
+	for (k.paused || k.backlogged) && !k.closed {
 		k.startWriting()
 		k.resumed.Wait()
 	}
 }
 
-// answered follows the handler. If another whole frame is here already, answers wait for its.
-func (k *conn) answered(more bool, corked *time.Duration) {
+// afterMessage writes the handler's responses. If another whole frame is already buffered, it holds
+// them back for up to maxCorkTime.
+func (k *conn) afterMessage(more bool, corkedAt *time.Duration) {
 	k.mu.Lock()
 	k.handling = false
-	if len(k.out) == 0 || k.writing || k.closed {
-		*corked = 0
+	if len(k.sendQueue) == 0 || k.writing || k.closed {
+		*corkedAt = 0
 		k.mu.Unlock()
 		return
 	}
 	if more {
 		now := k.env.Monotonic()
-		if *corked == 0 {
-			*corked = now
+		if *corkedAt == 0 {
+			*corkedAt = now
 		}
-		if now-*corked < corkTime {
+		if now-*corkedAt < maxCorkTime {
 			k.mu.Unlock()
 			return
 		}
 	}
-	*corked = 0
+	*corkedAt = 0
 	k.writing = true
 	k.mu.Unlock()
 	if !k.write(false) {
@@ -296,9 +305,10 @@ func (k *conn) answered(more bool, corked *time.Duration) {
 	}
 }
 
-// startWriting has another goroutine write what is queued, if nobody does. The lock is held.
+// startWriting starts a writer goroutine if frames are queued and no goroutine is writing. The
+// caller holds mu.
 func (k *conn) startWriting() {
-	if len(k.out) > 0 && !k.writing && k.c != nil && !k.closed {
+	if len(k.sendQueue) > 0 && !k.writing && k.socket != nil && !k.closed {
 		k.writing = true
 		go k.env.guard("connection", "write", k.writeAll)
 	}
@@ -306,12 +316,12 @@ func (k *conn) startWriting() {
 
 // Send queues a frame.
 func (k *conn) Send(o env.Outgoing) {
-	cost := frameCost
+	cost := frameOverheadBytes
 	for _, p := range o.Parts {
 		cost += len(p.Bytes)
 	}
 	k.mu.Lock()
-	k.out = append(k.out, o)
+	k.sendQueue = append(k.sendQueue, o)
 	if k.closed {
 		if !k.writing {
 			k.writing = true
@@ -320,9 +330,9 @@ func (k *conn) Send(o env.Outgoing) {
 		k.mu.Unlock()
 		return
 	}
-	k.queued += cost
-	if k.accepted && k.queued > maxQueued {
-		k.choked = true
+	k.queuedBytes += cost
+	if k.accepted && k.queuedBytes > maxQueuedBytes {
+		k.backlogged = true
 	}
 	if k.corks == 0 && !k.readerWrites() {
 		k.startWriting()
@@ -330,10 +340,11 @@ func (k *conn) Send(o env.Outgoing) {
 	k.mu.Unlock()
 }
 
-// writeAll writes until nothing is left.
+// writeAll writes until the queue is empty.
 func (k *conn) writeAll() { k.write(true) }
 
-// write sends what is queued. Without wait it returns false when the socket takes no more, and somebody has to go on.
+// write sends the queued frames. If wait is false, it returns false when the socket is full, and
+// the caller must start a writer goroutine.
 func (k *conn) write(wait bool) bool {
 	w := &k.writer
 	for {
@@ -344,12 +355,12 @@ func (k *conn) write(wait bool) bool {
 				k.drop()
 				return true
 			}
-			if len(k.out) == 0 {
+			if len(k.sendQueue) == 0 {
 				k.writing = false
 				k.mu.Unlock()
 				return true
 			}
-			k.out = w.take(k.out)
+			k.sendQueue = w.take(k.sendQueue)
 			k.mu.Unlock()
 		}
 		written, full, err := w.write(wait)
@@ -357,12 +368,12 @@ func (k *conn) write(wait bool) bool {
 			if k.ticket != nil {
 				k.ticket.Sent(int(written))
 			}
-			k.active.Store(int64(k.env.Monotonic()))
+			k.lastActive.Store(int64(k.env.Monotonic()))
 		}
-		k.credit(w.finish())
+		k.releaseQueued(w.finishWritten())
 		switch {
 		case err != nil:
-			k.shut(err)
+			k.closeWith(err)
 			k.drop()
 			return true
 		case full:
@@ -371,19 +382,19 @@ func (k *conn) write(wait bool) bool {
 	}
 }
 
-// credit takes the memory of written frames off the account.
-func (k *conn) credit(bytes int) {
+// releaseQueued subtracts written frames from queuedBytes, and resumes a backlogged reader.
+func (k *conn) releaseQueued(bytes int) {
 	if bytes == 0 {
 		return
 	}
 	k.mu.Lock()
-	k.queued -= bytes
-	goOn := k.choked && k.queued <= maxQueued/2
-	if goOn {
-		k.choked = false
+	k.queuedBytes -= bytes
+	resume := k.backlogged && k.queuedBytes <= maxQueuedBytes/2
+	if resume {
+		k.backlogged = false
 	}
 	k.mu.Unlock()
-	if goOn {
+	if resume {
 		k.resumed.Signal()
 	}
 }

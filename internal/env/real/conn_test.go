@@ -64,7 +64,7 @@ func TestAnnouncedIsNotHeld(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if limit := max(firstRoom, 2*sent+headSize); len(r.frame.B) > limit {
+		if limit := max(initialFrameBytes, 2*sent+readBufferBytes); len(r.frame.B) > limit {
 			t.Errorf("%d bytes of a frame came and it holds %d", sent, len(r.frame.B))
 		}
 		r.release()
@@ -85,8 +85,8 @@ func (g *given) read(room []byte, more bool, skip int) (int, *env.Buffer, error)
 		return 0, nil, io.EOF
 	}
 	if len(room) == 0 {
-		head := env.NewBuffer(headSize)
-		n := min(headSize-skip, g.left, 1000)
+		head := env.NewBuffer(readBufferBytes)
+		n := min(readBufferBytes-skip, g.left, 1000)
 		clear(head.B)
 		binary.BigEndian.PutUint32(head.B, uint32(g.size))
 		g.left -= n

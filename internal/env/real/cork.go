@@ -1,7 +1,8 @@
 package real
 
-// maxDirectWrites is how many connections Uncork writes to per frame received. Further responses go
-// to other goroutines, so that a record with many consumers does not hold up its own connection.
+// maxDirectWrites is the number of connections that Uncork writes to for each frame received.
+// Further responses go to writer goroutines, so that a record with many consumers does not delay
+// its producer's connection.
 const maxDirectWrites = 16
 
 // Cork implements env.Socket.
@@ -15,7 +16,7 @@ func (k *conn) Cork() {
 func (k *conn) Uncork() {
 	k.mu.Lock()
 	k.corks--
-	write := len(k.out) > 0 && !k.writing && !k.closed && !k.readerWrites()
+	write := len(k.sendQueue) > 0 && !k.writing && !k.closed && !k.readerWrites()
 	k.writing = k.writing || write
 	k.mu.Unlock()
 	if write && (k.env.directWrites.Add(1) > maxDirectWrites || !k.write(false)) {
@@ -23,6 +24,8 @@ func (k *conn) Uncork() {
 	}
 }
 
-// readerWrites reports whether the reader will write the queue in a moment, when its handler
-// returns. The lock is held.
-func (k *conn) readerWrites() bool { return k.handling && k.env.Monotonic()-k.since <= patience }
+// readerWrites reports whether the reader is about to write the queue, when its handler returns.
+// The caller holds mu.
+func (k *conn) readerWrites() bool {
+	return k.handling && k.env.Monotonic()-k.handlingSince <= maxHandlerWait
+}

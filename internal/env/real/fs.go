@@ -48,7 +48,7 @@ func (osFS) Lock(name string) (io.Closer, error) {
 	return &lock{f, unlock}, nil
 }
 
-// lock is held as long as its file is open.
+// lock is a file lock, held as long as its file is open.
 type lock struct {
 	*os.File
 	unlock func()
@@ -64,7 +64,8 @@ func (l *lock) Close() error {
 
 func (osFS) Usage(dir string) (total, usable int64, err error) { return usage(dir) }
 
-// osFile is an open file. Its descriptor is used for sending regions; whoever does that holds the file open meanwhile.
+// osFile is an open file. sendfile uses fd directly, so the sender must keep the file open until
+// the frame is done.
 type osFile struct {
 	*os.File
 	fd int

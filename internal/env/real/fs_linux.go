@@ -13,7 +13,7 @@ import (
 
 func syncDir(d *os.File) error { return d.Sync() }
 
-// datasync makes the bytes and the size durable, which is all that a log needs.
+// datasync makes the contents and the size durable. A log needs no other metadata.
 func datasync(f *osFile) error {
 	err := f.control(unix.Fdatasync)
 	for errors.Is(err, unix.EINTR) {
@@ -25,28 +25,29 @@ func datasync(f *osFile) error {
 	return nil
 }
 
-// Reserve takes blocks behind the end, which reads and other programs do not see.
+// Reserve allocates blocks past the end of the file. They are invisible to readers.
 func (f *osFile) Reserve(from, to int64) {
-	_ = f.control(func(fd int) error { // a full disk says so when it is written to
+	_ = f.control(func(fd int) error { // on a full disk, the later write reports the error
 		return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, from, to-from)
 	})
 }
 
-// control calls the system with a descriptor that stays this file's until it returns, whoever closes the file.
+// control runs a system call on the descriptor, which stays valid even if another goroutine closes
+// the file meanwhile.
 func (f *osFile) control(call func(fd int) error) error {
 	c, err := f.SyscallConn()
 	if err != nil {
 		return err
 	}
-	var failed error
-	if err := c.Control(func(fd uintptr) { failed = call(int(fd)) }); err != nil {
+	var callErr error
+	if err := c.Control(func(fd uintptr) { callErr = call(int(fd)) }); err != nil {
 		return fs.ErrClosed
 	}
-	return failed
+	return callErr
 }
 
-// lockFile takes the lock of the open file description: it excludes the fcntl locks that Java takes, and unlike those
-// it also excludes a second node in this process.
+// lockFile takes an open file description lock. It conflicts with the fcntl lock that Kafka takes,
+// and unlike that lock it also excludes a second node in the same process.
 func lockFile(f *os.File) (unlock func(), err error) {
 	err = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK, Whence: 0})
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
@@ -58,7 +59,7 @@ func lockFile(f *os.File) (unlock func(), err error) {
 	return func() {}, nil
 }
 
-// FileLimit is what Go's runtime has raised the soft limit to, which is the hard one.
+// FileLimit returns the soft limit, which the Go runtime has raised to the hard limit.
 func (osFS) FileLimit() int {
 	var r unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil || uint64(r.Cur) > math.MaxInt32 {

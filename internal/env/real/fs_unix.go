@@ -15,7 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// syncDir: some file systems keep names by themselves and refuse this.
+// syncDir ignores the errors of file systems that do not support an fsync of a directory.
 func syncDir(d *os.File) error {
 	if err := d.Sync(); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOTSUP) {
 		return err
@@ -25,8 +25,8 @@ func syncDir(d *os.File) error {
 
 func datasync(f *osFile) error { return f.File.Sync() }
 
-// Locks of fcntl belong to the process: a second node in it would get the lock too, and closing any descriptor of the
-// file would lose it. So the files that this process has locked are kept here.
+// An fcntl lock belongs to the process, so it would not exclude a second node in the same process.
+// locked therefore tracks the files that this process has locked.
 var (
 	lockedMu sync.Mutex
 	locked   = map[string]bool{}
@@ -57,7 +57,7 @@ func lockFile(f *os.File) (unlock func(), err error) {
 	}, nil
 }
 
-// FileLimit is what Go's runtime has raised the soft limit to, which is the hard one.
+// FileLimit returns the soft limit, which the Go runtime has raised to the hard limit.
 func (osFS) FileLimit() int {
 	var r unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil || uint64(r.Cur) > math.MaxInt32 {
@@ -74,5 +74,5 @@ func usage(dir string) (total, usable int64, err error) {
 	return int64(s.Blocks) * int64(s.Bsize), int64(s.Bavail) * int64(s.Bsize), nil
 }
 
-// Reserve does nothing: it saves little here.
+// Reserve does nothing, because preallocation saves little on these systems.
 func (f *osFile) Reserve(int64, int64) {}

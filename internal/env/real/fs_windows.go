@@ -11,7 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// syncDir: NTFS keeps names in its journal, and folders cannot be synced.
+// syncDir does nothing: NTFS journals directory entries, and Windows cannot fsync a directory.
 func syncDir(*os.File) error { return nil }
 
 func datasync(f *osFile) error { return f.File.Sync() }
@@ -28,7 +28,7 @@ func lockFile(f *os.File) (unlock func(), err error) {
 	return func() {}, nil
 }
 
-// FileLimit: handles of Windows are as many as memory takes.
+// FileLimit reports no limit, because only memory bounds the number of handles on Windows.
 func (osFS) FileLimit() int { return math.MaxInt32 }
 
 func usage(dir string) (total, usable int64, err error) {
@@ -43,5 +43,5 @@ func usage(dir string) (total, usable int64, err error) {
 	return int64(size), int64(free), nil
 }
 
-// Reserve does nothing: it saves little here.
+// Reserve does nothing, because preallocation saves little on Windows.
 func (f *osFile) Reserve(int64, int64) {}

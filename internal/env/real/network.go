@@ -14,7 +14,7 @@ type network struct {
 	env  *Env
 	open func(addr string) (net.Listener, error)
 
-	lookups lookups
+	lookups dnsFallback
 }
 
 const (
@@ -30,11 +30,11 @@ func (n *network) Listen(addr string, o env.ListenOptions, accept func(env.Conn)
 	}
 	if o.Backlog > 0 {
 		if err := setBacklog(l, o.Backlog); err != nil {
-			n.env.logger.Warn("socket.listen.backlog.size has no effect", "err", err)
+			n.env.logger.Warn("Cannot apply socket.listen.backlog.size; the listener uses the system's default", "listener", addr, "error", err)
 		}
 	}
 	if o.ReceiveBuffer > 0 {
-		_ = setReceiveBuffer(l, o.ReceiveBuffer) // tune sets it for each connection, too
+		_ = setReceiveBuffer(l, o.ReceiveBuffer) // setBufferSizes also sets it on each connection
 	}
 	ln := &listener{l: l, closed: make(chan struct{})}
 	go n.accept(ln, o, accept)
@@ -50,38 +50,38 @@ func (l *listener) Addr() string { return l.l.Addr().String() }
 
 func (l *listener) Close() error {
 	err := l.l.Close()
-	if err == nil { // the first time
+	if err == nil { // only the first Close succeeds
 		close(l.closed)
 	}
 	return err
 }
 
 func (n *network) accept(l *listener, o env.ListenOptions, accept func(env.Conn) env.Handler) {
-	pause := time.Millisecond
+	backoff := time.Millisecond
 	for {
 		c, err := l.l.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // too many open files, say: wait for some to close
-			n.env.logger.Warn("accepting a connection did not work", "listener", l.Addr(), "error", err)
+		if err != nil { // usually EMFILE; wait for descriptors to be closed
+			n.env.logger.Warn("Cannot accept a connection; check the limit on open files", "listener", l.Addr(), "error", err)
 			select {
 			case <-l.closed:
 				return
-			case <-time.After(pause):
+			case <-time.After(backoff):
 			}
-			pause = min(2*pause, time.Second)
+			backoff = min(2*backoff, time.Second)
 			continue
 		}
-		pause = time.Millisecond
-		tune(c, o)
+		backoff = time.Millisecond
+		setBufferSizes(c, o)
 		if o.TLS != nil {
 			c = tls.Server(newBatchingConn(c), o.TLS)
 		}
 		k := newConn(n.env, o.MaxMessage, o.IdleTimeout)
 		k.accepted = true
-		if !k.pass(o.Gate, c) || !k.attach(c) {
-			_ = c.Close() // nobody has used it
+		if !k.passGate(o.Gate, c) || !k.attach(c) {
+			_ = c.Close()
 			continue
 		}
 		go k.run(func() bool {
@@ -91,8 +91,9 @@ func (n *network) accept(l *listener, o env.ListenOptions, accept func(env.Conn)
 	}
 }
 
-// tune sets what the options name. Sizes are hints that the system may clip; a size also ends its own tuning.
-func tune(c net.Conn, o env.ListenOptions) {
+// setBufferSizes applies the configured socket buffer sizes. The kernel may clip a size, and stops
+// auto-tuning a buffer whose size is set.
+func setBufferSizes(c net.Conn, o env.ListenOptions) {
 	t, ok := c.(*net.TCPConn)
 	if !ok {
 		return
@@ -105,7 +106,7 @@ func tune(c net.Conn, o env.ListenOptions) {
 	}
 }
 
-// Dial connects on a goroutine. What is sent before that waits.
+// Dial connects on a new goroutine. Frames that are sent meanwhile are queued.
 func (n *network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
 	if o.Timeout == 0 {
 		o.Timeout = defaultDialTimeout
@@ -120,7 +121,7 @@ func (n *network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
 		defer cancel()
 		c, err := n.dial(ctx, addr, o.TLS)
 		if err != nil {
-			k.shut(err)
+			k.closeWith(err)
 			return false
 		}
 		k.mu.Lock()

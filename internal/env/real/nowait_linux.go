@@ -6,14 +6,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// An ordinary system call wakes the Go runtime's monitor thread, in case the call blocks. On a broker
-// that idles between small requests, that thread takes a fifth of the CPU time. The calls in this file
-// use non-blocking sockets, so they do not tell the runtime. No such call may touch a file: even a read
-// with RWF_NOWAIT sleeps in readahead while the disk's queue is full, and the next GC then stops the
-// whole process.
+// An ordinary system call wakes the Go runtime's monitor thread (sysmon), in case the call blocks.
+// On a broker that idles between small requests, that thread takes a fifth of the CPU time. The raw
+// system calls in this file bypass the runtime, which is safe on non-blocking sockets.
+//
+// A raw system call must never touch a file. Even a read with RWF_NOWAIT sleeps in readahead while
+// the disk's queue is full, and the next GC then stops the whole process.
 
-// maxNoWait bounds the bytes of such a call, because the runtime cannot preempt it.
-const maxNoWait = 64 << 10
+// maxRawSyscallBytes bounds the size of a raw system call, because the runtime cannot preempt it.
+const maxRawSyscallBytes = 64 << 10
 
 func result(n uintptr, errno unix.Errno) (int, error) {
 	if errno != 0 {
@@ -24,7 +25,7 @@ func result(n uintptr, errno unix.Errno) (int, error) {
 
 // receive reads from a non-blocking socket.
 func receive(fd uintptr, b []byte) (int, error) {
-	if len(b) > maxNoWait {
+	if len(b) > maxRawSyscallBytes {
 		return unix.Read(int(fd), b)
 	}
 	n, _, errno := unix.RawSyscall6(unix.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), 0, 0, 0)
@@ -40,7 +41,7 @@ func send(fd uintptr, list [][]byte, flags int) (int, error) {
 		vectors[i].SetLen(len(b))
 		size += len(b)
 	}
-	if size > maxNoWait {
+	if size > maxRawSyscallBytes {
 		return unix.SendmsgBuffers(int(fd), list, nil, nil, flags)
 	}
 	message := unix.Msghdr{Iov: &vectors[0]}
@@ -49,5 +50,6 @@ func send(fd uintptr, list [][]byte, flags int) (int, error) {
 	return result(n, errno)
 }
 
-// wakeMonitor precedes work that may take long. The monitor thread polls the network meanwhile.
+// wakeMonitor wakes sysmon before work that may take long, so that sysmon polls the network
+// meanwhile.
 func wakeMonitor() { _, _, _ = unix.Syscall(unix.SYS_GETPID, 0, 0, 0) }

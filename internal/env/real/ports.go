@@ -10,14 +10,15 @@ import (
 	"sync/atomic"
 )
 
-// Ports are addresses that are kept for nodes until they listen on them. Others may then connect already, and wait.
+// Ports holds listening sockets for nodes that have not started yet. A client that connects early
+// waits in the accept queue.
 type Ports struct {
-	mu   sync.Mutex
-	kept map[string]net.Listener
+	mu       sync.Mutex
+	reserved map[string]net.Listener
 }
 
-// Ports that Reserve chooses among: below those that systems give to connections, so that a node that was stopped finds its port
-// free when it is started again.
+// Reserve chooses ports below the ephemeral range, so that no outbound connection takes the port of
+// a stopped node.
 const (
 	firstPort = 16 << 10
 	endPort   = 32 << 10
@@ -32,7 +33,7 @@ var (
 // would sometimes give it to a second cluster of the same process.
 func nextPort() int { return firstPort + int((portOrigin+portsTried.Add(1))%(endPort-firstPort)) }
 
-// Reserve takes a free port of the loopback interface, and returns it with its host.
+// Reserve binds a free loopback port and returns its host:port.
 func (p *Ports) Reserve() (addr string, err error) {
 	for range 1000 {
 		addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(nextPort()))
@@ -43,7 +44,7 @@ func (p *Ports) Reserve() (addr string, err error) {
 	return "", fmt.Errorf("find a free port between %d and %d: %w", firstPort, endPort, err)
 }
 
-// FreeAddrs are addresses of the loopback interface that nobody listens on, for processes that are started soon.
+// FreeAddrs returns unused loopback addresses, for processes that are about to start.
 func FreeAddrs(n int) ([]string, error) {
 	var ports Ports
 	addrs := make([]string, n)
@@ -56,7 +57,7 @@ func FreeAddrs(n int) ([]string, error) {
 	return addrs, ports.Close()
 }
 
-// Keep takes one port, host:port. Errors: it is in use.
+// Keep binds host:port. It fails if the port is in use.
 func (p *Ports) Keep(addr string) error {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -64,18 +65,18 @@ func (p *Ports) Keep(addr string) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.kept == nil {
-		p.kept = map[string]net.Listener{}
+	if p.reserved == nil {
+		p.reserved = map[string]net.Listener{}
 	}
-	p.kept[addr] = l
+	p.reserved[addr] = l
 	return nil
 }
 
-// Listen hands out what was reserved, or opens a listener. It is Options.Listen.
+// Listen returns the reserved listener for addr, or opens a new one. It serves as Options.Listen.
 func (p *Ports) Listen(addr string) (net.Listener, error) {
 	p.mu.Lock()
-	l := p.kept[addr]
-	delete(p.kept, addr)
+	l := p.reserved[addr]
+	delete(p.reserved, addr)
 	p.mu.Unlock()
 	if l != nil {
 		return l, nil
@@ -83,14 +84,14 @@ func (p *Ports) Listen(addr string) (net.Listener, error) {
 	return net.Listen("tcp", addr)
 }
 
-// Close gives up what nobody listens on.
+// Close releases the ports that no node has claimed.
 func (p *Ports) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var errs []error
-	for _, l := range p.kept {
+	for _, l := range p.reserved {
 		errs = append(errs, l.Close())
 	}
-	p.kept = nil
+	p.reserved = nil
 	return errors.Join(errs...)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// queue is a goroutine and the functions that wait for it. It sleeps when there are none.
+// queue implements env.Queue with one goroutine.
 type queue struct {
 	env  *Env
 	name string
@@ -16,13 +16,15 @@ type queue struct {
 	mu      sync.Mutex
 	wake    sync.Cond
 	posted  []item // not yet taken by the goroutine
-	closed  bool   // nothing is taken any more
-	ended   bool   // the goroutine is gone
+	closed  bool   // further posts are dropped
+	ended   bool   // the goroutine has exited
 	onEnd   []func()
-	timers  map[*queueTimer]struct{} // armed: dropped by Close
-	waiting atomic.Int64             // posted and not begun
+	timers  map[*queueTimer]struct{} // pending timers, which Close stops
+	waiting atomic.Int64             // functions that are posted and have not started
 
-	broken bool // a function panicked: the state behind this queue is not to be touched again. The goroutine's own
+	// panicked stops the queue, because the core's state is undefined after a panic. Only the
+	// queue's goroutine uses it.
+	panicked bool
 }
 
 type item struct {
@@ -31,8 +33,8 @@ type item struct {
 	timer *queueTimer
 }
 
-// keptItems is the capacity that a queue keeps after a burst.
-const keptItems = 1024
+// maxRetainedItems is the capacity that a queue keeps after a burst.
+const maxRetainedItems = 1024
 
 // NewQueue starts a goroutine that sleeps until something is posted.
 func (e *Env) NewQueue(name string) env.Queue {
@@ -81,17 +83,17 @@ func (q *queue) run() {
 			q.runItem(&batch[i])
 			batch[i] = item{}
 		}
-		if cap(batch) > keptItems {
+		if cap(batch) > maxRetainedItems {
 			batch = nil
 		}
 	}
 }
 
 func (q *queue) runItem(it *item) {
-	if q.broken || it.timer != nil && !it.timer.begin() {
+	if q.panicked || it.timer != nil && !it.timer.begin() {
 		return
 	}
-	q.broken = !q.env.guard(q.name, it.name, it.fn)
+	q.panicked = !q.env.guard(q.name, it.name, it.fn)
 }
 
 func (q *queue) Len() int { return int(q.waiting.Load()) }
@@ -114,17 +116,17 @@ func (q *queue) Close(done func()) {
 	q.wake.Signal()
 }
 
-// queueTimer posts its function when the time has come, and keeps it from running if it is stopped while waiting in
-// the queue.
+// queueTimer posts its function when it expires. Stop prevents the call even while the function is
+// queued.
 type queueTimer struct {
 	q     *queue
 	timer *time.Timer
-	state atomic.Int32 // 0, or one of these
+	state atomic.Int32 // 0 while pending, then timerStopped or timerStarted
 }
 
 const (
 	timerStopped = 1
-	timerBegun   = 2
+	timerStarted = 2
 )
 
 func (q *queue) After(d time.Duration, name string, fn func()) env.Timer {
@@ -140,26 +142,26 @@ func (q *queue) After(d time.Duration, name string, fn func()) env.Timer {
 	}
 	q.timers[t] = struct{}{}
 	t.timer = time.AfterFunc(d, func() {
-		t.forget()
+		t.unregister()
 		q.post(item{name, fn, t})
 	})
 	return t
 }
 
-func (t *queueTimer) forget() {
+func (t *queueTimer) unregister() {
 	t.q.mu.Lock()
 	delete(t.q.timers, t)
 	t.q.mu.Unlock()
 }
 
-func (t *queueTimer) begin() bool { return t.state.CompareAndSwap(0, timerBegun) }
+func (t *queueTimer) begin() bool { return t.state.CompareAndSwap(0, timerStarted) }
 
 func (t *queueTimer) Stop() bool {
 	if !t.state.CompareAndSwap(0, timerStopped) {
 		return false
 	}
 	if t.timer.Stop() {
-		t.forget()
+		t.unregister()
 	}
 	return true
 }

@@ -1,9 +1,9 @@
-// Package real is the env of a process: goroutines, the system's clocks, files and sockets.
+// Package real implements env with goroutines and the operating system's clocks, files and sockets.
 //
-// Called by cmd and by tests that embed a node. One Env serves one node; nothing in it is global.
+// Called by the commands that run nodes, and by tests that embed one. Each node has its own Env.
 //
-// Never panics on what peers send. A panic in a queue's function is a bug of ours and goes to Options.OnPanic, by
-// default the end of the process.
+// Never panics on input from a peer. A panic in a callback is a bug and goes to Options.OnPanic,
+// which by default exits the process.
 package real
 
 import (
@@ -21,12 +21,12 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// Options of an Env.
+// Options configure an Env.
 type Options struct {
 	Logger *slog.Logger
-	// OnPanic is told of a panic in a queue, a timer, a job or a connection's handler, and has to stop the node: its
-	// state cannot be trusted any more. The queue runs nothing after that, the connection is closed. Default: log it
-	// and exit with 1.
+	// OnPanic receives a panic from a queue, timer, job or connection handler. It must stop the
+	// node, whose state is undefined. The queue runs nothing further, and the connection is closed.
+	// The default logs the panic and exits with 1.
 	OnPanic func(where string, reason any, stack []byte)
 	// Listen opens a TCP listener. Default: net.Listen.
 	Listen func(addr string) (net.Listener, error)
@@ -44,7 +44,7 @@ type Env struct {
 
 var _ env.Env = (*Env)(nil)
 
-// New makes the env of one node.
+// New creates the environment of one node.
 func New(o Options) *Env {
 	e := &Env{start: time.Now(), logger: o.Logger, onPanic: o.OnPanic}
 	if e.logger == nil {
@@ -52,7 +52,8 @@ func New(o Options) *Env {
 	}
 	if e.onPanic == nil {
 		e.onPanic = func(where string, reason any, stack []byte) {
-			e.logger.Error("a broken invariant stops the node", "where", where, "reason", fmt.Sprint(reason), "stack", string(stack))
+			e.logger.Error("Stopping the node after an internal error; please report it with this stack",
+				"where", where, "reason", fmt.Sprint(reason), "stack", string(stack))
 			os.Exit(1)
 		}
 	}
@@ -78,7 +79,7 @@ func (e *Env) FS() env.FS { return osFS{} }
 // Net is TCP.
 func (e *Env) Net() env.Network { return e.net }
 
-// Rand is unpredictable.
+// Rand returns an unseeded source. Its Read is cryptographically secure.
 func (e *Env) Rand() env.Rand { return random{} }
 
 // AfterFunc runs fn on a goroutine of its own.
@@ -91,12 +92,12 @@ func (e *Env) Go(name string, fn func()) {
 	go e.guard("job", name, fn)
 }
 
-// Each runs the jobs on so many goroutines.
+// Each runs the jobs on up to the given number of goroutines.
 func (e *Env) Each(name string, threads, n int, fn func(i int)) {
 	var next atomic.Int64
-	var all sync.WaitGroup
+	var workers sync.WaitGroup
 	for range min(threads, n) {
-		all.Go(func() {
+		workers.Go(func() {
 			e.guard("job", name, func() {
 				for i := next.Add(1) - 1; i < int64(n); i = next.Add(1) - 1 {
 					fn(int(i))
@@ -104,16 +105,16 @@ func (e *Env) Each(name string, threads, n int, fn func(i int)) {
 			})
 		})
 	}
-	all.Wait()
+	workers.Wait()
 }
 
-// guard runs fn; false means that it panicked, and that Options.OnPanic knows.
+// guard runs fn. If fn panics, guard calls Options.OnPanic and returns false.
 func (e *Env) guard(where, name string, fn func()) (ok bool) {
 	defer func() {
 		if ok {
 			return
 		}
-		if r := recover(); r != nil { // or the goroutine ends by runtime.Goexit
+		if r := recover(); r != nil { // nil if the goroutine is ending by runtime.Goexit
 			if name != "" {
 				where += "/" + name
 			}

@@ -65,7 +65,7 @@ func TestFramesOfEverySizeComeBackInOrder(t *testing.T) {
 	l := listen(t, e, env.ListenOptions{}, newEcho())
 	client := collect{newEcho()}
 	c := e.Net().Dial(l.Addr(), env.DialOptions{}, client)
-	sizes := []int{0, 1, 4095, 4096, 4097, firstRoom - 1, firstRoom + 1, 1 << 20, 3<<20 + 7, 20 << 20}
+	sizes := []int{0, 1, 4095, 4096, 4097, initialFrameBytes - 1, initialFrameBytes + 1, 1 << 20, 3<<20 + 7, 20 << 20}
 	var want [][]byte
 	for _, n := range sizes {
 		b := make([]byte, n)
@@ -85,7 +85,7 @@ func TestFramesOfEverySizeComeBackInOrder(t *testing.T) {
 }
 
 func TestRegionsOfFiles(t *testing.T) {
-	for _, size := range []int{100, int(smallRegion), 5 << 20} {
+	for _, size := range []int{100, int(sendfileThreshold), 5 << 20} {
 		e := New(Options{})
 		data := make([]byte, size)
 		e.Rand().Read(data)

@@ -9,15 +9,16 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// wsaRefused is what Windows says.
+// wsaRefused is WSAECONNREFUSED, the Windows form of ECONNREFUSED.
 const wsaRefused = syscall.Errno(10061)
 
 func isRefused(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, wsaRefused)
 }
 
-// dialEach tries the addresses of a name one by one after one of them has refused: the connection is refused only if all
-// are. (net tells of the first address only, and another one may be that of a machine that does not answer.)
+// dialEach tries each address of a host after a refused dial, and reports env.ErrRefused only if
+// all of them refuse. Package net reports only the first address's error, although another address
+// may have timed out.
 func dialEach(ctx context.Context, d *net.Dialer, addr string, refusal error) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -16,16 +16,16 @@ import (
 func newSource(c net.Conn) source {
 	if raw := rawConn(c); raw != nil {
 		s := &socketSource{raw: raw}
-		s.step = s.try
+		s.tryFunc = s.try
 		return s
 	}
-	return stream{c}
+	return streamSource{c}
 }
 
 func newSink(c net.Conn) sink {
 	if raw := rawConn(c); raw != nil {
 		s := &socketSink{raw: raw}
-		s.step = s.try
+		s.tryFunc = s.try
 		return s
 	}
 	return streamSink{c}
@@ -45,44 +45,44 @@ func rawConn(c net.Conn) syscall.RawConn {
 
 // socketSource reads a socket. It holds no buffer while it waits.
 type socketSource struct {
-	raw  syscall.RawConn
-	step func(fd uintptr) bool // try, made once
+	raw     syscall.RawConn
+	tryFunc func(fd uintptr) bool // the method value of try, allocated once
 
-	room []byte
-	more bool
-	skip int
-	head *env.Buffer
-	n    int
-	err  error
-	iov  [2][]byte
+	dst       []byte
+	readAhead bool
+	skip      int
+	readBuf   *env.Buffer
+	n         int
+	err       error
+	iov       [2][]byte
 }
 
-func (s *socketSource) read(room []byte, more bool, skip int) (int, *env.Buffer, error) {
-	s.room, s.more, s.skip = room, more, skip
+func (s *socketSource) read(dst []byte, readAhead bool, skip int) (int, *env.Buffer, error) {
+	s.dst, s.readAhead, s.skip = dst, readAhead, skip
 	s.n, s.err = 0, nil
-	if err := s.raw.Read(s.step); err != nil {
+	if err := s.raw.Read(s.tryFunc); err != nil {
 		return 0, nil, err
 	}
-	head := s.head
-	s.room, s.head, s.iov = nil, nil, [2][]byte{}
+	readBuf := s.readBuf
+	s.dst, s.readBuf, s.iov = nil, nil, [2][]byte{}
 	switch {
 	case s.err != nil:
 		return 0, nil, os.NewSyscallError("read", s.err)
 	case s.n == 0:
 		return 0, nil, io.EOF
 	}
-	return s.n, head, nil
+	return s.n, readBuf, nil
 }
 
-// try reads once; false = nothing is there yet.
+// try reads once. It returns false if no data is available.
 func (s *socketSource) try(fd uintptr) bool {
 	list := s.iov[:0]
-	if len(s.room) > 0 {
-		list = append(list, s.room)
+	if len(s.dst) > 0 {
+		list = append(list, s.dst)
 	}
-	if s.more || len(s.room) == 0 {
-		s.head = env.NewBuffer(headSize)
-		list = append(list, s.head.B[s.skip:])
+	if s.readAhead || len(s.dst) == 0 {
+		s.readBuf = env.NewBuffer(readBufferBytes)
+		list = append(list, s.readBuf.B[s.skip:])
 	}
 	for {
 		var n int
@@ -98,9 +98,9 @@ func (s *socketSource) try(fd uintptr) bool {
 		if err == nil {
 			s.n = n
 		}
-		if (err != nil || n == 0) && s.head != nil {
-			s.head.Release()
-			s.head = nil
+		if (err != nil || n == 0) && s.readBuf != nil {
+			s.readBuf.Release()
+			s.readBuf = nil
 		}
 		if errors.Is(err, unix.EAGAIN) {
 			return false
@@ -110,10 +110,11 @@ func (s *socketSource) try(fd uintptr) bool {
 	}
 }
 
-// socketSink writes a socket with as few calls as possible: memory with sendmsg, large regions of files with sendfile.
+// socketSink writes to a socket with few system calls: sendmsg for memory, and sendfile for large
+// file regions.
 type socketSink struct {
-	raw  syscall.RawConn
-	step func(fd uintptr) bool // try, made once
+	raw     syscall.RawConn
+	tryFunc func(fd uintptr) bool // the method value of try, allocated once
 
 	w       *writer
 	wait    bool
@@ -131,7 +132,7 @@ func (s *socketSink) sendsFiles(f env.File) bool {
 func (s *socketSink) write(w *writer, wait bool) (int64, bool, error) {
 	s.w, s.wait = w, wait
 	s.written, s.full, s.err = 0, false, nil
-	if err := s.raw.Write(s.step); err != nil && s.err == nil {
+	if err := s.raw.Write(s.tryFunc); err != nil && s.err == nil {
 		s.err = err
 	}
 	s.w = nil
@@ -139,11 +140,11 @@ func (s *socketSink) write(w *writer, wait bool) (int64, bool, error) {
 	return s.written, s.full, s.err
 }
 
-// try writes until everything is written, or the socket takes no more. It returns after each frame that is done, so
-// that what the frame holds is given back while a slow peer reads the next.
+// try writes until the batch is written or the socket is full. After any progress it returns
+// instead of waiting, so that the memory of finished frames is released while a slow peer reads.
 func (s *socketSink) try(fd uintptr) bool {
-	for s.w.at < len(s.w.pieces) {
-		list, behind, err := s.w.gather(s.list[:0])
+	for s.w.firstUnwritten < len(s.w.pieces) {
+		list, fileFollows, err := s.w.gather(s.list[:0])
 		s.list = list[:0]
 		var n int
 		short := false
@@ -151,12 +152,12 @@ func (s *socketSink) try(fd uintptr) bool {
 		case err != nil:
 		case len(list) > 0:
 			flags := unix.MSG_NOSIGNAL
-			if behind {
-				flags |= unix.MSG_MORE // leave together with what follows
+			if fileFollows {
+				flags |= unix.MSG_MORE // share a packet with the file region
 			}
 			n, err = send(fd, list, flags)
 		default:
-			p := &s.w.pieces[s.w.at]
+			p := &s.w.pieces[s.w.firstUnwritten]
 			n, err = sendFile(int(fd), p)
 			short = err == nil && int64(n) < p.length
 		}
@@ -167,7 +168,7 @@ func (s *socketSink) try(fd uintptr) bool {
 				s.full = true
 				return true
 			}
-			if s.written > 0 { // tell about it first
+			if s.written > 0 { // report the progress before waiting
 				return true
 			}
 			return false
@@ -178,7 +179,7 @@ func (s *socketSink) try(fd uintptr) bool {
 			s.written += int64(n)
 			s.w.advance(int64(n))
 		}
-		if short { // the socket is full: to be told so by another call costs as much as sending some KB
+		if short { // the socket is full; skip the system call that would return EAGAIN
 			s.full = !s.wait
 			return true
 		}
@@ -186,8 +187,8 @@ func (s *socketSink) try(fd uintptr) bool {
 	return true
 }
 
-// sendFile moves a part of a region from file to socket inside the kernel. The offset is the region's own: the file's
-// position is shared by all who read the segment and stays where it is.
+// sendFile sends part of a file region with sendfile. It passes an explicit offset, because all
+// readers of the segment share the file position.
 func sendFile(fd int, p *piece) (int, error) {
 	offset := p.offset
 	n, err := unix.Sendfile(fd, p.file.(*osFile).fd, &offset, int(min(p.length, 1<<30)))
@@ -195,7 +196,8 @@ func sendFile(fd int, p *piece) (int, error) {
 		if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
 			return 0, err
 		}
-		// The error may be the socket's or the file's. A read of the same place tells which.
+		// The error may come from the socket or from the file. Reading the same offset
+		// distinguishes them.
 		if _, readErr := p.file.ReadAt(make([]byte, 1), p.offset); readErr != nil || errors.Is(err, unix.EIO) {
 			return 0, p.readFailed(err)
 		}

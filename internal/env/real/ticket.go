@@ -8,8 +8,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// pass takes an accepted socket through the listener's gate; false if the gate refuses it.
-func (k *conn) pass(gate env.Gate, c net.Conn) bool {
+// passGate asks the listener's gate to admit an accepted socket, and reports whether it did.
+func (k *conn) passGate(gate env.Gate, c net.Conn) bool {
 	if gate == nil {
 		return true
 	}
@@ -27,8 +27,9 @@ func (k *conn) pass(gate env.Gate, c net.Conn) bool {
 	return !aborted
 }
 
-// reserve waits for the memory of the frame under way and allocates it; false if the connection is
-// closed. A paused connection reserves nothing, because it could not hand the frame over.
+// reserve waits until the ticket grants the memory for the incomplete frame, and allocates it. It
+// returns false if the connection is closed. A paused connection reserves nothing, because it could
+// not deliver the frame.
 func (k *conn) reserve() bool {
 	k.mu.Lock()
 	k.awaitResume()
@@ -42,7 +43,7 @@ func (k *conn) reserve() bool {
 }
 
 // Abort implements env.Controls.
-func (k *conn) Abort(reason error) { k.shut(reason) }
+func (k *conn) Abort(reason error) { k.closeWith(reason) }
 
 // Flush implements env.Controls.
 func (k *conn) Flush() {
@@ -57,7 +58,7 @@ func (k *conn) Ticket() env.Ticket { return k.ticket }
 
 // TLSState implements env.Socket.
 func (k *conn) TLSState() *tls.ConnectionState {
-	if c, ok := k.c.(*tls.Conn); ok {
+	if c, ok := k.socket.(*tls.Conn); ok {
 		return new(c.ConnectionState())
 	}
 	return nil

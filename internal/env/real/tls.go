@@ -21,9 +21,10 @@ const maxHandshakeBytes = 48 << 10
 
 var errLongHandshake = errors.New("the client sent more than 48 KiB; shorten its certificate chain")
 
-// handshake completes TLS on an accepted connection, once its listener serves; false if it failed.
+// handshake completes TLS on an accepted connection, as soon as its listener is serving. It returns
+// false on failure.
 func (k *conn) handshake(timeout time.Duration) bool {
-	c, ok := k.c.(*tls.Conn)
+	c, ok := k.socket.(*tls.Conn)
 	if !ok {
 		return true
 	}
@@ -37,13 +38,15 @@ func (k *conn) handshake(timeout time.Duration) bool {
 	done := make(chan error)
 	go func() { done <- c.HandshakeContext(ctx) }() // so that the connection's own stack stays small
 	err := <-done
-	if socket.inHandshake = false; err != nil {
-		k.shut(handshakeError(err))
+	socket.inHandshake = false
+	if err != nil {
+		k.closeWith(handshakeError(err))
 	}
 	return err == nil
 }
 
-// handshakeError marks a failed handshake, unless the peer just left, as health checks do.
+// handshakeError marks err as env.ErrHandshake, unless the peer simply disconnected, as health
+// checks do.
 func handshakeError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
 		return err
@@ -51,17 +54,16 @@ func handshakeError(err error) error {
 	return fmt.Errorf("%w: %w", env.ErrHandshake, err)
 }
 
-// batchingConn lies between crypto/tls and a socket. crypto/tls makes a system call for each record
-// of 16 KB; batchingConn reads ahead and collects writes, in buffers that an idle connection does
-// not hold.
+// batchingConn sits between crypto/tls and a socket. crypto/tls makes one system call per 16 KB
+// record, so batchingConn reads ahead and batches writes. An idle connection holds no buffer.
 type batchingConn struct {
 	net.Conn
 
 	source source
 	ahead  *env.Buffer
-	unread []byte // of ahead
+	unread []byte // the unread part of ahead
 
-	inHandshake    bool // of an accepted connection
+	inHandshake    bool // set only on accepted connections
 	handshakeBytes int
 
 	mu     sync.Mutex // crypto/tls also writes from its reader
@@ -93,7 +95,8 @@ func (c *batchingConn) read(p []byte) (int, error) {
 		return min(n, len(p)), err
 	}
 	n := copy(p, c.unread)
-	if c.unread = c.unread[n:]; len(c.unread) == 0 {
+	c.unread = c.unread[n:]
+	if len(c.unread) == 0 {
 		c.ahead.Release()
 		c.ahead, c.unread = nil, nil
 	}
@@ -123,7 +126,8 @@ func (c *batchingConn) writeRecords(t *tls.Conn, plain *env.Buffer) (int, error)
 	plain.Release()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.corked = nil; err == nil {
+	c.corked = nil
+	if err == nil {
 		_, err = c.Conn.Write(records.B)
 	}
 	return n, err

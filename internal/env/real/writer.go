@@ -9,60 +9,61 @@ import (
 )
 
 const (
-	maxBatch  = 64       // frames taken at once
-	maxGather = 1 << 20  // bytes handed to the system at once
-	maxCopied = 64 << 10 // bytes of files that are read ahead, and held while the peer does not read
+	maxBatch       = 64       // frames per batch, and slices per system call
+	maxWriteBytes  = 1 << 20  // bytes per system call
+	maxCopiedBytes = 64 << 10 // file bytes held in memory while the peer is not reading
 )
 
-// smallRegion: regions of files up to this size are read and leave with what surrounds them; larger ones go from file
-// to socket inside the kernel. See BenchmarkRegions.
-var smallRegion int64 = 32 << 10
+// A file region up to sendfileThreshold is read into memory and written together with the
+// surrounding bytes. A larger one is sent with sendfile. BenchmarkRegions measures the break-even
+// point.
+var sendfileThreshold int64 = 32 << 10
 
-// writer turns frames into bytes on a connection, in order.
+// writer writes frames to a connection in order.
 type writer struct {
-	sink   sink
-	batch  []env.Outgoing
-	next   int // the first of batch that is not done
-	pieces []piece
-	at     int // the first piece that is not written
-	header []byte
-	told   int // pieces before this one were looked at by finish
+	sink            sink
+	batch           []env.Outgoing
+	nextFrame       int // index of the first frame in batch whose Done has not been called
+	pieces          []piece
+	firstUnwritten  int // index into pieces
+	header          []byte
+	firstUnfinished int // index of the first piece that finishWritten has not visited
 }
 
-// piece is a run of bytes in memory, or in a file.
+// piece is a contiguous part of a frame, in memory or in a file.
 type piece struct {
-	b      []byte
-	buf    *env.Buffer // b's, if it was read from a file
-	file   env.File
-	owner  env.FileOwner
-	offset int64
-	length int64
-	last   bool // of its frame
+	b         []byte
+	buf       *env.Buffer // backs b if the piece was read from a file
+	file      env.File
+	owner     env.FileOwner
+	offset    int64
+	length    int64
+	endsFrame bool
 }
 
 func (w *writer) attach(c net.Conn) { w.sink = newSink(c) }
 
-func (w *writer) empty() bool { return w.next == len(w.batch) }
+func (w *writer) empty() bool { return w.nextFrame == len(w.batch) }
 
 // take moves frames from the queue to the batch, and returns the rest of the queue.
-func (w *writer) take(out []env.Outgoing) []env.Outgoing {
-	n := min(len(out), maxBatch)
-	w.batch = append(w.batch[:0], out[:n]...)
-	w.next, w.at, w.told = 0, 0, 0
+func (w *writer) take(queue []env.Outgoing) []env.Outgoing {
+	n := min(len(queue), maxBatch)
+	w.batch = append(w.batch[:0], queue[:n]...)
+	w.nextFrame, w.firstUnwritten, w.firstUnfinished = 0, 0, 0
 	w.pieces = w.pieces[:0]
 	if need := 4 * n; cap(w.header) < need {
-		w.header = make([]byte, 0, need) // before pieces point into it
+		w.header = make([]byte, 0, need) // allocate first, because pieces point into it
 	}
 	w.header = w.header[:0]
 	for _, o := range w.batch {
 		w.add(o)
 	}
-	rest := copy(out, out[n:])
-	clear(out[rest:])
-	if rest == 0 && cap(out) > maxBatch {
+	rest := copy(queue, queue[n:])
+	clear(queue[rest:])
+	if rest == 0 && cap(queue) > maxBatch {
 		return nil
 	}
-	return out[:rest]
+	return queue[:rest]
 }
 
 func (w *writer) add(o env.Outgoing) {
@@ -83,38 +84,38 @@ func (w *writer) add(o env.Outgoing) {
 		}
 		w.addRegion(p)
 	}
-	w.pieces[len(w.pieces)-1].last = true
+	w.pieces[len(w.pieces)-1].endsFrame = true
 }
 
-// addRegion cuts a region that has to be read into pieces that are read when their turn comes.
+// addRegion adds a file region as one piece for sendfile, or as several that are read on demand.
 func (w *writer) addRegion(p env.Part) {
-	if p.Length > smallRegion && w.sink.sendsFiles(p.File) {
+	if p.Length > sendfileThreshold && w.sink.sendsFiles(p.File) {
 		w.pieces = append(w.pieces, piece{file: p.File, owner: p.Owner, offset: p.Offset, length: p.Length})
 		return
 	}
 	for done := int64(0); done < p.Length; {
-		n := min(p.Length-done, readPiece)
+		n := min(p.Length-done, maxReadBytes)
 		w.pieces = append(w.pieces, piece{file: p.File, owner: p.Owner, offset: p.Offset + done, length: n})
 		done += n
 	}
 }
 
-// readPiece is how much of a file is held in memory per read.
-const readPiece = 128 << 10
+// maxReadBytes is the size of one read from a file region.
+const maxReadBytes = 128 << 10
 
-// write hands the batch to the socket. full means that it takes no more now and wait is not set.
+// write passes the batch to the socket. full means that the socket would block and wait is false.
 func (w *writer) write(wait bool) (written int64, full bool, err error) {
 	return w.sink.write(w, wait)
 }
 
-// gather returns the pieces to be written next as a list of slices; nothing if the next one goes from file to socket.
-// behind says that such a one follows at once.
-func (w *writer) gather(list [][]byte) (_ [][]byte, behind bool, err error) {
+// gather appends the next in-memory pieces to list. It stops at a piece that needs sendfile, and
+// then sets fileFollows.
+func (w *writer) gather(list [][]byte) (_ [][]byte, fileFollows bool, err error) {
 	bytes, copied := 0, 0
-	for i := w.at; i < len(w.pieces) && bytes < maxGather && copied < maxCopied && len(list) < maxBatch; i++ {
+	for i := w.firstUnwritten; i < len(w.pieces) && bytes < maxWriteBytes && copied < maxCopiedBytes && len(list) < maxBatch; i++ {
 		p := &w.pieces[i]
 		if p.b == nil {
-			if p.length > smallRegion && w.sink.sendsFiles(p.file) {
+			if p.length > sendfileThreshold && w.sink.sendsFiles(p.file) {
 				return list, true, nil
 			}
 			if err := p.read(); err != nil {
@@ -130,7 +131,7 @@ func (w *writer) gather(list [][]byte) (_ [][]byte, behind bool, err error) {
 	return list, false, nil
 }
 
-// read brings a piece of a file into memory.
+// read loads a file piece into memory.
 func (p *piece) read() error {
 	buf := env.NewBuffer(int(p.length))
 	if _, err := p.file.ReadAt(buf.B, p.offset); err != nil {
@@ -145,10 +146,10 @@ func (p *piece) readFailed(err error) error {
 	return env.Part{File: p.file, Offset: p.offset, Length: p.length, Owner: p.owner}.ReadFailed(err)
 }
 
-// advance counts bytes as written.
+// advance marks n bytes as written.
 func (w *writer) advance(n int64) {
 	for n > 0 {
-		p := &w.pieces[w.at]
+		p := &w.pieces[w.firstUnwritten]
 		if p.b == nil {
 			p.offset += n
 			p.length -= n
@@ -164,7 +165,7 @@ func (w *writer) advance(n int64) {
 			n -= int64(len(p.b))
 		}
 		p.release()
-		w.at++
+		w.firstUnwritten++
 	}
 }
 
@@ -176,21 +177,22 @@ func (p *piece) release() {
 	p.b, p.file, p.owner = nil, nil, nil
 }
 
-// finish calls Done of the frames that are written and returns their memory, with frameCost.
-func (w *writer) finish() (memory int) {
-	for ; w.told < w.at; w.told++ {
-		if w.pieces[w.told].last {
-			memory += w.done()
+// finishWritten calls Done for each fully written frame, and returns the memory that those frames
+// used.
+func (w *writer) finishWritten() (memory int) {
+	for ; w.firstUnfinished < w.firstUnwritten; w.firstUnfinished++ {
+		if w.pieces[w.firstUnfinished].endsFrame {
+			memory += w.finishFrame()
 		}
 	}
 	return memory
 }
 
-func (w *writer) done() (memory int) {
-	o := w.batch[w.next]
-	w.batch[w.next] = env.Outgoing{}
-	w.next++
-	memory = frameCost
+func (w *writer) finishFrame() (memory int) {
+	o := w.batch[w.nextFrame]
+	w.batch[w.nextFrame] = env.Outgoing{}
+	w.nextFrame++
+	memory = frameOverheadBytes
 	for _, p := range o.Parts {
 		memory += len(p.Bytes)
 	}
@@ -200,14 +202,14 @@ func (w *writer) done() (memory int) {
 	return memory
 }
 
-// drop ends the batch as it is.
+// drop calls Done for the rest of the batch without writing it.
 func (w *writer) drop() {
-	for i := w.at; i < len(w.pieces); i++ {
+	for i := w.firstUnwritten; i < len(w.pieces); i++ {
 		w.pieces[i].release()
 	}
-	w.at = len(w.pieces)
+	w.firstUnwritten = len(w.pieces)
 	for !w.empty() {
-		w.done()
+		w.finishFrame()
 	}
 }
 
@@ -215,11 +217,12 @@ func (w *writer) drop() {
 type sink interface {
 	// write writes pieces of w and advances it; see writer.write.
 	write(w *writer, wait bool) (written int64, full bool, err error)
-	// sendsFiles says whether regions of f go to the socket without passing through memory.
+	// sendsFiles reports whether the sink can send regions of f with sendfile.
 	sendsFiles(f env.File) bool
 }
 
-// streamSink copies everything through one buffer: few large writes make few TLS records. It always waits.
+// streamSink copies all pieces through one buffer, because large writes produce fewer TLS records.
+// It supports only blocking writes.
 type streamSink struct{ c net.Conn }
 
 func (streamSink) sendsFiles(env.File) bool { return false }
@@ -242,15 +245,16 @@ func (s streamSink) write(w *writer, wait bool) (written int64, full bool, err e
 	return int64(n), false, err
 }
 
-// nextChunk copies the next pieces into one buffer, those of files directly, and advances w.
+// nextChunk copies the next pieces into one buffer, reading file pieces directly into it, and
+// advances w.
 func (w *writer) nextChunk() (*env.Buffer, error) {
 	size := int64(0)
-	for i := w.at; i < len(w.pieces) && size < streamChunk; i++ {
+	for i := w.firstUnwritten; i < len(w.pieces) && size < streamChunkBytes; i++ {
 		size += int64(len(w.pieces[i].b)) + w.pieces[i].length
 	}
-	buf := env.NewBuffer(int(min(size, streamChunk)))
+	buf := env.NewBuffer(int(min(size, streamChunkBytes)))
 	for rest := buf.B; len(rest) > 0; {
-		p := &w.pieces[w.at]
+		p := &w.pieces[w.firstUnwritten]
 		n := copy(rest, p.b)
 		if p.b == nil {
 			n = int(min(int64(len(rest)), p.length))
@@ -265,4 +269,4 @@ func (w *writer) nextChunk() (*env.Buffer, error) {
 	return buf, nil
 }
 
-const streamChunk = 96 << 10
+const streamChunkBytes = 96 << 10

@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// yieldCPU runs other goroutines and threads first. It returns at once if none is waiting.
+// yieldCPU lets other goroutines and threads run. It returns immediately if none is runnable.
 func yieldCPU() {
 	runtime.Gosched()
 	_, _, _ = syscall.Syscall(syscall.SYS_SCHED_YIELD, 0, 0, 0)

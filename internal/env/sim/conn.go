@@ -12,8 +12,8 @@ import (
 )
 
 var (
-	errDead  = errors.New("the node is gone")
-	errReset = fmt.Errorf("read: %w", syscall.ECONNRESET)
+	errNodeDown = errors.New("the node is down")
+	errReset    = fmt.Errorf("read: %w", syscall.ECONNRESET)
 )
 
 type connState int
@@ -21,14 +21,14 @@ type connState int
 const (
 	dialling connState = iota
 	open
-	closing // Closed is on its way to the handler
+	closing // the handler's Closed is scheduled
 	closed
 )
 
 // conn is one end of a connection.
 type conn struct {
-	n             *Node
-	peer          *conn // nil until the other machine has answered
+	node          *Node
+	peer          *conn // nil until the remote machine accepts
 	id            int
 	handler       env.Handler
 	dialled       bool
@@ -38,45 +38,45 @@ type conn struct {
 	dialTimeout   *event
 	maxMessage    int
 	idle          time.Duration
-	active        time.Duration // world time of the last frame in or out
+	lastActive    time.Duration // virtual time of the last frame sent or received
 
-	out      []env.Outgoing // sent by the owner, not yet by the network
-	writing  bool           // an event will send out
-	finished bool           // Close was called: nothing follows what is on its way
-	paused   bool
-	silent   bool     // see Blackhole
-	inbox    []*frame // arrived, not yet delivered
-	draining bool     // an event will deliver the inbox
+	sendQueue      []env.Outgoing // frames passed to Send that are not on the network yet
+	writeScheduled bool
+	closedLocally  bool // Close was called, so no further frame is transmitted
+	paused         bool
+	blackholed     bool     // see World.Blackhole
+	inbox          []*frame // frames that have arrived and wait for delivery
+	drainScheduled bool
 
-	in stream // from the peer to here
+	inbound stream // from the peer to this end
 }
 
-// stream is one direction of a connection: what is on its way arrives in order.
+// stream is one direction of a connection. Its frames arrive in order.
 type stream struct {
-	lastArrival time.Duration
-	held        []*frame // cannot get through a cut link
-	heldSince   time.Duration
-	sent        int
-	watched     bool // an event will look whether the link stays cut
+	lastArrival     time.Duration
+	held            []*frame // frames that wait for a cut link to heal
+	heldSince       time.Duration
+	sent            int
+	expiryScheduled bool
 }
 
-// frame is on its way. A nil buffer is the end of the stream.
+// frame is a frame in transit. A nil buffer marks the end of the stream, like a TCP FIN.
 type frame struct {
-	b  *env.Buffer
-	no int
+	buf *env.Buffer
+	seq int
 }
 
 func (f *frame) release() {
-	if f.b != nil {
-		f.b.Release()
+	if f.buf != nil {
+		f.buf.Release()
 	}
 }
 
-func (w *World) newConn(n *Node, maxMessage int, idle time.Duration) *conn {
+func (w *World) newConn(node *Node, maxMessage int, idle time.Duration) *conn {
 	w.nextConn++
-	c := &conn{n: n, id: w.nextConn, maxMessage: maxMessage, idle: idle, active: w.Now()}
-	if !n.dead {
-		n.conns[c.id] = c
+	c := &conn{node: node, id: w.nextConn, maxMessage: maxMessage, idle: idle, lastActive: w.Now()}
+	if !node.dead {
+		node.conns[c.id] = c
 	}
 	return c
 }
@@ -93,34 +93,34 @@ func (c *conn) Resume() {
 
 func (c *conn) name() string { return c.local + ">" + c.remote }
 
-// Send queues a frame; an event of this node's kernel takes it from there.
+// Send queues a frame. A later event, which stands for the kernel, transmits it.
 func (c *conn) Send(o env.Outgoing) {
-	if c.n.dead {
+	if c.node.dead {
 		return
 	}
-	c.n.operation("send")
-	c.out = append(c.out, o)
+	c.node.crashPoint("send")
+	c.sendQueue = append(c.sendQueue, o)
 	c.wakeWriter()
-	c.n.operation("send")
+	c.node.crashPoint("send")
 }
 
 func (c *conn) wakeWriter() {
-	if c.writing || len(c.out) == 0 || c.state == dialling {
+	if c.writeScheduled || len(c.sendQueue) == 0 || c.state == dialling {
 		return
 	}
-	c.writing = true
-	w := c.n.w
-	w.schedule(w.Scheduling.Between(time.Microsecond, w.o.SchedulingDelay), c.n, "send", c.name(), c.write)
+	c.writeScheduled = true
+	w := c.node.w
+	w.schedule(w.Scheduling.Between(time.Microsecond, w.o.SchedulingDelay), c.node, "send", c.name(), c.write)
 }
 
-// write hands everything queued to the network, or drops it if the connection is over. The parts are read only now,
-// as a busy socket would.
+// write transmits the queued frames, or drops them if the connection is closed. It reads the parts
+// only now, as a busy socket would.
 func (c *conn) write() {
-	c.writing = false
-	out := c.out
-	c.out = nil
-	for _, o := range out {
-		if c.state == open && !c.finished {
+	c.writeScheduled = false
+	sendQueue := c.sendQueue
+	c.sendQueue = nil
+	for _, o := range sendQueue {
+		if c.state == open && !c.closedLocally {
 			c.writeFrame(o)
 		}
 		if o.Done != nil {
@@ -143,29 +143,29 @@ func (c *conn) writeFrame(o env.Outgoing) {
 		}
 		if _, err := p.File.ReadAt(b.B[at:at+int(p.Length)], p.Offset); err != nil {
 			b.Release()
-			c.breakNow(p.ReadFailed(err))
+			c.abort(p.ReadFailed(err))
 			return
 		}
 		at += int(p.Length)
 	}
-	c.active = c.n.w.Now()
+	c.lastActive = c.node.w.Now()
 	c.transmit(b)
 }
 
-// transmit puts a frame, or the end of the stream if b is nil, on the way to the peer.
+// transmit sends a frame to the peer. A nil b sends the end of the stream.
 func (c *conn) transmit(b *env.Buffer) {
-	w, s := c.n.w, &c.peer.in
+	w, s := c.node.w, &c.peer.inbound
 	s.sent++
 	f := &frame{b, s.sent}
-	what := "end"
+	description := "end"
 	if b != nil {
-		what = strconv.Itoa(len(b.B)) + " B"
+		description = strconv.Itoa(len(b.B)) + " B"
 		if w.o.Describe != nil {
-			what += " " + w.o.Describe(b.B)
+			description += " " + w.o.Describe(b.B)
 		}
 		w.mix(uint64(crc32.Checksum(b.B, castagnoli)))
 	}
-	w.note(c.n, "write", c.name()+" #"+strconv.Itoa(f.no)+" "+what)
+	w.record(c.node, "write", c.name()+" #"+strconv.Itoa(f.seq)+" "+description)
 	if w.Net.Chance(w.o.Network.Reset) {
 		c.resetByNetwork(f)
 		return
@@ -175,41 +175,41 @@ func (c *conn) transmit(b *env.Buffer) {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// forward lets a frame arrive after the frames before it, or hold it back at a cut link.
+// forward schedules a frame's arrival after all earlier frames, or holds it if the link is cut.
 func (c *conn) forward(f *frame) {
-	if c.silent {
+	if c.blackholed {
 		f.release()
 		return
 	}
-	w, s := c.n.w, &c.peer.in
-	if len(s.held) > 0 || w.cuts[link{c.n.m.name, c.remoteMachine}] {
+	w, s := c.node.w, &c.peer.inbound
+	if len(s.held) > 0 || w.cuts[link{c.node.m.name, c.remoteMachine}] {
 		c.hold(f)
 		return
 	}
 	s.lastArrival = max(s.lastArrival, w.Now()+w.latency())
-	w.scheduleAt(s.lastArrival, nil, "arrive", c.name()+" #"+strconv.Itoa(f.no), func() { c.arrive(f) })
+	w.scheduleAt(s.lastArrival, nil, "arrive", c.name()+" #"+strconv.Itoa(f.seq), func() { c.arrive(f) })
 }
 
 func (c *conn) hold(f *frame) {
-	w, s := c.n.w, &c.peer.in
+	w, s := c.node.w, &c.peer.inbound
 	if len(s.held) == 0 {
 		s.heldSince = w.Now()
 		w.Count("frames held at a cut link")
 	}
 	s.held = append(s.held, f)
-	if !s.watched {
-		s.watched = true
+	if !s.expiryScheduled {
+		s.expiryScheduled = true
 		since := s.heldSince
 		w.schedule(w.o.Network.DeadAfter, nil, "expire", c.name(), func() {
-			s.watched = false
+			s.expiryScheduled = false
 			switch {
 			case len(s.held) == 0:
 			case s.heldSince == since:
 				s.held = nil
 				w.Count("connection died of a cut link")
-				c.breakNow(fmt.Errorf("write: %w", syscall.ETIMEDOUT))
-				c.peerNoticesLater()
-			default: // healed and cut again meanwhile
+				c.abort(fmt.Errorf("write: %w", syscall.ETIMEDOUT))
+				c.expirePeer()
+			default: // the link healed and was cut again in the meantime
 				held := s.held
 				s.held = nil
 				for _, f := range held {
@@ -220,61 +220,61 @@ func (c *conn) hold(f *frame) {
 	}
 }
 
-// resend lets go what was held, if the link is there again.
+// resend retransmits the held frames if the link has healed.
 func (c *conn) resend() {
 	if c.peer == nil {
 		return
 	}
-	w, s := c.n.w, &c.peer.in
-	if len(s.held) == 0 || w.cuts[link{c.n.m.name, c.remoteMachine}] {
+	w, s := c.node.w, &c.peer.inbound
+	if len(s.held) == 0 || w.cuts[link{c.node.m.name, c.remoteMachine}] {
 		return
 	}
 	held := s.held
 	s.held = nil
-	s.lastArrival = max(s.lastArrival, w.Now()+w.Net.Between(0, time.Second)) // when TCP tries again
+	s.lastArrival = max(s.lastArrival, w.Now()+w.Net.Between(0, time.Second)) // TCP's retransmission delay
 	for _, f := range held {
 		c.forward(f)
 	}
 }
 
-// arrive is the kernel of the receiving machine. It takes frames for a frozen process; for one that is gone it
-// answers with a reset.
+// arrive plays the receiving machine's kernel. It queues frames for a frozen process, and sends a
+// reset if the process is dead.
 func (c *conn) arrive(f *frame) {
-	w, p := c.n.w, c.peer
+	w, peer := c.node.w, c.peer
 	switch {
-	case w.cuts[link{c.n.m.name, c.remoteMachine}]:
+	case w.cuts[link{c.node.m.name, c.remoteMachine}]:
 		c.hold(f)
-	case p.n.dead || p.state == closed || p.state == closing && !p.finished:
-		if p.n.dead && p.n.m.powerless {
+	case peer.node.dead || peer.state == closed || peer.state == closing && !peer.closedLocally:
+		if peer.node.dead && peer.node.m.poweredOff {
 			return
 		}
-		if f.b != nil && c.state == open && !w.cuts[link{c.remoteMachine, c.n.m.name}] {
-			c.fail(w.latency(), errReset)
+		if f.buf != nil && c.state == open && !w.cuts[link{c.remoteMachine, c.node.m.name}] {
+			c.abortAfter(w.latency(), errReset)
 		}
-	case p.finished: // closed over there: what comes now is thrown away
+	case peer.closedLocally: // the peer has closed and discards the frame
 		f.release()
 	default:
-		p.inbox = append(p.inbox, f)
-		p.drain()
+		peer.inbox = append(peer.inbox, f)
+		peer.drain()
 	}
 }
 
-// drain delivers the inbox, a frame per event.
+// drain delivers the inbox, one frame per event.
 func (c *conn) drain() {
-	if c.draining || c.paused || len(c.inbox) == 0 || c.handler == nil || c.state != open {
+	if c.drainScheduled || c.paused || len(c.inbox) == 0 || c.handler == nil || c.state != open {
 		return
 	}
-	c.draining = true
+	c.drainScheduled = true
 	f := c.inbox[0]
-	what := c.remote + ">" + c.local + " #" + strconv.Itoa(f.no)
-	if f.b == nil {
-		what += " end"
+	description := c.remote + ">" + c.local + " #" + strconv.Itoa(f.seq)
+	if f.buf == nil {
+		description += " end"
 	} else {
-		what += " " + strconv.Itoa(len(f.b.B)) + " B"
+		description += " " + strconv.Itoa(len(f.buf.B)) + " B"
 	}
-	c.n.w.schedule(0, c.n, "deliver", what, func() {
-		c.draining = false
-		if c.paused || c.state != open || c.finished {
+	c.node.w.schedule(0, c.node, "deliver", description, func() {
+		c.drainScheduled = false
+		if c.paused || c.state != open || c.closedLocally {
 			return
 		}
 		c.inbox = c.inbox[1:]
@@ -285,56 +285,57 @@ func (c *conn) drain() {
 
 func (c *conn) deliver(f *frame) {
 	switch {
-	case f.b == nil:
-		c.shut(nil)
-	case len(f.b.B) > c.maxMessage:
-		c.breakNow(&env.FrameError{Size: int32(len(f.b.B)), Limit: c.maxMessage})
-		c.peer.fail(c.n.w.latency(), errReset)
+	case f.buf == nil:
+		c.closeLocally(nil)
+	case len(f.buf.B) > c.maxMessage:
+		c.abort(&env.FrameError{Size: int32(len(f.buf.B)), Limit: c.maxMessage})
+		c.peer.abortAfter(c.node.w.latency(), errReset)
 	default:
-		c.active = c.n.w.Now()
-		c.handler.Message(c, f.b)
+		c.lastActive = c.node.w.Now()
+		c.handler.Message(c, f.buf)
 	}
 }
 
-// Close sends the end of the stream behind what is on its way. What was not yet written is dropped.
+// Close sends the end of the stream after the frames in transit. It drops frames that are still
+// queued.
 func (c *conn) Close() {
-	if c.finished || c.n.dead {
+	if c.closedLocally || c.node.dead {
 		return
 	}
 	if c.state == open {
 		c.transmit(nil)
 	}
-	c.shut(nil)
+	c.closeLocally(nil)
 }
 
-// shut ends this end and tells the handler.
-func (c *conn) shut(err error) {
-	c.finished = true
-	c.breakNow(err)
+// closeLocally closes this end and notifies the handler.
+func (c *conn) closeLocally(err error) {
+	c.closedLocally = true
+	c.abort(err)
 }
 
-// fail breaks this end after a while.
-func (c *conn) fail(after time.Duration, err error) {
-	c.n.w.schedule(after, nil, "reset", c.name(), func() { c.breakNow(err) })
+// abortAfter aborts this end after a delay.
+func (c *conn) abortAfter(after time.Duration, err error) {
+	c.node.w.schedule(after, nil, "reset", c.name(), func() { c.abort(err) })
 }
 
-// breakNow ends this end without telling the peer.
-func (c *conn) breakNow(err error) {
-	if c.state >= closing || c.n.dead {
+// abort closes this end without notifying the peer.
+func (c *conn) abort(err error) {
+	if c.state >= closing || c.node.dead {
 		return
 	}
 	c.state = closing
-	w := c.n.w
+	w := c.node.w
 	c.dialTimeout.cancel(w)
 	name := c.name()
 	if err != nil {
 		name += ": " + err.Error()
 	}
-	w.schedule(0, c.n, "closed", name, func() {
+	w.schedule(0, c.node, "closed", name, func() {
 		c.state = closed
-		delete(c.n.conns, c.id)
-		if len(c.out) > 0 && !c.writing {
-			c.write() // drops it
+		delete(c.node.conns, c.id)
+		if len(c.sendQueue) > 0 && !c.writeScheduled {
+			c.write() // drops the queued frames
 		}
 		for _, f := range c.inbox {
 			f.release()
@@ -346,56 +347,56 @@ func (c *conn) breakNow(err error) {
 	})
 }
 
-// resetByNetwork breaks both ends; the frame may have got through before.
+// resetByNetwork resets both ends. The frame is delivered first in half of the cases.
 func (c *conn) resetByNetwork(f *frame) {
-	w := c.n.w
+	w := c.node.w
 	w.Count("connection reset")
 	if w.Net.Chance(0.5) {
 		w.Count("frame delivered before the reset")
 		c.forward(f)
 	}
-	after := max(c.peer.in.lastArrival-w.Now(), 0)
-	c.peer.fail(after+w.latency(), errReset)
-	c.fail(after+w.latency(), errReset)
+	after := max(c.peer.inbound.lastArrival-w.Now(), 0)
+	c.peer.abortAfter(after+w.latency(), errReset)
+	c.abortAfter(after+w.latency(), errReset)
 }
 
-// peerNoticesLater is keep-alive: nobody tells the other end that this one is gone.
-func (c *conn) peerNoticesLater() {
+// expirePeer models TCP keep-alive: the peer gets no reset and times out much later.
+func (c *conn) expirePeer() {
 	if c.peer != nil {
-		w := c.n.w
-		c.peer.fail(w.Net.Between(w.o.Network.DeadAfter, 3*w.o.Network.DeadAfter), fmt.Errorf("read: %w", syscall.ETIMEDOUT))
+		w := c.node.w
+		c.peer.abortAfter(w.Net.Between(w.o.Network.DeadAfter, 3*w.o.Network.DeadAfter), fmt.Errorf("read: %w", syscall.ETIMEDOUT))
 	}
 }
 
-// nodeDied tells the peer, or leaves it to find out.
+// nodeDied resets the peer, or leaves it with a half-open connection.
 func (c *conn) nodeDied(silently bool) {
 	if c.peer == nil || c.state >= closing {
 		return
 	}
-	w := c.n.w
-	if c.silent || w.cuts[link{c.n.m.name, c.remoteMachine}] || silently && w.Net.Chance(0.5) {
+	w := c.node.w
+	if c.blackholed || w.cuts[link{c.node.m.name, c.remoteMachine}] || silently && w.Net.Chance(0.5) {
 		w.Count("half-open connection")
-		c.peerNoticesLater()
+		c.expirePeer()
 		return
 	}
-	c.peer.fail(max(c.peer.in.lastArrival-w.Now(), 0)+w.latency(), errReset) // behind what is on its way
+	c.peer.abortAfter(max(c.peer.inbound.lastArrival-w.Now(), 0)+w.latency(), errReset) // after the frames in transit
 }
 
-// watchIdle closes an end that has been quiet for too long.
+// watchIdle closes this end once it has been idle for too long.
 func (c *conn) watchIdle() {
 	if c.idle == 0 {
 		return
 	}
-	w := c.n.w
-	w.scheduleAt(c.active+c.idle, c.n, "timer", c.name()+" idle", func() {
+	w := c.node.w
+	w.scheduleAt(c.lastActive+c.idle, c.node, "timer", c.name()+" idle", func() {
 		if c.state != open {
 			return
 		}
-		if w.Now()-c.active < c.idle {
+		if w.Now()-c.lastActive < c.idle {
 			c.watchIdle()
 			return
 		}
 		c.transmit(nil)
-		c.shut(env.ErrIdle)
+		c.closeLocally(env.ErrIdle)
 	})
 }

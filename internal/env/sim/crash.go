@@ -5,39 +5,39 @@ import (
 	"slices"
 )
 
-// sectorSize is what a disk writes at once.
+// sectorSize is the unit that a disk writes atomically.
 const sectorSize = 512
 
-// mercy is how much of what was not synced a crash leaves.
-type mercy int
+// survival says which unsynced changes survive a crash.
+type survival int
 
 const (
-	none   mercy = iota // nothing
-	all                 // everything: the crash came late
-	prefix              // what was done first
-	some                // any part
+	keepNone survival = iota
+	keepAll
+	keepPrefix // the oldest changes, up to a random point
+	keepRandom // each change with a probability of one half
 )
 
-// crash turns the disk into what the next life finds.
+// crash applies a power cut to the disk, leaving the state that the next boot finds.
 func (d *disk) crash() {
 	w := d.w
 	d.unlockAll()
-	names := mercy(w.Crashes.IntN(4))
-	cut := w.Crashes.IntN(len(d.names) + 1)
-	for i, n := range d.names {
-		if names == all || names == prefix && i < cut || names == some && w.Crashes.Chance(0.5) {
+	nameSurvival := survival(w.Crashes.IntN(4))
+	cut := w.Crashes.IntN(len(d.unsyncedUpdates) + 1)
+	for i, n := range d.unsyncedUpdates {
+		if nameSurvival == keepAll || nameSurvival == keepPrefix && i < cut || nameSurvival == keepRandom && w.Crashes.Chance(0.5) {
 			n.persist()
 		} else {
 			w.Count("name lost at a crash")
 		}
 	}
-	d.names = nil
+	d.unsyncedUpdates = nil
 	d.used = 0
-	d.recover(d.root, mercy(w.Crashes.IntN(4)))
+	d.recover(d.root, survival(w.Crashes.IntN(4)))
 }
 
-// recover goes through what is reachable, in order, and makes the durable state the visible one.
-func (d *disk) recover(in *inode, m mercy) {
+// recover walks the durable directory tree in name order and makes it the visible one.
+func (d *disk) recover(in *inode, m survival) {
 	in.removed = false
 	if in.dir {
 		in.entries = maps.Clone(in.durable)
@@ -50,12 +50,12 @@ func (d *disk) recover(in *inode, m mercy) {
 	d.used += in.pages.bytes()
 }
 
-func (d *disk) recoverFile(in *inode, m mercy) {
+func (d *disk) recoverFile(in *inode, m survival) {
 	w := d.w
 	size := in.size
 	switch {
-	case in.size == in.syncedSize || m == all:
-	case m == none:
+	case in.size == in.syncedSize || m == keepAll:
+	case m == keepNone:
 		size = in.syncedSize
 	case in.size > in.syncedSize:
 		size = in.syncedSize + w.Crashes.int64n(in.size-in.syncedSize)
@@ -70,30 +70,31 @@ func (d *disk) recoverFile(in *inode, m mercy) {
 	}
 	numbers := slices.Sorted(maps.Keys(in.dirty))
 	cut := 0
-	if m == prefix {
+	if m == keepPrefix {
 		cut = w.Crashes.IntN(len(numbers) + 1)
 	}
 	for i, no := range numbers {
-		if keep := m == all || m == prefix && i < cut || m == some && w.Crashes.Chance(0.5); !keep {
+		if keep := m == keepAll || m == keepPrefix && i < cut || m == keepRandom && w.Crashes.Chance(0.5); !keep {
 			w.Count("page lost at a crash")
 			in.pages.set(no, in.dirty[no])
 			continue
 		}
-		if m != all {
-			in.pages.set(no, d.damage(in.pages.get(no), in.dirty[no]))
+		if m != keepAll {
+			in.pages.set(no, d.tearOrGarble(in.pages.get(no), in.dirty[no]))
 		}
 	}
 	in.dirty, in.lost = nil, nil
-	in.cut(size)
+	in.dropPagesAfter(size)
 	in.size, in.syncedSize = size, size
 }
 
-// damage makes a page of its new and its old version.
-func (d *disk) damage(fresh, durable *page) *page {
+// tearOrGarble returns a page that was being written during the crash: intact, torn at a sector
+// boundary, or with a garbled sector.
+func (d *disk) tearOrGarble(written, durable *page) *page {
 	w := d.w
 	result := &page{}
-	if fresh != nil {
-		*result = *fresh
+	if written != nil {
+		*result = *written
 	}
 	old := &page{}
 	if durable != nil {
@@ -113,7 +114,8 @@ func (d *disk) damage(fresh, durable *page) *page {
 		var noise [sectorSize]byte
 		w.Crashes.Read(noise[:])
 		for i := range noise {
-			// What was synced before stays: a log cannot but append to the sector in which it ends.
+			// Bytes that were synced earlier stay intact. A log has to append to its last sector,
+			// so no format could survive their loss.
 			if result[from+i] != old[from+i] {
 				result[from+i] = noise[i]
 			}
@@ -122,8 +124,8 @@ func (d *disk) damage(fresh, durable *page) *page {
 	return result
 }
 
-// cut drops what lies behind the end.
-func (in *inode) cut(size int64) {
+// dropPagesAfter discards the file's contents from size on.
+func (in *inode) dropPagesAfter(size int64) {
 	pages := (size + pageSize - 1) / pageSize
 	in.pages = in.pages[:min(int64(len(in.pages)), pages)]
 	if rest := size % pageSize; rest != 0 {

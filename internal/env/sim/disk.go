@@ -16,104 +16,106 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// disk is a tree of inodes as programs see it, and in each inode what the platters hold.
+// disk is a tree of inodes. Each inode holds both the state that programs see and the durable
+// state.
 type disk struct {
-	w      *World
-	faults DiskFaults
-	root   *inode
-	used   int64     // bytes of pages in the tree
-	names  []*naming // not yet durable, oldest first
-	locks  map[*inode]bool
+	w               *World
+	faults          DiskFaults
+	root            *inode
+	used            int64        // bytes in the pages of all linked files
+	unsyncedUpdates []*dirUpdate // oldest first
+	locks           map[*inode]bool
 }
 
-// inode is a file or a folder. Its fields are what programs see; durable what a crash leaves for certain.
+// inode is a file or a directory.
 type inode struct {
 	dir     bool
 	mode    fs.FileMode
 	modTime time.Time
-	removed bool // no name leads here any more
+	removed bool // no directory entry refers to it
 
-	entries map[string]*inode // of a folder
-	durable map[string]*inode // the same, as far as it was synced
+	entries map[string]*inode // a directory's entries, as programs see them
+	durable map[string]*inode // the entries as of the last fsync
 
-	pages content // of a file
+	pages content // a file's contents, as programs see them
 	size  int64
-	// dirty holds the durable version of each page that was written since it was synced, lost that of pages whose
-	// sync failed.
+	// dirty holds the durable version of each page written since the last fsync. lost holds the
+	// durable version of each page whose fsync failed.
 	dirty, lost map[int64]*page
 	syncedSize  int64
 }
 
-// naming is one atomic change of names: of one entry, or of two for a rename.
-type naming struct {
-	changes []change
+// dirUpdate is one atomic change of directory entries. A rename changes two, other operations one.
+type dirUpdate struct {
+	changes []entryChange
 }
 
-type change struct {
-	dir  *inode
-	name string
-	to   *inode // nil = the name goes
+type entryChange struct {
+	dir    *inode
+	name   string
+	target *inode // nil removes the entry
 }
 
 func newDisk(w *World) *disk {
-	return &disk{w: w, faults: w.o.Disk, root: newFolder(0o755), locks: map[*inode]bool{}}
+	return &disk{w: w, faults: w.o.Disk, root: newDirectory(0o755), locks: map[*inode]bool{}}
 }
 
-func newFolder(perm fs.FileMode) *inode {
+func newDirectory(perm fs.FileMode) *inode {
 	return &inode{dir: true, mode: fs.ModeDir | perm, entries: map[string]*inode{}, durable: map[string]*inode{}}
 }
 
-// rename records and performs a change of names.
-func (d *disk) rename(changes ...change) {
+// updateEntries applies a dirUpdate and remembers it as unsynced.
+func (d *disk) updateEntries(changes ...entryChange) {
 	for _, c := range changes {
-		if c.to == nil {
+		if c.target == nil {
 			delete(c.dir.entries, c.name)
 		} else {
-			c.dir.entries[c.name] = c.to
+			c.dir.entries[c.name] = c.target
 		}
 	}
-	d.names = append(d.names, &naming{changes})
+	d.unsyncedUpdates = append(d.unsyncedUpdates, &dirUpdate{changes})
 }
 
-// syncNames makes the names of a folder durable, together with older changes in other folders that they rest on.
-func (d *disk) syncNames(dir *inode) {
+// syncDirectory makes a directory's entries durable, along with the older updates of other
+// directories that they depend on.
+func (d *disk) syncDirectory(dir *inode) {
 	dirs := map[*inode]bool{dir: true}
-	chosen := make([]bool, len(d.names))
-	for i := len(d.names) - 1; i >= 0; i-- {
-		for _, c := range d.names[i].changes {
+	chosen := make([]bool, len(d.unsyncedUpdates))
+	for i := len(d.unsyncedUpdates) - 1; i >= 0; i-- {
+		for _, c := range d.unsyncedUpdates[i].changes {
 			chosen[i] = chosen[i] || dirs[c.dir]
 		}
 		if chosen[i] {
-			for _, c := range d.names[i].changes {
+			for _, c := range d.unsyncedUpdates[i].changes {
 				dirs[c.dir] = true
 			}
 		}
 	}
-	var rest []*naming
-	for i, n := range d.names {
+	var rest []*dirUpdate
+	for i, n := range d.unsyncedUpdates {
 		if chosen[i] {
 			n.persist()
 		} else {
 			rest = append(rest, n)
 		}
 	}
-	d.names = rest
+	d.unsyncedUpdates = rest
 }
 
-func (n *naming) persist() {
+func (n *dirUpdate) persist() {
 	for _, c := range n.changes {
-		if c.to == nil {
+		if c.target == nil {
 			delete(c.dir.durable, c.name)
 		} else {
-			c.dir.durable[c.name] = c.to
+			c.dir.durable[c.name] = c.target
 		}
 	}
 }
 
-// lookup walks to a path. Relative paths start at the root.
+// lookup resolves a path. Relative paths start at the root.
 func (d *disk) lookup(name string) (*inode, error) {
 	in := d.root
-	for part := range parts(name) {
+	for part := range pathElements(name) {
 		if !in.dir {
 			return nil, syscall.ENOTDIR
 		}
@@ -126,7 +128,7 @@ func (d *disk) lookup(name string) (*inode, error) {
 	return in, nil
 }
 
-// parent walks to the folder that holds a path's last element.
+// parent resolves the directory that contains a path's last element.
 func (d *disk) parent(name string) (dir *inode, base string, err error) {
 	name = filepath.Clean("/" + filepath.ToSlash(name))
 	base = filepath.Base(name)
@@ -136,7 +138,7 @@ func (d *disk) parent(name string) (dir *inode, base string, err error) {
 	return dir, base, err
 }
 
-func parts(name string) func(func(string) bool) {
+func pathElements(name string) func(func(string) bool) {
 	return func(yield func(string) bool) {
 		for part := range strings.SplitSeq(filepath.ToSlash(filepath.Clean("/"+filepath.ToSlash(name))), "/") {
 			if part != "" && !yield(part) {
@@ -146,34 +148,34 @@ func parts(name string) func(func(string) bool) {
 	}
 }
 
-// unlinked gives the space of a file back, or of everything in a folder.
-func (d *disk) unlinked(in *inode) {
+// freeSpace marks a file or a directory tree as removed and releases its space.
+func (d *disk) freeSpace(in *inode) {
 	in.removed = true
 	d.used -= in.pages.bytes()
 	for _, child := range in.entries {
-		d.unlinked(child)
+		d.freeSpace(child)
 	}
 }
 
 func (d *disk) unlockAll() { clear(d.locks) }
 
-// fileSystem is a disk as one life of its machine uses it.
+// fileSystem is a disk as one incarnation of its machine sees it.
 type fileSystem struct {
 	n *Node
 	d *disk
 }
 
-// begin is called at the start of everything that changes the disk.
+// begin is the crash point before an operation that changes the disk.
 func (f fileSystem) begin(op, name string) error {
 	if f.n.dead {
-		return &fs.PathError{Op: op, Path: name, Err: errDead}
+		return &fs.PathError{Op: op, Path: name, Err: errNodeDown}
 	}
-	f.n.operation(op)
+	f.n.crashPoint(op)
 	return nil
 }
 
-// end is called once the change has been made.
-func (f fileSystem) end(op string) { f.n.operation(op) }
+// end is the crash point after the change.
+func (f fileSystem) end(op string) { f.n.crashPoint(op) }
 
 func pathError(op, name string, err error) error {
 	if err == nil {
@@ -192,7 +194,7 @@ func (f fileSystem) Open(name string, flag int, perm fs.FileMode) (env.File, err
 
 func (f fileSystem) open(name string, flag int, perm fs.FileMode) (*inode, error) {
 	if f.n.dead {
-		return nil, errDead
+		return nil, errNodeDown
 	}
 	in, err := f.d.lookup(name)
 	writes := flag&(os.O_WRONLY|os.O_RDWR) != 0
@@ -206,18 +208,18 @@ func (f fileSystem) open(name string, flag int, perm fs.FileMode) (*inode, error
 		if err != nil {
 			return nil, err
 		}
-		f.n.operation("create")
+		f.n.crashPoint("create")
 		in = &inode{mode: perm & 0o777, modTime: f.n.Now()}
-		f.d.rename(change{dir, base, in})
-		f.n.operation("create")
+		f.d.updateEntries(entryChange{dir, base, in})
+		f.n.crashPoint("create")
 		return in, nil
 	case err != nil:
 		return nil, err
 	}
 	if flag&os.O_TRUNC != 0 && writes && in.size > 0 {
-		f.n.operation("truncate")
+		f.n.crashPoint("truncate")
 		f.truncate(in, 0)
-		f.n.operation("truncate")
+		f.n.crashPoint("truncate")
 	}
 	return in, nil
 }
@@ -233,19 +235,19 @@ func (f fileSystem) Mkdir(name string, perm fs.FileMode) error {
 	if _, err := f.d.lookup(name); err == nil {
 		return pathError("mkdir", name, syscall.EEXIST)
 	}
-	in := newFolder(perm & 0o777)
+	in := newDirectory(perm & 0o777)
 	in.modTime = f.n.Now()
-	f.d.rename(change{dir, base, in})
+	f.d.updateEntries(entryChange{dir, base, in})
 	f.end("mkdir")
 	return nil
 }
 
 func (f fileSystem) MkdirAll(name string, perm fs.FileMode) error {
 	if f.n.dead {
-		return pathError("mkdir", name, errDead)
+		return pathError("mkdir", name, errNodeDown)
 	}
 	path := ""
-	for part := range parts(name) {
+	for part := range pathElements(name) {
 		path += "/" + part
 		switch in, err := f.d.lookup(path); {
 		case err == nil && in.dir:
@@ -279,16 +281,16 @@ func (f fileSystem) Remove(name string) error {
 func (f fileSystem) unlink(name string, in *inode) {
 	dir, base, err := f.d.parent(name)
 	if err != nil {
-		panic("sim: a file without a folder")
+		panic("sim: a file without a directory")
 	}
-	f.d.rename(change{dir, base, nil})
-	f.d.unlinked(in)
+	f.d.updateEntries(entryChange{dir, base, nil})
+	f.d.freeSpace(in)
 }
 
-// RemoveAll removes one name after another, as a program does.
+// RemoveAll removes one entry at a time, so a crash can interrupt it.
 func (f fileSystem) RemoveAll(name string) error {
 	if f.n.dead {
-		return pathError("removeall", name, errDead)
+		return pathError("removeall", name, errNodeDown)
 	}
 	in, err := f.d.lookup(name)
 	if err != nil {
@@ -333,25 +335,25 @@ func (f fileSystem) doRename(oldName, newName string) error {
 	case target == in:
 		return nil
 	case target != nil && target.dir:
-		return syscall.EEXIST // what package os makes of it
+		return syscall.EEXIST // as os.Rename reports it
 	case target != nil && in.dir:
 		return syscall.ENOTDIR
-	case in.dir && in.holds(newDir):
+	case in.dir && in.contains(newDir):
 		return syscall.EINVAL
 	case target != nil:
-		f.d.unlinked(target)
+		f.d.freeSpace(target)
 	}
-	f.d.rename(change{oldDir, oldBase, nil}, change{newDir, newBase, in})
+	f.d.updateEntries(entryChange{oldDir, oldBase, nil}, entryChange{newDir, newBase, in})
 	return nil
 }
 
-// holds says whether other is this folder or in it.
-func (in *inode) holds(other *inode) bool {
+// contains reports whether other is this directory or lies below it.
+func (in *inode) contains(other *inode) bool {
 	if in == other {
 		return true
 	}
 	for _, child := range in.entries {
-		if child.dir && child.holds(other) {
+		if child.dir && child.contains(other) {
 			return true
 		}
 	}
@@ -360,7 +362,7 @@ func (in *inode) holds(other *inode) bool {
 
 func (f fileSystem) ReadDir(name string) ([]fs.DirEntry, error) {
 	if f.n.dead {
-		return nil, pathError("open", name, errDead)
+		return nil, pathError("open", name, errNodeDown)
 	}
 	in, err := f.d.lookup(name)
 	if err != nil {
@@ -378,7 +380,7 @@ func (f fileSystem) ReadDir(name string) ([]fs.DirEntry, error) {
 
 func (f fileSystem) Stat(name string) (fs.FileInfo, error) {
 	if f.n.dead {
-		return nil, pathError("stat", name, errDead)
+		return nil, pathError("stat", name, errNodeDown)
 	}
 	in, err := f.d.lookup(name)
 	if err != nil {
@@ -423,7 +425,7 @@ func (l *lock) Close() error {
 	if l.in == nil {
 		return os.ErrClosed
 	}
-	if !l.f.n.dead { // or it may be the next life's
+	if !l.f.n.dead { // after a crash, the next incarnation may hold the lock
 		delete(l.f.d.locks, l.in)
 	}
 	l.in = nil
@@ -439,7 +441,7 @@ func (f fileSystem) Usage(dir string) (total, usable int64, err error) {
 
 func (f fileSystem) FileLimit() int { return math.MaxInt32 }
 
-// info is what Stat tells.
+// info implements fs.FileInfo.
 type info struct {
 	name string
 	size int64

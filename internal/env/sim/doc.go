@@ -1,29 +1,29 @@
-// Package sim is the env of simulated nodes: a World with one scheduler and virtual time, machines whose disks lose
-// what was not synced, and a network that delays, resets and partitions.
+// Package sim implements env for simulated nodes. A World has one scheduler and virtual time,
+// machines whose disks lose unsynced data, and a network that delays, resets and partitions.
 //
-// Called by internal/sim and by the tests of every core. Everything runs on the caller's goroutine: World.Step takes
-// the next event off the heap, runs it to its end, and that is all that ever happens.
+// Called by internal/sim and by the tests of every core. Everything runs on the caller's goroutine:
+// World.Step pops the next event from a heap and runs it to completion.
 //
-// Never starts a goroutine, reads a clock or asks for an unseeded random number. One seed gives one trace: World.Hash
-// folds in every event with its time, node, kind and name, every frame, and every log line. Each sort of fault draws
-// from a random stream of its own, so that a change to one of them leaves the others as they were.
+// Never starts a goroutine, reads a real clock or uses an unseeded random number, so a seed always
+// gives the same trace. World.Hash covers every event, frame and log line. Each kind of fault draws
+// from its own random stream, so changing one kind does not disturb the others.
 //
 // # Time
 //
-// An event takes no time by itself, but a queue needs some microseconds from one function to the next and a sync
-// takes what the disk's options say. While a node waits for its disk all its other events wait too: a node is a
-// machine with one processor, and a slow disk is a node that hangs.
+// An event takes no virtual time, but a queue needs some microseconds between functions, and an
+// fsync takes the time that DiskFaults sets. A machine has a single CPU: while one event waits for
+// the disk, all of the node's other events wait too. A slow disk therefore hangs the node.
 //
-// # A crash
+// # Crashes
 //
-// Node is one life of a machine. Crash cuts the power: queues, timers and connections vanish, the disk keeps what
-// was synced and a random part of the rest; Kill ends the process and leaves the page cache as it is. Restart gives
-// the next life. CrashAfter and KillAfter place it between two operations inside an event; the event is then unwound by
-// a panic that only the scheduler sees.
+// A Node is one incarnation of a machine. Crash cuts the power: queues, timers and connections
+// vanish, and the disk keeps the synced data and a random part of the rest. Kill ends the process
+// and preserves the page cache. Restart creates the next incarnation. CrashAfter and KillAfter
+// strike between two operations inside an event, which a panic then unwinds to the scheduler.
 //
 // # Reading a trace
 //
-// One line per event: seconds of virtual time, the machine, the kind, the name.
+// Each event has one line: virtual time in seconds, the machine, the kind and the name.
 //
 //	12.034512 n1     queue    raft/fetch
 //	12.034544 n1     write    n1:30001>n2:9093 #12 81 B

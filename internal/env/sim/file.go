@@ -9,27 +9,27 @@ import (
 
 const pageSize = 4096
 
-// page is the unit in which a disk forgets. A nil page reads as zeros.
+// page is the unit of data loss in a crash. A nil page reads as zeros.
 type page [pageSize]byte
 
-// content is the pages of a file, by number. Holes cost nothing.
+// content holds the pages of a file by page number. Holes take no space.
 type content []*page
 
-func (c content) get(no int64) *page {
-	if no < int64(len(c)) {
-		return c[no]
+func (c content) get(pageNo int64) *page {
+	if pageNo < int64(len(c)) {
+		return c[pageNo]
 	}
 	return nil
 }
 
-func (c *content) set(no int64, p *page) {
-	for int64(len(*c)) <= no {
+func (c *content) set(pageNo int64, p *page) {
+	for int64(len(*c)) <= pageNo {
 		*c = append(*c, nil)
 	}
-	(*c)[no] = p
+	(*c)[pageNo] = p
 }
 
-// bytes is the space that the pages take.
+// bytes returns the disk space that the pages use.
 func (c content) bytes() int64 {
 	var n int64
 	for _, p := range c {
@@ -40,28 +40,29 @@ func (c content) bytes() int64 {
 	return n
 }
 
-// touch keeps the durable version of a page that is about to change, and returns a copy to change.
-func (in *inode) touch(no int64) *page {
-	old := in.pages.get(no)
-	if _, ok := in.dirty[no]; !ok {
+// markDirty saves the durable version of a page that is about to change, and returns a writable
+// copy.
+func (in *inode) markDirty(pageNo int64) *page {
+	old := in.pages.get(pageNo)
+	if _, ok := in.dirty[pageNo]; !ok {
 		if in.dirty == nil {
 			in.dirty = map[int64]*page{}
 		}
 		durable := old
-		if lost, ok := in.lost[no]; ok { // written again after a failed sync: the next one counts
+		if lost, ok := in.lost[pageNo]; ok { // rewritten after a failed fsync, so the next fsync covers it
 			durable = lost
-			delete(in.lost, no)
+			delete(in.lost, pageNo)
 		}
-		in.dirty[no] = durable
+		in.dirty[pageNo] = durable
 	} else if old != nil {
 		return old
 	}
-	fresh := &page{}
+	copied := &page{}
 	if old != nil {
-		*fresh = *old
+		*copied = *old
 	}
-	in.pages.set(no, fresh)
-	return fresh
+	in.pages.set(pageNo, copied)
+	return copied
 }
 
 func (in *inode) readAt(p []byte, off int64) int {
@@ -70,9 +71,9 @@ func (in *inode) readAt(p []byte, off int64) int {
 	}
 	n := int(min(int64(len(p)), in.size-off))
 	for at := 0; at < n; {
-		no, from := (off+int64(at))/pageSize, int((off+int64(at))%pageSize)
+		pageNo, from := (off+int64(at))/pageSize, int((off+int64(at))%pageSize)
 		step := min(pageSize-from, n-at)
-		if pg := in.pages.get(no); pg != nil {
+		if pg := in.pages.get(pageNo); pg != nil {
 			copy(p[at:at+step], pg[from:])
 		} else {
 			clear(p[at : at+step])
@@ -82,19 +83,19 @@ func (in *inode) readAt(p []byte, off int64) int {
 	return n
 }
 
-// writeAt returns how much there was room for.
+// writeAt returns the number of bytes written, which is short if the disk is full.
 func (d *disk) writeAt(in *inode, p []byte, off int64) int {
 	at := 0
 	for at < len(p) {
-		no, from := (off+int64(at))/pageSize, int((off+int64(at))%pageSize)
-		if in.pages.get(no) == nil && !in.removed {
+		pageNo, from := (off+int64(at))/pageSize, int((off+int64(at))%pageSize)
+		if in.pages.get(pageNo) == nil && !in.removed {
 			if d.used+pageSize > d.faults.Capacity {
 				d.w.Count("disk full")
 				break
 			}
 			d.used += pageSize
 		}
-		at += copy(in.touch(no)[from:], p[at:])
+		at += copy(in.markDirty(pageNo)[from:], p[at:])
 	}
 	if at > 0 {
 		in.size = max(in.size, off+int64(at))
@@ -103,10 +104,10 @@ func (d *disk) writeAt(in *inode, p []byte, off int64) int {
 }
 
 func (f fileSystem) truncate(in *inode, size int64) {
-	for no := (size + pageSize - 1) / pageSize; no < int64(len(in.pages)); no++ {
-		if in.pages[no] != nil {
-			in.touch(no)
-			in.pages[no] = nil
+	for pageNo := (size + pageSize - 1) / pageSize; pageNo < int64(len(in.pages)); pageNo++ {
+		if in.pages[pageNo] != nil {
+			in.markDirty(pageNo)
+			in.pages[pageNo] = nil
 			if !in.removed {
 				f.d.used -= pageSize
 			}
@@ -115,13 +116,13 @@ func (f fileSystem) truncate(in *inode, size int64) {
 	in.pages = in.pages[:min(int64(len(in.pages)), (size+pageSize-1)/pageSize)]
 	if rest := size % pageSize; rest != 0 && size < in.size {
 		if in.pages.get(size/pageSize) != nil {
-			clear(in.touch(size / pageSize)[rest:])
+			clear(in.markDirty(size / pageSize)[rest:])
 		}
 	}
 	in.size, in.modTime = size, f.n.Now()
 }
 
-// sync makes a file's bytes or a folder's names durable, if the disk is willing.
+// sync makes a file's contents or a directory's entries durable, unless it draws a fault.
 func (f fileSystem) sync(in *inode) error {
 	w, faults := f.d.w, &f.d.faults
 	cost := w.Disks.Between(faults.MinSync, faults.MaxSync)
@@ -136,7 +137,7 @@ func (f fileSystem) sync(in *inode) error {
 		return syscall.EIO
 	}
 	if in.dir {
-		f.d.syncNames(in)
+		f.d.syncDirectory(in)
 		return nil
 	}
 	clear(in.dirty)
@@ -144,13 +145,13 @@ func (f fileSystem) sync(in *inode) error {
 	return nil
 }
 
-// loseDirty is what a failed sync does: the pages count as clean from now on and were not written.
+// loseDirty models a failed fsync on Linux: the dirty pages are marked clean without being written.
 func (in *inode) loseDirty() {
-	for no, durable := range in.dirty {
+	for pageNo, durable := range in.dirty {
 		if in.lost == nil {
 			in.lost = map[int64]*page{}
 		}
-		in.lost[no] = durable
+		in.lost[pageNo] = durable
 	}
 	clear(in.dirty)
 }
@@ -169,7 +170,7 @@ func (f *file) Name() string { return f.name }
 func (f *file) check(write bool) error {
 	switch access := f.flag & (os.O_WRONLY | os.O_RDWR); {
 	case f.fs.n.dead:
-		return errDead
+		return errNodeDown
 	case f.closed:
 		return os.ErrClosed
 	case write && access == os.O_RDONLY, !write && access == os.O_WRONLY:
@@ -208,7 +209,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	if err != nil {
 		return 0, pathError("write", f.name, err)
 	}
-	f.fs.n.operation("write")
+	f.fs.n.crashPoint("write")
 	w, faults := f.fs.n.w, &f.fs.d.faults
 	want := len(p)
 	switch {
@@ -225,7 +226,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	}
 	f.in.modTime = f.fs.n.Now()
 	w.mix(uint64(crc32.Checksum(p[:n], castagnoli)))
-	f.fs.n.operation("write")
+	f.fs.n.crashPoint("write")
 	return n, pathError("write", f.name, err)
 }
 
@@ -237,34 +238,34 @@ func (f *file) Truncate(size int64) error {
 	if err != nil {
 		return pathError("truncate", f.name, err)
 	}
-	f.fs.n.operation("truncate")
+	f.fs.n.crashPoint("truncate")
 	f.fs.truncate(f.in, size)
-	f.fs.n.operation("truncate")
+	f.fs.n.crashPoint("truncate")
 	return nil
 }
 
-// Reserve changes nothing that could be seen.
+// Reserve does nothing, because preallocation has no visible effect.
 func (f *file) Reserve(int64, int64) {}
 
 func (f *file) Sync() error {
 	switch {
 	case f.fs.n.dead:
-		return pathError("sync", f.name, errDead)
+		return pathError("sync", f.name, errNodeDown)
 	case f.closed:
 		return pathError("sync", f.name, os.ErrClosed)
 	}
-	f.fs.n.operation("sync")
+	f.fs.n.crashPoint("sync")
 	if err := f.fs.sync(f.in); err != nil {
 		return pathError("sync", f.name, err)
 	}
-	f.fs.n.operation("sync")
+	f.fs.n.crashPoint("sync")
 	return nil
 }
 
 func (f *file) Size() (int64, error) {
 	switch {
 	case f.fs.n.dead:
-		return 0, pathError("stat", f.name, errDead)
+		return 0, pathError("stat", f.name, errNodeDown)
 	case f.closed:
 		return 0, pathError("stat", f.name, os.ErrClosed)
 	}

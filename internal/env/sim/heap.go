@@ -2,16 +2,16 @@ package sim
 
 import "time"
 
-// event is something that will happen.
+// event is a function scheduled at a virtual time.
 type event struct {
 	at    time.Duration
-	seq   uint64 // order of making; decides between events of one time
-	node  *Node  // whose event it is; nil = the world's
+	seq   uint64 // creation order, which breaks ties between equal times
+	node  *Node  // the node that runs it; nil for an event of the world
 	kind  string
 	name  string
 	fn    func()
-	index int  // in the heap; -1 = not there
-	held  bool // by a frozen machine
+	index int  // position in the heap, or -1
+	held  bool // deferred because its machine is frozen
 }
 
 func (ev *event) machine() *machine {
@@ -25,7 +25,7 @@ func (ev *event) before(other *event) bool {
 	return ev.at < other.at || ev.at == other.at && ev.seq < other.seq
 }
 
-// heap gives events in the order of their times.
+// heap is a min-heap of events, ordered by time.
 type heap []*event
 
 func (h heap) peek() *event {
@@ -50,7 +50,7 @@ func (h *heap) pop() *event {
 	return first
 }
 
-// remove says whether the event was still waiting.
+// remove reports whether the event was still in the heap.
 func (h *heap) remove(ev *event) bool {
 	i := ev.index
 	if i < 0 {
@@ -100,7 +100,7 @@ func (h heap) down(i int) {
 	}
 }
 
-// timer is an event that can be called off.
+// timer is a handle that cancels an event.
 type timer struct {
 	w  *World
 	ev *event

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// logHandler turns a node's log lines into lines of the trace, so that a run's log is part of its hash.
+// logHandler writes a node's log lines to the trace, so that they are part of the run's hash.
 type logHandler struct {
 	n    *Node
 	buf  *bytes.Buffer
@@ -23,12 +23,12 @@ func newLogHandler(n *Node) *logHandler {
 func (h *logHandler) Enabled(ctx context.Context, l slog.Level) bool { return h.text.Enabled(ctx, l) }
 
 func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
-	r.Time = time.Time{} // that of the machine that simulates
+	r.Time = time.Time{} // the real time would make the trace nondeterministic
 	h.buf.Reset()
 	if err := h.text.Handle(ctx, r); err != nil {
 		return err
 	}
-	h.n.w.note(h.n, "log", strings.TrimSuffix(h.buf.String(), "\n"))
+	h.n.w.record(h.n, "log", strings.TrimSuffix(h.buf.String(), "\n"))
 	return nil
 }
 

@@ -9,65 +9,65 @@ import (
 	"syscall"
 )
 
-// Disk is a machine's disk in the hands of the driver: what it does there costs no time, is durable at once, and is
-// no operation of the node.
+// Disk gives a test direct access to a machine's disk. Its operations take no virtual time, are
+// durable immediately, and are not crash points.
 type Disk struct{ m *machine }
 
-// Disk of this node's machine.
+// Disk returns the disk of this node's machine.
 func (n *Node) Disk() Disk { return Disk{n.m} }
 
-// SetFaults replaces those of the options.
+// SetFaults replaces the disk faults that Options set.
 func (d Disk) SetFaults(f DiskFaults) {
 	f.setDefaults()
 	d.m.disk.faults = f
 }
 
-// Faults that are in force.
+// Faults returns the current disk faults.
 func (d Disk) Faults() DiskFaults { return d.m.disk.faults }
 
 // Files lists the paths of all files, sorted.
 func (d Disk) Files() []string {
-	var all []string
+	var paths []string
 	var walk func(path string, in *inode)
 	walk = func(path string, in *inode) {
 		if !in.dir {
-			all = append(all, path)
+			paths = append(paths, path)
 		}
 		for _, name := range slices.Sorted(maps.Keys(in.entries)) {
 			walk(filepath.Join(path, name), in.entries[name])
 		}
 	}
 	walk("/", d.m.disk.root)
-	return all
+	return paths
 }
 
-// Unsynced lists what a crash might change now, sorted: files whose bytes or names are not durable, and names that are gone but not for
-// good.
+// Unsynced lists the paths that a crash could change now, sorted: files with unsynced contents, and
+// entries whose creation or removal is not durable.
 func (d Disk) Unsynced() []string {
-	var all []string
+	var paths []string
 	var walk func(path string, in *inode)
 	walk = func(path string, in *inode) {
 		if len(in.dirty)+len(in.lost) > 0 || in.size != in.syncedSize {
-			all = append(all, path)
+			paths = append(paths, path)
 		}
 		for name, child := range in.entries {
 			if child != in.durable[name] {
-				all = append(all, filepath.Join(path, name))
+				paths = append(paths, filepath.Join(path, name))
 			}
 			walk(filepath.Join(path, name), child)
 		}
 		for name := range in.durable {
 			if in.entries[name] == nil {
-				all = append(all, filepath.Join(path, name))
+				paths = append(paths, filepath.Join(path, name))
 			}
 		}
 	}
 	walk("/", d.m.disk.root)
-	slices.Sort(all)
-	return slices.Compact(all)
+	slices.Sort(paths)
+	return slices.Compact(paths)
 }
 
-// ReadFile gives a file as programs see it.
+// ReadFile returns a file's contents, including unsynced writes.
 func (d Disk) ReadFile(name string) ([]byte, error) {
 	in, err := d.m.disk.lookup(name)
 	if err == nil && in.dir {
@@ -81,36 +81,36 @@ func (d Disk) ReadFile(name string) ([]byte, error) {
 	return b, nil
 }
 
-// WriteFile puts a file in place of what is there. Its folder must exist.
+// WriteFile creates or replaces a file. Its directory must exist.
 func (d Disk) WriteFile(name string, data []byte, perm fs.FileMode) error {
 	dir, base, err := d.m.disk.parent(name)
 	if err != nil {
 		return pathError("write", name, err)
 	}
 	if old := dir.entries[base]; old != nil {
-		d.m.disk.unlinked(old)
+		d.m.disk.freeSpace(old)
 	}
 	in := &inode{mode: perm & 0o777, modTime: d.m.w.o.Start.Add(d.m.w.Now())}
 	d.m.disk.writeAt(in, data, 0)
 	in.dirty, in.syncedSize = nil, in.size
-	d.m.disk.rename(change{dir, base, in})
-	d.m.disk.syncNames(dir)
+	d.m.disk.updateEntries(entryChange{dir, base, in})
+	d.m.disk.syncDirectory(dir)
 	return nil
 }
 
-// RemoveFile takes a file away.
+// RemoveFile removes a file.
 func (d Disk) RemoveFile(name string) error {
 	dir, base, err := d.m.disk.parent(name)
 	if err != nil || dir.entries[base] == nil {
 		return pathError("remove", name, syscall.ENOENT)
 	}
-	d.m.disk.unlinked(dir.entries[base])
-	d.m.disk.rename(change{dir, base, nil})
-	d.m.disk.syncNames(dir)
+	d.m.disk.freeSpace(dir.entries[base])
+	d.m.disk.updateEntries(entryChange{dir, base, nil})
+	d.m.disk.syncDirectory(dir)
 	return nil
 }
 
-// Corrupt flips bits of n bytes of a file, as a disk does that rots.
+// Corrupt flips bits in n bytes of a file, which simulates bit rot.
 func (d Disk) Corrupt(name string, offset int64, n int) error {
 	in, err := d.m.disk.lookup(name)
 	if err != nil {
@@ -121,37 +121,37 @@ func (d Disk) Corrupt(name string, offset int64, n int) error {
 	}
 	d.m.w.Count("bytes rotted")
 	for at := offset; at < offset+int64(n); at++ {
-		no := at / pageSize
-		old := in.pages.get(no)
-		fresh := &page{}
+		pageNo := at / pageSize
+		old := in.pages.get(pageNo)
+		copied := &page{}
 		if old != nil {
-			*fresh = *old
+			*copied = *old
 		}
-		fresh[at%pageSize] ^= byte(1 + d.m.w.Disks.IntN(255))
-		in.pages.set(no, fresh)
+		copied[at%pageSize] ^= byte(1 + d.m.w.Disks.IntN(255))
+		in.pages.set(pageNo, copied)
 	}
 	return nil
 }
 
-// Copy gives another machine the same disk as it is now, synced or not: for asking twice what a start makes of it.
-// The other machine must not be running.
+// Copy replaces the disk of a stopped machine with a copy of this one, including unsynced writes. A
+// test can then recover the same state twice.
 func (d Disk) Copy(to *Node) {
 	if to.Alive() {
 		panic("sim: the disk of a running machine cannot be replaced")
 	}
-	fresh := newDisk(d.m.w)
-	fresh.faults = d.m.disk.faults
-	fresh.root = d.m.disk.root.clone()
-	fresh.used = d.m.disk.used
-	to.m.disk = fresh
+	copied := newDisk(d.m.w)
+	copied.faults = d.m.disk.faults
+	copied.root = d.m.disk.root.clone()
+	copied.used = d.m.disk.used
+	to.m.disk = copied
 }
 
 func (in *inode) clone() *inode {
 	c := &inode{dir: in.dir, mode: in.mode, modTime: in.modTime, size: in.size, syncedSize: in.size}
 	for _, p := range in.pages {
 		if p != nil {
-			fresh := *p
-			p = &fresh
+			copied := *p
+			p = &copied
 		}
 		c.pages = append(c.pages, p)
 	}

@@ -3,26 +3,26 @@ package sim
 import "time"
 
 // Blackhole makes the established connections between two machines drop every frame from now on,
-// as a NAT does that has lost its table. Neither end is told, and new connections work.
+// like a NAT that has lost its table. Neither end is notified, and new connections work.
 func (w *World) Blackhole(a, b string) {
-	w.note(nil, "blackhole", a+"<>"+b)
+	w.record(nil, "blackhole", a+"<>"+b)
 	for _, c := range w.Node(a).conns {
 		if c.remoteMachine == b && c.peer != nil {
 			w.Count("connection blackholed")
-			c.silent, c.peer.silent = true, true
+			c.blackholed, c.peer.blackholed = true, true
 		}
 	}
 }
 
-// RestartProxy acts as a TCP proxy in front of all ports of a machine that is down for a while: it
-// resets the inbound connections and refuses new ones, the machine's own included.
+// RestartProxy simulates the outage of a TCP proxy in front of all ports of a machine. It resets
+// the inbound connections and refuses new ones, including those from the machine itself.
 func (w *World) RestartProxy(name string, down time.Duration) {
 	w.Count("proxy restart")
 	n := w.Node(name)
 	for _, id := range sortedKeys(n.conns) {
 		if c := n.conns[id]; !c.dialled {
-			c.peer.fail(w.latency(), errReset)
-			c.fail(w.latency(), errReset)
+			c.peer.abortAfter(w.latency(), errReset)
+			c.abortAfter(w.latency(), errReset)
 		}
 	}
 	for _, from := range w.machines {

@@ -12,27 +12,27 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-const firstPort = 30001 // given to listeners that ask for any, and to the dialling side of connections
+const firstPort = 30001 // the first ephemeral port, for outbound connections and listeners on port 0
 
 // link is one direction between two machines.
 type link struct{ from, to string }
 
-// Cut stops everything from one machine to another, in this direction only. Frames wait, as TCP keeps sending them
-// again; connections die of it after NetworkFaults.DeadAfter.
+// Cut blocks all traffic from one machine to another, in this direction only. Frames wait, as they
+// do while TCP retransmits. A connection times out after NetworkFaults.DeadAfter.
 func (w *World) Cut(from, to string) {
 	if !w.cuts[link{from, to}] {
-		w.note(nil, "cut", from+">"+to)
+		w.record(nil, "cut", from+">"+to)
 		w.Count("link cut")
 		w.cuts[link{from, to}] = true
 	}
 }
 
-// Heal ends Cut. What waited arrives within a second.
+// Heal undoes Cut. Waiting frames arrive within a second.
 func (w *World) Heal(from, to string) {
 	if !w.cuts[link{from, to}] {
 		return
 	}
-	w.note(nil, "heal", from+">"+to)
+	w.record(nil, "heal", from+">"+to)
 	delete(w.cuts, link{from, to})
 	if n := w.Node(from); n != nil && !n.dead {
 		for _, id := range sortedKeys(n.conns) {
@@ -58,7 +58,7 @@ func (w *World) Partition(groups ...[]string) {
 	}
 }
 
-// HealAll ends every cut.
+// HealAll undoes every Cut.
 func (w *World) HealAll() {
 	for _, from := range w.machines {
 		for _, to := range w.machines {
@@ -67,9 +67,9 @@ func (w *World) HealAll() {
 	}
 }
 
-// Reset breaks all connections between two machines, as something on the way may do although both live.
+// Reset resets all connections between two running machines, as a middlebox may.
 func (w *World) Reset(a, b string) {
-	w.note(nil, "reset", a+"<>"+b)
+	w.record(nil, "reset", a+"<>"+b)
 	n := w.Node(a)
 	if n == nil || n.dead {
 		return
@@ -77,25 +77,26 @@ func (w *World) Reset(a, b string) {
 	for _, id := range sortedKeys(n.conns) {
 		if c := n.conns[id]; c.remoteMachine == b && c.peer != nil && c.state == open {
 			w.Count("connection reset")
-			c.peer.fail(w.latency(), errReset)
-			c.fail(w.latency(), errReset)
+			c.peer.abortAfter(w.latency(), errReset)
+			c.abortAfter(w.latency(), errReset)
 		}
 	}
 }
 
-// Refuse has every attempt to connect in this direction refused, although somebody listens, until Admit.
+// Refuse makes every connection attempt in this direction fail with ECONNREFUSED, even to an open
+// port, until Admit.
 func (w *World) Refuse(from, to string) {
-	w.note(nil, "refuse", from+">"+to)
+	w.record(nil, "refuse", from+">"+to)
 	w.refuses[link{from, to}] = true
 }
 
-// Admit ends Refuse.
+// Admit undoes Refuse.
 func (w *World) Admit(from, to string) {
-	w.note(nil, "admit", from+">"+to)
+	w.record(nil, "admit", from+">"+to)
 	delete(w.refuses, link{from, to})
 }
 
-// latency of one frame, faults included.
+// latency draws the latency of one frame, including delays and retransmissions.
 func (w *World) latency() time.Duration {
 	f := &w.o.Network
 	d := w.Net.Between(f.MinLatency, f.MaxLatency)
@@ -103,14 +104,14 @@ func (w *World) latency() time.Duration {
 		w.Count("frame late")
 		d += w.Net.Between(0, f.LateBy)
 	}
-	for again := 200 * time.Millisecond; w.Net.Chance(f.Lose); again *= 2 {
+	for delay := 200 * time.Millisecond; w.Net.Chance(f.Lose); delay *= 2 {
 		w.Count("frame lost and sent again")
-		d += again
+		d += delay
 	}
 	return d
 }
 
-// network is the view of one node.
+// network implements env.Network for one node.
 type network struct{ n *Node }
 
 type listener struct {
@@ -121,7 +122,7 @@ type listener struct {
 	closed bool
 }
 
-// Listen binds a port of the machine, whatever the host in addr.
+// Listen binds a port. The host in addr must resolve to this machine.
 func (net network) Listen(addr string, o env.ListenOptions, accept func(env.Conn) env.Handler) (env.Listener, error) {
 	m := net.n.m
 	host, port, err := splitAddress(addr)
@@ -129,13 +130,13 @@ func (net network) Listen(addr string, o env.ListenOptions, accept func(env.Conn
 		return nil, fmt.Errorf("listen tcp %s: %w", addr, err)
 	}
 	if net.n.dead {
-		return nil, fmt.Errorf("listen tcp %s: %w", addr, errDead)
+		return nil, fmt.Errorf("listen tcp %s: %w", addr, errNodeDown)
 	}
 	if target := m.w.resolve(m, host); target != m {
 		return nil, fmt.Errorf("listen tcp %s: %w", addr, syscall.EADDRNOTAVAIL)
 	}
 	if port == 0 {
-		port = m.anyPort()
+		port = m.ephemeralPort()
 	}
 	if m.ports[port] != nil {
 		return nil, fmt.Errorf("listen tcp %s: %w", addr, syscall.EADDRINUSE)
@@ -145,7 +146,7 @@ func (net network) Listen(addr string, o env.ListenOptions, accept func(env.Conn
 	return l, nil
 }
 
-func (m *machine) anyPort() int {
+func (m *machine) ephemeralPort() int {
 	for m.ports[m.nextPort] != nil {
 		m.nextPort++
 	}
@@ -178,7 +179,7 @@ func splitAddress(addr string) (host string, port int, err error) {
 	return addr[:i], port, nil
 }
 
-// resolve gives the machine that a host name means on m; nil if there is none.
+// resolve returns the machine that a host name refers to on machine m, or nil.
 func (w *World) resolve(m *machine, host string) *machine {
 	switch host {
 	case "", "0.0.0.0", "[::]", "localhost", "127.0.0.1", "[::1]":
@@ -189,7 +190,7 @@ func (w *World) resolve(m *machine, host string) *machine {
 
 const defaultDialTimeout = 30 * time.Second
 
-// Dial sends the first packet at once.
+// Dial schedules the arrival of the SYN at the remote machine.
 func (net network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
 	w := net.n.w
 	if o.Timeout == 0 {
@@ -211,45 +212,46 @@ func (net network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn 
 		err = errors.New("no such host")
 	}
 	if err != nil {
-		c.fail(0, fmt.Errorf("dial tcp %s: %w", addr, err))
+		c.abortAfter(0, fmt.Errorf("dial tcp %s: %w", addr, err))
 		return c
 	}
-	c.local = net.n.m.name + ":" + strconv.Itoa(net.n.m.anyPort())
+	c.local = net.n.m.name + ":" + strconv.Itoa(net.n.m.ephemeralPort())
 	c.remoteMachine = to.name
 	c.dialTimeout = w.schedule(o.Timeout, net.n, "timer", "dial "+addr, func() {
-		c.breakNow(fmt.Errorf("dial tcp %s: i/o timeout", addr))
+		c.abort(fmt.Errorf("dial tcp %s: i/o timeout", addr))
 	})
 	if w.cuts[link{net.n.m.name, to.name}] {
 		w.Count("dial into a cut link")
 		return c
 	}
-	fails := w.Net.Chance(w.o.Network.DialFail) || w.refuses[link{net.n.m.name, to.name}]
-	w.schedule(w.o.Network.Lookup+w.latency(), nil, "dial", c.local+">"+to.name+":"+strconv.Itoa(port), func() { w.syn(c, to, port, fails) })
+	refused := w.Net.Chance(w.o.Network.DialFail) || w.refuses[link{net.n.m.name, to.name}]
+	w.schedule(w.o.Network.Lookup+w.latency(), nil, "dial", c.local+">"+to.name+":"+strconv.Itoa(port), func() { w.syn(c, to, port, refused) })
 	return c
 }
 
-// syn arrives at the other machine. The kernel answers, so a frozen process accepts too.
-func (w *World) syn(c *conn, to *machine, port int, fails bool) {
-	if c.state != dialling || c.n.dead {
+// syn handles a connection attempt at the remote machine. The kernel completes the handshake, so
+// connecting to a frozen process succeeds.
+func (w *World) syn(c *conn, to *machine, port int, refused bool) {
+	if c.state != dialling || c.node.dead {
 		return
 	}
-	if to.powerless && w.Crashes.Chance(0.5) || w.cuts[link{to.name, c.n.m.name}] {
-		return // no answer
+	if to.poweredOff && w.Crashes.Chance(0.5) || w.cuts[link{to.name, c.node.m.name}] {
+		return // the attempt times out
 	}
 	l := to.ports[port]
-	if fails {
+	if refused {
 		w.Count("dial failed")
 	}
-	if l == nil || fails {
-		c.fail(w.latency(), env.Refused(fmt.Errorf("dial tcp %s: %w", c.remote, syscall.ECONNREFUSED)))
+	if l == nil || refused {
+		c.abortAfter(w.latency(), env.Refused(fmt.Errorf("dial tcp %s: %w", c.remote, syscall.ECONNREFUSED)))
 		return
 	}
 	peer := w.newConn(l.n, l.o.MaxMessage, l.o.IdleTimeout)
-	peer.local, peer.remote, peer.remoteMachine = to.name+":"+strconv.Itoa(port), c.local, c.n.m.name
+	peer.local, peer.remote, peer.remoteMachine = to.name+":"+strconv.Itoa(port), c.local, c.node.m.name
 	peer.peer, c.peer = c, peer
 	peer.state = open
 	arrival := w.Now() + w.latency()
-	c.in.lastArrival = arrival
+	c.inbound.lastArrival = arrival
 	w.schedule(0, l.n, "accept", peer.remote+">"+peer.local, func() {
 		if peer.state != open {
 			return
@@ -262,7 +264,7 @@ func (w *World) syn(c *conn, to *machine, port int, fails bool) {
 		peer.watchIdle()
 		peer.drain()
 	})
-	w.scheduleAt(arrival, c.n, "opened", c.local+">"+c.remote, func() {
+	w.scheduleAt(arrival, c.node, "opened", c.local+">"+c.remote, func() {
 		if c.state != dialling {
 			return
 		}
@@ -274,7 +276,7 @@ func (w *World) syn(c *conn, to *machine, port int, fails bool) {
 	})
 	if l.n.dead {
 		w.Count("connection to a process that ends")
-		c.fail(max(arrival, to.closed)-w.Now()+w.latency(), errReset)
+		c.abortAfter(max(arrival, to.portsCloseAt)-w.Now()+w.latency(), errReset)
 	}
 }
 

@@ -9,35 +9,35 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// machine is what outlives a crash: a name, a clock, a disk.
+// machine is the state that survives a crash: a name, a clock and a disk.
 type machine struct {
-	w    *World
-	name string
-	disk *disk
-	node *Node // the present life, or the last one
-	life int
+	w           *World
+	name        string
+	disk        *disk
+	node        *Node // the current or last incarnation
+	incarnation int
 
-	// The clocks ran to wall (since the world's start) and, in this life, to mono at the world's time since; from there
-	// they go on too fast by a share of drift.
-	since, wall, mono time.Duration
-	drift             float64
+	// At the virtual time rebasedAt, the wall clock read wall (relative to Options.Start) and the
+	// monotonic clock read mono. Since then, both have run at the rate 1+drift.
+	rebasedAt, wall, mono time.Duration
+	drift                 float64
 
-	frozen    bool
-	held      []*event // what came due while frozen
-	busyUntil time.Duration
-	crashIn   int  // operations until the power fails; 0 = never
-	killed    bool // then only the process ends
-	powerless bool // off after a crash: nobody answers
-	ports     map[int]*listener
-	closed    time.Duration // the ports are, after the process was killed
-	nextPort  int
+	frozen        bool
+	held          []*event // events that came due while frozen
+	busyUntil     time.Duration
+	opsUntilCrash int  // crash points until the next crash; 0 = never
+	killOnly      bool // that crash kills the process and leaves the power on
+	poweredOff    bool // after a crash; the machine does not respond to connections
+	ports         map[int]*listener
+	portsCloseAt  time.Duration // when the kernel closes the ports of a killed process
+	nextPort      int
 }
 
-// defers says that the event must wait, and sees to it that it comes back.
-func (m *machine) defers(ev *event) bool {
+// deferEvent postpones an event while the machine is frozen or busy, and reports whether it did.
+func (m *machine) deferEvent(ev *event) bool {
 	switch {
 	case ev.node != m.node:
-		return false // a former life: the scheduler drops it
+		return false // an earlier incarnation's event, which World.run drops
 	case m.frozen:
 		ev.held = true
 		m.held = append(m.held, ev)
@@ -50,8 +50,8 @@ func (m *machine) defers(ev *event) bool {
 	return true
 }
 
-// Node is one life of a machine: an env.Env that works until Crash or Kill. After that its timers and queues stand
-// still and its files and connections give errors.
+// Node is one incarnation of a machine: an env.Env that works until Crash or Kill. After that, its
+// timers and queues stop, and its files and connections return errors.
 type Node struct {
 	m      *machine
 	w      *World
@@ -66,7 +66,7 @@ var _ env.Env = (*Node)(nil)
 // NewNode adds a machine with an empty disk and starts it. Its name is also its host name.
 func (w *World) NewNode(name string) *Node {
 	if w.machine(name) != nil {
-		panic("sim: there is a machine " + name + " already")
+		panic("sim: machine " + name + " already exists")
 	}
 	m := &machine{w: w, name: name, disk: newDisk(w)}
 	w.machines = append(w.machines, m)
@@ -82,7 +82,7 @@ func (w *World) machine(name string) *machine {
 	return nil
 }
 
-// Node returns the present life of a machine, or its last one; nil if there is no such machine.
+// Node returns the current or last incarnation of a machine, or nil for an unknown name.
 func (w *World) Node(name string) *Node {
 	if m := w.machine(name); m != nil {
 		return m.node
@@ -91,14 +91,14 @@ func (w *World) Node(name string) *Node {
 }
 
 func (m *machine) start() *Node {
-	m.life++
+	m.incarnation++
 	n := &Node{m: m, w: m.w, conns: map[int]*conn{}}
 	m.rebase()
 	m.mono = 0
-	n.rand = newRand(m.w.seed, fmt.Sprintf("node %s life %d", m.name, m.life))
+	n.rand = newRand(m.w.seed, fmt.Sprintf("node %s life %d", m.name, m.incarnation))
 	n.logger = slog.New(newLogHandler(n))
 	m.node = n
-	m.frozen, m.held, m.busyUntil, m.crashIn, m.killed, m.powerless = false, nil, 0, 0, false, false
+	m.frozen, m.held, m.busyUntil, m.opsUntilCrash, m.killOnly, m.poweredOff = false, nil, 0, 0, false, false
 	m.ports, m.nextPort = map[int]*listener{}, firstPort
 	return n
 }
@@ -110,25 +110,25 @@ func (n *Node) Name() string { return n.m.name }
 func (n *Node) Alive() bool { return !n.dead }
 
 // Now is the machine's wall clock.
-func (n *Node) Now() time.Time { return n.w.o.Start.Add(n.m.wall + n.m.passed()) }
+func (n *Node) Now() time.Time { return n.w.o.Start.Add(n.m.wall + n.m.sinceRebase()) }
 
-// Monotonic is the time since this life began, by the machine's clock.
-func (n *Node) Monotonic() time.Duration { return n.m.mono + n.m.passed() }
+// Monotonic returns the time since this incarnation started, by the machine's clock.
+func (n *Node) Monotonic() time.Duration { return n.m.mono + n.m.sinceRebase() }
 
-// passed is the machine's time since its clocks were looked at.
-func (m *machine) passed() time.Duration {
-	d := m.w.Now() - m.since
+// sinceRebase returns the time since rebasedAt, by the machine's clock.
+func (m *machine) sinceRebase() time.Duration {
+	d := m.w.Now() - m.rebasedAt
 	return d + time.Duration(float64(d)*m.drift)
 }
 
-// rebase looks at the clocks.
+// rebase advances wall and mono to the present, so that drift can change.
 func (m *machine) rebase() {
-	d := m.passed()
-	m.wall, m.mono, m.since = m.wall+d, m.mono+d, m.w.Now()
+	d := m.sinceRebase()
+	m.wall, m.mono, m.rebasedAt = m.wall+d, m.mono+d, m.w.Now()
 }
 
-// world turns the machine's time into the world's.
-func (n *Node) world(d time.Duration) time.Duration {
+// toWorldTime converts a duration on the machine's clock to virtual time.
+func (n *Node) toWorldTime(d time.Duration) time.Duration {
 	return time.Duration(float64(d) / (1 + n.m.drift))
 }
 
@@ -138,7 +138,7 @@ func (n *Node) AfterFunc(d time.Duration, fn func()) env.Timer {
 }
 
 func (n *Node) after(d time.Duration, kind, name string, fn func()) timer {
-	return timer{n.w, n.w.schedule(n.world(max(d, 0)), n, kind, name, fn)}
+	return timer{n.w, n.w.schedule(n.toWorldTime(max(d, 0)), n, kind, name, fn)}
 }
 
 // Go runs fn as one event.
@@ -146,14 +146,14 @@ func (n *Node) Go(name string, fn func()) {
 	n.w.schedule(n.w.Scheduling.Between(0, n.w.o.SchedulingDelay), n, "job", name, fn)
 }
 
-// Each runs the jobs one after the other, within the event that calls it.
+// Each runs the jobs in sequence, within the calling event.
 func (n *Node) Each(_ string, _, jobs int, fn func(i int)) {
 	for i := range jobs {
 		fn(i)
 	}
 }
 
-// Do runs fn soon as an event of this node: how a driver calls into a node.
+// Do schedules fn as an event of this node. Tests use it to call into a node.
 func (n *Node) Do(name string, fn func()) { n.w.schedule(0, n, "do", name, fn) }
 
 // Net is the world's network, as seen from this node.
@@ -162,34 +162,34 @@ func (n *Node) Net() env.Network { return network{n} }
 // FS is the machine's disk.
 func (n *Node) FS() env.FS { return fileSystem{n, n.m.disk} }
 
-// Rand is a stream of this life.
+// Rand returns this incarnation's random stream.
 func (n *Node) Rand() env.Rand { return n.rand }
 
 // Logger writes into the world's trace.
 func (n *Node) Logger() *slog.Logger { return n.logger }
 
-// Crash cuts the machine's power. Peers hear nothing, or a reset once the machine is back. It must not be called from
-// one of the node's own events: see CrashAfter.
+// Crash cuts the machine's power. Peers get no notice, or a reset once the machine is back. The
+// node's own events must use CrashAfter instead.
 func (n *Node) Crash() {
-	if n.end("crash") {
-		n.m.powerless = true
+	if n.terminate("crash") {
+		n.m.poweredOff = true
 		n.m.disk.crash()
 	}
 }
 
-// Kill ends the process as kill -9 does: what was written is there for the next life, and the kernel resets the
-// connections. That need not happen at once: with Options.KillTakes the ports take connections for a while after others
-// were reset, and reset those too.
+// Kill ends the process as kill -9 does. Unsynced writes survive, and the kernel resets the
+// connections. With Options.KillTakes, the listening ports stay open a little longer; they accept
+// new connections and then reset them.
 func (n *Node) Kill() {
 	ports := n.m.ports
-	if !n.end("kill") {
+	if !n.terminate("kill") {
 		return
 	}
 	n.m.disk.unlockAll()
 	if n.w.o.KillTakes > 0 {
 		n.m.ports = ports
-		n.m.closed = n.w.Now() + n.w.Scheduling.Between(0, n.w.o.KillTakes)
-		n.w.scheduleAt(n.m.closed, nil, "ports closed", n.m.name, func() {
+		n.m.portsCloseAt = n.w.Now() + n.w.Scheduling.Between(0, n.w.o.KillTakes)
+		n.w.scheduleAt(n.m.portsCloseAt, nil, "ports closed", n.m.name, func() {
 			if n.m.node == n {
 				n.m.ports = nil
 			}
@@ -197,66 +197,68 @@ func (n *Node) Kill() {
 	}
 }
 
-func (n *Node) end(how string) bool {
+func (n *Node) terminate(cause string) bool {
 	if n.dead {
 		return false
 	}
-	n.w.note(n, how, "")
-	n.w.Count(how)
+	n.w.record(n, cause, "")
+	n.w.Count(cause)
 	n.dead = true
 	n.m.held = nil
 	n.m.ports = nil
 	for _, id := range sortedKeys(n.conns) {
-		n.conns[id].nodeDied(how == "crash")
+		n.conns[id].nodeDied(cause == "crash")
 	}
 	n.conns = nil
 	return true
 }
 
-// Restart begins the machine's next life, with the same disk. The present one ends by Kill if it goes on.
+// Restart starts the machine's next incarnation on the same disk. It kills the current one if that
+// is still running.
 func (n *Node) Restart() *Node {
 	n.m.node.Kill()
 	next := n.m.start()
-	n.w.note(next, "restart", "")
+	n.w.record(next, "restart", "")
 	return next
 }
 
-// CrashAfter cuts the power after so many operations from now: writes, syncs, creations, renames, removals and sends
-// count, each once before and once after its effect. 0 calls it off.
-func (n *Node) CrashAfter(operations int) { n.m.crashIn, n.m.killed = operations, false }
+// CrashAfter cuts the power after a number of crash points; 0 cancels it. Each write, fsync,
+// creation, rename, removal and send has one crash point before its effect and one after.
+func (n *Node) CrashAfter(operations int) { n.m.opsUntilCrash, n.m.killOnly = operations, false }
 
-// KillAfter ends the process after so many operations, counted in the same way, and leaves the machine its power. It takes the place of
-// CrashAfter.
-func (n *Node) KillAfter(operations int) { n.m.crashIn, n.m.killed = operations, true }
+// KillAfter is like CrashAfter, but kills only the process. It replaces a pending CrashAfter.
+func (n *Node) KillAfter(operations int) { n.m.opsUntilCrash, n.m.killOnly = operations, true }
 
-// operation is called before and after everything that a crash may come between.
-func (n *Node) operation(what string) {
-	if n.m.crashIn == 0 || n.w.current != n {
+// crashPoint counts down to a crash that CrashAfter or KillAfter scheduled.
+func (n *Node) crashPoint(op string) {
+	if n.m.opsUntilCrash == 0 || n.w.current != n {
 		return
 	}
-	if n.m.crashIn--; n.m.crashIn > 0 {
+	n.m.opsUntilCrash--
+	if n.m.opsUntilCrash > 0 {
 		return
 	}
-	if n.m.killed {
-		n.w.Count("kill at " + what)
+	if n.m.killOnly {
+		n.w.Count("kill at " + op)
 		n.Kill()
 	} else {
-		n.w.Count("crash at " + what)
+		n.w.Count("crash at " + op)
 		n.Crash()
 	}
-	panic(died{n})
+	panic(crashPanic{n})
 }
 
-// Freeze stops the node as SIGSTOP does: time goes on, connections stay, nothing runs. Thaw goes on.
+// Freeze stops the node as SIGSTOP does. Time passes and connections stay open, but no event runs
+// until Thaw.
 func (n *Node) Freeze() {
-	n.w.note(n, "freeze", "")
+	n.w.record(n, "freeze", "")
 	n.w.Count("freeze")
 	n.m.frozen = true
 }
 
-// Thaw ends Freeze: all that came due meanwhile happens now, in order.
+// Thaw undoes Freeze. The events that came due in the meantime run now, in order.
 func (n *Node) Thaw() {
-	n.w.note(n, "thaw", "")
+	n.w.record(n, "thaw", "")
 	n.m.frozen = false
 	for _, ev := range n.m.held {
 		if ev.held {
@@ -269,15 +271,15 @@ func (n *Node) Thaw() {
 
 // StepClock moves the machine's wall clock.
 func (n *Node) StepClock(by time.Duration) {
-	n.w.note(n, "clock", by.String())
+	n.w.record(n, "clock", by.String())
 	n.w.Count("clock step")
 	n.m.wall += by
 }
 
-// SetDrift makes the machine's clocks run too fast by a share of the time, or too slow if negative. Monotonic time
-// keeps its value and changes its rate.
+// SetDrift makes the machine's clocks run fast by a fraction, or slow if it is negative. The
+// monotonic clock changes its rate without a jump.
 func (n *Node) SetDrift(share float64) {
-	n.w.note(n, "drift", fmt.Sprint(share))
+	n.w.record(n, "drift", fmt.Sprint(share))
 	n.w.Count("clock drift")
 	n.m.rebase()
 	n.m.drift = share

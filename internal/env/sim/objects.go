@@ -14,10 +14,10 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// Bucket is the one object store of a world. A test may read and change its fields between events.
+// Bucket is a world's only object store. A test may read and change its fields between events.
 type Bucket struct {
 	Objects map[string][]byte
-	// Latency is the longest time that a request, and then its response, takes.
+	// Latency is the maximum delay of a request, and separately of its response.
 	Latency time.Duration
 	// FailureRate is the share of requests that fail. A failed Put leaves nothing, a part of the
 	// object or all of it, and a failed Delete may have deleted.
@@ -36,7 +36,7 @@ func (w *World) Bucket() *Bucket {
 	return w.bucket
 }
 
-// OpenObjectStore connects to the world's bucket, whatever the options name.
+// OpenObjectStore connects to the world's bucket and ignores the options.
 func (n *Node) OpenObjectStore(env.ObjectStoreOptions) (env.ObjectStore, error) {
 	return bucketClient{n, n.w.Bucket()}, nil
 }
@@ -48,7 +48,8 @@ type bucketClient struct {
 
 var errRequestFailed = errors.New("simulated failure of the object store")
 
-// request runs effect at the store, even if the node has died since, and done on the node.
+// request runs effect at the store, even if the node has died in the meantime, and then runs done
+// on the node.
 func (c bucketClient) request(name string, effect func(failed bool) error, done func(error)) {
 	if c.n.dead {
 		return

@@ -22,7 +22,7 @@ type item struct {
 	timer *queueTimer
 }
 
-// NewQueue makes a queue of this life.
+// NewQueue creates a queue that runs until this incarnation ends.
 func (n *Node) NewQueue(name string) env.Queue { return &queue{n: n, name: name} }
 
 func (q *queue) Post(name string, fn func()) { q.post(item{name: name, fn: fn}) }
@@ -45,7 +45,8 @@ func (q *queue) wake() {
 		name += "/" + q.items[0].name
 	}
 	w := q.n.w
-	// At least a microsecond: a queue that posts to itself for ever must not stop the world's time.
+	// The delay is at least a microsecond, so that a queue that keeps posting to itself cannot stop
+	// virtual time.
 	w.schedule(w.Scheduling.Between(time.Microsecond, w.o.SchedulingDelay), q.n, "queue", name, q.runNext)
 }
 
@@ -54,14 +55,15 @@ func (q *queue) runNext() {
 	if len(q.items) > 0 {
 		it := q.items[0]
 		q.items[0] = item{}
-		if q.items = q.items[1:]; len(q.items) == 0 {
+		q.items = q.items[1:]
+		if len(q.items) == 0 {
 			q.items = nil
 		}
-		defer q.next() // also when the function panics: the world decides whether that is the end
+		defer q.next() // deferred, so that it also runs if the function panics
 		if it.timer == nil {
 			it.fn()
 		} else if it.timer.state == waiting {
-			it.timer.state = over
+			it.timer.state = fired
 			it.fn()
 		}
 		return
@@ -69,7 +71,7 @@ func (q *queue) runNext() {
 	q.next()
 }
 
-// next schedules what is left, or ends a closed queue.
+// next schedules the next item, or runs the callbacks of a closed and empty queue.
 func (q *queue) next() {
 	switch {
 	case len(q.items) > 0:
@@ -105,7 +107,7 @@ type timerState int
 const (
 	waiting timerState = iota
 	stopped
-	over
+	fired
 )
 
 func (q *queue) After(d time.Duration, name string, fn func()) env.Timer {

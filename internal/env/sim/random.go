@@ -19,7 +19,7 @@ func newRand(seed uint64, name string) *Rand {
 	return &Rand{rand.New(rand.NewPCG(seed, h.Sum64()))}
 }
 
-// Uint64 returns any number.
+// Uint64 returns a uniformly distributed number.
 func (r *Rand) Uint64() uint64 { return r.r.Uint64() }
 
 // IntN returns a number in [0, n).
@@ -34,7 +34,8 @@ func (r *Rand) Read(p []byte) {
 	}
 }
 
-// Chance is true with probability p. It draws nothing if p is 0: a fault that is off leaves the stream alone.
+// Chance returns true with probability p. It draws no number if p is 0, so a disabled fault does
+// not change the stream.
 func (r *Rand) Chance(p float64) bool { return p > 0 && r.r.Float64() < p }
 
 // Between returns a duration in [low, high].

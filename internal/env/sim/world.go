@@ -12,38 +12,37 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// World is a set of machines, the network between them and the only clock there is.
+// World is a set of machines, the network between them, and the virtual clock.
 type World struct {
-	// Net draws what happens to frames, Disks what happens to files, Clocks, Crashes and Scheduling the rest;
-	// Workload belongs to the caller.
+	// Each kind of random decision has its own stream. Workload is reserved for the caller.
 	Net, Disks, Clocks, Crashes, Scheduling, Workload *Rand
 
-	seed     uint64
-	o        Options
-	now      time.Duration // of the event that runs
-	elapsed  time.Duration // what this event has spent so far, waiting for the disk
-	events   heap
-	seq      uint64
-	ran      uint64
-	hash     uint64
-	current  *Node      // whose event runs; nil = none, or the world's
-	machines []*machine // in the order of their making
-	cuts     map[link]bool
-	refuses  map[link]bool
-	counts   map[string]int
-	trace    []line // a ring
-	lines    int
-	nextConn int
-	bucket   *Bucket
-	stopped  error
+	seed       uint64
+	o          Options
+	now        time.Duration // start of the current event
+	elapsed    time.Duration // time that the current event has spent waiting for the disk
+	events     heap
+	seq        uint64
+	eventsRun  uint64
+	hash       uint64
+	current    *Node      // the node that runs the current event, if any
+	machines   []*machine // in creation order
+	cuts       map[link]bool
+	refuses    map[link]bool
+	counts     map[string]int
+	trace      []traceLine // a ring buffer
+	traceLines int
+	nextConn   int
+	bucket     *Bucket
+	stopped    error
 }
 
-// NewWorld makes an empty world. Released buffers are poisoned from now on, in the whole process.
+// NewWorld creates an empty world. It also turns on env.Poison for the whole process.
 func NewWorld(seed uint64, o Options) *World {
 	o.setDefaults()
 	env.Poison.Store(true)
 	w := &World{seed: seed, o: o, hash: fnvOffset, cuts: map[link]bool{}, refuses: map[link]bool{}, counts: map[string]int{}}
-	w.trace = make([]line, o.TraceLength)
+	w.trace = make([]traceLine, o.TraceLength)
 	w.Net = newRand(seed, "network")
 	w.Disks = newRand(seed, "disk")
 	w.Clocks = newRand(seed, "clock")
@@ -53,7 +52,7 @@ func NewWorld(seed uint64, o Options) *World {
 	return w
 }
 
-// Seed is the number that the world was made from.
+// Seed returns the world's seed.
 func (w *World) Seed() uint64 { return w.seed }
 
 // Now is the virtual time since the world began.
@@ -61,31 +60,32 @@ func (w *World) Now() time.Duration { return w.now + w.elapsed }
 
 // SkipWallTime moves every wall clock forward at no cost. Records and files age; timers do not fire.
 func (w *World) SkipWallTime(d time.Duration) {
-	w.note(nil, "clock", d.String())
+	w.record(nil, "clock", d.String())
 	w.o.Start = w.o.Start.Add(d)
 }
 
 // Events is the number of events that have run.
-func (w *World) Events() uint64 { return w.ran }
+func (w *World) Events() uint64 { return w.eventsRun }
 
-// Hash stands for everything that has happened: two runs of one seed must agree on it at every event.
+// Hash returns a digest of the run so far. Two runs of one seed must have the same hash after every
+// event.
 func (w *World) Hash() uint64 { return w.hash }
 
-// SetNetworkFaults replaces those of the options, for frames sent from now on.
+// SetNetworkFaults replaces the network faults for frames that are sent from now on.
 func (w *World) SetNetworkFaults(f NetworkFaults) {
 	f.setDefaults()
 	w.o.Network = f
 }
 
-// After runs fn d from now, outside every node: a step of the driver.
+// After runs fn after d as an event that belongs to no node. Tests use it to schedule faults.
 func (w *World) After(d time.Duration, name string, fn func()) env.Timer {
 	return timer{w, w.schedule(d, nil, "world", name, fn)}
 }
 
-// Step runs the next event; false if there is none, or if the world was stopped.
+// Step runs the next event. It returns false if there is none or the world has stopped.
 func (w *World) Step() bool { return w.stepWithin(math.MaxInt64) }
 
-// stepWithin runs the next event, if it is due by end. Those that frozen nodes defer are none.
+// stepWithin runs the next event if it is due by end. It skips events that their machine defers.
 func (w *World) stepWithin(end time.Duration) bool {
 	for w.stopped == nil {
 		next := w.events.peek()
@@ -94,7 +94,7 @@ func (w *World) stepWithin(end time.Duration) bool {
 		}
 		ev := w.events.pop()
 		w.now = max(w.now, ev.at)
-		if m := ev.machine(); m != nil && m.defers(ev) {
+		if m := ev.machine(); m != nil && m.deferEvent(ev) {
 			continue
 		}
 		w.run(ev)
@@ -113,8 +113,8 @@ func (w *World) RunFor(d time.Duration) {
 	}
 }
 
-// RunUntil runs events until cond holds, which it asks before each event, and says whether it came to that within
-// limit.
+// RunUntil runs events until cond is true, and checks cond before each event. It returns false if
+// limit passes first.
 func (w *World) RunUntil(limit time.Duration, cond func() bool) bool {
 	end := w.now + limit
 	for !cond() {
@@ -128,35 +128,35 @@ func (w *World) RunUntil(limit time.Duration, cond func() bool) bool {
 	return true
 }
 
-// Stop ends the run: no event runs any more, and Err tells the reason.
+// Stop ends the run. No further event runs, and Err returns the reason.
 func (w *World) Stop(reason error) {
 	if w.stopped == nil {
 		w.stopped = reason
 	}
 }
 
-// Err is the reason of Stop; nil if the world is running.
+// Err returns the reason given to Stop, or nil.
 func (w *World) Err() error { return w.stopped }
 
-// Count notes that something worth counting happened: a fault, a rare path, a mark of a test.
-func (w *World) Count(what string) { w.counts[what]++ }
+// Count increments a named counter, so that a test can check that a fault or a rare path occurred.
+func (w *World) Count(name string) { w.counts[name]++ }
 
-// Counted tells how often something happened.
-func (w *World) Counted(what string) int { return w.counts[what] }
+// Counted returns the value of a counter.
+func (w *World) Counted(name string) int { return w.counts[name] }
 
-// AllCounts is a copy of everything counted.
+// AllCounts returns a copy of all counters.
 func (w *World) AllCounts() map[string]int { return maps.Clone(w.counts) }
 
-// Counts lists everything counted, sorted, as "what 12".
+// Counts lists all counters as "name 12", sorted by name.
 func (w *World) Counts() []string {
-	var all []string
-	for _, what := range slices.Sorted(maps.Keys(w.counts)) {
-		all = append(all, fmt.Sprintf("%s %d", what, w.counts[what]))
+	var lines []string
+	for _, name := range slices.Sorted(maps.Keys(w.counts)) {
+		lines = append(lines, fmt.Sprintf("%s %d", name, w.counts[name]))
 	}
-	return all
+	return lines
 }
 
-// spend lets time pass inside the event that runs.
+// spend advances virtual time inside the current event.
 func (w *World) spend(d time.Duration) {
 	if w.current != nil {
 		w.elapsed += d
@@ -175,16 +175,16 @@ func (w *World) scheduleAt(at time.Duration, n *Node, kind, name string, fn func
 	return ev
 }
 
-// died is the panic that unwinds an event when its node crashes in the middle of it.
-type died struct{ node *Node }
+// crashPanic unwinds an event whose node crashes in the middle of it.
+type crashPanic struct{ node *Node }
 
-// run executes an event. Events of a node that is gone do nothing and leave no trace.
+// run executes an event. It drops the events of a dead node without tracing them.
 func (w *World) run(ev *event) {
 	if ev.node != nil && !ev.node.Alive() {
 		return
 	}
-	w.ran++
-	w.note(ev.node, ev.kind, ev.name)
+	w.eventsRun++
+	w.record(ev.node, ev.kind, ev.name)
 	w.elapsed, w.current = 0, ev.node
 	defer func() {
 		if m := ev.machine(); m != nil && w.elapsed > 0 {
@@ -193,12 +193,13 @@ func (w *World) run(ev *event) {
 		w.elapsed, w.current = 0, nil
 		switch r := recover().(type) {
 		case nil:
-		case died:
+		case crashPanic:
 			if r.node != ev.node {
 				panic(fmt.Sprintf("sim: an event of %v was unwound by the crash of %v", ev.node, r.node))
 			}
 		default:
-			panic(fmt.Sprintf("%v\n\nseed %d, event %d, virtual time %s. The last events:\n%s", r, w.seed, w.ran, w.now, strings.Join(w.LastEvents(40), "\n")))
+			panic(fmt.Sprintf("%v\n\nseed %d, event %d, virtual time %s. The last events:\n%s",
+				r, w.seed, w.eventsRun, w.now, strings.Join(w.LastEvents(40), "\n")))
 		}
 	}()
 	ev.fn()
@@ -219,20 +220,20 @@ func (w *World) mixString(s string) {
 	w.hash = (h ^ 0xff) * fnvPrime
 }
 
-// line is an event of the trace.
-type line struct {
+// traceLine is one entry of the trace.
+type traceLine struct {
 	at         time.Duration
 	node       string
 	kind, name string
 }
 
-func (l line) String() string {
+func (l traceLine) String() string {
 	return fmt.Sprintf("%.6f %-6s %-8s %s", l.at.Seconds(), l.node, l.kind, l.name)
 }
 
-// note puts a line into trace and hash.
-func (w *World) note(n *Node, kind, name string) {
-	l := line{at: w.Now(), node: "-", kind: kind, name: name}
+// record adds a line to the trace and to the hash.
+func (w *World) record(n *Node, kind, name string) {
+	l := traceLine{at: w.Now(), node: "-", kind: kind, name: name}
 	if n != nil {
 		l.node = n.m.name
 	}
@@ -240,26 +241,27 @@ func (w *World) note(n *Node, kind, name string) {
 	w.mixString(l.node)
 	w.mixString(kind)
 	w.mixString(name)
-	w.trace[w.lines%len(w.trace)] = l
-	w.lines++
+	w.trace[w.traceLines%len(w.trace)] = l
+	w.traceLines++
 	if w.o.Trace != nil {
 		fmt.Fprintln(w.o.Trace, l)
 	}
 }
 
-// LastEvents gives the last n lines of the trace, oldest first.
+// LastEvents returns the last n lines of the trace, oldest first.
 func (w *World) LastEvents(n int) []string {
-	n = min(n, w.lines, len(w.trace))
-	var all []string
-	for i := w.lines - n; i < w.lines; i++ {
-		all = append(all, w.trace[i%len(w.trace)].String())
+	n = min(n, w.traceLines, len(w.trace))
+	var lines []string
+	for i := w.traceLines - n; i < w.traceLines; i++ {
+		lines = append(lines, w.trace[i%len(w.trace)].String())
 	}
-	return all
+	return lines
 }
 
-// Report writes what a failing test should show: seed, time, counts, the last events.
+// Report writes the seed, the virtual time, the counters and the last events, for a failing test.
 func (w *World) Report(to io.Writer, events int) {
-	fmt.Fprintf(to, "seed %d, %d events, virtual time %s, hash %016x\ncounts: %s\n", w.seed, w.ran, w.now, w.hash, strings.Join(w.Counts(), ", "))
+	fmt.Fprintf(to, "seed %d, %d events, virtual time %s, hash %016x\ncounts: %s\n",
+		w.seed, w.eventsRun, w.now, w.hash, strings.Join(w.Counts(), ", "))
 	for _, l := range w.LastEvents(events) {
 		fmt.Fprintln(to, l)
 	}
