@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
@@ -27,7 +28,7 @@ func (m metrics) setting() string { return "ottla.http.listener=" + m.addr }
 // value returns the sample with a name and labels, or NaN.
 func (m metrics) value(series string) float64 {
 	m.t.Helper()
-	resp, err := http.Get("http://" + m.addr + "/metrics")
+	resp, err := (&http.Client{Timeout: time.Minute}).Get("http://" + m.addr + "/metrics")
 	check(m.t, err)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)

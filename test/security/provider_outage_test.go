@@ -96,16 +96,31 @@ func TestReplicationOutlastsTokenEndpoint(t *testing.T) {
 	p, m := startProvider(t), newMetrics(t)
 	nodes := p.threeNodes(neverTimesOut, "connections.max.reauth.ms=1000", "controller.quorum.election.timeout.ms=200", "sasl.login.retry.backoff.max.ms=200",
 		"sasl.login.refresh.min.period.seconds=0", "sasl.login.refresh.buffer.seconds=3599") // renew each second
-	nodes[0].Set(t, m.setting())
+	all := []metrics{m, newMetrics(t), newMetrics(t)}
+	for i, n := range nodes {
+		n.Set(t, all[i].setting())
+	}
 	servers := launchAll(t, nodes, file(t, "security.protocol=SASL_PLAINTEXT", p.clientSettings(secret)), 3, (*servertest.Cluster).Launch)
 	load := startLoad(t, nodes[0].Bootstrap, bearer(p.sign()))
-	const up, logins = `ottla_credential_refresh_up{dependency="token_endpoint"}`, "kafka_server_socketservermetrics_successful_authentication_total"
+	const up = `ottla_credential_refresh_up{dependency="token_endpoint"}`
+	// Only nodes use the controller listener, and only the quorum leader's has steady traffic.
+	nodeLogins := func() (sum float64) {
+		for _, m := range all {
+			sum += m.value(`kafka_server_socket_server_metrics_successful_authentication_total{listener="CONTROLLER"}`)
+		}
+		return sum
+	}
 
 	held, release := p.hang("/token")
 	awaitCount(t, "each node renews its token", held, 3)
-	for target := m.value(logins) + 3; m.value(logins) < target; {
+	target := nodeLogins() + 3
+	eventually(t, "nodes log in with their current tokens", func() error {
 		load.advance(5)
-	}
+		if n := nodeLogins(); n >= target {
+			return nil
+		}
+		return fmt.Errorf("fewer than %v logins", target)
+	})
 	p.respondWith(http.StatusUnauthorized)
 	release()
 	m.await(up, 0)
