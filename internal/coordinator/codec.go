@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -53,6 +54,26 @@ func DecodeValue(m Message, b []byte) error {
 		return fmt.Errorf("value has %d bytes", len(b))
 	}
 	return m.Decode(wire.NewDecoder(b[2:]), int16(binary.BigEndian.Uint16(b)))
+}
+
+// ReplayValue decodes a copy of a record's value and passes it to replay. It passes nil for a
+// tombstone.
+func ReplayValue[V any, P interface {
+	*V
+	Message
+	SetDefaults()
+}](value []byte, replay func(*V)) error {
+	if value == nil {
+		replay(nil)
+		return nil
+	}
+	v := P(new(V))
+	v.SetDefaults()
+	if err := DecodeValue(v, bytes.Clone(value)); err != nil {
+		return err
+	}
+	replay(v)
+	return nil
 }
 
 // PartitionFor is the partition of a coordinator's topic that holds a key, of numPartitions > 0.

@@ -25,6 +25,9 @@ func Errorf(cause *kerr.Error, format string, args ...any) error {
 	return &explainedError{cause, Shorten(fmt.Sprintf(format, args...))}
 }
 
+// InvalidRequest returns INVALID_REQUEST with a message for the client.
+func InvalidRequest(message string) error { return Errorf(kerr.InvalidRequest, "%s", message) }
+
 // Shorten cuts a message that is too long for a response.
 func Shorten(message string) string {
 	if len(message) <= maxMessageBytes {

@@ -119,7 +119,8 @@ func (sh *Shard) activate(end int64) {
 	}
 	sh.loaded = true
 	took := sh.env.Monotonic() - sh.load.started
-	sh.logger.Info("Finished loading of metadata", "leaderEpoch", sh.epoch, "ms", took.Milliseconds(),
+	sh.loads.add(sh.partition, sh.load.records, took)
+	sh.logger.Debug("Loaded coordinator state", "leaderEpoch", sh.epoch, "ms", took.Milliseconds(),
 		"records", sh.load.records, "bytes", sh.load.bytes)
 	sh.startCharging()
 	sh.state.Loaded()
@@ -127,5 +128,6 @@ func (sh *Shard) activate(end int64) {
 
 func (sh *Shard) fail(err error) {
 	sh.status.CompareAndSwap(int32(loading), int32(failed))
-	sh.logger.Error("Failed to load metadata", "leaderEpoch", sh.epoch, "error", err)
+	sh.logger.Error("Cannot load coordinator state; its clients are refused until the partition gets another leader",
+		"leaderEpoch", sh.epoch, "error", err)
 }

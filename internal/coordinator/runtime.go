@@ -34,6 +34,7 @@ type Runtime[S State] struct {
 	logger   *slog.Logger
 
 	writeErrors atomic.Int64
+	loads       loadSummary
 
 	// mu is held while an event is posted, so that none is posted to a queue that has been closed. Nothing is
 	// called back under it.
@@ -53,6 +54,7 @@ func NewRuntime[S State](e env.Env, cfg Config, logs Logs, newState func(*Shard)
 		env: e, cfg: cfg, logs: logs, newState: newState,
 		logger: e.Logger().With("coordinator", cfg.Name),
 		shards: make(map[int32]entry[S]),
+		loads:  loadSummary{env: e, logger: e.Logger().With("coordinator", cfg.Name, "topic", cfg.Topic)},
 	}
 }
 
@@ -88,11 +90,11 @@ func (r *Runtime[S]) discard(sh *Shard, reload bool) {
 
 func (r *Runtime[S]) load(partition, leaderEpoch int32) {
 	logger := r.logger.With("topic", r.cfg.Topic, "partition", partition)
-	logger.Info("Scheduling loading of metadata", "leaderEpoch", leaderEpoch)
+	logger.Debug("Loading coordinator state", "leaderEpoch", leaderEpoch)
 	sh := &Shard{
 		env: r.env, cfg: r.cfg, topic: r.cfg.Topic, partition: partition, epoch: leaderEpoch,
 		queue:  r.env.NewQueue(r.cfg.Name + "-" + strconv.Itoa(int(partition))),
-		logger: logger, writeErrors: &r.writeErrors,
+		logger: logger, writeErrors: &r.writeErrors, loads: &r.loads,
 		builder: record.NewBuilder(0, r.cfg.Compression),
 		codec:   r.cfg.Compression,
 	}
@@ -120,7 +122,6 @@ func (r *Runtime[S]) Unload(partition, leaderEpoch int32) {
 }
 
 func (r *Runtime[S]) drop(partition int32, sh *Shard) {
-	sh.logger.Info("Scheduling unloading of metadata", "leaderEpoch", sh.epoch)
 	delete(r.shards, partition)
 	sh.status.Store(int32(closed))
 	sh.queue.Post("unload", sh.unload)
@@ -185,7 +186,10 @@ func (r *Runtime[S]) Close(done func()) {
 		queues = append(queues, sh.queue)
 	}
 	r.mu.Unlock()
-	closeAll(queues, done)
+	closeAll(queues, func() {
+		r.loads.flush()
+		done()
+	})
 }
 
 // closeAll closes one queue after the other.

@@ -77,6 +77,7 @@ type Shard struct {
 	removeWatch   func()
 
 	writeErrors  *atomic.Int64 // the runtime's
+	loads        *loadSummary
 	nextErrorLog time.Duration
 }
 
@@ -216,7 +217,7 @@ func (sh *Shard) unload() {
 	}
 	sh.expiry.Stop()
 	sh.stopCharging()
-	sh.logger.Info("Finished unloading metadata", "leaderEpoch", sh.epoch)
+	sh.logger.Debug("Unloaded coordinator state", "leaderEpoch", sh.epoch)
 }
 
 // appendErrors is what a client of the coordinator is told of an error of its partition.

@@ -224,7 +224,7 @@ func TestLoadFails(t *testing.T) {
 	var got []string
 	r.add(1, &got)
 	expect(t, "answer", got, []string{"1 NOT_COORDINATOR"})
-	if !strings.Contains(strings.Join(r.world.LastEvents(20), "\n"), "Failed to load metadata") {
+	if !strings.Contains(strings.Join(r.world.LastEvents(20), "\n"), "Cannot load coordinator state") {
 		t.Error("nothing in the log about it")
 	}
 	first := r.last

@@ -121,7 +121,7 @@ func (b builder) addTLS() (err error) {
 	}
 	if b.serves && b.Store.BetweenNodes {
 		if err := b.Store.VerifyOwn(); err != nil {
-			b.log.Warn("Nodes with this trust store will reject this node's certificate", "err", err)
+			b.log.Warn("Nodes with this trust store will reject this node's certificate", "error", err)
 		}
 	}
 	if b.rules, err = principal.ParseCertificateRules(b.view.String("ssl.principal.mapping.rules")); err != nil {

@@ -77,7 +77,7 @@ func (s *Service) reload() {
 			continue
 		}
 		if parsed, err := parseSubscription(settings); err != nil {
-			s.env.Logger().Warn("A client metrics subscription has no effect", "name", resource.Name, "err", err)
+			s.env.Logger().Warn("A client metrics subscription has no effect", "name", resource.Name, "error", err)
 		} else {
 			s.subscriptions = append(s.subscriptions, parsed)
 		}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
@@ -39,7 +39,7 @@ func (m *streamsMember) beat(what string, change ...func(*streamsBeat)) {
 	owned := func(t protocol.StreamsGroupHeartbeatResponseTaskIds) streamsTasks { return streamsTasks(t) }
 	req := protocol.NewStreamsGroupHeartbeatRequest()
 	req.GroupId, req.MemberId, req.MemberEpoch, req.EndpointInformationEpoch = m.group, m.id, m.epoch, m.endpointEpoch
-	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = membership.Map(m.active, owned), membership.Map(m.standby, owned), []streamsTasks{}
+	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = coordinator.ListField(m.active, owned), coordinator.ListField(m.standby, owned), []streamsTasks{}
 	if m.epoch == 0 {
 		req.RebalanceTimeoutMs, req.ProcessId, req.Topology = 60_000, text("process-"+m.id), m.topology()
 	}

@@ -128,7 +128,7 @@ func TestMechanisms(t *testing.T) {
 		idp.clientSettings(secret):                                                             "User:alice ",
 		keytab + `"alice@TEST";`:                                                               "User:ALICE ",
 		kerberos + "useTicketCache=true;":                                                      "User:ALICE ",
-		"sasl.mechanism=PLAIN\n" + plainModule + " username=alice password=no;":                "Authentication failed: Invalid username or password",
+		"sasl.mechanism=PLAIN\n" + plainModule + " username=alice password=no;":                "Authentication failed: unknown user or wrong password",
 		"sasl.mechanism=SCRAM-SHA-256\n" + scramModule + " username=alice password=no;":        "due to invalid credentials with SASL mechanism SCRAM-SHA-256",
 		"sasl.mechanism=OAUTHBEARER\n" + oauthModule + " unsecuredLoginStringClaim_sub=alice;": `{"status":"invalid_token"}`,
 	} {

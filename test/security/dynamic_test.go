@@ -117,7 +117,7 @@ func TestDynamicSettingsUseTheFilesProviders(t *testing.T) {
 	toolFails(t, "allowed.files", n.alterArgs(t, listeners, oauth, "listener.name.added.sasl.oauthbearer.assertion.file="+secrets)...)
 	tool(t, n.alterArgs(t, listeners, users(placeholder))...)
 	eventually(t, "the resolved password", func() error { return added.admits(t, plainLogin("alice", secret)) })
-	added.refuses(t, "Invalid username or password", plainLogin("alice", placeholder))
+	added.refuses(t, "unknown user or wrong password", plainLogin("alice", placeholder))
 
 	check(t, os.WriteFile(secrets, nil, 0o600))
 	n.migrateCheck(t, "BLOCK   dynamic configuration: cannot resolve listener.name.added.plain.sasl.jaas.config")
@@ -145,7 +145,7 @@ func TestStoredSettingsThatKafkaDoesNotApply(t *testing.T) {
 		mutual.Server = n.Server
 		n.WaitFor(t, "WARN Setting has no effect (key="+clients+"plain.sasl.jaas.config")
 		check(t, n.admits(t, plainLogin("alice", secret)))
-		n.refuses(t, "Invalid username or password", plainLogin("alice", "retired"))
+		n.refuses(t, "unknown user or wrong password", plainLogin("alice", "retired"))
 		check(t, mutual.admits(t, kgo.DialTLSConfig(p.config(keys))))
 		mutual.refuses(t, "didn't provide a certificate", kgo.DialTLSConfig(p.config()))
 	}

@@ -34,7 +34,7 @@ func TestBitnamiVariables(t *testing.T) {
 		return err
 	}
 	n.refuses(t, "before SASL was complete")
-	n.refuses(t, "Invalid username or password", plainLogin("user", "bitnami"))
+	n.refuses(t, "unknown user or wrong password", plainLogin("user", "bitnami"))
 	for _, login := range []kgo.Opt{plainLogin("alice", secret), kgo.SASL(alice.AsSha512Mechanism())} {
 		if err := create(login); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 			t.Errorf("a user without ACLs gets %v", err)

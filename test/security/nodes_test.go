@@ -92,7 +92,7 @@ func TestToolsReportRejectedLogin(t *testing.T) {
 		"groups --list", "share-groups --list", "streams-groups --list", "transactions list", "console-share-consumer --topic t",
 		"consumer-perf-test --topic t --num-records 1", "producer-perf-test --topic t --num-records 1 --record-size 1 --throughput -1",
 	} {
-		toolFails(t, "Invalid username or password", args(line)...)
+		toolFails(t, "unknown user or wrong password", args(line)...)
 	}
 	contains(t, "consumer-groups", tool(t, args("consumer-groups --list")...), "SaslAuthenticationException")
 }

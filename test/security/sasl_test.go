@@ -38,7 +38,7 @@ func TestPasswords(t *testing.T) {
 		n.accepts(t, "alice", versions, kgo.SASL(alice.AsSha512Mechanism()))
 	}
 	n.refuses(t, "before SASL was complete")
-	n.refuses(t, "Invalid username or password", kgo.SASL(plain.Auth{User: "bob", Pass: secret + "?"}.AsMechanism()))
+	n.refuses(t, "unknown user or wrong password", kgo.SASL(plain.Auth{User: "bob", Pass: secret + "?"}.AsMechanism()))
 	n.refuses(t, "authorization id", kgo.SASL(plain.Auth{Zid: "alice", User: "bob", Pass: secret}.AsMechanism()))
 	n.refuses(t, "wrong password", kgo.SASL(scram.Auth{User: "alice", Pass: secret + "?"}.AsSha256Mechanism()))
 	n.refuses(t, "has no credential", kgo.SASL(scram.Auth{User: "bob", Pass: secret}.AsSha512Mechanism()))
@@ -124,7 +124,7 @@ func TestSessionStates(t *testing.T) {
 		"API key 3 came before":    func(c rawClient) { c.ask(&kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"}) },
 		"API key 36 came before":   func(c rawClient) { c.ask(&kmsg.SASLAuthenticateRequest{}) },
 		"asked for the mechanism":  func(c rawClient) { c.ask(&kmsg.SASLHandshakeRequest{Mechanism: "GSSAPI"}) },
-		"Invalid username":         func(c rawClient) { c.login("nobody") },
+		"unknown user":             func(c rawClient) { c.login("nobody") },
 		"at most 524288 allowed":   func(c rawClient) { _, _ = c.Write([]byte{0, 9, 0, 0}) },
 		"Cannot change principals": func(c rawClient) { c.login("alice"); c.login("bob") },
 		"session expired": func(c rawClient) {

@@ -12,16 +12,17 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
-// consumerProtocolType is the protocol type of consumers; others (connect, say) the coordinator cannot read.
+// consumerProtocolType is the protocol type of consumers. The coordinator cannot parse the metadata
+// of other types, such as "connect".
 const consumerProtocolType = "consumer"
 
-// groupState is where a classic group is in its cycle.
+// groupState is the state of a classic group (Kafka's ClassicGroupState).
 type groupState int8
 
 const (
-	empty               groupState = iota // no members; it may have offsets
-	preparingRebalance                    // members are asked to join
-	completingRebalance                   // all have joined; the leader's assignment is awaited
+	empty               groupState = iota // no members, but possibly offsets
+	preparingRebalance                    // waiting for members to rejoin
+	completingRebalance                   // waiting for the leader's assignment
 	stable
 	dead // unloaded
 )
@@ -30,8 +31,8 @@ var groupStateNames = [...]string{"Empty", "PreparingRebalance", "CompletingReba
 
 func (s groupState) String() string { return groupStateNames[s] }
 
-// mayBecome holds the transitions that exist: mayBecome[to] lists from.
-var mayBecome = [...][]groupState{
+// validPreviousStates lists, for each state, the states that may precede it.
+var validPreviousStates = [...][]groupState{
 	empty:               {preparingRebalance},
 	preparingRebalance:  {stable, completingRebalance, empty},
 	completingRebalance: {preparingRebalance},
@@ -39,8 +40,9 @@ var mayBecome = [...][]groupState{
 	dead:                {stable, preparingRebalance, completingRebalance, empty, dead},
 }
 
-// candidate is one way of assigning partitions that a member offers, with what it tells the leader for it.
-type candidate struct {
+// memberProtocol is an assignment protocol that a member supports, with the member's metadata for
+// it.
+type memberProtocol struct {
 	name     string
 	metadata []byte
 }
@@ -48,24 +50,25 @@ type candidate struct {
 // member is one member of a classic group.
 type member struct {
 	id                 string
-	instanceID         *string // of a static member
+	instanceID         *string // set for a static member
 	clientID           string
 	clientHost         string
 	rebalanceTimeoutMs int32
 	sessionTimeoutMs   int32
 	protocolType       string
-	candidates         []candidate // in the member's order of preference
+	protocols          []memberProtocol // in the member's order of preference
 	assignment         []byte
 
-	isNew     bool // has not had an answer to its first JoinGroup
-	awaitJoin func(*protocol.JoinGroupResponse)
-	awaitSync func(*protocol.SyncGroupResponse)
-	heartbeat *coordinator.Timer
+	isNew               bool // its first JoinGroup has not been answered yet
+	pendingJoinResponse func(*protocol.JoinGroupResponse)
+	pendingSyncResponse func(*protocol.SyncGroupResponse)
+	heartbeat           *coordinator.Timer
 }
 
-// metadata is what the member says under a protocol; nil if it does not offer it.
+// metadata returns the member's metadata for a protocol, or nil if it does not support the
+// protocol.
 func (m *member) metadata(name string) []byte {
-	for _, c := range m.candidates {
+	for _, c := range m.protocols {
 		if c.name == name {
 			return c.metadata
 		}
@@ -73,45 +76,48 @@ func (m *member) metadata(name string) []byte {
 	return nil
 }
 
-// heartbeatSatisfied says whether a member that waits for the coordinator is excused from heartbeats. A new one is
-// not: its JoinGroup may be one of many that a client has given up.
+// heartbeatSatisfied reports whether the member needs no heartbeat, because its JoinGroup or
+// SyncGroup is pending. New members are not exempt: a client that retries JoinGroup leaves one
+// abandoned member per attempt.
 func (m *member) heartbeatSatisfied() bool {
-	return !m.isNew && (m.awaitJoin != nil || m.awaitSync != nil)
+	return !m.isNew && (m.pendingJoinResponse != nil || m.pendingSyncResponse != nil)
 }
 
-func (m *member) matches(candidates []candidate) bool {
-	return slices.EqualFunc(m.candidates, candidates, func(a, b candidate) bool {
+func (m *member) matches(protocols []memberProtocol) bool {
+	return slices.EqualFunc(m.protocols, protocols, func(a, b memberProtocol) bool {
 		return a.name == b.name && string(a.metadata) == string(b.metadata)
 	})
 }
 
-// classicGroup is a group of the classic protocol. A group without protocol type and members is a simple one: it was
-// made by a commit without a generation and holds offsets only.
+// classicGroup is a group that uses the classic rebalance protocol (Kafka's ClassicGroup). A
+// "simple" group has no protocol type and no members. It is created by a commit without a
+// generation, and only holds offsets.
 type classicGroup struct {
 	id     string
 	logger *slog.Logger
 
-	state, previous groupState
-	stateTimeMs     int64 // when state was entered; -1 unknown (old records)
+	state, previousState groupState
+	stateTimeMs          int64 // when the state was entered; -1 in old records
 
 	protocolType *string
 	protocol     *string // nil before the first generation
 	generation   int32
-	leader       *string // a member's id
+	leader       *string // member id
 
-	members []*member          // in the order in which they came: what is sent out has this order
-	byID    map[string]*member // the same members
-	static  map[string]string  // instance id → member id
+	members       []*member          // in join order, which responses preserve
+	byID          map[string]*member // the same members
+	staticMembers map[string]string  // instance id → member id
 
-	pendingJoin  map[string]*coordinator.Timer // ids that were handed out and not used yet (KIP-394)
-	pendingSync  map[string]struct{}           // members of this generation that have not sent SyncGroup
-	awaitingJoin int                           // members with awaitJoin != nil
-	offers       map[string]int                // protocol → how many members offer it
+	pendingJoin     map[string]*coordinator.Timer // member ids that were issued but have not joined yet (KIP-394)
+	pendingSync     map[string]struct{}           // members of this generation that have not sent SyncGroup
+	awaitingJoin    int                           // number of members with a pending JoinGroup
+	protocolSupport map[string]int                // protocol name → number of members that support it
 
-	// subscribed is the topics that consumers read; nil when they cannot be told.
-	subscribed map[string]struct{}
+	// subscribedTopics is the union of the members' subscriptions, or nil if those cannot be
+	// parsed.
+	subscribedTopics map[string]struct{}
 
-	newMemberAdded bool // during the initial rebalance delay, which then may be extended
+	newMemberAdded bool // a member joined during the initial rebalance delay, which extends the delay
 	joinTimer      *coordinator.Timer
 	syncTimer      *coordinator.Timer
 }
@@ -120,10 +126,10 @@ func newClassicGroup(id string, logger *slog.Logger) *classicGroup {
 	return &classicGroup{id: id, logger: logger, stateTimeMs: -1}
 }
 
-// expectMembers makes the maps, which the many groups that only hold offsets do without.
-func (g *classicGroup) expectMembers() {
+// initMemberMaps allocates the maps on first use, because many groups only hold offsets.
+func (g *classicGroup) initMemberMaps() {
 	if g.byID == nil {
-		g.byID, g.static, g.offers = make(map[string]*member), make(map[string]string), make(map[string]int)
+		g.byID, g.staticMembers, g.protocolSupport = make(map[string]*member), make(map[string]string), make(map[string]int)
 		g.pendingJoin, g.pendingSync = make(map[string]*coordinator.Timer), make(map[string]struct{})
 	}
 }
@@ -147,12 +153,12 @@ func (g *classicGroup) allJoined() bool {
 	return len(g.members) == g.awaitingJoin && len(g.pendingJoin) == 0
 }
 
-// canRebalance says whether a new rebalance may begin.
+// canRebalance reports whether the group may enter PreparingRebalance.
 func (g *classicGroup) canRebalance() bool {
-	return slices.Contains(mayBecome[preparingRebalance], g.state)
+	return slices.Contains(validPreviousStates[preparingRebalance], g.state)
 }
 
-// rebalanceTimeoutMs is the longest that any member asks for.
+// rebalanceTimeoutMs returns the largest rebalance timeout of any member.
 func (g *classicGroup) rebalanceTimeoutMs() int32 {
 	var longest int32
 	for _, m := range g.members {
@@ -162,17 +168,17 @@ func (g *classicGroup) rebalanceTimeoutMs() int32 {
 }
 
 func (g *classicGroup) transition(to groupState, nowMs int64) {
-	if !slices.Contains(mayBecome[to], g.state) {
+	if !slices.Contains(validPreviousStates[to], g.state) {
 		panic(fmt.Sprintf("group %s cannot become %s from %s", g.id, to, g.state))
 	}
-	g.previous, g.state, g.stateTimeMs = g.state, to, nowMs
+	g.previousState, g.state, g.stateTimeMs = g.state, to, nowMs
 }
 
-// add takes a member in. It must support what the group uses (supports).
+// add adds a member. The caller has checked its protocols with supports.
 func (g *classicGroup) add(m *member, join func(*protocol.JoinGroupResponse)) {
-	g.expectMembers()
+	g.initMemberMaps()
 	if m.instanceID != nil {
-		g.static[*m.instanceID] = m.id
+		g.staticMembers[*m.instanceID] = m.id
 	}
 	if len(g.members) == 0 {
 		g.protocolType = &m.protocolType
@@ -182,21 +188,21 @@ func (g *classicGroup) add(m *member, join func(*protocol.JoinGroupResponse)) {
 	}
 	g.members = append(g.members, m)
 	g.byID[m.id] = m
-	g.count(m, 1)
-	g.setAwaitJoin(m, join)
-	g.forgetPending(m.id)
+	g.countProtocols(m, 1)
+	g.setPendingJoin(m, join)
+	g.removePendingMember(m.id)
 }
 
-// remove takes a member or a pending one out. Whoever waits for an answer must have had it.
+// remove removes a member or a pending member id. The caller has responded to its pending requests.
 func (g *classicGroup) remove(memberID string) {
 	if m, ok := g.byID[memberID]; ok {
 		delete(g.byID, memberID)
 		g.members = slices.DeleteFunc(g.members, func(o *member) bool { return o == m })
-		g.count(m, -1)
-		g.setAwaitJoin(m, nil)
+		g.countProtocols(m, -1)
+		g.setPendingJoin(m, nil)
 		m.heartbeat.Stop()
 		if m.instanceID != nil {
-			delete(g.static, *m.instanceID)
+			delete(g.staticMembers, *m.instanceID)
 		}
 	}
 	if g.isLeader(memberID) {
@@ -205,76 +211,79 @@ func (g *classicGroup) remove(memberID string) {
 			g.leader = &g.members[0].id
 		}
 	}
-	g.forgetPending(memberID)
+	g.removePendingMember(memberID)
 	delete(g.pendingSync, memberID)
 }
 
-func (g *classicGroup) forgetPending(memberID string) {
+func (g *classicGroup) removePendingMember(memberID string) {
 	if t, ok := g.pendingJoin[memberID]; ok {
 		t.Stop()
 		delete(g.pendingJoin, memberID)
 	}
 }
 
-func (g *classicGroup) count(m *member, n int) {
-	for _, c := range m.candidates {
-		g.offers[c.name] += n
-		if g.offers[c.name] == 0 {
-			delete(g.offers, c.name)
+func (g *classicGroup) countProtocols(m *member, n int) {
+	for _, c := range m.protocols {
+		g.protocolSupport[c.name] += n
+		if g.protocolSupport[c.name] == 0 {
+			delete(g.protocolSupport, c.name)
 		}
 	}
 }
 
-func (g *classicGroup) setAwaitJoin(m *member, join func(*protocol.JoinGroupResponse)) {
-	if m.awaitJoin != nil {
+func (g *classicGroup) setPendingJoin(m *member, join func(*protocol.JoinGroupResponse)) {
+	if m.pendingJoinResponse != nil {
 		g.awaitingJoin--
 	}
-	m.awaitJoin = join
+	m.pendingJoinResponse = join
 	if join != nil {
 		g.awaitingJoin++
 	}
 }
 
-// update replaces what a member says of itself with its new JoinGroup. An older JoinGroup that still waits is told to
-// come again: Kafka leaves it without an answer for ever, which would hold its connection.
-func (g *classicGroup) update(m *member, candidates []candidate, rebalanceTimeoutMs, sessionTimeoutMs int32, join func(*protocol.JoinGroupResponse)) {
-	g.count(m, -1)
-	m.candidates = candidates
-	g.count(m, 1)
+// update applies a member's new JoinGroup. An older pending JoinGroup gets REBALANCE_IN_PROGRESS.
+// Kafka never responds to that request, which blocks its connection.
+func (g *classicGroup) update(
+	m *member, protocols []memberProtocol, rebalanceTimeoutMs, sessionTimeoutMs int32, join func(*protocol.JoinGroupResponse),
+) {
+	g.countProtocols(m, -1)
+	m.protocols = protocols
+	g.countProtocols(m, 1)
 	m.rebalanceTimeoutMs, m.sessionTimeoutMs = rebalanceTimeoutMs, sessionTimeoutMs
-	if m.awaitJoin != nil && join != nil {
-		g.answerJoin(m, joinError(m.id, kerr.RebalanceInProgress))
+	if m.pendingJoinResponse != nil && join != nil {
+		g.respondToJoin(m, joinError(m.id, kerr.RebalanceInProgress))
 	}
-	g.setAwaitJoin(m, join)
+	g.setPendingJoin(m, join)
 }
 
-// answerJoin answers a waiting JoinGroup, if there is one.
-func (g *classicGroup) answerJoin(m *member, resp *protocol.JoinGroupResponse) bool {
-	join := m.awaitJoin
+// respondToJoin completes the member's pending JoinGroup, and reports whether there was one.
+func (g *classicGroup) respondToJoin(m *member, resp *protocol.JoinGroupResponse) bool {
+	join := m.pendingJoinResponse
 	if join == nil {
 		return false
 	}
-	g.setAwaitJoin(m, nil)
+	g.setPendingJoin(m, nil)
 	join(resp)
 	return true
 }
 
-// answerSync answers a waiting SyncGroup, if there is one.
-func (g *classicGroup) answerSync(m *member, resp *protocol.SyncGroupResponse) bool {
-	sync := m.awaitSync
+// respondToSync completes the member's pending SyncGroup, and reports whether there was one.
+func (g *classicGroup) respondToSync(m *member, resp *protocol.SyncGroupResponse) bool {
+	sync := m.pendingSyncResponse
 	if sync == nil {
 		return false
 	}
-	m.awaitSync = nil
+	m.pendingSyncResponse = nil
 	sync(resp)
 	return true
 }
 
-// replaceStatic gives a static member's place to a new member id. Whoever waits under the old id is fenced.
+// replaceStatic moves a static member to a new member id. Requests pending under the old id get
+// FENCED_INSTANCE_ID.
 func (g *classicGroup) replaceStatic(instanceID, oldID, newID string, newMember func(*member) *member) *member {
 	old := g.byID[oldID]
-	g.answerJoin(old, joinError(oldID, kerr.FencedInstanceId))
-	g.answerSync(old, syncError(kerr.FencedInstanceId))
+	g.respondToJoin(old, joinError(oldID, kerr.FencedInstanceId))
+	g.respondToSync(old, syncError(kerr.FencedInstanceId))
 	old.heartbeat.Stop()
 
 	m := newMember(old)
@@ -286,55 +295,55 @@ func (g *classicGroup) replaceStatic(instanceID, oldID, newID string, newMember 
 	if g.isLeader(oldID) {
 		g.leader = &m.id
 	}
-	g.static[instanceID] = newID
+	g.staticMembers[instanceID] = newID
 	return m
 }
 
-// electJoinedLeader sees to it that the leader is one who has joined; false if nobody has.
+// electJoinedLeader ensures that the group's leader has rejoined, and elects another member if not.
+// It returns false if no member has rejoined.
 func (g *classicGroup) electJoinedLeader() bool {
 	if g.leader == nil {
 		return false
 	}
 	current := g.byID[*g.leader]
-	if current.awaitJoin != nil {
+	if current.pendingJoinResponse != nil {
 		return true
 	}
 	for _, m := range g.members {
-		if m.awaitJoin != nil {
+		if m.pendingJoinResponse != nil {
 			g.leader = &m.id
-			g.log().Info("Group leader failed to join before the rebalance timeout, another member was elected",
-				"leader", current.id, "instanceId", deref(current.instanceID, "None"), "elected", m.id)
+			g.log().Info("Replaced a group leader that did not rejoin in time",
+				"oldLeader", current.id, "instanceId", stringOr(current.instanceID, ""), "leader", m.id)
 			return true
 		}
 	}
-	g.log().Info("Group leader failed to join before the rebalance timeout and the group couldn't proceed to the "+
-		"next generation because no member joined", "leader", current.id, "instanceId", deref(current.instanceID, "None"))
 	return false
 }
 
-// nextGeneration begins a generation with those who have joined.
+// nextGeneration starts a generation with the current members.
 func (g *classicGroup) nextGeneration(nowMs int64) {
 	g.generation++
 	if len(g.members) > 0 {
 		name := g.selectProtocol()
 		g.protocol = &name
-		g.subscribed = g.subscriptions()
+		g.subscribedTopics = g.parseSubscriptions()
 		g.transition(completingRebalance, nowMs)
 	} else {
 		g.protocol = nil
-		g.subscribed = g.subscriptions()
+		g.subscribedTopics = g.parseSubscriptions()
 		g.transition(empty, nowMs)
 	}
 	clear(g.pendingSync)
 }
 
-// selectProtocol is the vote: each member for the first of its protocols that all offer. Between equals Kafka takes
-// the first in the order of a Java HashMap, and so do we: the choice then does not depend on whose coordinator it is.
+// selectProtocol lets each member vote for its most preferred protocol among those that all members
+// support. Ties are broken in the iteration order of a Java HashMap, so that Kafka and Ottla choose
+// the same protocol.
 func (g *classicGroup) selectProtocol() string {
 	votes := make(map[string]int)
 	for _, m := range g.members {
-		for _, c := range m.candidates {
-			if g.offers[c.name] == len(g.members) {
+		for _, c := range m.protocols {
+			if g.protocolSupport[c.name] == len(g.members) {
 				votes[c.name]++
 				break
 			}
@@ -361,27 +370,27 @@ func javaBucket(s string) int32 {
 	return int32((h ^ h>>16) & 15)
 }
 
-// supports says whether one who offers this can be a member.
-func (g *classicGroup) supports(protocolType string, candidates []candidate) bool {
+// supports reports whether a member with this protocol type and these protocols may join.
+func (g *classicGroup) supports(protocolType string, protocols []memberProtocol) bool {
 	if g.state == empty {
-		return protocolType != "" && len(candidates) > 0
+		return protocolType != "" && len(protocols) > 0
 	}
 	if g.protocolType == nil || *g.protocolType != protocolType {
 		return false
 	}
-	return slices.ContainsFunc(candidates, func(c candidate) bool { return g.offers[c.name] == len(g.members) })
+	return slices.ContainsFunc(protocols, func(c memberProtocol) bool { return g.protocolSupport[c.name] == len(g.members) })
 }
 
-// validate checks that a request comes from a member.
-func (g *classicGroup) validate(memberID string, instanceID *string, operation string) error {
+// validateMember checks that a request comes from a current member.
+func (g *classicGroup) validateMember(memberID string, instanceID *string, operation string) error {
 	if instanceID != nil {
-		existing, ok := g.static[*instanceID]
+		existing, ok := g.staticMembers[*instanceID]
 		switch {
 		case !ok:
 			return kerr.UnknownMemberId
 		case existing != memberID:
-			g.log().Info("Request for static member is fenced by the existing member", "memberId", memberID,
-				"instanceId", *instanceID, "existing", existing, "operation", operation)
+			g.log().Info("Fenced a static member, because another member has taken over its instance id", "memberId", memberID,
+				"instanceId", *instanceID, "currentMemberId", existing, "request", operation)
 			return kerr.FencedInstanceId
 		}
 	}
@@ -391,20 +400,20 @@ func (g *classicGroup) validate(memberID string, instanceID *string, operation s
 	return nil
 }
 
-// memberData is what the leader gets of all members.
-func (g *classicGroup) memberData() []protocol.JoinGroupResponseMember {
-	all := make([]protocol.JoinGroupResponseMember, 0, len(g.members))
+// joinResponseMembers lists all members with their metadata, for the leader's JoinGroup response.
+func (g *classicGroup) joinResponseMembers() []protocol.JoinGroupResponseMember {
+	members := make([]protocol.JoinGroupResponseMember, 0, len(g.members))
 	for _, m := range g.members {
 		d := protocol.NewJoinGroupResponseMember()
-		d.MemberId, d.GroupInstanceId, d.Metadata = m.id, m.instanceID, m.metadata(deref(g.protocol, ""))
-		all = append(all, d)
+		d.MemberId, d.GroupInstanceId, d.Metadata = m.id, m.instanceID, m.metadata(stringOr(g.protocol, ""))
+		members = append(members, d)
 	}
-	return all
+	return members
 }
 
-// subscriptions reads the topics out of the members' metadata. nil: this is not a group of consumers, or one member's
-// metadata cannot be read.
-func (g *classicGroup) subscriptions() map[string]struct{} {
+// parseSubscriptions returns the topics in the members' metadata. It returns nil if the members are
+// not consumers, or if any member's metadata is malformed.
+func (g *classicGroup) parseSubscriptions() map[string]struct{} {
 	if !g.usesConsumerProtocol() {
 		return nil
 	}
@@ -413,12 +422,12 @@ func (g *classicGroup) subscriptions() map[string]struct{} {
 		return nil
 	}
 	for _, m := range g.members {
-		// All versions begin as version 0 does: int16 version, then the topics.
+		// Every version starts like version 0: an int16 version, then the topics.
 		d := wire.NewDecoder(m.metadata(*g.protocol))
 		d.Int16()
 		var s protocol.ConsumerProtocolSubscription
 		if d.Failed() || s.Decode(d, 0) != nil {
-			g.log().Warn("Failed to parse the consumer protocol, the coordinator is not aware of the subscribed topics",
+			g.log().Warn("Cannot parse a member's subscription; the group's offsets cannot expire or be deleted while it has members",
 				"protocol", *g.protocol, "memberId", m.id)
 			return nil
 		}
@@ -429,16 +438,17 @@ func (g *classicGroup) subscriptions() map[string]struct{} {
 	return topics
 }
 
-// subscribedTo says whether offsets of a topic are in use: in doubt they are.
+// subscribedTo reports whether the group uses a topic's offsets. If the subscriptions are unknown,
+// a consumer group is assumed to use all topics.
 func (g *classicGroup) subscribedTo(topic string) bool {
-	if g.subscribed == nil {
+	if g.subscribedTopics == nil {
 		return g.usesConsumerProtocol()
 	}
-	_, ok := g.subscribed[topic]
+	_, ok := g.subscribedTopics[topic]
 	return ok
 }
 
-func deref(s *string, otherwise string) string {
+func stringOr(s *string, otherwise string) string {
 	if s == nil {
 		return otherwise
 	}

@@ -11,16 +11,16 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// commitRequest is an OffsetCommit of topics that exist.
+// commitRequest is an OffsetCommit or TxnOffsetCommit, reduced to the partitions that exist.
 type commitRequest struct {
-	from              budget.Requester
+	requester         budget.Requester
 	groupID, memberID string
 	instanceID        *string
-	generation        int32 // or member epoch; -1 from those who belong to no generation
-	retentionMs       int64 // -1: the retention of the node
+	generation        int32 // or member epoch; -1 if the client is not a member
+	retentionMs       int64 // -1 means offsets.retention.minutes
 	version           int16
 	topics            []commitTopic
-	txn               *coordinator.TxnWriter // of a TxnOffsetCommit, which leaves version unset
+	txn               *coordinator.TxnWriter // set for TxnOffsetCommit, which leaves version unset
 }
 
 func (r *commitRequest) partitions(yield func(Topic, int32) bool) {
@@ -37,10 +37,11 @@ type commitTopic struct {
 	name       string
 	id         uuid.UUID
 	partitions []protocol.OffsetCommitRequestPartition
-	errors     []int16 // by index of partitions: filled in by commit
+	errors     []int16 // parallel to partitions; set by commit
 }
 
-// commit is OffsetCommit: done is called when the offsets are committed, or with the error of all of them.
+// commit writes the offsets. It calls done when their records are committed, or with an error that
+// applies to all partitions.
 func (s *shard) commit(r *commitRequest, done func(error)) {
 	if err := s.validateCommit(r); err != nil {
 		done(err)
@@ -51,23 +52,23 @@ func (s *shard) commit(r *commitRequest, done func(error)) {
 		return
 	}
 	now := s.nowMs()
-	expire := int64(-1)
+	expireTimeMs := int64(-1)
 	if r.retentionMs != -1 {
-		expire = now + r.retentionMs
+		expireTimeMs = now + r.retentionMs
 	}
 	var records []coordinator.Record
 	for i := range r.topics {
 		t := &r.topics[i]
 		t.errors = make([]int16, len(t.partitions))
 		for j, p := range t.partitions {
-			metadata := deref(p.CommittedMetadata, "")
+			metadata := stringOr(p.CommittedMetadata, "")
 			if javaLength(metadata) > s.cfg.OffsetMetadataMaxBytes {
 				t.errors[j] = kerr.OffsetMetadataTooLarge.Code
 				continue
 			}
 			records = append(records, offsetRecord(r.groupID, t.name, p.PartitionIndex, offset{
 				offset: p.CommittedOffset, leaderEpoch: p.CommittedLeaderEpoch, metadata: metadata,
-				commitTimeMs: now, expireTimeMs: expire, topicID: t.id,
+				commitTimeMs: now, expireTimeMs: expireTimeMs, topicID: t.id,
 			}))
 		}
 	}
@@ -78,17 +79,18 @@ func (s *shard) commit(r *commitRequest, done func(error)) {
 	s.rt.Write(records, done)
 }
 
-// validateCommit checks that whoever commits may, and counts a member's commit as a heartbeat.
+// validateCommit checks the sender's membership and generation. A member's commit also counts as a
+// heartbeat.
 func (s *shard) validateCommit(r *commitRequest) error {
 	anonymous := r.generation < 0 && r.memberID == "" && r.instanceID == nil
 	if g := s.groups[r.groupID]; r.txn != nil && anonymous && g != nil && g.groupType() != shareType {
-		return nil // a producer from before KIP-447, which is fenced by its transactional id alone
+		return nil // a producer from before KIP-447, which only its transactional id fences
 	}
 	switch g := s.groups[r.groupID].(type) {
 	case nil:
 		switch {
 		case r.generation < 0:
-			s.rt.Logger().Debug("A commit without a generation creates a group", "group", r.groupID)
+			s.rt.Logger().Debug("Creating a group for a commit without a generation", "group", r.groupID)
 			return nil
 		case r.version >= 9 || r.txn != nil:
 			return kerr.GroupIdNotFound
@@ -96,13 +98,15 @@ func (s *shard) validateCommit(r *commitRequest) error {
 			return kerr.IllegalGeneration
 		}
 	case *assignedGroup:
-		return g.ValidateCommit(membership.Commit{MemberID: r.memberID, Epoch: r.generation, KnowsEpoch: r.version >= 9 || r.txn != nil, Partitions: r.partitions})
+		return g.ValidateCommit(membership.Commit{
+			MemberID: r.memberID, Epoch: r.generation, KnowsEpoch: r.version >= 9 || r.txn != nil, Partitions: r.partitions,
+		})
 	case *classicGroup:
 		if err := g.validateCommit(r.memberID, r.instanceID, r.generation, r.txn != nil); err != nil || r.txn != nil {
 			return err
 		}
 		if m, ok := g.byID[r.memberID]; ok && (g.state == stable || g.state == preparingRebalance) {
-			s.heard(m)
+			s.resetSessionTimer(m)
 		}
 		return nil
 	default:
@@ -112,10 +116,10 @@ func (s *shard) validateCommit(r *commitRequest) error {
 
 func (g *classicGroup) validateCommit(memberID string, instanceID *string, generation int32, transactional bool) error {
 	if generation < 0 && g.state == empty {
-		return nil // an administrator, or a consumer that assigns partitions to itself
+		return nil // an admin client, or a consumer with a manual assignment
 	}
 	if generation >= 0 || memberID != "" || instanceID != nil {
-		if err := g.validate(memberID, instanceID, "offset-commit"); err != nil {
+		if err := g.validateMember(memberID, instanceID, "offset-commit"); err != nil {
 			return err
 		}
 		if generation != g.generation {
@@ -125,29 +129,30 @@ func (g *classicGroup) validateCommit(memberID string, instanceID *string, gener
 		return kerr.UnknownMemberId
 	}
 	if g.state == completingRebalance && !transactional {
-		// It has the new generation but not its assignment, so what it commits belongs to the old one.
+		// The member has the new generation but not its assignment, so its offsets belong to the
+		// old assignment.
 		return kerr.RebalanceInProgress
 	}
 	return nil
 }
 
-// fetchRequest is what an OffsetFetch asks of one group.
+// fetchRequest is the part of an OffsetFetch that concerns one group.
 type fetchRequest struct {
-	groupID  string
-	memberID *string
-	epoch    int32 // -1 none
-	stable   bool  // offsets that open transactions may change are errors (KIP-447)
-	all      bool
-	topics   []fetchTopic
+	groupID       string
+	memberID      *string
+	epoch         int32 // -1 if the client is not a member
+	requireStable bool  // fail offsets that an open transaction may change (KIP-447)
+	allTopics     bool
+	topics        []fetchTopic
 }
 
 type fetchTopic struct {
 	name       string
-	id         uuid.UUID // zero: not to be compared
+	id         uuid.UUID // the zero id matches any topic id
 	partitions []int32
 }
 
-// fetchedTopic is the answer for a topic, partitions in order.
+// fetchedTopic is the result for one topic, with the partitions in request order.
 type fetchedTopic struct {
 	name       string
 	id         uuid.UUID
@@ -160,23 +165,23 @@ type fetchedPartition struct {
 	err       int16
 }
 
-// noOffset is the answer where nothing is committed.
+// noOffset is the result for a partition without a committed offset.
 var noOffset = offset{offset: -1, leaderEpoch: -1}
 
-// fetch is OffsetFetch of one group, as the state is now.
+// fetch reads a group's offsets from memory. The result may include uncommitted writes.
 func (s *shard) fetch(r *fetchRequest) ([]fetchedTopic, error) {
-	group, known := s.groups[r.groupID]
+	group, exists := s.groups[r.groupID]
 	if g, ok := group.(*assignedGroup); ok {
 		if err := g.ValidateFetch(r.memberID, r.epoch); err != nil {
 			return nil, err
 		}
 	}
 	var committed *topicOffsets
-	if known {
+	if exists {
 		committed = s.offsets.committed[r.groupID]
 	}
 	topics := r.topics
-	if r.all {
+	if r.allTopics {
 		topics = nil
 		for tp := range committed.all() {
 			if len(topics) == 0 || topics[len(topics)-1].name != tp.topic {
@@ -186,67 +191,71 @@ func (s *shard) fetch(r *fetchRequest) ([]fetchedTopic, error) {
 			t.partitions = append(t.partitions, tp.partition)
 		}
 	}
-	answer := make([]fetchedTopic, 0, len(topics))
+	results := make([]fetchedTopic, 0, len(topics))
 	for _, t := range topics {
-		a := fetchedTopic{t.name, t.id, make([]fetchedPartition, 0, len(t.partitions))}
+		topicResult := fetchedTopic{t.name, t.id, make([]fetchedPartition, 0, len(t.partitions))}
 		for _, p := range t.partitions {
 			f := fetchedPartition{partition: p, offset: noOffset}
-			if r.stable && s.offsets.hasPending(r.groupID, t.name, p) {
+			if r.requireStable && s.offsets.hasPending(r.groupID, t.name, p) {
 				f.err = kerr.UnstableOffsetCommit.Code
-			} else if o, ok := committed.get(t.name, p); ok && o.usable(t.id) {
+			} else if o, ok := committed.get(t.name, p); ok && o.matchesTopic(t.id) {
 				f.offset = o
 			}
-			a.partitions = append(a.partitions, f)
+			topicResult.partitions = append(topicResult.partitions, f)
 		}
-		answer = append(answer, a)
+		results = append(results, topicResult)
 	}
-	return answer, nil
+	return results, nil
 }
 
-// deleteOffsets is OffsetDelete of topics that exist: done gets an error by topic and partition.
-func (s *shard) deleteOffsets(groupID string, topics []protocol.OffsetDeleteRequestTopic, done func([]protocol.OffsetDeleteResponseTopic, error)) {
+// deleteOffsets handles OffsetDelete for partitions that exist. done receives a result for each
+// partition.
+func (s *shard) deleteOffsets(
+	groupID string, topics []protocol.OffsetDeleteRequestTopic, done func([]protocol.OffsetDeleteResponseTopic, error),
+) {
 	group, ok := s.groups[groupID]
 	if !ok || group.groupType() == shareType {
 		done(nil, kerr.GroupIdNotFound)
 		return
 	}
 	if g, ok := group.(*classicGroup); ok && !g.isEmpty() && !g.usesConsumerProtocol() {
-		done(nil, kerr.NonEmptyGroup) // which topics it uses cannot be told
+		done(nil, kerr.NonEmptyGroup) // the group's subscriptions are unknown
 		return
 	}
 	var records []coordinator.Record
-	answer := make([]protocol.OffsetDeleteResponseTopic, 0, len(topics))
+	results := make([]protocol.OffsetDeleteResponseTopic, 0, len(topics))
 	for _, t := range topics {
-		a := protocol.NewOffsetDeleteResponseTopic()
-		a.Name = t.Name
+		topicResult := protocol.NewOffsetDeleteResponseTopic()
+		topicResult.Name = t.Name
 		inUse := group.subscribedTo(t.Name)
 		for _, p := range t.Partitions {
-			ap := protocol.NewOffsetDeleteResponsePartition()
-			ap.PartitionIndex = p.PartitionIndex
+			partitionResult := protocol.NewOffsetDeleteResponsePartition()
+			partitionResult.PartitionIndex = p.PartitionIndex
 			_, committed := s.offsets.committed[groupID].get(t.Name, p.PartitionIndex)
 			switch {
 			case inUse:
-				ap.ErrorCode = kerr.GroupSubscribedToTopic.Code
+				partitionResult.ErrorCode = kerr.GroupSubscribedToTopic.Code
 			case committed || s.offsets.hasPending(groupID, t.Name, p.PartitionIndex):
 				records = append(records, offsetTombstone(groupID, t.Name, p.PartitionIndex))
 			}
-			a.Partitions = append(a.Partitions, ap)
+			topicResult.Partitions = append(topicResult.Partitions, partitionResult)
 		}
-		answer = append(answer, a)
+		results = append(results, topicResult)
 	}
-	s.rt.WriteEach(records, func(err error) { done(answer, err) })
+	s.rt.WriteEach(records, func(err error) { done(results, err) })
 }
 
-// deleteTopics removes the offsets of topics that are no more, of all groups. Offsets of another topic of that name stay.
+// deleteTopics removes all groups' offsets for deleted topics. It keeps offsets that belong to a
+// newer topic with the same name.
 func (s *shard) deleteTopics(topics []Topic) {
 	var records []coordinator.Record
-	for _, g := range s.sorted() {
-		for _, tp := range s.offsets.allOf(g.groupID()) {
+	for _, g := range s.sortedGroups() {
+		for _, tp := range s.offsets.partitionsOf(g.groupID()) {
 			i := slices.IndexFunc(topics, func(t Topic) bool { return t.Name == tp.topic })
 			if i < 0 {
 				continue
 			}
-			if s.offsets.hasOfOtherTopic(g.groupID(), tp, topics[i].ID) {
+			if s.offsets.belongsToOtherTopic(g.groupID(), tp, topics[i].ID) {
 				continue
 			}
 			records = append(records, offsetTombstone(g.groupID(), tp.topic, tp.partition))
@@ -255,10 +264,10 @@ func (s *shard) deleteTopics(topics []Topic) {
 	if len(records) == 0 {
 		return
 	}
-	s.rt.Logger().Info("Deleting offsets of deleted topics", "tombstones", len(records))
+	s.rt.Logger().Info("Deleting the committed offsets of deleted topics", "offsets", len(records))
 	s.rt.WriteEach(records, func(err error) {
 		if err != nil {
-			s.rt.Logger().Error("Could not delete offsets for deleted topics", "error", err)
+			s.rt.Logger().Warn("Cannot delete the committed offsets of deleted topics; they will expire instead", "error", err)
 		}
 	})
 }

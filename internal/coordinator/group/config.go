@@ -8,9 +8,9 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// Config is the coordinator's settings, typed. The names are Kafka's keys.
+// Config holds the coordinator's settings. The comments give Kafka's keys.
 type Config struct {
-	OffsetsTopicPartitions int32 // offsets.topic.num.partitions: until the topic is there
+	OffsetsTopicPartitions int32 // offsets.topic.num.partitions; used until the topic exists
 	MinSessionTimeoutMs    int32 // group.min.session.timeout.ms
 	MaxSessionTimeoutMs    int32 // group.max.session.timeout.ms
 

@@ -1,16 +1,18 @@
-// Package group is the group coordinator: the classic group protocol (join, sync, heartbeat, leave), committed
-// offsets, and the administration of groups, on the partitions of __consumer_offsets that this node leads.
+// Package group is the group coordinator (Kafka's GroupCoordinatorService). It owns the classic
+// rebalance protocol, committed offsets and group administration, for the partitions of
+// __consumer_offsets that this node leads.
 //
-// Called by server (one handler per API), by the image publisher (OnElection, OnResignation, OnTopicsDeleted) and
-// by broker's FindCoordinator (PartitionFor); from any goroutine. A handler checks what needs no state, finds the
-// shard, and goes on as an event on the shard's queue: handle_<api>.go → shard state → records → answer.
+// Called from any goroutine: by server, with one handler per API, and by the broker's metadata
+// publisher (OnElection, OnResignation, OnTopicsDeleted). A handler in handle_<api>.go makes the
+// stateless checks and posts an event to the group's shard. The event reads the shard's state and
+// writes records, and the response waits for their commit.
 //
-// What is in memory: shard.go (all groups and offsets of one partition), classic.go (one classic group), offsets.go,
-// group_types.go (the way to the packages consumer, sharegroup and streams, which have the other three protocols),
-// conversion.go (between classic and consumer groups).
+// shard.go holds all groups and offsets of one partition, classic.go one classic group, and
+// offsets.go the offsets. The consumer, share and streams protocols have packages of their own,
+// which group_types.go connects. conversion.go converts between classic and consumer groups.
 //
-// Never answers a commit before the high watermark has passed its record. Never lets a generation's assignment be
-// seen before it is committed. Never reads a clock or a random source other than env's.
+// Never acknowledges an offset commit or reveals an assignment before the high watermark has passed
+// its record. Never uses a clock or a random source other than env's.
 //
 // Sources: KIP-62 (rebalance timeout), KIP-134 (initial rebalance delay), KIP-211 (expiry of offsets), KIP-345 (static
 // members), KIP-389 (group size), KIP-394 (known member id), KIP-447 (stable offsets), KIP-496 (OffsetDelete),

@@ -5,81 +5,83 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/group/streams"
 )
 
-// expireOffsets removes offsets whose retention has passed, and empty groups that then have none (KIP-211). It runs
-// every offsets.retention.check.interval.ms.
+// expireOffsets deletes offsets whose retention has passed, and empty groups that have no offsets
+// left (KIP-211). It runs every offsets.retention.check.interval.ms.
 func (s *shard) expireOffsets() {
-	s.cleanup.Reset(s.cfg.RetentionCheckInterval)
+	s.expirationTimer.Reset(s.cfg.RetentionCheckInterval)
 	started := s.nowMs()
 	var records []coordinator.Record
-	for _, g := range s.sorted() {
+	for _, g := range s.sortedGroups() {
 		// A share group's progress is in __share_group_state, and Kafka never expires it. A group
 		// with unknown records may be in use in a way that this release cannot see.
-		if g.groupType() == shareType || len(s.unknown[g.groupID()]) > 0 {
+		if g.groupType() == shareType || len(s.unknownRecords[g.groupID()]) > 0 {
 			continue
 		}
-		expired, all := s.expiredOffsets(g, started)
+		expired, allExpired := s.expiredOffsets(g, started)
 		records = append(records, expired...)
-		if app, ok := coreOf[*streams.Group](s, g.groupID()); ok && app.HasStoredDescription() {
+		if streamsGroup, ok := groupAs[*streams.Group](s, g.groupID()); ok && streamsGroup.HasStoredDescription() {
 			continue
 		}
-		if all && g.isEmpty() && len(s.offsets.open[g.groupID()]) == 0 {
+		if allExpired && g.isEmpty() && len(s.offsets.openProducers[g.groupID()]) == 0 {
 			records = append(records, groupTombstones(g)...)
 		}
 	}
-	s.rt.Logger().Info("Generated tombstone records while cleaning up group metadata", "records", len(records), "ms", s.nowMs()-started)
 	if len(records) > 0 {
+		s.rt.Logger().Info("Deleting expired offsets and empty groups", "tombstones", len(records), "retention", s.cfg.OffsetsRetention)
 		s.rt.WriteEach(records, func(err error) {
 			if err != nil {
-				s.rt.Logger().Warn("Failed to write tombstones of expired offsets", "error", err)
+				s.rt.Logger().Warn("Cannot delete expired offsets; the next check retries", "error", err)
 			}
 		})
 	}
 }
 
-// expiredOffsets are the tombstones for a group's expired offsets; all: nothing is left after them.
-func (s *shard) expiredOffsets(g anyGroup, nowMs int64) (tombstones []coordinator.Record, all bool) {
+// expiredOffsets returns tombstones for a group's expired offsets, and whether those are all of its
+// offsets.
+func (s *shard) expiredOffsets(g anyGroup, nowMs int64) (tombstones []coordinator.Record, allExpired bool) {
 	offsets := s.offsets.committed[g.groupID()]
 	if offsets == nil {
 		return nil, true
 	}
-	since, may := retentionStart(g)
-	if !may {
+	startMs, canExpire := retentionStart(g)
+	if !canExpire {
 		return nil, false
 	}
-	all = true
+	allExpired = true
 	for tp, o := range offsets.all() {
-		expired := nowMs-since(o) >= s.cfg.OffsetsRetention.Milliseconds()
+		expired := nowMs-startMs(o) >= s.cfg.OffsetsRetention.Milliseconds()
 		if o.expireTimeMs >= 0 {
 			expired = nowMs >= o.expireTimeMs
 		}
 		if !expired || g.subscribedTo(tp.topic) || s.offsets.hasPending(g.groupID(), tp.topic, tp.partition) {
-			all = false
+			allExpired = false
 			continue
 		}
 		tombstones = append(tombstones, offsetTombstone(g.groupID(), tp.topic, tp.partition))
 	}
-	return tombstones, all
+	return tombstones, allExpired
 }
 
-// retentionStart says from when on the retention of an offset counts: while a group is empty, from the time when it
-// became so; else from the commit. may is false for groups of which it is not known what they use.
-func retentionStart(g anyGroup) (since func(offset) int64, may bool) {
+// retentionStart returns a function that gives the start of an offset's retention period. For an
+// empty classic group that is the time when it became empty, and otherwise the commit time.
+// canExpire is false if the group's subscriptions are unknown.
+func retentionStart(g anyGroup) (startMs func(offset) int64, canExpire bool) {
 	fromCommit := func(o offset) int64 { return o.commitTimeMs }
 	c, ok := g.(*classicGroup)
 	switch {
-	case !ok || c.protocolType == nil: // consumer and streams groups, and simple ones
+	case !ok || c.protocolType == nil: // consumer, streams and simple groups
 		return fromCommit, true
 	case c.state == empty && c.stateTimeMs >= 0:
 		return func(offset) int64 { return c.stateTimeMs }, true
 	case c.state == empty:
 		return fromCommit, true
-	case c.state == stable && c.subscribed != nil:
+	case c.state == stable && c.subscribedTopics != nil:
 		return fromCommit, true
 	}
 	return nil, false
 }
 
-// groupTombstones deletes a group.
+// groupTombstones returns the records that delete a group.
 func groupTombstones(g anyGroup) []coordinator.Record {
 	if m, ok := g.(*assignedGroup); ok {
 		return m.Tombstones()

@@ -20,7 +20,7 @@ func FuzzReplay(f *testing.F) {
 				return
 			}
 			s.Loaded()
-			for _, g := range s.sorted() {
+			for _, g := range s.sortedGroups() {
 				s.describe(g.groupID(), 6)
 			}
 			s.list(nil, nil)

@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
-// groupType is the protocol that a group uses, as ListGroups has it.
+// groupType is a group's protocol, as ListGroups reports it.
 type groupType int8
 
 const (
@@ -33,8 +33,8 @@ type anyGroup interface {
 	subscribedTo(topic string) bool
 }
 
-// core is a *consumer.Group, a *sharegroup.Group or a *streams.Group.
-type core interface {
+// protocolGroup is a *consumer.Group, a *sharegroup.Group or a *streams.Group.
+type protocolGroup interface {
 	// Replay applies any record of the group except the tombstone that deletes it.
 	Replay(recordType int16, name string, value []byte) error
 	Loaded()
@@ -48,9 +48,10 @@ type core interface {
 	ValidateFetch(memberID *string, epoch int32) error
 }
 
-// assignedGroup is a group whose assignment the coordinator computes.
+// assignedGroup is a consumer, share or streams group. The coordinator computes its assignment,
+// whereas a classic group's leader computes its own.
 type assignedGroup struct {
-	core
+	protocolGroup
 	id   string
 	kind groupType
 
@@ -64,28 +65,29 @@ func (g *assignedGroup) stateName() string              { return g.StateName() }
 func (g *assignedGroup) isEmpty() bool                  { return g.IsEmpty() }
 func (g *assignedGroup) subscribedTo(topic string) bool { return g.SubscribedTo(topic) }
 
-func (s *shard) newAssigned(id string, kind groupType) *assignedGroup {
+func (s *shard) newAssignedGroup(id string, kind groupType) *assignedGroup {
 	g := &assignedGroup{id: id, kind: kind}
 	switch kind {
 	case shareType:
-		g.core = sharegroup.New(id, s.rt.Shard, s.host, s.host)
+		g.protocolGroup = sharegroup.New(id, s.rt.Shard, s.host, s.host)
 	case streamsType:
-		g.core = streams.New(id, s.rt.Shard, s.host)
+		g.protocolGroup = streams.New(id, s.rt.Shard, s.host)
 	default:
-		g.core = consumer.New(id, s.rt.Shard, s.host, s.downgrade)
+		g.protocolGroup = consumer.New(id, s.rt.Shard, s.host, s.downgrade)
 	}
 	return g
 }
 
-// coreOf finds a group of one protocol.
-func coreOf[G core](s *shard, id string) (g G, ok bool) {
+// groupAs returns the group with this id, if it has type G.
+func groupAs[G protocolGroup](s *shard, id string) (g G, ok bool) {
 	if a, assigned := s.groups[id].(*assignedGroup); assigned {
-		g, ok = a.core.(G)
+		g, ok = a.protocolGroup.(G)
 	}
 	return g, ok
 }
 
-// notFound has Kafka's messages, which tools print.
+// notFound returns GROUP_ID_NOT_FOUND. The tools print its message as their result, so it matches
+// Kafka's.
 func (s *shard) notFound(id string, kind groupType) error {
 	if s.groups[id] == nil {
 		return coordinator.Errorf(kerr.GroupIdNotFound, "Group %s not found.", id)
@@ -93,10 +95,10 @@ func (s *shard) notFound(id string, kind groupType) error {
 	return coordinator.Errorf(kerr.GroupIdNotFound, "Group %s is not a %s group.", id, kind)
 }
 
-// withGroup runs fn on a group of one protocol. With create it makes the group if the id is free
-// or, except for share groups, belongs to an empty classic group, whose offsets it takes over.
-func withGroup[G core](s *shard, id string, kind groupType, create bool, fn func(G) error) error {
-	if g, ok := coreOf[G](s, id); ok {
+// withGroup runs fn on a group of type G. With create, it creates the group if the id is unused. A
+// consumer or streams group may also replace an empty classic group, and inherits its offsets.
+func withGroup[G protocolGroup](s *shard, id string, kind groupType, create bool, fn func(G) error) error {
+	if g, ok := groupAs[G](s, id); ok {
 		return fn(g)
 	}
 	if old := s.groups[id]; create && (old == nil || old.groupType() == classicType && old.isEmpty() && kind != shareType) {
@@ -105,18 +107,19 @@ func withGroup[G core](s *shard, id string, kind groupType, create bool, fn func
 	return s.notFound(id, kind)
 }
 
-// withNewGroup runs fn on a new group, which takes the id, and the place of a classic group that
-// has it, only if fn writes something.
-func withNewGroup[G core](s *shard, id string, kind groupType, fn func(G) error) error {
+// withNewGroup runs fn on a new group. The group is kept, and replaces a classic group with the
+// same id, only if fn writes a record.
+func withNewGroup[G protocolGroup](s *shard, id string, kind groupType, fn func(G) error) error {
 	old, _ := s.groups[id].(*classicGroup)
-	g := s.newAssigned(id, kind)
-	if s.groups[id] = g; old != nil {
+	g := s.newAssignedGroup(id, kind)
+	s.groups[id] = g
+	if old != nil {
 		g.Replaces(groupTombstones(old))
 	}
-	err := fn(g.core.(G))
+	err := fn(g.protocolGroup.(G))
 	switch {
 	case old != nil && g.Written():
-		s.dissolve(old, kerr.RebalanceInProgress)
+		s.unloadClassic(old, kerr.RebalanceInProgress)
 	case old != nil:
 		s.groups[id] = old
 	case !g.Written():
@@ -151,15 +154,18 @@ const (
 	keyStreamsTopology           int16 = 23
 )
 
-// kindOf is the protocol that a record type belongs to; false for types that this release does not know.
-func kindOf(key int16) (groupType, bool) {
+// groupTypeOf returns the protocol that a record type belongs to, or false for an unknown record
+// type.
+func groupTypeOf(key int16) (groupType, bool) {
 	switch key {
 	case keyConsumerGroup, keyConsumerPartitions, keyConsumerMember, keyConsumerTargetMetadata, keyConsumerTargetMember,
 		keyConsumerCurrentAssignment, keyConsumerRegex:
 		return consumerType, true
-	case keyShareMember, keyShareGroup, keyShareTargetMetadata, keyShareTargetMember, keyShareCurrentAssignment, keyShareStatePartitions:
+	case keyShareMember, keyShareGroup, keyShareTargetMetadata, keyShareTargetMember, keyShareCurrentAssignment,
+		keyShareStatePartitions:
 		return shareType, true
-	case keyStreamsGroup, keyStreamsMember, keyStreamsTargetMetadata, keyStreamsTargetMember, keyStreamsCurrentAssignment, keyStreamsTopology:
+	case keyStreamsGroup, keyStreamsMember, keyStreamsTargetMetadata, keyStreamsTargetMember, keyStreamsCurrentAssignment,
+		keyStreamsTopology:
 		return streamsType, true
 	}
 	return classicType, false
@@ -180,7 +186,7 @@ func (s *shard) replayAssigned(kind groupType, recordType int16, key *wire.Decod
 	case !exists && value == nil:
 		return nil
 	case !exists:
-		g = s.newAssigned(id, kind)
+		g = s.newAssignedGroup(id, kind)
 		s.groups[id] = g
 	case value == nil && (recordType == keyConsumerGroup || recordType == keyShareGroup || recordType == keyStreamsGroup):
 		delete(s.groups, id)

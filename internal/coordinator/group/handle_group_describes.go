@@ -12,27 +12,30 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// describeAll describes groups of one protocol. blank is a group's entry, with its error if it has one.
+// describeAll describes groups of one protocol. newEntry creates a group's entry in the response,
+// with an error if one is given.
 //
 // Errors by group: UNSUPPORTED_VERSION, INVALID_GROUP_ID, NOT_COORDINATOR,
 // COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND (also for a group of another protocol).
-func describeAll[G core, D any](s *Service, kind groupType, ids []string, describe func(G, *D), blank func(string, error) D, done func([]D)) {
-	all := coordinator.NewGather(len(ids), done)
+func describeAll[G protocolGroup, D any](
+	s *Service, kind groupType, ids []string, describe func(G, *D), newEntry func(string, error) D, done func([]D),
+) {
+	results := coordinator.NewGather(len(ids), done)
 	for i, id := range ids {
-		fail := func(err error) { all.Set(i, blank(id, err)) }
+		fail := func(err error) { results.Set(i, newEntry(id, err)) }
 		if err := s.checkGroupID(kind, id); err != nil {
 			fail(err)
 			continue
 		}
 		s.do("describe a group", id, func(sh *shard) {
-			g, ok := coreOf[G](sh, id)
+			g, ok := groupAs[G](sh, id)
 			if !ok {
 				fail(sh.notFound(id, kind))
 				return
 			}
-			d := blank(id, nil)
+			d := newEntry(id, nil)
 			describe(g, &d)
-			all.Set(i, d)
+			results.Set(i, d)
 		}, fail)
 	}
 }
@@ -55,8 +58,10 @@ func authorizedOperations(requested bool, err error) int32 {
 // descriptionNotStored is the TopologyDescriptionStatus of a broker without a description plugin.
 const descriptionNotStored = 1
 
-// ConsumerGroupDescribe (69), versions 0-1: v1 tells classic members from others (KIP-1099).
-func (s *Service) ConsumerGroupDescribe(_ *rpc.Context, req *protocol.ConsumerGroupDescribeRequest, respond func(*protocol.ConsumerGroupDescribeResponse)) {
+// ConsumerGroupDescribe (69), versions 0-1: v1 marks classic members (KIP-1099).
+func (s *Service) ConsumerGroupDescribe(
+	_ *rpc.Context, req *protocol.ConsumerGroupDescribeRequest, respond func(*protocol.ConsumerGroupDescribeResponse),
+) {
 	type described = protocol.ConsumerGroupDescribeResponseDescribedGroup
 	describeAll(s, consumerType, req.GroupIds, (*consumer.Group).Describe, func(id string, err error) described {
 		d := described{GroupId: id, AuthorizedOperations: authorizedOperations(req.IncludeAuthorizedOperations, err)}
@@ -66,7 +71,9 @@ func (s *Service) ConsumerGroupDescribe(_ *rpc.Context, req *protocol.ConsumerGr
 }
 
 // ShareGroupDescribe (77), version 1.
-func (s *Service) ShareGroupDescribe(_ *rpc.Context, req *protocol.ShareGroupDescribeRequest, respond func(*protocol.ShareGroupDescribeResponse)) {
+func (s *Service) ShareGroupDescribe(
+	_ *rpc.Context, req *protocol.ShareGroupDescribeRequest, respond func(*protocol.ShareGroupDescribeResponse),
+) {
 	type described = protocol.ShareGroupDescribeResponseDescribedGroup
 	describeAll(s, shareType, req.GroupIds, (*sharegroup.Group).Describe, func(id string, err error) described {
 		d := described{GroupId: id, AuthorizedOperations: authorizedOperations(req.IncludeAuthorizedOperations, err)}
@@ -76,7 +83,9 @@ func (s *Service) ShareGroupDescribe(_ *rpc.Context, req *protocol.ShareGroupDes
 }
 
 // StreamsGroupDescribe (89), versions 0-1: v1 has the assignor and the topology description.
-func (s *Service) StreamsGroupDescribe(_ *rpc.Context, req *protocol.StreamsGroupDescribeRequest, respond func(*protocol.StreamsGroupDescribeResponse)) {
+func (s *Service) StreamsGroupDescribe(
+	_ *rpc.Context, req *protocol.StreamsGroupDescribeRequest, respond func(*protocol.StreamsGroupDescribeResponse),
+) {
 	type described = protocol.StreamsGroupDescribeResponseDescribedGroup
 	describeAll(s, streamsType, req.GroupIds, (*streams.Group).Describe, func(id string, err error) described {
 		d := described{GroupId: id, AuthorizedOperations: authorizedOperations(req.IncludeAuthorizedOperations, err)}

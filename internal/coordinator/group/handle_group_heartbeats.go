@@ -14,7 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// whenCommitted calls done with err at once, or without one when all that was written is committed.
+// whenCommitted calls done once all earlier writes are committed, or immediately if err is set.
 func (s *shard) whenCommitted(err error, done func(error)) {
 	if err != nil {
 		done(err)
@@ -23,30 +23,35 @@ func (s *shard) whenCommitted(err error, done func(error)) {
 	s.rt.WhenCommitted(done)
 }
 
-// update runs an event on a group's shard, unless refusal is set, and calls done as whenCommitted does.
-func (s *Service) update(name, groupID string, refusal error, event func(*shard) error, done func(error)) {
-	if refusal != nil {
-		done(refusal)
+// update runs an event on a group's shard and calls done when its writes are committed. If invalid
+// is set, it only reports that error.
+func (s *Service) update(name, groupID string, invalid error, event func(*shard) error, done func(error)) {
+	if invalid != nil {
+		done(invalid)
 		return
 	}
 	s.do(name, groupID, func(sh *shard) { sh.whenCommitted(event(sh), done) }, done)
 }
 
 // ConsumerGroupHeartbeat (68), versions 0-1 (KIP-848): v1 has regular expressions, and the client
-// makes up its member id (KIP-1082).
+// generates its member id (KIP-1082).
 //
 // Path: validate → convert a classic group → consumer.Group.Heartbeat → commit → respond.
 // Errors in order: UNSUPPORTED_VERSION, INVALID_REQUEST, UNSUPPORTED_ASSIGNOR,
 // INVALID_REGULAR_EXPRESSION, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND,
 // GROUP_MAX_SIZE_REACHED, UNKNOWN_MEMBER_ID, UNRELEASED_INSTANCE_ID, FENCED_INSTANCE_ID, FENCED_MEMBER_EPOCH.
-func (s *Service) ConsumerGroupHeartbeat(ctx *rpc.Context, req *protocol.ConsumerGroupHeartbeatRequest, respond func(*protocol.ConsumerGroupHeartbeatResponse)) {
+func (s *Service) ConsumerGroupHeartbeat(
+	ctx *rpc.Context, req *protocol.ConsumerGroupHeartbeatRequest, respond func(*protocol.ConsumerGroupHeartbeatResponse),
+) {
 	joins := req.MemberEpoch == membership.JoinEpoch
 	if ctx.APIVersion == 0 && joins && req.MemberId == "" {
 		req.MemberId = uuid.Draw(s.env.Rand().Read).String()
 	}
 	var resp *protocol.ConsumerGroupHeartbeatResponse
-	s.update("ConsumerGroupHeartbeat", req.GroupId, cmp.Or(s.checkEnabled(consumerType), consumer.Validate(req, s.host)), func(sh *shard) error {
-		if err := sh.admitHeartbeat(req.GroupId, req.MemberEpoch, req.SubscribedTopicNames != nil || req.SubscribedTopicRegex != nil, ctx); err != nil {
+	invalid := cmp.Or(s.checkEnabled(consumerType), consumer.Validate(req, s.host))
+	s.update("ConsumerGroupHeartbeat", req.GroupId, invalid, func(sh *shard) error {
+		resubscribes := req.SubscribedTopicNames != nil || req.SubscribedTopicRegex != nil
+		if err := sh.admitHeartbeat(req.GroupId, req.MemberEpoch, resubscribes, ctx); err != nil {
 			return err
 		}
 		if err := sh.upgrade(req); err != nil {
@@ -67,7 +72,9 @@ func (s *Service) ConsumerGroupHeartbeat(ctx *rpc.Context, req *protocol.Consume
 
 // ShareGroupHeartbeat (76), version 1 (KIP-932). Errors: those of ConsumerGroupHeartbeat that do not
 // concern assignors, regular expressions or static members.
-func (s *Service) ShareGroupHeartbeat(ctx *rpc.Context, req *protocol.ShareGroupHeartbeatRequest, respond func(*protocol.ShareGroupHeartbeatResponse)) {
+func (s *Service) ShareGroupHeartbeat(
+	ctx *rpc.Context, req *protocol.ShareGroupHeartbeatRequest, respond func(*protocol.ShareGroupHeartbeatResponse),
+) {
 	var resp *protocol.ShareGroupHeartbeatResponse
 	s.update("ShareGroupHeartbeat", req.GroupId, cmp.Or(s.checkEnabled(shareType), sharegroup.Validate(req)), func(sh *shard) error {
 		if err := sh.admitHeartbeat(req.GroupId, req.MemberEpoch, req.SubscribedTopicNames != nil, ctx); err != nil {
@@ -89,13 +96,16 @@ func (s *Service) ShareGroupHeartbeat(ctx *rpc.Context, req *protocol.ShareGroup
 // StreamsGroupHeartbeat (88), versions 0-1 (KIP-1071): v1 has a 64-bit recovery lag and the status
 // MISSING_CLIENT_TAGS. Errors: STREAMS_INVALID_TOPOLOGY, and those of ConsumerGroupHeartbeat that do
 // not concern assignors or regular expressions. A missing topic is a status, not an error.
-func (s *Service) StreamsGroupHeartbeat(ctx *rpc.Context, req *protocol.StreamsGroupHeartbeatRequest, respond func(*protocol.StreamsGroupHeartbeatResponse)) {
+func (s *Service) StreamsGroupHeartbeat(
+	ctx *rpc.Context, req *protocol.StreamsGroupHeartbeatRequest, respond func(*protocol.StreamsGroupHeartbeatResponse),
+) {
 	client := streams.Client{Client: s.clientOf(ctx), Version: ctx.APIVersion}
 	client.CreateTopics = func(topics []protocol.CreateTopicsRequestCreatableTopic, done func(error)) {
 		s.host.CreateTopics(ctx, topics, done)
 	}
 	var resp *protocol.StreamsGroupHeartbeatResponse
-	s.update("StreamsGroupHeartbeat", req.GroupId, cmp.Or(s.checkEnabled(streamsType), streams.Validate(req, s.host.IsUserTopic)), func(sh *shard) error {
+	invalid := cmp.Or(s.checkEnabled(streamsType), streams.Validate(req, s.host.IsUserTopic))
+	s.update("StreamsGroupHeartbeat", req.GroupId, invalid, func(sh *shard) error {
 		if err := sh.admitHeartbeat(req.GroupId, req.MemberEpoch, req.ClientTags != nil, ctx); err != nil {
 			return err
 		}

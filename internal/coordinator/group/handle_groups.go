@@ -13,16 +13,16 @@ import (
 
 // ListGroups (16), versions 0-5: v3 flexible, v4 states (KIP-518), v5 types (KIP-848).
 //
-// Every partition that is loaded here answers for its groups.
+// The response combines the groups of all loaded shards.
 // Errors: COORDINATOR_LOAD_IN_PROGRESS, if a partition is still loading.
 func (s *Service) ListGroups(_ *rpc.Context, req *protocol.ListGroupsRequest, respond func(*protocol.ListGroupsResponse)) {
-	states, types := filter(req.StatesFilter), filter(req.TypesFilter)
+	states, types := filterSet(req.StatesFilter), filterSet(req.TypesFilter)
 	partitions := s.runtime.Partitions()
-	type listed struct {
+	type shardGroups struct {
 		groups []protocol.ListGroupsResponseListedGroup
 		err    error
 	}
-	all := coordinator.NewGather(len(partitions), func(parts []listed) {
+	gather := coordinator.NewGather(len(partitions), func(parts []shardGroups) {
 		resp := protocol.NewListGroupsResponse()
 		resp.Groups = []protocol.ListGroupsResponseListedGroup{}
 		for _, p := range parts {
@@ -39,13 +39,13 @@ func (s *Service) ListGroups(_ *rpc.Context, req *protocol.ListGroupsRequest, re
 		respond(resp)
 	})
 	for i, p := range partitions {
-		s.runtime.Do(p, "ListGroups", func(sh *shard) { all.Set(i, listed{groups: sh.list(states, types)}) },
-			func(err error) { all.Set(i, listed{err: err}) })
+		s.runtime.Do(p, "ListGroups", func(sh *shard) { gather.Set(i, shardGroups{groups: sh.list(states, types)}) },
+			func(err error) { gather.Set(i, shardGroups{err: err}) })
 	}
 }
 
-// filter is a set of names in lower case; empty: everything.
-func filter(names []string) map[string]bool {
+// filterSet returns the names in lower case. An empty set matches everything.
+func filterSet(names []string) map[string]bool {
 	set := make(map[string]bool, len(names))
 	for _, n := range names {
 		set[strings.ToLower(strings.TrimSpace(n))] = true
@@ -53,7 +53,7 @@ func filter(names []string) map[string]bool {
 	return set
 }
 
-// filterName is the name under which a filter selects a state.
+// filterName returns the name that selects a state in a filter.
 func filterName(state string) string {
 	if state == "NotReady" {
 		return "not_ready"
@@ -63,7 +63,7 @@ func filterName(state string) string {
 
 func (s *shard) list(states, types map[string]bool) []protocol.ListGroupsResponseListedGroup {
 	var groups []protocol.ListGroupsResponseListedGroup
-	for _, g := range s.sorted() {
+	for _, g := range s.sortedGroups() {
 		if len(states) > 0 && !states[filterName(g.stateName())] || len(types) > 0 && !types[g.groupType().String()] {
 			continue
 		}
@@ -71,7 +71,7 @@ func (s *shard) list(states, types map[string]bool) []protocol.ListGroupsRespons
 		l.GroupId, l.GroupState, l.GroupType = g.groupID(), g.stateName(), g.groupType().String()
 		switch g := g.(type) {
 		case *classicGroup:
-			l.ProtocolType = deref(g.protocolType, "")
+			l.ProtocolType = stringOr(g.protocolType, "")
 		case *assignedGroup:
 			l.ProtocolType = g.kind.String()
 		}
@@ -80,13 +80,16 @@ func (s *shard) list(states, types map[string]bool) []protocol.ListGroupsRespons
 	return groups
 }
 
-// DescribeGroups (15), versions 0-6: v3 authorized operations (KIP-430), v4 static members, v5 flexible, v6 an unknown group
-// is GROUP_ID_NOT_FOUND with a message (KIP-1043); before it is a group in state Dead.
+// DescribeGroups (15), versions 0-6: v3 authorized operations (KIP-430), v4 static members, v5
+// flexible. From v6 an unknown group is GROUP_ID_NOT_FOUND (KIP-1043); earlier versions report it
+// as Dead.
 //
-// Errors by group: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND. Groups of other types than classic are not
-// found.
-func (s *Service) DescribeGroups(ctx *rpc.Context, req *protocol.DescribeGroupsRequest, respond func(*protocol.DescribeGroupsResponse)) {
-	all := coordinator.NewGather(len(req.Groups), func(groups []protocol.DescribeGroupsResponseDescribedGroup) {
+// Errors by group: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND (also for a
+// group that is not classic).
+func (s *Service) DescribeGroups(
+	ctx *rpc.Context, req *protocol.DescribeGroupsRequest, respond func(*protocol.DescribeGroupsResponse),
+) {
+	gather := coordinator.NewGather(len(req.Groups), func(groups []protocol.DescribeGroupsResponseDescribedGroup) {
 		resp := protocol.NewDescribeGroupsResponse()
 		resp.Groups = groups
 		respond(resp)
@@ -97,16 +100,17 @@ func (s *Service) DescribeGroups(ctx *rpc.Context, req *protocol.DescribeGroupsR
 			if req.IncludeAuthorizedOperations && d.ErrorCode == 0 {
 				d.AuthorizedOperations = allGroupOperations
 			}
-			all.Set(i, d)
+			gather.Set(i, d)
 		}, func(err error) {
 			d := protocol.NewDescribeGroupsResponseDescribedGroup()
 			d.GroupId, d.ErrorCode = id, kerr.Code(err)
-			all.Set(i, d)
+			gather.Set(i, d)
 		})
 	}
 }
 
-// allGroupOperations are the bits of what may be done to a group: READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS.
+// allGroupOperations has a bit for each ACL operation on a group: READ, DELETE, DESCRIBE,
+// DESCRIBE_CONFIGS and ALTER_CONFIGS.
 const allGroupOperations = 1<<3 | 1<<6 | 1<<8 | 1<<10 | 1<<11
 
 func (s *shard) describe(id string, version int16) protocol.DescribeGroupsResponseDescribedGroup {
@@ -117,24 +121,24 @@ func (s *shard) describe(id string, version int16) protocol.DescribeGroupsRespon
 		d.GroupState = dead.String()
 		if version >= 6 {
 			d.ErrorCode = kerr.GroupIdNotFound.Code
-			text := "Group " + id + " not found."
+			message := "Group " + id + " not found."
 			if s.groups[id] != nil {
-				text = "Group " + id + " is not a classic group."
+				message = "Group " + id + " is not a classic group."
 			}
-			d.ErrorMessage = new(coordinator.Shorten(text))
+			d.ErrorMessage = new(coordinator.Shorten(message))
 		}
 		return d
 	}
-	d.GroupState, d.ProtocolType = g.stateName(), deref(g.protocolType, "")
+	d.GroupState, d.ProtocolType = g.stateName(), stringOr(g.protocolType, "")
 	if g.state == stable {
-		d.ProtocolData = deref(g.protocol, "")
+		d.ProtocolData = stringOr(g.protocol, "")
 	}
 	for _, m := range g.members {
 		dm := protocol.NewDescribeGroupsResponseDescribedGroupMember()
 		dm.MemberId, dm.GroupInstanceId, dm.ClientId, dm.ClientHost = m.id, m.instanceID, m.clientID, m.clientHost
 		dm.MemberAssignment = m.assignment
 		if g.state == stable {
-			dm.MemberMetadata = m.metadata(deref(g.protocol, ""))
+			dm.MemberMetadata = m.metadata(stringOr(g.protocol, ""))
 		}
 		d.Members = append(d.Members, dm)
 	}
@@ -154,7 +158,7 @@ func (s *Service) DeleteGroups(_ *rpc.Context, req *protocol.DeleteGroupsRequest
 			ids = append(ids, id)
 		}
 	}
-	all := coordinator.NewGather(len(ids), func(results []protocol.DeleteGroupsResponseDeletableGroupResult) {
+	gather := coordinator.NewGather(len(ids), func(results []protocol.DeleteGroupsResponseDeletableGroupResult) {
 		resp := protocol.NewDeleteGroupsResponse()
 		resp.Results = results
 		respond(resp)
@@ -163,15 +167,16 @@ func (s *Service) DeleteGroups(_ *rpc.Context, req *protocol.DeleteGroupsRequest
 		done := func(err error) {
 			r := protocol.NewDeleteGroupsResponseDeletableGroupResult()
 			r.GroupId, r.ErrorCode = id, kerr.Code(err)
-			all.Set(i, r)
+			gather.Set(i, r)
 		}
 		s.do("DeleteGroups", id, func(sh *shard) { sh.deleteGroup(id, done) }, done)
 	}
 }
 
-// deleteGroup deletes a share group's state in the share coordinator, then the group.
+// deleteGroup deletes a group and its offsets. For a share group, it first deletes the state in the
+// share coordinator.
 func (s *shard) deleteGroup(id string, done func(error)) {
-	g, ok := coreOf[*sharegroup.Group](s, id)
+	g, ok := groupAs[*sharegroup.Group](s, id)
 	if !ok {
 		s.deleteRecords(id, done)
 		return
@@ -196,10 +201,10 @@ func (s *shard) deleteRecords(id string, done func(error)) {
 		return
 	}
 	var records []coordinator.Record
-	at := s.offsets.allOf(id)
-	for _, tp := range at {
+	partitions := s.offsets.partitionsOf(id)
+	for _, tp := range partitions {
 		records = append(records, offsetTombstone(id, tp.topic, tp.partition))
 	}
-	s.rt.Logger().Info("The following groups were deleted", "groups", id, "offsets", len(at))
+	s.rt.Logger().Info("Deleting group on request", "group", id, "offsets", len(partitions))
 	s.rt.WriteEach(append(records, groupTombstones(g)...), done)
 }

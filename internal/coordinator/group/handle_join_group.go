@@ -8,17 +8,17 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// JoinGroup (11), versions 0-9: v1 rebalance timeout, v4 a new dynamic member must come back with the id it is given
-// (KIP-394), v5 static members (KIP-345), v6 flexible, v7 protocol type (KIP-559), v8 reason (KIP-800), v9 skip
-// assignment (KIP-814).
+// JoinGroup (11), versions 0-9: v1 rebalance timeout, v4 a new dynamic member must rejoin with the
+// id that it is given (KIP-394), v5 static members (KIP-345), v6 flexible, v7 protocol type
+// (KIP-559), v8 reason (KIP-800), v9 skip assignment (KIP-814).
 //
-// Path: check → shard.join → the generation begins → respond.
+// Path: validate → shard.join → the next generation starts → respond.
 // Errors in order: INVALID_GROUP_ID, INVALID_SESSION_TIMEOUT, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, UNKNOWN_MEMBER_ID
 // (no such group), GROUP_MAX_SIZE_REACHED, INCONSISTENT_GROUP_PROTOCOL, MEMBER_ID_REQUIRED, UNKNOWN_MEMBER_ID,
 // FENCED_INSTANCE_ID.
 func (s *Service) JoinGroup(ctx *rpc.Context, req *protocol.JoinGroupRequest, respond func(*protocol.JoinGroupResponse)) {
 	version := ctx.APIVersion
-	answer := func(resp *protocol.JoinGroupResponse) {
+	finish := func(resp *protocol.JoinGroupResponse) {
 		if version < 7 && resp.ProtocolName == nil {
 			resp.ProtocolName = new(string)
 		}
@@ -26,41 +26,39 @@ func (s *Service) JoinGroup(ctx *rpc.Context, req *protocol.JoinGroupRequest, re
 	}
 	switch {
 	case req.GroupId == "":
-		answer(joinError(req.MemberId, kerr.InvalidGroupId))
+		finish(joinError(req.MemberId, kerr.InvalidGroupId))
 		return
 	case req.SessionTimeoutMs < s.cfg.MinSessionTimeoutMs || req.SessionTimeoutMs > s.cfg.MaxSessionTimeoutMs:
-		answer(joinError(req.MemberId, kerr.InvalidSessionTimeout))
+		finish(joinError(req.MemberId, kerr.InvalidSessionTimeout))
 		return
 	}
 	r := &joinRequest{
-		from: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
+		requester: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
 		clientID: ctx.ClientID, clientHost: ctx.ClientHost(), mayDescribe: s.clientOf(ctx).MayDescribe,
-		protocolType: req.ProtocolType, candidates: candidates(req.Protocols),
+		protocolType: req.ProtocolType, protocols: copyProtocols(req.Protocols),
 		sessionTimeoutMs: req.SessionTimeoutMs, rebalanceTimeoutMs: req.RebalanceTimeoutMs,
-		reason:        deref(req.Reason, "not provided"),
-		knownMemberID: version >= 4, skipAssignment: version >= 9,
-	}
-	if r.reason == "" {
-		r.reason = "not provided"
+		reason:               stringOr(req.Reason, ""),
+		requireKnownMemberID: version >= 4, skipAssignment: version >= 9,
 	}
 	if version == 0 {
 		r.rebalanceTimeoutMs = r.sessionTimeoutMs
 	}
-	s.do("JoinGroup", r.groupID, func(sh *shard) { sh.join(r, answer) }, func(err error) {
-		answer(joinError("", protocolError(err)))
+	s.do("JoinGroup", r.groupID, func(sh *shard) { sh.join(r, finish) }, func(err error) {
+		finish(joinError("", protocolError(err)))
 	})
 }
 
-// candidates copies the protocols out of the request, whose bytes do not outlive it. Of one name the first counts.
-func candidates(protocols []protocol.JoinGroupRequestProtocol) []candidate {
-	all := make([]candidate, 0, len(protocols))
+// copyProtocols copies the protocols, because the request's buffer is reused. Of duplicate names it
+// keeps the first.
+func copyProtocols(protocols []protocol.JoinGroupRequestProtocol) []memberProtocol {
+	copied := make([]memberProtocol, 0, len(protocols))
 	seen := make(map[string]struct{}, len(protocols))
 	for _, p := range protocols {
-		if _, again := seen[p.Name]; again {
+		if _, duplicate := seen[p.Name]; duplicate {
 			continue
 		}
 		seen[p.Name] = struct{}{}
-		all = append(all, candidate{p.Name, bytes.Clone(p.Metadata)})
+		copied = append(copied, memberProtocol{p.Name, bytes.Clone(p.Metadata)})
 	}
-	return all
+	return copied
 }

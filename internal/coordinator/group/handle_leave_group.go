@@ -8,11 +8,11 @@ import (
 
 // LeaveGroup (13), versions 0-5: v3 several members, by instance id too (KIP-345), v4 flexible, v5 reasons (KIP-800).
 //
-// Errors in order: INVALID_GROUP_ID, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS; by member UNKNOWN_MEMBER_ID,
-// FENCED_INSTANCE_ID. Up to v2 the member's error is the answer's.
+// Errors in order: INVALID_GROUP_ID, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS; by member
+// UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID. Up to v2, the member's error becomes the top-level error.
 func (s *Service) LeaveGroup(ctx *rpc.Context, req *protocol.LeaveGroupRequest, respond func(*protocol.LeaveGroupResponse)) {
 	version := ctx.APIVersion
-	answer := func(err error, members []protocol.LeaveGroupResponseMemberResponse) {
+	finish := func(err error, members []protocol.LeaveGroupResponseMemberResponse) {
 		resp := protocol.NewLeaveGroupResponse()
 		resp.ErrorCode = kerr.Code(err)
 		if version >= 3 {
@@ -23,7 +23,7 @@ func (s *Service) LeaveGroup(ctx *rpc.Context, req *protocol.LeaveGroupRequest, 
 		respond(resp)
 	}
 	if req.GroupId == "" {
-		answer(kerr.InvalidGroupId, nil)
+		finish(kerr.InvalidGroupId, nil)
 		return
 	}
 	members := req.Members
@@ -33,12 +33,12 @@ func (s *Service) LeaveGroup(ctx *rpc.Context, req *protocol.LeaveGroupRequest, 
 		members = []protocol.LeaveGroupRequestMemberIdentity{m}
 	}
 	s.do("LeaveGroup", req.GroupId, func(sh *shard) {
-		left, err := sh.leave(req.GroupId, members)
+		results, err := sh.leave(req.GroupId, members)
 		sh.whenCommitted(err, func(err error) {
 			if err != nil {
-				left = nil
+				results = nil
 			}
-			answer(err, left)
+			finish(err, results)
 		})
-	}, func(err error) { answer(err, nil) })
+	}, func(err error) { finish(err, nil) })
 }

@@ -13,9 +13,11 @@ import (
 // Errors in order: by partition UNKNOWN_TOPIC_OR_PARTITION or UNKNOWN_TOPIC_ID; then for all others NOT_COORDINATOR,
 // COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND (v9+) or ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID,
 // ILLEGAL_GENERATION, REBALANCE_IN_PROGRESS; by partition OFFSET_METADATA_TOO_LARGE.
-func (s *Service) OffsetCommit(ctx *rpc.Context, req *protocol.OffsetCommitRequest, respond func(*protocol.OffsetCommitResponse)) {
+func (s *Service) OffsetCommit(
+	ctx *rpc.Context, req *protocol.OffsetCommitRequest, respond func(*protocol.OffsetCommitResponse),
+) {
 	r := &commitRequest{
-		from: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
+		requester: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
 		generation: req.GenerationIdOrMemberEpoch, retentionMs: req.RetentionTimeMs, version: ctx.APIVersion,
 	}
 	finish := s.resolveTopics(r, req.Topics, ctx.APIVersion >= 10)
@@ -27,42 +29,44 @@ func (s *Service) OffsetCommit(ctx *rpc.Context, req *protocol.OffsetCommitReque
 	s.do("OffsetCommit", r.groupID, func(sh *shard) { sh.commit(r, done) }, done)
 }
 
-// resolveTopics puts the partitions that exist into r. finish makes the response, given the outcome
-// of their commit.
-func (s *Service) resolveTopics(r *commitRequest, topics []protocol.OffsetCommitRequestTopic, byID bool) (finish func(error) *protocol.OffsetCommitResponse) {
+// resolveTopics adds the partitions that exist to r. The returned function builds the response from
+// the result of their commit.
+func (s *Service) resolveTopics(
+	r *commitRequest, topics []protocol.OffsetCommitRequestTopic, byID bool,
+) (finish func(error) *protocol.OffsetCommitResponse) {
 	resp := protocol.NewOffsetCommitResponse()
 	resp.Topics = make([]protocol.OffsetCommitResponseTopic, 0, len(topics))
-	// places says for each partition of r.topics where its answer is in resp.
-	type place struct{ topic, partition int }
-	var places [][]place
+	// positions maps each partition in r.topics to its entry in resp.
+	type position struct{ topic, partition int }
+	var positions [][]position
 	for _, t := range topics {
-		topic, ok, unknown := s.findTopic(byID, t.Name, t.TopicId)
-		a := protocol.NewOffsetCommitResponseTopic()
-		a.Name, a.TopicId = t.Name, t.TopicId
-		c := commitTopic{name: topic.Name, id: topic.ID}
-		var at []place
+		topic, ok, errUnknown := s.findTopic(byID, t.Name, t.TopicId)
+		topicResp := protocol.NewOffsetCommitResponseTopic()
+		topicResp.Name, topicResp.TopicId = t.Name, t.TopicId
+		existing := commitTopic{name: topic.Name, id: topic.ID}
+		var topicPositions []position
 		for _, p := range t.Partitions {
-			ap := protocol.NewOffsetCommitResponsePartition()
-			ap.PartitionIndex = p.PartitionIndex
+			partitionResp := protocol.NewOffsetCommitResponsePartition()
+			partitionResp.PartitionIndex = p.PartitionIndex
 			switch {
 			case !ok:
-				ap.ErrorCode = unknown.Code
+				partitionResp.ErrorCode = errUnknown.Code
 			case p.PartitionIndex < 0 || p.PartitionIndex >= topic.Partitions:
-				ap.ErrorCode = kerr.UnknownTopicOrPartition.Code
+				partitionResp.ErrorCode = kerr.UnknownTopicOrPartition.Code
 			default:
-				c.partitions = append(c.partitions, p)
-				at = append(at, place{len(resp.Topics), len(a.Partitions)})
+				existing.partitions = append(existing.partitions, p)
+				topicPositions = append(topicPositions, position{len(resp.Topics), len(topicResp.Partitions)})
 			}
-			a.Partitions = append(a.Partitions, ap)
+			topicResp.Partitions = append(topicResp.Partitions, partitionResp)
 		}
-		resp.Topics = append(resp.Topics, a)
-		if len(c.partitions) > 0 {
-			r.topics, places = append(r.topics, c), append(places, at)
+		resp.Topics = append(resp.Topics, topicResp)
+		if len(existing.partitions) > 0 {
+			r.topics, positions = append(r.topics, existing), append(positions, topicPositions)
 		}
 	}
 	return func(err error) *protocol.OffsetCommitResponse {
 		for i, t := range r.topics {
-			for j, at := range places[i] {
+			for j, at := range positions[i] {
 				code := kerr.Code(err)
 				if err == nil {
 					code = t.errors[j]
@@ -74,8 +78,9 @@ func (s *Service) resolveTopics(r *commitRequest, topics []protocol.OffsetCommit
 	}
 }
 
-// findTopic finds the topic of a request that names it, or gives its id; the error is for when it is not there.
-func (s *Service) findTopic(byID bool, name string, id [16]byte) (t Topic, ok bool, unknown *kerr.Error) {
+// findTopic looks up a topic by id or by name. errUnknown is the error to report if the topic does
+// not exist.
+func (s *Service) findTopic(byID bool, name string, id [16]byte) (t Topic, ok bool, errUnknown *kerr.Error) {
 	if byID {
 		t, ok = s.topics.TopicByID(id)
 		return t, ok, kerr.UnknownTopicId

@@ -9,9 +9,10 @@ import (
 // OffsetDelete (47), version 0 (KIP-496).
 //
 // Errors in order: by partition UNKNOWN_TOPIC_OR_PARTITION; INVALID_GROUP_ID, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS,
-// GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP (not of consumers); by partition GROUP_SUBSCRIBED_TO_TOPIC.
+// GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP (if the members are not consumers); by partition
+// GROUP_SUBSCRIBED_TO_TOPIC.
 func (s *Service) OffsetDelete(_ *rpc.Context, req *protocol.OffsetDeleteRequest, respond func(*protocol.OffsetDeleteResponse)) {
-	answer := func(topics []protocol.OffsetDeleteResponseTopic, err error) {
+	finish := func(topics []protocol.OffsetDeleteResponseTopic, err error) {
 		resp := protocol.NewOffsetDeleteResponse()
 		resp.ErrorCode = kerr.Code(err)
 		if err == nil {
@@ -20,41 +21,41 @@ func (s *Service) OffsetDelete(_ *rpc.Context, req *protocol.OffsetDeleteRequest
 		respond(resp)
 	}
 	if req.GroupId == "" {
-		answer(nil, kerr.InvalidGroupId)
+		finish(nil, kerr.InvalidGroupId)
 		return
 	}
 	var known []protocol.OffsetDeleteRequestTopic
 	var unknown []protocol.OffsetDeleteResponseTopic
 	for _, t := range req.Topics {
 		topic, ok := s.topics.TopicByName(t.Name)
-		k := protocol.NewOffsetDeleteRequestTopic()
-		k.Name = t.Name
-		u := protocol.NewOffsetDeleteResponseTopic()
-		u.Name = t.Name
+		knownTopic := protocol.NewOffsetDeleteRequestTopic()
+		knownTopic.Name = t.Name
+		unknownTopic := protocol.NewOffsetDeleteResponseTopic()
+		unknownTopic.Name = t.Name
 		for _, p := range t.Partitions {
 			if ok && p.PartitionIndex >= 0 && p.PartitionIndex < topic.Partitions {
-				k.Partitions = append(k.Partitions, p)
+				knownTopic.Partitions = append(knownTopic.Partitions, p)
 				continue
 			}
-			up := protocol.NewOffsetDeleteResponsePartition()
-			up.PartitionIndex, up.ErrorCode = p.PartitionIndex, kerr.UnknownTopicOrPartition.Code
-			u.Partitions = append(u.Partitions, up)
+			partitionResp := protocol.NewOffsetDeleteResponsePartition()
+			partitionResp.PartitionIndex, partitionResp.ErrorCode = p.PartitionIndex, kerr.UnknownTopicOrPartition.Code
+			unknownTopic.Partitions = append(unknownTopic.Partitions, partitionResp)
 		}
-		if len(k.Partitions) > 0 {
-			known = append(known, k)
+		if len(knownTopic.Partitions) > 0 {
+			known = append(known, knownTopic)
 		}
-		if len(u.Partitions) > 0 {
-			unknown = append(unknown, u)
+		if len(unknownTopic.Partitions) > 0 {
+			unknown = append(unknown, unknownTopic)
 		}
 	}
 	s.do("OffsetDelete", req.GroupId, func(sh *shard) {
 		sh.deleteOffsets(req.GroupId, known, func(topics []protocol.OffsetDeleteResponseTopic, err error) {
-			answer(mergeTopics(topics, unknown), err)
+			finish(mergeTopics(topics, unknown), err)
 		})
-	}, func(err error) { answer(nil, err) })
+	}, func(err error) { finish(nil, err) })
 }
 
-// mergeTopics adds answers of the same topic together.
+// mergeTopics appends from to to, and combines the partitions of topics with the same name.
 func mergeTopics(to, from []protocol.OffsetDeleteResponseTopic) []protocol.OffsetDeleteResponseTopic {
 next:
 	for _, f := range from {

@@ -10,10 +10,11 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// OffsetFetch (9), versions 1-10: v2 null topics for all, and an error of the group; v5 leader epoch (KIP-320); v6 flexible;
-// v7 only stable offsets (KIP-447); v8 several groups (KIP-709); v9 member epoch (KIP-848); v10 topic ids.
+// OffsetFetch (9), versions 1-10: v2 null means all topics, and a top-level error; v5 leader epoch
+// (KIP-320); v6 flexible; v7 stable offsets (KIP-447); v8 several groups (KIP-709); v9 member epoch
+// (KIP-848); v10 topic ids.
 //
-// Path: shard.fetch → all that was written before is committed → respond.
+// Path: shard.fetch → all earlier writes are committed → respond.
 // Errors in order: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, UNKNOWN_MEMBER_ID, STALE_MEMBER_EPOCH; by partition
 // UNKNOWN_TOPIC_ID, UNSTABLE_OFFSET_COMMIT. An unknown group has no offsets, which is no error.
 func (s *Service) OffsetFetch(ctx *rpc.Context, req *protocol.OffsetFetchRequest, respond func(*protocol.OffsetFetchResponse)) {
@@ -22,20 +23,22 @@ func (s *Service) OffsetFetch(ctx *rpc.Context, req *protocol.OffsetFetchRequest
 		return
 	}
 	byID := ctx.APIVersion >= 10
-	all := coordinator.NewGather(len(req.Groups), func(groups []protocol.OffsetFetchResponseGroup) {
+	gather := coordinator.NewGather(len(req.Groups), func(groups []protocol.OffsetFetchResponseGroup) {
 		resp := protocol.NewOffsetFetchResponse()
 		resp.Groups = groups
 		respond(resp)
 	})
 	for i, g := range req.Groups {
-		r := &fetchRequest{groupID: g.GroupId, memberID: g.MemberId, epoch: g.MemberEpoch, stable: req.RequireStable, all: g.Topics == nil}
+		r := &fetchRequest{
+			groupID: g.GroupId, memberID: g.MemberId, epoch: g.MemberEpoch, requireStable: req.RequireStable, allTopics: g.Topics == nil,
+		}
 		var unknown []protocol.OffsetFetchResponseTopics
 		for _, t := range g.Topics {
 			f := fetchTopic{name: t.Name, partitions: t.PartitionIndexes}
 			if byID {
 				topic, ok := s.topics.TopicByID(t.TopicId)
 				if !ok {
-					unknown = append(unknown, unknownTopic(t.TopicId, t.PartitionIndexes))
+					unknown = append(unknown, unknownTopicResponse(t.TopicId, t.PartitionIndexes))
 					continue
 				}
 				f.name, f.id = topic.Name, topic.ID
@@ -45,58 +48,59 @@ func (s *Service) OffsetFetch(ctx *rpc.Context, req *protocol.OffsetFetchRequest
 			r.topics = append(r.topics, f)
 		}
 		s.fetchGroup(r, func(topics []fetchedTopic, err error) {
-			a := protocol.NewOffsetFetchResponseGroup()
-			a.GroupId, a.ErrorCode = r.groupID, kerr.Code(err)
+			result := protocol.NewOffsetFetchResponseGroup()
+			result.GroupId, result.ErrorCode = r.groupID, kerr.Code(err)
 			if err == nil {
-				a.Topics = make([]protocol.OffsetFetchResponseTopics, 0, len(topics)+len(unknown))
+				result.Topics = make([]protocol.OffsetFetchResponseTopics, 0, len(topics)+len(unknown))
 				for _, t := range topics {
-					if at, ok := s.fetched(t, byID); ok {
-						a.Topics = append(a.Topics, at)
+					if topicResp, ok := s.topicResponse(t, byID); ok {
+						result.Topics = append(result.Topics, topicResp)
 					}
 				}
-				a.Topics = append(a.Topics, unknown...)
+				result.Topics = append(result.Topics, unknown...)
 			}
-			all.Set(i, a)
+			gather.Set(i, result)
 		})
 	}
 }
 
-// fetched is a topic's answer. Of all topics, those that are asked for by id and are no more are left out.
-func (s *Service) fetched(t fetchedTopic, byID bool) (protocol.OffsetFetchResponseTopics, bool) {
-	a := protocol.NewOffsetFetchResponseTopics()
-	a.Name, a.TopicId = t.name, t.id
-	if byID && a.TopicId == uuid.Zero {
+// topicResponse converts one topic's result. It returns false for a deleted topic if the response
+// identifies topics by id.
+func (s *Service) topicResponse(t fetchedTopic, byID bool) (protocol.OffsetFetchResponseTopics, bool) {
+	result := protocol.NewOffsetFetchResponseTopics()
+	result.Name, result.TopicId = t.name, t.id
+	if byID && result.TopicId == uuid.Zero {
 		topic, ok := s.topics.TopicByName(t.name)
 		if !ok {
-			return a, false
+			return result, false
 		}
-		a.TopicId = topic.ID
+		result.TopicId = topic.ID
 	}
 	for _, p := range t.partitions {
-		ap := protocol.NewOffsetFetchResponsePartitions()
-		ap.PartitionIndex, ap.ErrorCode = p.partition, p.err
-		ap.CommittedOffset, ap.CommittedLeaderEpoch = p.offset.offset, p.offset.leaderEpoch
-		ap.Metadata = &p.offset.metadata
-		a.Partitions = append(a.Partitions, ap)
+		partitionResp := protocol.NewOffsetFetchResponsePartitions()
+		partitionResp.PartitionIndex, partitionResp.ErrorCode = p.partition, p.err
+		partitionResp.CommittedOffset, partitionResp.CommittedLeaderEpoch = p.offset.offset, p.offset.leaderEpoch
+		partitionResp.Metadata = &p.offset.metadata
+		result.Partitions = append(result.Partitions, partitionResp)
 	}
-	return a, true
+	return result, true
 }
 
-func unknownTopic(id uuid.UUID, partitions []int32) protocol.OffsetFetchResponseTopics {
-	a := protocol.NewOffsetFetchResponseTopics()
-	a.TopicId = id
+func unknownTopicResponse(id uuid.UUID, partitions []int32) protocol.OffsetFetchResponseTopics {
+	result := protocol.NewOffsetFetchResponseTopics()
+	result.TopicId = id
 	for _, p := range partitions {
-		ap := protocol.NewOffsetFetchResponsePartitions()
-		ap.PartitionIndex, ap.CommittedOffset, ap.ErrorCode = p, -1, kerr.UnknownTopicId.Code
-		ap.Metadata = new(string)
-		a.Partitions = append(a.Partitions, ap)
+		partitionResp := protocol.NewOffsetFetchResponsePartitions()
+		partitionResp.PartitionIndex, partitionResp.CommittedOffset, partitionResp.ErrorCode = p, -1, kerr.UnknownTopicId.Code
+		partitionResp.Metadata = new(string)
+		result.Partitions = append(result.Partitions, partitionResp)
 	}
-	return a
+	return result
 }
 
-// fetchOneGroup is the form up to v7.
+// fetchOneGroup handles versions up to 7, which name a single group.
 func (s *Service) fetchOneGroup(version int16, req *protocol.OffsetFetchRequest, respond func(*protocol.OffsetFetchResponse)) {
-	r := &fetchRequest{groupID: req.GroupId, epoch: -1, stable: req.RequireStable, all: version >= 2 && req.Topics == nil}
+	r := &fetchRequest{groupID: req.GroupId, epoch: -1, requireStable: req.RequireStable, allTopics: version >= 2 && req.Topics == nil}
 	for _, t := range req.Topics {
 		f := fetchTopic{name: t.Name, partitions: t.PartitionIndexes}
 		if topic, ok := s.topics.TopicByName(t.Name); ok {
@@ -113,32 +117,32 @@ func (s *Service) fetchOneGroup(version int16, req *protocol.OffsetFetchRequest,
 		case err != nil: // v1 has errors by partition only
 			topics = nil
 			for _, t := range r.topics {
-				a := fetchedTopic{name: t.name}
+				result := fetchedTopic{name: t.name}
 				for _, p := range t.partitions {
-					a.partitions = append(a.partitions, fetchedPartition{p, noOffset, kerr.Code(err)})
+					result.partitions = append(result.partitions, fetchedPartition{p, noOffset, kerr.Code(err)})
 				}
-				topics = append(topics, a)
+				topics = append(topics, result)
 			}
 		}
 		resp.Topics = make([]protocol.OffsetFetchResponseTopic, 0, len(topics))
 		for _, t := range topics {
-			a := protocol.NewOffsetFetchResponseTopic()
-			a.Name = t.name
+			result := protocol.NewOffsetFetchResponseTopic()
+			result.Name = t.name
 			for _, p := range t.partitions {
-				ap := protocol.NewOffsetFetchResponsePartition()
-				ap.PartitionIndex, ap.ErrorCode = p.partition, p.err
-				ap.CommittedOffset, ap.CommittedLeaderEpoch = p.offset.offset, p.offset.leaderEpoch
-				ap.Metadata = &p.offset.metadata
-				a.Partitions = append(a.Partitions, ap)
+				partitionResp := protocol.NewOffsetFetchResponsePartition()
+				partitionResp.PartitionIndex, partitionResp.ErrorCode = p.partition, p.err
+				partitionResp.CommittedOffset, partitionResp.CommittedLeaderEpoch = p.offset.offset, p.offset.leaderEpoch
+				partitionResp.Metadata = &p.offset.metadata
+				result.Partitions = append(result.Partitions, partitionResp)
 			}
-			resp.Topics = append(resp.Topics, a)
+			resp.Topics = append(resp.Topics, result)
 		}
 		respond(resp)
 	})
 }
 
-// fetchGroup reads the offsets of a group and answers when what it has read is committed: an offset that was seen
-// once never goes back.
+// fetchGroup reads a group's offsets, and calls done once everything that it read is committed. A
+// client therefore never sees an offset that a failover could undo.
 func (s *Service) fetchGroup(r *fetchRequest, done func([]fetchedTopic, error)) {
 	s.do("OffsetFetch", r.groupID, func(sh *shard) {
 		topics, err := sh.fetch(r)
@@ -148,7 +152,7 @@ func (s *Service) fetchGroup(r *fetchRequest, done func([]fetchedTopic, error)) 
 		}
 		sh.rt.WhenCommitted(func(err error) {
 			if errors.Is(err, kerr.CoordinatorNotAvailable) {
-				err = kerr.NotCoordinator // which consumers before 3.9 retry, and this one they do not
+				err = kerr.NotCoordinator // consumers before 3.9 retry only this error
 			}
 			done(topics, err)
 		})

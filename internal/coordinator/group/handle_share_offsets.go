@@ -18,12 +18,15 @@ type (
 	shareOffset      = protocol.DescribeShareGroupOffsetsResponsePartition
 )
 
-// DescribeShareGroupOffsets (90), versions 0-1: v1 has the lag (KIP-1226). Null topics stand for all
-// that the group has state for.
+// DescribeShareGroupOffsets (90), versions 0-1: v1 adds the lag (KIP-1226). Null topics select all
+// topics that the group has state for.
 //
-// Path: the share coordinator has the start offset, the partition's leader the end.
+// Path: ask the share coordinator for the start offset and the partition's leader for the end.
 // Errors by group: UNSUPPORTED_VERSION, INVALID_GROUP_ID, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS.
-func (s *Service) DescribeShareGroupOffsets(_ *rpc.Context, req *protocol.DescribeShareGroupOffsetsRequest, respond func(*protocol.DescribeShareGroupOffsetsResponse)) {
+func (s *Service) DescribeShareGroupOffsets(
+	_ *rpc.Context, req *protocol.DescribeShareGroupOffsetsRequest,
+	respond func(*protocol.DescribeShareGroupOffsetsResponse),
+) {
 	coordinator.Each(req.Groups, func(q protocol.DescribeShareGroupOffsetsRequestGroup, done func(shareGroupOffset)) {
 		describe := func(err error) {
 			if err != nil {
@@ -39,7 +42,7 @@ func (s *Service) DescribeShareGroupOffsets(_ *rpc.Context, req *protocol.Descri
 			return
 		}
 		s.do("DescribeShareGroupOffsets", q.GroupId, func(sh *shard) {
-			if g, ok := coreOf[*sharegroup.Group](sh, q.GroupId); ok {
+			if g, ok := groupAs[*sharegroup.Group](sh, q.GroupId); ok {
 				for t, partitions := range g.Initialized().ByTopic(s.host) {
 					q.Topics = append(q.Topics, shareTopicQuery{TopicName: t.Name, Partitions: partitions})
 				}
@@ -57,8 +60,10 @@ func (s *Service) describeShareTopic(groupID string, q shareTopicQuery, done fun
 			done(o)
 			return
 		}
-		s.host.ShareState(share.Summarize, share.Key{Group: groupID, Topic: topic.ID, Partition: partition}, share.State{}, func(state share.State, err error) {
-			if o.ErrorCode = kerr.Code(err); err == nil {
+		key := share.Key{Group: groupID, Topic: topic.ID, Partition: partition}
+		s.host.ShareState(share.Summarize, key, share.State{}, func(state share.State, err error) {
+			o.ErrorCode = kerr.Code(err)
+			if err == nil {
 				o.StartOffset, o.LeaderEpoch = state.StartOffset, state.LeaderEpoch
 			}
 			if o.StartOffset == share.NoOffset || state.Completed < 0 {
@@ -66,7 +71,8 @@ func (s *Service) describeShareTopic(groupID string, q shareTopicQuery, done fun
 				return
 			}
 			s.host.EndOffset(topic.Name, partition, func(end int64, err error) {
-				if o.ErrorCode = kerr.Code(err); err == nil {
+				o.ErrorCode = kerr.Code(err)
+				if err == nil {
 					o.Lag = end - o.StartOffset - int64(state.Completed)
 				}
 				done(o)
@@ -78,7 +84,9 @@ func (s *Service) describeShareTopic(groupID string, q shareTopicQuery, done fun
 }
 
 // changeShareState runs an administrator's change on a share group, and calls done when it is committed.
-func (s *Service) changeShareState(ctx *rpc.Context, groupID string, create bool, change func(*sharegroup.Group, func(error)), done func(error)) {
+func (s *Service) changeShareState(
+	ctx *rpc.Context, groupID string, create bool, change func(*sharegroup.Group, func(error)), done func(error),
+) {
 	if err := s.checkGroupID(shareType, groupID); err != nil {
 		done(err)
 		return
@@ -103,7 +111,9 @@ func (s *Service) changeShareState(ctx *rpc.Context, groupID string, create bool
 //
 // Errors: those of DescribeShareGroupOffsets, GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP; by partition
 // UNKNOWN_TOPIC_OR_PARTITION.
-func (s *Service) AlterShareGroupOffsets(ctx *rpc.Context, req *protocol.AlterShareGroupOffsetsRequest, respond func(*protocol.AlterShareGroupOffsetsResponse)) {
+func (s *Service) AlterShareGroupOffsets(
+	ctx *rpc.Context, req *protocol.AlterShareGroupOffsetsRequest, respond func(*protocol.AlterShareGroupOffsetsResponse),
+) {
 	resp, starts := protocol.NewAlterShareGroupOffsetsResponse(), make(map[membership.Unit]int64)
 	for _, t := range req.Topics {
 		topic, _ := s.host.TopicByName(t.TopicName)
@@ -119,8 +129,10 @@ func (s *Service) AlterShareGroupOffsets(ctx *rpc.Context, req *protocol.AlterSh
 		}
 		resp.Responses = append(resp.Responses, result)
 	}
-	s.changeShareState(ctx, req.GroupId, true, func(g *sharegroup.Group, done func(error)) { g.AlterOffsets(starts, done) }, func(err error) {
-		if resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err); err != nil {
+	alter := func(g *sharegroup.Group, done func(error)) { g.AlterOffsets(starts, done) }
+	s.changeShareState(ctx, req.GroupId, true, alter, func(err error) {
+		resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
+		if err != nil {
 			resp.Responses = nil
 		}
 		respond(resp)
@@ -129,7 +141,9 @@ func (s *Service) AlterShareGroupOffsets(ctx *rpc.Context, req *protocol.AlterSh
 
 // DeleteShareGroupOffsets (92), version 0. Errors: those of AlterShareGroupOffsets, with
 // UNKNOWN_TOPIC_OR_PARTITION also for a topic that the group has no state for.
-func (s *Service) DeleteShareGroupOffsets(ctx *rpc.Context, req *protocol.DeleteShareGroupOffsetsRequest, respond func(*protocol.DeleteShareGroupOffsetsResponse)) {
+func (s *Service) DeleteShareGroupOffsets(
+	ctx *rpc.Context, req *protocol.DeleteShareGroupOffsetsRequest, respond func(*protocol.DeleteShareGroupOffsetsResponse),
+) {
 	resp := protocol.NewDeleteShareGroupOffsetsResponse()
 	s.changeShareState(ctx, req.GroupId, false, func(g *sharegroup.Group, done func(error)) {
 		chosen := make(map[uuid.UUID]bool)
@@ -138,13 +152,15 @@ func (s *Service) DeleteShareGroupOffsets(ctx *rpc.Context, req *protocol.Delete
 			if topic, _ := s.host.TopicByName(t.TopicName); g.HasState(topic) {
 				r.TopicId, chosen[topic.ID] = topic.ID, true
 			} else {
-				r.ErrorCode, r.ErrorMessage = coordinator.ErrorFields(coordinator.Errorf(kerr.UnknownTopicOrPartition, "The group has no offsets for this topic."))
+				err := coordinator.Errorf(kerr.UnknownTopicOrPartition, "The group has no offsets for this topic.")
+				r.ErrorCode, r.ErrorMessage = coordinator.ErrorFields(err)
 			}
 			resp.Responses = append(resp.Responses, r)
 		}
 		g.DeleteState(func(t Topic) bool { return chosen[t.ID] }, done)
 	}, func(err error) {
-		if resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err); err != nil {
+		resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
+		if err != nil {
 			resp.Responses = nil
 		}
 		respond(resp)

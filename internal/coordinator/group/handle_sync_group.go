@@ -12,7 +12,7 @@ import (
 
 // SyncGroup (14), versions 0-5: v3 static members, v4 flexible, v5 the protocol must be named (KIP-559).
 //
-// Path: check → shard.sync → the leader's assignment is committed → respond.
+// Path: validate → shard.sync → the leader's assignment is committed → respond.
 // Errors in order: INCONSISTENT_GROUP_PROTOCOL (v5 without protocol), INVALID_GROUP_ID, NOT_COORDINATOR,
 // UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION, INCONSISTENT_GROUP_PROTOCOL, REBALANCE_IN_PROGRESS (also while the
 // coordinator loads), COORDINATOR_NOT_AVAILABLE.
@@ -26,7 +26,7 @@ func (s *Service) SyncGroup(ctx *rpc.Context, req *protocol.SyncGroupRequest, re
 		return
 	}
 	r := &syncRequest{
-		from: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId, generation: req.GenerationId,
+		requester: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId, generation: req.GenerationId,
 		protocolType: req.ProtocolType, protocol: req.ProtocolName,
 		assignments: make(map[string][]byte, len(req.Assignments)),
 	}
@@ -34,13 +34,13 @@ func (s *Service) SyncGroup(ctx *rpc.Context, req *protocol.SyncGroupRequest, re
 		r.assignments[a.MemberId] = bytes.Clone(a.Assignment)
 	}
 	s.do("SyncGroup", r.groupID, func(sh *shard) {
-		if g, ok := coreOf[*consumer.Group](sh, r.groupID); ok {
+		if g, ok := groupAs[*consumer.Group](sh, r.groupID); ok {
 			sh.syncConsumerGroup(g, r, respond)
 			return
 		}
 		sh.sync(r, respond)
 	}, func(err error) {
-		if errors.Is(err, kerr.CoordinatorLoadInProgress) { // fatal to Java clients here
+		if errors.Is(err, kerr.CoordinatorLoadInProgress) { // Java clients treat it as fatal in SyncGroup
 			err = kerr.RebalanceInProgress
 		}
 		respond(syncError(protocolError(err)))

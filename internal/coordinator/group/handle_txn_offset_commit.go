@@ -18,13 +18,15 @@ import (
 // offsets are pending until CompleteTransaction.
 // Errors in order: by partition UNKNOWN_TOPIC_OR_PARTITION or UNKNOWN_TOPIC_ID; INVALID_GROUP_ID,
 // NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, those of the verification, those of OffsetCommit.
-func (s *Service) TxnOffsetCommit(ctx *rpc.Context, req *protocol.TxnOffsetCommitRequest, respond func(*protocol.TxnOffsetCommitResponse)) {
+func (s *Service) TxnOffsetCommit(
+	ctx *rpc.Context, req *protocol.TxnOffsetCommitRequest, respond func(*protocol.TxnOffsetCommitResponse),
+) {
 	version := ctx.APIVersion
 	r := &commitRequest{
-		from: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
+		requester: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
 		generation: req.GenerationIdOrMemberEpoch, retentionMs: -1,
 	}
-	finish := s.resolveTopics(r, plainTopics(req.Topics), version >= 6)
+	finish := s.resolveTopics(r, toOffsetCommitTopics(req.Topics), version >= 6)
 	done := func(err error) { respond(txnCommitResponse(finish(txnCommitError(err, version)))) }
 	if len(r.topics) == 0 || r.groupID == "" {
 		done(kerr.InvalidGroupId) // reported only for partitions that exist
@@ -42,7 +44,7 @@ func (s *Service) TxnOffsetCommit(ctx *rpc.Context, req *protocol.TxnOffsetCommi
 	}, done)
 }
 
-// txnCommitError replaces an error by one that the client's version knows.
+// txnCommitError maps an error to one that the client's version can handle.
 func txnCommitError(err error, version int16) error {
 	switch {
 	case errors.Is(err, kerr.NetworkException), errors.Is(err, kerr.CoordinatorLoadInProgress):
@@ -58,20 +60,20 @@ func txnCommitError(err error, version int16) error {
 	return err
 }
 
-func plainTopics(topics []protocol.TxnOffsetCommitRequestTopic) []protocol.OffsetCommitRequestTopic {
-	plain := make([]protocol.OffsetCommitRequestTopic, len(topics))
+func toOffsetCommitTopics(topics []protocol.TxnOffsetCommitRequestTopic) []protocol.OffsetCommitRequestTopic {
+	converted := make([]protocol.OffsetCommitRequestTopic, len(topics))
 	for i, t := range topics {
-		plain[i].Name, plain[i].TopicId = t.Name, t.TopicId
+		converted[i].Name, converted[i].TopicId = t.Name, t.TopicId
 		for _, p := range t.Partitions {
-			plain[i].Partitions = append(plain[i].Partitions, protocol.OffsetCommitRequestPartition(p))
+			converted[i].Partitions = append(converted[i].Partitions, protocol.OffsetCommitRequestPartition(p))
 		}
 	}
-	return plain
+	return converted
 }
 
-func txnCommitResponse(plain *protocol.OffsetCommitResponse) *protocol.TxnOffsetCommitResponse {
+func txnCommitResponse(converted *protocol.OffsetCommitResponse) *protocol.TxnOffsetCommitResponse {
 	resp := protocol.NewTxnOffsetCommitResponse()
-	for _, t := range plain.Topics {
+	for _, t := range converted.Topics {
 		topic := protocol.TxnOffsetCommitResponseTopic{Name: t.Name, TopicId: t.TopicId}
 		for _, p := range t.Partitions {
 			topic.Partitions = append(topic.Partitions, protocol.TxnOffsetCommitResponsePartition(p))

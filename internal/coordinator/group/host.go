@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// Host is what the group coordinator needs of its broker. Any goroutine may call it.
+// Host is the group coordinator's view of its broker. Any goroutine may call it.
 type Host interface {
 	membership.Cluster
 	share.Store
@@ -20,9 +20,9 @@ type Host interface {
 	FeatureLevel(name string) int16
 	// IsUserTopic reports whether a name is legal and not that of an internal topic.
 	IsUserTopic(name string) bool
-	// MayDescribe reports whether the sender of a request may know of a topic.
+	// MayDescribe reports whether a request's principal has the DESCRIBE permission on a topic.
 	MayDescribe(ctx *rpc.Context, topic string) bool
-	// CreateTopics creates topics in the name of a request's sender. It does not keep ctx.
+	// CreateTopics creates topics as the request's principal. It does not retain ctx.
 	CreateTopics(ctx *rpc.Context, topics []protocol.CreateTopicsRequestCreatableTopic, done func(error))
 	// EndOffset asks a partition's leader for its high watermark.
 	EndOffset(topic string, partition int32, done func(int64, error))
@@ -32,12 +32,13 @@ type Host interface {
 }
 
 func (s *Service) clientOf(ctx *rpc.Context) membership.Client {
-	return membership.Client{ID: ctx.ClientID, Host: ctx.ClientHost(), MayDescribe: func(topic string) bool { return s.host.MayDescribe(ctx, topic) }}
+	mayDescribe := func(topic string) bool { return s.host.MayDescribe(ctx, topic) }
+	return membership.Client{ID: ctx.ClientID, Host: ctx.ClientHost(), MayDescribe: mayDescribe}
 }
 
 var features = [...]string{consumerType: "group.version", shareType: "share.version", streamsType: "streams.version"}
 
-// checkEnabled is UNSUPPORTED_VERSION for a protocol that the cluster or this broker has turned off.
+// checkEnabled returns UNSUPPORTED_VERSION if the cluster or this broker has disabled a protocol.
 func (s *Service) checkEnabled(kind groupType) error {
 	if s.host.FeatureLevel(features[kind]) < 1 || kind != shareType && !slices.Contains(s.cfg.Protocols, kind.String()) {
 		return kerr.UnsupportedVersion

@@ -44,7 +44,7 @@ func (h testHost) Setting(_ string, s membership.Setting) string {
 }
 
 func dumpAssigned(a *assignedGroup) string {
-	switch g := a.core.(type) {
+	switch g := a.protocolGroup.(type) {
 	case *consumer.Group:
 		return dumpEpochs(&g.Group)
 	case *sharegroup.Group:

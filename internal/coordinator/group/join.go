@@ -2,65 +2,72 @@ package group
 
 import (
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// joinRequest is a JoinGroup as the state needs it; the bytes are its own.
+// joinRequest is a validated JoinGroup. It owns its byte slices.
 type joinRequest struct {
-	from               budget.Requester
-	groupID, memberID  string
-	instanceID         *string
-	clientID           string
-	clientHost         string
-	mayDescribe        func(topic string) bool
-	protocolType       string
-	candidates         []candidate
-	sessionTimeoutMs   int32
-	rebalanceTimeoutMs int32
-	reason             string
-	knownMemberID      bool // v4+: a new dynamic member has to come back with the id it is given (KIP-394)
-	skipAssignment     bool // v9+: a static leader can be told not to assign (KIP-814)
+	requester            budget.Requester
+	groupID, memberID    string
+	instanceID           *string
+	clientID             string
+	clientHost           string
+	mayDescribe          func(topic string) bool
+	protocolType         string
+	protocols            []memberProtocol
+	sessionTimeoutMs     int32
+	rebalanceTimeoutMs   int32
+	reason               string
+	requireKnownMemberID bool // v4+: a new dynamic member must rejoin with the id that it is given (KIP-394)
+	skipAssignment       bool // v9+: the response can tell a static leader to skip the assignment (KIP-814)
 }
 
-type joinAnswer = func(*protocol.JoinGroupResponse)
+// clientReason formats the client's reason for joining (KIP-800) as a suffix for the log.
+func (r *joinRequest) clientReason() string {
+	if r.reason == "" {
+		return ""
+	}
+	return " (client: " + r.reason + ")"
+}
 
-// join is JoinGroup. The answer comes when the group's next generation begins, or at once with an error, a member id
-// to come back with, or, to a member that knows nothing new, the generation that is.
-func (s *shard) join(r *joinRequest, answer joinAnswer) {
+type joinCallback = func(*protocol.JoinGroupResponse)
+
+// join handles JoinGroup. The response normally waits for the group's next generation. It is
+// immediate for an error, for MEMBER_ID_REQUIRED, and for a member whose metadata has not changed.
+func (s *shard) join(r *joinRequest, respond joinCallback) {
 	if err := s.admitJoin(r); err != nil {
-		answer(joinError(r.memberID, protocolError(err)))
+		respond(joinError(r.memberID, protocolError(err)))
 		return
 	}
-	if g, ok := coreOf[*consumer.Group](s, r.groupID); ok && !g.IsEmpty() {
-		s.joinConsumerGroup(g, r, answer)
+	if g, ok := groupAs[*consumer.Group](s, r.groupID); ok && !g.IsEmpty() {
+		s.joinConsumerGroup(g, r, respond)
 		return
 	}
 	g, err := s.groupToJoin(r)
 	switch {
 	case err != nil:
-		answer(joinError(r.memberID, err))
-	case !s.accepts(g, r.memberID):
+		respond(joinError(r.memberID, err))
+	case !s.hasCapacityFor(g, r.memberID):
 		g.remove(r.memberID)
-		answer(joinError("", kerr.GroupMaxSizeReached))
-	case !g.supports(r.protocolType, r.candidates):
-		answer(joinError(r.memberID, kerr.InconsistentGroupProtocol))
+		respond(joinError("", kerr.GroupMaxSizeReached))
+	case !g.supports(r.protocolType, r.protocols):
+		respond(joinError(r.memberID, kerr.InconsistentGroupProtocol))
 	case r.memberID == "":
-		s.joinNew(g, r, answer)
+		s.joinNew(g, r, respond)
 	default:
-		s.joinExisting(g, r, answer)
+		s.joinExisting(g, r, respond)
 	}
 }
 
-// groupToJoin finds the classic group, or makes it: then the log knows of it before anybody else does. An empty consumer
-// or streams group becomes a classic one.
+// groupToJoin returns the classic group, and creates it if needed. It appends a new group's record
+// before any member joins. An empty consumer or streams group is converted to a classic group.
 func (s *shard) groupToJoin(r *joinRequest) (*classicGroup, *kerr.Error) {
 	var records []coordinator.Record
 	switch g := s.groups[r.groupID].(type) {
@@ -75,23 +82,24 @@ func (s *shard) groupToJoin(r *joinRequest) (*classicGroup, *kerr.Error) {
 	if r.memberID != "" {
 		return nil, kerr.UnknownMemberId
 	}
-	g := s.newClassic(r.groupID)
+	g := s.newClassicGroup(r.groupID)
 	g.stateTimeMs = s.nowMs()
 	if _, err := s.rt.Append(append(records, groupRecord(g, nil))); err != nil {
-		g.log().Warn("Failed to write empty metadata for group", "error", err)
+		g.log().Warn("Cannot store a new group; the client retries", "error", err)
 		return nil, protocolError(err)
 	}
 	s.groups[g.id] = g
 	return g, nil
 }
 
-// accepts is the group's size limit (KIP-389). While members rejoin, those who wait count, not those who are known: so the
-// last to come stay out when the limit was lowered.
-func (s *shard) accepts(g *classicGroup, memberID string) bool {
+// hasCapacityFor enforces group.max.size (KIP-389). During a rebalance, only members that have
+// rejoined count. If the limit was lowered, the last members to rejoin are therefore the ones
+// rejected.
+func (s *shard) hasCapacityFor(g *classicGroup, memberID string) bool {
 	m, ok := g.byID[memberID]
 	switch g.state {
 	case preparingRebalance:
-		return ok && m.awaitJoin != nil || g.awaitingJoin < int(s.cfg.MaxSize)
+		return ok && m.pendingJoinResponse != nil || g.awaitingJoin < int(s.cfg.MaxSize)
 	case completingRebalance, stable:
 		return ok || len(g.members) < int(s.cfg.MaxSize)
 	default:
@@ -99,184 +107,175 @@ func (s *shard) accepts(g *classicGroup, memberID string) bool {
 	}
 }
 
-// joinNew takes in one who has no member id yet.
-func (s *shard) joinNew(g *classicGroup, r *joinRequest, answer joinAnswer) {
+// joinNew handles a JoinGroup without a member id.
+func (s *shard) joinNew(g *classicGroup, r *joinRequest, respond joinCallback) {
 	if r.instanceID != nil {
 		id := s.rt.NewMemberID(*r.instanceID)
-		if old, ok := g.static[*r.instanceID]; ok {
-			g.log().Info("Static member with unknown member id joins group. Replacing previously mapped member",
-				"instanceId", *r.instanceID, "state", g.state.String(), "memberId", id, "replaced", old)
-			s.replaceStatic(g, r, old, id, answer)
+		if old, ok := g.staticMembers[*r.instanceID]; ok {
+			g.log().Info("Static member restarted", "instanceId", *r.instanceID, "memberId", id, "oldMemberId", old)
+			s.replaceStatic(g, r, old, id, respond)
 			return
 		}
-		g.log().Info("Static member with unknown member id joins group. Created a new member id",
-			"instanceId", *r.instanceID, "state", g.state.String(), "memberId", id)
-		s.addMember(g, r, id, answer)
+		s.addMember(g, r, id, respond)
 		return
 	}
 	id := s.rt.NewMemberID(r.clientID)
-	if !r.knownMemberID {
-		g.log().Info("Dynamic member with unknown member id joins group. Created a new member id and added the member to the group",
-			"state", g.state.String(), "memberId", id)
-		s.addMember(g, r, id, answer)
+	if !r.requireKnownMemberID {
+		s.addMember(g, r, id, respond)
 		return
 	}
-	g.log().Info("Dynamic member with unknown member id joins group. Created a new member id and requesting the member to rejoin with this id",
-		"state", g.state.String(), "memberId", id)
+	g.log().Debug("Issued a member id", "memberId", id)
 	t := s.rt.NewTimer("pending member "+id, func() { s.expireMember(g, id) })
-	g.expectMembers()
+	g.initMemberMaps()
 	g.pendingJoin[id] = t
 	t.Reset(ms(r.sessionTimeoutMs))
-	answer(joinError(id, kerr.MemberIdRequired))
+	respond(joinError(id, kerr.MemberIdRequired))
 }
 
-// joinExisting takes in one who has a member id: pending since joinNew, or a member that rejoins.
-func (s *shard) joinExisting(g *classicGroup, r *joinRequest, answer joinAnswer) {
+// joinExisting handles a JoinGroup with a member id, from a pending member or one that rejoins.
+func (s *shard) joinExisting(g *classicGroup, r *joinRequest, respond joinCallback) {
 	if _, pending := g.pendingJoin[r.memberID]; pending {
 		if r.instanceID != nil {
-			// Only dynamic members are asked to come back with an id.
-			answer(joinError(r.memberID, kerr.UnknownServerError))
+			// Only dynamic members get MEMBER_ID_REQUIRED.
+			respond(joinError(r.memberID, kerr.UnknownServerError))
 			return
 		}
-		g.log().Info("Pending dynamic member joins group. Adding to the group now", "state", g.state.String(), "memberId", r.memberID)
-		s.addMember(g, r, r.memberID, answer)
+		s.addMember(g, r, r.memberID, respond)
 		return
 	}
-	if err := g.validate(r.memberID, r.instanceID, "join-group"); err != nil {
-		answer(joinError(r.memberID, protocolError(err)))
+	if err := g.validateMember(r.memberID, r.instanceID, "join-group"); err != nil {
+		respond(joinError(r.memberID, protocolError(err)))
 		return
 	}
 	m := g.byID[r.memberID]
-	rejoin := func(why string) {
-		g.update(m, r.candidates, r.rebalanceTimeoutMs, r.sessionTimeoutMs, answer)
-		s.prepareOrCompleteJoin(g, why+"; client reason: "+r.reason)
+	rejoin := func(reason string) {
+		g.update(m, r.protocols, r.rebalanceTimeoutMs, r.sessionTimeoutMs, respond)
+		s.prepareOrCompleteJoin(g, "member "+m.id+" "+reason+r.clientReason())
 	}
 	switch g.state {
 	case preparingRebalance:
-		rejoin("Member " + m.id + " is joining group during " + g.state.String())
+		rejoin("rejoined")
 	case completingRebalance:
-		if !m.matches(r.candidates) {
-			rejoin("Updating metadata for member " + m.id + " during " + g.state.String())
+		if !m.matches(r.protocols) {
+			rejoin("changed its subscription or protocols")
 			return
 		}
-		answer(s.joined(g, m)) // it may have missed the answer: here it is again
+		respond(s.joinResponse(g, m)) // the member may have lost the first response
 	case stable:
 		switch {
-		case g.isLeader(m.id): // something that only the leader sees has changed, such as a topic's partitions
-			rejoin("Leader " + m.id + " re-joining group during " + g.state.String())
-		case !m.matches(r.candidates):
-			rejoin("Updating metadata for member " + m.id + " during " + g.state.String())
+		case g.isLeader(m.id): // the leader rejoins when it sees a change that needs a new assignment, such as added partitions
+			rejoin("is the leader and asked for a rebalance")
+		case !m.matches(r.protocols):
+			rejoin("changed its subscription or protocols")
 		default:
-			resp := s.joined(g, m)
+			resp := s.joinResponse(g, m)
 			resp.Members = nil
-			answer(resp)
+			respond(resp)
 		}
 	default:
-		g.log().Warn("Attempt to add rejoining member in unexpected group state", "memberId", m.id, "state", g.state.String())
-		answer(joinError(m.id, kerr.UnknownMemberId))
+		g.log().Warn("Rejected a member of a group whose state allows no members", "memberId", m.id, "state", g.state.String())
+		respond(joinError(m.id, kerr.UnknownMemberId))
 	}
 }
 
-// joined is the answer of the present generation.
-func (s *shard) joined(g *classicGroup, m *member) *protocol.JoinGroupResponse {
+// joinResponse builds a member's JoinGroup response for the current generation.
+func (s *shard) joinResponse(g *classicGroup, m *member) *protocol.JoinGroupResponse {
 	resp := protocol.NewJoinGroupResponse()
 	resp.MemberId, resp.GenerationId = m.id, g.generation
-	resp.ProtocolName, resp.ProtocolType, resp.Leader = g.protocol, g.protocolType, deref(g.leader, "")
+	resp.ProtocolName, resp.ProtocolType, resp.Leader = g.protocol, g.protocolType, stringOr(g.leader, "")
 	if g.isLeader(m.id) {
-		resp.Members = g.memberData()
+		resp.Members = g.joinResponseMembers()
 	}
 	return resp
 }
 
-func (s *shard) addMember(g *classicGroup, r *joinRequest, id string, answer joinAnswer) {
+func (s *shard) addMember(g *classicGroup, r *joinRequest, id string, respond joinCallback) {
 	m := &member{
 		id: id, instanceID: r.instanceID, clientID: r.clientID, clientHost: r.clientHost,
 		rebalanceTimeoutMs: r.rebalanceTimeoutMs, sessionTimeoutMs: r.sessionTimeoutMs,
-		protocolType: r.protocolType, candidates: r.candidates, isNew: true,
+		protocolType: r.protocolType, protocols: r.protocols, isNew: true,
 	}
 	m.heartbeat = s.heartbeatTimer(g, m)
-	if g.state == preparingRebalance && g.previous == empty {
+	if g.state == preparingRebalance && g.previousState == empty {
 		g.newMemberAdded = true
 	}
-	g.add(m, answer)
-	// A new member cannot send heartbeats before it has its answer, and a client that has gone away cannot be told
-	// from one that waits: its JoinGroup is given up after five minutes.
+	g.add(m, respond)
+	// A new member cannot send heartbeats before it has its response, so the coordinator cannot
+	// detect that its client is gone. The member expires after newMemberJoinTimeout instead.
 	m.heartbeat.Reset(newMemberJoinTimeout)
-	s.prepareOrCompleteJoin(g, fmt.Sprintf("Adding new member %s with group instance id %s; client reason: %s",
-		id, deref(r.instanceID, "null"), r.reason))
+	g.log().Info("Member joined its group", "memberId", id, "instanceId", stringOr(r.instanceID, ""), "clientHost", r.clientHost)
+	s.prepareOrCompleteJoin(g, "member "+id+" joined"+r.clientReason())
 }
 
-// replaceStatic lets a static member that has lost its member id (it restarted) take its place again (KIP-345). A stable
-// group whose protocol stays the same is not rebalanced.
-func (s *shard) replaceStatic(g *classicGroup, r *joinRequest, oldID, newID string, answer joinAnswer) {
-	formerLeader := deref(g.leader, "")
-	copyMember := func(of *member) *member {
-		c := *of
-		c.awaitJoin, c.awaitSync, c.isNew = nil, nil, false
+// replaceStatic handles a static member that has restarted and lost its member id (KIP-345). A
+// stable group does not rebalance unless the selected protocol changes.
+func (s *shard) replaceStatic(g *classicGroup, r *joinRequest, oldID, newID string, respond joinCallback) {
+	formerLeader := stringOr(g.leader, "")
+	copyMember := func(original *member) *member {
+		c := *original
+		c.pendingJoinResponse, c.pendingSyncResponse, c.isNew = nil, nil, false
 		c.heartbeat = s.heartbeatTimer(g, &c)
 		return &c
 	}
 	m := g.replaceStatic(*r.instanceID, oldID, newID, copyMember)
 	m.heartbeat.Reset(ms(m.sessionTimeoutMs))
 	before := *m
-	g.update(m, r.candidates, r.rebalanceTimeoutMs, r.sessionTimeoutMs, answer)
+	g.update(m, r.protocols, r.rebalanceTimeoutMs, r.sessionTimeoutMs, respond)
 
 	switch g.state {
 	case stable:
-		if deref(g.protocol, "") != g.selectProtocol() {
-			s.prepareOrCompleteJoin(g, fmt.Sprintf("Group's selectedProtocol will change because static member %s with instance id %s "+
-				"joined with change of protocol; client reason: %s", newID, *r.instanceID, r.reason))
+		if stringOr(g.protocol, "") != g.selectProtocol() {
+			s.prepareOrCompleteJoin(g, "static member "+*r.instanceID+" restarted with other protocols"+r.clientReason())
 			return
 		}
-		g.log().Info("Static member which joins during Stable stage and doesn't affect the selected protocol will not trigger a rebalance")
-		stored := func(err error) { s.staticStored(g, m, &before, r, oldID, formerLeader, err) }
+		onStored := func(err error) { s.finishStaticRejoin(g, m, &before, r, oldID, formerLeader, err) }
 		if _, err := s.rt.Append([]coordinator.Record{groupRecord(g, nil)}); err != nil {
-			stored(err)
+			onStored(err)
 			return
 		}
-		s.rt.WhenCommitted(stored)
+		s.rt.WhenCommitted(onStored)
 	case completingRebalance:
-		// The leader may already have been told of the old id, and would assign to it.
-		s.prepareRebalance(g, fmt.Sprintf("Updating metadata for static member %s with instance id %s; client reason: %s",
-			newID, *r.instanceID, r.reason))
+		// The leader may have received the old member id, and would assign partitions to it.
+		s.prepareRebalance(g, "static member "+*r.instanceID+" restarted during a rebalance"+r.clientReason())
 	default:
 		s.maybeCompleteJoin(g)
 	}
 }
 
-// staticStored answers a static member that has taken its place in a stable group. When that could not be stored, the
-// place goes back to the old member id.
-func (s *shard) staticStored(g *classicGroup, m, before *member, r *joinRequest, oldID, formerLeader string, err error) {
-	if !s.current(g) || g.byID[m.id] != m || g.state == dead {
-		return // it has left, was replaced again, or the group is gone: it has had its answer
+// finishStaticRejoin responds to a static member that has rejoined a stable group. If the group's
+// record could not be written, it restores the old member id.
+func (s *shard) finishStaticRejoin(g *classicGroup, m, before *member, r *joinRequest, oldID, formerLeader string, err error) {
+	if !s.isCurrent(g) || g.byID[m.id] != m || g.state == dead {
+		return // the member left, was replaced again or lost its group, and got its response then
 	}
 	if err != nil {
-		g.log().Warn("Failed to persist metadata for group static member, reverting to the old member id",
-			"memberId", m.id, "instanceId", *r.instanceID, "old", oldID, "error", err)
+		g.log().Warn("Cannot store a static member's new id; it keeps the old one until the client retries",
+			"memberId", m.id, "instanceId", *r.instanceID, "oldMemberId", oldID, "error", err)
 		resp := joinError("", protocolError(err))
 		resp.GenerationId, resp.ProtocolName, resp.ProtocolType, resp.Leader = g.generation, g.protocol, g.protocolType, formerLeader
-		g.answerJoin(m, resp)
-		g.update(m, before.candidates, before.rebalanceTimeoutMs, before.sessionTimeoutMs, nil)
-		old := g.replaceStatic(*r.instanceID, m.id, oldID, func(of *member) *member {
-			c := *of
+		g.respondToJoin(m, resp)
+		g.update(m, before.protocols, before.rebalanceTimeoutMs, before.sessionTimeoutMs, nil)
+		old := g.replaceStatic(*r.instanceID, m.id, oldID, func(original *member) *member {
+			c := *original
 			c.heartbeat = s.heartbeatTimer(g, &c)
 			return &c
 		})
 		old.heartbeat.Reset(ms(old.sessionTimeoutMs))
 		return
 	}
-	resp := s.joined(g, m)
+	resp := s.joinResponse(g, m)
 	if r.skipAssignment {
 		resp.SkipAssignment = g.isLeader(m.id)
 	} else {
-		// Clients that do not know SkipAssignment would assign, which a stable group ignores: they are told that
-		// the member which they replace still leads.
+		// An older client would compute an assignment, which a stable group ignores. Naming the
+		// replaced member as leader prevents that.
 		resp.Leader, resp.Members = formerLeader, nil
 	}
-	g.answerJoin(m, resp)
+	g.respondToJoin(m, resp)
 }
 
-// prepareOrCompleteJoin begins a rebalance, or ends the one that is on if this was the last to join.
+// prepareOrCompleteJoin starts a rebalance, or completes the current one if all members have
+// rejoined.
 func (s *shard) prepareOrCompleteJoin(g *classicGroup, reason string) {
 	if g.canRebalance() {
 		s.prepareRebalance(g, reason)
@@ -285,31 +284,33 @@ func (s *shard) prepareOrCompleteJoin(g *classicGroup, reason string) {
 	s.maybeCompleteJoin(g)
 }
 
-// maybeCompleteJoin ends the join phase if all have joined, but not the delay of the very first one.
+// maybeCompleteJoin ends the join phase if all members have joined. It does not cut the initial
+// rebalance delay short.
 func (s *shard) maybeCompleteJoin(g *classicGroup) {
-	if g.state == preparingRebalance && g.previous != empty && g.allJoined() {
+	if g.state == preparingRebalance && g.previousState != empty && g.allJoined() {
 		s.completeJoin(g)
 	}
 }
 
-// prepareRebalance asks all members to join: by their next heartbeat, or by the answer they wait for.
+// prepareRebalance starts a rebalance. Members learn of it from their next heartbeat or their
+// pending SyncGroup.
 func (s *shard) prepareRebalance(g *classicGroup, reason string) {
 	if g.state == completingRebalance {
 		s.resetAssignment(g, kerr.RebalanceInProgress)
 	}
 	clear(g.pendingSync)
-	s.expectRebalance(g)
+	s.initRebalanceTimers(g)
 	g.syncTimer.Stop()
 
 	initial := g.state == empty
 	if initial {
-		// More members of a new group are likely to come: wait a little for them (KIP-134).
+		// More members are likely to join a new group, so wait briefly for them (KIP-134).
 		delay := s.cfg.InitialRebalanceDelayMs
 		remaining := max(g.rebalanceTimeoutMs()-delay, 0)
-		g.joinTimer.Start(ms(delay), func() { s.initialDelayOver(g, delay, remaining) })
+		g.joinTimer.Start(ms(delay), func() { s.onInitialDelayExpired(g, delay, remaining) })
 	}
 	g.transition(preparingRebalance, s.nowMs())
-	g.log().Info("Preparing to rebalance group", "state", g.state.String(), "oldGeneration", g.generation, "reason", reason)
+	g.log().Info("Rebalancing group", "generation", g.generation, "reason", reason)
 	if initial {
 		return
 	}
@@ -320,9 +321,9 @@ func (s *shard) prepareRebalance(g *classicGroup, reason string) {
 	g.joinTimer.Start(ms(g.rebalanceTimeoutMs()), func() { s.completeJoin(g) })
 }
 
-// initialDelayOver extends the delay while members keep coming, up to the rebalance timeout.
-func (s *shard) initialDelayOver(g *classicGroup, delay, remaining int32) {
-	if !s.current(g) {
+// onInitialDelayExpired extends the delay while members keep joining, up to the rebalance timeout.
+func (s *shard) onInitialDelayExpired(g *classicGroup, delay, remaining int32) {
+	if !s.isCurrent(g) {
 		return
 	}
 	if !g.newMemberAdded || remaining == 0 {
@@ -331,45 +332,46 @@ func (s *shard) initialDelayOver(g *classicGroup, delay, remaining int32) {
 	}
 	g.newMemberAdded = false
 	next := min(s.cfg.InitialRebalanceDelayMs, remaining)
-	left := max(remaining-delay, 0)
-	g.joinTimer.Start(ms(next), func() { s.initialDelayOver(g, next, left) })
+	nextRemaining := max(remaining-delay, 0)
+	g.joinTimer.Start(ms(next), func() { s.onInitialDelayExpired(g, next, nextRemaining) })
 }
 
-// completeJoin begins the next generation with those who have joined. Dynamic members that have not are out.
+// completeJoin removes the dynamic members that have not rejoined, and starts the next generation.
 func (s *shard) completeJoin(g *classicGroup) {
 	g.joinTimer.Stop()
-	if !s.current(g) || g.state != preparingRebalance {
+	if !s.isCurrent(g) || g.state != preparingRebalance {
 		return
 	}
 	var absent []string
 	for _, m := range slices.Clone(g.members) {
-		if m.awaitJoin == nil && m.instanceID == nil {
+		if m.pendingJoinResponse == nil && m.instanceID == nil {
 			absent = append(absent, m.id)
 			g.remove(m.id)
 		}
 	}
 	if len(absent) > 0 {
-		g.log().Info("Group removed dynamic members who haven't joined", "members", strings.Join(absent, ","))
+		g.log().Info("Removed members that did not rejoin within the rebalance timeout", "members", logattr.List(absent))
 	}
 	if !g.electJoinedLeader() && len(g.members) > 0 {
-		// Only static members are left, and none is here: wait until their sessions end.
-		g.log().Error("Group could not complete rebalance because no members rejoined")
+		// Only static members remain, and none has rejoined. Wait for one to rejoin or for their
+		// sessions to expire.
+		g.log().Warn("Rebalance is stalled, because no static member has rejoined; check that the consumers are running")
 		g.joinTimer.Start(ms(g.rebalanceTimeoutMs()), func() { s.completeJoin(g) })
 		return
 	}
 	g.nextGeneration(s.nowMs())
 	if g.state == empty {
-		g.log().Info("Group is now empty", "generation", g.generation)
-		// If this is lost the last generation comes back when the group is loaded, without members that could take
-		// part in it: no harm.
+		g.log().Info("Group has no members left", "generation", g.generation)
+		// Losing this record is harmless. The next load restores the previous generation, whose
+		// members then expire.
 		if _, err := s.rt.Append([]coordinator.Record{groupRecord(g, nil)}); err != nil {
-			g.log().Warn("Failed to write empty metadata for group", "error", err)
+			g.log().Warn("Cannot store that a group is empty", "error", err)
 		}
 		return
 	}
-	g.log().Info("Stabilized group", "generation", g.generation, "members", len(g.members))
+	g.log().Info("Started group generation", "generation", g.generation, "members", len(g.members))
 	for _, m := range g.members {
-		g.answerJoin(m, s.joined(g, m))
+		g.respondToJoin(m, s.joinResponse(g, m))
 		m.heartbeat.Reset(ms(m.sessionTimeoutMs))
 		m.isNew = false
 		g.pendingSync[m.id] = struct{}{}
@@ -378,7 +380,7 @@ func (s *shard) completeJoin(g *classicGroup) {
 	g.syncTimer.Start(ms(g.rebalanceTimeoutMs()), func() { s.expireSync(g, generation) })
 }
 
-// protocolError is the protocol error in err.
+// protocolError returns the protocol error that err wraps, or UNKNOWN_SERVER_ERROR.
 func protocolError(err error) *kerr.Error {
 	var e *kerr.Error
 	if errors.As(err, &e) {

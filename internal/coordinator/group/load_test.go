@@ -153,8 +153,8 @@ func TestTransactions(t *testing.T) {
 			if got.offset != c.want || o.hasPending("g", "t", 0) != c.open {
 				t.Errorf("offset %d, open %v; want %d, %v", got.offset, o.hasPending("g", "t", 0), c.want, c.open)
 			}
-			if !c.open && (len(o.pending) > 0 || len(o.open) > 0) && c.name != "a tombstone removes what is pending" {
-				t.Errorf("left over: %v %v", o.pending, o.open)
+			if !c.open && (len(o.pending) > 0 || len(o.openProducers) > 0) && c.name != "a tombstone removes what is pending" {
+				t.Errorf("left over: %v %v", o.pending, o.openProducers)
 			}
 		})
 	}

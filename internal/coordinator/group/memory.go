@@ -5,13 +5,14 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 )
 
-// The memory of a group's parts, without their names and contents.
+// Estimated memory of a group's parts, excluding their names and contents.
 const (
 	groupBytes   = 400
 	memberBytes  = 800
 	pendingBytes = 300
 	offsetBytes  = 160
-	// recordBytes and recordExpansion estimate what a record of an assignedGroup becomes in memory.
+	// recordBytes and recordExpansion estimate the memory that one record of an assignedGroup
+	// occupies after replay.
 	recordBytes, recordExpansion = 300, 3
 )
 
@@ -44,30 +45,31 @@ func (g groupOffsets) bytes() (n int) {
 }
 
 func (g *classicGroup) bytes() int {
-	n := len(deref(g.protocolType, "")) + len(deref(g.protocol, ""))
+	n := len(stringOr(g.protocolType, "")) + len(stringOr(g.protocol, ""))
 	for _, m := range g.members {
-		n += memberBytes + len(m.id) + len(m.clientID) + len(deref(m.instanceID, "")) + len(m.protocolType) + candidateBytes(m.candidates) + len(m.assignment)
+		n += memberBytes + len(m.id) + len(m.clientID) + len(stringOr(m.instanceID, "")) + len(m.protocolType)
+		n += protocolBytes(m.protocols) + len(m.assignment)
 	}
 	for id := range g.pendingJoin {
-		n += pendingBytes + 2*len(id) // the timer's name has the id too
+		n += pendingBytes + 2*len(id) // the timer's name repeats the id
 	}
 	return n
 }
 
-func candidateBytes(candidates []candidate) (n int) {
-	for _, c := range candidates {
+func protocolBytes(protocols []memberProtocol) (n int) {
+	for _, c := range protocols {
 		n += 64 + len(c.name) + len(c.metadata)
 	}
 	return n
 }
 
-// recordName tells the records of one assignedGroup apart.
+// recordName identifies a record within an assignedGroup.
 type recordName struct {
 	recordType int16
 	name       string
 }
 
-// noteRecord keeps the group's size in step with its live records.
+// noteRecord updates the group's size when a record is written or deleted.
 func (g *assignedGroup) noteRecord(r recordName, value []byte) {
 	g.bytes -= g.recordSizes[r]
 	if value == nil {
@@ -81,7 +83,8 @@ func (g *assignedGroup) noteRecord(r recordName, value []byte) {
 	g.bytes += g.recordSizes[r]
 }
 
-// standing is that of a client which adds a member or an offset to a group.
+// standing classifies a client that adds a member or an offset: it either creates a group or joins
+// one.
 func (s *shard) standing(groupID string) budget.Standing {
 	if s.groups[groupID] == nil {
 		return budget.New
@@ -89,63 +92,64 @@ func (s *shard) standing(groupID string) budget.Standing {
 	return budget.Joining
 }
 
-// admitJoin asks for room unless a member rejoins with no more than it had.
+// admitJoin checks the memory budget, unless a member rejoins with metadata that has not grown.
 func (s *shard) admitJoin(r *joinRequest) error {
-	size := candidateBytes(r.candidates)
+	size := protocolBytes(r.protocols)
 	switch g := s.groups[r.groupID].(type) {
 	case *classicGroup:
 		m := g.byID[r.memberID]
 		if m == nil && r.instanceID != nil {
-			m = g.byID[g.static[*r.instanceID]]
+			m = g.byID[g.staticMembers[*r.instanceID]]
 		}
 		if m != nil {
-			return s.admitGrowth(size-candidateBytes(m.candidates), r.from)
+			return s.admitGrowth(size-protocolBytes(m.protocols), r.requester)
 		}
 	case *assignedGroup:
 		if _, member := g.recordSizes[recordName{keyConsumerMember, r.memberID}]; member {
-			return s.admitGrowth(size, r.from)
+			return s.admitGrowth(size, r.requester)
 		}
 	}
-	size += memberBytes + len(r.groupID) + 2*len(r.clientID) + 2*len(deref(r.instanceID, "")) + len(r.protocolType)
-	return s.rt.Admit(s.standing(r.groupID), size, r.from)
+	size += memberBytes + len(r.groupID) + 2*len(r.clientID) + 2*len(stringOr(r.instanceID, "")) + len(r.protocolType)
+	return s.rt.Admit(s.standing(r.groupID), size, r.requester)
 }
 
-// admitAssignment asks for room for the assignment that a classic group's leader has computed.
+// admitAssignment checks the memory budget for the assignment that a classic group's leader has
+// sent.
 func (s *shard) admitAssignment(g *classicGroup, r *syncRequest) error {
 	growth := 0
 	for _, m := range g.members {
 		growth += len(r.assignments[m.id]) - len(m.assignment)
 	}
-	return s.admitGrowth(growth, r.from)
+	return s.admitGrowth(growth, r.requester)
 }
 
-func (s *shard) admitGrowth(bytes int, from budget.Requester) error {
+func (s *shard) admitGrowth(bytes int, requester budget.Requester) error {
 	if bytes <= 0 {
 		return nil
 	}
-	return s.rt.Admit(budget.Established, bytes, from)
+	return s.rt.Admit(budget.Established, bytes, requester)
 }
 
-// admitHeartbeat asks for room for a member that joins, or that sends a new subscription.
-func (s *shard) admitHeartbeat(groupID string, epoch int32, resubscribes bool, from budget.Requester) error {
+// admitHeartbeat checks the memory budget for a member that joins or changes its subscription.
+func (s *shard) admitHeartbeat(groupID string, epoch int32, resubscribes bool, requester budget.Requester) error {
 	switch {
 	case epoch == membership.JoinEpoch:
-		return s.rt.Admit(s.standing(groupID), memberBytes+len(groupID), from)
+		return s.rt.Admit(s.standing(groupID), memberBytes+len(groupID), requester)
 	case epoch > 0 && resubscribes:
-		return s.admitGrowth(recordBytes, from)
+		return s.admitGrowth(recordBytes, requester)
 	}
 	return nil
 }
 
-// admitCommit asks for room unless a commit only replaces offsets. The offsets of a transaction are
-// held beside the committed ones until it ends.
+// admitCommit checks the memory budget, unless a commit only replaces offsets. A transaction's
+// offsets need memory in addition to the committed ones until it ends.
 func (s *shard) admitCommit(r *commitRequest) error {
 	added, growth, committed := 0, 0, s.offsets.committed[r.groupID]
 	for _, t := range r.topics {
 		for _, p := range t.partitions {
-			metadata := len(deref(p.CommittedMetadata, ""))
-			switch old, known := committed.get(t.name, p.PartitionIndex); {
-			case !known:
+			metadata := len(stringOr(p.CommittedMetadata, ""))
+			switch old, exists := committed.get(t.name, p.PartitionIndex); {
+			case !exists:
 				added += offsetBytes + len(t.name) + metadata
 			case r.txn != nil:
 				growth += offsetBytes + len(t.name) + metadata
@@ -154,8 +158,8 @@ func (s *shard) admitCommit(r *commitRequest) error {
 			}
 		}
 	}
-	if added == 0 || r.generation >= 0 { // a member's first commit of a partition is part of its work
-		return s.admitGrowth(added+growth, r.from)
+	if added == 0 || r.generation >= 0 { // an existing member may always commit a new partition
+		return s.admitGrowth(added+growth, r.requester)
 	}
-	return s.rt.Admit(s.standing(r.groupID), added+growth+len(r.groupID), r.from)
+	return s.rt.Admit(s.standing(r.groupID), added+growth+len(r.groupID), r.requester)
 }

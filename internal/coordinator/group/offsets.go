@@ -11,34 +11,39 @@ import (
 // offset is one committed offset.
 type offset struct {
 	offset       int64
-	leaderEpoch  int32 // -1 unknown
+	leaderEpoch  int32 // -1 if unknown
 	metadata     string
 	commitTimeMs int64
-	expireTimeMs int64     // -1: retention applies; set by commits of v2-4 with a retention time
+	expireTimeMs int64     // set by v2-4 commits with a retention time; otherwise -1
 	topicID      uuid.UUID // zero before 4.4-IV2
-	recordOffset int64     // where in the log the record is: the later one counts
+	recordOffset int64     // position of the record in __consumer_offsets; the later record wins
 }
 
-// usable says whether the offset belongs to the topic that is asked for: a topic that was deleted and made again has
-// another id. A zero id, on either side, is not compared.
-func (o offset) usable(topicID uuid.UUID) bool {
+// matchesTopic reports whether the offset belongs to this incarnation of its topic. A recreated
+// topic has a new id. The zero id, on either side, matches any id.
+func (o offset) matchesTopic(topicID uuid.UUID) bool {
 	return o.topicID == uuid.Zero || topicID == uuid.Zero || o.topicID == topicID
 }
 
-// offsets is what the groups of one partition have committed, and what open transactions have pending.
+// offsets holds the committed and the pending transactional offsets of one shard (Kafka's
+// OffsetMetadataManager).
 type offsets struct {
-	committed groupOffsets
-	pending   map[int64]groupOffsets        // by producer id; moved to committed, or dropped, by its end marker
-	open      map[string]map[int64]struct{} // by group: the producers with something pending
+	committed     groupOffsets
+	pending       map[int64]groupOffsets        // by producer id, until the transaction's marker
+	openProducers map[string]map[int64]struct{} // by group: the producers with pending offsets
 }
 
 func newOffsets() offsets {
-	return offsets{committed: make(groupOffsets), pending: make(map[int64]groupOffsets), open: make(map[string]map[int64]struct{})}
+	return offsets{
+		committed:     make(groupOffsets),
+		pending:       make(map[int64]groupOffsets),
+		openProducers: make(map[string]map[int64]struct{}),
+	}
 }
 
-// hasPending says whether a transaction that may change a committed offset is open (KIP-447).
+// hasPending reports whether an open transaction may change the partition's offset (KIP-447).
 func (o *offsets) hasPending(group, topic string, partition int32) bool {
-	for producer := range o.open[group] {
+	for producer := range o.openProducers[group] {
 		if _, ok := o.pending[producer][group].get(topic, partition); ok {
 			return true
 		}
@@ -46,25 +51,25 @@ func (o *offsets) hasPending(group, topic string, partition int32) bool {
 	return false
 }
 
-// hasOfOtherTopic reports whether a committed or pending offset belongs to a topic that has the
+// belongsToOtherTopic reports whether a committed or pending offset belongs to a topic that has the
 // same name but another id.
-func (o *offsets) hasOfOtherTopic(group string, tp topicPartition, id uuid.UUID) bool {
-	for producer := range o.open[group] {
-		if v, ok := o.pending[producer][group].get(tp.topic, tp.partition); ok && !v.usable(id) {
+func (o *offsets) belongsToOtherTopic(group string, tp topicPartition, id uuid.UUID) bool {
+	for producer := range o.openProducers[group] {
+		if v, ok := o.pending[producer][group].get(tp.topic, tp.partition); ok && !v.matchesTopic(id) {
 			return true
 		}
 	}
 	v, ok := o.committed[group].get(tp.topic, tp.partition)
-	return ok && !v.usable(id)
+	return ok && !v.matchesTopic(id)
 }
 
-// allOf lists where a group has a committed or pending offset, in order.
-func (o *offsets) allOf(group string) []topicPartition {
+// partitionsOf lists the partitions for which a group has a committed or pending offset, sorted.
+func (o *offsets) partitionsOf(group string) []topicPartition {
 	set := make(map[topicPartition]struct{})
 	for tp := range o.committed[group].all() {
 		set[tp] = struct{}{}
 	}
-	for producer := range o.open[group] {
+	for producer := range o.openProducers[group] {
 		for tp := range o.pending[producer][group].all() {
 			set[tp] = struct{}{}
 		}
@@ -79,7 +84,7 @@ func offsetFromValue(v *protocol.OffsetCommitValue, recordOffset int64) offset {
 	}
 }
 
-// replayCommit stores an offset: at once, or as pending in its producer's transaction.
+// replayCommit stores an offset as committed, or as pending if it is part of a transaction.
 func (o *offsets) replayCommit(producerID int64, group, topic string, partition int32, v offset) {
 	if producerID < 0 {
 		o.committed.put(group, topic, partition, v)
@@ -89,32 +94,33 @@ func (o *offsets) replayCommit(producerID int64, group, topic string, partition 
 		o.pending[producerID] = make(groupOffsets)
 	}
 	o.pending[producerID].put(group, topic, partition, v)
-	if o.open[group] == nil {
-		o.open[group] = make(map[int64]struct{})
+	if o.openProducers[group] == nil {
+		o.openProducers[group] = make(map[int64]struct{})
 	}
-	o.open[group][producerID] = struct{}{}
+	o.openProducers[group][producerID] = struct{}{}
 }
 
-// replayTombstone removes an offset, and what open transactions would set it to.
+// replayTombstone removes a partition's committed offset and its pending offsets.
 func (o *offsets) replayTombstone(group, topic string, partition int32) {
 	o.committed.remove(group, topic, partition)
-	for producer := range o.open[group] {
+	for producer := range o.openProducers[group] {
 		o.pending[producer].remove(group, topic, partition)
-		if _, left := o.pending[producer][group]; !left {
-			o.close(group, producer)
+		if _, remains := o.pending[producer][group]; !remains {
+			o.removeOpenProducer(group, producer)
 		}
 	}
 }
 
-func (o *offsets) close(group string, producer int64) {
-	delete(o.open[group], producer)
-	if len(o.open[group]) == 0 {
-		delete(o.open, group)
+func (o *offsets) removeOpenProducer(group string, producer int64) {
+	delete(o.openProducers[group], producer)
+	if len(o.openProducers[group]) == 0 {
+		delete(o.openProducers, group)
 	}
 }
 
-// replayEnd ends a transaction. Between a plain commit and a transaction's the one whose record is later counts,
-// not the one whose marker is: compaction of the log would keep the later record.
+// replayEnd commits or aborts a transaction's pending offsets. If a plain commit competes with one
+// of them, the later offset record wins, regardless of the marker's position. Compaction would keep
+// the same record.
 func (o *offsets) replayEnd(producerID int64, commit bool) {
 	pending, ok := o.pending[producerID]
 	if !ok {
@@ -122,7 +128,7 @@ func (o *offsets) replayEnd(producerID int64, commit bool) {
 	}
 	delete(o.pending, producerID)
 	for group, topics := range pending {
-		o.close(group, producerID)
+		o.removeOpenProducer(group, producerID)
 		if !commit {
 			continue
 		}

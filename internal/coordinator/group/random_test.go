@@ -278,7 +278,7 @@ func (h *history) settled() map[string]string {
 	for _, p := range h.w.svc.runtime.Partitions() {
 		h.w.svc.runtime.Do(p, "state", func(s *shard) {
 			all := s.dump()
-			for _, g := range s.sorted() {
+			for _, g := range s.sortedGroups() {
 				if c, ok := g.(*classicGroup); ok && (c.state == empty || c.state == stable) {
 					at := strings.Index("\n"+all, "\n"+c.id+" ")
 					lines := strings.SplitAfter(all[at:], "\n")

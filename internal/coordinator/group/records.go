@@ -9,18 +9,18 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
-// Versions of the values that are written; all versions are read.
+// The value versions that this package writes. It reads all versions.
 const (
 	groupMetadataVersion      = 3 // without tags, as 4.4.0 writes it
 	offsetCommitVersion       = 4 // with the topic id
-	offsetCommitExpireVersion = 1 // the only one with an expiry time: for commits with a retention time
+	offsetCommitExpireVersion = 1 // the only version with an expiry time, for commits with a retention time
 )
 
 func offsetKey(group, topic string, partition int32) []byte {
 	return coordinator.EncodeKey(&protocol.OffsetCommitKey{Group: group, Topic: topic, Partition: partition})
 }
 
-// offsetRecord is a committed offset.
+// offsetRecord encodes a committed offset.
 func offsetRecord(group, topic string, partition int32, o offset) coordinator.Record {
 	version := int16(offsetCommitVersion)
 	if o.expireTimeMs >= 0 {
@@ -39,16 +39,17 @@ func offsetTombstone(group, topic string, partition int32) coordinator.Record {
 	return coordinator.Record{Key: offsetKey(group, topic, partition)}
 }
 
-// groupRecord is a classic group with the given assignments by member id; nil: each member's own.
+// groupRecord encodes a classic group with the given assignments, by member id. If assignments is
+// nil, it uses the members' current ones.
 func groupRecord(g *classicGroup, assignments map[string][]byte) coordinator.Record {
 	v := protocol.NewGroupMetadataValue()
-	v.ProtocolType, v.Generation, v.Protocol, v.Leader = deref(g.protocolType, ""), g.generation, g.protocol, g.leader
+	v.ProtocolType, v.Generation, v.Protocol, v.Leader = stringOr(g.protocolType, ""), g.generation, g.protocol, g.leader
 	v.CurrentStateTimestamp = g.stateTimeMs
 	for _, m := range g.members {
 		d := protocol.NewGroupMetadataValueMemberMetadata()
 		d.MemberId, d.GroupInstanceId, d.ClientId, d.ClientHost = m.id, m.instanceID, m.clientID, m.clientHost
 		d.RebalanceTimeout, d.SessionTimeout = m.rebalanceTimeoutMs, m.sessionTimeoutMs
-		d.Subscription, d.Assignment = m.metadata(deref(g.protocol, "")), m.assignment
+		d.Subscription, d.Assignment = m.metadata(stringOr(g.protocol, "")), m.assignment
 		if assignments != nil {
 			d.Assignment = assignments[m.id]
 		}
@@ -59,43 +60,43 @@ func groupRecord(g *classicGroup, assignments map[string][]byte) coordinator.Rec
 
 func groupKey(id string) []byte { return coordinator.EncodeKey(&protocol.GroupMetadataKey{Group: id}) }
 
-// replay applies one record of the log, of whatever type. Types that are not known are left alone: a newer
-// release has written them, and may come back.
+// replay applies one record of the log. It skips unknown record types, which a newer release has
+// written and may need again.
 func (s *shard) replay(recordOffset, producerID int64, key, value []byte) error {
 	if len(key) >= 2 && key[0] == 0 && (int16(key[1]) == keyOffset || int16(key[1]) == keyLegacyOffset) {
 		return s.replayOffset(recordOffset, producerID, key[2:], value)
 	}
-	kind, d, err := coordinator.SplitKey(key)
+	recordType, d, err := coordinator.SplitKey(key)
 	if err != nil {
 		return err
 	}
-	if kind == keyClassicGroup {
+	if recordType == keyClassicGroup {
 		var k protocol.GroupMetadataKey
 		if err := k.Decode(d, 0); err != nil {
 			return err
 		}
 		return s.replayClassic(k.Group, value)
 	}
-	family, known := kindOf(kind)
+	protocolType, known := groupTypeOf(recordType)
 	if !known {
-		s.rt.Logger().Warn("Unknown record type, maybe the data in the log is newer than this server; ignoring it", "recordType", kind)
-		s.noteUnknown(d.String(false), key, value)
+		s.rt.Logger().Warn("Skipping a group record that only a newer release can read", "recordType", recordType)
+		s.trackUnknownRecord(d.String(false), key, value)
 		return nil
 	}
-	return s.replayAssigned(family, kind, d, value)
+	return s.replayAssigned(protocolType, recordType, d, value)
 }
 
-// noteUnknown tracks a record of an unknown type. Every known key starts with the group id, so
-// this one is assumed to as well.
-func (s *shard) noteUnknown(groupID string, key, value []byte) {
+// trackUnknownRecord remembers a record of an unknown type, so that its group does not expire.
+// Every known key starts with the group id, and this one is assumed to as well.
+func (s *shard) trackUnknownRecord(groupID string, key, value []byte) {
 	if value == nil {
-		delete(s.unknown[groupID], string(key))
+		delete(s.unknownRecords[groupID], string(key))
 		return
 	}
-	if s.unknown[groupID] == nil {
-		s.unknown[groupID] = make(map[string]struct{})
+	if s.unknownRecords[groupID] == nil {
+		s.unknownRecords[groupID] = make(map[string]struct{})
 	}
-	s.unknown[groupID][string(key)] = struct{}{}
+	s.unknownRecords[groupID][string(key)] = struct{}{}
 }
 
 // replayOffset handles nearly all records of the log. It decodes without the Message interface,
@@ -114,20 +115,21 @@ func (s *shard) replayOffset(recordOffset, producerID int64, key, value []byte) 
 		return err
 	}
 	if _, ok := s.groups[k.Group]; !ok {
-		s.groups[k.Group] = s.newClassic(k.Group) // a simple group: offsets without members
+		s.groups[k.Group] = s.newClassicGroup(k.Group) // a simple group: offsets without members
 	}
 	s.offsets.replayCommit(producerID, k.Group, k.Topic, k.Partition, offsetFromValue(v, recordOffset))
 	return nil
 }
 
-// replayClassic replaces a group by what its record says. Members' timers are armed when the loading ends.
+// replayClassic replaces a group with the contents of its record. Loaded starts the members' timers
+// later.
 func (s *shard) replayClassic(id string, value []byte) error {
 	old, classic := s.groups[id].(*classicGroup)
 	if classic {
 		s.stopTimers(old)
 	}
 	if value == nil {
-		if classic { // else the group has gone over to another protocol
+		if classic { // otherwise the group has been converted to another protocol
 			delete(s.groups, id)
 		}
 		return nil
@@ -136,7 +138,7 @@ func (s *shard) replayClassic(id string, value []byte) error {
 	if err := coordinator.DecodeValue(v, value); err != nil {
 		return err
 	}
-	g := s.newClassic(id)
+	g := s.newClassicGroup(id)
 	g.state = empty
 	if len(v.Members) > 0 {
 		g.state = stable
@@ -146,7 +148,7 @@ func (s *shard) replayClassic(id string, value []byte) error {
 	}
 	g.generation, g.stateTimeMs = v.Generation, v.CurrentStateTimestamp
 	for i := range v.Members {
-		if _, again := g.byID[v.Members[i].MemberId]; again {
+		if _, duplicate := g.byID[v.Members[i].MemberId]; duplicate {
 			return fmt.Errorf("group %q has member %q twice", id, v.Members[i].MemberId)
 		}
 		g.add(s.memberFromRecord(g, v, &v.Members[i]), nil)
@@ -158,16 +160,19 @@ func (s *shard) replayClassic(id string, value []byte) error {
 			g.leader = &g.members[0].id
 		}
 	}
-	g.subscribed = g.subscriptions()
+	g.subscribedTopics = g.parseSubscriptions()
 	s.groups[id] = g
 	return nil
 }
 
-func (s *shard) memberFromRecord(g *classicGroup, v *protocol.GroupMetadataValue, d *protocol.GroupMetadataValueMemberMetadata) *member {
+func (s *shard) memberFromRecord(
+	g *classicGroup, v *protocol.GroupMetadataValue, d *protocol.GroupMetadataValueMemberMetadata,
+) *member {
 	m := &member{
 		id: d.MemberId, instanceID: d.GroupInstanceId, clientID: d.ClientId, clientHost: d.ClientHost,
 		rebalanceTimeoutMs: d.RebalanceTimeout, sessionTimeoutMs: d.SessionTimeout, protocolType: v.ProtocolType,
-		candidates: []candidate{{deref(v.Protocol, ""), slices.Clone(d.Subscription)}}, assignment: slices.Clone(d.Assignment),
+		protocols:  []memberProtocol{{stringOr(v.Protocol, ""), slices.Clone(d.Subscription)}},
+		assignment: slices.Clone(d.Assignment),
 	}
 	if m.rebalanceTimeoutMs == -1 {
 		m.rebalanceTimeoutMs = m.sessionTimeoutMs

@@ -169,7 +169,7 @@ func rewrite(t *testing.T, key, value []byte) (coordinator.Record, bool) {
 				got, found = offsetTombstone(k.Group, k.Topic, k.Partition), true
 			}
 		case keyClassicGroup:
-			for _, g := range s.sorted() {
+			for _, g := range s.sortedGroups() {
 				got, found = groupRecord(g.(*classicGroup), nil), true
 			}
 		}

@@ -11,9 +11,9 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Topics is what the coordinator asks about the cluster's topics. Any goroutine.
+// Topics looks up the cluster's topics. Any goroutine may call it.
 type Topics interface {
-	// TopicByName and TopicByID find a topic in the newest image; ok is false if it is not there.
+	// TopicByName and TopicByID search the newest metadata image.
 	TopicByName(name string) (Topic, bool)
 	TopicByID(id uuid.UUID) (Topic, bool)
 }
@@ -21,14 +21,15 @@ type Topics interface {
 // Topic is a topic of the cluster.
 type Topic = membership.Topic
 
-// Deps is what a Service works with.
+// Deps are the dependencies of a Service.
 type Deps struct {
 	Topics Topics
 	Logs   coordinator.Logs
 	Host   Host
 }
 
-// Service is the group coordinator of one node. Its methods may be called from any goroutine; answers come from any.
+// Service is the group coordinator of one node. Any goroutine may call its methods, and callbacks
+// may run on any goroutine.
 type Service struct {
 	env     env.Env
 	cfg     Config
@@ -37,7 +38,7 @@ type Service struct {
 	runtime *coordinator.Runtime[*shard]
 }
 
-// NewService makes a coordinator that has no partitions yet: OnElection brings them.
+// NewService creates a coordinator without partitions. OnElection loads them.
 func NewService(e env.Env, cfg Config, d Deps) *Service {
 	s := &Service{env: e, cfg: cfg, topics: d.Topics, host: d.Host}
 	s.runtime = coordinator.NewRuntime(e, coordinator.Config{
@@ -49,11 +50,11 @@ func NewService(e env.Env, cfg Config, d Deps) *Service {
 	return s
 }
 
-// shardRuntime adds to a shard what only groups need.
+// shardRuntime extends a coordinator.Shard with member id generation.
 type shardRuntime struct{ *coordinator.Shard }
 
-// NewMemberID is the prefix and a random UUID (version 4) in its usual text. It shortens a prefix
-// with which the id would not fit into a string of the protocol.
+// NewMemberID returns the prefix followed by a random version 4 UUID. It truncates the prefix if
+// the id would exceed the protocol's string limit.
 func (r shardRuntime) NewMemberID(prefix string) string {
 	var u [16]byte
 	r.Env().Rand().Read(u[:])
@@ -64,15 +65,16 @@ func (r shardRuntime) NewMemberID(prefix string) string {
 	return wire.Truncate(prefix, wire.MaxStringLen-len(suffix)) + suffix
 }
 
-// OnElection makes this node the coordinator of a partition of __consumer_offsets that it leads now.
+// OnElection loads a partition of __consumer_offsets that this node now leads.
 func (s *Service) OnElection(partition, leaderEpoch int32) { s.runtime.Load(partition, leaderEpoch) }
 
-// OnResignation ends that: another node leads in leaderEpoch, or -1 if the partition is no longer here.
+// OnResignation unloads a partition. leaderEpoch is the new leader's epoch, or -1 if this node's
+// replica was removed.
 func (s *Service) OnResignation(partition, leaderEpoch int32) {
 	s.runtime.Unload(partition, leaderEpoch)
 }
 
-// OnTopicsDeleted removes the offsets that groups have committed for topics which are no more.
+// OnTopicsDeleted removes the committed offsets of deleted topics.
 func (s *Service) OnTopicsDeleted(topics []Topic) {
 	if len(topics) == 0 {
 		return
@@ -83,10 +85,11 @@ func (s *Service) OnTopicsDeleted(topics []Topic) {
 	}
 }
 
-// Close unloads everything and calls done.
+// Close unloads all partitions and then calls done.
 func (s *Service) Close(done func()) { s.runtime.Close(done) }
 
-// PartitionOf is the partition of __consumer_offsets that a group lives in, as the cluster is now.
+// PartitionOf returns the partition of __consumer_offsets that stores a group, given the topic's
+// current partition count.
 func (s *Service) PartitionOf(groupID string) int32 {
 	n := s.cfg.OffsetsTopicPartitions
 	if t, ok := s.topics.TopicByName(OffsetsTopic); ok {
@@ -95,7 +98,7 @@ func (s *Service) PartitionOf(groupID string) int32 {
 	return PartitionFor(groupID, n)
 }
 
-// do runs an event of one group on its shard.
+// do runs an event on the shard that owns a group, or calls refuse if the shard is not active.
 func (s *Service) do(name, groupID string, event func(*shard), refuse func(error)) {
 	s.runtime.Do(s.PartitionOf(groupID), name, event, refuse)
 }

@@ -12,28 +12,29 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// shard is all groups of one partition. Its methods are events on the partition's queue.
+// shard holds all groups of one partition of __consumer_offsets (Kafka's GroupCoordinatorShard).
+// Its methods run on the partition's queue.
 type shard struct {
-	cfg     *Config
-	host    Host
-	rt      shardRuntime
-	groups  map[string]anyGroup
-	offsets offsets
-	cleanup *coordinator.Timer
-	// unknown holds, by group id, the keys of live records whose type this release does not know.
-	unknown map[string]map[string]struct{}
+	cfg             *Config
+	host            Host
+	rt              shardRuntime
+	groups          map[string]anyGroup
+	offsets         offsets
+	expirationTimer *coordinator.Timer
+	// unknownRecords holds, by group id, the keys of live records whose type this release does not know.
+	unknownRecords map[string]map[string]struct{}
 }
 
 func newShard(cfg *Config, host Host, rt shardRuntime) *shard {
 	s := &shard{cfg: cfg, host: host, rt: rt, groups: make(map[string]anyGroup), offsets: newOffsets()}
-	s.unknown = make(map[string]map[string]struct{})
-	s.cleanup = rt.NewTimer("expire group metadata", s.expireOffsets)
+	s.unknownRecords = make(map[string]map[string]struct{})
+	s.expirationTimer = rt.NewTimer("expire group metadata", s.expireOffsets)
 	return s
 }
 
 func (s *shard) nowMs() int64 { return s.rt.Now().UnixMilli() }
 
-// Replay, ReplayEndTxn, Loaded, Unloaded: coordinator.State.
+// Replay, ReplayEndTxn, Loaded and Unloaded implement coordinator.State.
 
 func (s *shard) Replay(offset, producerID int64, _ int16, key, value []byte) error {
 	return s.replay(offset, producerID, key, value)
@@ -44,71 +45,71 @@ func (s *shard) ReplayEndTxn(producerID int64, _ int16, commit bool) error {
 	return nil
 }
 
-// Loaded gives every member of the loaded groups one session timeout to be heard of.
+// Loaded starts the session timer of every loaded member.
 func (s *shard) Loaded() {
-	for _, g := range s.withMembers() {
+	for _, g := range s.groupsWithMembers() {
 		switch g := g.(type) {
 		case *classicGroup:
-			s.rt.Logger().Info("Loaded classic group", "group", g.id, "members", len(g.members))
+			s.rt.Logger().Debug("Loaded classic group", "group", g.id, "members", len(g.members))
 			for _, m := range g.members {
 				m.heartbeat.Reset(ms(m.sessionTimeoutMs))
 			}
 			if len(g.members) > int(s.cfg.MaxSize) {
-				s.prepareRebalance(g, fmt.Sprintf("Freshly-loaded group %s (size %d) is over capacity %d. "+
-					"Rebalancing in order to give a chance for consumers to commit offsets", g.id, len(g.members), s.cfg.MaxSize))
+				s.prepareRebalance(g, fmt.Sprintf("the group has %d members, and group.max.size is %d", len(g.members), s.cfg.MaxSize))
 			}
 		case *assignedGroup:
 			g.Loaded()
 		}
 	}
-	s.cleanup.Reset(s.cfg.RetentionCheckInterval)
+	s.expirationTimer.Reset(s.cfg.RetentionCheckInterval)
 }
 
-// Unloaded tells everybody who waits for a rebalance to look for the new coordinator.
+// Unloaded fails all pending JoinGroup and SyncGroup requests with NOT_COORDINATOR.
 func (s *shard) Unloaded() {
-	for _, g := range s.withMembers() {
+	for _, g := range s.groupsWithMembers() {
 		g, ok := g.(*classicGroup)
 		if !ok {
 			continue
 		}
-		g.log().Info("Unloading group metadata", "generation", g.generation)
-		s.dissolve(g, kerr.NotCoordinator)
+		g.log().Debug("Unloaded classic group", "generation", g.generation)
+		s.unloadClassic(g, kerr.NotCoordinator)
 	}
-	s.cleanup.Stop()
+	s.expirationTimer.Stop()
 }
 
-// sorted is all groups by id.
-func (s *shard) sorted() []anyGroup {
-	all := make([]anyGroup, 0, len(s.groups))
+// sortedGroups returns all groups, sorted by id.
+func (s *shard) sortedGroups() []anyGroup {
+	groups := make([]anyGroup, 0, len(s.groups))
 	for _, id := range slices.Sorted(maps.Keys(s.groups)) {
-		all = append(all, s.groups[id])
+		groups = append(groups, s.groups[id])
 	}
-	return all
+	return groups
 }
 
-// withMembers is sorted without the classic groups that have had no member since they were loaded.
-func (s *shard) withMembers() (busy []anyGroup) {
+// groupsWithMembers is like sortedGroups, but omits classic groups that have had no member since
+// the load.
+func (s *shard) groupsWithMembers() (groups []anyGroup) {
 	for _, g := range s.groups {
 		if c, classic := g.(*classicGroup); !classic || c.byID != nil {
-			busy = append(busy, g)
+			groups = append(groups, g)
 		}
 	}
-	slices.SortFunc(busy, func(a, b anyGroup) int { return strings.Compare(a.groupID(), b.groupID()) })
-	return busy
+	slices.SortFunc(groups, func(a, b anyGroup) int { return strings.Compare(a.groupID(), b.groupID()) })
+	return groups
 }
 
-// newClassic makes an empty group that is not known yet.
-func (s *shard) newClassic(id string) *classicGroup { return newClassicGroup(id, s.rt.Logger()) }
+// newClassicGroup creates an empty group without adding it to the shard.
+func (s *shard) newClassicGroup(id string) *classicGroup { return newClassicGroup(id, s.rt.Logger()) }
 
-// expectRebalance makes the timers, which the many groups that only hold offsets do without.
-func (s *shard) expectRebalance(g *classicGroup) {
+// initRebalanceTimers creates the timers on first use, because many groups only hold offsets.
+func (s *shard) initRebalanceTimers(g *classicGroup) {
 	if g.joinTimer == nil {
 		g.joinTimer, g.syncTimer = s.rt.NewTimer("group join", nil), s.rt.NewTimer("group sync", nil)
 	}
 }
 
-// current says whether g still is the group of its id.
-func (s *shard) current(g *classicGroup) bool { return s.groups[g.id] == anyGroup(g) }
+// isCurrent reports whether g has been neither deleted nor replaced.
+func (s *shard) isCurrent(g *classicGroup) bool { return s.groups[g.id] == anyGroup(g) }
 
 func (s *shard) stopTimers(g *classicGroup) {
 	g.joinTimer.Stop()
@@ -121,13 +122,13 @@ func (s *shard) stopTimers(g *classicGroup) {
 	}
 }
 
-// dissolve ends a classic group in memory, and fails the requests that wait for it.
-func (s *shard) dissolve(g *classicGroup, err *kerr.Error) {
+// unloadClassic marks a classic group as Dead and fails its pending requests.
+func (s *shard) unloadClassic(g *classicGroup, err *kerr.Error) {
 	s.stopTimers(g)
 	g.transition(dead, s.nowMs())
 	for _, m := range g.members {
-		g.answerJoin(m, joinError(m.id, err))
-		g.answerSync(m, syncError(err))
+		g.respondToJoin(m, joinError(m.id, err))
+		g.respondToSync(m, syncError(err))
 	}
 }
 

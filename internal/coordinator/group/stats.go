@@ -8,7 +8,7 @@ type Summary struct {
 	Offsets         int // partitions with a committed offset
 }
 
-// Summaries lists the groups of the active shards, in no order.
+// Summaries lists the groups of the active shards, in no particular order.
 func (s *Service) Summaries(done func([]Summary)) {
 	coordinator.Survey(s.runtime, func(sh *shard) []Summary {
 		list := make([]Summary, 0, len(sh.groups))

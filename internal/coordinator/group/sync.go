@@ -2,17 +2,17 @@ package group
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// syncRequest is a SyncGroup as the state needs it; the bytes are its own.
+// syncRequest is a validated SyncGroup. It owns its byte slices.
 type syncRequest struct {
-	from                   budget.Requester
+	requester              budget.Requester
 	groupID, memberID      string
 	instanceID             *string
 	generation             int32
@@ -20,43 +20,44 @@ type syncRequest struct {
 	assignments            map[string][]byte // from the leader, by member id
 }
 
-// sync is SyncGroup: the leader brings the assignment, everybody gets theirs when it is committed.
-func (s *shard) sync(r *syncRequest, answer func(*protocol.SyncGroupResponse)) {
+// sync handles SyncGroup. The leader's request carries the assignment, and every member's response
+// waits for its commit.
+func (s *shard) sync(r *syncRequest, respond func(*protocol.SyncGroupResponse)) {
 	g, ok := s.groups[r.groupID].(*classicGroup)
 	if !ok || g.isEmpty() {
-		answer(syncError(kerr.UnknownMemberId))
+		respond(syncError(kerr.UnknownMemberId))
 		return
 	}
 	if err := s.validateSync(g, r); err != nil {
-		answer(syncError(protocolError(err)))
+		respond(syncError(protocolError(err)))
 		return
 	}
 	m := g.byID[r.memberID]
 	switch g.state {
 	case preparingRebalance:
-		answer(syncError(kerr.RebalanceInProgress))
+		respond(syncError(kerr.RebalanceInProgress))
 	case completingRebalance:
 		if s.admitAssignment(g, r) != nil {
 			// Java clients back off and retry this error. COORDINATOR_LOAD_IN_PROGRESS is fatal to them here.
-			answer(syncError(kerr.CoordinatorNotAvailable))
+			respond(syncError(kerr.CoordinatorNotAvailable))
 			return
 		}
-		g.answerSync(m, syncError(kerr.RebalanceInProgress)) // an earlier request whose client has given up
-		m.awaitSync = answer
-		s.synced(g, m)
+		g.respondToSync(m, syncError(kerr.RebalanceInProgress)) // fail an earlier request that the client has abandoned
+		m.pendingSyncResponse = respond
+		s.markSynced(g, m)
 		if g.isLeader(m.id) {
 			s.storeAssignment(g, r)
 		}
 	case stable:
-		s.synced(g, m)
-		answer(assigned(g, m))
-	default: // it would not have members
-		answer(syncError(kerr.UnknownMemberId))
+		s.markSynced(g, m)
+		respond(syncResponse(g, m))
+	default: // unreachable: a group in any other state has no members
+		respond(syncError(kerr.UnknownMemberId))
 	}
 }
 
 func (s *shard) validateSync(g *classicGroup, r *syncRequest) error {
-	if err := g.validate(r.memberID, r.instanceID, "sync-group"); err != nil {
+	if err := g.validateMember(r.memberID, r.instanceID, "sync-group"); err != nil {
 		return err
 	}
 	if r.generation != g.generation {
@@ -69,24 +70,24 @@ func (s *shard) validateSync(g *classicGroup, r *syncRequest) error {
 	return nil
 }
 
-// synced notes that a member has sent its SyncGroup.
-func (s *shard) synced(g *classicGroup, m *member) {
+// markSynced records that a member has sent its SyncGroup.
+func (s *shard) markSynced(g *classicGroup, m *member) {
 	delete(g.pendingSync, m.id)
 	if len(g.pendingSync) == 0 {
 		g.syncTimer.Stop()
 	}
 }
 
-func assigned(g *classicGroup, m *member) *protocol.SyncGroupResponse {
+func syncResponse(g *classicGroup, m *member) *protocol.SyncGroupResponse {
 	resp := protocol.NewSyncGroupResponse()
 	resp.ProtocolType, resp.ProtocolName, resp.Assignment = g.protocolType, g.protocol, m.assignment
 	return resp
 }
 
-// storeAssignment writes the leader's assignment; it counts when it is committed.
+// storeAssignment writes the leader's assignment, which takes effect when its record is committed.
 func (s *shard) storeAssignment(g *classicGroup, r *syncRequest) {
-	g.log().Info("Assignment received from leader", "leader", r.memberID, "generation", g.generation,
-		"members", len(g.members), "static", len(g.static))
+	g.log().Debug("Storing the leader's assignment", "leader", r.memberID, "generation", g.generation,
+		"members", len(g.members), "static", len(g.staticMembers))
 	assignments := make(map[string][]byte, len(g.members))
 	var missing []string
 	for _, m := range g.members {
@@ -97,70 +98,70 @@ func (s *shard) storeAssignment(g *classicGroup, r *syncRequest) {
 		assignments[m.id] = a
 	}
 	if len(missing) > 0 {
-		g.log().Warn("Setting empty assignments for members", "members", strings.Join(missing, ","), "generation", g.generation)
+		g.log().Warn("The group leader's assignment omits members, which get no partitions; check the client's assignor",
+			"members", logattr.List(missing), "generation", g.generation)
 	}
-	stored := func(err error) {
-		// Somebody may have joined or left while this was on its way: then this generation is over, and whoever
-		// waited for it has been told.
-		if !s.current(g) || g.state != completingRebalance || g.generation != r.generation {
+	onStored := func(err error) {
+		// A member may have joined or left during the write. That ended this generation and failed
+		// its pending requests.
+		if !s.isCurrent(g) || g.state != completingRebalance || g.generation != r.generation {
 			return
 		}
 		if err != nil {
 			e := protocolError(err)
 			s.resetAssignment(g, e)
-			s.prepareOrCompleteJoin(g, "Error "+e.Name+" when storing group assignment during SyncGroup (member: "+r.memberID+").")
+			s.prepareOrCompleteJoin(g, "the assignment could not be stored: "+e.Name)
 			return
 		}
 		for _, m := range g.members {
 			m.assignment = assignments[m.id]
 		}
-		s.propagate(g, nil)
+		s.respondToSyncs(g, nil)
 		g.transition(stable, s.nowMs())
 	}
 	if _, err := s.rt.Append([]coordinator.Record{groupRecord(g, assignments)}); err != nil {
-		stored(err)
+		onStored(err)
 		return
 	}
-	s.rt.WhenCommitted(stored)
+	s.rt.WhenCommitted(onStored)
 }
 
-// resetAssignment forgets the assignments of a generation that will not be, and tells those who wait for them.
+// resetAssignment clears the assignments of an abandoned generation, and fails the pending
+// SyncGroups with e.
 func (s *shard) resetAssignment(g *classicGroup, e *kerr.Error) {
 	for _, m := range g.members {
 		m.assignment = nil
 	}
-	s.propagate(g, e)
+	s.respondToSyncs(g, e)
 }
 
-// propagate answers all waiting SyncGroups. Their sessions begin anew: while they waited no heartbeat was expected.
-func (s *shard) propagate(g *classicGroup, e *kerr.Error) {
+// respondToSyncs completes all pending SyncGroups. It restarts those members' sessions, because a
+// waiting member sends no heartbeats.
+func (s *shard) respondToSyncs(g *classicGroup, e *kerr.Error) {
 	for _, m := range g.members {
-		resp := assigned(g, m)
+		resp := syncResponse(g, m)
 		if e != nil {
 			resp = syncError(e)
-		} else if len(m.assignment) == 0 {
-			g.log().Warn("Sending empty assignment to member with no errors", "memberId", m.id, "generation", g.generation)
 		}
-		if g.answerSync(m, resp) {
+		if g.respondToSync(m, resp) {
 			m.heartbeat.Reset(ms(m.sessionTimeoutMs))
 		}
 	}
 }
 
-// expireSync removes members that joined a generation but never came for their assignment.
+// expireSync removes the members that joined a generation but never sent SyncGroup.
 func (s *shard) expireSync(g *classicGroup, generation int32) {
-	if !s.current(g) || g.generation != generation || len(g.pendingSync) == 0 ||
+	if !s.isCurrent(g) || g.generation != generation || len(g.pendingSync) == 0 ||
 		g.state != completingRebalance && g.state != stable {
 		return
 	}
-	var gone []string
+	var unsynced []string
 	for _, m := range slices.Clone(g.members) {
 		if _, pending := g.pendingSync[m.id]; pending {
-			gone = append(gone, m.id)
+			unsynced = append(unsynced, m.id)
 			g.remove(m.id)
 		}
 	}
-	list := strings.Join(gone, ",")
-	g.log().Info("Group removed members who haven't sent their sync requests", "members", list)
-	s.prepareRebalance(g, "Removing ["+list+"] on pending sync request expiration")
+	g.log().Info("Removed members that did not send SyncGroup within the rebalance timeout", "members", logattr.List(unsynced))
+	s.prepareRebalance(g, "members did not send SyncGroup in time")
 }

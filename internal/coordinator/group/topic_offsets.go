@@ -17,7 +17,7 @@ func compareTopicPartition(a, b topicPartition) int {
 
 // topicOffsets is one group's offsets by topic and partition. A nil pointer reads as empty.
 type topicOffsets struct {
-	entries []offsetEntry          // in no order
+	entries []offsetEntry          // unordered
 	index   map[topicPartition]int // into entries; nil until there are more than maxScanned
 }
 
@@ -26,7 +26,8 @@ type offsetEntry struct {
 	value offset
 }
 
-// maxScanned is how many offsets a group keeps without an index, which would double their memory.
+// maxScanned is the number of offsets up to which a group uses a linear search. An index would
+// double their memory.
 const maxScanned = 16
 
 func (t *topicOffsets) count() int {
@@ -59,7 +60,7 @@ func (t *topicOffsets) get(topic string, partition int32) (offset, bool) {
 	return offset{}, false
 }
 
-// all yields a snapshot, in the order of topic and partition.
+// all yields a copy of the offsets, sorted by topic and partition.
 func (t *topicOffsets) all() iter.Seq2[topicPartition, offset] {
 	return func(yield func(topicPartition, offset) bool) {
 		if t == nil {
@@ -89,7 +90,7 @@ func (t *topicOffsets) put(tp topicPartition, o offset) {
 	}
 }
 
-// removeAt fills the gap with the last entry.
+// removeAt removes an entry by moving the last entry into its place.
 func (t *topicOffsets) removeAt(i int) {
 	last := len(t.entries) - 1
 	if t.index != nil {
@@ -100,7 +101,7 @@ func (t *topicOffsets) removeAt(i int) {
 	t.entries = slices.Delete(t.entries, last, last+1)
 }
 
-// groupOffsets is offsets by group. A group without offsets has no entry.
+// groupOffsets maps a group id to its offsets. A group without offsets has no entry.
 type groupOffsets map[string]*topicOffsets
 
 func (g groupOffsets) put(group, topic string, partition int32, o offset) {
@@ -115,7 +116,8 @@ func (g groupOffsets) put(group, topic string, partition int32, o offset) {
 func (g groupOffsets) remove(group, topic string, partition int32) {
 	t := g[group]
 	if i, ok := t.find(topicPartition{topic, partition}); ok {
-		if t.removeAt(i); len(t.entries) == 0 {
+		t.removeAt(i)
+		if len(t.entries) == 0 {
 			delete(g, group)
 		}
 	}

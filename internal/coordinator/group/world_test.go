@@ -99,14 +99,14 @@ func (w *world) state() string {
 
 func (s *shard) dump() string {
 	var out strings.Builder
-	for _, g := range s.sorted() {
+	for _, g := range s.sortedGroups() {
 		fmt.Fprintf(&out, "%s %s %s", g.groupID(), g.groupType(), g.stateName())
 		switch g := g.(type) {
 		case *classicGroup:
 			fmt.Fprintf(&out, " type=%s gen=%d protocol=%s leader=%s\n", ptr(g.protocolType), g.generation, ptr(g.protocol), ptr(g.leader))
 			for _, m := range g.members {
 				fmt.Fprintf(&out, "  member %s instance=%s client=%s%s session=%d rebalance=%d reads=%s assignment=%q\n", m.id, ptr(m.instanceID),
-					m.clientID, m.clientHost, m.sessionTimeoutMs, m.rebalanceTimeoutMs, subscribed(m.metadata(deref(g.protocol, ""))), m.assignment)
+					m.clientID, m.clientHost, m.sessionTimeoutMs, m.rebalanceTimeoutMs, subscribed(m.metadata(stringOr(g.protocol, ""))), m.assignment)
 			}
 		case *assignedGroup:
 			out.WriteString(dumpAssigned(g))

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
@@ -186,7 +187,7 @@ func (p *partition) deadLetterHeaders(offset int64, d delivery) []record.Header 
 	if d.rejected || int64(d.count) < p.number(deliveryLimit) {
 		cause = "Offset rejected by client."
 	}
-	return membership.Map([][2]string{
+	return coordinator.ListField([][2]string{
 		{"topic", topic.Name}, {"partition", fmt.Sprint(p.key.Partition)}, {"offset", fmt.Sprint(offset)},
 		{"group", p.key.Group}, {"delivery.count", fmt.Sprint(d.count)}, {"message", cause},
 	}, func(h [2]string) record.Header {

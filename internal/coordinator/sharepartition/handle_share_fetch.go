@@ -38,7 +38,7 @@ func (m *Manager) ShareAcknowledge(ctx *rpc.Context, req *protocol.ShareAcknowle
 	for _, t := range req.Topics {
 		topic := protocol.ShareFetchRequestFetchTopic{TopicId: t.TopicId}
 		for _, p := range t.Partitions {
-			batches := membership.Map(p.AcknowledgementBatches, func(b protocol.ShareAcknowledgeRequestAcknowledgementBatch) ackBatch { return ackBatch(b) })
+			batches := coordinator.ListField(p.AcknowledgementBatches, func(b protocol.ShareAcknowledgeRequestAcknowledgementBatch) ackBatch { return ackBatch(b) })
 			topic.Partitions = append(topic.Partitions, protocol.ShareFetchRequestFetchPartition{PartitionIndex: p.PartitionIndex, AcknowledgementBatches: batches})
 		}
 		asFetch.Topics = append(asFetch.Topics, topic)
@@ -77,14 +77,14 @@ type exchange struct {
 }
 
 func (m *Manager) serve(x *exchange) {
-	req, member := x.req, membership.Text(x.req.MemberId)
+	req, member := x.req, coordinator.StringOrEmpty(x.req.MemberId)
 	switch {
 	case m.host.FeatureLevel("share.version") < 1:
 		x.refuse(kerr.UnsupportedVersion)
-	case membership.Text(req.GroupId) == "" || member == "" || len(member) > maxMemberID:
-		x.refuse(membership.Invalid("The request needs a group id, and a member id of at most 36 characters."))
+	case coordinator.StringOrEmpty(req.GroupId) == "" || member == "" || len(member) > maxMemberID:
+		x.refuse(coordinator.InvalidRequest("The request needs a group id, and a member id of at most 36 characters."))
 	case req.IsRenewAck && req.MaxBytes|req.MinBytes|req.MaxRecords|req.MaxWaitMs != 0:
-		x.refuse(membership.Invalid("A request that renews locks must not ask for records."))
+		x.refuse(coordinator.InvalidRequest("A request that renews locks must not ask for records."))
 	case !m.post(*req.GroupId, x.run):
 		x.refuse(kerr.ShareSessionNotFound)
 	}
@@ -122,7 +122,7 @@ func (x *exchange) session() (*session, error) {
 	}
 	for _, batches := range x.named {
 		if len(batches) > 0 {
-			return nil, membership.Invalid("The first request of a session cannot acknowledge records.")
+			return nil, coordinator.InvalidRequest("The first request of a session cannot acknowledge records.")
 		}
 	}
 	return x.lane.openSession(x.ctx, *x.req.MemberId)
@@ -153,7 +153,7 @@ func (x *exchange) run(l *lane) {
 		}
 	}
 	for _, t := range x.req.ForgottenTopicsData {
-		l.forget(s, membership.Map(t.Partitions, func(p int32) share.Key { return share.Key{Group: l.group, Topic: t.TopicId, Partition: p} })...)
+		l.forget(s, coordinator.ListField(t.Partitions, func(p int32) share.Key { return share.Key{Group: l.group, Topic: t.TopicId, Partition: p} })...)
 	}
 	if x.req.ShareSessionEpoch == closeEpoch {
 		l.closeSession(s)

@@ -123,7 +123,7 @@ func (s *Store) refresh(now time.Time) {
 		err = cmp.Or(s.checkIdentity(next), s.checkValidity(next, now), s.checkSelfTrust(next))
 	}
 	if err != nil {
-		s.log.Warn("The replaced TLS files are not used; the previous certificates stay", "err", err)
+		s.log.Warn("The replaced TLS files are not used; the previous certificates stay", "error", err)
 		return
 	}
 	s.current.Store(next)

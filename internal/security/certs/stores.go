@@ -155,7 +155,7 @@ func usableAuthorities(list [][]byte, log *slog.Logger) (trusted []*x509.Certifi
 		if _, err := asn1.Unmarshal(der, &fields); err != nil {
 			return nil, failure
 		}
-		log.Warn("Skipped a certificate of the trust store; its peers will be refused", "position", i+1, "err", err)
+		log.Warn("Skipped a certificate of the trust store; its peers will be refused", "position", i+1, "error", err)
 	}
 	if len(trusted) == 0 { // which must not mean the system's authorities
 		return nil, failure
@@ -199,7 +199,7 @@ func usableKeys(entries []keyEntry, log *slog.Logger) (keys []tls.Certificate, _
 		return nil, cmp.Or(errors.Join(failures...), errors.New("it holds no private key"))
 	}
 	for _, err := range failures {
-		log.Warn("Skipped a key of the key store", "err", err)
+		log.Warn("Skipped a key of the key store", "error", err)
 	}
 	return keys, nil
 }

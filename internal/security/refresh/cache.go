@@ -184,7 +184,7 @@ func (c *Cache[T]) request(name string, e *entry[T]) (Item[T], error) {
 	case c.ctx.Err() != nil:
 	case err != nil && e.err == nil:
 		e.failingAt = start
-		log.Warn("Credential refresh failed; retrying in the background", "cached", e.describe(), "err", err)
+		log.Warn("Credential refresh failed; retrying in the background", "cached", e.describe(), "error", err)
 	case err == nil && e.err != nil:
 		log.Info("Credential refresh works again", "outage", time.Since(e.failingAt).Round(time.Millisecond))
 	}

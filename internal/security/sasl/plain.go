@@ -22,7 +22,7 @@ type plainUsers map[string]string
 func (users plainUsers) verify(message []byte) ([]byte, *Identity, error) {
 	fields := strings.SplitN(string(message), "\x00", 4)
 	if len(fields) != 3 {
-		return nil, nil, Rejection(fmt.Sprintf("Invalid SASL/PLAIN response: expected 3 tokens, got %d", len(fields)))
+		return nil, nil, Rejection(fmt.Sprintf("The PLAIN message has %d fields; send authorization id, user name and password", len(fields)))
 	}
 	authorizationID, user, password := fields[0], fields[1], fields[2]
 	// Comparing digests hides the password's length. An unknown user has the empty password,
@@ -30,11 +30,11 @@ func (users plainUsers) verify(message []byte) ([]byte, *Identity, error) {
 	want, got := sha256.Sum256([]byte(users["user_"+user])), sha256.Sum256([]byte(password))
 	switch {
 	case user == "":
-		return nil, nil, Rejection("Authentication failed: username not specified")
+		return nil, nil, Rejection("Authentication failed: the user name is empty")
 	case password == "":
-		return nil, nil, Rejection("Authentication failed: password not specified")
+		return nil, nil, Rejection("Authentication failed: the password is empty")
 	case subtle.ConstantTimeCompare(want[:], got[:]) != 1:
-		return nil, nil, Rejection("Authentication failed: Invalid username or password")
+		return nil, nil, Rejection("Authentication failed: unknown user or wrong password")
 	case authorizationID != "" && authorizationID != user:
 		return nil, nil, errOtherAuthorizationID
 	}

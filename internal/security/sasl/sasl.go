@@ -43,7 +43,7 @@ type Rejection string
 
 func (r Rejection) Error() string { return string(r) }
 
-const errOtherAuthorizationID Rejection = "Authentication failed: Client requested an authorization id that is different from username"
+const errOtherAuthorizationID Rejection = "Authentication failed: the authorization id must be empty or the same as the user name"
 
 // Options configure one mechanism.
 type Options struct {

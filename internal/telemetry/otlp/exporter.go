@@ -221,7 +221,7 @@ func (e *exporter) settle(r result) (done bool) {
 // pause holds back all senders, so that their retries do not add up. The backoff doubles once per round.
 func (e *exporter) pause(r result) {
 	if !e.outage {
-		e.warn("The OTLP collector is unavailable; retrying", slog.Any("err", r.err))
+		e.warn("The OTLP collector is unavailable; retrying", slog.Any("error", r.err))
 	}
 	e.outage = true
 	e.stats.Retries++
@@ -238,7 +238,7 @@ func (e *exporter) pause(r result) {
 
 func (e *exporter) drop(reason error) {
 	e.stats.Dropped++
-	e.warn("Client metrics were dropped", slog.Any("err", reason), slog.Int64("droppedSinceStart", e.stats.Dropped))
+	e.warn("Client metrics were dropped", slog.Any("error", reason), slog.Int64("droppedSinceStart", e.stats.Dropped))
 }
 
 // warn logs each message at most once per warnInterval.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 )
 
@@ -88,7 +89,7 @@ func TestShared(t *testing.T) {
 }
 
 func TestTasks(t *testing.T) {
-	tasks := membership.Map(sized("8"), func(e membership.Entry) unit { return e.Unit })
+	tasks := coordinator.ListField(sized("8"), func(e membership.Entry) unit { return e.Unit })
 	workers := []Worker{{Process: "a", Tags: []string{"x"}}, {Process: "b", Tags: []string{"x"}}, {Process: "c", Tags: []string{"y"}}, {Process: "c", Tags: []string{"y"}}}
 	first := Tasks(workers, tasks, nil, 1)
 	for _, task := range tasks {

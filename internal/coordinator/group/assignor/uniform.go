@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 )
 
@@ -198,7 +199,7 @@ type ranked struct{ rank, member int }
 func (r ranked) compare(s ranked) int { return cmp.Or(r.rank-s.rank, r.member-s.member) }
 
 func (b *balancer) queue(members []int, sign int) queue {
-	q := membership.Map(members, func(m int) ranked { return ranked{sign * b.load[m], m} })
+	q := coordinator.ListField(members, func(m int) ranked { return ranked{sign * b.load[m], m} })
 	slices.SortFunc(q, ranked.compare)
 	return q
 }

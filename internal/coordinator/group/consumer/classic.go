@@ -60,7 +60,7 @@ func (g *Group) readSubscription(old *member, c ClassicMember) (meta *metadata, 
 	if len(c.Protocols) == 0 || !decodeEmbedded(c.Protocols[0].Metadata, s.Decode) {
 		return nil, nil
 	}
-	if membership.Text(s.RackId) == "" {
+	if coordinator.StringOrEmpty(s.RackId) == "" {
 		s.RackId = nil
 	}
 	meta = updated(old, c.Client, &request{InstanceId: c.InstanceID, RackId: s.RackId, RebalanceTimeoutMs: c.RebalanceTimeoutMs, SubscribedTopicRegex: &wire.Empty})

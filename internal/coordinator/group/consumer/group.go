@@ -61,12 +61,12 @@ func Validate(req *request, c membership.Cluster) error {
 	case err != nil:
 		return err
 	case joins && (!isFull(req) || len(req.TopicPartitions) > 0):
-		return membership.Invalid("A joining member must send RebalanceTimeoutMs, a subscription and empty TopicPartitions.")
+		return coordinator.InvalidRequest("A joining member must send RebalanceTimeoutMs, a subscription and empty TopicPartitions.")
 	case req.ServerAssignor != nil && !slices.Contains(configuredAssignors(c), *req.ServerAssignor):
 		return coordinator.Errorf(kerr.UnsupportedAssignor, "Assignor %s is not one of %s.", *req.ServerAssignor, strings.Join(configuredAssignors(c), ", "))
 	case req.SubscribedTopicRegex != nil && req.MemberEpoch >= 0:
 		if _, err := coordinator.CompilePattern(*req.SubscribedTopicRegex); err != nil {
-			return coordinator.Errorf(kerr.InvalidRegularExpression, "SubscribedTopicRegex is not a valid regular expression: %v.", err)
+			return coordinator.Errorf(kerr.InvalidRegularExpression, "The subscription's pattern does not compile as RE2: %v.", err)
 		}
 	}
 	return nil
@@ -100,7 +100,7 @@ func (g *Group) Heartbeat(client membership.Client, req *request) (*response, er
 	resp.MemberEpoch, resp.HeartbeatIntervalMs = m.Epoch, g.HeartbeatIntervalMs()
 	if isFull(req) || !before.Equal(m.Assigned) {
 		type topic = protocol.ConsumerGroupHeartbeatResponseTopicPartitions
-		resp.Assignment = &protocol.ConsumerGroupHeartbeatResponseAssignment{TopicPartitions: membership.Map(m.Assigned.Runs(membership.Active),
+		resp.Assignment = &protocol.ConsumerGroupHeartbeatResponseAssignment{TopicPartitions: coordinator.ListField(m.Assigned.Runs(membership.Active),
 			func(r membership.Run) topic {
 				return topic{TopicId: membership.TopicID(r.Key), Partitions: r.Partitions}
 			})}
@@ -154,7 +154,7 @@ func (g *Group) assign(members []*member) membership.Plan {
 		assign = assignor.Range
 		slices.SortStableFunc(members, staticFirst)
 	}
-	input := membership.Map(members, func(m *member) assignor.Member {
+	input := coordinator.ListField(members, func(m *member) assignor.Member {
 		return assignor.Member{Topics: g.topicsOf(&m.Meta), Previous: g.Targets[m.ID]}
 	})
 	partitions := func(name string) assignment {

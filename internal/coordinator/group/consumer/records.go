@@ -24,21 +24,21 @@ const (
 func (g *Group) Replay(recordType int16, name string, value []byte) error {
 	switch recordType {
 	case groupType:
-		return membership.Decode(value, func(v *protocol.ConsumerGroupMetadataValue) { g.Epoch, g.Hash = v.Epoch, v.MetadataHash })
+		return coordinator.ReplayValue(value, func(v *protocol.ConsumerGroupMetadataValue) { g.Epoch, g.Hash = v.Epoch, v.MetadataHash })
 	case memberType:
-		return membership.Decode(value, func(v *metadata) { g.replayMember(name, v) })
+		return coordinator.ReplayValue(value, func(v *metadata) { g.replayMember(name, v) })
 	case targetEpochType:
-		return membership.Decode(value, func(v *protocol.ConsumerGroupTargetAssignmentMetadataValue) {
+		return coordinator.ReplayValue(value, func(v *protocol.ConsumerGroupTargetAssignmentMetadataValue) {
 			if g.TargetEpoch, g.TargetTimeMs = -1, 0; v != nil {
 				g.TargetEpoch, g.TargetTimeMs = v.AssignmentEpoch, v.AssignmentTimestamp
 			}
 		})
 	case targetType:
-		return membership.Decode(value, func(v *protocol.ConsumerGroupTargetAssignmentMemberValue) { g.replayTarget(name, v) })
+		return coordinator.ReplayValue(value, func(v *protocol.ConsumerGroupTargetAssignmentMemberValue) { g.replayTarget(name, v) })
 	case currentType:
-		return membership.Decode(value, func(v *protocol.ConsumerGroupCurrentMemberAssignmentValue) { g.ReplayCurrent(name, currentOf(v)) })
+		return coordinator.ReplayValue(value, func(v *protocol.ConsumerGroupCurrentMemberAssignmentValue) { g.ReplayCurrent(name, currentOf(v)) })
 	case regexType:
-		return membership.Decode(value, func(v *resolution) {
+		return coordinator.ReplayValue(value, func(v *resolution) {
 			if delete(g.resolved, name); v != nil {
 				slices.Sort(v.Topics)
 				g.resolved[name] = v
@@ -91,7 +91,7 @@ func currentOf(v *protocol.ConsumerGroupCurrentMemberAssignmentValue) *membershi
 
 // Profile implements membership.Protocol.
 func (g *Group) Profile(meta *metadata) membership.Profile {
-	p := membership.Profile{InstanceID: membership.Text(meta.InstanceId), RebalanceTimeoutMs: meta.RebalanceTimeoutMs}
+	p := membership.Profile{InstanceID: coordinator.StringOrEmpty(meta.InstanceId), RebalanceTimeoutMs: meta.RebalanceTimeoutMs}
 	if isClassic(meta) {
 		p.SessionTimeoutMs = meta.ClassicMemberMetadata.SessionTimeoutMs
 	}
@@ -107,7 +107,7 @@ func (g *Group) MemberRecord(id string, meta *metadata) coordinator.Record {
 func (g *Group) TargetRecord(id string, target assignment) coordinator.Record {
 	type topic = protocol.ConsumerGroupTargetAssignmentMemberValueTopicPartition
 	return coordinator.NewRecord(&protocol.ConsumerGroupTargetAssignmentMemberKey{GroupId: g.ID, MemberId: id},
-		&protocol.ConsumerGroupTargetAssignmentMemberValue{TopicPartitions: membership.Map(target.Runs(membership.Active), func(r membership.Run) topic {
+		&protocol.ConsumerGroupTargetAssignmentMemberValue{TopicPartitions: coordinator.ListField(target.Runs(membership.Active), func(r membership.Run) topic {
 			return topic{TopicId: membership.TopicID(r.Key), Partitions: r.Partitions}
 		})})
 }
@@ -115,7 +115,7 @@ func (g *Group) TargetRecord(id string, target assignment) coordinator.Record {
 // CurrentRecord implements membership.Protocol.
 func (g *Group) CurrentRecord(id string, c membership.Current) coordinator.Record {
 	write := func(a assignment) []heldPartitions {
-		return membership.Map(a.Runs(membership.Active), func(r membership.Run) heldPartitions {
+		return coordinator.ListField(a.Runs(membership.Active), func(r membership.Run) heldPartitions {
 			return heldPartitions{TopicId: membership.TopicID(r.Key), Partitions: r.Partitions, AssignmentEpochs: r.Epochs}
 		})
 	}

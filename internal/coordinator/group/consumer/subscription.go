@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 )
 
@@ -21,7 +22,7 @@ func (s subscriptions) clone() subscriptions {
 
 func (s subscriptions) count(meta *metadata, n int) {
 	s.topics.Add(n, meta.SubscribedTopicNames...)
-	if expr := membership.Text(meta.SubscribedTopicRegex); expr != "" {
+	if expr := coordinator.StringOrEmpty(meta.SubscribedTopicRegex); expr != "" {
 		s.regexes.Add(n, expr)
 	}
 	if meta.ServerAssignor != nil {
@@ -39,7 +40,7 @@ func (s subscriptions) hash(c membership.Cluster) int64 {
 
 // topicsOf is the topics that a member reads, sorted.
 func (s subscriptions) topicsOf(meta *metadata) []string {
-	switch r := s.resolved[membership.Text(meta.SubscribedTopicRegex)]; {
+	switch r := s.resolved[coordinator.StringOrEmpty(meta.SubscribedTopicRegex)]; {
 	case r == nil:
 		return meta.SubscribedTopicNames
 	case len(meta.SubscribedTopicNames) == 0:
@@ -56,7 +57,7 @@ func (s subscriptions) assignor(c membership.Cluster) string {
 
 func configuredAssignors(c membership.Cluster) []string {
 	const key = "group.consumer.assignors"
-	names := membership.Map(membership.List(c, "", membership.Setting{Broker: key}), func(item string) string { return config.AssignorName(key, item) })
+	names := coordinator.ListField(membership.List(c, "", membership.Setting{Broker: key}), func(item string) string { return config.AssignorName(key, item) })
 	if names = slices.DeleteFunc(names, func(name string) bool { return name == "" }); len(names) == 0 {
 		return []string{"uniform"}
 	}
@@ -96,7 +97,7 @@ func (g *Group) subscribe(old *member, id string, meta *metadata, client members
 	resolved, complete := g.resolveRegexes(next, refresh, client)
 	records = slices.Concat(records, g.dropUnusedRegexes(next), resolved)
 	resubscribed = !slices.Equal(before.SubscribedTopicNames, meta.SubscribedTopicNames) ||
-		membership.Text(before.SubscribedTopicRegex) != membership.Text(meta.SubscribedTopicRegex)
+		coordinator.StringOrEmpty(before.SubscribedTopicRegex) != coordinator.StringOrEmpty(meta.SubscribedTopicRegex)
 	if hash := next.hash(g.Cluster); resubscribed || len(resolved) > 0 || hash != g.Hash || next.assignor(g.Cluster) != g.assignor(g.Cluster) {
 		records = append(records, g.epochRecord(g.Epoch+1, hash))
 	}

@@ -146,22 +146,5 @@ func (a Assignment) Runs(role Role) (runs []Run) {
 	return runs
 }
 
-// Map converts a list. The result is never nil, which messages would encode as null.
-func Map[A, B any](list []A, convert func(A) B) []B {
-	out := make([]B, len(list))
-	for i, a := range list {
-		out[i] = convert(a)
-	}
-	return out
-}
-
-// Text is "" for a null string.
-func Text(s *string) string {
-	if s == nil {
-		return ""
-	}
-	return *s
-}
-
-// SortedNames is a sorted copy without repetitions.
+// SortedNames returns a sorted copy of topic names without duplicates, as subscriptions store them.
 func SortedNames(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }

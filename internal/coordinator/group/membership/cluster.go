@@ -59,13 +59,14 @@ func TopicsHash(c Cluster, names iter.Seq[string]) (sum int64) {
 	return sum
 }
 
-// Counts says for each name how many members use it.
+// Counts holds the number of members that subscribe to each topic, pattern or assignor.
 type Counts map[string]int
 
 // Add counts names n times more.
 func (c Counts) Add(n int, names ...string) {
 	for _, name := range names {
-		if c[name] += n; c[name] == 0 {
+		c[name] += n
+		if c[name] == 0 {
 			delete(c, name)
 		}
 	}

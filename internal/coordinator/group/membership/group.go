@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"bytes"
 	"maps"
 	"slices"
 	"strings"
@@ -143,25 +142,6 @@ func (g *Group[M]) StateName() string {
 	return "Stable"
 }
 
-// Decode reads the value of a record; it is nil for a tombstone.
-func Decode[V any, P interface {
-	*V
-	coordinator.Message
-	SetDefaults()
-}](value []byte, replay func(*V)) error {
-	if value == nil {
-		replay(nil)
-		return nil
-	}
-	v := P(new(V))
-	v.SetDefaults()
-	if err := coordinator.DecodeValue(v, bytes.Clone(value)); err != nil {
-		return err
-	}
-	replay(v)
-	return nil
-}
-
 // member finds or adds a member: after compaction its records come in any order.
 func (g *Group[M]) member(id string) *Member[M] {
 	if g.Members[id] == nil {
@@ -182,7 +162,8 @@ func (g *Group[M]) ReplayMember(id string, meta *M) {
 		delete(g.Members, id)
 		return
 	}
-	if m.Meta, m.Profile = *meta, g.protocol.Profile(meta); m.InstanceID != "" {
+	m.Meta, m.Profile = *meta, g.protocol.Profile(meta)
+	if m.InstanceID != "" {
 		g.static[m.InstanceID] = m
 	}
 }
@@ -197,12 +178,14 @@ func (g *Group[M]) ReplayCurrent(id string, c *Current) {
 	}
 	m := g.member(id)
 	old := m.Current
-	if m.Current = *c; g.kind.Shared || old.Assigned.Equal(c.Assigned) && old.Revoking.Equal(c.Revoking) {
+	m.Current = *c
+	if g.kind.Shared || old.Assigned.Equal(c.Assigned) && old.Revoking.Equal(c.Revoking) {
 		return
 	}
 	before, after := old.Assigned.Union(old.Revoking), c.Assigned.Union(c.Revoking)
 	for _, e := range before.Without(after) {
-		if g.holders[e.Unit] = slices.DeleteFunc(g.holders[e.Unit], func(h *Member[M]) bool { return h == m }); len(g.holders[e.Unit]) == 0 {
+		g.holders[e.Unit] = slices.DeleteFunc(g.holders[e.Unit], func(h *Member[M]) bool { return h == m })
+		if len(g.holders[e.Unit]) == 0 {
 			delete(g.holders, e.Unit)
 		}
 	}
@@ -215,7 +198,11 @@ func tombstone(r coordinator.Record) coordinator.Record { return coordinator.Rec
 
 func (g *Group[M]) memberTombstones(m *Member[M]) []coordinator.Record {
 	p := g.protocol
-	return []coordinator.Record{tombstone(p.CurrentRecord(m.ID, Current{})), tombstone(p.TargetRecord(m.ID, nil)), tombstone(p.MemberRecord(m.ID, &m.Meta))}
+	return []coordinator.Record{
+		tombstone(p.CurrentRecord(m.ID, Current{})),
+		tombstone(p.TargetRecord(m.ID, nil)),
+		tombstone(p.MemberRecord(m.ID, &m.Meta)),
+	}
 }
 
 // MemberTombstones deletes all members and the target assignment, in an order that Kafka replays.
@@ -234,7 +221,8 @@ func (g *Group[M]) RemoveWith(members []*Member[M], bump ...coordinator.Record) 
 	for _, m := range members {
 		records = append(records, g.memberTombstones(m)...)
 	}
-	if records = append(records, bump...); len(members) == len(g.Members) {
+	records = append(records, bump...)
+	if len(members) == len(g.Members) {
 		records = append(records, g.protocol.TargetEpochRecord(g.Epoch+1, 0))
 	}
 	return g.Apply(records...)

@@ -48,7 +48,8 @@ func (g *Group[M]) Reconcile(m *Member[M], owned *Assignment, wanted func(Unit) 
 	if err := g.Apply(g.protocol.CurrentRecord(m.ID, next)); err != nil {
 		return err
 	}
-	if m.ClearDeadline(); m.State == Unrevoked {
+	m.ClearDeadline()
+	if m.State == Unrevoked {
 		g.SetDeadline(m)
 	}
 	return nil

@@ -31,20 +31,19 @@ type Heartbeat struct {
 func (h Heartbeat) Validate(groupID string, rackID *string) error {
 	for i, field := range []*string{&h.MemberID, &groupID, h.InstanceID, rackID} {
 		if field != nil && strings.TrimSpace(*field) == "" {
-			return Invalid([]string{"MemberId", "GroupId", "InstanceId", "RackId"}[i] + " must not be empty.")
+			return coordinator.InvalidRequest([]string{"MemberId", "GroupId", "InstanceId", "RackId"}[i] + " must not be empty.")
 		}
 	}
 	if h.Epoch < StaticLeaveEpoch || h.Epoch == StaticLeaveEpoch && h.InstanceID == nil {
-		return Invalid("MemberEpoch must be at least -1, or -2 for a static member.")
+		return coordinator.InvalidRequest("MemberEpoch must be at least -1, or -2 for a static member.")
 	}
 	return nil
 }
 
-// Invalid is INVALID_REQUEST with a message.
-func Invalid(message string) error { return coordinator.Errorf(kerr.InvalidRequest, "%s", message) }
-
 // Static finds a member by its instance id; nil if there is none.
-func (g *Group[M]) Static(instanceID *string) *Member[M] { return g.static[Text(instanceID)] }
+func (g *Group[M]) Static(instanceID *string) *Member[M] {
+	return g.static[coordinator.StringOrEmpty(instanceID)]
+}
 
 // Find looks up the sender of a request. Errors: UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID.
 func (g *Group[M]) Find(memberID string, instanceID *string) (*Member[M], error) {
@@ -162,7 +161,8 @@ func (m *Member[M]) ClearDeadline() {
 }
 
 func (m *Member[M]) stopTimers() {
-	if m.ClearDeadline(); m.session != nil {
+	m.ClearDeadline()
+	if m.session != nil {
 		m.session.Stop()
 	}
 }
@@ -184,7 +184,8 @@ func (g *Group[M]) removalTimer(m *Member[M], reason string) (t *coordinator.Tim
 // Loaded starts the timers of all members.
 func (g *Group[M]) Loaded() {
 	for _, m := range g.Sorted() {
-		if g.Heard(m); m.State == Unrevoked && m.Epoch != StaticLeaveEpoch {
+		g.Heard(m)
+		if m.State == Unrevoked && m.Epoch != StaticLeaveEpoch {
 			g.SetDeadline(m)
 		}
 	}
@@ -224,10 +225,10 @@ func (g *Group[M]) ValidateCommitOf(c Commit, key func(Topic) string) error {
 
 // ValidateFetch checks the sender of an OffsetFetch.
 func (g *Group[M]) ValidateFetch(memberID *string, epoch int32) error {
-	if Text(memberID) == "" && epoch < 0 {
+	if coordinator.StringOrEmpty(memberID) == "" && epoch < 0 {
 		return nil
 	}
-	m, err := g.Find(Text(memberID), nil)
+	m, err := g.Find(coordinator.StringOrEmpty(memberID), nil)
 	if err != nil {
 		return err
 	}

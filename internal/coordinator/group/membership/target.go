@@ -56,7 +56,8 @@ func (g *Group[M]) UpdateTarget(prepare func([]*Member[M]) Plan) error {
 	g.assigning = true
 	g.Offload("target assignment", func() { targets = plan.Run() }, func() {
 		// All members may have left meanwhile, or the group may be deleted or classic again.
-		if g.assigning = false; g.IsEmpty() || g.TargetEpoch >= epoch {
+		g.assigning = false
+		if g.IsEmpty() || g.TargetEpoch >= epoch {
 			return
 		}
 		if err := g.installTarget(epoch, members, targets); err != nil { // the next heartbeat retries

@@ -51,7 +51,7 @@ func New(id string, sh *coordinator.Shard, c membership.Cluster, store share.Sto
 // Validate makes the checks of a heartbeat that need no state. Errors: INVALID_REQUEST.
 func Validate(req *request) error {
 	if req.MemberEpoch == membership.JoinEpoch && len(req.SubscribedTopicNames) == 0 {
-		return membership.Invalid("A joining member must send SubscribedTopicNames.")
+		return coordinator.InvalidRequest("A joining member must send SubscribedTopicNames.")
 	}
 	return membership.Heartbeat{MemberID: req.MemberId, Epoch: req.MemberEpoch}.Validate(req.GroupId, req.RackId)
 }
@@ -132,7 +132,7 @@ func (g *Group) allAssigned(topics []string) bool {
 
 func (g *Group) assign(members []*member) membership.Plan {
 	initialized := g.initialized
-	input := membership.Map(members, func(m *member) assignor.Member {
+	input := coordinator.ListField(members, func(m *member) assignor.Member {
 		return assignor.Member{Topics: m.Meta.SubscribedTopicNames, Previous: g.Targets[m.ID]}
 	})
 	partitions := func(name string) assignment {

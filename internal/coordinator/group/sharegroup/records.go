@@ -28,7 +28,7 @@ type topicPartitions interface {
 }
 
 func listed[T topicPartitions](a assignment) []T {
-	return membership.Map(a.Runs(membership.Active), func(r membership.Run) T {
+	return coordinator.ListField(a.Runs(membership.Active), func(r membership.Run) T {
 		return T(heldPartitions{TopicId: membership.TopicID(r.Key), Partitions: r.Partitions})
 	})
 }
@@ -46,23 +46,23 @@ func (g *Group) Replay(recordType int16, id string, value []byte) error {
 	g.settled = g.settled && recordType == currentType
 	switch recordType {
 	case groupType:
-		return membership.Decode(value, func(v *protocol.ShareGroupMetadataValue) { g.Epoch, g.Hash = v.Epoch, v.MetadataHash })
+		return coordinator.ReplayValue(value, func(v *protocol.ShareGroupMetadataValue) { g.Epoch, g.Hash = v.Epoch, v.MetadataHash })
 	case memberType:
-		return membership.Decode(value, func(v *metadata) { g.ReplayMember(id, v) })
+		return coordinator.ReplayValue(value, func(v *metadata) { g.ReplayMember(id, v) })
 	case targetEpochType:
-		return membership.Decode(value, func(v *protocol.ShareGroupTargetAssignmentMetadataValue) {
+		return coordinator.ReplayValue(value, func(v *protocol.ShareGroupTargetAssignmentMetadataValue) {
 			if g.TargetEpoch, g.TargetTimeMs = -1, 0; v != nil {
 				g.TargetEpoch, g.TargetTimeMs = v.AssignmentEpoch, v.AssignmentTimestamp
 			}
 		})
 	case targetType:
-		return membership.Decode(value, func(v *protocol.ShareGroupTargetAssignmentMemberValue) {
+		return coordinator.ReplayValue(value, func(v *protocol.ShareGroupTargetAssignmentMemberValue) {
 			if delete(g.Targets, id); v != nil {
 				g.Targets[id] = assignmentOf(v.TopicPartitions)
 			}
 		})
 	case currentType:
-		return membership.Decode(value, func(v *protocol.ShareGroupCurrentMemberAssignmentValue) {
+		return coordinator.ReplayValue(value, func(v *protocol.ShareGroupCurrentMemberAssignmentValue) {
 			var c *membership.Current
 			if v != nil {
 				c = &membership.Current{Epoch: v.MemberEpoch, PreviousEpoch: v.PreviousMemberEpoch, Assigned: assignmentOf(v.AssignedPartitions)}
@@ -70,7 +70,7 @@ func (g *Group) Replay(recordType int16, id string, value []byte) error {
 			g.ReplayCurrent(id, c)
 		})
 	case partitionsType:
-		return membership.Decode(value, g.replayInventory)
+		return coordinator.ReplayValue(value, g.replayInventory)
 	}
 	return nil
 }
@@ -88,8 +88,8 @@ func (g *Group) replayInventory(v *protocol.ShareGroupStatePartitionMetadataValu
 	plain := func(t statePartitions) heldPartitions {
 		return heldPartitions{TopicId: t.TopicId, Partitions: t.Partitions}
 	}
-	g.initializing = assignmentOf(membership.Map(v.InitializingTopics, plain))
-	g.initialized = assignmentOf(membership.Map(v.InitializedTopics, plain))
+	g.initializing = assignmentOf(coordinator.ListField(v.InitializingTopics, plain))
+	g.initialized = assignmentOf(coordinator.ListField(v.InitializedTopics, plain))
 	for _, t := range v.DeletingTopics {
 		topic, _ := g.Cluster.TopicByID(t.TopicId)
 		g.deleting = g.deleting.Union(topic.Units())

@@ -122,7 +122,7 @@ func (g *Group) assign(members []*member) membership.Plan {
 			}
 		}
 	}
-	workers, standbys := membership.Map(members, g.worker), int(g.Number(standbyReplicas))
+	workers, standbys := coordinator.ListField(members, g.worker), int(g.Number(standbyReplicas))
 	return membership.Plan{
 		Work: len(workers) + len(stateless) + len(stateful)*(1+standbys*len(workers)),
 		Run:  func() []assignment { return assignor.Tasks(workers, stateful, stateless, standbys) },
@@ -154,17 +154,17 @@ func tag(m *member, key string) (value string, ok bool) {
 func (g *Group) Describe(d *protocol.StreamsGroupDescribeResponseDescribedGroup) {
 	name := "sticky"
 	d.GroupState, d.GroupEpoch, d.AssignmentEpoch, d.AssignorName = g.StateName(), g.Epoch, g.TargetEpoch, &name
-	d.Members = membership.Map(g.Sorted(), g.describeMember)
+	d.Members = coordinator.ListField(g.Sorted(), g.describeMember)
 	if g.topology == nil {
 		return
 	}
 	d.Topology = &protocol.StreamsGroupDescribeResponseTopology{Epoch: g.topology.Epoch}
-	d.Topology.Subtopologies = membership.Map(sortedSubtopologies(g.topology), func(s subtopology) protocol.StreamsGroupDescribeResponseSubtopology {
+	d.Topology.Subtopologies = coordinator.ListField(sortedSubtopologies(g.topology), func(s subtopology) protocol.StreamsGroupDescribeResponseSubtopology {
 		return protocol.StreamsGroupDescribeResponseSubtopology{
 			SubtopologyId: s.SubtopologyId, SourceTopics: membership.SortedNames(s.SourceTopics),
 			RepartitionSinkTopics:   membership.SortedNames(s.RepartitionSinkTopics),
-			RepartitionSourceTopics: membership.Map(s.RepartitionSourceTopics, g.describeTopic),
-			StateChangelogTopics:    membership.Map(s.StateChangelogTopics, g.describeTopic),
+			RepartitionSourceTopics: coordinator.ListField(s.RepartitionSourceTopics, g.describeTopic),
+			StateChangelogTopics:    coordinator.ListField(s.StateChangelogTopics, g.describeTopic),
 		}
 	})
 }
@@ -177,7 +177,7 @@ func (g *Group) describeTopic(t internalTopic) protocol.StreamsGroupDescribeResp
 	}
 	return protocol.StreamsGroupDescribeResponseTopicInfo{
 		Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.ReplicationFactor,
-		TopicConfigs: membership.Map(t.TopicConfigs, func(c topicConfig) describedPair { return describedPair{Key: c.Key, Value: c.Value} }),
+		TopicConfigs: coordinator.ListField(t.TopicConfigs, func(c topicConfig) describedPair { return describedPair{Key: c.Key, Value: c.Value} }),
 	}
 }
 
@@ -198,8 +198,8 @@ func (g *Group) describeMember(m *member) protocol.StreamsGroupDescribeResponseM
 		MemberId: m.ID, MemberEpoch: m.Epoch, InstanceId: m.Meta.InstanceId, RackId: m.Meta.RackId, ClientId: m.Meta.ClientId,
 		ClientHost: m.Meta.ClientHost, TopologyEpoch: m.Meta.TopologyEpoch, ProcessId: m.Process,
 		UserEndpoint: address,
-		ClientTags:   membership.Map(m.Meta.ClientTags, func(t clientTag) describedPair { return describedPair{Key: t.Key, Value: t.Value} }),
-		TaskOffsets:  membership.Map(g.progress[m.ID].offsets, offset), TaskEndOffsets: membership.Map(g.progress[m.ID].endOffsets, offset),
+		ClientTags:   coordinator.ListField(m.Meta.ClientTags, func(t clientTag) describedPair { return describedPair{Key: t.Key, Value: t.Value} }),
+		TaskOffsets:  coordinator.ListField(g.progress[m.ID].offsets, offset), TaskEndOffsets: coordinator.ListField(g.progress[m.ID].endOffsets, offset),
 		Assignment: tasks(m.Assigned), TargetAssignment: tasks(g.Targets[m.ID]),
 	}
 }

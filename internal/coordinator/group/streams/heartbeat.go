@@ -58,13 +58,13 @@ func Validate(req *request, isUserTopic func(string) bool) error {
 	case err != nil:
 		return err
 	case (h.Owned == nil) != (req.StandbyTasks == nil) || (h.Owned == nil) != (req.WarmupTasks == nil):
-		return membership.Invalid("ActiveTasks, StandbyTasks and WarmupTasks must be all null or all set.")
+		return coordinator.InvalidRequest("ActiveTasks, StandbyTasks and WarmupTasks must be all null or all set.")
 	case joins != (req.Topology != nil):
-		return membership.Invalid("A member must send Topology when it joins, and only then.")
+		return coordinator.InvalidRequest("A member must send Topology when it joins, and only then.")
 	case !joins:
 		return nil
 	case req.RebalanceTimeoutMs == -1 || h.Owned == nil || len(*h.Owned) > 0:
-		return membership.Invalid("A joining member must send RebalanceTimeoutMs and empty task lists.")
+		return coordinator.InvalidRequest("A joining member must send RebalanceTimeoutMs and empty task lists.")
 	}
 	return validateTopology(topologyOf(req.Topology), isUserTopic)
 }
@@ -118,7 +118,7 @@ func updated(meta metadata, client Client, req *request) *metadata {
 		meta.UserEndpoint = &protocol.StreamsGroupMemberMetadataValueEndpoint{Host: e.Host, Port: e.Port}
 	}
 	if req.ClientTags != nil {
-		meta.ClientTags = membership.Map(req.ClientTags, func(t protocol.StreamsGroupHeartbeatRequestKeyValue) clientTag {
+		meta.ClientTags = coordinator.ListField(req.ClientTags, func(t protocol.StreamsGroupHeartbeatRequestKeyValue) clientTag {
 			return clientTag{Key: t.Key, Value: t.Value}
 		})
 		slices.SortFunc(meta.ClientTags, func(a, b clientTag) int { return strings.Compare(a.Key, b.Key) })
@@ -158,7 +158,7 @@ func (g *Group) update(old *member, meta *metadata, req *request, owned *assignm
 
 // samePlacement reports whether the assignor would treat a restarted static member as before.
 func samePlacement(a, b *metadata) bool {
-	return a.TopologyEpoch == b.TopologyEpoch && a.ProcessId == b.ProcessId && membership.Text(a.RackId) == membership.Text(b.RackId) &&
+	return a.TopologyEpoch == b.TopologyEpoch && a.ProcessId == b.ProcessId && coordinator.StringOrEmpty(a.RackId) == coordinator.StringOrEmpty(b.RackId) &&
 		slices.EqualFunc(a.ClientTags, b.ClientTags, func(x, y clientTag) bool { return x.Key == y.Key && x.Value == y.Value })
 }
 
@@ -167,7 +167,7 @@ func (g *Group) layoutFor(req *request) (t *topology, l *layout, err error) {
 	if t, l = g.topology, g.layout; req.Topology != nil {
 		sent := topologyOf(req.Topology)
 		if t = cmp.Or(t, sent); sent.Epoch >= t.Epoch && !sameTopology(t, sent) {
-			return nil, nil, membership.Invalid("The topology differs from that of the group, and cannot be updated.")
+			return nil, nil, coordinator.InvalidRequest("The topology differs from that of the group, and cannot be updated.")
 		}
 	}
 	if t == nil {

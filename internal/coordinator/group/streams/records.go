@@ -23,14 +23,14 @@ type (
 
 // byRole converts the active, standby and warm-up tasks of an assignment.
 func byRole[T any](a assignment, convert func(membership.Run) T) (active, standby, warmup []T) {
-	return membership.Map(a.Runs(membership.Active), convert), membership.Map(a.Runs(membership.Standby), convert),
-		membership.Map(a.Runs(membership.Warmup), convert)
+	return coordinator.ListField(a.Runs(membership.Active), convert), coordinator.ListField(a.Runs(membership.Standby), convert),
+		coordinator.ListField(a.Runs(membership.Warmup), convert)
 }
 
 // fromRoles is the inverse of byRole.
 func fromRoles[T any](memberEpoch int32, convert func(T) membership.Run, lists ...[]T) (a assignment) {
 	for role, list := range lists {
-		for _, r := range membership.Map(list, convert) {
+		for _, r := range coordinator.ListField(list, convert) {
 			a = a.AppendSince(membership.Role(role), r.Key, r.Partitions, r.Epochs, memberEpoch)
 		}
 	}
@@ -41,17 +41,17 @@ func fromRoles[T any](memberEpoch int32, convert func(T) membership.Run, lists .
 func (g *Group) Replay(recordType int16, id string, value []byte) error {
 	switch recordType {
 	case groupType:
-		return membership.Decode(value, func(v *protocol.StreamsGroupMetadataValue) { g.stored, g.Epoch, g.Hash = *v, v.Epoch, v.MetadataHash })
+		return coordinator.ReplayValue(value, func(v *protocol.StreamsGroupMetadataValue) { g.stored, g.Epoch, g.Hash = *v, v.Epoch, v.MetadataHash })
 	case memberType:
-		return membership.Decode(value, func(v *metadata) { g.ReplayMember(id, v) })
+		return coordinator.ReplayValue(value, func(v *metadata) { g.ReplayMember(id, v) })
 	case targetEpochType:
-		return membership.Decode(value, func(v *protocol.StreamsGroupTargetAssignmentMetadataValue) {
+		return coordinator.ReplayValue(value, func(v *protocol.StreamsGroupTargetAssignmentMetadataValue) {
 			if g.TargetEpoch, g.TargetTimeMs = -1, 0; v != nil {
 				g.TargetEpoch, g.TargetTimeMs = v.AssignmentEpoch, v.AssignmentTimestamp
 			}
 		})
 	case targetType:
-		return membership.Decode(value, func(v *protocol.StreamsGroupTargetAssignmentMemberValue) {
+		return coordinator.ReplayValue(value, func(v *protocol.StreamsGroupTargetAssignmentMemberValue) {
 			if delete(g.Targets, id); v != nil {
 				run := func(t targetTasks) membership.Run {
 					return membership.Run{Key: t.SubtopologyId, Partitions: t.Partitions}
@@ -60,9 +60,9 @@ func (g *Group) Replay(recordType int16, id string, value []byte) error {
 			}
 		})
 	case currentType:
-		return membership.Decode(value, func(v *protocol.StreamsGroupCurrentMemberAssignmentValue) { g.ReplayCurrent(id, currentOf(v)) })
+		return coordinator.ReplayValue(value, func(v *protocol.StreamsGroupCurrentMemberAssignmentValue) { g.ReplayCurrent(id, currentOf(v)) })
 	case topologyType:
-		return membership.Decode(value, func(v *topology) { g.topology, g.layout = v, nil })
+		return coordinator.ReplayValue(value, func(v *topology) { g.topology, g.layout = v, nil })
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func currentOf(v *protocol.StreamsGroupCurrentMemberAssignmentValue) *membership
 
 // Profile implements membership.Protocol.
 func (g *Group) Profile(meta *metadata) membership.Profile {
-	return membership.Profile{InstanceID: membership.Text(meta.InstanceId), Process: meta.ProcessId, RebalanceTimeoutMs: meta.RebalanceTimeoutMs}
+	return membership.Profile{InstanceID: coordinator.StringOrEmpty(meta.InstanceId), Process: meta.ProcessId, RebalanceTimeoutMs: meta.RebalanceTimeoutMs}
 }
 
 // MemberRecord implements membership.Protocol.

@@ -27,18 +27,18 @@ func topologyOf(t *protocol.StreamsGroupHeartbeatRequestTopology) *topology {
 	topic := func(i protocol.StreamsGroupHeartbeatRequestTopicInfo) internalTopic {
 		return internalTopic{
 			Name: i.Name, Partitions: i.Partitions, ReplicationFactor: i.ReplicationFactor,
-			TopicConfigs: membership.Map(i.TopicConfigs, func(c protocol.StreamsGroupHeartbeatRequestKeyValue) topicConfig {
+			TopicConfigs: coordinator.ListField(i.TopicConfigs, func(c protocol.StreamsGroupHeartbeatRequestKeyValue) topicConfig {
 				return topicConfig{Key: c.Key, Value: c.Value}
 			}),
 		}
 	}
-	return &topology{Epoch: t.Epoch, Subtopologies: membership.Map(t.Subtopologies, func(s protocol.StreamsGroupHeartbeatRequestSubtopology) subtopology {
+	return &topology{Epoch: t.Epoch, Subtopologies: coordinator.ListField(t.Subtopologies, func(s protocol.StreamsGroupHeartbeatRequestSubtopology) subtopology {
 		return subtopology{
 			SubtopologyId: s.SubtopologyId, SourceTopics: s.SourceTopics, SourceTopicRegex: s.SourceTopicRegex,
 			RepartitionSinkTopics:   s.RepartitionSinkTopics,
-			RepartitionSourceTopics: membership.Map(s.RepartitionSourceTopics, topic),
-			StateChangelogTopics:    membership.Map(s.StateChangelogTopics, topic),
-			CopartitionGroups: membership.Map(s.CopartitionGroups, func(c protocol.StreamsGroupHeartbeatRequestCopartitionGroup) copartition {
+			RepartitionSourceTopics: coordinator.ListField(s.RepartitionSourceTopics, topic),
+			StateChangelogTopics:    coordinator.ListField(s.StateChangelogTopics, topic),
+			CopartitionGroups: coordinator.ListField(s.CopartitionGroups, func(c protocol.StreamsGroupHeartbeatRequestCopartitionGroup) copartition {
 				return copartition{SourceTopics: c.SourceTopics, SourceTopicRegex: c.SourceTopicRegex, RepartitionSourceTopics: c.RepartitionSourceTopics}
 			}),
 		}
@@ -57,7 +57,7 @@ func sameTopology(a, b *topology) bool {
 }
 
 func names(topics []internalTopic) []string {
-	return membership.Map(topics, func(t internalTopic) string { return t.Name })
+	return coordinator.ListField(topics, func(t internalTopic) string { return t.Name })
 }
 
 // inputs are the topics that a subtopology's tasks read.
@@ -90,7 +90,7 @@ func validateTopology(t *topology, isUserTopic func(string) bool) error {
 		case slices.ContainsFunc(s.StateChangelogTopics, func(c internalTopic) bool { return c.Partitions != 0 }):
 			return invalidTopology("A changelog topic has a partition count in subtopology", s.SubtopologyId)
 		case len(s.SourceTopicRegex) > 0:
-			return membership.Invalid("Source topics cannot be given as regular expressions.")
+			return coordinator.InvalidRequest("Source topics cannot be given as regular expressions.")
 		case len(inputs(s)) == 0:
 			return invalidTopology("A subtopology has no source topics", s.SubtopologyId)
 		case seen[s.SubtopologyId]:
@@ -200,7 +200,7 @@ func (l *layout) copartition(s subtopology, group copartition) error {
 		slices.ContainsFunc(group.RepartitionSourceTopics, outside(len(s.RepartitionSourceTopics))) {
 		return invalidTopology("A copartition group has an index out of range in subtopology", s.SubtopologyId)
 	}
-	fixed, flexible := membership.Map(group.SourceTopics, func(i int16) string { return s.SourceTopics[i] }), []string(nil)
+	fixed, flexible := coordinator.ListField(group.SourceTopics, func(i int16) string { return s.SourceTopics[i] }), []string(nil)
 	for _, i := range group.RepartitionSourceTopics {
 		if r := s.RepartitionSourceTopics[i]; r.Partitions == 0 {
 			flexible = append(flexible, r.Name)
@@ -237,7 +237,7 @@ func (l *layout) findInternalTopics(t *topology, c membership.Cluster) {
 	for _, name := range sorted {
 		l.missing = append(l.missing, protocol.CreateTopicsRequestCreatableTopic{
 			Name: name, NumPartitions: l.partitions[name], ReplicationFactor: cmp.Or(missing[name].ReplicationFactor, -1),
-			Configs: membership.Map(missing[name].TopicConfigs, func(c topicConfig) protocol.CreateTopicsRequestCreatableTopicConfig {
+			Configs: coordinator.ListField(missing[name].TopicConfigs, func(c topicConfig) protocol.CreateTopicsRequestCreatableTopicConfig {
 				return protocol.CreateTopicsRequestCreatableTopicConfig{Name: c.Key, Value: &c.Value}
 			}),
 		})
@@ -251,7 +251,7 @@ func (l *layout) checkTasks(owned *assignment) error {
 	}
 	for _, task := range *owned {
 		if task.Partition < 0 || task.Partition >= l.tasks[task.Key] {
-			return membership.Invalid(fmt.Sprintf("The topology has no task %s_%d.", task.Key, task.Partition))
+			return coordinator.InvalidRequest(fmt.Sprintf("The topology has no task %s_%d.", task.Key, task.Partition))
 		}
 	}
 	return nil
