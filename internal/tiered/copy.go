@@ -24,7 +24,23 @@ type upload struct {
 	damage error
 }
 
-// copyNext uploads the first segment that is not in the remote tier, if it is due.
+// runCopy is one run of the copier task.
+func (p *partition) runCopy(done func(error)) {
+	if !p.isLeader() {
+		done(errNotLeader)
+		return
+	}
+	p.sync(func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		p.m.copiers.run(p.copyNext, done)
+	})
+}
+
+// copyNext uploads the first segment that is not in the remote tier, if it is due. An upload is
+// announced, stored and then committed.
 func (p *partition) copyNext(done func(error)) {
 	log, epoch := p.leaderLog()
 	sealed, err := p.nextToCopy(log)
@@ -45,10 +61,19 @@ func (p *partition) copyNext(done func(error)) {
 		return
 	}
 	p.m.copyQuota.charge(p.m.env.Monotonic(), sealed.Size)
-	sequence(done,
-		func(done func(error)) { p.announce(u, done) },
-		func(done func(error)) { p.store(u, log, sealed, lineage, done) },
-		func(done func(error)) { p.commit(u, done) })
+	p.announce(u, func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		p.store(u, log, sealed, lineage, func(err error) {
+			if err != nil {
+				done(err)
+				return
+			}
+			p.commit(u, done)
+		})
+	})
 }
 
 // nextToCopy returns nil unless the segment is stable and old enough for remote.copy.lag.*.
@@ -165,7 +190,7 @@ func (m *Manager) putObjects(s *catalog.Segment, f *storage.SealedFiles, epochs 
 		done(err)
 		return
 	}
-	each(all, func(o objects.Object, done func(error)) { m.store.Put(o.Key, o.Body, done) }, done)
+	forEach(all, func(o objects.Object, done func(error)) { m.store.Put(o.Key, o.Body, done) }, done)
 }
 
 // commit writes COPY_SEGMENT_FINISHED, unless the log may have been truncated during the upload.
@@ -175,7 +200,7 @@ func (p *partition) commit(u *upload, done func(error)) {
 		done(errNotLeader)
 		return
 	}
-	p.m.update(u.WithNotes(u.notes), catalog.CopyFinished)(func(err error) {
+	p.m.update(u.WithNotes(u.notes), catalog.CopyFinished, func(err error) {
 		if err == nil {
 			p.upload = nil
 			p.counters.copy.add(u.Size)

@@ -11,6 +11,23 @@ import (
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 )
 
+// runExpiration is one run of the expirer task. Followers only refresh their view of the metadata.
+func (p *partition) runExpiration(done func(error)) {
+	p.sync(func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		p.expire(func(err error) {
+			if err != nil {
+				done(err)
+				return
+			}
+			p.m.expirers.run(p.sweep, done)
+		})
+	})
+}
+
 // expire applies retention.ms and retention.bytes, and deletes the remote segments that are garbage.
 // The log start offset moves first, so that no consumer is sent to a deleted object. One pass over the
 // segments finds all garbage, so that each deletion has a constant cost.
@@ -28,34 +45,46 @@ func (p *partition) expire(done func(error)) {
 		done(err)
 		return
 	}
-	confirmed := func(s step) step {
-		p.expirer.schedule(0)
-		return p.m.expirers.limit(func(done func(error)) { sequence(done, p.m.confirm, p.whileLeading(log, epoch), s) })
-	}
-	collect := func(done func(error)) {
-		each(p.findGarbage(log, epoch, size), func(g garbage, done func(error)) {
-			confirmed(func(done func(error)) { p.deleteGarbage(log, g, done) })(done)
-		}, done)
-	}
 	if start <= log.StartOffset() {
-		collect(done)
+		p.collectGarbage(log, epoch, size, done)
 		return
 	}
-	sequence(done, confirmed(func(done func(error)) {
-		again, _, err := p.retainedFrom(log)
-		done(cmp.Or(err, p.advanceStart(min(start, again))))
-	}), collect)
-}
-
-// whileLeading returns a step that ends its sequence unless this broker leads a log in an epoch.
-func (p *partition) whileLeading(log *storage.Log, epoch int32) step {
-	return func(done func(error)) {
-		if current, currentEpoch := p.leaderLog(); current != log || currentEpoch != epoch {
-			done(errNotLeader)
+	advanceStart := func(done func(error)) {
+		confirmedStart, _, err := p.retainedFrom(log)
+		done(cmp.Or(err, p.advanceStart(min(start, confirmedStart))))
+	}
+	p.runConfirmed(log, epoch, advanceStart, func(err error) {
+		if err != nil {
+			done(err)
 			return
 		}
-		done(nil)
-	}
+		p.collectGarbage(log, epoch, size, done)
+	})
+}
+
+func (p *partition) collectGarbage(log *storage.Log, epoch int32, size int64, done func(error)) {
+	forEach(p.findGarbage(log, epoch, size), func(g garbage, done func(error)) {
+		p.runConfirmed(log, epoch, func(done func(error)) { p.deleteGarbage(log, g, done) }, done)
+	}, done)
+}
+
+// runConfirmed runs a destructive job in the expirers' pool. It first waits for the controller
+// to confirm this broker's metadata, and checks that the broker still leads the log in this
+// epoch.
+func (p *partition) runConfirmed(log *storage.Log, epoch int32, job func(done func(error)), done func(error)) {
+	p.expirer.schedule(0)
+	p.m.expirers.run(func(done func(error)) {
+		p.m.confirm(func(err error) {
+			switch current, currentEpoch := p.leaderLog(); {
+			case err != nil:
+				done(err)
+			case current != log || currentEpoch != epoch:
+				done(errNotLeader)
+			default:
+				job(done)
+			}
+		})
+	}, done)
 }
 
 // retainedFrom returns the log start offset that the topic's total retention calls for. size is that
@@ -81,7 +110,8 @@ func (p *partition) retainedFrom(log *storage.Log) (start, size int64, err error
 	}
 	rest := size
 	for _, s := range spans {
-		if rest -= s.Bytes(); !p.exceedsRetention(log, s.Segment, rest) || s.To > log.HighWatermark() {
+		rest -= s.Bytes()
+		if !p.exceedsRetention(log, s.Segment, rest) || s.To > log.HighWatermark() {
 			break
 		}
 		start = s.To
@@ -156,20 +186,32 @@ func (p *partition) deleteGarbage(log *storage.Log, g garbage, done func(error))
 
 // deleteSegment removes a segment's objects between DELETE_SEGMENT_STARTED and _FINISHED.
 func (m *Manager) deleteSegment(s *catalog.Segment, done func(error)) {
-	steps := []step{
-		m.update(s, catalog.DeleteStarted),
-		func(done func(error)) { each(m.layout.Keys(s), m.store.Delete, m.onQueue(done)) },
-		m.update(s, catalog.DeleteFinished),
-	}
 	if s.State == catalog.DeleteStarted {
-		steps = steps[1:]
+		m.finishDeletion(s, done)
+		return
 	}
-	sequence(func(err error) {
-		if err == nil {
-			m.env.Logger().Info("Deleted a remote segment", "partition", s.PartitionID, "baseOffset", s.Base, "bytes", s.Size, "id", s.ID)
+	m.update(s, catalog.DeleteStarted, func(err error) {
+		if err != nil {
+			done(err)
+			return
 		}
-		done(err)
-	}, steps...)
+		m.finishDeletion(s, done)
+	})
+}
+
+func (m *Manager) finishDeletion(s *catalog.Segment, done func(error)) {
+	forEach(m.layout.Keys(s), m.store.Delete, m.onQueue(func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		m.update(s, catalog.DeleteFinished, func(err error) {
+			if err == nil {
+				m.env.Logger().Info("Deleted a remote segment", "partition", s.PartitionID, "baseOffset", s.Base, "bytes", s.Size, "id", s.ID)
+			}
+			done(err)
+		})
+	}))
 }
 
 const (
@@ -212,22 +254,30 @@ func (p *partition) sweep(done func(error)) {
 // deleteListed deletes the objects of a partition that match, and the parts of the interrupted uploads
 // under some prefixes. match runs off the queue.
 func (m *Manager) deleteListed(id catalog.PartitionID, uploads []string, match func(key string) bool, done func(error)) {
-	deleteObjects := func(done func(error)) {
-		m.store.List(m.layout.Prefix(id), func(keys []string, err error) {
+	done = m.onQueue(done)
+	m.store.List(m.layout.Prefix(id), func(keys []string, err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		forEach(slices.DeleteFunc(keys, func(key string) bool { return !match(key) }), m.store.Delete, func(err error) {
 			if err != nil {
 				done(err)
 				return
 			}
-			each(slices.DeleteFunc(keys, func(key string) bool { return !match(key) }), m.store.Delete, done)
+			m.abortUploads(id, uploads, done)
 		})
-	}
-	abortUploads := func(done func(error)) {
-		each(uploads, m.store.AbortUploads, func(err error) {
-			if err != nil { // a store or a policy may not allow it, so it must not hold up the deletions
-				m.env.Logger().Warn("Could not discard the parts of interrupted uploads; a lifecycle rule of the bucket can", "partition", id, "error", err)
-			}
-			done(nil)
-		})
-	}
-	sequence(m.onQueue(done), deleteObjects, abortUploads)
+	})
+}
+
+// abortUploads never fails. A store or its policy may not allow the request, and that must not
+// hold up the deletions.
+func (m *Manager) abortUploads(id catalog.PartitionID, prefixes []string, done func(error)) {
+	forEach(prefixes, m.store.AbortUploads, func(err error) {
+		if err != nil {
+			m.env.Logger().Warn("Could not discard the parts of interrupted uploads; a lifecycle rule of the bucket can",
+				"partition", id, "error", err)
+		}
+		done(nil)
+	})
 }

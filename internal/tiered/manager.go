@@ -104,7 +104,8 @@ func (m *Manager) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Man
 	changes, deleted, configs := d.Topics().LocalChanges(m.node.NodeID), d.Topics().Deleted(), d.Configs()
 	m.queue.Post("metadata update", func() {
 		before := m.img
-		if m.img = img; before == image.Empty {
+		m.img = img
+		if before == image.Empty {
 			m.queue.After(m.options.Load().backoff, "adopt deletions", m.adoptDeletions)
 		}
 		for _, c := range slices.Concat(changes.Deletes, changes.Leaders, changes.Followers) {

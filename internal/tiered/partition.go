@@ -48,12 +48,8 @@ type view struct {
 func newPartition(m *Manager, id catalog.PartitionID, replica Replica) *partition {
 	p := &partition{m: m, id: id, replica: replica, shard: m.metadata.ShardOf(id)}
 	p.view.Store(&view{})
-	p.copier = task{m: m, operation: Copy, partition: id, run: func(done func(error)) {
-		sequence(done, p.whileLeader, p.sync, m.copiers.limit(p.copyNext))
-	}}
-	p.expirer = task{m: m, operation: Delete, partition: id, run: func(done func(error)) {
-		sequence(done, p.sync, p.whileLeader, p.expire, m.expirers.limit(p.sweep))
-	}}
+	p.copier = task{m: m, operation: Copy, partition: id, run: p.runCopy}
+	p.expirer = task{m: m, operation: Delete, partition: id, run: p.runExpiration}
 	return p
 }
 
@@ -73,13 +69,9 @@ func (p *partition) leaderLog() (*storage.Log, int32) {
 	return p.replica.Log(), epoch
 }
 
-// whileLeader is a step that ends its sequence on a follower.
-func (p *partition) whileLeader(done func(error)) {
-	if log, _ := p.leaderLog(); log == nil {
-		done(errNotLeader)
-		return
-	}
-	done(nil)
+func (p *partition) isLeader() bool {
+	log, _ := p.leaderLog()
+	return log != nil
 }
 
 func lineageOf(e storage.Extent) catalog.Lineage {
@@ -88,7 +80,12 @@ func lineageOf(e storage.Extent) catalog.Lineage {
 
 // sync reads the latest metadata and applies it to the log.
 func (p *partition) sync(done func(error)) {
-	sequence(done, p.shard.Sync, func(done func(error)) { done(p.reconcile()) })
+	p.shard.Sync(func(err error) {
+		if err == nil {
+			err = p.reconcile()
+		}
+		done(err)
+	})
 }
 
 // reconcile publishes the view, and only then lets the log delete what the view can serve.
@@ -166,9 +163,8 @@ func (p *partition) advanceStart(offset int64) error {
 	return log.AdvanceStartFor(offset, "remote segment deletion")
 }
 
-// update returns the step that commits a segment's new state.
-func (m *Manager) update(s *catalog.Segment, state catalog.State) step {
-	return func(done func(error)) {
-		m.metadata.ShardOf(s.PartitionID).Append(func() ([]byte, error) { return s.UpdateRecord(state, m.node.NodeID, m.nowMs()) }, done)
-	}
+// update commits a segment's new state.
+func (m *Manager) update(s *catalog.Segment, state catalog.State, done func(error)) {
+	record := func() ([]byte, error) { return s.UpdateRecord(state, m.node.NodeID, m.nowMs()) }
+	m.metadata.ShardOf(s.PartitionID).Append(record, done)
 }

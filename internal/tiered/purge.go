@@ -131,14 +131,23 @@ func (m *Manager) purge(id catalog.PartitionID, delay time.Duration) {
 		}
 		m.deleteListed(id, []string{m.layout.Prefix(id)}, func(string) bool { return true }, func(err error) {
 			t.delay = adoptIntervals * min(t.delay, time.Hour)
-			if listings++; err == nil && listings > 1 {
+			listings++
+			if err == nil && listings > 1 {
 				t.stop()
 				delete(m.purges, id)
 			}
 			done(err)
 		})
 	}
-	t.run = func(done func(error)) { sequence(done, shard.Sync, m.expirers.limit(next)) }
+	t.run = func(done func(error)) {
+		shard.Sync(func(err error) {
+			if err != nil {
+				done(err)
+				return
+			}
+			m.expirers.run(next, done)
+		})
+	}
 	m.purges[id] = t
 	t.schedule(delay)
 }

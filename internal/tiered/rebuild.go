@@ -25,93 +25,118 @@ func (m *Manager) Rebuild(id catalog.PartitionID, leader, leaderEpoch int32, emp
 			m.queue.After(m.backoff(0), "rebuild", func() { done(storage.Prefix{}, kerr.ReplicaNotAvailable) })
 			return
 		}
-		r := &rebuild{p: p, leader: metalog.Leader{
+		r := &rebuild{p: p, done: done, leader: metalog.Leader{
 			Cluster: m.host, Queue: m.queue, Partition: id, Broker: leader, Epoch: leaderEpoch, ReplicaID: m.node.NodeID,
 		}}
-		steps := []step{r.list(metalog.EarliestLocal, &r.prefix.End)}
+		positions := []int64{metalog.EarliestLocal, metalog.Earliest}
 		if empty && m.SkipsTieredRecords() {
-			steps = append(steps, r.list(metalog.EarliestPendingUpload, &r.prefix.End))
+			positions = []int64{metalog.EarliestLocal, metalog.EarliestPendingUpload, metalog.Earliest}
 		}
-		sequence(func(err error) { r.finish(err, done) },
-			append(steps, r.list(metalog.Earliest, &r.prefix.Start), p.shard.Sync, r.chooseSegment, r.readState)...)
+		forEach(positions, r.listOffset, r.onOffsetsListed)
 	})
 }
 
-// rebuild is one attempt of Rebuild.
+// rebuild is one attempt of Rebuild. It lists the leader's offsets, syncs the metadata, chooses a
+// remote segment, and reads the state at that segment's end.
 type rebuild struct {
 	p      *partition
 	leader metalog.Leader
 	prefix storage.Prefix
+	done   func(storage.Prefix, error)
 	// Both hold the last offset before the leader's local log. An unclean election has overruled
 	// the end of partial.
 	whole, partial *catalog.Segment
 }
 
-// list returns the step that raises an offset to a position of the leader's log.
-func (r *rebuild) list(position int64, offset *int64) step {
-	return func(done func(error)) {
-		r.leader.ListOffset(position, func(found int64, err error) {
-			*offset = max(*offset, found)
-			if errors.Is(err, kerr.UnsupportedVersion) && position == metalog.EarliestPendingUpload {
-				err = nil // an older leader
-			}
-			done(err)
-		})
-	}
-}
-
-// chooseSegment asks the leader which candidates are in its lineage.
-func (r *rebuild) chooseSegment(done func(error)) {
-	var steps []step
-	test := func(s *catalog.Segment, end int64, chosen **catalog.Segment) step {
-		return func(done func(error)) {
-			r.leader.EpochEnd(s.Lineage().EpochAt(end-1), func(epochEnd int64, err error) {
-				if err == nil && epochEnd >= end {
-					*chosen = s
-				}
-				done(err)
-			})
+// listOffset asks the leader for a position in its log, and raises the prefix's start or end to it.
+func (r *rebuild) listOffset(position int64, done func(error)) {
+	r.leader.ListOffset(position, func(found int64, err error) {
+		if position == metalog.Earliest {
+			r.prefix.Start = max(r.prefix.Start, found)
+		} else {
+			r.prefix.End = max(r.prefix.End, found)
 		}
-	}
-	for _, s := range r.p.catalog().Containing(r.prefix.End - 1) {
-		steps = append(steps, test(s, s.Next, &r.whole), test(s, r.prefix.End, &r.partial))
-	}
-	sequence(done, steps...)
-}
-
-func (r *rebuild) readState(done func(error)) {
-	m, s := r.p.m, cmp.Or(r.whole, r.partial)
-	switch {
-	case r.prefix.Start >= r.prefix.End: // retention has deleted the remote records
-		done(nil)
-		return
-	case s == nil:
-		done(fmt.Errorf("%w %d", reader.ErrNoSegment, r.prefix.End-1))
-		return
-	case s == r.whole:
-		r.prefix.End = s.Next
-	}
-	search := &reader.StateSearch{Segment: s, Offset: r.prefix.End, Earlier: r.p.catalog().Containing(s.Base - 1)}
-	finish := m.onQueue(func(err error) {
-		if err == nil {
-			r.prefix.Epochs, r.prefix.Snapshot = search.Epochs, search.Producers.EncodeSnapshot()
+		if errors.Is(err, kerr.UnsupportedVersion) && position == metalog.EarliestPendingUpload {
+			err = nil // an older leader
 		}
 		done(err)
 	})
-	if err := m.reader.Rebuild(search, finish); !errors.Is(err, ErrPending) {
+}
+
+func (r *rebuild) onOffsetsListed(err error) {
+	if err != nil {
+		r.finish(err)
+		return
+	}
+	r.p.shard.Sync(r.onMetadataSynced)
+}
+
+// candidate is a remote segment whose records up to end may be part of the leader's log.
+type candidate struct {
+	segment *catalog.Segment
+	end     int64
+	chosen  **catalog.Segment // set to segment if they are
+}
+
+func (r *rebuild) onMetadataSynced(err error) {
+	if err != nil {
+		r.finish(err)
+		return
+	}
+	var candidates []candidate
+	for _, s := range r.p.catalog().Containing(r.prefix.End - 1) {
+		candidates = append(candidates, candidate{s, s.Next, &r.whole}, candidate{s, r.prefix.End, &r.partial})
+	}
+	forEach(candidates, r.checkCandidate, r.onSegmentChosen)
+}
+
+func (r *rebuild) checkCandidate(c candidate, done func(error)) {
+	r.leader.EpochEnd(c.segment.Lineage().EpochAt(c.end-1), func(epochEnd int64, err error) {
+		if err == nil && epochEnd >= c.end {
+			*c.chosen = c.segment
+		}
+		done(err)
+	})
+}
+
+func (r *rebuild) onSegmentChosen(err error) {
+	switch s := cmp.Or(r.whole, r.partial); {
+	case err != nil:
+		r.finish(err)
+	case r.prefix.Start >= r.prefix.End: // retention has deleted the remote records
+		r.finish(nil)
+	case s == nil:
+		r.finish(fmt.Errorf("%w %d", reader.ErrNoSegment, r.prefix.End-1))
+	default:
+		r.readState(s)
+	}
+}
+
+func (r *rebuild) readState(s *catalog.Segment) {
+	if s == r.whole {
+		r.prefix.End = s.Next
+	}
+	search := &reader.StateSearch{Segment: s, Offset: r.prefix.End, Earlier: r.p.catalog().Containing(s.Base - 1)}
+	finish := r.p.m.onQueue(func(err error) {
+		if err == nil {
+			r.prefix.Epochs, r.prefix.Snapshot = search.Epochs, search.Producers.EncodeSnapshot()
+		}
+		r.finish(err)
+	})
+	if err := r.p.m.reader.Rebuild(search, finish); !errors.Is(err, ErrPending) {
 		finish(err)
 	}
 }
 
-func (r *rebuild) finish(err error, done func(storage.Prefix, error)) {
+func (r *rebuild) finish(err error) {
 	p := r.p
 	if err == nil {
 		p.rebuildFailures = 0
 		p.counters.rebuild.add(0)
-		done(r.prefix, nil)
+		r.done(r.prefix, nil)
 		return
 	}
 	p.m.report(Rebuild, p.id, err)
-	p.m.queue.After(p.m.backoff(p.rebuildFailures), "rebuild failed", func() { done(storage.Prefix{}, err) })
+	p.m.queue.After(p.m.backoff(p.rebuildFailures), "rebuild failed", func() { r.done(storage.Prefix{}, err) })
 	p.rebuildFailures++
 }

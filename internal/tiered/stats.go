@@ -83,7 +83,8 @@ func (f *failures) count(kind Failure, now time.Duration) bool {
 	if f.counts == nil {
 		f.counts, f.nextLog = map[Failure]int64{}, map[Failure]time.Duration{}
 	}
-	if f.counts[kind]++; now < f.nextLog[kind] {
+	f.counts[kind]++
+	if now < f.nextLog[kind] {
 		return false
 	}
 	f.nextLog[kind] = now + logInterval

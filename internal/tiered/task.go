@@ -3,23 +3,14 @@ package tiered
 import (
 	"errors"
 	"math"
-	"sync"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 )
 
-// step is an asynchronous action that calls done once.
-type step = func(done func(error))
-
-// sequence runs steps in order, and stops at the first error.
-func sequence(done func(error), steps ...step) {
-	each(steps, func(s step, done func(error)) { s(done) }, done)
-}
-
-// each runs an action for one item after the other, and stops at the first error.
-func each[T any](items []T, action func(T, func(error)), done func(error)) {
+// forEach calls an asynchronous action for one item after the other, and stops at the first error.
+func forEach[T any](items []T, action func(T, func(error)), done func(error)) {
 	if len(items) == 0 {
 		done(nil)
 		return
@@ -29,17 +20,17 @@ func each[T any](items []T, action func(T, func(error)), done func(error)) {
 			done(err)
 			return
 		}
-		each(items[1:], action, done)
+		forEach(items[1:], action, done)
 	})
 }
 
-// task repeats a step on the Manager's queue: after remote.log.manager.task.interval.ms, or after an
-// exponential backoff if it has failed.
+// task repeats a job on the Manager's queue: after remote.log.manager.task.interval.ms, or after an
+// exponential backoff if it has failed. It is Kafka's RLMTask.
 type task struct {
 	m         *Manager
 	operation Operation
 	partition catalog.PartitionID
-	run       step
+	run       func(done func(error))
 
 	timer    env.Timer
 	running  bool
@@ -76,7 +67,8 @@ func (t *task) finish(err error) {
 }
 
 func (t *task) stop() {
-	if t.stopped = true; t.timer != nil {
+	t.stopped = true
+	if t.timer != nil {
 		t.timer.Stop()
 	}
 }
@@ -88,24 +80,22 @@ func (m *Manager) backoff(failures int) time.Duration {
 	return time.Duration(delay * (1 + o.jitter*float64(m.env.Rand().IntN(201)-100)/100))
 }
 
-// pool bounds how many steps run at once. The Manager's queue owns it.
+// pool bounds how many jobs run at once. The Manager's queue owns it.
 type pool struct {
 	size, running int
 	waiting       []func()
 }
 
-// limit returns s, delayed until the pool has a free slot.
-func (p *pool) limit(s step) step {
-	return func(done func(error)) {
-		p.waiting = append(p.waiting, func() {
-			s(func(err error) {
-				p.running--
-				done(err)
-				p.dispatch()
-			})
+// run starts job once the pool has a free slot, and passes its result to done.
+func (p *pool) run(job func(done func(error)), done func(error)) {
+	p.waiting = append(p.waiting, func() {
+		job(func(err error) {
+			p.running--
+			done(err)
+			p.dispatch()
 		})
-		p.dispatch()
-	}
+	})
+	p.dispatch()
 }
 
 func (p *pool) dispatch() {
@@ -114,28 +104,4 @@ func (p *pool) dispatch() {
 		p.waiting, p.running = p.waiting[1:], p.running+1
 		start()
 	}
-}
-
-// quota is a token bucket of bytes that may be overdrawn (KIP-956). Any goroutine may use it.
-type quota struct {
-	mu    sync.Mutex
-	rate  float64 // per second
-	burst float64
-	debt  float64
-	at    time.Duration // when debt was computed
-}
-
-func (q *quota) set(bytesPerSecond int64, window time.Duration) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.rate, q.burst = float64(bytesPerSecond), float64(bytesPerSecond)*window.Seconds()
-}
-
-// charge takes bytes, which may be 0, and returns how long the next transfer has to wait.
-func (q *quota) charge(now time.Duration, bytes int64) time.Duration {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.debt = max(q.debt-q.rate*max(now-q.at, 0).Seconds(), 0) + float64(bytes)
-	q.at = max(q.at, now)
-	return time.Duration(min(max(q.debt-q.burst, 0)/q.rate, time.Hour.Seconds()) * float64(time.Second))
 }

@@ -191,7 +191,7 @@ func (c *cluster) verify() {
 			writeFile(t, "security.protocol=SASL_PLAINTEXT", "sasl.mechanism=PLAIN", plainModule+` username="alice" password="`+password+`";`)}
 	}
 	shows(t, "orders", login("current")...)
-	fails(t, "unknown user or wrong password", login("retired")...)
+	fails(t, "Authentication failed", login("retired")...)
 }
 
 // goBack has Kafka 3.9 start from Ottla's snapshot, and copy old messages that Ottla has compacted.
