@@ -94,7 +94,7 @@ func retry[R protocol.Response](a *actor, to func() *Member, version int16, req 
 			}
 		}
 		clear(a.routes)
-		a.sleep(2 * pause)
+		a.sleep(2 * retryBackoff)
 	}
 }
 
@@ -156,7 +156,7 @@ func (r *workloadRun) play(topics []string, begin func(*workloadRun) func(*actor
 		r.storm.Step()
 	}
 	r.stopping = true
-	r.storm.Calm()
+	r.storm.HealAll()
 	r.awaitActors("the clients")
 	r.spawn("checker", func(a *actor) { r.fail(check(a)) })
 	r.awaitActors("the checks")
@@ -177,7 +177,7 @@ func (r *workloadRun) setUp(topics []string) error {
 	for _, name := range append([]string{workloadTopic}, topics...) {
 		req.Topics = append(req.Topics, protocol.CreateTopicsRequestCreatableTopic{Name: name, NumPartitions: workloadPartitions, ReplicationFactor: 3})
 	}
-	resp, err := r.ask(r.broker(1), req, 7)
+	resp, err := r.request(r.broker(1), req, 7)
 	if err != nil {
 		return err
 	}

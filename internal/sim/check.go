@@ -12,16 +12,16 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// Check asks the node, which runs, for everything and compares it with what the client was told. powerCut says that what was not
-// synced may be gone: the client then takes what is left for the truth.
+// Check reads the running node's state and compares it with everything that was acknowledged. After
+// a power cut, unsynced data may be missing, and the workload adopts whatever remains.
 func (l *Workload) Check(powerCut bool) error {
 	if err := l.checkMetadata(); err != nil {
 		return err
 	}
 	for _, t := range l.topics {
-		found, err := l.read(t)
+		records, err := l.read(t)
 		if err == nil {
-			err = l.compare(t, found, powerCut && !t.flushed)
+			err = l.compare(t, records, powerCut && !t.flushed)
 		}
 		if err != nil {
 			return fmt.Errorf("topic %s: %w", t.name, err)
@@ -30,9 +30,9 @@ func (l *Workload) Check(powerCut bool) error {
 	return l.checkCommitted(powerCut)
 }
 
-// checkMetadata looks for topics and settings (1).
+// checkMetadata checks topics and their configs (invariant 1).
 func (l *Workload) checkMetadata() error {
-	resp, err := l.w.Read(metadataOfAll(), 12)
+	resp, err := l.w.RequestWithRetries(allTopicsMetadataRequest(), 12)
 	if err != nil {
 		return err
 	}
@@ -42,10 +42,10 @@ func (l *Workload) checkMetadata() error {
 	}
 	for _, t := range l.topics {
 		if ids[t.name] != t.id.String() {
-			return fmt.Errorf("invariant 1: topic %s was created with id %s, and has %q", t.name, t.id, ids[t.name])
+			return fmt.Errorf("invariant 1: topic %s was created with id %s, but now has %q", t.name, t.id, ids[t.name])
 		}
-		want, known := l.retention[t.name]
-		if !known {
+		want, acked := l.retention[t.name]
+		if !acked {
 			continue
 		}
 		got, err := l.retentionOf(t)
@@ -53,13 +53,13 @@ func (l *Workload) checkMetadata() error {
 			return err
 		}
 		if got != want {
-			return fmt.Errorf("invariant 1: retention.ms of %s was set to %s, and is %s", t.name, want, got)
+			return fmt.Errorf("invariant 1: retention.ms of %s was set to %s, but is %s", t.name, want, got)
 		}
 	}
 	return nil
 }
 
-func metadataOfAll() *protocol.MetadataRequest {
+func allTopicsMetadataRequest() *protocol.MetadataRequest {
 	req := protocol.NewMetadataRequest()
 	req.Topics = nil
 	return req
@@ -67,8 +67,10 @@ func metadataOfAll() *protocol.MetadataRequest {
 
 func (l *Workload) retentionOf(t *topicState) (string, error) {
 	req := protocol.NewDescribeConfigsRequest()
-	req.Resources = []protocol.DescribeConfigsRequestDescribeConfigsResource{{ResourceType: 2, ResourceName: t.name, ConfigurationKeys: []string{"retention.ms"}}}
-	resp, err := l.w.Read(req, 4)
+	req.Resources = []protocol.DescribeConfigsRequestDescribeConfigsResource{
+		{ResourceType: 2, ResourceName: t.name, ConfigurationKeys: []string{"retention.ms"}},
+	}
+	resp, err := l.w.RequestWithRetries(req, 4)
 	if err != nil {
 		return "", err
 	}
@@ -79,11 +81,11 @@ func (l *Workload) retentionOf(t *topicState) (string, error) {
 	return *r.Configs[0].Value, nil
 }
 
-// read reads a log from its start to its end: the number of each record, by offset (3).
+// read fetches a whole log and returns each record's sequence number by offset (invariant 3).
 func (l *Workload) read(t *topicState) (map[int64]int, error) {
 	found := map[int64]int{}
 	for offset := int64(0); ; {
-		records, high, err := l.fetch(t, offset)
+		records, highWatermark, err := l.fetch(t, offset)
 		if err != nil {
 			return nil, err
 		}
@@ -111,19 +113,19 @@ func (l *Workload) read(t *topicState) (map[int64]int, error) {
 			}
 			records = rest
 		}
-		if offset >= high {
+		if offset >= highWatermark {
 			return found, nil
 		}
 	}
 }
 
-func (l *Workload) fetch(t *topicState, offset int64) (records []byte, high int64, err error) {
+func (l *Workload) fetch(t *topicState, offset int64) (records []byte, highWatermark int64, err error) {
 	req := protocol.NewFetchRequest()
 	req.MaxWaitMs, req.MinBytes, req.MaxBytes = 0, 1, 1000
 	p := protocol.NewFetchRequestFetchPartition()
 	p.FetchOffset, p.PartitionMaxBytes = offset, 1000
 	req.Topics = []protocol.FetchRequestFetchTopic{{Topic: t.name, Partitions: []protocol.FetchRequestFetchPartition{p}}}
-	resp, err := l.w.Read(req, 12)
+	resp, err := l.w.RequestWithRetries(req, 12)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -134,39 +136,39 @@ func (l *Workload) fetch(t *topicState, offset int64) (records []byte, high int6
 	return part.Records, part.HighWatermark, nil
 }
 
-// compare compares a log with what was acknowledged (2, 4, 6).
-func (l *Workload) compare(t *topicState, found map[int64]int, mayLose bool) error {
-	end := int64(len(found))
+// compare checks a log against the acknowledged records (invariants 2, 4 and 6).
+func (l *Workload) compare(t *topicState, records map[int64]int, mayLose bool) error {
+	end := int64(len(records))
 	seen := map[int]int64{}
 	for offset := range end {
-		n := found[offset]
-		if before, twice := seen[n]; twice {
+		n := records[offset]
+		if before, duplicate := seen[n]; duplicate {
 			return fmt.Errorf("invariant 4: record %d is at offset %d and at %d", n, before, offset)
 		}
 		seen[n] = offset
-		if offset > 0 && n < found[offset-1] {
-			return fmt.Errorf("invariant 4: record %d at offset %d comes behind record %d", n, offset, found[offset-1])
+		if offset > 0 && n < records[offset-1] {
+			return fmt.Errorf("invariant 4: record %d at offset %d follows record %d", n, offset, records[offset-1])
 		}
 	}
 	if !mayLose && end < t.end {
-		return fmt.Errorf("invariant 6: the log ended at %d at least, and ends at %d", t.end, end)
+		return fmt.Errorf("invariant 6: the log end offset went back from %d to %d", t.end, end)
 	}
 	for offset, n := range t.acked {
-		got, there := found[offset]
+		got, exists := records[offset]
 		switch {
-		case there && got == n:
-		case mayLose && !there:
+		case exists && got == n:
+		case mayLose && !exists:
 			delete(t.acked, offset)
 		default:
-			return fmt.Errorf("invariant 2: offset %d was acknowledged with record %d; there: %v, record %d", offset, n, there, got)
+			return fmt.Errorf("invariant 2: offset %d was acknowledged with record %d; exists: %v, record %d", offset, n, exists, got)
 		}
 	}
 	t.end = min(t.end, end)
-	t.producer = -1 // a client that was cut off begins anew
+	t.producer = -1 // the next produce gets a new producer id
 	return nil
 }
 
-// checkCommitted looks at the offset of the group (5).
+// checkCommitted checks the group's committed offset (invariant 5).
 func (l *Workload) checkCommitted(powerCut bool) error {
 	if len(l.topics) == 0 || l.committed == 0 {
 		return nil
@@ -174,25 +176,25 @@ func (l *Workload) checkCommitted(powerCut bool) error {
 	req := protocol.NewOffsetFetchRequest()
 	req.GroupId = "readers"
 	req.Topics = []protocol.OffsetFetchRequestTopic{{Name: l.topics[0].name, PartitionIndexes: []int32{0}}}
-	for range 100 { // the group is being loaded
-		resp, err := l.w.Read(req, 7)
+	for range 100 { // retry while the coordinator is loading
+		resp, err := l.w.RequestWithRetries(req, 7)
 		if err != nil {
 			return err
 		}
 		r := resp.(*protocol.OffsetFetchResponse)
 		if r.ErrorCode == kerr.CoordinatorLoadInProgress.Code || r.ErrorCode == kerr.NotCoordinator.Code {
-			l.w.RunFor(loadWait)
+			l.w.RunFor(coordinatorLoadBackoff)
 			continue
 		}
 		got := r.Topics[0].Partitions[0].CommittedOffset
-		if got != l.committed && !slices.Contains(l.perhaps, got) && !powerCut {
-			return fmt.Errorf("invariant 5: offset %d was committed, and is %d", l.committed, got)
+		if got != l.committed && !slices.Contains(l.unackedCommits, got) && !powerCut {
+			return fmt.Errorf("invariant 5: offset %d was committed, but the group has %d", l.committed, got)
 		}
-		l.committed, l.perhaps = max(got, 0), nil
+		l.committed, l.unackedCommits = max(got, 0), nil
 		return nil
 	}
 	return fmt.Errorf("the group is not loaded")
 }
 
-// loadWait is how long the client waits before it asks a coordinator again that is loading.
-const loadWait = 50 * time.Millisecond
+// coordinatorLoadBackoff is the delay before a retry after COORDINATOR_LOAD_IN_PROGRESS.
+const coordinatorLoadBackoff = 50 * time.Millisecond

@@ -11,30 +11,30 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// churner makes a topic, writes some records, reads them again, deletes the topic and makes another one of the same name, again and again. What
-// was acknowledged in one life of the name has to be there until that ends, at its offset, and nothing of another life. It names the topic by its
-// id, as clients do that want to be sure.
+// churner repeatedly creates a topic, writes records, reads them back, and deletes the topic again.
+// Each incarnation of the topic must hold its acknowledged records at their offsets, and no record
+// of another incarnation. The churner addresses the topic by id.
 type churner struct {
-	c     *Cluster
-	topic string
-	life  int
-	lives int // that were checked
-	id    uuid.UUID
-	sent  int
-	acked map[int64]string
-	seen  []string
-	stop  bool
-	idle  bool
-	err   error
+	c           *Cluster
+	topic       string
+	incarnation int
+	verified    int // number of incarnations that were checked
+	id          uuid.UUID
+	sent        int
+	acked       map[int64]string
+	seen        []string
+	stop        bool
+	idle        bool
+	err         error
 }
 
 func newChurner(c *Cluster, topic string) *churner { return &churner{c: c, topic: topic} }
 
-func (x *churner) begin() { x.c.client.Do("begin to churn", x.create) }
+func (x *churner) start() { x.c.client.Do("begin to churn", x.create) }
 
-func (x *churner) later(fn func()) { x.c.client.AfterFunc(pause, fn) }
+func (x *churner) afterBackoff(fn func()) { x.c.client.AfterFunc(retryBackoff, fn) }
 
-func (x *churner) broken(format string, args ...any) {
+func (x *churner) fail(format string, args ...any) {
 	x.err = fmt.Errorf(x.topic+": "+format, args...)
 }
 
@@ -50,35 +50,36 @@ func (x *churner) create() {
 	x.c.send("churn", x.c.broker(-1), req, 7, func(resp protocol.Response, err error) {
 		if err == nil {
 			if r := resp.(*protocol.CreateTopicsResponse).Topics[0]; r.ErrorCode == kerr.None {
-				x.life++
+				x.incarnation++
 				x.id, x.sent, x.acked, x.seen = r.TopicId, 0, map[int64]string{}, nil
 				x.write()
 				return
 			}
 		}
-		x.later(x.remove) // perhaps it was made, and nobody knows its id
+		x.afterBackoff(x.deleteByName) // the topic may have been created without our learning its id
 	})
 }
 
-// remove deletes the topic of that name, until there is none. It names the id: a request that comes late must not take the next one away.
-func (x *churner) remove() {
+// deleteByName looks up the topic's id and deletes the topic, retrying until it is gone. Deleting
+// by id keeps a delayed request from deleting the next incarnation.
+func (x *churner) deleteByName() {
 	req := protocol.NewMetadataRequest()
 	req.Topics, req.AllowAutoTopicCreation = []protocol.MetadataRequestTopic{{Name: &x.topic}}, false
 	x.c.send("churn", x.c.broker(-1), req, 12, func(resp protocol.Response, err error) {
 		if err != nil {
-			x.later(x.remove)
+			x.afterBackoff(x.deleteByName)
 			return
 		}
 		switch t := resp.(*protocol.MetadataResponse).Topics[0]; t.ErrorCode {
 		case kerr.UnknownTopicOrPartition.Code:
 			x.create()
 		default:
-			x.removeID(t.TopicId)
+			x.deleteByID(t.TopicId)
 		}
 	})
 }
 
-func (x *churner) removeID(id uuid.UUID) {
+func (x *churner) deleteByID(id uuid.UUID) {
 	req := protocol.NewDeleteTopicsRequest()
 	req.TimeoutMs = 1000
 	req.Topics = []protocol.DeleteTopicsRequestDeleteTopicState{{TopicId: id}}
@@ -90,26 +91,27 @@ func (x *churner) removeID(id uuid.UUID) {
 				return
 			}
 		}
-		x.later(x.remove)
+		x.afterBackoff(x.deleteByName)
 	})
 }
 
-// toLeader sends a request to who leads the partition, and gives good answers to got. Others lead to another try.
-func (x *churner) toLeader(req protocol.Request, again func(), got func(protocol.Response) (good bool)) {
+// sendToLeader sends a request to the partition's leader. It calls retry after a failure, or if
+// handle rejects the response.
+func (x *churner) sendToLeader(req protocol.Request, retry func(), handle func(protocol.Response) (ok bool)) {
 	x.c.findLeader(x.topic, 0, func(leader int32) {
 		if leader < 0 {
-			x.later(again)
+			x.afterBackoff(retry)
 			return
 		}
 		x.c.send("churn", x.c.broker(leader), req, 13, func(resp protocol.Response, err error) {
-			if err != nil || !got(resp) {
-				x.later(again)
+			if err != nil || !handle(resp) {
+				x.afterBackoff(retry)
 			}
 		})
 	})
 }
 
-func (x *churner) value() string { return fmt.Sprintf("%s.%d/%d", x.topic, x.life, x.sent) }
+func (x *churner) value() string { return fmt.Sprintf("%s.%d/%d", x.topic, x.incarnation, x.sent) }
 
 func (x *churner) write() {
 	if x.sent == 5 {
@@ -124,8 +126,10 @@ func (x *churner) write() {
 	}
 	req := protocol.NewProduceRequest()
 	req.Acks, req.TimeoutMs = -1, 3000
-	req.TopicData = []protocol.ProduceRequestTopicProduceData{{TopicId: x.id, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: bytes}}}}
-	x.toLeader(req, x.write, func(resp protocol.Response) bool {
+	req.TopicData = []protocol.ProduceRequestTopicProduceData{
+		{TopicId: x.id, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: bytes}}},
+	}
+	x.sendToLeader(req, x.write, func(resp protocol.Response) bool {
 		p := resp.(*protocol.ProduceResponse).Responses[0].PartitionResponses[0]
 		if p.ErrorCode != kerr.None {
 			return false
@@ -140,19 +144,19 @@ func (x *churner) write() {
 func (x *churner) read() {
 	req := fetchRequest("", 0, int64(len(x.seen)))
 	req.Topics[0].TopicId = x.id
-	x.toLeader(req, x.read, func(resp protocol.Response) bool {
+	x.sendToLeader(req, x.read, func(resp protocol.Response) bool {
 		r := resp.(*protocol.FetchResponse)
 		if r.ErrorCode != kerr.None || len(r.Responses) == 0 || r.Responses[0].Partitions[0].ErrorCode != kerr.None {
 			return false
 		}
 		var err error
 		if x.seen, err = appendValues(x.seen, r.Responses[0].Partitions[0].Records); err != nil {
-			x.broken("%w", err)
+			x.fail("%w", err)
 			return true
 		}
 		for offset := range x.acked {
 			if offset >= int64(len(x.seen)) {
-				return false // there is more, or a new leader does not know yet that it is committed
+				return false // more records follow, or a new leader's high watermark is still behind
 			}
 		}
 		x.check()
@@ -163,70 +167,72 @@ func (x *churner) read() {
 func (x *churner) check() {
 	for offset, v := range x.acked {
 		if x.seen[offset] != v {
-			x.broken("invariant 11: offset %d was acknowledged with %s, and is %s", offset, v, x.seen[offset])
+			x.fail("invariant 11: offset %d was acknowledged with %s, but holds %s", offset, v, x.seen[offset])
 			return
 		}
 	}
 	for offset, v := range x.seen {
-		if !strings.HasPrefix(v, fmt.Sprintf("%s.%d/", x.topic, x.life)) {
-			x.broken("invariant 11: offset %d is %s, in life %d of the topic", offset, v, x.life)
+		if !strings.HasPrefix(v, fmt.Sprintf("%s.%d/", x.topic, x.incarnation)) {
+			x.fail("invariant 11: offset %d is %s, in incarnation %d of the topic", offset, v, x.incarnation)
 			return
 		}
 	}
-	x.lives++
-	x.remember()
+	x.verified++
+	x.openStaleSession()
 }
 
-// past reads a life of the topic in a fetch session that outlasts it: what comes under its id must never be of the next one.
-type past struct {
+// staleSession is a fetch session that outlives its topic. It must never return records of the next
+// incarnation under the old topic id.
+type staleSession struct {
 	x              *churner
-	from           *Member
+	leader         *Member
 	id             uuid.UUID
-	life           int
+	incarnation    int
 	session, epoch int32
 }
 
-// remember opens such a session, if a leader is found, and then deletes the topic.
-func (x *churner) remember() {
-	p := &past{x: x, id: x.id, life: x.life}
+// openStaleSession opens a staleSession if the partition has a leader, and then deletes the topic.
+func (x *churner) openStaleSession() {
+	p := &staleSession{x: x, id: x.id, incarnation: x.incarnation}
 	x.c.findLeader(x.topic, 0, func(leader int32) {
 		if leader < 0 {
-			x.removeID(p.id)
+			x.deleteByID(p.id)
 			return
 		}
-		p.from = x.c.broker(leader)
-		p.read(func() { x.removeID(p.id) })
+		p.leader = x.c.broker(leader)
+		p.read(func() { x.deleteByID(p.id) })
 	})
 }
 
-// read asks once, and again until the next life is over too or the session is.
-func (p *past) read(opened func()) {
+// read keeps fetching until the session fails or the topic's next incarnation has been deleted too.
+func (p *staleSession) read(opened func()) {
 	req := fetchRequest("", 0, 0)
 	req.SessionId, req.SessionEpoch = p.session, p.epoch
-	if req.Topics[0].TopicId = p.id; p.epoch > 0 {
+	req.Topics[0].TopicId = p.id
+	if p.epoch > 0 {
 		req.Topics = nil
 	}
-	p.x.c.send("past", p.from, req, 13, func(resp protocol.Response, err error) {
+	p.x.c.send("past", p.leader, req, 13, func(resp protocol.Response, err error) {
 		if r, ok := resp.(*protocol.FetchResponse); ok && err == nil && r.ErrorCode == kerr.None && r.SessionId != 0 {
 			p.session, p.epoch = r.SessionId, p.epoch+1
-			p.got(r)
-			if p.x.life <= p.life+1 && !p.x.stop && p.x.err == nil {
-				p.x.later(func() { p.read(func() {}) })
+			p.check(r)
+			if p.x.incarnation <= p.incarnation+1 && !p.x.stop && p.x.err == nil {
+				p.x.afterBackoff(func() { p.read(func() {}) })
 			}
 		}
 		opened()
 	})
 }
 
-func (p *past) got(r *protocol.FetchResponse) {
+func (p *staleSession) check(r *protocol.FetchResponse) {
 	for _, t := range r.Responses {
 		values, err := appendValues(nil, t.Partitions[0].Records)
 		if err != nil {
-			p.x.broken("%w", err)
+			p.x.fail("%w", err)
 		}
 		for _, v := range values {
-			if !strings.HasPrefix(v, fmt.Sprintf("%s.%d/", p.x.topic, p.life)) {
-				p.x.broken("invariant 11: under the id of life %d of the topic there is %s", p.life, v)
+			if !strings.HasPrefix(v, fmt.Sprintf("%s.%d/", p.x.topic, p.incarnation)) {
+				p.x.fail("invariant 11: the id of topic incarnation %d returned %s", p.incarnation, v)
 			}
 		}
 	}

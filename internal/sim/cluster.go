@@ -14,7 +14,8 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// memberProperties is the configuration of a member. Time-outs are shorter than the defaults, so that more happens in a run.
+// memberProperties configures a member. Its timeouts are shorter than the defaults, so that more
+// happens in a run.
 const memberProperties = `process.roles=%[1]s
 node.id=%[2]d
 controller.quorum.bootstrap.servers=%[3]s
@@ -32,7 +33,8 @@ offsets.topic.num.partitions=2
 group.initial.rebalance.delay.ms=0
 `
 
-// Cluster is controllers and brokers, each on a machine of its own, and a machine with clients.
+// Cluster is a set of controllers and brokers, each on its own machine, plus one machine for
+// clients.
 type Cluster struct {
 	*envsim.World
 	Members []*Member // controllers first
@@ -48,15 +50,15 @@ type Member struct {
 	ID         int32
 	Broker     bool
 	Controller bool
-	shift      int // of its ports; see Move
+	portOffset int // see Cluster.Move
 	cfg        *config.Node
 	name       string
 	addr       string
-	machine    *envsim.Node // the present life
+	machine    *envsim.Node // the current incarnation
 	node       *node.Node
 	running    bool
-	err        error // why it did not start, or cannot go on
-	// diskFailed: see disks.go.
+	err        error // why the node failed to start or stopped
+	// diskFailed makes every operation in secondDir fail.
 	diskFailed bool
 }
 
@@ -65,7 +67,7 @@ const (
 	firstController = 101
 )
 
-// NewCluster makes formatted members that do not run yet.
+// NewCluster creates and formats the members without starting them.
 func NewCluster(seed uint64, o envsim.Options, controllers, brokers int) (*Cluster, error) {
 	return NewClusterOf(seed, o, Layout{Controllers: controllers, Brokers: brokers})
 }
@@ -79,7 +81,7 @@ func NewClusterOf(seed uint64, o envsim.Options, l Layout) (*Cluster, error) {
 		voters = append(voters, fmt.Sprintf("%d@%s:AAAAAAAAAAAAAAAAAAA%02dA", m.ID, m.controllerAddr(), i+10))
 	}
 	for _, m := range c.Members {
-		if err := c.add(m, voters); err != nil {
+		if err := c.formatMember(m, voters); err != nil {
 			return nil, err
 		}
 	}
@@ -87,8 +89,8 @@ func NewClusterOf(seed uint64, o envsim.Options, l Layout) (*Cluster, error) {
 	return c, nil
 }
 
-// add formats a machine.
-func (c *Cluster) add(m *Member, voters []string) error {
+// formatMember creates a member's machine and formats its directories.
+func (c *Cluster) formatMember(m *Member, voters []string) error {
 	err := c.configure(m)
 	if err != nil {
 		return err
@@ -127,7 +129,10 @@ func (c *Cluster) Start(m *Member) {
 		}
 	}
 	machine.Do("start", func() {
-		n, err := node.Open(node.Options{Env: machineEnv{machine, failingFS{machine.FS(), &m.diskFailed}}, Config: m.cfg, Hostname: m.name, OnFault: fault, SliceChanges: c.layout.SliceChanges})
+		n, err := node.Open(node.Options{
+			Env: machineEnv{machine, failingFS{machine.FS(), &m.diskFailed}}, Config: m.cfg, Hostname: m.name,
+			OnFault: fault, SliceChanges: c.layout.SliceChanges,
+		})
 		if err != nil {
 			fault(err)
 			return
@@ -144,18 +149,18 @@ func (c *Cluster) Start(m *Member) {
 	})
 }
 
-// StartAll starts every member and waits until all serve.
+// StartAll starts every member and waits until all are running.
 func (c *Cluster) StartAll() error {
 	for _, m := range c.Members {
 		c.Start(m)
 	}
-	if !c.RunUntil(time.Minute, c.allRun) {
-		return fmt.Errorf("the cluster does not serve after a minute: %w", c.fault())
+	if !c.RunUntil(time.Minute, c.allRunning) {
+		return fmt.Errorf("the cluster does not serve after a minute: %w", c.firstFault())
 	}
 	return nil
 }
 
-func (c *Cluster) allRun() bool {
+func (c *Cluster) allRunning() bool {
 	for _, m := range c.Members {
 		if !m.running {
 			return false
@@ -164,8 +169,8 @@ func (c *Cluster) allRun() bool {
 	return true
 }
 
-// fault is why a member stands still, nil if none does.
-func (c *Cluster) fault() error {
+// firstFault returns the error of the first member that has failed, or nil.
+func (c *Cluster) firstFault() error {
 	for _, m := range c.Members {
 		if m.err != nil {
 			return fmt.Errorf("%s: %w", m.name, m.err)
@@ -174,14 +179,14 @@ func (c *Cluster) fault() error {
 	return nil
 }
 
-// Restart gives a member its next life, and starts it.
+// Restart starts a member on a new incarnation of its machine.
 func (c *Cluster) Restart(m *Member) {
 	m.machine = m.machine.Restart()
 	c.Start(m)
 }
 
-// StopInOrder shuts a member down. Its machine goes on, and refuses connections.
-func (c *Cluster) StopInOrder(m *Member) error {
+// Shutdown shuts a member down cleanly. Its machine stays up and refuses connections.
+func (c *Cluster) Shutdown(m *Member) error {
 	stopped := false
 	m.machine.Do("stop", func() { m.node.Shutdown(func() { stopped = true }) })
 	if !c.RunUntil(time.Minute, func() bool { return stopped || !m.machine.Alive() }) {
@@ -194,7 +199,7 @@ func (c *Cluster) StopInOrder(m *Member) error {
 	return nil
 }
 
-// Brokers are the members that are brokers.
+// Brokers returns the members that have the broker role.
 func (c *Cluster) Brokers() (list []*Member) {
 	for _, m := range c.Members {
 		if m.Broker {
@@ -204,7 +209,7 @@ func (c *Cluster) Brokers() (list []*Member) {
 	return list
 }
 
-// broker finds a broker by id; any one if there is none.
+// broker returns the broker with an id, or a random broker if there is none.
 func (c *Cluster) broker(id int32) *Member {
 	brokers := c.Brokers()
 	for _, m := range brokers {
@@ -215,9 +220,10 @@ func (c *Cluster) broker(id int32) *Member {
 	return brokers[c.Workload.IntN(len(brokers))]
 }
 
-// send sends a request to a member from the machine of the clients, over a connection of that name. done runs there.
-func (c *Cluster) send(over string, m *Member, req protocol.Request, version int16, done func(protocol.Response, error)) {
-	key := over + ">" + m.addr
+// send sends a request from the client machine to a member, over the named connection. done runs on
+// the client machine.
+func (c *Cluster) send(connName string, m *Member, req protocol.Request, version int16, done func(protocol.Response, error)) {
+	key := connName + ">" + m.addr
 	conn := c.conns[key]
 	if conn == nil {
 		conn = rpc.NewClient(c.client, m.addr, "sim")
@@ -226,17 +232,19 @@ func (c *Cluster) send(over string, m *Member, req protocol.Request, version int
 	conn.Send(req, version, 5*time.Second, done)
 }
 
-// ask sends a request that changes nothing, or nothing twice, and waits for the answer. It asks again when the connection breaks.
-func (c *Cluster) ask(m *Member, req protocol.Request, version int16) (resp protocol.Response, err error) {
+// request sends an idempotent request and waits for the response. It retries if the connection
+// fails.
+func (c *Cluster) request(m *Member, req protocol.Request, version int16) (resp protocol.Response, err error) {
 	for range 10 {
-		a := &answer{}
+		a := &response{}
 		c.client.Do("ask", func() {
 			c.send("test", m, req, version, func(resp protocol.Response, err error) { a.resp, a.err, a.done = resp, err, true })
 		})
 		if !c.RunUntil(time.Minute, func() bool { return a.done }) {
-			return nil, fmt.Errorf("%T was not answered", req)
+			return nil, fmt.Errorf("%T got no response", req)
 		}
-		if resp, err = a.resp, a.err; err == nil {
+		resp, err = a.resp, a.err
+		if err == nil {
 			return resp, nil
 		}
 	}

@@ -19,10 +19,10 @@ type clusterRun struct {
 	*Cluster
 	topic      string
 	partitions int32
-	writers    []*writer
-	readers    []*reader
+	writers    []*plainProducer
+	readers    []*consumer
 	churner    *churner // nil: none
-	watch      *watch
+	watch      *invariantChecker
 }
 
 func newClusterRun(seed uint64, controllers, brokers int) (*clusterRun, error) {
@@ -43,7 +43,7 @@ func newClusterRunOf(seed uint64, o envsim.Options, l Layout) (*clusterRun, erro
 	if err != nil {
 		return nil, err
 	}
-	r := &clusterRun{Cluster: c, topic: "t", partitions: 2, watch: newWatch(c)}
+	r := &clusterRun{Cluster: c, topic: "t", partitions: 2, watch: newInvariantChecker(c)}
 	if err := c.StartAll(); err != nil {
 		return r, err
 	}
@@ -52,13 +52,13 @@ func newClusterRunOf(seed uint64, o envsim.Options, l Layout) (*clusterRun, erro
 	}
 	for p := range r.partitions {
 		for i := range 2 {
-			w := newWriter(c, fmt.Sprintf("w%d.%d", p, i), r.topic, p)
+			w := newPlainProducer(c, fmt.Sprintf("w%d.%d", p, i), r.topic, p)
 			r.writers = append(r.writers, w)
-			w.begin()
+			w.start()
 		}
-		reader := newReader(c, r.topic, p)
+		reader := newConsumer(c, r.topic, p)
 		r.readers = append(r.readers, reader)
-		reader.begin()
+		reader.start()
 	}
 	return r, nil
 }
@@ -91,7 +91,7 @@ func (r *clusterRun) play(steps int) error {
 			return err
 		}
 	}
-	storm.Calm()
+	storm.HealAll()
 	return r.settle()
 }
 
@@ -105,11 +105,11 @@ func (r *clusterRun) settle() error {
 	}
 	settled := func() bool {
 		for _, w := range r.writers {
-			if w.count > 0 && w.err == nil {
+			if w.inFlight > 0 && w.err == nil {
 				return false
 			}
 		}
-		return r.broken() != nil || r.allRun() && r.whole() && (r.churner == nil || r.churner.idle)
+		return r.broken() != nil || r.allRunning() && r.allInSync() && (r.churner == nil || r.churner.idle)
 	}
 	if !r.RunUntil(time.Minute, settled) {
 		return fmt.Errorf("invariant 17: a minute after all trouble ended: %s", r.unsettled())
@@ -129,7 +129,7 @@ func (r *clusterRun) unsettled() string {
 		}
 	}
 	for _, w := range r.writers {
-		if w.count > 0 {
+		if w.inFlight > 0 {
 			fmt.Fprintf(&b, "%s waits for the acknowledgement of record %d; ", w.name, w.next)
 		}
 	}
@@ -174,7 +174,7 @@ func (r *clusterRun) replicas(partition int32) []int32 {
 
 func (r *clusterRun) readAll(m *Member, partition int32) (values []string, err error) {
 	for {
-		resp, err := r.ask(m, fetchRequest(r.topic, partition, int64(len(values))), 12)
+		resp, err := r.request(m, fetchRequest(r.topic, partition, int64(len(values))), 12)
 		if err != nil {
 			return nil, err
 		}
@@ -231,7 +231,7 @@ func TestClusterSeeds(t *testing.T) {
 		r, err := newClusterRun(uint64(seed), 1+2*(seed%2), 4)
 		if err == nil {
 			r.churner = newChurner(r.Cluster, "c")
-			r.churner.begin()
+			r.churner.start()
 			err = r.play(8)
 		}
 		if err != nil {
@@ -244,7 +244,7 @@ func TestClusterSeeds(t *testing.T) {
 		for _, name := range []string{"reassignment accepted", "late request judged"} {
 			total[name] += r.Counted(name)
 		}
-		lives += r.churner.lives
+		lives += r.churner.verified
 		for _, w := range r.writers {
 			records += len(w.acked)
 		}

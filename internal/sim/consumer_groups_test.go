@@ -74,7 +74,7 @@ type modelConsumer struct {
 func (m *modelConsumer) memberID() string { return fmt.Sprint(m.name, "-", m.incarnation) }
 
 func (m *modelConsumer) run(heartbeat func()) {
-	for m.group.members = append(m.group.members, m); !m.group.hasConverged(); m.sleep(5 * pause) {
+	for m.group.members = append(m.group.members, m); !m.group.hasConverged(); m.sleep(5 * retryBackoff) {
 		if m.Workload.Chance(0.5) {
 			m.owned = m.target
 		}

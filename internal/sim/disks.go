@@ -9,16 +9,16 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// Every broker has two log directories, and the second is a disk of its own that may fail: everything there ends with an I/O error, until the
-// node is started again. What was written before is still there then.
+// Every broker has two log directories. The second is a separate disk that can fail: all operations
+// on it then return an I/O error until the node restarts. Data written before the failure survives.
 const (
 	firstDir  = "/data"
 	secondDir = "/more"
 )
 
-var errBroken = errors.New("input/output error")
+var errDiskFailed = errors.New("input/output error")
 
-// failingFS is a machine's file system with that disk.
+// failingFS wraps a machine's file system and fails operations in secondDir while *failed is set.
 type failingFS struct {
 	env.FS
 	failed *bool
@@ -26,7 +26,7 @@ type failingFS struct {
 
 func (f failingFS) check(op, name string) error {
 	if *f.failed && strings.HasPrefix(name, secondDir) {
-		return &os.PathError{Op: op, Path: name, Err: errBroken}
+		return &os.PathError{Op: op, Path: name, Err: errDiskFailed}
 	}
 	return nil
 }

@@ -1,17 +1,30 @@
-// Package sim runs whole nodes under virtual time: the code that ships, on simulated machines whose power is cut, whose processes are
-// killed and whose network fails, with a client that remembers what it was told.
+// Package sim runs whole nodes under virtual time. It runs the production code on simulated
+// machines with power cuts, kills and network faults, and checks the outcome against what clients
+// had acknowledged.
 //
-// Called by its own tests. A World is machines, a node on each and a client; a Workload is what the client does; the checks are apart
-// from both, in check.go, and are numbered:
+// Called by its own tests. A World is a single node with a Workload as its client. A Cluster has
+// several nodes, and a Storm injects its faults. For a World, check.go verifies these invariants:
 //
-//  1. A topic whose creation was acknowledged is there after any crash, with the same id, and so is every setting.
-//  2. A record that was acknowledged is at the offset that was told, once, after a kill; after a power cut if its topic has
-//     flush.messages=1.
-//  3. What is in a log was sent: no record is garbled, none is of another partition, offsets have no gaps.
-//  4. Between records of one producer nothing is reordered or doubled: it is idempotent.
-//  5. A committed group offset does not go back over a kill.
-//  6. The end of a log does not go back over a kill.
-//  7. The node comes back within a minute, whatever its disk looks like, as long as the disk works.
+//  1. An acknowledged topic survives any crash, with the same id and configs.
+//  2. An acknowledged record stays at its offset after a kill, and also after a power cut if its
+//     topic has flush.messages=1.
+//  3. A log holds only records that were sent to its partition, undamaged and without offset gaps.
+//  4. An idempotent producer's records are neither reordered nor duplicated.
+//  5. A kill does not roll back a committed group offset.
+//  6. A kill does not roll back a log end offset.
+//  7. The node restarts within a minute from any crash state, as long as its disk works.
 //
-// Never sleeps, never uses a clock but the world's: one seed gives one run, and World.Hash says so.
+// For a Cluster, invariants.go and the tests verify these:
+//
+//  7. Partition metadata is consistent: the leader is in the ISR, ISR and ELR are disjoint subsets
+//     of the replicas, and epochs never decrease.
+//  8. One incarnation of one broker leads a partition in each leader epoch.
+//  9. Every leader and every ISR member has all committed records.
+//  10. Replicas agree below the high watermark.
+//  11. A record that was acknowledged or read keeps its offset and value.
+//  12. A producer's records appear once, in order and without gaps.
+//
+// Invariant 17 is liveness: a minute after the last fault, all nodes run and all ISRs are complete.
+//
+// Never sleeps or reads a real clock. A seed always gives the same run, which World.Hash verifies.
 package sim

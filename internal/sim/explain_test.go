@@ -58,7 +58,7 @@ func (s *explainStory) step() string {
 	case "restart":
 		s.members(func(m *Member) { s.c.Restart(m) })
 	case "stop":
-		s.members(func(m *Member) { s.check(s.c.StopInOrder(m)) })
+		s.members(func(m *Member) { s.check(s.c.Shutdown(m)) })
 	case "elapse": // 10s
 		d, err := time.ParseDuration(s.d.CmdArgs[0].Key)
 		s.check(err)
@@ -120,7 +120,7 @@ func (s *explainStory) topic() {
 	}
 	req := protocol.NewCreateTopicsRequest()
 	req.Topics = append(req.Topics, topic)
-	resp, err := s.c.ask(s.c.broker(1), req, 7)
+	resp, err := s.c.request(s.c.broker(1), req, 7)
 	s.check(err)
 	if code := resp.(*protocol.CreateTopicsResponse).Topics[0].ErrorCode; code != 0 {
 		s.check(kerr.FromCode(code))
@@ -134,7 +134,7 @@ func (s *explainStory) reassign() {
 	req.Topics = []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{
 		Name: topic, Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{{PartitionIndex: index, Replicas: s.ids("to")}},
 	}}
-	resp, err := s.c.ask(s.c.broker(1), req, 0)
+	resp, err := s.c.request(s.c.broker(1), req, 0)
 	s.check(err)
 	if code := resp.(*protocol.AlterPartitionReassignmentsResponse).Responses[0].Partitions[0].ErrorCode; code != 0 {
 		s.check(kerr.FromCode(code))

@@ -135,7 +135,7 @@ func TestARestartedBrokerDoesNotGoOnLeading(t *testing.T) {
 			r.RunFor(time.Second)
 			m.machine.Crash()
 			r.Restart(m)
-			if !r.RunUntil(time.Minute, func() bool { return r.broken() != nil || r.allRun() && r.whole() }) || r.broken() != nil {
+			if !r.RunUntil(time.Minute, func() bool { return r.broken() != nil || r.allRunning() && r.allInSync() }) || r.broken() != nil {
 				t.Fatalf("seed %d: after %s lost its power: %v; %s", seed, m.name, r.broken(), r.unsettled())
 			}
 		}

@@ -84,8 +84,8 @@ func churnOnce(t *testing.T, c *Cluster, name string) {
 	if err := c.createTopic(name, 1, 3); err != nil {
 		t.Fatal(err)
 	}
-	w := newWriter(c, "w", name, 0)
-	w.begin()
+	w := newPlainProducer(c, "w", name, 0)
+	w.start()
 	c.RunFor(200 * time.Millisecond)
 	w.stop = true
 	commit := protocol.NewOffsetCommitRequest()
@@ -100,12 +100,12 @@ func churnOnce(t *testing.T, c *Cluster, name string) {
 			{&protocol.InitProducerIdRequest{TransactionalId: &name, TransactionTimeoutMs: 1000, ProducerId: -1, ProducerEpoch: -1}, 4},
 			{commit, 8},
 		} {
-			if _, err := c.ask(m, r.Request, r.version); err != nil {
+			if _, err := c.request(m, r.Request, r.version); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	if _, err := c.ask(c.broker(-1), &protocol.DeleteTopicsRequest{TopicNames: []string{name}, TimeoutMs: 5000}, 5); err != nil {
+	if _, err := c.request(c.broker(-1), &protocol.DeleteTopicsRequest{TopicNames: []string{name}, TimeoutMs: 5000}, 5); err != nil {
 		t.Fatal(err)
 	}
 	c.RunFor(1800 * time.Millisecond)

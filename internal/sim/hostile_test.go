@@ -231,7 +231,7 @@ func attack(t *testing.T, seed uint64, addr string, requests int) {
 			continue // what is too long, say
 		}
 		text := fmt.Sprintf("%s version %d: %+v", api.Name, v, req)
-		a := &answer{}
+		a := &response{}
 		w.client.Do("send", func() {
 			conn.Send(req, v, 20*time.Second, func(resp protocol.Response, err error) { a.resp, a.err, a.done = resp, err, true })
 		})

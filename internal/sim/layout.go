@@ -34,22 +34,27 @@ func (l Layout) members() (all []*Member) {
 		}
 	}
 	for i := range l.Brokers {
-		all = append(all, &Member{ID: int32(i + 1), Broker: true, Controller: l.Combined && i < l.Controllers, name: fmt.Sprintf("b%d", i+1)})
+		all = append(all, &Member{
+			ID: int32(i + 1), Broker: true, Controller: l.Combined && i < l.Controllers, name: fmt.Sprintf("b%d", i+1),
+		})
 	}
 	return all
 }
 
-// Controllers are the members that are controllers.
+// Controllers returns the members that have the controller role.
 func (c *Cluster) Controllers() []*Member { return c.Members[:c.layout.Controllers] }
 
-func (m *Member) controllerAddr() string { return fmt.Sprintf("%s:%d", m.name, controllerPort+m.shift) }
+func (m *Member) controllerAddr() string {
+	return fmt.Sprintf("%s:%d", m.name, controllerPort+m.portOffset)
+}
 
 // configure builds a member's configuration for its next start.
 func (c *Cluster) configure(m *Member, settings ...string) (err error) {
 	var roles, listeners, bootstrap []string
 	dirs := firstDir
-	if m.addr = m.controllerAddr(); m.Broker {
-		m.addr = fmt.Sprintf("%s:%d", m.name, brokerPort+m.shift)
+	m.addr = m.controllerAddr()
+	if m.Broker {
+		m.addr = fmt.Sprintf("%s:%d", m.name, brokerPort+m.portOffset)
 		roles, listeners, dirs = []string{"broker"}, []string{"PLAINTEXT://" + m.addr}, firstDir+","+secondDir
 	}
 	if m.Controller {
@@ -61,22 +66,25 @@ func (c *Cluster) configure(m *Member, settings ...string) (err error) {
 			bootstrap = append(bootstrap, fmt.Sprintf("%s:%d", voter.name, controllerPort+portShift))
 		}
 	}
-	text := fmt.Sprintf(memberProperties, strings.Join(roles, ","), m.ID, strings.Join(bootstrap, ","), strings.Join(listeners, ","), dirs)
-	entries, _ := config.ParseProperties("server.properties", []byte(text+strings.Join(c.layout.Settings, "\n")+"\n"+strings.Join(settings, "\n")))
+	text := fmt.Sprintf(memberProperties,
+		strings.Join(roles, ","), m.ID, strings.Join(bootstrap, ","), strings.Join(listeners, ","), dirs)
+	text += strings.Join(c.layout.Settings, "\n") + "\n" + strings.Join(settings, "\n")
+	entries, _ := config.ParseProperties("server.properties", []byte(text))
 	m.cfg, err = config.New(entries)
 	return err
 }
 
-// Move gives a stopped member its other set of ports.
+// Move switches a stopped member to its other set of ports, which simulates an address change.
 func (c *Cluster) Move(m *Member) error {
-	m.shift = portShift - m.shift
+	m.portOffset = portShift - m.portOffset
 	return c.configure(m)
 }
 
 // Clone copies a member's disk to a new machine. The clone is stopped, and is not one of Members.
 func (c *Cluster) Clone(m *Member, settings ...string) (*Member, error) {
 	c.Count("disk cloned")
-	clone := &Member{ID: m.ID, Broker: m.Broker, Controller: m.Controller, name: fmt.Sprintf("%s-%d", m.name, c.Counted("disk cloned"))}
+	name := fmt.Sprintf("%s-%d", m.name, c.Counted("disk cloned"))
+	clone := &Member{ID: m.ID, Broker: m.Broker, Controller: m.Controller, name: name}
 	clone.machine = c.NewNode(clone.name)
 	clone.machine.Kill()
 	m.machine.Disk().Copy(clone.machine)

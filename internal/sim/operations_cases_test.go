@@ -133,7 +133,7 @@ func TestWriteGapAfterKill(t *testing.T) {
 				killed := r.Now()
 				r.Kill(m)
 				r.After(restartAfter, "restart", func() { r.Restart(m) })
-				r.RunUntil(session, func() bool { return r.newest().Cluster.Broker(m.ID).Fenced })
+				r.RunUntil(session, func() bool { return r.newestImage().Cluster.Broker(m.ID).Fenced })
 				for _, p := range r.topics {
 					if err := p.write(); err != nil {
 						return err

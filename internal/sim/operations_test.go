@@ -82,7 +82,7 @@ func (r *operationsRun) anyMember() *Member { return r.Members[r.Crashes.IntN(le
 // stop kills a member or shuts it down cleanly.
 func (r *operationsRun) stop(m *Member) error {
 	if r.Crashes.Chance(0.5) {
-		return r.StopInOrder(m)
+		return r.Shutdown(m)
 	}
 	r.Kill(m)
 	return nil
@@ -109,23 +109,23 @@ func (r *operationsRun) heal() error {
 }
 
 func (r *operationsRun) unhealthy() error {
-	if !r.allRun() || r.activeController() == nil || r.fault() != nil {
-		return errors.Join(errors.New("not every node runs: "+r.unsettled()), r.fault())
+	if !r.allRunning() || r.activeController() == nil || r.firstFault() != nil {
+		return errors.Join(errors.New("not every node runs: "+r.unsettled()), r.firstFault())
 	}
 	for _, m := range r.Members {
 		if err := m.node.NotReady(); err != nil {
 			return fmt.Errorf("%s: %w", m.name, err)
 		}
 		for _, voter := range r.Controllers() {
-			if e := m.node.Quorum().Voters().Get(voter.ID).Endpoints[0]; int(e.Port) != controllerPort+voter.shift {
+			if e := m.node.Quorum().Voters().Get(voter.ID).Endpoints[0]; int(e.Port) != controllerPort+voter.portOffset {
 				return fmt.Errorf("%s has the old address of %s", m.name, voter.name)
 			}
 		}
 	}
-	if n := leaderless(r.newest()); n > 0 {
+	if n := leaderless(r.newestImage()); n > 0 {
 		return fmt.Errorf("%d partitions have no leader although all replicas run", n)
 	}
-	if !r.whole() {
+	if !r.allInSync() {
 		return errors.New("not all ISRs are full: " + r.unsettled())
 	}
 	return nil
@@ -144,10 +144,10 @@ func leaderless(img *image.Image) (n int) {
 
 // harmless runs a fault that Kafka rides out, and fails if it gets any broker fenced or replaced.
 func (r *operationsRun) harmless(fault func()) error {
-	before := r.newest().Topics.ByName(soloTopic)
+	before := r.newestImage().Topics.ByName(soloTopic)
 	fault()
 	r.RunFor(session + time.Second)
-	for i, p := range r.newest().Topics.ByName(soloTopic).Partitions {
+	for i, p := range r.newestImage().Topics.ByName(soloTopic).Partitions {
 		if p.LeaderEpoch != before.Partitions[i].LeaderEpoch {
 			return fmt.Errorf("the live broker %d was fenced or replaced", p.Replicas[0])
 		}
@@ -284,7 +284,7 @@ func (r *operationsRun) storm() error {
 	for range 3 {
 		storm.Step()
 	}
-	storm.Calm()
+	storm.HealAll()
 	return nil
 }
 

@@ -61,13 +61,13 @@ func TestReadErrorFailsOnlyItsPartition(t *testing.T) {
 			createWithBatch(t, w, topic)
 		}
 		fetch.MaxBytes = 2 << 20
-		if _, err := w.Ask(fetch, 12); err != nil {
+		if _, err := w.Request(fetch, 12); err != nil {
 			t.Fatal(err)
 		}
 		bad = c.bad
 		closed := 0
 		for range 4 {
-			resp, err := w.Ask(fetch, 12)
+			resp, err := w.Request(fetch, 12)
 			if err != nil {
 				closed++
 				continue
@@ -87,7 +87,7 @@ func createWithBatch(t *testing.T, w *World, topic string) {
 	t.Helper()
 	create := protocol.NewCreateTopicsRequest()
 	create.Topics = []protocol.CreateTopicsRequestCreatableTopic{{Name: topic, NumPartitions: 1, ReplicationFactor: 1}}
-	if _, err := w.Ask(create, 7); err != nil {
+	if _, err := w.Request(create, 7); err != nil {
 		t.Fatal(err)
 	}
 	w.RunFor(time.Second)
@@ -97,7 +97,7 @@ func createWithBatch(t *testing.T, w *World, topic string) {
 	produce := protocol.NewProduceRequest()
 	produce.Acks = 1
 	produce.TopicData = []protocol.ProduceRequestTopicProduceData{{Name: topic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}}}}
-	if resp, err := w.Ask(produce, 9); err != nil || resp.(*protocol.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode != 0 {
+	if resp, err := w.Request(produce, 9); err != nil || resp.(*protocol.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode != 0 {
 		t.Fatalf("produce to %s: %+v, %v", topic, resp, err)
 	}
 }

@@ -18,20 +18,20 @@ func TestOrderlyRestartsHoldNobodyUp(t *testing.T) {
 		r.RunFor(2 * time.Second)
 		for _, m := range r.Brokers() {
 			for _, w := range r.writers {
-				w.longest = 0
+				w.maxAckLatency = 0
 			}
-			if err := r.StopInOrder(m); err != nil {
+			if err := r.Shutdown(m); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 			r.RunFor(time.Second)
 			r.Restart(m)
-			if !r.RunUntil(time.Minute, func() bool { return r.allRun() && r.whole() }) {
+			if !r.RunUntil(time.Minute, func() bool { return r.allRunning() && r.allInSync() }) {
 				t.Fatalf("seed %d: not whole after a restart: %s", seed, r.unsettled())
 			}
 			for _, w := range r.writers {
-				if w.longest > time.Second {
+				if w.maxAckLatency > time.Second {
 					r.Report(t.Output(), number(t, "OTTLA_SIM_TRACE", 50))
-					t.Fatalf("seed %d: while %s was restarted %s waited %s for an acknowledgement", seed, m.name, w.name, w.longest)
+					t.Fatalf("seed %d: while %s was restarted %s waited %s for an acknowledgement", seed, m.name, w.name, w.maxAckLatency)
 				}
 			}
 			r.RunFor(time.Second)
@@ -55,14 +55,14 @@ func TestKilledBrokersAreBackAtOnce(t *testing.T) {
 			before := r.Now()
 			m.machine.Kill()
 			r.Restart(m)
-			if !r.RunUntil(time.Minute, func() bool { return r.allRun() }) {
+			if !r.RunUntil(time.Minute, func() bool { return r.allRunning() }) {
 				t.Fatalf("seed %d: %s does not run: %s", seed, m.name, r.unsettled())
 			}
 			if took := r.Now() - before; took > time.Second {
 				r.Report(t.Output(), 50)
 				t.Fatalf("seed %d: %s took part again after %s", seed, m.name, took)
 			}
-			if !r.RunUntil(time.Minute, r.whole) {
+			if !r.RunUntil(time.Minute, r.allInSync) {
 				t.Fatalf("seed %d: not whole after %s was killed: %s", seed, m.name, r.unsettled())
 			}
 			r.RunFor(time.Second)
@@ -88,7 +88,7 @@ func TestLeaderLeavesWhenAnotherLeads(t *testing.T) {
 			t.Fatalf("seed %d: nobody leads", seed)
 		}
 		begin := c.Now()
-		if err := c.StopInOrder(c.Members[leader-firstController]); err != nil {
+		if err := c.Shutdown(c.Members[leader-firstController]); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		if took := c.Now() - begin; took > time.Second {

@@ -54,7 +54,7 @@ func (c *Cluster) createTopic(name string, partitions int32, replicas int16, set
 	}
 	req := protocol.NewCreateTopicsRequest()
 	req.Topics = append(req.Topics, topic)
-	resp, err := c.ask(c.broker(1), req, 7)
+	resp, err := c.request(c.broker(1), req, 7)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (c *Cluster) setClusterDefault(key, value string) error {
 		ResourceType: 4, Configs: []protocol.IncrementalAlterConfigsRequestAlterableConfig{{Name: key, Value: &value}},
 	}}
 	return c.retry(func() error {
-		resp, err := c.ask(c.broker(1), req, 1)
+		resp, err := c.request(c.broker(1), req, 1)
 		if err != nil {
 			return err
 		}
@@ -78,7 +78,7 @@ func (c *Cluster) setClusterDefault(key, value string) error {
 
 // retry repeats a step until it succeeds, for up to a minute.
 func (c *Cluster) retry(step func() error) error {
-	for deadline := c.Now() + time.Minute; ; c.RunFor(pause) {
+	for deadline := c.Now() + time.Minute; ; c.RunFor(retryBackoff) {
 		if err := step(); err == nil || c.Now() > deadline {
 			return err
 		}
@@ -86,7 +86,7 @@ func (c *Cluster) retry(step func() error) error {
 }
 
 func (p *policyTopic) leader() *Member {
-	return p.c.broker(p.c.newest().Topics.Partition(p.name, 0).Leader)
+	return p.c.broker(p.c.newestImage().Topics.Partition(p.name, 0).Leader)
 }
 
 // write appends one record, which in some cases has no timestamp.
@@ -107,7 +107,7 @@ func (p *policyTopic) write() error {
 	req.Acks, req.TimeoutMs = -1, 3000
 	req.TopicData = []protocol.ProduceRequestTopicProduceData{{Name: p.name, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}}}}
 	return c.retry(func() error {
-		resp, err := c.ask(p.leader(), req, 9)
+		resp, err := c.request(p.leader(), req, 9)
 		if err != nil {
 			return err
 		}
@@ -125,13 +125,13 @@ func (p *policyTopic) deleteOldest() error {
 	req := protocol.NewDeleteRecordsRequest()
 	req.TimeoutMs = 1000
 	req.Topics = []protocol.DeleteRecordsRequestDeleteRecordsTopic{{Name: p.name, Partitions: []protocol.DeleteRecordsRequestDeleteRecordsPartition{{Offset: p.deletedBelow}}}}
-	_, err := p.c.ask(p.leader(), req, 2)
+	_, err := p.c.request(p.leader(), req, 2)
 	return err
 }
 
 // check looks for every acknowledged record on every replica.
 func (p *policyTopic) check() error {
-	for _, id := range p.c.newest().Topics.Partition(p.name, 0).Replicas {
+	for _, id := range p.c.newestImage().Topics.Partition(p.name, 0).Replicas {
 		var found map[int64]ackedRecord
 		if err := p.c.retry(func() (err error) { found, err = p.read(p.c.broker(id)); return err }); err != nil {
 			return fmt.Errorf("read %s on broker %d: %w", p.name, id, err)
@@ -170,13 +170,13 @@ func (p *policyTopic) mayVanish(r ackedRecord, found map[int64]ackedRecord) stri
 
 // read fetches one replica from its log start past the last acknowledged record.
 func (p *policyTopic) read(m *Member) (map[int64]ackedRecord, error) {
-	replica, err := m.node.Replicas().PartitionByID(p.c.newest().Topics.ByName(p.name).ID, 0)
+	replica, err := m.node.Replicas().PartitionByID(p.c.newestImage().Topics.ByName(p.name).ID, 0)
 	if err != nil {
 		return nil, err
 	}
 	found := map[int64]ackedRecord{}
 	for offset := replica.Log().StartOffset(); offset <= p.acked[len(p.acked)-1].offset; {
-		resp, err := p.c.ask(m, fetchRequest(p.name, 0, offset), 12)
+		resp, err := p.c.request(m, fetchRequest(p.name, 0, offset), 12)
 		if err != nil {
 			return nil, err
 		}

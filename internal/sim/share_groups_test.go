@@ -19,9 +19,9 @@ func TestShareGroupSeeds(t *testing.T) {
 		r.awaitActors("the start offsets")
 		var queues []*modelQueue
 		for p := range int32(workloadPartitions) {
-			q := &modelQueue{writer: newWriter(r.Cluster, fmt.Sprint("writer", p), workloadTopic, p), fates: map[int64]fate{}}
+			q := &modelQueue{plainProducer: newPlainProducer(r.Cluster, fmt.Sprint("writer", p), workloadTopic, p), fates: map[int64]fate{}}
 			queues = append(queues, q)
-			q.begin()
+			q.start()
 			for i := range 2 {
 				r.spawn(fmt.Sprint("share", p, "-", i), func(a *actor) { (&shareConsumer{actor: a, queue: q}).run() })
 			}
@@ -63,7 +63,7 @@ type fate struct {
 
 // modelQueue is one partition with its producer.
 type modelQueue struct {
-	*writer
+	*plainProducer
 	fates map[int64]fate
 }
 
@@ -73,7 +73,7 @@ func (q *modelQueue) drained() bool {
 			return false
 		}
 	}
-	return q.count == 0
+	return q.inFlight == 0
 }
 
 type shareConsumer struct {
@@ -83,7 +83,7 @@ type shareConsumer struct {
 }
 
 func (c *shareConsumer) run() {
-	for q := c.queue; !c.stopping || !q.drained(); c.sleep(pause) {
+	for q := c.queue; !c.stopping || !q.drained(); c.sleep(retryBackoff) {
 		q.stop = c.stopping
 		fetched := c.Now()
 		p, _ := c.exchange(10, nil)

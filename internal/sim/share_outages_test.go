@@ -53,7 +53,7 @@ func (r shareRun) produce(records int) {
 	}
 	batch, err := b.Build()
 	r.must(err)
-	resp, err := r.ask(r.leading(), &protocol.ProduceRequest{Acks: -1, TimeoutMs: 3000, TopicData: []protocol.ProduceRequestTopicProduceData{{
+	resp, err := r.request(r.leading(), &protocol.ProduceRequest{Acks: -1, TimeoutMs: 3000, TopicData: []protocol.ProduceRequestTopicProduceData{{
 		Name: workloadTopic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}},
 	}}}, 9)
 	r.must(err)
@@ -71,11 +71,11 @@ func (r *tierRun) leaderOf(topic string) *Member {
 
 func (r shareRun) resetOffset(offset int64) {
 	r.await("the offset is reset", func() bool {
-		_, err := r.ask(r.leading(), &protocol.FindCoordinatorRequest{CoordinatorKeys: []string{shareGroupID}}, 4)
+		_, err := r.request(r.leading(), &protocol.FindCoordinatorRequest{CoordinatorKeys: []string{shareGroupID}}, 4)
 		if r.must(err); r.leaderOf(group.OffsetsTopic) == nil {
 			return false
 		}
-		resp, err := r.ask(r.leaderOf(group.OffsetsTopic), &protocol.AlterShareGroupOffsetsRequest{GroupId: shareGroupID, Topics: []protocol.AlterShareGroupOffsetsRequestTopic{{
+		resp, err := r.request(r.leaderOf(group.OffsetsTopic), &protocol.AlterShareGroupOffsetsRequest{GroupId: shareGroupID, Topics: []protocol.AlterShareGroupOffsetsRequestTopic{{
 			TopicName: workloadTopic, Partitions: []protocol.AlterShareGroupOffsetsRequestPartition{{StartOffset: offset}},
 		}}}, 0)
 		r.must(err)
@@ -159,7 +159,7 @@ func (c *shareClient) acknowledges(a shareAck, want int16) {
 }
 
 func (c *shareClient) heartbeat(epoch int32) {
-	resp, err := c.ask(c.leaderOf(group.OffsetsTopic), &protocol.ShareGroupHeartbeatRequest{
+	resp, err := c.request(c.leaderOf(group.OffsetsTopic), &protocol.ShareGroupHeartbeatRequest{
 		GroupId: shareGroupID, MemberId: c.id, MemberEpoch: epoch, SubscribedTopicNames: []string{workloadTopic},
 	}, 1)
 	c.must(err)
@@ -230,7 +230,7 @@ func TestShareStateTopicOutage(t *testing.T) {
 			if hung {
 				r.Cut(down.name, r.leaderOf(share.StateTopic).name)
 			} else {
-				r.must(r.StopInOrder(down))
+				r.must(r.Shutdown(down))
 			}
 			began := r.Now()
 			b.acknowledges(ack(10, 14, ackAccept), kerr.CoordinatorNotAvailable.Code)
@@ -255,7 +255,7 @@ func TestShareFetchWaitsForAnUnavailableStateTopic(t *testing.T) {
 		r.resetOffset(-1) // the leader has to store a start offset before it delivers
 		r.alterResource(topicConfig, share.StateTopic, "min.insync.replicas=3")
 		a, down := r.member("a"), r.bystander(share.StateTopic)
-		r.must(r.StopInOrder(down))
+		r.must(r.Shutdown(down))
 		for end := r.Now() + 35*time.Second; r.Now() < end; {
 			r.expect(len(a.poll(10).AcquiredRecords) == 0, "records are delivered without a stored start offset")
 		}
@@ -301,7 +301,7 @@ func TestShareDeadLetterTopicOutage(t *testing.T) {
 			if c.hung {
 				r.Cut(down.name, r.leaderOf(deadLetterTopic).name)
 			} else {
-				r.must(r.StopInOrder(down))
+				r.must(r.Shutdown(down))
 			}
 			if c.lasts < math.MaxInt64 {
 				r.After(c.lasts, "the outage ends", func() {

@@ -44,7 +44,7 @@ func playWith(l *Workload, lives int) error {
 		case ending == 2:
 			w.machine.Kill()
 		default:
-			if err := w.StopInOrder(); err != nil {
+			if err := w.Shutdown(); err != nil {
 				return err
 			}
 			if !w.machine.Alive() {

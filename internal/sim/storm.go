@@ -9,40 +9,44 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// Storm draws what happens to a cluster. Each seed turns most kinds off and a few up.
+// Storm injects random faults into a cluster. Each seed disables most kinds of fault and makes a
+// few frequent.
 type Storm struct {
 	c *Cluster
-	// How likely each kind is at a step, relative to the others.
-	weights [stormKinds]int
-	total   int
-	unclean *Member // was killed or lost its power, and perhaps not all ISRs are whole again
-	lossy   bool    // unclean, and it may have lost something
-	// What is reassigned.
+	// weights holds the relative probability of each kind of fault.
+	weights     [stormKinds]int
+	total       int
+	lastUnclean *Member // the last broker to be killed or lose power; its replicas may be out of sync
+	lossy       bool    // lastUnclean lost power, and may have lost unsynced records
+	// The topic whose partitions are reassigned.
 	topic      string
 	partitions int
-	late       late
+	stale      stale
 }
 
-// The kinds of trouble.
+// The kinds of fault. Each one heals after a few seconds.
 const (
-	killMember  = iota // and it comes back
-	stopInOrder        // and it comes back
-	cutPower           // of one broker at a time: what it had not synced may be gone
-	freeze             // for less or more than a session
-	cutLink            // in one direction or both
-	isolate            // a member from all others
-	breakFrames        // late, lost and reset connections for a while
-	failDisk           // the second one of a broker, until it is started again
-	reassign           // other brokers for a partition; or that is cancelled
+	killMember     = iota // kill -9
+	shutdownMember        // clean shutdown
+	cutPower              // of one broker at a time; unsynced data may be lost
+	freeze                // for less or more than the broker session timeout
+	cutLink               // in one direction or both
+	isolate               // cut all links of one member
+	degradeNetwork        // delayed and lost frames, and connection resets
+	failDisk              // a broker's second disk fails until the broker restarts
+	reassign              // start or cancel a partition reassignment
 	stormKinds
 )
 
-// stormNames are the names that are counted.
-var stormNames = [stormKinds]string{"storm kill", "storm stop", "storm power cut", "storm freeze", "storm cut link", "storm isolate", "storm bad network", "storm failed disk", "storm reassignment"}
+// stormNames are the counter names of the kinds of fault.
+var stormNames = [stormKinds]string{
+	"storm kill", "storm stop", "storm power cut", "storm freeze", "storm cut link", "storm isolate",
+	"storm bad network", "storm failed disk", "storm reassignment",
+}
 
-// NewStorm draws the mix. The partitions of the topic may get other replicas.
+// NewStorm draws the mix of faults. The storm may reassign the given topic's partitions.
 func NewStorm(c *Cluster, topic string, partitions int) *Storm {
-	s := &Storm{c: c, topic: topic, partitions: partitions, late: late{c: c}}
+	s := &Storm{c: c, topic: topic, partitions: partitions, stale: stale{c: c}}
 	for i := range s.weights {
 		if c.Crashes.Chance(0.4) {
 			s.weights[i] = 1 + c.Crashes.IntN(5)
@@ -55,33 +59,34 @@ func NewStorm(c *Cluster, topic string, partitions int) *Storm {
 	return s
 }
 
-// Step makes one piece of trouble, and lets some time pass.
+// Step injects one fault and then runs the cluster for up to four seconds.
 func (s *Storm) Step() {
 	n := s.c.Crashes.IntN(s.total)
 	for kind, w := range s.weights {
-		if n -= w; n < 0 {
+		n -= w
+		if n < 0 {
 			s.c.Count(stormNames[kind])
-			s.make(kind)
+			s.inject(kind)
 			break
 		}
 	}
 	s.c.RunFor(s.c.Crashes.Between(0, 4*time.Second))
-	s.late.send()
+	s.stale.send()
 }
 
-func (s *Storm) make(kind int) {
+func (s *Storm) inject(kind int) {
 	c := s.c
 	m := c.Members[c.Crashes.IntN(len(c.Members))]
 	switch kind {
 	case killMember:
-		if s.mayEnd(m, false) {
-			s.end(m, m.machine.Kill)
+		if s.canStopUncleanly(m, false) {
+			s.stopAndRestart(m, m.machine.Kill)
 		}
-	case stopInOrder:
-		s.stop(m)
+	case shutdownMember:
+		s.shutdownAndRestart(m)
 	case cutPower:
-		if s.mayEnd(m, true) {
-			s.end(m, m.machine.Crash)
+		if s.canStopUncleanly(m, true) {
+			s.stopAndRestart(m, m.machine.Crash)
 		}
 	case freeze:
 		machine := m.machine
@@ -105,15 +110,15 @@ func (s *Storm) make(kind int) {
 			}
 		}
 		c.After(c.Crashes.Between(0, 8*time.Second), "heal all", c.HealAll)
-	case breakFrames:
+	case degradeNetwork:
 		c.SetNetworkFaults(badNetwork())
 		c.After(c.Crashes.Between(0, 8*time.Second), "good network", func() { c.SetNetworkFaults(goodNetwork()) })
 	case failDisk:
-		if machine := m.machine; m.Broker && m.running && s.mayEnd(m, false) {
+		if machine := m.machine; m.Broker && m.running && s.canStopUncleanly(m, false) {
 			m.diskFailed = true
 			c.After(c.Crashes.Between(0, 6*time.Second), "repair disk", func() {
 				if m.machine == machine {
-					s.end(m, machine.Kill)
+					s.stopAndRestart(m, machine.Kill)
 				}
 			})
 		}
@@ -122,7 +127,8 @@ func (s *Storm) make(kind int) {
 	}
 }
 
-// reassign gives a partition other replicas, as many as before or one more or less, but enough for min.insync.replicas; or goes back to those before.
+// reassign moves a partition to two or more random brokers, which satisfies min.insync.replicas, or
+// cancels its reassignment.
 func (s *Storm) reassign() {
 	c := s.c
 	req := protocol.NewAlterPartitionReassignmentsRequest()
@@ -139,31 +145,32 @@ func (s *Storm) reassign() {
 		Name: s.topic, Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{p},
 	}}
 	c.send("reassign", c.broker(-1), req, 1, func(resp protocol.Response, err error) {
-		if r, ok := resp.(*protocol.AlterPartitionReassignmentsResponse); ok && err == nil && r.ErrorCode == kerr.None && r.Responses[0].Partitions[0].ErrorCode == kerr.None {
+		r, ok := resp.(*protocol.AlterPartitionReassignmentsResponse)
+		if ok && err == nil && r.ErrorCode == kerr.None && r.Responses[0].Partitions[0].ErrorCode == kerr.None {
 			c.Count("reassignment accepted")
 		}
 	})
 }
 
-// stop ends a life of a member in order and begins the next one some time later.
-func (s *Storm) stop(m *Member) {
+// shutdownAndRestart shuts a member down cleanly and restarts it a few seconds later.
+func (s *Storm) shutdownAndRestart(m *Member) {
 	if !m.machine.Alive() || !m.running {
 		return
 	}
 	m.running = false
 	machine := m.machine
 	machine.Do("stop", func() {
-		m.node.Shutdown(func() { s.c.After(0, "stopped", func() { s.end(m, machine.Crash) }) })
+		m.node.Shutdown(func() { s.c.After(0, "stopped", func() { s.stopAndRestart(m, machine.Crash) }) })
 	})
 }
 
-// end ends a life of a member and begins the next one some time later.
-func (s *Storm) end(m *Member, how func()) {
+// stopAndRestart calls terminate and restarts the member a few seconds later.
+func (s *Storm) stopAndRestart(m *Member, terminate func()) {
 	if !m.machine.Alive() {
 		return
 	}
 	m.running = false
-	how()
+	terminate()
 	dead := m.machine
 	s.c.After(s.c.Crashes.Between(0, 6*time.Second), "restart", func() {
 		if m.machine == dead {
@@ -172,23 +179,26 @@ func (s *Storm) end(m *Member, how func()) {
 	})
 }
 
-// mayEnd: acks=all promises what is on min.insync.replicas brokers that keep it. With two of three that is as long as none loses what it had not
-// synced while another one is not in step after an end that was not orderly: the controller takes every such end for one that may have lost
-// something (KIP-966). Controllers sync what they answer for.
-func (s *Storm) mayEnd(m *Member, lossy bool) bool {
+// canStopUncleanly reports whether an unclean stop of m stays within the guarantee of acks=all, and
+// records the stop if so. With min.insync.replicas=2 of three replicas, the guarantee holds unless
+// one broker loses unsynced data while another has not yet recovered from an unclean stop. The
+// controller treats every unclean stop as possibly lossy (KIP-966). Controllers are always safe to
+// stop, because they fsync before they acknowledge.
+func (s *Storm) canStopUncleanly(m *Member, lossy bool) bool {
 	if !m.Broker {
 		return true
 	}
-	recovered := s.unclean == nil || s.unclean.running && s.c.whole()
+	recovered := s.lastUnclean == nil || s.lastUnclean.running && s.c.allInSync()
 	if !recovered && (lossy || s.lossy) {
 		return false
 	}
-	s.unclean, s.lossy = m, lossy
+	s.lastUnclean, s.lossy = m, lossy
 	return true
 }
 
-// whole reports whether all replicas of all partitions are in sync, as a running controller knows it.
-func (c *Cluster) whole() bool {
+// allInSync reports whether every running broker sees all partitions with a leader, a full ISR and
+// no reassignment.
+func (c *Cluster) allInSync() bool {
 	for _, m := range c.Members {
 		if !m.Broker || !m.running || m.node.Broker() == nil {
 			continue
@@ -204,11 +214,11 @@ func (c *Cluster) whole() bool {
 	return true
 }
 
-// Calm ends all trouble: every member runs, every link works.
-func (s *Storm) Calm() {
+// HealAll ends all faults, and restarts the members that are down.
+func (s *Storm) HealAll() {
 	c := s.c
 	c.SetNetworkFaults(goodNetwork())
-	c.RunFor(9 * time.Second) // whatever was to end has ended
+	c.RunFor(9 * time.Second) // lets every pending fault expire
 	c.HealAll()
 	for _, m := range c.Members {
 		m.machine.Thaw()

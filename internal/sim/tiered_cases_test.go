@@ -108,7 +108,7 @@ func TestTieredLogSurvivesLostCheckpoints(t *testing.T) {
 	eachLayout(t, func(r *tierRun) {
 		for i, lost := range []string{"nothing", "leader-epoch-checkpoint"} {
 			for _, m := range r.Brokers() {
-				r.must(r.StopInOrder(m))
+				r.must(r.Shutdown(m))
 				r.removeFiles(m, lost)
 			}
 			for _, m := range r.Brokers() {
@@ -125,7 +125,7 @@ func TestTieredLogMovesBetweenDirectories(t *testing.T) {
 	eachLayout(t, func(r *tierRun) {
 		m := r.leading()
 		for _, dir := range []string{firstDir, secondDir} {
-			_, err := r.ask(m, &protocol.AlterReplicaLogDirsRequest{Dirs: []protocol.AlterReplicaLogDirsRequestAlterReplicaLogDir{{
+			_, err := r.request(m, &protocol.AlterReplicaLogDirsRequest{Dirs: []protocol.AlterReplicaLogDirsRequestAlterReplicaLogDir{{
 				Path: dir, Topics: []protocol.AlterReplicaLogDirsRequestAlterReplicaLogDirTopic{{Name: workloadTopic, Partitions: []int32{0}}},
 			}}}, 2)
 			r.must(err)
@@ -175,9 +175,9 @@ func TestTieredDeletionSurvivesRestarts(t *testing.T) {
 		r.deleteTopic()
 		r.RunFor(time.Second)
 		for _, m := range r.Brokers() {
-			r.must(r.StopInOrder(m))
+			r.must(r.Shutdown(m))
 			r.Restart(m)
-			r.await("the broker is back", r.allRun)
+			r.await("the broker is back", r.allRunning)
 		}
 		r.Bucket().Outage = nil
 		r.awaitEmptyStore()
@@ -243,14 +243,14 @@ func TestTieredDeadLetterCopiesAnUncachedRecord(t *testing.T) {
 		r.alterResource(groupResource, "g", "share.auto.offset.reset=earliest",
 			"errors.deadletterqueue.topic.name=dlq.t", "errors.deadletterqueue.copy.record.enable=true")
 		r.await("the member has joined", func() bool {
-			_, err := r.ask(r.leading(), &protocol.FindCoordinatorRequest{CoordinatorKeys: []string{"g"}}, 4)
+			_, err := r.request(r.leading(), &protocol.FindCoordinatorRequest{CoordinatorKeys: []string{"g"}}, 4)
 			r.must(err)
-			resp, err := r.ask(r.broker(-1), &protocol.ShareGroupHeartbeatRequest{GroupId: "g", MemberId: "m", SubscribedTopicNames: []string{workloadTopic}}, 1)
+			resp, err := r.request(r.broker(-1), &protocol.ShareGroupHeartbeatRequest{GroupId: "g", MemberId: "m", SubscribedTopicNames: []string{workloadTopic}}, 1)
 			r.must(err)
 			return resp.(*protocol.ShareGroupHeartbeatResponse).ErrorCode == kerr.None
 		})
 		acquires := func(epoch int32, acks ...protocol.ShareFetchRequestAcknowledgementBatch) bool {
-			resp, err := r.ask(r.leading(), &protocol.ShareFetchRequest{
+			resp, err := r.request(r.leading(), &protocol.ShareFetchRequest{
 				GroupId: new("g"), MemberId: new("m"), ShareSessionEpoch: epoch, MaxWaitMs: 1000, MaxBytes: 1000, MaxRecords: 1, BatchSize: 1,
 				Topics: []protocol.ShareFetchRequestFetchTopic{{TopicId: r.topicID, Partitions: []protocol.ShareFetchRequestFetchPartition{{AcknowledgementBatches: acks}}}},
 			}, 2)
@@ -263,7 +263,7 @@ func TestTieredDeadLetterCopiesAnUncachedRecord(t *testing.T) {
 		r.Bucket().Latency = 500 * time.Millisecond
 		acquires(-1, protocol.ShareFetchRequestAcknowledgementBatch{AcknowledgeTypes: []int8{reject}})
 		r.await("the dead letter is written", func() bool { return onlineReplica(r.leading(), "dlq.t").Log().HighWatermark() > 0 })
-		resp, err := r.ask(r.leading(), fetchRequest("dlq.t", 0, 0), 12)
+		resp, err := r.request(r.leading(), fetchRequest("dlq.t", 0, 0), 12)
 		r.must(err)
 		got := firstValue(resp.(*protocol.FetchResponse).Responses[0].Partitions[0].Records)
 		r.expect(string(got) == r.acked[0], "the dead letter has the value %q", got)

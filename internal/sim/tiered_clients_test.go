@@ -38,7 +38,7 @@ func (r *tierRun) write(a *actor, id int64, more func(written int) bool) {
 		if id%2 == 1 && a.Workload.Chance(0.15) {
 			r.endTransaction(a, id)
 		}
-		a.sleep(4 * pause)
+		a.sleep(4 * retryBackoff)
 	}
 	if id%2 == 1 {
 		r.endTransaction(a, id)
@@ -66,7 +66,7 @@ func committedFetch(offset int64, maxBytes int) *protocol.FetchRequest {
 
 // browse reads at random offsets from random brokers while faults happen.
 func (r *tierRun) browse(a *actor) {
-	for ; !r.stopping; a.sleep(5 * pause) {
+	for ; !r.stopping; a.sleep(5 * retryBackoff) {
 		offset := int64(a.Workload.IntN(len(r.acked) + 1))
 		if resp, ok := call[*protocol.FetchResponse](a, r.broker(-1), 12, committedFetch(offset, 3000)); ok {
 			r.fail(r.checkBatches(offset, splitBatches(resp.Responses[0].Partitions[0].Records)))
@@ -85,13 +85,13 @@ func (r *tierRun) checkBatches(offset int64, batches []record.Batch) error {
 }
 
 func (r *tierRun) fetch(m *Member, offset int64) protocol.FetchResponsePartitionData {
-	resp, err := r.ask(m, committedFetch(offset, 1+r.Workload.IntN(3000)), 12)
+	resp, err := r.request(m, committedFetch(offset, 1+r.Workload.IntN(3000)), 12)
 	r.must(err)
 	return resp.(*protocol.FetchResponse).Responses[0].Partitions[0]
 }
 
 func (r *tierRun) listOffset(timestamp int64) protocol.ListOffsetsResponseListOffsetsPartitionResponse {
-	resp, err := r.ask(r.leading(), &protocol.ListOffsetsRequest{ReplicaId: -1, TimeoutMs: 2000, Topics: []protocol.ListOffsetsRequestListOffsetsTopic{{
+	resp, err := r.request(r.leading(), &protocol.ListOffsetsRequest{ReplicaId: -1, TimeoutMs: 2000, Topics: []protocol.ListOffsetsRequestListOffsetsTopic{{
 		Name: workloadTopic, Partitions: []protocol.ListOffsetsRequestListOffsetsPartition{{CurrentLeaderEpoch: -1, Timestamp: timestamp}},
 	}}}, 11)
 	r.must(err)
@@ -108,7 +108,7 @@ func (r *tierRun) readReplica(m *Member, from int64) (all []record.Batch) {
 		r.must(r.checkBatches(offset, batches))
 		if all = append(all, batches...); len(batches) == 0 {
 			r.expect(r.Now() < deadline, "%s cannot read offset %d: %v", m.name, offset, kerr.FromCode(p.ErrorCode))
-			r.RunFor(pause)
+			r.RunFor(retryBackoff)
 		}
 		for _, b := range batches {
 			covers := func(t protocol.FetchResponseAbortedTransaction) bool {

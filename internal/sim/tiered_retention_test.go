@@ -65,7 +65,7 @@ func TestTieredStartNeverFallsBackToDeletedRecords(t *testing.T) {
 
 			r.Bucket().Outage = nil
 			wiped := r.replicaThat(false)
-			r.must(r.StopInOrder(wiped))
+			r.must(r.Shutdown(wiped))
 			r.removeFiles(wiped, "")
 			r.Restart(wiped)
 			r.settle()
@@ -75,7 +75,7 @@ func TestTieredStartNeverFallsBackToDeletedRecords(t *testing.T) {
 }
 
 func (r *tierRun) reassign(replicas ...int32) {
-	_, err := r.ask(r.leading(), &protocol.AlterPartitionReassignmentsRequest{
+	_, err := r.request(r.leading(), &protocol.AlterPartitionReassignmentsRequest{
 		TimeoutMs: 3000, AllowReplicationFactorChange: true, Topics: []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{
 			Name: workloadTopic, Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{{Replicas: replicas}},
 		}},
@@ -92,7 +92,7 @@ func TestTieredRetentionCountsOverlapsOnce(t *testing.T) {
 			r.fill(2, 40)
 			r.settle()
 			old := r.leading()
-			r.must(r.StopInOrder(old))
+			r.must(r.Shutdown(old))
 			r.Restart(old)
 			if seed%2 == 0 { // else the overlap is between the tiers
 				r.fill(4, 20)
@@ -114,7 +114,7 @@ func TestTieredOverruledSegmentsExpire(t *testing.T) {
 		playTiered(t, 1, nil, func(r *tierRun) {
 			r.create(2, "unclean.leader.election.enable=true", "min.insync.replicas=1")
 			old, empty := r.leading(), r.replicaThat(false)
-			r.must(r.StopInOrder(empty))
+			r.must(r.Shutdown(empty))
 			r.fill(2, 100)
 			r.RunFor(3 * time.Second)
 			r.Kill(old)
@@ -143,14 +143,14 @@ func TestTieredTopicDeletedDuringAMetadataOutageIsPurged(t *testing.T) {
 		r.fill(2, 40)
 		r.settle()
 		holder := r.Brokers()[slices.IndexFunc(r.Brokers(), func(m *Member) bool { return onlineReplica(m, metalog.Topic) != nil })]
-		r.must(r.StopInOrder(holder))
+		r.must(r.Shutdown(holder))
 		r.await("the topic has a leader", func() bool { return r.leading() != nil })
 		r.start, r.mayStartAt = math.MaxInt64, math.MaxInt64
 		r.deleteTopic()
 		r.RunFor(time.Minute)
 		for _, m := range r.Brokers() {
 			if m != holder {
-				r.must(r.StopInOrder(m))
+				r.must(r.Shutdown(m))
 			}
 		}
 		objects := len(r.Bucket().Objects)
@@ -172,7 +172,7 @@ func TestTieredSweepsEnd(t *testing.T) {
 		r.Bucket().Outage = env.ErrStoreThrottled
 		r.fill(2, 20)
 		old := r.leading()
-		r.must(r.StopInOrder(old))
+		r.must(r.Shutdown(old))
 		r.Restart(old)
 		r.Bucket().Outage = nil
 		r.await("the interrupted upload is deleted", func() bool { return len(r.remote().Abandoned) > 0 })
@@ -242,7 +242,7 @@ func (r *tierRun) announceSegments(n int) {
 	}
 	batch, err := builder.Build()
 	r.must(err)
-	resp, err := r.ask(r.leaderOf(metalog.Topic), &protocol.ProduceRequest{Acks: -1, TimeoutMs: 3000, TopicData: []protocol.ProduceRequestTopicProduceData{{
+	resp, err := r.request(r.leaderOf(metalog.Topic), &protocol.ProduceRequest{Acks: -1, TimeoutMs: 3000, TopicData: []protocol.ProduceRequestTopicProduceData{{
 		Name: metalog.Topic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}},
 	}}}, 9)
 	r.must(err)
@@ -259,11 +259,11 @@ func TestTieredFollowerKeepsUploadsBelowItsOwnStart(t *testing.T) {
 		old, next := r.leading(), r.replicaThat(false)
 		r.RunFor(2 * time.Second)
 		handOver := func(from, to *Member, meanwhile func()) {
-			r.must(r.StopInOrder(from))
+			r.must(r.Shutdown(from))
 			r.await("the other replica leads", func() bool { return r.leading() == to })
 			meanwhile()
 			r.Restart(from)
-			r.await("the replicas are in sync", func() bool { return r.allRun() && r.whole() })
+			r.await("the replicas are in sync", func() bool { return r.allRunning() && r.allInSync() })
 		}
 		handOver(old, next, func() {
 			r.alter("local.retention.bytes=1")

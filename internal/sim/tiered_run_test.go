@@ -92,7 +92,7 @@ func (r *tierRun) expect(ok bool, format string, args ...any) {
 }
 
 func (r *tierRun) await(what string, cond func() bool) {
-	for deadline := r.Now() + 3*time.Minute; !cond(); r.RunFor(pause) {
+	for deadline := r.Now() + 3*time.Minute; !cond(); r.RunFor(retryBackoff) {
 		r.must(nil)
 		r.expect(r.Now() < deadline, "waited in vain until %s", what)
 	}
@@ -120,7 +120,7 @@ func (r *tierRun) alterResource(kind int8, name string, settings ...string) {
 		key, value, _ := strings.Cut(s, "=")
 		resource.Configs = append(resource.Configs, protocol.IncrementalAlterConfigsRequestAlterableConfig{Name: key, Value: &value})
 	}
-	resp, err := r.ask(r.leading(), &protocol.IncrementalAlterConfigsRequest{Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{resource}}, 1)
+	resp, err := r.request(r.leading(), &protocol.IncrementalAlterConfigsRequest{Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{resource}}, 1)
 	r.must(err)
 	r.must(kerr.FromCode(resp.(*protocol.IncrementalAlterConfigsResponse).Responses[0].ErrorCode))
 	r.RunFor(time.Second)
@@ -249,7 +249,7 @@ func firstValue(b record.Batch) []byte {
 // settle waits until every replica is in sync and has only its active segment.
 func (r *tierRun) settle() {
 	r.await("all sealed segments are remote", func() bool {
-		return r.allRun() && r.whole() && r.leading() != nil && !slices.ContainsFunc(r.Brokers(), func(m *Member) bool {
+		return r.allRunning() && r.allInSync() && r.leading() != nil && !slices.ContainsFunc(r.Brokers(), func(m *Member) bool {
 			log, leader := r.log(m), r.log(r.leading())
 			return log != nil && (len(leader.Segments()) > 1 || log.HighWatermark() != leader.EndOffset() || log.Copied() < 0)
 		})

@@ -97,10 +97,10 @@ func TestTieredRetentionWorksWithoutDescribeOnTheCluster(t *testing.T) {
 				Principal: "User:*", Host: "*", Operation: rule[0], PermissionType: rule[1],
 			})
 		}
-		_, err := r.ask(r.leading(), req, 3)
+		_, err := r.request(r.leading(), req, 3)
 		r.must(err)
 		r.RunFor(time.Second)
-		resp, err := r.ask(r.leading(), &protocol.DescribeQuorumRequest{}, 0)
+		resp, err := r.request(r.leading(), &protocol.DescribeQuorumRequest{}, 0)
 		r.must(err)
 		r.expect(resp.(*protocol.DescribeQuorumResponse).ErrorCode == kerr.ClusterAuthorizationFailed.Code, "DescribeQuorum is allowed")
 		r.mayStartAt = r.log(r.leading()).EndOffset()
@@ -140,7 +140,7 @@ func TestTieredDamagedSegmentIsNotUploaded(t *testing.T) {
 			r.RunFor(time.Second)
 			r.Bucket().Outage = nil
 			r.await("the leader reports the damage", func() bool { return r.failures(tiered.Copy, "corrupt") > 1 })
-			r.must(r.StopInOrder(old))
+			r.must(r.Shutdown(old))
 			r.Restart(old)
 			r.settle()
 			r.check()
@@ -188,13 +188,13 @@ func TestTieredSegmentsWithoutEpochsAreUploaded(t *testing.T) {
 		}
 		restart := func(lost string, members ...*Member) {
 			for _, m := range members {
-				r.must(r.StopInOrder(m))
+				r.must(r.Shutdown(m))
 				r.removeFiles(m, lost)
 			}
 			for _, m := range members {
 				r.Restart(m)
 			}
-			r.await("the replicas are in sync", func() bool { return r.allRun() && r.whole() && r.leading() != nil })
+			r.await("the replicas are in sync", func() bool { return r.allRunning() && r.allInSync() && r.leading() != nil })
 		}
 		for id := range int64(3) {
 			r.fill(2*id+2, 15)

@@ -78,7 +78,7 @@ func (r *tierRun) runStorm(deleteRecords bool) {
 		r.must(nil)
 	}
 	r.stopping, store.Latency, store.FailureRate, store.Outage = true, time.Millisecond, 0, nil
-	r.storm.Calm()
+	r.storm.HealAll()
 	r.awaitActors("the writers")
 }
 
@@ -110,7 +110,7 @@ func (r *tierRun) dropRemoteTier() {
 }
 
 func (r *tierRun) deleteTopic() {
-	_, err := r.ask(r.leading(), &protocol.DeleteTopicsRequest{TopicNames: []string{workloadTopic}, TimeoutMs: 3000}, 5)
+	_, err := r.request(r.leading(), &protocol.DeleteTopicsRequest{TopicNames: []string{workloadTopic}, TimeoutMs: 3000}, 5)
 	r.must(err)
 }
 
@@ -125,7 +125,7 @@ func (r *tierRun) uncleanStory() {
 	some := func() int { return 1 + r.Workload.IntN(40) }
 	r.fill(1, some())
 	old, next := r.leading(), r.replicaThat(false)
-	r.must(r.StopInOrder(next))
+	r.must(r.Shutdown(next))
 	r.fill(3, some())
 	r.RunFor(2 * time.Second)
 	r.Kill(old)

@@ -92,7 +92,7 @@ type committedReader struct {
 
 // poll fetches once and reports whether the reader has reached the high watermark.
 func (r *committedReader) poll(a *actor) (atEnd bool) {
-	a.sleep(5 * pause)
+	a.sleep(5 * retryBackoff)
 	req := fetchRequest(workloadTopic, r.partition, r.offset)
 	req.IsolationLevel = 1
 	resp, err := retry(a, a.leader(workloadTopic, r.partition), 12, req, func(r *protocol.FetchResponse) int16 { return r.Responses[0].Partitions[0].ErrorCode })

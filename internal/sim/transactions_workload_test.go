@@ -42,7 +42,7 @@ func (c *counter) run() {
 				c.Count("failed transaction")
 				c.sleep(6 * time.Second)
 			}
-			c.sleep(pause)
+			c.sleep(retryBackoff)
 			// Before version 2 only a new epoch keeps a late request out of the next transaction.
 			if err != nil || !c.v2 {
 				break
@@ -75,7 +75,7 @@ func (a *actor) committedOffset(groupID string) int64 {
 	write.Topics = []protocol.OffsetCommitRequestTopic{{Name: workloadTopic, Partitions: []protocol.OffsetCommitRequestPartition{{PartitionIndex: 1}}}}
 	read.Topics = []protocol.OffsetFetchRequestTopic{{Name: workloadTopic, PartitionIndexes: []int32{0}}}
 	to := a.coordinatorOf(group.OffsetsTopic, groupID)
-	for ; ; a.sleep(pause) {
+	for ; ; a.sleep(retryBackoff) {
 		_, err := retry(a, to, 8, write, func(r *protocol.OffsetCommitResponse) int16 { return r.Topics[0].Partitions[0].ErrorCode })
 		a.fail(err)
 		if r, ok := call[*protocol.OffsetFetchResponse](a, to(), 7, read); ok && r.ErrorCode == 0 && r.Topics[0].Partitions[0].ErrorCode == 0 {
@@ -161,7 +161,7 @@ func (c *counter) commitOffset(offset int64) error {
 	req.Topics = []protocol.TxnOffsetCommitRequestTopic{{Name: workloadTopic, Partitions: []protocol.TxnOffsetCommitRequestPartition{{CommittedOffset: offset}}}}
 	to := c.coordinatorOf(group.OffsetsTopic, c.id)
 	if c.Workload.Chance(0.1) {
-		c.sendLate(to(), c.version(4, 5), req, pause)
+		c.sendLate(to(), c.version(4, 5), req, retryBackoff)
 	}
 	_, err := retry(c.actor, to, c.version(4, 5), req, func(r *protocol.TxnOffsetCommitResponse) int16 { return r.Topics[0].Partitions[0].ErrorCode })
 	return err
@@ -177,9 +177,9 @@ func (c *counter) failOverAfterMarker() {
 		}
 		c.Cut(leader.name, follower.name)
 		c.After(50*time.Millisecond, "kill after a marker", func() {
-			if c.storm.mayEnd(leader, false) {
+			if c.storm.canStopUncleanly(leader, false) {
 				c.Count("failover after a marker")
-				c.storm.end(leader, leader.machine.Kill)
+				c.storm.stopAndRestart(leader, leader.machine.Kill)
 			}
 		})
 		c.After(2*time.Second, "heal", func() { c.Heal(leader.name, follower.name) })
@@ -192,7 +192,7 @@ func (c *counter) end(commit bool) error {
 	}
 	req := &protocol.EndTxnRequest{TransactionalId: c.id, ProducerId: c.producer.ID, ProducerEpoch: c.producer.Epoch, Committed: commit}
 	if c.Workload.Chance(0.2) {
-		c.sendLate(c.transactionCoordinator(), c.version(4, 5), req, pause)
+		c.sendLate(c.transactionCoordinator(), c.version(4, 5), req, retryBackoff)
 	}
 	resp, err := retry(c.actor, c.transactionCoordinator, c.version(4, 5), req, func(r *protocol.EndTxnResponse) int16 { return r.ErrorCode })
 	if err == nil && c.v2 {

@@ -10,33 +10,33 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// topicState is what the client knows of a topic of one partition.
+// topicState is the client's record of a topic with one partition.
 type topicState struct {
 	name    string
-	flushed bool // flush.messages=1: what is acknowledged survives a power cut
+	flushed bool // flush.messages=1, so acknowledged records survive a power cut
 	id      uuid.UUID
 
-	next  int           // number of the next record
-	acked map[int64]int // offset → number of records that were acknowledged
-	end   int64         // behind the last acknowledged record
-	// An idempotent producer, of this life of the client.
+	next  int           // sequence number of the next record
+	acked map[int64]int // offset → sequence number, for acknowledged records
+	end   int64         // one past the last acknowledged offset
+	// The idempotent producer's id, or -1, and its next sequence.
 	producer int64
 	sequence int32
 }
 
-// Workload is the client's side of a run.
+// Workload is the client of a World. It remembers every acknowledgement for Check.
 type Workload struct {
-	w         *World
-	topics    []*topicState
-	retention map[string]string // acknowledged settings
-	committed int64             // acknowledged group offset of the first topic; 0 if there is none
-	perhaps   []int64           // offsets that were sent in this life and not acknowledged
+	w              *World
+	topics         []*topicState
+	retention      map[string]string // acknowledged retention.ms, by topic
+	committed      int64             // acknowledged group offset of the first topic; 0 if there is none
+	unackedCommits []int64           // commits without a response, which may have succeeded
 }
 
-// NewWorkload makes a client that knows nothing.
+// NewWorkload creates a client without topics.
 func NewWorkload(w *World) *Workload { return &Workload{w: w, retention: map[string]string{}} }
 
-// CreateTopic makes a topic, and waits for the answer.
+// CreateTopic creates a topic and waits for the response.
 func (l *Workload) CreateTopic(flushed bool) {
 	t := &topicState{name: fmt.Sprintf("t%d", len(l.topics)), flushed: flushed, acked: map[int64]int{}, producer: -1}
 	req := protocol.NewCreateTopicsRequest()
@@ -44,12 +44,13 @@ func (l *Workload) CreateTopic(flushed bool) {
 	topic.Name, topic.NumPartitions, topic.ReplicationFactor = t.name, 1, 1
 	if flushed {
 		one := "1"
-		topic.Configs = append(topic.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: "flush.messages", Value: &one})
+		flush := protocol.CreateTopicsRequestCreatableTopicConfig{Name: "flush.messages", Value: &one}
+		topic.Configs = append(topic.Configs, flush)
 	}
 	req.Topics = append(req.Topics, topic)
-	resp, err := l.w.Ask(req, 7)
+	resp, err := l.w.Request(req, 7)
 	if err != nil {
-		return // nobody knows
+		return // the outcome is unknown
 	}
 	if r := resp.(*protocol.CreateTopicsResponse).Topics[0]; r.ErrorCode == kerr.None {
 		t.id = r.TopicId
@@ -57,23 +58,24 @@ func (l *Workload) CreateTopic(flushed bool) {
 	}
 }
 
-// SetRetention changes a setting of a topic.
+// SetRetention changes a topic's retention.ms.
 func (l *Workload) SetRetention(t *topicState) {
 	value := fmt.Sprint(3_600_000 + l.w.Workload.IntN(1000))
 	req := protocol.NewIncrementalAlterConfigsRequest()
 	req.Resources = []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
-		ResourceType: 2, ResourceName: t.name, Configs: []protocol.IncrementalAlterConfigsRequestAlterableConfig{{Name: "retention.ms", Value: &value}},
+		ResourceType: 2, ResourceName: t.name,
+		Configs: []protocol.IncrementalAlterConfigsRequestAlterableConfig{{Name: "retention.ms", Value: &value}},
 	}}
-	delete(l.retention, t.name) // until it is acknowledged, it may be the old or the new one
-	resp, err := l.w.Ask(req, 1)
+	delete(l.retention, t.name) // either value is valid until the change is acknowledged
+	resp, err := l.w.Request(req, 1)
 	if err == nil && resp.(*protocol.IncrementalAlterConfigsResponse).Responses[0].ErrorCode == kerr.None {
 		l.retention[t.name] = value
 	}
 }
 
-// producerID asks for a producer id.
-func (l *Workload) producerID(t *topicState) bool {
-	resp, err := l.w.Ask(initProducerID(), 5)
+// initProducer gets a new producer id, and reports whether it succeeded.
+func (l *Workload) initProducer(t *topicState) bool {
+	resp, err := l.w.Request(initProducerID(), 5)
 	if err != nil {
 		return false
 	}
@@ -82,7 +84,7 @@ func (l *Workload) producerID(t *topicState) bool {
 	return r.ErrorCode == kerr.None
 }
 
-// initProducerID asks for the id of a producer without transactions.
+// initProducerID builds the request of an idempotent producer without transactions.
 func initProducerID() *protocol.InitProducerIdRequest {
 	req := protocol.NewInitProducerIdRequest()
 	req.TransactionalId = nil
@@ -92,25 +94,25 @@ func initProducerID() *protocol.InitProducerIdRequest {
 // value is the text of record n of a topic.
 func value(topic string, n int) string { return fmt.Sprintf("%s/%d", topic, n) }
 
-// Produce sends batches of an idempotent producer, several at a time, and notes which are acknowledged. After an error it begins with
-// another producer id: what became of the batch is not known.
+// Produce pipelines a few idempotent batches and records which were acknowledged. After an error
+// the outcome of a batch is unknown, so the next call uses a new producer id.
 func (l *Workload) Produce(t *topicState) {
-	if t.producer < 0 && !l.producerID(t) {
+	if t.producer < 0 && !l.initProducer(t) {
 		t.producer = -1
 		return
 	}
 	type sent struct {
-		*answer
+		*response
 		first, count int
 	}
-	var all []sent
+	var batches []sent
 	for range 1 + l.w.Workload.IntN(4) {
 		count := 1 + l.w.Workload.IntN(5)
-		all = append(all, sent{l.w.Send(l.batch(t, count), 9), t.next, count})
+		batches = append(batches, sent{l.w.Send(l.batch(t, count), 9), t.next, count})
 		t.next += count
 	}
-	l.w.RunUntil(time.Minute, func() bool { return all[len(all)-1].done })
-	for _, s := range all {
+	l.w.RunUntil(time.Minute, func() bool { return batches[len(batches)-1].done })
+	for _, s := range batches {
 		if !s.done || s.err != nil {
 			t.producer = -1
 			continue
@@ -140,18 +142,20 @@ func (l *Workload) batch(t *topicState, count int) *protocol.ProduceRequest {
 	}
 	req := protocol.NewProduceRequest()
 	req.Acks, req.TimeoutMs = -1, 10_000
-	req.TopicData = []protocol.ProduceRequestTopicProduceData{{Name: t.name, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: bytes}}}}
+	req.TopicData = []protocol.ProduceRequestTopicProduceData{
+		{Name: t.name, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: bytes}}},
+	}
 	return req
 }
 
-// Commit commits the end of the first topic for a group without members.
+// Commit commits the end offset of the first topic for a group without members.
 func (l *Workload) Commit() {
 	if len(l.topics) == 0 {
 		return
 	}
-	find := protocol.NewFindCoordinatorRequest() // which also makes the topic of the offsets
+	find := protocol.NewFindCoordinatorRequest() // also creates __consumer_offsets
 	find.CoordinatorKeys = []string{"readers"}
-	if _, err := l.w.Ask(find, 4); err != nil {
+	if _, err := l.w.Request(find, 4); err != nil {
 		return
 	}
 	t := l.topics[0]
@@ -160,15 +164,15 @@ func (l *Workload) Commit() {
 	p := protocol.NewOffsetCommitRequestPartition()
 	p.CommittedOffset = t.end
 	req.Topics = []protocol.OffsetCommitRequestTopic{{Name: t.name, Partitions: []protocol.OffsetCommitRequestPartition{p}}}
-	resp, err := l.w.Ask(req, 8)
+	resp, err := l.w.Request(req, 8)
 	if err != nil {
-		l.perhaps = append(l.perhaps, t.end)
+		l.unackedCommits = append(l.unackedCommits, t.end)
 	} else if resp.(*protocol.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode == kerr.None {
-		l.committed = t.end // which is before an earlier one, if a power cut took records and not the group's offset
+		l.committed = t.end // may decrease, if a power cut lost records but kept the group's offset
 	}
 }
 
-// Step does one thing, by chance.
+// Step performs one random operation.
 func (l *Workload) Step() {
 	r := l.w.Workload
 	switch n := r.IntN(20); {

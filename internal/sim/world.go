@@ -26,30 +26,31 @@ offsets.topic.replication.factor=1
 group.initial.rebalance.delay.ms=0
 `
 
-// Options of a World.
+// Options configure a World.
 type Options struct {
 	Env envsim.Options
-	// Properties are settings of the node besides the usual ones, or instead of them.
+	// Properties add to or override the node's default settings.
 	Properties string
-	// FS, if it is set, stands between the node and its disk: for faults that only a broken build has.
+	// FS, if set, wraps the node's file system, so that a test can plant a bug such as a missing
+	// fsync.
 	FS func(env.FS) env.FS
 }
 
-// World is a machine with a node, and a machine with a client.
+// World is one machine with a combined node and one machine with a client.
 type World struct {
 	*envsim.World
 	o       Options
 	cfg     *config.Node
-	machine *envsim.Node // the present life
+	machine *envsim.Node // the current incarnation
 	client  *envsim.Node
 	conn    *rpc.Client
 
 	node    *node.Node
 	running bool
-	err     error // of the start, or a fault
+	err     error // why the node failed to start or stopped
 }
 
-// New makes a world with a formatted node that does not run yet.
+// New creates a world and formats its node without starting it.
 func New(seed uint64, o Options) (*World, error) {
 	w := &World{World: envsim.NewWorld(seed, o.Env), o: o}
 	entries, _ := config.ParseProperties("server.properties", []byte(properties+o.Properties))
@@ -59,7 +60,8 @@ func New(seed uint64, o Options) (*World, error) {
 	}
 	w.machine, w.client = w.NewNode("n1"), w.NewNode("client")
 	w.machine.Do("format", func() {
-		if err = w.machine.FS().MkdirAll("/data", 0o755); err == nil {
+		err = w.machine.FS().MkdirAll("/data", 0o755)
+		if err == nil {
 			_, err = format.Standalone(w.machine.FS(), w.machine.Rand(), w.machine.Now(), w.cfg)
 		}
 		if err == nil {
@@ -70,7 +72,7 @@ func New(seed uint64, o Options) (*World, error) {
 	return w, err
 }
 
-// machineEnv is a machine's env, perhaps with another file system.
+// machineEnv replaces the file system of a machine's env.
 type machineEnv struct {
 	*envsim.Node
 	fs env.FS
@@ -78,7 +80,7 @@ type machineEnv struct {
 
 func (e machineEnv) FS() env.FS { return e.fs }
 
-// Start starts the node on its machine; Running says when it serves.
+// Start starts the node. Running reports when it has finished starting.
 func (w *World) Start() {
 	w.running, w.err = false, nil
 	var e env.Env = w.machine
@@ -114,11 +116,11 @@ func (w *World) StartAndWait() error {
 // Running reports whether the node serves and its machine is up.
 func (w *World) Running() bool { return w.running && w.machine.Alive() }
 
-// Restart gives the machine its next life, after a crash or a kill.
+// Restart boots the machine's next incarnation after a crash or a kill.
 func (w *World) Restart() { w.machine = w.machine.Restart() }
 
-// StopInOrder shuts the node down, and its machine afterwards.
-func (w *World) StopInOrder() error {
+// Shutdown shuts the node down cleanly and waits for it.
+func (w *World) Shutdown() error {
 	stopped := false
 	w.machine.Do("stop", func() { w.node.Shutdown(func() { stopped = true }) })
 	if !w.RunUntil(time.Minute, func() bool { return stopped || !w.machine.Alive() }) {
@@ -128,35 +130,37 @@ func (w *World) StopInOrder() error {
 	return nil
 }
 
-// answer is what became of a request.
-type answer struct {
+// response is the outcome of a request.
+type response struct {
 	resp protocol.Response
 	err  error
 	done bool
 }
 
 // Send sends a request from the client's machine.
-func (w *World) Send(req protocol.Request, version int16) *answer {
-	a := &answer{}
+func (w *World) Send(req protocol.Request, version int16) *response {
+	a := &response{}
 	w.client.Do("send", func() {
-		w.conn.Send(req, version, 20*time.Second, func(resp protocol.Response, err error) { a.resp, a.err, a.done = resp, err, true })
+		w.conn.Send(req, version, 20*time.Second, func(resp protocol.Response, err error) {
+			a.resp, a.err, a.done = resp, err, true
+		})
 	})
 	return a
 }
 
-// Ask sends a request and waits for its answer.
-func (w *World) Ask(req protocol.Request, version int16) (protocol.Response, error) {
+// Request sends a request and waits for its response.
+func (w *World) Request(req protocol.Request, version int16) (protocol.Response, error) {
 	a := w.Send(req, version)
 	if !w.RunUntil(time.Minute, func() bool { return a.done }) {
-		return nil, fmt.Errorf("%T was not answered", req)
+		return nil, fmt.Errorf("%T got no response", req)
 	}
 	return a.resp, a.err
 }
 
-// Read is Ask for requests that change nothing: it asks again when the connection breaks.
-func (w *World) Read(req protocol.Request, version int16) (resp protocol.Response, err error) {
+// RequestWithRetries is Request for reads. It retries if the connection fails.
+func (w *World) RequestWithRetries(req protocol.Request, version int16) (resp protocol.Response, err error) {
 	for range 10 {
-		if resp, err = w.Ask(req, version); err == nil {
+		if resp, err = w.Request(req, version); err == nil {
 			return resp, nil
 		}
 	}

@@ -8,15 +8,16 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// late sends the controllers what a leader may have asked for before the world moved on, as a connection does that was slow: an ISR for an older
-// state of the partition, or with a broker in a life that is over. None of it may be granted; the watch sees what comes of it if it is.
-type late struct {
+// staleRequester sends the controllers AlterPartition requests that look delayed by a slow
+// connection: they carry an old partition epoch, or an old broker epoch for an ISR member. The
+// controller must reject them all. If it accepts one, the invariant checker sees the result.
+type stale struct {
 	c      *Cluster
-	before *image.Image // some time ago
+	before *image.Image // the image at the previous call of send
 }
 
-func (l *late) send() {
-	now := l.c.newest()
+func (l *stale) send() {
+	now := l.c.newestImage()
 	if now == nil {
 		return
 	}
@@ -32,23 +33,23 @@ func (l *late) send() {
 				continue
 			}
 			if old := before.Topics.Partition(t.Name, int32(i)); old != nil && old.PartitionEpoch < p.PartitionEpoch {
-				l.ask(now, t, int32(i), old.PartitionEpoch, p.Replicas, nil)
+				l.alterPartition(now, t, int32(i), old.PartitionEpoch, p.Replicas, nil)
 			}
 			for _, id := range p.Replicas {
 				if slices.Contains(p.ISR, id) {
 					continue
 				}
-				was, is := before.Cluster.Broker(id), now.Cluster.Broker(id)
-				if is != nil && (was != nil && was.Epoch < is.Epoch || is.Fenced && !l.c.broker(id).machine.Alive()) {
-					l.ask(now, t, int32(i), p.PartitionEpoch, append(slices.Clone(p.ISR), id), was)
+				oldBroker, broker := before.Cluster.Broker(id), now.Cluster.Broker(id)
+				if broker != nil && (oldBroker != nil && oldBroker.Epoch < broker.Epoch || broker.Fenced && !l.c.broker(id).machine.Alive()) {
+					l.alterPartition(now, t, int32(i), p.PartitionEpoch, append(slices.Clone(p.ISR), id), oldBroker)
 				}
 			}
 		}
 	}
 }
 
-// ask is AlterPartition. Members have their present epochs, but for one in another life.
-func (l *late) ask(img *image.Image, t *image.Topic, index, partitionEpoch int32, isr []int32, old *image.Broker) {
+// alterPartition proposes an ISR. Each member has its current broker epoch, except for old.
+func (l *stale) alterPartition(img *image.Image, t *image.Topic, index, partitionEpoch int32, isr []int32, old *image.Broker) {
 	p := t.Partitions[index]
 	data := protocol.AlterPartitionRequestPartitionData{PartitionIndex: index, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: partitionEpoch}
 	for _, id := range isr {
@@ -59,11 +60,14 @@ func (l *late) ask(img *image.Image, t *image.Topic, index, partitionEpoch int32
 		if b == nil {
 			return
 		}
-		data.NewIsrWithEpochs = append(data.NewIsrWithEpochs, protocol.AlterPartitionRequestBrokerState{BrokerId: id, BrokerEpoch: b.Epoch})
+		state := protocol.AlterPartitionRequestBrokerState{BrokerId: id, BrokerEpoch: b.Epoch}
+		data.NewIsrWithEpochs = append(data.NewIsrWithEpochs, state)
 	}
 	req := protocol.NewAlterPartitionRequest()
 	req.BrokerId, req.BrokerEpoch = p.Leader, img.Cluster.Broker(p.Leader).Epoch
-	req.Topics = []protocol.AlterPartitionRequestTopicData{{TopicId: t.ID, Partitions: []protocol.AlterPartitionRequestPartitionData{data}}}
+	req.Topics = []protocol.AlterPartitionRequestTopicData{
+		{TopicId: t.ID, Partitions: []protocol.AlterPartitionRequestPartitionData{data}},
+	}
 	l.c.client.Do("late request", func() {
 		for _, m := range l.c.Members {
 			if !m.Broker {
@@ -77,8 +81,8 @@ func (l *late) ask(img *image.Image, t *image.Topic, index, partitionEpoch int32
 	})
 }
 
-// newest is the newest image that a broker has, nil if none runs.
-func (c *Cluster) newest() (img *image.Image) {
+// newestImage returns the newest metadata image of any running broker, or nil.
+func (c *Cluster) newestImage() (img *image.Image) {
 	for _, m := range c.Brokers() {
 		if m.running && m.machine.Alive() {
 			if i := m.node.Broker().Image(); img == nil || i.Provenance.Offset > img.Provenance.Offset {

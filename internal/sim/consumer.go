@@ -9,8 +9,8 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// reader reads a partition from its leader, whoever that is, and remembers what it saw.
-type reader struct {
+// consumer reads a partition from its current leader and records the values.
+type consumer struct {
 	c         *Cluster
 	topic     string
 	partition int32
@@ -20,27 +20,28 @@ type reader struct {
 	err       error
 }
 
-func newReader(c *Cluster, topic string, partition int32) *reader {
-	return &reader{c: c, topic: topic, partition: partition, leader: -1}
+func newConsumer(c *Cluster, topic string, partition int32) *consumer {
+	return &consumer{c: c, topic: topic, partition: partition, leader: -1}
 }
 
-func (r *reader) begin() { r.c.client.Do("begin to read", r.step) }
+func (r *consumer) start() { r.c.client.Do("begin to read", r.step) }
 
-func (r *reader) later(d time.Duration) { r.c.client.AfterFunc(d, r.step) }
+func (r *consumer) stepAfter(d time.Duration) { r.c.client.AfterFunc(d, r.step) }
 
-func (r *reader) step() {
+func (r *consumer) step() {
 	switch {
 	case r.stop || r.err != nil:
 	case r.leader < 0:
 		r.c.findLeader(r.topic, r.partition, func(leader int32) {
-			if r.leader = leader; leader < 0 {
-				r.later(pause)
+			r.leader = leader
+			if leader < 0 {
+				r.stepAfter(retryBackoff)
 				return
 			}
 			r.step()
 		})
 	default:
-		r.c.send("reader", r.c.broker(r.leader), fetchRequest(r.topic, r.partition, int64(len(r.seen))), 12, r.got)
+		r.c.send("reader", r.c.broker(r.leader), fetchRequest(r.topic, r.partition, int64(len(r.seen))), 12, r.onFetch)
 	}
 }
 
@@ -53,24 +54,27 @@ func fetchRequest(topic string, partition int32, offset int64) *protocol.FetchRe
 	return req
 }
 
-func (r *reader) got(resp protocol.Response, err error) {
+func (r *consumer) onFetch(resp protocol.Response, err error) {
 	if err == nil {
 		part := resp.(*protocol.FetchResponse).Responses[0].Partitions[0]
-		if err = kerr.FromCode(part.ErrorCode); err == nil {
-			if r.seen, r.err = appendValues(r.seen, part.Records); r.err != nil {
+		err = kerr.FromCode(part.ErrorCode)
+		if err == nil {
+			r.seen, r.err = appendValues(r.seen, part.Records)
+			if r.err != nil {
 				r.err = fmt.Errorf("read %s-%d: %w", r.topic, r.partition, r.err)
 			}
 		}
 	}
 	if err != nil {
 		r.leader = -1
-		r.later(pause)
+		r.stepAfter(retryBackoff)
 		return
 	}
-	r.later(time.Millisecond)
+	r.stepAfter(time.Millisecond)
 }
 
-// appendValues adds the values of batches to those of the offsets before; the first batch may begin below.
+// appendValues appends the values in records to seen, which is indexed by offset. Records that
+// overlap seen must match it.
 func appendValues(seen []string, records []byte) ([]string, error) {
 	for len(records) > 0 {
 		b, rest, err := record.Next(records)
@@ -83,13 +87,13 @@ func appendValues(seen []string, records []byte) ([]string, error) {
 		it := b.Iter(nil)
 		var rec record.Record
 		for it.Next(&rec) {
-			switch at := int64(len(seen)); {
-			case rec.Offset < at:
+			switch next := int64(len(seen)); {
+			case rec.Offset < next:
 				if seen[rec.Offset] != string(rec.Value) {
-					return seen, fmt.Errorf("invariant 11: offset %d was %s, and is %s", rec.Offset, seen[rec.Offset], rec.Value)
+					return seen, fmt.Errorf("invariant 11: offset %d changed from %s to %s", rec.Offset, seen[rec.Offset], rec.Value)
 				}
-			case rec.Offset > at:
-				return seen, fmt.Errorf("invariant 12: offset %d follows on %d", rec.Offset, at-1)
+			case rec.Offset > next:
+				return seen, fmt.Errorf("invariant 12: offset %d follows %d", rec.Offset, next-1)
 			default:
 				seen = append(seen, string(rec.Value))
 			}

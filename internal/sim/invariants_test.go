@@ -19,11 +19,11 @@ func TestWatchTellsAReplacedReassignmentFromAnEndedOne(t *testing.T) {
 		return p
 	}
 	before := state(8, []int32{2}, []int32{1})
-	if err := follows(before, state(9, nil, []int32{2})); err != nil {
+	if err := checkTransition(before, state(9, nil, []int32{2})); err != nil {
 		t.Error(err)
 	}
 	for _, removing := range [][]int32{nil, {1}} {
-		if follows(before, state(9, nil, removing)) == nil {
+		if checkTransition(before, state(9, nil, removing)) == nil {
 			t.Errorf("removing %v: broker 2 stays without having caught up, and the watch accepts it", removing)
 		}
 	}

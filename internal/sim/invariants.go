@@ -1,0 +1,240 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// checkInterval is the virtual time between two checks.
+const checkInterval = 10 * time.Millisecond
+
+// invariantChecker inspects the memory of all running nodes, and compares them with each other and
+// with their earlier states. It checks cluster invariants 7 to 10, which must hold at every moment.
+type invariantChecker struct {
+	c *Cluster
+	// leaders records which broker incarnation led a partition in each leader epoch.
+	leaders map[leaderEpochKey]*envsim.Node
+	// committed records the highest high watermark that any leader has reached.
+	committed  map[partitionKey]commitPoint
+	partitions map[partitionKey]*image.Partition // as of the newest image so far
+	offset     int64                             // of that image
+	err        error
+}
+
+type partitionKey struct {
+	topic uuid.UUID
+	index int32
+}
+
+type leaderEpochKey struct {
+	partitionKey
+	epoch int32
+}
+
+type commitPoint struct {
+	end            int64
+	epoch          int32 // the leader epoch in which the high watermark reached end
+	partitionEpoch int32 // an older ISR may include replicas that the leader no longer waited for
+}
+
+// newInvariantChecker starts checking a cluster.
+func newInvariantChecker(c *Cluster) *invariantChecker {
+	w := &invariantChecker{
+		c: c, leaders: map[leaderEpochKey]*envsim.Node{}, committed: map[partitionKey]commitPoint{},
+		partitions: map[partitionKey]*image.Partition{},
+	}
+	w.schedule()
+	return w
+}
+
+func (w *invariantChecker) schedule() {
+	w.c.After(checkInterval, "watch", func() {
+		if w.err == nil {
+			w.err = w.check()
+		}
+		w.schedule()
+	})
+}
+
+func (w *invariantChecker) check() error {
+	var newest *image.Image
+	for _, m := range w.c.Brokers() {
+		if m.node == nil || !m.machine.Alive() || m.err != nil || m.node.Replicas() == nil {
+			continue
+		}
+		if img := m.node.Broker().Image(); newest == nil || img.Provenance.Offset > newest.Provenance.Offset {
+			newest = img
+		}
+		for _, p := range m.node.Replicas().All() {
+			if err := w.checkReplica(m, p); err != nil {
+				return err
+			}
+		}
+	}
+	if newest == nil || newest.Provenance.Offset <= w.offset {
+		return nil
+	}
+	w.offset = newest.Provenance.Offset
+	return w.checkImage(newest)
+}
+
+// checkReplica checks one replica on one broker.
+func (w *invariantChecker) checkReplica(m *Member, p *replica.Partition) error {
+	log := p.Log()
+	if log == nil {
+		return nil
+	}
+	highWatermark, end := log.HighWatermark(), log.EndOffset()
+	if highWatermark > end {
+		return fmt.Errorf("invariant 10: %s has the high watermark %d of %s, whose log ends at %d", m.name, highWatermark, p.Name(), end)
+	}
+	if !p.IsLeader() {
+		return w.checkFollower(m, p)
+	}
+	_, epoch := p.Leadership()
+	key := partitionKey{p.ID, p.Index}
+	at := leaderEpochKey{key, epoch}
+	if before := w.leaders[at]; before == nil {
+		w.leaders[at] = m.machine
+	} else if before != m.machine {
+		return fmt.Errorf("invariant 8: %s leads %s in leader epoch %d, which another broker or incarnation has led",
+			m.name, p.Name(), epoch)
+	}
+	if latestEpoch := log.LatestEpoch(); latestEpoch != epoch && !m.diskFailed {
+		return fmt.Errorf("invariant 9: %s leads %s in epoch %d, but its leader epoch cache ends at epoch %d",
+			m.name, p.Name(), epoch, latestEpoch)
+	}
+	committed := w.committed[key]
+	if epoch > committed.epoch && end < committed.end {
+		return fmt.Errorf("invariant 9: %s leads %s in epoch %d with a log up to %d, and in epoch %d records were committed up to %d",
+			m.name, p.Name(), epoch, end, committed.epoch, committed.end)
+	}
+	if highWatermark > committed.end {
+		w.committed[key] = commitPoint{highWatermark, epoch, p.State().PartitionEpoch}
+	}
+	return nil
+}
+
+// checkFollower checks that a follower's last committed record has the same leader epoch as on the
+// leader. If it does, all earlier records match too.
+func (w *invariantChecker) checkFollower(m *Member, p *replica.Partition) error {
+	leader, epoch := p.Leadership()
+	l := w.c.broker(leader)
+	if leader < 0 || l.node == nil || !l.machine.Alive() || l.err != nil || l.node.Replicas() == nil {
+		return nil
+	}
+	leaderReplica, err := l.node.Replicas().PartitionByID(p.ID, p.Index)
+	if err != nil || !leaderReplica.IsLeader() || leaderReplica.Log() == nil {
+		return nil
+	}
+	if _, e := leaderReplica.Leadership(); e != epoch {
+		return nil // one of them has not seen the latest leader change
+	}
+	last := p.Log().HighWatermark() - 1
+	if last < max(p.Log().StartOffset(), leaderReplica.Log().StartOffset()) {
+		return nil
+	}
+	if followerEpoch, leaderEpoch := p.Log().EpochAt(last), leaderReplica.Log().EpochAt(last); followerEpoch != leaderEpoch {
+		return fmt.Errorf("invariant 10: %s has a committed record of epoch %d at offset %d of %s, but its leader %s has epoch %d",
+			m.name, followerEpoch, last, p.Name(), l.name, leaderEpoch)
+	}
+	return nil
+}
+
+// checkImage checks the partitions in an image that is newer than any checked before.
+func (w *invariantChecker) checkImage(img *image.Image) error {
+	for t := range img.Topics.All() {
+		for i, p := range t.Partitions {
+			if p == nil {
+				continue
+			}
+			key, where := partitionKey{t.ID, int32(i)}, fmt.Sprintf("%s-%d at offset %d", t.Name, i, img.Provenance.Offset)
+			for _, id := range p.ISR {
+				if !slices.Contains(p.Replicas, id) {
+					return fmt.Errorf("invariant 7: %s has the ISR %v and the replicas %v", where, p.ISR, p.Replicas)
+				}
+			}
+			if p.Leader >= 0 && !slices.Contains(p.ISR, p.Leader) {
+				return fmt.Errorf("invariant 7: %s has the leader %d, which is not in the ISR %v", where, p.Leader, p.ISR)
+			}
+			if err := checkISRUnfenced(img, p); err != nil {
+				return fmt.Errorf("invariant 7: %s: %w", where, err)
+			}
+			for _, id := range p.ELR {
+				if slices.Contains(p.ISR, id) || !slices.Contains(p.Replicas, id) {
+					return fmt.Errorf("invariant 7: %s has the ELR %v, the ISR %v and the replicas %v", where, p.ELR, p.ISR, p.Replicas)
+				}
+			}
+			if before := w.partitions[key]; before != nil {
+				if err := checkTransition(before, p); err != nil {
+					return fmt.Errorf("invariant 7: %s: %w", where, err)
+				}
+			}
+			w.partitions[key] = p
+			if err := w.checkISRLogs(key, p, where); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// checkTransition checks that a partition may change from the state before to p.
+func checkTransition(before, p *image.Partition) error {
+	if p.LeaderEpoch < before.LeaderEpoch || p.PartitionEpoch < before.PartitionEpoch {
+		return fmt.Errorf("leader epoch %d and partition epoch %d come after %d and %d",
+			p.LeaderEpoch, p.PartitionEpoch, before.LeaderEpoch, before.PartitionEpoch)
+	}
+	if p.PartitionEpoch != before.PartitionEpoch+1 || len(p.AddingReplicas) > 0 {
+		return nil
+	}
+	for _, id := range p.Replicas {
+		if before.HasReplica(id) && slices.Contains(p.RemovingReplicas, id) {
+			continue // another reassignment has replaced the one that added it
+		}
+		if added := !before.HasReplica(id) || slices.Contains(before.AddingReplicas, id); added && !slices.Contains(p.ISR, id) {
+			return fmt.Errorf("a reassignment completed although the added broker %d is not in the ISR %v", id, p.ISR)
+		}
+	}
+	return nil
+}
+
+// checkISRUnfenced checks that no ISR member is fenced. Only the last member stays in the ISR when
+// it is fenced.
+func checkISRUnfenced(img *image.Image, p *image.Partition) error {
+	for _, id := range p.ISR {
+		if b := img.Cluster.Broker(id); len(p.ISR) > 1 && (b == nil || b.Fenced) {
+			return fmt.Errorf("broker %d is fenced, and in the ISR %v", id, p.ISR)
+		}
+	}
+	return nil
+}
+
+// checkISRLogs checks that every running ISR member has all committed records, because any of them
+// may become the leader.
+func (w *invariantChecker) checkISRLogs(key partitionKey, p *image.Partition, where string) error {
+	if p.PartitionEpoch < w.committed[key].partitionEpoch {
+		return nil
+	}
+	for _, id := range p.ISR {
+		m := w.c.broker(id)
+		if m.node == nil || !m.machine.Alive() || m.err != nil || m.node.Replicas() == nil {
+			continue
+		}
+		r, err := m.node.Replicas().PartitionByID(key.topic, key.index)
+		if err != nil || r.Log() == nil {
+			continue // the broker has not created the replica yet, or has yet to report its failed disk
+		}
+		if end := r.Log().EndOffset(); end < w.committed[key].end {
+			return fmt.Errorf("invariant 9: %s has %s in the ISR, whose log ends at %d; records are committed up to %d",
+				where, m.name, end, w.committed[key].end)
+		}
+	}
+	return nil
+}
