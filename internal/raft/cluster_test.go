@@ -9,6 +9,10 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/recovery"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -33,7 +37,7 @@ type cluster struct {
 	answered func(from *peer, to destination, req protocol.Request, resp protocol.Response, err error)
 	listener func(*peer) Listener
 	// watch stands between a quorum and its log; may be nil.
-	watch func(*peer, segments) segments
+	watch func(*peer, raftlog.Segments) raftlog.Segments
 	// features is what a peer says to ApiVersions; kraft.version 0 to 1 if it is nil.
 	features func(*peer) []protocol.ApiVersionsResponseSupportedFeatureKey
 	fail     func(format string, args ...any)
@@ -59,16 +63,16 @@ type peer struct {
 func directoryOf(id int32) uuid.UUID { return uuid.UUID{0: byte(id), 15: 1} }
 
 func (c *cluster) endpoint(id int32) Endpoint {
-	return Endpoint{"CONTROLLER", fmt.Sprintf("n%d", id), 9093}
+	return Endpoint{Name: "CONTROLLER", Host: fmt.Sprintf("n%d", id), Port: 9093}
 }
 
 // voterSet is what the format tool was told.
 func (c *cluster) voterSet(voters int) *VoterSet {
 	var all []Voter
 	for id := int32(1); id <= int32(voters); id++ {
-		all = append(all, Voter{Key: ReplicaKey{id, directoryOf(id)}, Endpoints: []Endpoint{c.endpoint(id)}, MaxKRaft: 1})
+		all = append(all, Voter{Key: ReplicaKey{ID: id, DirectoryID: directoryOf(id)}, Endpoints: []Endpoint{c.endpoint(id)}, MaxKRaft: 1})
 	}
-	return NewVoterSet(all...)
+	return voterset.New(all...)
 }
 
 // add makes the machines and formats them.
@@ -84,7 +88,7 @@ func (c *cluster) add(voters, observers int) {
 			cfg.Listeners = []Endpoint{c.endpoint(id)}
 		}
 		for _, v := range set.All() {
-			cfg.Bootstrap = append(cfg.Bootstrap, v.Endpoints[0].address())
+			cfg.Bootstrap = append(cfg.Bootstrap, v.Endpoints[0].Address())
 			if c.kraft == 0 {
 				cfg.StaticVoters = append(cfg.StaticVoters, Voter{Key: ReplicaKey{ID: v.Key.ID}, Endpoints: v.Endpoints})
 			}
@@ -109,11 +113,11 @@ func (c *cluster) format(p *peer, set *VoterSet) {
 	if !p.voter {
 		return // a broker gets no snapshot
 	}
-	head := SnapshotHead{KRaftVersion: c.kraft}
+	head := snapshot.Header{KRaftVersion: c.kraft}
 	if c.kraft > 0 {
 		head.Voters = set
 	}
-	w, err := newSnapshotWriter(fsys, p.cfg.LogDir(), bootstrapID, head, snapshotOptions{suffix: "format", maxBatch: 1 << 20, clock: func() int64 { return 0 }})
+	w, err := snapshot.Create(fsys, p.cfg.LogDir(), snapshot.BootstrapID, head, snapshot.WriterOptions{Tag: "format", MaxBatchBytes: 1 << 20, Clock: func() int64 { return 0 }})
 	check(err)
 	check(w.Append(noOps(1)))
 	check(w.Freeze())
@@ -138,10 +142,10 @@ func (p *peer) start() {
 			p.c.tune(&cfg)
 		}
 		cfg.OnFault = func(err error) { p.fault = err }
-		var log segments = p.mem
+		var log raftlog.Segments = p.mem
 		if p.c.onDisk {
 			var err error
-			if log, err = openSegments(node, &cfg); err != nil {
+			if log, err = raftlog.OpenSegments(node, cfg.LogDir(), cfg.SegmentOptions()); err != nil {
 				p.broken("open log", err)
 				return
 			}
@@ -206,10 +210,10 @@ func (p *peer) restart() {
 
 // leads reports whether this life leads now.
 func (p *peer) leads() bool {
-	if p.q == nil || !p.node.Alive() || p.q.failed {
+	if p.q == nil || !p.node.Alive() || p.q.stopped {
 		return false
 	}
-	_, ok := p.q.state.(*leader)
+	_, ok := p.q.state.(*leaderState)
 	return ok
 }
 
@@ -225,12 +229,12 @@ func (c *cluster) leader() *peer {
 }
 
 // remains is what is left on the disk of a machine that does not run its node.
-func (c *cluster) remains(p *peer) *Remains {
+func (c *cluster) remains(p *peer) *recovery.Survivor {
 	meta := checkpoint.MetaProperties{Version: 1, ClusterID: p.cfg.ClusterID, NodeID: p.id, DirectoryID: p.cfg.DirectoryID}
 	if err := checkpoint.WriteMetaProperties(p.node.FS(), p.cfg.MetadataDir, meta, p.node.Now()); err != nil {
 		c.fail("%s: %v", p.name, err)
 	}
-	r, err := ReadRemains(p.node.FS(), p.cfg.MetadataDir)
+	r, err := recovery.ReadSurvivor(p.node.FS(), p.cfg.MetadataDir)
 	if err != nil {
 		c.fail("%s: read what is left: %v", p.name, err)
 	}
@@ -341,7 +345,7 @@ func (s *serverSide) Message(conn env.Conn, b *env.Buffer) {
 				if part.Size() == 0 {
 					continue
 				}
-				records, err := Region{Part: part}.Bytes()
+				records, err := raftlog.Region{Part: part}.Bytes()
 				if err != nil {
 					s.p.broken("read records of a fetch", err)
 					conn.Close()

@@ -77,7 +77,7 @@ func TestConcurrentUse(t *testing.T) {
 	}
 	wg.Go(func() {
 		for range 30 {
-			id := SnapshotID{l.next.Load(), l.epoch.Load()}
+			id := SnapshotID{EndOffset: l.next.Load(), Epoch: l.epoch.Load()}
 			w, err := q.CreateSnapshot(id, time.Now().UnixMilli())
 			if err != nil || w == nil {
 				continue // the log went on meanwhile, or nothing is new

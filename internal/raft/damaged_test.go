@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/raft/quorumstate"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 )
 
 // A node whose quorum-state or snapshot is damaged does not start: it could vote twice, or forget. The error names the file, and
@@ -16,15 +19,15 @@ func TestDamagedFilesAtStart(t *testing.T) {
 		file   string
 		damage func([]byte) []byte
 	}{
-		"quorum-state is empty":   {QuorumStateFile, state("")},
-		"quorum-state is cut":     {QuorumStateFile, func(b []byte) []byte { return b[:len(b)/2] }},
-		"quorum-state is no JSON": {QuorumStateFile, state("leaderEpoch=3\n")},
-		"quorum-state is of a later format": {QuorumStateFile, func(b []byte) []byte {
+		"quorum-state is empty":   {quorumstate.FileName, state("")},
+		"quorum-state is cut":     {quorumstate.FileName, func(b []byte) []byte { return b[:len(b)/2] }},
+		"quorum-state is no JSON": {quorumstate.FileName, state("leaderEpoch=3\n")},
+		"quorum-state is of a later format": {quorumstate.FileName, func(b []byte) []byte {
 			return bytes.Replace(b, []byte(`"data_version":1`), []byte(`"data_version":9`), 1)
 		}},
-		"quorum-state has no such epoch": {QuorumStateFile, state(`{"leaderId":1,"leaderEpoch":-2,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}`)},
-		"snapshot has a bad byte":        {SnapshotID{10, 1}.String() + snapshotSuffix, func(b []byte) []byte { b[70] ^= 1; return b }},
-		"snapshot is empty":              {SnapshotID{10, 1}.String() + snapshotSuffix, state("")},
+		"quorum-state has no such epoch": {quorumstate.FileName, state(`{"leaderId":1,"leaderEpoch":-2,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}`)},
+		"snapshot has a bad byte":        {SnapshotID{EndOffset: 10, Epoch: 1}.String() + snapshot.Suffix, func(b []byte) []byte { b[70] ^= 1; return b }},
+		"snapshot is empty":              {SnapshotID{EndOffset: 10, Epoch: 1}.String() + snapshot.Suffix, state("")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, n, cfg := filled(t, 10)

@@ -2,16 +2,16 @@ package raft
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
-	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // DescribeQuorum (key 55). v0 KIP-642; v1 timestamps, KIP-836; v2 directory ids, endpoints and messages, KIP-853.
-// Errors: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, both of the partition.
+// Errors, both per partition: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER.
 
 type describeRequest struct {
 	version int16
@@ -26,8 +26,10 @@ const ExplainClientID = "ottla-explain"
 
 func (describeRequest) event() string { return "describe" }
 
-// DescribeQuorum tells what the leader knows of voters and observers. Any goroutine.
-func (q *Quorum) DescribeQuorum(ctx *rpc.Context, req *protocol.DescribeQuorumRequest, respond func(*protocol.DescribeQuorumResponse)) {
+// DescribeQuorum returns the leader's view of the voters and observers.
+func (q *Quorum) DescribeQuorum(
+	ctx *rpc.Context, req *protocol.DescribeQuorumRequest, respond func(*protocol.DescribeQuorumResponse),
+) {
 	q.post(describeRequest{ctx.APIVersion, req, respond, ctx.ClientID == ExplainClientID})
 }
 
@@ -38,22 +40,27 @@ func describeError(code int16) *protocol.DescribeQuorumResponse {
 }
 
 func (q *Quorum) onDescribeRequest(ev describeRequest) {
-	l, leads := q.state.(*leader)
-	valid := len(ev.req.Topics) == 1 && ev.req.Topics[0].TopicName == Topic && len(ev.req.Topics[0].Partitions) == 1 && ev.req.Topics[0].Partitions[0].PartitionIndex == 0
+	l, isLeader := q.state.(*leaderState)
+	isMetadataPartition := len(ev.req.Topics) == 1 && ev.req.Topics[0].TopicName == Topic &&
+		len(ev.req.Topics[0].Partitions) == 1 && ev.req.Topics[0].Partitions[0].PartitionIndex == 0
 	r := protocol.NewDescribeQuorumResponse()
 	switch {
-	case !valid:
+	case !isMetadataPartition:
 		for _, t := range ev.req.Topics {
 			out := protocol.DescribeQuorumResponseTopicData{TopicName: t.TopicName}
 			for _, p := range t.Partitions {
-				out.Partitions = append(out.Partitions, partitionError(p.PartitionIndex, kerr.UnknownTopicOrPartition, "This server does not host this topic-partition."))
+				message := fmt.Sprintf("partition %s-%d: only %s-0 has a quorum, and it must be the request's only partition",
+					t.TopicName, p.PartitionIndex, Topic)
+				out.Partitions = append(out.Partitions, partitionError(p.PartitionIndex, kerr.UnknownTopicOrPartition, message))
 			}
 			r.Topics = append(r.Topics, out)
 		}
-	case !leads:
-		r.Topics = []protocol.DescribeQuorumResponseTopicData{{TopicName: Topic, Partitions: []protocol.DescribeQuorumResponsePartitionData{
-			partitionError(0, kerr.NotLeaderOrFollower, notLeaderMessage),
-		}}}
+	case !isLeader:
+		message := fmt.Sprintf("controller %d is not the quorum leader; send the request to the leader", q.cfg.NodeID)
+		r.Topics = []protocol.DescribeQuorumResponseTopicData{{
+			TopicName:  Topic,
+			Partitions: []protocol.DescribeQuorumResponsePartitionData{partitionError(0, kerr.NotLeaderOrFollower, message)},
+		}}
 		if ev.explain && ev.version >= 2 {
 			r.Nodes = q.describeNodes()
 		}
@@ -69,36 +76,39 @@ func partitionError(index int32, e *kerr.Error, message string) protocol.Describ
 	return p
 }
 
-func (q *Quorum) describe(l *leader, version int16, r *protocol.DescribeQuorumResponse) {
+func (q *Quorum) describe(l *leaderState, version int16, r *protocol.DescribeQuorumResponse) {
 	p := protocol.NewDescribeQuorumResponsePartitionData()
 	p.LeaderId, p.LeaderEpoch, p.HighWatermark = q.cfg.NodeID, q.election.Epoch, -1
-	if l.established {
+	if l.epochCommitted {
 		p.HighWatermark = q.highWatermark
 	}
-	state := func(rep *replica) protocol.DescribeQuorumResponseReplicaState {
+	state := func(replica *replicaState) protocol.DescribeQuorumResponseReplicaState {
 		s := protocol.DescribeQuorumResponseReplicaState{
-			ReplicaId: rep.key.ID, LogEndOffset: rep.end, LastFetchTimestamp: rep.lastFetch, LastCaughtUpTimestamp: rep.lastCaughtUp,
+			ReplicaId: replica.key.ID, LogEndOffset: replica.endOffset,
+			LastFetchTimestamp: replica.lastFetch, LastCaughtUpTimestamp: replica.lastCaughtUp,
 		}
-		if rep.key.ID == q.cfg.NodeID {
+		if replica.key.ID == q.cfg.NodeID {
 			now := q.env.Now().UnixMilli()
 			s.LastFetchTimestamp, s.LastCaughtUpTimestamp = now, now
 		}
 		if version >= 2 {
-			s.ReplicaDirectoryId = rep.key.DirectoryID
+			s.ReplicaDirectoryId = replica.key.DirectoryID
 		}
 		return s
 	}
-	for _, rep := range l.replicas {
-		p.CurrentVoters = append(p.CurrentVoters, state(rep))
+	for _, replica := range l.replicas {
+		p.CurrentVoters = append(p.CurrentVoters, state(replica))
 	}
-	q.forgetObservers(l)
-	for _, rep := range l.observers {
-		p.Observers = append(p.Observers, state(rep))
+	q.expireObservers(l)
+	for _, replica := range l.observers {
+		p.Observers = append(p.Observers, state(replica))
 	}
 	slices.SortFunc(p.Observers, func(a, b protocol.DescribeQuorumResponseReplicaState) int {
-		return cmp.Or(cmp.Compare(a.ReplicaId, b.ReplicaId), slices.Compare(dirBytes(a.ReplicaDirectoryId), dirBytes(b.ReplicaDirectoryId)))
+		return cmp.Or(cmp.Compare(a.ReplicaId, b.ReplicaId), slices.Compare(a.ReplicaDirectoryId[:], b.ReplicaDirectoryId[:]))
 	})
-	r.Topics = []protocol.DescribeQuorumResponseTopicData{{TopicName: Topic, Partitions: []protocol.DescribeQuorumResponsePartitionData{p}}}
+	r.Topics = []protocol.DescribeQuorumResponseTopicData{{
+		TopicName: Topic, Partitions: []protocol.DescribeQuorumResponsePartitionData{p},
+	}}
 	if version >= 2 {
 		r.Nodes = q.describeNodes()
 	}
@@ -114,5 +124,3 @@ func (q *Quorum) describeNodes() (nodes []protocol.DescribeQuorumResponseNode) {
 	}
 	return nodes
 }
-
-func dirBytes(id uuid.UUID) []byte { return id[:] }

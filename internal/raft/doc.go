@@ -1,18 +1,43 @@
-// Package raft owns the quorum of the metadata log: who leads it in which epoch, what is in the log, how much of it is
-// committed, and its snapshots.
+// Package raft owns the KRaft quorum: the leader and epoch, the metadata log, its high watermark
+// and its snapshots.
 //
-// A Quorum is a core: every event runs on its own queue, one after the other, through Handle; what it does outside
-// goes through env. Elections are Raft's with a vote before the vote (Prospective, then Candidate), replication is by
-// pulling: followers fetch, and the offset they fetch from is their acknowledgement.
+// Quorum is Kafka's KafkaRaftClient and QuorumState in one. It is a core: every event runs to
+// completion on one queue, through Handle in event.go, and all I/O goes through env. Its exported
+// methods, other than Handle, may be called from any goroutine.
 //
-// Called by controller (PrepareAppend, Resign), by image and controller as listeners, by server for the six requests of
-// the quorum, by node at start and stop, by format and the tools for the files. Methods of Quorum may be called from any
-// goroutine.
+// # Roles
 //
-// Never makes a transition visible before quorum-state is durable, never counts a record before it was synced, never
-// truncates below the high watermark. Never interprets a metadata record. Never waits with an append for others to come:
-// appends that arrive while one is being synced share the next batch, so a linger would only add delay.
+// A node is in one of six states, each in a file of its own. Any node that hears of a later epoch
+// becomes Follower, or Unattached if it does not know that epoch's leader.
 //
-// Sources: KIP-595 (the protocol), KIP-630 (snapshots), KIP-642 (describe quorum), KIP-650, KIP-835 (observers' state),
-// KIP-853 (directory ids, voters in the log), KIP-996 (pre-vote), KIP-1166 (high watermark in Fetch).
+//	Unattached  → Prospective  the election timeout expires
+//	Follower    → Prospective  the fetch timeout expires, or the leader refuses connections
+//	Prospective → Candidate    a majority grants the pre-vote
+//	Prospective → Follower     the pre-vote fails (Unattached if no leader is known)
+//	Candidate   → Leader       a majority grants the vote
+//	Candidate   → Prospective  the election timeout expires
+//	Leader      → Resigned     no majority fetches, the controller resigns, or the node stops
+//	Resigned    → Unattached   the election timeout expires
+//
+// # Replication
+//
+// Unlike textbook Raft, followers pull. The offset in a Fetch request acknowledges everything below
+// it (fetch.go), and the leader advances the high watermark to the offset that a majority has
+// synced (leader.go). Listeners then receive the committed batches (listener.go).
+//
+// # Callers and limits
+//
+// Called by controller (PrepareAppend, Resign), by server for the quorum's requests, and by node at
+// start and stop. The controller and the image loader are its listeners. The files and value types
+// live in the packages below this one: voterset, quorumstate, codec, snapshot, raftlog and
+// recovery. The roles stay together, because every transition reads and writes the same fields of
+// Quorum.
+//
+// Never exposes a transition before quorum-state is durable, never counts a record before it is
+// synced, and never truncates below the high watermark. Never interprets a metadata record. Never
+// lingers: appends that arrive during an fsync already share the next batch.
+//
+// Sources: KIP-595 (the protocol), KIP-630 (snapshots), KIP-642 (DescribeQuorum), KIP-650, KIP-835
+// (observer state), KIP-853 (directory ids, voters in the log), KIP-996 (pre-vote), KIP-1166 (high
+// watermark in Fetch).
 package raft

@@ -6,15 +6,20 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft/codec"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Fetch (key 1) of the metadata partition. v12 diverging epoch and snapshot id, KIP-595 and KIP-630; v13 topic ids; v15
-// replica state; v17 directory id and endpoints, KIP-853; v18 high watermark, KIP-1166.
-// check → place of the follower's log → acknowledge → respond, or wait until there is something.
-// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (topic; top level), INVALID_REQUEST (offsets),
-// FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, NOT_LEADER_OR_FOLLOWER, BROKER_NOT_AVAILABLE.
+// Fetch (key 1) of the metadata partition. v12 diverging epoch and snapshot id, KIP-595 and
+// KIP-630; v13 topic ids; v15 replica state; v17 directory id and endpoints, KIP-853; v18 high
+// watermark, KIP-1166.
+// Path: validate → compare the logs → count the acknowledgement → respond, or park.
+// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (wrong topic, top level),
+// INVALID_REQUEST (offsets), FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, NOT_LEADER_OR_FOLLOWER,
+// BROKER_NOT_AVAILABLE.
 
 type fetchRequest struct {
 	version int16
@@ -24,13 +29,14 @@ type fetchRequest struct {
 
 func (fetchRequest) event() string { return "fetch" }
 
-// waitingFetch has nothing to bring yet.
-type waitingFetch struct {
-	asked fetchRequest
-	timer env.Timer
+// parkedFetch waits for new records or a new high watermark.
+type parkedFetch struct {
+	request fetchRequest
+	timer   env.Timer
 }
 
-// Fetch gives a replica what it does not have yet, and takes the offset for an acknowledgement. Any goroutine.
+// Fetch returns the records that a replica lacks. The fetch offset acknowledges all records below
+// it.
 func (q *Quorum) Fetch(ctx *rpc.Context, req *protocol.FetchRequest, respond func(*rpc.FetchReply)) {
 	q.post(fetchRequest{ctx.APIVersion, req, respond})
 }
@@ -55,18 +61,20 @@ func (q *Quorum) onFetchRequest(ev fetchRequest) {
 		ev.respond(q.fetchReply(ev, kerr.InvalidRequest.Code))
 		return
 	}
-	reply, something := q.tryFetch(ev, p)
-	if something || ev.req.MaxWaitMs == 0 {
+	reply, ready := q.tryFetch(ev, p)
+	if ready || ev.req.MaxWaitMs == 0 {
 		ev.respond(reply)
 		return
 	}
 	reply.Release()
-	w := &waitingFetch{asked: ev}
-	w.timer = q.queue.After(time.Duration(ev.req.MaxWaitMs)*time.Millisecond, "fetch-expired", func() { q.Handle(fetchExpired{w}) })
-	q.waiting = append(q.waiting, w)
+	w := &parkedFetch{request: ev}
+	maxWait := time.Duration(ev.req.MaxWaitMs) * time.Millisecond
+	w.timer = q.queue.After(maxWait, "fetch-expired", func() { q.Handle(fetchExpired{w}) })
+	q.parkedFetches = append(q.parkedFetches, w)
 }
 
-// metadataPartition is the one partition that a fetch here may name.
+// metadataPartition returns the request's partition, or nil unless that is exactly the metadata
+// partition.
 func metadataPartition(version int16, req *protocol.FetchRequest) *protocol.FetchRequestFetchPartition {
 	if len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 || req.Topics[0].Partitions[0].Partition != 0 {
 		return nil
@@ -78,41 +86,42 @@ func metadataPartition(version int16, req *protocol.FetchRequest) *protocol.Fetc
 	return &t.Partitions[0]
 }
 
-// tryFetch makes the answer of now, and reports whether it says something.
+// tryFetch builds the current response, and reports whether it is worth sending without a wait.
 func (q *Quorum) tryFetch(ev fetchRequest, p *protocol.FetchRequestFetchPartition) (*rpc.FetchReply, bool) {
 	if code := q.checkLeaderRequest(p.CurrentLeaderEpoch); code != 0 {
 		return q.fetchReply(ev, code), true
 	}
-	l := q.state.(*leader)
-	where, at := q.disk.validate(p.FetchOffset, p.LastFetchedEpoch)
-	if id, ok := q.disk.latestSnapshot(); ok && id != bootstrapID && p.FetchOffset == 0 {
-		// An empty log and a snapshot: cheaper than the log, which may not begin at 0 anyway.
-		where, at = below, position{id.Epoch, id.EndOffset}
+	l := q.state.(*leaderState)
+	validity, target := q.raftLog.Validate(p.FetchOffset, p.LastFetchedEpoch)
+	if id, ok := q.raftLog.LatestSnapshot(); ok && id != snapshot.BootstrapID && p.FetchOffset == 0 {
+		// For a replica with an empty log the snapshot is cheaper, and offset 0 may be deleted
+		// anyway.
+		validity, target = raftlog.NeedsSnapshot, raftlog.OffsetAndEpoch{Epoch: id.Epoch, Offset: id.EndOffset}
 	}
 	reply := q.fetchReply(ev, 0)
 	out := &reply.Response.Responses[0].Partitions[0]
-	switch where {
-	case diverged:
-		out.DivergingEpoch.Epoch, out.DivergingEpoch.EndOffset = at.epoch, at.offset
+	switch validity {
+	case raftlog.Diverging:
+		out.DivergingEpoch.Epoch, out.DivergingEpoch.EndOffset = target.Epoch, target.Offset
 		return reply, true
-	case below:
-		out.SnapshotId.Epoch, out.SnapshotId.EndOffset = at.epoch, at.offset
+	case raftlog.NeedsSnapshot:
+		out.SnapshotId.Epoch, out.SnapshotId.EndOffset = target.Epoch, target.Offset
 		return reply, true
-	case valid:
+	case raftlog.Valid:
 	}
 	replicaID := ev.req.ReplicaState.ReplicaId
 	if ev.version < 15 {
 		replicaID = ev.req.ReplicaId
 	}
-	q.replicaFetched(l, ReplicaKey{replicaID, p.ReplicaDirectoryId}, p.FetchOffset)
-	if l.established {
+	q.updateReplicaState(l, ReplicaKey{ID: replicaID, DirectoryID: p.ReplicaDirectoryId}, p.FetchOffset)
+	if l.epochCommitted {
 		out.HighWatermark = q.highWatermark
 	}
-	something := p.HighWatermark < out.HighWatermark
-	if p.FetchOffset < l.durable {
-		region, err := q.disk.Read(p.FetchOffset, fetchBytes(ev.req))
+	ready := p.HighWatermark < out.HighWatermark
+	if p.FetchOffset < l.syncedOffset {
+		region, err := q.raftLog.Read(p.FetchOffset, fetchBytes(ev.req))
 		if err != nil {
-			q.log.Error("read metadata log for a fetch", "offset", p.FetchOffset, "err", err)
+			q.logger.Error("Cannot read the metadata log for a fetch", "offset", p.FetchOffset, "error", err)
 			return q.fetchReply(ev, kerr.UnknownServerError.Code), true
 		}
 		if region.Part.Size() > 0 {
@@ -123,23 +132,23 @@ func (q *Quorum) tryFetch(ev fetchRequest, p *protocol.FetchRequestFetchPartitio
 		}
 		region.Release()
 	}
-	return reply, something
+	return reply, ready
 }
 
 // fetchBytes bounds the records in a response. PartitionMaxBytes plays no part: Kafka's nodes leave it 0.
 func fetchBytes(req *protocol.FetchRequest) int {
-	return int(max(min(req.MaxBytes, int32(DefaultMaxBatchBytes)), 1))
+	return int(max(min(req.MaxBytes, int32(codec.MaxBatchBytes)), 1))
 }
 
-// checkLeaderRequest is what requests to the leader have in common.
+// checkLeaderRequest makes the checks that all requests to the leader share.
 func (q *Quorum) checkLeaderRequest(epoch int32) int16 {
-	_, leads := q.state.(*leader)
+	_, isLeader := q.state.(*leaderState)
 	switch {
 	case epoch < q.election.Epoch:
 		return kerr.FencedLeaderEpoch.Code
 	case epoch > q.election.Epoch:
 		return kerr.UnknownLeaderEpoch.Code
-	case !leads:
+	case !isLeader:
 		return kerr.NotLeaderOrFollower.Code
 	case q.stopping != nil:
 		return kerr.BrokerNotAvailable.Code
@@ -147,12 +156,12 @@ func (q *Quorum) checkLeaderRequest(epoch int32) int16 {
 	return 0
 }
 
-// fetchReply is an answer without records.
+// fetchReply builds a response without records.
 func (q *Quorum) fetchReply(ev fetchRequest, code int16) *rpc.FetchReply {
 	p := protocol.NewFetchResponsePartitionData()
 	p.ErrorCode, p.HighWatermark = code, -1
 	if code == 0 {
-		p.LogStartOffset = q.disk.StartOffset()
+		p.LogStartOffset = q.raftLog.StartOffset()
 	}
 	p.CurrentLeader.LeaderId, p.CurrentLeader.LeaderEpoch = q.election.LeaderID, q.election.Epoch
 	p.Records = []byte{}
@@ -162,43 +171,46 @@ func (q *Quorum) fetchReply(ev fetchRequest, code int16) *rpc.FetchReply {
 	r := protocol.NewFetchResponse()
 	r.Responses = append(r.Responses, topic)
 	if e, ok := q.leaderEndpoint(); ok && ev.version >= 17 {
-		r.NodeEndpoints = append(r.NodeEndpoints, protocol.FetchResponseNodeEndpoint{NodeId: q.election.LeaderID, Host: e.Host, Port: int32(e.Port)})
+		r.NodeEndpoints = append(r.NodeEndpoints, protocol.FetchResponseNodeEndpoint{
+			NodeId: q.election.LeaderID, Host: e.Host, Port: int32(e.Port),
+		})
 	}
 	return &rpc.FetchReply{Response: r, Release: func() {}}
 }
 
-// wakeFetches answers the waiting fetches for which there is something; all of them if this node no longer leads.
-func (q *Quorum) wakeFetches(all bool) {
-	waiting := q.waiting
-	q.waiting = nil
-	for _, w := range waiting {
-		p := metadataPartition(w.asked.version, w.asked.req)
-		if all {
+// completeFetches responds to the parked fetches that now have something to return. With abort set,
+// it fails all of them with NOT_LEADER_OR_FOLLOWER.
+func (q *Quorum) completeFetches(abort bool) {
+	parked := q.parkedFetches
+	q.parkedFetches = nil
+	for _, w := range parked {
+		p := metadataPartition(w.request.version, w.request.req)
+		if abort {
 			w.timer.Stop()
-			w.asked.respond(q.fetchReply(w.asked, kerr.NotLeaderOrFollower.Code))
+			w.request.respond(q.fetchReply(w.request, kerr.NotLeaderOrFollower.Code))
 			continue
 		}
-		l, ok := q.state.(*leader)
-		if !ok || p.FetchOffset < l.durable || l.established && p.HighWatermark < q.highWatermark {
+		l, ok := q.state.(*leaderState)
+		if !ok || p.FetchOffset < l.syncedOffset || l.epochCommitted && p.HighWatermark < q.highWatermark {
 			w.timer.Stop()
-			reply, _ := q.tryFetch(w.asked, p)
-			w.asked.respond(reply)
+			reply, _ := q.tryFetch(w.request, p)
+			w.request.respond(reply)
 			continue
 		}
-		q.waiting = append(q.waiting, w)
+		q.parkedFetches = append(q.parkedFetches, w)
 	}
 }
 
-type fetchExpired struct{ w *waitingFetch }
+type fetchExpired struct{ w *parkedFetch }
 
 func (fetchExpired) event() string { return "fetch-expired" }
 
 func (q *Quorum) onFetchExpired(ev fetchExpired) {
-	for i, w := range q.waiting {
+	for i, w := range q.parkedFetches {
 		if w == ev.w {
-			q.waiting = append(q.waiting[:i], q.waiting[i+1:]...)
-			reply, _ := q.tryFetch(w.asked, metadataPartition(w.asked.version, w.asked.req))
-			w.asked.respond(reply)
+			q.parkedFetches = append(q.parkedFetches[:i], q.parkedFetches[i+1:]...)
+			reply, _ := q.tryFetch(w.request, metadataPartition(w.request.version, w.request.req))
+			w.request.respond(reply)
 			return
 		}
 	}

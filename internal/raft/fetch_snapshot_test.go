@@ -12,7 +12,7 @@ import (
 func TestDownloadedSnapshotIsNotAheadOfTheLog(t *testing.T) {
 	c, run := earlyCluster(t, 1, 1, 1)
 	leader, observer := c.peers[0], c.peers[1]
-	id := SnapshotID{leader.q.disk.EndOffset(), leader.q.election.Epoch}
+	id := SnapshotID{EndOffset: leader.q.raftLog.EndOffset(), Epoch: leader.q.election.Epoch}
 	w, err := leader.q.CreateSnapshot(id, 0)
 	if err == nil {
 		err = w.Freeze()
@@ -28,7 +28,7 @@ func TestDownloadedSnapshotIsNotAheadOfTheLog(t *testing.T) {
 			s.EndOffset, s.Epoch = id.EndOffset, id.Epoch
 		}
 	}
-	if !run(time.Minute, func() bool { return observer.q.disk.hasSnapshot(id) }) {
+	if !run(time.Minute, func() bool { return observer.q.raftLog.HasSnapshot(id) }) {
 		c.fail("the observer did not download the snapshot")
 	}
 	if _, err := leader.q.PrepareAppend(id.Epoch, noOps(1)); err != nil {
@@ -49,7 +49,7 @@ func (t countedTimer) Stop() bool { *t.stopped++; return t.Timer.Stop() }
 
 func TestEveryArmedTimerIsStopped(t *testing.T) {
 	c, run := earlyCluster(t, 1, 1, 0)
-	q, stale := c.leader().q, sendAgain{}
+	q, stale := c.leader().q, retryRequests{}
 	for range 100 {
 		q.after(time.Second, stale)
 		q.after(time.Hour, stale)

@@ -45,9 +45,11 @@ func TestIdle(t *testing.T) {
 	if got := w.Events() - before; got != appends || m.writes != appends || m.syncs != appends {
 		t.Errorf("%d appends took %d events, %d writes, %d syncs", appends, got, m.writes, m.syncs)
 	}
-	if len(q.timers) != 0 || cap(q.tail) > 4 || len(q.waiting) != 0 || len(q.prepare.batches) != 0 || len(q.history.levels) > 2 || len(q.history.voters) > 2 {
+	levels, voterSets := q.history.Len()
+	if len(q.timers) != 0 || cap(q.undelivered) > 4 || len(q.parkedFetches) != 0 ||
+		len(q.accumulator.batches) != 0 || levels > 2 || voterSets > 2 {
 		t.Errorf("after a day there are %d timers, a tail of %d, %d waiting fetches, %d levels, %d voter sets",
-			len(q.timers), cap(q.tail), len(q.waiting), len(q.history.levels), len(q.history.voters))
+			len(q.timers), cap(q.undelivered), len(q.parkedFetches), levels, voterSets)
 	}
 }
 

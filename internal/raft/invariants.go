@@ -2,89 +2,62 @@ package raft
 
 import (
 	"fmt"
-	"slices"
+
+	"github.com/ottla-io/ottla/internal/raft/quorumstate"
 )
 
-// invariants is what the last event left, to compare with.
-type invariants struct {
-	election      Election
+// checkedState is the state after the previous event, for the invariants that compare two states.
+type checkedState struct {
+	election      quorumstate.Election
 	highWatermark int64
-	any           bool
+	set           bool
 }
 
-// checkInvariants runs after every event. A broken one is a bug of ours: the node must not go on.
+// checkInvariants runs after every event. A violation is a bug, and the node must not continue.
 func (q *Quorum) checkInvariants(ev Event) {
-	if q.failed || !q.started {
+	if q.stopped || !q.started {
 		return
 	}
-	q.maybeCompleteShutdown()
-	if q.failed {
-		return
+	violated := func(format string, args ...any) {
+		panic(fmt.Sprintf("raft: after %T in %s %+v: ", ev, q.state.name(), q.election) + fmt.Sprintf(format, args...))
 	}
-	broken := func(format string, args ...any) {
-		panic(fmt.Sprintf("raft: after %T in %s: ", ev, q.state.describe(q, q.election)) + fmt.Sprintf(format, args...))
-	}
-	last, now := q.checked, q.election
-	if last.any {
-		// Election safety: the epoch never goes back; within it leader and vote are set once. A candidate that wins
-		// leads with its vote, which then says nothing more.
+	last, now := q.lastChecked, q.election
+	if last.set {
+		// Election safety: the epoch never decreases, and within it the leader and the vote are set
+		// once. Only the winner drops its vote, when it records itself as leader.
 		switch {
 		case now.Epoch < last.election.Epoch:
-			broken("epoch went back from %d", last.election.Epoch)
+			violated("epoch went back from %d", last.election.Epoch)
 		case now.Epoch > last.election.Epoch:
 		case last.election.LeaderID != NoNode && now.LeaderID != last.election.LeaderID:
-			broken("leader changed from %d within the epoch", last.election.LeaderID)
-		case last.election.hasVoted() && now.Voted != last.election.Voted && now.LeaderID != q.cfg.NodeID:
-			broken("vote changed from %s within the epoch", last.election.Voted)
+			violated("leader changed from %d within the epoch", last.election.LeaderID)
+		case last.election.HasVoted() && now.Voted != last.election.Voted && now.LeaderID != q.cfg.NodeID:
+			violated("vote changed from %s within the epoch", last.election.Voted)
 		}
 		if q.highWatermark < last.highWatermark {
-			broken("high watermark went back from %d", last.highWatermark)
+			violated("high watermark went back from %d", last.highWatermark)
 		}
 	}
-	startOffset, end := q.disk.StartOffset(), q.disk.EndOffset()
+	startOffset, end := q.raftLog.StartOffset(), q.raftLog.EndOffset()
 	if q.highWatermark >= 0 && (q.highWatermark > end || startOffset > q.highWatermark) {
-		broken("log start %d <= high watermark %d <= log end %d does not hold", startOffset, q.highWatermark, end)
+		violated("log start %d <= high watermark %d <= log end %d does not hold", startOffset, q.highWatermark, end)
 	}
-	if startOffset > 0 && (!last.any || q.highWatermark != last.highWatermark) && !q.hasSnapshotAtStart(startOffset) {
-		broken("no snapshot at the log start %d", startOffset)
+	if startOffset > 0 && (!last.set || q.highWatermark != last.highWatermark) && !q.raftLog.HasSnapshotAt(startOffset) {
+		violated("no snapshot at the log start %d", startOffset)
 	}
-	if l, ok := q.state.(*leader); ok {
+	if l, ok := q.state.(*leaderState); ok {
 		if now.LeaderID != q.cfg.NodeID {
-			broken("leads, but the leader of the epoch is %d", now.LeaderID)
+			violated("leads, but the leader of the epoch is %d", now.LeaderID)
 		}
-		if l.durable != end {
-			broken("%d bytes of offsets are not synced", end-l.durable)
+		if l.syncedOffset != end {
+			violated("%d offsets are not synced", end-l.syncedOffset)
 		}
-		if l.established && q.highWatermark <= l.epochStart {
-			broken("high watermark %d was established below the epoch start %d", q.highWatermark, l.epochStart)
+		if l.epochCommitted && q.highWatermark <= l.epochStartOffset {
+			violated("high watermark %d is not past the epoch start %d", q.highWatermark, l.epochStartOffset)
 		}
-		if n := q.history.uncommittedChanges(q.highWatermark); l.established && n > 1 {
-			broken("%d changes of the voters are not committed", n)
-		}
-	}
-	q.checked = invariants{now, q.highWatermark, true}
-}
-
-func (q *Quorum) hasSnapshotAtStart(start int64) bool {
-	q.disk.mu.Lock()
-	defer q.disk.mu.Unlock()
-	for _, id := range q.disk.snapshots {
-		if id.EndOffset == start {
-			return true
+		if n := q.history.UncommittedChanges(q.highWatermark); l.epochCommitted && n > 1 {
+			violated("%d changes of the voters are not committed", n)
 		}
 	}
-	return false
-}
-
-// uncommittedChanges counts the voter sets at offset hw and above that have other members than the one before.
-func (h *history) uncommittedChanges(hw int64) int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	n := 0
-	for i, e := range h.voters {
-		if e.offset >= hw && i > 0 && !slices.Equal(e.value.keys(), h.voters[i-1].value.keys()) {
-			n++
-		}
-	}
-	return n
+	q.lastChecked = checkedState{now, q.highWatermark, true}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// UpgradeError is why kraft.version cannot be raised. It wraps a protocol error.
+// UpgradeError explains why kraft.version cannot be raised. It wraps a protocol error.
 type UpgradeError struct {
 	Err     *kerr.Error
 	Message string
@@ -17,33 +17,38 @@ type UpgradeError struct {
 
 func (e *UpgradeError) Error() string { return e.Message }
 
-// Unwrap is the protocol error.
+// Unwrap returns the protocol error.
 func (e *UpgradeError) Unwrap() error { return e.Err }
 
-// UpgradeKRaftVersion raises kraft.version, and writes the static voters to the log with the directories that they have told this
-// leader (UpdateRaftVoter). It returns before that is committed: what is appended behind it is committed with it or not at all.
-// Nothing is done if the level is in force, or on its way. Any goroutine.
-// Errors: ErrNotLeader, ErrEpochFenced; *UpgradeError with INVALID_UPDATE_VERSION, or UNKNOWN_SERVER_ERROR while a voter is unknown.
+// UpgradeKRaftVersion raises kraft.version and writes the static voters to the log, with the
+// directory ids that they have reported through UpdateRaftVoter. It returns before the commit; a
+// later append commits only if the upgrade does. It does nothing if the level is already in force
+// or being appended.
+//
+// It fails with ErrNotLeader, ErrEpochFenced or an *UpgradeError. That wraps
+// INVALID_UPDATE_VERSION, or UNKNOWN_SERVER_ERROR while a directory id is missing.
 func (q *Quorum) UpgradeKRaftVersion(epoch int32, level int16, validateOnly bool) error {
 	v := q.view.Load()
 	invalid := func(format string, args ...any) error {
 		return &UpgradeError{kerr.InvalidUpdateVersion, fmt.Sprintf(format, args...)}
 	}
 	switch {
-	case level == v.level:
+	case level == v.kraftVersion:
 		return nil
-	case level < v.level:
-		return invalid("Invalid upgrade of %s from version %s to %s because the new version is a downgrade", metadata.FeatureKRaft, levelText(v.level), levelText(level))
+	case level < v.kraftVersion:
+		return invalid("%s cannot be lowered from %d to %d", metadata.FeatureKRaft, v.kraftVersion, level)
 	case v.volatile == nil:
 		return ErrNotLeader
 	}
 	for _, voter := range v.volatile.All() {
 		switch {
 		case level < voter.MinKRaft || level > voter.MaxKRaft:
-			q.log.Info(fmt.Sprintf("Not all voters support kraft version %s: %s", levelText(level), v.volatile))
-			return invalid("Invalid upgrade of %s to %s because not all of the voters support it", metadata.FeatureKRaft, levelText(level))
+			return invalid("%s cannot be raised to %d: voter %d has reported support for %d to %d only",
+				metadata.FeatureKRaft, level, voter.Key.ID, voter.MinKRaft, voter.MaxKRaft)
 		case voter.Key.DirectoryID == uuid.Zero:
-			return &UpgradeError{kerr.UnknownServerError, fmt.Sprintf("Directory id must be known for all of the voters: %s", v.volatile)}
+			return &UpgradeError{kerr.UnknownServerError, fmt.Sprintf(
+				"%s cannot be raised yet: voter %d has not reported its directory id; check that it is running",
+				metadata.FeatureKRaft, voter.Key.ID)}
 		}
 	}
 	if validateOnly {
@@ -51,18 +56,17 @@ func (q *Quorum) UpgradeKRaftVersion(epoch int32, level int16, validateOnly bool
 	}
 	m := protocol.NewKRaftVersionRecord()
 	m.KRaftVersion = level
-	began, err := q.prepare.prepareUpgrade(epoch, q.env.Now().UnixMilli(), m, v.volatile.record())
-	if err == nil && began {
-		q.log.Info(fmt.Sprintf("Appended kraft.version %s and the voter set %s to the batch accumulator", levelText(level), v.volatile))
+	prepared, err := q.accumulator.prepareUpgrade(epoch, q.env.Now().UnixMilli(), m, v.volatile.Record())
+	if err == nil && prepared {
+		q.logger.Info("Upgrading kraft.version", "level", level, "voters", v.volatile.IDs())
 		q.SchedulePreparedAppend()
 	}
 	return err
 }
 
-func levelText(level int16) string { return fmt.Sprintf("KRAFT_VERSION_%d", level) }
-
-// prepareUpgrade prepares the records of an upgrade, once in an epoch.
-func (a *accumulator) prepareUpgrade(epoch int32, now int64, messages ...protocol.Message) (bool, error) {
+// prepareUpgrade prepares the records of an upgrade at most once per epoch, and reports whether it
+// did.
+func (a *batchAccumulator) prepareUpgrade(epoch int32, now int64, messages ...protocol.Message) (bool, error) {
 	a.mu.Lock()
 	done := a.upgraded && a.open && a.epoch == epoch
 	if a.open && a.epoch == epoch {

@@ -4,16 +4,18 @@ import (
 	"fmt"
 
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/raft/codec"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// listenerContext is how far a listener has been told.
+// listenerContext tracks what one listener has received.
 type listenerContext struct {
-	listener LeaderListener
-	follows  Listener // the same, if it wants to know more than who leads; or nil
-	next     int64    // offset of the next record to hand over; -1 = nothing yet, not even a snapshot
-	busy     bool     // it works on what it was given; it is given more when it says that it is done
-	told     LeaderAndEpoch
+	listener   LeaderListener
+	records    Listener // the same listener if it also wants records, or nil
+	next       int64    // the next offset to deliver; -1 before the first snapshot or batch
+	busy       bool     // a Paced listener is still processing the last delivery
+	lastLeader LeaderAndEpoch
 }
 
 type registration struct{ listener LeaderListener }
@@ -21,9 +23,10 @@ type registration struct{ listener LeaderListener }
 func (registration) event() string { return "register" }
 
 func (q *Quorum) onRegister(ev registration) {
-	q.log.Info(fmt.Sprintf("Registered the listener %T", ev.listener))
-	follows, _ := ev.listener.(Listener)
-	q.listeners = append(q.listeners, &listenerContext{listener: ev.listener, follows: follows, next: -1, told: LeaderAndEpoch{LeaderID: NoNode}})
+	records, _ := ev.listener.(Listener)
+	q.listeners = append(q.listeners, &listenerContext{
+		listener: ev.listener, records: records, next: -1, lastLeader: LeaderAndEpoch{LeaderID: NoNode},
+	})
 	q.onDeliver()
 	q.fireLeaderChange()
 }
@@ -32,78 +35,80 @@ type deliver struct{}
 
 func (deliver) event() string { return "deliver" }
 
-// deliverBytes bounds what one event reads from the log for one listener, so that loading does not hold up the quorum: some
-// thousand records.
+// deliverBytes bounds what one event reads from the log for one listener, a few thousand records,
+// so that a long replay does not stall elections and fetches.
 const deliverBytes = 256 << 10
 
-// worked says that a listener has worked off what it was given.
-type worked struct{ l *listenerContext }
+// listenerReady reports that a Paced listener has processed its last delivery.
+type listenerReady struct{ l *listenerContext }
 
-func (worked) event() string { return "worked" }
+func (listenerReady) event() string { return "worked" }
 
-func (q *Quorum) onWorked(ev worked) {
+func (q *Quorum) onListenerReady(ev listenerReady) {
 	ev.l.busy = false
 	q.onDeliver()
 }
 
-// awaitListener gives a listener no more until it has worked off what it has. A log is read faster than it is replayed: what waits
-// would fill the memory.
+// awaitListener pauses delivery until a Paced listener has caught up. Reading the log is faster
+// than replaying it, so the backlog would otherwise fill the memory.
 func (q *Quorum) awaitListener(l *listenerContext) {
 	if p, ok := l.listener.(Paced); ok {
 		l.busy = true
-		p.WorkedOff(func() { q.post(worked{l}) })
+		p.WorkedOff(func() { q.post(listenerReady{l}) })
 	}
 }
 
-// onDeliver hands what is committed to the listeners that do not have it yet.
+// onDeliver sends each listener the committed records that it has not received yet.
 func (q *Quorum) onDeliver() {
 	if q.highWatermark < 0 {
 		return
 	}
-	q.publish() // listeners look at it
+	q.publish() // listeners read the view
 	more := false
 	var decoded []Batch
 	for _, l := range q.listeners {
-		if l.follows == nil {
+		if l.records == nil {
 			l.next = q.highWatermark
 			continue
 		}
 		behind, err := q.deliverTo(l, &decoded)
 		if err != nil {
-			q.fault(fmt.Errorf("hand committed records to %T: %w", l.listener, err))
+			q.fault(fmt.Errorf("deliver committed records to %T: %w", l.listener, err))
 			return
 		}
 		more = more || behind
 	}
-	kept := 0
-	for kept < len(q.tail) && q.tail[kept].LastOffset < q.highWatermark {
-		kept++
+	committed := 0
+	for committed < len(q.undelivered) && q.undelivered[committed].LastOffset < q.highWatermark {
+		committed++
 	}
-	if q.tail = q.tail[kept:]; len(q.tail) == 0 {
-		q.tail = nil
+	q.undelivered = q.undelivered[committed:]
+	if len(q.undelivered) == 0 {
+		q.undelivered = nil
 	}
-	if more && !q.delivering {
-		q.delivering = true
+	if more && !q.deliverPosted {
+		q.deliverPosted = true
 		q.queue.Post("deliver", func() {
-			q.delivering = false
+			q.deliverPosted = false
 			q.Handle(deliver{})
 		})
 	}
 	q.fireLeaderChange()
 }
 
-// deliverTo reports whether there is more to hand over now. A node that ends reads no more of its log for that.
-// decoded holds the batches last read from the log, which the next listener usually needs too.
+// deliverTo delivers to one listener, with at most one read from disk, and reports whether more is
+// ready. A stopping node no longer reads from disk. decoded holds the batches last read, which the
+// next listener usually needs too.
 func (q *Quorum) deliverTo(l *listenerContext, decoded *[]Batch) (bool, error) {
-	if q.stopping == nil && !l.busy && (l.next < 0 || l.next < q.disk.StartOffset()) {
+	if q.stopping == nil && !l.busy && (l.next < 0 || l.next < q.raftLog.StartOffset()) {
 		if err := q.deliverSnapshot(l); err != nil {
 			return false, err
 		}
 	}
 	for read := false; l.next < q.highWatermark && !l.busy; {
-		if batches := q.fromTail(l.next); len(batches) > 0 {
+		if batches := q.committedInMemory(l.next); len(batches) > 0 {
 			l.next = batches[len(batches)-1].LastOffset + 1
-			l.follows.HandleCommit(batches)
+			l.records.HandleCommit(batches)
 			continue
 		}
 		if q.stopping != nil {
@@ -116,19 +121,19 @@ func (q *Quorum) deliverTo(l *listenerContext, decoded *[]Batch) (bool, error) {
 		read = true
 		if batches := *decoded; len(batches) > 0 && batches[0].BaseOffset == l.next {
 			l.next = batches[len(batches)-1].LastOffset + 1
-			l.follows.HandleCommit(batches)
+			l.records.HandleCommit(batches)
 			continue
 		}
 		var batches []Batch
 		next := l.next
-		err := q.readBatches(next, deliverBytes, func(b record.Batch) error {
+		err := q.raftLog.ReadBatches(next, deliverBytes, func(b record.Batch) error {
 			if b.LastOffset() < next || b.LastOffset() >= q.highWatermark {
 				return nil
 			}
 			if err := b.CheckCRC(); err != nil {
 				return err
 			}
-			out, _, err := decodeBatch(b)
+			out, _, err := codec.Decode(b)
 			batches = append(batches, out)
 			l.next = b.NextOffset()
 			return err
@@ -140,49 +145,50 @@ func (q *Quorum) deliverTo(l *listenerContext, decoded *[]Batch) (bool, error) {
 			return false, fmt.Errorf("no batch at offset %d below the high watermark %d", next, q.highWatermark)
 		}
 		*decoded = batches
-		l.follows.HandleCommit(batches)
+		l.records.HandleCommit(batches)
 	}
 	return false, nil
 }
 
-// fromTail gives the batches in memory that are committed, if the one at offset is among them.
-func (q *Quorum) fromTail(offset int64) []Batch {
+// committedInMemory returns the committed batches from offset on, if the leader still has them in
+// memory.
+func (q *Quorum) committedInMemory(offset int64) []Batch {
 	first := -1
-	for i := range q.tail {
-		if q.tail[i].BaseOffset == offset {
+	for i := range q.undelivered {
+		if q.undelivered[i].BaseOffset == offset {
 			first = i
 		}
-		if q.tail[i].LastOffset >= q.highWatermark {
+		if q.undelivered[i].LastOffset >= q.highWatermark {
 			if first < 0 {
 				return nil
 			}
-			return q.tail[first:i:i]
+			return q.undelivered[first:i:i]
 		}
 	}
 	if first < 0 {
 		return nil
 	}
-	return q.tail[first:len(q.tail):len(q.tail)]
+	return q.undelivered[first:len(q.undelivered):len(q.undelivered)]
 }
 
-// deliverSnapshot gives a listener that has nothing, or too little, the newest snapshot.
+// deliverSnapshot sends the latest snapshot to a listener that is new or behind the log start
+// offset.
 func (q *Quorum) deliverSnapshot(l *listenerContext) error {
-	id, ok := q.disk.latestSnapshot()
+	id, ok := q.raftLog.LatestSnapshot()
 	if !ok {
-		if l.next < q.disk.StartOffset() && q.disk.StartOffset() > 0 {
-			return fmt.Errorf("the log starts at offset %d and there is no snapshot", q.disk.StartOffset())
+		if l.next < q.raftLog.StartOffset() && q.raftLog.StartOffset() > 0 {
+			return fmt.Errorf("the log starts at offset %d and there is no snapshot", q.raftLog.StartOffset())
 		}
-		q.log.Info(fmt.Sprintf("Setting the next offset of %T to 0 since there are no snapshots", l.listener))
 		l.next = 0
 		return nil
 	}
-	r, err := OpenSnapshot(q.env.FS(), q.disk.dir, id)
+	r, err := snapshot.Open(q.env.FS(), q.raftLog.Dir(), id)
 	if err != nil {
 		return err
 	}
-	if id != bootstrapID {
+	if id != snapshot.BootstrapID {
 		l.next = id.EndOffset
-		l.follows.HandleLoadSnapshot(r)
+		l.records.HandleLoadSnapshot(r)
 		q.awaitListener(l)
 		return nil
 	}
@@ -198,33 +204,34 @@ func (q *Quorum) deliverSnapshot(l *listenerContext) error {
 		records = append(records, b.Records...)
 	}
 	l.next = 0
-	l.follows.HandleLoadBootstrap(records)
+	l.records.HandleLoadBootstrap(records)
 	return nil
 }
 
-// fireLeaderChange tells the listeners who leads. Of our own leadership they learn when they have been told everything
-// from before it.
+// fireLeaderChange reports the current leader to the listeners. A listener learns of this node's
+// own leadership only after it has received the first batch of the epoch, so the controller
+// activates with complete state.
 func (q *Quorum) fireLeaderChange() {
 	if !q.started {
 		return
 	}
 	q.publish()
-	now := LeaderAndEpoch{q.election.LeaderID, q.election.Epoch}
-	start := int64(-1)
+	current := LeaderAndEpoch{q.election.LeaderID, q.election.Epoch}
+	epochStart := int64(-1)
 	switch s := q.state.(type) {
-	case *leader:
-		start = s.epochStart
-	case *resigned:
-		now.LeaderID = NoNode
-	case *unattached, *prospective, *candidate, *follower:
-		if now.LeaderID == q.cfg.NodeID {
-			now.LeaderID = NoNode
+	case *leaderState:
+		epochStart = s.epochStartOffset
+	case *resignedState:
+		current.LeaderID = NoNode
+	case *unattachedState, *prospectiveState, *candidateState, *followerState:
+		if current.LeaderID == q.cfg.NodeID {
+			current.LeaderID = NoNode
 		}
 	}
 	for _, l := range q.listeners {
-		if l.told != now && (start < 0 || l.next > start) {
-			l.told = now
-			l.listener.HandleLeaderChange(now)
+		if l.lastLeader != current && (epochStart < 0 || l.next > epochStart) {
+			l.lastLeader = current
+			l.listener.HandleLeaderChange(current)
 		}
 	}
 }

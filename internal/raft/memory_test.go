@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/record"
 )
 
@@ -73,7 +74,7 @@ func (m *memorySegments) Flush() error {
 // crash loses what was not synced.
 func (m *memorySegments) crash() { m.batches = m.batches[:m.synced] }
 
-func (m *memorySegments) Read(offset int64, maxBytes int) (Region, error) {
+func (m *memorySegments) Read(offset int64, maxBytes int) (raftlog.Region, error) {
 	var out []byte
 	for _, b := range m.batches {
 		if b.LastOffset() < offset {
@@ -84,7 +85,7 @@ func (m *memorySegments) Read(offset int64, maxBytes int) (Region, error) {
 		}
 		out = append(out, b...)
 	}
-	return Region{Part: env.Part{Bytes: out}, Release: func() {}}, nil
+	return raftlog.Region{Part: env.Part{Bytes: out}, Release: func() {}}, nil
 }
 
 func (m *memorySegments) TruncateTo(offset int64) error {

@@ -4,10 +4,12 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -76,6 +78,16 @@ func plantedSources(t *testing.T, bugs []plantedBug) map[string]string {
 	return sources
 }
 
+// plantedSwitch is the file that each package with a planted bug needs.
+const plantedSwitch = `package %s
+
+import "os"
+
+var plantedBugName = os.Getenv("OTTLA_PLANTED_BUG")
+
+func planted(name string) bool { return plantedBugName == name }
+`
+
 // buildPlanted compiles the tests of this package with the bugs in place of the files that ship, which stay as they are.
 func buildPlanted(t *testing.T, sources map[string]string) (binary string) {
 	dir := t.TempDir()
@@ -87,10 +99,14 @@ func buildPlanted(t *testing.T, sources map[string]string) (binary string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	for _, name := range slices.Collect(maps.Keys(sources)) {
+		pkg := filepath.Dir(name)
+		sources[filepath.Join(pkg, "planted_switch.go")] = fmt.Sprintf(plantedSwitch, filepath.Base(filepath.Join(here, pkg)))
+	}
 	sources["planted.go"] = string(more)
 	replace := map[string]string{}
 	for name, text := range sources {
-		file := filepath.Join(dir, name)
+		file := filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
 		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -1,48 +1,46 @@
 package raft
 
-import "fmt"
-
-// prospective asks the voters whether they would vote for it, without a new epoch: a node that was cut off does not
-// depose a healthy leader (KIP-996). It may know the leader of its epoch, and may have voted in it.
-type prospective struct {
-	nominee
-	early *earlyRound // nil unless the fetch timeout is not over
+// prospectiveState is Kafka's ProspectiveState: the node asks the voters whether they would vote
+// for it, without raising the epoch. This pre-vote keeps a partitioned node from deposing a healthy
+// leader (KIP-996). The node may know the epoch's leader, and may have voted in it.
+type prospectiveState struct {
+	epochElection
+	early *earlyRound // set if the pre-vote began before the fetch timeout expired
 }
 
-func (s *prospective) describe(q *Quorum, e Election) string {
-	return fmt.Sprintf("ProspectiveState(epoch=%d, leaderId=%s, votedKey=%s, epochElection=%s, electionTimeoutMs=%d, highWatermark=%s)",
-		e.Epoch, e.leaderText(), e.votedText(), s.votesText(), s.deadline.ms(), q.highWatermarkText())
+func (*prospectiveState) name() string { return "Prospective" }
+
+func (q *Quorum) transitionToProspective() {
+	q.enterProspective(&prospectiveState{epochElection: q.newEpochElection()})
 }
 
-func (q *Quorum) toProspective() { q.enterProspective(&prospective{nominee: q.newNominee()}) }
-
-func (q *Quorum) enterProspective(s *prospective) {
-	q.become(s, q.election, q.leaderEndpoints, false)
-	if q.failed {
+func (q *Quorum) enterProspective(s *prospectiveState) {
+	q.transition(s, q.election, q.leaderEndpoints, false)
+	if q.stopped {
 		return
 	}
 	if s.won() {
-		q.toCandidate()
+		q.transitionToCandidate()
 		return
 	}
 	q.armElection(s.deadline)
-	q.sendVotes(&s.nominee, true)
+	q.sendVotes(&s.epochElection, true)
 }
 
-// afterLostPreVote goes back to following, if there is somebody to follow. That one has not answered for long: others are asked as well,
-// also those that are no voters as far as this node knows. Its voter set may be an old one.
-func (q *Quorum) afterLostPreVote(s *prospective) {
+// afterLostPreVote returns to the known leader, if there is one. That leader has been silent and
+// this node's voter set may be stale, so the node also searches the bootstrap servers.
+func (q *Quorum) afterLostPreVote(s *prospectiveState) {
 	e := q.election
 	switch {
 	case s.early != nil:
-		q.enterFollowerFor(e, q.leaderEndpoints, max(s.early.fetchBy-q.env.Monotonic(), 0))
+		q.enterFollowerFor(e, q.leaderEndpoints, max(s.early.fetchDeadline-q.env.Monotonic(), 0))
 	case e.LeaderID != NoNode && len(q.leaderEndpoints) > 0 && e.LeaderID != q.cfg.NodeID:
-		q.toFollower(e.Epoch, e.LeaderID, q.leaderEndpoints)
+		q.transitionToFollower(e.Epoch, e.LeaderID, q.leaderEndpoints)
 	default:
-		q.toUnattached(e.Epoch, e.LeaderID)
+		q.transitionToUnattached(e.Epoch, e.LeaderID)
 	}
-	if f, ok := q.state.(*follower); ok {
+	if f, ok := q.state.(*followerState); ok {
 		f.failures = 1
-		q.discover(&f.others)
+		q.discover(&f.discovery)
 	}
 }

@@ -1,46 +1,35 @@
 package raft
 
 import (
-	"fmt"
+	"cmp"
 	"slices"
 )
 
-// resigned was the leader of the epoch and is not any more: by its own will, because a majority no longer fetches, or
-// because it was restarted. It appends nothing, grants no votes, and tells the others.
-type resigned struct {
+// resignedState is Kafka's ResignedState: the node led this epoch and has stepped down, on request,
+// because no majority fetched, or after a restart. It appends nothing, grants no binding votes, and
+// sends EndQuorumEpoch to the voters.
+type resignedState struct {
 	deadline  deadline
-	preferred []ReplicaKey // successors, the one with most of the log first
-	unacked   []int32
-	asked     map[int32]bool
-	gone      map[int32]bool // their machines say that nobody listens there
+	preferred []ReplicaKey   // successors, longest log first
+	unacked   []int32        // voters that have not acknowledged EndQuorumEpoch
+	inFlight  map[int32]bool // voters with an EndQuorumEpoch in flight
+	down      map[int32]bool // voters whose hosts refused the connection
 }
 
-func (s *resigned) describe(q *Quorum, e Election) string {
-	preferred := make([]string, len(s.preferred))
-	for i, k := range s.preferred {
-		preferred[i] = k.String()
+func (*resignedState) name() string { return "Resigned" }
+
+func (q *Quorum) newResigned(preferred []ReplicaKey) *resignedState {
+	s := &resignedState{
+		deadline: q.deadlineIn(q.randomElectionTimeout()), preferred: preferred,
+		inFlight: map[int32]bool{}, down: map[int32]bool{},
 	}
-	return fmt.Sprintf("ResignedState(localId=%d, epoch=%d, voters=%s, electionTimeoutMs=%d, unackedVoters=%s, preferredSuccessors=%v)",
-		q.cfg.NodeID, e.Epoch, idList(q.voters().IDs()), s.deadline.ms(), idList(s.unacked), preferred)
-}
-
-func (q *Quorum) newResigned(preferred []ReplicaKey) *resigned {
-	s := &resigned{deadline: q.deadlineIn(q.randomElectionTimeout()), preferred: preferred, asked: map[int32]bool{}, gone: map[int32]bool{}}
 	s.unacked = slices.DeleteFunc(q.voters().IDs(), func(id int32) bool { return id == q.cfg.NodeID })
 	return s
 }
 
-func (q *Quorum) toResigned(l *leader) {
-	others := slices.DeleteFunc(slices.Clone(l.replicas), func(r *replica) bool { return r.key.ID == q.cfg.NodeID })
-	slices.SortStableFunc(others, func(a, b *replica) int {
-		switch {
-		case a.end > b.end:
-			return -1
-		case a.end < b.end:
-			return 1
-		}
-		return 0
-	})
+func (q *Quorum) transitionToResigned(l *leaderState) {
+	others := slices.DeleteFunc(slices.Clone(l.replicas), func(r *replicaState) bool { return r.key.ID == q.cfg.NodeID })
+	slices.SortStableFunc(others, func(a, b *replicaState) int { return cmp.Compare(b.endOffset, a.endOffset) })
 	var preferred []ReplicaKey
 	for _, r := range others {
 		preferred = append(preferred, r.key)
@@ -48,9 +37,9 @@ func (q *Quorum) toResigned(l *leader) {
 	q.enterResigned(q.newResigned(preferred), false)
 }
 
-func (q *Quorum) enterResigned(s *resigned, durable bool) {
-	q.become(s, q.election, q.leaderEndpoints, durable)
-	if q.failed {
+func (q *Quorum) enterResigned(s *resignedState, durable bool) {
+	q.transition(s, q.election, q.leaderEndpoints, durable)
+	if q.stopped {
 		return
 	}
 	q.armElection(s.deadline)
@@ -62,11 +51,10 @@ type resign struct{ epoch int32 }
 func (resign) event() string { return "resign" }
 
 func (q *Quorum) onResign(ev resign) {
-	l, ok := q.state.(*leader)
+	l, ok := q.state.(*leaderState)
 	if !ok || ev.epoch != q.election.Epoch {
-		q.log.Debug(fmt.Sprintf("Ignoring call to resign from epoch %d in epoch %d", ev.epoch, q.election.Epoch))
+		q.logger.Debug("Ignored a stale resignation", "resignedEpoch", ev.epoch, "epoch", q.election.Epoch)
 		return
 	}
-	q.log.Info(fmt.Sprintf("Received user request to resign from the current epoch %d", ev.epoch))
-	q.toResigned(l)
+	q.transitionToResigned(l)
 }

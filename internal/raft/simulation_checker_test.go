@@ -2,10 +2,15 @@ package raft
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"sort"
 
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft/codec"
+	"github.com/ottla-io/ottla/internal/raft/quorumstate"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -91,13 +96,13 @@ func votersBelow(list []writtenBatch, offset int64) (set *VoterSet, at int64) {
 
 // watchedLog is the log of one machine, through all its lives.
 type watchedLog struct {
-	segments
+	raftlog.Segments
 	c        *checker
 	p        *peer
 	start    int64
 	batches  []writtenBatch
 	durable  int64
-	election Election // as last seen
+	election quorumstate.Election // as last seen
 	hw       int64
 	leadsIn  int32 // the last epoch in which it was seen leading
 	base     *VoterSet
@@ -109,18 +114,18 @@ type watchedLog struct {
 type watched struct {
 	q          *Quorum
 	generation uint64
-	election   Election
+	election   quorumstate.Election
 	hw         int64
 	start, end int64
 	changes    int
 }
 
 // watch is the log of a new life. What a machine finds when it starts is durable: opening syncs it.
-func (c *checker) watch(p *peer, s segments) segments {
+func (c *checker) watch(p *peer, s raftlog.Segments) raftlog.Segments {
 	old := c.logs[p.id]
-	w := &watchedLog{segments: s, c: c, p: p, election: NoElection, hw: -1, leadsIn: -1, base: c.initial}
+	w := &watchedLog{Segments: s, c: c, p: p, election: quorumstate.Initial, hw: -1, leadsIn: -1, base: c.initial}
 	if !p.voter && !c.static {
-		w.base = NewVoterSet() // it learns of them
+		w.base = voterset.New() // it learns of them
 	}
 	if old != nil {
 		w.election, w.leadsIn, w.base = old.election, old.leadsIn, old.base
@@ -140,7 +145,7 @@ func (c *checker) watch(p *peer, s segments) segments {
 			c.fail("%s: read log at offset %d: %v", p.name, at, err)
 		}
 		before := at
-		err = eachBatch(b, func(b record.Batch) error {
+		err = codec.Each(b, func(b record.Batch) error {
 			if b.LastOffset() >= at {
 				w.take(b)
 				at = b.NextOffset()
@@ -193,13 +198,13 @@ func (w *watchedLog) take(b record.Batch) writtenBatch {
 		e.prev = -1
 	}
 	if b.IsControl() {
-		_, controls, err := decodeBatch(b)
+		_, controls, err := codec.Decode(b)
 		if err != nil {
 			w.c.fail("%s: control batch at offset %d: %v", w.p.name, e.base, err)
 		}
 		for _, c := range controls {
-			if m, ok := c.message.(*protocol.VotersRecord); ok {
-				e.voters, e.votersAt = votersFromRecord(m), c.offset
+			if m, ok := c.Message.(*protocol.VotersRecord); ok {
+				e.voters, e.votersAt = voterset.FromRecord(m), c.Offset
 			}
 		}
 	}
@@ -229,7 +234,7 @@ func differences(a, b *VoterSet) int {
 
 // voters are those in force at the end of this log, and the offset they are from.
 func (w *watchedLog) voters() (*VoterSet, int64) {
-	if set, at := votersBelow(w.batches, forever); set != nil {
+	if set, at := votersBelow(w.batches, math.MaxInt64); set != nil {
 		return set, at
 	}
 	committed := w.c.committed
@@ -245,13 +250,13 @@ func (w *watchedLog) voters() (*VoterSet, int64) {
 // AppendAsLeader checks I5 for a batch with a voter set.
 func (w *watchedLog) AppendAsLeader(b []byte, epoch int32) error {
 	before, at := w.voters()
-	if err := w.segments.AppendAsLeader(b, epoch); err != nil {
+	if err := w.Segments.AppendAsLeader(b, epoch); err != nil {
 		return err
 	}
 	e := w.take(record.Batch(b))
 	if n := 0; e.voters != nil {
 		if n = differences(before, e.voters); n > 1 {
-			w.c.fail("I5: %s changes %d voters at once: %s to %s", w.p.name, n, before.keysText(), e.voters.keysText())
+			w.c.fail("I5: %s changes %d voters at once: %s to %s", w.p.name, n, before.Keys(), e.voters.Keys())
 		}
 		if level := w.p.q.KRaftVersion(); level == 0 {
 			w.c.count("kraft.version upgraded")
@@ -268,15 +273,15 @@ func (w *watchedLog) AppendAsLeader(b []byte, epoch int32) error {
 
 // AppendAsFollower notes the batches.
 func (w *watchedLog) AppendAsFollower(b []byte) error {
-	if err := w.segments.AppendAsFollower(b); err != nil {
+	if err := w.Segments.AppendAsFollower(b); err != nil {
 		return err
 	}
-	return eachBatch(b, func(b record.Batch) error { w.take(b); return nil })
+	return codec.Each(b, func(b record.Batch) error { w.take(b); return nil })
 }
 
 // Flush makes everything durable.
 func (w *watchedLog) Flush() error {
-	err := w.segments.Flush()
+	err := w.Segments.Flush()
 	if err == nil {
 		w.durable = w.end()
 	}
@@ -299,14 +304,14 @@ func (w *watchedLog) TruncateTo(offset int64) error {
 		if c, ok := find(w.c.committed, e.base); ok && c.batchKey == e.batchKey {
 			w.c.fail("I4: %s truncates to offset %d what is committed there with epoch %d", w.p.name, offset, e.epoch)
 		}
-		if err := w.segments.TruncateTo(offset); err != nil {
+		if err := w.Segments.TruncateTo(offset); err != nil {
 			return err
 		}
 		w.batches = w.batches[:i]
 		w.durable = min(w.durable, w.end())
 		return nil
 	}
-	return w.segments.TruncateTo(offset)
+	return w.Segments.TruncateTo(offset)
 }
 
 // TruncateFullyAndStartAt checks I4: a snapshot that replaces a log ends in what is committed.
@@ -315,7 +320,7 @@ func (w *watchedLog) TruncateFullyAndStartAt(offset int64) error {
 	if offset > w.c.end() || offset < w.hw {
 		w.c.fail("I4: %s begins anew at offset %d; its high watermark is %d, the quorum's %d", w.p.name, offset, w.hw, w.c.end())
 	}
-	if err := w.segments.TruncateFullyAndStartAt(offset); err != nil {
+	if err := w.Segments.TruncateFullyAndStartAt(offset); err != nil {
 		return err
 	}
 	w.start, w.batches, w.durable = offset, nil, offset
@@ -329,7 +334,7 @@ func (w *watchedLog) AdvanceStart(offset int64) error {
 	if offset > w.c.end() && !comesBack {
 		w.c.fail("I4: %s cleans up to offset %d, of which %d are committed", w.p.name, offset, w.c.end())
 	}
-	if err := w.segments.AdvanceStart(offset); err != nil {
+	if err := w.Segments.AdvanceStart(offset); err != nil {
 		return err
 	}
 	w.start = offset
@@ -356,7 +361,8 @@ func (c *checker) look(p *peer) {
 		return
 	}
 	q := p.q
-	now := watched{q, q.generation, q.election, q.highWatermark, w.start, w.end(), len(q.history.voters)}
+	_, voterSets := q.history.Len()
+	now := watched{q, q.generation, q.election, q.highWatermark, w.start, w.end(), voterSets}
 	if now == w.seen {
 		return
 	}
@@ -364,19 +370,19 @@ func (c *checker) look(p *peer) {
 	if q.election != w.election {
 		c.lookAtElection(w, q.election)
 	}
-	if q.highWatermark > w.hw && !q.failed {
+	if q.highWatermark > w.hw && !q.stopped {
 		c.lookAtHighWatermark(w, q)
 	}
-	if !q.failed && p.node.Alive() {
+	if !q.stopped && p.node.Alive() {
 		want, at := w.voters()
 		w.wasVoter = w.wasVoter || at < w.hw && (at >= 0 || !c.static) && want.Contains(p.cfg.key())
 		if got := q.voters(); differences(got, want) > 0 {
-			c.fail("I5: %s takes %s for the voters, its log to offset %d says %s", p.name, got.keysText(), w.end(), want.keysText())
+			c.fail("I5: %s takes %s for the voters, its log to offset %d says %s", p.name, got.Keys(), w.end(), want.Keys())
 		}
 	}
 }
 
-func (c *checker) lookAtElection(w *watchedLog, now Election) {
+func (c *checker) lookAtElection(w *watchedLog, now quorumstate.Election) {
 	p, last := w.p, w.election
 	w.election = now
 	switch {
@@ -385,7 +391,7 @@ func (c *checker) lookAtElection(w *watchedLog, now Election) {
 	case now.Epoch > last.Epoch:
 	case last.LeaderID != NoNode && now.LeaderID != last.LeaderID:
 		c.fail("I1: %s takes %d for the leader of epoch %d, and before it took %d", p.name, now.LeaderID, now.Epoch, last.LeaderID)
-	case last.hasVoted() && now.LeaderID != p.id && !now.votedFor(last.Voted) && !last.votedFor(now.Voted):
+	case last.HasVoted() && now.LeaderID != p.id && !now.VotedFor(last.Voted) && !last.VotedFor(now.Voted):
 		c.fail("I1: %s voted in epoch %d for %s and then for %s", p.name, now.Epoch, last.Voted, now.Voted)
 	}
 	if now.LeaderID != NoNode {
@@ -394,8 +400,8 @@ func (c *checker) lookAtElection(w *watchedLog, now Election) {
 		}
 		c.leaders[now.Epoch] = now.LeaderID
 	}
-	if p.node.Alive() && !p.q.failed {
-		b, err := p.node.Disk().ReadFile(p.cfg.LogDir() + "/" + QuorumStateFile)
+	if p.node.Alive() && !p.q.stopped {
+		b, err := p.node.Disk().ReadFile(p.cfg.LogDir() + "/" + quorumstate.FileName)
 		var d protocol.QuorumStateData
 		if err == nil {
 			_, err = d.DecodeFile(b)
@@ -467,7 +473,7 @@ func (c *checker) sent(p *peer, req protocol.Request) {
 		return
 	}
 	c.count("controller joins by itself")
-	if w := c.logs[p.id]; w.wasVoter && p.cfg.key() == (ReplicaKey{r.VoterId, r.VoterDirectoryId}) {
+	if w := c.logs[p.id]; w.wasVoter && p.cfg.key() == (ReplicaKey{ID: r.VoterId, DirectoryID: r.VoterDirectoryId}) {
 		c.fail("I5: %s asks to be a voter, though it was one and was removed", p.name)
 	}
 }
@@ -475,5 +481,5 @@ func (c *checker) sent(p *peer, req protocol.Request) {
 // forget is a machine that lost its disk: another replica from now on.
 func (c *checker) forget(p *peer) {
 	c.lost[p.cfg.key()] = c.logs[p.id]
-	c.logs[p.id] = &watchedLog{c: c, p: p, election: NoElection, hw: -1, leadsIn: -1, base: NewVoterSet()}
+	c.logs[p.id] = &watchedLog{c: c, p: p, election: quorumstate.Initial, hw: -1, leadsIn: -1, base: voterset.New()}
 }

@@ -148,7 +148,7 @@ func (r *reader) HandleLeaderChange(now LeaderAndEpoch) {
 	r.told = now
 	if now.LeaderID == r.p.id {
 		q := r.p.q
-		if l, ok := q.state.(*leader); !ok || r.next <= l.epochStart {
+		if l, ok := q.state.(*leaderState); !ok || r.next <= l.epochStartOffset {
 			r.l.fail("%s: told that it leads before it was told everything", r.p.name)
 		}
 	}

@@ -37,7 +37,7 @@ func (s *simulation) settle() {
 			p.node.CrashAfter(0)
 			p.node.Thaw()
 		}
-		if !p.node.Alive() || p.q == nil || p.q.failed || p.leaving {
+		if !p.node.Alive() || p.q == nil || p.q.stopped || p.leaving {
 			p.restart()
 		}
 	}
@@ -87,7 +87,8 @@ func (s *simulation) settleVoters() {
 		if p == nil {
 			return s.living[0]
 		}
-		level, voters, at, _ := p.q.history.current()
+		latest := p.q.history.Latest()
+		level, voters, at := latest.KRaftVersion, latest.Voters, latest.Offset
 		if level < 1 {
 			return nil
 		}
@@ -159,7 +160,7 @@ func (s *simulation) stuck(what string) {
 			text += "down"
 			continue
 		}
-		text += fmt.Sprintf("%s, failed %t, told up to %d", stateOf(p.q), p.q.failed, s.readers[p.id].next)
+		text += fmt.Sprintf("%s, failed %t, told up to %d", stateOf(p.q), p.q.stopped, s.readers[p.id].next)
 	}
 	s.l.fail("I17: %s; %d offsets are committed", text, len(s.l.entries))
 }

@@ -2,6 +2,7 @@ package raft
 
 import (
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/env/sim"
@@ -137,7 +138,7 @@ func (s *simulation) allSetsHave(n int) bool {
 
 // dynamic reports whether the voter set is in the log, for good.
 func (s *simulation) dynamic() bool {
-	set, _ := votersBelow(s.check.committed, forever)
+	set, _ := votersBelow(s.check.committed, math.MaxInt64)
 	return s.kraft > 0 || set != nil
 }
 
@@ -174,7 +175,7 @@ func (s *simulation) move(p *peer) {
 
 // listensWhereSaid reports whether the committed voters have a machine where it is, or not at all.
 func (s *simulation) listensWhereSaid(p *peer) bool {
-	set, _ := votersBelow(s.check.committed, forever)
+	set, _ := votersBelow(s.check.committed, math.MaxInt64)
 	if set == nil {
 		return false
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/recovery"
 )
 
 // recover ends everything, takes the majority of the voters away, lets one node go on from what is left, and then brings the lost
@@ -17,7 +19,7 @@ func (s *simulation) recover() bool {
 	w.SetNetworkFaults(sim.NetworkFaults{})
 	s.faults.stale = 0
 	w.HealAll()
-	remains := make([]*Remains, len(s.peers))
+	remains := make([]*recovery.Survivor, len(s.peers))
 	for i, p := range s.peers {
 		if w.Crashes.Chance(0.5) {
 			p.crash()
@@ -45,27 +47,27 @@ func (s *simulation) recover() bool {
 }
 
 // plan chooses the first controller among some machines to go on; nil if they can elect a leader, or there is none.
-func (s *simulation) plan(remains []*Remains, order []int) (*Recovery, []*peer) {
+func (s *simulation) plan(remains []*recovery.Survivor, order []int) (*recovery.Plan, []*peer) {
 	first := slices.IndexFunc(order, func(i int) bool { return s.peers[i].cfg.Voter })
 	if first < 0 {
 		return nil, nil
 	}
-	var others []*Remains
+	var others []*recovery.Survivor
 	living := []*peer{s.peers[order[first]]}
 	for at, i := range order {
 		if at != first {
 			others, living = append(others, remains[i]), append(living, s.peers[i])
 		}
 	}
-	plan, err := PlanRecovery(remains[order[first]], others, living[0].cfg.Listeners)
-	if majority := new(MajorityError); err != nil && !errors.As(err, &majority) && !strings.Contains(err.Error(), "no record") {
+	plan, err := recovery.NewPlan(remains[order[first]], others, living[0].cfg.Listeners)
+	if majority := new(recovery.MajorityError); err != nil && !errors.As(err, &majority) && !strings.Contains(err.Error(), "holds a metadata record") {
 		s.fail("plan of a recovery: %v", err)
 	}
 	return plan, living
 }
 
 // goOn recovers the quorum with the first of the living.
-func (s *simulation) goOn(plan *Recovery, living []*peer) {
+func (s *simulation) goOn(plan *recovery.Plan, living []*peer) {
 	p := living[0]
 	s.world.Count("quorum recovered")
 	if plan.Longest != plan.Node {
@@ -73,10 +75,10 @@ func (s *simulation) goOn(plan *Recovery, living []*peer) {
 	}
 	cfg := p.cfg
 	s.tune(&cfg)
-	if err := plan.Run(p.node, cfg, "/backup"); err != nil {
+	if err := plan.Run(p.node, cfg.SegmentOptions(), "/backup"); err != nil {
 		s.fail("%s: recover: %v", p.name, err)
 	}
-	log, err := openSegments(p.node, &cfg)
+	log, err := raftlog.OpenSegments(p.node, cfg.LogDir(), cfg.SegmentOptions())
 	if err != nil {
 		s.fail("%s: open what was recovered: %v", p.name, err)
 	}
@@ -108,7 +110,7 @@ func (s *simulation) goOn(plan *Recovery, living []*peer) {
 // comeBack starts a machine of the former majority; kept is what had been committed and still is. It follows, or it stops because it knows more to be committed than is left.
 func (s *simulation) comeBack(o *peer, kept int64) {
 	left := s.remains(o)
-	if left.Voters.isOnly(o.cfg.key()) {
+	if left.Voters.IsOnly(o.cfg.key()) {
 		return // it needs nobody else to lead, and must be formatted
 	}
 	s.world.Count("lost voter comes back")

@@ -71,7 +71,7 @@ func (s *simulation) build(seed uint64, voters, observers, standbys int, onDisk 
 		c.Bootstrap = nil
 		for _, p := range s.peers {
 			if p.cfg.Voter { // any controller may be the last one that was not removed
-				c.Bootstrap = append(c.Bootstrap, p.cfg.Listeners[0].address())
+				c.Bootstrap = append(c.Bootstrap, p.cfg.Listeners[0].Address())
 			}
 		}
 		if small { // what fits into one answer elsewhere takes several
@@ -195,7 +195,7 @@ func (s *simulation) step() {
 	case w.Workload.Chance(f.resign) && p.leads():
 		w.Count("resigned")
 		p.q.Resign(p.q.election.Epoch)
-	case w.Workload.Chance(f.shutdown) && p.q != nil && !p.q.failed:
+	case w.Workload.Chance(f.shutdown) && p.q != nil && !p.q.stopped:
 		w.Count("shut down in order")
 		p.leaving = true
 		node := p.node
@@ -255,10 +255,10 @@ func (s *simulation) snapshot(p *peer) {
 		return
 	}
 	p.node.Do("snapshot", func() {
-		if q.failed {
+		if q.stopped {
 			return // shut down
 		}
-		w, err := q.CreateSnapshot(SnapshotID{r.next, r.epoch}, p.node.Now().UnixMilli())
+		w, err := q.CreateSnapshot(SnapshotID{EndOffset: r.next, Epoch: r.epoch}, p.node.Now().UnixMilli())
 		if err != nil {
 			p.broken(fmt.Sprintf("create snapshot at %d-%d", r.next, r.epoch), err)
 		}

@@ -3,6 +3,7 @@ package raft
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -86,7 +89,7 @@ func standaloneIn(t *testing.T, w *sim.World) (*sim.World, *sim.Node, Config) {
 			t.Fatal(err)
 		}
 	}
-	if err := n.Disk().WriteFile(SnapshotPath(cfg.LogDir(), bootstrapID), goldenBootstrap(t), 0o400); err != nil {
+	if err := n.Disk().WriteFile(snapshot.Path(cfg.LogDir(), snapshot.BootstrapID), goldenBootstrap(t), 0o400); err != nil {
 		t.Fatal(err)
 	}
 	return w, n, cfg
@@ -100,7 +103,7 @@ func noOps(n int) []metadata.Versioned {
 	return out
 }
 
-func mustOpen(t *testing.T, e *sim.Node, cfg Config, s segments) *Quorum {
+func mustOpen(t *testing.T, e *sim.Node, cfg Config, s raftlog.Segments) *Quorum {
 	t.Helper()
 	q, err := open(e, cfg, s)
 	if err != nil {
@@ -242,7 +245,7 @@ func TestSnapshotAndClean(t *testing.T) {
 		}
 		q.SchedulePreparedAppend()
 		w.RunFor(time.Millisecond)
-		sw, err := q.CreateSnapshot(SnapshotID{q.HighWatermark(), 1}, n.Now().UnixMilli())
+		sw, err := q.CreateSnapshot(SnapshotID{EndOffset: q.HighWatermark(), Epoch: 1}, n.Now().UnixMilli())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -257,7 +260,7 @@ func TestSnapshotAndClean(t *testing.T) {
 		}
 		w.RunFor(time.Millisecond)
 	}
-	if sw, err := q.CreateSnapshot(SnapshotID{63, 1}, 77); sw != nil || err != nil {
+	if sw, err := q.CreateSnapshot(SnapshotID{EndOffset: 63, Epoch: 1}, 77); sw != nil || err != nil {
 		t.Error("a snapshot that exists", sw, err)
 	}
 	for _, id := range []SnapshotID{{64, 1}, {50, 1}, {63, 2}, {62, 0}} {
@@ -281,4 +284,14 @@ func TestSnapshotAndClean(t *testing.T) {
 	if diff := cmp.Diff([]string{"00000000000000000043-0000000001.checkpoint", "00000000000000000063-0000000001.checkpoint", "quorum-state"}, names); diff != "" {
 		t.Error(diff)
 	}
+}
+
+// goldenBootstrap is the 0-0 snapshot that Kafka's own format tool wrote.
+func goldenBootstrap(t *testing.T) []byte {
+	t.Helper()
+	b, err := os.ReadFile("../record/testdata/bootstrap.checkpoint")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
 }

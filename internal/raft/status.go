@@ -6,13 +6,14 @@ import (
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft/codec"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// Counters count since the start of the node. Any goroutine.
+// Counters are totals since the node started. They are safe for concurrent use.
 type Counters struct {
-	Appended, Fetched atomic.Int64 // records, as the leader and as a follower
+	Appended, Fetched atomic.Int64 // records appended as leader and as follower
 	Channel           rpc.Traffic  // of the requests that this node sends
 }
 
@@ -38,7 +39,7 @@ const maxSteps = 1000
 // Started is the Reason of a node's first step.
 const Started = "the node started"
 
-// causes gives, by event, the reason for a transition.
+// causes maps an event's name to the reason for the transition that it causes.
 var causes = map[string]string{
 	"start":            "it is the only voter",
 	"early-pre-vote":   "the leader refuses connections",
@@ -54,30 +55,32 @@ var causes = map[string]string{
 	"shutdown":         "the node shuts down",
 }
 
-func (q *Quorum) noteStep(reason string, b *Ballot) {
+func (q *Quorum) recordStep(reason string, b *Ballot) {
 	if len(q.steps) == maxSteps {
 		q.steps = q.steps[1:]
 	}
-	q.steps = append(q.steps, Step{q.env.Now().UnixMicro(), q.election.Epoch, q.stateName(), q.election.LeaderID, reason, b})
+	q.steps = append(q.steps, Step{q.env.Now().UnixMicro(), q.election.Epoch, q.state.name(), q.election.LeaderID, reason, b})
 }
 
-func (q *Quorum) noteTransition() {
+// recordTransition records the state that the node has just entered, and returns the reason.
+func (q *Quorum) recordTransition() string {
 	reason := ""
-	switch state := q.stateName(); {
+	switch state := q.state.name(); {
 	case len(q.steps) == 0:
 		reason = Started
 	case state == "Leader":
 		reason = "a majority granted the vote"
 	case state == "Candidate":
 		reason = "a majority granted the pre-vote"
-	case q.handling != nil:
-		reason = causes[q.handling.event()]
+	case q.currentEvent != nil:
+		reason = causes[q.currentEvent.event()]
 	}
-	q.noteStep(reason, nil)
+	q.recordStep(reason, nil)
+	return reason
 }
 
-// noteBallot records the decision of canGrant, with the reason for a refusal.
-func (q *Quorum) noteBallot(b Ballot, upToDate bool) {
+// recordBallot records the decision of canGrant, with the reason for a rejection.
+func (q *Quorum) recordBallot(b Ballot, upToDate bool) {
 	reason := ""
 	switch e := q.election; {
 	case b.Granted:
@@ -90,23 +93,7 @@ func (q *Quorum) noteBallot(b Ballot, upToDate bool) {
 	default:
 		reason = fmt.Sprintf("it has voted for %d", e.Voted.ID)
 	}
-	q.noteStep(reason, &b)
-}
-
-func (q *Quorum) stateName() string {
-	switch q.state.(type) {
-	case *prospective:
-		return "Prospective"
-	case *candidate:
-		return "Candidate"
-	case *leader:
-		return "Leader"
-	case *follower:
-		return "Follower"
-	case *resigned:
-		return "Resigned"
-	}
-	return "Unattached"
+	q.recordStep(reason, &b)
 }
 
 // Status is a node's own view of the quorum.
@@ -116,24 +103,25 @@ type Status struct {
 	LogStart, LogEnd, HighWatermark int64
 	Snapshot                        string // end offset and epoch of the latest, if any
 	Steps                           []Step
-	// Replicas are the voters and the observers. Only a leader has them.
+	// Replicas lists the voters and the observers. It is set only on the leader.
 	Replicas []protocol.DescribeQuorumResponseReplicaState
 }
 
-// Status calls done on the quorum's queue; never, if the quorum has stopped. Any goroutine.
+// Status calls done on the quorum's queue, unless the quorum has stopped.
 func (q *Quorum) Status(done func(Status)) {
 	q.queue.Post("status", func() {
-		if q.failed {
+		if q.stopped {
 			return
 		}
 		s := Status{
-			State: q.stateName(), Epoch: q.election.Epoch, Leader: q.election.LeaderID, Voted: q.election.Voted.ID,
-			LogStart: q.disk.StartOffset(), LogEnd: q.disk.EndOffset(), HighWatermark: q.highWatermark, Steps: slices.Clone(q.steps),
+			State: q.state.name(), Epoch: q.election.Epoch, Leader: q.election.LeaderID, Voted: q.election.Voted.ID,
+			LogStart: q.raftLog.StartOffset(), LogEnd: q.raftLog.EndOffset(), HighWatermark: q.highWatermark,
+			Steps: slices.Clone(q.steps),
 		}
-		if id, ok := q.disk.latestSnapshot(); ok {
+		if id, ok := q.raftLog.LatestSnapshot(); ok {
 			s.Snapshot = fmt.Sprintf("%d-%d", id.EndOffset, id.Epoch)
 		}
-		if l, ok := q.state.(*leader); ok {
+		if l, ok := q.state.(*leaderState); ok {
 			var r protocol.DescribeQuorumResponse
 			q.describe(l, 2, &r)
 			p := &r.Topics[0].Partitions[0]
@@ -143,23 +131,24 @@ func (q *Quorum) Status(done func(Status)) {
 	})
 }
 
-// Voted is the candidate that this node voted for in its epoch, or NoNode. Any goroutine.
+// Voted returns the candidate that this node voted for in the current epoch, or NoNode.
 func (q *Quorum) Voted() int32 { return q.view.Load().voted }
 
-// LogStartOffset is the first offset that ReadLog can read. Any goroutine.
-func (q *Quorum) LogStartOffset() int64 { return q.disk.StartOffset() }
+// LogStartOffset returns the first offset that ReadLog can read.
+func (q *Quorum) LogStartOffset() int64 { return q.raftLog.StartOffset() }
 
-// ReadLog visits about maxBytes of batches, committed or not, beginning with the one that holds an
-// offset. controls has a batch's control records by offset. It reads the disk; any goroutine.
+// ReadLog visits about maxBytes of batches, committed or not, starting with the one that holds the
+// offset from. controls maps offsets to the batch's control records. It reads the disk on the
+// caller's goroutine.
 func (q *Quorum) ReadLog(from int64, maxBytes int, visit func(b Batch, controls map[int64]protocol.Message)) error {
-	return q.readBatches(from, maxBytes, func(stored record.Batch) error {
-		b, list, err := decodeBatch(stored)
+	return q.raftLog.ReadBatches(from, maxBytes, func(stored record.Batch) error {
+		b, list, err := codec.Decode(stored)
 		if err != nil {
 			return err
 		}
 		controls := make(map[int64]protocol.Message, len(list))
 		for _, c := range list {
-			controls[c.offset] = c.message
+			controls[c.Offset] = c.Message
 		}
 		visit(b, controls)
 		return nil

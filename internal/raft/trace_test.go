@@ -15,6 +15,10 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft/codec"
+	"github.com/ottla-io/ottla/internal/raft/quorumstate"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/recovery"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -181,17 +185,17 @@ func (w *trace) step() string {
 
 // recover has one node go on from what it and others have.
 func (w *trace) recover(all []*peer) {
-	var remains []*Remains
+	var remains []*recovery.Survivor
 	for _, p := range all {
 		p.node = p.node.Restart()
 		r := w.remains(p)
 		remains = append(remains, r)
 		w.printf("%d is left with end=%d@%d snapshot=%d voters=%s", p.id, r.EndOffset, r.LastEpoch, r.Snapshot.EndOffset, idList(r.Voters.IDs()))
 	}
-	plan, err := PlanRecovery(remains[0], remains[1:], all[0].cfg.Listeners)
+	plan, err := recovery.NewPlan(remains[0], remains[1:], all[0].cfg.Listeners)
 	if err == nil {
 		w.printf("%d goes on with the log of %d in epoch=%d", plan.Node.Key.ID, plan.Longest.Key.ID, plan.Epoch)
-		err = plan.Run(all[0].node, all[0].cfg, "/backup")
+		err = plan.Run(all[0].node, all[0].cfg.SegmentOptions(), "/backup")
 	}
 	if err != nil {
 		w.printf("%v", err)
@@ -270,12 +274,11 @@ func (w *trace) eachLink(do func(from, to string)) {
 // stateOf is a state in one word and what belongs to it.
 func stateOf(q *Quorum) string {
 	e := q.election
-	word := strings.TrimPrefix(fmt.Sprintf("%T", q.state), "*raft.")
-	s := fmt.Sprintf("%s epoch=%d", strings.ToUpper(word[:1])+word[1:], e.Epoch)
+	s := fmt.Sprintf("%s epoch=%d", q.state.name(), e.Epoch)
 	if e.LeaderID != NoNode && e.LeaderID != q.cfg.NodeID {
 		s += fmt.Sprintf(" leader=%d", e.LeaderID)
 	}
-	if e.hasVoted() {
+	if e.HasVoted() {
 		s += fmt.Sprintf(" voted=%d", e.Voted.ID)
 	}
 	return s
@@ -429,7 +432,7 @@ func fetchText(r *protocol.FetchResponse) string {
 		return ""
 	}
 	first, last := int64(-1), int64(0)
-	if err := eachBatch(p.Records, func(b record.Batch) error {
+	if err := codec.Each(p.Records, func(b record.Batch) error {
 		if first < 0 {
 			first = b.BaseOffset()
 		}
@@ -502,7 +505,7 @@ func (w *trace) append(p *peer) {
 func (w *trace) snapshot(p *peer) {
 	l := w.heard[p.id]
 	p.node.Do("snapshot", func() {
-		sw, err := p.q.CreateSnapshot(SnapshotID{l.next, l.epoch}, p.node.Now().UnixMilli())
+		sw, err := p.q.CreateSnapshot(SnapshotID{EndOffset: l.next, Epoch: l.epoch}, p.node.Now().UnixMilli())
 		if err == nil && sw != nil {
 			err = errors.Join(sw.Append(noOps(w.int("records", 3))), sw.Freeze(), sw.Close())
 		}
@@ -518,7 +521,7 @@ func (w *trace) snapshot(p *peer) {
 func (w *trace) log(p *peer) {
 	w.printf("start=%d end=%d", p.mem.StartOffset(), p.mem.EndOffset())
 	for _, b := range p.mem.batches {
-		_, controls, err := decodeBatch(b)
+		_, controls, err := codec.Decode(b)
 		if err != nil {
 			w.d.Fatalf(w.t, "%v", err)
 		}
@@ -526,7 +529,7 @@ func (w *trace) log(p *peer) {
 		if b.IsControl() {
 			text = ""
 			for _, c := range controls {
-				switch m := c.message.(type) {
+				switch m := c.Message.(type) {
 				case *protocol.LeaderChangeMessage:
 					text += fmt.Sprintf(" LeaderChange(leader=%d voters=%s granting=%s)", m.LeaderId, voterIDs(m.Voters), voterIDs(m.GrantingVoters))
 				case *protocol.KRaftVersionRecord:
@@ -559,7 +562,7 @@ func voterIDs(list []protocol.LeaderChangeMessageVoter) string {
 func (w *trace) files(p *peer) {
 	for _, name := range p.node.Disk().Files() {
 		name = strings.TrimPrefix(name, p.cfg.LogDir()+"/")
-		if name != QuorumStateFile {
+		if name != quorumstate.FileName {
 			w.printf("%s", name)
 			continue
 		}
@@ -577,7 +580,7 @@ func (w *trace) state() {
 			w.printf("%d is down", p.id)
 			continue
 		}
-		w.printf("%d %s log=%d..%d highWatermark=%d", p.id, stateOf(p.q), p.q.disk.StartOffset(), p.q.disk.EndOffset(), p.q.highWatermark)
+		w.printf("%d %s log=%d..%d highWatermark=%d", p.id, stateOf(p.q), p.q.raftLog.StartOffset(), p.q.raftLog.EndOffset(), p.q.highWatermark)
 	}
 }
 
@@ -726,7 +729,7 @@ func (w *trace) askOne(p *peer, kind string, f map[string]int) {
 		req.Topics = append(req.Topics, topic)
 		p.q.Fetch(&rpc.Context{APIVersion: 18}, req, func(r *rpc.FetchReply) {
 			for _, part := range r.External {
-				if b, err := (Region{Part: part}).Bytes(); err == nil && len(b) > 0 {
+				if b, err := (raftlog.Region{Part: part}).Bytes(); err == nil && len(b) > 0 {
 					r.Response.Responses[0].Partitions[0].Records = b
 				}
 			}
@@ -741,3 +744,5 @@ func (w *trace) askOne(p *peer, kind string, f map[string]int) {
 		w.d.Fatalf(w.t, "unknown request %s", kind)
 	}
 }
+
+func idList(ids []int32) string { return strings.ReplaceAll(fmt.Sprint(ids), " ", ", ") }

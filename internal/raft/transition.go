@@ -1,66 +1,60 @@
 package raft
 
 import (
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/raft/quorumstate"
 )
 
-// state is what a node holds beyond its Election. One file per state: unattached.go, prospective.go, candidate.go,
-// leader.go, follower.go, resigned.go.
+// state is a node's role, with the volatile data of that role; Kafka's EpochState. Each role has a
+// file: unattached.go, prospective.go, candidate.go, leader.go, follower.go and resigned.go.
 type state interface {
-	// describe is the state in Kafka's words, with an election that may be about to become true.
-	describe(q *Quorum, e Election) string
+	name() string
 }
 
-// become changes the state. What must survive a crash is durable before any of it is true; entering Prospective and
-// Resigned changes nothing that must.
-func (q *Quorum) become(next state, e Election, endpoints []Endpoint, durable bool) {
-	if q.failed {
+// transition enters the next state. If durable is set, it first writes e to quorum-state, so that
+// no other node can observe a vote or an epoch that a crash would undo. Entering Prospective or
+// Resigned changes nothing in that file.
+func (q *Quorum) transition(next state, e quorumstate.Election, endpoints []Endpoint, durable bool) {
+	if q.stopped {
 		return
 	}
-	from := "null"
-	if q.started {
-		from = q.state.describe(q, q.election)
-	}
-	to := next.describe(q, e)
 	if durable {
-		q.log.Info("Attempting durable transition to " + to + " from " + from)
-		level, voters, _, _ := q.history.current()
-		if err := WriteElection(q.env.FS(), q.disk.dir, e, level, voters); err != nil {
+		latest := q.history.Latest()
+		if err := quorumstate.Write(q.env.FS(), q.raftLog.Dir(), e, latest.KRaftVersion, latest.Voters); err != nil {
 			q.fault(err)
 			return
 		}
 	}
+	previous := q.state
 	q.leave(next)
 	q.stopTimers()
 	q.generation++
 	q.election, q.leaderEndpoints, q.state, q.started = e, endpoints, next, true
-	q.log.Info("Completed transition to " + to + " from " + from)
-	q.noteTransition()
+	q.logTransition(previous, q.recordTransition())
 	q.fireLeaderChange()
 }
 
-// leave ends what belongs to the present state.
+// leave releases the resources of the current state.
 func (q *Quorum) leave(next state) {
 	switch s := q.state.(type) {
-	case *leader:
-		q.prepare.close()
-		q.tail, q.told = nil, trouble{}
+	case *leaderState:
+		q.accumulator.close()
+		q.undelivered, q.diagnostics = nil, diagnostics{}
 		q.endChange(s, kerr.NotLeaderOrFollower, "")
-		q.wakeFetches(true)
-	case *follower:
-		if n, ok := next.(*follower); ok {
+		q.completeFetches(true)
+	case *followerState:
+		if n, ok := next.(*followerState); ok {
 			n.hasFetched = false
 		}
-		q.dropFetchedSnapshot(s)
-	case *unattached, *prospective, *candidate, *resigned:
+		q.abortDownload(s)
+	case *unattachedState, *prospectiveState, *candidateState, *resignedState:
 	}
 }
 
-// randomElectionTimeout is between one and two election timeouts.
+// randomElectionTimeout returns between one and two election timeouts, which makes split votes
+// rare.
 func (q *Quorum) randomElectionTimeout() time.Duration {
 	ms := int(q.cfg.ElectionTimeout / time.Millisecond)
 	if ms <= 0 {
@@ -69,19 +63,14 @@ func (q *Quorum) randomElectionTimeout() time.Duration {
 	return time.Duration(ms+q.env.Rand().IntN(ms)) * time.Millisecond
 }
 
-// deadline is an election timeout that has begun.
-type deadline struct {
-	timeout time.Duration // as drawn
-	at      time.Duration // of the monotonic clock
+// deadline is the time, on the monotonic clock, at which an election timeout expires.
+type deadline time.Duration
+
+func (q *Quorum) deadlineIn(d time.Duration) deadline { return deadline(q.env.Monotonic() + d) }
+
+func (q *Quorum) remaining(d deadline) time.Duration {
+	return max(time.Duration(d)-q.env.Monotonic(), 0)
 }
-
-func (q *Quorum) deadlineIn(d time.Duration) deadline {
-	return deadline{d, q.env.Monotonic() + d}
-}
-
-func (q *Quorum) remaining(d deadline) time.Duration { return max(d.at-q.env.Monotonic(), 0) }
-
-func (d deadline) ms() int64 { return d.timeout.Milliseconds() }
 
 type electionTimeout struct{ generation uint64 }
 
@@ -89,94 +78,83 @@ func (electionTimeout) event() string { return "election-timeout" }
 
 func (q *Quorum) armElection(d deadline) { q.after(q.remaining(d), electionTimeout{q.generation}) }
 
-// onElectionTimeout goes on to the next state when the time for the present one is over.
+// onElectionTimeout leaves a state that has not produced a leader in time.
 func (q *Quorum) onElectionTimeout(ev electionTimeout) {
 	if ev.generation != q.generation || q.stopping != nil {
 		return
 	}
 	switch s := q.state.(type) {
-	case *unattached:
+	case *unattachedState:
 		if q.isVoter() {
-			q.toProspective()
+			q.transitionToProspective()
 		}
-	case *prospective:
-		q.log.Info("Election timed out before receiving sufficient vote responses to become candidate. Current epoch election state: " + s.votesText())
+	case *prospectiveState:
+		q.logger.Debug("Pre-vote timed out", "epoch", q.election.Epoch, "granted", s.granted, "rejected", s.rejected)
 		q.afterLostPreVote(s)
-	case *candidate:
-		q.log.Info("Election was not granted, transitioning to prospective")
-		q.toProspective()
-	case *resigned:
-		q.toUnattached(q.election.Epoch+1, NoNode)
-	case *leader, *follower:
+	case *candidateState:
+		q.logger.Info("Quorum election ended without a majority", "epoch", q.election.Epoch,
+			"granted", s.granted, "rejected", s.rejected)
+		q.transitionToProspective()
+	case *resignedState:
+		q.transitionToUnattached(q.election.Epoch+1, NoNode)
+	case *leaderState, *followerState:
 	}
 }
 
-// maybeTransition follows what another node says of leader and epoch: a later epoch, or the leader of ours if we do not
-// know it. Never back. It reports false, and does nothing, if the claim contradicts what we know: two leaders in one
-// epoch, or leadership of ours that we know nothing of. We go by what we know.
+// maybeTransition adopts the leader and epoch that another node reports, if the epoch is later or
+// the leader is news. It returns false and changes nothing if the report contradicts this node's
+// state: a second leader in one epoch, or this node as leader of an epoch it never won.
 func (q *Quorum) maybeTransition(leaderID, epoch int32, endpoints []Endpoint) bool {
 	if !q.consistentLeader(leaderID, epoch) {
-		q.tellOfClaim(leaderID, epoch)
+		q.reportInconsistentLeader(leaderID, epoch)
 		return false
 	}
 	switch {
 	case epoch > q.election.Epoch && leaderID != NoNode:
-		q.toFollower(epoch, leaderID, endpoints)
+		q.transitionToFollower(epoch, leaderID, endpoints)
 	case epoch > q.election.Epoch:
-		q.toUnattached(epoch, NoNode)
-	case leaderID != NoNode && leaderID != q.cfg.NodeID && epoch == q.election.Epoch && q.newsOfLeader(endpoints):
-		q.toFollower(epoch, leaderID, endpoints)
+		q.transitionToUnattached(epoch, NoNode)
+	case leaderID != NoNode && leaderID != q.cfg.NodeID && epoch == q.election.Epoch && q.isNewLeaderInfo(endpoints):
+		q.transitionToFollower(epoch, leaderID, endpoints)
 	}
 	return true
 }
 
-// newsOfLeader reports whether this node did not know the leader of its epoch, or knew less of where it listens. One that has
-// given its leader up and asks for votes is not told anything new by those who have not.
-func (q *Quorum) newsOfLeader(endpoints []Endpoint) bool {
+// isNewLeaderInfo reports whether a message adds to what this node knows of the current epoch's
+// leader: its id, or more endpoints. A prospective voter therefore ignores responses that name the
+// leader it has just timed out on.
+func (q *Quorum) isNewLeaderInfo(endpoints []Endpoint) bool {
 	return q.election.LeaderID == NoNode || len(endpoints) > len(q.leaderEndpoints)
 }
 
-// consistentLeader says whether a claim about an epoch agrees with what we know.
+// consistentLeader reports whether the given leader and epoch agree with this node's state.
 func (q *Quorum) consistentLeader(leaderID, epoch int32) bool {
 	if leaderID == q.cfg.NodeID {
-		// Only we make ourselves leader. As a former leader we may hear of it, but not of a later epoch than we know.
+		// Others may still name this node as leader of a past epoch, but it cannot have won an
+		// epoch without knowing.
 		return epoch <= q.election.Epoch && (epoch < q.election.Epoch || q.election.LeaderID == leaderID)
 	}
-	return epoch != q.election.Epoch || leaderID == NoNode || q.election.LeaderID == NoNode || q.election.LeaderID == leaderID
+	return epoch != q.election.Epoch || leaderID == NoNode ||
+		q.election.LeaderID == NoNode || q.election.LeaderID == leaderID
 }
 
-func (q *Quorum) highWatermarkText() string {
-	if q.highWatermark < 0 {
-		return "Optional.empty"
+// handleCommonResponse applies the leader and epoch that every response carries. It returns true if
+// the caller should ignore the rest of the response.
+func (q *Quorum) handleCommonResponse(code int16, leaderID, epoch int32, endpoints []Endpoint) bool {
+	if len(endpoints) == 0 && leaderID != NoNode {
+		endpoints = q.endpointsOf(leaderID)
 	}
-	return fmt.Sprintf("Optional[LogOffsetMetadata(offset=%d, metadata=Optional.empty)]", q.highWatermark)
-}
-
-func endpointsText(endpoints []Endpoint) string {
-	items := make([]string, len(endpoints))
-	for i, e := range endpoints {
-		items[i] = fmt.Sprintf("ListenerName(%s)=%s/<unresolved>:%d", e.Name, e.Host, e.Port)
+	switch {
+	case epoch < q.election.Epoch || code == kerr.UnknownLeaderEpoch.Code:
+		return true
+	case epoch > q.election.Epoch || code == kerr.FencedLeaderEpoch.Code || code == kerr.NotLeaderOrFollower.Code:
+		q.maybeTransition(leaderID, epoch, endpoints)
+		return true
+	case leaderID != NoNode && leaderID != q.cfg.NodeID && q.isNewLeaderInfo(endpoints):
+		q.maybeTransition(leaderID, epoch, endpoints)
+		return code != 0
+	case code == kerr.BrokerNotAvailable.Code:
+		return true
 	}
-	return "Endpoints(endpoints={" + strings.Join(items, ", ") + "})"
-}
-
-// leaderAddress is where to reach a node of which some endpoints are known.
-func (q *Quorum) pickEndpoint(endpoints []Endpoint) (Endpoint, bool) {
-	for _, e := range endpoints {
-		if strings.EqualFold(e.Name, q.cfg.ListenerName) {
-			return e, true
-		}
-	}
-	if len(endpoints) > 0 {
-		return endpoints[0], true
-	}
-	return Endpoint{}, false
-}
-
-// endpointsOf are those of a voter.
-func (q *Quorum) endpointsOf(id int32) []Endpoint {
-	if v := q.voters().Get(id); v != nil {
-		return v.Endpoints
-	}
-	return nil
+	return false
 }

@@ -5,21 +5,25 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// destination is where a request goes. The id is NoNode for a server of which only the address is known.
+// destination is the target of a request. The id is NoNode for a bootstrap server.
 type destination struct {
 	id      int32
 	address string
 }
 
-// transport carries requests to other nodes. done is called once, from any goroutine, never inside send.
+// transport is Kafka's NetworkChannel: it carries requests to other nodes. done is called once,
+// from any goroutine, but never inside send.
 type transport interface {
 	send(to destination, req protocol.Request, version int16, timeout time.Duration, done func(protocol.Response, error))
 	close()
@@ -40,7 +44,9 @@ func newRPCTransport(e env.Env, dialer rpc.Dialer, nodeID int32) *rpcTransport {
 	}}
 }
 
-func (t *rpcTransport) send(to destination, req protocol.Request, version int16, timeout time.Duration, done func(protocol.Response, error)) {
+func (t *rpcTransport) send(
+	to destination, req protocol.Request, version int16, timeout time.Duration, done func(protocol.Response, error),
+) {
 	t.mu.Lock()
 	c := t.clients[to.address]
 	if c == nil {
@@ -61,34 +67,34 @@ func (t *rpcTransport) close() {
 	}
 }
 
-// destination of a node of which endpoints are known.
+// destination picks the address of a node from its endpoints.
 func (q *Quorum) destination(id int32, endpoints []Endpoint) (destination, bool) {
 	e, ok := q.pickEndpoint(endpoints)
 	if !ok {
 		return destination{}, false
 	}
-	return destination{id, e.address()}, true
+	return destination{id, e.Address()}, true
 }
 
-// send asks another node; the answer, or the lack of it, comes back as an event.
-func (q *Quorum) send(to destination, req protocol.Request, version int16, answer func(protocol.Response, error) Event) {
+// send sends a request. toEvent turns the response or the failure into an event for the queue.
+func (q *Quorum) send(to destination, req protocol.Request, version int16, toEvent func(protocol.Response, error) Event) {
 	q.net.send(to, req, version, q.cfg.RequestTimeout, func(resp protocol.Response, err error) {
-		q.post(answer(resp, err))
+		q.post(toEvent(resp, err))
 	})
 }
 
-// leaderAddress is where this node fetches from the leader, or "" if it follows none.
+// leaderAddress returns the address that this node fetches from, or "" if it is not a follower.
 func (q *Quorum) leaderAddress() string {
-	f, ok := q.state.(*follower)
+	f, ok := q.state.(*followerState)
 	if !ok {
 		return ""
 	}
 	to, _ := q.destination(q.election.LeaderID, q.leaderEndpoints)
-	return cmp.Or(f.via, to.address)
+	return cmp.Or(f.altAddress, to.address)
 }
 
-// ControllerAddress is a controller's host:port, or "" if it is unknown. For the leader it is the
-// address that this node fetches from, which may be newer than the voter set's. Any goroutine.
+// ControllerAddress returns a controller's host:port, or "" if it is unknown. For the leader it is
+// the address that this node fetches from, which may be newer than the voter set's.
 func (q *Quorum) ControllerAddress(id int32) string {
 	v := q.view.Load()
 	if id == v.leader.LeaderID && v.leaderAddress != "" {
@@ -100,4 +106,57 @@ func (q *Quorum) ControllerAddress(id int32) string {
 	}
 	to, _ := q.destination(id, voter.Endpoints)
 	return to.address
+}
+
+var brokerNotAvailable = kerr.BrokerNotAvailable.Code
+
+// sameCluster accepts requests without a cluster id.
+func (q *Quorum) sameCluster(id *string) bool { return id == nil || *id == q.cfg.ClusterID }
+
+// checkVoterRequest makes the checks that Vote, BeginQuorumEpoch and EndQuorumEpoch share.
+func (q *Quorum) checkVoterRequest(replicaID, epoch int32) int16 {
+	switch {
+	case epoch < q.election.Epoch:
+		return kerr.FencedLeaderEpoch.Code
+	case replicaID < 0:
+		return kerr.InvalidRequest.Code
+	}
+	return 0
+}
+
+// isAddressedToSelf reports whether the voter that a request names, if any, is this replica.
+func (q *Quorum) isAddressedToSelf(id int32, dir uuid.UUID) bool {
+	return id < 0 || id == q.cfg.NodeID && (dir == uuid.Zero || dir == q.cfg.DirectoryID)
+}
+
+// leaderEndpoint returns the current leader's endpoint, if it is known.
+func (q *Quorum) leaderEndpoint() (Endpoint, bool) {
+	if q.election.LeaderID == NoNode {
+		return Endpoint{}, false
+	}
+	if q.election.LeaderID == q.cfg.NodeID {
+		return q.pickEndpoint(q.cfg.Listeners)
+	}
+	return q.pickEndpoint(q.leaderEndpoints)
+}
+
+// pickEndpoint chooses the endpoint of the controller listener, or else the first one.
+func (q *Quorum) pickEndpoint(endpoints []Endpoint) (Endpoint, bool) {
+	for _, e := range endpoints {
+		if strings.EqualFold(e.Name, q.cfg.ListenerName) {
+			return e, true
+		}
+	}
+	if len(endpoints) > 0 {
+		return endpoints[0], true
+	}
+	return Endpoint{}, false
+}
+
+// endpointsOf returns a voter's endpoints, or nil if id is not a voter.
+func (q *Quorum) endpointsOf(id int32) []Endpoint {
+	if v := q.voters().Get(id); v != nil {
+		return v.Endpoints
+	}
+	return nil
 }

@@ -2,76 +2,73 @@ package raft
 
 import (
 	"errors"
-	"fmt"
 
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/raft/codec"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
 )
 
-// Errors of appending.
+// The errors of PrepareAppend.
 var (
 	ErrNotLeader     = errors.New("not the leader of the quorum")
-	ErrEpochFenced   = errors.New("the epoch of the append is over")
+	ErrEpochFenced   = errors.New("the quorum has moved on to a later epoch")
 	ErrBatchTooLarge = errors.New("records do not fit into one batch")
 )
 
-// NoNode stands for no leader and no vote.
-const NoNode int32 = -1
+// NoNode is the node id that stands for no leader or no vote.
+const NoNode = voterset.NoNode
 
-// LeaderAndEpoch is who leads in an epoch; LeaderID is NoNode while that is unknown.
+// LeaderAndEpoch is an epoch and its leader. LeaderID is NoNode while the leader is unknown.
 type LeaderAndEpoch struct {
 	LeaderID int32
 	Epoch    int32
 }
 
-// Batch is a batch of committed records, or of a snapshot's. A batch of control records has no Records.
-type Batch struct {
-	BaseOffset int64
-	LastOffset int64
-	Epoch      int32
-	AppendTime int64 // milliseconds
-	Bytes      int
-	Records    []metadata.Versioned // shared by all listeners: not to be changed
-}
+// The value types that Quorum's methods and listeners exchange.
+type (
+	// Batch is a batch of committed records, or of a snapshot's records.
+	Batch = codec.Batch
+	// SnapshotID identifies a snapshot by end offset and epoch.
+	SnapshotID = snapshot.ID
+	// SnapshotReader reads the batches of a snapshot.
+	SnapshotReader = snapshot.Reader
+	// VoterSet is an immutable set of voters.
+	VoterSet = voterset.Set
+	// Voter is a member of a VoterSet.
+	Voter = voterset.Voter
+	// ReplicaKey identifies a replica by node and directory.
+	ReplicaKey = voterset.ReplicaKey
+	// Endpoint is a listener of a node.
+	Endpoint = voterset.Endpoint
+)
 
-// SnapshotID names a snapshot: it holds everything below EndOffset, and Epoch is that of the last record in it.
-type SnapshotID struct {
-	EndOffset int64
-	Epoch     int32
-}
-
-func (id SnapshotID) String() string { return fmt.Sprintf("%020d-%010d", id.EndOffset, id.Epoch) }
-
-func (id SnapshotID) less(other SnapshotID) bool {
-	if id.EndOffset != other.EndOffset {
-		return id.EndOffset < other.EndOffset
-	}
-	return id.Epoch < other.Epoch
-}
-
-// bootstrapID is the snapshot that format writes: records for the first leader to append, not a state of the log.
-var bootstrapID = SnapshotID{}
-
-// LeaderListener is told who leads. The calls come on raft's queue: post to your own.
+// LeaderListener receives leader changes. Calls arrive on raft's queue, so a listener should post
+// the work to its own.
 type LeaderListener interface {
-	// HandleLeaderChange tells of a new leader or epoch. A node learns of its own leadership only after everything
-	// from before its epoch.
+	// HandleLeaderChange reports a new leader or epoch. A node learns of its own leadership only
+	// after it has received all records of earlier epochs.
 	HandleLeaderChange(l LeaderAndEpoch)
 }
 
-// Listener is also told what is committed, in order.
+// Listener is Kafka's RaftClient.Listener. It also receives the committed records, in order.
 type Listener interface {
 	LeaderListener
-	// HandleCommit gives batches that follow what was given before.
+	// HandleCommit delivers the next committed batches.
 	HandleCommit(batches []Batch)
-	// HandleLoadSnapshot replaces all state. The listener reads r to its end, on its own queue, or closes it.
+	// HandleLoadSnapshot replaces all state. The listener must read r to its end, on its own queue,
+	// or close it.
 	HandleLoadSnapshot(r *SnapshotReader)
-	// HandleLoadBootstrap gives the records of the 0-0 snapshot, before anything else, if there is one.
+	// HandleLoadBootstrap delivers the records of the bootstrap snapshot, if there is one, before
+	// any batch.
 	HandleLoadBootstrap(records []metadata.Versioned)
 }
 
-// Paced is a Listener that is given a long log piece by piece, each when it is done with the last one.
+// Paced is a Listener with flow control. It receives a long log in chunks, each after it has
+// processed the previous one.
 type Paced interface {
 	Listener
-	// WorkedOff calls fn, from any goroutine, when all is done that was given so far; never if the listener ends before.
+	// WorkedOff calls fn, from any goroutine, once the listener has processed everything delivered
+	// so far. It never calls fn if the listener stops first.
 	WorkedOff(fn func())
 }

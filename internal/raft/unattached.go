@@ -1,48 +1,49 @@
 package raft
 
-import "fmt"
+import "github.com/ottla-io/ottla/internal/raft/quorumstate"
 
-// unattached is a node that knows its epoch but follows nobody: it waits for a leader, asks around who that is, and as a
-// voter begins an election when the time is over. It may have voted.
-type unattached struct {
+// unattachedState is Kafka's UnattachedState: the node knows the epoch but follows no leader. It
+// looks for one among the bootstrap servers, and a voter starts a pre-vote when its election
+// timeout expires. It may have voted in this epoch.
+type unattachedState struct {
 	deadline deadline
 	discovery
 }
 
-func (s *unattached) describe(q *Quorum, e Election) string {
-	return fmt.Sprintf("UnattachedState(epoch=%d, leaderId=%s, votedKey=%s, voters=%s, electionTimeoutMs=%d, highWatermark=%s)",
-		e.Epoch, e.leaderText(), e.votedText(), idList(q.voters().IDs()), s.deadline.ms(), q.highWatermarkText())
-}
+func (*unattachedState) name() string { return "Unattached" }
 
-// toUnattached enters an epoch of which at most the leader's id is known. Within one epoch the vote stays.
-func (q *Quorum) toUnattached(epoch, leaderID int32) {
+// transitionToUnattached enters an epoch whose leader is unknown or has no known endpoint. A vote
+// in the same epoch is kept.
+func (q *Quorum) transitionToUnattached(epoch, leaderID int32) {
 	d := q.deadlineIn(q.randomElectionTimeout())
-	switch s := q.state.(type) { // an election that was near stays near
-	case *unattached:
+	// A running election timeout carries over, so that a candidate that cannot win does not keep
+	// postponing this node's own election by raising the epoch.
+	switch s := q.state.(type) {
+	case *unattachedState:
 		if q.started {
 			d = s.deadline
 		}
-	case *candidate:
+	case *candidateState:
 		d = s.deadline
-	case *resigned:
+	case *resignedState:
 		d = s.deadline
-	case *prospective:
-		if !s.rejected() && s.early == nil {
+	case *prospectiveState:
+		if !s.lost() && s.early == nil {
 			d = s.deadline
 		}
-	case *leader, *follower:
+	case *leaderState, *followerState:
 	}
-	e := Election{Epoch: epoch, LeaderID: leaderID, Voted: ReplicaKey{ID: NoNode}}
+	e := quorumstate.Election{Epoch: epoch, LeaderID: leaderID, Voted: ReplicaKey{ID: NoNode}}
 	if epoch == q.election.Epoch {
 		e.Voted = q.election.Voted
 	}
 	q.enterUnattached(e, d)
 }
 
-func (q *Quorum) enterUnattached(e Election, d deadline) {
-	q.become(&unattached{deadline: d}, e, nil, true)
-	s, ok := q.state.(*unattached)
-	if !ok || q.failed {
+func (q *Quorum) enterUnattached(e quorumstate.Election, d deadline) {
+	q.transition(&unattachedState{deadline: d}, e, nil, true)
+	s, ok := q.state.(*unattachedState)
+	if !ok || q.stopped {
 		return
 	}
 	if q.isVoter() {

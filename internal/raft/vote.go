@@ -6,16 +6,14 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/rpc"
-	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // Vote (key 52). v0 KIP-595; v1 directory ids and endpoints, KIP-853; v2 pre-vote, KIP-996.
-// check → epoch → grant (quorum-state is durable) → respond.
-// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (topic; top level), INVALID_REQUEST (epochs),
-// FENCED_LEADER_EPOCH, INVALID_VOTER_KEY.
-
-var brokerNotAvailable = kerr.BrokerNotAvailable.Code
+// Path: validate → adopt a later epoch → decide → write quorum-state → respond.
+// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (wrong topic, top level),
+// INVALID_REQUEST (epochs), FENCED_LEADER_EPOCH, INVALID_VOTER_KEY.
 
 type voteRequest struct {
 	version int16
@@ -25,7 +23,7 @@ type voteRequest struct {
 
 func (voteRequest) event() string { return "vote" }
 
-// Vote answers a candidate. Any goroutine.
+// Vote handles a vote or pre-vote request.
 func (q *Quorum) Vote(ctx *rpc.Context, req *protocol.VoteRequest, respond func(*protocol.VoteResponse)) {
 	q.post(voteRequest{ctx.APIVersion, req, respond})
 }
@@ -37,17 +35,19 @@ func voteError(code int16) *protocol.VoteResponse {
 }
 
 func (q *Quorum) onVoteRequest(ev voteRequest) {
-	ev.respond(q.answerVote(ev.version, ev.req))
+	ev.respond(q.handleVote(ev.version, ev.req))
 }
 
-func (q *Quorum) answerVote(version int16, req *protocol.VoteRequest) *protocol.VoteResponse {
+func (q *Quorum) handleVote(version int16, req *protocol.VoteRequest) *protocol.VoteResponse {
 	if !q.sameCluster(req.ClusterId) {
 		return voteError(kerr.InconsistentClusterId.Code)
 	}
-	if len(req.Topics) != 1 || req.Topics[0].TopicName != Topic || len(req.Topics[0].Partitions) != 1 || req.Topics[0].Partitions[0].PartitionIndex != 0 {
+	if len(req.Topics) != 1 || req.Topics[0].TopicName != Topic ||
+		len(req.Topics[0].Partitions) != 1 || req.Topics[0].Partitions[0].PartitionIndex != 0 {
 		return voteError(kerr.InvalidRequest.Code)
 	}
 	p := &req.Topics[0].Partitions[0]
+	// A candidate has raised its epoch above that of its last record; a pre-vote has not.
 	illegal := p.LastOffsetEpoch >= p.ReplicaEpoch
 	if p.PreVote {
 		illegal = p.LastOffsetEpoch > p.ReplicaEpoch
@@ -59,72 +59,74 @@ func (q *Quorum) answerVote(version int16, req *protocol.VoteRequest) *protocol.
 		return q.voteResponse(version, code, false)
 	}
 	if p.ReplicaEpoch > q.election.Epoch {
-		q.toUnattached(p.ReplicaEpoch, NoNode)
+		q.transitionToUnattached(p.ReplicaEpoch, NoNode)
 	}
-	if !q.meant(req.VoterId, p.VoterDirectoryId) {
+	if !q.isAddressedToSelf(req.VoterId, p.VoterDirectoryId) {
 		return q.voteResponse(version, kerr.InvalidVoterKey.Code, false)
 	}
 	candidate := ReplicaKey{p.ReplicaId, p.ReplicaDirectoryId}
-	upToDate := position{p.LastOffsetEpoch, p.LastOffset}.atLeast(q.disk.end())
+	candidateEnd := raftlog.OffsetAndEpoch{Epoch: p.LastOffsetEpoch, Offset: p.LastOffset}
+	upToDate := candidateEnd.AtLeast(q.raftLog.End())
 	granted := q.canGrant(candidate, upToDate, p.PreVote)
-	q.noteBallot(Ballot{candidate.ID, p.PreVote, granted}, upToDate)
-	if f, ok := q.state.(*follower); ok && p.PreVote {
+	q.recordBallot(Ballot{candidate.ID, p.PreVote, granted}, upToDate)
+	if f, ok := q.state.(*followerState); ok && p.PreVote {
 		q.yieldTo(f, granted)
 	}
-	if granted && !p.PreVote && !q.election.hasVoted() {
+	if granted && !p.PreVote && !q.election.HasVoted() {
 		q.addVote(candidate)
 	}
-	if q.failed {
+	if q.stopped {
 		return voteError(brokerNotAvailable)
 	}
-	word := "rejected"
-	if granted {
-		word = "granted"
-	}
-	q.log.Info(fmt.Sprintf("Vote request from %s with epoch %d, last epoch %d, last offset %d, preVote=%t is %s",
-		candidate, p.ReplicaEpoch, p.LastOffsetEpoch, p.LastOffset, p.PreVote, word))
+	q.logger.Debug("Handled vote request", "candidate", candidate.ID, "epoch", p.ReplicaEpoch,
+		"lastEpoch", p.LastOffsetEpoch, "logEndOffset", p.LastOffset, "preVote", p.PreVote, "granted", granted)
 	return q.voteResponse(version, 0, granted)
 }
 
-// canGrant decides on a vote in our epoch. For a pre-vote it only says what would be.
+// canGrant decides on a vote in the current epoch. upToDate says that the candidate's log is at
+// least as long as this node's. Granting a pre-vote commits the node to nothing.
 func (q *Quorum) canGrant(k ReplicaKey, upToDate, preVote bool) bool {
 	switch s := q.state.(type) {
-	case *unattached, *prospective:
+	case *unattachedState, *prospectiveState:
 		switch {
 		case preVote:
 			return upToDate
-		case q.election.hasVoted():
-			return q.election.votedFor(k)
+		case q.election.HasVoted():
+			return q.election.VotedFor(k)
 		}
 		return q.election.LeaderID == NoNode && upToDate
-	case *follower:
-		// Whoever has a working leader does not help to depose it. One that is no voter, as far as it knows, goes on following a
-		// leader that is gone; others may need its vote all the same.
-		return preVote && upToDate && (!s.hasFetched || s.lost.refused || q.env.Monotonic() >= s.fetchBy)
-	case *candidate, *resigned:
+	case *followerState:
+		// A follower with a working leader does not help to depose it. The fetch deadline is
+		// checked here because a node that believes itself an observer never times out, yet a newer
+		// voter set may need its vote.
+		return preVote && upToDate && (!s.hasFetched || s.conn.refused || q.env.Monotonic() >= s.fetchDeadline)
+	case *candidateState, *resignedState:
 		return preVote && upToDate
-	case *leader:
+	case *leaderState:
 		return false
 	}
 	return false
 }
 
-// addVote makes a vote durable, in the state we are in.
+// addVote makes a vote durable without changing the node's role.
 func (q *Quorum) addVote(k ReplicaKey) {
 	e := q.election
 	e.Voted = k
 	switch s := q.state.(type) {
-	case *unattached:
+	case *unattachedState:
 		q.enterUnattached(e, s.deadline)
-	case *prospective:
-		// The vote ends the hope for one's own election in this epoch, not the wish for the next one.
-		n := &prospective{nominee: s.nominee}
-		n.sent = map[int32]bool{}
-		q.become(n, e, q.leaderEndpoints, true)
+	case *prospectiveState:
+		// Voting for another node gives up this epoch, but the pre-vote for the next one continues.
+		n := &prospectiveState{epochElection: s.epochElection}
+		n.inFlight = map[int32]bool{}
+		q.transition(n, e, q.leaderEndpoints, true)
 		q.armElection(n.deadline)
-		q.sendVotes(&n.nominee, true)
-	case *candidate, *leader, *follower, *resigned:
-		panic(fmt.Sprintf("raft: vote for %s in %s", k, q.state.describe(q, q.election)))
+		q.sendVotes(&n.epochElection, true)
+	case *candidateState, *leaderState, *followerState, *resignedState:
+		panic(fmt.Sprintf("raft: vote for %s in %s", k, q.state.name()))
+	}
+	if !q.stopped {
+		q.logger.Info("Voted in quorum election", "candidate", k.ID, "epoch", e.Epoch)
 	}
 }
 
@@ -142,76 +144,46 @@ func (q *Quorum) voteResponse(version, code int16, granted bool) *protocol.VoteR
 	return r
 }
 
-// sameCluster accepts requests without a cluster id.
-func (q *Quorum) sameCluster(id *string) bool { return id == nil || *id == q.cfg.ClusterID }
+// retryRequests is the timer that resends failed Vote and EndQuorumEpoch requests.
+type retryRequests struct{ generation uint64 }
 
-// checkVoterRequest is what requests among voters have in common.
-func (q *Quorum) checkVoterRequest(replicaID, epoch int32) int16 {
-	switch {
-	case epoch < q.election.Epoch:
-		return kerr.FencedLeaderEpoch.Code
-	case replicaID < 0:
-		return kerr.InvalidRequest.Code
-	}
-	return 0
-}
+func (retryRequests) event() string { return "send-again" }
 
-// meant reports whether a request that names a voter means this replica.
-func (q *Quorum) meant(id int32, dir uuid.UUID) bool {
-	return id < 0 || id == q.cfg.NodeID && (dir == uuid.Zero || dir == q.cfg.DirectoryID)
-}
-
-// leaderEndpoint is where the leader of the epoch listens, as far as known.
-func (q *Quorum) leaderEndpoint() (Endpoint, bool) {
-	if q.election.LeaderID == NoNode {
-		return Endpoint{}, false
-	}
-	if q.election.LeaderID == q.cfg.NodeID {
-		return q.pickEndpoint(q.cfg.Listeners)
-	}
-	return q.pickEndpoint(q.leaderEndpoints)
-}
-
-// sendAgain is the time to send a request again that failed.
-type sendAgain struct{ generation uint64 }
-
-func (sendAgain) event() string { return "send-again" }
-
-func (q *Quorum) onSendAgain(ev sendAgain) {
+func (q *Quorum) onRetryRequests(ev retryRequests) {
 	if ev.generation != q.generation {
 		return
 	}
 	switch s := q.state.(type) {
-	case *prospective:
-		q.sendVotes(&s.nominee, true)
-	case *candidate:
-		q.sendVotes(&s.nominee, false)
-	case *resigned:
+	case *prospectiveState:
+		q.sendVotes(&s.epochElection, true)
+	case *candidateState:
+		q.sendVotes(&s.epochElection, false)
+	case *resignedState:
 		q.sendEndEpoch(s)
-	case *unattached, *leader, *follower:
+	case *unattachedState, *leaderState, *followerState:
 	}
 }
 
-// sendVotes asks the voters that have not answered and are not being asked.
-func (q *Quorum) sendVotes(n *nominee, preVote bool) {
-	end := q.disk.end()
+// sendVotes sends a request to each voter that has neither responded nor a request in flight.
+func (q *Quorum) sendVotes(n *epochElection, preVote bool) {
+	end := q.raftLog.End()
 	for _, id := range n.unrecorded() {
 		voter := n.voters.Get(id)
-		if n.sent[id] {
+		if n.inFlight[id] {
 			continue
 		}
 		to, ok := q.destination(id, voter.Endpoints)
 		if !ok {
 			continue
 		}
-		n.sent[id] = true
+		n.inFlight[id] = true
 		req := protocol.NewVoteRequest()
 		req.ClusterId, req.VoterId = &q.cfg.ClusterID, id
 		req.Topics = []protocol.VoteRequestTopicData{{
 			TopicName: Topic,
 			Partitions: []protocol.VoteRequestPartitionData{{
 				ReplicaEpoch: q.election.Epoch, ReplicaId: q.cfg.NodeID, ReplicaDirectoryId: q.cfg.DirectoryID,
-				VoterDirectoryId: voter.Key.DirectoryID, LastOffsetEpoch: end.epoch, LastOffset: end.offset, PreVote: preVote,
+				VoterDirectoryId: voter.Key.DirectoryID, LastOffsetEpoch: end.Epoch, LastOffset: end.Offset, PreVote: preVote,
 			}},
 		}}
 		generation := q.generation
@@ -233,27 +205,28 @@ type voteResponse struct {
 func (voteResponse) event() string { return "vote-response" }
 
 func (q *Quorum) onVoteResponse(ev voteResponse) {
-	var n *nominee
+	var n *epochElection
 	if ev.generation == q.generation {
 		switch s := q.state.(type) {
-		case *prospective:
-			n = &s.nominee
-		case *candidate:
-			n = &s.nominee
-		case *unattached, *leader, *follower, *resigned:
+		case *prospectiveState:
+			n = &s.epochElection
+		case *candidateState:
+			n = &s.epochElection
+		case *unattachedState, *leaderState, *followerState, *resignedState:
 		}
 	}
 	if n != nil {
-		delete(n.sent, ev.from)
+		delete(n.inFlight, ev.from)
 	}
-	if s, ok := q.state.(*prospective); ok && n != nil && errors.Is(ev.err, rpc.ErrUnsupportedVersion) {
+	if s, ok := q.state.(*prospectiveState); ok && n != nil && errors.Is(ev.err, rpc.ErrUnsupportedVersion) {
 		// A voter older than Kafka 4.0 has no pre-vote, so only a real election can ask it. That is
 		// justified after the fetch timeout, but not in an early round.
 		n.record(ev.from, s.early == nil)
 		q.countVotes()
 		return
 	}
-	ok := ev.err == nil && ev.resp != nil && ev.resp.ErrorCode == 0 && len(ev.resp.Topics) == 1 && len(ev.resp.Topics[0].Partitions) == 1
+	ok := ev.err == nil && ev.resp != nil && ev.resp.ErrorCode == 0 &&
+		len(ev.resp.Topics) == 1 && len(ev.resp.Topics[0].Partitions) == 1
 	if ok {
 		p := &ev.resp.Topics[0].Partitions[0]
 		var endpoints []Endpoint
@@ -263,69 +236,51 @@ func (q *Quorum) onVoteResponse(ev voteResponse) {
 			}
 		}
 		generation := q.generation
-		answered := q.common(p.ErrorCode, p.LeaderId, p.LeaderEpoch, endpoints)
+		handled := q.handleCommonResponse(p.ErrorCode, p.LeaderId, p.LeaderEpoch, endpoints)
 		if generation != q.generation || n == nil {
-			return // no longer the nominee that asked
+			return // the election that sent the request is over
 		}
-		if ok = !answered && p.ErrorCode == 0; ok {
+		ok = !handled && p.ErrorCode == 0
+		if ok {
 			n.record(ev.from, p.VoteGranted)
-			if s, ok := q.state.(*prospective); ok && s.early != nil && ev.from == q.election.LeaderID && !p.VoteGranted {
-				q.afterLostPreVote(s) // it lives
+			if s, ok := q.state.(*prospectiveState); ok && s.early != nil && ev.from == q.election.LeaderID && !p.VoteGranted {
+				q.afterLostPreVote(s) // the leader is alive after all
 				return
 			}
 			q.countVotes()
 			return
 		}
 	} else if ev.err != nil {
-		q.log.Debug("no answer to a vote request", "from", ev.from, "err", ev.err)
-		q.warnNoLeader(ev.to, ev.err)
+		q.logger.Debug("Vote request failed", "voter", ev.from, "error", ev.err)
+		q.reportUnreachable(ev.to, ev.err)
 	} else if ev.resp != nil {
-		q.log.Info("Vote request was refused", "from", ev.from, "error", kerr.FromCode(ev.resp.ErrorCode))
+		q.logger.Debug("Vote request was rejected", "voter", ev.from, "error", kerr.FromCode(ev.resp.ErrorCode))
+		q.reportUnreachable(ev.to, kerr.FromCode(ev.resp.ErrorCode))
 	}
 	if n != nil {
-		q.after(q.cfg.RetryBackoff, sendAgain{q.generation})
+		q.after(q.cfg.RetryBackoff, retryRequests{q.generation})
 	}
 }
 
-// countVotes goes on if the election is decided.
+// countVotes makes the next transition once the election is decided. A candidate that has lost
+// waits for its election timeout.
 func (q *Quorum) countVotes() {
 	switch s := q.state.(type) {
-	case *prospective:
+	case *prospectiveState:
 		switch {
 		case s.won():
-			q.toCandidate()
-		case s.rejected():
-			q.log.Info("Insufficient remaining votes to become candidate. Current epoch election state is " + s.votesText() + ".")
+			q.transitionToCandidate()
+		case s.lost():
+			q.logger.Debug("Lost pre-vote", "epoch", q.election.Epoch, "rejected", s.rejected)
 			q.afterLostPreVote(s)
 		}
-	case *candidate:
+	case *candidateState:
 		switch {
 		case s.won():
-			q.toLeader(s)
-		case s.rejected():
-			q.log.Info(fmt.Sprintf("Insufficient remaining votes to become leader. Candidate will wait the remaining election timeout (%d) before transitioning back to Prospective. Current epoch election state is %s.",
-				q.remaining(s.deadline).Milliseconds(), s.votesText()))
+			q.transitionToLeader(s)
+		case s.lost():
+			q.logger.Debug("Lost election", "epoch", q.election.Epoch, "rejected", s.rejected)
 		}
-	case *unattached, *leader, *follower, *resigned:
+	case *unattachedState, *leaderState, *followerState, *resignedState:
 	}
-}
-
-// common handles what an answer says of leader and epoch. It reports whether that was all there is to it.
-func (q *Quorum) common(code int16, leaderID, epoch int32, endpoints []Endpoint) bool {
-	if len(endpoints) == 0 && leaderID != NoNode {
-		endpoints = q.endpointsOf(leaderID)
-	}
-	switch {
-	case epoch < q.election.Epoch || code == kerr.UnknownLeaderEpoch.Code:
-		return true
-	case epoch > q.election.Epoch || code == kerr.FencedLeaderEpoch.Code || code == kerr.NotLeaderOrFollower.Code:
-		q.maybeTransition(leaderID, epoch, endpoints)
-		return true
-	case leaderID != NoNode && leaderID != q.cfg.NodeID && q.newsOfLeader(endpoints):
-		q.maybeTransition(leaderID, epoch, endpoints)
-		return code != 0
-	case code == kerr.BrokerNotAvailable.Code:
-		return true
-	}
-	return false
 }

@@ -1,20 +1,23 @@
 package raft
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// UpdateRaftVoter (key 82), KIP-853: a voter tells the leader where it listens and which levels of kraft.version it knows.
-// check → append the new voter set, or with kraft.version 0 keep it in memory for the upgrade → respond, before it is committed.
-// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, NOT_LEADER_OR_FOLLOWER,
-// BROKER_NOT_AVAILABLE, INVALID_REQUEST (key, endpoints, versions), REQUEST_TIMED_OUT (another change, nothing committed in this
-// epoch, or a voter set that is not), INVALID_REQUEST (versions without the level in force), VOTER_NOT_FOUND.
+// UpdateRaftVoter (key 82), KIP-853: a voter reports its endpoints and supported kraft.version
+// range to the leader.
+// Path: validate → append the voter set, or under kraft.version 0 keep it in memory for the upgrade
+// → respond, without waiting for the commit.
+// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH,
+// NOT_LEADER_OR_FOLLOWER, BROKER_NOT_AVAILABLE, INVALID_REQUEST (key, endpoints, range),
+// REQUEST_TIMED_OUT (another change is pending, the epoch has no commit yet, or the voter set is
+// uncommitted), INVALID_REQUEST (the range excludes the current level), VOTER_NOT_FOUND.
 
 type updateVoterRequest struct {
 	req     *protocol.UpdateRaftVoterRequest
@@ -23,14 +26,16 @@ type updateVoterRequest struct {
 
 func (updateVoterRequest) event() string { return "update-voter" }
 
-// UpdateRaftVoter changes what is known of a voter. Any goroutine.
-func (q *Quorum) UpdateRaftVoter(_ *rpc.Context, req *protocol.UpdateRaftVoterRequest, respond func(*protocol.UpdateRaftVoterResponse)) {
+// UpdateRaftVoter updates a voter's entry in the voter set.
+func (q *Quorum) UpdateRaftVoter(
+	_ *rpc.Context, req *protocol.UpdateRaftVoterRequest, respond func(*protocol.UpdateRaftVoterResponse),
+) {
 	q.post(updateVoterRequest{req, respond})
 }
 
 func (q *Quorum) onUpdateVoterRequest(ev updateVoterRequest) {
 	code := q.updateVoter(ev.req)
-	if q.failed {
+	if q.stopped {
 		ev.respond(updateVoterError(brokerNotAvailable))
 		return
 	}
@@ -55,52 +60,57 @@ func (q *Quorum) updateVoter(req *protocol.UpdateRaftVoterRequest) int16 {
 	if code := q.checkLeaderRequest(req.CurrentLeaderEpoch); code != 0 {
 		return code
 	}
-	l := q.state.(*leader)
+	l := q.state.(*leaderState)
 	v := Voter{
-		Key:      ReplicaKey{req.VoterId, req.VoterDirectoryId},
+		Key:      ReplicaKey{ID: req.VoterId, DirectoryID: req.VoterDirectoryId},
 		MinKRaft: req.KRaftVersionFeature.MinSupportedVersion, MaxKRaft: req.KRaftVersionFeature.MaxSupportedVersion,
 	}
 	for _, e := range req.Listeners {
-		v.Endpoints = append(v.Endpoints, Endpoint{strings.ToUpper(e.Name), e.Host, e.Port})
+		v.Endpoints = append(v.Endpoints, Endpoint{Name: strings.ToUpper(e.Name), Host: e.Host, Port: e.Port})
 	}
-	if v.Key.ID < 0 || v.Key.DirectoryID == uuid.Zero || !hasListener(v.Endpoints, q.cfg.ListenerName) || v.MinKRaft < 0 || v.MaxKRaft < v.MinKRaft {
+	if v.Key.ID < 0 || v.Key.DirectoryID == uuid.Zero || !voterset.HasListener(v.Endpoints, q.cfg.ListenerName) ||
+		v.MinKRaft < 0 || v.MaxKRaft < v.MinKRaft {
 		return kerr.InvalidRequest.Code
 	}
-	level, voters, at, inLog := q.history.current()
-	known := voters.Contains(v.Key)
+	latest := q.history.Latest()
+	level, voters := latest.KRaftVersion, latest.Voters
+	isVoter := voters.Contains(v.Key)
 	if level < 1 {
-		// Static voters have no directories: that of the first to say so is taken, as their votes are.
-		voters, known = l.volatile, voters.Get(v.Key.ID) != nil
+		// Static voters have no directory ids, so any directory is accepted, as it is for their
+		// votes.
+		voters, isVoter = l.volatile, voters.Get(v.Key.ID) != nil
 	}
 	switch {
-	case l.change != nil || !l.established:
+	case l.change != nil || !l.epochCommitted:
 		return kerr.RequestTimedOut.Code
-	case level >= 1 && (!inLog || at >= q.highWatermark):
+	case level >= 1 && (!latest.InLog || latest.Offset >= q.highWatermark):
 		return kerr.RequestTimedOut.Code
 	case level < v.MinKRaft || level > v.MaxKRaft:
 		return kerr.InvalidRequest.Code
-	case !known:
+	case !isVoter:
 		return kerr.VoterNotFound.Code
 	}
-	set := NewVoterSet(append(voters.others(v.Key.ID), v)...)
+	set := voters.With(v)
 	if level < 1 {
-		q.log.Info(fmt.Sprintf("Updated in-memory voters from %s to %s", voters, set))
+		q.logger.Debug("Updated static voter in memory", "voter", v.Key.String(), "endpoints", v.Endpoints)
 		l.volatile = set
 	} else if !q.appendVoters(l, nil, set) {
 		return kerr.NotLeaderOrFollower.Code
 	}
-	q.heardFrom(l, v.Key.ID)
+	q.countFetchingVoter(l, v.Key.ID)
 	return 0
 }
 
-// voterPeriod is the time to look at one's own place in the voter set.
-type voterPeriod struct{ generation uint64 }
+// voterCheck is the periodic timer at which a following controller checks its own entry in the
+// voter set.
+type voterCheck struct{ generation uint64 }
 
-func (voterPeriod) event() string { return "voter-period" }
+func (voterCheck) event() string { return "voter-period" }
 
-// onVoterPeriod has a follower say what has changed: a voter what is known of it, a controller that is to join that it is here.
-func (q *Quorum) onVoterPeriod(ev voterPeriod) {
-	f, ok := q.state.(*follower)
+// onVoterCheck sends UpdateRaftVoter if this voter's entry is out of date. With auto-join, a
+// controller outside the set asks to be added.
+func (q *Quorum) onVoterCheck(ev voterCheck) {
+	f, ok := q.state.(*followerState)
 	if !ok || ev.generation != q.generation || q.stopping != nil {
 		return
 	}
@@ -109,44 +119,33 @@ func (q *Quorum) onVoterPeriod(ev voterPeriod) {
 	if !ok {
 		return
 	}
-	level, voters, _, _ := q.history.current()
-	own := q.cfg.key()
-	switch old := voters.Get(own.ID); {
+	latest := q.history.Latest()
+	level, voters := latest.KRaftVersion, latest.Voters
+	self := q.cfg.key()
+	switch old := voters.Get(self.ID); {
 	case q.isVoter():
-		if _, changed := voters.with(q.ownVoter()); level >= 1 && changed || level < 1 && !f.toldLeader {
+		if _, changed := voters.Update(q.ownVoter()); level >= 1 && changed || level < 1 && !f.updateAcked {
 			q.sendUpdateVoter(to)
 		}
 	case level < 1 || !q.cfg.AutoJoin || q.wasRemoved(voters):
-	case old != nil: // this node with the disk that it had before
+	case old != nil: // the set still lists this node's previous directory
 		q.sendRemoveVoter(to, old.Key)
 	default:
 		q.sendAddVoter(to)
 	}
 }
 
-// wasRemoved reports whether somebody has taken this replica out of the voter set, as far as this life or the log knows. It does not
-// come back by itself then: whoever wants it back says so.
-func (q *Quorum) wasRemoved(now *VoterSet) bool {
+// wasRemoved reports whether this replica was once a voter, according to the log or since this
+// process started, and no longer is. Auto-join must not undo an operator's removal.
+func (q *Quorum) wasRemoved(voters *VoterSet) bool {
 	q.noteWasVoter(q.highWatermark)
-	return q.wasVoter && !now.Contains(q.cfg.key())
+	return q.wasVoter && !voters.Contains(q.cfg.key())
 }
 
-// noteWasVoter remembers whether this replica was a voter by what lies below an offset and is committed. To be called before the history
-// forgets some of that.
+// noteWasVoter records whether this replica is in a voter set below the committed offset. It must
+// be called before the history is pruned or reset.
 func (q *Quorum) noteWasVoter(committed int64) {
-	q.wasVoter = q.wasVoter || q.history.hadVoter(q.cfg.key(), committed)
-}
-
-// hadVoter reports whether a replica was in a voter set that was committed.
-func (h *history) hadVoter(k ReplicaKey, hw int64) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, e := range h.voters {
-		if e.offset < hw && e.value.Contains(k) {
-			return true
-		}
-	}
-	return false
+	q.wasVoter = q.wasVoter || q.history.WasVoter(q.cfg.key(), committed)
 }
 
 func (q *Quorum) sendUpdateVoter(to destination) {
@@ -175,24 +174,25 @@ func (updateVoterResponse) event() string { return "update-voter-response" }
 
 func (q *Quorum) onUpdateVoterResponse(ev updateVoterResponse) {
 	if ev.err != nil || ev.resp == nil {
-		q.log.Debug("no answer to UpdateRaftVoter", "err", ev.err)
+		q.logger.Debug("UpdateRaftVoter request failed", "error", ev.err)
 		return
 	}
-	at := &ev.resp.CurrentLeader
+	reported := &ev.resp.CurrentLeader
 	var endpoints []Endpoint
-	if at.LeaderId != NoNode && at.Host != "" && at.Port > 0 && at.Port <= 65535 {
-		endpoints = []Endpoint{{q.cfg.ListenerName, at.Host, uint16(at.Port)}}
+	if reported.LeaderId != NoNode && reported.Host != "" && reported.Port > 0 && reported.Port <= 65535 {
+		endpoints = []Endpoint{{Name: q.cfg.ListenerName, Host: reported.Host, Port: uint16(reported.Port)}}
 	}
-	if q.common(ev.resp.ErrorCode, at.LeaderId, at.LeaderEpoch, endpoints) || ev.generation != q.generation {
+	if q.handleCommonResponse(ev.resp.ErrorCode, reported.LeaderId, reported.LeaderEpoch, endpoints) || ev.generation != q.generation {
 		return
 	}
-	f, ok := q.state.(*follower)
+	f, ok := q.state.(*followerState)
 	switch code := ev.resp.ErrorCode; {
 	case ok && (code == 0 || code == kerr.UnsupportedVersion.Code):
-		f.toldLeader = true
-		q.fetched(f)
+		f.updateAcked = true
+		q.resetFetchTimeout(f)
 	case code != 0:
-		q.log.Error(fmt.Sprintf("Unexpected error %s in UPDATE_RAFT_VOTER response", kerr.Name(code)))
+		q.logger.Info("Quorum leader did not accept this voter's endpoints; retrying", "leader", q.election.LeaderID,
+			"error", kerr.Name(code))
 	}
 }
 
@@ -208,7 +208,7 @@ func (q *Quorum) sendAddVoter(to destination) {
 		if r != nil && err == nil {
 			err = kerr.FromCode(r.ErrorCode)
 		}
-		return joinResponse{"ADD_RAFT_VOTER", err}
+		return joinResponse{"AddRaftVoter", err}
 	})
 }
 
@@ -220,11 +220,11 @@ func (q *Quorum) sendRemoveVoter(to destination, k ReplicaKey) {
 		if r != nil && err == nil {
 			err = kerr.FromCode(r.ErrorCode)
 		}
-		return joinResponse{"REMOVE_RAFT_VOTER", err}
+		return joinResponse{"RemoveRaftVoter", err}
 	})
 }
 
-// joinResponse ends an attempt to join; the next period shows what came of it.
+// joinResponse ends one auto-join request. The next voterCheck sees the result in the voter set.
 type joinResponse struct {
 	api string
 	err error
@@ -234,6 +234,6 @@ func (joinResponse) event() string { return "join-response" }
 
 func (q *Quorum) onJoinResponse(ev joinResponse) {
 	if ev.err != nil {
-		q.log.Info(fmt.Sprintf("%s of this controller was not carried out", ev.api), "err", ev.err)
+		q.logger.Info("Could not join the voter set yet; retrying", "request", ev.api, "error", ev.err)
 	}
 }

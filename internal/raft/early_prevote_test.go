@@ -35,7 +35,7 @@ func earlyCluster(t *testing.T, seed uint64, voters, observers int) (c *cluster,
 // leads reports whether somebody other than old leads, and has committed a record of its epoch.
 func (c *cluster) leads(old *peer) bool {
 	p := c.leader()
-	return p != nil && p != old && p.q.highWatermark > p.q.state.(*leader).epochStart
+	return p != nil && p != old && p.q.highWatermark > p.q.state.(*leaderState).epochStartOffset
 }
 
 // A killed leader is replaced long before the fetch timeout, whatever the number of voters, and by one epoch in most cases.
@@ -69,7 +69,7 @@ func TestLeaderLives(t *testing.T) {
 	for seed := range uint64(30) {
 		c, run := earlyCluster(t, seed, 3+int(seed%3)*2, 0)
 		c.sent = func(from *peer, _ destination, _ protocol.Request) {
-			if s, ok := from.q.state.(*prospective); ok && s.early != nil {
+			if s, ok := from.q.state.(*prospectiveState); ok && s.early != nil {
 				rounds++
 			}
 		}
@@ -97,7 +97,7 @@ func TestLeaderLives(t *testing.T) {
 			for _, p := range others {
 				c.world.Admit(p.name, l.name)
 			}
-			before := l.q.disk.EndOffset()
+			before := l.q.raftLog.EndOffset()
 			l.node.Do("append", func() {
 				if _, err := l.q.PrepareAppend(epoch, values(1)); err != nil {
 					c.fail("append: %v", err)

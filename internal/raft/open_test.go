@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 )
 
 // filled is a standalone voter on the simulated disk whose log has many small segments; it was stopped in order.
@@ -39,7 +40,7 @@ func filled(t *testing.T, snapshotAt ...int64) (*sim.World, *sim.Node, Config) {
 		w.RunFor(5 * time.Millisecond)
 	}
 	for _, at := range snapshotAt {
-		snapshot(t, w, n, q, SnapshotID{at, 1})
+		takeSnapshot(t, w, n, q, SnapshotID{EndOffset: at, Epoch: 1})
 	}
 	stopped := false
 	q.Shutdown(func() { stopped = true })
@@ -50,7 +51,7 @@ func filled(t *testing.T, snapshotAt ...int64) (*sim.World, *sim.Node, Config) {
 	return w, n, cfg
 }
 
-func snapshot(t *testing.T, w *sim.World, n *sim.Node, q *Quorum, id SnapshotID) {
+func takeSnapshot(t *testing.T, w *sim.World, n *sim.Node, q *Quorum, id SnapshotID) {
 	t.Helper()
 	n.Do("snapshot", func() {
 		sw, err := q.CreateSnapshot(id, n.Now().UnixMilli())
@@ -80,7 +81,7 @@ func reopen(w *sim.World, n *sim.Node, cfg Config) (start, end int64, err error)
 	n.Do("open", func() {
 		var q *Quorum
 		if q, err = Open(n, cfg); err == nil {
-			start, end = q.disk.StartOffset(), q.disk.EndOffset()
+			start, end = q.raftLog.StartOffset(), q.raftLog.EndOffset()
 		}
 	})
 	w.RunFor(time.Second)
@@ -115,7 +116,7 @@ func TestMissingSegments(t *testing.T) {
 func TestMissingSegmentsBelowSnapshot(t *testing.T) {
 	w, n, cfg := filled(t, 20, 25)
 	all := segmentsOf(n, cfg)
-	for _, name := range []string{SnapshotPath(cfg.LogDir(), bootstrapID), filepath.Join(cfg.LogDir(), all[1]+".log"), filepath.Join(cfg.LogDir(), all[2]+".log")} {
+	for _, name := range []string{snapshot.Path(cfg.LogDir(), snapshot.BootstrapID), filepath.Join(cfg.LogDir(), all[1]+".log"), filepath.Join(cfg.LogDir(), all[2]+".log")} {
 		if err := n.Disk().RemoveFile(name); err != nil {
 			t.Fatal(err)
 		}
@@ -142,7 +143,7 @@ func TestMissingSegmentsBelowLastSnapshot(t *testing.T) {
 
 func offsetOf(t *testing.T, base string) int64 {
 	t.Helper()
-	id, ok := ParseSnapshotName(base + "-0000000000" + snapshotSuffix)
+	id, ok := snapshot.ParseName(base + "-0000000000" + snapshot.Suffix)
 	if !ok {
 		t.Fatal(base)
 	}
@@ -152,7 +153,7 @@ func offsetOf(t *testing.T, base string) int64 {
 // A log that was cleaned begins at its first snapshot in the next life too, though its first segment begins earlier.
 func TestStartAfterCleaning(t *testing.T) {
 	w, n, cfg := filled(t, 20, 25)
-	if err := n.Disk().RemoveFile(SnapshotPath(cfg.LogDir(), bootstrapID)); err != nil {
+	if err := n.Disk().RemoveFile(snapshot.Path(cfg.LogDir(), snapshot.BootstrapID)); err != nil {
 		t.Fatal(err)
 	}
 	if start, end, err := reopen(w, n, cfg); start != 20 || end != 33 || err != nil {
@@ -164,11 +165,11 @@ func TestStartAfterCleaning(t *testing.T) {
 func TestSnapshotAheadOfLog(t *testing.T) {
 	w, n, cfg := filled(t)
 	_, n2, _ := filled(t, 30)
-	b, err := n2.Disk().ReadFile(SnapshotPath(cfg.LogDir(), SnapshotID{30, 1}))
+	b, err := n2.Disk().ReadFile(snapshot.Path(cfg.LogDir(), SnapshotID{EndOffset: 30, Epoch: 1}))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := n.Disk().WriteFile(SnapshotPath(cfg.LogDir(), SnapshotID{50, 2}), b, 0o400); err != nil {
+	if err := n.Disk().WriteFile(snapshot.Path(cfg.LogDir(), SnapshotID{EndOffset: 50, Epoch: 2}), b, 0o400); err != nil {
 		t.Fatal(err)
 	}
 	if start, end, err := reopen(w, n, cfg); start != 50 || end != 50 || err != nil {
@@ -182,7 +183,7 @@ func TestSnapshotAheadOfLog(t *testing.T) {
 // What was to be written before a failed write is missing: such a snapshot never gets its name.
 func TestSnapshotAfterFailedWrite(t *testing.T) {
 	_, n, cfg := standalone(t)
-	sw, err := newSnapshotWriter(n.FS(), cfg.LogDir(), SnapshotID{7, 1}, SnapshotHead{}, snapshotOptions{suffix: "x", maxBatch: 100, clock: func() int64 { return 1 }})
+	sw, err := snapshot.Create(n.FS(), cfg.LogDir(), SnapshotID{EndOffset: 7, Epoch: 1}, snapshot.Header{}, snapshot.WriterOptions{Tag: "x", MaxBatchBytes: 100, Clock: func() int64 { return 1 }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,17 +1,21 @@
-package raft
+package raftlog
 
 import (
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/raft/codec"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 )
 
 // ReadStored calls fn with the batches of the newest snapshot and of the log after it, committed or
 // not, and changes no file. It stops with an error at the first batch that cannot be read.
-func ReadStored(fsys env.FS, logDir string, fn func(Batch)) error {
+func ReadStored(fsys env.FS, logDir string, fn func(codec.Batch)) error {
 	entries, err := fsys.ReadDir(logDir)
 	if err != nil {
 		return err
@@ -22,7 +26,7 @@ func ReadStored(fsys env.FS, logDir string, fn func(Batch)) error {
 	}
 	var segments []string
 	for _, e := range entries { // sorted by offset
-		if base, ok := segmentBase(e.Name()); ok {
+		if base, ok := SegmentBase(e.Name()); ok {
 			if base <= from {
 				segments = nil // the snapshot covers the earlier ones
 			}
@@ -38,13 +42,13 @@ func ReadStored(fsys env.FS, logDir string, fn func(Batch)) error {
 }
 
 // readNewestSnapshot returns the end offset of the snapshot it read, 0 if there is none.
-func readNewestSnapshot(fsys env.FS, logDir string, entries []fs.DirEntry, fn func(Batch)) (int64, error) {
+func readNewestSnapshot(fsys env.FS, logDir string, entries []fs.DirEntry, fn func(codec.Batch)) (int64, error) {
 	for _, e := range slices.Backward(entries) {
-		id, ok := ParseSnapshotName(e.Name())
+		id, ok := snapshot.ParseName(e.Name())
 		if !ok {
 			continue
 		}
-		s, err := OpenSnapshot(fsys, logDir, id)
+		s, err := snapshot.Open(fsys, logDir, id)
 		if err != nil {
 			return 0, err
 		}
@@ -59,7 +63,7 @@ func readNewestSnapshot(fsys env.FS, logDir string, entries []fs.DirEntry, fn fu
 	return 0, nil
 }
 
-func readStoredSegment(fsys env.FS, path string, from int64, fn func(Batch)) error {
+func readStoredSegment(fsys env.FS, path string, from int64, fn func(codec.Batch)) error {
 	f, err := fsys.Open(path, os.O_RDONLY, 0)
 	if err != nil {
 		return err
@@ -67,18 +71,29 @@ func readStoredSegment(fsys env.FS, path string, from int64, fn func(Batch)) err
 	defer f.Close()
 	size, err := f.Size()
 	for position := int64(0); err == nil && position < size; {
-		raw, err := readBatchAt(f, position, size)
+		raw, err := codec.ReadAt(f, position, size)
 		if err != nil {
 			return err
 		}
-		if position += int64(len(raw)); raw.LastOffset() < from {
+		position += int64(len(raw))
+		if raw.LastOffset() < from {
 			continue
 		}
-		b, _, err := decodeBatch(raw)
+		b, _, err := codec.Decode(raw)
 		if err != nil {
 			return err
 		}
 		fn(b)
 	}
 	return err
+}
+
+// SegmentSuffix ends the name of a segment's file.
+const SegmentSuffix = ".log"
+
+// SegmentBase parses the base offset from the name of a segment's file.
+func SegmentBase(name string) (int64, bool) {
+	digits, ok := strings.CutSuffix(name, SegmentSuffix)
+	base, err := strconv.ParseInt(digits, 10, 64)
+	return base, ok && err == nil && len(digits) == 20
 }

@@ -1,33 +1,42 @@
-package raft
+package raftlog
 
 import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// What Kafka's metadata log has, whatever a topic's settings are.
+// Kafka fixes these index settings for the metadata log.
 const (
 	metadataIndexBytes    = 10 << 20
 	metadataIndexInterval = 4096
 )
 
-// storageSegments is a log of internal/storage with the rules of the metadata log.
+// SegmentOptions holds the settings of the metadata log's segments.
+type SegmentOptions struct {
+	SegmentBytes int32         // metadata.log.segment.bytes
+	SegmentMs    int64         // metadata.log.segment.ms
+	DeleteDelay  time.Duration // internal.metadata.delete.delay.millis
+}
+
+// storageSegments adapts a storage.Log to Segments.
 type storageSegments struct {
 	*storage.Log
 	env env.Env
 }
 
-// openSegments opens the metadata log. It is in no checkpoint file: after a crash as after an orderly stop all of it is read.
-func openSegments(e env.Env, cfg *Config) (segments, error) {
-	dir := cfg.LogDir()
+// OpenSegments opens the segments in dir, which it creates if necessary. No checkpoint file lists
+// the metadata log, so every start reads all of it, even after a clean shutdown.
+func OpenSegments(e env.Env, dir string, o SegmentOptions) (Segments, error) {
 	if err := e.FS().MkdirAll(dir, 0o755); err != nil {
-		return nil, fmt.Errorf("make folder of the metadata log: %w", err)
+		return nil, fmt.Errorf("create metadata log directory: %w", err)
 	}
 	id, err := checkpoint.ReadPartitionMetadata(e.FS(), dir)
 	if err == nil && id.IsZero() {
@@ -40,7 +49,7 @@ func openSegments(e env.Env, cfg *Config) (segments, error) {
 		return nil, err
 	}
 	if !id.IsZero() && id != uuid.Metadata {
-		return nil, fmt.Errorf("%s has the topic id %s, that of the metadata log is %s", dir, id, uuid.Metadata)
+		return nil, fmt.Errorf("%s has topic id %s, but the metadata log's is %s", dir, id, uuid.Metadata)
 	}
 	start, covered, err := snapshotEnds(e.FS(), dir)
 	if err != nil {
@@ -50,9 +59,10 @@ func openSegments(e env.Env, cfg *Config) (segments, error) {
 		StartOffset: start, Gapless: true, CoveredTo: covered,
 		Dir: dir, TopicPartition: storage.TopicPartition{Topic: Topic}, TopicID: uuid.Metadata, KeepIndexes: true,
 		Config: storage.LogConfig{
-			SegmentBytes: int(cfg.SegmentBytes), SegmentMs: cfg.SegmentMs, IndexBytes: metadataIndexBytes, IndexInterval: metadataIndexInterval,
+			SegmentBytes: int(o.SegmentBytes), SegmentMs: o.SegmentMs,
+			IndexBytes: metadataIndexBytes, IndexInterval: metadataIndexInterval,
 			FlushMessages: math.MaxInt64, FlushMs: math.MaxInt64, RetentionBytes: -1, RetentionMs: -1,
-			DeleteDelay: cfg.DeleteDelay, MaxMessageBytes: math.MaxInt32,
+			DeleteDelay: o.DeleteDelay, MaxMessageBytes: math.MaxInt32,
 		},
 	})
 	if err != nil {
@@ -61,8 +71,8 @@ func openSegments(e env.Env, cfg *Config) (segments, error) {
 	return &storageSegments{l, e}, l.Flush()
 }
 
-// snapshotEnds are the end offsets of the first and of the last snapshot; 0 if there are none. A log that was cleaned begins at
-// the first, and nothing else says so. Up to the last one all of the log could be missing.
+// snapshotEnds returns the end offsets of the first and the last snapshot, or zeros. The first is
+// the only record of the log start offset. Below the last, segments may be missing without loss.
 func snapshotEnds(fsys env.FS, dir string) (first, last int64, err error) {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
@@ -70,7 +80,7 @@ func snapshotEnds(fsys env.FS, dir string) (first, last int64, err error) {
 	}
 	found := false
 	for _, e := range entries { // sorted by name, and so by offset
-		if id, ok := ParseSnapshotName(e.Name()); ok {
+		if id, ok := snapshot.ParseName(e.Name()); ok {
 			if !found {
 				first, found = id.EndOffset, true
 			}
@@ -80,17 +90,18 @@ func snapshotEnds(fsys env.FS, dir string) (first, last int64, err error) {
 	return first, last, nil
 }
 
-// AppendAsLeader appends a batch that has its offset and epoch.
+// AppendAsLeader takes the follower's path, because the batch already has its offset and epoch.
 func (s *storageSegments) AppendAsLeader(b []byte, _ int32) error { return s.AppendAsFollower(b) }
 
-// EndOffsetForEpoch differs from the log's for epochs that are larger than all it knows: they end where the log does.
+// EndOffsetForEpoch differs from storage.Log's in that an epoch above the latest ends at the log
+// end offset.
 func (s *storageSegments) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	if last := s.LatestEpoch(); last >= 0 && epoch > last {
 		epoch = last
 	}
 	found, end := s.Log.EndOffsetForEpoch(epoch)
 	if found == epoch && epoch >= 0 && s.EpochAt(end-1) != epoch && end <= s.StartOffset() {
-		return -1, -1 // nothing of that epoch is left
+		return -1, -1 // no record of that epoch is left
 	}
 	return found, end
 }
@@ -103,7 +114,8 @@ func (s *storageSegments) Read(offset int64, maxBytes int) (Region, error) {
 	return Region{Part: env.Part{File: slice.File, Offset: slice.Pos, Length: int64(slice.Len)}, Release: slice.Release}, nil
 }
 
-// AdvanceStart moves the start; raft has made sure that it is below what is committed.
+// AdvanceStart lifts storage.Log's high watermark check, because raft has already verified that
+// offset is committed.
 func (s *storageSegments) AdvanceStart(offset int64) error {
 	s.SetHighWatermark(s.EndOffset())
 	if err := s.Log.AdvanceStart(offset); err != nil {

@@ -1,21 +1,20 @@
-package raft
+package snapshot
 
 import (
 	"bytes"
 	"os"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/raft/codec"
 	"github.com/ottla-io/ottla/internal/record"
 )
 
 // goldenBootstrap is the 0-0 snapshot that Kafka's own format tool wrote.
 func goldenBootstrap(t *testing.T) []byte {
 	t.Helper()
-	b, err := os.ReadFile("../record/testdata/bootstrap.checkpoint")
+	b, err := os.ReadFile("../../record/testdata/bootstrap.checkpoint")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -27,10 +26,10 @@ func TestSnapshotOfKafka(t *testing.T) {
 	want := goldenBootstrap(t)
 	e := real.New(real.Options{})
 	dir := t.TempDir()
-	if err := os.WriteFile(SnapshotPath(dir, bootstrapID), want, 0o400); err != nil {
+	if err := os.WriteFile(Path(dir, BootstrapID), want, 0o400); err != nil {
 		t.Fatal(err)
 	}
-	r, err := OpenSnapshot(e.FS(), dir, bootstrapID)
+	r, err := Open(e.FS(), dir, BootstrapID)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,8 +40,8 @@ func TestSnapshotOfKafka(t *testing.T) {
 	if _, ok, err := r.Next(); ok || err != nil {
 		t.Fatal("a second batch", ok, err)
 	}
-	if len(b.Records) != 6 || r.Head().KRaftVersion != 1 || r.Head().Voters.Len() != 1 {
-		t.Errorf("%d records, head %+v", len(b.Records), r.Head())
+	if len(b.Records) != 6 || r.Header().KRaftVersion != 1 || r.Header().Voters.Len() != 1 {
+		t.Errorf("%d records, head %+v", len(b.Records), r.Header())
 	}
 
 	var times []int64 // of the batches as they come
@@ -54,7 +53,7 @@ func TestSnapshotOfKafka(t *testing.T) {
 		times = append(times, batch.MaxTimestamp())
 	}
 	again := t.TempDir()
-	w, err := newSnapshotWriter(e.FS(), again, bootstrapID, r.Head(), snapshotOptions{suffix: "x", maxBatch: DefaultMaxBatchBytes, clock: func() int64 {
+	w, err := Create(e.FS(), again, BootstrapID, r.Header(), WriterOptions{Tag: "x", MaxBatchBytes: codec.MaxBatchBytes, Clock: func() int64 {
 		now := times[0]
 		times = times[1:]
 		return now
@@ -73,14 +72,14 @@ func TestSnapshotOfKafka(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	got, err := os.ReadFile(SnapshotPath(again, bootstrapID))
+	got, err := os.ReadFile(Path(again, BootstrapID))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(got, want) {
 		t.Errorf("written again:\n%x\nwant\n%x", got, want)
 	}
-	if fi, _ := os.Stat(SnapshotPath(again, bootstrapID)); fi.Mode() != 0o400 {
+	if fi, _ := os.Stat(Path(again, BootstrapID)); fi.Mode() != 0o400 {
 		t.Errorf("mode %v", fi.Mode())
 	}
 }
@@ -91,11 +90,11 @@ func TestDamagedSnapshot(t *testing.T) {
 	e := real.New(real.Options{})
 	dir := t.TempDir()
 	read := func(b []byte) error {
-		os.Remove(SnapshotPath(dir, bootstrapID))
-		if err := os.WriteFile(SnapshotPath(dir, bootstrapID), b, 0o400); err != nil {
+		os.Remove(Path(dir, BootstrapID))
+		if err := os.WriteFile(Path(dir, BootstrapID), b, 0o400); err != nil {
 			t.Fatal(err)
 		}
-		r, err := OpenSnapshot(e.FS(), dir, bootstrapID)
+		r, err := Open(e.FS(), dir, BootstrapID)
 		for ok := true; err == nil && ok; {
 			_, ok, err = r.Next()
 		}
@@ -122,38 +121,17 @@ func TestDamagedSnapshot(t *testing.T) {
 }
 
 func TestSnapshotNames(t *testing.T) {
-	id := SnapshotID{709, 3}
-	if got := id.String() + snapshotSuffix; got != "00000000000000000709-0000000003.checkpoint" {
+	id := ID{709, 3}
+	if got := id.String() + Suffix; got != "00000000000000000709-0000000003.checkpoint" {
 		t.Error(got)
 	}
-	if got, ok := ParseSnapshotName(id.String() + snapshotSuffix); !ok || got != id {
+	if got, ok := ParseName(id.String() + Suffix); !ok || got != id {
 		t.Error(got, ok)
 	}
 	for _, name := range []string{"", ".checkpoint", "00000000000000000709-0000000003.checkpoint.deleted", "0-0.checkpoint",
 		"-0000000000000000709-0000000003.checkpoint", "00000000000000000709-00000000x3.checkpoint", "bootstrap.checkpoint"} {
-		if id, ok := ParseSnapshotName(name); ok {
+		if id, ok := ParseName(name); ok {
 			t.Errorf("%q is %v", name, id)
-		}
-	}
-}
-
-func TestVoterSet(t *testing.T) {
-	s := NewVoterSet(Voter{Key: ReplicaKey{ID: 3}}, Voter{Key: ReplicaKey{ID: 1, DirectoryID: [16]byte{9}}})
-	if diff := cmp.Diff([]int32{1, 3}, s.IDs()); diff != "" {
-		t.Error(diff)
-	}
-	for _, c := range []struct {
-		key  ReplicaKey
-		want bool
-	}{
-		{ReplicaKey{ID: 3, DirectoryID: [16]byte{7}}, true}, // static: any directory
-		{ReplicaKey{ID: 1, DirectoryID: [16]byte{9}}, true},
-		{ReplicaKey{ID: 1, DirectoryID: [16]byte{8}}, false}, // another disk
-		{ReplicaKey{ID: 1}, false},
-		{ReplicaKey{ID: 2}, false},
-	} {
-		if got := s.Contains(c.key); got != c.want {
-			t.Errorf("Contains(%v) = %v", c.key, got)
 		}
 	}
 }

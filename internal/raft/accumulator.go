@@ -6,12 +6,14 @@ import (
 
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft/codec"
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// accumulator gives records their offsets before they are written. It is open while this node leads. What is prepared
-// while the quorum syncs an earlier batch shares the next one: that is all the lingering there is.
-type accumulator struct {
+// batchAccumulator is Kafka's BatchAccumulator. It assigns offsets to records before they are
+// written, and is open only while this node leads. It has no linger time: records that are prepared
+// during an fsync share the next batch.
+type batchAccumulator struct {
 	mu        sync.Mutex
 	maxBytes  int
 	open      bool
@@ -21,11 +23,11 @@ type accumulator struct {
 	spare     []*record.Builder
 	scheduled bool
 	upgraded  bool   // kraft.version was raised in this epoch
-	values    []byte // scratch
-	ends      []int
+	values    []byte // scratch space for the encoded records of one prepare call
+	ends      []int  // the end of each record in values
 }
 
-// preparedBatch is a batch of one or several atomic results, or one of control records.
+// preparedBatch holds either the records of one or more prepare calls, or control records.
 type preparedBatch struct {
 	builder *record.Builder
 	time    int64
@@ -33,24 +35,26 @@ type preparedBatch struct {
 	control bool
 }
 
-func newAccumulator(maxBytes int) *accumulator { return &accumulator{maxBytes: maxBytes} }
+func newBatchAccumulator(maxBytes int) *batchAccumulator {
+	return &batchAccumulator{maxBytes: maxBytes}
+}
 
-func (a *accumulator) begin(epoch int32, next int64) {
+func (a *batchAccumulator) begin(epoch int32, next int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.open, a.epoch, a.next, a.scheduled, a.upgraded = true, epoch, next, false, false
 	a.batches = nil
 }
 
-// close drops what was not written.
-func (a *accumulator) close() {
+// close drops the batches that were not written.
+func (a *batchAccumulator) close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.open, a.scheduled = false, false
 	a.batches = nil
 }
 
-func (a *accumulator) prepare(epoch int32, records []metadata.Versioned, now int64) (int64, error) {
+func (a *batchAccumulator) prepare(epoch int32, records []metadata.Versioned, now int64) (int64, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
@@ -87,15 +91,15 @@ func (a *accumulator) prepare(epoch int32, records []metadata.Versioned, now int
 	return a.next - 1, nil
 }
 
-// batchFor returns the batch that so many bytes of records go to.
-func (a *accumulator) batchFor(bytes int, now int64) *preparedBatch {
+// batchFor returns a batch with space for the given number of bytes.
+func (a *batchAccumulator) batchFor(bytes int, now int64) *preparedBatch {
 	if n := len(a.batches); n > 0 && !a.batches[n-1].control && a.batches[n-1].builder.Size()+bytes <= a.maxBytes {
 		return &a.batches[n-1]
 	}
 	return a.newBatch(now)
 }
 
-func (a *accumulator) newBatch(now int64) *preparedBatch {
+func (a *batchAccumulator) newBatch(now int64) *preparedBatch {
 	var b *record.Builder
 	if n := len(a.spare); n > 0 {
 		b, a.spare = a.spare[n-1], a.spare[:n-1]
@@ -108,8 +112,8 @@ func (a *accumulator) newBatch(now int64) *preparedBatch {
 	return &a.batches[len(a.batches)-1]
 }
 
-// prepareControl gives control records the next offsets, in a batch of their own, and returns the last one.
-func (a *accumulator) prepareControl(epoch int32, now int64, messages ...protocol.Message) (int64, error) {
+// prepareControl puts control records into a batch of their own and returns the last offset.
+func (a *batchAccumulator) prepareControl(epoch int32, now int64, messages ...protocol.Message) (int64, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
@@ -121,7 +125,7 @@ func (a *accumulator) prepareControl(epoch int32, now int64, messages ...protoco
 	p := a.newBatch(now)
 	p.control = true
 	for _, m := range messages {
-		if err := appendControl(p.builder, now, m); err != nil {
+		if err := codec.AppendControl(p.builder, now, m); err != nil {
 			panic(fmt.Sprintf("raft: encode %T: %v", m, err))
 		}
 	}
@@ -131,7 +135,7 @@ func (a *accumulator) prepareControl(epoch int32, now int64, messages ...protoco
 }
 
 // schedule reports whether an event must be posted.
-func (a *accumulator) schedule() bool {
+func (a *batchAccumulator) schedule() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.scheduled || len(a.batches) == 0 {
@@ -141,7 +145,7 @@ func (a *accumulator) schedule() bool {
 	return true
 }
 
-func (a *accumulator) drain() []preparedBatch {
+func (a *batchAccumulator) drain() []preparedBatch {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	out := a.batches
@@ -149,8 +153,8 @@ func (a *accumulator) drain() []preparedBatch {
 	return out
 }
 
-// recycle gives builders back whose bytes nobody needs any more.
-func (a *accumulator) recycle(done []preparedBatch) {
+// recycle keeps the builders of written batches for reuse.
+func (a *batchAccumulator) recycle(done []preparedBatch) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, p := range done {
@@ -164,13 +168,13 @@ type appendScheduled struct{}
 
 func (appendScheduled) event() string { return "append" }
 
-// onAppendScheduled writes what was prepared, with one sync for all of it, and counts it.
+// onAppendScheduled writes all prepared batches with a single fsync.
 func (q *Quorum) onAppendScheduled() {
-	l, ok := q.state.(*leader)
+	l, ok := q.state.(*leaderState)
 	if !ok {
-		return // what was prepared went with the leadership
+		return // the accumulator was emptied when leadership ended
 	}
-	batches := q.prepare.drain()
+	batches := q.accumulator.drain()
 	if len(batches) == 0 {
 		return
 	}
@@ -179,33 +183,34 @@ func (q *Quorum) onAppendScheduled() {
 		b, err := p.builder.Build()
 		if err == nil {
 			p.batch.Bytes = len(b)
-			if end := q.disk.EndOffset(); b.BaseOffset() != end {
-				panic(fmt.Sprintf("raft: append of offsets from %d at the end %d of the log", b.BaseOffset(), end))
+			if end := q.raftLog.EndOffset(); b.BaseOffset() != end {
+				panic(fmt.Sprintf("raft: batch starts at offset %d, but the log ends at %d", b.BaseOffset(), end))
 			}
-			err = q.disk.AppendAsLeader(b, q.election.Epoch)
+			err = q.raftLog.AppendAsLeader(b, q.election.Epoch)
 		}
 		if err == nil && p.control {
-			err = q.noteControls(b)
+			err = q.applyControlRecords(b)
 			q.votersChanged()
 		}
 		if err != nil {
 			q.fault(fmt.Errorf("append to metadata log at offset %d: %w", p.batch.BaseOffset, err))
 			return
 		}
-		q.tail = append(q.tail, p.batch)
+		q.undelivered = append(q.undelivered, p.batch)
 		q.Counters.Appended.Add(b.NextOffset() - b.BaseOffset())
 	}
-	q.prepare.recycle(batches)
+	q.accumulator.recycle(batches)
 	q.syncLeaderLog(l)
 }
 
-// syncLeaderLog makes what was appended durable; only then it counts.
-func (q *Quorum) syncLeaderLog(l *leader) {
-	if err := q.disk.Flush(); err != nil {
+// syncLeaderLog syncs the log. Only then do the records count towards the high watermark and go to
+// followers.
+func (q *Quorum) syncLeaderLog(l *leaderState) {
+	if err := q.raftLog.Flush(); err != nil {
 		q.fault(fmt.Errorf("sync metadata log: %w", err))
 		return
 	}
-	l.durable = q.disk.EndOffset()
+	l.syncedOffset = q.raftLog.EndOffset()
 	q.updateLocalReplica(l)
-	q.wakeFetches(false)
+	q.completeFetches(false)
 }

@@ -1,0 +1,147 @@
+package raft
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+)
+
+// A node that cannot reach a leader reports it after unreachableInfo, when an election should be
+// over. From unreachableWarn on, which outlasts the restart of a controller, it warns at intervals.
+const (
+	unreachableInfo     = 3 * time.Second
+	unreachableWarn     = 10 * time.Second
+	unreachableInterval = time.Minute
+)
+
+// diagnostics limits how often the node logs why it has no leader. A successful fetch or the end of
+// its own leadership resets it.
+type diagnostics struct {
+	loggedWrongCluster bool
+	loggedDuplicateID  bool
+	loggedSecondLeader bool
+
+	lastErrors   map[string]error // by address
+	failingSince time.Duration
+	nextReport   time.Duration
+}
+
+// logTransition logs the state that the node has just entered. Pre-votes repeat for as long as
+// there is no majority, so only the one that gives up a working leader is logged at INFO.
+func (q *Quorum) logTransition(previous state, reason string) {
+	e := q.election
+	q.logger.Debug("Changed quorum state", "from", previous.name(), "to", q.state.name(), "epoch", e.Epoch,
+		"leader", e.LeaderID, "votedFor", e.Voted.ID, "reason", reason)
+	switch s := q.state.(type) {
+	case *prospectiveState:
+		if f, ok := previous.(*followerState); ok && f.hasFetched {
+			if f.leaderResigned {
+				reason = causes["end-epoch"]
+			}
+			q.loggedLeader = LeaderAndEpoch{}
+			q.logger.Info("Lost quorum leader", "leader", e.LeaderID, "epoch", e.Epoch, "reason", reason)
+		}
+	case *candidateState:
+		if !s.won() {
+			q.logger.Info("Started quorum election", "epoch", e.Epoch, "reason", reason)
+		}
+	case *leaderState:
+		q.logger.Info("Became quorum leader", "epoch", e.Epoch, "voters", q.voters().IDs(), "votes", s.grantingVoters)
+	case *resignedState:
+		if l, ok := previous.(*leaderState); ok {
+			q.logResignation(l, reason)
+		}
+	case *unattachedState, *followerState:
+		if _, ok := previous.(*leaderState); ok {
+			q.logger.Info("Lost quorum leadership", "epoch", e.Epoch, "reason", "another node is in a later epoch")
+		}
+	}
+}
+
+func (q *Quorum) logResignation(l *leaderState, reason string) {
+	if _, ok := q.currentEvent.(checkQuorum); ok {
+		silent := slices.DeleteFunc(q.voters().IDs(), func(id int32) bool { return id == q.cfg.NodeID || l.fetchedVoters[id] })
+		q.logger.Warn("Resigned as quorum leader without a majority; check the silent voters and the network",
+			"epoch", q.election.Epoch, "silentVoters", silent, "timeout", q.checkQuorumTimeout())
+		return
+	}
+	if l.removed {
+		reason = "this node was removed from the voter set"
+	}
+	q.logger.Info("Resigned as quorum leader", "epoch", q.election.Epoch, "reason", reason)
+}
+
+// logFollowing logs the first successful fetch from a new leader, or from one that was given up.
+func (q *Quorum) logFollowing() {
+	current := LeaderAndEpoch{q.election.LeaderID, q.election.Epoch}
+	if current != q.loggedLeader || q.diagnostics.nextReport > q.diagnostics.failingSince+unreachableInfo {
+		q.loggedLeader = current
+		q.logger.Info("Following quorum leader", "leader", current.LeaderID, "epoch", current.Epoch)
+	}
+}
+
+// logVoterChange logs the voter set at offset if it replaced a different one.
+func (q *Quorum) logVoterChange(before *VoterSet, offset int64) {
+	if now := q.voters(); before.Len() > 0 && now.String() != before.String() {
+		q.logger.Info("Changed quorum voters", "offset", offset, "previous", before.IDs(), "voters", now.String())
+	}
+}
+
+// reportFetchError logs why a fetch has not found a leader.
+func (q *Quorum) reportFetchError(to destination, err error) {
+	if !errors.Is(err, kerr.InconsistentClusterId) {
+		q.reportUnreachable(to, err)
+	} else if !q.diagnostics.loggedWrongCluster {
+		q.diagnostics.loggedWrongCluster = true
+		q.logger.Error("Controller belongs to another cluster; check the quorum addresses and this node's directories",
+			"address", to.address, "localClusterId", q.cfg.ClusterID)
+	}
+}
+
+// reportUnreachable records a failed Fetch or Vote, and logs the addresses if the failures persist.
+func (q *Quorum) reportUnreachable(to destination, err error) {
+	d, now := &q.diagnostics, q.env.Monotonic()
+	_, isLeader := q.state.(*leaderState)
+	if f, ok := q.state.(*followerState); isLeader || ok && f.hasFetched && f.failures == 0 {
+		return // a late result of a search that has succeeded
+	}
+	if d.lastErrors == nil {
+		d.lastErrors, d.failingSince, d.nextReport = map[string]error{}, now, now+unreachableInfo
+	}
+	d.lastErrors[to.address] = err
+	if now < d.nextReport {
+		return
+	}
+	var tried []string
+	for _, address := range slices.Sorted(maps.Keys(d.lastErrors)) {
+		tried = append(tried, fmt.Sprintf("%s (%v)", address, d.lastErrors[address]))
+	}
+	if now < d.failingSince+unreachableWarn {
+		d.nextReport = d.failingSince + unreachableWarn
+		q.logger.Info("Cannot reach a quorum leader yet", "tried", strings.Join(tried, ", "))
+		return
+	}
+	d.nextReport = now + unreachableInterval
+	q.logger.Warn("Cannot reach a quorum leader; check that a majority of the controllers is up and reachable",
+		"tried", strings.Join(tried, ", "), "since", (now - d.failingSince).Round(time.Second))
+}
+
+// reportInconsistentLeader logs a leader and epoch that contradict this node's state.
+func (q *Quorum) reportInconsistentLeader(leaderID, epoch int32) {
+	d := &q.diagnostics
+	switch duplicateID := leaderID == q.cfg.NodeID && epoch > q.election.Epoch; {
+	case duplicateID && !d.loggedDuplicateID:
+		d.loggedDuplicateID = true
+		q.logger.Error("Quorum leader has this node's id; check for a duplicate node.id or a lost disk",
+			"leader", leaderID, "epoch", epoch)
+	case !duplicateID && !d.loggedSecondLeader:
+		d.loggedSecondLeader = true
+		q.logger.Error("Another node reports a different quorum leader; check that all controllers have the same voters",
+			"reportedLeader", leaderID, "reportedEpoch", epoch, "leader", q.election.LeaderID, "epoch", q.election.Epoch)
+	}
+}

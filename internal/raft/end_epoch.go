@@ -1,0 +1,185 @@
+package raft
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// EndQuorumEpoch (key 54) tells the voters that the leader has resigned, and names its preferred
+// successors. v0 KIP-595; v1 directory ids and endpoints, KIP-853.
+// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (wrong topic, top level),
+// FENCED_LEADER_EPOCH, INVALID_REQUEST.
+
+type endEpochRequest struct {
+	version int16
+	req     *protocol.EndQuorumEpochRequest
+	respond func(*protocol.EndQuorumEpochResponse)
+}
+
+func (endEpochRequest) event() string { return "end-epoch" }
+
+// EndQuorumEpoch handles a leader's resignation.
+func (q *Quorum) EndQuorumEpoch(
+	ctx *rpc.Context, req *protocol.EndQuorumEpochRequest, respond func(*protocol.EndQuorumEpochResponse),
+) {
+	q.post(endEpochRequest{ctx.APIVersion, req, respond})
+}
+
+func endEpochError(code int16) *protocol.EndQuorumEpochResponse {
+	r := protocol.NewEndQuorumEpochResponse()
+	r.ErrorCode = code
+	return r
+}
+
+func (q *Quorum) onEndEpochRequest(ev endEpochRequest) {
+	ev.respond(q.handleEndEpoch(ev.version, ev.req))
+}
+
+func (q *Quorum) handleEndEpoch(version int16, req *protocol.EndQuorumEpochRequest) *protocol.EndQuorumEpochResponse {
+	if !q.sameCluster(req.ClusterId) {
+		return endEpochError(kerr.InconsistentClusterId.Code)
+	}
+	if len(req.Topics) != 1 || req.Topics[0].TopicName != Topic ||
+		len(req.Topics[0].Partitions) != 1 || req.Topics[0].Partitions[0].PartitionIndex != 0 {
+		return endEpochError(kerr.InvalidRequest.Code)
+	}
+	p := &req.Topics[0].Partitions[0]
+	code := q.checkVoterRequest(p.LeaderId, p.LeaderEpoch)
+	if code == 0 {
+		endpoints := q.endpointsOf(p.LeaderId)
+		if len(req.LeaderEndpoints) > 0 {
+			endpoints = nil
+			for _, e := range req.LeaderEndpoints {
+				endpoints = append(endpoints, Endpoint{e.Name, e.Host, e.Port})
+			}
+		}
+		if !q.maybeTransition(p.LeaderId, p.LeaderEpoch, endpoints) {
+			code = kerr.InvalidRequest.Code
+		} else if f, ok := q.state.(*followerState); ok && q.election.LeaderID == p.LeaderId && q.isVoter() {
+			q.shortenFetchTimeout(f, p)
+		}
+	}
+	if q.stopped {
+		return endEpochError(brokerNotAvailable)
+	}
+	r := protocol.NewEndQuorumEpochResponse()
+	r.Topics = []protocol.EndQuorumEpochResponseTopicData{{
+		TopicName: Topic,
+		Partitions: []protocol.EndQuorumEpochResponsePartitionData{{
+			ErrorCode: code, LeaderId: q.election.LeaderID, LeaderEpoch: q.election.Epoch,
+		}},
+	}}
+	if e, ok := q.leaderEndpoint(); ok && version >= 1 {
+		r.NodeEndpoints = []protocol.EndQuorumEpochResponseNodeEndpoint{{NodeId: q.election.LeaderID, Host: e.Host, Port: e.Port}}
+	}
+	return r
+}
+
+// shortenFetchTimeout brings the next election forward. The first preferred successor starts at
+// once, and the others back off.
+func (q *Quorum) shortenFetchTimeout(f *followerState, p *protocol.EndQuorumEpochRequestPartitionData) {
+	var successors []int32
+	for _, c := range p.PreferredCandidates {
+		successors = append(successors, c.CandidateId)
+	}
+	if len(successors) == 0 {
+		successors = p.PreferredSuccessors
+	}
+	wait := q.cfg.ElectionBackoffMax
+	if i := slices.Index(successors, q.cfg.NodeID); i == 0 {
+		wait = 0
+	} else if i > 0 {
+		// The backoff doubles with each rank, and jitter keeps two voters from starting together.
+		ceiling := min(int64(q.cfg.ElectionBackoffMax/time.Millisecond), int64(q.cfg.RetryBackoff/time.Millisecond)<<min(i, 20))
+		if ceiling > 1 {
+			ceiling = ceiling/2 + int64(q.env.Rand().IntN(int(ceiling/2+1)))
+		}
+		wait = time.Duration(ceiling) * time.Millisecond
+	}
+	q.logger.Debug("Quorum leader resigned", "leader", p.LeaderId, "epoch", p.LeaderEpoch, "electionBackoff", wait)
+	f.fetchDeadline = q.env.Monotonic() + wait
+	f.leaderResigned = true
+	q.after(wait, fetchTimeout{q.generation})
+}
+
+// sendEndEpoch announces the resignation to the voters that have not acknowledged it.
+func (q *Quorum) sendEndEpoch(s *resignedState) {
+	for _, id := range s.unacked {
+		voter := q.voters().Get(id)
+		if voter == nil || s.inFlight[id] {
+			continue
+		}
+		to, ok := q.destination(id, voter.Endpoints)
+		if !ok {
+			continue
+		}
+		s.inFlight[id] = true
+		req := protocol.NewEndQuorumEpochRequest()
+		req.ClusterId = &q.cfg.ClusterID
+		p := protocol.EndQuorumEpochRequestPartitionData{LeaderId: q.cfg.NodeID, LeaderEpoch: q.election.Epoch}
+		for _, k := range s.preferred {
+			p.PreferredCandidates = append(p.PreferredCandidates, protocol.EndQuorumEpochRequestReplicaInfo{
+				CandidateId: k.ID, CandidateDirectoryId: k.DirectoryID,
+			})
+		}
+		req.Topics = []protocol.EndQuorumEpochRequestTopicData{{
+			TopicName: Topic, Partitions: []protocol.EndQuorumEpochRequestPartitionData{p},
+		}}
+		for _, e := range q.cfg.Listeners {
+			req.LeaderEndpoints = append(req.LeaderEndpoints, protocol.EndQuorumEpochRequestLeaderEndpoint{
+				Name: e.Name, Host: e.Host, Port: e.Port,
+			})
+		}
+		generation := q.generation
+		q.send(to, req, 1, func(resp protocol.Response, err error) Event {
+			r, _ := resp.(*protocol.EndQuorumEpochResponse)
+			return endEpochResponse{generation, id, r, err}
+		})
+	}
+}
+
+type endEpochResponse struct {
+	generation uint64
+	from       int32
+	resp       *protocol.EndQuorumEpochResponse
+	err        error
+}
+
+func (endEpochResponse) event() string { return "end-epoch-response" }
+
+func (q *Quorum) onEndEpochResponse(ev endEpochResponse) {
+	s, ok := q.state.(*resignedState)
+	ok = ok && ev.generation == q.generation
+	if ok {
+		delete(s.inFlight, ev.from)
+	}
+	if ev.err == nil && ev.resp != nil && ev.resp.ErrorCode == 0 &&
+		len(ev.resp.Topics) == 1 && len(ev.resp.Topics[0].Partitions) == 1 {
+		p := &ev.resp.Topics[0].Partitions[0]
+		q.handleCommonResponse(p.ErrorCode, p.LeaderId, p.LeaderEpoch, nil)
+		if ok && ev.generation == q.generation && p.ErrorCode == 0 {
+			s.unacked = slices.DeleteFunc(s.unacked, func(id int32) bool { return id == ev.from })
+			return
+		}
+	}
+	if !ok || ev.generation != q.generation {
+		return
+	}
+	if errors.Is(ev.err, env.ErrRefused) {
+		s.down[ev.from] = true
+	}
+	running := slices.DeleteFunc(q.voters().IDs(), func(id int32) bool { return s.down[id] })
+	if q.stopping != nil && len(running) <= q.voters().Len()/2 {
+		q.logger.Info("Stopping without a successor as quorum leader", "reason", "no majority of the voters is running",
+			"runningVoters", running)
+		q.completeShutdown()
+		return
+	}
+	q.after(q.cfg.RetryBackoff, retryRequests{q.generation})
+}

@@ -1,0 +1,141 @@
+package raft
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/raft/quorumstate"
+)
+
+type start struct{}
+
+func (start) event() string { return "start" }
+
+// onStart resumes the role that quorum-state implies. A sole voter then elects itself at once.
+func (q *Quorum) onStart() {
+	if q.started {
+		return
+	}
+	e, voters := q.election, q.voters()
+	self := q.cfg.key()
+	switch last := q.raftLog.LastEpoch(); {
+	case e.Epoch < last:
+		q.logger.Warn("The quorum-state file is behind the metadata log; check whether it was lost or restored",
+			"dir", q.raftLog.Dir(), "storedEpoch", e.Epoch, "logEpoch", last)
+		e = quorumstate.Election{Epoch: last, LeaderID: NoNode, Voted: ReplicaKey{ID: NoNode}}
+		q.enterUnattached(e, q.deadlineIn(q.randomElectionTimeout()))
+	case e.LeaderID == q.cfg.NodeID:
+		// The node led this epoch before the restart, and must not append in it again. Naming
+		// successors lets them start an election without the full backoff.
+		var successors []ReplicaKey
+		for _, v := range voters.Except(q.cfg.NodeID) {
+			if q.cfg.EarlyPreVote {
+				successors = append(successors, v.Key)
+			}
+		}
+		q.enterResigned(q.newResigned(successors), true)
+	case e.VotedFor(self) && q.isVoter():
+		q.enterCandidate(e)
+	case e.LeaderID != NoNode && len(q.endpointsOf(e.LeaderID)) > 0:
+		q.enterFollower(e, q.endpointsOf(e.LeaderID))
+	default:
+		if e.LeaderID != NoNode {
+			q.logger.Debug("Starting unattached because the last leader is not in the voter set",
+				"leader", e.LeaderID, "voters", voters.IDs())
+		}
+		q.enterUnattached(e, q.deadlineIn(q.randomElectionTimeout()))
+	}
+	if q.stopped {
+		return
+	}
+	if q.cfg.Voter && voters.IsOnly(self) {
+		switch q.state.(type) {
+		case *unattachedState, *followerState, *resignedState:
+			q.transitionToProspective()
+		case *prospectiveState, *candidateState, *leaderState:
+		}
+	}
+	if !q.stopped {
+		q.onClean()
+	}
+}
+
+// shutdown is the event of Quorum.Shutdown.
+type shutdown struct {
+	done func()
+}
+
+func (shutdown) event() string { return "shutdown" }
+
+type shutdownTimeout struct{}
+
+func (shutdownTimeout) event() string { return "shutdown-timeout" }
+
+// shutdownWait is how long a stopping leader waits for its successor.
+const shutdownWait = 5 * time.Second
+
+// Shutdown leaves the quorum. A leader first resigns and waits briefly for a successor. done is
+// called once the files are closed.
+func (q *Quorum) Shutdown(done func()) { q.post(shutdown{done}) }
+
+func (q *Quorum) onShutdown(ev shutdown) {
+	q.logger.Debug("Leaving the quorum")
+	q.stopping = &ev
+	l, isLeader := q.state.(*leaderState)
+	if isLeader {
+		q.onAppendScheduled()
+	}
+	if !isLeader || len(l.replicas) <= 1 {
+		q.completeShutdown()
+		return
+	}
+	q.queue.After(shutdownWait, "shutdown-timeout", func() { q.Handle(shutdownTimeout{}) })
+	q.transitionToResigned(l)
+}
+
+// maybeCompleteShutdown ends a resigned leader's wait once it follows its successor.
+func (q *Quorum) maybeCompleteShutdown() {
+	if _, follows := q.state.(*followerState); follows && q.stopping != nil {
+		q.completeShutdown()
+	}
+}
+
+func (q *Quorum) completeShutdown() {
+	if q.stopping == nil || q.stopped {
+		return
+	}
+	done := q.stopping.done
+	q.stopped = true
+	q.accumulator.close()
+	q.completeFetches(true)
+	q.abandonChange()
+	q.stopTimers()
+	if q.cleanTimer != nil {
+		q.cleanTimer.Stop()
+	}
+	if err := errors.Join(q.raftLog.Flush(), q.raftLog.Close()); err != nil {
+		q.logger.Error("Cannot close the metadata log", "dir", q.raftLog.Dir(), "error", err)
+	}
+	if q.net != nil {
+		q.net.close()
+	}
+	q.logger.Debug("Left the quorum")
+	q.queue.Close(done)
+}
+
+// fault stops the quorum after an error that it cannot recover from, usually of the disk.
+func (q *Quorum) fault(err error) {
+	if q.stopped {
+		return
+	}
+	q.stopped = true
+	q.accumulator.close()
+	q.stopTimers()
+	q.abandonChange()
+	q.logger.Error("Stopped the quorum after a metadata log failure", "dir", q.raftLog.Dir(), "error", err)
+	if q.cfg.OnFault == nil {
+		panic(fmt.Sprintf("raft: %v", err))
+	}
+	q.cfg.OnFault(err)
+}

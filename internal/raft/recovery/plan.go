@@ -1,0 +1,204 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft/codec"
+	"github.com/ottla-io/ottla/internal/raft/quorumstate"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
+)
+
+// Plan describes one recovery. The package comment explains why it is safe.
+type Plan struct {
+	Node    *Survivor      // the node that continues as the only voter
+	Longest *Survivor      // the survivor whose log it takes; Node itself if no log is longer
+	Voter   voterset.Voter // Node's entry in the new voter set
+	Epoch   int32          // the new epoch
+}
+
+// epochGap is the distance from the latest known epoch to the new one. An election takes about a
+// second, so the lost voters would have needed eleven days of elections to close the gap.
+const epochGap = 1_000_000
+
+// MajorityError reports that a majority of the voters survives, so no recovery is needed.
+type MajorityError struct{ Surviving, Voters int }
+
+func (e *MajorityError) Error() string {
+	return fmt.Sprintf("%d of %d voters survive, which is a majority: start them, and they elect a leader that has every committed record",
+		e.Surviving, e.Voters)
+}
+
+// NewPlan plans the recovery of node from its own log and those of the other survivors, which may
+// include brokers. It fails with *MajorityError, or if the survivors belong to different clusters,
+// include one directory twice, or hold no records.
+func NewPlan(node *Survivor, others []*Survivor, endpoints []voterset.Endpoint) (*Plan, error) {
+	all := append([]*Survivor{node}, others...)
+	p := &Plan{
+		Node: node, Longest: longest(all),
+		Voter: voterset.Voter{Key: node.Key, Endpoints: endpoints, MaxKRaft: voterset.MaxKRaftVersion},
+	}
+	seen := map[voterset.ReplicaKey]string{}
+	surviving, lastEpoch := 0, int32(0)
+	for _, s := range all {
+		if other, ok := seen[s.Key]; ok {
+			return nil, fmt.Errorf("%s and %s are the same directory of node %d", other, s.Dir, s.Key.ID)
+		}
+		seen[s.Key] = s.Dir
+		if s.ClusterID != node.ClusterID {
+			return nil, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s", node.Dir, node.ClusterID, s.Dir, s.ClusterID)
+		}
+		if p.Longest.Voters.Contains(s.Key) {
+			surviving++
+		}
+		lastEpoch = max(lastEpoch, s.Election.Epoch, s.LastEpoch)
+	}
+	switch voters := p.Longest.Voters.Len(); {
+	case p.Longest.EndOffset == 0:
+		return nil, errors.New("none of the directories holds a metadata record")
+	case surviving > voters/2 && voters > 0:
+		return nil, &MajorityError{surviving, voters}
+	case lastEpoch > math.MaxInt32-2*epochGap:
+		return nil, fmt.Errorf("epoch %d is too close to the largest epoch for a recovery", lastEpoch)
+	}
+	p.Epoch = lastEpoch + epochGap
+	return p, nil
+}
+
+// Run copies the node's metadata log to the directory backup, which must not exist, and then
+// carries out the plan. After an error or a crash, the recovery can be repeated from a new plan.
+func (p *Plan) Run(e env.Env, o raftlog.SegmentOptions, backup string) error {
+	to := raftlog.Dir(p.Node.Dir)
+	if _, err := p.Node.fsys.Stat(backup); !errors.Is(err, fs.ErrNotExist) {
+		return errors.Join(fmt.Errorf("backup directory %s already exists", backup), err)
+	}
+	if err := copyDir(p.Node.fsys, to, p.Node.fsys, backup); err != nil {
+		return fmt.Errorf("make a backup: %w", err)
+	}
+	if p.Longest != p.Node {
+		if err := emptyDir(p.Node.fsys, to); err != nil {
+			return err
+		}
+		if err := copyDir(p.Longest.fsys, raftlog.Dir(p.Longest.Dir), p.Node.fsys, to, quorumstate.FileName); err != nil {
+			return fmt.Errorf("take over the log of %s: %w", p.Longest.Dir, err)
+		}
+	}
+	if err := p.beginEpoch(e, o); err != nil {
+		return fmt.Errorf("begin epoch %d: %w", p.Epoch, err)
+	}
+	return nil
+}
+
+// beginEpoch appends the first batch of the new epoch, and then records the leader in quorum-state.
+// A node that starts between the two steps takes the epoch from its log.
+func (p *Plan) beginEpoch(e env.Env, o raftlog.SegmentOptions) error {
+	dir := raftlog.Dir(p.Node.Dir)
+	s, err := raftlog.OpenSegments(e, dir, o)
+	if err != nil {
+		return err
+	}
+	log, err := load(e, dir, s)
+	if err != nil {
+		return errors.Join(err, s.Close())
+	}
+	if end := log.End(); end != p.Longest.end() {
+		err := fmt.Errorf("the log ends at offset %d of epoch %d, but the plan expects offset %d of epoch %d",
+			end.Offset, end.Epoch, p.Longest.EndOffset, p.Longest.LastEpoch)
+		return errors.Join(err, s.Close())
+	}
+	voters, id := voterset.New(p.Voter), p.Voter.Key.ID
+	change, version := protocol.NewLeaderChangeMessage(), protocol.NewKRaftVersionRecord()
+	change.LeaderId, version.KRaftVersion = id, voterset.MaxKRaftVersion
+	change.Voters = []protocol.LeaderChangeMessageVoter{{VoterId: id}}
+	change.GrantingVoters = change.Voters
+	b, err := codec.ControlBatch(log.EndOffset(), p.Epoch, e.Now().UnixMilli(), change, version, voters.Record())
+	if err == nil {
+		err = log.AppendAsLeader(b, p.Epoch)
+	}
+	if err == nil {
+		err = log.Flush()
+	}
+	if err = errors.Join(err, s.Close()); err != nil {
+		return err
+	}
+	election := quorumstate.Election{Epoch: p.Epoch, LeaderID: id, Voted: voterset.ReplicaKey{ID: voterset.NoNode}}
+	return quorumstate.Write(e.FS(), dir, election, voterset.MaxKRaftVersion, voters)
+}
+
+// load reads everything that a starting node reads, so that damage shows before the append.
+func load(e env.Env, dir string, s raftlog.Segments) (*raftlog.Log, error) {
+	log, err := raftlog.Load(e, dir, s)
+	if err == nil {
+		err = log.LoadHistory(voterset.NewHistory(nil))
+	}
+	if err == nil {
+		_, err = quorumstate.Read(e.FS(), dir)
+	}
+	return log, err
+}
+
+// copyDir durably copies the files of a directory, except those named in skip. Each copy gets its
+// final name only when it is complete.
+func copyDir(from env.FS, source string, to env.FS, target string, skip ...string) error {
+	if err := to.MkdirAll(target, 0o755); err != nil {
+		return err
+	}
+	entries, err := from.ReadDir(source)
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		name := entry.Name()
+		leftover := strings.HasSuffix(name, snapshot.PartSuffix) || strings.HasSuffix(name, snapshot.DeletedSuffix)
+		if !entry.IsDir() && !leftover && !slices.Contains(skip, name) {
+			if err := copyFile(from, filepath.Join(source, name), to, filepath.Join(target, name)); err != nil {
+				return err
+			}
+		}
+	}
+	return errors.Join(to.SyncDir(target), to.SyncDir(filepath.Dir(target)))
+}
+
+func copyFile(from env.FS, source string, to env.FS, target string) error {
+	in, err := from.Open(source, os.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	size, err := in.Size()
+	if err != nil {
+		return err
+	}
+	part := target + snapshot.PartSuffix
+	out, err := to.Open(part, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.NewOffsetWriter(out, 0), io.NewSectionReader(in, 0, size))
+	if err == nil {
+		err = out.Sync()
+	}
+	if err = errors.Join(err, out.Close()); err != nil {
+		return err
+	}
+	return to.Rename(part, target)
+}
+
+func emptyDir(fsys env.FS, dir string) error {
+	entries, err := fsys.ReadDir(dir)
+	for _, entry := range entries {
+		err = errors.Join(err, fsys.RemoveAll(filepath.Join(dir, entry.Name())))
+	}
+	return errors.Join(err, fsys.SyncDir(dir))
+}

@@ -1,0 +1,184 @@
+package recovery
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/raft/codec"
+	"github.com/ottla-io/ottla/internal/raft/quorumstate"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+)
+
+// Survivor describes the copy of the metadata log that a stopped node holds.
+type Survivor struct {
+	Dir       string // the metadata directory, with meta.properties
+	ClusterID string
+	Key       voterset.ReplicaKey
+	Election  quorumstate.Election
+
+	LastEpoch  int32 // of the last record
+	EndOffset  int64
+	LastAppend int64 // append time of the last record in milliseconds, or -1
+	// Snapshot is the newest snapshot. Everything below it was committed; a stopped node does not
+	// know how much of the rest was.
+	Snapshot snapshot.ID
+	// KRaftVersion and Voters are those in force at the end of the log. Under kraft.version 0 the
+	// voters come from quorum-state, which stores only their ids.
+	KRaftVersion int16
+	Voters       *voterset.Set
+
+	fsys env.FS
+}
+
+func (s *Survivor) end() raftlog.OffsetAndEpoch {
+	return raftlog.OffsetAndEpoch{Epoch: s.LastEpoch, Offset: s.EndOffset}
+}
+
+// ReadSurvivor reads a stopped node's metadata directory as its next start would find it, and
+// changes nothing. It fails if the directory is not formatted, or if quorum-state or the snapshot
+// is damaged.
+func ReadSurvivor(fsys env.FS, metadataDir string) (*Survivor, error) {
+	meta, err := checkpoint.ReadMetaProperties(fsys, metadataDir)
+	if err != nil {
+		return nil, err
+	}
+	s := &Survivor{
+		Dir: metadataDir, ClusterID: meta.ClusterID, LastAppend: -1, fsys: fsys,
+		Key: voterset.ReplicaKey{ID: meta.NodeID, DirectoryID: meta.DirectoryID},
+	}
+	if s.Election, err = quorumstate.Read(fsys, raftlog.Dir(metadataDir)); err != nil {
+		return nil, err
+	}
+	static, err := quorumstate.ReadStaticVoters(fsys, raftlog.Dir(metadataDir))
+	if err != nil {
+		return nil, err
+	}
+	h := voterset.NewHistory(static)
+	if err := s.read(h); err != nil {
+		return nil, err
+	}
+	latest := h.Latest()
+	s.KRaftVersion, s.Voters = latest.KRaftVersion, latest.Voters
+	return s, nil
+}
+
+// read finds the newest snapshot and the end of the log, and adds their voter sets to h.
+func (s *Survivor) read(h *voterset.History) error {
+	dir := raftlog.Dir(s.Dir)
+	entries, err := s.fsys.ReadDir(dir)
+	if err != nil {
+		return fmt.Errorf("read metadata log: %w", err)
+	}
+	var segments []int64
+	found := false
+	for _, e := range entries { // sorted by name, and so by offset
+		if id, ok := snapshot.ParseName(e.Name()); ok {
+			s.Snapshot, found = id, true
+		} else if base, ok := raftlog.SegmentBase(e.Name()); ok {
+			segments = append(segments, base)
+		}
+	}
+	if found {
+		header, err := checkSnapshot(s.fsys, dir, s.Snapshot)
+		if err != nil {
+			return err
+		}
+		h.Reset(s.Snapshot.EndOffset, header.KRaftVersion, header.Voters)
+		if s.Snapshot != snapshot.BootstrapID {
+			s.LastEpoch, s.EndOffset, s.LastAppend = s.Snapshot.Epoch, s.Snapshot.EndOffset, header.LastContainedLogTime
+		}
+	}
+	return s.readSegments(segments, h)
+}
+
+// checkSnapshot reads a whole snapshot to verify it, and returns its header.
+func checkSnapshot(fsys env.FS, logDir string, id snapshot.ID) (snapshot.Header, error) {
+	reader, err := snapshot.Open(fsys, logDir, id)
+	if err != nil {
+		return snapshot.Header{}, err
+	}
+	for {
+		if _, more, err := reader.Next(); err != nil || !more {
+			return reader.Header(), err
+		}
+	}
+}
+
+// readSegments reads up to the first damaged or missing batch, where the next start would truncate
+// the log. Gaps below the snapshot do not matter.
+func (s *Survivor) readSegments(bases []int64, h *voterset.History) error {
+	end, last := int64(-1), record.Batch(nil)
+	for _, base := range bases {
+		if end >= 0 && base != end && base > s.Snapshot.EndOffset {
+			break
+		}
+		batch, err := s.readSegment(base, h)
+		if err != nil {
+			return err
+		}
+		end = base
+		if batch != nil {
+			end, last = batch.NextOffset(), batch
+		}
+	}
+	if last != nil && (raftlog.OffsetAndEpoch{last.LeaderEpoch(), end}).AtLeast(s.end()) {
+		s.LastEpoch, s.EndOffset, s.LastAppend = last.LeaderEpoch(), end, last.MaxTimestamp()
+	}
+	return nil
+}
+
+// readSegment adds a segment's voter sets to h and returns its last valid batch, or nil.
+func (s *Survivor) readSegment(base int64, h *voterset.History) (last record.Batch, err error) {
+	path := filepath.Join(raftlog.Dir(s.Dir), fmt.Sprintf("%020d%s", base, raftlog.SegmentSuffix))
+	f, err := s.fsys.Open(path, os.O_RDONLY, 0)
+	if err != nil {
+		return nil, fmt.Errorf("read metadata log: %w", err)
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil {
+		return nil, fmt.Errorf("read metadata log: %w", err)
+	}
+	for pos, next := int64(0), base; pos < size; {
+		b, err := codec.ReadAt(f, pos, size)
+		if ioErr := new(fs.PathError); errors.As(err, &ioErr) {
+			return nil, fmt.Errorf("read metadata log: %w", err)
+		}
+		if err != nil || b.BaseOffset() != next {
+			break
+		}
+		if b.LastOffset() >= s.Snapshot.EndOffset && b.IsControl() {
+			_, controls, err := codec.Decode(b)
+			if err != nil {
+				return nil, fmt.Errorf("read %s: %w", path, err)
+			}
+			for _, c := range controls {
+				h.Add(c.Offset, c.Message)
+			}
+		}
+		last, next, pos = b, b.NextOffset(), pos+int64(len(b))
+	}
+	return last, nil
+}
+
+// longest returns the survivor with the most up-to-date log, the first one in case of a tie.
+func longest(all []*Survivor) *Survivor {
+	return slices.MaxFunc(all, func(a, b *Survivor) int {
+		switch {
+		case a.end() == b.end():
+			return 0
+		case a.end().AtLeast(b.end()):
+			return 1
+		}
+		return -1
+	})
+}

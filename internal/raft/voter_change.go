@@ -1,0 +1,452 @@
+package raft
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// AddRaftVoter (key 80) and RemoveRaftVoter (key 81), KIP-853. AddRaftVoter v1 can respond before
+// the commit.
+// Path: validate → probe the new voter (add only) → append the voter set → commit → respond.
+// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, NOT_LEADER_OR_FOLLOWER, BROKER_NOT_AVAILABLE,
+// INVALID_REQUEST (key, endpoints), REQUEST_TIMED_OUT (another change is pending, or the epoch has
+// no commit yet), UNSUPPORTED_VERSION (kraft.version 0), REQUEST_TIMED_OUT (the voter set is
+// uncommitted). Then for an addition DUPLICATE_VOTER, REQUEST_TIMED_OUT or INVALID_REQUEST (the
+// probe) and REQUEST_TIMED_OUT (the replica lags), and for a removal VOTER_NOT_FOUND.
+
+// voterChange is a pending addition or removal, the state of Kafka's AddVoterHandler and
+// RemoveVoterHandler. Only one may be pending, which ensures that every majority of the old set
+// overlaps every majority of the new one.
+type voterChange struct {
+	key             ReplicaKey
+	endpoints       []Endpoint
+	offset          int64 // of the new voter set, or -1 until it is appended
+	probed          Voter // the voter to add; it has no endpoints until the probe has succeeded
+	ackBeforeCommit bool
+	respond         func(code int16, message string) // nil once it has been called
+}
+
+// isCaughtUpWithin is how recently a replica must have fetched to become a voter.
+const isCaughtUpWithin = time.Hour
+
+type addVoterRequest struct {
+	version   int16
+	principal string
+	req       *protocol.AddRaftVoterRequest
+	respond   func(*protocol.AddRaftVoterResponse)
+}
+
+func (addVoterRequest) event() string { return "add-voter" }
+
+// AddRaftVoter promotes an observer to voter.
+func (q *Quorum) AddRaftVoter(ctx *rpc.Context, req *protocol.AddRaftVoterRequest, respond func(*protocol.AddRaftVoterResponse)) {
+	q.post(addVoterRequest{ctx.APIVersion, ctx.Principal, req, respond})
+}
+
+func addVoterResponse(code int16, message string) *protocol.AddRaftVoterResponse {
+	r := protocol.NewAddRaftVoterResponse()
+	r.ErrorCode = code
+	switch {
+	case code == 0:
+		r.ErrorMessage = nil
+	case message != "":
+		r.ErrorMessage = &message
+	}
+	return r
+}
+
+type removeVoterRequest struct {
+	principal string
+	req       *protocol.RemoveRaftVoterRequest
+	respond   func(*protocol.RemoveRaftVoterResponse)
+}
+
+func (removeVoterRequest) event() string { return "remove-voter" }
+
+// RemoveRaftVoter demotes a voter to observer. A leader that removes itself resigns once the change
+// is committed.
+func (q *Quorum) RemoveRaftVoter(
+	ctx *rpc.Context, req *protocol.RemoveRaftVoterRequest, respond func(*protocol.RemoveRaftVoterResponse),
+) {
+	q.post(removeVoterRequest{ctx.Principal, req, respond})
+}
+
+func removeVoterResponse(code int16, message string) *protocol.RemoveRaftVoterResponse {
+	r := protocol.NewRemoveRaftVoterResponse()
+	r.ErrorCode = code
+	switch {
+	case code == 0:
+		r.ErrorMessage = nil
+	case message != "":
+		r.ErrorMessage = &message
+	}
+	return r
+}
+
+// defaultMessages explain the errors that end a change without a more specific message.
+var defaultMessages = map[*kerr.Error]string{
+	kerr.RequestTimedOut:     "the voter change did not finish in time and may still commit; describe the quorum before retrying",
+	kerr.NotLeaderOrFollower: "the quorum leader stepped down during the voter change; describe the quorum before retrying",
+}
+
+// rejection is the error and message for a change that is not allowed. The zero value allows it.
+type rejection struct {
+	err     *kerr.Error
+	message string
+}
+
+func reject(err *kerr.Error, format string, args ...any) rejection {
+	return rejection{err, fmt.Sprintf(format, args...)}
+}
+
+func (q *Quorum) wrongCluster(id *string) rejection {
+	return reject(kerr.InconsistentClusterId, "the request is for cluster %s, but this is cluster %s", *id, q.cfg.ClusterID)
+}
+
+func (q *Quorum) onAddVoterRequest(ev addVoterRequest) {
+	respond := func(code int16, message string) { ev.respond(addVoterResponse(code, message)) }
+	if !q.sameCluster(ev.req.ClusterId) {
+		rejected := q.wrongCluster(ev.req.ClusterId)
+		respond(rejected.err.Code, rejected.message)
+		return
+	}
+	if code := q.checkLeaderRequest(q.election.Epoch); code != 0 {
+		respond(code, "")
+		return
+	}
+	l := q.state.(*leaderState)
+	c := &voterChange{
+		key: ReplicaKey{ev.req.VoterId, ev.req.VoterDirectoryId}, offset: -1, respond: respond,
+		ackBeforeCommit: ev.version >= 1 && !ev.req.AckWhenCommitted,
+	}
+	for _, e := range ev.req.Listeners {
+		c.endpoints = append(c.endpoints, Endpoint{strings.ToUpper(e.Name), e.Host, e.Port})
+	}
+	if rejected := q.checkAdd(l, c); rejected.err != nil {
+		respond(rejected.err.Code, rejected.message)
+		return
+	}
+	to, _ := q.destination(c.key.ID, c.endpoints)
+	q.logger.Info("Adding quorum voter", "voter", c.key.String(), "address", to.address, "principal", ev.principal)
+	q.beginChange(l, c)
+	q.probe(to, c)
+}
+
+// checkAdd makes the checks that need no probe of the new voter.
+func (q *Quorum) checkAdd(l *leaderState, c *voterChange) rejection {
+	if c.key.ID < 0 || c.key.DirectoryID == uuid.Zero {
+		return reject(kerr.InvalidRequest, "cannot add voter %s: a node id and a directory id are required", c.key)
+	}
+	if !voterset.HasListener(c.endpoints, q.cfg.ListenerName) {
+		return reject(kerr.InvalidRequest, "cannot add voter %s: its endpoints %v lack the controller listener %s",
+			c.key, c.endpoints, q.cfg.ListenerName)
+	}
+	if rejected := q.checkChange(l, "add"); rejected.err != nil {
+		return rejected
+	}
+	if voters := q.voters(); voters.Get(c.key.ID) != nil {
+		return reject(kerr.DuplicateVoter, "cannot add voter %s: node %d is already among the voters %v; remove it first",
+			c.key, c.key.ID, voters.Keys())
+	}
+	return rejection{}
+}
+
+// checkChange rejects a change while an earlier one could still be undone.
+func (q *Quorum) checkChange(l *leaderState, verb string) rejection {
+	latest := q.history.Latest()
+	switch {
+	case l.change != nil:
+		return reject(kerr.RequestTimedOut, "cannot %s a voter while another voter change is pending; retry later", verb)
+	case !l.epochCommitted:
+		return reject(kerr.RequestTimedOut, "cannot %s a voter before the new leader has committed a record; retry later", verb)
+	case latest.KRaftVersion < 1:
+		return reject(kerr.UnsupportedVersion, "cannot %s a voter: the quorum is static (%s=%d); upgrade that feature to 1 first",
+			verb, metadata.FeatureKRaft, latest.KRaftVersion)
+	case !latest.InLog:
+		return reject(kerr.RequestTimedOut, "cannot %s a voter: the log has no voter set yet; retry later", verb)
+	case latest.Offset >= q.highWatermark:
+		return reject(kerr.RequestTimedOut, "cannot %s a voter: the voter set at offset %d is not committed yet; retry later",
+			verb, latest.Offset)
+	}
+	return rejection{}
+}
+
+func (q *Quorum) beginChange(l *leaderState, c *voterChange) {
+	l.change = c
+	q.after(q.cfg.RequestTimeout, changeExpired{q.generation, c})
+}
+
+type changeExpired struct {
+	generation uint64
+	change     *voterChange
+}
+
+func (changeExpired) event() string { return "change-expired" }
+
+// onChangeExpired stops waiting for a change. A voter set that was already appended may still
+// commit.
+func (q *Quorum) onChangeExpired(ev changeExpired) {
+	if l, ok := q.state.(*leaderState); ok && ev.generation == q.generation && l.change == ev.change {
+		message := ""
+		if l.change.awaitsCatchUp() {
+			message = fmt.Sprintf("cannot add voter %s: it has not caught up with the leader's log", l.change.key)
+		}
+		q.endChange(l, kerr.RequestTimedOut, message)
+	}
+}
+
+// awaitsCatchUp reports whether the change waits only for the new voter to catch up.
+func (c *voterChange) awaitsCatchUp() bool { return c.probed.Endpoints != nil && c.offset < 0 }
+
+// endChange finishes the pending change, if any, and responds. A nil err means that it is
+// committed.
+func (q *Quorum) endChange(l *leaderState, err *kerr.Error, message string) {
+	c := l.change
+	if c == nil {
+		return
+	}
+	l.change = nil
+	if c.respond == nil {
+		return // already acknowledged, before the commit
+	}
+	if err == nil {
+		c.respond(0, "")
+		return
+	}
+	if message == "" {
+		message = defaultMessages[err]
+	}
+	c.respond(err.Code, message)
+}
+
+// abandonChange fails the pending change when the quorum stops.
+func (q *Quorum) abandonChange() {
+	if l, ok := q.state.(*leaderState); ok {
+		q.endChange(l, kerr.NotLeaderOrFollower, "")
+	}
+}
+
+// probe sends ApiVersions to the new voter's controller listener, to learn what it supports.
+func (q *Quorum) probe(to destination, c *voterChange) {
+	req := protocol.NewApiVersionsRequest()
+	req.ClientSoftwareName, req.ClientSoftwareVersion = "ottla", "4.4.0"
+	req.ClusterId, req.NodeId = &q.cfg.ClusterID, to.id
+	generation := q.generation
+	q.send(to, req, 5, func(resp protocol.Response, err error) Event {
+		r, _ := resp.(*protocol.ApiVersionsResponse)
+		return probeResponse{generation, c, r, err}
+	})
+}
+
+type probeResponse struct {
+	generation uint64
+	change     *voterChange
+	resp       *protocol.ApiVersionsResponse
+	err        error
+}
+
+func (probeResponse) event() string { return "probe-response" }
+
+// onProbeResponse accepts a suitable voter. If it has not caught up yet, the change waits, whereas
+// Kafka rejects it.
+func (q *Quorum) onProbeResponse(ev probeResponse) {
+	l, ok := q.state.(*leaderState)
+	if !ok || ev.generation != q.generation || l.change != ev.change {
+		return // the change has expired
+	}
+	v := Voter{Key: ev.change.key, Endpoints: ev.change.endpoints}
+	if rejected := q.checkProbe(ev, &v); rejected.err != nil {
+		q.logger.Info("Rejected new quorum voter", "voter", v.Key.String(), "reason", rejected.message)
+		q.endChange(l, rejected.err, rejected.message)
+		return
+	}
+	ev.change.probed = v
+	q.admitVoter(l)
+}
+
+type caughtUp struct{ generation uint64 }
+
+func (caughtUp) event() string { return "caught-up" }
+
+func (q *Quorum) onCaughtUp(ev caughtUp) {
+	if l, ok := q.state.(*leaderState); ok && ev.generation == q.generation {
+		q.admitVoter(l)
+	}
+}
+
+// admitVoter appends the enlarged voter set once the new voter has caught up.
+func (q *Quorum) admitVoter(l *leaderState) {
+	c := l.change
+	if c == nil || !c.awaitsCatchUp() || !q.isCaughtUp(l, c.key) {
+		return
+	}
+	if !q.appendVoters(l, c, q.voters().With(c.probed)) {
+		return
+	}
+	if c.ackBeforeCommit && c.respond != nil {
+		c.respond(0, "")
+		c.respond = nil
+	}
+}
+
+func (q *Quorum) checkProbe(ev probeResponse, v *Voter) rejection {
+	name := ""
+	switch {
+	case ev.err != nil || ev.resp == nil:
+		name = kerr.BrokerNotAvailable.Name
+	case ev.resp.ErrorCode != 0:
+		name = kerr.Name(ev.resp.ErrorCode)
+	}
+	if name != "" {
+		return reject(kerr.RequestTimedOut, "cannot add voter %s: ApiVersions to %v failed with %s; check that it is running",
+			v.Key, v.Endpoints, name)
+	}
+	isVote := func(k protocol.ApiVersionsResponseApiVersion) bool { return k.ApiKey == protocol.KeyVote }
+	if !slices.ContainsFunc(ev.resp.ApiKeys, isVote) {
+		return reject(kerr.InvalidRequest, "cannot add voter %s: %v is not a controller listener", v.Key, v.Endpoints)
+	}
+	level, found := q.history.Latest().KRaftVersion, false
+	for _, f := range ev.resp.SupportedFeatures {
+		if f.Name == metadata.FeatureKRaft {
+			v.MinKRaft, v.MaxKRaft, found = f.MinVersion, f.MaxVersion, true
+		}
+	}
+	if !found || level < v.MinKRaft || level > v.MaxKRaft {
+		return reject(kerr.InvalidRequest, "cannot add voter %s: it supports %s %d to %d, but the quorum uses %d",
+			v.Key, metadata.FeatureKRaft, v.MinKRaft, v.MaxKRaft, level)
+	}
+	return rejection{}
+}
+
+// isCaughtUp reports whether an observer has reached the log end once and still fetches. As a voter
+// it will not hold back the high watermark for long.
+func (q *Quorum) isCaughtUp(l *leaderState, k ReplicaKey) bool {
+	r := l.observers[k]
+	return r != nil && r.lastCaughtUp > 0 && r.lastFetch > q.env.Now().Add(-isCaughtUpWithin).UnixMilli()
+}
+
+// appendVoters appends a voter set, which takes effect at once, and reports whether this node still
+// leads. change, if not nil, then waits for the commit.
+func (q *Quorum) appendVoters(l *leaderState, change *voterChange, set *VoterSet) bool {
+	last, err := q.accumulator.prepareControl(q.election.Epoch, q.env.Now().UnixMilli(), set.Record())
+	if err != nil {
+		panic(fmt.Sprintf("raft: append voters as leader of epoch %d: %v", q.election.Epoch, err))
+	}
+	if change != nil {
+		change.offset = last
+	}
+	q.onAppendScheduled()
+	return !q.stopped && q.state == l
+}
+
+func (q *Quorum) onRemoveVoterRequest(ev removeVoterRequest) {
+	respond := func(code int16, message string) { ev.respond(removeVoterResponse(code, message)) }
+	if !q.sameCluster(ev.req.ClusterId) {
+		rejected := q.wrongCluster(ev.req.ClusterId)
+		respond(rejected.err.Code, rejected.message)
+		return
+	}
+	if code := q.checkLeaderRequest(q.election.Epoch); code != 0 {
+		respond(code, "")
+		return
+	}
+	l := q.state.(*leaderState)
+	c := &voterChange{key: ReplicaKey{ev.req.VoterId, ev.req.VoterDirectoryId}, offset: -1, respond: respond}
+	if rejected := q.checkRemove(l, c.key); rejected.err != nil {
+		respond(rejected.err.Code, rejected.message)
+		return
+	}
+	q.logger.Info("Removing quorum voter", "voter", c.key.String(), "principal", ev.principal)
+	q.beginChange(l, c)
+	q.appendVoters(l, c, voterset.New(q.voters().Except(c.key.ID)...))
+}
+
+func (q *Quorum) checkRemove(l *leaderState, k ReplicaKey) rejection {
+	if k.ID < 0 || k.DirectoryID == uuid.Zero {
+		return reject(kerr.InvalidRequest, "cannot remove voter %s: a node id and a directory id are required", k)
+	}
+	if rejected := q.checkChange(l, "remove"); rejected.err != nil {
+		return rejected
+	}
+	voters := q.voters()
+	if v := voters.Get(k.ID); v == nil || v.Key != k {
+		return reject(kerr.VoterNotFound, "cannot remove voter %s: it is not among the voters %v", k, voters.Keys())
+	}
+	if voters.Len() == 1 {
+		return reject(kerr.VoterNotFound, "cannot remove voter %s: it is the only voter", k)
+	}
+	return rejection{}
+}
+
+// maybeCompleteChange responds to the pending change once it is committed. A leader that removed
+// itself has led until now to commit that change, and resigns.
+func (q *Quorum) maybeCompleteChange(l *leaderState) {
+	if c := l.change; c != nil && c.offset >= 0 && q.highWatermark > c.offset {
+		q.endChange(l, nil, "")
+	}
+	latest := q.history.Latest()
+	if latest.InLog && q.highWatermark > latest.Offset && !latest.Voters.Contains(q.cfg.key()) && !l.removed {
+		l.removed = true
+		q.post(resign{q.election.Epoch})
+	}
+}
+
+// votersChanged adapts the current state to a new voter set.
+func (q *Quorum) votersChanged() {
+	switch s := q.state.(type) {
+	case *leaderState:
+		q.updateReplicas(s)
+	case *followerState:
+		q.armFetchTimeout(s, q.cfg.FetchTimeout)
+	case *unattachedState, *prospectiveState, *candidateState, *resignedState:
+	}
+}
+
+// updateReplicas sorts the replicas into voters and observers again, and keeps their fetch state.
+func (q *Quorum) updateReplicas(l *leaderState) {
+	old := l.replicas
+	l.replicas = nil
+	for _, v := range q.voters().All() {
+		r := newReplicaState(v.Key, q.env.Monotonic())
+		for i, o := range old {
+			if o != nil && o.key.ID == v.Key.ID && (o.key.DirectoryID == uuid.Zero || o.key == v.Key) {
+				r, old[i] = o, nil
+				r.key = v.Key // a static voter had no directory id
+			}
+		}
+		if o := l.observers[v.Key]; o != nil {
+			r = o
+			delete(l.observers, v.Key)
+		}
+		l.replicas = append(l.replicas, r)
+	}
+	for _, o := range old {
+		if o != nil {
+			l.observers[o.key] = o
+			delete(l.fetchedVoters, o.key.ID)
+		}
+	}
+	q.armLeaderTimers(l)
+}
+
+// applyControlRecords adds the control records of a newly appended batch to the voter history.
+func (q *Quorum) applyControlRecords(b record.Batch) error {
+	if !b.IsControl() {
+		return nil
+	}
+	before := q.voters()
+	err := raftlog.ApplyControlRecords(b, q.history)
+	q.logVoterChange(before, b.LastOffset())
+	return err
+}
