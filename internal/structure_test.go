@@ -47,7 +47,13 @@ record, storage/index < storage/segment;
 storage/segment, storage/checkpoint, storage/producer < storage/check, storage;
 storage/compaction, latency < storage < storage/cleaner < storage/logdir;
 env/real, config < storage/storagetest;
-storage, rpc, metadata, latency < raft;
+config, protocol < raft/voterset;
+env, raft/voterset < raft/quorumstate;
+env, metadata, protocol, record < raft/codec;
+raft/codec, raft/voterset < raft/snapshot;
+storage, raft/snapshot < raft/raftlog;
+raft/raftlog, raft/quorumstate < raft/recovery;
+raft/raftlog, raft/quorumstate, rpc, latency < raft;
 
 # what is in it
 metadata < registration;
@@ -82,7 +88,7 @@ telemetry < telemetry/otlp < node;
 logging < broker;
 admission, security < server;
 replica, controller, coordinator/group, coordinator/txn, coordinator/sharepartition < broker < authz < server;
-storage, raft, controller < format;
+storage, raft/raftlog, controller < format;
 server, format < node;
 
 # who makes processes
@@ -101,7 +107,7 @@ cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
 cli/admin, controller < cli/partition;
 cli/admin, cli/java, protocol < cli/nodes;
-cli/nodes, format, env/real, storage/check, storage/logdir < cli/quorum;
+cli/nodes, format, raft/recovery, env/real, storage/check, storage/logdir < cli/quorum;
 cli/command, cli/java, metadata, protocol, record, /schemas < cli/dump;
 cli/quorum, cli/dump, cli/group, explain < cli/metadatalog;
 cli/nodes, cluster < cli/serve < cli/migrate < cli;

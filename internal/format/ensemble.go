@@ -10,7 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -180,7 +180,7 @@ func (e *Ensemble) usable(fsys env.FS, d *Dir) error {
 	if d.Path == e.metadataDir {
 		return nil
 	}
-	if log := raft.LogDir(d.Path); exists(fsys, log) {
+	if log := raftlog.Dir(d.Path); exists(fsys, log) {
 		return fmt.Errorf("Found unexpected metadata location in data directory `%s` (the configured metadata directory is %s).", log, e.metadataDir)
 	}
 	return nil

@@ -10,7 +10,9 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -79,7 +81,7 @@ type formatting struct {
 	fsys         env.FS
 	rnd          env.Rand
 	o            Options
-	voters       []raft.Voter // nil: not given
+	voters       []voterset.Voter // nil: not given
 	kraftVersion int16
 	records      []metadata.Versioned
 }
@@ -142,11 +144,11 @@ func (f *formatting) format(dir string) (kind string, err error) {
 }
 
 func (f *formatting) writeSnapshot(dir string) error {
-	head := raft.SnapshotHead{KRaftVersion: f.kraftVersion, LastContainedLogTime: f.o.Now.UnixMilli()}
+	head := snapshot.Header{KRaftVersion: f.kraftVersion, LastContainedLogTime: f.o.Now.UnixMilli()}
 	if f.voters != nil {
-		head.Voters = raft.NewVoterSet(f.voters...)
+		head.Voters = voterset.New(f.voters...)
 	}
-	if err := raft.WriteBootstrap(f.fsys, raft.LogDir(dir), head, f.records, f.o.Now.UnixMilli()); err != nil {
+	if err := snapshot.WriteBootstrap(f.fsys, raftlog.Dir(dir), head, f.records, f.o.Now.UnixMilli()); err != nil {
 		return err
 	}
 	return f.fsys.SyncDir(dir)

@@ -14,7 +14,8 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
@@ -105,7 +106,7 @@ func TestVotersOfTheSnapshot(t *testing.T) {
 				if err != nil || e.ClusterID != "cluster" {
 					t.Fatalf("%+v, %v", e, err)
 				}
-				if got := snapshot(t, n, c.o.Config.MetadataLogDir, e); got != c.snapshot {
+				if got := readSnapshot(t, n, c.o.Config.MetadataLogDir, e); got != c.snapshot {
 					t.Errorf("%s, want %s", got, c.snapshot)
 				}
 				if c.o.InitialControllers != "" && c.formatted[9] == 'd' && strings.Contains(c.snapshot, "of a") && e.MetadataID().String() != someID {
@@ -116,10 +117,10 @@ func TestVotersOfTheSnapshot(t *testing.T) {
 	}
 }
 
-// snapshot says what the head of the bootstrap snapshot says; "of a" is the voter in the node's own directory.
-func snapshot(t *testing.T, n *sim.Node, dir string, e *Ensemble) string {
+// readSnapshot says what the head of the bootstrap snapshot says; "of a" is the voter in the node's own directory.
+func readSnapshot(t *testing.T, n *sim.Node, dir string, e *Ensemble) string {
 	t.Helper()
-	path := raft.SnapshotPath(raft.LogDir(dir), raft.SnapshotID{})
+	path := snapshot.Path(raftlog.Dir(dir), snapshot.ID{})
 	info, err := n.FS().Stat(path)
 	if err != nil {
 		return "no snapshot"
@@ -127,12 +128,12 @@ func snapshot(t *testing.T, n *sim.Node, dir string, e *Ensemble) string {
 	if info.Mode().Perm() != 0o400 {
 		t.Errorf("mode of %s: %s", path, info.Mode())
 	}
-	r, err := raft.OpenSnapshot(n.FS(), raft.LogDir(dir), raft.SnapshotID{})
+	r, err := snapshot.Open(n.FS(), raftlog.Dir(dir), snapshot.ID{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	h := r.Head()
+	h := r.Header()
 	var voters []string
 	for _, v := range h.Voters.All() {
 		own := ""
@@ -321,7 +322,7 @@ func checkWhole(t *testing.T, where string, n *sim.Node, cfg *config.Node) {
 		t.Errorf("%s: %v", where, err)
 		return
 	}
-	if got := snapshot(t, n, cfg.MetadataLogDir, e); got != "kraft.version 1, voters (1 of a@localhost:9093)" {
+	if got := readSnapshot(t, n, cfg.MetadataLogDir, e); got != "kraft.version 1, voters (1 of a@localhost:9093)" {
 		t.Errorf("%s: %s", where, got)
 	}
 	for _, f := range n.Disk().Files() {

@@ -9,7 +9,8 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/codec"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -35,7 +36,7 @@ func ReadStored(fsys env.FS, cfg *config.Node) *Stored {
 		Controllers: map[int32]*metadata.RegisterControllerRecord{}, tiered: map[string]bool{},
 	}
 	names := map[uuid.UUID]string{}
-	_ = raft.ReadStored(fsys, raft.LogDir(cfg.MetadataLogDir), func(b raft.Batch) {
+	_ = raftlog.ReadStored(fsys, raftlog.Dir(cfg.MetadataLogDir), func(b codec.Batch) {
 		for _, v := range b.Records {
 			switch r := v.Record.(type) {
 			case *metadata.TopicRecord:
@@ -86,7 +87,7 @@ func (e *Ensemble) refuseStored(fsys env.FS, cfg *config.Node) error {
 	}
 	stored := ReadStored(fsys, cfg)
 	if err := stored.migration.CheckFinalized(); err != nil {
-		return fmt.Errorf("%s: %w. No file was changed", raft.LogDir(e.metadataDir), err)
+		return fmt.Errorf("%s: %w. No file was changed", raftlog.Dir(e.metadataDir), err)
 	}
 	if path, _ := findLog(fsys, underZooKeeper, func(string) bool { return true }); path != "" && !stored.HasBrokers {
 		return fmt.Errorf("%s belongs to a broker in ZooKeeper mode: %s has version 0, and the node has no KRaft metadata. "+

@@ -10,7 +10,8 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 )
 
 func TestDirectoriesFromZooKeeper(t *testing.T) {
@@ -39,7 +40,7 @@ func TestDirectoriesFromZooKeeper(t *testing.T) {
 			records = append(records, metadata.Versioned{Record: r})
 		}
 		if records != nil {
-			if err := errors.Join(os.Mkdir(raft.LogDir(dir), 0o755), raft.WriteBootstrap(e.FS(), raft.LogDir(dir), raft.SnapshotHead{}, records, 0)); err != nil {
+			if err := errors.Join(os.Mkdir(raftlog.Dir(dir), 0o755), snapshot.WriteBootstrap(e.FS(), raftlog.Dir(dir), snapshot.Header{}, records, 0)); err != nil {
 				t.Fatal(err)
 			}
 		}

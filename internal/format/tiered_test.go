@@ -9,7 +9,8 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/metadata"
-	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -43,14 +44,14 @@ func TestAPartitionOfATieredTopicIsRefused(t *testing.T) {
 		must(err)
 		_, err = Format(e.FS(), e.Rand(), Options{Config: cfg, ClusterID: "c"})
 		must(err)
-		must(raft.WriteBootstrap(e.FS(), raft.LogDir(dir), raft.SnapshotHead{}, []metadata.Versioned{{Record: topic}, {Record: c.inSnapshot}}, 0))
+		must(snapshot.WriteBootstrap(e.FS(), raftlog.Dir(dir), snapshot.Header{}, []metadata.Versioned{{Record: topic}, {Record: c.inSnapshot}}, 0))
 		value, err := metadata.AppendRecord(nil, c.inLog, 0)
 		must(err)
 		b := record.NewBuilder(0, record.None)
 		b.Append(0, nil, value)
 		batch, err := b.Build()
 		must(err)
-		must(os.WriteFile(filepath.Join(raft.LogDir(dir), "00000000000000000000.log"), batch, 0o644))
+		must(os.WriteFile(filepath.Join(raftlog.Dir(dir), "00000000000000000000.log"), batch, 0o644))
 		must(os.Mkdir(filepath.Join(dir, c.partition), 0o755))
 		if _, err := Verify(e, cfg); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)

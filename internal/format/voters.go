@@ -10,12 +10,12 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // voters are those of the bootstrap snapshot; nil if there are none in it.
-func (o *Options) voters(rnd env.Rand) ([]raft.Voter, error) {
+func (o *Options) voters(rnd env.Rand) ([]voterset.Voter, error) {
 	if len(o.Config.QuorumVoters) > 0 && (o.Standalone || o.InitialControllers != "") {
 		return nil, errors.New("You cannot specify controller.quorum.voters and format the node with --initial-controllers or --standalone. If you want to use dynamic quorum, please remove controller.quorum.voters and specify controller.quorum.bootstrap.servers instead.")
 	}
@@ -26,8 +26,8 @@ func (o *Options) voters(rnd env.Rand) ([]raft.Voter, error) {
 		return nil, errors.New("You can only use --standalone on a controller.")
 	case o.Standalone:
 		// Only the first listener: the node adds the others itself when it runs.
-		first := raft.ControllerEndpoints(o.Config)[:1]
-		return []raft.Voter{{Key: raft.ReplicaKey{ID: o.Config.NodeID, DirectoryID: uuid.Draw(rnd.Read)}, Endpoints: first, MaxKRaft: raft.MaxKRaftVersion}}, nil
+		first := voterset.ControllerEndpoints(o.Config)[:1]
+		return []voterset.Voter{{Key: voterset.ReplicaKey{ID: o.Config.NodeID, DirectoryID: uuid.Draw(rnd.Read)}, Endpoints: first, MaxKRaft: voterset.MaxKRaftVersion}}, nil
 	case !o.NoInitialControllers && o.Config.HasRole(config.RoleController) && len(o.Config.QuorumVoters) == 0:
 		return nil, errors.New("Because controller.quorum.voters is not set on this controller, you must specify one of the following: --standalone, --initial-controllers, or --no-initial-controllers.")
 	}
@@ -35,8 +35,8 @@ func (o *Options) voters(rnd env.Rand) ([]raft.Voter, error) {
 }
 
 // parseVoters reads id@host:port:directory-id,…, in the order of the ids. Empty items count for nothing.
-func parseVoters(text, listener string) ([]raft.Voter, error) {
-	var out []raft.Voter
+func parseVoters(text, listener string) ([]voterset.Voter, error) {
+	var out []voterset.Voter
 	for item := range strings.SplitSeq(text, ",") {
 		if item == "" {
 			continue
@@ -45,7 +45,7 @@ func parseVoters(text, listener string) ([]raft.Voter, error) {
 		if err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(out, func(o raft.Voter) bool { return o.Key.ID == v.Key.ID }) {
+		if slices.ContainsFunc(out, func(o voterset.Voter) bool { return o.Key.ID == v.Key.ID }) {
 			return nil, fmt.Errorf("Node id %d was specified more than once.", v.Key.ID)
 		}
 		out = append(out, v)
@@ -53,11 +53,11 @@ func parseVoters(text, listener string) ([]raft.Voter, error) {
 	if len(out) == 0 {
 		return nil, errors.New("No voters given.")
 	}
-	slices.SortFunc(out, func(a, b raft.Voter) int { return cmp.Compare(a.Key.ID, b.Key.ID) })
+	slices.SortFunc(out, func(a, b voterset.Voter) int { return cmp.Compare(a.Key.ID, b.Key.ID) })
 	return out, nil
 }
 
-func parseVoter(item, listener string) (v raft.Voter, err error) {
+func parseVoter(item, listener string) (v voterset.Voter, err error) {
 	idText, rest, ok := strings.Cut(item, "@")
 	switch {
 	case !ok:
@@ -94,9 +94,9 @@ func parseVoter(item, listener string) (v raft.Voter, err error) {
 	if dir.Reserved() { // Kafka takes it here, and refuses the directory when it starts
 		return v, fmt.Errorf("Invalid reserved directory ID %s in dynamic voter string.", dir)
 	}
-	return raft.Voter{
-		Key:       raft.ReplicaKey{ID: int32(id), DirectoryID: dir},
-		Endpoints: []raft.Endpoint{{Name: listener, Host: host, Port: uint16(port)}}, MaxKRaft: raft.MaxKRaftVersion,
+	return voterset.Voter{
+		Key:       voterset.ReplicaKey{ID: int32(id), DirectoryID: dir},
+		Endpoints: []voterset.Endpoint{{Name: listener, Host: host, Port: uint16(port)}}, MaxKRaft: voterset.MaxKRaftVersion,
 	}, nil
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Cluster are the registered nodes.
+// Cluster is Kafka's ClusterImage: the registrations of brokers and controllers.
 type Cluster struct {
 	brokers     *table[int32, *Broker]
 	controllers *table[int32, *Controller]
@@ -23,13 +23,13 @@ type Endpoint struct {
 	SecurityProtocol int16
 }
 
-// FeatureRange are the levels of a feature that a node supports.
+// FeatureRange is the range of a feature's levels that a node supports.
 type FeatureRange struct {
 	Name     string
 	Min, Max int16
 }
 
-// Broker is the registration of a broker. It is immutable.
+// Broker is Kafka's BrokerRegistration. It is immutable.
 type Broker struct {
 	ID                   int32
 	Epoch                int64
@@ -44,7 +44,7 @@ type Broker struct {
 	CordonedDirs         []uuid.UUID // nil: never reported
 }
 
-// Controller is the registration of a controller. It is immutable.
+// Controller is Kafka's ControllerRegistration. It is immutable.
 type Controller struct {
 	ID               int32
 	IncarnationID    uuid.UUID
@@ -53,7 +53,7 @@ type Controller struct {
 	Features         []FeatureRange
 }
 
-// Broker returns a registered broker, fenced or not; nil if there is none.
+// Broker returns a registered broker, fenced or not, or nil.
 func (c *Cluster) Broker(id int32) *Broker {
 	if c == nil {
 		return nil
@@ -76,7 +76,7 @@ func (c *Cluster) Brokers() iter.Seq[*Broker] {
 	}
 }
 
-// Controller returns a registered controller; nil if there is none.
+// Controller returns a registered controller, or nil.
 func (c *Cluster) Controller(id int32) *Controller {
 	if c == nil {
 		return nil
@@ -99,12 +99,12 @@ func (c *Cluster) Controllers() iter.Seq[*Controller] {
 	}
 }
 
-// Endpoint returns the endpoint of a listener; false if the broker has no such listener.
+// Endpoint returns the broker's endpoint for a listener, and whether it has one.
 func (b *Broker) Endpoint(listener string) (Endpoint, bool) {
 	return findEndpoint(b.Endpoints, listener)
 }
 
-// Endpoint returns the endpoint of a listener; false if the controller has no such listener.
+// Endpoint returns the controller's endpoint for a listener, and whether it has one.
 func (c *Controller) Endpoint(listener string) (Endpoint, bool) {
 	return findEndpoint(c.Endpoints, listener)
 }
@@ -165,7 +165,8 @@ func orNil[T any](s []T) []T {
 	return s
 }
 
-// changeBroker replaces a registration by what change makes of it. As in Kafka a record of another epoch is a fault.
+// changeBroker applies change to a copy of a registration. As in Kafka, a record with another
+// broker epoch is an error.
 func (d *clusterDelta) changeBroker(id int32, epoch int64, change func(*Broker)) error {
 	old, ok := d.brokers.get(id)
 	if !ok {
@@ -182,7 +183,8 @@ func (d *clusterDelta) changeBroker(id int32, epoch int64, change func(*Broker))
 
 func (d *clusterDelta) replayRegistrationChange(r *metadata.BrokerRegistrationChangeRecord) error {
 	if r.Fenced < -1 || r.Fenced > 1 || r.InControlledShutdown < 0 || r.InControlledShutdown > 1 {
-		return fmt.Errorf("broker %d: fenced %d, inControlledShutdown %d", r.BrokerId, r.Fenced, r.InControlledShutdown)
+		return fmt.Errorf("broker %d: fenced=%d or inControlledShutdown=%d is out of range",
+			r.BrokerId, r.Fenced, r.InControlledShutdown)
 	}
 	return d.changeBroker(r.BrokerId, r.BrokerEpoch, func(b *Broker) {
 		if r.Fenced != 0 {

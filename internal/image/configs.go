@@ -18,7 +18,7 @@ const (
 	ResourceGroup         int8 = 32
 )
 
-// ConfigResource names something that has settings.
+// ConfigResource identifies a resource that has dynamic settings.
 type ConfigResource struct {
 	Type int8
 	Name string
@@ -28,12 +28,12 @@ func (r ConfigResource) key() string { return string([]byte{byte(r.Type)}) + r.N
 
 func resourceOf(key string) ConfigResource { return ConfigResource{int8(key[0]), key[1:]} }
 
-// Configs are the settings that were set at run time, by resource.
+// Configs is Kafka's ConfigurationsImage: the dynamic settings, by resource.
 type Configs struct {
 	byResource *table[string, map[string]string]
 }
 
-// Get returns the settings of a resource; nil if none are set. The map is shared: it must not be changed.
+// Get returns the settings of a resource, or nil. The caller must not modify the map.
 func (c *Configs) Get(resourceType int8, name string) map[string]string {
 	if c == nil {
 		return nil
@@ -56,24 +56,26 @@ func (c *Configs) All() iter.Seq2[ConfigResource, map[string]string] {
 	}
 }
 
-// Layers are the settings of a node with what was set for it at run time.
+// Layers combines a node's static settings with its per-broker and cluster-wide dynamic ones.
 func (c *Configs) Layers(node *config.Node) config.Layers {
-	return config.Layers{Node: node, Broker: c.Get(ResourceBroker, strconv.Itoa(int(node.NodeID))), Cluster: c.Get(ResourceBroker, "")}
+	return config.Layers{
+		Node: node, Broker: c.Get(ResourceBroker, strconv.Itoa(int(node.NodeID))), Cluster: c.Get(ResourceBroker, ""),
+	}
 }
 
-// Topic is the effective configuration of a topic on a node.
+// Topic returns the effective configuration of a topic on a node.
 func (c *Configs) Topic(node *config.Node, topic string) config.Topic {
 	return config.Topic{Layers: c.Layers(node), Own: c.Get(ResourceTopic, topic)}
 }
 
 type configsDelta struct {
 	tableDelta[string, map[string]string]
-	// own are the resources whose map was made for this delta and may still be written to.
-	own map[string]struct{}
+	// copied holds the resources whose map belongs to this delta and may be modified in place.
+	copied map[string]struct{}
 }
 
 func newConfigsDelta(base *Configs) *configsDelta {
-	d := &configsDelta{own: map[string]struct{}{}}
+	d := &configsDelta{copied: map[string]struct{}{}}
 	if base != nil {
 		d.base = base.byResource
 	}
@@ -85,11 +87,12 @@ func (d *configsDelta) apply() *Configs { return &Configs{d.current()} }
 func (d *configsDelta) replay(r *metadata.ConfigRecord) {
 	key := ConfigResource{r.ResourceType, r.ResourceName}.key()
 	m, _ := d.get(key)
-	if _, ok := d.own[key]; !ok {
-		if m = maps.Clone(m); m == nil {
+	if _, ok := d.copied[key]; !ok {
+		m = maps.Clone(m)
+		if m == nil {
 			m = map[string]string{}
 		}
-		d.own[key] = struct{}{}
+		d.copied[key] = struct{}{}
 	}
 	if r.Value != nil {
 		m[r.Name] = *r.Value
@@ -100,15 +103,15 @@ func (d *configsDelta) replay(r *metadata.ConfigRecord) {
 		d.put(key, m)
 		return
 	}
-	delete(d.own, key)
+	delete(d.copied, key)
 	if !d.tableDelta.delete(key) {
-		d.mutable(key) // never set: the resource counts as changed all the same
+		d.mutable(key) // the resource had no settings, but still counts as changed
 	}
 }
 
 func (d *configsDelta) remove(resourceType int8, name string) {
 	key := ConfigResource{resourceType, name}.key()
-	delete(d.own, key)
+	delete(d.copied, key)
 	d.tableDelta.delete(key)
 }
 

@@ -6,10 +6,10 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 )
 
-// Delta collects changes on top of an image. A delta serves once: after Apply it is only read.
+// Delta is Kafka's MetadataDelta: the changes on top of one image. It is read-only after Apply.
 type Delta struct {
 	base *Image
-	// Areas are nil as long as no record concerned them.
+	// Each field is nil until a record changes that part of the image.
 	features    *featuresDelta
 	cluster     *clusterDelta
 	topics      *TopicsDelta
@@ -25,13 +25,20 @@ type Delta struct {
 // NewDelta returns a delta without changes.
 func NewDelta(base *Image) *Delta { return &Delta{base: base} }
 
-// Between returns the delta that leads from one image to another, as it is needed when the other comes from a snapshot. Its
-// cost is that of both images; what is equal is not counted as changed.
+// Between returns the delta from base to next, for an image that was loaded from a snapshot. It
+// walks both images in full, and does not count equal entries as changed.
 func Between(base, next *Image) *Delta {
 	d := &Delta{
-		base: base, features: newFeaturesDelta(base.Features), cluster: newClusterDelta(base.Cluster), topics: newTopicsDelta(base.Topics),
-		configs: newConfigsDelta(base.Configs), quotas: newQuotasDelta(base.ClientQuotas), acls: newACLsDelta(base.ACLs),
-		scram: newScramDelta(base.Scram), tokens: newTokensDelta(base.DelegationTokens), producerIDs: &ProducerIDs{next.ProducerIDs.Next},
+		base:        base,
+		features:    newFeaturesDelta(base.Features),
+		cluster:     newClusterDelta(base.Cluster),
+		topics:      newTopicsDelta(base.Topics),
+		configs:     newConfigsDelta(base.Configs),
+		quotas:      newQuotasDelta(base.ClientQuotas),
+		acls:        newACLsDelta(base.ACLs),
+		scram:       newScramDelta(base.Scram),
+		tokens:      newTokensDelta(base.DelegationTokens),
+		producerIDs: &ProducerIDs{next.ProducerIDs.Next},
 		zkMigration: new(next.ZkMigration),
 	}
 	d.features.replaceBy(next.Features)
@@ -45,13 +52,14 @@ func Between(base, next *Image) *Delta {
 	return d
 }
 
-// Base is the image before the changes.
+// Base returns the image before the changes.
 func (d *Delta) Base() *Image { return d.base }
 
-// Topics are the changes of topics; nil, whose methods may be called, if there are none.
+// Topics returns the topic changes. It is nil if there are none, and its methods may still be
+// called.
 func (d *Delta) Topics() *TopicsDelta { return d.topics }
 
-// Brokers are the ids of the brokers that were registered, changed or unregistered, sorted.
+// Brokers returns the sorted ids of the brokers that were registered, changed or unregistered.
 func (d *Delta) Brokers() []int32 {
 	if d.cluster == nil {
 		return nil
@@ -59,7 +67,8 @@ func (d *Delta) Brokers() []int32 {
 	return d.cluster.brokers.keys()
 }
 
-// Controllers are the ids of the controllers that were registered, changed or unregistered, sorted.
+// Controllers returns the sorted ids of the controllers that were registered, changed or
+// unregistered.
 func (d *Delta) Controllers() []int32 {
 	if d.cluster == nil {
 		return nil
@@ -67,7 +76,8 @@ func (d *Delta) Controllers() []int32 {
 	return d.cluster.controllers.keys()
 }
 
-// Configs are the resources whose settings changed, sorted by type and name. Those of deleted topics are among them.
+// Configs returns the resources whose settings changed, including deleted topics, sorted by type
+// and name.
 func (d *Delta) Configs() []ConfigResource {
 	if d.configs == nil {
 		return nil
@@ -80,7 +90,7 @@ func (d *Delta) Configs() []ConfigResource {
 	return out
 }
 
-// Features are the names of the features whose level changed, sorted.
+// Features returns the sorted names of the features whose level changed.
 func (d *Delta) Features() []string {
 	if d.features == nil {
 		return nil
@@ -93,10 +103,10 @@ func (d *Delta) MetadataVersionChanged() bool {
 	return d.features != nil && d.features.apply().MetadataVersion() != d.base.Features.MetadataVersion()
 }
 
-// lazy returns an area's delta and makes it at the first use.
-func lazy[B, D any](d **D, base *B, make func(*B) *D) *D {
+// lazy returns *d, and creates it from base on first use.
+func lazy[B, D any](d **D, base *B, create func(*B) *D) *D {
 	if *d == nil {
-		*d = make(base)
+		*d = create(base)
 	}
 	return *d
 }
@@ -114,8 +124,8 @@ func (d *Delta) getTokens() *tokensDelta {
 	return lazy(&d.tokens, d.base.DelegationTokens, newTokensDelta)
 }
 
-// Replay adds what a record says. Slices of the record become part of the image. After an error, which means that
-// the record does not fit the state, the delta is as it was before.
+// Replay applies a record. The image keeps the record's slices. If the record is inconsistent with
+// the state, Replay returns an error and leaves the delta unchanged.
 func (d *Delta) Replay(rec metadata.Record) error {
 	if err := d.replay(rec); err != nil {
 		return fmt.Errorf("replay %s: %w", metadata.Name(rec.RecordKey()), err)
@@ -134,7 +144,7 @@ func (d *Delta) replay(rec metadata.Record) error {
 	case *metadata.RemoveTopicRecord:
 		name, err := d.getTopics().remove(r.TopicId)
 		if err == nil {
-			d.getConfigs().remove(ResourceTopic, name) // no record says so
+			d.getConfigs().remove(ResourceTopic, name) // the log has no separate record for this
 		}
 		return err
 	case *metadata.ClearElrRecord:
@@ -174,20 +184,21 @@ func (d *Delta) replay(rec metadata.Record) error {
 	case *metadata.RemoveDelegationTokenRecord:
 		return d.getTokens().remove(r)
 	case *metadata.ZkMigrationStateRecord:
-		if d.zkMigration = new(metadata.ZkMigration(r.ZkMigrationState)); *d.zkMigration == metadata.ZkMigrationFinalized {
-			*d.zkMigration = metadata.ZkMigrationNone // Kafka 4 forgets it too
+		d.zkMigration = new(metadata.ZkMigration(r.ZkMigrationState))
+		if *d.zkMigration == metadata.ZkMigrationFinalized {
+			*d.zkMigration = metadata.ZkMigrationNone // as in Kafka 4
 		}
 	case *metadata.NoOpRecord:
-		// It only moves the offset.
+		// Only the offset advances.
 	case *metadata.BeginTransactionRecord, *metadata.EndTransactionRecord, *metadata.AbortTransactionRecord:
-		// The Loader, which sees the batches, acts on these.
+		// The Loader handles transactions.
 	default:
 		return fmt.Errorf("unknown record %T", rec)
 	}
 	return nil
 }
 
-// Apply returns the image with the changes. The delta must not be replayed into afterwards.
+// Apply returns the image with the changes. Replay must not be called afterwards.
 func (d *Delta) Apply(p Provenance) *Image {
 	img := *d.base
 	img.Provenance = p

@@ -1,13 +1,17 @@
-// Package image owns a node's view of the cluster: an immutable Image of everything the metadata log says, the Delta
-// that leads from one to the next, the Loader that follows the log, and the snapshots that are written of it.
+// Package image owns a node's view of the cluster: the immutable Image of the metadata log, the
+// Delta from one image to the next, the Loader that follows the log, and the generator of
+// snapshots.
 //
-// Called by raft (commits, snapshots and leaders go to the Loader) and by broker and controller (publishers, readers of the
-// current image). An Image may be read from any goroutine; a Delta belongs to the Loader's queue until it is published.
+// Called by raft, which delivers commits, snapshots and leader changes to the Loader, and by broker
+// and controller, which publish and read images. Any goroutine may read an Image. A Delta belongs
+// to the Loader's queue until it is published.
 //
-// Never decides anything: what the log says is replayed as it stands. Never publishes a state that lies before the high
-// watermark it found at its start, or that is in the middle of a metadata transaction.
+// Never decides anything: it replays the log as it is. Never publishes an image before it has
+// caught up with the high watermark once, or in the middle of a metadata transaction.
 //
-// A new image shares with the old one all that did not change: one new topic among 100,000 costs what one costs.
+// A new image shares all unchanged data with the old one, so adding a topic to 100,000 others
+// copies none of them.
 //
-// Sources: KIP-631 (records, broker lifecycle), KIP-630 (snapshots), KIP-868 (metadata transactions), KIP-966 (eligible leader replicas).
+// Sources: KIP-631 (records, broker lifecycle), KIP-630 (snapshots), KIP-868 (metadata
+// transactions), KIP-966 (eligible leader replicas).
 package image

@@ -6,10 +6,11 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 )
 
-// Features are the finalized feature levels. kraft.version is not among them: the quorum has it.
+// Features is Kafka's FeaturesImage: the finalized feature levels. It excludes kraft.version, which
+// the quorum owns.
 type Features struct{ levels *table[string, int16] }
 
-// Level is the level of a feature; 0 if it is not finalized.
+// Level returns the level of a feature, or 0 if it is not finalized.
 func (f *Features) Level(name string) int16 {
 	if f == nil {
 		return 0
@@ -18,7 +19,7 @@ func (f *Features) Level(name string) int16 {
 	return l
 }
 
-// MetadataVersion is the finalized metadata.version; 0 as long as none is known.
+// MetadataVersion returns the finalized metadata.version, or 0 if none is known yet.
 func (f *Features) MetadataVersion() metadata.Version {
 	return metadata.Version(f.Level(metadata.FeatureMetadata))
 }

@@ -2,8 +2,9 @@ package image
 
 import "github.com/ottla-io/ottla/internal/metadata"
 
-// Image is the state of the cluster at an offset of the metadata log. It is immutable, and its zero value is the empty
-// cluster. Nil areas are empty: their methods may be called.
+// Image is Kafka's MetadataImage: the state of the cluster at one offset of the metadata log. It is
+// immutable, and its zero value is the empty cluster. A nil field is empty, and its methods may be
+// called.
 type Image struct {
 	Provenance       Provenance
 	Features         *Features
@@ -19,12 +20,12 @@ type Image struct {
 	ZkMigration metadata.ZkMigration
 }
 
-// Provenance says which part of the log an image comes from.
+// Provenance is Kafka's MetadataProvenance: the last record that an image includes.
 type Provenance struct {
-	Offset int64 // of the last record in the image; -1 in an empty one
-	Epoch  int32 // of that record
-	Time   int64 // when that record was appended, ms since 1970; -1 in an empty one
-	// BatchAligned: Offset is the last of its batch, so that a snapshot may be taken.
+	Offset int64 // -1 in an empty image
+	Epoch  int32
+	Time   int64 // append time in milliseconds; -1 in an empty image
+	// BatchAligned is set if Offset is the last offset of its batch, which a snapshot requires.
 	BatchAligned bool
 }
 

@@ -12,86 +12,97 @@ import (
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// HighWatermark tells how much of the metadata log is committed; -1 as long as that is not known. Any goroutine may call it.
+// HighWatermark reports the metadata log's high watermark, or -1 while it is unknown. It must be
+// safe for concurrent use.
 type HighWatermark interface{ HighWatermark() int64 }
 
-// Loader follows the committed metadata log, keeps the image of it and hands every new one to its publishers. It is a core: all
-// it does happens on its own queue.
+// Loader is Kafka's MetadataLoader. It replays the committed metadata log into images and passes
+// each one to its publishers. It is a core, and runs on its own queue.
 //
-// Until it has seen what was committed when it started it publishes nothing: a broker must not act on the past. A
-// metadata transaction is published as a whole at its end, or not at all.
+// It publishes nothing until it has caught up with the high watermark, because a broker must not
+// act on stale metadata. It publishes a metadata transaction whole at its end, or not at all.
 type Loader struct {
 	env     env.Env
 	queue   env.Queue
 	hw      HighWatermark
 	onFault func(error)
 
-	image     atomic.Pointer[Image] // written on the queue only
-	delta     *Delta                // on top of image
-	offset    int64                 // last replayed; image's offset <= offset
-	epoch     int32
-	time      int64
-	batches   int // replayed since image
-	bytes     int64
-	elapsed   time.Duration
-	inTxn     bool          // a metadata transaction is open: delta holds its records
-	seen      bool          // a record was replayed: the log is more than its leader's control records
-	failed    bool          // a record or snapshot could not be loaded
-	catchUp   bool          // still behind the high watermark of the start
-	told      time.Duration // when that was last said
-	leader    raft.LeaderAndEpoch
-	fresh     []Publisher // have not had their first image
-	publisher []Publisher
+	image atomic.Pointer[Image] // written only on the queue
+	delta *Delta                // the changes since image
+
+	// The last replayed record, which is at or after the image's.
+	offset int64
+	epoch  int32
+	time   int64
+
+	// Totals since image, for the next Manifest.
+	batches int
+	bytes   int64
+	elapsed time.Duration
+
+	inTxn           bool // a metadata transaction is open, and delta holds its records
+	seenRecord      bool // the log has had a metadata record, not only control records
+	failed          bool // a record or a snapshot could not be loaded
+	catchingUp      bool // the loader has not yet reached the high watermark
+	lastProgressLog time.Duration
+
+	leader        raft.LeaderAndEpoch
+	uninitialized []Publisher // publishers that await their first image
+	publishers    []Publisher
 }
 
-// LoaderOptions are what a Loader may be given besides its log.
+// LoaderOptions configures a Loader.
 type LoaderOptions struct {
-	// OnFault is called with records that do not fit the state and with unreadable snapshots, on the Loader's queue. If it is not
-	// set they are logged. After a fault the Loader publishes nothing more: an image with a hole could make a broker delete data.
+	// OnFault receives, on the Loader's queue, the error of an inconsistent record or an unreadable
+	// snapshot. By default the error is logged. After a fault the Loader publishes nothing more,
+	// because an incomplete image could make a broker delete data.
 	OnFault func(error)
 }
 
 // NewLoader returns a Loader at the beginning of the log. Register it with the quorum.
 func NewLoader(e env.Env, hw HighWatermark, o LoaderOptions) *Loader {
-	l := &Loader{env: e, queue: e.NewQueue("metadata-loader"), hw: hw, onFault: o.OnFault, catchUp: true, leader: raft.LeaderAndEpoch{LeaderID: -1}}
+	l := &Loader{
+		env: e, queue: e.NewQueue("metadata-loader"), hw: hw, onFault: o.OnFault,
+		catchingUp: true, leader: raft.LeaderAndEpoch{LeaderID: raft.NoNode},
+	}
 	if l.onFault == nil {
-		l.onFault = func(err error) { e.Logger().Error("Encountered metadata loading fault", "err", err) }
+		l.onFault = func(err error) { e.Logger().Error("Stopped loading metadata", "error", err) }
 	}
 	l.reset(Empty)
 	return l
 }
 
-// Image is the last image that was loaded, published or not. Any goroutine may call it.
+// Image returns the latest image, published or not. It is safe for concurrent use.
 func (l *Loader) Image() *Image { return l.image.Load() }
 
-// AddPublisher adds publishers behind those that are there. They get their first image as soon as the loader has caught up.
+// AddPublisher appends publishers. They receive their first image once the loader has caught up.
 func (l *Loader) AddPublisher(publishers ...Publisher) {
 	l.queue.Post("add publisher", func() {
-		l.fresh = append(l.fresh, publishers...)
-		l.welcome("initializeNewPublishers")
+		l.uninitialized = append(l.uninitialized, publishers...)
+		l.initializePublishers()
 	})
 }
 
-// RemovePublisher makes the loader forget a publisher; done, which may be nil, is called when it will not be called any more.
+// RemovePublisher removes a publisher. done, if not nil, runs after the publisher's last call.
 func (l *Loader) RemovePublisher(p Publisher, done func()) {
 	l.queue.Post("remove publisher", func() {
 		isP := func(o Publisher) bool { return o == p }
-		l.fresh, l.publisher = slices.DeleteFunc(l.fresh, isP), slices.DeleteFunc(l.publisher, isP)
+		l.uninitialized, l.publishers = slices.DeleteFunc(l.uninitialized, isP), slices.DeleteFunc(l.publishers, isP)
 		if done != nil {
 			done()
 		}
 	})
 }
 
-// Close ends the loader after what it was given so far. done may be nil.
+// Close stops the loader after it has processed the queued events. done may be nil.
 func (l *Loader) Close(done func()) { l.queue.Close(done) }
 
-// HandleCommit takes committed batches; they stay valid.
+// HandleCommit implements raft.Listener.
 func (l *Loader) HandleCommit(batches []raft.Batch) {
 	l.queue.Post("commit", func() { l.commit(batches) })
 }
 
-// WorkedOff calls fn when what it was given so far is in the image.
+// WorkedOff implements raft.Paced: it calls fn once all batches delivered so far are replayed.
 func (l *Loader) WorkedOff(fn func()) { l.queue.Post("worked off", fn) }
 
 // Reannounce publishes the current image again, with the settings of a resource marked as changed.
@@ -105,31 +116,32 @@ func (l *Loader) Reannounce(r ConfigResource) {
 		d := NewDelta(img)
 		d.configs = newConfigsDelta(img.Configs)
 		d.configs.mutable(r.key())
-		for _, p := range l.publisher {
+		for _, p := range l.publishers {
 			p.OnMetadataUpdate(d, img, Manifest{Leader: l.leader})
 		}
 	})
 }
 
-// HandleLoadSnapshot takes a snapshot that stands for the log up to its end.
+// HandleLoadSnapshot implements raft.Listener. The snapshot replaces the current image.
 func (l *Loader) HandleLoadSnapshot(r *raft.SnapshotReader) {
 	l.queue.Post("load snapshot", func() { l.loadSnapshot(r) })
 }
 
-// HandleLoadBootstrap does nothing: what the records of storage format ask for is in the log once a controller has been active.
+// HandleLoadBootstrap does nothing, because the first active controller appends the bootstrap
+// records to the log.
 func (l *Loader) HandleLoadBootstrap([]metadata.Versioned) {}
 
-// HandleLeaderChange passes on who leads.
+// HandleLeaderChange forwards the quorum's leader to the publishers.
 func (l *Loader) HandleLeaderChange(leader raft.LeaderAndEpoch) {
 	l.queue.Post("leader change", func() {
 		l.leader = leader
-		for _, p := range l.publisher {
+		for _, p := range l.publishers {
 			p.OnControllerChange(leader)
 		}
 	})
 }
 
-// reset makes img the base of what comes next.
+// reset makes img the current image and starts an empty delta on it.
 func (l *Loader) reset(img *Image) {
 	l.image.Store(img)
 	l.delta = NewDelta(img)
@@ -146,22 +158,22 @@ func (l *Loader) fault(err error) {
 
 func (l *Loader) commit(batches []raft.Batch) {
 	for i := range batches {
-		l.batch(&batches[i])
+		l.replayBatch(&batches[i])
 	}
 	if len(batches) > 0 && !l.inTxn {
 		l.publishDelta(true)
 	}
 }
 
-func (l *Loader) batch(b *raft.Batch) {
+func (l *Loader) replayBatch(b *raft.Batch) {
 	start := l.env.Monotonic()
 	for i, rec := range b.Records {
 		if _, ok := rec.Record.(*metadata.BeginTransactionRecord); ok && !l.inTxn && (i > 0 || l.batches > 0) {
-			// What stands before the transaction does not wait for its end.
+			// Publish the records before the transaction now, so that an abort cannot discard them.
 			l.publishDelta(i == 0)
 		}
-		if err := l.record(rec.Record); err != nil {
-			l.fault(fmt.Errorf("Error loading metadata log record from offset %d: %w", b.BaseOffset+int64(i), err)) //nolint:staticcheck // Kafka's words
+		if err := l.replayRecord(rec.Record); err != nil {
+			l.fault(fmt.Errorf("load metadata record at offset %d: %w", b.BaseOffset+int64(i), err))
 		}
 		l.offset, l.epoch, l.time = b.BaseOffset+int64(i), b.Epoch, b.AppendTime
 	}
@@ -171,32 +183,33 @@ func (l *Loader) batch(b *raft.Batch) {
 	l.elapsed += l.env.Monotonic() - start
 }
 
-func (l *Loader) record(rec metadata.Record) error {
+func (l *Loader) replayRecord(rec metadata.Record) error {
 	switch rec.(type) {
 	case *metadata.BeginTransactionRecord:
 		if l.inTxn {
-			return errors.New("a transaction begins inside another")
+			return errors.New("BeginTransactionRecord inside an open transaction")
 		}
 		l.inTxn = true
 	case *metadata.EndTransactionRecord:
 		if !l.inTxn {
-			return errors.New("the end of a transaction that did not begin")
+			return errors.New("EndTransactionRecord without an open transaction")
 		}
 		l.inTxn = false
 	case *metadata.AbortTransactionRecord:
 		if !l.inTxn {
-			return errors.New("the abort of a transaction that did not begin")
+			return errors.New("AbortTransactionRecord without an open transaction")
 		}
 		l.inTxn = false
-		l.delta = NewDelta(l.image.Load()) // what stood before it was published at its beginning
+		l.delta = NewDelta(l.image.Load()) // the image ends where the transaction began
 	default:
-		l.seen = true
+		l.seenRecord = true
 		return l.delta.Replay(rec)
 	}
 	return nil
 }
 
-// publishDelta makes an image of what was replayed and hands it on. aligned: it ends with a batch.
+// publishDelta applies the delta and publishes the result. aligned says whether it ends at a batch
+// boundary.
 func (l *Loader) publishDelta(aligned bool) {
 	if l.failed {
 		return
@@ -204,60 +217,66 @@ func (l *Loader) publishDelta(aligned bool) {
 	d, m := l.delta, Manifest{Batches: l.batches, Bytes: l.bytes, Elapsed: l.elapsed, Leader: l.leader}
 	img := d.Apply(Provenance{Offset: l.offset, Epoch: l.epoch, Time: l.time, BatchAligned: aligned})
 	l.reset(img)
-	l.publish("maybePublishMetadata(LOG_DELTA)", d, img, m)
+	l.publish(d, img, m)
 }
 
-func (l *Loader) publish(where string, d *Delta, img *Image, m Manifest) {
-	if l.behind(where) {
+func (l *Loader) publish(d *Delta, img *Image, m Manifest) {
+	if l.stillCatchingUp() {
 		return
 	}
-	for _, p := range l.publisher {
+	for _, p := range l.publishers {
 		p.OnMetadataUpdate(d, img, m)
 	}
-	l.welcome(where)
+	l.initializePublishers()
 }
 
-// behind reports whether the loader has yet to reach the high watermark that it found at its start.
-func (l *Loader) behind(where string) bool {
-	if !l.catchUp {
+// stillCatchingUp reports whether the loader has yet to reach the high watermark for the first
+// time. A long replay logs its progress at intervals.
+func (l *Loader) stillCatchingUp() bool {
+	if !l.catchingUp {
 		return false
 	}
 	log, hw, offset := l.env.Logger(), l.hw.HighWatermark(), l.image.Load().Provenance.Offset
 	switch {
 	case hw < 0:
-		log.Info(where + ": the loader is still catching up because we still don't know the high water mark yet.")
-	case hw-1 > offset && l.told > 0 && l.env.Monotonic()-l.told < time.Second:
+		log.Debug("Metadata loader is waiting for the high watermark")
 	case hw-1 > offset:
-		l.told = l.env.Monotonic()
-		log.Info(fmt.Sprintf("%s: The loader is still catching up because we have loaded up to offset %d, but the high water mark is %d", where, offset, hw))
-	case !l.seen:
-		log.Info(fmt.Sprintf("%s: The loader is still catching up because we have not loaded a controller record as of offset %d and high water mark is %d", where, offset, hw))
+		if now := l.env.Monotonic(); l.lastProgressLog == 0 {
+			l.lastProgressLog = now
+		} else if now-l.lastProgressLog >= progressInterval {
+			l.lastProgressLog = now
+			log.Info("Still loading the metadata log", "offset", offset, "highWatermark", hw)
+		}
+	case !l.seenRecord:
+		log.Debug("Metadata loader is waiting for the first metadata record", "highWatermark", hw)
 	default:
-		log.Info(fmt.Sprintf("%s: The loader finished catching up to the current high water mark of %d", where, hw))
-		l.catchUp = false
+		log.Debug("Metadata loader has caught up", "highWatermark", hw)
+		l.catchingUp = false
 	}
-	return l.catchUp
+	return l.catchingUp
 }
 
-// welcome gives new publishers their first image.
-func (l *Loader) welcome(where string) {
-	if l.failed || len(l.fresh) == 0 || l.behind(where) {
+const progressInterval = 5 * time.Second
+
+// initializePublishers gives new publishers their first image.
+func (l *Loader) initializePublishers() {
+	if l.failed || len(l.uninitialized) == 0 || l.stillCatchingUp() {
 		return
 	}
 	start, img := l.env.Monotonic(), l.image.Load()
 	d := Between(Empty, img)
 	m := Manifest{Snapshot: true, Leader: l.leader, Elapsed: l.env.Monotonic() - start}
-	fresh := l.fresh
-	l.fresh = nil
-	for _, p := range fresh {
-		l.env.Logger().Info(fmt.Sprintf("InitializeNewPublishers: initializing %s with a snapshot at offset %d", p.Name(), img.Provenance.Offset))
-		l.publisher = append(l.publisher, p)
+	uninitialized := l.uninitialized
+	l.uninitialized = nil
+	for _, p := range uninitialized {
+		l.env.Logger().Debug("Initializing metadata publisher", "publisher", p.Name(), "offset", img.Provenance.Offset)
+		l.publishers = append(l.publishers, p)
 		p.OnMetadataUpdate(d, img, m)
 		p.OnControllerChange(l.leader)
 	}
 }
 
-// snapshotSource is what the loader needs of a snapshot reader.
+// snapshotSource is the part of raft.SnapshotReader that the loader uses.
 type snapshotSource interface {
 	ID() raft.SnapshotID
 	LastContainedLogTime() int64
@@ -272,7 +291,7 @@ func (l *Loader) loadSnapshot(r snapshotSource) {
 		b, ok, err := r.Next()
 		if err != nil {
 			_ = r.Close()
-			// Half a snapshot is no state: stay at the old one.
+			// A partial snapshot is not a valid state, so the old image stays.
 			l.fault(fmt.Errorf("load snapshot %s: %w", id, err))
 			return
 		}
@@ -281,7 +300,7 @@ func (l *Loader) loadSnapshot(r snapshotSource) {
 		}
 		for _, rec := range b.Records {
 			if err := d.Replay(rec.Record); err != nil {
-				l.fault(fmt.Errorf("Error loading metadata log record %d in snapshot at offset %d: %w", index, id.EndOffset, err)) //nolint:staticcheck // Kafka's words
+				l.fault(fmt.Errorf("load record %d of snapshot %s: %w", index, id, err))
 			}
 			index++
 		}
@@ -290,13 +309,14 @@ func (l *Loader) loadSnapshot(r snapshotSource) {
 	if l.failed {
 		return
 	}
-	l.seen, l.inTxn = true, false
+	l.seenRecord, l.inTxn = true, false
 	old := l.image.Load()
 	img := d.Apply(Provenance{Offset: id.EndOffset - 1, Epoch: id.Epoch, Time: r.LastContainedLogTime(), BatchAligned: true})
 	d = Between(old, img)
-	img = d.Apply(img.Provenance) // shares with the old one what is equal
+	img = d.Apply(img.Provenance) // shares the unchanged data with the old image
 	l.reset(img)
 	m.Elapsed = l.env.Monotonic() - start
-	l.env.Logger().Info(fmt.Sprintf("handleLoadSnapshot(%s): generated a metadata delta between offset %d and this snapshot in %d us.", id, old.Provenance.Offset, m.Elapsed.Microseconds()))
-	l.publish("maybePublishMetadata(SNAPSHOT)", d, img, m)
+	l.env.Logger().Info("Loaded metadata snapshot", "snapshot", id.String(), "bytes", m.Bytes,
+		"elapsed", m.Elapsed.Round(time.Millisecond))
+	l.publish(d, img, m)
 }

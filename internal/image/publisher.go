@@ -6,23 +6,24 @@ import (
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// Publisher is told of every new image. Its methods run on the Loader's queue, one publisher after the other in the order
-// in which they were added, and must not block: what takes time goes to a queue of the publisher's own.
+// Publisher is Kafka's MetadataPublisher: it receives every new image. Its methods run on the
+// Loader's queue, in the order in which the publishers were added, and must not block. Slow work
+// belongs on the publisher's own queue.
 type Publisher interface {
-	// Name appears in the log.
+	// Name identifies the publisher in log lines.
 	Name() string
-	// OnMetadataUpdate brings the next image, and what changed since the image before. The first delta a publisher gets
-	// starts from the empty image.
+	// OnMetadataUpdate delivers the next image and its changes. A publisher's first delta starts
+	// from the empty image.
 	OnMetadataUpdate(d *Delta, img *Image, m Manifest)
-	// OnControllerChange tells who leads the metadata quorum. It is first called after the first update.
+	// OnControllerChange reports the quorum's leader. Its first call follows the first update.
 	OnControllerChange(l raft.LeaderAndEpoch)
 }
 
-// Manifest says where an update comes from.
+// Manifest is Kafka's LoaderManifest: it describes where an update came from.
 type Manifest struct {
-	// Snapshot: the update was loaded from a snapshot, or is the first of a publisher.
+	// Snapshot is set if the update came from a snapshot, or is the publisher's first.
 	Snapshot bool
-	Batches  int // of the log; 0 for a snapshot
+	Batches  int // replayed from the log; 0 for a snapshot
 	Bytes    int64
 	Elapsed  time.Duration // spent on reading and replaying
 	Leader   raft.LeaderAndEpoch

@@ -10,22 +10,23 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 )
 
-// QuotaEntity is one part of what a quota is for: a user, a client id, an ip. A nil Name is the default entity.
+// QuotaEntity is one component of a quota's entity: a user, a client id or an IP address. A nil
+// Name stands for the default.
 type QuotaEntity struct {
 	Type string
 	Name *string
 }
 
-// ClientQuota are the quotas of one entity.
+// ClientQuota holds the quotas of one entity.
 type ClientQuota struct {
 	Entity []QuotaEntity // sorted by type
 	Values map[string]float64
 }
 
-// ClientQuotas are the client quotas, by entity.
+// ClientQuotas is Kafka's ClientQuotasImage: the quotas by entity.
 type ClientQuotas struct{ byEntity *table[string, *ClientQuota] }
 
-// All iterates over the quotas in a fixed order. They are shared: they must not be changed.
+// All iterates over the quotas in a fixed order. The caller must not modify them.
 func (q *ClientQuotas) All() iter.Seq[*ClientQuota] {
 	if q == nil {
 		return values[string, *ClientQuota](nil)
@@ -33,7 +34,7 @@ func (q *ClientQuotas) All() iter.Seq[*ClientQuota] {
 	return values(q.byEntity)
 }
 
-// Get returns the quotas of an entity, whose parts may stand in any order; nil if there are none.
+// Get returns the quotas of an entity, or nil. The order of the components does not matter.
 func (q *ClientQuotas) Get(entity ...QuotaEntity) map[string]float64 {
 	if q == nil {
 		return nil
@@ -48,7 +49,7 @@ func sortedEntity(entity []QuotaEntity) []QuotaEntity {
 	return slices.SortedFunc(slices.Values(entity), func(a, b QuotaEntity) int { return cmp.Compare(a.Type, b.Type) })
 }
 
-// quotaKey is a text that is the same for equal entities only.
+// quotaKey encodes a sorted entity as a unique map key.
 func quotaKey(entity []QuotaEntity) string {
 	var b []byte
 	for _, e := range entity {
@@ -109,5 +110,6 @@ func (d *quotasDelta) replaceBy(next *ClientQuotas) {
 	d.replace(next.byEntity, func(a, b *ClientQuota) bool { return maps.Equal(a.Values, b.Values) })
 }
 
-// ProducerIDs says which producer ids are not given out yet.
+// ProducerIDs is Kafka's ProducerIdsImage. Next is the first producer id that has not been
+// allocated.
 type ProducerIDs struct{ Next int64 }

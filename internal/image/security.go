@@ -10,12 +10,12 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// ACLs are the access control entries.
+// ACLs is Kafka's AclsImage: the access control entries.
 type ACLs struct {
 	byID *table[string, *metadata.AccessControlEntryRecord]
 }
 
-// Get returns an entry by its id; nil if there is none. It is shared: it must not be changed.
+// Get returns the entry with the given id, or nil. The caller must not modify it.
 func (a *ACLs) Get(id uuid.UUID) *metadata.AccessControlEntryRecord {
 	if a == nil {
 		return nil
@@ -24,7 +24,7 @@ func (a *ACLs) Get(id uuid.UUID) *metadata.AccessControlEntryRecord {
 	return r
 }
 
-// Len is the number of entries.
+// Len returns the number of entries.
 func (a *ACLs) Len() int {
 	if a == nil {
 		return 0
@@ -40,25 +40,15 @@ func (a *ACLs) All() iter.Seq[*metadata.AccessControlEntryRecord] {
 	return values(a.byID)
 }
 
-func values[K interface{ ~string | ~int32 }, V any](t *table[K, V]) iter.Seq[V] {
-	return func(yield func(V) bool) {
-		for _, v := range t.all() {
-			if !yield(v) {
-				return
-			}
-		}
-	}
-}
-
-// Scram are the SCRAM credentials.
+// Scram is Kafka's ScramImage: the SCRAM credentials.
 type Scram struct {
 	byUser *table[string, *metadata.UserScramCredentialRecord]
 }
 
 func scramKey(mechanism int8, user string) string { return string([]byte{byte(mechanism)}) + user }
 
-// Get returns the credential of a user for a mechanism (1: SHA-256, 2: SHA-512); nil if there is none. It is shared: it
-// must not be changed.
+// Get returns a user's credential for a mechanism (1 is SHA-256, 2 is SHA-512), or nil. The caller
+// must not modify it.
 func (s *Scram) Get(mechanism int8, user string) *metadata.UserScramCredentialRecord {
 	if s == nil {
 		return nil
@@ -75,12 +65,12 @@ func (s *Scram) All() iter.Seq[*metadata.UserScramCredentialRecord] {
 	return values(s.byUser)
 }
 
-// DelegationTokens are the delegation tokens.
+// DelegationTokens is Kafka's DelegationTokenImage.
 type DelegationTokens struct {
 	byID *table[string, *metadata.DelegationTokenRecord]
 }
 
-// Get returns a token by its id; nil if there is none. It is shared: it must not be changed.
+// Get returns the token with the given id, or nil. The caller must not modify it.
 func (t *DelegationTokens) Get(id string) *metadata.DelegationTokenRecord {
 	if t == nil {
 		return nil
@@ -97,7 +87,8 @@ func (t *DelegationTokens) All() iter.Seq[*metadata.DelegationTokenRecord] {
 	return values(t.byID)
 }
 
-// The records stand for themselves in the image: they hold nothing but what they say.
+// ACLs, credentials and tokens need no derived state, so the image stores their records as they
+// are.
 
 type aclsDelta struct {
 	tableDelta[string, *metadata.AccessControlEntryRecord]
@@ -187,4 +178,20 @@ func (d *tokensDelta) replaceBy(next *DelegationTokens) {
 		next = &DelegationTokens{}
 	}
 	d.replace(next.byID, func(a, b *metadata.DelegationTokenRecord) bool { return reflect.DeepEqual(a, b) })
+}
+
+// ACLs returns the access control entries that the delta removes from its base, and those it adds.
+func (d *Delta) ACLs() (removed, added []*metadata.AccessControlEntryRecord) {
+	if d.acls == nil {
+		return nil, nil
+	}
+	for _, key := range d.acls.keys() {
+		if r, ok := d.acls.base.get(key); ok {
+			removed = append(removed, r)
+		}
+		if r, ok := d.acls.get(key); ok {
+			added = append(added, r)
+		}
+	}
+	return removed, added
 }

@@ -9,51 +9,55 @@ import (
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// SnapshotWriter is a snapshot under way. Freeze makes it visible; Close without Freeze drops it.
-// Append keeps no record.
+// SnapshotWriter is an unfinished snapshot. Freeze completes it, and Close without Freeze discards
+// it. Append must not retain the records.
 type SnapshotWriter interface {
 	Writer
 	Freeze() error
 	Close() error
 }
 
-// SnapshotGenerator is the publisher that has a snapshot written whenever enough of the log, or enough time, has gone by. The
-// image is immutable, so that is done beside the loader.
+// SnapshotGenerator is Kafka's SnapshotGenerator and SnapshotEmitter: a publisher that writes a
+// snapshot after enough bytes of log or enough time. Images are immutable, so it writes in the
+// background while the loader continues.
 type SnapshotGenerator struct {
 	env         env.Env
 	maxBytes    int64         // metadata.log.max.record.bytes.between.snapshots
-	maxInterval time.Duration // metadata.log.max.snapshot.interval.ms; 0: never by time
+	maxInterval time.Duration // metadata.log.max.snapshot.interval.ms; 0 disables it
 	create      func(id raft.SnapshotID, lastAppendTime int64) (SnapshotWriter, error)
 
-	// Belong to the loader's queue.
-	bytes int64         // of the log since the last snapshot
-	last  time.Duration // when that was
+	// Only the loader's queue touches these.
+	bytes int64         // of log since the last snapshot
+	last  time.Duration // monotonic time of the last snapshot
 
-	busy atomic.Bool // one is being written
-	// restUntil is the monotonic time before which no snapshot starts.
-	restUntil atomic.Int64
+	busy atomic.Bool // a snapshot is being written
+	// pauseUntil is the monotonic time before which no snapshot starts.
+	pauseUntil atomic.Int64
 }
 
-// A snapshot that takes longer than slowSnapshot is followed by a rest of restFactor times as long.
-// An image many times the size of maxBytes would otherwise be rewritten without pause under load.
+// A snapshot that takes longer than slowSnapshot is followed by a pause pauseFactor times as long.
+// Under load, an image many times the size of maxBytes would otherwise be rewritten continuously.
 const (
 	slowSnapshot = 250 * time.Millisecond
-	restFactor   = 9
+	pauseFactor  = 9
 )
 
-// NewSnapshotGenerator returns a generator. create begins a snapshot; it is called from a job of its own, and returns nil if that
-// snapshot is there already.
-func NewSnapshotGenerator(e env.Env, maxBytes int64, maxInterval time.Duration, create func(id raft.SnapshotID, lastAppendTime int64) (SnapshotWriter, error)) *SnapshotGenerator {
+// NewSnapshotGenerator returns a generator. create starts a snapshot; it runs in a background job,
+// and returns nil if the snapshot already exists.
+func NewSnapshotGenerator(
+	e env.Env, maxBytes int64, maxInterval time.Duration,
+	create func(id raft.SnapshotID, lastAppendTime int64) (SnapshotWriter, error),
+) *SnapshotGenerator {
 	return &SnapshotGenerator{env: e, maxBytes: maxBytes, maxInterval: maxInterval, create: create, last: e.Monotonic()}
 }
 
-// Name is the publisher's name.
+// Name implements Publisher.
 func (g *SnapshotGenerator) Name() string { return "SnapshotGenerator" }
 
 // OnControllerChange does nothing: every node writes its own snapshots.
 func (g *SnapshotGenerator) OnControllerChange(raft.LeaderAndEpoch) {}
 
-// OnMetadataUpdate counts, and has a snapshot written if it is time.
+// OnMetadataUpdate starts a snapshot if one is due.
 func (g *SnapshotGenerator) OnMetadataUpdate(_ *Delta, img *Image, m Manifest) {
 	if m.Snapshot {
 		g.bytes, g.last = 0, g.env.Monotonic()
@@ -62,12 +66,13 @@ func (g *SnapshotGenerator) OnMetadataUpdate(_ *Delta, img *Image, m Manifest) {
 	g.bytes += m.Bytes
 	since := g.env.Monotonic() - g.last
 	switch {
-	case !img.Provenance.BatchAligned || g.busy.Load() || g.env.Monotonic() < time.Duration(g.restUntil.Load()):
-		// A snapshot ends where a batch ends, and two at a time would be a waste. The next update will do.
+	case !img.Provenance.BatchAligned || g.busy.Load() || g.env.Monotonic() < time.Duration(g.pauseUntil.Load()):
+		// A snapshot must end at a batch boundary, and only one runs at a time. A later update
+		// retries.
 	case g.bytes >= g.maxBytes:
-		g.write(img, fmt.Sprintf("%d bytes have been written since the last snapshot, which is at least the limit of %d", g.bytes, g.maxBytes))
+		g.write(img, "reached metadata.log.max.record.bytes.between.snapshots")
 	case g.maxInterval > 0 && since >= g.maxInterval:
-		g.write(img, fmt.Sprintf("%d ms have passed since the last snapshot, which is at least the limit of %d", since.Milliseconds(), g.maxInterval.Milliseconds()))
+		g.write(img, "reached metadata.log.max.snapshot.interval.ms")
 	}
 }
 
@@ -75,22 +80,22 @@ func (g *SnapshotGenerator) write(img *Image, reason string) {
 	g.bytes, g.last = 0, g.env.Monotonic()
 	g.busy.Store(true)
 	g.env.Go("metadata-snapshot", func() {
-		defer g.rest(g.env.Monotonic())
+		defer g.finish(g.env.Monotonic())
 		id := raft.SnapshotID{EndOffset: img.Provenance.Offset + 1, Epoch: img.Provenance.Epoch}
 		log := g.env.Logger()
-		log.Info(fmt.Sprintf("Creating new KRaft snapshot file snapshot %s because %s.", id, reason))
 		if err := g.writeTo(img, id); err != nil {
-			log.Error("Encountered snapshot fault", "snapshot", id, "err", err)
+			log.Error("Cannot write a metadata snapshot; the metadata log grows until one succeeds",
+				"snapshot", id.String(), "error", err)
 			return
 		}
-		log.Info("Successfully wrote snapshot " + id.String())
+		log.Info("Wrote metadata snapshot", "snapshot", id.String(), "reason", reason)
 	})
 }
 
-// rest ends the snapshot that started at begin.
-func (g *SnapshotGenerator) rest(begin time.Duration) {
+// finish allows the next snapshot, after a pause if the one that started at begin was slow.
+func (g *SnapshotGenerator) finish(begin time.Duration) {
 	if now := g.env.Monotonic(); now-begin > slowSnapshot {
-		g.restUntil.Store(int64(now + min(restFactor*(now-begin), time.Minute)))
+		g.pauseUntil.Store(int64(now + min(pauseFactor*(now-begin), time.Minute)))
 	}
 	g.busy.Store(false)
 }

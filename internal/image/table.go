@@ -26,7 +26,7 @@ func (t *table[K, V]) len() int {
 	return t.m.Len()
 }
 
-// all iterates in the order of the keys.
+// all iterates in key order.
 func (t *table[K, V]) all() iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		if t != nil {
@@ -35,7 +35,7 @@ func (t *table[K, V]) all() iter.Seq2[K, V] {
 	}
 }
 
-// from iterates in the order of the keys, from the first that is not below key.
+// from iterates in key order, starting at the first key that is not below key.
 func (t *table[K, V]) from(key K) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		if t != nil {
@@ -44,11 +44,11 @@ func (t *table[K, V]) from(key K) iter.Seq2[K, V] {
 	}
 }
 
-// tableDelta is a table in the making. It copies base at the first change, and that costs nothing: the trees share their nodes
-// until one of them is written to.
+// tableDelta holds the changes to a table. It copies base at the first change, in constant time,
+// because the trees share their nodes until they are written.
 type tableDelta[K cmp.Ordered, V any] struct {
 	base    *table[K, V]
-	work    *table[K, V] // nil as long as nothing changed
+	work    *table[K, V] // nil until the first change
 	changed map[K]struct{}
 }
 
@@ -59,7 +59,7 @@ func (d *tableDelta[K, V]) get(key K) (V, bool) {
 	return d.base.get(key)
 }
 
-// current is the table with all changes. It must not be changed any more once somebody else has it.
+// current returns the table with all changes. Once it is shared, the delta must not change again.
 func (d *tableDelta[K, V]) current() *table[K, V] {
 	if d.work != nil {
 		return d.work
@@ -67,6 +67,7 @@ func (d *tableDelta[K, V]) current() *table[K, V] {
 	return d.base
 }
 
+// mutable marks key as changed and returns the writable table.
 func (d *tableDelta[K, V]) mutable(key K) *table[K, V] {
 	if d.work == nil {
 		if d.base == nil {
@@ -90,10 +91,11 @@ func (d *tableDelta[K, V]) delete(key K) bool {
 	return true
 }
 
-// keys are the keys that were put or deleted, sorted.
+// keys returns the sorted keys that were put or deleted.
 func (d *tableDelta[K, V]) keys() []K { return slices.Sorted(maps.Keys(d.changed)) }
 
-// replace makes the table what next is. Keys whose values are equal do not count as changed and keep their old value.
+// replace records the changes that turn the base into next. An equal value keeps its old object and
+// does not count as changed.
 func (d *tableDelta[K, V]) replace(next *table[K, V], equal func(a, b V) bool) {
 	for key := range d.base.all() {
 		if _, ok := next.get(key); !ok {
@@ -103,6 +105,16 @@ func (d *tableDelta[K, V]) replace(next *table[K, V], equal func(a, b V) bool) {
 	for key, v := range next.all() {
 		if old, ok := d.base.get(key); !ok || !equal(old, v) {
 			d.put(key, v)
+		}
+	}
+}
+
+func values[K interface{ ~string | ~int32 }, V any](t *table[K, V]) iter.Seq[V] {
+	return func(yield func(V) bool) {
+		for _, v := range t.all() {
+			if !yield(v) {
+				return
+			}
 		}
 	}
 }

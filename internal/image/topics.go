@@ -11,26 +11,26 @@ import (
 // NoLeader is the leader of a partition that has none.
 const NoLeader = registration.NoLeader
 
-// Topics are the topics of the cluster.
+// Topics is Kafka's TopicsImage.
 type Topics struct {
 	byName *table[string, *Topic]
 	byID   *table[string, *Topic] // key: the 16 bytes of the id
 }
 
-// Topic is a topic. It is immutable.
+// Topic is Kafka's TopicImage. It is immutable.
 type Topic struct {
 	Name string
 	ID   uuid.UUID
-	// Partitions are the partitions in order: the index is the partition id.
+	// Partitions is indexed by partition id.
 	Partitions []*Partition
 }
 
-// Partition is what the metadata log says about a partition. It is immutable, and shares what it can with others.
+// Partition is a partition's registration. It is immutable, and may share slices with others.
 type Partition = registration.Partition
 
 func idKey(id uuid.UUID) string { return string(id[:]) }
 
-// ByName returns a topic; nil if there is none of that name.
+// ByName returns the topic with the given name, or nil.
 func (t *Topics) ByName(name string) *Topic {
 	if t == nil {
 		return nil
@@ -39,7 +39,7 @@ func (t *Topics) ByName(name string) *Topic {
 	return topic
 }
 
-// ByID returns a topic; nil if there is none with that id.
+// ByID returns the topic with the given id, or nil.
 func (t *Topics) ByID(id uuid.UUID) *Topic {
 	if t == nil {
 		return nil
@@ -48,7 +48,7 @@ func (t *Topics) ByID(id uuid.UUID) *Topic {
 	return topic
 }
 
-// Len is the number of topics.
+// Len returns the number of topics.
 func (t *Topics) Len() int {
 	if t == nil {
 		return 0
@@ -59,7 +59,7 @@ func (t *Topics) Len() int {
 // All iterates over the topics, sorted by name.
 func (t *Topics) All() iter.Seq[*Topic] { return t.From("") }
 
-// From iterates over the topics, sorted by name, from the first whose name is not below a name.
+// From iterates over the topics in name order, starting at the first name that is not below name.
 func (t *Topics) From(name string) iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
 		if t == nil {
@@ -73,12 +73,12 @@ func (t *Topics) From(name string) iter.Seq[*Topic] {
 	}
 }
 
-// Partition returns a partition of a topic; nil if there is none.
+// Partition returns a partition of the named topic, or nil.
 func (t *Topics) Partition(name string, partition int32) *Partition {
 	return t.ByName(name).Partition(partition)
 }
 
-// Partition returns a partition by its id; nil if there is none, or no topic.
+// Partition returns the partition with the given id, or nil. t may be nil.
 func (t *Topic) Partition(id int32) *Partition {
 	if t == nil || id < 0 || int(id) >= len(t.Partitions) {
 		return nil

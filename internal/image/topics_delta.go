@@ -12,24 +12,25 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// TopicsDelta says which topics and partitions changed between two images.
+// TopicsDelta holds the topics and partitions that changed between two images, like Kafka's class
+// of that name.
 type TopicsDelta struct {
 	base    *Topics
 	byName  tableDelta[string, *Topic]
 	byID    tableDelta[string, *Topic]
-	changed map[uuid.UUID]*TopicDelta // created or changed, and still there
-	deleted map[uuid.UUID]*Topic      // of base
+	changed map[uuid.UUID]*TopicDelta // created or changed, and not deleted
+	deleted map[uuid.UUID]*Topic      // as they were in base
 }
 
 // TopicDelta is the change of one topic that still exists.
 type TopicDelta struct {
 	Old *Topic // nil if the topic was created
 	New *Topic
-	// changed are the partitions that were created or changed in a topic that was there: nil in one that was created.
+	// changed holds the created and changed partitions. It is nil if the whole topic is new.
 	changed map[int32]struct{}
-	// early are partitions whose predecessors are not there yet. The order of a snapshot is not promised. Those
-	// that stay early to the end are not part of the image.
-	early map[int32]*Partition
+	// outOfOrder holds partitions that arrived before those with lower ids, as a snapshot allows.
+	// Any that still follow a gap at Apply are left out of the image.
+	outOfOrder map[int32]*Partition
 }
 
 func newTopicsDelta(base *Topics) *TopicsDelta {
@@ -49,7 +50,7 @@ func (d *TopicsDelta) apply() *Topics {
 	return &Topics{byName: d.byName.current(), byID: d.byID.current()}
 }
 
-// topic returns the delta of a topic with a New that may be written to.
+// topic returns a topic's delta, and copies the topic on first use so that New can be modified.
 func (d *TopicsDelta) topic(id uuid.UUID) (*TopicDelta, error) {
 	if td := d.changed[id]; td != nil {
 		return td, nil
@@ -69,7 +70,7 @@ func (d *TopicsDelta) replayTopic(r *metadata.TopicRecord) error {
 		return fmt.Errorf("topic %s has id %s, cannot be created with id %s", r.Name, old.ID, r.TopicId)
 	}
 	if _, ok := d.byID.get(idKey(r.TopicId)); ok {
-		return fmt.Errorf("topic with id %s is there already", r.TopicId)
+		return fmt.Errorf("a topic with id %s already exists", r.TopicId)
 	}
 	td := &TopicDelta{New: &Topic{Name: r.Name, ID: r.TopicId}}
 	d.changed[r.TopicId] = td
@@ -88,26 +89,26 @@ func (d *TopicsDelta) replayPartition(r *metadata.PartitionRecord) error {
 	}
 	switch id := r.PartitionId; {
 	case id < 0:
-		return fmt.Errorf("partition %s-%d", td.New.Name, id)
+		return fmt.Errorf("topic %s: partition id %d is negative", td.New.Name, id)
 	case int(id) < len(td.New.Partitions):
 		td.New.Partitions[id] = p
 	case int(id) == len(td.New.Partitions):
 		td.New.Partitions = append(td.New.Partitions, p)
-		td.appendEarly()
+		td.appendOutOfOrder()
 	default:
-		if td.early == nil {
-			td.early = map[int32]*Partition{}
+		if td.outOfOrder == nil {
+			td.outOfOrder = map[int32]*Partition{}
 		}
-		td.early[id] = p
+		td.outOfOrder[id] = p
 	}
-	td.note(r.PartitionId)
+	td.markChanged(r.PartitionId)
 	return nil
 }
 
-// note notes that a partition was created or changed.
-func (td *TopicDelta) note(id int32) {
+// markChanged records that a partition was created or changed.
+func (td *TopicDelta) markChanged(id int32) {
 	switch {
-	case td.Old == nil: // they all were
+	case td.Old == nil: // every partition of a new topic counts as changed
 	case td.changed == nil:
 		td.changed = map[int32]struct{}{id: {}}
 	default:
@@ -115,15 +116,15 @@ func (td *TopicDelta) note(id int32) {
 	}
 }
 
-func (td *TopicDelta) appendEarly() {
-	for len(td.early) > 0 {
+func (td *TopicDelta) appendOutOfOrder() {
+	for len(td.outOfOrder) > 0 {
 		id := int32(len(td.New.Partitions))
-		p, ok := td.early[id]
+		p, ok := td.outOfOrder[id]
 		if !ok {
 			return
 		}
 		td.New.Partitions = append(td.New.Partitions, p)
-		delete(td.early, id)
+		delete(td.outOfOrder, id)
 	}
 }
 
@@ -132,15 +133,15 @@ func (d *TopicsDelta) replayPartitionChange(r *metadata.PartitionChangeRecord) e
 	if err != nil {
 		return err
 	}
-	switch p, early := td.New.Partition(r.PartitionId), td.early[r.PartitionId]; {
+	switch p, outOfOrder := td.New.Partition(r.PartitionId), td.outOfOrder[r.PartitionId]; {
 	case p != nil:
 		td.New.Partitions[r.PartitionId], err = p.Merge(r)
-	case early != nil:
-		td.early[r.PartitionId], err = early.Merge(r)
+	case outOfOrder != nil:
+		td.outOfOrder[r.PartitionId], err = outOfOrder.Merge(r)
 	default:
 		return fmt.Errorf("no partition %s-%d", td.New.Name, r.PartitionId)
 	}
-	td.note(r.PartitionId)
+	td.markChanged(r.PartitionId)
 	return err
 }
 
@@ -168,11 +169,11 @@ func (d *TopicsDelta) clearELR(name string) error {
 		}
 		return d.clearTopicELR(topic)
 	}
-	var ids []*Topic // collected first: the tree must not change under the iteration
+	var topics []*Topic // collected first, because the tree must not change during iteration
 	for _, topic := range d.byName.current().all() {
-		ids = append(ids, topic)
+		topics = append(topics, topic)
 	}
-	for _, topic := range ids {
+	for _, topic := range topics {
 		if err := d.clearTopicELR(topic); err != nil {
 			return err
 		}
@@ -190,12 +191,12 @@ func (d *TopicsDelta) clearTopicELR(topic *Topic) error {
 			return err
 		}
 		td.New.Partitions[i] = p.WithoutELR()
-		td.note(int32(i))
+		td.markChanged(int32(i))
 	}
 	return nil
 }
 
-// replace makes the topics what next is.
+// replace records the changes that turn the base into next.
 func (d *TopicsDelta) replace(next *Topics) {
 	for topic := range d.base.All() {
 		if next.ByID(topic.ID) == nil {
@@ -210,7 +211,7 @@ func (d *TopicsDelta) replace(next *Topics) {
 		td := &TopicDelta{Old: old, New: topic}
 		for i, p := range topic.Partitions {
 			if o := old.Partition(int32(i)); o == nil || !o.Equal(p) {
-				td.note(int32(i))
+				td.markChanged(int32(i))
 			}
 		}
 		d.changed[topic.ID] = td
@@ -220,7 +221,7 @@ func (d *TopicsDelta) replace(next *Topics) {
 
 func byName(a, b *Topic) int { return strings.Compare(a.Name, b.Name) }
 
-// Changed are the topics that were created or changed and still exist, sorted by name.
+// Changed returns the topics that were created or changed and still exist, sorted by name.
 func (d *TopicsDelta) Changed() []*TopicDelta {
 	if d == nil {
 		return nil
@@ -228,7 +229,7 @@ func (d *TopicsDelta) Changed() []*TopicDelta {
 	return slices.SortedFunc(maps.Values(d.changed), func(a, b *TopicDelta) int { return byName(a.New, b.New) })
 }
 
-// Created are the topics that the base does not have, sorted by name.
+// Created returns the new topics, sorted by name.
 func (d *TopicsDelta) Created() []*Topic {
 	var out []*Topic
 	for _, td := range d.Changed() {
@@ -239,7 +240,7 @@ func (d *TopicsDelta) Created() []*Topic {
 	return out
 }
 
-// Deleted are the topics of the base that are gone, sorted by name. There may be a new one of the same name.
+// Deleted returns the deleted topics, sorted by name. A new topic may have taken the same name.
 func (d *TopicsDelta) Deleted() []*Topic {
 	if d == nil {
 		return nil
@@ -247,7 +248,7 @@ func (d *TopicsDelta) Deleted() []*Topic {
 	return slices.SortedFunc(maps.Values(d.deleted), byName)
 }
 
-// Topic returns the change of a topic; nil if it did not change or is gone.
+// Topic returns the delta of a topic, or nil if it is unchanged or deleted.
 func (d *TopicsDelta) Topic(id uuid.UUID) *TopicDelta {
 	if d == nil {
 		return nil
@@ -255,7 +256,7 @@ func (d *TopicsDelta) Topic(id uuid.UUID) *TopicDelta {
 	return d.changed[id]
 }
 
-// Partitions are the ids of the partitions that were created or changed, sorted.
+// Partitions returns the sorted ids of the partitions that were created or changed.
 func (td *TopicDelta) Partitions() []int32 {
 	if td.Old == nil {
 		ids := make([]int32, len(td.New.Partitions))
@@ -266,19 +267,21 @@ func (td *TopicDelta) Partitions() []int32 {
 	}
 	ids := slices.Sorted(maps.Keys(td.changed))
 	n := len(ids)
-	for n > 0 && int(ids[n-1]) >= len(td.New.Partitions) { // early to the end
+	for n > 0 && int(ids[n-1]) >= len(td.New.Partitions) { // still in outOfOrder
 		n--
 	}
 	return ids[:n]
 }
 
-// LocalChanges are the changes of partitions that concern one broker, each list sorted by topic and partition.
+// LocalChanges is Kafka's LocalReplicaChanges: the partition changes that affect one broker. Each
+// list is sorted by topic and partition.
 type LocalChanges struct {
-	// Deletes: the broker is not a replica any more, or the topic is gone. Topic and Partition are those of the base.
+	// Deletes lists the replicas that were reassigned away or whose topic was deleted, as they were
+	// in the base image.
 	Deletes []LocalPartition
-	// Leaders: the broker leads, and something about the partition changed.
+	// Leaders lists the changed partitions that the broker leads.
 	Leaders []LocalPartition
-	// Followers: the broker is a replica that does not lead, and something about the partition changed.
+	// Followers lists the changed partitions that the broker replicates but does not lead.
 	Followers []LocalPartition
 }
 
@@ -295,7 +298,7 @@ func (l LocalPartition) Elected() bool {
 	return l.Old == nil || l.Old.LeaderEpoch != l.Partition.LeaderEpoch
 }
 
-// LocalChanges are the changes that concern a broker.
+// LocalChanges returns the changes that affect a broker.
 func (d *TopicsDelta) LocalChanges(broker int32) LocalChanges {
 	var c LocalChanges
 	for _, topic := range d.Deleted() {
@@ -314,7 +317,7 @@ func (d *TopicsDelta) LocalChanges(broker int32) LocalChanges {
 	return c
 }
 
-// LocalChanges are the changes of this topic that concern a broker.
+// LocalChanges returns the changes of this topic that affect a broker.
 func (td *TopicDelta) LocalChanges(broker int32) LocalChanges {
 	var c LocalChanges
 	if td != nil {

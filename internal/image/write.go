@@ -13,22 +13,22 @@ type Writer interface {
 	Append(records []metadata.Versioned) error
 }
 
-// batchRecords is how many records go into one batch of a snapshot: enough that a batch header costs nothing, few enough
-// that a batch of large partitions stays below the 8 MiB a batch of the metadata log may have.
+// batchRecords is the number of records per Append: large enough to amortize the batch header, and
+// small enough for a batch of large partitions to stay below the 8 MiB limit.
 const batchRecords = 1024
 
-// WriteOptions say how an image is written as records.
+// WriteOptions is Kafka's ImageWriterOptions.
 type WriteOptions struct {
 	// Version is the metadata.version whose record versions are used; 0 means the image's own.
 	Version metadata.Version
-	// OnLoss is called, if set, with what cannot be said at that version.
+	// OnLoss, if set, is called with a description of any state that Version cannot represent.
 	OnLoss func(what string)
 	// Transient says that the Writer keeps no record after Append, so that their memory can be reused.
 	Transient bool
 }
 
-// Write writes the image as records, in the order in which Kafka writes a snapshot: a reader that replays them into an empty
-// image has this one.
+// Write writes the image as records, in the order of Kafka's snapshots. Replaying them onto the
+// empty image reproduces this one.
 func (img *Image) Write(w Writer, o WriteOptions) error {
 	if o.Version == 0 {
 		o.Version = max(img.Features.MetadataVersion(), metadata.MinVersion)
@@ -36,7 +36,7 @@ func (img *Image) Write(w Writer, o WriteOptions) error {
 	if o.OnLoss == nil {
 		o.OnLoss = func(string) {}
 	}
-	r := &rewriter{w: w, WriteOptions: o}
+	r := &recordWriter{w: w, WriteOptions: o}
 	if o.Transient {
 		r.partitions = make([]metadata.PartitionRecord, batchRecords)
 	}
@@ -79,34 +79,35 @@ func (img *Image) Write(w Writer, o WriteOptions) error {
 	return r.err
 }
 
-// rewriter collects records into batches. After an error it drops what it gets.
-type rewriter struct {
+// recordWriter collects records into batches. After an error it discards further records.
+type recordWriter struct {
 	WriteOptions
 	w          Writer
 	batch      []metadata.Versioned
 	err        error
-	partitions []metadata.PartitionRecord // by place in batch, if Transient
+	partitions []metadata.PartitionRecord // reused if Transient, indexed by position in batch
 }
 
-func (r *rewriter) add(rec metadata.Record) {
+func (r *recordWriter) add(rec metadata.Record) {
 	r.batch = append(r.batch, r.Version.Versioned(rec))
 	if len(r.batch) >= batchRecords {
 		r.flush()
 	}
 }
 
-func (r *rewriter) flush() {
+func (r *recordWriter) flush() {
 	if r.err == nil && len(r.batch) > 0 {
 		r.err = r.w.Append(r.batch)
 	}
-	if r.batch = r.batch[:0]; !r.Transient {
+	r.batch = r.batch[:0]
+	if !r.Transient {
 		r.batch = nil
 	}
 }
 
-func (r *rewriter) features(f *Features) {
+func (r *recordWriter) features(f *Features) {
 	if f.MetadataVersion() != 0 {
-		// First: it says which versions the records after it have.
+		// metadata.version comes first, because it determines the versions of the other records.
 		r.add(&metadata.FeatureLevelRecord{Name: metadata.FeatureMetadata, FeatureLevel: int16(r.Version)})
 	}
 	for name, level := range f.All() {
@@ -116,53 +117,63 @@ func (r *rewriter) features(f *Features) {
 	}
 }
 
-func (r *rewriter) cluster(c *Cluster) {
+func (r *recordWriter) cluster(c *Cluster) {
 	for b := range c.Brokers() {
 		rec := &metadata.RegisterBrokerRecord{
 			BrokerId: b.ID, IncarnationId: b.IncarnationID, BrokerEpoch: b.Epoch, Rack: b.Rack, Fenced: b.Fenced,
 			InControlledShutdown: b.InControlledShutdown,
 		}
 		for _, e := range b.Endpoints {
-			rec.EndPoints = append(rec.EndPoints, metadata.RegisterBrokerRecordBrokerEndpoint{Name: e.Name, Host: e.Host, Port: e.Port, SecurityProtocol: e.SecurityProtocol})
+			rec.EndPoints = append(rec.EndPoints, metadata.RegisterBrokerRecordBrokerEndpoint{
+				Name: e.Name, Host: e.Host, Port: e.Port, SecurityProtocol: e.SecurityProtocol,
+			})
 		}
 		for _, f := range b.Features {
-			rec.Features = append(rec.Features, metadata.RegisterBrokerRecordBrokerFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
+			rec.Features = append(rec.Features, metadata.RegisterBrokerRecordBrokerFeature{
+				Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max,
+			})
 		}
 		version := r.Version.RecordVersion(rec)
 		if version >= 2 {
 			rec.IsMigratingZkBroker = b.IsMigratingZkBroker
 		} else if b.IsMigratingZkBroker {
-			r.OnLoss("the isMigratingZkBroker state of one or more brokers")
+			r.OnLoss("ZooKeeper migration flags of brokers")
 		}
 		if r.Version.DirectoryAssignment() {
 			rec.LogDirs = b.Directories
 		} else if len(b.Directories) > 0 {
-			r.OnLoss("the online log directories of one or more brokers")
+			r.OnLoss("log directories of brokers")
 		}
 		if r.Version.CordonedLogDirs() {
 			rec.CordonedLogDirs = b.CordonedDirs
 		} else if len(b.CordonedDirs) > 0 {
-			r.OnLoss("the cordoned log directories of one or more brokers")
+			r.OnLoss("cordoned log directories")
 		}
 		r.add(rec)
 	}
 	for ctrl := range c.Controllers() {
 		if !r.Version.ControllerRegistration() {
-			r.OnLoss("controller registration data")
+			r.OnLoss("controller registrations")
 			return
 		}
-		rec := &metadata.RegisterControllerRecord{ControllerId: ctrl.ID, IncarnationId: ctrl.IncarnationID, ZkMigrationReady: ctrl.ZkMigrationReady}
+		rec := &metadata.RegisterControllerRecord{
+			ControllerId: ctrl.ID, IncarnationId: ctrl.IncarnationID, ZkMigrationReady: ctrl.ZkMigrationReady,
+		}
 		for _, e := range ctrl.Endpoints {
-			rec.EndPoints = append(rec.EndPoints, metadata.RegisterControllerRecordControllerEndpoint{Name: e.Name, Host: e.Host, Port: e.Port, SecurityProtocol: e.SecurityProtocol})
+			rec.EndPoints = append(rec.EndPoints, metadata.RegisterControllerRecordControllerEndpoint{
+				Name: e.Name, Host: e.Host, Port: e.Port, SecurityProtocol: e.SecurityProtocol,
+			})
 		}
 		for _, f := range ctrl.Features {
-			rec.Features = append(rec.Features, metadata.RegisterControllerRecordControllerFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
+			rec.Features = append(rec.Features, metadata.RegisterControllerRecordControllerFeature{
+				Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max,
+			})
 		}
 		r.add(rec)
 	}
 }
 
-func (r *rewriter) topics(t *Topics) {
+func (r *recordWriter) topics(t *Topics) {
 	for topic := range t.All() {
 		r.add(&metadata.TopicRecord{Name: topic.Name, TopicId: topic.ID})
 		for id, p := range topic.Partitions {
@@ -171,12 +182,12 @@ func (r *rewriter) topics(t *Topics) {
 	}
 }
 
-func (r *rewriter) partition(topic *Topic, id int32, p *Partition) {
+func (r *recordWriter) partition(topic *Topic, id int32, p *Partition) {
 	if !r.Version.ELR() && len(p.ELR)+len(p.LastKnownELR) > 0 {
-		r.OnLoss("the eligible leader replicas of one or more partitions")
+		r.OnLoss("eligible leader replicas")
 	}
 	if !r.Version.DirectoryAssignment() && slices.ContainsFunc(p.Directories, func(dir uuid.UUID) bool { return !dir.IsZero() }) {
-		r.OnLoss("the directory assignment state of one or more replicas")
+		r.OnLoss("directory assignments of replicas")
 	}
 	if r.Transient {
 		r.add(p.FillRecord(&r.partitions[len(r.batch)], topic.ID, id, r.Version))
@@ -185,7 +196,7 @@ func (r *rewriter) partition(topic *Topic, id int32, p *Partition) {
 	}
 }
 
-func (r *rewriter) quota(q *ClientQuota) {
+func (r *recordWriter) quota(q *ClientQuota) {
 	var entity []metadata.ClientQuotaRecordEntityData
 	for _, e := range q.Entity {
 		entity = append(entity, metadata.ClientQuotaRecordEntityData{EntityType: e.Type, EntityName: e.Name})

@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/quorum"
 	"github.com/ottla-io/ottla/internal/explain"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -173,7 +174,7 @@ func askVoters(ctx context.Context, seeds []string, props map[string]string) (vo
 	props = maps.Clone(props)
 	props["client.id"] = raft.ExplainClientID
 	req := kmsg.NewPtrDescribeQuorumRequest()
-	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: raft.Topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: raftlog.Topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
 	for _, address := range seeds {
 		resp, err := askController(ctx, address, props, req)
 		if err != nil {
@@ -217,7 +218,7 @@ func askController(ctx context.Context, address string, props map[string]string,
 func askEpoch(ctx context.Context, address string, props map[string]string) (leader, epoch int32, err error) {
 	req := kmsg.NewPtrFetchRequest()
 	t := kmsg.NewFetchRequestTopic()
-	t.Topic, t.TopicID = raft.Topic, uuid.Metadata
+	t.Topic, t.TopicID = raftlog.Topic, uuid.Metadata
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.CurrentLeaderEpoch, p.LastFetchedEpoch = 0, 0
 	t.Partitions = append(t.Partitions, p)

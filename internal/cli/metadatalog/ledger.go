@@ -9,7 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/dump"
 	"github.com/ottla-io/ottla/internal/explain"
-	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 )
 
 // metadataFolder is the folder of the metadata log in a log directory.
@@ -28,7 +28,7 @@ func ledgerOfFiles(from string, history bool) (*explain.Ledger, error) {
 		if err != nil {
 			return nil, err
 		}
-		if id, ok := raft.ParseSnapshotName(filepath.Base(name)); ok {
+		if id, ok := snapshot.ParseName(filepath.Base(name)); ok {
 			err = l.ReadSnapshot(id, r.Next)
 		} else {
 			err = l.ReadLog(r.Next)
@@ -60,9 +60,9 @@ func metadataFiles(from string) ([]string, error) {
 		return nil, err
 	}
 	var segments []string
-	newest := raft.SnapshotID{}
+	newest := snapshot.ID{}
 	for _, e := range entries {
-		if id, ok := raft.ParseSnapshotName(e.Name()); ok && id.EndOffset > newest.EndOffset {
+		if id, ok := snapshot.ParseName(e.Name()); ok && id.EndOffset > newest.EndOffset {
 			newest = id
 		}
 		if strings.HasSuffix(e.Name(), ".log") {
@@ -70,7 +70,7 @@ func metadataFiles(from string) ([]string, error) {
 		}
 	}
 	if newest.EndOffset > 0 {
-		segments = append([]string{raft.SnapshotPath(from, newest)}, segments...)
+		segments = append([]string{snapshot.Path(from, newest)}, segments...)
 	}
 	if len(segments) == 0 {
 		return nil, fmt.Errorf("%s holds no metadata log; it is the folder %s of a log directory", from, metadataFolder)

@@ -12,7 +12,8 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/dump"
 	"github.com/ottla-io/ottla/internal/cli/quorum"
 	"github.com/ottla-io/ottla/internal/explain"
-	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -34,14 +35,14 @@ func ledgerOfCluster(ctx context.Context, s *command.Streams, q *quorum.View, pr
 	defer a.Close()
 	f := &ledgerFetch{ask: a.Ask, epoch: q.Epoch}
 	l := explain.NewLedger(history)
-	for at := (raft.SnapshotID{}); ; {
+	for at := (snapshot.ID{}); ; {
 		p, err := f.fetch(ctx, at)
 		if err != nil {
 			return nil, fmt.Errorf("fetch the metadata log from controller %d: %w", q.Leader, err)
 		}
 		switch {
 		case p.SnapshotID.EndOffset > at.EndOffset:
-			at = raft.SnapshotID{EndOffset: p.SnapshotID.EndOffset, Epoch: p.SnapshotID.Epoch}
+			at = snapshot.ID{EndOffset: p.SnapshotID.EndOffset, Epoch: p.SnapshotID.Epoch}
 			b, err := f.snapshot(ctx, at)
 			if err != nil {
 				return nil, fmt.Errorf("fetch snapshot %d-%d from controller %d: %w", at.EndOffset, at.Epoch, q.Leader, err)
@@ -59,7 +60,7 @@ func ledgerOfCluster(ctx context.Context, s *command.Streams, q *quorum.View, pr
 			if end.Offset < at.EndOffset && !l.Uncommitted {
 				return nil, fmt.Errorf("controller %d sent no whole batch at offset %d", q.Leader, at.EndOffset)
 			}
-			if at = (raft.SnapshotID{EndOffset: end.Offset + 1, Epoch: end.Epoch}); at.EndOffset >= p.HighWatermark || l.Uncommitted {
+			if at = (snapshot.ID{EndOffset: end.Offset + 1, Epoch: end.Epoch}); at.EndOffset >= p.HighWatermark || l.Uncommitted {
 				return l, nil
 			}
 		}
@@ -77,11 +78,11 @@ type ledgerFetch struct {
 }
 
 // fetch asks for what follows an offset whose last record is of an epoch.
-func (f *ledgerFetch) fetch(ctx context.Context, at raft.SnapshotID) (*kmsg.FetchResponseTopicPartition, error) {
+func (f *ledgerFetch) fetch(ctx context.Context, at snapshot.ID) (*kmsg.FetchResponseTopicPartition, error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxBytes = ledgerFetchBytes
 	t := kmsg.NewFetchRequestTopic()
-	t.Topic, t.TopicID = raft.Topic, uuid.Metadata
+	t.Topic, t.TopicID = raftlog.Topic, uuid.Metadata
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch, p.PartitionMaxBytes = f.epoch, at.EndOffset, at.Epoch, req.MaxBytes
 	t.Partitions = append(t.Partitions, p)
@@ -102,13 +103,13 @@ func (f *ledgerFetch) fetch(ctx context.Context, at raft.SnapshotID) (*kmsg.Fetc
 }
 
 // snapshot reads a snapshot, piece by piece.
-func (f *ledgerFetch) snapshot(ctx context.Context, id raft.SnapshotID) ([]byte, error) {
+func (f *ledgerFetch) snapshot(ctx context.Context, id snapshot.ID) ([]byte, error) {
 	var all []byte
 	for {
 		req := kmsg.NewPtrFetchSnapshotRequest()
 		req.ReplicaID, req.MaxBytes = -1, ledgerFetchBytes
 		t := kmsg.NewFetchSnapshotRequestTopic()
-		t.Topic = raft.Topic
+		t.Topic = raftlog.Topic
 		p := kmsg.NewFetchSnapshotRequestTopicPartition()
 		p.CurrentLeaderEpoch, p.Position = f.epoch, int64(len(all))
 		p.SnapshotID.EndOffset, p.SnapshotID.Epoch = id.EndOffset, id.Epoch

@@ -6,7 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 )
 
 // A snapshot of which only the first part came is not explained as if it were the whole.
@@ -18,10 +19,10 @@ func TestAPartOfASnapshotIsNotTheWhole(t *testing.T) {
 			p := kmsg.NewFetchSnapshotResponseTopicPartition()
 			p.Size, p.Bytes = int64(len(whole)), []byte(whole[from:min(from+3, has)])
 			r := kmsg.NewPtrFetchSnapshotResponse()
-			r.Topics = []kmsg.FetchSnapshotResponseTopic{{Topic: raft.Topic, Partitions: []kmsg.FetchSnapshotResponseTopicPartition{p}}}
+			r.Topics = []kmsg.FetchSnapshotResponseTopic{{Topic: raftlog.Topic, Partitions: []kmsg.FetchSnapshotResponseTopicPartition{p}}}
 			return r, nil
 		}}
-		b, err := f.snapshot(t.Context(), raft.SnapshotID{EndOffset: 10, Epoch: 1})
+		b, err := f.snapshot(t.Context(), snapshot.ID{EndOffset: 10, Epoch: 1})
 		if complete := has == len(whole); complete != (err == nil) || complete && string(b) != whole {
 			t.Errorf("%d of %d bytes: %q, %v", has, len(whole), b, err)
 		}

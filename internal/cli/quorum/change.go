@@ -16,7 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/nodes"
 	"github.com/ottla-io/ottla/internal/env/real"
-	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -80,7 +80,7 @@ func addController(ctx context.Context, s *command.Streams, cmd *cobra.Command) 
 }
 
 // controllerToAdd is the controller whose configuration was given.
-func controllerToAdd(cmd *cobra.Command, props map[string]string) (v raft.Voter, err error) {
+func controllerToAdd(cmd *cobra.Command, props map[string]string) (v voterset.Voter, err error) {
 	const valid = " Is this a valid controller configuration file?"
 	text, ok := props["node.id"]
 	id, err := strconv.ParseInt(text, 10, 32)
@@ -110,16 +110,16 @@ func controllerToAdd(cmd *cobra.Command, props map[string]string) (v raft.Voter,
 	case props["controller.listener.names"] == "":
 		return v, errors.New("controller.listener.names was not found." + valid)
 	}
-	v.Key = raft.ReplicaKey{ID: int32(id), DirectoryID: meta.DirectoryID}
+	v.Key = voterset.ReplicaKey{ID: int32(id), DirectoryID: meta.DirectoryID}
 	cfg, err := loadConfig(command.Text(cmd, "command-config"))
 	if err != nil {
 		return v, err
 	}
-	v.Endpoints = raft.ControllerEndpoints(cfg)
+	v.Endpoints = voterset.ControllerEndpoints(cfg)
 	return v, nil
 }
 
-func (c *Address) addVoter(ctx context.Context, v raft.Voter) error {
+func (c *Address) addVoter(ctx context.Context, v voterset.Voter) error {
 	a, err := c.dial(ctx)
 	if err != nil {
 		return err

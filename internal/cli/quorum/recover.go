@@ -17,6 +17,10 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/recovery"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
 )
@@ -67,14 +71,14 @@ func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error 
 		return errors.New("the configuration is not one of a controller")
 	}
 	e := real.New(real.Options{Logger: slog.New(slog.DiscardHandler)})
-	var all []*raft.Remains
+	var all []*recovery.Survivor
 	for _, dir := range append([]string{cfg.MetadataLogDir}, dirs...) {
 		unlock, err := lockStopped(e.FS(), dir)
 		if err != nil {
 			return err
 		}
 		defer unlock()
-		r, err := raft.ReadRemains(e.FS(), dir)
+		r, err := recovery.ReadSurvivor(e.FS(), dir)
 		if err != nil {
 			return err
 		}
@@ -83,7 +87,7 @@ func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error 
 	if all[0].Key.ID != cfg.NodeID {
 		return fmt.Errorf("%s is that of node %d, the configuration that of node %d", all[0].Dir, all[0].Key.ID, cfg.NodeID)
 	}
-	plan, err := raft.PlanRecovery(all[0], all[1:], raft.ControllerEndpoints(cfg))
+	plan, err := recovery.NewPlan(all[0], all[1:], voterset.ControllerEndpoints(cfg))
 	if err != nil {
 		return err
 	}
@@ -91,7 +95,7 @@ func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error 
 	if backup == "" {
 		backup = filepath.Clean(cfg.MetadataLogDir) + "-before-recovery-" + e.Now().UTC().Format("20060102T150405Z")
 	}
-	if err := printRemains(s.Out, plan, all); err != nil {
+	if err := printSurvivors(s.Out, plan, all); err != nil {
 		return err
 	}
 	execute, _ := cmd.Flags().GetBool("execute")
@@ -99,7 +103,8 @@ func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error 
 	if !execute {
 		return nil
 	}
-	if err := plan.Run(e, raft.ConfigFrom(cfg, all[0].ClusterID, all[0].Key.DirectoryID), backup); err != nil {
+	quorum := raft.ConfigFrom(cfg, all[0].ClusterID, all[0].Key.DirectoryID)
+	if err := plan.Run(e, quorum.SegmentOptions(), backup); err != nil {
 		return err
 	}
 	fmt.Fprintf(s.Out, "\nDone. Start controller %d, then the other nodes. Format lost controllers before they start again.\n", cfg.NodeID)
@@ -122,8 +127,8 @@ func lockStopped(fsys env.FS, dir string) (unlock func(), err error) {
 	return func() { _ = lock.Close() }, nil
 }
 
-// printRemains tells what is there and what could be lost.
-func printRemains(w io.Writer, plan *raft.Recovery, all []*raft.Remains) error {
+// printSurvivors tells what is there and what could be lost.
+func printSurvivors(w io.Writer, plan *recovery.Plan, all []*recovery.Survivor) error {
 	rows := [][]string{{"NodeId", "DirectoryId", "Voter", "LastEpoch", "LogEndOffset", "LastAppend", "LastSnapshot", "Directory"}}
 	voters := plan.Longest.Voters
 	here := 0
@@ -154,7 +159,7 @@ Could be lost: only changes that the missing voters committed and this log did n
 }
 
 // snapshotText is the end offset of a snapshot. A young log has none.
-func snapshotText(id raft.SnapshotID) string {
+func snapshotText(id snapshot.ID) string {
 	if id.EndOffset == 0 {
 		return "-"
 	}
@@ -168,10 +173,10 @@ func timeText(ms int64) string {
 	return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
-func printPlan(w io.Writer, plan *raft.Recovery, backup string, execute bool) {
-	steps := []string{fmt.Sprintf("copy %s to %s", raft.LogDir(plan.Node.Dir), backup)}
+func printPlan(w io.Writer, plan *recovery.Plan, backup string, execute bool) {
+	steps := []string{fmt.Sprintf("copy %s to %s", raftlog.Dir(plan.Node.Dir), backup)}
 	if plan.Longest != plan.Node {
-		steps = append(steps, fmt.Sprintf("replace it by %s", raft.LogDir(plan.Longest.Dir)))
+		steps = append(steps, fmt.Sprintf("replace it by %s", raftlog.Dir(plan.Longest.Dir)))
 	}
 	var ends []string
 	for _, e := range plan.Voter.Endpoints {

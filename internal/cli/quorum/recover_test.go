@@ -4,15 +4,17 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/recovery"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
 )
 
 // A stopped node does not store its high watermark, so the report must not state one.
 func TestRecoveryReport(t *testing.T) {
-	young := &raft.Remains{Dir: "young", EndOffset: 120, LastAppend: -1, Voters: raft.NewVoterSet()}
-	old := &raft.Remains{Dir: "old", EndOffset: 90, LastAppend: -1, Snapshot: raft.SnapshotID{EndOffset: 70}}
+	young := &recovery.Survivor{Dir: "young", EndOffset: 120, LastAppend: -1, Voters: voterset.New()}
+	old := &recovery.Survivor{Dir: "old", EndOffset: 90, LastAppend: -1, Snapshot: snapshot.ID{EndOffset: 70}}
 	var out strings.Builder
-	if err := printRemains(&out, &raft.Recovery{Node: young, Longest: young}, []*raft.Remains{young, old}); err != nil {
+	if err := printSurvivors(&out, &recovery.Plan{Node: young, Longest: young}, []*recovery.Survivor{young, old}); err != nil {
 		t.Fatal(err)
 	}
 	text := strings.Join(strings.Fields(out.String()), " ")

@@ -11,7 +11,8 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
-	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/quorumstate"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/storage/check"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
@@ -95,15 +96,15 @@ func checkDirectory(s *command.Streams, fsys env.FS, dir string, bar *checkProgr
 func checkQuorumFile(fsys env.FS, path string) (known bool, err error) {
 	dir, name := filepath.Split(path)
 	dir = filepath.Clean(dir)
-	if name == raft.QuorumStateFile {
-		_, err := raft.ReadElection(fsys, dir)
+	if name == quorumstate.FileName {
+		_, err := quorumstate.Read(fsys, dir)
 		return true, err
 	}
-	id, ok := raft.ParseSnapshotName(name)
+	id, ok := snapshot.ParseName(name)
 	if !ok {
 		return strings.HasSuffix(name, ".checkpoint.part"), nil
 	}
-	r, err := raft.OpenSnapshot(fsys, dir, id)
+	r, err := snapshot.Open(fsys, dir, id)
 	if err != nil {
 		return true, err
 	}

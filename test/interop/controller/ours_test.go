@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -40,7 +41,7 @@ func (q *memoryQuorum) LogEndOffset() int64                          { return q.
 func (q *memoryQuorum) KRaftVersion() int16                          { return 1 }
 func (q *memoryQuorum) UpgradeKRaftVersion(int32, int16, bool) error { return nil }
 func (q *memoryQuorum) Voters() *raft.VoterSet {
-	return raft.NewVoterSet(raft.Voter{Key: raft.ReplicaKey{ID: 1}})
+	return voterset.New(raft.Voter{Key: raft.ReplicaKey{ID: 1}})
 }
 func (q *memoryQuorum) Resign(int32) {}
 

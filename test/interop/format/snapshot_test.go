@@ -14,6 +14,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 
@@ -32,11 +34,11 @@ func compareSnapshots(t *testing.T, kafka, ours string) {
 
 func snapshotText(t *testing.T, dir string) []string {
 	t.Helper()
-	r, err := raft.OpenSnapshot(real.New(real.Options{}).FS(), dir, raft.SnapshotID{})
+	r, err := snapshot.Open(real.New(real.Options{}).FS(), dir, raft.SnapshotID{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := r.Head()
+	h := r.Header()
 	out := []string{fmt.Sprintf("kraft.version %d", h.KRaftVersion)}
 	if h.Voters != nil {
 		for _, v := range h.Voters.All() {
@@ -74,7 +76,7 @@ func TestDumpOfSnapshot(t *testing.T) {
 	dump := func(by func(*servertest.Cluster, testing.TB)) []string {
 		c := servertest.New(t)
 		by(c, t)
-		file := raft.SnapshotPath(raft.LogDir(c.Data), raft.SnapshotID{})
+		file := snapshot.Path(raftlog.Dir(c.Data), raft.SnapshotID{})
 		out := servertest.Kafka(t, "org.apache.kafka.tools.DumpLogSegments", "--cluster-metadata-decoder", "--files", file)
 		out = strings.ReplaceAll(out, c.Dir, "")
 		return strings.Split(regexp.MustCompile(`"port":\d+`).ReplaceAllString(drawn.ReplaceAllString(out, "$1…"), `"port":…`), "\n")

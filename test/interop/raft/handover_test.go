@@ -19,6 +19,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/quorumstate"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
@@ -68,9 +70,9 @@ func format(t *testing.T, static bool) *node {
 }
 
 // election is what the file quorum-state says.
-func (n *node) election() raft.Election {
+func (n *node) election() quorumstate.Election {
 	n.t.Helper()
-	e, err := raft.ReadElection(real.New(real.Options{}).FS(), n.log)
+	e, err := quorumstate.Read(real.New(real.Options{}).FS(), n.log)
 	if err != nil {
 		n.t.Fatal(err)
 	}
@@ -196,7 +198,7 @@ func (n *node) runOurs(cfg *config.Node) {
 
 func (n *node) copySnapshot(e *real.Env, q *raft.Quorum, from, to raft.SnapshotID) {
 	n.t.Helper()
-	r, err := raft.OpenSnapshot(e.FS(), n.log, from)
+	r, err := snapshot.Open(e.FS(), n.log, from)
 	if err != nil {
 		n.t.Fatal(err)
 	}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/ottla-io/ottla/bench/beside"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/raftlog"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 
@@ -176,7 +178,7 @@ func (q *quorum) replace(v *voter) {
 
 // hasFirstSnapshot reports whether a controller still has the snapshot that its folder was formatted with.
 func hasFirstSnapshot(v *voter) bool {
-	_, err := os.Stat(raft.SnapshotPath(raft.LogDir(v.Data), raft.SnapshotID{}))
+	_, err := os.Stat(snapshot.Path(raftlog.Dir(v.Data), raft.SnapshotID{}))
 	return err == nil
 }
 

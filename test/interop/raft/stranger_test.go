@@ -23,9 +23,9 @@ func TestStrangers(t *testing.T) {
 	before := description(t, c)
 	nowhere := fmt.Sprintf("127.0.0.1:%d", servertest.FreePorts(t, 1)[0])
 	for _, s := range []struct{ id, bootstrap, cluster, says string }{
-		{"102", c.Bootstrap, "BBBBBBBBBBBBBBBBBBBBBQ", "The controller at " + c.Bootstrap + " belongs to another cluster than this node, whose folders say BBBBBBBBBBBBBBBBBBBBBQ."},
-		{"101", c.Bootstrap, servertest.ClusterID, "Node 101 is said to lead epoch 1, and this node, which has that id, does not"},
-		{"103", nowhere, servertest.ClusterID, "No leader of the quorum can be reached so far. Asked were " + nowhere},
+		{"102", c.Bootstrap, "BBBBBBBBBBBBBBBBBBBBBQ", "address=" + c.Bootstrap + " localClusterId=BBBBBBBBBBBBBBBBBBBBBQ"},
+		{"101", c.Bootstrap, servertest.ClusterID, "check for a duplicate node.id or a lost disk"},
+		{"103", nowhere, servertest.ClusterID, `tried="` + nowhere},
 	} {
 		stranger(t, s.id, s.bootstrap, s.cluster).WaitFor(t, s.says)
 	}

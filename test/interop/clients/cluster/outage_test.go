@@ -35,7 +35,7 @@ func TestFullStopAndStaggeredStart(t *testing.T) {
 	c.brokers[2].server.Stop(t)
 
 	c.brokers[2].launch(t)
-	c.brokers[2].server.WaitFor(t, "No leader of the quorum can be reached") // after many retention checks
+	c.brokers[2].server.WaitFor(t, "Cannot reach a quorum leader") // after many retention checks
 	c.brokers[1].restart(t)
 	c.brokers[0].restart(t)
 	c.whole()
