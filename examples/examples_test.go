@@ -28,9 +28,9 @@ func TestLedger(t *testing.T) {
 func TestElection(t *testing.T) {
 	prints(t, "02-election/run.sh",
 		`^Created topic before\.$`, `^## kill -9 the leader, 10[123]$`, `^Created topic after\.$`,
-		`^[\d:.]+  CandidateState -> Leader, epoch \d+\n\{"leaderId":10[123],"leaderEpoch":\d+,"votedId":-1,`,
-		`^[\d:.]+  \w+ -> FollowerState, epoch \d+\n\{"leaderId":10[123],"leaderEpoch":\d+,`,
-		`^10[123] .*\t-1 .*Follower`, // who was killed has not fetched in this epoch
+		`^[\d:.]+  Became quorum leader \(epoch=\d+.*\n\{"leaderId":10[123],"leaderEpoch":\d+,"votedId":-1,`,
+		`^[\d:.]+  Following quorum leader \(leader=10[123], epoch=\d+\)\n\{"leaderId":10[123],"leaderEpoch":\d+,`,
+		`^10[123] .*\t-1 .*Follower`, // the killed voter has not fetched in this epoch
 	)
 }
 

@@ -78,7 +78,9 @@ echo "two of three made a topic by $(date '+%H:%M:%S.%3N')"
 for id in 101 102 103; do
   [ $id != "$leader" ] || continue
   say "What $id went through"
-  tail -n "+$((before[$id] + 1))" "$work/$id.log" | sed -nE 's/^\[[0-9-]+[ T]([0-9:]+)[.,]([0-9]{3}).*Completed transition to ([A-Za-z]+)\((.* )?epoch=([0-9]+).* from ([A-Za-z]+)\(.*/\1.\2  \6 -> \3, epoch \5/p'
+  tail -n "+$((before[$id] + 1))" "$work/$id.log" | sed -nE \
+    -e 's/^\[[0-9-]+[ T]([0-9:]+)[.,]([0-9]{3})\] INFO (.* quorum (leader|election) .*)/\1.\2  \3/p' \
+    -e 's/^\[[0-9-]+[ T]([0-9:]+)[.,]([0-9]{3}).*Completed transition to ([A-Za-z]+)\((.* )?epoch=([0-9]+).* from ([A-Za-z]+)\(.*/\1.\2  \6 -> \3, epoch \5/p' # Kafka's
   cat "$work/data-$id/__cluster_metadata-0/quorum-state"; echo
 done
 

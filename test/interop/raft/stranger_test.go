@@ -23,9 +23,9 @@ func TestStrangers(t *testing.T) {
 	before := description(t, c)
 	nowhere := fmt.Sprintf("127.0.0.1:%d", servertest.FreePorts(t, 1)[0])
 	for _, s := range []struct{ id, bootstrap, cluster, says string }{
-		{"102", c.Bootstrap, "BBBBBBBBBBBBBBBBBBBBBQ", "address=" + c.Bootstrap + " localClusterId=BBBBBBBBBBBBBBBBBBBBBQ"},
+		{"102", c.Bootstrap, "BBBBBBBBBBBBBBBBBBBBBQ", "address=" + c.Bootstrap + ", localClusterId=BBBBBBBBBBBBBBBBBBBBBQ"},
 		{"101", c.Bootstrap, servertest.ClusterID, "check for a duplicate node.id or a lost disk"},
-		{"103", nowhere, servertest.ClusterID, `tried="` + nowhere},
+		{"103", nowhere, servertest.ClusterID, "tried=" + nowhere},
 	} {
 		stranger(t, s.id, s.bootstrap, s.cluster).WaitFor(t, s.says)
 	}
