@@ -65,6 +65,10 @@ func judge(t *testing.T, all []result, dir string) (passed int) {
 		}
 		expected[line[0]] = line[1]
 	}
+	sentences := map[string]bool{}
+	for _, line := range readLines(t, "java/resources/sentences.txt") {
+		sentences[line[0]] = true
+	}
 	counts, passes := map[string]int{}, map[string]bool{}
 	for _, r := range all {
 		kind, listed := expected[r.method]
@@ -75,6 +79,9 @@ func judge(t *testing.T, all []result, dir string) (passed int) {
 		switch {
 		case !failed:
 			counts[r.status]++
+			if r.status == "pass" && sentences[r.method] {
+				counts["of which pass without comparing a sentence"]++
+			}
 		case listed && !*kafka:
 			counts["expected: "+kind]++
 		default:

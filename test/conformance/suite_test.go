@@ -48,8 +48,8 @@ func TestKafkasSuite(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s := suite{classPath: build(t), results: dir, deadline: time.Now().Add(*stop)}
 	parallel, serial := readClasses(t, *quick)
+	s := suite{classPath: build(t, slices.Concat(parallel, serial)), results: dir, deadline: time.Now().Add(*stop)}
 	s.run(t, 1, *lanes, parallel)
 	s.run(t, min(serialJVMs, *lanes), 1, serial)
 	for _, log := range unfinished(dir) {
@@ -68,18 +68,19 @@ func TestKafkasSuite(t *testing.T) {
 }
 
 // build compiles the harness and rewrites Kafka's classes. It returns the class path.
-func build(t *testing.T) string {
+func build(t *testing.T, testClasses []string) string {
 	libs, err := exec.Command("../interop/libs.sh", "conformance").Output()
 	if err != nil {
 		t.Fatalf("fetch Kafka's test jars: %v", err)
 	}
 	jars, classes := strings.TrimSpace(string(libs)), t.TempDir()
-	classPath := classes + ":" + filepath.Join(jars, "*")
+	resources, _ := filepath.Abs("java/resources")
+	classPath := resources + ":" + classes + ":" + filepath.Join(jars, "*")
 	sources, _ := filepath.Glob("java/conformance/*.java")
 	servertest.Run(t, "", "javac", append([]string{"-J-XX:TieredStopAtLevel=1", "-proc:none", "-Xlint:rawtypes,unchecked", "-cp", classPath, "-d", classes}, sources...)...)
-	servertest.Run(t, "", "java", "-XX:TieredStopAtLevel=1", "-cp", classPath, "conformance.Patcher", jars, classes)
-	resources, _ := filepath.Abs("java/resources")
-	return resources + ":" + classPath
+	patcher := []string{"-XX:TieredStopAtLevel=1", "-cp", classPath, "conformance.Patcher", jars, classes}
+	servertest.Run(t, "", "java", append(patcher, testClasses...)...)
+	return classPath
 }
 
 type suite struct {

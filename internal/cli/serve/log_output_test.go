@@ -31,7 +31,7 @@ func TestJSONLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	const forged = "g\"}\n{\"level\":\"ERROR"
-	log.With("node", 3).Warn("Joined", "group", forged, "level", 7, "error", errors.New(strings.Repeat("x", 1<<20)))
+	log.With("node", 3).Warn("Joined", "group", forged, "level", 7, "err", errors.New(strings.Repeat("x", 1<<20)))
 	o.flush()
 	var line struct {
 		Level, Msg, Logger, Group, Err string

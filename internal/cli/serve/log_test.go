@@ -11,7 +11,7 @@ func TestServerLogLines(t *testing.T) {
 	var out strings.Builder
 	log := slog.New(newServerLog(&out, slog.LevelInfo))
 	log.Debug("not written")
-	log.With("node", 1).Warn("Connection closed", "peer", "127.0.0.1:5", "error", errors.New("two\nlines"))
+	log.With("node", 1).Warn("Connection closed", "peer", "127.0.0.1:5", "err", errors.New("two\nlines"))
 	log.Info("Kafka Server started")
 	lines := strings.Split(out.String(), "\n")
 	if len(lines) != 3 {

@@ -29,6 +29,7 @@ public final class Lane {
     final AtomicInteger keysUsed = new AtomicInteger();
     volatile boolean tearingDown;
     volatile boolean ranIsolated;
+    volatile Sentences sentences; // null unless the method is listed
     /** When the running case started, or 0. */
     volatile long startedMillis;
 

@@ -113,6 +113,7 @@ public final class Runner implements ExecutionCondition, AfterTestExecutionCallb
         PrintStream log = new PrintStream(new FileOutputStream(lane.log, true), true);
         lane.out = lane.err = log;
         lane.ranIsolated = false;
+        lane.sentences = Sentences.METHODS.contains(method.name()) ? new Sentences() : null;
         lane.exitProcedures.clear();
         StringBuilder lines = new StringBuilder();
         launcher.execute(request(DiscoverySelectors.selectUniqueId(method.id())), new TestExecutionListener() {
