@@ -85,9 +85,16 @@ security/oauth, security/jaas, security/principal < security/sasl < security;
 # one process
 image < telemetry < server;
 telemetry < telemetry/otlp < node;
-logging < broker;
+controller < broker/channel < broker/assignments, broker/lifecycle;
+image < broker/assignments, broker/lifecycle;
+broker/channel, replica < broker/alterpartition;
+replica < broker/routing;
+broker/channel, image, coordinator/group, coordinator/txn < broker/topics;
+broker/topics, logging < broker/configadmin < server;
+broker/topics, broker/routing, coordinator/sharepartition < broker/coordhost;
+broker/alterpartition < node;
 admission, security < server;
-replica, controller, coordinator/group, coordinator/txn, coordinator/sharepartition < broker < authz < server;
+broker/assignments, broker/lifecycle, broker/coordhost < broker < authz < server;
 storage, raft/raftlog, controller < format;
 server, format < node;
 

@@ -5,94 +5,99 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/broker/assignments"
+	"github.com/ottla-io/ottla/internal/broker/channel"
+	"github.com/ottla-io/ottla/internal/broker/coordhost"
+	"github.com/ottla-io/ottla/internal/broker/lifecycle"
+	"github.com/ottla-io/ottla/internal/broker/topics"
 	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/coordinator"
-	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
-	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Replicas is what a broker has to tell the keeper of its partitions when metadata changes. The calls come one after the other on
-// the loader's queue.
-type Replicas interface {
-	// Apply makes the local partitions what the new image says: leader, follower, or gone.
+// ReplicaPublisher passes metadata changes to the broker's replicas. Its methods are called one at
+// a time, on the metadata loader's queue.
+type ReplicaPublisher interface {
+	// Apply creates and deletes local replicas and makes them leaders or followers, as the image
+	// says.
 	Apply(d *image.Delta, img *image.Image)
-	// ConfigsChanged names topics whose effective settings may have changed; it follows Apply. If the broker's own did, that is all topics,
-	// or none if there is none.
+	// ConfigsChanged follows Apply and names the topics whose effective configs may have changed.
+	// After a change of the broker's own configs it names all topics, and is called even if there
+	// are none.
 	ConfigsChanged(topics []string, img *image.Image)
 }
 
-// Groups is what a broker has to tell, and to ask, its group coordinator. *group.Service is one.
-type Groups interface {
-	OnElection(partition, leaderEpoch int32)
-	OnResignation(partition, leaderEpoch int32)
-	OnTopicsDeleted(topics []group.Topic)
-	CompleteTransaction(partition int32, w coordinator.TxnWriter, marker record.EndTxn, done func(error))
-}
-
-// Deps is what a broker works with.
+// Deps are the dependencies of a Broker.
 type Deps struct {
 	Env       env.Env
 	Config    *config.Node
-	Hooks     ConfigHooks
 	ClusterID string
-	// IncarnationID is that of this life of the process; made here if it is zero.
+	// IncarnationID identifies this run of the process. New draws one if it is zero.
 	IncarnationID uuid.UUID
-	// LogDirs are the ids of the log directories that are usable.
+	// LogDirs are the ids of the online log directories.
 	LogDirs []uuid.UUID
-	// CordonedLogDirs are those of them that take no new replicas (cordoned.log.dirs), until CordonDirectories names others.
+	// CordonedLogDirs are the directories that take no new replicas at startup (cordoned.log.dirs).
 	CordonedLogDirs []uuid.UUID
-	// Advertised are the endpoints that clients and brokers are told, of all listeners but the controllers'.
+	// Advertised are the endpoints of all listeners except the controller listeners.
 	Advertised []image.Endpoint
-	// PreviousEpoch is the broker epoch of the life before if that ended in order, else -1.
+	// PreviousEpoch is the broker epoch of the previous run if it shut down cleanly, or else -1.
 	PreviousEpoch int64
-	// Lifecycle goes to the active controller and waits for one as long as a session may last; Controller waits for as long as a
-	// client would.
-	Lifecycle, Controller Channel
+	// Lifecycle and Controller both lead to the active controller. Lifecycle carries registrations
+	// and heartbeats and times out after a broker session; Controller carries everything else.
+	Lifecycle, Controller channel.Sender
 	// PeerDialer connects coordinators to other brokers.
 	PeerDialer rpc.Dialer
-	// MetadataOffset is the offset of the last record that was loaded. Any goroutine.
+	// MetadataOffset returns the offset of the last loaded metadata record, on any goroutine.
 	MetadataOffset func() int64
-	Replicas       Replicas
-	Data           *replica.Manager // what the data requests are about; Replicas is mostly the same
-	Groups         Groups           // nil: none
-	// CaughtUp is called once, when this broker has read of its own registration: from then on the publishers may be told of images. An older one
-	// may say that the broker leads, in an epoch of its last life. nil: nobody waits for it.
+	Replicas       *replica.Manager
+	// ReplicaPublisher usually wraps Replicas.
+	ReplicaPublisher ReplicaPublisher
+	// Coordinators is an empty Host, which New binds to the broker. It is passed in because the
+	// group coordinator needs it before the broker exists.
+	Coordinators *coordhost.Host
+	// Groups is the group coordinator; it may be nil.
+	Groups coordhost.Groups
+	// CaughtUp, if set, is called once, when the node has loaded the broker's own registration.
+	// Only then may the Publishers receive images: an older image could name this broker as the
+	// leader in an epoch that belongs to its previous incarnation.
 	CaughtUp func()
-	// OnFault is told why the broker has to end; from any goroutine.
+	// OnFault is called, on any goroutine, with the reason why the broker must exit.
 	OnFault func(error)
-	// The bounds on client state; each may be nil.
+	// The budgets bound the memory of client state. Each may be nil.
 	ProducerBudget, TransactionBudget, GroupBudget, ShareSessionBudget *budget.Budget
 }
 
-// Broker is the broker role of a node. Handlers may be called from any goroutine; the image they see is the last one published.
+// Broker is the broker role of a node, and its handlers are Kafka's KafkaApis. Unless a comment
+// says otherwise, its methods may be called from any goroutine. Handlers see the latest published
+// image.
 type Broker struct {
-	coordinators
-
 	env       env.Env
 	cfg       *config.Node
-	hooks     ConfigHooks
 	id        int32
 	clusterID string
-	replicas  Replicas
-	data      *replica.Manager
-	groups    Groups
-	ctrl      Channel
+	onFault   func(error)
 
-	img         atomic.Pointer[image.Image]
-	lifecycle   *lifecycle
-	publisher   *publisher
-	creations   creations
-	assignments *assignments
-	producerIDs *producerIDs
+	img              atomic.Pointer[image.Image]
+	publisher        *publisher
+	replicas         *replica.Manager
+	replicaPublisher ReplicaPublisher
+	coordinators     *coordhost.Host
+	groups           coordhost.Groups
 
-	fetchMaxBytes            int       // fetch.max.bytes
-	produceCalls, fetchCalls sync.Pool // of those under way
+	controller  channel.Sender
+	lifecycle   *lifecycle.Manager
+	assignments *assignments.Manager
+	autoCreator *topics.AutoCreator
+
+	fetchMaxBytes            int           // fetch.max.bytes
+	requestTimeout           time.Duration // request.timeout.ms
+	producerBudget           *budget.Budget
+	produceOrder             produceOrder
+	produceCalls, fetchCalls sync.Pool // of *produceCall and *fetchCall
 }
 
 // New returns a broker that has not been started.
@@ -101,109 +106,93 @@ func New(d Deps) *Broker {
 		d.IncarnationID = uuid.Draw(d.Env.Rand().Read)
 	}
 	b := &Broker{
-		env: d.Env, cfg: d.Config, id: d.Config.NodeID, clusterID: d.ClusterID, replicas: d.Replicas, data: d.Data, groups: d.Groups, ctrl: d.Controller,
-		fetchMaxBytes: d.Config.Int("fetch.max.bytes"), hooks: d.Hooks,
+		env: d.Env, cfg: d.Config, id: d.Config.NodeID, clusterID: d.ClusterID, onFault: d.OnFault,
+		replicas: d.Replicas, replicaPublisher: d.ReplicaPublisher, coordinators: d.Coordinators, groups: d.Groups,
+		controller: d.Controller, producerBudget: d.ProducerBudget,
+
+		fetchMaxBytes:  d.Config.Int("fetch.max.bytes"),
+		requestTimeout: time.Duration(d.Config.Long("request.timeout.ms")) * time.Millisecond,
+		produceOrder:   produceOrder{waiting: make(map[uint64][]func())},
 	}
 	b.img.Store(image.Empty)
-	b.lifecycle = newLifecycle(d)
-	b.lifecycle.cordonedSupported = func() bool { return b.Image().Features.MetadataVersion().CordonedLogDirs() }
-	b.lifecycle.registeredAs = func() uuid.UUID {
-		if reg := b.Image().Cluster.Broker(b.id); reg != nil {
-			return reg.IncarnationID
-		}
-		return uuid.Zero
-	}
-	b.lifecycle.listed = func() bool {
-		reg := b.Image().Cluster.Broker(b.id)
-		return reg != nil && !reg.Fenced
-	}
-	// Replicas whose directories the controller does not know could not lead when the broker is unfenced.
-	b.publisher = &publisher{b: b, published: func() { b.assignments.whenTold(b.lifecycle.setReady) }}
-	b.creations.inFlight = map[string]struct{}{}
-	b.producerIDs = newProducerIDs(b)
-	b.initCoordinators(d)
-	b.assignments = newAssignments(d.Env, d.Controller, b.id, b.Epoch, b.Image)
+	b.lifecycle = lifecycle.New(lifecycle.Options{
+		Env: d.Env, Config: d.Config, ClusterID: d.ClusterID, IncarnationID: d.IncarnationID,
+		LogDirs: d.LogDirs, CordonedLogDirs: d.CordonedLogDirs, Advertised: d.Advertised, PreviousEpoch: d.PreviousEpoch,
+		Channel: d.Lifecycle, MetadataOffset: d.MetadataOffset, Image: b.Image, OnCaughtUp: d.CaughtUp, OnFault: d.OnFault,
+	})
+	// A replica cannot be elected until the controller knows its directory, so the broker reports
+	// its directory assignments before it asks to be unfenced.
+	b.publisher = &publisher{b: b, onFirstImage: func() { b.assignments.AfterPending(b.lifecycle.SetReadyToUnfence) }}
+	b.autoCreator = topics.NewAutoCreator(d.Env, d.Config, d.Controller, b.Image)
+	b.coordinators.Bind(coordhost.Deps{
+		Env: d.Env, Config: d.Config, Image: b.Image, BrokerEpoch: b.Epoch, Replicas: d.Replicas, Groups: d.Groups,
+		Controller: d.Controller, PeerDialer: d.PeerDialer, AutoCreator: b.autoCreator, WriteTxnMarkers: b.WriteTxnMarkers,
+		ProducerBudget: d.ProducerBudget, TransactionBudget: d.TransactionBudget,
+		GroupBudget: d.GroupBudget, ShareSessionBudget: d.ShareSessionBudget,
+	})
+	b.assignments = assignments.New(d.Env, d.Controller, b.id, b.Epoch, b.Image)
 	return b
 }
 
-// Start registers the broker. Publishers must be added to the loader when it has CaughtUp: without images the broker is not unfenced. running
-// is called once, from the lifecycle's queue: with nil when the controller has let the broker take part, with the reason if that cannot
-// happen any more.
-func (b *Broker) Start(running func(error)) { b.lifecycle.start(running) }
+// Start registers the broker. The caller must add the Publishers to the metadata loader when
+// Deps.CaughtUp is called, or the broker is never unfenced. onRunning is called once: with nil when
+// the controller has unfenced the broker, or with the reason why it never will.
+func (b *Broker) Start(onRunning func(error)) { b.lifecycle.Start(onRunning) }
 
-// Publishers are the broker's image publishers, in the order in which they want to be told.
+// ForgetCleanShutdown makes the broker register without its previous epoch. Call it before Start.
+func (b *Broker) ForgetCleanShutdown() { b.lifecycle.ForgetCleanShutdown() }
+
+// Publishers returns the broker's image publishers, in the order in which they must see an image.
 func (b *Broker) Publishers() []image.Publisher {
-	return []image.Publisher{b.publisher, &registrationTracker{b.id, b.lifecycle.resendRegistration, b.env.Logger()}}
+	return []image.Publisher{b.publisher, b.lifecycle.RegistrationTracker()}
 }
 
-// Shutdown asks the controller to move all leaders away and ends when it has, or after timeout; 0 means no limit. done is called
-// once.
+// Shutdown asks the controller to move the broker's leaderships away. It calls done once, when that
+// has finished or after timeout (0 for no limit).
 func (b *Broker) Shutdown(timeout time.Duration, done func()) {
-	b.lifecycle.shutdown(timeout, func() {
-		b.assignments.close()
+	b.lifecycle.Shutdown(timeout, func() {
+		b.assignments.Close()
 		done()
 	})
 }
 
-// DirectoryOffline tells the controller that a log directory failed. Any goroutine.
-func (b *Broker) DirectoryOffline(id uuid.UUID) { b.lifecycle.offline(id) }
+// HeartbeatNow sends the next heartbeat at once.
+func (b *Broker) HeartbeatNow() { b.lifecycle.HeartbeatNow() }
 
-// CordonDirectories tells the controller which log directories take no new replicas, if others did before. Any goroutine.
-func (b *Broker) CordonDirectories(ids []uuid.UUID) { b.lifecycle.cordon(ids) }
+// DirectoryOffline tells the controller that a log directory has failed.
+func (b *Broker) DirectoryOffline(id uuid.UUID) { b.lifecycle.DirectoryOffline(id) }
 
-// AssignDirectory tells the controller that the replica of a partition is, or soon will be, in another log directory than the metadata says.
-// accepted, which may be nil, is called once when the controller knows. Any goroutine.
-func (b *Broker) AssignDirectory(topic uuid.UUID, partition int32, directory uuid.UUID, accepted func()) {
-	b.assignments.assign(replicaID{topic, partition}, directory, accepted)
+// CordonDirectories tells the controller which log directories take no new replicas.
+func (b *Broker) CordonDirectories(ids []uuid.UUID) { b.lifecycle.CordonDirectories(ids) }
+
+// AssignDirectory tells the controller which log directory holds a replica, or soon will.
+// onAccepted, which may be nil, is called once when the controller has recorded it.
+func (b *Broker) AssignDirectory(topic uuid.UUID, partition int32, directory uuid.UUID, onAccepted func()) {
+	b.assignments.Assign(topic, partition, directory, onAccepted)
 }
 
-// Image is the last published image. Any goroutine.
+// MetadataEnd asks the active controller for the high watermark of the metadata log.
+func (b *Broker) MetadataEnd(done func(int64, error)) {
+	channel.MetadataHighWatermark(b.controller, done)
+}
+
+// Coordinators returns the host of the broker's coordinators.
+func (b *Broker) Coordinators() *coordhost.Host { return b.coordinators }
+
+// Image returns the latest published image.
 func (b *Broker) Image() *image.Image { return b.img.Load() }
 
-// ID is the node id.
+// ID returns the node id.
 func (b *Broker) ID() int32 { return b.id }
 
-// ClusterID is the id of the cluster.
+// ClusterID returns the cluster id.
 func (b *Broker) ClusterID() string { return b.clusterID }
 
-// Epoch is the broker epoch of the last registration, -1 before the first. Any goroutine.
-func (b *Broker) Epoch() int64 { return b.lifecycle.epoch.Load() }
+// Epoch returns the broker epoch of the latest registration, or -1 before the first.
+func (b *Broker) Epoch() int64 { return b.lifecycle.Epoch() }
 
-// State is what the broker is in the middle of. Any goroutine.
-func (b *Broker) State() State { return State(b.lifecycle.published.Load()) }
+// State returns the broker's lifecycle state.
+func (b *Broker) State() lifecycle.State { return b.lifecycle.State() }
 
-// NotReady says why the broker does not take part in the cluster; nil if it is registered, caught up and unfenced. Any goroutine.
-func (b *Broker) NotReady() error { return b.lifecycle.notReady() }
-
-// Topics lets the group coordinator look at the topics of the images that current returns.
-func Topics(current func() *image.Image) group.Topics { return topics{current} }
-
-type topics struct{ current func() *image.Image }
-
-func (t topics) TopicByName(name string) (group.Topic, bool) {
-	return groupTopic(t.current().Topics.ByName(name))
-}
-
-func (t topics) TopicByID(id uuid.UUID) (group.Topic, bool) {
-	return groupTopic(t.current().Topics.ByID(id))
-}
-
-func groupTopic(t *image.Topic) (group.Topic, bool) {
-	if t == nil {
-		return group.Topic{}, false
-	}
-	return group.Topic{Name: t.Name, ID: t.ID, Partitions: int32(len(t.Partitions))}, true
-}
-
-// Logs lets coordinators append to and read the partitions of m.
-func Logs(m *replica.Manager) coordinator.Logs { return coordinatorLogs{m} }
-
-type coordinatorLogs struct{ m *replica.Manager }
-
-func (l coordinatorLogs) CoordinatorLog(topic string, partition int32) (coordinator.Log, error) {
-	log, err := l.m.CoordinatorLog(topic, partition)
-	if err != nil {
-		return nil, err
-	}
-	return log, nil
-}
+// NotReady returns nil if the broker is registered, caught up and unfenced, or else the reason.
+func (b *Broker) NotReady() error { return b.lifecycle.NotReady() }

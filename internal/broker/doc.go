@@ -1,14 +1,18 @@
-// Package broker owns the broker role of a node: its registration and heartbeats, what it does when metadata changes, and the
-// handlers of the requests that clients send to it.
+// Package broker owns the broker role of a node: the handlers of client requests (Kafka's
+// KafkaApis), and the publisher that applies each metadata image to the broker's parts.
 //
-// Called by server (one handler per API key, handle_<api>.go, from any goroutine) and by image's Loader, whose publisher it is.
+// Called by server, from any goroutine, with one handler for each API in handle_<api>.go; and by
+// the metadata loader. Start reading at broker.go, which connects the packages below this one:
 //
-// Where to start: broker.go is what a broker is made of; lifecycle.go the states it goes through; publisher.go what a new image
-// sets off; forward.go and channel.go the way to the active controller.
+//   - lifecycle registers the broker and sends its heartbeats
+//   - channel carries requests to the active controller
+//   - alterpartition and assignments report ISR changes and replica directories to it
+//   - configadmin describes and alters configs
+//   - coordhost gives the coordinators access to the broker
+//   - topics and routing hold the topic rules and broker addresses that these share
 //
-// Never decides what only the controller may: creations, changes of settings and registrations are asked for. Handlers look at
-// one image from beginning to end, never at two.
+// Never changes metadata itself: it forwards such requests to the controller. A handler reads one
+// image from start to finish.
 //
-// Sources: KIP-500, KIP-590 (forwarding), KIP-631 (lifecycle), KIP-841 and KIP-966 (fencing, clean shutdown), KIP-858 (directories), KIP-919 (controller
-// registration).
+// Sources: KIP-500, KIP-590 (forwarding).
 package broker

@@ -1,28 +1,45 @@
 package broker
 
 import (
+	"fmt"
+	"maps"
+	"slices"
+
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// AlterReplicaLogDirs is key 34, versions 1–2 (KIP-113). v2 is flexible. Path: directory → a copy begins there → answer; the copying goes on in
-// the background (replica/mover.go). For a partition that is not here yet it is noted where to make it, and answered that it is not here.
+// AlterReplicaLogDirs handles API key 34, versions 1–2 (KIP-113). It starts a future replica in
+// the target directory and responds; the copy continues in the background. For a partition without
+// a replica here, it reports an error but remembers the directory for a later assignment.
 //
-// Errors of a partition, in this order: 17 its name is too long for the copy's folder, 57 no such directory, 56 that is offline, 39 it is cordoned,
-// 56 the replica is offline, 3 unknown, 9 the partition is others'.
-func (b *Broker) AlterReplicaLogDirs(_ *rpc.Context, req *protocol.AlterReplicaLogDirsRequest, respond func(*protocol.AlterReplicaLogDirsResponse)) {
-	topics := map[string][]protocol.AlterReplicaLogDirsResponseAlterReplicaLogDirPartitionResult{} // one may be on its way to several directories
+// Errors by partition, in order: INVALID_TOPIC_EXCEPTION (the name is too long for the future
+// replica's directory), LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR (the target is offline),
+// INVALID_REPLICA_ASSIGNMENT (the target is cordoned), KAFKA_STORAGE_ERROR (the replica is
+// offline), UNKNOWN_TOPIC_OR_PARTITION, REPLICA_NOT_AVAILABLE (no replica here).
+func (b *Broker) AlterReplicaLogDirs(
+	ctx *rpc.Context, req *protocol.AlterReplicaLogDirsRequest, respond func(*protocol.AlterReplicaLogDirsResponse),
+) {
+	type result = protocol.AlterReplicaLogDirsResponseAlterReplicaLogDirPartitionResult
+	byTopic := map[string][]result{} // one topic may move to several directories
+	var accepted, rejected []string
 	for _, move := range mergedMoves(req) {
-		err := b.data.MoveTo(move.TopicPartition, move.path)
-		if err != nil {
-			b.env.Logger().Warn("Unable to alter log dirs for "+move.String(), "err", err)
+		err := b.replicas.MoveTo(move.TopicPartition, move.path)
+		if err == nil {
+			accepted = append(accepted, fmt.Sprintf("%s to %s", move.TopicPartition, move.path))
+		} else {
+			rejected = append(rejected, fmt.Sprintf("%.300s: %s", move.TopicPartition, kerr.Name(kerr.Code(err))))
 		}
-		topics[move.Topic] = append(topics[move.Topic], protocol.AlterReplicaLogDirsResponseAlterReplicaLogDirPartitionResult{PartitionIndex: move.Partition, ErrorCode: kerr.Code(err)})
+		byTopic[move.Topic] = append(byTopic[move.Topic], result{PartitionIndex: move.Partition, ErrorCode: kerr.Code(err)})
 	}
+	b.env.Logger().Info("Received request to move replicas between directories",
+		"accepted", logattr.List(accepted), "rejected", logattr.List(rejected), "principal", ctx.Principal)
 	resp := protocol.NewAlterReplicaLogDirsResponse()
-	for _, name := range sortedKeys(topics) {
-		resp.Results = append(resp.Results, protocol.AlterReplicaLogDirsResponseAlterReplicaLogDirTopicResult{TopicName: name, Partitions: topics[name]})
+	for _, name := range slices.Sorted(maps.Keys(byTopic)) {
+		resp.Results = append(resp.Results,
+			protocol.AlterReplicaLogDirsResponseAlterReplicaLogDirTopicResult{TopicName: name, Partitions: byTopic[name]})
 	}
 	respond(resp)
 }

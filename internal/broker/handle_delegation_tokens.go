@@ -12,14 +12,18 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// tokensAllowed reports whether a connection says who is at its other end: nobody else gets a token (KIP-48).
+// tokensAllowed reports whether a client may use the token APIs: it must have authenticated, and
+// not with a token (KIP-48).
 func (b *Broker) tokensAllowed(ctx *rpc.Context) bool {
 	return ctx.Authenticated && !ctx.TokenAuthenticated
 }
 
-// CreateDelegationToken is key 38, versions 1–3 (KIP-48). v3: tokens for others (KIP-373). Path: forwarded; the work is done in
-// controller/handle_security.go. Error of the broker: 64 on a connection without authentication.
-func (b *Broker) CreateDelegationToken(ctx *rpc.Context, req *protocol.CreateDelegationTokenRequest, respond func(*protocol.CreateDelegationTokenResponse)) {
+// CreateDelegationToken handles API key 38, versions 1–3 (KIP-48), by forwarding it. v3 adds
+// tokens for other owners (KIP-373). The broker itself fails it with
+// DELEGATION_TOKEN_REQUEST_NOT_ALLOWED; see tokensAllowed.
+func (b *Broker) CreateDelegationToken(
+	ctx *rpc.Context, req *protocol.CreateDelegationTokenRequest, respond func(*protocol.CreateDelegationTokenResponse),
+) {
 	if b.tokensAllowed(ctx) {
 		b.Forward(ctx, req, func(r protocol.Response) { respond(r.(*protocol.CreateDelegationTokenResponse)) })
 		return
@@ -32,7 +36,8 @@ func (b *Broker) CreateDelegationToken(ctx *rpc.Context, req *protocol.CreateDel
 	}
 	if req.OwnerPrincipalName != nil && *req.OwnerPrincipalName != "" {
 		name = *req.OwnerPrincipalName
-		if kind = ""; req.OwnerPrincipalType != nil {
+		kind = ""
+		if req.OwnerPrincipalType != nil {
 			kind = *req.OwnerPrincipalType
 		}
 	}
@@ -41,8 +46,10 @@ func (b *Broker) CreateDelegationToken(ctx *rpc.Context, req *protocol.CreateDel
 	respond(resp)
 }
 
-// RenewDelegationToken is key 39, versions 1–2 (KIP-48). Path and error as CreateDelegationToken.
-func (b *Broker) RenewDelegationToken(ctx *rpc.Context, req *protocol.RenewDelegationTokenRequest, respond func(*protocol.RenewDelegationTokenResponse)) {
+// RenewDelegationToken handles API key 39, versions 1–2, like CreateDelegationToken.
+func (b *Broker) RenewDelegationToken(
+	ctx *rpc.Context, req *protocol.RenewDelegationTokenRequest, respond func(*protocol.RenewDelegationTokenResponse),
+) {
 	if b.tokensAllowed(ctx) {
 		b.Forward(ctx, req, func(r protocol.Response) { respond(r.(*protocol.RenewDelegationTokenResponse)) })
 		return
@@ -52,8 +59,10 @@ func (b *Broker) RenewDelegationToken(ctx *rpc.Context, req *protocol.RenewDeleg
 	respond(resp)
 }
 
-// ExpireDelegationToken is key 40, versions 1–2 (KIP-48). Path and error as CreateDelegationToken.
-func (b *Broker) ExpireDelegationToken(ctx *rpc.Context, req *protocol.ExpireDelegationTokenRequest, respond func(*protocol.ExpireDelegationTokenResponse)) {
+// ExpireDelegationToken handles API key 40, versions 1–2, like CreateDelegationToken.
+func (b *Broker) ExpireDelegationToken(
+	ctx *rpc.Context, req *protocol.ExpireDelegationTokenRequest, respond func(*protocol.ExpireDelegationTokenResponse),
+) {
 	if b.tokensAllowed(ctx) {
 		b.Forward(ctx, req, func(r protocol.Response) { respond(r.(*protocol.ExpireDelegationTokenResponse)) })
 		return
@@ -63,10 +72,15 @@ func (b *Broker) ExpireDelegationToken(ctx *rpc.Context, req *protocol.ExpireDel
 	respond(resp)
 }
 
-// DescribeDelegationToken is key 41, versions 1–3 (KIP-48). v3: who asked for them (KIP-373). Path: one image → the tokens that
-// the requester owns, may renew or may describe, of the named owners if there are any. Errors: 64 on a connection without
-// authentication, 61 without a secret.
-func (b *Broker) DescribeDelegationToken(ctx *rpc.Context, req *protocol.DescribeDelegationTokenRequest, respond func(*protocol.DescribeDelegationTokenResponse)) {
+// DescribeDelegationToken handles API key 41, versions 1–3 (KIP-48). v3 adds each token's
+// requester (KIP-373). It returns the tokens that the client owns, may renew or may describe,
+// filtered by owner if the request lists any.
+//
+// Errors: DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, and DELEGATION_TOKEN_AUTH_DISABLED without
+// delegation.token.secret.key.
+func (b *Broker) DescribeDelegationToken(
+	ctx *rpc.Context, req *protocol.DescribeDelegationTokenRequest, respond func(*protocol.DescribeDelegationTokenResponse),
+) {
 	resp := protocol.NewDescribeDelegationTokenResponse()
 	secret := b.cfg.String("delegation.token.secret.key")
 	switch {
@@ -76,10 +90,13 @@ func (b *Broker) DescribeDelegationToken(ctx *rpc.Context, req *protocol.Describ
 		resp.ErrorCode = kerr.DelegationTokenAuthDisabled.Code
 	default:
 		for r := range b.Image().DelegationTokens.All() {
-			named := req.Owners == nil || slices.ContainsFunc(req.Owners, func(o protocol.DescribeDelegationTokenRequestDescribeDelegationTokenOwner) bool {
+			matchesOwner := func(o protocol.DescribeDelegationTokenRequestDescribeDelegationTokenOwner) bool {
 				return ownsOrRenews(r, o.PrincipalType+":"+o.PrincipalName)
-			})
-			if named && (ownsOrRenews(r, ctx.Principal) || ctx.May(acl.Describe, acl.ResourceDelegationToken, r.TokenId) || ctx.May(acl.DescribeTokens, acl.ResourceUser, r.Owner)) {
+			}
+			requested := req.Owners == nil || slices.ContainsFunc(req.Owners, matchesOwner)
+			if requested && (ownsOrRenews(r, ctx.Principal) ||
+				ctx.May(acl.Describe, acl.ResourceDelegationToken, r.TokenId) ||
+				ctx.May(acl.DescribeTokens, acl.ResourceUser, r.Owner)) {
 				resp.Tokens = append(resp.Tokens, describedToken(r, secret, ctx.APIVersion))
 			}
 		}
@@ -91,7 +108,9 @@ func ownsOrRenews(r *metadata.DelegationTokenRecord, principal string) bool {
 	return r.Owner == principal || slices.Contains(r.Renewers, principal)
 }
 
-func describedToken(r *metadata.DelegationTokenRecord, secret string, version int16) protocol.DescribeDelegationTokenResponseDescribedDelegationToken {
+func describedToken(
+	r *metadata.DelegationTokenRecord, secret string, version int16,
+) protocol.DescribeDelegationTokenResponseDescribedDelegationToken {
 	t := protocol.DescribeDelegationTokenResponseDescribedDelegationToken{
 		IssueTimestamp: r.IssueTimestamp, ExpiryTimestamp: r.ExpirationTimestamp, MaxTimestamp: r.MaxTimestamp,
 		TokenId: r.TokenId, Hmac: controller.TokenHMAC(secret, r.TokenId),
@@ -102,7 +121,8 @@ func describedToken(r *metadata.DelegationTokenRecord, secret string, version in
 	}
 	for _, p := range r.Renewers {
 		kind, name, _ := strings.Cut(p, ":")
-		t.Renewers = append(t.Renewers, protocol.DescribeDelegationTokenResponseDescribedDelegationTokenRenewer{PrincipalType: kind, PrincipalName: name})
+		t.Renewers = append(t.Renewers,
+			protocol.DescribeDelegationTokenResponseDescribedDelegationTokenRenewer{PrincipalType: kind, PrincipalName: name})
 	}
 	return t
 }

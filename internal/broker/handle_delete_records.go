@@ -2,46 +2,69 @@ package broker
 
 import (
 	"errors"
+	"fmt"
+	"log/slog"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/broker/topics"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// DeleteRecords is key 21, versions 0–2 (KIP-107). v2 is flexible. Path: log start moves forward → wait until it has on every replica that is alive
-// → answer with the low watermark, the smallest of them. Offset -1 stands for the high watermark.
+// DeleteRecords handles API key 21, versions 0–2 (KIP-107). It advances the log start offset,
+// waits until all live replicas have followed, and returns the low watermark: their smallest log
+// start offset. Offset -1 means the high watermark.
 //
-// Errors of a partition, in this order: 3 unknown, 17 an internal topic, 6 another leads, 56 its directory failed, 44 only
-// compacted, 1 negative or above the high watermark, 7 some replica has not followed in time. The low watermark is -1 then.
-func (b *Broker) DeleteRecords(_ *rpc.Context, req *protocol.DeleteRecordsRequest, respond func(*protocol.DeleteRecordsResponse)) {
-	topics := mergedDeletions(req)
-	var all []replica.Deletion
-	for i := range topics {
-		t := &topics[i]
+// Errors by partition, in order: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION (an internal
+// topic), NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR, POLICY_VIOLATION (a compact-only topic),
+// OFFSET_OUT_OF_RANGE (negative or above the high watermark), REQUEST_TIMED_OUT (a replica did not
+// follow in time). The low watermark is -1 after an error.
+func (b *Broker) DeleteRecords(
+	ctx *rpc.Context, req *protocol.DeleteRecordsRequest, respond func(*protocol.DeleteRecordsResponse),
+) {
+	requested := mergedDeletions(req)
+	var deletions []replica.Deletion
+	for i := range requested {
+		t := &requested[i]
 		for _, p := range t.Partitions {
 			d := replica.Deletion{Offset: p.Offset}
-			d.Partition, d.Err = b.data.Partition(replica.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex})
-			if internalTopic(t.Name) && !errors.Is(d.Err, kerr.UnknownTopicOrPartition) {
+			d.Partition, d.Err = b.replicas.Partition(replica.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex})
+			if topics.IsInternal(t.Name) && !errors.Is(d.Err, kerr.UnknownTopicOrPartition) {
 				d.Err = kerr.InvalidTopicException
 			}
-			all = append(all, d)
+			deletions = append(deletions, d)
 		}
 	}
-	b.data.DeleteRecords(all, time.Duration(req.TimeoutMs)*time.Millisecond, func(all []replica.Deletion) {
+	b.replicas.DeleteRecords(deletions, time.Duration(req.TimeoutMs)*time.Millisecond, func(deletions []replica.Deletion) {
+		logDeletions(b.env.Logger(), deletions, ctx.Principal)
 		resp := protocol.NewDeleteRecordsResponse()
-		for i := range topics {
-			t := &topics[i]
+		for i := range requested {
+			t := &requested[i]
 			r := protocol.DeleteRecordsResponseDeleteRecordsTopicResult{Name: t.Name}
 			for _, p := range t.Partitions {
 				r.Partitions = append(r.Partitions, protocol.DeleteRecordsResponseDeleteRecordsPartitionResult{
-					PartitionIndex: p.PartitionIndex, LowWatermark: all[0].LowWatermark, ErrorCode: kerr.Code(all[0].Err),
+					PartitionIndex: p.PartitionIndex, LowWatermark: deletions[0].LowWatermark, ErrorCode: kerr.Code(deletions[0].Err),
 				})
-				all = all[1:]
+				deletions = deletions[1:]
 			}
 			resp.Topics = append(resp.Topics, r)
 		}
 		respond(resp)
 	})
+}
+
+// logDeletions records who deleted records. A deletion that timed out has still happened on the leader.
+func logDeletions(log *slog.Logger, deletions []replica.Deletion, principal string) {
+	var deleted []string
+	for _, d := range deletions {
+		if d.Partition != nil && (d.Err == nil || errors.Is(d.Err, kerr.RequestTimedOut)) {
+			deleted = append(deleted, fmt.Sprintf("%s below %d", d.Partition.Name(), max(d.Offset, d.LowWatermark)))
+		}
+	}
+	if len(deleted) > 0 {
+		log.Info("Deleted records on request", "count", len(deleted), "partitions", logattr.List(deleted), "principal", principal)
+	}
 }

@@ -6,11 +6,11 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// DescribeAcls is key 29, versions 1–3 (KIP-140). With an authorizer, authz.DescribeAcls responds
-// instead. Error: SECURITY_DISABLED.
+// DescribeAcls handles API key 29, versions 1–3 (KIP-140), on a broker without an authorizer: it
+// fails with SECURITY_DISABLED. With an authorizer, authz.DescribeAcls responds instead.
 func (b *Broker) DescribeAcls(_ *rpc.Context, _ *protocol.DescribeAclsRequest, respond func(*protocol.DescribeAclsResponse)) {
 	resp := protocol.NewDescribeAclsResponse()
-	text := "No Authorizer is configured on the broker"
+	text := "ACLs are disabled on this broker; set authorizer.class.name on all nodes to use them"
 	resp.ErrorCode, resp.ErrorMessage = kerr.SecurityDisabled.Code, &text
 	respond(resp)
 }

@@ -11,23 +11,27 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// How a part of an entity is matched.
+// The match types of a filter component.
 const (
 	matchExact     int8 = 0
 	matchDefault   int8 = 1
-	matchSpecified int8 = 2 // whatever the name, the default included
+	matchSpecified int8 = 2 // any name, including the default
 )
 
-// quotaFilter says which entities are meant: by type, a name (nil: the default), or only that the type is there.
+// quotaFilter selects quota entities.
 type quotaFilter struct {
-	exact  map[string]*string
-	types  map[string]bool
-	strict bool // nothing else may be in the entity
+	exact  map[string]*string // entity type → required name; nil selects the default entity
+	types  map[string]bool    // entity types that must be present, with any name
+	strict bool               // the entity must have no other types
 }
 
-// DescribeClientQuotas is key 48, versions 0–1 (KIP-546). Path: the filter is checked → one image → entities that match.
-// Errors: 42 types twice, matches without or with a name, ip beside others; 35 an unknown type.
-func (b *Broker) DescribeClientQuotas(_ *rpc.Context, req *protocol.DescribeClientQuotasRequest, respond func(*protocol.DescribeClientQuotasResponse)) {
+// DescribeClientQuotas handles API key 48, versions 0–1 (KIP-546).
+//
+// Errors: INVALID_REQUEST for a repeated entity type, a name that does not fit the match type, or
+// ip combined with another type; UNSUPPORTED_VERSION for an unknown entity type.
+func (b *Broker) DescribeClientQuotas(
+	_ *rpc.Context, req *protocol.DescribeClientQuotasRequest, respond func(*protocol.DescribeClientQuotasResponse),
+) {
 	resp := protocol.NewDescribeClientQuotasResponse()
 	filter, code, message := newQuotaFilter(req)
 	if code != nil {
@@ -52,39 +56,40 @@ func newQuotaFilter(req *protocol.DescribeClientQuotasRequest) (f quotaFilter, c
 	for _, c := range req.Components {
 		switch {
 		case c.EntityType == "":
-			return invalid("Invalid empty entity type.")
-		case f.names(c.EntityType):
-			return invalid("Entity type %s cannot appear more than once in the filter.", c.EntityType)
+			return invalid("quota filter: an entity type is empty; use user, client-id or ip")
+		case f.hasType(c.EntityType):
+			return invalid("quota filter: entity type %s is listed twice", c.EntityType)
 		case c.EntityType != "user" && c.EntityType != "client-id" && c.EntityType != "ip":
-			return f, kerr.UnsupportedVersion, "Unsupported entity type " + c.EntityType
+			return f, kerr.UnsupportedVersion, "quota filter: entity type " + c.EntityType + " is unknown; use user, client-id or ip"
 		}
 		switch c.MatchType {
 		case matchExact:
 			if c.Match == nil {
-				return invalid("Request specified MATCH_TYPE_EXACT, but set match string to null.")
+				return invalid("quota filter: an exact match on %s needs a name", c.EntityType)
 			}
 			f.exact[c.EntityType] = c.Match
 		case matchDefault:
 			if c.Match != nil {
-				return invalid("Request specified MATCH_TYPE_DEFAULT, but also specified a match string.")
+				return invalid("quota filter: a match on the default %s takes no name", c.EntityType)
 			}
 			f.exact[c.EntityType] = nil
 		case matchSpecified:
 			if c.Match != nil {
-				return invalid("Request specified MATCH_TYPE_SPECIFIED, but also specified a match string.")
+				return invalid("quota filter: a match on any %s takes no name", c.EntityType)
 			}
 			f.types[c.EntityType] = true
 		default:
-			return invalid("Unknown match type %d", c.MatchType)
+			return invalid("quota filter: match type %d for %s is unknown; use 0 (exact), 1 (default) or 2 (any)",
+				c.MatchType, c.EntityType)
 		}
 	}
-	if f.names("ip") && (f.names("user") || f.names("client-id")) {
-		return invalid("Invalid entity filter component combination. IP filter component should not be used with user or clientId filter component.")
+	if f.hasType("ip") && (f.hasType("user") || f.hasType("client-id")) {
+		return invalid("quota filter: ip quotas are separate from user and client-id quotas; describe them in two requests")
 	}
 	return f, nil, ""
 }
 
-func (f *quotaFilter) names(entityType string) bool {
+func (f *quotaFilter) hasType(entityType string) bool {
 	_, exact := f.exact[entityType]
 	return exact || f.types[entityType]
 }

@@ -5,40 +5,50 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/broker/routing"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// Types of endpoints that DescribeCluster can be asked for.
+// The endpoint types of DescribeCluster.
 const (
 	endpointBroker     int8 = 1
 	endpointController int8 = 2
 )
 
-// DescribeCluster is key 60 at a broker, versions 0–2 (KIP-700). v1: endpoint types (KIP-919). v2: fenced brokers. Path: one image → brokers
-// that have the listener the request came in on. Errors: 115 unknown endpoint type, 114 controllers asked for.
-func (b *Broker) DescribeCluster(ctx *rpc.Context, req *protocol.DescribeClusterRequest, respond func(*protocol.DescribeClusterResponse)) {
+// DescribeCluster handles API key 60 on a broker, versions 0–2 (KIP-700). v1 adds endpoint types
+// (KIP-919), and v2 fenced brokers. It lists the brokers that have the request's listener.
+//
+// Errors: UNSUPPORTED_ENDPOINT_TYPE, and MISMATCHED_ENDPOINT_TYPE for a request for controllers.
+func (b *Broker) DescribeCluster(
+	ctx *rpc.Context, req *protocol.DescribeClusterRequest, respond func(*protocol.DescribeClusterResponse),
+) {
 	resp := protocol.NewDescribeClusterResponse()
 	switch req.EndpointType {
 	case endpointBroker:
 	case endpointController:
-		respond(failedCluster(resp, kerr.MismatchedEndpointType, "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER"))
+		respond(failedCluster(resp, kerr.MismatchedEndpointType,
+			"this address is a broker listener; connect to a controller listener, or use it as a bootstrap server"))
 		return
 	default:
-		respond(failedCluster(resp, kerr.UnsupportedEndpointType, fmt.Sprintf("Unsupported endpoint type %d", req.EndpointType)))
+		respond(failedCluster(resp, kerr.UnsupportedEndpointType,
+			fmt.Sprintf("endpoint type %d is unknown; use 1 for brokers or 2 for controllers", req.EndpointType)))
 		return
 	}
 	img := b.Image()
 	for broker := range img.Cluster.Brokers() {
-		n, ok := reachable(broker, ctx.Listener)
-		if !ok || n.fenced && !(ctx.APIVersion >= 2 && req.IncludeFencedBrokers) {
+		n, ok := routing.NodeOf(broker, ctx.Listener)
+		if !ok || n.Fenced && !(ctx.APIVersion >= 2 && req.IncludeFencedBrokers) {
 			continue
 		}
-		resp.Brokers = append(resp.Brokers, protocol.DescribeClusterResponseDescribeClusterBroker{BrokerId: n.id, Host: n.host, Port: n.port, Rack: n.rack, IsFenced: n.fenced})
+		resp.Brokers = append(resp.Brokers, protocol.DescribeClusterResponseDescribeClusterBroker{
+			BrokerId: n.ID, Host: n.Host, Port: n.Port, Rack: n.Rack, IsFenced: n.Fenced,
+		})
 	}
-	id := b.someBroker(img)
-	if slices.ContainsFunc(resp.Brokers, func(n protocol.DescribeClusterResponseDescribeClusterBroker) bool { return n.BrokerId == id }) {
+	id := b.randomUnfencedBroker(img)
+	isChosen := func(n protocol.DescribeClusterResponseDescribeClusterBroker) bool { return n.BrokerId == id }
+	if slices.ContainsFunc(resp.Brokers, isChosen) {
 		resp.ControllerId = id
 	}
 	if req.IncludeClusterAuthorizedOperations {

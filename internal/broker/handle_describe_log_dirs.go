@@ -7,12 +7,15 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// DescribeLogDirs is key 35, versions 1–5 (KIP-113). v2 is flexible. v3: an error of the whole answer. v4: size of the volume (KIP-827). v5: cordoned
-// directories. Path: directories → their logs, all for null topics → answer. Topics and partitions that are not here are left out. The lag is how
-// far the log end is behind the high watermark, for a future replica behind the current one.
+// DescribeLogDirs handles API key 35, versions 1–5 (KIP-113). v3 adds a top-level error, v4 the
+// volume's size (KIP-827), and v5 cordoned directories. Null topics request all logs, and
+// partitions without a replica here are omitted. The lag is the distance from the log end offset to
+// the high watermark or, for a future replica, to the current replica's log end offset.
 //
-// Errors of a directory: 56 it is offline.
-func (b *Broker) DescribeLogDirs(_ *rpc.Context, req *protocol.DescribeLogDirsRequest, respond func(*protocol.DescribeLogDirsResponse)) {
+// Error by directory: KAFKA_STORAGE_ERROR if it is offline.
+func (b *Broker) DescribeLogDirs(
+	_ *rpc.Context, req *protocol.DescribeLogDirsRequest, respond func(*protocol.DescribeLogDirsResponse),
+) {
 	resp := protocol.NewDescribeLogDirsResponse()
 	var wanted map[replica.TopicPartition]bool
 	if req.Topics != nil {
@@ -23,13 +26,14 @@ func (b *Broker) DescribeLogDirs(_ *rpc.Context, req *protocol.DescribeLogDirsRe
 			wanted[replica.TopicPartition{Topic: req.Topics[i].Topic, Partition: p}] = true
 		}
 	}
-	for _, d := range b.data.Directories() {
+	for _, d := range b.replicas.Directories() {
 		r := protocol.NewDescribeLogDirsResponseDescribeLogDirsResult()
 		r.LogDir = d.Path
 		if d.Err != nil {
 			r.ErrorCode = kerr.KafkaStorageError.Code
 		} else {
-			r.TotalBytes, r.UsableBytes, r.IsCordoned = d.Total, d.Usable, d.Cordoned && b.Image().Features.MetadataVersion().CordonedLogDirs()
+			r.TotalBytes, r.UsableBytes = d.Total, d.Usable
+			r.IsCordoned = d.Cordoned && b.Image().Features.MetadataVersion().CordonedLogDirs()
 			r.Topics = logsByTopic(d.Logs, wanted)
 		}
 		resp.Results = append(resp.Results, r)
@@ -37,8 +41,10 @@ func (b *Broker) DescribeLogDirs(_ *rpc.Context, req *protocol.DescribeLogDirsRe
 	respond(resp)
 }
 
-// logsByTopic describes logs, which are sorted by topic; wanted is nil if all are.
-func logsByTopic(logs []replica.DirectoryLog, wanted map[replica.TopicPartition]bool) []protocol.DescribeLogDirsResponseDescribeLogDirsTopic {
+// logsByTopic groups logs, which must be sorted by topic. A nil wanted selects all logs.
+func logsByTopic(
+	logs []replica.DirectoryLog, wanted map[replica.TopicPartition]bool,
+) []protocol.DescribeLogDirsResponseDescribeLogDirsTopic {
 	var topics []protocol.DescribeLogDirsResponseDescribeLogDirsTopic
 	for i := range logs {
 		l := &logs[i]

@@ -1,36 +1,40 @@
 package broker
 
 import (
+	"github.com/ottla-io/ottla/internal/broker/topics"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// DescribeProducers is key 61, version 0 (KIP-664). Path: partition → what its log knows of idempotent and transactional producers. Any replica
-// answers, not the leader alone.
+// DescribeProducers handles API key 61, version 0 (KIP-664). It returns the idempotent and
+// transactional producers in a partition's log. Followers serve it too.
 //
-// Errors of a partition, in this order: 17 illegal name, with a text; 3 unknown, with a text if the whole topic is; 6 another broker's, 56 its
-// directory failed.
-func (b *Broker) DescribeProducers(_ *rpc.Context, req *protocol.DescribeProducersRequest, respond func(*protocol.DescribeProducersResponse)) {
+// Errors by partition, in order: INVALID_TOPIC_EXCEPTION, UNKNOWN_TOPIC_OR_PARTITION,
+// NOT_LEADER_OR_FOLLOWER (no replica here), KAFKA_STORAGE_ERROR. Only the errors that concern the
+// whole topic have a message.
+func (b *Broker) DescribeProducers(
+	_ *rpc.Context, req *protocol.DescribeProducersRequest, respond func(*protocol.DescribeProducersResponse),
+) {
 	resp := protocol.NewDescribeProducersResponse()
 	img := b.Image()
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		var wrong *kerr.Error
+		var topicErr *kerr.Error
 		switch {
-		case !legalTopicName(t.Name):
-			wrong = kerr.InvalidTopicException
+		case !topics.IsLegalName(t.Name):
+			topicErr = kerr.InvalidTopicException
 		case img.Topics.ByName(t.Name) == nil:
-			wrong = kerr.UnknownTopicOrPartition
+			topicErr = kerr.UnknownTopicOrPartition
 		}
 		r := protocol.DescribeProducersResponseTopicResponse{Name: t.Name}
 		for _, index := range t.PartitionIndexes {
 			p := protocol.NewDescribeProducersResponsePartitionResponse()
 			p.PartitionIndex = index
-			if wrong != nil {
-				text := wrong.Name + ": topic " + t.Name
-				p.ErrorCode, p.ErrorMessage = wrong.Code, &text
+			if topicErr != nil {
+				text := topicErr.Name + ": topic " + t.Name
+				p.ErrorCode, p.ErrorMessage = topicErr.Code, &text
 			} else {
 				b.describeProducers(&p, replica.TopicPartition{Topic: t.Name, Partition: index})
 			}
@@ -43,7 +47,7 @@ func (b *Broker) DescribeProducers(_ *rpc.Context, req *protocol.DescribeProduce
 
 func (b *Broker) describeProducers(r *protocol.DescribeProducersResponsePartitionResponse, tp replica.TopicPartition) {
 	var producers []replica.Producer
-	p, err := b.data.Partition(tp)
+	p, err := b.replicas.Partition(tp)
 	if err == nil {
 		producers, err = p.Producers()
 	}

@@ -9,39 +9,45 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// scramMechanisms are the mechanisms, in the order in which they are told.
+// scramMechanisms are SCRAM-SHA-256 and SCRAM-SHA-512, in the order of the response.
 var scramMechanisms = []int8{1, 2}
 
-// DescribeUserScramCredentials is key 50, version 0 (KIP-554). Path: one image → the named users, or all that have
-// credentials; mechanisms and iterations, never a secret. Errors of a user: 91 has none, 92 named twice.
-func (b *Broker) DescribeUserScramCredentials(_ *rpc.Context, req *protocol.DescribeUserScramCredentialsRequest, respond func(*protocol.DescribeUserScramCredentialsResponse)) {
+// DescribeUserScramCredentials handles API key 50, version 0 (KIP-554). It returns the mechanisms
+// and iteration counts of the requested users, or of all users, and never a secret.
+//
+// Errors by user: RESOURCE_NOT_FOUND without credentials, DUPLICATE_RESOURCE if listed twice.
+func (b *Broker) DescribeUserScramCredentials(
+	_ *rpc.Context, req *protocol.DescribeUserScramCredentialsRequest,
+	respond func(*protocol.DescribeUserScramCredentialsResponse),
+) {
 	scram := b.Image().Scram
-	named := map[string]int{}
+	counts := map[string]int{}
 	for _, u := range req.Users {
-		named[u.Name]++
+		counts[u.Name]++
 	}
 	if len(req.Users) == 0 {
 		for r := range scram.All() {
-			named[r.Name] = 1
+			counts[r.Name] = 1
 		}
 	}
 	resp := protocol.NewDescribeUserScramCredentialsResponse()
-	for _, user := range slices.Sorted(maps.Keys(named)) {
-		one := protocol.NewDescribeUserScramCredentialsResponseDescribeUserScramCredentialsResult()
-		one.User = user
-		fail := func(e *kerr.Error, message string) { one.ErrorCode, one.ErrorMessage = e.Code, &message }
+	for _, user := range slices.Sorted(maps.Keys(counts)) {
+		result := protocol.NewDescribeUserScramCredentialsResponseDescribeUserScramCredentialsResult()
+		result.User = user
+		fail := func(e *kerr.Error, message string) { result.ErrorCode, result.ErrorMessage = e.Code, &message }
 		for _, m := range scramMechanisms {
-			if r := scram.Get(m, user); r != nil && named[user] == 1 {
-				one.CredentialInfos = append(one.CredentialInfos, protocol.DescribeUserScramCredentialsResponseCredentialInfo{Mechanism: m, Iterations: r.Iterations})
+			if r := scram.Get(m, user); r != nil && counts[user] == 1 {
+				result.CredentialInfos = append(result.CredentialInfos,
+					protocol.DescribeUserScramCredentialsResponseCredentialInfo{Mechanism: m, Iterations: r.Iterations})
 			}
 		}
 		switch {
-		case named[user] > 1:
-			fail(kerr.DuplicateResource, "Cannot describe SCRAM credentials for the same user twice in a single request: "+user)
-		case len(one.CredentialInfos) == 0:
-			fail(kerr.ResourceNotFound, "Attempt to describe a user credential that does not exist: "+user)
+		case counts[user] > 1:
+			fail(kerr.DuplicateResource, "user "+user+" is listed more than once")
+		case len(result.CredentialInfos) == 0:
+			fail(kerr.ResourceNotFound, "user "+user+": a SCRAM credential does not exist")
 		}
-		resp.Results = append(resp.Results, one)
+		resp.Results = append(resp.Results, result)
 	}
 	respond(resp)
 }

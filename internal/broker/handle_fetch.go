@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/broker/routing"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -14,60 +15,73 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Fetch is key 1, versions 4–18. v5: log start offset. v7: sessions (KIP-227). v9: leader epochs. v10: zstd. v11: followers answer consumers
-// (KIP-392). v12: diverging epochs (KIP-595). v13: topic ids (KIP-516). v15: replica epoch (KIP-903). v16: who leads instead (KIP-951).
-// v17: directory ids, v18: the high watermark that a follower knows (KIP-1166); both from followers only. Path: session → partitions → regions of
-// their logs, now or when there is enough → session → answer, whose records the server sends from the files.
+// Fetch handles API key 1, versions 4–18. It expands the fetch session into partitions, reads
+// their logs at once or when enough bytes have arrived, and updates the session. The response holds
+// file regions, which the server sends without copying.
 //
-// Errors of the request: 70 no such session, 71 not its epoch, 106 it names topics the other way. Of a partition, in this order:
-// 100 unknown id (v13), 3 unknown, 6 another broker's, 103 another topic has the name now, 74 or 75 leader epoch, 56 its directory
-// failed (6 before v6), 6 not the leader, 1 offset. The offsets in an answer with error are -1.
+// Versions: v5 adds the log start offset, v7 sessions (KIP-227), v9 leader epochs, v10 zstd, v11
+// fetching from followers (KIP-392), v12 diverging epochs (KIP-595), v13 topic ids (KIP-516), v15
+// the replica epoch (KIP-903), and v16 the current leader (KIP-951). Only followers send the
+// directory ids of v17 and the high watermark of v18 (KIP-1166).
+//
+// The whole request fails with FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, or
+// FETCH_SESSION_TOPIC_ID_ERROR if it switches between topic names and ids. A partition is checked
+// in this order, and its offsets are -1 after an error:
+//  1. UNKNOWN_TOPIC_ID from v13, UNKNOWN_TOPIC_OR_PARTITION
+//  2. NOT_LEADER_OR_FOLLOWER if this broker has no replica
+//  3. INCONSISTENT_TOPIC_ID if the name now belongs to another topic
+//  4. FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH
+//  5. KAFKA_STORAGE_ERROR, which is NOT_LEADER_OR_FOLLOWER before v6
+//  6. NOT_LEADER_OR_FOLLOWER if the request needs the leader
+//  7. OFFSET_OUT_OF_RANGE
 func (b *Broker) Fetch(ctx *rpc.Context, req *protocol.FetchRequest, respond func(*rpc.FetchReply)) {
 	c := b.newFetchCall()
 	c.ctx, c.respond = ctx, respond
-	f := b.data.NewFetch()
+	f := b.replicas.NewFetch()
 	c.f = f
-	c.parameters(req)
-	if c.impostor = f.ReplicaID >= 0 && !ctx.AuthorizeCluster(acl.ClusterAction); c.impostor {
-		f.ReplicaID, req.SessionId, req.SessionEpoch = -1, 0, -1 // it must not touch a follower's session or state
+	c.setParameters(req)
+	c.unauthorizedFollower = f.ReplicaID >= 0 && !ctx.AuthorizeCluster(acl.ClusterAction)
+	if c.unauthorizedFollower {
+		// The request must not touch a real follower's session or replica state.
+		f.ReplicaID, req.SessionId, req.SessionEpoch = -1, 0, -1
 	}
-	c.parts(req)
+	c.addPartitions(req)
 	c.dropRepeated()
 	if req.IsolationLevel < 0 || req.IsolationLevel > 1 {
-		c.refuse()
+		c.rejectAll()
 		return
 	}
 	session := replica.SessionRequest{
-		ID: req.SessionId, Epoch: req.SessionEpoch, Forgotten: c.forgets(req), UsesIDs: ctx.APIVersion >= 13, Follower: f.ReplicaID >= 0,
-		TopicName: c.topicName, From: ctx,
+		ID: req.SessionId, Epoch: req.SessionEpoch, Forgotten: c.forgottenPartitions(req),
+		UsesIDs: ctx.APIVersion >= 13, Follower: f.ReplicaID >= 0, TopicName: c.topicName, From: ctx,
 	}
 	if !session.Follower {
 		session.ACLs = b.Image().ACLs // the authorizer gets each image before the broker does
 	}
-	if err := b.data.Sessions.Begin(f, session); err != nil {
+	if err := b.replicas.Sessions.Begin(f, session); err != nil {
 		c.reply(err, 0)
 		return
 	}
 	f.Check = c.checkPart
-	b.data.Fetch(f, c.done)
+	b.replicas.Fetch(f, c.done)
 }
 
-// fetchCall is one Fetch under way, and its answer until it is sent. They are reused.
+// fetchCall is the state of one Fetch request, until its response has been sent. It is pooled.
 type fetchCall struct {
 	b       *Broker
 	ctx     *rpc.Context
 	respond func(*rpc.FetchReply)
 	f       *replica.Fetch
-	// impostor marks a client that claims to be a follower and lacks ClusterAction.
-	impostor bool
+	// unauthorizedFollower marks a client that claims to be a follower but lacks ClusterAction.
+	unauthorizedFollower bool
 
-	seen      map[partKey]int
+	seen      map[partitionKey]int
 	forgotten []replica.ForgottenPart
 	resp      protocol.FetchResponse
 	out       rpc.FetchReply
 	external  []env.Part
 
-	// Methods, bound once.
+	// These methods are bound once, to avoid allocations per request.
 	done      func(*replica.Fetch)
 	release   func()
 	checkPart func(*replica.FetchPart)
@@ -79,7 +93,7 @@ func (b *Broker) newFetchCall() *fetchCall {
 		return c
 	}
 	c := &fetchCall{b: b}
-	c.done, c.release, c.topicName, c.checkPart = c.read, c.sent, c.nameOf, c.check
+	c.done, c.release, c.topicName, c.checkPart = c.onRead, c.onSent, c.nameOf, c.check
 	return c
 }
 
@@ -90,8 +104,8 @@ func (c *fetchCall) nameOf(id uuid.UUID) string {
 	return ""
 }
 
-// parameters takes what concerns the whole fetch.
-func (c *fetchCall) parameters(req *protocol.FetchRequest) {
+// setParameters copies the fields that apply to the whole fetch.
+func (c *fetchCall) setParameters(req *protocol.FetchRequest) {
 	f := c.f
 	f.Version = c.ctx.APIVersion
 	f.ReplicaID, f.ReplicaEpoch = req.ReplicaId, -1
@@ -102,66 +116,68 @@ func (c *fetchCall) parameters(req *protocol.FetchRequest) {
 	f.ReadCommitted = req.IsolationLevel == 1
 	f.MaxWait = time.Duration(req.MaxWaitMs) * time.Millisecond
 	f.MaxBytes = min(int(req.MaxBytes), c.b.fetchMaxBytes)
-	if c.resp.ThrottleTimeMs = 0; c.metered() {
+	c.resp.ThrottleTimeMs = 0
+	if c.hasQuota() {
 		f.MaxBytes = int(min(float64(f.MaxBytes), c.ctx.Quotas.Burst(quota.Fetch, c.client())))
 	}
 	f.MinBytes = min(int(req.MinBytes), f.MaxBytes)
 }
 
-// parts takes what the request asks for.
-func (c *fetchCall) parts(req *protocol.FetchRequest) {
-	ids := c.ctx.APIVersion >= 13
+// addPartitions copies the partitions that the request lists.
+func (c *fetchCall) addPartitions(req *protocol.FetchRequest) {
+	usesIDs := c.ctx.APIVersion >= 13
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		name := t.Topic
-		if ids {
+		if usesIDs {
 			name = c.nameOf(t.TopicId)
 		}
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			c.f.Parts = append(c.f.Parts, replica.FetchPart{
-				Topic: name, TopicID: t.TopicId, Index: p.Partition, CurrentLeaderEpoch: p.CurrentLeaderEpoch, LastFetchedEpoch: p.LastFetchedEpoch,
+				Topic: name, TopicID: t.TopicId, Index: p.Partition,
+				CurrentLeaderEpoch: p.CurrentLeaderEpoch, LastFetchedEpoch: p.LastFetchedEpoch,
 				MaxBytes: p.PartitionMaxBytes, Offset: p.FetchOffset, LogStart: p.LogStartOffset, HighWatermark: p.HighWatermark,
 			})
 		}
 	}
 }
 
-// partKey is what a part is about.
-type partKey struct {
+// partitionKey identifies a partition as a request names it.
+type partitionKey struct {
 	id    uuid.UUID
 	topic string
 	index int32
 }
 
-// dropRepeated lets a partition that is named twice be asked for once, in the first place, as the last entry says.
+// dropRepeated keeps one entry for a repeated partition: the last, at the position of the first.
 func (c *fetchCall) dropRepeated() {
 	parts := c.f.Parts
 	if len(parts) < 2 {
 		return
 	}
-	if c.seen == nil || len(c.seen) > max(64, 4*len(parts)) { // clearing costs what the map once held
-		c.seen = map[partKey]int{}
+	if c.seen == nil || len(c.seen) > max(64, 4*len(parts)) { // clearing a map costs as much as its largest size
+		c.seen = map[partitionKey]int{}
 	}
 	clear(c.seen)
 	n := 0
 	for i := range parts {
-		k := partKey{parts[i].TopicID, parts[i].Topic, parts[i].Index}
-		at, again := c.seen[k]
-		if !again {
-			at = n
+		k := partitionKey{parts[i].TopicID, parts[i].Topic, parts[i].Index}
+		position, repeated := c.seen[k]
+		if !repeated {
+			position = n
 			c.seen[k] = n
 			n++
 		}
-		if at != i {
-			parts[at] = parts[i]
+		if position != i {
+			parts[position] = parts[i]
 		}
 	}
 	c.f.Parts = parts[:n]
 }
 
-// forgets takes what leaves the session.
-func (c *fetchCall) forgets(req *protocol.FetchRequest) []replica.ForgottenPart {
+// forgottenPartitions returns the partitions that the request removes from its session.
+func (c *fetchCall) forgottenPartitions(req *protocol.FetchRequest) []replica.ForgottenPart {
 	c.forgotten = c.forgotten[:0]
 	for i := range req.ForgottenTopicsData {
 		t := &req.ForgottenTopicsData[i]
@@ -172,72 +188,75 @@ func (c *fetchCall) forgets(req *protocol.FetchRequest) []replica.ForgottenPart 
 	return c.forgotten
 }
 
-// refuse answers a request that cannot be.
-func (c *fetchCall) refuse() {
+// rejectAll fails a request with an invalid isolation level.
+func (c *fetchCall) rejectAll() {
 	f := c.f
 	for range f.Parts {
-		f.Results = append(f.Results, replica.FetchResult{Err: kerr.UnknownServerError.Code, HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1,
-			DivergingEpoch: -1, DivergingEnd: -1, PreferredReplica: -1, Aborted: []replica.AbortedTxn{}})
+		f.Results = append(f.Results, replica.FetchResult{
+			Err: kerr.UnknownServerError.Code, HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1,
+			DivergingEpoch: -1, DivergingEnd: -1, PreferredReplica: -1, Aborted: []replica.AbortedTxn{},
+		})
 	}
 	c.reply(kerr.UnknownServerError, 0)
 }
 
-// check finds the errors of a part that are not worth a read.
+// check sets the errors that are known without reading the log.
 func (c *fetchCall) check(part *replica.FetchPart) {
 	switch {
-	case part.Topic == "" && c.ctx.APIVersion >= 13 && !c.impostor:
+	case part.Topic == "" && c.ctx.APIVersion >= 13 && !c.unauthorizedFollower:
 		part.Err = kerr.UnknownTopicId.Code
 		return
-	case c.impostor || c.f.ReplicaID < 0 && !c.ctx.Authorize(acl.Read, acl.ResourceTopic, part.Topic):
+	case c.unauthorizedFollower || c.f.ReplicaID < 0 && !c.ctx.Authorize(acl.Read, acl.ResourceTopic, part.Topic):
 		part.Err = kerr.TopicAuthorizationFailed.Code
 		return
 	}
-	if _, err := c.b.data.Partition(replica.TopicPartition{Topic: part.Topic, Partition: part.Index}); errors.Is(err, kerr.UnknownTopicOrPartition) {
+	_, err := c.b.replicas.Partition(replica.TopicPartition{Topic: part.Topic, Partition: part.Index})
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		part.Err = kerr.UnknownTopicOrPartition.Code
 	}
 }
 
-func (c *fetchCall) metered() bool { return c.f.ReplicaID < 0 && c.ctx.Quotas.Limits(quota.Fetch) }
+func (c *fetchCall) hasQuota() bool { return c.f.ReplicaID < 0 && c.ctx.Quotas.Limits(quota.Fetch) }
 
 func (c *fetchCall) client() quota.Client { return quota.ClientOf(c.ctx.Principal, c.ctx.ClientID) }
 
-// read answers with what was read, or with nothing if that exceeds the client's quota.
-func (c *fetchCall) read(f *replica.Fetch) {
-	if c.metered() {
+// onRead responds with the records read, or with none if they exceed the client's quota.
+func (c *fetchCall) onRead(f *replica.Fetch) {
+	if c.hasQuota() {
 		if delay := c.ctx.Quotas.TryCharge(quota.Fetch, c.client(), float64(f.Bytes())); delay > 0 {
 			c.resp.ThrottleTimeMs = int32(delay.Milliseconds())
 			c.reply(nil, f.Discard())
 			return
 		}
 	}
-	id, err := c.b.data.Sessions.Finish(f)
+	id, err := c.b.replicas.Sessions.Finish(f)
 	c.reply(err, id)
 }
 
-// reply answers: err is one of the session.
+// reply sends the response. err is the error of the whole request.
 func (c *fetchCall) reply(err error, session int32) {
 	c.resp.ErrorCode, c.resp.SessionId = kerr.Code(err), session
 	c.resp.Responses, c.external, c.resp.NodeEndpoints = c.resp.Responses[:0], c.external[:0], c.resp.NodeEndpoints[:0]
 	if err == nil || errors.Is(err, kerr.UnknownServerError) && c.ctx.APIVersion < 13 {
-		c.results()
+		c.fillResponse()
 	}
 	c.out = rpc.FetchReply{Response: &c.resp, External: c.external, Release: c.release}
 	c.respond(&c.out)
 }
 
-// sent ends the call.
-func (c *fetchCall) sent() {
-	wide := max(cap(c.f.Parts), cap(c.forgotten)) > replica.MaxPooledPartitions
+// onSent releases the log segments and returns the call to its pool.
+func (c *fetchCall) onSent() {
+	oversized := max(cap(c.f.Parts), cap(c.forgotten)) > replica.MaxPooledPartitions
 	c.f.Release()
 	c.f, c.ctx, c.respond = nil, nil, nil
 	clear(c.external)
-	if !wide {
+	if !oversized {
 		c.b.fetchCalls.Put(c)
 	}
 }
 
-// results puts the partitions into the answer, those of a topic together as far as they follow each other.
-func (c *fetchCall) results() {
+// fillResponse adds the results to the response, grouping consecutive partitions of one topic.
+func (c *fetchCall) fillResponse() {
 	var topic *protocol.FetchResponseFetchableTopicResponse
 	var last *replica.FetchPart
 	for i := range c.f.Results {
@@ -252,17 +271,18 @@ func (c *fetchCall) results() {
 		}
 		last = part
 		topic.Partitions = resize(topic.Partitions, len(topic.Partitions)+1)
-		c.result(&topic.Partitions[len(topic.Partitions)-1], part, r)
+		c.fillPartition(&topic.Partitions[len(topic.Partitions)-1], part, r)
 	}
 }
 
-// noRecords stands for records that are empty, which is not null.
+// noRecords encodes as empty records, where nil would encode as null.
 var noRecords = []byte{}
 
-func (c *fetchCall) result(p *protocol.FetchResponsePartitionData, part *replica.FetchPart, r *replica.FetchResult) {
+func (c *fetchCall) fillPartition(p *protocol.FetchResponsePartitionData, part *replica.FetchPart, r *replica.FetchResult) {
 	aborted := p.AbortedTransactions[:0]
 	*p = protocol.FetchResponsePartitionData{
-		PartitionIndex: part.Index, ErrorCode: r.Err, HighWatermark: r.HighWatermark, LastStableOffset: r.LastStableOffset, LogStartOffset: r.LogStartOffset,
+		PartitionIndex: part.Index, ErrorCode: r.Err,
+		HighWatermark: r.HighWatermark, LastStableOffset: r.LastStableOffset, LogStartOffset: r.LogStartOffset,
 		DivergingEpoch: protocol.FetchResponseEpochEndOffset{Epoch: r.DivergingEpoch, EndOffset: r.DivergingEnd},
 		CurrentLeader:  protocol.FetchResponseLeaderIdAndEpoch{LeaderId: -1, LeaderEpoch: -1},
 		SnapshotId:     protocol.FetchResponseSnapshotId{EndOffset: -1, Epoch: -1}, PreferredReadReplica: r.PreferredReplica,
@@ -284,22 +304,23 @@ func (c *fetchCall) result(p *protocol.FetchResponsePartitionData, part *replica
 	}
 	switch {
 	case r.Err == kerr.KafkaStorageError.Code && c.ctx.APIVersion <= 5:
-		p.ErrorCode = kerr.NotLeaderOrFollower.Code // so old a client would give up
+		p.ErrorCode = kerr.NotLeaderOrFollower.Code // these clients do not retry KAFKA_STORAGE_ERROR
 	case (r.Err == kerr.NotLeaderOrFollower.Code || r.Err == kerr.FencedLeaderEpoch.Code) && c.ctx.APIVersion >= 16:
-		l := c.b.leaderOf(part.Topic, part.Index, c.ctx.Listener)
-		p.CurrentLeader = protocol.FetchResponseLeaderIdAndEpoch{LeaderId: l.id, LeaderEpoch: l.epoch}
-		if l.reachable {
-			c.endpoint(l.node)
+		l := routing.CurrentLeader(c.b.Image(), c.b.replicas, part.Topic, part.Index, c.ctx.Listener)
+		p.CurrentLeader = protocol.FetchResponseLeaderIdAndEpoch{LeaderId: l.ID, LeaderEpoch: l.Epoch}
+		if l.Reachable {
+			c.addEndpoint(l.Node)
 		}
 	}
 }
 
-// endpoint adds a node to the response once.
-func (c *fetchCall) endpoint(n node) {
+// addEndpoint adds a node to the response, unless it is already there.
+func (c *fetchCall) addEndpoint(n routing.Node) {
 	for i := range c.resp.NodeEndpoints {
-		if c.resp.NodeEndpoints[i].NodeId == n.id {
+		if c.resp.NodeEndpoints[i].NodeId == n.ID {
 			return
 		}
 	}
-	c.resp.NodeEndpoints = append(c.resp.NodeEndpoints, protocol.FetchResponseNodeEndpoint{NodeId: n.id, Host: n.host, Port: n.port, Rack: n.rack})
+	c.resp.NodeEndpoints = append(c.resp.NodeEndpoints,
+		protocol.FetchResponseNodeEndpoint{NodeId: n.ID, Host: n.Host, Port: n.Port, Rack: n.Rack})
 }

@@ -2,29 +2,36 @@ package broker
 
 import (
 	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/broker/routing"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// Types of coordinators.
+// The key types of FindCoordinator.
 const (
 	coordinatorGroup       int8 = 0
 	coordinatorTransaction int8 = 1
 	coordinatorShare       int8 = 2
 )
 
-// FindCoordinator is key 10, versions 0–6. v1: key types. v4: several keys (KIP-699). v6: share coordinators. Path: key → partition of the
-// coordinator's topic, which is created if it is not there → its leader, as seen on the listener the request came in on. Errors of a
-// key: 15 as long as there is no leader; 42 a share coordinator before v6.
-func (b *Broker) FindCoordinator(ctx *rpc.Context, req *protocol.FindCoordinatorRequest, respond func(*protocol.FindCoordinatorResponse)) {
+// FindCoordinator handles API key 10, versions 0–6. v1 adds key types, v4 batches of keys
+// (KIP-699), and v6 share coordinators. The coordinator of a key is the leader of the key's
+// partition in the coordinator's internal topic, which is created on first use.
+//
+// Errors by key: COORDINATOR_NOT_AVAILABLE while that partition has no leader, and INVALID_REQUEST
+// for an unknown key type or a share key before v6.
+func (b *Broker) FindCoordinator(
+	ctx *rpc.Context, req *protocol.FindCoordinatorRequest, respond func(*protocol.FindCoordinatorResponse),
+) {
 	resp := protocol.NewFindCoordinatorResponse()
 	if ctx.APIVersion < 4 {
 		n, err := b.coordinator(ctx, req.KeyType, req.Key)
-		resp.NodeId, resp.Host, resp.Port = n.id, n.host, n.port
+		resp.NodeId, resp.Host, resp.Port = n.ID, n.Host, n.Port
 		if err != nil {
 			resp.ErrorCode = err.Code
 		}
@@ -36,12 +43,11 @@ func (b *Broker) FindCoordinator(ctx *rpc.Context, req *protocol.FindCoordinator
 	for _, key := range req.CoordinatorKeys {
 		c := protocol.NewFindCoordinatorResponseCoordinator()
 		n, err := b.coordinator(ctx, req.KeyType, key)
-		c.Key, c.NodeId, c.Host, c.Port = key, n.id, n.host, n.port
+		c.Key, c.NodeId, c.Host, c.Port = key, n.ID, n.Host, n.Port
 		if err != nil {
 			c.ErrorCode = err.Code
 			if req.KeyType > coordinatorShare {
-				message := malformed
-				c.ErrorMessage = &message
+				c.ErrorMessage = new(coordinatorMessage(err))
 			}
 		}
 		resp.Coordinators = append(resp.Coordinators, c)
@@ -49,24 +55,24 @@ func (b *Broker) FindCoordinator(ctx *rpc.Context, req *protocol.FindCoordinator
 	respond(resp)
 }
 
-// coordinatorMessage is the text that goes with an answer up to v3.
+// coordinatorMessage returns the message for an error. Up to v3, even a success has one.
 func coordinatorMessage(err *kerr.Error) string {
 	switch err {
 	case nil:
 		return "NONE"
 	case kerr.GroupAuthorizationFailed:
-		return "Group authorization failed."
+		return "the client lacks the Describe permission on the group"
 	case kerr.TransactionalIdAuthorizationFailed:
-		return "Transactional Id authorization failed."
+		return "the client lacks the Describe permission on the transactional id"
 	case kerr.CoordinatorNotAvailable:
-		return "The coordinator is not available."
+		return "the coordinator's partition has no reachable leader yet; retry"
 	}
-	return malformed
+	return "the key type is not supported in this request version; use 0 for a group or 1 for a transactional id"
 }
 
-var noNode = node{id: -1, port: -1}
+var noNode = routing.Node{ID: -1, Port: -1}
 
-func (b *Broker) coordinator(ctx *rpc.Context, keyType int8, key string) (node, *kerr.Error) {
+func (b *Broker) coordinator(ctx *rpc.Context, keyType int8, key string) (routing.Node, *kerr.Error) {
 	name := group.OffsetsTopic
 	switch keyType {
 	case coordinatorGroup:
@@ -77,7 +83,7 @@ func (b *Broker) coordinator(ctx *rpc.Context, keyType int8, key string) (node, 
 		if !ctx.Authorize(acl.Describe, acl.ResourceTransactionalID, key) {
 			return noNode, kerr.TransactionalIdAuthorizationFailed
 		}
-		name = transactionTopic
+		name = txn.StateTopic
 	case coordinatorShare:
 		if ctx.APIVersion >= 6 && !ctx.AuthorizeCluster(acl.ClusterAction) {
 			return noNode, kerr.ClusterAuthorizationFailed
@@ -86,22 +92,22 @@ func (b *Broker) coordinator(ctx *rpc.Context, keyType int8, key string) (node, 
 		if !ok || ctx.APIVersion < 6 {
 			return noNode, kerr.InvalidRequest
 		}
-		name, key = shareTopic, parsed.String()
+		name, key = share.StateTopic, parsed.String()
 	default:
 		return noNode, kerr.InvalidRequest
 	}
 	img := b.Image()
 	topic := img.Topics.ByName(name)
 	if topic == nil {
-		b.createTopics(nil, name)
+		b.autoCreator.Create(nil, name)
 		return noNode, kerr.CoordinatorNotAvailable
 	}
 	p := topic.Partition(group.PartitionFor(key, int32(len(topic.Partitions))))
 	if p == nil || p.Leader == image.NoLeader {
 		return noNode, kerr.CoordinatorNotAvailable
 	}
-	n, ok := reachable(img.Cluster.Broker(p.Leader), ctx.Listener)
-	if !ok || n.fenced {
+	n, ok := routing.NodeOf(img.Cluster.Broker(p.Leader), ctx.Listener)
+	if !ok || n.Fenced {
 		return noNode, kerr.CoordinatorNotAvailable
 	}
 	return n, nil

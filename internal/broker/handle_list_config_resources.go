@@ -10,13 +10,17 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// listedTypes are the types of resources that can be listed, in the order in which they are.
+// listedTypes are the resource types that can be listed, in the order of the response.
 var listedTypes = []int8{image.ResourceGroup, image.ResourceClientMetrics, image.ResourceBrokerLogger, image.ResourceBroker, image.ResourceTopic}
 
-// ListConfigResources is key 74, versions 0–1. v0 lists the subscriptions of client metrics (KIP-714), v1 the names of resources
-// of the given types, all types if none is given (KIP-1142): topics and brokers that are there, groups and subscriptions that have
-// settings. Error: 35 for a type that cannot be listed.
-func (b *Broker) ListConfigResources(ctx *rpc.Context, req *protocol.ListConfigResourcesRequest, respond func(*protocol.ListConfigResourcesResponse)) {
+// ListConfigResources handles API key 74, versions 0–1. v0 lists client metrics subscriptions
+// (KIP-714). v1 lists the resources of the requested types, or of all types (KIP-1142): existing
+// topics and brokers, and the groups and subscriptions that have configs.
+//
+// Error: UNSUPPORTED_VERSION for a type that cannot be listed.
+func (b *Broker) ListConfigResources(
+	ctx *rpc.Context, req *protocol.ListConfigResourcesRequest, respond func(*protocol.ListConfigResourcesResponse),
+) {
 	resp := protocol.NewListConfigResourcesResponse()
 	types := req.ResourceTypes
 	switch {
@@ -33,26 +37,27 @@ func (b *Broker) ListConfigResources(ctx *rpc.Context, req *protocol.ListConfigR
 		}
 	}
 	img := b.Image()
-	add := func(kind int8, name string) {
-		resp.ConfigResources = append(resp.ConfigResources, protocol.ListConfigResourcesResponseConfigResource{ResourceName: name, ResourceType: kind})
+	add := func(resourceType int8, name string) {
+		resp.ConfigResources = append(resp.ConfigResources,
+			protocol.ListConfigResourcesResponseConfigResource{ResourceName: name, ResourceType: resourceType})
 	}
-	for _, kind := range listedTypes {
-		if !slices.Contains(types, kind) {
+	for _, resourceType := range listedTypes {
+		if !slices.Contains(types, resourceType) {
 			continue
 		}
-		switch kind {
+		switch resourceType {
 		case image.ResourceTopic:
 			for t := range img.Topics.All() {
-				add(kind, t.Name)
+				add(resourceType, t.Name)
 			}
 		case image.ResourceBroker, image.ResourceBrokerLogger:
 			for broker := range img.Cluster.Brokers() {
-				add(kind, strconv.Itoa(int(broker.ID)))
+				add(resourceType, strconv.Itoa(int(broker.ID)))
 			}
 		default:
 			for r := range img.Configs.All() {
-				if r.Type == kind {
-					add(kind, r.Name)
+				if r.Type == resourceType {
+					add(resourceType, r.Name)
 				}
 			}
 		}

@@ -7,19 +7,24 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// debuggingReplica is the replica id of those who may ask any replica.
+// debuggingReplica is the replica id with which a client may query followers too.
 const debuggingReplica = -2
 
-// ListOffsets is key 2, versions 1–11. v2: isolation level. v4: leader epochs. v5: error 78. v7: timestamp -3 (KIP-734). v8: -4 (KIP-405). v9: -5
-// (KIP-1005). v10: timeout, for tiered logs. v11: -6 (KIP-1023). Path: partition → log → answer. Offset and timestamp are -1, without error, if
-// there is no such record.
+// ListOffsets handles API key 2, versions 1–11. If no record matches, the offset and the
+// timestamp are -1 and there is no error.
 //
-// Errors of a partition, in this order: 42 named twice, 35 a timestamp that the version does not have, 3 unknown, 6 another broker's, 74 or
-// 75 leader epoch, 56 its directory failed, 6 not the leader, 78 (5 before v5) the high watermark of a new leader is not known yet.
+// Versions: v2 adds the isolation level, v4 leader epochs, v5 OFFSET_NOT_AVAILABLE, and v10 a
+// timeout for tiered logs. See timestampSupported for the special timestamps.
+//
+// Errors by partition, in order: INVALID_REQUEST (listed twice), UNSUPPORTED_VERSION (a special
+// timestamp that the version lacks), UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER (no replica
+// here), FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH, KAFKA_STORAGE_ERROR, NOT_LEADER_OR_FOLLOWER
+// (not the leader), and OFFSET_NOT_AVAILABLE while a new leader's high watermark may still lag
+// (LEADER_NOT_AVAILABLE before v5).
 func (b *Broker) ListOffsets(ctx *rpc.Context, req *protocol.ListOffsetsRequest, respond func(*protocol.ListOffsetsResponse)) {
 	resp := protocol.NewListOffsetsResponse()
 	resp.Topics = make([]protocol.ListOffsetsResponseListOffsetsTopicResponse, len(req.Topics))
-	twice := duplicates(req)
+	isRepeated := repeatedPartitions(req)
 	lookups := &offsetLookups{version: ctx.APIVersion, respond: func() { respond(resp) }}
 	lookups.mu.Lock()
 	for i := range req.Topics {
@@ -28,65 +33,67 @@ func (b *Broker) ListOffsets(ctx *rpc.Context, req *protocol.ListOffsetsRequest,
 		r.Partitions = make([]protocol.ListOffsetsResponseListOffsetsPartitionResponse, 0, len(t.Partitions))
 		for j := range t.Partitions {
 			tp := replica.TopicPartition{Topic: t.Name, Partition: t.Partitions[j].PartitionIndex}
-			again, ok := twice[tp]
+			repeated, ok := isRepeated[tp]
 			if !ok {
-				continue // it has its response
+				continue // a repeated partition gets only one result
 			}
 			r.Partitions = append(r.Partitions, protocol.NewListOffsetsResponseListOffsetsPartitionResponse())
-			answer := &r.Partitions[len(r.Partitions)-1]
-			if answer.PartitionIndex = tp.Partition; again {
-				answer.ErrorCode = kerr.InvalidRequest.Code
-				delete(twice, tp)
+			result := &r.Partitions[len(r.Partitions)-1]
+			result.PartitionIndex = tp.Partition
+			if repeated {
+				result.ErrorCode = kerr.InvalidRequest.Code
+				delete(isRepeated, tp)
 				continue
 			}
-			found, err := b.findOffset(ctx.APIVersion, req, tp, &t.Partitions[j], lookups.later(answer))
-			lookups.record(answer, found, err)
+			found, err := b.findOffset(ctx.APIVersion, req, tp, &t.Partitions[j], lookups.callback(result))
+			lookups.record(result, found, err)
 		}
 	}
 	lookups.wait(b, req.TimeoutMs)
 }
 
-// duplicates says of the partitions of a request whether it names them twice.
-func duplicates(req *protocol.ListOffsetsRequest) map[replica.TopicPartition]bool {
+// repeatedPartitions maps each partition of a request to whether it is listed more than once.
+func repeatedPartitions(req *protocol.ListOffsetsRequest) map[replica.TopicPartition]bool {
 	seen := map[replica.TopicPartition]bool{}
 	for i := range req.Topics {
 		for j := range req.Topics[i].Partitions {
 			tp := replica.TopicPartition{Topic: req.Topics[i].Name, Partition: req.Topics[i].Partitions[j].PartitionIndex}
-			_, again := seen[tp]
-			seen[tp] = again
+			_, repeated := seen[tp]
+			seen[tp] = repeated
 		}
 	}
 	return seen
 }
 
 func (b *Broker) findOffset(version int16, req *protocol.ListOffsetsRequest, tp replica.TopicPartition,
-	p *protocol.ListOffsetsRequestListOffsetsPartition, later func(replica.TimestampOffset, error)) (replica.TimestampOffset, error) {
-	if !timestampKnown(p.Timestamp, version) {
+	p *protocol.ListOffsetsRequestListOffsetsPartition, onRemote func(replica.TimestampOffset, error)) (replica.TimestampOffset, error) {
+	if !timestampSupported(p.Timestamp, version) {
 		return replica.TimestampOffset{}, kerr.UnsupportedVersion
 	}
-	partition, err := b.data.Partition(tp)
+	partition, err := b.replicas.Partition(tp)
 	if err != nil {
 		return replica.TimestampOffset{}, err
 	}
 	return partition.FindOffset(replica.OffsetQuery{
-		Timestamp: p.Timestamp, CurrentLeaderEpoch: p.CurrentLeaderEpoch, Client: req.ReplicaId == -1, ReadCommitted: req.IsolationLevel == 1,
-		AnyReplica: req.ReplicaId == debuggingReplica, Later: later,
+		Timestamp: p.Timestamp, CurrentLeaderEpoch: p.CurrentLeaderEpoch, ReadCommitted: req.IsolationLevel == 1,
+		Client: req.ReplicaId == -1, AnyReplica: req.ReplicaId == debuggingReplica, Later: onRemote,
 	})
 }
 
-// timestampKnown: negative timestamps are names of positions, and came one after the other.
-func timestampKnown(timestamp int64, version int16) bool {
+// timestampSupported reports whether a version has a timestamp. Negative timestamps stand for
+// special positions in the log.
+func timestampSupported(timestamp int64, version int16) bool {
 	switch timestamp {
 	case replica.LatestTimestamp, replica.EarliestTimestamp:
 		return true
 	case replica.MaxTimestamp:
-		return version >= 7
+		return version >= 7 // KIP-734
 	case replica.EarliestLocalTimestamp:
-		return version >= 8
+		return version >= 8 // KIP-405
 	case replica.LatestTieredTimestamp:
-		return version >= 9
+		return version >= 9 // KIP-1005
 	case replica.EarliestPendingUploadTimestamp:
-		return version >= 11
+		return version >= 11 // KIP-1023
 	}
 	return timestamp >= 0
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/broker/routing"
+	"github.com/ottla-io/ottla/internal/broker/topics"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -11,11 +13,21 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Metadata is key 3, versions 0–13. v1: null for all topics (v0: an empty list), controller, racks. v4: whether to create topics. v5: offline
-// replicas. v7: leader epochs. v8: authorized operations (KIP-430), those of the cluster to v10. v10: topic ids (KIP-516), v12: topics by
-// id. v13: an error of the whole answer. Path: one image → topics → brokers that have the listener the request came in on.
-// Errors of a topic: 3 unknown, or being created; 17 illegal name; 100 unknown id. Of a partition: 5 no leader, 72 (v6+, else 5) the
-// leader lacks the listener, 9 (v0) a replica does. Of the request: 42 without name or with an id before v12, -1 with neither from then on.
+// Metadata handles API key 3, versions 0–13. It describes the topics of one image, and the
+// brokers that have the request's listener.
+//
+// Versions: v0 requests all topics with an empty list, and v1 with null; v1 also adds the
+// controller id and racks. v4 adds the auto-creation flag, v5 offline replicas, v7 leader epochs,
+// v8 authorized operations (KIP-430; the cluster's only up to v10), v10 topic ids (KIP-516), v12
+// lookup by id, and v13 a top-level error.
+//
+// Errors:
+//   - by topic: UNKNOWN_TOPIC_OR_PARTITION, also during auto-creation; INVALID_TOPIC_EXCEPTION;
+//     UNKNOWN_TOPIC_ID
+//   - by partition: LEADER_NOT_AVAILABLE; LISTENER_NOT_FOUND from v6 if the leader lacks the
+//     listener; REPLICA_NOT_AVAILABLE in v0 if a replica lacks it
+//   - for the request: INVALID_REQUEST for a null name or a topic id before v12, and
+//     UNKNOWN_SERVER_ERROR for a topic with neither name nor id from v12
 func (b *Broker) Metadata(ctx *rpc.Context, req *protocol.MetadataRequest, respond func(*protocol.MetadataResponse)) {
 	resp := protocol.NewMetadataResponse()
 	all := req.Topics == nil || ctx.APIVersion == 0 && len(req.Topics) == 0
@@ -28,7 +40,7 @@ func (b *Broker) Metadata(ctx *rpc.Context, req *protocol.MetadataRequest, respo
 		}
 	}
 	if slices.ContainsFunc(req.Topics, func(t protocol.MetadataRequestTopic) bool { return t.Name == nil && t.TopicId.IsZero() }) {
-		respond(invalidMetadata(req, kerr.UnknownServerError)) // Kafka stumbles over it
+		respond(invalidMetadata(req, kerr.UnknownServerError)) // Kafka throws an exception here
 		return
 	}
 	img := b.Image()
@@ -53,15 +65,15 @@ func (b *Broker) Metadata(ctx *rpc.Context, req *protocol.MetadataRequest, respo
 	if ctx.APIVersion >= 8 && ctx.APIVersion <= 10 && req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = ctx.AuthorizedOperations(acl.ResourceCluster, acl.ClusterName)
 	}
-	for _, n := range aliveNodes(img, ctx.Listener) {
-		resp.Brokers = append(resp.Brokers, protocol.MetadataResponseBroker{NodeId: n.id, Host: n.host, Port: n.port, Rack: n.rack})
+	for _, n := range routing.UnfencedNodes(img, ctx.Listener) {
+		resp.Brokers = append(resp.Brokers, protocol.MetadataResponseBroker{NodeId: n.ID, Host: n.Host, Port: n.Port, Rack: n.Rack})
 	}
 	resp.ClusterId = &b.clusterID
-	resp.ControllerId = b.someBroker(img)
+	resp.ControllerId = b.randomUnfencedBroker(img)
 	respond(resp)
 }
 
-// metadataTopics answers for the topics that a request names: by id if any id is given, else by name.
+// metadataTopics describes the requested topics: by id if the request has any id, or else by name.
 func (b *Broker) metadataTopics(ctx *rpc.Context, req *protocol.MetadataRequest, v *topicView, resp *protocol.MetadataResponse) {
 	if slices.ContainsFunc(req.Topics, func(t protocol.MetadataRequestTopic) bool { return !t.TopicId.IsZero() }) {
 		seen := map[uuid.UUID]bool{uuid.Zero: true}
@@ -96,8 +108,8 @@ func (b *Broker) metadataTopics(ctx *rpc.Context, req *protocol.MetadataRequest,
 			continue
 		}
 		unknown := protocol.NewMetadataResponseTopic()
-		unknown.Name, unknown.IsInternal = &name, internalTopic(name)
-		if legalTopicName(name) {
+		unknown.Name, unknown.IsInternal = &name, topics.IsInternal(name)
+		if topics.IsLegalName(name) {
 			unknown.ErrorCode = kerr.UnknownTopicOrPartition.Code
 			missing = append(missing, name)
 		} else {
@@ -106,20 +118,19 @@ func (b *Broker) metadataTopics(ctx *rpc.Context, req *protocol.MetadataRequest,
 		resp.Topics = append(resp.Topics, unknown)
 	}
 	if create && len(missing) > 0 {
-		b.createTopics(ctx, missing...)
+		b.autoCreator.Create(ctx, missing...)
 	}
 }
 
-// invalidMetadata refuses a request as a whole.
+// invalidMetadata fails the whole request.
 func invalidMetadata(req *protocol.MetadataRequest, e *kerr.Error) *protocol.MetadataResponse {
 	resp := protocol.NewMetadataResponse()
 	resp.ErrorCode = e.Code
 	for _, t := range req.Topics {
 		r := protocol.NewMetadataResponseTopic()
-		// In most of the versions concerned a name cannot be null in the answer.
-		empty := ""
-		if r.Name = t.Name; r.Name == nil {
-			r.Name = &empty
+		r.Name = t.Name
+		if r.Name == nil {
+			r.Name = new("") // most versions cannot encode a null name
 		}
 		r.TopicId, r.ErrorCode = t.TopicId, e.Code
 		resp.Topics = append(resp.Topics, r)
@@ -127,37 +138,9 @@ func invalidMetadata(req *protocol.MetadataRequest, e *kerr.Error) *protocol.Met
 	return resp
 }
 
-// node is a broker as clients of one listener reach it.
-type node struct {
-	id     int32
-	host   string
-	port   int32
-	rack   *string
-	fenced bool
-}
-
-// aliveNodes are the brokers that are not fenced and have a listener, sorted by id.
-func aliveNodes(img *image.Image, listener string) []node {
-	var nodes []node
-	for broker := range img.Cluster.Brokers() {
-		if n, ok := reachable(broker, listener); ok && !n.fenced {
-			nodes = append(nodes, n)
-		}
-	}
-	return nodes
-}
-
-func reachable(broker *image.Broker, listener string) (node, bool) {
-	if broker == nil {
-		return node{}, false
-	}
-	e, ok := broker.Endpoint(listener)
-	return node{broker.ID, e.Host, int32(e.Port), broker.Rack, broker.Fenced}, ok
-}
-
-// someBroker is what clients are told for the controller, who is not theirs to talk to: any broker forwards what is for it. -1 if there
-// is no unfenced broker.
-func (b *Broker) someBroker(img *image.Image) int32 {
+// randomUnfencedBroker picks the "controller" that is reported to clients, or -1 if all brokers are
+// fenced. Clients cannot reach the real controller, and any broker forwards requests to it.
+func (b *Broker) randomUnfencedBroker(img *image.Image) int32 {
 	var ids []int32
 	for broker := range img.Cluster.Brokers() {
 		if !broker.Fenced {
@@ -170,7 +153,7 @@ func (b *Broker) someBroker(img *image.Image) int32 {
 	return ids[b.env.Rand().IntN(len(ids))]
 }
 
-// topicView shows topics of an image as clients of one listener, with one version of Metadata, see them.
+// topicView describes the topics of an image for one listener and one version of Metadata.
 type topicView struct {
 	img      *image.Image
 	listener string
@@ -192,7 +175,7 @@ func (v *topicView) byID(ctx *rpc.Context, id uuid.UUID) protocol.MetadataRespon
 
 func (v *topicView) topic(t *image.Topic) protocol.MetadataResponseTopic {
 	r := protocol.NewMetadataResponseTopic()
-	r.Name, r.TopicId, r.IsInternal = &t.Name, t.ID, internalTopic(t.Name)
+	r.Name, r.TopicId, r.IsInternal = &t.Name, t.ID, topics.IsInternal(t.Name)
 	r.Partitions = make([]protocol.MetadataResponsePartition, len(t.Partitions))
 	for id, p := range t.Partitions {
 		v.partition(&r.Partitions[id], int32(id), p)
@@ -205,12 +188,12 @@ func (v *topicView) partition(r *protocol.MetadataResponsePartition, id int32, p
 	r.PartitionIndex, r.LeaderEpoch = id, p.LeaderEpoch
 	r.ReplicaNodes, r.IsrNodes = p.Replicas, p.ISR
 	if v.version == 0 {
-		// The oldest clients cannot live with a replica that is not among the brokers.
+		// v0 clients fail on a replica that is missing from the broker list.
 		r.ReplicaNodes, r.IsrNodes = v.online(p.Replicas), v.online(p.ISR)
 	}
 	r.OfflineReplicas = v.offline(p)
 	leader := v.img.Cluster.Broker(p.Leader)
-	_, ok := reachable(leader, v.listener)
+	_, ok := routing.NodeOf(leader, v.listener)
 	switch {
 	case !ok && leader != nil && v.version >= 6:
 		r.LeaderId, r.ErrorCode = image.NoLeader, kerr.ListenerNotFound.Code
@@ -223,30 +206,32 @@ func (v *topicView) partition(r *protocol.MetadataResponsePartition, id int32, p
 	}
 }
 
-// online are the replicas on brokers that clients can reach.
+// online returns the replicas on brokers that clients can reach.
 func (v *topicView) online(replicas []int32) []int32 {
 	var out []int32
 	for _, id := range replicas {
-		if n, ok := reachable(v.img.Cluster.Broker(id), v.listener); ok && !n.fenced {
+		if n, ok := routing.NodeOf(v.img.Cluster.Broker(id), v.listener); ok && !n.Fenced {
 			out = append(out, id)
 		}
 	}
 	return out
 }
 
-// offline are the replicas that cannot be read from: the broker is gone, fenced or has no such listener, or the log directory failed.
+// offline returns the replicas whose broker is unregistered, fenced or without the listener, or
+// whose log directory has failed.
 func (v *topicView) offline(p *image.Partition) []int32 {
 	var out []int32
 	for _, id := range p.Replicas {
 		broker := v.img.Cluster.Broker(id)
-		if n, ok := reachable(broker, v.listener); !ok || n.fenced || !onlineDir(broker, p.Directory(id)) {
+		if n, ok := routing.NodeOf(broker, v.listener); !ok || n.Fenced || !isDirOnline(broker, p.Directory(id)) {
 			out = append(out, id)
 		}
 	}
 	return out
 }
 
-// onlineDir reports whether a replica's directory works, as far as anybody knows.
-func onlineDir(b *image.Broker, dir uuid.UUID) bool {
+// isDirOnline reports whether a directory is online according to the broker's registration. A
+// replica without a known directory counts as online.
+func isDirOnline(b *image.Broker, dir uuid.UUID) bool {
 	return len(b.Directories) == 0 || slices.Contains(b.Directories, dir) || dir == uuid.DirUnassigned || dir == uuid.DirMigrating
 }

@@ -7,24 +7,29 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// OffsetForLeaderEpoch is key 23, versions 2–4 (KIP-101, for consumers KIP-320). v3: replica id. v4 is flexible. Path: partition → leader epochs of
-// the log → the largest epoch up to the one asked for, and where it ended; both are -1 if there is none.
+// OffsetForLeaderEpoch handles API key 23, versions 2–4 (KIP-101; KIP-320 for consumers). v3 adds
+// the replica id. It returns the largest leader epoch up to the requested one, and that epoch's end
+// offset; both are -1 if there is none.
 //
-// Errors of a partition, in this order: 3 unknown, 6 another broker's, 74 or 75 leader epoch, 56 its directory failed, 6 not the leader.
-func (b *Broker) OffsetForLeaderEpoch(_ *rpc.Context, req *protocol.OffsetForLeaderEpochRequest, respond func(*protocol.OffsetForLeaderEpochResponse)) {
+// Errors by partition, in order: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER (no replica
+// here), FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH, KAFKA_STORAGE_ERROR, NOT_LEADER_OR_FOLLOWER
+// (not the leader).
+func (b *Broker) OffsetForLeaderEpoch(
+	_ *rpc.Context, req *protocol.OffsetForLeaderEpochRequest, respond func(*protocol.OffsetForLeaderEpochResponse),
+) {
 	resp := protocol.NewOffsetForLeaderEpochResponse()
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		r := protocol.OffsetForLeaderEpochResponseOffsetForLeaderTopicResult{Topic: t.Topic}
 		for _, p := range t.Partitions {
-			answer := protocol.NewOffsetForLeaderEpochResponseEpochEndOffset()
-			answer.Partition = p.Partition
-			partition, err := b.data.Partition(replica.TopicPartition{Topic: t.Topic, Partition: p.Partition})
+			result := protocol.NewOffsetForLeaderEpochResponseEpochEndOffset()
+			result.Partition = p.Partition
+			partition, err := b.replicas.Partition(replica.TopicPartition{Topic: t.Topic, Partition: p.Partition})
 			if err == nil {
-				answer.LeaderEpoch, answer.EndOffset, err = partition.EndOfEpoch(p.CurrentLeaderEpoch, p.LeaderEpoch)
+				result.LeaderEpoch, result.EndOffset, err = partition.EndOfEpoch(p.CurrentLeaderEpoch, p.LeaderEpoch)
 			}
-			answer.ErrorCode = kerr.Code(err)
-			r.Partitions = append(r.Partitions, answer)
+			result.ErrorCode = kerr.Code(err)
+			r.Partitions = append(r.Partitions, result)
 		}
 		resp.Topics = append(resp.Topics, r)
 	}

@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/acl"
-	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/broker/routing"
+	"github.com/ottla-io/ottla/internal/broker/topics"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
@@ -18,29 +19,43 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/producer"
 )
 
-// Produce is key 0, versions 3–13. v5: log start offset. v7: zstd. v8: errors of single records (KIP-467). v10: who leads instead
-// (KIP-951). v12: transactions of version 2 (KIP-890). v13: topic ids (KIP-516). Path: partitions → append to their logs → with
-// acks=-1 wait for the followers → answer; with acks=0 nobody is answered, and an error ends the connection.
+// Produce handles API key 0, versions 3–13. It appends each batch to its partition's log and,
+// with acks=all, waits for the ISR. With acks=0 there is no response, and an error closes the
+// connection. The first batch of a transaction is verified first; see appendTransactional.
 //
-// Errors of the request: 2 a batch whose size or format cannot be, with a text; 53 transactional records without a transactional id.
-// Of a partition, in this order: 3 or (v13) 100 unknown topic; 87 not exactly one batch of format 2, or no bytes at all, 76 zstd
-// before v7; 21 acks; 17 an internal topic; 6 another leads, 56 its directory failed,
-// 19 too few in sync for acks=-1; then those of the batch: 10, 2, 87, 32, -1; then those of its producer: 47, 45, 48; then while it
-// waits: 6, 20, 7, which come with the offset. The log start offset is -1 up to 56, and with 10 and 2.
-// The first batch of a transaction is verified before the append: transaction_verification.go.
+// Versions: v5 adds the log start offset, v7 zstd, v8 errors for single records (KIP-467), v10 the
+// current leader (KIP-951), v12 transaction version 2 (KIP-890), and v13 topic ids (KIP-516).
+//
+// The whole request fails with CORRUPT_MESSAGE for a batch of impossible size or format, and with
+// TRANSACTIONAL_ID_AUTHORIZATION_FAILED for transactional records without a transactional id. A
+// partition is checked in this order:
+//  1. UNKNOWN_TOPIC_OR_PARTITION, or UNKNOWN_TOPIC_ID from v13
+//  2. INVALID_RECORD unless there is exactly one v2 batch; UNSUPPORTED_COMPRESSION_TYPE for zstd
+//     before v7
+//  3. INVALID_REQUIRED_ACKS; INVALID_TOPIC_EXCEPTION for an internal topic
+//  4. NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR
+//  5. NOT_ENOUGH_REPLICAS with acks=all
+//  6. the batch: MESSAGE_TOO_LARGE, CORRUPT_MESSAGE, INVALID_RECORD, INVALID_TIMESTAMP,
+//     UNKNOWN_SERVER_ERROR
+//  7. the producer: INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_TXN_STATE
+//  8. while waiting for the ISR: NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS_AFTER_APPEND,
+//     REQUEST_TIMED_OUT; these results carry the base offset
+//
+// The log start offset is -1 after steps 1 to 4, MESSAGE_TOO_LARGE and CORRUPT_MESSAGE.
 func (b *Broker) Produce(ctx *rpc.Context, req *protocol.ProduceRequest, respond func(*protocol.ProduceResponse)) {
 	c := b.newProduceCall()
 	c.ctx, c.req, c.respond = ctx, req, respond
-	refusal := cmp.Or(c.refusal(), c.unknownCodec())
-	if c.mergeRepeated(); refusal != nil {
+	requestErr := cmp.Or(c.validate(), c.checkCodecs())
+	c.mergeRepeated()
+	if requestErr != nil {
 		c.malformed = nil
 	}
-	a := b.data.NewAppend()
+	a := b.replicas.NewAppend()
 	a.Acks, a.Timeout = req.Acks, time.Duration(req.TimeoutMs)*time.Millisecond
 	a.Options = replica.AppendOptions{Origin: replica.FromClient, ProduceVersion: ctx.APIVersion}
 	for i := range req.TopicData {
 		t := &req.TopicData[i]
-		name, topicErr := c.topic(t), refusal
+		name, topicErr := c.topicName(t), requestErr
 		if topicErr == nil {
 			topicErr = c.authorize(name)
 		}
@@ -57,20 +72,20 @@ func (b *Broker) Produce(ctx *rpc.Context, req *protocol.ProduceRequest, respond
 		b.appendTransactional(ctx, *req.TransactionalId, a, c.done)
 		return
 	}
-	b.data.Append(a, c.done)
+	b.replicas.Append(a, c.done)
 }
 
-// produceCall is one Produce under way. They are reused.
+// produceCall is the state of one Produce request. It is pooled.
 type produceCall struct {
 	b       *Broker
 	ctx     *rpc.Context
 	req     *protocol.ProduceRequest
 	respond func(*protocol.ProduceResponse)
-	done    func(*replica.Append) // = answer, made once
+	done    func(*replica.Append) // finish, bound once to avoid an allocation per request
 	resp    protocol.ProduceResponse
 
-	seen      map[partKey]struct{} // scratch space of repeats
-	malformed map[partKey]error    // see mergeRepeated
+	seen      map[partitionKey]struct{} // scratch space for hasRepeats
+	malformed map[partitionKey]error    // see mergeRepeated
 }
 
 func (b *Broker) newProduceCall() *produceCall {
@@ -78,42 +93,45 @@ func (b *Broker) newProduceCall() *produceCall {
 		return c
 	}
 	c := &produceCall{b: b}
-	c.done = c.answer
+	c.done = c.finish
 	return c
 }
 
-// adminClient is the client id that may write to internal topics.
-const adminClient = "__admin_client"
+// adminClientID is the only client id that may write to internal topics.
+const adminClientID = "__admin_client"
 
-// refusal is the error of the whole request; nil if it may go on.
-func (c *produceCall) refusal() error {
+// validate returns the error that fails the whole request, or nil.
+func (c *produceCall) validate() error {
 	for i := range c.req.TopicData {
 		for _, p := range c.req.TopicData[i].PartitionData {
 			batch, _, err := record.Next(p.Records)
 			var bad *record.Error
 			switch {
-			case errors.As(err, &bad) && bad.Kind == kerr.CorruptMessage && !belowHeader(p.Records): // Kafka stumbles before it looks at partitions
-				return &explained{kerr.CorruptMessage, bad.Reason}
-			case err == nil && batch.IsTransactional() && (c.req.TransactionalId == nil || !c.ctx.Authorize(acl.Write, acl.ResourceTransactionalID, *c.req.TransactionalId)):
+			case errors.As(err, &bad) && bad.Kind == kerr.CorruptMessage && !shorterThanHeader(p.Records):
+				// Kafka fails on such a batch before it looks at any partition.
+				return &messageError{kerr.CorruptMessage, bad.Reason}
+			case err == nil && batch.IsTransactional() &&
+				(c.req.TransactionalId == nil || !c.ctx.Authorize(acl.Write, acl.ResourceTransactionalID, *c.req.TransactionalId)):
 				return kerr.TransactionalIdAuthorizationFailed
 			case err == nil && batch.IsTransactional():
-				return nil // Kafka looks no further
+				return nil // Kafka, too, stops at the first transactional batch
 			}
 		}
 	}
 	return nil
 }
 
-// unknownCodec fails a whole request before v7 in which a batch has an unknown codec. Kafka finds
-// that while it checks for zstd, before it appends to any partition.
-func (c *produceCall) unknownCodec() error {
+// checkCodecs fails a whole request before v7 if a batch has an unknown codec. Kafka notices that
+// while it checks for zstd, before it appends to any partition.
+func (c *produceCall) checkCodecs() error {
 	if c.ctx.APIVersion >= 7 {
 		return nil
 	}
 	for i := range c.req.TopicData {
 		t := &c.req.TopicData[i]
 		for _, p := range t.PartitionData {
-			if batch, _, err := record.Next(p.Records); err == nil && !batch.Compression().Valid() && c.exists(t, p.Index) && c.authorize(c.topic(t)) == nil {
+			batch, _, err := record.Next(p.Records)
+			if err == nil && !batch.Compression().Valid() && c.exists(t, p.Index) && c.authorize(c.topicName(t)) == nil {
 				return kerr.UnknownServerError
 			}
 		}
@@ -121,23 +139,24 @@ func (c *produceCall) unknownCodec() error {
 	return nil
 }
 
-// belowHeader reports whether the only thing wrong with the size of a batch is that it is smaller than its header.
-func belowHeader(b record.Batch) bool {
+// shorterThanHeader reports whether a corrupt batch has a length that older formats would allow,
+// and is merely too short for a v2 header.
+func shorterThanHeader(b record.Batch) bool {
 	const smallestOfAnyFormat = 26
 	return len(b) >= record.HeaderSizeUpToMagic && b.Magic() == record.MagicV2 && b.Length() >= smallestOfAnyFormat
 }
 
-// explained is an error whose answer has a text.
-type explained struct {
-	cause *kerr.Error
-	text  string
+// messageError is an error code with a message for the client.
+type messageError struct {
+	cause   *kerr.Error
+	message string
 }
 
-func (e *explained) Error() string { return e.cause.Name + ": " + e.text }
-func (e *explained) Unwrap() error { return e.cause }
+func (e *messageError) Error() string { return e.cause.Name + ": " + e.message }
+func (e *messageError) Unwrap() error { return e.cause }
 
-// topic is the name of a topic, "" if it is not known by its id.
-func (c *produceCall) topic(t *protocol.ProduceRequestTopicProduceData) string {
+// topicName returns "" for an unknown topic id.
+func (c *produceCall) topicName(t *protocol.ProduceRequestTopicProduceData) string {
 	if c.ctx.APIVersion < 13 {
 		return t.Name
 	}
@@ -147,7 +166,7 @@ func (c *produceCall) topic(t *protocol.ProduceRequestTopicProduceData) string {
 	return ""
 }
 
-// authorize fails with UNKNOWN_TOPIC_ID, or unless the client may write to the topic.
+// authorize fails with UNKNOWN_TOPIC_ID or TOPIC_AUTHORIZATION_FAILED.
 func (c *produceCall) authorize(topic string) error {
 	switch {
 	case topic == "" && c.ctx.APIVersion >= 13:
@@ -158,49 +177,49 @@ func (c *produceCall) authorize(topic string) error {
 	return nil
 }
 
-// partition finds where records go, if they may.
+// partition returns the partition to append to, after the checks that need no log.
 func (c *produceCall) partition(topic string, p *protocol.ProduceRequestPartitionProduceData) (*replica.Partition, error) {
-	partition, err := c.b.data.Partition(replica.TopicPartition{Topic: topic, Partition: p.Index})
+	partition, err := c.b.replicas.Partition(replica.TopicPartition{Topic: topic, Partition: p.Index})
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return nil, err
 	}
-	_, badSet := record.FromProduce(p.Records, c.ctx.APIVersion)
+	_, recordsErr := record.FromProduce(p.Records, c.ctx.APIVersion)
 	switch {
-	case badSet != nil:
-		return nil, kerr.FromCode(kerr.Code(badSet)) // without a text
+	case recordsErr != nil:
+		return nil, kerr.FromCode(kerr.Code(recordsErr)) // drops the message, as in Kafka
 	case c.req.Acks < replica.AcksAll || c.req.Acks > replica.AcksLeader:
 		return nil, kerr.InvalidRequiredAcks
-	case internalTopic(topic) && c.ctx.ClientID != adminClient:
+	case topics.IsInternal(topic) && c.ctx.ClientID != adminClientID:
 		return nil, kerr.InvalidTopicException
 	}
 	return partition, err
 }
 
-// answer makes the response of what became of the entries, which are in the order of the request.
-func (c *produceCall) answer(a *replica.Append) {
+// finish responds with the results of the append, whose entries are in the order of the request.
+func (c *produceCall) finish(a *replica.Append) {
 	entries := a.Entries
 	failed := false
 	if slices.ContainsFunc(entries, func(e replica.AppendEntry) bool { return errors.Is(e.Err, producer.ErrNoRoom) }) {
 		c.b.producerBudget.Refuse(c.ctx)
 	}
-	c.resp.ThrottleTimeMs = 0 // the server may have set it for the last client of this call
+	c.resp.ThrottleTimeMs = 0 // the server may have set it for the previous request
 	c.resp.Responses = resize(c.resp.Responses, len(c.req.TopicData))
 	for i := range c.req.TopicData {
 		t, r := &c.req.TopicData[i], &c.resp.Responses[i]
 		r.Name, r.TopicId = t.Name, t.TopicId
 		r.PartitionResponses = resize(r.PartitionResponses, len(t.PartitionData))
 		for j := range t.PartitionData {
-			c.partitionAnswer(&r.PartitionResponses[j], t, t.PartitionData[j].Index, &entries[0])
+			c.fillPartition(&r.PartitionResponses[j], t, t.PartitionData[j].Index, &entries[0])
 			failed = failed || entries[0].Err != nil
 			entries = entries[1:]
 		}
 	}
-	wide := max(len(a.Entries), len(c.req.TopicData)) > replica.MaxPooledPartitions
+	oversized := max(len(a.Entries), len(c.req.TopicData)) > replica.MaxPooledPartitions
 	switch {
 	case c.req.Acks != replica.AcksNone:
 		c.respond(&c.resp)
 	case failed:
-		c.hangUp()
+		c.closeConnection()
 		c.respond(nil)
 	default:
 		c.respond(nil)
@@ -208,16 +227,20 @@ func (c *produceCall) answer(a *replica.Append) {
 	a.Release()
 	c.ctx, c.req, c.respond = nil, nil, nil
 	c.resp.NodeEndpoints = c.resp.NodeEndpoints[:0]
-	if !wide {
+	if !oversized {
 		c.b.produceCalls.Put(c)
 	}
 }
 
-var errNoRoomForProducer = &explained{kerr.NotEnoughReplicas,
-	"the broker's producer state is at its memory limit, ottla.producer.state.max.bytes; retry later, and reuse producers instead of creating new ones"}
+var errProducerStateFull = &messageError{kerr.NotEnoughReplicas,
+	"the broker's producer state is at its memory limit, ottla.producer.state.max.bytes; " +
+		"retry later, and reuse producers instead of creating new ones"}
 
-func (c *produceCall) partitionAnswer(r *protocol.ProduceResponsePartitionProduceResponse, t *protocol.ProduceRequestTopicProduceData, index int32, e *replica.AppendEntry) {
-	if err := c.malformed[partKey{t.TopicId, t.Name, index}]; err != nil && !errors.Is(e.Err, kerr.TopicAuthorizationFailed) {
+func (c *produceCall) fillPartition(
+	r *protocol.ProduceResponsePartitionProduceResponse, t *protocol.ProduceRequestTopicProduceData, index int32,
+	e *replica.AppendEntry,
+) {
+	if err := c.malformed[partitionKey{t.TopicId, t.Name, index}]; err != nil && !errors.Is(e.Err, kerr.TopicAuthorizationFailed) {
 		e.Err, e.Info.BaseOffset, e.Info.AppendTime, e.LogStart = err, -1, -1, -1
 	}
 	r.SetDefaults()
@@ -227,43 +250,44 @@ func (c *produceCall) partitionAnswer(r *protocol.ProduceResponsePartitionProduc
 		return
 	}
 	if errors.Is(e.Err, producer.ErrNoRoom) {
-		e.Err = errNoRoomForProducer
+		e.Err = errProducerStateFull
 	}
-	var said *explained
-	if errors.As(e.Err, &said) {
-		r.ErrorMessage = &said.text
+	var withMessage *messageError
+	if errors.As(e.Err, &withMessage) {
+		r.ErrorMessage = &withMessage.message
 	}
-	var refused *storage.RefusedError
-	if errors.As(e.Err, &refused) {
-		r.ErrorMessage = &refused.Message
-		for i := range refused.Records {
+	var rejection *storage.RefusedError
+	if errors.As(e.Err, &rejection) {
+		r.ErrorMessage = &rejection.Message
+		for i := range rejection.Records {
 			r.RecordErrors = append(r.RecordErrors, protocol.ProduceResponseBatchIndexAndErrorMessage{
-				BatchIndex: refused.Records[i].Index, BatchIndexErrorMessage: &refused.Records[i].Message,
+				BatchIndex: rejection.Records[i].Index, BatchIndexErrorMessage: &rejection.Records[i].Message,
 			})
 		}
 	}
 	if r.ErrorCode == kerr.NotLeaderOrFollower.Code && c.ctx.APIVersion >= 10 {
-		l := c.b.leaderOf(c.topic(t), index, c.ctx.Listener)
-		r.CurrentLeader = protocol.ProduceResponseLeaderIdAndEpoch{LeaderId: l.id, LeaderEpoch: l.epoch}
-		if l.reachable {
-			c.endpoint(l.node)
+		l := routing.CurrentLeader(c.b.Image(), c.b.replicas, c.topicName(t), index, c.ctx.Listener)
+		r.CurrentLeader = protocol.ProduceResponseLeaderIdAndEpoch{LeaderId: l.ID, LeaderEpoch: l.Epoch}
+		if l.Reachable {
+			c.addEndpoint(l.Node)
 		}
 	}
 }
 
-// endpoint adds a node to the response once.
-func (c *produceCall) endpoint(n node) {
+// addEndpoint adds a node to the response, unless it is already there.
+func (c *produceCall) addEndpoint(n routing.Node) {
 	for i := range c.resp.NodeEndpoints {
-		if c.resp.NodeEndpoints[i].NodeId == n.id {
+		if c.resp.NodeEndpoints[i].NodeId == n.ID {
 			return
 		}
 	}
-	c.resp.NodeEndpoints = append(c.resp.NodeEndpoints, protocol.ProduceResponseNodeEndpoint{NodeId: n.id, Host: n.host, Port: n.port, Rack: n.rack})
+	c.resp.NodeEndpoints = append(c.resp.NodeEndpoints,
+		protocol.ProduceResponseNodeEndpoint{NodeId: n.ID, Host: n.Host, Port: n.Port, Rack: n.Rack})
 }
 
-// hangUp ends the connection of a producer that asked for no answer, so that it notices the errors. Why becomes a line in the log,
-// however many there were.
-func (c *produceCall) hangUp() {
+// closeConnection closes the connection of an acks=0 producer, which has no other way to notice an
+// error. The logged reason names only the first failed partition, to bound its length.
+func (c *produceCall) closeConnection() {
 	var first string
 	n := 0
 	for _, t := range c.resp.Responses {
@@ -271,40 +295,22 @@ func (c *produceCall) hangUp() {
 			if p.ErrorCode == 0 {
 				continue
 			}
-			if n++; n == 1 {
-				first = fmt.Sprintf("%.300s -> %s", replica.TopicPartition{Topic: t.Name, Partition: p.Index}, kerr.Name(p.ErrorCode))
+			n++
+			if n == 1 {
+				tp := replica.TopicPartition{Topic: t.Name, Partition: p.Index}
+				first = fmt.Sprintf("%.300s (%s)", tp, kerr.Name(p.ErrorCode))
 			}
 		}
 	}
 	if n > 1 {
 		first += fmt.Sprintf(" and %d more", n-1)
 	}
-	c.ctx.CloseConn(fmt.Sprintf("error during produce request with correlation id %d from client id %.100s with ack=0: %s",
-		c.ctx.CorrelationID, c.ctx.ClientID, first))
+	c.ctx.CloseConn(fmt.Sprintf("acks=0 write of client %.100s, request %d, failed for %s",
+		c.ctx.ClientID, c.ctx.CorrelationID, first))
 }
 
-// leadership is who leads a partition and how clients of a listener reach it.
-type leadership struct {
-	id, epoch int32
-	node      node
-	reachable bool
-}
-
-// leaderOf is who leads a partition as this broker knows it (KIP-951).
-func (b *Broker) leaderOf(topic string, index int32, listener string) leadership {
-	l := leadership{id: image.NoLeader, epoch: -1}
-	img := b.Image()
-	if p, err := b.data.Partition(replica.TopicPartition{Topic: topic, Partition: index}); err == nil {
-		l.id, l.epoch = p.Leadership()
-	} else if p := img.Topics.Partition(topic, index); p != nil {
-		l.id, l.epoch = p.Leader, p.LeaderEpoch
-	}
-	l.node, l.reachable = reachable(img.Cluster.Broker(l.id), listener)
-	l.reachable = l.reachable && !l.node.fenced
-	return l
-}
-
-// resize gives a slice n elements and keeps what they hold already, for use again.
+// resize returns s with length n. Existing elements keep their contents, so their buffers are
+// reused.
 func resize[T any](s []T, n int) []T {
 	if n <= cap(s) {
 		return s[:n]

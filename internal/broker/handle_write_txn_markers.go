@@ -13,24 +13,32 @@ import (
 
 type txnMarker = protocol.WriteTxnMarkersRequestWritableTxnMarker
 
-// WriteTxnMarkers is key 27, versions 1-2: v2 has the transaction version (KIP-1228). Transaction
-// coordinators send it, and administrators who abort a hanging transaction.
+// WriteTxnMarkers handles API key 27, versions 1–2. v2 adds the transaction version (KIP-1228).
+// Transaction coordinators send it, as do administrators who abort a hanging transaction. It
+// appends a marker to each partition and waits for the ISR. Markers for __consumer_offsets go
+// through the group coordinator.
 //
-// Path: append a marker to each partition, to __consumer_offsets through the group coordinator →
-// wait for the ISR → respond.
 // Errors by partition: UNKNOWN_TOPIC_OR_PARTITION (no replica here), NOT_LEADER_OR_FOLLOWER,
 // NOT_ENOUGH_REPLICAS, INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED, REQUEST_TIMED_OUT.
-func (b *Broker) WriteTxnMarkers(_ *rpc.Context, req *protocol.WriteTxnMarkersRequest, respond func(*protocol.WriteTxnMarkersResponse)) {
+func (b *Broker) WriteTxnMarkers(
+	_ *rpc.Context, req *protocol.WriteTxnMarkersRequest, respond func(*protocol.WriteTxnMarkersResponse),
+) {
 	type (
 		markerResult    = protocol.WriteTxnMarkersResponseWritableTxnMarkerResult
 		topicResult     = protocol.WriteTxnMarkersResponseWritableTxnMarkerTopicResult
 		partitionResult = protocol.WriteTxnMarkersResponseWritableTxnMarkerPartitionResult
 	)
-	markers := coordinator.NewGather(len(req.Markers), func(r []markerResult) { respond(&protocol.WriteTxnMarkersResponse{Markers: r}) })
+	markers := coordinator.NewGather(len(req.Markers), func(r []markerResult) {
+		respond(&protocol.WriteTxnMarkersResponse{Markers: r})
+	})
 	for i, m := range req.Markers {
-		topics := coordinator.NewGather(len(m.Topics), func(r []topicResult) { markers.Set(i, markerResult{ProducerId: m.ProducerId, Topics: r}) })
+		topics := coordinator.NewGather(len(m.Topics), func(r []topicResult) {
+			markers.Set(i, markerResult{ProducerId: m.ProducerId, Topics: r})
+		})
 		for j, t := range m.Topics {
-			partitions := coordinator.NewGather(len(t.PartitionIndexes), func(r []partitionResult) { topics.Set(j, topicResult{Name: t.Name, Partitions: r}) })
+			partitions := coordinator.NewGather(len(t.PartitionIndexes), func(r []partitionResult) {
+				topics.Set(j, topicResult{Name: t.Name, Partitions: r})
+			})
 			for k, index := range t.PartitionIndexes {
 				b.writeMarker(&m, replica.TopicPartition{Topic: t.Name, Partition: index}, func(err error) {
 					partitions.Set(k, partitionResult{PartitionIndex: index, ErrorCode: kerr.Code(err)})
@@ -41,7 +49,7 @@ func (b *Broker) WriteTxnMarkers(_ *rpc.Context, req *protocol.WriteTxnMarkersRe
 }
 
 func (b *Broker) writeMarker(m *txnMarker, tp replica.TopicPartition, done func(error)) {
-	partition, err := b.data.Partition(tp)
+	partition, err := b.replicas.Partition(tp)
 	if err != nil {
 		done(kerr.UnknownTopicOrPartition)
 		return
@@ -53,10 +61,10 @@ func (b *Broker) writeMarker(m *txnMarker, tp replica.TopicPartition, done func(
 	end := record.EndTxn{Commit: m.TransactionResult, CoordinatorEpoch: m.CoordinatorEpoch}
 	options := replica.AppendOptions{Origin: replica.FromCoordinator, TransactionVersion: int16(m.TransactionVersion)}
 	if tp.Topic == group.OffsetsTopic {
-		w := b.offsetsWriter(tp.Partition, txn.Producer{ID: m.ProducerId, Epoch: m.ProducerEpoch}, options)
+		w := b.coordinators.OffsetsWriter(tp.Partition, txn.Producer{ID: m.ProducerId, Epoch: m.ProducerEpoch}, options)
 		b.groups.CompleteTransaction(tp.Partition, w, end, func(err error) {
 			if coordinator.Unavailable(err) {
-				err = kerr.NotLeaderOrFollower // which transaction coordinators retry
+				err = kerr.NotLeaderOrFollower // transaction coordinators retry this error
 			}
 			done(err)
 		})
@@ -65,23 +73,12 @@ func (b *Broker) writeMarker(m *txnMarker, tp replica.TopicPartition, done func(
 	builder := record.NewBuilder(0, record.None)
 	builder.AppendEndTxn(b.env.Now().UnixMilli(), m.ProducerId, m.ProducerEpoch, end)
 	batch, err := builder.Build()
-	a := b.data.NewAppend()
+	a := b.replicas.NewAppend()
 	a.Acks, a.Timeout, a.Options = replica.AcksAll, b.requestTimeout, options
 	a.Entries = append(a.Entries, replica.AppendEntry{Partition: partition, Records: batch, Err: err})
-	b.data.Append(a, func(a *replica.Append) {
+	b.replicas.Append(a, func(a *replica.Append) {
 		err := a.Entries[0].Err
 		a.Release()
 		done(err)
 	})
-}
-
-// offsetsWriter lets the group coordinator append a producer's batches with the given options.
-func (b *Broker) offsetsWriter(partition int32, p txn.Producer, o replica.AppendOptions) coordinator.TxnWriter {
-	return coordinator.TxnWriter{ProducerID: p.ID, ProducerEpoch: p.Epoch, Append: func(leaderEpoch int32, batch record.Batch) (int64, error) {
-		log, err := b.data.CoordinatorLog(group.OffsetsTopic, partition)
-		if err != nil {
-			return -1, err
-		}
-		return log.AppendWith(leaderEpoch, batch, o)
-	}}
 }

@@ -2,62 +2,66 @@ package broker
 
 import (
 	"fmt"
-	"log/slog"
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// publisher makes the broker what a new image says. Order: handlers see the image, then partitions begin and end, then coordinators
-// do (they need the partitions), then settings change. A new partition has a leader in Metadata before it is there, and is answered for
-// with NOT_LEADER_OR_FOLLOWER meanwhile, as Kafka does; there are clients that do not try again when no leader is named.
+// publisher applies each new metadata image to the broker (Kafka's BrokerMetadataPublisher). The
+// order is: handlers, replicas, coordinators (which need the replicas), then configs.
+//
+// As in Kafka, Metadata therefore names the leader of a new partition before the replica exists,
+// and requests fail with NOT_LEADER_OR_FOLLOWER meanwhile. The opposite order would break clients
+// that do not retry when no leader is named.
 type publisher struct {
-	b         *Broker
-	published func() // after the first update
-	seen      bool
-	replaced  bool // see checkIncarnation
+	b            *Broker
+	onFirstImage func()
+	initialized  bool
+	replaced     bool // another incarnation has taken over the broker id
 }
 
-// Name is the publisher's name.
-func (p *publisher) Name() string { return "BrokerMetadataPublisher" }
+// Name implements image.Publisher.
+func (p *publisher) Name() string { return "broker" }
 
-// OnControllerChange does nothing: channels learn of controllers from raft.
+// OnControllerChange does nothing: the channels learn the active controller from raft.
 func (p *publisher) OnControllerChange(raft.LeaderAndEpoch) {}
 
-// OnMetadataUpdate acts on a new image.
+// OnMetadataUpdate applies a new image.
 func (p *publisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
 	b := p.b
 	if p.replaced {
 		return
 	}
-	if err := b.lifecycle.checkIncarnation(img); err != nil {
+	if err := b.lifecycle.CheckIncarnation(img); err != nil {
 		p.replaced = true
-		b.lifecycle.onFault(err)
+		b.onFault(err)
 		return
 	}
 	b.img.Store(img)
-	if !p.seen {
-		b.env.Logger().Info(fmt.Sprintf("Publishing initial metadata at offset OffsetAndEpoch[offset=%d, epoch=%d] with metadata.version %s.",
-			img.Provenance.Offset, img.Provenance.Epoch, img.Features.MetadataVersion()))
+	if !p.initialized {
+		b.env.Logger().Debug("Applying initial metadata", "offset", img.Provenance.Offset,
+			"epoch", img.Provenance.Epoch, "metadataVersion", img.Features.MetadataVersion().String())
 	}
 	if d.Topics() != nil || d.Brokers() != nil || d.Features() != nil {
-		b.replicas.Apply(d, img)
+		b.replicaPublisher.Apply(d, img)
 	}
-	b.publishToCoordinators(d, img)
+	b.coordinators.OnMetadataUpdate(d, img)
 	if topics, all := topicsToReconfigure(d, img, b.id); all || len(topics) > 0 {
-		b.replicas.ConfigsChanged(topics, img)
+		b.replicaPublisher.ConfigsChanged(topics, img)
 	}
-	for _, name := range d.Features() {
-		b.env.Logger().Info(fmt.Sprintf("Feature %s has been updated to version %d", name, img.Features.Level(name)))
+	if p.initialized {
+		for _, name := range d.Features() {
+			b.env.Logger().Info("Feature level changed", "feature", name, "level", img.Features.Level(name))
+		}
 	}
-	if !p.seen {
-		p.seen = true
-		p.published()
+	if !p.initialized {
+		p.initialized = true
+		p.onFirstImage()
 	}
 }
 
-// topicsToReconfigure are the topics, among those that were there before, whose effective settings may have changed: their own
-// did, or those of this broker or of all brokers, on which every topic rests: then it is all.
+// topicsToReconfigure returns the existing topics whose effective configs may have changed. A
+// change to this broker's configs or to the cluster defaults affects all topics.
 func topicsToReconfigure(d *image.Delta, img *image.Image, broker int32) (topics []string, all bool) {
 	for _, r := range d.Configs() {
 		switch r.Type {
@@ -82,33 +86,4 @@ func topicsToReconfigure(d *image.Delta, img *image.Image, broker int32) (topics
 		}
 	}
 	return topics[:n], false
-}
-
-// registrationTracker registers the broker again when the cluster comes to a metadata.version that wants to know more than the
-// registration of an older one says (KIP-858).
-type registrationTracker struct {
-	id     int32
-	resend func()
-	log    *slog.Logger
-}
-
-// Name is the publisher's name.
-func (t *registrationTracker) Name() string {
-	return fmt.Sprintf("BrokerRegistrationTracker(id=%d)", t.id)
-}
-
-// OnControllerChange does nothing.
-func (t *registrationTracker) OnControllerChange(raft.LeaderAndEpoch) {}
-
-// OnMetadataUpdate looks at the registration when it or the metadata.version changed.
-func (t *registrationTracker) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
-	changed := d.MetadataVersionChanged()
-	for _, id := range d.Brokers() {
-		changed = changed || id == t.id
-	}
-	reg := img.Cluster.Broker(t.id)
-	if changed && reg != nil && img.Features.MetadataVersion().DirectoryAssignment() && len(reg.Directories) == 0 {
-		t.log.Info("Current directory set is empty, but MV supports JBOD. Resending broker registration.")
-		t.resend()
-	}
 }

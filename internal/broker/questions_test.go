@@ -257,3 +257,11 @@ func alterQuestions() []question {
 	}
 	return append(all, question{"alter the older way", legacy, 2, false})
 }
+
+// The operations of IncrementalAlterConfigs.
+const (
+	opSet int8 = iota
+	opDelete
+	opAppend
+	opSubtract
+)

@@ -14,22 +14,22 @@ import (
 // carries that error.
 func (c *produceCall) mergeRepeated() {
 	c.malformed = nil
-	if !c.repeats() {
+	if !c.hasRepeats() {
 		return
 	}
 	var merged []protocol.ProduceRequestTopicProduceData
-	topics, partitions := map[partKey]int{}, map[partKey]int{}
-	c.malformed = map[partKey]error{}
+	topics, partitions := map[partitionKey]int{}, map[partitionKey]int{}
+	c.malformed = map[partitionKey]error{}
 	for _, t := range c.req.TopicData {
-		i := slot(topics, partKey{id: t.TopicId, topic: t.Name}, &merged)
-		into := &merged[i]
-		into.Name, into.TopicId = t.Name, t.TopicId
+		i := indexOrAppend(topics, partitionKey{id: t.TopicId, topic: t.Name}, &merged)
+		target := &merged[i]
+		target.Name, target.TopicId = t.Name, t.TopicId
 		for _, p := range t.PartitionData {
-			key := partKey{t.TopicId, t.Name, p.Index}
-			j := slot(partitions, key, &into.PartitionData)
-			into.PartitionData[j].Index = p.Index
+			key := partitionKey{t.TopicId, t.Name, p.Index}
+			j := indexOrAppend(partitions, key, &target.PartitionData)
+			target.PartitionData[j].Index = p.Index
 			if _, err := record.FromProduce(p.Records, c.ctx.APIVersion); err == nil {
-				into.PartitionData[j] = p
+				target.PartitionData[j] = p
 			} else if c.exists(&t, p.Index) {
 				c.malformed[key] = err
 			}
@@ -38,31 +38,31 @@ func (c *produceCall) mergeRepeated() {
 	c.req.TopicData = merged
 }
 
-// repeats reports whether the request names a topic twice, or a partition twice within a topic.
-func (c *produceCall) repeats() bool {
+// hasRepeats reports whether the request names a topic twice, or a partition twice within a topic.
+func (c *produceCall) hasRepeats() bool {
 	topics := c.req.TopicData
 	if len(topics) == 1 && len(topics[0].PartitionData) == 1 {
 		return false
 	}
 	if c.seen == nil {
-		c.seen = map[partKey]struct{}{}
+		c.seen = map[partitionKey]struct{}{}
 	}
 	defer clear(c.seen)
-	named := 0
+	entries := 0
 	for i := range topics {
 		t := &topics[i]
-		c.seen[partKey{t.TopicId, t.Name, -1}] = struct{}{} // stands for the topic
+		c.seen[partitionKey{t.TopicId, t.Name, -1}] = struct{}{} // stands for the topic
 		for j := range t.PartitionData {
-			c.seen[partKey{t.TopicId, t.Name, t.PartitionData[j].Index}] = struct{}{}
+			c.seen[partitionKey{t.TopicId, t.Name, t.PartitionData[j].Index}] = struct{}{}
 		}
-		named += 1 + len(t.PartitionData)
+		entries += 1 + len(t.PartitionData)
 	}
-	return len(c.seen) < named
+	return len(c.seen) < entries
 }
 
 // exists reports whether the metadata knows a partition of the request.
 func (c *produceCall) exists(t *protocol.ProduceRequestTopicProduceData, index int32) bool {
-	return c.b.Image().Topics.Partition(c.topic(t), index) != nil
+	return c.b.Image().Topics.Partition(c.topicName(t), index) != nil
 }
 
 // mergedDeletions returns the topics of a DeleteRecords request with each partition named once.
@@ -71,8 +71,8 @@ func mergedDeletions(req *protocol.DeleteRecordsRequest) []protocol.DeleteRecord
 	topics, partitions := map[string]int{}, map[replica.TopicPartition]int{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			i := slot(topics, t.Name, &merged)
-			j := slot(partitions, replica.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}, &merged[i].Partitions)
+			i := indexOrAppend(topics, t.Name, &merged)
+			j := indexOrAppend(partitions, replica.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}, &merged[i].Partitions)
 			merged[i].Name, merged[i].Partitions[j] = t.Name, p
 		}
 	}
@@ -93,7 +93,7 @@ func mergedMoves(req *protocol.AlterReplicaLogDirsRequest) []replicaMove {
 		for _, t := range d.Topics {
 			for _, p := range t.Partitions {
 				tp := replica.TopicPartition{Topic: t.Name, Partition: p}
-				i := slot(partitions, tp, &moves)
+				i := indexOrAppend(partitions, tp, &moves)
 				moves[i] = replicaMove{tp, d.Path}
 			}
 		}
@@ -101,8 +101,9 @@ func mergedMoves(req *protocol.AlterReplicaLogDirsRequest) []replicaMove {
 	return moves
 }
 
-// slot returns the index of key's element in list, and appends a zero element for a new key.
-func slot[K comparable, E any](indexes map[K]int, key K, list *[]E) int {
+// indexOrAppend returns the index of key's element in list. For a new key it appends a zero
+// element.
+func indexOrAppend[K comparable, E any](indexes map[K]int, key K, list *[]E) int {
 	i, ok := indexes[key]
 	if !ok {
 		var zero E

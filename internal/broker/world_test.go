@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/broker/channel"
+	"github.com/ottla-io/ottla/internal/broker/coordhost"
+	"github.com/ottla-io/ottla/internal/broker/lifecycle"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator"
@@ -25,11 +28,11 @@ import (
 )
 
 var (
-	_ Groups              = (*group.Service)(nil)
-	_ Channel             = (*ControllerChannel)(nil)
-	_ raft.LeaderListener = (*ControllerChannel)(nil)
-	_ QuorumMembers       = (*raft.Quorum)(nil)
-	_ image.Publisher     = (*ControllerRegistration)(nil)
+	_ coordhost.Groups    = (*group.Service)(nil)
+	_ channel.Sender      = (*channel.Manager)(nil)
+	_ raft.LeaderListener = (*channel.Manager)(nil)
+	_ channel.Quorum      = (*raft.Quorum)(nil)
+	_ image.Publisher     = (*lifecycle.ControllerRegistration)(nil)
 )
 
 // memoryQuorum is a metadata log in memory with one voter, which leads and commits at once.
@@ -83,15 +86,21 @@ func (q *memoryQuorum) UpgradeKRaftVersion(int32, int16, bool) error { return ni
 func (q *memoryQuorum) KRaftVersion() int16                          { return 1 }
 func (q *memoryQuorum) Voters() *raft.VoterSet                       { return nil }
 
-func (q *memoryQuorum) AddRaftVoter(_ *rpc.Context, _ *protocol.AddRaftVoterRequest, respond func(*protocol.AddRaftVoterResponse)) {
+func (q *memoryQuorum) AddRaftVoter(
+	_ *rpc.Context, _ *protocol.AddRaftVoterRequest, respond func(*protocol.AddRaftVoterResponse),
+) {
 	respond(protocol.NewAddRaftVoterResponse())
 }
 
-func (q *memoryQuorum) RemoveRaftVoter(_ *rpc.Context, _ *protocol.RemoveRaftVoterRequest, respond func(*protocol.RemoveRaftVoterResponse)) {
+func (q *memoryQuorum) RemoveRaftVoter(
+	_ *rpc.Context, _ *protocol.RemoveRaftVoterRequest, respond func(*protocol.RemoveRaftVoterResponse),
+) {
 	respond(protocol.NewRemoveRaftVoterResponse())
 }
 
-func (q *memoryQuorum) DescribeQuorum(_ *rpc.Context, _ *protocol.DescribeQuorumRequest, respond func(*protocol.DescribeQuorumResponse)) {
+func (q *memoryQuorum) DescribeQuorum(
+	_ *rpc.Context, _ *protocol.DescribeQuorumRequest, respond func(*protocol.DescribeQuorumResponse),
+) {
 	respond(protocol.NewDescribeQuorumResponse())
 }
 
@@ -190,7 +199,7 @@ type testNode struct {
 	quorum  *memoryQuorum
 	ctrl    *controller.Controller
 	loader  *image.Loader
-	channel *ControllerChannel
+	channel *channel.Manager
 	broker  *Broker
 	logs    *logdir.Manager
 	data    *replica.Manager
@@ -210,13 +219,17 @@ func newNode(t *testing.T) *testNode {
 	n.quorum = &memoryQuorum{node: n.node, leader: raft.LeaderAndEpoch{LeaderID: raft.NoNode}}
 	n.ctrl = controller.New(n.node, controller.FromNode(cfg, "AAAAAAAAAAAAAAAAAAAAAQ"), n.quorum)
 	n.loader = image.NewLoader(n.node, n.quorum, image.LoaderOptions{OnFault: func(err error) { t.Error(err) }})
-	n.channel = NewControllerChannel(n.node, "to-controller", ChannelOptions{NodeID: 1, Timeout: 10 * time.Second, Local: LocalController(n.ctrl, n.quorum)})
+	n.channel = channel.New(n.node, "to-controller", channel.Options{
+		NodeID: 1, Timeout: 10 * time.Second, Local: channel.LocalController(n.ctrl, n.quorum),
+	})
 	n.quorum.listeners = []raft.LeaderListener{n.ctrl, n.loader, n.channel}
 	n.openLogs(cfg)
 	n.broker = New(Deps{
-		Env: n.node, Config: cfg, ClusterID: "AAAAAAAAAAAAAAAAAAAAAQ", LogDirs: []uuid.UUID{{7, 1}}, PreviousEpoch: -1, Lifecycle: n.channel, Controller: n.channel,
-		Advertised:     []image.Endpoint{{Name: "PLAINTEXT", Host: "localhost", Port: 19092}, {Name: "EXT", Host: "127.0.0.1", Port: 19094}},
-		MetadataOffset: func() int64 { return n.loader.Image().Provenance.Offset }, Replicas: n.told, Data: n.data, Groups: n.told,
+		Env: n.node, Config: cfg, ClusterID: "AAAAAAAAAAAAAAAAAAAAAQ", LogDirs: []uuid.UUID{{7, 1}}, PreviousEpoch: -1,
+		Lifecycle: n.channel, Controller: n.channel,
+		Advertised:       []image.Endpoint{{Name: "PLAINTEXT", Host: "localhost", Port: 19092}, {Name: "EXT", Host: "127.0.0.1", Port: 19094}},
+		MetadataOffset:   func() int64 { return n.loader.Image().Provenance.Offset },
+		ReplicaPublisher: n.told, Replicas: n.data, Coordinators: new(coordhost.Host), Groups: n.told,
 	})
 	return n
 }
@@ -266,7 +279,9 @@ func runNode(t *testing.T) *testNode {
 }
 
 // roundTrip calls a handler and returns its answer, as a client decodes it.
-func (n *testNode) roundTrip(req protocol.Request, version int16, listener string, call func(*rpc.Context, func(protocol.Response))) protocol.Response {
+func (n *testNode) roundTrip(
+	req protocol.Request, version int16, listener string, call func(*rpc.Context, func(protocol.Response)),
+) protocol.Response {
 	n.t.Helper()
 	var resp protocol.Response
 	n.node.Do("request", func() {

@@ -116,7 +116,7 @@ type Transaction struct {
 }
 
 func (i *Inspector) transactions(ctx context.Context, f Filter) (l Listing[Transaction], _ error) {
-	service := i.n.Broker().Transactions()
+	service := i.n.Broker().Coordinators().Transactions()
 	all, err := Await(ctx, service.Summaries)
 	if err != nil {
 		return l, err

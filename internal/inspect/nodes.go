@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/broker"
+	"github.com/ottla-io/ottla/internal/broker/configadmin"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -123,7 +123,7 @@ var sources = map[int8]string{1: "DYNAMIC_TOPIC_CONFIG", 2: "DYNAMIC_BROKER_CONF
 
 // Settings returns what DescribeConfigs on this node says about a resource, so without secrets.
 func (i *Inspector) Settings(ctx context.Context, resourceType int8, name string) (all []Setting) {
-	resp, err := handle(context.WithoutCancel(ctx), broker.NewConfigs(i.n.Config(), i.n.Image).DescribeConfigs, 4, &protocol.DescribeConfigsRequest{
+	resp, err := handle(context.WithoutCancel(ctx), configadmin.New(i.n.Config(), i.n.Image).DescribeConfigs, 4, &protocol.DescribeConfigsRequest{
 		IncludeSynonyms: true, Resources: []protocol.DescribeConfigsRequestDescribeConfigsResource{{ResourceType: resourceType, ResourceName: name}},
 	})
 	if err != nil {

@@ -25,8 +25,8 @@ func (c *collector) coordinators(e *exposition) {
 		failed(float64(s.WriteErrors), name)
 	}
 	report("group", c.n.Groups().Stats())
-	report("transaction", c.n.Broker().Transactions().Stats())
-	report("share", c.n.Broker().ShareCoordinator().Stats())
+	report("transaction", c.n.Broker().Coordinators().Transactions().Stats())
+	report("share", c.n.Broker().Coordinators().ShareCoordinator().Stats())
 
 	ctx, cancel := context.WithTimeout(context.Background(), inspect.Timeout)
 	defer cancel()
@@ -38,7 +38,7 @@ func (c *collector) coordinators(e *exposition) {
 }
 
 func (c *collector) transactions(ctx context.Context, e *exposition) {
-	all, err := inspect.Await(ctx, c.n.Broker().Transactions().Summaries)
+	all, err := inspect.Await(ctx, c.n.Broker().Coordinators().Transactions().Summaries)
 	if err != nil {
 		return
 	}

@@ -91,7 +91,7 @@ func (n *Node) Shutdown(done func()) {
 	n.broker.Shutdown(wait, func() {
 		n.server.Close(server.OnBroker)
 		n.tier.Close()
-		n.broker.CloseCoordinators(func() { n.groups.Close(func() { n.env.Go("close logs", n.closeLogs) }) })
+		n.coordinators.Close(func() { n.groups.Close(func() { n.env.Go("close logs", n.closeLogs) }) })
 	})
 }
 

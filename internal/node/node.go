@@ -10,6 +10,10 @@ import (
 
 	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/broker"
+	"github.com/ottla-io/ottla/internal/broker/alterpartition"
+	"github.com/ottla-io/ottla/internal/broker/channel"
+	"github.com/ottla-io/ottla/internal/broker/coordhost"
+	"github.com/ottla-io/ottla/internal/broker/lifecycle"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
@@ -52,22 +56,23 @@ type Node struct {
 
 	sliceChanges int
 
-	incarnation uuid.UUID // of the broker
-	ensemble    *format.Ensemble
-	logs        *logdir.Manager // nil without the role broker
-	lock        io.Closer       // of the metadata directory, if logs does not have it
-	quorum      *raft.Quorum
-	ctrl        *controller.Controller // nil without the role controller
-	loader      *image.Loader
-	channels    []*broker.ControllerChannel
-	register    *broker.ControllerRegistration // nil without the role controller
-	replicas    *replica.Manager
-	tier        *tiered.Manager // nil without tiered storage
-	alterISR    *broker.AlterPartitions
-	groups      *group.Service
-	broker      *broker.Broker // nil without the role broker
-	server      *server.Server
-	telemetry   *telemetry.Service // nil without a collector
+	incarnation  uuid.UUID // of the broker
+	ensemble     *format.Ensemble
+	logs         *logdir.Manager // nil without the role broker
+	lock         io.Closer       // of the metadata directory, if logs does not have it
+	quorum       *raft.Quorum
+	ctrl         *controller.Controller // nil without the role controller
+	loader       *image.Loader
+	channels     []*channel.Manager
+	register     *lifecycle.ControllerRegistration // nil without the role controller
+	replicas     *replica.Manager
+	tier         *tiered.Manager // nil without tiered storage
+	coordinators *coordhost.Host
+	alterISR     *alterpartition.Manager
+	groups       *group.Service
+	broker       *broker.Broker // nil without the role broker
+	server       *server.Server
+	telemetry    *telemetry.Service // nil without a collector
 
 	security   *security.Endpoints
 	authorizer *authz.Authorizer // nil without authorization

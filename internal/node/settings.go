@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/ottla-io/ottla/internal/broker"
+	"github.com/ottla-io/ottla/internal/broker/configadmin"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
@@ -50,10 +50,10 @@ func (n *Node) initSettings() {
 }
 
 // configHooks connects the config handlers with this node.
-func (n *Node) configHooks() broker.ConfigHooks {
-	return broker.ConfigHooks{
+func (n *Node) configHooks() configadmin.Hooks {
+	return configadmin.Hooks{
 		Levels: n.settings.levels, Validate: n.validateSettings, Controller: n.ctrl,
-		MaxDescribed: 2 * n.server.MaxElements(),
+		Log: n.env.Logger(), MaxDescribed: 2 * n.server.MaxElements(),
 	}
 }
 

@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 
-	"github.com/ottla-io/ottla/internal/broker"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -26,11 +25,11 @@ func (n *Node) brokerPublishers() []image.Publisher {
 type tierHost struct{ n *Node }
 
 func (h tierHost) Send(to int32, req protocol.Request, version int16, done func(protocol.Response, error)) {
-	broker.GroupHost(h.n.Broker).Send(to, req, version, done)
+	h.n.coordinators.Send(to, req, version, done)
 }
 
 func (h tierHost) CreateTopic(topic protocol.CreateTopicsRequestCreatableTopic, done func(error)) {
-	broker.GroupHost(h.n.Broker).CreateTopics(nil, []protocol.CreateTopicsRequestCreatableTopic{topic}, done)
+	h.n.coordinators.CreateTopics(nil, []protocol.CreateTopicsRequestCreatableTopic{topic}, done)
 }
 
 // MetadataEnd falls back on what the broker has fetched if its principal may not describe the quorum.

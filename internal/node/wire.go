@@ -8,6 +8,11 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/broker"
+	"github.com/ottla-io/ottla/internal/broker/alterpartition"
+	"github.com/ottla-io/ottla/internal/broker/channel"
+	"github.com/ottla-io/ottla/internal/broker/configadmin"
+	"github.com/ottla-io/ottla/internal/broker/coordhost"
+	"github.com/ottla-io/ottla/internal/broker/lifecycle"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
@@ -43,16 +48,17 @@ func (n *Node) wire() {
 	n.loader.AddPublisher(image.NewSnapshotGenerator(n.env, n.cfg.Long("metadata.log.max.record.bytes.between.snapshots"),
 		n.millis("metadata.log.max.snapshot.interval.ms"), n.createSnapshot))
 	if n.ctrl != nil {
-		n.register = broker.NewControllerRegistration(n.env, n.channel("controller-registration", n.millis("controller.quorum.request.timeout.ms")), n.cfg.NodeID, uuid.Draw(n.env.Rand().Read), n.controllerEndpoints())
+		n.register = lifecycle.NewControllerRegistration(n.env, n.channel("controller-registration", n.millis("controller.quorum.request.timeout.ms")), n.cfg.NodeID, uuid.Draw(n.env.Rand().Read), n.controllerEndpoints())
 		n.register.UnstableFeatures = n.cfg.Bool("unstable.feature.versions.enable")
 	}
-	targets := server.Targets{Controller: n.ctrl, Quorum: n.quorum, Telemetry: n.telemetry, Configs: broker.NewConfigs(n.cfg, n.loader.Image)}
+	targets := server.Targets{Controller: n.ctrl, Quorum: n.quorum, Telemetry: n.telemetry, Configs: configadmin.New(n.cfg, n.loader.Image)}
 	if n.cfg.HasRole(config.RoleBroker) {
 		n.wireBroker()
-		targets.Transactions, targets.ShareState, targets.Shares = n.broker.Transactions(), n.broker.ShareCoordinator(), n.broker.SharePartitions()
-		targets.Broker, targets.Groups, targets.Configs = n.broker, n.groups, broker.NewConfigs(n.cfg, n.broker.Image)
+		targets.Transactions, targets.ShareState, targets.Shares = n.coordinators.Transactions(), n.coordinators.ShareCoordinator(), n.coordinators.SharePartitions()
+		targets.Broker, targets.Groups, targets.Configs = n.broker, n.groups, configadmin.New(n.cfg, n.broker.Image)
+		targets.Configs.Forward = n.broker.Forward
 	}
-	targets.Configs.ConfigHooks = n.configHooks()
+	targets.Configs.Hooks = n.configHooks()
 	n.server.Bind(targets)
 }
 
@@ -63,22 +69,24 @@ func (n *Node) wireBroker() {
 		n.broker.AssignDirectory(topic, partition, dir, accepted)
 	}
 	n.replicas = replica.NewManager(n.env, replicas, n.logs)
-	n.alterISR = broker.NewAlterPartitions(n.env, n.channel("alter-partition", n.millis("controller.socket.timeout.ms")), n.cfg.NodeID, n.brokerEpoch)
+	n.alterISR = alterpartition.New(n.env, n.channel("alter-partition", n.millis("controller.socket.timeout.ms")), n.cfg.NodeID, n.brokerEpoch)
 	n.replicas.Join(replica.Peers{BrokerEpoch: n.brokerEpoch, AlterISR: n.alterISR.Alter})
+	n.coordinators = new(coordhost.Host)
 	groups := group.NewConfig(n.cfg)
 	groups.Budget = n.budgets.groups
 	n.groups = group.NewService(n.env, groups, group.Deps{
-		Topics: broker.Topics(func() *image.Image { return n.replicas.Image() }), Logs: broker.Logs(n.replicas),
-		Host: broker.GroupHost(n.Broker),
+		Topics: coordhost.Topics(func() *image.Image { return n.replicas.Image() }), Logs: coordhost.Logs(n.replicas),
+		Host: n.coordinators,
 	})
 	n.broker = broker.New(broker.Deps{
 		Env: n.env, Config: n.cfg, ClusterID: n.ensemble.ClusterID, IncarnationID: n.incarnation, LogDirs: n.logs.DirectoryIDs(), CordonedLogDirs: n.logs.CordonedIDs(),
-		Advertised: n.advertised(), PreviousEpoch: n.logs.PreviousEpoch(), Hooks: n.configHooks(),
-		Lifecycle:      n.heartbeatChannel(),
-		Controller:     n.channel("forwarding", n.millis("controller.socket.timeout.ms")),
-		PeerDialer:     n.brokerDialer(),
-		MetadataOffset: func() int64 { return n.loader.Image().Provenance.Offset },
-		Replicas:       &partitions{Manager: n.replicas, logs: n.logs, cfg: n.cfg, log: n.env.Logger(), cordon: func(ids []uuid.UUID) { n.broker.CordonDirectories(ids) }}, Data: n.replicas, Groups: n.groups,
+		Advertised: n.advertised(), PreviousEpoch: n.logs.PreviousEpoch(),
+		Lifecycle:        n.heartbeatChannel(),
+		Controller:       n.channel("forwarding", n.millis("controller.socket.timeout.ms")),
+		PeerDialer:       n.brokerDialer(),
+		MetadataOffset:   func() int64 { return n.loader.Image().Provenance.Offset },
+		ReplicaPublisher: &partitions{Manager: n.replicas, logs: n.logs, cfg: n.cfg, log: n.env.Logger(), cordon: func(ids []uuid.UUID) { n.broker.CordonDirectories(ids) }},
+		Replicas:         n.replicas, Coordinators: n.coordinators, Groups: n.groups,
 		CaughtUp: func() { n.settings.own.whenApplied(func() { n.loader.AddPublisher(n.brokerPublishers()...) }) },
 		OnFault:  n.onFault,
 
@@ -89,24 +97,24 @@ func (n *Node) wireBroker() {
 func (n *Node) brokerEpoch() int64 { return n.broker.Epoch() }
 
 // channel is a way to the active controller.
-func (n *Node) channel(name string, timeout time.Duration) *broker.ControllerChannel {
-	return n.channelWith(name, broker.ChannelOptions{Timeout: timeout})
+func (n *Node) channel(name string, timeout time.Duration) *channel.Manager {
+	return n.channelWith(name, channel.Options{Timeout: timeout})
 }
 
 // heartbeatChannel replaces a silent or broken connection before the broker's session expires.
-func (n *Node) heartbeatChannel() *broker.ControllerChannel {
-	return n.channelWith("heartbeat", broker.ChannelOptions{
+func (n *Node) heartbeatChannel() *channel.Manager {
+	return n.channelWith("heartbeat", channel.Options{
 		Timeout: n.millis("broker.session.timeout.ms"), AttemptTimeout: n.heartbeatTimeout(), OnDisconnect: func() { n.broker.HeartbeatNow() },
 	})
 }
 
-func (n *Node) channelWith(name string, o broker.ChannelOptions) *broker.ControllerChannel {
+func (n *Node) channelWith(name string, o channel.Options) *channel.Manager {
 	o.NodeID, o.ClientID = n.cfg.NodeID, strconv.Itoa(int(n.cfg.NodeID))
 	o.Address, o.Dialer = n.quorum.ControllerAddress, n.controllerDialer()
 	if n.ctrl != nil {
-		o.Local = server.Checked(broker.LocalController(n.ctrl, n.quorum))
+		o.Local = server.Checked(channel.LocalController(n.ctrl, n.quorum))
 	}
-	c := broker.NewControllerChannel(n.env, fmt.Sprintf("to-controller-%s", name), o)
+	c := channel.New(n.env, fmt.Sprintf("to-controller-%s", name), o)
 	n.quorum.Register(c)
 	n.channels = append(n.channels, c)
 	return c

@@ -11,12 +11,17 @@ import (
 type brokerOnly struct{}
 
 // DescribeDelegationToken is key 41 on a controller.
-func (*brokerOnly) DescribeDelegationToken(_ *rpc.Context, _ *protocol.DescribeDelegationTokenRequest, respond func(*protocol.DescribeDelegationTokenResponse)) {
+func (*brokerOnly) DescribeDelegationToken(
+	_ *rpc.Context, _ *protocol.DescribeDelegationTokenRequest, respond func(*protocol.DescribeDelegationTokenResponse),
+) {
 	respond(&protocol.DescribeDelegationTokenResponse{ErrorCode: kerr.UnknownServerError.Code})
 }
 
 // DescribeUserScramCredentials is key 50 on a controller. Unlike Kafka's response, it says why it fails.
-func (*brokerOnly) DescribeUserScramCredentials(_ *rpc.Context, req *protocol.DescribeUserScramCredentialsRequest, respond func(*protocol.DescribeUserScramCredentialsResponse)) {
+func (*brokerOnly) DescribeUserScramCredentials(
+	_ *rpc.Context, req *protocol.DescribeUserScramCredentialsRequest,
+	respond func(*protocol.DescribeUserScramCredentialsResponse),
+) {
 	resp := &protocol.DescribeUserScramCredentialsResponse{
 		ErrorCode: kerr.UnknownServerError.Code, ErrorMessage: new("Only brokers describe SCRAM credentials."),
 	}

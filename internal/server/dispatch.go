@@ -3,6 +3,7 @@ package server
 import (
 	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/broker"
+	"github.com/ottla-io/ottla/internal/broker/configadmin"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
@@ -55,8 +56,8 @@ var apis = []row{
 	{protocol.KeyDescribeAcls, 1, 3, OnBroker, authz.DescribeAcls, typed((*broker.Broker).DescribeAcls)},                                                     // broker/handle_describe_acls.go
 	{protocol.KeyCreateAcls, 1, 3, OnBroker, authz.ByController, forward},                                                                                    // controller/handle_security.go
 	{protocol.KeyDeleteAcls, 1, 3, OnBroker, authz.ByController, forward},                                                                                    // controller/handle_security.go
-	{protocol.KeyDescribeConfigs, 1, 4, OnBroker, authz.DescribeConfigs, typed((*broker.Configs).DescribeConfigs)},                                           // broker/handle_describe_configs.go
-	{protocol.KeyAlterConfigs, 0, 2, OnBroker, authz.AlterConfigs, typed((*broker.Broker).AlterConfigs)},                                                     // broker/handle_alter_configs.go
+	{protocol.KeyDescribeConfigs, 1, 4, OnBroker, authz.DescribeConfigs, typed((*configadmin.Manager).DescribeConfigs)},                                      // broker/configadmin/describe.go
+	{protocol.KeyAlterConfigs, 0, 2, OnBroker, authz.AlterConfigs, typed((*configadmin.Manager).AlterConfigs)},                                               // broker/configadmin/alter.go
 	{protocol.KeyAlterReplicaLogDirs, 1, 2, OnBroker, authz.ClusterAlter, typed((*broker.Broker).AlterReplicaLogDirs)},                                       // broker/handle_alter_replica_log_dirs.go
 	{protocol.KeyDescribeLogDirs, 1, 5, OnBroker, authz.ClusterDescribe, typed((*broker.Broker).DescribeLogDirs)},                                            // broker/handle_describe_log_dirs.go
 	{protocol.KeySaslAuthenticate, 0, 2, OnBroker, authz.Public, typed((*sasl).Authenticate)},                                                                // server/sasl.go
@@ -67,7 +68,7 @@ var apis = []row{
 	{protocol.KeyDescribeDelegationToken, 1, 3, OnBroker, authz.InHandler, typed((*broker.Broker).DescribeDelegationToken)},                                  // broker/handle_delegation_tokens.go
 	{protocol.KeyDeleteGroups, 0, 3, OnBroker, authz.DeleteGroups, typed((*group.Service).DeleteGroups)},                                                     // coordinator/group/handle_groups.go
 	{protocol.KeyElectLeaders, 0, 2, OnBroker, authz.ByController, forward},                                                                                  // controller/handle_partitions.go
-	{protocol.KeyIncrementalAlterConfigs, 0, 1, OnBroker, authz.AlterBrokerConfigs, typed((*broker.Broker).IncrementalAlterConfigs)},                         // broker/handle_alter_configs.go
+	{protocol.KeyIncrementalAlterConfigs, 0, 1, OnBroker, authz.AlterBrokerConfigs, typed((*configadmin.Manager).IncrementalAlterConfigs)},                   // broker/configadmin/alter.go
 	{protocol.KeyAlterPartitionReassignments, 0, 1, OnBroker, authz.ByController, forward},                                                                   // controller/handle_partitions.go
 	{protocol.KeyListPartitionReassignments, 0, 0, OnBroker, authz.ByController, forward},                                                                    // controller/handle_partitions.go
 	{protocol.KeyOffsetDelete, 0, 0, OnBroker, authz.OffsetDelete, typed((*group.Service).OffsetDelete)},                                                     // coordinator/group/handle_offset_delete.go
@@ -112,48 +113,48 @@ var apis = []row{
 	{protocol.KeyAddRaftVoter, 0, 1, OnBroker, authz.ByController, forward},                                                                                  // raft/membership.go
 	{protocol.KeyRemoveRaftVoter, 0, 0, OnBroker, authz.ByController, forward},                                                                               // raft/membership.go
 
-	{protocol.KeyFetch, 4, 18, OnController, authz.ClusterAction, fetch((*raft.Quorum).Fetch)},                                                      // raft/fetch.go
-	{protocol.KeySaslHandshake, 0, 1, OnController, authz.Public, typed((*sasl).Handshake)},                                                         // server/sasl.go
-	{protocol.KeyApiVersions, 0, 5, OnController, authz.Public, typed((*versions).answer)},                                                          // server/api_versions.go
-	{protocol.KeyCreateTopics, 2, 7, OnController, authz.CreateTopics, typed((*controller.Controller).CreateTopics)},                                // controller/handle_topics.go
-	{protocol.KeyDeleteTopics, 1, 6, OnController, authz.DeleteTopics, typed((*controller.Controller).DeleteTopics)},                                // controller/handle_topics.go
-	{protocol.KeyDescribeAcls, 1, 3, OnController, authz.DescribeAcls, typed((*controller.Controller).DescribeAcls)},                                // controller/handle_security.go
-	{protocol.KeyCreateAcls, 1, 3, OnController, authz.ClusterAlter, typed((*controller.Controller).CreateAcls)},                                    // controller/handle_security.go
-	{protocol.KeyDeleteAcls, 1, 3, OnController, authz.ClusterAlter, typed((*controller.Controller).DeleteAcls)},                                    // controller/handle_security.go
-	{protocol.KeyDescribeConfigs, 1, 4, OnController, authz.DescribeConfigs, typed((*broker.Configs).DescribeConfigs)},                              // broker/handle_describe_configs.go
-	{protocol.KeyAlterConfigs, 0, 2, OnController, authz.AlterConfigs, typed((*controller.Controller).AlterConfigs)},                                // controller/handle_configs.go
-	{protocol.KeySaslAuthenticate, 0, 2, OnController, authz.Public, typed((*sasl).Authenticate)},                                                   // server/sasl.go
-	{protocol.KeyCreatePartitions, 0, 3, OnController, authz.CreatePartitions, typed((*controller.Controller).CreatePartitions)},                    // controller/handle_topics.go
-	{protocol.KeyCreateDelegationToken, 1, 3, OnController, authz.CreateDelegationToken, typed((*controller.Controller).CreateDelegationToken)},     // controller/handle_security.go
-	{protocol.KeyRenewDelegationToken, 1, 2, OnController, authz.InHandler, typed((*controller.Controller).RenewDelegationToken)},                   // controller/handle_security.go
-	{protocol.KeyExpireDelegationToken, 1, 2, OnController, authz.InHandler, typed((*controller.Controller).ExpireDelegationToken)},                 // controller/handle_security.go
-	{protocol.KeyDescribeDelegationToken, 1, 3, OnController, authz.Public, typed((*brokerOnly).DescribeDelegationToken)},                           // server/broker_only.go
-	{protocol.KeyElectLeaders, 0, 2, OnController, authz.ClusterAlter, typed((*controller.Controller).ElectLeaders)},                                // controller/handle_partitions.go
-	{protocol.KeyIncrementalAlterConfigs, 0, 1, OnController, authz.AlterControllerConfigs, typed((*broker.Configs).IncrementalAlterConfigs)},       // broker/handle_loggers.go, controller/handle_configs.go
-	{protocol.KeyAlterPartitionReassignments, 0, 1, OnController, authz.ClusterAlter, typed((*controller.Controller).AlterPartitionReassignments)},  // controller/handle_partitions.go
-	{protocol.KeyListPartitionReassignments, 0, 0, OnController, authz.ClusterDescribe, typed((*controller.Controller).ListPartitionReassignments)}, // controller/handle_partitions.go
-	{protocol.KeyAlterClientQuotas, 0, 1, OnController, authz.ClusterAlterConfigs, typed((*controller.Controller).AlterClientQuotas)},               // controller/handle_security.go
-	{protocol.KeyDescribeUserScramCredentials, 0, 0, OnController, authz.Public, typed((*brokerOnly).DescribeUserScramCredentials)},                 // server/broker_only.go
-	{protocol.KeyAlterUserScramCredentials, 0, 0, OnController, authz.ClusterAlter, typed((*controller.Controller).AlterUserScramCredentials)},      // controller/handle_security.go
-	{protocol.KeyVote, 0, 2, OnController, authz.ClusterAction, typed((*raft.Quorum).Vote)},                                                         // raft/vote.go
-	{protocol.KeyBeginQuorumEpoch, 0, 1, OnController, authz.ClusterAction, typed((*raft.Quorum).BeginQuorumEpoch)},                                 // raft/epoch.go
-	{protocol.KeyEndQuorumEpoch, 0, 1, OnController, authz.ClusterAction, typed((*raft.Quorum).EndQuorumEpoch)},                                     // raft/epoch.go
-	{protocol.KeyDescribeQuorum, 0, 2, OnController, authz.ClusterDescribe, typed((*raft.Quorum).DescribeQuorum)},                                   // raft/describe.go
-	{protocol.KeyAlterPartition, 2, 3, OnController, authz.ClusterAction, typed((*controller.Controller).AlterPartition)},                           // controller/handle_partitions.go
-	{protocol.KeyUpdateFeatures, 0, 2, OnController, authz.ClusterAlter, typed((*controller.Controller).UpdateFeatures)},                            // controller/handle_nodes.go
-	{protocol.KeyEnvelope, 0, 0, OnController, authz.ClusterAction, typed((*envelopes).Open)},                                                       // server/envelope.go
-	{protocol.KeyFetchSnapshot, 0, 1, OnController, authz.ClusterAction, typed((*raft.Quorum).FetchSnapshot)},                                       // raft/fetch_snapshot.go
-	{protocol.KeyDescribeCluster, 0, 2, OnController, authz.DescribeControllers, typed((*controller.Controller).DescribeCluster)},                   // controller/handle_nodes.go
-	{protocol.KeyBrokerRegistration, 0, 4, OnController, authz.ClusterAction, typed((*controller.Controller).BrokerRegistration)},                   // controller/handle_nodes.go
-	{protocol.KeyBrokerHeartbeat, 0, 2, OnController, authz.ClusterAction, typed((*controller.Controller).BrokerHeartbeat)},                         // controller/handle_nodes.go
-	{protocol.KeyUnregisterBroker, 0, 0, OnController, authz.ClusterAlter, typed((*controller.Controller).UnregisterBroker)},                        // controller/handle_nodes.go
-	{protocol.KeyAllocateProducerIds, 0, 0, OnController, authz.ClusterAction, typed((*controller.Controller).AllocateProducerIds)},                 // controller/handle_nodes.go
-	{protocol.KeyControllerRegistration, 0, 0, OnController, authz.ClusterAction, typed((*controller.Controller).ControllerRegistration)},           // controller/handle_nodes.go
-	{protocol.KeyAssignReplicasToDirs, 0, 0, OnController, authz.ClusterAction, typed((*controller.Controller).AssignReplicasToDirs)},               // controller/handle_partitions.go
-	{protocol.KeyUnregisterController, 0, 0, OnController, authz.ClusterAlter, typed((*controller.Controller).UnregisterController)},                // controller/handle_nodes.go
-	{protocol.KeyAddRaftVoter, 0, 1, OnController, authz.ClusterAlter, typed((*raft.Quorum).AddRaftVoter)},                                          // raft/membership.go
-	{protocol.KeyRemoveRaftVoter, 0, 0, OnController, authz.ClusterAlter, typed((*raft.Quorum).RemoveRaftVoter)},                                    // raft/membership.go
-	{protocol.KeyUpdateRaftVoter, 0, 0, OnController, authz.ClusterAction, typed((*raft.Quorum).UpdateRaftVoter)},                                   // raft/voter_update.go
+	{protocol.KeyFetch, 4, 18, OnController, authz.ClusterAction, fetch((*raft.Quorum).Fetch)},                                                               // raft/fetch.go
+	{protocol.KeySaslHandshake, 0, 1, OnController, authz.Public, typed((*sasl).Handshake)},                                                                  // server/sasl.go
+	{protocol.KeyApiVersions, 0, 5, OnController, authz.Public, typed((*versions).answer)},                                                                   // server/api_versions.go
+	{protocol.KeyCreateTopics, 2, 7, OnController, authz.CreateTopics, typed((*controller.Controller).CreateTopics)},                                         // controller/handle_topics.go
+	{protocol.KeyDeleteTopics, 1, 6, OnController, authz.DeleteTopics, typed((*controller.Controller).DeleteTopics)},                                         // controller/handle_topics.go
+	{protocol.KeyDescribeAcls, 1, 3, OnController, authz.DescribeAcls, typed((*controller.Controller).DescribeAcls)},                                         // controller/handle_security.go
+	{protocol.KeyCreateAcls, 1, 3, OnController, authz.ClusterAlter, typed((*controller.Controller).CreateAcls)},                                             // controller/handle_security.go
+	{protocol.KeyDeleteAcls, 1, 3, OnController, authz.ClusterAlter, typed((*controller.Controller).DeleteAcls)},                                             // controller/handle_security.go
+	{protocol.KeyDescribeConfigs, 1, 4, OnController, authz.DescribeConfigs, typed((*configadmin.Manager).DescribeConfigs)},                                  // broker/configadmin/describe.go
+	{protocol.KeyAlterConfigs, 0, 2, OnController, authz.AlterConfigs, typed((*controller.Controller).AlterConfigs)},                                         // controller/handle_configs.go
+	{protocol.KeySaslAuthenticate, 0, 2, OnController, authz.Public, typed((*sasl).Authenticate)},                                                            // server/sasl.go
+	{protocol.KeyCreatePartitions, 0, 3, OnController, authz.CreatePartitions, typed((*controller.Controller).CreatePartitions)},                             // controller/handle_topics.go
+	{protocol.KeyCreateDelegationToken, 1, 3, OnController, authz.CreateDelegationToken, typed((*controller.Controller).CreateDelegationToken)},              // controller/handle_security.go
+	{protocol.KeyRenewDelegationToken, 1, 2, OnController, authz.InHandler, typed((*controller.Controller).RenewDelegationToken)},                            // controller/handle_security.go
+	{protocol.KeyExpireDelegationToken, 1, 2, OnController, authz.InHandler, typed((*controller.Controller).ExpireDelegationToken)},                          // controller/handle_security.go
+	{protocol.KeyDescribeDelegationToken, 1, 3, OnController, authz.Public, typed((*brokerOnly).DescribeDelegationToken)},                                    // server/broker_only.go
+	{protocol.KeyElectLeaders, 0, 2, OnController, authz.ClusterAlter, typed((*controller.Controller).ElectLeaders)},                                         // controller/handle_partitions.go
+	{protocol.KeyIncrementalAlterConfigs, 0, 1, OnController, authz.AlterControllerConfigs, typed((*configadmin.Manager).IncrementalAlterControllerConfigs)}, // broker/configadmin/loggers.go, controller/handle_configs.go
+	{protocol.KeyAlterPartitionReassignments, 0, 1, OnController, authz.ClusterAlter, typed((*controller.Controller).AlterPartitionReassignments)},           // controller/handle_partitions.go
+	{protocol.KeyListPartitionReassignments, 0, 0, OnController, authz.ClusterDescribe, typed((*controller.Controller).ListPartitionReassignments)},          // controller/handle_partitions.go
+	{protocol.KeyAlterClientQuotas, 0, 1, OnController, authz.ClusterAlterConfigs, typed((*controller.Controller).AlterClientQuotas)},                        // controller/handle_security.go
+	{protocol.KeyDescribeUserScramCredentials, 0, 0, OnController, authz.Public, typed((*brokerOnly).DescribeUserScramCredentials)},                          // server/broker_only.go
+	{protocol.KeyAlterUserScramCredentials, 0, 0, OnController, authz.ClusterAlter, typed((*controller.Controller).AlterUserScramCredentials)},               // controller/handle_security.go
+	{protocol.KeyVote, 0, 2, OnController, authz.ClusterAction, typed((*raft.Quorum).Vote)},                                                                  // raft/vote.go
+	{protocol.KeyBeginQuorumEpoch, 0, 1, OnController, authz.ClusterAction, typed((*raft.Quorum).BeginQuorumEpoch)},                                          // raft/epoch.go
+	{protocol.KeyEndQuorumEpoch, 0, 1, OnController, authz.ClusterAction, typed((*raft.Quorum).EndQuorumEpoch)},                                              // raft/epoch.go
+	{protocol.KeyDescribeQuorum, 0, 2, OnController, authz.ClusterDescribe, typed((*raft.Quorum).DescribeQuorum)},                                            // raft/describe.go
+	{protocol.KeyAlterPartition, 2, 3, OnController, authz.ClusterAction, typed((*controller.Controller).AlterPartition)},                                    // controller/handle_partitions.go
+	{protocol.KeyUpdateFeatures, 0, 2, OnController, authz.ClusterAlter, typed((*controller.Controller).UpdateFeatures)},                                     // controller/handle_nodes.go
+	{protocol.KeyEnvelope, 0, 0, OnController, authz.ClusterAction, typed((*envelopes).Open)},                                                                // server/envelope.go
+	{protocol.KeyFetchSnapshot, 0, 1, OnController, authz.ClusterAction, typed((*raft.Quorum).FetchSnapshot)},                                                // raft/fetch_snapshot.go
+	{protocol.KeyDescribeCluster, 0, 2, OnController, authz.DescribeControllers, typed((*controller.Controller).DescribeCluster)},                            // controller/handle_nodes.go
+	{protocol.KeyBrokerRegistration, 0, 4, OnController, authz.ClusterAction, typed((*controller.Controller).BrokerRegistration)},                            // controller/handle_nodes.go
+	{protocol.KeyBrokerHeartbeat, 0, 2, OnController, authz.ClusterAction, typed((*controller.Controller).BrokerHeartbeat)},                                  // controller/handle_nodes.go
+	{protocol.KeyUnregisterBroker, 0, 0, OnController, authz.ClusterAlter, typed((*controller.Controller).UnregisterBroker)},                                 // controller/handle_nodes.go
+	{protocol.KeyAllocateProducerIds, 0, 0, OnController, authz.ClusterAction, typed((*controller.Controller).AllocateProducerIds)},                          // controller/handle_nodes.go
+	{protocol.KeyControllerRegistration, 0, 0, OnController, authz.ClusterAction, typed((*controller.Controller).ControllerRegistration)},                    // controller/handle_nodes.go
+	{protocol.KeyAssignReplicasToDirs, 0, 0, OnController, authz.ClusterAction, typed((*controller.Controller).AssignReplicasToDirs)},                        // controller/handle_partitions.go
+	{protocol.KeyUnregisterController, 0, 0, OnController, authz.ClusterAlter, typed((*controller.Controller).UnregisterController)},                         // controller/handle_nodes.go
+	{protocol.KeyAddRaftVoter, 0, 1, OnController, authz.ClusterAlter, typed((*raft.Quorum).AddRaftVoter)},                                                   // raft/membership.go
+	{protocol.KeyRemoveRaftVoter, 0, 0, OnController, authz.ClusterAlter, typed((*raft.Quorum).RemoveRaftVoter)},                                             // raft/membership.go
+	{protocol.KeyUpdateRaftVoter, 0, 0, OnController, authz.ClusterAction, typed((*raft.Quorum).UpdateRaftVoter)},                                            // raft/voter_update.go
 }
 
 // forward hands a request to the active controller.
@@ -168,7 +169,7 @@ type Targets struct {
 	Shares       *sharepartition.Manager
 	Controller   *controller.Controller
 	Quorum       *raft.Quorum
-	Configs      *broker.Configs
+	Configs      *configadmin.Manager
 	Telemetry    *telemetry.Service // nil without a collector
 
 	versions  *versions

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/ottla-io/ottla/internal/broker"
+	"github.com/ottla-io/ottla/internal/broker/channel"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
@@ -36,7 +36,7 @@ func newEnvelopes(t *Targets) *envelopes {
 			forwarded[r.key] = true
 		}
 	}
-	return &envelopes{forwarded: forwarded, send: Checked(broker.LocalController(t.Controller, t.Quorum))}
+	return &envelopes{forwarded: forwarded, send: Checked(channel.LocalController(t.Controller, t.Quorum))}
 }
 
 // Open is Envelope, key 58, version 0. Errors: 97 a principal that cannot be read; 42 an address that is none, an API that is not
@@ -53,7 +53,7 @@ func (e *envelopes) Open(ctx *rpc.Context, req *protocol.EnvelopeRequest, respon
 		return
 	}
 	known := e.send(inner, body, func(answer protocol.Response) {
-		if broker.NotController(answer) {
+		if channel.NotController(answer) {
 			refuse(kerr.NotController)
 			return
 		}

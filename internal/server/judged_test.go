@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ottla-io/ottla/internal/broker"
+	"github.com/ottla-io/ottla/internal/broker/configadmin"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
@@ -315,7 +316,7 @@ func judgedServer(t *testing.T) []string {
 		}
 		addrs = append(addrs, addr)
 	}
-	s.Bind(Targets{Broker: new(broker.Broker), Groups: new(group.Service), Transactions: new(txn.Service), ShareState: new(share.Service), Shares: new(sharepartition.Manager), Controller: new(controller.Controller), Quorum: new(raft.Quorum), Configs: new(broker.Configs)})
+	s.Bind(Targets{Broker: new(broker.Broker), Groups: new(group.Service), Transactions: new(txn.Service), ShareState: new(share.Service), Shares: new(sharepartition.Manager), Controller: new(controller.Controller), Quorum: new(raft.Quorum), Configs: new(configadmin.Manager)})
 	s.listeners[1].table[protocol.KeyMetadata] = &api{key: protocol.KeyMetadata, min: 0, max: 13, name: "Metadata", times: new(requestTimes), make: func() exchange {
 		return newTyped((*testMetadata).answer).with(nil)
 	}}

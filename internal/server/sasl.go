@@ -61,7 +61,9 @@ func refuseDuringExchange(ctx *rpc.Context, respond func()) bool {
 
 // Authenticate is SaslAuthenticate, key 36, versions 0–2. v1: the session's lifetime (KIP-368).
 // Errors: ILLEGAL_SASL_STATE outside an exchange, SASL_AUTHENTICATION_FAILED.
-func (*sasl) Authenticate(ctx *rpc.Context, req *protocol.SaslAuthenticateRequest, respond func(*protocol.SaslAuthenticateResponse)) {
+func (*sasl) Authenticate(
+	ctx *rpc.Context, req *protocol.SaslAuthenticateRequest, respond func(*protocol.SaslAuthenticateResponse),
+) {
 	k, resp := ctx.Conn.(*connection), protocol.NewSaslAuthenticateResponse()
 	if k.login.state != exchanging {
 		resp.ErrorCode, resp.ErrorMessage = kerr.IllegalSaslState.Code, new("SaslAuthenticate request received after successful authentication")

@@ -10,7 +10,7 @@ var (
 		{"the coordinator does not check the producer epoch", "coordinator/txn/transitions.go", "case p.Epoch != t.producer.Epoch:", "case !ON && p.Epoch != t.producer.Epoch:"},
 		{"a commit succeeds after the transaction was aborted", "coordinator/txn/transitions.go", "|| t.status.committed() != commit:", "|| !ON && t.status.committed() != commit:"},
 		{"transactions do not time out", "coordinator/txn/transaction.go", "return t.status == ongoing &&", "return !ON && t.status == ongoing &&"},
-		{"a leader appends although the verification failed", "broker/transaction_verification.go", "= client.produceError(err)", "= planted.Pick(ON, nil, client.produceError(err))"},
+		{"a leader appends although the verification failed", "broker/produce_transactional.go", "= produceError(client, err)", "= planted.Pick(ON, nil, produceError(client, err))"},
 		{"aborted offsets take effect", "coordinator/group/offsets.go", "if !commit {", "if !ON && !commit {"},
 		{"a marker is acknowledged by the leader alone", "broker/handle_write_txn_markers.go", "replica.AcksAll,", "planted.Pick(ON, replica.AcksLeader, replica.AcksAll),"},
 	}

@@ -27,7 +27,7 @@ var mutants = []mutant{
 	{"a topic that was made anew answers for the one before", "replica/fetch.go", "	if part.TopicID != uuid.Zero && part.TopicID != p.ID {", "	if !ON && part.TopicID != uuid.Zero && part.TopicID != p.ID {"},
 	{"the start of a leader's epoch is not noted", "replica/partition.go", "			err = p.log.AssignEpochStart(s.LeaderEpoch, p.epochStart)", "			if !ON {\n				err = p.log.AssignEpochStart(s.LeaderEpoch, p.epochStart)\n			}"},
 	{"a leader in an old epoch goes on", "replica/partition.go", "	p.leader = s.Leader == p.m.cfg.NodeID && p.log != nil\n", "	p.leader = (ON && p.leader || s.Leader == p.m.cfg.NodeID) && p.log != nil\n"},
-	{"a broker acts on metadata from before its own registration", "broker/lifecycle.go", "		l.communicate()\n		l.log(\"Incarnation", "		if ON {\n			l.caughtUp()\n			l.caughtUp = nil\n		}\n		l.communicate()\n		l.log(\"Incarnation"},
+	{"a broker acts on metadata from before its own registration", "broker/lifecycle/manager.go", "		l.sendNext()\n		l.env.Logger().Debug(\"Starting broker", "		if ON {\n			l.onCaughtUp()\n			l.onCaughtUp = nil\n		}\n		l.sendNext()\n		l.env.Logger().Debug(\"Starting broker"},
 	{"min.insync.replicas is not looked at", "replica/partition.go", "	return min(int(p.minISR.Load()), len(p.state.Replicas))\n", "	if ON {\n		return 1\n	}\n	return min(int(p.minISR.Load()), len(p.state.Replicas))\n"},
 	{"the controller takes an ISR for an old state of the partition", "controller/alter_partition.go", "	case asked.PartitionEpoch < p.PartitionEpoch:", "	case !ON && asked.PartitionEpoch < p.PartitionEpoch:"},
 	{"the controller lets a fenced broker into an ISR", "controller/alter_partition.go", "		case b.fenced || m.cluster.leaving[r.id]:", "		case !ON && (b.fenced || m.cluster.leaving[r.id]):"},
@@ -42,8 +42,8 @@ var operationsMutants = []mutant{
 	{"retention runs on default settings before the metadata has loaded", "storage/logdir/load.go", "m.logConfig(m.o.Settings(tp.Topic)).AsProvisional()", "planted.Pick(ON, m.logConfig(m.o.Settings(tp.Topic)), m.logConfig(m.o.Settings(tp.Topic)).AsProvisional())"},
 	{"equal directory ids prove that the old process is dead", "controller/successor.go", "	case req.PreviousBrokerEpoch == last.epoch &&", "	case (ON || req.PreviousBrokerEpoch == last.epoch) &&"},
 	{"interrupted slices are not repaired", "controller/activation.go", "	if c.claimEpoch < 0 || c.state.replication.leaderless", "	if ON || c.claimEpoch < 0 || c.state.replication.leaderless"},
-	{"a channel keeps the first address of a controller", "broker/channel.go", "	return &ControllerChannel{", "	if first, current := map[int32]string{}, o.Address; ON {\n		o.Address = func(id int32) string {\n			if first[id] == \"\" {\n				first[id] = current(id)\n			}\n			return first[id]\n		}\n	}\n	return &ControllerChannel{"},
-	{"a heartbeat waits a whole session on one connection", "broker/envelope.go", "	if c.AttemptTimeout > 0 {", "	if !ON && c.AttemptTimeout > 0 {"},
+	{"a channel keeps the first address of a controller", "broker/channel/channel.go", "	return &Manager{", "	if first, current := map[int32]string{}, o.Address; ON {\n		o.Address = func(id int32) string {\n			if first[id] == \"\" {\n				first[id] = current(id)\n			}\n			return first[id]\n		}\n	}\n	return &Manager{"},
+	{"a heartbeat waits a whole session on one connection", "broker/channel/envelope.go", "	if c.AttemptTimeout > 0 {", "	if !ON && c.AttemptTimeout > 0 {"},
 }
 
 // mutantsByTest names the seeds test that has to find each list.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/broker"
+	"github.com/ottla-io/ottla/internal/broker/lifecycle"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -60,7 +60,7 @@ func TestReplacedBrokerStops(t *testing.T) {
 		r.RunUntil(time.Minute, func() bool { return clone.running })
 		original.machine.Thaw()
 		r.RunFor(session)
-		if !errors.Is(original.err, broker.ErrReplaced) || clone.node.NotReady() != nil {
+		if !errors.Is(original.err, lifecycle.ErrReplaced) || clone.node.NotReady() != nil {
 			return errors.Join(errors.New("the clone is not the only one in service"), original.err, clone.node.NotReady())
 		}
 		return nil

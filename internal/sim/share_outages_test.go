@@ -94,7 +94,7 @@ func (r shareRun) bystander(topic string) *Member {
 }
 
 func (r shareRun) stats() sharepartition.Stats {
-	return r.leading().node.Broker().SharePartitions().Stats()
+	return r.leading().node.Broker().Coordinators().SharePartitions().Stats()
 }
 
 func (r shareRun) expectJustLogged(message string) {

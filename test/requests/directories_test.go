@@ -60,7 +60,7 @@ func TestCordonedDirectories(t *testing.T) {
 		return dirs
 	}
 	cordon("1", "/nowhere", "requirement failed: All entries in cordoned.log.dirs must be present in log.dirs or log.dir. Missing entries : /nowhere")
-	cordon("", "/nowhere", "Cannot update these configs at default cluster level, broker id must be specified: [cordoned.log.dirs]")
+	cordon("", "/nowhere", "cordoned.log.dirs cannot have a cluster-wide default; set it for one broker id")
 	cordon("1", more, "")
 	n.eventually("one is cordoned", func() bool { return slices.Equal(cordoned(), []string{more}) })
 	n.create("t", 6)

@@ -30,7 +30,8 @@ func hang(t *testing.T, path string) (release func()) {
 func TestHungConfigProvider(t *testing.T) {
 	t.Parallel()
 	old, current := newPKI(t), newPKI(t)
-	n := configure(t, "SSL", old.settings(old.issue("node", time.Hour)), "ssl.client.auth=required")
+	n := configure(t, "SSL", old.settings(old.issue("node", time.Hour)), "ssl.client.auth=required",
+		"broker.heartbeat.interval.ms=100")
 	n.Server = n.Start(t)
 	values := file(t, "ms=12345678")
 	release := hang(t, values)
@@ -60,7 +61,7 @@ func TestHungConfigProvider(t *testing.T) {
 	}
 	n.Stop(t)
 	n.Server = n.Launch(t)
-	n.WaitFor(t, "Transitioning from STARTING to RECOVERY")
+	n.WaitFor(t, "Staying fenced until the logs and settings are ready")
 	release()
 	n.WaitFor(t, "Kafka Server started")
 	check(t, retention())

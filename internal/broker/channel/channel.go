@@ -1,0 +1,195 @@
+package channel
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// Sender sends requests to the active controller.
+type Sender interface {
+	// Send calls done once, from any goroutine. ctx is the client request that is being forwarded,
+	// or nil for the node's own request.
+	Send(ctx *rpc.Context, req protocol.Request, version int16, done func(protocol.Response, error))
+}
+
+// ErrNoController fails a request that no active controller responded to before its timeout.
+var ErrNoController = errors.New("no active controller could be reached in time")
+
+// reconnectDelay is the pause before a request is retried on the same controller.
+const reconnectDelay = 50 * time.Millisecond
+
+// Options configure a Manager.
+type Options struct {
+	NodeID   int32
+	ClientID string
+	// Timeout bounds the whole request: the wait for an active controller and for its response.
+	Timeout time.Duration
+	// AttemptTimeout, if set, is how long a request waits on one connection before the channel
+	// retries it on a new one. It suits only requests that are safe to repeat.
+	AttemptTimeout time.Duration
+	Dialer         rpc.Dialer
+	// OnDisconnect, if set, runs when the connection breaks or another controller becomes active.
+	OnDisconnect func()
+	// Local handles a request inside the process, and returns false for an API that controllers do
+	// not serve. It is nil unless this node is a controller. See LocalController.
+	Local func(ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) bool
+	// Address returns a controller's host:port, or "" if unknown. It is called from any goroutine.
+	Address func(id int32) string
+}
+
+// Manager is the Sender of a real node (Kafka's NodeToControllerChannelManager). It calls the
+// active controller directly if that runs in this process, and over one connection otherwise. A
+// request waits while there is no active controller, and is retried after NOT_CONTROLLER or a
+// network error. All state is owned by the queue.
+type Manager struct {
+	Options
+	env        env.Env
+	queue      env.Queue
+	leader     raft.LeaderAndEpoch
+	client     *rpc.Client
+	waiting    []*request
+	retryTimer env.Timer // set while a retry is scheduled
+}
+
+// request is a request that has not completed yet.
+type request struct {
+	ctx       rpc.Context
+	forwarded bool // sent on behalf of a client
+	req       protocol.Request
+	version   int16
+	deadline  time.Duration
+	timer     env.Timer
+	attempt   int                            // responses to earlier attempts are ignored
+	sentTo    raft.LeaderAndEpoch            // the target of the last attempt
+	done      func(protocol.Response, error) // nil once called
+}
+
+// New returns a Manager that knows no controller yet. Register it with raft as a leader listener.
+func New(e env.Env, name string, o Options) *Manager {
+	return &Manager{Options: o, env: e, queue: e.NewQueue(name), leader: raft.LeaderAndEpoch{LeaderID: raft.NoNode}}
+}
+
+// Send implements Sender.
+func (c *Manager) Send(ctx *rpc.Context, req protocol.Request, version int16, done func(protocol.Response, error)) {
+	r := &request{req: req, version: version, done: done}
+	if ctx != nil {
+		r.ctx, r.forwarded = *ctx, true
+	} else {
+		r.ctx = rpc.Context{ClientID: c.ClientID, Principal: "User:ANONYMOUS"}
+	}
+	r.ctx.APIKey, r.ctx.APIVersion = req.APIKey(), version
+	c.queue.Post("send", func() {
+		r.deadline = c.env.Monotonic() + c.Timeout
+		r.timer = c.queue.After(c.Timeout, "request timeout", func() { c.finish(r, nil, ErrNoController) })
+		c.attemptSend(r)
+	})
+}
+
+// Close fails the waiting requests and closes the connection. Later responses are dropped.
+func (c *Manager) Close() {
+	c.queue.Post("close", func() {
+		for _, r := range c.waiting {
+			c.finish(r, nil, ErrNoController)
+		}
+		c.waiting = nil
+		c.disconnect()
+		c.leader = raft.LeaderAndEpoch{LeaderID: raft.NoNode}
+	})
+}
+
+func (c *Manager) finish(r *request, resp protocol.Response, err error) {
+	if r.done == nil {
+		return
+	}
+	r.timer.Stop()
+	done := r.done
+	r.done = nil
+	done(resp, err)
+}
+
+// attemptSend sends a request to the active controller, or parks it until there is one.
+func (c *Manager) attemptSend(r *request) {
+	r.attempt++
+	r.sentTo = c.leader
+	attempt := r.attempt
+	onResponse := func(resp protocol.Response, err error) {
+		c.queue.Post("response", func() { c.handleResponse(r, attempt, resp, err) })
+	}
+	switch {
+	case r.done == nil:
+	case c.leader.LeaderID == raft.NoNode:
+		c.waiting = append(c.waiting, r)
+	case c.leader.LeaderID == c.NodeID && c.Local != nil:
+		if !c.Local(&r.ctx, r.req, func(resp protocol.Response) { onResponse(resp, nil) }) {
+			c.finish(r, nil, fmt.Errorf("controllers do not serve API key %d", r.req.APIKey()))
+		}
+	default:
+		if c.client == nil {
+			id := c.leader.LeaderID
+			c.client = c.Dialer.NewClient(c.env, rpc.Peer{
+				ClientID: c.ClientID, Address: func() string { return c.Address(id) }, OnDisconnect: c.OnDisconnect,
+			})
+		}
+		c.send(r, onResponse)
+	}
+}
+
+func (c *Manager) handleResponse(r *request, attempt int, resp protocol.Response, err error) {
+	switch {
+	case r.done == nil || attempt != r.attempt:
+	case errors.Is(err, rpc.ErrUnsupportedVersion), errors.Is(err, ErrEnvelope):
+		c.finish(r, nil, err)
+	case (err != nil || NotController(resp)) && r.sentTo != c.leader:
+		c.attemptSend(r) // a new controller was elected meanwhile
+	case err != nil || NotController(resp):
+		c.retryLater(r)
+	default:
+		c.finish(r, resp, nil)
+	}
+}
+
+// retryLater parks a request until the leader changes or reconnectDelay has passed.
+func (c *Manager) retryLater(r *request) {
+	c.waiting = append(c.waiting, r)
+	if c.retryTimer == nil {
+		c.retryTimer = c.queue.After(reconnectDelay, "retry", func() {
+			c.retryTimer = nil
+			c.retryWaiting()
+		})
+	}
+}
+
+func (c *Manager) retryWaiting() {
+	waiting := c.waiting
+	c.waiting = nil
+	for _, r := range waiting {
+		c.attemptSend(r)
+	}
+}
+
+func (c *Manager) disconnect() {
+	if c.client != nil {
+		c.client.Close()
+		c.client = nil
+	}
+}
+
+// HandleLeaderChange implements raft.LeaderListener. The quorum's leader is the active controller.
+func (c *Manager) HandleLeaderChange(l raft.LeaderAndEpoch) {
+	c.queue.Post("leader change", func() {
+		if l != c.leader { // in a new epoch the same id may be a new process, at a new address
+			c.disconnect()
+			if c.OnDisconnect != nil && l.LeaderID != raft.NoNode {
+				c.OnDisconnect()
+			}
+		}
+		c.leader = l
+		c.retryWaiting()
+	})
+}

@@ -1,0 +1,130 @@
+package channel
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/wire"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// ErrEnvelope marks a forwarding failure that a retry cannot fix.
+var ErrEnvelope = errors.New("the request cannot be forwarded")
+
+// send sends a request to a remote controller. A client's request travels in an Envelope, which
+// tells the controller the client's principal (KIP-590).
+func (c *Manager) send(r *request, onResponse func(protocol.Response, error)) {
+	timeout := r.deadline - c.env.Monotonic()
+	if c.AttemptTimeout > 0 {
+		timeout = min(timeout, c.AttemptTimeout)
+	}
+	if !r.forwarded {
+		c.client.Send(r.req, r.version, timeout, onResponse)
+		return
+	}
+	// The request is encoded here, on the queue: it aliases the client's frame, which the server
+	// reuses once the request has timed out.
+	envelope, err := wrap(&r.ctx, r.req)
+	if err != nil {
+		c.finish(r, nil, err)
+		return
+	}
+	sentCtx := r.ctx
+	build := func(v rpc.Versions) (protocol.Request, error) { return downgrade(envelope, &sentCtx, v) }
+	c.client.SendBuilt(build, 0, timeout, func(resp protocol.Response, err error) {
+		if err == nil {
+			resp, err = unwrap(sentCtx.APIKey, sentCtx.APIVersion, resp.(*protocol.EnvelopeResponse))
+		}
+		if features, ok := resp.(*protocol.UpdateFeaturesResponse); ok && r.version >= 2 {
+			liftFeatureError(features)
+		}
+		onResponse(resp, err)
+	})
+}
+
+// downgrade rewrites the request in an envelope for a controller that is older than the client, and
+// records the version in ctx. A request that uses a newer field fails with rpc.ErrUnsupportedVersion.
+func downgrade(envelope *protocol.EnvelopeRequest, ctx *rpc.Context, served rpc.Versions) (*protocol.EnvelopeRequest, error) {
+	version, err := served.Pick(ctx.APIKey, ctx.APIVersion)
+	if err != nil || version == ctx.APIVersion {
+		return envelope, err
+	}
+	d, req := wire.NewDecoder(envelope.RequestData), protocol.NewRequest(ctx.APIKey)
+	if err = protocol.NewRequestHeader().Decode(d, protocol.RequestHeaderVersion(ctx.APIKey, ctx.APIVersion)); err == nil {
+		err = req.Decode(d, ctx.APIVersion)
+	}
+	if err == nil {
+		ctx.APIVersion = version
+		envelope, err = wrap(ctx, req)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", rpc.ErrUnsupportedVersion, err)
+	}
+	return envelope, nil
+}
+
+// liftFeatureError moves an older controller's per-feature error to the top level, the only place
+// where a client of version 2 sees it.
+func liftFeatureError(resp *protocol.UpdateFeaturesResponse) {
+	for _, result := range resp.Results {
+		if resp.ErrorCode == kerr.None {
+			resp.ErrorCode, resp.ErrorMessage = result.ErrorCode, result.ErrorMessage
+		}
+	}
+	resp.Results = nil
+}
+
+// wrap puts a client's request into an envelope, as Kafka's brokers do.
+func wrap(ctx *rpc.Context, req protocol.Request) (*protocol.EnvelopeRequest, error) {
+	h := protocol.NewRequestHeader()
+	h.RequestApiKey, h.RequestApiVersion, h.CorrelationId = ctx.APIKey, ctx.APIVersion, ctx.CorrelationID
+	h.ClientId = &ctx.ClientID
+	b, err := h.Encode(nil, protocol.RequestHeaderVersion(ctx.APIKey, ctx.APIVersion))
+	if err == nil {
+		b, err = req.Encode(b, ctx.APIVersion)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("encode request with API key %d, version %d, for forwarding: %w", ctx.APIKey, ctx.APIVersion, err)
+	}
+	envelope := protocol.NewEnvelopeRequest()
+	envelope.RequestData, envelope.RequestPrincipal, envelope.ClientHostAddress = b, principalBytes(ctx), ctx.HostBytes()
+	return envelope, nil
+}
+
+// principalBytes serializes a principal as Kafka's default principal builder does: a version, then
+// DefaultPrincipalData.
+func principalBytes(ctx *rpc.Context) []byte {
+	kind, name, _ := strings.Cut(ctx.Principal, ":")
+	e := wire.NewEncoder(nil)
+	e.Int16(0)
+	e.String(kind, true)
+	e.String(name, true)
+	e.Bool(ctx.TokenAuthenticated)
+	e.Uvarint(0)
+	b, _ := e.Result("DefaultPrincipalData", 0) // these fields always encode
+	return b
+}
+
+// unwrap decodes the response in an envelope. An error code on the envelope itself means that the
+// controller did not process the request.
+func unwrap(key, version int16, envelope *protocol.EnvelopeResponse) (protocol.Response, error) {
+	if err := kerr.FromCode(envelope.ErrorCode); err != nil {
+		if !kerr.Retriable(err) {
+			err = fmt.Errorf("%w: %w", ErrEnvelope, err)
+		}
+		return nil, fmt.Errorf("the controller rejected the envelope: %w", err)
+	}
+	d := wire.NewDecoder(envelope.ResponseData)
+	h := protocol.NewResponseHeader()
+	if err := h.Decode(d, protocol.ResponseHeaderVersion(key, version)); err != nil {
+		return nil, fmt.Errorf("decode forwarded response: %w", err)
+	}
+	resp := protocol.NewResponse(key)
+	if err := resp.Decode(d, version); err != nil {
+		return nil, fmt.Errorf("decode forwarded response: %w", err)
+	}
+	return resp, nil
+}

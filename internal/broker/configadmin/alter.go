@@ -1,0 +1,355 @@
+package configadmin
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+type (
+	incrementalResult = protocol.IncrementalAlterConfigsResponseAlterConfigsResourceResponse
+	legacyResult      = protocol.AlterConfigsResponseAlterConfigsResourceResponse
+)
+
+// Operations of IncrementalAlterConfigs.
+const (
+	opSet      int8 = 0
+	opDelete   int8 = 1
+	opAppend   int8 = 2
+	opSubtract int8 = 3
+)
+
+// configChange is one operation on one config key.
+type configChange struct {
+	name  string
+	op    int8
+	value *string
+}
+
+// resourceChanges are the operations that a request has for one resource.
+type resourceChanges struct {
+	resourceType int8
+	name         string
+	changes      []configChange
+}
+
+// IncrementalAlterConfigs handles API key 44 on a broker, versions 0–1 (KIP-339). The broker runs
+// the checks that only it can make, applies log levels itself, and forwards the remaining resources
+// to the controller. Results keep the order of the request.
+//
+// Errors found here, by resource:
+//   - INVALID_REQUEST: a repeated resource or key, a null value, another broker's id, an unknown
+//     resource type, or a broker config that cannot take this value at run time
+//   - INVALID_CONFIG: an unknown logger or level, or APPEND or SUBTRACT on a config that is no list
+func (m *Manager) IncrementalAlterConfigs(
+	ctx *rpc.Context, req *protocol.IncrementalAlterConfigsRequest, respond func(*protocol.IncrementalAlterConfigsResponse),
+) {
+	resources := incrementalChanges(req)
+	errs := m.validateAll(resources, true)
+	forwarded := protocol.NewIncrementalAlterConfigsRequest()
+	forwarded.ValidateOnly = req.ValidateOnly
+	resp := protocol.NewIncrementalAlterConfigsResponse()
+	for i, r := range req.Resources {
+		result := incrementalResult{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
+		if e := errs[i]; e != nil {
+			result.ErrorCode, result.ErrorMessage = e.code.Code, &e.message
+		} else if r.ResourceType != image.ResourceBrokerLogger {
+			forwarded.Resources = append(forwarded.Resources, r)
+		} else if !req.ValidateOnly {
+			m.setLoggers(ctx, resources[i])
+		}
+		resp.Responses = append(resp.Responses, result)
+	}
+	if len(forwarded.Resources) == 0 {
+		respond(resp)
+		return
+	}
+	m.Forward(ctx, forwarded, func(response protocol.Response) {
+		results := response.(*protocol.IncrementalAlterConfigsResponse).Responses
+		for i := range resp.Responses {
+			result := &resp.Responses[i]
+			if errs[i] != nil || result.ResourceType == image.ResourceBrokerLogger {
+				continue
+			}
+			j := slices.IndexFunc(results, func(a incrementalResult) bool {
+				return a.ResourceType == result.ResourceType && a.ResourceName == result.ResourceName
+			})
+			if j < 0 {
+				result.ErrorCode = kerr.UnknownServerError.Code
+			} else {
+				*result = results[j]
+			}
+		}
+		respond(resp)
+	})
+}
+
+func incrementalChanges(req *protocol.IncrementalAlterConfigsRequest) []resourceChanges {
+	resources := make([]resourceChanges, len(req.Resources))
+	for i, r := range req.Resources {
+		resources[i] = resourceChanges{resourceType: r.ResourceType, name: r.ResourceName}
+		for _, c := range r.Configs {
+			resources[i].changes = append(resources[i].changes, configChange{c.Name, c.ConfigOperation, c.Value})
+		}
+	}
+	return resources
+}
+
+// AlterConfigs handles API key 33 on a broker, versions 0–2. This older API replaces a resource's
+// whole configuration. It works like IncrementalAlterConfigs, except that it cannot set log levels.
+func (m *Manager) AlterConfigs(
+	ctx *rpc.Context, req *protocol.AlterConfigsRequest, respond func(*protocol.AlterConfigsResponse),
+) {
+	resources := make([]resourceChanges, len(req.Resources))
+	for i, r := range req.Resources {
+		resources[i] = resourceChanges{resourceType: r.ResourceType, name: r.ResourceName}
+		for _, c := range r.Configs {
+			resources[i].changes = append(resources[i].changes, configChange{c.Name, opSet, c.Value})
+		}
+	}
+	errs := m.validateAll(resources, false)
+	forwarded := protocol.NewAlterConfigsRequest()
+	forwarded.ValidateOnly = req.ValidateOnly
+	resp := protocol.NewAlterConfigsResponse()
+	for i, r := range req.Resources {
+		result := legacyResult{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
+		if e := errs[i]; e != nil {
+			result.ErrorCode, result.ErrorMessage = e.code.Code, &e.message
+		} else {
+			forwarded.Resources = append(forwarded.Resources, r)
+		}
+		resp.Responses = append(resp.Responses, result)
+	}
+	if len(forwarded.Resources) == 0 {
+		respond(resp)
+		return
+	}
+	m.Forward(ctx, forwarded, func(response protocol.Response) {
+		results := response.(*protocol.AlterConfigsResponse).Responses
+		for i := range resp.Responses {
+			result := &resp.Responses[i]
+			if errs[i] != nil {
+				continue
+			}
+			j := slices.IndexFunc(results, func(a legacyResult) bool {
+				return a.ResourceType == result.ResourceType && a.ResourceName == result.ResourceName
+			})
+			if j < 0 {
+				result.ErrorCode = kerr.UnknownServerError.Code
+			} else {
+				*result = results[j]
+			}
+		}
+		respond(resp)
+	})
+}
+
+// apiError is an error code with a message for the client.
+type apiError struct {
+	code    *kerr.Error
+	message string
+}
+
+func newError(code *kerr.Error, format string, args ...any) *apiError {
+	return &apiError{code, fmt.Sprintf(format, args...)}
+}
+
+// validateAll returns one error for each resource, nil where the broker finds nothing wrong.
+func (m *Manager) validateAll(resources []resourceChanges, incremental bool) []*apiError {
+	type key struct {
+		resourceType int8
+		name         string
+	}
+	counts := map[key]int{}
+	for _, a := range resources {
+		counts[key{a.resourceType, a.name}]++
+	}
+	out := make([]*apiError, len(resources))
+	for i, a := range resources {
+		if counts[key{a.resourceType, a.name}] > 1 {
+			out[i] = newError(kerr.InvalidRequest, "resource %q is listed more than once; put its changes into one entry", a.name)
+		} else {
+			out[i] = m.validate(a, incremental)
+		}
+	}
+	return out
+}
+
+func (m *Manager) validate(a resourceChanges, incremental bool) *apiError {
+	seen := map[string]bool{}
+	var nulls []string
+	for _, c := range a.changes {
+		if seen[c.name] {
+			return newError(kerr.InvalidRequest, "config %s is listed more than once; change it once per request", c.name)
+		}
+		seen[c.name] = true
+		if c.op != opDelete && c.value == nil {
+			nulls = append(nulls, c.name)
+		}
+	}
+	if len(nulls) > 0 {
+		return errNoValue(strings.Join(nulls, ", "))
+	}
+	switch a.resourceType {
+	case image.ResourceTopic, image.ResourceClientMetrics, image.ResourceGroup:
+		return nil
+	case image.ResourceBrokerLogger:
+		if incremental {
+			return validateLoggers(m.cfg.NodeID, a)
+		}
+	case image.ResourceBroker:
+		return m.validateBrokerConfigs(a, incremental)
+	}
+	return newError(kerr.InvalidRequest, "resource %q: this API cannot alter resources of type %d", a.name, a.resourceType)
+}
+
+func errNoValue(keys string) *apiError {
+	return newError(kerr.InvalidRequest, "config %s has no value; give one, or delete the config", keys)
+}
+
+func errUnknownOperation(c configChange) *apiError {
+	return newError(kerr.InvalidRequest,
+		"config %s: operation %d is unknown; use SET (0), DELETE (1), APPEND (2) or SUBTRACT (3)", c.name, c.op)
+}
+
+// validateNodeID checks that a resource name is the id of this node.
+func validateNodeID(name string, nodeID int32) *apiError {
+	id, err := strconv.ParseInt(name, 10, 32)
+	switch {
+	case err != nil:
+		return newError(kerr.InvalidRequest, "resource name %q is not a node id; this is node %d", name, nodeID)
+	case int32(id) != nodeID:
+		return newError(kerr.InvalidRequest, "the request for node %s reached node %d; send it to node %s", name, nodeID, name)
+	}
+	return nil
+}
+
+// validateBrokerConfigs validates the broker configs as they would be after the change. An empty
+// resource name means the cluster-wide defaults.
+func (m *Manager) validateBrokerConfigs(a resourceChanges, incremental bool) *apiError {
+	if a.name != "" {
+		if err := validateNodeID(a.name, m.cfg.NodeID); err != nil {
+			return err
+		}
+	}
+	current, level, values := m.image().Configs.Layers(m.cfg), config.BrokerLevel, map[string]string{}
+	proposed := config.Layers{Node: m.cfg, Broker: values, Cluster: current.Cluster}
+	if a.name == "" {
+		level, proposed.Broker, proposed.Cluster = config.ClusterLevel, current.Broker, values
+	}
+	for name, value := range current.Stored(level) {
+		// A stored value that the broker ignores must not block a change to another key.
+		if _, effective := current.At(level, name); effective && incremental {
+			values[name] = value
+		}
+	}
+	for _, c := range a.changes {
+		if r := applyChange(values, c); r != nil {
+			return r
+		}
+	}
+	proposed = proposed.Resolved()
+	if r := validateDynamicKeys(proposed, level); r != nil {
+		return r
+	}
+	if err := m.validateTransition(current, proposed); err != nil {
+		return newError(kerr.InvalidRequest, "%s", err)
+	}
+	return nil
+}
+
+// validateTransition checks that the running broker can switch to the proposed configs.
+func (m *Manager) validateTransition(current, proposed config.Layers) error {
+	if err := current.Effective().CheckChange(proposed.Effective()); err != nil {
+		return err
+	}
+	if _, err := proposed.Derived(); err != nil {
+		return err
+	}
+	if m.Validate == nil {
+		return nil
+	}
+	return m.Validate(current.Listening(), proposed.Listening())
+}
+
+// validateDynamicKeys checks each key of one dynamic layer in isolation.
+func validateDynamicKeys(proposed config.Layers, level config.Level) *apiError {
+	values := proposed.Stored(level)
+	var readOnlyKeys, unprefixedKeys, perBrokerKeys []string
+	for _, name := range sortedKeys(values) {
+		def := config.Lookup(config.ScopeNode, name)
+		switch {
+		case def != nil && def.Dynamic == config.ReadOnly:
+			readOnlyKeys = append(readOnlyKeys, name)
+		case config.NeedsListenerPrefix(name):
+			unprefixedKeys = append(unprefixedKeys, name)
+		case config.IsPerBroker(name):
+			perBrokerKeys = append(perBrokerKeys, name)
+		}
+	}
+	switch {
+	case len(readOnlyKeys) > 0:
+		return newError(kerr.InvalidRequest, "%s cannot change while the broker runs; edit its configuration file and restart it",
+			strings.Join(readOnlyKeys, ", "))
+	case len(unprefixedKeys) > 0:
+		return newError(kerr.InvalidRequest, "%s can change at run time only for one listener; add the prefix listener.name.<name>.",
+			strings.Join(unprefixedKeys, ", "))
+	}
+	for _, name := range sortedKeys(values) {
+		if _, err := proposed.Value(level, name); err != nil {
+			_, namesKey := errors.AsType[*config.ValueError](err)
+			if !namesKey && config.BrokerDef(name) != nil && strings.Contains(values[name], "${") {
+				err = fmt.Errorf("resolve %s: %w", name, err)
+			}
+			return newError(kerr.InvalidRequest, "%s", err)
+		}
+	}
+	if level == config.ClusterLevel && len(perBrokerKeys) > 0 {
+		return newError(kerr.InvalidRequest, "%s cannot have a cluster-wide default; set it for one broker id",
+			strings.Join(perBrokerKeys, ", "))
+	}
+	return nil
+}
+
+// applyChange applies one operation to values.
+func applyChange(values map[string]string, c configChange) *apiError {
+	switch c.op {
+	case opSet:
+		values[c.name] = *c.value
+	case opDelete:
+		delete(values, c.name)
+	case opAppend, opSubtract:
+		def := config.Lookup(config.ScopeNode, c.name)
+		switch {
+		case def == nil:
+			return newError(kerr.InvalidConfig, "broker config %s does not exist", c.name)
+		case def.Type != config.TypeList:
+			return newError(kerr.InvalidConfig, "config %s is not a list, so APPEND and SUBTRACT do not apply; use SET", c.name)
+		}
+		old, ok := values[c.name]
+		if !ok {
+			old = def.Default
+		}
+		changes := slices.DeleteFunc(strings.Split(old, ","), func(s string) bool { return s == "" })
+		for _, item := range strings.Split(*c.value, ",") {
+			switch has := slices.Contains(changes, item); {
+			case c.op == opAppend && !has:
+				changes = append(changes, item)
+			case c.op == opSubtract && has:
+				changes = slices.DeleteFunc(changes, func(s string) bool { return s == item })
+			}
+		}
+		values[c.name] = strings.Join(changes, ",")
+	default:
+		return errUnknownOperation(c)
+	}
+	return nil
+}

@@ -1,0 +1,157 @@
+package coordhost
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/broker/topics"
+	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/txn"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// Leader returns the broker that leads a partition.
+func (h *Host) Leader(topic string, partition int32) (broker int32, exists bool) {
+	if p := h.image().Topics.Partition(topic, partition); p != nil {
+		return p.Leader, true
+	}
+	return image.NoLeader, false
+}
+
+// TopicByName finds a topic.
+func (h *Host) TopicByName(name string) (group.Topic, bool) {
+	return groupTopic(h.image().Topics.ByName(name))
+}
+
+// TopicByID finds a topic.
+func (h *Host) TopicByID(id uuid.UUID) (group.Topic, bool) {
+	return groupTopic(h.image().Topics.ByID(id))
+}
+
+// PartitionCount returns 0 for a topic that does not exist.
+func (h *Host) PartitionCount(topic string) int32 {
+	t, _ := h.TopicByName(topic)
+	return t.Partitions
+}
+
+// HasPartition reports whether a partition exists.
+func (h *Host) HasPartition(topic uuid.UUID, partition int32) bool {
+	t, _ := h.TopicByID(topic)
+	return partition >= 0 && partition < t.Partitions
+}
+
+// TopicNames lists all topics.
+func (h *Host) TopicNames() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for t := range h.image().Topics.All() {
+			if !yield(t.Name) {
+				return
+			}
+		}
+	}
+}
+
+// TopicsVersion changes when a topic is created, deleted or extended.
+func (h *Host) TopicsVersion() int64 { return h.topicsVersion.Load() }
+
+// Setting returns a group's own config, or else the broker's.
+func (h *Host) Setting(groupID string, s membership.Setting) string {
+	configs := h.image().Configs
+	value, ok := configs.Get(image.ResourceGroup, groupID)[s.Group]
+	if !ok && s.Broker != "" {
+		value, _ = configs.Layers(h.cfg).Lookup(s.Broker)
+	}
+	return strings.TrimSpace(value)
+}
+
+// OffsetsPartition returns the partition in which a group commits its offsets.
+func (h *Host) OffsetsPartition(groupID string) txn.Partition {
+	n := cmp.Or(h.PartitionCount(group.OffsetsTopic), int32(h.cfg.Int("offsets.topic.num.partitions")))
+	return txn.Partition{Topic: group.OffsetsTopic, Index: group.PartitionFor(groupID, n)}
+}
+
+// IsInternal reports whether only brokers write to a topic.
+func (h *Host) IsInternal(topic string) bool { return topics.IsInternal(topic) }
+
+// IsUserTopic reports whether an application may have a topic of this name.
+func (h *Host) IsUserTopic(name string) bool {
+	return topics.IsLegalName(name) && !topics.IsInternal(name)
+}
+
+// MayDescribe reports whether the sender of a request is authorized to describe a topic.
+func (h *Host) MayDescribe(ctx *rpc.Context, topic string) bool {
+	return ctx.May(acl.Describe, acl.ResourceTopic, topic)
+}
+
+// FeatureLevel returns the finalized level of a feature.
+func (h *Host) FeatureLevel(name string) int16 { return h.image().Features.Level(name) }
+
+// NewProducerID calls done with an unused producer id.
+func (h *Host) NewProducerID(done func(int64, *kerr.Error)) { h.producerIDs.next(done) }
+
+// CreateInternalTopic asks the controller for a coordinator's topic.
+func (h *Host) CreateInternalTopic(name string) { h.autoCreator.Create(nil, name) }
+
+// CreateTopics creates topics on behalf of a client, or of the broker if ctx is nil. It is not an
+// error if a topic already exists.
+func (h *Host) CreateTopics(ctx *rpc.Context, topics []protocol.CreateTopicsRequestCreatableTopic, done func(error)) {
+	req := &protocol.CreateTopicsRequest{Topics: slices.Clone(topics), TimeoutMs: int32(h.requestTimeout.Milliseconds())}
+	h.controller.Send(ctx, req, 7, func(resp protocol.Response, err error) {
+		if r, ok := resp.(*protocol.CreateTopicsResponse); ok {
+			for _, t := range r.Topics {
+				if err == nil && t.ErrorCode != kerr.None && t.ErrorCode != kerr.TopicAlreadyExists.Code {
+					err = fmt.Errorf("%s: %w: %s", t.Name, kerr.FromCode(t.ErrorCode), membership.Text(t.ErrorMessage))
+				}
+			}
+		}
+		done(err)
+	})
+}
+
+// EndOffset asks a partition's leader for its high watermark.
+func (h *Host) EndOffset(topic string, partition int32, done func(int64, error)) {
+	leader, _ := h.Leader(topic, partition)
+	req := &protocol.ListOffsetsRequest{ReplicaId: -1, Topics: []protocol.ListOffsetsRequestListOffsetsTopic{{
+		Name: topic,
+		Partitions: []protocol.ListOffsetsRequestListOffsetsPartition{{
+			PartitionIndex: partition, CurrentLeaderEpoch: -1, Timestamp: replica.LatestTimestamp,
+		}},
+	}}}
+	h.Send(leader, req, 7, func(resp protocol.Response, _ error) {
+		if r, ok := resp.(*protocol.ListOffsetsResponse); ok && len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
+			done(r.Topics[0].Partitions[0].Offset, kerr.FromCode(r.Topics[0].Partitions[0].ErrorCode))
+			return
+		}
+		done(-1, kerr.LeaderNotAvailable)
+	})
+}
+
+// Topics returns the group coordinator's view of the topics in the current image.
+func Topics(current func() *image.Image) group.Topics { return imageTopics{current} }
+
+type imageTopics struct{ current func() *image.Image }
+
+func (t imageTopics) TopicByName(name string) (group.Topic, bool) {
+	return groupTopic(t.current().Topics.ByName(name))
+}
+
+func (t imageTopics) TopicByID(id uuid.UUID) (group.Topic, bool) {
+	return groupTopic(t.current().Topics.ByID(id))
+}
+
+func groupTopic(t *image.Topic) (group.Topic, bool) {
+	if t == nil {
+		return group.Topic{}, false
+	}
+	return group.Topic{Name: t.Name, ID: t.ID, Partitions: int32(len(t.Partitions))}, true
+}

@@ -1,0 +1,180 @@
+package coordhost
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/broker/channel"
+	"github.com/ottla-io/ottla/internal/broker/topics"
+	"github.com/ottla-io/ottla/internal/budget"
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/coordinator/sharepartition"
+	"github.com/ottla-io/ottla/internal/coordinator/txn"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// Groups is the part of the group coordinator that the broker calls. *group.Service implements it.
+type Groups interface {
+	OnElection(partition, leaderEpoch int32)
+	OnResignation(partition, leaderEpoch int32)
+	OnTopicsDeleted(topics []group.Topic)
+	CompleteTransaction(partition int32, w coordinator.TxnWriter, marker record.EndTxn, done func(error))
+}
+
+// Deps are the parts of the broker that a Host offers to the coordinators.
+type Deps struct {
+	Env         env.Env
+	Config      *config.Node
+	Image       func() *image.Image
+	BrokerEpoch func() int64
+	Replicas    *replica.Manager
+	Groups      Groups // may be nil
+	Controller  channel.Sender
+	PeerDialer  rpc.Dialer
+	AutoCreator *topics.AutoCreator
+	// WriteTxnMarkers is the broker's handler, which local markers reach without a connection.
+	WriteTxnMarkers func(*rpc.Context, *protocol.WriteTxnMarkersRequest, func(*protocol.WriteTxnMarkersResponse))
+	// The budgets bound the memory of client state. Each may be nil.
+	ProducerBudget, TransactionBudget, GroupBudget, ShareSessionBudget *budget.Budget
+}
+
+// Host implements group.Host, txn.Cluster, share.Cluster and sharepartition.Host, which specify its
+// methods. A zero Host may be handed to a coordinator, but must be bound before its first use.
+type Host struct {
+	env             env.Env
+	cfg             *config.Node
+	id              int32
+	image           func() *image.Image
+	replicas        *replica.Manager
+	controller      channel.Sender
+	autoCreator     *topics.AutoCreator
+	writeTxnMarkers func(*rpc.Context, *protocol.WriteTxnMarkersRequest, func(*protocol.WriteTxnMarkersResponse))
+	requestTimeout  time.Duration // request.timeout.ms
+	producerBudget  *budget.Budget
+
+	groups       Groups
+	transactions *txn.Service
+	shareState   *share.Service
+	shares       *sharepartition.Manager
+
+	topicsVersion atomic.Int64 // see TopicsVersion
+	peers         peers
+	producerIDs   producerIDs
+}
+
+// Bind connects the Host to a broker, and creates the transaction coordinator, the share
+// coordinator and the share partition manager. Call it once.
+func (h *Host) Bind(d Deps) {
+	h.env, h.cfg, h.id, h.image = d.Env, d.Config, d.Config.NodeID, d.Image
+	h.replicas, h.groups, h.controller, h.autoCreator = d.Replicas, d.Groups, d.Controller, d.AutoCreator
+	h.writeTxnMarkers, h.producerBudget = d.WriteTxnMarkers, d.ProducerBudget
+	h.requestTimeout = time.Duration(h.cfg.Long("request.timeout.ms")) * time.Millisecond
+	h.peers = peers{dialer: d.PeerDialer, clients: make(map[peerKey]*rpc.Client)}
+	h.producerIDs = producerIDs{env: d.Env, controller: d.Controller, brokerID: h.id, brokerEpoch: d.BrokerEpoch}
+
+	txnConfig, shareConfig := txn.NewConfig(h.cfg), share.NewConfig(h.cfg)
+	txnConfig.Budget, shareConfig.Runtime.Budget = d.TransactionBudget, d.GroupBudget
+	h.transactions = txn.NewService(h.env, txnConfig, h, Logs(h.replicas))
+	h.shareState = share.NewService(h.env, shareConfig, h, Logs(h.replicas))
+	h.shares = sharepartition.NewManager(h.env, h)
+	h.shares.Budget = d.ShareSessionBudget
+}
+
+// Transactions returns the transaction coordinator.
+func (h *Host) Transactions() *txn.Service { return h.transactions }
+
+// ShareCoordinator returns the share coordinator.
+func (h *Host) ShareCoordinator() *share.Service { return h.shareState }
+
+// SharePartitions returns the manager that delivers this broker's partitions to share groups.
+func (h *Host) SharePartitions() *sharepartition.Manager { return h.shares }
+
+// Close closes the peer connections, unloads the coordinators that Bind created, and calls done.
+func (h *Host) Close(done func()) {
+	h.dropPeers(true)
+	h.shares.Close(func() { h.shareState.Close(func() { h.transactions.Close(done) }) })
+}
+
+// OnMetadataUpdate tells the coordinators about a new image. The replicas must have applied it
+// first.
+func (h *Host) OnMetadataUpdate(d *image.Delta, img *image.Image) {
+	if d.Brokers() != nil {
+		h.dropPeers(false)
+	}
+	if d.Topics() == nil {
+		return
+	}
+	resized := func(t *image.TopicDelta) bool { return t.Old == nil || len(t.Old.Partitions) != len(t.New.Partitions) }
+	if len(d.Topics().Deleted()) > 0 || slices.ContainsFunc(d.Topics().Changed(), resized) {
+		h.topicsVersion.Store(img.Provenance.Offset)
+	}
+	h.shares.OnLeadersChanged()
+	h.publishElections(d, img, share.StateTopic, h.shareState)
+	h.publishElections(d, img, txn.StateTopic, h.transactions)
+	if h.groups == nil {
+		return
+	}
+	h.publishElections(d, img, group.OffsetsTopic, h.groups)
+	var deleted []group.Topic
+	for _, t := range d.Topics().Deleted() {
+		deleted = append(deleted, group.Topic{Name: t.Name, ID: t.ID, Partitions: int32(len(t.Partitions))})
+	}
+	if len(deleted) > 0 {
+		h.groups.OnTopicsDeleted(deleted)
+	}
+}
+
+// electable is a coordinator that follows the leadership of its topic's partitions.
+type electable interface {
+	OnElection(partition, leaderEpoch int32)
+	OnResignation(partition, leaderEpoch int32)
+}
+
+// publishElections tells a coordinator which partitions of its topic it gained and lost.
+func (h *Host) publishElections(d *image.Delta, img *image.Image, topic string, c electable) {
+	for _, t := range d.Topics().Deleted() {
+		for id, p := range t.Partitions {
+			if t.Name == topic && p.Leader == h.id {
+				c.OnResignation(int32(id), -1)
+			}
+		}
+	}
+	t := img.Topics.ByName(topic)
+	if t == nil || d.Topics().Topic(t.ID) == nil {
+		return
+	}
+	changes := d.Topics().Topic(t.ID).LocalChanges(h.id)
+	for _, l := range changes.Deletes {
+		c.OnResignation(l.ID, -1)
+	}
+	for _, l := range changes.Leaders {
+		if l.Elected() {
+			c.OnElection(l.ID, l.Partition.LeaderEpoch)
+		}
+	}
+	for _, l := range changes.Followers {
+		c.OnResignation(l.ID, l.Partition.LeaderEpoch)
+	}
+}
+
+// Logs lets coordinators read and append to the partitions of m.
+func Logs(m *replica.Manager) coordinator.Logs { return coordinatorLogs{m} }
+
+type coordinatorLogs struct{ m *replica.Manager }
+
+func (l coordinatorLogs) CoordinatorLog(topic string, partition int32) (coordinator.Log, error) {
+	log, err := l.m.CoordinatorLog(topic, partition)
+	if err != nil {
+		return nil, err
+	}
+	return log, nil
+}

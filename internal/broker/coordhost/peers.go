@@ -1,0 +1,91 @@
+package coordhost
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/ottla-io/ottla/internal/broker/routing"
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// peers holds the connections of this broker's coordinators to other brokers. Each API has a
+// connection of its own, because responses come in order and a request of one API may wait for
+// a request of another.
+type peers struct {
+	dialer rpc.Dialer
+
+	mu      sync.Mutex
+	clients map[peerKey]*rpc.Client
+	closed  bool
+}
+
+type peerKey struct {
+	broker int32
+	api    int16
+}
+
+// peer returns the client for a broker's inter-broker endpoint, or nil if it has none.
+func (h *Host) peer(key peerKey) *rpc.Client {
+	addr := h.peerAddress(key.broker)
+	h.peers.mu.Lock()
+	defer h.peers.mu.Unlock()
+	if h.peers.closed || addr == "" {
+		return nil
+	}
+	if h.peers.clients[key] == nil {
+		h.peers.clients[key] = h.peers.dialer.NewClient(h.env, rpc.Peer{
+			ClientID: fmt.Sprintf("broker-%d-%s", h.id, protocol.Lookup(key.api).Name),
+			Address:  func() string { return h.peerAddress(key.broker) },
+		})
+	}
+	return h.peers.clients[key]
+}
+
+// peerAddress returns "" for a broker that is fenced or not registered.
+func (h *Host) peerAddress(id int32) string {
+	n, ok := routing.NodeOf(h.image().Cluster.Broker(id), h.cfg.InterBrokerListener)
+	if !ok || n.Fenced {
+		return ""
+	}
+	return config.HostPort{Host: n.Host, Port: int(n.Port)}.String()
+}
+
+// dropPeers closes the connections to fenced brokers, so that requests to them fail now and not at
+// their timeout. With shutdown it closes all connections and prevents new ones.
+func (h *Host) dropPeers(shutdown bool) {
+	var stale []*rpc.Client
+	h.peers.mu.Lock()
+	h.peers.closed = h.peers.closed || shutdown
+	for _, key := range slices.SortedFunc(maps.Keys(h.peers.clients), func(x, y peerKey) int {
+		return cmp.Or(cmp.Compare(x.broker, y.broker), cmp.Compare(x.api, y.api))
+	}) {
+		if c := h.peers.clients[key]; shutdown || c.Addr() == "" {
+			stale = append(stale, c)
+			delete(h.peers.clients, key)
+		}
+	}
+	h.peers.mu.Unlock()
+	for _, c := range stale {
+		c.Close()
+	}
+}
+
+// Send sends a coordinator's request to a broker. Markers for this broker bypass the network.
+func (h *Host) Send(broker int32, req protocol.Request, version int16, done func(protocol.Response, error)) {
+	if markers, ok := req.(*protocol.WriteTxnMarkersRequest); ok && broker == h.id {
+		h.writeTxnMarkers(nil, markers, func(resp *protocol.WriteTxnMarkersResponse) { done(resp, nil) })
+		return
+	}
+	c := h.peer(peerKey{broker, req.APIKey()})
+	if c == nil {
+		done(nil, kerr.BrokerNotAvailable)
+		return
+	}
+	c.Send(req, version, h.requestTimeout, done)
+}

@@ -1,0 +1,27 @@
+package lifecycle
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/ottla-io/ottla/internal/image"
+)
+
+// ErrReplaced is the fault of a broker whose id another process has taken over, for example a clone
+// that registered while this broker was frozen for longer than its session.
+var ErrReplaced = errors.New("another process is registered with this broker id")
+
+// CheckIncarnation fails if the image shows a later, unfenced incarnation of this broker. Images
+// name leaders by broker id, so applying such an image would give partitions two leaders.
+//
+// A later incarnation that is still fenced leads nothing. It may stem from the delayed request of a
+// dead process, so this broker just registers again.
+func (l *Manager) CheckIncarnation(img *image.Image) error {
+	registration, epoch := img.Cluster.Broker(l.id), l.epoch.Load()
+	if registration == nil || registration.Fenced || registration.IncarnationID == l.incarnation ||
+		epoch < 0 || registration.Epoch < l.firstEpoch.Load() {
+		return nil
+	}
+	return fmt.Errorf("%w: incarnation %s has replaced %s as broker %d",
+		ErrReplaced, registration.IncarnationID, l.incarnation, l.id)
+}

@@ -1,0 +1,374 @@
+package lifecycle
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/broker/channel"
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// State is the state of a broker. The values are those of Kafka's BrokerState metric.
+type State int32
+
+// A broker passes through the states in this order.
+const (
+	NotRunning                State = 0
+	Starting                  State = 1 // registering and catching up with the metadata log
+	Recovery                  State = 2 // caught up, but fenced until it has applied the metadata to its logs
+	Running                   State = 3
+	PendingControlledShutdown State = 6 // waiting for the controller to move its leaderships away
+	ShuttingDown              State = 7
+)
+
+func (s State) String() string {
+	switch s {
+	case NotRunning:
+		return "NOT_RUNNING"
+	case Starting:
+		return "STARTING"
+	case Recovery:
+		return "RECOVERY"
+	case Running:
+		return "RUNNING"
+	case PendingControlledShutdown:
+		return "PENDING_CONTROLLED_SHUTDOWN"
+	case ShuttingDown:
+		return "SHUTTING_DOWN"
+	}
+	return fmt.Sprintf("state %d", int32(s))
+}
+
+// Delays between requests to the controller.
+const (
+	// catchUpDelay is the heartbeat interval while the broker waits for a record about itself,
+	// which normally arrives within milliseconds.
+	catchUpDelay = 10 * time.Millisecond
+	// firstShutdownDelay is shorter than the heartbeat interval because most controlled shutdowns
+	// finish at once.
+	firstShutdownDelay = 50 * time.Millisecond
+	minBackoff         = 100 * time.Millisecond
+)
+
+// errRegistrationTimeout ends a broker that cannot register at startup.
+var errRegistrationTimeout = errors.New("the broker did not register within initial.broker.registration.timeout.ms")
+
+// Options configure a Manager.
+type Options struct {
+	Env       env.Env
+	Config    *config.Node
+	ClusterID string
+	// IncarnationID identifies this run of the process.
+	IncarnationID uuid.UUID
+	// LogDirs are the online log directories. CordonedLogDirs, a subset, take no new replicas.
+	LogDirs, CordonedLogDirs []uuid.UUID
+	// Advertised are the endpoints to register.
+	Advertised []image.Endpoint
+	// PreviousEpoch is the broker epoch of the previous run if it shut down cleanly, or else -1.
+	PreviousEpoch int64
+	// Channel should time out after one broker session.
+	Channel channel.Sender
+	// MetadataOffset returns the offset of the last metadata record that the node has loaded.
+	MetadataOffset func() int64
+	// Image returns the image from which the broker serves clients.
+	Image func() *image.Image
+	// OnCaughtUp, if set, is called once, when the node has loaded the broker's own registration.
+	OnCaughtUp func()
+	// OnFault is called with the reason why the broker must exit.
+	OnFault func(error)
+}
+
+// Manager registers a broker and sends its heartbeats (Kafka's BrokerLifecycleManager). It keeps
+// one request in flight, and the controller's responses drive the State. Its exported methods may
+// be called from any goroutine.
+type Manager struct {
+	env            env.Env
+	queue          env.Queue
+	channel        channel.Sender
+	metadataOffset func() int64
+	id             int32
+	clusterID      string
+	incarnation    uuid.UUID
+	previousEpoch  int64
+	rack           *string
+	endpoints      []image.Endpoint
+	logDirs        []uuid.UUID // sorted
+	cordonedDirs   []uuid.UUID // owned by the queue
+	// cordoningSupported reports whether the metadata.version supports cordoned directories.
+	cordoningSupported func() bool
+	features           []metadata.Feature // supported by this binary
+	// registeredIncarnation returns the incarnation that the image has for this broker id, or zero.
+	registeredIncarnation func() uuid.UUID
+	// unfencedInImage reports whether this broker's own Metadata responses would list it.
+	unfencedInImage     func() bool
+	heartbeatInterval   time.Duration
+	sessionTimeout      time.Duration
+	registrationTimeout time.Duration // applies to the first registration only
+	dirFailureTimeout   time.Duration // how long reporting a failed directory may take
+	onCaughtUp          func()
+	onFault             func(error)
+
+	epoch       atomic.Int64
+	firstEpoch  atomic.Int64 // of this incarnation's first registration
+	sharedState atomic.Int32 // a copy of state for other goroutines
+	// lastHeartbeat is the monotonic time of the last successful heartbeat response, and fenced is
+	// that response's IsFenced.
+	lastHeartbeat atomic.Int64
+	fenced        atomic.Bool
+
+	// The fields below are owned by the queue.
+	state               State
+	readyToUnfence      bool // heartbeats ask the controller to unfence the broker
+	registered          bool // the controller is believed to have this incarnation's registration
+	everRegistered      bool
+	inFlight            bool
+	sendAgain           bool   // the next request follows the in-flight one without a delay
+	failures            int    // consecutive
+	lastFailure         string // the error last logged, so that retries do not repeat it
+	loggedRecovery      bool
+	gotShutdownResponse bool               // the controller has responded to a shutdown request
+	offlineDirs         map[uuid.UUID]bool // true once the controller has acknowledged the failure
+	timer               env.Timer          // sends the next request
+	registrationTimer   env.Timer
+	shutdownTimer       env.Timer
+	silenceTimer        env.Timer
+	onRunning           func(error) // nil once called
+	onStopped           []func()
+}
+
+// New returns a Manager in state NotRunning.
+func New(o Options) *Manager {
+	id := o.Config.NodeID
+	l := &Manager{
+		env: o.Env, queue: o.Env.NewQueue("broker-lifecycle"), channel: o.Channel,
+		id: id, clusterID: o.ClusterID, incarnation: o.IncarnationID, previousEpoch: o.PreviousEpoch,
+		endpoints: o.Advertised, logDirs: slices.Clone(o.LogDirs), cordonedDirs: o.CordonedLogDirs,
+		metadataOffset: o.MetadataOffset, onCaughtUp: o.OnCaughtUp, onFault: o.OnFault,
+
+		offlineDirs:         map[uuid.UUID]bool{},
+		features:            metadata.Supported(o.Config.Bool("unstable.feature.versions.enable")),
+		heartbeatInterval:   millis(o.Config, "broker.heartbeat.interval.ms"),
+		sessionTimeout:      millis(o.Config, "broker.session.timeout.ms"),
+		registrationTimeout: millis(o.Config, "initial.broker.registration.timeout.ms"),
+		dirFailureTimeout:   millis(o.Config, "log.dir.failure.timeout.ms"),
+	}
+	l.cordoningSupported = func() bool { return o.Image().Features.MetadataVersion().CordonedLogDirs() }
+	l.registeredIncarnation = func() uuid.UUID {
+		if registration := o.Image().Cluster.Broker(id); registration != nil {
+			return registration.IncarnationID
+		}
+		return uuid.Zero
+	}
+	l.unfencedInImage = func() bool {
+		registration := o.Image().Cluster.Broker(id)
+		return registration != nil && !registration.Fenced
+	}
+	if rack, ok := o.Config.Lookup("broker.rack"); ok {
+		l.rack = &rack
+	}
+	slices.SortFunc(l.logDirs, uuid.UUID.Compare)
+	l.epoch.Store(-1)
+	return l
+}
+
+func millis(c *config.Node, key string) time.Duration {
+	return time.Duration(c.Long(key)) * time.Millisecond
+}
+
+// Epoch returns the broker epoch of the latest registration, or -1 before the first.
+func (l *Manager) Epoch() int64 { return l.epoch.Load() }
+
+// State returns the broker's current state.
+func (l *Manager) State() State { return State(l.sharedState.Load()) }
+
+// NotReady returns nil if the broker is registered, caught up and unfenced, or else the reason.
+func (l *Manager) NotReady() error {
+	silent := l.env.Monotonic() - time.Duration(l.lastHeartbeat.Load())
+	switch state := l.State(); {
+	case state == Starting && l.epoch.Load() < 0:
+		return errors.New("the broker is not registered yet: no active controller has accepted it")
+	case state == Starting:
+		return fmt.Errorf("the broker is catching up with the metadata log, now at offset %d", l.metadataOffset())
+	case state != Running:
+		return fmt.Errorf("the broker is in the state %s", state)
+	case silent > l.sessionTimeout:
+		return fmt.Errorf("no controller has answered the broker's heartbeats for %v, so it is fenced or will be", silent.Round(time.Second))
+	case l.fenced.Load():
+		return errors.New("the broker is fenced")
+	}
+	return nil
+}
+
+func (l *Manager) setState(s State) {
+	l.state = s
+	l.sharedState.Store(int32(s))
+}
+
+// Start begins registration. It calls onRunning once, on the Manager's queue: with nil when the
+// broker reaches Running, or with the reason why it never will.
+func (l *Manager) Start(onRunning func(error)) {
+	l.queue.Post("start", func() {
+		if l.state != NotRunning {
+			onRunning(errors.New("the broker has already been started"))
+			return
+		}
+		l.onRunning = onRunning
+		l.setState(Starting)
+		l.registrationTimer = l.queue.After(l.registrationTimeout, "initial registration timeout", func() {
+			if !l.everRegistered {
+				err := fmt.Errorf("%w (%v)", errRegistrationTimeout, l.registrationTimeout)
+				if l.lastFailure != "" {
+					err = fmt.Errorf("%w: %s", err, l.lastFailure)
+				}
+				l.env.Logger().Error("Gave up registering; check that the controllers are running and reachable",
+					"broker", l.id, "error", err)
+				l.stop(err)
+			}
+		})
+		l.sendNext()
+		l.env.Logger().Debug("Starting broker", "broker", l.id, "incarnation", l.incarnation, "cluster", l.clusterID)
+	})
+}
+
+// SetReadyToUnfence makes the heartbeats ask the controller to unfence the broker.
+func (l *Manager) SetReadyToUnfence() {
+	l.queue.Post("ready to unfence", func() {
+		l.readyToUnfence = true
+		l.schedule(0)
+	})
+}
+
+// HeartbeatNow sends the next heartbeat at once. After a lost connection or a controller failover,
+// this shows the active controller that this incarnation is alive.
+func (l *Manager) HeartbeatNow() {
+	l.queue.Post("heartbeat now", func() {
+		if l.registered && !l.inFlight {
+			l.schedule(0)
+		}
+	})
+}
+
+// ForgetCleanShutdown makes the broker register without its previous epoch. Call it before Start.
+func (l *Manager) ForgetCleanShutdown() {
+	l.queue.Post("forget clean shutdown", func() { l.previousEpoch = -1 })
+}
+
+// resendRegistration registers the same incarnation again, with its current directories.
+func (l *Manager) resendRegistration() {
+	l.queue.Post("resend registration", func() {
+		l.registered = false
+		l.schedule(0)
+	})
+}
+
+// DirectoryOffline reports a failed log directory. Its partitions get no new leaders until the
+// controller knows, so a broker that cannot report it within log.dir.failure.timeout.ms exits.
+func (l *Manager) DirectoryOffline(dir uuid.UUID) {
+	l.queue.Post("offline log directory", func() {
+		l.offlineDirs[dir] = false
+		l.queue.After(l.dirFailureTimeout, "log directory failure timeout", func() {
+			if !l.offlineDirs[dir] && l.onFault != nil {
+				l.onFault(fmt.Errorf("log directory %s failed and no controller acknowledged that within "+
+					"log.dir.failure.timeout.ms; the broker stops so that its partitions get new leaders", dir))
+			}
+		})
+		if l.registered {
+			l.schedule(0)
+		}
+	})
+}
+
+// CordonDirectories reports the log directories that take no new replicas, if the set changed.
+func (l *Manager) CordonDirectories(dirs []uuid.UUID) {
+	l.queue.Post("cordoned log directories", func() {
+		if slices.Equal(dirs, l.cordonedDirs) {
+			return
+		}
+		l.cordonedDirs = dirs
+		if l.registered {
+			l.schedule(0)
+		}
+	})
+}
+
+// Shutdown starts a controlled shutdown: it asks the controller to move the broker's leaderships
+// away. It calls done once, when the controller has finished or after timeout (0 for no limit).
+func (l *Manager) Shutdown(timeout time.Duration, done func()) {
+	l.queue.Post("controlled shutdown", func() {
+		if l.state == ShuttingDown {
+			done()
+			return
+		}
+		l.onStopped = append(l.onStopped, done)
+		switch l.state {
+		case PendingControlledShutdown: // already under way
+		case Running:
+			l.env.Logger().Info("Starting controlled shutdown", "broker", l.id)
+			l.setState(PendingControlledShutdown)
+			if timeout > 0 {
+				l.shutdownTimer = l.queue.After(timeout, "controlled shutdown timeout", func() {
+					l.env.Logger().Warn("Controlled shutdown timed out; partitions led here are unavailable until the broker is fenced",
+						"broker", l.id, "timeout", timeout)
+					l.stop(nil)
+				})
+			}
+			l.stopIfControllerSilent(l.env.Monotonic())
+			l.schedule(0)
+		default:
+			l.env.Logger().Info("Stopping without controlled shutdown", "broker", l.id,
+				"reason", "the broker is not running yet", "state", l.state.String())
+			l.stop(nil)
+		}
+	})
+}
+
+// stopIfControllerSilent abandons a controlled shutdown once no controller has responded for a
+// whole session since waitStart. A controller elected later fences the broker and moves its
+// leaderships. The last nodes of a cluster stop this way.
+func (l *Manager) stopIfControllerSilent(waitStart time.Duration) {
+	silent := l.env.Monotonic() - max(waitStart, time.Duration(l.lastHeartbeat.Load()))
+	if silent >= l.sessionTimeout {
+		l.env.Logger().Info("Stopping without controlled shutdown", "broker", l.id,
+			"reason", "no active controller", "waited", silent.Round(time.Millisecond))
+		l.stop(nil)
+		return
+	}
+	l.silenceTimer = l.queue.After(l.sessionTimeout-silent, "controller silence", func() { l.stopIfControllerSilent(waitStart) })
+}
+
+// stop enters ShuttingDown, notifies all waiters and closes the queue.
+func (l *Manager) stop(reason error) {
+	if l.state == ShuttingDown {
+		return
+	}
+	l.env.Logger().Debug("Stopping heartbeats", "broker", l.id, "state", l.state.String())
+	l.setState(ShuttingDown)
+	for _, t := range []env.Timer{l.timer, l.registrationTimer, l.shutdownTimer, l.silenceTimer} {
+		if t != nil {
+			t.Stop()
+		}
+	}
+	if reason == nil {
+		reason = errors.New("the broker is shutting down")
+	}
+	l.notifyRunning(reason)
+	for _, done := range l.onStopped {
+		done()
+	}
+	l.onStopped = nil
+	l.queue.Close(nil)
+}
+
+func (l *Manager) notifyRunning(err error) {
+	if l.onRunning != nil {
+		l.onRunning(err)
+		l.onRunning = nil
+	}
+}

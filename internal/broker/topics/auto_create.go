@@ -1,0 +1,126 @@
+package topics
+
+import (
+	"strconv"
+	"sync"
+
+	"github.com/ottla-io/ottla/internal/broker/channel"
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/coordinator/txn"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/logattr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// AutoCreator asks the controller to create the topics that clients or coordinators need (Kafka's
+// AutoTopicCreationManager). Concurrent requests for one topic lead to a single CreateTopics.
+type AutoCreator struct {
+	env        env.Env
+	cfg        *config.Node
+	controller channel.Sender
+	image      func() *image.Image
+
+	mu       sync.Mutex
+	inFlight map[string]struct{}
+}
+
+// NewAutoCreator returns an AutoCreator that takes its defaults from cfg and the current image.
+func NewAutoCreator(e env.Env, cfg *config.Node, controller channel.Sender, img func() *image.Image) *AutoCreator {
+	return &AutoCreator{env: e, cfg: cfg, controller: controller, image: img, inFlight: map[string]struct{}{}}
+}
+
+// Create requests topics with legal names and does not wait: clients retry until the topics exist.
+// ctx is the client request that needs them, or nil if the broker itself does.
+func (c *AutoCreator) Create(ctx *rpc.Context, names ...string) {
+	req := protocol.NewCreateTopicsRequest()
+	req.TimeoutMs = int32(c.cfg.Int("request.timeout.ms"))
+	var requested []string
+	c.mu.Lock()
+	for _, name := range names {
+		if _, ok := c.inFlight[name]; !ok {
+			c.inFlight[name] = struct{}{}
+			req.Topics = append(req.Topics, c.creatableTopic(name))
+			requested = append(requested, name)
+		}
+	}
+	c.mu.Unlock()
+	if len(requested) == 0 {
+		return
+	}
+	c.controller.Send(ctx, req, 7, func(resp protocol.Response, err error) {
+		c.mu.Lock()
+		for _, name := range requested {
+			delete(c.inFlight, name)
+		}
+		c.mu.Unlock()
+		if err != nil {
+			c.env.Logger().Debug("Automatic topic creation failed", "topics", logattr.List(requested), "error", err)
+			return
+		}
+		if r, ok := resp.(*protocol.CreateTopicsResponse); ok {
+			c.logResults(r)
+		}
+	})
+}
+
+// logResults logs failures at DEBUG only, because clients repeat their requests many times a second.
+func (c *AutoCreator) logResults(resp *protocol.CreateTopicsResponse) {
+	var created []string
+	for _, t := range resp.Topics {
+		if t.ErrorCode == kerr.None {
+			created = append(created, t.Name)
+		} else {
+			c.env.Logger().Debug("Automatic topic creation failed", "topic", t.Name, "error", kerr.FromCode(t.ErrorCode))
+		}
+	}
+	if len(created) > 0 {
+		c.env.Logger().Info("Created topics on first use", "topics", logattr.List(created))
+	}
+}
+
+// creatableTopic returns a topic's partition count, replication factor and configs.
+func (c *AutoCreator) creatableTopic(name string) protocol.CreateTopicsRequestCreatableTopic {
+	t := protocol.NewCreateTopicsRequestCreatableTopic()
+	t.Name = name
+	layers := c.image().Configs.Layers(c.cfg)
+	number := func(key string) int64 {
+		v, _ := layers.Lookup(key)
+		n, _ := strconv.ParseInt(v, 10, 64)
+		return n
+	}
+	set := func(key, value string) {
+		t.Configs = append(t.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: key, Value: &value})
+	}
+	switch name {
+	case group.OffsetsTopic:
+		t.NumPartitions = int32(number("offsets.topic.num.partitions"))
+		t.ReplicationFactor = int16(number("offsets.topic.replication.factor"))
+		set("cleanup.policy", "compact")
+		set("segment.bytes", strconv.FormatInt(number("offsets.topic.segment.bytes"), 10))
+		set("compression.type", "producer")
+	case txn.StateTopic:
+		t.NumPartitions = int32(number("transaction.state.log.num.partitions"))
+		t.ReplicationFactor = int16(number("transaction.state.log.replication.factor"))
+		set("unclean.leader.election.enable", "false")
+		set("compression.type", "uncompressed")
+		set("cleanup.policy", "compact")
+		set("min.insync.replicas", strconv.FormatInt(number("transaction.state.log.min.isr"), 10))
+		set("segment.bytes", strconv.FormatInt(number("transaction.state.log.segment.bytes"), 10))
+	case share.StateTopic:
+		t.NumPartitions = int32(number("share.coordinator.state.topic.num.partitions"))
+		t.ReplicationFactor = int16(number("share.coordinator.state.topic.replication.factor"))
+		set("cleanup.policy", "delete")
+		set("compression.type", "producer")
+		set("segment.bytes", strconv.FormatInt(number("share.coordinator.state.topic.segment.bytes"), 10))
+		set("retention.ms", "-1")
+		set("min.insync.replicas", strconv.FormatInt(number("share.coordinator.state.topic.min.isr"), 10))
+	default:
+		t.NumPartitions, t.ReplicationFactor = int32(number("num.partitions")), int16(number("default.replication.factor"))
+	}
+	return t
+}
