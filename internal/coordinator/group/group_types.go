@@ -4,6 +4,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/consumer"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/group/recordtype"
 	"github.com/ottla-io/ottla/internal/coordinator/group/sharegroup"
 	"github.com/ottla-io/ottla/internal/coordinator/group/streams"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -128,44 +129,19 @@ func withNewGroup[G protocolGroup](s *shard, id string, kind groupType, fn func(
 	return err
 }
 
-// Record types of __consumer_offsets: the first two bytes of a key.
-const (
-	keyLegacyOffset              int16 = 0
-	keyOffset                    int16 = 1
-	keyClassicGroup              int16 = 2
-	keyConsumerGroup             int16 = 3
-	keyConsumerPartitions        int16 = 4
-	keyConsumerMember            int16 = 5
-	keyConsumerTargetMetadata    int16 = 6
-	keyConsumerTargetMember      int16 = 7
-	keyConsumerCurrentAssignment int16 = 8
-	keyShareMember               int16 = 10
-	keyShareGroup                int16 = 11
-	keyShareTargetMetadata       int16 = 12
-	keyShareTargetMember         int16 = 13
-	keyShareCurrentAssignment    int16 = 14
-	keyShareStatePartitions      int16 = 15
-	keyConsumerRegex             int16 = 16
-	keyStreamsGroup              int16 = 17
-	keyStreamsMember             int16 = 19
-	keyStreamsTargetMetadata     int16 = 20
-	keyStreamsTargetMember       int16 = 21
-	keyStreamsCurrentAssignment  int16 = 22
-	keyStreamsTopology           int16 = 23
-)
-
 // groupTypeOf returns the protocol that a record type belongs to, or false for an unknown record
 // type.
 func groupTypeOf(key int16) (groupType, bool) {
 	switch key {
-	case keyConsumerGroup, keyConsumerPartitions, keyConsumerMember, keyConsumerTargetMetadata, keyConsumerTargetMember,
-		keyConsumerCurrentAssignment, keyConsumerRegex:
+	case recordtype.ConsumerGroup, recordtype.ConsumerPartitions, recordtype.ConsumerMember,
+		recordtype.ConsumerTargetMetadata, recordtype.ConsumerTargetMember, recordtype.ConsumerCurrentAssignment,
+		recordtype.ConsumerRegex:
 		return consumerType, true
-	case keyShareMember, keyShareGroup, keyShareTargetMetadata, keyShareTargetMember, keyShareCurrentAssignment,
-		keyShareStatePartitions:
+	case recordtype.ShareMember, recordtype.ShareGroup, recordtype.ShareTargetMetadata,
+		recordtype.ShareTargetMember, recordtype.ShareCurrentAssignment, recordtype.ShareStatePartitions:
 		return shareType, true
-	case keyStreamsGroup, keyStreamsMember, keyStreamsTargetMetadata, keyStreamsTargetMember, keyStreamsCurrentAssignment,
-		keyStreamsTopology:
+	case recordtype.StreamsGroup, recordtype.StreamsMember, recordtype.StreamsTargetMetadata,
+		recordtype.StreamsTargetMember, recordtype.StreamsCurrentAssignment, recordtype.StreamsTopology:
 		return streamsType, true
 	}
 	return classicType, false
@@ -188,7 +164,8 @@ func (s *shard) replayAssigned(kind groupType, recordType int16, key *wire.Decod
 	case !exists:
 		g = s.newAssignedGroup(id, kind)
 		s.groups[id] = g
-	case value == nil && (recordType == keyConsumerGroup || recordType == keyShareGroup || recordType == keyStreamsGroup):
+	case value == nil &&
+		(recordType == recordtype.ConsumerGroup || recordType == recordtype.ShareGroup || recordType == recordtype.StreamsGroup):
 		delete(s.groups, id)
 		return nil
 	}

@@ -120,12 +120,7 @@ func (s *shard) describe(id string, version int16) protocol.DescribeGroupsRespon
 	if !ok {
 		d.GroupState = dead.String()
 		if version >= 6 {
-			d.ErrorCode = kerr.GroupIdNotFound.Code
-			message := "Group " + id + " not found."
-			if s.groups[id] != nil {
-				message = "Group " + id + " is not a classic group."
-			}
-			d.ErrorMessage = new(coordinator.Shorten(message))
+			d.ErrorCode, d.ErrorMessage = coordinator.ErrorFields(s.notFound(id, classicType))
 		}
 		return d
 	}

@@ -3,6 +3,7 @@ package group
 import (
 	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/group/recordtype"
 )
 
 // Estimated memory of a group's parts, excluding their names and contents.
@@ -105,7 +106,7 @@ func (s *shard) admitJoin(r *joinRequest) error {
 			return s.admitGrowth(size-protocolBytes(m.protocols), r.requester)
 		}
 	case *assignedGroup:
-		if _, member := g.recordSizes[recordName{keyConsumerMember, r.memberID}]; member {
+		if _, member := g.recordSizes[recordName{recordtype.ConsumerMember, r.memberID}]; member {
 			return s.admitGrowth(size, r.requester)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/recordtype"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
@@ -63,14 +64,14 @@ func groupKey(id string) []byte { return coordinator.EncodeKey(&protocol.GroupMe
 // replay applies one record of the log. It skips unknown record types, which a newer release has
 // written and may need again.
 func (s *shard) replay(recordOffset, producerID int64, key, value []byte) error {
-	if len(key) >= 2 && key[0] == 0 && (int16(key[1]) == keyOffset || int16(key[1]) == keyLegacyOffset) {
+	if len(key) >= 2 && key[0] == 0 && (int16(key[1]) == recordtype.Offset || int16(key[1]) == recordtype.LegacyOffset) {
 		return s.replayOffset(recordOffset, producerID, key[2:], value)
 	}
 	recordType, d, err := coordinator.SplitKey(key)
 	if err != nil {
 		return err
 	}
-	if recordType == keyClassicGroup {
+	if recordType == recordtype.ClassicGroup {
 		var k protocol.GroupMetadataKey
 		if err := k.Decode(d, 0); err != nil {
 			return err

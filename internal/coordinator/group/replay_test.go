@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
+	"github.com/ottla-io/ottla/internal/coordinator/group/recordtype"
 	"github.com/ottla-io/ottla/internal/coordinator/memlog"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -142,7 +143,7 @@ func TestKafkasBytes(t *testing.T) {
 		}
 		dec.Release()
 	}
-	if kinds[keyOffset] == 0 || kinds[keyClassicGroup] == 0 {
+	if kinds[recordtype.Offset] == 0 || kinds[recordtype.ClassicGroup] == 0 {
 		t.Errorf("compared only %v", kinds)
 	}
 }
@@ -158,7 +159,7 @@ func rewrite(t *testing.T, key, value []byte) (coordinator.Record, bool) {
 			t.Fatal(err)
 		}
 		switch int16(binary.BigEndian.Uint16(key)) {
-		case keyOffset:
+		case recordtype.Offset:
 			var k protocol.OffsetCommitKey
 			if err := k.Decode(wire.NewDecoder(key[2:]), 0); err != nil {
 				t.Fatal(err)
@@ -168,7 +169,7 @@ func rewrite(t *testing.T, key, value []byte) (coordinator.Record, bool) {
 			} else {
 				got, found = offsetTombstone(k.Group, k.Topic, k.Partition), true
 			}
-		case keyClassicGroup:
+		case recordtype.ClassicGroup:
 			for _, g := range s.sortedGroups() {
 				got, found = groupRecord(g.(*classicGroup), nil), true
 			}
@@ -193,21 +194,21 @@ func TestForeignRecords(t *testing.T) {
 	add := func(k []byte, m coordinator.Message, version int16) {
 		b.Append(1, k, coordinator.EncodeValue(m, version))
 	}
-	add(key(keyShareMember, "share-0", "m1"), protocol.NewShareGroupMemberMetadataValue(), 0)
+	add(key(recordtype.ShareMember, "share-0", "m1"), protocol.NewShareGroupMemberMetadataValue(), 0)
 	share := protocol.NewShareGroupMetadataValue()
 	share.Epoch = 4
-	add(key(keyShareGroup, "share-0"), share, 0)
+	add(key(recordtype.ShareGroup, "share-0"), share, 0)
 	streams := protocol.NewStreamsGroupMetadataValue()
 	streams.Epoch = 2
-	add(key(keyStreamsGroup, "streams-0"), streams, 0)
-	add(key(keyStreamsMember, "streams-0", "m1"), protocol.NewStreamsGroupMemberMetadataValue(), 0)
-	add(key(keyStreamsTopology, "streams-0"), protocol.NewStreamsGroupTopologyValue(), 0)
+	add(key(recordtype.StreamsGroup, "streams-0"), streams, 0)
+	add(key(recordtype.StreamsMember, "streams-0", "m1"), protocol.NewStreamsGroupMemberMetadataValue(), 0)
+	add(key(recordtype.StreamsTopology, "streams-0"), protocol.NewStreamsGroupTopologyValue(), 0)
 	cm := protocol.NewConsumerGroupMemberMetadataValue()
 	cm.SubscribedTopicNames = []string{"t"}
-	add(key(keyConsumerGroup, "co"), &protocol.ConsumerGroupMetadataValue{Epoch: 3}, 0)
-	add(key(keyConsumerMember, "co", "m1"), cm, 0)
-	add(key(keyConsumerTargetMetadata, "co"), &protocol.ConsumerGroupTargetAssignmentMetadataValue{AssignmentEpoch: 3}, 0)
-	add(key(keyConsumerCurrentAssignment, "co", "m1"), &protocol.ConsumerGroupCurrentMemberAssignmentValue{MemberEpoch: 2}, 0)
+	add(key(recordtype.ConsumerGroup, "co"), &protocol.ConsumerGroupMetadataValue{Epoch: 3}, 0)
+	add(key(recordtype.ConsumerMember, "co", "m1"), cm, 0)
+	add(key(recordtype.ConsumerTargetMetadata, "co"), &protocol.ConsumerGroupTargetAssignmentMetadataValue{AssignmentEpoch: 3}, 0)
+	add(key(recordtype.ConsumerCurrentAssignment, "co", "m1"), &protocol.ConsumerGroupCurrentMemberAssignmentValue{MemberEpoch: 2}, 0)
 	b.Append(1, key(99, "future"), []byte{0, 9, 1, 2, 3})
 	b.Append(1, key(99, "future"), nil)
 	add(offsetKey("co", "t", 1), &protocol.OffsetCommitValue{Offset: 7, LeaderEpoch: 1, Metadata: "v0", CommitTimestamp: 5}, 0)

@@ -12,9 +12,9 @@ import (
 )
 
 // Record types of __share_group_state.
-const (
-	snapshotType = 0
-	updateType   = 1
+var (
+	snapshotType = new(protocol.ShareSnapshotKey).RecordKey()
+	updateType   = new(protocol.ShareUpdateKey).RecordKey()
 )
 
 // entry is a key's latest snapshot with the updates since then merged in.

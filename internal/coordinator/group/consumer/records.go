@@ -6,45 +6,35 @@ import (
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/group/recordtype"
 	"github.com/ottla-io/ottla/internal/protocol"
-)
-
-// Record types of a consumer group.
-const (
-	groupType       = 3
-	partitionsType  = 4 // written by Kafka 4.0 only
-	memberType      = 5
-	targetEpochType = 6
-	targetType      = 7
-	currentType     = 8
-	regexType       = 16
 )
 
 // Replay applies a record. name is the member id or the regular expression in its key.
 func (g *Group) Replay(recordType int16, name string, value []byte) error {
 	switch recordType {
-	case groupType:
+	case recordtype.ConsumerGroup:
 		return coordinator.ReplayValue(value, func(v *protocol.ConsumerGroupMetadataValue) { g.Epoch, g.Hash = v.Epoch, v.MetadataHash })
-	case memberType:
+	case recordtype.ConsumerMember:
 		return coordinator.ReplayValue(value, func(v *metadata) { g.replayMember(name, v) })
-	case targetEpochType:
+	case recordtype.ConsumerTargetMetadata:
 		return coordinator.ReplayValue(value, func(v *protocol.ConsumerGroupTargetAssignmentMetadataValue) {
 			if g.TargetEpoch, g.TargetTimeMs = -1, 0; v != nil {
 				g.TargetEpoch, g.TargetTimeMs = v.AssignmentEpoch, v.AssignmentTimestamp
 			}
 		})
-	case targetType:
+	case recordtype.ConsumerTargetMember:
 		return coordinator.ReplayValue(value, func(v *protocol.ConsumerGroupTargetAssignmentMemberValue) { g.replayTarget(name, v) })
-	case currentType:
+	case recordtype.ConsumerCurrentAssignment:
 		return coordinator.ReplayValue(value, func(v *protocol.ConsumerGroupCurrentMemberAssignmentValue) { g.ReplayCurrent(name, currentOf(v)) })
-	case regexType:
+	case recordtype.ConsumerRegex:
 		return coordinator.ReplayValue(value, func(v *resolution) {
 			if delete(g.resolved, name); v != nil {
 				slices.Sort(v.Topics)
 				g.resolved[name] = v
 			}
 		})
-	case partitionsType: // the metadata hash has replaced it
+	case recordtype.ConsumerPartitions: // the metadata hash has replaced it
 	}
 	return nil
 }

@@ -31,7 +31,7 @@ type Heartbeat struct {
 func (h Heartbeat) Validate(groupID string, rackID *string) error {
 	for i, field := range []*string{&h.MemberID, &groupID, h.InstanceID, rackID} {
 		if field != nil && strings.TrimSpace(*field) == "" {
-			return coordinator.InvalidRequest([]string{"MemberId", "GroupId", "InstanceId", "RackId"}[i] + " must not be empty.")
+			return coordinator.InvalidRequest([]string{"MemberId", "GroupId", "InstanceId", "RackId"}[i] + " is blank; send a value.")
 		}
 	}
 	if h.Epoch < StaticLeaveEpoch || h.Epoch == StaticLeaveEpoch && h.InstanceID == nil {

@@ -3,17 +3,8 @@ package sharegroup
 import (
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/group/recordtype"
 	"github.com/ottla-io/ottla/internal/protocol"
-)
-
-// Record types of a share group.
-const (
-	memberType      = 10
-	groupType       = 11
-	targetEpochType = 12
-	targetType      = 13
-	currentType     = 14
-	partitionsType  = 15
 )
 
 type (
@@ -43,25 +34,25 @@ func assignmentOf[T topicPartitions](topics []T) (a assignment) {
 
 // Replay applies a record. id is the member id in its key.
 func (g *Group) Replay(recordType int16, id string, value []byte) error {
-	g.settled = g.settled && recordType == currentType
+	g.settled = g.settled && recordType == recordtype.ShareCurrentAssignment
 	switch recordType {
-	case groupType:
+	case recordtype.ShareGroup:
 		return coordinator.ReplayValue(value, func(v *protocol.ShareGroupMetadataValue) { g.Epoch, g.Hash = v.Epoch, v.MetadataHash })
-	case memberType:
+	case recordtype.ShareMember:
 		return coordinator.ReplayValue(value, func(v *metadata) { g.ReplayMember(id, v) })
-	case targetEpochType:
+	case recordtype.ShareTargetMetadata:
 		return coordinator.ReplayValue(value, func(v *protocol.ShareGroupTargetAssignmentMetadataValue) {
 			if g.TargetEpoch, g.TargetTimeMs = -1, 0; v != nil {
 				g.TargetEpoch, g.TargetTimeMs = v.AssignmentEpoch, v.AssignmentTimestamp
 			}
 		})
-	case targetType:
+	case recordtype.ShareTargetMember:
 		return coordinator.ReplayValue(value, func(v *protocol.ShareGroupTargetAssignmentMemberValue) {
 			if delete(g.Targets, id); v != nil {
 				g.Targets[id] = assignmentOf(v.TopicPartitions)
 			}
 		})
-	case currentType:
+	case recordtype.ShareCurrentAssignment:
 		return coordinator.ReplayValue(value, func(v *protocol.ShareGroupCurrentMemberAssignmentValue) {
 			var c *membership.Current
 			if v != nil {
@@ -69,7 +60,7 @@ func (g *Group) Replay(recordType int16, id string, value []byte) error {
 			}
 			g.ReplayCurrent(id, c)
 		})
-	case partitionsType:
+	case recordtype.ShareStatePartitions:
 		return coordinator.ReplayValue(value, g.replayInventory)
 	}
 	return nil

@@ -3,17 +3,8 @@ package streams
 import (
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator/group/recordtype"
 	"github.com/ottla-io/ottla/internal/protocol"
-)
-
-// Record types of a streams group.
-const (
-	groupType       = 17
-	memberType      = 19
-	targetEpochType = 20
-	targetType      = 21
-	currentType     = 22
-	topologyType    = 23
 )
 
 type (
@@ -40,17 +31,17 @@ func fromRoles[T any](memberEpoch int32, convert func(T) membership.Run, lists .
 // Replay applies a record. id is the member id in its key.
 func (g *Group) Replay(recordType int16, id string, value []byte) error {
 	switch recordType {
-	case groupType:
+	case recordtype.StreamsGroup:
 		return coordinator.ReplayValue(value, func(v *protocol.StreamsGroupMetadataValue) { g.stored, g.Epoch, g.Hash = *v, v.Epoch, v.MetadataHash })
-	case memberType:
+	case recordtype.StreamsMember:
 		return coordinator.ReplayValue(value, func(v *metadata) { g.ReplayMember(id, v) })
-	case targetEpochType:
+	case recordtype.StreamsTargetMetadata:
 		return coordinator.ReplayValue(value, func(v *protocol.StreamsGroupTargetAssignmentMetadataValue) {
 			if g.TargetEpoch, g.TargetTimeMs = -1, 0; v != nil {
 				g.TargetEpoch, g.TargetTimeMs = v.AssignmentEpoch, v.AssignmentTimestamp
 			}
 		})
-	case targetType:
+	case recordtype.StreamsTargetMember:
 		return coordinator.ReplayValue(value, func(v *protocol.StreamsGroupTargetAssignmentMemberValue) {
 			if delete(g.Targets, id); v != nil {
 				run := func(t targetTasks) membership.Run {
@@ -59,9 +50,9 @@ func (g *Group) Replay(recordType int16, id string, value []byte) error {
 				g.Targets[id] = fromRoles(0, run, v.ActiveTasks, v.StandbyTasks, v.WarmupTasks)
 			}
 		})
-	case currentType:
+	case recordtype.StreamsCurrentAssignment:
 		return coordinator.ReplayValue(value, func(v *protocol.StreamsGroupCurrentMemberAssignmentValue) { g.ReplayCurrent(id, currentOf(v)) })
-	case topologyType:
+	case recordtype.StreamsTopology:
 		return coordinator.ReplayValue(value, func(v *topology) { g.topology, g.layout = v, nil })
 	}
 	return nil
