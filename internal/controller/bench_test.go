@@ -43,6 +43,8 @@ func loaded(tb testing.TB, brokers, topics int) *worldBase {
 	return w
 }
 
+type createTopic = protocol.CreateTopicsRequestCreatableTopic
+
 var rpcContext = rpc.Context{APIVersion: 7, Listener: "PLAINTEXT"}
 
 // forgetLog is for those who do not look at the log, which is larger than the state.

@@ -1,204 +1,175 @@
 package controller
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/controller/replication"
+	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/registration"
+	"github.com/ottla-io/ottla/internal/timeline"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// history is what a test remembers of partitions and topic ids to see that epochs only grow and no id comes twice (I7).
+// history remembers committed epochs and topic ids, to check that epochs never decrease and that a
+// deleted topic's id never returns (I7).
 type history struct {
-	epochs map[topicPartition][2]int32
-	gone   map[uuid.UUID]bool
-	seen   map[uuid.UUID]bool
-	broker map[int32]int64
+	epochs        map[partitionKey]partitionEpochs
+	brokerEpochs  map[int32]int64
+	seenTopics    map[uuid.UUID]bool
+	deletedTopics map[uuid.UUID]bool
 }
+
+type partitionKey struct {
+	topicID uuid.UUID
+	id      int32
+}
+
+type partitionEpochs struct{ leader, partition int32 }
 
 func newHistory() *history {
-	return &history{map[topicPartition][2]int32{}, map[uuid.UUID]bool{}, map[uuid.UUID]bool{}, map[int32]int64{}}
+	return &history{map[partitionKey]partitionEpochs{}, map[int32]int64{}, map[uuid.UUID]bool{}, map[uuid.UUID]bool{}}
 }
 
-// check looks at I7 for every partition, and at every index against a naive version made from the partitions.
+// check verifies I7 for every partition, and the managers' indexes. It remembers the state only if
+// committed is set, because uncommitted state may be reverted.
 func (h *history) check(t testing.TB, s *state, committed bool) {
 	t.Helper()
-	var bad []string
-	say := func(format string, args ...any) { bad = append(bad, fmt.Sprintf(format, args...)) }
-	want := newIndexes()
-	now := map[uuid.UUID]bool{}
-	for id, topic := range s.replication.topics.All() {
-		now[id] = true
-		if byName, ok := s.replication.byName.Get(topic.name); !ok || byName != id {
-			say("topic %s is not found by its name", topic.name)
+	errs := []error{s.checkIndexes()}
+	current := map[uuid.UUID]bool{}
+	for id, topic := range s.replication.Topics() {
+		current[id] = true
+		if h.deletedTopics[id] {
+			errs = append(errs, fmt.Errorf("topic id %s came back", id))
 		}
-		if h.gone[id] {
-			say("topic id %s came back", id)
-		}
-		next := int32(0)
-		for pid, p := range topic.partitions.All() {
-			name := fmt.Sprintf("%s-%d", topic.name, pid)
-			if pid != next {
-				say("%s: partition ids have a gap at %d", name, next)
-			}
-			next++
-			tp := topicPartition{id, pid}
-			h.checkPartition(say, name, tp, p, s, committed)
-			want.add(tp, p)
-		}
+		errs = append(errs, h.checkTopic(s, topic, committed)...)
 	}
-	if s.replication.byName.Len() != len(now) {
-		say("%d names for %d topics", s.replication.byName.Len(), len(now))
-	}
-	if committed {
-		for id := range h.seen {
-			if !now[id] {
-				h.gone[id] = true
-			}
-		}
-		for id := range now {
-			h.seen[id] = true
-		}
-	}
-	if got := indexesOf(s.replication).String(); got != want.String() {
-		say("indexes\n%s\nwant\n%s", got, want)
-	}
-	dirs := map[uuid.UUID]int32{}
-	for id, b := range s.cluster.brokers.All() {
-		if b.epoch < h.broker[id] {
-			say("broker %d: epoch went back from %d to %d", id, h.broker[id], b.epoch)
+	for id, b := range s.cluster.Brokers() {
+		if b.Epoch < h.brokerEpochs[id] {
+			errs = append(errs, fmt.Errorf("broker %d: epoch went back from %d to %d", id, h.brokerEpochs[id], b.Epoch))
 		}
 		if committed {
-			h.broker[id] = b.epoch
+			h.brokerEpochs[id] = b.Epoch
 		}
-		for _, dir := range b.dirs {
-			dirs[dir] = id
-		}
-		if _, ok := s.cluster.registered.Get(id); !ok {
-			say("broker %d: no offset of its registration", id)
-		}
-	}
-	for dir, id := range s.cluster.dirs.All() {
-		if dirs[dir] != id {
-			say("directory %s is said to be broker %d's", dir, id)
-		}
-		delete(dirs, dir)
-	}
-	for dir, id := range dirs {
-		say("directory %s of broker %d is not known", dir, id)
-	}
-	if len(bad) > 0 {
-		t.Fatalf("invariants:\n%s", strings.Join(bad, "\n"))
-	}
-}
-
-func (h *history) checkPartition(say func(string, ...any), name string, tp topicPartition, p *partition, s *state, committed bool) {
-	switch {
-	case !validISR(p.Replicas, p.ISR):
-		say("%s: ISR %v is not a set of replicas %v", name, p.ISR, p.Replicas)
-	case !validISR(p.Replicas, p.ELR):
-		say("%s: ELR %v is not a set of replicas %v", name, p.ELR, p.Replicas)
-	case hasDuplicates(slices.Concat(p.ISR, p.ELR)):
-		say("%s: ISR %v and ELR %v overlap", name, p.ISR, p.ELR)
-	case hasDuplicates(p.Replicas):
-		say("%s: a replica is there twice: %v", name, p.Replicas)
-	case len(p.Directories) != len(p.Replicas):
-		say("%s: %d directories for %d replicas", name, len(p.Directories), len(p.Replicas))
-	case p.Leader != registration.NoLeader && !slices.Contains(p.ISR, p.Leader):
-		say("%s: leader %d is not in ISR %v", name, p.Leader, p.ISR)
-	case len(p.ISR) == 0 && !s.features.elrEnabled():
-		say("%s: ISR is empty without ELR", name)
-	}
-	if b := s.cluster.broker(p.Leader); b != nil && b.fenced && !b.inControlledShutdown {
-		say("%s: leader %d is fenced", name, p.Leader)
-	}
-	if old, ok := h.epochs[tp]; ok && (p.LeaderEpoch < old[0] || p.PartitionEpoch < old[1]) {
-		say("%s: epochs %d, %d went back to %d, %d", name, old[0], old[1], p.LeaderEpoch, p.PartitionEpoch)
 	}
 	if committed {
-		h.epochs[tp] = [2]int32{p.LeaderEpoch, p.PartitionEpoch}
+		for id := range h.seenTopics {
+			if !current[id] {
+				h.deletedTopics[id] = true
+			}
+		}
+		maps.Copy(h.seenTopics, current)
+	}
+	if err := errors.Join(errs...); err != nil {
+		t.Fatalf("invariants:\n%v", err)
 	}
 }
 
-// indexes is the naive version of what replication keeps beside the partitions.
-type indexes struct {
-	led                    map[int32]int
-	leaderless, imbalanced int64
-	reassigned             []topicPartition
-}
-
-func newIndexes() *indexes { return &indexes{led: map[int32]int{}} }
-
-func (x *indexes) add(tp topicPartition, p *partition) {
-	if p.Leader == registration.NoLeader {
-		x.leaderless++
-	} else {
-		x.led[p.Leader]++
+func (h *history) checkTopic(s *state, topic *replication.Topic, committed bool) (errs []error) {
+	next := int32(0)
+	for id, p := range topic.Partitions() {
+		if id != next {
+			errs = append(errs, fmt.Errorf("%s: partition ids have a gap at %d", topic.Name, next))
+		}
+		next++
+		if err := checkPartition(s, p); err != nil {
+			errs = append(errs, fmt.Errorf("%s-%d: %w", topic.Name, id, err))
+		}
+		key, epochs := partitionKey{topic.ID, id}, partitionEpochs{p.LeaderEpoch, p.PartitionEpoch}
+		if old, ok := h.epochs[key]; ok && (epochs.leader < old.leader || epochs.partition < old.partition) {
+			errs = append(errs, fmt.Errorf("%s-%d: epochs went back from %+v to %+v", topic.Name, id, old, epochs))
+		}
+		if committed {
+			h.epochs[key] = epochs
+		}
 	}
-	if !p.HasPreferredLeader() {
-		x.imbalanced++
+	return errs
+}
+
+func checkPartition(s *state, p *registration.Partition) error {
+	leader := s.cluster.Broker(p.Leader)
+	switch {
+	case !registration.ValidISR(p.Replicas, p.ISR):
+		return fmt.Errorf("ISR %v is not a subset of the replicas %v", p.ISR, p.Replicas)
+	case !registration.ValidISR(p.Replicas, p.ELR):
+		return fmt.Errorf("ELR %v is not a subset of the replicas %v", p.ELR, p.Replicas)
+	case registration.HasDuplicates(slices.Concat(p.ISR, p.ELR)):
+		return fmt.Errorf("ISR %v and ELR %v overlap", p.ISR, p.ELR)
+	case registration.HasDuplicates(p.Replicas):
+		return fmt.Errorf("replicas %v have a duplicate", p.Replicas)
+	case len(p.Directories) != len(p.Replicas):
+		return fmt.Errorf("%d directories for %d replicas", len(p.Directories), len(p.Replicas))
+	case p.HasLeader() && !slices.Contains(p.ISR, p.Leader):
+		return fmt.Errorf("leader %d is not in ISR %v", p.Leader, p.ISR)
+	case len(p.ISR) == 0 && !s.features.ELREnabled():
+		return errors.New("the ISR is empty although ELR is disabled")
+	case leader != nil && leader.Fenced && !leader.InControlledShutdown:
+		return fmt.Errorf("leader %d is fenced", p.Leader)
 	}
-	if p.IsReassigning() {
-		x.reassigned = append(x.reassigned, tp)
-	}
+	return nil
 }
 
-func indexesOf(m *replication) *indexes {
-	return &indexes{maps.Collect(m.led.All()), m.leaderless.Get(), m.imbalanced.Get(), slices.Collect(m.reassigned.All())}
+func (s *state) checkIndexes() error {
+	return errors.Join(s.replication.CheckIndexes(), s.cluster.CheckIndexes(), s.acls.CheckIndexes())
 }
 
-func (x *indexes) String() string {
-	return fmt.Sprintln("led", x.led, "leaderless", x.leaderless, "imbalanced", x.imbalanced, "reassigned", x.reassigned)
-}
+// dump prints the whole state in a fixed order, so that equal states have equal dumps (I6).
+func (s *state) dump() string { return s.dumpAfterSnapshot(-1) }
 
-// dump is the whole state as text, in order: two states with the same dump are the same (I6).
-func (s *state) dump() string {
+// dumpAfterSnapshot is dump for a comparison with a state that was loaded from a snapshot. A
+// snapshot gives every registration its own last offset, so earlier offsets are raised to that.
+func (s *state) dumpAfterSnapshot(lastOffset int64) string {
 	var b strings.Builder
-	for name, level := range s.features.levels.All() {
-		fmt.Fprintf(&b, "feature %s %d\n", name, level)
+	levels := s.features.Finalized()
+	for _, name := range sortedKeys(levels) {
+		fmt.Fprintf(&b, "feature %s %d\n", name, levels[name])
 	}
-	for id, br := range s.cluster.brokers.All() {
-		offset, _ := s.cluster.registered.Get(id)
-		fmt.Fprintf(&b, "broker %d at %d: %s\n", id, offset, br)
+	for id, broker := range s.cluster.Brokers() {
+		offset, _ := s.cluster.RegistrationOffset(id)
+		fields, rack := *broker, "null"
+		if broker.Rack != nil {
+			fields.Rack, rack = nil, *broker.Rack // a pointer would print as an address
+		}
+		// A snapshot sorts the features.
+		fields.Features = slices.SortedFunc(slices.Values(broker.Features), func(a, b metadata.RegisterBrokerRecordBrokerFeature) int {
+			return strings.Compare(a.Name, b.Name)
+		})
+		fmt.Fprintf(&b, "broker %d at %d: %+v rack=%s\n", id, max(offset, lastOffset), fields, rack)
 	}
-	for id, n := range s.cluster.controllers.All() {
-		fmt.Fprintf(&b, "controller %d: %+v\n", id, *n)
+	for id, controller := range s.cluster.ControllersAt(timeline.Latest) {
+		fmt.Fprintf(&b, "controller %d: %+v\n", id, *controller)
 	}
-	for name, id := range s.replication.byName.All() {
-		t, _ := s.replication.topics.Get(id)
-		fmt.Fprintf(&b, "topic %s %s\n", name, id)
-		for pid, p := range t.partitions.All() {
-			fmt.Fprintf(&b, "  %d: %s\n", pid, p)
+	for id, topic := range s.replication.Topics() {
+		fmt.Fprintf(&b, "topic %s %s\n", topic.Name, id)
+		for id, p := range topic.Partitions() {
+			fmt.Fprintf(&b, "  %d: %s\n", id, p)
 		}
 	}
-	for key, names := range s.replication.collisions.All() {
-		fmt.Fprintf(&b, "collisions %s %v\n", key, slices.Collect(names.All()))
-	}
-	for r, own := range s.configs.data.All() {
-		for k, v := range own.All() {
-			fmt.Fprintf(&b, "config %s %s=%s\n", r, k, v)
+	for resource, settings := range s.configs.All() {
+		for _, key := range sortedKeys(settings) {
+			fmt.Fprintf(&b, "config %s: %s=%s\n", resource, key, settings[key])
 		}
 	}
-	fmt.Fprintf(&b, "producer ids from %d\n", s.producerIDs.next.Get())
-	for id, r := range s.security.acls.All() {
+	fmt.Fprintf(&b, "producer ids from %d\n", s.producerIDs.Next())
+	for id, r := range s.acls.All() {
 		fmt.Fprintf(&b, "acl %s %+v\n", id, *r)
 	}
-	for x, n := range s.security.bindings.All() {
-		fmt.Fprintf(&b, "binding %+v %d\n", x, n)
+	for _, r := range s.scram.All() {
+		fmt.Fprintf(&b, "scram %+v\n", *r)
 	}
-	for k, r := range s.security.scram.All() {
-		fmt.Fprintf(&b, "scram %v %+v\n", k, *r)
-	}
-	for id, r := range s.tokens.byID.All() {
+	for id, r := range s.tokens.All() {
 		fmt.Fprintf(&b, "token %s %+v\n", id, *r)
 	}
-	for k, v := range s.security.quotas.All() {
-		fmt.Fprintf(&b, "quota %v %g\n", k, v)
+	for key, value := range s.quotas.All() {
+		fmt.Fprintf(&b, "quota %v %g\n", key, value)
 	}
 	fmt.Fprintf(&b, "transaction %d\n", s.transactionStart.Get())
-	b.WriteString(indexesOf(s.replication).String())
+	fmt.Fprintf(&b, "index errors: %v\n", s.checkIndexes())
 	return b.String()
 }
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

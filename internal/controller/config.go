@@ -4,41 +4,43 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/controller/credentials"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Config is what a controller has to be told.
+// Config holds the settings of a controller.
 type Config struct {
 	NodeID    int32
 	ClusterID string
-	// Node is the node's configuration: the settings that topics inherit.
+	// Node is the node's static configuration, from which topics inherit settings.
 	Node *config.Node
-	// Bootstrap are the records of a new cluster, unless the log's folder has a bootstrap snapshot of its own.
+	// Bootstrap holds the first records of a new cluster. A bootstrap snapshot in the metadata
+	// log's directory takes precedence.
 	Bootstrap []metadata.Versioned
 
-	// LocalBroker is the incarnation of the broker in this process, zero if there is none.
+	// LocalBroker is the incarnation id of the broker in this process, or zero.
 	LocalBroker uuid.UUID
 
-	DefaultPartitions        int32
-	DefaultReplicationFactor int16
+	DefaultPartitions        int32         // num.partitions
+	DefaultReplicationFactor int16         // default.replication.factor
 	DeleteTopics             bool          // delete.topic.enable
 	UnstableFeatures         bool          // unstable.feature.versions.enable
-	Session                  time.Duration // broker.session.timeout.ms: after so much silence a broker is fenced
-	EarlyFencing             bool          // ottla.broker.early.fencing.enable: a broker whose process is gone is fenced at once
-	MaxIdle                  time.Duration // metadata.max.idle.interval.ms: a NoOp record each; 0: none
-	BalanceInterval          time.Duration // leader.imbalance.check.interval.seconds; 0: leaders are not balanced
+	SessionTimeout           time.Duration // broker.session.timeout.ms
+	EarlyFencing             bool          // ottla.broker.early.fencing.enable
+	MaxIdle                  time.Duration // metadata.max.idle.interval.ms; 0 disables NoOpRecords
+	BalanceInterval          time.Duration // leader.imbalance.check.interval.seconds; 0 disables balancing
 	UncleanInterval          time.Duration // unclean.leader.election.interval.ms
 
-	ACLs   bool // authorizer.class.name is set: there are ACLs
-	Tokens TokenSettings
+	ACLs   bool // whether authorizer.class.name is set
+	Tokens credentials.TokenConfig
 
-	// SliceChanges is how many partition changes one event of a sliced operation makes; 0 means
-	// the default. Tests and the simulator make it tiny, so that faults interrupt such operations.
+	// SliceChanges overrides operation.DefaultSliceChanges. Tests and the simulator make it tiny,
+	// so that faults interrupt sliced operations.
 	SliceChanges int
 }
 
-// FromNode takes a controller's settings from a node's configuration.
+// FromNode reads a controller's settings from the node's configuration.
 func FromNode(node *config.Node, clusterID string) Config {
 	c := Config{
 		NodeID: node.NodeID, ClusterID: clusterID, Node: node,
@@ -47,12 +49,12 @@ func FromNode(node *config.Node, clusterID string) Config {
 		DefaultReplicationFactor: int16(node.Int("default.replication.factor")),
 		DeleteTopics:             node.Bool("delete.topic.enable"),
 		UnstableFeatures:         node.Bool("unstable.feature.versions.enable"),
-		Session:                  time.Duration(node.Long("broker.session.timeout.ms")) * time.Millisecond,
+		SessionTimeout:           time.Duration(node.Long("broker.session.timeout.ms")) * time.Millisecond,
 		MaxIdle:                  time.Duration(node.Long("metadata.max.idle.interval.ms")) * time.Millisecond,
 		UncleanInterval:          time.Duration(node.Long("unclean.leader.election.interval.ms")) * time.Millisecond,
 		EarlyFencing:             node.Bool("ottla.broker.early.fencing.enable"),
 		ACLs:                     node.String("authorizer.class.name") != "",
-		Tokens:                   tokenSettings(node),
+		Tokens:                   tokenConfig(node),
 	}
 	if node.Bool("auto.leader.rebalance.enable") {
 		c.BalanceInterval = time.Duration(node.Long("leader.imbalance.check.interval.seconds")) * time.Second
@@ -60,16 +62,17 @@ func FromNode(node *config.Node, clusterID string) Config {
 	return c
 }
 
-func tokenSettings(node *config.Node) TokenSettings {
-	return TokenSettings{
-		Secret:      node.String("delegation.token.secret.key"),
-		MaxLifetime: time.Duration(node.Long("delegation.token.max.lifetime.ms")) * time.Millisecond,
-		RenewPeriod: time.Duration(node.Long("delegation.token.expiry.time.ms")) * time.Millisecond,
-		CheckEvery:  time.Duration(node.Long("delegation.token.expiry.check.interval.ms")) * time.Millisecond,
+func tokenConfig(node *config.Node) credentials.TokenConfig {
+	return credentials.TokenConfig{
+		Secret:        node.String("delegation.token.secret.key"),
+		MaxLifetime:   time.Duration(node.Long("delegation.token.max.lifetime.ms")) * time.Millisecond,
+		RenewPeriod:   time.Duration(node.Long("delegation.token.expiry.time.ms")) * time.Millisecond,
+		CheckInterval: time.Duration(node.Long("delegation.token.expiry.check.interval.ms")) * time.Millisecond,
 	}
 }
 
-// DefaultBootstrap are the records of a new cluster at a metadata.version with the features that come with it.
+// DefaultBootstrap returns the first records of a new cluster: the default feature levels for a
+// metadata.version.
 func DefaultBootstrap(v metadata.Version) []metadata.Versioned {
 	var records []metadata.Versioned
 	for i := range metadata.Features {

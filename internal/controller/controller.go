@@ -5,29 +5,32 @@ import (
 	"log/slog"
 	"sync/atomic"
 
+	"github.com/ottla-io/ottla/internal/controller/cluster"
+	"github.com/ottla-io/ottla/internal/controller/earlyfencing"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// Quorum is what a controller needs from raft. Any goroutine.
+// Quorum is the part of raft that a controller uses. Its methods are safe for concurrent use.
 type Quorum interface {
-	// PrepareAppend gives records their offsets as one batch and returns the last one. Nothing is sent before
-	// SchedulePreparedAppend. Errors: raft.ErrNotLeader, raft.ErrEpochFenced, raft.ErrBatchTooLarge.
+	// PrepareAppend assigns offsets to one batch and returns the last offset. The batch is not
+	// replicated before SchedulePreparedAppend. Errors: raft.ErrNotLeader, raft.ErrEpochFenced,
+	// raft.ErrBatchTooLarge.
 	PrepareAppend(epoch int32, records []metadata.Versioned) (last int64, err error)
 	SchedulePreparedAppend()
 	Resign(epoch int32)
 	LeaderAndEpoch() raft.LeaderAndEpoch
 	LogEndOffset() int64
 	KRaftVersion() int16
-	// UpgradeKRaftVersion appends the new level before it returns; what is appended later is committed later. Errors:
-	// raft.ErrNotLeader, raft.ErrEpochFenced, *raft.UpgradeError.
+	// UpgradeKRaftVersion appends the new level before it returns, so later appends commit after
+	// it. Errors: raft.ErrNotLeader, raft.ErrEpochFenced, *raft.UpgradeError.
 	UpgradeKRaftVersion(epoch int32, level int16, validateOnly bool) error
 	Voters() *raft.VoterSet
 }
 
-// Controller is a controller of the quorum, active or standing by. Its handlers may be called from any goroutine;
-// everything else runs on its queue.
+// Controller is an active or standby controller (Kafka's QuorumController). Its exported methods
+// may be called from any goroutine. Its fields belong to its queue, unless they are atomic.
 type Controller struct {
 	env    env.Env
 	cfg    Config
@@ -36,70 +39,90 @@ type Controller struct {
 	queue  env.Queue
 
 	state *state
-	// claimEpoch is the epoch in which this controller is active, -1 if it is not.
-	claimEpoch int32
-	term       int // counts how often this controller became active
-	// lastStable <= lastCommitted: committed, and not in an open metadata transaction. The registry has snapshots of
-	// both: what answers are made from, and what a renounced leadership goes back to.
-	lastCommitted, lastStable int64
-	// nextOffset is where the next record goes, as far as the active controller knows; lastAppended what it wrote last.
-	nextOffset, lastAppended int64
-	deferred                 []deferred
-	periodic                 *periodic
-	bootstrap                []metadata.Versioned
-	closed                   bool
-	ending                   atomic.Bool // nothing more need be read of the log
-	metrics                  Metrics
+	// activeEpoch is the raft epoch in which this controller is active, or -1 on a standby.
+	activeEpoch int32
+	// activations counts how often this controller has become active. A sliced operation uses it to
+	// detect a resignation between two slices.
+	activations int
+	// previousController is the last other node that led the quorum, or -1.
+	previousController int32
 
-	// tracker is nil unless active. Heartbeats touch it before they get on the queue.
-	tracker atomic.Pointer[tracker]
-	// lastLeader is the active controller before this one, -1 if that is not known.
-	lastLeader int32
+	// The four offsets correspond to Kafka's OffsetControlManager. lastStable <= lastCommitted, and
+	// the timeline registry holds a snapshot at each of the two.
+	lastCommitted int64 // a resigning controller reverts to this offset
+	lastStable    int64 // committed and outside any open transaction; reads use this offset
+	lastAppended  int64 // -1 on a standby
+	nextOffset    int64 // the offset of the next record; -1 on a standby
+
+	// deferred holds the events that wait for lastStable to advance, in the order in which they ran
+	// (Kafka's DeferredEventQueue).
+	deferred     []deferredEvent
+	periodic     *periodicTasks
+	earlyFencing *earlyfencing.Detector
+	// tracker is nil on a standby. Heartbeats update it before they enter the queue.
+	tracker atomic.Pointer[cluster.Tracker]
+
+	bootstrapRecords []metadata.Versioned
+	lastRejection    registrationRejection
+	shuttingDown     atomic.Bool // Shutdown was called, so a standby stops replaying
+	closed           bool        // the shutdown event has run
+	metrics          Metrics
 }
 
 var _ raft.Paced = (*Controller)(nil)
 
-// New returns a controller that stands by. Register it with raft, which tells it all else.
+// New returns a standby controller. The caller must register it as a listener with raft.
 func New(e env.Env, cfg Config, q Quorum) *Controller {
 	c := &Controller{
 		env: e, cfg: cfg, log: e.Logger().With("component", "QuorumController"), quorum: q,
-		queue:      e.NewQueue("controller"),
-		claimEpoch: -1, lastLeader: none, lastCommitted: -1, lastStable: -1, nextOffset: -1, lastAppended: -1,
-		bootstrap: cfg.Bootstrap,
+		queue:       e.NewQueue("controller"),
+		activeEpoch: -1, previousController: -1, lastCommitted: -1, lastStable: -1, nextOffset: -1, lastAppended: -1,
+		bootstrapRecords: cfg.Bootstrap,
 	}
-	c.forget()
-	c.periodic = newPeriodic(c)
-	c.log.Info("Creating new QuorumController with clusterId " + cfg.ClusterID)
+	c.resetState()
+	c.periodic = newPeriodicTasks(c)
+	c.earlyFencing = earlyfencing.New(earlyfencing.Config{
+		Enabled: cfg.EarlyFencing, NodeID: cfg.NodeID, LocalBroker: cfg.LocalBroker,
+		Env: e, Log: c.log, Queue: c.queue, Post: c.post,
+		Voters: q.Voters, OnExit: c.periodic.fenceNow,
+	})
 	return c
 }
 
-// Shutdown ends the controller: what is queued is run, what waits is answered with an error, then done is called. Only what is still
-// to be read of the log is left: nobody will ask this controller any more.
+// Shutdown runs the queued events, fails the deferred ones, and then calls done. A standby skips
+// the records that it has not replayed yet.
 func (c *Controller) Shutdown(done func()) {
-	c.ending.Store(true)
+	c.shuttingDown.Store(true)
 	c.queue.Post("shutdown", func() {
 		c.closed = true
-		if c.claimEpoch >= 0 {
-			c.renounce()
+		if c.activeEpoch >= 0 {
+			c.resign("shutdown")
 		}
-		c.log.Info("QuorumController is shut down.")
 	})
 	c.queue.Close(done)
 }
 
-// forget begins with nothing.
-func (c *Controller) forget() {
+func (c *Controller) resetState() {
 	c.state = c.newState()
 	c.setCommitted(-1)
 	c.lastStable = -1
 	c.state.registry.Snapshot(-1)
 }
 
-// Active reports whether this controller is the active one. Any goroutine; it may be outdated when it is looked at.
+// Active reports whether this controller is the active one. The result may already be outdated.
 func (c *Controller) Active() bool { return c.tracker.Load() != nil }
 
-// HandleCommit takes in what is committed. The active controller has replayed it before, and answers those who waited
-// for it; one that stands by replays it now. For raft.
+// Session describes a broker's heartbeats as the active controller sees them.
+type Session = cluster.Session
+
+// Sessions calls done on the controller's queue with the brokers' sessions, or with nil on a
+// standby.
+func (c *Controller) Sessions(done func([]Session)) {
+	c.queue.Post("sessions", func() { done(c.state.cluster.Sessions()) })
+}
+
+// HandleCommit implements raft.Listener. A standby replays the batches. The active controller
+// replayed them when it appended them, and now sends the responses that waited for them.
 func (c *Controller) HandleCommit(batches []raft.Batch) {
 	c.post("handleCommit", func() {
 		for i := range batches {
@@ -108,26 +131,24 @@ func (c *Controller) HandleCommit(batches []raft.Batch) {
 	})
 }
 
-// WorkedOff calls fn when what is committed so far was replayed. For raft.
+// WorkedOff implements raft.Paced. It calls fn once the batches delivered so far are replayed.
 func (c *Controller) WorkedOff(fn func()) { c.queue.Post("workedOff", fn) }
 
 func (c *Controller) commit(b *raft.Batch) {
-	if len(b.Records) == 0 || c.claimEpoch < 0 && c.ending.Load() { // none: control records
-		return
+	if len(b.Records) == 0 {
+		return // a control batch
 	}
-	if c.claimEpoch < 0 {
-		for i, v := range b.Records {
-			if err := c.replay(v.Record, b.BaseOffset+int64(i), false); err != nil {
-				panic(fmt.Sprintf("controller: apply %T at offset %d on standby controller, from the batch with base offset %d: %v", v.Record, b.BaseOffset+int64(i), b.BaseOffset, err))
-			}
+	if c.activeEpoch < 0 {
+		if c.shuttingDown.Load() {
+			return
 		}
+		c.replayBatch(b.BaseOffset, b.Records)
+		c.state.registry.Snapshot(b.LastOffset)
 	}
 	c.setCommitted(b.LastOffset)
+	// The active controller may have begun or ended a transaction in records that are still
+	// uncommitted, so the transaction state is read as of the committed offset.
 	stable := c.lastCommitted
-	if c.claimEpoch < 0 {
-		c.state.registry.Snapshot(c.lastCommitted)
-	}
-	// What the active controller has open it did not commit yet: look at what was open as of the commit.
 	if start := c.state.transactionStart.GetAt(c.lastCommitted); start >= 0 {
 		stable = min(stable, start-1)
 	}
@@ -135,7 +156,7 @@ func (c *Controller) commit(b *raft.Batch) {
 		c.lastStable = stable
 		c.state.registry.DeleteUpTo(stable)
 	}
-	if c.claimEpoch >= 0 {
+	if c.activeEpoch >= 0 {
 		c.completeUpTo(c.lastStable)
 	}
 }
@@ -145,85 +166,94 @@ func (c *Controller) setCommitted(offset int64) {
 	c.metrics.Committed.Store(offset)
 }
 
-// HandleLoadSnapshot replaces the state by a snapshot's. For raft.
+// HandleLoadSnapshot implements raft.Listener. It replaces the state with that of a snapshot.
 func (c *Controller) HandleLoadSnapshot(r *raft.SnapshotReader) {
 	c.post("handleLoadSnapshot", func() {
 		id := r.ID()
-		if c.claimEpoch >= 0 {
-			panic(fmt.Sprintf("controller: asked to load snapshot %d-%d, but we are the active controller at epoch %d", id.EndOffset, id.Epoch, c.claimEpoch))
+		if c.activeEpoch >= 0 {
+			panic(fmt.Sprintf("controller: received snapshot %s while active in epoch %d", id, c.activeEpoch))
 		}
-		c.log.Info(fmt.Sprintf("Starting to load snapshot %020d-%010d. Previous lastCommittedOffset was %d.", id.EndOffset, id.Epoch, c.lastCommitted))
 		c.loadSnapshot(id.EndOffset, func() ([]metadata.Versioned, bool, error) {
 			b, ok, err := r.Next()
 			return b.Records, ok, err
 		})
-		_ = r.Close() // it may not have been read to its end
-		c.log.Info(fmt.Sprintf("Successfully loaded snapshot %020d-%010d.", id.EndOffset, id.Epoch))
+		_ = r.Close() // a shutdown may have interrupted the reading
+		c.log.Debug("Loaded metadata snapshot", "offset", id.EndOffset, "epoch", id.Epoch)
 	})
 }
 
-func (c *Controller) loadSnapshot(endOffset int64, next func() ([]metadata.Versioned, bool, error)) {
+func (c *Controller) loadSnapshot(endOffset int64, nextBatch func() ([]metadata.Versioned, bool, error)) {
 	c.state = c.newState()
-	last := endOffset - 1
+	lastOffset := endOffset - 1
 	for {
-		records, ok, err := next()
+		records, ok, err := nextBatch()
 		if err != nil {
 			panic(fmt.Sprintf("controller: read snapshot %d: %v", endOffset, err))
 		}
 		if !ok {
 			break
 		}
-		if c.ending.Load() {
-			c.forget()
+		if c.shuttingDown.Load() {
+			c.resetState()
 			return
 		}
 		for _, v := range records {
-			if err := c.replay(v.Record, last, true); err != nil {
+			if err := c.replay(v.Record, lastOffset, true); err != nil {
 				panic(fmt.Sprintf("controller: apply %T of snapshot %d: %v", v.Record, endOffset, err))
 			}
 		}
 	}
-	c.setCommitted(last)
-	c.lastStable = last
+	c.setCommitted(lastOffset)
+	c.lastStable = lastOffset
 	c.nextOffset, c.lastAppended = -1, -1
-	c.state.registry.Snapshot(last)
+	c.state.registry.Snapshot(lastOffset)
 }
 
-// HandleLoadBootstrap tells the records that a formatted folder has for a new cluster. For raft.
+// HandleLoadBootstrap implements raft.Listener. It receives the records that `storage format` wrote
+// for a new cluster.
 func (c *Controller) HandleLoadBootstrap(records []metadata.Versioned) {
 	c.post("handleLoadBootstrap", func() {
 		if len(records) > 0 {
-			c.bootstrap = records
+			c.bootstrapRecords = records
 		}
 	})
 }
 
-// HandleLeaderChange tells who leads. For raft, which tells a leader of its own leadership only when all before it is
-// committed and was told.
+// HandleLeaderChange implements raft.Listener. Raft announces this node's own leadership only after
+// it has delivered every earlier record, so a controller becomes active with complete state.
 func (c *Controller) HandleLeaderChange(l raft.LeaderAndEpoch) {
 	c.post("handleLeaderChange", func() {
-		name := "(none)"
 		if l.LeaderID >= 0 {
-			name = fmt.Sprint(l.LeaderID)
 			c.metrics.NewActiveControllers.Add(1)
 		}
-		us := l.LeaderID == c.cfg.NodeID
-		if !us && l.LeaderID >= 0 {
-			c.lastLeader = l.LeaderID
+		isLeader := l.LeaderID == c.cfg.NodeID
+		if !isLeader && l.LeaderID >= 0 {
+			c.previousController = l.LeaderID
 		}
-		switch {
-		case c.claimEpoch >= 0 && us && l.Epoch == c.claimEpoch:
-		case c.claimEpoch >= 0 && us:
-			c.log.Warn(fmt.Sprintf("We were the leader in epoch %d, and are still the leader in the new epoch %d.", c.claimEpoch, l.Epoch))
-			c.claimEpoch = l.Epoch
-		case c.claimEpoch >= 0:
-			c.log.Warn(fmt.Sprintf("Renouncing the leadership due to a metadata log event. We were the leader at epoch %d, but in the new epoch %d, the leader is %s. Reverting to last stable offset %d.",
-				c.claimEpoch, l.Epoch, name, c.lastStable))
-			c.renounce()
-		case us && !c.ending.Load():
-			c.claim(l.Epoch)
+		switch active := c.activeEpoch >= 0; {
+		case active && isLeader:
+			c.activeEpoch = l.Epoch // this node may have been re-elected
+		case active:
+			c.resign(fmt.Sprintf("the quorum has moved on to epoch %d", l.Epoch))
+		case isLeader && !c.shuttingDown.Load():
+			c.activate(l.Epoch)
 		default:
-			c.log.Info(fmt.Sprintf("In the new epoch %d, the leader is %s.", l.Epoch, name))
+			c.log.Debug("Standing by", "leader", l.LeaderID, "epoch", l.Epoch)
 		}
 	})
+}
+
+// checkInvariants runs after each event. Tests check the expensive invariants, such as the
+// managers' indexes.
+func (c *Controller) checkInvariants(event string) {
+	switch {
+	case c.lastStable > c.lastCommitted:
+		panic("controller: the stable offset is past the committed one after " + event)
+	case c.activeEpoch >= 0 && c.lastAppended >= c.nextOffset:
+		panic("controller: the next offset is not past the last after " + event)
+	case c.activeEpoch < 0 && len(c.deferred) > 0:
+		panic("controller: a standby has deferred events after " + event)
+	case !c.state.registry.Has(c.lastStable) || !c.state.registry.Has(c.lastCommitted):
+		panic("controller: there is no snapshot of the stable or the committed offset after " + event)
+	}
 }

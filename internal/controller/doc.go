@@ -1,18 +1,36 @@
-// Package controller owns the cluster's metadata as its active controller sees it: which brokers are registered,
-// fenced or shutting down, which topics and partitions there are, who leads them and who is in sync, all dynamic
-// settings, features, producer id blocks, quotas, ACLs and credentials.
+// Package controller runs the KRaft controller: its event queue, its activation, the replay of the
+// metadata log, and its request handlers.
 //
-// Called by server (one handler per request, from any goroutine) and by raft, as its Listener. Everything runs on one
-// env.Queue. A write event computes records and a response from the state and changes nothing; the records get
-// offsets, are replayed into the state, are handed to raft, and the response waits until they are stable. So the state
-// is ahead of what is committed, and goes back to the last stable offset when leadership is lost (timeline).
+// Called by server (the handlers, from any goroutine) and by raft (as a Listener). All work runs on
+// one env.Queue.
 //
-// Never reads the log's files, never talks to brokers, never waits. Never answers from state that is not stable.
+// Never reads the log's files, never blocks, and never responds from uncommitted state.
 //
-// Where to start: event.go is the life of a write, replay.go the table of the records, handle_*.go the requests by
-// area, and next to each the manager that owns the state: cluster.go, topics.go, configs.go, features.go. walk.go is how
-// what concerns many partitions is done in steps, metrics.go what can be measured of all that.
+// # A write
 //
-// Sources: KIP-500, KIP-631 (controller), KIP-841 (fencing and ISR), KIP-858 (directories), KIP-868 (metadata
-// transactions), KIP-903 (stale replicas), KIP-966 (eligible leader replicas), KIP-584 and KIP-1022 (features).
+// A handler posts a write event (event.go). The event computes records and a response without
+// changing the metadata. Raft assigns offsets to the records, and the controller replays them at
+// once (replay.go), so the next event sees them. The response waits until the records are
+// committed. The active controller's state therefore runs ahead of the log. If it loses its
+// leadership, it reverts to the last committed offset (activation.go).
+//
+// # The managers
+//
+// Each package below this one owns one part of the metadata, in timeline collections:
+//
+//	features      feature levels and metadata.version
+//	cluster       broker and controller registrations, sessions, heartbeats
+//	replication   topics and partitions
+//	configs       dynamic settings
+//	producerids   the next block of producer ids
+//	acls, credentials, quotas
+//
+// Packages election and placement are pure functions that replication calls. Package earlyfencing
+// detects brokers whose process has exited. Package operation defines the result of a write.
+//
+// An operation that spans several managers is composed here. heartbeat.go follows a heartbeat from
+// the request to its records, and register_broker.go does the same for a registration.
+//
+// Sources: KIP-500 and KIP-631 (the quorum controller), KIP-841 (fencing), KIP-868 (metadata
+// transactions).
 package controller

@@ -16,7 +16,7 @@ func (c *testConn) WhenClosed(fn func()) { c.waiting = append(c.waiting, fn) }
 func TestStrangersArePresentNowhere(t *testing.T) {
 	w := loaded(t, 1, 0)
 	w.c.cfg.EarlyFencing = true
-	conn, known := &testConn{}, len(w.c.state.cluster.liveness)
+	conn, known := &testConn{}, w.c.earlyFencing.Len()
 	for i := range 100 {
 		req := protocol.NewBrokerHeartbeatRequest()
 		req.BrokerId, req.BrokerEpoch = int32(i), 1_000_000+int64(i)
@@ -27,10 +27,10 @@ func TestStrangersArePresentNowhere(t *testing.T) {
 			t.Fatalf("a heartbeat of epoch %d was accepted", req.BrokerEpoch)
 		}
 	}
-	if n := len(w.c.tracker.Load().heard); n > 1 {
+	if n := w.c.tracker.Load().Len(); n > 1 {
 		t.Errorf("%d sessions of one broker", n)
 	}
-	if n := len(w.c.state.cluster.liveness) - known; n > 0 || len(conn.waiting) > 0 {
+	if n := w.c.earlyFencing.Len() - known; n > 0 || len(conn.waiting) > 0 {
 		t.Errorf("%d of 100 refused incarnations are remembered, %d wait for the end of the connection", n, len(conn.waiting))
 	}
 }

@@ -2,207 +2,206 @@ package controller
 
 import (
 	"errors"
-	"fmt"
+	"slices"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// Result is what a write event comes to: records that change the state, and the answer for when they are stable.
-// Atomic records must be one batch; others may be split at maxRecordsPerBatch. More: the work goes on in another event, behind those that
-// wait already (walk.go); the answer is the last one's.
-type Result[T any] struct {
-	Records  []metadata.Versioned
-	Response T
-	Atomic   bool
-	More     bool
-}
-
-// maxRecordsPerBatch bounds the batches that a result is split into.
+// maxRecordsPerBatch bounds a batch. A larger result is split, unless it is atomic.
 const maxRecordsPerBatch = 10000
 
-// write is one event that may append records. Its life: posted on the queue; start computes and appends; done is
-// called when all that it read and wrote is stable, or cannot become so. A longer work is started again for each of its steps.
-type write struct {
-	name     string
-	deadline time.Duration // to begin, of env's monotonic clock; 0: none
-	term     int           // in which it began; 0: it has not begun
-	compute  func() (Result[struct{}], error)
-	appended func(last int64) // after the records, if any, were replayed; may be nil
-	done     func(err error)  // once
+// writeEvent is an event that may append records (Kafka's ControllerWriteEvent). A sliced operation
+// runs the same writeEvent once for each slice.
+type writeEvent struct {
+	name string
+	// deadline is the monotonic time by which the event must start, or 0.
+	deadline time.Duration
+	// activation is the value of Controller.activations when the event started, or 0 before that.
+	activation int
+	// compute returns the records to append. It must not change the metadata.
+	compute func() (operation.Result[struct{}], error)
+	// afterAppend, if not nil, runs once the last slice is replayed, before it is committed.
+	afterAppend func(lastOffset int64)
+	// done runs once, when everything that the event read or wrote is stable, or when it fails.
+	done func(err error)
 }
 
-// appendWrite posts a write event. op runs on the queue and changes nothing; done gets its response, or an error.
-func appendWrite[T any](c *Controller, name string, timeout time.Duration, op func() (Result[T], error), appended func(last int64), done func(T, error)) {
+// appendWrite posts a write event. compute runs on the queue, and done receives its response or an
+// error. A timeout of 0 means none.
+func appendWrite[T any](c *Controller, name string, timeout time.Duration,
+	compute func() (operation.Result[T], error), afterAppend func(lastOffset int64), done func(T, error)) {
 	var response T
-	w := &write{name: name, appended: appended}
+	w := &writeEvent{name: name, afterAppend: afterAppend}
 	if timeout > 0 {
 		w.deadline = c.env.Monotonic() + timeout
 	}
-	w.compute = func() (Result[struct{}], error) {
-		r, err := op()
+	w.compute = func() (operation.Result[struct{}], error) {
+		r, err := compute()
 		response = r.Response
-		return Result[struct{}]{Records: r.Records, Atomic: r.Atomic, More: r.More}, err
+		return operation.Result[struct{}]{Records: r.Records, Atomic: r.Atomic, More: r.More}, err
 	}
 	w.done = func(err error) { done(response, err) }
-	c.post(name, func() { c.start(w) })
+	c.post(name, func() { c.runWrite(w) })
 }
 
-// appendRead posts a read event. op runs on the queue and must look at the state as of the offset it is given.
-func appendRead[T any](c *Controller, name string, op func(offset int64) (T, error), done func(T, error)) {
+// appendRead posts a read event. read runs on the queue and must use the state as of the given
+// offset.
+func appendRead[T any](c *Controller, name string, read func(offset int64) (T, error), done func(T, error)) {
 	c.post(name, func() {
-		done(op(c.lastStable))
+		done(read(c.lastStable))
 	})
 }
 
-// post runs fn on the queue.
+// post runs fn as an event on the queue.
 func (c *Controller) post(name string, fn func()) {
 	posted := c.env.Monotonic()
-	c.queue.Post(name, func() { c.handle(name, posted, fn) })
+	c.queue.Post(name, func() { c.runEvent(name, posted, fn) })
 }
 
-// handle runs an event that was due at a time, and looks at the invariants afterwards.
-func (c *Controller) handle(name string, due time.Duration, fn func()) {
-	begun := c.env.Monotonic()
-	c.metrics.QueueTime.Observe(begun - due)
+// runEvent runs and times one event. due is when the event became ready to run.
+func (c *Controller) runEvent(name string, due time.Duration, fn func()) {
+	started := c.env.Monotonic()
+	c.metrics.QueueTime.Observe(started - due)
 	fn()
 	c.checkInvariants(name)
-	c.metrics.ProcessingTime.Observe(c.env.Monotonic() - begun)
+	c.metrics.ProcessingTime.Observe(c.env.Monotonic() - started)
 }
 
-// start runs a write event up to where it waits for its offset.
-func (c *Controller) start(w *write) {
-	switch {
-	case c.closed:
-		w.done(fail(kerr.RequestTimedOut, "The controller is shutting down."))
-		return
-	case c.claimEpoch < 0, w.term != 0 && w.term != c.term:
-		w.done(c.notController())
-		return
-	case w.term == 0 && w.deadline > 0 && c.env.Monotonic() > w.deadline:
-		c.log.Info(w.name + ": event unable to start processing because its time is over.")
-		c.metrics.TimedOut.Add(1)
-		w.done(fail(kerr.RequestTimedOut, ""))
+// runWrite computes a write event's records, appends them, and defers the response until they are
+// stable.
+func (c *Controller) runWrite(w *writeEvent) {
+	if err := c.checkCanWrite(w); err != nil {
+		w.done(err)
 		return
 	}
-	w.term = c.term
-	r, err := w.compute()
-	records := r.Records
-	if err == nil && r.Atomic && len(records) > maxRecordsPerBatch {
-		err = errTooManyRecords
+	w.activation = c.activations
+	result, err := w.compute()
+	if err == nil && result.Atomic && len(result.Records) > maxRecordsPerBatch {
+		err = operation.ErrTooManyRecords
 	}
 	if err != nil {
 		c.failWrite(w, err)
 		return
 	}
-	last := c.nextOffset - 1
-	for first := true; first || len(records) > 0; first = false {
-		batch := records[:min(len(records), maxRecordsPerBatch)]
-		records = records[len(batch):]
-		if len(batch) == 0 {
-			break
-		}
-		if last, err = c.append(batch); err != nil {
+	for batch := range slices.Chunk(result.Records, maxRecordsPerBatch) {
+		if err := c.appendBatch(batch); err != nil {
 			c.failWrite(w, err)
 			return
 		}
 	}
-	then := w.done
-	if r.More {
-		// The next step waits until this one is stable: else the quorum would have all of the work before it, and whoever asks for
-		// something meanwhile would wait for that.
-		then = func(err error) {
+
+	onStable := w.done
+	if result.More {
+		// The next slice waits until this one is committed. Otherwise the slices would pile up in
+		// raft, and every other request would wait behind them.
+		onStable = func(err error) {
 			if err != nil {
 				w.done(err)
 				return
 			}
-			c.post(w.name, func() { c.start(w) })
+			c.post(w.name, func() { c.runWrite(w) })
 		}
-	} else if w.appended != nil {
-		w.appended(last)
+	} else if w.afterAppend != nil {
+		w.afterAppend(c.nextOffset - 1)
 	}
-	// Also what wrote nothing may have read what is not stable yet: it waits for all that was written before it.
+
+	// An event without records may still have read uncommitted state, so it waits for all earlier
+	// records.
 	if c.lastAppended <= c.lastStable {
-		then(nil)
+		onStable(nil)
 		return
 	}
-	c.deferred = append(c.deferred, deferred{c.lastAppended, then})
+	c.deferred = append(c.deferred, deferredEvent{c.lastAppended, onStable})
 }
 
-// append gives a batch its offsets, replays it and hands it to raft. A record of ours that does not replay is a bug:
-// it is not in the log yet, and never shall be.
-func (c *Controller) append(batch []metadata.Versioned) (last int64, err error) {
-	last, err = c.quorum.PrepareAppend(c.claimEpoch, batch)
-	if err != nil {
-		return 0, err
-	}
-	base := last - int64(len(batch)) + 1
-	for i, v := range batch {
-		if err := c.replay(v.Record, base+int64(i), false); err != nil {
-			panic(fmt.Sprintf("controller: apply %T at offset %d on active controller, from the batch with base offset %d: %v", v.Record, base+int64(i), base, err))
-		}
-	}
-	c.metrics.countElections(batch)
-	c.nextOffset = last + 1
-	c.lastAppended = last
-	c.state.registry.Snapshot(last)
-	c.quorum.SchedulePreparedAppend()
-	return last, nil
-}
-
-// failWrite ends an event that could not write. If raft no longer has us as its leader, that is the end of our term.
-func (c *Controller) failWrite(w *write, err error) {
-	var api *apiError
+func (c *Controller) checkCanWrite(w *writeEvent) error {
+	started := w.activation != 0
 	switch {
-	case errors.As(err, &api):
-		c.log.Info(w.name + ": event failed: " + err.Error())
+	case c.closed:
+		return operation.Rejectf(kerr.RequestTimedOut, "controller %d is stopping; retry the request", c.cfg.NodeID)
+	case c.activeEpoch < 0, started && w.activation != c.activations:
+		return c.notController()
+	case !started && w.deadline > 0 && c.env.Monotonic() > w.deadline:
+		c.log.Info("Request timed out in the controller's queue", "event", w.name)
+		c.metrics.TimedOut.Add(1)
+		return operation.Reject(kerr.RequestTimedOut)
+	}
+	return nil
+}
+
+// appendBatch gets offsets for a batch, replays it, and only then lets raft replicate it. A record
+// that cannot be replayed thus stops this node before it reaches the log.
+func (c *Controller) appendBatch(batch []metadata.Versioned) error {
+	lastOffset, err := c.quorum.PrepareAppend(c.activeEpoch, batch)
+	if err != nil {
+		return err
+	}
+	c.replayBatch(lastOffset-int64(len(batch))+1, batch)
+	c.metrics.UncleanElections.Add(int64(c.state.replication.ReportUncleanElections(batch)))
+	c.nextOffset = lastOffset + 1
+	c.lastAppended = lastOffset
+	c.state.registry.Snapshot(lastOffset)
+	c.quorum.SchedulePreparedAppend()
+	return nil
+}
+
+// failWrite completes a failed event. Unless the request was at fault, the controller resigns.
+func (c *Controller) failWrite(w *writeEvent, err error) {
+	switch {
+	case operation.IsRejection(err):
+		c.log.Debug("Rejected request", "event", w.name, "error", err)
 		w.done(err)
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEpochFenced):
-		c.log.Info(fmt.Sprintf("%s: event failed: %v. Renouncing leadership and reverting to the last committed offset %d.", w.name, err, c.lastCommitted))
-		c.renounce()
+		c.resign("this node no longer leads the quorum")
 		w.done(c.notController())
 	case errors.Is(err, raft.ErrBatchTooLarge):
-		w.done(errTooManyRecords)
+		w.done(operation.ErrTooManyRecords)
 	default:
-		c.log.Error(fmt.Sprintf("%s: event failed: %v. Renouncing leadership and reverting to the last committed offset %d.", w.name, err, c.lastCommitted))
-		c.renounce()
-		w.done(fail(kerr.UnknownServerError, ""))
+		c.log.Error("Controller event failed unexpectedly; please report this as a bug", "event", w.name, "error", err)
+		c.resign("an event failed")
+		w.done(operation.Reject(kerr.UnknownServerError))
 	}
 }
 
-// deferred is an event that waits until an offset is stable. They wait in the order they ran.
-type deferred struct {
-	offset int64
-	then   func(err error)
+// deferredEvent is an event that waits until an offset is stable.
+type deferredEvent struct {
+	offset   int64
+	onStable func(err error)
 }
 
-// completeUpTo answers the events that waited for what is stable now.
+// completeUpTo completes the deferred events that wait for the given offset or an earlier one.
 func (c *Controller) completeUpTo(offset int64) {
 	n := 0
 	for ; n < len(c.deferred) && c.deferred[n].offset <= offset; n++ {
-		c.deferred[n].then(nil)
-		c.deferred[n] = deferred{}
+		c.deferred[n].onStable(nil)
+		c.deferred[n] = deferredEvent{}
 	}
-	if c.deferred = c.deferred[n:]; len(c.deferred) == 0 {
+	c.deferred = c.deferred[n:]
+	if len(c.deferred) == 0 {
 		c.deferred = nil
 	}
 }
 
-// failDeferred answers all events that wait: they may or may not come to be, under another controller.
+// failDeferred fails all deferred events. The next active controller may still commit their
+// records.
 func (c *Controller) failDeferred(err error) {
 	waiting := c.deferred
 	c.deferred = nil
 	for _, d := range waiting {
-		d.then(err)
+		d.onStable(err)
 	}
 }
 
-// notController is the error for a caller who should look for another controller.
+// notController returns NOT_CONTROLLER, which makes the client look for the active controller.
 func (c *Controller) notController() error {
 	if l := c.quorum.LeaderAndEpoch(); l.LeaderID >= 0 && l.LeaderID != c.cfg.NodeID {
-		return fail(kerr.NotController, fmt.Sprintf("The active controller appears to be node %d.", l.LeaderID))
+		return operation.Rejectf(kerr.NotController,
+			"controller %d is a standby; retry at controller %d", c.cfg.NodeID, l.LeaderID)
 	}
-	return fail(kerr.NotController, "No controller appears to be active.")
+	return operation.Rejectf(kerr.NotController,
+		"controller %d is not active and knows no active controller; retry after the election", c.cfg.NodeID)
 }

@@ -1,151 +1,165 @@
 package controller
 
 import (
-	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
+	"github.com/ottla-io/ottla/internal/controller/configs"
+	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-type (
-	incrementalResult = protocol.IncrementalAlterConfigsResponseAlterConfigsResourceResponse
-	legacyResult      = protocol.AlterConfigsResponseAlterConfigsResourceResponse
-)
-
-// alterRequest is what both requests that alter settings come to.
-type alterRequest struct {
-	resources    []resource
-	alterations  [][]alteration // by resource
+// alterConfigsRequest is the common form of IncrementalAlterConfigs and AlterConfigs.
+type alterConfigsRequest struct {
+	resources    []configs.Resource
+	alterations  [][]configs.Alteration // one list for each resource
 	validateOnly bool
-	whole        bool // the older request: what is not given is removed
+	replace      bool // delete the settings that the request does not list
 }
 
-// IncrementalAlterConfigs is key 44, versions 0–1 (KIP-339). Path: alterConfigs → ConfigRecords, ClearElrRecords → stable → answer.
-// Errors of a resource, nothing of which is applied then: 42 repeated, null or duplicate keys, a broker's name; 35 unknown
-// type; 40 a value, an unknown topic setting, appending to what is no list; 3 no such topic; 102 no such node; 41.
-func (c *Controller) IncrementalAlterConfigs(ctx *rpc.Context, req *protocol.IncrementalAlterConfigsRequest, respond func(*protocol.IncrementalAlterConfigsResponse)) {
-	a := alterRequest{validateOnly: req.ValidateOnly}
+// IncrementalAlterConfigs handles API key 44, versions 0–1 (KIP-339). Resources succeed or fail
+// independently, and the changes to one resource are atomic.
+//
+// Resource errors: NOT_CONTROLLER, INVALID_REQUEST (a duplicate, a null value, a malformed broker
+// id), UNSUPPORTED_VERSION (an unknown resource type), INVALID_CONFIG, UNKNOWN_TOPIC_OR_PARTITION,
+// BROKER_ID_NOT_REGISTERED.
+func (c *Controller) IncrementalAlterConfigs(ctx *rpc.Context, req *protocol.IncrementalAlterConfigsRequest,
+	respond func(*protocol.IncrementalAlterConfigsResponse)) {
+	request := alterConfigsRequest{validateOnly: req.ValidateOnly}
 	for _, r := range req.Resources {
-		var list []alteration
-		for _, k := range r.Configs {
-			list = append(list, alteration{k.Name, k.ConfigOperation, k.Value})
+		var alterations []configs.Alteration
+		for _, entry := range r.Configs {
+			alterations = append(alterations,
+				configs.Alteration{Key: entry.Name, Op: entry.ConfigOperation, Value: entry.Value})
 		}
-		a.resources = append(a.resources, resource{r.ResourceType, r.ResourceName})
-		a.alterations = append(a.alterations, list)
+		request.resources = append(request.resources, configs.Resource{Type: r.ResourceType, Name: r.ResourceName})
+		request.alterations = append(request.alterations, alterations)
 	}
-	c.alterConfigs(ctx, "incrementalAlterConfigs", a, func(errs []error) {
+	c.alterConfigs(ctx, "incrementalAlterConfigs", request, func(errs []error) {
 		resp := protocol.NewIncrementalAlterConfigsResponse()
-		for i, r := range a.resources {
-			one := incrementalResult{ResourceType: r.kind, ResourceName: r.name}
-			one.ErrorCode, one.ErrorMessage = codeAndMessage(errs[i])
-			resp.Responses = append(resp.Responses, one)
+		for i, r := range request.resources {
+			result := protocol.IncrementalAlterConfigsResponseAlterConfigsResourceResponse{ResourceType: r.Type,
+				ResourceName: r.Name}
+			result.ErrorCode, result.ErrorMessage = operation.CodeAndMessage(errs[i])
+			resp.Responses = append(resp.Responses, result)
 		}
 		respond(resp)
 	})
 }
 
-// AlterConfigs is key 33, versions 0–2. The older request: the settings given become all that the resource has. Path and
-// errors as IncrementalAlterConfigs.
-func (c *Controller) AlterConfigs(ctx *rpc.Context, req *protocol.AlterConfigsRequest, respond func(*protocol.AlterConfigsResponse)) {
-	a := alterRequest{validateOnly: req.ValidateOnly, whole: true}
+// AlterConfigs handles API key 33, versions 0–2. This legacy request replaces all settings of a
+// resource. Its errors are those of IncrementalAlterConfigs.
+func (c *Controller) AlterConfigs(ctx *rpc.Context, req *protocol.AlterConfigsRequest,
+	respond func(*protocol.AlterConfigsResponse)) {
+	request := alterConfigsRequest{validateOnly: req.ValidateOnly, replace: true}
 	for _, r := range req.Resources {
-		var list []alteration
-		for _, k := range r.Configs {
-			list = append(list, alteration{k.Name, opSet, k.Value})
+		var alterations []configs.Alteration
+		for _, entry := range r.Configs {
+			alterations = append(alterations, configs.Alteration{Key: entry.Name, Op: configs.OpSet, Value: entry.Value})
 		}
-		a.resources = append(a.resources, resource{r.ResourceType, r.ResourceName})
-		a.alterations = append(a.alterations, list)
+		request.resources = append(request.resources, configs.Resource{Type: r.ResourceType, Name: r.ResourceName})
+		request.alterations = append(request.alterations, alterations)
 	}
-	c.alterConfigs(ctx, "legacyAlterConfigs", a, func(errs []error) {
+	c.alterConfigs(ctx, "legacyAlterConfigs", request, func(errs []error) {
 		resp := protocol.NewAlterConfigsResponse()
-		for i, r := range a.resources {
-			one := legacyResult{ResourceType: r.kind, ResourceName: r.name}
-			one.ErrorCode, one.ErrorMessage = codeAndMessage(errs[i])
-			resp.Responses = append(resp.Responses, one)
+		for i, r := range request.resources {
+			result := protocol.AlterConfigsResponseAlterConfigsResourceResponse{ResourceType: r.Type, ResourceName: r.Name}
+			result.ErrorCode, result.ErrorMessage = operation.CodeAndMessage(errs[i])
+			resp.Responses = append(resp.Responses, result)
 		}
 		respond(resp)
 	})
 }
 
-// alterConfigs does what a request asks for, each resource for itself, and tells what became of each.
-func (c *Controller) alterConfigs(ctx *rpc.Context, name string, a alterRequest, done func(errs []error)) {
-	forwarded := c.forwarded(ctx)
-	errs := make([]error, len(a.resources))
-	count := map[resource]int{}
-	for _, r := range a.resources {
-		count[r]++
-	}
-	for i, r := range a.resources {
-		switch {
-		case count[r] > 1:
-			errs[i] = fail(kerr.InvalidRequest, "Each resource must appear at most once.")
-		case kindText(r.kind) == "UNKNOWN" && forwarded: // the broker says so
-			errs[i] = fail(kerr.InvalidRequest, fmt.Sprintf("Unknown resource type %d", r.kind))
-		case kindText(r.kind) == "UNKNOWN":
-			errs[i] = fail(kerr.UnsupportedVersion, fmt.Sprintf("Unknown resource type %d.", r.kind))
-		default:
-			errs[i] = checkAlterations(a.alterations[i])
-		}
-	}
-	appendWrite(c, name, 0, func() (Result[struct{}], error) {
+// alterConfigs applies a request and calls done with one error, or nil, for each resource.
+func (c *Controller) alterConfigs(ctx *rpc.Context, name string, request alterConfigsRequest, done func(errs []error)) {
+	forwarded := c.isForwarded(ctx)
+	errs := request.validate(forwarded)
+	changes := make([][]metadata.Versioned, len(request.resources))
+	appendWrite(c, name, 0, func() (operation.Result[struct{}], error) {
 		var records []metadata.Versioned
-		for i, r := range a.resources {
+		for i, r := range request.resources {
 			if errs[i] != nil {
 				continue
 			}
-			var more []metadata.Versioned
-			if a.whole {
-				more, errs[i] = c.state.configs.alterWhole(r, a.alterations[i], forwarded)
+			if request.replace {
+				changes[i], errs[i] = c.state.configs.Replace(r, request.alterations[i], forwarded)
 			} else {
-				more, errs[i] = c.state.configs.alterIncremental(r, a.alterations[i], false, forwarded)
+				changes[i], errs[i] = c.state.configs.AlterIncremental(r, request.alterations[i], false, forwarded)
 			}
-			if records = append(records, more...); len(records) > maxRecordsPerUserOp {
-				return Result[struct{}]{}, errTooManyRecords
+			records = append(records, changes[i]...)
+			if len(records) > operation.MaxRecordsPerRequest {
+				return operation.Result[struct{}]{}, operation.ErrTooManyRecords
 			}
 		}
-		records = append(records, c.state.configs.clearELR(records)...)
-		if a.validateOnly {
+		records = append(records, c.state.configs.ClearELRRecords(records)...)
+		if request.validateOnly {
 			records = nil
 		}
-		return Result[struct{}]{Records: records, Atomic: true}, nil
+		return operation.Result[struct{}]{Records: records, Atomic: true}, nil
 	}, nil, func(_ struct{}, err error) {
-		if err != nil {
-			for i := range errs {
+		for i, r := range request.resources {
+			if err != nil {
 				errs[i] = err
+			} else if len(changes[i]) > 0 && !request.validateOnly {
+				settings := strings.Join(configs.Describe(changes[i]), " ")
+				c.log.Info("Changed settings", "resource", r.String(), "settings", settings, "principal", ctx.Principal)
 			}
 		}
 		done(errs)
 	})
 }
 
-// resourceExists fails for a topic or a node that there is not. Groups and subscriptions need not exist.
-func (c *Controller) resourceExists(r resource) error {
-	switch r.kind {
-	case resourceTopic:
-		if !c.state.replication.byName.Has(r.name) {
-			return fail(kerr.UnknownTopicOrPartition, "The topic '"+r.name+"' does not exist.")
+// validate runs the checks that need no metadata, and returns one error, or nil, for each resource.
+func (request *alterConfigsRequest) validate(forwarded bool) []error {
+	// Kafka's brokers and controllers use different codes for an unknown resource type.
+	unknownType := kerr.UnsupportedVersion
+	if forwarded {
+		unknownType = kerr.InvalidRequest
+	}
+	errs := make([]error, len(request.resources))
+	occurrences := map[configs.Resource]int{}
+	for _, r := range request.resources {
+		occurrences[r]++
+	}
+	for i, r := range request.resources {
+		switch {
+		case occurrences[r] > 1:
+			errs[i] = operation.Rejectf(kerr.InvalidRequest, "the request lists %s twice; combine its changes", r)
+		case !r.HasKnownType():
+			errs[i] = operation.Rejectf(unknownType, "resource type %d is unknown", r.Type)
+		default:
+			errs[i] = configs.CheckAlterations(r, request.alterations[i])
 		}
-	case resourceBroker:
-		if r.name == clusterWideName {
+	}
+	return errs
+}
+
+// checkResourceExists rejects a topic or a node that does not exist. Groups and client metrics
+// subscriptions can be configured before they exist.
+func (c *Controller) checkResourceExists(r configs.Resource) error {
+	switch r.Type {
+	case configs.Topic:
+		if c.state.replication.TopicByName(r.Name) == nil {
+			return operation.Rejectf(kerr.UnknownTopicOrPartition, "topic %s does not exist", r.Name)
+		}
+	case configs.Broker:
+		if r.Name == configs.ClusterDefault {
 			return nil
 		}
-		n, err := strconv.ParseInt(r.name, 10, 32)
+		n, err := strconv.ParseInt(r.Name, 10, 32)
 		if err != nil {
-			return fail(kerr.InvalidRequest, "Invalid broker name "+r.name)
+			return operation.Rejectf(kerr.InvalidRequest, "%q is not a broker id", r.Name)
 		}
 		id := int32(n)
-		if c.state.cluster.brokers.Has(id) || c.state.cluster.controllers.Has(id) {
-			return nil
+		if !c.state.cluster.IsRegistered(id) && !slices.Contains(c.quorum.Voters().IDs(), id) {
+			return operation.Rejectf(kerr.BrokerIdNotRegistered,
+				"node %d is neither a registered broker nor a controller", id)
 		}
-		for _, voter := range c.quorum.Voters().IDs() {
-			if voter == id {
-				return nil
-			}
-		}
-		return fail(kerr.BrokerIdNotRegistered, fmt.Sprintf("No node with id %d found.", id))
 	}
 	return nil
 }

@@ -2,8 +2,11 @@ package controller
 
 import (
 	"errors"
-	"fmt"
 
+	"github.com/ottla-io/ottla/internal/controller/cluster"
+	"github.com/ottla-io/ottla/internal/controller/features"
+	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/controller/producerids"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -12,144 +15,168 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// BrokerRegistration is key 62, versions 0–4. v2: log directories (KIP-858). v3: the epoch before a clean stop (KIP-966).
-// v4: features whose lowest level is 0.
-// Path: successor.go → cluster.go registerBroker, which cleans up behind the last incarnation → RegisterBrokerRecord → stable → epoch.
-// Errors: 104 other cluster, 101 the id is in use by one who may be alive, 119 directories or no metadata.version, 35 features, 41.
-func (c *Controller) BrokerRegistration(ctx *rpc.Context, req *protocol.BrokerRegistrationRequest, respond func(*protocol.BrokerRegistrationResponse)) {
-	c.post("checkPredecessor", func() {
-		c.checkPredecessor(ctx, req, func(exited uuid.UUID) {
-			c.registerBroker(req, &lastIncarnation{detectClean: ctx.APIVersion >= 3, exited: exited}, respond)
-		})
-	})
-}
-
-func (c *Controller) registerBroker(req *protocol.BrokerRegistrationRequest, last *lastIncarnation, respond func(*protocol.BrokerRegistrationResponse)) {
-	appendWrite(c, "registerBroker", 0, func() (Result[int64], error) {
-		return c.state.cluster.registerBroker(req, c.nextOffset, c.quorum.KRaftVersion(), last, c.state.replication.brokerShutdown)
-	}, nil, func(epoch int64, err error) {
-		resp := protocol.NewBrokerRegistrationResponse()
-		if err != nil {
-			resp.ErrorCode, _ = codeAndMessage(err)
-			if last.cleanup != nil {
-				c.repairLeaders()
+// BrokerRegistration handles API key 62, versions 0–4. Version 2 adds log directories (KIP-858),
+// version 3 the epoch of a clean shutdown (KIP-966), and version 4 features whose minimum level is
+// 0. The records come from register_broker.go.
+//
+// Errors: NOT_CONTROLLER, INCONSISTENT_CLUSTER_ID, DUPLICATE_BROKER_REGISTRATION,
+// INVALID_REGISTRATION (directories, or no metadata.version), UNSUPPORTED_VERSION (features).
+func (c *Controller) BrokerRegistration(ctx *rpc.Context, req *protocol.BrokerRegistrationRequest,
+	respond func(*protocol.BrokerRegistrationResponse)) {
+	register := func(exited uuid.UUID) {
+		r := &pendingRegistration{req: req, reportsCleanShutdown: ctx.APIVersion >= 3, exited: exited}
+		appendWrite(c, "registerBroker", 0, func() (operation.Result[int64], error) {
+			return c.registerBroker(r)
+		}, nil, func(epoch int64, err error) {
+			resp := protocol.NewBrokerRegistrationResponse()
+			if err != nil {
+				resp.ErrorCode, _ = operation.CodeAndMessage(err)
+				if r.cleanup != nil {
+					c.repairLeaders() // the cleanup may have stopped halfway
+				}
+			} else {
+				resp.BrokerEpoch = epoch
 			}
-		} else {
-			resp.BrokerEpoch = epoch
-		}
-		respond(resp)
-	})
-}
-
-// BrokerHeartbeat is key 63, versions 0–2. v1: offline directories (KIP-858). v2: cordoned ones.
-// Path: the session is extended at once; on the queue leaders.go heartbeat → records of a change of state → stable → answer.
-// Errors: 77 not this incarnation, 41.
-func (c *Controller) BrokerHeartbeat(ctx *rpc.Context, req *protocol.BrokerHeartbeatRequest, respond func(*protocol.BrokerHeartbeatResponse)) {
-	if t := c.tracker.Load(); t != nil {
-		t.touch(brokerEpoch{req.BrokerId, req.BrokerEpoch})
+			respond(resp)
+		})
 	}
-	var next brokerState
-	appendWrite(c, "processBrokerHeartbeat", 0, inSteps(func() (*protocol.BrokerHeartbeatResponse, *steps, error) {
-		resp, work, state, err := c.state.replication.heartbeat(req)
-		next = state
-		return resp, work, err
-	}), func(last int64) {
-		if next.inControlledShutdown() {
-			c.state.cluster.heartbeats.setShutdownOffset(req.BrokerId, last)
-		}
-	}, func(resp *protocol.BrokerHeartbeatResponse, err error) {
-		if err != nil {
-			resp = protocol.NewBrokerHeartbeatResponse()
-			resp.ErrorCode, _ = codeAndMessage(err)
-		} else {
-			c.trackHeartbeat(ctx, brokerEpoch{req.BrokerId, req.BrokerEpoch})
-		}
-		respond(resp)
-	})
+	c.post("checkPredecessor", func() { c.earlyFencing.CheckPredecessor(ctx, req, register) })
 }
 
-// UnregisterBroker is key 64, version 0.
-// Path: leaders.go unregisterBroker → PartitionChangeRecords, UnregisterBrokerRecord → stable → answer.
-// Errors: 102 not registered, 41.
-func (c *Controller) UnregisterBroker(_ *rpc.Context, req *protocol.UnregisterBrokerRequest, respond func(*protocol.UnregisterBrokerResponse)) {
-	appendWrite(c, "unregisterBroker", 0, inSteps(func() (struct{}, *steps, error) {
-		work, err := c.state.replication.unregisterBroker(req.BrokerId)
-		return struct{}{}, work, err
+// BrokerHeartbeat handles API key 63, versions 0–2. Version 1 adds offline directories (KIP-858),
+// and version 2 cordoned ones. The records come from heartbeat.go.
+//
+// Errors: NOT_CONTROLLER, STALE_BROKER_EPOCH.
+func (c *Controller) BrokerHeartbeat(ctx *rpc.Context, req *protocol.BrokerHeartbeatRequest,
+	respond func(*protocol.BrokerHeartbeatResponse)) {
+	broker := cluster.Incarnation{ID: req.BrokerId, Epoch: req.BrokerEpoch}
+	if tracker := c.tracker.Load(); tracker != nil {
+		tracker.Touch(broker) // the session is extended even if the queue is backed up
+	}
+
+	var transition cluster.Transition
+	compute := operation.Sliced(func() (resp *protocol.BrokerHeartbeatResponse, steps operation.Steps, err error) {
+		resp, transition, steps, err = c.processHeartbeat(req)
+		return resp, steps, err
+	})
+	afterAppend := func(lastOffset int64) {
+		if transition.To == cluster.ControlledShutdown {
+			c.state.cluster.SetControlledShutdownOffset(broker.ID, lastOffset)
+		}
+	}
+	appendWrite(c, "processBrokerHeartbeat", 0, compute, afterAppend,
+		func(resp *protocol.BrokerHeartbeatResponse, err error) {
+			if err != nil {
+				resp = protocol.NewBrokerHeartbeatResponse()
+				resp.ErrorCode, _ = operation.CodeAndMessage(err)
+			} else {
+				c.earlyFencing.OnHeartbeat(ctx, broker)
+			}
+			respond(resp)
+		})
+}
+
+// UnregisterBroker handles API key 64, version 0.
+//
+// Errors: NOT_CONTROLLER, BROKER_ID_NOT_REGISTERED.
+func (c *Controller) UnregisterBroker(ctx *rpc.Context, req *protocol.UnregisterBrokerRequest,
+	respond func(*protocol.UnregisterBrokerResponse)) {
+	appendWrite(c, "unregisterBroker", 0, operation.Sliced(func() (struct{}, operation.Steps, error) {
+		steps, err := c.unregisterBroker(req.BrokerId, ctx.Principal)
+		return struct{}{}, steps, err
 	}), nil, func(_ struct{}, err error) {
 		resp := protocol.NewUnregisterBrokerResponse()
-		if err != nil { // else the text is empty, not null
-			resp.ErrorCode, resp.ErrorMessage = codeAndMessage(err)
+		if err != nil { // as in Kafka, a success has an empty message rather than null
+			resp.ErrorCode, resp.ErrorMessage = operation.CodeAndMessage(err)
 		}
 		respond(resp)
 	})
 }
 
-// ControllerRegistration is key 70, version 0 (KIP-919).
-// Path: cluster.go registerController → RegisterControllerRecord → stable → answer. Errors: 35, 41.
-func (c *Controller) ControllerRegistration(_ *rpc.Context, req *protocol.ControllerRegistrationRequest, respond func(*protocol.ControllerRegistrationResponse)) {
-	appendWrite(c, "registerController", 0, func() (Result[struct{}], error) {
-		return c.state.cluster.registerController(req)
+// ControllerRegistration handles API key 70, version 0 (KIP-919).
+//
+// Errors: NOT_CONTROLLER, UNSUPPORTED_VERSION.
+func (c *Controller) ControllerRegistration(_ *rpc.Context, req *protocol.ControllerRegistrationRequest,
+	respond func(*protocol.ControllerRegistrationResponse)) {
+	appendWrite(c, "registerController", 0, func() (operation.Result[struct{}], error) {
+		return c.state.cluster.RegisterController(req)
 	}, nil, func(_ struct{}, err error) {
 		resp := protocol.NewControllerRegistrationResponse()
-		resp.ErrorCode, resp.ErrorMessage = codeAndMessage(err)
+		resp.ErrorCode, resp.ErrorMessage = operation.CodeAndMessage(err)
 		respond(resp)
 	})
 }
 
-// UnregisterController is key 94, version 0.
-// Path: cluster.go unregisterController → UnregisterControllerRecord → stable → answer.
-// Errors: 42 itself, 35, 136 not registered, 41.
-func (c *Controller) UnregisterController(_ *rpc.Context, req *protocol.UnregisterControllerRequest, respond func(*protocol.UnregisterControllerResponse)) {
-	appendWrite(c, "unregisterController", 0, func() (Result[struct{}], error) {
+// UnregisterController handles API key 94, version 0.
+//
+// Errors: NOT_CONTROLLER, INVALID_REQUEST (the active controller), UNSUPPORTED_VERSION,
+// CONTROLLER_ID_NOT_REGISTERED.
+func (c *Controller) UnregisterController(ctx *rpc.Context, req *protocol.UnregisterControllerRequest,
+	respond func(*protocol.UnregisterControllerResponse)) {
+	appendWrite(c, "unregisterController", 0, func() (operation.Result[struct{}], error) {
 		if req.ControllerId == c.cfg.NodeID {
-			return Result[struct{}]{}, fail(kerr.InvalidRequest, "Controller cannot unregister itself while it is active.")
+			return operation.Result[struct{}]{}, operation.Rejectf(kerr.InvalidRequest,
+				"controller %d is the active controller; stop it before you unregister it", req.ControllerId)
 		}
-		return c.state.cluster.unregisterController(req.ControllerId)
+		return c.state.cluster.UnregisterController(req.ControllerId)
 	}, nil, func(_ struct{}, err error) {
+		if err == nil {
+			c.log.Info("Unregistered controller", "controller", req.ControllerId, "principal", ctx.Principal)
+		}
 		resp := protocol.NewUnregisterControllerResponse()
-		resp.ErrorCode, resp.ErrorMessage = codeAndMessage(err)
+		resp.ErrorCode, resp.ErrorMessage = operation.CodeAndMessage(err)
 		respond(resp)
 	})
 }
 
-// AllocateProducerIds is key 67, version 0 (KIP-730).
-// Path: producerids.go allocate → ProducerIdsRecord → stable → answer. Errors: 77, 41.
-func (c *Controller) AllocateProducerIds(_ *rpc.Context, req *protocol.AllocateProducerIdsRequest, respond func(*protocol.AllocateProducerIdsResponse)) {
-	appendWrite(c, "allocateProducerIds", 0, func() (Result[int64], error) {
-		return c.state.producerIDs.allocate(req.BrokerId, req.BrokerEpoch)
-	}, nil, func(first int64, err error) {
+// AllocateProducerIds handles API key 67, version 0 (KIP-730).
+//
+// Errors: NOT_CONTROLLER, STALE_BROKER_EPOCH.
+func (c *Controller) AllocateProducerIds(_ *rpc.Context, req *protocol.AllocateProducerIdsRequest,
+	respond func(*protocol.AllocateProducerIdsResponse)) {
+	appendWrite(c, "allocateProducerIds", 0, func() (operation.Result[int64], error) {
+		if err := c.state.cluster.CheckBrokerEpoch(req.BrokerId, req.BrokerEpoch); err != nil {
+			return operation.Result[int64]{}, err
+		}
+		return c.state.producerIDs.Allocate(req.BrokerId, req.BrokerEpoch)
+	}, nil, func(firstID int64, err error) {
 		resp := protocol.NewAllocateProducerIdsResponse()
 		if err != nil {
-			resp.ErrorCode, _ = codeAndMessage(err)
+			resp.ErrorCode, _ = operation.CodeAndMessage(err)
 		} else {
-			resp.ProducerIdStart, resp.ProducerIdLen = first, producerIDBlock
+			resp.ProducerIdStart, resp.ProducerIdLen = firstID, producerids.BlockSize
 		}
 		respond(resp)
 	})
 }
 
-// UpdateFeatures is key 57, versions 0–2. v1: upgrade types, validate only (KIP-778). v2: no answers by feature.
-// Path: features.go update → FeatureLevelRecords, and settings that ELR needs first → stable → answer.
-// kraft.version is the quorum's: it writes the level and the voters itself (KIP-853).
-// Errors: 95 with the first feature's problem, 41, 7; -1 while a voter has not told its directory.
-func (c *Controller) UpdateFeatures(ctx *rpc.Context, req *protocol.UpdateFeaturesRequest, respond func(*protocol.UpdateFeaturesResponse)) {
+// UpdateFeatures handles API key 57, versions 0–2. Version 1 adds upgrade types and ValidateOnly
+// (KIP-778). Version 2 drops the per-feature results.
+//
+// Errors: NOT_CONTROLLER, INVALID_UPDATE_VERSION (for the first invalid update), REQUEST_TIMED_OUT,
+// and UNKNOWN_SERVER_ERROR if kraft.version is raised before every voter has reported its
+// directory.
+func (c *Controller) UpdateFeatures(ctx *rpc.Context, req *protocol.UpdateFeaturesRequest,
+	respond func(*protocol.UpdateFeaturesResponse)) {
 	version := ctx.APIVersion
-	appendWrite(c, "updateFeatures", 0, func() (Result[struct{}], error) {
+	appendWrite(c, "updateFeatures", 0, func() (operation.Result[struct{}], error) {
 		records, err := c.updateFeatures(req, version)
 		if req.ValidateOnly {
 			records = nil
 		}
-		return Result[struct{}]{Records: records, Atomic: true}, err
+		return operation.Result[struct{}]{Records: records, Atomic: true}, err
 	}, nil, func(_ struct{}, err error) {
 		resp := protocol.NewUpdateFeaturesResponse()
-		resp.ErrorCode, resp.ErrorMessage = codeAndMessage(err)
-		if resp.ErrorCode == kerr.InvalidUpdateVersion.Code && resp.ErrorMessage != nil {
-			message := "The update failed for all features since the following feature had an error: " + *resp.ErrorMessage
-			resp.ErrorMessage = &message
+		resp.ErrorCode, resp.ErrorMessage = operation.CodeAndMessage(err)
+		if err == nil && !req.ValidateOnly {
+			for _, u := range req.FeatureUpdates {
+				c.log.Info("Updated feature", "feature", u.Feature, "level", u.MaxVersionLevel, "principal", ctx.Principal)
+			}
 		}
 		if err == nil && version <= 1 {
 			for _, u := range req.FeatureUpdates {
-				resp.Results = append(resp.Results, protocol.UpdateFeaturesResponseUpdatableFeatureResult{Feature: u.Feature})
+				resp.Results = append(resp.Results,
+					protocol.UpdateFeaturesResponseUpdatableFeatureResult{Feature: u.Feature})
 			}
 		}
 		respond(resp)
@@ -158,87 +185,102 @@ func (c *Controller) UpdateFeatures(ctx *rpc.Context, req *protocol.UpdateFeatur
 
 func (c *Controller) updateFeatures(req *protocol.UpdateFeaturesRequest, version int16) ([]metadata.Versioned, error) {
 	s := c.state
-	records, err := s.features.update(req, version, support{s.cluster, c.quorum.Voters().IDs()}, c.quorum.KRaftVersion())
+	support := s.cluster.FeatureSupport(c.quorum.Voters().IDs(), c.quorum.KRaftVersion())
+	records, err := s.features.Update(req, version, support)
 	if err != nil {
 		return nil, err
 	}
 	for _, u := range req.FeatureUpdates {
 		if u.Feature == metadata.FeatureELR && u.MaxVersionLevel > 0 && !req.ValidateOnly {
-			records = append(s.configs.elrSafety(), records...)
+			records = append(s.configs.PrepareForELR(), records...)
 		}
 	}
+	// Raft writes kraft.version and the voter set itself (KIP-853).
 	for _, u := range req.FeatureUpdates {
-		if u.Feature != metadata.FeatureKRaft || upgradeKind(&u, version) != upgrade {
+		if u.Feature != metadata.FeatureKRaft || features.UpgradeType(&u, version) != features.Upgrade {
 			continue
 		}
 		if err := c.upgradeKRaftVersion(u.MaxVersionLevel, req.ValidateOnly); err != nil {
 			return nil, err
 		}
-		// The answer waits for this one, which is committed after the new level.
-		records = append(records, metadata.Versioned{Record: metadata.NewNoOpRecord()})
+		// This record commits after the new level, so the response waits for that level.
+		records = append(records, noOpRecord())
 	}
 	return records, nil
 }
 
 func (c *Controller) upgradeKRaftVersion(level int16, validateOnly bool) error {
-	err := c.quorum.UpgradeKRaftVersion(c.claimEpoch, level, validateOnly)
-	var refused *raft.UpgradeError
-	if errors.As(err, &refused) {
-		return fail(refused.Err, refused.Message)
+	err := c.quorum.UpgradeKRaftVersion(c.activeEpoch, level, validateOnly)
+	var upgradeErr *raft.UpgradeError
+	if errors.As(err, &upgradeErr) {
+		return operation.Rejectf(upgradeErr.Err, "%s", upgradeErr.Message)
 	}
 	return err
 }
 
-// What DescribeCluster tells of endpoints, and which operations everybody may do on a cluster without ACLs: create,
-// alter, describe, cluster action, describe and alter configs, idempotent write.
+// Endpoint types of DescribeCluster.
 const (
-	endpointBroker     int8  = 1
-	endpointController int8  = 2
-	allClusterOps      int32 = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
+	endpointBroker     int8 = 1
+	endpointController int8 = 2
 )
 
-// DescribeCluster is key 60 at a controller, versions 0–2 (KIP-700). v1: endpoint types (KIP-919). v2: fenced brokers.
-// Path: read of the stable state: the registered controllers that have the listener the request came in on.
-// Errors: 115 unknown endpoint type, 114 brokers asked for (both 42 in v0), 35.
-func (c *Controller) DescribeCluster(ctx *rpc.Context, req *protocol.DescribeClusterRequest, respond func(*protocol.DescribeClusterResponse)) {
+// allClusterOperations is the bit set of the operations that apply to the cluster resource: CREATE,
+// ALTER, DESCRIBE, CLUSTER_ACTION, DESCRIBE_CONFIGS, ALTER_CONFIGS and IDEMPOTENT_WRITE.
+const allClusterOperations int32 = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
+
+// DescribeCluster handles API key 60 on a controller listener, versions 0–2 (KIP-700). Version 1
+// adds endpoint types (KIP-919), and version 2 fenced brokers. The response lists the registered
+// controllers that have the request's listener.
+//
+// Errors: UNSUPPORTED_VERSION, UNSUPPORTED_ENDPOINT_TYPE, MISMATCHED_ENDPOINT_TYPE. Version 0 gets
+// INVALID_REQUEST instead of the last two.
+func (c *Controller) DescribeCluster(ctx *rpc.Context, req *protocol.DescribeClusterRequest,
+	respond func(*protocol.DescribeClusterResponse)) {
 	appendRead(c, "describeCluster", func(offset int64) (*protocol.DescribeClusterResponse, error) {
 		return c.describeCluster(ctx, req, offset)
 	}, func(resp *protocol.DescribeClusterResponse, err error) {
 		if err != nil {
 			resp = protocol.NewDescribeClusterResponse()
-			resp.ErrorCode, resp.ErrorMessage = codeAndMessage(err)
+			resp.ErrorCode, resp.ErrorMessage = operation.CodeAndMessage(err)
 		}
 		respond(resp)
 	})
 }
 
-func (c *Controller) describeCluster(ctx *rpc.Context, req *protocol.DescribeClusterRequest, offset int64) (*protocol.DescribeClusterResponse, error) {
+func (c *Controller) describeCluster(ctx *rpc.Context, req *protocol.DescribeClusterRequest,
+	offset int64) (*protocol.DescribeClusterResponse, error) {
 	s := c.state
-	level, _ := s.features.levels.GetAt(metadata.FeatureMetadata, offset)
+	version := s.features.MetadataVersionAt(offset)
 	unsupported, mismatched := kerr.UnsupportedEndpointType, kerr.MismatchedEndpointType
 	if ctx.APIVersion == 0 {
 		unsupported, mismatched = kerr.InvalidRequest, kerr.InvalidRequest
 	}
 	switch {
-	case level == 0:
-		return nil, fail(kerr.UnsupportedVersion, "There is no finalized MetadataVersion, so direct-to-controller communication is not supported.")
-	case !metadata.Version(level).ControllerRegistration():
-		return nil, fail(kerr.UnsupportedVersion, "Direct-to-controller communication is not supported with the current MetadataVersion.")
+	case version == 0:
+		return nil, operation.Rejectf(kerr.UnsupportedVersion,
+			"controller %d has not loaded the cluster's metadata yet; retry later", c.cfg.NodeID)
+	case !version.ControllerRegistration():
+		return nil, operation.Rejectf(kerr.UnsupportedVersion,
+			"controllers serve admin clients from metadata.version %s on; connect to a broker instead", metadata.V3_7_IV0)
 	case req.EndpointType != endpointBroker && req.EndpointType != endpointController:
-		return nil, fail(unsupported, fmt.Sprintf("Unsupported endpoint type %d", req.EndpointType))
+		return nil, operation.Rejectf(unsupported,
+			"endpoint type %d is unknown; use 1 (brokers) or 2 (controllers)", req.EndpointType)
 	case req.EndpointType == endpointBroker:
-		return nil, fail(mismatched, "The request was sent to an endpoint of type CONTROLLER, but we wanted an endpoint of type BROKER")
+		return nil, operation.Rejectf(mismatched,
+			"this address belongs to a controller, but the client asked for brokers; use a broker's address, or bootstrap.controllers")
 	}
 	resp := protocol.NewDescribeClusterResponse()
 	resp.ErrorMessage, resp.EndpointType, resp.ClusterId = nil, endpointController, c.cfg.ClusterID
 	if req.IncludeClusterAuthorizedOperations {
-		resp.ClusterAuthorizedOperations = allClusterOps
+		resp.ClusterAuthorizedOperations = allClusterOperations
 	}
 	leader := c.quorum.LeaderAndEpoch().LeaderID
-	for id, n := range s.cluster.controllers.AllAt(offset) {
-		for _, e := range n.endpoints {
+	for id, controller := range s.cluster.ControllersAt(offset) {
+		for _, e := range controller.Endpoints {
 			if e.Name == ctx.Listener {
-				resp.Brokers = append(resp.Brokers, protocol.DescribeClusterResponseDescribeClusterBroker{BrokerId: id, Host: e.Host, Port: int32(e.Port)})
+				resp.Brokers = append(resp.Brokers, protocol.DescribeClusterResponseDescribeClusterBroker{
+					BrokerId: id, Host: e.Host, Port: int32(e.Port),
+				})
 				if id == leader {
 					resp.ControllerId = id
 				}

@@ -1,239 +1,140 @@
 package controller
 
 import (
-	"cmp"
-	"fmt"
-	"log/slog"
-	"slices"
-	"sync"
-	"time"
+	"github.com/ottla-io/ottla/internal/controller/cluster"
+	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/controller/replication"
+	"github.com/ottla-io/ottla/internal/logattr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// brokerState is where a broker is in its life, as the heartbeats drive it.
-type brokerState int
+// processHeartbeat computes the response to a heartbeat and the records that must be committed
+// before the response is sent (Kafka's processBrokerHeartbeat). Most heartbeats have no steps.
+func (c *Controller) processHeartbeat(req *protocol.BrokerHeartbeatRequest) (*protocol.BrokerHeartbeatResponse,
+	cluster.Transition, operation.Steps, error) {
+	s, id := c.state, req.BrokerId
 
-const (
-	stateFenced brokerState = iota
-	stateUnfenced
-	stateControlledShutdown
-	stateShutdownNow
-)
-
-func (s brokerState) fenced() bool               { return s == stateFenced || s == stateShutdownNow }
-func (s brokerState) inControlledShutdown() bool { return s == stateControlledShutdown }
-
-// heartbeats is what the active controller knows from heartbeats alone. It is not in the log: a new active controller
-// starts with all brokers that are unfenced, as if it had just heard of them.
-type heartbeats struct {
-	log     *slog.Logger
-	tracker *tracker
-	brokers map[int32]*heartbeatState
-}
-
-type heartbeatState struct {
-	id             int32
-	fenced         bool
-	metadataOffset int64 // how far the broker has read the log; -1: not known
-	// shutdownOffset is the offset that every live broker must have read before this one may stop: there it lost its
-	// leaderships. -1: not shutting down.
-	shutdownOffset int64
-}
-
-func (s *heartbeatState) shuttingDown() bool { return s.shutdownOffset >= 0 }
-
-func newHeartbeats(log *slog.Logger, t *tracker) *heartbeats {
-	return &heartbeats{log: log, tracker: t, brokers: map[int32]*heartbeatState{}}
-}
-
-// register takes in a registration, or a change of one.
-func (h *heartbeats) register(id int32, fenced bool) {
-	s, offset := h.brokers[id], int64(-1)
-	switch {
-	case s == nil:
-		h.brokers[id] = &heartbeatState{id: id, fenced: fenced, metadataOffset: -1, shutdownOffset: -1}
-	case s.fenced != fenced:
-		offset = s.metadataOffset
+	// Move the broker through its state machine.
+	resp, transition, err := s.cluster.Heartbeat(req, s.replication.LeadsPartitions(id))
+	if err != nil || transition.Postponed {
+		return resp, transition, nil, err
 	}
-	h.touch(id, fenced, offset)
-}
 
-// touch notes a broker's state and how far it has read. The broker must be registered.
-func (h *heartbeats) touch(id int32, fenced bool, metadataOffset int64) {
-	s := h.brokers[id]
-	s.fenced, s.metadataOffset = fenced, metadataOffset
-	if fenced {
-		s.shutdownOffset = -1 // it is told to stop at once with its next heartbeat
-	}
-}
-
-func (h *heartbeats) fence(id int32) {
-	if s := h.brokers[id]; s != nil {
-		s.fenced = true
-	}
-}
-
-func (h *heartbeats) remove(id int32) { delete(h.brokers, id) }
-
-// setShutdownOffset notes where a broker lost its leaderships, the first time it did.
-func (h *heartbeats) setShutdownOffset(id int32, offset int64) {
-	if s := h.brokers[id]; s != nil && !s.fenced && s.shutdownOffset < 0 {
-		s.shutdownOffset = offset
-		h.log.Debug("Updated the controlled shutdown offset", "broker", id, "offset", offset)
-	}
-}
-
-// lowestActiveOffset is how far the slowest live broker has read; the largest number if there is none.
-func (h *heartbeats) lowestActiveOffset() int64 {
-	lowest := int64(1<<63 - 1)
-	for _, s := range h.brokers {
-		if !s.fenced && !s.shuttingDown() {
-			lowest = min(lowest, s.metadataOffset)
+	// Turn a change of state into records.
+	var steps operation.Steps
+	changed := transition.From != transition.To
+	if changed {
+		switch transition.To {
+		case cluster.Unfenced:
+			steps = c.unfenceBroker(id)
+		case cluster.Fenced:
+			steps = c.fenceBroker(id, "the broker asked to be fenced")
+		case cluster.ControlledShutdown:
+			steps = c.beginControlledShutdown(id)
+		case cluster.ShutdownNow:
+			steps = c.fenceBroker(id, "clean shutdown")
 		}
 	}
-	return lowest
-}
 
-// ids are the known brokers, sorted.
-func (h *heartbeats) ids() []int32 {
-	ids := make([]int32, 0, len(h.brokers))
-	for id := range h.brokers {
-		ids = append(ids, id)
+	// Apply the broker's report on its log directories.
+	version := s.features.MetadataVersion()
+	if version.DirectoryAssignment() && len(req.OfflineLogDirs) > 0 {
+		steps = append(steps, c.failDirs(id, req.OfflineLogDirs)...)
 	}
-	slices.Sort(ids)
-	return ids
-}
-
-func (s *heartbeatState) state() brokerState {
-	switch {
-	case s.shuttingDown():
-		return stateControlledShutdown
-	case s.fenced:
-		return stateFenced
+	if version.CordonedLogDirs() && req.CordonedLogDirs != nil &&
+		s.cluster.Broker(id).CordonedDirsDiffer(req.CordonedLogDirs) {
+		steps = append(steps, s.cluster.SetCordonedDirs(id, req.CordonedLogDirs))
 	}
-	return stateUnfenced
+
+	if len(steps) > 0 {
+		leaving := changed && transition.To != cluster.Unfenced
+		steps = c.exclusively(id, leaving, steps)
+	}
+	return resp, transition, steps, nil
 }
 
-// say logs in Kafka's words, which people's tools wait for.
-func (h *heartbeats) say(format string, args ...any) { h.log.Info(fmt.Sprintf(format, args...)) }
-
-// wish is what a heartbeat asks for.
-type wish struct {
-	fence, shutDown bool
-	metadataOffset  int64
+// unfenceBroker changes the registration first, and then lets the broker lead offline partitions.
+// It rejoins the other ISRs later, when their leaders send AlterPartition.
+func (c *Controller) unfenceBroker(id int32) operation.Steps {
+	var changes replication.Summary
+	steps := operation.Steps{c.state.cluster.Unfence(id)}
+	if c.state.replication.HasLeaderlessPartitions() {
+		steps = append(steps, c.state.replication.ElectForLeaderless(id, &changes))
+	}
+	return append(steps, operation.Do(func() {
+		c.log.Info("Unfenced broker", changes.Attrs("broker", id, "reason", "caught up with the metadata log")...)
+	}))
 }
 
-// next is the state that a heartbeat leads to. registered is the offset of the broker's registration record: it must
-// have read that before it is unfenced.
-func (h *heartbeats) next(id int32, w wish, registered int64, hasLeaderships func() bool) (now, next brokerState) {
-	s := h.brokers[id]
-	now = s.state()
-	switch now {
-	case stateControlledShutdown, stateShutdownNow: // below
-	case stateFenced:
-		switch {
-		case w.shutDown:
-			h.say("Fenced broker %d has requested and been granted an immediate shutdown.", id)
-			return now, stateShutdownNow
-		case w.fence:
-			return now, stateFenced
-		case w.metadataOffset < registered:
-			h.log.Debug("The request from the broker to unfence cannot yet be granted because it has not caught up with the offset of its register broker record.",
-				"broker", id, "registerOffset", registered, "offset", w.metadataOffset)
-			return now, stateFenced
+// fenceBroker changes the partitions first and the registration last. If the operation is
+// interrupted, the broker is still unfenced, so the next active controller repeats it.
+func (c *Controller) fenceBroker(id int32, reason string) operation.Steps {
+	var changes replication.Summary
+	return operation.Steps{
+		c.state.replication.RemoveFromISRs(id, &changes),
+		c.state.cluster.Fence(id),
+		operation.Do(func() { c.log.Info("Fenced broker", changes.Attrs("broker", id, "reason", reason)...) }),
+	}
+}
+
+// beginControlledShutdown changes the registration first, which keeps the broker out of elections
+// and ISRs (KIP-841), and then moves its leaderships. The broker stays unfenced until the other
+// brokers have seen the new leaders.
+func (c *Controller) beginControlledShutdown(id int32) operation.Steps {
+	var changes replication.Summary
+	var steps operation.Steps
+	if !c.state.cluster.Broker(id).InControlledShutdown {
+		steps = append(steps, c.state.cluster.EnterControlledShutdown(id))
+	}
+	return append(steps,
+		c.state.replication.RemoveFromISRs(id, &changes),
+		operation.Do(func() { c.log.Info("Began controlled shutdown of broker", changes.Attrs("broker", id)...) }),
+	)
+}
+
+// failDirs takes the replicas in newly failed directories out of their ISRs, and then removes the
+// directories from the registration (KIP-858).
+func (c *Controller) failDirs(id int32, offline []uuid.UUID) operation.Steps {
+	failed, unregisterDirs := c.state.cluster.FailDirs(id, offline)
+	if len(failed) == 0 {
+		return nil
+	}
+
+	var changes replication.Summary
+	return operation.Steps{
+		c.state.replication.RemoveFromFailedDirs(id, failed, &changes),
+		unregisterDirs,
+		operation.Do(func() {
+			c.log.Warn("Broker reported failed log directories; repair or replace the disk and restart the broker",
+				changes.Attrs("broker", id, "dirIds", logattr.List(failed))...)
+		}),
+	}
+}
+
+// fenceStaleBroker is the periodic task that handles missing heartbeats. It fences one broker for
+// each run, so that the next fencing sees the new ISRs. again is set if more brokers may be stale.
+func (c *Controller) fenceStaleBroker() (steps operation.Steps, again bool) {
+	broker := c.earlyFencing.NextExited()
+	reason := "its process has exited: the heartbeat connection closed and its listeners refuse connections"
+	if broker == nil {
+		expired, ok := c.state.cluster.TakeExpiredSession()
+		if !ok {
+			return nil, false
 		}
-		h.say("The request from broker %d to unfence has been granted because it has caught up with the offset of its register broker record %d.", id, registered)
-		return now, stateUnfenced
-	case stateUnfenced:
-		switch {
-		case w.fence && w.shutDown:
-			h.say("Unfenced broker %d has requested and been granted an immediate shutdown.", id)
-			return now, stateShutdownNow
-		case w.fence:
-			h.say("Unfenced broker %d has requested and been granted fencing", id)
-			return now, stateFenced
-		case w.shutDown && hasLeaderships():
-			h.say("Unfenced broker %d has requested and been granted a controlled shutdown.", id)
-			return now, stateControlledShutdown
-		case w.shutDown:
-			h.say("Unfenced broker %d has requested and been granted an immediate shutdown.", id)
-			return now, stateShutdownNow
+		if expired == nil || expired.Fenced && c.earlyFencing.HasExited(expired) {
+			return nil, true // the incarnation was replaced, unregistered or fenced early
 		}
-		return now, stateUnfenced
+		broker, reason = expired, "no heartbeat for "+c.cfg.SessionTimeout.String()
 	}
-	if hasLeaderships() {
-		h.log.Debug("Broker is in controlled shutdown state, but can not shut down because more leaders still need to be moved.", "broker", id)
-		return now, stateControlledShutdown
-	}
-	lowest := h.lowestActiveOffset()
-	if s.shutdownOffset > lowest {
-		h.log.Debug("The request from the broker to shut down can not yet be granted because the lowest active offset is not greater than the broker's shutdown offset.",
-			"broker", id, "lowestActiveOffset", lowest, "shutdownOffset", s.shutdownOffset)
-		return now, stateControlledShutdown
-	}
-	h.say("The request from broker %d to shut down has been granted since the lowest active offset %d is now greater than the broker's controlled shutdown offset %d.", id, lowest, s.shutdownOffset)
-	return now, stateShutdownNow
+	c.state.cluster.MarkFenced(broker.ID)
+	return c.exclusively(broker.ID, true, c.fenceBroker(broker.ID, reason)), true
 }
 
-// tracker holds when each incarnation of a broker was last heard of. Unlike everything else it is written from any
-// goroutine, when a heartbeat comes in, so that a busy queue does not cost brokers their session. A nil tracker does
-// nothing: the controller is not active.
-type tracker struct {
-	mu      sync.Mutex
-	session time.Duration
-	now     func() time.Duration
-	heard   map[brokerEpoch]time.Duration
-}
-
-type brokerEpoch struct {
-	id    int32
-	epoch int64
-}
-
-func newTracker(session time.Duration, now func() time.Duration) *tracker {
-	return &tracker{session: session, now: now, heard: map[brokerEpoch]time.Duration{}}
-}
-
-func (t *tracker) touch(b brokerEpoch) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.heard[b] = t.now()
-}
-
-// forget ends a session at once: the broker was told to stop, or is gone.
-func (t *tracker) forget(b brokerEpoch) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	delete(t.heard, b)
-}
-
-func (t *tracker) hasSession(b brokerEpoch) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	at, ok := t.heard[b]
-	return ok && at+t.session >= t.now()
-}
-
-// heardAfter reports whether a heartbeat has arrived after a time, even one that is still queued.
-func (t *tracker) heardAfter(b brokerEpoch, since time.Duration) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.heard[b] > since
-}
-
-// takeExpired forgets one broker whose session is over, the longest silent first, and returns it. Those in busy have time.
-func (t *tracker) takeExpired(busy map[int32]bool) (brokerEpoch, bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	var found brokerEpoch
-	ok, oldest, now := false, time.Duration(0), t.now()
-	for b, at := range t.heard {
-		if at+t.session >= now || busy[b.id] {
-			continue
-		}
-		if !ok || cmp.Or(cmp.Compare(at, oldest), cmp.Compare(b.id, found.id), cmp.Compare(b.epoch, found.epoch)) < 0 {
-			ok, found, oldest = true, b, at
-		}
-	}
-	delete(t.heard, found)
-	return found, ok
+// exclusively keeps heartbeats and other operations from changing a broker until steps have run. If
+// leaving is set, the broker may not lead or join an ISR in the meantime.
+func (c *Controller) exclusively(id int32, leaving bool, steps operation.Steps) operation.Steps {
+	brokers := c.state.cluster
+	brokers.BeginOperation(id, leaving)
+	return append(steps, operation.Do(func() { brokers.EndOperation(id) }))
 }

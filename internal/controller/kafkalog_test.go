@@ -65,16 +65,16 @@ func TestKafkasLog(t *testing.T) {
 	want := whole.state.dump()
 	for _, line := range []string{
 		"feature metadata.version 33", "topic codecs 2hbEUdLOQ6GhwAGQoeH3hQ", "topic txn n5_Hxk7BQ3KT04Vn6NpHiQ",
-		"config ConfigResource(type=BROKER, name='') min.insync.replicas=1", "producer ids from 1000", "producer_byte_rate} 1e+06",
+		"config all brokers: min.insync.replicas=1", "producer ids from 1000", "producer_byte_rate} 1e+06",
 	} {
 		if !strings.Contains(want, line) {
 			t.Errorf("there is no %q in\n%s", line, want)
 		}
 	}
-	if b := whole.state.cluster.broker(1); b == nil || !b.fenced || b.epoch != 14 {
+	if b := whole.state.cluster.Broker(1); b == nil || !b.Fenced || b.Epoch != 14 {
 		t.Errorf("broker 1: %v, want it fenced with epoch 14", b)
 	}
-	if whole.state.replication.topicByName("gone") != nil {
+	if whole.state.replication.TopicByName("gone") != nil {
 		t.Error("the deleted topic is there")
 	}
 

@@ -6,15 +6,15 @@ import (
 	"github.com/ottla-io/ottla/internal/latency"
 )
 
-// Metrics are figures of a controller since it began. Any goroutine may read them.
+// Metrics holds a controller's counters since its start. Any goroutine may read them.
 type Metrics struct {
 	QueueTime            latency.Histogram // how long events wait in the queue
-	ProcessingTime       latency.Histogram // how long each of them holds it
-	TimedOut             atomic.Int64      // write events that were not begun because their time was over
-	NewActiveControllers atomic.Int64      // how often this controller heard of one that became active, be it itself
-	UncleanElections     atomic.Int64      // that this controller made
-	Committed            atomic.Int64      // offset of the last record that is committed, -1 in the beginning
+	ProcessingTime       latency.Histogram // how long events run
+	TimedOut             atomic.Int64      // write events whose deadline passed in the queue
+	NewActiveControllers atomic.Int64      // quorum leaders that this node has seen, itself included
+	UncleanElections     atomic.Int64      // unclean elections that this controller has made
+	Committed            atomic.Int64      // the last committed offset, or -1
 }
 
-// Metrics are the controller's figures.
+// Metrics returns the controller's counters.
 func (c *Controller) Metrics() *Metrics { return &c.metrics }

@@ -3,24 +3,34 @@ package controller
 import (
 	"time"
 
+	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/quota"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// The first versions whose clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599).
-const strictCreateTopics, strictDeleteTopics, strictCreatePartitions = 6, 5, 3
+// The first request versions whose clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599).
+const (
+	strictCreateTopics     = 6
+	strictDeleteTopics     = 5
+	strictCreatePartitions = 3
+)
 
-// mutationQuota charges the partitions that one request creates or deletes.
+// mutationQuota charges a client for the partitions that one request creates or deletes (Kafka's
+// ControllerMutationQuota).
 type mutationQuota struct {
 	quotas   *quota.Manager
 	client   quota.Client
-	strict   bool // refuse while the client is over its quota; older clients are only throttled
+	strict   bool // reject while the client is over its quota; older clients are only throttled
 	throttle time.Duration
 }
 
 func newMutationQuota(ctx *rpc.Context, strictFrom int16) *mutationQuota {
-	return &mutationQuota{quotas: ctx.Quotas, client: quota.ClientOf(ctx.Principal, ctx.ClientID), strict: ctx.APIVersion >= strictFrom}
+	return &mutationQuota{
+		quotas: ctx.Quotas,
+		client: quota.ClientOf(ctx.Principal, ctx.ClientID),
+		strict: ctx.APIVersion >= strictFrom,
+	}
 }
 
 // charge accounts for one topic. A client within its quota may overdraw it by any amount.
@@ -31,7 +41,7 @@ func (q *mutationQuota) charge(partitions int) error {
 	}
 	if delay := q.quotas.Charge(quota.Mutations, q.client, 0); delay > 0 {
 		q.throttle = delay
-		return fail(kerr.ThrottlingQuotaExceeded, "")
+		return operation.Reject(kerr.ThrottlingQuotaExceeded)
 	}
 	q.quotas.Charge(quota.Mutations, q.client, float64(partitions))
 	return nil

@@ -2,141 +2,134 @@ package controller
 
 import (
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/metadata"
 )
 
-// againDelay is how soon a periodic task runs again that did not get to its end.
-const againDelay = 10 * time.Millisecond
+// retryDelay is the pause before a task runs again if it has more work to do.
+const retryDelay = 10 * time.Millisecond
 
-// fenceTask is what Kafka calls it.
 const fenceTask = "maybeFenceStaleBroker"
 
-// task is work that the active controller does by itself. It may take several events. again asks for another run soon.
-type task struct {
-	name  string
-	every time.Duration
-	begin func() (work *steps, again bool)
-	// hurry has a task that is underWay run again soon.
-	underWay, hurry bool
+// periodicTask is an operation that the active controller starts by itself.
+type periodicTask struct {
+	name     string
+	interval time.Duration
+	// plan returns the steps of one run, and whether the next run should follow after retryDelay.
+	plan func() (steps operation.Steps, again bool)
+
+	running      bool
+	runAgainSoon bool // set if the task is triggered while it is running
 }
 
-// periodic runs tasks while the controller is active.
-type periodic struct {
+// periodicTasks runs tasks while the controller is active (Kafka's PeriodicTaskControlManager).
+type periodicTasks struct {
 	c      *Controller
-	tasks  []task
-	timers []env.Timer // by task; nil: not active
-	term   int         // counts activations: a timer of an earlier one does nothing
+	tasks  []periodicTask
+	timers []env.Timer // one for each task; nil on a standby
+	// generation changes on every activation and resignation, which invalidates older timers.
+	generation int
 }
 
-func newPeriodic(c *Controller) *periodic {
-	p := &periodic{c: c}
-	add := func(name string, every time.Duration, begin func() (*steps, bool)) {
-		if every > 0 {
-			p.tasks = append(p.tasks, task{name: name, every: every, begin: begin})
+func newPeriodicTasks(c *Controller) *periodicTasks {
+	p := &periodicTasks{c: c}
+	add := func(name string, interval time.Duration, plan func() (operation.Steps, bool)) {
+		if interval > 0 {
+			p.tasks = append(p.tasks, periodicTask{name: name, interval: interval, plan: plan})
 		}
 	}
-	add(fenceTask, max(time.Millisecond, c.cfg.Session/8), func() (*steps, bool) { return c.state.replication.fenceOneStale() })
-	add("writeNoOpRecord", c.cfg.MaxIdle, func() (*steps, bool) {
-		return &steps{one(func() metadata.Versioned { return metadata.Versioned{Record: metadata.NewNoOpRecord()} })}, false
+	add(fenceTask, max(time.Millisecond, c.cfg.SessionTimeout/8), c.fenceStaleBroker)
+	add("writeNoOpRecord", c.cfg.MaxIdle, func() (operation.Steps, bool) {
+		return operation.Steps{operation.Append(noOpRecord)}, false
 	})
-	add("electPreferred", c.cfg.BalanceInterval, func() (*steps, bool) {
-		return &steps{c.state.replication.balanceLeaders()}, false
+	add("electPreferred", c.cfg.BalanceInterval, func() (operation.Steps, bool) {
+		return c.state.replication.BalanceLeaders(), false
 	})
-	add("electUnclean", c.cfg.UncleanInterval, func() (*steps, bool) {
-		return &steps{c.state.replication.electUncleanly()}, false
+	add("electUnclean", c.cfg.UncleanInterval, func() (operation.Steps, bool) {
+		return c.state.replication.ElectUncleanly(), false
 	})
 	if c.cfg.Tokens.Secret != "" {
-		add("expireDelegationTokens", c.cfg.Tokens.CheckEvery, func() (*steps, bool) {
-			return &steps{c.state.tokens.sweep}, false
+		add("expireDelegationTokens", c.cfg.Tokens.CheckInterval, func() (operation.Steps, bool) {
+			return operation.Steps{c.state.tokens.RemoveExpired}, false
 		})
 	}
 	return p
 }
 
-func (p *periodic) names() string {
-	var names []string
-	for _, t := range p.tasks {
-		names = append(names, t.name)
-	}
-	slices.Sort(names)
-	return strings.Join(names, ", ")
-}
+func noOpRecord() metadata.Versioned { return metadata.Versioned{Record: metadata.NewNoOpRecord()} }
 
-func (p *periodic) activate() {
-	p.term++
+func (p *periodicTasks) activate() {
+	p.generation++
 	p.timers = make([]env.Timer, len(p.tasks))
 	for i := range p.tasks {
-		p.tasks[i].underWay, p.tasks[i].hurry = false, false
-		p.schedule(i, p.tasks[i].every)
+		p.tasks[i].running, p.tasks[i].runAgainSoon = false, false
+		p.schedule(i, p.tasks[i].interval)
 	}
-	p.c.log.Info("Activated periodic tasks: " + p.names())
 }
 
-func (p *periodic) deactivate() {
+func (p *periodicTasks) deactivate() {
 	if p.timers == nil {
 		return
 	}
-	p.term++
+	p.generation++
 	for _, t := range p.timers {
 		t.Stop()
 	}
 	p.timers = nil
-	p.c.log.Info("Deactivated periodic tasks: " + p.names())
 }
 
-func (p *periodic) schedule(i int, after time.Duration) {
-	term, due, name := p.term, p.c.env.Monotonic()+after, p.tasks[i].name
+func (p *periodicTasks) schedule(i int, after time.Duration) {
+	generation, due, name := p.generation, p.c.env.Monotonic()+after, p.tasks[i].name
 	p.timers[i] = p.c.queue.After(after, name, func() {
-		if term == p.term {
-			p.c.handle(name, due, func() { p.run(i) })
+		if generation == p.generation {
+			p.c.runEvent(name, due, func() { p.run(i) })
 		}
 	})
 }
 
-// fenceNow looks for sessions that are over, without waiting for the next time.
-func (p *periodic) fenceNow() {
-	i := slices.IndexFunc(p.tasks, func(t task) bool { return t.name == fenceTask })
+// fenceNow runs the fencing task ahead of its schedule.
+func (p *periodicTasks) fenceNow() {
+	i := slices.IndexFunc(p.tasks, func(t periodicTask) bool { return t.name == fenceTask })
 	switch {
 	case i < 0 || p.timers == nil:
-	case p.tasks[i].underWay:
-		p.tasks[i].hurry = true
+	case p.tasks[i].running:
+		p.tasks[i].runAgainSoon = true
 	default:
 		p.timers[i].Stop()
 		p.schedule(i, 0)
 	}
 }
 
-// run runs a task. The next time is counted from where its work ends.
-func (p *periodic) run(i int) {
-	again, term := false, p.term
-	p.tasks[i].underWay = true
-	next := func() {
-		if term != p.term || p.timers == nil {
-			return // our term is over
+// run runs a task. Its next interval starts when its last slice is appended.
+func (p *periodicTasks) run(i int) {
+	again, generation := false, p.generation
+	p.tasks[i].running = true
+	reschedule := func() {
+		if generation != p.generation || p.timers == nil {
+			return // the controller has resigned
 		}
 		t := &p.tasks[i]
-		wait := t.every
-		if again || t.hurry {
-			wait = againDelay
+		wait := t.interval
+		if again || t.runAgainSoon {
+			wait = retryDelay
 		}
-		t.underWay, t.hurry = false, false
+		t.running, t.runAgainSoon = false, false
 		p.schedule(i, wait)
 	}
-	p.c.start(&write{
+	p.c.runWrite(&writeEvent{
 		name: p.tasks[i].name,
-		compute: inSteps(func() (struct{}, *steps, error) {
-			work, more := p.tasks[i].begin()
+		compute: operation.Sliced(func() (struct{}, operation.Steps, error) {
+			steps, more := p.tasks[i].plan()
 			again = more
-			return struct{}{}, work, nil
+			return struct{}{}, steps, nil
 		}),
-		appended: func(int64) { next() },
+		afterAppend: func(int64) { reschedule() },
 		done: func(err error) {
 			if err != nil {
-				next()
+				reschedule()
 			}
 		},
 	})

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/ottla-io/ottla/internal/controller/credentials"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
@@ -49,9 +50,9 @@ func (h *randomHistory) securityStep() {
 			h.c.CreateDelegationToken(h.ctx(3), req, done)
 		})
 	case 6:
-		for hmac := range h.c.state.tokens.byHMAC.All() {
+		for id := range h.c.state.tokens.All() {
 			req := protocol.NewExpireDelegationTokenRequest()
-			req.Hmac, req.ExpiryTimePeriodMs = []byte(hmac), int64(h.rng.IntN(3)-1)
+			req.Hmac, req.ExpiryTimePeriodMs = credentials.TokenHMAC(h.c.cfg.Tokens.Secret, id), int64(h.rng.IntN(3)-1)
 			ask(h, func(done func(*protocol.ExpireDelegationTokenResponse)) {
 				h.c.ExpireDelegationToken(h.ctx(2), req, done)
 			})
@@ -62,18 +63,18 @@ func (h *randomHistory) securityStep() {
 
 func (h *randomHistory) alterQuota(name string) {
 	req := protocol.NewAlterClientQuotasRequest()
-	e := protocol.AlterClientQuotasRequestEntryData{Entity: []protocol.AlterClientQuotasRequestEntityData{{EntityType: quotaUser, EntityName: &name}}}
+	e := protocol.AlterClientQuotasRequestEntryData{Entity: []protocol.AlterClientQuotasRequestEntityData{{EntityType: "user", EntityName: &name}}}
 	if h.rng.IntN(3) == 0 {
-		e.Entity = append(e.Entity, protocol.AlterClientQuotasRequestEntityData{EntityType: quotaClient})
+		e.Entity = append(e.Entity, protocol.AlterClientQuotasRequestEntityData{EntityType: "client-id"})
 	}
 	e.Ops = append(e.Ops, protocol.AlterClientQuotasRequestOpData{Key: "producer_byte_rate", Value: float64(h.rng.IntN(4)), Remove: h.rng.IntN(3) == 0})
 	req.Entries = append(req.Entries, e)
 	ask(h, func(done func(*protocol.AlterClientQuotasResponse)) { h.c.AlterClientQuotas(h.ctx(1), req, done) })
 }
 
-// entityOfKey reads a quotaEntity's key.
-func entityOfKey(key string) quotaEntity {
-	var e quotaEntity
+// entityOfKey reads a []metadata.ClientQuotaRecordEntityData's key.
+func entityOfKey(key string) []metadata.ClientQuotaRecordEntityData {
+	var e []metadata.ClientQuotaRecordEntityData
 	for part := range strings.SplitSeq(key, ",") {
 		kind, name, _ := strings.Cut(part, "=")
 		kind, _ = strconv.Unquote(kind)

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/controller/configs"
+	"github.com/ottla-io/ottla/internal/controller/replication"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/registration"
@@ -70,13 +72,13 @@ func (h *randomHistory) broker() int32 { return int32(1 + h.rng.IntN(5)) }
 func (h *randomHistory) name() string  { return fmt.Sprint("t", h.rng.IntN(6)) }
 
 // pick is a topic and a partition that exist, or not.
-func (h *randomHistory) pick() (*topic, int32, *partition) {
-	t := h.c.state.replication.topicByName(h.name())
-	if t == nil || t.partitions.Len() == 0 {
+func (h *randomHistory) pick() (*replication.Topic, int32, *registration.Partition) {
+	t := h.c.state.replication.TopicByName(h.name())
+	if t == nil || t.NumPartitions() == 0 {
 		return nil, 0, nil
 	}
-	id := int32(h.rng.IntN(t.partitions.Len()))
-	p, _ := t.partitions.Get(id)
+	id := int32(h.rng.IntN(t.NumPartitions()))
+	p, _ := t.Partition(id)
 	return t, id, p
 }
 
@@ -94,8 +96,8 @@ func (h *randomHistory) step(t *testing.T) {
 		req.IncarnationId = incarnation(fmt.Sprint(id, h.rng.IntN(3)))
 		req.LogDirs = dirs([]string{fmt.Sprint(id, "a"), fmt.Sprint(id, "b")}[:1+h.rng.IntN(2)])
 		req.Features = allFeatures()
-		if b := h.c.state.cluster.broker(id); b != nil && h.rng.IntN(2) == 0 {
-			req.PreviousBrokerEpoch = b.epoch
+		if b := h.c.state.cluster.Broker(id); b != nil && h.rng.IntN(2) == 0 {
+			req.PreviousBrokerEpoch = b.Epoch
 		}
 		ask(h, func(done func(*protocol.BrokerRegistrationResponse)) { h.c.BrokerRegistration(h.ctx(4), req, done) })
 	case 3, 4, 5, 6, 7:
@@ -119,7 +121,7 @@ func (h *randomHistory) step(t *testing.T) {
 		ct := createTopic{Name: h.name(), NumPartitions: int32(h.rng.IntN(4)), ReplicationFactor: int16(1 + h.rng.IntN(4))}
 		if h.rng.IntN(3) == 0 {
 			v := []string{"true", "false", "2"}[h.rng.IntN(3)]
-			ct.Configs = append(ct.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: []string{uncleanKey, minISRKey}[h.rng.IntN(2)], Value: &v})
+			ct.Configs = append(ct.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: []string{"unclean.leader.election.enable", "min.insync.replicas"}[h.rng.IntN(2)], Value: &v})
 		}
 		req.Topics = append(req.Topics, ct)
 		ask(h, func(done func(*protocol.CreateTopicsResponse)) { h.c.CreateTopics(h.ctx(7), req, done) })
@@ -144,22 +146,22 @@ func (h *randomHistory) step(t *testing.T) {
 		if top, id, _ := h.pick(); top != nil {
 			req := protocol.NewAssignReplicasToDirsRequest()
 			req.BrokerId = h.broker()
-			if b := h.c.state.cluster.broker(req.BrokerId); b != nil {
-				req.BrokerEpoch = b.epoch
+			if b := h.c.state.cluster.Broker(req.BrokerId); b != nil {
+				req.BrokerEpoch = b.Epoch
 			}
 			req.Directories = []protocol.AssignReplicasToDirsRequestDirectoryData{{Id: dir(fmt.Sprint(req.BrokerId, "b")),
-				Topics: []protocol.AssignReplicasToDirsRequestTopicData{{TopicId: top.id,
+				Topics: []protocol.AssignReplicasToDirsRequestTopicData{{TopicId: top.ID,
 					Partitions: []protocol.AssignReplicasToDirsRequestPartitionData{{PartitionIndex: id}}}}}}
 			ask(h, func(done func(*protocol.AssignReplicasToDirsResponse)) { h.c.AssignReplicasToDirs(h.ctx(0), req, done) })
 		}
 	case 18:
 		req := protocol.NewIncrementalAlterConfigsRequest()
 		v := fmt.Sprint(1 + h.rng.IntN(3))
-		one := protocol.IncrementalAlterConfigsRequestAlterConfigsResource{ResourceType: []int8{resourceTopic, resourceBroker}[h.rng.IntN(2)]}
-		if one.ResourceType == resourceTopic {
+		one := protocol.IncrementalAlterConfigsRequestAlterConfigsResource{ResourceType: []int8{configs.Topic, configs.Broker}[h.rng.IntN(2)]}
+		if one.ResourceType == configs.Topic {
 			one.ResourceName = h.name()
 		}
-		one.Configs = append(one.Configs, protocol.IncrementalAlterConfigsRequestAlterableConfig{Name: minISRKey, ConfigOperation: int8(h.rng.IntN(2)), Value: &v})
+		one.Configs = append(one.Configs, protocol.IncrementalAlterConfigsRequestAlterableConfig{Name: "min.insync.replicas", ConfigOperation: int8(h.rng.IntN(2)), Value: &v})
 		req.Resources = append(req.Resources, one)
 		ask(h, func(done func(*protocol.IncrementalAlterConfigsResponse)) {
 			h.c.IncrementalAlterConfigs(h.ctx(1), req, done)
@@ -195,7 +197,7 @@ func (h *randomHistory) step(t *testing.T) {
 					one.Replicas = append(one.Replicas, int32(1+b))
 				}
 			}
-			req.Topics = []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{Name: top.name,
+			req.Topics = []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{Name: top.Name,
 				Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{one}}}
 			ask(h, func(done func(*protocol.AlterPartitionReassignmentsResponse)) {
 				h.c.AlterPartitionReassignments(h.ctx(1), req, done)
@@ -208,8 +210,8 @@ func (h *randomHistory) step(t *testing.T) {
 			h.quorum.leader.LeaderID = -1
 			req := protocol.NewAllocateProducerIdsRequest()
 			req.BrokerId = h.broker()
-			if b := h.c.state.cluster.broker(req.BrokerId); b != nil {
-				req.BrokerEpoch = b.epoch
+			if b := h.c.state.cluster.Broker(req.BrokerId); b != nil {
+				req.BrokerEpoch = b.Epoch
 			}
 			ask(h, func(done func(*protocol.AllocateProducerIdsResponse)) { h.c.AllocateProducerIds(h.ctx(0), req, done) })
 			h.settle(t)
@@ -238,8 +240,8 @@ func (h *randomHistory) alterISR() {
 	if h.rng.IntN(10) == 0 {
 		req.BrokerId = h.broker()
 	}
-	if b := h.c.state.cluster.broker(req.BrokerId); b != nil {
-		req.BrokerEpoch = b.epoch
+	if b := h.c.state.cluster.Broker(req.BrokerId); b != nil {
+		req.BrokerEpoch = b.Epoch
 	}
 	one := protocol.AlterPartitionRequestPartitionData{PartitionIndex: id, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch}
 	if h.rng.IntN(10) == 0 {
@@ -252,13 +254,13 @@ func (h *randomHistory) alterISR() {
 	for _, r := range p.Replicas {
 		if r == p.Leader || h.rng.IntN(3) > 0 {
 			s := protocol.AlterPartitionRequestBrokerState{BrokerId: r, BrokerEpoch: -1}
-			if b := h.c.state.cluster.broker(r); b != nil {
-				s.BrokerEpoch = b.epoch
+			if b := h.c.state.cluster.Broker(r); b != nil {
+				s.BrokerEpoch = b.Epoch
 			}
 			one.NewIsrWithEpochs = append(one.NewIsrWithEpochs, s)
 		}
 	}
-	req.Topics = []protocol.AlterPartitionRequestTopicData{{TopicId: top.id, Partitions: []protocol.AlterPartitionRequestPartitionData{one}}}
+	req.Topics = []protocol.AlterPartitionRequestTopicData{{TopicId: top.ID, Partitions: []protocol.AlterPartitionRequestPartitionData{one}}}
 	ask(h, func(done func(*protocol.AlterPartitionResponse)) { h.c.AlterPartition(h.ctx(3), req, done) })
 }
 
@@ -307,12 +309,7 @@ func TestSnapshotAndRest(t *testing.T) {
 		for i := range log[cut:] {
 			second.commit(&log[cut+i])
 		}
-		for id := range second.state.cluster.registered.All() { // the snapshot's end stands for those before it
-			if offset, _ := whole.state.cluster.registered.Get(id); offset < end {
-				whole.state.cluster.registered.Put(id, end-1)
-			}
-		}
-		if got, want := second.state.dump(), whole.state.dump(); got != want {
+		if got, want := second.state.dump(), whole.state.dumpAfterSnapshot(end-1); got != want {
 			t.Fatalf("from a snapshot at %d:\n%s\nfrom zero:\n%s", end, got, want)
 		}
 	}
@@ -321,48 +318,49 @@ func TestSnapshotAndRest(t *testing.T) {
 // snapshotRecords writes a state as records, in the order of a snapshot.
 func (s *state) snapshotRecords() []metadata.Versioned {
 	var out []metadata.Versioned
-	v := s.features.version()
+	v := s.features.MetadataVersion()
 	add := func(r metadata.Record) { out = append(out, v.Versioned(r)) }
-	for name, level := range s.features.levels.All() {
+	levels := s.features.Finalized()
+	for _, name := range sortedKeys(levels) {
 		r := metadata.NewFeatureLevelRecord()
-		r.Name, r.FeatureLevel = name, level
+		r.Name, r.FeatureLevel = name, levels[name]
 		add(r)
 	}
-	for _, b := range s.cluster.brokers.All() {
+	for _, b := range s.cluster.Brokers() {
 		r := metadata.NewRegisterBrokerRecord()
-		r.BrokerId, r.IncarnationId, r.BrokerEpoch = b.id, b.incarnation, b.epoch
-		r.EndPoints, r.Features, r.Rack = b.endpoints, b.features, b.rack
-		r.Fenced, r.InControlledShutdown, r.LogDirs, r.CordonedLogDirs = b.fenced, b.inControlledShutdown, b.dirs, b.cordoned
+		r.BrokerId, r.IncarnationId, r.BrokerEpoch = b.ID, b.IncarnationID, b.Epoch
+		r.EndPoints, r.Features, r.Rack = b.Endpoints, b.Features, b.Rack
+		r.Fenced, r.InControlledShutdown, r.LogDirs, r.CordonedLogDirs = b.Fenced, b.InControlledShutdown, b.Dirs, b.CordonedDirs
 		add(r)
 	}
-	for _, t := range s.replication.topics.All() {
+	for _, t := range s.replication.Topics() {
 		r := metadata.NewTopicRecord()
-		r.Name, r.TopicId = t.name, t.id
+		r.Name, r.TopicId = t.Name, t.ID
 		add(r)
-		for id, p := range t.partitions.All() {
-			add(p.Record(t.id, id, v))
+		for id, p := range t.Partitions() {
+			add(p.Record(t.ID, id, v))
 		}
 	}
-	for res, own := range s.configs.data.All() {
-		for k, val := range own.All() {
-			out = append(out, configRecord(res, k, val, true))
+	for resource, settings := range s.configs.All() {
+		for _, key := range sortedKeys(settings) {
+			out = append(out, configs.Record(resource, key, settings[key], true))
 		}
 	}
-	for _, r := range s.security.acls.All() {
+	for _, r := range s.acls.All() {
 		add(r)
 	}
-	for _, r := range s.security.scram.All() {
+	for _, r := range s.scram.All() {
 		add(r)
 	}
-	for _, r := range s.tokens.byID.All() {
+	for _, r := range s.tokens.All() {
 		add(r)
 	}
-	for k, value := range s.security.quotas.All() {
+	for k, value := range s.quotas.All() {
 		r := metadata.NewClientQuotaRecord()
-		r.Entity, r.Key, r.Value = entityOfKey(k.entity), k.key, value
+		r.Entity, r.Key, r.Value = entityOfKey(k.Entity), k.Name, value
 		add(r)
 	}
-	if next := s.producerIDs.next.Get(); next > 0 {
+	if next := s.producerIDs.Next(); next > 0 {
 		r := metadata.NewProducerIdsRecord()
 		r.BrokerId, r.NextProducerId = -1, next
 		add(r)

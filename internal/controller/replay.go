@@ -1,97 +1,111 @@
 package controller
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/ottla-io/ottla/internal/metadata"
 )
 
-// replay takes one record into the state: the only way in. inSnapshot: the record is of a snapshot up to offset. An
-// error means that the log and we do not agree what the state is, and is the end of the node.
+// replayBatch replays the records of one batch. A record that contradicts the state stops the node,
+// because every later decision would rest on wrong metadata.
+func (c *Controller) replayBatch(baseOffset int64, records []metadata.Versioned) {
+	for i, v := range records {
+		offset := baseOffset + int64(i)
+		if err := c.replay(v.Record, offset, false); err != nil {
+			panic(fmt.Sprintf("controller: replay %T at offset %d (batch at %d, active epoch %d): %v", v.Record, offset,
+				baseOffset, c.activeEpoch, err))
+		}
+	}
+}
+
+// replay passes a record to the manager that owns its state. For a record from a snapshot, offset
+// is the last offset that the snapshot covers.
 func (c *Controller) replay(rec metadata.Record, offset int64, inSnapshot bool) error {
 	s := c.state
 	switch r := rec.(type) {
 	case *metadata.RegisterBrokerRecord:
-		return s.cluster.replayRegisterBroker(r, offset)
+		return s.cluster.ReplayRegisterBroker(r, offset)
 	case *metadata.UnregisterBrokerRecord:
-		return s.cluster.replayUnregisterBroker(r)
+		c.earlyFencing.Forget(r.BrokerId)
+		return s.cluster.ReplayUnregisterBroker(r)
 	case *metadata.FenceBrokerRecord:
-		return s.cluster.replayRegistrationChange("FenceBrokerRecord", r.Id, r.Epoch, registrationChange{fenced: 1})
+		return s.cluster.ReplayFenceBroker(r)
 	case *metadata.UnfenceBrokerRecord:
-		return s.cluster.replayRegistrationChange("UnfenceBrokerRecord", r.Id, r.Epoch, registrationChange{fenced: -1})
+		return s.cluster.ReplayUnfenceBroker(r)
 	case *metadata.BrokerRegistrationChangeRecord:
-		return s.cluster.replayRegistrationChange("BrokerRegistrationChangeRecord", r.BrokerId, r.BrokerEpoch,
-			registrationChange{r.Fenced, r.InControlledShutdown, r.LogDirs, r.CordonedLogDirs})
+		return s.cluster.ReplayRegistrationChange(r)
 	case *metadata.RegisterControllerRecord:
-		s.cluster.replayRegisterController(r)
+		s.cluster.ReplayRegisterController(r)
 	case *metadata.UnregisterControllerRecord:
-		return s.cluster.replayUnregisterController(r)
+		return s.cluster.ReplayUnregisterController(r)
 
 	case *metadata.TopicRecord:
-		return s.replication.replayTopic(r)
+		return s.replication.ReplayTopic(r)
 	case *metadata.PartitionRecord:
-		return s.replication.replayPartition(r)
+		return s.replication.ReplayPartition(r)
 	case *metadata.PartitionChangeRecord:
-		return s.replication.replayPartitionChange(r)
+		return s.replication.ReplayPartitionChange(r)
 	case *metadata.RemoveTopicRecord:
-		return s.replication.replayRemoveTopic(r)
+		return s.replication.ReplayRemoveTopic(r)
 	case *metadata.ClearElrRecord:
-		return s.replication.replayClearELR(r)
+		return s.replication.ReplayClearELR(r)
 
 	case *metadata.ConfigRecord:
-		s.configs.replay(r)
+		s.configs.Replay(r)
 	case *metadata.FeatureLevelRecord:
-		return s.features.replay(r)
+		return s.features.Replay(r)
 	case *metadata.ProducerIdsRecord:
-		return s.producerIDs.replay(r)
+		return s.producerIDs.Replay(r)
 
 	case *metadata.ClientQuotaRecord:
-		s.security.replayQuota(r)
+		s.quotas.Replay(r)
 	case *metadata.AccessControlEntryRecord:
-		return s.security.replayACL(r)
+		return s.acls.Replay(r)
 	case *metadata.RemoveAccessControlEntryRecord:
-		return s.security.replayRemoveACL(r)
+		return s.acls.ReplayRemove(r)
 	case *metadata.UserScramCredentialRecord:
-		s.security.replayScram(r)
+		s.scram.Replay(r)
 	case *metadata.RemoveUserScramCredentialRecord:
-		return s.security.replayRemoveScram(r)
+		return s.scram.ReplayRemove(r)
 	case *metadata.DelegationTokenRecord:
-		s.tokens.replay(r)
+		s.tokens.Replay(r)
 	case *metadata.RemoveDelegationTokenRecord:
-		s.tokens.replayRemove(r)
+		s.tokens.ReplayRemove(r)
 
-	case *metadata.NoOpRecord: // moves the high watermark, that is all
-	case *metadata.ZkMigrationStateRecord: // of clusters that once migrated; nothing depends on it
+	case *metadata.NoOpRecord: // only advances the high watermark
+	case *metadata.ZkMigrationStateRecord: // left by a migration from ZooKeeper; nothing depends on it
 
 	case *metadata.BeginTransactionRecord, *metadata.EndTransactionRecord, *metadata.AbortTransactionRecord:
 		return c.replayTransaction(rec, offset, inSnapshot)
 	default:
-		return fmt.Errorf("there is no replay of %T", rec)
+		return fmt.Errorf("record type %T is unknown to the controller", rec)
 	}
 	return nil
 }
 
-// replayTransaction follows metadata transactions: what is in an open one is not stable, and an aborted one never was.
+// replayTransaction tracks metadata transactions (KIP-868). Records in an open transaction are not
+// stable, and an abort undoes them.
 func (c *Controller) replayTransaction(rec metadata.Record, offset int64, inSnapshot bool) error {
 	s := c.state
 	if inSnapshot {
-		return fmt.Errorf("%T cannot appear within a snapshot", rec)
+		return errors.New("a snapshot must not contain transaction markers")
 	}
 	start := s.transactionStart.Get()
 	if _, begin := rec.(*metadata.BeginTransactionRecord); begin != (start < 0) {
-		return fmt.Errorf("%T at offset %d with transaction at %d", rec, offset, start)
+		return fmt.Errorf("the marker does not fit the transaction state (start offset %d)", start)
 	}
 	switch rec.(type) {
 	case *metadata.BeginTransactionRecord:
 		s.registry.Snapshot(offset - 1)
 		s.transactionStart.Set(offset)
-		c.log.Info("Replayed BeginTransactionRecord.", "offset", offset)
 	case *metadata.EndTransactionRecord:
 		s.transactionStart.Set(-1)
-		c.log.Info("Replayed EndTransactionRecord.", "offset", offset)
 	case *metadata.AbortTransactionRecord:
-		s.registry.Restore(start - 1) // not RevertTo: our own abort may come to nothing, and the transaction be open again
-		c.log.Info("Replayed AbortTransactionRecord.", "offset", offset, "revertedTo", start-1)
+		// RevertTo would be wrong here. This abort may itself be uncommitted, and if it is lost,
+		// the transaction must be open again.
+		s.registry.Restore(start - 1)
 	}
+	c.log.Debug("Replayed transaction marker", "record", metadata.Name(rec.RecordKey()), "offset", offset)
 	return nil
 }

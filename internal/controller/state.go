@@ -1,38 +1,56 @@
 package controller
 
 import (
+	"cmp"
+
+	"github.com/ottla-io/ottla/internal/controller/acls"
+	"github.com/ottla-io/ottla/internal/controller/cluster"
+	"github.com/ottla-io/ottla/internal/controller/configs"
+	"github.com/ottla-io/ottla/internal/controller/credentials"
+	"github.com/ottla-io/ottla/internal/controller/features"
+	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/controller/producerids"
+	"github.com/ottla-io/ottla/internal/controller/quotas"
+	"github.com/ottla-io/ottla/internal/controller/replication"
 	"github.com/ottla-io/ottla/internal/timeline"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// state is all that the records of the log say, by area. Only replay changes it.
+// state is the cluster's metadata. Only replay changes the parts that are in the registry.
 type state struct {
 	registry    *timeline.Registry
-	features    *features
-	cluster     *cluster
-	configs     *configs
-	replication *replication
-	producerIDs *producerIDs
-	security    *security
-	tokens      *tokens
-	// transactionStart is the offset of an open metadata transaction's first record, -1 if there is none (KIP-868).
+	features    *features.Manager
+	cluster     *cluster.Manager
+	configs     *configs.Manager
+	replication *replication.Manager
+	producerIDs *producerids.Manager
+	acls        *acls.Manager
+	quotas      *quotas.Manager
+	scram       *credentials.Scram
+	tokens      *credentials.Tokens
+	// transactionStart is the offset of the open transaction's BeginTransactionRecord, or -1
+	// (KIP-868).
 	transactionStart *timeline.Value[int64]
 }
 
 func (c *Controller) newState() *state {
-	s := &state{registry: timeline.NewRegistry()}
-	s.transactionStart = timeline.NewValue(s.registry, int64(-1))
-	s.features = newFeatures(c.log, c.cfg.NodeID, c.cfg.UnstableFeatures, s.registry)
-	s.cluster = newCluster(c.log, c.cfg.ClusterID, s.features, s.registry)
-	s.configs = newConfigs(c.log, c.cfg.Node, c.cfg.NodeID, s.features, s.registry)
-	s.configs.exists = c.resourceExists
-	s.replication = newReplication(c.log, s, topicDefaults{c.cfg.DefaultPartitions, c.cfg.DefaultReplicationFactor}, c.newID, c.env.Rand().IntN)
-	if c.cfg.SliceChanges > 0 {
-		s.replication.stepChanges = c.cfg.SliceChanges
-	}
-	s.producerIDs = newProducerIDs(c.log, s.cluster, s.registry)
-	s.security = newSecurity(c.log, s.registry)
-	s.tokens = newTokens(c.log, c.cfg.Tokens, c.env.Now, c.newID, s.registry)
+	r := timeline.NewRegistry()
+	s := &state{registry: r, transactionStart: timeline.NewValue(r, int64(-1))}
+	s.features = features.New(c.log, r, c.cfg.NodeID, c.cfg.UnstableFeatures)
+	s.cluster = cluster.New(c.log, r, c.cfg.ClusterID, s.features)
+	s.configs = configs.New(c.log, r, c.cfg.Node, c.cfg.NodeID, s.features, c.checkResourceExists)
+	s.replication = replication.New(c.log, r, replication.Config{
+		DefaultPartitions:        c.cfg.DefaultPartitions,
+		DefaultReplicationFactor: c.cfg.DefaultReplicationFactor,
+		SliceChanges:             cmp.Or(c.cfg.SliceChanges, operation.DefaultSliceChanges),
+		NewTopicID:               c.newID,
+		IntN:                     c.env.Rand().IntN,
+	}, s.features, s.cluster, s.configs)
+	s.producerIDs = producerids.New(c.log, r)
+	s.acls = acls.New(c.log, r, c.newID)
+	s.quotas = quotas.New(c.log, r)
+	s.scram = credentials.NewScram(c.log, r)
+	s.tokens = credentials.NewTokens(c.log, r, c.cfg.Tokens, c.env.Now, c.newID)
 	return s
 }
 

@@ -84,6 +84,11 @@ func errorNames(t *testing.T) []string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	managers, err := filepath.Glob("*/*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sources = append(sources, managers...)
 	var names []string
 	for _, name := range sources {
 		if strings.HasSuffix(name, "_test.go") {

@@ -96,7 +96,7 @@ func (w *worldBase) settle(t testing.TB) {
 	t.Helper()
 	w.env.run()
 	w.history.check(t, w.c.state, len(w.c.deferred) == 0)
-	if w.c.claimEpoch >= 0 && w.c.lastAppended > w.c.lastStable {
+	if w.c.activeEpoch >= 0 && w.c.lastAppended > w.c.lastStable {
 		return // ahead of the log
 	}
 	replica := New(newTestEnv(), w.c.cfg, &testQuorum{id: -7})
@@ -261,24 +261,24 @@ func (w *traceWorld) finish(before map[string]string) string {
 // lines is the state that stories are about, one line for each thing.
 func (w *traceWorld) lines() map[string]string {
 	m := map[string]string{}
-	for id, b := range w.c.state.cluster.brokers.All() {
+	for id, b := range w.c.state.cluster.Brokers() {
 		s := "unfenced"
-		if b.fenced {
+		if b.Fenced {
 			s = "fenced"
 		}
-		if b.inControlledShutdown {
+		if b.InControlledShutdown {
 			s += "+shutting-down"
 		}
 		m[fmt.Sprintf("broker %d", id)] = s
 	}
-	for _, t := range w.c.state.replication.topics.All() {
-		for id, p := range t.partitions.All() {
-			m[fmt.Sprintf("%s-%d", t.name, id)] = fmt.Sprintf("leader=%d isr=%v elr=%v lastKnownElr=%v leaderEpoch=%d partitionEpoch=%d recovery=%d",
+	for _, t := range w.c.state.replication.Topics() {
+		for id, p := range t.Partitions() {
+			m[fmt.Sprintf("%s-%d", t.Name, id)] = fmt.Sprintf("leader=%d isr=%v elr=%v lastKnownElr=%v leaderEpoch=%d partitionEpoch=%d recovery=%d",
 				p.Leader, p.ISR, p.ELR, p.LastKnownELR, p.LeaderEpoch, p.PartitionEpoch, p.LeaderRecoveryState)
 		}
 	}
-	if w.c.claimEpoch >= 0 {
-		m["controller"] = fmt.Sprintf("active epoch=%d", w.c.claimEpoch)
+	if w.c.activeEpoch >= 0 {
+		m["controller"] = fmt.Sprintf("active epoch=%d", w.c.activeEpoch)
 	} else {
 		m["controller"] = "standby"
 	}
@@ -320,8 +320,8 @@ func splitFields(s string) []string {
 }
 
 func (w *traceWorld) topicID(name string) uuid.UUID {
-	if t := w.c.state.replication.topicByName(name); t != nil {
-		return t.id
+	if t := w.c.state.replication.TopicByName(name); t != nil {
+		return t.ID
 	}
 	return incarnation(name)
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/controller/configs"
+	"github.com/ottla-io/ottla/internal/controller/features"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -155,9 +157,9 @@ func (w *worldBase) beat(id int32, set func(*protocol.BrokerHeartbeatRequest), r
 	req.BrokerId = id
 	req.CurrentMetadataOffset = w.quorum.LogEndOffset() - 1
 	req.CordonedLogDirs = []uuid.UUID{}
-	if b := w.c.state.cluster.broker(id); b != nil {
-		req.BrokerEpoch = b.epoch
-		req.CordonedLogDirs = b.cordoned
+	if b := w.c.state.cluster.Broker(id); b != nil {
+		req.BrokerEpoch = b.Epoch
+		req.CordonedLogDirs = b.CordonedDirs
 	}
 	if req.CordonedLogDirs == nil {
 		req.CordonedLogDirs = []uuid.UUID{}
@@ -264,7 +266,7 @@ func (w *traceWorld) cmdCreateTopics() {
 			w.say("-> %s %s partitions=%d rf=%d configs=%d", t.Name, errText(t.ErrorCode, t.ErrorMessage), t.NumPartitions, t.ReplicationFactor, len(t.Configs))
 			if w.has("show-configs") {
 				for _, c := range t.Configs {
-					if c.ConfigSource != fromDefault {
+					if c.ConfigSource != sourceDefault {
 						w.say("   %s=%s source=%d", c.Name, *c.Value, c.ConfigSource)
 					}
 				}
@@ -337,16 +339,16 @@ func (w *traceWorld) cmdCreatePartitions() {
 // what is not given is as it is.
 func (w *traceWorld) cmdAlterPartition() {
 	name, pid := w.str("topic", ""), int32(w.num("partition", 0))
-	p := &partition{}
-	if t := w.c.state.replication.topicByName(name); t != nil {
-		if got, ok := t.partitions.Get(pid); ok {
+	p := &registration.Partition{}
+	if t := w.c.state.replication.TopicByName(name); t != nil {
+		if got, ok := t.Partition(pid); ok {
 			p = got
 		}
 	}
 	req := protocol.NewAlterPartitionRequest()
 	req.BrokerId = int32(w.num("leader", int64(p.Leader)))
-	if b := w.c.state.cluster.broker(req.BrokerId); b != nil {
-		req.BrokerEpoch = b.epoch
+	if b := w.c.state.cluster.Broker(req.BrokerId); b != nil {
+		req.BrokerEpoch = b.Epoch
 	}
 	req.BrokerEpoch = w.num("broker-epoch", req.BrokerEpoch)
 	one := protocol.AlterPartitionRequestPartitionData{PartitionIndex: pid}
@@ -357,8 +359,8 @@ func (w *traceWorld) cmdAlterPartition() {
 	}
 	for _, id := range w.nums("isr") {
 		s := protocol.AlterPartitionRequestBrokerState{BrokerId: id, BrokerEpoch: -1}
-		if b := w.c.state.cluster.broker(id); b != nil {
-			s.BrokerEpoch = b.epoch - w.num("stale", 0)
+		if b := w.c.state.cluster.Broker(id); b != nil {
+			s.BrokerEpoch = b.Epoch - w.num("stale", 0)
 		}
 		one.NewIsrWithEpochs = append(one.NewIsrWithEpochs, s)
 	}
@@ -398,8 +400,8 @@ func (w *traceWorld) cmdElect() {
 func (w *traceWorld) cmdAssignDirs() {
 	req := protocol.NewAssignReplicasToDirsRequest()
 	req.BrokerId = int32(w.num("broker", 0))
-	if b := w.c.state.cluster.broker(req.BrokerId); b != nil {
-		req.BrokerEpoch = b.epoch
+	if b := w.c.state.cluster.Broker(req.BrokerId); b != nil {
+		req.BrokerEpoch = b.Epoch
 	}
 	for line := range strings.Lines(w.d.Input) {
 		f := strings.Fields(line)
@@ -426,13 +428,13 @@ func (w *traceWorld) cmdAlterConfigs() {
 	var a []protocol.IncrementalAlterConfigsRequestAlterConfigsResource
 	for line := range strings.Lines(w.d.Input) {
 		f := strings.Fields(line)
-		kind, ok := map[string]int8{"topic": resourceTopic, "broker": resourceBroker, "group": resourceGroup, "client-metrics": resourceClientMetrics}[f[0]]
+		kind, ok := map[string]int8{"topic": configs.Topic, "broker": configs.Broker, "group": configs.Group, "client-metrics": configs.ClientMetrics}[f[0]]
 		if !ok {
 			n, _ := strconv.Atoi(f[0])
 			kind = int8(n)
 		}
 		name := strings.Trim(f[1], `"`)
-		op := map[string]int8{"set": opSet, "null": opSet, "delete": opDelete, "append": opAppend, "subtract": opSubtract, "bad": 9}[f[2]]
+		op := map[string]int8{"set": configs.OpSet, "null": configs.OpSet, "delete": configs.OpDelete, "append": configs.OpAppend, "subtract": configs.OpSubtract, "bad": 9}[f[2]]
 		k, v, _ := strings.Cut(f[3], "=")
 		c := protocol.IncrementalAlterConfigsRequestAlterableConfig{Name: k, ConfigOperation: op, Value: &v}
 		if f[2] == "null" || f[2] == "delete" {
@@ -485,9 +487,9 @@ func (w *traceWorld) cmdUpdateFeatures() {
 	for line := range strings.Lines(w.d.Input) {
 		f := strings.Fields(line)
 		n, _ := strconv.Atoi(f[1])
-		u := protocol.UpdateFeaturesRequestFeatureUpdateKey{Feature: f[0], MaxVersionLevel: int16(n), UpgradeType: upgrade}
+		u := protocol.UpdateFeaturesRequestFeatureUpdateKey{Feature: f[0], MaxVersionLevel: int16(n), UpgradeType: features.Upgrade}
 		if len(f) > 2 {
-			u.UpgradeType = map[string]int8{"upgrade": upgrade, "safe": safeDowngrade, "unsafe": unsafeDowngrade, "unknown": 9}[f[2]]
+			u.UpgradeType = map[string]int8{"upgrade": features.Upgrade, "safe": features.SafeDowngrade, "unsafe": features.UnsafeDowngrade, "unknown": 9}[f[2]]
 		}
 		req.FeatureUpdates = append(req.FeatureUpdates, u)
 	}
@@ -499,8 +501,8 @@ func (w *traceWorld) cmdUpdateFeatures() {
 func (w *traceWorld) cmdProducerIDs() {
 	req := protocol.NewAllocateProducerIdsRequest()
 	req.BrokerId = int32(w.num("broker", 0))
-	if b := w.c.state.cluster.broker(req.BrokerId); b != nil {
-		req.BrokerEpoch = b.epoch
+	if b := w.c.state.cluster.Broker(req.BrokerId); b != nil {
+		req.BrokerEpoch = b.Epoch
 	}
 	w.c.AllocateProducerIds(w.ctx(protocol.KeyAllocateProducerIds), req, func(r *protocol.AllocateProducerIdsResponse) {
 		w.say("-> %s first=%d len=%d", errText(r.ErrorCode, nil), r.ProducerIdStart, r.ProducerIdLen)
@@ -563,4 +565,11 @@ func (w *traceWorld) cmdDescribeCluster() {
 			w.say("   %d %s:%d", b.BrokerId, b.Host, b.Port)
 		}
 	})
+}
+
+// sourceDefault is the ConfigSource of a setting that has its default value.
+const sourceDefault = 5
+
+func splitNonEmpty(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
-	"github.com/ottla-io/ottla/internal/controller"
+	"github.com/ottla-io/ottla/internal/controller/placement"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -44,7 +44,7 @@ func generateReassignment(ctx context.Context, t *reassignment) error {
 				count++
 			}
 		}
-		placed, err := controller.Place(racks, count, len(current[storage.TopicPartition{Topic: topic, Partition: 0}]), rand.IntN)
+		placed, err := placement.Assign(racks, count, len(current[storage.TopicPartition{Topic: topic, Partition: 0}]), rand.IntN)
 		if err != nil {
 			return err
 		}

@@ -1,0 +1,163 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// Values of Fenced and InControlledShutdown in a BrokerRegistrationChangeRecord.
+const (
+	flagCleared   int8 = -1
+	flagUnchanged int8 = 0
+	flagSet       int8 = 1
+)
+
+// ReplayRegisterBroker adds or replaces a broker's registration. offset is the record's offset.
+func (m *Manager) ReplayRegisterBroker(r *metadata.RegisterBrokerRecord, offset int64) error {
+	id := r.BrokerId
+	prev := m.Broker(id)
+	m.registrationOffsets.Put(id, offset)
+	b := newBroker(r)
+	m.brokers.Put(id, b)
+	var prevDirs []uuid.UUID
+	if prev != nil {
+		prevDirs = prev.Dirs
+	}
+	if err := m.updateDirOwners(id, prevDirs, b.Dirs); err != nil {
+		return err
+	}
+	if m.heartbeats != nil {
+		if prev != nil {
+			if prev.IncarnationID != b.IncarnationID && m.HasSession(prev) {
+				m.heartbeats.tracker.remove(prev.Incarnation())
+			}
+			m.heartbeats.remove(id)
+		}
+		m.heartbeats.register(id, b.Fenced)
+	}
+	m.log.Debug("Replayed broker registration", "broker", id, "brokerEpoch", b.Epoch, "incarnationId", b.IncarnationID,
+		"fenced", b.Fenced, "dirs", b.Dirs)
+	return nil
+}
+
+// ReplayUnregisterBroker removes a broker's registration.
+func (m *Manager) ReplayUnregisterBroker(r *metadata.UnregisterBrokerRecord) error {
+	b, err := m.brokerAtEpoch(r.BrokerId, r.BrokerEpoch)
+	if err != nil {
+		return err
+	}
+	m.registrationOffsets.Delete(r.BrokerId)
+	if m.heartbeats != nil {
+		m.heartbeats.remove(r.BrokerId)
+	}
+	if err := m.updateDirOwners(r.BrokerId, b.Dirs, nil); err != nil {
+		return err
+	}
+	m.brokers.Delete(r.BrokerId)
+	m.log.Debug("Replayed broker unregistration", "broker", r.BrokerId, "brokerEpoch", r.BrokerEpoch)
+	return nil
+}
+
+func (m *Manager) brokerAtEpoch(id int32, epoch int64) (*Broker, error) {
+	b := m.Broker(id)
+	if b == nil || b.Epoch != epoch {
+		return nil, fmt.Errorf("no registration of broker %d with epoch %d", id, epoch)
+	}
+	return b, nil
+}
+
+// ReplayFenceBroker applies the record that preceded BrokerRegistrationChangeRecord.
+func (m *Manager) ReplayFenceBroker(r *metadata.FenceBrokerRecord) error {
+	return m.ReplayRegistrationChange(&metadata.BrokerRegistrationChangeRecord{BrokerId: r.Id, BrokerEpoch: r.Epoch,
+		Fenced: flagSet})
+}
+
+// ReplayUnfenceBroker applies the counterpart of FenceBrokerRecord.
+func (m *Manager) ReplayUnfenceBroker(r *metadata.UnfenceBrokerRecord) error {
+	return m.ReplayRegistrationChange(&metadata.BrokerRegistrationChangeRecord{BrokerId: r.Id, BrokerEpoch: r.Epoch,
+		Fenced: flagCleared})
+}
+
+// ReplayRegistrationChange changes a broker's registration.
+func (m *Manager) ReplayRegistrationChange(r *metadata.BrokerRegistrationChangeRecord) error {
+	id := r.BrokerId
+	prev, err := m.brokerAtEpoch(id, r.BrokerEpoch)
+	if err != nil {
+		return err
+	}
+	next := *prev
+	switch r.Fenced {
+	case flagUnchanged:
+	case flagSet:
+		next.Fenced = true
+	case flagCleared:
+		next.Fenced = false
+	default:
+		return fmt.Errorf("unknown value %d of fenced", r.Fenced)
+	}
+	switch r.InControlledShutdown {
+	case flagUnchanged:
+	case flagSet:
+		next.InControlledShutdown = true
+	default:
+		return fmt.Errorf("unknown value %d of inControlledShutdown", r.InControlledShutdown)
+	}
+	if len(r.LogDirs) > 0 {
+		next.Dirs = r.LogDirs
+	}
+	if r.CordonedLogDirs != nil {
+		next.CordonedDirs = r.CordonedLogDirs
+	}
+	if !next.sameState(prev) {
+		m.brokers.Put(id, &next)
+	}
+	m.log.Debug("Replayed broker registration change", "broker", id, "fenced", next.Fenced, "inControlledShutdown",
+		next.InControlledShutdown, "dirs", next.Dirs, "cordonedDirs", next.CordonedDirs)
+	if err := m.updateDirOwners(id, prev.Dirs, next.Dirs); err != nil {
+		return err
+	}
+	if m.heartbeats != nil {
+		m.heartbeats.register(id, next.Fenced)
+	}
+	return nil
+}
+
+// updateDirOwners returns an error if two brokers claim one directory.
+func (m *Manager) updateDirOwners(id int32, from, to []uuid.UUID) error {
+	for _, dir := range from {
+		if owner, ok := m.dirOwners.Get(dir); !ok || owner != id {
+			return fmt.Errorf("directory %s is not assigned to broker %d", dir, id)
+		}
+		if !slices.Contains(to, dir) {
+			m.dirOwners.Delete(dir)
+		}
+	}
+	for _, dir := range to {
+		owner, ok := m.dirOwners.Get(dir)
+		if ok && owner != id {
+			return fmt.Errorf("directory %s is already assigned to broker %d", dir, owner)
+		}
+		if !ok {
+			m.dirOwners.Put(dir, id)
+		}
+	}
+	return nil
+}
+
+// ReplayRegisterController adds or replaces a controller's registration.
+func (m *Manager) ReplayRegisterController(r *metadata.RegisterControllerRecord) {
+	m.controllers.Put(r.ControllerId, &Controller{r.ControllerId, r.IncarnationId, r.EndPoints, r.Features})
+	m.log.Debug("Replayed controller registration", "controller", r.ControllerId, "incarnationId", r.IncarnationId)
+}
+
+// ReplayUnregisterController removes a controller's registration.
+func (m *Manager) ReplayUnregisterController(r *metadata.UnregisterControllerRecord) error {
+	if _, ok := m.controllers.Delete(r.ControllerId); !ok {
+		return fmt.Errorf("no registration of controller %d", r.ControllerId)
+	}
+	m.log.Debug("Replayed controller unregistration", "controller", r.ControllerId)
+	return nil
+}

@@ -1,0 +1,194 @@
+package configs
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/metadata"
+)
+
+// Operations of IncrementalAlterConfigs.
+const (
+	OpSet      int8 = 0
+	OpDelete   int8 = 1
+	OpAppend   int8 = 2
+	OpSubtract int8 = 3
+)
+
+// Alteration is one operation on one setting.
+type Alteration struct {
+	Key   string
+	Op    int8
+	Value *string
+}
+
+// CheckAlterations rejects a malformed list of alterations. It needs no metadata, so it runs before
+// the request is queued.
+func CheckAlterations(res Resource, alterations []Alteration) error {
+	seen := map[string]bool{}
+	var nullKeys []string
+	for _, a := range alterations {
+		if seen[a.Key] {
+			return operation.Rejectf(kerr.InvalidRequest,
+				"%s: the request changes %s twice; list each setting once", res, a.Key)
+		}
+		seen[a.Key] = true
+		if a.Value == nil && a.Op != OpDelete {
+			nullKeys = append(nullKeys, a.Key)
+		}
+		if a.Op < OpSet || a.Op > OpSubtract {
+			return operation.Rejectf(kerr.InvalidRequest,
+				"%s: operation %d on %s is unknown; use SET, DELETE, APPEND or SUBTRACT", res, a.Op, a.Key)
+		}
+	}
+	if len(nullKeys) > 0 {
+		return operation.Rejectf(kerr.InvalidRequest,
+			"%s: the request has no value for %s; give one, or delete the setting", res, strings.Join(nullKeys, ", "))
+	}
+	return nil
+}
+
+// AlterIncremental returns the records that apply all alterations to a resource, or an error and no
+// records. isNew is set for a topic that the same request creates. forwarded is set if a broker has
+// validated the request.
+func (m *Manager) AlterIncremental(res Resource, alterations []Alteration, isNew,
+	forwarded bool) ([]metadata.Versioned, error) {
+	var records []metadata.Versioned
+	for _, a := range alterations {
+		current, wasSet := m.value(res, a.Key)
+		next, isSet := current, wasSet
+		switch a.Op {
+		case OpSet:
+			next, isSet = "", a.Value != nil
+			if isSet {
+				next = *a.Value
+			}
+		case OpDelete:
+			next, isSet = "", false
+		case OpAppend, OpSubtract:
+			def := config.Lookup(scopeOf(res.Type), a.Key)
+			if def == nil || def.Type != config.TypeList {
+				return nil, invalid(res, "%s is not a list, so it has no items to append or subtract; set it instead",
+					a.Key)
+			}
+			if !wasSet && !def.Null {
+				next = def.Default
+			}
+			next, isSet = editList(next, a), true
+		}
+		// An unchanged broker setting is written too, because the record makes brokers reload files
+		// such as keystores (KAFKA-14136).
+		if wasSet == isSet && current == next && res.Type != Broker {
+			continue
+		}
+		records = append(records, Record(res, a.Key, next, isSet))
+	}
+	if err := m.validate(res, records, nil, isNew, forwarded); err != nil {
+		return nil, err
+	}
+	return records, nil
+}
+
+// editList appends the missing items, or subtracts the present ones.
+func editList(list string, a Alteration) string {
+	items := splitNonEmpty(list)
+	value := ""
+	if a.Value != nil {
+		value = *a.Value
+	}
+	for _, item := range strings.Split(value, ",") {
+		i := slices.Index(items, item)
+		switch {
+		case a.Op == OpAppend && i < 0:
+			items = append(items, item)
+		case a.Op == OpSubtract && i >= 0:
+			items = slices.Delete(items, i, i+1)
+		}
+	}
+	return strings.Join(items, ",")
+}
+
+func splitNonEmpty(list string) []string {
+	var items []string
+	for _, item := range strings.Split(list, ",") {
+		if item != "" {
+			items = append(items, item)
+		}
+	}
+	return items
+}
+
+// Replace returns the records that make the given settings the only ones of a resource. It
+// implements the legacy AlterConfigs.
+func (m *Manager) Replace(res Resource, alterations []Alteration, forwarded bool) ([]metadata.Versioned, error) {
+	var explicit, implicit []metadata.Versioned
+	listed := map[string]bool{}
+	for _, a := range alterations {
+		listed[a.Key] = true
+		current, wasSet := m.value(res, a.Key)
+		next, isSet := "", a.Value != nil
+		if isSet {
+			next = *a.Value
+		}
+		if wasSet != isSet || current != next || res.Type == Broker {
+			explicit = append(explicit, Record(res, a.Key, next, isSet))
+		}
+	}
+	if settings, ok := m.data.Get(res); ok {
+		for key := range settings.All() {
+			if !listed[key] {
+				implicit = append(implicit, Record(res, key, "", false))
+			}
+		}
+	}
+	if err := m.validate(res, explicit, implicit, false, forwarded); err != nil {
+		return nil, err
+	}
+	return append(explicit, implicit...), nil
+}
+
+// ClearELRRecords returns a ClearElrRecord for each change of min.insync.replicas among records.
+// Membership in the ELR was decided under the old value.
+func (m *Manager) ClearELRRecords(records []metadata.Versioned) []metadata.Versioned {
+	if !m.features.ELREnabled() {
+		return nil
+	}
+	var clears []metadata.Versioned
+	for _, v := range records {
+		r, ok := v.Record.(*metadata.ConfigRecord)
+		if !ok || r.Name != minISRKey {
+			continue
+		}
+		rec := metadata.NewClearElrRecord()
+		if r.ResourceType == Topic {
+			rec.TopicName = r.ResourceName
+		}
+		clears = append(clears, metadata.Versioned{Record: rec})
+	}
+	return clears
+}
+
+// PrepareForELR returns the records that must precede enabling the ELR feature. They set a
+// cluster-wide min.insync.replicas and delete the per-broker values, so that the controller and all
+// brokers use the same value.
+func (m *Manager) PrepareForELR() []metadata.Versioned {
+	var records []metadata.Versioned
+	allBrokers := Resource{Broker, ClusterDefault}
+	if _, ok := m.value(allBrokers, minISRKey); !ok {
+		records = append(records, m.ClusterMinISRRecord())
+	}
+	for res, settings := range m.data.All() {
+		if res.Type == Broker && res.Name != ClusterDefault && settings.Has(minISRKey) {
+			records = append(records, Record(res, minISRKey, "", false))
+		}
+	}
+	return records
+}
+
+// ClusterMinISRRecord makes this controller's static min.insync.replicas the cluster-wide value.
+func (m *Manager) ClusterMinISRRecord() metadata.Versioned {
+	return Record(Resource{Broker, ClusterDefault}, minISRKey, m.node.String(minISRKey), true)
+}

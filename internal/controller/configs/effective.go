@@ -1,0 +1,129 @@
+package configs
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// Sources of a value, as DescribeConfigs numbers them, from the highest precedence to the lowest.
+const (
+	sourceTopic          = 1
+	sourceDynamicBroker  = 2
+	sourceClusterDefault = 3
+	sourceStatic         = 4
+	sourceDefault        = 5
+)
+
+// MinISR returns a topic's effective min.insync.replicas.
+func (m *Manager) MinISR(topic string) int {
+	n, err := strconv.Atoi(strings.TrimSpace(m.topicValue(topic, minISRKey)))
+	if err != nil {
+		return 1
+	}
+	return n
+}
+
+// UncleanElectionEnabled returns a topic's effective unclean.leader.election.enable.
+func (m *Manager) UncleanElectionEnabled(topic string) bool {
+	return strings.EqualFold(strings.TrimSpace(m.topicValue(topic, uncleanElectionKey)), "true")
+}
+
+// DescribeNewTopic returns the effective settings of a topic that is created with the given
+// overrides, sorted by name.
+func (m *Manager) DescribeNewTopic(overrides []Alteration) []protocol.CreateTopicsResponseCreatableTopicConfigs {
+	override := func(key string) (string, bool) {
+		for _, a := range overrides {
+			if a.Key == key {
+				return *a.Value, true
+			}
+		}
+		return "", false
+	}
+	defs := config.Defs(config.ScopeTopic)
+	list := make([]protocol.CreateTopicsResponseCreatableTopicConfigs, 0, len(defs))
+	for _, def := range defs {
+		if _, ok := override(def.Name); def.Internal && !ok {
+			continue
+		}
+		entry := protocol.NewCreateTopicsResponseCreatableTopicConfigs()
+		entry.Name, entry.IsSensitive = def.Name, def.Sensitive()
+		entry.Value, entry.ConfigSource = m.effective(def, override)
+		if entry.IsSensitive {
+			entry.Value = nil
+		}
+		list = append(list, entry)
+	}
+	return list
+}
+
+func (m *Manager) topicValue(topic, key string) string {
+	res := Resource{Topic, topic}
+	v, _ := m.effective(config.Lookup(config.ScopeTopic, key), func(key string) (string, bool) { return m.value(res, key) })
+	if v == nil {
+		return ""
+	}
+	return *v
+}
+
+// effective returns the value of a topic setting and the source of that value. override looks up
+// the topic's own settings.
+func (m *Manager) effective(def *config.Def, override func(key string) (string, bool)) (value *string, source int8) {
+	if v, ok := override(def.Name); ok {
+		return new(def.Canonical(v)), sourceTopic
+	}
+	synonyms := config.TopicSynonyms(def.Name)
+	thisNode, allBrokers := Resource{Broker, strconv.Itoa(int(m.nodeID))}, Resource{Broker, ClusterDefault}
+	for _, layer := range []struct {
+		get    func(key string) (string, bool)
+		source int8
+	}{
+		{func(key string) (string, bool) { return m.brokerValue(thisNode, key) }, sourceDynamicBroker},
+		{func(key string) (string, bool) { return m.brokerValue(allBrokers, key) }, sourceClusterDefault},
+		{func(key string) (string, bool) {
+			e, ok := m.node.Given(key)
+			return e.Value, ok
+		}, sourceStatic},
+	} {
+		for _, synonym := range synonyms {
+			if v, ok := layer.get(synonym.NodeKey); ok {
+				v = toMillis(def.Canonical(v), synonym.Multiplier)
+				return &v, layer.source
+			}
+		}
+	}
+	if def.Null {
+		return nil, sourceDefault
+	}
+	v := def.Default
+	return &v, sourceDefault
+}
+
+// brokerValue returns a dynamic broker setting. Like the brokers, it ignores a value that is
+// invalid or read-only.
+func (m *Manager) brokerValue(res Resource, key string) (string, bool) {
+	v, ok := m.value(res, key)
+	if !ok {
+		return "", false
+	}
+	def := config.Lookup(config.ScopeNode, key)
+	_, err := def.Parse(v)
+	return v, err == nil && def.Dynamic != config.ReadOnly
+}
+
+// toMillis converts the value of a synonym that counts hours or minutes.
+func toMillis(value string, factor int64) string {
+	if factor == 1 {
+		return value
+	}
+	n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
+	switch {
+	case err != nil:
+		return value
+	case n < 0: // means "no limit" in every unit
+		return "-1"
+	}
+	return strconv.FormatInt(n*factor, 10)
+}

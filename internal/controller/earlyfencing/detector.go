@@ -1,0 +1,272 @@
+package earlyfencing
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/controller/cluster"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// A broker counts as exited if all of the following hold:
+//
+//   - The broker's heartbeat connection has closed, and no heartbeat has arrived since.
+//   - Every advertised address that accepted a probe from this controller now refuses one.
+//   - After fencingGrace, none of those addresses responds to a request.
+//   - The controller's own advertised address refused neither time. If it did, a proxy is down.
+//   - At most half of the brokers appear to have exited. If more do, the network is the likelier
+//     cause.
+//
+// A slow, frozen or partitioned broker is merely silent, so it is fenced only when its session
+// expires. A broker that was fenced early keeps its session, so a wrong verdict cannot hand its id
+// to a clone.
+
+const (
+	// fencingGrace outlasts a proxy restart and still moves leaders within a second of a kill.
+	fencingGrace = 500 * time.Millisecond
+	// The kernel may close a killed process's listeners after its connections, so probes repeat.
+	minProbeBackoff, maxProbeBackoff = 10 * time.Millisecond, 160 * time.Millisecond
+)
+
+// Config connects a Detector to its controller.
+type Config struct {
+	Enabled bool // ottla.broker.early.fencing.enable
+	NodeID  int32
+	// LocalBroker is the incarnation id of the broker in this process, or zero.
+	LocalBroker uuid.UUID
+
+	Env   env.Env
+	Log   *slog.Logger
+	Queue env.Queue
+	// Post runs fn as an event of the controller.
+	Post   func(name string, fn func())
+	Voters func() *raft.VoterSet
+	// OnExit is called when NextExited has a new broker to return.
+	OnExit func()
+}
+
+// Detector watches the brokers' heartbeat connections while its controller is active.
+type Detector struct {
+	Config
+	cluster     *cluster.Manager // nil on a standby controller
+	tracker     *cluster.Tracker
+	liveness    map[int32]*liveness
+	activeSince time.Duration
+}
+
+// liveness tracks the heartbeat connection of one broker incarnation.
+type liveness struct {
+	cluster.Incarnation
+	connID         uint64
+	connected      bool
+	disconnectedAt time.Duration // when the connection closed, or when this controller became active
+	probed         bool          // the probes that fill reachable have been started
+	reachable      []string      // advertised addresses that accepted a probe
+	refusing       bool          // the reachable addresses have refused connections since disconnectedAt
+	exited         bool          // all conditions for early fencing hold
+}
+
+// New returns an inactive detector.
+func New(cfg Config) *Detector { return &Detector{Config: cfg} }
+
+// Activate is called when the controller becomes active.
+func (d *Detector) Activate(m *cluster.Manager, t *cluster.Tracker) {
+	d.cluster, d.tracker = m, t
+	d.liveness, d.activeSince = map[int32]*liveness{}, d.Env.Monotonic()
+}
+
+// Deactivate is called when the controller resigns. It ends every suspicion.
+func (d *Detector) Deactivate() { d.cluster, d.tracker, d.liveness = nil, nil, nil }
+
+// Forget drops the state of an unregistered broker.
+func (d *Detector) Forget(brokerID int32) { delete(d.liveness, brokerID) }
+
+// Len returns the number of brokers that the detector tracks.
+func (d *Detector) Len() int { return len(d.liveness) }
+
+// NextExited returns an unfenced broker whose process has exited, or nil.
+func (d *Detector) NextExited() *cluster.Broker {
+	for id, b := range d.cluster.Brokers() {
+		l := d.liveness[id]
+		if l != nil && l.exited && !b.Fenced && !d.cluster.IsBusy(id) && d.silentSince(l, l.disconnectedAt) {
+			return b
+		}
+	}
+	return nil
+}
+
+// HasExited reports whether the registered incarnation was found to have exited.
+func (d *Detector) HasExited(b *cluster.Broker) bool { return d.livenessOf(b.Incarnation()).exited }
+
+// livenessOf returns the state of a registered incarnation. It returns nil for any other
+// incarnation, and on a standby controller.
+func (d *Detector) livenessOf(b cluster.Incarnation) *liveness {
+	if d.cluster == nil || d.cluster.CheckBrokerEpoch(b.ID, b.Epoch) != nil {
+		return nil
+	}
+	l := d.liveness[b.ID]
+	if l == nil || l.Epoch != b.Epoch {
+		l = &liveness{Incarnation: b, disconnectedAt: d.activeSince}
+		d.liveness[b.ID] = l
+	}
+	return l
+}
+
+// silentSince reports whether l is still the registered incarnation, and has sent no heartbeat
+// since disconnectedAt.
+func (d *Detector) silentSince(l *liveness, disconnectedAt time.Duration) bool {
+	return d.livenessOf(l.Incarnation) == l && !l.connected && l.disconnectedAt == disconnectedAt &&
+		!d.tracker.ContactAfter(l.Incarnation, disconnectedAt)
+}
+
+// OnHeartbeat watches the connection of an accepted heartbeat. The first heartbeat of an unfenced
+// broker also finds out which of its addresses this controller can reach.
+func (d *Detector) OnHeartbeat(ctx *rpc.Context, b cluster.Incarnation) {
+	l := d.livenessOf(b)
+	if l == nil || !d.Enabled {
+		return
+	}
+	alreadyWatched := l.connected && l.connID == ctx.ConnID
+	l.connected, l.connID, l.refusing, l.exited = true, ctx.ConnID, false, false
+	if ctx.Conn == nil {
+		return // the broker runs in this process
+	}
+	if broker := d.cluster.Broker(b.ID); !broker.Fenced && !l.probed {
+		l.probed = true
+		for _, addr := range broker.Addresses() {
+			d.probeAll([]string{addr}, d.probeConnect, func(results []probeResult) {
+				if results[0].err == nil {
+					l.reachable = append(l.reachable, addr)
+				}
+			})
+		}
+	}
+	if !alreadyWatched {
+		connID := ctx.ConnID
+		ctx.Conn.WhenClosed(func() {
+			d.Post("heartbeatConnectionClosed", func() { d.onHeartbeatConnectionClosed(l, connID) })
+		})
+	}
+}
+
+func (d *Detector) onHeartbeatConnectionClosed(l *liveness, connID uint64) {
+	if l.connected && l.connID == connID {
+		l.connected, l.disconnectedAt = false, d.Env.Monotonic()
+		d.suspect(l, l.reachable)
+	}
+}
+
+// SuspectPreviousController probes the broker that shared a process with the previous active
+// controller. This controller has never reached that broker, so the addresses of both roles must
+// refuse connections.
+func (d *Detector) SuspectPreviousController(nodeID int32) {
+	broker, voterAddrs := d.cluster.Broker(nodeID), d.voterAddresses(nodeID)
+	if d.Enabled && broker != nil && len(voterAddrs) > 0 {
+		d.suspect(d.livenessOf(broker.Incarnation()), append(broker.Addresses(), voterAddrs...))
+	}
+}
+
+func (d *Detector) voterAddresses(id int32) (addrs []string) {
+	if voters := d.Voters(); voters != nil && voters.Get(id) != nil {
+		for _, e := range voters.Get(id).Endpoints {
+			addrs = append(addrs, config.HostPort{Host: e.Host, Port: int(e.Port)}.String())
+		}
+	}
+	return addrs
+}
+
+// suspicion probes a broker until the broker sends a heartbeat or is fenced.
+type suspicion struct {
+	detector       *Detector
+	broker         *liveness
+	disconnectedAt time.Duration
+	addrs          []string
+	backoff        time.Duration
+}
+
+func (d *Detector) suspect(l *liveness, addrs []string) {
+	if len(addrs) > 0 {
+		s := &suspicion{detector: d, broker: l, disconnectedAt: l.disconnectedAt, addrs: addrs, backoff: minProbeBackoff}
+		s.awaitRefusal()
+	}
+}
+
+// holds reports whether the broker is still silent and unfenced.
+func (s *suspicion) holds() bool {
+	d := s.detector
+	return d.silentSince(s.broker, s.disconnectedAt) && !d.cluster.Broker(s.broker.ID).Fenced
+}
+
+func (s *suspicion) awaitRefusal() {
+	s.probeRound(s.detector.probeConnect, probeResult.refused, func() {
+		s.broker.refusing = true
+		s.detector.Queue.After(fencingGrace, "confirmBrokerExit", s.confirm)
+	})
+}
+
+// confirm accepts a timeout as well as a refusal, because a restarted process accepts connections
+// while it recovers its logs, but does not respond until it is unfenced.
+func (s *suspicion) confirm() {
+	s.probeRound(s.detector.probeRequest, probeResult.unresponsive, func() {
+		if s.detector.mostBrokersRefuse() {
+			s.detector.Log.Warn("Skipped early fencing because most brokers refuse connections; check the network",
+				"broker", s.broker.ID)
+			return
+		}
+		s.broker.exited = true
+		s.detector.OnExit()
+	})
+}
+
+// probeRound probes the broker's addresses, then the controller's own. It calls next if only the
+// broker looks dead, and starts over otherwise.
+func (s *suspicion) probeRound(p probe, looksDead func(probeResult) bool, next func()) {
+	if !s.holds() {
+		return
+	}
+	d := s.detector
+	d.probeAll(s.addrs, p, func(results []probeResult) {
+		for _, r := range results {
+			if !looksDead(r) {
+				s.startOver()
+				return
+			}
+		}
+		ownAddrs := d.voterAddresses(d.NodeID)
+		d.probeAll(ownAddrs[:min(len(ownAddrs), 1)], d.probeConnect, func(results []probeResult) {
+			if len(results) > 0 && results[0].refused() {
+				s.startOver()
+			} else if s.holds() {
+				next()
+			}
+		})
+	})
+}
+
+func (s *suspicion) startOver() {
+	if s.holds() {
+		s.broker.refusing = false
+		s.detector.Queue.After(s.backoff, "probeBroker", s.awaitRefusal)
+		s.backoff = min(2*s.backoff, maxProbeBackoff)
+	}
+}
+
+// mostBrokersRefuse reports whether more than half of the active brokers refuse connections. A
+// broker that was fenced early counts as active until its session expires.
+func (d *Detector) mostBrokersRefuse() bool {
+	active, refusing := 0, 0
+	for _, b := range d.cluster.Brokers() {
+		l := d.livenessOf(b.Incarnation())
+		if !b.Fenced || l.exited && d.cluster.HasSession(b) {
+			active++
+			if l.refusing {
+				refusing++
+			}
+		}
+	}
+	return 2*refusing > active
+}

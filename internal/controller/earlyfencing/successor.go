@@ -1,0 +1,118 @@
+package earlyfencing
+
+import (
+	"net/netip" //nolint:depguard // parses addresses and does no I/O
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/controller/cluster"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// Kafka rejects a new incarnation of a broker until the previous incarnation's session has expired.
+// Ottla accepts it sooner if the previous process has provably exited. Equal directory ids prove
+// nothing, because a copy of a live broker's directory has them too. Each of these is a proof:
+//
+//   - The new incarnation reports the registered epoch from its clean-shutdown marker, which the
+//     previous process wrote just before it exited.
+//   - The new incarnation runs inside the quorum's only voter. A previous process that still ran
+//     could not be part of this quorum.
+//   - The broker has restarted in place. It has the same directories and endpoints, and it
+//     registers from the host of those endpoints, so it has bound the previous process's ports. In
+//     addition, the heartbeat connection has been closed for fencingGrace, and the endpoints serve
+//     no requests. A broker serves requests only after it has registered, so a response would come
+//     from the previous process, behind a proxy or NAT that it shares with a clone.
+
+// CheckPredecessor calls done on the queue with the id of the incarnation that a registration
+// proves to have exited, or with zero.
+func (d *Detector) CheckPredecessor(ctx *rpc.Context, req *protocol.BrokerRegistrationRequest,
+	done func(exited uuid.UUID)) {
+	if d.cluster == nil {
+		done(uuid.Zero)
+		return
+	}
+	previous := d.cluster.Broker(req.BrokerId)
+	switch {
+	case previous == nil || previous.IncarnationID == req.IncarnationId || !d.cluster.HasSession(previous):
+		done(uuid.Zero)
+	case req.PreviousBrokerEpoch == previous.Epoch && keepsDirs(req, previous):
+		done(previous.IncarnationID)
+	case d.isLocalBroker(req) && d.Voters().Len() == 1:
+		done(previous.IncarnationID)
+	case d.Enabled && keepsDirs(req, previous) && keepsEndpoints(req, previous):
+		d.checkRestartInPlace(ctx, req, previous, done)
+	default:
+		done(uuid.Zero)
+	}
+}
+
+func (d *Detector) checkRestartInPlace(ctx *rpc.Context, req *protocol.BrokerRegistrationRequest,
+	previous *cluster.Broker, done func(exited uuid.UUID)) {
+	l := d.livenessOf(previous.Incarnation())
+	disconnectedAt, addrs := l.disconnectedAt, l.reachable
+	if l.connected {
+		done(uuid.Zero)
+		return
+	}
+	if len(addrs) == 0 {
+		addrs = previous.Addresses()
+	}
+	leadsToRequester := func(r probeResult) bool {
+		if d.isLocalBroker(req) {
+			return r.err == nil && sameHost(r.remote, r.local)
+		}
+		return r.err == nil && sameHost(r.remote, ctx.RemoteAddr)
+	}
+	probeAt := func(at time.Duration, p probe, done func([]probeResult)) {
+		d.Queue.After(at-d.Env.Monotonic(), "probeRestartedBroker", func() { d.probeAll(addrs, p, done) })
+	}
+	probeAt(disconnectedAt+fencingGrace-requestProbeTimeout, d.probeRequest, func(requests []probeResult) {
+		probeAt(disconnectedAt+fencingGrace, d.probeConnect, func(connects []probeResult) {
+			unserved := slices.ContainsFunc(requests, probeResult.timedOut) &&
+				!slices.ContainsFunc(requests, probeResult.served)
+			if unserved && slices.ContainsFunc(connects, leadsToRequester) && d.silentSince(l, disconnectedAt) {
+				done(previous.IncarnationID)
+			} else {
+				done(uuid.Zero)
+			}
+		})
+	})
+}
+
+func (d *Detector) isLocalBroker(req *protocol.BrokerRegistrationRequest) bool {
+	return d.LocalBroker != uuid.Zero && d.LocalBroker == req.IncarnationId
+}
+
+// keepsDirs reports whether a registration lists every online directory of b.
+func keepsDirs(req *protocol.BrokerRegistrationRequest, b *cluster.Broker) bool {
+	return !slices.ContainsFunc(b.Dirs, func(dir uuid.UUID) bool { return !slices.Contains(req.LogDirs, dir) })
+}
+
+// keepsEndpoints reports whether a registration advertises every endpoint of b.
+func keepsEndpoints(req *protocol.BrokerRegistrationRequest, b *cluster.Broker) bool {
+	for _, e := range b.Endpoints {
+		matches := func(l protocol.BrokerRegistrationRequestListener) bool { return l.Host == e.Host && l.Port == e.Port }
+		if !slices.ContainsFunc(req.Listeners, matches) {
+			return false
+		}
+	}
+	return len(b.Endpoints) > 0
+}
+
+// sameHost compares the hosts of two socket addresses. All loopback addresses are one host.
+func sameHost(a, b string) bool {
+	host := func(addr string) string {
+		ap, err := netip.ParseAddrPort(addr)
+		switch {
+		case err != nil:
+			return addr[:strings.LastIndexByte(addr, ':')+1]
+		case ap.Addr().IsLoopback():
+			return "loopback"
+		}
+		return ap.Addr().Unmap().String()
+	}
+	return host(a) == host(b)
+}

@@ -1,0 +1,72 @@
+package quotas
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// entity is the subject of a quota, such as one client id of one user (Kafka's ClientQuotaEntity).
+// Its parts have distinct types and are sorted by type. A nil name stands for the default entity of
+// that type.
+type entity []metadata.ClientQuotaRecordEntityData
+
+// entityOf converts the parts of a request. The last part of each type wins.
+func entityOf(parts []protocol.AlterClientQuotasRequestEntityData) entity {
+	var e entity
+	for _, p := range parts {
+		e = slices.DeleteFunc(e, func(d metadata.ClientQuotaRecordEntityData) bool { return d.EntityType == p.EntityType })
+		e = append(e, metadata.ClientQuotaRecordEntityData{EntityType: p.EntityType, EntityName: p.EntityName})
+	}
+	return e.sorted()
+}
+
+func (e entity) sorted() entity {
+	slices.SortFunc(e, func(a, b metadata.ClientQuotaRecordEntityData) int {
+		return strings.Compare(a.EntityType, b.EntityType)
+	})
+	return e
+}
+
+// key returns the canonical text of an entity. Names are quoted, so distinct entities have distinct
+// keys.
+func (e entity) key() string {
+	parts := make([]string, len(e))
+	for i, p := range e {
+		name := "<default>"
+		if p.EntityName != nil {
+			name = fmt.Sprintf("%q", *p.EntityName)
+		}
+		parts[i] = fmt.Sprintf("%q=%s", p.EntityType, name)
+	}
+	return strings.Join(parts, ",")
+}
+
+// String names the entity in messages, as in "client-id=app,user=<default>".
+func (e entity) String() string {
+	parts := make([]string, len(e))
+	for i, p := range e {
+		name := "<default>"
+		if p.EntityName != nil {
+			name = *p.EntityName
+		}
+		parts[i] = p.EntityType + "=" + name
+	}
+	return strings.Join(parts, ",")
+}
+
+type entityResult = protocol.AlterClientQuotasResponseEntryData
+
+func (e entity) result(err error) entityResult {
+	var r entityResult
+	r.ErrorCode, r.ErrorMessage = operation.CodeAndMessage(err)
+	for _, p := range e {
+		r.Entity = append(r.Entity,
+			protocol.AlterClientQuotasResponseEntityData{EntityType: p.EntityType, EntityName: p.EntityName})
+	}
+	return r
+}

@@ -1,0 +1,129 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/ottla-io/ottla/internal/controller/cluster"
+	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/controller/replication"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// pendingRegistration is a BrokerRegistration request in progress. Before a new incarnation is
+// registered, its predecessor is removed from the ISRs, which may take several slices.
+type pendingRegistration struct {
+	req *protocol.BrokerRegistrationRequest
+	// reportsCleanShutdown is set if the request's version has PreviousBrokerEpoch.
+	reportsCleanShutdown bool
+	// exited is the incarnation that is proven to have exited, or zero.
+	exited uuid.UUID
+
+	cleanup operation.Step // nil until the cleanup begins
+	changes replication.Summary
+	reason  string // for the log
+}
+
+// registerBroker computes one slice of a registration. The response is the broker epoch.
+func (c *Controller) registerBroker(r *pendingRegistration) (operation.Result[int64], error) {
+	id := r.req.BrokerId
+	if r.cleanup == nil && c.state.cluster.IsBusy(id) {
+		return operation.Result[int64]{More: true}, nil // wait for the other operation
+	}
+	result, err := c.registrationSlice(r)
+	if r.cleanup != nil && !result.More {
+		c.state.cluster.EndOperation(id)
+	}
+	return result, err
+}
+
+// registrationSlice validates the request again for each slice, because other events run in
+// between.
+func (c *Controller) registrationSlice(r *pendingRegistration) (operation.Result[int64], error) {
+	brokers, req := c.state.cluster, r.req
+	previous := brokers.Broker(req.BrokerId)
+
+	// Once the cleanup has begun, a late heartbeat of the previous incarnation must not abort it.
+	mayReplace := r.cleanup != nil || previous != nil && r.exited != uuid.Zero && r.exited == previous.IncarnationID
+	if err := brokers.ValidateRegistration(req, c.quorum.KRaftVersion(), mayReplace); err != nil {
+		c.logRejectedRegistration(req, err)
+		return operation.Result[int64]{}, err
+	}
+
+	var records []metadata.Versioned
+	isNew := previous == nil || previous.IncarnationID != req.IncarnationId
+	if isNew {
+		if r.cleanup == nil {
+			c.beginCleanup(r, previous)
+		}
+		if done := r.cleanup(&records); !done {
+			return operation.Result[int64]{Records: records, More: true}, nil
+		}
+	}
+	record, epoch := brokers.RegisterBrokerRecord(req, c.nextOffset)
+	if isNew {
+		c.log.Info("Registered broker",
+			r.changes.Attrs("broker", req.BrokerId, "brokerEpoch", epoch, "reason", r.reason)...)
+	}
+	return operation.Result[int64]{Records: append(records, record), Response: epoch}, nil
+}
+
+// beginCleanup starts removing the previous incarnation, which is nil for a new broker. The
+// shutdown was clean if the broker found the registered epoch in its clean-shutdown marker
+// (KIP-966).
+func (c *Controller) beginCleanup(r *pendingRegistration, previous *cluster.Broker) {
+	clean := r.reportsCleanShutdown && previous != nil && previous.Epoch == r.req.PreviousBrokerEpoch
+	switch {
+	case previous == nil:
+		r.reason = "first start"
+	case clean:
+		r.reason = "restart after a clean shutdown"
+	default:
+		r.reason = "restart after an unclean shutdown"
+	}
+	c.state.cluster.BeginOperation(r.req.BrokerId, true)
+	r.cleanup = c.state.replication.RemovePreviousIncarnation(r.req.BrokerId, clean, &r.changes)
+}
+
+// registrationRejection identifies a logged rejection, so that the broker's retries are not logged
+// again.
+type registrationRejection struct {
+	incarnationID uuid.UUID
+	errorCode     int16
+}
+
+// logRejectedRegistration logs the cause, for which the response has no field.
+func (c *Controller) logRejectedRegistration(req *protocol.BrokerRegistrationRequest, err error) {
+	rejection := registrationRejection{req.IncarnationId, kerr.Code(err)}
+	if rejection == c.lastRejection {
+		return
+	}
+	c.lastRejection = rejection
+	level := slog.LevelWarn
+	if errors.Is(err, kerr.DuplicateBrokerRegistration) {
+		level = slog.LevelInfo // expected when a broker restarts soon after a crash
+	}
+	c.log.Log(context.Background(), level, "Rejected broker registration", "broker", req.BrokerId, "error", err)
+}
+
+// unregisterBroker plans the removal of a broker. As in a fencing, the registration changes last.
+func (c *Controller) unregisterBroker(id int32, principal string) (operation.Steps, error) {
+	broker := c.state.cluster.Broker(id)
+	switch {
+	case broker == nil:
+		return nil, operation.Rejectf(kerr.BrokerIdNotRegistered, "broker %d is not registered", id)
+	case c.state.cluster.IsBusy(id):
+		return nil, operation.ErrBusy
+	}
+
+	var changes replication.Summary
+	return c.exclusively(id, true, operation.Steps{
+		c.state.replication.RemoveUnregistered(id, &changes),
+		c.state.cluster.Unregister(broker.Incarnation()),
+		operation.Do(func() { c.log.Info("Unregistered broker", changes.Attrs("broker", id, "principal", principal)...) }),
+	}), nil
+}

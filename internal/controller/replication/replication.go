@@ -1,0 +1,186 @@
+package replication
+
+import (
+	"iter"
+	"log/slog"
+	"strconv"
+
+	"github.com/ottla-io/ottla/internal/controller/cluster"
+	"github.com/ottla-io/ottla/internal/controller/configs"
+	"github.com/ottla-io/ottla/internal/controller/election"
+	"github.com/ottla-io/ottla/internal/controller/features"
+	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/registration"
+	"github.com/ottla-io/ottla/internal/timeline"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+type partition = registration.Partition
+
+// Config holds the settings of a Manager and its sources of randomness.
+type Config struct {
+	// The defaults apply if a CreateTopics request gives -1 (KIP-464).
+	DefaultPartitions        int32
+	DefaultReplicationFactor int16
+	// SliceChanges is the number of partition changes in one slice of an operation.
+	SliceChanges int
+
+	NewTopicID func() uuid.UUID
+	IntN       func(n int) int // returns a random number in [0, n)
+}
+
+// Manager holds the topics and partitions (Kafka's ReplicationControlManager).
+//
+// Unlike Kafka, which keeps BrokersToIsrs, it has no index from brokers to partitions. That index
+// would take more memory than the partitions, while a scan of 200,000 partitions takes a few
+// milliseconds. The counters below let most events skip the scan.
+type Manager struct {
+	Config
+	log      *slog.Logger
+	registry *timeline.Registry
+	features *features.Manager
+	cluster  *cluster.Manager
+	configs  *configs.Manager
+
+	topics     *timeline.Map[uuid.UUID, *Topic]
+	idsByName  *timeline.Map[string, uuid.UUID]
+	collisions *timeline.Map[string, *timeline.Set[string]] // topic names by topicname.CollisionKey
+
+	leaderCounts *timeline.Map[int32, int] // no entry for a broker that leads no partition
+	leaderless   *timeline.Counter
+	imbalanced   *timeline.Counter // partitions that their preferred replica does not lead
+	reassigning  *timeline.Set[topicPartition]
+}
+
+// Topic is a topic with its partitions, which are numbered from 0 (Kafka's TopicControlInfo).
+type Topic struct {
+	Name       string
+	ID         uuid.UUID
+	partitions *timeline.List[partition]
+}
+
+// NumPartitions returns the number of partitions.
+func (t *Topic) NumPartitions() int { return t.partitions.Len() }
+
+// Partition returns the partition with the given number.
+func (t *Topic) Partition(id int32) (*registration.Partition, bool) { return t.partitions.Get(id) }
+
+// Partitions iterates over the partitions in order.
+func (t *Topic) Partitions() iter.Seq2[int32, *registration.Partition] { return t.partitions.All() }
+
+func (t *Topic) partitionName(id int32) string { return t.Name + "-" + strconv.Itoa(int(id)) }
+
+type topicPartition struct {
+	topicID   uuid.UUID
+	partition int32
+}
+
+func compareTopicPartition(a, b topicPartition) int {
+	if c := a.topicID.Compare(b.topicID); c != 0 {
+		return c
+	}
+	return int(a.partition) - int(b.partition)
+}
+
+// New returns a manager without topics.
+func New(log *slog.Logger, r *timeline.Registry, cfg Config, f *features.Manager, brokers *cluster.Manager,
+	settings *configs.Manager) *Manager {
+	return &Manager{
+		Config: cfg, log: log, registry: r, features: f, cluster: brokers, configs: settings,
+
+		topics:       timeline.NewMap[uuid.UUID, *Topic](r, uuid.UUID.Compare),
+		idsByName:    timeline.NewOrderedMap[string, uuid.UUID](r),
+		collisions:   timeline.NewOrderedMap[string, *timeline.Set[string]](r),
+		leaderCounts: timeline.NewOrderedMap[int32, int](r),
+		leaderless:   timeline.NewCounter(r),
+		imbalanced:   timeline.NewCounter(r),
+		reassigning:  timeline.NewSet(r, compareTopicPartition),
+	}
+}
+
+// Topics iterates over the topics in the order of their ids.
+func (m *Manager) Topics() iter.Seq2[uuid.UUID, *Topic] { return m.topics.All() }
+
+// TopicByName returns nil if the topic does not exist.
+func (m *Manager) TopicByName(name string) *Topic {
+	id, ok := m.idsByName.Get(name)
+	if !ok {
+		return nil
+	}
+	t, _ := m.topics.Get(id)
+	return t
+}
+
+// LeadsPartitions reports whether a broker is the leader of any partition.
+func (m *Manager) LeadsPartitions(brokerID int32) bool { return m.leaderCounts.Has(brokerID) }
+
+// HasLeaderlessPartitions reports whether any partition is offline.
+func (m *Manager) HasLeaderlessPartitions() bool { return m.leaderless.Get() > 0 }
+
+// find returns nil for a topic or a partition that does not exist.
+func (m *Manager) find(tp topicPartition) (*Topic, *partition) {
+	t, ok := m.topics.Get(tp.topicID)
+	if !ok {
+		return nil, nil
+	}
+	p, _ := t.partitions.Get(tp.partition)
+	return t, p
+}
+
+// newBuilder starts a change of one partition. Any active broker may become its leader.
+func (m *Manager) newBuilder(p *partition, t *Topic, id int32) *election.Builder {
+	return m.newBuilderWith(p, t, id, m.effectiveMinISR(t), m.cluster.IsActive)
+}
+
+// newBuilderWith is newBuilder for scans, which look up minISR once for each topic and may override
+// which brokers are active.
+func (m *Manager) newBuilderWith(p *partition, t *Topic, id int32, minISR int,
+	isActive func(int32) bool) *election.Builder {
+	return election.NewBuilder(election.Context{
+		Partition:   p,
+		TopicID:     t.ID,
+		PartitionID: id,
+		Version:     m.features.MetadataVersion(),
+		ELREnabled:  m.features.ELREnabled(),
+		MinISR:      minISR,
+		DefaultDir:  m.defaultDir,
+		IsAcceptableLeader: func(brokerID int32) bool {
+			return isActive(brokerID) && p.HasReplica(brokerID) && m.cluster.IsDirOnline(brokerID, p.Directory(brokerID))
+		},
+	})
+}
+
+// effectiveMinISR returns a topic's min.insync.replicas, capped at its replication factor.
+func (m *Manager) effectiveMinISR(t *Topic) int {
+	minISR := m.configs.MinISR(t.Name)
+	if p, ok := t.partitions.Get(0); ok {
+		minISR = min(minISR, len(p.Replicas))
+	}
+	return minISR
+}
+
+func (m *Manager) defaultDir(brokerID int32) uuid.UUID {
+	if !m.features.MetadataVersion().DirectoryAssignment() {
+		return uuid.DirMigrating
+	}
+	return m.cluster.DefaultDir(brokerID)
+}
+
+func errUnknownTopic(name string) error {
+	return operation.Rejectf(kerr.UnknownTopicOrPartition, "topic %s does not exist", name)
+}
+
+// findByName returns UNKNOWN_TOPIC_OR_PARTITION for a topic or a partition that does not exist.
+func (m *Manager) findByName(name string, id int32) (*Topic, *partition, error) {
+	t := m.TopicByName(name)
+	if t == nil {
+		return nil, nil, errUnknownTopic(name)
+	}
+	p, ok := t.partitions.Get(id)
+	if !ok {
+		return nil, nil, operation.Rejectf(kerr.UnknownTopicOrPartition,
+			"partition %s does not exist; the topic has partitions 0 to %d", t.partitionName(id), t.partitions.Len()-1)
+	}
+	return t, p, nil
+}

@@ -1,0 +1,68 @@
+package replication
+
+import (
+	"github.com/ottla-io/ottla/internal/logattr"
+	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/registration"
+)
+
+// Summary counts the partition changes of one operation, so that the main log gets one line for the
+// operation instead of one for each partition.
+type Summary struct {
+	Partitions   []string // the names of the changed partitions
+	LeadersMoved int      // partitions that got a new leader
+	Leaderless   int      // partitions that lost their leader and got none
+}
+
+func (s *Summary) add(t *Topic, prev *partition, record metadata.Versioned) {
+	r := record.Record.(*metadata.PartitionChangeRecord)
+	s.Partitions = append(s.Partitions, t.partitionName(r.PartitionId))
+	switch r.Leader {
+	case registration.NoLeaderChange, prev.Leader:
+	case registration.NoLeader:
+		s.Leaderless++
+	default:
+		s.LeadersMoved++
+	}
+}
+
+// Attrs returns the given log attributes, followed by those of the summary if any partition
+// changed.
+func (s *Summary) Attrs(attrs ...any) []any {
+	if len(s.Partitions) == 0 {
+		return attrs
+	}
+	return append(attrs, "leadersMoved", s.LeadersMoved, "leaderless", s.Leaderless, "changed", len(s.Partitions),
+		"partitions", logattr.List(s.Partitions))
+}
+
+// ReportUncleanElections logs one warning for the unclean elections in a batch that the active
+// controller has just replayed. Many operations can cause such an election, and all of them pass
+// through here. It returns the number of partitions that entered leader recovery.
+func (m *Manager) ReportUncleanElections(batch []metadata.Versioned) (recovering int) {
+	var partitions []string
+	var leaders []int32
+	for _, v := range batch {
+		r, ok := v.Record.(*metadata.PartitionChangeRecord)
+		if !ok {
+			continue
+		}
+		if r.LeaderRecoveryState == registration.Recovering {
+			recovering++
+		}
+		if r.Leader < 0 || len(r.Isr) != 1 {
+			continue // an unclean election names a leader and makes it the only member of the ISR
+		}
+		t, p := m.find(topicPartition{r.TopicId, r.PartitionId})
+		if p != nil && p.LeaderRecoveryState == registration.Recovering {
+			partitions = append(partitions, t.partitionName(r.PartitionId))
+			leaders = append(leaders, r.Leader)
+		}
+	}
+	if len(partitions) > 0 {
+		m.log.Warn("Elected leaders uncleanly; committed records may be lost, so check these partitions", "reason",
+			"no replica in the ISR or ELR was available", "count", len(partitions), "partitions",
+			logattr.List(partitions), "leaders", logattr.List(leaders))
+	}
+	return recovering
+}

@@ -1,0 +1,4 @@
+// Package topicname holds the rules for topic names (Kafka's Topic class).
+//
+// Called by replication and configs. Its functions are pure.
+package topicname

@@ -1,0 +1,39 @@
+package topicname
+
+import (
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/kerr"
+)
+
+// maxLength leaves room for the partition number in a directory name of 255 bytes.
+const maxLength = 249
+
+// Validate returns INVALID_TOPIC_EXCEPTION if a topic cannot have the given name.
+func Validate(name string) error {
+	switch {
+	case name == "":
+		return operation.Rejectf(kerr.InvalidTopicException, "the topic name is empty")
+	case name == "." || name == "..":
+		return operation.Rejectf(kerr.InvalidTopicException, "topic name %q is reserved; choose another name", name)
+	case len(name) > maxLength:
+		return operation.Rejectf(kerr.InvalidTopicException,
+			"topic name %q has %d bytes; use at most %d", name, len(name), maxLength)
+	}
+	for _, c := range name {
+		legal := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-'
+		if !legal {
+			return operation.Rejectf(kerr.InvalidTopicException,
+				"topic name %q contains %q; use only a-z, A-Z, 0-9, '.', '_' and '-'", name, c)
+		}
+	}
+	return nil
+}
+
+// CanCollide reports whether a name contains '.' or '_'. Metric names do not distinguish the two
+// characters, so two topics must not differ in them alone.
+func CanCollide(name string) bool { return strings.ContainsAny(name, "._") }
+
+// CollisionKey is equal for names that collide.
+func CollisionKey(name string) string { return strings.ReplaceAll(name, ".", "_") }
