@@ -57,7 +57,18 @@ raft/raftlog, raft/quorumstate, rpc, latency < raft;
 
 # what is in it
 metadata < registration;
-raft, registration, timeline, latency, acl < controller;
+NONE < controller/placement;
+registration < controller/election;
+kerr, metadata, protocol, timeline, logattr < controller/operation;
+controller/operation < controller/topicname, controller/features, controller/producerids, controller/credentials;
+controller/operation, acl < controller/acls;
+controller/operation, rpc < controller/quotas;
+controller/features, controller/topicname, config < controller/configs;
+controller/features, controller/placement, config < controller/cluster;
+controller/cluster, raft < controller/earlyfencing;
+controller/cluster, controller/configs, controller/election < controller/replication;
+controller/replication, controller/earlyfencing, controller/producerids < controller;
+controller/acls, controller/credentials, controller/quotas < controller;
 raft, registration, tree < image < explain;
 
 # tiered storage
@@ -113,7 +124,7 @@ cli/admin, acl < cli/access;
 cli/admin < cli/perf < cli;
 cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
-cli/admin, controller < cli/partition;
+cli/admin, controller/placement, protocol, registration < cli/partition;
 cli/admin, cli/java, protocol < cli/nodes;
 cli/nodes, format, raft/recovery, env/real, storage/check, storage/logdir < cli/quorum;
 cli/command, cli/java, metadata, protocol, record, /schemas < cli/dump;

@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/snapshot"
 	"github.com/ottla-io/ottla/internal/record"
 )
 
@@ -82,7 +83,7 @@ func TestKafkasLog(t *testing.T) {
 	want = registered.ReplaceAllString(want, "broker $1")
 	for _, id := range []raft.SnapshotID{{EndOffset: 97, Epoch: 1}, {EndOffset: 348, Epoch: 1}, {EndOffset: 684, Epoch: 1}} {
 		c, e := kafkaHeir(t)
-		r, err := raft.OpenSnapshot(real.New(real.Options{Logger: e.log}).FS(), "testdata/kafka", id)
+		r, err := snapshot.Open(real.New(real.Options{Logger: e.log}).FS(), "testdata/kafka", id)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -104,7 +105,7 @@ func TestKafkasLog(t *testing.T) {
 // them.
 func TestKafkasBootstrap(t *testing.T) {
 	c, e := kafkaHeir(t)
-	r, err := raft.OpenSnapshot(real.New(real.Options{Logger: e.log}).FS(), "testdata/kafka", raft.SnapshotID{})
+	r, err := snapshot.Open(real.New(real.Options{Logger: e.log}).FS(), "testdata/kafka", raft.SnapshotID{})
 	if err != nil {
 		t.Fatal(err)
 	}

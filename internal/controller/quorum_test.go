@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/raft/voterset"
 )
 
 // testEnv is a clock, a random source and queues that run when told to, in the order of posting.
@@ -146,7 +147,7 @@ func (q *testQuorum) Voters() *raft.VoterSet {
 	for _, id := range q.voters {
 		voters = append(voters, raft.Voter{Key: raft.ReplicaKey{ID: id}})
 	}
-	return raft.NewVoterSet(voters...)
+	return voterset.New(voters...)
 }
 
 func (q *testQuorum) LogEndOffset() int64 {

@@ -29,19 +29,19 @@ var mutants = []mutant{
 	{"a leader in an old epoch goes on", "replica/partition.go", "	p.leader = s.Leader == p.m.cfg.NodeID && p.log != nil\n", "	p.leader = (ON && p.leader || s.Leader == p.m.cfg.NodeID) && p.log != nil\n"},
 	{"a broker acts on metadata from before its own registration", "broker/lifecycle/manager.go", "		l.sendNext()\n		l.env.Logger().Debug(\"Starting broker", "		if ON {\n			l.onCaughtUp()\n			l.onCaughtUp = nil\n		}\n		l.sendNext()\n		l.env.Logger().Debug(\"Starting broker"},
 	{"min.insync.replicas is not looked at", "replica/partition.go", "	return min(int(p.minISR.Load()), len(p.state.Replicas))\n", "	if ON {\n		return 1\n	}\n	return min(int(p.minISR.Load()), len(p.state.Replicas))\n"},
-	{"the controller takes an ISR for an old state of the partition", "controller/alter_partition.go", "	case asked.PartitionEpoch < p.PartitionEpoch:", "	case !ON && asked.PartitionEpoch < p.PartitionEpoch:"},
-	{"the controller lets a fenced broker into an ISR", "controller/alter_partition.go", "		case b.fenced || m.cluster.leaving[r.id]:", "		case !ON && (b.fenced || m.cluster.leaving[r.id]):"},
-	{"the controller lets another life of a broker into an ISR", "controller/alter_partition.go", "		case r.epoch != -1 && r.epoch != b.epoch:", "		case !ON && r.epoch != -1 && r.epoch != b.epoch:"},
-	{"whoever is there may lead", "controller/change.go", "	if c.elect == electUnclean {", "	if ON || c.elect == electUnclean {"},
-	{"who may have lost something stays eligible", "controller/change.go", " && !slices.Contains(c.unclean, id) && ", " && (ON || !slices.Contains(c.unclean, id)) && "},
-	{"a reassignment ends before the new replicas are in sync", "controller/change.go", "	if !containsAll(isr, c.targetAdding) {", "	if !ON && !containsAll(isr, c.targetAdding) {"},
+	{"the controller takes an ISR for an old state of the partition", "controller/replication/alter_partition.go", "case req.PartitionEpoch < p.PartitionEpoch:", "case !ON && req.PartitionEpoch < p.PartitionEpoch:"},
+	{"the controller lets a fenced broker into an ISR", "controller/replication/alter_partition.go", "case b.Fenced || m.cluster.IsLeaving(member.id):", "case !ON && (b.Fenced || m.cluster.IsLeaving(member.id)):"},
+	{"the controller lets another life of a broker into an ISR", "controller/replication/alter_partition.go", "case member.epoch != -1 &&", "case !ON && member.epoch != -1 &&"},
+	{"whoever is there may lead", "controller/election/builder.go", "if b.Election == Unclean {", "if ON || b.Election == Unclean {"},
+	{"who may have lost something stays eligible", "controller/election/builder.go", "!slices.Contains(b.UncleanShutdownReplicas, id)", "(ON || !slices.Contains(b.UncleanShutdownReplicas, id))"},
+	{"a reassignment ends before the new replicas are in sync", "controller/election/builder.go", "if !registration.ContainsAll(isr, b.TargetAdding) {", "if !ON && !registration.ContainsAll(isr, b.TargetAdding) {"},
 }
 
 // operationsMutants each remove the fix of a fault that operators hit.
 var operationsMutants = []mutant{
 	{"retention runs on default settings before the metadata has loaded", "storage/logdir/load.go", "m.logConfig(m.o.Settings(tp.Topic)).AsProvisional()", "planted.Pick(ON, m.logConfig(m.o.Settings(tp.Topic)), m.logConfig(m.o.Settings(tp.Topic)).AsProvisional())"},
-	{"equal directory ids prove that the old process is dead", "controller/successor.go", "	case req.PreviousBrokerEpoch == last.epoch &&", "	case (ON || req.PreviousBrokerEpoch == last.epoch) &&"},
-	{"interrupted slices are not repaired", "controller/activation.go", "	if c.claimEpoch < 0 || c.state.replication.leaderless", "	if ON || c.claimEpoch < 0 || c.state.replication.leaderless"},
+	{"equal directory ids prove that the old process is dead", "controller/earlyfencing/successor.go", "case req.PreviousBrokerEpoch == previous.Epoch &&", "case (ON || req.PreviousBrokerEpoch == previous.Epoch) &&"},
+	{"interrupted slices are not repaired", "controller/activation.go", "if c.activeEpoch < 0 || !c.state.replication.HasLeaderless", "if ON || c.activeEpoch < 0 || !c.state.replication.HasLeaderless"},
 	{"a channel keeps the first address of a controller", "broker/channel/channel.go", "	return &Manager{", "	if first, current := map[int32]string{}, o.Address; ON {\n		o.Address = func(id int32) string {\n			if first[id] == \"\" {\n				first[id] = current(id)\n			}\n			return first[id]\n		}\n	}\n	return &Manager{"},
 	{"a heartbeat waits a whole session on one connection", "broker/channel/envelope.go", "	if c.AttemptTimeout > 0 {", "	if !ON && c.AttemptTimeout > 0 {"},
 }

@@ -5,6 +5,7 @@ package controller
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -38,6 +39,10 @@ func askBoth(t *testing.T, kafka *kafkaNode, ours *ourNode, questions []question
 		t.Run(q.name, func(t *testing.T) {
 			kafka.t, ours.t = t, t
 			want, got := text(kafka.ask(q.req, q.version)), text(onTheWire(t, ours.ask(q.req, q.version), q.version))
+			// Our error message may name its object where Kafka's does not.
+			got = slices.DeleteFunc(got, func(line string) bool {
+				return strings.HasSuffix(line, namesItsObject) && !slices.Contains(want, line)
+			})
 			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("answers differ (-kafka +ours):\n%s", diff)
 			}
@@ -79,7 +84,11 @@ func textOf(of reflect.Value) []string {
 			}
 		case v.Kind() == reflect.Struct:
 			for i := range v.NumField() {
-				if name := v.Type().Field(i).Name; name != "ThrottleTimeMs" && name != "UnknownTags" {
+				switch name := v.Type().Field(i).Name; name {
+				case "ThrottleTimeMs", "UnknownTags":
+				case "ErrorMessage":
+					lines = append(lines, describeMessage(prefix+"."+name, v)...)
+				default:
 					walk(prefix+"."+name, v.Field(i))
 				}
 			}
@@ -89,6 +98,32 @@ func textOf(of reflect.Value) []string {
 	}
 	walk("", of)
 	sort.Strings(lines)
+	return lines
+}
+
+const namesItsObject = " names its object"
+
+// describeMessage reduces the error message of an entry to what both servers must agree on: whether
+// it is null, empty or present, and whether it names the entry's topic, resource or user.
+func describeMessage(prefix string, entry reflect.Value) []string {
+	message := entry.FieldByName("ErrorMessage").Interface().(*string)
+	switch {
+	case message == nil:
+		return []string{prefix + " null"}
+	case *message == "":
+		return []string{prefix + " empty"}
+	}
+	lines := []string{prefix + " present"}
+	for _, field := range []string{"Name", "User", "ResourceName"} {
+		name := reflect.Indirect(entry.FieldByName(field))
+		if !name.IsValid() || name.String() == "" {
+			continue
+		}
+		words := strings.FieldsFunc(*message, func(r rune) bool { return strings.ContainsRune(` '",:;`, r) })
+		if slices.Contains(words, name.String()) {
+			lines = append(lines, prefix+namesItsObject)
+		}
+	}
 	return lines
 }
 
