@@ -126,7 +126,7 @@ func (c *Cluster) find(fsys env.FS) (bool, error) {
 		whole = whole && there[n.Dir]
 	}
 	if !whole {
-		return false, fmt.Errorf("%s holds another cluster, of %d nodes: ask for as many brokers and controllers as it has, or name another folder", c.o.Dir, len(there))
+		return false, fmt.Errorf("%s holds another cluster, of %d nodes: ask for as many brokers and controllers as it has, or name another directory", c.o.Dir, len(there))
 	}
 	return true, nil
 }

@@ -99,7 +99,7 @@ func (n *Node) open(report func(error)) (*life, error) {
 		}
 	}
 	o.OnPanic = func(where string, reason any, stack []byte) {
-		fault(fmt.Errorf("a broken invariant in %s: %v\n%s", where, reason, stack))
+		fault(fmt.Errorf("internal error in %s: %v\n%s", where, reason, stack))
 	}
 	l := &life{env: n.c.o.Env(n, o), over: make(chan struct{})}
 	var err error

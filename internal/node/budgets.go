@@ -2,11 +2,12 @@ package node
 
 import "github.com/ottla-io/ottla/internal/budget"
 
-// budgets bound the state that clients make a broker keep; see docs/limits.md.
+// budgets limit the state that clients can make a broker keep; see docs/limits.md. By default, each
+// gets a fixed fraction of the process's memory.
 type budgets struct{ producers, transactions, groups, fetchSessions, shareSessions *budget.Budget }
 
 func (n *Node) newBudgets() budgets {
-	share := func(name, setting string, divisor int64) *budget.Budget {
+	newBudget := func(name, setting string, divisor int64) *budget.Budget {
 		limit := n.cfg.Long(setting)
 		if limit <= 0 {
 			limit = n.resources.Memory() / divisor
@@ -14,15 +15,16 @@ func (n *Node) newBudgets() budgets {
 		return budget.NewBudget(n.env, name, setting, limit)
 	}
 	return budgets{
-		producers:     share("producers", "ottla.producer.state.max.bytes", 5),
-		transactions:  share("transactions", "ottla.transaction.state.max.bytes", 16),
-		groups:        share("groups", "ottla.group.state.max.bytes", 8),
-		fetchSessions: share("fetch_sessions", "ottla.fetch.session.max.bytes", 8),
-		shareSessions: share("share_sessions", "ottla.share.session.max.bytes", 16),
+		producers:     newBudget("producers", "ottla.producer.state.max.bytes", 5),
+		transactions:  newBudget("transactions", "ottla.transaction.state.max.bytes", 16),
+		groups:        newBudget("groups", "ottla.group.state.max.bytes", 8),
+		fetchSessions: newBudget("fetch_sessions", "ottla.fetch.session.max.bytes", 8),
+		shareSessions: newBudget("share_sessions", "ottla.share.session.max.bytes", 16),
 	}
 }
 
-// Budgets lists the bounds on client state.
+// Budgets lists the limits on client state.
 func (n *Node) Budgets() []*budget.Budget {
-	return []*budget.Budget{n.budgets.fetchSessions, n.budgets.groups, n.budgets.producers, n.budgets.shareSessions, n.budgets.transactions}
+	b := n.budgets
+	return []*budget.Budget{b.fetchSessions, b.groups, b.producers, b.shareSessions, b.transactions}
 }

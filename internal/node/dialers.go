@@ -6,10 +6,10 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// controllerDialer has the settings for connections to controllers.
+// controllerDialer returns the settings for connections to controllers.
 func (n *Node) controllerDialer() rpc.Dialer { return n.dialer(n.cfg.ControllerListeners[0]) }
 
-// brokerDialer has the settings for connections to the inter-broker listener of other brokers.
+// brokerDialer returns the settings for connections to other brokers' inter-broker listener.
 func (n *Node) brokerDialer() rpc.Dialer { return n.dialer(n.cfg.InterBrokerListener) }
 
 func (n *Node) dialer(listener string) rpc.Dialer {

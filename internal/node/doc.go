@@ -1,8 +1,9 @@
-// Package node wires the cores of one process: the quorum of the metadata log, the controller, the image and its
-// publishers, the broker with its logs, partitions and coordinators, and the listeners in front of them, as
-// process.roles says.
+// Package node assembles one process (Kafka's KafkaRaftServer). Depending on process.roles, that is
+// the Raft quorum, the controller, the metadata loader and its publishers, the broker with its logs
+// and coordinators, and the listeners.
 //
-// Called by cmd through cli, by the simulator and by tests that embed a cluster; the difference is the env they give.
+// Called by the server command, by the simulator, and by tests that embed a cluster. They differ
+// only in the env that they pass.
 //
-// Never decides anything about the cluster: what is here is the order in which things begin and end.
+// Never makes a decision about the cluster. It owns only the order of startup and shutdown.
 package node

@@ -15,13 +15,13 @@ import (
 	"github.com/ottla-io/ottla/internal/server"
 )
 
-// securityProtocols are the numbers of the security protocols in the metadata log.
+// securityProtocols maps each security protocol to its id in the metadata log.
 var securityProtocols = map[string]int16{config.Plaintext: 0, config.SSL: 1, config.SASLPlaintext: 2, config.SASLSSL: 3}
 
-// Check says what would keep a node from opening, its folders aside: settings that cannot be served, ports in use.
-// Who makes the folders asks before.
+// Check returns the problems, other than those of the directories, that would make Open fail:
+// unsupported settings and ports in use. Callers use it before they format a directory.
 func Check(e env.Env, cfg *config.Node) error {
-	if err := checkListeners(cfg); err != nil {
+	if err := checkSupported(cfg); err != nil {
 		return err
 	}
 	n := &Node{env: e, cfg: cfg, server: server.New(e, server.OptionsFrom(cfg)), addresses: map[string]string{}}
@@ -34,11 +34,11 @@ func Check(e env.Env, cfg *config.Node) error {
 	return err
 }
 
-// checkListeners refuses listeners, and classes, that would need what is not there.
-func checkListeners(cfg *config.Node) error {
+// checkSupported rejects settings that Ottla cannot honour, such as Java classes.
+func checkSupported(cfg *config.Node) error {
 	errs := []error{cfg.CheckSupported(), security.CheckPrincipalBuilder(cfg)}
 	if class := cfg.String("replica.selector.class"); class != "" && class != replica.RackAwareSelector {
-		errs = append(errs, fmt.Errorf("replica.selector.class is %s: Ottla has %s only", class, replica.RackAwareSelector))
+		errs = append(errs, fmt.Errorf("replica.selector.class %s is not available; use %s", class, replica.RackAwareSelector))
 	}
 	if _, err := logging.ParseLevels(cfg.List("ottla.log.levels")); err != nil {
 		errs = append(errs, fmt.Errorf("ottla.log.levels: %w", err))
@@ -49,14 +49,14 @@ func checkListeners(cfg *config.Node) error {
 	return errors.Join(errs...)
 }
 
-// listen opens all listeners; clients are served later.
+// listen binds all listeners. They serve requests only later.
 func (n *Node) listen() error {
 	for _, l := range n.cfg.Listeners {
 		if err := n.openListener(l); err != nil {
 			return err
 		}
 	}
-	n.applied.Store(n.cfg)
+	n.appliedConfig.Store(n.cfg)
 	return nil
 }
 
@@ -67,7 +67,7 @@ func (n *Node) openListener(l config.Listener) error {
 	}
 	addr, err := n.server.Listen(l.Name, l.Addr(), kind)
 	if err != nil {
-		return fmt.Errorf("Socket server failed to bind to %s for listener %s: %w", l.Addr(), l.Name, err) //nolint:staticcheck // Kafka's words
+		return fmt.Errorf("listener %s cannot listen on %s: %w", l.Name, l.Addr(), err)
 	}
 	n.listening = append(n.listening, l)
 	n.mu.Lock()
@@ -76,31 +76,32 @@ func (n *Node) openListener(l config.Listener) error {
 	return nil
 }
 
-// advertised are the endpoints that clients and brokers are told.
-func (n *Node) advertised() []image.Endpoint {
-	var out []image.Endpoint
+// advertisedEndpoints returns the broker's advertised listeners.
+func (n *Node) advertisedEndpoints() []image.Endpoint {
+	var endpoints []image.Endpoint
 	for _, l := range n.cfg.AdvertisedListeners {
 		if !n.cfg.IsControllerListener(l.Name) {
-			out = append(out, n.endpoint(l))
+			endpoints = append(endpoints, n.endpoint(l))
 		}
 	}
-	return out
+	return endpoints
 }
 
-// controllerEndpoints are those of the controller, advertised where that is said.
+// controllerEndpoints returns the controller listeners, with their advertised addresses if they
+// have any.
 func (n *Node) controllerEndpoints() []image.Endpoint {
-	var out []image.Endpoint
+	var endpoints []image.Endpoint
 	for _, name := range n.cfg.ControllerListeners {
-		if l, ok := find(n.cfg.AdvertisedListeners, name); ok {
-			out = append(out, n.endpoint(l))
-		} else if l, ok := find(n.cfg.Listeners, name); ok {
-			out = append(out, n.endpoint(l))
+		if l, ok := findListener(n.cfg.AdvertisedListeners, name); ok {
+			endpoints = append(endpoints, n.endpoint(l))
+		} else if l, ok := findListener(n.cfg.Listeners, name); ok {
+			endpoints = append(endpoints, n.endpoint(l))
 		}
 	}
-	return out
+	return endpoints
 }
 
-func find(list []config.Listener, name string) (config.Listener, bool) {
+func findListener(list []config.Listener, name string) (config.Listener, bool) {
 	for _, l := range list {
 		if l.Name == name {
 			return l, true
@@ -109,7 +110,8 @@ func find(list []config.Listener, name string) (config.Listener, bool) {
 	return config.Listener{}, false
 }
 
-// endpoint is a listener as others see it: with a host, and the port that it really has.
+// endpoint converts a listener to an endpoint. It fills in the host name and the bound port if the
+// listener leaves them open.
 func (n *Node) endpoint(l config.Listener) image.Endpoint {
 	e := image.Endpoint{Name: l.Name, Host: l.Host, Port: uint16(l.Port), SecurityProtocol: securityProtocols[l.Protocol]}
 	if e.Host == "" {
@@ -121,4 +123,19 @@ func (n *Node) endpoint(l config.Listener) image.Endpoint {
 		e.Port = uint16(p)
 	}
 	return e
+}
+
+// BootstrapAddresses returns a host:port for each listener that clients may bootstrap from. Those are
+// a broker's advertised listeners, or the listeners of a dedicated controller.
+func (n *Node) BootstrapAddresses() (addresses []string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	endpoints := n.advertisedEndpoints()
+	if n.broker == nil {
+		endpoints = n.controllerEndpoints()
+	}
+	for _, e := range endpoints {
+		addresses = append(addresses, config.Listener{Host: e.Host, Port: int(e.Port)}.Addr())
+	}
+	return addresses
 }

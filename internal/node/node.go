@@ -32,16 +32,17 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Options are what a node is made from.
+// Options configure a Node.
 type Options struct {
 	Env    env.Env
 	Config *config.Node
-	// Hostname is what is advertised for listeners without a host.
+	// Hostname is advertised for listeners that have no host.
 	Hostname string
-	// Resources are what the process may use.
+	// Resources are the memory and file descriptors that the process may use.
 	Resources server.Resources
-	// OnFault is told, once or more, why the node cannot go on: a disk that failed, a state that cannot be. What the
-	// node acknowledged is safe, but it must not answer any more; the process should end. Any goroutine.
+	// OnFault reports an error that the node cannot recover from, such as a failed disk or a broken
+	// invariant. Acknowledged data is safe, but the process must exit. OnFault may be called more
+	// than once, from any goroutine.
 	OnFault func(error)
 	// SliceChanges is controller.Config.SliceChanges; only the simulator sets it.
 	SliceChanges int
@@ -56,58 +57,62 @@ type Node struct {
 
 	sliceChanges int
 
-	incarnation  uuid.UUID // of the broker
-	ensemble     *format.Ensemble
-	logs         *logdir.Manager // nil without the role broker
-	lock         io.Closer       // of the metadata directory, if logs does not have it
-	quorum       *raft.Quorum
-	ctrl         *controller.Controller // nil without the role controller
-	loader       *image.Loader
-	channels     []*channel.Manager
-	register     *lifecycle.ControllerRegistration // nil without the role controller
-	replicas     *replica.Manager
-	tier         *tiered.Manager // nil without tiered storage
-	coordinators *coordhost.Host
-	alterISR     *alterpartition.Manager
-	groups       *group.Service
-	broker       *broker.Broker // nil without the role broker
-	server       *server.Server
-	telemetry    *telemetry.Service // nil without a collector
+	incarnation            uuid.UUID // the broker's incarnation id
+	ensemble               *format.Ensemble
+	logs                   *logdir.Manager
+	lock                   io.Closer // on the metadata directory, if that is not in log.dirs
+	quorum                 *raft.Quorum
+	ctrl                   *controller.Controller // nil without the controller role
+	loader                 *image.Loader
+	channels               []*channel.Manager
+	controllerRegistration *lifecycle.ControllerRegistration // nil without the controller role
+	replicas               *replica.Manager
+	tier                   *tiered.Manager // nil without tiered storage
+	coordinators           *coordhost.Host
+	alterISR               *alterpartition.Manager
+	groups                 *group.Service
+	broker                 *broker.Broker // nil without the broker role
+	server                 *server.Server
+	telemetry              *telemetry.Service // nil without a collector
 
-	security   *security.Endpoints
-	authorizer *authz.Authorizer // nil without authorization
-	resources  server.Resources
-	budgets    budgets
-	settings   *settings
-	applied    atomic.Pointer[config.Node] // the settings that the listeners follow
-	listening  []config.Listener           // of the job that applies settings, once the node has started
+	security      *security.Endpoints
+	authorizer    *authz.Authorizer // nil without authorization
+	resources     server.Resources
+	budgets       budgets
+	settings      *configPublisher
+	appliedConfig atomic.Pointer[config.Node] // the settings that the listeners currently use
+	listening     []config.Listener           // open listeners; after Start, only the applyAll job uses it
 
-	mu        sync.Mutex
-	addresses map[string]string // by listener
-	stopping  bool
-	stopped   []func()
-	ended     bool
+	mu              sync.Mutex
+	addresses       map[string]string // by listener
+	stopping        bool
+	shutdownWaiters []func()
+	isShutDown      bool
 }
 
-// Open locks the node's folders, listens on its ports, reads the folders and wires everything. Nothing runs before Start.
-// Errors: folders that are not formatted, or of another node or cluster; folders in use by another process; ports in
-// use; settings that cannot be served. Nothing was written then but the lock files.
+// Open locks and reads the node's directories, binds its ports, and connects the components.
+// Nothing runs before Start.
+//
+// It fails if a directory is not formatted, belongs to another node or cluster, or is locked, if a
+// port is in use, or if a setting is unsupported. In those cases it has written only lock files.
 func Open(o Options) (*Node, error) {
-	n := &Node{env: o.Env, cfg: o.Config, hostname: o.Hostname, onFault: o.OnFault, sliceChanges: o.SliceChanges, addresses: map[string]string{}}
-	n.resources = o.Resources
+	n := &Node{
+		env: o.Env, cfg: o.Config, hostname: o.Hostname, resources: o.Resources, onFault: o.OnFault,
+		sliceChanges: o.SliceChanges, addresses: map[string]string{},
+	}
 	n.budgets = n.newBudgets()
 	n.initSettings()
 	if n.onFault == nil {
 		n.onFault = func(err error) { panic(fmt.Sprintf("node: %v", err)) }
 	}
-	if err := checkListeners(n.cfg); err != nil {
+	if err := checkSupported(n.cfg); err != nil {
 		return nil, err
 	}
 	if err := n.openSecurity(); err != nil {
 		return nil, err
 	}
 	if err := n.open(); err != nil {
-		n.abandon()
+		n.closeUnstarted()
 		return nil, err
 	}
 	return n, nil
@@ -124,7 +129,7 @@ func (n *Node) open() error {
 	if err := n.openTelemetry(); err != nil {
 		return err
 	}
-	if err := n.openLogs(); err != nil {
+	if err := n.openLogManager(); err != nil {
 		return err
 	}
 	o := server.OptionsFrom(n.cfg)
@@ -133,11 +138,9 @@ func (n *Node) open() error {
 	o.Quotas = quota.NewManager(n.cfg, n.env.Monotonic)
 	o.Authorizer = n.authorizer
 	n.server = server.New(n.env, o)
-	if err := n.listen(); err != nil { // before the first file is written; and endpoints may want to know a port
+	// Bind before writing any file, and before building endpoints that need a bound port.
+	if err := n.listen(); err != nil {
 		return err
-	}
-	for _, l := range n.cfg.Listeners {
-		n.env.Logger().Info(fmt.Sprintf("Awaiting socket connections on %s.", n.addresses[l.Name]), "listener", l.Name)
 	}
 	cfg := raft.ConfigFrom(n.cfg, n.ensemble.ClusterID, n.ensemble.MetadataID())
 	cfg.OnFault, cfg.Dialer = n.onFault, n.controllerDialer()
@@ -155,20 +158,23 @@ func (n *Node) open() error {
 	return nil
 }
 
-// openLogs locks the directories.
-func (n *Node) openLogs() error {
+// openLogManager locks the directories. It does not load the logs.
+func (n *Node) openLogManager() error {
 	o := logdir.ManagerOptionsFrom(n.cfg)
 	o.Settings = func(topic string) config.Topic { return n.image().Configs.Topic(n.cfg, topic) }
-	o.OnOffline, o.Producers = n.directoryOffline, producer.NewLedger(n.budgets.producers)
+	o.OnOffline, o.Producers = n.onDirectoryOffline, producer.NewLedger(n.budgets.producers)
 	cordoned := n.cfg.CordonedLogDirs()
 	for _, d := range n.ensemble.Dirs {
 		if n.isLogDir(d.Path) {
 			path := config.AbsoluteDir(d.Path)
-			o.Directories = append(o.Directories, logdir.DirectoryOptions{Path: path, ID: d.ID, Err: d.Err, Cordoned: slices.Contains(cordoned, path)})
+			o.Directories = append(o.Directories, logdir.DirectoryOptions{
+				Path: path, ID: d.ID, Err: d.Err, Cordoned: slices.Contains(cordoned, path),
+			})
 		}
 	}
 	var err error
-	if n.logs, err = logdir.OpenManager(n.env, o); err != nil || n.isLogDir(n.cfg.MetadataLogDir) {
+	n.logs, err = logdir.OpenManager(n.env, o)
+	if err != nil || n.isLogDir(n.cfg.MetadataLogDir) {
 		return err
 	}
 	n.lock, err = logdir.LockDirectory(n.env.FS(), n.cfg.MetadataLogDir)
@@ -177,7 +183,7 @@ func (n *Node) openLogs() error {
 
 func (n *Node) isLogDir(path string) bool { return slices.Contains(n.cfg.LogDirs, path) }
 
-// image is the last image that was loaded.
+// image returns the latest metadata image, which is empty until the loader exists.
 func (n *Node) image() *image.Image {
 	if n.loader == nil {
 		return image.Empty
@@ -185,44 +191,45 @@ func (n *Node) image() *image.Image {
 	return n.loader.Image()
 }
 
-// Address is where a listener listens, host:port, with the port filled in; empty if there is none of that name.
+// Address returns the host:port that a listener is bound to, or "" if no such listener is open.
 func (n *Node) Address(listener string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.addresses[listener]
 }
 
-// Broker is the node's broker; nil without that role.
+// Broker returns the broker, or nil without the broker role.
 func (n *Node) Broker() *broker.Broker { return n.broker }
 
-// Replicas are the broker's partitions; nil without that role.
+// Replicas returns the replica manager, or nil without the broker role.
 func (n *Node) Replicas() *replica.Manager { return n.replicas }
 
-// Quorum is the node's part in the quorum.
+// Quorum returns the node's Raft client.
 func (n *Node) Quorum() *raft.Quorum { return n.quorum }
 
-// Controller is the node's controller; nil without that role.
+// Controller returns the controller, or nil without the controller role.
 func (n *Node) Controller() *controller.Controller { return n.ctrl }
 
-// Server is the node's listeners.
+// Server returns the node's listeners.
 func (n *Node) Server() *server.Server { return n.server }
 
-// Logs are the log directories.
+// Logs returns the log manager.
 func (n *Node) Logs() *logdir.Manager { return n.logs }
 
-// Image is the cluster as this node last saw it.
+// Image returns the latest metadata image that this node has loaded.
 func (n *Node) Image() *image.Image { return n.image() }
 
-// ID is the node id.
+// ID returns the node id.
 func (n *Node) ID() int32 { return n.cfg.NodeID }
 
-// Env is the node's env.
+// Env returns the node's environment.
 func (n *Node) Env() env.Env { return n.env }
 
-// NotReady says why the node is of no use yet, or any more: a broker is ready when it is registered, caught up and unfenced, whoever leads
-// the quorum; a node that is only a controller when it knows who does. nil if it is ready. Any goroutine.
+// NotReady returns the reason why the node is not ready, or nil. A broker is ready when it is
+// registered, caught up and unfenced, even if the quorum has no leader. A dedicated controller is
+// ready when it knows the leader and the high watermark. Any goroutine may call it.
 func (n *Node) NotReady() error {
-	if err := n.settings.own.notReady(); err != nil {
+	if err := n.settings.dynamic.notReady(); err != nil {
 		return err
 	}
 	if n.broker != nil {
@@ -232,13 +239,13 @@ func (n *Node) NotReady() error {
 	case leader.LeaderID < 0:
 		return fmt.Errorf("the quorum of controllers has no leader in epoch %d, as far as this controller knows", leader.Epoch)
 	case n.quorum.HighWatermark() < 0:
-		return errors.New("the controller does not know yet what is committed")
+		return errors.New("the controller has not learned the metadata log's high watermark yet")
 	}
 	return nil
 }
 
-// abandon gives up what was opened, without having started.
-func (n *Node) abandon() {
+// closeUnstarted releases the resources of a node whose Open failed.
+func (n *Node) closeUnstarted() {
 	n.security.Close()
 	n.tier.Close()
 	if n.server != nil {

@@ -12,7 +12,7 @@ func (n *Node) Config() *config.Node { return n.cfg }
 // ClusterID returns the id of the node's cluster.
 func (n *Node) ClusterID() string { return n.ensemble.ClusterID }
 
-// Groups returns the group coordinator; nil without the role broker.
+// Groups returns the group coordinator, or nil without the broker role.
 func (n *Node) Groups() *group.Service { return n.groups }
 
 // Dialer returns the settings for connections to a listener of other nodes.

@@ -16,24 +16,24 @@ import (
 // and logins, but touches no port or log directory, so it can run beside the node's process.
 func CheckSettings(e env.Env, cfg *config.Node) error {
 	n := &Node{env: e, cfg: cfg}
-	problems := []error{checkListeners(cfg), n.openSecurity(), n.openTelemetry()}
-	if _, err := authz.New(e, cfg); err != nil { // openSecurity stopped before the listeners
+	problems := []error{checkSupported(cfg), n.openSecurity(), n.openTelemetry()}
+	if _, err := authz.New(e, cfg); err != nil { // openSecurity returned early, so check the listeners separately
 		_, err = security.Open(cfg, credentials{n}, e.Logger())
 		problems = append(problems, err)
 	}
 	return errors.Join(problems...)
 }
 
-// CheckDynamicSettings returns why listeners would not serve with a node's dynamic settings. It
-// leaves errors in the file to CheckSettings.
+// CheckDynamicSettings returns the reasons why listeners would refuse connections with a node's
+// dynamic settings. CheckSettings covers errors in the file.
 func CheckDynamicSettings(e env.Env, layers config.Layers) error {
 	wanted := layers.Listening()
 	problems := wanted.Skipped
 	n := &Node{env: e, cfg: layers.Node}
-	if checkListeners(n.cfg) == nil && n.openSecurity() == nil {
+	if checkSupported(n.cfg) == nil && n.openSecurity() == nil {
 		defer n.security.Close()
-		n.applied.Store(n.cfg)
-		failed := n.secure(wanted)
+		n.appliedConfig.Store(n.cfg)
+		failed := n.loadSecurity(wanted)
 		for _, name := range slices.Sorted(maps.Keys(failed)) {
 			problems = append(problems, fmt.Errorf("listener %s would refuse connections: %w", name, failed[name]))
 		}

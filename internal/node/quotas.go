@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// quotaPublisher puts the client quotas of each image into force.
+// quotaPublisher applies the client quotas of each image (Kafka's DynamicClientQuotaPublisher).
 type quotaPublisher struct {
 	quotas *quota.Manager
 	log    *slog.Logger
@@ -48,7 +48,8 @@ func (p *quotaPublisher) entity(parts []image.QuotaEntity) (e quota.Entity) {
 		case "client-id":
 			e.ClientID = selector
 		default:
-			if e.IP = selector; part.Name != nil {
+			e.IP = selector
+			if part.Name != nil {
 				e.IP = quota.Named(p.canonicalIP(*part.Name))
 			}
 		}

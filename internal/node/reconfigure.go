@@ -9,45 +9,49 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 )
 
-// validateSettings says why the running node cannot switch from one set of dynamic settings to
-// another. A listener that the change does not touch is no obstacle. Any goroutine.
-func (n *Node) validateSettings(now, then config.Listening) error {
-	applied, next := n.applied.Load(), then.Node
-	if err := errors.Join(then.Skipped...); err != nil {
+// validateSettings returns an error if the running node cannot switch to the proposed dynamic
+// settings. It ignores problems of listeners that the change does not touch. Any goroutine may call
+// it.
+func (n *Node) validateSettings(current, proposed config.Listening) error {
+	applied, next := n.appliedConfig.Load(), proposed.Node
+	if err := errors.Join(proposed.Skipped...); err != nil {
 		return err
 	}
 	if err := applied.CheckListenerChange(next); err != nil {
 		return err
 	}
-	for _, name := range then.ListenerNames() {
-		if now.SameListener(then.Node, name) {
+	for _, name := range proposed.ListenerNames() {
+		if current.SameListener(proposed.Node, name) {
 			next = next.WithListenerOf(applied, name)
 		}
 	}
-	if err := checkListeners(next); err != nil {
+	if err := checkSupported(next); err != nil {
 		return err
 	}
 	return n.security.Validate(next)
 }
 
-// secure loads the security settings of each listener, and returns why those of some could not be
-// loaded. These keep what they had.
-func (n *Node) secure(wanted config.Listening) (failed map[string]error) {
+// loadSecurity loads each listener's security settings, and returns the errors by listener. A
+// listener that fails keeps its previous settings.
+func (n *Node) loadSecurity(wanted config.Listening) (failed map[string]error) {
 	load := func(next *config.Node) (err error) {
-		if err = checkListeners(next); err == nil {
+		err = checkSupported(next)
+		if err == nil {
 			err = n.security.Reconfigure(next)
 		}
 		if err == nil {
-			n.applied.Store(next)
+			n.appliedConfig.Store(next)
 		}
 		return err
 	}
-	if failed = maps.Clone(wanted.Unusable); len(failed) == 0 && load(wanted.Node) == nil {
+	failed = maps.Clone(wanted.Unusable)
+	if len(failed) == 0 && load(wanted.Node) == nil {
 		return failed
 	}
 	unchanged := wanted.Node
+	// Something failed, so load the listeners one at a time to find out which.
 	for _, name := range wanted.ListenerNames() {
-		unchanged = unchanged.WithListenerOf(n.applied.Load(), name)
+		unchanged = unchanged.WithListenerOf(n.appliedConfig.Load(), name)
 	}
 	err := load(unchanged)
 	for _, name := range wanted.ListenerNames() {
@@ -56,30 +60,31 @@ func (n *Node) secure(wanted config.Listening) (failed map[string]error) {
 		}
 		if err != nil {
 			failed[name] = err
-		} else if err := load(n.applied.Load().WithListenerOf(wanted.Node, name)); err != nil {
+		} else if err := load(n.appliedConfig.Load().WithListenerOf(wanted.Node, name)); err != nil {
 			failed[name] = err
 		}
 	}
 	return failed
 }
 
-// reconfigure applies dynamic settings to the listeners, and returns those that it failed for.
+// reconfigure applies dynamic settings to the listeners, and returns the errors by listener.
 //
-// The file's settings are no fallback, because the stored ones may have retired a CA. So a listener
-// that has not had its stored settings since the start is closed. Any other keeps its last good ones,
-// but only if it serves: the first images of a starting node may be old.
-func (d *dynamic) reconfigure(wanted config.Listening) (failed map[string]error) {
+// A failed listener must not fall back on the file's settings, because the stored ones may have
+// retired a CA. It keeps its previous stored settings if it is already serving, and is closed
+// otherwise. A starting node cannot trust earlier stored settings, because its first images may be
+// old.
+func (d *dynamicConfig) reconfigure(wanted config.Listening) (failed map[string]error) {
 	n := d.n
-	failed = n.secure(wanted)
-	n.server.Reconfigure(n.applied.Load())
-	maps.DeleteFunc(d.secured, func(name string, _ bool) bool { return !slices.Contains(wanted.ListenerNames(), name) })
+	failed = n.loadSecurity(wanted)
+	n.server.Reconfigure(n.appliedConfig.Load())
+	maps.DeleteFunc(d.hasStoredSettings, func(name string, _ bool) bool { return !slices.Contains(wanted.ListenerNames(), name) })
 	for _, name := range wanted.ListenerNames() {
-		_, open := find(n.listening, name)
+		_, open := findListener(n.listening, name)
 		starting := open && !n.server.Serving(name)
-		d.secured[name] = failed[name] == nil || d.secured[name] && !starting
+		d.hasStoredSettings[name] = failed[name] == nil || d.hasStoredSettings[name] && !starting
 	}
 	for _, l := range slices.Clone(n.listening) {
-		if !d.secured[l.Name] {
+		if !d.hasStoredSettings[l.Name] {
 			n.closeListener(l)
 		}
 	}
@@ -88,20 +93,20 @@ func (d *dynamic) reconfigure(wanted config.Listening) (failed map[string]error)
 			continue
 		}
 		if err := n.ensureListener(l); err != nil {
-			failed[l.Name], d.secured[l.Name] = err, false
+			failed[l.Name], d.hasStoredSettings[l.Name] = err, false
 		}
 	}
 	return failed
 }
 
-// essentialFailure returns an error if the node cannot reach other nodes with its stored settings.
-func (d *dynamic) essentialFailure(failed map[string]error) error {
+// interNodeFailure returns an error if a listener that nodes use to reach each other has failed.
+func (d *dynamicConfig) interNodeFailure(failed map[string]error) error {
 	essential := []string{d.n.cfg.ControllerListeners[0]}
 	if d.caughtUp.Load() { // an older image may name a store that was replaced long ago
 		essential = append(essential, d.n.cfg.InterBrokerListener)
 	}
 	for _, name := range essential {
-		if err := failed[name]; err != nil && !d.secured[name] {
+		if err := failed[name]; err != nil && !d.hasStoredSettings[name] {
 			return fmt.Errorf("the dynamic settings of listener %s, which nodes use among themselves, cannot be loaded: %w. "+
 				"Restore the files that they name, or change them with ottla configs --bootstrap-controller", name, err)
 		}
@@ -112,7 +117,7 @@ func (d *dynamic) essentialFailure(failed map[string]error) error {
 // ensureListener opens a listener unless it is open. As in Kafka, one that serves keeps its address.
 func (n *Node) ensureListener(l config.Listener) error {
 	log := n.env.Logger()
-	old, open := find(n.listening, l.Name)
+	old, open := findListener(n.listening, l.Name)
 	switch {
 	case open && old == l:
 		return nil
@@ -125,7 +130,7 @@ func (n *Node) ensureListener(l config.Listener) error {
 	if err := n.openListener(l); err != nil {
 		return err
 	}
-	log.Info("Awaiting socket connections on "+n.Address(l.Name)+".", "listener", l.Name)
+	log.Info("Opened listener", "listener", l.Name, "address", n.Address(l.Name))
 	return nil
 }
 

@@ -13,13 +13,13 @@ import (
 	"github.com/ottla-io/ottla/internal/server"
 )
 
-// openSecurity makes the authorizer, and loads certificates and login configurations.
+// openSecurity creates the authorizer, and loads certificates and login configurations.
 func (n *Node) openSecurity() (err error) {
 	if n.authorizer, err = authz.New(n.env, n.cfg); err != nil {
 		return err
 	}
 	for _, name := range n.earlyListeners() {
-		if _, ok := find(n.cfg.Listeners, name); !ok && !n.cfg.IsControllerListener(name) {
+		if _, ok := findListener(n.cfg.Listeners, name); !ok && !n.cfg.IsControllerListener(name) {
 			return fmt.Errorf("early.start.listeners has %s, which is neither in listeners nor in controller.listener.names", name)
 		}
 	}
@@ -27,7 +27,8 @@ func (n *Node) openSecurity() (err error) {
 	return err
 }
 
-// earlyListeners serve super users before the ACLs are loaded, which takes a quorum (KIP-801).
+// earlyListeners returns the listeners that serve super users before the ACLs are loaded. Loading
+// ACLs needs a quorum, and the quorum needs these listeners (KIP-801).
 func (n *Node) earlyListeners() (names []string) {
 	if _, given := n.cfg.Lookup("early.start.listeners"); !given {
 		return n.cfg.ControllerListeners
@@ -38,8 +39,8 @@ func (n *Node) earlyListeners() (names []string) {
 	return names
 }
 
-// serveEarlyListeners serves the controller listeners that do not wait for the ACLs. The broker's
-// listeners wait until it is unfenced, which is later still.
+// serveEarlyListeners starts serving the controller listeners that need not wait for the ACLs.
+// Broker listeners always wait until the broker is unfenced.
 func (n *Node) serveEarlyListeners() {
 	if n.authorizer == nil {
 		n.server.ServeAll(server.OnController)

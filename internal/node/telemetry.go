@@ -18,7 +18,9 @@ func (n *Node) openTelemetry() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", key, err)
 	}
-	n.telemetry = telemetry.NewService(n.env, telemetry.Options{MaxBytes: n.cfg.Int("telemetry.max.bytes"), Image: n.image, Exporter: exporter})
+	n.telemetry = telemetry.NewService(n.env, telemetry.Options{
+		MaxBytes: n.cfg.Int("telemetry.max.bytes"), Image: n.image, Exporter: exporter,
+	})
 	return nil
 }
 

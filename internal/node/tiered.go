@@ -32,8 +32,9 @@ func (h tierHost) CreateTopic(topic protocol.CreateTopicsRequestCreatableTopic, 
 	h.n.coordinators.CreateTopics(nil, []protocol.CreateTopicsRequestCreatableTopic{topic}, done)
 }
 
-// MetadataEnd falls back on what the broker has fetched if its principal may not describe the quorum.
-// The refusal and the heartbeats then show that the broker is not cut off.
+// MetadataEnd returns the metadata log's high watermark. If the broker's principal may not describe
+// the quorum, it uses the high watermark of its own fetches. The refusal and the working heartbeats
+// then prove that the broker is not cut off.
 func (h tierHost) MetadataEnd(done func(int64, error)) {
 	h.n.broker.MetadataEnd(func(end int64, err error) {
 		if errors.Is(err, kerr.ClusterAuthorizationFailed) {

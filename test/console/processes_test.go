@@ -19,7 +19,7 @@ func TestMain(m *testing.M) { servertest.Main(m) }
 func visit(t *testing.T, s *servertest.Server) visitor {
 	t.Helper()
 	s.WaitFor(t, servertest.Started)
-	return visitor{t, regexp.MustCompile(`The console is at (\S+)`).FindStringSubmatch(s.Log())[1], new(http.Transport), http.Header{}}
+	return visitor{t, regexp.MustCompile(`console=([^,)]+)`).FindStringSubmatch(s.Log())[1], new(http.Transport), http.Header{}}
 }
 
 func TestProcessWithABusyConsolePort(t *testing.T) {

@@ -34,7 +34,7 @@ func advice(err error, cfg *config.Node, settings settings) string {
 	var dns *net.DNSError
 	switch {
 	case errors.Is(err, format.ErrNotFormatted) && settings.ownDefaults:
-		return fmt.Sprintf("%s is neither empty nor a folder of Kafka's or Ottla's: choose another one with --override log.dirs=FOLDER",
+		return fmt.Sprintf("%s is neither empty nor a Kafka log directory: choose another one with --override log.dirs=DIR",
 			strings.Join(cfg.LogDirs, ", "))
 	case errors.Is(err, format.ErrNotFormatted):
 		choice := ""
@@ -44,17 +44,17 @@ func advice(err error, cfg *config.Node, settings settings) string {
 		return fmt.Sprintf("Format %s first: ottla storage format --config %s --cluster-id $(ottla storage random-uuid)%s",
 			strings.Join(cfg.LogDirs, ", "), settings.path, choice)
 	case errors.Is(err, format.ErrOtherCluster):
-		return "Take the folder that is not of this cluster out of log.dirs"
+		return "Remove the other cluster's directory from log.dirs"
 	case errors.Is(err, env.ErrLocked):
-		return "Stop that one, or choose another folder in log.dirs"
+		return "Stop that process, or choose another directory in log.dirs"
 	case errors.Is(err, syscall.EADDRINUSE):
 		return "Stop what listens there, or choose another port in listeners"
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return "That address is not one of this machine: choose another host in listeners, or none for all of its addresses"
+		return "This machine does not have that address: choose another host in listeners, or omit the host to listen on all addresses"
 	case errors.As(err, &dns):
-		return "That name is not known here: choose another host in listeners, or none for all of this machine's addresses"
+		return "That name does not resolve: choose another host in listeners, or omit the host to listen on all addresses"
 	case errors.Is(err, syscall.EACCES) && errors.As(err, new(*net.OpError)):
-		return "Not everybody may listen on ports below 1024: choose another port in listeners"
+		return "Ports below 1024 need privileges: choose another port in listeners"
 	}
 	return ""
 }

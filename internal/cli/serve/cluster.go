@@ -27,8 +27,8 @@ func NewCluster(s *command.Streams) *cobra.Command {
 		Long: `Run several brokers and controllers in one process until it gets SIGTERM or ctrl-C. They are real nodes that replicate over
 loopback connections; clients and tools find the first broker at localhost:9092.
 
-Without --data everything is gone at the end. With it each node has a folder there, with its server.properties, its log and
-its data, and the next run goes on with them. Brokers have the ids 1, 2 and so on, controllers those from 101.
+Without --data, the data is deleted on exit. With it, each node has a directory there for its server.properties, its log and
+its data, and the next run reuses them. Broker ids start at 1, and controller ids at 101.
 
 The web console is at http://127.0.0.1:9080, or on ottla.console.listener. Its lab page kills, freezes and isolates nodes.`,
 		Example: `  ottla cluster
@@ -39,13 +39,13 @@ The web console is at http://127.0.0.1:9080, or on ottla.console.listener. Its l
 		RunE: func(cmd *cobra.Command, _ []string) error { return runCluster(cmd.Context(), s, cmd) },
 	}
 	f := cmd.Flags()
-	f.Int("brokers", 3, "a `number` of brokers (default 3)")
-	f.Int("controllers", 3, "a `number` of controllers (default 3); with 0 the first broker is one")
-	f.String("data", "", "a `folder` that keeps the cluster (default: none, it is gone at the end)")
-	f.Int("port", 9092, "the `port` of the first broker (default 9092; 0: any free ones); the other nodes have those that follow")
+	f.Int("brokers", 3, "the `number` of brokers (default 3)")
+	f.Int("controllers", 3, "the `number` of controllers (default 3); with 0, the first broker is also the controller")
+	f.String("data", "", "a `directory` that keeps the cluster's data (default: a temporary one)")
+	f.Int("port", 9092, "the `port` of the first broker (default 9092; 0 picks free ports); the other nodes use the next ports")
 	f.Bool("secure", false, "use TLS, SASL and ACLs, with generated certificates, and write a properties file for clients")
-	f.StringArray("override", nil, "a setting of all nodes, `key=value`; may be repeated. For new clusters: later see server.properties")
-	f.String("log-level", "error", "the `level` from which to log: debug, info, warn or error (the default)")
+	f.StringArray("override", nil, "a setting for all nodes of a new cluster, `key=value`; may be repeated. To change it later, edit server.properties")
+	f.String("log-level", "error", "the lowest `level` to log: debug, info, warn or error (the default)")
 	command.CompleteWith(cmd, "log-level", "debug", "info", "warn", "error")
 	nodes.AddTools(s, cmd)
 	return cmd
@@ -59,7 +59,7 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 	}
 	var level slog.Level
 	if text, _ := cmd.Flags().GetString("log-level"); level.UnmarshalText([]byte(text)) != nil {
-		return command.Usagef("--log-level %s: it is debug, info, warn or error", text)
+		return command.Usagef("--log-level %s: use debug, info, warn or error", text)
 	}
 	outputs, loggers := newLogOutputs(s.Err, level), map[int32]*slog.Logger{}
 	defer outputs.close()

@@ -2,7 +2,6 @@ package serve
 
 import (
 	"errors"
-	"log/slog"
 	"strings"
 	"syscall"
 
@@ -23,24 +22,18 @@ func openOnAnyPort(listener string, open func(string) (*console.Console, error))
 	return c, err
 }
 
-// openServerConsole opens the console of a node, if it has one. A busy port is an error unless the
-// node runs with the built-in configuration.
-func openServerConsole(i *inspect.Inspector, s settings, log *slog.Logger) (closeConsole func(), err error) {
+// openServerConsole opens a node's console, or returns nil if it has none. A busy port is an error
+// unless the node runs with the built-in configuration.
+func openServerConsole(i *inspect.Inspector, s settings) (*console.Console, error) {
 	open := func(listener string) (*console.Console, error) { return console.OpenOn(i, listener) }
-	var c *console.Console
 	switch listener := i.Node().Config().String(console.ListenerKey); {
 	case listener == "":
-		return func() {}, nil
+		return nil, nil
 	case s.builtIn():
-		c, err = openOnAnyPort(listener, open)
+		return openOnAnyPort(listener, open)
 	default:
-		c, err = open(listener)
+		return open(listener)
 	}
-	if err != nil {
-		return nil, err
-	}
-	log.Info("The console is at " + c.URL)
-	return c.Close, nil
 }
 
 // clusterConsoleListener takes the listener from an override, from the first node's file, or by

@@ -100,7 +100,8 @@ func (o *logOutputs) close() {
 
 // exitOnPanic is the real.Options.OnPanic of a server: it writes the reason before it exits.
 func (o *logOutputs) exitOnPanic(where string, reason any, stack []byte) {
-	o.first.Load().Error("a broken invariant stops the node", "where", where, "reason", fmt.Sprint(reason), "stack", string(stack))
+	o.first.Load().Error("Stopping the node after an internal error; please report it with this stack",
+		"where", where, "reason", fmt.Sprint(reason), "stack", string(stack))
 	o.flush()
 	os.Exit(1)
 }

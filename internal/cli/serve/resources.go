@@ -25,7 +25,7 @@ func adoptResources(log *slog.Logger) server.Resources {
 		if os.Getenv("GOMEMLIMIT") == "" {
 			heap := memory / 100 * heapPercent
 			debug.SetMemoryLimit(heap)
-			log.Info("The Go memory limit follows the container's", "containerBytes", memory, "limitBytes", heap)
+			log.Info("Set the Go memory limit from the container's", "containerBytes", memory, "limitBytes", heap)
 		}
 	}
 	if physical, err := memlimit.FromSystem(); err == nil {

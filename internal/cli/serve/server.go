@@ -20,6 +20,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/inspect"
+	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/monitor"
 	"github.com/ottla-io/ottla/internal/node"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -51,12 +52,12 @@ func NewServer(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "server [server.properties] [flags]",
 		Short: "Run a node: broker, controller, or both",
-		Long: `Run a node until it gets SIGTERM or ctrl-C. The configuration is a server.properties of Kafka; KAFKA_* environment
-variables and --override win over it. Its directories must have been formatted, see ottla storage format.
+		Long: `Run a node until it gets SIGTERM or ctrl-C. The configuration is a Kafka server.properties, which KAFKA_* environment
+variables and --override take precedence over. Format its directories first with ottla storage format.
 
-Without a configuration the server is a broker and controller of its own on localhost:9092, and formats ./ottla-data
-by itself when there is none. With KAFKA_PROCESS_ROLES in the environment the variables are the whole configuration, as for
-Kafka's container image, and the folders are formatted for the cluster that CLUSTER_ID names.
+Without a configuration, the node is broker and controller on localhost:9092, and formats ./ottla-data on its first start.
+With KAFKA_PROCESS_ROLES set, the environment is the whole configuration, as in Kafka's container image, and empty
+directories are formatted for the cluster that CLUSTER_ID names.
 
 The web console listens on ottla.console.listener, and without a configuration on http://127.0.0.1:9080.`,
 		Example: `  ottla server
@@ -64,23 +65,23 @@ The web console listens on ottla.console.listener, and without a configuration o
   ottla server /etc/kafka/server.properties`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return command.Usagef("Found non argument parameters: %s", strings.Join(args[1:], ","))
+				return command.Usagef("unexpected arguments after the configuration file: %s", strings.Join(args[1:], " "))
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error { return serve(cmd.Context(), s, cmd, args) },
 	}
 	f := cmd.Flags()
-	f.String("config", "", "the configuration, a `file` of properties")
-	f.StringArray("override", nil, "a setting that wins over the file, `key=value`; may be repeated")
-	f.String("log-level", "info", "the `level` from which to log: debug, info (the default), warn or error")
+	f.String("config", "", "the server.properties `file`")
+	f.StringArray("override", nil, "a setting that overrides the file, `key=value`; may be repeated")
+	f.String("log-level", "info", "the lowest `level` to log: debug, info (the default), warn or error")
 	command.CompleteWith(cmd, "log-level", "debug", "info", "warn", "error")
 	command.VersionFlag(s, cmd)
 	return cmd
 }
 
 // serve runs a node to its end.
-func serve(_ context.Context, s *command.Streams, cmd *cobra.Command, args []string) error {
+func serve(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []string) error {
 	// From here on: a signal that comes while the folders are opened ends the node when that is done.
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, shutdownSignals()...)
@@ -100,7 +101,7 @@ func serve(_ context.Context, s *command.Streams, cmd *cobra.Command, args []str
 	}
 	var level slog.Level
 	if text := command.Text(cmd, "log-level"); level.UnmarshalText([]byte(text)) != nil {
-		return command.Usagef("--log-level %s: it is debug, info, warn or error", text)
+		return command.Usagef("--log-level %s: use debug, info, warn or error", text)
 	}
 	outputs := newLogOutputs(s.Out, level)
 	defer outputs.close()
@@ -137,20 +138,27 @@ func serve(_ context.Context, s *command.Streams, cmd *cobra.Command, args []str
 	}
 	inspector := inspect.Attach(n)
 	defer inspector.Close()
+	var web webAddresses
 	if addr := cfg.String("ottla.http.listener"); addr != "" {
 		m, err := monitor.Open(inspector, addr)
 		if err != nil {
 			return serverErrors(err)
 		}
 		defer m.Close()
-		log.Info(fmt.Sprintf("Listening for HTTP on %s: %s, %s, %s", m.Addr, monitor.HealthPath, monitor.ReadyPath, monitor.MetricsPath))
+		web.monitoring = fmt.Sprint("http://", m.Addr, monitor.MetricsPath)
 	}
-	closeConsole, err := openServerConsole(inspector, settings, log)
+	webConsole, err := openServerConsole(inspector, settings)
 	if err != nil {
 		return serverErrors(err)
 	}
-	defer closeConsole()
-	return runNode(n, faults, signals)
+	if webConsole != nil {
+		defer webConsole.Close()
+		web.console = webConsole.URL
+	}
+	if !settings.builtIn() && len(web.attrs()) > 0 { // these also serve a node that never becomes ready
+		log.LogAttrs(ctx, slog.LevelInfo, "Listening for HTTP", web.attrs()...)
+	}
+	return runNode(n, faults, signals, func() { welcome(ctx, log, n, settings, web) })
 }
 
 // canonicalHostname is what listeners without a host are advertised as: the full name of the machine, as name servers know it, else the
@@ -171,11 +179,13 @@ func canonicalHostname() string {
 }
 
 // runNode starts a node and shuts it down at the first signal. A second signal does not wait.
-func runNode(n *node.Node, faults <-chan error, signals <-chan os.Signal) error {
+func runNode(n *node.Node, faults <-chan error, signals <-chan os.Signal, onReady func()) error {
 	failed := make(chan error, 1) // to start, which is no fault once it was told to end
 	n.Start(func(err error) {
 		if err != nil {
 			failed <- err
+		} else {
+			onReady()
 		}
 	})
 	var sig os.Signal
@@ -186,7 +196,7 @@ func runNode(n *node.Node, faults <-chan error, signals <-chan os.Signal) error 
 		return serverErrors(err)
 	case sig = <-signals:
 	}
-	slog.Info("Terminating process due to signal " + strings.ToUpper(sig.String()))
+	slog.Info("Shutting down", "signal", sig.String())
 	done := make(chan struct{})
 	n.Shutdown(func() { close(done) })
 	if err := awaitShutdown(done, faults, signals); err != nil {
@@ -268,16 +278,13 @@ func readSettings(cmd *cobra.Command, args []string) (settings, error) {
 
 // formatDefaults formats the folders of a server that has no configuration file, unless they are formatted.
 func formatDefaults(e *real.Env, cfg *config.Node, s settings, log *slog.Logger) error {
-	dirs := cfg.LogDirs
-	if !slices.Contains(dirs, cfg.MetadataLogDir) {
-		dirs = append(slices.Clone(dirs), cfg.MetadataLogDir)
-	}
+	dirs := dataDirs(cfg)
 	for _, dir := range dirs {
 		entries, err := os.ReadDir(dir)
 		switch {
 		case errors.Is(err, os.ErrNotExist):
 		case err != nil:
-			return fmt.Errorf("look into %s: %w", dir, err)
+			return fmt.Errorf("read directory %s: %w", dir, err)
 		case slices.ContainsFunc(entries, holdsData):
 			return nil // whatever it is, it is not ours to overwrite; opening it says what is wrong
 		}
@@ -296,6 +303,6 @@ func formatDefaults(e *real.Env, cfg *config.Node, s settings, log *slog.Logger)
 	if _, err := format.Format(e.FS(), e.Rand(), o); err != nil {
 		return err
 	}
-	log.Info(fmt.Sprintf("Formatted %s for the cluster with id %s", strings.Join(dirs, ", "), o.ClusterID))
+	log.Info("Formatted storage for a new node", "dirs", logattr.List(dirs), "cluster", o.ClusterID)
 	return nil
 }

@@ -16,12 +16,12 @@ import (
 )
 
 // A record's value is the frame version, the type, the type's version and the fields.
-const (
-	frameVersion = 1
+const frameVersion = 1
 
-	segmentRecord  = 0
-	updateRecord   = 1
-	deletionRecord = 2
+var (
+	segmentRecord  = int(new(protocol.RemoteLogSegmentMetadataRecord).RecordKey())
+	updateRecord   = int(new(protocol.RemoteLogSegmentMetadataUpdateRecord).RecordKey())
+	deletionRecord = int(new(protocol.RemotePartitionDeleteMetadataRecord).RecordKey())
 )
 
 // StartRecord returns the value that announces an upload.
@@ -36,7 +36,7 @@ func (s *Segment) StartRecord() ([]byte, error) {
 		r.SegmentLeaderEpochs = append(r.SegmentLeaderEpochs,
 			protocol.RemoteLogSegmentMetadataRecordSegmentLeaderEpochEntry{LeaderEpoch: e.Epoch, Offset: e.Start})
 	}
-	return r.Encode([]byte{frameVersion, segmentRecord, 0}, 0)
+	return r.Encode([]byte{frameVersion, byte(segmentRecord), 0}, 0)
 }
 
 // UpdateRecord returns the value that moves the segment to a state.
@@ -46,14 +46,14 @@ func (s *Segment) UpdateRecord(state State, broker int32, nowMs int64) ([]byte, 
 	}
 	p := &r.RemoteLogSegmentId.TopicIdPartition
 	r.RemoteLogSegmentId.Id, p.Name, p.Id, p.Partition = s.ID, s.Topic, s.TopicID, s.Partition
-	return r.Encode([]byte{frameVersion, updateRecord, 0}, 0)
+	return r.Encode([]byte{frameVersion, byte(updateRecord), 0}, 0)
 }
 
 // MarkRecord returns the value that marks the partition of a deleted topic (DELETE_PARTITION_MARKED).
 func (p PartitionID) MarkRecord(broker int32, nowMs int64) ([]byte, error) {
 	r := protocol.RemotePartitionDeleteMetadataRecord{BrokerId: broker, EventTimestampMs: nowMs}
 	r.TopicIdPartition.Name, r.TopicIdPartition.Id, r.TopicIdPartition.Partition = p.Topic, p.TopicID, p.Partition
-	return r.Encode([]byte{frameVersion, deletionRecord, 0}, 0)
+	return r.Encode([]byte{frameVersion, byte(deletionRecord), 0}, 0)
 }
 
 // Apply replays the value of one record. After an error the catalog is unchanged.

@@ -91,3 +91,9 @@ func run(cmd *exec.Cmd, stdin string) (string, error) {
 	err := cmd.Run()
 	return out.String(), err
 }
+
+// LaunchOttla starts ottla with any arguments, and does not wait.
+func LaunchOttla(t testing.TB, args ...string) *Server {
+	t.Helper()
+	return launch(t, exec.Command(Binary(t), args...))
+}

@@ -12,7 +12,7 @@ import (
 
 // startingBroker returns the dynamic settings of a broker whose listeners are open but do not serve.
 // Its first image, an old snapshot, had no settings.
-func startingBroker(t *testing.T) *dynamic {
+func startingBroker(t *testing.T) *dynamicConfig {
 	t.Helper()
 	cfg, err := config.Load("", []byte(`process.roles=broker
 node.id=1
@@ -34,12 +34,12 @@ listener.security.protocol.map=CONTROLLER:PLAINTEXT,INTERNAL:PLAINTEXT,CLIENTS:P
 	if err := n.listen(); err != nil {
 		t.Fatal(err)
 	}
-	n.settings.own.skip()
-	return n.settings.own
+	n.settings.dynamic.markNoneStored()
+	return n.settings.dynamic
 }
 
 // breakStore applies a trust store of a listener that cannot be loaded.
-func breakStore(d *dynamic, listener string) (closed []string, fault error) {
+func breakStore(d *dynamicConfig, listener string) (closed []string, fault error) {
 	stored := map[string]string{config.ListenerKey(listener, "ssl.truststore.password"): "${undeclared:a:b}"}
 	closed, _, fault = d.apply(config.Layers{Node: d.n.cfg, Broker: stored}.Resolved(), nil)
 	return closed, fault

@@ -26,27 +26,30 @@ type loggedEnv struct {
 
 func (e loggedEnv) Logger() *slog.Logger { return e.log }
 
-// settings is the image publisher that applies dynamic settings to the listeners, and reports
-// every stored setting that has no effect.
-type settings struct {
-	n      *Node
-	levels *logging.Levels
-	own    *dynamic
-	last   *image.Image // nil before the first one
+// configPublisher applies dynamic settings to the listeners, and reports every stored setting that
+// has no effect (Kafka's DynamicConfigPublisher).
+type configPublisher struct {
+	n       *Node
+	levels  *logging.Levels
+	dynamic *dynamicConfig
+	last    *image.Image // nil before the first one
 
 	mu      sync.Mutex
 	ignored map[image.ConfigResource][]config.Ignored
 }
 
-// initSettings puts the log levels in front of the env's logger. It runs before anything logs.
+// initSettings wraps the env's logger with the node's log levels. It runs before anything logs.
 func (n *Node) initSettings() {
 	log, levels := logging.Wrap(n.env.Logger())
-	initial, _ := logging.ParseLevels(n.cfg.List("ottla.log.levels")) // checkListeners reports an error
+	initial, _ := logging.ParseLevels(n.cfg.List("ottla.log.levels")) // checkSupported reports the error
 	for name, level := range initial {
 		levels.Set(name, level)
 	}
 	n.env = loggedEnv{n.env, log}
-	n.settings = &settings{n: n, levels: levels, own: &dynamic{n: n, secured: map[string]bool{}}, ignored: map[image.ConfigResource][]config.Ignored{}}
+	n.settings = &configPublisher{
+		n: n, levels: levels, dynamic: &dynamicConfig{n: n, hasStoredSettings: map[string]bool{}},
+		ignored: map[image.ConfigResource][]config.Ignored{},
+	}
 }
 
 // configHooks connects the config handlers with this node.
@@ -67,7 +70,7 @@ func (n *Node) reportStaticSettings() {
 		case config.NotApplicable:
 			notApplicable = append(notApplicable, i.Key)
 		case config.Unknown:
-			n.env.Logger().Warn(e.Where() + ": ignored: " + i.Reason)
+			n.env.Logger().Warn("Ignoring an unknown setting", "source", e.Where(), "reason", i.Reason)
 		default:
 			n.reportIgnored(i, e.Where())
 		}
@@ -86,13 +89,14 @@ func (n *Node) reportIgnored(i config.Ignored, source string) {
 	}
 }
 
-// IgnoredSettings counts, for each setting without effect, the places that set it. Any goroutine.
+// IgnoredSettings counts, for each setting without effect, the places that set it. Any goroutine
+// may call it.
 func (n *Node) IgnoredSettings() map[config.Ignored]int {
 	counts := map[config.Ignored]int{}
 	for _, i := range n.cfg.Ignored() {
 		counts[i]++
 	}
-	for _, name := range n.settings.own.closedListeners() {
+	for _, name := range n.settings.dynamic.closedListeners() {
 		counts[config.Ignored{Scope: config.ScopeNode, Key: config.ListenerKey(name, "*"), Status: config.Invalid}]++
 	}
 	n.settings.mu.Lock()
@@ -105,15 +109,16 @@ func (n *Node) IgnoredSettings() map[config.Ignored]int {
 	return counts
 }
 
-// Name is the publisher's name.
-func (s *settings) Name() string { return "DynamicConfigPublisher" }
+// Name implements image.Publisher.
+func (s *configPublisher) Name() string { return "DynamicConfigPublisher" }
 
 // OnControllerChange does nothing.
-func (s *settings) OnControllerChange(raft.LeaderAndEpoch) {}
+func (s *configPublisher) OnControllerChange(raft.LeaderAndEpoch) {}
 
 // OnMetadataUpdate acts on the resources whose settings changed.
-func (s *settings) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
-	// A node with new directories has joined. Its first images may be from before the finalization.
+func (s *configPublisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
+	// Only a current image counts. A node that has just joined may first see images from before the
+	// migration was finalized.
 	if err := img.ZkMigration.CheckFinalized(); err != nil && s.n.quorum.CoversJoin(img.Provenance.Offset) {
 		s.n.onFault(err)
 	}
@@ -121,9 +126,9 @@ func (s *settings) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Ma
 	s.last = img
 	changed := d.Configs()
 	if !reannounced && slices.ContainsFunc(changed, s.concernsNode) {
-		s.own.update(img.Configs.Layers(s.n.cfg))
+		s.dynamic.update(img.Configs.Layers(s.n.cfg))
 	} else if first {
-		s.own.skip()
+		s.dynamic.markNoneStored()
 	}
 	changed = slices.DeleteFunc(changed, func(r image.ConfigResource) bool { return r.Type == image.ResourceBroker })
 	if len(changed) > 0 {
@@ -132,8 +137,10 @@ func (s *settings) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Ma
 }
 
 // reportOwn reports the node's own dynamic settings, once their placeholders are resolved.
-func (s *settings) reportOwn(layers config.Layers) {
-	own := []image.ConfigResource{{Type: image.ResourceBroker}, {Type: image.ResourceBroker, Name: strconv.Itoa(int(s.n.cfg.NodeID))}}
+func (s *configPublisher) reportOwn(layers config.Layers) {
+	own := []image.ConfigResource{
+		{Type: image.ResourceBroker}, {Type: image.ResourceBroker, Name: strconv.Itoa(int(s.n.cfg.NodeID))},
+	}
 	s.report(own, func(r image.ConfigResource) []config.Ignored {
 		if r.Name == "" {
 			return layers.Ignored(config.ClusterLevel)
@@ -142,29 +149,30 @@ func (s *settings) reportOwn(layers config.Layers) {
 	})
 }
 
-func (s *settings) concernsNode(r image.ConfigResource) bool {
+func (s *configPublisher) concernsNode(r image.ConfigResource) bool {
 	return r.Type == image.ResourceBroker && (r.Name == "" || r.Name == strconv.Itoa(int(s.n.cfg.NodeID)))
 }
 
 // report logs one line for each newly ignored setting, however many resources have it.
-func (s *settings) report(changed []image.ConfigResource, ignored func(image.ConfigResource) []config.Ignored) {
+func (s *configPublisher) report(changed []image.ConfigResource, ignored func(image.ConfigResource) []config.Ignored) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	fresh := map[config.Ignored][]string{}
+	newlyIgnored := map[config.Ignored][]string{}
 	for _, r := range changed {
 		now := ignored(r)
 		for _, i := range now {
 			if !slices.Contains(s.ignored[r], i) {
-				fresh[i] = append(fresh[i], cmp.Or(r.Name, "defaults"))
+				newlyIgnored[i] = append(newlyIgnored[i], cmp.Or(r.Name, "defaults"))
 			}
 		}
-		if s.ignored[r] = now; len(now) == 0 {
+		s.ignored[r] = now
+		if len(now) == 0 {
 			delete(s.ignored, r)
 		}
 	}
-	for _, i := range slices.SortedFunc(maps.Keys(fresh), config.Ignored.Compare) {
-		source := fmt.Sprintf("metadata of %s %s", i.Scope, fresh[i][0])
-		if more := len(fresh[i]) - 1; more > 0 {
+	for _, i := range slices.SortedFunc(maps.Keys(newlyIgnored), config.Ignored.Compare) {
+		source := fmt.Sprintf("metadata of %s %s", i.Scope, newlyIgnored[i][0])
+		if more := len(newlyIgnored[i]) - 1; more > 0 {
 			source += fmt.Sprintf(" and %d more", more)
 		}
 		s.n.reportIgnored(i, source)
@@ -184,13 +192,14 @@ func ignoredIn(r image.ConfigResource, img *image.Image) []config.Ignored {
 	return nil
 }
 
-// firstImage is a publisher that calls fn once, when the publishers before it have had an image.
-type firstImage struct {
+// imageBarrier is a publisher that calls fn once, after the publishers before it have processed an
+// image.
+type imageBarrier struct {
 	once sync.Once
 	fn   func()
 }
 
-func (*firstImage) Name() string                           { return "DynamicConfigBarrier" }
-func (*firstImage) OnControllerChange(raft.LeaderAndEpoch) {}
+func (*imageBarrier) Name() string                           { return "DynamicConfigBarrier" }
+func (*imageBarrier) OnControllerChange(raft.LeaderAndEpoch) {}
 
-func (f *firstImage) OnMetadataUpdate(*image.Delta, *image.Image, image.Manifest) { f.once.Do(f.fn) }
+func (f *imageBarrier) OnMetadataUpdate(*image.Delta, *image.Image, image.Manifest) { f.once.Do(f.fn) }

@@ -1,0 +1,62 @@
+package node
+
+import (
+	"log/slog"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// replicaPublisher applies metadata changes to the replica manager and the log manager. On the
+// first image it also renames stray logs, whose replicas were removed while the broker was down.
+type replicaPublisher struct {
+	*replica.Manager
+	logs          *logdir.Manager
+	cfg           *config.Node
+	log           *slog.Logger
+	cordon        func(directories []uuid.UUID) // reports the cordoned directories to the controller
+	sawFirstImage bool
+}
+
+// Apply updates the local replicas to match a new image.
+func (p *replicaPublisher) Apply(d *image.Delta, img *image.Image) {
+	if !p.sawFirstImage {
+		p.sawFirstImage = true
+		p.ConfigsChanged(nil, img) // apply dynamic node settings before any log is configured
+		assigned := func(tp storage.TopicPartition) uuid.UUID {
+			if part := img.Topics.Partition(tp.Topic, tp.Partition); part != nil {
+				return part.Directory(p.cfg.NodeID)
+			}
+			return uuid.DirLost
+		}
+		err := p.logs.RenameStrays(func(tp storage.TopicPartition, id uuid.UUID) bool {
+			t := img.Topics.ByName(tp.Topic)
+			if t == nil || t.ID != id && !id.IsZero() {
+				return false
+			}
+			part := img.Topics.Partition(tp.Topic, tp.Partition)
+			return part != nil && part.HasReplica(p.cfg.NodeID)
+		}, assigned)
+		if err != nil {
+			p.log.Error("Cannot rename the logs that this broker no longer hosts; check the log directories", "error", err)
+		}
+		p.logs.FinishMoves(assigned)
+	}
+	p.Manager.Apply(d, img)
+}
+
+// ConfigsChanged applies the image's dynamic settings of this node and of the given topics.
+func (p *replicaPublisher) ConfigsChanged(topics []string, img *image.Image) {
+	before := p.logs.CordonedIDs()
+	p.logs.ConfigureNode(replica.Layers(p.cfg, img).Effective())
+	if now := p.logs.CordonedIDs(); !slices.Equal(now, before) {
+		p.cordon(now)
+	}
+	p.SetFetchers(replica.Layers(p.cfg, img).Effective().Int("num.replica.fetchers"))
+	p.Manager.ConfigsChanged(topics, img)
+}
