@@ -33,7 +33,7 @@ type workloadRun struct {
 	stopping bool // the storm is over: actors finish what they are doing
 	active   int  // actors that have not returned
 	stops    []func()
-	err      error // the first broken promise
+	err      error // the first violated invariant
 }
 
 const (

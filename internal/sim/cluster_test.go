@@ -34,9 +34,9 @@ func newClusterRunIn(seed uint64, o envsim.Options, controllers, brokers int) (*
 }
 
 func newClusterRunOf(seed uint64, o envsim.Options, l Layout) (*clusterRun, error) {
-	o.TraceLength, _ = strconv.Atoi(os.Getenv("OTTLA_SIM_TRACE")) // how many events a failure tells of, instead of the last 100
+	o.TraceLength, _ = strconv.Atoi(os.Getenv("OTTLA_SIM_TRACE")) // the number of events that a failure prints; default 100
 	o.Disk = envsim.DiskFaults{Torn: 0.3, Garbled: 0.2}
-	if seed%4 > 1 { // slow disks: much happens while the controller has not answered
+	if seed%4 > 1 { // slow disks widen the window in which the controller has not responded
 		o.Disk.MinSync, o.Disk.MaxSync = time.Millisecond, 40*time.Millisecond
 	}
 	c, err := NewClusterOf(seed, o, l)
@@ -63,7 +63,7 @@ func newClusterRunOf(seed uint64, o envsim.Options, l Layout) (*clusterRun, erro
 	return r, nil
 }
 
-// broken is the first promise that was seen broken.
+// broken returns the first invariant violation, or nil.
 func (r *clusterRun) broken() error {
 	for _, w := range r.writers {
 		if w.err != nil {
@@ -81,7 +81,7 @@ func (r *clusterRun) broken() error {
 	return r.watch.err
 }
 
-// play lets a storm pass, and looks at what is left of it.
+// play runs a storm, heals the cluster, and checks the result.
 func (r *clusterRun) play(steps int) error {
 	r.RunFor(2 * time.Second)
 	storm := NewStorm(r.Cluster, r.topic, int(r.partitions))
@@ -95,7 +95,7 @@ func (r *clusterRun) play(steps int) error {
 	return r.settle()
 }
 
-// settle waits until nothing is left to be done: invariant 17.
+// settle waits until all nodes run and all writes are acknowledged (invariant 17).
 func (r *clusterRun) settle() error {
 	for _, w := range r.writers {
 		w.stop = true
@@ -112,7 +112,7 @@ func (r *clusterRun) settle() error {
 		return r.broken() != nil || r.allRunning() && r.allInSync() && (r.churner == nil || r.churner.idle)
 	}
 	if !r.RunUntil(time.Minute, settled) {
-		return fmt.Errorf("invariant 17: a minute after all trouble ended: %s", r.unsettled())
+		return fmt.Errorf("invariant 17: a minute after the last fault: %s", r.unsettled())
 	}
 	if err := r.broken(); err != nil {
 		return err
@@ -143,8 +143,8 @@ func (r *clusterRun) unsettled() string {
 	return b.String()
 }
 
-// check reads every replica from its start to its end and compares them with each other and with what was acknowledged and read
-// before: invariants 10, 11 and 12.
+// check reads all replicas in full, and compares them with each other and with the records that
+// clients wrote and read (invariants 10, 11 and 12).
 func (r *clusterRun) check() error {
 	for p := range r.partitions {
 		var first []string
@@ -167,7 +167,7 @@ func (r *clusterRun) check() error {
 	return nil
 }
 
-// replicas are the brokers of a partition.
+// replicas returns a partition's replicas.
 func (r *clusterRun) replicas(partition int32) []int32 {
 	return r.Brokers()[0].node.Broker().Image().Topics.Partition(r.topic, partition).Replicas
 }
@@ -222,7 +222,8 @@ func (r *clusterRun) compare(partition int32, values []string) error {
 	return nil
 }
 
-// TestClusterSeeds lets clusters of four brokers pass through storms. OTTLA_SIM_SEEDS says how many, OTTLA_SIM_FIRST which is the first.
+// TestClusterSeeds runs storms against clusters of four brokers. OTTLA_SIM_SEEDS sets the number of
+// seeds, and OTTLA_SIM_FIRST the first one.
 func TestClusterSeeds(t *testing.T) {
 	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 20)
 	total := map[string]int{}
@@ -249,5 +250,5 @@ func TestClusterSeeds(t *testing.T) {
 			records += len(w.acked)
 		}
 	}
-	t.Logf("%d records acknowledged, a topic made and deleted %d times, trouble: %v", records, lives, total)
+	t.Logf("%d records acknowledged, a topic created and deleted %d times, faults: %v", records, lives, total)
 }

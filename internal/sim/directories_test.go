@@ -9,10 +9,10 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// belowFS has a disk on which nothing can be synced below some folder.
+// belowFS fails every fsync below one directory.
 type belowFS struct {
 	env.FS
-	below *string // empty: all is well
+	below *string // empty for no failure
 }
 
 func (f belowFS) SyncDir(name string) error {
@@ -22,8 +22,8 @@ func (f belowFS) SyncDir(name string) error {
 	return f.FS.SyncDir(name)
 }
 
-// A node goes on without a log directory that has failed, and ends with the last one.
-func TestOnlyTheLastDirectoryEndsTheNode(t *testing.T) {
+// A node survives the failure of a log directory, unless it is the last one.
+func TestOnlyLastDirectoryFailureStopsNode(t *testing.T) {
 	below := ""
 	w, err := New(1, Options{Properties: "log.dirs=/a,/b\nmetadata.log.dir=/data\n", FS: func(fsys env.FS) env.FS { return belowFS{fsys, &below} }})
 	if err == nil {

@@ -20,7 +20,8 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// The files in testdata/explain tell what happens to a cluster, and what is said to explain its state then. -rewrite renews them.
+// Each file in testdata/explain is a scenario with the expected explanations. -rewrite updates
+// them.
 func TestExplain(t *testing.T) {
 	datadriven.Walk(t, "testdata/explain", func(t *testing.T, path string) {
 		s := &explainStory{t: t}
@@ -163,7 +164,7 @@ func (s *explainStory) ledger() *explain.Ledger {
 	return l
 }
 
-// steady is a text without what any change of the controller changes.
+// steady removes the parts of a text that any change to the controller would alter.
 func steady(text string) string {
 	for _, r := range []struct{ what, to string }{{`offset \d+`, "offset #"}, {`\d{4}-\d\d-\d\d `, ""}, {`\d\d:\d\d:\d\d(\.\d+)?`, "TIME"}, {`epoch \d+`, "epoch #"}} {
 		text = regexp.MustCompile(r.what).ReplaceAllString(text, r.to)

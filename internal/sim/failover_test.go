@@ -7,7 +7,7 @@ import (
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 )
 
-// leaderOf is the member that leads a partition of the run's topic, as the controller's last word has reached a broker that is not it.
+// leaderOf returns a partition's leader, according to the metadata of another broker.
 func (r *clusterRun) leaderOf(partition int32) (m *Member, epoch int32) {
 	for _, b := range r.Brokers() {
 		if b.running && b.machine.Alive() {
@@ -19,7 +19,8 @@ func (r *clusterRun) leaderOf(partition int32) (m *Member, epoch int32) {
 	return m, epoch
 }
 
-// When the process of a broker is gone its machine says so: others lead after the grace period of 500 ms, not when the session of three seconds is over.
+// A dead broker's machine refuses connections. Its partitions therefore get new leaders after the
+// grace period of 500 ms, long before its session of three seconds expires.
 func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
 		r, err := newClusterRun(seed, 1, 3)
@@ -42,7 +43,8 @@ func TestADeadLeaderIsReplacedAtOnce(t *testing.T) {
 	}
 }
 
-// A machine with much to do may need longer than that to close the ports of a dead process. They are asked until they refuse.
+// A busy machine may take longer than the grace period to close a dead process's ports. The
+// controller probes them until they refuse.
 func TestADeadLeaderWhosePortsStayForAWhile(t *testing.T) {
 	const ports = 2000 * time.Millisecond
 	for seed := uint64(1); seed <= 10; seed++ {
@@ -61,7 +63,7 @@ func TestADeadLeaderWhosePortsStayForAWhile(t *testing.T) {
 	}
 }
 
-// So it is with the controller that leads: another one does long before the fetch timeout of two seconds is over.
+// A dead quorum leader is also replaced long before the fetch timeout of two seconds.
 func TestADeadControllerIsReplacedAtOnce(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
 		c, err := NewCluster(seed, envsim.Options{}, 3, 0)
@@ -96,14 +98,15 @@ func TestADeadControllerIsReplacedAtOnce(t *testing.T) {
 	}
 }
 
-// A broker that only does not answer keeps its session: one that is frozen, cut off, or whose connections are reset while it lives.
+// A broker that is merely unresponsive keeps its session, whether it is frozen, cut off, or has its
+// connections reset.
 func TestASilentLeaderKeepsItsSession(t *testing.T) {
 	for name, trouble := range map[string]func(r *clusterRun, m *Member){
 		"frozen":  func(_ *clusterRun, m *Member) { m.machine.Freeze() },
 		"cut off": func(r *clusterRun, m *Member) { r.Cut(m.name, "c101"); r.Cut("c101", m.name) },
 		"reset":   func(r *clusterRun, m *Member) { r.Reset(m.name, "c101") },
 		"without power": func(r *clusterRun, m *Member) {
-			// Nobody is there to refuse anything.
+			// A machine without power does not refuse connections.
 			r.Cut(m.name, "c101")
 			r.Cut("c101", m.name)
 			m.machine.Crash()
@@ -123,9 +126,9 @@ func TestASilentLeaderKeepsItsSession(t *testing.T) {
 	}
 }
 
-// A restarted broker has forgotten what it had not synced. Until it has read that it is registered anew, metadata from before may call it a
-// leader: it must not act as one in an epoch of its last life.
-func TestARestartedBrokerDoesNotGoOnLeading(t *testing.T) {
+// A restarted broker has lost its unsynced records. Until it reads its new registration, older
+// metadata may name it as leader, and it must not lead in an epoch of its previous incarnation.
+func TestRestartedBrokerDoesNotResumeLeadership(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
 		r, err := newClusterRun(seed, 1, 3)
 		if err != nil {

@@ -9,8 +9,9 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// A node whose metadata log cannot be synced ends and says so, and what it was about to do is not acknowledged.
-func TestFailedSyncEndsTheNode(t *testing.T) {
+// A node stops with an error if it cannot fsync its metadata log, and does not acknowledge the
+// pending write.
+func TestFailedFsyncStopsNode(t *testing.T) {
 	w, err := New(1, Options{})
 	if err == nil {
 		err = w.StartAndWait()

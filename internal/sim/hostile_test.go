@@ -18,13 +18,13 @@ import (
 	"github.com/ottla-io/ottla/schemas"
 )
 
-// hostile is a client that sends what the protocol allows and nobody would: every field may be negative, enormous, unknown, or the
-// right one in the wrong place; elements come twice.
+// hostile is a client that sends well-formed but absurd requests. Any field may be negative, huge,
+// unknown or misplaced, and elements may be duplicated.
 type hostile struct {
 	r     *rand.Rand
 	w     *World
 	l     *Workload
-	known []string // values that came back in answers: member ids
+	known []string // member ids from earlier responses
 }
 
 // request returns a random request of a schema.
@@ -34,7 +34,7 @@ func (h *hostile) request(m *schemas.Message, version int16) protocol.Request {
 	return req
 }
 
-// spoil puts values that mean something, or too much, into the fields of a message.
+// spoil fills a message's fields with meaningful or extreme values.
 func (h *hostile) spoil(v reflect.Value, name string) {
 	switch v.Kind() {
 	case reflect.Struct:
@@ -117,7 +117,7 @@ func (h *hostile) text(name string) (string, bool) {
 	return names[h.r.IntN(len(names))], true
 }
 
-// records returns a batch, most times with something wrong.
+// records returns a batch that is usually invalid.
 func (h *hostile) records() []byte {
 	b := record.NewBuilder(int64(h.r.IntN(3)), record.Compression(h.r.IntN(5)))
 	if h.r.IntN(2) == 0 {
@@ -152,7 +152,7 @@ func (h *hostile) records() []byte {
 	return batch
 }
 
-// learn keeps what later requests may use.
+// learn saves values from a response for later requests.
 func (h *hostile) learn(resp protocol.Response) {
 	switch p := resp.(type) {
 	case *protocol.JoinGroupResponse:
@@ -162,7 +162,8 @@ func (h *hostile) learn(resp protocol.Response) {
 	}
 }
 
-// errorLines fails a test for what a node logs as an error: clients cannot cause any, unless they delete the offsets' topic.
+// errorLines fails the test if the node logs an error. Clients must not be able to cause one,
+// except by deleting __consumer_offsets.
 type errorLines struct{ t *testing.T }
 
 func (e errorLines) Write(p []byte) (int, error) {
@@ -172,7 +173,8 @@ func (e errorLines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// messages are the requests that a listener serves, without those that end the node's part in the cluster as they should.
+// messages returns the requests that a listener serves, except those that legitimately remove the
+// node from the cluster.
 func (h *hostile) messages(t *testing.T, conn *rpc.Client) (out []*schemas.Message) {
 	served := map[int16]bool{}
 	h.w.client.Do("send", func() {
@@ -205,8 +207,8 @@ func (h *hostile) messages(t *testing.T, conn *rpc.Client) (out []*schemas.Messa
 	return out
 }
 
-// attack sends requests one after the other, often without waiting for the answer, and asks afterwards whether a topic can be made
-// and used as if nothing had been.
+// attack sends random requests, often pipelined, and then checks that a new topic can still be
+// created and used.
 func attack(t *testing.T, seed uint64, addr string, requests int) {
 	w, err := New(seed, Options{Env: envsim.Options{Trace: errorLines{t}}})
 	if err == nil {
@@ -269,8 +271,8 @@ func attack(t *testing.T, seed uint64, addr string, requests int) {
 	}
 }
 
-// Whatever the fields of requests hold, a node answers or closes the connection, and goes on. OTTLA_SIM_SEEDS says how many thousand
-// requests for each listener.
+// For any field values, a node responds or closes the connection, and keeps running.
+// OTTLA_SIM_SEEDS sets the number of requests per listener, in thousands.
 func TestHostileRequests(t *testing.T) {
 	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 4)
 	for seed := first; seed < first+n; seed++ {

@@ -8,7 +8,7 @@ import (
 )
 
 // A lagging replica may stop being added only if it is being removed.
-func TestWatchTellsAReplacedReassignmentFromAnEndedOne(t *testing.T) {
+func TestCheckerDistinguishesReplacedFromCompletedReassignment(t *testing.T) {
 	state := func(epoch int32, adding, removing []int32) *registration.Partition {
 		p, err := registration.New(&metadata.PartitionRecord{
 			PartitionEpoch: epoch, Replicas: []int32{1, 2, 3, 4}, Isr: []int32{1, 4}, AddingReplicas: adding, RemovingReplicas: removing,

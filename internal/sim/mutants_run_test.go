@@ -13,8 +13,9 @@ import (
 	"testing"
 )
 
-// TestMutants builds the simulator once with all mutants asleep, and wakes one after the other: some cluster has to break that is in order without
-// it. OTTLA_SIM_SEEDS says how many clusters each gets, at most. The sound build plays them all first: five minutes on an idle core.
+// TestMutants builds the simulator once with all mutants disabled, and enables one at a time. Each
+// must break a seed that passes without it. OTTLA_SIM_SEEDS limits the seeds per mutant. The test
+// first runs them all without mutants, which takes five minutes on an idle core.
 //
 //	go test -tags mutants -run 'TestMutants$' -timeout 60m -v ./internal/sim
 func TestMutants(t *testing.T) {

@@ -7,8 +7,9 @@ import (
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 )
 
-// A broker that ends in order hands its partitions over: nobody waits longer for an acknowledgement than for a new look at the metadata.
-func TestOrderlyRestartsHoldNobodyUp(t *testing.T) {
+// A controlled shutdown hands over leaderships, so a producer waits no longer than a metadata
+// refresh.
+func TestControlledShutdownDoesNotStallProducers(t *testing.T) {
 	first := uint64(number(t, "OTTLA_SIM_FIRST", 1))
 	for seed := first; seed < first+uint64(number(t, "OTTLA_SIM_SEEDS", 10)); seed++ {
 		r, err := newClusterRun(seed, 1, 3)
@@ -42,8 +43,8 @@ func TestOrderlyRestartsHoldNobodyUp(t *testing.T) {
 	}
 }
 
-// A broker that was killed and comes back has its directories and ports, so its former life is over: it takes part again long before that life's session has
-// run out, which is three seconds here.
+// A restarted broker owns its directories and ports, which proves that its previous incarnation is
+// dead. It rejoins long before the old session of three seconds expires.
 func TestKilledBrokersAreBackAtOnce(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
 		r, err := newClusterRun(seed, 1, 3)
@@ -73,7 +74,7 @@ func TestKilledBrokersAreBackAtOnce(t *testing.T) {
 	}
 }
 
-// A controller that leads and ends in order goes as soon as another one leads: it still hears of that.
+// A quorum leader that is shutting down exits as soon as it learns of its successor.
 func TestLeaderLeavesWhenAnotherLeads(t *testing.T) {
 	for seed := uint64(1); seed <= 10; seed++ {
 		c, err := NewCluster(seed, envsim.Options{}, 3, 0)

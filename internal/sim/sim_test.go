@@ -11,7 +11,8 @@ import (
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 )
 
-// play is one run: lives of a node that end in one of three ways, and a check after each.
+// play runs one seed: several incarnations of a node, each ended by a kill, a power cut or a clean
+// shutdown, and each followed by a check.
 func play(w *World, lives int) error { return playWith(NewWorkload(w), lives) }
 
 func playWith(l *Workload, lives int) error {
@@ -36,7 +37,7 @@ func playWith(l *Workload, lives int) error {
 		}
 		powerCut = false
 		switch {
-		case !w.machine.Alive(): // in the middle of something
+		case !w.machine.Alive(): // it crashed inside an operation
 			powerCut = true
 		case ending <= 1:
 			w.machine.Crash()
@@ -50,7 +51,7 @@ func playWith(l *Workload, lives int) error {
 			if !w.machine.Alive() {
 				powerCut = true
 			} else {
-				w.machine.Crash() // what was closed in order survives
+				w.machine.Crash() // a clean shutdown must survive a power cut
 			}
 		}
 		w.Restart()
@@ -69,7 +70,8 @@ func faults() envsim.Options {
 	}
 }
 
-// TestSeeds plays many runs. OTTLA_SIM_SEEDS says how many, OTTLA_SIM_FIRST which is the first; 1,000 take about two minutes.
+// TestSeeds runs single-node seeds. OTTLA_SIM_SEEDS sets their number, and OTTLA_SIM_FIRST the
+// first one; 1,000 take about two minutes.
 func TestSeeds(t *testing.T) {
 	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 60)
 	records, commits := 0, 0
@@ -129,7 +131,7 @@ func TestRunsRepeat(t *testing.T) {
 	}
 }
 
-// lazyFS is a disk that forgets to sync.
+// lazyFS is a file system whose fsync does nothing.
 type lazyFS struct{ env.FS }
 
 type lazyFile struct{ env.File }
@@ -144,7 +146,7 @@ func (f lazyFS) Open(name string, flag int, perm os.FileMode) (env.File, error) 
 	return lazyFile{file}, nil
 }
 
-// A build that does not sync is found out.
+// The checks detect a missing fsync.
 func TestMissingSyncsAreFound(t *testing.T) {
 	for seed := uint64(1); seed <= 20; seed++ {
 		w, err := New(seed, Options{Env: faults(), FS: func(fs env.FS) env.FS { return lazyFS{fs} }})

@@ -24,18 +24,30 @@ func tool(t *testing.T, command string) string {
 	return out
 }
 
-// awaitFullISRs waits until a broker sees every partition of a topic with all its replicas in sync.
-func awaitFullISRs(t *testing.T, n *servertest.Cluster, topic string, replicas, partitions int) {
+// awaitOutput repeats a command until its output matches a pattern count times.
+func awaitOutput(t *testing.T, command, pattern string, count int) {
 	t.Helper()
-	full := regexp.MustCompile(fmt.Sprintf(`Leader: \d+\s+Replicas: \S+\s+Isr: \d+(,\d+){%d}\s`, replicas-1))
 	var out string
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
-		out, _ = servertest.Ottla(t, "topics", "--bootstrap-server", n.Bootstrap, "--describe", "--topic", topic)
-		if len(full.FindAllString(out, -1)) == partitions {
+		out, _ = servertest.Ottla(t, strings.Fields(command)...)
+		if len(regexp.MustCompile(pattern).FindAllString(out, -1)) == count {
 			return
 		}
 	}
-	t.Fatalf("the ISRs are not complete:\n%.2000s", out)
+	t.Fatalf("ottla %s does not print %s %d times:\n%.2000s", command, pattern, count, out)
+}
+
+// awaitISRs waits until a broker sees a leader and an ISR of some size for each partition of a topic.
+func awaitISRs(t *testing.T, n *servertest.Cluster, topic string, size, partitions int) {
+	t.Helper()
+	awaitOutput(t, "topics --describe --topic "+topic+" --bootstrap-server "+n.Bootstrap,
+		fmt.Sprintf(`Leader: \d+\s+Replicas: \S+\s+Isr: \d+(,\d+){%d}\s`, size-1), partitions)
+}
+
+// awaitLeaders waits until the leader of each partition of a topic responds.
+func awaitLeaders(t *testing.T, n *servertest.Cluster, topic string, partitions int) {
+	t.Helper()
+	awaitOutput(t, "get-offsets --topic "+topic+" --bootstrap-server "+n.Bootstrap, topic+`:\d+:\d+\n`, partitions)
 }
 
 var warning = regexp.MustCompile(`(?m)^\[[^]]*\] (WARN|ERROR) .*$`)
@@ -77,7 +89,7 @@ func TestThousandPartitions(t *testing.T) {
 	s.WaitFor(t, ready)
 	start := lines(s)
 	tool(t, "topics --create --topic wide --partitions 1000 --bootstrap-server "+n.Bootstrap)
-	awaitFullISRs(t, n, "wide", 1, 1000)
+	awaitLeaders(t, n, "wide", 1000)
 	s.Stop(t)
 	if added := lines(s) - start; added > 20 {
 		t.Errorf("creating 1,000 partitions and shutting down added %d lines", added)
@@ -86,7 +98,7 @@ func TestThousandPartitions(t *testing.T) {
 
 	s = n.Launch(t)
 	s.WaitFor(t, ready)
-	awaitFullISRs(t, n, "wide", 1, 1000)
+	awaitLeaders(t, n, "wide", 1000)
 	s.Stop(t)
 	if added := lines(s) - start; added > 20 {
 		t.Errorf("restarting with 1,000 partitions and shutting down added %d lines", added)
@@ -100,14 +112,14 @@ func TestRollingRestart(t *testing.T) {
 	servers := launchAll(t, nodes)
 	tool(t, "topics --create --topic orders --partitions 12 --replication-factor 3 --bootstrap-server "+nodes[0].Bootstrap)
 	for i, n := range nodes {
-		awaitFullISRs(t, n, "orders", 3, 12)
+		awaitISRs(t, n, "orders", 3, 12)
 		if out, err := servertest.OttlaIn(t, "a\nb\n", "console-producer", "--bootstrap-server", n.Bootstrap, "--topic", "orders"); err != nil {
 			t.Fatalf("produce: %v\n%s", err, out)
 		}
 		servers[i].Stop(t)
 		noWarnings(t, servers[i])
 		servers[i] = n.Start(t)
-		awaitFullISRs(t, n, "orders", 3, 12)
+		awaitISRs(t, n, "orders", 3, 12)
 	}
 	for _, s := range servers {
 		noWarnings(t, s)

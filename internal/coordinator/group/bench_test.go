@@ -8,7 +8,8 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// BenchmarkOffsetCommit is one commit of three partitions, from the decoded request to the answer, on a log in memory.
+// BenchmarkOffsetCommit measures one commit of three partitions, from the decoded request to the
+// response, on an in-memory log.
 func BenchmarkOffsetCommit(b *testing.B) {
 	w := newWorld()
 	ctx := &rpc.Context{ClientID: "c", APIVersion: 9}

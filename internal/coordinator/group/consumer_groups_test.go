@@ -21,7 +21,7 @@ import (
 
 type consumerBeat = protocol.ConsumerGroupHeartbeatRequest
 
-// beat sends a heartbeat to the group g, of a member that subscribes to all topics with short names.
+// beat sends a heartbeat to group g, for a member that subscribes to all topics with short names.
 func (w *world) beat(req consumerBeat) (resp *protocol.ConsumerGroupHeartbeatResponse) {
 	regex := "[a-z]+"
 	req.GroupId, req.RebalanceTimeoutMs, req.SubscribedTopicRegex = "g", 20_000, &regex

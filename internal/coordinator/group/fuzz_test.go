@@ -7,7 +7,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// FuzzReplay: whatever stands in the log, loading it does not panic, and a node that has loaded it can shut down.
+// FuzzReplay checks that no log content makes loading or the following shutdown panic.
 func FuzzReplay(f *testing.F) {
 	f.Add(offsetKey("g", "t", 1), coordinator.EncodeValue(&protocol.OffsetCommitValue{Offset: 1}, 4), int64(-1))
 	f.Add(groupKey("g"), coordinator.EncodeValue(&protocol.GroupMetadataValue{Members: []protocol.GroupMetadataValueMemberMetadata{{MemberId: "m"}, {MemberId: "m"}}}, 3), int64(7))

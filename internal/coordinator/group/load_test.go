@@ -13,8 +13,8 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// TestLoading: while a partition is loaded, batch by batch here, requests are told so at once; an older election changes
-// nothing, a newer one loads again.
+// While a partition loads, requests fail immediately with COORDINATOR_LOAD_IN_PROGRESS. An election
+// with an older epoch changes nothing, and a newer one reloads the partition.
 func TestLoading(t *testing.T) {
 	w := loadKafka(t)
 	want := w.state()
@@ -47,7 +47,7 @@ func TestLoading(t *testing.T) {
 	w.svc.OnElection(0, 5)
 	w.svc.OnElection(1, 5)
 	told := 0
-	for heartbeat() != -2 { // then it is asked of the shard, which answers later
+	for heartbeat() != -2 { // -2 means that the request reached the shard, which responds later
 		if h, c := heartbeat(), commit(); h != 0 || c != kerr.CoordinatorLoadInProgress.Code {
 			t.Fatalf("while loading: heartbeat %s, commit %s", kerr.Name(h), kerr.Name(c))
 		}
@@ -70,8 +70,8 @@ func TestLoading(t *testing.T) {
 	if diff := cmp.Diff(want, w.state()); diff != "" {
 		t.Errorf("loaded in small chunks (-at once +small):\n%s", diff)
 	}
-	w.svc.OnElection(0, 5) // again
-	w.svc.OnElection(0, 4) // late
+	w.svc.OnElection(0, 5) // a duplicate
+	w.svc.OnElection(0, 4) // a stale epoch
 	w.svc.OnResignation(0, 5)
 	w.svc.OnResignation(1, 4)
 	w.clock.settle()
@@ -92,8 +92,8 @@ func TestLoading(t *testing.T) {
 	}
 }
 
-// TestBrokenLog: a partition that cannot be read is nobody's coordinator.
-func TestBrokenLog(t *testing.T) {
+// A node does not become the coordinator for a partition that it cannot read.
+func TestUnreadableLogIsNotServed(t *testing.T) {
 	b := record.NewBuilder(0, record.None)
 	b.Append(1, offsetKey("g", "t", 0), []byte{0})
 	batch, err := b.Build()
@@ -111,7 +111,8 @@ func TestBrokenLog(t *testing.T) {
 	}
 }
 
-// TestTransactions: what a transaction commits is pending until its marker; the later record counts, not the later marker.
+// Transactional offsets are pending until their marker. The later offset record wins, not the later
+// marker.
 func TestTransactions(t *testing.T) {
 	type step struct {
 		producer int64 // -1 none
@@ -160,7 +161,7 @@ func TestTransactions(t *testing.T) {
 	}
 }
 
-// TestPendingOffsets: an open transaction holds back stable readers, expiry and the deletion of its group's last trace.
+// An open transaction blocks stable reads, offset expiry, and the removal of its group.
 func TestPendingOffsets(t *testing.T) {
 	w := newWorld()
 	b := record.NewBuilder(0, record.None)

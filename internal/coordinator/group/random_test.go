@@ -13,9 +13,10 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// TestRandomHistories lets careless clients loose on a coordinator whose log hangs, refuses and changes hands. Whatever
-// they do, each request has one answer in the end, a generation's members know one leader and one protocol, assignments
-// are those of the leader, and a node that takes over has the offsets that were acknowledged and the groups that were.
+// TestRandomHistories runs misbehaving clients against a coordinator whose log stalls, rejects
+// writes and changes leader. Each request must get exactly one response, a generation must have one
+// leader and one protocol, and assignments must be the leader's. A new coordinator must have all
+// acknowledged offsets and groups.
 func TestRandomHistories(t *testing.T) {
 	seeds := 300
 	if testing.Short() {
@@ -43,7 +44,7 @@ func TestRandomHistories(t *testing.T) {
 }
 
 type history struct {
-	marks       map[string]int // that the interesting things happened at all
+	marks       map[string]int // shows that the run reached the interesting cases
 	t           *testing.T
 	seed        uint64
 	r           *rand.Rand
@@ -176,8 +177,8 @@ func (h *history) join(group string, c *randomClient) {
 	})
 }
 
-// same checks that a fact of a generation is told in the same way to all; a coordinator that takes over may begin
-// generations anew that were never stored.
+// same checks that all members get the same value for a fact of a generation. A new coordinator may
+// reuse generation numbers that were never stored.
 func (h *history) same(fact, value string) {
 	if old, ok := h.generations[fact]; ok && old != value {
 		h.failf("%s is %s and %s", fact, old, value)
@@ -228,7 +229,7 @@ func (h *history) commit(c randomClient) {
 	})
 }
 
-// takeOver elects another node, and compares what it has loaded with what the last one knew.
+// takeOver elects another node, and compares its loaded state with the previous coordinator's.
 func (h *history) takeOver() {
 	h.log = append(h.log, "take over")
 	before := h.settled()
@@ -272,7 +273,8 @@ func (h *history) takeOver() {
 	h.clients = nil
 }
 
-// settled is the groups that stand still, as text: those in a rebalance come back as they were before it.
+// settled describes the groups that are not rebalancing. A rebalancing group reloads in its earlier
+// state.
 func (h *history) settled() map[string]string {
 	out := map[string]string{}
 	for _, p := range h.w.svc.runtime.Partitions() {

@@ -22,7 +22,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// loadKafka makes a world out of the two partitions that Kafka 4.4.0 wrote.
+// loadKafka creates a world from two partitions that Kafka 4.4.0 wrote.
 func loadKafka(t *testing.T) *world {
 	t.Helper()
 	w := &world{clock: newClock(1), topics: topicTable{}}
@@ -46,9 +46,9 @@ func loadKafka(t *testing.T) *world {
 	return w
 }
 
-// TestKafkasLog loads what Kafka 4.4.0 wrote: classic, consumer and transactional commits, group records of both protocols.
-// The right answers were read from a Kafka that had loaded it.
-func TestKafkasLog(t *testing.T) {
+// The log was written by Kafka 4.4.0, with classic, consumer and transactional commits and group
+// records of both protocols. The expected values come from a Kafka broker that loaded it.
+func TestLoadLogWrittenByKafka(t *testing.T) {
 	codecs := `2hbEUdLOQ6GhwAGQoeH3hQ`
 	five := " NONE #" + codecs + `-0=10/0/"meta0" NONE #` + codecs + `-1=11/0/"meta1" NONE #` + codecs + `-2=12/0/"meta2" NONE #` + codecs +
 		`-3=13/0/"meta3" NONE #` + codecs + `-4=14/0/"meta4" NONE]`
@@ -100,8 +100,8 @@ func askOffsets(t *testing.T, w *world, group string, stable bool) string {
 	return out
 }
 
-// TestKafkasBytes: each record of Kafka's log that we also write comes out byte for byte the same.
-func TestKafkasBytes(t *testing.T) {
+// Every record type that Ottla writes encodes to the same bytes as in Kafka's log.
+func TestRecordsEncodeLikeKafka(t *testing.T) {
 	files, err := filepath.Glob("testdata/kafka/*.log")
 	if err != nil || len(files) == 0 {
 		t.Fatal("no logs", err)
@@ -148,7 +148,7 @@ func TestKafkasBytes(t *testing.T) {
 	}
 }
 
-// rewrite reads a record into state and writes it from there.
+// rewrite replays a record and encodes it again from the resulting state.
 func rewrite(t *testing.T, key, value []byte) (coordinator.Record, bool) {
 	t.Helper()
 	w := newWorld()
@@ -179,8 +179,8 @@ func rewrite(t *testing.T, key, value []byte) (coordinator.Record, bool) {
 	return got, found
 }
 
-// TestForeignRecords: records of share and streams groups, of types that nobody knows yet, and of the oldest form do
-// not keep a partition from loading, and do not touch offsets.
+// Records of share and streams groups, of unknown types and in the legacy format neither prevent
+// loading nor change offsets.
 func TestForeignRecords(t *testing.T) {
 	w := newWorld()
 	b := record.NewBuilder(0, record.None)
@@ -233,7 +233,8 @@ streams-0 streams NotReady epoch=2 target=1 members=1
 	if diff := cmp.Diff(want, w.state()); diff != "" {
 		t.Errorf("state (-want +got):\n%s", diff)
 	}
-	// Their members are not heard of: one session later the groups are empty, then the offsets' owner can be deleted.
+	// The members send no heartbeats, so the groups are empty after one session timeout and can be
+	// deleted.
 	w.clock.advance(45 * time.Second)
 	if got := w.state(); !strings.Contains(got, "co consumer Empty") || !strings.Contains(got, "streams-0 streams Empty") {
 		t.Errorf("after the session timeout:\n%s", got)

@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// ourSide speaks to our service through the codec.
+// ourSide sends requests to the Service through the codec.
 type ourSide struct{ w *world }
 
 func (o *ourSide) settle()                { o.w.clock.settle() }
@@ -68,11 +68,11 @@ func (o *ourSide) send(key, version int16, req protocol.Request, answer func(pro
 		svc.DeleteGroups(ctx, r, func(x *protocol.DeleteGroupsResponse) { back(x) })
 	}
 	for i := range b {
-		b[i] = 0xee // the request's bytes are gone once the handler has returned
+		b[i] = 0xee // the handler must not retain the request's buffer
 	}
 }
 
-// do runs what only our side can: faults, a restart, a look inside.
+// do runs the commands that only Ottla supports: faults, restarts and state dumps.
 func (o *ourSide) do(cmd, arg string) string {
 	w := o.w
 	switch cmd {

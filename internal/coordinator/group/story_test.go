@@ -19,13 +19,14 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// kafkaAddr has the stories told to a server instead of to our service; with -rewrite its answers become the expected
-// ones. The server needs offsets.topic.num.partitions=2, group.min.session.timeout.ms=1000,
-// group.initial.rebalance.delay.ms=1000 and group.max.size=4, and topics t (3 partitions) and u (1).
+// kafkaAddr runs the scripts against a server instead of the Service. With -rewrite, its responses
+// become the expected ones. The server needs offsets.topic.num.partitions=2,
+// group.min.session.timeout.ms=1000, group.initial.rebalance.delay.ms=1000, group.max.size=4, and
+// topics t (3 partitions) and u (1).
 var kafkaAddr = flag.String("kafka", "", "host:port of an Apache Kafka 4.4.0 to tell the stories to")
 
-// TestStories tells stories of groups to the coordinator, under virtual time. The answers in testdata were recorded from
-// Apache Kafka 4.4.0, except in files that say so in their name (ours_*).
+// TestStories runs the request scripts in testdata under virtual time. The expected responses were
+// recorded from Apache Kafka 4.4.0, except in the files named ours_*.
 func TestStories(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -48,24 +49,24 @@ func TestStories(t *testing.T) {
 	}
 }
 
-// server is who is spoken to.
+// server is the coordinator under test.
 type server interface {
 	send(key, version int16, req protocol.Request, answer func(protocol.Response))
 	elapse(d time.Duration)
 	settle()
 	topicID(name string) uuid.UUID
-	suffix() string // put behind group ids, so that runs do not meet
+	suffix() string // appended to group ids, to keep runs apart
 	do(cmd string, arg string) string
 }
 
-// story is one file: names for what is different in every run, and requests that wait.
+// story is the state of one script: stable names for random ids, and the pending requests.
 type story struct {
 	t      *testing.T
 	server server
 	real   map[string]string // shown member id → real one
 	shown  map[string]string
 	count  map[string]int
-	names  []string // requests without an answer, in the order in which they were sent
+	names  []string // pending requests, in the order of sending
 	done   map[string]func() string
 	joins  map[string]*protocol.JoinGroupResponse
 }
@@ -191,7 +192,7 @@ func (s *story) realID(shown string) string {
 
 var memberIDs = regexp.MustCompile(`([A-Za-z0-9]+)-[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}`)
 
-// show replaces what differs from run to run.
+// show replaces the values that differ between runs.
 func (s *story) show(text string) string {
 	text = memberIDs.ReplaceAllStringFunc(text, func(id string) string {
 		if v, ok := s.shown[id]; ok {

@@ -23,10 +23,10 @@ func newClock(seed uint64) *clock {
 	return &clock{w.NewNode("n1"), w}
 }
 
-// settle runs what is ready: a hundred hops from queue to queue have time for it.
+// settle runs the events that are ready, allowing time for a hundred queue hops.
 func (c *clock) settle() { c.world.RunFor(2 * time.Millisecond) }
 
-// advance moves the time on by d, with everything that falls due on the way.
+// advance runs the simulation for d.
 func (c *clock) advance(d time.Duration) { c.world.RunFor(d) }
 
 // topicTable is the topics of a test.
@@ -42,7 +42,7 @@ func (t topicTable) TopicByID(id uuid.UUID) (Topic, bool) {
 	return Topic{}, false
 }
 
-// testConfig is what the recorded Kafka ran with, too.
+// testConfig matches the Kafka broker that the scripts were recorded from.
 func testConfig() Config {
 	return Config{
 		OffsetsTopicPartitions: 2, MinSessionTimeoutMs: 1000, MaxSessionTimeoutMs: 1_800_000,
@@ -52,7 +52,7 @@ func testConfig() Config {
 	}
 }
 
-// world is a Service with its surroundings.
+// world is a Service with its simulated dependencies.
 type world struct {
 	clock    *clock
 	logs     *memlog.Logs
@@ -74,7 +74,7 @@ func newSeededWorld(seed uint64) *world {
 	return w
 }
 
-// start makes a node that is elected for everything.
+// start creates a node that leads all partitions.
 func (w *world) start() {
 	w.svc = NewService(w.clock, testConfig(), Deps{Topics: w.topics, Logs: w.logs, Host: testHost{w: w}})
 	for p := range int32(2) {
@@ -84,7 +84,7 @@ func (w *world) start() {
 	w.epoch++
 }
 
-// state is everything that the shards know, as text.
+// state dumps the state of all shards as text.
 func (w *world) state() string {
 	partitions := w.svc.runtime.Partitions()
 	texts := make([]string, len(partitions))

@@ -17,7 +17,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// The other side of the benchmarks is a process of its own, so that the processor time measured is the server's.
+// The benchmarks' peer runs in a separate process, so that the measured CPU time is the server's
+// alone.
 func TestMain(m *testing.M) {
 	if addr := os.Getenv("ENV_BENCH_PEER"); addr != "" {
 		peer(addr)
@@ -26,7 +27,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// peer sends frames, so many before their answers, and reads the answers.
+// peer sends frames with a fixed number in flight, and reads the responses.
 func peer(addr string) {
 	number := func(name string) int {
 		n, err := strconv.Atoi(os.Getenv(name))
@@ -78,7 +79,7 @@ func cpuTime() float64 {
 	return float64(u.Utime.Nano()+u.Stime.Nano()) / 1e6
 }
 
-// runPeer reports milliseconds of processor time per GB of volume, and per thousand frames.
+// runPeer reports CPU milliseconds per GB and per thousand frames.
 func runPeer(b *testing.B, h env.Handler, size, window int, volume int64) {
 	e := New(Options{})
 	l, err := e.Net().Listen("127.0.0.1:0", env.ListenOptions{MaxMessage: 100 << 20, IdleTimeout: 1 << 40}, func(env.Conn) env.Handler { return h })
@@ -112,7 +113,7 @@ func (answerShortly) Message(c env.Conn, b *env.Buffer) {
 }
 func (answerShortly) Closed(env.Conn, error) {}
 
-// BenchmarkReceive is what a produce costs below the log.
+// BenchmarkReceive measures the network side of a produce.
 func BenchmarkReceive(b *testing.B) {
 	for _, size := range []int{1 << 10, 16 << 10, 100 << 10, 1 << 20, 8 << 20} {
 		b.Run(fmt.Sprintf("%dKiB", size>>10), func(b *testing.B) {
@@ -133,7 +134,8 @@ func (a answerRegion) Message(c env.Conn, b *env.Buffer) {
 }
 func (answerRegion) Closed(env.Conn, error) {}
 
-// BenchmarkRegions is what a fetch costs above the log, warm. The ways of sending meet at smallRegion.
+// BenchmarkRegions measures the network side of a fetch from the page cache. Copying and sendfile
+// break even at sendfileThreshold.
 func BenchmarkRegions(b *testing.B) {
 	name := filepath.Join(b.TempDir(), "segment")
 	if err := os.WriteFile(name, bytes.Repeat([]byte("0123456789abcdef"), 1<<20), 0o600); err != nil {

@@ -20,7 +20,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// heldBytes is what is reachable, and for sure not what is waiting for the collector.
+// heldBytes returns the size of the live heap.
 func heldBytes() int64 {
 	runtime.GC()
 	runtime.GC() // pools keep a second generation
@@ -29,9 +29,8 @@ func heldBytes() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// TestAnnouncedIsNotHeld: frames of 100 MB that were announced, and of which little came, cost little. So do frames
-// of which 1 MB came.
-func TestAnnouncedIsNotHeld(t *testing.T) {
+// A frame that announces 100 MB uses memory only in proportion to the bytes received.
+func TestAnnouncedLengthAllocatesLittle(t *testing.T) {
 	e := New(Options{})
 	h := newEcho()
 	l := listen(t, e, env.ListenOptions{MaxMessage: 100 << 20, IdleTimeout: time.Minute}, h)
@@ -49,7 +48,7 @@ func TestAnnouncedIsNotHeld(t *testing.T) {
 			if _, err := c.Write(append(b, make([]byte, sent)...)); err != nil {
 				t.Fatal(err)
 			}
-			// Once everything has been read the server has nothing left in its socket, and closing is seen at once.
+			// Once the server has read everything, it sees the close immediately.
 			if err := c.(*net.TCPConn).CloseWrite(); err != nil {
 				t.Fatal(err)
 			}
@@ -77,7 +76,7 @@ func TestAnnouncedIsNotHeld(t *testing.T) {
 	}
 }
 
-// given is a source of one frame's length and zeros.
+// given is a source that yields one frame length and then zeros.
 type given struct{ size, left int }
 
 func (g *given) read(room []byte, more bool, skip int) (int, *env.Buffer, error) {
@@ -97,8 +96,8 @@ func (g *given) read(room []byte, more bool, skip int) (int, *env.Buffer, error)
 	return n, nil, nil
 }
 
-// TestAClientThatDoesNotReadIsReadNoMore: answers that nobody takes must not fill the memory.
-func TestAClientThatDoesNotReadIsReadNoMore(t *testing.T) {
+// Responses that a client does not read must not fill the server's memory.
+func TestBackpressureFromUnreadResponses(t *testing.T) {
 	e := New(Options{})
 	s := &large{handled: make(chan struct{}, 1000), given: make(chan struct{}, 1000), answer: make([]byte, 1<<20)}
 	l := listen(t, e, env.ListenOptions{}, s)
@@ -118,7 +117,8 @@ func TestAClientThatDoesNotReadIsReadNoMore(t *testing.T) {
 	for range 3 {
 		<-s.handled
 	}
-	// As many as fit into the queue and the sockets' buffers are handled, and no more: wait until it stands still.
+	// The server handles only as many requests as the queue and the socket buffers hold. Wait until
+	// it stalls.
 	quiet := time.NewTimer(100 * time.Millisecond)
 	for waiting := true; waiting; {
 		select {
@@ -161,7 +161,7 @@ func (l *large) Message(c env.Conn, b *env.Buffer) {
 }
 func (l *large) Closed(env.Conn, error) {}
 
-// TestDoneIsNotCalledInsideSend: whoever sends may hold a lock that Done takes.
+// The caller of Send may hold a lock that Done takes.
 func TestDoneIsNotCalledInsideSend(t *testing.T) {
 	e := New(Options{})
 	var mu sync.Mutex
@@ -188,7 +188,7 @@ func TestDoneIsNotCalledInsideSend(t *testing.T) {
 	}
 }
 
-// TestManySendersKeepTheirOrder: frames of one sender leave in the order of its calls.
+// Each sender's frames are written in the order of its calls.
 func TestManySendersKeepTheirOrder(t *testing.T) {
 	e := New(Options{})
 	const senders, frames = 8, 500
@@ -253,8 +253,8 @@ func TestBigFramesOverTLS(t *testing.T) {
 	}
 }
 
-// TestAnAnswerAfterALongHandler does not wait for it.
-func TestAnAnswerAfterALongHandler(t *testing.T) {
+// A frame is not delayed by a handler that runs for a long time.
+func TestSendDuringSlowHandler(t *testing.T) {
 	e := New(Options{})
 	release := make(chan struct{})
 	conns := make(chan env.Conn, 1)
@@ -263,7 +263,7 @@ func TestAnAnswerAfterALongHandler(t *testing.T) {
 	c := e.Net().Dial(l.Addr(), env.DialOptions{}, client)
 	c.Send(env.Outgoing{Parts: []env.Part{{Bytes: []byte("x")}}})
 	server := <-conns
-	for len(client.got) == 0 { // the first of these may come within its patience, a later one does not
+	for len(client.got) == 0 { // the first may fall within maxHandlerWait, but a later one does not
 		server.Send(env.Outgoing{Parts: []env.Part{{Bytes: []byte("y")}}})
 		runtime.Gosched()
 	}

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Who still has a file that somebody closed does nothing to the next one, which gets its descriptor.
-func TestClosedFilesAreLeftAlone(t *testing.T) {
+// An operation on a closed file must not affect the next file that gets the same descriptor.
+func TestClosedFileDoesNotTouchReusedDescriptor(t *testing.T) {
 	open := func(name string) *osFile {
 		f, err := osFS{}.Open(filepath.Join(t.TempDir(), name), os.O_RDWR|os.O_CREATE, 0o644)
 		if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// echo answers each frame with itself, or with a region of a file.
+// echo responds to each frame with the same bytes, or with a region of a file.
 type echo struct {
 	file   env.File
 	got    chan []byte
@@ -115,8 +115,9 @@ func TestRegionsOfFiles(t *testing.T) {
 	}
 }
 
-// TestLengthsThatLie: a negative or huge length ends the connection with a FrameError, half a frame with an error.
-func TestLengthsThatLie(t *testing.T) {
+// A negative or huge length closes the connection with a FrameError, and a truncated frame with
+// another error.
+func TestInvalidFrameLengths(t *testing.T) {
 	e := New(Options{})
 	for name, input := range map[string][]byte{
 		"negative":  {0xff, 0xff, 0xff, 0xff},
@@ -153,7 +154,7 @@ func TestLengthsThatLie(t *testing.T) {
 	}
 }
 
-func TestSilenceEndsAConnection(t *testing.T) {
+func TestIdleTimeout(t *testing.T) {
 	e := New(Options{})
 	h := newEcho()
 	l := listen(t, e, env.ListenOptions{IdleTimeout: 50 * time.Millisecond}, h)

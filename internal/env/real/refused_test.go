@@ -10,8 +10,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// A port where nobody listens is told from silence, also by a name with several addresses.
-func TestRefusedIsNotSilence(t *testing.T) {
+// A refused connection is distinguished from a timeout, also for a host with several addresses.
+func TestRefusedIsNotTimeout(t *testing.T) {
 	e := New(Options{})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

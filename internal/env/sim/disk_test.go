@@ -13,7 +13,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// outcomes runs a program on a fresh machine with many seeds, crashes it, and counts what the next life finds.
+// outcomes runs a program on a new machine for many seeds, crashes the machine, and counts the
+// resulting disk states.
 func outcomes(t *testing.T, o Options, program func(env.FS), look func(env.FS) string) map[string]int {
 	t.Helper()
 	found := map[string]int{}
@@ -63,7 +64,7 @@ func wantOnly(t *testing.T, found map[string]int, want ...string) {
 	}
 }
 
-func TestASyncedFileWithASyncedNameSurvives(t *testing.T) {
+func TestSyncedFileSurvivesCrash(t *testing.T) {
 	found := outcomes(t, Options{}, func(fsys env.FS) {
 		must(create(fsys, "/f", "data").Sync())
 		must(fsys.SyncDir("/"))
@@ -71,14 +72,14 @@ func TestASyncedFileWithASyncedNameSurvives(t *testing.T) {
 	wantOnly(t, found, "data")
 }
 
-func TestANameThatWasNotSyncedMayBeLost(t *testing.T) {
+func TestUnsyncedEntryMayBeLost(t *testing.T) {
 	found := outcomes(t, Options{}, func(fsys env.FS) {
 		must(create(fsys, "/f", "data").Sync())
 	}, func(fsys env.FS) string { return read(fsys, "/f") })
 	wantOnly(t, found, "data", "missing")
 }
 
-func TestAFileInAFolderThatWasNotSyncedMayBeLost(t *testing.T) {
+func TestFileInUnsyncedDirectoryMayBeLost(t *testing.T) {
 	found := outcomes(t, Options{}, func(fsys env.FS) {
 		must(fsys.MkdirAll("/d", 0o755))
 		must(create(fsys, "/d/f", "data").Sync())
@@ -87,7 +88,7 @@ func TestAFileInAFolderThatWasNotSyncedMayBeLost(t *testing.T) {
 	wantOnly(t, found, "data", "missing")
 }
 
-func TestBytesThatWereNotSyncedMayBeLostInAnyPart(t *testing.T) {
+func TestAnyUnsyncedPageMayBeLost(t *testing.T) {
 	old, fresh := strings.Repeat("o", 3*pageSize), strings.Repeat("n", 3*pageSize)
 	found := outcomes(t, Options{}, func(fsys env.FS) {
 		f := create(fsys, "/f", old)
@@ -134,11 +135,11 @@ func TestAnAppendMayEndAnywhere(t *testing.T) {
 		_, err := f.WriteAt([]byte("more"), 6)
 		must(err)
 	}, func(fsys env.FS) string { return strings.ReplaceAll(read(fsys, "/f"), "\x00", "0") })
-	// A page that was lost behind a size that was not reads as zeros.
+	// If the new size survives and a page does not, the page reads as zeros.
 	wantOnly(t, found, "synced", "syncedm", "syncedmo", "syncedmor", "syncedmore", "synced0", "synced00", "synced000", "synced0000")
 }
 
-func TestATruncationMayComeUndone(t *testing.T) {
+func TestUnsyncedTruncationMayBeUndone(t *testing.T) {
 	found := outcomes(t, Options{}, func(fsys env.FS) {
 		f := create(fsys, "/f", "abcdef")
 		must(f.Sync())
@@ -162,7 +163,7 @@ func TestAtomicReplacementIsAtomic(t *testing.T) {
 	wantOnly(t, found, "new")
 }
 
-func TestARemovalMayComeUndone(t *testing.T) {
+func TestUnsyncedRemovalMayBeUndone(t *testing.T) {
 	found := outcomes(t, Options{}, func(fsys env.FS) {
 		must(env.WriteFileAtomic(fsys, "/f", []byte("data"), 0o644))
 		must(fsys.Remove("/f"))
@@ -170,7 +171,7 @@ func TestARemovalMayComeUndone(t *testing.T) {
 	wantOnly(t, found, "data", "missing")
 }
 
-func TestARenameAcrossFoldersKeepsTheFile(t *testing.T) {
+func TestRenameAcrossDirectoriesKeepsFile(t *testing.T) {
 	found := outcomes(t, Options{}, func(fsys env.FS) {
 		must(fsys.MkdirAll("/a", 0o755))
 		must(fsys.MkdirAll("/b", 0o755))
@@ -182,7 +183,7 @@ func TestARenameAcrossFoldersKeepsTheFile(t *testing.T) {
 	wantOnly(t, found, "data missing", "missing data")
 }
 
-// TestAFailedSyncIsFinal: a later sync succeeds and does not bring back what the failed one lost.
+// A later fsync succeeds, but does not restore what the failed one lost.
 func TestAFailedSyncIsFinal(t *testing.T) {
 	for seed := range uint64(20) {
 		w := NewWorld(seed, Options{})
@@ -228,7 +229,7 @@ func TestAKillLosesNothing(t *testing.T) {
 	if _, err := next.FS().Lock("/.lock"); err != nil {
 		t.Errorf("the next life cannot lock: %v", err)
 	}
-	must(held.Close()) // the former life's: must not take the lock away
+	must(held.Close()) // closing the earlier incarnation's lock must not release the new one
 	if _, err := next.FS().Lock("/.lock"); !errors.Is(err, env.ErrLocked) {
 		t.Errorf("a late close took the lock away: %v", err)
 	}
@@ -280,7 +281,7 @@ func TestASlowDiskHangsTheNode(t *testing.T) {
 	}
 }
 
-func TestTheDriversHands(t *testing.T) {
+func TestDirectDiskAccess(t *testing.T) {
 	w := NewWorld(1, Options{})
 	n := w.NewNode("a")
 	must(n.FS().MkdirAll("/d", 0o755))
@@ -303,7 +304,7 @@ func TestTheDriversHands(t *testing.T) {
 	}
 }
 
-// TestCrashAtEveryOperation: a program that replaces a file is crashed before and after each of its steps.
+// A program that replaces a file is crashed before and after each of its steps.
 func TestCrashAtEveryOperation(t *testing.T) {
 	for k := 1; ; k++ {
 		w := NewWorld(uint64(k), Options{})
@@ -331,7 +332,7 @@ func TestCrashAtEveryOperation(t *testing.T) {
 	}
 }
 
-// TestKillAtEveryOperation: what was done up to there is there for the next life, whether it was synced or not.
+// After a kill, the next incarnation sees every completed operation, synced or not.
 func TestKillAtEveryOperation(t *testing.T) {
 	for k, want := range []string{"missing", "missing", "", "", "data"} {
 		w := NewWorld(1, Options{})

@@ -12,8 +12,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// pingPong is a node that counts what its peer sends, writes the count to disk, and answers with the next number. It
-// dials again when the connection breaks.
+// pingPong is a node that counts its peer's messages, writes the count to disk, and responds with
+// the next number. It reconnects when the connection breaks.
 type pingPong struct {
 	n     *Node
 	q     env.Queue
@@ -249,7 +249,8 @@ func BenchmarkWorld(b *testing.B) {
 	b.ReportMetric(float64(events)/b.Elapsed().Seconds(), "events/s")
 }
 
-// A process that was killed may take a connection after another one was reset. It does not live long.
+// A killed process may still accept a connection after another one was reset, but soon resets it
+// too.
 func TestAKilledProcessClosesItsPortsLast(t *testing.T) {
 	const takes = 10 * time.Millisecond
 	took, refused := false, false
@@ -272,7 +273,7 @@ func TestAKilledProcessClosesItsPortsLast(t *testing.T) {
 	}
 }
 
-// dialler remembers what became of a connection.
+// dialler records the outcome of a connection.
 type dialler struct {
 	opened, closed bool
 	err            error
