@@ -199,7 +199,7 @@ func (c *produceCall) partition(topic string, p *protocol.ProduceRequestPartitio
 func (c *produceCall) finish(a *replica.Append) {
 	entries := a.Entries
 	failed := false
-	if slices.ContainsFunc(entries, func(e replica.AppendEntry) bool { return errors.Is(e.Err, producer.ErrNoRoom) }) {
+	if slices.ContainsFunc(entries, func(e replica.AppendEntry) bool { return errors.Is(e.Err, producer.ErrMemoryLimit) }) {
 		c.b.producerBudget.Refuse(c.ctx)
 	}
 	c.resp.ThrottleTimeMs = 0 // the server may have set it for the previous request
@@ -249,14 +249,14 @@ func (c *produceCall) fillPartition(
 	if e.Err == nil {
 		return
 	}
-	if errors.Is(e.Err, producer.ErrNoRoom) {
+	if errors.Is(e.Err, producer.ErrMemoryLimit) {
 		e.Err = errProducerStateFull
 	}
 	var withMessage *messageError
 	if errors.As(e.Err, &withMessage) {
 		r.ErrorMessage = &withMessage.message
 	}
-	var rejection *storage.RefusedError
+	var rejection *storage.RecordValidationError
 	if errors.As(e.Err, &rejection) {
 		r.ErrorMessage = &rejection.Message
 		for i := range rejection.Records {

@@ -174,7 +174,7 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	p.traffic.MessagesIn.Add(info.LastOffset - info.BaseOffset + 1)
 	p.traffic.BytesIn.Add(int64(len(e.Records)))
 	e.Info, e.LogStart, e.leaderEpoch = info, p.log.StartOffset(), p.state.LeaderEpoch
-	if p.log.OwesFlush() { // also after a duplicate, whose original may still wait for its fsync
+	if p.log.NeedsFlush() { // also after a duplicate, whose original may still wait for its fsync
 		a.owed = append(a.owed, owedFlush{e, p.log})
 		return
 	}

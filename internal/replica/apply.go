@@ -103,11 +103,11 @@ func (m *Manager) becomeAll(img *image.Image, changes []image.LocalPartition) {
 
 // openNew opens the logs of those partitions that are not known yet.
 func (m *Manager) openNew(img *image.Image, changes []image.LocalPartition) map[TopicPartition]Log {
-	var wanted []logdir.Wanted
+	var wanted []logdir.OpenRequest
 	m.mu.RLock()
 	for _, c := range changes {
 		if m.byName[c.Topic.Name].partition(c.ID) == nil { // one that is there and has no log is offline, and stays so
-			wanted = append(wanted, logdir.Wanted{
+			wanted = append(wanted, logdir.OpenRequest{
 				TopicPartition: TopicPartition{Topic: c.Topic.Name, Partition: c.ID}, TopicID: c.Topic.ID, Directory: c.Partition.Directory(m.cfg.NodeID),
 			})
 		}

@@ -63,7 +63,7 @@ func (f *fetcher) flush() {
 	for _, x := range f.pending {
 		if log := x.p.Log(); log == nil { // offline, perhaps because the fsync failed
 			f.withhold(x, errNotFollowing)
-		} else if log.OwesFlush() {
+		} else if log.NeedsFlush() {
 			owing, logs = append(owing, x), append(logs, log)
 		}
 	}

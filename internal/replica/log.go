@@ -12,8 +12,8 @@ type (
 	Origin          = storage.Origin
 	AppendOptions   = storage.AppendOptions
 	AppendInfo      = storage.AppendInfo
-	RecordProblem   = storage.RecordProblem
-	RefusedError    = storage.RefusedError
+	RecordProblem   = storage.RecordError
+	RefusedError    = storage.RecordValidationError
 	Slice           = storage.Slice
 	AbortedTxn      = storage.AbortedTxn
 	TimestampOffset = storage.TimestampOffset

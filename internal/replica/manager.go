@@ -252,7 +252,7 @@ func (m *Manager) note() {
 	if m.closed.Load() {
 		return
 	}
-	if err := m.logs.NoteHighWatermarks(); err != nil {
+	if err := m.logs.CheckpointHighWatermarks(); err != nil {
 		m.env.Logger().Error("high watermarks not noted", "error", err)
 	}
 }
@@ -268,7 +268,7 @@ func (m *Manager) Close() error {
 	for _, p := range m.All() {
 		p.stop()
 	}
-	if err := m.logs.NoteHighWatermarks(); err != nil {
+	if err := m.logs.CheckpointHighWatermarks(); err != nil {
 		return fmt.Errorf("note high watermarks: %w", err)
 	}
 	return nil

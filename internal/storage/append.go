@@ -22,23 +22,23 @@ type AppendInfo struct {
 	Duplicate bool
 }
 
-// RecordProblem is what is wrong with one record of a refused batch (KIP-467).
-type RecordProblem struct {
+// RecordError is what is wrong with one record of a refused batch (KIP-467).
+type RecordError struct {
 	Index   int32
 	Message string
 }
 
-// RefusedError is a batch that was refused because of its records; it wraps the *record.Error.
-type RefusedError struct {
+// RecordValidationError is a batch that was refused because of its records; it wraps the *record.Error.
+type RecordValidationError struct {
 	Cause   *record.Error
-	Records []RecordProblem
+	Records []RecordError
 	Message string // what clients are told of the whole batch, in Kafka's words
 }
 
-func (e *RefusedError) Error() string { return e.Cause.Error() }
+func (e *RecordValidationError) Error() string { return e.Cause.Error() }
 
 // Unwrap returns the cause.
-func (e *RefusedError) Unwrap() error { return e.Cause }
+func (e *RecordValidationError) Unwrap() error { return e.Cause }
 
 // AppendAsLeader checks what a client sent for the partition and appends it with the next offsets and the epoch. Headers are changed in
 // place; b is not kept. Coordinators append a batch of their own, which is only given its place.
@@ -176,11 +176,11 @@ func refused(err error, o record.ValidateOptions, tp TopicPartition) error {
 	if !errors.As(err, &cause) || len(cause.Records) == 0 {
 		return err
 	}
-	r := &RefusedError{Cause: cause}
+	r := &RecordValidationError{Cause: cause}
 	var first []string
 	for i, p := range cause.Records {
 		text := p.Message(o, tp.String())
-		r.Records = append(r.Records, RecordProblem{p.Index, text})
+		r.Records = append(r.Records, RecordError{p.Index, text})
 		if i < 3 {
 			first = append(first, fmt.Sprintf("RecordError(batchIndex=%d, message='%s')", p.Index, text))
 		}
@@ -257,7 +257,7 @@ func (l *Log) write(b []byte, nowMs int64, deferFlush bool) error {
 		l.published.active().ModifiedMs = nowMs
 		b = b[n:]
 	}
-	if !deferFlush && l.OwesFlush() {
+	if !deferFlush && l.NeedsFlush() {
 		return l.check(l.flushLocked(nowMs))
 	}
 	return nil

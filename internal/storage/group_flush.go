@@ -2,8 +2,8 @@ package storage
 
 import "math"
 
-// OwesFlush reports whether flush.messages asks for a flush.
-func (l *Log) OwesFlush() bool {
+// NeedsFlush reports whether flush.messages asks for a flush.
+func (l *Log) NeedsFlush() bool {
 	limit := l.cfg.Load().FlushMessages
 	return limit < math.MaxInt64 && l.EndOffset()-l.recoveryPoint.Load() >= limit
 }

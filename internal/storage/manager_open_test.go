@@ -21,9 +21,9 @@ func TestOpenAll(t *testing.T) {
 	if _, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 7}, uuid.UUID{9}, uuid.UUID{2}, settings); err != nil { // another topic of that name
 		t.Fatal(err)
 	}
-	var wanted []logdir.Wanted
+	var wanted []logdir.OpenRequest
 	for i := range int32(40) {
-		wanted = append(wanted, logdir.Wanted{TopicPartition: storage.TopicPartition{Topic: "t", Partition: i}, TopicID: uuid.UUID{8}, Directory: uuid.DirUnassigned, Settings: settings})
+		wanted = append(wanted, logdir.OpenRequest{TopicPartition: storage.TopicPartition{Topic: "t", Partition: i}, TopicID: uuid.UUID{8}, Directory: uuid.DirUnassigned, Settings: settings})
 	}
 	wanted[20].Directory = uuid.UUID{1}
 	want := []byte{1, 3, 1, 2, 3, 1} // always the first of those that have the fewest

@@ -48,7 +48,7 @@ func TestNothingExpiresBeforeTheMetadataClaimsALog(t *testing.T) {
 			m.must(err)
 			write(future)
 		}
-		m.must(m.NoteHighWatermarks())
+		m.must(m.CheckpointHighWatermarks())
 	})
 	m.restart(nil)
 	expect := func(tp storage.TopicPartition, start int64, producers int) {

@@ -200,7 +200,7 @@ func TestRefusedRecordsAreTold(t *testing.T) {
 		cfg.Compact = true
 		l.Configure(cfg)
 		_, err := l.AppendAsLeader(someBatch(t, []byte("x")), 0, storage.AppendOptions{ProduceVersion: 9})
-		var refused *storage.RefusedError
+		var refused *storage.RecordValidationError
 		const one = "Compacted topic cannot accept message without key in topic partition t-3"
 		const all = "One or more records have been rejected due to 1 record errors in total, and only showing the first three errors at most: [RecordError(batchIndex=0, message='" + one + "')]"
 		if !errors.As(err, &refused) || refused.Message != all || refused.Records[0].Message != one {

@@ -66,7 +66,7 @@ func (h *Host) VerifyOffsetCommit(
 	if err == nil {
 		v, err = h.StartVerification(p, client, producer, record.NoSequence)
 	}
-	if errors.Is(err, producerstate.ErrNoRoom) {
+	if errors.Is(err, producerstate.ErrMemoryLimit) {
 		h.producerBudget.Refuse(from)
 		err = kerr.CoordinatorLoadInProgress
 	}

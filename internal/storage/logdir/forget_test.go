@@ -47,7 +47,7 @@ func TestDeletedTopicsAreForgotten(t *testing.T) {
 			}
 		}
 	}, func(m *Manager) {
-		err := m.NoteHighWatermarks() // the replicas have that done
+		err := m.CheckpointHighWatermarks() // the replicas have that done
 		if left := m.dirs[0].stale; len(left) > 0 || err != nil {
 			t.Errorf("of deleted topics there are still %v (%v)", left, err)
 		}

@@ -135,9 +135,9 @@ func (m *Manager) onDirectories(fn func(*directory) error) func() {
 	}
 }
 
-// NoteHighWatermarks writes the high watermarks of all logs into the directories' checkpoints. A directory that cannot be written to
+// CheckpointHighWatermarks writes the high watermarks of all logs into the directories' checkpoints. A directory that cannot be written to
 // goes offline.
-func (m *Manager) NoteHighWatermarks() error {
+func (m *Manager) CheckpointHighWatermarks() error {
 	var errs []error
 	for _, d := range m.online() {
 		if err := m.writeHighWatermarks(d); err != nil {

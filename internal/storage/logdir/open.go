@@ -13,8 +13,8 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Wanted is the log of a partition that is to be there.
-type Wanted struct {
+// OpenRequest is the log of a partition that is to be there.
+type OpenRequest struct {
 	storage.TopicPartition
 	TopicID   uuid.UUID
 	Directory uuid.UUID // where it is made; one that is not online: where the fewest are
@@ -32,14 +32,14 @@ const madeAtOnce = 32
 
 // Open is OpenAll for one partition.
 func (m *Manager) Open(tp storage.TopicPartition, topicID, dirID uuid.UUID, settings config.Topic) (*storage.Log, error) {
-	o := m.OpenAll([]Wanted{{tp, topicID, dirID, settings}})
+	o := m.OpenAll([]OpenRequest{{tp, topicID, dirID, settings}})
 	return o[0].Log, o[0].Err
 }
 
 // OpenAll returns the logs of partitions, each of another, in their order. It makes those that are not there: in the directory that is named, or
 // else in the one with the fewest logs. High watermarks are those last noted. Errors: InconsistentTopicID if a log of another topic id is in the
 // way; KafkaStorageError, also where the log may be in a directory that is offline.
-func (m *Manager) OpenAll(wanted []Wanted) []Opened {
+func (m *Manager) OpenAll(wanted []OpenRequest) []Opened {
 	m.changes.Lock()
 	defer m.changes.Unlock()
 	opened, dirs := make([]Opened, len(wanted)), make([]*directory, len(wanted))
@@ -69,7 +69,7 @@ func (m *Manager) OpenAll(wanted []Wanted) []Opened {
 }
 
 // make makes a log in a directory.
-func (m *Manager) make(dir *directory, w *Wanted) Opened {
+func (m *Manager) make(dir *directory, w *OpenRequest) Opened {
 	l, err := m.create(dir, w.String(), w.TopicPartition, w.TopicID, m.logConfig(w.Settings))
 	if err == nil {
 		err = m.add(l, dir, false)

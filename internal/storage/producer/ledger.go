@@ -9,8 +9,8 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 )
 
-// ErrNoRoom refuses a producer that is new to a partition. All clients retry NOT_ENOUGH_REPLICAS.
-var ErrNoRoom = fmt.Errorf("the broker's producer state is at its memory limit: %w", kerr.NotEnoughReplicas)
+// ErrMemoryLimit refuses a producer that is new to a partition. All clients retry NOT_ENOUGH_REPLICAS.
+var ErrMemoryLimit = fmt.Errorf("the broker's producer state is at its memory limit: %w", kerr.NotEnoughReplicas)
 
 const (
 	// entryBytes is an Entry, its slot in the map, and its share of the ledger.
@@ -110,12 +110,12 @@ func (p *State) admit(id int64, sequence int32, nowMs int64) error {
 		if p.refusedMs = nowMs; u.count > 0 {
 			p.refusedKnownMs = nowMs
 		}
-		return ErrNoRoom
+		return ErrMemoryLimit
 	}
 	recent := func(ms int64) bool { return ms != 0 && nowMs >= ms && nowMs-ms < orderWindowMs }
 	wasNew := u.count == 0 || recent(u.refusedMs)
 	if sequence > 0 && (recent(p.refusedKnownMs) || wasNew && recent(p.refusedMs)) {
-		return ErrNoRoom
+		return ErrMemoryLimit
 	}
 	return nil
 }

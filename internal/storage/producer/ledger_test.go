@@ -34,10 +34,10 @@ func TestLedger(t *testing.T) {
 	_, err := p.StartVerification(2, 0, 0, true, 1)
 	expect("a verification", err, nil, 2)
 	_, err = p.StartVerification(3, 0, 0, true, 1)
-	expect("another verification", err, ErrNoRoom, 2)
-	expect("another producer", write(3, 0, 2000), ErrNoRoom, 2)
+	expect("another verification", err, ErrMemoryLimit, 2)
+	expect("another producer", write(3, 0, 2000), ErrMemoryLimit, 2)
 	p.Expire(2000)
-	expect("its second batch, which must not overtake the first", write(3, 1, 2001), ErrNoRoom, 0)
+	expect("its second batch, which must not overtake the first", write(3, 1, 2001), ErrMemoryLimit, 0)
 	expect("its first batch", write(3, 0, 2002), nil, 1)
 	expect("an expired producer, later", write(1, 1, 2000+orderWindowMs), nil, 2)
 	expect("a reload", p.LoadSnapshot(p.EncodeSnapshot(), 2002), nil, 2)
@@ -76,16 +76,16 @@ func TestRefusalsHoldBackOnlyProducersThatMayHaveBeenRefused(t *testing.T) {
 	for id := range int64(8) {
 		expect("a producer below the limit", a, id, 0, nil)
 	}
-	expect("a new producer", b, 100, 0, ErrNoRoom)
+	expect("a new producer", b, 100, 0, ErrMemoryLimit)
 	expect("a known producer whose entry here has expired", b, 0, 7, nil)
 	if err := admitAndWrite(a, 100, 0, AppendOptions{Origin: FromCoordinator}, 10_000); err != nil {
 		t.Fatal(err)
 	}
-	expect("the second batch of the refused producer, which is known by now", b, 100, 1, ErrNoRoom)
+	expect("the second batch of the refused producer, which is known by now", b, 100, 1, ErrMemoryLimit)
 	expect("its first batch", b, 100, 0, nil)
-	expect("a known producer above its share", b, 1, 0, ErrNoRoom)
+	expect("a known producer above its share", b, 1, 0, ErrMemoryLimit)
 	a.Ledger.budget.Limit *= 2
-	expect("its second batch", b, 1, 1, ErrNoRoom)
+	expect("its second batch", b, 1, 1, ErrMemoryLimit)
 }
 
 func TestCoordinatorWritesLeaveKnownProducersTheirShare(t *testing.T) {
