@@ -83,7 +83,7 @@ func (e *Ensemble) sorted() []*Dir {
 }
 
 // ErrOtherCluster says that a directory belongs to another cluster than was asked for, or than the others.
-var ErrOtherCluster = errors.New("Invalid cluster.id") //nolint:staticcheck // Kafka's words
+var ErrOtherCluster = errors.New("wrong cluster id")
 
 // verify compares the directories with one another, with the node, and with the cluster unless that is empty.
 func (e *Ensemble) verify(clusterID string, nodeID int32) error {
@@ -99,16 +99,18 @@ func (e *Ensemble) verify(clusterID string, nodeID int32) error {
 		case hasCluster && !expectCluster:
 			clusterID, expectCluster = d.props.ClusterID, true
 		case hasCluster && d.props.ClusterID != clusterID:
-			return fmt.Errorf("%w in: %s. Expected %s, but read %s", ErrOtherCluster, path, clusterID, d.props.ClusterID)
+			return fmt.Errorf("%w: %s belongs to cluster %s, not %s", ErrOtherCluster, path, d.props.ClusterID, clusterID)
 		}
 		if id := d.props.NodeID; id != -1 && id != nodeID {
-			return fmt.Errorf("Stored node id %d doesn't match previous node id %d in %s. If you moved your data, make sure your configured node id matches. If you intend to create a new node, you should remove all data in your data directories.", id, nodeID, path)
+			return fmt.Errorf("%s belongs to node %d, but node.id is %d; correct node.id, or give this node empty directories",
+				path, id, nodeID)
 		}
 		if d.ID.IsZero() {
 			continue
 		}
 		if before, ok := seen[d.ID]; ok {
-			return fmt.Errorf("Duplicate directory ID Optional[%s] found. It was the ID of %s, but also of %s", d.ID, before, d.Path)
+			return fmt.Errorf("%s and %s have the same directory id %s; if one is a copy of the other, remove it from log.dirs",
+				before, d.Path, d.ID)
 		}
 		seen[d.ID] = d.Path
 	}
@@ -147,7 +149,7 @@ func Inspect(fsys env.FS, cfg *config.Node) (*Ensemble, error) {
 }
 
 // ErrNotFormatted says that none of a node's directories was formatted.
-var ErrNotFormatted = errors.New("No readable meta.properties files found.") //nolint:staticcheck // Kafka's words
+var ErrNotFormatted = errors.New("no log directory is formatted")
 
 // unreadable is ErrNotFormatted, or why the files that are there cannot be read.
 func (e *Ensemble) unreadable() error {
@@ -160,28 +162,29 @@ func (e *Ensemble) unreadable() error {
 	if why == nil {
 		return ErrNotFormatted
 	}
-	return fmt.Errorf("No readable meta.properties files found: %s", strings.Join(why, "; ")) //nolint:staticcheck // Kafka's words
+	return fmt.Errorf("no log directory is usable: %s", strings.Join(why, "; "))
 }
 
 // usable says why a node cannot run with the directory.
 func (e *Ensemble) usable(fsys env.FS, d *Dir) error {
 	switch {
 	case d.Err != nil && d.Path == e.metadataDir:
-		return fmt.Errorf("Encountered I/O error in metadata log directory %s. Cannot continue. %w", d.Path, d.Err)
+		return fmt.Errorf("the node cannot start without its metadata directory %s: %w", d.Path, d.Err)
 	case d.Err != nil:
 		return nil
 	case !d.formatted:
-		return fmt.Errorf("No `meta.properties` found in %s (have you run `ottla storage format` to format the directory?)", d.Path)
+		return fmt.Errorf("directory %s has no meta.properties; format it with `ottla storage format --ignore-formatted`", d.Path)
 	case d.props.NodeID == -1:
-		return fmt.Errorf("Error: node ID not found in %s", d.Path)
+		return fmt.Errorf("meta.properties in %s has no node id", d.Path)
 	case d.props.Version == 0 && d.props.ClusterID == "":
-		return fmt.Errorf("Error: cluster ID not found in %s", d.Path)
+		return fmt.Errorf("meta.properties in %s has no cluster id", d.Path)
 	}
 	if d.Path == e.metadataDir {
 		return nil
 	}
 	if log := raftlog.Dir(d.Path); exists(fsys, log) {
-		return fmt.Errorf("Found unexpected metadata location in data directory `%s` (the configured metadata directory is %s).", log, e.metadataDir)
+		return fmt.Errorf("%s is a metadata log outside metadata.log.dir (%s); correct that setting or move the log",
+			log, e.metadataDir)
 	}
 	return nil
 }
@@ -197,8 +200,8 @@ func (e *Ensemble) giveIDs(world env.Env) error {
 		if !d.formatted || !d.ID.IsZero() {
 			continue
 		}
-		world.Logger().Info("Rewriting " + filepath.Join(d.Path, layout.MetaPropertiesFile))
 		d.ID = uuid.Draw(world.Rand().Read)
+		world.Logger().Info("Assigning an id to a log directory", "dir", d.Path, "directoryId", d.ID.String())
 		d.props.DirectoryID = d.ID
 		if err := checkpoint.WriteMetaProperties(world.FS(), d.Path, d.props, world.Now()); err != nil {
 			return err

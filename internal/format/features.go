@@ -1,6 +1,7 @@
 package format
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,9 +19,10 @@ func (o *Options) release() (metadata.Version, error) {
 	v := metadata.Version(level)
 	switch {
 	case given && o.Release != 0:
-		return 0, fmt.Errorf("Use --release-version instead of --feature %s=X to avoid ambiguity.", metadata.FeatureMetadata)
+		return 0, fmt.Errorf("--release-version and --feature %s both set the same level; give only one", metadata.FeatureMetadata)
 	case given && !v.Known():
-		return 0, fmt.Errorf("No MetadataVersion with feature level %d. Valid feature levels are from %d to %d.", level, metadata.MinVersion, metadata.TestingVersion)
+		return 0, fmt.Errorf("%s %d is unknown; use %d to %d",
+			metadata.FeatureMetadata, level, metadata.MinVersion, metadata.TestingVersion)
 	case given:
 	case o.Release != 0:
 		v = o.Release
@@ -30,7 +32,8 @@ func (o *Options) release() (metadata.Version, error) {
 		v = metadata.LatestVersion
 	}
 	if !v.Production() && !o.unstable() {
-		return 0, fmt.Errorf("%s %s is not yet stable.", metadata.FeatureMetadata, v)
+		return 0, fmt.Errorf("%s %s is for testing only; use %s or older, or set unstable.feature.versions.enable",
+			metadata.FeatureMetadata, v, metadata.LatestVersion)
 	}
 	return v, nil
 }
@@ -43,7 +46,7 @@ func (o *Options) levels() (metadata.Version, map[string]int16, error) {
 	}
 	for _, name := range sortedKeys(o.Features) {
 		if metadata.LookupFeature(name) == nil {
-			return 0, nil, fmt.Errorf("Unsupported feature: %s. Supported features are: %s", name, strings.Join(otherFeatures(), ", "))
+			return 0, nil, fmt.Errorf("feature %s is unknown; use one of %s", name, strings.Join(otherFeatures(), ", "))
 		}
 	}
 	levels := map[string]int16{metadata.FeatureMetadata: int16(v)}
@@ -66,9 +69,10 @@ func (o *Options) kraftLevel(level int16, given bool) (int16, error) {
 	dynamic := len(o.Config.QuorumVoters) == 0
 	switch {
 	case given && level == 0 && dynamic:
-		return 0, fmt.Errorf("Cannot set kraft.version to %d if controller.quorum.voters is empty and one of the flags --standalone, --initial-controllers, or --no-initial-controllers is used. For dynamic controllers support, try removing the --feature flag for kraft.version.", level)
+		return 0, errors.New("kraft.version=0 needs a static quorum; set controller.quorum.voters, or drop that --feature")
 	case given && level != 0 && !dynamic:
-		return 0, fmt.Errorf("Cannot set kraft.version to %d unless controller.quorum.voters is empty and one of the flags --standalone, --initial-controllers, or --no-initial-controllers is used. For dynamic controllers support, try using one of --standalone, --initial-controllers, or --no-initial-controllers and removing controller.quorum.voters.", level)
+		return 0, fmt.Errorf("kraft.version=%d needs a dynamic quorum; replace controller.quorum.voters with "+
+			"controller.quorum.bootstrap.servers, or drop that --feature", level)
 	case given:
 		return level, nil
 	case dynamic:
@@ -81,10 +85,10 @@ func checkLevels(levels map[string]int16, v metadata.Version) error {
 	for _, name := range otherFeatures() {
 		f, level := metadata.LookupFeature(name), levels[name]
 		if level < f.Min || level > f.Max {
-			return fmt.Errorf("No feature:%s with feature level %d", name, level)
+			return fmt.Errorf("feature %s has no level %d; use %d to %d", name, level, f.Min, f.Max)
 		}
 		if needs, ok := f.Needs(level); ok && v < needs {
-			return fmt.Errorf("%s could not be set to %d because it depends on %s level %d", name, level, metadata.FeatureMetadata, needs)
+			return fmt.Errorf("%s=%d needs %s %s or newer; raise --release-version", name, level, metadata.FeatureMetadata, needs)
 		}
 	}
 	return nil
@@ -123,7 +127,8 @@ func bootstrapRecords(rnd env.Rand, levels map[string]int16, v metadata.Version,
 		}
 	}
 	if len(scram) > 0 && !v.Scram() {
-		return nil, fmt.Errorf("SCRAM is only supported in %s %s or later.", metadata.FeatureMetadata, metadata.V3_5_IV2)
+		return nil, fmt.Errorf("--add-scram needs %s %s or newer; raise --release-version",
+			metadata.FeatureMetadata, metadata.V3_5_IV2)
 	}
 	for _, text := range scram {
 		r, err := parseScram(rnd, text)

@@ -107,9 +107,10 @@ func (f *formatting) choose(res *Result) ([]string, error) {
 	switch {
 	case formatted != "" && !f.o.IgnoreFormatted:
 		res.Unreadable = nil
-		return nil, fmt.Errorf("Log directory %s is already formatted. Use --ignore-formatted to ignore this directory and format the others.", formatted)
+		// Container entry points match on "already formatted".
+		return nil, fmt.Errorf("directory %s is already formatted; pass --ignore-formatted to skip it", formatted)
 	case formatted == "" && len(empty) == 0:
-		return nil, errors.New("No available log directories to format.")
+		return nil, errors.New("none of the log directories can be read; check log.dirs and their permissions")
 	}
 	return empty, nil
 }
@@ -138,7 +139,7 @@ func (f *formatting) format(dir string) (kind string, err error) {
 	}
 	p := checkpoint.MetaProperties{Version: 1, ClusterID: f.o.ClusterID, NodeID: f.o.Config.NodeID, DirectoryID: id}
 	if err := checkpoint.WriteMetaProperties(f.fsys, dir, p, f.o.Now); err != nil {
-		return kind, fmt.Errorf("Error while writing meta.properties file %s: %w", dir, err)
+		return kind, fmt.Errorf("write meta.properties in %s: %w", dir, err)
 	}
 	return kind, nil
 }

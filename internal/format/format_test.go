@@ -155,19 +155,19 @@ func TestRefusedOptions(t *testing.T) {
 		o        Options
 		want     string
 	}{
-		{nil, Options{}, "you must specify one of the following: --standalone, --initial-controllers, or --no-initial-controllers."},
-		{[]string{"controller.quorum.voters=1@h:1"}, Options{Standalone: true}, "You cannot specify controller.quorum.voters and format the node with"},
-		{nil, Options{InitialControllers: "1@h:1:AAAAAAAAAAAAAAAAAAAAAA"}, "Invalid reserved directory ID AAAAAAAAAAAAAAAAAAAAAA"},
-		{nil, Options{InitialControllers: "1@h:1:" + someID + ",1@h:2:" + otherID}, "Node id 1 was specified more than once."},
-		{nil, Options{InitialControllers: "@h:1:" + someID}, "Invalid @ at beginning"},
-		{nil, Options{InitialControllers: "1@[::1"}, "no right bracket"},
-		{nil, Options{InitialControllers: "99999999999@h:1:" + someID}, "Failed to parse node id"},
-		{nil, Options{Standalone: true, Release: metadata.TestingVersion}, "metadata.version 4.5-IV0 is not yet stable."},
-		{nil, Options{Standalone: true, Features: map[string]int16{"x": 1}}, "Unsupported feature: x. Supported features are: eligible.leader.replicas.version, group.version, kraft.version,"},
-		{nil, Options{Standalone: true, Features: map[string]int16{"share.version": 3}}, "No feature:share.version with feature level 3"},
+		{nil, Options{}, "the initial voters are unknown: pass --standalone"},
+		{[]string{"controller.quorum.voters=1@h:1"}, Options{Standalone: true}, "controller.quorum.voters sets a static one"},
+		{nil, Options{InitialControllers: "1@h:1:AAAAAAAAAAAAAAAAAAAAAA"}, "AAAAAAAAAAAAAAAAAAAAAA is reserved"},
+		{nil, Options{InitialControllers: "1@h:1:" + someID + ",1@h:2:" + otherID}, "lists node 1 twice"},
+		{nil, Options{InitialControllers: "@h:1:" + someID}, "the node id is missing"},
+		{nil, Options{InitialControllers: "1@[::1"}, "lacks its closing bracket"},
+		{nil, Options{InitialControllers: "99999999999@h:1:" + someID}, "not a 32-bit number"},
+		{nil, Options{Standalone: true, Release: metadata.TestingVersion}, "metadata.version 4.5-IV0 is for testing only"},
+		{nil, Options{Standalone: true, Features: map[string]int16{"x": 1}}, "x is unknown; use one of eligible.leader.replicas.version, group.version,"},
+		{nil, Options{Standalone: true, Features: map[string]int16{"share.version": 3}}, "share.version has no level 3"},
 		{nil, Options{Standalone: true, Scram: []string{"SCRAM-SHA-256=[name=a,password=]"}}, "is empty"},
 		{nil, Options{Standalone: true, Scram: []string{"SCRAM-SHA-256=[name=a,password=x,salt=N3E=,saltedpassword=YCE=]"}}, "only one of"},
-		{nil, Options{Standalone: true, Scram: []string{"SCRAM-SHA-256=[name=a,salt=N3E=,saltedpassword=secret!]"}}, "Failed to decode given saltedPassword"},
+		{nil, Options{Standalone: true, Scram: []string{"SCRAM-SHA-256=[name=a,salt=N3E=,saltedpassword=secret!]"}}, "saltedpassword is not base64"},
 	} {
 		inWorld(t, func(n *sim.Node) {
 			c.o.Config, c.o.ClusterID, c.o.Now = settings(t, c.settings...), "cluster", n.Now()
@@ -224,15 +224,15 @@ func TestVerify(t *testing.T) {
 		{good(someID), "version=1\nnode.id=1\ncluster.id=c", ""},
 		{good(someID), "version=0\nbroker.id=1\ncluster.id=c", ""},
 		{good(someID), "version=2", "offline: /data/b"},
-		{"version=2", good(someID), "Encountered I/O error in metadata log directory /data/a. Cannot continue."},
-		{"", "", "No readable meta.properties files found."},
-		{"version=2", "", "No readable meta.properties files found: read /data/a/meta.properties: Unknown meta.properties version number 2"},
-		{good(someID), "", "No `meta.properties` found in /data/b"},
-		{good(someID), good(someID), "Duplicate directory ID Optional[" + someID + "] found. It was the ID of /data/a, but also of /data/b"},
-		{good(someID), "version=1\nnode.id=1\ncluster.id=d", "Invalid cluster.id in: /data/b/meta.properties. Expected c, but read d"},
-		{good(someID), "version=1\nnode.id=7\ncluster.id=c", "Stored node id 7 doesn't match previous node id 1 in /data/b/meta.properties."},
-		{good(someID), "version=0\ncluster.id=c", "Error: node ID not found in /data/b"},
-		{good(someID), "version=0\nbroker.id=1", "Error: cluster ID not found in /data/b"},
+		{"version=2", good(someID), "the node cannot start without its metadata directory /data/a"},
+		{"", "", "no log directory is formatted"},
+		{"version=2", "", "no log directory is usable: read /data/a/meta.properties: version 2 is unknown"},
+		{good(someID), "", "directory /data/b has no meta.properties"},
+		{good(someID), good(someID), "/data/a and /data/b have the same directory id " + someID},
+		{good(someID), "version=1\nnode.id=1\ncluster.id=d", "wrong cluster id: /data/b/meta.properties belongs to cluster d, not c"},
+		{good(someID), "version=1\nnode.id=7\ncluster.id=c", "/data/b/meta.properties belongs to node 7, but node.id is 1"},
+		{good(someID), "version=0\ncluster.id=c", "meta.properties in /data/b has no node id"},
+		{good(someID), "version=0\nbroker.id=1", "meta.properties in /data/b has no cluster id"},
 	} {
 		inWorld(t, func(n *sim.Node) {
 			for dir, text := range map[string]string{"/data/a": c.a, "/data/b": c.b} {

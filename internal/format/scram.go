@@ -19,7 +19,7 @@ import (
 
 // mechanism is one of SCRAM's.
 type mechanism struct {
-	name          string // in messages it has _ where this has -
+	name          string
 	code          int8
 	hash          func() hash.Hash
 	minIterations int
@@ -40,16 +40,14 @@ func parseScram(rnd env.Rand, text string) (*metadata.UserScramCredentialRecord,
 	text = strings.TrimSpace(text)
 	name, list, ok := strings.Cut(text, "=")
 	if !ok {
-		return nil, fmt.Errorf("Failed to find equals sign in SCRAM argument '%s'", text)
+		return nil, errors.New("--add-scram: the argument has no '='; write MECHANISM=[name=USER,password=SECRET]")
 	}
 	i := slices.IndexFunc(mechanisms, func(m mechanism) bool { return m.name == name })
 	switch {
 	case i < 0:
-		return nil, fmt.Errorf("The add-scram mechanism %s is not supported.", name)
-	case !strings.HasPrefix(list, "["):
-		return nil, errors.New("Expected configuration string to start with [")
-	case !strings.HasSuffix(list, "]"):
-		return nil, errors.New("Expected configuration string to end with ]")
+		return nil, fmt.Errorf("--add-scram: mechanism %s is unknown; use SCRAM-SHA-256 or SCRAM-SHA-512", name)
+	case !strings.HasPrefix(list, "[") || !strings.HasSuffix(list, "]"):
+		return nil, fmt.Errorf("--add-scram: the credential must be in brackets; write %s=[name=USER,password=SECRET]", name)
 	}
 	c := credential{mechanism: mechanisms[i], iterations: defaultIterations}
 	if err := c.parse(list[1 : len(list)-1]); err != nil {
@@ -73,7 +71,7 @@ func (c *credential) parse(list string) error {
 	for item := range strings.SplitSeq(list, ",") {
 		key, value, ok := strings.Cut(item, "=")
 		if !ok {
-			return fmt.Errorf("No equals sign found in SCRAM component: %s", item)
+			return errors.New("--add-scram: each comma-separated item must be key=value")
 		}
 		if len(value) >= 2 && value[0] == '"' && value[len(value)-1] == '"' {
 			value = value[1 : len(value)-1]
@@ -87,7 +85,7 @@ func (c *credential) parse(list string) error {
 	}
 	var ok bool
 	if c.name, ok = take("name"); !ok {
-		return errors.New("You must supply 'name' to add-scram")
+		return errors.New("--add-scram: the credential has no name")
 	}
 	if err := c.parseNumbers(take); err != nil {
 		return err
@@ -98,7 +96,8 @@ func (c *credential) parse(list string) error {
 			unknown = append(unknown, key)
 		}
 		slices.Sort(unknown)
-		return fmt.Errorf("Unknown SCRAM configurations: %s", strings.Join(unknown, ", "))
+		return fmt.Errorf("--add-scram: unknown keys %s; use name, password, saltedpassword, salt or iterations",
+			strings.Join(unknown, ", "))
 	}
 	return nil
 }
@@ -108,31 +107,31 @@ func (c *credential) parseNumbers(take func(key string) (string, bool)) error {
 	salt, hasSalt := take("salt")
 	if hasSalt {
 		if c.salt, err = base64.StdEncoding.DecodeString(salt); err != nil {
-			return fmt.Errorf("Failed to decode given salt: %s", salt)
+			return fmt.Errorf("--add-scram: salt %q is not base64", salt)
 		}
 	}
 	if n, ok := take("iterations"); ok {
 		if c.iterations, err = strconv.Atoi(n); err != nil {
-			return fmt.Errorf("Failed to parse iterations count: %s", n)
+			return fmt.Errorf("--add-scram: iterations %q is not a number", n)
 		}
 	}
 	password, hasPassword := take("password")
 	salted, hasSalted := take("saltedpassword")
 	switch {
 	case hasPassword && hasSalted:
-		return errors.New("You must supply only one of 'password' or 'saltedpassword' to add-scram")
+		return errors.New("--add-scram: give only one of password and saltedpassword")
 	case hasPassword && password == "":
-		return errors.New("The 'password' of add-scram is empty")
+		return errors.New("--add-scram: the password is empty")
 	case hasPassword:
 		c.password = password
 		return nil
 	case !hasSalted:
-		return errors.New("You must supply one of 'password' or 'saltedpassword' to add-scram")
+		return errors.New("--add-scram: the credential needs a password or a saltedpassword")
 	case !hasSalt:
-		return errors.New("You must supply 'salt' with 'saltedpassword' to add-scram")
+		return errors.New("--add-scram: saltedpassword needs the salt that it was made with")
 	}
 	if c.saltedPassword, err = base64.StdEncoding.DecodeString(salted); err != nil {
-		return errors.New("Failed to decode given saltedPassword")
+		return errors.New("--add-scram: saltedpassword is not base64")
 	}
 	return nil
 }
@@ -140,12 +139,9 @@ func (c *credential) parseNumbers(take func(key string) (string, bool)) error {
 // record makes the keys of RFC 5802 from the credential.
 func (c *credential) record(rnd env.Rand) (*metadata.UserScramCredentialRecord, error) {
 	m := c.mechanism
-	label := strings.ReplaceAll(m.name, "-", "_")
-	switch {
-	case c.iterations < m.minIterations:
-		return nil, fmt.Errorf("The 'iterations' value must be >= %d for add-scram using %s", m.minIterations, label)
-	case c.iterations > m.maxIterations:
-		return nil, fmt.Errorf("The 'iterations' value must be <= %d for add-scram using %s", m.maxIterations, label)
+	if c.iterations < m.minIterations || c.iterations > m.maxIterations {
+		return nil, fmt.Errorf("--add-scram: %d iterations are out of range for %s; use %d to %d",
+			c.iterations, m.name, m.minIterations, m.maxIterations)
 	}
 	if c.salt == nil {
 		c.salt = randomSalt(rnd)

@@ -17,19 +17,22 @@ import (
 // voters are those of the bootstrap snapshot; nil if there are none in it.
 func (o *Options) voters(rnd env.Rand) ([]voterset.Voter, error) {
 	if len(o.Config.QuorumVoters) > 0 && (o.Standalone || o.InitialControllers != "") {
-		return nil, errors.New("You cannot specify controller.quorum.voters and format the node with --initial-controllers or --standalone. If you want to use dynamic quorum, please remove controller.quorum.voters and specify controller.quorum.bootstrap.servers instead.")
+		return nil, errors.New("--standalone and --initial-controllers create a dynamic quorum, but controller.quorum.voters " +
+			"sets a static one; drop the flag, or replace the setting with controller.quorum.bootstrap.servers")
 	}
 	switch {
 	case o.InitialControllers != "":
 		return parseVoters(o.InitialControllers, o.Config.ControllerListeners[0])
 	case o.Standalone && !o.Config.HasRole(config.RoleController):
-		return nil, errors.New("You can only use --standalone on a controller.")
+		return nil, errors.New("--standalone makes this node the only voter, but its process.roles lacks controller")
 	case o.Standalone:
 		// Only the first listener: the node adds the others itself when it runs.
 		first := voterset.ControllerEndpoints(o.Config)[:1]
-		return []voterset.Voter{{Key: voterset.ReplicaKey{ID: o.Config.NodeID, DirectoryID: uuid.Draw(rnd.Read)}, Endpoints: first, MaxKRaft: voterset.MaxKRaftVersion}}, nil
+		key := voterset.ReplicaKey{ID: o.Config.NodeID, DirectoryID: uuid.Draw(rnd.Read)}
+		return []voterset.Voter{{Key: key, Endpoints: first, MaxKRaft: voterset.MaxKRaftVersion}}, nil
 	case !o.NoInitialControllers && o.Config.HasRole(config.RoleController) && len(o.Config.QuorumVoters) == 0:
-		return nil, errors.New("Because controller.quorum.voters is not set on this controller, you must specify one of the following: --standalone, --initial-controllers, or --no-initial-controllers.")
+		return nil, errors.New("the initial voters are unknown: pass --standalone for a single controller, " +
+			"--initial-controllers for several, or --no-initial-controllers to join an existing quorum")
 	}
 	return nil, nil
 }
@@ -43,15 +46,15 @@ func parseVoters(text, listener string) ([]voterset.Voter, error) {
 		}
 		v, err := parseVoter(strings.TrimSpace(item), listener)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("--initial-controllers: %q: %w; write id@host:port:directory-id", item, err)
 		}
 		if slices.ContainsFunc(out, func(o voterset.Voter) bool { return o.Key.ID == v.Key.ID }) {
-			return nil, fmt.Errorf("Node id %d was specified more than once.", v.Key.ID)
+			return nil, fmt.Errorf("--initial-controllers lists node %d twice", v.Key.ID)
 		}
 		out = append(out, v)
 	}
 	if len(out) == 0 {
-		return nil, errors.New("No voters given.")
+		return nil, errors.New("--initial-controllers lists no controller")
 	}
 	slices.SortFunc(out, func(a, b voterset.Voter) int { return cmp.Compare(a.Key.ID, b.Key.ID) })
 	return out, nil
@@ -61,16 +64,16 @@ func parseVoter(item, listener string) (v voterset.Voter, err error) {
 	idText, rest, ok := strings.Cut(item, "@")
 	switch {
 	case !ok:
-		return v, errors.New("No @ found in dynamic voter string.")
+		return v, errors.New("the @ is missing")
 	case idText == "":
-		return v, errors.New("Invalid @ at beginning of dynamic voter string.")
+		return v, errors.New("the node id is missing")
 	}
 	id, err := strconv.ParseInt(idText, 10, 32)
 	switch {
 	case err != nil:
-		return v, errors.New("Failed to parse node id in dynamic voter string.")
+		return v, errors.New("the node id is not a 32-bit number")
 	case id < 0:
-		return v, fmt.Errorf("Invalid negative node id %d in dynamic voter string.", id)
+		return v, fmt.Errorf("node id %d is negative", id)
 	}
 	host, rest, err := cutHost(rest)
 	if err != nil {
@@ -78,21 +81,21 @@ func parseVoter(item, listener string) (v voterset.Voter, err error) {
 	}
 	portText, dirText, ok := strings.Cut(rest, ":")
 	if !ok {
-		return v, errors.New("No colon following port could be found.")
+		return v, errors.New("the directory id is missing")
 	}
 	port, err := strconv.ParseInt(portText, 10, 32)
 	switch {
 	case err != nil:
-		return v, errors.New("Failed to parse port in dynamic voter string.")
+		return v, errors.New("the port is not a number")
 	case port < 0 || port > 65535:
-		return v, fmt.Errorf("Invalid port %d in dynamic voter string.", port)
+		return v, fmt.Errorf("port %d is out of range", port)
 	}
 	dir, err := uuid.Parse(dirText)
 	if err != nil {
-		return v, errors.New("Failed to parse directory ID in dynamic voter string.")
+		return v, errors.New("the directory id is not one from `ottla storage random-uuid`")
 	}
 	if dir.Reserved() { // Kafka takes it here, and refuses the directory when it starts
-		return v, fmt.Errorf("Invalid reserved directory ID %s in dynamic voter string.", dir)
+		return v, fmt.Errorf("directory id %s is reserved", dir)
 	}
 	return voterset.Voter{
 		Key:       voterset.ReplicaKey{ID: int32(id), DirectoryID: dir},
@@ -103,20 +106,20 @@ func parseVoter(item, listener string) (v voterset.Voter, err error) {
 // cutHost takes the host, which may be an IPv6 address in brackets, and the colon behind it off.
 func cutHost(text string) (host, rest string, err error) {
 	if text == "" {
-		return "", "", errors.New("No hostname found after node id.")
+		return "", "", errors.New("the host is missing")
 	}
 	if bracketed, ok := strings.CutPrefix(text, "["); ok {
 		if host, rest, ok = strings.Cut(bracketed, "]"); !ok {
-			return "", "", errors.New("Hostname began with left bracket, but no right bracket was found.")
+			return "", "", errors.New("the IPv6 address lacks its closing bracket")
 		}
 		if rest, ok = strings.CutPrefix(rest, ":"); !ok {
-			return "", "", errors.New("Port section must start with a colon.")
+			return "", "", errors.New("the port is missing")
 		}
 		return host, rest, nil
 	}
 	host, rest, ok := strings.Cut(text, ":")
 	if !ok {
-		return "", "", errors.New("No colon following hostname could be found.")
+		return "", "", errors.New("the port is missing")
 	}
 	if host == "" {
 		host = "localhost"

@@ -219,7 +219,7 @@ func TestWriteAtOldVersion(t *testing.T) {
 			t.Fatalf("a record cannot be written at %s: %v", metadata.MinVersion, err)
 		}
 	}
-	for _, want := range []string{"scram credentials", "delegation tokens", "controller registration data"} {
+	for _, want := range []string{"scram credentials", "delegation tokens", "controller registrations"} {
 		if !slices.Contains(lost, want) {
 			t.Errorf("the loss of %s was not told; told: %v", want, lost)
 		}

@@ -216,8 +216,8 @@ func TestTransactions(t *testing.T) {
 // After a record that does not fit, the loader reports the fault and publishes no further image.
 func TestFaultStopsPublishing(t *testing.T) {
 	for records, want := range map[string]string{
-		"y x": "offset 2: replay TOPIC_RECORD", "y -q": "offset 2: replay REMOVE_TOPIC_RECORD", "y end": "offset 2: the end",
-		"y abort": "offset 2: the abort", "begin begin end": "offset 2: a transaction begins",
+		"y x": "offset 2: replay TOPIC_RECORD", "y -q": "offset 2: replay REMOVE_TOPIC_RECORD", "y end": "offset 2: EndTransactionRecord",
+		"y abort": "offset 2: AbortTransactionRecord", "begin begin end": "offset 2: BeginTransactionRecord",
 	} {
 		w := newWorld(t)
 		w.l.AddPublisher(witness{"a", &w.events})

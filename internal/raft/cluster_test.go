@@ -24,26 +24,28 @@ type cluster struct {
 	world *sim.World
 	peers []*peer
 	kraft int16
-	// standbys are controllers that are no voters yet; they come after the observers.
+	// standbys is the number of controllers outside the voter set; they follow the observers.
 	standbys int
 	// tune changes a peer's settings before it starts.
 	tune func(*Config)
-	// onDisk puts the log on the simulated disk; else it is in memory and loses at a crash what was not synced.
+	// onDisk puts the log on the simulated disk. Otherwise it is in memory, and a crash loses what
+	// was not synced.
 	onDisk bool
 	// noHandshake keeps the timing of golden traces independent of the connection handshake.
 	noHandshake bool
-	// sent and answered see what goes over the wire; may be nil.
+	// sent and answered observe requests and responses; they may be nil.
 	sent     func(from *peer, to destination, req protocol.Request)
 	answered func(from *peer, to destination, req protocol.Request, resp protocol.Response, err error)
 	listener func(*peer) Listener
-	// watch stands between a quorum and its log; may be nil.
+	// watch, which may be nil, wraps a peer's log.
 	watch func(*peer, raftlog.Segments) raftlog.Segments
-	// features is what a peer says to ApiVersions; kraft.version 0 to 1 if it is nil.
+	// features returns a peer's supported features for ApiVersions; by default kraft.version 0 to
+	// 1.
 	features func(*peer) []protocol.ApiVersionsResponseSupportedFeatureKey
 	fail     func(format string, args ...any)
 }
 
-// peer is one machine of a cluster, through all its lives.
+// peer is one machine of a cluster, across restarts.
 type peer struct {
 	c       *cluster
 	id      int32
@@ -52,10 +54,10 @@ type peer struct {
 	node    *sim.Node
 	cfg     Config
 	mem     *memorySegments
-	q       *Quorum // of this life; nil before it was opened
-	fault   error   // that this life ended with
-	badDisk bool    // it has given errors
-	leaving bool    // this life was asked to shut down
+	q       *Quorum // of the current process; nil before it is opened
+	fault   error   // that stopped the current process
+	badDisk bool    // its disk has returned errors
+	leaving bool    // the current process is shutting down
 
 	maxVersions map[int16]int16 // by API key, for a peer that acts as an older release
 }
@@ -66,7 +68,7 @@ func (c *cluster) endpoint(id int32) Endpoint {
 	return Endpoint{Name: "CONTROLLER", Host: fmt.Sprintf("n%d", id), Port: 9093}
 }
 
-// voterSet is what the format tool was told.
+// voterSet returns the initial voters.
 func (c *cluster) voterSet(voters int) *VoterSet {
 	var all []Voter
 	for id := int32(1); id <= int32(voters); id++ {
@@ -75,7 +77,7 @@ func (c *cluster) voterSet(voters int) *VoterSet {
 	return voterset.New(all...)
 }
 
-// add makes the machines and formats them.
+// add creates the machines and formats them.
 func (c *cluster) add(voters, observers int) {
 	set := c.voterSet(voters)
 	for id := int32(1); id <= int32(voters+observers+c.standbys); id++ {
@@ -124,7 +126,7 @@ func (c *cluster) format(p *peer, set *VoterSet) {
 	check(w.Close())
 }
 
-// port is where a node listens.
+// port returns the peer's listener port.
 func (p *peer) port() uint16 {
 	if len(p.cfg.Listeners) > 0 {
 		return p.cfg.Listeners[0].Port
@@ -132,7 +134,7 @@ func (p *peer) port() uint16 {
 	return 9093
 }
 
-// start begins a life, as an event of its machine.
+// start starts the process, as an event of its machine.
 func (p *peer) start() {
 	p.q, p.fault, p.leaving = nil, nil, false
 	node := p.node
@@ -175,7 +177,7 @@ func (p *peer) start() {
 	})
 }
 
-// broken ends a life because of its disk; that of a good disk is a bug.
+// broken stops a process after a disk error. On a healthy disk that is a bug.
 func (p *peer) broken(what string, err error) {
 	if !p.badDisk {
 		p.c.fail("%s: %s: %v", p.name, what, err)
@@ -183,7 +185,7 @@ func (p *peer) broken(what string, err error) {
 	p.fault = err
 }
 
-// kill ends the process; what it wrote stays.
+// kill kills the process; its writes survive.
 func (p *peer) kill() {
 	p.node.Kill()
 	p.mem.synced = len(p.mem.batches)
@@ -198,7 +200,7 @@ func (p *peer) crash() {
 	p.q = nil
 }
 
-// restart begins the next life, after a crash or a kill.
+// restart starts the process again after a crash or a kill.
 func (p *peer) restart() {
 	lost := !p.node.Alive()
 	p.node = p.node.Restart()
@@ -208,7 +210,7 @@ func (p *peer) restart() {
 	p.start()
 }
 
-// leads reports whether this life leads now.
+// leads reports whether the peer is running as leader.
 func (p *peer) leads() bool {
 	if p.q == nil || !p.node.Alive() || p.q.stopped {
 		return false
@@ -217,7 +219,7 @@ func (p *peer) leads() bool {
 	return ok
 }
 
-// leader is the one that leads in the latest epoch; nil if nobody does.
+// leader returns the leader of the latest epoch, or nil.
 func (c *cluster) leader() *peer {
 	var found *peer
 	for _, p := range c.peers {
@@ -228,8 +230,8 @@ func (c *cluster) leader() *peer {
 	return found
 }
 
-// remains is what is left on the disk of a machine that does not run its node.
-func (c *cluster) remains(p *peer) *recovery.Survivor {
+// survivor reads the metadata directory of a stopped peer.
+func (c *cluster) survivor(p *peer) *recovery.Survivor {
 	meta := checkpoint.MetaProperties{Version: 1, ClusterID: p.cfg.ClusterID, NodeID: p.id, DirectoryID: p.cfg.DirectoryID}
 	if err := checkpoint.WriteMetaProperties(p.node.FS(), p.cfg.MetadataDir, meta, p.node.Now()); err != nil {
 		c.fail("%s: %v", p.name, err)
@@ -241,7 +243,7 @@ func (c *cluster) remains(p *peer) *recovery.Survivor {
 	return r
 }
 
-// watchedTransport is the real transport, with somebody looking on.
+// watchedTransport is the real transport with the cluster's observers attached.
 type watchedTransport struct {
 	transport
 	p *peer
@@ -260,17 +262,17 @@ func (t *watchedTransport) send(to destination, req protocol.Request, version in
 	})
 }
 
-// serverSide is one connection that a peer has accepted. Answers leave in the order of the requests.
+// serverSide is one connection that a peer has accepted. Responses leave in request order.
 type serverSide struct {
 	p     *peer
 	q     *Quorum
-	slots []*[]byte // of the requests that are not answered, and of those behind them
+	slots []*[]byte // one per request, from the oldest unanswered one on
 }
 
 func (s *serverSide) Opened(env.Conn)        {}
 func (s *serverSide) Closed(env.Conn, error) {}
 
-// Message decodes a request, gives it to the quorum, and sends the answer.
+// Message decodes a request, passes it to the quorum, and sends the response.
 func (s *serverSide) Message(conn env.Conn, b *env.Buffer) {
 	frame := append([]byte(nil), b.B...)
 	b.Release()
@@ -329,7 +331,7 @@ func (s *serverSide) Message(conn env.Conn, b *env.Buffer) {
 			if version, old := s.p.maxVersions[api.Key]; old {
 				served.MaxVersion = version
 			}
-			if api.Name != "" && (s.p.voter || api.Key != protocol.KeyVote) { // brokers take no votes
+			if api.Name != "" && (s.p.voter || api.Key != protocol.KeyVote) { // brokers do not serve Vote
 				r.ApiKeys = append(r.ApiKeys, served)
 			}
 		}
@@ -361,7 +363,7 @@ func (s *serverSide) Message(conn env.Conn, b *env.Buffer) {
 	}
 }
 
-// values are records that can be told apart.
+// values returns distinguishable records.
 func values(list ...int64) []metadata.Versioned {
 	out := make([]metadata.Versioned, len(list))
 	for i, v := range list {

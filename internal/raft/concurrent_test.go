@@ -16,7 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// progress is a listener whose position any goroutine may ask for.
+// progress is a listener whose position any goroutine may read.
 type progress struct {
 	next  atomic.Int64
 	epoch atomic.Int32
@@ -37,8 +37,8 @@ func (p *progress) HandleLeaderChange(l LeaderAndEpoch) {
 	}
 }
 
-// On a real disk: appends, snapshots that are written elsewhere, cleaning and questions at the same time. What -race says
-// counts, and that the next life finds all of it.
+// Appends, snapshots, retention and queries run concurrently on a real disk. The race detector must
+// stay quiet, and a restart must find everything.
 func TestConcurrentUse(t *testing.T) {
 	e := real.New(real.Options{Logger: slog.New(slog.DiscardHandler)})
 	cfg := DefaultConfig()
@@ -80,7 +80,7 @@ func TestConcurrentUse(t *testing.T) {
 			id := SnapshotID{EndOffset: l.next.Load(), Epoch: l.epoch.Load()}
 			w, err := q.CreateSnapshot(id, time.Now().UnixMilli())
 			if err != nil || w == nil {
-				continue // the log went on meanwhile, or nothing is new
+				continue // the log has advanced meanwhile, or nothing is new
 			}
 			if err := errors.Join(w.Append(noOps(50)), w.Freeze(), w.Close()); err != nil {
 				t.Error(err)

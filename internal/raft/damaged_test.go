@@ -11,8 +11,8 @@ import (
 	"github.com/ottla-io/ottla/internal/raft/snapshot"
 )
 
-// A node whose quorum-state or snapshot is damaged does not start: it could vote twice, or forget. The error names the file, and
-// nothing on the disk is changed by the attempt.
+// A node with a damaged quorum-state or snapshot does not start, because it could vote twice or
+// lose records. The error names the file, and the attempt changes nothing on disk.
 func TestDamagedFilesAtStart(t *testing.T) {
 	state := func(text string) func([]byte) []byte { return func([]byte) []byte { return []byte(text) } }
 	for name, c := range map[string]struct {

@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// earlyCluster is a quorum with a leader that has committed something.
+// earlyCluster returns a quorum whose leader has committed a record.
 func earlyCluster(t *testing.T, seed uint64, voters, observers int) (c *cluster, run func(time.Duration, func() bool) bool) {
 	w := sim.NewWorld(seed, sim.Options{TraceLength: 5000})
 	c = &cluster{world: w, kraft: int16(seed % 2), onDisk: true}
@@ -32,14 +32,15 @@ func earlyCluster(t *testing.T, seed uint64, voters, observers int) (c *cluster,
 	return c, run
 }
 
-// leads reports whether somebody other than old leads, and has committed a record of its epoch.
+// leads reports whether a peer other than old leads and has committed a record of its epoch.
 func (c *cluster) leads(old *peer) bool {
 	p := c.leader()
 	return p != nil && p != old && p.q.highWatermark > p.q.state.(*leaderState).epochStartOffset
 }
 
-// A killed leader is replaced long before the fetch timeout, whatever the number of voters, and by one epoch in most cases.
-func TestLeaderKilled(t *testing.T) {
+// A killed leader is replaced long before the fetch timeout, for any number of voters, and usually
+// within one epoch.
+func TestKilledLeaderIsReplacedEarly(t *testing.T) {
 	var took []time.Duration
 	oneEpoch := 0
 	for seed := range uint64(60) {
@@ -62,9 +63,9 @@ func TestLeaderKilled(t *testing.T) {
 	}
 }
 
-// As long as the leader lives, broken connections depose it not, nor do refused ones that a minority sees, nor a silence that is
-// shorter than the fetch timeout. And what it appends goes on being committed.
-func TestLeaderLives(t *testing.T) {
+// A live leader keeps leading and committing through broken connections, refusals that a minority
+// sees, and pauses shorter than the fetch timeout.
+func TestLiveLeaderIsNotDeposed(t *testing.T) {
 	rounds := 0
 	for seed := range uint64(30) {
 		c, run := earlyCluster(t, seed, 3+int(seed%3)*2, 0)
@@ -117,8 +118,8 @@ func TestLeaderLives(t *testing.T) {
 	}
 }
 
-// A broker follows the new leader soon after its election, whether the old one is gone or only silent: it does not wait for one answer from
-// that one after the other.
+// A broker follows the new leader soon after the election, whether the old one is dead or frozen.
+// It does not wait for repeated timeouts from the old one.
 func TestObserverFindsLeader(t *testing.T) {
 	for _, way := range []struct {
 		name    string

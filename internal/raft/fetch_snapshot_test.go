@@ -8,7 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// A follower that has downloaded a snapshot which is not ahead of its log keeps the log and goes on.
+// A follower keeps its log, and continues to fetch, if a downloaded snapshot is not ahead of it.
 func TestDownloadedSnapshotIsNotAheadOfTheLog(t *testing.T) {
 	c, run := earlyCluster(t, 1, 1, 1)
 	leader, observer := c.peers[0], c.peers[1]

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// forgetful is a log that keeps only its last batch, for runs that are about memory.
+// forgetful is a log that keeps only its last batch, for tests of memory use.
 type forgetful struct{ *memorySegments }
 
 func (f forgetful) AppendAsLeader(b []byte, epoch int32) error {
@@ -14,13 +14,13 @@ func (f forgetful) AppendAsLeader(b []byte, epoch int32) error {
 	return err
 }
 
-// An idle single voter does nothing at all: no timer, no event. What is appended to it costs one event, one write and one
-// sync, and leaves nothing behind in memory.
+// An idle single voter has no timers and no events. An append costs one event, one write and one
+// sync, and leaves nothing in memory.
 func TestIdle(t *testing.T) {
 	w, n, cfg := standalone(t)
 	m := &memorySegments{}
 	q := mustOpen(t, n, cfg, forgetful{m})
-	l := &witness{node: 1}
+	l := &recorder{node: 1}
 	q.Register(l)
 	q.Start()
 	w.RunFor(time.Second)
@@ -30,7 +30,7 @@ func TestIdle(t *testing.T) {
 		t.Errorf("%d events in an idle day, the last of them:\n%v", got, w.LastEvents(5))
 	}
 
-	// A NoOp record every half a second, as the controller appends them, for a day.
+	// One NoOp record every half second for a day, as the controller appends them.
 	const appends = 2 * 24 * 3600
 	m.writes, m.syncs = 0, 0
 	before = w.Events()

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// While an observer copies a long log, its own high watermark says nothing of how far it has to go.
+// While an observer copies a long log, its own high watermark does not show how far behind it is.
 func TestCoversJoinWaitsForTheLeadersHighWatermark(t *testing.T) {
 	c, run := earlyCluster(t, 1, 1, 1)
 	leader, observer := c.peers[0].q, c.peers[1]

@@ -8,16 +8,16 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 )
 
-// slow is a listener that says when it is done with what it was given.
+// slow is a Paced listener.
 type slow struct {
-	witness
-	bytes int // since it was done last
+	recorder
+	bytes int // since it last caught up
 	most  int
 	next  func()
 }
 
 func (s *slow) HandleCommit(batches []Batch) {
-	s.witness.HandleCommit(batches)
+	s.recorder.HandleCommit(batches)
 	for _, b := range batches {
 		s.bytes += b.Bytes
 	}
@@ -26,9 +26,10 @@ func (s *slow) HandleCommit(batches []Batch) {
 
 func (s *slow) WorkedOff(fn func()) { s.next = fn }
 
-// A long log is handed over in pieces, each when the last one was worked off; what is committed meanwhile comes after it. Who is quick,
-// or wants to know only who leads, does not wait for those who are slow.
-func TestLongLogIsHandedOverInPieces(t *testing.T) {
+// A long log is delivered in chunks, each after the listener has processed the last, and later
+// commits follow in order. A slow listener does not delay a fast one, or one that only wants leader
+// changes.
+func TestLongLogIsDeliveredInChunks(t *testing.T) {
 	w, n, cfg := standalone(t)
 	m := &memorySegments{}
 	q := mustOpen(t, n, cfg, m)
@@ -45,7 +46,7 @@ func TestLongLogIsHandedOverInPieces(t *testing.T) {
 		w.RunFor(time.Millisecond)
 	}
 
-	waits, quick, leaders := &slow{}, &witness{}, &witness{}
+	waits, quick, leaders := &slow{}, &recorder{}, &recorder{}
 	q.Register(waits)
 	q.Register(quick)
 	q.Register(struct{ LeaderListener }{leaders})

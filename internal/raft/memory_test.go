@@ -8,14 +8,14 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// memorySegments is a log in memory: the obvious second version of what storage does, for traces.
+// memorySegments is a simple in-memory implementation of raftlog.Segments, for traces.
 type memorySegments struct {
 	start   int64
 	batches []record.Batch
 	synced  int // batches that a crash does not lose
 	syncs   int
 	writes  int
-	fail    error // what Flush says
+	fail    error // returned by Flush
 }
 
 func (m *memorySegments) StartOffset() int64 { return m.start }

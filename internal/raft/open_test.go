@@ -12,13 +12,13 @@ import (
 	"github.com/ottla-io/ottla/internal/raft/snapshot"
 )
 
-// filled is a standalone voter on the simulated disk whose log has many small segments; it was stopped in order.
+// filled returns a cleanly stopped standalone voter whose log has many small segments.
 func filled(t *testing.T, snapshotAt ...int64) (*sim.World, *sim.Node, Config) {
 	t.Helper()
 	w, n, cfg := standalone(t)
 	cfg.SegmentBytes, cfg.RetentionBytes, cfg.Retention = 300, -1, -1
 	var q *Quorum
-	l := &witness{node: 1}
+	l := &recorder{node: 1}
 	n.Do("start", func() {
 		var err error
 		if q, err = Open(n, cfg); err != nil {
@@ -65,7 +65,7 @@ func takeSnapshot(t *testing.T, w *sim.World, n *sim.Node, q *Quorum, id Snapsho
 	w.RunFor(5 * time.Millisecond)
 }
 
-// segmentsOf are the base names of the log's segments.
+// segmentsOf returns the base names of the log's segments.
 func segmentsOf(n *sim.Node, cfg Config) (names []string) {
 	for _, name := range n.Disk().Files() {
 		if base, ok := strings.CutSuffix(filepath.Base(name), ".log"); ok && filepath.Dir(name) == cfg.LogDir() {
@@ -75,7 +75,7 @@ func segmentsOf(n *sim.Node, cfg Config) (names []string) {
 	return names
 }
 
-// reopen gives the start and the end of the log in the next life, and its error.
+// reopen restarts the node, and returns its log's start and end offsets.
 func reopen(w *sim.World, n *sim.Node, cfg Config) (start, end int64, err error) {
 	n = n.Restart()
 	n.Do("open", func() {
@@ -88,8 +88,8 @@ func reopen(w *sim.World, n *sim.Node, cfg Config) (start, end int64, err error)
 	return start, end, err
 }
 
-// A crash may take files out of the middle of a log. What lies behind such a gap does not follow on what lies before it: above
-// the first snapshot the log ends there, below it the leftovers before it go.
+// A crash may lose segments in the middle of the log. If no snapshot covers the gap, the log ends
+// there; otherwise the segments before the gap are dropped.
 func TestMissingSegments(t *testing.T) {
 	w, n, cfg := filled(t)
 	all := segmentsOf(n, cfg)
@@ -129,7 +129,7 @@ func TestMissingSegmentsBelowSnapshot(t *testing.T) {
 	}
 }
 
-// The same while the older snapshot is still there: segments are deleted first.
+// The older snapshot may still exist, because segments are deleted first.
 func TestMissingSegmentsBelowLastSnapshot(t *testing.T) {
 	w, n, cfg := filled(t, 25)
 	all := segmentsOf(n, cfg)
@@ -150,7 +150,8 @@ func offsetOf(t *testing.T, base string) int64 {
 	return id.EndOffset
 }
 
-// A log that was cleaned begins at its first snapshot in the next life too, though its first segment begins earlier.
+// After retention, a restarted log starts at its first snapshot, although its first segment starts
+// earlier.
 func TestStartAfterCleaning(t *testing.T) {
 	w, n, cfg := filled(t, 20, 25)
 	if err := n.Disk().RemoveFile(snapshot.Path(cfg.LogDir(), snapshot.BootstrapID)); err != nil {
@@ -161,7 +162,7 @@ func TestStartAfterCleaning(t *testing.T) {
 	}
 }
 
-// A snapshot ahead of the log, as after it was fetched, replaces the log.
+// A snapshot that is ahead of the log, as after a download, replaces the log.
 func TestSnapshotAheadOfLog(t *testing.T) {
 	w, n, cfg := filled(t)
 	_, n2, _ := filled(t, 30)
@@ -180,7 +181,7 @@ func TestSnapshotAheadOfLog(t *testing.T) {
 	}
 }
 
-// What was to be written before a failed write is missing: such a snapshot never gets its name.
+// A snapshot with a failed write has a gap, and never gets its final name.
 func TestSnapshotAfterFailedWrite(t *testing.T) {
 	_, n, cfg := standalone(t)
 	sw, err := snapshot.Create(n.FS(), cfg.LogDir(), SnapshotID{EndOffset: 7, Epoch: 1}, snapshot.Header{}, snapshot.WriterOptions{Tag: "x", MaxBatchBytes: 100, Clock: func() int64 { return 1 }})

@@ -57,7 +57,7 @@ func readPlantedBugs(t *testing.T) []plantedBug {
 	return bugs
 }
 
-// plantedSources are the files of this package with all bugs in them, each waiting for its name.
+// plantedSources returns the patched files. Each bug in them is switched on by its name.
 func plantedSources(t *testing.T, bugs []plantedBug) map[string]string {
 	sources := map[string]string{}
 	for _, b := range bugs {
@@ -88,7 +88,7 @@ var plantedBugName = os.Getenv("OTTLA_PLANTED_BUG")
 func planted(name string) bool { return plantedBugName == name }
 `
 
-// buildPlanted compiles the tests of this package with the bugs in place of the files that ship, which stay as they are.
+// buildPlanted compiles this package's tests with the patched files as an overlay.
 func buildPlanted(t *testing.T, sources map[string]string) (binary string) {
 	dir := t.TempDir()
 	here, err := os.Getwd()
@@ -131,7 +131,7 @@ var plantBugs = flag.Bool("planted", false, "build and simulate the bugs of Test
 
 var failedSeed = regexp.MustCompile(`(?m)seed (\d+): (.*)$`)
 
-// The simulation finds every planted bug within its seeds, and nothing when none is asked for. To see one being found:
+// The simulation finds every planted bug within its seeds, and passes without one. To watch it:
 //
 //	go test ./internal/raft -run TestPlantedBugs/vote-not-synced -v -planted
 func TestPlantedBugs(t *testing.T) {
@@ -139,7 +139,7 @@ func TestPlantedBugs(t *testing.T) {
 	if len(bugs) < 12 {
 		t.Errorf("there are only %d bugs", len(bugs))
 	}
-	sources := plantedSources(t, bugs) // without -planted too: the bugs must still fit
+	sources := plantedSources(t, bugs) // even without -planted, the patches must still apply
 	if !*plantBugs || t.Failed() {
 		return
 	}

@@ -15,32 +15,34 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// checker knows every log of a cluster, because it stands between each quorum and its segments, and looks at every node
-// after every event. It keeps its own, naive account of what raft keeps: what is committed, who leads, which voters are in
-// force. The numbers are those of the project's list of invariants:
+// checker wraps every node's segments and inspects every node after every event. It keeps its own
+// naive account of what is committed, who leads and which voters are in force, and checks these
+// invariants:
 //
-//	I1 one leader per epoch; epoch and vote never go back, whatever crashes, and are on disk.
-//	I2 the leader of a new epoch has everything committed; same offset and epoch, same records.
-//	I3 what is below the high watermark is durable on a majority of the voters of now, and ends in a record of the leader's epoch.
-//	I4 nothing committed is ever truncated.
-//	I5 one voter changes at a time, after the change before it is committed; a truncated change leaves no trace.
+//	I1 Each epoch has one leader. Epoch and vote are on disk, and survive any crash.
+//	I2 A new leader has all committed records. Equal offset and epoch mean equal records.
+//	I3 Everything below the high watermark is durable on a majority of the current voters,
+//	   and ends in a record of the leader's epoch.
+//	I4 Committed records are never truncated.
+//	I5 One voter changes at a time, after the previous change is committed. A truncated
+//	   change leaves no trace.
 //
-// I6, that every node is told the same, is the ledger's.
+// The ledger checks I6: every listener receives the same records.
 type checker struct {
 	fail      func(format string, args ...any)
 	count     func(what string)
 	initial   *VoterSet // as formatted, or static
-	static    bool      // initial is in no log: who was in it has never been told that it is removed
+	static    bool      // initial is in no log, so a removed member cannot know it was one
 	written   map[batchKey]writtenBatch
 	committed []writtenBatch // without gaps from offset 0
 	leaders   map[int32]int32
-	newest    int32 // epoch that had a leader
+	newest    int32 // the latest epoch that had a leader
 	logs      map[int32]*watchedLog
-	lost      map[ReplicaKey]*watchedLog // with their disks; what they had acknowledged counts, as they never vote again
+	lost      map[ReplicaKey]*watchedLog // replicas that lost their disks; their acknowledgements still count
 
-	known map[ReplicaKey]int64 // the highest high watermark that each ever had
-	// former is what was committed when the majority was lost, and kept how much of that still is; -1: it was not lost. Only lost voters
-	// have logs that begin behind that.
+	known map[ReplicaKey]int64 // the highest high watermark of each replica
+	// former is what was committed when the majority was lost, and kept is how much of that
+	// survived, or -1 before such a loss. Only lost voters have logs that start above kept.
 	former []writtenBatch
 	kept   int64
 }
@@ -50,13 +52,13 @@ type batchKey struct {
 	epoch int32
 }
 
-// writtenBatch is a batch as far as it matters here. Two of the same base and epoch are the same if all of it agrees, prev
-// included: by induction everything before them agrees as well.
+// writtenBatch summarizes a batch. If two with the same base and epoch agree in all fields,
+// including prev, then by induction so do all batches before them.
 type writtenBatch struct {
 	batchKey
 	last     int64
 	crc      uint32
-	prev     int32     // epoch of the record before; unknownEpoch behind a snapshot
+	prev     int32     // the previous record's epoch; unknownEpoch after a snapshot
 	voters   *VoterSet // that this batch sets
 	votersAt int64
 }
@@ -67,7 +69,7 @@ func newChecker(initial *VoterSet, fail func(string, ...any), count func(string)
 	return &checker{fail: fail, count: count, initial: initial, written: map[batchKey]writtenBatch{}, leaders: map[int32]int32{}, logs: map[int32]*watchedLog{}, lost: map[ReplicaKey]*watchedLog{}, known: map[ReplicaKey]int64{}, kept: -1}
 }
 
-// end is the offset below which everything is committed.
+// end returns the offset below which everything is committed.
 func (c *checker) end() int64 {
 	if n := len(c.committed); n > 0 {
 		return c.committed[n-1].last + 1
@@ -75,7 +77,7 @@ func (c *checker) end() int64 {
 	return 0
 }
 
-// find gives the batch of a list that holds an offset.
+// find returns the batch that holds an offset.
 func find(list []writtenBatch, offset int64) (writtenBatch, bool) {
 	i := sort.Search(len(list), func(i int) bool { return list[i].last >= offset })
 	if i == len(list) || list[i].base > offset {
@@ -84,7 +86,7 @@ func find(list []writtenBatch, offset int64) (writtenBatch, bool) {
 	return list[i], true
 }
 
-// votersBelow is the last voter set of a list below an offset; nil if there is none.
+// votersBelow returns the last voter set below an offset, or nil.
 func votersBelow(list []writtenBatch, offset int64) (set *VoterSet, at int64) {
 	for i := len(list) - 1; i >= 0; i-- {
 		if list[i].voters != nil && list[i].votersAt < offset {
@@ -94,7 +96,7 @@ func votersBelow(list []writtenBatch, offset int64) (set *VoterSet, at int64) {
 	return nil, -1
 }
 
-// watchedLog is the log of one machine, through all its lives.
+// watchedLog is the log of one machine, across restarts.
 type watchedLog struct {
 	raftlog.Segments
 	c        *checker
@@ -107,10 +109,10 @@ type watchedLog struct {
 	leadsIn  int32 // the last epoch in which it was seen leading
 	base     *VoterSet
 	seen     watched
-	wasVoter bool // in this life, by a voter set that was committed
+	wasVoter bool // in a committed voter set, since the last restart
 }
 
-// watched is what makes looking again worth it.
+// watched is the state whose change triggers another check.
 type watched struct {
 	q          *Quorum
 	generation uint64
@@ -120,12 +122,12 @@ type watched struct {
 	changes    int
 }
 
-// watch is the log of a new life. What a machine finds when it starts is durable: opening syncs it.
+// watch wraps the log of a starting process. Its contents are durable, because opening syncs it.
 func (c *checker) watch(p *peer, s raftlog.Segments) raftlog.Segments {
 	old := c.logs[p.id]
 	w := &watchedLog{Segments: s, c: c, p: p, election: quorumstate.Initial, hw: -1, leadsIn: -1, base: c.initial}
 	if !p.voter && !c.static {
-		w.base = voterset.New() // it learns of them
+		w.base = voterset.New() // it learns the voters from the leader
 	}
 	if old != nil {
 		w.election, w.leadsIn, w.base = old.election, old.leadsIn, old.base
@@ -161,7 +163,8 @@ func (c *checker) watch(p *peer, s raftlog.Segments) raftlog.Segments {
 	return w
 }
 
-// recovered takes a log for all there is, after the majority was lost: nothing is missing in it that a survivor knew to be committed.
+// recovered makes a recovered log the new truth, and checks that it has every record that a
+// survivor knew to be committed.
 func (c *checker) recovered(w *watchedLog, survivors []*peer) {
 	n := 0
 	for n < len(c.committed) && w.has(c.committed[n]) {
@@ -186,7 +189,7 @@ func (w *watchedLog) end() int64 {
 	return w.start
 }
 
-// take adds a batch to the account: I2, log matching.
+// take adds a batch to the account, and checks I2.
 func (w *watchedLog) take(b record.Batch) writtenBatch {
 	e := writtenBatch{batchKey: batchKey{b.BaseOffset(), b.LeaderEpoch()}, last: b.LastOffset(), crc: b.CRC(), prev: unknownEpoch}
 	if n := len(w.batches); n > 0 {
@@ -218,7 +221,7 @@ func (w *watchedLog) take(b record.Batch) writtenBatch {
 	return e
 }
 
-// differences counts the replicas that are in one set only. A directory that is not known is any.
+// differences counts the replicas that are in only one set. An unknown directory matches any.
 func differences(a, b *VoterSet) int {
 	n := 0
 	for _, x := range [][2]*VoterSet{{a, b}, {b, a}} {
@@ -232,7 +235,7 @@ func differences(a, b *VoterSet) int {
 	return n
 }
 
-// voters are those in force at the end of this log, and the offset they are from.
+// voters returns the voter set at the end of this log, and its offset.
 func (w *watchedLog) voters() (*VoterSet, int64) {
 	if set, at := votersBelow(w.batches, math.MaxInt64); set != nil {
 		return set, at
@@ -271,7 +274,7 @@ func (w *watchedLog) AppendAsLeader(b []byte, epoch int32) error {
 	return nil
 }
 
-// AppendAsFollower notes the batches.
+// AppendAsFollower adds the batches to the account.
 func (w *watchedLog) AppendAsFollower(b []byte) error {
 	if err := w.Segments.AppendAsFollower(b); err != nil {
 		return err
@@ -314,7 +317,7 @@ func (w *watchedLog) TruncateTo(offset int64) error {
 	return w.Segments.TruncateTo(offset)
 }
 
-// TruncateFullyAndStartAt checks I4: a snapshot that replaces a log ends in what is committed.
+// TruncateFullyAndStartAt checks I4: a snapshot that replaces a log must end in committed records.
 func (w *watchedLog) TruncateFullyAndStartAt(offset int64) error {
 	w.c.count("log replaced by a snapshot")
 	if offset > w.c.end() || offset < w.hw {
@@ -327,10 +330,10 @@ func (w *watchedLog) TruncateFullyAndStartAt(offset int64) error {
 	return nil
 }
 
-// AdvanceStart forgets what was cleaned.
+// AdvanceStart drops the deleted batches from the account.
 func (w *watchedLog) AdvanceStart(offset int64) error {
 	w.c.count("log cleaned")
-	comesBack := w.c.kept >= 0 && offset <= w.c.known[w.p.cfg.key()] // of the lost majority, with a snapshot of what was committed then
+	comesBack := w.c.kept >= 0 && offset <= w.c.known[w.p.cfg.key()] // a lost voter with an old snapshot
 	if offset > w.c.end() && !comesBack {
 		w.c.fail("I4: %s cleans up to offset %d, of which %d are committed", w.p.name, offset, w.c.end())
 	}
@@ -353,9 +356,9 @@ func (w *watchedLog) holds(e writtenBatch) bool {
 	return ok && mine.batchKey == e.batchKey && w.durable > e.last
 }
 
-// look is what happens after every event, for every node. A node that died in the middle of it has shown what it did until
-// then to others.
-func (c *checker) look(p *peer) {
+// inspect checks a node after every event. That includes a node that died during the event, because
+// others may have seen its earlier effects.
+func (c *checker) inspect(p *peer) {
 	w := c.logs[p.id]
 	if w == nil || p.q == nil || !p.q.started {
 		return
@@ -421,7 +424,7 @@ func (c *checker) lookAtElection(w *watchedLog, now quorumstate.Election) {
 	}
 }
 
-// has is holds, synced or not.
+// has is like holds, but the batch need not be synced.
 func (w *watchedLog) has(e writtenBatch) bool {
 	mine, ok := find(w.batches, e.base)
 	return e.last < w.start || ok && mine.batchKey == e.batchKey
@@ -466,7 +469,7 @@ func (c *checker) lookAtMajority(w *watchedLog, voters *VoterSet, last writtenBa
 	}
 }
 
-// sent checks that a voter that was removed does not ask to be one again.
+// sent checks that a removed voter does not ask to rejoin.
 func (c *checker) sent(p *peer, req protocol.Request) {
 	r, ok := req.(*protocol.AddRaftVoterRequest)
 	if !ok {
@@ -478,7 +481,7 @@ func (c *checker) sent(p *peer, req protocol.Request) {
 	}
 }
 
-// forget is a machine that lost its disk: another replica from now on.
+// forget records that a machine lost its disk, and is a new replica from now on.
 func (c *checker) forget(p *peer) {
 	c.lost[p.cfg.key()] = c.logs[p.id]
 	c.logs[p.id] = &watchedLog{c: c, p: p, election: quorumstate.Initial, hw: -1, leadsIn: -1, base: voterset.New()}

@@ -7,8 +7,8 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
-// describeFrame tells what a request is, for the trace of a seed that is looked at alone. Answers begin with a small number, which no
-// key of a request here looks like; they stay what they are.
+// describeFrame names a request for the trace of a single seed. Responses start with a small
+// correlation id that matches no API key here, so they stay undecoded.
 func describeFrame(frame []byte) string {
 	const other = "answer"
 	if len(frame) < 8 || frame[0] != 0 || frame[1] == 0 {

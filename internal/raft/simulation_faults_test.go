@@ -8,7 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// breakDisk lets a disk give errors from now on, of some kinds, or fill up.
+// breakDisk makes a disk return some kinds of errors, or fill up.
 func (s *simulation) breakDisk(p *peer) {
 	r, f := s.world.Disks, p.node.Disk().Faults()
 	some := func(share float64) float64 {
@@ -27,8 +27,8 @@ func (s *simulation) breakDisk(p *peer) {
 	p.node.Disk().SetFaults(f)
 }
 
-// damage spoils a small file of a machine that is down: one that the log can make again. What cannot be made again, quorum-state and
-// the snapshots, is not touched: without them a node must not vote.
+// damage corrupts a rebuildable file of a stopped machine. It spares quorum-state and the
+// snapshots, without which a node must not vote.
 func (s *simulation) damage(p *peer) {
 	r := s.world.Disks
 	var names []string
@@ -63,8 +63,8 @@ func (s *simulation) damage(p *peer) {
 	s.world.Count("file " + what)
 }
 
-// cutSomething cuts links in every shape: one direction, one machine, halves, and a machine that sees all while the others do not
-// see each other.
+// cutSomething partitions the network: one direction, one machine, two halves, or a star around one
+// machine.
 func (s *simulation) cutSomething() {
 	w, r := s.world, s.world.Crashes
 	if r.Chance(s.faults.cut) {
@@ -116,8 +116,8 @@ func (s *simulation) cutSomething() {
 	w.Partition(groups...)
 }
 
-// breakFetch ends the connection of a request for a part of a snapshot, or the process that it goes to when the others have newer
-// snapshots: then the next leader has another one to give.
+// breakFetch interrupts a snapshot download. It resets the connection, or kills the leader if the
+// others have newer snapshots, so that the next leader offers a different one.
 func (s *simulation) breakFetch(from *peer, to destination) {
 	host, _, _ := strings.Cut(to.address, ":")
 	kill := s.world.Crashes.Chance(0.5)
@@ -135,8 +135,7 @@ func (s *simulation) breakFetch(from *peer, to destination) {
 	})
 }
 
-// repeatLater sends some requests a second time, perhaps much later: the network has kept a copy, or a former connection still
-// delivers.
+// repeatLater duplicates some requests after a delay, as an old connection might.
 func (s *simulation) repeatLater(from *peer, to destination, req protocol.Request) {
 	if !s.world.Net.Chance(s.faults.stale) {
 		return

@@ -7,8 +7,8 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 )
 
-// ledger is what the whole quorum must agree on: every committed value, by offset. It is filled by whoever hands a batch
-// to its listener first; all others, and all later lives, must be told the same.
+// ledger holds every committed value by offset. The first listener to receive a batch fills it in,
+// and all others, also after restarts, must receive the same.
 type ledger struct {
 	entries []ledgerEntry // by offset
 	leaders map[int32]int32
@@ -19,7 +19,7 @@ type ledger struct {
 type ledgerEntry struct {
 	epoch int32
 	value int64
-	sum   uint64 // of everything up to here
+	sum   uint64 // of all values up to here
 	known bool
 }
 
@@ -33,7 +33,7 @@ func mix(sum uint64, value int64) uint64 {
 	return h.Sum64()
 }
 
-// leads notes who leads an epoch: one node only.
+// leads records an epoch's leader, and checks that it is the only one.
 func (l *ledger) leads(p *peer) {
 	e := p.q.election.Epoch
 	if other, ok := l.leaders[e]; ok && other != p.id {
@@ -42,7 +42,7 @@ func (l *ledger) leads(p *peer) {
 	l.leaders[e] = p.id
 }
 
-// votes notes who got a vote: one candidate per voter and epoch, whatever crashed in between.
+// votes records a vote, and checks that a voter has one per epoch, even across crashes.
 func (l *ledger) votes(voter string, epoch, candidate int32) {
 	key := fmt.Sprint(voter, " ", epoch)
 	if other, ok := l.voted[key]; ok && other != candidate {
@@ -51,7 +51,7 @@ func (l *ledger) votes(voter string, epoch, candidate int32) {
 	l.voted[key] = candidate
 }
 
-// sumBelow is the sum of everything below an offset.
+// sumBelow returns the sum of all values below an offset.
 func (l *ledger) sumBelow(offset int64) uint64 {
 	if offset == 0 {
 		return 0
@@ -59,7 +59,7 @@ func (l *ledger) sumBelow(offset int64) uint64 {
 	return l.entries[offset-1].sum
 }
 
-// reader is a listener that keeps the state of one life: how far it was told, and the sum of what.
+// reader is one process's listener. It tracks its position and the sum of the values so far.
 type reader struct {
 	p     *peer
 	l     *ledger
@@ -77,7 +77,7 @@ func (r *reader) HandleLoadBootstrap([]metadata.Versioned) {
 
 func (r *reader) HandleCommit(batches []Batch) {
 	if r.p.fault != nil {
-		return // its disk broke in this very event
+		return // its disk broke during this event
 	}
 	for _, b := range batches {
 		if b.BaseOffset != r.next {

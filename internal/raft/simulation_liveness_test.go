@@ -7,7 +7,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env/sim"
 )
 
-// loseLeader cuts the leader off from everybody: the others must elect another and go on. It comes back later.
+// loseLeader isolates the leader. The others must elect a new one and continue, and it rejoins
+// later.
 func (s *simulation) loseLeader() {
 	old := s.leader()
 	for _, p := range s.peers {
@@ -26,7 +27,8 @@ func (s *simulation) loseLeader() {
 	s.world.HealAll()
 }
 
-// settle ends all faults; then there must be a leader, it must be able to commit, and all that live must come to the same state.
+// settle ends all faults. A leader must then emerge and commit, and all running nodes must
+// converge.
 func (s *simulation) settle() {
 	s.world.SetNetworkFaults(sim.NetworkFaults{})
 	s.faults.stale, s.faults.fetch = 0, 0
@@ -55,7 +57,7 @@ func (s *simulation) settle() {
 		return true
 	}
 	agree := false
-	for range 6 { // a leader may leave with what it was given: one that was removed, or resigns late
+	for range 6 { // a leader that was removed, or resigns late, may lose an append
 		if p := s.leader(); p != nil {
 			if s.strayed(p) {
 				p.q.Resign(p.q.election.Epoch)
@@ -80,7 +82,7 @@ func (s *simulation) settle() {
 	}
 }
 
-// settleVoters lets those that moved tell where they are, and those join that do so by themselves.
+// settleVoters waits for moved voters to report their endpoints, and for auto-join to finish.
 func (s *simulation) settleVoters() {
 	missing := func() *peer {
 		p := s.leader()
@@ -115,8 +117,9 @@ func (s *simulation) settleVoters() {
 	}
 }
 
-// strayed reports whether an observer is in a later epoch than the leader: it heard of it from a candidate that then died. As with
-// Kafka, fetches of a later epoch move nobody, and so it waits for the next election, which need not come by itself.
+// strayed reports whether an observer is in a later epoch than the leader, which it learned from a
+// candidate that then died. As in Kafka, its fetches do not depose the leader, so it is stuck until
+// the next election, which may never come.
 func (s *simulation) strayed(leader *peer) bool {
 	for _, p := range s.living {
 		if p.q != nil && p.q.election.Epoch > leader.q.election.Epoch && !p.q.isVoter() {
@@ -127,7 +130,7 @@ func (s *simulation) strayed(leader *peer) bool {
 	return false
 }
 
-// returnOne cuts one voter off and lets it come back: a healthy leader goes on leading (KIP-996).
+// returnOne isolates one voter and reconnects it. The healthy leader must stay (KIP-996).
 func (s *simulation) returnOne() {
 	l := s.leader()
 	before := l.q.election.Epoch
@@ -151,7 +154,7 @@ func (s *simulation) returnOne() {
 	}
 }
 
-// stuck fails with what every node believes.
+// stuck fails the test, and prints every node's state.
 func (s *simulation) stuck(what string) {
 	text := what
 	for _, p := range s.peers {
@@ -165,7 +168,7 @@ func (s *simulation) stuck(what string) {
 	s.l.fail("I17: %s; %d offsets are committed", text, len(s.l.entries))
 }
 
-// shutdown ends all nodes in order, one after the other; each must come to its end.
+// shutdown stops all nodes cleanly, one by one. Each shutdown must complete.
 func (s *simulation) shutdown() {
 	for _, p := range append(s.living[1:len(s.living):len(s.living)], s.living[0]) {
 		gone := false

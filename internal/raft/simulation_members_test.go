@@ -11,7 +11,8 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// changeVoters asks for a voter to be added or removed, the leader included, mostly the leader and sometimes two at once.
+// changeVoters requests the addition or removal of any voter. It usually asks the leader, and
+// sometimes sends two requests at once.
 func (s *simulation) changeVoters() {
 	w := s.world.Workload
 	for range 1 + w.IntN(2) {
@@ -32,7 +33,7 @@ func (s *simulation) changeVoters() {
 	}
 }
 
-// replace brings a machine back that has lost its disk: its former replica leaves the voters, then the new one joins.
+// replace readmits a machine that lost its disk: its old replica is removed, and the new one added.
 func (s *simulation) replace(at *peer) {
 	switch v := at.q.Voters().Get(s.wiped.id); {
 	case v == nil:
@@ -45,20 +46,20 @@ func (s *simulation) replace(at *peer) {
 	}
 }
 
-// askedChange is a request to change the voters. A machine that stands still works it off when it goes on.
-type askedChange struct {
+// requestedChange is a request to change the voters. A frozen machine handles it when it thaws.
+type requestedChange struct {
 	at       *peer
-	q        *Quorum // of that life
+	q        *Quorum // the process that received it
 	answered bool
 }
 
-// changing reports whether a change of the voters may still come about that was asked for.
+// changing reports whether a requested change may still take effect.
 func (s *simulation) changing() bool {
-	return slices.ContainsFunc(s.changes, func(c *askedChange) bool { return !c.answered && c.at.q == c.q && c.at.node.Alive() })
+	return slices.ContainsFunc(s.changes, func(c *requestedChange) bool { return !c.answered && c.at.q == c.q && c.at.node.Alive() })
 }
 
-func (s *simulation) ask(at *peer) *askedChange {
-	c := &askedChange{at: at, q: at.q}
+func (s *simulation) ask(at *peer) *requestedChange {
+	c := &requestedChange{at: at, q: at.q}
 	s.changes = append(s.changes, c)
 	return c
 }
@@ -89,7 +90,7 @@ func (s *simulation) removeVoter(at *peer, k ReplicaKey) {
 	})
 }
 
-func (s *simulation) changeAnswered(c *askedChange, what string, code int16) {
+func (s *simulation) changeAnswered(c *requestedChange, what string, code int16) {
 	c.answered = true
 	if code == 0 {
 		s.world.Count("voter " + what + " acknowledged")
@@ -98,8 +99,8 @@ func (s *simulation) changeAnswered(c *askedChange, what string, code int16) {
 	}
 }
 
-// wipe takes a machine's disk away; it comes back with an empty one, the same id and another directory id. Of four voters and more
-// one may go, whatever change is under way: a majority is left.
+// wipe gives a machine an empty disk, with the same node id and a new directory id. With four or
+// more voters, a majority remains whatever change is pending.
 func (s *simulation) wipe(p *peer) {
 	if !s.dynamic() || s.moved != nil || s.wiped != nil || !p.cfg.Voter || len(s.check.logs) < len(s.peers) {
 		return
@@ -110,7 +111,7 @@ func (s *simulation) wipe(p *peer) {
 	s.world.Count("disk lost")
 	p.crash()
 	s.check.forget(p)
-	p.node.Disk().SetFaults(withoutErrors(p.node.Disk().Faults())) // those were the old disk's
+	p.node.Disk().SetFaults(withoutErrors(p.node.Disk().Faults())) // the errors belonged to the old disk
 	for _, name := range p.node.Disk().Files() {
 		if err := p.node.Disk().RemoveFile(name); err != nil {
 			s.fail("%s: lose %s: %v", p.name, name, err)
@@ -119,13 +120,14 @@ func (s *simulation) wipe(p *peer) {
 	p.node = p.node.Restart()
 	p.mem = &memorySegments{}
 	p.cfg.DirectoryID[1]++
-	p.cfg.StaticVoters = nil // or it would vote a second time where it is a voter
+	p.cfg.StaticVoters = nil // as a static voter it could vote twice in an epoch
 	s.format(p, nil)
 	p.node.Crash()
 	s.wiped = p
 }
 
-// allSetsHave reports whether every voter set that is in force in any log has at least n voters, all with their directories.
+// allSetsHave reports whether every voter set in force in any log has at least n voters, all with
+// directory ids.
 func (s *simulation) allSetsHave(n int) bool {
 	for _, w := range s.check.logs {
 		set, _ := w.voters()
@@ -136,7 +138,7 @@ func (s *simulation) allSetsHave(n int) bool {
 	return true
 }
 
-// dynamic reports whether the voter set is in the log, for good.
+// dynamic reports whether a committed record holds the voter set.
 func (s *simulation) dynamic() bool {
 	set, _ := votersBelow(s.check.committed, math.MaxInt64)
 	return s.kraft > 0 || set != nil
@@ -162,8 +164,8 @@ func (s *simulation) upgrade() {
 	})
 }
 
-// move has a machine that is down listen elsewhere from its next start. One at a time, and only where the others are a majority
-// without it: nobody finds it before it has told the leader.
+// move changes a stopped machine's endpoint. It is unreachable until it has told the leader, so
+// only one moves at a time, and only if the others are a majority.
 func (s *simulation) move(p *peer) {
 	if !s.dynamic() || s.moved != nil || s.wiped != nil || !p.cfg.Voter || !s.allSetsHave(3) {
 		return
@@ -173,8 +175,9 @@ func (s *simulation) move(p *peer) {
 	s.moved = p
 }
 
-// listensWhereSaid reports whether the committed voters have a machine where it is, or not at all.
-func (s *simulation) listensWhereSaid(p *peer) bool {
+// listensAsCommitted reports whether the committed voter set has the machine's current endpoint, or
+// lacks the machine.
+func (s *simulation) listensAsCommitted(p *peer) bool {
 	set, _ := votersBelow(s.check.committed, math.MaxInt64)
 	if set == nil {
 		return false
@@ -183,8 +186,9 @@ func (s *simulation) listensWhereSaid(p *peer) bool {
 	return v == nil || v.Endpoints[0] == p.cfg.Listeners[0]
 }
 
-// survivors chooses who comes back after the faults: usually everybody, sometimes only a majority of every voter set that may be in
-// force, and the others stay dead for good. While a change of the voters is under way nobody knows what will be a majority.
+// survivors chooses the machines that return after the faults: usually all, sometimes only a
+// majority of every voter set that may be in force. While a voter change is pending the majority is
+// unknown, so all return.
 func (s *simulation) survivors() []*peer {
 	all := append([]*peer(nil), s.peers...)
 	w := s.world.Workload
@@ -204,7 +208,7 @@ func (s *simulation) survivors() []*peer {
 	return all
 }
 
-// enough reports whether these are a majority of every voter set that any log says is in force.
+// enough reports whether living is a majority of every voter set in force in any log.
 func (s *simulation) enough(living []*peer) bool {
 	for _, l := range s.check.logs {
 		set, _ := l.voters()
@@ -221,7 +225,7 @@ func (s *simulation) enough(living []*peer) bool {
 	return true
 }
 
-// withoutErrors is a disk that does what it is told.
+// withoutErrors returns f without I/O errors.
 func withoutErrors(f sim.DiskFaults) sim.DiskFaults {
 	return sim.DiskFaults{Torn: f.Torn, Garbled: f.Garbled}
 }

@@ -12,21 +12,22 @@ import (
 	"github.com/ottla-io/ottla/internal/raft/recovery"
 )
 
-// recover ends everything, takes the majority of the voters away, lets one node go on from what is left, and then brings the lost
-// ones back all the same, one after the other. It reports false, and has only restarted the machines, if no majority could be lost.
+// recover stops all nodes, loses a majority of the voters and recovers the quorum on one survivor.
+// It then brings the lost voters back one by one. If no majority could be lost, it only restarts
+// the machines and returns false.
 func (s *simulation) recover() bool {
 	w := s.world
 	w.SetNetworkFaults(sim.NetworkFaults{})
 	s.faults.stale = 0
 	w.HealAll()
-	remains := make([]*recovery.Survivor, len(s.peers))
+	survivors := make([]*recovery.Survivor, len(s.peers))
 	for i, p := range s.peers {
 		if w.Crashes.Chance(0.5) {
 			p.crash()
 		}
 		p.node, p.q, p.fault = p.node.Restart(), nil, nil
 		p.node.Disk().SetFaults(withoutErrors(p.node.Disk().Faults()))
-		remains[i] = s.remains(p)
+		survivors[i] = s.survivor(p)
 	}
 	order := make([]int, len(s.peers))
 	for i := range order {
@@ -34,8 +35,8 @@ func (s *simulation) recover() bool {
 		order[i], order[at] = order[at], i
 	}
 	for n := 1 + w.Workload.IntN(len(s.peers)); n > 0; n-- { // not a majority
-		if plan, living := s.plan(remains, order[:n]); plan != nil {
-			s.goOn(plan, living)
+		if plan, living := s.plan(survivors, order[:n]); plan != nil {
+			s.runRecovery(plan, living)
 			return true
 		}
 	}
@@ -46,8 +47,9 @@ func (s *simulation) recover() bool {
 	return false
 }
 
-// plan chooses the first controller among some machines to go on; nil if they can elect a leader, or there is none.
-func (s *simulation) plan(remains []*recovery.Survivor, order []int) (*recovery.Plan, []*peer) {
+// plan plans the recovery on the first controller among the survivors. It returns nil if they are a
+// majority or include no controller.
+func (s *simulation) plan(survivors []*recovery.Survivor, order []int) (*recovery.Plan, []*peer) {
 	first := slices.IndexFunc(order, func(i int) bool { return s.peers[i].cfg.Voter })
 	if first < 0 {
 		return nil, nil
@@ -56,18 +58,18 @@ func (s *simulation) plan(remains []*recovery.Survivor, order []int) (*recovery.
 	living := []*peer{s.peers[order[first]]}
 	for at, i := range order {
 		if at != first {
-			others, living = append(others, remains[i]), append(living, s.peers[i])
+			others, living = append(others, survivors[i]), append(living, s.peers[i])
 		}
 	}
-	plan, err := recovery.NewPlan(remains[order[first]], others, living[0].cfg.Listeners)
+	plan, err := recovery.NewPlan(survivors[order[first]], others, living[0].cfg.Listeners)
 	if majority := new(recovery.MajorityError); err != nil && !errors.As(err, &majority) && !strings.Contains(err.Error(), "holds a metadata record") {
 		s.fail("plan of a recovery: %v", err)
 	}
 	return plan, living
 }
 
-// goOn recovers the quorum with the first of the living.
-func (s *simulation) goOn(plan *recovery.Plan, living []*peer) {
+// runRecovery recovers the quorum on the first survivor.
+func (s *simulation) runRecovery(plan *recovery.Plan, living []*peer) {
 	p := living[0]
 	s.world.Count("quorum recovered")
 	if plan.Longest != plan.Node {
@@ -107,11 +109,12 @@ func (s *simulation) goOn(plan *recovery.Plan, living []*peer) {
 	}
 }
 
-// comeBack starts a machine of the former majority; kept is what had been committed and still is. It follows, or it stops because it knows more to be committed than is left.
+// comeBack starts a lost voter. kept is the end of the committed records that survived. The voter
+// must follow, or stop because it knows of committed records beyond kept.
 func (s *simulation) comeBack(o *peer, kept int64) {
-	left := s.remains(o)
+	left := s.survivor(o)
 	if left.Voters.IsOnly(o.cfg.key()) {
-		return // it needs nobody else to lead, and must be formatted
+		return // a sole voter would lead a second quorum, so it must be formatted
 	}
 	s.world.Count("lost voter comes back")
 	o.start()
@@ -119,7 +122,7 @@ func (s *simulation) comeBack(o *peer, kept int64) {
 		r := s.readers[o.id]
 		return o.q != nil && r != nil && r.p == o && r.next == int64(len(s.l.entries)) && o.q.LogEndOffset() == r.next
 	}
-	s.forgiven = o
+	s.mayStop = o
 	if s.run(30*time.Second, func() bool { return follows() || o.fault != nil }); o.fault == nil && follows() {
 		s.living = append(s.living, o)
 		return

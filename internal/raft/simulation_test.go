@@ -20,29 +20,31 @@ import (
 // simulation is a cluster with a workload, faults and the ledger.
 type simulation struct {
 	*cluster
-	broken  string // the first invariant that was
+	broken  string // the first violated invariant
 	l       *ledger
 	readers map[int32]*reader
 	value   int64
 	faults  simFaults
 	check   *checker
 	wiped   *peer          // lost its disk and was not replaced yet; or nil
-	moved   *peer          // listens elsewhere, and the voter set does not say so yet; or nil
-	changes []*askedChange // that were asked for
-	living  []*peer        // those that come back when the faults end
-	// forgiven may stop, for it knows of more that was committed than there is after a recovery; or nil.
-	forgiven *peer
+	moved   *peer          // has a new endpoint that the voter set lacks; or nil
+	changes []*requestedChange // requested so far
+	living  []*peer        // the machines that return when the faults end
+	// mayStop is a peer that may stop because a recovery lost records that it knows to be
+	// committed.
+	mayStop *peer
 	long     bool // hours instead of seconds
-	// interrupted is the last request for a part of a snapshot that got no answer; nil when its sender has gone on.
+	// interrupted is the last FetchSnapshot that got no response, until its sender continues.
 	interrupted *protocol.FetchSnapshotRequest
 }
 
-// simFaults are chances per step of about 100 ms, stale per request, and fetch per part of a snapshot.
+// simFaults holds probabilities per step of about 100 ms. stale is per request, and fetch is per
+// snapshot chunk.
 type simFaults struct {
 	fetch, crash, kill, crashAfter, cut, partition, freeze, snapshot, resign, shutdown, clock, drift, disk, members, move, upgrade, wipe, stale, damage float64
 }
 
-// build makes the world of a seed and starts its machines.
+// build creates a seed's world and starts its machines.
 func (s *simulation) build(seed uint64, voters, observers, standbys int, onDisk bool) {
 	o := sim.Options{TraceLength: *traceLength}
 	if *seedCount == 1 {
@@ -74,7 +76,7 @@ func (s *simulation) build(seed uint64, voters, observers, standbys int, onDisk 
 				c.Bootstrap = append(c.Bootstrap, p.cfg.Listeners[0].Address())
 			}
 		}
-		if small { // what fits into one answer elsewhere takes several
+		if small { // so that transfers take several responses
 			c.MaxBatchBytes, c.FetchMaxBytes, c.FetchSnapshotMaxBytes, c.SegmentBytes = 1_000, 200, 700, 1_500
 		}
 	}
@@ -124,12 +126,12 @@ func (s *simulation) build(seed uint64, voters, observers, standbys int, onDisk 
 	}
 }
 
-// run lets time pass and looks at every node before each event.
+// run advances time, and checks every node before each event.
 func (s *simulation) run(d time.Duration, until func() bool) bool {
 	return s.world.RunUntil(d, func() bool {
 		for _, p := range s.peers {
-			s.check.look(p)
-			if s.moved == p && s.listensWhereSaid(p) {
+			s.check.inspect(p)
+			if s.moved == p && s.listensAsCommitted(p) {
 				s.world.Count("moved voter is known")
 				s.moved = nil
 			}
@@ -138,7 +140,7 @@ func (s *simulation) run(d time.Duration, until func() bool) bool {
 			}
 			if p.fault != nil && p.node.Alive() {
 				s.world.Count("fault")
-				if !p.badDisk && p != s.forgiven {
+				if !p.badDisk && p != s.mayStop {
 					s.l.fail("%s: fault without a broken disk: %v", p.name, p.fault)
 				}
 				p.crash()
@@ -148,7 +150,7 @@ func (s *simulation) run(d time.Duration, until func() bool) bool {
 	})
 }
 
-// step is some work and some trouble.
+// step adds some work and some faults.
 func (s *simulation) step() {
 	w := s.world
 	p := s.peers[w.Workload.IntN(len(s.peers))]
@@ -211,7 +213,8 @@ func (s *simulation) step() {
 	s.run(s.pause(), nil)
 }
 
-// pause is the time until something happens again. In a long life it is a while now and then, and mostly things are in order before.
+// pause returns the time until the next step. A long run has occasional quiet periods, usually
+// after a repair.
 func (s *simulation) pause() time.Duration {
 	r := s.world.Workload
 	if !s.long || !r.Chance(0.4) {
@@ -224,7 +227,7 @@ func (s *simulation) pause() time.Duration {
 	return r.Between(0, 20*time.Minute)
 }
 
-// mend is somebody who looks after the cluster: links are whole, and what was down runs.
+// mend heals all links and restarts all stopped machines.
 func (s *simulation) mend() {
 	s.world.HealAll()
 	for _, p := range s.peers {
@@ -248,7 +251,7 @@ func (s *simulation) append(p *peer) {
 	})
 }
 
-// snapshot writes one of what a node was told.
+// snapshot writes a snapshot of what a node's listener has received.
 func (s *simulation) snapshot(p *peer) {
 	q, r := p.q, s.readers[p.id]
 	if q == nil || r == nil || r.next == 0 {
@@ -280,7 +283,8 @@ var (
 	longLives   = flag.Bool("long", false, "simulate lives of hours, with quiet times between the faults")
 )
 
-// mustHappen is what a run of some hundred seeds shows, or the simulation does not do its work.
+// mustHappen lists the situations that a few hundred seeds must reach for the simulation to be
+// useful.
 var mustHappen = []string{
 	"crash", "kill", "freeze", "link cut", "leader cut off", "halves", "one sees all", "clock step", "clock drift", "disk goes bad", "disk nearly full",
 	"fault", "disk lost", "machine replaced", "stays dead", "resigned", "shut down in order", "request sent again later", "frame late", "frame lost and sent again",
@@ -292,16 +296,16 @@ var mustHappen = []string{
 	"voter listens elsewhere", "moved voter is known", "kraft.version upgrade", "kraft.version upgraded", "controller joins by itself", "removed voter stays away",
 }
 
-// Quorums on simulated machines, with everything that can go wrong short of a lying disk: see checker for what must hold at every
-// moment, and settle for what must be when the faults end.
+// TestSimulation runs quorums on simulated machines, with every fault except a disk that lies about
+// fsync. checker has the safety properties, and settle the liveness properties.
 //
-// A long run, which says how much of a cluster's life it saw. In the first the next fault is always near; in the second there are also
-// quiet times of minutes, and a seed lasts for hours:
+// These long runs report how much simulated time they covered. In the first, faults are frequent.
+// The second adds quiet periods of minutes, and each seed lasts for hours:
 //
 //	go test ./internal/raft -run 'TestSimulation$' -v -seed 1000 -seeds 100000 -timeout 0
 //	go test ./internal/raft -run 'TestSimulation$' -v -seed 1000 -seeds 1000 -long -timeout 0
 //
-// A seed that fails fails again with -seed N -seeds 1, and then the trace tells the requests; -events N shows more of it.
+// To replay a failure with its requests, use -seed N -seeds 1. -events N shows more of the trace.
 func TestSimulation(t *testing.T) {
 	first, seeds := *firstSeed, *seedCount
 	if testing.Short() {
@@ -328,21 +332,21 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// seedSum is what came of many seeds.
+// seedSum aggregates the results of many seeds.
 type seedSum struct {
-	seeds     int // how many were played
+	seeds     int // how many ran
 	counts    map[string]int
 	simulated time.Duration
 	failed    *seedFailure // of the first seed that failed; nil if none did
 }
 
-// seedFailure is a broken invariant, and how it came to it.
+// seedFailure is a violated invariant and the events before it.
 type seedFailure struct {
 	seed uint64
 	text string
 }
 
-// runSeeds runs seeds side by side, in order, until one fails; those before it are run to their end.
+// runSeeds runs seeds in parallel until one fails. All lower seeds still run to completion.
 func runSeeds(first, seeds uint64) seedSum {
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // a world is small: its garbage can wait
 	began := time.Now()
@@ -383,9 +387,9 @@ func runSeeds(first, seeds uint64) seedSum {
 	return sum
 }
 
-// Seeds that have found something, in the simulation of their time: a node that is a voter for the others only and clings to a dead
-// leader; an observer ahead of its leader's epoch; an observer whose leader died in the middle of a snapshot; one of a lost majority that comes
-// back and cleans its log up to a snapshot.
+// These seeds once found bugs: a node that only the others count as a voter stays with a dead
+// leader; an observer is ahead of its leader's epoch; an observer's leader dies during a snapshot
+// download; a lost voter returns and applies retention up to a snapshot.
 func TestSimulationFormerFindings(t *testing.T) {
 	for _, seed := range []uint64{3056, 20652, 20839, 10302} {
 		if r := runSimulation(seed); r.failed != nil {
@@ -394,7 +398,7 @@ func TestSimulationFormerFindings(t *testing.T) {
 	}
 }
 
-// One seed is one history, to the byte.
+// A seed always produces the same history.
 func TestSimulationRepeats(t *testing.T) {
 	for seed := range uint64(16) {
 		a, b := runSimulation(seed), runSimulation(seed)
@@ -407,7 +411,7 @@ func TestSimulationRepeats(t *testing.T) {
 	}
 }
 
-// swarm turns most faults off, and some of the rest far up: rare pairs meet.
+// swarm turns most faults off and some of the rest far up, so that rare combinations occur.
 func (s *simulation) swarm() {
 	r := s.world.Workload
 	maybe := func(p float64) float64 {
@@ -430,7 +434,7 @@ func (s *simulation) swarm() {
 	}
 }
 
-// seedResult is what came of one seed.
+// seedResult is the outcome of one seed.
 type seedResult struct {
 	counts    map[string]int
 	simulated time.Duration
@@ -474,10 +478,10 @@ func (s *simulation) result() seedResult {
 	return r
 }
 
-// failure tells what a seed ended with: the invariant and the events before it, or a panic of the code under test.
+// failure describes how a seed failed: a violated invariant with the preceding events, or a panic.
 func (s *simulation) failure(seed uint64, p any) *seedFailure {
 	var b strings.Builder
-	if s.broken == "" { // the world has told its last events
+	if s.broken == "" { // the world has already printed its last events
 		fmt.Fprintf(&b, "%v\n%s\n", p, debug.Stack())
 		s.broken = "panic"
 	} else if s.cluster != nil {

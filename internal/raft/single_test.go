@@ -17,22 +17,22 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// witness writes down what a listener is told.
-type witness struct {
+// recorder records the calls that a listener receives.
+type recorder struct {
 	lines   []string
 	onOwn   func(LeaderAndEpoch)
 	node    int32
 	records int
 }
 
-func (w *witness) HandleCommit(batches []Batch) {
+func (w *recorder) HandleCommit(batches []Batch) {
 	for _, b := range batches {
 		w.records += len(b.Records)
 		w.lines = append(w.lines, fmt.Sprintf("commit %d..%d epoch=%d records=%d", b.BaseOffset, b.LastOffset, b.Epoch, len(b.Records)))
 	}
 }
 
-func (w *witness) HandleLoadSnapshot(r *SnapshotReader) {
+func (w *recorder) HandleLoadSnapshot(r *SnapshotReader) {
 	n := 0
 	for {
 		b, ok, err := r.Next()
@@ -47,24 +47,24 @@ func (w *witness) HandleLoadSnapshot(r *SnapshotReader) {
 	w.lines = append(w.lines, fmt.Sprintf("snapshot %s records=%d", r.ID(), n))
 }
 
-func (w *witness) HandleLoadBootstrap(records []metadata.Versioned) {
+func (w *recorder) HandleLoadBootstrap(records []metadata.Versioned) {
 	w.lines = append(w.lines, fmt.Sprintf("bootstrap records=%d", len(records)))
 }
 
-func (w *witness) HandleLeaderChange(l LeaderAndEpoch) {
+func (w *recorder) HandleLeaderChange(l LeaderAndEpoch) {
 	w.lines = append(w.lines, fmt.Sprintf("leader=%d epoch=%d", l.LeaderID, l.Epoch))
 	if l.LeaderID == w.node && w.onOwn != nil {
 		w.onOwn(l)
 	}
 }
 
-func (w *witness) take() string {
+func (w *recorder) take() string {
 	s := strings.Join(w.lines, "\n")
 	w.lines = nil
 	return s
 }
 
-// standalone is a machine with what the format tool left for a standalone controller.
+// standalone returns a machine formatted as a standalone controller.
 func standalone(t *testing.T) (*sim.World, *sim.Node, Config) {
 	t.Helper()
 	return standaloneIn(t, sim.NewWorld(1, sim.Options{}))
@@ -112,13 +112,13 @@ func mustOpen(t *testing.T, e *sim.Node, cfg Config, s raftlog.Segments) *Quorum
 	return q
 }
 
-// A standalone controller leads at once, its listener learns of that after the bootstrap records and the first batch, and an
-// append on the idle log is one write and one sync.
+// A standalone controller leads at once. Its listener learns of that after the bootstrap records
+// and the first batch. An append to the idle log is one write and one sync.
 func TestStandalone(t *testing.T) {
 	w, n, cfg := standalone(t)
 	m := &memorySegments{}
 	q := mustOpen(t, n, cfg, m)
-	l := &witness{node: 1}
+	l := &recorder{node: 1}
 	q.Register(l)
 	q.Start()
 	w.RunFor(10 * time.Millisecond)
@@ -149,7 +149,7 @@ func TestStandalone(t *testing.T) {
 		t.Error(q.HighWatermark(), q.LogEndOffset(), q.LeaderAndEpoch())
 	}
 
-	// What comes while the queue is busy shares a batch and a sync.
+	// Appends that arrive while the queue is busy share a batch and a sync.
 	for range 3 {
 		if _, err := q.PrepareAppend(1, noOps(1)); err != nil {
 			t.Fatal(err)
@@ -161,11 +161,11 @@ func TestStandalone(t *testing.T) {
 		t.Error(diff)
 	}
 
-	// Another life: the next epoch, and a new listener is told all of it.
+	// A restart begins the next epoch, and a new listener receives everything.
 	n = n.Restart()
 	m.crash()
 	q = mustOpen(t, n, cfg, m)
-	l = &witness{node: 1}
+	l = &recorder{node: 1}
 	q.Register(l)
 	q.Start()
 	w.RunFor(10 * time.Millisecond)
@@ -174,7 +174,7 @@ func TestStandalone(t *testing.T) {
 	}
 }
 
-// Appending is for the leader of the epoch, and a batch has a largest size.
+// Only the epoch's leader may append, and a batch has a maximum size.
 func TestPrepareAppendErrors(t *testing.T) {
 	w, n, cfg := standalone(t)
 	cfg.MaxBatchBytes = 200
@@ -193,13 +193,13 @@ func TestPrepareAppendErrors(t *testing.T) {
 	if _, err := q.PrepareAppend(1, noOps(20)); err == nil || !strings.Contains(err.Error(), ErrBatchTooLarge.Error()) {
 		t.Error(err)
 	}
-	// Results that do not fit into one batch go into two, none is split.
+	// Appends that do not fit one batch go into two, and neither is split.
 	for range 4 {
 		if _, err := q.PrepareAppend(1, noOps(5)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	l := &witness{}
+	l := &recorder{}
 	q.Register(l)
 	q.SchedulePreparedAppend()
 	w.RunFor(time.Millisecond)
@@ -208,12 +208,12 @@ func TestPrepareAppendErrors(t *testing.T) {
 	}
 }
 
-// A leader that resigns is leader again, in a later epoch, when its election timeout is over; what was prepared in the
-// old epoch is refused.
+// A sole voter that resigns leads a later epoch after its election timeout. Appends for the old
+// epoch are rejected.
 func TestResignAlone(t *testing.T) {
 	w, n, cfg := standalone(t)
 	q := mustOpen(t, n, cfg, &memorySegments{})
-	l := &witness{node: 1}
+	l := &recorder{node: 1}
 	q.Register(l)
 	q.Start()
 	w.RunFor(time.Millisecond)
@@ -231,7 +231,8 @@ func TestResignAlone(t *testing.T) {
 	}
 }
 
-// Snapshots are written beside the log, and the log begins at the second-oldest when they are too large together.
+// When log and snapshots together exceed the size limit, the log starts at the second-oldest
+// snapshot.
 func TestSnapshotAndClean(t *testing.T) {
 	w, n, cfg := standalone(t)
 	cfg.RetentionBytes = 2500
@@ -271,7 +272,7 @@ func TestSnapshotAndClean(t *testing.T) {
 	if m.start != 43 {
 		t.Errorf("log start %d", m.start)
 	}
-	l := &witness{}
+	l := &recorder{}
 	q.Register(l)
 	w.RunFor(2 * time.Minute)
 	if diff := cmp.Diff("snapshot 00000000000000000063-0000000001 records=40\nleader=1 epoch=1", l.take()); diff != "" {
@@ -286,7 +287,7 @@ func TestSnapshotAndClean(t *testing.T) {
 	}
 }
 
-// goldenBootstrap is the 0-0 snapshot that Kafka's own format tool wrote.
+// goldenBootstrap returns a bootstrap snapshot that Kafka's format tool wrote.
 func goldenBootstrap(t *testing.T) []byte {
 	t.Helper()
 	b, err := os.ReadFile("../record/testdata/bootstrap.checkpoint")

@@ -7,18 +7,18 @@ import (
 	"github.com/ottla-io/ottla/internal/env/sim"
 )
 
-// A single voter on a real log: what was committed before a crash is there after it, whatever the disk lost.
+// A single voter on a real log keeps every committed record through crashes.
 func TestCrashesOfASingleVoter(t *testing.T) {
 	for seed := range uint64(60) {
 		w, n, cfg := standaloneIn(t, sim.NewWorld(seed, sim.Options{Disk: sim.DiskFaults{Torn: 0.3, Garbled: 0.3}}))
 		committed := int64(0) // records acknowledged
-		for life := range 5 {
-			seen := &witness{node: 1}
+		for run := range 5 {
+			seen := &recorder{node: 1}
 			var q *Quorum
 			n.Do("start", func() {
 				var err error
 				if q, err = Open(n, cfg); err != nil {
-					t.Fatalf("seed %d life %d: %v", seed, life, err)
+					t.Fatalf("seed %d life %d: %v", seed, run, err)
 				}
 				q.Register(seen)
 				q.Start()
@@ -27,11 +27,11 @@ func TestCrashesOfASingleVoter(t *testing.T) {
 				return q != nil && q.LeaderAndEpoch().LeaderID == 1 && q.HighWatermark() >= q.LogEndOffset()
 			}) {
 				w.Report(t.Output(), 60)
-				t.Fatalf("seed %d life %d: no leader", seed, life)
+				t.Fatalf("seed %d life %d: no leader", seed, run)
 			}
 			w.RunFor(10 * time.Millisecond)
 			if got := int64(seen.records); got < committed {
-				t.Fatalf("seed %d life %d: %d records are left of %d that were committed", seed, life, got, committed)
+				t.Fatalf("seed %d life %d: %d records are left of %d that were committed", seed, run, got, committed)
 			}
 			if w.Workload.Chance(0.5) {
 				n.CrashAfter(w.Workload.IntN(60))

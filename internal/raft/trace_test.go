@@ -24,8 +24,8 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// TestTraces tells the stories in testdata: what is done to a quorum, and what its nodes then say to each other, become,
-// and tell their listeners. -rewrite renews them.
+// TestTraces runs the scripts in testdata/traces. Each step acts on a quorum, and shows the
+// resulting messages, transitions and listener calls. -rewrite regenerates the expected output.
 func TestTraces(t *testing.T) {
 	datadriven.Walk(t, "testdata/traces", func(t *testing.T, path string) {
 		w := &trace{}
@@ -36,25 +36,25 @@ func TestTraces(t *testing.T) {
 	})
 }
 
-// trace is one story.
+// trace is the state of one script.
 type trace struct {
 	t *testing.T
 	d *datadriven.TestData
 	*cluster
-	out    strings.Builder
-	states map[int32]string
-	heard  map[int32]*traceListener
-	value  int64
-	said   map[string]bool // in this step
+	out       strings.Builder
+	states    map[int32]string
+	listeners map[int32]*traceListener
+	value     int64
+	printed   map[string]bool // lines printed in this step
 
-	autoJoin bool
-	patient  bool
+	autoJoin       bool
+	noEarlyPreVote bool
 }
 
-// say prints a message, the first time in a step: nodes repeat themselves.
-func (w *trace) say(format string, args ...any) {
-	if line := fmt.Sprintf(format, args...); !w.said[line] {
-		w.said[line] = true
+// printOnce prints a line at most once per step, because nodes repeat their requests.
+func (w *trace) printOnce(format string, args ...any) {
+	if line := fmt.Sprintf(format, args...); !w.printed[line] {
+		w.printed[line] = true
 		w.printf("%s", line)
 	}
 }
@@ -76,7 +76,7 @@ func (w *trace) duration(text string) time.Duration {
 	return d
 }
 
-// nodes are the bare numbers among the arguments.
+// nodes returns the peers that the bare numbers among the arguments name.
 func (w *trace) nodes() (all []*peer) {
 	for _, a := range w.d.CmdArgs {
 		if id, err := strconv.Atoi(a.Key); err == nil && len(a.Vals) == 0 {
@@ -88,13 +88,13 @@ func (w *trace) nodes() (all []*peer) {
 
 func (w *trace) step() string {
 	w.out.Reset()
-	w.said = map[string]bool{}
+	w.printed = map[string]bool{}
 	switch w.d.Cmd {
 	case "quorum": // voters=3 observers=0 kraft=1 seed=1
 		w.quorum()
 	case "elapse": // 3s
 		w.run(w.duration(w.d.CmdArgs[0].Key))
-	case "append": // 1 records=2: by a node, if it leads
+	case "append": // 1 records=2: on that node, if it leads
 		w.append(w.nodes()[0])
 	case "cut": // 1 2: from all others
 		w.eachLink(w.world.Cut)
@@ -114,11 +114,11 @@ func (w *trace) step() string {
 		}
 	case "reset": // 1 2: their connections
 		w.world.Reset(w.nodes()[0].name, w.nodes()[1].name)
-	case "refuse": // 2 1: what 2 dials is refused by 1's machine
+	case "refuse": // 2 1: the host of 1 refuses connections from 2
 		w.world.Refuse(w.nodes()[0].name, w.nodes()[1].name)
 	case "admit":
 		w.world.Admit(w.nodes()[0].name, w.nodes()[1].name)
-	case "freeze": // 1: the process stops, the kernel goes on
+	case "freeze": // 1: the process pauses, but its kernel keeps running
 		for _, p := range w.nodes() {
 			p.node.Freeze()
 		}
@@ -134,7 +134,7 @@ func (w *trace) step() string {
 			p.restart()
 		}
 		w.run(time.Millisecond)
-	case "recover": // 1 2: the first goes on, with the longest log of them all; none of them runs
+	case "recover": // 1 2: the first continues with the longest of these stopped nodes' logs
 		w.recover(w.nodes())
 	case "newdisk": // 3: the node starts with another directory, formatted
 		for _, p := range w.nodes() {
@@ -160,7 +160,7 @@ func (w *trace) step() string {
 		for _, p := range w.nodes() {
 			w.snapshot(p)
 		}
-	case "break": // the disk of a node: sync
+	case "break": // 1: its syncs fail from now on
 		for _, p := range w.nodes() {
 			p.mem.fail = errors.New("input/output error")
 		}
@@ -183,16 +183,16 @@ func (w *trace) step() string {
 	return w.out.String()
 }
 
-// recover has one node go on from what it and others have.
+// recover runs a recovery for the first peer, with the logs of all.
 func (w *trace) recover(all []*peer) {
-	var remains []*recovery.Survivor
+	var survivors []*recovery.Survivor
 	for _, p := range all {
 		p.node = p.node.Restart()
-		r := w.remains(p)
-		remains = append(remains, r)
+		r := w.survivor(p)
+		survivors = append(survivors, r)
 		w.printf("%d is left with end=%d@%d snapshot=%d voters=%s", p.id, r.EndOffset, r.LastEpoch, r.Snapshot.EndOffset, idList(r.Voters.IDs()))
 	}
-	plan, err := recovery.NewPlan(remains[0], remains[1:], all[0].cfg.Listeners)
+	plan, err := recovery.NewPlan(survivors[0], survivors[1:], all[0].cfg.Listeners)
 	if err == nil {
 		w.printf("%d goes on with the log of %d in epoch=%d", plan.Node.Key.ID, plan.Longest.Key.ID, plan.Epoch)
 		err = plan.Run(all[0].node, all[0].cfg.SegmentOptions(), "/backup")
@@ -205,7 +205,7 @@ func (w *trace) recover(all []*peer) {
 	}
 }
 
-// newDisk is a node whose disk was replaced: it has nothing, and another directory id.
+// newDisk replaces a node's disk with a freshly formatted one, which has a new directory id.
 func (w *trace) newDisk(p *peer) {
 	p.node = w.world.NewNode(p.name + "b")
 	p.name += "b"
@@ -217,7 +217,7 @@ func (w *trace) newDisk(p *peer) {
 }
 
 func (w *trace) quorum() {
-	w.states, w.heard, w.value = map[int32]string{}, map[int32]*traceListener{}, 0
+	w.states, w.listeners, w.value = map[int32]string{}, map[int32]*traceListener{}, 0
 	world := sim.NewWorld(uint64(w.int("seed", 1)), sim.Options{})
 	w.cluster = &cluster{noHandshake: true, world: world, kraft: int16(w.int("kraft", 1)), fail: func(format string, args ...any) {
 		world.Report(w.t.Output(), 50)
@@ -226,22 +226,22 @@ func (w *trace) quorum() {
 	w.onDisk = w.d.HasArg("disk")
 	w.tune = func(c *Config) {
 		c.AutoJoin = w.autoJoin
-		c.EarlyPreVote = !w.patient
+		c.EarlyPreVote = !w.noEarlyPreVote
 		c.RetentionBytes = int64(w.int("retention", 1<<30))
 		c.Retention = -1
 	}
 	w.sent, w.answered = w.showRequest, w.showResponse
 	w.cluster.listener = func(p *peer) Listener {
 		l := &traceListener{w: w, p: p}
-		w.heard[p.id] = l
+		w.listeners[p.id] = l
 		return l
 	}
 	w.standbys, w.autoJoin = w.int("standbys", 0), w.d.HasArg("autojoin")
-	w.patient = w.d.HasArg("patient")
+	w.noEarlyPreVote = w.d.HasArg("patient")
 	w.add(w.int("voters", 3), w.int("observers", 0))
 	for _, p := range w.peers {
 		if w.d.HasArg("stranger") && int(p.id) == w.int("stranger", 0) {
-			p.cfg.DirectoryID[7] = 7 // another directory than the voter set says
+			p.cfg.DirectoryID[7] = 7 // differs from the voter set's
 		}
 		p.start()
 	}
@@ -271,7 +271,7 @@ func (w *trace) eachLink(do func(from, to string)) {
 	}
 }
 
-// stateOf is a state in one word and what belongs to it.
+// stateOf describes a node's state in one line.
 func stateOf(q *Quorum) string {
 	e := q.election
 	s := fmt.Sprintf("%s epoch=%d", q.state.name(), e.Epoch)
@@ -340,9 +340,9 @@ func (w *trace) showRequest(from *peer, to destination, req protocol.Request) {
 	case *protocol.RemoveRaftVoterRequest:
 		text = fmt.Sprintf("RemoveRaftVoter(%d)", r.VoterId)
 	default:
-		return // fetches come all the time; what they bring is shown
+		return // fetches are constant; only their responses are shown
 	}
-	w.say("%d -> %s %s", from.id, w.target(to), text)
+	w.printOnce("%d -> %s %s", from.id, w.target(to), text)
 }
 
 func (w *trace) showResponse(from *peer, to destination, req protocol.Request, resp protocol.Response, err error) {
@@ -351,7 +351,7 @@ func (w *trace) showResponse(from *peer, to destination, req protocol.Request, r
 	case nil:
 		if _, isFetch := req.(*protocol.FetchRequest); !isFetch {
 			text = fmt.Sprintf("no answer to %s: %v", strings.TrimSuffix(strings.TrimPrefix(fmt.Sprintf("%T", req), "*protocol."), "Request"), err)
-			w.say("%d -> %s %s", from.id, w.target(to), text)
+			w.printOnce("%d -> %s %s", from.id, w.target(to), text)
 		}
 		return
 	case *protocol.VoteResponse:
@@ -374,7 +374,7 @@ func (w *trace) showResponse(from *peer, to destination, req protocol.Request, r
 	case *protocol.FetchResponse:
 		switch r.Responses[0].Partitions[0].ErrorCode {
 		case kerr.NotLeaderOrFollower.Code, kerr.FencedLeaderEpoch.Code, kerr.UnknownLeaderEpoch.Code:
-			return // whoever looks for the leader hears this many times
+			return // a node that searches for the leader gets many of these
 		}
 		text = fetchText(r)
 	case *protocol.FetchSnapshotResponse:
@@ -385,11 +385,11 @@ func (w *trace) showResponse(from *peer, to destination, req protocol.Request, r
 		}
 	}
 	if text != "" {
-		w.say("%s -> %d %s", w.target(to), from.id, text)
+		w.printOnce("%s -> %d %s", w.target(to), from.id, text)
 	}
 }
 
-// errorText is an error with its message, directories shortened.
+// errorText formats an error code and message, with shortened directory ids.
 func errorText(code int16, message *string) string {
 	s := kerr.Name(code)
 	if message != nil {
@@ -444,7 +444,7 @@ func fetchText(r *protocol.FetchResponse) string {
 	return fmt.Sprintf("FetchResponse(%d..%d highWatermark=%d)", first, last, p.HighWatermark)
 }
 
-// traceListener prints what it is told.
+// traceListener prints the calls that it receives.
 type traceListener struct {
 	w     *trace
 	p     *peer
@@ -503,7 +503,7 @@ func (w *trace) append(p *peer) {
 }
 
 func (w *trace) snapshot(p *peer) {
-	l := w.heard[p.id]
+	l := w.listeners[p.id]
 	p.node.Do("snapshot", func() {
 		sw, err := p.q.CreateSnapshot(SnapshotID{EndOffset: l.next, Epoch: l.epoch}, p.node.Now().UnixMilli())
 		if err == nil && sw != nil {
@@ -617,7 +617,7 @@ func (w *trace) describe(p *peer) {
 	w.run(time.Millisecond)
 }
 
-// ask sends requests, one a line: kind and fields.
+// ask sends one request per input line, each a kind followed by fields.
 func (w *trace) ask(p *peer) {
 	for line := range strings.Lines(w.d.Input) {
 		kind, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -635,7 +635,7 @@ func (w *trace) ask(p *peer) {
 	}
 }
 
-// voterKey is the replica that a request names: the node with its own directory if it says nothing else.
+// voterKey returns the replica that a request names, by default with the node's own directory.
 func (w *trace) voterKey(f map[string]int) (int32, uuid.UUID) {
 	id := int32(f["node"])
 	dir := directoryOf(id)
@@ -648,7 +648,7 @@ func (w *trace) voterKey(f map[string]int) (int32, uuid.UUID) {
 	return id, dir
 }
 
-// clusterID is none, or another one if the request says so.
+// clusterID returns nil, or a foreign cluster id if the request has the field cluster.
 func (w *trace) clusterID(f map[string]int) *string {
 	if n, ok := f["cluster"]; ok {
 		other := fmt.Sprintf("other%d", n)

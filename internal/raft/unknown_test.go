@@ -10,8 +10,8 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// A log with a record that this release does not know ends the node before its controller may act: it would decide on half of what the
-// quorum has agreed on.
+// A record that this release does not know stops the node before its controller can act on
+// incomplete state.
 func TestUnknownRecordInTheLog(t *testing.T) {
 	for name, c := range map[string]struct {
 		value []byte // frame version, key, version
@@ -42,7 +42,7 @@ func TestUnknownRecordInTheLog(t *testing.T) {
 			var fault error
 			cfg.OnFault = func(err error) { fault = err }
 			q = mustOpen(t, n, cfg, m)
-			l := &witness{node: 1}
+			l := &recorder{node: 1}
 			q.Register(l)
 			q.Start()
 			w.RunFor(10 * time.Second)

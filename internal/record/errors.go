@@ -54,16 +54,17 @@ const (
 	ProducerSetLogAppendTime
 )
 
-// Message is the sentence for people that goes with the index in a Produce answer (batch_index_error_message), in Kafka's words: clients show
-// it. o is what Validate was given.
+// Message returns the text that accompanies the record's index in a Produce response
+// (batch_index_error_message). o is what Validate was given.
 func (e RecordError) Message(o ValidateOptions, partition string) string {
 	switch e.Problem {
 	case NullKey:
-		return "Compacted topic cannot accept message without key in topic partition " + partition
+		return fmt.Sprintf("partition %s is compacted, so every record needs a key", partition)
 	case TimestampOutOfRange:
-		return fmt.Sprintf("Timestamp %d of message with offset %d is out of range. The timestamp should be within [%d, %d]", e.Timestamp, e.Offset, o.Now-o.Before, o.Now+o.After)
+		return fmt.Sprintf("record %d: timestamp %d is outside %d to %d; check the producer's clock, or the topic's "+
+			"message.timestamp.before.max.ms and message.timestamp.after.max.ms", e.Index, e.Timestamp, o.Now-o.Before, o.Now+o.After)
 	case ProducerSetLogAppendTime:
-		return fmt.Sprintf("Invalid timestamp type in message %d. Producer should not set timestamp type to LogAppendTime.", e.Index)
+		return fmt.Sprintf("record %d is marked LogAppendTime, which only a broker may set; send CreateTime", e.Index)
 	}
 	return fmt.Sprintf("record %d is not acceptable", e.Index)
 }

@@ -27,7 +27,7 @@ const (
 )
 
 var (
-	errLZ4Cut        = errors.New("frame is cut")
+	errLZ4Cut        = errors.New("frame is truncated")
 	errLZ4Magic      = errors.New("not an lz4 frame")
 	errLZ4Descriptor = errors.New("unsupported frame descriptor")
 	errLZ4HeaderSum  = errors.New("frame descriptor checksum does not match")

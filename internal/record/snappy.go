@@ -22,7 +22,7 @@ const (
 )
 
 var (
-	errSnappyCut    = errors.New("block is cut")
+	errSnappyCut    = errors.New("block is truncated")
 	errSnappyLength = errors.New("declared length is more than the block can hold")
 )
 

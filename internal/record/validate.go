@@ -421,9 +421,9 @@ func recordErrors(b Batch, o ValidateOptions, dec *Decompressor) error {
 	case len(e.Records) == 0:
 		return nil
 	case times:
-		e.Kind, e.Reason = kerr.InvalidTimestamp, "one or more records have a timestamp out of range"
+		e.Kind, e.Reason = kerr.InvalidTimestamp, "the batch has records whose timestamps are out of range"
 	default:
-		e.Kind, e.Reason = kerr.InvalidRecord, "one or more records have no key on a compacted topic"
+		e.Kind, e.Reason = kerr.InvalidRecord, "the batch has records without a key, and the topic is compacted"
 	}
 	return e
 }

@@ -32,8 +32,8 @@ const (
 )
 
 var (
-	errZstdCut    = errors.New("frame is cut")
-	errZstdBlock  = errors.New("block cannot be")
+	errZstdCut    = errors.New("frame is truncated")
+	errZstdBlock  = errors.New("block is invalid")
 	errZstdWindow = errors.New("window is too large")
 	errZstdSize   = errors.New("content size is more than the blocks can hold")
 )

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"strings"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
@@ -13,26 +12,28 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// AppendInfo is what an append did.
+// AppendInfo is Kafka's LogAppendInfo: the result of an append.
 type AppendInfo struct {
 	BaseOffset, LastOffset int64
-	// AppendTime is the broker's time in ms if the topic's timestamps are the log's, else -1; of a duplicate its largest timestamp.
+	// AppendTime is the broker's time in ms for a LogAppendTime topic, and otherwise -1. For a
+	// duplicate it is the original's largest timestamp.
 	AppendTime int64
-	// Duplicate says that an idempotent producer sent this before; offsets are those of then.
+	// Duplicate is set if an idempotent producer has sent the batch before. The offsets are then
+	// the original's.
 	Duplicate bool
 }
 
-// RecordError is what is wrong with one record of a refused batch (KIP-467).
+// RecordError describes one invalid record of a rejected batch (KIP-467).
 type RecordError struct {
 	Index   int32
 	Message string
 }
 
-// RecordValidationError is a batch that was refused because of its records; it wraps the *record.Error.
+// RecordValidationError rejects a batch because of some of its records. It wraps the *record.Error.
 type RecordValidationError struct {
 	Cause   *record.Error
 	Records []RecordError
-	Message string // what clients are told of the whole batch, in Kafka's words
+	Message string // the response's message for the whole batch
 }
 
 func (e *RecordValidationError) Error() string { return e.Cause.Error() }
@@ -40,29 +41,33 @@ func (e *RecordValidationError) Error() string { return e.Cause.Error() }
 // Unwrap returns the cause.
 func (e *RecordValidationError) Unwrap() error { return e.Cause }
 
-// AppendAsLeader checks what a client sent for the partition and appends it with the next offsets and the epoch. Headers are changed in
-// place; b is not kept. Coordinators append a batch of their own, which is only given its place.
+// AppendAsLeader validates one batch and appends it with the next offsets and the leader epoch. It
+// modifies the header in place and does not retain b. A coordinator's batch skips record
+// validation.
 //
-// Errors: *RefusedError and *record.Error; MessageTooLarge; OutOfOrderSequenceNumber, InvalidProducerEpoch, InvalidTxnState;
-// TransactionCoordinatorFenced; KafkaStorageError means that the directory failed.
+// Errors: those of record validation, which wrap *record.Error; MESSAGE_TOO_LARGE;
+// RECORD_LIST_TOO_LARGE; OUT_OF_ORDER_SEQUENCE_NUMBER; INVALID_PRODUCER_EPOCH; INVALID_TXN_STATE;
+// TRANSACTION_COORDINATOR_FENCED; KAFKA_STORAGE_ERROR if the directory has failed.
 func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (AppendInfo, error) {
 	cfg := l.cfg.Load()
-	a := appending{tp: l.tp, cfg: cfg, origin: o.Origin, now: l.env.Now().UnixMilli(), info: AppendInfo{AppendTime: -1}}
+	a := leaderAppend{tp: l.tp, cfg: cfg, origin: o.Origin, now: l.env.Now().UnixMilli(), info: AppendInfo{AppendTime: -1}}
 	if err := a.prepare(b, o.ProduceVersion); err != nil {
 		return a.info, err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failure != nil || l.closed {
-		return a.info, l.unusable()
+		return a.info, l.closedError()
 	}
 	dup, isDup, err := l.producers.Check(a.batch, o, a.marker)
 	switch {
 	case err != nil:
 		return a.info, err
 	case isDup:
-		// Kafka gives the batch's largest timestamp as the time of the append, whatever the topic's timestamps are.
-		a.info.BaseOffset, a.info.LastOffset, a.info.AppendTime, a.info.Duplicate = dup.FirstOffset(), dup.LastOffset, dup.Timestamp, true
+		// Kafka reports a duplicate's largest timestamp as its append time, whatever the timestamp
+		// type.
+		a.info.BaseOffset, a.info.LastOffset = dup.FirstOffset(), dup.LastOffset
+		a.info.AppendTime, a.info.Duplicate = dup.Timestamp, true
 		return a.info, nil
 	}
 	if err := l.producers.Admit(a.batch.ProducerID(), a.batch.BaseSequence(), o, a.now); err != nil {
@@ -73,7 +78,7 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 	}
 	end := l.published.end
 	if end > math.MaxInt64-int64(a.batch.LastOffsetDelta())-1 {
-		return a.info, fmt.Errorf("offsets of %s are used up: %w", l.tp, kerr.KafkaStorageError)
+		return a.info, fmt.Errorf("partition %s has run out of offsets: %w", l.tp, kerr.KafkaStorageError)
 	}
 	a.batch.SetBaseOffset(end)
 	a.batch.SetLeaderEpoch(leaderEpoch)
@@ -81,8 +86,8 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 	return a.info, l.write(a.batch, a.now, o.DeferFlush)
 }
 
-// appending is an append before it gets its place.
-type appending struct {
+// leaderAppend is a batch on its way through validation, like Kafka's LogValidator.
+type leaderAppend struct {
 	tp     TopicPartition
 	cfg    *LogConfig
 	origin Origin
@@ -92,15 +97,15 @@ type appending struct {
 	info   AppendInfo
 }
 
-// prepare does what needs no lock: checks, timestamps, compression.
-func (a *appending) prepare(b []byte, version int16) error {
+// prepare does the work that needs no lock: validation, timestamps and compression.
+func (a *leaderAppend) prepare(b []byte, version int16) error {
 	if a.origin != FromClient {
 		batch, rest, err := record.Next(b)
 		if err != nil {
 			return err
 		}
 		if len(rest) > 0 {
-			return fmt.Errorf("%d bytes behind the batch of a coordinator: %w", len(rest), kerr.InvalidRecord)
+			return fmt.Errorf("%d bytes follow a coordinator's batch: %w", len(rest), kerr.InvalidRecord)
 		}
 		a.batch = batch
 		if a.marker, err = producer.MarkerOf(batch); err != nil {
@@ -122,14 +127,14 @@ func (a *appending) prepare(b []byte, version int16) error {
 	return a.validate()
 }
 
-func (a *appending) checkSize() error {
+func (a *leaderAppend) checkSize() error {
 	if len(a.batch) > a.cfg.MaxMessageBytes {
 		return fmt.Errorf("the record batch has %d bytes, more than max.message.bytes = %d: %w", len(a.batch), a.cfg.MaxMessageBytes, kerr.MessageTooLarge)
 	}
 	return nil
 }
 
-func (a *appending) validate() error {
+func (a *leaderAppend) validate() error {
 	o := record.ValidateOptions{
 		Now: a.now, TimestampType: a.cfg.TimestampType, Before: a.cfg.Before, After: a.cfg.After, Compacted: a.cfg.Compact, FromClient: true,
 		MaxRecordBytes: a.cfg.MaxRecordBytes,
@@ -141,10 +146,11 @@ func (a *appending) validate() error {
 	}
 	info, err := record.Validate(a.batch, o, dec)
 	if err != nil {
-		return refused(err, o, a.tp)
+		return explainRecordErrors(err, o, a.tp)
 	}
 	recompress := a.cfg.Recompress && a.cfg.Codec != a.batch.Compression()
-	if dec != nil && (recompress || a.cfg.Compact) && info.UncompressedBytes > record.MaxBuffered { // both rebuild the batch in memory
+	// Recompression and compaction both rebuild the batch in memory.
+	if dec != nil && (recompress || a.cfg.Compact) && info.UncompressedBytes > record.MaxBuffered {
 		return fmt.Errorf("the record batch decompresses to %d bytes, more than %d: %w", info.UncompressedBytes, record.MaxBuffered, kerr.MessageTooLarge)
 	}
 	if recompress {
@@ -161,7 +167,7 @@ func (a *appending) validate() error {
 	return nil
 }
 
-func (a *appending) recompress(dec *record.Decompressor) error {
+func (a *leaderAppend) recompress(dec *record.Decompressor) error {
 	b, err := record.Recompress(nil, a.batch, a.cfg.Codec, a.cfg.Level, dec)
 	if err != nil {
 		return err
@@ -170,53 +176,45 @@ func (a *appending) recompress(dec *record.Decompressor) error {
 	return a.checkSize()
 }
 
-// refused adds the texts for records to an error about a batch.
-func refused(err error, o record.ValidateOptions, tp TopicPartition) error {
+// explainRecordErrors adds the messages for clients to a validation error that names records.
+func explainRecordErrors(err error, o record.ValidateOptions, tp TopicPartition) error {
 	var cause *record.Error
 	if !errors.As(err, &cause) || len(cause.Records) == 0 {
 		return err
 	}
 	r := &RecordValidationError{Cause: cause}
-	var first []string
-	for i, p := range cause.Records {
-		text := p.Message(o, tp.String())
-		r.Records = append(r.Records, RecordError{p.Index, text})
-		if i < 3 {
-			first = append(first, fmt.Sprintf("RecordError(batchIndex=%d, message='%s')", p.Index, text))
-		}
+	for _, p := range cause.Records {
+		r.Records = append(r.Records, RecordError{p.Index, p.Message(o, tp.String())})
 	}
-	r.Message = "One or more records have been rejected due to invalid timestamp"
-	if errors.Is(cause, kerr.InvalidRecord) {
-		r.Message = fmt.Sprintf("One or more records have been rejected due to %d record errors in total, and only showing the first three errors at most: [%s]",
-			len(cause.Records)+cause.More, strings.Join(first, ", "))
-	}
+	r.Message = fmt.Sprintf("the batch for %s was rejected for %d invalid record(s); the first: %s",
+		tp, len(cause.Records)+cause.More, r.Records[0].Message)
 	return r
 }
 
-// AppendAsFollower appends batches that have offsets and epochs already, as a leader or the quorum gave them: all, or none if one
-// of them cannot be right. Offsets must not lie below the end of the log. b is not kept.
+// AppendAsFollower appends batches that already carry their offsets and epochs. If any batch is
+// invalid, it appends none. The offsets must not be below the log end offset. It does not retain b.
 func (l *Log) AppendAsFollower(b []byte) error { return l.appendAsFollower(b, false) }
 
-// AppendUnflushed is AppendAsFollower that leaves flush.messages to the caller.
+// AppendUnflushed is AppendAsFollower, but leaves flush.messages to the caller.
 func (l *Log) AppendUnflushed(b []byte) error { return l.appendAsFollower(b, true) }
 
 func (l *Log) appendAsFollower(b []byte, deferFlush bool) error {
-	if err := checkFollowed(b); err != nil {
+	if err := validateReplicated(b); err != nil {
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failure != nil || l.closed {
-		return l.unusable()
+		return l.closedError()
 	}
 	if first := record.Batch(b); len(b) > 0 && first.BaseOffset() < l.published.end {
-		return fmt.Errorf("batch with base offset %d below the end %d of the log of %s: %w", first.BaseOffset(), l.published.end, l.tp, kerr.OffsetOutOfRange)
+		return fmt.Errorf("batch at offset %d is below the log end offset %d of %s: %w", first.BaseOffset(), l.published.end, l.tp, kerr.OffsetOutOfRange)
 	}
 	return l.write(b, l.env.Now().UnixMilli(), deferFlush)
 }
 
-// checkFollowed looks at what a leader sent: whole batches whose bytes are what was written, with rising offsets.
-func checkFollowed(b []byte) error {
+// validateReplicated checks that b holds whole batches with valid CRCs and ascending offsets.
+func validateReplicated(b []byte) error {
 	for last := int64(-1); len(b) > 0; {
 		batch, rest, err := record.NextStored(b)
 		if err == nil {
@@ -229,41 +227,41 @@ func checkFollowed(b []byte) error {
 		case err != nil:
 			return err
 		case batch.BaseOffset() <= last || batch.LastOffset() < batch.BaseOffset() || batch.LastOffset() == math.MaxInt64:
-			return fmt.Errorf("batch with offsets %d to %d behind offset %d: %w", batch.BaseOffset(), batch.LastOffset(), last, kerr.OffsetOutOfRange)
+			return fmt.Errorf("batch with offsets %d to %d cannot follow offset %d: %w", batch.BaseOffset(), batch.LastOffset(), last, kerr.OffsetOutOfRange)
 		}
 		b, last = rest, batch.LastOffset()
 	}
 	return nil
 }
 
-func (l *Log) unusable() error {
+func (l *Log) closedError() error {
 	if l.failure != nil {
 		return l.failure
 	}
 	return fmt.Errorf("the log of %s is closed: %w", l.tp, kerr.NotLeaderOrFollower)
 }
 
-// write appends batches that are all set, those that go into the same segment at once. mu is held.
+// write appends finished batches, with one write per segment. mu is held.
 func (l *Log) write(b []byte, nowMs int64, deferFlush bool) error {
 	cfg := l.cfg.Load()
 	for len(b) > 0 {
 		if err := l.maybeRoll(b[:record.Batch(b).Length()], nowMs, cfg); err != nil {
-			return l.check(err)
+			return l.failOnError(err)
 		}
-		n := l.published.active().Room(b, cfg.SegmentBytes)
+		n := l.published.active().BytesThatFit(b, cfg.SegmentBytes)
 		if err := l.writeActive(b[:n], cfg.IndexInterval); err != nil {
-			return l.check(err)
+			return l.failOnError(err)
 		}
 		l.published.active().ModifiedMs = nowMs
 		b = b[n:]
 	}
 	if !deferFlush && l.NeedsFlush() {
-		return l.check(l.flushLocked(nowMs))
+		return l.failOnError(l.flushLocked(nowMs))
 	}
 	return nil
 }
 
-// writeActive appends batches to the active segment, and shows them to readers. mu is held.
+// writeActive appends batches to the active segment and publishes them to readers. mu is held.
 func (l *Log) writeActive(b []byte, indexInterval int) error {
 	s := l.published.active()
 	if err := s.Append(b, indexInterval); err != nil {
@@ -272,19 +270,20 @@ func (l *Log) writeActive(b []byte, indexInterval int) error {
 	var end int64
 	for len(b) > 0 {
 		batch := record.Batch(b[:record.Batch(b).Length()])
-		if err := l.take(batch, s); err != nil {
+		if err := l.trackBatch(batch, s); err != nil {
 			return err
 		}
 		end, b = batch.NextOffset(), b[len(batch):]
 	}
-	l.pub.Lock()
+	l.viewMu.Lock()
 	l.published.end, l.published.size = end, s.Size.Load()
-	l.pub.Unlock()
+	l.viewMu.Unlock()
 	return nil
 }
 
-// take notes what a batch that was just written to a segment says of epochs, producers and transactions. mu is held.
-func (l *Log) take(b record.Batch, s *segment.Segment) error {
+// trackBatch updates the leader epochs, producer state and transaction index for a batch just
+// written to s. mu is held.
+func (l *Log) trackBatch(b record.Batch, s *segment.Segment) error {
 	if b.LeaderEpoch() > l.epochs.LatestLocked() {
 		l.assignEpoch(b.LeaderEpoch(), b.BaseOffset())
 	}
@@ -294,18 +293,19 @@ func (l *Log) take(b record.Batch, s *segment.Segment) error {
 	}
 	l.producers.Update(b, marker)
 	if marker != nil {
-		if err := l.noteAborted(b.LastOffset(), s); err != nil {
+		if err := l.indexAbortedTxn(b.LastOffset(), s); err != nil {
 			return err
 		}
 	}
 	if marker != nil || b.IsTransactional() {
-		l.noteUndecided()
+		l.updateFirstUnstable()
 	}
 	return nil
 }
 
-// noteAborted puts the transaction that ended with the marker at an offset into the index of aborted ones, if it was aborted.
-func (l *Log) noteAborted(marker int64, s *segment.Segment) error {
+// indexAbortedTxn adds the transaction that ended at the marker offset to the transaction index, if
+// it was aborted.
+func (l *Log) indexAbortedTxn(marker int64, s *segment.Segment) error {
 	n := len(l.producers.Ended)
 	if n == 0 {
 		return nil
@@ -317,7 +317,7 @@ func (l *Log) noteAborted(marker int64, s *segment.Segment) error {
 	return s.Txns.Append(index.TxnEntry{ProducerID: t.ProducerID, First: t.FirstOffset, Last: t.Marker, LastStable: l.producers.StableAfter(t)})
 }
 
-// MaxBatchBytes is the size of the largest batch that AppendAsLeader accepts.
+// MaxBatchBytes returns the size of the largest batch that AppendAsLeader accepts.
 func (l *Log) MaxBatchBytes() int {
 	cfg := l.cfg.Load()
 	return min(cfg.MaxMessageBytes, cfg.SegmentBytes)

@@ -35,13 +35,13 @@ func TestBadInput(t *testing.T) {
 		log        string // a part of it
 		end        int64  // of the log; -1: its directory is offline
 	}{
-		{"two segments overlap", segment + ".log", overlap, true, "00000000000000000056.log is damaged at position 0: begins at offset 56, but the segment before it ends at 60", -1},
+		{"two segments overlap", segment + ".log", overlap, true, "00000000000000000056.log is damaged at position 0: it starts at offset 56, but the previous segment ends at 60", -1},
 		{"partition.metadata of a newer version", "t-0/partition.metadata", content("version: 7\ntopic_id: AQAAAAAAAAAAAAAAAAAAAA\n"), false, "partition.metadata", -1},
 		{"partition.metadata of nobody", "t-0/partition.metadata", content("?"), false, "partition.metadata", -1},
-		{"a segment without records in the middle", segment + ".log", content(""), true, "no records from offset 28 to 55 of t-0", 60},
+		{"a segment without records in the middle", segment + ".log", content(""), true, "partition=t-0 fromOffset=28 toOffset=55", 60},
 		{"a segment without records in the middle, after a stop in order", segment + ".log", content(""), false, segment + ".log", 60},
-		{"a segment that is missing", segment + ".log", os.Remove, false, "orphaned index file, whose segment does not exist\" file=", 60},
-		{"damage in the middle, after a crash", segment + ".log", damaged, true, "28.log at byte offset 710: discarding the", 38},
+		{"a segment that is missing", segment + ".log", os.Remove, false, "check for lost records\" file=", 60},
+		{"damage in the middle, after a crash", segment + ".log", damaged, true, "28.log position=710 bytesCut=", 38},
 		{"a segment without records at the end", "t-0/00000000000000000056.log", content(""), true, "", 56},
 		{"a checkpoint of a newer version", layout.RecoveryPointCheckpoint, content("1\n0\n"), true, layout.RecoveryPointCheckpoint + ": unrecognized version", 60},
 		{"high watermarks of a newer version", layout.HighWatermarkCheckpoint, content("1\n0\n"), false, layout.HighWatermarkCheckpoint + ": unrecognized version", 60},
@@ -53,8 +53,8 @@ func TestBadInput(t *testing.T) {
 			return errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755), content("0\n1\nt 0 -5\n")(path))
 		}, true, layout.LogStartCheckpoint + " partition=t-0 offset=-5", 0},
 		{"starts of another partition's log", layout.LogStartCheckpoint, content("0\n1\nt 7 500\n"), false, "", 60},
-		{"leader epochs of a newer version", "t-0/leader-epoch-checkpoint", content("1\n0\n"), true, "leader-epoch-checkpoint: unrecognized version", 60},
-		{"a producer snapshot of a newer version", "t-0/00000000000000000060.snapshot", overwrite(0, "\x00\x09"), true, "00000000000000000060.snapshot err=", 60},
+		{"leader epochs of a newer version", "t-0/leader-epoch-checkpoint", content("1\n0\n"), true, "leader-epoch-checkpoint: checkpoint version", 60},
+		{"a producer snapshot of a newer version", "t-0/00000000000000000060.snapshot", overwrite(0, "\x00\x09"), true, "00000000000000000060.snapshot error=", 60},
 		{"a folder in the place of a segment", segment + ".log", func(path string) error { return errors.Join(os.Remove(path), os.Mkdir(path, 0o755)) }, true, segment + ".index", 60},
 		{"batches of a newer format", "t-0/00000000000000000056.log", overwrite(16, "\x03"), true, "00000000000000000056.log is damaged at position 0: a batch has unknown magic 3", -1},
 		{"a mark of a clean shutdown of nobody", layout.CleanShutdownFile, content("?"), false, "", 60},

@@ -442,6 +442,6 @@ type oneLog struct {
 	cleaned chan struct{}
 }
 
-func (h oneLog) Logs() []*storage.Log             { return []*storage.Log{h.l} }
-func (h oneLog) Secure(*storage.Log, int64) error { return nil }
-func (h oneLog) Cleaned(*storage.Log)             { h.cleaned <- struct{}{} }
+func (h oneLog) Logs() []*storage.Log                      { return []*storage.Log{h.l} }
+func (h oneLog) PrepareCleaning(*storage.Log, int64) error { return nil }
+func (h oneLog) Cleaned(*storage.Log)                      { h.cleaned <- struct{}{} }

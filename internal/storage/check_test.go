@@ -20,7 +20,7 @@ import (
 )
 
 // checkDir gives what is found in a directory, notes apart.
-func checkDir(t testing.TB, fsys env.FS, dir string) (done check.Checked, problems, notes []string) {
+func checkDir(t testing.TB, fsys env.FS, dir string) (done check.Totals, problems, notes []string) {
 	t.Helper()
 	done, err := check.Directory(fsys, dir, check.Options{Found: func(f check.Finding) {
 		rel, err := filepath.Rel(dir, f.Path)
@@ -93,22 +93,22 @@ func TestCheckFindsDamage(t *testing.T) {
 		damage func(path string) error
 		want   string // of the first problem
 	}{
-		{first + ".log", overwrite(5*71+66, "x"), first + ".log 355: a batch whose CRC is wrong"},
+		{first + ".log", overwrite(5*71+66, "x"), first + ".log 355: a batch has a wrong CRC"},
 		{first + ".log", overwrite(5*71+8, "\xff"), first + ".log 355: "},
 		{last + ".log", func(path string) error { return os.Truncate(path, 200) }, last + ".log 142: the file ends inside a batch"},
 		{last + ".log", os.Remove, "t-0/00000000000000000060.snapshot -1: is for offset 60, but the log ends at 56"},
-		{first + ".index", overwrite(4*8+7, "\x70"), first + ".index 32: leads to position 368, where no batch begins"},
-		{first + ".index", overwrite(4*8, "\x00\x00\x00\x03"), first + ".index 32: offset 3 at position 355 behind offset 4 at position 284"},
-		{first + ".index", overwrite(-1, "\x00\x00\x00\x30\x00\x00\xff\x00"), first + ".index 216: leads to position 65280, where the segment has ended"},
+		{first + ".index", overwrite(4*8+7, "\x70"), first + ".index 32: points to position 368, where no batch begins"},
+		{first + ".index", overwrite(4*8, "\x00\x00\x00\x03"), first + ".index 32: offset 3 at position 355 follows offset 4 at position 284"},
+		{first + ".index", overwrite(-1, "\x00\x00\x00\x30\x00\x00\xff\x00"), first + ".index 216: points to position 65280, past the end of the segment"},
 		{first + ".index", overwrite(-1, "\x01"), first + ".index 216: ends inside an entry"},
 		{first + ".index", func(path string) error { return os.Truncate(path, 4096) }, first + ".index 216: has 3880 bytes of preallocated space"},
-		{first + ".timeindex", overwrite(7, "\x01"), first + ".timeindex 0: time 1700000000001 leads to offset 0, whose batch has time 1700000000000"},
-		{first + ".timeindex", content(""), first + ".timeindex 0: ends at time -1, the segment has a batch of 1700000000000"},
-		{last + ".timeindex", content(""), last + ".timeindex 0: ends at time -1, the segment has a batch of 1700000000000"},
+		{first + ".timeindex", overwrite(7, "\x01"), first + ".timeindex 0: time 1700000000001 points to offset 0, whose batch has time 1700000000000"},
+		{first + ".timeindex", content(""), first + ".timeindex 0: ends at time -1, but the segment has a batch with time 1700000000000"},
+		{last + ".timeindex", content(""), last + ".timeindex 0: ends at time -1, but the segment has a batch with time 1700000000000"},
 		{first + ".txnindex", content(strings.Repeat("\x00", 34)), first + ".txnindex 0: names offset 0, where producer 0 has aborted nothing"},
-		{first + ".txnindex", content("\x00"), first + ".txnindex 0: an entry that is cut off"},
+		{first + ".txnindex", content("\x00"), first + ".txnindex 0: the last entry is incomplete"},
 		{"t-0/00000000000000000060.snapshot", overwrite(6, "\x01"), "t-0/00000000000000000060.snapshot -1: the producer snapshot is damaged"},
-		{"t-0/leader-epoch-checkpoint", content("0\n1\n5 0\n"), "t-0/leader-epoch-checkpoint -1: says that offset 0 is of leader epoch 5, its batch says 0"},
+		{"t-0/leader-epoch-checkpoint", content("0\n1\n5 0\n"), "t-0/leader-epoch-checkpoint -1: says that offset 0 has leader epoch 5, but its batch has 0"},
 		{"t-0/leader-epoch-checkpoint", content("0\n2\n0 0\n"), "t-0/leader-epoch-checkpoint -1: read "},
 		{"t-0/partition.metadata", content("version: 7\n"), "t-0/partition.metadata -1: "},
 		{layout.RecoveryPointCheckpoint, content("0\n1\nt 0 61\n"), layout.RecoveryPointCheckpoint + " -1: gives t-0 the offset 61, but its log ends at 60"},
@@ -185,7 +185,7 @@ func TestCheckOfAPartitionsFolder(t *testing.T) {
 	dir := t.TempDir()
 	withBatches(t, dir, 3)
 	_, err := check.Directory(storagetest.RealFS(), filepath.Join(dir, "t-0"), check.Options{Found: func(f check.Finding) { t.Errorf("%+v", f) }})
-	if err == nil || !strings.HasSuffix(err.Error(), "t-0 is the folder of one partition; what can be checked is the log directory it is in: "+dir) {
+	if err == nil || !strings.HasSuffix(err.Error(), "t-0 is a partition's directory; check the log directory that holds it: "+dir) {
 		t.Error(err)
 	}
 }
@@ -254,7 +254,7 @@ func TestCheckAfterACrash(t *testing.T) {
 	if len(problems) > 0 || len(notes) < 9 {
 		t.Errorf("%+v\nproblems:\n%s\nnotes:\n%s", done, strings.Join(problems, "\n"), strings.Join(notes, "\n"))
 	}
-	if all := strings.Join(notes, "\n"); !strings.Contains(all, "the next start cuts off 1917 bytes, and removes the segments behind it") {
+	if all := strings.Join(notes, "\n"); !strings.Contains(all, "the next start cuts off 1917 bytes, and removes the later segments") {
 		t.Errorf("nothing tells what is lost:\n%s", all)
 	}
 }

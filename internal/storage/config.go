@@ -11,7 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// LogConfig are the settings of a topic that concern its logs.
+// LogConfig holds the topic settings that a log uses, like Kafka's class of that name.
 type LogConfig struct {
 	SegmentBytes    int   // segment.bytes
 	SegmentMs       int64 // segment.ms
@@ -21,8 +21,8 @@ type LogConfig struct {
 	Preallocate     bool  // preallocate
 	FlushMessages   int64 // flush.messages
 	FlushMs         int64 // flush.ms
-	RetentionBytes  int64 // retention.bytes, < 0: no bound
-	RetentionMs     int64 // retention.ms, < 0: no bound
+	RetentionBytes  int64 // retention.bytes; < 0: no limit
+	RetentionMs     int64 // retention.ms; < 0: no limit
 	DeleteDelay     time.Duration
 	MaxMessageBytes int // max.message.bytes
 	MaxRecordBytes  int // max.decompressed.message.bytes
@@ -35,7 +35,7 @@ type LogConfig struct {
 	TimestampType      record.TimestampType
 	Before, After      int64 // message.timestamp.{before,after}.max.ms
 
-	// Recompress says that compression.type is not "producer": batches get the codec.
+	// Recompress is set unless compression.type is "producer". Batches are then stored with Codec.
 	Recompress bool
 	Codec      record.Compression
 	Level      int
@@ -59,7 +59,7 @@ func (c LogConfig) AsProvisional() LogConfig {
 	return c
 }
 
-// LogConfigFrom takes what a log needs from the effective settings of its topic.
+// LogConfigFrom builds a log's settings from the effective configuration of its topic.
 func LogConfigFrom(t config.Topic, producerExpiry time.Duration) LogConfig {
 	c := LogConfig{
 		SegmentBytes: t.Int("segment.bytes"), SegmentMs: t.Long("segment.ms"), SegmentJitterMs: t.Long("segment.jitter.ms"),
@@ -89,8 +89,8 @@ func LogConfigFrom(t config.Topic, producerExpiry time.Duration) LogConfig {
 	return c
 }
 
-// retentionLimit reads a retention setting. Stored text that is no number means no limit, because
-// zero would delete everything.
+// retentionLimit reads a retention setting. A stored value that is not a number means no limit,
+// because zero would delete everything.
 func retentionLimit(t config.Topic, key string) int64 {
 	n, err := strconv.ParseInt(t.String(key), 10, 64)
 	if err != nil {
@@ -99,7 +99,8 @@ func retentionLimit(t config.Topic, key string) int64 {
 	return n
 }
 
-// maxSegmentMs is how long a segment is written to. The cleaner leaves that one alone, so it must not keep records beyond max.compaction.lag.ms.
+// maxSegmentMs is how long a segment may stay active. The cleaner skips the active segment, so it
+// must roll within max.compaction.lag.ms.
 func (c *LogConfig) maxSegmentMs() int64 {
 	if c.Compact && c.MaxCompactionLagMs > 0 {
 		return min(c.SegmentMs, c.MaxCompactionLagMs)
@@ -117,7 +118,7 @@ func (c *LogConfig) compression(t config.Topic) {
 	}
 	codec, err := record.ParseCompression(name)
 	if err != nil {
-		return // refused where it is set
+		return // the name was validated when it was set
 	}
 	c.Recompress, c.Codec, c.Level = true, codec, record.DefaultLevel
 	switch codec {

@@ -165,7 +165,7 @@ func TestOneDirectoryFails(t *testing.T) {
 }
 
 // Loading says how far it has come, whoever of several loads a log, and what is wrong with one is the end of its directory.
-func TestLoadingSaysHowFarItIs(t *testing.T) {
+func TestLoadingLogsSummaries(t *testing.T) {
 	good, bad := t.TempDir(), t.TempDir()
 	for _, dir := range []string{good, bad} {
 		m := openManager(t, dir)
@@ -195,14 +195,16 @@ func TestLoadingSaysHowFarItIs(t *testing.T) {
 		t.Error(err)
 	}
 	text := lines.String()
-	for i := range 7 {
-		line := fmt.Sprintf(`Completed load of log t\d+-\d with 1 segments, local-log-start-offset 0 and log-end-offset 0 in \d+ms \(%d/7 completed in %s\)`, i+1, good)
-		if !regexp.MustCompile(line).MatchString(text) {
-			t.Errorf("no line %s in\n%s", line, text)
-		}
+	if n := strings.Count(text, "\n"); n != 5 {
+		t.Errorf("%d lines instead of five summaries:\n%s", n, text)
 	}
-	for _, line := range []string{`Error while loading logs in ` + filepath.Dir(broken) + ` in \d+ms \(\d/7 completed`, `Stopping serving logs in dir ` + bad,
-		`Loaded \d+ logs in \d+ms \(unclean log dirs = \[` + good + ", " + bad + `\]\)`, `Closed 7 logs in ` + good} {
+	for _, line := range []string{
+		`Recovering logs after an unclean shutdown" dir=` + good + ` count=7`,
+		`Recovering logs after an unclean shutdown" dir=` + bad + ` count=7`,
+		`Log directory failed .* dir=` + bad + ` error=.*` + broken,
+		`Loaded logs" count=\d+ dirs="\[` + good + " " + bad + `\]" recoveredDirs=2`,
+		`Closed logs" dir=` + good + ` count=7`,
+	} {
 		if !regexp.MustCompile(line).MatchString(text) {
 			t.Errorf("no line %s in\n%s", line, text)
 		}

@@ -1,8 +1,8 @@
 // Package storage owns the log of one partition: its segments, leader epochs and producer state,
 // and their recovery after a crash.
 //
-// Called by replica (partition logs), raft (the metadata log), logdir and cleaner. A Log has one
-// lock for writers. Readers copy a view of the log and pin the segment they read.
+// Called by replica (partition logs), raft (the metadata log), logdir and cleaner. Writers of a Log
+// share one lock. Readers copy a view of the log and pin the segment that they read.
 //
 // Never decides what is committed: the caller sets the high watermark. Never retries a failed
 // fsync. Never guesses about damage in the middle of a log: it names the file and the position.

@@ -21,7 +21,7 @@ func (l *Log) Active() *segment.Segment       { return l.view().active() }
 func (l *Log) Bounds(i int) (size, end int64) { return l.view().bounds(i) }
 func (l *Log) Unsynced() int                  { return len(l.unsynced) }
 func (l *Log) RollAt(base int64) error        { return l.roll(base, 0, l.cfg.Load()) }
-func (l *Log) BeingCleaned() bool             { return l.cleaning != nil }
+func (l *Log) BeingCleaned() bool             { return l.rewrite != nil }
 
 func (l *Log) HasCleanedFile() bool {
 	_, err := l.fsys.Stat(l.view().segments[0].Path(layout.LogSuffix) + layout.CleanedSuffix)

@@ -13,10 +13,13 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// finishSwaps ends what a cleaner was about to do when the last life ended, and lists the folder then. Segments are cleaned into
-// files with the suffix .cleaned; those become .swap when they are complete, take the place of the segments that they were made of
-// when these are gone, and lose the suffix. So what is .cleaned is of no use; what is .swap is all there is, unless it was not the
-// only one to be renamed: then nothing was deleted yet.
+// finishSwaps completes or rolls back an interrupted segment swap of the cleaner, and returns the
+// directory's entries.
+//
+// The cleaner writes .cleaned files, renames them to .swap when they are complete, deletes the old
+// segments, and drops the suffix. So .cleaned files are discarded, and .swap files replace the
+// segments that they cover. The exception is a .swap file next to .cleaned files of the same
+// segment: the renaming was incomplete, and nothing was deleted yet.
 func (l *Log) finishSwaps() ([]fs.DirEntry, error) {
 	entries, err := l.readDir()
 	if err != nil {
@@ -29,7 +32,7 @@ func (l *Log) finishSwaps() ([]fs.DirEntry, error) {
 		}
 	}
 	var obsolete, logs, others []string
-	ranges := map[int64]int64{} // that the new segments cover
+	ranges := map[int64]int64{} // base offset to end offset of each new segment
 	for _, e := range entries {
 		name := e.Name()
 		base, suffix, ok := parseSegmentFile(name, layout.SwapSuffix)
@@ -38,7 +41,7 @@ func (l *Log) finishSwaps() ([]fs.DirEntry, error) {
 			obsolete = append(obsolete, name)
 		case !strings.HasSuffix(name, layout.SwapSuffix):
 		case ok && suffix == layout.LogSuffix:
-			l.logger.Info(fmt.Sprintf("Found log file %s from interrupted swap operation, which is recoverable from %s files by renaming.", l.path(name), layout.SwapSuffix))
+			l.logger.Info("Completing an interrupted compaction", "file", l.path(name))
 			if ranges[base], err = l.nextOffsetIn(name, base); err != nil {
 				return nil, err
 			}
@@ -52,26 +55,28 @@ func (l *Log) finishSwaps() ([]fs.DirEntry, error) {
 	}
 	for _, e := range entries {
 		if base, _, ok := parseSegmentFile(e.Name(), ""); ok && covered(ranges, base) {
-			l.logger.Info(fmt.Sprintf("Deleting segment files %s that is compacted but has not been deleted yet.", e.Name()))
+			l.logger.Debug("Deleting a file that compaction has replaced", "file", l.path(e.Name()))
 			obsolete = append(obsolete, e.Name())
 		}
 	}
-	l.names++ // the last life may not have come to make .swap durable, and nothing else is left of the segments then
-	if err := l.syncNames(); err != nil {
+	l.dirChanges++ // the .swap names must be durable before the old segments are deleted
+	if err := l.syncDir(); err != nil {
 		return nil, err
 	}
 	if err := l.removeFiles(obsolete); err != nil {
 		return nil, err
 	}
-	for _, names := range [][]string{logs, others} { // in this order, or the next life would remove the others
-		if err := l.unmark(names); err != nil {
+	// The .log files go first: while a .log.swap exists, a restart would take renamed indexes for
+	// the old segment's and delete them.
+	for _, names := range [][]string{logs, others} {
+		if err := l.stripSwapSuffix(names); err != nil {
 			return nil, err
 		}
 	}
 	return l.readDir()
 }
 
-// parseSegmentFile reads the name of a file of a segment with something behind it.
+// parseSegmentFile parses the name of a segment's file that ends in the extra suffix mark.
 func parseSegmentFile(name, mark string) (base int64, suffix string, ok bool) {
 	name, ok = strings.CutSuffix(name, mark)
 	if !ok {
@@ -85,7 +90,8 @@ func parseSegmentFile(name, mark string) (base int64, suffix string, ok bool) {
 	return 0, "", false
 }
 
-// covered says that a segment begins where a new one is. The first one it was made of always counts: an empty one has the same name.
+// covered reports whether a new segment replaces the one at base. An equal base offset always
+// counts, even if the new segment is empty.
 func covered(ranges map[int64]int64, base int64) bool {
 	for from, to := range ranges {
 		if base == from || base > from && base < to {
@@ -95,7 +101,7 @@ func covered(ranges map[int64]int64, base int64) bool {
 	return false
 }
 
-// nextOffsetIn is the offset behind the batches in a file.
+// nextOffsetIn returns the offset after the last batch in a file.
 func (l *Log) nextOffsetIn(name string, base int64) (int64, error) {
 	f, err := l.fsys.Open(l.path(name), os.O_RDWR, 0)
 	if err != nil {
@@ -114,27 +120,26 @@ func (l *Log) nextOffsetIn(name string, base int64) (int64, error) {
 	return next, err
 }
 
-// unmark renames .swap files.
-func (l *Log) unmark(names []string) error {
+// stripSwapSuffix durably renames .swap files to their final names.
+func (l *Log) stripSwapSuffix(names []string) error {
 	for _, name := range names {
-		l.logger.Info(fmt.Sprintf("Recovering file %s by renaming from %s files.", name, layout.SwapSuffix))
 		if err := l.fsys.Rename(l.path(name), l.path(strings.TrimSuffix(name, layout.SwapSuffix))); err != nil {
 			return fmt.Errorf("finish swap of %s: %w", name, err)
 		}
 	}
-	l.names++
-	return l.syncNames()
+	l.dirChanges++
+	return l.syncDir()
 }
 
-// removeFiles removes files for good.
+// removeFiles removes files durably.
 func (l *Log) removeFiles(names []string) error {
 	for _, name := range names {
 		if err := l.fsys.Remove(l.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove %s: %w", name, err)
 		}
 	}
-	l.names++
-	return l.syncNames()
+	l.dirChanges++
+	return l.syncDir()
 }
 
 func (l *Log) readDir() ([]fs.DirEntry, error) {

@@ -12,10 +12,10 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// repairTail checks that the last segment of a cleanly closed partition still ends where it did: an
-// interrupted copy of the directory, for example, leaves it short. It cuts off what is not a whole
-// batch, so that appends can follow, and reports whether the indexes have to be rebuilt.
-func (ld *loading) repairTail(s *segment.Segment) (bool, error) {
+// repairTail checks that the last segment of a cleanly closed log still ends where it did; an
+// interrupted copy of the directory, for example, leaves it short. It truncates a partial batch, so
+// that appends can follow, and reports whether the indexes must be rebuilt.
+func (ld *loader) repairTail(s *segment.Segment) (bool, error) {
 	l, size := ld.l, s.Size.Load()
 	if s != ld.segments[len(ld.segments)-1] || ld.o.Gapless {
 		return false, nil
@@ -30,14 +30,15 @@ func (ld *loading) repairTail(s *segment.Segment) (bool, error) {
 			return false, err
 		}
 	}
-	l.logger.Error("The end of a log changed after its clean shutdown", "partition", l.tp, "file", s.Path(layout.LogSuffix),
-		"logEndOffset", end, "logEndOffsetAtShutdown", ld.o.RecoveryPoint, "bytesCut", size-s.Size.Load())
-	return true, errors.Join(ld.removeSnapshotsBehind(end), l.syncNames())
+	l.logger.Error("End of a log changed after its clean shutdown; check what modified the directory",
+		"partition", l.tp, "file", s.Path(layout.LogSuffix), "logEndOffset", end,
+		"logEndOffsetAtShutdown", ld.o.RecoveryPoint, "bytesCut", size-s.Size.Load())
+	return true, errors.Join(ld.removeSnapshotsAbove(end), l.syncDir())
 }
 
 // scanTail reads the batch headers from the last offset index entry on, and returns the offset that
 // follows the last whole batch.
-func (ld *loading) scanTail(s *segment.Segment) (end int64, err error) {
+func (ld *loader) scanTail(s *segment.Segment) (end int64, err error) {
 	size := s.Size.Load()
 	if size == 0 {
 		return s.Base, nil
@@ -52,25 +53,27 @@ func (ld *loading) scanTail(s *segment.Segment) (end int64, err error) {
 	if from := ld.lastIndexedPosition(s); from > 0 && scan(from) == nil && end > s.Base && end >= ld.o.RecoveryPoint {
 		return end, nil
 	}
-	err = scan(0) // the index may be what is wrong
+	err = scan(0) // the index itself may be wrong
 	return end, err
 }
 
-// lastIndexedPosition reads only the last entry of a trimmed offset index; 0 if it cannot.
-func (ld *loading) lastIndexedPosition(s *segment.Segment) int64 {
+// lastIndexedPosition returns the position in the last entry of a trimmed offset index, or 0 if it
+// cannot be read.
+func (ld *loader) lastIndexedPosition(s *segment.Segment) int64 {
 	var entry [index.OffsetEntrySize]byte
 	info, err := ld.l.fsys.Stat(s.Path(layout.OffsetIndexSuffix))
 	if err != nil || info.Size() < index.OffsetEntrySize {
 		return 0
 	}
-	if s.Offsets.File.Use(func(f *filecache.Handle) error { return segment.ReadAt(f, entry[:], info.Size()-index.OffsetEntrySize) }) != nil {
+	read := func(f *filecache.Handle) error { return segment.ReadAt(f, entry[:], info.Size()-index.OffsetEntrySize) }
+	if s.Offsets.File.Use(read) != nil {
 		return 0
 	}
 	return int64(binary.BigEndian.Uint32(entry[4:]))
 }
 
 // cutTail saves a copy of the segment and truncates it at the damage.
-func (ld *loading) cutTail(s *segment.Segment, damage *DamageError) error {
+func (ld *loader) cutTail(s *segment.Segment, damage *DamageError) error {
 	if h, err := s.FrameAt(damage.Position); err != nil {
 		return err
 	} else if segment.HasUnknownMagic(h) { // a clean shutdown leaves no torn write
@@ -82,12 +85,12 @@ func (ld *loading) cutTail(s *segment.Segment, damage *DamageError) error {
 	if _, err := s.Log.Cut(damage.Position); err != nil {
 		return err
 	}
-	s.Found(damage.Position)
+	s.SetFileSize(damage.Position)
 	return nil
 }
 
 // saveCopy durably copies the records of a segment to a file beside it.
-func (ld *loading) saveCopy(s *segment.Segment) error {
+func (ld *loader) saveCopy(s *segment.Segment) error {
 	l, path := ld.l, fmt.Sprintf("%s.%d%s", s.Path(layout.LogSuffix), ld.now, layout.SavedSuffix)
 	err := s.Log.Use(func(f *filecache.Handle) error {
 		size, err := f.Size()
@@ -104,6 +107,6 @@ func (ld *loading) saveCopy(s *segment.Segment) error {
 		return fmt.Errorf("save a copy of %s: %w", s.Path(layout.LogSuffix), err)
 	}
 	l.logger.Warn("Saved a copy of a damaged segment; remove it when it is no longer needed", "file", path)
-	l.names++
-	return l.syncNames()
+	l.dirChanges++
+	return l.syncDir()
 }

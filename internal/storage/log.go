@@ -21,7 +21,10 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Log is the log of one partition: segments in a folder. start <= high watermark <= end; recovery point <= end.
+// Log is Kafka's UnifiedLog: the log of one partition, stored as segments in one directory.
+//
+// Invariants: log start offset <= high watermark <= log end offset, and recovery point <= log end
+// offset.
 type Log struct {
 	env     env.Env
 	fsys    env.FS
@@ -29,141 +32,144 @@ type Log struct {
 	tp      TopicPartition
 	topicID uuid.UUID
 	logger  *slog.Logger
-	// keepIndexes: at a close in order indexes stay as large as they are, as those of the metadata log do.
-	keepIndexes bool
-	gapless     bool               // see LogOptions
-	onFailure   func(error)        // told once; may be nil
-	onDirty     func(*Log)         // leader epochs changed and are not on disk; may be nil
-	flushTimes  *latency.Histogram // may be nil
-	readErrors  *atomic.Int64      // may be nil
+	// These come from LogOptions, which documents them. The functions and pointers may be nil.
+	keepIndexes        bool
+	gapless            bool
+	onFailure          func(error)
+	onDirty            func(*Log)
+	onCheckpointsStale func() error
+	onRemoval          func(Removal)
+	flushTimes         *latency.Histogram
+	readErrors         *atomic.Int64
 
 	nextReadErrorLog atomic.Int64 // monotonic time
 	futureWarned     atomic.Int64 // 1 + the base offset of the last segment reported for a future timestamp
 
-	// onRetreat is called when what the checkpoints say of the log has become too much, without locks; may be nil.
-	onRetreat func() error
-
 	cfg atomic.Pointer[LogConfig]
 
-	// mu is held by whoever changes the log.
+	// mu is held for every change of the log, and guards the fields up to recoveryPoint.
 	mu        sync.Mutex
 	dir       string
 	epochs    *checkpoint.LeaderEpochs
 	producers *producer.State
-	unsynced  []*segment.Segment // sealed, and not durable with their indexes yet
-	names     uint64             // changes of names in the folder so far
-	synced    uint64             // so many of them are durable
-	lastFlush int64              // ms
-	// snapshotted is the offset of the newest producer snapshot if that says all that is known of producers up to there; else -1.
-	snapshotted int64
-	snapshots   []int64 // offsets of the producer snapshots in the folder, rising
-	closed      bool
-	failure     error
-	sealed      bool // closed in order: all is durable, indexes included
-	altered     bool // recovery has cut something off or removed it: see needsSettling
-	// remains are files of no use but to say, to the next life of a process that was killed, that something was cut off or removed which may
-	// not be gone for good: see markCut.
-	remains []string
-	// doubtful are producer snapshots that the last life may not have made durable.
-	doubtful []int64
+	unsynced  []*segment.Segment // sealed segments that are not yet durable with their indexes
+	// dirChanges counts the files created, renamed or removed. The directory needs an fsync while
+	// dirChangesSynced is behind it.
+	dirChanges       uint64
+	dirChangesSynced uint64
+	lastFlush        int64   // ms
+	snapshots        []int64 // offsets of the producer snapshots on disk, ascending
+	// snapshotOffset is the offset of the snapshot that the producer state was last loaded from or
+	// written to, or -1.
+	snapshotOffset int64
+	// unsyncedSnapshots are producer snapshots that the previous process may not have synced.
+	unsyncedSnapshots []int64
+	// cutMarkers are files that tell the next start that a removal may not be durable; see markCut.
+	cutMarkers          []string
+	recoveryRemovedData bool // see NeedsFlushAfterRecovery
+	closed              bool
+	sealed              bool // closed cleanly, so everything is durable, including the indexes
+	failure             error
 
-	recoveryPoint atomic.Int64 // everything below is durable
-	noted         atomic.Int64 // the recovery point in the checkpoint file
-	start         atomic.Int64
-	high          atomic.Int64 // the high watermark
-	// undecided is where the first transaction begins that is not decided below the high watermark; the largest int64 if there
-	// is none. waiting says that one is only waiting for the high watermark.
-	undecided atomic.Int64
-	waiting   atomic.Bool
-	// flushMu is held through a flush, and before mu by whoever takes segments or a part of one away: what is being synced stays.
+	recoveryPoint             atomic.Int64 // all records below it are durable
+	checkpointedRecoveryPoint atomic.Int64 // the recovery point in the checkpoint file
+	start                     atomic.Int64 // the log start offset
+	highWatermark             atomic.Int64
+	// firstUnstableOffset is the start of the first transaction that is open or whose marker is not
+	// yet below the high watermark. It is math.MaxInt64 if there is none.
+	firstUnstableOffset atomic.Int64
+	hasUnreplicatedTxns atomic.Bool // some transaction's marker is not yet below the high watermark
+	// flushMu is held throughout a flush. Code that removes or truncates segments takes it before
+	// mu, so that a file is not removed while it is being synced.
 	flushMu sync.Mutex
-	// cleanMu is held through each step of a cleaning, and before flushMu by whoever ends the log or cuts it off: what is being
-	// cleaned stays what it was.
-	cleanMu  sync.Mutex
-	cleaning *Rewrite // under way; guarded by cleanMu
-	cuts     uint64   // so often the log was cut off; written under cleanMu and mu
-	// cleaned is the offset below which the cleaner has looked at everything, -1 if it never came by.
-	cleaned atomic.Int64
-	// held says that the log is being copied to another directory, or is such a copy, and is not compacted meanwhile: of a key whose
-	// tombstone has gone the copy would keep a value.
-	held atomic.Bool
+	// cleanMu is held for each step of the cleaner. Truncating and closing take it before flushMu,
+	// so that the segments do not change during a step.
+	cleanMu     sync.Mutex
+	rewrite     *Rewrite // the cleaner's pass, or nil; guarded by cleanMu
+	truncations uint64   // counts truncations; written under both cleanMu and mu
+	// cleanedOffset is the offset below which the log is compacted, or -1 before the first pass.
+	cleanedOffset atomic.Int64
+	// cleaningPaused is set on both logs while a partition moves to another directory. If the
+	// source lost a tombstone meanwhile, the copy would keep the deleted value.
+	cleaningPaused atomic.Bool
 
 	// copied is the offset below which the local segments are in remote storage; see Copied.
 	copied atomic.Int64
 	// loadedStart is the start that a provisional log gets if it turns out to be tiered.
 	loadedStart int64
-	// partitionStart is one above the offset that NotePartitionStart has noted; 0 for none.
+	// partitionStart is 1 + the offset given to NotePartitionStart, or 0.
 	partitionStart atomic.Int64
 
-	// published is what readers see. It is replaced under pub, which is held for a few instructions only.
-	pub       sync.Mutex
-	published view
-	recent    [4]place // where the last reads ended
-	nextPlace int
+	// published is the readers' view. viewMu guards these fields and is held only briefly.
+	viewMu           sync.Mutex
+	published        view
+	readPositions    [4]readPosition // where the latest reads ended
+	nextReadPosition int
 }
 
-// view is a log as a reader sees it.
+// view is an immutable picture of the log for readers.
 type view struct {
-	segments []*segment.Segment // never empty, by base; not changed in place
-	size     int64              // of the last one
-	end      int64
-	// generation counts the times that something was taken away. Positions of another generation mean nothing.
+	segments []*segment.Segment // never empty; sorted by base offset; never modified in place
+	size     int64              // of the active segment
+	end      int64              // the log end offset
+	// generation counts removals. A file position is valid only within its generation.
 	generation uint64
 }
 
-// place is where the batch begins that holds offset, or that comes first behind it.
-type place struct {
+// readPosition is the file position of the first batch that ends at or above offset.
+type readPosition struct {
 	offset   int64
 	segment  *segment.Segment
 	position int64
 }
 
 func (l *Log) view() view {
-	l.pub.Lock()
-	defer l.pub.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return l.published
 }
 
-// publish shows readers what was added.
+// publish makes a view with added segments visible to readers.
 func (l *Log) publish(v view) {
-	l.pub.Lock()
+	l.viewMu.Lock()
 	l.published = v
-	l.pub.Unlock()
+	l.viewMu.Unlock()
 }
 
-// retract shows readers a state with something taken away. It comes before files change: a reader pins a file, and then looks
-// whether what it knew of it still holds.
-func (l *Log) retract(v view) {
-	l.pub.Lock()
+// publishRemoval makes a view with removed data visible to readers. It must precede the change on
+// disk: a reader pins a file and then checks that the generation is unchanged.
+func (l *Log) publishRemoval(v view) {
+	l.viewMu.Lock()
 	v.generation = l.published.generation + 1
 	l.published = v
-	l.recent = [len(l.recent)]place{}
-	l.pub.Unlock()
+	l.readPositions = [len(l.readPositions)]readPosition{}
+	l.viewMu.Unlock()
 }
 
-// steady repeats a read during which something was taken away.
-func (l *Log) steady(read func(v view) error) error {
+// readStable runs read, and repeats it if data was removed meanwhile.
+func (l *Log) readStable(read func(v view) error) error {
 	for {
 		v := l.view()
 		err := read(v)
 		if l.view().generation == v.generation {
-			return l.explain(err)
+			return l.readError(err)
 		}
 	}
 }
 
-// explain says of a read that found a file closed that the log is.
-func (l *Log) explain(err error) error {
+// readError counts a read's I/O error, or turns a closed file into the reason why the log is
+// closed.
+func (l *Log) readError(err error) error {
 	if !errors.Is(err, fs.ErrClosed) {
-		l.noteReadError(err)
+		l.countReadError(err)
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.unusable()
+	return l.closedError()
 }
 
-// bytes are those of all segments.
+// bytes returns the total size of the segments.
 func (v view) bytes() int64 {
 	n := v.size
 	for _, s := range v.segments[:len(v.segments)-1] {
@@ -174,7 +180,7 @@ func (v view) bytes() int64 {
 
 func (v view) active() *segment.Segment { return v.segments[len(v.segments)-1] }
 
-// find is the index of the segment that offset lies in; -1 if it is below all.
+// find returns the index of the segment that holds offset, or -1 if offset is below the first.
 func (v view) find(offset int64) int {
 	i, exact := slices.BinarySearchFunc(v.segments, offset, func(s *segment.Segment, offset int64) int {
 		switch {
@@ -191,7 +197,7 @@ func (v view) find(offset int64) int {
 	return i
 }
 
-// bounds are the size of segment i and the offset behind it.
+// bounds returns the size and the end offset of segment i.
 func (v view) bounds(i int) (size, end int64) {
 	if i == len(v.segments)-1 {
 		return v.size, v.end
@@ -199,50 +205,50 @@ func (v view) bounds(i int) (size, end int64) {
 	return v.segments[i].Size.Load(), v.segments[i+1].Base
 }
 
-// TopicPartition is whose log this is.
+// TopicPartition returns the partition that the log belongs to.
 func (l *Log) TopicPartition() TopicPartition { return l.tp }
 
-// TopicID is the id of the topic; zero if the folder does not say.
+// TopicID returns the topic id from partition.metadata, or zero if there is none.
 func (l *Log) TopicID() uuid.UUID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.topicID
 }
 
-// StartOffset is where the log begins for readers.
+// StartOffset returns the log start offset.
 func (l *Log) StartOffset() int64 { return l.start.Load() }
 
-// EndOffset is the offset that the next record gets.
+// EndOffset returns the log end offset, which the next record gets.
 func (l *Log) EndOffset() int64 { return l.view().end }
 
-// HighWatermark is the offset below which everything is committed.
-func (l *Log) HighWatermark() int64 { return l.high.Load() }
+// HighWatermark returns the offset below which all records are committed.
+func (l *Log) HighWatermark() int64 { return l.highWatermark.Load() }
 
-// LastStableOffset is where the first transaction begins that is not decided, or the high watermark. Of a transaction that begins
-// below the start of the log only the rest counts.
+// LastStableOffset returns the start of the first undecided transaction, bounded by the log start
+// offset and the high watermark.
 func (l *Log) LastStableOffset() int64 {
-	return min(l.high.Load(), max(l.start.Load(), l.undecided.Load()))
+	return min(l.highWatermark.Load(), max(l.start.Load(), l.firstUnstableOffset.Load()))
 }
 
-// SetHighWatermark moves the high watermark, at most to the end.
+// SetHighWatermark sets the high watermark, capped at the log end offset.
 func (l *Log) SetHighWatermark(offset int64) {
-	l.high.Store(min(offset, l.EndOffset()))
-	if l.waiting.Load() {
+	l.highWatermark.Store(min(offset, l.EndOffset()))
+	if l.hasUnreplicatedTxns.Load() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.producers.OnHighWatermark(l.high.Load())
-		l.noteUndecided()
+		l.producers.OnHighWatermark(l.highWatermark.Load())
+		l.updateFirstUnstable()
 	}
 }
 
-// noteUndecided shows readers what the producer state says. mu is held.
-func (l *Log) noteUndecided() {
+// updateFirstUnstable publishes the producer state's first unstable offset to readers. mu is held.
+func (l *Log) updateFirstUnstable() {
 	first, ok := l.producers.FirstUndecided()
 	if !ok {
 		first = math.MaxInt64
 	}
-	l.undecided.Store(first)
-	l.waiting.Store(len(l.producers.Ended) > 0)
+	l.firstUnstableOffset.Store(first)
+	l.hasUnreplicatedTxns.Store(len(l.producers.Ended) > 0)
 }
 
 // Configure changes the settings.
@@ -252,28 +258,30 @@ func (l *Log) Configure(c LogConfig) {
 	l.configure(c)
 }
 
-// Deletable says that records may be deleted on request: all but those of a log that is only compacted.
+// Deletable reports whether DeleteRecords is allowed, which it is unless cleanup.policy is only
+// compact.
 func (l *Log) Deletable() bool {
 	cfg := l.cfg.Load()
 	return cfg.Delete || !cfg.Compact
 }
 
-// Size is the bytes of all segments.
+// Size returns the total size of the segments in bytes.
 func (l *Log) Size() int64 { return l.view().bytes() }
 
-// LatestEpoch is the leader epoch that began last, -1 if none is known.
+// LatestEpoch returns the latest leader epoch, or -1.
 func (l *Log) LatestEpoch() int32 { return l.epochs.Latest() }
 
-// EndOffsetForEpoch gives the largest epoch up to epoch that the log knows, and where it ended; -1, -1 if there is none, or if
-// epoch is larger than all (KIP-279).
+// EndOffsetForEpoch returns the largest known epoch at or below epoch, and its end offset. It
+// returns -1, -1 if there is none, or if epoch is above all known epochs (KIP-279).
 func (l *Log) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	return l.epochs.EndOffsetFor(epoch, l.EndOffset())
 }
 
-// EpochAt is the leader epoch of the record at offset, -1 if it is not known.
+// EpochAt returns the leader epoch of the record at offset, or -1.
 func (l *Log) EpochAt(offset int64) int32 { return l.epochs.At(offset) }
 
-// AssignEpochStart notes that an epoch begins at offset, if it is newer than the last.
+// AssignEpochStart records that an epoch starts at offset, unless the log already has that epoch or
+// a later one.
 func (l *Log) AssignEpochStart(epoch int32, offset int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -286,7 +294,7 @@ func (l *Log) AssignEpochStart(epoch int32, offset int64) error {
 	return nil
 }
 
-// assignEpoch notes an epoch; the file follows. mu is held.
+// assignEpoch records an epoch in memory; FlushEpochs writes it later. mu is held.
 func (l *Log) assignEpoch(epoch int32, offset int64) {
 	if l.epochs.Assign(epoch, offset) && l.onDirty != nil {
 		l.onDirty(l)
@@ -306,17 +314,17 @@ func (l *Log) FlushEpochs() error {
 	err := write()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.check(err)
+	return l.failOnError(err)
 }
 
-// Producers are the idempotent producers that the log knows, by id.
+// Producers returns the log's idempotent producers, sorted by id.
 func (l *Log) Producers() []Producer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.producers.All()
 }
 
-// InTransaction reports whether a producer has a transaction open here, in this epoch.
+// InTransaction reports whether a producer has an open transaction in the given epoch.
 func (l *Log) InTransaction(producer int64, epoch int16) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -324,7 +332,7 @@ func (l *Log) InTransaction(producer int64, epoch int16) bool {
 	return e != nil && e.Epoch == epoch && e.TxnStart >= 0
 }
 
-// ExpireProducers forgets producers that were silent for producer.id.expiration.ms.
+// ExpireProducers drops the producers that have been idle for producer.id.expiration.ms.
 func (l *Log) ExpireProducers(nowMs int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -332,18 +340,18 @@ func (l *Log) ExpireProducers(nowMs int64) {
 	l.producers.Expire(nowMs)
 }
 
-// check makes an error of the disk the end of the log. mu is held.
-func (l *Log) check(err error) error {
+// failOnError fails the log permanently if err, a disk error, is not nil. mu is held.
+func (l *Log) failOnError(err error) error {
 	if err == nil || l.failure != nil {
 		return errors.Join(l.failure, err)
 	}
 	l.failure = fmt.Errorf("log of %s: %w: %w", l.tp, kerr.KafkaStorageError, err)
-	l.logger.Error("The log cannot be used any more", "partition", l.tp, "dir", l.dir, "err", err)
+	l.logger.Error("Log failed on a disk error", "partition", l.tp, "dir", l.dir, "error", err)
 	if l.onFailure != nil {
 		l.onFailure(l.failure)
 	}
 	return l.failure
 }
 
-// path is a file in the log's folder.
+// path returns the path of a file in the log's directory.
 func (l *Log) path(name string) string { return filepath.Join(l.dir, name) }

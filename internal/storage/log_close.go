@@ -7,8 +7,8 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// Close ends the log in order: everything is flushed, and a producer snapshot at the end spares the next life to read the log.
-// An error means that the log must be recovered.
+// Close closes the log cleanly. It flushes everything and writes a producer snapshot at the end, so
+// that the next start need not read the log. After an error the log must be recovered.
 func (l *Log) Close() error {
 	if err := l.Flush(); err != nil {
 		return errors.Join(err, l.CloseFiles())
@@ -19,30 +19,32 @@ func (l *Log) Close() error {
 	return errors.Join(err, l.CloseFiles())
 }
 
-// seal writes what a log in order has at its end. Of a log to which nothing was done since it was opened no file is opened. mu is held.
+// seal writes the final producer snapshot and trims the indexes. It opens no file of a log that is
+// unchanged since loading. mu is held.
 func (l *Log) seal() error {
 	if l.closed || l.failure != nil {
 		return l.failure
 	}
 	v := l.published
-	if l.snapshotted != v.end {
+	if l.snapshotOffset != v.end {
 		if err := l.writeSnapshot(v.end); err != nil {
 			return err
 		}
 	}
-	if s := v.active(); s.Known { // else it is as the last life sealed it
+	if s := v.active(); s.Scanned { // otherwise it is still sealed from the last shutdown
 		if !l.keepIndexes {
 			if err := s.Seal(); err != nil {
 				return err
 			}
 		}
-		// The flush before had nothing to do for a segment that was cut off where it was durable; its indexes were cut, too.
+		// If the segment was truncated below the recovery point, the flush skipped it, but its
+		// indexes changed.
 		if err := s.SyncIndexes(); err != nil {
 			return err
 		}
 	}
 	l.sealed = true
-	if l.names == l.synced {
+	if l.dirChanges == l.dirChangesSynced {
 		return nil
 	}
 	if err := l.removeSnapshots(func(o int64) bool {
@@ -50,10 +52,10 @@ func (l *Log) seal() error {
 	}); err != nil {
 		return err
 	}
-	return l.syncNames()
+	return l.syncDir()
 }
 
-// CloseFiles closes the log as it is.
+// CloseFiles closes the log without flushing it.
 func (l *Log) CloseFiles() error {
 	l.cleanMu.Lock()
 	defer l.cleanMu.Unlock()
@@ -68,8 +70,8 @@ func (l *Log) CloseFiles() error {
 	l.producers.Release()
 	l.epochs.AwaitFlush() // the directory may be renamed next
 	var errs []error
-	if l.cleaning != nil {
-		errs = append(errs, l.cleaning.abort())
+	if l.rewrite != nil {
+		errs = append(errs, l.rewrite.abort())
 	}
 	for _, s := range l.published.segments {
 		errs = append(errs, s.Close())

@@ -9,9 +9,10 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// OffsetForTimestamp finds the first record at or after the log's start whose timestamp is at least ms.
+// OffsetForTimestamp finds the first record at or after the log start offset whose timestamp is at
+// least ms.
 func (l *Log) OffsetForTimestamp(ms int64) (found TimestampOffset, ok bool, err error) {
-	err = l.steady(func(v view) (err error) {
+	err = l.readStable(func(v view) (err error) {
 		found, ok, err = l.offsetForTimestamp(v, ms)
 		return err
 	})
@@ -38,7 +39,7 @@ func (l *Log) offsetForTimestamp(v view, ms int64) (TimestampOffset, bool, error
 	return TimestampOffset{}, false, nil
 }
 
-// largest is the largest timestamp of a segment, and where it is.
+// largestTimestamp returns a segment's largest timestamp and its offset.
 func (l *Log) largest(s *segment.Segment) (index.TimeEntry, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,22 +47,24 @@ func (l *Log) largest(s *segment.Segment) (index.TimeEntry, error) {
 	return s.MaxTimestamp, err
 }
 
-// ensureTimestamps is segment.ensure that accepts a sealed segment which ends inside a batch: its
-// whole batches supply the timestamps. Reads of the incomplete batch still fail. mu is held.
+// ensureTimestamps is Segment.EnsureScanned, but accepts a sealed segment that ends inside a batch:
+// its whole batches supply the timestamps. Reads of the incomplete batch still fail. mu is held.
 func (l *Log) ensureTimestamps(s *segment.Segment) error {
-	_, err := s.Ensure()
+	_, err := s.EnsureScanned()
 	damage, damaged := errors.AsType[*DamageError](err)
 	if !damaged || damage.Problem != layout.EndsInside || s == l.published.active() {
 		return err
 	}
-	l.logger.Error("A sealed segment ends inside a batch", "partition", l.tp, "file", damage.File, "position", damage.Position)
-	s.Known, s.CutShort = true, true
+	l.logger.Error("Sealed segment ends inside a batch; shut the node down and run ottla storage check",
+		"partition", l.tp, "file", damage.File, "position", damage.Position)
+	s.Scanned, s.EndsMidBatch = true, true
 	return nil
 }
 
-// MaxTimestamp finds the first record with the largest timestamp; false if the log is empty (KIP-734).
+// MaxTimestamp finds the first record with the largest timestamp (KIP-734). ok is false for an
+// empty log.
 func (l *Log) MaxTimestamp() (found TimestampOffset, ok bool, err error) {
-	err = l.steady(func(v view) (err error) {
+	err = l.readStable(func(v view) (err error) {
 		found, ok, err = l.maxTimestamp(v)
 		return err
 	})
@@ -84,7 +87,7 @@ func (l *Log) maxTimestamp(v view) (TimestampOffset, bool, error) {
 	}
 	s := v.segments[best]
 	size, _ := v.bounds(best)
-	position, err := s.Hint(s.Offsets.Lookup(largest.Offset))
+	position, err := s.VerifiedPosition(s.Offsets.Lookup(largest.Offset))
 	if err != nil {
 		return TimestampOffset{}, false, err
 	}

@@ -84,9 +84,9 @@ func interruptLoad(t *testing.T, dir string) {
 	t.Helper()
 	var m *logdir.Manager
 	down := make(chan error, 1)
-	first := &atMessage{Handler: slog.DiscardHandler, prefix: "Completed load of log", call: func() {
+	first := &atMessage{Handler: slog.DiscardHandler, prefix: "Loaded log", call: func() {
 		go func() { down <- m.Shutdown(6) }()
-		for !m.IsEnded() {
+		for !m.Stopped() {
 			time.Sleep(time.Millisecond) // it comes
 		}
 	}}

@@ -155,7 +155,7 @@ func TestCheckOfACopy(t *testing.T) {
 		m.must(m.CheckpointHighWatermarks())
 		m.must(m.node.Disk().WriteFile("/b/"+layout.MetaPropertiesFile, []byte("version=1\ncluster.id=c\nnode.id=1\n"), 0o644))
 		done, problems, notes := checkDir(t, m.node.FS(), "/b")
-		if done.Records != 3 || len(problems) > 0 || !slices.ContainsFunc(notes, func(n string) bool { return strings.HasSuffix(n, "is on its way to this directory from another") }) {
+		if done.Records != 3 || len(problems) > 0 || !slices.ContainsFunc(notes, func(n string) bool { return strings.HasSuffix(n, "is being moved here from another directory") }) {
 			t.Errorf("%d records, problems %v, notes %v", done.Records, problems, notes)
 		}
 	})

@@ -12,84 +12,106 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// preloadProducers brings the producer state to the beginning of a segment that is recovered: its transaction index depends on it.
-// The snapshot there may have been lost, and once the segments before it are deleted nothing else knows what it says.
-func (ld *loading) preloadProducers(s *segment.Segment) error {
+// preloadProducers loads the producer state at the start of a segment that is being recovered,
+// which its transaction index depends on. It rewrites a lost snapshot there, because that is the
+// only record of the state once the earlier segments are deleted.
+func (ld *loader) preloadProducers(s *segment.Segment) error {
 	l, base := ld.l, s.Base
-	from, err := l.loadProducers(ld.segments, base, base)
+	from, err := l.loadProducers(ld.segments, base)
 	if err == nil && from != base && s != ld.segments[0] {
 		err = l.writeSnapshot(base)
 	}
 	return err
 }
 
-// reloadProducers brings the producer state to end: from the newest snapshot, and from the log behind that. A snapshot does not say which
-// transactions have ended above the high watermark; that stays known.
+// reloadProducers loads the producer state at end. A snapshot does not list the transactions whose
+// markers are above the high watermark, so those are carried over.
 func (l *Log) reloadProducers(end int64) error {
 	ended := l.producers.Ended
-	from, err := l.loadProducers(l.published.segments, end, end)
+	from, err := l.loadProducers(l.published.segments, end)
 	if err != nil {
 		return err
 	}
 	ended = slices.DeleteFunc(ended, func(t producer.EndedTxn) bool { return t.Marker >= min(from, end) })
 	l.producers.Ended = append(ended, l.producers.Ended...)
-	l.producers.OnHighWatermark(l.high.Load())
-	l.noteUndecided()
+	l.producers.OnHighWatermark(l.highWatermark.Load())
+	l.updateFirstUnstable()
 	return nil
 }
 
-// loadProducers brings the producer state to offset end, with the newest snapshot at or below atMost; from is the offset of that one.
-func (l *Log) loadProducers(segments []*segment.Segment, atMost, end int64) (from int64, err error) {
+// loadProducers replaces the log's producer state with the state at end. from is the offset of the
+// snapshot that it started from, or 0.
+func (l *Log) loadProducers(segments []*segment.Segment, end int64) (from int64, err error) {
 	l.producers.Reset()
 	l.producers.Expiry = l.cfg.Load().ProducerExpiry
-	l.snapshotted = -1
+	l.snapshotOffset, err = l.loadLatestSnapshot(l.producers, end, l.removeSnapshot)
+	if err != nil {
+		return 0, err
+	}
+	from = max(l.snapshotOffset, 0)
+	return from, replayProducers(l.producers, segments, from, end)
+}
+
+// producersAt returns a snapshot of the producer state at a segment boundary, and leaves the log's
+// own state alone. It replays the log if the snapshot file there is missing or damaged. mu is held.
+func (l *Log) producersAt(offset int64) ([]byte, error) {
+	state := producer.NewState(l.cfg.Load().ProducerExpiry)
+	from, err := l.loadLatestSnapshot(state, offset, l.unlinkSnapshot)
+	if err == nil {
+		err = replayProducers(state, l.published.segments, max(from, 0), offset)
+	}
+	return state.EncodeSnapshot(), err
+}
+
+// loadLatestSnapshot loads the newest readable snapshot at or below end into state, and returns its
+// offset, or -1. It passes the offsets of unreadable snapshots to discard.
+func (l *Log) loadLatestSnapshot(state *producer.State, end int64, discard func(offset int64) error) (int64, error) {
 	now := l.env.Now().UnixMilli()
 	for _, offset := range slices.Backward(slices.Clone(l.snapshots)) {
-		if offset > atMost {
+		if offset > end {
 			continue
 		}
 		path := l.path(layout.OffsetName(offset, layout.SnapshotSuffix))
 		data, err := env.ReadFile(l.fsys, path)
 		if err == nil {
-			err = l.producers.LoadSnapshot(data, now)
+			err = state.LoadSnapshot(data, now)
 		}
 		if err == nil {
-			from, l.snapshotted = offset, offset
-			break
+			return offset, nil
 		}
-		l.logger.Warn("Deleting an unreadable producer snapshot", "file", path, "err", err)
-		l.producers.Reset()
-		if err := l.removeSnapshot(offset); err != nil {
-			return 0, err
+		l.logger.Warn("Deleting an unreadable producer snapshot and replaying the log instead", "file", path, "error", err)
+		state.Reset()
+		if err := discard(offset); err != nil {
+			return -1, err
 		}
 	}
-	return from, l.replayProducers(segments, from, end)
+	return -1, nil
 }
 
-// replayProducers takes note of the batches in [from, end).
-func (l *Log) replayProducers(segments []*segment.Segment, from, end int64) error {
+// replayProducers applies the batches in [from, end) to state.
+func replayProducers(state *producer.State, segments []*segment.Segment, from, end int64) error {
 	for i, s := range segments {
 		if s.Base >= end || i+1 < len(segments) && segments[i+1].Base <= from {
 			continue
 		}
-		if err := l.replaySegment(s, from, end); err != nil {
+		if err := replaySegment(state, s, from, end); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l *Log) replaySegment(s *segment.Segment, from, end int64) error {
+func replaySegment(state *producer.State, s *segment.Segment, from, end int64) error {
 	f, err := s.Log.Acquire()
 	if err != nil {
 		return err
 	}
 	defer f.Unpin()
-	position, err := s.Hint(s.Offsets.Lookup(from))
+	position, err := s.VerifiedPosition(s.Offsets.Lookup(from))
 	if err != nil {
 		return err
 	}
-	var inner error
+	var batchErr error
 	err = segment.ScanFile(f, position, s.Size.Load(), func(h record.Batch, p int64) bool {
 		if h.LastOffset() < from || !h.HasProducerID() {
 			return true
@@ -97,13 +119,14 @@ func (l *Log) replaySegment(s *segment.Segment, from, end int64) error {
 		if h.BaseOffset() >= end {
 			return false
 		}
-		inner = l.replayProducer(f, h, p)
-		return inner == nil
+		batchErr = replayProducerBatch(state, f, h, p)
+		return batchErr == nil
 	})
-	return errors.Join(err, inner)
+	return errors.Join(err, batchErr)
 }
 
-func (l *Log) replayProducer(f env.File, h record.Batch, p int64) error {
+// replayProducerBatch applies the batch with header h at position p. Only a marker is read in full.
+func replayProducerBatch(state *producer.State, f env.File, h record.Batch, p int64) error {
 	var marker *record.EndTxn
 	if h.IsControl() {
 		b := make(record.Batch, h.Length())
@@ -115,11 +138,11 @@ func (l *Log) replayProducer(f env.File, h record.Batch, p int64) error {
 			return &DamageError{File: f.Name(), Position: p, Problem: err.Error()}
 		}
 	}
-	l.producers.Update(h, marker)
+	state.Update(h, marker)
 	return nil
 }
 
-// StartVerification returns what a transactional batch has to present in AppendOptions.
+// StartVerification returns the guard that a transactional batch must present in AppendOptions.
 // Errors: INVALID_PRODUCER_EPOCH.
 func (l *Log) StartVerification(producerID int64, epoch int16, sequence int32, bumpsEpoch bool) (*Verification, error) {
 	l.mu.Lock()

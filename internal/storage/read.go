@@ -10,24 +10,25 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// Slice is a region of a log's file. It stays as it is until Release, whatever happens to the log.
+// Slice is a region of a segment's file. Its bytes stay valid until Release, even if the log is
+// truncated or deleted.
 type Slice struct {
 	File env.File
 	Pos  int64
 	Len  int
-	// Next is an offset above those of all records in the region.
+	// Next is greater than the offset of every record in the region.
 	Next int64
 	Pin  Pin
 	// Data holds the records in place of File if they come from remote storage.
 	Data []byte
-	// EndsSegment says that the region reaches the end of a segment that is no longer appended to.
+	// EndsSegment is set if the region reaches the end of a sealed segment.
 	EndsSegment bool
 }
 
-// Pin keeps a region in place.
+// Pin keeps a region's file open and unchanged.
 type Pin interface{ Unpin() }
 
-// Release gives the region up.
+// Release unpins the region.
 func (s Slice) Release() {
 	if s.Pin != nil {
 		s.Pin.Unpin()
@@ -45,28 +46,29 @@ func (s Slice) Bytes() ([]byte, error) {
 	return b, nil
 }
 
-// Read finds whole batches from the one with offset on: up to maxBytes, but at least one if minOne, and none that has offsets at or
-// above upTo. The region is empty if there is nothing of that kind. Errors: OffsetOutOfRange; a *DamageError; those of the disk.
+// Read returns whole batches, starting with the one that holds offset and ending before upTo. It
+// returns at most maxBytes, but at least one batch if minOne is set. The region is empty if no
+// batch qualifies. Errors: OFFSET_OUT_OF_RANGE, *DamageError and I/O errors.
 func (l *Log) Read(offset int64, maxBytes int, minOne bool, upTo int64) (Slice, error) {
 	for {
 		v := l.view()
 		s, err := l.read(v, segment.ReadRequest{Offset: offset, MaxBytes: maxBytes, MinOne: minOne, UpTo: min(upTo, v.end)})
 		if l.view().generation == v.generation {
-			return s, l.explain(err)
+			return s, l.readError(err)
 		}
-		s.Release() // something was taken away while we looked
+		s.Release() // data was removed during the read
 	}
 }
 
 func (l *Log) read(v view, r segment.ReadRequest) (Slice, error) {
 	if r.Offset < v.segments[0].Base || r.Offset > v.end {
-		return Slice{}, fmt.Errorf("offset %d of %s, whose log has offsets from %d to %d: %w", r.Offset, l.tp, v.segments[0].Base, v.end, kerr.OffsetOutOfRange)
+		return Slice{}, fmt.Errorf("offset %d is outside the log of %s, which spans %d to %d: %w", r.Offset, l.tp, v.segments[0].Base, v.end, kerr.OffsetOutOfRange)
 	}
 	for i := v.find(r.Offset); i < len(v.segments) && r.Offset < r.UpTo; i++ {
 		s := v.segments[i]
 		size, end := v.bounds(i)
 		position, found, err := l.locate(s, r.Offset, size)
-		if err = l.passLoss(s, err, !found && i < len(v.segments)-1, r.Offset, end); err != nil {
+		if err = l.handleDamage(s, err, !found && i < len(v.segments)-1, r.Offset, end); err != nil {
 			return Slice{}, err
 		}
 		if !found {
@@ -82,39 +84,41 @@ func (l *Log) read(v view, r segment.ReadRequest) (Slice, error) {
 	return Slice{Next: r.Offset}, nil // compaction has removed everything from offset on
 }
 
-// passLoss has readers go on behind records that a file has lost, as Kafka does, and says so once; behind says that there is more of the log. Who
-// meets anything else that makes no sense gets the error, and so does who needs every record.
-func (l *Log) passLoss(s *segment.Segment, err error, behind bool, from, to int64) error {
+// handleDamage logs a segment's damage once. If the file has only lost its end and hasNext says
+// that more segments follow, it returns nil so that readers skip the gap, as in Kafka. Other damage
+// is an error, and so is any gap in a gapless log.
+func (l *Log) handleDamage(s *segment.Segment, err error, hasNext bool, from, to int64) error {
 	var damage *DamageError
 	switch {
 	case errors.As(err, &damage):
-	case err == nil && behind && s.Offsets.LeadsBehind():
+	case err == nil && hasNext && s.Offsets.HasInvalidEntries():
 		damage = &DamageError{File: s.Path(layout.LogSuffix), Position: s.Size.Load(), Problem: "the file ends before batches that its index names"}
 	default:
 		return err
 	}
-	if !s.Told.Swap(true) {
-		l.logger.Error("Records are damaged or lost, and readers do not get them", "partition", l.tp, "file", damage.File, "position", damage.Position,
-			"problem", damage.Problem, "fromOffset", from, "toOffset", to-1)
+	if !s.DamageLogged.Swap(true) {
+		l.logger.Error("Segment has damaged or missing records; shut the node down and run ottla storage check",
+			"partition", l.tp, "file", damage.File, "position", damage.Position, "problem", damage.Problem,
+			"fromOffset", from, "toOffset", to-1)
 	}
-	if behind && !l.gapless && (err == nil || damage.Problem == layout.EndsInside) {
+	if hasNext && !l.gapless && (err == nil || damage.Problem == layout.EndsInside) {
 		return nil
 	}
 	return damage
 }
 
-// locate finds the batch that a read begins with; readers that go on where they ended need no index.
+// locate returns the position of a read's first batch. Sequential readers skip the index lookup.
 func (l *Log) locate(s *segment.Segment, offset, size int64) (int64, bool, error) {
-	if position, ok := l.remembered(s, offset); ok && position < size {
+	if position, ok := l.cachedPosition(s, offset); ok && position < size {
 		return position, true, nil
 	}
 	position, _, found, err := s.Locate(offset, size)
 	return position, found, err
 }
 
-// recheckIndex looks again, while nothing changes, at an entry of an offset index that did not lead to its batch. If it is wrong
-// indeed the log does without the indexes of the segment, which is read from its beginning, until they are made again at the next
-// start.
+// recheckIndex verifies a suspect offset index entry again under the lock, where no truncation can
+// interfere. If the entry is wrong, the segment is scanned without indexes until the next start
+// rebuilds them.
 func (l *Log) recheckIndex(s *segment.Segment) error {
 	if s.Suspect.Load() == nil {
 		return nil
@@ -125,42 +129,43 @@ func (l *Log) recheckIndex(s *segment.Segment) error {
 	if e == nil {
 		return nil
 	}
-	now, ok, err := s.Offsets.Lookup(e.Offset)
-	if err != nil || !ok || now != *e {
+	current, ok, err := s.Offsets.Lookup(e.Offset)
+	if err != nil || !ok || current != *e {
 		return err
 	}
-	if right, err := s.ConfirmEntry(now); err != nil || right {
+	if valid, err := s.ConfirmEntry(current); err != nil || valid {
 		return err
 	}
-	l.logger.Warn("An index is damaged: it is not used, and made again at the next start", "file", s.Path(layout.OffsetIndexSuffix), "offset", e.Offset)
+	l.logger.Warn("Discarded a damaged index; the next start rebuilds it",
+		"file", s.Path(layout.OffsetIndexSuffix), "offset", e.Offset)
 	return s.DiscardIndexes()
 }
 
-func (l *Log) remembered(s *segment.Segment, offset int64) (int64, bool) {
-	l.pub.Lock()
-	defer l.pub.Unlock()
-	for i := range l.recent {
-		if p := &l.recent[i]; p.segment == s && p.offset == offset {
+func (l *Log) cachedPosition(s *segment.Segment, offset int64) (int64, bool) {
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
+	for i := range l.readPositions {
+		if p := &l.readPositions[i]; p.segment == s && p.offset == offset {
 			return p.position, true
 		}
 	}
 	return 0, false
 }
 
-// remember notes where a reader that goes on will begin.
-func (l *Log) remember(v view, p place) {
-	l.pub.Lock()
-	defer l.pub.Unlock()
+// cachePosition remembers where a sequential reader will continue.
+func (l *Log) cachePosition(v view, p readPosition) {
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	if l.published.generation != v.generation {
 		return
 	}
-	for i := range l.recent {
-		if l.recent[i] == p {
+	for i := range l.readPositions {
+		if l.readPositions[i] == p {
 			return
 		}
 	}
-	l.recent[l.nextPlace] = p
-	l.nextPlace = (l.nextPlace + 1) % len(l.recent)
+	l.readPositions[l.nextReadPosition] = p
+	l.nextReadPosition = (l.nextReadPosition + 1) % len(l.readPositions)
 }
 
 // slice pins the batches from position on.
@@ -170,21 +175,21 @@ func (l *Log) slice(v view, s *segment.Segment, position, size, segmentEnd int64
 		return Slice{}, err
 	}
 	end, next, err := s.Extent(position, size, segmentEnd, r)
-	if err == nil && end > position && !l.gapless { // the metadata log has a connection to itself
+	if err == nil && end > position && !l.gapless { // the metadata log does not share its connection
 		err = checkReadable(file, position, end)
 	}
 	if err != nil || end == position {
 		file.Unpin()
 		return Slice{Next: r.Offset}, err
 	}
-	l.remember(v, place{next, s, end})
+	l.cachePosition(v, readPosition{next, s, end})
 	return Slice{File: file.File, Pos: position, Len: int(end - position), Next: next, Pin: file, EndsSegment: end == size && s != v.active()}, nil
 }
 
-// FilesExhausted reports whether readers keep more files open than the logs of this node may have.
+// FilesExhausted reports whether readers pin more files than the node's logs may keep open.
 func (l *Log) FilesExhausted() bool { return l.files.Exhausted() }
 
-// AbortedTxns are the aborted transactions with records in [from, to), in the order of the index.
+// AbortedTxns returns the aborted transactions with records in [from, to), in index order.
 func (l *Log) AbortedTxns(from, to int64) []AbortedTxn {
 	v := l.view()
 	var out []AbortedTxn

@@ -40,8 +40,8 @@ func (s Slice) Part() env.Part {
 	return env.Part{Bytes: s.Data, File: s.File, Offset: s.Pos, Length: int64(s.Len), Owner: owner}
 }
 
-// noteReadError counts an I/O error of a read, and logs it at most once a minute.
-func (l *Log) noteReadError(err error) {
+// countReadError counts an I/O error of a read, and logs it at most once a minute.
+func (l *Log) countReadError(err error) {
 	if err == nil || !errors.As(err, new(*fs.PathError)) && !errors.Is(err, io.EOF) {
 		return
 	}
@@ -50,7 +50,7 @@ func (l *Log) noteReadError(err error) {
 	}
 	now, next := int64(l.env.Monotonic()), l.nextReadErrorLog.Load()
 	if now >= next && l.nextReadErrorLog.CompareAndSwap(next, now+int64(readErrorLogInterval)) {
-		l.logger.Error("Cannot read a log; its readers get KAFKA_STORAGE_ERROR. Check the disk, and move leadership to another replica",
+		l.logger.Error("Cannot read a log; check the disk, and move leadership to another replica",
 			"partition", l.tp, "error", err)
 	}
 }

@@ -17,21 +17,21 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// openSound opens a segment that is durable. Nothing of it is read but aborted transactions and the tail of the last one. Its indexes are made again if they are
-// missing.
-func (ld *loading) openSound(s *segment.Segment) error {
+// openDurable opens a segment that needs no recovery. It reads only the transaction index, and the
+// tail of the last segment. Missing or damaged indexes are rebuilt.
+func (ld *loader) openDurable(s *segment.Segment) error {
 	repaired, err := ld.repairTail(s)
 	if err != nil {
 		return err
 	}
-	why := ""
+	reason := ""
 	switch {
 	case repaired:
-		why = "The last segment does not end as it did at shutdown; rebuilding its indexes"
-	case ld.reread:
-		why = "Reading a segment again"
+		reason = "the segment changed after the clean shutdown"
+	case ld.rebuildEpochs:
+		reason = "the leader epochs must be rebuilt"
 	case !ld.has(layout.OffsetName(s.Base, layout.OffsetIndexSuffix)) || !ld.has(layout.OffsetName(s.Base, layout.TimeIndexSuffix)):
-		why = "Could not find an index file of a segment; rebuilding its indexes"
+		reason = "an index file is missing"
 	case ld.has(layout.OffsetName(s.Base, layout.TxnIndexSuffix)):
 		err := s.Txns.Load()
 		var damage *DamageError
@@ -39,20 +39,21 @@ func (ld *loading) openSound(s *segment.Segment) error {
 			return err
 		}
 		if err != nil {
-			why = "A transaction index is damaged; rebuilding the indexes of its segment"
+			reason = "the transaction index is damaged"
 		}
 	}
-	if why == "" {
+	if reason == "" {
 		return nil
 	}
-	ld.l.logger.Warn(why, "file", s.Path(layout.LogSuffix))
+	ld.l.logger.Warn("Rebuilding the indexes of a segment", "file", s.Path(layout.LogSuffix), "reason", reason)
 	return ld.rebuild(s)
 }
 
-// rebuild makes the indexes of a durable segment again, as far as it can be read. Damage stays where it is: who reads it is told. The new
-// files take their names when they are complete and durable: the next life does not look at them, and without an index would give wrong
-// answers, showing what was aborted.
-func (ld *loading) rebuild(s *segment.Segment) error {
+// rebuild recreates the indexes of a durable segment, up to any damage, which stays in place for
+// readers to report. The new files get their final names only when they are complete and durable.
+// The next start trusts them unread, and an incomplete transaction index would expose aborted
+// records.
+func (ld *loader) rebuild(s *segment.Segment) error {
 	l := ld.l
 	indexes := s.FileList()[1:]
 	for _, f := range indexes {
@@ -66,20 +67,21 @@ func (ld *loading) rebuild(s *segment.Segment) error {
 	switch {
 	case err == nil:
 	case s == ld.segments[len(ld.segments)-1]:
-		return err // nobody knows where the log ends
+		return err // the log end offset is unknown
 	default:
-		l.logger.Error("A segment that counts as sound is damaged", "file", damage.File, "position", damage.Position, "problem", damage.Problem, "size", s.Size.Load(), "readable", valid)
+		l.logger.Error("Flushed segment is damaged; shut the node down and run ottla storage check", "file", damage.File,
+			"position", damage.Position, "problem", damage.Problem, "bytes", s.Size.Load(), "readableBytes", valid)
 	}
-	s.Known = true
+	s.Scanned = true
 	if err := errors.Join(s.Seal(), s.SyncIndexes()); err != nil {
 		return err
 	}
-	l.names++
+	l.dirChanges++
 	if !s.Txns.Any() {
 		if err := l.fsys.Remove(s.Path(layout.TxnIndexSuffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove transaction index: %w", err)
 		}
-	} else if err := errors.Join(s.Txns.File.Rename(""), l.syncNames()); err != nil { // first, since nobody would miss it
+	} else if err := errors.Join(s.Txns.File.Rename(""), l.syncDir()); err != nil { // first, because its absence would go unnoticed
 		return err
 	}
 	for _, f := range indexes {
@@ -87,12 +89,12 @@ func (ld *loading) rebuild(s *segment.Segment) error {
 			return err
 		}
 	}
-	l.names++
-	return l.syncNames()
+	l.dirChanges++
+	return l.syncDir()
 }
 
-// reindex reads a segment into new indexes, up to the first batch that is not sound.
-func (ld *loading) reindex(s *segment.Segment) (valid int64, err error) {
+// reindex reads a segment into new indexes, up to the first invalid batch.
+func (ld *loader) reindex(s *segment.Segment) (valid int64, err error) {
 	if err := s.ResetIndexes(ld.o.Config.SegmentLimits()); err != nil {
 		return 0, err
 	}
@@ -107,22 +109,22 @@ func (ld *loading) reindex(s *segment.Segment) (valid int64, err error) {
 	return ld.replay(s, f, s.Size.Load())
 }
 
-// dropAfter removes the segments behind one that was cut: what they hold does not follow on it.
-func (ld *loading) dropAfter(i int) error {
+// dropAfter removes the segments after segment i, which no longer continue it.
+func (ld *loader) dropAfter(i int) error {
 	dropped := ld.segments[i+1:]
 	ld.segments = ld.segments[:i+1]
-	return ld.drop(dropped, "Deleting a segment because what is before it was cut or is missing")
+	return ld.drop(dropped, "earlier records were truncated or lost in a crash")
 }
 
-// dropUpTo removes the segments up to one behind which something is missing: they were about to be removed too.
-func (ld *loading) dropUpTo(i int) error {
+// dropUpTo removes the segments up to i, which a crash left over from a deletion.
+func (ld *loader) dropUpTo(i int) error {
 	dropped := ld.segments[:i+1]
 	ld.segments = ld.segments[i+1:]
-	return ld.drop(dropped, "Deleting a segment because what is behind it is missing, and all of it is kept elsewhere")
+	return ld.drop(dropped, "a gap follows them, and a snapshot covers their records")
 }
 
-// drop removes files at once.
-func (ld *loading) drop(segments []*segment.Segment, why string) error {
+// drop deletes segments without the usual delay.
+func (ld *loader) drop(segments []*segment.Segment, reason string) error {
 	l := ld.l
 	if len(segments) == 0 {
 		return nil
@@ -130,9 +132,10 @@ func (ld *loading) drop(segments []*segment.Segment, why string) error {
 	if err := ld.markCut(); err != nil {
 		return err
 	}
+	l.logger.Warn("Deleting segments during recovery", "partition", l.tp, "segments", len(segments),
+		"firstBaseOffset", segments[0].Base, "reason", reason)
 	for _, s := range segments {
-		l.logger.Warn(why, "file", s.Path(layout.LogSuffix))
-		l.names++
+		l.dirChanges++
 		l.unsynced = slices.DeleteFunc(l.unsynced, func(u *segment.Segment) bool { return u == s })
 		if err := errors.Join(s.Close(), s.MarkDeleted(), s.RemoveMarked()); err != nil {
 			return err
@@ -141,12 +144,13 @@ func (ld *loading) drop(segments []*segment.Segment, why string) error {
 	return nil
 }
 
-// recover reads a whole segment, cuts off what is not sound, and makes its indexes again. cut says that something was cut off.
-func (ld *loading) recover(i int) (cut bool, err error) {
+// recover verifies segment i, truncates it at the first invalid batch, and rebuilds its indexes.
+// cut reports whether it truncated anything.
+func (ld *loader) recover(i int) (cut bool, err error) {
 	l, s := ld.l, ld.segments[i]
 	ld.recovered = min(ld.recovered, s.Base)
 	fileSize := s.Size.Load()
-	ld.noted = append(ld.noted, l.epochs.TruncateEnd(s.Base)...)
+	ld.checkpointedEpochs = append(ld.checkpointedEpochs, l.epochs.TruncateEnd(s.Base)...)
 	valid, err := ld.reindex(s)
 	var damage *DamageError
 	if err != nil && !errors.As(err, &damage) {
@@ -160,10 +164,11 @@ func (ld *loading) recover(i int) (cut bool, err error) {
 			return false, err
 		}
 		cut, ld.cut = true, true
-		l.logger.Warn(fmt.Sprintf("Found invalid messages in log segment %s at byte offset %d: discarding the %d bytes from there on", s.Path(layout.LogSuffix), valid, fileSize-valid), "problem", err)
+		l.logger.Warn("Truncating an incomplete or invalid end of a segment during recovery", "partition", l.tp,
+			"file", s.Path(layout.LogSuffix), "position", valid, "bytesCut", fileSize-valid, "reason", err)
 		err := ld.markCut()
 		if err == nil {
-			err = ld.dropBehindCut(i)
+			err = ld.dropAfterCut(i)
 		}
 		if err != nil {
 			return false, err
@@ -173,29 +178,29 @@ func (ld *loading) recover(i int) (cut bool, err error) {
 		}
 	}
 	s.Size.Store(valid)
-	s.Known = true
-	if valid > 0 { // the life before may have reserved room behind that, which nobody sees
+	s.Scanned = true
+	if valid > 0 { // the previous process may have reserved space past the end; Seal releases it
 		s.Reserved = valid + 1
 	}
 	l.unsynced = append(l.unsynced, s)
 	return cut, s.Seal()
 }
 
-// dropBehindCut removes the segments behind one that is about to be cut, for good: if they came back they would not look as if
-// anything were missing before them.
-func (ld *loading) dropBehindCut(i int) error {
+// dropAfterCut durably removes the segments after one that is about to be truncated. If a crash
+// brought them back, the gap before them would go unnoticed.
+func (ld *loader) dropAfterCut(i int) error {
 	if i == len(ld.segments)-1 || ld.o.Gapless && ld.segments[i+1].Base <= ld.o.CoveredTo {
 		return nil
 	}
-	return errors.Join(ld.dropAfter(i), ld.l.syncNames())
+	return errors.Join(ld.dropAfter(i), ld.l.syncDir())
 }
 
-// replay reads the batches of a segment into its indexes, the leader epochs and the producer state, up to the first that is not
-// sound, and returns where that begins.
-func (ld *loading) replay(s *segment.Segment, f env.File, size int64) (int64, error) {
+// replay applies a segment's batches to its indexes, the leader epochs and the producer state. It
+// returns the position of the first invalid batch, or the file's size.
+func (ld *loader) replay(s *segment.Segment, f env.File, size int64) (int64, error) {
 	last := s.Base - 1
 	valid := int64(0)
-	var inner error
+	var batchErr error
 	buf := env.NewBuffer(64 << 10)
 	defer func() { buf.Release() }()
 	err := segment.ScanFile(f, 0, size, func(h record.Batch, p int64) bool {
@@ -206,38 +211,39 @@ func (ld *loading) replay(s *segment.Segment, f env.File, size int64) (int64, er
 		}
 		b := record.Batch(buf.B[:n])
 		if _, err := f.ReadAt(b, p); err != nil && !errors.Is(err, io.EOF) {
-			inner = err
+			batchErr = err
 			return false
 		}
-		problem := segment.Unsound(b, last)
+		problem := segment.BatchProblem(b, last)
 		if problem == "" && b.BaseOffset() > last+1 && segment.MayHaveTornOffset(p) {
-			if next := ld.offsetBehind(s, f, p+int64(n), size); next > last && next <= b.LastOffset() {
-				problem = fmt.Sprintf("a batch with offsets %d to %d behind offset %d and before offset %d", b.BaseOffset(), b.LastOffset(), last, next)
+			if next := ld.offsetAfter(s, f, p+int64(n), size); next > last && next <= b.LastOffset() {
+				problem = fmt.Sprintf("a batch with offsets %d to %d does not fit between offsets %d and %d",
+					b.BaseOffset(), b.LastOffset(), last, next)
 			}
 		}
 		if problem != "" {
-			inner = &DamageError{File: f.Name(), Position: p, Problem: problem}
+			batchErr = &DamageError{File: f.Name(), Position: p, Problem: problem}
 			return false
 		}
 		ld.replayEpoch(b, last+1)
-		if inner = ld.replayBatch(s, b, p); inner != nil {
+		if batchErr = ld.replayBatch(s, b, p); batchErr != nil {
 			return false
 		}
 		last, valid = b.LastOffset(), p+int64(n)
 		return true
 	})
-	if inner != nil {
-		err = inner
+	if batchErr != nil {
+		err = batchErr
 	}
 	ld.replayed[s] = last + 1
 	return valid, err
 }
 
-// offsetBehind is the offset with which the batch at a position begins, or else the next segment; -1 if there is none.
-func (ld *loading) offsetBehind(s *segment.Segment, f env.File, position, size int64) int64 {
+// offsetAfter returns the base offset of the batch at position, or else of the next segment, or -1.
+func (ld *loader) offsetAfter(s *segment.Segment, f env.File, position, size int64) int64 {
 	next := int64(-1)
 	if position < size {
-		_ = segment.ScanFile(f, position, size, func(h record.Batch, _ int64) bool { // what is wrong there is found next
+		_ = segment.ScanFile(f, position, size, func(h record.Batch, _ int64) bool { // replay reports any damage there
 			next = h.BaseOffset()
 			return false
 		})
@@ -247,33 +253,34 @@ func (ld *loading) offsetBehind(s *segment.Segment, f env.File, position, size i
 	return next
 }
 
-// replayEpoch notes the leader epoch of a batch if it is a new one. It begins with the batch, or where the checkpoint says if nothing is
-// left from there on: compaction may have taken its first batches, and all of the epochs before it.
-func (ld *loading) replayEpoch(b record.Batch, from int64) {
+// replayEpoch records a batch's leader epoch if it is new. Compaction may have removed the epoch's
+// first batches, and whole epochs before it, so start offsets in the gap [from, base offset) are
+// taken from the checkpoint.
+func (ld *loader) replayEpoch(b record.Batch, from int64) {
 	epoch, start := b.LeaderEpoch(), b.BaseOffset()
 	if epoch < 0 || epoch <= ld.l.epochs.Latest() {
 		return
 	}
-	var gone []checkpoint.EpochStart
-	for _, e := range ld.noted {
+	var compactedEpochs []checkpoint.EpochStart
+	for _, e := range ld.checkpointedEpochs {
 		switch {
 		case e.Start < from || e.Start >= start:
 		case e.Epoch == epoch:
 			start = e.Start
 		case e.Epoch > ld.l.epochs.Latest() && e.Epoch < epoch:
-			gone = append(gone, e)
+			compactedEpochs = append(compactedEpochs, e)
 		}
 	}
-	slices.SortFunc(gone, func(a, b checkpoint.EpochStart) int { return int(a.Epoch) - int(b.Epoch) })
-	for _, e := range gone {
+	slices.SortFunc(compactedEpochs, func(a, b checkpoint.EpochStart) int { return int(a.Epoch) - int(b.Epoch) })
+	for _, e := range compactedEpochs {
 		ld.l.epochs.Assign(e.Epoch, e.Start)
 	}
 	ld.l.epochs.Assign(epoch, start)
 }
 
-func (ld *loading) replayBatch(s *segment.Segment, b record.Batch, position int64) error {
+func (ld *loader) replayBatch(s *segment.Segment, b record.Batch, position int64) error {
 	l := ld.l
-	if err := s.Note(b, position, ld.o.Config.IndexInterval); err != nil {
+	if err := s.IndexBatch(b, position, ld.o.Config.IndexInterval); err != nil {
 		return err
 	}
 	marker, err := producer.MarkerOf(b)

@@ -84,7 +84,7 @@ func TestRollDuringFlushOfRecovered(t *testing.T) {
 			}
 		}
 		m.must(l.Flush())
-		if p := l.NoteRecoveryPoint(); p != 0 || len(l.Segments()) != 2 {
+		if p := l.CheckpointRecoveryPoint(); p != 0 || len(l.Segments()) != 2 {
 			t.Errorf("%d segments, and recovery would begin at %d", len(l.Segments()), p)
 		}
 	})

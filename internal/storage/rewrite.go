@@ -9,17 +9,17 @@ import (
 // Rewrite is the cleaner's claim on the sealed segments of a log. The cleaner locks it for each
 // step, so that truncating or closing the log waits for one step at most.
 type Rewrite struct {
-	l     *Log
-	cuts  uint64
-	abort func() error
+	l           *Log
+	truncations uint64
+	abort       func() error
 }
 
 // BeginRewrite returns a locked claim. Closing the log calls abort, with the claim locked.
 func (l *Log) BeginRewrite(abort func() error) *Rewrite {
 	l.cleanMu.Lock()
-	r := &Rewrite{l: l, cuts: l.cuts, abort: abort}
-	if !l.Gone() {
-		l.cleaning = r
+	r := &Rewrite{l: l, truncations: l.truncations, abort: abort}
+	if !l.Unusable() {
+		l.rewrite = r
 	}
 	return r
 }
@@ -30,57 +30,59 @@ func (r *Rewrite) Lock() { r.l.cleanMu.Lock() }
 // Unlock ends a step.
 func (r *Rewrite) Unlock() { r.l.cleanMu.Unlock() }
 
-// Valid reports whether the log has been neither truncated, closed nor held since BeginRewrite. The
-// claim is locked.
-func (r *Rewrite) Valid() bool { return r.l.cleaning == r && r.l.cuts == r.cuts && !r.l.held.Load() }
+// Valid reports whether the log has not been truncated, closed or paused since BeginRewrite. The
+// claim must be locked.
+func (r *Rewrite) Valid() bool {
+	return r.l.rewrite == r && r.l.truncations == r.truncations && !r.l.cleaningPaused.Load()
+}
 
-// End gives the locked claim up.
+// End releases the claim, which must be locked.
 func (r *Rewrite) End() {
-	if r.l.cleaning == r {
-		r.l.cleaning = nil
+	if r.l.rewrite == r {
+		r.l.rewrite = nil
 	}
 }
 
 // CleanedOffset returns the offset below which the log is compacted, or -1.
-func (l *Log) CleanedOffset() int64 { return l.cleaned.Load() }
+func (l *Log) CleanedOffset() int64 { return l.cleanedOffset.Load() }
 
 // SetCleanedOffset records how far the log is compacted.
-func (l *Log) SetCleanedOffset(offset int64) { l.cleaned.Store(offset) }
+func (l *Log) SetCleanedOffset(offset int64) { l.cleanedOffset.Store(offset) }
 
-// Held reports whether Hold keeps the cleaner off the log.
-func (l *Log) Held() bool { return l.held.Load() }
+// CleaningPaused reports whether PauseCleaning is in effect.
+func (l *Log) CleaningPaused() bool { return l.cleaningPaused.Load() }
 
-// ReleaseHold undoes Hold.
-func (l *Log) ReleaseHold() { l.held.Store(false) }
+// ResumeCleaning undoes PauseCleaning.
+func (l *Log) ResumeCleaning() { l.cleaningPaused.Store(false) }
 
 // ReportDiskError fails the log and its directory.
 func (l *Log) ReportDiskError(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_ = l.check(err)
+	_ = l.failOnError(err)
 }
 
-// Hold keeps the cleaner off a log. What it was about to do is given up.
-func (l *Log) Hold() {
+// PauseCleaning keeps the cleaner off the log, and aborts a pass in progress.
+func (l *Log) PauseCleaning() {
 	l.cleanMu.Lock()
 	defer l.cleanMu.Unlock()
-	l.held.Store(true)
+	l.cleaningPaused.Store(true)
 }
 
-// DescribeForCleaner collects what the decision about a log needs.
+// DescribeForCleaner returns what the cleaner needs to assess the log.
 func (l *Log) DescribeForCleaner(cfg *LogConfig) (compaction.Log, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v := l.published
 	out := compaction.Log{
-		Start: l.start.Load(), End: v.end, Stable: l.LastStableOffset(), Noted: l.cleaned.Load(),
+		Start: l.start.Load(), End: v.end, Stable: l.LastStableOffset(), Checkpointed: l.cleanedOffset.Load(),
 		MinLag: cfg.MinCompactionLagMs, MaxLag: cfg.MaxCompactionLagMs,
 	}
 	for i, s := range v.segments {
 		size, _ := v.bounds(i)
 		d := compaction.Segment{Base: s.Base, Size: size}
 		if i < len(v.segments)-1 && (cfg.MinCompactionLagMs > 0 || cfg.MaxCompactionLagMs < math.MaxInt64) {
-			if _, err := s.Ensure(); err != nil {
+			if _, err := s.EnsureScanned(); err != nil {
 				return out, err
 			}
 			d.Largest, d.First = s.MaxTimestamp.Timestamp, s.FirstTimestamp
@@ -93,7 +95,7 @@ func (l *Log) DescribeForCleaner(cfg *LogConfig) (compaction.Log, error) {
 	return out, nil
 }
 
-// AbortedIn are the index entries of aborted transactions with records in [from, to).
+// AbortedIn returns the index entries of the aborted transactions with records in [from, to).
 func (l *Log) AbortedIn(from, to int64) []compaction.AbortedTxn {
 	v := l.view()
 	var out []compaction.AbortedTxn
@@ -103,7 +105,8 @@ func (l *Log) AbortedIn(from, to int64) []compaction.AbortedTxn {
 			if e.Last >= from && e.First < to {
 				out = append(out, compaction.AbortedTxn{ProducerID: e.ProducerID, First: e.First, Last: e.Last, LastStable: e.LastStable})
 			}
-			if done = e.LastStable >= to; done {
+			done = e.LastStable >= to
+			if done {
 				break
 			}
 		}
@@ -114,7 +117,7 @@ func (l *Log) AbortedIn(from, to int64) []compaction.AbortedTxn {
 	return out
 }
 
-// LastRecords says where the producers are that the log knows.
+// LastRecords returns the last offset and epoch of each active producer.
 func (l *Log) LastRecords() map[int64]compaction.LastRecord {
 	l.mu.Lock()
 	defer l.mu.Unlock()

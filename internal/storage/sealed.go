@@ -20,8 +20,8 @@ type Sealed struct {
 	BytesAfter   int64 // of the later segments
 	HasAborted   bool
 
-	segment *segment.Segment
-	cuts    uint64
+	segment     *segment.Segment
+	truncations uint64
 }
 
 // SealedAt returns the sealed segment that holds an offset, or nil.
@@ -37,10 +37,11 @@ func (l *Log) SealedAt(offset int64) (*Sealed, error) {
 	if err := l.ensureTimestamps(s); err != nil {
 		return nil, err
 	}
-	out := &Sealed{Base: s.Base, MaxTimestamp: s.MaxTimestamp.Timestamp, HasAborted: s.Txns.Any(), segment: s, cuts: l.cuts}
+	out := &Sealed{Base: s.Base, MaxTimestamp: s.MaxTimestamp.Timestamp, HasAborted: s.Txns.Any(), segment: s, truncations: l.truncations}
 	out.Size, out.Next = v.bounds(i)
 	v.segments = v.segments[i+1:]
-	if out.BytesAfter = v.bytes(); out.MaxTimestamp < 0 {
+	out.BytesAfter = v.bytes()
+	if out.MaxTimestamp < 0 {
 		out.MaxTimestamp = s.ModifiedMs
 	}
 	return out, nil
@@ -54,7 +55,7 @@ func (l *Log) SizeFrom(offset int64) (sealed int, sealedBytes, activeBytes int64
 	return len(v.segments) - 1, v.bytes() - v.size, v.size
 }
 
-// SealedFiles are the open files of a sealed segment.
+// SealedFiles holds the open files of a sealed segment.
 type SealedFiles struct {
 	Records, Offsets, Times, Txns *io.SectionReader
 	Snapshot                      []byte // of the producers at the segment's end
@@ -69,11 +70,11 @@ func (f *SealedFiles) Close() {
 	}
 }
 
-// OpenSealed opens the files of a segment that is still as SealedAt found it.
+// OpenSealed opens a segment's files. It fails if the log was truncated after SealedAt.
 func (l *Log) OpenSealed(s *Sealed) (*SealedFiles, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.cuts != s.cuts {
+	if l.truncations != s.truncations {
 		return nil, fmt.Errorf("the log of %s has been truncated", l.tp)
 	}
 	records, err := s.segment.Log.Acquire()

@@ -17,8 +17,8 @@ const (
 	maxVerifiedBatch = 256 << 20
 )
 
-// Verify reads the records of s, and checks their lengths, CRCs and offsets. Errors: a
-// *DamageError; those of the disk.
+// Verify reads the records of s and checks their lengths, CRCs and offsets. It fails with a
+// *DamageError or an I/O error.
 func (f *SealedFiles) Verify(s *Sealed) error {
 	position, next := int64(0), s.Base
 	damage := func(problem string) error {
@@ -35,7 +35,7 @@ func (f *SealedFiles) Verify(s *Sealed) error {
 	})
 	for batches.Scan() {
 		b := record.Batch(batches.Bytes())
-		if problem := segment.Unsound(b, next-1); problem != "" {
+		if problem := segment.BatchProblem(b, next-1); problem != "" {
 			return damage(problem)
 		}
 		if b.NextOffset() > s.Next {

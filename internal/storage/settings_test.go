@@ -201,8 +201,8 @@ func TestRefusedRecordsAreTold(t *testing.T) {
 		l.Configure(cfg)
 		_, err := l.AppendAsLeader(someBatch(t, []byte("x")), 0, storage.AppendOptions{ProduceVersion: 9})
 		var refused *storage.RecordValidationError
-		const one = "Compacted topic cannot accept message without key in topic partition t-3"
-		const all = "One or more records have been rejected due to 1 record errors in total, and only showing the first three errors at most: [RecordError(batchIndex=0, message='" + one + "')]"
+		const one = "partition t-3 is compacted, so every record needs a key"
+		const all = "the batch for t-3 was rejected for 1 invalid record(s); the first: " + one
 		if !errors.As(err, &refused) || refused.Message != all || refused.Records[0].Message != one {
 			t.Errorf("%v: %+v", err, refused)
 		}

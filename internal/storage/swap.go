@@ -9,11 +9,10 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// ErrCleaningAborted says that a log was changed while it was being cleaned, so that what was found out about it is not worth
-// anything any more.
+// ErrCleaningAborted reports that a log changed during a cleaner pass, which invalidates the pass.
 var ErrCleaningAborted = errors.New("the cleaning of the log was aborted")
 
-// NewCleanedSegment names the files of a segment that takes the place of others once it is complete.
+// NewCleanedSegment returns a segment with the .cleaned suffix, for ReplaceSegments to swap in.
 func (l *Log) NewCleanedSegment(base, createdMs int64) *segment.Segment {
 	s := segment.New(l.files, l.dir, base, createdMs)
 	for _, f := range s.FileList() {
@@ -22,13 +21,15 @@ func (l *Log) NewCleanedSegment(base, createdMs int64) *segment.Segment {
 	return s
 }
 
-// ReplaceSegments puts a complete cleaned segment in the place of those it was made of. A crash leaves either the old ones or the new one:
-// the new one is durable under the name .swap before the old ones go, and gets its name when they are gone for good. cleanMu is
-// held. Errors: errCleaningAborted; those of the disk end the log.
+// ReplaceSegments swaps a complete cleaned segment for the segments that it was made from. A crash
+// leaves either the old ones or the new one: the new one is durable as .swap before the old ones
+// are deleted, and gets its final name once their deletion is durable. cleanMu is held.
+//
+// It fails with ErrCleaningAborted, or with a disk error, which fails the log.
 func (l *Log) ReplaceSegments(s *segment.Segment, old []*segment.Segment) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
-	if !l.consists(old) {
+	if !l.hasSegments(old) {
 		return ErrCleaningAborted
 	}
 	err := s.Rename(layout.SwapSuffix)
@@ -36,7 +37,7 @@ func (l *Log) ReplaceSegments(s *segment.Segment, old []*segment.Segment) error 
 		err = l.fsys.SyncDir(l.dir)
 	}
 	if err == nil {
-		err = l.takeOver(s, old)
+		err = l.swapIn(s, old)
 	}
 	if err == nil {
 		err = l.fsys.SyncDir(l.dir)
@@ -45,7 +46,7 @@ func (l *Log) ReplaceSegments(s *segment.Segment, old []*segment.Segment) error 
 		err = s.Log.Rename("")
 	}
 	if err == nil {
-		err = l.fsys.SyncDir(l.dir) // while there is a .log.swap the other names count as those of an old segment
+		err = l.fsys.SyncDir(l.dir) // while a .log.swap exists, loading takes renamed indexes for old ones
 	}
 	if err == nil {
 		err = s.Rename("")
@@ -58,24 +59,24 @@ func (l *Log) ReplaceSegments(s *segment.Segment, old []*segment.Segment) error 
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.check(fmt.Errorf("swap segment %s: %w", s.Path(layout.LogSuffix), err))
+	return l.failOnError(fmt.Errorf("swap segment %s: %w", s.Path(layout.LogSuffix), err))
 }
 
-// consists says that the log still has some segments, one after the other. flushMu is held.
-func (l *Log) consists(old []*segment.Segment) bool {
+// hasSegments reports whether old is still a run of sealed segments of the log. flushMu is held.
+func (l *Log) hasSegments(old []*segment.Segment) bool {
 	v := l.view()
 	i := slices.Index(v.segments, old[0])
 	return i >= 0 && i+len(old) < len(v.segments) && slices.Equal(v.segments[i:i+len(old)], old)
 }
 
-// takeOver shows readers the new segment, and takes the old ones away.
-func (l *Log) takeOver(s *segment.Segment, old []*segment.Segment) error {
+// swapIn publishes the new segment to readers, and deletes the old ones.
+func (l *Log) swapIn(s *segment.Segment, old []*segment.Segment) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	v := l.published
 	i := slices.Index(v.segments, old[0])
 	v.segments = slices.Replace(slices.Clone(v.segments), i, i+len(old), s)
-	l.retract(v)
+	l.publishRemoval(v)
 	if err := l.removeSegments(old); err != nil {
 		return err
 	}

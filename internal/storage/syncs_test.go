@@ -20,7 +20,7 @@ import (
 )
 
 // syncing are the names of the functions that make something durable, of the disk's as well as of ours that are made of those.
-var syncing = []string{"Sync", "SyncDir", "SyncRecords", "SyncIndexes", "syncNames", "Complete", "WriteFileAtomic"}
+var syncing = []string{"Sync", "SyncDir", "SyncRecords", "SyncIndexes", "syncDir", "Complete", "WriteFileAtomic"}
 
 // syncSite is a place in the code where something is made durable.
 type syncSite struct {
@@ -185,22 +185,22 @@ const swapOrder = "keeps the steps of a swap in order, whatever the folder would
 var otherSyncs = map[string]string{
 	"WriteMetaProperties WriteFileAtomic": "no history formats a directory",
 	"Log.MoveTo SyncDir":                  "a log whose deletion comes undone is deleted again when the metadata says so",
-	"loading.dropBehindCut syncNames":     "only a log that may not have gaps needs it, and that of the histories may",
-	"loading.rebuild SyncIndexes":         "TestCrashWhileIndexesAreMadeAgain needs it",
-	"loading.rebuild syncNames":           "TestCrashWhileAllIndexesAreMadeAgain needs it",
-	"loading.rebuild syncNames 2":         "TestCrashWhileIndexesAreMadeAgain needs it",
-	"loading.repairTail syncNames":        "no history changes a segment after a clean shutdown",
-	"loading.saveCopy syncNames":          "only an operator reads the copy",
-	"Log.RestartAfter syncNames":          "no history is tiered, and an empty segment holds nothing",
-	"Log.removeFirst syncNames":           "TestHistoriesFormerFindings needs it",
+	"loader.dropAfterCut syncDir":         "only a log that may not have gaps needs it, and that of the histories may",
+	"loader.rebuild SyncIndexes":          "TestCrashWhileIndexesAreMadeAgain needs it",
+	"loader.rebuild syncDir":              "TestCrashWhileAllIndexesAreMadeAgain needs it",
+	"loader.rebuild syncDir 2":            "TestCrashWhileIndexesAreMadeAgain needs it",
+	"loader.repairTail syncDir":           "no history changes a segment after a clean shutdown",
+	"loader.saveCopy syncDir":             "only an operator reads the copy",
+	"Log.RestartAfter syncDir":            "no history is tiered, and an empty segment holds nothing",
+	"Log.removeFirst syncDir":             "TestHistoriesFormerFindings needs it",
 	"Log.syncSnapshot Sync":               "TestHistoriesFormerFindings needs it",
-	"loading.removeOrphans syncNames":     "TestCrashAfterKillWhileSegmentsAreDeleted needs it",
+	"loader.removeOrphans syncDir":        "TestCrashAfterKillWhileSegmentsAreDeleted needs it",
 	"Segment.MarkDeleted SyncDir":         "TestCrashWhileSegmentsAreDeleted needs it",
 	"replacement.open SyncDir":            "a copy that is alone after a crash takes the name of the log then",
-	"Log.restartAt syncNames":             "the removal before it is durable already, and an empty segment holds nothing",
-	"Log.finishSwaps syncNames":           swapOrder,
-	"Log.removeFiles syncNames":           swapOrder,
-	"Log.unmark syncNames":                swapOrder,
+	"Log.restartAt syncDir":               "the removal before it is durable already, and an empty segment holds nothing",
+	"Log.finishSwaps syncDir":             swapOrder,
+	"Log.removeFiles syncDir":             swapOrder,
+	"Log.stripSwapSuffix syncDir":         swapOrder,
 	"Log.ReplaceSegments SyncDir 2":       swapOrder,
 	"Log.ReplaceSegments SyncDir 3":       swapOrder,
 	"Log.ReplaceSegments SyncDir 4":       swapOrder,

@@ -2,12 +2,10 @@ package storage
 
 import (
 	"errors"
-	"slices"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
-	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
@@ -21,7 +19,7 @@ type TierConfig struct {
 	CopyLagMs, CopyLagBytes               int64 // negative for no limit
 }
 
-// ErrTiered says why the log of a tiered topic is neither opened nor created.
+// ErrTiered is the reason why the log of a tiered topic is neither opened nor created.
 var ErrTiered = errors.New("the topic has remote.storage.enable=true, but this broker has remote.log.storage.system.enable=false")
 
 // TierUnavailable reports whether a topic is tiered and the broker has no remote storage.
@@ -35,10 +33,12 @@ func tierConfigFrom(t config.Topic) *TierConfig {
 		return nil
 	}
 	limits := func(totalKey, localKey, lagKey string) (local, lag int64) {
-		if local = retentionLimit(t, localKey); local == -2 {
+		local = retentionLimit(t, localKey)
+		if local == -2 {
 			local = retentionLimit(t, totalKey)
 		}
-		if lag = t.Long(lagKey); lag == -1 {
+		lag = t.Long(lagKey)
+		if lag == -1 {
 			lag = local
 		}
 		return local, lag
@@ -65,22 +65,22 @@ type Extent struct {
 	Start, LocalStart, End int64
 	Epochs                 []checkpoint.EpochStart
 
-	cuts uint64
+	truncations uint64
 }
 
 // Extent returns the log's current extent.
 func (l *Log) Extent() Extent {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Extent{l.start.Load(), l.LocalStartOffset(), l.published.end, l.epochs.All(), l.cuts}
+	return Extent{l.start.Load(), l.LocalStartOffset(), l.published.end, l.epochs.All(), l.truncations}
 }
 
 // SetCopied lets local retention delete the segments below offset, unless the log has been truncated
 // since the extent was taken.
-func (l *Log) SetCopied(offset int64, of Extent) {
+func (l *Log) SetCopied(offset int64, extent Extent) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.cuts == of.cuts && l.cfg.Load().Tier != nil {
+	if l.truncations == extent.truncations && l.cfg.Load().Tier != nil {
 		l.copied.Store(offset)
 	}
 }
@@ -118,17 +118,17 @@ func (s *Sealed) BytesBelow(offset int64) (int64, error) {
 }
 
 // PrependEpochs restores leader epochs that precede those of the extent.
-func (l *Log) PrependEpochs(epochs []checkpoint.EpochStart, of Extent) error {
+func (l *Log) PrependEpochs(epochs []checkpoint.EpochStart, extent Extent) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.cuts != of.cuts || l.closed {
+	if l.truncations != extent.truncations || l.closed {
 		return nil
 	}
 	l.epochs.Replace(append(epochs, l.epochs.All()...))
-	return l.check(l.epochs.Flush())
+	return l.failOnError(l.epochs.Flush())
 }
 
-// NotePartitionStart notes the leader's log start offset on a follower. The follower's own can be
+// NotePartitionStart records the leader's log start offset on a follower. The follower's own can be
 // higher, because each replica of a topic that is not tiered starts with its local segments.
 func (l *Log) NotePartitionStart(offset int64) {
 	if offset >= l.partitionStart.Load() {
@@ -136,54 +136,56 @@ func (l *Log) NotePartitionStart(offset int64) {
 	}
 }
 
-// PartitionStart returns the highest offset that NotePartitionStart has noted, or -1.
+// PartitionStart returns the highest offset given to NotePartitionStart, or -1.
 func (l *Log) PartitionStart() int64 { return l.partitionStart.Load() - 1 }
 
-// ForgetPartitionStart is for a leader, whose own log start offset is the partition's.
+// ForgetPartitionStart is called on a new leader, whose own log start offset is the partition's.
 func (l *Log) ForgetPartitionStart() { l.partitionStart.Store(0) }
 
 // ExtendStart lowers the log start offset to that of remote records, whose epochs precede those of
 // the extent. It does nothing if the log or the partition's start has changed meanwhile.
-func (l *Log) ExtendStart(start int64, epochs []checkpoint.EpochStart, of Extent) error {
+func (l *Log) ExtendStart(start int64, epochs []checkpoint.EpochStart, extent Extent) error {
 	l.mu.Lock()
-	if l.cuts != of.cuts || l.closed || l.start.Load() != of.Start || start < l.PartitionStart() || l.cfg.Load().Tier == nil {
+	if l.truncations != extent.truncations || l.closed || l.start.Load() != extent.Start || start < l.PartitionStart() || l.cfg.Load().Tier == nil {
 		l.mu.Unlock()
 		return nil
 	}
-	l.epochs.TruncateStart(of.Start)
+	l.epochs.TruncateStart(extent.Start)
 	l.epochs.Replace(append(epochs, l.epochs.All()...))
 	l.start.Store(start)
-	err := l.check(l.epochs.Flush())
+	err := l.failOnError(l.epochs.Flush())
 	l.mu.Unlock()
-	if err != nil || l.onRetreat == nil {
+	if err != nil || l.onCheckpointsStale == nil {
 		return err
 	}
-	return l.onRetreat()
+	return l.onCheckpointsStale()
 }
 
 // setStart sets the start offset of a loaded log.
-func (ld *loading) setStart() {
+func (ld *loader) setStart() {
 	start := max(ld.o.StartOffset, ld.segments[0].Base)
-	if ld.l.loadedStart = ld.tieredStart(); ld.o.Config.Tier != nil {
+	ld.l.loadedStart = ld.tieredStart()
+	if ld.o.Config.Tier != nil {
 		start = ld.l.loadedStart
 	}
 	ld.l.start.Store(start)
 }
 
-// tieredStart works out where a loaded log starts if the metadata should call it tiered. Too high
-// a start would have the leader delete remote segments, so in doubt it is 0.
-func (ld *loading) tieredStart() int64 {
+// tieredStart returns the start offset that a loaded log has if its topic turns out to be tiered.
+// Too high a value would make the leader delete remote segments, so in doubt it is 0.
+func (ld *loader) tieredStart() int64 {
 	first, epochs := ld.segments[0].Base, ld.l.epochs.All()
 	switch {
 	case len(epochs) > 0 && epochs[0].Start < first:
 		return max(ld.o.StartOffset, epochs[0].Start)
-	case ld.o.StartKnown || ld.reread || !ld.has(layout.LeaderEpochFile):
+	case ld.o.StartKnown || ld.rebuildEpochs || !ld.has(layout.LeaderEpochFile):
 		return ld.o.StartOffset
 	}
 	return max(ld.o.StartOffset, first)
 }
 
-// StartCheckpoint returns the log's line in log-start-offset-checkpoint, if it needs one.
+// StartCheckpoint returns the log's entry for log-start-offset-checkpoint, and whether it needs
+// one.
 func (l *Log) StartCheckpoint() (int64, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -235,10 +237,10 @@ func (l *Log) checkpointStart() (int64, error) {
 	switch {
 	case len(segments) == 1 || segments[1].Base > start:
 		return 0, nil
-	case l.onRetreat == nil:
+	case l.onCheckpointsStale == nil:
 		return start, nil
 	}
-	return start, l.onRetreat()
+	return start, l.onCheckpointsStale()
 }
 
 func (l *Log) deleteCopiedSegment(nowMs, durableStart int64) (deleted bool, err error) {
@@ -248,13 +250,13 @@ func (l *Log) deleteCopiedSegment(nowMs, durableStart int64) (deleted bool, err 
 	defer l.mu.Unlock()
 	cfg, v := l.cfg.Load(), l.published
 	size, end := v.bounds(0)
-	if l.failure != nil || l.closed || cfg.Tier == nil || end > l.high.Load() {
+	if l.failure != nil || l.closed || cfg.Tier == nil || end > l.highWatermark.Load() {
 		return false, nil
 	}
 	breached := l.breachesLocalRetention(v, cfg.Tier, nowMs)
 	if len(v.segments) == 1 {
 		if breached && size > 0 { // only a sealed segment can be uploaded
-			err = l.check(l.roll(v.end, nowMs, cfg))
+			err = l.failOnError(l.roll(v.end, nowMs, cfg))
 		}
 		return false, err
 	}
@@ -262,9 +264,14 @@ func (l *Log) deleteCopiedSegment(nowMs, durableStart int64) (deleted bool, err 
 		return false, nil
 	}
 	if err := l.epochs.Flush(); err != nil { // recovery cannot read them from remote segments
-		return false, l.check(err)
+		return false, l.failOnError(err)
 	}
-	return true, l.check(l.removeFirst(v, 1))
+	reason := "copied to remote storage and past local retention"
+	if end <= l.start.Load() {
+		reason = "below the log start offset"
+	}
+	l.reportRemoval(Removal{Kind: SegmentDeletion, From: v.segments[0].Base, To: end, Reason: reason})
+	return true, l.failOnError(l.removeFirst(v, 1))
 }
 
 func (l *Log) breachesLocalRetention(v view, cfg *TierConfig, nowMs int64) bool {
@@ -276,13 +283,13 @@ func (l *Log) breachesLocalRetention(v view, cfg *TierConfig, nowMs int64) bool 
 		return false
 	}
 	newest := s.MaxTimestamp.Timestamp
-	if newest < 0 || newest > nowMs { // a record from the future must not fill the disk
+	if newest < 0 || newest > nowMs { // a future timestamp must not let the disk fill up
 		newest = s.ModifiedMs
 	}
 	return nowMs-newest > cfg.LocalRetentionMs
 }
 
-// Prefix is what a log has to know of the records before its first local segment.
+// Prefix is the state that a log needs about the records before its first local segment.
 type Prefix struct {
 	Start, End int64
 	Epochs     []checkpoint.EpochStart
@@ -298,39 +305,32 @@ func (l *Log) RemotePrefix() (Prefix, error) {
 	return Prefix{l.start.Load(), base, l.epochs.All(), snapshot}, err
 }
 
-// producersAt encodes the producer state at a segment boundary. It replays the log if the snapshot
-// there is missing or damaged. mu is held.
-func (l *Log) producersAt(offset int64) ([]byte, error) {
-	scratch := &Log{env: l.env, fsys: l.fsys, dir: l.dir, logger: l.logger, producers: producer.NewState(0), snapshots: slices.Clone(l.snapshots)}
-	scratch.cfg.Store(l.cfg.Load())
-	_, err := scratch.loadProducers(l.published.segments, offset, offset)
-	return scratch.producers.EncodeSnapshot(), err
-}
-
 // RestartAfter removes all local records, and continues the log after a prefix in remote storage.
 // The new segment is created last: recovery discards the prefix of a log without segments.
 func (l *Log) RestartAfter(p Prefix) error {
-	return l.retreat(func(v view) error {
+	return l.runTruncation(func(v view) error {
 		if p.Start >= p.End {
-			return l.restartAt(p.Start)
+			return l.restartAt(p.Start, reasonOutOfRange)
 		}
-		l.logger.Info("Restarting the log after its remote segments", "partition", l.tp, "start", p.Start, "localStart", p.End)
+		l.reportRemoval(Removal{
+			Kind: Truncation, From: l.LocalStartOffset(), To: v.end, Reason: "the log continues after the remote segments",
+		})
 		if err := l.markCut(); err != nil {
 			return err
 		}
 		s := segment.New(l.files, l.dir, p.End, l.env.Now().UnixMilli())
 		l.start.Store(p.Start)
-		l.high.Store(p.End)
+		l.highWatermark.Store(p.End)
 		l.recoveryPoint.Store(min(l.recoveryPoint.Load(), p.End))
-		l.retract(view{segments: []*segment.Segment{s}, end: p.End})
+		l.publishRemoval(view{segments: []*segment.Segment{s}, end: p.End})
 		if err := l.removeLast(v.segments, -1); err != nil {
 			return err
 		}
 		if err := l.writePrefix(p); err != nil {
 			return err
 		}
-		l.names++
-		return errors.Join(s.Create(l.cfg.Load().SegmentLimits()), l.syncNames())
+		l.dirChanges++
+		return errors.Join(s.Create(l.cfg.Load().SegmentLimits()), l.syncDir())
 	})
 }
 
@@ -338,7 +338,7 @@ func (l *Log) writePrefix(p Prefix) error {
 	if err := l.producers.LoadSnapshot(p.Snapshot, l.env.Now().UnixMilli()); err != nil {
 		return err
 	}
-	l.noteUndecided()
+	l.updateFirstUnstable()
 	l.epochs.Replace(p.Epochs)
 	l.epochs.TruncateEnd(p.End)
 	l.epochs.TruncateStart(p.Start)

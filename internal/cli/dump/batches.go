@@ -75,7 +75,7 @@ func (r *BatchReader) size() (int64, error) {
 		return 0, err
 	}
 	if n := int32(binary.BigEndian.Uint32(head[8:])); n < 14 {
-		return 0, fmt.Errorf("Found record size %d smaller than minimum record overhead (14) in file %s.", n, r.name)
+		return 0, fmt.Errorf("%s is corrupt at byte %d: batch length %d is below the minimum of 14", r.name, r.pos, n)
 	}
 	n, err := record.StoredSize(head[:])
 	if err != nil {

@@ -126,7 +126,7 @@ var (
 func coordinatorDecoder(types map[int16]coordinatorType) recordDecoder {
 	return func(r *record.Record) (key, payload string, hasKey, hasPayload bool, err error) {
 		if r.Key == nil {
-			return "", "", false, false, fmt.Errorf("Failed to decode message at offset %d using the specified decoder (message had a missing key)", r.Offset)
+			return "", "", false, false, fmt.Errorf("the record at offset %d has no key, which this decoder needs", r.Offset)
 		}
 		if len(r.Key) < 2 {
 			return fmt.Sprintf("Error at offset %d, skipping. key of %d bytes", r.Offset, len(r.Key)), "", true, false, nil

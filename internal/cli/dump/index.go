@@ -56,11 +56,11 @@ func (d *dump) index(name string) error {
 	}
 	if d.sanityOnly {
 		if last := entries[len(entries)-1].offset; last < base {
-			return fmt.Errorf("Corrupt index found, index file (%s) has non-zero size but the last offset is %d which is less than the base offset %d",
+			return fmt.Errorf("index %s is corrupt: its last offset %d is below its base offset %d",
 				absolute(name), last, base)
 		}
 		if size%indexEntrySize != 0 {
-			return fmt.Errorf("Index file %s is corrupt, found %d bytes which is neither positive nor a multiple of %d", absolute(name), size, indexEntrySize)
+			return fmt.Errorf("index %s is corrupt: %d bytes are not a whole number of %d-byte entries", absolute(name), size, indexEntrySize)
 		}
 		fmt.Fprintf(d.out, "%s passed sanity check.\n", name)
 		return nil
@@ -161,15 +161,15 @@ func (d *dump) timeIndexSanity(name string, base, size int64, entries []timeEntr
 		first, last := entries[0], entries[n-1]
 		switch {
 		case last.timestamp < first.timestamp:
-			return fmt.Errorf("Corrupt time index found, time index file (%s) has non-zero size but the last timestamp is %d which is less than the "+
-				"first timestamp %d", absolute(name), last.timestamp, first.timestamp)
+			return fmt.Errorf("time index %s is corrupt: its last timestamp %d is below its first, %d",
+				absolute(name), last.timestamp, first.timestamp)
 		case last.offset < base:
-			return fmt.Errorf("Corrupt time index found, time index file (%s) has non-zero size but the last offset is %d which is less than the "+
-				"first offset %d", absolute(name), last.offset, base)
+			return fmt.Errorf("time index %s is corrupt: its last offset %d is below its base offset %d",
+				absolute(name), last.offset, base)
 		}
 	}
 	if size%timeIndexEntrySize != 0 {
-		return fmt.Errorf("Time index file %s is corrupt, found %d bytes which is neither positive nor a multiple of %d",
+		return fmt.Errorf("time index %s is corrupt: %d bytes are not a whole number of %d-byte entries",
 			absolute(name), size, timeIndexEntrySize)
 	}
 	fmt.Fprintf(d.out, "%s passed sanity check.\n", name)

@@ -25,8 +25,8 @@ import (
 func NewDumpLog(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "dump-log --files FILE[,FILE…] [flags]",
-		Short: "Print what is in log segments, indexes and snapshots",
-		Long: `Print what is in the files of a partition, as kafka-dump-log.sh does: log segments (.log), snapshots of the
+		Short: "Print the contents of log segments, indexes and snapshots",
+		Long: `Print the contents of a partition's files, as kafka-dump-log.sh does: log segments (.log), snapshots of the
 metadata (.checkpoint), offset and time indexes (.index, .timeindex), producer states (.snapshot) and aborted
 transactions (.txnindex). Files may be read while a server writes them.`,
 		Example: `  ottla dump-log --files ottla-data/orders-0/00000000000000000000.log --print-data-log
@@ -39,18 +39,18 @@ transactions (.txnindex). Files may be read while a server writes them.`,
 	command.VersionFlag(s, cmd)
 	const stringDecoder = "org.apache.kafka.tools.api.StringDecoder"
 	f.String("files", "", "the `files`, separated by commas (required)")
-	f.Bool("print-data-log", false, "print the records' keys and values; on when a decoder is chosen")
-	f.Bool("deep-iteration", false, "print every record, not only the batches; on with --print-data-log")
+	f.Bool("print-data-log", false, "print the records' keys and values; implied by any decoder")
+	f.Bool("deep-iteration", false, "print every record, not only the batches; implied by --print-data-log")
 	f.Bool("skip-record-metadata", false, "leave out offset, time and sizes of the records, and control records")
 	f.Bool("verify-index-only", false, "check the index against the log without printing it")
 	f.Bool("index-sanity-check", false, "only check the index as a broker does when it starts")
-	f.Int32("max-bytes", math.MaxInt32, "read only so many `bytes` of a log")
+	f.Int32("max-bytes", math.MaxInt32, "read at most this many `bytes` of a log")
 	f.Int32("max-message-size", 5*1024*1024, "the size of the largest batch in `bytes`")
-	f.Bool("cluster-metadata-decoder", false, "values are records of the cluster's metadata")
-	f.Bool("offsets-decoder", false, "keys and values are those of __consumer_offsets")
-	f.Bool("transaction-log-decoder", false, "keys and values are those of __transaction_state")
-	f.Bool("remote-log-metadata-decoder", false, "values are records of __remote_log_metadata")
-	f.Bool("share-group-state-decoder", false, "keys and values are those of __share_group_state")
+	f.Bool("cluster-metadata-decoder", false, "decode values as cluster metadata records")
+	f.Bool("offsets-decoder", false, "decode the records of __consumer_offsets")
+	f.Bool("transaction-log-decoder", false, "decode the records of __transaction_state")
+	f.Bool("remote-log-metadata-decoder", false, "decode the records of __remote_log_metadata")
+	f.Bool("share-group-state-decoder", false, "decode the records of __share_group_state")
 	f.String("key-decoder-class", stringDecoder, "the `class` that reads keys: StringDecoder, IntegerDecoder, LongDecoder")
 	f.String("value-decoder-class", stringDecoder, "the `class` that reads values")
 	command.Optional(cmd, "key-decoder-class", stringDecoder)
@@ -138,7 +138,7 @@ func runDumpLog(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 		class, _ := flags.GetString(name)
 		d.print = d.print || command.Given(cmd, name)
 		if chosen[i] = dumpDecoders[class]; chosen[i] == nil {
-			return fmt.Errorf("no decoder class %s; there are StringDecoder, IntegerDecoder and LongDecoder of org.apache.kafka.tools.api", class)
+			return fmt.Errorf("decoder class %s is unknown; use StringDecoder, IntegerDecoder or LongDecoder", class)
 		}
 	}
 	if d.decode == nil {
@@ -222,7 +222,7 @@ func (d *dump) log(name string) error {
 		default:
 			offset, epoch, ok := snapshotID(base)
 			if !ok {
-				return fmt.Errorf("%s: the name is not that of a snapshot, <end offset>-<epoch>.checkpoint", name)
+				return fmt.Errorf("%s: a snapshot's name must be <end offset>-<epoch>.checkpoint", name)
 			}
 			fmt.Fprintf(d.out, "Snapshot end offset: %d, epoch: %d\n", offset, epoch)
 		}

@@ -19,10 +19,10 @@ import (
 func NewExplain(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain",
-		Short: "Say why a partition, a group, a broker or the quorum is as it is, and what would heal it",
-		Long: `Say in a few lines why something is offline, fenced, lagging or out of sync, which records of the metadata log led there, and what would
-heal it. The log is read from the active controller, which any broker or controller names, or with --snapshot from files, of a node
-that runs or not.`,
+		Short: "Explain the state of a partition, group, broker or the quorum, and how to fix it",
+		Long: `Explain in a few lines why something is offline, fenced, lagging or out of sync, which metadata records
+		led there, and how to fix it. The metadata log is read from the active controller, found through any
+		broker or controller. With --snapshot it is read from the files of a running or stopped node.`,
 		Example: `  ottla explain partition orders-0
   ottla explain group billing
   ottla explain broker 3 --bootstrap-server kafka-1:9092
@@ -30,7 +30,7 @@ that runs or not.`,
   ottla explain partition orders-0 --snapshot /var/lib/ottla`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return command.Usagef("%q cannot be explained: it is access, partition, group, broker or quorum", args[0])
+				return command.Usagef("unknown subcommand %q; use access, partition, group, broker or quorum", args[0])
 			}
 			return nil
 		},
@@ -39,8 +39,8 @@ that runs or not.`,
 	p := cmd.PersistentFlags()
 	p.String("bootstrap-server", "", "brokers to ask, as `host:port[,host:port]` (default "+admin.DefaultBootstrap+")")
 	p.String("bootstrap-controller", "", "controllers to ask instead, as `host:port[,host:port]`")
-	p.String("command-config", "", "a properties `file` with settings of the client")
-	p.StringP("snapshot", "s", "", "read files instead: a `path` of a log directory, of its folder "+metadataFolder+", or of a file in there")
+	p.String("command-config", "", "a properties `file` of client settings")
+	p.StringP("snapshot", "s", "", "read files instead: the `path` of a log directory, its "+metadataFolder+", or a file in that")
 	cmd.AddCommand(
 		newExplainAccess(s),
 		group.NewExplainGroup(s),
@@ -49,7 +49,7 @@ that runs or not.`,
 			RunE: func(cmd *cobra.Command, args []string) error {
 				topic, index, ok := explain.ParsePartition(args[0])
 				if !ok {
-					return command.Usagef("%s is no partition: it is the name of a topic, a dash and a number", args[0])
+					return command.Usagef("%q is not a partition; write TOPIC-N, such as orders-0", args[0])
 				}
 				err := explainWith(cmd.Context(), s, cmd, func(l *explain.Ledger) *explain.Explanation { return l.Partition(topic, index) })
 				if err != nil || len(command.GivenOf(cmd, "snapshot", "bootstrap-controller")) > 0 {
@@ -63,7 +63,7 @@ that runs or not.`,
 			RunE: func(cmd *cobra.Command, args []string) error {
 				id, err := strconv.ParseInt(args[0], 10, 32)
 				if err != nil || id < 0 {
-					return command.Usagef("%s is no id of a broker", args[0])
+					return command.Usagef("%q is not a broker id", args[0])
 				}
 				return explainWith(cmd.Context(), s, cmd, func(l *explain.Ledger) *explain.Explanation { return l.Broker(int32(id)) })
 			},
@@ -99,7 +99,7 @@ func sourceOf(cmd *cobra.Command) (source, error) {
 		from.server = admin.DefaultBootstrap
 	case 1:
 	default:
-		return from, command.Usagef("--bootstrap-server, --bootstrap-controller and --snapshot exclude one another")
+		return from, command.Usagef("give only one of --bootstrap-server, --bootstrap-controller and --snapshot")
 	}
 	var err error
 	from.props, err = admin.ReadProperties(command.Text(cmd, "command-config"))

@@ -25,7 +25,8 @@ var resourceFlags = map[string]int8{
 
 func newExplainAccess(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "access PRINCIPAL OPERATION", Short: "Say whether a principal may do an operation on a resource, and which ACL decides",
+		Use:   "access PRINCIPAL OPERATION",
+		Short: "Show whether a principal may perform an operation, and which ACL decides",
 		Example: `  ottla explain access User:alice Read --topic orders --host 10.0.0.7
   ottla explain access User:bob Alter --cluster --config server.properties`,
 		Args: cobra.ExactArgs(2),

@@ -60,8 +60,8 @@ func explainQuorum(ctx context.Context, s *command.Streams, cmd *cobra.Command) 
 		return nil
 	}
 	if from.controller == "" {
-		return fmt.Errorf("ottla explain: %w. The brokers find no controller that leads, or do not answer themselves; ask the controllers: "+
-			"--bootstrap-controller with all of them", err)
+		return fmt.Errorf("ottla explain: %w. The brokers are down or know of no active controller; "+
+			"pass all controllers to --bootstrap-controller", err)
 	}
 	return explainLostQuorum(ctx, s, from)
 }
@@ -209,7 +209,7 @@ func askController(ctx context.Context, address string, props map[string]string,
 	defer a.Close()
 	resp, err := a.Ask(ctx, kmsg.NameForKey(req.Key()), req)
 	if err != nil {
-		return nil, errors.New("it accepts connections and says nothing: it hangs")
+		return nil, errors.New("it accepts connections but does not respond; the process may be frozen")
 	}
 	return resp, nil
 }
@@ -229,7 +229,7 @@ func askEpoch(ctx context.Context, address string, props map[string]string) (lea
 	}
 	r := answer.(*kmsg.FetchResponse)
 	if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-		return 0, 0, fmt.Errorf("it is no controller: %w", admin.AnswerError(r.ErrorCode, nil))
+		return 0, 0, fmt.Errorf("it is not a controller: %w", admin.AnswerError(r.ErrorCode, nil))
 	}
 	l := r.Topics[0].Partitions[0].CurrentLeader
 	return l.LeaderID, l.LeaderEpoch, nil

@@ -73,7 +73,7 @@ func metadataFiles(from string) ([]string, error) {
 		segments = append([]string{snapshot.Path(from, newest)}, segments...)
 	}
 	if len(segments) == 0 {
-		return nil, fmt.Errorf("%s holds no metadata log; it is the folder %s of a log directory", from, metadataFolder)
+		return nil, fmt.Errorf("%s holds no metadata log; name a log directory or its %s", from, metadataFolder)
 	}
 	return segments, nil
 }

@@ -25,7 +25,7 @@ const ledgerFetchBytes = 8 << 20
 func ledgerOfCluster(ctx context.Context, s *command.Streams, q *quorum.View, props map[string]string, history bool) (*explain.Ledger, error) {
 	addresses := q.Endpoints[q.Leader]
 	if len(addresses) == 0 {
-		return nil, fmt.Errorf("nobody says where controller %d listens", q.Leader)
+		return nil, fmt.Errorf("the cluster reports no endpoint for controller %d", q.Leader)
 	}
 	_, address, _ := strings.Cut(addresses[0], "://")
 	a, err := admin.New(s, address, props)
@@ -96,7 +96,7 @@ func (f *ledgerFetch) fetch(ctx context.Context, at snapshot.ID) (*kmsg.FetchRes
 		return nil, err
 	}
 	if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-		return nil, fmt.Errorf("an answer about %d topics", len(r.Topics))
+		return nil, fmt.Errorf("the response has %d topics instead of one", len(r.Topics))
 	}
 	out := &r.Topics[0].Partitions[0]
 	return out, admin.AnswerError(out.ErrorCode, nil)
@@ -124,7 +124,7 @@ func (f *ledgerFetch) snapshot(ctx context.Context, id snapshot.ID) ([]byte, err
 			return nil, err
 		}
 		if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			return nil, fmt.Errorf("an answer about %d topics", len(r.Topics))
+			return nil, fmt.Errorf("the response has %d topics instead of one", len(r.Topics))
 		}
 		out := &r.Topics[0].Partitions[0]
 		if err := admin.AnswerError(out.ErrorCode, nil); err != nil {
@@ -135,7 +135,7 @@ func (f *ledgerFetch) snapshot(ctx context.Context, id snapshot.ID) ([]byte, err
 		case int64(len(all)) >= out.Size:
 			return all, nil
 		case len(out.Bytes) == 0:
-			return nil, fmt.Errorf("nothing follows the first %d of its %d bytes", len(all), out.Size)
+			return nil, fmt.Errorf("the download ended after %d of %d bytes", len(all), out.Size)
 		}
 	}
 }

@@ -21,12 +21,13 @@ func NewMetadataShell(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "metadata-shell [--snapshot PATH | --bootstrap-server HOST:PORT | --bootstrap-controller HOST:PORT] [COMMAND [ARGUMENT...]]",
 		Short: "Browse the cluster's metadata as if it were files",
-		Long: `Browse what the cluster looks like at the end of its metadata log, as kafka-metadata-shell.sh does: topics, brokers, settings and so on are a
-tree of folders and files. The log is read from files, PATH being a log directory, the folder __cluster_metadata-0 in it, or a snapshot
-(.checkpoint) or segment (.log) in that, or from the active controller of a cluster that runs: without any of these flags that of
-localhost:9092.
-
-Without a command there is a prompt: help lists the commands, the tab key completes, and the arrow keys bring back what was typed.`,
+		Long: `Browse the cluster's current metadata as a tree of directories and files, as kafka-metadata-shell.sh
+		does. With --snapshot the metadata log is read from PATH: a log directory, its __cluster_metadata-0, or
+		a snapshot (.checkpoint) or segment (.log) in that. Otherwise it is read from the active controller
+		of a running cluster, by default that of localhost:9092.
+		
+		Without a command the shell is interactive: help lists the commands, Tab completes, and the arrow keys
+		recall earlier input.`,
 		Example: `  ottla metadata-shell ls /image
   ottla metadata-shell --bootstrap-server kafka-1:9092 cat /image/topics/byName/orders/0
   ottla metadata-shell --snapshot ottla-data/__cluster_metadata-0 tree /image/features`,
@@ -34,17 +35,17 @@ Without a command there is a prompt: help lists the commands, the tab key comple
 		RunE:        func(cmd *cobra.Command, args []string) error { return metadataShell(cmd.Context(), s, cmd, args) },
 	}
 	f := cmd.Flags()
-	f.StringP("snapshot", "s", "", "a `path`: a log directory, the folder of the metadata log, a snapshot, or a segment")
+	f.StringP("snapshot", "s", "", "a `path`: a log directory, the metadata log's directory, a snapshot, or a segment")
 	f.String("bootstrap-server", "", "a broker of a running cluster instead, `host:port[,host:port]`")
 	f.String("bootstrap-controller", "", "a controller of a running cluster instead, `host:port[,host:port]`")
-	f.String("command-config", "", "a properties `file` with settings of the client")
+	f.String("command-config", "", "a properties `file` of client settings")
 	f.SetInterspersed(false)
 	return cmd
 }
 
 func metadataShell(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []string) error {
 	if s.AsKafka && !command.Given(cmd, "snapshot") && !command.Given(cmd, "bootstrap-server") && !command.Given(cmd, "bootstrap-controller") {
-		return command.Usage("argument --snapshot/-s is required")
+		return command.Usage("give --snapshot, --bootstrap-server or --bootstrap-controller")
 	}
 	from, err := sourceOf(cmd)
 	if err != nil {

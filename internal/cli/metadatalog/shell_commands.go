@@ -64,16 +64,16 @@ const many = 1 << 20
 // shellCommands is a function because the commands speak of one another.
 func shellCommands() []shellCommand {
 	return []shellCommand{
-		{"cat", "Show the contents of metadata files.", "targets", "The metadata files to display.", 1, many, (*shell).cat},
-		{"cd", "Set the current working directory.", "target", "The directory to change to.", 0, 1, (*shell).cd},
-		{"exit", "Exit the metadata shell.", "", "", 0, 0, nil},
-		{"find", "Search for nodes in the directory hierarchy.", "paths", "The paths to start at.", 0, many, (*shell).find},
-		{"help", "Display this help message.", "", "", 0, 0, (*shell).help},
-		{"history", "Print command history.", "numEntriesToShow", "The number of entries to show.", 0, 1, (*shell).past},
-		{"ls", "List metadata nodes.", "targets", "The metadata node paths to list.", 0, many, (*shell).ls},
-		{"man", "Show the help text for a specific command.", "cmd", "The command to get help text for.", 1, 1, (*shell).man},
-		{"pwd", "Print the current working directory.", "", "", 0, 0, func(sh *shell, _ []string) bool { return sh.say("%s", sh.dir) }},
-		{"tree", "Show the contents of metadata nodes in a tree structure.", "targets", "The metadata nodes to display.", 1, many, (*shell).tree},
+		{"cat", "Print files.", "targets", "The files to print.", 1, many, (*shell).cat},
+		{"cd", "Change directory.", "target", "The new directory.", 0, 1, (*shell).cd},
+		{"exit", "Leave the shell.", "", "", 0, 0, nil},
+		{"find", "List paths recursively.", "paths", "The directories to search.", 0, many, (*shell).find},
+		{"help", "List the commands.", "", "", 0, 0, (*shell).help},
+		{"history", "List earlier commands.", "count", "How many to list.", 0, 1, (*shell).past},
+		{"ls", "List directories.", "targets", "The directories or files to list.", 0, many, (*shell).ls},
+		{"man", "Describe one command.", "cmd", "The command's name.", 1, 1, (*shell).man},
+		{"pwd", "Print the current directory.", "", "", 0, 0, func(sh *shell, _ []string) bool { return sh.say("%s", sh.dir) }},
+		{"tree", "Print directories and their files as a tree.", "targets", "The roots of the trees.", 1, many, (*shell).tree},
 	}
 }
 
@@ -95,19 +95,19 @@ func (sh *shell) run(words []string) bool {
 		for _, c := range shellCommands() {
 			names = append(names, "'"+c.name+"'")
 		}
-		return sh.fail("invalid choice: '%s' (choose from %s)", words[0], strings.Join(names, ", "))
+		return sh.fail("unknown command '%s'; use one of %s", words[0], strings.Join(names, ", "))
 	}
 	c, args := commands[i], words[1:]
 	for _, a := range args {
 		if strings.HasPrefix(a, "-") && len(a) > 1 {
-			return sh.fail("unrecognized arguments: '%s'", a)
+			return sh.fail("%s takes no flag '%s'", c.name, a)
 		}
 	}
 	switch {
 	case len(args) < c.min:
-		return sh.fail("too few arguments")
+		return sh.fail("%s needs an argument; see man %[1]s", c.name)
 	case len(args) > c.max:
-		return sh.fail("unrecognized arguments: '%s'", strings.Join(args[c.max:], " "))
+		return sh.fail("%s has too many arguments: '%s'", c.name, strings.Join(args[c.max:], " "))
 	case c.run == nil:
 		return true // exit, where there is nothing to leave
 	}
@@ -274,7 +274,7 @@ func (sh *shell) past(args []string) bool {
 	if len(args) > 0 {
 		n, err := strconv.Atoi(args[0])
 		if err != nil || n < 0 {
-			return sh.fail("argument numEntriesToShow: could not convert '%s' to Integer", args[0])
+			return sh.fail("history: '%s' is not a number", args[0])
 		}
 		from = max(0, len(sh.history)-n)
 	}
@@ -303,11 +303,11 @@ func (sh *shell) man(args []string) bool {
 		}
 		sh.say("%s: %s\n\nusage: %s", c.name, c.what, usage)
 		if c.max > 0 {
-			sh.say("\npositional arguments:\n  %-21s  %s", c.argument, c.help)
+			sh.say("\narguments:\n  %-21s  %s", c.argument, c.help)
 		}
 		return true
 	}
-	return sh.fail("man: unknown command %s. Type help to get a list of commands.", args[0])
+	return sh.fail("man: there is no command %s; help lists them", args[0])
 }
 
 func (sh *shell) help([]string) bool {
@@ -316,7 +316,7 @@ func (sh *shell) help([]string) bool {
 		names = append(names, c.name)
 	}
 	all := "{" + strings.Join(names, ",") + "}"
-	sh.say("Welcome to the Apache Kafka metadata shell.\n\nusage:  %s ...\n\npositional arguments:\n  %s", all, all)
+	sh.say("Browse the cluster's metadata as a tree of files.\n\nusage: %s ...\n\ncommands:", all)
 	for _, c := range shellCommands() {
 		sh.say("    %-19s  %s", c.name, c.what)
 	}

@@ -29,8 +29,8 @@ func TestShellByHand(t *testing.T) {
 		sh.history = append(sh.history, line)
 		sh.run(splitWords(line))
 	}
-	for _, want := range []string{`usage:  {cat,cd,exit,find,help,history,ls,man,pwd,tree} ...`, `\n    ls                   List metadata nodes\.\n`, `\n    1  history 1\n`,
-		`could not convert 'x'`, `\noffset 683, epoch 1, time 2026-12-01T\d\d:\d\d:\d\d\.\d{3}Z\[UTC\]\n`} {
+	for _, want := range []string{`usage: {cat,cd,exit,find,help,history,ls,man,pwd,tree} ...`, `\n    ls                   List directories\.\n`, `\n    1  history 1\n`,
+		`'x' is not a number`, `\noffset 683, epoch 1, time 2026-12-01T\d\d:\d\d:\d\d\.\d{3}Z\[UTC\]\n`} {
 		if !regexp.MustCompile(want).MatchString(out.String()) {
 			t.Errorf("no %s in\n%s", want, out.String())
 		}

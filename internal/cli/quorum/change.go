@@ -27,12 +27,12 @@ func newAddController(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add-controller [--dry-run]",
 		Short: "Add a controller to the quorum",
-		Long: `Make a running controller a voter. --command-config names the configuration of that controller: its id, the directory of its
-metadata and where it listens are taken from there, so run this on its machine.`,
+		Long: `Make a running controller a voter. --command-config names that controller's configuration, which
+		supplies its node id, metadata directory and listeners, so run this command on its machine.`,
 		Args: command.ArgparseNoArgs,
 		RunE: func(cmd *cobra.Command, args []string) error { return addController(cmd.Context(), s, cmd) },
 	}
-	cmd.Flags().Bool("dry-run", false, "say what would be done, and do not do it")
+	cmd.Flags().Bool("dry-run", false, "print the change without making it")
 	return cmd
 }
 
@@ -44,10 +44,10 @@ func newRemoveController(s *command.Streams) *cobra.Command {
 		RunE:  func(cmd *cobra.Command, args []string) error { return removeController(cmd.Context(), s, cmd) },
 	}
 	f := cmd.Flags()
-	f.StringP("controller-id", "i", "", "the `id` of the controller's node")
+	f.StringP("controller-id", "i", "", "the controller's node `id`")
 	f.StringP("controller-directory-id", "d", "", "the `id` of its metadata directory, as describe --status shows it")
-	f.Bool("dry-run", false, "say what would be done, and do not do it")
-	f.Bool("unregister", false, "also forget the controller's registration, once it is no voter any more")
+	f.Bool("dry-run", false, "print the change without making it")
+	f.Bool("unregister", false, "also delete the controller's registration after removing it")
 	return cmd
 }
 
@@ -57,7 +57,7 @@ func addController(ctx context.Context, s *command.Streams, cmd *cobra.Command) 
 		return err
 	}
 	if !command.Given(cmd, "command-config") {
-		return errors.New("You must supply the configuration file of the controller you are adding when using add-controller.")
+		return errors.New("add-controller needs --command-config with the new controller's configuration file")
 	}
 	v, err := controllerToAdd(cmd, c.Props)
 	if err != nil {
@@ -81,34 +81,34 @@ func addController(ctx context.Context, s *command.Streams, cmd *cobra.Command) 
 
 // controllerToAdd is the controller whose configuration was given.
 func controllerToAdd(cmd *cobra.Command, props map[string]string) (v voterset.Voter, err error) {
-	const valid = " Is this a valid controller configuration file?"
+	const valid = "; --command-config must be the new controller's own configuration"
 	text, ok := props["node.id"]
 	id, err := strconv.ParseInt(text, 10, 32)
 	switch {
 	case !ok:
-		return v, errors.New("node.id not found in configuration file." + valid)
+		return v, errors.New("node.id is not set" + valid)
 	case err != nil:
-		return v, fmt.Errorf(`For input string: "%s"`, text)
+		return v, fmt.Errorf("node.id %q is not a number", text)
 	case id < 0:
-		return v, errors.New("node.id was negative in configuration file." + valid)
+		return v, errors.New("node.id is negative" + valid)
 	case !strings.Contains(props["process.roles"], "controller"):
-		return v, errors.New("process.roles did not contain 'controller' in configuration file." + valid)
+		return v, errors.New("process.roles lacks controller" + valid)
 	}
 	dir, ok := props["metadata.log.dir"]
 	if !ok {
 		if dir, ok = props["log.dirs"]; !ok {
-			return v, errors.New("Neither metadata.log.dir nor log.dirs were found." + valid)
+			return v, errors.New("no metadata directory is set (metadata.log.dir or log.dirs)" + valid)
 		}
 		dir, _, _ = strings.Cut(strings.TrimSpace(dir), ",")
 	}
 	meta, err := checkpoint.ReadMetaProperties(real.New(real.Options{}).FS(), dir)
 	switch {
 	case err != nil:
-		return v, fmt.Errorf("Unable to read meta.properties from %s", dir)
+		return v, fmt.Errorf("%s has no readable meta.properties; run this on the new controller, after formatting it", dir)
 	case meta.DirectoryID.IsZero():
-		return v, fmt.Errorf("No directory id found in %s", dir)
+		return v, fmt.Errorf("meta.properties in %s has no directory.id; start the controller once to assign one", dir)
 	case props["controller.listener.names"] == "":
-		return v, errors.New("controller.listener.names was not found." + valid)
+		return v, errors.New("controller.listener.names is not set" + valid)
 	}
 	v.Key = voterset.ReplicaKey{ID: int32(id), DirectoryID: meta.DirectoryID}
 	cfg, err := loadConfig(command.Text(cmd, "command-config"))
@@ -148,19 +148,19 @@ func removeController(ctx context.Context, s *command.Streams, cmd *cobra.Comman
 	text := command.Text(cmd, "controller-id")
 	id, err := strconv.ParseInt(text, 10, 32)
 	if err != nil {
-		return command.Usagef("argument --controller-id/-i: could not convert '%s' to Integer (For input string: \"%s\")", text, text)
+		return command.Usagef("--controller-id %q is not a number", text)
 	}
 	c, err := addressOf(s, cmd)
 	if err != nil {
 		return err
 	}
 	if id < 0 {
-		return fmt.Errorf("Invalid negative --controller-id: %d", id)
+		return fmt.Errorf("--controller-id %d is negative", id)
 	}
 	text = command.Text(cmd, "controller-directory-id")
 	dir, err := uuid.Parse(text)
 	if err != nil {
-		return fmt.Errorf("Failed to parse --controller-directory-id: %w", err)
+		return fmt.Errorf("--controller-directory-id: %w; copy it from describe --status", err)
 	}
 	dry, _ := cmd.Flags().GetBool("dry-run")
 	unregister, _ := cmd.Flags().GetBool("unregister")
@@ -182,7 +182,7 @@ func removeController(ctx context.Context, s *command.Streams, cmd *cobra.Comman
 	}
 	if !dry {
 		if err := nodes.ForgetController(ctx, a, int32(id)); err != nil {
-			return fmt.Errorf("Failed to unregister controller %d: %w. %s", id, err, howToUnregister(int32(id)))
+			return fmt.Errorf("unregister controller %d: %w; %s", id, err, howToUnregister(int32(id)))
 		}
 	}
 	fmt.Fprintf(s.Out, "%sKRaft controller %d\n", unregistered, id)
@@ -199,11 +199,11 @@ func removeVoter(ctx context.Context, a *admin.Client, id int32, dir uuid.UUID, 
 	r := answer.(*kmsg.RemoveRaftVoterResponse)
 	err = admin.AnswerError(r.ErrorCode, r.ErrorMessage)
 	if unregister && (r.ErrorCode == kerr.UnsupportedVersion.Code || r.ErrorCode == kerr.VoterNotFound.Code) {
-		return fmt.Errorf("Failed to remove KRaft voter %d: %w. %s", id, err, howToUnregister(id))
+		return fmt.Errorf("remove voter %d: %w; %s", id, err, howToUnregister(id))
 	}
 	return err
 }
 
 func howToUnregister(id int32) string {
-	return fmt.Sprintf("To unregister the controller from the cluster, run `kafka-cluster.sh unregister-controller --id %d`.", id)
+	return fmt.Sprintf("to delete only its registration, run `ottla cluster unregister-controller --id %d`", id)
 }

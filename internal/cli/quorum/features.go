@@ -22,21 +22,23 @@ func NewFeatures(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "features",
 		Short: "Show the features of a cluster, and raise or lower their levels",
-		Long: `Show the features of a cluster, and raise or lower their levels, as kafka-features.sh does. metadata.version is the one
-that says which records the controllers may write; others follow the release.`,
+		Long: `Show a cluster's features and raise or lower their levels, as kafka-features.sh does. The feature
+		metadata.version determines which records the controllers may write; the others follow the release.`,
 		Example: `  ottla features describe
   ottla features upgrade --release-version 4.4 --dry-run
   ottla features downgrade --feature transaction.version=1`,
 		Annotations: command.ReadAs(command.Argparse4j),
 		Args:        command.ArgparseChoice("describe", "upgrade", "downgrade", "disable", "version-mapping", "feature-dependencies"),
-		RunE:        func(*cobra.Command, []string) error { return command.Usage("too few arguments") },
+		RunE: func(*cobra.Command, []string) error {
+			return command.Usage("name a subcommand: describe, upgrade, downgrade or disable")
+		},
 	}
 	p := cmd.PersistentFlags()
 	p.String("bootstrap-server", "", "brokers to ask, as `host:port[,host:port]` (default "+admin.DefaultBootstrap+")")
 	p.String("bootstrap-controller", "", "controllers to ask instead, as `host:port[,host:port]`")
-	p.String("command-config", "", "a properties `file` with settings of the client")
+	p.String("command-config", "", "a properties `file` of client settings")
 
-	describe := featureCommand(s, "describe", "Show the features, their levels, and which are supported", describeFeatures)
+	describe := featureCommand(s, "describe", "Show each feature's supported and finalized levels", describeFeatures)
 	describe.Flags().Int32("node-id", -1, "the `id` of the node to ask (default: any)")
 	upgrade := featureCommand(s, "upgrade", "Raise the levels of features", func(ctx context.Context, f *features) error {
 		return f.change(ctx, featureUpgrade)
@@ -51,9 +53,9 @@ that says which records the controllers may write; others follow the release.`,
 	}
 	for _, c := range []*cobra.Command{upgrade, downgrade, disable} {
 		c.Flags().StringArray("feature", nil, "a `feature`, with =LEVEL except for disable; may be repeated")
-		c.Flags().Bool("dry-run", false, "say what would happen, and change nothing")
+		c.Flags().Bool("dry-run", false, "validate the change without making it")
 		if c != upgrade {
-			c.Flags().Bool("unsafe", false, "do it even if metadata may be lost")
+			c.Flags().Bool("unsafe", false, "downgrade even if metadata may be lost")
 		}
 	}
 	cmd.AddCommand(describe, upgrade, downgrade, disable, newVersionMapping(s), newFeatureDependencies(s))
@@ -73,7 +75,7 @@ func featureCommand(s *command.Streams, name, short string, run func(context.Con
 			return err
 		}
 		if admin.Unaddressed(s, cmd) {
-			return command.Usage("You must specify either --bootstrap-controller or --bootstrap-server.")
+			return command.Usage("give exactly one of --bootstrap-server and --bootstrap-controller")
 		}
 		a, err := admin.Dial(cmd.Context(), s, cmd)
 		if err != nil {
@@ -153,7 +155,7 @@ func (f *features) change(ctx context.Context, kind int8) error {
 	levels := map[string]int16{}
 	if release != "" {
 		if version != "" || len(list) > 0 {
-			return errors.New("Can not specify `release-version` with other feature flags.")
+			return errors.New("--release-version sets every feature, so it excludes --feature and --metadata")
 		}
 		v, err := parseRelease(release, metadata.TestingVersion)
 		if err != nil {
@@ -178,7 +180,7 @@ func (f *features) change(ctx context.Context, kind int8) error {
 			return err
 		}
 		if _, twice := levels[name]; twice {
-			return fmt.Errorf("Feature %s was specified more than once.", name)
+			return fmt.Errorf("--feature names %s twice", name)
 		}
 		levels[name] = level
 	}
@@ -189,12 +191,12 @@ func (f *features) change(ctx context.Context, kind int8) error {
 func parseFeature(text string) (string, int16, error) {
 	name, number, ok := strings.Cut(text, "=")
 	if !ok {
-		return "", 0, fmt.Errorf("Can't parse feature=level string %s: equals sign not found.", text)
+		return "", 0, fmt.Errorf("--feature %s has no level; write feature=level", text)
 	}
 	number = strings.TrimSpace(number)
 	level, err := strconv.ParseInt(number, 10, 16)
 	if err != nil {
-		return "", 0, fmt.Errorf("Can't parse feature=level string %s: unable to parse %s as a short.", text, number)
+		return "", 0, fmt.Errorf("--feature %s: level %q is not a 16-bit number", text, number)
 	}
 	return strings.TrimSpace(name), int16(level), nil
 }
@@ -203,7 +205,7 @@ func disableFeatures(ctx context.Context, f *features) error {
 	levels := map[string]int16{}
 	for _, name := range command.Texts(f.cmd, "feature") {
 		if _, twice := levels[name]; twice {
-			return fmt.Errorf("Feature %s was specified more than once.", name)
+			return fmt.Errorf("--feature names %s twice", name)
 		}
 		levels[name] = 0
 	}
@@ -214,7 +216,7 @@ func disableFeatures(ctx context.Context, f *features) error {
 func (f *features) update(ctx context.Context, levels map[string]int16, kind int8) error {
 	op := f.cmd.Name()
 	if len(levels) == 0 {
-		return fmt.Errorf("You must specify at least one feature to %s", op)
+		return fmt.Errorf("nothing to %s; name a feature with --feature", op)
 	}
 	if kind == featureUpgrade {
 		if err := f.checkMinISR(ctx, levels); err != nil {
@@ -256,7 +258,7 @@ func (f *features) update(ctx context.Context, levels map[string]int16, kind int
 		fmt.Fprintf(f.Out, "%s %s %s.\n", name, was, done)
 	}
 	if failed > 0 {
-		return fmt.Errorf("%d out of %d operation(s) failed.", failed, len(levels))
+		return fmt.Errorf("%d of %d feature updates failed", failed, len(levels))
 	}
 	return nil
 }

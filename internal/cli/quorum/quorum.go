@@ -25,10 +25,10 @@ import (
 func NewMetadataQuorum(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "metadata-quorum",
-		Short: "Show the controllers: who leads, who follows, how far; add and remove them",
-		Long: `Show and change the quorum of controllers that keeps the cluster's metadata, as kafka-metadata-quorum.sh does:
-who leads it, since which epoch, and how far each voter and each broker has read; controllers that join or leave it; and, beyond
-Kafka's tool, what to do when most of them are lost for good.`,
+		Short: "Describe the controller quorum, and add or remove controllers",
+		Long: `Describe and change the quorum of controllers that holds the cluster's metadata, as
+		kafka-metadata-quorum.sh does. It shows the leader, the epoch and each replica's lag, and adds or
+		removes controllers. Unlike Kafka's tool, it can also recover a quorum that has lost its majority.`,
 		Example: `  ottla metadata-quorum describe --status
   ottla metadata-quorum describe --replication --human-readable
   ottla metadata-quorum --bootstrap-controller localhost:9093 describe --status
@@ -38,17 +38,19 @@ Kafka's tool, what to do when most of them are lost for good.`,
 		Annotations: command.ReadAs(command.Argparse4j),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return command.Usagef("invalid choice: '%s' (choose from 'describe', 'add-controller', 'remove-controller')", args[0])
+				return command.Usagef("unknown subcommand %q; use %s", args[0], quorumSubcommands)
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error { return command.Usage("too few arguments") },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return command.Usage("name a subcommand: " + quorumSubcommands)
+		},
 	}
 	p := cmd.PersistentFlags()
 	p.String("bootstrap-server", "", "brokers to ask, as `host:port[,host:port]` (default "+admin.DefaultBootstrap+
 		"; one of the two is required when called as Kafka's script)")
 	p.String("bootstrap-controller", "", "controllers to ask instead, as `host:port[,host:port]`")
-	p.String("command-config", "", "a properties `file` with settings of the client; add-controller also reads from it which controller to add")
+	p.String("command-config", "", "a properties `file` of client settings; for add-controller, the new controller's configuration")
 	describe := &cobra.Command{
 		Use:   "describe (--status | --replication [--human-readable])",
 		Short: "Show the state of the quorum",
@@ -76,15 +78,15 @@ func addressOf(s *command.Streams, cmd *cobra.Command) (*Address, error) {
 	c.Controller = command.Text(cmd, "bootstrap-controller")
 	switch {
 	case c.Server != "" && c.Controller != "":
-		return nil, command.Usage("argument --bootstrap-controller: not allowed with argument --bootstrap-server")
+		return nil, command.Usage("give only one of --bootstrap-server and --bootstrap-controller")
 	case c.Server == "" && c.Controller == "" && s.AsKafka:
-		return nil, command.Usage("one of the arguments --bootstrap-server --bootstrap-controller is required")
+		return nil, command.Usage("give --bootstrap-server or --bootstrap-controller")
 	case c.Server == "" && c.Controller == "":
 		c.Server = admin.DefaultBootstrap
 	}
 	if file := command.Text(cmd, "command-config"); file != "" {
 		if _, err := os.Stat(file); err != nil {
-			return nil, fmt.Errorf("Properties file %s does not exist.", file)
+			return nil, fmt.Errorf("--command-config: %s does not exist", file)
 		}
 	}
 	var err error
@@ -101,11 +103,11 @@ func describeQuorum(ctx context.Context, s *command.Streams, cmd *cobra.Command)
 	human, _ := cmd.Flags().GetBool("human-readable")
 	switch {
 	case status && replication:
-		return errors.New("Only one of --status or --replication should be specified with describe sub-command")
+		return errors.New("describe takes --status or --replication, not both")
 	case status && human:
-		return errors.New("The option --human-readable is only supported along with --replication")
+		return errors.New("--human-readable needs --replication")
 	case !status && !replication:
-		return errors.New("One of --status or --replication must be specified with describe sub-command")
+		return errors.New("describe needs --status or --replication")
 	}
 	q := &View{}
 	if err := q.Load(ctx, c); err != nil {
@@ -173,7 +175,7 @@ func (q *View) read(answer *kmsg.DescribeQuorumResponse) error {
 		return err
 	}
 	if len(answer.Topics) != 1 || len(answer.Topics[0].Partitions) != 1 {
-		return fmt.Errorf("DescribeMetadataQuorum received %d topics when 1 was expected", len(answer.Topics))
+		return fmt.Errorf("the DescribeQuorum response has %d topics instead of one", len(answer.Topics))
 	}
 	p := answer.Topics[0].Partitions[0]
 	if err := admin.AnswerError(p.ErrorCode, p.ErrorMessage); err != nil {
@@ -292,8 +294,8 @@ func quorumTime(ms int64, what string, human bool, nowMs int64) (string, error) 
 		return strconv.FormatInt(ms, 10), nil
 	}
 	if ms <= 0 || ms > nowMs {
-		return "", fmt.Errorf("Error while computing relative time, possible drift in system clock.\n"+
-			"Current timestamp is %d, %s timestamp is %d", nowMs, what, ms)
+		return "", fmt.Errorf("the %s time %d is ahead of this machine's clock, %d; synchronize the clocks or drop --human-readable",
+			what, ms, nowMs)
 	}
 	return fmt.Sprintf("%d ms ago", nowMs-ms), nil
 }
@@ -316,3 +318,5 @@ func printTable(w io.Writer, rows [][]string) error {
 	_, err := io.WriteString(w, out.String())
 	return err
 }
+
+const quorumSubcommands = "describe, add-controller, remove-controller or recover"

@@ -68,7 +68,7 @@ func TestQuorumReplication(t *testing.T) {
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if err := threeVoters(t).printReplication(&out, true, 500); err == nil || !strings.Contains(err.Error(), "possible drift in system clock") {
+	if err := threeVoters(t).printReplication(&out, true, 500); err == nil || !strings.Contains(err.Error(), "synchronize the clocks") {
 		t.Errorf("a time in the future: %v", err)
 	}
 }

@@ -34,18 +34,21 @@ Otherwise an empty replica can become leader, and the surviving replicas truncat
 func newRecover(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover --config FILE [DIR...] [--execute]",
-		Short: "Go on with one controller when most of them are lost for good",
-		Long: `When a majority of the controllers is lost for good, the rest cannot elect a leader, and the cluster can no longer be changed. This
-lets one controller go on alone, in the state that is left. Ottla's own command; it works on the directories of Apache Kafka too.
-
-Run it on the machine of that controller, with its configuration. Stop all nodes first, the brokers too: each has a copy of the metadata,
-and some may have more of it than the controllers that are left. DIR are the metadata directories of those others, or copies of them. The
-longest log of all is taken. Without --execute nothing is changed: it only says what would be done, and what could be lost.
-
-Afterwards start this controller, then the other nodes. Controllers that were lost must not start again as they are: format their
-directories (storage format --no-initial-controllers), start them, and add them (metadata-quorum add-controller). Those that are left are added
-in the same way, without being formatted. Where configurations have controller.quorum.voters, replace it by
-controller.quorum.bootstrap.servers: the voters are in the log from now on.
+		Short: "Recover a quorum that has permanently lost its majority",
+		Long: `When a majority of the controllers is lost for good, the rest cannot elect a leader and the cluster's
+		metadata can no longer change. This command lets one controller continue alone with the surviving
+		metadata. Kafka has no such command, but it works on Apache Kafka's directories too.
+		
+		Stop all nodes first, including the brokers: each has a copy of the metadata log, which may be longer
+		than the surviving controllers'. Then run this on the chosen controller's machine, with its
+		configuration. Each DIR is another node's metadata directory, or a copy of it. The longest log wins.
+		Without --execute the command only prints its plan and what could be lost.
+		
+		Afterwards start this controller, then the other nodes. Lost controllers must not restart with their
+		old data: format them (storage format --no-initial-controllers), start them, and add them
+		(metadata-quorum add-controller). Add the other surviving controllers the same way, without
+		formatting. Replace any controller.quorum.voters setting with controller.quorum.bootstrap.servers,
+		because the voters are now stored in the log.
 
 ` + lostBrokersWarning,
 		Example: `  ottla metadata-quorum recover --config controller-1.properties /mnt/controller-2/data /mnt/broker-7/data
@@ -53,9 +56,9 @@ controller.quorum.bootstrap.servers: the voters are in the log from now on.
 		RunE: func(cmd *cobra.Command, args []string) error { return recoverQuorum(s, cmd, args) },
 	}
 	f := cmd.Flags()
-	f.StringP("config", "c", "", "the configuration of the controller that goes on, a `file` of properties")
-	f.String("backup", "", "a new `folder` for a copy of its metadata log as it was (default beside its metadata directory)")
-	f.Bool("execute", false, "do it")
+	f.StringP("config", "c", "", "the properties `file` of the controller that continues")
+	f.String("backup", "", "a new `directory` for the backup of its metadata log (default: next to its metadata directory)")
+	f.Bool("execute", false, "carry out the plan")
 	return cmd
 }
 
@@ -68,7 +71,7 @@ func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error 
 		return err
 	}
 	if !cfg.HasRole(config.RoleController) {
-		return errors.New("the configuration is not one of a controller")
+		return errors.New("--config must be a controller's configuration; process.roles lacks controller")
 	}
 	e := real.New(real.Options{Logger: slog.New(slog.DiscardHandler)})
 	var all []*recovery.Survivor
@@ -85,7 +88,7 @@ func recoverQuorum(s *command.Streams, cmd *cobra.Command, dirs []string) error 
 		all = append(all, r)
 	}
 	if all[0].Key.ID != cfg.NodeID {
-		return fmt.Errorf("%s is that of node %d, the configuration that of node %d", all[0].Dir, all[0].Key.ID, cfg.NodeID)
+		return fmt.Errorf("%s belongs to node %d, but --config has node.id=%d", all[0].Dir, all[0].Key.ID, cfg.NodeID)
 	}
 	plan, err := recovery.NewPlan(all[0], all[1:], voterset.ControllerEndpoints(cfg))
 	if err != nil {

@@ -23,28 +23,28 @@ import (
 // NewStorage makes the command storage, which stands in for kafka-storage.
 func NewStorage(s *command.Streams) *cobra.Command {
 	// What kafka-storage.sh offers, in its words; scripts compare them. Ottla's own commands stand in the help.
-	const choices = "'info', 'format', 'version-mapping', 'feature-dependencies', 'random-uuid'"
+	const choices = "info, format, check, version-mapping, feature-dependencies or random-uuid"
 	cmd := &cobra.Command{
 		Use:   "storage",
-		Short: "Format the directories of a node, and look at them",
-		Long: `Format the log directories of a node before it runs for the first time, as kafka-storage.sh does: give them the
-cluster's and the node's id, and write down which controllers the cluster begins with.`,
+		Short: "Format and inspect a node's log directories",
+		Long: `Format a node's log directories before its first start, as kafka-storage.sh does. Formatting stores
+		the cluster id, the node id and the cluster's initial controllers.`,
 		Example: `  ottla storage format --cluster-id $(ottla storage random-uuid) --config server.properties --standalone
   ottla storage info --config server.properties`,
 		Annotations: command.ReadAs(command.Argparse4j),
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return command.Usagef("invalid choice: '%s' (choose from %s)", args[0], choices)
+				return command.Usagef("unknown subcommand %q; use %s", args[0], choices)
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error { return command.Usage("too few arguments") },
+		RunE: func(cmd *cobra.Command, args []string) error { return command.Usage("name a subcommand: " + choices) },
 	}
 	info := &cobra.Command{
-		Use: "info --config FILE", Short: "Show what the directories of a node say about themselves", Args: command.ArgparseNoArgs,
+		Use: "info --config FILE", Short: "Show the ids stored in a node's log directories", Args: command.ArgparseNoArgs,
 		RunE: func(cmd *cobra.Command, args []string) error { return storageInfo(s, cmd) },
 	}
-	info.Flags().StringP("config", "c", "", "the configuration of the node, a `file` of properties")
+	info.Flags().StringP("config", "c", "", "the node's properties `file`")
 	random := &cobra.Command{
 		Use: "random-uuid", Short: "Print an id for a new cluster", Args: command.ArgparseNoArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -66,15 +66,15 @@ func newStorageFormat(s *command.Streams) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return storageFormat(s, cmd) },
 	}
 	f := cmd.Flags()
-	f.StringP("config", "c", "", "the configuration of the node, a `file` of properties")
+	f.StringP("config", "c", "", "the node's properties `file`")
 	f.StringP("cluster-id", "t", "", "the cluster's `id`, the same for all nodes")
-	f.BoolP("standalone", "s", false, "the cluster begins with this controller alone")
-	f.BoolP("no-initial-controllers", "N", false, "the cluster's controllers are known to others; this node joins")
-	f.StringP("initial-controllers", "I", "", "the controllers that the cluster begins with, `id@host:port:directory-id,...`; the same for all of them")
+	f.BoolP("standalone", "s", false, "make this controller the only initial voter")
+	f.BoolP("no-initial-controllers", "N", false, "store no voters; the node joins an existing quorum")
+	f.StringP("initial-controllers", "I", "", "the initial voters as `id@host:port:directory-id,...`; the same on all of them")
 	f.BoolP("ignore-formatted", "g", false, "skip directories that are formatted already")
-	f.StringP("release-version", "r", "", "the `release` whose feature levels the cluster begins with (default "+metadata.LatestVersion.String()+")")
+	f.StringP("release-version", "r", "", "the `release` that sets the initial feature levels (default "+metadata.LatestVersion.String()+")")
 	f.StringArrayP("feature", "f", nil, "the level of a feature, `feature=level`; may be repeated")
-	f.StringArrayP("add-scram", "S", nil, "a SCRAM `credential` that the cluster begins with, SCRAM-SHA-256=[name=alice,password=secret]; "+
+	f.StringArrayP("add-scram", "S", nil, "an initial SCRAM `credential`, such as SCRAM-SHA-256=[name=alice,password=secret]; "+
 		"may be repeated")
 	return cmd
 }
@@ -115,7 +115,7 @@ func storageFormat(s *command.Streams, cmd *cobra.Command) error {
 		return err
 	}
 	if command.Given(cmd, "initial-controllers") && o.InitialControllers == "" {
-		return errors.New("No voters given.")
+		return errors.New("--initial-controllers lists no controller")
 	}
 	e := real.New(real.Options{})
 	o.Now = e.Now()
@@ -156,12 +156,12 @@ func featureFlags(cmd *cobra.Command, o *format.Options) error {
 	for _, text := range command.Texts(cmd, "feature") {
 		name, number, ok := strings.Cut(text, "=")
 		if !ok {
-			return fmt.Errorf("Can't parse feature=level string %s: equals sign not found.", text)
+			return fmt.Errorf("--feature %s has no level; write feature=level", text)
 		}
 		name, number = strings.TrimSpace(name), strings.TrimSpace(number)
 		level, err := strconv.ParseInt(number, 10, 16)
 		if err != nil {
-			return fmt.Errorf("Can't parse feature=level string %s: unable to parse %s as a short.", text, number)
+			return fmt.Errorf("--feature %s: level %q is not a 16-bit number", text, number)
 		}
 		if o.Features == nil {
 			o.Features = map[string]int16{}

@@ -21,20 +21,21 @@ import (
 func newStorageCheck(s *command.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:   "check DIR...",
-		Short: "Read every file of log directories and say what is wrong with them",
-		Long: `Read every file of log directories, of Ottla's or of Apache Kafka's, while no node uses them: batches with their CRCs
-and records, indexes, leader epochs, producer snapshots, checkpoints, the quorum's state and snapshots. Nothing is changed. Each line
-names a file, the position in it and what is wrong there; "note:" marks what a crash may leave and the next start puts in order, and
-missing records that may have been compacted. Ends with 1 if anything else was found.`,
+		Short: "Check every file in log directories for damage",
+		Long: `Check the log directories of a stopped Ottla or Apache Kafka node: batches, CRCs, records, indexes,
+		leader epochs, producer snapshots, checkpoints, quorum-state and metadata snapshots. Nothing is
+		changed. Each line names a file, a position and the problem. "note:" marks what a crash can leave and
+		the next start repairs, and missing records that may have been compacted. Any other finding makes the
+		exit code 1.`,
 		Example: "  ottla storage check /var/lib/kafka/data",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return command.Usage("too few arguments")
+				return command.Usage("name at least one log directory to check")
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var sum check.Checked
+			var sum check.Totals
 			bar := newCheckProgress(s.Err, args)
 			for _, dir := range args {
 				done, err := checkDirectory(s, real.New(real.Options{}).FS(), dir, bar)
@@ -50,7 +51,7 @@ missing records that may have been compacted. Ends with 1 if anything else was f
 }
 
 // conclude says what all findings come to.
-func conclude(out io.Writer, sum check.Checked) error {
+func conclude(out io.Writer, sum check.Totals) error {
 	fmt.Fprintf(out, "Checked %d logs in %d files: %d batches with %d records, %d bytes.\n", sum.Logs, sum.Files, sum.Batches, sum.Records, sum.Bytes)
 	switch {
 	case sum.Problems == 1:
@@ -66,12 +67,12 @@ func conclude(out io.Writer, sum check.Checked) error {
 }
 
 // checkDirectory checks one directory, if nobody uses it.
-func checkDirectory(s *command.Streams, fsys env.FS, dir string, bar *checkProgress) (check.Checked, error) {
+func checkDirectory(s *command.Streams, fsys env.FS, dir string, bar *checkProgress) (check.Totals, error) {
 	defer bar.Clear()
 	if _, err := fsys.Stat(filepath.Join(dir, layout.LockFile)); err == nil { // a check makes no file
 		lock, err := logdir.LockDirectory(fsys, dir)
 		if err != nil {
-			return check.Checked{}, err
+			return check.Totals{}, err
 		}
 		defer lock.Close()
 	}

@@ -10,13 +10,13 @@ import (
 // Missing records are no error where they may have been compacted, but nobody is told that all is well.
 func TestCheckConcludes(t *testing.T) {
 	for _, c := range []struct {
-		sum       check.Checked
+		sum       check.Totals
 		last, err string
 	}{
-		{check.Checked{}, "\nNothing is wrong.\n", ""},
-		{check.Checked{Gaps: 1}, "\nRecords are missing, see the notes. Nothing else is wrong.\n", ""},
-		{check.Checked{Gaps: 1, Problems: 1}, " bytes.\n", "1 problem was found"},
-		{check.Checked{Problems: 2}, " bytes.\n", "2 problems were found"},
+		{check.Totals{}, "\nNothing is wrong.\n", ""},
+		{check.Totals{Gaps: 1}, "\nRecords are missing, see the notes. Nothing else is wrong.\n", ""},
+		{check.Totals{Gaps: 1, Problems: 1}, " bytes.\n", "1 problem was found"},
+		{check.Totals{Problems: 2}, " bytes.\n", "2 problems were found"},
 	} {
 		var out strings.Builder
 		text := ""

@@ -48,12 +48,13 @@ func parseRelease(text string, last metadata.Version) (metadata.Version, error) 
 	for v := metadata.MinVersion; v <= last; v++ {
 		names = append(names, v.String())
 	}
-	return 0, fmt.Errorf("Unknown metadata.version '%s'. Supported metadata.version are: %s", text, strings.Join(names, ", "))
+	return 0, fmt.Errorf("release %q is unknown; use one of %s", text, strings.Join(names, ", "))
 }
 
 func newFeatureDependencies(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "feature-dependencies --feature FEATURE=LEVEL [flags]", Short: "Show what the level of a feature needs", Args: command.ArgparseNoArgs,
+		Use:   "feature-dependencies --feature FEATURE=LEVEL [flags]",
+		Short: "Show which other features a feature level requires", Args: command.ArgparseNoArgs,
 		RunE: func(cmd *cobra.Command, args []string) error { return featureDependencies(s, cmd) },
 	}
 	cmd.Flags().StringArrayP("feature", "f", nil, "the level of a feature, `feature=level`; may be repeated")
@@ -67,11 +68,11 @@ func featureDependencies(s *command.Streams, cmd *cobra.Command) error {
 	for _, text := range command.Texts(cmd, "feature") {
 		name, number, ok := strings.Cut(text, "=")
 		if !ok {
-			return fmt.Errorf("Invalid feature format: %s. Expected format: 'feature=version' (e.g. 'group.version=1')", text)
+			return fmt.Errorf("--feature %s has no level; write feature=level", text)
 		}
 		level, err := strconv.ParseInt(number, 10, 16)
 		if err != nil {
-			return fmt.Errorf("Invalid version format: %s for feature %s", number, name)
+			return fmt.Errorf("level %q of feature %s is not a 16-bit number", number, name)
 		}
 		if err := dependencies(s, name, int16(level)); err != nil {
 			return err
@@ -84,14 +85,14 @@ func dependencies(s *command.Streams, name string, level int16) error {
 	f := metadata.LookupFeature(name)
 	switch v := metadata.Version(level); {
 	case f == nil:
-		return fmt.Errorf("Unknown feature: %s", name)
+		return fmt.Errorf("feature %s is unknown; version-mapping lists the features", name)
 	case name == metadata.FeatureMetadata && !v.Known():
-		return fmt.Errorf("Unknown %s %d", name, level)
+		return fmt.Errorf("feature %s has no level %d", name, level)
 	case name == metadata.FeatureMetadata:
 		fmt.Fprintf(s.Out, "%s=%d (%s) has no dependencies.\n", name, level, v)
 		return nil
 	case level < f.Min || level > f.Max:
-		return fmt.Errorf("Feature level %d is not supported for feature %s", level, name)
+		return fmt.Errorf("feature %s has no level %d", name, level)
 	}
 	needs, ok := f.Needs(level)
 	if !ok {

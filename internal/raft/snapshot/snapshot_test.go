@@ -11,7 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// goldenBootstrap is the 0-0 snapshot that Kafka's own format tool wrote.
+// goldenBootstrap returns a bootstrap snapshot that Kafka's format tool wrote.
 func goldenBootstrap(t *testing.T) []byte {
 	t.Helper()
 	b, err := os.ReadFile("../../record/testdata/bootstrap.checkpoint")
@@ -21,7 +21,7 @@ func goldenBootstrap(t *testing.T) []byte {
 	return b
 }
 
-// What Kafka wrote is read, and written again it is the same to the byte.
+// A snapshot that Kafka wrote can be read, and rewriting it gives the same bytes.
 func TestSnapshotOfKafka(t *testing.T) {
 	want := goldenBootstrap(t)
 	e := real.New(real.Options{})
@@ -44,7 +44,7 @@ func TestSnapshotOfKafka(t *testing.T) {
 		t.Errorf("%d records, head %+v", len(b.Records), r.Header())
 	}
 
-	var times []int64 // of the batches as they come
+	var times []int64 // of the batches, in order
 	for rest := want; len(rest) > 0; {
 		var batch record.Batch
 		if batch, rest, err = record.Next(rest); err != nil {
@@ -84,7 +84,7 @@ func TestSnapshotOfKafka(t *testing.T) {
 	}
 }
 
-// A snapshot that was cut, or has one bad byte, is an error and never a shorter snapshot.
+// A truncated or damaged snapshot is an error, never a shorter snapshot.
 func TestDamagedSnapshot(t *testing.T) {
 	whole := goldenBootstrap(t)
 	e := real.New(real.Options{})

@@ -15,54 +15,56 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// Finding is something about a file that is not as it should be.
+// Finding is one irregularity in a file.
 type Finding struct {
 	Path     string
-	Position int64 // bytes; -1 if it is about the file as a whole
+	Position int64 // in bytes; -1 for the whole file
 	Problem  string
-	// Harmless findings are what a crash or a stop may leave, and the next start puts in order; or what may be right as it is.
+	// Harmless is set for leftovers that the next start repairs, and for things that may be
+	// correct.
 	Harmless bool
 }
 
-// Checked is what was looked at.
-type Checked struct {
+// Totals counts what was checked and found.
+type Totals struct {
 	Logs, Files, Batches, Records, Bytes int64
 	Problems                             int64 // findings that are not harmless
-	Gaps                                 int64 // places in logs where records are missing, maybe for a good reason
+	Gaps                                 int64 // ranges of missing offsets, which compaction may explain
 }
 
-// Options say how a directory is looked at.
+// Options holds the callbacks of a check.
 type Options struct {
-	// Found is told of each finding as it is made: folder by folder, by name.
+	// Found receives each finding, in order of directory name.
 	Found func(Finding)
-	// Other checks a file of a log's folder that this package does not know; known is false for one that nobody does.
+	// Other checks a file in a log's directory that this package does not recognize. It returns
+	// false if it does not recognize the file either.
 	Other func(path string) (known bool, err error)
-	// Progress, if set, is told the size of each batch that has been read.
+	// Progress, if set, receives the size of each batch that has been read.
 	Progress func(bytes int)
 }
 
-// Directory reads every file of a log directory, changes nothing, and says what is wrong with them. Nobody may use the directory
-// meanwhile. An error means that it cannot be looked at.
-func Directory(fsys env.FS, dir string, o Options) (Checked, error) {
+// Directory checks every file of a log directory, which must not be in use. An error means that the
+// check could not run.
+func Directory(fsys env.FS, dir string, o Options) (Totals, error) {
 	c := &checker{fsys: fsys, o: o, dir: dir, ends: map[layout.TopicPartition]int64{}}
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
-		return c.done, fmt.Errorf("list %s: %w", dir, err)
+		return c.totals, fmt.Errorf("list %s: %w", dir, err)
 	}
-	if isPartitionFolder(entries) {
-		return c.done, fmt.Errorf("%s is the folder of one partition; what can be checked is the log directory it is in: %s", dir, filepath.Join(dir, ".."))
+	if isPartitionDir(entries) {
+		return c.totals, fmt.Errorf("%s is a partition's directory; check the log directory that holds it: %s", dir, filepath.Join(dir, ".."))
 	}
 	_, c.clean, err = checkpoint.ReadCleanShutdown(fsys, dir)
 	if err != nil {
-		return c.done, err
+		return c.totals, err
 	}
-	// What is wrong with it is told with the other checkpoints.
+	// Errors are reported below, with the other checkpoints.
 	c.recovery, _ = checkpoint.ReadOffsets(fsys, filepath.Join(dir, layout.RecoveryPointCheckpoint))
 	c.cleaned, _ = checkpoint.ReadOffsets(fsys, filepath.Join(dir, layout.CleanerCheckpoint))
 	var rest []string
 	for _, e := range entries {
 		if e.IsDir() {
-			c.folder(filepath.Join(dir, e.Name()))
+			c.subdir(filepath.Join(dir, e.Name()))
 		} else {
 			rest = append(rest, e.Name())
 		}
@@ -71,13 +73,13 @@ func Directory(fsys env.FS, dir string, o Options) (Checked, error) {
 		c.topFile(name)
 	}
 	if !slices.Contains(rest, layout.MetaPropertiesFile) {
-		c.found(filepath.Join(dir, layout.MetaPropertiesFile), -1, "is missing: the directory was never formatted")
+		c.problem(filepath.Join(dir, layout.MetaPropertiesFile), -1, "is missing: the directory was never formatted")
 	}
-	return c.done, nil
+	return c.totals, nil
 }
 
-// isPartitionFolder says that a folder holds a log itself, and not the folders of logs.
-func isPartitionFolder(entries []fs.DirEntry) bool {
+// isPartitionDir reports whether entries belong to one log instead of a log directory.
+func isPartitionDir(entries []fs.DirEntry) bool {
 	log := false
 	for _, e := range entries {
 		if e.IsDir() || e.Name() == layout.MetaPropertiesFile {
@@ -89,48 +91,49 @@ func isPartitionFolder(entries []fs.DirEntry) bool {
 	return log
 }
 
-// checker looks at one directory.
+// checker checks one log directory.
 type checker struct {
-	fsys  env.FS
-	o     Options
-	dir   string
-	clean bool // it was shut down in order
-	done  Checked
-	ends  map[layout.TopicPartition]int64 // of the logs
+	fsys   env.FS
+	o      Options
+	dir    string
+	clean  bool // it has a clean-shutdown marker
+	totals Totals
+	ends   map[layout.TopicPartition]int64 // log end offsets
 
 	recovery map[layout.TopicPartition]int64 // recovery points
-	cleaned  map[layout.TopicPartition]int64 // of the logs that were compacted here
+	cleaned  map[layout.TopicPartition]int64 // cleaned offsets
 }
 
-func (c *checker) found(path string, position int64, format string, args ...any) {
-	c.done.Problems++
+func (c *checker) problem(path string, position int64, format string, args ...any) {
+	c.totals.Problems++
 	c.o.Found(Finding{path, position, fmt.Sprintf(format, args...), false})
 }
 
-// left is something that the next start puts in order.
-func (c *checker) left(path string, position int64, format string, args ...any) {
+// note reports a harmless finding.
+func (c *checker) note(path string, position int64, format string, args ...any) {
 	c.o.Found(Finding{path, position, fmt.Sprintf(format, args...), true})
 }
 
-// afterCrash is a problem in a directory that was shut down in order, and else what a crash may leave.
-func (c *checker) afterCrash(path string, position int64, format string, args ...any) {
+// problemIfClean reports a finding that is a problem after a clean shutdown, and harmless after a
+// crash.
+func (c *checker) problemIfClean(path string, position int64, format string, args ...any) {
 	if c.clean {
-		c.found(path, position, format, args...)
+		c.problem(path, position, format, args...)
 		return
 	}
-	c.left(path, position, format, args...)
+	c.note(path, position, format, args...)
 }
 
-// failed notes an error of reading a file; false if there is none.
+// failed reports err as a problem and returns true, unless err is nil.
 func (c *checker) failed(path string, err error) bool {
 	var damage *layout.DamageError
 	switch {
 	case err == nil:
 		return false
 	case errors.As(err, &damage):
-		c.found(damage.File, damage.Position, "%s", damage.Problem)
+		c.problem(damage.File, damage.Position, "%s", damage.Problem)
 	default:
-		c.found(path, -1, "%v", err)
+		c.problem(path, -1, "%v", err)
 	}
 	return true
 }
@@ -138,24 +141,24 @@ func (c *checker) failed(path string, err error) bool {
 // topFile checks a file at the top of the directory.
 func (c *checker) topFile(name string) {
 	path := filepath.Join(c.dir, name)
-	c.done.Files++
+	c.totals.Files++
 	switch name {
 	case layout.MetaPropertiesFile:
 		_, err := checkpoint.ReadMetaProperties(c.fsys, c.dir)
 		c.failed(path, err)
 	case layout.CleanShutdownFile:
 		if epoch, _, err := checkpoint.ReadCleanShutdown(c.fsys, c.dir); !c.failed(path, err) && epoch < -1 {
-			c.found(path, -1, "broker epoch %d", epoch)
+			c.problem(path, -1, "has the invalid broker epoch %d", epoch)
 		}
 	case layout.LockFile:
 	case layout.RecoveryPointCheckpoint, layout.HighWatermarkCheckpoint, layout.LogStartCheckpoint, layout.CleanerCheckpoint:
 		c.checkpoint(name)
 	default:
 		if strings.HasSuffix(name, ".tmp") {
-			c.left(path, -1, "was being written when the node ended")
+			c.note(path, -1, "was being written when the node stopped")
 			return
 		}
-		c.left(path, -1, "is no file that a broker knows")
+		c.note(path, -1, "is not a file that a broker uses")
 	}
 }
 
@@ -170,44 +173,46 @@ func (c *checker) checkpoint(name string) {
 		end, ok := c.ends[tp]
 		switch offset := offsets[tp]; {
 		case !ok:
-			c.left(path, -1, "speaks of %s, whose log is not here", tp)
+			c.note(path, -1, "lists %s, whose log is not here", tp)
 		case offset < 0:
-			c.found(path, -1, "gives %s the offset %d", tp, offset)
+			c.problem(path, -1, "gives %s the offset %d", tp, offset)
 		case offset > end:
-			c.afterCrash(path, -1, "gives %s the offset %d, but its log ends at %d", tp, offset, end)
+			c.problemIfClean(path, -1, "gives %s the offset %d, but its log ends at %d", tp, offset, end)
 		}
 	}
 }
 
-// folder checks the folder of a log.
-func (c *checker) folder(path string) {
+// subdir checks a subdirectory, which normally holds a log.
+func (c *checker) subdir(path string) {
 	name := filepath.Base(path)
 	switch {
 	case strings.HasSuffix(name, layout.DeleteDirSuffix):
-		c.left(path, -1, "is a deleted log that is about to be removed")
+		c.note(path, -1, "is a deleted log that is about to be removed")
 		return
 	case strings.HasSuffix(name, layout.StrayDirSuffix):
-		c.left(path, -1, "is a stray log that nobody looks at")
+		c.note(path, -1, "is a stray log that is no longer used")
 		return
 	}
 	tp, future, ok := layout.ParseLogDir(name)
 	if !ok {
-		c.left(path, -1, "is no folder of a partition")
+		c.note(path, -1, "is not a partition's directory")
 		return
 	}
-	l := &logCheck{checker: c, dir: path, metadata: name == layout.MetadataDir, recovery: c.recovery[tp], files: filecache.New(c.fsys, 0)}
+	l := &logCheck{
+		checker: c, dir: path, metadata: name == layout.MetadataDir, recovery: c.recovery[tp], files: filecache.New(c.fsys, 0),
+	}
 	_, l.compacted = c.cleaned[tp]
 	l.run()
-	c.done.Logs++
+	c.totals.Logs++
 	if future {
-		c.left(path, -1, "is on its way to this directory from another")
+		c.note(path, -1, "is being moved here from another directory")
 	}
 	if !l.metadata {
 		c.ends[tp] = l.end
 	}
 }
 
-// exists says whether a file is there.
+// exists reports whether a file exists.
 func (c *checker) exists(path string) bool {
 	_, err := c.fsys.Stat(path)
 	return !errors.Is(err, fs.ErrNotExist)

@@ -16,24 +16,24 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// logCheck looks at the folder of a log.
+// logCheck checks the directory of one log.
 type logCheck struct {
 	*checker
-	dir       string
-	metadata  bool  // it is the metadata log, which is read as a whole at each start and is in no checkpoint
-	recovery  int64 // recovery point
-	compacted bool  // offsets may be without records for a good reason
-	files     *filecache.Cache
-	segments  []*segment.Segment
-	indexes   []int64 // base offsets of the indexes
-	end       int64
-	cut       bool                     // the last segment was not read to its end
-	epochs    *checkpoint.LeaderEpochs // nil if they cannot be believed
-	spoken    bool                     // they do not speak of the first batches, and that was told; or they do
-	latest    int32                    // leader epoch of the last batch
+	dir               string
+	metadata          bool  // the metadata log is recovered at each start, and has no checkpoint
+	recovery          int64 // recovery point
+	compacted         bool  // gaps in the offsets are expected
+	files             *filecache.Cache
+	segments          []*segment.Segment
+	indexes           []int64 // base offsets of the indexes
+	end               int64
+	cut               bool                     // the previous segment could not be read to its end
+	epochs            *checkpoint.LeaderEpochs // nil once they have proved wrong
+	firstEpochChecked bool                     // a missing first epoch need not be reported (again)
+	latest            int32                    // leader epoch of the last batch
 }
 
-// recovers says that the next start reads segment i and cuts off what is not whole.
+// recovers reports whether the next start recovers segment i, truncating any damage.
 func (l *logCheck) recovers(i int) bool {
 	last := i == len(l.segments)-1
 	if l.metadata {
@@ -42,12 +42,12 @@ func (l *logCheck) recovers(i int) bool {
 	return !l.clean && (last || l.segments[i+1].Base > l.recovery)
 }
 
-// remakes says that the next start makes the indexes of segment i again, whatever they are now.
-func (l *logCheck) remakes(i int) bool { return l.metadata || l.recovers(i) }
+// rebuildsIndexes reports whether the next start rebuilds the indexes of segment i.
+func (l *logCheck) rebuildsIndexes(i int) bool { return l.metadata || l.recovers(i) }
 
 func (l *logCheck) path(name string) string { return filepath.Join(l.dir, name) }
 
-// run sorts the files and looks at each.
+// run checks the segments in order, and then the other files.
 func (l *logCheck) run() {
 	entries, err := l.fsys.ReadDir(l.dir)
 	if l.failed(l.dir, err) {
@@ -56,13 +56,13 @@ func (l *logCheck) run() {
 	var rest []string
 	for _, e := range entries {
 		name := e.Name()
-		l.done.Files++
+		l.totals.Files++
 		if base, ok := layout.ParseOffsetName(name, layout.LogSuffix); ok {
 			s := segment.New(l.files, l.dir, base, 0)
 			l.segments = append(l.segments, s)
 			if info, err := e.Info(); !l.failed(l.path(name), err) {
-				s.Found(info.Size())
-				l.done.Bytes += info.Size()
+				s.SetFileSize(info.Size())
+				l.totals.Bytes += info.Size()
 			}
 			continue
 		}
@@ -73,50 +73,52 @@ func (l *logCheck) run() {
 		}
 	}
 	l.latest = -1
-	if l.epochs, err = checkpoint.OpenLeaderEpochs(l.fsys, l.path(layout.LeaderEpochFile)); l.failed(l.path(layout.LeaderEpochFile), err) {
+	l.epochs, err = checkpoint.OpenLeaderEpochs(l.fsys, l.path(layout.LeaderEpochFile))
+	if l.failed(l.path(layout.LeaderEpochFile), err) {
 		l.epochs = nil
 	}
 	for i, s := range l.segments {
 		l.segment(i, s)
 	}
 	for _, name := range rest {
-		l.other(name)
+		l.otherFile(name)
 	}
 	if len(l.segments) == 0 {
-		l.left(l.dir, -1, "has no segment: the log is empty")
+		l.note(l.dir, -1, "has no segment: the log is empty")
 	}
 }
 
-// other looks at a file that holds no records.
-func (l *logCheck) other(name string) {
+// otherFile checks a file that is not a segment.
+func (l *logCheck) otherFile(name string) {
 	path := l.path(name)
 	offset, isSnapshot := layout.ParseOffsetName(name, layout.SnapshotSuffix)
 	switch {
 	case isSnapshot:
 		l.snapshot(path, offset)
-	case name == layout.LeaderEpochFile: // read before
+	case name == layout.LeaderEpochFile: // checked with the batches
 	case name == layout.PartitionMetadataFile:
 		_, err := checkpoint.ReadPartitionMetadata(l.fsys, l.dir)
 		l.failed(path, err)
 	case layout.IsIndexName(name):
 		if !l.exists(strings.TrimSuffix(path, filepath.Ext(name)) + layout.LogSuffix) {
-			l.left(path, -1, "is an index without a segment")
+			l.note(path, -1, "is an index without a segment")
 		}
 	case strings.HasSuffix(name, layout.DeletedSuffix):
-		l.left(path, -1, "is deleted and about to be removed")
-	case strings.HasSuffix(name, layout.CleanedSuffix), strings.HasSuffix(name, layout.TruncatedSuffix), strings.HasSuffix(name, ".tmp"):
-		l.left(path, -1, "was being written when the node ended")
+		l.note(path, -1, "is deleted and about to be removed")
+	case strings.HasSuffix(name, layout.CleanedSuffix), strings.HasSuffix(name, layout.TruncatedSuffix),
+		strings.HasSuffix(name, ".tmp"):
+		l.note(path, -1, "was being written when the node stopped")
 	case strings.HasSuffix(name, layout.SavedSuffix):
-		l.left(path, -1, "is the copy of a segment from before it was repaired")
+		l.note(path, -1, "is the copy of a segment from before it was repaired")
 	case strings.HasSuffix(name, layout.SwapSuffix):
-		l.left(path, -1, "is about to take the place of what it was made from")
+		l.note(path, -1, "is a compacted file that the next start swaps in")
 	default:
 		known, err := false, error(nil)
 		if l.o.Other != nil {
 			known, err = l.o.Other(path)
 		}
 		if !l.failed(path, err) && !known {
-			l.left(path, -1, "is no file that a broker knows")
+			l.note(path, -1, "is not a file that a broker uses")
 		}
 	}
 }
@@ -124,39 +126,39 @@ func (l *logCheck) other(name string) {
 // snapshot checks a producer snapshot.
 func (l *logCheck) snapshot(path string, offset int64) {
 	data, err := env.ReadFile(l.fsys, path)
-	p := producer.NewState(math.MaxInt64) // of which none is too old
+	p := producer.NewState(math.MaxInt64) // so that no producer expires
 	if err == nil {
 		err = p.LoadSnapshot(data, 0)
 	}
 	if errors.Is(err, producer.ErrBadSnapshot) && !l.clean && offset >= l.recovery {
-		l.left(path, -1, "%v: the next start reads the log instead", err)
+		l.note(path, -1, "%v: the next start reads the log instead", err)
 		return
 	}
 	if l.failed(path, err) {
 		return
 	}
 	if len(l.segments) > 0 && offset > l.end {
-		l.afterCrash(path, -1, "is for offset %d, but the log ends at %d", offset, l.end)
+		l.problemIfClean(path, -1, "is for offset %d, but the log ends at %d", offset, l.end)
 	}
-	for _, known := range p.All() {
-		if e := p.Entries[known.ID]; e.LastOffset() >= offset {
-			l.found(path, -1, "says that producer %d wrote at offset %d, which is not below %d", e.ID, e.LastOffset(), offset)
+	for _, info := range p.All() {
+		if e := p.Entries[info.ID]; e.LastOffset() >= offset {
+			l.problem(path, -1, "says that producer %d wrote at offset %d, which is not below %d", e.ID, e.LastOffset(), offset)
 		}
 	}
 }
 
-// segmentCheck is what the records of a segment say.
+// segmentCheck holds what was read from a segment's records file.
 type segmentCheck struct {
 	batches []checkedBatch
 	largest int64 // timestamp
-	size    int64 // bytes that are batches
+	size    int64 // of the valid batches
 }
 
-// checkedBatch is the place of a batch, and what indexes say of it.
+// checkedBatch holds the facts about a batch that the indexes are compared with.
 type checkedBatch struct {
 	position, base, last int64
 	timestamp            int64
-	aborts               int64 // producer whose transaction it aborts; -1
+	aborts               int64 // the producer whose transaction it aborts, or -1
 }
 
 // segment checks a segment with its indexes.
@@ -165,7 +167,7 @@ func (l *logCheck) segment(i int, s *segment.Segment) {
 	switch {
 	case i == 0:
 	case s.Base < l.end:
-		l.found(path, -1, "begins at offset %d, but the segment before it ends at %d", s.Base, l.end)
+		l.problem(path, -1, "begins at offset %d, but the segment before it ends at %d", s.Base, l.end)
 	case s.Base > l.end && !l.cut && !l.compacted:
 		l.gap(l.end, s.Base)
 	}
@@ -182,36 +184,38 @@ func (l *logCheck) segment(i int, s *segment.Segment) {
 	case errors.As(err, &damage) && s.UnknownFormatAt(damage.Position, l.end) != nil:
 		l.failed(path, s.UnknownFormatAt(damage.Position, l.end))
 	case errors.As(err, &damage) && l.recovers(i):
-		behind := ""
-		if i < len(l.segments)-1 && filepath.Base(l.dir) != layout.MetadataDir { // of the metadata a snapshot may cover the rest
-			behind = ", and removes the segments behind it"
+		andLater := ""
+		if i < len(l.segments)-1 && filepath.Base(l.dir) != layout.MetadataDir { // a metadata snapshot may cover the rest
+			andLater = ", and removes the later segments"
 		}
-		l.left(path, damage.Position, "%s: the next start cuts off %d bytes%s", damage.Problem, s.Size.Load()-sc.size, behind)
+		l.note(path, damage.Position, "%s: the next start cuts off %d bytes%s", damage.Problem, s.Size.Load()-sc.size, andLater)
 	default:
 		l.failed(path, err)
 	}
-	x := indexCheck{logCheck: l, s: s, sc: &sc, remade: l.remakes(i), active: i == len(l.segments)-1}
+	x := indexCheck{logCheck: l, s: s, sc: &sc, rebuilt: l.rebuildsIndexes(i), active: i == len(l.segments)-1}
 	x.offsets()
 	x.times()
 	x.txns()
 	_ = errors.Join(s.Close())
 }
 
-// gap tells that no segment has the records from one offset up to another. An index that is left of them says that they were there when the
-// log was closed, and the metadata has a record at each offset. Else nobody can say: a replica takes over the gaps of a leader whose log was
-// compacted, and a crash may have taken the end of a segment long ago.
+// gap reports that no segment has the offsets [from, to). That is certainly a loss in the metadata
+// log, which has no gaps, or if an index of a missing segment remains. Otherwise it may be
+// harmless: a replica copies the gaps of a compacted leader, and an old crash may have cut a
+// segment.
 func (l *logCheck) gap(from, to int64) {
-	l.done.Gaps++
+	l.totals.Gaps++
 	if l.metadata || slices.ContainsFunc(l.indexes, func(base int64) bool {
-		return from <= base && base < to && !l.exists(l.path(layout.OffsetName(base, layout.LogSuffix))) // the segment before the gap may be empty
+		// The segment before the gap may exist but be empty.
+		return from <= base && base < to && !l.exists(l.path(layout.OffsetName(base, layout.LogSuffix)))
 	}) {
-		l.afterCrash(l.dir, -1, "has no records from offset %d to %d", from, to-1)
+		l.problemIfClean(l.dir, -1, "has no records from offset %d to %d", from, to-1)
 		return
 	}
-	l.left(l.dir, -1, "has no records from offset %d to %d: they were compacted, or are lost", from, to-1)
+	l.note(l.dir, -1, "has no records from offset %d to %d: they were compacted, or are lost", from, to-1)
 }
 
-// batches reads all batches of a segment, up to the first that cannot be right.
+// batches reads a segment's batches, up to the first invalid one.
 func (l *logCheck) batches(s *segment.Segment, sc *segmentCheck) error {
 	f, err := s.Log.Acquire()
 	if err != nil {
@@ -219,37 +223,37 @@ func (l *logCheck) batches(s *segment.Segment, sc *segmentCheck) error {
 	}
 	defer f.Unpin()
 	last := s.Base - 1
-	var inner error
+	var batchErr error
 	dec := new(record.Decompressor) // a tool is not held to the memory budget of a node
 	err = segment.ScanFile(f, 0, s.Size.Load(), func(h record.Batch, p int64) bool {
 		b := record.Batch(make([]byte, h.Length()))
-		if _, inner = f.ReadAt(b, p); inner != nil {
+		if _, batchErr = f.ReadAt(b, p); batchErr != nil {
 			return false
 		}
-		if problem := segment.Unsound(b, last); problem != "" {
-			inner = &layout.DamageError{File: f.Name(), Position: p, Problem: problem}
+		if problem := segment.BatchProblem(b, last); problem != "" {
+			batchErr = &layout.DamageError{File: f.Name(), Position: p, Problem: problem}
 			return false
 		}
 		last, sc.size = b.LastOffset(), p+int64(len(b))
 		l.batch(f.Name(), b, p, s, sc, dec)
 		return true
 	})
-	return errors.Join(inner, err)
+	return errors.Join(batchErr, err)
 }
 
-// batch looks into a batch whose bytes are what was written.
+// batch checks the contents of a batch whose CRC is valid.
 func (l *logCheck) batch(path string, b record.Batch, p int64, s *segment.Segment, sc *segmentCheck, dec *record.Decompressor) {
-	l.done.Batches++
+	l.totals.Batches++
 	if l.o.Progress != nil {
 		l.o.Progress(len(b))
 	}
 	cb := checkedBatch{p, b.BaseOffset(), b.LastOffset(), b.MaxTimestamp(), -1}
 	if b.LastOffset()-s.Base > math.MaxInt32 {
-		l.found(path, p, "offset %d is too far from the segment's base %d", b.LastOffset(), s.Base)
+		l.problem(path, p, "offset %d is too far from the segment's base %d", b.LastOffset(), s.Base)
 	}
 	if e := b.LeaderEpoch(); e >= 0 {
 		if e < l.latest {
-			l.found(path, p, "leader epoch %d behind epoch %d", e, l.latest)
+			l.problem(path, p, "leader epoch %d follows epoch %d", e, l.latest)
 		}
 		l.latest = max(l.latest, e)
 		l.epoch(b, e)
@@ -257,16 +261,16 @@ func (l *logCheck) batch(path string, b record.Batch, p int64, s *segment.Segmen
 	var r record.Record
 	it := b.Iter(dec)
 	for it.Next(&r) {
-		l.done.Records++
+		l.totals.Records++
 		if r.Offset < cb.base || r.Offset > b.LastOffset() {
-			l.found(path, p, "a record with offset %d in a batch from %d to %d", r.Offset, b.BaseOffset(), b.LastOffset())
+			l.problem(path, p, "a record with offset %d in a batch from %d to %d", r.Offset, b.BaseOffset(), b.LastOffset())
 		}
 	}
 	if err := it.Err(); err != nil {
-		l.found(path, p, "records that cannot be read: %v", err)
+		l.problem(path, p, "records that cannot be read: %v", err)
 	}
 	if m, err := producer.MarkerOf(b); err != nil {
-		l.found(path, p, "a control record that cannot be read: %v", err)
+		l.problem(path, p, "a control record that cannot be read: %v", err)
 	} else if m != nil && !m.Commit {
 		cb.aborts = b.ProducerID()
 	}
@@ -274,30 +278,32 @@ func (l *logCheck) batch(path string, b record.Batch, p int64, s *segment.Segmen
 	sc.batches = append(sc.batches, cb)
 }
 
-// epoch compares the leader epoch of a batch with what leader-epoch-checkpoint says of it; the first contradiction is enough.
+// epoch compares a batch's leader epoch with leader-epoch-checkpoint, and reports only the first
+// conflict.
 func (l *logCheck) epoch(b record.Batch, e int32) {
 	if l.epochs == nil {
 		return
 	}
 	path := l.path(layout.LeaderEpochFile)
-	switch known := l.epochs.At(b.LastOffset()); {
-	case known == e && l.epochs.At(b.BaseOffset()) <= e:
-		l.spoken = true
-	case known == e:
-		l.afterCrash(path, -1, "says that offset %d is of leader epoch %d, its batch says %d", b.BaseOffset(), l.epochs.At(b.BaseOffset()), e)
+	switch stored := l.epochs.At(b.LastOffset()); {
+	case stored == e && l.epochs.At(b.BaseOffset()) <= e:
+		l.firstEpochChecked = true
+	case stored == e:
+		l.problemIfClean(path, -1, "says that offset %d has leader epoch %d, but its batch has %d",
+			b.BaseOffset(), l.epochs.At(b.BaseOffset()), e)
 		l.epochs = nil
-	case known < 0: // what was deleted, and came back with a crash, is forgotten
-		if !l.spoken {
-			l.left(path, -1, "does not speak of offset %d", b.BaseOffset())
-			l.spoken = true
+	case stored < 0: // a crash can bring back deleted segments without their epochs
+		if !l.firstEpochChecked {
+			l.note(path, -1, "has no epoch for offset %d", b.BaseOffset())
+			l.firstEpochChecked = true
 		}
 	default:
-		l.afterCrash(path, -1, "says that offset %d is of leader epoch %d, its batch says %d", b.LastOffset(), known, e)
+		l.problemIfClean(path, -1, "says that offset %d has leader epoch %d, but its batch has %d", b.LastOffset(), stored, e)
 		l.epochs = nil
 	}
 }
 
-// holding finds the batch that holds an offset, or the first behind it; nil if there is none.
+// holding returns the first batch that ends at or above offset, or nil.
 func (sc *segmentCheck) holding(offset int64) *checkedBatch {
 	i, _ := slices.BinarySearchFunc(sc.batches, offset, func(b checkedBatch, o int64) int {
 		if b.last < o {
@@ -311,7 +317,7 @@ func (sc *segmentCheck) holding(offset int64) *checkedBatch {
 	return &sc.batches[i]
 }
 
-// at finds the batch that begins at a position; nil if none does.
+// at returns the batch that starts at position, or nil.
 func (sc *segmentCheck) at(position int64) *checkedBatch {
 	i, ok := slices.BinarySearchFunc(sc.batches, position, func(b checkedBatch, p int64) int {
 		switch {

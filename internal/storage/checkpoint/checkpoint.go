@@ -16,9 +16,9 @@ import (
 // checkpointVersion is the first line of all checkpoint files.
 const checkpointVersion = "0"
 
-// readCheckpoint reads a file of a version, a count and as many lines of words. A file that is missing, empty or ends before the
-// count has no lines.
-func readCheckpoint(fsys env.FS, path string, words int) ([][]string, error) {
+// readCheckpoint reads Kafka's CheckpointFile format: a version, a count, and that many lines of
+// fields. A file that is missing, empty or ends before the count has no lines.
+func readCheckpoint(fsys env.FS, path string, fields int) ([][]string, error) {
 	data, err := env.ReadFile(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(data) == 0 {
 		return nil, nil
@@ -26,30 +26,30 @@ func readCheckpoint(fsys env.FS, path string, words int) ([][]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
-	return parseCheckpoint(path, data, words)
+	return parseCheckpoint(path, data, fields)
 }
 
-func parseCheckpoint(path string, data []byte, words int) ([][]string, error) {
+func parseCheckpoint(path string, data []byte, fields int) ([][]string, error) {
 	lines := strings.Split(strings.TrimSuffix(strings.ReplaceAll(string(data), "\r\n", "\n"), "\n"), "\n")
-	bad := func(line int) error { return fmt.Errorf("read %s: malformed line %d", path, line+1) }
+	malformed := func(line int) error { return fmt.Errorf("read %s: malformed line %d", path, line+1) }
 	if lines[0] != checkpointVersion {
-		return nil, fmt.Errorf("read %s: unrecognized version of the checkpoint file: %.20q", path, lines[0])
+		return nil, fmt.Errorf("read %s: checkpoint version %.20q is unknown", path, lines[0])
 	}
 	if len(lines) < 2 {
 		return nil, nil
 	}
 	count, err := strconv.Atoi(lines[1])
 	if err != nil || count < 0 {
-		return nil, bad(1)
+		return nil, malformed(1)
 	}
 	if count != len(lines)-2 {
-		return nil, fmt.Errorf("read %s: expected %d entries in the checkpoint file, but found %d", path, count, len(lines)-2)
+		return nil, fmt.Errorf("read %s: the header counts %d entries, but %d follow", path, count, len(lines)-2)
 	}
 	out := make([][]string, 0, count)
 	for i, line := range lines[2:] {
 		f := strings.Fields(line)
-		if len(f) != words {
-			return nil, bad(i + 2)
+		if len(f) != fields {
+			return nil, malformed(i + 2)
 		}
 		out = append(out, f)
 	}
@@ -74,7 +74,7 @@ func ReadOffsets(fsys env.FS, path string) (map[layout.TopicPartition]int64, err
 	return out, nil
 }
 
-// WriteOffsets replaces such a file. It is durable when nil is returned.
+// WriteOffsets durably replaces an offset checkpoint.
 func WriteOffsets(fsys env.FS, path string, offsets map[layout.TopicPartition]int64) error {
 	var o Offsets
 	for _, tp := range slices.SortedFunc(maps.Keys(offsets), layout.TopicPartition.Compare) {
@@ -83,7 +83,7 @@ func WriteOffsets(fsys env.FS, path string, offsets map[layout.TopicPartition]in
 	return o.Write(fsys, path)
 }
 
-// Offsets builds such a file in a buffer that can be reused.
+// Offsets builds an offset checkpoint in a reusable buffer.
 type Offsets struct {
 	lines []byte
 	count int

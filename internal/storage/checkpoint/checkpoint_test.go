@@ -40,18 +40,18 @@ func TestOffsetCheckpointTexts(t *testing.T) {
 		{"0\n1\na 0 5", ""},
 		{"0\r\n1\r\na 0 5\r\n", ""},
 		{"0\n1\na  0\t5\n", ""},
-		{"1\n0\n", "unrecognized version"},
-		{"x\n", "unrecognized version"},
+		{"1\n0\n", "is unknown"},
+		{"x\n", "is unknown"},
 		{"0\nx\n", "malformed line 2"},
 		{"0\n-1\n", "malformed line 2"},
-		{"0\n2\na 0 5\n", "expected 2 entries in the checkpoint file, but found 1"},
-		{"0\n1\na 0 5\na 1 5\n", "expected 1 entries in the checkpoint file, but found 2"},
+		{"0\n2\na 0 5\n", "counts 2 entries, but 1 follow"},
+		{"0\n1\na 0 5\na 1 5\n", "counts 1 entries, but 2 follow"},
 		{"0\n1\na 0\n", "malformed line 3"},
 		{"0\n1\na x 5\n", "malformed line 3"},
 		{"0\n1\na 0 x\n", "malformed line 3"},
 		{"0\n1\na 99999999999 5\n", "malformed line 3"},
 		{"0\n1\n\n", "malformed line 3"},
-		{"\x00\x00\x00", "unrecognized version"},
+		{"\x00\x00\x00", "is unknown"},
 	} {
 		if err := env.WriteFileAtomic(fsys, path, []byte(c.text), 0o644); err != nil {
 			t.Fatal(err)

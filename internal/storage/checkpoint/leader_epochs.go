@@ -10,18 +10,19 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// EpochStart says where the records of a leader epoch begin.
+// EpochStart is a leader epoch and the offset of its first record.
 type EpochStart struct {
 	Epoch int32
 	Start int64
 }
 
-// LeaderEpochs are the epochs in a log, and the file leader-epoch-checkpoint that keeps them. Epochs and starts rise.
+// LeaderEpochs is Kafka's LeaderEpochFileCache: a log's epochs, backed by leader-epoch-checkpoint.
+// Epochs and start offsets both ascend.
 type LeaderEpochs struct {
 	fsys env.FS
 	path string
 
-	writing sync.Mutex // held through a flush, before mu
+	writing sync.Mutex // held throughout a flush; taken before mu
 
 	mu      sync.RWMutex
 	entries []EpochStart
@@ -55,7 +56,7 @@ func ParseLeaderEpochs(data []byte) ([]EpochStart, error) {
 	return c.entries, nil
 }
 
-// EncodeLeaderEpochs is the reverse of ParseLeaderEpochs.
+// EncodeLeaderEpochs is the inverse of ParseLeaderEpochs.
 func EncodeLeaderEpochs(epochs []EpochStart) []byte {
 	b := fmt.Appendf(nil, "%s\n%d\n", checkpointVersion, len(epochs))
 	for _, e := range epochs {
@@ -105,13 +106,13 @@ func (c *LeaderEpochs) BeginFlush() (write func() error) {
 	}
 }
 
-// AwaitFlush returns when a flush that has begun is over.
+// AwaitFlush waits for a flush in progress.
 func (c *LeaderEpochs) AwaitFlush() {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 }
 
-// Assign notes that an epoch begins at start. Entries of later epochs, or that begin later, contradict it and go. It
+// Assign records that an epoch starts at an offset, and drops the entries that contradict it. It
 // reports whether anything changed.
 func (c *LeaderEpochs) Assign(epoch int32, start int64) bool {
 	if epoch < 0 || start < 0 {
@@ -134,14 +135,14 @@ func (c *LeaderEpochs) Assign(epoch int32, start int64) bool {
 	return true
 }
 
-// Latest is the last epoch, -1 if there is none.
+// Latest returns the last epoch, or -1.
 func (c *LeaderEpochs) Latest() int32 {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.LatestLocked()
 }
 
-// LatestLocked is latest for who holds the log's lock, without which nothing changes.
+// LatestLocked is Latest for a caller that holds the log's lock, which every change also holds.
 func (c *LeaderEpochs) LatestLocked() int32 {
 	if n := len(c.entries); n > 0 {
 		return c.entries[n-1].Epoch
@@ -149,8 +150,9 @@ func (c *LeaderEpochs) LatestLocked() int32 {
 	return -1
 }
 
-// EndOffsetFor gives the largest epoch up to epoch that is known, and where it ended, given the end of the log; -1, -1 if epoch
-// lies behind all that is known. Of an epoch before all that is known only that it ended where they begin (KIP-279).
+// EndOffsetFor returns the largest known epoch at or below epoch, and its end offset. It returns
+// -1, -1 if epoch is above all known epochs. An epoch below all of them ends where the first one
+// starts (KIP-279).
 func (c *LeaderEpochs) EndOffsetFor(epoch int32, logEnd int64) (int32, int64) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -161,14 +163,16 @@ func (c *LeaderEpochs) EndOffsetFor(epoch int32, logEnd int64) (int32, int64) {
 	case epoch == c.entries[n-1].Epoch:
 		return epoch, logEnd
 	}
-	i, _ := slices.BinarySearchFunc(c.entries, epoch+1, func(e EpochStart, epoch int32) int { return int(e.Epoch) - int(epoch) })
+	i, _ := slices.BinarySearchFunc(c.entries, epoch+1, func(e EpochStart, epoch int32) int {
+		return int(e.Epoch) - int(epoch)
+	})
 	if i == 0 {
 		return epoch, c.entries[0].Start
 	}
 	return c.entries[i-1].Epoch, c.entries[i].Start
 }
 
-// At is the epoch of the record at offset, -1 if it lies before all that is known.
+// At returns the epoch of the record at offset, or -1 if that is before the first epoch.
 func (c *LeaderEpochs) At(offset int64) int32 {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -180,18 +184,19 @@ func (c *LeaderEpochs) At(offset int64) int32 {
 	return -1
 }
 
-// TruncateEnd forgets what begins at or above offset.
-func (c *LeaderEpochs) TruncateEnd(offset int64) (gone []EpochStart) {
+// TruncateEnd drops and returns the epochs that start at or above offset.
+func (c *LeaderEpochs) TruncateEnd(offset int64) (dropped []EpochStart) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for n := len(c.entries); n > 0 && c.entries[n-1].Start >= offset; n = len(c.entries) {
-		gone = append(gone, c.entries[n-1])
+		dropped = append(dropped, c.entries[n-1])
 		c.entries, c.dirty = c.entries[:n-1], true
 	}
-	return gone
+	return dropped
 }
 
-// TruncateStart forgets epochs that ended at or below offset; the one that offset lies in begins there now.
+// TruncateStart drops the epochs that end at or below offset, and moves the next one's start up to
+// offset.
 func (c *LeaderEpochs) TruncateStart(offset int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -206,6 +211,7 @@ func (c *LeaderEpochs) TruncateStart(offset int64) {
 	c.entries[0].Start, c.dirty = offset, true
 }
 
+// Clear drops all entries.
 func (c *LeaderEpochs) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

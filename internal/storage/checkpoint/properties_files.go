@@ -17,8 +17,8 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// ReadPartitionMetadata reads which topic a partition's folder belongs to; the zero id without an error if there is no such
-// file (KIP-516).
+// ReadPartitionMetadata returns the topic id of a partition's directory, or zero if it has no
+// partition.metadata (KIP-516).
 func ReadPartitionMetadata(fsys env.FS, dir string) (uuid.UUID, error) {
 	path := filepath.Join(dir, layout.PartitionMetadataFile)
 	data, err := env.ReadFile(fsys, path)
@@ -32,7 +32,7 @@ func ReadPartitionMetadata(fsys env.FS, dir string) (uuid.UUID, error) {
 	version, ok := strings.CutPrefix(first, "version:")
 	text, ok2 := strings.CutPrefix(second, "topic_id:")
 	if !ok || !ok2 || strings.TrimSpace(version) != "0" {
-		return uuid.Zero, fmt.Errorf("read %s: not a file of version 0 with a topic_id", path)
+		return uuid.Zero, fmt.Errorf("read %s: expected version 0 and a topic_id", path)
 	}
 	id, err := uuid.Parse(strings.TrimSpace(text))
 	if err == nil && id.IsZero() {
@@ -44,20 +44,21 @@ func ReadPartitionMetadata(fsys env.FS, dir string) (uuid.UUID, error) {
 	return id, nil
 }
 
-// WritePartitionMetadata makes that file.
+// WritePartitionMetadata durably writes partition.metadata.
 func WritePartitionMetadata(fsys env.FS, dir string, id uuid.UUID) error {
-	return env.WriteFileAtomic(fsys, filepath.Join(dir, layout.PartitionMetadataFile), []byte("version: 0\ntopic_id: "+id.String()), 0o644)
+	data := []byte("version: 0\ntopic_id: " + id.String())
+	return env.WriteFileAtomic(fsys, filepath.Join(dir, layout.PartitionMetadataFile), data, 0o644)
 }
 
-// MetaProperties is what the file meta.properties of a log directory says.
+// MetaProperties is the content of a log directory's meta.properties.
 type MetaProperties struct {
 	Version     int // 0 or 1
 	ClusterID   string
-	NodeID      int32     // -1 if it does not say
-	DirectoryID uuid.UUID // zero if it does not say
+	NodeID      int32     // -1 if absent
+	DirectoryID uuid.UUID // zero if absent
 }
 
-// ReadMetaProperties reads meta.properties. Errors: fs.ErrNotExist; a file that is not one of version 0 or 1.
+// ReadMetaProperties reads meta.properties of version 0 or 1. A missing file is fs.ErrNotExist.
 func ReadMetaProperties(fsys env.FS, dir string) (MetaProperties, error) {
 	path := filepath.Join(dir, layout.MetaPropertiesFile)
 	data, err := env.ReadFile(fsys, path)
@@ -79,7 +80,7 @@ func ReadMetaProperties(fsys env.FS, dir string) (MetaProperties, error) {
 	return p, nil
 }
 
-// parseMetaProperties complains in Kafka's words. A file without version is of version 0.
+// parseMetaProperties treats a missing version as 0.
 func parseMetaProperties(values map[string]string) (MetaProperties, error) {
 	p := MetaProperties{NodeID: -1, ClusterID: values["cluster.id"]}
 	idKey := "broker.id"
@@ -87,39 +88,39 @@ func parseMetaProperties(values map[string]string) (MetaProperties, error) {
 		v, err := strconv.ParseInt(text, 10, 32)
 		switch {
 		case err != nil:
-			return p, fmt.Errorf("Invalid meta.properties version string '%.20s'", text) //nolint:staticcheck // Kafka's words
+			return p, fmt.Errorf("version %.20q is not a number", text)
 		case v == 1:
 			p.Version, idKey = 1, "node.id"
 		case v != 0:
-			return p, fmt.Errorf("Unknown meta.properties version number %d", v) //nolint:staticcheck // Kafka's words
+			return p, fmt.Errorf("version %d is unknown; a newer release may have written it", v)
 		}
 	}
 	if text, ok := values[idKey]; ok {
 		id, err := strconv.ParseInt(text, 10, 32)
 		if err != nil {
-			return p, fmt.Errorf("Unable to read %s as a base-10 number.", idKey) //nolint:staticcheck // Kafka's words
+			return p, fmt.Errorf("%s %.20q is not a number", idKey, text)
 		}
 		p.NodeID = int32(id)
 	} else if p.Version == 1 {
-		return p, fmt.Errorf("Failed to find %s", idKey) //nolint:staticcheck // Kafka's words
+		return p, fmt.Errorf("%s is missing", idKey)
 	}
 	if text, ok := values["directory.id"]; ok {
 		id, err := uuid.Parse(text)
 		switch {
 		case err != nil:
-			return p, fmt.Errorf("Unable to read directory.id as a Uuid: %w", err) //nolint:staticcheck // Kafka's words
+			return p, fmt.Errorf("directory.id is invalid: %w", err)
 		case id.Reserved():
-			return p, fmt.Errorf("Invalid reserved directory ID %s", id) //nolint:staticcheck // Kafka's words
+			return p, fmt.Errorf("directory.id %s is reserved", id)
 		}
 		p.DirectoryID = id
 	}
 	if _, ok := values["cluster.id"]; !ok && p.Version == 1 {
-		return p, errors.New("cluster.id was not found.") //nolint:staticcheck // Kafka's words
+		return p, errors.New("cluster.id is missing")
 	}
 	return p, nil
 }
 
-// WriteMetaProperties replaces meta.properties. now is only for people who look at the file.
+// WriteMetaProperties replaces meta.properties. now appears only in the file's comment.
 func WriteMetaProperties(fsys env.FS, dir string, p MetaProperties, now time.Time) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "#\n#%s\n", now.UTC().Format("Mon Jan 02 15:04:05 MST 2006"))
@@ -170,8 +171,8 @@ type cleanShutdown struct {
 	BrokerEpoch int64 `json:"brokerEpoch"`
 }
 
-// ReadCleanShutdown reads the mark of a directory that was shut down in order, and the broker epoch of that life: -1 if it does not
-// say. clean is false if there is no such file.
+// ReadCleanShutdown reports whether a directory has a clean-shutdown marker, and returns the broker
+// epoch in it, or -1.
 func ReadCleanShutdown(fsys env.FS, dir string) (brokerEpoch int64, clean bool, err error) {
 	path := filepath.Join(dir, layout.CleanShutdownFile)
 	data, err := env.ReadFile(fsys, path)
@@ -183,12 +184,12 @@ func ReadCleanShutdown(fsys env.FS, dir string) (brokerEpoch int64, clean bool, 
 	}
 	c := cleanShutdown{BrokerEpoch: -1}
 	if json.Unmarshal(data, &c) != nil {
-		return -1, true, nil // empty in old versions; the mark counts
+		return -1, true, nil // old versions of Kafka leave the file empty
 	}
 	return c.BrokerEpoch, true, nil
 }
 
-// WriteCleanShutdown marks a directory.
+// WriteCleanShutdown durably writes the clean-shutdown marker.
 func WriteCleanShutdown(fsys env.FS, dir string, brokerEpoch int64) error {
 	data, err := json.Marshal(cleanShutdown{0, brokerEpoch})
 	if err != nil {
@@ -197,11 +198,11 @@ func WriteCleanShutdown(fsys env.FS, dir string, brokerEpoch int64) error {
 	return env.WriteFileAtomic(fsys, filepath.Join(dir, layout.CleanShutdownFile), data, 0o644)
 }
 
-// RemoveCleanShutdown takes the mark away. It is gone, durably, when nil is returned.
+// RemoveCleanShutdown durably removes the clean-shutdown marker.
 func RemoveCleanShutdown(fsys env.FS, dir string) error {
 	err := fsys.Remove(filepath.Join(dir, layout.CleanShutdownFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove mark of clean shutdown: %w", err)
+		return fmt.Errorf("remove clean-shutdown marker: %w", err)
 	}
 	if err := fsys.SyncDir(dir); err != nil {
 		return fmt.Errorf("sync %s: %w", dir, err)

@@ -43,7 +43,7 @@ func TestMetaProperties(t *testing.T) {
 		{"version=x\nnode.id=2\ncluster.id=abc\n", MetaProperties{}, "version"},
 		{"version=1\nnode.id=x\ncluster.id=abc\n", MetaProperties{}, "node.id"},
 		{"version=1\nnode.id=2\ncluster.id=abc\ndirectory.id=x\n", MetaProperties{}, "directory.id"},
-		{"version=1\nnode.id=2\ncluster.id=abc\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAg\n", MetaProperties{}, "reserved directory ID"},
+		{"version=1\nnode.id=2\ncluster.id=abc\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAg\n", MetaProperties{}, "is reserved"},
 	} {
 		dir := t.TempDir()
 		path := filepath.Join(dir, layout.MetaPropertiesFile)

@@ -3,7 +3,6 @@ package cleaner
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"math"
 	"path/filepath"
 	"slices"
@@ -17,22 +16,25 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/compaction"
 )
 
-// Options say how much the compaction of logs may use. Without threads nothing is compacted.
+// Options is Kafka's CleanerConfig. With no threads, nothing is compacted.
 type Options struct {
 	Threads           int           // log.cleaner.threads, 0 with log.cleaner.enable=false
-	DedupeBuffer      int64         // log.cleaner.dedupe.buffer.size: bytes of all maps of keys together
-	LoadFactor        float64       // log.cleaner.io.buffer.load.factor: the part of a map that is used
-	IOBuffer          int           // log.cleaner.io.buffer.size: bytes of all buffers together
-	MaxBytesPerSecond float64       // log.cleaner.io.max.bytes.per.second: read and written, of all threads together
-	Backoff           time.Duration // log.cleaner.backoff.ms: after nothing was to be done
+	DedupeBuffer      int64         // log.cleaner.dedupe.buffer.size: all offset maps together
+	LoadFactor        float64       // log.cleaner.io.buffer.load.factor: how full an offset map may get
+	IOBuffer          int           // log.cleaner.io.buffer.size: all I/O buffers together
+	MaxBytesPerSecond float64       // log.cleaner.io.max.bytes.per.second: reads and writes of all threads
+	Backoff           time.Duration // log.cleaner.backoff.ms: the pause when no log is dirty
 }
 
-// OptionsFrom takes the options from a node's settings.
+// OptionsFrom reads the options from a node's settings.
 func OptionsFrom(n *config.Node) Options {
 	o := Options{
-		Threads: n.Int("log.cleaner.threads"), DedupeBuffer: n.Long("log.cleaner.dedupe.buffer.size"), LoadFactor: n.Double("log.cleaner.io.buffer.load.factor"),
-		IOBuffer: n.Int("log.cleaner.io.buffer.size"), MaxBytesPerSecond: n.Double("log.cleaner.io.max.bytes.per.second"),
-		Backoff: time.Duration(n.Long("log.cleaner.backoff.ms")) * time.Millisecond,
+		Threads:           n.Int("log.cleaner.threads"),
+		DedupeBuffer:      n.Long("log.cleaner.dedupe.buffer.size"),
+		LoadFactor:        n.Double("log.cleaner.io.buffer.load.factor"),
+		IOBuffer:          n.Int("log.cleaner.io.buffer.size"),
+		MaxBytesPerSecond: n.Double("log.cleaner.io.max.bytes.per.second"),
+		Backoff:           time.Duration(n.Long("log.cleaner.backoff.ms")) * time.Millisecond,
 	}
 	if !n.Bool("log.cleaner.enable") {
 		o.Threads = 0
@@ -40,38 +42,39 @@ func OptionsFrom(n *config.Node) Options {
 	return o
 }
 
-// memory is for the map of one thread.
-func (o Options) memory() int64 {
+// mapBytes returns the size of one thread's offset map.
+func (o Options) mapBytes() int64 {
 	return min(o.DedupeBuffer/int64(max(o.Threads, 1)), math.MaxInt32)
 }
 
-// buffer is what one thread reads at once.
-func (o Options) buffer() int {
+// readBytes returns the size of one thread's read buffer.
+func (o Options) readBytes() int {
 	return max(o.IOBuffer/max(o.Threads, 1)/2, record.BatchHeaderSize)
 }
 
-// usable is how many threads there can be.
-func (o Options) usable() int {
-	if o.Threads < 1 || !compaction.Usable(o.memory(), o.LoadFactor) {
+// usableThreads returns Threads, or 0 if the offset maps would be too small to work.
+func (o Options) usableThreads() int {
+	if o.Threads < 1 || !compaction.Usable(o.mapBytes(), o.LoadFactor) {
 		return 0
 	}
 	return o.Threads
 }
 
-// Cleaner compacts the logs of a Host with cleanup.policy=compact: again and again the dirtiest one.
+// Cleaner is Kafka's LogCleaner and LogCleanerManager. Each thread repeatedly compacts the dirtiest
+// log with cleanup.policy=compact.
 type Cleaner struct {
 	env   env.Env
 	queue env.Queue
 	host  Host
 
 	mu          sync.Mutex
-	o           Options          // of passes that begin from now on
-	threads     map[int]struct{} // that look for dirty logs; nil before the start
+	o           Options          // applies to passes that start from now on
+	threads     map[int]struct{} // ids of the running threads; nil before Start
 	busy        map[*storage.Log]struct{}
-	uncleanable map[*storage.Log]struct{} // cleaning them has failed
+	uncleanable map[*storage.Log]struct{} // logs whose compaction has failed
 	throttle    throttle
 
-	statsMu sync.Mutex // mu is held while logs are assessed
+	statsMu sync.Mutex // separate from mu, which is held while logs are assessed
 	stats   Stats
 }
 
@@ -79,8 +82,8 @@ type Cleaner struct {
 type Host interface {
 	// Logs returns all logs in a stable order.
 	Logs() []*storage.Log
-	// Secure makes durable what the compaction of a log below offset relies on.
-	Secure(l *storage.Log, offset int64) error
+	// PrepareCleaning makes durable what the compaction of a log below offset relies on.
+	PrepareCleaning(l *storage.Log, offset int64) error
 	// Cleaned checkpoints the cleaned offset of a log after a pass.
 	Cleaned(l *storage.Log)
 }
@@ -97,15 +100,15 @@ func (c *Cleaner) Threads() int {
 	return len(c.threads)
 }
 
-// Start begins as many jobs as there are threads.
+// Start starts the threads.
 func (c *Cleaner) Start() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.threads = map[int]struct{}{}
-	c.beginThreads()
+	c.startThreads()
 }
 
-// Configure changes the options while logs are cleaned. Threads that are too many end after their pass.
+// Configure changes the options at run time. Surplus threads stop after their current pass.
 func (c *Cleaner) Configure(o Options) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -113,41 +116,44 @@ func (c *Cleaner) Configure(o Options) {
 		return
 	}
 	if o.MaxBytesPerSecond != c.o.MaxBytesPerSecond {
-		c.env.Logger().Info(fmt.Sprintf("Updating logCleanerIoMaxBytesPerSecond: %.1f", o.MaxBytesPerSecond))
+		c.env.Logger().Info("Changed the log cleaner's I/O limit", "bytesPerSecond", o.MaxBytesPerSecond)
 	}
 	c.o, c.throttle = o, throttle{}
 	if c.threads != nil {
-		c.beginThreads()
+		c.startThreads()
 	}
 }
 
-// beginThreads begins those that are missing. mu is held.
-func (c *Cleaner) beginThreads() {
+// startThreads starts the threads that are not running. mu is held.
+func (c *Cleaner) startThreads() {
 	if c.o.Threads < 1 {
 		return
 	}
 	logger := c.env.Logger()
-	if c.o.usable() == 0 {
-		logger.Error("offset map is too small to fit in even a single message, so log cleaning will never make progress. You can increase log.cleaner.dedupe.buffer.size or decrease log.cleaner.threads")
+	if c.o.usableThreads() == 0 {
+		logger.Error("Compaction is off because an offset map cannot hold one key; raise log.cleaner.dedupe.buffer.size",
+			"bytesPerThread", c.o.mapBytes(), "threads", c.o.Threads)
 		return
 	}
 	if c.o.DedupeBuffer/int64(c.o.Threads) > math.MaxInt32 {
-		logger.Warn("Cannot use more than 2G of cleaner buffer space per cleaner thread, ignoring excess buffer space...")
+		logger.Warn("Each cleaner thread uses at most 2 GiB; lower log.cleaner.dedupe.buffer.size or add threads",
+			"bytes", c.o.DedupeBuffer, "threads", c.o.Threads)
 	}
-	logger.Info("Starting the log cleaner")
+	logger.Debug("Starting log cleaner threads", "threads", c.o.Threads)
 	for id := range c.o.Threads {
-		if _, there := c.threads[id]; !there {
+		if _, running := c.threads[id]; !running {
 			c.threads[id] = struct{}{}
-			c.later(id, 0)
+			c.schedule(id, 0)
 		}
 	}
 }
 
-// options are those of a pass that begins now; false if the thread is one too many, and ends.
+// options returns the options for a thread's next pass, or false if the thread is surplus and must
+// stop.
 func (c *Cleaner) options(id int) (Options, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if id >= c.o.usable() {
+	if id >= c.o.usableThreads() {
 		delete(c.threads, id)
 		return c.o, false
 	}
@@ -156,35 +162,34 @@ func (c *Cleaner) options(id int) (Options, bool) {
 
 func threadName(id int) string { return fmt.Sprintf("kafka-log-cleaner-thread-%d", id) }
 
-// later looks for a dirty log after a while.
-func (c *Cleaner) later(id int, after time.Duration) {
+// schedule runs a thread's next search after a delay.
+func (c *Cleaner) schedule(id int, after time.Duration) {
 	c.queue.After(after, threadName(id), func() {
-		c.env.Go(threadName(id), func() { c.look(id) })
+		c.env.Go(threadName(id), func() { c.cleanDirtiest(id) })
 	})
 }
 
-// look cleans the dirtiest log if there is a dirty one.
-func (c *Cleaner) look(id int) {
+// cleanDirtiest starts a pass over the dirtiest log, if any is dirty.
+func (c *Cleaner) cleanDirtiest(id int) {
 	o, ok := c.options(id)
 	if !ok {
 		return
 	}
-	f := c.grab()
+	f := c.selectLog()
 	c.countSearch(f)
 	if f.log == nil {
-		c.later(id, o.Backoff)
+		c.schedule(id, o.Backoff)
 		return
 	}
-	logger := slog.New(prefixed{c.env.Logger().Handler(), fmt.Sprintf("Cleaner %d: ", id)})
-	if err := c.host.Secure(f.log, f.dirt.FirstUncleanable); err != nil {
+	if err := c.host.PrepareCleaning(f.log, f.dirt.FirstUncleanable); err != nil {
 		c.done(id, f.log, nil, err)
 		return
 	}
-	c.proceed(id, f.log, newCleaning(c.env, f, logger, o))
+	c.runPass(id, f.log, newPass(c.env, f, o))
 }
 
-// proceed goes on with a pass, until it is over or has to wait because it was too fast.
-func (c *Cleaner) proceed(id int, l *storage.Log, p *cleaning) {
+// runPass continues a pass until it is done or the throttle pauses it.
+func (c *Cleaner) runPass(id int, l *storage.Log, p *pass) {
 	for {
 		bytes, done, err := p.step()
 		c.countStep(p, bytes, done && err == nil)
@@ -194,7 +199,7 @@ func (c *Cleaner) proceed(id int, l *storage.Log, p *cleaning) {
 		}
 		if wait := c.pace(bytes); wait > 0 {
 			c.env.AfterFunc(wait, func() {
-				c.env.Go(threadName(id), func() { c.proceed(id, l, p) })
+				c.env.Go(threadName(id), func() { c.runPass(id, l, p) })
 			})
 			return
 		}
@@ -207,21 +212,21 @@ func (c *Cleaner) pace(bytes int64) time.Duration {
 	return c.throttle.pace(c.env.Monotonic(), bytes, c.o.MaxBytesPerSecond)
 }
 
-// done takes note of the end of a pass, and looks for the next log.
-func (c *Cleaner) done(id int, l *storage.Log, p *cleaning, err error) {
-	logger := slog.New(prefixed{c.env.Logger().Handler(), fmt.Sprintf("[%s]: ", threadName(id))})
+// finishPass records the outcome of a pass, and schedules the thread's next search.
+func (c *Cleaner) done(id int, l *storage.Log, p *pass, err error) {
 	switch {
 	case err == nil:
 		c.host.Cleaned(l)
-		p.report(id, logger)
-	case errors.Is(err, storage.ErrCleaningAborted) || l.Gone():
-	case isSenseless(err):
-		logger.Warn(fmt.Sprintf("Unexpected exception thrown when cleaning log %s. Marking its partition (%s) as uncleanable", l.TopicPartition(), l.TopicPartition()), "err", err)
+		p.report()
+	case errors.Is(err, storage.ErrCleaningAborted) || l.Unusable():
+	case isCorruption(err):
+		c.env.Logger().Warn("Stopped compacting a log with damaged records; shut the node down and run ottla storage check",
+			"partition", l.TopicPartition(), "error", err)
 		c.mu.Lock()
 		c.uncleanable[l] = struct{}{}
 		c.mu.Unlock()
 	default:
-		err = fmt.Errorf("Failed to clean up log for %s in dir %s due to IOException: %w", l.TopicPartition(), filepath.Dir(l.Dir()), err) //nolint:staticcheck // Kafka's words
+		err = fmt.Errorf("compact %s in %s: %w", l.TopicPartition(), filepath.Dir(l.Dir()), err)
 		l.ReportDiskError(err)
 	}
 	c.mu.Lock()
@@ -229,29 +234,29 @@ func (c *Cleaner) done(id int, l *storage.Log, p *cleaning, err error) {
 	backoff := c.o.Backoff
 	c.mu.Unlock()
 	if err != nil {
-		c.later(id, backoff)
+		c.schedule(id, backoff)
 		return
 	}
-	c.later(id, 0)
+	c.schedule(id, 0)
 }
 
-// isSenseless tells an error of what is in a log from one of the disk.
-func isSenseless(err error) bool {
+// isCorruption distinguishes damaged records from I/O errors.
+func isCorruption(err error) bool {
 	var damage *storage.DamageError
 	var bad *record.Error
 	return errors.As(err, &damage) || errors.As(err, &bad)
 }
 
-// found is what a look at all logs has found.
-type found struct {
-	log  *storage.Log // the dirtiest; nil if nothing has to be cleaned
-	dirt compaction.Dirt
-	// so many are dirty; in so many max.compaction.lag.ms is over, in one for so many ms.
-	cleanable, delayed int
-	maxDelay           int64
+// selection is the result of assessing all logs, like Kafka's LogToClean and PreCleanStats.
+type selection struct {
+	log       *storage.Log // the dirtiest log, or nil if none needs compaction
+	dirt      compaction.Dirt
+	cleanable int   // logs that need compaction
+	delayed   int   // logs that are past max.compaction.lag.ms
+	maxDelay  int64 // the longest such delay, in ms
 }
 
-// FailedOn says whether cleaning a log has failed.
+// FailedOn reports whether the compaction of a log has failed.
 func (c *Cleaner) FailedOn(l *storage.Log) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -259,8 +264,8 @@ func (c *Cleaner) FailedOn(l *storage.Log) bool {
 	return failed
 }
 
-// grab chooses the dirtiest log of those that may be cleaned now.
-func (c *Cleaner) grab() found {
+// selectLog picks the dirtiest eligible log and marks it busy.
+func (c *Cleaner) selectLog() selection {
 	logs := c.host.Logs()
 	now := c.env.Now().UnixMilli()
 	c.mu.Lock()
@@ -270,18 +275,19 @@ func (c *Cleaner) grab() found {
 			delete(c.uncleanable, l)
 		}
 	}
-	var f found
+	var f selection
 	for _, l := range logs {
 		_, busy := c.busy[l]
 		_, uncleanable := c.uncleanable[l]
 		cfg := l.Config()
-		if busy || uncleanable || !cfg.Compact || cfg.Provisional || l.Held() || l.Gone() {
+		if busy || uncleanable || !cfg.Compact || cfg.Provisional || l.CleaningPaused() || l.Unusable() {
 			continue
 		}
 		d, err := c.assess(l, now, cfg)
 		if err != nil {
 			c.uncleanable[l] = struct{}{}
-			c.env.Logger().Warn(fmt.Sprintf("Failed to calculate log cleaning stats for partition %s. Marking its partition as uncleanable", l.TopicPartition()), "err", err)
+			c.env.Logger().Warn("Stopped compacting a log whose segments cannot be read; check the disk",
+				"partition", l.TopicPartition(), "error", err)
 			continue
 		}
 		f.add(l, d, cfg.MinDirtyRatio)
@@ -292,8 +298,8 @@ func (c *Cleaner) grab() found {
 	return f
 }
 
-// add takes a log into account.
-func (f *found) add(l *storage.Log, d compaction.Dirt, minRatio float64) {
+// add considers one log for the selection.
+func (f *selection) add(l *storage.Log, d compaction.Dirt, minRatio float64) {
 	if d.Delay > 0 {
 		f.delayed++
 		f.maxDelay = max(f.maxDelay, d.Delay)
@@ -306,7 +312,7 @@ func (f *found) add(l *storage.Log, d compaction.Dirt, minRatio float64) {
 	}
 }
 
-// assess says how dirty a log is. What the checkpoint says of it and cannot be is forgotten.
+// assess measures how dirty a log is, and resets a checkpointed offset that is outside the log.
 func (c *Cleaner) assess(l *storage.Log, now int64, cfg *storage.LogConfig) (compaction.Dirt, error) {
 	described, err := l.DescribeForCleaner(cfg)
 	if err != nil {
@@ -315,34 +321,37 @@ func (c *Cleaner) assess(l *storage.Log, now int64, cfg *storage.LogConfig) (com
 	d := compaction.Assess(described, now)
 	switch {
 	case d.BelowStart && !cfg.Delete:
-		c.env.Logger().Warn(fmt.Sprintf("Resetting first dirty offset of %s to log start offset %d since the checkpointed offset %d is invalid.", l.TopicPartition(), described.Start, described.Noted))
-	case d.BehindEnd:
-		c.env.Logger().Warn(fmt.Sprintf("The last checkpoint dirty offset for partition %s is %d, which is larger than the log end offset %d. Resetting to the log start offset %d.",
-			l.TopicPartition(), described.Noted, described.End, described.Start))
+		c.env.Logger().Warn("Cleaner checkpoint is below the log start offset; compacting the whole log again",
+			"partition", l.TopicPartition(), "offset", described.Checkpointed, "logStartOffset", described.Start)
+	case d.AboveEnd:
+		c.env.Logger().Warn("Cleaner checkpoint is above the log end offset; compacting the whole log again",
+			"partition", l.TopicPartition(), "offset", described.Checkpointed, "logEndOffset", described.End)
 	}
-	if d.BelowStart || d.BehindEnd {
+	if d.BelowStart || d.AboveEnd {
 		l.SetCleanedOffset(d.FirstDirty)
 	}
 	return d, nil
 }
 
-// throttle spreads work over time.
-type throttle struct{ free time.Duration }
+// throttle limits the I/O rate. paidUntil is the time at which the bytes so far are within the
+// limit.
+type throttle struct{ paidUntil time.Duration }
 
-// worthWaiting is how long a wait has to be to be worth it.
-const worthWaiting = 10 * time.Millisecond
+// minWait is the shortest pause. Shorter ones accumulate.
+const minWait = 10 * time.Millisecond
 
-// pace takes note of some bytes at a time, and says how long to wait so that there are no more than perSecond.
+// pace accounts for bytes at time now, and returns the pause that keeps the rate within perSecond.
 func (t *throttle) pace(now time.Duration, bytes int64, perSecond float64) time.Duration {
 	seconds := min(float64(bytes)/max(perSecond, 1), math.MaxInt32)
-	t.free = max(t.free, now) + time.Duration(seconds*float64(time.Second))
-	if wait := t.free - now; wait >= worthWaiting {
+	t.paidUntil = max(t.paidUntil, now) + time.Duration(seconds*float64(time.Second))
+	if wait := t.paidUntil - now; wait >= minWait {
 		return wait
 	}
 	return 0
 }
 
-// Uncleanable are the partitions whose logs could not be cleaned, and are not tried again in this life; sorted.
+// Uncleanable returns the sorted partitions whose compaction has failed. They are not retried until
+// a restart.
 func (c *Cleaner) Uncleanable() []storage.TopicPartition {
 	var out []storage.TopicPartition
 	c.mu.Lock()

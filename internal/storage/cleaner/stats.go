@@ -6,12 +6,13 @@ import "time"
 type Stats struct {
 	Passes, Bytes int64 // since the start; bytes read and written
 
-	// Of the last search for a dirty log, which was at the monotonic time Searched.
+	// Searched is the monotonic time of the last search for a dirty log, which these fields
+	// describe.
 	Searched   time.Duration
 	DirtyRatio float64       // of the log that it chose, or 0
 	MaxDelay   time.Duration // beyond max.compaction.lag.ms
 
-	// Of the last completed pass.
+	// These describe the last completed pass.
 	CleanTime         time.Duration
 	BufferUtilization float64
 }
@@ -23,7 +24,7 @@ func (c *Cleaner) Stats() Stats {
 	return c.stats
 }
 
-func (c *Cleaner) countSearch(f found) {
+func (c *Cleaner) countSearch(f selection) {
 	c.statsMu.Lock()
 	defer c.statsMu.Unlock()
 	c.stats.Searched, c.stats.DirtyRatio, c.stats.MaxDelay = c.env.Monotonic(), 0, time.Duration(f.maxDelay)*time.Millisecond
@@ -32,10 +33,11 @@ func (c *Cleaner) countSearch(f found) {
 	}
 }
 
-func (c *Cleaner) countStep(p *cleaning, bytes int64, completed bool) {
+func (c *Cleaner) countStep(p *pass, bytes int64, completed bool) {
 	c.statsMu.Lock()
 	defer c.statsMu.Unlock()
-	if c.stats.Bytes += bytes; completed {
+	c.stats.Bytes += bytes
+	if completed {
 		c.stats.Passes++
 		c.stats.CleanTime, c.stats.BufferUtilization = p.stats.ended-p.stats.begun, p.stats.utilization
 	}

@@ -7,66 +7,69 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// LastRecord is where a producer that the log knows wrote last.
+// LastRecord is the latest write of an active producer.
 type LastRecord struct {
-	Offset int64 // of its last record; -1 if it has only ended a transaction in its epoch
+	Offset int64 // of its last data record; -1 if it has only written a marker in this epoch
 	Epoch  int16
 }
 
-// Stats count what a pass has read and written.
+// Stats counts what a pass has read and written.
 type Stats struct {
 	MessagesRead, MessagesWritten int64
 	BytesRead, BytesWritten       int64
 	InvalidMessages               int64 // without a key
 }
 
-// Filter says what is left of batches. All of the fields but Stats are set before the first one.
+// Filter decides what remains of each batch. The caller sets the exported fields, except Stats,
+// before the first batch.
 type Filter struct {
-	Map                *OffsetMap
-	Transactions       *Transactions
-	Now                int64 // ms
-	DeleteRetention    int64 // ms, delete.retention.ms
-	LastRecords        map[int64]LastRecord
-	HighWatermark      int64
-	Decompressor       *record.Decompressor
-	EpochAt            func(offset int64) int32 // the log's leader epochs; nil leaves those of the batches
-	Stats              Stats
-	builder            record.Builder
-	marks              []mark // of the records of the batch
-	retained           []bool
-	hasTombstones, all bool // of the retained records; all are retained
+	Map             *OffsetMap
+	Transactions    *Transactions
+	Now             int64 // ms
+	DeleteRetention int64 // ms, delete.retention.ms
+	LastRecords     map[int64]LastRecord
+	HighWatermark   int64
+	Decompressor    *record.Decompressor
+	EpochAt         func(offset int64) int32 // the log's leader epochs; nil keeps the batches' own
+	Stats           Stats
+	builder         record.Builder
+	records         []recordInfo // of the current batch
+	retained        []bool
+	hasTombstones   bool // among the retained records
+	allRetained     bool // every record is retained
 }
 
-// Batch appends to dst what is left of b, which may be nothing. What is left of a batch keeps its offsets, producer and sequences.
-// Errors: *record.Error if there is no sense in b.
+// Batch appends what remains of b, possibly nothing, to dst. The result keeps b's offsets, producer
+// and sequences. An invalid batch is a *record.Error.
 func (f *Filter) Batch(dst []byte, b record.Batch) ([]byte, error) {
 	f.Stats.BytesRead += int64(len(b))
-	done, err := f.decided(b)
+	obsolete, err := f.isObsolete(b)
 	if err != nil {
 		return dst, err
 	}
-	discard := done
+	discard := obsolete
 	if b.IsControl() {
-		// A marker goes with the same delay as a tombstone: who has read records of the transaction has to find it.
+		// A marker stays as long as a tombstone, so that a consumer that has read the transaction's
+		// records still finds it.
 		horizon, ok := b.DeleteHorizon()
-		discard = done && ok && horizon <= f.Now
+		discard = obsolete && ok && horizon <= f.Now
 	}
 	keepEmpty := f.isLastOfProducer(b) || b.NextOffset() == f.HighWatermark
 	if discard && !keepEmpty {
 		return dst, nil
 	}
-	n, err := f.judge(b, discard)
+	n, err := f.selectRecords(b, discard)
 	if err != nil {
 		return dst, err
 	}
 	start := len(dst)
 	_, has := b.DeleteHorizon()
-	switch newHorizon := !has && (f.hasTombstones || done && b.IsControl()); {
+	switch newHorizon := !has && (f.hasTombstones || obsolete && b.IsControl()); {
 	case n == 0 && !keepEmpty:
 		return dst, nil
 	case n == 0:
 		dst, err = f.empty(dst, b)
-	case f.all && !newHorizon && !b.IsLegacy(): // formats 0 and 1 are always converted (KIP-724)
+	case f.allRetained && !newHorizon && !b.IsLegacy(): // formats 0 and 1 are always converted (KIP-724)
 		dst = append(dst, b...)
 		record.Batch(dst[start:]).SetLeaderEpoch(f.leaderEpoch(b))
 	default:
@@ -77,16 +80,17 @@ func (f *Filter) Batch(dst []byte, b record.Batch) ([]byte, error) {
 	return dst, err
 }
 
-// decided says whether b holds nothing that counts: records of an aborted transaction, or a marker of a transaction that is gone.
-func (f *Filter) decided(b record.Batch) (bool, error) {
+// isObsolete reports whether b holds aborted records, or is the marker of a transaction that has no
+// records left.
+func (f *Filter) isObsolete(b record.Batch) (bool, error) {
 	if b.IsControl() {
 		return f.Transactions.Control(b, f.Decompressor)
 	}
 	return f.Transactions.Batch(b), nil
 }
 
-// isLastOfProducer says that a producer goes on where b ends: its sequence, or if it has none its epoch, must be found when the
-// state of producers is read from the log.
+// isLastOfProducer reports whether b must stay, even if empty, so that replaying the log recovers
+// its producer's last sequence, or its epoch if it has no sequence.
 func (f *Filter) isLastOfProducer(b record.Batch) bool {
 	if !b.HasProducerID() {
 		return false
@@ -101,41 +105,41 @@ func (f *Filter) isLastOfProducer(b record.Batch) bool {
 	return b.IsControl() && b.ProducerEpoch() == last.Epoch
 }
 
-// mark is what has to be known of a record to decide about it.
-type mark struct {
+// recordInfo is what the filter needs to know of a record.
+type recordInfo struct {
 	offset           int64
 	key              digest
 	keyed, tombstone bool
 }
 
-// read marks the records of a batch. They are looked up in the map afterwards, one after the other with nothing between: most of that is
-// waiting for memory, which the processor then does for several at once.
+// read collects the recordInfo of a batch. The map lookups then run back to back, which lets the
+// processor overlap their cache misses.
 func (f *Filter) read(b record.Batch) error {
-	f.marks = f.marks[:0]
+	f.records = f.records[:0]
 	var r record.Record
 	it := b.Iter(f.Decompressor)
 	for it.Next(&r) {
-		m := mark{offset: r.Offset, keyed: r.Key != nil, tombstone: r.Value == nil}
+		m := recordInfo{offset: r.Offset, keyed: r.Key != nil, tombstone: r.Value == nil}
 		if m.keyed {
 			m.key = digestOf(r.Key)
 		}
-		f.marks = append(f.marks, m)
+		f.records = append(f.records, m)
 	}
 	return it.Err()
 }
 
-// judge finds out which records stay, and how many.
-func (f *Filter) judge(b record.Batch, discard bool) (n int, err error) {
+// selectRecords decides which records to retain, and returns their number.
+func (f *Filter) selectRecords(b record.Batch, discard bool) (n int, err error) {
 	if err := f.read(b); err != nil {
 		return 0, err
 	}
-	f.retained, f.hasTombstones, f.all = f.retained[:0], false, true
-	for i := range f.marks {
-		m := &f.marks[i]
-		keep := !discard && (b.IsControl() || f.keeps(b, m))
+	f.retained, f.hasTombstones, f.allRetained = f.retained[:0], false, true
+	for i := range f.records {
+		m := &f.records[i]
+		keep := !discard && (b.IsControl() || f.retains(b, m))
 		f.retained = append(f.retained, keep)
 		if !keep {
-			f.all = false
+			f.allRetained = false
 			continue
 		}
 		n++
@@ -143,12 +147,12 @@ func (f *Filter) judge(b record.Batch, discard bool) (n int, err error) {
 			f.hasTombstones = true
 		}
 	}
-	f.Stats.MessagesRead += int64(len(f.marks))
+	f.Stats.MessagesRead += int64(len(f.records))
 	return n, nil
 }
 
-// keeps says whether a record stays: if it is the last one of its key, and not a tombstone whose time is over.
-func (f *Filter) keeps(b record.Batch, m *mark) bool {
+// retains reports whether a record is the latest of its key and not an expired tombstone.
+func (f *Filter) retains(b record.Batch, m *recordInfo) bool {
 	if m.offset > f.Map.Latest() {
 		return true
 	}
@@ -166,14 +170,16 @@ func (f *Filter) keeps(b record.Batch, m *mark) bool {
 	return !ok || f.Now < horizon
 }
 
-// empty appends a batch without records, which says where a producer is, or where the log was read up to.
+// empty appends a batch without records, which preserves a producer's state or the log's last
+// offset.
 func (f *Filter) empty(dst []byte, b record.Batch) ([]byte, error) {
 	f.header(b, record.None)
 	f.builder.SetMaxTimestamp(b.MaxTimestamp())
 	return f.finish(dst, b)
 }
 
-// rebuild appends b with the records that stay. newHorizon: tombstones and markers in it get the time after which they may go.
+// rebuild appends b with only the retained records. newHorizon sets the delete horizon of its
+// tombstones and markers (KIP-534).
 func (f *Filter) rebuild(dst []byte, b record.Batch, newHorizon bool) ([]byte, error) {
 	f.header(b, b.Compression())
 	horizon, has := b.DeleteHorizon()
@@ -196,11 +202,11 @@ func (f *Filter) rebuild(dst []byte, b record.Batch, newHorizon bool) ([]byte, e
 	return f.finish(dst, b)
 }
 
-// header begins a batch with everything of b but its records.
+// header starts a batch with b's header fields.
 func (f *Filter) header(b record.Batch, codec record.Compression) {
 	base := b.BaseOffset()
 	if first := slices.Index(f.retained, true); b.IsLegacy() && first >= 0 { // no sequence depends on its offset range
-		base = f.marks[first].offset
+		base = f.records[first].offset
 	}
 	f.builder.Reset(base, codec)
 	f.builder.SetLeaderEpoch(f.leaderEpoch(b))
@@ -216,8 +222,9 @@ func (f *Filter) header(b record.Batch, codec record.Compression) {
 	}
 }
 
-// leaderEpoch returns the epoch of what is left of b. Formats 0 and 1 have none, and a follower that
-// runs Kafka 3.9 cannot append a batch of format 2 with epoch -1. No epoch is before 0.
+// leaderEpoch returns the epoch for what remains of b. Formats 0 and 1 have none, and a follower
+// that runs Kafka 3.9 cannot append a batch of format 2 with epoch -1. The fallback is epoch 0, the
+// lowest.
 func (f *Filter) leaderEpoch(b record.Batch) int32 {
 	if b.LeaderEpoch() < 0 && f.EpochAt != nil {
 		return max(f.EpochAt(b.LastOffset()), 0)
@@ -236,30 +243,30 @@ func (f *Filter) finish(dst []byte, b record.Batch) ([]byte, error) {
 	return dst, nil
 }
 
-// Note adds the keys of a batch from offset from on to the map. full says that the map takes no more: the batch, and what is behind
-// it, is left to another pass. Aborted batches and markers have no keys.
-func (f *Filter) Note(b record.Batch, from int64) (full bool, messages int64, err error) {
-	done, err := f.decided(b)
+// MapKeys adds the keys of a batch's records at or above from to the offset map. If the map is
+// full, the rest is left to a later pass. Aborted batches and markers add no keys.
+func (f *Filter) MapKeys(b record.Batch, from int64) (full bool, messages int64, err error) {
+	obsolete, err := f.isObsolete(b)
 	switch {
 	case err != nil:
 		return false, 0, err
 	case b.IsControl():
 		messages = 1
-	case done:
+	case obsolete:
 		messages = int64(b.Count())
 	default:
 		if err := f.read(b); err != nil {
 			return false, 0, err
 		}
-		for i := range f.marks {
-			if m := &f.marks[i]; m.keyed && m.offset >= from && !f.Map.Put(m.key, m.offset) {
+		for i := range f.records {
+			if m := &f.records[i]; m.keyed && m.offset >= from && !f.Map.Put(m.key, m.offset) {
 				return true, messages, nil
 			}
 			messages++
 		}
 	}
 	if b.LastOffset() >= from {
-		f.Map.Passed(b.LastOffset())
+		f.Map.SetLatest(b.LastOffset())
 	}
 	return false, messages, nil
 }

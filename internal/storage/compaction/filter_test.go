@@ -123,11 +123,11 @@ func (h *history) add(b *record.Builder) {
 func (h *history) clean(t *testing.T, now, retention, highWatermark, from int64, memory int64) (latest int64, out []record.Batch, kept []AbortedTxn) {
 	t.Helper()
 	m := NewOffsetMap(memory, 0.9, h.end)
-	m.Passed(from - 1)
+	m.SetLatest(from - 1)
 	f := Filter{Map: m, Transactions: NewTransactions(), Decompressor: new(record.Decompressor)}
 	f.Transactions.Expect(h.index)
 	for _, b := range h.batches {
-		full, _, err := f.Note(b, from)
+		full, _, err := f.MapKeys(b, from)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -261,7 +261,7 @@ func TestNoteFrom(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := Filter{Map: NewOffsetMap(2*bytesPerSlot, 1, 3), Transactions: NewTransactions()}
-	if full, n, err := f.Note(batch, 11); full || n != 3 || err != nil || f.Map.Get(digestOf([]byte("a"))) != -1 || f.Map.Get(digestOf([]byte("c"))) != 12 {
+	if full, n, err := f.MapKeys(batch, 11); full || n != 3 || err != nil || f.Map.Get(digestOf([]byte("a"))) != -1 || f.Map.Get(digestOf([]byte("c"))) != 12 {
 		t.Errorf("full %t, %d messages, %v; a at %d, c at %d", full, n, err, f.Map.Get(digestOf([]byte("a"))), f.Map.Get(digestOf([]byte("c"))))
 	}
 }
@@ -359,7 +359,7 @@ func TestHighWatermarkStays(t *testing.T) {
 	}
 	for highWatermark, want := range map[int64]int{10: 0, 11: record.BatchHeaderSize, 12: 0} {
 		f := Filter{Map: NewOffsetMap(1000, 1, 1), Transactions: NewTransactions(), Now: 500, HighWatermark: highWatermark}
-		f.Map.Passed(10)
+		f.Map.SetLatest(10)
 		left, err := f.Batch(nil, batch)
 		if err != nil || len(left) != want || want > 0 && (record.Batch(left).Count() != 0 || record.Batch(left).LastOffset() != 10) {
 			t.Errorf("high watermark %d: %d bytes are left, %v", highWatermark, len(left), err)

@@ -2,58 +2,59 @@ package compaction
 
 import "math"
 
-// Segment is what has to be known of a segment to decide about it.
+// Segment describes a segment for the planning of a pass.
 type Segment struct {
 	Base int64
 	Size int64 // bytes
-	// Offsets and Times are the bytes of the entries of its indexes.
+	// Offsets and Times are the sizes of its index entries in bytes.
 	Offsets, Times int64
-	// Largest is the largest timestamp of its records in ms, or when it was changed last if it has none; First is the largest
-	// timestamp of its first batch. They are needed only for min.compaction.lag.ms, max.compaction.lag.ms.
+	// Largest is its largest timestamp in ms, or its modification time if it has none. First is the
+	// largest timestamp of its first batch. Only the compaction lags need them.
 	Largest, First int64
 }
 
-// Log is what has to be known of a log.
+// Log describes a log for the planning of a pass.
 type Log struct {
-	Segments []Segment // all, by base; the last one is the active one
-	Start    int64
-	End      int64
-	Stable   int64 // the last stable offset, at most the high watermark
-	Noted    int64 // up to where it was cleaned according to the checkpoint; -1 if that is not known
-	MinLag   int64 // ms, min.compaction.lag.ms
-	MaxLag   int64 // ms, max.compaction.lag.ms
+	Segments     []Segment // in offset order, including the active one
+	Start        int64
+	End          int64
+	Stable       int64 // the last stable offset, at most the high watermark
+	Checkpointed int64 // the cleaned offset from the checkpoint, or -1
+	MinLag       int64 // ms, min.compaction.lag.ms
+	MaxLag       int64 // ms, max.compaction.lag.ms
 }
 
-// Dirt is how dirty a log is.
+// Dirt is Kafka's OffsetsToClean, with the sizes of the clean and the dirty section.
 type Dirt struct {
-	// FirstDirty is where the records begin that were not looked at yet, FirstUncleanable where those begin that must not be
-	// cleaned yet: always the beginning of a segment.
+	// FirstDirty is the first offset that has not been compacted. FirstUncleanable is the first
+	// that must not be compacted yet, and is always a segment's base offset.
 	FirstDirty, FirstUncleanable int64
-	// BelowStart and BehindEnd say that what was noted cannot be, and FirstDirty is the start of the log.
-	BelowStart, BehindEnd      bool
+	// BelowStart and AboveEnd report a checkpoint outside the log. FirstDirty is then the log start
+	// offset.
+	BelowStart, AboveEnd       bool
 	CleanBytes, CleanableBytes int64
-	// Delay is for how many ms max.compaction.lag.ms is over for the oldest dirty segment; 0 if it is not.
+	// Delay is how many ms the oldest dirty segment is past max.compaction.lag.ms, or 0.
 	Delay int64
 }
 
-// Ratio is the part of the log that may be cleaned and was not yet; NaN of an empty log.
+// Ratio returns the dirty ratio, which is NaN for an empty log.
 func (d Dirt) Ratio() float64 {
 	return float64(d.CleanableBytes) / float64(d.CleanBytes+d.CleanableBytes)
 }
 
-// Assess says how dirty a log is at a time in ms.
+// Assess measures how dirty a log is at the time now, in ms.
 func Assess(l Log, now int64) Dirt {
-	d := Dirt{FirstDirty: l.Noted}
+	d := Dirt{FirstDirty: l.Checkpointed}
 	switch {
-	case l.Noted < 0:
+	case l.Checkpointed < 0:
 		d.FirstDirty = l.Start
-	case l.Noted < l.Start:
+	case l.Checkpointed < l.Start:
 		d.FirstDirty, d.BelowStart = l.Start, true
-	case l.Noted > l.End:
-		d.FirstDirty, d.BehindEnd = l.Start, true
+	case l.Checkpointed > l.End:
+		d.FirstDirty, d.AboveEnd = l.Start, true
 	}
 	active := len(l.Segments) - 1
-	var dirty []Segment // and not active
+	var dirty []Segment // without the active segment
 	if d.FirstDirty < l.Segments[active].Base {
 		dirty = l.Segments[floor(l.Segments, d.FirstDirty):active]
 	}
@@ -81,7 +82,7 @@ func Assess(l Log, now int64) Dirt {
 	return d
 }
 
-// delay is for how long the first batches of some segments are older than maxLag.
+// delay returns by how much the oldest first batch of the segments exceeds maxLag.
 func delay(dirty []Segment, now, maxLag int64) int64 {
 	earliest := int64(math.MaxInt64)
 	for _, s := range dirty {
@@ -95,7 +96,7 @@ func delay(dirty []Segment, now, maxLag int64) int64 {
 	return 0
 }
 
-// floor is the index of the segment that offset lies in: the first one if it is below all.
+// floor returns the index of the segment that holds offset, or 0 if offset is below all.
 func floor(segments []Segment, offset int64) int {
 	i := 0
 	for i+1 < len(segments) && segments[i+1].Base <= offset {
@@ -104,8 +105,8 @@ func floor(segments []Segment, offset int64) int {
 	return i
 }
 
-// Group says how many segments, from the first on, become one each time: as many as fit into the sizes of a segment and of an index.
-// next is the offset behind the last of them.
+// Group splits the segments into runs that each fit one segment and its indexes, and returns the
+// runs' lengths. next is the offset after the last segment.
 func Group(segments []Segment, maxSize, maxIndex, next int64) []int {
 	var groups []int
 	for i := 0; i < len(segments); {

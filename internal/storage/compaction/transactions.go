@@ -7,21 +7,21 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// AbortedTxn is an entry of a transaction index: the transaction began at First, its marker is at Last, and afterwards everything
-// below LastStable was decided.
+// AbortedTxn is an entry of a transaction index: the transaction's first offset, the offset of its
+// marker, and the last stable offset after that marker.
 type AbortedTxn struct {
 	ProducerID, First, Last, LastStable int64
 }
 
-// Transactions follows the transactions of a log that is read from one end to the other. It says which batches were aborted, and
-// which markers have nothing left that they decide.
+// Transactions is Kafka's CleanedTransactionMetadata. It tracks the transactions of a log that is
+// read in order, to find the aborted batches and the markers that have no records left.
 type Transactions struct {
-	committed map[int64]struct{}    // producers with batches of a transaction that is not known as aborted
-	aborted   map[int64]*abortedTxn // transactions that have begun
-	ahead     []AbortedTxn          // those to come, by their beginning
+	committed map[int64]struct{}    // producers with batches in an open, unaborted transaction
+	aborted   map[int64]*abortedTxn // aborted transactions that have started, by producer
+	upcoming  []AbortedTxn          // those that have not started yet, by first offset
 
-	// Kept is told of each aborted transaction that still has batches, when its marker is read: the index of what is written needs
-	// it. It may be nil.
+	// Kept, which may be nil, receives each aborted transaction that still has batches when its
+	// marker is read. The cleaned segment's transaction index needs it.
 	Kept func(AbortedTxn) error
 }
 
@@ -30,30 +30,30 @@ type abortedTxn struct {
 	seen bool // one of its batches was read
 }
 
-// NewTransactions begins at the first batch.
+// NewTransactions returns the state before the first batch.
 func NewTransactions() *Transactions {
 	return &Transactions{committed: map[int64]struct{}{}, aborted: map[int64]*abortedTxn{}}
 }
 
-// Expect tells of the aborted transactions of what is read next. They may have been told of before.
+// Expect adds the aborted transactions of the next segment. Duplicates are harmless.
 func (t *Transactions) Expect(txns []AbortedTxn) {
-	t.ahead = append(t.ahead, txns...)
-	slices.SortStableFunc(t.ahead, func(a, b AbortedTxn) int { return cmp.Compare(a.First, b.First) })
+	t.upcoming = append(t.upcoming, txns...)
+	slices.SortStableFunc(t.upcoming, func(a, b AbortedTxn) int { return cmp.Compare(a.First, b.First) })
 }
 
-// begin takes note of the transactions that begin up to offset.
+// begin starts the aborted transactions whose first offset is at or below offset.
 func (t *Transactions) begin(offset int64) {
 	n := 0
-	for n < len(t.ahead) && t.ahead[n].First <= offset {
-		if a := t.ahead[n]; t.aborted[a.ProducerID] == nil {
+	for n < len(t.upcoming) && t.upcoming[n].First <= offset {
+		if a := t.upcoming[n]; t.aborted[a.ProducerID] == nil {
 			t.aborted[a.ProducerID] = &abortedTxn{AbortedTxn: a}
 		}
 		n++
 	}
-	t.ahead = t.ahead[n:]
+	t.upcoming = t.upcoming[n:]
 }
 
-// Batch takes note of a batch of records and says whether its transaction was aborted.
+// Batch tracks a data batch, and reports whether its transaction was aborted.
 func (t *Transactions) Batch(b record.Batch) (aborted bool) {
 	t.begin(b.LastOffset())
 	if !b.IsTransactional() {
@@ -67,14 +67,14 @@ func (t *Transactions) Batch(b record.Batch) (aborted bool) {
 	return false
 }
 
-// Control takes note of a control batch and says whether it may go, since nothing is left of what it decides. Errors: an *record.Error
-// if it is none; those of Kept.
-func (t *Transactions) Control(b record.Batch, dec *record.Decompressor) (done bool, err error) {
+// Control tracks a control batch, and reports whether it is obsolete because its transaction has no
+// records left. It fails with a *record.Error or the error of Kept.
+func (t *Transactions) Control(b record.Batch, dec *record.Decompressor) (obsolete bool, err error) {
 	t.begin(b.LastOffset())
 	var r record.Record
 	it := b.Iter(dec)
 	if !it.Next(&r) {
-		return true, it.Err() // it was emptied before
+		return true, it.Err() // an earlier pass emptied it
 	}
 	kind, err := record.ParseControlKey(r.Key)
 	if err != nil {

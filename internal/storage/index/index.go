@@ -12,50 +12,52 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 )
 
-// Sizes of index entries: offset - base and position; time and offset - base.
+// The entry sizes: relative offset and position; timestamp and relative offset.
 const (
 	OffsetEntrySize = 8
 	TimeEntrySize   = 12
 )
 
-// keptEntries is how many new entries an index keeps in memory until it writes them. After a crash the index of a segment that was
-// written to is made again, whatever is in the file.
-const keptEntries = 64
+// bufferedEntries is how many new entries an index holds in memory before it writes them. Losing
+// them is harmless, because recovery rebuilds the active segment's indexes.
+const bufferedEntries = 64
 
-// Index is the file of an offset or time index: entries of one size, rising by their first field. An index that is written to is
-// preallocated with zeros, and cut to its entries when its segment is rolled or closed in order. Entries are found by reading the
-// file; nothing of it is kept in memory but the last few entries.
+// Index is Kafka's AbstractIndex: a file of fixed-size entries in ascending order. An active index
+// is preallocated with zeros, and trimmed when its segment is sealed. Unlike Kafka's it is not
+// memory-mapped: lookups read the file.
 type Index struct {
 	File      filecache.File
 	EntrySize int
 	maxBytes  int // 0: read only
 
 	mu       sync.Mutex
-	known    bool   // count is; else it is found out from the file
+	counted  bool   // count is valid; otherwise it must be read from the file
 	count    int    // entries
-	kept     []byte // the last of them, if they are not in the file yet
+	buffered []byte // the last entries, not yet written to the file
 	reserved bool   // the file was preallocated
 	unsynced bool
-	// discarded: the file was removed because it was wrong, and the next life makes it. Until then the index is empty and stays so.
+	// discarded is set once a wrong file has been removed. The index stays empty until the next
+	// start rebuilds it.
 	discarded bool
-	// damaged: behind the entries that count there is something that is no preallocated space.
+	// damaged is set if the valid entries are followed by something other than zeros.
 	damaged bool
 }
 
-// ready finds out how many entries the file has, if nobody knows. mu is held.
-func (x *Index) ready(valid func(i int, entry []byte) bool) error {
-	if x.known {
+// ensureCount counts the file's entries on first use. mu is held.
+func (x *Index) ensureCount(valid func(i int, entry []byte) bool) error {
+	if x.counted {
 		return nil
 	}
 	n, err := x.countEntries(valid)
 	if err != nil {
 		return err
 	}
-	x.count, x.known = n, true
+	x.count, x.counted = n, true
 	return nil
 }
 
-// countEntries counts the entries up to the first that is zero, where preallocated space begins, or that cannot be right.
+// countEntries counts the entries up to the first invalid one, which is normally preallocated
+// zeros.
 func (x *Index) countEntries(valid func(i int, entry []byte) bool) (n int, err error) {
 	err = x.File.Use(func(f *filecache.Handle) error {
 		size, err := f.Size()
@@ -85,46 +87,47 @@ func (x *Index) countEntries(valid func(i int, entry []byte) bool) (n int, err e
 	return n, err
 }
 
-// written is how many entries are in the file. mu is held.
-func (x *Index) written() int { return x.count - len(x.kept)/x.EntrySize }
+// written returns the number of entries in the file. mu is held.
+func (x *Index) written() int { return x.count - len(x.buffered)/x.EntrySize }
 
-// full says that there is no room for another entry, slots of which stay free. mu is held.
+// full reports whether no entry can be added while the given number of slots stays free. mu is
+// held.
 func (x *Index) full(slots int) bool {
 	return !x.discarded && (x.count+slots)*x.EntrySize >= x.maxBytes-x.maxBytes%x.EntrySize
 }
 
-// append adds an entry behind the last. mu is held.
+// append adds an entry. mu is held.
 func (x *Index) append(entry []byte) error {
 	if err := x.reserve(); err != nil {
 		return err
 	}
-	if x.kept == nil {
-		x.kept = make([]byte, 0, keptEntries*x.EntrySize)
+	if x.buffered == nil {
+		x.buffered = make([]byte, 0, bufferedEntries*x.EntrySize)
 	}
-	if len(x.kept)+x.EntrySize > cap(x.kept) {
-		if err := x.writeKept(); err != nil {
+	if len(x.buffered)+x.EntrySize > cap(x.buffered) {
+		if err := x.writeBuffered(); err != nil {
 			return err
 		}
 	}
-	x.kept = append(x.kept, entry...)
+	x.buffered = append(x.buffered, entry...)
 	x.count++
 	return nil
 }
 
-// writeKept brings all entries into the file. mu is held.
-func (x *Index) writeKept() error {
-	if len(x.kept) == 0 {
+// writeBuffered writes the buffered entries to the file. mu is held.
+func (x *Index) writeBuffered() error {
+	if len(x.buffered) == 0 {
 		return nil
 	}
 	x.unsynced = true
 	err := x.File.Use(func(f *filecache.Handle) error {
-		_, err := f.WriteAt(x.kept, int64(x.written())*int64(x.EntrySize))
+		_, err := f.WriteAt(x.buffered, int64(x.written())*int64(x.EntrySize))
 		return err
 	})
 	if err != nil {
 		return fmt.Errorf("write index: %w", err)
 	}
-	x.kept = x.kept[:0]
+	x.buffered = x.buffered[:0]
 	return nil
 }
 
@@ -134,12 +137,12 @@ const searchBlock = 64
 // searchBuffers hold entries while they are searched.
 var searchBuffers = sync.Pool{New: func() any { b := make([]byte, searchBlock*TimeEntrySize); return &b }}
 
-// search finds the last entry for which notAbove holds and gives its number; -1 if there is none. buf has it. It looks first where
-// somebody guesses that it is. mu is held.
+// search returns the number of the last entry that satisfies notAbove, or -1, and copies that entry
+// to buf. It starts at entry guess. mu is held.
 func (x *Index) search(buf []byte, guess int, notAbove func(entry []byte) bool) (int, error) {
 	n := x.written()
-	if len(x.kept) > 0 && notAbove(x.kept[:x.EntrySize]) {
-		return n + x.searchEntries(x.kept, buf, notAbove), nil
+	if len(x.buffered) > 0 && notAbove(x.buffered[:x.EntrySize]) {
+		return n + x.searchEntries(x.buffered, buf, notAbove), nil
 	}
 	if n == 0 {
 		return -1, nil
@@ -169,7 +172,7 @@ func (x *Index) search(buf []byte, guess int, notAbove func(entry []byte) bool) 
 	return low, err
 }
 
-// searchEntries is search among some entries.
+// searchEntries is search over entries in memory.
 func (x *Index) searchEntries(entries, buf []byte, notAbove func(entry []byte) bool) int {
 	entry := func(i int) []byte { return entries[i*x.EntrySize : (i+1)*x.EntrySize] }
 	above := sort.Search(len(entries)/x.EntrySize, func(i int) bool { return !notAbove(entry(i)) })
@@ -179,7 +182,7 @@ func (x *Index) searchEntries(entries, buf []byte, notAbove func(entry []byte) b
 	return above - 1
 }
 
-// reserve makes the file as large as it may grow, as Kafka's are that are written to. mu is held.
+// reserve preallocates the file to its limit, as Kafka does. mu is held.
 func (x *Index) reserve() error {
 	if x.reserved || x.maxBytes == 0 {
 		return nil
@@ -188,28 +191,29 @@ func (x *Index) reserve() error {
 	return x.resize(int64(max(x.maxBytes, x.count*x.EntrySize)))
 }
 
-// Limit says how large the file may grow.
+// Limit sets the file's maximum size.
 func (x *Index) Limit(maxBytes int) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.maxBytes = maxBytes - maxBytes%x.EntrySize
 }
 
-// Trim cuts the file to its entries. Where nobody looked for them nothing was added, and the file is as the last life left it.
+// Trim cuts off the preallocated space. An index that was never read has not changed, and is left
+// alone.
 func (x *Index) Trim() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if !x.known || x.discarded || x.maxBytes == 0 {
+	if !x.counted || x.discarded || x.maxBytes == 0 {
 		return nil
 	}
-	if err := x.writeKept(); err != nil {
+	if err := x.writeBuffered(); err != nil {
 		return err
 	}
-	x.kept, x.reserved = nil, false
+	x.buffered, x.reserved = nil, false
 	return x.resize(int64(x.count) * int64(x.EntrySize))
 }
 
-// resize changes the size of the file if that is another one. mu is held.
+// resize sets the file's size, if it differs. mu is held.
 func (x *Index) resize(size int64) error {
 	return x.File.Use(func(f *filecache.Handle) error {
 		if have, err := f.Size(); err == nil && have == size {
@@ -223,16 +227,16 @@ func (x *Index) resize(size int64) error {
 	})
 }
 
-// cut forgets all entries from n on. What was preallocated is zero again. mu is held.
+// cut drops the entries from n on, and zeroes their space. mu is held.
 func (x *Index) cut(n int) error {
 	if n >= x.count {
 		return nil
 	}
 	if w := x.written(); n >= w {
-		x.kept, x.count = x.kept[:(n-w)*x.EntrySize], n
+		x.buffered, x.count = x.buffered[:(n-w)*x.EntrySize], n
 		return nil
 	}
-	x.kept, x.count = nil, n
+	x.buffered, x.count = nil, n
 	if err := x.resize(int64(n) * int64(x.EntrySize)); err != nil {
 		return err
 	}
@@ -243,20 +247,21 @@ func (x *Index) cut(n int) error {
 	return nil
 }
 
-// Reset forgets everything, also what the file holds.
+// Reset empties the index and its file.
 func (x *Index) Reset() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.known, x.count, x.kept, x.reserved, x.discarded, x.damaged = true, 0, nil, false, false, false
-	x.unsynced = true // even if the file is empty now: what a life before has cut off may come back
+	x.counted, x.count, x.buffered, x.reserved, x.discarded, x.damaged = true, 0, nil, false, false, false
+	x.unsynced = true // even if it is already empty: an earlier truncation may not be durable
 	return x.resize(0)
 }
 
-// Discard removes an index that cannot be right: positions are found without it, and the next life makes it again.
+// Discard removes a wrong index. Lookups then scan the segment, until the next start rebuilds the
+// index.
 func (x *Index) Discard() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.known, x.count, x.kept, x.reserved, x.unsynced, x.discarded, x.damaged = true, 0, nil, false, false, true, false
+	x.counted, x.count, x.buffered, x.reserved, x.unsynced, x.discarded, x.damaged = true, 0, nil, false, false, true, false
 	err := x.File.Evict()
 	if err2 := x.File.FS().Remove(x.File.Path()); err2 != nil && !errors.Is(err2, fs.ErrNotExist) {
 		err = errors.Join(err, err2)
@@ -264,10 +269,11 @@ func (x *Index) Discard() error {
 	return err
 }
 
+// Sync writes the buffered entries, and fsyncs the file if it has changed.
 func (x *Index) Sync() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if err := x.writeKept(); err != nil {
+	if err := x.writeBuffered(); err != nil {
 		return err
 	}
 	if !x.unsynced {
@@ -280,4 +286,5 @@ func (x *Index) Sync() error {
 	return nil
 }
 
+// Close closes the file permanently.
 func (x *Index) Close() error { return x.File.End() }

@@ -14,7 +14,7 @@ import (
 func TestIndexSearch(t *testing.T) {
 	files := filecache.New(real.New(real.Options{Logger: slog.New(slog.DiscardHandler)}).FS(), 10)
 	r := rand.New(rand.NewPCG(1, 2))
-	for _, n := range []int{0, 1, 2, keptEntries, keptEntries + 1, searchBlock*5 + 7, 1000} {
+	for _, n := range []int{0, 1, 2, bufferedEntries, bufferedEntries + 1, searchBlock*5 + 7, 1000} {
 		x := new(Offsets)
 		x.Init(&filecache.SegmentName{Files: files, Dir: t.TempDir(), Base: 0})
 		x.Limit(OffsetEntrySize * (n + 1))

@@ -8,28 +8,31 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// Offsets maps the last offset of some batches to where they begin.
+// Offsets is Kafka's OffsetIndex: it maps the last offsets of some batches to their positions.
 type Offsets struct {
 	Index
-	size int64 // of the segment when it was opened: no entry that the file has then leads behind it
+	size int64 // of the segment at load time; no stored entry may point past it
 }
 
-// OffsetEntry is an entry: a batch with an offset, its last one, begins at position.
+// OffsetEntry holds a batch's last offset and the position at which the batch starts.
 type OffsetEntry struct{ Offset, Position int64 }
 
+// Parse decodes one entry.
 func (x *Offsets) Parse(e []byte) OffsetEntry {
 	return OffsetEntry{x.File.Base() + int64(binary.BigEndian.Uint32(e)), int64(binary.BigEndian.Uint32(e[4:]))}
 }
 
-// ready reads how many entries there are: offsets and positions must rise, positions below the size of the segment. mu is held.
-func (x *Offsets) ready() error {
-	if x.known {
+// ensureCount counts the valid entries: offsets and positions ascend, and stay within the segment.
+// mu is held.
+func (x *Offsets) ensureCount() error {
+	if x.counted {
 		return nil
 	}
 	last := OffsetEntry{-1, -1}
-	return x.Index.ready(func(i int, b []byte) bool {
+	return x.Index.ensureCount(func(i int, b []byte) bool {
 		e := x.Parse(b)
-		if e.Position == 0 && e.Offset == x.File.Base() || e.Offset <= last.Offset || e.Position <= last.Position || e.Position >= x.size {
+		if e.Position == 0 && e.Offset == x.File.Base() ||
+			e.Offset <= last.Offset || e.Position <= last.Position || e.Position >= x.size {
 			return false
 		}
 		last = e
@@ -37,10 +40,11 @@ func (x *Offsets) ready() error {
 	})
 }
 
+// MaybeAdd adds an entry, unless the index is full or discarded.
 func (x *Offsets) MaybeAdd(offset, position int64) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if err := x.ready(); err != nil {
+	if err := x.ensureCount(); err != nil {
 		return err
 	}
 	if x.discarded || x.Index.full(0) {
@@ -52,66 +56,68 @@ func (x *Offsets) MaybeAdd(offset, position int64) error {
 	return x.append(e[:])
 }
 
+// Full reports whether no entry can be added.
 func (x *Offsets) Full() (bool, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	err := x.ready()
+	err := x.ensureCount()
 	return x.Index.full(0), err
 }
 
-// Bytes is what the entries take.
+// Bytes returns the size of the entries.
 func (x *Offsets) Bytes() (int64, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	err := x.ready()
+	err := x.ensureCount()
 	return int64(x.count) * int64(x.EntrySize), err
 }
 
-// Lookup finds the last entry at or below offset; false if there is none.
+// Lookup returns the last entry at or below offset, if there is one.
 func (x *Offsets) Lookup(offset int64) (OffsetEntry, bool, error) {
 	return x.find(0.5, func(e OffsetEntry) bool { return e.Offset <= offset })
 }
 
-// Last is the last entry. sound says that it is the last that was ever added.
-func (x *Offsets) Last() (e OffsetEntry, ok, sound bool, err error) {
+// Last returns the last entry. complete is false if later entries were lost to damage.
+func (x *Offsets) Last() (e OffsetEntry, ok, complete bool, err error) {
 	e, ok, err = x.Lookup(math.MaxInt64)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return e, ok, !x.damaged && !x.discarded, err
 }
 
-// LeadsBehind says that there was an entry of a batch that is not in the file of the records.
-func (x *Offsets) LeadsBehind() bool {
+// HasInvalidEntries reports whether the file has entries after the valid ones, such as for batches
+// that the segment has lost.
+func (x *Offsets) HasInvalidEntries() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.damaged
 }
 
-// Before finds the entry with the largest position that is at most position, in a segment of some size.
+// Before returns the last entry at or below position. size is the segment's, and guides the search.
 func (x *Offsets) Before(position, size int64) (OffsetEntry, bool, error) {
 	return x.find(float64(position)/float64(size), func(e OffsetEntry) bool { return e.Position <= position })
 }
 
-// find looks first at a part of the entries: 0 is the first, 1 the last.
-func (x *Offsets) find(part float64, notAbove func(OffsetEntry) bool) (OffsetEntry, bool, error) {
+// find starts its search at a fraction of the entries, from 0 to 1.
+func (x *Offsets) find(fraction float64, notAbove func(OffsetEntry) bool) (OffsetEntry, bool, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if err := x.ready(); err != nil {
+	if err := x.ensureCount(); err != nil {
 		return OffsetEntry{}, false, err
 	}
 	var e [OffsetEntrySize]byte
-	i, err := x.search(e[:], int(part*float64(x.written())), func(e []byte) bool { return notAbove(x.Parse(e)) })
+	i, err := x.search(e[:], int(fraction*float64(x.written())), func(e []byte) bool { return notAbove(x.Parse(e)) })
 	if err != nil || i < 0 {
 		return OffsetEntry{}, false, err
 	}
 	return x.Parse(e[:]), true, nil
 }
 
-// Truncate forgets entries of offsets at or above offset.
+// Truncate drops the entries at or above offset.
 func (x *Offsets) Truncate(offset int64) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if err := x.ready(); err != nil {
+	if err := x.ensureCount(); err != nil {
 		return err
 	}
 	var e [OffsetEntrySize]byte

@@ -7,27 +7,28 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// Times maps the largest timestamp so far, from time to time, to the offset that brought it.
+// Times is Kafka's TimeIndex: it maps the largest timestamp so far to the offset that has it.
 type Times struct {
 	Index
-	latest TimeEntry // the last entry, once the entries are known
+	latest TimeEntry // the last entry, valid once the entries are counted
 }
 
-// TimeEntry is a time in milliseconds and where it was seen.
+// TimeEntry holds a timestamp in milliseconds and its offset.
 type TimeEntry struct{ Timestamp, Offset int64 }
 
+// Parse decodes one entry.
 func (x *Times) Parse(e []byte) TimeEntry {
 	return TimeEntry{int64(binary.BigEndian.Uint64(e)), x.File.Base() + int64(binary.BigEndian.Uint32(e[8:]))}
 }
 
-// ready reads how many entries there are: times must rise. mu is held.
-func (x *Times) ready() error {
-	if x.known {
+// ensureCount counts the valid entries, whose timestamps ascend. mu is held.
+func (x *Times) ensureCount() error {
+	if x.counted {
 		return nil
 	}
 	base := x.File.Base()
 	x.latest = TimeEntry{-1, base}
-	return x.Index.ready(func(i int, e []byte) bool {
+	return x.Index.ensureCount(func(i int, e []byte) bool {
 		t := x.Parse(e)
 		if t.Timestamp == 0 && t.Offset == base || t.Timestamp <= x.latest.Timestamp || t.Offset < x.latest.Offset {
 			return false
@@ -37,41 +38,43 @@ func (x *Times) ready() error {
 	})
 }
 
-// Last is the last entry: time -1 if there is none. sound says that it is the last that was ever added.
-func (x *Times) Last() (t TimeEntry, sound bool, err error) {
+// Last returns the last entry, with timestamp -1 if there is none. complete is false if later
+// entries were lost to damage.
+func (x *Times) Last() (t TimeEntry, complete bool, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	err = x.ready()
+	err = x.ensureCount()
 	return x.latest, !x.damaged && !x.discarded, err
 }
 
-// Bytes is what the entries take.
+// Bytes returns the size of the entries.
 func (x *Times) Bytes() (int64, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	err := x.ready()
+	err := x.ensureCount()
 	return int64(x.count) * int64(x.EntrySize), err
 }
 
-// Full says that only the slot is left that is kept for the last entry.
+// Full reports whether only the slot for the final entry is left.
 func (x *Times) Full() (bool, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	err := x.ready()
+	err := x.ensureCount()
 	return x.Index.full(1), err
 }
 
-// MaybeAdd adds an entry if it is later than the last. even says to use the slot that is kept for the last entry.
-func (x *Times) MaybeAdd(t TimeEntry, even bool) error {
-	if t.Timestamp < 0 { // never later than anything: the file need not be looked at
+// MaybeAdd adds an entry if its timestamp is above the last one. Only a final entry may use the
+// last slot.
+func (x *Times) MaybeAdd(t TimeEntry, final bool) error {
+	if t.Timestamp < 0 { // never above the last entry, so the file need not be read
 		return nil
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if err := x.ready(); err != nil {
+	if err := x.ensureCount(); err != nil {
 		return err
 	}
-	if x.discarded || t.Timestamp <= x.latest.Timestamp || !even && x.Index.full(1) || x.Index.full(0) {
+	if x.discarded || t.Timestamp <= x.latest.Timestamp || !final && x.Index.full(1) || x.Index.full(0) {
 		return nil
 	}
 	var e [TimeEntrySize]byte
@@ -81,11 +84,11 @@ func (x *Times) MaybeAdd(t TimeEntry, even bool) error {
 	return x.append(e[:])
 }
 
-// Lookup finds the last entry whose time is at most ms; false if there is none.
+// Lookup returns the last entry whose timestamp is at most ms, if there is one.
 func (x *Times) Lookup(ms int64) (TimeEntry, bool, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if err := x.ready(); err != nil {
+	if err := x.ensureCount(); err != nil {
 		return TimeEntry{}, false, err
 	}
 	var e [TimeEntrySize]byte
@@ -93,11 +96,11 @@ func (x *Times) Lookup(ms int64) (TimeEntry, bool, error) {
 	return x.Parse(e[:]), i >= 0, err
 }
 
-// Truncate forgets entries of offsets at or above offset.
+// Truncate drops the entries at or above offset.
 func (x *Times) Truncate(offset int64) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if err := x.ready(); err != nil {
+	if err := x.ensureCount(); err != nil {
 		return err
 	}
 	var e [TimeEntrySize]byte
@@ -121,7 +124,7 @@ func (x *Times) Discard() error {
 	return err
 }
 
-// ResetEntries forgets everything.
+// ResetEntries empties the index and its file.
 func (x *Times) ResetEntries() error {
 	x.latest = TimeEntry{-1, x.File.Base()}
 	return x.Reset()

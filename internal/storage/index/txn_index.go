@@ -15,28 +15,29 @@ import (
 // TxnEntrySize is the size of an entry of a transaction index.
 const TxnEntrySize = 2 + 4*8
 
-// AbortedTxn is a transaction that was aborted.
+// AbortedTxn is an aborted transaction as a Fetch response lists it.
 type AbortedTxn struct {
 	ProducerID, FirstOffset int64
 }
 
-// TxnEntry is an entry: the transaction began at first, its marker is at last, and afterwards everything below lastStable was
-// decided. Markers rise.
+// TxnEntry is an aborted transaction: its first offset, the offset of its marker, and the last
+// stable offset after that marker. Entries are ordered by Last.
 type TxnEntry struct {
 	ProducerID, First, Last, LastStable int64
 }
 
-// Txns are the aborted transactions whose markers are in a segment. The file is made with the first one.
+// Txns is Kafka's TransactionIndex: the aborted transactions whose markers are in a segment. The
+// first entry creates the file.
 type Txns struct {
 	File filecache.File
 
-	mu      sync.RWMutex
-	entries []TxnEntry
-	written bool // in this life
+	mu       sync.RWMutex
+	entries  []TxnEntry
+	unsynced bool // since the last Sync
 }
 
-// Load reads the file, if there is one. After a *DamageError the index is empty: readers would be shown records of aborted
-// transactions, so it has to be made again from the segment.
+// Load reads the file, if it exists. After a *DamageError the index is empty and must be rebuilt,
+// or readers would see aborted records.
 func (x *Txns) Load() error {
 	path := x.File.Path()
 	data, err := env.ReadFile(x.File.FS(), path)
@@ -60,22 +61,24 @@ func (x *Txns) Load() error {
 	return nil
 }
 
-// parseAbortedTxn reads the entry at the beginning of b, which follows on one with the marker last, or says what is wrong with it.
+// parseAbortedTxn decodes the entry at the start of b, or describes its problem. last is the
+// previous entry's marker offset.
 func parseAbortedTxn(b []byte, last int64) (e TxnEntry, problem string) {
 	if len(b) < TxnEntrySize {
-		return e, "an entry that is cut off"
+		return e, "the last entry is incomplete"
 	}
 	if v := binary.BigEndian.Uint16(b); v != 0 {
-		return e, fmt.Sprintf("an entry of version %d", v)
+		return e, fmt.Sprintf("an entry has unknown version %d", v)
 	}
 	at := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[i:])) }
 	e = TxnEntry{at(2), at(10), at(18), at(26)}
 	if e.First < 0 || e.First > e.Last || e.Last <= last {
-		return e, fmt.Sprintf("a transaction from offset %d to %d behind a marker at %d", e.First, e.Last, last)
+		return e, fmt.Sprintf("a transaction from offset %d to %d cannot follow a marker at %d", e.First, e.Last, last)
 	}
 	return e, ""
 }
 
+// Append adds an entry and writes it to the file.
 func (x *Txns) Append(e TxnEntry) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -83,7 +86,7 @@ func (x *Txns) Append(e TxnEntry) error {
 	for _, v := range []int64{e.ProducerID, e.First, e.Last, e.LastStable} {
 		b = binary.BigEndian.AppendUint64(b, uint64(v))
 	}
-	x.written = true
+	x.unsynced = true
 	err := x.File.Use(func(f *filecache.Handle) error {
 		_, err := f.WriteAt(b, int64(len(x.entries))*TxnEntrySize)
 		return err
@@ -95,7 +98,8 @@ func (x *Txns) Append(e TxnEntry) error {
 	return nil
 }
 
-// Collect appends the transactions with records in [from, to) to out. done says that later segments have none.
+// Collect appends the transactions with records in [from, to) to out. done reports that later
+// segments cannot have any.
 func (x *Txns) Collect(out []AbortedTxn, from, to int64) (_ []AbortedTxn, done bool) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
@@ -110,14 +114,14 @@ func (x *Txns) Collect(out []AbortedTxn, from, to int64) (_ []AbortedTxn, done b
 	return out, false
 }
 
-// Any says that a transaction was aborted here.
+// Any reports whether the index has entries.
 func (x *Txns) Any() bool {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return len(x.entries) > 0
 }
 
-// Truncate forgets transactions whose markers are at or above offset.
+// Truncate drops the transactions whose markers are at or above offset.
 func (x *Txns) Truncate(offset int64) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -128,7 +132,7 @@ func (x *Txns) Truncate(offset int64) error {
 	return x.cut(n)
 }
 
-// Reset forgets all.
+// Reset drops all entries.
 func (x *Txns) Reset() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -142,7 +146,7 @@ func (x *Txns) cut(n int) error {
 		return nil
 	}
 	if err == nil {
-		x.written = true
+		x.unsynced = true
 		err = x.File.Use(func(f *filecache.Handle) error { return f.Truncate(int64(n) * TxnEntrySize) })
 	}
 	if err != nil {
@@ -151,19 +155,21 @@ func (x *Txns) cut(n int) error {
 	return nil
 }
 
+// Sync fsyncs the file if it has changed.
 func (x *Txns) Sync() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if !x.written {
+	if !x.unsynced {
 		return nil
 	}
-	x.written = false
+	x.unsynced = false
 	if err := x.File.Use((*filecache.Handle).Sync); err != nil {
 		return fmt.Errorf("sync transaction index: %w", err)
 	}
 	return nil
 }
 
+// Close closes the file permanently.
 func (x *Txns) Close() error { return x.File.End() }
 
 // Init ties the index to its segment. It precedes every other call.

@@ -2,10 +2,10 @@ package layout
 
 import "fmt"
 
-// EndsInside is what is wrong with a file that has lost its end, if it was not cut between two batches.
+// EndsInside is the Problem of a file that was cut off in the middle of a batch.
 const EndsInside = "the file ends inside a batch"
 
-// DamageError says that the bytes of a file are not what was written.
+// DamageError reports that a file does not hold the bytes that were written.
 type DamageError struct {
 	File     string
 	Position int64

@@ -35,7 +35,7 @@ const (
 	LeaderEpochFile         = "leader-epoch-checkpoint"
 )
 
-// Suffixes of files in the folder of a partition.
+// Suffixes of the files in a partition's directory.
 const (
 	LogSuffix         = ".log"
 	OffsetIndexSuffix = ".index"
@@ -45,26 +45,27 @@ const (
 	DeletedSuffix     = ".deleted"
 	CleanedSuffix     = ".cleaned"
 	SwapSuffix        = ".swap"
-	TruncatedSuffix   = ".truncated" // ours: the copy that takes the place of a segment which somebody reads
+	TruncatedSuffix   = ".truncated" // Ottla only: the copy that replaces a pinned segment in a truncation
 )
 
-// CutMark is there while something is being cut off, see markCut. Kafka removes such a file.
+// CutMark is the file that exists while a removal is not yet durable; see storage.Log.markCut. Its
+// suffix makes Kafka delete it.
 const CutMark = "cut" + DeletedSuffix
 
-// Suffixes of folders.
+// Suffixes of partition directories.
 const (
 	DeleteDirSuffix = "-delete"
 	FutureDirSuffix = "-future"
 	StrayDirSuffix  = "-stray"
 )
 
-// maxNameLength is the longest name of a file that common file systems take.
+// maxNameLength is the longest file name that common file systems accept.
 const maxNameLength = 255
 
-// OffsetName is the name of a file that begins with, or speaks of, an offset.
+// OffsetName returns the name of a segment's or a snapshot's file.
 func OffsetName(offset int64, suffix string) string { return fmt.Sprintf("%020d%s", offset, suffix) }
 
-// ParseOffsetName is the reverse of offsetName.
+// ParseOffsetName is the inverse of OffsetName.
 func ParseOffsetName(name, suffix string) (int64, bool) {
 	digits, ok := strings.CutSuffix(name, suffix)
 	if !ok || len(digits) != 20 {
@@ -74,7 +75,7 @@ func ParseOffsetName(name, suffix string) (int64, bool) {
 	return n, err == nil && n >= 0
 }
 
-// ParsePartitionDir reads the name of a partition's folder.
+// ParsePartitionDir parses the name of a partition's directory.
 func ParsePartitionDir(name string) (TopicPartition, bool) {
 	i := strings.LastIndexByte(name, '-')
 	if i <= 0 || i == len(name)-1 {
@@ -87,7 +88,7 @@ func ParsePartitionDir(name string) (TopicPartition, bool) {
 	return TopicPartition{name[:i], int32(n)}, true
 }
 
-// ParseLogDir reads the name of a folder that holds a log: that of a partition, or a copy that is to replace it.
+// ParseLogDir parses the directory name of a partition's log or of its future log.
 func ParseLogDir(name string) (tp TopicPartition, future, ok bool) {
 	if marked, found := strings.CutSuffix(name, FutureDirSuffix); found {
 		i := strings.LastIndexByte(marked, '.')
@@ -100,8 +101,8 @@ func ParseLogDir(name string) (tp TopicPartition, future, ok bool) {
 	return tp, future, ok
 }
 
-// MarkedDir is the name of a partition's folder on its way out, or in: a random id keeps it apart from others. The topic's name is cut
-// so that a folder to be deleted has a name that file systems take.
+// MarkedDir returns the name of a deleted, stray or future log's directory, which id makes unique.
+// For a deletion, the topic name is shortened to fit maxNameLength.
 func MarkedDir(tp TopicPartition, id uuid.UUID, suffix string) string {
 	tail := fmt.Sprintf("-%d.%x%s", tp.Partition, id[:], suffix)
 	topic := tp.Topic
@@ -111,15 +112,16 @@ func MarkedDir(tp TopicPartition, id uuid.UUID, suffix string) string {
 	return topic + tail
 }
 
-// TopicOfDirectory returns the topic whose log or future log is in a directory of that name.
+// TopicOfDirectory returns the topic whose log or future log has the given directory name.
 func TopicOfDirectory(name string) (string, bool) {
 	tp, _, ok := ParseLogDir(name)
 	return tp.Topic, ok
 }
 
-// MetadataDir is the folder of the metadata log, which is not one of the Manager's.
+// MetadataDir is the directory of the metadata log, which logdir.Manager leaves alone.
 const MetadataDir = "__cluster_metadata-0"
 
+// IsIndexName reports whether name is that of an offset, time or transaction index.
 func IsIndexName(name string) bool {
 	for _, suffix := range []string{OffsetIndexSuffix, TimeIndexSuffix, TxnIndexSuffix} {
 		if _, ok := ParseOffsetName(name, suffix); ok {
@@ -129,6 +131,6 @@ func IsIndexName(name string) bool {
 	return false
 }
 
-// SavedSuffix ends the name of a copy that was made before bytes were cut off a segment which a torn
-// write does not explain for certain. Nothing reads or removes such a file.
+// SavedSuffix marks a copy of a segment, made before recovery truncated damage that a torn write
+// may not explain. Ottla never reads or removes such a file.
 const SavedSuffix = ".damaged"

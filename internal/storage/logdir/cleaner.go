@@ -5,23 +5,23 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// secure makes durable what the cleaning of everything below offset rests on, markers of transactions behind it among them. What is
-// below counts as sound at the next start: a segment from which batches were removed does not say where leader epochs begin, so it
-// must not be recovered.
-func (m *Manager) secure(e *entry, offset int64) error {
+// prepareCleaning flushes a log, including the transaction markers above offset that compaction
+// relies on, and checkpoints a recovery point at or above offset. A compacted segment no longer
+// shows where leader epochs start, so it must never be recovered.
+func (m *Manager) prepareCleaning(e *entry, offset int64) error {
 	if err := e.log.Flush(); err != nil {
 		return err
 	}
-	e.dir.checkpoints.Lock() // who is just writing the file has noted it already
-	noted := e.log.NotedRecoveryPoint()
+	e.dir.checkpoints.Lock() // wait for a write in progress, whose value is already visible
+	checkpointed := e.log.CheckpointedRecoveryPoint()
 	e.dir.checkpoints.Unlock()
-	if noted >= offset {
+	if checkpointed >= offset {
 		return nil
 	}
 	return m.writeRecoveryPoints(e.dir)
 }
 
-// writeCleanerPoints notes up to where the logs of a directory are clean.
+// writeCleanerPoints writes cleaner-offset-checkpoint.
 func (m *Manager) writeCleanerPoints(d *directory) error {
 	return m.writeOffsets(d, layout.CleanerCheckpoint, func(l *storage.Log) (int64, bool) {
 		offset := l.CleanedOffset()
@@ -47,12 +47,12 @@ func (h cleanerHost) Logs() []*storage.Log {
 	return logs
 }
 
-func (h cleanerHost) Secure(l *storage.Log, offset int64) error {
+func (h cleanerHost) PrepareCleaning(l *storage.Log, offset int64) error {
 	e := h.m.entry(l.TopicPartition())
 	if e == nil || e.log != l {
 		return storage.ErrCleaningAborted
 	}
-	return h.m.secure(e, offset)
+	return h.m.prepareCleaning(e, offset)
 }
 
 func (h cleanerHost) Cleaned(l *storage.Log) {

@@ -2,24 +2,25 @@ package logdir
 
 import (
 	"errors"
-	"fmt"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// closedAtOnce is how many logs of a directory are closed at the same time at least. Each waits for a few syncs, which a disk does at once for
-// all who wait; more threads than the settings give to a recovery cost nothing here.
-const closedAtOnce = 32
+// closeConcurrency is the minimum number of a directory's logs that are closed at once. Each waits
+// for a few fsyncs, which the disk can batch, so exceeding num.recovery.threads.per.data.dir costs
+// nothing.
+const closeConcurrency = 32
 
-// Shutdown closes all logs in order and marks the directories, all at the same time, so that nothing has to be recovered. What goes wrong is
-// recovered next time, and so is a directory that was not loaded to its end.
+// Shutdown closes all directories in parallel and writes their clean-shutdown markers. A directory
+// that has an error, or was not fully loaded, keeps its previous marker or lack of one.
 func (m *Manager) Shutdown(brokerEpoch int64) error {
-	m.env.Logger().Info("Shutting down log manager.")
-	m.end()
-	m.settled()
+	m.stop()
+	m.awaitLoading()
+	m.events.flush()
 	errs := make([]error, len(m.dirs))
 	m.env.Each("close-directory", len(m.dirs), len(m.dirs), func(i int) {
 		if d := m.dirs[i]; m.failure(d) == nil {
@@ -33,17 +34,17 @@ func (m *Manager) Shutdown(brokerEpoch int64) error {
 	}
 	m.unlock()
 	m.queue.Close(nil)
-	m.env.Logger().Info("Shutdown complete.")
 	return errors.Join(errs...)
 }
 
-// closeDirectory closes the logs of a directory, notes what the next life has to know, and marks the directory if nothing went wrong.
+// closeDirectory closes a directory's logs and writes its checkpoints, and then the clean-shutdown
+// marker.
 func (m *Manager) closeDirectory(d *directory, brokerEpoch int64) error {
 	begin := m.env.Monotonic()
 	logs := m.logsIn(d)
 	var mu sync.Mutex
 	var errs []error
-	m.env.Each("close-log", max(closedAtOnce, m.tuned.Load().recoveryThreads), len(logs), func(i int) {
+	m.env.Each("close-log", max(closeConcurrency, m.dynamic.Load().recoveryThreads), len(logs), func(i int) {
 		if err := logs[i].Close(); err != nil {
 			mu.Lock()
 			defer mu.Unlock()
@@ -54,7 +55,7 @@ func (m *Manager) closeDirectory(d *directory, brokerEpoch int64) error {
 		return err
 	}
 	if !d.loaded.Load() {
-		m.env.Logger().Info("The logs in " + d.Path + " were not all loaded: it stays marked as it was")
+		m.env.Logger().Info("Stopped before all logs were loaded", "dir", d.Path)
 		return nil
 	}
 	for _, write := range []func(*directory) error{m.writeRecoveryPoints, m.writeLogStarts, m.writeHighWatermarks} {
@@ -62,6 +63,7 @@ func (m *Manager) closeDirectory(d *directory, brokerEpoch int64) error {
 			return err
 		}
 	}
-	m.env.Logger().Info(fmt.Sprintf("Closed %d logs in %s in %dms", len(logs), d.Path, (m.env.Monotonic() - begin).Milliseconds()))
+	m.env.Logger().Info("Closed logs", "dir", d.Path, "count", len(logs),
+		"elapsed", (m.env.Monotonic() - begin).Round(time.Millisecond))
 	return checkpoint.WriteCleanShutdown(m.fsys, d.Path, brokerEpoch)
 }

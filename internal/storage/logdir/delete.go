@@ -2,7 +2,6 @@ package logdir
 
 import (
 	"errors"
-	"fmt"
 	"path/filepath"
 
 	"github.com/ottla-io/ottla/internal/storage"
@@ -10,29 +9,38 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Delete removes the log of a partition, and a copy of it that is under way. Folders are renamed at once, and removed later.
+// Delete deletes a partition's current and future logs. Their directories are renamed at once, and
+// removed after log.segment.delete.delay.ms.
 func (m *Manager) Delete(tp storage.TopicPartition) error {
-	return errors.Join(m.remove(tp, false, layout.DeleteDirSuffix), m.remove(tp, true, layout.DeleteDirSuffix))
+	const reason = "the topic was deleted or the replica was reassigned"
+	return errors.Join(m.remove(tp, false, layout.DeleteDirSuffix, reason), m.remove(tp, true, layout.DeleteDirSuffix, reason))
 }
 
-// RenameStrays puts the logs aside that keep does not want: a topic that was deleted while the node was down, or that is another's.
-// assigned gives a partition's directory in the metadata.
+// RenameStrays sets aside the logs that keep rejects, such as those of a topic that was deleted or
+// reassigned while the node was down. assigned returns a partition's directory in the metadata.
 func (m *Manager) RenameStrays(keep func(storage.TopicPartition, uuid.UUID) bool, assigned func(storage.TopicPartition) uuid.UUID) error {
 	var errs []error
 	for _, e := range m.all() {
 		if tp := e.log.TopicPartition(); !keep(tp, e.log.TopicID()) {
-			m.env.Logger().Warn("Found a stray log of " + tp.String() + " in " + e.dir.Path)
-			errs = append(errs, m.remove(tp, e.future, layout.StrayDirSuffix))
+			errs = append(errs, m.remove(tp, e.future, layout.StrayDirSuffix, reasonUnassigned))
 		}
 	}
-	return errors.Join(append(errs, m.settleRivals(keep, assigned))...)
+	err := errors.Join(append(errs, m.resolveDuplicates(keep, assigned))...)
+	m.events.flush()
+	return err
 }
 
-// remove gives the folder of a log another name.
-func (m *Manager) remove(tp storage.TopicPartition, future bool, suffix string) error {
+// The reasons for setting a log aside.
+const (
+	reasonUnassigned = "the metadata does not assign it to this broker"
+	reasonDuplicate  = "another directory has the partition's current log"
+)
+
+// remove unregisters a log and renames its directory with the suffix of a deleted or a stray log.
+func (m *Manager) remove(tp storage.TopicPartition, future bool, suffix, reason string) error {
 	m.changes.Lock()
 	defer m.changes.Unlock()
-	e := m.forget(tp, future)
+	e := m.unregister(tp, future)
 	if e == nil {
 		return nil
 	}
@@ -47,37 +55,39 @@ func (m *Manager) remove(tp storage.TopicPartition, future bool, suffix string) 
 			return err
 		}
 	}
-	m.env.Logger().Info(fmt.Sprintf("Log for partition %s is renamed to %s and is scheduled for deletion", tp, path))
-	if suffix == layout.DeleteDirSuffix {
-		m.env.AfterFunc(m.tuned.Load().deleteDelay, func() { m.removeFolder(path) })
+	if suffix == layout.StrayDirSuffix {
+		m.events.log(strayRenamed, tp, reason, "dir", path)
+		return nil
 	}
+	m.events.log(logDeleted, tp, reason, "dir", e.dir.Path, "bytes", e.log.Size())
+	m.env.AfterFunc(m.dynamic.Load().deleteDelay, func() { m.removeSubdir(path) })
 	return nil
 }
 
-// forget takes a log out of the books; nil if there is none.
-func (m *Manager) forget(tp storage.TopicPartition, future bool) *entry {
+// unregister removes a log from the Manager's maps and returns it, or nil.
+func (m *Manager) unregister(tp storage.TopicPartition, future bool) *entry {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	book := m.book(future)
-	e := book[tp]
+	byPartition := m.entries(future)
+	e := byPartition[tp]
 	if e == nil {
 		return nil
 	}
 	m.sorted = nil
-	delete(book, tp)
+	delete(byPartition, tp)
 	delete(e.dir.logs, tp)
 	delete(m.dirty, e.log)
 	for _, f := range offsetFiles {
 		if f.name == layout.CleanerCheckpoint && e.log.CleanedOffset() < 0 {
-			continue // it never spoke of this log, and may not be written for years
+			continue // the file never listed this log, and is rarely rewritten
 		}
-		e.dir.noteStale(f.name, tp)
+		e.dir.markStale(f.name, tp)
 	}
 	return e
 }
 
-func (m *Manager) removeFolder(path string) {
+func (m *Manager) removeSubdir(path string) {
 	if err := m.fsys.RemoveAll(path); err != nil {
-		m.env.Logger().Warn("The folder of a deleted log stays", "dir", path, "err", err)
+		m.env.Logger().Warn("Cannot remove the directory of a deleted log; the next start will retry", "dir", path, "error", err)
 	}
 }

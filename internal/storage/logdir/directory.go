@@ -7,12 +7,12 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
@@ -25,51 +25,54 @@ type directory struct {
 
 	// Guarded by the Manager's mu.
 	lock io.Closer
-	err  error                                   // it is offline
-	logs map[storage.TopicPartition]*storage.Log // those of the Manager that are here, copies under way among them
-	// stale are partitions, by the name of a checkpoint, whose logs are gone, but which it may still speak of.
+	err  error                                   // set once the directory is offline
+	logs map[storage.TopicPartition]*storage.Log // current and future logs
+	// stale holds, by checkpoint file, the deleted partitions that the file may still list.
 	stale map[string]map[storage.TopicPartition]struct{}
 
-	toLoad atomic.Int32 // folders that were not looked at yet
+	toLoad atomic.Int32 // subdirectories that Load has yet to open
 
-	checkpoints sync.Mutex         // its files are written by one at a time
+	checkpoints sync.Mutex         // held while a checkpoint file is written
 	offsets     checkpoint.Offsets // scratch space; guarded by checkpoints
-	// loaded: all logs were loaded. Until then the checkpoints and the mark of a clean shutdown say what the last life left.
+	// loaded is set once all logs are open. Until then the checkpoints and the clean-shutdown
+	// marker must keep their old contents.
 	loaded atomic.Bool
 }
 
-// noteStale notes that a checkpoint may speak of a log that is gone. The Manager's mu is held.
-func (d *directory) noteStale(file string, tp storage.TopicPartition) {
+// markStale records that a checkpoint may still list a deleted log. The Manager's mu is held.
+func (d *directory) markStale(file string, tp storage.TopicPartition) {
 	if d.stale[file] == nil {
 		d.stale[file] = map[storage.TopicPartition]struct{}{}
 	}
 	d.stale[file][tp] = struct{}{}
 }
 
-// Directory is one log directory as others see it.
+// Directory describes a log directory, for DescribeLogDirs and metrics.
 type Directory struct {
 	Path          string
 	ID            uuid.UUID
-	Err           error // it is offline
+	Err           error // set if it is offline
 	Total, Usable int64 // bytes of its volume
 	Cordoned      bool
 	Logs          []DirectoryLog // sorted by topic and partition
-	ToLoad        int            // how many logs were not loaded yet since the start
-	Uncleanable   int            // how many logs cannot be compacted
+	ToLoad        int            // logs that Load has yet to open
+	Uncleanable   int            // logs whose compaction has failed
 }
 
 // DirectoryLog is a log in a directory.
 type DirectoryLog struct {
 	storage.TopicPartition
 	Size   int64
-	Future bool // it is to replace the log of the partition, which is in another directory
-	// Lag is how far its end is behind the high watermark, or, of one that is to replace another, behind the end of that; -1 if that is not known.
+	Future bool // the target of a move between directories
+	// Lag is the distance to the high watermark, or for a future log to the current log's end. It
+	// is -1 if unknown.
 	Lag int64
-	// Start and End are its first offset, and the one behind its last record.
+	// Start and End are the log start offset and the log end offset.
 	Start, End int64
 }
 
-// LockDirectory keeps other processes off a directory until the lock is closed. Errors: env.ErrLocked, in Kafka's words.
+// LockDirectory excludes other processes from a directory until the lock is closed. The error for a
+// locked directory wraps env.ErrLocked.
 func LockDirectory(fsys env.FS, path string) (io.Closer, error) {
 	lock, err := fsys.Lock(filepath.Join(path, layout.LockFile))
 	if errors.Is(err, env.ErrLocked) {
@@ -78,13 +81,13 @@ func LockDirectory(fsys env.FS, path string) (io.Closer, error) {
 	return lock, err
 }
 
-// lockedError is env.ErrLocked of a directory.
+// lockedError is env.ErrLocked with the directory's path.
 type lockedError struct{ path string }
 
 func (e lockedError) Unwrap() error { return env.ErrLocked }
 
 func (e lockedError) Error() string {
-	return fmt.Sprintf("Failed to acquire lock on file %s in %s. A Kafka instance in another process or thread is using this directory.", layout.LockFile, e.path)
+	return fmt.Sprintf("log directory %s is in use: another process holds its %s file", e.path, layout.LockFile)
 }
 
 // Directories describes all directories.
@@ -110,7 +113,10 @@ func (m *Manager) Directories() []Directory {
 }
 
 func (m *Manager) describe(l *storage.Log) DirectoryLog {
-	d := DirectoryLog{TopicPartition: l.TopicPartition(), Size: l.Size(), Future: m.Future(l.TopicPartition()) == l, Lag: -1, Start: l.StartOffset(), End: l.EndOffset()}
+	d := DirectoryLog{
+		TopicPartition: l.TopicPartition(), Size: l.Size(), Future: m.Future(l.TopicPartition()) == l,
+		Lag: -1, Start: l.StartOffset(), End: l.EndOffset(),
+	}
 	switch current := m.Log(l.TopicPartition()); {
 	case !d.Future:
 		d.Lag = max(l.HighWatermark()-l.EndOffset(), 0)
@@ -120,7 +126,7 @@ func (m *Manager) describe(l *storage.Log) DirectoryLog {
 	return d
 }
 
-// DirectoryIDs are the ids of the directories that are online, sorted as they were given.
+// DirectoryIDs returns the ids of the online directories, in the order of log.dirs.
 func (m *Manager) DirectoryIDs() []uuid.UUID {
 	var out []uuid.UUID
 	for _, d := range m.online() {
@@ -129,7 +135,7 @@ func (m *Manager) DirectoryIDs() []uuid.UUID {
 	return out
 }
 
-// CordonedIDs are the ids of the directories that are online and take no new logs.
+// CordonedIDs returns the ids of the online directories that take no new logs.
 func (m *Manager) CordonedIDs() []uuid.UUID {
 	var out []uuid.UUID
 	for _, d := range m.online() {
@@ -140,7 +146,7 @@ func (m *Manager) CordonedIDs() []uuid.UUID {
 	return out
 }
 
-// cordon has the directories with these paths, and no others, take no new logs. Logs that are there stay.
+// cordon sets which directories take no new logs. Their existing logs stay.
 func (m *Manager) cordon(paths []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -161,14 +167,14 @@ func (m *Manager) online() []*directory {
 	return slices.DeleteFunc(slices.Clone(m.dirs), func(d *directory) bool { return d.err != nil })
 }
 
-// failure is why a directory is offline; nil if it is not.
+// failure returns the error that took a directory offline, or nil.
 func (m *Manager) failure(d *directory) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return d.err
 }
 
-// logsIn are the logs of a directory, sorted.
+// logsIn returns the logs of a directory, sorted by partition.
 func (m *Manager) logsIn(d *directory) []*storage.Log {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -176,21 +182,23 @@ func (m *Manager) logsIn(d *directory) []*storage.Log {
 }
 
 func sortedLogs(logs map[storage.TopicPartition]*storage.Log) []*storage.Log {
-	return slices.SortedFunc(maps.Values(logs), func(a, b *storage.Log) int { return a.TopicPartition().Compare(b.TopicPartition()) })
+	return slices.SortedFunc(maps.Values(logs), func(a, b *storage.Log) int {
+		return a.TopicPartition().Compare(b.TopicPartition())
+	})
 }
 
-// failed is what a log calls when its disk fails, under its own lock.
-func (m *Manager) failed(d *directory) func(error) {
+// failureCallback returns the LogOptions.OnFailure of a directory's logs.
+func (m *Manager) failureCallback(d *directory) func(error) {
 	return func(err error) { m.fail(d, err) }
 }
 
-// fail takes a directory out of service soon. The caller may hold any lock.
+// fail takes a directory offline asynchronously, so the caller may hold any lock.
 func (m *Manager) fail(d *directory, err error) {
-	m.queue.Post("directory offline", func() { m.offline(d, err) })
+	m.queue.Post("directory offline", func() { m.takeOffline(d, err) })
 }
 
-// retreated is what a log calls that was cut below what the checkpoints say.
-func (m *Manager) retreated(d *directory) func() error {
+// checkpointCallback returns the LogOptions.OnCheckpointsStale of a directory's logs.
+func (m *Manager) checkpointCallback(d *directory) func() error {
 	return func() error {
 		err := m.writeRecoveryPoints(d)
 		if err == nil {
@@ -201,33 +209,31 @@ func (m *Manager) retreated(d *directory) func() error {
 		}
 		if err != nil {
 			m.fail(d, err)
-			err = fmt.Errorf("note where logs in %s begin: %w: %w", d.Path, kerr.KafkaStorageError, err)
+			err = fmt.Errorf("rewrite the checkpoints in %s: %w: %w", d.Path, kerr.KafkaStorageError, err)
 		}
 		return err
 	}
 }
 
-// offline takes a directory out of service, with all logs in it: what one of them was told about its disk is true for the others
-// (KIP-112). It stays so until the node is started again. No lock is held.
-func (m *Manager) offline(d *directory, err error) {
-	owned, copies, first := m.disown(d, err)
+// takeOffline takes a directory and all its logs out of service until the next restart, because one
+// log's disk error applies to the others too (KIP-112). No lock is held.
+func (m *Manager) takeOffline(d *directory, err error) {
+	currentLogs, futureLogs, first := m.markOffline(d, err)
 	if !first {
 		return
 	}
-	m.env.Logger().Error("Stopping serving logs in dir "+d.Path, "err", err)
-	// Who holds the lock of a log may wait for its disk for long. Nobody else has to wait for that.
+	logs, futures := partitionsOf(currentLogs), partitionsOf(futureLogs)
+	m.env.Logger().Error("Log directory failed and is offline; repair or replace the disk, then restart the node",
+		"dir", d.Path, "error", err, "count", len(logs), "partitions", logattr.List(logs), "futureLogs", len(futures))
+	// A log's lock may be held by a call that hangs on the failed disk, so the logs are closed in the background.
 	m.env.Go("close-failed-logs", func() {
-		for _, l := range slices.Concat(owned, copies) {
+		for _, l := range slices.Concat(currentLogs, futureLogs) {
 			l.Fail(err)
 		}
 	})
-	logs, futures := partitionsOf(owned), partitionsOf(copies)
-	m.env.Logger().Warn(fmt.Sprintf("Logs for partitions %s are offline and logs for future partitions %s are offline due to failure on log directory %s",
-		joined(logs), joined(futures), d.Path))
 	if m.o.OnOffline != nil {
 		m.o.OnOffline(d.ID, logs, futures, err)
 	}
-	m.env.Logger().Warn("Stopped serving logs in dir " + d.Path)
 }
 
 func partitionsOf(logs []*storage.Log) []storage.TopicPartition {
@@ -238,19 +244,11 @@ func partitionsOf(logs []*storage.Log) []storage.TopicPartition {
 	return out
 }
 
-func joined(partitions []storage.TopicPartition) string {
-	texts := make([]string, len(partitions))
-	for i, tp := range partitions {
-		texts[i] = tp.String()
-	}
-	return strings.Join(texts, ",")
-}
-
-// disown takes a directory and its logs out of the books; false if that was done before.
-func (m *Manager) disown(d *directory, err error) (logs, futures []*storage.Log, first bool) {
+// markOffline unregisters a directory's logs. first is false if it was already offline.
+func (m *Manager) markOffline(d *directory, err error) (logs, futures []*storage.Log, first bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if d.err != nil || m.ended {
+	if d.err != nil || m.stopped {
 		return nil, nil, false
 	}
 	d.err = err
@@ -259,7 +257,7 @@ func (m *Manager) disown(d *directory, err error) (logs, futures []*storage.Log,
 			delete(m.futures, l.TopicPartition())
 			futures = append(futures, l)
 			if current := m.logs[l.TopicPartition()]; current != nil {
-				current.log.ReleaseHold()
+				current.log.ResumeCleaning()
 			}
 		} else {
 			delete(m.logs, l.TopicPartition())

@@ -11,13 +11,15 @@ import (
 )
 
 const (
-	// FirstCheck is when logs are first looked after, so that a start has its disk for itself.
+	// FirstCheck delays the first periodic task, so that it does not compete with startup for the
+	// disk.
 	FirstCheck = 30 * time.Second
-	// epochDelay is how long leader-epoch-checkpoint may be behind: many partitions change together.
+	// epochDelay is how long leader-epoch-checkpoint may lag, which batches the partitions of one
+	// leader change.
 	epochDelay = time.Second
 )
 
-// startHousekeeping begins what is done from time to time: for all logs together, so that a log which nobody uses costs nothing.
+// startHousekeeping starts the periodic tasks. Each covers all logs, so an idle log costs no timer.
 func (m *Manager) startHousekeeping() {
 	m.every("kafka-log-retention", m.o.RetentionCheck, m.deleteOldSegments)
 	m.every("kafka-log-flusher", m.o.FlushCheck, m.flushDue)
@@ -34,6 +36,7 @@ func (m *Manager) every(name string, interval time.Duration, fn func()) {
 	var again func()
 	again = func() {
 		fn()
+		m.events.flush()
 		m.queue.After(interval, name, again)
 	}
 	first := min(FirstCheck, interval)
@@ -43,20 +46,21 @@ func (m *Manager) every(name string, interval time.Duration, fn func()) {
 	m.queue.After(first, name, again)
 }
 
-// all are the logs, sorted.
+// all returns the sorted logs, or none once the Manager has stopped.
 func (m *Manager) all() []*entry {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.ended {
+	if m.stopped {
 		return nil
 	}
 	return m.sortedLocked()
 }
 
-func (m *Manager) IsEnded() bool {
+// Stopped reports whether Shutdown or Abandon has been called.
+func (m *Manager) Stopped() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.ended
+	return m.stopped
 }
 
 func (m *Manager) deleteOldSegments() {
@@ -70,7 +74,8 @@ func (m *Manager) deleteOldSegments() {
 	}
 }
 
-// OnRetention has fn called, without locks, whenever retention has moved the start of a log.
+// OnRetention registers fn, which is called without locks whenever retention has raised a log's
+// start offset.
 func (m *Manager) OnRetention(fn func(storage.TopicPartition)) { m.onRetention.Store(&fn) }
 
 func (m *Manager) expireProducers() {
@@ -80,7 +85,7 @@ func (m *Manager) expireProducers() {
 	}
 }
 
-// flushDue flushes the logs whose flush.ms is over.
+// flushDue flushes the logs whose flush.ms has passed.
 func (m *Manager) flushDue() {
 	now := m.env.Now().UnixMilli()
 	for _, e := range m.all() {
@@ -90,8 +95,9 @@ func (m *Manager) flushDue() {
 	}
 }
 
-// noteDirty has the leader epochs of a log written soon, together with those of others. It is called under the log's lock.
-func (m *Manager) noteDirty(l *storage.Log) {
+// markDirty schedules the write of a log's leader epochs, batched with those of other logs. It is
+// called under the log's lock.
+func (m *Manager) markDirty(l *storage.Log) {
 	m.queue.Post("leader epochs changed", func() {
 		m.mu.Lock()
 		first := len(m.dirty) == 0
@@ -103,29 +109,30 @@ func (m *Manager) noteDirty(l *storage.Log) {
 	})
 }
 
-// flushEpochs writes them beside the queue: after a start there is a file for each log, and others do not wait for all of them.
+// flushEpochs writes the dirty leader epochs in a background job. After a start every log is dirty,
+// which would stall the queue.
 func (m *Manager) flushEpochs() {
 	m.env.Go("write-leader-epochs", func() {
-		m.writing.Lock()
-		defer m.writing.Unlock()
+		m.epochWrites.Lock()
+		defer m.epochWrites.Unlock()
 		entries := m.all()
 		m.mu.Lock()
 		dirty := m.dirty
 		m.dirty = map[*storage.Log]struct{}{}
 		m.mu.Unlock()
 		for _, e := range entries {
-			if _, ok := dirty[e.log]; ok && !m.IsEnded() {
+			if _, ok := dirty[e.log]; ok && !m.Stopped() {
 				_ = e.log.FlushEpochs() // an error has taken the directory offline
 			}
 		}
 	})
 }
 
-// onDirectories runs a job for each directory that is online.
+// onDirectories returns a task that runs fn for each online directory.
 func (m *Manager) onDirectories(fn func(*directory) error) func() {
 	return func() {
 		for _, d := range m.online() {
-			if m.IsEnded() {
+			if m.Stopped() {
 				return
 			}
 			if err := fn(d); err != nil {
@@ -135,9 +142,10 @@ func (m *Manager) onDirectories(fn func(*directory) error) func() {
 	}
 }
 
-// CheckpointHighWatermarks writes the high watermarks of all logs into the directories' checkpoints. A directory that cannot be written to
-// goes offline.
+// CheckpointHighWatermarks writes the high watermarks of all logs to the checkpoint files. A directory
+// whose file cannot be written goes offline.
 func (m *Manager) CheckpointHighWatermarks() error {
+	m.LogSummaries()
 	var errs []error
 	for _, d := range m.online() {
 		if err := m.writeHighWatermarks(d); err != nil {
@@ -149,32 +157,39 @@ func (m *Manager) CheckpointHighWatermarks() error {
 }
 
 func (m *Manager) writeHighWatermarks(d *directory) error {
-	return m.writeOffsets(d, layout.HighWatermarkCheckpoint, func(l *storage.Log) (int64, bool) { return l.HighWatermark(), true })
+	return m.writeOffsets(d, layout.HighWatermarkCheckpoint, func(l *storage.Log) (int64, bool) {
+		return l.HighWatermark(), true
+	})
 }
 
 func (m *Manager) writeRecoveryPoints(d *directory) error {
-	return m.writeOffsets(d, layout.RecoveryPointCheckpoint, func(l *storage.Log) (int64, bool) { return l.NoteRecoveryPoint(), true })
+	return m.writeOffsets(d, layout.RecoveryPointCheckpoint, func(l *storage.Log) (int64, bool) {
+		return l.CheckpointRecoveryPoint(), true
+	})
 }
 
-// writeLogStarts notes starts that cannot be seen from the segments.
+// writeLogStarts checkpoints the log start offsets that the segments do not imply.
 func (m *Manager) writeLogStarts(d *directory) error {
 	return m.writeOffsets(d, layout.LogStartCheckpoint, (*storage.Log).StartCheckpoint)
 }
 
-// offsetFiles are the checkpoints of a directory.
+// offsetFiles lists the checkpoint files of a directory.
 var offsetFiles = []struct {
 	name  string
 	write func(*Manager, *directory) error
 }{
-	{layout.RecoveryPointCheckpoint, (*Manager).writeRecoveryPoints}, {layout.LogStartCheckpoint, (*Manager).writeLogStarts},
-	{layout.HighWatermarkCheckpoint, (*Manager).writeHighWatermarks}, {layout.CleanerCheckpoint, (*Manager).writeCleanerPoints},
+	{layout.RecoveryPointCheckpoint, (*Manager).writeRecoveryPoints},
+	{layout.LogStartCheckpoint, (*Manager).writeLogStarts},
+	{layout.HighWatermarkCheckpoint, (*Manager).writeHighWatermarks},
+	{layout.CleanerCheckpoint, (*Manager).writeCleanerPoints},
 }
 
-// forgetPast makes sure before a log is made that no checkpoint speaks of one that had its name: after a crash the new log would seem to
-// begin, to be committed, durable or clean where that one was.
-func (m *Manager) forgetPast(d *directory, tp storage.TopicPartition) error {
+// purgeCheckpoints rewrites the checkpoints that still list a deleted log of the same partition.
+// After a crash, the new log would otherwise inherit its start offset, high watermark, recovery
+// point and cleaned offset.
+func (m *Manager) purgeCheckpoints(d *directory, tp storage.TopicPartition) error {
 	for _, f := range offsetFiles {
-		if !m.speaksOf(d, f.name, tp) {
+		if !m.hasStaleEntry(d, f.name, tp) {
 			continue
 		}
 		if err := f.write(m, d); err != nil {
@@ -184,8 +199,9 @@ func (m *Manager) forgetPast(d *directory, tp storage.TopicPartition) error {
 	return nil
 }
 
-// speaksOf says whether a checkpoint may have an offset of a log that is gone. It waits for whoever is writing the file.
-func (m *Manager) speaksOf(d *directory, name string, tp storage.TopicPartition) bool {
+// hasStaleEntry reports whether a checkpoint may still list a deleted log. It waits for a write of
+// the file in progress.
+func (m *Manager) hasStaleEntry(d *directory, name string, tp storage.TopicPartition) bool {
 	d.checkpoints.Lock()
 	defer d.checkpoints.Unlock()
 	m.mu.Lock()
@@ -194,13 +210,13 @@ func (m *Manager) speaksOf(d *directory, name string, tp storage.TopicPartition)
 	return stale
 }
 
-// writeOffsets writes a checkpoint. It says nothing more of logs that are not there any more.
+// writeOffsets rewrites a checkpoint file from the directory's current logs.
 func (m *Manager) writeOffsets(d *directory, name string, offset func(*storage.Log) (int64, bool)) error {
 	d.checkpoints.Lock()
 	defer d.checkpoints.Unlock()
 	m.mu.Lock()
 	entries := m.sortedLocked()
-	delete(d.stale, name) // one whose file cannot be written is of no use any more
+	delete(d.stale, name) // if the write fails, the directory goes offline anyway
 	m.mu.Unlock()
 	d.offsets.Reset()
 	for _, e := range entries {
@@ -211,7 +227,7 @@ func (m *Manager) writeOffsets(d *directory, name string, offset func(*storage.L
 			d.offsets.Add(e.log.TopicPartition(), o)
 		}
 	}
-	if err := m.failure(d); err != nil { // the logs are gone, but not for good
+	if err := m.failure(d); err != nil { // its logs are unregistered, but their entries must survive
 		return fmt.Errorf("write %s: the directory is offline: %w", filepath.Join(d.Path, name), err)
 	}
 	return d.offsets.Write(m.fsys, filepath.Join(d.Path, name))

@@ -1,10 +1,8 @@
 package logdir
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"path/filepath"
 	"strings"
@@ -17,8 +15,8 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// Load opens the logs in all directories, as a job of its own, and calls done: with nil if at least one directory can be used. From
-// then on the directories are looked after.
+// Load opens the logs of all directories in a background job, starts the periodic tasks, and calls
+// done. The error is nil if at least one directory is usable.
 func (m *Manager) Load(done func(error)) {
 	m.env.Go("load-logs", func() {
 		if err := m.load(); err != nil {
@@ -30,7 +28,7 @@ func (m *Manager) Load(done func(error)) {
 	})
 }
 
-// load loads all directories at the same time, and of each of them as many logs as the settings say.
+// load loads all directories in parallel, each with num.recovery.threads.per.data.dir jobs.
 func (m *Manager) load() error {
 	m.loading.Lock()
 	defer m.loading.Unlock()
@@ -39,7 +37,6 @@ func (m *Manager) load() error {
 	for i, d := range m.dirs {
 		paths[i] = d.Path
 	}
-	m.env.Logger().Info("Loading logs from log dirs [" + strings.Join(paths, ", ") + "]")
 	loads := make([]directoryLoad, len(m.dirs))
 	m.env.Each("load-directory", len(m.dirs), len(m.dirs), func(i int) {
 		ld := &loads[i]
@@ -47,9 +44,9 @@ func (m *Manager) load() error {
 		if m.failure(ld.d) != nil {
 			return
 		}
-		if ld.err = ld.run(); ld.err != nil && !errors.Is(ld.err, errEnded) {
-			m.env.Logger().Error("Error while loading log dir "+ld.d.Path, "err", ld.err)
-			m.offline(ld.d, ld.err)
+		ld.err = ld.run()
+		if ld.err != nil && !errors.Is(ld.err, errStopped) {
+			m.takeOffline(ld.d, ld.err)
 		}
 	})
 	var errs []error
@@ -57,52 +54,52 @@ func (m *Manager) load() error {
 	loaded := 0
 	for i := range loads {
 		ld := &loads[i]
-		if errors.Is(ld.err, errDuplicate) || errors.Is(ld.err, errEnded) {
+		if errors.Is(ld.err, errDuplicate) || errors.Is(ld.err, errStopped) {
 			return ld.err
 		}
-		if !ld.clean && len(ld.folders) > 0 {
+		if !ld.clean && len(ld.subdirs) > 0 {
 			unclean = append(unclean, ld.d.Path)
 		}
 		errs = append(errs, ld.err)
 		loaded += int(ld.loaded.Load())
 	}
 	if len(m.online()) == 0 {
-		return errors.Join(append([]error{errors.New("no log directory can be used")}, errs...)...)
+		return errors.Join(append([]error{errors.New("no directory in log.dirs could be loaded")}, errs...)...)
 	}
-	suffix := ""
-	if len(unclean) > 0 {
-		suffix = " (unclean log dirs = [" + strings.Join(unclean, ", ") + "])"
-	}
-	m.env.Logger().Info(fmt.Sprintf("Loaded %d logs in %dms%s", loaded, (m.env.Monotonic() - begin).Milliseconds(), suffix))
+	m.env.Logger().Info("Loaded logs", "count", loaded, "dirs", paths, "recoveredDirs", len(unclean),
+		"elapsed", (m.env.Monotonic() - begin).Round(time.Millisecond))
 	return nil
 }
 
-// errEnded says that the node was told to end while it loaded logs.
-var errEnded = errors.New("shut down before all logs were loaded")
+// errStopped reports a shutdown during loading.
+var errStopped = errors.New("shut down before all logs were loaded")
 
-// directoryLoad is a directory whose logs are being opened.
+// directoryLoad is the state of loading one directory.
 type directoryLoad struct {
 	m       *Manager
 	d       *directory
 	clean   bool
 	offsets checkpointed
-	folders []string
+	subdirs []string
 	loaded  atomic.Int32 // logs
-	looked  atomic.Int32 // folders
+	visited atomic.Int32 // subdirectories, with or without a log
+	strays  atomic.Int32
 
-	mu        sync.Mutex
-	err       error          // the first; who finds it set begins nothing more
-	unsettled []*storage.Log // recovered, and not flushed since
+	mu           sync.Mutex
+	err          error          // the first error; no further log is opened after it
+	unflushed    []*storage.Log // recovered logs that still need a flush
+	lastProgress time.Duration  // when progress was last logged
 }
 
-// checkpointed are the offsets of a directory's checkpoints.
+// checkpointed holds the offsets from a directory's checkpoint files.
 type checkpointed struct {
 	recovery, start, high, cleaned map[storage.TopicPartition]int64
 }
 
 func (c *checkpointed) byFile() map[string]*map[storage.TopicPartition]int64 {
 	return map[string]*map[storage.TopicPartition]int64{
-		layout.RecoveryPointCheckpoint: &c.recovery, layout.LogStartCheckpoint: &c.start, layout.HighWatermarkCheckpoint: &c.high, layout.CleanerCheckpoint: &c.cleaned,
+		layout.RecoveryPointCheckpoint: &c.recovery, layout.LogStartCheckpoint: &c.start,
+		layout.HighWatermarkCheckpoint: &c.high, layout.CleanerCheckpoint: &c.cleaned,
 	}
 }
 
@@ -121,31 +118,31 @@ func (ld *directoryLoad) run() error {
 	}
 	for _, e := range entries {
 		if e.IsDir() && e.Name() != layout.MetadataDir {
-			ld.folders = append(ld.folders, e.Name())
+			ld.subdirs = append(ld.subdirs, e.Name())
 		}
 	}
-	switch {
-	case len(ld.folders) == 0:
-		m.env.Logger().Info("No logs found to be loaded in " + d.Path)
-	case ld.clean:
-		m.env.Logger().Info(fmt.Sprintf("Skipping recovery of %d logs from %s since clean shutdown file was found", len(ld.folders), d.Path))
-	default:
-		m.env.Logger().Info(fmt.Sprintf("Recovering %d logs from %s since no clean shutdown file was found", len(ld.folders), d.Path))
+	if len(ld.subdirs) > 0 && !ld.clean {
+		m.env.Logger().Info("Recovering logs after an unclean shutdown", "dir", d.Path, "count", len(ld.subdirs))
 	}
-	d.toLoad.Store(int32(len(ld.folders)))
-	m.env.Each("load-log", max(1, m.tuned.Load().recoveryThreads), len(ld.folders), func(i int) {
-		if ld.failure() == nil && !m.IsEnded() {
-			ld.open(ld.folders[i])
+	ld.lastProgress = m.env.Monotonic()
+	d.toLoad.Store(int32(len(ld.subdirs)))
+	m.env.Each("load-log", max(1, m.dynamic.Load().recoveryThreads), len(ld.subdirs), func(i int) {
+		if ld.failure() == nil && !m.Stopped() {
+			ld.open(ld.subdirs[i])
 			d.toLoad.Add(-1)
 		}
 	})
 	if err := ld.failure(); err != nil {
 		return err
 	}
-	if m.IsEnded() {
-		return errEnded
+	if m.Stopped() {
+		return errStopped
 	}
-	ld.noteStale()
+	if n := ld.strays.Load(); n > 0 {
+		m.env.Logger().Warn("Log directory holds stray logs; remove the *-stray subdirectories to free their space",
+			"dir", d.Path, "count", n)
+	}
+	ld.markStale()
 	if err := ld.checkLostRecords(); err != nil {
 		return err
 	}
@@ -156,19 +153,19 @@ func (ld *directoryLoad) run() error {
 		return err
 	}
 	d.loaded.Store(true)
-	m.settleLater(ld.unsettled)
+	m.flushRecoveredLater(ld.unflushed)
 	return nil
 }
 
-// noteStale takes note of logs that the checkpoints speak of and that are not there: the last life ended before they were written again.
-func (ld *directoryLoad) noteStale() {
+// markStale records the checkpoint entries whose logs were deleted before the last shutdown.
+func (ld *directoryLoad) markStale() {
 	m, d := ld.m, ld.d
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, offsets := range ld.offsets.byFile() {
 		for tp := range *offsets {
 			if d.logs[tp] == nil {
-				d.noteStale(name, tp)
+				d.markStale(name, tp)
 			}
 		}
 	}
@@ -180,43 +177,44 @@ func (ld *directoryLoad) failure() error {
 	return ld.err
 }
 
-// open opens the log in a folder and says how far the whole has come.
+// progressInterval is how often a slow load reports its progress.
+const progressInterval = 10 * time.Second
+
+// open opens the log in one subdirectory.
 func (ld *directoryLoad) open(name string) {
 	log := ld.m.env.Logger()
-	begin := ld.m.env.Monotonic()
-	l, err := ld.openFolder(name)
-	progress := fmt.Sprintf("in %dms (%d/%d completed in %s)", (ld.m.env.Monotonic() - begin).Milliseconds(), ld.looked.Add(1), len(ld.folders), ld.d.Path)
-	level := slog.LevelInfo
-	if ld.clean {
-		level = slog.LevelDebug // it took no time
-	}
-	switch {
-	case err != nil:
-		log.Info("Error while loading logs in "+filepath.Join(ld.d.Path, name)+" "+progress, "err", err)
-		ld.mu.Lock()
-		defer ld.mu.Unlock()
-		if ld.err == nil {
-			ld.err = err
-		}
-	case l != nil:
+	l, err := ld.openSubdir(name)
+	done, now := ld.visited.Add(1), ld.m.env.Monotonic()
+	if err == nil && l != nil {
 		ld.loaded.Add(1)
-		log.Log(context.Background(), level, fmt.Sprintf("Completed load of log %s with %d segments, local-log-start-offset %d and log-end-offset %d %s",
-			l.TopicPartition(), len(l.Segments()), l.StartOffset(), l.EndOffset(), progress))
+		log.Debug("Loaded log", "partition", l.TopicPartition(), "dir", ld.d.Path, "segments", len(l.Segments()),
+			"logStartOffset", l.StartOffset(), "logEndOffset", l.EndOffset())
+	}
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	if ld.err == nil {
+		ld.err = err
+	}
+	if now-ld.lastProgress >= progressInterval {
+		ld.lastProgress = now
+		log.Info("Still loading logs", "dir", ld.d.Path, "done", done, "count", len(ld.subdirs))
 	}
 }
 
-// readCheckpoints reads what is known of the logs. A recovery or start point that cannot be read is as if it had not been written.
+// readCheckpoints reads a directory's checkpoint files. An unreadable file or a negative offset
+// counts as missing.
 func (m *Manager) readCheckpoints(d *directory) (checkpointed, error) {
 	var out checkpointed
 	for name, into := range out.byFile() {
 		offsets, err := checkpoint.ReadOffsets(m.fsys, filepath.Join(d.Path, name))
 		if err != nil {
-			m.env.Logger().Warn("Error reading a checkpoint; its offsets count as 0", "err", err)
+			m.env.Logger().Warn("Ignoring an unreadable checkpoint; its offsets count as 0", "error", err)
 			offsets = nil
 		}
 		maps.DeleteFunc(offsets, func(tp storage.TopicPartition, offset int64) bool {
 			if offset < 0 {
-				m.env.Logger().Warn("An offset in a checkpoint cannot be, and counts as 0", "file", filepath.Join(d.Path, name), "partition", tp, "offset", offset)
+				m.env.Logger().Warn("Ignoring a negative offset in a checkpoint",
+					"file", filepath.Join(d.Path, name), "partition", tp, "offset", offset)
 			}
 			return offset < 0
 		})
@@ -225,20 +223,22 @@ func (m *Manager) readCheckpoints(d *directory) (checkpointed, error) {
 	return out, nil
 }
 
-// openFolder opens the log in a folder, or does away with a folder that is on its way out; nil if there is no log in it.
-func (ld *directoryLoad) openFolder(name string) (*storage.Log, error) {
+// openSubdir opens the log in a subdirectory, or schedules the removal of a deleted one. It returns
+// nil if there is no log to open.
+func (ld *directoryLoad) openSubdir(name string) (*storage.Log, error) {
 	m, path := ld.m, filepath.Join(ld.d.Path, name)
 	switch {
 	case strings.HasSuffix(name, layout.DeleteDirSuffix):
-		m.env.AfterFunc(m.tuned.Load().deleteDelay, func() { m.removeFolder(path) })
+		m.env.AfterFunc(m.dynamic.Load().deleteDelay, func() { m.removeSubdir(path) })
 		return nil, nil
 	case strings.HasSuffix(name, layout.StrayDirSuffix):
-		m.env.Logger().Warn("Ignoring stray partition folder " + path)
+		m.env.Logger().Debug("Skipping stray log", "dir", path)
+		ld.strays.Add(1)
 		return nil, nil
 	}
 	tp, future, ok := layout.ParseLogDir(name)
 	if !ok {
-		return nil, nil // not a partition; Kafka leaves such folders alone, too
+		return nil, nil // not a partition; Kafka ignores such directories too
 	}
 	topicID, err := checkpoint.ReadPartitionMetadata(m.fsys, path)
 	if err != nil {
@@ -247,8 +247,9 @@ func (ld *directoryLoad) openFolder(name string) (*storage.Log, error) {
 	start, startKnown := ld.offsets.start[tp]
 	cleaned, compacted := ld.offsets.cleaned[tp]
 	l, err := m.openLog(ld.d, storage.LogOptions{
-		Compacted: compacted, Dir: path, TopicPartition: tp, TopicID: topicID, Config: m.logConfig(m.o.Settings(tp.Topic)).AsProvisional(),
-		Clean: ld.clean, RecoveryPoint: ld.offsets.recovery[tp], StartOffset: start, StartKnown: startKnown,
+		Compacted: compacted, Dir: path, TopicPartition: tp, TopicID: topicID,
+		Config: m.logConfig(m.o.Settings(tp.Topic)).AsProvisional(),
+		Clean:  ld.clean, RecoveryPoint: ld.offsets.recovery[tp], StartOffset: start, StartKnown: startKnown,
 	})
 	if err != nil {
 		return nil, err
@@ -259,13 +260,13 @@ func (ld *directoryLoad) openFolder(name string) (*storage.Log, error) {
 	}
 	switch {
 	case ld.clean:
-	case l.NeedsSettling():
-		if err := l.Settle(); err != nil {
+	case l.NeedsFlushAfterRecovery():
+		if err := l.FlushRecovered(); err != nil {
 			return nil, errors.Join(err, l.CloseFiles())
 		}
 	default:
 		ld.mu.Lock()
-		ld.unsettled = append(ld.unsettled, l)
+		ld.unflushed = append(ld.unflushed, l)
 		ld.mu.Unlock()
 	}
 	if future {
@@ -274,11 +275,13 @@ func (ld *directoryLoad) openFolder(name string) (*storage.Log, error) {
 	return l, m.add(l, ld.d, false)
 }
 
-// settlePause is how long nothing is settled after a log was, as a multiple of what that took: others need the disk.
-const settlePause = 4
+// flushPauseFactor is the pause after flushing a recovered log, as a multiple of the flush's
+// duration. It leaves the disk to clients.
+const flushPauseFactor = 4
 
-// settleLater does that for many logs, one after the other, when the start is over: a stop in order has less to do then.
-func (m *Manager) settleLater(logs []*storage.Log) {
+// flushRecoveredLater flushes recovered logs one by one in the background, so that a clean shutdown
+// has less to do.
+func (m *Manager) flushRecoveredLater(logs []*storage.Log) {
 	var after func(pause time.Duration)
 	after = func(pause time.Duration) {
 		if len(logs) == 0 {
@@ -286,13 +289,13 @@ func (m *Manager) settleLater(logs []*storage.Log) {
 		}
 		m.queue.After(pause, "settle a recovered log", func() {
 			m.env.Go("settle-recovered-log", func() {
-				if m.IsEnded() {
+				if m.Stopped() {
 					return
 				}
 				begin := m.env.Monotonic()
-				_ = logs[0].Settle() // an error has taken the directory offline
+				_ = logs[0].FlushRecovered() // an error has taken the directory offline
 				logs = logs[1:]
-				after(settlePause * (m.env.Monotonic() - begin))
+				after(flushPauseFactor * (m.env.Monotonic() - begin))
 			})
 		})
 	}

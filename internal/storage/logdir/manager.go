@@ -21,40 +21,40 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// ManagerOptions are the log directories of a node and how often what is done about them.
+// ManagerOptions holds a node's log directories and the intervals of their periodic tasks.
 type ManagerOptions struct {
 	Directories []DirectoryOptions
-	// Settings are the effective settings of a topic as far as they are known when logs are loaded: the node's.
+	// Settings returns a topic's settings at load time, when only the node's defaults are known.
 	Settings func(topic string) config.Topic
 
 	ProducerExpiry        time.Duration  // producer.id.expiration.ms
 	ProducerCheck         time.Duration  // producer.id.expiration.check.interval.ms
-	InitialDelay          *time.Duration // log.initial.task.delay.ms, if it is given
+	InitialDelay          *time.Duration // log.initial.task.delay.ms, or nil if it is not set
 	RetentionCheck        time.Duration  // log.retention.check.interval.ms
 	FlushCheck            time.Duration  // log.flush.scheduler.interval.ms
 	RecoveryPointInterval time.Duration  // log.flush.offset.checkpoint.interval.ms
 	LogStartInterval      time.Duration  // log.flush.start.offset.checkpoint.interval.ms
 	DeleteDelay           time.Duration  // log.segment.delete.delay.ms, of whole logs
 	Cleaner               cleaner.Options
-	RecoveryThreads       int // num.recovery.threads.per.data.dir: for loading and closing
-	OpenFiles             int // how many files the logs keep open; 0: as many as seem good
+	RecoveryThreads       int // num.recovery.threads.per.data.dir, for loading and closing
+	OpenFiles             int // the limit on the logs' open files; 0 for the default
 	// Producers, which may be nil, bounds the producer state of all logs.
 	Producers *producer.Ledger
 
-	// OnOffline is told of a directory that failed, and whose logs went with it, sorted: the partitions' own, and copies on their way into
-	// the directory. Any goroutine.
+	// OnOffline is called, on any goroutine, with a failed directory and the sorted partitions
+	// whose logs and future logs it held.
 	OnOffline func(directory uuid.UUID, logs, futures []storage.TopicPartition, err error)
 }
 
-// DirectoryOptions name a log directory.
+// DirectoryOptions describes one log directory.
 type DirectoryOptions struct {
 	Path     string
 	ID       uuid.UUID
-	Err      error // it cannot be used
+	Err      error // set if it is offline from the start
 	Cordoned bool  // it takes no new logs
 }
 
-// ManagerOptionsFrom takes the intervals from a node's settings.
+// ManagerOptionsFrom reads the options from a node's settings.
 func ManagerOptionsFrom(n *config.Node) ManagerOptions {
 	ms := func(key string) time.Duration {
 		v := n.Long(key)
@@ -68,18 +68,23 @@ func ManagerOptionsFrom(n *config.Node) ManagerOptions {
 		initialDelay = new(ms("log.initial.task.delay.ms"))
 	}
 	return ManagerOptions{
-		InitialDelay:   initialDelay,
-		ProducerExpiry: ms("producer.id.expiration.ms"), ProducerCheck: ms("producer.id.expiration.check.interval.ms"),
-		RetentionCheck: ms("log.retention.check.interval.ms"), FlushCheck: ms("log.flush.scheduler.interval.ms"),
-		RecoveryPointInterval: ms("log.flush.offset.checkpoint.interval.ms"), LogStartInterval: ms("log.flush.start.offset.checkpoint.interval.ms"),
-		DeleteDelay: ms("log.segment.delete.delay.ms"), RecoveryThreads: n.Int("num.recovery.threads.per.data.dir"),
-		Cleaner: cleaner.OptionsFrom(n),
+		InitialDelay:          initialDelay,
+		ProducerExpiry:        ms("producer.id.expiration.ms"),
+		ProducerCheck:         ms("producer.id.expiration.check.interval.ms"),
+		RetentionCheck:        ms("log.retention.check.interval.ms"),
+		FlushCheck:            ms("log.flush.scheduler.interval.ms"),
+		RecoveryPointInterval: ms("log.flush.offset.checkpoint.interval.ms"),
+		LogStartInterval:      ms("log.flush.start.offset.checkpoint.interval.ms"),
+		DeleteDelay:           ms("log.segment.delete.delay.ms"),
+		RecoveryThreads:       n.Int("num.recovery.threads.per.data.dir"),
+		Cleaner:               cleaner.OptionsFrom(n),
 	}
 }
 
-// Manager keeps the log directories of a node and the logs in them. Its methods may be called from any goroutine.
+// Manager is Kafka's LogManager: it owns a node's log directories and their logs. It is safe for
+// concurrent use.
 type Manager struct {
-	// FlushTimes counts how long the fsyncs of a log take.
+	// FlushTimes records the duration of the logs' fsyncs.
 	FlushTimes latency.Histogram
 	// ReadErrors counts the reads that have failed with an I/O error.
 	ReadErrors atomic.Int64
@@ -93,50 +98,57 @@ type Manager struct {
 	queue       env.Queue
 
 	cleaner *cleaner.Cleaner
-	// tuned are the options that may change while the node runs.
-	tuned atomic.Pointer[tuning]
+	// dynamic holds the options that can change at run time.
+	dynamic atomic.Pointer[dynamicOptions]
 
-	dirs []*directory
-	// lostRecords: see LostRecords.
+	dirs   []*directory
+	events eventLog
+	// lostRecords is the result of LostRecords.
 	lostRecords atomic.Bool
 
-	// loading is held while logs are loaded; before all others.
+	// loading is held while logs are loaded. It is taken before all other locks.
 	loading sync.Mutex
-	// changes is held by who makes or removes a log, files included; before mu.
+	// changes is held while a log and its files are created or removed. It is taken before mu.
 	changes sync.Mutex
-	// writing is held by who writes leader epochs; before mu.
-	writing sync.Mutex
-	// mu is never held while something is read or written.
+	// epochWrites is held while leader epoch checkpoints are written. It is taken before mu.
+	epochWrites sync.Mutex
+	// mu guards the fields below, and is never held during I/O.
 	mu        sync.Mutex
 	logs      map[storage.TopicPartition]*entry
-	futures   map[storage.TopicPartition]*entry // each to replace the log of its partition, which is in another directory
-	preferred map[storage.TopicPartition]string // the directory in which a log is to be made
-	dirty     map[*storage.Log]struct{}         // leader epochs to be written
+	futures   map[storage.TopicPartition]*entry // the targets of moves between directories
+	preferred map[storage.TopicPartition]string // the directory in which to create a log; see Prefer
+	dirty     map[*storage.Log]struct{}         // logs whose leader epochs need writing
 	sorted    []*entry                          // the result of sortedLocked; nil after a change
-	ended     bool
-	// rivals are logs whose names others have, see rivals.go.
-	rivals []*entry
+	stopped   bool
+	// duplicates holds second logs of a partition until the metadata decides; see duplicates.go.
+	duplicates []*entry
 }
 
-// entry is a log and where it is.
+// entry is a log and its directory.
 type entry struct {
 	log    *storage.Log
 	dir    *directory
 	future bool
 }
 
-// OpenManager locks the directories. Logs are there after Load. Errors: a directory that another process uses, or none that can be
-// used.
+// OpenManager locks the directories; Load then opens their logs. It fails if another process holds
+// a directory, or if none is usable.
 func OpenManager(e env.Env, o ManagerOptions) (*Manager, error) {
-	m := &Manager{env: e, fsys: e.FS(), files: filecache.New(e.FS(), o.OpenFiles), o: o, dirty: map[*storage.Log]struct{}{},
-		logs: map[storage.TopicPartition]*entry{}, futures: map[storage.TopicPartition]*entry{}, preferred: map[storage.TopicPartition]string{}}
-	m.tune(o)
+	m := &Manager{
+		env: e, fsys: e.FS(), files: filecache.New(e.FS(), o.OpenFiles), o: o, events: eventLog{env: e},
+		logs: map[storage.TopicPartition]*entry{}, futures: map[storage.TopicPartition]*entry{},
+		preferred: map[storage.TopicPartition]string{}, dirty: map[*storage.Log]struct{}{},
+	}
+	m.setDynamic(o)
 	usable := 0
 	for _, d := range o.Directories {
-		dir := &directory{DirectoryOptions: d, logs: map[storage.TopicPartition]*storage.Log{}, stale: map[string]map[storage.TopicPartition]struct{}{}}
+		dir := &directory{
+			DirectoryOptions: d, err: d.Err,
+			logs: map[storage.TopicPartition]*storage.Log{}, stale: map[string]map[storage.TopicPartition]struct{}{},
+		}
 		m.dirs = append(m.dirs, dir)
-		if dir.err = d.Err; d.Err != nil {
-			m.env.Logger().Error("A log directory is offline", "dir", d.Path, "err", d.Err)
+		if d.Err != nil {
+			m.env.Logger().Error("Log directory is offline; repair it and restart the node", "dir", d.Path, "error", d.Err)
 			continue
 		}
 		lock, err := LockDirectory(m.fsys, d.Path)
@@ -145,7 +157,7 @@ func OpenManager(e env.Env, o ManagerOptions) (*Manager, error) {
 			m.unlock()
 			return nil, err
 		case err != nil:
-			m.env.Logger().Error("A log directory is offline", "dir", d.Path, "err", err)
+			m.env.Logger().Error("Log directory is offline; repair it and restart the node", "dir", d.Path, "error", err)
 			dir.err = err
 		default:
 			dir.lock = lock
@@ -153,7 +165,7 @@ func OpenManager(e env.Env, o ManagerOptions) (*Manager, error) {
 		}
 	}
 	if usable == 0 {
-		err := errors.New("Shutdown broker because none of the specified log dirs from log.dirs can be created or validated") //nolint:staticcheck // Kafka's words
+		err := errors.New("no directory in log.dirs is usable")
 		for _, d := range m.dirs {
 			err = fmt.Errorf("%w: %w", err, d.err)
 		}
@@ -164,7 +176,7 @@ func OpenManager(e env.Env, o ManagerOptions) (*Manager, error) {
 	return m, nil
 }
 
-// unlock gives the directories to others.
+// unlock releases the directories' lock files.
 func (m *Manager) unlock() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -176,27 +188,28 @@ func (m *Manager) unlock() {
 	}
 }
 
-// Abandon gives the directories up as they are: logs are not closed in order, and will be recovered.
+// Abandon releases the directories without a clean shutdown, so the next start recovers their logs.
 func (m *Manager) Abandon() {
-	m.end()
-	for _, e := range append(m.settled(), m.rivals...) {
+	m.stop()
+	m.events.flush()
+	for _, e := range append(m.awaitLoading(), m.duplicates...) {
 		_ = e.log.CloseFiles()
 	}
 	m.unlock()
 	m.queue.Close(nil)
 }
 
-// end lets nothing begin any more.
-func (m *Manager) end() {
+// stop prevents new logs and new periodic work.
+func (m *Manager) stop() {
 	m.changes.Lock()
 	defer m.changes.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.ended = true
+	m.stopped = true
 }
 
-// settled waits, after the end, for logs that are just being loaded, and gives all, sorted.
-func (m *Manager) settled() []*entry {
+// awaitLoading waits until a load that stop has interrupted returns, and returns all logs, sorted.
+func (m *Manager) awaitLoading() []*entry {
 	m.loading.Lock()
 	defer m.loading.Unlock()
 	m.mu.Lock()
@@ -204,13 +217,14 @@ func (m *Manager) settled() []*entry {
 	return m.sortedLocked()
 }
 
-// PreviousEpoch is the broker epoch of the last life if all directories were shut down in order then, else -1.
+// PreviousEpoch returns the broker epoch of the last clean shutdown, or -1 unless all directories
+// record the same one.
 func (m *Manager) PreviousEpoch() int64 {
 	epoch := int64(-1)
 	for i, d := range m.dirs {
 		e, clean, err := checkpoint.ReadCleanShutdown(m.fsys, d.Path)
 		if m.failure(d) != nil || err != nil || !clean || i > 0 && e != epoch {
-			m.env.Logger().Info("Unable to read the broker epoch in " + d.Path + ".")
+			m.env.Logger().Debug("Log directory has no broker epoch from a clean shutdown", "dir", d.Path)
 			return -1
 		}
 		epoch = e
@@ -218,7 +232,7 @@ func (m *Manager) PreviousEpoch() int64 {
 	return epoch
 }
 
-// Log finds the log of a partition; nil if there is none.
+// Log returns the log of a partition, or nil.
 func (m *Manager) Log(tp storage.TopicPartition) *storage.Log {
 	if e := m.entry(tp); e != nil {
 		return e.log
@@ -232,7 +246,7 @@ func (m *Manager) entry(tp storage.TopicPartition) *entry {
 	return m.logs[tp]
 }
 
-// DirectoryOf is the id of the directory that a log is in; false if there is none.
+// DirectoryOf returns the id of the directory that holds a partition's log, if there is one.
 func (m *Manager) DirectoryOf(tp storage.TopicPartition) (uuid.UUID, bool) {
 	e := m.entry(tp)
 	if e == nil {
@@ -241,36 +255,36 @@ func (m *Manager) DirectoryOf(tp storage.TopicPartition) (uuid.UUID, bool) {
 	return e.dir.ID, true
 }
 
-// book is where a log is found. mu is held.
-func (m *Manager) book(future bool) map[storage.TopicPartition]*entry {
+// entries returns the map of current logs or of future logs. mu is held.
+func (m *Manager) entries(future bool) map[storage.TopicPartition]*entry {
 	if future {
 		return m.futures
 	}
 	return m.logs
 }
 
-// tuning are the ManagerOptions that may change while the node runs, but for the cleaner's.
-type tuning struct {
+// dynamicOptions holds the ManagerOptions that can change at run time, except the cleaner's.
+type dynamicOptions struct {
 	producerExpiry, deleteDelay time.Duration
 	recoveryThreads             int
 }
 
-func (m *Manager) tune(o ManagerOptions) {
-	m.tuned.Store(&tuning{o.ProducerExpiry, o.DeleteDelay, o.RecoveryThreads})
+func (m *Manager) setDynamic(o ManagerOptions) {
+	m.dynamic.Store(&dynamicOptions{o.ProducerExpiry, o.DeleteDelay, o.RecoveryThreads})
 }
 
-// ConfigureNode changes what may change of a node's own settings while it runs (KIP-226). How long producers are remembered counts for a log
-// when its topic is configured next.
+// ConfigureNode applies the node's dynamic settings (KIP-226). A new producer.id.expiration.ms
+// reaches a log when its topic is next configured.
 func (m *Manager) ConfigureNode(n *config.Node) {
 	o := ManagerOptionsFrom(n)
-	m.tune(o)
+	m.setDynamic(o)
 	m.cleaner.Configure(o.Cleaner)
 	m.cordon(n.CordonedLogDirs())
 }
 
-// logConfig takes what a log needs from the settings of its topic and of the node.
+// logConfig builds a log's settings from those of its topic and the node.
 func (m *Manager) logConfig(settings config.Topic) storage.LogConfig {
-	return storage.LogConfigFrom(settings, m.tuned.Load().producerExpiry)
+	return storage.LogConfigFrom(settings, m.dynamic.Load().producerExpiry)
 }
 
 // Configure changes the settings of the logs of a topic. It skips a log that OpenAll has not
@@ -284,7 +298,8 @@ func (m *Manager) Configure(topic string, settings config.Topic) {
 	}
 }
 
-// sortedLocked are all logs by topic and partition, copies under way behind those of partitions. mu is held.
+// sortedLocked returns the current logs and then the future logs, each sorted by partition. mu is
+// held.
 func (m *Manager) sortedLocked() []*entry {
 	byName := func(a, b *entry) int { return a.log.TopicPartition().Compare(b.log.TopicPartition()) }
 	if m.sorted == nil {

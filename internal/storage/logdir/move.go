@@ -12,12 +12,13 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// A log moves to another directory in three steps (KIP-113): a second one is made there, in a folder with the suffix -future; somebody
-// copies to it what the first one has; and when both are equal it takes the first one's place. A crash leaves either both, and the copying
-// goes on, or the copy alone, which then is complete.
+// A log moves to another directory in three steps (KIP-113). A future log is created there, package
+// replica copies the records into it, and once it has caught up it replaces the current log. A
+// crash leaves either both logs, and the copy resumes, or only the future log, which is then
+// complete.
 
-// CanMoveTo says whether a log can be moved to a directory. Errors: LogDirNotFound, KafkaStorageError if it is offline,
-// InvalidReplicaAssignment if it is cordoned.
+// CanMoveTo checks that a directory can receive logs. Errors: LOG_DIR_NOT_FOUND,
+// KAFKA_STORAGE_ERROR if it is offline, INVALID_REPLICA_ASSIGNMENT if it is cordoned.
 func (m *Manager) CanMoveTo(path string) error {
 	for _, d := range m.dirs {
 		switch {
@@ -30,13 +31,14 @@ func (m *Manager) CanMoveTo(path string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("log directory %s is not one of this broker: %w", path, kerr.LogDirNotFound)
+	return fmt.Errorf("log directory %s is not in this broker's log.dirs: %w", path, kerr.LogDirNotFound)
 }
 
-// maxPreferred bounds what is noted of logs that may never come: anybody can name partitions that nobody has.
+// maxPreferred bounds the preferences, because a client can name partitions that will never exist.
 const maxPreferred = 100_000
 
-// Prefer notes in which directory a log is to be made that is not there yet. It holds for the next one, and is forgotten if there are too many.
+// Prefer sets the directory for the next creation of a partition's log. It is ignored beyond
+// maxPreferred entries.
 func (m *Manager) Prefer(tp storage.TopicPartition, path string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -45,7 +47,7 @@ func (m *Manager) Prefer(tp storage.TopicPartition, path string) {
 	}
 }
 
-// PathOf is the directory that a log, or the copy that is to replace it, is in; empty if there is none.
+// PathOf returns the log directory that holds a partition's current or future log, or "".
 func (m *Manager) PathOf(tp storage.TopicPartition, future bool) string {
 	if e := m.find(tp, future); e != nil {
 		return e.dir.Path
@@ -53,7 +55,7 @@ func (m *Manager) PathOf(tp storage.TopicPartition, future bool) string {
 	return ""
 }
 
-// Future is the copy that is to replace the log of a partition; nil if it is not being moved.
+// Future returns a partition's future log, or nil if it is not being moved.
 func (m *Manager) Future(tp storage.TopicPartition) *storage.Log {
 	if e := m.find(tp, true); e != nil {
 		return e.log
@@ -61,7 +63,7 @@ func (m *Manager) Future(tp storage.TopicPartition) *storage.Log {
 	return nil
 }
 
-// FutureDirectory is the id of the directory that a partition is being moved to; zero if it is not.
+// FutureDirectory returns the id of the directory that a partition is being moved to, or zero.
 func (m *Manager) FutureDirectory(tp storage.TopicPartition) uuid.UUID {
 	if e := m.find(tp, true); e != nil {
 		return e.dir.ID
@@ -72,17 +74,17 @@ func (m *Manager) FutureDirectory(tp storage.TopicPartition) uuid.UUID {
 func (m *Manager) find(tp storage.TopicPartition, future bool) *entry {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.book(future)[tp]
+	return m.entries(future)[tp]
 }
 
-// OpenFuture makes an empty log in another directory that is to replace the one of a partition. Errors: KafkaStorageError; NotLeaderOrFollower
-// if there is nothing to be replaced.
+// OpenFuture creates an empty future log for a partition. Errors: KAFKA_STORAGE_ERROR;
+// NOT_LEADER_OR_FOLLOWER if the partition has no current log.
 func (m *Manager) OpenFuture(tp storage.TopicPartition, path string, settings config.Topic) (*storage.Log, error) {
 	m.changes.Lock()
 	defer m.changes.Unlock()
 	current := m.entry(tp)
 	if current == nil {
-		return nil, fmt.Errorf("there is no log of %s: %w", tp, kerr.NotLeaderOrFollower)
+		return nil, fmt.Errorf("this broker has no log of %s: %w", tp, kerr.NotLeaderOrFollower)
 	}
 	for _, d := range m.online() {
 		if d.Path != path {
@@ -91,47 +93,48 @@ func (m *Manager) OpenFuture(tp storage.TopicPartition, path string, settings co
 		name := layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), layout.FutureDirSuffix)
 		l, err := m.create(d, name, tp, current.log.TopicID(), m.logConfig(settings))
 		if err == nil {
-			l.Hold()
+			l.PauseCleaning()
 			err = m.add(l, d, true)
 		}
 		if err != nil {
 			m.fail(d, err)
 			return nil, fmt.Errorf("create log of %s in %s: %w: %w", tp, path, kerr.KafkaStorageError, err)
 		}
-		current.log.Hold()
-		m.env.Logger().Info(fmt.Sprintf("Created log for partition %s in %s", tp, filepath.Join(path, name)))
+		current.log.PauseCleaning()
+		m.events.log(moveStarted, tp, "", "from", current.dir.Path, "to", path)
 		return l, nil
 	}
 	return nil, fmt.Errorf("log directory %s is offline: %w", path, kerr.KafkaStorageError)
 }
 
-// DropFuture ends the move of a partition and removes the copy.
+// DropFuture cancels a move and deletes the future log.
 func (m *Manager) DropFuture(tp storage.TopicPartition) error {
 	if e := m.entry(tp); e != nil {
-		e.log.ReleaseHold()
+		e.log.ResumeCleaning()
 	}
-	return m.remove(tp, true, layout.DeleteDirSuffix)
+	return m.remove(tp, true, layout.DeleteDirSuffix, "its move between directories was cancelled")
 }
 
-// Replace puts the copy of a log into its place, and gives the log that the partition has now: that of the copy, or of the old folder if the
-// new directory has failed. The caller has made sure that both are equal and that nobody uses them. An error says that there is none.
+// Replace makes the future log the current one, and returns the log that the partition now has.
+// That is the old log if the new directory fails. The caller ensures that the two are equal and not
+// in use. An error means that the partition has no log left.
 func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 	m.changes.Lock()
 	defer m.changes.Unlock()
 	current, future := m.entry(tp), m.find(tp, true)
 	if current == nil || future == nil {
-		return nil, fmt.Errorf("one of the directories that %s is moved between is offline: %w", tp, kerr.KafkaStorageError)
+		return nil, fmt.Errorf("the source or target directory of the move of %s is offline: %w", tp, kerr.KafkaStorageError)
 	}
-	if err := future.log.Close(); err != nil { // everything in it is durable before the old one goes
+	if err := future.log.Close(); err != nil { // it must be durable before the old log is deleted
 		m.fail(future.dir, err)
 		return current.log, nil
 	}
 	r := replacement{m: m, old: current, end: future.log.EndOffset()}
-	m.forget(tp, false)
-	m.forget(tp, true)
-	aside := filepath.Join(current.dir.Path, layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), layout.DeleteDirSuffix))
-	if err := current.log.MoveTo(aside); err != nil {
-		m.fail(current.dir, err) // the copy has everything
+	m.unregister(tp, false)
+	m.unregister(tp, true)
+	deletedPath := filepath.Join(current.dir.Path, layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), layout.DeleteDirSuffix))
+	if err := current.log.MoveTo(deletedPath); err != nil {
+		m.fail(current.dir, err) // the future log has all records
 	}
 	l, err := r.open(future.dir, future.log.Dir(), true)
 	if err != nil {
@@ -139,29 +142,31 @@ func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 		l, err = r.open(current.dir, current.log.Dir(), false)
 		return l, err
 	}
-	m.env.Logger().Info(fmt.Sprintf("The current replica of %s in %s is successfully replaced with the future replica in %s", tp, current.dir.Path, future.dir.Path))
-	m.env.AfterFunc(m.tuned.Load().deleteDelay, func() { m.removeFolder(aside) })
-	m.queue.Post("checkpoints after a move", func() { m.noteMove(current.dir, future.dir) })
+	m.events.log(moveFinished, tp, "", "from", current.dir.Path, "to", future.dir.Path)
+	m.env.AfterFunc(m.dynamic.Load().deleteDelay, func() { m.removeSubdir(deletedPath) })
+	m.queue.Post("checkpoints after a move", func() { m.checkpointMove(current.dir, future.dir) })
 	return l, nil
 }
 
-// replacement is a log that gets another folder.
+// replacement reopens a partition's log from another subdirectory.
 type replacement struct {
 	m   *Manager
 	old *entry
 	end int64
 }
 
-// open opens a folder under the name of the partition, with what is known of the old log. clean says that it was closed in order.
-func (r *replacement) open(d *directory, folder string, clean bool) (*storage.Log, error) {
+// open renames a subdirectory to the partition's name and opens it with the old log's state. clean
+// says that it was closed cleanly.
+func (r *replacement) open(d *directory, subdir string, clean bool) (*storage.Log, error) {
 	m, old := r.m, r.old.log
 	path := filepath.Join(d.Path, old.TopicPartition().String())
-	if err := errors.Join(m.fsys.Rename(folder, path), m.fsys.SyncDir(d.Path)); err != nil {
-		return nil, fmt.Errorf("rename %s: %w", folder, err)
+	if err := errors.Join(m.fsys.Rename(subdir, path), m.fsys.SyncDir(d.Path)); err != nil {
+		return nil, fmt.Errorf("rename %s: %w", subdir, err)
 	}
 	o := storage.LogOptions{Dir: path, TopicPartition: old.TopicPartition(), TopicID: old.TopicID(), Config: *old.Config(), Clean: clean}
 	o.StartOffset, o.StartKnown = old.StartCheckpoint()
-	if o.RecoveryPoint = old.RecoveryPoint(); clean {
+	o.RecoveryPoint = old.RecoveryPoint()
+	if clean {
 		o.RecoveryPoint = r.end
 	}
 	l, err := m.openLog(d, o)
@@ -176,8 +181,8 @@ func (r *replacement) open(d *directory, folder string, clean bool) (*storage.Lo
 	return l, nil
 }
 
-// noteMove writes the checkpoints of two directories between which a log has moved.
-func (m *Manager) noteMove(dirs ...*directory) {
+// checkpointMove rewrites the checkpoints of the two directories of a move.
+func (m *Manager) checkpointMove(dirs ...*directory) {
 	for _, f := range offsetFiles {
 		m.onDirectories(func(d *directory) error {
 			if d != dirs[0] && d != dirs[1] {
@@ -188,20 +193,24 @@ func (m *Manager) noteMove(dirs ...*directory) {
 	}
 }
 
-// addFuture makes a copy findable that the last life has left. A second one of the same partition is put aside.
+// addFuture registers a loaded future log. A second future log of the same partition becomes a
+// stray.
 func (ld *directoryLoad) addFuture(l *storage.Log) error {
-	l.Hold()
+	l.PauseCleaning()
 	err := ld.m.add(l, ld.d, true)
 	if !errors.Is(err, errDuplicate) {
 		return err
 	}
-	path := filepath.Join(ld.d.Path, layout.MarkedDir(l.TopicPartition(), uuid.Draw(ld.m.env.Rand().Read), layout.StrayDirSuffix))
-	ld.m.env.Logger().Warn("Found a second copy of a log that was being moved between directories, and renamed it to " + path)
+	name := layout.MarkedDir(l.TopicPartition(), uuid.Draw(ld.m.env.Rand().Read), layout.StrayDirSuffix)
+	path := filepath.Join(ld.d.Path, name)
+	ld.m.env.Logger().Warn("Set aside a second future log; remove it to free its space", "partition", l.TopicPartition(), "dir", path)
 	return l.MoveTo(path)
 }
 
-// FinishMoves puts copies into the place of logs that are gone, where the metadata says that this is where they belong: a crash came, or the old
-// directory failed, after the controller had been told (KIP-858). assigned gives the directory of a partition.
+// FinishMoves promotes each future log whose current log is missing, if the metadata assigns the
+// partition to its directory. That happens after a crash or a disk failure that followed the
+// controller's acknowledgement of the move (KIP-858). assigned returns a partition's directory in
+// the metadata.
 func (m *Manager) FinishMoves(assigned func(storage.TopicPartition) uuid.UUID) {
 	for _, e := range m.all() {
 		tp := e.log.TopicPartition()
@@ -209,7 +218,7 @@ func (m *Manager) FinishMoves(assigned func(storage.TopicPartition) uuid.UUID) {
 			continue
 		}
 		if current := m.entry(tp); current != nil {
-			current.log.Hold()
+			current.log.PauseCleaning()
 			continue
 		}
 		if dir := assigned(tp); dir != e.dir.ID && !dir.Reserved() {
@@ -221,19 +230,18 @@ func (m *Manager) FinishMoves(assigned func(storage.TopicPartition) uuid.UUID) {
 	}
 }
 
-// promote makes a copy the log of its partition.
+// promote makes a future log the current log of its partition.
 func (m *Manager) promote(e *entry) error {
 	m.changes.Lock()
 	defer m.changes.Unlock()
-	m.env.Logger().Info(fmt.Sprintf("Attempting to recover abandoned future log for %s at %s", e.log.TopicPartition(), e.log.Dir()))
 	if err := e.log.Close(); err != nil {
 		return err
 	}
-	m.forget(e.log.TopicPartition(), true)
+	m.unregister(e.log.TopicPartition(), true)
 	r := replacement{m: m, old: e, end: e.log.EndOffset()}
 	l, err := r.open(e.dir, e.log.Dir(), true)
 	if err == nil {
-		m.env.Logger().Info("Successfully recovered abandoned future log for " + l.TopicPartition().String())
+		m.events.log(moveFinished, l.TopicPartition(), "the move was interrupted after its copy was complete", "to", e.dir.Path)
 	}
 	return err
 }

@@ -13,22 +13,23 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// OpenRequest is the log of a partition that is to be there.
+// OpenRequest names a log for OpenAll.
 type OpenRequest struct {
 	storage.TopicPartition
 	TopicID   uuid.UUID
-	Directory uuid.UUID // where it is made; one that is not online: where the fewest are
+	Directory uuid.UUID // where to create it; if unassigned, the directory with the fewest logs
 	Settings  config.Topic
 }
 
-// Opened is what became of a Wanted.
-type Opened struct {
+// OpenResult is OpenAll's result for one log.
+type OpenResult struct {
 	Log *storage.Log
 	Err error
 }
 
-// madeAtOnce is how many logs are made at the same time. Each waits for a few syncs, which a disk does at once for all who wait.
-const madeAtOnce = 32
+// createConcurrency is how many logs are created at once. Each waits for a few fsyncs, which the
+// disk can batch.
+const createConcurrency = 32
 
 // Open is OpenAll for one partition.
 func (m *Manager) Open(tp storage.TopicPartition, topicID, dirID uuid.UUID, settings config.Topic) (*storage.Log, error) {
@@ -36,16 +37,19 @@ func (m *Manager) Open(tp storage.TopicPartition, topicID, dirID uuid.UUID, sett
 	return o[0].Log, o[0].Err
 }
 
-// OpenAll returns the logs of partitions, each of another, in their order. It makes those that are not there: in the directory that is named, or
-// else in the one with the fewest logs. High watermarks are those last noted. Errors: InconsistentTopicID if a log of another topic id is in the
-// way; KafkaStorageError, also where the log may be in a directory that is offline.
-func (m *Manager) OpenAll(wanted []OpenRequest) []Opened {
+// OpenAll returns the logs of distinct partitions, in order, with their checkpointed high
+// watermarks. It creates missing logs in the assigned directory, or else in the one with the fewest
+// logs.
+//
+// Errors: INCONSISTENT_TOPIC_ID if the existing log has another topic id; KAFKA_STORAGE_ERROR, also
+// if the log may be in an offline directory.
+func (m *Manager) OpenAll(requests []OpenRequest) []OpenResult {
 	m.changes.Lock()
 	defer m.changes.Unlock()
-	opened, dirs := make([]Opened, len(wanted)), make([]*directory, len(wanted))
+	results, dirs := make([]OpenResult, len(requests)), make([]*directory, len(requests))
 	chosen := map[*directory]int{}
-	for i := range wanted {
-		w, o := &wanted[i], &opened[i]
+	for i := range requests {
+		w, o := &requests[i], &results[i]
 		if storage.TierUnavailable(w.Settings) {
 			o.Err = fmt.Errorf("open log of %s: %w: %w", w, kerr.KafkaStorageError, storage.ErrTiered)
 			continue
@@ -54,45 +58,46 @@ func (m *Manager) OpenAll(wanted []OpenRequest) []Opened {
 			o.Log, o.Err = e.log, m.reopen(e, w.TopicID, m.logConfig(w.Settings))
 			continue
 		}
-		if dirs[i], o.Err = m.choose(w.TopicPartition, w.Directory, chosen); o.Err != nil {
+		dirs[i], o.Err = m.chooseDirectory(w.TopicPartition, w.Directory, chosen)
+		if o.Err != nil {
 			o.Err = fmt.Errorf("create log of %s: %w: %w", w, kerr.KafkaStorageError, o.Err)
 		}
 		chosen[dirs[i]]++
 	}
-	// Which directory a log gets does not depend on which is made first.
-	m.env.Each("make-log", madeAtOnce, len(wanted), func(i int) {
+	// The directories were chosen above, so the placement does not depend on scheduling.
+	m.env.Each("make-log", createConcurrency, len(requests), func(i int) {
 		if dirs[i] != nil {
-			opened[i] = m.make(dirs[i], &wanted[i])
+			results[i] = m.createAndAdd(dirs[i], &requests[i])
 		}
 	})
-	return opened
+	return results
 }
 
-// make makes a log in a directory.
-func (m *Manager) make(dir *directory, w *OpenRequest) Opened {
+// createAndAdd creates a partition's log in dir and registers it.
+func (m *Manager) createAndAdd(dir *directory, w *OpenRequest) OpenResult {
 	l, err := m.create(dir, w.String(), w.TopicPartition, w.TopicID, m.logConfig(w.Settings))
 	if err == nil {
 		err = m.add(l, dir, false)
 	}
 	if err != nil {
 		m.fail(dir, err)
-		return Opened{Err: fmt.Errorf("create log of %s in %s: %w: %w", w, dir.Path, kerr.KafkaStorageError, err)}
+		return OpenResult{Err: fmt.Errorf("create log of %s in %s: %w: %w", w, dir.Path, kerr.KafkaStorageError, err)}
 	}
-	m.env.Logger().Info(fmt.Sprintf("Created log for partition %s in %s", w, filepath.Join(dir.Path, w.String())))
-	return Opened{Log: l}
+	m.env.Logger().Debug("Created log", "partition", w.TopicPartition, "dir", dir.Path)
+	return OpenResult{Log: l}
 }
 
-// reopen gives a log that is there to its topic.
+// reopen gives a loaded log its topic's id and settings.
 func (m *Manager) reopen(e *entry, topicID uuid.UUID, cfg storage.LogConfig) error {
-	have := e.log.TopicID()
-	if have.IsZero() && !topicID.IsZero() {
-		if err := e.log.Adopt(topicID); err != nil {
+	current := e.log.TopicID()
+	if current.IsZero() && !topicID.IsZero() {
+		if err := e.log.AssignTopicID(topicID); err != nil {
 			return err
 		}
-		have = topicID
+		current = topicID
 	}
-	if have != topicID {
-		return fmt.Errorf("the log of %s in %s is of topic id %s, not %s: %w", e.log.TopicPartition(), e.dir.Path, have, topicID, kerr.InconsistentTopicId)
+	if current != topicID {
+		return fmt.Errorf("the log of %s in %s has topic id %s, not %s: %w", e.log.TopicPartition(), e.dir.Path, current, topicID, kerr.InconsistentTopicId)
 	}
 	e.log.Claim(cfg)
 	if future := m.Future(e.log.TopicPartition()); future != nil {
@@ -101,16 +106,17 @@ func (m *Manager) reopen(e *entry, topicID uuid.UUID, cfg storage.LogConfig) err
 	return nil
 }
 
-// choose finds a directory for a new log. Where one is named that is not online, while others are offline, the log may be there: an
-// empty one in its place could become the leader, and what was committed would be gone. What was asked for with Prefer counts more. chosen is
-// how many logs are about to be made in each directory.
-func (m *Manager) choose(tp storage.TopicPartition, id uuid.UUID, chosen map[*directory]int) (*directory, error) {
+// chooseDirectory picks the directory for a new log; a choice made with Prefer comes first. If the
+// assigned directory is not online while some directory is offline, the log may be there, and this
+// fails: an empty replacement could become leader and lose committed records. chosen counts the
+// logs about to be created in each directory.
+func (m *Manager) chooseDirectory(tp storage.TopicPartition, id uuid.UUID, chosen map[*directory]int) (*directory, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	preferred := m.preferred[tp]
 	delete(m.preferred, tp)
 	for _, d := range m.dirs {
-		if d.Path == preferred && d.err == nil && !m.ended {
+		if d.Path == preferred && d.err == nil && !m.stopped {
 			return d, nil
 		}
 	}
@@ -118,7 +124,7 @@ func (m *Manager) choose(tp storage.TopicPartition, id uuid.UUID, chosen map[*di
 	offline := 0
 	for _, d := range m.dirs {
 		switch {
-		case d.err != nil || m.ended:
+		case d.err != nil || m.stopped:
 			offline++
 		case d.ID == id && !id.Reserved():
 			return d, nil
@@ -130,18 +136,18 @@ func (m *Manager) choose(tp storage.TopicPartition, id uuid.UUID, chosen map[*di
 	}
 	switch {
 	case offline > 0 && offline < len(m.dirs) && id != uuid.DirUnassigned:
-		return nil, fmt.Errorf("it may be in a log directory that is offline: directory %s is not among those that are online", id)
+		return nil, fmt.Errorf("its assigned directory %s is not online, and may hold its records", id)
 	case best == nil && cordoned == nil:
 		return nil, errors.New("no log directory is online")
-	case best == nil: // the controller had placed the replica here before it heard that all are cordoned
+	case best == nil: // the controller placed the replica before it learned of the cordon
 		return cordoned, nil
 	}
 	return best, nil
 }
 
-// create makes a log in a new folder.
+// create creates an empty log in a new subdirectory of dir.
 func (m *Manager) create(dir *directory, name string, tp storage.TopicPartition, topicID uuid.UUID, cfg storage.LogConfig) (*storage.Log, error) {
-	if err := m.forgetPast(dir, tp); err != nil {
+	if err := m.purgeCheckpoints(dir, tp); err != nil {
 		return nil, err
 	}
 	path := filepath.Join(dir.Path, name)
@@ -155,43 +161,44 @@ func (m *Manager) create(dir *directory, name string, tp storage.TopicPartition,
 	if err != nil || topicID.IsZero() {
 		return l, err
 	}
-	// This syncs the folder: a log does not lose its first segment, and have others.
-	if err := l.Adopt(topicID); err != nil {
+	// This also syncs the directory, so a crash cannot lose the first segment and keep later ones.
+	if err := l.AssignTopicID(topicID); err != nil {
 		return nil, errors.Join(err, l.CloseFiles())
 	}
 	return l, nil
 }
 
-// openLog opens a log that tells the Manager of what happens to it.
+// openLog opens a log with the Manager's callbacks and shared state.
 func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, error) {
-	o.Files, o.OnFailure, o.OnDirty, o.OnRetreat = m.files, m.failed(dir), m.noteDirty, m.retreated(dir)
+	o.Files, o.OnFailure, o.OnDirty, o.OnCheckpointsStale = m.files, m.failureCallback(dir), m.markDirty, m.checkpointCallback(dir)
 	o.FlushTimes, o.ReadErrors, o.Producers = &m.FlushTimes, &m.ReadErrors, m.o.Producers
+	o.OnRemoval = m.events.removal
 	return storage.OpenLog(m.env, o)
 }
 
-// errDuplicate says that two directories have a log of the same partition.
+// errDuplicate reports that two directories hold a future log of the same partition.
 var errDuplicate = errors.New("duplicate log directories")
 
-// add makes a log findable. A log that is not taken is closed.
+// add registers a log. If that fails, it closes the log.
 func (m *Manager) add(l *storage.Log, dir *directory, future bool) error {
 	m.mu.Lock()
-	book := m.book(future)
-	other, err := book[l.TopicPartition()], dir.err
+	byPartition := m.entries(future)
+	other, err := byPartition[l.TopicPartition()], dir.err
 	if other == nil && err == nil {
-		book[l.TopicPartition()], dir.logs[l.TopicPartition()] = &entry{log: l, dir: dir, future: future}, l
+		byPartition[l.TopicPartition()], dir.logs[l.TopicPartition()] = &entry{log: l, dir: dir, future: future}, l
 		m.sorted = nil
 	}
 	if other != nil && err == nil && !future {
-		if !l.IsRival(other.log) {
-			m.lostRecords.Store(true) // whichever log stays, it may lack records that the other has
+		if !l.HasOtherTopicID(other.log) {
+			m.lostRecords.Store(true) // the log that stays may lack records that the other has
 		}
-		m.rivals = append(m.rivals, &entry{log: l, dir: dir})
+		m.duplicates = append(m.duplicates, &entry{log: l, dir: dir})
 		m.mu.Unlock()
 		return nil
 	}
 	m.mu.Unlock()
 	if other != nil {
-		err = fmt.Errorf("%w for %s are found in both %s and %s: a crash during a move between directories left both; one of them has to be removed",
+		err = fmt.Errorf("%w of %s in %s and %s, left by a crash during a move; remove one of them",
 			errDuplicate, l.TopicPartition(), filepath.Join(other.dir.Path, l.TopicPartition().String()), l.Dir())
 	}
 	if err != nil {

@@ -14,7 +14,7 @@ func (m *Manager) CleanerStats() cleaner.Stats { return m.cleaner.Stats() }
 // Usage is a log directory with the sums of its logs. Total and Usable are -1 if unknown.
 type Usage struct {
 	Path                string
-	Err                 error // it is offline
+	Err                 error // set if it is offline
 	Cordoned            bool
 	Uncleanable         int
 	Logs, ToLoad        int
@@ -26,7 +26,8 @@ func (m *Manager) Usage() []Usage {
 	all, anyUncleanable := make([]Usage, len(m.dirs)), len(m.cleaner.Uncleanable()) > 0
 	for i, d := range m.dirs {
 		u := &all[i]
-		if *u = (Usage{Path: d.Path, Err: m.failure(d), Cordoned: m.cordoned(d), Total: -1, Usable: -1}); u.Err != nil {
+		*u = Usage{Path: d.Path, Err: m.failure(d), Cordoned: m.cordoned(d), Total: -1, Usable: -1}
+		if u.Err != nil {
 			continue
 		}
 		if total, usable, err := m.fsys.Usage(d.Path); err == nil {
@@ -37,7 +38,8 @@ func (m *Manager) Usage() []Usage {
 		m.mu.Unlock()
 		u.Logs, u.ToLoad = len(logs), int(d.toLoad.Load())
 		for _, l := range logs {
-			if u.Size += l.Size(); anyUncleanable && m.cleaner.FailedOn(l) {
+			u.Size += l.Size()
+			if anyUncleanable && m.cleaner.FailedOn(l) {
 				u.Uncleanable++
 			}
 		}
@@ -45,7 +47,7 @@ func (m *Manager) Usage() []Usage {
 	return all
 }
 
-// CurrentLogs returns the logs in use, in no order and without the copies of a move.
+// CurrentLogs returns the current logs in no particular order, without future logs.
 func (m *Manager) CurrentLogs() []*storage.Log {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -9,7 +9,8 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 )
 
-// ErrMemoryLimit refuses a producer that is new to a partition. All clients retry NOT_ENOUGH_REPLICAS.
+// ErrMemoryLimit rejects a producer that is new to a partition. All clients retry
+// NOT_ENOUGH_REPLICAS.
 var ErrMemoryLimit = fmt.Errorf("the broker's producer state is at its memory limit: %w", kerr.NotEnoughReplicas)
 
 const (
@@ -24,23 +25,25 @@ type Ledger struct {
 	budget *budget.Budget
 
 	mu        sync.Mutex
-	uses      map[int64]use // by producer id
+	uses      map[int64]usage // by producer id
 	peak      int
-	refusedMs int64 // when any producer last found no room; 0: never
+	refusedMs int64 // when any producer was last rejected, or 0
 }
 
-// use is what the logs of a broker hold of one producer.
-type use struct {
+// usage counts one producer's state across the logs of a broker.
+type usage struct {
 	count int32 // entries and verifications
-	// refusedMs is the ledger's when the producer became known. It was not refused as a new one later.
+	// refusedMs is the ledger's refusedMs when the producer was first added. Later rejections of
+	// new producers cannot have been its own.
 	refusedMs int64
 }
 
 // NewLedger returns a ledger without producers.
-func NewLedger(b *budget.Budget) *Ledger { return &Ledger{budget: b, uses: map[int64]use{}} }
+func NewLedger(b *budget.Budget) *Ledger { return &Ledger{budget: b, uses: map[int64]usage{}} }
 
-// fits favours a producer that another partition knows.
-func (l *Ledger) fits(id, nowMs int64) (u use, ok bool) {
+// fits reports whether the budget has space for an entry. It favours a producer that another
+// partition already has.
+func (l *Ledger) fits(id, nowMs int64) (u usage, ok bool) {
 	if l == nil {
 		return u, true
 	}
@@ -50,7 +53,8 @@ func (l *Ledger) fits(id, nowMs int64) (u use, ok bool) {
 	if u = l.uses[id]; u.count > 0 {
 		standing = budget.Established
 	}
-	if ok = l.budget.Fits(standing, entryBytes); !ok {
+	ok = l.budget.Fits(standing, entryBytes)
+	if !ok {
 		l.refusedMs = nowMs
 	}
 	return u, ok
@@ -63,7 +67,8 @@ func (l *Ledger) add(id int64, admitted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	u := l.uses[id]
-	if u.count++; u.count == 1 {
+	u.count++
+	if u.count == 1 {
 		u.refusedMs = l.refusedMs
 	}
 	l.uses[id] = u
@@ -107,7 +112,8 @@ func shrunk[V any](m map[int64]V, peak int) (_ map[int64]V, newPeak int) {
 func (p *State) admit(id int64, sequence int32, nowMs int64) error {
 	u, ok := p.Ledger.fits(id, nowMs)
 	if !ok {
-		if p.refusedMs = nowMs; u.count > 0 {
+		p.refusedMs = nowMs
+		if u.count > 0 {
 			p.refusedKnownMs = nowMs
 		}
 		return ErrMemoryLimit
@@ -120,7 +126,8 @@ func (p *State) admit(id int64, sequence int32, nowMs int64) error {
 	return nil
 }
 
-// Admit precedes the leader's append of a batch that Check has accepted. Errors: ErrNoRoom.
+// Admit charges a new producer before the leader appends a batch that Check has accepted. It fails
+// with ErrMemoryLimit.
 func (p *State) Admit(id int64, sequence int32, o AppendOptions, nowMs int64) error {
 	if p.Ledger == nil || id < 0 || p.Entries[id] != nil {
 		return nil
@@ -139,7 +146,7 @@ func (p *State) Admit(id int64, sequence int32, o AppendOptions, nowMs int64) er
 	return nil
 }
 
-// Release takes the state off its ledger, when its log is closed.
+// Release removes the state from its ledger when the log closes.
 func (p *State) Release() {
 	p.uncharge()
 	p.Ledger = nil

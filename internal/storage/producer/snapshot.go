@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// The file of a producer snapshot: version, CRC-32C of what follows it, count, entries.
+// A producer snapshot consists of a version, a CRC-32C of the rest, a count and the entries.
 const (
 	producerSnapshotVersion = 1
 	producerSnapshotHeader  = 2 + 4 + 4
@@ -19,9 +19,11 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// ErrBadSnapshot reports a snapshot with a wrong version, CRC or length.
 var ErrBadSnapshot = errors.New("the producer snapshot is damaged")
 
-// EncodeSnapshot writes the state as the file <offset>.snapshot has it: of each producer the last batch.
+// EncodeSnapshot returns the contents of an <offset>.snapshot file, which keeps only each
+// producer's last batch.
 func (p *State) EncodeSnapshot() []byte {
 	entries := make([]*Entry, 0, len(p.Entries))
 	for _, e := range p.Entries {
@@ -49,7 +51,7 @@ func (p *State) EncodeSnapshot() []byte {
 	return b
 }
 
-// LoadSnapshot replaces the state by what a snapshot says, without producers that have expired.
+// LoadSnapshot replaces the state with a snapshot's, without the producers that have expired.
 func (p *State) LoadSnapshot(b []byte, nowMs int64) error {
 	p.Reset()
 	if len(b) < producerSnapshotHeader || binary.BigEndian.Uint16(b) != producerSnapshotVersion ||

@@ -11,29 +11,29 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// Origin says who wrote a batch.
+// Origin is Kafka's AppendOrigin: the source of a batch.
 type Origin int8
 
-// Who may write.
+// The sources of a leader's appends.
 const (
 	FromClient Origin = iota
 	FromCoordinator
 )
 
-// Info is what a log knows of an idempotent producer.
+// Info describes an idempotent producer, for DescribeProducers.
 type Info struct {
 	ID               int64
 	Epoch            int16
 	LastSequence     int32
 	LastTimestamp    int64 // ms
 	CoordinatorEpoch int32
-	TxnStart         int64 // -1: none
+	TxnStart         int64 // the first offset of the open transaction, or -1
 }
 
-// batchesKept is how many of a producer's last batches are known, so that a client that sends them again is told where they are.
+// batchesKept is how many of a producer's latest batches are remembered to detect duplicates.
 const batchesKept = 5
 
-// Batch is where a batch of a producer is in the log.
+// Batch is Kafka's BatchMetadata: the position of a producer's batch in the log.
 type Batch struct {
 	lastSequence int32
 	offsetDelta  int32
@@ -44,19 +44,22 @@ type Batch struct {
 func (b Batch) firstSequence() int32 {
 	return record.DecrementSequence(b.lastSequence, b.offsetDelta)
 }
+
+// FirstOffset returns the batch's base offset.
 func (b Batch) FirstOffset() int64 { return b.LastOffset - int64(b.offsetDelta) }
 
-// Entry is the state of one producer.
+// Entry is Kafka's ProducerStateEntry: the state of one producer.
 type Entry struct {
 	ID               int64
 	Epoch            int16
 	CoordinatorEpoch int32
 	lastTimestamp    int64
-	TxnStart         int64 // -1: no transaction
-	Kept             int
+	TxnStart         int64              // the first offset of the open transaction, or -1
+	Kept             int                // the number of valid elements in batches
 	batches          [batchesKept]Batch // oldest first
 }
 
+// LastSequence returns the producer's last sequence in its epoch, or record.NoSequence.
 func (e *Entry) LastSequence() int32 {
 	if e.Kept == 0 {
 		return record.NoSequence
@@ -81,7 +84,7 @@ func (e *Entry) add(b Batch) {
 	e.Kept++
 }
 
-// setEpoch begins an epoch; sequences begin anew with it.
+// setEpoch switches to an epoch. A new epoch restarts the sequences.
 func (e *Entry) setEpoch(epoch int16) {
 	if e.Epoch != epoch {
 		e.Epoch, e.Kept = epoch, 0
@@ -95,11 +98,13 @@ type EndedTxn struct {
 	Aborted             bool
 }
 
-// State is what a log knows of its idempotent producers and of transactions. The log's lock guards it.
+// State is Kafka's ProducerStateManager: a log's idempotent producers and transactions. The log's
+// lock guards it.
 type State struct {
 	Expiry  time.Duration
 	Entries map[int64]*Entry
-	// open holds the first offsets of open transactions, ended those whose marker is not below the high watermark yet. Both rise.
+	// open holds the first offsets of the open transactions. Ended holds the transactions whose
+	// markers are not yet below the high watermark. Both are in offset order.
 	open  []int64
 	Ended []EndedTxn
 	// verifying holds the producers whose transaction is about to open here.
@@ -108,18 +113,21 @@ type State struct {
 	// Ledger, which may be nil, is charged for Entries and verifying.
 	Ledger    *Ledger
 	admitted  int64 // the producer that Admit accepted last
-	refusedMs int64 // when a producer last found no room; 0: never
-	peak      int   // the largest size of Entries since it was made
+	refusedMs int64 // when a producer was last rejected for lack of memory, or 0
+	peak      int   // the largest size of Entries since it was allocated
 
-	refusedKnownMs int64 // like refusedMs, for a producer that another log knows
+	refusedKnownMs int64 // likewise, for a producer that another log already has
 }
 
+// NewState returns an empty state.
 func NewState(expiry time.Duration) *State { return &State{Expiry: expiry, admitted: -1} }
 
-// Check says whether a leader may append a batch: one that is there already is returned, with ok true. marker is what the batch
-// says if it is the end of a transaction. A producer that is not known may begin with any sequence, one that is known with the
-// next, and a new epoch with 0. Errors: InvalidProducerEpoch, OutOfOrderSequenceNumber, InvalidTxnState,
-// TransactionCoordinatorFenced.
+// Check validates a leader's append. For a duplicate it returns the original batch and true. marker
+// is the batch's transaction marker, if any. An unknown producer may start at any sequence, a known
+// one must continue, and a new epoch must start at 0.
+//
+// Errors: INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_TXN_STATE,
+// TRANSACTION_COORDINATOR_FENCED.
 func (p *State) Check(b record.Batch, o AppendOptions, marker *record.EndTxn) (dup Batch, ok bool, err error) {
 	if !b.HasProducerID() {
 		return dup, false, nil
@@ -134,7 +142,7 @@ func (p *State) Check(b record.Batch, o AppendOptions, marker *record.EndTxn) (d
 		return dup, false, nil
 	}
 	if o.Origin == FromClient {
-		if dup, ok := e.find(b); ok {
+		if dup, ok := e.findDuplicate(b); ok {
 			return dup, true, nil
 		}
 	}
@@ -143,7 +151,7 @@ func (p *State) Check(b record.Batch, o AppendOptions, marker *record.EndTxn) (d
 
 func (e *Entry) checkData(b record.Batch, origin Origin) error {
 	if b.ProducerEpoch() < e.Epoch {
-		return e.oldEpoch(b.ProducerEpoch())
+		return e.staleEpochError(b.ProducerEpoch())
 	}
 	if origin == FromClient {
 		if err := e.checkSequence(b); err != nil {
@@ -151,30 +159,33 @@ func (e *Entry) checkData(b record.Batch, origin Origin) error {
 		}
 	}
 	if e.TxnStart >= 0 && !b.IsTransactional() {
-		return fmt.Errorf("expected a transactional write of producer %d, whose transaction began at offset %d: %w", e.ID, e.TxnStart, kerr.InvalidTxnState)
+		return fmt.Errorf("producer %d sent a non-transactional batch inside the transaction that began at offset %d: %w",
+			e.ID, e.TxnStart, kerr.InvalidTxnState)
 	}
 	return nil
 }
 
-func (e *Entry) oldEpoch(epoch int16) error {
-	return fmt.Errorf("epoch %d of producer %d, whose last seen epoch is %d: %w", epoch, e.ID, e.Epoch, kerr.InvalidProducerEpoch)
+func (e *Entry) staleEpochError(epoch int16) error {
+	return fmt.Errorf("producer %d sent epoch %d, but the partition has seen epoch %d: %w",
+		e.ID, epoch, e.Epoch, kerr.InvalidProducerEpoch)
 }
 
-// checkMarker judges the end of a transaction. From transaction version 2 on it has a newer epoch than the transaction; the same
-// epoch is then a marker that is sent again, or an epoch that cannot grow (KIP-890, KIP-1228).
+// checkMarker validates a transaction marker. From transaction version 2 on, a marker has a higher
+// epoch than its transaction, unless it is a retry or the epoch is exhausted (KIP-890, KIP-1228).
 func (e *Entry) checkMarker(epoch int16, m record.EndTxn, transactionVersion int16) error {
-	sameIsFine := transactionVersion < 2 || e.TxnStart < 0 || epoch == math.MaxInt16
-	if epoch < e.Epoch || epoch == e.Epoch && !sameIsFine {
-		return e.oldEpoch(epoch)
+	sameEpochAllowed := transactionVersion < 2 || e.TxnStart < 0 || epoch == math.MaxInt16
+	if epoch < e.Epoch || epoch == e.Epoch && !sameEpochAllowed {
+		return e.staleEpochError(epoch)
 	}
 	if m.CoordinatorEpoch < e.CoordinatorEpoch {
-		return fmt.Errorf("marker for producer %d of a coordinator with epoch %d, the last seen epoch is %d: %w", e.ID, m.CoordinatorEpoch, e.CoordinatorEpoch, kerr.TransactionCoordinatorFenced)
+		return fmt.Errorf("the marker for producer %d has coordinator epoch %d, but the partition has seen epoch %d: %w",
+			e.ID, m.CoordinatorEpoch, e.CoordinatorEpoch, kerr.TransactionCoordinatorFenced)
 	}
 	return nil
 }
 
-// find looks for a batch of the same epoch and sequences.
-func (e *Entry) find(b record.Batch) (Batch, bool) {
+// findDuplicate looks for a remembered batch with the same epoch and sequences.
+func (e *Entry) findDuplicate(b record.Batch) (Batch, bool) {
 	if b.ProducerEpoch() != e.Epoch {
 		return Batch{}, false
 	}
@@ -193,15 +204,16 @@ func (e *Entry) checkSequence(b record.Batch) error {
 		if first == 0 {
 			return nil
 		}
-		return fmt.Errorf("sequence %d of producer %d begins its new epoch %d (it was %d): %w", first, e.ID, b.ProducerEpoch(), e.Epoch, kerr.OutOfOrderSequenceNumber)
+		return fmt.Errorf("producer %d started epoch %d (after %d) at sequence %d instead of 0: %w",
+			e.ID, b.ProducerEpoch(), e.Epoch, first, kerr.OutOfOrderSequenceNumber)
 	}
 	if last := e.LastSequence(); int64(first) != int64(last)+1 && (first != 0 || last != math.MaxInt32) {
-		return fmt.Errorf("sequence %d of producer %d follows %d: %w", first, e.ID, last, kerr.OutOfOrderSequenceNumber)
+		return fmt.Errorf("producer %d sent sequence %d after sequence %d: %w", e.ID, first, last, kerr.OutOfOrderSequenceNumber)
 	}
 	return nil
 }
 
-// Update takes note of a batch that is in the log now. marker is what the batch says if it is the end of a transaction.
+// Update applies a batch that has been appended. marker is its transaction marker, if any.
 func (p *State) Update(b record.Batch, marker *record.EndTxn) {
 	if !b.HasProducerID() || b.IsControl() && marker == nil {
 		return // the cleaner leaves control batches empty
@@ -219,7 +231,7 @@ func (p *State) Update(b record.Batch, marker *record.EndTxn) {
 		p.Ledger.add(e.ID, e.ID == p.admitted)
 	}
 	if marker != nil {
-		p.end(e, b, *marker)
+		p.endTxn(e, b, *marker)
 	} else {
 		e.setEpoch(b.ProducerEpoch())
 		e.add(Batch{b.LastSequence(), b.LastOffsetDelta(), b.LastOffset(), b.MaxTimestamp()})
@@ -231,26 +243,27 @@ func (p *State) Update(b record.Batch, marker *record.EndTxn) {
 	e.lastTimestamp = b.MaxTimestamp()
 }
 
-// end closes a producer's transaction.
-func (p *State) end(e *Entry, b record.Batch, m record.EndTxn) {
+// endTxn applies a transaction marker.
+func (p *State) endTxn(e *Entry, b record.Batch, m record.EndTxn) {
 	e.setEpoch(b.ProducerEpoch())
 	e.CoordinatorEpoch = m.CoordinatorEpoch
 	if e.TxnStart < 0 {
 		return
 	}
 	p.Ended = append(p.Ended, EndedTxn{e.ID, e.TxnStart, b.LastOffset(), !m.Commit})
-	p.close(e)
+	p.closeTxn(e)
 }
 
-// close takes a producer's transaction off the list of open ones.
-func (p *State) close(e *Entry) {
+// closeTxn removes a producer's transaction from the open ones.
+func (p *State) closeTxn(e *Entry) {
 	if i := slices.Index(p.open, e.TxnStart); i >= 0 {
 		p.open = slices.Delete(p.open, i, i+1)
 	}
 	e.TxnStart = -1
 }
 
-// StableAfter is the last stable offset behind the marker of the transaction that was ended last.
+// StableAfter returns the last stable offset after the marker of t, the transaction that ended
+// last.
 func (p *State) StableAfter(t EndedTxn) int64 {
 	if len(p.open) > 0 {
 		return p.open[0]
@@ -258,7 +271,8 @@ func (p *State) StableAfter(t EndedTxn) int64 {
 	return t.Marker + 1
 }
 
-// FirstUndecided is where the first transaction begins that is open, or whose end may still be lost.
+// FirstUndecided returns the first offset of any transaction that is open or whose marker is
+// uncommitted.
 func (p *State) FirstUndecided() (int64, bool) {
 	first := int64(math.MaxInt64)
 	if len(p.open) > 0 {
@@ -270,12 +284,12 @@ func (p *State) FirstUndecided() (int64, bool) {
 	return first, first != math.MaxInt64
 }
 
-// OnHighWatermark decides the transactions whose markers are committed.
+// OnHighWatermark drops the ended transactions whose markers are now committed.
 func (p *State) OnHighWatermark(hw int64) {
 	p.Ended = slices.DeleteFunc(p.Ended, func(t EndedTxn) bool { return t.Marker < hw })
 }
 
-// All are the producers, by id.
+// All returns the producers, sorted by id.
 func (p *State) All() []Info {
 	out := make([]Info, 0, len(p.Entries))
 	for _, e := range p.Entries {
@@ -285,7 +299,7 @@ func (p *State) All() []Info {
 	return out
 }
 
-// Expire forgets producers that were silent for long and have no transaction open.
+// Expire drops the producers that have been idle for Expiry and have no open transaction.
 func (p *State) Expire(nowMs int64) {
 	p.expireVerifications(nowMs)
 	peak := max(p.peak, len(p.Entries))
@@ -302,12 +316,13 @@ func (p *State) expired(e *Entry, nowMs int64) bool {
 	return e.TxnStart < 0 && nowMs-e.lastTimestamp >= p.Expiry.Milliseconds()
 }
 
+// Reset drops all state.
 func (p *State) Reset() {
 	p.uncharge()
 	p.Entries, p.open, p.Ended, p.verifying = nil, nil, nil, nil
 }
 
-// MarkerOf reads the end of a transaction out of a control batch; nil if it is none.
+// MarkerOf returns the transaction marker in a control batch, or nil for any other batch.
 func MarkerOf(b record.Batch) (*record.EndTxn, error) {
 	if !b.IsControl() || !b.HasProducerID() {
 		return nil, nil
@@ -324,15 +339,16 @@ func MarkerOf(b record.Batch) (*record.EndTxn, error) {
 	return &m, nil
 }
 
-// AppendOptions say how to check batches.
+// AppendOptions controls the validation of a leader's append.
 type AppendOptions struct {
 	Origin Origin
-	// ProduceVersion is the version of the request, for the rules that depend on it; 0 for coordinators.
+	// ProduceVersion is the version of the Produce request, or 0 for a coordinator.
 	ProduceVersion int16
-	// TransactionVersion is that of WriteTxnMarkers, for the end of a transaction.
+	// TransactionVersion comes from WriteTxnMarkers, and applies to markers.
 	TransactionVersion int16
-	// DeferFlush leaves flush.messages to the caller: see Log.OwesFlush and Log.GroupFlush.
+	// DeferFlush leaves flush.messages to the caller: see Log.NeedsFlush and Log.GroupFlush.
 	DeferFlush bool
-	// Verification is what StartVerification gave for a transactional batch; nil: it is not verified.
+	// Verification is the result of StartVerification for a transactional batch, or nil to skip
+	// verification.
 	Verification *Verification
 }

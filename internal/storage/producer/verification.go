@@ -12,7 +12,7 @@ import (
 // between invalidates it, so a late write cannot open a transaction that nobody will end.
 type Verification struct {
 	epoch          int16
-	lowestSequence int32 // of the batches that asked in epoch; the first write must not be a later one
+	lowestSequence int32 // of the batches awaiting verification; the first write must not skip it
 	bumpsEpoch     bool  // transaction version 2
 	startedMs      int64
 }
@@ -26,7 +26,7 @@ func (v *Verification) Needed() bool { return v != alreadyOpen }
 func (p *State) inTransaction(producerID int64, epoch int16) (bool, error) {
 	e := p.Entries[producerID]
 	if e != nil && epoch < e.Epoch {
-		return false, e.oldEpoch(epoch)
+		return false, e.staleEpochError(epoch)
 	}
 	return e != nil && e.Epoch == epoch && e.TxnStart >= 0, nil
 }
@@ -41,7 +41,7 @@ func (p *State) checkVerified(b record.Batch, o AppendOptions) error {
 		return err
 	}
 	if p.verifying[id] != v {
-		return fmt.Errorf("the batch of producer %d is not part of an ongoing transaction: %w", id, kerr.InvalidTxnState)
+		return fmt.Errorf("the transaction of producer %d ended before its batch arrived: %w", id, kerr.InvalidTxnState)
 	}
 	e := p.Entries[id]
 	startsAtZero := v.bumpsEpoch && (e == nil || e.Kept == 0)
@@ -51,8 +51,9 @@ func (p *State) checkVerified(b record.Batch, o AppendOptions) error {
 	return nil
 }
 
-// endVerification takes note of a transactional batch. In transaction version 2 a marker has the
-// epoch of the next transaction, whose verification it leaves alone.
+// endVerification drops the verification that a transactional batch completes or invalidates. In
+// transaction version 2 a marker has the epoch of the next transaction, whose verification must
+// stay.
 func (p *State) endVerification(b record.Batch) {
 	v := p.verifying[b.ProducerID()]
 	if v == nil || b.IsControl() && v.bumpsEpoch && v.epoch == b.ProducerEpoch() {
@@ -72,8 +73,8 @@ func (p *State) expireVerifications(nowMs int64) {
 	}
 }
 
-// StartVerification returns what a transactional batch has to present in AppendOptions.
-// Errors: INVALID_PRODUCER_EPOCH, ErrNoRoom.
+// StartVerification returns the guard that a transactional batch must present in AppendOptions.
+// Errors: INVALID_PRODUCER_EPOCH, ErrMemoryLimit.
 func (p *State) StartVerification(producerID int64, epoch int16, sequence int32, bumpsEpoch bool, nowMs int64) (*Verification, error) {
 	if open, err := p.inTransaction(producerID, epoch); open || err != nil {
 		return alreadyOpen, err

@@ -10,12 +10,12 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// FileList are all files of a segment, the records first.
+// FileList returns the segment's files, the records file first.
 func (s *Segment) FileList() []*filecache.File {
 	return []*filecache.File{&s.Log, &s.Offsets.File, &s.Times.File, &s.Txns.File}
 }
 
-// Rename gives all files another mark: that of the records first.
+// Rename gives all files the extra suffix mark, the records file first.
 func (s *Segment) Rename(mark string) error {
 	for _, f := range s.FileList() {
 		if err := f.Rename(mark); err != nil {
@@ -25,7 +25,7 @@ func (s *Segment) Rename(mark string) error {
 	return nil
 }
 
-// Complete makes a cleaned segment durable, names included.
+// Complete seals a cleaned segment, and syncs its files and their directory.
 func (s *Segment) Complete() error {
 	if err := errors.Join(s.Seal(), s.Sync()); err != nil {
 		return err
@@ -44,15 +44,16 @@ func (s *Segment) Remove() error {
 	return errors.Join(errs...)
 }
 
-// MarkDeleted gives the files another suffix, as those of a deleted segment have. Where transactions were aborted the records go for good
-// first: if a crash brought them back alone, they would count as committed. (Other indexes are made again if they are missing.)
+// MarkDeleted renames the files with the .deleted suffix. If the segment has aborted transactions,
+// the rename of the records is synced first: were a crash to bring them back without the
+// transaction index, they would count as committed. The other indexes can be rebuilt.
 func (s *Segment) MarkDeleted() error {
 	var errs []error
 	for _, suffix := range []string{layout.LogSuffix, layout.OffsetIndexSuffix, layout.TimeIndexSuffix, layout.TxnIndexSuffix} {
 		path := s.Path(suffix)
 		if suffix == layout.TxnIndexSuffix && s.Txns.Any() {
 			if err := s.Log.FS().SyncDir(s.Dir); err != nil {
-				return fmt.Errorf("sync folder %s: %w", s.Dir, err)
+				return fmt.Errorf("sync directory %s: %w", s.Dir, err)
 			}
 		}
 		if err := s.Log.FS().Rename(path, path+layout.DeletedSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -73,6 +74,7 @@ func (s *Segment) RemoveMarked() error {
 	return errors.Join(errs...)
 }
 
+// ResetIndexes empties the indexes before a rebuild.
 func (s *Segment) ResetIndexes(cfg Limits) error {
 	s.FirstTimestamp, s.SinceIndexed, s.MaxTimestamp = -1, 0, index.TimeEntry{Timestamp: -1, Offset: s.Base}
 	s.Limit(cfg)

@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// ReadRequest is what one read asks for.
+// ReadRequest holds the arguments of storage.Log.Read.
 type ReadRequest struct {
 	Offset   int64
 	MaxBytes int
@@ -17,8 +17,8 @@ type ReadRequest struct {
 	UpTo     int64
 }
 
-// Extent finds where the batches of a read end, the first of which begins at position, and the offset behind them. segmentEnd is
-// the offset behind the first size bytes of the segment.
+// Extent returns the end position and the next offset of a read whose first batch is at position.
+// segmentEnd is the end offset of the segment's first size bytes.
 func (s *Segment) Extent(position, size, segmentEnd int64, r ReadRequest) (end, next int64, err error) {
 	limit := position + int64(r.MaxBytes)
 	bounded := r.UpTo < segmentEnd
@@ -31,36 +31,36 @@ func (s *Segment) Extent(position, size, segmentEnd int64, r ReadRequest) (end, 
 	}
 	end, next = from, r.Offset
 	err = s.Scan(from, size, func(h record.Batch, p int64) bool {
-		behind := p + int64(h.Length())
-		fits := behind <= limit || r.MinOne && p == position
-		if !fits || bounded && h.BaseOffset() >= r.UpTo {
+		batchEnd := p + int64(h.Length())
+		matches := batchEnd <= limit || r.MinOne && p == position
+		if !matches || bounded && h.BaseOffset() >= r.UpTo {
 			if p > position {
 				next = h.BaseOffset()
 			}
 			return false
 		}
-		end, next = behind, h.NextOffset()
+		end, next = batchEnd, h.NextOffset()
 		return true
 	})
 	var damage *layout.DamageError
-	if errors.As(err, &damage) && end > position { // what comes before can be read
+	if errors.As(err, &damage) && end > position { // the batches before the damage are readable
 		return end, segmentEnd, nil
 	}
 	return end, next, err
 }
 
-// skip finds a position, the start of a batch, from which the end of a read is not far.
+// skip uses the index to find a batch boundary shortly before the end of a read.
 func (s *Segment) skip(position, limit, size int64, bounded bool, upTo int64) (int64, error) {
 	from := size
 	if limit < size {
-		p, err := s.Hint(s.Offsets.Before(limit, size))
+		p, err := s.VerifiedPosition(s.Offsets.Before(limit, size))
 		if err != nil {
 			return 0, err
 		}
 		from = p
 	}
 	if bounded {
-		p, err := s.Hint(s.Offsets.Lookup(upTo - 1))
+		p, err := s.VerifiedPosition(s.Offsets.Lookup(upTo - 1))
 		if err != nil {
 			return 0, err
 		}
@@ -69,13 +69,13 @@ func (s *Segment) skip(position, limit, size int64, bounded bool, upTo int64) (i
 	return max(position, from), nil
 }
 
-// TimestampOffset is a record's place and time.
+// TimestampOffset is the result of a timestamp lookup.
 type TimestampOffset struct {
 	Timestamp, Offset int64
 	LeaderEpoch       int32
 }
 
-// FirstAt finds the first record from start on whose time is at least ms.
+// FirstAt finds the first record at or above start whose timestamp is at least ms.
 func (s *Segment) FirstAt(ms, start, size int64) (TimestampOffset, bool, error) {
 	t, ok, err := s.Times.Lookup(ms - 1) // an entry with ms itself cannot be confirmed to be the first
 	if ok && err == nil {
@@ -88,7 +88,7 @@ func (s *Segment) FirstAt(ms, start, size int64) (TimestampOffset, bool, error) 
 	if ok {
 		from = max(from, t.Offset)
 	}
-	position, err := s.Hint(s.Offsets.Lookup(from))
+	position, err := s.VerifiedPosition(s.Offsets.Lookup(from))
 	if err != nil {
 		return TimestampOffset{}, false, err
 	}
@@ -96,8 +96,10 @@ func (s *Segment) FirstAt(ms, start, size int64) (TimestampOffset, bool, error) 
 		func(offset, timestamp int64) bool { return timestamp >= ms && offset >= start })
 }
 
-// Search finds the first record that fits in a batch that may have one.
-func (s *Segment) Search(position, size int64, mayHave func(header record.Batch) bool, fits func(offset, timestamp int64) bool) (TimestampOffset, bool, error) {
+// Search finds the first record that matches, reading only the batches whose header passes mayHave.
+func (s *Segment) Search(
+	position, size int64, mayHave func(header record.Batch) bool, matches func(offset, timestamp int64) bool,
+) (TimestampOffset, bool, error) {
 	var found TimestampOffset
 	ok := false
 	f, err := s.Log.Acquire()
@@ -105,18 +107,18 @@ func (s *Segment) Search(position, size int64, mayHave func(header record.Batch)
 		return found, false, err
 	}
 	defer f.Unpin()
-	var inner error
+	var batchErr error
 	err = ScanFile(f, position, size, func(h record.Batch, p int64) bool {
 		if !mayHave(h) {
 			return true
 		}
-		found, ok, inner = searchBatch(f, p, h.Length(), fits)
-		return !ok && inner == nil
+		found, ok, batchErr = searchBatch(f, p, h.Length(), matches)
+		return !ok && batchErr == nil
 	})
-	return found, ok, errors.Join(err, inner)
+	return found, ok, errors.Join(err, batchErr)
 }
 
-func searchBatch(f env.File, position int64, size int, fits func(offset, timestamp int64) bool) (TimestampOffset, bool, error) {
+func searchBatch(f env.File, position int64, size int, matches func(offset, timestamp int64) bool) (TimestampOffset, bool, error) {
 	b := make([]byte, size)
 	if _, err := f.ReadAt(b, position); err != nil {
 		return TimestampOffset{}, false, fmt.Errorf("read %s at %d: %w", f.Name(), position, err)
@@ -124,7 +126,7 @@ func searchBatch(f env.File, position int64, size int, fits func(offset, timesta
 	batch := record.Batch(b)
 	dec := record.GetDecompressor()
 	defer dec.Release()
-	offset, timestamp, ok, err := batch.Find(dec, fits)
+	offset, timestamp, ok, err := batch.Find(dec, matches)
 	if !ok {
 		return TimestampOffset{}, false, err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// Segment is a run of batches in a file, with its indexes. Its log's lock guards changes.
+// Segment is Kafka's LogSegment: a file of batches with its indexes. The log's lock guards changes.
 type Segment struct {
 	filecache.SegmentName
 	Log     filecache.File
@@ -23,32 +23,35 @@ type Segment struct {
 	Times   index.Times
 	Txns    index.Txns
 
-	// Suspect is an entry of the offset index that led to a place where no batch began; or the segment was truncated meanwhile.
+	// Suspect is an offset index entry that did not point to its batch, because of damage or a
+	// concurrent truncation.
 	Suspect atomic.Pointer[index.OffsetEntry]
-	// Told: that something of it cannot be read.
-	Told atomic.Bool
+	// DamageLogged is set once the segment's damage has been logged.
+	DamageLogged atomic.Bool
 
-	// Size is how many bytes of the file are batches. Readers of the active segment take the size that the log published.
+	// Size is the number of bytes that hold batches. Readers of the active segment use the size in
+	// the log's view instead.
 	Size atomic.Int64
 
-	// What appends and retention need to know, once it is known (see ensure). Guarded by the log's lock.
-	Known          bool
-	CutShort       bool            // sealed, and ends inside a batch
-	MaxTimestamp   index.TimeEntry // largest timestamp and the last offset of the batch that brought it; -1 if empty
-	FirstTimestamp int64           // largest timestamp of the first batch, -1 if it is empty
-	SinceIndexed   int             // bytes since the last index entry
-	Reserved       int64           // up to here the disk keeps room; 0: it was not asked
-	expected       int64           // the size for which room is reserved at once, if the topic wants that
-	roomy          bool            // the indexes have room, and got no entry since that was looked at
-	CreatedMs      int64
-	ModifiedMs     int64 // of the last append; stands in for the timestamp of records that have none
+	// The log's lock guards the remaining fields. Those about timestamps and index intervals are
+	// valid once Scanned is set; see EnsureScanned.
+	Scanned          bool
+	EndsMidBatch     bool            // the segment is sealed and its last batch is incomplete
+	MaxTimestamp     index.TimeEntry // the largest timestamp and its batch's last offset; -1 if empty
+	FirstTimestamp   int64           // the largest timestamp of the first batch; -1 if empty
+	SinceIndexed     int             // bytes since the last index entry
+	Reserved         int64           // disk space is reserved up to here; 0 if none is
+	preallocateBytes int64           // the size to reserve at once if preallocate=true
+	indexesHaveSpace bool            // IndexFull was false, and no entry has been added since
+	CreatedMs        int64
+	ModifiedMs       int64 // of the last append; stands in for the timestamp of records that have none
 }
 
-// New names the files of a segment, which is empty until a size says something else.
+// New returns an empty segment. It does no I/O.
 func New(files *filecache.Cache, dir string, base int64, nowMs int64) *Segment {
 	s := &Segment{
 		SegmentName: filecache.SegmentName{Files: files, Dir: dir, Base: base}, CreatedMs: nowMs, ModifiedMs: nowMs,
-		Known: true, MaxTimestamp: index.TimeEntry{Timestamp: -1, Offset: base}, FirstTimestamp: -1,
+		Scanned: true, MaxTimestamp: index.TimeEntry{Timestamp: -1, Offset: base}, FirstTimestamp: -1,
 	}
 	s.Log.Init(&s.SegmentName, layout.LogSuffix)
 	s.Offsets.Init(&s.SegmentName)
@@ -57,49 +60,45 @@ func New(files *filecache.Cache, dir string, base int64, nowMs int64) *Segment {
 	return s
 }
 
-// String is for the log of the node.
-func (s *Segment) String() string {
-	return fmt.Sprintf("LogSegment(baseOffset=%d, size=%d)", s.Base, s.Size.Load())
-}
-
-// Found says that the file is there and how long it is. What is in it is looked at when that is needed.
-func (s *Segment) Found(size int64) {
+// SetFileSize records the size of an existing file. Its contents are scanned only when needed.
+func (s *Segment) SetFileSize(size int64) {
 	s.Size.Store(size)
 	s.Offsets.SetSegmentSize(size)
-	s.Known = size == 0
+	s.Scanned = size == 0
 }
 
-// Close closes the files; that of the records when the last reader is done.
+// Close closes the files. The records file stays open until its last reader is done.
 func (s *Segment) Close() error {
 	return errors.Join(s.Log.End(), s.Offsets.Close(), s.Times.Close(), s.Txns.Close())
 }
 
-// Limits are the topic settings that size the files of the active segment.
+// Limits holds the topic settings that size the files of the active segment.
 type Limits struct {
 	SegmentBytes, IndexBytes int
 	Preallocate              bool
 }
 
-// Create makes the files of an empty segment that is written to.
+// Create creates the files of a new active segment.
 func (s *Segment) Create(cfg Limits) error {
 	s.Limit(cfg)
 	return errors.Join(s.Log.Touch(), s.Offsets.File.Touch(), s.Times.File.Touch())
 }
 
-// Limit says how large a segment and its indexes may grow that is written to.
+// Limit sets the size limits of an active segment and its indexes.
 func (s *Segment) Limit(cfg Limits) {
-	s.roomy, s.expected = false, 0
+	s.indexesHaveSpace, s.preallocateBytes = false, 0
 	if cfg.Preallocate {
-		s.expected = int64(cfg.SegmentBytes)
+		s.preallocateBytes = int64(cfg.SegmentBytes)
 	}
 	s.Offsets.Limit(cfg.IndexBytes)
 	s.Times.Limit(cfg.IndexBytes)
 }
 
-// Ensure finds out what was not looked at when the segment was opened. The end of the last batch is returned, -1 if that was not
-// looked at now. The log's lock is held. Errors: those of the disk, *DamageError.
-func (s *Segment) Ensure() (end int64, err error) {
-	if s.Known {
+// EnsureScanned reads the timestamps and the index state that loading skipped. It returns the
+// segment's end offset, or -1 if it was already scanned. The log's lock is held. It fails with an
+// I/O error or a *DamageError.
+func (s *Segment) EnsureScanned() (end int64, err error) {
+	if s.Scanned {
 		return -1, nil
 	}
 	size := s.Size.Load()
@@ -123,41 +122,41 @@ func (s *Segment) Ensure() (end int64, err error) {
 		return false
 	})
 	s.SinceIndexed = int(min(size-from, math.MaxInt32))
-	s.Known = err == nil
+	s.Scanned = err == nil
 	return end, err
 }
 
-// indexedUpTo takes the largest timestamp from the time index and says up to where that covers the segment. Indexes that are wrong
-// are discarded.
+// indexedUpTo loads the largest timestamp from the time index, and returns the position up to which
+// that is valid. It discards indexes that do not match the records.
 func (s *Segment) indexedUpTo() (position int64, err error) {
-	t, sound, err := s.Times.Last()
+	t, valid, err := s.Times.Last()
 	if err != nil {
 		return 0, err
 	}
-	e, ok, alsoSound, err := s.Offsets.Last()
+	e, ok, offsetsValid, err := s.Offsets.Last()
 	if err != nil {
 		return 0, err
 	}
-	sound = sound && alsoSound
-	if ok && sound {
-		if sound, err = s.ConfirmEntry(e); err != nil {
+	valid = valid && offsetsValid
+	if ok && valid {
+		if valid, err = s.ConfirmEntry(e); err != nil {
 			return 0, err
 		}
 	}
-	if sound && t.Timestamp >= 0 {
-		if sound, err = s.confirmLastTime(t, e.Position); err != nil {
+	if valid && t.Timestamp >= 0 {
+		if valid, err = s.confirmLastTime(t, e.Position); err != nil {
 			return 0, err
 		}
 	}
-	if sound && ok && t.Timestamp < 0 { // the records up to there have no time, or a crash has taken the entries
+	if valid && ok && t.Timestamp < 0 { // either the records have no timestamps, or a crash lost the entries
 		if err := s.Scan(0, e.Position, func(h record.Batch, _ int64) bool {
-			sound = h.MaxTimestamp() < 0
-			return sound
+			valid = h.MaxTimestamp() < 0
+			return valid
 		}); err != nil {
 			return 0, err
 		}
 	}
-	if !sound {
+	if !valid {
 		s.MaxTimestamp = index.TimeEntry{Timestamp: -1, Offset: s.Base}
 		return 0, s.DiscardIndexes()
 	}
@@ -165,49 +164,51 @@ func (s *Segment) indexedUpTo() (position int64, err error) {
 	return e.Position, nil
 }
 
-// Hint gives the position of an index entry, or 0 if there is none or it does not lead to its batch: an index may have been damaged
-// long ago, and is suspect then.
-func (s *Segment) Hint(e index.OffsetEntry, ok bool, err error) (int64, error) {
+// VerifiedPosition takes the results of an index lookup and returns the entry's position. It
+// returns 0 if there is no entry, or if the entry does not point to its batch, in which case the
+// entry becomes Suspect.
+func (s *Segment) VerifiedPosition(e index.OffsetEntry, ok bool, err error) (int64, error) {
 	if err != nil || !ok {
 		return 0, err
 	}
-	right, err := s.ConfirmEntry(e)
+	valid, err := s.ConfirmEntry(e)
 	if err != nil {
 		return 0, err
 	}
-	if !right {
-		wrong := e // so that only these cost memory
+	if !valid {
+		wrong := e // a copy, so that e escapes to the heap only here
 		s.Suspect.Store(&wrong)
 		return 0, nil
 	}
 	return e.Position, nil
 }
 
-// ConfirmEntry says whether an index entry leads to its batch, which may be just being appended.
-func (s *Segment) ConfirmEntry(e index.OffsetEntry) (right bool, err error) {
+// ConfirmEntry reports whether an index entry points to its batch. An entry past Size counts as
+// valid, because its batch is being appended.
+func (s *Segment) ConfirmEntry(e index.OffsetEntry) (valid bool, err error) {
 	size := s.Size.Load()
 	if e.Position >= size {
 		return true, nil
 	}
 	err = s.Scan(e.Position, size, func(h record.Batch, _ int64) bool {
-		right = h.BaseOffset() >= s.Base && h.BaseOffset() <= e.Offset
+		valid = h.BaseOffset() >= s.Base && h.BaseOffset() <= e.Offset
 		return false
 	})
 	var damage *layout.DamageError
 	if errors.As(err, &damage) {
 		return false, nil
 	}
-	return right, err
+	return valid, err
 }
 
-// DiscardIndexes does without the indexes, which are wrong. The log's lock is held.
+// DiscardIndexes stops using the offset and time indexes, which are wrong. The log's lock is held.
 func (s *Segment) DiscardIndexes() error {
 	return errors.Join(s.Offsets.Discard(), s.Times.Discard())
 }
 
-// Room is how many bytes of some batches go into a segment at once: the first in any case, the others as long as there is room for them.
-// As with Kafka their age does not count.
-func (s *Segment) Room(b []byte, segmentBytes int) int {
+// BytesThatFit returns how many bytes of b can go into this segment in one write: the first batch,
+// and the following ones while they fit. As in Kafka, segment.ms is not checked within one write.
+func (s *Segment) BytesThatFit(b []byte, segmentBytes int) int {
 	n := record.Batch(b).Length()
 	for n < len(b) {
 		next := record.Batch(b[n:])
@@ -219,41 +220,42 @@ func (s *Segment) Room(b []byte, segmentBytes int) int {
 	return n
 }
 
-// A segment that has grown to firstReserve probably goes on to grow: room for an eighth more is reserved then, but mostReserve at most, since there
-// may be many partitions.
+// A segment that has reached FirstReserve will probably keep growing, so an eighth of its size is
+// reserved ahead. maxReserve caps that, because a node may have many partitions.
 const (
 	FirstReserve = 4 << 20
-	mostReserve  = 4 << 20
+	maxReserve   = 4 << 20
 )
 
-// Append writes whole batches behind the last and notes index entries. The batches lie in b with their offsets set.
+// Append writes whole batches, whose offsets are set, and adds index entries.
 func (s *Segment) Append(b []byte, indexInterval int) error {
 	f, err := s.Log.Acquire()
 	if err != nil {
 		return err
 	}
 	defer f.Unpin()
-	at := s.Size.Load()
-	if end := at + int64(len(b)); end > s.Reserved && (at >= FirstReserve || s.expected > 0) {
-		s.Reserved = max(end+min(at/8, mostReserve), s.expected)
-		f.Reserve(at, s.Reserved)
+	position := s.Size.Load()
+	if end := position + int64(len(b)); end > s.Reserved && (position >= FirstReserve || s.preallocateBytes > 0) {
+		s.Reserved = max(end+min(position/8, maxReserve), s.preallocateBytes)
+		f.Reserve(position, s.Reserved)
 	}
-	if _, err := f.WriteAt(b, at); err != nil {
-		return fmt.Errorf("write segment %s at %d: %w", s.Path(layout.LogSuffix), at, err)
+	if _, err := f.WriteAt(b, position); err != nil {
+		return fmt.Errorf("write segment %s at %d: %w", s.Path(layout.LogSuffix), position, err)
 	}
 	for rest := record.Batch(b); len(rest) > 0; {
 		n := rest.Length()
-		if err := s.Note(rest[:n], at, indexInterval); err != nil {
+		if err := s.IndexBatch(rest[:n], position, indexInterval); err != nil {
 			return err
 		}
-		rest, at = rest[n:], at+int64(n)
+		rest, position = rest[n:], position+int64(n)
 	}
-	s.Size.Store(at)
+	s.Size.Store(position)
 	return nil
 }
 
-// Note takes a batch at a position into account: largest timestamp, index entries. Only the header of b is looked at.
-func (s *Segment) Note(b record.Batch, position int64, indexInterval int) error {
+// IndexBatch updates the largest timestamp and the indexes for the batch at position. It reads only
+// b's header.
+func (s *Segment) IndexBatch(b record.Batch, position int64, indexInterval int) error {
 	last := b.LastOffset()
 	if position == 0 {
 		s.FirstTimestamp = b.MaxTimestamp()
@@ -268,56 +270,58 @@ func (s *Segment) Note(b record.Batch, position int64, indexInterval int) error 
 		if err := s.Times.MaybeAdd(s.MaxTimestamp, false); err != nil {
 			return err
 		}
-		s.SinceIndexed, s.roomy = 0, false
+		s.SinceIndexed, s.indexesHaveSpace = 0, false
 	}
 	s.SinceIndexed += b.Length()
 	return nil
 }
 
-// IndexFull says that an index has no room for another entry.
+// IndexFull reports whether either index lacks space for another entry.
 func (s *Segment) IndexFull() (bool, error) {
-	if s.roomy {
+	if s.indexesHaveSpace {
 		return false, nil
 	}
 	offsets, err1 := s.Offsets.Full()
 	times, err2 := s.Times.Full()
 	err := errors.Join(err1, err2)
-	s.roomy = !offsets && !times && err == nil
-	return !s.roomy, err
+	s.indexesHaveSpace = !offsets && !times && err == nil
+	return !s.indexesHaveSpace, err
 }
 
-// Seal makes the files what those of a segment are that is not written to any more. The largest timestamp is noted.
+// Seal finishes a segment that is no longer appended to: it indexes the largest timestamp and trims
+// the files.
 func (s *Segment) Seal() error {
-	if _, err := s.Ensure(); err != nil {
+	if _, err := s.EnsureScanned(); err != nil {
 		return err
 	}
-	return errors.Join(s.Times.MaybeAdd(s.MaxTimestamp, true), s.Offsets.Trim(), s.Times.Trim(), s.giveBack())
+	return errors.Join(s.Times.MaybeAdd(s.MaxTimestamp, true), s.Offsets.Trim(), s.Times.Trim(), s.releaseReserved())
 }
 
-// giveBack ends the reservation of room that is not needed.
-func (s *Segment) giveBack() error {
+// releaseReserved frees the disk space reserved past the end.
+func (s *Segment) releaseReserved() error {
 	size := s.Size.Load()
 	if s.Reserved <= size {
 		return nil
 	}
 	s.Reserved = 0
 	if err := s.Log.Use(func(f *filecache.Handle) error { return f.Truncate(size) }); err != nil {
-		return fmt.Errorf("give back what segment %s did not need: %w", s.Path(layout.LogSuffix), err)
+		return fmt.Errorf("release the reserved space of segment %s: %w", s.Path(layout.LogSuffix), err)
 	}
 	return nil
 }
 
-// Sync makes everything durable but the names of the files.
+// Sync fsyncs the segment's files, but not their directory.
 func (s *Segment) Sync() error {
 	return errors.Join(s.SyncRecords(), s.SyncIndexes())
 }
 
-// SyncIndexes makes durable what was changed in the indexes.
+// SyncIndexes fsyncs the indexes that have changed.
 func (s *Segment) SyncIndexes() error {
 	return errors.Join(s.Offsets.Sync(), s.Times.Sync(), s.Txns.Sync())
 }
 
-// SyncRecords makes durable what cannot be made again.
+// SyncRecords fsyncs the records and the transaction index, the files whose loss a reader would
+// notice.
 func (s *Segment) SyncRecords() error {
 	if err := s.Log.Use((*filecache.Handle).Sync); err != nil {
 		return fmt.Errorf("sync segment %s: %w", s.Path(layout.LogSuffix), err)
@@ -325,11 +329,11 @@ func (s *Segment) SyncRecords() error {
 	return s.Txns.Sync()
 }
 
-// headerBuffers hold batch headers that are read one by one.
+// headerBuffers pools the buffers that ScanFile reads headers into.
 var headerBuffers = sync.Pool{New: func() any { b := make([]byte, record.BatchHeaderSize); return &b }}
 
-// Scan calls fn with the header of each batch from a position that is the start of one up to end, until it returns false.
-// Errors: *DamageError where no batch can be.
+// Scan calls fn with the header of each batch from position, a batch boundary, up to end, until fn
+// returns false. An invalid header is a *DamageError.
 func (s *Segment) Scan(position, end int64, fn func(header record.Batch, position int64) bool) error {
 	f, err := s.Log.Acquire()
 	if err != nil {
@@ -339,6 +343,7 @@ func (s *Segment) Scan(position, end int64, fn func(header record.Batch, positio
 	return ScanFile(f, position, end, fn)
 }
 
+// ScanFile is Scan on an open file.
 func ScanFile(f env.File, position, end int64, fn func(header record.Batch, position int64) bool) error {
 	buf := headerBuffers.Get().(*[]byte)
 	defer headerBuffers.Put(buf)
@@ -375,6 +380,7 @@ func readHeader(f env.File, buf []byte, position, end int64) (record.Batch, erro
 	return h, nil
 }
 
+// ReadAt fills b from position. A file that ends too early is a *DamageError.
 func ReadAt(f env.File, b []byte, position int64) error {
 	switch _, err := f.ReadAt(b, position); {
 	case err == nil:
@@ -386,9 +392,9 @@ func ReadAt(f env.File, b []byte, position int64) error {
 	}
 }
 
-// Locate finds the batch that holds offset, or the first one behind it, in the first size bytes.
+// Locate finds the first batch that ends at or above offset, within the first size bytes.
 func (s *Segment) Locate(offset, size int64) (position int64, base int64, found bool, err error) {
-	from, err := s.Hint(s.Offsets.Lookup(offset))
+	from, err := s.VerifiedPosition(s.Offsets.Lookup(offset))
 	if err != nil {
 		return 0, 0, false, err
 	}

@@ -13,15 +13,15 @@ import (
 
 // confirmTime reports whether the batch at the entry's offset has the entry's timestamp, and returns
 // the position of that batch.
-func (s *Segment) confirmTime(t index.TimeEntry, size int64) (position int64, right bool, err error) {
+func (s *Segment) confirmTime(t index.TimeEntry, size int64) (position int64, valid bool, err error) {
 	position, _, found, err := s.Locate(t.Offset, size)
 	if found && err == nil {
 		err = s.Scan(position, size, func(h record.Batch, _ int64) bool {
-			right = h.MaxTimestamp() == t.Timestamp
+			valid = h.MaxTimestamp() == t.Timestamp
 			return false
 		})
 	}
-	return position, right, ignoreDamage(err)
+	return position, valid, ignoreDamage(err)
 }
 
 // maxTimeProbes bounds the batch headers that confirmLastTime reads under the log's lock.
@@ -31,22 +31,22 @@ const maxTimeProbes = 4096
 // last one in the offset index. It is not if the time index has lost entries at its end.
 func (s *Segment) confirmLastTime(t index.TimeEntry, upTo int64) (bool, error) {
 	size := s.Size.Load()
-	position, right, err := s.confirmTime(t, size)
+	position, valid, err := s.confirmTime(t, size)
 	for _, from := range []int64{position, upTo} {
-		if err != nil || !right || from > upTo {
+		if err != nil || !valid || from > upTo {
 			break
 		}
 		probes := 0
 		err = s.Scan(from, size, func(h record.Batch, p int64) bool {
 			probes++
-			right = h.MaxTimestamp() <= t.Timestamp
-			return right && p < upTo && probes < maxTimeProbes
+			valid = h.MaxTimestamp() <= t.Timestamp
+			return valid && p < upTo && probes < maxTimeProbes
 		})
 	}
-	return right, ignoreDamage(err)
+	return valid, ignoreDamage(err)
 }
 
-// ignoreDamage keeps only I/O errors. Damaged records are reported to those who read them.
+// ignoreDamage keeps only I/O errors. Damaged records are reported when they are read.
 func ignoreDamage(err error) error {
 	if _, damaged := errors.AsType[*layout.DamageError](err); damaged {
 		return nil

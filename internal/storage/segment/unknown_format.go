@@ -35,15 +35,17 @@ func (s *Segment) UnknownFormatAt(position, nextOffset int64) error {
 	return err
 }
 
+// UnknownMagicError returns the error for the batch with header h at position.
 func (s *Segment) UnknownMagicError(h record.Batch, position int64) error {
 	return &layout.DamageError{File: s.Path(layout.LogSuffix), Position: position,
 		Problem: fmt.Sprintf("a batch has unknown magic %d, so a newer version may have written it; it is not truncated", h.Magic())}
 }
 
+// HasUnknownMagic reports whether h, which may be nil, has a magic above the latest known one.
 func HasUnknownMagic(h record.Batch) bool { return h != nil && uint8(h.Magic()) > record.MagicV2 }
 
-// FrameAt returns the bytes up to the magic at a position if the offset and the length, which all
-// formats share, fit the segment; else nil.
+// FrameAt returns the bytes up to the magic at position, if the offset and length there, which all
+// formats share, fit the segment. Otherwise it returns nil.
 func (s *Segment) FrameAt(position int64) (record.Batch, error) {
 	h := make(record.Batch, record.HeaderSizeUpToMagic)
 	if err := s.readAt(h, position); err != nil {
@@ -60,21 +62,22 @@ func (s *Segment) readAt(b []byte, position int64) error {
 	return s.Log.Use(func(f *filecache.Handle) error { return ReadAt(f, b, position) })
 }
 
-// MayHaveTornOffset says whether a torn write can have changed the offset of the batch at a position and nothing else that is checked. No checksum
-// covers the offset, but a disk writes whole sectors, and the CRC is 17 bytes behind it: a sector has to end between them. Elsewhere
-// it is the next batch that is torn if both do not fit, and this one may have been durable for long.
+// MayHaveTornOffset reports whether a torn write could have changed only the base offset of the
+// batch at position. The CRC does not cover that field. Disks write whole sectors, so this needs a
+// sector boundary within the 17 bytes before the CRC. Elsewhere, an offset conflict means that the
+// next batch is torn, and this one may have been durable for a long time.
 func MayHaveTornOffset(position int64) bool {
 	const sector, crc = 512, 17
 	return position/sector != (position+crc)/sector
 }
 
-// Unsound says what is wrong with a batch that follows on the offset last.
-func Unsound(b record.Batch, last int64) string {
+// BatchProblem describes why b cannot follow the offset last, or returns "".
+func BatchProblem(b record.Batch, last int64) string {
 	switch {
 	case b.CheckCRC() != nil:
-		return "a batch whose CRC is wrong"
+		return "a batch has a wrong CRC"
 	case b.BaseOffset() <= last || b.LastOffset() < b.BaseOffset():
-		return fmt.Sprintf("a batch with offsets %d to %d behind offset %d", b.BaseOffset(), b.LastOffset(), last)
+		return fmt.Sprintf("a batch with offsets %d to %d cannot follow offset %d", b.BaseOffset(), b.LastOffset(), last)
 	}
 	return ""
 }

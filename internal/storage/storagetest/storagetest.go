@@ -10,8 +10,10 @@ import (
 	"github.com/ottla-io/ottla/internal/env/real"
 )
 
+// RealFS returns the operating system's file system.
 func RealFS() env.FS { return real.New(real.Options{}).FS() }
 
+// FuzzFile fuzzes read with a file of the given name in a temporary directory.
 func FuzzFile(f *testing.F, name string, seeds []string, read func(t *testing.T, fsys env.FS, dir string, data []byte)) {
 	for _, s := range seeds {
 		f.Add([]byte(s))
@@ -26,9 +28,11 @@ func FuzzFile(f *testing.F, name string, seeds []string, read func(t *testing.T,
 	})
 }
 
+// NodeSettings returns the settings of a minimal broker that deletes files without delay.
 func NodeSettings(t testing.TB) *config.Node {
 	t.Helper()
-	entries, _ := config.ParseProperties("", []byte("process.roles=broker\nnode.id=1\ncontroller.quorum.bootstrap.servers=a:1\ncontroller.listener.names=C\nlog.segment.delete.delay.ms=0\n"))
+	entries, _ := config.ParseProperties("", []byte("process.roles=broker\nnode.id=1\n"+
+		"controller.quorum.bootstrap.servers=a:1\ncontroller.listener.names=C\nlog.segment.delete.delay.ms=0\n"))
 	n, err := config.New(entries)
 	if err != nil {
 		t.Fatal(err)
@@ -36,6 +40,7 @@ func NodeSettings(t testing.TB) *config.Node {
 	return n
 }
 
+// TopicSettings gives every topic the node's defaults.
 func TopicSettings(n *config.Node) func(string) config.Topic {
 	return func(string) config.Topic { return config.Topic{Layers: config.Layers{Node: n}} }
 }

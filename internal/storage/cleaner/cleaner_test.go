@@ -21,11 +21,3 @@ func TestThrottle(t *testing.T) {
 		t.Errorf("without a bound: %v", got)
 	}
 }
-
-func TestFigures(t *testing.T) {
-	for want, f := range map[string]float64{"0.0": 0, "999.9": 999.94, "1,000.0": 999.95, "1,234,567.9": 1234567.89, "-1,234.5": -1234.5, "NaN": math.NaN(), "Infinity": math.Inf(1)} {
-		if got := figure(f); got != want {
-			t.Errorf("%v: %s, not %s", f, got, want)
-		}
-	}
-}

@@ -12,15 +12,15 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Gone says that a log was closed or has failed.
-func (l *Log) Gone() bool {
+// Unusable reports whether the log is closed or has failed.
+func (l *Log) Unusable() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.closed || l.failure != nil
 }
 
-// Claim replaces the provisional settings of a loaded log. Only now is it known that no records
-// precede the first local segment, so that their leader epochs can go.
+// Claim replaces the provisional settings of a loaded log. Only now is it known whether remote
+// records precede the first local segment, so only now can older leader epochs be dropped.
 func (l *Log) Claim(cfg LogConfig) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -28,29 +28,31 @@ func (l *Log) Claim(cfg LogConfig) {
 	l.epochs.TruncateStart(l.start.Load())
 }
 
-// NeedsSettling says that what a recovery has left must be durable before anything is appended. For most logs it need not be, so that a
-// start with many of them does not wait for the disk. Records that were found are in no more danger than before: after a power failure they
-// come from the disk, after a kill the system still has them to write. The recovery point is not moved behind them, so the next recovery
-// reads them again, and from them makes again what this one has made: indexes, leader epochs, the state of producers. But what was cut off
-// or removed could come back among what is appended next; and the settings may not allow so many records that are not flushed.
-func (l *Log) NeedsSettling() bool {
+// NeedsFlushAfterRecovery reports whether a recovered log must be flushed before the first append.
+//
+// Most logs need not be, which keeps a start with many of them fast. The recovered records are no
+// less durable than before, and the recovery point stays below them, so another recovery would
+// rebuild the indexes, leader epochs and producer state again. A flush is needed if recovery
+// removed data, which a crash could bring back among new appends, or if flush.messages is exceeded.
+func (l *Log) NeedsFlushAfterRecovery() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	bound := l.cfg.Load().FlushMessages
-	return l.altered || bound < math.MaxInt64 && l.published.end-l.recoveryPoint.Load() >= bound
+	return l.recoveryRemovedData || bound < math.MaxInt64 && l.published.end-l.recoveryPoint.Load() >= bound
 }
 
-// Settle makes durable what a recovery has found and made, and leaves a producer snapshot at the end.
-func (l *Log) Settle() error {
+// FlushRecovered makes the result of recovery durable, with a producer snapshot at the log end
+// offset.
+func (l *Log) FlushRecovered() error {
 	l.mu.Lock()
 	if end := l.published.end; l.failure == nil && !l.closed && !slices.Contains(l.snapshots, end) {
-		_ = l.check(l.writeSnapshot(end)) // Flush tells it
+		_ = l.failOnError(l.writeSnapshot(end)) // Flush returns the error
 	}
 	l.mu.Unlock()
 	return l.Flush()
 }
 
-// MoveTo closes the log and renames its folder.
+// MoveTo closes the log and renames its directory.
 func (l *Log) MoveTo(path string) error {
 	err := l.CloseFiles()
 	l.mu.Lock()
@@ -65,7 +67,7 @@ func (l *Log) MoveTo(path string) error {
 	return l.fsys.SyncDir(filepath.Dir(path))
 }
 
-// Fail ends a log whose directory has failed.
+// Fail closes a log whose directory has failed.
 func (l *Log) Fail(err error) {
 	l.mu.Lock()
 	if l.failure == nil {
@@ -75,8 +77,8 @@ func (l *Log) Fail(err error) {
 	_ = l.CloseFiles()
 }
 
-// IsRival reports whether a log is of another topic than the one that has its name.
-func (l *Log) IsRival(other *Log) bool {
+// HasOtherTopicID reports whether two logs belong to different topics of the same name.
+func (l *Log) HasOtherTopicID(other *Log) bool {
 	return !l.TopicID().IsZero() && !other.TopicID().IsZero() && l.TopicID() != other.TopicID()
 }
 
@@ -90,14 +92,14 @@ func (l *Log) Dir() string {
 	return l.dir
 }
 
-// Segments returns the segments by base offset. The last one is the active segment.
+// Segments returns the segments in offset order. The last one is the active segment.
 func (l *Log) Segments() []*segment.Segment { return l.view().segments }
 
 // RecoveryPoint returns the offset below which all records are durable.
 func (l *Log) RecoveryPoint() int64 { return l.recoveryPoint.Load() }
 
-// NotedRecoveryPoint returns the last result of NoteRecoveryPoint.
-func (l *Log) NotedRecoveryPoint() int64 { return l.noted.Load() }
+// CheckpointedRecoveryPoint returns the last result of CheckpointRecoveryPoint.
+func (l *Log) CheckpointedRecoveryPoint() int64 { return l.checkpointedRecoveryPoint.Load() }
 
 // FlushDue reports whether records are unflushed and flush.ms has passed.
 func (l *Log) FlushDue(nowMs int64) bool {
@@ -106,32 +108,33 @@ func (l *Log) FlushDue(nowMs int64) bool {
 	return nowMs-l.lastFlush >= l.cfg.Load().FlushMs && l.recoveryPoint.Load() < l.published.end
 }
 
-// Adopt gives a log the id of its topic: a new one, or one from whose folder a crash has taken it.
-func (l *Log) Adopt(id uuid.UUID) error {
+// AssignTopicID writes partition.metadata, for a new log or one that lost the file in a crash.
+func (l *Log) AssignTopicID(id uuid.UUID) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := checkpoint.WritePartitionMetadata(l.fsys, l.dir, id); err != nil {
-		return l.check(err)
+		return l.failOnError(err)
 	}
-	l.topicID, l.synced = id, l.names
+	l.topicID, l.dirChangesSynced = id, l.dirChanges
 	return nil
 }
 
-// NoteRecoveryPoint is the offset below which everything is durable, indexes included: where recovery begins after a crash. The caller
-// writes it into the checkpoint.
-func (l *Log) NoteRecoveryPoint() int64 {
+// CheckpointRecoveryPoint returns the offset below which records and indexes are durable, where
+// recovery starts after a crash. The caller must write it to the checkpoint file.
+func (l *Log) CheckpointRecoveryPoint() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := l.recoverFrom()
-	l.noted.Store(p)
+	l.checkpointedRecoveryPoint.Store(p)
 	return p
 }
 
 func (l *Log) recoverFrom() int64 {
 	p := l.recoveryPoint.Load()
 	if !l.sealed {
-		// Of the last segment only the records are flushed. It is recovered after a crash whatever is noted; but if it was not the last
-		// any more when the power failed, its indexes would count as durable.
+		// A flush syncs the active segment's records but not its indexes. If the segment rolled
+		// before a power failure, a higher recovery point would make those indexes count as
+		// durable.
 		p = min(p, l.published.active().Base)
 	}
 	if len(l.unsynced) > 0 {

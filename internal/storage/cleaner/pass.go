@@ -1,0 +1,392 @@
+package cleaner
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/compaction"
+	"github.com/ottla-io/ottla/internal/storage/filecache"
+	"github.com/ottla-io/ottla/internal/storage/index"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/segment"
+)
+
+// pass is Kafka's Cleaner: one compaction of one log. It reads the dirty section into an offset
+// map, and then rewrites all segments up to the end of that section. It works in steps of one
+// buffer, so that truncating or closing the log never waits long.
+type pass struct {
+	env env.Env
+	l   *storage.Log
+	o   Options
+	selection
+	begun int64 // ms
+	claim *storage.Rewrite
+	cfg   *storage.LogConfig
+
+	segments     []*segment.Segment // the log's segments below the first uncleanable offset
+	segmentIndex int                // index of the segment being read
+	position     int64              // of the next batch in that segment
+	buf          []byte             // the read buffer
+	out          []byte             // the retained batches of buf
+
+	filter   compaction.Filter
+	mapped   bool             // the offset map is complete
+	end      int64            // the offset after the last mapped record
+	groups   []int            // the number of segments in each remaining group
+	target   *segment.Segment // the cleaned segment of the current group, or nil
+	groupEnd int              // index of the first segment after the current group
+
+	stats passStats
+}
+
+// passStats describes one pass. The times are monotonic.
+type passStats struct {
+	compaction.Stats
+	begun, mapped, ended  time.Duration
+	mapMessages, mapBytes int64
+	utilization           float64 // of the offset map
+}
+
+// newPass claims the selected log and starts its offset map.
+func newPass(e env.Env, f selection, o Options) *pass {
+	l := f.log
+	p := &pass{env: e, l: l, o: o, selection: f, cfg: l.Config(), begun: e.Now().UnixMilli()}
+	p.claim = l.BeginRewrite(p.discard)
+	defer p.claim.Unlock()
+	all := l.Segments()
+	for _, s := range all[:len(all)-1] {
+		if s.Base < p.dirt.FirstUncleanable {
+			p.segments = append(p.segments, s)
+		}
+	}
+	p.stats.begun = e.Monotonic()
+	p.beginMap()
+	return p
+}
+
+// beginMap moves to the first dirty segment and allocates the offset map.
+func (p *pass) beginMap() {
+	for p.segmentIndex < len(p.segments)-1 && p.segments[p.segmentIndex+1].Base <= p.dirt.FirstDirty {
+		p.segmentIndex++
+	}
+	from, to := p.dirt.FirstDirty, p.dirt.FirstUncleanable
+	p.env.Logger().Debug("Building offset map", "partition", p.l.TopicPartition(), "fromOffset", from, "toOffset", to-1)
+	p.buf = make([]byte, p.o.readBytes())
+	p.filter = compaction.Filter{
+		Map:          compaction.NewOffsetMap(p.o.mapBytes(), p.o.LoadFactor, to-from),
+		Transactions: compaction.NewTransactions(), Decompressor: record.GetDecompressor(), EpochAt: p.l.EpochAt,
+	}
+	p.filter.Transactions.Expect(p.l.AbortedIn(from, to))
+}
+
+// step does the next piece of the pass. It returns the bytes read and written, and whether the pass
+// is done. It fails with storage.ErrCleaningAborted, with *DamageError or *record.Error for damaged
+// records, or with an I/O error.
+func (p *pass) step() (bytes int64, done bool, err error) {
+	p.claim.Lock()
+	defer p.claim.Unlock()
+	if s := p.target; s != nil && p.segmentIndex == p.groupEnd {
+		err = p.complete(s)
+	}
+	if !p.claim.Valid() {
+		return 0, false, errors.Join(storage.ErrCleaningAborted, p.discard())
+	}
+	switch {
+	case err != nil:
+	case !p.mapped:
+		bytes, err = p.readKeys()
+	case p.target != nil && p.segmentIndex == p.groupEnd:
+		err = p.swap()
+	case p.target == nil && len(p.groups) > 0:
+		err = p.beginGroup()
+	case p.target != nil:
+		bytes, err = p.clean()
+	default:
+		p.finish()
+		return 0, true, nil
+	}
+	if err != nil {
+		err = errors.Join(p.abortIfClosed(err), p.discard())
+	}
+	return bytes, false, err
+}
+
+// complete syncs a cleaned segment without the lock, because that can be slow. Only this pass knows
+// its files, and closing the log meanwhile removes them.
+func (p *pass) complete(s *segment.Segment) error {
+	p.claim.Unlock()
+	defer p.claim.Lock()
+	return s.Complete()
+}
+
+// abortIfClosed turns the error of a segment that was deleted meanwhile into an abort, so that it
+// does not count as a disk failure.
+func (p *pass) abortIfClosed(err error) error {
+	if errors.Is(err, fs.ErrClosed) {
+		return storage.ErrCleaningAborted
+	}
+	return err
+}
+
+// discard abandons the pass and removes its unfinished segment. The claim is locked.
+func (p *pass) discard() error {
+	p.claim.End()
+	p.release()
+	if p.target == nil {
+		return nil
+	}
+	s := p.target
+	p.target = nil
+	return s.Remove()
+}
+
+func (p *pass) release() {
+	if p.filter.Decompressor != nil {
+		p.filter.Decompressor.Release()
+		p.filter.Decompressor = nil
+	}
+	p.filter.Map, p.buf, p.out = nil, nil, nil
+}
+
+// finish records the log's new cleaned offset.
+func (p *pass) finish() {
+	p.claim.End()
+	p.l.SetCleanedOffset(p.end)
+	p.stats.Stats = p.filter.Stats
+	p.stats.utilization = p.filter.Map.Utilization()
+	p.stats.ended = p.env.Monotonic()
+	p.release()
+}
+
+// readKeys adds one buffer of the dirty section to the offset map.
+func (p *pass) readKeys() (int64, error) {
+	if p.segmentIndex == len(p.segments) {
+		return 0, p.endMap()
+	}
+	chunk, err := p.read()
+	if err != nil {
+		return 0, err
+	}
+	p.stats.mapBytes += int64(len(chunk))
+	for rest := chunk; len(rest) > 0; {
+		b := record.Batch(rest)
+		b, rest = b[:b.Length()], rest[b.Length():]
+		full, messages, err := p.filter.MapKeys(b, p.dirt.FirstDirty)
+		p.stats.mapMessages += messages
+		if err != nil {
+			return 0, p.locateError(b, err)
+		}
+		if full {
+			p.env.Logger().Debug("Offset map is full", "partition", p.l.TopicPartition(), "baseOffset", p.segments[p.segmentIndex].Base)
+			return int64(len(chunk)), p.endMap()
+		}
+	}
+	if p.nextSegment() {
+		// Offsets without records may follow the last batch.
+		end := p.dirt.FirstUncleanable
+		if p.segmentIndex < len(p.segments) {
+			end = p.segments[p.segmentIndex].Base
+		}
+		p.filter.Map.SetLatest(end - 1)
+	}
+	return int64(len(chunk)), nil
+}
+
+// endMap ends the first phase, and groups the segments for rewriting.
+func (p *pass) endMap() error {
+	p.mapped = true
+	p.stats.mapped = p.env.Monotonic()
+	p.end = p.filter.Map.Latest() + 1
+	n := 0
+	for n < len(p.segments) && p.segments[n].Base < p.end {
+		n++
+	}
+	p.segments, p.segmentIndex, p.position = p.segments[:n], 0, 0
+	described := make([]compaction.Segment, n)
+	for i, s := range p.segments {
+		offsets, err1 := s.Offsets.Bytes()
+		times, err2 := s.Times.Bytes()
+		if err := errors.Join(err1, err2); err != nil {
+			return err
+		}
+		described[i] = compaction.Segment{Base: s.Base, Size: s.Size.Load(), Offsets: offsets, Times: times}
+	}
+	p.groups = compaction.Group(described, int64(p.cfg.SegmentBytes), int64(p.cfg.IndexBytes), p.dirt.FirstUncleanable)
+	f := &p.filter
+	f.Transactions = compaction.NewTransactions()
+	f.Transactions.Kept = func(a compaction.AbortedTxn) error {
+		return p.target.Txns.Append(index.TxnEntry{ProducerID: a.ProducerID, First: a.First, Last: a.Last, LastStable: a.LastStable})
+	}
+	f.Now, f.DeleteRetention = p.begun, p.cfg.DeleteRetentionMs
+	return nil
+}
+
+// beginGroup creates the cleaned segment for the next group.
+func (p *pass) beginGroup() error {
+	group := p.segments[p.segmentIndex : p.segmentIndex+p.groups[0]]
+	p.groupEnd = p.segmentIndex + len(group)
+	p.target = p.l.NewCleanedSegment(group[0].Base, group[len(group)-1].ModifiedMs)
+	p.filter.LastRecords = p.l.LastRecords()
+	p.beginSegment()
+	return p.target.Create(p.cfg.SegmentLimits())
+}
+
+// beginSegment prepares the filter for the next source segment.
+func (p *pass) beginSegment() {
+	s := p.segments[p.segmentIndex]
+	end := p.dirt.FirstUncleanable
+	if p.segmentIndex+1 < len(p.segments) {
+		end = p.segments[p.segmentIndex+1].Base
+	}
+	p.filter.HighWatermark = p.l.HighWatermark()
+	p.filter.Transactions.Expect(p.l.AbortedIn(s.Base, end))
+}
+
+// clean filters one buffer of a segment into the cleaned segment.
+func (p *pass) clean() (int64, error) {
+	chunk, err := p.read()
+	if err != nil {
+		return 0, err
+	}
+	p.out = p.out[:0]
+	for rest := chunk; len(rest) > 0; {
+		b := record.Batch(rest)
+		b, rest = b[:b.Length()], rest[b.Length():]
+		if p.out, err = p.filter.Batch(p.out, b); err != nil {
+			return 0, p.locateError(b, err)
+		}
+	}
+	if p.target.Size.Load()+int64(len(p.out)) > math.MaxInt32 { // small messages of an old format grow when they are converted
+		return 0, &storage.DamageError{File: p.segments[p.segmentIndex].Path(layout.LogSuffix), Position: p.position, Problem: "the compacted segment would be larger than 2 GiB"}
+	}
+	if len(p.out) > 0 {
+		if err := p.target.Append(p.out, p.cfg.IndexInterval); err != nil {
+			return 0, err
+		}
+	}
+	if p.nextSegment() && p.segmentIndex < p.groupEnd {
+		p.beginSegment()
+	}
+	return int64(len(chunk) + len(p.out)), nil
+}
+
+// swap replaces the current group with its cleaned segment.
+func (p *pass) swap() error {
+	s, group := p.target, p.segments[p.groupEnd-p.groups[0]:p.groupEnd]
+	p.env.Logger().Debug("Swapping in cleaned segment", "partition", p.l.TopicPartition(), "baseOffset", s.Base,
+		"replacedSegments", len(group))
+	err := p.l.ReplaceSegments(s, group)
+	if !errors.Is(err, storage.ErrCleaningAborted) {
+		p.target, p.groups = nil, p.groups[1:] // even after an error, its files may be the only copy
+	}
+	return err
+}
+
+// nextSegment advances to the next segment if the current one is fully read, and reports whether it
+// did.
+func (p *pass) nextSegment() bool {
+	if p.position < p.segments[p.segmentIndex].Size.Load() {
+		return false
+	}
+	p.segmentIndex, p.position = p.segmentIndex+1, 0
+	if n := p.o.readBytes(); len(p.buf) > n {
+		p.buf, p.out = p.buf[:n:n], nil
+	}
+	return true
+}
+
+// read returns the next whole batches. It verifies their CRCs, because rewriting would give damaged
+// records a valid one.
+func (p *pass) read() ([]byte, error) {
+	s := p.segments[p.segmentIndex]
+	size := s.Size.Load()
+	for {
+		n := min(size-p.position, int64(len(p.buf)))
+		err := s.Log.Use(func(f *filecache.Handle) error {
+			if _, err := f.ReadAt(p.buf[:n], p.position); err != nil && !errors.Is(err, io.EOF) {
+				return fmt.Errorf("read segment %s at %d: %w", f.Name(), p.position, err)
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+		whole, err := wholeBatches(p.buf[:n])
+		if err != nil {
+			return nil, &storage.DamageError{File: s.Path(layout.LogSuffix), Position: p.position + int64(len(whole)), Problem: err.Error()}
+		}
+		if len(whole) > 0 || n == 0 {
+			p.position += int64(len(whole))
+			return whole, nil
+		}
+		if err := p.grow(s, size); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// wholeBatches returns the prefix of b that consists of whole, valid batches.
+func wholeBatches(b []byte) ([]byte, error) {
+	n := 0
+	for {
+		batch, _, err := record.NextStored(b[n:])
+		switch {
+		case errors.Is(err, record.ErrShort):
+			return b[:n], nil
+		case err == nil:
+			err = batch.CheckCRC()
+		}
+		if err != nil {
+			return b[:n], err
+		}
+		n += len(batch)
+	}
+}
+
+// grow enlarges the read buffer to fit the next batch.
+func (p *pass) grow(s *segment.Segment, size int64) error {
+	need := int64(record.HeaderSizeUpToMagic)
+	if int64(len(p.buf)) >= need {
+		n, err := record.StoredSize(p.buf)
+		if err != nil {
+			return &storage.DamageError{File: s.Path(layout.LogSuffix), Position: p.position, Problem: err.Error()}
+		}
+		need = int64(n)
+	}
+	if need > size-p.position {
+		return &storage.DamageError{File: s.Path(layout.LogSuffix), Position: p.position, Problem: layout.EndsInside}
+	}
+	p.buf = make([]byte, need)
+	return nil
+}
+
+// locateError adds the batch's offset and file to a record error.
+func (p *pass) locateError(b record.Batch, err error) error {
+	var e *record.Error
+	if !errors.As(err, &e) {
+		return err
+	}
+	return fmt.Errorf("batch at offset %d in %s: %w", b.BaseOffset(), p.segments[p.segmentIndex].Path(layout.LogSuffix), err)
+}
+
+// report logs a completed pass.
+func (p *pass) report() {
+	s, logger := p.stats, p.env.Logger()
+	logger.Info("Compacted log", "partition", p.l.TopicPartition(), "cleanedOffset", p.end,
+		"recordsBefore", s.MessagesRead, "recordsAfter", s.MessagesWritten,
+		"bytesBefore", s.BytesRead, "bytesAfter", s.BytesWritten, "elapsed", (s.ended - s.begun).Round(time.Millisecond))
+	if p.delayed > 0 {
+		logger.Debug("Logs are past max.compaction.lag.ms", "count", p.delayed, "cleanable", p.cleanable, "maxDelayMs", p.maxDelay)
+	}
+	if s.InvalidMessages > 0 {
+		logger.Warn("Compaction deleted records without a key; check the topic's producers",
+			"partition", p.l.TopicPartition(), "count", s.InvalidMessages)
+	}
+}

@@ -1,0 +1,145 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"github.com/ottla-io/ottla/internal/storage/segment"
+	"math"
+	"slices"
+)
+
+// NeedsFlush reports whether flush.messages requires a flush.
+func (l *Log) NeedsFlush() bool {
+	limit := l.cfg.Load().FlushMessages
+	return limit < math.MaxInt64 && l.EndOffset()-l.recoveryPoint.Load() >= limit
+}
+
+// GroupFlush makes the current contents of the log durable. Appends continue meanwhile, and all
+// callers that wait for one fsync share the next.
+func (l *Log) GroupFlush() error {
+	end := l.EndOffset()
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
+	if l.recoveryPoint.Load() >= end {
+		return nil
+	}
+	return l.flushExclusively(math.MaxInt64)
+}
+
+// Flush makes the whole log durable. An error fails the log permanently.
+func (l *Log) Flush() error { return l.flushTo(math.MaxInt64) }
+
+// flushTo makes everything below offset durable, without blocking appends.
+func (l *Log) flushTo(offset int64) error {
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
+	return l.flushExclusively(offset)
+}
+
+// flushExclusively is flushTo with flushMu held.
+func (l *Log) flushExclusively(offset int64) error {
+	l.mu.Lock()
+	if l.failure != nil || l.closed {
+		err := l.failure
+		l.mu.Unlock()
+		return err
+	}
+	plan := l.planFlush(offset)
+	l.mu.Unlock()
+	err := plan.run()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err != nil {
+		return l.failOnError(err)
+	}
+	l.finishFlush(plan)
+	if err := errors.Join(l.epochs.Flush(), l.removeOldSnapshots()); err != nil || len(l.unsynced) > 0 {
+		return l.failOnError(err)
+	}
+	return l.failOnError(l.clearCutMarkers())
+}
+
+// flushLocked is Flush for a caller that holds mu.
+func (l *Log) flushLocked(nowMs int64) error {
+	plan := l.planFlush(math.MaxInt64)
+	if err := plan.run(); err != nil {
+		return err
+	}
+	l.finishFlush(plan)
+	l.lastFlush = nowMs
+	return l.epochs.Flush()
+}
+
+// flushPlan lists the files that one flush must sync.
+type flushPlan struct {
+	l          *Log
+	sealed     []*segment.Segment
+	active     *segment.Segment // nil if it needs no sync
+	dirChanges uint64           // the value of Log.dirChanges that this flush makes durable
+	dir        string           // empty if the directory needs no sync
+	// snapshots is a copy of Log.unsyncedSnapshots.
+	snapshots []int64
+	upTo      int64
+}
+
+// planFlush lists what must be synced to make everything below offset durable. mu is held.
+func (l *Log) planFlush(offset int64) flushPlan {
+	v := l.published
+	plan := flushPlan{l: l, dirChanges: l.dirChanges, upTo: min(offset, v.end), snapshots: l.unsyncedSnapshots}
+	if l.dirChanges != l.dirChangesSynced {
+		plan.dir = l.dir
+	}
+	for _, s := range l.unsynced {
+		if s.Base < offset {
+			plan.sealed = append(plan.sealed, s)
+		}
+	}
+	if a := v.active(); a.Base < plan.upTo && l.recoveryPoint.Load() < plan.upTo && !slices.Contains(plan.sealed, a) {
+		plan.active = a
+	}
+	l.lastFlush = l.env.Now().UnixMilli()
+	return plan
+}
+
+func (plan flushPlan) run() error {
+	if l := plan.l; l.flushTimes != nil && (len(plan.sealed) > 0 || plan.active != nil) {
+		began := l.env.Monotonic()
+		defer func() { l.flushTimes.Observe(l.env.Monotonic() - began) }()
+	}
+	for _, s := range plan.sealed {
+		if err := s.Sync(); err != nil {
+			return err
+		}
+	}
+	if plan.active != nil {
+		if err := plan.active.SyncRecords(); err != nil {
+			return err
+		}
+	}
+	for _, o := range plan.snapshots {
+		if err := plan.l.syncSnapshot(o); err != nil {
+			return err
+		}
+	}
+	if plan.dir != "" {
+		if err := plan.l.fsys.SyncDir(plan.dir); err != nil {
+			return fmt.Errorf("sync directory %s: %w", plan.dir, err)
+		}
+	}
+	return nil
+}
+
+// finishFlush records what a completed flush has made durable. mu is held.
+func (l *Log) finishFlush(plan flushPlan) {
+	// Remove only one entry per segment: a recovered segment that rolled during the flush is listed
+	// twice, and needs another sync.
+	for _, s := range plan.sealed {
+		if i := slices.Index(l.unsynced, s); i >= 0 {
+			l.unsynced = slices.Delete(l.unsynced, i, i+1)
+		}
+	}
+	l.dirChangesSynced, l.unsyncedSnapshots = max(l.dirChangesSynced, plan.dirChanges), nil
+	if plan.upTo > l.recoveryPoint.Load() {
+		l.recoveryPoint.Store(plan.upTo)
+	}
+}

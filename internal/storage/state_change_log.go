@@ -1,0 +1,36 @@
+package storage
+
+// RemovalKind says how records were removed from a log.
+type RemovalKind string
+
+// The kinds of Removal. Compaction is reported by the cleaner, and recovery logs its own.
+const (
+	Truncation      RemovalKind = "truncation"
+	StartAdvance    RemovalKind = "log start offset"
+	SegmentDeletion RemovalKind = "segment deletion"
+)
+
+// The reasons for a truncation.
+const (
+	reasonDiverged   = "the log that it replicates does not have these records"
+	reasonOutOfRange = "the log that it replicates does not continue these records"
+)
+
+// Removal describes the removal of the offsets [From, To) from a log.
+type Removal struct {
+	TopicPartition
+	Kind     RemovalKind
+	From, To int64
+	Reason   string
+}
+
+// reportRemoval passes a removal to the log's owner, which logs it at INFO and can summarize many.
+// The line here goes to state.change.logger, because of this file's name. mu is held.
+func (l *Log) reportRemoval(r Removal) {
+	r.TopicPartition = l.tp
+	l.logger.Debug("Removing records", "partition", l.tp, "kind", string(r.Kind),
+		"fromOffset", r.From, "toOffset", r.To-1, "reason", r.Reason)
+	if l.onRemoval != nil && r.From < r.To {
+		l.onRemoval(r)
+	}
+}
