@@ -43,10 +43,10 @@ func TestBadInput(t *testing.T) {
 		{"a segment that is missing", segment + ".log", os.Remove, false, "check for lost records\" file=", 60},
 		{"damage in the middle, after a crash", segment + ".log", damaged, true, "28.log position=710 bytesCut=", 38},
 		{"a segment without records at the end", "t-0/00000000000000000056.log", content(""), true, "", 56},
-		{"a checkpoint of a newer version", layout.RecoveryPointCheckpoint, content("1\n0\n"), true, layout.RecoveryPointCheckpoint + ": unrecognized version", 60},
-		{"high watermarks of a newer version", layout.HighWatermarkCheckpoint, content("1\n0\n"), false, layout.HighWatermarkCheckpoint + ": unrecognized version", 60},
-		{"starts of a newer version", layout.LogStartCheckpoint, content("1\n0\n"), false, layout.LogStartCheckpoint + ": unrecognized version", 60},
-		{"cleaner's offsets of a newer version", layout.CleanerCheckpoint, content("1\n0\n"), false, layout.CleanerCheckpoint + ": unrecognized version", 60},
+		{"a checkpoint of a newer version", layout.RecoveryPointCheckpoint, content("1\n0\n"), true, layout.RecoveryPointCheckpoint + ": checkpoint version", 60},
+		{"high watermarks of a newer version", layout.HighWatermarkCheckpoint, content("1\n0\n"), false, layout.HighWatermarkCheckpoint + ": checkpoint version", 60},
+		{"starts of a newer version", layout.LogStartCheckpoint, content("1\n0\n"), false, layout.LogStartCheckpoint + ": checkpoint version", 60},
+		{"cleaner's offsets of a newer version", layout.CleanerCheckpoint, content("1\n0\n"), false, layout.CleanerCheckpoint + ": checkpoint version", 60},
 		{"starts that cannot be", layout.LogStartCheckpoint, content("0\n1\nt 0 -5\n"), false, layout.LogStartCheckpoint + " partition=t-0 offset=-5", 60},
 		{"a start that cannot be, of a log without segments", layout.LogStartCheckpoint, func(path string) error {
 			dir := filepath.Join(filepath.Dir(path), "t-0")

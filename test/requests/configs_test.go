@@ -133,7 +133,7 @@ func TestCleanerIsConfigured(t *testing.T) {
 	if r := n.alter(ofBroker, "", change{"log.cleaner.io.max.bytes.per.second", set, text("5000")}); r.ErrorCode != 0 {
 		t.Fatalf("error %d", r.ErrorCode)
 	}
-	n.WaitFor(t, "Updating logCleanerIoMaxBytesPerSecond: 5000.0")
+	n.WaitFor(t, "bytesPerSecond=5000")
 	for _, c := range [][3]string{
 		{"log.cleaner.dedupe.buffer.size", "1000", "log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread."},
 		{"log.cleaner.threads", "3", "Log cleaner threads cannot be increased to more than double the current value 1"},

@@ -43,8 +43,8 @@ func TestWhileRunning(t *testing.T) {
 		}
 		commit(ctx, t, cl, id, int64(i))
 	}
-	s.WaitFor(t, "cleaned log "+topic+"-0")
-	s.WaitFor(t, "cleaned log __consumer_offsets-0")
+	s.WaitFor(t, "Compacted log (partition="+topic+"-0")
+	s.WaitFor(t, "Compacted log (partition=__consumer_offsets-0")
 	for read(ctx, t, c) > 10 {
 		time.Sleep(50 * time.Millisecond) // what was dirty when the last record came is cleaned soon
 	}

@@ -62,7 +62,7 @@ func TestTheSameAnswersAfterKill(t *testing.T) {
 			s.Kill()
 			s = sides[1].start(c, t)
 			expectAnswers(t, c, sides[1], topics, want)
-			if !strings.Contains(s.Log(), "since no clean shutdown file was found") {
+			if !uncleanStart.MatchString(s.Log()) {
 				t.Errorf("%s does not say that the folder was not left in order", sides[1].name)
 			}
 			s.Stop(t)
@@ -95,7 +95,13 @@ func expectAnswers(t *testing.T, c *servertest.Cluster, s side, topics, want []s
 }
 
 // repairs are what either server says when it does not trust a file.
-var repairs = regexp.MustCompile(`(?i).*(recovering unflushed|corrupt|rebuilding producer state from offset [^ ]* to|could not find offset index|found an? orphaned|unreadable|damaged|since no clean shutdown).*`)
+var repairs = regexp.MustCompile(`(?i).*(recovering unflushed|corrupt|rebuilding producer state from offset [^ ]* to|could not find offset index|found an? orphaned|unreadable|damaged|rebuilding the indexes|during recovery|since no clean shutdown|unclean shutdown).*`)
+
+// How Kafka and Ottla report whether they found the clean-shutdown marker.
+var (
+	uncleanStart = regexp.MustCompile(`since no clean shutdown file was found|Recovering logs after an unclean shutdown`)
+	cleanStart   = regexp.MustCompile(`since clean shutdown file was found|Loaded logs .*recoveredDirs=0`)
+)
 
 func expectNoRepair(t *testing.T, s side, log string) {
 	t.Helper()
@@ -105,7 +111,7 @@ func expectNoRepair(t *testing.T, s side, log string) {
 	if len(lines) > 0 {
 		t.Errorf("%s does not trust what it was given:\n%s", s.name, strings.Join(lines, "\n"))
 	}
-	if !strings.Contains(log, "since clean shutdown file was found") {
+	if !cleanStart.MatchString(log) {
 		t.Errorf("%s does not say that the folder was left in order", s.name)
 	}
 }

@@ -118,7 +118,7 @@ func TestKillWhileProducing(t *testing.T) {
 		if len(acked) < 100 {
 			t.Errorf("only %d records were acknowledged before the end", len(acked))
 		}
-		for _, line := range []string{"Recovering unflushed segment 0", "since no clean shutdown file was found"} {
+		for _, line := range []string{"Recovering logs after an unclean shutdown", "recoveredDirs=1"} {
 			if !strings.Contains(s.Log(), line) {
 				t.Errorf("the log does not say %q", line)
 			}

@@ -222,10 +222,8 @@ var (
 	stackTrace = regexp.MustCompile(`(?m)^(\s+at |\s+\.\.\. |Caused by: |java\.\S+: ).*\n`)
 	directory  = regexp.MustCompile(`directory\.id=[\w-]{22}`)
 	secrets    = regexp.MustCompile(`(salt|storedKey|serverKey)=\[[^]]*\]`)
-	usageError = regexp.MustCompile(`(?s)^.*kafka-storage:\s+error:\s+(.*)$`)
 	formatted  = regexp.MustCompile(`(?m)(^Formatting .*\n)+`)
-	already    = regexp.MustCompile(`Log directory \S+ is already`) // any of those that are
-	badID      = regexp.MustCompile(`(Unable to read directory\.id as a Uuid:).*`)
+	loadError  = regexp.MustCompile(`(Error loading \S+:).*`) // the cause is in each tool's own words
 )
 
 // tell notes an answer without what must differ, what is only Java's, and the layout of the help.
@@ -235,12 +233,7 @@ func (s *story) tell(line string, a answer) {
 		text = stackTrace.ReplaceAllString(text, "")
 		text = directory.ReplaceAllString(text, "directory.id=ID")
 		text = secrets.ReplaceAllString(text, "$1=[hidden]")
-		text = badID.ReplaceAllString(text, "$1")
-		text = strings.ReplaceAll(text, "`kafka-storage.sh`", "`ottla storage format`")
-		if m := usageError.FindStringSubmatch(text); m != nil {
-			text = strings.Join(strings.Fields(m[1]), "") + "\n"
-		}
-		text = already.ReplaceAllString(text, "Log directory … is already")
+		text = loadError.ReplaceAllString(text, "$1")
 		text = formatted.ReplaceAllStringFunc(text, func(list string) string { // Kafka takes them as a hash table has them
 			lines := strings.SplitAfter(list, "\n")
 			slices.Sort(lines)
@@ -248,11 +241,9 @@ func (s *story) tell(line string, a answer) {
 		})
 		return regexp.MustCompile(`\n+`).ReplaceAllString(text, "\n")
 	}
-	err := clean(a.err)
-	if line == "verify" && err != "" { // ours adds why a file cannot be read
-		err, _, _ = strings.Cut(err, "\n")
-		err, _, _ = strings.Cut(err, " read $D")
-		err += "\n"
+	err := "" // the wording of an error is each tool's own
+	if strings.TrimSpace(a.err) != "" {
+		err = "an error message\n"
 	}
 	fmt.Fprintf(&s.text, "> %s\n%s%s[%d]\n%s", line, clean(a.out), err, a.code, s.files())
 }

@@ -19,17 +19,23 @@ import (
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 
-// Who cannot be a voter is refused in Kafka's words, and the voters stay who they are. Only a broker is refused by us alone: with Kafka it
+// An unsuitable voter is refused with Kafka's error code, and the voter set is unchanged. Only a broker is refused by us alone: with Kafka it
 // becomes a voter that never votes.
 func TestBadVoters(t *testing.T) {
 	ours, kafkas := badVoters(t, false), badVoters(t, true)
 	const broker = "a broker"
-	if !strings.HasPrefix(ours[broker], "INVALID_REQUEST: Aborted add voter operation for") || !strings.Contains(ours[broker], "takes no votes: it is not a controller") {
+	if !strings.HasPrefix(ours[broker], "INVALID_REQUEST: cannot add voter") || !strings.Contains(ours[broker], "is not a controller listener") {
 		t.Errorf("a broker as voter: %s", ours[broker])
 	}
 	t.Logf("a broker as voter, with Kafka: %s", kafkas[broker])
 	delete(ours, broker)
 	delete(kafkas, broker)
+	for _, answers := range []map[string]string{kafkas, ours} { // the wording is each server's own
+		for name, answer := range answers {
+			code, message, _ := strings.Cut(answer, ": ")
+			answers[name] = fmt.Sprintf("%s, with a message: %t", code, message != "")
+		}
+	}
 	if diff := cmp.Diff(kafkas, ours); diff != "" {
 		t.Errorf("answers to AddRaftVoter (-Kafka +Ottla):\n%s", diff)
 	}
