@@ -6,40 +6,24 @@ import (
 	"slices"
 )
 
-// resizable are numbers of threads that may change while the node runs, but not by much at once.
-var resizable = []string{"background.threads", "num.io.threads", "num.recovery.threads.per.data.dir", "num.replica.fetchers"}
+// resizable are the thread counts that may change while the node runs, but not by much at once.
+var resizable = []string{
+	"background.threads", "num.io.threads", "num.recovery.threads.per.data.dir", "num.replica.fetchers", "log.cleaner.threads",
+}
 
 // CheckChange says what is wrong with effective settings that are to follow on these while the node runs (KIP-226).
 func (n *Node) CheckChange(next *Node) error {
 	for _, key := range resizable {
 		now, then := n.Long(key), next.Long(key)
-		problem := ""
-		switch {
-		case then == now:
-			continue
-		case then < 1:
-			problem = "value should be at least 1"
-		case then < now/2:
-			problem = fmt.Sprintf("value should be at least half the current value %d", now)
-		case then > 2*now:
-			problem = fmt.Sprintf("value should not be greater than double the current value %d", now)
-		default:
-			continue
+		low, high := max(1, now/2), 2*now
+		if then != now && (then < low || then > high) {
+			return fmt.Errorf("%s cannot change from %d to %d at run time; at most halve or double it in one step, and keep it above 0",
+				key, now, then)
 		}
-		return fmt.Errorf("Dynamic thread count update validation failed for %s=%d, %s", key, then, problem) //nolint:staticcheck // Kafka's words
-	}
-	switch now, then := n.Long("log.cleaner.threads"), next.Long("log.cleaner.threads"); {
-	case then == now: // 0, too, if the file says so
-	case then < 1:
-		return fmt.Errorf("Log cleaner threads should be at least 1") //nolint:staticcheck // Kafka's words
-	case then < now/2:
-		return fmt.Errorf("Log cleaner threads cannot be reduced to less than half the current value %d", now) //nolint:staticcheck // Kafka's words
-	case then > 2*now:
-		return fmt.Errorf("Log cleaner threads cannot be increased to more than double the current value %d", now) //nolint:staticcheck // Kafka's words
 	}
 	if problems := slices.Concat(next.checkCleaner(), next.checkCordoned()); len(problems) > 0 {
 		// The value is not that of the file, whose line the problem names.
-		return fmt.Errorf("requirement failed: %w", errors.Unwrap(problems[0]))
+		return errors.Unwrap(problems[0])
 	}
 	return nil
 }
@@ -50,7 +34,7 @@ func (n *Node) CheckListenerChange(next *Node) error {
 	for _, l := range n.Listeners {
 		switch other := next.listener(l.Name); {
 		case other != nil && other.Protocol != l.Protocol:
-			return fmt.Errorf("Security protocol cannot be updated for existing listener %s", l.Name)
+			return fmt.Errorf("listener %s cannot change its security protocol at run time; add a new listener instead", l.Name)
 		case other == nil && n.IsControllerListener(l.Name):
 			return fmt.Errorf("controller listener %s cannot be removed at run time", l.Name)
 		}

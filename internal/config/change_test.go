@@ -13,18 +13,19 @@ func TestChecksOfChanges(t *testing.T) {
 	}
 	usual, without := node(), node(Entry{Key: "log.cleaner.threads", Value: "0"})
 	cordoned := node(Entry{Key: "cordoned.log.dirs", Value: "*", File: "server.properties", Line: 1})
+	const inOneStep = " at run time; at most halve or double it in one step, and keep it above 0"
 	for _, c := range []struct {
 		n          *Node
 		key, value string
 		want       string
 	}{
 		{usual, "background.threads", "20", ""},
-		{usual, "background.threads", "21", "Dynamic thread count update validation failed for background.threads=21, value should not be greater than double the current value 10"},
-		{usual, "background.threads", "4", "Dynamic thread count update validation failed for background.threads=4, value should be at least half the current value 10"},
-		{usual, "log.cleaner.threads", "0", "Log cleaner threads should be at least 1"},
-		{usual, "log.cleaner.threads", "3", "Log cleaner threads cannot be increased to more than double the current value 1"},
+		{usual, "background.threads", "21", "background.threads cannot change from 10 to 21" + inOneStep},
+		{usual, "background.threads", "4", "background.threads cannot change from 10 to 4" + inOneStep},
+		{usual, "log.cleaner.threads", "0", "log.cleaner.threads cannot change from 1 to 0" + inOneStep},
+		{usual, "log.cleaner.threads", "3", "log.cleaner.threads cannot change from 1 to 3" + inOneStep},
 		{usual, "cordoned.log.dirs", "/tmp/kafka-logs", ""},
-		{cordoned, "cordoned.log.dirs", "/nowhere", "requirement failed: All entries in cordoned.log.dirs must be present in log.dirs or log.dir. Missing entries : /nowhere"},
+		{cordoned, "cordoned.log.dirs", "/nowhere", "cordoned.log.dirs names /nowhere, which log.dirs does not list"},
 		{without, "message.max.bytes", "1000", ""},
 	} {
 		got := ""

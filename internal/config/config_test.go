@@ -28,8 +28,8 @@ func build(settings map[string]string) (*Node, error) {
 	return New(entries)
 }
 
-// TestProblems holds what Apache Kafka 4.4.0 says to the same settings, found by running it; "" means accepted.
-// Where Kafka wraps the sentence, the part that names the fault is asked for.
+// TestProblems holds Apache Kafka 4.4.0's verdicts on the same settings, found by running it. For a
+// rejected setting, our error must name what Kafka's names.
 func TestProblems(t *testing.T) {
 	data, err := os.ReadFile(filepath.Join("testdata", "problems.txt"))
 	if err != nil {
@@ -53,8 +53,15 @@ func TestProblems(t *testing.T) {
 		switch {
 		case want == "OK" && err != nil:
 			t.Errorf("%s: got %q, Kafka accepts it", input, err)
-		case want != "OK" && (err == nil || !strings.Contains(err.Error(), want)):
-			t.Errorf("%s: got %v, Kafka says %q", input, err, want)
+		case want == "OK":
+		case err == nil:
+			t.Errorf("%s: accepted, but Kafka rejects it", input)
+		default:
+			for _, name := range strings.Fields(strings.TrimPrefix(want, "REJECTED")) {
+				if !strings.Contains(err.Error(), name) {
+					t.Errorf("%s: %q does not name %s", input, err, name)
+				}
+			}
 		}
 		n++
 	}
@@ -65,19 +72,20 @@ func TestProblems(t *testing.T) {
 
 func TestTopicProblems(t *testing.T) {
 	for input, want := range map[string]string{
-		"retention.ms=-2":                         "Invalid value -2 for configuration retention.ms: Value must be at least -1",
-		"cleanup.policy=foo":                      "Invalid value foo for configuration cleanup.policy: String must be one of: compact, delete",
-		"cleanup.policy=":                         "",
-		"cleanup.policy=compact,compact":          "",
-		"segment.bytes=1000":                      "Invalid value 1000 for configuration segment.bytes: Value must be at least 1048576",
-		"min.cleanable.dirty.ratio=2":             "Invalid value 2.0 for configuration min.cleanable.dirty.ratio: Value must be no more than 1",
-		"leader.replication.throttled.replicas=x": "Invalid value [x] for configuration leader.replication.throttled.replicas: leader.replication.throttled.replicas must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],...",
+		"retention.ms=-2":                "retention.ms: value '-2' is invalid; use at least -1",
+		"cleanup.policy=foo":             "cleanup.policy: value 'foo' is invalid; use one of compact, delete",
+		"cleanup.policy=":                "",
+		"cleanup.policy=compact,compact": "",
+		"segment.bytes=1000":             "segment.bytes: value '1000' is invalid; use at least 1048576",
+		"min.cleanable.dirty.ratio=2":    "min.cleanable.dirty.ratio: value '2.0' is invalid; use at most 1",
+		"leader.replication.throttled.replicas=x": "leader.replication.throttled.replicas: value 'x' is invalid; " +
+			"use * for all replicas, or PARTITION:BROKER pairs such as 0:1,1:2",
 		"leader.replication.throttled.replicas=*": "",
-		"compression.type=":                       "Invalid value  for configuration compression.type: String must be one of: uncompressed, zstd, lz4, snappy, gzip, producer",
-		"compression.gzip.level=0":                "Invalid value 0 for configuration compression.gzip.level: Value must be between 1 and 9 or equal to -1",
+		"compression.type=":                       "compression.type: value '' is invalid; use one of uncompressed, zstd, lz4, snappy, gzip, producer",
+		"compression.gzip.level=0":                "compression.gzip.level: value '0' is invalid; use 1 to 9, or -1",
 		"compression.gzip.level=-1":               "",
-		"max.message.bytes=x":                     "Invalid value x for configuration max.message.bytes: Not a number of type INT",
-		"retention.ms=9223372036854775808":        "Invalid value 9223372036854775808 for configuration retention.ms: Not a number of type LONG",
+		"max.message.bytes=x":                     "max.message.bytes: value 'x' is invalid; use a 32-bit integer",
+		"retention.ms=9223372036854775808":        "retention.ms: value '9223372036854775808' is invalid; use a 64-bit integer",
 		"flush.ms= 5 ":                            "",
 	} {
 		key, value, _ := strings.Cut(input, "=")
@@ -87,7 +95,7 @@ func TestTopicProblems(t *testing.T) {
 			got = err.Error()
 		}
 		if got != want {
-			t.Errorf("%s: got %q, Kafka says %q", input, got, want)
+			t.Errorf("%s: got %q, want %q", input, got, want)
 		}
 	}
 }
@@ -189,14 +197,14 @@ num.partitions=0
 `
 	flag := Entry{Key: "log.retention.ms", Value: "12h", File: "--override"}
 	n, err := Load("s.properties", []byte(file), flag)
-	want := `Missing required configuration "node.id" which has no default value.
-s.properties:1: Invalid value controler for configuration process.roles: String must be one of: broker, controller
+	want := `node.id is required but not set
+s.properties:1: process.roles: value 'controler' is invalid; use one of broker, controller
 s.properties:2: Kafka 4.4 knows no setting "nod.id"; is it node.id?
-s.properties:4: Unable to parse PLAINTEXT://localhost:9x92 to a broker endpoint: "localhost:9x92" has no port between 0 and 65535
-s.properties:6: Configuration 'controller.listener.names' must not be empty. Valid values include: any non-empty value
+s.properties:4: listener PLAINTEXT://localhost:9x92 has an invalid address: "localhost:9x92" has no port between 0 and 65535
+s.properties:6: controller.listener.names is empty; list at least one item
 s.properties:7: Malformed \uxxxx encoding.
-s.properties:8: Failed to parse host name from localhost for the configuration controller.quorum.bootstrap.servers. Each entry should be in the form "{host}:{port}"
-s.properties:9: Invalid value 0 for configuration num.partitions: Value must be at least 1
+s.properties:8: controller.quorum.bootstrap.servers: "localhost" is not host:port
+s.properties:9: num.partitions: value '0' is invalid; use at least 1
 s.properties:10: Kafka 4.4 knows no setting ""
 --override: Invalid value 12h for configuration log.retention.ms: Not a number of type LONG`
 	if n != nil || err == nil {

@@ -35,7 +35,7 @@ func (n *Node) checkConnectionLimits() []error {
 		return []error{n.problem("max.connections.per.ip.overrides", "%w", err)}
 	case n.Int("max.connections.per.ip") == 0 && len(overrides) == 0:
 		return []error{n.problem("max.connections.per.ip",
-			"max.connections.per.ip can be set to zero only if max.connections.per.ip.overrides property is set.")}
+			"max.connections.per.ip=0 refuses every client; raise it, or list the allowed hosts in max.connections.per.ip.overrides")}
 	}
 	return nil
 }

@@ -66,16 +66,16 @@ type Def struct {
 // Sensitive reports whether the value must never leave the node in clear.
 func (d *Def) Sensitive() bool { return d.Type == TypePassword }
 
-// ValueError says which setting has a value it cannot have, in Kafka's words.
+// ValueError says which setting has a value it cannot have. Problem gives the remedy.
 type ValueError struct {
 	Name, Value, Problem string
 }
 
 func (e *ValueError) Error() string {
 	if e.Problem == "" {
-		return fmt.Sprintf("Invalid value %s for configuration %s", e.Value, e.Name)
+		return fmt.Sprintf("%s: value '%s' is invalid", e.Name, e.Value)
 	}
-	return fmt.Sprintf("Invalid value %s for configuration %s: %s", e.Value, e.Name, e.Problem)
+	return fmt.Sprintf("%s: value '%s' is invalid; %s", e.Name, e.Value, e.Problem)
 }
 
 //go:embed settings.tsv
@@ -137,12 +137,12 @@ func (d *Def) Parse(value string) (string, error) {
 		case strings.EqualFold(v, "false"):
 			return "false", nil
 		}
-		return bad("Expected value to be either true or false")
+		return bad("use true or false")
 	case TypeShort, TypeInt, TypeLong:
 		bits := map[Type]int{TypeShort: 16, TypeInt: 32, TypeLong: 64}[d.Type]
 		n, err := parseInt(v, bits)
 		if err != nil {
-			return bad("Not a number of type " + string(d.Type))
+			return bad(fmt.Sprintf("use a %d-bit integer", bits))
 		}
 		if problem := checkNumber(d.Valid, float64(n), func(limit string) int {
 			l, err := strconv.ParseInt(limit, 10, 64)
@@ -162,7 +162,7 @@ func (d *Def) Parse(value string) (string, error) {
 	case TypeDouble:
 		f, ok := parseDouble(v)
 		if !ok {
-			return bad("Not a number of type DOUBLE")
+			return bad("use a number, such as 0.5")
 		}
 		if problem := checkNumber(d.Valid, f, func(limit string) int {
 			l, err := strconv.ParseFloat(limit, 64)
@@ -185,13 +185,13 @@ func (d *Def) Parse(value string) (string, error) {
 			items = unique(items)
 		}
 		if options := mustNotBeEmpty(d); options != "" && len(items) == 0 {
-			return "", fmt.Errorf("Configuration '%s' must not be empty. Valid values include: %s", d.Name, options) //nolint:staticcheck // Kafka's words
+			return "", fmt.Errorf("%s is empty; list %s", d.Name, options)
 		}
 		if problem := checkList(d, items); problem != "" {
-			if strings.HasPrefix(problem, "String must be") {
+			if strings.HasPrefix(problem, useOneOf) {
 				return "", &ValueError{d.Name, firstBad(d, items), problem}
 			}
-			return "", &ValueError{d.Name, "[" + strings.Join(items, ", ") + "]", problem}
+			return "", &ValueError{d.Name, strings.Join(items, ","), problem}
 		}
 		return strings.Join(items, ","), nil
 	case TypePassword:

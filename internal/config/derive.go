@@ -55,7 +55,7 @@ func (n *Node) derive(problems []error) []error {
 func (n *Node) deriveID() []error {
 	n.NodeID = int32(n.Int("node.id"))
 	if id := n.Int("broker.id"); id >= 0 && id != int(n.NodeID) {
-		return []error{n.problem("broker.id", "`node.id` and `broker.id` must be set to the same value. `broker.id` is deprecated, please use `node.id` instead.")}
+		return []error{n.problem("broker.id", "broker.id is %d, but node.id is %d; remove the deprecated broker.id", id, n.NodeID)}
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (n *Node) deriveRoles() []error {
 func (n *Node) checkRetention() (problems []error) {
 	for _, key := range []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours"} {
 		if v, ok := n.Lookup(key); ok && v == "0" {
-			problems = append(problems, n.problem(key, "%s must be unlimited (-1) or, greater than or equal to 1", key))
+			problems = append(problems, n.problem(key, "%s=0 would delete records at once; use at least 1, or -1 for no limit", key))
 		}
 	}
 	return problems
@@ -77,7 +77,7 @@ func (n *Node) checkRetention() (problems []error) {
 func (n *Node) checkCleaner() []error {
 	const key = "log.cleaner.dedupe.buffer.size"
 	if threads := n.Long("log.cleaner.threads"); threads > 0 && n.Long(key)/threads <= 1<<20 {
-		return []error{n.problem(key, "%s must be at least 1MB per cleaner thread.", key)}
+		return []error{n.problem(key, "%s leaves 1 MiB or less for each of %d log.cleaner.threads; raise it", key, threads)}
 	}
 	return nil
 }
@@ -94,7 +94,7 @@ func (n *Node) deriveDirs() []error {
 	for _, dir := range n.LogDirs {
 		abs := AbsoluteDir(dir)
 		if seen[abs] {
-			return []error{n.problem("log.dirs", "Duplicate log directory found: %s", strings.Join(n.LogDirs, ", "))}
+			return []error{n.problem("log.dirs", "log.dirs lists the directory %s twice", dir)}
 		}
 		seen[abs] = true
 		if abs == AbsoluteDir(n.MetadataLogDir) {
@@ -112,13 +112,13 @@ func (n *Node) checkCordoned() []error {
 	given := n.List(key)
 	if slices.Contains(given, "*") {
 		if len(given) > 1 {
-			return []error{n.problem(key, "When %s is set to *, it must not contain other values", key)}
+			return []error{n.problem(key, "%s mixes * with directories; use either * or a list", key)}
 		}
 		return nil
 	}
 	missing := slices.DeleteFunc(given, func(dir string) bool { return slices.Contains(n.LogDirs, dir) })
 	if len(missing) > 0 {
-		return []error{n.problem(key, "All entries in %s must be present in log.dirs or log.dir. Missing entries : %s", key, strings.Join(missing, ", "))}
+		return []error{n.problem(key, "%s names %s, which log.dirs does not list", key, strings.Join(missing, ", "))}
 	}
 	return nil
 }
@@ -133,12 +133,14 @@ func (n *Node) deriveQuorum() (problems []error) {
 	for _, s := range n.List("controller.quorum.bootstrap.servers") {
 		hp, err := ParseHostPort(s)
 		if err != nil {
-			problems = append(problems, n.problem("controller.quorum.bootstrap.servers", "Failed to parse host name from %s for the configuration controller.quorum.bootstrap.servers. Each entry should be in the form \"{host}:{port}\"", s))
+			const key = "controller.quorum.bootstrap.servers"
+			problems = append(problems, n.problem(key, "%s: %v", key, err))
 		}
 		n.QuorumBootstrapServer = append(n.QuorumBootstrapServer, hp)
 	}
 	if len(voters) == 0 && len(n.QuorumBootstrapServer) == 0 && err == nil {
-		problems = append(problems, errors.New("If using process.roles, either controller.quorum.bootstrap.servers must contain the set of bootstrap controllers or controller.quorum.voters must contain a parseable set of controllers.")) //nolint:staticcheck // Kafka's words
+		problems = append(problems, errors.New("the node cannot find the controllers; "+
+			"set controller.quorum.bootstrap.servers, or controller.quorum.voters for a static quorum"))
 	}
 	return problems
 }
@@ -147,9 +149,11 @@ func (n *Node) checkVoters() []error {
 	isVoter := slices.ContainsFunc(n.QuorumVoters, func(v Voter) bool { return v.ID == n.NodeID })
 	switch {
 	case len(n.QuorumVoters) > 0 && n.HasRole(RoleController) && !isVoter:
-		return []error{n.problem("node.id", "If process.roles contains the 'controller' role, the node id %d must be included in the set of voters controller.quorum.voters=%s", n.NodeID, n.String("controller.quorum.voters"))}
+		return []error{n.problem("node.id", "node.id %d is a controller, but controller.quorum.voters=%s lacks it; add it there",
+			n.NodeID, n.String("controller.quorum.voters"))}
 	case len(n.QuorumVoters) > 0 && !n.HasRole(RoleController) && isVoter:
-		return []error{n.problem("node.id", "If process.roles contains just the 'broker' role, the node id %d must not be included in the set of voters controller.quorum.voters=%s", n.NodeID, n.String("controller.quorum.voters"))}
+		return []error{n.problem("node.id", "node.id %d belongs to a controller in controller.quorum.voters=%s; give this broker another id",
+			n.NodeID, n.String("controller.quorum.voters"))}
 	}
 	return nil
 }

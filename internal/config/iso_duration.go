@@ -31,5 +31,5 @@ func checkOffsetReset(value string) string {
 	if _, ok := ParseISODuration(age); ok && byDuration || value == "earliest" || value == "latest" {
 		return ""
 	}
-	return "The value must be earliest, latest or by_duration:PnDTnHnMn.nS"
+	return "use earliest, latest, or by_duration: with an ISO 8601 duration such as PT1H"
 }

@@ -76,7 +76,7 @@ func (l Layers) Value(level Level, key string) (string, error) {
 	case err != nil && text != stored: // what a provider supplies may be a secret
 		return "", &ValueError{d.Name, stored, "its config provider supplies an invalid value"}
 	case key == "log.retention.ms" && value == "0":
-		return "", errors.New("requirement failed: log.retention.ms must be unlimited (-1) or, greater than or equal to 1")
+		return "", errors.New("a retention time of 0 would delete records at once; use at least 1, or -1 for no limit")
 	}
 	return value, err
 }

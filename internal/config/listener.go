@@ -66,11 +66,11 @@ func ParseVoters(items []string) ([]Voter, error) {
 		id, addr, _ := strings.Cut(item, "@")
 		n, err := strconv.ParseInt(id, 10, 32)
 		if err != nil || n < 0 {
-			return nil, fmt.Errorf("Failed to parse voter ID as an integer from %s", id) //nolint:staticcheck // Kafka's words
+			return nil, fmt.Errorf("controller.quorum.voters: %q does not begin with a node id; write ID@HOST:PORT", item)
 		}
 		hp, err := ParseHostPort(addr)
 		if err != nil {
-			return nil, fmt.Errorf("Failed to parse host name from entry %s for the configuration controller.quorum.voters. Each entry should be in the form `{id}@{host}:{port}`.", item) //nolint:staticcheck // Kafka's words
+			return nil, fmt.Errorf("controller.quorum.voters: %q has no valid address; write ID@HOST:PORT", item)
 		}
 		if slices.ContainsFunc(out, func(v Voter) bool { return v.ID == int32(n) }) {
 			return nil, fmt.Errorf("node id %d appears twice in controller.quorum.voters", n)
@@ -85,7 +85,7 @@ var listenerSyntax = regexp.MustCompile(`^([^\n\r\x{85}\x{2028}\x{2029}]*)://\[?
 
 func parseListener(s string) (Listener, error) {
 	if name, _, ok := strings.Cut(s, "://"); !ok || Trim(name) == "" {
-		return Listener{}, fmt.Errorf("Unable to parse a listener name from %s: write NAME://host:port", s) //nolint:staticcheck // Kafka's words
+		return Listener{}, fmt.Errorf("listener %s has no name; write NAME://host:port", s)
 	}
 	m := listenerSyntax.FindStringSubmatch(s)
 	_, addr, _ := strings.Cut(s, "://")
@@ -97,7 +97,7 @@ func parseListener(s string) (Listener, error) {
 		err = errors.New("a host has only ASCII letters, digits and -%._:, and a port only digits")
 	}
 	if err != nil {
-		return Listener{}, fmt.Errorf("Unable to parse %s to a broker endpoint: %w", s, err) //nolint:staticcheck // Kafka's words
+		return Listener{}, fmt.Errorf("listener %s has an invalid address: %w", s, err)
 	}
 	return Listener{Name: Upper(m[1]), Host: hp.Host, Port: hp.Port}, nil
 }
@@ -114,7 +114,8 @@ func (n *Node) securityProtocols() (map[string]string, error) {
 	for _, name := range slices.Sorted(maps.Keys(written)) {
 		protocol := written[name]
 		if name == "" || protocol != Plaintext && !isSecure(protocol) {
-			return nil, n.problem(protocolMapKey, "Invalid security protocol `%s` defined in listener.security.protocol.map: write NAME:PROTOCOL with one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", protocol)
+			return nil, n.problem(protocolMapKey, "%s: security protocol %q is unknown; "+
+				"write NAME:PROTOCOL with one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL", protocolMapKey, protocol)
 		}
 		if other, ok := spellings[Upper(name)]; ok {
 			return nil, n.problem(protocolMapKey, "%s has both %s and %s, which are one listener: remove one", protocolMapKey, other, name)
@@ -159,7 +160,7 @@ func (n *Node) parseListeners() []error {
 		for _, item := range n.List(key) {
 			l, err := parseListener(item)
 			if err == nil && slices.ContainsFunc(out, func(o Listener) bool { return o.Name == l.Name }) {
-				err = fmt.Errorf("Each listener must have a different name, listeners: %s", n.String(key)) //nolint:staticcheck // Kafka's words
+				err = fmt.Errorf("%s uses the name %s twice; rename one listener", key, l.Name)
 			}
 			if err != nil {
 				problems = append(problems, n.problem(key, "%w", err))
@@ -184,7 +185,7 @@ func (n *Node) giveProtocols() []error {
 	give := func(key string, listeners []Listener) {
 		for i, l := range listeners {
 			if listeners[i].Protocol = protocols[l.Name]; protocols[l.Name] == "" {
-				problems = append(problems, n.problem(key, "No security protocol defined for listener %s: add it to listener.security.protocol.map", l.Name))
+				problems = append(problems, n.problem(key, "listener %s has no security protocol; add it to %s", l.Name, protocolMapKey))
 			}
 		}
 	}
@@ -204,7 +205,7 @@ func (n *Node) checkListeners() []error {
 	for i, l := range n.Listeners {
 		for _, o := range n.Listeners[:i] {
 			if l.Port == o.Port && l.Port != 0 && sameInterface(l.Host, o.Host) {
-				problems = append(problems, n.problem("listeners", "Each listener must have a different port, listeners: %s", n.String("listeners")))
+				problems = append(problems, n.problem("listeners", "listeners uses port %d twice; give each listener its own port", l.Port))
 			}
 		}
 	}
@@ -212,11 +213,14 @@ func (n *Node) checkListeners() []error {
 	controllers := len(n.Listeners) - len(brokers)
 	switch {
 	case n.HasRole(RoleController) && controllers == 0:
-		problems = append(problems, n.problem("listeners", "controller.listener.names must contain at least one value appearing in the 'listeners' configuration when running the KRaft controller role"))
+		problems = append(problems, n.problem("listeners", "this controller has no controller listener; "+
+			"add one of controller.listener.names to listeners"))
 	case !n.HasRole(RoleController) && controllers > 0:
-		problems = append(problems, n.problem("controller.listener.names", "controller.listener.names must not contain a value appearing in the 'listeners' configuration when running KRaft with just the broker role"))
+		problems = append(problems, n.problem("controller.listener.names", "a node without the controller role cannot have a "+
+			"controller listener; remove the names in controller.listener.names from listeners"))
 	case n.HasRole(RoleBroker) && len(brokers) == 0:
-		problems = append(problems, n.problem("listeners", "There must be at least one broker advertised listener. Perhaps all listeners appear in controller.listener.names?"))
+		problems = append(problems, n.problem("listeners", "this broker has no listener for clients; "+
+			"add one to listeners whose name is not in controller.listener.names"))
 	}
 	return problems
 }
@@ -242,9 +246,11 @@ func (n *Node) deriveAdvertised() []error {
 	for _, a := range n.AdvertisedListeners {
 		switch {
 		case a.Host == "0.0.0.0" || a.Host == "::":
-			problems = append(problems, n.problem("advertised.listeners", "advertised.listeners cannot use the nonroutable meta-address 0.0.0.0. Use a routable IP address."))
+			problems = append(problems, n.problem("advertised.listeners", "advertised.listeners: clients cannot connect to %s; "+
+				"advertise a host name or an address of this node", a.Host))
 		case n.listener(a.Name) == nil:
-			problems = append(problems, n.problem("advertised.listeners", "advertised.listeners listener names must be equal to or a subset of the ones defined in listeners. Found %s. The valid options based on the current configuration are %s", a.Name, n.String("listeners")))
+			problems = append(problems, n.problem("advertised.listeners", "advertised.listeners names %s, which listeners=%s lacks; "+
+				"add it there, or remove it", a.Name, n.String("listeners")))
 		}
 	}
 	for _, l := range n.Listeners {
@@ -258,7 +264,8 @@ func (n *Node) deriveAdvertised() []error {
 		case wildcard && n.IsControllerListener(l.Name):
 			l.Host = "" // the machine's own name
 		case wildcard:
-			problems = append(problems, errors.New("advertised.listeners cannot use the nonroutable meta-address 0.0.0.0. Use a routable IP address."))
+			problems = append(problems, errors.New("a listener on 0.0.0.0 would be advertised with that address, "+
+				"to which clients cannot connect; give it a host name in advertised.listeners"))
 		}
 		n.AdvertisedListeners = append(n.AdvertisedListeners, l)
 	}
@@ -279,15 +286,18 @@ func (n *Node) deriveInterBroker(brokerListeners []string) []error {
 			return l.Name == protocol && slices.Contains(brokerListeners, l.Name)
 		})
 		if i < 0 {
-			return []error{n.problem("inter.broker.listener.name", "inter.broker.listener.name must be a listener name defined in advertised.listeners: %s is not one of %s", protocol, strings.Join(brokerListeners, ","))}
+			return []error{n.problem("inter.broker.listener.name", "the inter-broker listener %s is not advertised; "+
+				"set inter.broker.listener.name to one of %s", protocol, strings.Join(brokerListeners, ","))}
 		}
 		name = n.Listeners[i].Name
 	}
 	if protocols, err := n.securityProtocols(); err == nil && protocols[name] == "" {
-		return []error{n.problem("inter.broker.listener.name", "Listener with name %s defined in inter.broker.listener.name not found in listener.security.protocol.map.", name)}
+		return []error{n.problem("inter.broker.listener.name", "inter.broker.listener.name %s has no security protocol; add it to %s",
+			name, protocolMapKey)}
 	}
 	if !slices.Contains(brokerListeners, name) {
-		return []error{n.problem("inter.broker.listener.name", "inter.broker.listener.name must be a listener name defined in advertised.listeners: %s is not one of %s", name, strings.Join(brokerListeners, ","))}
+		return []error{n.problem("inter.broker.listener.name", "the inter-broker listener %s is not advertised; "+
+			"set inter.broker.listener.name to one of %s", name, strings.Join(brokerListeners, ","))}
 	}
 	n.InterBrokerListener = name
 	return nil

@@ -70,7 +70,7 @@ func check(entries []Entry, problems []error) (*Node, error) {
 			problems = append(problems, n.problem(d.Name, "the file has zookeeper.connect and no process.roles: Ottla cannot run in ZooKeeper mode. "+
 				"Migrate the cluster to KRaft with Kafka 3.9 first (KIP-866)"))
 		case d.Required:
-			problems = append(problems, n.problem(d.Name, "Missing required configuration %q which has no default value.", d.Name))
+			problems = append(problems, n.problem(d.Name, "%s is required but not set", d.Name))
 		case !d.Null:
 			n.values[d.Name] = d.Default
 		}

@@ -115,7 +115,7 @@ func withoutKey(line []byte) (value string, ok bool) {
 func parseError(err error) error {
 	text := strings.TrimPrefix(strings.TrimPrefix(err.Error(), "properties: "), "Line 1: ")
 	if text == "invalid unicode literal" {
-		text = `Malformed \uxxxx encoding.` // Kafka's words
+		text = `\u is not followed by four hexadecimal digits; write a backslash as \\`
 	}
 	return errors.New(text)
 }

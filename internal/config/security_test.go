@@ -42,7 +42,7 @@ func TestNoListenerIsPlaintextByAccident(t *testing.T) {
 		"listener.security.protocol.map":                                           "",
 		tlsListeners + tlsMap + " , ,":                                             "",
 		tlsListeners + tlsMap + ",ssl:PLAINTEXT":                                   "has both SSL and ssl",
-		tlsListeners + "\nlistener.security.protocol.map":                          "No security protocol defined for listener CONTROLLER",
+		tlsListeners + "\nlistener.security.protocol.map":                          "listener CONTROLLER has no security protocol",
 		tlsListeners + brokerOnly + "\nlistener.security.protocol.map":             "how to connect to controller listener CONTROLLER",
 		tlsListeners + brokerOnly + "\n" + protocolMapKey + "=SSL:SSL":             "how to connect to controller listener CONTROLLER",
 		"inter.broker.listener.name=PLAINTEXT\nsecurity.inter.broker.protocol=SSL": "remove one of them",

@@ -6,8 +6,11 @@ import (
 	"strings"
 )
 
+// useOneOf begins the problem of a value that is not among a setting's options.
+const useOneOf = "use one of "
+
 // checkNumber applies a rule such as "[1,...]", "[0,...,1]" or "[1,...,9] or -1". compare tells on which side of
-// a limit the number lies. It returns Kafka's complaint, or nothing.
+// a limit the number lies. It returns the problem, or nothing.
 func checkNumber(rule string, n float64, compare func(limit string) int) string {
 	rest, also := rule, ""
 	if i := strings.Index(rule, " or "); i >= 0 {
@@ -23,15 +26,15 @@ func checkNumber(rule string, n float64, compare func(limit string) int) string 
 	upper = strings.TrimPrefix(upper, ",")
 	if also != "" {
 		if compare(lower) < 0 || compare(upper) > 0 {
-			return fmt.Sprintf("Value must be between %s and %s or equal to %s", lower, upper, also)
+			return fmt.Sprintf("use %s to %s, or %s", lower, upper, also)
 		}
 		return ""
 	}
 	if compare(lower) < 0 {
-		return "Value must be at least " + lower
+		return "use at least " + lower
 	}
 	if upper != "" && compare(upper) > 0 {
-		return "Value must be no more than " + upper
+		return "use at most " + upper
 	}
 	return ""
 }
@@ -40,7 +43,7 @@ func checkString(rule, v string) string {
 	switch {
 	case rule == "non-empty string":
 		if v == "" {
-			return "String must be non-empty"
+			return "use at least one character"
 		}
 		return ""
 	case strings.HasPrefix(rule, "(case insensitive) ["):
@@ -50,29 +53,29 @@ func checkString(rule, v string) string {
 				return ""
 			}
 		}
-		return "String must be one of (case insensitive): " + strings.Join(options, ", ")
+		return useOneOf + strings.Join(options, ", ") + ", in upper or lower case"
 	case strings.Contains(rule, "by_duration"):
 		return checkOffsetReset(v)
 	case strings.HasPrefix(rule, "[") && !strings.Contains(rule, "..."):
 		options := splitList(strings.Trim(rule, "[]"))
 		if !slices.Contains(options, v) {
-			return "String must be one of: " + strings.Join(options, ", ")
+			return useOneOf + strings.Join(options, ", ")
 		}
 	}
 	return ""
 }
 
-// checkList returns Kafka's complaint about the elements of a list, or nothing. Repeated elements are no error: Parse
+// checkList returns the problem with the elements of a list, or nothing. Repeated elements are no error: Parse
 // keeps the first of each.
 func checkList(d *Def, items []string) string {
 	switch rule := d.Valid; {
 	case strings.HasPrefix(rule, "[partitionId]:[brokerId]"):
-		return checkThrottledReplicas(d.Name, items)
+		return checkThrottledReplicas(items)
 	case strings.HasPrefix(rule, "[") && !strings.Contains(rule, "..."):
 		options := splitList(strings.Trim(rule, "[]"))
 		for _, item := range items {
 			if !slices.Contains(options, item) {
-				return "String must be one of: " + strings.Join(options, ", ")
+				return useOneOf + strings.Join(options, ", ")
 			}
 		}
 	case slices.Contains(items, "") && !strings.HasPrefix(d.Name, "ottla."):
@@ -85,22 +88,22 @@ func checkList(d *Def, items []string) string {
 func mustNotBeEmpty(d *Def) string {
 	switch d.Name {
 	case "process.roles", "group.coordinator.rebalance.protocols":
-		return d.Valid
+		return "one or more of " + strings.Trim(d.Valid, "[]")
 	case "controller.listener.names", "log.dirs", "log.dir", "listeners", "group.consumer.assignors", "group.share.assignors", "group.streams.assignors":
-		return "any non-empty value"
+		return "at least one item"
 	}
 	return ""
 }
 
 // checkThrottledReplicas takes "*" alone, nothing, or pairs partition:broker.
-func checkThrottledReplicas(name string, items []string) string {
+func checkThrottledReplicas(items []string) string {
 	if len(items) == 0 || slices.Equal(items, []string{"*"}) {
 		return ""
 	}
 	for _, item := range items {
 		p, b, ok := strings.Cut(Trim(item), ":")
 		if Trim(item) != "" && (!ok || !isDigits(p) || !isDigits(b)) {
-			return name + " must be the literal '*' or a list of replicas in the following format: [partitionId]:[brokerId],[partitionId]:[brokerId],..."
+			return "use * for all replicas, or PARTITION:BROKER pairs such as 0:1,1:2"
 		}
 	}
 	return ""

@@ -40,8 +40,8 @@ func (l *Ledger) Broker(id int32) *Explanation {
 	}
 	x.State += fmt.Sprintf(" It has %d replicas, leads %d of them, and is out of sync in %d.", replicas, led, out)
 	if !b.Fenced && out > 0 {
-		x.add(fmt.Sprintf("it is out of sync in %d partitions: it catches up, or its leaders found it slower than replica.lag.time.max.ms allows", out),
-			"wait; if it does not get less look at its disks, its network and its log, and at ottla explain partition for one of them")
+		x.add(fmt.Sprintf("it is out of sync in %d partitions: it is catching up, or its leaders found it slower than replica.lag.time.max.ms allows", out),
+			"wait; if the number does not fall, check its disks, its network and its log, and run ottla explain partition for one of them")
 	}
 	return x
 }
@@ -100,21 +100,22 @@ func (l *Ledger) condition(id int32) condition {
 	}
 	switch {
 	case b == nil && last != nil:
-		c.state, c.reason, c.cure = "is not registered", "somebody unregistered it", start+", if it is to come back: it registers by itself"
+		c.state, c.reason, c.cure = "is not registered", "it was unregistered", start+" to bring it back; it registers by itself"
 	case b == nil:
-		c.state, c.reason, c.cure = "is not registered", "the metadata log does not know it", start+", or look for the right id with ottla metadata-shell ls /image/cluster/brokers"
+		c.state, c.reason, c.cure = "is not registered", "the metadata log has no record of it", start+", or list the broker ids with ottla metadata-shell ls /image/cluster/brokers"
 	case !b.Fenced && b.InControlledShutdown:
-		c.state, c.reason = "is shutting down in order", "it was told to end, and the controller moves its leaders away"
+		c.state, c.reason = "is in controlled shutdown", "it was asked to stop, and the controller is moving its leaderships"
 	case !b.Fenced:
 		c.state = "runs"
 	case b.InControlledShutdown:
-		c.state, c.reason, c.cure = "is fenced", "it was shut down in order", start
+		c.state, c.reason, c.cure = "is fenced", "it was shut down cleanly", start
 	case registered:
-		c.state, c.reason = "is fenced", "it has registered and was not let in yet: it catches up with the metadata or recovers its logs, or it died while it did"
-		c.cure = fmt.Sprintf("wait for broker %d; its log says what it does. If it does not run, start it", id)
+		c.state = "is fenced"
+		c.reason = "it has registered but was never unfenced: it is replaying metadata or recovering its logs, or it crashed meanwhile"
+		c.cure = fmt.Sprintf("wait for broker %d; its log shows its progress. If it is not running, start it", id)
 	default:
-		c.state, c.reason = "is fenced", "it was shut down, died, hangs, or cannot reach the active controller"
-		c.cure = start + "; if it runs, its log says why its heartbeats fail"
+		c.state, c.reason = "is fenced", "it was stopped, has crashed, is frozen, or cannot reach the active controller"
+		c.cure = start + "; if it is running, its log says why its heartbeats fail"
 	}
 	return c
 }

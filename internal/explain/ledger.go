@@ -74,7 +74,7 @@ func (x *Explanation) String() string {
 	case left > 0:
 		fmt.Fprintf(&b, "  (%d older records)\n", left)
 	case x.Older:
-		fmt.Fprintln(&b, "  (what came before is only in a snapshot, without its history)")
+		fmt.Fprintln(&b, "  (earlier records were replaced by a snapshot)")
 	}
 	for _, e := range entries {
 		fmt.Fprintf(&b, "  offset %d  %s  %s\n", e.Offset, e.Time.Format("2006-01-02 15:04:05.000"), text(e.Record, x.names))
@@ -121,7 +121,7 @@ func registrationChanges(r *metadata.BrokerRegistrationChangeRecord) (changes []
 		changes = append(changes, "was unfenced")
 	}
 	if r.InControlledShutdown == 1 {
-		changes = append(changes, "began to shut down in order")
+		changes = append(changes, "began a controlled shutdown")
 	}
 	if len(r.LogDirs) > 0 {
 		changes = append(changes, fmt.Sprintf("has %d log directories left", len(r.LogDirs)))

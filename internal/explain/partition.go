@@ -31,7 +31,7 @@ func (l *Ledger) Partition(topic string, index int32) *Explanation {
 	l.minISR(x, topic, p)
 	l.reassignment(x, topic, p)
 	if p.LeaderRecoveryState != 0 {
-		x.add(fmt.Sprintf("its leader was chosen uncleanly: broker %d may lack records that were committed", p.Leader), "")
+		x.add(fmt.Sprintf("its leader was elected uncleanly: broker %d may lack committed records", p.Leader), "")
 	}
 	if p.Leader >= 0 && p.Leader != p.Replicas[0] && len(x.Reasons) == 0 {
 		x.add(fmt.Sprintf("its preferred leader is broker %d", p.Replicas[0]), "wait for leader.imbalance.check.interval.seconds, or elect preferred leaders")
@@ -47,7 +47,7 @@ func (l *Ledger) Partition(topic string, index int32) *Explanation {
 // absent explains a partition that is not there.
 func (l *Ledger) absent(x *Explanation, topic string, t *image.Topic, name string) {
 	if t != nil {
-		x.State = fmt.Sprintf("%s does not exist: topic %s has the partitions 0 to %d.", name, topic, len(t.Partitions)-1)
+		x.State = fmt.Sprintf("%s does not exist: topic %s has partitions 0 to %d.", name, topic, len(t.Partitions)-1)
 		return
 	}
 	x.State = fmt.Sprintf("%s does not exist: there is no topic %s.", name, topic)
@@ -82,15 +82,15 @@ func (l *Ledger) missing(x *Explanation, p *image.Partition) (missing []int32) {
 		switch b := l.End.Cluster.Broker(id); {
 		case b != nil && directoryLost(p, b):
 			x.add(fmt.Sprintf("broker %d has lost the log directory of its replica", id),
-				fmt.Sprintf("mend or replace that disk and start broker %d again, or reassign the partition to other brokers", id))
+				fmt.Sprintf("repair or replace that disk and restart broker %d, or reassign the partition to other brokers", id))
 		case c.reason != "":
 			x.add(fmt.Sprintf("broker %d %s%s: %s", id, c.state, sinceText(c.since), c.reason), c.cure)
 		case p.Leader < 0 && slices.Contains(slices.Concat(p.ISR, p.ELR), id): // see candidateCures
 		case p.Leader < 0:
-			x.add(fmt.Sprintf("broker %d runs, but may lack committed records: it was not in sync when the last leader went", id), "")
+			x.add(fmt.Sprintf("broker %d is running, but may lack committed records: it was not in the ISR when the last leader was lost", id), "")
 		default:
-			x.add(fmt.Sprintf("broker %d runs, but is not in sync: it catches up, or broker %d found it slower than replica.lag.time.max.ms allows", id, p.Leader),
-				fmt.Sprintf("wait; if it does not catch up look at the disks and the log of broker %d, and at the network to broker %d", id, p.Leader))
+			x.add(fmt.Sprintf("broker %d is running, but is not in sync: it is catching up, or broker %d found it slower than replica.lag.time.max.ms allows", id, p.Leader),
+				fmt.Sprintf("wait; if it does not catch up, check the disks and the log of broker %d, and the network to broker %d", id, p.Leader))
 		}
 	}
 	return missing
@@ -106,7 +106,7 @@ func sinceText(e *Entry) string {
 // leaderless says who could lead.
 func (l *Ledger) leaderless(x *Explanation, topic string, index int32, p *image.Partition) {
 	if len(p.ELR) > 0 {
-		x.add(fmt.Sprintf("brokers that are not in sync but have all that was committed, and may lead (ELR): %s", ids(p.ELR)), "")
+		x.add(fmt.Sprintf("eligible leader replicas, which are outside the ISR but hold every committed record: %s", ids(p.ELR)), "")
 	}
 	if p.Leader >= 0 {
 		return
@@ -115,11 +115,12 @@ func (l *Ledger) leaderless(x *Explanation, topic string, index int32, p *image.
 		l.candidateCures(x, topic, index, p, candidates)
 		return
 	}
-	reason := "nobody is known to have all that was committed"
+	reason := "no replica is known to hold every committed record"
 	if len(p.LastKnownELR) > 0 {
-		reason += fmt.Sprintf(": broker %s did, and came back after it had not shut down in order, so the end of its log may be gone", ids(p.LastKnownELR))
+		reason += fmt.Sprintf(": broker %s did, but it restarted after an unclean shutdown and may have lost the end of its log", ids(p.LastKnownELR))
 	}
-	x.add(reason, fmt.Sprintf("start all replicas: the controller then chooses the last leader, if it can. Or take what is left, and lose what it lacks: an unclean election of %s-%d", topic, index))
+	x.add(reason, fmt.Sprintf("start all replicas, so that the controller can elect the last known leader; "+
+		"or accept the loss of records and run an unclean election of %s-%d", topic, index))
 }
 
 // candidateCures says what keeps each replica that has all committed records from leading.
@@ -132,7 +133,7 @@ func (l *Ledger) candidateCures(x *Explanation, topic string, index int32, p *im
 			x.add(fmt.Sprintf("broker %d had all committed records, but the log directory of its replica is offline", id),
 				fmt.Sprintf("repair that disk of broker %d, then restart the broker; if the disk is lost, only an unclean election of another replica helps", id))
 		case b != nil && !b.Fenced && !b.InControlledShutdown:
-			x.add(fmt.Sprintf("broker %d runs and may lead, but no controller has elected it: a controller failover interrupted its fencing or unfencing", id),
+			x.add(fmt.Sprintf("broker %d is running and may lead, but no controller has elected it: a controller failover interrupted its fencing or unfencing", id),
 				fmt.Sprintf("ottla leader-election --election-type preferred --topic %s --partition %d", topic, index))
 		default:
 			down = append(down, id)
@@ -145,7 +146,7 @@ func (l *Ledger) candidateCures(x *Explanation, topic string, index int32, p *im
 	if len(down) > 1 {
 		which = "one of the brokers"
 	}
-	x.Cures = append(x.Cures, fmt.Sprintf("start %s %s: it has all that was committed, and leads as soon as it is unfenced", which, ids(down)))
+	x.Cures = append(x.Cures, fmt.Sprintf("start %s %s: it holds every committed record, and leads as soon as it is unfenced", which, ids(down)))
 }
 
 // minISR says what a small ISR keeps from happening.
@@ -171,11 +172,12 @@ func (l *Ledger) reassignment(x *Explanation, topic string, p *image.Partition) 
 		}
 		c := l.condition(id)
 		if c.reason != "" {
-			x.add(fmt.Sprintf("that waits for broker %d, which %s%s: %s", id, c.state, sinceText(c.since), c.reason),
+			x.add(fmt.Sprintf("the reassignment waits for broker %d, which %s%s: %s", id, c.state, sinceText(c.since), c.reason),
 				cmp.Or(c.cure, "wait")+"; or cancel the reassignment")
 			continue
 		}
-		x.add(fmt.Sprintf("that waits for broker %d, which copies the partition", id), "wait; a throttle on "+topic+" or on its brokers may be what takes the time")
+		x.add(fmt.Sprintf("the reassignment waits for broker %d, which is copying the partition", id),
+			"wait; a throttle on "+topic+" or on its brokers may be slowing the copy")
 	}
 }
 

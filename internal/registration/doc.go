@@ -1,8 +1,11 @@
-// Package registration owns what the metadata log says about a partition: who has it, who leads it, who is in sync, and how records change that.
+// Package registration defines a partition's state in the metadata log (its replicas, leader, ISR
+// and epochs) and how records change that state.
 //
-// Called by controller, which decides it, and by image, which knows it on every node. Values are immutable; any goroutine.
+// Called by controller, which decides the changes, and by image, which replays them on every node.
+// Values are immutable and safe for concurrent use.
 //
-// Never decides anything, and knows of no other partition.
+// Never decides a change, and never relates one partition to another.
 //
-// Sources: KIP-631 (the records), KIP-704 (leaders that recover), KIP-858 (directories), KIP-966 (eligible leader replicas).
+// Sources: KIP-631 (the records), KIP-704 (leader recovery), KIP-858 (log directories), KIP-966
+// (eligible leader replicas).
 package registration

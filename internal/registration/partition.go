@@ -10,136 +10,143 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// NoLeader stands for a partition without leader, NoLeaderChange in a PartitionChangeRecord for one whose leader stays.
+// Special values of a leader id.
 const (
-	NoLeader       int32 = -1
-	NoLeaderChange int32 = -2
+	NoLeader       int32 = -1 // the partition is offline
+	NoLeaderChange int32 = -2 // in a PartitionChangeRecord
 )
 
-// States of a leader after an unclean election (KIP-704).
+// Leader recovery states. A leader is Recovering after an unclean election (KIP-704).
 const (
 	Recovered        int8 = 0
 	Recovering       int8 = 1
 	NoRecoveryChange int8 = -1 // in a PartitionChangeRecord
 )
 
-// Partition is the registration of a partition. It is immutable: a change makes a new one, and slices are shared between them and with
-// records.
+// Partition is the state of one partition (Kafka's PartitionRegistration). It is immutable. A
+// change creates a new value, which shares slices with the old value and with the record.
 //
-// I7: ISR and ELR are subsets of the replicas and disjoint; the leader is in the ISR; both epochs only grow.
+// Invariant I7: the ISR and the ELR are disjoint subsets of the replicas, the leader is in the ISR,
+// and neither epoch decreases.
 type Partition struct {
-	*Placement
-	Leader         int32 // NoLeader if there is none
+	*ReplicaState
+	Leader         int32 // NoLeader if the partition is offline
 	LeaderEpoch    int32
-	PartitionEpoch int32 // raised by every change
+	PartitionEpoch int32 // incremented by every change
 }
 
-// Placement is who has a partition. Partitions that are alike in it share one, and most are.
-type Placement struct {
+// ReplicaState holds a partition's replica lists. Many partitions have equal lists, and share one
+// ReplicaState to save memory.
+type ReplicaState struct {
 	Replicas    []int32     // preferred leader first
-	Directories []uuid.UUID // by replica
+	Directories []uuid.UUID // one for each replica
 	ISR         []int32
-	*Unsettled
+	*TransientState
 }
 
-// Unsettled is what is empty in a partition that is well.
-type Unsettled struct {
+// TransientState holds the fields that are empty in a healthy partition.
+type TransientState struct {
 	RemovingReplicas    []int32
 	AddingReplicas      []int32
 	ELR                 []int32 // eligible leader replicas (KIP-966)
 	LastKnownELR        []int32
-	LeaderRecoveryState int8 // Recovering after an unclean election until the leader has recovered
+	LeaderRecoveryState int8 // Recovered or Recovering
 }
 
-var settled = &Unsettled{}
+var noTransientState = &TransientState{}
 
-// recent are the last placements by their hash. What is like one of them shares it, and what nobody else holds can go. Any goroutine.
-var recent [4096]atomic.Pointer[Placement]
+// recentReplicaStates interns replica states by hash. The table has a fixed size and a collision
+// evicts the older entry, so it keeps few unused values alive.
+var recentReplicaStates [4096]atomic.Pointer[ReplicaState]
 
-// recentPartitions does the same for whole registrations. The partitions of a topic go through the same
-// changes, so the GC has few objects to visit even among millions of partitions.
+// recentPartitions interns whole partitions. The partitions of a topic go through the same changes,
+// so the GC has few objects to visit even among millions of partitions.
 var recentPartitions [4096]atomic.Pointer[Partition]
 
-// share returns a copy of p, or an equal registration that was seen lately.
-func share(p Partition) *Partition {
+// intern returns a recently seen partition that equals p, or else a copy of p.
+func intern(p Partition) *Partition {
 	h := ((p.hash()*31+uint64(p.Leader))*31+uint64(p.LeaderEpoch))*31 + uint64(p.PartitionEpoch)
-	place := &recentPartitions[h%uint64(len(recentPartitions))]
-	if old := place.Load(); old != nil && *old == p {
+	slot := &recentPartitions[h%uint64(len(recentPartitions))]
+	if old := slot.Load(); old != nil && *old == p {
 		return old
 	}
-	kept := new(p)
-	place.Store(kept)
-	return kept
+	interned := new(p)
+	slot.Store(interned)
+	return interned
 }
 
-// shared returns a copy of the placement, or an equal one that was seen lately. Neither may be changed afterwards.
-func (p *Placement) shared() *Placement {
-	place := &recent[p.hash()%uint64(len(recent))]
-	if old := place.Load(); old != nil && old.equal(p) {
+// intern returns a recently seen state that equals p, or else a copy of p. The caller must not
+// modify p's slices afterwards.
+func (p *ReplicaState) intern() *ReplicaState {
+	slot := &recentReplicaStates[p.hash()%uint64(len(recentReplicaStates))]
+	if old := slot.Load(); old != nil && old.equal(p) {
 		return old
 	}
-	kept := new(*p)
-	place.Store(kept)
-	return kept
+	interned := new(*p)
+	slot.Store(interned)
+	return interned
 }
 
-// New reads the record of a partition. It fails if the record names some directories, but not one for each replica.
+// New converts a PartitionRecord. It returns an error if the record has directories, but not one
+// for each replica.
 func New(r *metadata.PartitionRecord) (*Partition, error) {
-	where, err := Place(
-		Placement{Replicas: r.Replicas, Directories: r.Directories, ISR: r.Isr},
-		Unsettled{r.RemovingReplicas, r.AddingReplicas, r.EligibleLeaderReplicas, r.LastKnownElr, r.LeaderRecoveryState},
+	replicas, err := NewReplicaState(
+		ReplicaState{Replicas: r.Replicas, Directories: r.Directories, ISR: r.Isr},
+		TransientState{r.RemovingReplicas, r.AddingReplicas, r.EligibleLeaderReplicas, r.LastKnownElr, r.LeaderRecoveryState},
 	)
-	return share(Partition{where, r.Leader, r.LeaderEpoch, r.PartitionEpoch}), err
+	return intern(Partition{replicas, r.Leader, r.LeaderEpoch, r.PartitionEpoch}), err
 }
 
-// Merge returns the partition after a change, which the record must leave with a directory for each replica. The partition epoch always
-// grows, the leader epoch exactly when the record names a leader, be it the same one.
+// Merge returns the partition after a change. The partition epoch is always incremented. The leader
+// epoch is incremented if the record names a leader, even the current one. It is an error if the
+// change leaves a replica without a directory.
 func (p *Partition) Merge(r *metadata.PartitionChangeRecord) (*Partition, error) {
-	where, state := *p.Placement, *p.Unsettled
+	replicas, transient := *p.ReplicaState, *p.TransientState
 	for _, change := range []struct{ list, to *[]int32 }{
-		{&where.Replicas, &r.Replicas},
-		{&where.ISR, &r.Isr},
-		{&state.RemovingReplicas, &r.RemovingReplicas},
-		{&state.AddingReplicas, &r.AddingReplicas},
-		{&state.ELR, &r.EligibleLeaderReplicas},
-		{&state.LastKnownELR, &r.LastKnownElr},
+		{&replicas.Replicas, &r.Replicas},
+		{&replicas.ISR, &r.Isr},
+		{&transient.RemovingReplicas, &r.RemovingReplicas},
+		{&transient.AddingReplicas, &r.AddingReplicas},
+		{&transient.ELR, &r.EligibleLeaderReplicas},
+		{&transient.LastKnownELR, &r.LastKnownElr},
 	} {
 		if *change.to != nil {
 			*change.list = *change.to
 		}
 	}
 	if r.Directories != nil {
-		where.Directories = r.Directories
+		replicas.Directories = r.Directories
 	}
 	if r.LeaderRecoveryState != NoRecoveryChange {
-		state.LeaderRecoveryState = r.LeaderRecoveryState
+		transient.LeaderRecoveryState = r.LeaderRecoveryState
 	}
-	next, err := p.moved(where, state)
+	next, err := p.nextEpoch(replicas, transient)
 	if r.Leader != NoLeaderChange {
 		next.Leader = r.Leader
 		next.LeaderEpoch++
 	}
-	return share(next), err
+	return intern(next), err
 }
 
-// WithoutELR returns the partition after its lists of eligible leader replicas were cleared.
+// WithoutELR returns the partition after a ClearElrRecord.
 func (p *Partition) WithoutELR() *Partition {
-	state := *p.Unsettled
-	state.ELR, state.LastKnownELR = nil, nil
-	next, _ := p.moved(*p.Placement, state) // there are as many directories as before
-	return share(next)
+	transient := *p.TransientState
+	transient.ELR, transient.LastKnownELR = nil, nil
+	next, _ := p.nextEpoch(*p.ReplicaState, transient) // the replicas and directories are unchanged
+	return intern(next)
 }
 
-// moved is the partition in the next partition epoch.
-func (p *Partition) moved(where Placement, state Unsettled) (Partition, error) {
-	placed, err := Place(where, state)
-	return Partition{placed, p.Leader, p.LeaderEpoch, p.PartitionEpoch + 1}, err
+// nextEpoch returns the partition with the given state and the next partition epoch.
+func (p *Partition) nextEpoch(replicas ReplicaState, transient TransientState) (Partition, error) {
+	state, err := NewReplicaState(replicas, transient)
+	return Partition{state, p.Leader, p.LeaderEpoch, p.PartitionEpoch + 1}, err
 }
 
-// Place returns a placement that may be shared, in the form in which equal ones are deeply equal: empty lists are nil, and there is a
-// directory for each replica. Records from before KIP-858 have none, or only migrating ones, whatever the number of replicas; any other
-// number that does not fit is an error. A list that equals the replicas shares their memory: in most partitions all replicas are in sync.
-func Place(p Placement, u Unsettled) (*Placement, error) {
+// NewReplicaState returns an interned state in canonical form: empty lists are nil, and every
+// replica has a directory. Records from before KIP-858 list no directories, or any number of
+// migrating ones; any other mismatch is an error. A list that equals the replicas shares their
+// memory, because most partitions have all replicas in the ISR.
+func NewReplicaState(p ReplicaState, transient TransientState) (*ReplicaState, error) {
 	var err error
 	if len(p.Directories) != len(p.Replicas) {
 		if slices.ContainsFunc(p.Directories, func(d uuid.UUID) bool { return d != uuid.DirMigrating }) {
@@ -150,7 +157,7 @@ func Place(p Placement, u Unsettled) (*Placement, error) {
 	if len(p.Directories) == 0 {
 		p.Directories = nil
 	}
-	for _, list := range []*[]int32{&p.Replicas, &p.ISR, &u.RemovingReplicas, &u.AddingReplicas, &u.ELR, &u.LastKnownELR} {
+	for _, list := range []*[]int32{&p.Replicas, &p.ISR, &transient.RemovingReplicas, &transient.AddingReplicas, &transient.ELR, &transient.LastKnownELR} {
 		switch {
 		case len(*list) == 0:
 			*list = nil
@@ -158,13 +165,14 @@ func Place(p Placement, u Unsettled) (*Placement, error) {
 			*list = p.Replicas
 		}
 	}
-	if p.Unsettled = settled; !u.equal(settled) {
-		p.Unsettled = new(u)
+	p.TransientState = noTransientState
+	if !transient.equal(noTransientState) {
+		p.TransientState = new(transient)
 	}
-	return p.shared(), err
+	return p.intern(), err
 }
 
-func (p *Placement) hash() uint64 {
+func (p *ReplicaState) hash() uint64 {
 	h := uint64(len(p.ISR))
 	for i, id := range p.Replicas {
 		h = h*31 + uint64(id)
@@ -176,27 +184,28 @@ func (p *Placement) hash() uint64 {
 	return h ^ h>>32
 }
 
-func (p *Placement) equal(o *Placement) bool {
+func (p *ReplicaState) equal(o *ReplicaState) bool {
 	return slices.Equal(p.Replicas, o.Replicas) && slices.Equal(p.Directories, o.Directories) && slices.Equal(p.ISR, o.ISR) &&
-		(p.Unsettled == o.Unsettled || p.Unsettled.equal(o.Unsettled))
+		(p.TransientState == o.TransientState || p.TransientState.equal(o.TransientState))
 }
 
-func (u *Unsettled) equal(o *Unsettled) bool {
+func (u *TransientState) equal(o *TransientState) bool {
 	return slices.Equal(u.RemovingReplicas, o.RemovingReplicas) && slices.Equal(u.AddingReplicas, o.AddingReplicas) &&
 		slices.Equal(u.ELR, o.ELR) && slices.Equal(u.LastKnownELR, o.LastKnownELR) && u.LeaderRecoveryState == o.LeaderRecoveryState
 }
 
-// Equal reports whether two registrations say the same.
+// Equal reports whether two partitions have the same state.
 func (p *Partition) Equal(o *Partition) bool {
-	return p == o || p.Leader == o.Leader && p.LeaderEpoch == o.LeaderEpoch && p.PartitionEpoch == o.PartitionEpoch && p.Placement.equal(o.Placement)
+	return p == o || p.Leader == o.Leader && p.LeaderEpoch == o.LeaderEpoch && p.PartitionEpoch == o.PartitionEpoch && p.ReplicaState.equal(o.ReplicaState)
 }
 
-// HasReplica reports whether a broker is one of the replicas. A partition that is nil has none.
+// HasReplica reports whether a broker is one of the replicas. It returns false for a nil partition.
 func (p *Partition) HasReplica(broker int32) bool {
 	return p != nil && slices.Contains(p.Replicas, broker)
 }
 
-// Directory is the log directory of a broker's replica; DirUnassigned if it is not one of the replicas.
+// Directory returns the log directory of a broker's replica, or DirUnassigned if the broker has no
+// replica.
 func (p *Partition) Directory(broker int32) uuid.UUID {
 	if i := slices.Index(p.Replicas, broker); i >= 0 {
 		return p.Directories[i]
@@ -204,10 +213,10 @@ func (p *Partition) Directory(broker int32) uuid.UUID {
 	return uuid.DirUnassigned
 }
 
-// HasLeader reports whether somebody leads the partition.
+// HasLeader reports whether the partition is online.
 func (p *Partition) HasLeader() bool { return p.Leader != NoLeader }
 
-// HasPreferredLeader reports whether the first of the replicas leads.
+// HasPreferredLeader reports whether the first replica is the leader.
 func (p *Partition) HasPreferredLeader() bool {
 	return len(p.Replicas) > 0 && p.Leader == p.Replicas[0]
 }
@@ -217,12 +226,13 @@ func (p *Partition) IsReassigning() bool {
 	return len(p.RemovingReplicas) > 0 || len(p.AddingReplicas) > 0
 }
 
-// Record is the partition as it is written when it is created, or in a snapshot, with what a metadata.version can say.
+// Record returns the PartitionRecord for a new partition or a snapshot. It omits the fields that
+// the metadata.version does not support.
 func (p *Partition) Record(topicID uuid.UUID, id int32, v metadata.Version) *metadata.PartitionRecord {
 	return p.FillRecord(new(metadata.PartitionRecord), topicID, id, v)
 }
 
-// FillRecord is Record into the caller's memory. It returns r.
+// FillRecord is like Record, but reuses r and returns it.
 func (p *Partition) FillRecord(r *metadata.PartitionRecord, topicID uuid.UUID, id int32, v metadata.Version) *metadata.PartitionRecord {
 	r.SetDefaults()
 	r.PartitionId, r.TopicId = id, topicID
@@ -230,7 +240,7 @@ func (p *Partition) FillRecord(r *metadata.PartitionRecord, topicID uuid.UUID, i
 	r.RemovingReplicas, r.AddingReplicas = p.RemovingReplicas, p.AddingReplicas
 	r.Leader, r.LeaderRecoveryState = p.Leader, p.LeaderRecoveryState
 	r.LeaderEpoch, r.PartitionEpoch = p.LeaderEpoch, p.PartitionEpoch
-	if v.ELR() { // nil lists are left out, which saves their space
+	if v.ELR() { // nil lists take no space in the record
 		r.EligibleLeaderReplicas, r.LastKnownElr = p.ELR, p.LastKnownELR
 	}
 	if v.DirectoryAssignment() {

@@ -20,7 +20,7 @@ func TestMerge(t *testing.T) {
 		want   string
 	}{
 		{metadata.PartitionChangeRecord{Isr: []int32{2}, Leader: NoLeaderChange}, "isr: [1, 2] -> [2], partitionEpoch: 9 -> 10"},
-		{metadata.PartitionChangeRecord{Leader: 1}, "leaderEpoch: 4 -> 5, partitionEpoch: 9 -> 10"}, // the same leader again begins an epoch
+		{metadata.PartitionChangeRecord{Leader: 1}, "leaderEpoch: 4 -> 5, partitionEpoch: 9 -> 10"}, // naming the same leader starts a new epoch
 		{
 			metadata.PartitionChangeRecord{Isr: []int32{}, Leader: NoLeader, EligibleLeaderReplicas: []int32{1}, LastKnownElr: []int32{1}},
 			"isr: [1, 2] -> [], leader: 1 -> -1, leaderEpoch: 4 -> 5, elr: [] -> [1], lastKnownElr: [] -> [1], partitionEpoch: 9 -> 10",
@@ -37,8 +37,8 @@ func TestMerge(t *testing.T) {
 	}
 }
 
-// A partition has a directory for each replica. Records from before there were any say nothing of them, and so do those that only know
-// replicas on their way to one; any other number is a mistake.
+// A partition has one directory for each replica. Records from before KIP-858 list none, or any
+// number of migrating ones. Any other mismatch is an error.
 func TestDirectories(t *testing.T) {
 	dir := uuid.UUID{5}
 	for _, c := range []struct {

@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// String is how Kafka's log lines show a partition.
+// String returns the text that the metadata shell prints for a partition, which equals that of
+// Kafka's shell.
 func (p *Partition) String() string {
 	return fmt.Sprintf("PartitionRegistration(replicas=%s, directories=%s, isr=%s, removingReplicas=%s, "+
 		"addingReplicas=%s, elr=%s, lastKnownElr=%s, leader=%d, leaderRecoveryState=%s, leaderEpoch=%d, partitionEpoch=%d)",
@@ -13,7 +14,7 @@ func (p *Partition) String() string {
 		ListText(p.ELR), ListText(p.LastKnownELR), p.Leader, recoveryText(p.LeaderRecoveryState), p.LeaderEpoch, p.PartitionEpoch)
 }
 
-// Diff says what changed since prev, in Kafka's words; empty if nothing did.
+// Diff lists the fields that differ from prev, or returns an empty string.
 func (p *Partition) Diff(prev *Partition) string {
 	var parts []string
 	add := func(name, from, to string) {
@@ -35,7 +36,7 @@ func (p *Partition) Diff(prev *Partition) string {
 	return strings.Join(parts, ", ")
 }
 
-// ListText writes a list as Java does: [1, 2].
+// ListText formats a list as the metadata shell prints it: [1, 2].
 func ListText[T any](list []T) string {
 	var b strings.Builder
 	b.WriteByte('[')

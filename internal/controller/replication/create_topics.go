@@ -307,7 +307,7 @@ func (m *Manager) checkAssignment(name string, replicas []int32, replicationFact
 // newPartition returns a partition whose ISR holds the active replicas and whose leader is the
 // first of them. It returns false if no replica is active.
 func (m *Manager) newPartition(replicas []int32) (p *partition, ok bool) {
-	assignment := registration.Placement{Replicas: replicas, Directories: make([]uuid.UUID, len(replicas)),
+	assignment := registration.ReplicaState{Replicas: replicas, Directories: make([]uuid.UUID, len(replicas)),
 		ISR: make([]int32, 0, len(replicas))}
 	for i, id := range replicas {
 		assignment.Directories[i] = m.defaultDir(id)
@@ -318,6 +318,6 @@ func (m *Manager) newPartition(replicas []int32) (p *partition, ok bool) {
 	if len(assignment.ISR) == 0 {
 		return nil, false
 	}
-	shared, _ := registration.Place(assignment, registration.Unsettled{}) // every replica has a directory
-	return &partition{Placement: shared, Leader: assignment.ISR[0]}, true
+	shared, _ := registration.NewReplicaState(assignment, registration.TransientState{}) // every replica has a directory
+	return &partition{ReplicaState: shared, Leader: assignment.ISR[0]}, true
 }
