@@ -29,8 +29,8 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	if tool := kafkaTool(args[0]); tool != "" {
 		s.AsKafka = true
 		if tool == "server" && len(rest) > 0 && rest[0] == "-daemon" {
-			fmt.Fprintln(stderr, "kafka-server-start.sh: the server does not go into the background: leave -daemon out, and run it as a service or "+
-				"with & behind it")
+			fmt.Fprintln(stderr, "kafka-server-start.sh: -daemon is not supported; "+
+				"run the server as a service, or in the background with &")
 			return 1
 		}
 		rest = append([]string{tool}, rest...)
@@ -75,7 +75,7 @@ func missingScript(name string) string {
 	if strings.TrimSuffix(name, ".sh") == "kafka-server-stop" {
 		return "nothing was stopped: Ottla does not have this tool. Send SIGTERM to the server instead: kill PID"
 	}
-	return "Ottla does not have this tool; ottla --help lists those that it has"
+	return "Ottla does not have this tool; ottla --help lists the available ones"
 }
 
 // kafkaTool is the command that stands in for the script of Kafka that program is named after, or empty.

@@ -13,7 +13,7 @@ func TestNoBrokersAreAnError(t *testing.T) {
 		if tool == "kafka-consumer-groups.sh" {
 			args = append(args, "--list")
 		}
-		if code := run(t.Context(), args, nil, &out, &errs); code != 1 || !strings.Contains(errs.String(), "No resolvable bootstrap urls given in bootstrap.servers") {
+		if code := run(t.Context(), args, nil, &out, &errs); code != 1 || !strings.Contains(errs.String(), "no bootstrap address resolves") {
 			t.Errorf("%v ends with %d: %s%s", args, code, out.String(), errs.String())
 		}
 	}

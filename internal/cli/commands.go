@@ -76,14 +76,14 @@ func newRoot(s *command.Streams) *cobra.Command {
 		Short: "Apache Kafka 4.4 as one small binary: server and tools",
 		Long: `Ottla is a Kafka 4.4 cluster as one small binary: the server, and the tools that come with Kafka.
 
-Start a broker in an empty folder, then talk to it:
+Start a broker in an empty directory, then talk to it:
 
   ottla server
   ottla topics --create --topic greetings
   echo hello | ottla console-producer --topic greetings
   ottla console-consumer --topic greetings --from-beginning --max-messages 1
 
-Each tool takes the flags of Kafka's tool of the same name and prints what that one prints. Called through a
+Each tool takes the flags of Kafka's tool of the same name and prints the same results. Called through a
 link named like Kafka's script (kafka-topics.sh), ottla acts as that tool. Tools work against any Kafka cluster;
 without --bootstrap-server they talk to localhost:9092.`,
 		Version:       command.VersionText(),
@@ -103,9 +103,9 @@ without --bootstrap-server they talk to localhost:9092.`,
 	root.SetErr(s.Err)
 	root.AddGroup(
 		&cobra.Group{ID: groupServer, Title: "Run a node:"},
-		&cobra.Group{ID: groupCluster, Title: "Look at a cluster and change it:"},
-		&cobra.Group{ID: groupRecords, Title: "Write and read records:"},
-		&cobra.Group{ID: groupFiles, Title: "Look into files:"},
+		&cobra.Group{ID: groupCluster, Title: "Inspect and change a cluster:"},
+		&cobra.Group{ID: groupRecords, Title: "Produce and consume records:"},
+		&cobra.Group{ID: groupFiles, Title: "Inspect files:"},
 		&cobra.Group{ID: groupOther, Title: "Other:"},
 	)
 	root.SetVersionTemplate("{{.Version}}\n")

@@ -11,7 +11,7 @@ import (
 func newVersion(s *command.Streams) *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
-		Short: "Print the version of Ottla and of the Kafka it stands in for",
+		Short: "Print the version of Ottla and the Kafka version that it implements",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			fmt.Fprintln(s.Out, command.VersionText())

@@ -202,11 +202,11 @@ s.properties:1: process.roles: value 'controler' is invalid; use one of broker, 
 s.properties:2: Kafka 4.4 knows no setting "nod.id"; is it node.id?
 s.properties:4: listener PLAINTEXT://localhost:9x92 has an invalid address: "localhost:9x92" has no port between 0 and 65535
 s.properties:6: controller.listener.names is empty; list at least one item
-s.properties:7: Malformed \uxxxx encoding.
+s.properties:7: \u is not followed by four hexadecimal digits; write a backslash as \\
 s.properties:8: controller.quorum.bootstrap.servers: "localhost" is not host:port
 s.properties:9: num.partitions: value '0' is invalid; use at least 1
 s.properties:10: Kafka 4.4 knows no setting ""
---override: Invalid value 12h for configuration log.retention.ms: Not a number of type LONG`
+--override: log.retention.ms: value '12h' is invalid; use a 64-bit integer`
 	if n != nil || err == nil {
 		t.Fatalf("%v, %v", n, err)
 	}

@@ -97,7 +97,7 @@ func TestVariablesAreReadAsProperties(t *testing.T) {
 			t.Errorf("%q: got %q (%v), want %q", variable, e.Value, e.Err, want)
 		}
 	}
-	for variable, want := range map[string]string{"KAFKA_SUPER_USERS=User:a;\nUser:b": "reads only the first", `KAFKA_BROKER_RACK=\u12`: "KAFKA_BROKER_RACK: Malformed"} {
+	for variable, want := range map[string]string{"KAFKA_SUPER_USERS=User:a;\nUser:b": "reads only the first", `KAFKA_BROKER_RACK=\u12`: `KAFKA_BROKER_RACK: \u is not followed`} {
 		_, err := New(FromEnvironment([]string{variable}))
 		expectProblem(t, variable, err, want)
 	}

@@ -28,8 +28,8 @@ func TestRareStates(t *testing.T) {
 	}{
 		"nobody is known to have everything": {
 			[]metadata.Record{broker(1, true), broker(2, false), partition(func(r *metadata.PartitionRecord) { r.Isr, r.Leader, r.LastKnownElr = nil, -1, []int32{1} })},
-			[]string{"is offline", "broker 1 did, and came back after it had not shut down in order", "broker 1 is fenced since", "it has registered and was not let in yet",
-				"broker 2 runs, but may lack committed records", "an unclean election of orders-0"},
+			[]string{"is offline", "broker 1 did, but it restarted after an unclean shutdown", "broker 1 is fenced since", "it has registered but was never unfenced",
+				"broker 2 is running, but may lack committed records", "an unclean election of orders-0"},
 		},
 		"a lost disk": {
 			[]metadata.Record{broker(1, false), broker(2, false), partition(func(r *metadata.PartitionRecord) { r.Directories[1] = gone })},
@@ -41,7 +41,7 @@ func TestRareStates(t *testing.T) {
 		},
 		"an interrupted fencing": {
 			[]metadata.Record{broker(1, false), broker(2, false), partition(func(r *metadata.PartitionRecord) { r.Isr, r.Leader, r.EligibleLeaderReplicas = nil, -1, []int32{1} })},
-			[]string{"broker 1 runs and may lead", "What would heal it:\n  - ottla leader-election"},
+			[]string{"broker 1 is running and may lead", "What would heal it:\n  - ottla leader-election"},
 		},
 		"the last member of the ISR is fenced": {
 			[]metadata.Record{broker(1, true), partition(func(r *metadata.PartitionRecord) { r.Leader, r.Replicas, r.Directories = -1, r.Isr, r.Directories[:1] })},
@@ -49,11 +49,11 @@ func TestRareStates(t *testing.T) {
 		},
 		"a slow follower": {
 			[]metadata.Record{broker(1, false), broker(2, false), partition(func(*metadata.PartitionRecord) {})},
-			[]string{"broker 2 runs, but is not in sync", "orders-0 was created: replicas=1,2 isr=1 leader=1"},
+			[]string{"broker 2 is running, but is not in sync", "orders-0 was created: replicas=1,2 isr=1 leader=1"},
 		},
 		"an unregistered broker": {
 			[]metadata.Record{broker(1, false), broker(2, true), partition(func(*metadata.PartitionRecord) {}), &metadata.UnregisterBrokerRecord{BrokerId: 2, BrokerEpoch: 5}},
-			[]string{"broker 2 is not registered since 00:00:04 (offset 4): somebody unregistered it"},
+			[]string{"broker 2 is not registered since 00:00:04 (offset 4): it was unregistered"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

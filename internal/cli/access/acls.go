@@ -21,7 +21,7 @@ import (
 func NewACLs(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "acls (--add | --remove | --list) [flags]",
-		Short: "Say who may do what with which topics, groups and the like",
+		Short: "Add, remove and list ACLs",
 		Long: `Add, remove and list access control entries, as kafka-acls.sh does. The cluster must have an authorizer.
 
 --producer and --consumer stand for the operations that such a client needs.`,
@@ -39,25 +39,25 @@ func NewACLs(s *command.Streams) *cobra.Command {
 	f.Bool("add", false, "add entries")
 	f.Bool("remove", false, "remove entries")
 	f.Bool("list", false, "list entries")
-	f.StringArray("topic", nil, "a `topic`; * stands for all. May be repeated, like all of these")
+	f.StringArray("topic", nil, "a `topic`, or * for all; this and the other resource flags may be repeated")
 	f.StringArray("group", nil, "a consumer `group`")
 	f.StringArray("transactional-id", nil, "a transactional `id`")
 	f.StringArray("delegation-token", nil, "a delegation `token`")
-	f.StringArray("user-principal", nil, "a `user` as a resource: for whom may tokens be made")
-	f.Bool("cluster", false, "the cluster itself")
-	f.String("resource-pattern-type", "literal", "how the name of a resource is meant, a `type`: literal or prefixed; to list and remove also "+
-		"any or match")
+	f.StringArray("user-principal", nil, "a `user` as a resource, on whose behalf tokens may be created")
+	f.Bool("cluster", false, "the cluster as a resource")
+	f.String("resource-pattern-type", "literal", "the pattern `type` of resource names: literal or prefixed; "+
+		"with --list and --remove also any or match")
 	command.CompleteWith(cmd, "resource-pattern-type", "literal", "prefixed", "any", "match")
 	f.StringArray("operation", nil, "an `operation` (default All)")
-	f.StringArray("allow-principal", nil, "who may, as `User:name`; User:* is everybody")
-	f.StringArray("deny-principal", nil, "who may not, as `User:name`; this outweighs what is allowed")
-	f.StringArray("allow-host", nil, "the `host` from which they may (default: any)")
-	f.StringArray("deny-host", nil, "the `host` from which they may not (default: any)")
+	f.StringArray("allow-principal", nil, "a principal to allow, as `User:name`; User:* matches all users")
+	f.StringArray("deny-principal", nil, "a principal to deny, as `User:name`; a denial overrides any permission")
+	f.StringArray("allow-host", nil, "the `host` from which the principals are allowed (default: any)")
+	f.StringArray("deny-host", nil, "the `host` from which the principals are denied (default: any)")
 	f.StringArray("principal", nil, "list only entries of this `principal`")
-	f.Bool("producer", false, "write to topics, and with a transactional id")
-	f.Bool("consumer", false, "read from topics as a member of groups")
-	f.Bool("idempotent", false, "with --producer: write idempotently")
-	f.Bool("force", false, "remove without a question")
+	f.Bool("producer", false, "the operations that a producer needs on topics and transactional ids")
+	f.Bool("consumer", false, "the operations that a consumer needs on topics and groups")
+	f.Bool("idempotent", false, "with --producer: also allow idempotent writes")
+	f.Bool("force", false, "remove without asking for confirmation")
 	return cmd
 }
 
@@ -120,7 +120,7 @@ func runACLs(ctx context.Context, s *command.Streams, cmd *cobra.Command) error 
 	err := func() (err error) {
 		text := command.Text(cmd, "resource-pattern-type")
 		if t.pattern = acl.ParsePattern(text); t.pattern == 0 {
-			return fmt.Errorf("Cannot parse argument '%s' of option resource-pattern-type", text)
+			return fmt.Errorf("--resource-pattern-type: value '%s' is invalid; use literal, prefixed, any or match", text)
 		}
 		if t.Client, err = admin.Dial(ctx, s, cmd); err != nil {
 			return err
@@ -141,17 +141,17 @@ func runACLs(ctx context.Context, s *command.Streams, cmd *cobra.Command) error 
 	return command.Exit(1)
 }
 
-// checkACLFlags refuses combinations in Kafka's order and words.
+// checkACLFlags refuses combinations in Kafka's order.
 func checkACLFlags(s *command.Streams, cmd *cobra.Command) error {
 	has := func(name string) bool { return command.Given(cmd, name) }
 	if has("bootstrap-server") && has("bootstrap-controller") {
-		return command.Usage("Only one of --bootstrap-server or --bootstrap-controller must be specified")
+		return command.Usage("--bootstrap-server cannot be combined with --bootstrap-controller")
 	}
 	if admin.Unaddressed(s, cmd) {
-		return command.Usage("One of --bootstrap-server or --bootstrap-controller must be specified")
+		return command.Usage("--bootstrap-server or --bootstrap-controller is required")
 	}
 	if len(command.GivenOf(cmd, "add", "remove", "list")) != 1 {
-		return command.Usage("Command must include exactly one action: --list, --add, --remove. ")
+		return command.Usage("choose one action: --add, --remove or --list")
 	}
 	err := command.Exclude(cmd, [][]string{
 		{"list", "producer", "consumer", "allow-host", "allow-principal", "deny-host", "deny-principal"},
@@ -163,13 +163,14 @@ func checkACLFlags(s *command.Streams, cmd *cobra.Command) error {
 	}
 	switch {
 	case has("principal") && !has("list"):
-		return command.Usage("The --principal option is only available if --list is set")
+		return command.Usage("--principal needs --list")
 	case has("producer") && !has("topic"):
-		return command.Usage("With --producer you must specify a --topic")
+		return command.Usage("--producer needs --topic")
 	case has("idempotent") && !has("producer"):
-		return command.Usage("The --idempotent option is only available if --producer is set")
+		return command.Usage("--idempotent needs --producer")
 	case has("consumer") && (!has("topic") || !has("group") || !has("producer") && (has("cluster") || has("transactional-id"))):
-		return command.Usage("With --consumer you must specify a --topic and a --group and no --cluster or --transactional-id option should be specified.")
+		return command.Usage("--consumer needs --topic and --group, and takes --cluster or --transactional-id only " +
+			"together with --producer")
 	}
 	return nil
 }
@@ -219,7 +220,7 @@ func (t *acls) principals(flag string) ([]string, error) {
 // checkPrincipal refuses what is not type:name.
 func checkPrincipal(text string) error {
 	if kind, _, ok := strings.Cut(text, ":"); !ok || kind == "" {
-		return fmt.Errorf("expected a string in format principalType:principalName but got %s", text)
+		return fmt.Errorf("principal %q has no type; write it as in User:alice", text)
 	}
 	return nil
 }
@@ -254,8 +255,8 @@ func (t *acls) entries(operations ...int8) ([]aclEntry, error) {
 func (t *acls) wanted() (*aclEntries, error) {
 	resources := t.resources()
 	if len(resources) == 0 {
-		return nil, command.Usage("You must provide at least one resource: --topic <topic> or --cluster or --group <group> or --delegation-token " +
-			"<Delegation Token ID>")
+		return nil, command.Usage("no resource is named; " +
+			"use --topic, --group, --cluster, --transactional-id, --delegation-token or --user-principal")
 	}
 	all := &aclEntries{}
 	add := func(kind int8, operations ...int8) error {
@@ -310,7 +311,8 @@ func (e *aclEntries) check() error {
 			for i, op := range valid {
 				names[i] = acl.OperationText(op)
 			}
-			return command.Usagef("ResourceType %s only supports operations [%s]", acl.ResourceText(r.kind), strings.Join(names, ", "))
+			return command.Usagef("an operation does not apply to a %s resource; use %s",
+				acl.ResourceText(r.kind), strings.Join(names, ", "))
 		}
 	}
 	return nil
@@ -318,7 +320,8 @@ func (e *aclEntries) check() error {
 
 func (t *acls) add(ctx context.Context) error {
 	if t.pattern != acl.Literal && t.pattern != acl.Prefixed {
-		return command.Usagef("A '--resource-pattern-type' value of '%s' is not valid when adding acls.", acl.PatternText(t.pattern))
+		return command.Usagef("--resource-pattern-type %s only filters; use literal or prefixed with --add",
+			acl.PatternText(t.pattern))
 	}
 	wanted, err := t.wanted()
 	if err != nil {
@@ -326,7 +329,7 @@ func (t *acls) add(ctx context.Context) error {
 	}
 	for _, r := range wanted.resources {
 		if len(wanted.of[r]) == 0 {
-			return command.Usage("You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.")
+			return command.Usage("--add needs --allow-principal or --deny-principal")
 		}
 	}
 	for _, r := range wanted.resources {

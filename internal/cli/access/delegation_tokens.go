@@ -19,9 +19,9 @@ import (
 func NewDelegationTokens(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delegation-tokens (--create | --renew | --expire | --describe) --command-config FILE [flags]",
-		Short: "Create, renew, expire and show tokens with which others act for a user",
-		Long: `Create, renew, expire and show delegation tokens, as kafka-delegation-tokens.sh does. Only a user who has logged in may do that: the file
-of --command-config says how.`,
+		Short: "Create, renew, expire and describe delegation tokens",
+		Long: `Create, renew, expire and describe delegation tokens, as kafka-delegation-tokens.sh does. These requests
+need an authenticated user, so --command-config must give the login settings.`,
 		Example: `  ottla delegation-tokens --create --max-life-time-period -1 --command-config client.properties
   ottla delegation-tokens --describe --command-config client.properties`,
 		Annotations: command.ReadAs(command.JoptSimple),
@@ -33,12 +33,12 @@ of --command-config says how.`,
 	for _, action := range tokenActions {
 		f.Bool(action.name, false, action.text)
 	}
-	f.StringArray("owner-principal", nil, "the `principal` whose token it is, as User:name; may be repeated to describe")
-	f.StringArray("renewer-principal", nil, "a `principal` who may renew the token, too; may be repeated")
+	f.StringArray("owner-principal", nil, "the `principal` that owns the token, as User:name; may be repeated with --describe")
+	f.StringArray("renewer-principal", nil, "another `principal` that may renew the token; may be repeated")
 	f.String("hmac", "", "the `hmac` of the token")
-	f.String("max-life-time-period", "", "how long it can live, in `ms`; -1 is what the broker allows")
-	f.String("renew-time-period", "", "for how long to renew it, in `ms`; -1 is what the broker allows")
-	f.String("expiry-time-period", "", "after which time it ends, in `ms`; -1 ends it at once")
+	f.String("max-life-time-period", "", "the token's maximum lifetime in `ms`; -1 for the broker's limit")
+	f.String("renew-time-period", "", "the renewal period in `ms`; -1 for the broker's default")
+	f.String("expiry-time-period", "", "expire the token after this many `ms`; -1 expires it at once")
 	return cmd
 }
 
@@ -51,11 +51,12 @@ type tokenAction struct {
 
 var tokenActions = []tokenAction{
 	{"create", "create a token", []string{"max-life-time-period"}, []string{"hmac", "renew-time-period", "expiry-time-period"}, createToken},
-	{"renew", "let a token live longer", []string{"hmac", "renew-time-period"},
+	{"renew", "extend a token's lifetime", []string{"hmac", "renew-time-period"},
 		[]string{"renewer-principal", "max-life-time-period", "expiry-time-period", "owner-principal"}, renewToken},
-	{"expire", "end a token", []string{"hmac", "expiry-time-period"},
+	{"expire", "expire a token", []string{"hmac", "expiry-time-period"},
 		[]string{"renew", "max-life-time-period", "renew-time-period", "owner-principal"}, expireToken},
-	{"describe", "show tokens", nil, []string{"renew-time-period", "max-life-time-period", "hmac", "expiry-time-period"}, describeTokens},
+	{"describe", "describe tokens", nil, []string{"renew-time-period", "max-life-time-period",
+		"hmac", "expiry-time-period"}, describeTokens},
 }
 
 // tokens is one run of the tool.
@@ -67,7 +68,7 @@ type tokens struct {
 func delegationTokens(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
 	wanted := slices.DeleteFunc(slices.Clone(tokenActions), func(a tokenAction) bool { return !command.Given(cmd, a.name) })
 	if len(wanted) != 1 {
-		return command.Usage("Command must include exactly one action: --create, --renew, --expire or --describe")
+		return command.Usage("choose one action: --create, --renew, --expire or --describe")
 	}
 	action := wanted[0]
 	if err := admin.RequireBootstrap(s, cmd); err != nil {
@@ -199,7 +200,7 @@ func (t *tokens) changed(action, flag string) ([]byte, int64, error) {
 	fmt.Fprintf(t.Out, "Calling %s token operation with hmac :%s , %s-time-period :%d\n", action, text, action, period)
 	hmac, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
-		return nil, 0, fmt.Errorf("the hmac is not Base64: %w", err)
+		return nil, 0, fmt.Errorf("--hmac is not Base64: %w", err)
 	}
 	return hmac, period, nil
 }

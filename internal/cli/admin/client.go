@@ -34,7 +34,7 @@ const defaultAPITimeout = time.Minute
 func Flags(cmd *cobra.Command) {
 	cmd.Flags().String("bootstrap-server", "", "a broker of the cluster, as `host:port[,host:port]`"+
 		" (default "+DefaultBootstrap+"; required when called as Kafka's script)")
-	cmd.Flags().String("command-config", "", "a properties `file` with settings of the client")
+	cmd.Flags().String("command-config", "", "a properties `file` with client settings")
 }
 
 // Bootstrap is the value of --bootstrap-server; ok is false when Kafka's tool would miss it.
@@ -76,12 +76,12 @@ func ParseBootstrap(list string) ([]string, error) {
 		}
 		host, port, err := net.SplitHostPort(address)
 		if n, perr := strconv.ParseUint(port, 10, 16); err != nil || perr != nil || n == 0 || host == "" {
-			return nil, fmt.Errorf("Invalid url in bootstrap.servers: %s", item)
+			return nil, fmt.Errorf("bootstrap address %q is invalid; write host:port", item)
 		}
 		seeds = append(seeds, net.JoinHostPort(host, port))
 	}
 	if len(seeds) == 0 {
-		return nil, errors.New("No resolvable bootstrap urls given in bootstrap.servers")
+		return nil, errors.New("no bootstrap address resolves; check the host names")
 	}
 	return seeds, nil
 }
@@ -198,11 +198,11 @@ func (a *Client) Close() {
 	a.kgo.Close()
 }
 
-// errTimedOut is what Kafka's admin client says when no broker was there.
+// errTimedOut reports that no node was reachable.
 type errTimedOut struct{ call string }
 
 func (e errTimedOut) Error() string {
-	return "Timed out waiting for a node assignment. Call: " + e.call
+	return e.call + " timed out because no node was reachable; check the bootstrap address and the security settings"
 }
 
 // Ask sends a request to the first broker that can be reached, and tries again for as long as the tool is
@@ -259,8 +259,8 @@ func (a *Client) lacksAPI(ctx context.Context, seed int, key int16) bool {
 type errNotServed struct{ address, request string }
 
 func (e errNotServed) Error() string {
-	return fmt.Sprintf("%s answers no %s requests, as controllers do not. Give the address of a broker; tools that can ask controllers have "+
-		"--bootstrap-controller", e.address, e.request)
+	return fmt.Sprintf("%s does not serve %s requests, so it is probably a controller; "+
+		"give a broker's address, or use --bootstrap-controller if the tool has it", e.address, e.request)
 }
 
 func (e errNotServed) Is(err error) bool { return err == kerr.UnsupportedVersion }

@@ -25,7 +25,7 @@ const (
 
 // ControllerFlag adds --bootstrap-controller to a tool that has --bootstrap-server.
 func ControllerFlag(cmd *cobra.Command) {
-	cmd.Flags().String("bootstrap-controller", "", "controllers to ask instead of brokers, as `host:port[,host:port]`")
+	cmd.Flags().String("bootstrap-controller", "", "controllers to contact instead of brokers, as `host:port[,host:port]`")
 }
 
 // Dial makes a client of --bootstrap-server or --bootstrap-controller and --command-config.
@@ -115,7 +115,7 @@ func (a *Client) AskNode(ctx context.Context, id int32, call string, req kmsg.Re
 		}
 		i := slices.IndexFunc(cluster.Brokers, func(n kmsg.DescribeClusterResponseBroker) bool { return n.NodeID == id })
 		if i < 0 {
-			return nil, fmt.Errorf("there is no node %d in the cluster. Call: %s", id, call)
+			return nil, fmt.Errorf("%s: the cluster has no node %d", call, id)
 		}
 		if node, err = New(a.Streams, AddressOf(cluster.Brokers[i]), a.Props); err != nil {
 			return nil, err

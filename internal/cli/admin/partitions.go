@@ -78,7 +78,7 @@ func (a *Client) OffsetAt(ctx context.Context, leader int32, tp storage.TopicPar
 	}
 	listed := answer.(*kmsg.ListOffsetsResponse)
 	if len(listed.Topics) != 1 || len(listed.Topics[0].Partitions) != 1 {
-		return 0, errors.New("the broker answered for other partitions")
+		return 0, errors.New("the broker's response lacks the requested partition")
 	}
 	p := listed.Topics[0].Partitions[0]
 	return p.Offset, AnswerError(p.ErrorCode, nil)
@@ -116,7 +116,7 @@ func (a *Client) ReplicasOf(ctx context.Context, topics []string) (map[storage.T
 	}
 	for _, topic := range topics {
 		if found[storage.TopicPartition{Topic: topic, Partition: 0}] == nil {
-			return nil, fmt.Errorf("Topic %s not found.", topic)
+			return nil, fmt.Errorf("topic %s does not exist", topic)
 		}
 	}
 	return found, nil
@@ -140,7 +140,7 @@ func TopicPattern(raw string) (*regexp.Regexp, error) {
 	expr := strings.NewReplacer(",", "|", " ", "", `"`, "", "'", "").Replace(strings.TrimSpace(raw))
 	re, err := regexp.Compile(`\A(?:` + expr + `)\z`)
 	if err != nil {
-		return nil, fmt.Errorf("%s is an invalid regex.", expr)
+		return nil, fmt.Errorf("topic pattern %s is not a valid regular expression", expr)
 	}
 	return re, nil
 }

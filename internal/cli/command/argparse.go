@@ -21,7 +21,7 @@ func argparseName(f *pflag.Flag) string {
 // ArgparseNoArgs refuses arguments that are not flags.
 func ArgparseNoArgs(cmd *cobra.Command, args []string) error {
 	if len(args) > 0 {
-		return Usagef("unrecognized arguments: '%s'", strings.Join(args, " "))
+		return Usagef("unexpected argument '%s'", strings.Join(args, " "))
 	}
 	return nil
 }
@@ -30,7 +30,7 @@ func ArgparseNoArgs(cmd *cobra.Command, args []string) error {
 func ArgparseChoice(names ...string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) > 0 {
-			return Usagef("invalid choice: '%s' (choose from '%s')", args[0], strings.Join(names, "', '"))
+			return Usagef("unknown command '%s'; use one of %s", args[0], strings.Join(names, ", "))
 		}
 		return nil
 	}
@@ -40,7 +40,7 @@ func ArgparseChoice(names ...string) cobra.PositionalArgs {
 func ArgparseRequired(cmd *cobra.Command, names ...string) error {
 	for _, name := range names {
 		if !Given(cmd, name) {
-			return Usagef("argument %s is required", argparseName(cmd.Flags().Lookup(name)))
+			return Usagef("%s is required", argparseName(cmd.Flags().Lookup(name)))
 		}
 	}
 	return nil
@@ -61,7 +61,7 @@ func ArgparseOneOf(cmd *cobra.Command, names ...string) error {
 	if len(found) < 2 {
 		return nil
 	}
-	return Usagef("argument %s: not allowed with argument %s", argparseName(found[1]), argparseName(found[0]))
+	return Usagef("%s cannot be combined with %s", argparseName(found[1]), argparseName(found[0]))
 }
 
 // ExpandArgparse writes out flags that were shortened: --con is --config where no other flag begins so.
@@ -83,7 +83,7 @@ func ExpandArgparse(flags *pflag.FlagSet, args []string) ([]string, error) {
 		})
 		switch {
 		case len(long) > 1:
-			return nil, Usagef("ambiguous option: --%s could match %s", name, strings.Join(long, ", "))
+			return nil, Usagef("--%s is ambiguous; use one of %s", name, strings.Join(long, ", "))
 		case len(long) == 1 && hasValue:
 			out[i] = long[0] + "=" + value
 		case len(long) == 1:

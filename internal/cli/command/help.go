@@ -37,7 +37,7 @@ func printUsage(w io.Writer, cmd *cobra.Command) error {
 		writeFlags(&b, cmd.InheritedFlags())
 	}
 	if cmd.HasAvailableSubCommands() {
-		fmt.Fprintf(&b, "\n%s COMMAND --help says more about a command.\n", cmd.CommandPath())
+		fmt.Fprintf(&b, "\nRun %s COMMAND --help for details on a command.\n", cmd.CommandPath())
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -69,7 +69,7 @@ func writeCommands(b *strings.Builder, cmd *cobra.Command) {
 func NewHelp(root *cobra.Command) *cobra.Command {
 	return &cobra.Command{
 		Use:   "help [COMMAND...]",
-		Short: "Show what a command does and which flags it has",
+		Short: "Show a command's description and flags",
 		ValidArgsFunction: func(_ *cobra.Command, args []string, _ string) (names []cobra.Completion, _ cobra.ShellCompDirective) {
 			if cmd, _, err := root.Find(args); err == nil {
 				for _, c := range cmd.Commands() {

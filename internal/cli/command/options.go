@@ -29,14 +29,14 @@ func NormaliseJopt(flags *pflag.FlagSet, args []string) ([]string, error) {
 		flag := flags.Lookup(name)
 		if !strings.HasPrefix(arg, "-") || flag == nil || name == "" {
 			if strings.HasPrefix(arg, "-") && len(name) > 1 && flag == nil && name != "help" {
-				return nil, Usage(name + " is not a recognized option")
+				return nil, unknownFlag("--" + name)
 			}
 			out = append(out, arg)
 			continue
 		}
 		if flag.Value.Type() != "bool" && flag.Value.Type() != "stringArray" {
 			if seen[name] {
-				return nil, Usagef("Found multiple arguments for option %s, but you asked for only one", name)
+				return nil, Usagef("--%s is given more than once", name)
 			}
 			seen[name] = true
 		}
@@ -52,7 +52,7 @@ func NormaliseJopt(flags *pflag.FlagSet, args []string) ([]string, error) {
 			}
 		default:
 			if i+1 == len(args) {
-				return nil, Usagef("Option %s requires an argument", name)
+				return nil, Usagef("--%s needs a value", name)
 			}
 			i++
 			arg += "=" + args[i]
@@ -70,25 +70,19 @@ func flagError(d Dialect, err error) error {
 	switch {
 	case d == plainCobra:
 		return Usage(err.Error())
-	case errors.As(err, &unknown) && d == Argparse4j:
-		name := unknown.GetSpecifiedName()
-		if unknown.GetSpecifiedShortnames() != "" {
-			return Usagef("unrecognized arguments: '-%s'", unknown.GetSpecifiedShortnames())
-		}
-		return Usagef("unrecognized arguments: '--%s'", name)
+	case errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() != "":
+		return unknownFlag("-" + unknown.GetSpecifiedShortnames())
 	case errors.As(err, &unknown):
-		return Usage(unknown.GetSpecifiedName() + " is not a recognized option")
-	case errors.As(err, &noValue) && d == Argparse4j:
-		return Usagef("argument %s: expected one argument", argparseName(noValue.GetFlag()))
+		return unknownFlag("--" + unknown.GetSpecifiedName())
 	case errors.As(err, &noValue):
-		return Usagef("Option %s requires an argument", noValue.GetFlag().Name)
-	case errors.As(err, &badValue) && d == Argparse4j:
-		return Usagef("argument %s: could not convert '%s'", argparseName(badValue.GetFlag()), badValue.GetValue())
+		return Usagef("--%s needs a value", noValue.GetFlag().Name)
 	case errors.As(err, &badValue):
-		return Usagef("Cannot parse argument '%s' of option %s", badValue.GetValue(), badValue.GetFlag().Name)
+		return Usagef("--%s: value '%s' is invalid", badValue.GetFlag().Name, badValue.GetValue())
 	}
 	return Usage(err.Error())
 }
+
+func unknownFlag(flag string) error { return Usage("unknown flag " + flag) }
 
 // Given says whether a flag was on the command line.
 // A switch that is turned off, as in --execute=false, counts as not given.
@@ -118,7 +112,7 @@ func GivenOf(cmd *cobra.Command, names ...string) []string {
 func Require(cmd *cobra.Command, names ...string) error {
 	for _, name := range names {
 		if !Given(cmd, name) {
-			return Usagef("Missing required argument \"[%s]\"", name)
+			return Usagef("--%s is required", name)
 		}
 	}
 	return nil
@@ -131,7 +125,7 @@ func RefuseTogether(cmd *cobra.Command, used string, others ...string) error {
 	}
 	for _, other := range others {
 		if Given(cmd, other) {
-			return Usagef("Option \"[%s]\" can't be used with option \"[%s]\"", used, other)
+			return Usagef("--%s cannot be combined with --%s", used, other)
 		}
 	}
 	return nil
@@ -160,7 +154,7 @@ func number(cmd *cobra.Command, name string, bits int) (int64, error) {
 	value := Text(cmd, name)
 	n, err := strconv.ParseInt(value, 10, bits)
 	if err != nil {
-		return 0, fmt.Errorf("Cannot parse argument '%s' of option %s", value, name)
+		return 0, fmt.Errorf("--%s: value '%s' is invalid; use a %d-bit integer", name, value, bits)
 	}
 	return n, nil
 }
@@ -177,7 +171,7 @@ func KeyValues(args []string) map[string]string {
 
 // VersionFlag adds --version to a tool whose Kafka counterpart has it: given, it is all that the tool looks at.
 func VersionFlag(s *Streams, cmd *cobra.Command) {
-	cmd.Flags().Bool("version", false, "print the version of Kafka that this tool stands in for, and exit")
+	cmd.Flags().Bool("version", false, "print the Kafka version that this tool implements, and exit")
 	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if v, _ := cmd.Flags().GetBool("version"); v {

@@ -29,9 +29,9 @@ func TestNormaliseJopt(t *testing.T) {
 		{"--list --list extra", "--list --list extra", ""},
 		{"-- --topic", "-- --topic", ""},
 		{"--help -h", "--help -h", ""},
-		{"--topic a --topic b", "", "Found multiple arguments for option topic, but you asked for only one"},
-		{"--list --topic", "", "Option topic requires an argument"},
-		{"--top a", "", "top is not a recognized option"}, // no abbreviations
+		{"--topic a --topic b", "", "--topic is given more than once"},
+		{"--list --topic", "", "--topic needs a value"},
+		{"--top a", "", "unknown flag --top"}, // no abbreviations
 	} {
 		got, err := NormaliseJopt(f, strings.Fields(tc.args))
 		text := ""

@@ -55,7 +55,7 @@ func Exit(code int) error { return exitError{code} }
 // UnknownCommand names the commands that may have been meant.
 func UnknownCommand(root *cobra.Command, name string) error {
 	if like := root.SuggestionsFor(name); len(like) > 0 {
-		return Usagef("unknown command %q, is it %s?", name, strings.Join(like, " or "))
+		return Usagef("unknown command %q (did you mean %s?)", name, strings.Join(like, " or "))
 	}
 	return Usagef("unknown command %q", name)
 }

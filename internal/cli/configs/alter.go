@@ -37,7 +37,7 @@ func (t *configs) alter(ctx context.Context) error {
 		err = t.alterClients(ctx, added, deleted)
 	case entityIPs:
 		if odd := t.others(added, deleted, isIPQuota); len(odd) > 0 {
-			return fmt.Errorf("Only connection quota configs can be added for 'ips' using --bootstrap-server. Unexpected config names: %s",
+			return fmt.Errorf("an IP address has only connection quotas, so it cannot have %s",
 				strings.Join(odd, ", "))
 		}
 		err = t.alterQuotas(ctx, added, deleted)
@@ -68,15 +68,15 @@ func (t *configs) added() (map[string]string, error) {
 		for _, pair := range outsideBrackets(command.Text(t.cmd, "add-config"), ',') {
 			parts := outsideBrackets(pair, '=')
 			if len(parts) != 2 {
-				return nil, errors.New(`Invalid entity config: all configs to be added must be in the format "key=val" or  "key=[val1,val2]" ` +
-					`to group values which contain commas.`)
+				return nil, errors.New("--add-config is malformed; " +
+					"write key=value,key=value, and put a value with commas in [brackets]")
 			}
 			added[strings.TrimSpace(parts[0])] = strings.TrimSpace(strings.NewReplacer("[", "", "]", "").Replace(parts[1]))
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(added)) {
 		if !configKey.MatchString(key) {
-			return nil, fmt.Errorf("Invalid character found for config key: %s", key)
+			return nil, fmt.Errorf("setting name %q has an invalid character", key)
 		}
 	}
 	return added, nil
@@ -114,7 +114,7 @@ func (t *configs) alterResource(ctx context.Context, added map[string]string, de
 			return slices.ContainsFunc(loggers, func(l kmsg.DescribeConfigsResponseResourceConfig) bool { return l.Name == key })
 		})
 		if len(unknown) > 0 {
-			return fmt.Errorf("Invalid broker logger(s): %s", strings.Join(unknown, ","))
+			return fmt.Errorf("logger %s is unknown; list the loggers with --describe", strings.Join(unknown, ","))
 		}
 	}
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
@@ -149,25 +149,25 @@ func isClientQuota(key string) bool {
 // alterClients changes quotas of users and clients, or the credentials of a user.
 func (t *configs) alterClients(ctx context.Context, added map[string]string, deleted []string) error {
 	credential := func(key string) bool { return scramMechanism(key) != nil }
-	what, belongs := "Only quota and SCRAM credential configs", func(key string) bool { return isClientQuota(key) || credential(key) }
+	what, belongs := "quotas and SCRAM credentials", func(key string) bool { return isClientQuota(key) || credential(key) }
 	kind := entityUsers
 	if t.has(entityClients) {
-		what, belongs, kind = "Only quota configs", isClientQuota, entityClients
+		what, belongs, kind = "quotas", isClientQuota, entityClients
 	}
 	if odd := t.others(added, nil, belongs); len(odd) > 0 {
-		return fmt.Errorf("%s can be added for '%s' using --bootstrap-server. Unexpected config names: %s", what, kind, strings.Join(odd, ","))
+		return fmt.Errorf("cannot add %s: %s have only %s", strings.Join(odd, ","), kind, what)
 	}
 	if odd := t.others(nil, deleted, belongs); len(odd) > 0 {
-		return fmt.Errorf("%s can be deleted for '%s' using --bootstrap-server. Unexpected config names: %s", what, kind, strings.Join(odd, ","))
+		return fmt.Errorf("cannot delete %s: %s have only %s", strings.Join(odd, ","), kind, what)
 	}
 	credentials, quotas := t.others(added, deleted, isClientQuota), t.others(added, deleted, credential)
 	switch {
 	case len(credentials) == 0 && len(quotas) > 0:
 		return t.alterQuotas(ctx, added, deleted)
 	case slices.Contains(t.names, ""):
-		return errors.New("The use of --entity-default or --user-defaults is not allowed with User SCRAM Credentials using --bootstrap-server.")
+		return errors.New("the default user cannot have SCRAM credentials; name a user")
 	case len(quotas) > 0:
-		return errors.New("Cannot alter both quota and SCRAM credential configs simultaneously for 'users' using --bootstrap-server.")
+		return errors.New("quotas and SCRAM credentials need separate requests; run one command for each")
 	}
 	return t.alterCredentials(ctx, added, deleted)
 }
@@ -181,7 +181,7 @@ func (t *configs) alterQuotas(ctx context.Context, added map[string]string, dele
 		return len(old) > 0 && slices.ContainsFunc(old[0].Values, func(v kmsg.DescribeClientQuotasResponseEntryValue) bool { return v.Key == key })
 	})
 	if len(missing) > 0 {
-		return fmt.Errorf("Invalid config(s): %s", strings.Join(missing, ","))
+		return fmt.Errorf("cannot delete %s: the entity has no such quota", strings.Join(missing, ","))
 	}
 	entry := kmsg.NewAlterClientQuotasRequestEntry()
 	for i, kind := range t.types {
@@ -196,7 +196,7 @@ func (t *configs) alterQuotas(ctx context.Context, added map[string]string, dele
 		op := kmsg.NewAlterClientQuotasRequestEntryOp()
 		op.Key = key
 		if op.Value, err = strconv.ParseFloat(added[key], 64); err != nil {
-			return fmt.Errorf("Cannot parse quota configuration value for %s: %s", key, added[key])
+			return fmt.Errorf("quota %s: value '%s' is invalid; use a number", key, added[key])
 		}
 		entry.Ops = append(entry.Ops, op)
 	}
@@ -257,17 +257,17 @@ func (m *scram) credential(user, text string) (kmsg.AlterUserSCRAMCredentialsReq
 	u.Name, u.Mechanism, u.Iterations = user, m.code, minScramIterations
 	match := scramText.FindStringSubmatch(text)
 	if match == nil {
-		return u, fmt.Errorf("Invalid credential property %s=%s", strings.ReplaceAll(m.name, "-", "_"), text)
+		return u, fmt.Errorf("the %s credential is malformed; write [password=SECRET] or [iterations=N,password=SECRET]", m.name)
 	}
 	if match[1] != "" && match[1] != "-1" {
 		n, err := strconv.ParseInt(match[1], 10, 32)
 		if err != nil {
-			return u, fmt.Errorf("For input string: %q", match[1])
+			return u, fmt.Errorf("iterations=%s is invalid; use a 32-bit integer", match[1])
 		}
 		u.Iterations = int32(n)
 	}
 	if u.Iterations < minScramIterations {
-		return u, fmt.Errorf("Iterations %d is less than the minimum %d required for %s", u.Iterations, minScramIterations, m.name)
+		return u, fmt.Errorf("%s: iterations=%d is too low; use at least %d", m.name, u.Iterations, minScramIterations)
 	}
 	u.Salt = make([]byte, 20)
 	_, _ = rand.Read(u.Salt) // it never fails

@@ -22,7 +22,7 @@ import (
 func NewClientMetrics(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "client-metrics (--list | --describe | --alter | --delete) [flags]",
-		Short: "Say which metrics clients send to the brokers, and how often",
+		Short: "Manage the subscriptions to client metrics",
 		Long:  `Show and change subscriptions to metrics of clients (KIP-714), as kafka-client-metrics.sh does.`,
 		Example: `  ottla client-metrics --alter --name latency --metrics org.apache.kafka.producer.request.latency --interval 10000
   ottla client-metrics --describe --name latency`,
@@ -33,13 +33,13 @@ func NewClientMetrics(s *command.Streams) *cobra.Command {
 	command.VersionFlag(s, cmd)
 	f := cmd.Flags()
 	f.Bool("list", false, "list the subscriptions")
-	f.Bool("describe", false, "show what they say")
-	f.Bool("alter", false, "change or make one")
-	f.Bool("delete", false, "delete one")
+	f.Bool("describe", false, "describe subscriptions")
+	f.Bool("alter", false, "create or change a subscription")
+	f.Bool("delete", false, "delete a subscription")
 	f.String("name", "", "the `name` of the subscription")
-	f.Bool("generate-name", false, "make up a name (alter)")
-	f.String("interval", "", "how often clients send, in `ms`; empty is the default (alter)")
-	f.String("match", "", "which clients send, `key=pattern,...` (alter)")
+	f.Bool("generate-name", false, "generate a random name (alter)")
+	f.String("interval", "", "the push interval in `ms`; empty restores the default (alter)")
+	f.String("match", "", "the clients that push metrics, as `key=pattern,...` (alter)")
 	f.String("metrics", "", "the `prefixes` of the metrics' names, separated by commas (alter)")
 	return cmd
 }
@@ -80,10 +80,10 @@ func clientMetrics(ctx context.Context, s *command.Streams, cmd *cobra.Command) 
 
 func checkMetricsFlags(s *command.Streams, cmd *cobra.Command) error {
 	if len(command.GivenOf(cmd, "alter", "delete", "describe", "list")) != 1 {
-		return command.Usage("Command must include exactly one action: --alter, --delete, --describe or --list.")
+		return command.Usage("choose one action: --list, --describe, --alter or --delete")
 	}
 	if _, ok := admin.Bootstrap(s, cmd); !ok {
-		return errors.New("--bootstrap-server must be specified.")
+		return errors.New("--bootstrap-server is required")
 	}
 	err := command.Exclude(cmd, [][]string{
 		{"delete", "generate-name", "interval", "match", "metrics"},
@@ -97,11 +97,11 @@ func checkMetricsFlags(s *command.Streams, cmd *cobra.Command) error {
 	_, err = strconv.ParseInt(interval, 10, 32)
 	switch {
 	case command.Given(cmd, "alter") && command.Given(cmd, "name") == command.Given(cmd, "generate-name"):
-		return errors.New("One of --name or --generate-name must be specified with --alter.")
+		return errors.New("--alter needs either --name or --generate-name")
 	case interval != "" && err != nil:
-		return errors.New("Invalid interval value. Enter an integer, or leave empty to reset.")
+		return errors.New("--interval is invalid; use milliseconds, or an empty value for the default")
 	case command.Given(cmd, "delete") && !command.Given(cmd, "name"):
-		return errors.New("A client metrics resource name must be specified with --delete.")
+		return errors.New("--delete needs --name")
 	}
 	return nil
 }

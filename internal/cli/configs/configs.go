@@ -19,9 +19,10 @@ import (
 func NewConfigs(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "configs (--describe | --alter) ENTITY [flags]",
-		Short: "Show and change settings of topics, brokers, users, clients, groups",
-		Long: `Show and change settings while the cluster runs, as kafka-configs.sh does. What is meant is named by one flag, such as --topic orders, or by
---entity-type topics --entity-name orders. Users have quotas and SCRAM credentials, clients and addresses have quotas.`,
+		Short: "Describe and change the settings of topics, brokers, users, clients and groups",
+		Long: `Describe and change settings while the cluster runs, as kafka-configs.sh does. Name the entity with one flag,
+such as --topic orders, or with --entity-type topics --entity-name orders. Users have quotas and SCRAM
+credentials. Clients and IP addresses have quotas.`,
 		Example: `  ottla configs --describe --topic orders
   ottla configs --alter --topic orders --add-config retention.ms=3600000,cleanup.policy=[compact,delete]
   ottla configs --alter --topic orders --delete-config retention.ms
@@ -35,18 +36,18 @@ func NewConfigs(s *command.Streams) *cobra.Command {
 	f := cmd.Flags()
 	f.Bool("describe", false, "show the settings")
 	f.Bool("alter", false, "change settings")
-	f.Bool("all", false, "with --describe: show all that hold, those of the configuration file and the defaults, too")
-	f.String("add-config", "", "the settings to make, `key=value,...`; a value with commas stands in [brackets]")
-	f.String("add-config-file", "", "a properties `file` with settings to make")
-	f.StringArray("delete-config", nil, "the `keys` of settings to take away, separated by commas")
+	f.Bool("all", false, "with --describe: include static settings and defaults")
+	f.String("add-config", "", "the settings to set, as `key=value,...`; put a value with commas in [brackets]")
+	f.String("add-config-file", "", "a properties `file` with the settings to set")
+	f.StringArray("delete-config", nil, "the `keys` of the settings to delete, separated by commas")
 	f.StringArray("entity-type", nil, "a `type`: "+strings.Join(entityTypes, ", ")+"; users and clients may be given together")
 	names := &entityNames{}
-	f.Var(nameFlag{names}, "entity-name", "the `name`, in the order of the types")
-	f.Var(defaultFlag{names}, "entity-default", "what holds for all of the type that have nothing of their own")
+	f.Var(nameFlag{names}, "entity-name", "the entity's `name`; give one for each --entity-type, in the same order")
+	f.Var(defaultFlag{names}, "entity-default", "the default entity of the type, instead of --entity-name")
 	f.Lookup("entity-default").NoOptDefVal = "true"
 	for _, e := range entityFlags {
 		if e.byDefault {
-			f.Bool(e.flag, false, "what holds for "+e.kind+" that have nothing of their own")
+			f.Bool(e.flag, false, "the defaults for "+e.kind)
 		} else {
 			f.String(e.flag, "", e.text)
 		}
@@ -80,12 +81,12 @@ type entityFlagRow struct {
 // entityFlags are the flags that name an entity with its type, in the order in which they count.
 var entityFlags = []entityFlagRow{
 	{"topic", entityTopics, "a topic's `name`", false},
-	{"client", entityClients, "the client `id` of clients", false},
+	{"client", entityClients, "a client `id`", false},
 	{"user", entityUsers, "a user's `name`", false},
 	{"broker", entityBrokers, "a broker's `id`", false},
-	{"broker-logger", entityLoggers, "the `id` of the broker whose loggers are meant", false},
-	{"ip", entityIPs, "the `address` from which clients connect", false},
-	{"client-metrics", entityClientMetrics, "the `name` of a subscription to metrics of clients", false},
+	{"broker-logger", entityLoggers, "the `id` of the broker whose loggers to address", false},
+	{"ip", entityIPs, "a client's IP `address`", false},
+	{"client-metrics", entityClientMetrics, "the `name` of a client metrics subscription", false},
 	{"group", entityGroups, "a group's `id`", false},
 	{"client-defaults", entityClients, "", true},
 	{"user-defaults", entityUsers, "", true},
@@ -136,7 +137,7 @@ func runConfigs(ctx context.Context, s *command.Streams, cmd *cobra.Command, nam
 		return err
 	}
 	if command.Given(cmd, "alter") && len(t.types) != len(t.names) {
-		return errors.New("An entity name must be specified for every entity type")
+		return errors.New("each --entity-type needs an --entity-name or --entity-default")
 	}
 	var err error
 	if t.Client, err = admin.Dial(ctx, s, cmd); err != nil {
@@ -153,7 +154,7 @@ func runConfigs(ctx context.Context, s *command.Streams, cmd *cobra.Command, nam
 func (t *configs) check(s *command.Streams) error {
 	has := func(name string) bool { return command.Given(t.cmd, name) }
 	if has("alter") == has("describe") {
-		return command.Usage("Command must include exactly one action: --describe, --alter")
+		return command.Usage("choose one action: --describe or --alter")
 	}
 	if err := command.RefuseTogether(t.cmd, "describe", "add-config", "delete-config"); err != nil {
 		return err
@@ -164,9 +165,9 @@ func (t *configs) check(s *command.Streams) error {
 	entityFlag := slices.ContainsFunc(entityFlags, func(e entityFlagRow) bool { return has(e.flag) })
 	switch {
 	case entityFlag && (has("entity-name") || has("entity-type") || has("entity-default")):
-		return errors.New("--entity-{type,name,default} should not be used in conjunction with specific entity flags")
+		return errors.New("name the entity either with --entity-type or with a flag such as --topic, not both")
 	case has("bootstrap-server") && has("bootstrap-controller"):
-		return errors.New("Only one of --bootstrap-server or --bootstrap-controller can be specified")
+		return errors.New("--bootstrap-server cannot be combined with --bootstrap-controller")
 	}
 	if err := t.checkNames(); err != nil {
 		return err
@@ -185,22 +186,22 @@ func (t *configs) checkTypes(s *command.Streams) error {
 		}
 	}
 	if len(twice) > 0 {
-		return fmt.Errorf("Duplicate entity type(s) specified: %s", strings.Join(twice, ","))
+		return fmt.Errorf("entity type %s is given twice", strings.Join(twice, ","))
 	}
 	if admin.Unaddressed(s, t.cmd) {
-		return errors.New("Either --bootstrap-server or --bootstrap-controller must be specified.")
+		return errors.New("--bootstrap-server or --bootstrap-controller is required")
 	}
 	for _, kind := range t.types {
 		if !slices.Contains(entityTypes, kind) {
-			return fmt.Errorf("Invalid entity type %s, the entity type must be one of %s with a --bootstrap-server or --bootstrap-controller argument",
+			return fmt.Errorf("entity type %s is unknown; use one of %s",
 				kind, strings.Join(entityTypes, ", "))
 		}
 	}
 	if len(t.types) == 0 {
-		return errors.New("At least one entity type must be specified")
+		return errors.New("no entity is named; use --entity-type, or a flag such as --topic")
 	}
 	if len(t.types) > 1 && (len(t.types) > 2 || !t.has(entityUsers) || !t.has(entityClients)) {
-		return errors.New("Only 'users' and 'clients' entity types may be specified together")
+		return errors.New("the only entity types that can be combined are users and clients")
 	}
 	return nil
 }
@@ -216,11 +217,11 @@ func (t *configs) checkNames() error {
 			continue
 		}
 		if _, err := strconv.ParseInt(name, 10, 32); err != nil && t.has(entityBrokers, entityLoggers) {
-			return fmt.Errorf("The entity name for %s must be a valid integer broker id, but it is: %s", t.types[0], name)
+			return fmt.Errorf("%s: %q is not a broker id", t.types[0], name)
 		}
 		if t.has(entityIPs) && net.ParseIP(name) == nil {
 			if _, err := net.LookupHost(name); err != nil {
-				return fmt.Errorf("The entity name for %s must be a valid IP or resolvable host, but it is: %s", t.types[0], name)
+				return fmt.Errorf("%s: %q is neither an IP address nor a host that resolves", t.types[0], name)
 			}
 		}
 	}
@@ -235,10 +236,10 @@ func (t *configs) named() bool {
 func (t *configs) checkDescribe() error {
 	types := strings.Join(t.types, ",")
 	if command.Given(t.cmd, "entity-default") && !t.has(entityUsers, entityClients, entityBrokers, entityIPs) {
-		return fmt.Errorf("--entity-default must not be specified with --describe of %s", types)
+		return fmt.Errorf("%s have no default entity; use --entity-name", types)
 	}
 	if t.has(entityLoggers) && !t.named() {
-		return fmt.Errorf("An entity name must be specified with --describe of %s", types)
+		return fmt.Errorf("describing %s needs --entity-name", types)
 	}
 	return nil
 }
@@ -247,19 +248,19 @@ func (t *configs) checkAlter() error {
 	add, file := command.Given(t.cmd, "add-config"), command.Given(t.cmd, "add-config-file")
 	switch {
 	case t.has(entityUsers, entityClients, entityBrokers, entityIPs) && len(t.names) == 0:
-		return errors.New("An entity-name or default entity must be specified with --alter of users, clients, brokers or ips")
+		return errors.New("--alter needs --entity-name or --entity-default")
 	case !t.has(entityUsers, entityClients, entityBrokers, entityIPs) && !t.named():
-		return fmt.Errorf("An entity name must be specified with --alter of %s", strings.Join(t.types, ","))
+		return fmt.Errorf("altering %s needs --entity-name", strings.Join(t.types, ","))
 	case add && file:
-		return errors.New("Only one of --add-config or --add-config-file must be specified")
+		return errors.New("--add-config cannot be combined with --add-config-file")
 	case !add && !file && !command.Given(t.cmd, "delete-config"):
-		return errors.New("At least one of --add-config, --add-config-file, or --delete-config must be specified with --alter")
+		return errors.New("--alter needs --add-config, --add-config-file or --delete-config")
 	}
 	return nil
 }
 
 // errBrokersOnly is what Kafka's client says of requests that it does not send to controllers.
-var errBrokersOnly = errors.New("This Admin API is not yet supported when communicating directly with the controller quorum.")
+var errBrokersOnly = errors.New("controllers do not serve this request; use --bootstrap-server")
 
 // singular is the name of one of a type.
 func singular(kind string) string { return strings.TrimSuffix(kind, "s") }

@@ -181,7 +181,7 @@ func (t *configs) askOwner(ctx context.Context, kind, name, call string, req kms
 	}
 	id, err := strconv.ParseInt(name, 10, 32)
 	if err != nil {
-		return nil, fmt.Errorf("The entity name for %s must be a valid integer broker id, found: %s", kind, name)
+		return nil, fmt.Errorf("%s: %q is not a broker id", kind, name)
 	}
 	return t.AskNode(ctx, int32(id), call, req)
 }
@@ -230,7 +230,7 @@ func (t *configs) quotas(ctx context.Context) ([]kmsg.DescribeClientQuotasRespon
 		return nil, errBrokersOnly
 	}
 	if len(t.names) > len(t.types) {
-		return nil, errors.New("More entity names specified than entity types")
+		return nil, errors.New("each --entity-name needs an --entity-type")
 	}
 	req := kmsg.NewPtrDescribeClientQuotasRequest()
 	req.Strict = true

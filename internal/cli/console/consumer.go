@@ -28,8 +28,8 @@ func NewConsoleConsumer(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "console-consumer (--topic NAME | --include REGEX) [flags]",
 		Short: "Print the records of a topic",
-		Long: `Print the records of a topic as they come, one line each, as kafka-console-consumer.sh does. Without
---from-beginning only records that are written from now on. Stop with ctrl-C.`,
+		Long: `Print the records of a topic, one per line, as kafka-console-consumer.sh does. Without --from-beginning,
+only new records are printed. Stop with ctrl-C.`,
 		Example: `  ottla console-consumer --topic greetings --from-beginning
   ottla console-consumer --topic greetings --from-beginning --max-messages 1
   ottla console-consumer --topic prices --group reporting --formatter-property print.key=true
@@ -41,14 +41,15 @@ func NewConsoleConsumer(s *command.Streams) *cobra.Command {
 	admin.Flags(cmd)
 	command.VersionFlag(s, cmd)
 	f.String("topic", "", "the topic's `name`")
-	f.String("include", "", "a `regular expression`; topics whose whole name matches are read")
-	f.String("partition", "", "the `number` of the only partition to read, from its end unless --offset says otherwise")
-	f.String("offset", "latest", "with --partition: where to begin, a `number`, earliest or latest")
-	f.Bool("from-beginning", false, "begin with the oldest record, unless the group has a position already")
-	f.String("group", "", "the consumer `group`; it shares the partitions and remembers its position")
+	f.String("include", "", "consume the topics whose whole name matches this `regular expression`")
+	f.String("partition", "", "consume only the partition with this `number`, from its end unless --offset is given")
+	f.String("offset", "latest", "with --partition: the start offset, as a `number`, earliest or latest")
+	f.Bool("from-beginning", false, "start at the oldest record, unless the group has a committed offset")
+	f.String("group", "", "the consumer `group`, whose members share the partitions and commit their offsets")
 	f.String("max-messages", "", "stop after this `number` of records")
-	f.String("timeout-ms", "", "stop when no record came for this many `milliseconds`")
-	f.String("isolation-level", "read_uncommitted", "a `level`: read_committed leaves out records of open and aborted transactions")
+	f.String("timeout-ms", "", "stop after this many `milliseconds` without a record")
+	f.String("isolation-level", "read_uncommitted", "the isolation `level`; "+
+		"read_committed omits records of open and aborted transactions")
 	f.String("formatter", formatterPackage+"DefaultMessageFormatter",
 		"the `class` that prints records: DefaultMessageFormatter, LoggingMessageFormatter or NoOpMessageFormatter of "+
 			strings.TrimSuffix(formatterPackage, "."))
@@ -57,11 +58,11 @@ func NewConsoleConsumer(s *command.Streams) *cobra.Command {
 		"  print.timestamp, print.key, print.offset, print.epoch, print.partition, print.headers, print.value: true or false\n"+
 		"  key.separator, line.separator, headers.separator, null.literal: text\n"+
 		"  key.deserializer, value.deserializer, headers.deserializer: a class of org.apache.kafka.common.serialization")
-	f.String("key-deserializer", "", "the `class` that reads keys")
-	f.String("value-deserializer", "", "the `class` that reads values")
-	f.Bool("skip-message-on-error", false, "leave out a record that cannot be printed, instead of stopping")
-	f.Bool("enable-systest-events", false, "say \"shutdown_complete\" at the end")
-	f.StringArray("command-property", nil, "a setting of the consumer, `key=value`; may be repeated")
+	f.String("key-deserializer", "", "the `class` that deserializes keys")
+	f.String("value-deserializer", "", "the `class` that deserializes values")
+	f.Bool("skip-message-on-error", false, "skip a record that cannot be printed, instead of stopping")
+	f.Bool("enable-systest-events", false, "print \"shutdown_complete\" at the end")
+	f.StringArray("command-property", nil, "a consumer setting, as `key=value`; may be repeated")
 	f.StringArray("property", nil, "deprecated: use --formatter-property")
 	f.StringArray("consumer-property", nil, "deprecated: use --command-property")
 	f.String("consumer.config", "", "deprecated: use --command-config")
@@ -134,18 +135,18 @@ func parseConsumeJob(s *command.Streams, cmd *cobra.Command) (*consumeJob, error
 	if command.Given(cmd, "partition") {
 		switch {
 		case !command.Given(cmd, "topic"):
-			return nil, command.Usage("The topic is required when partition is specified.")
+			return nil, command.Usage("--partition needs --topic")
 		case command.Given(cmd, "from-beginning") && command.Given(cmd, "offset"):
-			return nil, command.Usage("Options from-beginning and offset cannot be specified together.")
+			return nil, command.Usage("--from-beginning cannot be combined with --offset")
 		}
 		if job.partition, err = command.Int32(cmd, "partition"); err != nil {
 			return nil, err
 		}
 	} else if command.Given(cmd, "offset") {
-		return nil, command.Usage("The partition is required when offset is specified.")
+		return nil, command.Usage("--offset needs --partition")
 	}
 	if command.Given(cmd, "topic") == command.Given(cmd, "include") {
-		return nil, command.Usage("Exactly one of the following arguments is required: [topic], [include]")
+		return nil, command.Usage("give either --topic or --include")
 	}
 	bootstrap, ok := admin.Bootstrap(s, cmd)
 	if !ok {
@@ -166,7 +167,7 @@ func parseConsumeJob(s *command.Streams, cmd *cobra.Command) (*consumeJob, error
 	}
 	maps.Copy(job.props, pairs)
 	if reset := job.props["auto.offset.reset"]; reset != "" && reset != "earliest" && command.Given(cmd, "from-beginning") {
-		fmt.Fprintf(s.Err, "Can't simultaneously specify --from-beginning and 'auto.offset.reset=%s', please remove one option\n", reset)
+		fmt.Fprintf(s.Err, "--from-beginning contradicts auto.offset.reset=%s; remove one of them\n", reset)
 		return nil, command.Exit(1)
 	}
 	if command.Given(cmd, "from-beginning") {
@@ -204,10 +205,10 @@ func consumerGroup(cmd *cobra.Command, fromFile, fromPair string) (string, error
 	slices.Sort(ids)
 	switch {
 	case len(ids) > 1:
-		return "", command.Usagef("The group ids provided in different places (directly using '--group', via '--consumer-property', "+
-			"or via '--consumer.config') do not match. Detected group ids: '%s'", strings.Join(ids, "', '"))
+		return "", command.Usagef("--group and the group.id settings disagree ('%s'); give one group id",
+			strings.Join(ids, "', '"))
 	case len(ids) == 1 && command.Given(cmd, "partition"):
-		return "", command.Usage("Options group and partition cannot be specified together.")
+		return "", command.Usage("--group cannot be combined with --partition")
 	case len(ids) == 1:
 		return ids[0], nil
 	}
@@ -223,7 +224,7 @@ func startOffset(cmd *cobra.Command, reset string) (kgo.Offset, error) {
 		case "", "latest":
 			return kgo.NewOffset().AtEnd(), nil
 		}
-		return kgo.Offset{}, fmt.Errorf("Invalid value %s for configuration auto.offset.reset", reset)
+		return kgo.Offset{}, fmt.Errorf("auto.offset.reset: value '%s' is invalid; use earliest or latest", reset)
 	}
 	switch strings.ToLower(text) {
 	case "earliest":
@@ -233,7 +234,7 @@ func startOffset(cmd *cobra.Command, reset string) (kgo.Offset, error) {
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < 0 {
-		return kgo.Offset{}, command.Usagef("The provided offset value '%s' is incorrect. Valid values are 'earliest', 'latest', or a non-negative long.",
+		return kgo.Offset{}, command.Usagef("--offset: value '%s' is invalid; use earliest, latest, or an offset of 0 or more",
 			text)
 	}
 	return kgo.NewOffset().At(n), nil
@@ -285,7 +286,7 @@ func (j *consumeJob) options() ([]kgo.Opt, error) {
 		opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	case "read_uncommitted":
 	default:
-		return nil, fmt.Errorf("Invalid value %s for configuration isolation.level: String must be one of: read_committed, read_uncommitted", level)
+		return nil, fmt.Errorf("isolation.level: value '%s' is invalid; use read_committed or read_uncommitted", level)
 	}
 	opts = append(opts, kgo.FetchMaxWait(500*time.Millisecond), kgo.AllowAutoTopicCreation(),
 		kgo.ConsumeStartOffset(j.offset), kgo.ConsumeResetOffset(j.reset))
@@ -337,10 +338,10 @@ func (j *consumeJob) run(ctx context.Context, s *command.Streams, opts []kgo.Opt
 		fetches, err := j.poll(ctx, s, client)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
-			fmt.Fprintf(s.Err, "no record came within %v, stopping\n", j.timeout)
+			fmt.Fprintf(s.Err, "no record arrived within %v; stopping\n", j.timeout)
 			return nil
 		case err != nil && ctx.Err() == nil: // an exit code of 0 then, as Kafka's
-			fmt.Fprintf(s.Err, "Error processing message, terminating consumer process: %v\n", err)
+			fmt.Fprintf(s.Err, "the consumer stopped: %v\n", err)
 			return nil
 		case err != nil:
 			return nil
@@ -361,14 +362,14 @@ func (j *consumeJob) run(ctx context.Context, s *command.Streams, opts []kgo.Opt
 			}
 		}
 		if out.Flush() != nil {
-			fmt.Fprintln(s.Err, "Unable to write to standard out, closing consumer.")
+			fmt.Fprintln(s.Err, "the consumer stopped: standard output is closed or cannot be written")
 			return nil
 		}
 		if count == j.maxMessages {
 			return nil
 		}
 		if err := unreadableBatch(fetches); err != nil { // after the records before it were printed
-			fmt.Fprintf(s.Err, "Error processing message, terminating consumer process: %v\n", err)
+			fmt.Fprintf(s.Err, "the consumer stopped: %v\n", err)
 			return nil
 		}
 		client.AllowRebalance()

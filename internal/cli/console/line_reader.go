@@ -58,7 +58,7 @@ func newLineReader(topic string, props map[string]string, in io.Reader) (*lineRe
 		{"null.marker", "headers.key.separator", hasMarker && r.headersKeySep == marker},
 	} {
 		if pair.equal {
-			return nil, fmt.Errorf("%s and %s may not be equal", pair.a, pair.b)
+			return nil, fmt.Errorf("%s and %s must differ", pair.a, pair.b)
 		}
 	}
 	return r, nil
@@ -110,7 +110,7 @@ func (r *lineReader) cut(line, rest, sep, name string) (before, after string, ok
 	if r.ignoreError {
 		return "", rest, false, nil
 	}
-	return "", "", false, fmt.Errorf("No %s found on line number %d: '%s'", name, r.line, line)
+	return "", "", false, fmt.Errorf("line %d has no %s: '%s'; add it, or set ignore.error=true", r.line, name, line)
 }
 
 func (r *lineReader) isNull(s string) bool { return r.nullMarker != nil && s == *r.nullMarker }
@@ -136,9 +136,10 @@ func (r *lineReader) splitHeaders(text string) ([]kgo.RecordHeader, error) {
 			headers = append(headers, kgo.RecordHeader{Key: pair})
 			continue
 		case !ok:
-			return nil, fmt.Errorf("No header key separator found in pair '%s' on line number %d", pair, r.line)
+			return nil, fmt.Errorf("line %d: header '%s' has no key separator", r.line, pair)
 		case r.isNull(key):
-			return nil, fmt.Errorf("Header keys should not be equal to the null marker '%s' as they can't be null", *r.nullMarker)
+			return nil, fmt.Errorf("line %d: a header key equals null.marker '%s', but only values can be null",
+				r.line, *r.nullMarker)
 		}
 		headers = append(headers, kgo.RecordHeader{Key: key, Value: r.bytes(value)})
 	}

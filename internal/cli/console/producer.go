@@ -36,28 +36,29 @@ kafka-console-producer.sh does. At a terminal, type lines after the prompt and e
 	admin.Flags(cmd)
 	command.VersionFlag(s, cmd)
 	f.String("topic", "", "the topic's `name` (required)")
-	f.Bool("sync", false, "wait for the answer to each record before the next one")
+	f.Bool("sync", false, "wait for each record's acknowledgement before sending the next")
 	f.String("compression-codec", "", "the `codec`: none, gzip, snappy, lz4 or zstd; without a value gzip")
 	command.Optional(cmd, "compression-codec", "gzip")
-	f.Int32("batch-size", 16384, "the most `bytes` of a batch of records")
-	f.Int32("message-send-max-retries", 3, "the `number` of times that a record is sent again after an error that may pass")
-	f.Int64("retry-backoff-ms", 100, "`milliseconds` to wait before sending again")
-	f.Int64("timeout", 1000, "`milliseconds` that a record may wait for others to fill its batch;\nwithout this flag only a few")
-	f.String("request-required-acks", "-1", "which `replicas` must have a record: -1 or all in-sync ones, 1 the leader, 0 nobody")
-	f.Int32("request-timeout-ms", 1500, "`milliseconds` that the broker may take to answer")
-	f.Int64("metadata-expiry-ms", 300000, "`milliseconds` after which partitions and leaders are asked for again")
+	f.Int32("batch-size", 16384, "the maximum size of a batch in `bytes`")
+	f.Int32("message-send-max-retries", 3, "the `number` of retries after a retriable error")
+	f.Int64("retry-backoff-ms", 100, "`milliseconds` to wait before a retry")
+	f.Int64("timeout", 1000, "`milliseconds` that a record may linger for its batch to fill;\nwithout this flag, only a few")
+	f.String("request-required-acks", "-1", "the `replicas` that must acknowledge a record: -1 or all for the ISR, 1 for "+
+		"the leader, 0 for none")
+	f.Int32("request-timeout-ms", 1500, "`milliseconds` that the broker may take to respond")
+	f.Int64("metadata-expiry-ms", 300000, "`milliseconds` after which metadata is refreshed")
 	f.Int64("max-block-ms", 60000, "`milliseconds` to wait for a topic to exist, or for memory")
 	f.Int64("max-memory-bytes", 33554432, "`bytes` of records that may wait to be sent")
 	f.Int32("max-partition-memory-bytes", 16384, "deprecated: use --batch-size")
-	f.Int32("socket-buffer-size", 102400, "`bytes`: taken, and left to the operating system")
+	f.Int32("socket-buffer-size", 102400, "has no effect: the kernel chooses the `bytes` of the send buffer")
 	f.String("line-reader", lineReaderClass, "the `class` that reads lines; Kafka's own line reader is the only one")
 	f.String("reader-config", "", "a properties `file` for the line reader")
 	f.StringArray("reader-property", nil, "how lines are read, `key=value`; may be repeated:\n"+
 		"  parse.key=true with key.separator (default tab): KEY<tab>VALUE\n"+
 		"  parse.headers=true with headers.delimiter (tab), headers.separator (,), headers.key.separator (:): h1:v1,h2:v2<tab>VALUE\n"+
-		"  null.marker: a key, value or header like this is null\n"+
+		"  null.marker: a key, value or header that equals this text is null\n"+
 		"  ignore.error=true: take a line without separator as a value")
-	f.StringArray("command-property", nil, "a setting of the producer, `key=value`; may be repeated")
+	f.StringArray("command-property", nil, "a producer setting, as `key=value`; may be repeated")
 	f.StringArray("property", nil, "deprecated: use --reader-property")
 	f.StringArray("producer-property", nil, "deprecated: use --command-property")
 	f.String("producer.config", "", "deprecated: use --command-config")
@@ -78,7 +79,7 @@ func renamedFlags(s *command.Streams, cmd *cobra.Command, oldFirst bool, warning
 			if oldFirst {
 				a, b = b, a
 			}
-			return command.Usagef("Options --%s and --%s cannot be specified together.", a, b)
+			return command.Usagef("--%s cannot be combined with --%s", a, b)
 		}
 	}
 	for _, r := range flags {
@@ -119,11 +120,11 @@ func consoleProducer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 	}
 	bootstrap, ok := admin.Bootstrap(s, cmd)
 	if !ok {
-		return command.Usage("Error while validating the bootstrap address\n")
+		return command.Usage("--bootstrap-server is required")
 	}
 	seeds, err := admin.ParseBootstrap(bootstrap)
 	if err != nil {
-		return command.Usage("Please provide valid host:port like host1:9091,host2:9092\n")
+		return command.Usage(err.Error())
 	}
 	reader, err := consoleReader(s, cmd, command.Text(cmd, "topic"))
 	if err != nil {
@@ -153,7 +154,7 @@ func consoleProducer(ctx context.Context, s *command.Streams, cmd *cobra.Command
 
 func consoleReader(s *command.Streams, cmd *cobra.Command, topic string) (*lineReader, error) {
 	if class := command.Text(cmd, "line-reader"); class != lineReaderClass {
-		return nil, fmt.Errorf("%s: no such line reader; there is only %s", class, lineReaderClass)
+		return nil, fmt.Errorf("line reader %s is unknown; use %s", class, lineReaderClass)
 	}
 	props, err := joined(cmd, []string{"reader-config"}, []string{"property", "reader-property"})
 	if err != nil {
@@ -190,7 +191,7 @@ func producerOptions(cmd *cobra.Command, seeds []string, props map[string]string
 	number := func(flag, prop string) int64 {
 		n, err := strconv.ParseInt(value(flag, prop), 10, 64)
 		if err != nil {
-			problems = append(problems, fmt.Errorf("Invalid value %s for configuration %s: Not a number of type INT", value(flag, prop), prop))
+			problems = append(problems, fmt.Errorf("%s: value '%s' is invalid; use an integer", prop, value(flag, prop)))
 		}
 		return n
 	}
@@ -204,7 +205,7 @@ func producerOptions(cmd *cobra.Command, seeds []string, props map[string]string
 		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
 	compression, ok := codecs[codec]
 	if !ok {
-		return nil, fmt.Errorf("Invalid value %s for configuration compression.type: String must be one of: none, gzip, snappy, lz4, zstd", codec)
+		return nil, fmt.Errorf("compression.type: value '%s' is invalid; use one of none, gzip, snappy, lz4, zstd", codec)
 	}
 	switch acks := value("request-required-acks", "acks"); acks {
 	case "-1", "all":
@@ -216,7 +217,7 @@ func producerOptions(cmd *cobra.Command, seeds []string, props map[string]string
 	case "0":
 		opts = append(opts, kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
 	default:
-		return nil, fmt.Errorf("Invalid value %s for configuration acks: String must be one of: all, -1, 0, 1", acks)
+		return nil, fmt.Errorf("acks: value '%s' is invalid; use one of all, -1, 0, 1", acks)
 	}
 	linger := 5 * time.Millisecond
 	if _, ok := props["linger.ms"]; ok || command.Given(cmd, "timeout") {
@@ -246,7 +247,7 @@ func producerOptions(cmd *cobra.Command, seeds []string, props map[string]string
 func produceLines(ctx context.Context, s *command.Streams, client *kgo.Client, reader *lineReader, sync bool) error {
 	report := func(rec *kgo.Record, err error) {
 		if err != nil {
-			fmt.Fprintf(s.Err, "Error when sending message to topic %s with key: %s, value: %s with error: %v\n",
+			fmt.Fprintf(s.Err, "cannot produce to topic %s (key %s, value %s): %v\n",
 				rec.Topic, sizeOf(rec.Key), sizeOf(rec.Value), produceError(err))
 		}
 	}

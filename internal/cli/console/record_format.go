@@ -39,7 +39,7 @@ func newRecordFormat(props map[string]string) (*recordFormat, error) {
 		if class, ok := props[key]; ok {
 			d := java.Deserializers[strings.TrimPrefix(class, "org.apache.kafka.common.serialization.")]
 			if d == nil {
-				return nil, fmt.Errorf("no deserializer %s; those of org.apache.kafka.common.serialization are known", class)
+				return nil, fmt.Errorf("deserializer %s is unknown; use a class of org.apache.kafka.common.serialization", class)
 			}
 			*field = d
 		}

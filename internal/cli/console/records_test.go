@@ -36,15 +36,15 @@ func TestLineReader(t *testing.T) {
 		{"CR before the end", "", "a\r", `null "a"`},
 		{"keys", "parse.key=true", "k\tv\n\tv\nk\t\nk\tv\tw", `"k" "v";"" "v";"k" "";"k" "v\tw"`},
 		{"own separator", "parse.key=true key.separator=::", "k::v:w", `"k" "v:w"`},
-		{"no separator", "parse.key=true", "k\tv\nkv", `"k" "v";No key separator found on line number 2: 'kv'`},
+		{"no separator", "parse.key=true", "k\tv\nkv", `"k" "v";line 2 has no key separator: 'kv'; add it, or set ignore.error=true`},
 		{"errors ignored", "parse.key=true ignore.error=true", "kv\nk\tv", `null "kv";"k" "v"`},
 		{"headers", "parse.headers=true", "a:1,b:2\tv\n", `null "v" a="1" b="2"`},
 		{"headers and key", "parse.headers=true parse.key=true", "a:1\tk\tv", `"k" "v" a="1"`},
-		{"header without colon", "parse.headers=true", "a\tv", `No header key separator found in pair 'a' on line number 1`},
+		{"header without colon", "parse.headers=true", "a\tv", `line 1: header 'a' has no key separator`},
 		{"null marker", "parse.headers=true parse.key=true null.marker=-", "a:-\t-\t-\n-\tk\tv", `null null a=null;"k" "v"`},
-		{"null header key", "parse.headers=true null.marker=-", "-:1\tv", `Header keys should not be equal to the null marker '-' as they can't be null`},
-		{"equal separators", "headers.delimiter=,", "", "headers.delimiter and headers.separator may not be equal"},
-		{"marker as separator", "null.marker=: ", "", "null.marker and headers.key.separator may not be equal"},
+		{"null header key", "parse.headers=true null.marker=-", "-:1\tv", `line 1: a header key equals null.marker '-', but only values can be null`},
+		{"equal separators", "headers.delimiter=,", "", "headers.delimiter and headers.separator must differ"},
+		{"marker as separator", "null.marker=: ", "", "null.marker and headers.key.separator must differ"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var got []string
@@ -93,8 +93,8 @@ func TestRecordFormat(t *testing.T) {
 		{"print.headers=true headers.separator=; line.separator=.", "a:1;b:null\tv."},
 		{"print.value=false", ""},
 		{"value.deserializer=org.apache.kafka.common.serialization.BytesDeserializer", "v\n"},
-		{"value.deserializer=org.apache.kafka.common.serialization.LongDeserializer", "Size of data received by LongDeserializer is not 8"},
-		{"value.deserializer=com.example.Avro", "no deserializer com.example.Avro; those of org.apache.kafka.common.serialization are known"},
+		{"value.deserializer=org.apache.kafka.common.serialization.LongDeserializer", "LongDeserializer needs 8 bytes, not 1"},
+		{"value.deserializer=com.example.Avro", "deserializer com.example.Avro is unknown; use a class of org.apache.kafka.common.serialization"},
 	} {
 		var out strings.Builder
 		f, err := newRecordFormat(command.KeyValues(strings.Fields(tc.props)))

@@ -23,7 +23,7 @@ func NewConsoleShareConsumer(s *command.Streams) *cobra.Command {
 		Use:   "console-share-consumer --topic NAME [flags]",
 		Short: "Print the records of a topic as a member of a share group",
 		Long: `Print the records of a topic as a member of a share group, and accept each one that is printed.
-A new group starts where its config share.auto.offset.reset says: by default at the end. Stop with ctrl-C.`,
+A new group starts according to its share.auto.offset.reset, by default at the end. Stop with ctrl-C.`,
 		Example:     "  ottla console-share-consumer --topic jobs --group workers",
 		Annotations: command.ReadAs(command.JoptSimple),
 		RunE:        func(cmd *cobra.Command, _ []string) error { return consoleShareConsumer(s, cmd) },

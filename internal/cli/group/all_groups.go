@@ -24,7 +24,7 @@ func NewGroups(s *command.Streams) *cobra.Command {
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if kind := command.Text(cmd, "group-type"); !slices.Contains([]string{"", "classic", "consumer", shareKind, streamsKind}, strings.ToLower(kind)) {
-			return command.Usagef("%q is not a group type: classic, consumer, share or streams.", kind)
+			return command.Usagef("--group-type %q is unknown; use classic, consumer, share or streams", kind)
 		}
 		if err := cmp.Or(admin.RequireBootstrap(s, cmd), command.Require(cmd, "list"), command.Exclude(cmd, [][]string{
 			{"consumer", "group-type", "protocol", shareKind, streamsKind}, {shareKind, "group-type", "protocol", streamsKind}, {streamsKind, "group-type", "protocol"},
@@ -39,7 +39,7 @@ func NewGroups(s *command.Streams) *cobra.Command {
 	f.Bool("list", false, "list the groups")
 	f.String("group-type", "", "only groups of this `type`: classic, consumer, share or streams")
 	f.String("protocol", "", "only groups with this `protocol`, such as consumer or connect")
-	f.Bool("consumer", false, "only groups of consumers, classic ones included")
+	f.Bool("consumer", false, "only consumer groups, including classic ones")
 	f.Bool(shareKind, false, "only share groups")
 	f.Bool(streamsKind, false, "only streams groups")
 	return cmd

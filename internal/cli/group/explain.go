@@ -22,7 +22,7 @@ func NewExplainGroup(s *command.Streams) *cobra.Command {
 		Use: "group ID", Short: "Explain why a group of any type rebalances or lags", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(command.GivenOf(cmd, "snapshot", "bootstrap-controller")) > 0 {
-				return command.Usage("Groups are not in the metadata log: explain group needs --bootstrap-server.")
+				return command.Usage("explain group needs --bootstrap-server, because groups are not in the metadata log")
 			}
 			return (&groupTool{cmd: cmd}).connect(s, func(ctx context.Context, t *groupTool) error { return t.explain(ctx, args[0]) })
 		},
@@ -67,7 +67,7 @@ func (t *groupTool) stateReasons(ctx context.Context, v groupView) ([]string, er
 	switch v.state {
 	case "PreparingRebalance":
 		return []string{"The coordinator waits until all members have rejoined, for at most their max.poll.interval.ms.",
-			`Its log names the cause in the line "Preparing to rebalance group".`}, nil
+			`Its log names the cause in the line "Rebalancing group".`}, nil
 	case "CompletingRebalance":
 		return []string{"All members have rejoined. The coordinator waits for the group leader's assignment."}, nil
 	case "Assigning":
@@ -134,11 +134,11 @@ func (t *groupTool) explainLag(ctx context.Context, v groupView) error {
 }
 
 func (t *groupTool) lagReason(ctx context.Context, p partitionProgress) string {
-	reason := fmt.Sprintf("Member %q has it and is at offset %d.", p.owner, p.offset)
+	reason := fmt.Sprintf("Member %q owns it and is at offset %d.", p.owner, p.offset)
 	if p.owner == "" {
-		reason = "No member has it."
+		reason = "No member owns it."
 	} else if p.offset < 0 {
-		reason = fmt.Sprintf("Member %q has it and has committed nothing.", p.owner)
+		reason = fmt.Sprintf("Member %q owns it and has committed nothing.", p.owner)
 	}
 	return strings.TrimSpace(reason + " " + transaction.Blocking(ctx, t.Client, p.TopicPartition))
 }

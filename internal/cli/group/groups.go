@@ -22,8 +22,8 @@ import (
 func NewConsumerGroups(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "consumer-groups (--list | --describe | --delete | --reset-offsets | --delete-offsets) [flags]",
-		Short: "Show consumer groups and how far they have read; move or delete their offsets",
-		Long: `Show consumer groups, their members and how far they have read, and move or delete their offsets, as kafka-consumer-groups.sh does.
+		Short: "List, describe and delete consumer groups; reset or delete their offsets",
+		Long: `List, describe and delete consumer groups, and reset or delete their offsets, as kafka-consumer-groups.sh does.
 
 --reset-offsets only shows what would change, unless --execute is given. --topic is TOPIC or TOPIC:0,1,2.`,
 		Example: `  ottla consumer-groups --list
@@ -38,17 +38,17 @@ func NewConsumerGroups(s *command.Streams) *cobra.Command {
 	for _, a := range groupActions {
 		f.Bool(a.name, false, a.text)
 	}
-	f.String("validate-regex", "", "say whether a regular `expression` for subscriptions is valid")
+	f.String("validate-regex", "", "check whether a regular `expression` is valid in a subscription")
 	f.StringArray("group", nil, "the group's `id`; may be repeated")
 	f.Bool("all-groups", false, "all groups")
-	f.Bool("offsets", false, "describe how far the group has read (the default)")
+	f.Bool("offsets", false, "describe the offsets and the lag (the default)")
 	f.Bool("members", false, "describe the members")
 	f.String("state", "", "describe the state; or list only groups in these `states`, separated by commas")
 	command.Optional(cmd, "state", " ")
 	f.String("type", "", "list groups with their types, or only those of these `types`, separated by commas")
 	command.Optional(cmd, "type", " ")
-	f.Bool("verbose", false, "describe more")
-	f.String("timeout", "30000", "how long to try, in `ms`")
+	f.Bool("verbose", false, "show more columns")
+	f.String("timeout", "30000", "how long to wait for the cluster, in `ms`")
 	resetFlags(cmd, "")
 	return cmd
 }
@@ -63,7 +63,7 @@ var groupActions = []groupAction{
 	{"list", "list the groups", listGroups},
 	{"describe", "describe groups", describeGroups},
 	{"delete", "delete groups", deleteGroups},
-	{"reset-offsets", "move the offsets of groups without members", resetOffsets},
+	{"reset-offsets", "reset the offsets of groups without members", resetOffsets},
 	{"delete-offsets", "delete the offsets of a group for topics", deleteOffsets},
 }
 
@@ -93,7 +93,8 @@ func consumerGroups(ctx context.Context, s *command.Streams, cmd *cobra.Command)
 		return err
 	}
 	if len(chosen) != 1 || command.Given(cmd, "validate-regex") {
-		return command.Usage("Command must include exactly one action: --list, --describe, --delete, --reset-offsets, --delete-offsets, --validate-regex")
+		return command.Usage("choose one action: --list, --describe, --delete, --reset-offsets, --delete-offsets or " +
+			"--validate-regex")
 	}
 	timeoutMs, err := command.Int64(cmd, "timeout")
 	if err != nil {
@@ -162,17 +163,17 @@ func checkGroupFlags(s *command.Streams, cmd *cobra.Command) error {
 	views := len(command.GivenOf(cmd, "members", "offsets", "state"))
 	switch {
 	case has("describe") && !scoped:
-		return command.Usage("Option [describe] takes one of these options: [group], [all-groups]")
+		return command.Usage("--describe needs --group or --all-groups")
 	case has("describe") && views > 1:
-		return command.Usage("Option [describe] takes at most one of these options: [members], [offsets], [state]")
+		return command.Usage("--members, --offsets and --state cannot be combined")
 	case has("describe") && has("state") && strings.TrimSpace(state) != "":
-		return command.Usage("Option [describe] does not take a value for [state]")
+		return command.Usage("--state takes a value only with --list")
 	case has("delete") && !scoped:
-		return command.Usage("Option [delete] takes one of these options: [group], [all-groups]")
+		return command.Usage("--delete needs --group or --all-groups")
 	case has("delete") && has("topic"):
-		return command.Usage("The consumer does not support topic-specific offset deletion from a consumer group.")
+		return command.Usage("--delete cannot be combined with --topic; use --delete-offsets to delete a topic's offsets")
 	case has("delete-offsets") && (!has("group") || !has("topic")):
-		return command.Usage("Option [delete-offsets] takes the following options: [group], [topic]")
+		return command.Usage("--delete-offsets needs --group and --topic")
 	case has("reset-offsets"):
 		if err := checkResetFlags(s, cmd, scoped); err != nil {
 			return err

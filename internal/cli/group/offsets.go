@@ -24,16 +24,17 @@ var resetTargets = []string{"to-offset", "shift-by", "to-datetime", "to-earliest
 func resetFlags(cmd *cobra.Command, kind string) {
 	topic, allTopics := topicFlags(kind)
 	f := cmd.Flags()
-	f.StringArray(topic, nil, "the `topic` whose offsets are meant, or some of its partitions as TOPIC:0,1; may be repeated")
-	f.Bool(allTopics, false, "all topics of which the group has offsets")
-	f.Bool("to-earliest", false, "to the oldest record")
-	f.Bool("to-latest", false, "to the end")
-	f.Bool("to-current", false, "to where they are; those without one to the end")
-	f.String("to-offset", "", "to this `offset`")
-	f.String("shift-by", "", "this `number` of records further, or back if it is negative")
-	f.String("to-datetime", "", "to the first record since a `time`, as 2006-01-02T15:04:05.000 in UTC or with a zone such as +02:00")
-	f.String("by-duration", "", "to the first record that is at most this old, as an ISO 8601 `duration` such as PT15M")
-	f.String("from-file", "", "to the offsets in a CSV `file`, as --export prints it")
+	f.StringArray(topic, nil, "a `topic`, or some of its partitions as TOPIC:0,1; may be repeated")
+	f.Bool(allTopics, false, "all topics for which the group has offsets")
+	f.Bool("to-earliest", false, "reset to the log start offset")
+	f.Bool("to-latest", false, "reset to the log end offset")
+	f.Bool("to-current", false, "keep the committed offsets; reset partitions without one to the log end offset")
+	f.String("to-offset", "", "reset to this `offset`")
+	f.String("shift-by", "", "shift by this `number` of offsets, which may be negative")
+	f.String("to-datetime", "", "reset to the first record since a `time`, as 2006-01-02T15:04:05.000 in UTC or with a "+
+		"zone such as +02:00")
+	f.String("by-duration", "", "reset to the first record that is at most this old, as an ISO 8601 `duration` such as PT15M")
+	f.String("from-file", "", "reset to the offsets in a CSV `file`, as --export prints it")
 	f.Bool("dry-run", false, "show what would change, and change nothing")
 	f.Bool("execute", false, "change the offsets")
 	f.Bool("export", false, "print the new offsets as CSV")
@@ -43,15 +44,14 @@ func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecon
 
 func checkResetFlags(s *command.Streams, cmd *cobra.Command, scoped bool) error {
 	if command.Given(cmd, "dry-run") && command.Given(cmd, "execute") {
-		return command.Usage("Option [reset-offsets] only accepts one of [execute] and [dry-run]")
+		return command.Usage("--execute cannot be combined with --dry-run")
 	}
 	if !command.Given(cmd, "dry-run") && !command.Given(cmd, "execute") {
-		fmt.Fprintln(s.Err, "WARN: No action will be performed as the --execute option is missing. In version 5.0, "+
-			"this command will require either --dry-run or --execute to be specified. You should add the --dry-run option explicitly "+
-			"if you are scripting this command and want to keep the current default behavior without prompting.")
+		fmt.Fprintln(s.Err, "Warning: this is a dry run; "+
+			"add --execute to change the offsets, or --dry-run to silence this warning")
 	}
 	if !scoped {
-		return command.Usage("Option [reset-offsets] takes one of these options: [group], [all-groups]")
+		return command.Usage("--reset-offsets needs --group or --all-groups")
 	}
 	for i, target := range resetTargets {
 		if err := command.RefuseTogether(cmd, target, resetTargets[i+1:]...); err != nil {
@@ -59,10 +59,10 @@ func checkResetFlags(s *command.Streams, cmd *cobra.Command, scoped bool) error 
 		}
 	}
 	if len(command.GivenOf(cmd, resetTargets...)) == 0 {
-		return command.Usagef("Option '[reset-offsets]' requires one of the following scenarios: [%s]", strings.Join(resetTargets, ", "))
+		return command.Usagef("--reset-offsets needs one of --%s", strings.Join(resetTargets, ", --"))
 	}
 	if len(command.GivenOf(cmd, "all-topics", "topic", "from-file")) == 0 {
-		return command.Usage("One of the reset scopes should be defined: --all-topics, --topic.")
+		return command.Usage("--reset-offsets needs --topic or --all-topics")
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (t *groupTool) topicPartitions(ctx context.Context) ([]storage.TopicPartiti
 		for _, text := range strings.Split(list, ",") {
 			n, err := strconv.ParseInt(text, 10, 32)
 			if err != nil {
-				return nil, command.Usagef("Invalid partition '%s' specified in topic arg '%s''", text, name)
+				return nil, command.Usagef("--topic %s: %q is not a partition number", name, text)
 			}
 			found = append(found, storage.TopicPartition{Topic: topic, Partition: int32(n)})
 		}
@@ -227,7 +227,8 @@ func (t *groupTool) newOffsets(ctx context.Context, id string) (map[storage.Topi
 		for _, tp := range partitions {
 			c, ok := committed[tp]
 			if !ok || c.At < 0 {
-				return nil, command.Usagef("Cannot shift offset for partition %s since there is no current committed offset", tp)
+				return nil, command.Usagef("partition %s has no committed offset for --shift-by; "+
+					"reset it with --to-offset instead", tp)
 			}
 			offsets[tp] = c.At + by
 		}
@@ -253,7 +254,7 @@ func parseDateTime(text string) (time.Time, error) {
 			return when, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("Unparseable date: %q", text)
+	return time.Time{}, fmt.Errorf("--to-datetime %q is invalid; write it as in 2006-01-02T15:04:05.000", text)
 }
 
 func deleteOffsets(ctx context.Context, t *groupTool) error {

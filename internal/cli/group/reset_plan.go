@@ -50,7 +50,7 @@ func (t *groupTool) resetTime() (time.Time, error) {
 	}
 	age, ok := config.ParseISODuration(command.Text(t.cmd, "by-duration"))
 	if !ok {
-		return time.Time{}, command.Usage("Option [by-duration] takes a duration of the form PnDTnHnMnS.")
+		return time.Time{}, command.Usage("--by-duration is invalid; use an ISO 8601 duration such as PT15M")
 	}
 	return time.UnixMilli(max(time.Now().Add(-age).UnixMilli(), 0)), nil
 }

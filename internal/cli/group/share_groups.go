@@ -21,7 +21,7 @@ func NewShareGroups(s *command.Streams) *cobra.Command {
 		{"list", "list the groups", listTyped},
 		{"describe", "describe groups", describeShareGroups},
 		{"delete", "delete groups without members", deleteTyped},
-		{"reset-offsets", "move the start offsets of groups without members", resetOffsets},
+		{"reset-offsets", "reset the start offsets of groups without members", resetOffsets},
 		{"delete-offsets", "delete a group's state for topics", deleteShareOffsets},
 	})
 	cmd.Example = `  ottla share-groups --describe --group workers

@@ -24,7 +24,7 @@ func NewStreamsGroups(s *command.Streams) *cobra.Command {
 		{"list", "list the groups", listTyped},
 		{"describe", "describe groups", describeStreamsGroups},
 		{"delete", "delete groups without members", deleteTyped},
-		{"reset-offsets", "move the input offsets of groups without members", resetOffsets},
+		{"reset-offsets", "reset the input offsets of groups without members", resetOffsets},
 		{"delete-offsets", "delete a group's offsets for input topics", deleteOffsets},
 	})
 	cmd.Example = `  ottla streams-groups --describe --group word-count --members

@@ -34,7 +34,7 @@ func newTypedTool(s *command.Streams, kind string, actions []groupAction) *cobra
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		chosen := slices.DeleteFunc(slices.Clone(actions), func(a groupAction) bool { return !command.Given(cmd, a.name) })
 		if len(chosen) != 1 {
-			return command.Usage("Command must include exactly one action: --list, --describe, --delete, --reset-offsets, --delete-offsets.")
+			return command.Usage("choose one action: --list, --describe, --delete, --reset-offsets or --delete-offsets")
 		}
 		t := &groupTool{cmd: cmd, kind: kind}
 		if err := cmp.Or(admin.RequireBootstrap(s, cmd), t.checkTypedFlags(chosen[0].name)); err != nil {
@@ -54,8 +54,8 @@ func newTypedTool(s *command.Streams, kind string, actions []groupAction) *cobra
 	f.Bool("members", false, "describe the members")
 	f.String("state", "", "describe the state; or list only groups in these `states`, separated by commas")
 	command.Optional(cmd, "state", " ")
-	f.Bool("verbose", false, "describe more")
-	f.String("timeout", "30000", "how long to try, in `ms`")
+	f.Bool("verbose", false, "show more columns")
+	f.String("timeout", "30000", "how long to wait for the cluster, in `ms`")
 	resetFlags(cmd, kind)
 	return cmd
 }
@@ -86,17 +86,17 @@ func (t *groupTool) checkTypedFlags(action string) error {
 	topic, allTopics := topicFlags(t.kind)
 	switch resets := action == "reset-offsets"; {
 	case action != "list" && count("group", "all-groups") != 1:
-		return command.Usagef("Option [%s] takes one of these options: [all-groups], [group]", action)
+		return command.Usagef("--%s needs --group or --all-groups", action)
 	case count("members", "offsets", "state", "topology") > 1:
-		return command.Usage("Option [describe] takes at most one of these options: [members], [offsets], [state]")
+		return command.Usage("--members, --offsets and --state cannot be combined")
 	case action == "delete-offsets" && (len(command.Texts(t.cmd, "group")) != 1 || count(topic, allTopics) != 1):
-		return command.Usagef("Option [delete-offsets] takes one [group], and [%s] or [%s]", topic, allTopics)
+		return command.Usagef("--delete-offsets needs one --group, and --%s or --%s", topic, allTopics)
 	case resets && count("dry-run", "execute") != 1:
-		return command.Usage("Option [reset-offsets] takes one of [execute] and [dry-run]")
+		return command.Usage("--reset-offsets needs either --execute or --dry-run")
 	case resets && count(resetTargets...) != 1:
-		return command.Usagef("Option [reset-offsets] takes one of these options: [%s]", strings.Join(resetTargets, ", "))
+		return command.Usagef("--reset-offsets needs one of --%s", strings.Join(resetTargets, ", --"))
 	case resets && count(topic, allTopics, "from-file") == 0:
-		return command.Usagef("Option [reset-offsets] takes one of these options: [%s], [%s]", allTopics, topic)
+		return command.Usagef("--reset-offsets needs --%s or --%s", allTopics, topic)
 	}
 	return command.Exclude(t.cmd, [][]string{{"group", "list"}, {topic, "list", "describe", "delete"}, {"dry-run", "delete", "delete-offsets"}})
 }
@@ -176,7 +176,7 @@ func listTyped(ctx context.Context, t *groupTool) error {
 	states := strings.FieldsFunc(strings.ToLower(command.Text(t.cmd, "state")), func(r rune) bool { return r == ',' || r == ' ' })
 	for _, state := range states {
 		if !slices.Contains([]string{"empty", "stable", "dead", "assigning", "reconciling", "notready"}, state) {
-			return command.Usagef("%q is not a state of %s groups.", state, t.kind)
+			return command.Usagef("--state: %q is not a state of %s groups", state, t.kind)
 		}
 	}
 	groups, err := t.listed(ctx, nil, nil)

@@ -16,7 +16,7 @@ type Deserializer func(b []byte) (string, error)
 func sized(name string, size int, text func(b []byte) string) Deserializer {
 	return func(b []byte) (string, error) {
 		if len(b) != size {
-			return "", fmt.Errorf("Size of data received by %s is not %d", name, size)
+			return "", fmt.Errorf("%s needs %d bytes, not %d", name, size, len(b))
 		}
 		return text(b), nil
 	}
@@ -42,7 +42,7 @@ var Deserializers = map[string]Deserializer{
 	}),
 	"BooleanDeserializer": func(b []byte) (string, error) {
 		if len(b) != 1 {
-			return "", fmt.Errorf("Size of data received by BooleanDeserializer is not 1")
+			return "", fmt.Errorf("a boolean has 1 byte, not %d", len(b))
 		}
 		switch b[0] {
 		case 0:
@@ -50,7 +50,7 @@ var Deserializers = map[string]Deserializer{
 		case 1:
 			return "true", nil
 		}
-		return "", fmt.Errorf("Unexpected byte received by BooleanDeserializer: %d", b[0])
+		return "", fmt.Errorf("byte %d is not a boolean, which is 0 or 1", b[0])
 	},
 	"UUIDDeserializer": func(b []byte) (string, error) { return string(b), nil },
 	"BytesDeserializer": func(b []byte) (string, error) {

@@ -65,7 +65,7 @@ func TestFindings(t *testing.T) {
 		{"min.insync.replicas=1", 0, "CHANGE  min.insync.replicas differs"},
 		{"authorizer.class.name=com.example.Authorizer", 1, "BLOCK   authorizer.class.name is com.example.Authorizer"},
 		{"replica.selector.class=com.example.Selector", 1, "BLOCK   replica.selector.class"},
-		{"num.partitions=many", 1, "for configuration num.partitions"},
+		{"num.partitions=many", 1, "num.partitions: value"},
 		{"ottla.http.listener=127.0.0.1:9095\nottla.console.listener=127.0.0.1:9080", 0, "Blockers: 0"},
 		{"ottla.http.listener=9095", 1, "BLOCK   ottla.http.listener"},
 		{"ottla.console.listener=127.0.0.1:90800", 1, "BLOCK   ottla.console.listener"},
@@ -106,7 +106,7 @@ func TestSecuredCluster(t *testing.T) {
 		{"admin", "ssl.truststore.location=/no/such/file", 1, "BLOCK   listener"},
 		{"admin", secret, 0, "knows no setting [hidden]"},
 		{"admin", "plugin.password=" + secret, 0, `"plugin.password"`},
-		{"admin", secret + "\nnum.partitions=" + secret, 1, "Invalid value [hidden]"},
+		{"admin", secret + "\nnum.partitions=" + secret, 1, "value '[hidden]' is invalid"},
 		{"admin", "authorizer.class.name=x\\\nssl.key.password=" + secret, 1, "password=[hidden]"},
 		{"admin", "ottla.telemetry.otlp.url=ftp://user:" + secret + "@localhost/?k=" + secret, 1, "ottla.telemetry.otlp.url"},
 	} {

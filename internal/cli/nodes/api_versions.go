@@ -22,9 +22,9 @@ import (
 func NewBrokerAPIVersions(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "broker-api-versions",
-		Short: "Show which requests, in which versions, each broker understands",
-		Long: `Show which requests, in which versions, each broker of a cluster understands, and which of them a client of
-Kafka 4.4 would use, as kafka-broker-api-versions.sh does.`,
+		Short: "Show the API versions that each broker supports",
+		Long: `Show the API versions that each broker supports, and the version that a Kafka 4.4 client would use, as
+kafka-broker-api-versions.sh does.`,
 		Example:     `  ottla broker-api-versions --bootstrap-server localhost:9092`,
 		Annotations: command.ReadAs(command.JoptSimple),
 		RunE:        func(cmd *cobra.Command, args []string) error { return brokerAPIVersions(cmd.Context(), s, cmd) },
@@ -36,14 +36,6 @@ Kafka 4.4 would use, as kafka-broker-api-versions.sh does.`,
 
 // versionsTimeout is how long this tool waits for an answer; others have more patience, default.api.timeout.ms.
 const versionsTimeout = 5 * time.Second
-
-// unknownNodes are brokers of which only the address is known, as Kafka prints them.
-func unknownNodes(addresses []string) (nodes []string) {
-	for _, address := range addresses {
-		nodes = append(nodes, address+" (id: -1 rack: null isFenced: false)")
-	}
-	return nodes
-}
 
 func brokerAPIVersions(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
 	if err := admin.RequireBootstrap(s, cmd); err != nil {
@@ -61,7 +53,7 @@ func brokerAPIVersions(ctx context.Context, s *command.Streams, cmd *cobra.Comma
 	if admin.Rejected(err) {
 		return err
 	} else if err != nil {
-		return fmt.Errorf("Request METADATA failed on brokers [%s]", strings.Join(unknownNodes(a.Seeds), ", "))
+		return fmt.Errorf("cannot fetch metadata from %s; check --bootstrap-server", strings.Join(a.Seeds, ", "))
 	}
 	brokers := answer.(*kmsg.MetadataResponse).Brokers
 	slices.SortFunc(brokers, func(x, y kmsg.MetadataResponseBroker) int { return int(x.NodeID) - int(y.NodeID) })

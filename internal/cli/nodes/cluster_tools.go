@@ -21,16 +21,16 @@ func AddTools(s *command.Streams, cmd *cobra.Command) {
 	if s.AsKafka {
 		cmd.Annotations = command.ReadAs(command.Argparse4j)
 		cmd.Args = command.ArgparseChoice("cluster-id", "unregister", "unregister-controller", "list-endpoints", "api-versions")
-		cmd.RunE = func(*cobra.Command, []string) error { return command.Usage("too few arguments") }
+		cmd.RunE = func(*cobra.Command, []string) error { return command.Usage("a command is required") }
 	}
-	unregister := clusterTool(s, "unregister", "Forget a broker that will not come back", unregisterBroker)
-	unregister.Flags().Int32P("id", "i", 0, "the `id` of the broker")
-	controller := clusterTool(s, "unregister-controller", "Forget a controller that will not come back", unregisterController)
-	controller.Flags().Int32P("id", "i", 0, "the `id` of the controller")
-	endpoints := clusterTool(s, "list-endpoints", "Show where brokers, or controllers, listen", listEndpoints)
-	endpoints.Flags().Bool("include-fenced-brokers", false, "show brokers, too, that are fenced")
-	cmd.AddCommand(clusterTool(s, "cluster-id", "Show the id of a cluster", showClusterID), unregister, controller, endpoints,
-		clusterTool(s, "api-versions", "Show which requests each broker, or controller, understands", clusterAPIVersions))
+	unregister := clusterTool(s, "unregister", "Unregister a broker that will not return", unregisterBroker)
+	unregister.Flags().Int32P("id", "i", 0, "the broker's `id`")
+	controller := clusterTool(s, "unregister-controller", "Unregister a controller that will not return", unregisterController)
+	controller.Flags().Int32P("id", "i", 0, "the controller's `id`")
+	endpoints := clusterTool(s, "list-endpoints", "List the endpoints of the brokers or the controllers", listEndpoints)
+	endpoints.Flags().Bool("include-fenced-brokers", false, "also list fenced brokers")
+	cmd.AddCommand(clusterTool(s, "cluster-id", "Show the cluster id", showClusterID), unregister, controller, endpoints,
+		clusterTool(s, "api-versions", "Show the API versions that each broker or controller supports", clusterAPIVersions))
 }
 
 // clusterRun is one run of a subcommand.
@@ -47,7 +47,7 @@ func clusterTool(s *command.Streams, name, short string, run func(context.Contex
 				return err
 			}
 			if command.Text(cmd, "config") != "" && command.Text(cmd, "command-config") != "" {
-				return errors.New("--config and --command-config cannot be specified together.")
+				return errors.New("--config cannot be combined with --command-config")
 			}
 			a, err := admin.DialWith(cmd.Context(), s, cmd, admin.RenamedConfig(s, cmd, "config"))
 			if err != nil {
@@ -58,10 +58,10 @@ func clusterTool(s *command.Streams, name, short string, run func(context.Contex
 		},
 	}
 	f := cmd.Flags()
-	f.StringP("bootstrap-server", "b", "", "brokers to ask, as `host:port[,host:port]` (default "+admin.DefaultBootstrap+")")
-	f.StringP("bootstrap-controller", "C", "", "controllers to ask instead, as `host:port[,host:port]`")
-	f.StringP("command-config", "c", "", "a properties `file` with settings of the client")
-	f.String("config", "", "the old name of --command-config")
+	f.StringP("bootstrap-server", "b", "", "brokers to contact, as `host:port[,host:port]` (default "+admin.DefaultBootstrap+")")
+	f.StringP("bootstrap-controller", "C", "", "controllers to contact instead, as `host:port[,host:port]`")
+	f.StringP("command-config", "c", "", "a properties `file` with client settings")
+	f.String("config", "", "deprecated: use --command-config")
 	_ = f.MarkHidden("config")
 	return cmd
 }
@@ -76,7 +76,7 @@ func checkClusterFlags(s *command.Streams, cmd *cobra.Command) error {
 		}
 	}
 	if admin.Unaddressed(s, cmd) {
-		return command.Usage("one of the arguments --bootstrap-server/-b --bootstrap-controller/-C is required")
+		return command.Usage("--bootstrap-server or --bootstrap-controller is required")
 	}
 	return nil
 }
@@ -138,7 +138,7 @@ func ForgetController(ctx context.Context, a *admin.Client, id int32) error {
 func listEndpoints(ctx context.Context, c *clusterRun) error {
 	fenced := command.Given(c.cmd, "include-fenced-brokers")
 	if fenced && c.Controllers {
-		return errors.New("The option --include-fenced-brokers is only supported with --bootstrap-server option")
+		return errors.New("--include-fenced-brokers needs --bootstrap-server")
 	}
 	cluster, err := c.DescribeCluster(ctx, fenced)
 	if err != nil {

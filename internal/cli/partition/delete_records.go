@@ -19,8 +19,8 @@ func NewDeleteRecords(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "delete-records --offset-json-file FILE [flags]",
 		Short: "Delete the oldest records of partitions, up to an offset",
-		Long: `Delete the records of partitions in front of an offset, as kafka-delete-records.sh does. An offset of -1 is the end: all go.
-The file says which: {"partitions": [{"topic": "orders", "partition": 0, "offset": 100}]}`,
+		Long: `Delete the records before an offset, as kafka-delete-records.sh does. An offset of -1 deletes all records.
+The file has the form {"partitions": [{"topic": "orders", "partition": 0, "offset": 100}]}`,
 		Example:     `  ottla delete-records --offset-json-file offsets.json`,
 		Annotations: command.ReadAs(command.JoptSimple),
 		RunE:        func(cmd *cobra.Command, _ []string) error { return deleteRecords(cmd.Context(), s, cmd) },
@@ -78,7 +78,7 @@ func deletionOffsets(path string) (map[storage.TopicPartition]int64, error) {
 		return nil, err
 	}
 	if file["partitions"] == nil {
-		return nil, errors.New("Missing partitions field")
+		return nil, errors.New("the file lacks the field \"partitions\"")
 	}
 	list, err := file.objects("partitions")
 	if err != nil {
@@ -95,7 +95,7 @@ func deletionOffsets(path string) (map[storage.TopicPartition]int64, error) {
 			return nil, err
 		}
 		if _, twice := offsets[tp]; twice {
-			return nil, fmt.Errorf("Offset json file contains duplicate topic partitions: %s", tp)
+			return nil, fmt.Errorf("the file lists partition %s twice", tp)
 		}
 		offsets[tp] = offset
 	}
@@ -118,7 +118,7 @@ func deleteBefore(ctx context.Context, a *admin.Client, leader int32, tp storage
 	}
 	deleted := answer.(*kmsg.DeleteRecordsResponse)
 	if len(deleted.Topics) != 1 || len(deleted.Topics[0].Partitions) != 1 {
-		return 0, errors.New("the broker answered for other partitions")
+		return 0, errors.New("the broker's response lacks the requested partition")
 	}
 	p := deleted.Topics[0].Partitions[0]
 	return p.LowWatermark, admin.AnswerError(p.ErrorCode, nil)

@@ -21,10 +21,10 @@ import (
 func NewGetOffsets(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "get-offsets [flags]",
-		Short: "Show the last, first or other offsets of partitions",
-		Long: `Show offsets of partitions as TOPIC:PARTITION:OFFSET, as kafka-get-offsets.sh does: of the end unless --time says otherwise.
+		Short: "Show the latest, earliest or other offsets of partitions",
+		Long: `Show offsets of partitions as TOPIC:PARTITION:OFFSET, as kafka-get-offsets.sh does. The default is the latest offset.
 
---topic-partitions lists patterns, TOPIC or TOPIC:PARTITION, where a partition may also be a range such as 2-5 (without 5), 2- or -5.`,
+--topic-partitions lists patterns, TOPIC or TOPIC:PARTITION, where a partition may also be a range such as 2-5 (5 excluded), 2- or -5.`,
 		Example: `  ottla get-offsets --topic orders
   ottla get-offsets --topic-partitions orders:0,prices:2-5 --time earliest`,
 		Annotations: command.ReadAs(command.JoptSimple),
@@ -38,7 +38,7 @@ func NewGetOffsets(s *command.Streams) *cobra.Command {
 	f.String("topic-partitions", "", "`patterns` of partitions, separated by commas")
 	f.String("time", "latest", "which offset: latest, earliest, max-timestamp, earliest-local, latest-tiered, earliest-pending-upload, or the "+
 		"first since a `time` in ms")
-	f.Bool("exclude-internal-topics", false, "leave internal topics out")
+	f.Bool("exclude-internal-topics", false, "omit internal topics")
 	return cmd
 }
 
@@ -62,22 +62,22 @@ func getOffsets(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 	}
 	err := printOffsets(ctx, s, cmd)
 	if err != nil {
-		return fmt.Errorf("Error occurred: %w", err)
+		return fmt.Errorf("cannot get offsets: %w", err)
 	}
 	return nil
 }
 
 func printOffsets(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
 	if command.Given(cmd, "topic-partitions") && (command.Given(cmd, "topic") || command.Given(cmd, "partitions")) {
-		return errors.New("--topic-partitions cannot be used with --topic or --partitions")
+		return errors.New("--topic-partitions replaces --topic and --partitions; use one form")
 	}
 	text := command.Text(cmd, "time")
 	when, special := admin.OffsetTimes[text]
 	if !special {
 		var err error
 		if when, err = strconv.ParseInt(text, 10, 64); err != nil {
-			return fmt.Errorf("Malformed time argument %s. Please use -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or earliest-local / "+
-				"-5 or latest-tiered / -6 or earliest-pending-upload, or a specified long format timestamp", text)
+			return fmt.Errorf("--time: value '%s' is invalid; "+
+				"use a timestamp in ms, latest, earliest, max-timestamp, earliest-local, latest-tiered or earliest-pending-upload", text)
 		}
 	}
 	patterns, err := partitionPatterns(cmd)
@@ -104,14 +104,14 @@ func printOffsets(ctx context.Context, s *command.Streams, cmd *cobra.Command) e
 		}
 	}
 	if len(leaders) == 0 {
-		return errors.New("Could not match any topic-partitions with the specified filters")
+		return errors.New("no partition matches the given topics and partitions")
 	}
 	partitions := admin.SortedPartitions(leaders)
 	slices.SortFunc(partitions, func(a, b storage.TopicPartition) int { return strings.Compare(a.String(), b.String()) }) // orders-10 before orders-2
 	for _, tp := range partitions {
 		offset, err := a.OffsetAt(ctx, leaders[tp], tp, when)
 		if err != nil {
-			fmt.Fprintf(s.Err, "Skip getting offsets for topic-partition %s due to error: %v\n", tp, err)
+			fmt.Fprintf(s.Err, "skipped partition %s: %v\n", tp, err)
 		} else if offset >= 0 {
 			fmt.Fprintf(s.Out, "%s:%d:%d\n", tp.Topic, tp.Partition, offset)
 		}
@@ -132,7 +132,7 @@ func partitionPatterns(cmd *cobra.Command) ([]partitionPattern, error) {
 			n, perr := strconv.ParseInt(number, 10, 32)
 			if perr != nil {
 				list := command.Text(cmd, "partitions")
-				return nil, fmt.Errorf("--partitions expects a comma separated list of numeric partition ids, but received: %s", list)
+				return nil, fmt.Errorf("--partitions: value '%s' is invalid; use numbers such as 0,1,2", list)
 			}
 			p.only = append(p.only, int32(n))
 		}
@@ -142,7 +142,7 @@ func partitionPatterns(cmd *cobra.Command) ([]partitionPattern, error) {
 	for _, rule := range command.List(cmd, "topic-partitions") {
 		m := partitionRule.FindStringSubmatch(rule)
 		if m == nil {
-			return nil, fmt.Errorf("Invalid rule specification: %s", rule)
+			return nil, fmt.Errorf("--topic-partitions: pattern '%s' is invalid; write TOPIC, TOPIC:N or TOPIC:FROM-TO", rule)
 		}
 		if m[1] == "" {
 			m[1] = ".*"

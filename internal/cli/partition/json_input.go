@@ -21,7 +21,7 @@ type jsonObject map[string]json.RawMessage
 func readJSON(path string) (jsonObject, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return nil, fmt.Errorf("Unable to read file %s", path)
+		return nil, err
 	}
 	if text, err = config.DecodeText(text); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -35,7 +35,7 @@ func readJSON(path string) (jsonObject, error) {
 func parseObject(text json.RawMessage) (jsonObject, error) {
 	var o jsonObject
 	if err := json.Unmarshal(text, &o); err != nil || o == nil {
-		return nil, fmt.Errorf("Expected JSON object, received %.200s", text)
+		return nil, fmt.Errorf("the file must hold a JSON object, not %.200s", text)
 	}
 	return o, refuseRepeatedFields(text)
 }
@@ -64,7 +64,7 @@ func (o jsonObject) version() error {
 	}
 	version, err := required(o, "version", integerIn[int32](math.MinInt32, math.MaxInt32))
 	if err == nil && version != 1 {
-		return fmt.Errorf("Not supported version field value %d", version)
+		return fmt.Errorf("version %d of the file format is unknown; use 1", version)
 	}
 	return err
 }
@@ -81,7 +81,7 @@ var (
 func required[T any](o jsonObject, field string, parse parser[T]) (value T, err error) {
 	text, ok := o[field]
 	if !ok {
-		return value, fmt.Errorf("No such field exists: `%s`", field)
+		return value, fmt.Errorf("field `%s` is missing", field)
 	}
 	if value, err = parse(text); err != nil {
 		return value, fmt.Errorf("field `%s`: %w", field, err)

@@ -21,9 +21,10 @@ import (
 func NewLeaderElection(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "leader-election --election-type TYPE (--topic TOPIC --partition N | --all-topic-partitions | --path-to-json-file FILE)",
-		Short: "Give partitions back to their preferred leaders, or find one where there is none",
-		Long: `Elect leaders of partitions, as kafka-leader-election.sh does. A preferred election makes the first replica the leader if it is in
-sync. An unclean one makes any live replica the leader of a partition that has none: records may be lost.`,
+		Short: "Elect preferred leaders, or unclean leaders for offline partitions",
+		Long: `Elect partition leaders, as kafka-leader-election.sh does. A preferred election makes the first replica the
+leader if it is in the ISR. An unclean election makes any live replica the leader of an offline partition,
+and may lose records.`,
 		Example: `  ottla leader-election --election-type preferred --all-topic-partitions
   ottla leader-election --election-type unclean --topic orders --partition 0`,
 		Annotations: command.ReadAs(command.JoptSimple),
@@ -36,9 +37,9 @@ sync. An unclean one makes any live replica the leader of a partition that has n
 	command.CompleteWith(cmd, "election-type", "preferred", "unclean")
 	f.String("topic", "", "the `topic` of one partition")
 	f.String("partition", "", "the `number` of that partition")
-	f.Bool("all-topic-partitions", false, "all partitions that such an election can change")
+	f.Bool("all-topic-partitions", false, "all partitions that need this type of election")
 	f.String("path-to-json-file", "", "a `file` with partitions: {\"partitions\": [{\"topic\": \"orders\", \"partition\": 0}]}")
-	f.String("admin.config", "", "the old name of --command-config")
+	f.String("admin.config", "", "deprecated: use --command-config")
 	_ = f.MarkHidden("admin.config")
 	return cmd
 }
@@ -81,17 +82,17 @@ func checkElectionFlags(s *command.Streams, cmd *cobra.Command, kind string) err
 	switch {
 	case kind != "" && kind != "PREFERRED" && kind != "UNCLEAN":
 		kind = command.Text(cmd, "election-type")
-		return fmt.Errorf("Cannot parse argument '%s' of option election-type", kind)
+		return fmt.Errorf("--election-type: value '%s' is invalid; use preferred or unclean", kind)
 	case len(missing) > 0:
-		return fmt.Errorf("Missing required option(s): %s", strings.Join(missing, ", "))
+		return fmt.Errorf("--%s is required", strings.Join(missing, " and --"))
 	case command.Given(cmd, "admin.config") && command.Given(cmd, "command-config"):
 		return command.RefuseTogether(cmd, "admin.config", "command-config")
 	case which != 1:
-		return fmt.Errorf("One and only one of the following options is required: %s", strings.Join(one, ", "))
+		return fmt.Errorf("choose one of --%s", strings.Join(one, ", --"))
 	case command.Given(cmd, "topic") && partition == "":
-		return errors.New("Missing required option(s): partition")
+		return errors.New("--topic needs --partition")
 	case !command.Given(cmd, "topic") && partition != "":
-		return errors.New("Option partition is only allowed if topic is used")
+		return errors.New("--partition needs --topic")
 	}
 	return nil
 }
@@ -110,7 +111,7 @@ func electionPartitions(cmd *cobra.Command) ([]storage.TopicPartition, error) {
 		return nil, err
 	}
 	if file["partitions"] == nil {
-		return nil, errors.New(`Replica election data is missing "partitions" field`)
+		return nil, errors.New("the file lacks the field \"partitions\"")
 	}
 	list, err := file.objects("partitions")
 	if err != nil {
@@ -129,7 +130,7 @@ func electionPartitions(cmd *cobra.Command) ([]storage.TopicPartition, error) {
 		partitions = append(partitions, tp)
 	}
 	if len(twice) > 0 {
-		return nil, fmt.Errorf("Replica election data contains duplicate partitions: %s", joinPartitions("[", twice, "]"))
+		return nil, fmt.Errorf("the file lists partition %s twice", joinPartitions("", twice, ""))
 	}
 	return partitions, nil
 }
@@ -169,7 +170,7 @@ func elect(ctx context.Context, a *admin.Client, kind string, partitions []stora
 	elected := answer.(*kmsg.ElectLeadersResponse)
 	if elected.ErrorCode == kerr.ClusterAuthorizationFailed.Code {
 		fmt.Fprintln(a.Out, "Not authorized to perform leader election")
-		return errors.New("Not authorized to perform leader election")
+		return errors.New("electing leaders needs the ALTER permission on the cluster")
 	}
 	if err := admin.AnswerError(elected.ErrorCode, nil); err != nil {
 		return err
@@ -203,7 +204,7 @@ func elect(ctx context.Context, a *admin.Client, kind string, partitions []stora
 		fmt.Fprintf(a.Out, "Error completing leader election (%s) for partition: %s: %s\n", kind, tp, admin.WithClass(problems[tp]))
 	}
 	if len(failed) > 0 {
-		return fmt.Errorf("%d replica(s) could not be elected", len(failed))
+		return fmt.Errorf("the election failed for %d of the partitions", len(failed))
 	}
 	return nil
 }

@@ -19,9 +19,9 @@ import (
 func NewLogDirs(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "log-dirs --describe [flags]",
-		Short: "Show the log directories of brokers, and how large the partitions in them are",
-		Long: `Show the log directories of brokers as JSON, as kafka-log-dirs.sh does: the partitions in each, their sizes in bytes, and how far a
-replica that moves between directories is behind.`,
+		Short: "Show the brokers' log directories and the sizes of their replicas",
+		Long: `Show the brokers' log directories as JSON, as kafka-log-dirs.sh does: the replicas in each, their sizes in
+bytes, and the lag of replicas that are moving between directories.`,
 		Example:     `  ottla log-dirs --describe --broker-list 1,2 --topic-list orders`,
 		Annotations: command.ReadAs(command.JoptSimple),
 		RunE:        func(cmd *cobra.Command, _ []string) error { return logDirs(cmd.Context(), s, cmd) },
@@ -74,7 +74,7 @@ func logDirs(ctx context.Context, s *command.Streams, cmd *cobra.Command) error 
 	for _, text := range command.List(cmd, "broker-list") {
 		id, err := strconv.ParseInt(text, 10, 32)
 		if err != nil {
-			return fmt.Errorf("For input string: %q", text)
+			return fmt.Errorf("--broker-list: %q is not a broker id", text)
 		}
 		asked = append(asked, int32(id))
 	}
@@ -84,7 +84,7 @@ func logDirs(ctx context.Context, s *command.Streams, cmd *cobra.Command) error 
 	}
 	unknown := slices.DeleteFunc(slices.Clone(asked), func(id int32) bool { return slices.Contains(live, id) })
 	if len(unknown) > 0 {
-		return fmt.Errorf("ERROR: The given brokers do not exist from --broker-list: %s. Current existent brokers: %s",
+		return fmt.Errorf("--broker-list: broker %s does not exist; the live brokers are %s",
 			admin.JoinIDs(unknown), admin.JoinIDs(live))
 	}
 	if len(asked) == 0 {

@@ -20,8 +20,8 @@ func NewReassignPartitions(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reassign-partitions (--generate | --execute | --verify | --cancel | --list) [flags]",
 		Short: "Move partitions to other brokers, or to other directories",
-		Long: `Move partitions to other brokers or directories, as kafka-reassign-partitions.sh does: --generate proposes where to, --execute begins,
---verify tells how far it is and takes limits away when all is done.
+		Long: `Move replicas to other brokers or log directories, as kafka-reassign-partitions.sh does. --generate proposes
+a plan, --execute starts it, and --verify shows its progress and removes the throttles once it is complete.
 
 A file of partitions: {"partitions": [{"topic": "orders", "partition": 0, "replicas": [1, 2], "log_dirs": ["any", "/data/2"]}]}
 A file of topics: {"topics": [{"topic": "orders"}]}`,
@@ -36,21 +36,23 @@ A file of topics: {"topics": [{"topic": "orders"}]}`,
 	command.VersionFlag(s, cmd)
 	f := cmd.Flags()
 	f.Bool("generate", false, "propose an assignment, and change nothing")
-	f.Bool("execute", false, "begin to move")
-	f.Bool("verify", false, "show how far it is; when all is done take limits away")
-	f.Bool("cancel", false, "stop moving, and go back")
-	f.Bool("list", false, "show what moves")
+	f.Bool("execute", false, "start the reassignment")
+	f.Bool("verify", false, "show the progress, and remove the throttles once it is complete")
+	f.Bool("cancel", false, "cancel the reassignment and restore the original replicas")
+	f.Bool("list", false, "list the running reassignments")
 	f.String("reassignment-json-file", "", "the `file` of partitions (execute, verify, cancel)")
 	f.String("topics-to-move-json-file", "", "the `file` of topics (generate)")
 	f.String("broker-list", "", "the `ids` of the brokers to use, separated by commas (generate)")
-	f.Bool("disable-rack-aware", false, "pay no attention to racks (generate)")
-	f.String("throttle", "-1", "a limit for replication between brokers, in `bytes` a second (execute)")
-	f.String("replica-alter-log-dirs-throttle", "-1", "a limit for moves between directories, in `bytes` a second (execute)")
-	f.String("timeout", "10000", "how long to try to begin moves between directories, or how long --wait lets brokers learn the result, in `ms`")
+	f.Bool("disable-rack-aware", false, "ignore racks (generate)")
+	f.String("throttle", "-1", "throttle replication between brokers to this many `bytes` per second (execute)")
+	f.String("replica-alter-log-dirs-throttle", "-1", "throttle moves between directories to this many `bytes` per "+
+		"second (execute)")
+	f.String("timeout", "10000", "how long to wait for directory moves to start, or with --wait for brokers to see the "+
+		"result, in `ms`")
 	f.Bool("wait", false, "wait until the plan is complete, with a progress bar on a terminal, then verify it (execute, verify)")
-	f.Bool("additional", false, "begin even if something else moves; may also change the limits of what moves (execute)")
-	f.Bool("disallow-replication-factor-change", false, "refuse to change how many replicas a partition has (execute)")
-	f.Bool("preserve-throttles", false, "leave limits as they are (verify, cancel)")
+	f.Bool("additional", false, "start even if another reassignment is running; also changes the throttles (execute)")
+	f.Bool("disallow-replication-factor-change", false, "refuse to change a partition's replication factor (execute)")
+	f.Bool("preserve-throttles", false, "keep the throttles (verify, cancel)")
 	return cmd
 }
 
@@ -79,14 +81,14 @@ type reassignment struct {
 func reassignPartitions(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
 	chosen := slices.DeleteFunc(slices.Clone(reassignActions), func(a reassignAction) bool { return !command.Given(cmd, a.name) })
 	if len(chosen) != 1 {
-		return command.Usage("Command must include exactly one action: --generate, --execute, --verify, --cancel, --list")
+		return command.Usage("choose one action: --generate, --execute, --verify, --cancel or --list")
 	}
 	action := chosen[0]
 	switch {
 	case command.Given(cmd, "bootstrap-server") && command.Given(cmd, "bootstrap-controller"):
-		return command.Usage("Please don't specify both --bootstrap-server and --bootstrap-controller")
+		return command.Usage("--bootstrap-server cannot be combined with --bootstrap-controller")
 	case admin.Unaddressed(s, cmd):
-		return command.Usage("Please specify either --bootstrap-server or --bootstrap-controller")
+		return command.Usage("--bootstrap-server or --bootstrap-controller is required")
 	}
 	if err := command.Require(cmd, action.needs...); err != nil {
 		return err
@@ -97,7 +99,7 @@ func reassignPartitions(ctx context.Context, s *command.Streams, cmd *cobra.Comm
 	}
 	for _, name := range reassignFlags {
 		if command.Given(cmd, name) && !slices.Contains(allowed, name) {
-			return command.Usagef("Option \"[%s]\" can't be used with action \"[%s]\"", name, action.name)
+			return command.Usagef("--%s cannot be combined with --%s", name, action.name)
 		}
 	}
 	err := func() error {
@@ -184,8 +186,8 @@ func (t *reassignment) readPlan() (*plan, error) {
 				return nil, err
 			}
 			if len(dirs) != len(replicas) {
-				return nil, fmt.Errorf("Size of replicas list %s is different from size of log dirs list [%s] for partition %s",
-					"["+strings.ReplaceAll(admin.JoinIDs(replicas), ",", ", ")+"]", strings.Join(dirs, ", "), tp)
+				return nil, fmt.Errorf("partition %s has %d replicas but %d log_dirs; give one for each replica",
+					tp, len(replicas), len(dirs))
 			}
 		}
 		p.partitions = append(p.partitions, tp)
@@ -202,13 +204,13 @@ func (t *reassignment) readPlan() (*plan, error) {
 // check refuses a plan that cannot be carried out.
 func (p *plan) check() error {
 	if len(p.partitions) == 0 {
-		return errors.New("Partition reassignment list cannot be empty")
+		return errors.New("the plan lists no partition")
 	}
 	var twice, repeated []string
 	for i, tp := range p.partitions {
 		replicas := p.replicas[tp]
 		if len(replicas) == 0 {
-			return errors.New("Partition replica list cannot be empty")
+			return fmt.Errorf("partition %s has no replicas in the plan", tp)
 		}
 		if slices.Contains(p.partitions[:i], tp) {
 			twice = append(twice, tp.String())
@@ -220,14 +222,14 @@ func (p *plan) check() error {
 			}
 		}
 		if len(again) > 0 {
-			repeated = append(repeated, fmt.Sprintf("%s contains multiple entries for %s", tp, admin.JoinIDs(again)))
+			repeated = append(repeated, fmt.Sprintf("partition %s lists broker %s twice", tp, admin.JoinIDs(again)))
 		}
 	}
 	if len(twice) > 0 {
-		return fmt.Errorf("Partition reassignment contains duplicate topic partitions: %s", strings.Join(twice, ","))
+		return fmt.Errorf("the plan lists partition %s twice", strings.Join(twice, ","))
 	}
 	if len(repeated) > 0 {
-		return fmt.Errorf("Partition replica lists may not contain duplicate entries: %s", strings.Join(repeated, ". "))
+		return errors.New(strings.Join(repeated, "; "))
 	}
 	return nil
 }

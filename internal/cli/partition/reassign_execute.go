@@ -30,10 +30,8 @@ func executeReassignment(ctx context.Context, t *reassignment) error {
 		return err
 	}
 	if len(current) > 0 && !command.Given(t.cmd, "additional") {
-		return plainError{"Cannot execute because there is an existing partition assignment.  Use --additional to override this and create a new " +
-			"partition " +
-			"assignment in addition to the existing one. The --additional flag can also be used to change the throttle by resubmitting the current " +
-			"reassignment."}
+		return plainError{"another reassignment is running; " +
+			"wait for it, or use --additional to start this one too or to change the throttle"}
 	}
 	before, err := t.existing(ctx, p)
 	if err != nil {
@@ -53,7 +51,7 @@ func executeReassignment(ctx context.Context, t *reassignment) error {
 		changes[tp] = p.replicas[tp]
 	}
 	if problems, err := t.alterAssignments(ctx, changes); err != nil || len(problems) > 0 {
-		return errors.Join(err, problemsOf("Error reassigning partition(s):", problems))
+		return errors.Join(err, problemsOf("these partitions could not be reassigned:", problems))
 	}
 	fmt.Fprintf(t.Out, "Successfully started partition reassignment%s for %s\n", plural(len(changes)), joinedPartitions(changes))
 	if err := t.move(ctx, p.dirs); err != nil || !command.Given(t.cmd, "wait") {
@@ -93,7 +91,7 @@ func (t *reassignment) existing(ctx context.Context, p *plan) (assignment, error
 	for _, tp := range p.partitions {
 		for _, id := range p.replicas[tp] {
 			if !slices.Contains(live, id) {
-				return nil, fmt.Errorf("Unknown broker id %d", id)
+				return nil, fmt.Errorf("broker %d does not exist", id)
 			}
 		}
 	}
@@ -104,7 +102,7 @@ func (t *reassignment) existing(ctx context.Context, p *plan) (assignment, error
 	found := assignment{}
 	for _, tp := range p.partitions {
 		if all[tp] == nil {
-			return nil, fmt.Errorf("Unable to find partition: %s", tp)
+			return nil, fmt.Errorf("partition %s does not exist", tp)
 		}
 		found[tp] = all[tp]
 	}
@@ -175,7 +173,7 @@ func (t *reassignment) move(ctx context.Context, dirs map[replicaOf]string) erro
 			for i, r := range pending {
 				names[i] = r.String()
 			}
-			return plainError{fmt.Sprintf("Timed out before log directory move%s could be started for: %s", plural(len(pending)), strings.Join(names, ","))}
+			return plainError{"the directory move of " + strings.Join(names, ",") + " did not start in time; raise --timeout"}
 		}
 		select {
 		case <-ctx.Done():
@@ -204,7 +202,7 @@ func (t *reassignment) moveOne(ctx context.Context, r replicaOf, dir string) (be
 				return false, nil
 			}
 			if err := admin.AnswerError(ap.ErrorCode, nil); err != nil {
-				return false, fmt.Errorf("Failed to alter dir for %s\n%w", r, err)
+				return false, fmt.Errorf("move replica %s to another directory: %w", r, err)
 			}
 		}
 	}

@@ -66,10 +66,10 @@ func (t *reassignment) generateArguments() (brokers []int32, topics []string, er
 	for _, text := range strings.Split(command.Text(t.cmd, "broker-list"), ",") {
 		id, err := strconv.ParseInt(text, 10, 32)
 		if err != nil {
-			return nil, nil, plainError{fmt.Sprintf("For input string: %q", text)}
+			return nil, nil, plainError{fmt.Sprintf("--broker-list: %q is not a broker id", text)}
 		}
 		if slices.Contains(brokers, int32(id)) {
-			return nil, nil, fmt.Errorf("Broker list contains duplicate entries: [%d]", id)
+			return nil, nil, fmt.Errorf("--broker-list has broker %d twice", id)
 		}
 		brokers = append(brokers, int32(id))
 	}
@@ -86,7 +86,7 @@ func (t *reassignment) generateArguments() (brokers []int32, topics []string, er
 			return nil, nil, err
 		}
 		if slices.Contains(topics, topic) {
-			return nil, nil, fmt.Errorf("List of topics to reassign contains duplicate entries: [%s]", topic)
+			return nil, nil, fmt.Errorf("the file lists topic %s twice", topic)
 		}
 		topics = append(topics, topic)
 	}
@@ -176,8 +176,7 @@ func (t *reassignment) racksOf(ctx context.Context, brokers []int32) (map[int32]
 		}
 	}
 	if aware && without != 0 && without != len(racks) {
-		return nil, errors.New("Not all brokers have rack information. Add --disable-rack-aware in command line to make replica assignment " +
-			"without rack information.")
+		return nil, errors.New("only some brokers have a rack; set broker.rack on all of them, or use --disable-rack-aware")
 	}
 	return racks, nil
 }

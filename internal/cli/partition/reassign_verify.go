@@ -176,7 +176,7 @@ func cancelReassignment(ctx context.Context, t *reassignment) error {
 			return err
 		}
 		if len(problems) > 0 {
-			return problemsOf(fmt.Sprintf("Error cancelling partition reassignment%s for:", plural(len(problems))), problems)
+			return problemsOf("these reassignments could not be canceled:", problems)
 		}
 		fmt.Fprintf(t.Out, "Successfully cancelled partition reassignment%s for: %s\n", plural(len(active)), joinedPartitions(active))
 	}

@@ -33,7 +33,7 @@ type settings struct {
 // readSettings merges the properties file and key=value pairs; the pairs win.
 func readSettings(cmd *cobra.Command, oldFileFlag string, pairs []string) (*settings, error) {
 	if command.Given(cmd, oldFileFlag) && command.Given(cmd, "command-config") {
-		return nil, command.Usagef("--%s and --command-config cannot be specified together.", oldFileFlag)
+		return nil, command.Usagef("--%s cannot be combined with --command-config", oldFileFlag)
 	}
 	props, err := admin.ReadProperties(command.Text(cmd, oldFileFlag) + command.Text(cmd, "command-config"))
 	if err != nil {
@@ -42,7 +42,7 @@ func readSettings(cmd *cobra.Command, oldFileFlag string, pairs []string) (*sett
 	for _, pair := range pairs {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok {
-			return nil, command.Usagef("Invalid property: %s", pair)
+			return nil, command.Usagef("property %q is malformed; write key=value", pair)
 		}
 		props[key] = value
 	}
@@ -58,7 +58,7 @@ func (s *settings) flag(name string) int64 {
 func (s *settings) requirePositive(flags ...string) error {
 	for _, name := range flags {
 		if command.Given(s.cmd, name) && s.flag(name) <= 0 {
-			return command.Usagef("--%s should be greater than zero.", name)
+			return command.Usagef("--%s must be 1 or more", name)
 		}
 	}
 	return nil
@@ -86,7 +86,7 @@ func (s *settings) millis(key string, fallback int64) time.Duration {
 }
 
 func (s *settings) invalid(key, value string) {
-	s.err = errors.Join(s.err, fmt.Errorf("Invalid value %s for configuration %s", value, key))
+	s.err = errors.Join(s.err, fmt.Errorf("%s: value '%s' is invalid", key, value))
 }
 
 func choice[T any](s *settings, key, fallback string, choices map[string]T) T {

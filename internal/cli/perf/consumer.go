@@ -35,8 +35,8 @@ func NewConsumer(streams *command.Streams) *cobra.Command {
 	f.String("include", "", "a `pattern` of topics, in place of --topic")
 	f.String("group", "", "the group `id`; a random one by default")
 	f.Int64("num-records", 0, "the `number` of records (required)")
-	f.Int64("fetch-size", mebibyte, "the most `bytes` of one partition in a fetch")
-	f.Int64("timeout", 10_000, "give up after so many `milliseconds` without a record")
+	f.Int64("fetch-size", mebibyte, "the maximum `bytes` of one partition in a fetch")
+	f.Int64("timeout", 10_000, "give up after this many `milliseconds` without a record")
 	f.Int64("reporting-interval", 5000, "`milliseconds` between the lines of --show-detailed-stats")
 	f.Int64("socket-buffer-size", 2*mebibyte, "has no effect: the kernel sizes the receive buffer")
 	f.String("date-format", "yyyy-MM-dd HH:mm:ss:SSS", "the `pattern` of times, as in Java's SimpleDateFormat")
@@ -53,7 +53,7 @@ func NewConsumer(streams *command.Streams) *cobra.Command {
 func runConsumer(streams *command.Streams, cmd *cobra.Command) error {
 	for _, pair := range [][]string{{"topic", "include"}, {"num-records", "messages"}} {
 		if len(command.GivenOf(cmd, pair...)) != 1 {
-			return command.Usagef("Exactly one of the following arguments is required: [%s], [%s]", pair[0], pair[1])
+			return command.Usagef("give either --%s or --%s", pair[0], pair[1])
 		}
 	}
 	s, err := readSettings(cmd, "consumer.config", command.Texts(cmd, "command-property"))

@@ -29,18 +29,18 @@ func NewProducer(streams *command.Streams) *cobra.Command {
 	f := cmd.Flags()
 	f.String("topic", "", "the topic's `name` (required)")
 	f.Int64("num-records", 0, "the `number` of records (required)")
-	f.Float64("throughput", 0, "the most `records` per second, or -1 for no limit (required)")
-	f.Int64("record-size", 0, "send random values of so many `bytes`")
+	f.Float64("throughput", 0, "the maximum `records` per second, or -1 for no limit (required)")
+	f.Int64("record-size", 0, "send random values of this many `bytes`")
 	f.String("payload-file", "", "send values picked at random from a `file`")
 	f.String("payload-delimiter", `\n`, "the `pattern` between the values of --payload-file")
 	f.Bool("payload-monotonic", false, "send increasing numbers as values")
 	f.String("key-distribution", "none", "the `kind` of keys: none, range or random")
 	f.Int64("record-key-range", 0, "keys are integers below this `number`")
 	f.Int64("random-seed", 0, "the `seed` of random keys and values")
-	f.Int64("warmup-records", 0, "the `number` of first records that the steady state summary leaves out")
+	f.Int64("warmup-records", 0, "the `number` of initial records to exclude from the steady state summary")
 	f.Int64("reporting-interval", 5000, "`milliseconds` between progress lines")
 	f.String("transactional-id", "", "produce in transactions with this `id`")
-	f.Int64("transaction-duration-ms", 3000, "commit each transaction after so many `milliseconds`")
+	f.Int64("transaction-duration-ms", 3000, "commit each transaction after this many `milliseconds`")
 	f.Bool("print-metrics", false, "print the client's traffic counters at the end")
 	f.StringArray("command-property", nil, "producer properties, as one or more `key=value`")
 	f.StringArray("producer-props", nil, "deprecated: use --command-property")
@@ -59,7 +59,7 @@ func runProducer(streams *command.Streams, cmd *cobra.Command, args []string) er
 		return err
 	}
 	if s.flag("warmup-records") >= s.flag("num-records") {
-		return command.Usage("--warmup-records must be less than --num-records.")
+		return command.Usage("--warmup-records must be less than --num-records")
 	}
 	p := &producerRun{settings: s, stats: newProducerStats(streams.Out, s)}
 	if p.records, err = newRecordSource(streams.Out, s); err != nil {

@@ -33,14 +33,14 @@ func newRecordSource(out io.Writer, s *settings) (*recordSource, error) {
 	case kind == "random" && keys > 0:
 		r.key = func(int64) []byte { return decimal(r.rand.Int64N(keys)) }
 	default:
-		return nil, command.Usage("--key-distribution is either none, or range or random together with --record-key-range.")
+		return nil, command.Usage("--key-distribution must be none, range or random; the last two need --record-key-range")
 	}
 	if err := command.ArgparseOneOf(s.cmd, "record-size", "payload-file", "payload-monotonic"); err != nil {
 		return nil, err
 	}
 	switch {
 	case s.flag("record-size") > 1<<30:
-		return nil, command.Usage("--record-size is at most 1 GiB.")
+		return nil, command.Usage("--record-size must be at most 1 GiB")
 	case command.Given(s.cmd, "record-size"):
 		r.useRandomValues(int(s.flag("record-size")))
 	case command.Given(s.cmd, "payload-monotonic"):
@@ -48,7 +48,7 @@ func newRecordSource(out io.Writer, s *settings) (*recordSource, error) {
 	case command.Given(s.cmd, "payload-file"):
 		return r, r.useFile(out, command.Text(s.cmd, "payload-file"), command.Text(s.cmd, "payload-delimiter"))
 	default:
-		return nil, command.Usage("one of the arguments --record-size --payload-file --payload-monotonic is required")
+		return nil, command.Usage("choose one of --record-size, --payload-file and --payload-monotonic")
 	}
 	return r, nil
 }

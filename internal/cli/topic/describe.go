@@ -3,7 +3,6 @@ package topic
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"maps"
@@ -155,7 +154,7 @@ func (t *topics) nameOfID(ctx context.Context, text string) ([]string, error) {
 		}
 	}
 	if !command.Given(t.cmd, "if-exists") {
-		return nil, fmt.Errorf("TopicId '%s' does not exist as expected", id)
+		return nil, fmt.Errorf("topic id %s does not exist", id)
 	}
 	return []string{}, nil
 }
@@ -349,16 +348,11 @@ func (t *topics) addReassignments(ctx context.Context, descriptions []topicDescr
 	return nil
 }
 
-// parseTopicID reads a topic id; the errors are those of Kafka's tools.
+// parseTopicID reads a topic id.
 func parseTopicID(text string) (uuid.UUID, error) {
-	if len(text) > 24 {
-		return uuid.Zero, fmt.Errorf("Input string with prefix `%s` is too long to be decoded as a base64 UUID", text[:24])
-	}
 	id, err := uuid.Parse(text)
 	if err != nil {
-		b, _ := base64.RawURLEncoding.DecodeString(strings.TrimRight(text, "="))
-		return uuid.Zero, fmt.Errorf("Input string `%s` decoded as %d bytes, which is not equal to the expected 16 bytes of a base64-encoded UUID",
-			text, len(b))
+		return uuid.Zero, fmt.Errorf("--topic-id %.40q is invalid; use the 22 characters that --describe prints as TopicId", text)
 	}
 	return id, nil
 }

@@ -26,14 +26,12 @@ var topicActions = []string{"alter", "create", "describe", "list", "delete"}
 var topicReports = []string{"under-replicated-partitions", "under-min-isr-partitions", "at-min-isr-partitions",
 	"unavailable-partitions"}
 
-const topicsAboutConfigs = " (To alter topic configurations, the kafka-configs tool can be used.)"
-
 // NewTopics makes the command topics, which stands in for kafka-topics.
 func NewTopics(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "topics (--create | --list | --describe | --alter | --delete) [flags]",
-		Short: "Create, list, describe, grow and delete topics",
-		Long: `Create, list, describe, grow and delete topics, as kafka-topics.sh does.
+		Short: "Create, list, describe, expand and delete topics",
+		Long: `Create, list, describe, expand and delete topics, as kafka-topics.sh does.
 
 --topic names one topic for --create; elsewhere it is a regular expression that must match the whole name.`,
 		Example: `  ottla topics --create --topic orders --partitions 3
@@ -55,21 +53,21 @@ func NewTopics(s *command.Streams) *cobra.Command {
 	f.Bool("delete", false, "delete topics")
 	f.String("topic", "", "the topic's `name`; a regular expression, except with --create")
 	f.String("topic-id", "", "describe the topic with this `id`")
-	f.String("partitions", "", "the `number` of partitions; without it the cluster's default")
-	f.String("replication-factor", "", "the `number` of copies of each partition; without it the cluster's default")
+	f.String("partitions", "", "the `number` of partitions (default: the cluster's num.partitions)")
+	f.String("replication-factor", "", "the `number` of replicas of each partition (default: the cluster's setting)")
 	f.String("replica-assignment", "", "the brokers of each partition, as `id:id,id:id`")
 	f.StringArray("config", nil, "a setting of the new topic, `name=value`; may be repeated")
 	f.StringArray("delete-config", nil, "no longer supported since Kafka 4.0")
 	_ = f.MarkHidden("delete-config")
 	f.Bool("if-exists", false, "do nothing, without an error, if the topic does not exist (alter, delete, describe)")
 	f.Bool("if-not-exists", false, "do nothing, without an error, if the topic exists (create)")
-	f.Bool("exclude-internal", false, "leave internal topics out (list, describe)")
-	f.Bool("under-replicated-partitions", false, "describe only partitions whose replicas are not all in sync")
+	f.Bool("exclude-internal", false, "omit internal topics (list, describe)")
+	f.Bool("under-replicated-partitions", false, "describe only partitions with replicas outside the ISR")
 	f.Bool("under-min-isr-partitions", false, "describe only partitions with fewer in-sync replicas than min.insync.replicas")
-	f.Bool("at-min-isr-partitions", false, "describe only partitions with just min.insync.replicas in-sync replicas")
+	f.Bool("at-min-isr-partitions", false, "describe only partitions with exactly min.insync.replicas in-sync replicas")
 	f.Bool("unavailable-partitions", false, "describe only partitions whose leader is not available")
-	f.Bool("topics-with-overrides", false, "describe only topics with settings of their own")
-	f.String("partition-size-limit-per-response", "", "the largest `number` of partitions in one answer of the broker (describe)")
+	f.Bool("topics-with-overrides", false, "describe only topics that override a setting")
+	f.String("partition-size-limit-per-response", "", "the maximum `number` of partitions in one response (describe)")
 	return cmd
 }
 
@@ -102,24 +100,23 @@ func runTopics(ctx context.Context, s *command.Streams, cmd *cobra.Command) erro
 	return nil
 }
 
-// checkTopicFlags refuses combinations in Kafka's order and words.
+// checkTopicFlags refuses combinations in Kafka's order.
 func checkTopicFlags(s *command.Streams, cmd *cobra.Command) error {
 	if len(command.GivenOf(cmd, topicActions...)) != 1 {
-		return command.Usage("Command must include exactly one action: --list, --describe, --create, --alter or --delete")
+		return command.Usage("choose one action: --create, --list, --describe, --alter or --delete")
 	}
 	if command.Given(cmd, "delete-config") {
-		fmt.Fprintln(s.Err, "delete-config option is no longer supported and deprecated since version 4.0. The config will be fully removed in "+
-			"future releases.")
+		fmt.Fprintln(s.Err, "--delete-config has no effect; delete a topic's settings with the configs tool")
 	}
 	if _, ok := admin.Bootstrap(s, cmd); !ok {
-		return errors.New("--bootstrap-server must be specified")
+		return errors.New("--bootstrap-server is required")
 	}
 	if command.Given(cmd, "describe") && command.Given(cmd, "if-exists") {
 		if !command.Given(cmd, "topic") && !command.Given(cmd, "topic-id") {
-			return command.Usage("--topic or --topic-id is required to describe a topic")
+			return command.Usage("--describe --if-exists needs --topic or --topic-id")
 		}
 		if command.Given(cmd, "topic") && command.Given(cmd, "topic-id") {
-			fmt.Fprintln(s.Out, "Only topic id will be used when both --topic and --topic-id are specified and topicId is not Uuid.ZERO_UUID")
+			fmt.Fprintln(s.Out, "--topic-id takes precedence over --topic")
 		}
 	}
 	if !command.Given(cmd, "list") && !command.Given(cmd, "describe") {
@@ -129,7 +126,7 @@ func checkTopicFlags(s *command.Streams, cmd *cobra.Command) error {
 	}
 	if command.Given(cmd, "alter") {
 		if command.Given(cmd, "bootstrap-server") && command.Given(cmd, "config") {
-			return command.Usage("Option combination \"[[bootstrap-server], [config]]\" can't be used with option \"[alter]\"" + topicsAboutConfigs)
+			return command.Usage("--alter cannot be combined with --config; change a topic's settings with the configs tool")
 		}
 		if err := command.Require(cmd, "partitions"); err != nil {
 			return err
@@ -210,7 +207,7 @@ func (t *topics) parse() (newTopic, error) {
 	for _, c := range configs {
 		name, value, ok := strings.Cut(c, "=")
 		if !ok || strings.TrimSpace(value) == "" || strings.Contains(value, "=") {
-			return topic, errors.New(`requirement failed: Invalid topic config: all configs to be added must be in the format "key=val".`)
+			return topic, fmt.Errorf("--config for %s is malformed; write name=value", name)
 		}
 		topic.configs[strings.TrimSpace(name)] = strings.TrimSpace(value)
 	}
@@ -222,7 +219,7 @@ func checkTopicConfigs(configs map[string]string) error {
 	names := slices.Sorted(maps.Keys(configs))
 	for _, name := range names {
 		if config.Lookup(config.ScopeTopic, name) == nil {
-			return fmt.Errorf("Unknown topic config name: %s", name)
+			return fmt.Errorf("topic setting %s is unknown; check its spelling", name)
 		}
 	}
 	for _, name := range names {
@@ -237,9 +234,9 @@ func checkTopicConfigs(configs map[string]string) error {
 func (t *topics) bounds(topic newTopic) error {
 	switch {
 	case command.Given(t.cmd, "replication-factor") && (topic.replication < 1 || topic.replication > math.MaxInt16):
-		return fmt.Errorf("The replication factor must be between 1 and %d inclusive", math.MaxInt16)
+		return fmt.Errorf("--replication-factor %d is invalid; use 1 to %d", topic.replication, math.MaxInt16)
 	case command.Given(t.cmd, "partitions") && topic.partitions < 1:
-		return errors.New("The partitions must be greater than 0")
+		return fmt.Errorf("--partitions %d is invalid; use 1 or more", topic.partitions)
 	}
 	return nil
 }
@@ -256,7 +253,7 @@ func parseAssignment(list string) ([][]int32, error) {
 		for _, text := range strings.Split(part, ":") {
 			id, err := strconv.ParseInt(strings.TrimSpace(text), 10, 32)
 			if err != nil {
-				return nil, fmt.Errorf("For input string: %q", strings.TrimSpace(text))
+				return nil, fmt.Errorf("--replica-assignment: %q is not a broker id", strings.TrimSpace(text))
 			}
 			if slices.Contains(brokers, int32(id)) {
 				twice = append(twice, text)
@@ -264,10 +261,11 @@ func parseAssignment(list string) ([][]int32, error) {
 			brokers = append(brokers, int32(id))
 		}
 		if len(twice) > 0 {
-			return nil, fmt.Errorf("Partition replica lists may not contain duplicate entries: %s", strings.Join(twice, ","))
+			return nil, fmt.Errorf("--replica-assignment: partition %d lists broker %s twice", i, strings.Join(twice, ","))
 		}
 		if i > 0 && len(brokers) != len(assignment[0]) {
-			return nil, fmt.Errorf("Partition %d has different replication factor: %v", i, brokers)
+			return nil, fmt.Errorf("--replica-assignment: partition %d has %d replicas, but partition 0 has %d",
+				i, len(brokers), len(assignment[0]))
 		}
 		assignment = append(assignment, brokers)
 	}
@@ -401,7 +399,7 @@ func (t *topics) delete(ctx context.Context) error {
 func (t *topics) existing(ctx context.Context) ([]string, error) {
 	names, err := t.names(ctx)
 	if err == nil && len(names) == 0 && t.flag("topic") != "" && !command.Given(t.cmd, "if-exists") {
-		return nil, fmt.Errorf("Topic '%s' does not exist as expected", t.flag("topic"))
+		return nil, fmt.Errorf("Topic '%s' does not exist", t.flag("topic"))
 	}
 	return names, err
 }

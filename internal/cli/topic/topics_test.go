@@ -14,9 +14,9 @@ func TestParseAssignment(t *testing.T) {
 		{"", "", nil},
 		{"1:2,2:3", "", [][]int32{{1, 2}, {2, 3}}},
 		{"1 : 2", "", [][]int32{{1, 2}}},
-		{"1:1", "Partition replica lists may not contain duplicate entries: 1", nil},
-		{"1:2,3", "Partition 1 has different replication factor: [3]", nil},
-		{"x", `For input string: "x"`, nil},
+		{"1:1", "--replica-assignment: partition 0 lists broker 1 twice", nil},
+		{"1:2,3", "--replica-assignment: partition 1 has 1 replicas, but partition 0 has 2", nil},
+		{"x", `--replica-assignment: "x" is not a broker id`, nil},
 	} {
 		got, err := parseAssignment(tc.list)
 		text := ""

@@ -34,7 +34,7 @@ func Blocking(ctx context.Context, client *admin.Client, tp storage.TopicPartiti
 	held := fmt.Sprintf("An open transaction of producer %d holds the last stable offset at %d, where read_committed consumers wait.", p.ProducerID, p.CurrentTxnStartOffset)
 	switch d, err := transactionOf(ctx, client.Kadm(), p); {
 	case err != nil:
-		return fmt.Sprintf("%s Its coordinator cannot be asked: %v.", held, err)
+		return fmt.Sprintf("%s Its coordinator is unavailable: %v.", held, err)
 	case d == nil:
 		return held + " No coordinator knows it: see ottla transactions find-hanging."
 	default:

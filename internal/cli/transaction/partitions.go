@@ -18,14 +18,15 @@ import (
 
 // addPartitionCommands adds the commands that look at the producer state of partitions.
 func (t *tool) addPartitionCommands() {
-	producers := t.add("describe-producers", "Describe the producers that a partition knows", t.describeProducers, "topic", "partition")
+	producers := t.add("describe-producers", "Describe the active producers of a partition",
+		t.describeProducers, "topic", "partition")
 	abort := t.add("abort", "Abort a hanging transaction in one partition", t.abort, "topic", "partition")
 	hanging := t.add("find-hanging", "Find open transactions that no coordinator will end", t.findHanging)
 	for _, c := range []*cobra.Command{producers, abort, hanging} {
 		c.Flags().StringVar(&t.partition.Topic, "topic", "", "the topic's `name`")
 		c.Flags().Int32Var(&t.partition.Partition, "partition", 0, "the partition's `number`")
 		if c != abort {
-			c.Flags().Int32Var(&t.broker, "broker-id", 0, "the `id` of the broker to ask (default: the leader)")
+			c.Flags().Int32Var(&t.broker, "broker-id", 0, "the `id` of the broker to contact (default: the leader)")
 		}
 	}
 	f := abort.Flags()
@@ -33,7 +34,8 @@ func (t *tool) addPartitionCommands() {
 	f.Int64Var(&t.marker.ProducerID, "producer-id", 0, "the producer's `id`, instead of --start-offset")
 	f.Int16Var(&t.marker.ProducerEpoch, "producer-epoch", 0, "with --producer-id: the producer's `epoch`")
 	f.Int32Var(&t.marker.CoordinatorEpoch, "coordinator-epoch", 0, "with --producer-id: the coordinator's `epoch`")
-	hanging.Flags().Int32Var(&t.timeoutMinutes, "max-transaction-timeout", 15, "ignore transactions that wrote within so many `minutes`")
+	hanging.Flags().Int32Var(&t.timeoutMinutes, "max-transaction-timeout", 15, "ignore transactions that wrote within "+
+		"this many `minutes`")
 }
 
 func (t *tool) given(flag string) bool { return t.cmd.Flags().Changed(flag) }

@@ -30,10 +30,10 @@ func NewTransactions(s *command.Streams) *cobra.Command {
   ottla transactions find-hanging --topic orders`,
 		Annotations: command.ReadAs(command.Argparse4j),
 		Args:        command.ArgparseChoice("list", "describe", "describe-producers", "abort", "find-hanging", "forceTerminateTransaction"),
-		RunE:        func(*cobra.Command, []string) error { return command.Usage("too few arguments") },
+		RunE:        func(*cobra.Command, []string) error { return command.Usage("a command is required") },
 	}
-	cmd.PersistentFlags().String("bootstrap-server", "", "brokers to ask, as `host:port[,host:port]` (default "+admin.DefaultBootstrap+")")
-	cmd.PersistentFlags().String("command-config", "", "a properties `file` with settings of the client")
+	cmd.PersistentFlags().String("bootstrap-server", "", "brokers to contact, as `host:port[,host:port]` (default "+admin.DefaultBootstrap+")")
+	cmd.PersistentFlags().String("command-config", "", "a properties `file` with client settings")
 	command.VersionFlag(s, cmd)
 	t := &tool{streams: s, root: cmd}
 
