@@ -45,7 +45,7 @@ func TestRemoteStorageSettings(t *testing.T) {
 		aiven + "rsm.config.segment.format=iceberg":                      "iceberg",
 		aiven + "rsm.config.chunk.size=0":                                "rsm.config.chunk.size",
 		aiven + "rsm.config.storage.aws.secret.access.key=hunter2":       "set together",
-		aiven + "rlmm.config.remote.log.metadata.topic.num.partitions=x": "Not a number",
+		aiven + "rlmm.config.remote.log.metadata.topic.num.partitions=x": "use a 32-bit integer",
 	} {
 		n := tieredBroker(t, settings)
 		got := fmt.Sprint(n.CheckSupported())

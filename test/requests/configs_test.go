@@ -135,10 +135,10 @@ func TestCleanerIsConfigured(t *testing.T) {
 	}
 	n.WaitFor(t, "bytesPerSecond=5000")
 	for _, c := range [][3]string{
-		{"log.cleaner.dedupe.buffer.size", "1000", "log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread."},
-		{"log.cleaner.threads", "3", "Log cleaner threads cannot be increased to more than double the current value 1"},
-		{"num.recovery.threads.per.data.dir", "9", "Dynamic thread count update validation failed for num.recovery.threads.per.data.dir=9, value should not be greater than double the current value 2"},
-		{"num.io.threads", "3", "Dynamic thread count update validation failed for num.io.threads=3, value should be at least half the current value 8"},
+		{"log.cleaner.dedupe.buffer.size", "1000", "log.cleaner.dedupe.buffer.size leaves 1 MiB or less"},
+		{"log.cleaner.threads", "3", "log.cleaner.threads cannot change from 1 to 3"},
+		{"num.recovery.threads.per.data.dir", "9", "num.recovery.threads.per.data.dir cannot change from 2 to 9"},
+		{"num.io.threads", "3", "num.io.threads cannot change from 8 to 3"},
 		{"num.io.threads", "4", ""},
 	} {
 		r := n.alter(ofBroker, "", change{c[0], set, text(c[1])})

@@ -59,7 +59,7 @@ func TestCordonedDirectories(t *testing.T) {
 		}
 		return dirs
 	}
-	cordon("1", "/nowhere", "requirement failed: All entries in cordoned.log.dirs must be present in log.dirs or log.dir. Missing entries : /nowhere")
+	cordon("1", "/nowhere", "cordoned.log.dirs names /nowhere, which log.dirs does not list")
 	cordon("", "/nowhere", "cordoned.log.dirs cannot have a cluster-wide default; set it for one broker id")
 	cordon("1", more, "")
 	n.eventually("one is cordoned", func() bool { return slices.Equal(cordoned(), []string{more}) })

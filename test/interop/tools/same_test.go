@@ -317,7 +317,7 @@ var (
 // printed is what one tool printed, without what has to differ.
 func printed(s *side, o servertest.Output, marks string) string {
 	text := fmt.Sprintf("exit %d\n%s--\n%s", o.Code, s.constant(o.Out), s.constant(o.Err))
-	return marked(errorText.ReplaceAllString(text, "$1"), marks)
+	return marked(errorLine.ReplaceAllString(errorText.ReplaceAllString(text, "$1"), "$1"), marks)
 }
 
 // marked leaves out what the marks of a command say is of no account.

@@ -10,8 +10,8 @@ import (
 	"github.com/ottla-io/ottla/test/interop/servertest"
 )
 
-// What a tool of Ottla prints is what Kafka's prints, byte for byte, but for errors: Kafka's tools repeat them with the names of classes and traces,
-// and both add their own usage. What remains of an error is compared.
+// Ottla's tools print the same results as Kafka's, byte for byte, and exit with the same codes. Each
+// side words its errors and its usage itself, so only the presence and the stream of an error are compared.
 
 var (
 	// usageText is what follows a mistake in the arguments.
@@ -26,18 +26,28 @@ var (
 	configError = regexp.MustCompile(`(?m)^Error while executing config command with args '.*'\n`)
 	// logged is the head of a line of the log.
 	logged = regexp.MustCompile(`(?m)^\[[^]]*\] ERROR `)
-	spaces = regexp.MustCompile(`\s+`)
+	// errorLine is an error on standard output. Scripts match its prefix.
+	errorLine = regexp.MustCompile(`(?m)^(Error: |Error while executing [\w ]+ command ?: ).*$`)
+	// dryRunWarning is the warning of --reset-offsets without --execute.
+	dryRunWarning = regexp.MustCompile(`(?m)^(WARN|Warning): .*--execute.*$`)
 )
 
 // terse is an output without what the tools of Kafka and Ottla may word on their own.
 func terse(s *side, o servertest.Output, marks string) string {
-	text := fmt.Sprintf("exit %d\n%s\n--\n%s", o.Code, brief(s.constant(o.Out)), brief(s.constant(o.Err)))
-	return marked(text, marks)
+	stdout, stderr := brief(s.constant(o.Out)), brief(s.constant(o.Err))
+	stderr = dryRunWarning.ReplaceAllString(stderr, "a dry run warning")
+	if o.Code != 0 {
+		stdout = errorLine.ReplaceAllString(stdout, "$1")
+		if stderr != "" {
+			stderr = "an error"
+		}
+	}
+	return marked(fmt.Sprintf("exit %d\n%s\n--\n%s", o.Code, stdout, stderr), marks)
 }
 
 func brief(text string) string {
-	if m := argumentError.FindStringSubmatch("\n" + text); m != nil {
-		return "error: " + spaces.ReplaceAllString(m[1], "") // the lines are broken, even inside of words
+	if argumentError.MatchString("\n" + text) {
+		return "a usage error"
 	}
 	text = suppressed.ReplaceAllString(usageText.ReplaceAllString(text, ""), "")
 	text = className.ReplaceAllString(logged.ReplaceAllString(configError.ReplaceAllString(text, ""), ""), "$1")
