@@ -170,7 +170,7 @@ func orNil[T any](s []T) []T {
 func (d *clusterDelta) changeBroker(id int32, epoch int64, change func(*Broker)) error {
 	old, ok := d.brokers.get(id)
 	if !ok {
-		return fmt.Errorf("broker %d is not registered", id)
+		return fmt.Errorf("the image has no broker %d", id)
 	}
 	if old.Epoch != epoch {
 		return fmt.Errorf("broker %d is registered with epoch %d, not %d", id, old.Epoch, epoch)
@@ -204,7 +204,7 @@ func (d *clusterDelta) replayRegistrationChange(r *metadata.BrokerRegistrationCh
 
 func (d *clusterDelta) unregisterBroker(r *metadata.UnregisterBrokerRecord) error {
 	if !d.brokers.delete(r.BrokerId) {
-		return fmt.Errorf("broker %d is not registered", r.BrokerId)
+		return fmt.Errorf("the image has no broker %d", r.BrokerId)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// history makes random records that fit the state which the records before them lead to.
+// history generates random records that are consistent with those before them.
 type history struct {
 	r       *rand.Rand
 	topics  []*metadata.TopicRecord
@@ -94,7 +94,8 @@ func (h *history) next() []metadata.Record {
 		case 1:
 			c.EligibleLeaderReplicas, c.LastKnownElr = append([]int32{}, h.ids()...), append([]int32{}, h.ids()...)
 		case 2:
-			c.AddingReplicas, c.RemovingReplicas, c.LeaderRecoveryState = append([]int32{}, h.ids()...), append([]int32{}, h.ids()...), int8(h.r.IntN(2))
+			c.AddingReplicas, c.RemovingReplicas, c.LeaderRecoveryState = append([]int32{},
+				h.ids()...), append([]int32{}, h.ids()...), int8(h.r.IntN(2))
 		}
 		return []metadata.Record{c}
 	case 6:
@@ -104,7 +105,8 @@ func (h *history) next() []metadata.Record {
 		}
 		return []metadata.Record{&metadata.ClearElrRecord{TopicName: name}}
 	case 7:
-		return []metadata.Record{&metadata.ConfigRecord{ResourceType: ResourceTopic, ResourceName: t.Name, Name: fmt.Sprintf("k%d", h.r.IntN(4)), Value: value}}
+		return []metadata.Record{&metadata.ConfigRecord{ResourceType: ResourceTopic, ResourceName: t.Name,
+			Name: fmt.Sprintf("k%d", h.r.IntN(4)), Value: value}}
 	case 8:
 		return []metadata.Record{&metadata.ConfigRecord{ResourceType: ResourceBroker, ResourceName: "", Name: "k", Value: value}}
 	case 9:
@@ -113,7 +115,8 @@ func (h *history) next() []metadata.Record {
 		b := &metadata.RegisterBrokerRecord{
 			BrokerId: id, BrokerEpoch: int64(h.seq), IncarnationId: h.id(), Fenced: true, LogDirs: []uuid.UUID{h.id()}, Rack: value,
 			EndPoints: []metadata.RegisterBrokerRecordBrokerEndpoint{{Name: "PLAINTEXT", Host: "h", Port: 9092}},
-			Features:  []metadata.RegisterBrokerRecordBrokerFeature{{Name: metadata.FeatureMetadata, MinSupportedVersion: 7, MaxSupportedVersion: 33}},
+			Features: []metadata.RegisterBrokerRecordBrokerFeature{{Name: metadata.FeatureMetadata,
+				MinSupportedVersion: 7, MaxSupportedVersion: 33}},
 		}
 		return []metadata.Record{b}
 	case 10, 11:
@@ -131,47 +134,55 @@ func (h *history) next() []metadata.Record {
 			return []metadata.Record{&metadata.UnfenceBrokerRecord{Id: id, Epoch: epoch}}
 		}
 		return []metadata.Record{
-			&metadata.BrokerRegistrationChangeRecord{BrokerId: id, BrokerEpoch: epoch, Fenced: int8(h.r.IntN(3)) - 1, InControlledShutdown: int8(h.r.IntN(2))},
+			&metadata.BrokerRegistrationChangeRecord{BrokerId: id, BrokerEpoch: epoch,
+				Fenced: int8(h.r.IntN(3)) - 1, InControlledShutdown: int8(h.r.IntN(2))},
 			&metadata.BrokerRegistrationChangeRecord{BrokerId: id, BrokerEpoch: epoch, CordonedLogDirs: []uuid.UUID{}},
 		}
 	case 12:
 		return []metadata.Record{&metadata.FeatureLevelRecord{Name: metadata.FeatureGroup, FeatureLevel: int16(h.r.IntN(2))}}
 	case 13:
 		return []metadata.Record{&metadata.ClientQuotaRecord{
-			Entity: []metadata.ClientQuotaRecordEntityData{{EntityType: "user", EntityName: value}, {EntityType: "client-id", EntityName: text("c")}},
-			Key:    "producer_byte_rate", Value: float64(h.r.IntN(3)), Remove: h.r.IntN(3) == 0,
+			Entity: []metadata.ClientQuotaRecordEntityData{{EntityType: "user", EntityName: value},
+				{EntityType: "client-id", EntityName: text("c")}},
+			Key: "producer_byte_rate", Value: float64(h.r.IntN(3)), Remove: h.r.IntN(3) == 0,
 		}}
 	case 14:
 		return []metadata.Record{&metadata.ProducerIdsRecord{BrokerId: 1, BrokerEpoch: 2, NextProducerId: int64(h.seq) * 1000}}
 	case 15:
-		acl := &metadata.AccessControlEntryRecord{Id: h.id(), ResourceType: 2, ResourceName: t.Name, PatternType: 3, Principal: "User:a", Host: "*", Operation: 3, PermissionType: 3}
+		acl := &metadata.AccessControlEntryRecord{Id: h.id(), ResourceType: 2, ResourceName: t.Name,
+			PatternType: 3, Principal: "User:a", Host: "*", Operation: 3, PermissionType: 3}
 		out := []metadata.Record{acl}
 		if h.r.IntN(2) == 0 {
 			out = append(out, &metadata.RemoveAccessControlEntryRecord{Id: acl.Id})
 		}
 		return out
 	case 16:
-		user := &metadata.UserScramCredentialRecord{Name: fmt.Sprint(h.r.IntN(3)), Mechanism: 1, Salt: []byte{1}, StoredKey: []byte{2}, ServerKey: []byte{3}, Iterations: int32(4096 + h.seq)}
+		user := &metadata.UserScramCredentialRecord{Name: fmt.Sprint(h.r.IntN(3)), Mechanism: 1, Salt: []byte{1},
+			StoredKey: []byte{2}, ServerKey: []byte{3}, Iterations: int32(4096 + h.seq)}
 		out := []metadata.Record{user}
 		if h.r.IntN(2) == 0 {
 			out = append(out, &metadata.RemoveUserScramCredentialRecord{Name: user.Name, Mechanism: 1})
 		}
 		return out
 	}
-	token := &metadata.DelegationTokenRecord{Owner: "User:a", Requester: "User:b", Renewers: []string{"User:c"}, TokenId: fmt.Sprint(h.seq), MaxTimestamp: 5}
+	token := &metadata.DelegationTokenRecord{Owner: "User:a", Requester: "User:b", Renewers: []string{"User:c"},
+		TokenId: fmt.Sprint(h.seq), MaxTimestamp: 5}
 	ctrl := &metadata.RegisterControllerRecord{
-		ControllerId: int32(h.r.IntN(3)), IncarnationId: h.id(), EndPoints: []metadata.RegisterControllerRecordControllerEndpoint{{Name: "CONTROLLER", Host: "h", Port: 1}},
-		Features: []metadata.RegisterControllerRecordControllerFeature{{Name: metadata.FeatureKRaft, MaxSupportedVersion: 1}},
+		ControllerId: int32(h.r.IntN(3)), IncarnationId: h.id(),
+		EndPoints: []metadata.RegisterControllerRecordControllerEndpoint{{Name: "CONTROLLER", Host: "h", Port: 1}},
+		Features:  []metadata.RegisterControllerRecordControllerFeature{{Name: metadata.FeatureKRaft, MaxSupportedVersion: 1}},
 	}
 	out := []metadata.Record{token, ctrl}
 	if h.r.IntN(2) == 0 {
-		out = append(out, &metadata.RemoveDelegationTokenRecord{TokenId: token.TokenId}, &metadata.UnregisterControllerRecord{ControllerId: ctrl.ControllerId})
+		out = append(out, &metadata.RemoveDelegationTokenRecord{TokenId: token.TokenId},
+			&metadata.UnregisterControllerRecord{ControllerId: ctrl.ControllerId})
 	}
 	return out
 }
 
 func (h *history) partition(t *metadata.TopicRecord) *metadata.PartitionRecord {
-	p := &metadata.PartitionRecord{PartitionId: h.size[t.TopicId], TopicId: t.TopicId, Replicas: append([]int32{1}, h.ids()...), Isr: []int32{1}, Leader: 1}
+	p := &metadata.PartitionRecord{PartitionId: h.size[t.TopicId], TopicId: t.TopicId,
+		Replicas: append([]int32{1}, h.ids()...), Isr: []int32{1}, Leader: 1}
 	for range p.Replicas {
 		p.Directories = append(p.Directories, h.id())
 	}
@@ -179,7 +190,7 @@ func (h *history) partition(t *metadata.TopicRecord) *metadata.PartitionRecord {
 	return p
 }
 
-// roundTrip is a record as it comes back from the log.
+// roundTrip encodes and decodes a record, as the log does.
 func roundTrip(t testing.TB, rec metadata.Record) metadata.Record {
 	t.Helper()
 	b, err := metadata.AppendRecord(nil, rec, metadata.LatestVersion.RecordVersion(rec))

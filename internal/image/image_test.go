@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// flat is everything an image says, in a form that can be compared.
+// flat is an image's contents in comparable form.
 type flat struct {
 	Provenance  Provenance
 	Features    map[string]int16
@@ -31,7 +31,8 @@ type flat struct {
 func flatten(img *Image) flat {
 	f := flat{
 		Provenance: img.Provenance, Features: map[string]int16{}, Configs: map[ConfigResource]map[string]string{}, ProducerIDs: img.ProducerIDs,
-		Brokers: slices.Collect(img.Cluster.Brokers()), Controllers: slices.Collect(img.Cluster.Controllers()), Topics: slices.Collect(img.Topics.All()),
+		Brokers: slices.Collect(img.Cluster.Brokers()), Controllers: slices.Collect(img.Cluster.Controllers()),
+		Topics: slices.Collect(img.Topics.All()),
 		Quotas: slices.Collect(img.ClientQuotas.All()), ACLs: slices.Collect(img.ACLs.All()), Scram: slices.Collect(img.Scram.All()),
 		Tokens: slices.Collect(img.DelegationTokens.All()),
 	}
@@ -68,13 +69,14 @@ func replayAll(t testing.TB, base *Image, p Provenance, records ...metadata.Reco
 	return d.Apply(p)
 }
 
-// One history must lead to one image: record by record, in one delta, through a snapshot, and by comparing two
-// images. What was published before must not change.
+// One history gives the same image record by record, in one delta, through a snapshot, and through
+// Between. Images that were already published do not change.
 func TestOneHistoryOneImage(t *testing.T) {
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			h := newHistory(seed)
-			all := []metadata.Record{&metadata.FeatureLevelRecord{Name: metadata.FeatureMetadata, FeatureLevel: int16(metadata.LatestVersion)}}
+			all := []metadata.Record{&metadata.FeatureLevelRecord{Name: metadata.FeatureMetadata,
+				FeatureLevel: int16(metadata.LatestVersion)}}
 			step := replayAll(t, Empty, Provenance{}, all...)
 			type published struct {
 				img  *Image
@@ -135,7 +137,7 @@ func written(t testing.TB, img *Image) []metadata.Versioned {
 	return l
 }
 
-// checkDelta compares what a delta says about topics with the images before and after it.
+// checkDelta compares a delta's topic changes with the images before and after it.
 func checkDelta(t *testing.T, d *Delta, next *Image) {
 	t.Helper()
 	base := d.Base()
@@ -175,8 +177,10 @@ func TestSnapshotOrder(t *testing.T) {
 	}
 	rank := map[int16]int{}
 	for i, rec := range []metadata.Record{
-		&metadata.FeatureLevelRecord{}, &metadata.RegisterBrokerRecord{}, &metadata.RegisterControllerRecord{}, &metadata.TopicRecord{}, &metadata.ConfigRecord{},
-		&metadata.ClientQuotaRecord{}, &metadata.ProducerIdsRecord{}, &metadata.AccessControlEntryRecord{}, &metadata.UserScramCredentialRecord{}, &metadata.DelegationTokenRecord{},
+		&metadata.FeatureLevelRecord{}, &metadata.RegisterBrokerRecord{}, &metadata.RegisterControllerRecord{},
+		&metadata.TopicRecord{}, &metadata.ConfigRecord{},
+		&metadata.ClientQuotaRecord{}, &metadata.ProducerIdsRecord{}, &metadata.AccessControlEntryRecord{},
+		&metadata.UserScramCredentialRecord{}, &metadata.DelegationTokenRecord{},
 	} {
 		rank[rec.RecordKey()] = i
 	}
@@ -211,7 +215,8 @@ func TestWriteAtOldVersion(t *testing.T) {
 	}
 	var lost []string
 	var l recordList
-	if err := img.Write(&l, WriteOptions{Version: metadata.MinVersion, OnLoss: func(what string) { lost = append(lost, what) }}); err != nil {
+	if err := img.Write(&l, WriteOptions{Version: metadata.MinVersion,
+		OnLoss: func(what string) { lost = append(lost, what) }}); err != nil {
 		t.Fatal(err)
 	}
 	for _, v := range l {
@@ -238,8 +243,8 @@ type writerFunc func([]metadata.Versioned) error
 
 func (f writerFunc) Append(records []metadata.Versioned) error { return f(records) }
 
-// Records that do not fit the state are errors, and leave no trace.
-func TestReplayMisfits(t *testing.T) {
+// An inconsistent record is an error, and changes nothing.
+func TestInconsistentRecords(t *testing.T) {
 	id, other := uuid.UUID{1}, uuid.UUID{2}
 	change := &metadata.PartitionChangeRecord{}
 	change.SetDefaults()
@@ -274,7 +279,7 @@ func TestReplayMisfits(t *testing.T) {
 	}
 }
 
-// The order of partitions in a snapshot is not promised; a gap that stays must not make a nil partition.
+// A snapshot may list partitions in any order. A remaining gap must not produce a nil partition.
 func TestPartitionsOutOfOrder(t *testing.T) {
 	id := uuid.UUID{1}
 	part := func(i int32) metadata.Record {
@@ -283,7 +288,8 @@ func TestPartitionsOutOfOrder(t *testing.T) {
 	change := &metadata.PartitionChangeRecord{}
 	change.SetDefaults()
 	change.TopicId, change.PartitionId, change.Leader = id, 2, 9
-	img := replayAll(t, Empty, Provenance{}, &metadata.TopicRecord{Name: "a", TopicId: id}, part(2), change, part(1), part(0), part(1<<30))
+	img := replayAll(t, Empty, Provenance{}, &metadata.TopicRecord{Name: "a", TopicId: id}, part(2), change,
+		part(1), part(0), part(1<<30))
 	var leaders []int32
 	for _, p := range img.Topics.ByName("a").Partitions {
 		leaders = append(leaders, p.Leader)
@@ -307,7 +313,8 @@ func TestLocalChanges(t *testing.T) {
 	}
 	img := replayAll(t, Empty, Provenance{},
 		&metadata.TopicRecord{Name: "a", TopicId: a}, part(a, 0, 1, 1, 2), part(a, 1, 2, 2),
-		&metadata.TopicRecord{Name: "b", TopicId: b}, part(b, 0, 1, 1, 2), part(b, 1, 1, 1, 2), part(b, 2, 2, 1, 2), part(b, 3, 1, 1, 2), part(b, 4, 2, 2, 3))
+		&metadata.TopicRecord{Name: "b", TopicId: b}, part(b, 0, 1, 1, 2), part(b, 1, 1, 1, 2), part(b, 2, 2, 1,
+			2), part(b, 3, 1, 1, 2), part(b, 4, 2, 2, 3))
 	d := NewDelta(img)
 	for _, rec := range []metadata.Record{
 		&metadata.RemoveTopicRecord{TopicId: a},
@@ -347,7 +354,7 @@ func TestLocalChanges(t *testing.T) {
 	}
 }
 
-// manyTopics is an image of n topics with one partition each.
+// manyTopics returns an image of n topics with one partition each.
 func manyTopics(tb testing.TB, n int) *Image {
 	d := NewDelta(Empty)
 	for i := range n {
@@ -362,7 +369,7 @@ func manyTopics(tb testing.TB, n int) *Image {
 	return img
 }
 
-// One topic more must cost the same among a thousand topics and among a hundred thousand.
+// Adding a topic costs the same among a thousand topics as among a hundred thousand.
 func TestOneTopicCostsOneTopic(t *testing.T) {
 	cost := func(n int) float64 {
 		img := manyTopics(t, n)
@@ -390,14 +397,15 @@ func BenchmarkOneTopicAmong100000(b *testing.B) {
 	}
 }
 
-// BenchmarkOnePartitionAmong200000 is what a broker does for one changed ISR: 2,000 topics of a hundred partitions.
+// BenchmarkOnePartitionAmong200000 measures one ISR change among 2,000 topics of 100 partitions.
 func BenchmarkOnePartitionAmong200000(b *testing.B) {
 	id := func(i int) uuid.UUID { return uuid.UUID{byte(i * 7), byte(i >> 8), byte(i), 9} }
 	d := NewDelta(Empty)
 	for i := range 2000 {
 		_ = d.Replay(&metadata.TopicRecord{Name: fmt.Sprintf("topic-%06d", i), TopicId: id(i)})
 		for j := range int32(100) {
-			_ = d.Replay(&metadata.PartitionRecord{TopicId: id(i), PartitionId: j, Replicas: []int32{1, 2, 3}, Isr: []int32{1, 2, 3}, Leader: 1})
+			_ = d.Replay(&metadata.PartitionRecord{TopicId: id(i), PartitionId: j, Replicas: []int32{1, 2, 3},
+				Isr: []int32{1, 2, 3}, Leader: 1})
 		}
 	}
 	img := d.Apply(Provenance{})

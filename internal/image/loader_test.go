@@ -16,7 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// direct is an env whose queues and jobs run at once, and whose clock a test moves.
+// direct is an env whose queues and jobs run at once, and whose clock the test advances.
 type direct struct {
 	env.Env
 	now time.Duration
@@ -52,15 +52,15 @@ type (
 	}
 )
 
-// witness writes down what it is told.
-type witness struct {
+// recorder is a publisher that records its calls.
+type recorder struct {
 	name string
 	log  *[]string
 }
 
-func (w witness) Name() string { return w.name }
+func (w recorder) Name() string { return w.name }
 
-func (w witness) OnMetadataUpdate(d *Delta, img *Image, m Manifest) {
+func (w recorder) OnMetadataUpdate(d *Delta, img *Image, m Manifest) {
 	var topics []string
 	for t := range img.Topics.All() {
 		topics = append(topics, t.Name)
@@ -82,11 +82,11 @@ func (w witness) OnMetadataUpdate(d *Delta, img *Image, m Manifest) {
 	*w.log = append(*w.log, s)
 }
 
-func (w witness) OnControllerChange(l raft.LeaderAndEpoch) {
+func (w recorder) OnControllerChange(l raft.LeaderAndEpoch) {
 	*w.log = append(*w.log, fmt.Sprintf("%s leader %d epoch %d", w.name, l.LeaderID, l.Epoch))
 }
 
-// world is a loader, its log and a witness.
+// world is a loader, its log and a recorder.
 type world struct {
 	t      *testing.T
 	env    *direct
@@ -99,11 +99,13 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, env: &direct{}, hw: -1}
-	w.l = NewLoader(w.env, hwFunc(func() int64 { return w.hw }), LoaderOptions{OnFault: func(err error) { w.faults = append(w.faults, err.Error()) }})
+	w.l = NewLoader(w.env, hwFunc(func() int64 { return w.hw }),
+		LoaderOptions{OnFault: func(err error) { w.faults = append(w.faults, err.Error()) }})
 	return w
 }
 
-// batch makes the next batch of the log. Words: topics to create, -name to delete one, begin, end, abort, noop.
+// batch builds the log's next batch from words: a topic to create, -name to delete one, begin, end,
+// abort or noop.
 func (w *world) batch(words string) raft.Batch {
 	b := raft.Batch{BaseOffset: w.end, Epoch: 3, AppendTime: 1000 + w.end, Bytes: 100}
 	for word := range strings.FieldsSeq(words) {
@@ -153,31 +155,31 @@ func (w *world) want(events ...string) {
 
 func TestNothingIsPublishedBeforeTheLoaderCaughtUp(t *testing.T) {
 	w := newWorld(t)
-	w.l.AddPublisher(witness{"a", &w.events}, witness{"b", &w.events})
+	w.l.AddPublisher(recorder{"a", &w.events}, recorder{"b", &w.events})
 	w.l.HandleLeaderChange(raft.LeaderAndEpoch{LeaderID: 1, Epoch: 3})
 	w.hw = 4
-	w.commit("") // the leader's control records are no reason to begin
+	w.commit("") // control records alone do not end the catch-up
 	w.commit("x")
 	w.want()
 	w.commit("y z")
 	w.want(
 		"a @3 [x y z] from -1: [x y z] snapshot", "a leader 1 epoch 3",
 		"b @3 [x y z] from -1: [x y z] snapshot", "b leader 1 epoch 3")
-	w.hw = 100 // only the high watermark of the start counts
+	w.hw = 100 // only the initial high watermark matters
 	w.commit("-y")
 	w.want("a @4 [x z] from 3: [-y]", "b @4 [x z] from 3: [-y]")
 	w.l.HandleLeaderChange(raft.LeaderAndEpoch{LeaderID: 2, Epoch: 4})
 	w.want("a leader 2 epoch 4", "b leader 2 epoch 4")
-	w.l.AddPublisher(witness{"c", &w.events})
+	w.l.AddPublisher(recorder{"c", &w.events})
 	w.want("c @4 [x z] from -1: [x z] snapshot", "c leader 2 epoch 4")
-	w.l.RemovePublisher(witness{"a", &w.events}, nil)
+	w.l.RemovePublisher(recorder{"a", &w.events}, nil)
 	w.commit("noop")
 	w.want("b @5 [x z] from 4: []", "c @5 [x z] from 4: []")
 }
 
 func TestControlRecordsAloneAreNotCaughtUp(t *testing.T) {
 	w := newWorld(t)
-	w.l.AddPublisher(witness{"a", &w.events})
+	w.l.AddPublisher(recorder{"a", &w.events})
 	w.hw = 1
 	w.commit("")
 	w.want()
@@ -189,7 +191,7 @@ func TestTransactions(t *testing.T) {
 	w := newWorld(t)
 	w.hw = 0
 	w.commit("noop")
-	w.l.AddPublisher(witness{"a", &w.events})
+	w.l.AddPublisher(recorder{"a", &w.events})
 	w.events = nil
 
 	w.commit("begin x end y") // one batch
@@ -213,18 +215,18 @@ func TestTransactions(t *testing.T) {
 	}
 }
 
-// After a record that does not fit, the loader reports the fault and publishes no further image.
+// After an inconsistent record, the loader reports the fault and publishes no further image.
 func TestFaultStopsPublishing(t *testing.T) {
 	for records, want := range map[string]string{
 		"y x": "offset 2: replay TOPIC_RECORD", "y -q": "offset 2: replay REMOVE_TOPIC_RECORD", "y end": "offset 2: EndTransactionRecord",
 		"y abort": "offset 2: AbortTransactionRecord", "begin begin end": "offset 2: BeginTransactionRecord",
 	} {
 		w := newWorld(t)
-		w.l.AddPublisher(witness{"a", &w.events})
+		w.l.AddPublisher(recorder{"a", &w.events})
 		w.commit("x")
 		w.events = nil
 		w.commit(records, "z")
-		w.l.AddPublisher(witness{"b", &w.events})
+		w.l.AddPublisher(recorder{"b", &w.events})
 		w.want()
 		if len(w.faults) != 1 || !strings.Contains(w.faults[0], want) || w.l.Image().Provenance.Offset != 0 {
 			t.Errorf("%s: faults %q at image offset %d, want %q at 0", records, w.faults, w.l.Image().Provenance.Offset, want)
@@ -234,13 +236,14 @@ func TestFaultStopsPublishing(t *testing.T) {
 
 func TestSnapshotReplacesTheState(t *testing.T) {
 	w := newWorld(t)
-	w.l.AddPublisher(witness{"a", &w.events})
+	w.l.AddPublisher(recorder{"a", &w.events})
 	w.commit("x y")
 	w.events = nil
 	old := w.l.Image()
 	w.commit("begin z") // open when the snapshot comes
 	w.end = 0
-	w.l.loadSnapshot(&snap{id: raft.SnapshotID{EndOffset: 50, Epoch: 4}, batches: []raft.Batch{w.batch(""), w.batch("x p"), w.batch("")}})
+	w.l.loadSnapshot(&snap{id: raft.SnapshotID{EndOffset: 50, Epoch: 4},
+		batches: []raft.Batch{w.batch(""), w.batch("x p"), w.batch("")}})
 	w.want("a @49 [p x] from 1: [p -y] snapshot")
 	img := w.l.Image()
 	if img.Topics.ByName("x") != old.Topics.ByName("x") {
@@ -265,7 +268,7 @@ func TestSnapshotReplacesTheState(t *testing.T) {
 	}
 }
 
-// memorySnapshot is a snapshot under way.
+// memorySnapshot is a SnapshotWriter in memory.
 type memorySnapshot struct {
 	recordList
 	frozen, closed bool
@@ -291,7 +294,7 @@ func TestSnapshotGenerator(t *testing.T) {
 	if made != nil {
 		t.Fatalf("made %v", made)
 	}
-	w.commit("f begin g") // inside a batch: not here
+	w.commit("f begin g") // inside a batch, so no snapshot yet
 	w.commit("end")
 	if diff := cmp.Diff([]string{"00000000000000000009-0000000003 at 1008"}, made); diff != "" {
 		t.Fatal(diff)

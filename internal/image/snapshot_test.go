@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-func TestSlowSnapshotIsFollowedByARest(t *testing.T) {
+func TestSlowSnapshotIsFollowedByAPause(t *testing.T) {
 	w, made := newWorld(t), 0
 	w.l.AddPublisher(NewSnapshotGenerator(w.env, 1, 0, func(raft.SnapshotID, int64) (SnapshotWriter, error) {
 		made++
@@ -32,7 +32,8 @@ func TestSlowSnapshotIsFollowedByARest(t *testing.T) {
 func TestTransientWriteGivesTheSameBytes(t *testing.T) {
 	records := []metadata.Record{&metadata.TopicRecord{Name: "a", TopicId: uuid.UUID{1}}}
 	for i := range int32(3 * batchRecords) {
-		records = append(records, &metadata.PartitionRecord{TopicId: uuid.UUID{1}, PartitionId: i, Replicas: []int32{i % 7}, Leader: i % 7, LeaderEpoch: i % 3})
+		records = append(records, &metadata.PartitionRecord{TopicId: uuid.UUID{1}, PartitionId: i,
+			Replicas: []int32{i % 7}, Leader: i % 7, LeaderEpoch: i % 3})
 	}
 	img := replayAll(t, Empty, Provenance{}, records...)
 	encode := func(o WriteOptions) (out []byte) {

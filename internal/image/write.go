@@ -23,7 +23,7 @@ type WriteOptions struct {
 	Version metadata.Version
 	// OnLoss, if set, is called with a description of any state that Version cannot represent.
 	OnLoss func(what string)
-	// Transient says that the Writer keeps no record after Append, so that their memory can be reused.
+	// Transient is set if the Writer retains no record after Append, so their memory can be reused.
 	Transient bool
 }
 

@@ -71,7 +71,10 @@ func (q *Quorum) handleBeginEpoch(version int16, req *protocol.BeginQuorumEpochR
 		}},
 	}}
 	if e, ok := q.leaderEndpoint(); ok && version >= 1 {
-		r.NodeEndpoints = []protocol.BeginQuorumEpochResponseNodeEndpoint{{NodeId: q.election.LeaderID, Host: e.Host, Port: e.Port}}
+		r.NodeEndpoints = []protocol.BeginQuorumEpochResponseNodeEndpoint{{
+			NodeId: q.election.LeaderID,
+			Host:   e.Host, Port: e.Port,
+		}}
 	}
 	return r
 }

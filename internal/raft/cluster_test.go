@@ -18,8 +18,8 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// cluster is a quorum on simulated machines n1, n2 and so on: voters first, then observers. Traces and the simulation
-// share it.
+// cluster is a quorum on simulated machines n1, n2 and so on: voters first, then observers. Traces
+// and the simulation share it.
 type cluster struct {
 	world *sim.World
 	peers []*peer
@@ -72,7 +72,8 @@ func (c *cluster) endpoint(id int32) Endpoint {
 func (c *cluster) voterSet(voters int) *VoterSet {
 	var all []Voter
 	for id := int32(1); id <= int32(voters); id++ {
-		all = append(all, Voter{Key: ReplicaKey{ID: id, DirectoryID: directoryOf(id)}, Endpoints: []Endpoint{c.endpoint(id)}, MaxKRaft: 1})
+		all = append(all, Voter{Key: ReplicaKey{ID: id, DirectoryID: directoryOf(id)},
+			Endpoints: []Endpoint{c.endpoint(id)}, MaxKRaft: 1})
 	}
 	return voterset.New(all...)
 }
@@ -81,7 +82,8 @@ func (c *cluster) voterSet(voters int) *VoterSet {
 func (c *cluster) add(voters, observers int) {
 	set := c.voterSet(voters)
 	for id := int32(1); id <= int32(voters+observers+c.standbys); id++ {
-		p := &peer{c: c, id: id, name: fmt.Sprintf("n%d", id), voter: id <= int32(voters) || id > int32(voters+observers), mem: &memorySegments{}}
+		p := &peer{c: c, id: id, name: fmt.Sprintf("n%d",
+			id), voter: id <= int32(voters) || id > int32(voters+observers), mem: &memorySegments{}}
 		p.node = c.world.NewNode(p.name)
 		cfg := DefaultConfig()
 		cfg.NodeID, cfg.Voter, cfg.ClusterID, cfg.MetadataDir, cfg.ListenerName = id, p.voter, "cluster", "/d", "CONTROLLER"
@@ -119,7 +121,8 @@ func (c *cluster) format(p *peer, set *VoterSet) {
 	if c.kraft > 0 {
 		head.Voters = set
 	}
-	w, err := snapshot.Create(fsys, p.cfg.LogDir(), snapshot.BootstrapID, head, snapshot.WriterOptions{Tag: "format", MaxBatchBytes: 1 << 20, Clock: func() int64 { return 0 }})
+	w, err := snapshot.Create(fsys, p.cfg.LogDir(), snapshot.BootstrapID, head,
+		snapshot.WriterOptions{Tag: "format", MaxBatchBytes: 1 << 20, Clock: func() int64 { return 0 }})
 	check(err)
 	check(w.Append(noOps(1)))
 	check(w.Freeze())
@@ -165,7 +168,11 @@ func (p *peer) start() {
 			net.newClient = func(address string) *rpc.Client { return rpc.NewClient(node, address, p.name) }
 		}
 		q.net = &watchedTransport{net, p}
-		if _, err := node.Net().Listen(fmt.Sprintf(":%d", p.port()), env.ListenOptions{MaxMessage: 64 << 20}, func(env.Conn) env.Handler { return &serverSide{p: p, q: q} }); err != nil {
+		if _, err := node.Net().Listen(fmt.Sprintf(":%d",
+			p.port()), env.ListenOptions{MaxMessage: 64 << 20}, func(env.Conn) env.Handler {
+			return &serverSide{p: p,
+				q: q}
+		}); err != nil {
 			p.c.fail("%s: listen: %v", p.name, err)
 			return
 		}

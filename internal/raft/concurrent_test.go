@@ -89,7 +89,8 @@ func TestConcurrentUse(t *testing.T) {
 	})
 	wg.Go(func() {
 		req := protocol.NewDescribeQuorumRequest()
-		req.Topics = []protocol.DescribeQuorumRequestTopicData{{TopicName: Topic, Partitions: []protocol.DescribeQuorumRequestPartitionData{{}}}}
+		req.Topics = []protocol.DescribeQuorumRequestTopicData{{TopicName: Topic,
+			Partitions: []protocol.DescribeQuorumRequestPartitionData{{}}}}
 		for range 100 {
 			answered := make(chan struct{})
 			q.DescribeQuorum(&rpc.Context{APIVersion: 2}, req, func(*protocol.DescribeQuorumResponse) { close(answered) })

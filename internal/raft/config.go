@@ -31,7 +31,8 @@ type Config struct {
 	// Bootstrap lists the addresses at which to look for the leader:
 	// controller.quorum.bootstrap.servers, or else those of the static voters.
 	Bootstrap []string // host:port
-	// Listeners are the advertised controller listeners of this node, in the order of controller.listener.names.
+	// Listeners are the advertised controller listeners of this node, in the order of
+	// controller.listener.names.
 	Listeners []Endpoint
 	// ListenerName is the first of controller.listener.names, which nodes use to reach controllers.
 	ListenerName string

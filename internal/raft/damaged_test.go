@@ -25,9 +25,11 @@ func TestDamagedFilesAtStart(t *testing.T) {
 		"quorum-state is of a later format": {quorumstate.FileName, func(b []byte) []byte {
 			return bytes.Replace(b, []byte(`"data_version":1`), []byte(`"data_version":9`), 1)
 		}},
-		"quorum-state has no such epoch": {quorumstate.FileName, state(`{"leaderId":1,"leaderEpoch":-2,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}`)},
-		"snapshot has a bad byte":        {SnapshotID{EndOffset: 10, Epoch: 1}.String() + snapshot.Suffix, func(b []byte) []byte { b[70] ^= 1; return b }},
-		"snapshot is empty":              {SnapshotID{EndOffset: 10, Epoch: 1}.String() + snapshot.Suffix, state("")},
+		"quorum-state has no such epoch": {quorumstate.FileName,
+			state(`{"leaderId":1,"leaderEpoch":-2,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}`)},
+		"snapshot has a bad byte": {SnapshotID{EndOffset: 10, Epoch: 1}.String() + snapshot.Suffix,
+			func(b []byte) []byte { b[70] ^= 1; return b }},
+		"snapshot is empty": {SnapshotID{EndOffset: 10, Epoch: 1}.String() + snapshot.Suffix, state("")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, n, cfg := filled(t, 10)

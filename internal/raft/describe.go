@@ -10,8 +10,9 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// DescribeQuorum (key 55). v0 KIP-642; v1 timestamps, KIP-836; v2 directory ids, endpoints and messages, KIP-853.
-// Errors, both per partition: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER.
+// DescribeQuorum (key 55). v0 KIP-642; v1 timestamps, KIP-836; v2 directory ids, endpoints and
+// messages, KIP-853. Errors, both per partition: UNKNOWN_TOPIC_OR_PARTITION,
+// NOT_LEADER_OR_FOLLOWER.
 
 type describeRequest struct {
 	version int16

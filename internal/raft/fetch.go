@@ -135,7 +135,8 @@ func (q *Quorum) tryFetch(ev fetchRequest, p *protocol.FetchRequestFetchPartitio
 	return reply, ready
 }
 
-// fetchBytes bounds the records in a response. PartitionMaxBytes plays no part: Kafka's nodes leave it 0.
+// fetchBytes bounds the records in a response. PartitionMaxBytes plays no part: Kafka's nodes leave
+// it 0.
 func fetchBytes(req *protocol.FetchRequest) int {
 	return int(max(min(req.MaxBytes, int32(codec.MaxBatchBytes)), 1))
 }

@@ -346,7 +346,8 @@ func (q *Quorum) appendFetched(records []byte) error {
 		case b.BaseOffset() != end:
 			invalid = fmt.Errorf("batch at offset %d, expected %d", b.BaseOffset(), end)
 		case b.LeaderEpoch() < epoch || b.LeaderEpoch() > q.election.Epoch:
-			invalid = fmt.Errorf("batch at offset %d has epoch %d, expected %d to %d", end, b.LeaderEpoch(), epoch, q.election.Epoch)
+			invalid = fmt.Errorf("batch at offset %d has epoch %d, expected %d to %d",
+				end, b.LeaderEpoch(), epoch, q.election.Epoch)
 		default:
 			invalid = b.CheckCRC()
 		}

@@ -42,7 +42,8 @@ func TestFetchIgnoresPartitionMaxBytes(t *testing.T) {
 	fetched := func(maxBytes, partitionMaxBytes int32) (size int64) {
 		req, p := protocol.NewFetchRequest(), protocol.NewFetchRequestFetchPartition()
 		req.MaxBytes, p.PartitionMaxBytes, p.CurrentLeaderEpoch, p.LastFetchedEpoch = maxBytes, partitionMaxBytes, q.election.Epoch, 0
-		req.Topics = []protocol.FetchRequestFetchTopic{{TopicId: uuid.Metadata, Partitions: []protocol.FetchRequestFetchPartition{p}}}
+		req.Topics = []protocol.FetchRequestFetchTopic{{TopicId: uuid.Metadata,
+			Partitions: []protocol.FetchRequestFetchPartition{p}}}
 		q.Fetch(&rpc.Context{APIVersion: 18}, req, func(r *rpc.FetchReply) { size = r.External[0].Size(); r.Release() })
 		run(time.Second, nil)
 		return size

@@ -71,7 +71,8 @@ func TestLongLogIsDeliveredInChunks(t *testing.T) {
 		w.RunFor(time.Millisecond)
 	}
 	if waits.records != batches+1 || waits.most > deliverBytes+11_000 || pieces < batches*10_000/(deliverBytes+11_000) {
-		t.Errorf("a slow listener got %d records of %d in %d pieces of up to %d bytes", waits.records, batches+1, pieces, waits.most)
+		t.Errorf("a slow listener got %d records of %d in %d pieces of up to %d bytes",
+			waits.records, batches+1, pieces, waits.most)
 	}
 	if last := waits.lines[len(waits.lines)-1]; !strings.HasPrefix(last, "commit ") {
 		t.Errorf("the last it was told is %q", last)

@@ -116,7 +116,8 @@ func TestMissingSegments(t *testing.T) {
 func TestMissingSegmentsBelowSnapshot(t *testing.T) {
 	w, n, cfg := filled(t, 20, 25)
 	all := segmentsOf(n, cfg)
-	for _, name := range []string{snapshot.Path(cfg.LogDir(), snapshot.BootstrapID), filepath.Join(cfg.LogDir(), all[1]+".log"), filepath.Join(cfg.LogDir(), all[2]+".log")} {
+	for _, name := range []string{snapshot.Path(cfg.LogDir(), snapshot.BootstrapID),
+		filepath.Join(cfg.LogDir(), all[1]+".log"), filepath.Join(cfg.LogDir(), all[2]+".log")} {
 		if err := n.Disk().RemoveFile(name); err != nil {
 			t.Fatal(err)
 		}
@@ -184,7 +185,8 @@ func TestSnapshotAheadOfLog(t *testing.T) {
 // A snapshot with a failed write has a gap, and never gets its final name.
 func TestSnapshotAfterFailedWrite(t *testing.T) {
 	_, n, cfg := standalone(t)
-	sw, err := snapshot.Create(n.FS(), cfg.LogDir(), SnapshotID{EndOffset: 7, Epoch: 1}, snapshot.Header{}, snapshot.WriterOptions{Tag: "x", MaxBatchBytes: 100, Clock: func() int64 { return 1 }})
+	sw, err := snapshot.Create(n.FS(), cfg.LogDir(), SnapshotID{EndOffset: 7, Epoch: 1}, snapshot.Header{},
+		snapshot.WriterOptions{Tag: "x", MaxBatchBytes: 100, Clock: func() int64 { return 1 }})
 	if err != nil {
 		t.Fatal(err)
 	}

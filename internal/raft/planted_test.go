@@ -120,7 +120,8 @@ func buildPlanted(t *testing.T, sources map[string]string) (binary string) {
 		t.Fatal(err)
 	}
 	binary = filepath.Join(dir, "planted.test")
-	out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay", filepath.Join(dir, "overlay.json"), "-o", binary, ".").CombinedOutput()
+	out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay", filepath.Join(dir, "overlay.json"), "-o",
+		binary, ".").CombinedOutput()
 	if err != nil {
 		t.Fatalf("build with planted bugs: %v\n%s", err, out)
 	}

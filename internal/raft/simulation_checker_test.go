@@ -66,7 +66,8 @@ type writtenBatch struct {
 const unknownEpoch int32 = -2
 
 func newChecker(initial *VoterSet, fail func(string, ...any), count func(string)) *checker {
-	return &checker{fail: fail, count: count, initial: initial, written: map[batchKey]writtenBatch{}, leaders: map[int32]int32{}, logs: map[int32]*watchedLog{}, lost: map[ReplicaKey]*watchedLog{}, known: map[ReplicaKey]int64{}, kept: -1}
+	return &checker{fail: fail, count: count, initial: initial, written: map[batchKey]writtenBatch{},
+		leaders: map[int32]int32{}, logs: map[int32]*watchedLog{}, lost: map[ReplicaKey]*watchedLog{}, known: map[ReplicaKey]int64{}, kept: -1}
 }
 
 // end returns the offset below which everything is committed.
@@ -195,7 +196,8 @@ func (w *watchedLog) take(b record.Batch) writtenBatch {
 	if n := len(w.batches); n > 0 {
 		e.prev = w.batches[n-1].epoch
 		if w.end() != e.base || e.prev > e.epoch {
-			w.c.fail("I2: %s: batch at offset %d of epoch %d behind one that ends at %d, of epoch %d", w.p.name, e.base, e.epoch, w.end(), e.prev)
+			w.c.fail("I2: %s: batch at offset %d of epoch %d behind one that ends at %d, of epoch %d", w.p.name,
+				e.base, e.epoch, w.end(), e.prev)
 		}
 	} else if e.base == 0 {
 		e.prev = -1
@@ -393,7 +395,8 @@ func (c *checker) lookAtElection(w *watchedLog, now quorumstate.Election) {
 		c.fail("I1: the epoch of %s went back from %d to %d", p.name, last.Epoch, now.Epoch)
 	case now.Epoch > last.Epoch:
 	case last.LeaderID != NoNode && now.LeaderID != last.LeaderID:
-		c.fail("I1: %s takes %d for the leader of epoch %d, and before it took %d", p.name, now.LeaderID, now.Epoch, last.LeaderID)
+		c.fail("I1: %s takes %d for the leader of epoch %d, and before it took %d", p.name, now.LeaderID,
+			now.Epoch, last.LeaderID)
 	case last.HasVoted() && now.LeaderID != p.id && !now.VotedFor(last.Voted) && !last.VotedFor(now.Voted):
 		c.fail("I1: %s voted in epoch %d for %s and then for %s", p.name, now.Epoch, last.Voted, now.Voted)
 	}
@@ -441,7 +444,8 @@ func (c *checker) lookAtHighWatermark(w *watchedLog, q *Quorum) {
 		}
 		last, ok := find(w.batches, w.hw-1)
 		if !ok || last.epoch != q.election.Epoch || last.last != w.hw-1 || c.end() != w.hw {
-			c.fail("I3: %s leads epoch %d and sets the high watermark to %d, behind a batch of epoch %d", w.p.name, q.election.Epoch, w.hw, last.epoch)
+			c.fail("I3: %s leads epoch %d and sets the high watermark to %d, behind a batch of epoch %d", w.p.name,
+				q.election.Epoch, w.hw, last.epoch)
 		}
 		c.lookAtMajority(w, q.voters(), last)
 	}
@@ -465,7 +469,8 @@ func (c *checker) lookAtMajority(w *watchedLog, voters *VoterSet, last writtenBa
 		}
 	}
 	if len(have) <= voters.Len()/2 {
-		c.fail("I3: %s sets the high watermark to %d, which only %v of the voters %s have on their disks", w.p.name, w.hw, have, idList(voters.IDs()))
+		c.fail("I3: %s sets the high watermark to %d, which only %v of the voters %s have on their disks",
+			w.p.name, w.hw, have, idList(voters.IDs()))
 	}
 }
 

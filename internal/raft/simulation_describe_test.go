@@ -30,10 +30,12 @@ func describeFrame(frame []byte) string {
 		return fmt.Sprintf("EndQuorumEpoch(epoch=%d)", r.Topics[0].Partitions[0].LeaderEpoch)
 	case *protocol.FetchRequest:
 		p := &r.Topics[0].Partitions[0]
-		return fmt.Sprintf("Fetch(epoch=%d end=%d@%d highWatermark=%d)", p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch, p.HighWatermark)
+		return fmt.Sprintf("Fetch(epoch=%d end=%d@%d highWatermark=%d)",
+			p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch, p.HighWatermark)
 	case *protocol.FetchSnapshotRequest:
 		p := &r.Topics[0].Partitions[0]
-		return fmt.Sprintf("FetchSnapshot(epoch=%d %d@%d from %d)", p.CurrentLeaderEpoch, p.SnapshotId.EndOffset, p.SnapshotId.Epoch, p.Position)
+		return fmt.Sprintf("FetchSnapshot(epoch=%d %d@%d from %d)",
+			p.CurrentLeaderEpoch, p.SnapshotId.EndOffset, p.SnapshotId.Epoch, p.Position)
 	case *protocol.ApiVersionsRequest:
 		return "ApiVersions"
 	}

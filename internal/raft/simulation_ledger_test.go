@@ -106,7 +106,8 @@ func (l *ledger) committed(r *reader, offset int64, e ledgerEntry) {
 	case offset > int64(len(l.entries)):
 		l.fail("%s: offset %d is committed, though only %d were", r.p.name, offset, len(l.entries))
 	case l.entries[offset] != e:
-		l.fail("%s: offset %d has epoch %d value %d, but epoch %d value %d was committed there", r.p.name, offset, e.epoch, e.value, l.entries[offset].epoch, l.entries[offset].value)
+		l.fail("%s: offset %d has epoch %d value %d, but epoch %d value %d was committed there", r.p.name, offset,
+			e.epoch, e.value, l.entries[offset].epoch, l.entries[offset].value)
 	}
 }
 

@@ -50,7 +50,8 @@ func (s *simulation) settle() {
 	all := func() bool {
 		for _, p := range s.living {
 			r := s.readers[p.id]
-			if r == nil || p.q == nil || len(s.l.entries) <= before || r.next != int64(len(s.l.entries)) || p.q.LogEndOffset() != r.next {
+			if r == nil || p.q == nil || len(s.l.entries) <= before || r.next != int64(len(s.l.entries)) ||
+				p.q.LogEndOffset() != r.next {
 				return false
 			}
 		}

@@ -55,7 +55,10 @@ type requestedChange struct {
 
 // changing reports whether a requested change may still take effect.
 func (s *simulation) changing() bool {
-	return slices.ContainsFunc(s.changes, func(c *requestedChange) bool { return !c.answered && c.at.q == c.q && c.at.node.Alive() })
+	return slices.ContainsFunc(s.changes, func(c *requestedChange) bool {
+		return !c.answered && c.at.q == c.q &&
+			c.at.node.Alive()
+	})
 }
 
 func (s *simulation) ask(at *peer) *requestedChange {
@@ -73,7 +76,8 @@ func (s *simulation) addVoter(at, who *peer) {
 		for _, e := range who.cfg.Listeners {
 			req.Listeners = append(req.Listeners, protocol.AddRaftVoterRequestListener{Name: e.Name, Host: e.Host, Port: e.Port})
 		}
-		q.AddRaftVoter(&rpc.Context{APIVersion: 1}, req, func(r *protocol.AddRaftVoterResponse) { s.changeAnswered(change, "add", r.ErrorCode) })
+		q.AddRaftVoter(&rpc.Context{APIVersion: 1}, req,
+			func(r *protocol.AddRaftVoterResponse) { s.changeAnswered(change, "add", r.ErrorCode) })
 	})
 }
 
@@ -86,7 +90,8 @@ func (s *simulation) removeVoter(at *peer, k ReplicaKey) {
 		req := protocol.NewRemoveRaftVoterRequest()
 		req.ClusterId = nil
 		req.VoterId, req.VoterDirectoryId = k.ID, k.DirectoryID
-		q.RemoveRaftVoter(&rpc.Context{}, req, func(r *protocol.RemoveRaftVoterResponse) { s.changeAnswered(change, "remove", r.ErrorCode) })
+		q.RemoveRaftVoter(&rpc.Context{}, req,
+			func(r *protocol.RemoveRaftVoterResponse) { s.changeAnswered(change, "remove", r.ErrorCode) })
 	})
 }
 

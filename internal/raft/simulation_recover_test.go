@@ -62,7 +62,8 @@ func (s *simulation) plan(survivors []*recovery.Survivor, order []int) (*recover
 		}
 	}
 	plan, err := recovery.NewPlan(survivors[order[first]], others, living[0].cfg.Listeners)
-	if majority := new(recovery.MajorityError); err != nil && !errors.As(err, &majority) && !strings.Contains(err.Error(), "holds a metadata record") {
+	if majority := new(recovery.MajorityError); err != nil && !errors.As(err, &majority) &&
+		!strings.Contains(err.Error(), "holds a metadata record") {
 		s.fail("plan of a recovery: %v", err)
 	}
 	return plan, living

@@ -26,14 +26,14 @@ type simulation struct {
 	value   int64
 	faults  simFaults
 	check   *checker
-	wiped   *peer          // lost its disk and was not replaced yet; or nil
-	moved   *peer          // has a new endpoint that the voter set lacks; or nil
+	wiped   *peer              // lost its disk and was not replaced yet; or nil
+	moved   *peer              // has a new endpoint that the voter set lacks; or nil
 	changes []*requestedChange // requested so far
-	living  []*peer        // the machines that return when the faults end
+	living  []*peer            // the machines that return when the faults end
 	// mayStop is a peer that may stop because a recovery lost records that it knows to be
 	// committed.
 	mayStop *peer
-	long     bool // hours instead of seconds
+	long    bool // hours instead of seconds
 	// interrupted is the last FetchSnapshot that got no response, until its sender continues.
 	interrupted *protocol.FetchSnapshotRequest
 }
@@ -41,7 +41,8 @@ type simulation struct {
 // simFaults holds probabilities per step of about 100 ms. stale is per request, and fetch is per
 // snapshot chunk.
 type simFaults struct {
-	fetch, crash, kill, crashAfter, cut, partition, freeze, snapshot, resign, shutdown, clock, drift, disk, members, move, upgrade, wipe, stale, damage float64
+	fetch, crash, kill, crashAfter, cut, partition, freeze, snapshot, resign, shutdown, clock, drift, disk,
+	members, move, upgrade, wipe, stale, damage float64
 }
 
 // build creates a seed's world and starts its machines.
@@ -114,7 +115,8 @@ func (s *simulation) build(seed uint64, voters, observers, standbys int, onDisk 
 			}
 			s.interrupted = nil
 		}
-		if r, ok := req.(*protocol.FetchSnapshotRequest); ok && r.Topics[0].Partitions[0].Position > 0 && w.Crashes.Chance(s.faults.fetch) {
+		if r, ok := req.(*protocol.FetchSnapshotRequest); ok && r.Topics[0].Partitions[0].Position > 0 &&
+			w.Crashes.Chance(s.faults.fetch) {
 			s.breakFetch(from, to)
 		}
 		s.repeatLater(from, to, req)
@@ -269,7 +271,8 @@ func (s *simulation) snapshot(p *peer) {
 			return
 		}
 		s.world.Count("snapshot")
-		if err := errors.Join(w.Append(values(int64(r.sum))), w.Append(noOps(s.world.Workload.IntN(200))), w.Freeze(), w.Close()); err != nil {
+		if err := errors.Join(w.Append(values(int64(r.sum))), w.Append(noOps(s.world.Workload.IntN(200))),
+			w.Freeze(), w.Close()); err != nil {
 			p.broken("write snapshot", err)
 		}
 	})
@@ -286,14 +289,20 @@ var (
 // mustHappen lists the situations that a few hundred seeds must reach for the simulation to be
 // useful.
 var mustHappen = []string{
-	"crash", "kill", "freeze", "link cut", "leader cut off", "halves", "one sees all", "clock step", "clock drift", "disk goes bad", "disk nearly full",
-	"fault", "disk lost", "machine replaced", "stays dead", "resigned", "shut down in order", "request sent again later", "frame late", "frame lost and sent again",
-	"connection reset", "dial failed", "file lost", "file emptied", "file cut", "page torn at a crash", "page garbled at a crash", "snapshot", "snapshot fetched", "snapshot fetch interrupted", "snapshot fetch resumed", "snapshot fetch replaced by another",
+	"crash", "kill", "freeze", "link cut", "leader cut off", "halves", "one sees all", "clock step", "clock drift",
+	"disk goes bad", "disk nearly full",
+	"fault", "disk lost", "machine replaced", "stays dead", "resigned", "shut down in order",
+	"request sent again later", "frame late", "frame lost and sent again",
+	"connection reset", "dial failed", "file lost", "file emptied", "file cut", "page torn at a crash",
+	"page garbled at a crash", "snapshot", "snapshot fetched", "snapshot fetch interrupted",
+	"snapshot fetch resumed", "snapshot fetch replaced by another",
 	"log replaced by a snapshot", "log cleaned",
-	"diverged", "truncated", "voter set changed", "voter set truncated", "voter add acknowledged", "voter add refused: REQUEST_TIMED_OUT", "voter remove acknowledged",
+	"diverged", "truncated", "voter set changed", "voter set truncated", "voter add acknowledged",
+	"voter add refused: REQUEST_TIMED_OUT", "voter remove acknowledged",
 	"voter remove refused: REQUEST_TIMED_OUT", "leader asked to remove itself",
 	"quorum recovered", "log of another node taken over", "committed and lost for good", "lost voter comes back",
-	"voter listens elsewhere", "moved voter is known", "kraft.version upgrade", "kraft.version upgraded", "controller joins by itself", "removed voter stays away",
+	"voter listens elsewhere", "moved voter is known", "kraft.version upgrade", "kraft.version upgraded",
+	"controller joins by itself", "removed voter stays away",
 }
 
 // TestSimulation runs quorums on simulated machines, with every fault except a disk that lies about
@@ -320,7 +329,8 @@ func TestSimulation(t *testing.T) {
 		t.Logf("%8d %s", sum.counts[what], what)
 	}
 	took := time.Since(began)
-	t.Logf("%d seeds from %d on, %.1f hours of clusters in %s: %.0f in an hour, %.2f cluster-years a day", sum.seeds, first, sum.simulated.Hours(), took.Round(time.Second),
+	t.Logf("%d seeds from %d on, %.1f hours of clusters in %s: %.0f in an hour, %.2f cluster-years a day",
+		sum.seeds, first, sum.simulated.Hours(), took.Round(time.Second),
 		sum.simulated.Hours()/took.Hours(), sum.simulated.Hours()/took.Hours()*24/8766)
 	if sum.seeds < 600 {
 		return
@@ -443,7 +453,8 @@ type seedResult struct {
 }
 
 func runSimulation(seed uint64) (r seedResult) {
-	sizes := [][3]int{{3, 0, 0}, {3, 1, 2}, {1, 1, 0}, {5, 0, 0}, {2, 0, 1}, {3, 2, 1}, {1, 0, 2}, {4, 0, 1}, {5, 1, 1}, {7, 0, 0}, {6, 0, 0}}
+	sizes := [][3]int{{3, 0, 0}, {3, 1, 2}, {1, 1, 0}, {5, 0, 0}, {2, 0, 1}, {3, 2, 1}, {1, 0, 2}, {4, 0, 1},
+		{5, 1, 1}, {7, 0, 0}, {6, 0, 0}}
 	size := sizes[seed%uint64(len(sizes))]
 	s := &simulation{readers: map[int32]*reader{}, long: *longLives}
 	defer func() {
@@ -462,7 +473,8 @@ func runSimulation(seed uint64) (r seedResult) {
 	}
 	s.living = s.survivors()
 	s.settle()
-	if p := s.leader(); len(s.living) == len(s.peers) && p != nil && p.q.Voters().Len() >= 3 && s.wiped == nil && p.q.Voters().Contains(p.cfg.key()) {
+	if p := s.leader(); len(s.living) == len(s.peers) && p != nil && p.q.Voters().Len() >= 3 && s.wiped == nil &&
+		p.q.Voters().Contains(p.cfg.key()) {
 		s.loseLeader()
 		s.settle()
 		s.returnOne()
@@ -491,6 +503,7 @@ func (s *simulation) failure(seed uint64, p any) *seedFailure {
 	if s.long {
 		long = " -long"
 	}
-	fmt.Fprintf(&b, "seed %d: %s\nagain: go test ./internal/raft -run 'TestSimulation$' -seeds 1 -seed %d -events 2000%s", seed, s.broken, seed, long)
+	fmt.Fprintf(&b, "seed %d: %s\nagain: go test ./internal/raft -run 'TestSimulation$' -seeds 1 -seed %d -events 2000%s",
+		seed, s.broken, seed, long)
 	return &seedFailure{seed, b.String()}
 }

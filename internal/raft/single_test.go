@@ -28,7 +28,8 @@ type recorder struct {
 func (w *recorder) HandleCommit(batches []Batch) {
 	for _, b := range batches {
 		w.records += len(b.Records)
-		w.lines = append(w.lines, fmt.Sprintf("commit %d..%d epoch=%d records=%d", b.BaseOffset, b.LastOffset, b.Epoch, len(b.Records)))
+		w.lines = append(w.lines, fmt.Sprintf("commit %d..%d epoch=%d records=%d",
+			b.BaseOffset, b.LastOffset, b.Epoch, len(b.Records)))
 	}
 }
 
@@ -122,7 +123,8 @@ func TestStandalone(t *testing.T) {
 	q.Register(l)
 	q.Start()
 	w.RunFor(10 * time.Millisecond)
-	if diff := cmp.Diff("leader=-1 epoch=1\nbootstrap records=6\ncommit 0..2 epoch=1 records=0\nleader=1 epoch=1", l.take()); diff != "" {
+	if diff := cmp.Diff("leader=-1 epoch=1\nbootstrap records=6\ncommit 0..2 epoch=1 records=0\nleader=1 epoch=1",
+		l.take()); diff != "" {
 		t.Error(diff)
 	}
 	state, err := n.Disk().ReadFile("/d/__cluster_metadata-0/quorum-state")
@@ -169,7 +171,9 @@ func TestStandalone(t *testing.T) {
 	q.Register(l)
 	q.Start()
 	w.RunFor(10 * time.Millisecond)
-	if diff := cmp.Diff("leader=-1 epoch=1\nleader=-1 epoch=2\nbootstrap records=6\ncommit 0..2 epoch=1 records=0\ncommit 3..4 epoch=1 records=2\ncommit 5..7 epoch=1 records=3\ncommit 8..8 epoch=2 records=0\nleader=1 epoch=2", l.take()); diff != "" {
+	if diff := cmp.Diff("leader=-1 epoch=1\nleader=-1 epoch=2\nbootstrap records=6\n"+
+		"commit 0..2 epoch=1 records=0\ncommit 3..4 epoch=1 records=2\ncommit 5..7 epoch=1 records=3\n"+
+		"commit 8..8 epoch=2 records=0\nleader=1 epoch=2", l.take()); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -203,7 +207,8 @@ func TestPrepareAppendErrors(t *testing.T) {
 	q.Register(l)
 	q.SchedulePreparedAppend()
 	w.RunFor(time.Millisecond)
-	if diff := cmp.Diff("bootstrap records=6\ncommit 0..2 epoch=1 records=0\nleader=1 epoch=1\ncommit 3..12 epoch=1 records=10\ncommit 13..22 epoch=1 records=10", l.take()); diff != "" {
+	if diff := cmp.Diff("bootstrap records=6\ncommit 0..2 epoch=1 records=0\nleader=1 epoch=1\n"+
+		"commit 3..12 epoch=1 records=10\ncommit 13..22 epoch=1 records=10", l.take()); diff != "" {
 		t.Error(diff)
 	}
 }
@@ -223,7 +228,8 @@ func TestResignAlone(t *testing.T) {
 	}
 	q.Resign(1)
 	w.RunFor(3 * time.Second)
-	if diff := cmp.Diff("leader=-1 epoch=1\nleader=-1 epoch=2\nleader=-1 epoch=3\ncommit 3..3 epoch=3 records=0\nleader=1 epoch=3", l.take()); diff != "" {
+	if diff := cmp.Diff("leader=-1 epoch=1\nleader=-1 epoch=2\nleader=-1 epoch=3\ncommit 3..3 epoch=3 records=0\n"+
+		"leader=1 epoch=3", l.take()); diff != "" {
 		t.Error(diff)
 	}
 	if _, err := q.PrepareAppend(1, noOps(1)); !errors.Is(err, ErrEpochFenced) {
@@ -282,7 +288,8 @@ func TestSnapshotAndClean(t *testing.T) {
 	for _, name := range n.Disk().Files() {
 		names = append(names, strings.TrimPrefix(name, "/d/__cluster_metadata-0/"))
 	}
-	if diff := cmp.Diff([]string{"00000000000000000043-0000000001.checkpoint", "00000000000000000063-0000000001.checkpoint", "quorum-state"}, names); diff != "" {
+	if diff := cmp.Diff([]string{"00000000000000000043-0000000001.checkpoint",
+		"00000000000000000063-0000000001.checkpoint", "quorum-state"}, names); diff != "" {
 		t.Error(diff)
 	}
 }

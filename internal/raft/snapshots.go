@@ -133,7 +133,8 @@ func (q *Quorum) checkRetention(snapshots []SnapshotID) (reason string, wait tim
 			total += fi.Size()
 		}
 		if total > q.cfg.RetentionBytes {
-			return fmt.Sprintf("log and snapshots take %d bytes, above metadata.max.retention.bytes=%d", total, q.cfg.RetentionBytes), 0, nil
+			return fmt.Sprintf("log and snapshots take %d bytes, above metadata.max.retention.bytes=%d",
+				total, q.cfg.RetentionBytes), 0, nil
 		}
 	}
 	if q.cfg.Retention < 0 {

@@ -190,7 +190,8 @@ func (w *trace) recover(all []*peer) {
 		p.node = p.node.Restart()
 		r := w.survivor(p)
 		survivors = append(survivors, r)
-		w.printf("%d is left with end=%d@%d snapshot=%d voters=%s", p.id, r.EndOffset, r.LastEpoch, r.Snapshot.EndOffset, idList(r.Voters.IDs()))
+		w.printf("%d is left with end=%d@%d snapshot=%d voters=%s", p.id, r.EndOffset, r.LastEpoch,
+			r.Snapshot.EndOffset, idList(r.Voters.IDs()))
 	}
 	plan, err := recovery.NewPlan(survivors[0], survivors[1:], all[0].cfg.Listeners)
 	if err == nil {
@@ -219,10 +220,11 @@ func (w *trace) newDisk(p *peer) {
 func (w *trace) quorum() {
 	w.states, w.listeners, w.value = map[int32]string{}, map[int32]*traceListener{}, 0
 	world := sim.NewWorld(uint64(w.int("seed", 1)), sim.Options{})
-	w.cluster = &cluster{noHandshake: true, world: world, kraft: int16(w.int("kraft", 1)), fail: func(format string, args ...any) {
-		world.Report(w.t.Output(), 50)
-		w.d.Fatalf(w.t, format, args...)
-	}}
+	w.cluster = &cluster{noHandshake: true, world: world, kraft: int16(w.int("kraft", 1)),
+		fail: func(format string, args ...any) {
+			world.Report(w.t.Output(), 50)
+			w.d.Fatalf(w.t, format, args...)
+		}}
 	w.onDisk = w.d.HasArg("disk")
 	w.tune = func(c *Config) {
 		c.AutoJoin = w.autoJoin
@@ -350,7 +352,8 @@ func (w *trace) showResponse(from *peer, to destination, req protocol.Request, r
 	switch r := resp.(type) {
 	case nil:
 		if _, isFetch := req.(*protocol.FetchRequest); !isFetch {
-			text = fmt.Sprintf("no answer to %s: %v", strings.TrimSuffix(strings.TrimPrefix(fmt.Sprintf("%T", req), "*protocol."), "Request"), err)
+			text = fmt.Sprintf("no answer to %s: %v",
+				strings.TrimSuffix(strings.TrimPrefix(fmt.Sprintf("%T", req), "*protocol."), "Request"), err)
 			w.printOnce("%d -> %s %s", from.id, w.target(to), text)
 		}
 		return
@@ -366,7 +369,8 @@ func (w *trace) showResponse(from *peer, to destination, req protocol.Request, r
 			text = "EndQuorumEpochResponse(" + leaderText(p.ErrorCode, p.LeaderId, p.LeaderEpoch)[1:] + ")"
 		}
 	case *protocol.UpdateRaftVoterResponse:
-		text = "UpdateRaftVoterResponse(" + kerr.Name(r.ErrorCode) + leaderText(0, r.CurrentLeader.LeaderId, r.CurrentLeader.LeaderEpoch) + ")"
+		text = "UpdateRaftVoterResponse(" + kerr.Name(r.ErrorCode) + leaderText(0, r.CurrentLeader.LeaderId,
+			r.CurrentLeader.LeaderEpoch) + ")"
 	case *protocol.AddRaftVoterResponse:
 		text = "AddRaftVoterResponse(" + errorText(r.ErrorCode, r.ErrorMessage) + ")"
 	case *protocol.RemoveRaftVoterResponse:
@@ -381,7 +385,8 @@ func (w *trace) showResponse(from *peer, to destination, req protocol.Request, r
 		p := &r.Topics[0].Partitions[0]
 		text = fmt.Sprintf("FetchSnapshotResponse(%d bytes of %d)", len(p.UnalignedRecords), p.Size)
 		if p.ErrorCode != 0 {
-			text = "FetchSnapshotResponse(" + leaderText(p.ErrorCode, p.CurrentLeader.LeaderId, p.CurrentLeader.LeaderEpoch)[1:] + ")"
+			text = "FetchSnapshotResponse(" + leaderText(p.ErrorCode, p.CurrentLeader.LeaderId,
+				p.CurrentLeader.LeaderEpoch)[1:] + ")"
 		}
 	}
 	if text != "" {
@@ -531,7 +536,8 @@ func (w *trace) log(p *peer) {
 			for _, c := range controls {
 				switch m := c.Message.(type) {
 				case *protocol.LeaderChangeMessage:
-					text += fmt.Sprintf(" LeaderChange(leader=%d voters=%s granting=%s)", m.LeaderId, voterIDs(m.Voters), voterIDs(m.GrantingVoters))
+					text += fmt.Sprintf(" LeaderChange(leader=%d voters=%s granting=%s)",
+						m.LeaderId, voterIDs(m.Voters), voterIDs(m.GrantingVoters))
 				case *protocol.KRaftVersionRecord:
 					text += fmt.Sprintf(" KRaftVersion(%d)", m.KRaftVersion)
 				case *protocol.VotersRecord:
@@ -580,14 +586,16 @@ func (w *trace) state() {
 			w.printf("%d is down", p.id)
 			continue
 		}
-		w.printf("%d %s log=%d..%d highWatermark=%d", p.id, stateOf(p.q), p.q.raftLog.StartOffset(), p.q.raftLog.EndOffset(), p.q.highWatermark)
+		w.printf("%d %s log=%d..%d highWatermark=%d", p.id, stateOf(p.q), p.q.raftLog.StartOffset(),
+			p.q.raftLog.EndOffset(), p.q.highWatermark)
 	}
 }
 
 func (w *trace) describe(p *peer) {
 	version := int16(w.int("version", 2))
 	req := protocol.NewDescribeQuorumRequest()
-	req.Topics = []protocol.DescribeQuorumRequestTopicData{{TopicName: Topic, Partitions: []protocol.DescribeQuorumRequestPartitionData{{}}}}
+	req.Topics = []protocol.DescribeQuorumRequestTopicData{{TopicName: Topic,
+		Partitions: []protocol.DescribeQuorumRequestPartitionData{{}}}}
 	p.q.DescribeQuorum(&rpc.Context{APIVersion: version}, req, func(r *protocol.DescribeQuorumResponse) {
 		at := &r.Topics[0].Partitions[0]
 		w.printf("%s leader=%d epoch=%d highWatermark=%d", kerr.Name(at.ErrorCode), at.LeaderId, at.LeaderEpoch, at.HighWatermark)
@@ -600,7 +608,8 @@ func (w *trace) describe(p *peer) {
 		}
 		show := func(what string, list []protocol.DescribeQuorumResponseReplicaState) {
 			for _, s := range list {
-				w.printf("%s %d end=%d fetched=%s caughtUp=%s directory=%s", what, s.ReplicaId, s.LogEndOffset, since(s.LastFetchTimestamp), since(s.LastCaughtUpTimestamp), s.ReplicaDirectoryId)
+				w.printf("%s %d end=%d fetched=%s caughtUp=%s directory=%s", what, s.ReplicaId, s.LogEndOffset,
+					since(s.LastFetchTimestamp), since(s.LastCaughtUpTimestamp), s.ReplicaDirectoryId)
 			}
 		}
 		show("voter", at.CurrentVoters)
@@ -705,14 +714,16 @@ func (w *trace) askOne(p *peer, kind string, f map[string]int) {
 		req.Listeners = []protocol.UpdateRaftVoterRequestListener{{Name: e.Name, Host: e.Host, Port: e.Port}}
 		req.KRaftVersionFeature.MinSupportedVersion, req.KRaftVersionFeature.MaxSupportedVersion = int16(f["min"]), int16(f["max"])
 		p.q.UpdateRaftVoter(&rpc.Context{}, req, func(r *protocol.UpdateRaftVoterResponse) {
-			w.printf("update %d: %s%s %s:%d", f["node"], kerr.Name(r.ErrorCode), leaderText(0, r.CurrentLeader.LeaderId, r.CurrentLeader.LeaderEpoch), r.CurrentLeader.Host, r.CurrentLeader.Port)
+			w.printf("update %d: %s%s %s:%d", f["node"], kerr.Name(r.ErrorCode),
+				leaderText(0, r.CurrentLeader.LeaderId, r.CurrentLeader.LeaderEpoch), r.CurrentLeader.Host, r.CurrentLeader.Port)
 		})
 	case "begin":
 		req := protocol.NewBeginQuorumEpochRequest()
 		req.VoterId = int32(f["voter"])
-		req.Topics = []protocol.BeginQuorumEpochRequestTopicData{{TopicName: Topic, Partitions: []protocol.BeginQuorumEpochRequestPartitionData{{
-			LeaderId: int32(f["from"]), LeaderEpoch: int32(f["epoch"]),
-		}}}}
+		req.Topics = []protocol.BeginQuorumEpochRequestTopicData{{TopicName: Topic,
+			Partitions: []protocol.BeginQuorumEpochRequestPartitionData{{
+				LeaderId: int32(f["from"]), LeaderEpoch: int32(f["epoch"]),
+			}}}}
 		p.q.BeginQuorumEpoch(&rpc.Context{APIVersion: 1}, req, func(r *protocol.BeginQuorumEpochResponse) {
 			at := &r.Topics[0].Partitions[0]
 			w.printf("begin%s", leaderText(at.ErrorCode, at.LeaderId, at.LeaderEpoch))

@@ -200,7 +200,7 @@ func (q *Quorum) onChangeExpired(ev changeExpired) {
 	if l, ok := q.state.(*leaderState); ok && ev.generation == q.generation && l.change == ev.change {
 		message := ""
 		if l.change.awaitsCatchUp() {
-			message = fmt.Sprintf("cannot add voter %s: it has not caught up with the leader's log", l.change.key)
+			message = fmt.Sprintf("cannot add voter %s: its log is still behind the leader's", l.change.key)
 		}
 		q.endChange(l, kerr.RequestTimedOut, message)
 	}

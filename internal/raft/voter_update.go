@@ -182,7 +182,8 @@ func (q *Quorum) onUpdateVoterResponse(ev updateVoterResponse) {
 	if reported.LeaderId != NoNode && reported.Host != "" && reported.Port > 0 && reported.Port <= 65535 {
 		endpoints = []Endpoint{{Name: q.cfg.ListenerName, Host: reported.Host, Port: uint16(reported.Port)}}
 	}
-	if q.handleCommonResponse(ev.resp.ErrorCode, reported.LeaderId, reported.LeaderEpoch, endpoints) || ev.generation != q.generation {
+	if q.handleCommonResponse(ev.resp.ErrorCode, reported.LeaderId, reported.LeaderEpoch, endpoints) ||
+		ev.generation != q.generation {
 		return
 	}
 	f, ok := q.state.(*followerState)

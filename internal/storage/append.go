@@ -74,7 +74,8 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 		return a.info, err
 	}
 	if len(a.batch) > cfg.SegmentBytes {
-		return a.info, fmt.Errorf("the record batch has %d bytes, more than segment.bytes = %d: %w", len(a.batch), cfg.SegmentBytes, kerr.RecordListTooLarge)
+		return a.info, fmt.Errorf("the record batch has %d bytes, more than segment.bytes = %d: %w",
+			len(a.batch), cfg.SegmentBytes, kerr.RecordListTooLarge)
 	}
 	end := l.published.end
 	if end > math.MaxInt64-int64(a.batch.LastOffsetDelta())-1 {
@@ -129,15 +130,16 @@ func (a *leaderAppend) prepare(b []byte, version int16) error {
 
 func (a *leaderAppend) checkSize() error {
 	if len(a.batch) > a.cfg.MaxMessageBytes {
-		return fmt.Errorf("the record batch has %d bytes, more than max.message.bytes = %d: %w", len(a.batch), a.cfg.MaxMessageBytes, kerr.MessageTooLarge)
+		return fmt.Errorf("the record batch has %d bytes, more than max.message.bytes = %d: %w",
+			len(a.batch), a.cfg.MaxMessageBytes, kerr.MessageTooLarge)
 	}
 	return nil
 }
 
 func (a *leaderAppend) validate() error {
 	o := record.ValidateOptions{
-		Now: a.now, TimestampType: a.cfg.TimestampType, Before: a.cfg.Before, After: a.cfg.After, Compacted: a.cfg.Compact, FromClient: true,
-		MaxRecordBytes: a.cfg.MaxRecordBytes,
+		Now: a.now, TimestampType: a.cfg.TimestampType, Before: a.cfg.Before, After: a.cfg.After,
+		Compacted: a.cfg.Compact, FromClient: true, MaxRecordBytes: a.cfg.MaxRecordBytes,
 	}
 	var dec *record.Decompressor
 	if a.batch.Compression() != record.None {
@@ -151,7 +153,8 @@ func (a *leaderAppend) validate() error {
 	recompress := a.cfg.Recompress && a.cfg.Codec != a.batch.Compression()
 	// Recompression and compaction both rebuild the batch in memory.
 	if dec != nil && (recompress || a.cfg.Compact) && info.UncompressedBytes > record.MaxBuffered {
-		return fmt.Errorf("the record batch decompresses to %d bytes, more than %d: %w", info.UncompressedBytes, record.MaxBuffered, kerr.MessageTooLarge)
+		return fmt.Errorf("the record batch decompresses to %d bytes, more than %d: %w",
+			info.UncompressedBytes, record.MaxBuffered, kerr.MessageTooLarge)
 	}
 	if recompress {
 		if err := a.recompress(dec); err != nil {
@@ -208,7 +211,8 @@ func (l *Log) appendAsFollower(b []byte, deferFlush bool) error {
 		return l.closedError()
 	}
 	if first := record.Batch(b); len(b) > 0 && first.BaseOffset() < l.published.end {
-		return fmt.Errorf("batch at offset %d is below the log end offset %d of %s: %w", first.BaseOffset(), l.published.end, l.tp, kerr.OffsetOutOfRange)
+		return fmt.Errorf("batch at offset %d is below the log end offset %d of %s: %w",
+			first.BaseOffset(), l.published.end, l.tp, kerr.OffsetOutOfRange)
 	}
 	return l.write(b, l.env.Now().UnixMilli(), deferFlush)
 }
@@ -227,7 +231,8 @@ func validateReplicated(b []byte) error {
 		case err != nil:
 			return err
 		case batch.BaseOffset() <= last || batch.LastOffset() < batch.BaseOffset() || batch.LastOffset() == math.MaxInt64:
-			return fmt.Errorf("batch with offsets %d to %d cannot follow offset %d: %w", batch.BaseOffset(), batch.LastOffset(), last, kerr.OffsetOutOfRange)
+			return fmt.Errorf("batch with offsets %d to %d cannot follow offset %d: %w",
+				batch.BaseOffset(), batch.LastOffset(), last, kerr.OffsetOutOfRange)
 		}
 		b, last = rest, batch.LastOffset()
 	}
@@ -314,7 +319,10 @@ func (l *Log) indexAbortedTxn(marker int64, s *segment.Segment) error {
 	if !t.Aborted || t.Marker != marker {
 		return nil
 	}
-	return s.Txns.Append(index.TxnEntry{ProducerID: t.ProducerID, First: t.FirstOffset, Last: t.Marker, LastStable: l.producers.StableAfter(t)})
+	return s.Txns.Append(index.TxnEntry{
+		ProducerID: t.ProducerID, First: t.FirstOffset, Last: t.Marker,
+		LastStable: l.producers.StableAfter(t),
+	})
 }
 
 // MaxBatchBytes returns the size of the largest batch that AppendAsLeader accepts.

@@ -10,11 +10,12 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// An append allocates nothing, however many records it has, by a leader as by a follower.
+// Neither a leader's nor a follower's append allocates, however many records it has.
 func TestAppendsDoNotAllocate(t *testing.T) {
 	m := openManager(t, t.TempDir())
 	defer m.Abandon()
-	l, err := m.Open(storage.TopicPartition{Topic: "t"}, uuid.UUID{1}, uuid.Zero, config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}})
+	l, err := m.Open(storage.TopicPartition{Topic: "t"}, uuid.UUID{1}, uuid.Zero,
+		config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,49 +14,64 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// What a directory may hold that nobody wrote there in order: it is named with its file, and either costs nothing or takes this one directory
-// offline. The other directory goes on, and so does the node.
+// A damaged or foreign file is logged by name, and is either harmless or takes its directory
+// offline. The other directory and the node keep running.
 func TestBadInput(t *testing.T) {
 	const segment = "t-0/00000000000000000028"
-	// The records of the next segment are at the end of this one, too.
+	// This segment also ends with the records of the next one.
 	overlap := func(path string) error {
 		own, err := os.ReadFile(path)
 		next, err2 := os.ReadFile(filepath.Join(filepath.Dir(path), "00000000000000000056.log"))
-		return errors.Join(err, err2, os.WriteFile(path, append(own, next...), 0o644), os.Remove(filepath.Join(filepath.Dir(path), "..", layout.RecoveryPointCheckpoint)))
+		return errors.Join(err, err2, os.WriteFile(path, append(own, next...), 0o644),
+			os.Remove(filepath.Join(filepath.Dir(path), "..", layout.RecoveryPointCheckpoint)))
 	}
-	// The eleventh batch is another one; all of the log is read again.
+	// The eleventh batch is altered, and the whole log is recovered.
 	damaged := func(path string) error {
-		return errors.Join(overwrite(10*71+65, "?")(path), os.Remove(filepath.Join(filepath.Dir(path), "..", layout.RecoveryPointCheckpoint)))
+		return errors.Join(overwrite(10*71+65, "?")(path),
+			os.Remove(filepath.Join(filepath.Dir(path), "..", layout.RecoveryPointCheckpoint)))
 	}
 	for _, c := range []struct {
 		name, file string
 		damage     func(path string) error
 		crashed    bool
-		log        string // a part of it
-		end        int64  // of the log; -1: its directory is offline
+		log        string // a substring of the node's log
+		end        int64  // the log end offset; -1 if the directory is offline
 	}{
-		{"two segments overlap", segment + ".log", overlap, true, "00000000000000000056.log is damaged at position 0: it starts at offset 56, but the previous segment ends at 60", -1},
-		{"partition.metadata of a newer version", "t-0/partition.metadata", content("version: 7\ntopic_id: AQAAAAAAAAAAAAAAAAAAAA\n"), false, "partition.metadata", -1},
+		{"two segments overlap", segment + ".log", overlap, true,
+			"00000000000000000056.log is damaged at position 0: it starts at offset 56, but the previous segment ends at 60", -1},
+		{"partition.metadata of a newer version", "t-0/partition.metadata",
+			content("version: 7\ntopic_id: AQAAAAAAAAAAAAAAAAAAAA\n"), false, "partition.metadata", -1},
 		{"partition.metadata of nobody", "t-0/partition.metadata", content("?"), false, "partition.metadata", -1},
-		{"a segment without records in the middle", segment + ".log", content(""), true, "partition=t-0 fromOffset=28 toOffset=55", 60},
-		{"a segment without records in the middle, after a stop in order", segment + ".log", content(""), false, segment + ".log", 60},
+		{"a segment without records in the middle", segment + ".log", content(""), true,
+			"partition=t-0 fromOffset=28 toOffset=55", 60},
+		{"a segment without records in the middle, after a stop in order", segment + ".log", content(""), false,
+			segment + ".log", 60},
 		{"a segment that is missing", segment + ".log", os.Remove, false, "check for lost records\" file=", 60},
 		{"damage in the middle, after a crash", segment + ".log", damaged, true, "28.log position=710 bytesCut=", 38},
 		{"a segment without records at the end", "t-0/00000000000000000056.log", content(""), true, "", 56},
-		{"a checkpoint of a newer version", layout.RecoveryPointCheckpoint, content("1\n0\n"), true, layout.RecoveryPointCheckpoint + ": checkpoint version", 60},
-		{"high watermarks of a newer version", layout.HighWatermarkCheckpoint, content("1\n0\n"), false, layout.HighWatermarkCheckpoint + ": checkpoint version", 60},
-		{"starts of a newer version", layout.LogStartCheckpoint, content("1\n0\n"), false, layout.LogStartCheckpoint + ": checkpoint version", 60},
-		{"cleaner's offsets of a newer version", layout.CleanerCheckpoint, content("1\n0\n"), false, layout.CleanerCheckpoint + ": checkpoint version", 60},
-		{"starts that cannot be", layout.LogStartCheckpoint, content("0\n1\nt 0 -5\n"), false, layout.LogStartCheckpoint + " partition=t-0 offset=-5", 60},
+		{"a checkpoint of a newer version", layout.RecoveryPointCheckpoint, content("1\n0\n"), true,
+			layout.RecoveryPointCheckpoint + ": checkpoint version", 60},
+		{"high watermarks of a newer version", layout.HighWatermarkCheckpoint, content("1\n0\n"), false,
+			layout.HighWatermarkCheckpoint + ": checkpoint version", 60},
+		{"starts of a newer version", layout.LogStartCheckpoint, content("1\n0\n"), false,
+			layout.LogStartCheckpoint + ": checkpoint version", 60},
+		{"cleaner's offsets of a newer version", layout.CleanerCheckpoint, content("1\n0\n"), false,
+			layout.CleanerCheckpoint + ": checkpoint version", 60},
+		{"starts that cannot be", layout.LogStartCheckpoint, content("0\n1\nt 0 -5\n"), false,
+			layout.LogStartCheckpoint + " partition=t-0 offset=-5", 60},
 		{"a start that cannot be, of a log without segments", layout.LogStartCheckpoint, func(path string) error {
 			dir := filepath.Join(filepath.Dir(path), "t-0")
 			return errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755), content("0\n1\nt 0 -5\n")(path))
 		}, true, layout.LogStartCheckpoint + " partition=t-0 offset=-5", 0},
 		{"starts of another partition's log", layout.LogStartCheckpoint, content("0\n1\nt 7 500\n"), false, "", 60},
-		{"leader epochs of a newer version", "t-0/leader-epoch-checkpoint", content("1\n0\n"), true, "leader-epoch-checkpoint: checkpoint version", 60},
-		{"a producer snapshot of a newer version", "t-0/00000000000000000060.snapshot", overwrite(0, "\x00\x09"), true, "00000000000000000060.snapshot error=", 60},
-		{"a folder in the place of a segment", segment + ".log", func(path string) error { return errors.Join(os.Remove(path), os.Mkdir(path, 0o755)) }, true, segment + ".index", 60},
-		{"batches of a newer format", "t-0/00000000000000000056.log", overwrite(16, "\x03"), true, "00000000000000000056.log is damaged at position 0: a batch has unknown magic 3", -1},
+		{"leader epochs of a newer version", "t-0/leader-epoch-checkpoint", content("1\n0\n"), true,
+			"leader-epoch-checkpoint: checkpoint version", 60},
+		{"a producer snapshot of a newer version", "t-0/00000000000000000060.snapshot", overwrite(0, "\x00\x09"),
+			true, "00000000000000000060.snapshot error=", 60},
+		{"a folder in the place of a segment", segment + ".log",
+			func(path string) error { return errors.Join(os.Remove(path), os.Mkdir(path, 0o755)) }, true, segment + ".index", 60},
+		{"batches of a newer format", "t-0/00000000000000000056.log", overwrite(16, "\x03"), true,
+			"00000000000000000056.log is damaged at position 0: a batch has unknown magic 3", -1},
 		{"a mark of a clean shutdown of nobody", layout.CleanShutdownFile, content("?"), false, "", 60},
 		{"no indexes", segment + ".index", os.Remove, false, "", 60},
 		{"no leader epochs", "t-0/leader-epoch-checkpoint", os.Remove, false, "", 60},

@@ -30,22 +30,24 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// What the log costs above the system calls that it cannot do without. Each benchmark takes turns between the raw calls and the log,
-// so that other work on the machine slows both, and reports the log's share of the raw speed (100: as fast).
+// These benchmarks measure the log's overhead over the unavoidable system calls. Each alternates
+// between the raw calls and the log, so that other load slows both, and reports the log's speed as
+// a percentage of the raw speed.
 
-// benchLog is a log in a folder of its own.
+// benchLog opens a log in a directory of its own.
 func benchLog(b *testing.B, own map[string]string) (*logdir.Manager, *storage.Log) {
 	b.Helper()
 	m := openQuietly(b, b.TempDir())
 	b.Cleanup(m.Abandon)
-	l, err := m.Open(storage.TopicPartition{Topic: "t"}, uuid.UUID{1}, uuid.Zero, config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(b)}, Own: own})
+	l, err := m.Open(storage.TopicPartition{Topic: "t"}, uuid.UUID{1}, uuid.Zero,
+		config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(b)}, Own: own})
 	if err != nil {
 		b.Fatal(err)
 	}
 	return m, l
 }
 
-// openQuietly opens the logs of a folder, and writes nothing about them among the results. Nothing is cleaned but by the benchmark.
+// openQuietly opens a directory's logs without log output or a cleaner.
 func openQuietly(b *testing.B, dir string) *logdir.Manager {
 	b.Helper()
 	n := storagetest.NodeSettings(b)
@@ -63,7 +65,7 @@ func openQuietly(b *testing.B, dir string) *logdir.Manager {
 	return m
 }
 
-// batchOf has so many records of a size, with keys from a number on.
+// batchOf returns a batch of records of the given size, with consecutive keys from key on.
 func batchOf(b *testing.B, records, size, key int) record.Batch {
 	b.Helper()
 	builder := record.NewBuilder(0, record.None)
@@ -78,10 +80,11 @@ func batchOf(b *testing.B, records, size, key int) record.Batch {
 	return batch
 }
 
-// benchVolume is how much is written before the files are cut again: it stays in memory, so that the disk is not what is measured.
+// benchVolume is how much is written before the files are truncated. It fits the page cache, so the
+// disk is not measured.
 const benchVolume = 64 << 20
 
-// turns are what one side took for the same bytes, time and again: processor time of the whole process.
+// turns holds one side's CPU time for each repetition.
 type turns []time.Duration
 
 func (t *turns) run(fn func() error) error {
@@ -96,7 +99,7 @@ func (t turns) median() time.Duration {
 	return t[len(t)/2]
 }
 
-// processorTime is what the threads of this process have used so far, in the kernel too.
+// processorTime returns the process's user and system CPU time.
 func processorTime() time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_PROCESS_CPUTIME_ID, &t); err != nil {
@@ -111,8 +114,8 @@ func report(b *testing.B, bytes int, raw, ours turns) {
 	b.ReportMetric(100*raw.median().Seconds()/ours.median().Seconds(), "%-of-raw")
 }
 
-// BenchmarkAppend is what an append costs beside write(2) of the same bytes: as a leader, who checks every record, as a follower, and
-// as a follower who gets as many batches as a fetch brings at once.
+// BenchmarkAppend compares an append with write(2) of the same bytes: as a leader, which validates
+// every record, as a follower, and as a follower with a whole fetch of batches at once.
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range []struct{ records, bytes int }{{10, 100}, {16, 1000}, {100, 1000}, {1000, 1000}} {
 		for _, as := range []string{"leader", "follower"} {
@@ -127,7 +130,7 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// benchAppend writes a few MB in an iteration, first to a file and then to a log. A follower may get several batches.
+// benchAppend writes a few MB per iteration, first to a file and then to a log.
 func benchAppend(b *testing.B, batch record.Batch, leader bool) {
 	_, l := benchLog(b, nil)
 	raw, err := os.Create(filepath.Join(b.TempDir(), "raw"))
@@ -148,7 +151,7 @@ func benchAppend(b *testing.B, batch record.Batch, leader bool) {
 		}
 		return l.AppendAsFollower(batch)
 	}
-	if err := appendOnce(); err != nil { // what the first one makes is there
+	if err := appendOnce(); err != nil { // the first append does one-time work
 		b.Fatal(err)
 	}
 	count := max(1, (4<<20)/len(batch))
@@ -184,8 +187,8 @@ func benchAppend(b *testing.B, batch record.Batch, leader bool) {
 	report(b, count*len(batch), system, ours)
 }
 
-// BenchmarkRead is what a read from the beginning to the end costs, through the log and our connections, beside sendfile(2) of the
-// same file to a socket of the same machine. One iteration reads the whole log, warm, as fetches of 1 MiB.
+// BenchmarkRead compares reading a log through Ottla's connections with sendfile(2) of the same
+// file over loopback. One iteration reads the whole cached log in fetches of 1 MiB.
 func BenchmarkRead(b *testing.B) {
 	m, l := benchLog(b, nil)
 	batch := batchOf(b, 16, 1000, 0)
@@ -212,9 +215,9 @@ func BenchmarkRead(b *testing.B) {
 
 const fetchSize = 1 << 20
 
-// drain reads n bytes from a connection, the first of which belongs to a position in a file: bytes of the same position go to the same
-// place in buf. Where they go matters: some processors copy at a fifth of their speed to a place that is a few bytes behind the source,
-// modulo 4096.
+// drain reads n bytes that start at a file position, and puts each position at a fixed place in
+// buf. The alignment matters: some processors copy at a fifth of their speed if the target is a few
+// bytes after the source, modulo 4096.
 func drain(c net.Conn, buf []byte, position, n int64) error {
 	for n > 0 {
 		at := position & 4095
@@ -227,8 +230,8 @@ func drain(c net.Conn, buf []byte, position, n int64) error {
 	return nil
 }
 
-// listen binds sockets that use Linux's usual congestion control, whatever this machine prefers: BBR, for one, sends with a timer, which
-// takes more of the processor the less a connection has sent before, and no log can do anything about that.
+// listen pins Linux's default congestion control. BBR, for example, paces with a timer whose CPU
+// cost depends on the connection's history, not on the log.
 func listen(addr string) (net.Listener, error) {
 	c := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
 		var err error
@@ -288,7 +291,7 @@ func newRawSender(b *testing.B, m *logdir.Manager, l *storage.Log) func() error 
 	}
 }
 
-// logSender answers each message with the next region of a log.
+// logSender responds to each message with the next region of a log.
 type logSender struct {
 	l      *storage.Log
 	offset int64
@@ -310,13 +313,14 @@ func (h *logSender) Message(c env.Conn, m *env.Buffer) {
 	c.Send(env.Outgoing{Parts: []env.Part{{File: s.File, Offset: s.Pos, Length: int64(s.Len)}}, Done: s.Release})
 }
 
-// newLogSender fetches a log from the beginning to the end, two requests ahead.
+// newLogSender returns a function that fetches the whole log, with two requests in flight.
 func newLogSender(b *testing.B, l *storage.Log) func() error {
 	b.Helper()
 	e := real.New(real.Options{Listen: listen})
-	listener, err := e.Net().Listen("127.0.0.1:0", env.ListenOptions{MaxMessage: 1 << 20, IdleTimeout: time.Hour}, func(env.Conn) env.Handler {
-		return &logSender{l: l}
-	})
+	listener, err := e.Net().Listen("127.0.0.1:0", env.ListenOptions{MaxMessage: 1 << 20, IdleTimeout: time.Hour},
+		func(env.Conn) env.Handler {
+			return &logSender{l: l}
+		})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -326,7 +330,7 @@ func newLogSender(b *testing.B, l *storage.Log) func() error {
 	}
 	b.Cleanup(func() { _ = client.Close(); listener.Close() })
 	buf, request := make([]byte, 256<<10), []byte{0, 0, 0, 1, 0}
-	var sizes []int64 // of the answers
+	var sizes []int64 // of the responses
 	for offset := int64(0); offset < l.EndOffset(); {
 		s, err := l.Read(offset, fetchSize, true, math.MaxInt64)
 		if err != nil {
@@ -355,7 +359,8 @@ func newLogSender(b *testing.B, l *storage.Log) func() error {
 	}
 }
 
-// BenchmarkOpen opens 20,000 partitions with a batch each, after a stop in order and after a crash.
+// BenchmarkOpen opens 20,000 partitions of one batch each, after a clean shutdown and after a
+// crash.
 func BenchmarkOpen(b *testing.B) {
 	const partitions = 20_000
 	dir := b.TempDir()
@@ -405,13 +410,14 @@ func heapInUse() int64 {
 	return int64(s.HeapAlloc)
 }
 
-// BenchmarkCompaction cleans a log in which each key is there four times.
+// BenchmarkCompaction compacts a log that has each key four times.
 func BenchmarkCompaction(b *testing.B) {
 	const rounds, keys, perBatch = 4, 100_000, 100
 	var volume int64
 	for b.Loop() {
 		b.StopTimer()
-		m, l := benchLog(b, map[string]string{"cleanup.policy": "compact", "segment.bytes": "16777216", "min.cleanable.dirty.ratio": "0.01"})
+		m, l := benchLog(b, map[string]string{"cleanup.policy": "compact", "segment.bytes": "16777216",
+			"min.cleanable.dirty.ratio": "0.01"})
 		volume = 0
 		for range rounds {
 			for key := 0; key < keys; key += perBatch {

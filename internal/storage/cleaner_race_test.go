@@ -16,15 +16,17 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Logs are appended to, read, flushed and shut down while they are compacted, on a real disk and by several goroutines; the race
-// detector watches, and the last value of each key is there at each time.
-func TestCleanerBesideOthers(t *testing.T) {
+// Goroutines append to, read, flush and shut down logs on a real disk during compaction. The race
+// detector stays quiet, and each key's latest value is always readable.
+func TestCleanerRunsConcurrently(t *testing.T) {
 	const appends, keys = 1500, 10
 	m := openManagerWith(t, t.TempDir(), func(o *logdir.ManagerOptions) {
-		o.Cleaner = cleaner.Options{Threads: 2, DedupeBuffer: 2 * 24 * 8, LoadFactor: 0.9, IOBuffer: 4 * 512, MaxBytesPerSecond: math.MaxFloat64, Backoff: time.Millisecond}
+		o.Cleaner = cleaner.Options{Threads: 2, DedupeBuffer: 2 * 24 * 8, LoadFactor: 0.9, IOBuffer: 4 * 512,
+			MaxBytesPerSecond: math.MaxFloat64, Backoff: time.Millisecond}
 	})
 	settings := config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}, Own: map[string]string{
-		"cleanup.policy": "compact", "internal.segment.bytes": "800", "min.cleanable.dirty.ratio": "0", "file.delete.delay.ms": "0", "index.interval.bytes": "100",
+		"cleanup.policy": "compact", "internal.segment.bytes": "800", "min.cleanable.dirty.ratio": "0",
+		"file.delete.delay.ms": "0", "index.interval.bytes": "100",
 	}}
 	var wg sync.WaitGroup
 	for i := range 2 {
@@ -77,7 +79,8 @@ func TestCleanerBesideOthers(t *testing.T) {
 	}
 }
 
-// lastValues reads a log that counts up: of the keys that were written before, none is missing, and each has one of the last values.
+// lastValues reads a log of ascending values. Every key written so far must be present, with a
+// recent value.
 func lastValues(t *testing.T, l *storage.Log, keys int64) {
 	end := l.EndOffset()
 	last := map[string]int64{}
@@ -107,9 +110,10 @@ func lastValues(t *testing.T, l *storage.Log, keys int64) {
 	}
 	for key := range keys {
 		if want := end - 1 - (end-1-key)%keys; end > key && last[fmt.Sprint(key)] != want {
-			// It was written again, and this record taken away, before the reader came there.
+			// The key was rewritten, and this record compacted, before the reader got here.
 			if l.EndOffset() <= want+keys {
-				t.Errorf("key %d was last seen at %d, it was written at %d; the log ended at %d", key, last[fmt.Sprint(key)], want, end)
+				t.Errorf("key %d was last seen at %d, it was written at %d; the log ended at %d",
+					key, last[fmt.Sprint(key)], want, end)
 			}
 		}
 	}

@@ -23,8 +23,8 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// cleaned is a node with compacted logs.
-type cleaned struct {
+// compactingNode is a node with compacted logs.
+type compactingNode struct {
 	t    *testing.T
 	w    *sim.World
 	node *sim.Node
@@ -33,10 +33,10 @@ type cleaned struct {
 	cfg  *config.Node
 }
 
-func newCleaned(t *testing.T, own map[string]string, change func(*logdir.ManagerOptions)) *cleaned {
+func newCompactingNode(t *testing.T, own map[string]string, change func(*logdir.ManagerOptions)) *compactingNode {
 	t.Helper()
 	w := sim.NewWorld(1, sim.Options{})
-	c := &cleaned{t: t, w: w, node: w.NewNode("n1"), cfg: storagetest.NodeSettings(t), own: map[string]string{
+	c := &compactingNode{t: t, w: w, node: w.NewNode("n1"), cfg: storagetest.NodeSettings(t), own: map[string]string{
 		"cleanup.policy": "compact", "internal.segment.bytes": "500", "min.cleanable.dirty.ratio": "0.01", "file.delete.delay.ms": "0",
 	}}
 	maps.Copy(c.own, own)
@@ -44,7 +44,7 @@ func newCleaned(t *testing.T, own map[string]string, change func(*logdir.Manager
 	return c
 }
 
-func (c *cleaned) open(change func(*logdir.ManagerOptions)) {
+func (c *compactingNode) open(change func(*logdir.ManagerOptions)) {
 	c.t.Helper()
 	o := logdir.ManagerOptionsFrom(c.cfg)
 	o.Directories, o.Settings = []logdir.DirectoryOptions{{Path: "/logs", ID: uuid.UUID{1}}}, storagetest.TopicSettings(c.cfg)
@@ -69,8 +69,8 @@ func (c *cleaned) open(change func(*logdir.ManagerOptions)) {
 	c.w.RunFor(time.Millisecond)
 }
 
-// reopen is a life after one that ended in order.
-func (c *cleaned) reopen() {
+// reopen restarts the node after a clean shutdown.
+func (c *compactingNode) reopen() {
 	c.do(func() {
 		if err := c.m.Shutdown(1); err != nil {
 			c.t.Fatal(err)
@@ -81,19 +81,20 @@ func (c *cleaned) reopen() {
 	c.open(nil)
 }
 
-func (c *cleaned) do(fn func()) {
+func (c *compactingNode) do(fn func()) {
 	done := false
 	c.node.Do("test", func() { fn(); done = true })
 	c.w.RunUntil(time.Second, func() bool { return done })
 }
 
-// log opens a log with its settings, as when the node becomes its replica.
-func (c *cleaned) log(topic string) *storage.Log {
+// log opens a log with its topic's settings, as a new replica does.
+func (c *compactingNode) log(topic string) *storage.Log {
 	c.t.Helper()
 	var l *storage.Log
 	c.do(func() {
 		var err error
-		l, err = c.m.Open(storage.TopicPartition{Topic: topic}, uuid.UUID{9}, uuid.Zero, config.Topic{Layers: config.Layers{Node: c.cfg}, Own: c.own})
+		l, err = c.m.Open(storage.TopicPartition{Topic: topic}, uuid.UUID{9}, uuid.Zero,
+			config.Topic{Layers: config.Layers{Node: c.cfg}, Own: c.own})
 		if err != nil {
 			c.t.Fatal(err)
 		}
@@ -101,8 +102,8 @@ func (c *cleaned) log(topic string) *storage.Log {
 	return l
 }
 
-// fill appends a record each for n times the same three keys, and commits them.
-func (c *cleaned) fill(l *storage.Log, n int) {
+// fill appends and commits n rounds of the same three keys.
+func (c *compactingNode) fill(l *storage.Log, n int) {
 	c.t.Helper()
 	c.do(func() {
 		for range n {
@@ -122,8 +123,8 @@ func (c *cleaned) fill(l *storage.Log, n int) {
 	})
 }
 
-// offsets are those of the records in a log.
-func (c *cleaned) offsets(l *storage.Log) []int64 {
+// offsets returns the offsets of a log's records.
+func (c *compactingNode) offsets(l *storage.Log) []int64 {
 	c.t.Helper()
 	var out []int64
 	c.do(func() {
@@ -153,7 +154,7 @@ func (c *cleaned) offsets(l *storage.Log) []int64 {
 	return out
 }
 
-func (c *cleaned) checkpoint() string {
+func (c *compactingNode) checkpoint() string {
 	b, err := c.node.Disk().ReadFile("/logs/" + layout.CleanerCheckpoint)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		c.t.Fatal(err)
@@ -161,9 +162,10 @@ func (c *cleaned) checkpoint() string {
 	return string(b)
 }
 
-// What is not in the active segment is compacted, once; the checkpoint says up to where, and the next life goes on there.
+// The sealed segments are compacted once. The checkpoint records how far, and a restart continues
+// there.
 func TestCleanerWhileRunning(t *testing.T) {
-	c := newCleaned(t, nil, nil)
+	c := newCompactingNode(t, nil, nil)
 	l := c.log("t")
 	c.fill(l, 20)
 	active := l.Active().Base
@@ -204,9 +206,9 @@ func TestCleanerWhileRunning(t *testing.T) {
 	}
 }
 
-// A log of the last life has the settings of the node until it is known what the topic's are.
+// A loaded log is not compacted until its topic's settings are known.
 func TestCleanerWaitsForSettings(t *testing.T) {
-	c := newCleaned(t, nil, nil)
+	c := newCompactingNode(t, nil, nil)
 	c.fill(c.log("t"), 20)
 	c.own["cleanup.policy"] = "delete"
 	c.reopen()
@@ -221,9 +223,9 @@ func TestCleanerWaitsForSettings(t *testing.T) {
 	}
 }
 
-// Of several logs the dirtiest comes first; with one thread they are cleaned one after the other.
+// The dirtiest log comes first, and one thread compacts the logs one at a time.
 func TestCleanerTakesTheDirtiest(t *testing.T) {
-	c := newCleaned(t, nil, func(o *logdir.ManagerOptions) { o.Cleaner.MaxBytesPerSecond = 5000 })
+	c := newCompactingNode(t, nil, func(o *logdir.ManagerOptions) { o.Cleaner.MaxBytesPerSecond = 5000 })
 	clean, dirty := c.log("clean"), c.log("dirty")
 	c.fill(clean, 20)
 	c.w.RunFor(20 * time.Second)
@@ -235,9 +237,9 @@ func TestCleanerTakesTheDirtiest(t *testing.T) {
 	}
 }
 
-// A log with damage is left as it is, and not tried again; others are cleaned.
+// A damaged log is left as it is and not retried. Other logs are still compacted.
 func TestCleanerLeavesDamage(t *testing.T) {
-	c := newCleaned(t, nil, nil)
+	c := newCompactingNode(t, nil, nil)
 	bad, good := c.log("bad"), c.log("good")
 	c.fill(bad, 20)
 	c.fill(good, 10)
@@ -275,28 +277,28 @@ func TestCleanerLeavesDamage(t *testing.T) {
 	}
 }
 
-// A log that is cut off below the high watermark while it is cleaned is left alone: the records that made others obsolete are gone.
-// So are one that is deleted, and one that begins anew.
+// A pass is aborted if its log is truncated below the high watermark, because the superseding
+// records are gone. It is also aborted if the log is deleted or fully truncated.
 func TestCleaningIsAborted(t *testing.T) {
 	const later = 30
-	for name, change := range map[string]func(c *cleaned, l *storage.Log) error{
-		"cut off behind what is next": func(_ *cleaned, l *storage.Log) error { return l.TruncateTo(later) },
-		"cut off":                     func(_ *cleaned, l *storage.Log) error { return l.TruncateTo(4) },
-		"emptied":                     func(_ *cleaned, l *storage.Log) error { return l.TruncateFullyAndStartAt(4) },
-		"deleted":                     func(c *cleaned, l *storage.Log) error { return c.m.Delete(l.TopicPartition()) },
-		"shut down":                   func(c *cleaned, l *storage.Log) error { return c.m.Shutdown(1) },
-		"old segments deleted": func(_ *cleaned, l *storage.Log) error {
+	for name, change := range map[string]func(c *compactingNode, l *storage.Log) error{
+		"cut off behind what is next": func(_ *compactingNode, l *storage.Log) error { return l.TruncateTo(later) },
+		"cut off":                     func(_ *compactingNode, l *storage.Log) error { return l.TruncateTo(4) },
+		"emptied":                     func(_ *compactingNode, l *storage.Log) error { return l.TruncateFullyAndStartAt(4) },
+		"deleted":                     func(c *compactingNode, l *storage.Log) error { return c.m.Delete(l.TopicPartition()) },
+		"shut down":                   func(c *compactingNode, l *storage.Log) error { return c.m.Shutdown(1) },
+		"old segments deleted": func(_ *compactingNode, l *storage.Log) error {
 			return errors.Join(l.AdvanceStart(30), l.DeleteOldSegments(0))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCleaned(t, map[string]string{"file.delete.delay.ms": "1000000"}, func(o *logdir.ManagerOptions) {
+			c := newCompactingNode(t, map[string]string{"file.delete.delay.ms": "1000000"}, func(o *logdir.ManagerOptions) {
 				o.Cleaner.MaxBytesPerSecond, o.Cleaner.Backoff = 2000, time.Hour
 				o.DeleteDelay = time.Hour
 			})
 			l := c.log("t")
 			c.fill(l, 20)
-			c.w.RunFor(time.Hour + time.Second) // the first look found nothing
+			c.w.RunFor(time.Hour + time.Second) // the first search found nothing
 			if !l.BeingCleaned() {
 				t.Fatal("the log is not being cleaned")
 			}
@@ -337,9 +339,9 @@ func TestCleaningIsAborted(t *testing.T) {
 	}
 }
 
-// The checkpoint never says more of a log than it has.
+// The cleaner checkpoint never exceeds the log end offset.
 func TestCleanerCheckpointGoesBack(t *testing.T) {
-	c := newCleaned(t, nil, nil)
+	c := newCompactingNode(t, nil, nil)
 	l := c.log("t")
 	c.fill(l, 20)
 	c.w.RunFor(3 * time.Second)
@@ -361,9 +363,10 @@ func TestCleanerCheckpointGoesBack(t *testing.T) {
 	}
 }
 
-// With compact,delete segments go by their time, too.
+// With cleanup.policy=compact,delete, retention applies too.
 func TestCompactAndDelete(t *testing.T) {
-	c := newCleaned(t, map[string]string{"cleanup.policy": "compact,delete", "retention.ms": "600000"}, func(o *logdir.ManagerOptions) { o.RetentionCheck = time.Minute })
+	c := newCompactingNode(t, map[string]string{"cleanup.policy": "compact,delete", "retention.ms": "600000"},
+		func(o *logdir.ManagerOptions) { o.RetentionCheck = time.Minute })
 	l := c.log("t")
 	c.fill(l, 20)
 	c.w.RunFor(5 * time.Second)
@@ -376,12 +379,13 @@ func TestCompactAndDelete(t *testing.T) {
 	}
 }
 
-// Settings of the node change while it runs (KIP-226): what the cleaner may use, whose threads begin and end after their pass, and for how long
-// producers are remembered.
+// The cleaner's settings and the producer expiry change at run time (KIP-226). Threads start at
+// once, and stop after their pass.
 func TestNodeIsConfigured(t *testing.T) {
-	c := newCleaned(t, nil, nil)
+	c := newCompactingNode(t, nil, nil)
 	for _, threads := range []int{3, 1, 2} {
-		dynamic := map[string]string{"log.cleaner.threads": fmt.Sprint(threads), "log.cleaner.backoff.ms": "1000", "log.cleaner.io.max.bytes.per.second": "5000", "producer.id.expiration.ms": "60000"}
+		dynamic := map[string]string{"log.cleaner.threads": fmt.Sprint(threads), "log.cleaner.backoff.ms": "1000",
+			"log.cleaner.io.max.bytes.per.second": "5000", "producer.id.expiration.ms": "60000"}
 		c.do(func() { c.m.ConfigureNode(config.Layers{Node: c.cfg, Cluster: dynamic}.Effective()) })
 		c.w.RunFor(2 * time.Second)
 		if got := c.m.CleanerThreads(); got != threads {
@@ -400,7 +404,7 @@ func TestNodeIsConfigured(t *testing.T) {
 	}
 }
 
-// What an interrupted swap may leave, by Kafka or by us.
+// Loading handles every state that an interrupted swap of Kafka or Ottla can leave.
 func TestFinishSwaps(t *testing.T) {
 	batch := func(base, last int64) []byte {
 		b := record.NewBuilder(base, record.None)
@@ -413,16 +417,24 @@ func TestFinishSwaps(t *testing.T) {
 	}
 	name := layout.OffsetName
 	for what, c := range map[string]struct{ before, after []string }{
-		"nothing":                      {[]string{name(0, ".log"), name(0, ".index")}, []string{name(0, ".log"), name(0, ".index")}},
-		"cleaned only":                 {[]string{name(0, ".log"), name(0, ".log.cleaned"), name(0, ".index.cleaned")}, []string{name(0, ".log")}},
-		"not all are .swap":            {[]string{name(0, ".log"), name(0, ".log.swap"), name(0, ".index.cleaned")}, []string{name(0, ".log")}},
-		"a split that was not decided": {[]string{name(0, ".log"), name(0, ".log.cleaned"), name(5, ".log.swap")}, []string{name(0, ".log")}},
+		"nothing": {[]string{name(0, ".log"), name(0, ".index")},
+			[]string{name(0, ".log"), name(0, ".index")}},
+		"cleaned only": {[]string{name(0, ".log"), name(0, ".log.cleaned"), name(0, ".index.cleaned")},
+			[]string{name(0, ".log")}},
+		"not all are .swap": {[]string{name(0, ".log"), name(0, ".log.swap"), name(0, ".index.cleaned")},
+			[]string{name(0, ".log")}},
+		"a split that was not decided": {[]string{name(0, ".log"), name(0, ".log.cleaned"), name(5, ".log.swap")},
+			[]string{name(0, ".log")}},
 		"nothing is deleted yet": {
-			[]string{name(0, ".log"), name(0, ".index"), name(0, ".txnindex"), name(5, ".log"), name(5, ".txnindex"), name(10, ".log"), name(0, ".log.swap"), name(0, ".index.swap")},
+			[]string{name(0, ".log"), name(0, ".index"), name(0, ".txnindex"), name(5, ".log"),
+				name(5, ".txnindex"), name(10, ".log"), name(0, ".log.swap"), name(0, ".index.swap")},
 			[]string{name(0, ".log"), name(0, ".index"), name(10, ".log")},
 		},
-		"some are deleted":        {[]string{name(5, ".log"), name(10, ".log"), name(0, ".log.swap"), name(0, ".index.swap"), name(0, ".txnindex.swap")}, []string{name(0, ".log"), name(0, ".index"), name(0, ".txnindex"), name(10, ".log")}},
-		"the records are renamed": {[]string{name(0, ".log"), name(10, ".log"), name(0, ".index.swap")}, []string{name(0, ".log"), name(0, ".index"), name(10, ".log")}},
+		"some are deleted": {[]string{name(5, ".log"), name(10, ".log"), name(0, ".log.swap"),
+			name(0, ".index.swap"), name(0, ".txnindex.swap")}, []string{name(0, ".log"), name(0,
+			".index"), name(0, ".txnindex"), name(10, ".log")}},
+		"the records are renamed": {[]string{name(0, ".log"), name(10, ".log"), name(0, ".index.swap")},
+			[]string{name(0, ".log"), name(0, ".index"), name(10, ".log")}},
 	} {
 		w := sim.NewWorld(1, sim.Options{})
 		n := w.NewNode("n")
@@ -449,7 +461,8 @@ func TestFinishSwaps(t *testing.T) {
 			}
 			for _, f := range got {
 				b, err := env.ReadFile(n.FS(), "/l/"+f)
-				if swapped := slices.Contains(c.before, f+layout.SwapSuffix) && what != "not all are .swap"; err != nil || swapped == (string(b) == f) {
+				if swapped := slices.Contains(c.before, f+layout.SwapSuffix) &&
+					what != "not all are .swap"; err != nil || swapped == (string(b) == f) {
 					t.Errorf("%s: %s has %q", what, f, b)
 				}
 			}

@@ -19,14 +19,14 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
-// compactHistory is a compacted log on a simulated disk beside the batches that were written to it. It is appended to, cleaned,
-// read and cut off above the high watermark, while the node is killed or loses its power. At each look a consumer who reads committed
-// records has to see the last value of each key.
+// compactHistory pairs a compacted log on a simulated disk with the batches written to it. The log
+// is appended to, compacted, read and truncated above the high watermark, while the node is killed
+// or loses power. A read_committed consumer must always see each key's latest value.
 type compactHistory struct {
 	*history
-	batches []record.Batch // as they were written; behind the last crash, what it left of them
+	batches []record.Batch // as written, less those lost in crashes
 	high    int64
-	// compacted are the base offsets of batches that were not there any more when this life began.
+	// compacted holds the base offsets of the batches that were missing at the last start.
 	compacted map[int64]bool
 }
 
@@ -61,7 +61,7 @@ func newCompactHistory(seed uint64, node *config.Node, wrap func(env.Env) env.En
 	return c
 }
 
-// run takes so many steps.
+// run takes the given number of steps.
 func (c *compactHistory) run(steps int) error {
 	c.reopen()
 	for range steps {
@@ -69,14 +69,14 @@ func (c *compactHistory) run(steps int) error {
 			return c.broken
 		}
 		c.step()
-		c.mourn()
+		c.restartIfDead()
 	}
 	c.verify()
 	return c.broken
 }
 
-// mourn looks whether the node has died in a step, and begins its next life then.
-func (c *compactHistory) mourn() (died bool) {
+// restartIfDead restarts the node if it died during a step.
+func (c *compactHistory) restartIfDead() (died bool) {
 	if c.ending {
 		c.w.RunUntil(time.Hour, func() bool { return !c.node.Alive() })
 	}
@@ -121,7 +121,7 @@ func (c *compactHistory) step() {
 	}
 }
 
-// append writes records with keys, or the end of a transaction.
+// append writes keyed records or a transaction marker.
 func (c *compactHistory) append() {
 	b, o := c.draw()
 	if b.IsControl() {
@@ -169,7 +169,7 @@ func (c *compactHistory) appendBatch(b record.Batch, o storage.AppendOptions) {
 	}
 }
 
-// truncate cuts off a part of what is not committed.
+// truncate removes some uncommitted records.
 func (c *compactHistory) truncate() {
 	if c.end <= c.high {
 		return
@@ -186,7 +186,7 @@ func (c *compactHistory) truncate() {
 	}
 }
 
-// cutOff forgets what lies at or behind offset.
+// cutOff drops the model's batches at or above offset.
 func (c *compactHistory) cutOff(offset int64) {
 	n := len(c.batches)
 	for n > 0 && c.batches[n-1].BaseOffset() >= offset {
@@ -196,7 +196,7 @@ func (c *compactHistory) cutOff(offset int64) {
 	c.recount(c.batches[:n], offset)
 }
 
-// recount makes some batches those that were written, in a log that ends at end.
+// recount resets the model to the given batches and log end offset.
 func (c *compactHistory) recount(batches []record.Batch, end int64) {
 	c.batches = slices.Clone(batches)
 	c.naive, c.content = producer.NewState(time.Hour*24*365), nil
@@ -204,7 +204,7 @@ func (c *compactHistory) recount(batches []record.Batch, end int64) {
 	c.end, c.high = end, min(c.high, end)
 }
 
-// stop ends the life of the node in order.
+// stop shuts the node down cleanly.
 func (c *compactHistory) stop() {
 	c.do(func() {
 		for len(c.pins) > 0 {
@@ -224,7 +224,7 @@ func (c *compactHistory) stop() {
 	c.w.Count("clean shutdown")
 }
 
-// afterCrash opens the log again. Of what was not flushed some may be lost.
+// afterCrash reopens the log, which may have lost unflushed records.
 func (c *compactHistory) afterCrash() {
 	flushed := int64(0)
 	if c.l != nil {
@@ -241,7 +241,7 @@ func (c *compactHistory) afterCrash() {
 		if end < flushed {
 			c.fail("the log ends at %d after a crash, up to %d it was flushed", end, flushed)
 		}
-		// What was flushed may have been cleaned; behind that whole batches may be missing.
+		// Flushed batches may have been compacted, and later ones may be missing whole.
 		var left []record.Batch
 		lost := false
 		compacted := map[int64]bool{}
@@ -258,7 +258,7 @@ func (c *compactHistory) afterCrash() {
 			if lost && !c.mayLack(b) {
 				c.fail("something before the batch at %d is missing", b.BaseOffset())
 			}
-			c.gaps, lost = c.gaps || lost, false // the history ends: producers are known for batches that are not there
+			c.gaps, lost = c.gaps || lost, false // stop here: the producer state covers missing batches
 		}
 		c.pending, c.compacted = nil, compacted
 		c.epoch++
@@ -269,7 +269,7 @@ func (c *compactHistory) afterCrash() {
 	c.verify()
 }
 
-// verify compares what the log says with what was written.
+// verify compares the log with the model.
 func (c *compactHistory) verify() {
 	if c.broken != nil || c.gaps {
 		return
@@ -299,7 +299,7 @@ func (c *compactHistory) verify() {
 	})
 }
 
-// checkBatches looks whether everything that is left is what was written.
+// checkBatches checks that every remaining record is one that was written.
 func (c *compactHistory) checkBatches(got []record.Batch) {
 	for _, g := range got {
 		i := slices.IndexFunc(c.batches, func(b record.Batch) bool { return b.BaseOffset() == g.BaseOffset() })
@@ -308,7 +308,8 @@ func (c *compactHistory) checkBatches(got []record.Batch) {
 			return
 		}
 		b := c.batches[i]
-		if g.LastOffset() != b.LastOffset() || g.LeaderEpoch() != b.LeaderEpoch() || g.LastSequence() != b.LastSequence() || g.ProducerEpoch() != b.ProducerEpoch() {
+		if g.LastOffset() != b.LastOffset() || g.LeaderEpoch() != b.LeaderEpoch() ||
+			g.LastSequence() != b.LastSequence() || g.ProducerEpoch() != b.ProducerEpoch() {
 			c.fail("%v became %v", b, g)
 		}
 		if got := c.l.EpochAt(g.BaseOffset()); got != b.LeaderEpoch() {
@@ -323,7 +324,7 @@ func (c *compactHistory) checkBatches(got []record.Batch) {
 	}
 }
 
-// checkSegments looks whether each segment ends before the next begins.
+// checkSegments checks that the segments do not overlap.
 func (c *compactHistory) checkSegments() {
 	for i, s := range c.l.Segments() {
 		size, end := c.l.Bounds(i)
@@ -339,7 +340,8 @@ func (c *compactHistory) checkSegments() {
 	}
 }
 
-// checkEpochStarts looks whether leader epochs end where the first batch of the next was written, be it there or not.
+// checkEpochStarts checks that each leader epoch ends where the next one's first batch was written,
+// even if compaction removed it.
 func (c *compactHistory) checkEpochStarts() {
 	for i := 1; i < len(c.batches); i++ {
 		before, b := c.batches[i-1], c.batches[i]
@@ -352,7 +354,7 @@ func (c *compactHistory) checkEpochStarts() {
 	}
 }
 
-// checkSequences looks whether producers may go on where they were.
+// checkSequences checks that producers can continue their sequences.
 func (c *compactHistory) checkSequences() {
 	for _, p := range c.l.Producers() {
 		e := c.naive.Entries[p.ID]
@@ -365,7 +367,7 @@ func (c *compactHistory) checkSequences() {
 	}
 }
 
-// checkClean looks whether no key is there twice in what counts as clean.
+// checkClean checks that the clean section has no key twice.
 func (c *compactHistory) checkClean(got []record.Batch) {
 	last := map[string]int64{}
 	clean := c.l.CleanedOffset()
@@ -387,7 +389,7 @@ func (c *compactHistory) checkClean(got []record.Batch) {
 	}
 }
 
-// recordsOf are the records of a batch as texts, by offset.
+// recordsOf returns a batch's records as text, by offset.
 func recordsOf(b record.Batch) map[int64]string {
 	out := map[int64]string{}
 	var r record.Record
@@ -398,7 +400,7 @@ func recordsOf(b record.Batch) map[int64]string {
 	return out
 }
 
-// consumed is what a consumer makes of batches up to the last stable offset: the last value of each key.
+// consumed returns each key's latest value as a read_committed consumer sees it.
 func consumed(batches []record.Batch, aborted []storage.AbortedTxn, stable int64) map[string]string {
 	out := map[string]string{}
 	skip := map[int64]bool{}
@@ -423,7 +425,7 @@ func consumed(batches []record.Batch, aborted []storage.AbortedTxn, stable int64
 	return out
 }
 
-// decided is what the batches say that were written, with a look ahead to the ends of transactions.
+// decided returns each key's latest committed value according to the model.
 func decided(batches []record.Batch, stable int64) map[string]string {
 	out := map[string]string{}
 	for _, b := range batches {
@@ -431,7 +433,7 @@ func decided(batches []record.Batch, stable int64) map[string]string {
 			continue
 		}
 		if b.IsTransactional() {
-			if commit, known := fate(batches, b); known && !commit {
+			if commit, known := outcome(batches, b); known && !commit {
 				continue
 			}
 		}
@@ -452,11 +454,13 @@ func apply(values map[string]string, b record.Batch) {
 	}
 }
 
-// compactMarks are what all histories together must have come to.
-var compactMarks = []string{"something is clean", "clean shutdown", "crash while opening", "a minute of cleaning", "name lost at a crash", "crash at rename", "crash at syncdir"}
+// compactMarks lists the situations that the histories must reach between them.
+var compactMarks = []string{"something is clean", "clean shutdown", "crash while opening", "a minute of cleaning",
+	"name lost at a crash", "crash at rename", "crash at syncdir"}
 
-// Seeds that have found something, in the code of their time: a truncation after which a transaction counted as decided whose marker was
-// above the high watermark (281); a recovery that forgot a leader epoch of which compaction had left nothing (115, with kills).
+// These seeds once found bugs. 281: after a truncation, a transaction with its marker above the
+// high watermark counted as decided. 115, with kills: recovery forgot a leader epoch that
+// compaction had emptied.
 func TestCompactHistoriesFormerFindings(t *testing.T) {
 	node := storagetest.NodeSettings(t)
 	for seed, kills := range map[uint64]bool{281: false, 115: true, 8421090: true} {
@@ -468,10 +472,10 @@ func TestCompactHistoriesFormerFindings(t *testing.T) {
 	}
 }
 
-// Whatever a crash takes while a log is compacted, the last value of each key is there, and nothing that was not written.
+// A crash during compaction never loses a key's latest value, and never invents a record.
 func TestCompactHistories(t *testing.T) { compactHistories(t, 300, false) }
 
-// The same with kills in the middle of something.
+// The same holds if the process is killed during an operation.
 func TestCompactHistoriesWithKills(t *testing.T) { compactHistories(t, 100, true) }
 
 func compactHistories(t *testing.T, n uint64, kills bool) {

@@ -46,9 +46,9 @@ type LogConfig struct {
 	// ProducerExpiry is producer.id.expiration.ms of the node.
 	ProducerExpiry time.Duration
 
-	// Provisional marks the settings of a log that was loaded from disk and that the metadata has not
-	// claimed yet, or of a tiered topic on a broker without tiered storage.
-	// Retention, compaction and producer expiry skip such a log.
+	// Provisional marks the settings of a log that was loaded from disk and that the metadata has
+	// not claimed yet, or of a tiered topic on a broker without tiered storage. Retention,
+	// compaction and producer expiry skip such a log.
 	Provisional bool
 }
 

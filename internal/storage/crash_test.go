@@ -15,10 +15,11 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
-// historySteps is how long a history is.
+// historySteps is the length of a history.
 const historySteps = 200
 
-// A log keeps what was flushed, and of the rest a prefix, whatever a crash takes; it says of itself what its batches say.
+// After any crash, a log has all flushed batches and a prefix of the rest, and its derived state
+// matches those batches.
 func TestHistories(t *testing.T) {
 	node := storagetest.NodeSettings(t)
 	counts := map[string]int{}
@@ -39,7 +40,7 @@ func TestHistories(t *testing.T) {
 	}
 }
 
-// The same with kills in the middle of something: what the next life finds is not durable, whatever the last one was about to do.
+// The same holds with kills, after which the next process sees data that is not yet durable.
 func TestHistoriesWithKills(t *testing.T) {
 	node := storagetest.NodeSettings(t)
 	kills := 0
@@ -57,13 +58,18 @@ func TestHistoriesWithKills(t *testing.T) {
 	}
 }
 
-// Seeds that have found something, in the code of their time: a crash that leaves an offset index whole and takes the time index beside it
-// (3571); an index that was not durable after a stop in order (4375, 11241); segments that went while the producer snapshot behind them was
-// not durable (309), or came back without their own (5694); a torn write that gave a batch another offset (9658). With kills: producer
-// snapshots that were not durable (614); a batch that a recovery had cut off, and that came back among what was appended next (1281).
+// These seeds once found bugs:
+//   - 3571: a crash kept an offset index but lost its time index.
+//   - 4375, 11241: an index was not durable after a clean shutdown.
+//   - 309: segments were deleted before the following producer snapshot was durable.
+//   - 5694: deleted segments came back without their producer snapshots.
+//   - 9658: a torn write changed a batch's offset.
+//   - 614, with kills: producer snapshots were not durable.
+//   - 1281, with kills: a batch that recovery had truncated came back among later appends.
 func TestHistoriesFormerFindings(t *testing.T) {
 	node := storagetest.NodeSettings(t)
-	for seed, kills := range map[uint64]bool{309: false, 5694: false, 3571: false, 4375: false, 9658: false, 11241: false, 614: true, 1281: true} {
+	for seed, kills := range map[uint64]bool{309: false, 5694: false, 3571: false, 4375: false, 9658: false,
+		11241: false, 614: true, 1281: true} {
 		h := historyOf(seed, node, func(e env.Env) env.Env { return e })
 		h.kills = kills
 		if err := h.run(historySteps); err != nil {
@@ -72,7 +78,7 @@ func TestHistoriesFormerFindings(t *testing.T) {
 	}
 }
 
-// marks are what all histories together must have come to.
+// marks lists the situations that the histories must reach between them.
 var marks = []string{
 	"kill", "crash while opening", "disk error", "page torn at a crash", "page garbled at a crash", "name lost at a crash",
 	"crash at truncate", "crash at rename", "crash at sync", "crash at syncdir",
@@ -91,7 +97,7 @@ var (
 	seedCount = flag.Uint64("seeds", 0, "how many seeds to take of each kind; 0: some, as time allows")
 )
 
-// seeds are those that a test takes: n of them, a tenth of that in a short run, or what the flags say. A long run:
+// seeds yields n seeds, a tenth of them with -short, or those that the flags select. A long run:
 //
 //	go test ./internal/storage -run 'Histories$|TestCrashAt|TestEverySync' -seed 1000 -seeds 5000 -timeout 0
 func seeds(n uint64) iter.Seq[uint64] {
@@ -110,7 +116,8 @@ func seeds(n uint64) iter.Seq[uint64] {
 	}
 }
 
-// Without any one sort of sync the same histories come to grief: TestHistories sees what it should.
+// Leaving out any one kind of sync makes the histories fail, which shows that TestHistories can
+// detect it.
 func TestHistoriesNeedEverySync(t *testing.T) {
 	node := storagetest.NodeSettings(t)
 	for name, needless := range map[string]func(path string, dir bool) bool{
@@ -136,7 +143,7 @@ func TestHistoriesNeedEverySync(t *testing.T) {
 	}
 }
 
-// forgetfulEnv has a disk that leaves out some syncs.
+// forgetfulEnv has a disk that skips some syncs.
 type forgetfulEnv struct {
 	env.Env
 	needless func(path string, dir bool) bool

@@ -24,7 +24,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// brokenEnv has a disk on which writes below a path fail, once it is broken.
+// brokenEnv has a disk on which writes below a path can be made to fail.
 type brokenEnv struct {
 	env.Env
 	broken *string
@@ -56,7 +56,7 @@ func (f brokenFile) WriteAt(b []byte, at int64) (int, error) {
 	return f.File.WriteAt(b, at)
 }
 
-// A directory fails: with it all logs that are there, and nothing else (KIP-112).
+// A failed directory takes all of its logs offline, and no others (KIP-112).
 func TestOneDirectoryFails(t *testing.T) {
 	w := sim.NewWorld(1, sim.Options{})
 	node := w.NewNode("n")
@@ -103,7 +103,7 @@ func TestOneDirectoryFails(t *testing.T) {
 		})
 	})
 	do(func() {
-		for i := range int32(4) { // by turns in both
+		for i := range int32(4) { // alternating between the directories
 			logs = append(logs, open(storage.TopicPartition{Topic: "t", Partition: i}))
 		}
 	})
@@ -144,9 +144,10 @@ func TestOneDirectoryFails(t *testing.T) {
 			t.Errorf("directories: %+v", d)
 		}
 		open(storage.TopicPartition{Topic: "u", Partition: 0})
-		// A log that the metadata knows to be in the failed directory is not made anew in another.
+		// A log that the metadata assigns to the failed directory is not recreated in another.
 		for _, dir := range []uuid.UUID{{1}, {9}, uuid.DirLost} {
-			if _, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, dir, settings); !errors.Is(err, kerr.KafkaStorageError) {
+			if _, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, dir,
+				settings); !errors.Is(err, kerr.KafkaStorageError) {
 				t.Errorf("open a log of directory %s: %v", dir, err)
 			}
 		}
@@ -164,13 +165,14 @@ func TestOneDirectoryFails(t *testing.T) {
 	})
 }
 
-// Loading says how far it has come, whoever of several loads a log, and what is wrong with one is the end of its directory.
+// Loading logs only summaries, and one unreadable log takes its directory offline.
 func TestLoadingLogsSummaries(t *testing.T) {
 	good, bad := t.TempDir(), t.TempDir()
 	for _, dir := range []string{good, bad} {
 		m := openManager(t, dir)
 		for i := range int32(7) {
-			if _, err := m.Open(storage.TopicPartition{Topic: "t" + filepath.Base(dir), Partition: i}, uuid.UUID{1}, uuid.Zero, storagetest.TopicSettings(storagetest.NodeSettings(t))("")); err != nil {
+			if _, err := m.Open(storage.TopicPartition{Topic: "t" + filepath.Base(dir), Partition: i},
+				uuid.UUID{1}, uuid.Zero, storagetest.TopicSettings(storagetest.NodeSettings(t))("")); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -211,7 +213,7 @@ func TestLoadingLogsSummaries(t *testing.T) {
 	}
 }
 
-// lineWriter is a strings.Builder for several.
+// lineWriter is a strings.Builder that is safe for concurrent use.
 type lineWriter struct {
 	mu sync.Mutex
 	b  strings.Builder

@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// Making the indexes of a sound segment again costs no leader epoch of the segments behind it.
+// Rebuilding one segment's indexes keeps the leader epochs of the later segments.
 func TestRebuiltIndexesKeepLeaderEpochs(t *testing.T) {
 	dir := unpack(t, "clean")
 	path := filepath.Join(dir, "txn-0", layout.LeaderEpochFile) // the log has segments at 0 and 5

@@ -23,7 +23,8 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// unpack gives the path of a folder that Apache Kafka 4.4.0 wrote: clean was stopped in order, kill9 was not.
+// unpack extracts a log directory that Apache Kafka 4.4.0 wrote: "clean" after a clean shutdown, or
+// "kill9".
 func unpack(t testing.TB, name string) string {
 	t.Helper()
 	f, err := os.Open("testdata/" + name + ".tar.gz")
@@ -69,7 +70,7 @@ func openManagerWith(t testing.TB, dir string, change func(*logdir.ManagerOption
 	return openManagerTo(t, t.Output(), dir, change)
 }
 
-// openManagerTo writes what the node logs somewhere else.
+// openManagerTo opens a Manager that logs to the given writer.
 func openManagerTo(t testing.TB, log io.Writer, dir string, change func(*logdir.ManagerOptions)) *logdir.Manager {
 	t.Helper()
 	e := real.New(real.Options{Logger: slog.New(slog.NewTextHandler(log, nil))})
@@ -89,7 +90,7 @@ func openManagerTo(t testing.TB, log io.Writer, dir string, change func(*logdir.
 	return m
 }
 
-// contents are what a consumer sees of a partition.
+// contents is what a consumer sees of a partition.
 type contents struct {
 	start, end, stable int64
 	records            int
@@ -98,10 +99,12 @@ type contents struct {
 }
 
 func (c contents) String() string {
-	return fmt.Sprintf("start %d end %d lso %d records %d first %d last %d %s", c.start, c.end, c.stable, c.records, c.first, c.last, c.hash)
+	return fmt.Sprintf("start %d end %d lso %d records %d first %d last %d %s",
+		c.start, c.end, c.stable, c.records, c.first, c.last, c.hash)
 }
 
-// read reads a log as a consumer does. Committed readers stop at the last stable offset and skip aborted transactions.
+// read reads a log as a consumer does. Committed readers stop at the last stable offset and skip
+// aborted transactions.
 func read(t testing.TB, l *storage.Log, committed bool) contents {
 	t.Helper()
 	l.SetHighWatermark(l.EndOffset())
@@ -179,7 +182,7 @@ func (c *contents) count(t testing.TB, sum io.Writer, batch record.Batch, from i
 	}
 }
 
-// inBoth is what Apache Kafka answered about the partitions of both folders.
+// inBoth holds Apache Kafka's responses about the partitions of both directories.
 const inBoth = `
 codecs-0    all       0 40 40 40 0 39 961e733790ad6293e26eeab9c3dcfd3b3eec34cf90cf74cc98369a147f3e8f05
 codecs-1    all       0 40 40 40 0 39 11fd026761a07073ef43eecc1b747431553584f317dec7c9ab2a4d8c1223111f
@@ -199,7 +202,7 @@ crash-1     committed 0 15 10 4 0 3 32c467a0a08864a890641f35ed590ee21102a581b1fd
 crash-2     all       0 2300 2300 2300 0 2299 cc3eb2626bffea5f79f546af8ef6b61f1fb6d0e3499c8f79553c4e385523f5ff
 `
 
-// checkContents compares partitions with what Apache Kafka answered.
+// checkContents compares partitions with Apache Kafka's responses.
 func checkContents(t *testing.T, m *logdir.Manager, answers string) {
 	t.Helper()
 	for line := range strings.Lines(strings.TrimSpace(answers)) {
@@ -208,7 +211,8 @@ func checkContents(t *testing.T, m *logdir.Manager, answers string) {
 		}
 		var name, isolation string
 		var want contents
-		if _, err := fmt.Sscan(line, &name, &isolation, &want.start, &want.end, &want.stable, &want.records, &want.first, &want.last, &want.hash); err != nil {
+		if _, err := fmt.Sscan(line, &name, &isolation, &want.start, &want.end, &want.stable, &want.records,
+			&want.first, &want.last, &want.hash); err != nil {
 			t.Fatal(err)
 		}
 		tp, _ := layout.ParsePartitionDir(name)
@@ -223,7 +227,7 @@ func checkContents(t *testing.T, m *logdir.Manager, answers string) {
 	}
 }
 
-func TestFoldersOfKafka(t *testing.T) {
+func TestDirectoriesWrittenByKafka(t *testing.T) {
 	killed := strings.Replace(inKilled, "crash-2     all       0 2300 2300 2300 0 2299 cc3eb2626bffea5f79f546af8ef6b61f1fb6d0e3499c8f79553c4e385523f5ff",
 		"crash-2     all       0 2296 2296 2296 0 2295 39295a10b65a7cb36c464c1556751b78154dd9249a6f7cc1709ecbda8e019644", 1)
 	for _, c := range []struct {
@@ -290,8 +294,8 @@ func TestFoldersOfKafka(t *testing.T) {
 	}
 }
 
-// Recovery makes the indexes that Kafka made.
-func TestRecoveryMakesKafkasIndexes(t *testing.T) {
+// Recovery rebuilds the same indexes that Kafka wrote.
+func TestRecoveryRebuildsKafkasIndexes(t *testing.T) {
 	dir := unpack(t, "kill9")
 	want := map[string][]byte{}
 	for _, base := range []string{"00000000000000000000", "00000000000000001064"} {
@@ -319,7 +323,7 @@ func TestRecoveryMakesKafkasIndexes(t *testing.T) {
 	}
 }
 
-// A log of another topic is put aside.
+// A log with another topic id is set aside as a stray.
 func TestStrays(t *testing.T) {
 	dir := unpack(t, "kill9")
 	m := openManager(t, dir)

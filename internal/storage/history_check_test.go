@@ -11,7 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// checkAll compares everything that the log says with the slice of batches.
+// checkAll compares the log and all its derived state with the model.
 func (h *history) checkAll() {
 	if h.broken != nil {
 		return
@@ -22,16 +22,17 @@ func (h *history) checkAll() {
 			h.fail("read: %w", err)
 			return
 		}
-		if e, n := h.l.EndOffset(), len(h.content); e < h.end && (n == 0 && e >= h.start || n > 0 && e >= h.content[n-1].NextOffset()) {
-			h.end, h.start = e, min(h.start, e) // behind the last batch lay offsets without records
+		if e, n := h.l.EndOffset(), len(h.content); e < h.end &&
+			(n == 0 && e >= h.start || n > 0 && e >= h.content[n-1].NextOffset()) {
+			h.end, h.start = e, min(h.start, e) // offsets without records followed the last batch
 			if len(got) == 0 && len(h.l.Producers()) == 0 {
-				h.settle(nil, e) // that was below the start, and the log has begun anew: what was deleted is forgotten
+				h.settle(nil, e) // the log ended below its start offset, and restarted empty
 			}
 		}
 		if s, e := h.l.StartOffset(), h.l.EndOffset(); s > h.start || e != h.end || s > e {
 			h.fail("the log reaches from %d to %d, not from %d to %d", s, e, h.start, h.end)
 		}
-		h.start = h.l.StartOffset() // a start that was not noted may come back
+		h.start = h.l.StartOffset() // a start offset that was not checkpointed may regress
 		want := h.present()
 		if len(got) != len(want) {
 			h.fail("the log has %s, not %s", summary(got), summary(want))
@@ -51,7 +52,7 @@ func (h *history) checkAll() {
 	})
 }
 
-// present are the batches that are not deleted.
+// present returns the batches that are not deleted.
 func (h *history) present() []record.Batch {
 	first := h.l.Segments()[0].Base
 	return slices.DeleteFunc(slices.Clone(h.content), func(b record.Batch) bool { return b.LastOffset() < first })
@@ -61,7 +62,7 @@ func (h *history) present() []record.Batch {
 func (h *history) checkEpochs(batches []record.Batch) {
 	last, lastOffset := int32(-1), int64(-1)
 	for _, b := range batches {
-		if b.LastOffset() < max(h.start, h.asked) {
+		if b.LastOffset() < max(h.start, h.requestedStart) {
 			continue
 		}
 		if got := h.l.EpochAt(b.LastOffset()); got != b.LeaderEpoch() {
@@ -69,7 +70,8 @@ func (h *history) checkEpochs(batches []record.Batch) {
 		}
 		if b.LeaderEpoch() != last && last >= 0 {
 			if e, end := h.l.EndOffsetForEpoch(last); e != last || end != b.BaseOffset() {
-				h.fail("epoch %d is said to end at %d (epoch %d), it ends at %d; the last offset is %d", last, end, e, b.BaseOffset(), lastOffset)
+				h.fail("epoch %d is said to end at %d (epoch %d), it ends at %d; the last offset is %d", last, end,
+					e, b.BaseOffset(), lastOffset)
 			}
 		}
 		last, lastOffset = b.LeaderEpoch(), b.LastOffset()
@@ -79,7 +81,8 @@ func (h *history) checkEpochs(batches []record.Batch) {
 	}
 }
 
-// checkProducers compares the producer state with what the batches say. What only deleted batches say may be forgotten.
+// checkProducers compares the producer state with the batches. State from deleted batches may be
+// missing.
 func (h *history) checkProducers(batches []record.Batch) {
 	rest := producer.NewState(time.Hour * 24 * 365)
 	for _, b := range batches {
@@ -88,7 +91,8 @@ func (h *history) checkProducers(batches []record.Batch) {
 	}
 	all := h.naive.All()
 	for _, p := range h.l.Producers() {
-		// Of a producer whose batches are deleted the end of a transaction may be left. As with Kafka it has to begin anew.
+		// Only a marker may remain of a producer whose batches are deleted. As in Kafka, it must
+		// start again.
 		if e := h.naive.Entries[p.ID]; p.LastSequence == -1 && e != nil && e.LastOffset() >= 0 && e.LastOffset() < h.start {
 			e.Kept, all = 0, append(all, p)
 		}
@@ -96,17 +100,19 @@ func (h *history) checkProducers(batches []record.Batch) {
 			return p == q || q.TxnStart < h.start && p.ID == q.ID && p.Epoch == q.Epoch && p.LastSequence == q.LastSequence
 		}
 		if !slices.ContainsFunc(all, same) && !slices.ContainsFunc(rest.All(), same) {
-			h.fail("the state of producer %d is %+v; all that was written says %+v, all that is left %+v", p.ID, p, all, rest.All())
+			h.fail("the state of producer %d is %+v; all that was written says %+v, all that is left %+v", p.ID, p,
+				all, rest.All())
 		}
 	}
 	for id, e := range rest.Entries {
-		if e.LastOffset() >= 0 && e.LastOffset() >= h.start && !slices.ContainsFunc(h.l.Producers(), func(p storage.Producer) bool { return p.ID == id }) {
+		if e.LastOffset() >= 0 && e.LastOffset() >= h.start &&
+			!slices.ContainsFunc(h.l.Producers(), func(p storage.Producer) bool { return p.ID == id }) {
 			h.fail("producer %d is forgotten, its last batch is at %d", id, e.LastOffset())
 		}
 	}
 }
 
-// checkCommitted reads as a consumer does that wants committed records only.
+// checkCommitted reads the log as a read_committed consumer.
 func (h *history) checkCommitted(batches []record.Batch) {
 	h.l.SetHighWatermark(h.end)
 	stable := h.l.LastStableOffset()
@@ -134,25 +140,26 @@ func (h *history) checkCommitted(batches []record.Batch) {
 		case b.IsControl():
 			delete(skip, b.ProducerID())
 		case b.IsTransactional():
-			if commit, known := fate(batches, b); known && commit == skip[b.ProducerID()] {
-				h.fail("producer %d's batch at %d was committed: %t; a reader skips it: %t", b.ProducerID(), b.BaseOffset(), commit, commit)
+			if commit, known := outcome(batches, b); known && commit == skip[b.ProducerID()] {
+				h.fail("producer %d's batch at %d was committed: %t; a reader skips it: %t", b.ProducerID(),
+					b.BaseOffset(), commit, commit)
 			}
 		}
 	}
 }
 
-// firstOpen is where the first transaction begins of which no marker is there, judged by what is left of the log.
+// firstOpen returns the start of the first transaction without a marker among the batches.
 func (h *history) firstOpen(batches []record.Batch) int64 {
 	for _, b := range batches {
-		if _, known := fate(batches, b); b.IsTransactional() && !b.IsControl() && !known {
+		if _, known := outcome(batches, b); b.IsTransactional() && !b.IsControl() && !known {
 			return max(b.BaseOffset(), h.start)
 		}
 	}
 	return h.end
 }
 
-// fate finds the marker of a transactional batch.
-func fate(batches []record.Batch, of record.Batch) (commit, known bool) {
+// outcome finds the marker of a transactional batch.
+func outcome(batches []record.Batch, of record.Batch) (commit, known bool) {
 	for _, b := range batches {
 		if b.BaseOffset() > of.BaseOffset() && b.ProducerID() == of.ProducerID() && b.IsControl() {
 			m, err := producer.MarkerOf(b)
@@ -162,7 +169,7 @@ func fate(batches []record.Batch, of record.Batch) (commit, known bool) {
 	return false, false
 }
 
-// checkRead reads from anywhere, as much as it likes.
+// checkRead reads a random amount from a random offset.
 func (h *history) checkRead() {
 	w := h.w.Workload
 	offset, upTo := h.start+below(w, h.end-h.start+1), h.end
@@ -192,8 +199,9 @@ func (h *history) checkRead() {
 		if len(want)+len(b) > maxBytes && (!minOne || len(want) > 0) {
 			break
 		}
-		if len(want) > 0 && slices.ContainsFunc(h.l.Segments(), func(s *segment.Segment) bool { return s.Base > h.content[i-1].BaseOffset() && s.Base <= b.BaseOffset() }) {
-			break // regions end with their segments
+		if len(want) > 0 && slices.ContainsFunc(h.l.Segments(),
+			func(s *segment.Segment) bool { return s.Base > h.content[i-1].BaseOffset() && s.Base <= b.BaseOffset() }) {
+			break // a region never spans segments
 		}
 		want, next = append(want, b...), b.NextOffset()
 	}
@@ -201,14 +209,15 @@ func (h *history) checkRead() {
 		want = nil
 	}
 	if !bytes.Equal(got, want) {
-		h.fail("read from %d to %d, at most %d bytes, at least one batch %t: %d bytes instead of %d", offset, upTo, maxBytes, minOne, len(got), len(want))
+		h.fail("read from %d to %d, at most %d bytes, at least one batch %t: %d bytes instead of %d", offset, upTo,
+			maxBytes, minOne, len(got), len(want))
 	}
 	if len(want) > 0 && s.Next < next {
 		h.fail("read from %d says that %d comes next, it is %d", offset, s.Next, next)
 	}
 }
 
-// checkTimes looks for records by their timestamps.
+// checkTimes looks up records by timestamp.
 func (h *history) checkTimes() {
 	if len(h.content) == 0 {
 		return
@@ -235,6 +244,7 @@ func (h *history) checkTimes() {
 	last, ok, err := h.l.MaxTimestamp()
 	largest := slices.MaxFunc(all, func(a, b record.Record) int { return int(a.Timestamp - b.Timestamp) })
 	if err != nil || !ok || last.Offset >= h.start && last.Timestamp != largest.Timestamp || last.Timestamp < largest.Timestamp {
-		h.fail("the largest timestamp is said to be %+v, %t, %v; it is %d at %d", last, ok, err, largest.Timestamp, largest.Offset)
+		h.fail("the largest timestamp is said to be %+v, %t, %v; it is %d at %d", last, ok, err, largest.Timestamp,
+			largest.Offset)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/producer"
 )
 
-// around runs a step of which a crash may leave the state before or, if that is not nil, the one after.
+// around runs a step after which a crash may leave either the old contents or, if not nil, after.
 func (h *history) around(after []record.Batch, fn func()) {
 	h.pending = after
 	if h.do(fn) && !h.ending {
@@ -51,7 +51,7 @@ func (h *history) appendAsLeader() {
 	})
 }
 
-// draw makes a batch as a client or a coordinator sends it.
+// draw returns a random batch of a client or a coordinator.
 func (h *history) draw() (record.Batch, storage.AppendOptions) {
 	w := h.w.Workload
 	b := record.NewBuilder(0, record.None)
@@ -123,12 +123,12 @@ func (h *history) flush() {
 	})
 }
 
-// durable says that no crash can take anything from now on.
+// durable records that all current contents must survive a crash.
 func (h *history) durable() {
 	h.flushed, h.branches, h.pending, h.restarted = len(h.content), nil, nil, false
 }
 
-// truncate cuts off a part of what is not flushed, or any part.
+// truncate truncates the log, either within its unflushed part or anywhere.
 func (h *history) truncate() {
 	w := h.w.Workload
 	n := len(h.content)
@@ -139,7 +139,7 @@ func (h *history) truncate() {
 	offset := h.content[keep].BaseOffset() + int64(w.IntN(int(h.content[keep].LastOffsetDelta())+1))
 	h.branches = append(h.branches, slices.Clone(h.content))
 	if offset <= h.l.Segments()[0].Base {
-		keep, h.restarted = 0, true // nothing is left, and what was deleted before is forgotten
+		keep, h.restarted = 0, true // the log is empty, and earlier deletions no longer matter
 	}
 	h.flushed = min(h.flushed, keep)
 	h.around(h.content[:keep:keep], func() {
@@ -153,15 +153,15 @@ func (h *history) truncate() {
 	})
 }
 
-// settle makes a prefix the content.
+// settle replaces the model's contents with a prefix.
 func (h *history) settle(content []record.Batch, end int64) {
 	all := slices.Clone(content)
 	h.content, h.naive = nil, producer.NewState(time.Hour*24*365)
 	h.appended(all...)
 	h.end, h.start = end, min(h.start, end)
-	h.asked = min(h.asked, end)
+	h.requestedStart = min(h.requestedStart, end)
 	h.flushed = min(h.flushed, len(h.content))
-	h.epoch++ // as the leader that asked for it has one
+	h.epoch++ // a truncation implies a new leader
 }
 
 // restart empties the log.
@@ -183,7 +183,7 @@ func (h *history) restart() {
 
 func (h *history) advanceStart() {
 	offset := h.start + below(h.w.Workload, h.end-h.start+1)
-	h.start, h.asked = offset, max(h.asked, offset)
+	h.start, h.requestedStart = offset, max(h.requestedStart, offset)
 	h.around(nil, func() {
 		h.l.SetHighWatermark(h.end)
 		if h.refused("advance start", h.l.AdvanceStart(offset)) {
@@ -198,7 +198,7 @@ func (h *history) advanceStart() {
 	})
 }
 
-// pin keeps a region, as the answer to a fetch does that is being sent.
+// pin holds a region, as a Fetch response does while it is being sent.
 func (h *history) pin() {
 	offset := h.start + below(h.w.Workload, h.end-h.start+1)
 	s, err := h.l.Read(offset, 2000, true, h.end)

@@ -24,48 +24,49 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// history is a log on a simulated disk beside what it should hold: a slice of batches. Random steps are taken with both; at times
-// the node is shut down, killed or loses its power, and the log is opened again.
+// history pairs a log on a simulated disk with a model, a slice of batches. Random steps change
+// both. At times the node is shut down, killed or loses power, and the log is reopened.
 type history struct {
 	w      *sim.World
 	node   *sim.Node
 	wrap   func(env.Env) env.Env
 	node0  *config.Node
 	adjust func(*logdir.ManagerOptions)
-	own    map[string]string // of the topic
+	own    map[string]string // the topic's overrides
 	m      *logdir.Manager
 	l      *storage.Log
-	ending bool  // an error of the disk ends this life
-	broken error // what is wrong
+	ending bool  // a disk error is stopping the node
+	broken error // the first violation
 
-	content []record.Batch // all that is in the log, from its first life on
+	content []record.Batch // every batch in the log, including deleted ones
 	start   int64
 	end     int64
 	epoch   int32
 	naive   *producer.State // of content
 	pins    []pinned
-	// asked is the largest start that was asked for. It is noted late: after a crash the log may begin earlier, without the epochs.
-	asked int64
+	// requestedStart is the highest start offset requested. It is checkpointed late, so after a
+	// crash the log may start earlier, without those epochs.
+	requestedStart int64
 
-	// What a crash may leave: at least the first flushed batches, which cannot be lost; and of what came and went since then
-	// a prefix of one state.
+	// A crash must keep the flushed batches. Beyond them it may leave a prefix of any one state
+	// since the flush.
 	flushed   int
 	branches  [][]record.Batch
-	pending   []record.Batch // what the step under way makes of it; may be nil
-	restarted bool           // the log was emptied as a whole since the last flush
-	unopened  int            // so often an error of the disk has kept the log from being opened
-	gaps      bool           // producers may be known for batches that are not there
+	pending   []record.Batch // the contents after the current step; may be nil
+	restarted bool           // the log was fully truncated since the last flush
+	unopened  int            // how often a disk error prevented opening the log
+	gaps      bool           // the producer state may cover missing batches
 
-	openCrashes float64 // so often the power fails while the log is being opened
-	calm        bool    // no other crashes than those that the caller asks for
+	openCrashes float64 // the probability of a power failure during opening
+	calm        bool    // only the caller causes crashes
 
-	// kills says that a node may also be killed in the middle of what it does, and lose its power later. failures are the crashes before the
-	// step under way.
+	// kills allows killing the node during an operation, with a power failure later. failures
+	// counts the crashes before the current step.
 	kills    bool
 	failures int
 }
 
-// pinned is a region that somebody reads for long.
+// pinned is a region that a slow reader holds.
 type pinned struct {
 	slice storage.Slice
 	want  []byte
@@ -98,14 +99,14 @@ func (h *history) settings(string) config.Topic {
 	return config.Topic{Layers: config.Layers{Node: h.node0}, Own: h.own}
 }
 
-// fail notes the first thing that is wrong.
+// fail records the first violation.
 func (h *history) fail(format string, args ...any) {
 	if h.broken == nil {
 		h.broken = fmt.Errorf("seed %d: %w", h.w.Seed(), fmt.Errorf(format, args...))
 	}
 }
 
-// do runs fn in the node and reports whether that lived to its end.
+// do runs fn on the node, and reports whether the node survived it.
 func (h *history) do(fn func()) bool {
 	done := false
 	h.node.Do("step", func() { fn(); done = true })
@@ -113,7 +114,7 @@ func (h *history) do(fn func()) bool {
 	return done
 }
 
-// run takes so many steps.
+// run takes the given number of steps.
 func (h *history) run(steps int) error {
 	h.reopen()
 	for range steps {
@@ -121,13 +122,13 @@ func (h *history) run(steps int) error {
 			return h.broken
 		}
 		h.step()
-		h.mourn()
+		h.restartIfDead()
 	}
 	return h.broken
 }
 
-// mourn looks whether the node has died in a step, and begins its next life then.
-func (h *history) mourn() (died bool) {
+// restartIfDead restarts the node if it died during a step.
+func (h *history) restartIfDead() (died bool) {
 	if h.ending {
 		h.w.RunUntil(time.Hour, func() bool { return !h.node.Alive() })
 	}
@@ -177,7 +178,7 @@ func (h *history) step() {
 	}
 }
 
-// endAfter cuts the power after so many operations, or kills the process.
+// endAfter cuts the power, or kills the process, after the given number of disk operations.
 func (h *history) endAfter(operations int) {
 	if h.kills && h.w.Workload.Chance(0.5) {
 		h.node.KillAfter(operations)
@@ -223,7 +224,7 @@ func (h *history) open() {
 	})
 }
 
-// notOpened judges an error of opening. One of the disk ends the life of the node.
+// notOpened handles an error of opening. A disk error stops the node; any other is a violation.
 func (h *history) notOpened(err error) {
 	switch {
 	case err == nil:
@@ -237,7 +238,7 @@ func (h *history) notOpened(err error) {
 	}
 }
 
-// refused judges the error of a step that should have none. An error of the disk ends the life of the node.
+// refused handles a step's unexpected error. A disk error stops the node; any other is a violation.
 func (h *history) refused(what string, err error) bool {
 	switch {
 	case err == nil:
@@ -258,7 +259,7 @@ func (h *history) faulty() bool {
 	return f.WriteError+f.ShortWrite+f.SyncError > 0
 }
 
-// appended takes note of batches that are in the log.
+// appended adds batches to the model.
 func (h *history) appended(batches ...record.Batch) {
 	for _, b := range batches {
 		h.content = append(h.content, b)
@@ -269,7 +270,7 @@ func (h *history) appended(batches ...record.Batch) {
 	}
 }
 
-// shutdown ends the life of the node in order.
+// shutdown stops the node cleanly.
 func (h *history) shutdown() {
 	h.do(func() {
 		for len(h.pins) > 0 {
@@ -296,23 +297,24 @@ func (h *history) shutdown() {
 	if h.w.Workload.Chance(0.5) {
 		h.node.Crash()
 	}
-	if _, err := clean.ReadFile("/logs/" + layout.CleanShutdownFile); err != nil && !h.faulty() { // else the directory may be offline
+	if _, err := clean.ReadFile("/logs/" + layout.CleanShutdownFile); err != nil &&
+		!h.faulty() { // otherwise the directory may be offline
 		h.fail("no mark of the clean shutdown: %w", err)
 	}
 	h.reopen()
 	h.checkAll()
 }
 
-// kill ends the process, but not the machine.
+// kill kills the process but not the machine.
 func (h *history) kill() {
 	h.node.Kill()
 	if h.reopen() {
-		h.found()
+		h.checkRecovered()
 	}
 	h.checkAll()
 }
 
-// reopen begins the next life of the node. It says whether the power failed while the log was being opened.
+// reopen restarts the node, and reports whether the power failed while the log was being opened.
 func (h *history) reopen() (crashed bool) {
 	h.pins = nil
 	for h.broken == nil {
@@ -336,12 +338,13 @@ func (h *history) reopen() (crashed bool) {
 	return crashed
 }
 
-// checkFiles reads all files while no node runs.
+// checkFiles runs the offline check while the node is stopped.
 func (h *history) checkFiles() {
 	n := len(h.content)
-	gap := n == 0 || h.end > h.content[n-1].NextOffset() // truncated to where no record was: the files do not say where the log ends
+	gap := n == 0 || h.end > h.content[n-1].NextOffset() // truncated into a gap, so the files do not show the end offset
 	_, err := check.Directory(h.node.FS(), "/logs", check.Options{Found: func(f check.Finding) {
-		if !f.Harmless && filepath.Base(f.Path) != layout.MetaPropertiesFile && !(gap && strings.Contains(f.Problem, "log ends at")) {
+		if !f.Harmless && filepath.Base(f.Path) != layout.MetaPropertiesFile &&
+			!(gap && strings.Contains(f.Problem, "log ends at")) {
 			h.fail("after a stop in order: %s at %d: %s", f.Path, f.Position, f.Problem)
 		}
 	}})
@@ -350,24 +353,26 @@ func (h *history) checkFiles() {
 	}
 }
 
-// checkDurable looks whether a crash could still change a log that was closed in order. What was of no use any more may come back.
+// checkDurable checks that a crash cannot change a cleanly closed log, apart from reviving obsolete
+// files.
 func (h *history) checkDurable() {
 	for _, path := range h.node.Disk().Unsynced() {
-		if !slices.Contains([]string{layout.DeletedSuffix, layout.CleanedSuffix, layout.TruncatedSuffix, ".tmp", layout.LockFile}, filepath.Ext(path)) && !h.faulty() {
+		if !slices.Contains([]string{layout.DeletedSuffix, layout.CleanedSuffix, layout.TruncatedSuffix, ".tmp",
+			layout.LockFile}, filepath.Ext(path)) && !h.faulty() {
 			h.fail("after a stop in order: %s is not durable", path)
 		}
 	}
 }
 
-// afterCrash opens the log again and accepts what a crash may leave.
+// afterCrash reopens the log and verifies its contents.
 func (h *history) afterCrash() {
 	h.reopen()
-	h.found()
+	h.checkRecovered()
 	h.checkAll()
 }
 
-// found looks at what a crash has left.
-func (h *history) found() {
+// checkRecovered verifies the contents of the log after a crash.
+func (h *history) checkRecovered() {
 	if h.broken != nil {
 		return
 	}
@@ -382,13 +387,13 @@ func (h *history) found() {
 			branches = append(branches, h.pending)
 		}
 		h.accept(got)
-		if h.w.Counted("crash") == h.failures { // what was found is no more durable than it was
+		if h.w.Counted("crash") == h.failures { // after a kill, the recovered data is not yet durable
 			h.flushed, h.branches, h.restarted = min(flushed, len(h.content)), branches, restarted
 		}
 	})
 }
 
-// accept makes what was found after a crash the content, if it may be.
+// accept adopts the recovered batches as the model's contents, if a crash can explain them.
 func (h *history) accept(got []record.Batch) {
 	first := h.l.Segments()[0].Base
 	if s := h.l.StartOffset(); s > h.start && !h.restarted {
@@ -401,10 +406,10 @@ func (h *history) accept(got []record.Batch) {
 				h.start = h.l.StartOffset()
 			}
 			if len(got) == 0 && len(h.l.Producers()) == 0 {
-				content = nil // what was deleted is forgotten, if nothing else is left
+				content = nil // an empty log forgets its deleted batches
 			}
 			h.settle(content, h.l.EndOffset())
-			h.durable() // it comes from the disk
+			h.durable() // it was read from the disk
 			return
 		}
 	}
@@ -414,11 +419,12 @@ func (h *history) accept(got []record.Batch) {
 		h.durable()
 		return
 	}
-	h.fail("after a crash the log has %s; %d batches were flushed of %s; or %d branches", summary(got), h.flushed, summary(h.content), len(h.branches))
+	h.fail("after a crash the log has %s; %d batches were flushed of %s; or %d branches", summary(got), h.flushed,
+		summary(h.content), len(h.branches))
 }
 
-// fits says whether the batches got are what is left of content in a log whose first segment begins at first, and gives all of
-// that with what was deleted before.
+// fits reports whether got is a valid remainder of content in a log whose first segment starts at
+// first. It returns that remainder together with the deleted batches before it.
 func (h *history) fits(got, content []record.Batch, first int64) ([]record.Batch, bool) {
 	deleted := 0
 	for deleted < len(content) && content[deleted].LastOffset() < first {
@@ -428,8 +434,9 @@ func (h *history) fits(got, content []record.Batch, first int64) ([]record.Batch
 	h.gaps = false
 	var kept []record.Batch
 	for _, g := range got {
-		for i < len(content) && !bytes.Equal(g, content[i]) && (content[i].LastOffset() < h.start || i >= h.flushed && h.mayLack(g)) {
-			h.gaps = true // the history ends: producers are known for batches that are not there
+		for i < len(content) && !bytes.Equal(g, content[i]) &&
+			(content[i].LastOffset() < h.start || i >= h.flushed && h.mayLack(g)) {
+			h.gaps = true // stop here: the producer state covers missing batches
 			i++
 		}
 		if i == len(content) || !bytes.Equal(g, content[i]) {
@@ -442,13 +449,13 @@ func (h *history) fits(got, content []record.Batch, first int64) ([]record.Batch
 		return nil, false
 	}
 	if i < len(content) && content[i].LastOffset() < min(h.start, h.l.EndOffset()) {
-		h.gaps = true // what was deleted behind the last batch is not there, the offsets are
+		h.gaps = true // the offsets of deleted batches after the last one remain
 	}
 	return append(slices.Clone(content[:deleted]), kept...), true
 }
 
-// mayLack says that something may be missing before b: the unflushed end of a segment while the next one is there. Kafka leaves such
-// gaps, too.
+// mayLack reports whether a gap may precede b, because a crash lost a segment's unflushed tail but
+// kept the next segment. Kafka leaves such gaps too.
 func (h *history) mayLack(b record.Batch) bool {
 	return slices.ContainsFunc(h.l.Segments(), func(s *segment.Segment) bool { return s.Base == b.BaseOffset() })
 }

@@ -18,13 +18,13 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// indexedSettings are those of a topic with an index entry for each batch, and small segments.
+// indexedSettings returns topic settings with small segments and an index entry for each batch.
 func indexedSettings(t testing.TB) config.Topic {
 	own := map[string]string{"index.interval.bytes": "0", "internal.segment.bytes": "2000"}
 	return config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}, Own: own}
 }
 
-// someBatch is one with a single record.
+// someBatch returns a batch of one record.
 func someBatch(t testing.TB, value []byte) []byte {
 	t.Helper()
 	b := record.NewBuilder(0, record.None)
@@ -36,7 +36,7 @@ func someBatch(t testing.TB, value []byte) []byte {
 	return batch
 }
 
-// withBatches makes a log with a batch per offset and closes it in order.
+// withBatches writes a log with one batch per offset, and closes it cleanly.
 func withBatches(t testing.TB, dir string, n int) {
 	t.Helper()
 	m := openManager(t, dir)
@@ -45,7 +45,8 @@ func withBatches(t testing.TB, dir string, n int) {
 		t.Fatal(err)
 	}
 	for i := range n {
-		if _, err := l.AppendAsLeader(someBatch(t, fmt.Appendf(nil, "%03d", i)), 0, storage.AppendOptions{ProduceVersion: 9}); err != nil {
+		if _, err := l.AppendAsLeader(someBatch(t, fmt.Appendf(nil, "%03d", i)), 0,
+			storage.AppendOptions{ProduceVersion: 9}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -54,8 +55,8 @@ func withBatches(t testing.TB, dir string, n int) {
 	}
 }
 
-// Indexes of a log that was closed in order are not looked at when it is opened. What is wrong with one costs time, but no answer is
-// wrong, and the next start makes it again.
+// After a clean shutdown, loading does not verify indexes. A damaged one makes lookups slower but
+// never wrong, and the next start rebuilds it.
 func TestDamagedIndexesAreNotUsed(t *testing.T) {
 	const batches, sealed, active = 60, "t-0/00000000000000000000", "t-0/00000000000000000056"
 	overwrite := func(entry int, b []byte, size int) func(t *testing.T, path string) {
@@ -76,10 +77,13 @@ func TestDamagedIndexesAreNotUsed(t *testing.T) {
 		damage     func(t *testing.T, path string)
 	}{
 		{"position inside a batch", sealed + ".index", overwrite(4, beside, index.OffsetEntrySize)},
-		{"position inside a batch, active", active + ".index", overwrite(2, binary.BigEndian.AppendUint32([]byte{0, 0, 0, 3}, 3*71+24), index.OffsetEntrySize)},
-		{"offset of another batch", sealed + ".index", overwrite(6, binary.BigEndian.AppendUint32(nil, 6), index.OffsetEntrySize)},
+		{"position inside a batch, active", active + ".index",
+			overwrite(2, binary.BigEndian.AppendUint32([]byte{0, 0, 0, 3}, 3*71+24), index.OffsetEntrySize)},
+		{"offset of another batch", sealed + ".index",
+			overwrite(6, binary.BigEndian.AppendUint32(nil, 6), index.OffsetEntrySize)},
 		{"garbage for a time", active + ".timeindex", overwrite(0, []byte{0x80}, index.TimeEntrySize)},
-		{"garbage behind the last time", active + ".timeindex", overwrite(1, []byte("garbage that was never a time..."), index.TimeEntrySize)},
+		{"garbage behind the last time", active + ".timeindex",
+			overwrite(1, []byte("garbage that was never a time..."), index.TimeEntrySize)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -90,18 +94,19 @@ func TestDamagedIndexesAreNotUsed(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.damage(t, path)
-			for life := range 2 {
+			for run := range 2 {
 				m := openManagerWith(t, dir, func(o *logdir.ManagerOptions) {
 					o.Settings = func(string) config.Topic { return indexedSettings(t) }
 				})
 				l := m.Log(storage.TopicPartition{Topic: "t", Partition: 0})
-				for round := range 2 { // the second one finds what the first has noticed
+				for round := range 2 { // the second round sees the index that the first discarded
 					checkEveryOffset(t, l, batches)
 					if found, ok, err := l.MaxTimestamp(); err != nil || !ok || found.Offset != 0 {
-						t.Errorf("life %d, round %d: largest timestamp %+v %t %v", life, round, found, ok, err)
+						t.Errorf("run %d, round %d: largest timestamp %+v %t %v", run, round, found, ok, err)
 					}
 				}
-				if _, err := l.AppendAsLeader(someBatch(t, []byte("more")), 0, storage.AppendOptions{ProduceVersion: 9}); err != nil {
+				if _, err := l.AppendAsLeader(someBatch(t, []byte("more")), 0,
+					storage.AppendOptions{ProduceVersion: 9}); err != nil {
 					t.Fatal(err)
 				}
 				checkEveryOffset(t, l, batches)
@@ -122,7 +127,7 @@ func TestDamagedIndexesAreNotUsed(t *testing.T) {
 func checkEveryOffset(t *testing.T, l *storage.Log, n int) {
 	t.Helper()
 	for i := range int64(n) {
-		offset := i * 7 % int64(n) // readers that go on where they ended use no index
+		offset := i * 7 % int64(n) // sequential reads would not use the index
 		s, err := l.Read(offset, 1, true, l.EndOffset())
 		if err != nil {
 			t.Fatalf("read %d: %v", offset, err)
@@ -139,8 +144,8 @@ func containsValue(b []byte, want string) bool {
 	return len(b) >= 4 && string(b[len(b)-4:len(b)-1]) == want
 }
 
-// A file of records that is gone is an error for who reads it, not a segment without records.
-func TestMissingRecordsAreNotMade(t *testing.T) {
+// A missing records file is an error for its readers, not an empty segment.
+func TestMissingRecordsFileIsAnError(t *testing.T) {
 	dir := t.TempDir()
 	withBatches(t, dir, 60)
 	m := openManager(t, dir)
@@ -158,8 +163,9 @@ func TestMissingRecordsAreNotMade(t *testing.T) {
 	}
 }
 
-// A damaged transaction index of a log that was closed in order is made again: readers must not see what was aborted.
-func TestDamagedTxnIndexIsMadeAgain(t *testing.T) {
+// A damaged transaction index is rebuilt even after a clean shutdown, because readers must not see
+// aborted records.
+func TestDamagedTxnIndexIsRebuilt(t *testing.T) {
 	dir := unpack(t, "clean")
 	path := filepath.Join(dir, "txn-0", layout.OffsetName(5, layout.TxnIndexSuffix))
 	want, err := os.ReadFile(path)

@@ -83,8 +83,10 @@ func TestOldFormatsAreReplicatedRecoveredAndServed(t *testing.T) {
 		m.again()
 		m.do(verify)
 		m.restart(func() {
-			m.must(checkpoint.WriteMetaProperties(m.node.FS(), "/a", checkpoint.MetaProperties{Version: 1, ClusterID: "c", NodeID: 1, DirectoryID: uuid.UUID{1}}, m.node.Now()))
-			checked, err := check.Directory(m.node.FS(), "/a", check.Options{Found: func(f check.Finding) { t.Errorf("check: %+v", f) }})
+			m.must(checkpoint.WriteMetaProperties(m.node.FS(), "/a",
+				checkpoint.MetaProperties{Version: 1, ClusterID: "c", NodeID: 1, DirectoryID: uuid.UUID{1}}, m.node.Now()))
+			checked, err := check.Directory(m.node.FS(), "/a",
+				check.Options{Found: func(f check.Finding) { t.Errorf("check: %+v", f) }})
 			if err != nil || checked.Records != legacyRecords {
 				t.Errorf("check: %+v, %v", checked, err)
 			}
@@ -101,7 +103,8 @@ func TestOldFormatsAreReplicatedRecoveredAndServed(t *testing.T) {
 // describeBatches lists headers and records without what depends on the clock or the compressor.
 func describeBatches(b record.Batch) (lines []string) {
 	for ; len(b) > 0; b = b[b.Length():] {
-		lines = append(lines, fmt.Sprint(b.BaseOffset(), b.LastOffset(), b.Magic(), b.Attributes(), b.MaxTimestamp(), b.LeaderEpoch(), b.ProducerID()))
+		lines = append(lines, fmt.Sprint(b.BaseOffset(), b.LastOffset(), b.Magic(), b.Attributes(),
+			b.MaxTimestamp(), b.LeaderEpoch(), b.ProducerID()))
 		var r record.Record
 		for it := b[:b.Length()].Iter(nil); it.Next(&r); {
 			lines = append(lines, fmt.Sprintf("| %d %d %q %q", r.Offset, r.Timestamp, r.Key, r.Value))
@@ -111,7 +114,7 @@ func describeBatches(b record.Batch) (lines []string) {
 }
 
 func TestOldFormatsAreCompactedAsKafkaDoes(t *testing.T) {
-	c := newCleaned(t, map[string]string{"internal.segment.bytes": "100000"}, nil)
+	c := newCompactingNode(t, map[string]string{"internal.segment.bytes": "100000"}, nil)
 	l := c.log("t")
 	m := &managed{t: t}
 	c.do(func() {
@@ -144,9 +147,12 @@ func TestAnUnknownFormatIsNeverLost(t *testing.T) {
 				m.must(m.node.FS().Mkdir("/a/t-0", 0o755))
 				m.must(env.WriteFileAtomic(m.node.FS(), path, want, 0o644))
 				saved := fmt.Sprintf("%s.%d%s", path, m.node.Now().UnixMilli(), layout.SavedSuffix)
-				_, err := storage.OpenLog(m.node, storage.LogOptions{Dir: "/a/t-0", Config: storage.LogConfigFrom(indexedSettings(t), 0), Clean: clean})
-				// The CRC of an old message does not match under another magic, and a wrapper has its last offset.
-				if b := record.Batch(stored[position:]); !clean && b.IsLegacy() && (b.Count() > 1 || segment.MayHaveTornOffset(int64(position))) {
+				_, err := storage.OpenLog(m.node,
+					storage.LogOptions{Dir: "/a/t-0", Config: storage.LogConfigFrom(indexedSettings(t), 0), Clean: clean})
+				// The CRC of an old message does not match under another magic, and a wrapper has
+				// its last offset.
+				if b := record.Batch(stored[position:]); !clean && b.IsLegacy() &&
+					(b.Count() > 1 || segment.MayHaveTornOffset(int64(position))) {
 					path = saved
 				} else if !bytes.Contains(fmt.Append(nil, err), []byte("unknown magic 3")) {
 					t.Errorf("position %d, clean %t: %v", position, clean, err)

@@ -300,7 +300,10 @@ func (ld *loader) loadSegments() error {
 		}
 		next := ld.segments[i+1].Base
 		if next < ld.replayed[s] {
-			return &DamageError{File: ld.segments[i+1].Path(layout.LogSuffix), Position: 0, Problem: fmt.Sprintf("it starts at offset %d, but the previous segment ends at %d", next, ld.replayed[s])}
+			return &DamageError{
+				File: ld.segments[i+1].Path(layout.LogSuffix), Position: 0,
+				Problem: fmt.Sprintf("it starts at offset %d, but the previous segment ends at %d", next, ld.replayed[s]),
+			}
 		}
 		switch follows := !cut && (next == ld.replayed[s] || !ld.o.Gapless); {
 		case follows:

@@ -50,7 +50,8 @@ func reopenedWith(t *testing.T, suffix string, change func([]byte) []byte) (*man
 
 func TestALastSegmentOfTheWrongLengthIsRepaired(t *testing.T) {
 	for delta, end := range map[int]int64{-20: 19, -60: 19, -69: 19, -150: 17, -20 * 69: 0, 5: 20, 4096: 20} {
-		m, l := reopenedWith(t, layout.LogSuffix, func(b []byte) []byte { return append(b, make([]byte, 4096)...)[:len(b)+delta] })
+		m, l := reopenedWith(t, layout.LogSuffix,
+			func(b []byte) []byte { return append(b, make([]byte, 4096)...)[:len(b)+delta] })
 		if m.LostRecords() != (end < 20) {
 			t.Errorf("%+d bytes: LostRecords is %t", delta, m.LostRecords())
 		}
@@ -115,7 +116,8 @@ func TestRecordsWithoutTimestampsAgeFromTheLastAppend(t *testing.T) {
 }
 
 func TestFilesRemovedAfterACleanShutdownAreLostRecords(t *testing.T) {
-	for path, lost := range map[string]bool{"": true, "/" + layout.OffsetName(0, layout.LogSuffix): true, "/" + layout.OffsetName(0, layout.TimeIndexSuffix): false} {
+	for path, lost := range map[string]bool{"": true, "/" + layout.OffsetName(0, layout.LogSuffix): true,
+		"/" + layout.OffsetName(0, layout.TimeIndexSuffix): false} {
 		m := newManaged(t, nil)
 		m.do(func() {
 			m.fill(m.create(storage.TopicPartition{Topic: "t", Partition: 0}, 1, 1), 3)

@@ -17,7 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// readOn reads a log as a consumer does: whole batches from an offset on, then from behind the last one. It returns the offsets.
+// readOn reads a whole log as a consumer does, and returns the offsets.
 func readOn(l *storage.Log) (got []int64, err error) {
 	for offset := int64(0); offset < l.EndOffset(); {
 		s, err := l.Read(offset, 150, true, l.EndOffset())
@@ -44,11 +44,12 @@ func readOn(l *storage.Log) (got []int64, err error) {
 	return got, nil
 }
 
-// A sealed segment that lost its end after a stop in order: readers go on with the next one, and the log of the node says what is missing.
-func TestReadersPassWhatIsLost(t *testing.T) {
+// If a sealed segment loses its tail after a clean shutdown, readers continue with the next one,
+// and the node logs the missing offsets.
+func TestReadersSkipLostRecords(t *testing.T) {
 	const batches, perSegment, size = 60, 28, 71 // of each batch
 	for _, c := range []struct {
-		size, first int64 // that are left; the first offset that is lost
+		size, first int64 // the bytes that remain, and the first lost offset
 	}{{0, 28}, {10, 28}, {size, 29}, {5*size + 60, 33}, {5*size + 70, 33}, {20 * size, 48}} {
 		dir := t.TempDir()
 		withBatches(t, dir, batches)
@@ -80,14 +81,15 @@ func TestReadersPassWhatIsLost(t *testing.T) {
 		if want := batches - int(2*perSegment-c.first); len(got) != want {
 			t.Errorf("%d bytes left: %d batches came, not %d", c.size, len(got), want)
 		}
-		if told := strings.Count(out.String(), "level=ERROR"); c.size > 0 && (told != 1 || !strings.Contains(out.String(), path)) {
+		if told := strings.Count(out.String(), "level=ERROR"); c.size > 0 &&
+			(told != 1 || !strings.Contains(out.String(), path)) {
 			t.Errorf("%d bytes left: the log has %d errors:\n%s", c.size, told, out.String())
 		}
 	}
 }
 
-// Where a batch makes no sense nobody knows what comes behind it: readers are told.
-func TestReadersAreToldOfDamage(t *testing.T) {
+// Nothing after a corrupt batch can be trusted, so readers get an error.
+func TestReadersFailOnDamage(t *testing.T) {
 	dir := t.TempDir()
 	withBatches(t, dir, 60)
 	f, err := os.OpenFile(filepath.Join(dir, "t-0", layout.OffsetName(28, layout.LogSuffix)), os.O_RDWR, 0)
@@ -111,17 +113,19 @@ func TestReadersAreToldOfDamage(t *testing.T) {
 	}
 }
 
-// Who needs every record, as readers of the metadata do, does not get those behind a loss.
-func TestNothingIsPassedInGaplessLogs(t *testing.T) {
-	for _, size := range []int64{10, 71, 5*71 + 60} { // inside the first batch, behind it, inside another
+// Readers of a gapless log, such as the metadata log, never skip lost records.
+func TestGaplessLogsSkipNothing(t *testing.T) {
+	for _, size := range []int64{10, 71, 5*71 + 60} { // inside the first batch, after it, inside a later one
 		dir := t.TempDir()
 		withBatches(t, dir, 60)
 		if err := os.Truncate(filepath.Join(dir, "t-0", layout.OffsetName(28, layout.LogSuffix)), size); err != nil {
 			t.Fatal(err)
 		}
-		l, err := storage.OpenLog(real.New(real.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}), storage.LogOptions{
-			Dir: filepath.Join(dir, "t-0"), TopicPartition: storage.TopicPartition{Topic: "t", Partition: 0}, Config: storage.LogConfigFrom(indexedSettings(t), 0), Clean: true, RecoveryPoint: 60, Gapless: true,
-		})
+		l, err := storage.OpenLog(real.New(real.Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}),
+			storage.LogOptions{
+				Dir: filepath.Join(dir, "t-0"), TopicPartition: storage.TopicPartition{Topic: "t",
+					Partition: 0}, Config: storage.LogConfigFrom(indexedSettings(t), 0), Clean: true, RecoveryPoint: 60, Gapless: true,
+			})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,9 +13,9 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// While a directory is offline its topic is deleted and made again, so that two directories have logs of that name afterwards.
-// The same happens to one topic whose replica is reassigned away and back.
-func TestLogsOfOneNameInTwoDirectories(t *testing.T) {
+// Two directories end up with a log of the same partition if one is offline while the topic is
+// recreated, or while the replica is reassigned away and back.
+func TestDuplicateLogsInTwoDirectories(t *testing.T) {
 	tp := storage.TopicPartition{Topic: "t"}
 	for _, c := range []struct {
 		topics                  [2]byte // of the logs in directories 1 and 2; the second has the later leader epoch
@@ -28,8 +28,8 @@ func TestLogsOfOneNameInTwoDirectories(t *testing.T) {
 		w := sim.NewWorld(1, sim.Options{})
 		node := w.NewNode("n")
 		n := storagetest.NodeSettings(t)
-		// life is one of the broker, with these directories online.
-		life := func(online []bool, fn func(m *logdir.Manager)) {
+		// run starts the broker with these directories online.
+		run := func(online []bool, fn func(m *logdir.Manager)) {
 			t.Helper()
 			o := logdir.ManagerOptionsFrom(n)
 			o.Settings = storagetest.TopicSettings(n)
@@ -65,7 +65,7 @@ func TestLogsOfOneNameInTwoDirectories(t *testing.T) {
 			}
 		}
 		for i, online := range [][]bool{{true, false}, {false, true}} {
-			life(online, func(m *logdir.Manager) {
+			run(online, func(m *logdir.Manager) {
 				l, err := m.Open(tp, uuid.UUID{c.topics[i]}, uuid.DirUnassigned, storagetest.TopicSettings(n)("t"))
 				if err == nil {
 					b := record.NewBuilder(0, record.None)
@@ -78,20 +78,22 @@ func TestLogsOfOneNameInTwoDirectories(t *testing.T) {
 				}
 			})
 		}
-		life([]bool{true, true}, func(m *logdir.Manager) {
+		run([]bool{true, true}, func(m *logdir.Manager) {
 			if c.topics[0] == c.topics[1] && !m.LostRecords() {
 				t.Error("a broker with two logs of one partition would register as clean")
 			}
 			assigned := func(storage.TopicPartition) uuid.UUID { return uuid.UUID{c.assigned} }
-			if err := m.RenameStrays(func(_ storage.TopicPartition, id uuid.UUID) bool { return id[0] == current }, assigned); err != nil {
+			if err := m.RenameStrays(func(_ storage.TopicPartition, id uuid.UUID) bool { return id[0] == current },
+				assigned); err != nil {
 				t.Error(err)
 			}
 			if dir, ok := m.DirectoryOf(tp); !ok || dir[0] != c.want {
 				t.Errorf("of topic %d the log in directory %v is taken, %t", current, dir, ok)
 			}
 		})
-		life([]bool{true, true}, func(m *logdir.Manager) {
-			if l, err := m.Open(tp, uuid.UUID{current}, uuid.DirUnassigned, storagetest.TopicSettings(n)("t")); err != nil || l.TopicID()[0] != current {
+		run([]bool{true, true}, func(m *logdir.Manager) {
+			if l, err := m.Open(tp, uuid.UUID{current}, uuid.DirUnassigned, storagetest.TopicSettings(n)("t")); err != nil ||
+				l.TopicID()[0] != current {
 				t.Errorf("in the life after: %v", err)
 			}
 		})

@@ -11,22 +11,26 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Logs that are made at once are spread over the directories, in their order, whoever is done first; where one is named they are there.
+// Logs that are created together are spread over the directories in request order, whichever
+// finishes first. An assigned directory takes precedence.
 func TestOpenAll(t *testing.T) {
 	m := openManagerWith(t, t.TempDir(), func(o *logdir.ManagerOptions) {
-		o.Directories = []logdir.DirectoryOptions{{Path: t.TempDir(), ID: uuid.UUID{1}}, {Path: t.TempDir(), ID: uuid.UUID{2}}, {Path: t.TempDir(), ID: uuid.UUID{3}}}
+		o.Directories = []logdir.DirectoryOptions{{Path: t.TempDir(), ID: uuid.UUID{1}},
+			{Path: t.TempDir(), ID: uuid.UUID{2}}, {Path: t.TempDir(), ID: uuid.UUID{3}}}
 	})
 	defer m.Abandon()
 	settings := storagetest.TopicSettings(storagetest.NodeSettings(t))("")
-	if _, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 7}, uuid.UUID{9}, uuid.UUID{2}, settings); err != nil { // another topic of that name
+	if _, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 7}, uuid.UUID{9}, uuid.UUID{2},
+		settings); err != nil { // another topic of that name
 		t.Fatal(err)
 	}
 	var wanted []logdir.OpenRequest
 	for i := range int32(40) {
-		wanted = append(wanted, logdir.OpenRequest{TopicPartition: storage.TopicPartition{Topic: "t", Partition: i}, TopicID: uuid.UUID{8}, Directory: uuid.DirUnassigned, Settings: settings})
+		wanted = append(wanted, logdir.OpenRequest{TopicPartition: storage.TopicPartition{Topic: "t", Partition: i},
+			TopicID: uuid.UUID{8}, Directory: uuid.DirUnassigned, Settings: settings})
 	}
 	wanted[20].Directory = uuid.UUID{1}
-	want := []byte{1, 3, 1, 2, 3, 1} // always the first of those that have the fewest
+	want := []byte{1, 3, 1, 2, 3, 1} // always the first directory with the fewest logs
 	for i, o := range m.OpenAll(wanted) {
 		if i == 7 {
 			if !errors.Is(o.Err, kerr.InconsistentTopicId) {
@@ -35,7 +39,8 @@ func TestOpenAll(t *testing.T) {
 			continue
 		}
 		dir, _ := m.DirectoryOf(wanted[i].TopicPartition)
-		if o.Err != nil || o.Log != m.Log(wanted[i].TopicPartition) || i < len(want) && dir[0] != want[i] || i == 20 && dir[0] != 1 {
+		if o.Err != nil || o.Log != m.Log(wanted[i].TopicPartition) || i < len(want) && dir[0] != want[i] ||
+			i == 20 && dir[0] != 1 {
 			t.Errorf("log %d: directory %d, %v", i, dir[0], o.Err)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// atMessage calls a function when a message is logged that begins so, the first time.
+// atMessage calls a function the first time that a message with the prefix is logged.
 type atMessage struct {
 	slog.Handler
 	prefix string
@@ -34,8 +34,8 @@ func (h *atMessage) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// A node may be told to end while it loads its logs. What was not loaded was not recovered either, so the directory must not look as if
-// it had been shut down in order; and one that had been stays so.
+// A shutdown during loading leaves the clean-shutdown marker as it was. It must not add one,
+// because the remaining logs have not been recovered.
 func TestShutdownWhileLoading(t *testing.T) {
 	for _, clean := range []bool{false, true} {
 		dir := t.TempDir()
@@ -87,7 +87,7 @@ func interruptLoad(t *testing.T, dir string) {
 	first := &atMessage{Handler: slog.DiscardHandler, prefix: "Loaded log", call: func() {
 		go func() { down <- m.Shutdown(6) }()
 		for !m.Stopped() {
-			time.Sleep(time.Millisecond) // it comes
+			time.Sleep(time.Millisecond) // Shutdown is running in another goroutine
 		}
 	}}
 	n := storagetest.NodeSettings(t)

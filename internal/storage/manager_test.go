@@ -13,8 +13,8 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// A crash may take partition.metadata from a folder that was just made: the log gets its id when it is opened for its topic. A log
-// of another topic is nobody's.
+// A crash may lose a new log's partition.metadata, which is rewritten when the log is opened for
+// its topic. A log with another topic id is rejected.
 func TestTopicIDs(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"fresh-0", "other-0"} {
@@ -35,10 +35,12 @@ func TestTopicIDs(t *testing.T) {
 	if err != nil || l.TopicID() != id {
 		t.Fatalf("open: %v", err)
 	}
-	if got, err := checkpoint.ReadPartitionMetadata(storagetest.RealFS(), filepath.Join(dir, "fresh-0")); err != nil || got != id {
+	if got, err := checkpoint.ReadPartitionMetadata(storagetest.RealFS(), filepath.Join(dir, "fresh-0")); err != nil ||
+		got != id {
 		t.Errorf("the folder says %s, %v", got, err)
 	}
-	if _, err := m.Open(storage.TopicPartition{Topic: "other", Partition: 0}, id, uuid.Zero, settings); !errors.Is(err, kerr.InconsistentTopicId) {
+	if _, err := m.Open(storage.TopicPartition{Topic: "other", Partition: 0}, id, uuid.Zero,
+		settings); !errors.Is(err, kerr.InconsistentTopicId) {
 		t.Errorf("open a log of another topic: %v", err)
 	}
 }

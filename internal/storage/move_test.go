@@ -23,7 +23,7 @@ type managed struct {
 	t    *testing.T
 	w    *sim.World
 	node *sim.Node
-	wrap func(env.Env) env.Env // what a life sees of the node; may be nil
+	wrap func(env.Env) env.Env // wraps each process's environment; may be nil
 }
 
 func newManaged(t *testing.T, adjust func(*logdir.ManagerOptions)) *managed {
@@ -33,7 +33,7 @@ func newManaged(t *testing.T, adjust func(*logdir.ManagerOptions)) *managed {
 	return m
 }
 
-// open begins a life.
+// open starts a Manager.
 func (m *managed) open(adjust func(*logdir.ManagerOptions)) {
 	m.t.Helper()
 	n := storagetest.NodeSettings(m.t)
@@ -68,7 +68,7 @@ func (m *managed) open(adjust func(*logdir.ManagerOptions)) {
 	}
 }
 
-// again is the life after a power failure.
+// again restarts after a power failure.
 func (m *managed) again() {
 	m.t.Helper()
 	m.node.Crash()
@@ -110,9 +110,9 @@ func (m *managed) fill(l *storage.Log, batches int) {
 	l.SetHighWatermark(l.EndOffset())
 }
 
-// A topic is deleted and made again under its name, in the same life or in the next one, and the power fails before the checkpoints are written
-// again: what they said of the old log is not true of the new one.
-func TestACheckpointDoesNotSpeakOfANewLog(t *testing.T) {
+// A topic is deleted and recreated, with or without a restart in between, and the power fails
+// before the next checkpoint. The old log's entries must not apply to the new one.
+func TestStaleCheckpointsDoNotApplyToANewLog(t *testing.T) {
 	for _, nextLife := range []bool{false, true} {
 		tp := storage.TopicPartition{Topic: "t", Partition: 0}
 		m := newManaged(t, nil)
@@ -122,7 +122,7 @@ func TestACheckpointDoesNotSpeakOfANewLog(t *testing.T) {
 			m.must(l.AdvanceStart(40))
 			m.must(l.Flush())
 		})
-		m.w.RunFor(2 * time.Minute) // the checkpoints speak of it
+		m.w.RunFor(2 * time.Minute) // the checkpoints now list it
 		m.do(func() { m.must(m.Delete(tp)) })
 		if nextLife {
 			m.again()
@@ -136,14 +136,15 @@ func TestACheckpointDoesNotSpeakOfANewLog(t *testing.T) {
 		m.do(func() {
 			l := m.Log(tp)
 			if l.StartOffset() != 0 || l.EndOffset() != 10 || l.HighWatermark() > 10 {
-				t.Errorf("made in the next life %t: the new log begins at %d, is committed up to %d and ends at %d", nextLife, l.StartOffset(), l.HighWatermark(), l.EndOffset())
+				t.Errorf("made in the next life %t: the new log begins at %d, is committed up to %d and ends at %d",
+					nextLife, l.StartOffset(), l.HighWatermark(), l.EndOffset())
 			}
 		})
 	}
 }
 
-// A check of a directory knows a copy that is on its way into it.
-func TestCheckOfACopy(t *testing.T) {
+// The offline check recognizes a future log.
+func TestCheckOfAFutureLog(t *testing.T) {
 	tp := storage.TopicPartition{Topic: "t", Partition: 0}
 	m := newManaged(t, nil)
 	m.do(func() {
@@ -155,14 +156,18 @@ func TestCheckOfACopy(t *testing.T) {
 		m.must(m.CheckpointHighWatermarks())
 		m.must(m.node.Disk().WriteFile("/b/"+layout.MetaPropertiesFile, []byte("version=1\ncluster.id=c\nnode.id=1\n"), 0o644))
 		done, problems, notes := checkDir(t, m.node.FS(), "/b")
-		if done.Records != 3 || len(problems) > 0 || !slices.ContainsFunc(notes, func(n string) bool { return strings.HasSuffix(n, "is being moved here from another directory") }) {
+		if done.Records != 3 || len(problems) > 0 ||
+			!slices.ContainsFunc(notes, func(n string) bool {
+				return strings.HasSuffix(n,
+					"is being moved here from another directory")
+			}) {
 			t.Errorf("%d records, problems %v, notes %v", done.Records, problems, notes)
 		}
 	})
 }
 
-// Two copies of one log may be left by failures. One goes on, and nothing is deleted.
-func TestASecondCopyIsPutAside(t *testing.T) {
+// Failures can leave two future logs of one partition. One continues, and neither is deleted.
+func TestASecondFutureLogIsSetAside(t *testing.T) {
 	tp := storage.TopicPartition{Topic: "t", Partition: 0}
 	m := newManaged(t, nil)
 	m.do(func() {
@@ -188,7 +193,8 @@ func TestASecondCopyIsPutAside(t *testing.T) {
 	})
 }
 
-// Which directories are cordoned changes while the node runs. One that is takes new logs only if all are, or if it is named.
+// Cordoning changes at run time. A cordoned directory takes a new log only if all are cordoned, or
+// if it is the assigned one.
 func TestCordonedDirectories(t *testing.T) {
 	m := newManaged(t, nil)
 	n := storagetest.NodeSettings(t)

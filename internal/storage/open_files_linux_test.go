@@ -15,7 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// descriptors are the files of a folder that this process has open.
+// descriptors counts the process's open files in a directory.
 func descriptors(t testing.TB, dir string) int {
 	t.Helper()
 	fds, err := os.ReadDir("/proc/self/fd")
@@ -24,14 +24,16 @@ func descriptors(t testing.TB, dir string) int {
 	}
 	n := 0
 	for _, fd := range fds {
-		if path, err := os.Readlink("/proc/self/fd/" + fd.Name()); err == nil && strings.HasPrefix(path, dir+"/") && filepath.Base(path) != layout.LockFile {
+		if path, err := os.Readlink("/proc/self/fd/" + fd.Name()); err == nil &&
+			strings.HasPrefix(path, dir+"/") && filepath.Base(path) != layout.LockFile {
 			n++
 		}
 	}
 	return n
 }
 
-// Many logs are written and read with few open files. Only what somebody holds is open above the limit, and it stays what it was.
+// Many logs work with few open files. Only pinned files exceed the limit, and their contents stay
+// intact.
 func TestOpenFilesAreBounded(t *testing.T) {
 	const logs, limit = 40, 7
 	dir := t.TempDir()
@@ -50,7 +52,8 @@ func TestOpenFilesAreBounded(t *testing.T) {
 	}
 	for round := range 3 {
 		for i, l := range all {
-			if _, err := l.AppendAsLeader(someBatch(t, fmt.Appendf(nil, "%d/%d", round, i)), 0, storage.AppendOptions{ProduceVersion: 9}); err != nil {
+			if _, err := l.AppendAsLeader(someBatch(t, fmt.Appendf(nil, "%d/%d", round, i)), 0,
+				storage.AppendOptions{ProduceVersion: 9}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -15,12 +15,13 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
-// FuzzOpenLog puts any bytes into the files of a log. Opening it ends, with an error or with a log that can be read to its end, appended to, cut,
-// closed and opened again; and so does a check of the folder.
+// FuzzOpenLog puts arbitrary bytes into a log's files. Opening must fail, or return a log that can
+// be read, appended to, truncated, closed and reopened. The offline check must terminate too.
 func FuzzOpenLog(f *testing.F) {
 	dir := f.TempDir()
 	withBatches(f, dir, 60)
-	files := []string{"00000000000000000028.log", "00000000000000000028.index", "00000000000000000028.timeindex", "00000000000000000028.txnindex",
+	files := []string{"00000000000000000028.log", "00000000000000000028.index", "00000000000000000028.timeindex",
+		"00000000000000000028.txnindex",
 		"00000000000000000060.snapshot", layout.LeaderEpochFile, layout.PartitionMetadataFile}
 	var seeds [7][]byte
 	for i, name := range files {
@@ -32,7 +33,8 @@ func FuzzOpenLog(f *testing.F) {
 	}
 	for _, flags := range []uint8{0, 1, 2, 3} {
 		f.Add(seeds[0], seeds[1], seeds[2], seeds[3], seeds[4], seeds[5], seeds[6], flags, int64(30))
-		f.Add(seeds[0][:200], seeds[1][:9], seeds[2][:13], []byte{0, 0, 1}, seeds[4][:11], []byte("0\n1\n"), []byte{}, flags, int64(1000))
+		f.Add(seeds[0][:200], seeds[1][:9], seeds[2][:13], []byte{0, 0, 1}, seeds[4][:11], []byte("0\n1\n"),
+			[]byte{}, flags, int64(1000))
 	}
 	node := storagetest.NodeSettings(f)
 	f.Fuzz(func(t *testing.T, log, index, times, txns, snapshot, epochs, metadata []byte, flags uint8, offset int64) {
@@ -58,7 +60,8 @@ func FuzzOpenLog(f *testing.F) {
 				t.Fatal(err)
 			}
 		})
-		o := storage.LogOptions{Dir: "/d/t-0", TopicPartition: storage.TopicPartition{Topic: "t", Partition: 0}, Config: storage.LogConfigFrom(storagetest.TopicSettings(node)("t"), time.Hour), Clean: flags&1 != 0}
+		o := storage.LogOptions{Dir: "/d/t-0", TopicPartition: storage.TopicPartition{Topic: "t", Partition: 0},
+			Config: storage.LogConfigFrom(storagetest.TopicSettings(node)("t"), time.Hour), Clean: flags&1 != 0}
 		if o.RecoveryPoint = max(offset, 0); flags&2 != 0 {
 			o.StartOffset = o.RecoveryPoint
 		}
@@ -69,7 +72,7 @@ func FuzzOpenLog(f *testing.F) {
 	})
 }
 
-// useLog does with a log what a broker does.
+// useLog exercises a log as a broker does.
 func useLog(t *testing.T, n *sim.Node, o storage.LogOptions) {
 	t.Helper()
 	l, err := storage.OpenLog(n, o)
@@ -84,7 +87,7 @@ func useLog(t *testing.T, n *sim.Node, o storage.LogOptions) {
 		s, err := l.Read(at, 1000, true, math.MaxInt64)
 		if err != nil || s.Next <= at {
 			s.Release()
-			break // damage in what counts as sound, or nothing more
+			break // damage in a flushed segment, or the end of the log
 		}
 		if _, err := s.Bytes(); err != nil {
 			t.Fatalf("read at %d: %v", at, err)

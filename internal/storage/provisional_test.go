@@ -29,7 +29,8 @@ func (m *managed) restart(between func()) {
 // A broker may wait for its quorum for any length of time. The default retention and producer expiry
 // must not touch its logs meanwhile, nor a log that the metadata never claims.
 func TestNothingExpiresBeforeTheMetadataClaimsALog(t *testing.T) {
-	kept, expiring, stray := storage.TopicPartition{Topic: "kept", Partition: 0}, storage.TopicPartition{Topic: "expiring", Partition: 0}, storage.TopicPartition{Topic: "stray", Partition: 0}
+	kept, expiring, stray := storage.TopicPartition{Topic: "kept",
+		Partition: 0}, storage.TopicPartition{Topic: "expiring", Partition: 0}, storage.TopicPartition{Topic: "stray", Partition: 0}
 	defaults := storagetest.TopicSettings(storagetest.NodeSettings(t))("")
 	m := newManaged(t, nil)
 	write := func(l *storage.Log) {
@@ -55,7 +56,8 @@ func TestNothingExpiresBeforeTheMetadataClaimsALog(t *testing.T) {
 		t.Helper()
 		for _, l := range []*storage.Log{m.Log(tp), m.Future(tp)} {
 			if l.StartOffset() != start || len(l.Producers()) != producers {
-				t.Errorf("%s starts at %d with %d producers, want %d with %d", l.Dir(), l.StartOffset(), len(l.Producers()), start, producers)
+				t.Errorf("%s starts at %d with %d producers, want %d with %d",
+					l.Dir(), l.StartOffset(), len(l.Producers()), start, producers)
 			}
 		}
 	}

@@ -62,7 +62,8 @@ func (l *Log) Read(offset int64, maxBytes int, minOne bool, upTo int64) (Slice, 
 
 func (l *Log) read(v view, r segment.ReadRequest) (Slice, error) {
 	if r.Offset < v.segments[0].Base || r.Offset > v.end {
-		return Slice{}, fmt.Errorf("offset %d is outside the log of %s, which spans %d to %d: %w", r.Offset, l.tp, v.segments[0].Base, v.end, kerr.OffsetOutOfRange)
+		return Slice{}, fmt.Errorf("offset %d is outside the log of %s, which spans %d to %d: %w",
+			r.Offset, l.tp, v.segments[0].Base, v.end, kerr.OffsetOutOfRange)
 	}
 	for i := v.find(r.Offset); i < len(v.segments) && r.Offset < r.UpTo; i++ {
 		s := v.segments[i]
@@ -92,7 +93,10 @@ func (l *Log) handleDamage(s *segment.Segment, err error, hasNext bool, from, to
 	switch {
 	case errors.As(err, &damage):
 	case err == nil && hasNext && s.Offsets.HasInvalidEntries():
-		damage = &DamageError{File: s.Path(layout.LogSuffix), Position: s.Size.Load(), Problem: "the file ends before batches that its index names"}
+		damage = &DamageError{
+			File: s.Path(layout.LogSuffix), Position: s.Size.Load(),
+			Problem: "the file ends before batches that its index names",
+		}
 	default:
 		return err
 	}
@@ -183,7 +187,10 @@ func (l *Log) slice(v view, s *segment.Segment, position, size, segmentEnd int64
 		return Slice{Next: r.Offset}, err
 	}
 	l.cachePosition(v, readPosition{next, s, end})
-	return Slice{File: file.File, Pos: position, Len: int(end - position), Next: next, Pin: file, EndsSegment: end == size && s != v.active()}, nil
+	return Slice{
+		File: file.File, Pos: position, Len: int(end - position), Next: next, Pin: file,
+		EndsSegment: end == size && s != v.active(),
+	}, nil
 }
 
 // FilesExhausted reports whether readers pin more files than the node's logs may keep open.
@@ -195,7 +202,8 @@ func (l *Log) AbortedTxns(from, to int64) []AbortedTxn {
 	var out []AbortedTxn
 	for _, s := range v.segments[max(0, v.find(from)):] {
 		var done bool
-		if out, done = s.Txns.Collect(out, from, to); done {
+		out, done = s.Txns.Collect(out, from, to)
+		if done {
 			break
 		}
 	}

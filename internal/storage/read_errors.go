@@ -11,15 +11,17 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 )
 
-// A region is read while its response is being sent. By then an I/O error can only close the connection,
-// which fails every partition on it. So a read first checks that its region is readable.
+// A region is read while its response is being sent. By then an I/O error can only close the
+// connection, which fails every partition on it. So a read first checks that its region is
+// readable.
 
 const (
 	checkChunk           = 64 << 10
 	readErrorLogInterval = time.Minute
 )
 
-// checkReadable reads the last byte of a region, or all of it if a send from this file has failed before.
+// checkReadable reads the last byte of a region, or all of it if a send from this file has failed
+// before.
 func checkReadable(file *filecache.Handle, from, to int64) error {
 	if !file.HasFailedRead() {
 		from = to - 1

@@ -30,7 +30,8 @@ func (ld *loader) openDurable(s *segment.Segment) error {
 		reason = "the segment changed after the clean shutdown"
 	case ld.rebuildEpochs:
 		reason = "the leader epochs must be rebuilt"
-	case !ld.has(layout.OffsetName(s.Base, layout.OffsetIndexSuffix)) || !ld.has(layout.OffsetName(s.Base, layout.TimeIndexSuffix)):
+	case !ld.has(layout.OffsetName(s.Base, layout.OffsetIndexSuffix)) ||
+		!ld.has(layout.OffsetName(s.Base, layout.TimeIndexSuffix)):
 		reason = "an index file is missing"
 	case ld.has(layout.OffsetName(s.Base, layout.TxnIndexSuffix)):
 		err := s.Txns.Load()
@@ -77,11 +78,12 @@ func (ld *loader) rebuild(s *segment.Segment) error {
 		return err
 	}
 	l.dirChanges++
+	// The transaction index gets its name first, because its absence would go unnoticed.
 	if !s.Txns.Any() {
 		if err := l.fsys.Remove(s.Path(layout.TxnIndexSuffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove transaction index: %w", err)
 		}
-	} else if err := errors.Join(s.Txns.File.Rename(""), l.syncDir()); err != nil { // first, because its absence would go unnoticed
+	} else if err := errors.Join(s.Txns.File.Rename(""), l.syncDir()); err != nil {
 		return err
 	}
 	for _, f := range indexes {
@@ -290,7 +292,10 @@ func (ld *loader) replayBatch(s *segment.Segment, b record.Batch, position int64
 	l.producers.Update(b, marker)
 	if n := len(l.producers.Ended); marker != nil && n > 0 {
 		if t := l.producers.Ended[n-1]; t.Aborted && t.Marker == b.LastOffset() {
-			return s.Txns.Append(index.TxnEntry{ProducerID: t.ProducerID, First: t.FirstOffset, Last: t.Marker, LastStable: l.producers.StableAfter(t)})
+			return s.Txns.Append(index.TxnEntry{
+				ProducerID: t.ProducerID, First: t.FirstOffset, Last: t.Marker,
+				LastStable: l.producers.StableAfter(t),
+			})
 		}
 	}
 	return nil

@@ -13,14 +13,14 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// onSync calls fn before each sync of a file or a folder.
+// onSync calls fn before each sync of a file or a directory.
 func onSync(fn func()) func(env.Env) env.Env {
 	return func(e env.Env) env.Env {
 		return wrappedEnv{e, siteFS{e.FS(), func() bool { fn(); return false }}}
 	}
 }
 
-// killed is the life after a kill of a node that has a record in each of so many logs.
+// killed returns a node that was killed and restarted, with one record in each of its logs.
 func killed(t *testing.T, logs int, settings map[string]string, sync func()) *managed {
 	m := newManaged(t, nil)
 	topic := config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}, Own: settings}
@@ -38,7 +38,7 @@ func killed(t *testing.T, logs int, settings map[string]string, sync func()) *ma
 	return m
 }
 
-// A start after a kill syncs nothing for each log. That comes when the start is over, and then the logs are durable.
+// A start after a kill does not sync each log. The logs are flushed in the background afterwards.
 func TestRecoveryLeavesSyncsForLater(t *testing.T) {
 	syncs := 0
 	loadedWith := map[int]int{}
@@ -58,15 +58,17 @@ func TestRecoveryLeavesSyncsForLater(t *testing.T) {
 	}
 }
 
-// Where the settings want each record flushed before it is acknowledged, a duplicate of one that was found is not acknowledged earlier.
-func TestRecoveryKeepsToFlushMessages(t *testing.T) {
+// With flush.messages=1, a duplicate of a recovered record is not acknowledged before that record
+// is flushed.
+func TestRecoveryHonoursFlushMessages(t *testing.T) {
 	m := killed(t, 1, map[string]string{"flush.messages": "1"}, func() {})
 	if l := m.Log(storage.TopicPartition{Topic: "t", Partition: 0}); l.RecoveryPoint() != 1 {
 		t.Errorf("durable up to %d", l.RecoveryPoint())
 	}
 }
 
-// A segment that was recovered is written to and rolled while it is flushed: what came meanwhile does not count as durable.
+// If a recovered segment is appended to and rolled during its flush, the new records do not count
+// as durable.
 func TestRollDuringFlushOfRecovered(t *testing.T) {
 	var meanwhile func()
 	m := killed(t, 1, map[string]string{"internal.segment.bytes": "1000"}, func() {

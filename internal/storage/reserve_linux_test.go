@@ -15,7 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// allocated is how many bytes a file takes on the disk.
+// allocated returns the disk space that a file occupies.
 func allocated(t *testing.T, path string) int64 {
 	t.Helper()
 	info, err := os.Stat(path)
@@ -25,8 +25,8 @@ func allocated(t *testing.T, path string) int64 {
 	return info.Sys().(*syscall.Stat_t).Blocks * 512
 }
 
-// Room that was reserved for a segment is given back after a stop in order, and by the life after one that was killed.
-func TestReservedRoomIsGivenBack(t *testing.T) {
+// A segment's reserved space is released by a clean shutdown, or by the start after a kill.
+func TestReservedSpaceIsReleased(t *testing.T) {
 	for _, c := range []struct {
 		own    map[string]string
 		enough int64 // for the log to reserve something
@@ -35,7 +35,8 @@ func TestReservedRoomIsGivenBack(t *testing.T) {
 			dir := t.TempDir()
 			path := filepath.Join(dir, "t-0", layout.OffsetName(0, layout.LogSuffix))
 			m := openManager(t, dir)
-			l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, uuid.Zero, config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}, Own: c.own})
+			l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, uuid.Zero,
+				config.Topic{Layers: config.Layers{Node: storagetest.NodeSettings(t)}, Own: c.own})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -28,7 +28,8 @@ func (l *Log) AdvanceStartFor(offset int64, reason string) error {
 	case l.failure != nil || l.closed:
 		return l.closedError()
 	case offset > l.highWatermark.Load():
-		return fmt.Errorf("%s cannot start at offset %d, above its high watermark %d: %w", l.tp, offset, l.highWatermark.Load(), kerr.OffsetOutOfRange)
+		return fmt.Errorf("%s cannot start at offset %d, above its high watermark %d: %w",
+			l.tp, offset, l.highWatermark.Load(), kerr.OffsetOutOfRange)
 	case offset <= l.start.Load():
 		return nil
 	}
@@ -150,7 +151,8 @@ func (l *Log) countDeletable(nowMs int64, cfg *LogConfig) (int, string) {
 // its last append if its records have none.
 func (l *Log) expired(s *segment.Segment, nowMs int64, cfg *LogConfig) bool {
 	if err := l.ensureTimestamps(s); err != nil {
-		l.logger.Error("Retention keeps a segment whose timestamps cannot be read; check the disk", "partition", l.tp, "error", err)
+		l.logger.Error("Retention keeps a segment whose timestamps cannot be read; check the disk",
+			"partition", l.tp, "error", err)
 		return false
 	}
 	t := s.MaxTimestamp.Timestamp

@@ -103,7 +103,10 @@ func (l *Log) AbortedIn(from, to int64) []compaction.AbortedTxn {
 		done := false
 		for _, e := range s.Txns.All {
 			if e.Last >= from && e.First < to {
-				out = append(out, compaction.AbortedTxn{ProducerID: e.ProducerID, First: e.First, Last: e.Last, LastStable: e.LastStable})
+				out = append(out, compaction.AbortedTxn{
+					ProducerID: e.ProducerID, First: e.First, Last: e.Last,
+					LastStable: e.LastStable,
+				})
 			}
 			done = e.LastStable >= to
 			if done {

@@ -48,7 +48,10 @@ func (l *Log) ensureActive(v *view) error {
 	case err != nil:
 		return err
 	case end > v.end:
-		return &DamageError{File: s.Path(layout.LogSuffix), Position: s.Size.Load(), Problem: fmt.Sprintf("its batches end at offset %d, past the log end offset %d", end, v.end)}
+		return &DamageError{
+			File: s.Path(layout.LogSuffix), Position: s.Size.Load(),
+			Problem: fmt.Sprintf("its batches end at offset %d, past the log end offset %d", end, v.end),
+		}
 	case end < v.end && end > s.Base: // possible after a truncation into a gap that follows the last batch
 		l.logger.Warn("Active segment ends below the log end offset; records may be missing",
 			"file", s.Path(layout.LogSuffix), "segmentEndOffset", end, "logEndOffset", v.end)

@@ -8,8 +8,8 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// segment.jitter.ms lets logs that began together roll at different times, none of them later than segment.ms and none earlier than the jitter
-// allows; and each log at the same time whenever it is asked.
+// segment.jitter.ms spreads the rolls of logs that started together over the jitter before
+// segment.ms. Each log's roll time is stable.
 func TestJitterSpreadsRolls(t *testing.T) {
 	cfg := &LogConfig{SegmentMs: 10_000, SegmentJitterMs: 4_000}
 	times := map[int64]int{}

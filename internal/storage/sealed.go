@@ -37,7 +37,10 @@ func (l *Log) SealedAt(offset int64) (*Sealed, error) {
 	if err := l.ensureTimestamps(s); err != nil {
 		return nil, err
 	}
-	out := &Sealed{Base: s.Base, MaxTimestamp: s.MaxTimestamp.Timestamp, HasAborted: s.Txns.Any(), segment: s, truncations: l.truncations}
+	out := &Sealed{
+		Base: s.Base, MaxTimestamp: s.MaxTimestamp.Timestamp, HasAborted: s.Txns.Any(), segment: s,
+		truncations: l.truncations,
+	}
 	out.Size, out.Next = v.bounds(i)
 	v.segments = v.segments[i+1:]
 	out.BytesAfter = v.bytes()

@@ -17,7 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
-// Each setting of a topic that concerns its log is changed while the log is in use, and counts from then on.
+// Each of a topic's log settings takes effect when it changes at run time.
 func TestSettingsChangeWhileRunning(t *testing.T) {
 	tp := storage.TopicPartition{Topic: "t", Partition: 0}
 	add := func(m *managed, l *storage.Log, batches int) { m.do(func() { m.fill(l, batches) }) } // of 74 bytes each
@@ -38,7 +38,7 @@ func TestSettingsChangeWhileRunning(t *testing.T) {
 		"cleanup.policy=compact max.compaction.lag.ms=60000": rollsAfterAMinute,
 		"segment.index.bytes=8 index.interval.bytes=0": func(m *managed, l *storage.Log) string {
 			add(m, l, 1)
-			m.must(l.RollAt(l.EndOffset())) // the size of an index counts from the next segment on
+			m.must(l.RollAt(l.EndOffset())) // the index size applies from the next segment on
 			add(m, l, 4)
 			if n := segments(l); n < 4 {
 				return fmt.Sprintf("%d segments", n)
@@ -84,7 +84,7 @@ func TestSettingsChangeWhileRunning(t *testing.T) {
 		"message.timestamp.before.max.ms=1000": func(m *managed, l *storage.Log) string {
 			return expectError(l, someBatch(m.t, []byte("x")), kerr.InvalidTimestamp)
 		},
-		"cleanup.policy= retention.bytes=0": func(m *managed, l *storage.Log) string { // all is kept, but for what is deleted on request
+		"cleanup.policy= retention.bytes=0": func(m *managed, l *storage.Log) string { // only DeleteRecords deletes
 			m.w.RunFor(10 * time.Minute)
 			if !l.Deletable() {
 				return "records cannot be deleted"
@@ -119,7 +119,8 @@ func TestSettingsChangeWhileRunning(t *testing.T) {
 	}
 }
 
-// rollsAfterAMinute appends a record that is a minute younger than the first one. The time of the records counts, where they have any.
+// rollsAfterAMinute appends a record whose timestamp is a minute after the first one's. Record
+// timestamps, not the clock, drive the roll.
 func rollsAfterAMinute(m *managed, l *storage.Log) string {
 	b := record.NewBuilder(0, record.None)
 	b.Append(1_700_000_000_000+60_001, []byte("key"), nil)
@@ -154,11 +155,13 @@ func lastBatch(m *managed, l *storage.Log) record.Batch {
 	return record.Batch(b)
 }
 
-// A segment holds offsets up to the largest int32 above its own, and segment.bytes, whether batches come one by one or at once.
+// A segment fills up to segment.bytes or to a relative offset of the largest int32, whether batches
+// arrive singly or together.
 func TestSegmentsAreFilled(t *testing.T) {
 	for name, c := range map[string]struct{ batches, segments []int64 }{
-		"offsets": {[]int64{0, math.MaxInt32, math.MaxInt32 + 1, 3 * math.MaxInt32}, []int64{0, math.MaxInt32 + 1, 3 * math.MaxInt32}},
-		"bytes":   {[]int64{0, 1, 2, 3, 4, 5, 6, 7}, []int64{0, 3, 6}},
+		"offsets": {[]int64{0, math.MaxInt32, math.MaxInt32 + 1, 3 * math.MaxInt32},
+			[]int64{0, math.MaxInt32 + 1, 3 * math.MaxInt32}},
+		"bytes": {[]int64{0, 1, 2, 3, 4, 5, 6, 7}, []int64{0, 3, 6}},
 	} {
 		var all []byte
 		for _, base := range c.batches {
@@ -191,8 +194,8 @@ func TestSegmentsAreFilled(t *testing.T) {
 	}
 }
 
-// Clients show what is wrong with records as it is told, and people look for Kafka's words.
-func TestRefusedRecordsAreTold(t *testing.T) {
+// A rejected batch names its invalid records, with messages that clients display.
+func TestInvalidRecordsAreReported(t *testing.T) {
 	m := newManaged(t, nil)
 	m.do(func() {
 		l := m.create(storage.TopicPartition{Topic: "t", Partition: 3}, 1, 1)

@@ -14,25 +14,25 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
-// A sweep cuts the power at each operation on the disk of one and the same short life, and looks at what is left. What a crash leaves
-// of what was not synced is drawn anew for each seed, and often the power fails again while the log is being opened.
+// A sweep repeats one short run, and cuts the power at each of its disk operations in turn. Each
+// seed draws which unsynced data survives, and the power often fails again during recovery.
 
-// newSweep is a history whose only crash in its first life comes when crash operations are over.
+// newSweep returns a history without random crashes.
 func newSweep(seed uint64, node *config.Node, wrap func(env.Env) env.Env) *history {
 	h := newHistory(seed, node, sim.DiskFaults{Torn: 0.3, Garbled: 0.3}, wrap)
 	h.calm, h.openCrashes = true, 0
 	return h
 }
 
-// sweep lives until a crash at an operation, or through so many steps, and a little longer in the next life. It says whether there
-// was a crash.
+// sweep runs until a crash at the given operation, or for the given steps, and then briefly after
+// the restart. It reports whether the crash happened.
 func (h *history) sweep(operation, steps int) (crashed bool, err error) {
 	h.reopen()
 	h.openCrashes = 0.5
 	h.node.CrashAfter(operation)
 	for range steps {
 		h.step()
-		if crashed = h.mourn(); crashed || h.broken != nil || h.gaps {
+		if crashed = h.restartIfDead(); crashed || h.broken != nil || h.gaps {
 			break
 		}
 	}
@@ -41,17 +41,17 @@ func (h *history) sweep(operation, steps int) (crashed bool, err error) {
 			break
 		}
 		h.step()
-		h.mourn()
+		h.restartIfDead()
 	}
 	return crashed, h.broken
 }
 
-// newCompactSweep is the same for a log that is being compacted.
+// newCompactSweep is newSweep for a compacted log.
 func newCompactSweep(seed uint64, node *config.Node, wrap func(env.Env) env.Env) *compactHistory {
 	c := newCompactHistory(seed, node, wrap)
 	c.node.Disk().SetFaults(sim.DiskFaults{Torn: 0.3, Garbled: 0.3})
 	c.openCrashes = 0
-	c.own["segment.index.bytes"] = "10000" // so that small segments become one
+	c.own["segment.index.bytes"] = "10000" // so that small segments are merged
 	adjust := c.adjust
 	c.adjust = func(o *logdir.ManagerOptions) {
 		adjust(o)
@@ -60,7 +60,7 @@ func newCompactSweep(seed uint64, node *config.Node, wrap func(env.Env) env.Env)
 	return c
 }
 
-// sweep fills a log and has it compacted, the third time until a crash at an operation.
+// sweep fills and compacts a log three times, and crashes at the given operation of the third pass.
 func (c *compactHistory) sweep(operation int) (crashed bool, err error) {
 	c.reopen()
 	for range 2 {
@@ -72,7 +72,7 @@ func (c *compactHistory) sweep(operation int) (crashed bool, err error) {
 	c.node.CrashAfter(operation)
 	c.w.RunFor(time.Minute)
 	c.node.CrashAfter(0)
-	crashed = c.mourn()
+	crashed = c.restartIfDead()
 	for range 5 {
 		c.append()
 	}
@@ -91,7 +91,7 @@ func (c *compactHistory) fill() {
 	})
 }
 
-// stride is 1, but in a short run.
+// stride is 1, except with -short.
 func stride() int {
 	if testing.Short() {
 		return 7
@@ -130,8 +130,8 @@ func TestCrashAtEachOperationOfACompaction(t *testing.T) {
 	}
 }
 
-// A power failure while indexes are made again that were missing leaves no part of them that would count as whole.
-func TestCrashWhileIndexesAreMadeAgain(t *testing.T) {
+// A power failure during an index rebuild leaves no partial index under a final name.
+func TestCrashWhileIndexesAreRebuilt(t *testing.T) {
 	node := storagetest.NodeSettings(t)
 	for seed := range seeds(4) {
 		for operation, crashed := 1, true; crashed; operation += stride() {
@@ -164,7 +164,7 @@ func TestCrashWhileIndexesAreMadeAgain(t *testing.T) {
 	}
 }
 
-// renameFS tells somebody of each file before it is renamed.
+// renameFS calls a function before each rename.
 type renameFS struct {
 	env.FS
 	before func(name string)
@@ -175,9 +175,9 @@ func (f renameFS) Rename(from, to string) error {
 	return f.FS.Rename(from, to)
 }
 
-// Somebody has removed all indexes. While they are made again the power fails, and what says which transactions were aborted, which nobody would
-// miss, is there before those that would be missed.
-func TestCrashWhileAllIndexesAreMadeAgain(t *testing.T) {
+// The power fails while all indexes are being rebuilt. The transaction index, whose absence would
+// go unnoticed, must get its name before the others.
+func TestCrashWhileAllIndexesAreRebuilt(t *testing.T) {
 	node := storagetest.NodeSettings(t)
 	tried := 0
 	for seed := range seeds(400) {
@@ -219,12 +219,13 @@ func TestCrashWhileAllIndexesAreMadeAgain(t *testing.T) {
 	}
 }
 
-// Segments whose deletion a power failure undoes in part do not come back without what says which of their transactions were aborted.
+// If a power failure partly undoes a deletion, no segment returns without its transaction index.
 func TestCrashWhileSegmentsAreDeleted(t *testing.T) {
 	crashWhileDeleting(t, (*sim.Node).CrashAfter, func(*history, uint64) {})
 }
 
-// The same if the process is killed first, and the power fails while the next one takes the rest away.
+// The same holds if the process is killed first, and the power fails while the next one completes
+// the deletion.
 func TestCrashAfterKillWhileSegmentsAreDeleted(t *testing.T) {
 	crashWhileDeleting(t, (*sim.Node).KillAfter, func(h *history, seed uint64) {
 		h.node = h.node.Restart()
@@ -234,7 +235,8 @@ func TestCrashAfterKillWhileSegmentsAreDeleted(t *testing.T) {
 	})
 }
 
-// crashWhileDeleting ends a life at the first sync of a deletion, and calls next before the life after that.
+// crashWhileDeleting stops the node at the first sync of a deletion, and calls next before the
+// restart.
 func crashWhileDeleting(t *testing.T, end func(n *sim.Node, operations int), next func(h *history, seed uint64)) {
 	node := storagetest.NodeSettings(t)
 	for seed := range seeds(400) {
@@ -250,7 +252,7 @@ func crashWhileDeleting(t *testing.T, end func(n *sim.Node, operations int), nex
 			h.appendAsLeader()
 		}
 		h.flush()
-		h.w.RunFor(2 * time.Minute) // the checkpoints say so
+		h.w.RunFor(2 * time.Minute) // until the checkpoints are written
 		deleting = true
 		h.advanceStart()
 		if deleting = false; !h.node.Alive() {

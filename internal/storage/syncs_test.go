@@ -19,18 +19,18 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
-// syncing are the names of the functions that make something durable, of the disk's as well as of ours that are made of those.
+// syncing names the functions that make data durable, directly or through others.
 var syncing = []string{"Sync", "SyncDir", "SyncRecords", "SyncIndexes", "syncDir", "Complete", "WriteFileAtomic"}
 
-// syncSite is a place in the code where something is made durable.
+// syncSite is a call of one of those functions.
 type syncSite struct {
-	name string // function, callee, and which of them if there are several
+	name string // function, callee, and a number if there are several
 	file string
 	line int
 	to   string // the callee
 }
 
-// syncSites finds all places in the sources of the storage packages and of the writing of small files.
+// syncSites finds all such calls in the storage packages and in env's atomic file write.
 func syncSites(t *testing.T) []syncSite {
 	t.Helper()
 	paths, err := filepath.Glob("*.go")
@@ -100,7 +100,7 @@ func receiver(fn *ast.FuncDecl) string {
 	return t.(*ast.Ident).Name
 }
 
-// calls reports whether the call under way came through the site.
+// calls reports whether the current call stack includes the site.
 func (s syncSite) calls(known map[uintptr]bool) bool {
 	var pcs [64]uintptr
 	n := runtime.Callers(3, pcs[:])
@@ -117,7 +117,7 @@ func (s syncSite) calls(known map[uintptr]bool) bool {
 	return false
 }
 
-// isAt looks at one place of a stack, and at what the compiler has put in line there.
+// isAt checks one stack frame, including the calls inlined there.
 func (s syncSite) isAt(pc uintptr) bool {
 	frames := runtime.CallersFrames([]uintptr{pc})
 	for {
@@ -131,7 +131,7 @@ func (s syncSite) isAt(pc uintptr) bool {
 	}
 }
 
-// without is a world in which the code has no sync there.
+// without returns an environment that skips the site's sync.
 func (s syncSite) without() func(env.Env) env.Env {
 	known := map[uintptr]bool{}
 	return func(e env.Env) env.Env {
@@ -148,7 +148,7 @@ func (e wrappedEnv) FS() env.FS { return e.fsys }
 
 type siteFS struct {
 	env.FS
-	left func() bool // this sync is left out
+	left func() bool // reports whether to skip this sync
 }
 
 func (f siteFS) SyncDir(name string) error {
@@ -178,17 +178,17 @@ func (f siteFile) Sync() error {
 	return f.File.Sync()
 }
 
-// swapOrder is why the syncs of a swap are there of which no history has shown yet that it needs them.
+// swapOrder is the reason for the syncs of a swap that no history has needed yet.
 const swapOrder = "keeps the steps of a swap in order, whatever the folder would make of them; no history has shown that it must"
 
-// otherSyncs are not what histories are about, for the reason that is given.
+// otherSyncs lists the syncs that the histories do not cover, each with the reason.
 var otherSyncs = map[string]string{
 	"WriteMetaProperties WriteFileAtomic": "no history formats a directory",
 	"Log.MoveTo SyncDir":                  "a log whose deletion comes undone is deleted again when the metadata says so",
 	"loader.dropAfterCut syncDir":         "only a log that may not have gaps needs it, and that of the histories may",
-	"loader.rebuild SyncIndexes":          "TestCrashWhileIndexesAreMadeAgain needs it",
-	"loader.rebuild syncDir":              "TestCrashWhileAllIndexesAreMadeAgain needs it",
-	"loader.rebuild syncDir 2":            "TestCrashWhileIndexesAreMadeAgain needs it",
+	"loader.rebuild SyncIndexes":          "TestCrashWhileIndexesAreRebuilt needs it",
+	"loader.rebuild syncDir":              "TestCrashWhileAllIndexesAreRebuilt needs it",
+	"loader.rebuild syncDir 2":            "TestCrashWhileIndexesAreRebuilt needs it",
 	"loader.repairTail syncDir":           "no history changes a segment after a clean shutdown",
 	"loader.saveCopy syncDir":             "only an operator reads the copy",
 	"Log.RestartAfter syncDir":            "no history is tiered, and an empty segment holds nothing",
@@ -207,10 +207,10 @@ var otherSyncs = map[string]string{
 	"Segment.Complete SyncDir":            swapOrder,
 }
 
-// breaks is what goes wrong with a sync left out, with some of the seeds.
+// breaks returns the failure that some seed produces without the sync.
 func (s syncSite) breaks(node *config.Node, seeds iter.Seq[uint64]) (err error) {
 	defer func() {
-		if p := recover(); p != nil { // the world tells who died of what
+		if p := recover(); p != nil { // the simulator's panic names the node and the cause
 			err = fmt.Errorf("panic: %v", p)
 		}
 	}()
@@ -232,7 +232,7 @@ func (s syncSite) breaks(node *config.Node, seeds iter.Seq[uint64]) (err error) 
 	return nil
 }
 
-// Without any one of the syncs in the code, histories come to grief.
+// Leaving out any one sync in the code makes a history fail.
 func TestEverySyncCounts(t *testing.T) {
 	if testing.Short() {
 		t.Skip("hundreds of histories; TestHistoriesNeedEverySync takes fewer")

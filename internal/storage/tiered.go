@@ -146,7 +146,8 @@ func (l *Log) ForgetPartitionStart() { l.partitionStart.Store(0) }
 // the extent. It does nothing if the log or the partition's start has changed meanwhile.
 func (l *Log) ExtendStart(start int64, epochs []checkpoint.EpochStart, extent Extent) error {
 	l.mu.Lock()
-	if l.truncations != extent.truncations || l.closed || l.start.Load() != extent.Start || start < l.PartitionStart() || l.cfg.Load().Tier == nil {
+	if l.truncations != extent.truncations || l.closed || l.start.Load() != extent.Start ||
+		start < l.PartitionStart() || l.cfg.Load().Tier == nil {
 		l.mu.Unlock()
 		return nil
 	}
@@ -230,8 +231,9 @@ func (l *Log) deleteCopiedSegments(nowMs int64) error {
 	}
 }
 
-// checkpointStart makes the log start offset durable if it has passed a local segment, and returns it;
-// else 0. That segment may have no upload, so the start must not fall back below it after a crash.
+// checkpointStart makes the log start offset durable if it has passed a local segment, and returns
+// it; else 0. That segment may have no upload, so the start must not fall back below it after a
+// crash.
 func (l *Log) checkpointStart() (int64, error) {
 	start, segments := l.start.Load(), l.view().segments
 	switch {

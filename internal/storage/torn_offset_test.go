@@ -12,12 +12,13 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// A follower copies a compacted log, with gaps, and the last batch loses a byte of its offset in a crash. The one before it was durable and
-// stays, although the torn offset seems to contradict it.
-func TestTornOffsetBehindDurableBatch(t *testing.T) {
+// A follower copies a compacted log with gaps, and a crash tears the offset of the last batch. The
+// durable batch before it stays, although the torn offset conflicts with it.
+func TestTornOffsetAfterDurableBatch(t *testing.T) {
 	dir := t.TempDir()
 	m := openManager(t, dir)
-	l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, uuid.Zero, storagetest.TopicSettings(storagetest.NodeSettings(t))(""))
+	l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: 0}, uuid.UUID{1}, uuid.Zero,
+		storagetest.TopicSettings(storagetest.NodeSettings(t))(""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +31,7 @@ func TestTornOffsetBehindDurableBatch(t *testing.T) {
 		}
 	}
 	value := []byte("value")
-	for len(someBatch(t, value)) != 512-7 { // the next one begins 7 bytes before the end of a sector
+	for len(someBatch(t, value)) != 512-7 { // the next batch starts 7 bytes before a sector boundary
 		value = append(value, '.')
 	}
 	add(300, value)

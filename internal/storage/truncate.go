@@ -222,7 +222,8 @@ func (l *Log) removeSegments(segments []*segment.Segment) error {
 	l.env.AfterFunc(l.cfg.Load().DeleteDelay, func() {
 		for _, s := range segments {
 			if err := s.RemoveMarked(); err != nil {
-				l.logger.Warn("Cannot remove the files of a deleted segment; the next start will retry", "partition", l.tp, "error", err)
+				l.logger.Warn("Cannot remove the files of a deleted segment; the next start will retry",
+					"partition", l.tp, "error", err)
 			}
 		}
 	})

@@ -31,7 +31,8 @@ func TestMarkerInvalidatesVerification(t *testing.T) {
 		return err
 	}
 	abort := func() error {
-		return write(storage.AppendOptions{Origin: storage.FromCoordinator}, func(b *record.Builder) { b.AppendEndTxn(1, 7, 0, record.EndTxn{}) })
+		return write(storage.AppendOptions{Origin: storage.FromCoordinator},
+			func(b *record.Builder) { b.AppendEndTxn(1, 7, 0, record.EndTxn{}) })
 	}
 	verify := func(sequence int32) (produce func() error) {
 		v, err := l.StartVerification(7, 0, sequence, false)

@@ -250,7 +250,7 @@ func producerEntries(data []byte) (entries []byte, problem string) {
 		return nil, fmt.Sprintf("snapshot of %d bytes, at least 10 are needed", len(data))
 	}
 	if version := binary.BigEndian.Uint16(data); version != 1 {
-		return nil, fmt.Sprintf("snapshot contained an unknown file version %d", version)
+		return nil, fmt.Sprintf("the snapshot has the unknown file version %d", version)
 	}
 	if binary.BigEndian.Uint32(data[2:]) != crc32.Checksum(data[6:], crc32.MakeTable(crc32.Castagnoli)) {
 		return nil, "snapshot is corrupt: its checksum is wrong"

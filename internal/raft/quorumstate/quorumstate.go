@@ -32,7 +32,8 @@ func Read(fsys env.FS, logDir string) (Election, error) {
 	if err != nil {
 		return Initial, err
 	}
-	e := Election{Epoch: d.LeaderEpoch, LeaderID: d.LeaderId, Voted: voterset.ReplicaKey{ID: d.VotedId, DirectoryID: d.VotedDirectoryId}}
+	e := Election{Epoch: d.LeaderEpoch, LeaderID: d.LeaderId,
+		Voted: voterset.ReplicaKey{ID: d.VotedId, DirectoryID: d.VotedDirectoryId}}
 	if e.Epoch < 0 || e.LeaderID < voterset.NoNode || e.Voted.ID < voterset.NoNode {
 		return Initial, fmt.Errorf("read %s: epoch %d, leader %d or vote for %d is out of range",
 			filepath.Join(logDir, FileName), e.Epoch, e.LeaderID, e.Voted.ID)

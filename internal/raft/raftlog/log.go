@@ -143,7 +143,8 @@ func (l *Log) loadSnapshots() (removed []string, err error) {
 	}
 	slices.SortFunc(l.snapshots, snapshot.ID.Compare)
 	if n := len(l.snapshots); start > 0 && (n == 0 || l.snapshots[n-1].EndOffset < start) {
-		return removed, fmt.Errorf("the log in %s starts at offset %d, but no snapshot covers the offsets before it", l.dir, start)
+		return removed, fmt.Errorf("the log in %s starts at offset %d, but no snapshot covers the offsets before it",
+			l.dir, start)
 	}
 	return removed, nil
 }
@@ -323,7 +324,8 @@ func (l *Log) MarkDeleted(ids []snapshot.ID) error {
 func (l *Log) RemoveDeleted(ids []snapshot.ID) error {
 	var errs []error
 	for _, id := range ids {
-		if err := l.fsys.Remove(snapshot.Path(l.dir, id) + snapshot.DeletedSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		err := l.fsys.Remove(snapshot.Path(l.dir, id) + snapshot.DeletedSuffix)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, fmt.Errorf("delete snapshot %s: %w", id, err))
 		}
 	}

@@ -36,8 +36,8 @@ const epochGap = 1_000_000
 type MajorityError struct{ Surviving, Voters int }
 
 func (e *MajorityError) Error() string {
-	return fmt.Sprintf("%d of %d voters survive, which is a majority: start them, and they elect a leader that has every committed record",
-		e.Surviving, e.Voters)
+	return fmt.Sprintf("%d of %d voters survive, which is a majority: "+
+		"start them, and they elect a leader that has every committed record", e.Surviving, e.Voters)
 }
 
 // NewPlan plans the recovery of node from its own log and those of the other survivors, which may
@@ -57,7 +57,8 @@ func NewPlan(node *Survivor, others []*Survivor, endpoints []voterset.Endpoint) 
 		}
 		seen[s.Key] = s.Dir
 		if s.ClusterID != node.ClusterID {
-			return nil, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s", node.Dir, node.ClusterID, s.Dir, s.ClusterID)
+			return nil, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s",
+				node.Dir, node.ClusterID, s.Dir, s.ClusterID)
 		}
 		if p.Longest.Voters.Contains(s.Key) {
 			surviving++

@@ -53,11 +53,12 @@ func TestSnapshotOfKafka(t *testing.T) {
 		times = append(times, batch.MaxTimestamp())
 	}
 	again := t.TempDir()
-	w, err := Create(e.FS(), again, BootstrapID, r.Header(), WriterOptions{Tag: "x", MaxBatchBytes: codec.MaxBatchBytes, Clock: func() int64 {
-		now := times[0]
-		times = times[1:]
-		return now
-	}})
+	w, err := Create(e.FS(), again, BootstrapID, r.Header(),
+		WriterOptions{Tag: "x", MaxBatchBytes: codec.MaxBatchBytes, Clock: func() int64 {
+			now := times[0]
+			times = times[1:]
+			return now
+		}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +110,8 @@ func TestDamagedSnapshot(t *testing.T) {
 		}
 	}
 	for i := range whole {
-		if i >= 12 && i < 16 || i >= 166+12 && i < 166+16 || i >= 419+12 && i < 419+16 || i < 8 || i >= 166 && i < 166+8 || i >= 419 && i < 419+8 {
+		if i >= 12 && i < 16 || i >= 166+12 && i < 166+16 || i >= 419+12 && i < 419+16 || i < 8 || i >= 166 &&
+			i < 166+8 || i >= 419 && i < 419+8 {
 			continue // offset and leader epoch are outside of the CRC
 		}
 		b := bytes.Clone(whole)

@@ -132,8 +132,8 @@ func (w *Writer) write(b record.Batch) error {
 	return nil
 }
 
-// syncStep is how much of a snapshot is written between two fsyncs. One fsync of a whole large snapshot
-// would make the metadata log's own fsyncs wait behind it.
+// syncStep is how much of a snapshot is written between two fsyncs. One fsync of a whole large
+// snapshot would make the metadata log's own fsyncs wait behind it.
 const syncStep = 2 << 20
 
 // writeInSteps writes b, and fsyncs at each multiple of syncStep.

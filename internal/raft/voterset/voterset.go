@@ -81,7 +81,8 @@ func (s *Set) Get(id int32) *Voter {
 	return nil
 }
 
-// Contains reports whether a replica is a voter. A voter whose directory is unknown is matched by id alone.
+// Contains reports whether a replica is a voter. A voter whose directory is unknown is matched by
+// id alone.
 func (s *Set) Contains(k ReplicaKey) bool {
 	v := s.Get(k.ID)
 	return v != nil && (v.Key.DirectoryID == uuid.Zero || v.Key.DirectoryID == k.DirectoryID)

@@ -52,7 +52,8 @@ func Directory(fsys env.FS, dir string, o Options) (Totals, error) {
 		return c.totals, fmt.Errorf("list %s: %w", dir, err)
 	}
 	if isPartitionDir(entries) {
-		return c.totals, fmt.Errorf("%s is a partition's directory; check the log directory that holds it: %s", dir, filepath.Join(dir, ".."))
+		return c.totals, fmt.Errorf("%s is a partition's directory; check the log directory that holds it: %s",
+			dir, filepath.Join(dir, ".."))
 	}
 	_, c.clean, err = checkpoint.ReadCleanShutdown(fsys, dir)
 	if err != nil {

@@ -45,7 +45,8 @@ func (l *indexCheck) entries(x *index.Index) (data []byte, ok bool) {
 		return data[:whole-x.EntrySize], true
 	}
 	if len(data) > whole+x.EntrySize && !(l.active && l.rebuilt) { // the last entry may end in zeros
-		l.badIndex(path, int64(whole), "has %d bytes of preallocated space after its entries, as if it were still active", len(data)-whole)
+		l.badIndex(path, int64(whole), "has %d bytes of preallocated space after its entries, as if it were still active",
+			len(data)-whole)
 	}
 	return data[:whole], true
 }
@@ -118,7 +119,8 @@ func (l *indexCheck) times() {
 	// entry. Lookups then scan the records.
 	small := len(data) == 0 && l.offsetEntries <= 1
 	if last.Timestamp < l.sc.largest && !small && !(l.active && l.rebuilt) {
-		l.badIndex(path, int64(len(data)), "ends at time %d, but the segment has a batch with time %d", last.Timestamp, l.sc.largest)
+		l.badIndex(path, int64(len(data)), "ends at time %d, but the segment has a batch with time %d",
+			last.Timestamp, l.sc.largest)
 	}
 }
 
@@ -139,7 +141,8 @@ func (l *indexCheck) txns() {
 	for i, e := range l.s.Txns.All {
 		b := l.sc.holding(e.Last)
 		if b == nil || b.last != e.Last || b.aborts != e.ProducerID {
-			l.badIndex(path, int64(i*index.TxnEntrySize), "names offset %d, where producer %d has aborted nothing", e.Last, e.ProducerID)
+			l.badIndex(path, int64(i*index.TxnEntrySize), "names offset %d, where producer %d has aborted nothing",
+				e.Last, e.ProducerID)
 		}
 	}
 }

@@ -14,7 +14,8 @@ import (
 func TestOffsetCheckpoint(t *testing.T) {
 	fsys := storagetest.RealFS()
 	path := filepath.Join(t.TempDir(), layout.RecoveryPointCheckpoint)
-	want := map[layout.TopicPartition]int64{{Topic: "b", Partition: 2}: 5, {Topic: "b", Partition: 10}: 0, {Topic: "a", Partition: 3}: 1 << 60}
+	want := map[layout.TopicPartition]int64{{Topic: "b", Partition: 2}: 5, {Topic: "b", Partition: 10}: 0,
+		{Topic: "a", Partition: 3}: 1 << 60}
 	if err := WriteOffsets(fsys, path, want); err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +35,7 @@ func TestOffsetCheckpointTexts(t *testing.T) {
 	path := filepath.Join(t.TempDir(), layout.LogStartCheckpoint)
 	for _, c := range []struct{ text, err string }{
 		{"", ""},
-		{"0\n", ""}, // Kafka takes it for an empty one
+		{"0\n", ""}, // Kafka reads this as empty
 		{"0\n0\n", ""},
 		{"0\n1\na 0 5\n", ""},
 		{"0\n1\na 0 5", ""},

@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
-// epochList says of each offset which epoch its record has: the log itself, from start on.
+// epochList is the model: the epoch of each record from start on.
 type epochList struct {
 	start  int64
 	epochs []int32
@@ -27,7 +27,7 @@ func (l *epochList) at(offset int64) int32 {
 	return l.epochs[min(offset, l.end()-1)-l.start]
 }
 
-// endOffsetFor is KIP-279's answer, found by going through the log.
+// endOffsetFor computes KIP-279's result by scanning the model.
 func (l *epochList) endOffsetFor(epoch int32) (int32, int64) {
 	if epoch == -1 || len(l.epochs) == 0 || epoch > l.epochs[len(l.epochs)-1] {
 		return -1, -1
@@ -48,7 +48,7 @@ func (l *epochList) endOffsetFor(epoch int32) (int32, int64) {
 	return found, l.end()
 }
 
-// Random logs with truncations at both ends and restarts, judged by a list of the epochs of all records.
+// Random logs, with truncations at both ends and restarts, agree with the model.
 func TestLeaderEpochsAgainstList(t *testing.T) {
 	fsys := storagetest.RealFS()
 	for seed := range uint64(100) {
@@ -100,12 +100,13 @@ func compareEpochs(t *testing.T, seed uint64, step int, c *LeaderEpochs, l *epoc
 		t.Fatalf("seed %d, step %d: latest %d", seed, step, c.Latest())
 	}
 	if len(l.epochs) == 0 {
-		return // the epochs of a log that was emptied are kept by Kafka too, until it is written to
+		return // Kafka also keeps an emptied log's epochs until the next append
 	}
 	for e := int32(-2); e <= epoch+1; e++ {
 		got, gotEnd := c.EndOffsetFor(e, l.end())
 		if want, wantEnd := l.endOffsetFor(e); got != want || gotEnd != wantEnd {
-			t.Fatalf("seed %d, step %d: end of epoch %d is %d@%d, want %d@%d; %v in %v", seed, step, e, gotEnd, got, wantEnd, want, c.entries, l)
+			t.Fatalf("seed %d, step %d: end of epoch %d is %d@%d, want %d@%d; %v in %v",
+				seed, step, e, gotEnd, got, wantEnd, want, c.entries, l)
 		}
 	}
 	for o := l.start - 1; o <= l.end(); o++ {
@@ -115,7 +116,7 @@ func compareEpochs(t *testing.T, seed uint64, step int, c *LeaderEpochs, l *epoc
 	}
 }
 
-// Entries that contradict a new one go.
+// A new entry replaces those that contradict it.
 func TestConflictingEpochs(t *testing.T) {
 	for _, c := range []struct {
 		name  string

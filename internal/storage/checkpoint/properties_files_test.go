@@ -33,7 +33,8 @@ func TestMetaProperties(t *testing.T) {
 		err  string
 	}{
 		{"version=1\nnode.id=2\ncluster.id=abc\n", MetaProperties{1, "abc", 2, uuid.Zero}, ""},
-		{"#x\r\nversion : 1\r\n node.id 2\r\ncluster.id=a\\\r\n  bc\r\ndirectory.id=" + someID, MetaProperties{1, "abc", 2, id}, ""},
+		{"#x\r\nversion : 1\r\n node.id 2\r\ncluster.id=a\\\r\n  bc\r\ndirectory.id=" + someID,
+			MetaProperties{1, "abc", 2, id}, ""},
 		{"version=0\nbroker.id=2\ncluster.id=abc\n", MetaProperties{0, "abc", 2, uuid.Zero}, ""},
 		{"version=0\n", MetaProperties{0, "", -1, uuid.Zero}, ""},
 		{"broker.id=2\n", MetaProperties{0, "", 2, uuid.Zero}, ""},
@@ -103,7 +104,8 @@ func TestPartitionMetadata(t *testing.T) {
 		t.Errorf("%q, %v", data, err)
 	}
 	for _, text := range []string{
-		"version: 0\n", "version: 1\ntopic_id: " + someID, "topic_id: " + someID, "version: 0\ntopic_id: x", "version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAA",
+		"version: 0\n", "version: 1\ntopic_id: " + someID, "topic_id: " + someID, "version: 0\ntopic_id: x",
+		"version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAA",
 	} {
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
@@ -119,7 +121,8 @@ func TestCleanShutdown(t *testing.T) {
 	path := filepath.Join(dir, layout.CleanShutdownFile)
 	want := func(what string, epoch int64, clean bool) {
 		t.Helper()
-		if gotEpoch, gotClean, err := ReadCleanShutdown(storagetest.RealFS(), dir); err != nil || gotEpoch != epoch || gotClean != clean {
+		if gotEpoch, gotClean, err := ReadCleanShutdown(storagetest.RealFS(), dir); err != nil ||
+			gotEpoch != epoch || gotClean != clean {
 			t.Errorf("%s: epoch %d, clean %t, %v", what, gotEpoch, gotClean, err)
 		}
 	}

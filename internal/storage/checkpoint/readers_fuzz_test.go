@@ -11,8 +11,8 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
-// The small files may hold anything. Reading them never panics, takes no more memory than they are long, and what was
-// read is read again when it is written.
+// Reading arbitrary bytes never panics and uses memory proportional to the file. Whatever is read
+// survives a round trip.
 
 func FuzzOffsetCheckpoint(f *testing.F) {
 	seeds := []string{"", "0\n", "0\n2\na 0 5\nb-c 1 9223372036854775807\n", "0\n99999999999\n", "0\n1\na 0 -5", "1\n0\n"}
@@ -55,7 +55,8 @@ func FuzzLeaderEpochs(f *testing.F) {
 }
 
 func FuzzMetaProperties(f *testing.F) {
-	seeds := []string{"", "#\nnode.id=1\nversion=1\ncluster.id=abc\ndirectory.id=" + someID, "version=0\nbroker.id=1", "version=1\\\n1", `cluster.id=\u00zz`, "version=1\nnode.id=-5\ncluster.id=", "broker.id=-5"}
+	seeds := []string{"", "#\nnode.id=1\nversion=1\ncluster.id=abc\ndirectory.id=" + someID,
+		"version=0\nbroker.id=1", "version=1\\\n1", `cluster.id=\u00zz`, "version=1\nnode.id=-5\ncluster.id=", "broker.id=-5"}
 	storagetest.FuzzFile(f, layout.MetaPropertiesFile, seeds, func(t *testing.T, fsys env.FS, dir string, _ []byte) {
 		got, err := ReadMetaProperties(fsys, dir)
 		if err != nil {
@@ -71,17 +72,21 @@ func FuzzMetaProperties(f *testing.F) {
 }
 
 func FuzzPartitionMetadata(f *testing.F) {
-	storagetest.FuzzFile(f, layout.PartitionMetadataFile, []string{"", "version: 0\ntopic_id: " + someID, "version: 0\n"}, func(t *testing.T, fsys env.FS, dir string, data []byte) {
-		if id, err := ReadPartitionMetadata(fsys, dir); err == nil && id.IsZero() && len(data) > 0 {
-			t.Error("no id and no error")
-		}
-	})
+	storagetest.FuzzFile(f, layout.PartitionMetadataFile,
+		[]string{"", "version: 0\ntopic_id: " + someID, "version: 0\n"}, func(t *testing.T, fsys env.FS,
+			dir string, data []byte) {
+			if id, err := ReadPartitionMetadata(fsys, dir); err == nil && id.IsZero() && len(data) > 0 {
+				t.Error("no id and no error")
+			}
+		})
 }
 
 func FuzzCleanShutdown(f *testing.F) {
-	storagetest.FuzzFile(f, layout.CleanShutdownFile, []string{"", `{"version":0,"brokerEpoch":13}`, `{"brokerEpoch":1e3}`}, func(t *testing.T, fsys env.FS, dir string, _ []byte) {
-		if _, clean, err := ReadCleanShutdown(fsys, dir); err != nil || !clean {
-			t.Errorf("clean %t, %v", clean, err)
-		}
-	})
+	storagetest.FuzzFile(f, layout.CleanShutdownFile,
+		[]string{"", `{"version":0,"brokerEpoch":13}`, `{"brokerEpoch":1e3}`}, func(t *testing.T, fsys env.FS,
+			dir string, _ []byte) {
+			if _, clean, err := ReadCleanShutdown(fsys, dir); err != nil || !clean {
+				t.Errorf("clean %t, %v", clean, err)
+			}
+		})
 }

@@ -90,7 +90,8 @@ type Host interface {
 
 // New returns a cleaner that is not started. Closing the queue stops it.
 func New(e env.Env, queue env.Queue, host Host, o Options) *Cleaner {
-	return &Cleaner{env: e, queue: queue, host: host, o: o, busy: map[*storage.Log]struct{}{}, uncleanable: map[*storage.Log]struct{}{}}
+	return &Cleaner{env: e, queue: queue, host: host, o: o, busy: map[*storage.Log]struct{}{},
+		uncleanable: map[*storage.Log]struct{}{}}
 }
 
 // Threads returns the number of running cleaner threads.

@@ -184,7 +184,8 @@ func (p *pass) readKeys() (int64, error) {
 			return 0, p.locateError(b, err)
 		}
 		if full {
-			p.env.Logger().Debug("Offset map is full", "partition", p.l.TopicPartition(), "baseOffset", p.segments[p.segmentIndex].Base)
+			p.env.Logger().Debug("Offset map is full", "partition", p.l.TopicPartition(),
+				"baseOffset", p.segments[p.segmentIndex].Base)
 			return int64(len(chunk)), p.endMap()
 		}
 	}
@@ -222,7 +223,10 @@ func (p *pass) endMap() error {
 	f := &p.filter
 	f.Transactions = compaction.NewTransactions()
 	f.Transactions.Kept = func(a compaction.AbortedTxn) error {
-		return p.target.Txns.Append(index.TxnEntry{ProducerID: a.ProducerID, First: a.First, Last: a.Last, LastStable: a.LastStable})
+		return p.target.Txns.Append(index.TxnEntry{
+			ProducerID: a.ProducerID, First: a.First, Last: a.Last,
+			LastStable: a.LastStable,
+		})
 	}
 	f.Now, f.DeleteRetention = p.begun, p.cfg.DeleteRetentionMs
 	return nil
@@ -264,7 +268,10 @@ func (p *pass) clean() (int64, error) {
 		}
 	}
 	if p.target.Size.Load()+int64(len(p.out)) > math.MaxInt32 { // small messages of an old format grow when they are converted
-		return 0, &storage.DamageError{File: p.segments[p.segmentIndex].Path(layout.LogSuffix), Position: p.position, Problem: "the compacted segment would be larger than 2 GiB"}
+		return 0, &storage.DamageError{
+			File:     p.segments[p.segmentIndex].Path(layout.LogSuffix),
+			Position: p.position, Problem: "the compacted segment would be larger than 2 GiB",
+		}
 	}
 	if len(p.out) > 0 {
 		if err := p.target.Append(p.out, p.cfg.IndexInterval); err != nil {
@@ -320,7 +327,10 @@ func (p *pass) read() ([]byte, error) {
 		}
 		whole, err := wholeBatches(p.buf[:n])
 		if err != nil {
-			return nil, &storage.DamageError{File: s.Path(layout.LogSuffix), Position: p.position + int64(len(whole)), Problem: err.Error()}
+			return nil, &storage.DamageError{
+				File:     s.Path(layout.LogSuffix),
+				Position: p.position + int64(len(whole)), Problem: err.Error(),
+			}
 		}
 		if len(whole) > 0 || n == 0 {
 			p.position += int64(len(whole))
@@ -383,7 +393,8 @@ func (p *pass) report() {
 		"recordsBefore", s.MessagesRead, "recordsAfter", s.MessagesWritten,
 		"bytesBefore", s.BytesRead, "bytesAfter", s.BytesWritten, "elapsed", (s.ended - s.begun).Round(time.Millisecond))
 	if p.delayed > 0 {
-		logger.Debug("Logs are past max.compaction.lag.ms", "count", p.delayed, "cleanable", p.cleanable, "maxDelayMs", p.maxDelay)
+		logger.Debug("Logs are past max.compaction.lag.ms", "count", p.delayed, "cleanable", p.cleanable,
+			"maxDelayMs", p.maxDelay)
 	}
 	if s.InvalidMessages > 0 {
 		logger.Warn("Compaction deleted records without a key; check the topic's producers",

@@ -9,5 +9,6 @@
 // The decisions must equal Apache Kafka's, because different brokers clean the replicas of one
 // partition and a consumer may switch between them.
 //
-// Sources: KIP-58 (min.compaction.lag.ms), KIP-98 (transactions), KIP-354 (max.compaction.lag.ms), KIP-534 (delete horizon).
+// Sources: KIP-58 (min.compaction.lag.ms), KIP-98 (transactions), KIP-354 (max.compaction.lag.ms),
+// KIP-534 (delete horizon).
 package compaction

@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// written is a record beside what is known of it without looking at batches.
+// written is a record in the model.
 type written struct {
 	offset, batch int64 // batch: base offset
 	key, value    string
@@ -26,19 +26,19 @@ type txn struct {
 	batches []int64 // base offsets
 }
 
-// history is a log as a slice, and what a naive reader knows of it.
+// history is a log as a slice, with a naive model of it.
 type history struct {
 	r       *rand.Rand
 	batches []record.Batch
 	records []written
 	txns    []txn
-	index   []AbortedTxn // what the cleaned log has of it
+	index   []AbortedTxn // the cleaned log's transaction index
 	last    map[int64]LastRecord
 	horizon map[int64]int64 // by base offset of a batch
 	end     int64
 }
 
-// newHistory writes batches of producers with and without transactions; all transactions are ended.
+// newHistory writes transactional and plain batches, and ends all transactions.
 func newHistory(seed uint64) *history {
 	h := &history{r: rand.New(rand.NewPCG(seed, 2)), last: map[int64]LastRecord{}, horizon: map[int64]int64{}}
 	open := map[int64]*txn{}
@@ -120,7 +120,9 @@ func (h *history) add(b *record.Builder) {
 }
 
 // clean runs a pass as a cleaner does.
-func (h *history) clean(t *testing.T, now, retention, highWatermark, from int64, memory int64) (latest int64, out []record.Batch, kept []AbortedTxn) {
+func (h *history) clean(
+	t *testing.T, now, retention, highWatermark, from int64, memory int64,
+) (latest int64, out []record.Batch, kept []AbortedTxn) {
 	t.Helper()
 	m := NewOffsetMap(memory, 0.9, h.end)
 	m.SetLatest(from - 1)
@@ -156,8 +158,8 @@ func (h *history) clean(t *testing.T, now, retention, highWatermark, from int64,
 	return m.Latest(), out, kept
 }
 
-// naive says which records and markers are left after a pass at now in which the map reached to latest, by looking at everything
-// for each of them.
+// naive computes by brute force which records and markers survive a pass at now whose map ends at
+// latest.
 func (h *history) naive(now, retention, highWatermark, latest int64) (records []written, markers []int64) {
 	present := map[int64]bool{}
 	for _, b := range h.batches {
@@ -190,7 +192,7 @@ func (h *history) naive(now, retention, highWatermark, latest int64) (records []
 		gone := !slices.ContainsFunc(t.batches, func(base int64) bool { return present[base] })
 		at, ok := h.horizon[t.Last]
 		if gone && ok && at <= now {
-			continue // or empty, which has no marker either
+			continue // an empty one has no marker either
 		}
 		if gone && !ok {
 			horizon[t.Last] = now + retention
@@ -201,7 +203,7 @@ func (h *history) naive(now, retention, highWatermark, latest int64) (records []
 	return records, markers
 }
 
-// view is what a consumer makes of records: the last value of each key.
+// view returns each key's latest value, as a consumer sees it.
 func view(records []written) map[string]string {
 	out := map[string]string{}
 	for _, r := range records {
@@ -216,7 +218,8 @@ func view(records []written) map[string]string {
 	return out
 }
 
-// Passes leave what a naive model leaves, a consumer ends up with the same values, and producers are found where they were.
+// Passes retain what the naive model retains, consumers see the same values, and producer state is
+// preserved.
 func TestFilterAgainstNaiveModel(t *testing.T) {
 	for seed := range uint64(400) {
 		h := newHistory(seed)
@@ -234,7 +237,8 @@ func TestFilterAgainstNaiveModel(t *testing.T) {
 			if last := h.batches[len(h.batches)-1]; seed%3 != 0 && latest != max(last.LastOffset(), from-1) {
 				t.Fatalf("%s: looked at everything up to %d, not to %d", name, latest, last.LastOffset())
 			}
-			if last := h.batches[len(h.batches)-1].NextOffset(); last == highWatermark && (len(out) == 0 || out[len(out)-1].NextOffset() != last) {
+			if last := h.batches[len(h.batches)-1].NextOffset(); last == highWatermark &&
+				(len(out) == 0 || out[len(out)-1].NextOffset() != last) {
 				t.Fatalf("%s: the last batch below the high watermark is gone", name)
 			}
 			records, markers := h.naive(now, 100, highWatermark, latest)
@@ -250,8 +254,8 @@ func TestFilterAgainstNaiveModel(t *testing.T) {
 	}
 }
 
-// What an earlier pass has looked at takes no room in the map.
-func TestNoteFrom(t *testing.T) {
+// Records that an earlier pass has compacted take no space in the map.
+func TestMapKeysSkipsCleanRecords(t *testing.T) {
 	b := record.NewBuilder(10, record.None)
 	for _, key := range []string{"a", "b", "c"} {
 		b.Append(0, []byte(key), []byte("v"))
@@ -261,8 +265,10 @@ func TestNoteFrom(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := Filter{Map: NewOffsetMap(2*bytesPerSlot, 1, 3), Transactions: NewTransactions()}
-	if full, n, err := f.MapKeys(batch, 11); full || n != 3 || err != nil || f.Map.Get(digestOf([]byte("a"))) != -1 || f.Map.Get(digestOf([]byte("c"))) != 12 {
-		t.Errorf("full %t, %d messages, %v; a at %d, c at %d", full, n, err, f.Map.Get(digestOf([]byte("a"))), f.Map.Get(digestOf([]byte("c"))))
+	if full, n, err := f.MapKeys(batch, 11); full || n != 3 || err != nil ||
+		f.Map.Get(digestOf([]byte("a"))) != -1 || f.Map.Get(digestOf([]byte("c"))) != 12 {
+		t.Errorf("full %t, %d messages, %v; a at %d, c at %d",
+			full, n, err, f.Map.Get(digestOf([]byte("a"))), f.Map.Get(digestOf([]byte("c"))))
 	}
 }
 
@@ -270,7 +276,7 @@ func holds(batches []record.Batch, offset int64) bool {
 	return slices.ContainsFunc(batches, func(b record.Batch) bool { return b.BaseOffset() <= offset && offset <= b.LastOffset() })
 }
 
-// compare looks for each record and marker, and nothing else, in what a pass has left.
+// compare checks that a pass has left exactly the expected records and markers.
 func (h *history) compare(t *testing.T, name string, out []record.Batch, records []written, markers []int64) {
 	t.Helper()
 	var got []written
@@ -282,12 +288,15 @@ func (h *history) compare(t *testing.T, name string, out []record.Batch, records
 		}
 		lastOffset = b.LastOffset()
 		before := h.batches[slices.IndexFunc(h.batches, func(o record.Batch) bool { return o.BaseOffset() == b.BaseOffset() })]
-		if b.LastOffset() != before.LastOffset() || b.LastSequence() != before.LastSequence() || b.LeaderEpoch() != before.LeaderEpoch() ||
-			b.ProducerID() != before.ProducerID() || b.IsTransactional() != before.IsTransactional() || b.IsControl() != before.IsControl() ||
+		if b.LastOffset() != before.LastOffset() || b.LastSequence() != before.LastSequence() ||
+			b.LeaderEpoch() != before.LeaderEpoch() ||
+			b.ProducerID() != before.ProducerID() || b.IsTransactional() != before.IsTransactional() ||
+			b.IsControl() != before.IsControl() ||
 			b.TimestampType() != before.TimestampType() || b.Count() == 0 && b.MaxTimestamp() != before.MaxTimestamp() {
 			t.Fatalf("%s: %v became %v", name, before, b)
 		}
-		if at, ok := b.DeleteHorizon(); b.Count() > 0 && (ok != (h.horizon[b.BaseOffset()] != 0) || ok && at != h.horizon[b.BaseOffset()]) {
+		if at, ok := b.DeleteHorizon(); b.Count() > 0 &&
+			(ok != (h.horizon[b.BaseOffset()] != 0) || ok && at != h.horizon[b.BaseOffset()]) {
 			t.Fatalf("%s: horizon of %v is %d, not %d", name, b, at, h.horizon[b.BaseOffset()])
 		}
 		if b.IsControl() {
@@ -299,8 +308,10 @@ func (h *history) compare(t *testing.T, name string, out []record.Batch, records
 		var r record.Record
 		it := b.Iter(nil)
 		for it.Next(&r) {
-			got = append(got, written{offset: r.Offset, key: string(r.Key), value: string(r.Value), keyless: r.Key == nil, tombstone: r.Value == nil})
-			if len(r.Headers) != 1 || b.TimestampType() == record.CreateTime && (r.Timestamp < r.Offset || r.Timestamp > r.Offset+8) {
+			got = append(got, written{offset: r.Offset, key: string(r.Key), value: string(r.Value),
+				keyless: r.Key == nil, tombstone: r.Value == nil})
+			if len(r.Headers) != 1 || b.TimestampType() == record.CreateTime &&
+				(r.Timestamp < r.Offset || r.Timestamp > r.Offset+8) {
 				t.Fatalf("%s: record at %d has time %d and headers %v", name, r.Offset, r.Timestamp, r.Headers)
 			}
 		}
@@ -309,7 +320,8 @@ func (h *history) compare(t *testing.T, name string, out []record.Batch, records
 		}
 	}
 	same := func(a, b written) bool {
-		return a.offset == b.offset && (a.keyless && b.keyless || a.key == b.key) && a.value == b.value && a.tombstone == b.tombstone
+		return a.offset == b.offset && (a.keyless && b.keyless || a.key == b.key) && a.value == b.value &&
+			a.tombstone == b.tombstone
 	}
 	if !slices.EqualFunc(got, records, same) {
 		t.Fatalf("%s: left are\n%+v, not\n%+v", name, got, records)
@@ -324,7 +336,7 @@ func (h *history) compare(t *testing.T, name string, out []record.Batch, records
 	}
 }
 
-// checkKept compares the transactions that the index keeps with those of which a batch was there.
+// checkKept checks that the index keeps exactly the transactions that had a batch.
 func (h *history) checkKept(t *testing.T, name string, kept []AbortedTxn, out []record.Batch) {
 	t.Helper()
 	var want []AbortedTxn
@@ -348,7 +360,8 @@ func (h *history) checkKept(t *testing.T, name string, kept []AbortedTxn, out []
 	}
 }
 
-// The batch that ends at the high watermark stays, if need be without records: else a log that ends there would seem to end before.
+// The batch that ends at the high watermark stays, if necessary empty. Otherwise the log would seem
+// to end earlier.
 func TestHighWatermarkStays(t *testing.T) {
 	b := record.NewBuilder(10, record.None)
 	b.SetDeleteHorizon(500)
@@ -361,7 +374,8 @@ func TestHighWatermarkStays(t *testing.T) {
 		f := Filter{Map: NewOffsetMap(1000, 1, 1), Transactions: NewTransactions(), Now: 500, HighWatermark: highWatermark}
 		f.Map.SetLatest(10)
 		left, err := f.Batch(nil, batch)
-		if err != nil || len(left) != want || want > 0 && (record.Batch(left).Count() != 0 || record.Batch(left).LastOffset() != 10) {
+		if err != nil || len(left) != want || want > 0 &&
+			(record.Batch(left).Count() != 0 || record.Batch(left).LastOffset() != 10) {
 			t.Errorf("high watermark %d: %d bytes are left, %v", highWatermark, len(left), err)
 		}
 	}

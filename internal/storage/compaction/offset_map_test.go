@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The map says of every key what a Go map says, until it is full.
+// The offset map agrees with a Go map until it is full.
 func TestOffsetMapAgainstMap(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 1))

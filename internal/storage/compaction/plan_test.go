@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// segments have 10 offsets and a size each; the last one is active.
+// segments returns segments of 10 offsets with the given sizes; the last one is active.
 func segments(sizes ...int64) []Segment {
 	out := make([]Segment, len(sizes))
 	for i, size := range sizes {
@@ -22,22 +22,31 @@ func TestAssess(t *testing.T) {
 		change func(*Log)
 		want   Dirt
 	}{
-		"never cleaned":              {func(*Log) {}, Dirt{FirstUncleanable: 30, CleanableBytes: 600}},
-		"cleaned up to a segment":    {func(l *Log) { l.Checkpointed = 10 }, Dirt{FirstDirty: 10, FirstUncleanable: 30, CleanBytes: 100, CleanableBytes: 500}},
-		"cleaned up to the middle":   {func(l *Log) { l.Checkpointed = 15 }, Dirt{FirstDirty: 15, FirstUncleanable: 30, CleanBytes: 300, CleanableBytes: 500}},
-		"cleaned as far as possible": {func(l *Log) { l.Checkpointed = 30 }, Dirt{FirstDirty: 30, FirstUncleanable: 30, CleanBytes: 600}},
-		"noted below the start":      {func(l *Log) { l.Checkpointed, l.Start = 5, 12 }, Dirt{FirstDirty: 12, FirstUncleanable: 30, CleanBytes: 300, CleanableBytes: 500, BelowStart: true}},
-		"noted behind the end":       {func(l *Log) { l.Checkpointed = 41 }, Dirt{FirstUncleanable: 30, CleanableBytes: 600, AboveEnd: true}},
-		"an open transaction":        {func(l *Log) { l.Stable = 22 }, Dirt{FirstUncleanable: 20, CleanableBytes: 300}},
-		"stable below what is clean": {func(l *Log) { l.Checkpointed, l.Stable = 25, 3 }, Dirt{FirstDirty: 25, FirstUncleanable: 20, CleanBytes: 600}},
-		"too young":                  {func(l *Log) { l.MinLag = 100 }, Dirt{CleanableBytes: 0}},
-		"the last is too young":      {func(l *Log) { l.MinLag = 71 }, Dirt{FirstUncleanable: 20, CleanableBytes: 300}},
-		"old enough":                 {func(l *Log) { l.MinLag = 70 }, Dirt{FirstUncleanable: 30, CleanableBytes: 600}},
-		"too old":                    {func(l *Log) { l.MaxLag, l.Checkpointed = 40, 10 }, Dirt{FirstDirty: 10, FirstUncleanable: 30, CleanBytes: 100, CleanableBytes: 500, Delay: 49}},
-		"not too old":                {func(l *Log) { l.MaxLag = 99 }, Dirt{FirstUncleanable: 30, CleanableBytes: 600}},
-		"too old but active":         {func(l *Log) { l.MaxLag, l.Checkpointed = 1, 30 }, Dirt{FirstDirty: 30, FirstUncleanable: 30, CleanBytes: 600}},
-		"no time in the records":     {func(l *Log) { l.MaxLag, l.Segments[0].First = 80, -1 }, Dirt{FirstUncleanable: 30, CleanableBytes: 600, Delay: 9}},
-		"active alone":               {func(l *Log) { l.Segments = segments(50) }, Dirt{}},
+		"never cleaned": {func(*Log) {}, Dirt{FirstUncleanable: 30, CleanableBytes: 600}},
+		"cleaned up to a segment": {func(l *Log) { l.Checkpointed = 10 },
+			Dirt{FirstDirty: 10, FirstUncleanable: 30, CleanBytes: 100, CleanableBytes: 500}},
+		"cleaned up to the middle": {func(l *Log) { l.Checkpointed = 15 },
+			Dirt{FirstDirty: 15, FirstUncleanable: 30, CleanBytes: 300, CleanableBytes: 500}},
+		"cleaned as far as possible": {func(l *Log) { l.Checkpointed = 30 },
+			Dirt{FirstDirty: 30, FirstUncleanable: 30, CleanBytes: 600}},
+		"noted below the start": {func(l *Log) { l.Checkpointed, l.Start = 5, 12 },
+			Dirt{FirstDirty: 12, FirstUncleanable: 30, CleanBytes: 300, CleanableBytes: 500, BelowStart: true}},
+		"noted behind the end": {func(l *Log) { l.Checkpointed = 41 },
+			Dirt{FirstUncleanable: 30, CleanableBytes: 600, AboveEnd: true}},
+		"an open transaction": {func(l *Log) { l.Stable = 22 }, Dirt{FirstUncleanable: 20, CleanableBytes: 300}},
+		"stable below what is clean": {func(l *Log) { l.Checkpointed, l.Stable = 25, 3 },
+			Dirt{FirstDirty: 25, FirstUncleanable: 20, CleanBytes: 600}},
+		"too young":             {func(l *Log) { l.MinLag = 100 }, Dirt{CleanableBytes: 0}},
+		"the last is too young": {func(l *Log) { l.MinLag = 71 }, Dirt{FirstUncleanable: 20, CleanableBytes: 300}},
+		"old enough":            {func(l *Log) { l.MinLag = 70 }, Dirt{FirstUncleanable: 30, CleanableBytes: 600}},
+		"too old": {func(l *Log) { l.MaxLag, l.Checkpointed = 40, 10 },
+			Dirt{FirstDirty: 10, FirstUncleanable: 30, CleanBytes: 100, CleanableBytes: 500, Delay: 49}},
+		"not too old": {func(l *Log) { l.MaxLag = 99 }, Dirt{FirstUncleanable: 30, CleanableBytes: 600}},
+		"too old but active": {func(l *Log) { l.MaxLag, l.Checkpointed = 1, 30 },
+			Dirt{FirstDirty: 30, FirstUncleanable: 30, CleanBytes: 600}},
+		"no time in the records": {func(l *Log) { l.MaxLag, l.Segments[0].First = 80, -1 },
+			Dirt{FirstUncleanable: 30, CleanableBytes: 600, Delay: 9}},
+		"active alone": {func(l *Log) { l.Segments = segments(50) }, Dirt{}},
 	} {
 		l := four
 		l.Segments = slices.Clone(four.Segments)

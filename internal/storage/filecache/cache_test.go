@@ -7,7 +7,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/storagetest"
 )
 
-// Files with nothing to sync are closed before others.
+// Synced files are evicted before unsynced ones.
 func TestUnsyncedFilesAreClosedLast(t *testing.T) {
 	c := New(storagetest.RealFS(), 3)
 	dir := t.TempDir()

@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 )
 
-// An entry is found whatever was guessed of where it is, in the file as among those that are not written yet.
+// A search finds its entry from any first guess, both in the file and in the buffer.
 func TestIndexSearch(t *testing.T) {
 	files := filecache.New(real.New(real.Options{Logger: slog.New(slog.DiscardHandler)}).FS(), 10)
 	r := rand.New(rand.NewPCG(1, 2))
@@ -38,7 +38,8 @@ func TestIndexSearch(t *testing.T) {
 					t.Fatal(err)
 				}
 				if got != want || want >= 0 && x.Parse(e[:]) != (OffsetEntry{offsets[want], 10 * offsets[want]}) {
-					t.Fatalf("%d entries: for offset %d, guessing %d, entry %d (%v) was found, not %d", n, offset, guess, got, x.Parse(e[:]), want)
+					t.Fatalf("%d entries: for offset %d, guessing %d, entry %d (%v) was found, not %d",
+						n, offset, guess, got, x.Parse(e[:]), want)
 				}
 			}
 		}

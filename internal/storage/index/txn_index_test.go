@@ -71,7 +71,7 @@ func TestTxnIndexAgainstList(t *testing.T) {
 	}
 }
 
-// The bytes are Kafka's, and damage of any kind is found.
+// The file's bytes equal Kafka's, and every kind of damage is detected.
 func TestTxnIndexFile(t *testing.T) {
 	fsys := storagetest.RealFS()
 	path := filepath.Join(t.TempDir(), layout.OffsetName(5, layout.TxnIndexSuffix))
@@ -137,10 +137,11 @@ func openTxnIndex(fsys env.FS, path string, base int64) (*Txns, error) {
 func FuzzTxnIndex(f *testing.F) {
 	const entry = "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x07\x00\x00\x00\x00\x00\x00\x00\x06\x00\x00\x00\x00\x00\x00\x00\x0b\x00\x00\x00\x00\x00\x00\x00\x0c"
 	name := layout.OffsetName(5, layout.TxnIndexSuffix)
-	storagetest.FuzzFile(f, name, []string{"", entry, entry + entry, entry[:33]}, func(t *testing.T, fsys env.FS, dir string, data []byte) {
-		x, err := openTxnIndex(fsys, filepath.Join(dir, name), 5)
-		if err == nil && len(x.entries)*TxnEntrySize != len(data) || err != nil && len(x.entries) > 0 {
-			t.Errorf("%d entries of %d bytes, %v", len(x.entries), len(data), err)
-		}
-	})
+	storagetest.FuzzFile(f, name, []string{"", entry, entry + entry, entry[:33]},
+		func(t *testing.T, fsys env.FS, dir string, data []byte) {
+			x, err := openTxnIndex(fsys, filepath.Join(dir, name), 5)
+			if err == nil && len(x.entries)*TxnEntrySize != len(data) || err != nil && len(x.entries) > 0 {
+				t.Errorf("%d entries of %d bytes, %v", len(x.entries), len(data), err)
+			}
+		})
 }

@@ -18,7 +18,9 @@ func (m *Manager) Delete(tp storage.TopicPartition) error {
 
 // RenameStrays sets aside the logs that keep rejects, such as those of a topic that was deleted or
 // reassigned while the node was down. assigned returns a partition's directory in the metadata.
-func (m *Manager) RenameStrays(keep func(storage.TopicPartition, uuid.UUID) bool, assigned func(storage.TopicPartition) uuid.UUID) error {
+func (m *Manager) RenameStrays(
+	keep func(storage.TopicPartition, uuid.UUID) bool, assigned func(storage.TopicPartition) uuid.UUID,
+) error {
 	var errs []error
 	for _, e := range m.all() {
 		if tp := e.log.TopicPartition(); !keep(tp, e.log.TopicID()) {

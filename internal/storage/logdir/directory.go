@@ -225,7 +225,8 @@ func (m *Manager) takeOffline(d *directory, err error) {
 	logs, futures := partitionsOf(currentLogs), partitionsOf(futureLogs)
 	m.env.Logger().Error("Log directory failed and is offline; repair or replace the disk, then restart the node",
 		"dir", d.Path, "error", err, "count", len(logs), "partitions", logattr.List(logs), "futureLogs", len(futures))
-	// A log's lock may be held by a call that hangs on the failed disk, so the logs are closed in the background.
+	// A log's lock may be held by a call that hangs on the failed disk, so the logs are closed in
+	// the background.
 	m.env.Go("close-failed-logs", func() {
 		for _, l := range slices.Concat(currentLogs, futureLogs) {
 			l.Fail(err)

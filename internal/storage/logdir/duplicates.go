@@ -15,7 +15,9 @@ import (
 // other. Only the metadata knows which log counts, so the second one waits for RenameStrays.
 
 // resolveDuplicates keeps one log of each partition, and renames the others as strays.
-func (m *Manager) resolveDuplicates(keep func(storage.TopicPartition, uuid.UUID) bool, assigned func(storage.TopicPartition) uuid.UUID) error {
+func (m *Manager) resolveDuplicates(
+	keep func(storage.TopicPartition, uuid.UUID) bool, assigned func(storage.TopicPartition) uuid.UUID,
+) error {
 	m.mu.Lock()
 	duplicates := m.duplicates
 	m.duplicates = nil

@@ -11,7 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// withManager runs fn on a loaded Manager in the simulator, and later ten minutes after that.
+// withManager runs fn on a loaded Manager in the simulator, and later after ten more minutes.
 func withManager(t *testing.T, fn, later func(*Manager)) {
 	t.Helper()
 	w := sim.NewWorld(1, sim.Options{})
@@ -36,7 +36,7 @@ func withManager(t *testing.T, fn, later func(*Manager)) {
 	}
 }
 
-// Topics come and go for months where nothing is ever compacted: nothing is remembered of them.
+// Deleted topics leave no state behind, even on a node that never compacts.
 func TestDeletedTopicsAreForgotten(t *testing.T) {
 	withManager(t, func(m *Manager) {
 		for i := range int32(50) {
@@ -47,15 +47,15 @@ func TestDeletedTopicsAreForgotten(t *testing.T) {
 			}
 		}
 	}, func(m *Manager) {
-		err := m.CheckpointHighWatermarks() // the replicas have that done
+		err := m.CheckpointHighWatermarks() // package replica normally calls this
 		if left := m.dirs[0].stale; len(left) > 0 || err != nil {
 			t.Errorf("of deleted topics there are still %v (%v)", left, err)
 		}
 	})
 }
 
-// Somebody names partitions without end that are nowhere.
-func TestWishesForLogsThatNeverCome(t *testing.T) {
+// Directory preferences for partitions that never appear are bounded.
+func TestPreferencesAreBounded(t *testing.T) {
 	withManager(t, func(m *Manager) {
 		for i := range int32(2 * maxPreferred) {
 			m.Prefer(storage.TopicPartition{Topic: "nowhere", Partition: i}, "/b")

@@ -142,8 +142,8 @@ func (m *Manager) onDirectories(fn func(*directory) error) func() {
 	}
 }
 
-// CheckpointHighWatermarks writes the high watermarks of all logs to the checkpoint files. A directory
-// whose file cannot be written goes offline.
+// CheckpointHighWatermarks writes the high watermarks of all logs to the checkpoint files. A
+// directory whose file cannot be written goes offline.
 func (m *Manager) CheckpointHighWatermarks() error {
 	m.LogSummaries()
 	var errs []error

@@ -303,7 +303,8 @@ func (m *Manager) Configure(topic string, settings config.Topic) {
 func (m *Manager) sortedLocked() []*entry {
 	byName := func(a, b *entry) int { return a.log.TopicPartition().Compare(b.log.TopicPartition()) }
 	if m.sorted == nil {
-		m.sorted = slices.Concat(slices.SortedFunc(maps.Values(m.logs), byName), slices.SortedFunc(maps.Values(m.futures), byName))
+		m.sorted = slices.Concat(slices.SortedFunc(maps.Values(m.logs), byName),
+			slices.SortedFunc(maps.Values(m.futures), byName))
 	}
 	return slices.Clone(m.sorted)
 }

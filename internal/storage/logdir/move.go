@@ -24,9 +24,9 @@ func (m *Manager) CanMoveTo(path string) error {
 		switch {
 		case d.Path != path:
 		case m.failure(d) != nil:
-			return fmt.Errorf("log directory %s is offline: %w", path, kerr.KafkaStorageError)
+			return fmt.Errorf("cannot move a log to %s, which is offline: %w", path, kerr.KafkaStorageError)
 		case m.cordoned(d):
-			return fmt.Errorf("log directory %s is cordoned: %w", path, kerr.InvalidReplicaAssignment)
+			return fmt.Errorf("cannot move a log to %s, which is in cordoned.log.dirs: %w", path, kerr.InvalidReplicaAssignment)
 		default:
 			return nil
 		}
@@ -104,7 +104,7 @@ func (m *Manager) OpenFuture(tp storage.TopicPartition, path string, settings co
 		m.events.log(moveStarted, tp, "", "from", current.dir.Path, "to", path)
 		return l, nil
 	}
-	return nil, fmt.Errorf("log directory %s is offline: %w", path, kerr.KafkaStorageError)
+	return nil, fmt.Errorf("cannot move a log to %s, which is offline: %w", path, kerr.KafkaStorageError)
 }
 
 // DropFuture cancels a move and deletes the future log.
@@ -163,7 +163,10 @@ func (r *replacement) open(d *directory, subdir string, clean bool) (*storage.Lo
 	if err := errors.Join(m.fsys.Rename(subdir, path), m.fsys.SyncDir(d.Path)); err != nil {
 		return nil, fmt.Errorf("rename %s: %w", subdir, err)
 	}
-	o := storage.LogOptions{Dir: path, TopicPartition: old.TopicPartition(), TopicID: old.TopicID(), Config: *old.Config(), Clean: clean}
+	o := storage.LogOptions{
+		Dir: path, TopicPartition: old.TopicPartition(), TopicID: old.TopicID(),
+		Config: *old.Config(), Clean: clean,
+	}
 	o.StartOffset, o.StartKnown = old.StartCheckpoint()
 	o.RecoveryPoint = old.RecoveryPoint()
 	if clean {
@@ -203,7 +206,8 @@ func (ld *directoryLoad) addFuture(l *storage.Log) error {
 	}
 	name := layout.MarkedDir(l.TopicPartition(), uuid.Draw(ld.m.env.Rand().Read), layout.StrayDirSuffix)
 	path := filepath.Join(ld.d.Path, name)
-	ld.m.env.Logger().Warn("Set aside a second future log; remove it to free its space", "partition", l.TopicPartition(), "dir", path)
+	ld.m.env.Logger().Warn("Set aside a second future log; remove it to free its space",
+		"partition", l.TopicPartition(), "dir", path)
 	return l.MoveTo(path)
 }
 

@@ -97,7 +97,8 @@ func (m *Manager) reopen(e *entry, topicID uuid.UUID, cfg storage.LogConfig) err
 		current = topicID
 	}
 	if current != topicID {
-		return fmt.Errorf("the log of %s in %s has topic id %s, not %s: %w", e.log.TopicPartition(), e.dir.Path, current, topicID, kerr.InconsistentTopicId)
+		return fmt.Errorf("the log of %s in %s has topic id %s, not %s: %w",
+			e.log.TopicPartition(), e.dir.Path, current, topicID, kerr.InconsistentTopicId)
 	}
 	e.log.Claim(cfg)
 	if future := m.Future(e.log.TopicPartition()); future != nil {
@@ -146,7 +147,9 @@ func (m *Manager) chooseDirectory(tp storage.TopicPartition, id uuid.UUID, chose
 }
 
 // create creates an empty log in a new subdirectory of dir.
-func (m *Manager) create(dir *directory, name string, tp storage.TopicPartition, topicID uuid.UUID, cfg storage.LogConfig) (*storage.Log, error) {
+func (m *Manager) create(
+	dir *directory, name string, tp storage.TopicPartition, topicID uuid.UUID, cfg storage.LogConfig,
+) (*storage.Log, error) {
 	if err := m.purgeCheckpoints(dir, tp); err != nil {
 		return nil, err
 	}
@@ -170,7 +173,8 @@ func (m *Manager) create(dir *directory, name string, tp storage.TopicPartition,
 
 // openLog opens a log with the Manager's callbacks and shared state.
 func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, error) {
-	o.Files, o.OnFailure, o.OnDirty, o.OnCheckpointsStale = m.files, m.failureCallback(dir), m.markDirty, m.checkpointCallback(dir)
+	o.OnFailure, o.OnCheckpointsStale = m.failureCallback(dir), m.checkpointCallback(dir)
+	o.Files, o.OnDirty = m.files, m.markDirty
 	o.FlushTimes, o.ReadErrors, o.Producers = &m.FlushTimes, &m.ReadErrors, m.o.Producers
 	o.OnRemoval = m.events.removal
 	return storage.OpenLog(m.env, o)

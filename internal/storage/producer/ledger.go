@@ -20,7 +20,8 @@ const (
 	orderWindowMs = 5000
 )
 
-// Ledger charges the producer state of all logs of a broker to one budget. A nil Ledger bounds nothing.
+// Ledger charges the producer state of all logs of a broker to one budget. A nil Ledger bounds
+// nothing.
 type Ledger struct {
 	budget *budget.Budget
 
@@ -50,7 +51,8 @@ func (l *Ledger) fits(id, nowMs int64) (u usage, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	standing := budget.New
-	if u = l.uses[id]; u.count > 0 {
+	u = l.uses[id]
+	if u.count > 0 {
 		standing = budget.Established
 	}
 	ok = l.budget.Fits(standing, entryBytes)
@@ -106,9 +108,10 @@ func shrunk[V any](m map[int64]V, peak int) (_ map[int64]V, newPeak int) {
 	return small, len(m)
 }
 
-// admit decides whether a producer that this log does not know may start with a sequence. An unknown
-// producer may start anywhere, so after a refusal a later batch must not overtake the refused first one.
-// Refusals of new producers do not hold back one that the broker has known for longer.
+// admit decides whether a producer that this log does not know may start with a sequence. An
+// unknown producer may start anywhere, so after a refusal a later batch must not overtake the
+// refused first one. Refusals of new producers do not hold back one that the broker has known for
+// longer.
 func (p *State) admit(id int64, sequence int32, nowMs int64) error {
 	u, ok := p.Ledger.fits(id, nowMs)
 	if !ok {
@@ -135,7 +138,8 @@ func (p *State) Admit(id int64, sequence int32, o AppendOptions, nowMs int64) er
 	switch {
 	case o.Verification != nil: // StartVerification has admitted it
 	case o.Origin != FromClient:
-		// A marker cannot be refused. It counts as stored state, which leaves known producers their share.
+		// A marker cannot be refused. It counts as stored state, which leaves known producers their
+		// share.
 		id = -1
 	default:
 		if err := p.admit(id, sequence, nowMs); err != nil {

@@ -45,7 +45,7 @@ func TestLedger(t *testing.T) {
 	expect("a closed log", nil, nil, 0)
 }
 
-// twoLogs returns the producer state of two logs of one broker, with room for eight new entries.
+// twoLogs returns the producer states of two logs of one broker, with space for eight new entries.
 func twoLogs() (a, b *State) {
 	a, b = NewState(time.Hour), NewState(time.Hour)
 	a.Ledger = NewLedger(&budget.Budget{Limit: 8 * entryBytes})

@@ -50,7 +50,7 @@ func (p produced) batch(t testing.TB) record.Batch {
 	return batch
 }
 
-// step is a batch to be judged, and to be appended unless it was refused or is a duplicate.
+// step is a batch to check, and to append unless it is rejected or a duplicate.
 type step struct {
 	produced
 	origin  Origin
@@ -85,32 +85,48 @@ func TestSequences(t *testing.T) {
 		steps []step
 	}{
 		{"an unknown producer may begin anywhere", []step{ok(3, 77, 2), ok(3, 79, 1)}},
-		{"gaps", []step{ok(0, 0, 2), fails(0, 3, 1, kerr.OutOfOrderSequenceNumber), fails(0, 1, 2, kerr.OutOfOrderSequenceNumber), ok(0, 2, 1)}},
+		{"gaps", []step{ok(0, 0, 2), fails(0, 3, 1, kerr.OutOfOrderSequenceNumber),
+			fails(0, 1, 2, kerr.OutOfOrderSequenceNumber), ok(0, 2, 1)}},
 		{"the last five batches are known", []step{
 			ok(0, 0, 2), ok(0, 2, 1), ok(0, 3, 3), ok(0, 6, 1), ok(0, 7, 2), dup(0, 0, 2, 0), dup(0, 3, 3, 3), dup(0, 7, 2, 7),
 			ok(0, 9, 1), fails(0, 0, 2, kerr.OutOfOrderSequenceNumber), dup(0, 2, 1, 2), dup(0, 9, 1, 9),
 		}},
-		{"a part of a batch is not a duplicate", []step{ok(0, 0, 5), fails(0, 0, 3, kerr.OutOfOrderSequenceNumber), fails(0, 2, 3, kerr.OutOfOrderSequenceNumber)}},
+		{"a part of a batch is not a duplicate",
+			[]step{ok(0, 0, 5), fails(0, 0, 3, kerr.OutOfOrderSequenceNumber), fails(0, 2, 3, kerr.OutOfOrderSequenceNumber)}},
 		{"sequences wrap", []step{ok(0, math.MaxInt32-2, 2), ok(0, math.MaxInt32, 3), dup(0, math.MaxInt32, 3, 2), ok(0, 2, 1)}},
-		{"sequences wrap between batches", []step{ok(0, math.MaxInt32-1, 2), fails(0, 1, 1, kerr.OutOfOrderSequenceNumber), ok(0, 0, 1)}},
-		{"an epoch begins with sequence 0", []step{ok(0, 0, 4), fails(1, 4, 1, kerr.OutOfOrderSequenceNumber), ok(1, 0, 1), ok(1, 1, 1)}},
-		{"an old epoch is fenced, its duplicates too", []step{ok(4, 0, 2), ok(5, 0, 2), fails(4, 2, 1, kerr.InvalidProducerEpoch), fails(4, 0, 2, kerr.InvalidProducerEpoch), dup(5, 0, 2, 2)}},
-		{"a transaction wants transactional batches", []step{txn(ok(0, 0, 1)), fails(0, 1, 1, kerr.InvalidTxnState), txn(ok(0, 1, 1)), end(0, commit0, 1, nil), ok(0, 2, 1)}},
-		{"a gap comes before the state of the transaction", []step{txn(ok(0, 0, 1)), fails(0, 5, 1, kerr.OutOfOrderSequenceNumber)}},
-		{"sequences go on behind a marker of the same epoch", []step{txn(ok(0, 0, 1)), end(0, commit0, 1, nil), fails(0, 0, 3, kerr.OutOfOrderSequenceNumber), txn(ok(0, 1, 1))}},
-		{"a marker of a new epoch begins sequences anew", []step{txn(ok(0, 0, 3)), end(1, commit0, 2, nil), fails(0, 3, 1, kerr.InvalidProducerEpoch), fails(1, 3, 1, kerr.OutOfOrderSequenceNumber), txn(ok(1, 0, 1))}},
-		{"a marker may come first", []step{end(7, commit0, 2, nil), fails(6, 0, 1, kerr.InvalidProducerEpoch), fails(7, 3, 1, kerr.OutOfOrderSequenceNumber), ok(7, 0, 1)}},
+		{"sequences wrap between batches", []step{ok(0, math.MaxInt32-1, 2),
+			fails(0, 1, 1, kerr.OutOfOrderSequenceNumber), ok(0, 0, 1)}},
+		{"an epoch begins with sequence 0", []step{ok(0, 0, 4), fails(1, 4, 1, kerr.OutOfOrderSequenceNumber),
+			ok(1, 0, 1), ok(1, 1, 1)}},
+		{"an old epoch is fenced, its duplicates too",
+			[]step{ok(4, 0, 2), ok(5, 0, 2), fails(4, 2, 1, kerr.InvalidProducerEpoch),
+				fails(4, 0, 2, kerr.InvalidProducerEpoch), dup(5, 0, 2, 2)}},
+		{"a transaction wants transactional batches",
+			[]step{txn(ok(0, 0, 1)), fails(0, 1, 1, kerr.InvalidTxnState), txn(ok(0, 1, 1)),
+				end(0, commit0, 1, nil), ok(0, 2, 1)}},
+		{"a gap comes before the state of the transaction",
+			[]step{txn(ok(0, 0, 1)), fails(0, 5, 1, kerr.OutOfOrderSequenceNumber)}},
+		{"sequences go on behind a marker of the same epoch",
+			[]step{txn(ok(0, 0, 1)), end(0, commit0, 1, nil), fails(0, 0, 3, kerr.OutOfOrderSequenceNumber), txn(ok(0, 1, 1))}},
+		{"a marker of a new epoch begins sequences anew",
+			[]step{txn(ok(0, 0, 3)), end(1, commit0, 2, nil), fails(0, 3, 1, kerr.InvalidProducerEpoch),
+				fails(1, 3, 1, kerr.OutOfOrderSequenceNumber), txn(ok(1, 0, 1))}},
+		{"a marker may come first", []step{end(7, commit0, 2, nil), fails(6, 0, 1, kerr.InvalidProducerEpoch),
+			fails(7, 3, 1, kerr.OutOfOrderSequenceNumber), ok(7, 0, 1)}},
 		{"markers of old epochs and coordinators", []step{
-			txn(ok(3, 0, 1)), end(2, commit0, 1, kerr.InvalidProducerEpoch), end(3, commit1, 1, nil), end(3, commit0, 1, kerr.TransactionCoordinatorFenced), end(3, commit1, 1, nil),
+			txn(ok(3, 0, 1)), end(2, commit0, 1, kerr.InvalidProducerEpoch), end(3, commit1, 1, nil), end(3,
+				commit0, 1, kerr.TransactionCoordinatorFenced), end(3, commit1, 1, nil),
 		}},
 		{"a marker of transaction version 2 has a new epoch, or is sent again", []step{
-			txn(ok(3, 0, 1)), end(3, commit0, 2, kerr.InvalidProducerEpoch), end(4, commit0, 2, nil), end(4, commit0, 2, nil), end(3, commit0, 2, kerr.InvalidProducerEpoch),
+			txn(ok(3, 0, 1)), end(3, commit0, 2, kerr.InvalidProducerEpoch), end(4, commit0, 2, nil), end(4,
+				commit0, 2, nil), end(3, commit0, 2, kerr.InvalidProducerEpoch),
 		}},
 		{"the largest epoch cannot grow", []step{txn(ok(math.MaxInt16, 0, 1)), end(math.MaxInt16, commit0, 2, nil)}},
 		{"a coordinator's batches have no sequences of meaning", []step{
 			{produced: produced{id: 9, epoch: 2, sequence: 0, txn: true}, origin: FromCoordinator},
 			{produced: produced{id: 9, epoch: 2, sequence: 0, txn: true}, origin: FromCoordinator},
-			{produced: produced{id: 9, epoch: 1, sequence: 0, txn: true}, origin: FromCoordinator, want: kerr.InvalidProducerEpoch},
+			{produced: produced{id: 9, epoch: 1, sequence: 0, txn: true}, origin: FromCoordinator,
+				want: kerr.InvalidProducerEpoch},
 			{produced: produced{id: 9, epoch: 2, sequence: 5}, origin: FromCoordinator, want: kerr.InvalidTxnState},
 		}},
 		{"without a producer id nothing is checked", []step{
@@ -124,7 +140,8 @@ func TestSequences(t *testing.T) {
 				s.offset = offset
 				b := s.batch(t)
 				dup, isDup, err := p.Check(b, AppendOptions{Origin: s.origin, TransactionVersion: s.version}, s.marker)
-				if !errors.Is(err, s.want) || isDup != s.dup || isDup && (dup.FirstOffset() != s.first || dup.LastOffset != s.first+int64(s.count)-1) {
+				if !errors.Is(err, s.want) || isDup != s.dup || isDup &&
+					(dup.FirstOffset() != s.first || dup.LastOffset != s.first+int64(s.count)-1) {
 					t.Fatalf("step %d, %+v: duplicate %t %+v, %v", i, s, isDup, dup, err)
 				}
 				if err == nil && !isDup {
@@ -136,14 +153,14 @@ func TestSequences(t *testing.T) {
 	}
 }
 
-// naive is the list of all batches of a log; what is asked of it is found by going through it.
+// naive is the model: all batches of a log, which it scans for every query.
 type naive struct {
 	log    []produced
-	forgot map[int64]int // batches of a producer up to this place in the log are known by their last only
+	forgot map[int64]int // up to this index, only a producer's last batch is remembered
 	high   int64
 }
 
-// state of a producer, as the log tells it.
+// state computes a producer's state from the batches.
 func (n *naive) state(id int64) (known bool, epoch int16, batches []produced, txnStart int64, coordinator int32, last int64) {
 	txnStart, coordinator = -1, -1
 	for i, b := range n.log {
@@ -169,7 +186,7 @@ func (n *naive) state(id int64) (known bool, epoch int16, batches []produced, tx
 	return known, epoch, batches[max(0, len(batches)-batchesKept):], txnStart, coordinator, last
 }
 
-// check is the verdict about a batch.
+// check computes the expected result for a batch.
 func (n *naive) check(b produced) (dup int64, err error) {
 	known, epoch, batches, txnStart, _, _ := n.state(b.id)
 	if !known {
@@ -240,7 +257,7 @@ func (n *naive) all() []Info {
 	return out
 }
 
-// Random histories of a few producers, with restarts from a snapshot, judged by a list of all batches.
+// Random histories of a few producers, with restarts from snapshots, agree with the model.
 func TestProducersAgainstList(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -293,7 +310,8 @@ func compareProducers(t *testing.T, where string, p *State, n *naive) {
 	}
 }
 
-// restarted is the state that a snapshot at the end of the log gives. Transactions that have ended count as decided then.
+// restarted returns the state loaded from a snapshot at the log's end, where all ended transactions
+// count as decided.
 func restarted(t *testing.T, p *State, n *naive, end int64) *State {
 	t.Helper()
 	out := NewState(p.Expiry)
@@ -310,7 +328,8 @@ func restarted(t *testing.T, p *State, n *naive, end int64) *State {
 	return out
 }
 
-// randomProduced is mostly what comes next of a producer, sometimes what came before, or something wrong.
+// randomProduced usually returns a producer's next batch, and sometimes a duplicate or an invalid
+// one.
 func randomProduced(r *rand.Rand, n *naive, offset, now int64) produced {
 	id := int64(r.IntN(4))
 	known, epoch, batches, txnStart, _, _ := n.state(id)
@@ -348,7 +367,7 @@ func randomProduced(r *rand.Rand, n *naive, offset, now int64) produced {
 	return b
 }
 
-// A producer that was silent is forgotten, unless its transaction is open.
+// An idle producer expires, unless its transaction is open.
 func TestProducersExpire(t *testing.T) {
 	p := NewState(10 * time.Millisecond)
 	p.Update(produced{id: 1, time: 100}.batch(t), nil)
@@ -376,7 +395,7 @@ func TestProducersExpire(t *testing.T) {
 	}
 }
 
-// A known producer's batches are checked and noted without allocating.
+// Checking and applying a known producer's batch does not allocate.
 func TestProducersDoNotAllocate(t *testing.T) {
 	p := NewState(time.Hour)
 	b := produced{id: 5, count: 3}.batch(t)
@@ -396,7 +415,7 @@ func TestProducersDoNotAllocate(t *testing.T) {
 	}
 }
 
-// What the cleaner left of a control batch says nothing.
+// A control batch that the cleaner has emptied changes nothing.
 func TestEmptyControlBatch(t *testing.T) {
 	p := NewState(time.Hour)
 	b := produced{id: 5, marker: commit0}.batch(t)
@@ -425,7 +444,7 @@ func FuzzProducerSnapshot(f *testing.F) {
 	})
 }
 
-// fixCRC makes the CRC of a producer snapshot right, so that its content is looked at.
+// fixCRC corrects a snapshot's CRC, so that the fuzzer reaches its contents.
 func fixCRC(b []byte) {
 	if len(b) >= producerSnapshotHeader {
 		binary.BigEndian.PutUint32(b[2:], crc32.Checksum(b[6:], castagnoli))

@@ -46,7 +46,8 @@ func (p *State) checkVerified(b record.Batch, o AppendOptions) error {
 	e := p.Entries[id]
 	startsAtZero := v.bumpsEpoch && (e == nil || e.Kept == 0)
 	if first := b.BaseSequence(); o.Origin == FromClient && (first > v.lowestSequence || startsAtZero && first != 0) {
-		return fmt.Errorf("sequence %d of producer %d is not the first of its transaction: %w", first, id, kerr.OutOfOrderSequenceNumber)
+		return fmt.Errorf("sequence %d of producer %d is not the first of its transaction: %w",
+			first, id, kerr.OutOfOrderSequenceNumber)
 	}
 	return nil
 }
@@ -75,7 +76,9 @@ func (p *State) expireVerifications(nowMs int64) {
 
 // StartVerification returns the guard that a transactional batch must present in AppendOptions.
 // Errors: INVALID_PRODUCER_EPOCH, ErrMemoryLimit.
-func (p *State) StartVerification(producerID int64, epoch int16, sequence int32, bumpsEpoch bool, nowMs int64) (*Verification, error) {
+func (p *State) StartVerification(
+	producerID int64, epoch int16, sequence int32, bumpsEpoch bool, nowMs int64,
+) (*Verification, error) {
 	if open, err := p.inTransaction(producerID, epoch); open || err != nil {
 		return alreadyOpen, err
 	}

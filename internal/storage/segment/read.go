@@ -118,7 +118,9 @@ func (s *Segment) Search(
 	return found, ok, errors.Join(err, batchErr)
 }
 
-func searchBatch(f env.File, position int64, size int, matches func(offset, timestamp int64) bool) (TimestampOffset, bool, error) {
+func searchBatch(
+	f env.File, position int64, size int, matches func(offset, timestamp int64) bool,
+) (TimestampOffset, bool, error) {
 	b := make([]byte, size)
 	if _, err := f.ReadAt(b, position); err != nil {
 		return TimestampOffset{}, false, fmt.Errorf("read %s at %d: %w", f.Name(), position, err)

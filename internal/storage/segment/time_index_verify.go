@@ -27,8 +27,8 @@ func (s *Segment) confirmTime(t index.TimeEntry, size int64) (position int64, va
 // maxTimeProbes bounds the batch headers that confirmLastTime reads under the log's lock.
 const maxTimeProbes = 4096
 
-// confirmLastTime reports whether t can be the largest timestamp up to the batch at position upTo, the
-// last one in the offset index. It is not if the time index has lost entries at its end.
+// confirmLastTime reports whether t can be the largest timestamp up to the batch at position upTo,
+// the last one in the offset index. It is not if the time index has lost entries at its end.
 func (s *Segment) confirmLastTime(t index.TimeEntry, upTo int64) (bool, error) {
 	size := s.Size.Load()
 	position, valid, err := s.confirmTime(t, size)

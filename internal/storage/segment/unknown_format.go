@@ -38,7 +38,8 @@ func (s *Segment) UnknownFormatAt(position, nextOffset int64) error {
 // UnknownMagicError returns the error for the batch with header h at position.
 func (s *Segment) UnknownMagicError(h record.Batch, position int64) error {
 	return &layout.DamageError{File: s.Path(layout.LogSuffix), Position: position,
-		Problem: fmt.Sprintf("a batch has unknown magic %d, so a newer version may have written it; it is not truncated", h.Magic())}
+		Problem: fmt.Sprintf("a batch has unknown magic %d, so a newer version may have written it; it is not truncated",
+			h.Magic())}
 }
 
 // HasUnknownMagic reports whether h, which may be nil, has a magic above the latest known one.
