@@ -88,16 +88,16 @@ func TestDumpLogComplains(t *testing.T) {
 		stdout, stderr string // parts of it
 		code           int
 	}{
-		{"zeros behind the last batch", []string{zeros}, "baseOffset: 2124", "Found record size 0 smaller than minimum record overhead (14)", 1},
+		{"zeros behind the last batch", []string{zeros}, "baseOffset: 2124", "batch length 0 is below the minimum of 14", 1},
 		{"wrong CRC", []string{garbled}, "isvalid: false", "", 0},
 		{"entry with another offset", []string{wrongOffset}, "offset: 2129 position: 0", "Index offset: 2129, log offset: 2127", 0},
-		{"odd size", []string{oddSize, "--index-sanity-check"}, "", "found 12 bytes which is neither positive nor a multiple of 8", 1},
+		{"odd size", []string{oddSize, "--index-sanity-check"}, "", "12 bytes are not a whole number of 8-byte entries", 1},
 		{"unknown snapshot", []string{future}, "Dumping", "unknown file version 2", 0},
 		{"no such file", []string{filepath.Join(dir, "00000000000000000077.log")}, "Log starting offset: 77", "no such file", 1},
 		{"no offset in the name", []string{filepath.Join(dir, "orders.log")}, "", "does not begin with an offset", 1},
 		{"key missing", []string{"testdata/dump/codecs/00000000000000000000.log", "--offsets-decoder"}, "| offset: 0",
-			"Failed to decode message at offset 0 using the specified decoder (message had a missing key)", 1},
-		{"unknown class", []string{zeros, "--value-decoder-class", "com.example.Avro"}, "", "no decoder class com.example.Avro", 1},
+			"the record at offset 0 has no key", 1},
+		{"unknown class", []string{zeros, "--value-decoder-class", "com.example.Avro"}, "", "decoder class com.example.Avro is unknown", 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			out, errs, code := runTool(t, "", append([]string{"dump-log", "--files"}, tc.args...)...)

@@ -11,8 +11,9 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// loaded is an active controller with live brokers and topics of one partition each.
-func loaded(tb testing.TB, brokers, topics int) *worldBase {
+// newLoadedWorld returns an active controller with unfenced brokers, and topics of one partition
+// each.
+func newLoadedWorld(tb testing.TB, brokers, topics int) *worldBase {
 	w := &worldBase{}
 	w.open(tb, FromNode(testNode(tb), testClusterID))
 	w.c.log = slog.New(slog.DiscardHandler)
@@ -27,7 +28,7 @@ func loaded(tb testing.TB, brokers, topics int) *worldBase {
 		req.Features = allFeatures()
 		w.c.BrokerRegistration(&rpc.Context{APIVersion: 4}, req, func(*protocol.BrokerRegistrationResponse) {})
 		w.env.run()
-		w.beat(id, func(*protocol.BrokerHeartbeatRequest) {}, func(*protocol.BrokerHeartbeatResponse) {})
+		w.heartbeat(id, func(*protocol.BrokerHeartbeatRequest) {}, func(*protocol.BrokerHeartbeatResponse) {})
 		w.env.run()
 	}
 	for at := 0; at < topics; at += 4000 {
@@ -47,12 +48,12 @@ type createTopic = protocol.CreateTopicsRequestCreatableTopic
 
 var rpcContext = rpc.Context{APIVersion: 7, Listener: "PLAINTEXT"}
 
-// forgetLog is for those who do not look at the log, which is larger than the state.
+// forgetLog drops the in-memory log, which is larger than the state and would distort a benchmark.
 func (w *worldBase) forgetLog() {
-	w.quorum.log, w.quorum.handed = w.quorum.log[len(w.quorum.log)-1:], 1
+	w.quorum.log, w.quorum.numCommitted = w.quorum.log[len(w.quorum.log)-1:], 1
 }
 
-// grow adds partitions of three replicas, in topics of a hundred.
+// grow adds partitions with three replicas, in topics of 100 partitions.
 func (w *worldBase) grow(tb testing.TB, partitions int) {
 	for at := 0; at < partitions; at += 1000 {
 		req := protocol.NewCreateTopicsRequest()
@@ -78,21 +79,21 @@ func (w *worldBase) create(tb testing.TB, req *protocol.CreateTopicsRequest) {
 	}
 }
 
-// TestManyPartitionsInOneRequest: 9,000 partitions in a request are work for a fraction of a second, not of their square.
+// Creating 9,000 partitions in one request takes linear time, not quadratic.
 func TestManyPartitionsInOneRequest(t *testing.T) {
-	w := loaded(t, 1, 0)
+	w := newLoadedWorld(t, 1, 0)
 	start := time.Now()
 	req := protocol.NewCreateTopicsRequest()
 	req.Topics = []createTopic{{Name: "many", NumPartitions: 9000, ReplicationFactor: 1}}
 	w.create(t, req)
-	if took := time.Since(start); took > 5*time.Second { // it takes some 20 ms of an idle machine
+	if took := time.Since(start); took > 5*time.Second { // about 20 ms on an idle machine
 		t.Errorf("took %v", took)
 	}
 	w.settle(t)
 }
 
 func BenchmarkCreate9000Partitions(b *testing.B) {
-	w := loaded(b, 3, 0)
+	w := newLoadedWorld(b, 3, 0)
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		req := protocol.NewCreateTopicsRequest()
@@ -104,7 +105,7 @@ func BenchmarkCreate9000Partitions(b *testing.B) {
 func BenchmarkCreateOneTopicAmong(b *testing.B) {
 	for _, n := range []int{10, 100_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			w := loaded(b, 3, n)
+			w := newLoadedWorld(b, 3, n)
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				req := protocol.NewCreateTopicsRequest()
@@ -115,11 +116,12 @@ func BenchmarkCreateOneTopicAmong(b *testing.B) {
 	}
 }
 
-// BenchmarkGrow makes 200,000 partitions of three replicas, and tells what of the heap they keep.
+// BenchmarkGrow creates 200,000 partitions with three replicas and reports the heap that they
+// occupy.
 func BenchmarkGrow(b *testing.B) {
 	for b.Loop() {
 		b.StopTimer()
-		w := loaded(b, 3, 0)
+		w := newLoadedWorld(b, 3, 0)
 		before := heapBytes()
 		b.StartTimer()
 		w.grow(b, 200_000)
@@ -137,9 +139,10 @@ func heapBytes() uint64 {
 	return m.HeapAlloc
 }
 
-// BenchmarkFence fences a broker that leads 3,333 partitions alone, and lets it back: two records for each.
+// BenchmarkFence fences and unfences the only replica of 3,333 partitions, which takes two records
+// for each.
 func BenchmarkFence(b *testing.B) {
-	w := loaded(b, 3, 0)
+	w := newLoadedWorld(b, 3, 0)
 	for i := range 5 {
 		req := protocol.NewCreateTopicsRequest()
 		req.Topics = []createTopic{{Name: fmt.Sprint("t", i), NumPartitions: 2000, ReplicationFactor: 1}}
@@ -147,9 +150,9 @@ func BenchmarkFence(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		w.beat(1, func(r *protocol.BrokerHeartbeatRequest) { r.WantFence = true }, func(*protocol.BrokerHeartbeatResponse) {})
+		w.heartbeat(1, func(r *protocol.BrokerHeartbeatRequest) { r.WantFence = true }, func(*protocol.BrokerHeartbeatResponse) {})
 		w.env.run()
-		w.beat(1, func(*protocol.BrokerHeartbeatRequest) {}, func(*protocol.BrokerHeartbeatResponse) {})
+		w.heartbeat(1, func(*protocol.BrokerHeartbeatRequest) {}, func(*protocol.BrokerHeartbeatResponse) {})
 		w.env.run()
 	}
 }

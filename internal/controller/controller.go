@@ -74,7 +74,7 @@ var _ raft.Paced = (*Controller)(nil)
 // New returns a standby controller. The caller must register it as a listener with raft.
 func New(e env.Env, cfg Config, q Quorum) *Controller {
 	c := &Controller{
-		env: e, cfg: cfg, log: e.Logger().With("component", "QuorumController"), quorum: q,
+		env: e, cfg: cfg, log: e.Logger(), quorum: q,
 		queue:       e.NewQueue("controller"),
 		activeEpoch: -1, previousController: -1, lastCommitted: -1, lastStable: -1, nextOffset: -1, lastAppended: -1,
 		bootstrapRecords: cfg.Bootstrap,

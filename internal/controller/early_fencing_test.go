@@ -7,16 +7,16 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// testConn counts who waits for its end.
+// testConn collects the callbacks that wait for the connection to close.
 type testConn struct{ waiting []func() }
 
 func (c *testConn) WhenClosed(fn func()) { c.waiting = append(c.waiting, fn) }
 
-// Heartbeats that are refused leave nothing behind, whatever brokers and epochs they name, for as long as their connection stays.
-func TestStrangersArePresentNowhere(t *testing.T) {
-	w := loaded(t, 1, 0)
+// Rejected heartbeats leave no state behind, even while their connection stays open.
+func TestRejectedHeartbeatsLeaveNoState(t *testing.T) {
+	w := newLoadedWorld(t, 1, 0)
 	w.c.cfg.EarlyFencing = true
-	conn, known := &testConn{}, w.c.earlyFencing.Len()
+	conn, trackedBefore := &testConn{}, w.c.earlyFencing.Len()
 	for i := range 100 {
 		req := protocol.NewBrokerHeartbeatRequest()
 		req.BrokerId, req.BrokerEpoch = int32(i), 1_000_000+int64(i)
@@ -30,7 +30,7 @@ func TestStrangersArePresentNowhere(t *testing.T) {
 	if n := w.c.tracker.Load().Len(); n > 1 {
 		t.Errorf("%d sessions of one broker", n)
 	}
-	if n := w.c.earlyFencing.Len() - known; n > 0 || len(conn.waiting) > 0 {
+	if n := w.c.earlyFencing.Len() - trackedBefore; n > 0 || len(conn.waiting) > 0 {
 		t.Errorf("%d of 100 refused incarnations are remembered, %d wait for the end of the connection", n, len(conn.waiting))
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// kafkaLog reads the metadata log that a real node wrote.
+// kafkaLog reads a metadata log that Apache Kafka wrote.
 func kafkaLog(t *testing.T) []raft.Batch {
 	t.Helper()
 	b, err := os.ReadFile("testdata/kafka/metadata.log")
@@ -28,38 +28,38 @@ func kafkaLog(t *testing.T) []raft.Batch {
 		if err != nil {
 			t.Fatal(err)
 		}
-		one := raft.Batch{BaseOffset: batch.BaseOffset(), LastOffset: batch.LastOffset(), Epoch: batch.LeaderEpoch()}
+		decoded := raft.Batch{BaseOffset: batch.BaseOffset(), LastOffset: batch.LastOffset(), Epoch: batch.LeaderEpoch()}
 		it := batch.Iter(nil)
 		for rec := (record.Record{}); !batch.IsControl() && it.Next(&rec); {
 			r, version, err := metadata.ParseRecord(rec.Value)
 			if err != nil {
 				t.Fatal(err)
 			}
-			one.Records = append(one.Records, metadata.Versioned{Record: r, Version: version})
+			decoded.Records = append(decoded.Records, metadata.Versioned{Record: r, Version: version})
 		}
 		if err := it.Err(); err != nil {
 			t.Fatal(err)
 		}
-		log, b = append(log, one), rest
+		log, b = append(log, decoded), rest
 	}
 	return log
 }
 
-// kafkaHeir is a controller that stands by on a real node's log.
-func kafkaHeir(t *testing.T) (*Controller, *testEnv) {
+// newStandby returns a standby controller with the settings of the node that wrote kafkaLog.
+func newStandby(t *testing.T) (*Controller, *testEnv) {
 	t.Helper()
 	e := newTestEnv()
-	q := &testQuorum{id: 100, leader: raftNobody}
+	q := &testQuorum{id: 100, leader: noLeader}
 	c := New(e, FromNode(testNode(t), testClusterID), q)
 	q.listener = c
 	return c, e
 }
 
-// TestKafkasLog: replaying a real node's log from zero, and from any of its snapshots plus the rest, leads to the same
-// state (I6), and to the one the node is known to have been in.
+// Replaying Kafka's log from the start, or from any of its snapshots, leads to the same state (I6).
+// That state matches what the Kafka node is known to have held.
 func TestKafkasLog(t *testing.T) {
 	log := kafkaLog(t)
-	whole, e := kafkaHeir(t)
+	whole, e := newStandby(t)
 	whole.HandleCommit(log)
 	e.run()
 	newHistory().check(t, whole.state, true)
@@ -79,10 +79,10 @@ func TestKafkasLog(t *testing.T) {
 		t.Error("the deleted topic is there")
 	}
 
-	registered := regexp.MustCompile(`(?m)^broker (\d+) at \d+`) // a snapshot does not tell where a registration was
+	registered := regexp.MustCompile(`(?m)^broker (\d+) at \d+`) // a snapshot does not keep registration offsets
 	want = registered.ReplaceAllString(want, "broker $1")
 	for _, id := range []raft.SnapshotID{{EndOffset: 97, Epoch: 1}, {EndOffset: 348, Epoch: 1}, {EndOffset: 684, Epoch: 1}} {
-		c, e := kafkaHeir(t)
+		c, e := newStandby(t)
 		r, err := snapshot.Open(real.New(real.Options{Logger: e.log}).FS(), "testdata/kafka", id)
 		if err != nil {
 			t.Fatal(err)
@@ -101,10 +101,10 @@ func TestKafkasLog(t *testing.T) {
 	}
 }
 
-// TestKafkasBootstrap: the records that Kafka's format wrote become the first batch, as Kafka's first batch was made of
-// them.
+// Given the bootstrap records that Kafka's format tool wrote, the controller writes the same first
+// batch as Kafka did.
 func TestKafkasBootstrap(t *testing.T) {
-	c, e := kafkaHeir(t)
+	c, e := newStandby(t)
 	r, err := snapshot.Open(real.New(real.Options{Logger: e.log}).FS(), "testdata/kafka", raft.SnapshotID{})
 	if err != nil {
 		t.Fatal(err)

@@ -7,9 +7,9 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/operation"
 )
 
-// TestMetrics: an event that waits 3 s behind another and one that is too late are seen.
+// The metrics count an event that waits 3 s in the queue and thereby misses its deadline.
 func TestMetrics(t *testing.T) {
-	w := loaded(t, 1, 0)
+	w := newLoadedWorld(t, 1, 0)
 	m := w.c.Metrics()
 	if m.NewActiveControllers.Load() != 1 || m.Committed.Load() != w.c.lastCommitted {
 		t.Errorf("%d active controllers, committed up to %d", m.NewActiveControllers.Load(), m.Committed.Load())

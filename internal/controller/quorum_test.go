@@ -14,9 +14,10 @@ import (
 	"github.com/ottla-io/ottla/internal/raft/voterset"
 )
 
-// testEnv is a clock, a random source and queues that run when told to, in the order of posting.
+// testEnv provides a manual clock, a seeded random source, and queues that the test runs in the
+// order of posting.
 type testEnv struct {
-	env.Env // the rest is not used
+	env.Env // the other methods are never called
 	now     time.Duration
 	events  []func()
 	timers  []*testTimer
@@ -24,13 +25,14 @@ type testEnv struct {
 	log     *slog.Logger
 }
 
-// nowhere takes what is logged: log lines are made, so that making them is tested too.
-type nowhere struct{}
+// discardWriter drops log lines after they are formatted, so the tests also exercise the
+// formatting.
+type discardWriter struct{}
 
-func (nowhere) Write(b []byte) (int, error) { return len(b), nil }
+func (discardWriter) Write(b []byte) (int, error) { return len(b), nil }
 
 func newTestEnv() *testEnv {
-	return &testEnv{rng: rand.New(rand.NewPCG(1, 2)), log: slog.New(slog.NewTextHandler(nowhere{}, &slog.HandlerOptions{Level: slog.LevelDebug}))}
+	return &testEnv{rng: rand.New(rand.NewPCG(1, 2)), log: slog.New(slog.NewTextHandler(discardWriter{}, &slog.HandlerOptions{Level: slog.LevelDebug}))}
 }
 
 func (e *testEnv) Monotonic() time.Duration  { return e.now }
@@ -72,13 +74,13 @@ func (q *testQueue) After(d time.Duration, _ string, fn func()) env.Timer {
 func (q *testQueue) Len() int          { return len(q.e.events) }
 func (q *testQueue) Close(done func()) { q.e.events = append(q.e.events, done) }
 
-// run does what is posted, and what that posts.
+// run runs events until the queue is empty.
 func (e *testEnv) run() {
 	for e.runOne() {
 	}
 }
 
-// runOne does what was posted first; false if there is nothing.
+// runOne runs the oldest event. It returns false if the queue is empty.
 func (e *testEnv) runOne() bool {
 	if len(e.events) == 0 {
 		return false
@@ -89,7 +91,7 @@ func (e *testEnv) runOne() bool {
 	return true
 }
 
-// elapse moves the clock, firing timers on their way.
+// elapse advances the clock and fires the timers that become due.
 func (e *testEnv) elapse(d time.Duration) {
 	end := e.now + d
 	for {
@@ -113,20 +115,20 @@ func (e *testEnv) elapse(d time.Duration) {
 	e.run()
 }
 
-// raftNobody is before the first election.
-var raftNobody = raft.LeaderAndEpoch{LeaderID: -1}
+// noLeader is the quorum's state before the first election.
+var noLeader = raft.LeaderAndEpoch{LeaderID: -1}
 
-// testQuorum is a log in memory. What is appended is committed at once, unless hold is set.
+// testQuorum is an in-memory log. It commits each append at once, unless hold is set.
 type testQuorum struct {
-	id       int32
-	voters   []int32
-	leader   raft.LeaderAndEpoch
-	listener raft.Listener
-	log      []raft.Batch
-	prepared []raft.Batch
-	hold     bool
-	handed   int // batches told as committed
-	// kraftBelow is how much kraft.version is below 1; upgradeErr is why it cannot be raised.
+	id           int32
+	voters       []int32
+	leader       raft.LeaderAndEpoch
+	listener     raft.Listener
+	log          []raft.Batch
+	prepared     []raft.Batch
+	hold         bool
+	numCommitted int // batches that the listener has received
+	// kraftBelow is 1 minus kraft.version. upgradeErr makes an upgrade fail.
 	kraftBelow int16
 	upgradeErr error
 }
@@ -134,7 +136,7 @@ type testQuorum struct {
 func (q *testQuorum) LeaderAndEpoch() raft.LeaderAndEpoch { return q.leader }
 func (q *testQuorum) KRaftVersion() int16                 { return 1 - q.kraftBelow }
 
-// UpgradeKRaftVersion raises the level at once, unless the test has an error for it.
+// UpgradeKRaftVersion raises the level at once, unless upgradeErr is set.
 func (q *testQuorum) UpgradeKRaftVersion(_ int32, level int16, validateOnly bool) error {
 	if q.upgradeErr == nil && !validateOnly {
 		q.kraftBelow = 1 - level
@@ -185,10 +187,10 @@ func (q *testQuorum) commit() { q.commitUpTo(len(q.log)) }
 
 // commitUpTo commits the first n batches of the log.
 func (q *testQuorum) commitUpTo(n int) {
-	if fresh := q.log[q.handed:n]; len(fresh) > 0 {
+	if fresh := q.log[q.numCommitted:n]; len(fresh) > 0 {
 		q.listener.HandleCommit(slices.Clone(fresh))
 	}
-	q.handed = n
+	q.numCommitted = n
 }
 
 func (q *testQuorum) Resign(epoch int32) {
@@ -197,14 +199,14 @@ func (q *testQuorum) Resign(epoch int32) {
 	}
 }
 
-// lead makes this node the leader of a new epoch: its LeaderChange record is in the log and everything committed.
+// lead makes this node the leader of a new epoch, with its LeaderChange record committed.
 func (q *testQuorum) lead() {
 	q.follow(q.id)
 }
 
-// follow changes the leader. What was not committed is gone.
+// follow changes the leader and drops the uncommitted batches.
 func (q *testQuorum) follow(leader int32) {
-	q.log = q.log[:q.handed]
+	q.log = q.log[:q.numCommitted]
 	q.leader = raft.LeaderAndEpoch{LeaderID: leader, Epoch: q.leader.Epoch + 1}
 	end := q.LogEndOffset()
 	q.log = append(q.log, raft.Batch{BaseOffset: end, LastOffset: end, Epoch: q.leader.Epoch}) // control records
@@ -212,7 +214,7 @@ func (q *testQuorum) follow(leader int32) {
 	q.listener.HandleLeaderChange(q.leader)
 }
 
-// append is another leader's writing.
+// append commits a batch that another leader wrote.
 func (q *testQuorum) append(records ...metadata.Record) {
 	b := raft.Batch{BaseOffset: q.LogEndOffset(), Epoch: q.leader.Epoch}
 	b.LastOffset = b.BaseOffset + int64(len(records)) - 1
@@ -223,8 +225,8 @@ func (q *testQuorum) append(records ...metadata.Record) {
 	q.commit()
 }
 
-// committed are the batches told as committed.
-func (q *testQuorum) committed() []raft.Batch { return q.log[:q.handed] }
+// committed returns the batches that the listener has received.
+func (q *testQuorum) committed() []raft.Batch { return q.log[:q.numCommitted] }
 
 func (q *testQuorum) String() string {
 	return fmt.Sprintf("leader %d epoch %d", q.leader.LeaderID, q.leader.Epoch)

@@ -14,9 +14,9 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// TestRandomHistories runs random requests, clocks and changes of leadership, with commits at once and held back, and
-// checks I6 and I7 after each event: the state equals what replaying the committed log gives, from zero and from a
-// snapshot, and every partition's registration is sound.
+// TestRandomHistories runs random requests, clock advances and leader changes, with immediate and
+// delayed commits. After each event it checks that the state equals a replay of the committed log
+// (I6), and that every partition is consistent (I7).
 func TestRandomHistories(t *testing.T) {
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
@@ -24,18 +24,18 @@ func TestRandomHistories(t *testing.T) {
 			for range 150 {
 				h.step(t)
 			}
-			h.answered(t)
+			h.checkResponses(t)
 		})
 	}
 }
 
 type randomHistory struct {
 	worldBase
-	rng     *rand.Rand
-	crowded bool // requests come before the last one is done, and longer works take many events
-	asked   int
-	answers int
-	seen    map[string]bool // error codes and successes by request
+	rng         *rand.Rand
+	overlapping bool // requests overlap, and operations take many slices
+	requests    int
+	responses   int
+	seen        map[string]bool // error codes and successes by request
 }
 
 func newRandomHistory(t testing.TB, seed uint64) *randomHistory {
@@ -45,7 +45,7 @@ func newRandomHistory(t testing.TB, seed uint64) *randomHistory {
 		cfg.Bootstrap = DefaultBootstrap(metadata.Version(7 + h.rng.IntN(25)))
 	}
 	cfg.ACLs, cfg.Tokens.Secret = true, "hush"
-	if h.crowded = seed%2 == 1; h.crowded {
+	if h.overlapping = seed%2 == 1; h.overlapping {
 		cfg.SliceChanges = 1 + int(seed%3)
 	}
 	h.open(t, cfg)
@@ -55,7 +55,7 @@ func newRandomHistory(t testing.TB, seed uint64) *randomHistory {
 	return h
 }
 
-// allFeatures are what a broker of this release supports.
+// allFeatures returns the feature ranges that a broker of this release supports.
 func allFeatures() (list []protocol.BrokerRegistrationRequestFeature) {
 	for i := range metadata.Features {
 		f := &metadata.Features[i]
@@ -71,7 +71,7 @@ func (h *randomHistory) ctx(version int16) *rpc.Context {
 func (h *randomHistory) broker() int32 { return int32(1 + h.rng.IntN(5)) }
 func (h *randomHistory) name() string  { return fmt.Sprint("t", h.rng.IntN(6)) }
 
-// pick is a topic and a partition that exist, or not.
+// pick returns a random partition, or nil if the chosen topic does not exist.
 func (h *randomHistory) pick() (*replication.Topic, int32, *registration.Partition) {
 	t := h.c.state.replication.TopicByName(h.name())
 	if t == nil || t.NumPartitions() == 0 {
@@ -82,9 +82,9 @@ func (h *randomHistory) pick() (*replication.Topic, int32, *registration.Partiti
 	return t, id, p
 }
 
-func ask[T any](h *randomHistory, handler func(func(T))) {
-	h.asked++
-	handler(func(T) { h.answers++ })
+func send[T any](h *randomHistory, handler func(func(T))) {
+	h.requests++
+	handler(func(T) { h.responses++ })
 }
 
 func (h *randomHistory) step(t *testing.T) {
@@ -99,11 +99,11 @@ func (h *randomHistory) step(t *testing.T) {
 		if b := h.c.state.cluster.Broker(id); b != nil && h.rng.IntN(2) == 0 {
 			req.PreviousBrokerEpoch = b.Epoch
 		}
-		ask(h, func(done func(*protocol.BrokerRegistrationResponse)) { h.c.BrokerRegistration(h.ctx(4), req, done) })
+		send(h, func(done func(*protocol.BrokerRegistrationResponse)) { h.c.BrokerRegistration(h.ctx(4), req, done) })
 	case 3, 4, 5, 6, 7:
 		id := h.broker()
-		ask(h, func(done func(*protocol.BrokerHeartbeatResponse)) {
-			h.beat(id, func(r *protocol.BrokerHeartbeatRequest) {
+		send(h, func(done func(*protocol.BrokerHeartbeatResponse)) {
+			h.heartbeat(id, func(r *protocol.BrokerHeartbeatRequest) {
 				r.WantFence, r.WantShutDown = h.rng.IntN(12) == 0, h.rng.IntN(12) == 0
 				if h.rng.IntN(15) == 0 {
 					r.OfflineLogDirs = dirs([]string{fmt.Sprint(id, "a")})
@@ -124,24 +124,24 @@ func (h *randomHistory) step(t *testing.T) {
 			ct.Configs = append(ct.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: []string{"unclean.leader.election.enable", "min.insync.replicas"}[h.rng.IntN(2)], Value: &v})
 		}
 		req.Topics = append(req.Topics, ct)
-		ask(h, func(done func(*protocol.CreateTopicsResponse)) { h.c.CreateTopics(h.ctx(7), req, done) })
+		send(h, func(done func(*protocol.CreateTopicsResponse)) { h.c.CreateTopics(h.ctx(7), req, done) })
 	case 10:
 		req := protocol.NewDeleteTopicsRequest()
 		name := h.name()
 		req.Topics = append(req.Topics, protocol.DeleteTopicsRequestDeleteTopicState{Name: &name})
 		if h.rng.IntN(4) == 0 {
-			ask(h, func(done func(*protocol.DeleteTopicsResponse)) { h.c.DeleteTopics(h.ctx(6), req, done) })
+			send(h, func(done func(*protocol.DeleteTopicsResponse)) { h.c.DeleteTopics(h.ctx(6), req, done) })
 		}
 	case 11:
 		req := protocol.NewCreatePartitionsRequest()
 		req.Topics = append(req.Topics, protocol.CreatePartitionsRequestCreatePartitionsTopic{Name: h.name(), Count: int32(h.rng.IntN(6))})
-		ask(h, func(done func(*protocol.CreatePartitionsResponse)) { h.c.CreatePartitions(h.ctx(3), req, done) })
+		send(h, func(done func(*protocol.CreatePartitionsResponse)) { h.c.CreatePartitions(h.ctx(3), req, done) })
 	case 12, 13, 14, 15:
 		h.alterISR()
 	case 16:
 		req := protocol.NewElectLeadersRequest()
 		req.ElectionType = int8(h.rng.IntN(2))
-		ask(h, func(done func(*protocol.ElectLeadersResponse)) { h.c.ElectLeaders(h.ctx(2), req, done) })
+		send(h, func(done func(*protocol.ElectLeadersResponse)) { h.c.ElectLeaders(h.ctx(2), req, done) })
 	case 17:
 		if top, id, _ := h.pick(); top != nil {
 			req := protocol.NewAssignReplicasToDirsRequest()
@@ -152,7 +152,7 @@ func (h *randomHistory) step(t *testing.T) {
 			req.Directories = []protocol.AssignReplicasToDirsRequestDirectoryData{{Id: dir(fmt.Sprint(req.BrokerId, "b")),
 				Topics: []protocol.AssignReplicasToDirsRequestTopicData{{TopicId: top.ID,
 					Partitions: []protocol.AssignReplicasToDirsRequestPartitionData{{PartitionIndex: id}}}}}}
-			ask(h, func(done func(*protocol.AssignReplicasToDirsResponse)) { h.c.AssignReplicasToDirs(h.ctx(0), req, done) })
+			send(h, func(done func(*protocol.AssignReplicasToDirsResponse)) { h.c.AssignReplicasToDirs(h.ctx(0), req, done) })
 		}
 	case 18:
 		req := protocol.NewIncrementalAlterConfigsRequest()
@@ -163,14 +163,14 @@ func (h *randomHistory) step(t *testing.T) {
 		}
 		one.Configs = append(one.Configs, protocol.IncrementalAlterConfigsRequestAlterableConfig{Name: "min.insync.replicas", ConfigOperation: int8(h.rng.IntN(2)), Value: &v})
 		req.Resources = append(req.Resources, one)
-		ask(h, func(done func(*protocol.IncrementalAlterConfigsResponse)) {
+		send(h, func(done func(*protocol.IncrementalAlterConfigsResponse)) {
 			h.c.IncrementalAlterConfigs(h.ctx(1), req, done)
 		})
 	case 19:
 		req := protocol.NewUnregisterBrokerRequest()
 		req.BrokerId = h.broker()
 		if h.rng.IntN(4) == 0 {
-			ask(h, func(done func(*protocol.UnregisterBrokerResponse)) { h.c.UnregisterBroker(h.ctx(0), req, done) })
+			send(h, func(done func(*protocol.UnregisterBrokerResponse)) { h.c.UnregisterBroker(h.ctx(0), req, done) })
 		}
 	case 20:
 		h.env.elapse(time.Duration(h.rng.IntN(4000)) * time.Millisecond)
@@ -179,7 +179,7 @@ func (h *randomHistory) step(t *testing.T) {
 			h.quorum.commit()
 		}
 	case 22:
-		if h.rng.IntN(3) == 0 { // somebody else leads, perhaps writes, and we lead again
+		if h.rng.IntN(3) == 0 { // another node leads, may write, and loses the leadership again
 			h.quorum.follow(101)
 			h.settle(t)
 			if h.rng.IntN(2) == 0 {
@@ -199,29 +199,29 @@ func (h *randomHistory) step(t *testing.T) {
 			}
 			req.Topics = []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{Name: top.Name,
 				Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{one}}}
-			ask(h, func(done func(*protocol.AlterPartitionReassignmentsResponse)) {
+			send(h, func(done func(*protocol.AlterPartitionReassignmentsResponse)) {
 				h.c.AlterPartitionReassignments(h.ctx(1), req, done)
 			})
 		}
 	case 26, 27, 28, 29:
 		h.securityStep()
 	case 23:
-		if h.rng.IntN(4) == 0 { // raft noticed first: the controller learns it by its next write
+		if h.rng.IntN(4) == 0 { // raft has lost the leadership; the controller finds out on its next write
 			h.quorum.leader.LeaderID = -1
 			req := protocol.NewAllocateProducerIdsRequest()
 			req.BrokerId = h.broker()
 			if b := h.c.state.cluster.Broker(req.BrokerId); b != nil {
 				req.BrokerEpoch = b.Epoch
 			}
-			ask(h, func(done func(*protocol.AllocateProducerIdsResponse)) { h.c.AllocateProducerIds(h.ctx(0), req, done) })
+			send(h, func(done func(*protocol.AllocateProducerIdsResponse)) { h.c.AllocateProducerIds(h.ctx(0), req, done) })
 			h.settle(t)
 			h.quorum.follow(-1)
 			h.settle(t)
 			h.quorum.lead()
 		}
 	}
-	if h.crowded && h.rng.IntN(3) > 0 {
-		for range h.rng.IntN(4) { // some of what waits
+	if h.overlapping && h.rng.IntN(3) > 0 {
+		for range h.rng.IntN(4) { // commit some of the pending batches
 			h.env.runOne()
 		}
 		return
@@ -229,7 +229,7 @@ func (h *randomHistory) step(t *testing.T) {
 	h.settle(t)
 }
 
-// alterISR is a leader that asks for some ISR, mostly a sensible one.
+// alterISR sends an AlterPartition request that is usually valid.
 func (h *randomHistory) alterISR() {
 	top, id, p := h.pick()
 	if top == nil {
@@ -261,25 +261,25 @@ func (h *randomHistory) alterISR() {
 		}
 	}
 	req.Topics = []protocol.AlterPartitionRequestTopicData{{TopicId: top.ID, Partitions: []protocol.AlterPartitionRequestPartitionData{one}}}
-	ask(h, func(done func(*protocol.AlterPartitionResponse)) { h.c.AlterPartition(h.ctx(3), req, done) })
+	send(h, func(done func(*protocol.AlterPartitionResponse)) { h.c.AlterPartition(h.ctx(3), req, done) })
 }
 
-// answered: each request was answered once, when everything has settled.
-func (h *randomHistory) answered(t *testing.T) {
+// checkResponses verifies that every request got exactly one response.
+func (h *randomHistory) checkResponses(t *testing.T) {
 	h.quorum.hold = false
 	h.quorum.commit()
 	h.settle(t)
 	done := false
 	h.c.Shutdown(func() { done = true })
 	h.env.run()
-	if !done || h.asked != h.answers {
-		t.Errorf("shut down: %t; %d requests, %d answers", done, h.asked, h.answers)
+	if !done || h.requests != h.responses {
+		t.Errorf("shut down: %t; %d requests, %d answers", done, h.requests, h.responses)
 	}
 }
 
-// TestSnapshotAndRest: a controller that loads a snapshot of the state at an offset and replays the rest is in the same
-// state as one that replays everything.
-func TestSnapshotAndRest(t *testing.T) {
+// A controller that loads a snapshot and replays the rest of the log has the same state as one that
+// replays the whole log.
+func TestSnapshotPlusLogEqualsWholeLog(t *testing.T) {
 	h := newRandomHistory(t, 11)
 	for range 300 {
 		h.step(t)
@@ -315,7 +315,7 @@ func TestSnapshotAndRest(t *testing.T) {
 	}
 }
 
-// snapshotRecords writes a state as records, in the order of a snapshot.
+// snapshotRecords returns the state as records, in the order of a snapshot.
 func (s *state) snapshotRecords() []metadata.Versioned {
 	var out []metadata.Versioned
 	v := s.features.MetadataVersion()

@@ -11,10 +11,11 @@ import (
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// The controller and the image are two readers of one log. Whatever the log says, what the image writes as a snapshot makes
-// a controller that has the state of one that read the log (I6): so both know the same, and a snapshot loses nothing.
+// The controller and the image replay the same log independently. These tests load a controller
+// from the image's snapshot and compare it with one that replayed the log (I6). Equality shows that
+// the two agree, and that a snapshot loses nothing.
 
-// FuzzReplayEquality: random histories. A failure is a seed and a number of steps.
+// FuzzReplayEquality checks random histories. A seed and a number of steps reproduce a failure.
 func FuzzReplayEquality(f *testing.F) {
 	for seed := range uint64(12) {
 		f.Add(seed, uint16(200))
@@ -24,17 +25,17 @@ func FuzzReplayEquality(f *testing.F) {
 		for range steps % 1000 {
 			h.step(t)
 		}
-		h.answered(t)
+		h.checkResponses(t)
 		checkReplayEquality(t, h.c.cfg, h.quorum.committed())
 	})
 }
 
-// TestReplayEqualityOfKafkasLog: the same of a real node's log.
+// TestReplayEqualityOfKafkasLog checks a log that Apache Kafka wrote.
 func TestReplayEqualityOfKafkasLog(t *testing.T) {
 	checkReplayEquality(t, FromNode(testNode(t), testClusterID), kafkaLog(t))
 }
 
-// registeredAt is where a broker was registered: a snapshot does not say it.
+// registeredAt matches the registration offsets in a dump, which a snapshot does not keep.
 var registeredAt = regexp.MustCompile(`(?m)^broker (\d+) at -?\d+`)
 
 func dumpOf(c *Controller) string {
@@ -50,7 +51,7 @@ func checkReplayEquality(t *testing.T, cfg Config, log []raft.Batch) {
 	want := dumpOf(whole)
 	for cut := 0; ; cut += 1 + len(log)/5 {
 		cut = min(cut, len(log))
-		for inTransaction(log[:cut]) { // there is no image in the middle of one
+		for inTransaction(log[:cut]) { // no image is published in the middle of a transaction
 			if cut == len(log) {
 				return
 			}
@@ -62,7 +63,7 @@ func checkReplayEquality(t *testing.T, cfg Config, log []raft.Batch) {
 		if cut > 0 {
 			end = log[cut-1].LastOffset + 1
 		}
-		records := said(t, img)
+		records := imageRecords(t, img)
 		c.loadSnapshot(end, func() ([]metadata.Versioned, bool, error) {
 			batch := records
 			records = nil
@@ -74,8 +75,8 @@ func checkReplayEquality(t *testing.T, cfg Config, log []raft.Batch) {
 		if diff := cmp.Diff(want, dumpOf(c)); diff != "" {
 			t.Fatalf("the log up to %d as an image, and the rest (-the log +that):\n%s", end, diff)
 		}
-		again := imageOf(t, image.Empty, []raft.Batch{{Records: said(t, img)}})
-		if diff := cmp.Diff(said(t, imageOf(t, img, log[cut:])), said(t, imageOf(t, again, log[cut:]))); diff != "" {
+		again := imageOf(t, image.Empty, []raft.Batch{{Records: imageRecords(t, img)}})
+		if diff := cmp.Diff(imageRecords(t, imageOf(t, img, log[cut:])), imageRecords(t, imageOf(t, again, log[cut:]))); diff != "" {
 			t.Fatalf("an image at %d, and one made from its snapshot, lead to different ones (-first +second):\n%s", end, diff)
 		}
 		if cut == len(log) {
@@ -84,7 +85,7 @@ func checkReplayEquality(t *testing.T, cfg Config, log []raft.Batch) {
 	}
 }
 
-// inTransaction reports whether a transaction of metadata is open at the end of a log.
+// inTransaction reports whether a metadata transaction is open at the end of a log.
 func inTransaction(log []raft.Batch) (open bool) {
 	for i := range log {
 		for _, v := range log[i].Records {
@@ -99,7 +100,7 @@ func inTransaction(log []raft.Batch) (open bool) {
 	return open
 }
 
-// imageOf reads a log into an image; a transaction of metadata that is aborted leaves nothing.
+// imageOf replays a log on top of an image, and undoes aborted transactions.
 func imageOf(t *testing.T, img *image.Image, log []raft.Batch) *image.Image {
 	t.Helper()
 	var before *image.Image
@@ -134,8 +135,8 @@ func (l *recordList) Append(records []metadata.Versioned) error {
 	return nil
 }
 
-// said is an image as records, read back as a log has them.
-func said(t *testing.T, img *image.Image) []metadata.Versioned {
+// imageRecords returns an image's snapshot records after a round trip through their encoding.
+func imageRecords(t *testing.T, img *image.Image) []metadata.Versioned {
 	t.Helper()
 	var l recordList
 	if err := img.Write(&l, image.WriteOptions{OnLoss: func(what string) { t.Errorf("a snapshot loses %s", what) }}); err != nil {

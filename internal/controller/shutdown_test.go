@@ -7,7 +7,8 @@ import (
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// A controller that is told to end while it loads reads neither the rest of its snapshot nor the log behind it.
+// A controller that shuts down while it loads a snapshot skips the rest of the snapshot and the
+// log.
 func TestShutdownWhileLoading(t *testing.T) {
 	e := newTestEnv()
 	c := New(e, Config{}, &testQuorum{id: 1})

@@ -10,9 +10,10 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// crowd is a cluster whose brokers 0, 1 and 2 have all of so many partitions.
-func crowd(t testing.TB, partitions int) *worldBase {
-	w := loaded(t, 3, 0)
+// newSlicingWorld returns a cluster whose three brokers replicate every partition, with slices of
+// 100 changes.
+func newSlicingWorld(t testing.TB, partitions int) *worldBase {
+	w := newLoadedWorld(t, 3, 0)
 	w.c.cfg.SliceChanges = 100
 	w.c.state.replication.SliceChanges = 100
 	w.create(t, &protocol.CreateTopicsRequest{Topics: []createTopic{{Name: "many", NumPartitions: int32(partitions), ReplicationFactor: 3}}})
@@ -20,12 +21,13 @@ func crowd(t testing.TB, partitions int) *worldBase {
 	return w
 }
 
-func (w *worldBase) askToFence(id int32, answered func()) {
-	w.beat(id, func(r *protocol.BrokerHeartbeatRequest) { r.WantFence = true }, func(*protocol.BrokerHeartbeatResponse) { answered() })
+func (w *worldBase) requestFencing(id int32, done func()) {
+	w.heartbeat(id, func(r *protocol.BrokerHeartbeatRequest) { r.WantFence = true }, func(*protocol.BrokerHeartbeatResponse) { done() })
 }
 
-// kinds are the records from an offset on, one letter each: P for a change of a partition, R for one of a registration, T for a topic.
-func (w *worldBase) kinds(from int64) string {
+// recordTypes returns one letter for each record from an offset on: P for a partition change, R for
+// a registration change and T for a topic.
+func (w *worldBase) recordTypes(from int64) string {
 	var s []byte
 	for _, b := range w.quorum.log {
 		for i, v := range b.Records {
@@ -56,68 +58,68 @@ func (w *worldBase) inISR(id int32) (n int) {
 	return n
 }
 
-// TestFencingLetsOthersIn: the partitions of a fenced broker change in steps, what comes meanwhile is answered before they are done, and
-// sees a broker that is leaving. The registration changes last.
-func TestFencingLetsOthersIn(t *testing.T) {
-	w := crowd(t, 1000)
+// A fencing changes the partitions in slices and the registration last. Requests that arrive
+// meanwhile are served between the slices, and see the broker as leaving.
+func TestRequestsRunBetweenFencingSlices(t *testing.T) {
+	w := newSlicingWorld(t, 1000)
 	from := w.quorum.LogEndOffset()
-	var answers []string
-	w.askToFence(1, func() { answers = append(answers, "fenced") })
+	var responses []string
+	w.requestFencing(1, func() { responses = append(responses, "fenced") })
 	w.env.runOne()
 	for i := range 3 {
 		req := protocol.NewCreateTopicsRequest()
 		req.Topics = []createTopic{{Name: fmt.Sprint("small", i), NumPartitions: 1, ReplicationFactor: 3}}
 		w.c.CreateTopics(&rpcContext, req, func(r *protocol.CreateTopicsResponse) {
-			answers = append(answers, fmt.Sprint(r.Topics[0].Name, r.Topics[0].ErrorCode))
+			responses = append(responses, fmt.Sprint(r.Topics[0].Name, r.Topics[0].ErrorCode))
 		})
 	}
-	w.beat(1, func(*protocol.BrokerHeartbeatRequest) {}, func(r *protocol.BrokerHeartbeatResponse) {
+	w.heartbeat(1, func(*protocol.BrokerHeartbeatRequest) {}, func(r *protocol.BrokerHeartbeatResponse) {
 		if !r.IsFenced || r.ShouldShutDown {
-			t.Errorf("a broker that is being fenced is answered %+v", r)
+			t.Errorf("a broker that is being fenced got the response %+v", r)
 		}
-		answers = append(answers, "heartbeat")
+		responses = append(responses, "heartbeat")
 	})
 	w.settle(t)
-	if want := []string{"small00", "small10", "small20", "heartbeat", "fenced"}; !slices.Equal(answers, want) {
-		t.Errorf("answered in the order %v, want %v", answers, want)
+	if want := []string{"small00", "small10", "small20", "heartbeat", "fenced"}; !slices.Equal(responses, want) {
+		t.Errorf("responses came in the order %v, want %v", responses, want)
 	}
-	said := w.kinds(from)
-	if len(said) != 1000+3+1 || said[len(said)-1] != 'R' || said[100:103] != "TTT" {
-		t.Errorf("records %s: want 100 changes, the topics, 900 changes, the registration", said)
+	records := w.recordTypes(from)
+	if len(records) != 1000+3+1 || records[len(records)-1] != 'R' || records[100:103] != "TTT" {
+		t.Errorf("records %s: want 100 changes, the topics, 900 changes, the registration", records)
 	}
 	if n := w.inISR(1); n > 0 {
 		t.Errorf("the fenced broker is still in %d ISRs", n)
 	}
 }
 
-// TestFencingCutShort: a controller that loses its leadership while it fences a broker leaves a ledger that is whole, and the next one
-// does it all.
-func TestFencingCutShort(t *testing.T) {
-	w := crowd(t, 1000)
-	answered := false
-	w.askToFence(1, func() { answered = true })
+// A controller that resigns in the middle of a fencing leaves consistent metadata, and the next
+// controller completes the fencing.
+func TestInterruptedFencing(t *testing.T) {
+	w := newSlicingWorld(t, 1000)
+	responded := false
+	w.requestFencing(1, func() { responded = true })
 	for range 6 {
 		w.env.runOne()
 	}
 	w.quorum.follow(7)
 	w.settle(t)
-	if n, b := w.inISR(1), w.c.state.cluster.Broker(1); !answered || n == 0 || n == 1000 || b.Fenced {
-		t.Fatalf("answered %t, in %d ISRs, fenced %t: it was not cut short", answered, n, b.Fenced)
+	if n, b := w.inISR(1), w.c.state.cluster.Broker(1); !responded || n == 0 || n == 1000 || b.Fenced {
+		t.Fatalf("responded %t, in %d ISRs, fenced %t: the fencing was not interrupted", responded, n, b.Fenced)
 	}
 	w.quorum.lead()
 	w.settle(t)
-	w.askToFence(1, func() {})
+	w.requestFencing(1, func() {})
 	w.settle(t)
 	if n, b := w.inISR(1), w.c.state.cluster.Broker(1); n > 0 || !b.Fenced {
 		t.Errorf("in %d ISRs, fenced %t", n, b.Fenced)
 	}
 }
 
-// TestRegistrationWaits: a broker registers anew while its last incarnation is being fenced.
-func TestRegistrationWaits(t *testing.T) {
-	w := crowd(t, 1000)
+// A new incarnation registers only after the fencing of the previous one has finished.
+func TestRegistrationWaitsForFencing(t *testing.T) {
+	w := newSlicingWorld(t, 1000)
 	from := w.quorum.LogEndOffset()
-	w.askToFence(1, func() {})
+	w.requestFencing(1, func() {})
 	w.env.runOne()
 	req := protocol.NewBrokerRegistrationRequest()
 	req.BrokerId, req.ClusterId, req.IncarnationId = 1, testClusterID, incarnation("next")
@@ -126,18 +128,18 @@ func TestRegistrationWaits(t *testing.T) {
 	epoch := int64(-1)
 	w.c.BrokerRegistration(&rpcContext, req, func(r *protocol.BrokerRegistrationResponse) { epoch = r.BrokerEpoch })
 	w.settle(t)
-	if said := w.kinds(from); len(said) != 1001 || said[1000] != 'R' || epoch != from+1001 {
-		t.Errorf("records %s, then a registration at %d; want it at %d", said, epoch, from+1001)
+	if records := w.recordTypes(from); len(records) != 1001 || records[1000] != 'R' || epoch != from+1001 {
+		t.Errorf("records %s, then a registration at %d; want it at %d", records, epoch, from+1001)
 	}
 }
 
-// BenchmarkFence200k: what it costs to fence a broker that has a replica of 200,000 partitions, and the longest event of it.
+// BenchmarkFence200k fences a broker with 200,000 replicas, and reports the longest event.
 func BenchmarkFence200k(b *testing.B) {
-	w := loaded(b, 3, 0)
+	w := newLoadedWorld(b, 3, 0)
 	w.grow(b, 200_000)
 	longest, events := 0.0, 0
 	for b.Loop() {
-		w.askToFence(1, func() {})
+		w.requestFencing(1, func() {})
 		for {
 			before := time.Now()
 			if !w.env.runOne() {
@@ -147,7 +149,7 @@ func BenchmarkFence200k(b *testing.B) {
 			events++
 		}
 		b.StopTimer()
-		w.beat(1, func(*protocol.BrokerHeartbeatRequest) {}, func(*protocol.BrokerHeartbeatResponse) {})
+		w.heartbeat(1, func(*protocol.BrokerHeartbeatRequest) {}, func(*protocol.BrokerHeartbeatResponse) {})
 		w.env.run()
 		w.forgetLog()
 		b.StartTimer()

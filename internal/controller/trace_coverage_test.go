@@ -17,14 +17,14 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// checkCoverage: the stories show each record type, each request that a controller answers, and each error it can give. asked are the
-// requests that were made.
-func checkCoverage(t *testing.T, asked map[int16]bool) {
+// checkCoverage verifies that the traces show every record type, every request that the controller
+// handles, and every error that it can return. requested holds the API keys that the traces sent.
+func checkCoverage(t *testing.T, requested map[int16]bool) {
 	t.Helper()
 	var all strings.Builder
 	files, err := filepath.Glob("testdata/traces/*.txt")
 	if err != nil || len(files) == 0 {
-		t.Fatalf("stories %v: %v", files, err)
+		t.Fatalf("traces %v: %v", files, err)
 	}
 	for _, name := range files {
 		b, err := os.ReadFile(name)
@@ -33,20 +33,20 @@ func checkCoverage(t *testing.T, asked map[int16]bool) {
 		}
 		all.Write(b)
 	}
-	story := all.String()
+	traces := all.String()
 	for _, name := range recordNames() {
-		if !regexp.MustCompile(`(?m)^(\d+ )?` + name + `( v\d|$| \w+=)`).MatchString(story) {
-			t.Errorf("no story has a %sRecord", name)
+		if !regexp.MustCompile(`(?m)^(\d+ )?` + name + `( v\d|$| \w+=)`).MatchString(traces) {
+			t.Errorf("no trace has a %sRecord", name)
 		}
 	}
-	for _, key := range handled() {
-		if !asked[key] {
-			t.Errorf("no story asks for %s", protocol.Lookup(key).Name)
+	for _, key := range handledAPIKeys() {
+		if !requested[key] {
+			t.Errorf("no trace sends %s", protocol.Lookup(key).Name)
 		}
 	}
 	for _, name := range errorNames(t) {
-		if !regexp.MustCompile(`\b` + name + `\b`).MatchString(story) {
-			t.Errorf("no story shows the error %s", name)
+		if !regexp.MustCompile(`\b` + name + `\b`).MatchString(traces) {
+			t.Errorf("no trace shows the error %s", name)
 		}
 	}
 }
@@ -61,8 +61,9 @@ func recordNames() []string {
 	return names
 }
 
-// handled are the keys of the requests that Controller has a handler for: a method that takes a context, a request and a continuation.
-func handled() []int16 {
+// handledAPIKeys returns the API keys of Controller's handlers, which are the methods that take a
+// context, a request and a callback.
+func handledAPIKeys() []int16 {
 	var keys []int16
 	c := reflect.TypeFor[*Controller]()
 	for i := range c.NumMethod() {
@@ -74,7 +75,7 @@ func handled() []int16 {
 	return keys
 }
 
-// errorNames are the errors that the sources of this package mention.
+// errorNames returns the protocol errors that this package and its managers mention.
 func errorNames(t *testing.T) []string {
 	codes, err := os.ReadFile("../kerr/codes.go")
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// securityCommands are the verbs of who may do what, and how much.
+// securityCommands returns the trace commands for credentials, quotas, ACLs and tokens.
 func (w *traceWorld) securityCommands() map[string]func() {
 	return map[string]func(){
 		"scram": w.cmdScram, "quotas": w.cmdQuotas, "create-acls": w.cmdCreateACLs, "delete-acls": w.cmdDeleteACLs, "describe-acls": w.cmdDescribeACLs,
@@ -33,7 +33,8 @@ func (w *traceWorld) int8(s string) int8 {
 	return int8(n)
 }
 
-// scram: set user mechanism iterations, or delete user mechanism, one a line.
+// cmdScram runs "scram". Each input line is "set USER MECHANISM ITERATIONS" or "delete USER
+// MECHANISM".
 func (w *traceWorld) cmdScram() {
 	req := protocol.NewAlterUserScramCredentialsRequest()
 	for _, f := range w.inputLines() {
@@ -49,13 +50,14 @@ func (w *traceWorld) cmdScram() {
 	}
 	w.c.AlterUserScramCredentials(w.ctx(req.APIKey()), req, func(r *protocol.AlterUserScramCredentialsResponse) {
 		for _, u := range r.Results {
-			w.say("-> %q %s", u.User, errText(u.ErrorCode, u.ErrorMessage))
+			w.printf("-> %q %s", u.User, errText(u.ErrorCode, u.ErrorMessage))
 		}
 	})
 	w.env.run()
 }
 
-// quotas [validate-only]: type=name[,type=name] key=value..., one a line; type= is the default, key=- removes.
+// cmdQuotas runs "quotas [validate-only]". Each input line is "type=name[,type=name] key=value...".
+// An empty name is the default entity, and key=- removes a quota.
 func (w *traceWorld) cmdQuotas() {
 	req := protocol.NewAlterClientQuotasRequest()
 	req.ValidateOnly = w.has("validate-only")
@@ -88,13 +90,14 @@ func (w *traceWorld) cmdQuotas() {
 				}
 				parts = append(parts, p.EntityType+"="+name)
 			}
-			w.say("-> %s %s", strings.Join(parts, ","), errText(r.Entries[i].ErrorCode, r.Entries[i].ErrorMessage))
+			w.printf("-> %s %s", strings.Join(parts, ","), errText(r.Entries[i].ErrorCode, r.Entries[i].ErrorMessage))
 		}
 	})
 	w.env.run()
 }
 
-// create-acls: resource name pattern principal host operation permission, one a line, by numbers.
+// cmdCreateACLs runs "create-acls". Each input line is "RESOURCE NAME PATTERN PRINCIPAL HOST
+// OPERATION PERMISSION", with numbers for the enums.
 func (w *traceWorld) cmdCreateACLs() {
 	req := protocol.NewCreateAclsRequest()
 	for _, f := range w.inputLines() {
@@ -105,13 +108,13 @@ func (w *traceWorld) cmdCreateACLs() {
 	}
 	w.c.CreateAcls(w.ctx(req.APIKey()), req, func(r *protocol.CreateAclsResponse) {
 		for _, one := range r.Results {
-			w.say("-> %s", errText(one.ErrorCode, one.ErrorMessage))
+			w.printf("-> %s", errText(one.ErrorCode, one.ErrorMessage))
 		}
 	})
 	w.env.run()
 }
 
-// delete-acls: as create-acls, with - for any text.
+// cmdDeleteACLs runs "delete-acls". Its input is that of create-acls, and - matches any text.
 func (w *traceWorld) cmdDeleteACLs() {
 	req := protocol.NewDeleteAclsRequest()
 	text := func(s string) *string {
@@ -128,9 +131,9 @@ func (w *traceWorld) cmdDeleteACLs() {
 	}
 	w.c.DeleteAcls(w.ctx(req.APIKey()), req, func(r *protocol.DeleteAclsResponse) {
 		for _, one := range r.FilterResults {
-			w.say("-> %s", errText(one.ErrorCode, one.ErrorMessage))
+			w.printf("-> %s", errText(one.ErrorCode, one.ErrorMessage))
 			for _, a := range one.MatchingAcls {
-				w.say("   %d %q %d %s %s %d %d", a.ResourceType, a.ResourceName, a.PatternType, a.Principal, a.Host, a.Operation, a.PermissionType)
+				w.printf("   %d %q %d %s %s %d %d", a.ResourceType, a.ResourceName, a.PatternType, a.Principal, a.Host, a.Operation, a.PermissionType)
 			}
 		}
 	})
@@ -139,11 +142,12 @@ func (w *traceWorld) cmdDeleteACLs() {
 
 func (w *traceWorld) cmdDescribeACLs() {
 	req := protocol.NewDescribeAclsRequest()
-	w.c.DescribeAcls(w.ctx(req.APIKey()), req, func(r *protocol.DescribeAclsResponse) { w.say("-> %s", errText(r.ErrorCode, r.ErrorMessage)) })
+	w.c.DescribeAcls(w.ctx(req.APIKey()), req, func(r *protocol.DescribeAclsResponse) { w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage)) })
 }
 
-// as is who asks; direct: not by a broker.
-func (w *traceWorld) as(key int16) *rpc.Context {
+// tokenContext returns a request context for the principal in the argument "as". The request counts
+// as forwarded by a broker unless "direct" is given.
+func (w *traceWorld) tokenContext(key int16) *rpc.Context {
 	ctx := w.ctx(key)
 	ctx.Principal = w.str("as", "User:anna")
 	if w.has("direct") {
@@ -160,7 +164,8 @@ func (w *traceWorld) millis(key string) int64 {
 	return d.Milliseconds()
 }
 
-// create-token [as=User:x] [owner=x] [renewers=(User:y)] [life=1h] [direct]. The token is known by the number of its creation.
+// cmdCreateToken runs "create-token [as=User:x] [owner=x] [renewers=(User:y)] [life=1h] [direct]".
+// Later commands refer to tokens by their order of creation.
 func (w *traceWorld) cmdCreateToken() {
 	req := protocol.NewCreateDelegationTokenRequest()
 	req.MaxLifetimeMs = w.millis("life")
@@ -172,8 +177,8 @@ func (w *traceWorld) cmdCreateToken() {
 		kind, name := splitPrincipal(p)
 		req.Renewers = append(req.Renewers, protocol.CreateDelegationTokenRequestCreatableRenewers{PrincipalType: kind, PrincipalName: name})
 	}
-	w.c.CreateDelegationToken(w.as(req.APIKey()), req, func(r *protocol.CreateDelegationTokenResponse) {
-		w.say("-> %s owner=%s:%s requester=%s:%s issued=%d expires=%d max=%d", errText(r.ErrorCode, nil), r.PrincipalType, r.PrincipalName,
+	w.c.CreateDelegationToken(w.tokenContext(req.APIKey()), req, func(r *protocol.CreateDelegationTokenResponse) {
+		w.printf("-> %s owner=%s:%s requester=%s:%s issued=%d expires=%d max=%d", errText(r.ErrorCode, nil), r.PrincipalType, r.PrincipalName,
 			r.TokenRequesterPrincipalType, r.TokenRequesterPrincipalName, r.IssueTimestampMs, r.ExpiryTimestampMs, r.MaxTimestampMs)
 		if r.ErrorCode == 0 {
 			w.tokens = append(w.tokens, r.Hmac)
@@ -189,22 +194,22 @@ func (w *traceWorld) token() []byte {
 	return []byte("no such token")
 }
 
-// renew-token [as=User:x] [token=n] [period=1h].
+// cmdRenewToken runs "renew-token [as=User:x] [token=n] [period=1h]".
 func (w *traceWorld) cmdRenewToken() {
 	req := protocol.NewRenewDelegationTokenRequest()
 	req.Hmac, req.RenewPeriodMs = w.token(), w.millis("period")
-	w.c.RenewDelegationToken(w.as(req.APIKey()), req, func(r *protocol.RenewDelegationTokenResponse) {
-		w.say("-> %s expires=%d", errText(r.ErrorCode, nil), r.ExpiryTimestampMs)
+	w.c.RenewDelegationToken(w.tokenContext(req.APIKey()), req, func(r *protocol.RenewDelegationTokenResponse) {
+		w.printf("-> %s expires=%d", errText(r.ErrorCode, nil), r.ExpiryTimestampMs)
 	})
 	w.env.run()
 }
 
-// expire-token [as=User:x] [token=n] [period=1h].
+// cmdExpireToken runs "expire-token [as=User:x] [token=n] [period=1h]".
 func (w *traceWorld) cmdExpireToken() {
 	req := protocol.NewExpireDelegationTokenRequest()
 	req.Hmac, req.ExpiryTimePeriodMs = w.token(), w.millis("period")
-	w.c.ExpireDelegationToken(w.as(req.APIKey()), req, func(r *protocol.ExpireDelegationTokenResponse) {
-		w.say("-> %s expires=%d", errText(r.ErrorCode, nil), r.ExpiryTimestampMs)
+	w.c.ExpireDelegationToken(w.tokenContext(req.APIKey()), req, func(r *protocol.ExpireDelegationTokenResponse) {
+		w.printf("-> %s expires=%d", errText(r.ErrorCode, nil), r.ExpiryTimestampMs)
 	})
 	w.env.run()
 }

@@ -19,45 +19,45 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// TestTraces runs the stories in testdata: a request or the clock goes in, the records, the response and what changed
-// come out. After each step the invariants are checked, and a second controller that replays what is committed must be
-// in the same state (I6).
+// TestTraces runs the golden traces in testdata. Each step sends a request or advances the clock,
+// and prints the response, the records and the changed state. After each step, the invariants must
+// hold, and a second controller that replays the committed log must reach the same state (I6).
 func TestTraces(t *testing.T) {
-	asked, told := map[int16]bool{}, 0
+	requested, tracesRun := map[int16]bool{}, 0
 	datadriven.Walk(t, "testdata/traces", func(t *testing.T, path string) {
-		w := &traceWorld{t: t, asked: asked}
-		told++
+		w := &traceWorld{t: t, requested: requested}
+		tracesRun++
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			w.t, w.d = t, d
 			return w.step()
 		})
 		w.quorum.hold = false
 		w.quorum.commit()
-		checkReplayEquality(t, w.c.cfg, w.quorum.committed()) // of every type of record, as the stories have them all
+		checkReplayEquality(t, w.c.cfg, w.quorum.committed()) // the traces contain every record type
 	})
-	if all, _ := os.ReadDir("testdata/traces"); told == len(all) { // not just one that somebody looks at
-		checkCoverage(t, asked)
+	if all, _ := os.ReadDir("testdata/traces"); tracesRun == len(all) { // skipped if -run selects some traces
+		checkCoverage(t, requested)
 	}
 }
 
-// traceWorld is one controller on a quorum in memory, and brokers that are only names.
+// traceWorld is one controller on an in-memory quorum. Its brokers exist only as requests.
 type traceWorld struct {
 	t *testing.T
 	d *datadriven.TestData
 	worldBase
-	out    strings.Builder
-	asked  map[int16]bool
-	tokens [][]byte // HMACs, in the order of their creation
-	quotas *quota.Manager
+	out       strings.Builder
+	requested map[int16]bool
+	tokens    [][]byte // HMACs, in the order of their creation
+	quotas    *quota.Manager
 }
 
-// worldBase is what traces and random histories share.
+// worldBase is the part that traces and random histories share.
 type worldBase struct {
 	env     *testEnv
 	quorum  *testQuorum
 	c       *Controller
 	history *history
-	printed int // batches of the log that were shown
+	printed int // batches of the log that the trace has printed
 }
 
 const testClusterID = "Zm9vYmFyYmF6cXV4MTIzNA"
@@ -83,7 +83,7 @@ func testNode(t testing.TB, extra ...string) *config.Node {
 
 func (w *worldBase) open(t testing.TB, cfg Config) {
 	w.env = newTestEnv()
-	w.quorum = &testQuorum{id: cfg.NodeID, voters: []int32{cfg.NodeID}, leader: raftNobody}
+	w.quorum = &testQuorum{id: cfg.NodeID, voters: []int32{cfg.NodeID}, leader: noLeader}
 	w.c = New(w.env, cfg, w.quorum)
 	w.quorum.listener = w.c
 	w.history = newHistory()
@@ -91,13 +91,13 @@ func (w *worldBase) open(t testing.TB, cfg Config) {
 	w.env.run()
 }
 
-// settle runs what is posted and checks everything that must hold.
+// settle runs all posted events and checks the invariants.
 func (w *worldBase) settle(t testing.TB) {
 	t.Helper()
 	w.env.run()
 	w.history.check(t, w.c.state, len(w.c.deferred) == 0)
 	if w.c.activeEpoch >= 0 && w.c.lastAppended > w.c.lastStable {
-		return // ahead of the log
+		return // the state is ahead of the committed log
 	}
 	replica := New(newTestEnv(), w.c.cfg, &testQuorum{id: -7})
 	for i := range w.quorum.committed() {
@@ -152,7 +152,8 @@ func (w *traceWorld) nums(key string) []int32 {
 	return list
 }
 
-// dir is a directory's id by a name: unassigned, lost, migrating, or any other.
+// dir returns the directory id for a name. The names unassigned, lost and migrating give the
+// reserved ids.
 func dir(name string) uuid.UUID {
 	switch name {
 	case "unassigned":
@@ -197,7 +198,7 @@ func incarnation(name string) uuid.UUID {
 	return id
 }
 
-// step runs one command and shows what came of it.
+// step runs one command and returns its output.
 func (w *traceWorld) step() string {
 	w.out.Reset()
 	if w.d.Cmd == "open" {
@@ -205,7 +206,7 @@ func (w *traceWorld) step() string {
 		return w.finish(map[string]string{})
 	}
 	before := w.lines()
-	if w.has("late") { // the request waits so long in the queue
+	if w.has("late") { // how long the request waits in the queue
 		d, err := time.ParseDuration(w.str("late", ""))
 		if err != nil {
 			w.t.Fatalf("%s: %v", w.d.Pos, err)
@@ -215,7 +216,7 @@ func (w *traceWorld) step() string {
 	cmd, ok := map[string]func(){
 		"lead": w.cmdLead, "follow": w.cmdFollow, "hold": func() { w.quorum.hold = true }, "commit": w.cmdCommit,
 		"elapse": w.cmdElapse, "replay": w.cmdReplay,
-		"shut-down": func() { w.c.Shutdown(func() { w.say("shut down") }) },
+		"shut-down": func() { w.c.Shutdown(func() { w.printf("shut down") }) },
 		"register":  w.cmdRegister, "heartbeat": w.cmdHeartbeat, "up": w.cmdUp, "unregister": w.cmdUnregister,
 		"register-controller": w.cmdRegisterController, "unregister-controller": w.cmdUnregisterController,
 		"create-topics": w.cmdCreateTopics, "delete-topics": w.cmdDeleteTopics, "create-partitions": w.cmdCreatePartitions,
@@ -242,7 +243,7 @@ func (w *traceWorld) finish(before map[string]string) string {
 			if !ok {
 				was = "(none)"
 			}
-			if w.d.Cmd != "create-topics" && w.d.Cmd != "create-partitions" { // the records say it all
+			if w.d.Cmd != "create-topics" && w.d.Cmd != "create-partitions" { // their records already show the new state
 				fmt.Fprintf(&w.out, "%s: %s\n", k, changes(was, after[k]))
 			}
 		}
@@ -258,7 +259,7 @@ func (w *traceWorld) finish(before map[string]string) string {
 	return w.out.String()
 }
 
-// lines is the state that stories are about, one line for each thing.
+// lines describes the state that traces print, with one line for each broker and partition.
 func (w *traceWorld) lines() map[string]string {
 	m := map[string]string{}
 	for id, b := range w.c.state.cluster.Brokers() {
@@ -285,7 +286,7 @@ func (w *traceWorld) lines() map[string]string {
 	return m
 }
 
-// changes shows what differs between two lines of name=value.
+// changes returns the fields that differ between two lines of name=value pairs.
 func changes(was, now string) string {
 	a, b := splitFields(was), splitFields(now)
 	if len(a) != len(b) || len(a) < 2 {
@@ -301,7 +302,7 @@ func changes(was, now string) string {
 	return strings.Join(out, ", ")
 }
 
-// splitFields splits at blanks that are not within brackets.
+// splitFields splits at the spaces outside brackets.
 func splitFields(s string) []string {
 	var out []string
 	depth, start := 0, 0
@@ -326,7 +327,7 @@ func (w *traceWorld) topicID(name string) uuid.UUID {
 	return incarnation(name)
 }
 
-func (w *traceWorld) say(format string, args ...any) { fmt.Fprintf(&w.out, format+"\n", args...) }
+func (w *traceWorld) printf(format string, args ...any) { fmt.Fprintf(&w.out, format+"\n", args...) }
 
 func errText(code int16, message *string) string {
 	s := kerr.Name(code)
@@ -337,11 +338,11 @@ func errText(code int16, message *string) string {
 }
 
 func (w *traceWorld) ctx(key int16) *rpc.Context {
-	w.asked[key] = true
+	w.requested[key] = true
 	return &rpc.Context{APIKey: key, APIVersion: int16(w.num("version", int64(protocol.Lookup(key).MaxStable()))), Listener: "PLAINTEXT", Quotas: w.mutationRate()}
 }
 
-// mutationRate puts the argument mutation-rate into force for this request and all later ones.
+// mutationRate applies the argument mutation-rate to this request and all later ones.
 func (w *traceWorld) mutationRate() *quota.Manager {
 	if rate := w.num("mutation-rate", 0); rate > 0 {
 		w.quotas = quota.NewManager(w.c.cfg.Node, w.env.Monotonic)

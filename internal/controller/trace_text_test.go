@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// showLog prints the batches that were appended since the last time.
+// showLog prints the batches that were appended since the last call.
 func (w *traceWorld) showLog() {
 	for ; w.printed < len(w.quorum.log); w.printed++ {
 		b := w.quorum.log[w.printed]
@@ -23,7 +23,7 @@ func (w *traceWorld) showLog() {
 	}
 }
 
-// recordText shows a record: its type, and the fields that are not as by default.
+// recordText prints a record's type and the fields that differ from their defaults.
 func (w *traceWorld) recordText(v metadata.Versioned) string {
 	name := strings.TrimSuffix(reflect.TypeOf(v.Record).Elem().Name(), "Record")
 	return fmt.Sprintf("%s v%d%s", name, v.Version, w.fieldsText(reflect.ValueOf(v.Record).Elem(), reflect.ValueOf(defaults(v.Record)).Elem()))
@@ -39,7 +39,7 @@ func (w *traceWorld) fieldsText(v, def reflect.Value) string {
 			continue
 		}
 		if f.Name == "EndPoints" || f.Name == "Features" {
-			continue // the same everywhere
+			continue // identical in all traces
 		}
 		fmt.Fprintf(&b, " %s=%s", lowerFirst(f.Name), w.valueText(f.Name, v.Field(i)))
 	}
@@ -86,7 +86,7 @@ func (w *traceWorld) valueText(name string, v reflect.Value) string {
 	return fmt.Sprint(v.Interface())
 }
 
-// topicName tells a topic's id by the name it has or had.
+// topicName returns the name of a topic id, even if the topic was deleted.
 func (w *traceWorld) topicName(id uuid.UUID) string {
 	for _, b := range w.quorum.log {
 		for _, v := range b.Records {

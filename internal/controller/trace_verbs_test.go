@@ -19,7 +19,8 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// open [mv=33] [elr=0] [min-isr=1] [rf=1] [partitions=1]: a controller that stands by on an empty log.
+// cmdOpen runs "open [mv=33] [elr=0] [min-isr=1] [rf=1] [partitions=1]", which starts a standby
+// controller on an empty log.
 func (w *traceWorld) cmdOpen() {
 	node := testNode(w.t, "min.insync.replicas="+w.str("min-isr", "1"), "default.replication.factor="+w.str("rf", "1"),
 		"num.partitions="+w.str("partitions", "1"), "leader.imbalance.check.interval.seconds="+w.str("balance", "300"),
@@ -38,10 +39,11 @@ func (w *traceWorld) cmdOpen() {
 func (w *traceWorld) cmdLead()   { w.quorum.lead() }
 func (w *traceWorld) cmdFollow() { w.quorum.follow(int32(w.num("leader", -1))) }
 
-// commit [batches=n]: all, from now on at once, or just the next n.
+// cmdCommit runs "commit [batches=n]". It commits the next n batches, or else all batches from now
+// on.
 func (w *traceWorld) cmdCommit() {
 	if w.has("batches") {
-		w.quorum.commitUpTo(w.quorum.handed + int(w.num("batches", 0)))
+		w.quorum.commitUpTo(w.quorum.numCommitted + int(w.num("batches", 0)))
 		return
 	}
 	w.quorum.hold = false
@@ -53,17 +55,18 @@ func (w *traceWorld) cmdElapse() {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	for _, id := range w.nums("beating") { // brokers that send heartbeats meanwhile
+	for _, id := range w.nums("beating") { // these brokers keep sending heartbeats
 		for at := time.Second; at < d; at += 2 * time.Second {
 			w.env.timers = append(w.env.timers, &testTimer{at: w.env.now + at, fn: func() {
-				w.beat(id, func(r *protocol.BrokerHeartbeatRequest) {}, func(*protocol.BrokerHeartbeatResponse) {})
+				w.heartbeat(id, func(r *protocol.BrokerHeartbeatRequest) {}, func(*protocol.BrokerHeartbeatResponse) {})
 			}})
 		}
 	}
 	w.env.elapse(d)
 }
 
-// replay: records of another leader, one a line as type and fields, in one batch.
+// cmdReplay runs "replay", which commits one batch from another leader. Each input line is a record
+// type and its fields.
 func (w *traceWorld) cmdReplay() {
 	var records []metadata.Record
 	for line := range strings.Lines(w.d.Input) {
@@ -148,11 +151,11 @@ func (w *traceWorld) registration(id int32) *protocol.BrokerRegistrationRequest 
 
 func (w *traceWorld) cmdRegister() {
 	w.c.BrokerRegistration(w.ctx(protocol.KeyBrokerRegistration), w.registration(int32(w.num("broker", 0))), func(r *protocol.BrokerRegistrationResponse) {
-		w.say("-> %s epoch=%d", errText(r.ErrorCode, nil), r.BrokerEpoch)
+		w.printf("-> %s epoch=%d", errText(r.ErrorCode, nil), r.BrokerEpoch)
 	})
 }
 
-func (w *worldBase) beat(id int32, set func(*protocol.BrokerHeartbeatRequest), respond func(*protocol.BrokerHeartbeatResponse)) {
+func (w *worldBase) heartbeat(id int32, set func(*protocol.BrokerHeartbeatRequest), respond func(*protocol.BrokerHeartbeatResponse)) {
 	req := protocol.NewBrokerHeartbeatRequest()
 	req.BrokerId = id
 	req.CurrentMetadataOffset = w.quorum.LogEndOffset() - 1
@@ -169,8 +172,8 @@ func (w *worldBase) beat(id int32, set func(*protocol.BrokerHeartbeatRequest), r
 }
 
 func (w *traceWorld) cmdHeartbeat() {
-	w.asked[protocol.KeyBrokerHeartbeat] = true
-	w.beat(int32(w.num("broker", 0)), func(r *protocol.BrokerHeartbeatRequest) {
+	w.requested[protocol.KeyBrokerHeartbeat] = true
+	w.heartbeat(int32(w.num("broker", 0)), func(r *protocol.BrokerHeartbeatRequest) {
 		r.BrokerEpoch = w.num("epoch", r.BrokerEpoch)
 		r.CurrentMetadataOffset = w.num("offset", r.CurrentMetadataOffset)
 		r.WantFence, r.WantShutDown = w.has("want-fence"), w.has("want-shutdown")
@@ -182,16 +185,16 @@ func (w *traceWorld) cmdHeartbeat() {
 			r.CordonedLogDirs = nil
 		}
 	}, func(r *protocol.BrokerHeartbeatResponse) {
-		w.say("-> %s caughtUp=%t fenced=%t shutDown=%t", errText(r.ErrorCode, nil), r.IsCaughtUp, r.IsFenced, r.ShouldShutDown)
+		w.printf("-> %s caughtUp=%t fenced=%t shutDown=%t", errText(r.ErrorCode, nil), r.IsCaughtUp, r.IsFenced, r.ShouldShutDown)
 	})
 }
 
-// up (1,2,3): registers brokers and unfences them.
+// cmdUp runs "up brokers=(1,2,3)", which registers and unfences brokers.
 func (w *traceWorld) cmdUp() {
 	for _, id := range w.nums("brokers") {
 		w.c.BrokerRegistration(w.ctx(protocol.KeyBrokerRegistration), w.registration(id), func(*protocol.BrokerRegistrationResponse) {})
 		w.env.run()
-		w.beat(id, func(*protocol.BrokerHeartbeatRequest) {}, func(*protocol.BrokerHeartbeatResponse) {})
+		w.heartbeat(id, func(*protocol.BrokerHeartbeatRequest) {}, func(*protocol.BrokerHeartbeatResponse) {})
 		w.env.run()
 	}
 	w.printed = len(w.quorum.log)
@@ -201,7 +204,7 @@ func (w *traceWorld) cmdUnregister() {
 	req := protocol.NewUnregisterBrokerRequest()
 	req.BrokerId = int32(w.num("broker", 0))
 	w.c.UnregisterBroker(w.ctx(protocol.KeyUnregisterBroker), req, func(r *protocol.UnregisterBrokerResponse) {
-		w.say("-> %s", errText(r.ErrorCode, r.ErrorMessage))
+		w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage))
 	})
 }
 
@@ -215,7 +218,7 @@ func (w *traceWorld) cmdRegisterController() {
 		req.Features = append(req.Features, protocol.ControllerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 	}
 	w.c.ControllerRegistration(w.ctx(protocol.KeyControllerRegistration), req, func(r *protocol.ControllerRegistrationResponse) {
-		w.say("-> %s", errText(r.ErrorCode, r.ErrorMessage))
+		w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage))
 	})
 }
 
@@ -223,11 +226,12 @@ func (w *traceWorld) cmdUnregisterController() {
 	req := protocol.NewUnregisterControllerRequest()
 	req.ControllerId = int32(w.num("id", 0))
 	w.c.UnregisterController(w.ctx(protocol.KeyUnregisterController), req, func(r *protocol.UnregisterControllerResponse) {
-		w.say("-> %s", errText(r.ErrorCode, r.ErrorMessage))
+		w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage))
 	})
 }
 
-// create-topics: one topic a line: name [partitions=n] [rf=n] [assign=0:1,2;1:2,3] [config.KEY=VALUE] [null.KEY].
+// cmdCreateTopics runs "create-topics". Each input line is "NAME [partitions=n] [rf=n]
+// [assign=0:1,2;1:2,3] [config.KEY=VALUE] [null.KEY]".
 func (w *traceWorld) cmdCreateTopics() {
 	req := protocol.NewCreateTopicsRequest()
 	req.ValidateOnly = w.has("validate-only")
@@ -263,22 +267,23 @@ func (w *traceWorld) cmdCreateTopics() {
 	}
 	w.c.CreateTopics(w.ctx(protocol.KeyCreateTopics), req, func(r *protocol.CreateTopicsResponse) {
 		for _, t := range r.Topics {
-			w.say("-> %s %s partitions=%d rf=%d configs=%d", t.Name, errText(t.ErrorCode, t.ErrorMessage), t.NumPartitions, t.ReplicationFactor, len(t.Configs))
+			w.printf("-> %s %s partitions=%d rf=%d configs=%d", t.Name, errText(t.ErrorCode, t.ErrorMessage), t.NumPartitions, t.ReplicationFactor, len(t.Configs))
 			if w.has("show-configs") {
 				for _, c := range t.Configs {
 					if c.ConfigSource != sourceDefault {
-						w.say("   %s=%s source=%d", c.Name, *c.Value, c.ConfigSource)
+						w.printf("   %s=%s source=%d", c.Name, *c.Value, c.ConfigSource)
 					}
 				}
 			}
 			if t.ErrorCode != 0 && (t.Configs == nil || t.TopicId != uuid.Zero) {
-				w.say("   an error has null configs or an id")
+				w.printf("   an error has null configs or an id")
 			}
 		}
 	})
 }
 
-// delete-topics: one a line: a name, or id=name, or id=name:name for both.
+// cmdDeleteTopics runs "delete-topics". Each input line is NAME, id=NAME for the topic's id, or
+// id=NAME:NAME for both.
 func (w *traceWorld) cmdDeleteTopics() {
 	req := protocol.NewDeleteTopicsRequest()
 	for line := range strings.Lines(w.d.Input) {
@@ -303,12 +308,12 @@ func (w *traceWorld) cmdDeleteTopics() {
 			if t.Name != nil {
 				name = *t.Name
 			}
-			w.say("-> %s %s", name, errText(t.ErrorCode, t.ErrorMessage))
+			w.printf("-> %s %s", name, errText(t.ErrorCode, t.ErrorMessage))
 		}
 	})
 }
 
-// create-partitions: name count [assign=1,2;2,3] a line.
+// cmdCreatePartitions runs "create-partitions". Each input line is "NAME COUNT [assign=1,2;2,3]".
 func (w *traceWorld) cmdCreatePartitions() {
 	req := protocol.NewCreatePartitionsRequest()
 	req.ValidateOnly = w.has("validate-only")
@@ -330,13 +335,13 @@ func (w *traceWorld) cmdCreatePartitions() {
 	}
 	w.c.CreatePartitions(w.ctx(protocol.KeyCreatePartitions), req, func(r *protocol.CreatePartitionsResponse) {
 		for _, t := range r.Results {
-			w.say("-> %s %s", t.Name, errText(t.ErrorCode, t.ErrorMessage))
+			w.printf("-> %s %s", t.Name, errText(t.ErrorCode, t.ErrorMessage))
 		}
 	})
 }
 
-// alter-partition topic=t partition=0 isr=(1,2) [leader=] [leader-epoch=] [partition-epoch=] [broker-epoch=] [recovering]:
-// what is not given is as it is.
+// cmdAlterPartition runs "alter-partition topic=t partition=0 isr=(1,2) [leader=] [leader-epoch=]
+// [partition-epoch=] [broker-epoch=] [recovering]". Omitted arguments take their current values.
 func (w *traceWorld) cmdAlterPartition() {
 	name, pid := w.str("topic", ""), int32(w.num("partition", 0))
 	p := &registration.Partition{}
@@ -368,15 +373,15 @@ func (w *traceWorld) cmdAlterPartition() {
 	req.Topics = []protocol.AlterPartitionRequestTopicData{{TopicId: w.topicID(name), Partitions: []protocol.AlterPartitionRequestPartitionData{one}}}
 	w.c.AlterPartition(w.ctx(protocol.KeyAlterPartition), req, func(r *protocol.AlterPartitionResponse) {
 		if r.ErrorCode != 0 {
-			w.say("-> %s", errText(r.ErrorCode, nil))
+			w.printf("-> %s", errText(r.ErrorCode, nil))
 			return
 		}
 		a := r.Topics[0].Partitions[0]
-		w.say("-> %s leader=%d isr=%v leaderEpoch=%d partitionEpoch=%d recovery=%d", errText(a.ErrorCode, nil), a.LeaderId, a.Isr, a.LeaderEpoch, a.PartitionEpoch, a.LeaderRecoveryState)
+		w.printf("-> %s leader=%d isr=%v leaderEpoch=%d partitionEpoch=%d recovery=%d", errText(a.ErrorCode, nil), a.LeaderId, a.Isr, a.LeaderEpoch, a.PartitionEpoch, a.LeaderRecoveryState)
 	})
 }
 
-// elect [unclean] [type=n] [topic=t partitions=(0,1)]: without a topic all.
+// cmdElect runs "elect [unclean] [type=n] [topic=t partitions=(0,1)]". The default is all topics.
 func (w *traceWorld) cmdElect() {
 	req := protocol.NewElectLeadersRequest()
 	req.ElectionType = int8(w.num("type", 0))
@@ -387,16 +392,16 @@ func (w *traceWorld) cmdElect() {
 		req.TopicPartitions = []protocol.ElectLeadersRequestTopicPartitions{{Topic: w.str("topic", ""), Partitions: w.nums("partitions")}}
 	}
 	w.c.ElectLeaders(w.ctx(protocol.KeyElectLeaders), req, func(r *protocol.ElectLeadersResponse) {
-		w.say("-> %s", errText(r.ErrorCode, nil))
+		w.printf("-> %s", errText(r.ErrorCode, nil))
 		for _, t := range r.ReplicaElectionResults {
 			for _, p := range t.PartitionResult {
-				w.say("   %s-%d %s", t.Topic, p.PartitionId, errText(p.ErrorCode, p.ErrorMessage))
+				w.printf("   %s-%d %s", t.Topic, p.PartitionId, errText(p.ErrorCode, p.ErrorMessage))
 			}
 		}
 	})
 }
 
-// assign-dirs broker=1: topic partition dir a line.
+// cmdAssignDirs runs "assign-dirs broker=1". Each input line is "TOPIC PARTITION DIR".
 func (w *traceWorld) cmdAssignDirs() {
 	req := protocol.NewAssignReplicasToDirsRequest()
 	req.BrokerId = int32(w.num("broker", 0))
@@ -411,19 +416,20 @@ func (w *traceWorld) cmdAssignDirs() {
 				Partitions: []protocol.AssignReplicasToDirsRequestPartitionData{{PartitionIndex: int32(pid)}}}}})
 	}
 	w.c.AssignReplicasToDirs(w.ctx(protocol.KeyAssignReplicasToDirs), req, func(r *protocol.AssignReplicasToDirsResponse) {
-		w.say("-> %s", errText(r.ErrorCode, nil))
+		w.printf("-> %s", errText(r.ErrorCode, nil))
 		for _, d := range r.Directories {
 			for _, t := range d.Topics {
 				for _, p := range t.Partitions {
-					w.say("   %s %s-%d %s", dirName(d.Id), w.topicName(t.TopicId), p.PartitionIndex, errText(p.ErrorCode, nil))
+					w.printf("   %s %s-%d %s", dirName(d.Id), w.topicName(t.TopicId), p.PartitionIndex, errText(p.ErrorCode, nil))
 				}
 			}
 		}
 	})
 }
 
-// alter-configs [whole] [validate-only]: type name op key[=value] a line, lines of one resource together. Types are
-// topic, broker, group, client-metrics or a number; the name may be "". op is set, null, delete, append or subtract.
+// cmdAlterConfigs runs "alter-configs [whole] [validate-only]". Each input line is "TYPE NAME OP
+// key[=value]", and the lines of one resource are adjacent. TYPE is topic, broker, group,
+// client-metrics or a number. NAME may be "". OP is set, null, delete, append or subtract.
 func (w *traceWorld) cmdAlterConfigs() {
 	var a []protocol.IncrementalAlterConfigsRequestAlterConfigsResource
 	for line := range strings.Lines(w.d.Input) {
@@ -459,7 +465,7 @@ func (w *traceWorld) cmdAlterConfigs() {
 		}
 		w.c.AlterConfigs(w.ctx(protocol.KeyAlterConfigs), req, func(r *protocol.AlterConfigsResponse) {
 			for _, one := range r.Responses {
-				w.say("-> %d %q %s", one.ResourceType, one.ResourceName, errText(one.ErrorCode, one.ErrorMessage))
+				w.printf("-> %d %q %s", one.ResourceType, one.ResourceName, errText(one.ErrorCode, one.ErrorMessage))
 			}
 		})
 		return
@@ -468,12 +474,13 @@ func (w *traceWorld) cmdAlterConfigs() {
 	req.ValidateOnly, req.Resources = w.has("validate-only"), a
 	w.c.IncrementalAlterConfigs(w.ctx(protocol.KeyIncrementalAlterConfigs), req, func(r *protocol.IncrementalAlterConfigsResponse) {
 		for _, one := range r.Responses {
-			w.say("-> %d %q %s", one.ResourceType, one.ResourceName, errText(one.ErrorCode, one.ErrorMessage))
+			w.printf("-> %d %q %s", one.ResourceType, one.ResourceName, errText(one.ErrorCode, one.ErrorMessage))
 		}
 	})
 }
 
-// update-features [validate-only]: feature level [type] a line.
+// cmdUpdateFeatures runs "update-features [validate-only]". Each input line is "FEATURE LEVEL
+// [TYPE]".
 func (w *traceWorld) cmdUpdateFeatures() {
 	req := protocol.NewUpdateFeaturesRequest()
 	req.ValidateOnly = w.has("validate-only")
@@ -494,7 +501,7 @@ func (w *traceWorld) cmdUpdateFeatures() {
 		req.FeatureUpdates = append(req.FeatureUpdates, u)
 	}
 	w.c.UpdateFeatures(w.ctx(protocol.KeyUpdateFeatures), req, func(r *protocol.UpdateFeaturesResponse) {
-		w.say("-> %s", errText(r.ErrorCode, r.ErrorMessage))
+		w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage))
 	})
 }
 
@@ -505,11 +512,12 @@ func (w *traceWorld) cmdProducerIDs() {
 		req.BrokerEpoch = b.Epoch
 	}
 	w.c.AllocateProducerIds(w.ctx(protocol.KeyAllocateProducerIds), req, func(r *protocol.AllocateProducerIdsResponse) {
-		w.say("-> %s first=%d len=%d", errText(r.ErrorCode, nil), r.ProducerIdStart, r.ProducerIdLen)
+		w.printf("-> %s first=%d len=%d", errText(r.ErrorCode, nil), r.ProducerIdStart, r.ProducerIdLen)
 	})
 }
 
-// reassign [keep-factor]: topic partition replicas a line; "cancel" for replicas.
+// cmdReassign runs "reassign [keep-factor]". Each input line is "TOPIC PARTITION REPLICAS" or
+// "TOPIC PARTITION cancel".
 func (w *traceWorld) cmdReassign() {
 	req := protocol.NewAlterPartitionReassignmentsRequest()
 	req.AllowReplicationFactorChange = !w.has("keep-factor")
@@ -528,41 +536,42 @@ func (w *traceWorld) cmdReassign() {
 			Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{one}})
 	}
 	w.c.AlterPartitionReassignments(w.ctx(protocol.KeyAlterPartitionReassignments), req, func(r *protocol.AlterPartitionReassignmentsResponse) {
-		w.say("-> %s", errText(r.ErrorCode, r.ErrorMessage))
+		w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage))
 		for _, t := range r.Responses {
 			for _, p := range t.Partitions {
-				w.say("   %s-%d %s", t.Name, p.PartitionIndex, errText(p.ErrorCode, p.ErrorMessage))
+				w.printf("   %s-%d %s", t.Name, p.PartitionIndex, errText(p.ErrorCode, p.ErrorMessage))
 			}
 		}
 	})
 }
 
-// list-reassignments [topic=t partitions=(0,1)]: without a topic all.
+// cmdListReassignments runs "list-reassignments [topic=t partitions=(0,1)]". The default is all
+// topics.
 func (w *traceWorld) cmdListReassignments() {
 	req := protocol.NewListPartitionReassignmentsRequest()
 	if w.has("topic") {
 		req.Topics = []protocol.ListPartitionReassignmentsRequestListPartitionReassignmentsTopics{{Name: w.str("topic", ""), PartitionIndexes: w.nums("partitions")}}
 	}
 	w.c.ListPartitionReassignments(w.ctx(protocol.KeyListPartitionReassignments), req, func(r *protocol.ListPartitionReassignmentsResponse) {
-		w.say("-> %s", errText(r.ErrorCode, r.ErrorMessage))
+		w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage))
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
-				w.say("   %s-%d replicas=%v adding=%v removing=%v", t.Name, p.PartitionIndex, p.Replicas, p.AddingReplicas, p.RemovingReplicas)
+				w.printf("   %s-%d replicas=%v adding=%v removing=%v", t.Name, p.PartitionIndex, p.Replicas, p.AddingReplicas, p.RemovingReplicas)
 			}
 		}
 	})
 }
 
-// describe-cluster [endpoint=2] [version=2]: at the controller listener.
+// cmdDescribeCluster runs "describe-cluster [endpoint=2] [version=2]" on the controller listener.
 func (w *traceWorld) cmdDescribeCluster() {
 	req := protocol.NewDescribeClusterRequest()
 	req.EndpointType = int8(w.num("endpoint", 2))
 	ctx := w.ctx(protocol.KeyDescribeCluster)
 	ctx.Listener = "CONTROLLER"
 	w.c.DescribeCluster(ctx, req, func(r *protocol.DescribeClusterResponse) {
-		w.say("-> %s controller=%d", errText(r.ErrorCode, r.ErrorMessage), r.ControllerId)
+		w.printf("-> %s controller=%d", errText(r.ErrorCode, r.ErrorMessage), r.ControllerId)
 		for _, b := range r.Brokers {
-			w.say("   %d %s:%d", b.BrokerId, b.Host, b.Port)
+			w.printf("   %d %s:%d", b.BrokerId, b.Host, b.Port)
 		}
 	})
 }

@@ -76,7 +76,7 @@ func TestFindings(t *testing.T) {
 		{"remote.log.storage.system.enable=true\nremote.log.storage.manager.class.name=com.example.Store", 1, "is com.example.Store, but Ottla"},
 		{"node.id=9", 1, "node 9 is not a running broker"},
 		{"log.dirs=/no/such/directory", 1, "BLOCK   log.dirs differs"},
-		{"log.dirs=" + t.TempDir(), 1, "No readable meta.properties"},
+		{"log.dirs=" + t.TempDir(), 1, "no log directory is formatted"},
 		{"log.dirs=" + other.Node(1).Dir() + "/data", 1, "the node's directories belong to cluster"},
 	} {
 		expect(t, c, "", tc.more, tc.code, tc.text)

@@ -9,8 +9,8 @@ import (
 	"github.com/ottla-io/ottla/internal/registration"
 )
 
-// TestPlacerStripes draws what the placer does when every random start is zero: the leader goes to the next rack and the
-// next broker each time.
+// With all random starting points at zero, each partition's leader is in the next rack and is the
+// next broker of that rack.
 func TestPlacerStripes(t *testing.T) {
 	a, b, c := "a", "b", "c"
 	brokers := []Broker{
@@ -26,8 +26,8 @@ func TestPlacerStripes(t *testing.T) {
 	}
 }
 
-// TestPlacerFenced: a fenced broker is used when its rack has no live one left, and never first.
-func TestPlacerFenced(t *testing.T) {
+// A fenced broker is chosen only after the unfenced brokers of its rack, and never as the leader.
+func TestPlacerUsesFencedBrokersLast(t *testing.T) {
 	a, b := "a", "b"
 	p := NewStripedPlacer([]Broker{{1, &a, true}, {2, &b, false}, {3, &b, true}}, func(int) int { return 0 })
 	for range 5 {
@@ -38,8 +38,8 @@ func TestPlacerFenced(t *testing.T) {
 	}
 }
 
-// TestPlacerProperties looks at random clusters: no broker twice, a live leader, as many racks as there can be, and
-// leaders spread evenly over one round of the live brokers.
+// In random clusters, a partition has distinct replicas, an unfenced leader, and as many racks as
+// possible. In a single rack, every broker leads once in each round.
 func TestPlacerProperties(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	for range 500 {
@@ -57,7 +57,7 @@ func TestPlacerProperties(t *testing.T) {
 		factor := 1 + rng.IntN(len(brokers))
 		p := NewStripedPlacer(brokers, rng.IntN)
 		if p.Check(factor) != nil {
-			continue // nobody is live
+			continue // all brokers are fenced
 		}
 		leaders := map[int32]int{}
 		for range p.numUnfenced {
