@@ -42,8 +42,8 @@ func (c *Controller) activate(epoch int32) {
 // resign makes this controller a standby (Kafka's renounce). The state reverts to the last
 // committed offset, and the deferred events fail with NOT_CONTROLLER.
 func (c *Controller) resign(reason string) {
-	c.log.Info("Resigned as active controller", "epoch", c.activeEpoch, "reason", reason, "committedOffset",
-		c.lastCommitted)
+	c.log.Info("Resigned as active controller",
+		"epoch", c.activeEpoch, "reason", reason, "committedOffset", c.lastCommitted)
 	c.quorum.Resign(c.activeEpoch)
 	c.activeEpoch = -1
 	c.nextOffset, c.lastAppended = -1, -1
@@ -88,8 +88,8 @@ func (c *Controller) activationRecords() []metadata.Versioned {
 	var records []metadata.Versioned
 	if start := c.state.transactionStart.Get(); start >= 0 {
 		if version != 0 && !version.Transactions() {
-			panic(fmt.Sprintf("controller: a transaction is open at offset %d, but metadata.version %s has none", start,
-				version))
+			panic(fmt.Sprintf("controller: a transaction is open at offset %d, but metadata.version %s has none",
+				start, version))
 		}
 		c.log.Info("Aborted the previous controller's metadata transaction", "offset", start)
 		records = append(records, abortRecord())

@@ -34,7 +34,9 @@ func newLoadedWorld(tb testing.TB, brokers, topics int) *worldBase {
 	for at := 0; at < topics; at += 4000 {
 		req := protocol.NewCreateTopicsRequest()
 		for i := at; i < min(at+4000, topics); i++ {
-			req.Topics = append(req.Topics, createTopic{Name: fmt.Sprintf("topic-%06d", i), NumPartitions: 1, ReplicationFactor: 1})
+			req.Topics = append(req.Topics, createTopic{
+				Name: fmt.Sprintf("topic-%06d", i), NumPartitions: 1, ReplicationFactor: 1,
+			})
 		}
 		w.create(tb, req)
 	}
@@ -58,7 +60,9 @@ func (w *worldBase) grow(tb testing.TB, partitions int) {
 	for at := 0; at < partitions; at += 1000 {
 		req := protocol.NewCreateTopicsRequest()
 		for i := range 10 {
-			req.Topics = append(req.Topics, createTopic{Name: fmt.Sprint("topic-", at/100+i), NumPartitions: 100, ReplicationFactor: 3})
+			req.Topics = append(req.Topics, createTopic{
+				Name: fmt.Sprint("topic-", at/100+i), NumPartitions: 100, ReplicationFactor: 3,
+			})
 		}
 		w.create(tb, req)
 		w.forgetLog()
@@ -150,7 +154,8 @@ func BenchmarkFence(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		w.heartbeat(1, func(r *protocol.BrokerHeartbeatRequest) { r.WantFence = true }, func(*protocol.BrokerHeartbeatResponse) {})
+		w.heartbeat(1, func(r *protocol.BrokerHeartbeatRequest) { r.WantFence = true },
+			func(*protocol.BrokerHeartbeatResponse) {})
 		w.env.run()
 		w.heartbeat(1, func(*protocol.BrokerHeartbeatRequest) {}, func(*protocol.BrokerHeartbeatResponse) {})
 		w.env.run()

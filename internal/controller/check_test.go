@@ -135,9 +135,10 @@ func (s *state) dumpAfterSnapshot(lastOffset int64) string {
 			fields.Rack, rack = nil, *broker.Rack // a pointer would print as an address
 		}
 		// A snapshot sorts the features.
-		fields.Features = slices.SortedFunc(slices.Values(broker.Features), func(a, b metadata.RegisterBrokerRecordBrokerFeature) int {
-			return strings.Compare(a.Name, b.Name)
-		})
+		fields.Features = slices.SortedFunc(slices.Values(broker.Features),
+			func(a, b metadata.RegisterBrokerRecordBrokerFeature) int {
+				return strings.Compare(a.Name, b.Name)
+			})
 		fmt.Fprintf(&b, "broker %d at %d: %+v rack=%s\n", id, max(offset, lastOffset), fields, rack)
 	}
 	for id, controller := range s.cluster.ControllersAt(timeline.Latest) {

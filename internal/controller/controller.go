@@ -248,9 +248,9 @@ func (c *Controller) HandleLeaderChange(l raft.LeaderAndEpoch) {
 func (c *Controller) checkInvariants(event string) {
 	switch {
 	case c.lastStable > c.lastCommitted:
-		panic("controller: the stable offset is past the committed one after " + event)
+		panic("controller: lastStable is above lastCommitted after " + event)
 	case c.activeEpoch >= 0 && c.lastAppended >= c.nextOffset:
-		panic("controller: the next offset is not past the last after " + event)
+		panic("controller: nextOffset is not above lastAppended after " + event)
 	case c.activeEpoch < 0 && len(c.deferred) > 0:
 		panic("controller: a standby has deferred events after " + event)
 	case !c.state.registry.Has(c.lastStable) || !c.state.registry.Has(c.lastCommitted):

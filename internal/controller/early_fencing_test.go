@@ -21,7 +21,9 @@ func TestRejectedHeartbeatsLeaveNoState(t *testing.T) {
 		req := protocol.NewBrokerHeartbeatRequest()
 		req.BrokerId, req.BrokerEpoch = int32(i), 1_000_000+int64(i)
 		refused := false
-		w.c.BrokerHeartbeat(&rpc.Context{APIVersion: 2, Conn: conn, ConnID: 1}, req, func(r *protocol.BrokerHeartbeatResponse) { refused = r.ErrorCode != 0 })
+		w.c.BrokerHeartbeat(&rpc.Context{
+			APIVersion: 2, Conn: conn, ConnID: 1,
+		}, req, func(r *protocol.BrokerHeartbeatResponse) { refused = r.ErrorCode != 0 })
 		w.env.run()
 		if !refused {
 			t.Fatalf("a heartbeat of epoch %d was accepted", req.BrokerEpoch)

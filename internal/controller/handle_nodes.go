@@ -267,7 +267,8 @@ func (c *Controller) describeCluster(ctx *rpc.Context, req *protocol.DescribeClu
 			"endpoint type %d is unknown; use 1 (brokers) or 2 (controllers)", req.EndpointType)
 	case req.EndpointType == endpointBroker:
 		return nil, operation.Rejectf(mismatched,
-			"this address belongs to a controller, but the client asked for brokers; use a broker's address, or bootstrap.controllers")
+			"this address belongs to a controller, but the client asked for brokers; "+
+				"use a broker's address, or bootstrap.controllers")
 	}
 	resp := protocol.NewDescribeClusterResponse()
 	resp.ErrorMessage, resp.EndpointType, resp.ClusterId = nil, endpointController, c.cfg.ClusterID

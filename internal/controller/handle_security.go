@@ -141,7 +141,8 @@ func (c *Controller) CreateDelegationToken(ctx *rpc.Context, req *protocol.Creat
 			timestamp := errorTimestamp(err)
 			resp.IssueTimestampMs, resp.ExpiryTimestampMs, resp.MaxTimestampMs = timestamp, timestamp, timestamp
 		} else {
-			resp.IssueTimestampMs, resp.ExpiryTimestampMs, resp.MaxTimestampMs = r.IssueTimestamp, r.ExpirationTimestamp, r.MaxTimestamp
+			resp.IssueTimestampMs, resp.ExpiryTimestampMs = r.IssueTimestamp, r.ExpirationTimestamp
+			resp.MaxTimestampMs = r.MaxTimestamp
 			resp.TokenId, resp.Hmac = r.TokenId, credentials.TokenHMAC(c.cfg.Tokens.Secret, r.TokenId)
 		}
 		respond(resp)

@@ -11,8 +11,9 @@ import (
 
 // processHeartbeat computes the response to a heartbeat and the records that must be committed
 // before the response is sent (Kafka's processBrokerHeartbeat). Most heartbeats have no steps.
-func (c *Controller) processHeartbeat(req *protocol.BrokerHeartbeatRequest) (*protocol.BrokerHeartbeatResponse,
-	cluster.Transition, operation.Steps, error) {
+func (c *Controller) processHeartbeat(
+	req *protocol.BrokerHeartbeatRequest,
+) (*protocol.BrokerHeartbeatResponse, cluster.Transition, operation.Steps, error) {
 	s, id := c.state, req.BrokerId
 
 	// Move the broker through its state machine.

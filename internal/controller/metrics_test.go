@@ -17,7 +17,9 @@ func TestMetrics(t *testing.T) {
 	took, waited := m.ProcessingTime.Summarize(0), m.QueueTime.Summarize(0)
 	w.env.events = append(w.env.events, func() { w.env.now += 3 * time.Second })
 	late := false
-	appendWrite(w.c, "late", time.Second, func() (operation.Result[int], error) { return operation.Result[int]{}, nil }, nil, func(_ int, err error) { late = err != nil })
+	appendWrite(w.c, "late", time.Second, func() (operation.Result[int], error) {
+		return operation.Result[int]{}, nil
+	}, nil, func(_ int, err error) { late = err != nil })
 	w.env.run()
 	events, wait := m.ProcessingTime.Summarize(0).Count-took.Count, m.QueueTime.Summarize(0).Sum-waited.Sum
 	if !late || m.TimedOut.Load() != 1 || events != 1 || wait != 3*time.Second {

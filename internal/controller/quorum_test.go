@@ -32,7 +32,10 @@ type discardWriter struct{}
 func (discardWriter) Write(b []byte) (int, error) { return len(b), nil }
 
 func newTestEnv() *testEnv {
-	return &testEnv{rng: rand.New(rand.NewPCG(1, 2)), log: slog.New(slog.NewTextHandler(discardWriter{}, &slog.HandlerOptions{Level: slog.LevelDebug}))}
+	return &testEnv{
+		rng: rand.New(rand.NewPCG(1, 2)),
+		log: slog.New(slog.NewTextHandler(discardWriter{}, &slog.HandlerOptions{Level: slog.LevelDebug})),
+	}
 }
 
 func (e *testEnv) Monotonic() time.Duration  { return e.now }

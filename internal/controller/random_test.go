@@ -59,7 +59,9 @@ func newRandomHistory(t testing.TB, seed uint64) *randomHistory {
 func allFeatures() (list []protocol.BrokerRegistrationRequestFeature) {
 	for i := range metadata.Features {
 		f := &metadata.Features[i]
-		list = append(list, protocol.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
+		list = append(list, protocol.BrokerRegistrationRequestFeature{
+			Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max,
+		})
 	}
 	return list
 }
@@ -121,7 +123,9 @@ func (h *randomHistory) step(t *testing.T) {
 		ct := createTopic{Name: h.name(), NumPartitions: int32(h.rng.IntN(4)), ReplicationFactor: int16(1 + h.rng.IntN(4))}
 		if h.rng.IntN(3) == 0 {
 			v := []string{"true", "false", "2"}[h.rng.IntN(3)]
-			ct.Configs = append(ct.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: []string{"unclean.leader.election.enable", "min.insync.replicas"}[h.rng.IntN(2)], Value: &v})
+			ct.Configs = append(ct.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{
+				Name: []string{"unclean.leader.election.enable", "min.insync.replicas"}[h.rng.IntN(2)], Value: &v,
+			})
 		}
 		req.Topics = append(req.Topics, ct)
 		send(h, func(done func(*protocol.CreateTopicsResponse)) { h.c.CreateTopics(h.ctx(7), req, done) })
@@ -134,7 +138,9 @@ func (h *randomHistory) step(t *testing.T) {
 		}
 	case 11:
 		req := protocol.NewCreatePartitionsRequest()
-		req.Topics = append(req.Topics, protocol.CreatePartitionsRequestCreatePartitionsTopic{Name: h.name(), Count: int32(h.rng.IntN(6))})
+		req.Topics = append(req.Topics, protocol.CreatePartitionsRequestCreatePartitionsTopic{
+			Name: h.name(), Count: int32(h.rng.IntN(6)),
+		})
 		send(h, func(done func(*protocol.CreatePartitionsResponse)) { h.c.CreatePartitions(h.ctx(3), req, done) })
 	case 12, 13, 14, 15:
 		h.alterISR()
@@ -157,11 +163,15 @@ func (h *randomHistory) step(t *testing.T) {
 	case 18:
 		req := protocol.NewIncrementalAlterConfigsRequest()
 		v := fmt.Sprint(1 + h.rng.IntN(3))
-		one := protocol.IncrementalAlterConfigsRequestAlterConfigsResource{ResourceType: []int8{configs.Topic, configs.Broker}[h.rng.IntN(2)]}
+		one := protocol.IncrementalAlterConfigsRequestAlterConfigsResource{
+			ResourceType: []int8{configs.Topic, configs.Broker}[h.rng.IntN(2)],
+		}
 		if one.ResourceType == configs.Topic {
 			one.ResourceName = h.name()
 		}
-		one.Configs = append(one.Configs, protocol.IncrementalAlterConfigsRequestAlterableConfig{Name: "min.insync.replicas", ConfigOperation: int8(h.rng.IntN(2)), Value: &v})
+		one.Configs = append(one.Configs, protocol.IncrementalAlterConfigsRequestAlterableConfig{
+			Name: "min.insync.replicas", ConfigOperation: int8(h.rng.IntN(2)), Value: &v,
+		})
 		req.Resources = append(req.Resources, one)
 		send(h, func(done func(*protocol.IncrementalAlterConfigsResponse)) {
 			h.c.IncrementalAlterConfigs(h.ctx(1), req, done)
@@ -243,7 +253,9 @@ func (h *randomHistory) alterISR() {
 	if b := h.c.state.cluster.Broker(req.BrokerId); b != nil {
 		req.BrokerEpoch = b.Epoch
 	}
-	one := protocol.AlterPartitionRequestPartitionData{PartitionIndex: id, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch}
+	one := protocol.AlterPartitionRequestPartitionData{
+		PartitionIndex: id, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch,
+	}
 	if h.rng.IntN(10) == 0 {
 		one.LeaderEpoch += int32(h.rng.IntN(3) - 1)
 		one.PartitionEpoch += int32(h.rng.IntN(3) - 1)
@@ -260,7 +272,9 @@ func (h *randomHistory) alterISR() {
 			one.NewIsrWithEpochs = append(one.NewIsrWithEpochs, s)
 		}
 	}
-	req.Topics = []protocol.AlterPartitionRequestTopicData{{TopicId: top.ID, Partitions: []protocol.AlterPartitionRequestPartitionData{one}}}
+	req.Topics = []protocol.AlterPartitionRequestTopicData{
+		{TopicId: top.ID, Partitions: []protocol.AlterPartitionRequestPartitionData{one}},
+	}
 	send(h, func(done func(*protocol.AlterPartitionResponse)) { h.c.AlterPartition(h.ctx(3), req, done) })
 }
 

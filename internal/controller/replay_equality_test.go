@@ -76,7 +76,8 @@ func checkReplayEquality(t *testing.T, cfg Config, log []raft.Batch) {
 			t.Fatalf("the log up to %d as an image, and the rest (-the log +that):\n%s", end, diff)
 		}
 		again := imageOf(t, image.Empty, []raft.Batch{{Records: imageRecords(t, img)}})
-		if diff := cmp.Diff(imageRecords(t, imageOf(t, img, log[cut:])), imageRecords(t, imageOf(t, again, log[cut:]))); diff != "" {
+		if diff := cmp.Diff(imageRecords(t, imageOf(t, img, log[cut:])),
+			imageRecords(t, imageOf(t, again, log[cut:]))); diff != "" {
 			t.Fatalf("an image at %d, and one made from its snapshot, lead to different ones (-first +second):\n%s", end, diff)
 		}
 		if cut == len(log) {

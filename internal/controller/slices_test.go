@@ -16,13 +16,16 @@ func newSlicingWorld(t testing.TB, partitions int) *worldBase {
 	w := newLoadedWorld(t, 3, 0)
 	w.c.cfg.SliceChanges = 100
 	w.c.state.replication.SliceChanges = 100
-	w.create(t, &protocol.CreateTopicsRequest{Topics: []createTopic{{Name: "many", NumPartitions: int32(partitions), ReplicationFactor: 3}}})
+	w.create(t, &protocol.CreateTopicsRequest{
+		Topics: []createTopic{{Name: "many", NumPartitions: int32(partitions), ReplicationFactor: 3}},
+	})
 	w.settle(t)
 	return w
 }
 
 func (w *worldBase) requestFencing(id int32, done func()) {
-	w.heartbeat(id, func(r *protocol.BrokerHeartbeatRequest) { r.WantFence = true }, func(*protocol.BrokerHeartbeatResponse) { done() })
+	w.heartbeat(id, func(r *protocol.BrokerHeartbeatRequest) { r.WantFence = true },
+		func(*protocol.BrokerHeartbeatResponse) { done() })
 }
 
 // recordTypes returns one letter for each record from an offset on: P for a partition change, R for

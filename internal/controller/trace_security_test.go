@@ -12,8 +12,9 @@ import (
 // securityCommands returns the trace commands for credentials, quotas, ACLs and tokens.
 func (w *traceWorld) securityCommands() map[string]func() {
 	return map[string]func(){
-		"scram": w.cmdScram, "quotas": w.cmdQuotas, "create-acls": w.cmdCreateACLs, "delete-acls": w.cmdDeleteACLs, "describe-acls": w.cmdDescribeACLs,
-		"create-token": w.cmdCreateToken, "renew-token": w.cmdRenewToken, "expire-token": w.cmdExpireToken,
+		"scram": w.cmdScram, "quotas": w.cmdQuotas, "create-acls": w.cmdCreateACLs, "delete-acls": w.cmdDeleteACLs,
+		"describe-acls": w.cmdDescribeACLs,
+		"create-token":  w.cmdCreateToken, "renew-token": w.cmdRenewToken, "expire-token": w.cmdExpireToken,
 	}
 }
 
@@ -40,12 +41,15 @@ func (w *traceWorld) cmdScram() {
 	for _, f := range w.inputLines() {
 		name := strings.Trim(f[1], `"`)
 		if f[0] == "delete" {
-			req.Deletions = append(req.Deletions, protocol.AlterUserScramCredentialsRequestScramCredentialDeletion{Name: name, Mechanism: w.int8(f[2])})
+			req.Deletions = append(req.Deletions, protocol.AlterUserScramCredentialsRequestScramCredentialDeletion{
+				Name: name, Mechanism: w.int8(f[2]),
+			})
 			continue
 		}
 		n, _ := strconv.Atoi(f[3])
 		req.Upsertions = append(req.Upsertions, protocol.AlterUserScramCredentialsRequestScramCredentialUpsertion{
-			Name: name, Mechanism: w.int8(f[2]), Iterations: int32(n), Salt: []byte("salt"), SaltedPassword: []byte("salted " + name),
+			Name: name, Mechanism: w.int8(f[2]), Iterations: int32(n), Salt: []byte("salt"),
+			SaltedPassword: []byte("salted " + name),
 		})
 	}
 	w.c.AlterUserScramCredentials(w.ctx(req.APIKey()), req, func(r *protocol.AlterUserScramCredentialsResponse) {
@@ -133,7 +137,8 @@ func (w *traceWorld) cmdDeleteACLs() {
 		for _, one := range r.FilterResults {
 			w.printf("-> %s", errText(one.ErrorCode, one.ErrorMessage))
 			for _, a := range one.MatchingAcls {
-				w.printf("   %d %q %d %s %s %d %d", a.ResourceType, a.ResourceName, a.PatternType, a.Principal, a.Host, a.Operation, a.PermissionType)
+				w.printf("   %d %q %d %s %s %d %d", a.ResourceType, a.ResourceName, a.PatternType, a.Principal, a.Host,
+					a.Operation, a.PermissionType)
 			}
 		}
 	})
@@ -142,7 +147,9 @@ func (w *traceWorld) cmdDeleteACLs() {
 
 func (w *traceWorld) cmdDescribeACLs() {
 	req := protocol.NewDescribeAclsRequest()
-	w.c.DescribeAcls(w.ctx(req.APIKey()), req, func(r *protocol.DescribeAclsResponse) { w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage)) })
+	w.c.DescribeAcls(w.ctx(req.APIKey()), req, func(r *protocol.DescribeAclsResponse) {
+		w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage))
+	})
 }
 
 // tokenContext returns a request context for the principal in the argument "as". The request counts
@@ -175,10 +182,13 @@ func (w *traceWorld) cmdCreateToken() {
 	}
 	for _, p := range w.args("renewers") {
 		kind, name := splitPrincipal(p)
-		req.Renewers = append(req.Renewers, protocol.CreateDelegationTokenRequestCreatableRenewers{PrincipalType: kind, PrincipalName: name})
+		req.Renewers = append(req.Renewers, protocol.CreateDelegationTokenRequestCreatableRenewers{
+			PrincipalType: kind, PrincipalName: name,
+		})
 	}
 	w.c.CreateDelegationToken(w.tokenContext(req.APIKey()), req, func(r *protocol.CreateDelegationTokenResponse) {
-		w.printf("-> %s owner=%s:%s requester=%s:%s issued=%d expires=%d max=%d", errText(r.ErrorCode, nil), r.PrincipalType, r.PrincipalName,
+		w.printf("-> %s owner=%s:%s requester=%s:%s issued=%d expires=%d max=%d", errText(r.ErrorCode, nil),
+			r.PrincipalType, r.PrincipalName,
 			r.TokenRequesterPrincipalType, r.TokenRequesterPrincipalName, r.IssueTimestampMs, r.ExpiryTimestampMs, r.MaxTimestampMs)
 		if r.ErrorCode == 0 {
 			w.tokens = append(w.tokens, r.Hmac)

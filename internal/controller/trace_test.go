@@ -274,7 +274,8 @@ func (w *traceWorld) lines() map[string]string {
 	}
 	for _, t := range w.c.state.replication.Topics() {
 		for id, p := range t.Partitions() {
-			m[fmt.Sprintf("%s-%d", t.Name, id)] = fmt.Sprintf("leader=%d isr=%v elr=%v lastKnownElr=%v leaderEpoch=%d partitionEpoch=%d recovery=%d",
+			m[fmt.Sprintf("%s-%d", t.Name,
+				id)] = fmt.Sprintf("leader=%d isr=%v elr=%v lastKnownElr=%v leaderEpoch=%d partitionEpoch=%d recovery=%d",
 				p.Leader, p.ISR, p.ELR, p.LastKnownELR, p.LeaderEpoch, p.PartitionEpoch, p.LeaderRecoveryState)
 		}
 	}
@@ -339,7 +340,10 @@ func errText(code int16, message *string) string {
 
 func (w *traceWorld) ctx(key int16) *rpc.Context {
 	w.requested[key] = true
-	return &rpc.Context{APIKey: key, APIVersion: int16(w.num("version", int64(protocol.Lookup(key).MaxStable()))), Listener: "PLAINTEXT", Quotas: w.mutationRate()}
+	return &rpc.Context{
+		APIKey: key, APIVersion: int16(w.num("version", int64(protocol.Lookup(key).MaxStable()))), Listener: "PLAINTEXT",
+		Quotas: w.mutationRate(),
+	}
 }
 
 // mutationRate applies the argument mutation-rate to this request and all later ones.

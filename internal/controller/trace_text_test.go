@@ -26,7 +26,8 @@ func (w *traceWorld) showLog() {
 // recordText prints a record's type and the fields that differ from their defaults.
 func (w *traceWorld) recordText(v metadata.Versioned) string {
 	name := strings.TrimSuffix(reflect.TypeOf(v.Record).Elem().Name(), "Record")
-	return fmt.Sprintf("%s v%d%s", name, v.Version, w.fieldsText(reflect.ValueOf(v.Record).Elem(), reflect.ValueOf(defaults(v.Record)).Elem()))
+	return fmt.Sprintf("%s v%d%s", name, v.Version,
+		w.fieldsText(reflect.ValueOf(v.Record).Elem(), reflect.ValueOf(defaults(v.Record)).Elem()))
 }
 
 func defaults(r metadata.Record) metadata.Record { return metadata.NewRecord(r.RecordKey()) }

@@ -134,7 +134,9 @@ func (w *traceWorld) registration(id int32) *protocol.BrokerRegistrationRequest 
 			if f.Name == metadata.FeatureMetadata {
 				high = int16(w.num("max-mv", int64(f.Max)))
 			}
-			req.Features = append(req.Features, protocol.BrokerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: high})
+			req.Features = append(req.Features, protocol.BrokerRegistrationRequestFeature{
+				Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: high,
+			})
 		}
 	}
 	if w.has("rack") {
@@ -150,12 +152,15 @@ func (w *traceWorld) registration(id int32) *protocol.BrokerRegistrationRequest 
 }
 
 func (w *traceWorld) cmdRegister() {
-	w.c.BrokerRegistration(w.ctx(protocol.KeyBrokerRegistration), w.registration(int32(w.num("broker", 0))), func(r *protocol.BrokerRegistrationResponse) {
-		w.printf("-> %s epoch=%d", errText(r.ErrorCode, nil), r.BrokerEpoch)
-	})
+	w.c.BrokerRegistration(w.ctx(protocol.KeyBrokerRegistration), w.registration(int32(w.num("broker", 0))),
+		func(r *protocol.BrokerRegistrationResponse) {
+			w.printf("-> %s epoch=%d", errText(r.ErrorCode, nil), r.BrokerEpoch)
+		})
 }
 
-func (w *worldBase) heartbeat(id int32, set func(*protocol.BrokerHeartbeatRequest), respond func(*protocol.BrokerHeartbeatResponse)) {
+func (w *worldBase) heartbeat(
+	id int32, set func(*protocol.BrokerHeartbeatRequest), respond func(*protocol.BrokerHeartbeatResponse),
+) {
 	req := protocol.NewBrokerHeartbeatRequest()
 	req.BrokerId = id
 	req.CurrentMetadataOffset = w.quorum.LogEndOffset() - 1
@@ -192,7 +197,8 @@ func (w *traceWorld) cmdHeartbeat() {
 // cmdUp runs "up brokers=(1,2,3)", which registers and unfences brokers.
 func (w *traceWorld) cmdUp() {
 	for _, id := range w.nums("brokers") {
-		w.c.BrokerRegistration(w.ctx(protocol.KeyBrokerRegistration), w.registration(id), func(*protocol.BrokerRegistrationResponse) {})
+		w.c.BrokerRegistration(w.ctx(protocol.KeyBrokerRegistration), w.registration(id),
+			func(*protocol.BrokerRegistrationResponse) {})
 		w.env.run()
 		w.heartbeat(id, func(*protocol.BrokerHeartbeatRequest) {}, func(*protocol.BrokerHeartbeatResponse) {})
 		w.env.run()
@@ -212,10 +218,14 @@ func (w *traceWorld) cmdRegisterController() {
 	req := protocol.NewControllerRegistrationRequest()
 	req.ControllerId = int32(w.num("id", 0))
 	req.IncarnationId = incarnation(w.str("id", ""))
-	req.Listeners = []protocol.ControllerRegistrationRequestListener{{Name: "CONTROLLER", Host: "localhost", Port: uint16(9000 + req.ControllerId)}}
+	req.Listeners = []protocol.ControllerRegistrationRequestListener{
+		{Name: "CONTROLLER", Host: "localhost", Port: uint16(9000 + req.ControllerId)},
+	}
 	for i := range metadata.Features {
 		f := &metadata.Features[i]
-		req.Features = append(req.Features, protocol.ControllerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
+		req.Features = append(req.Features, protocol.ControllerRegistrationRequestFeature{
+			Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max,
+		})
 	}
 	w.c.ControllerRegistration(w.ctx(protocol.KeyControllerRegistration), req, func(r *protocol.ControllerRegistrationResponse) {
 		w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage))
@@ -258,7 +268,9 @@ func (w *traceWorld) cmdCreateTopics() {
 					t.Assignments = append(t.Assignments, one)
 				}
 			case strings.HasPrefix(k, "config."):
-				t.Configs = append(t.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: k[len("config."):], Value: &v})
+				t.Configs = append(t.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{
+					Name: k[len("config."):], Value: &v,
+				})
 			case strings.HasPrefix(k, "null."):
 				t.Configs = append(t.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: k[len("null."):]})
 			}
@@ -267,7 +279,8 @@ func (w *traceWorld) cmdCreateTopics() {
 	}
 	w.c.CreateTopics(w.ctx(protocol.KeyCreateTopics), req, func(r *protocol.CreateTopicsResponse) {
 		for _, t := range r.Topics {
-			w.printf("-> %s %s partitions=%d rf=%d configs=%d", t.Name, errText(t.ErrorCode, t.ErrorMessage), t.NumPartitions, t.ReplicationFactor, len(t.Configs))
+			w.printf("-> %s %s partitions=%d rf=%d configs=%d", t.Name, errText(t.ErrorCode, t.ErrorMessage),
+				t.NumPartitions, t.ReplicationFactor, len(t.Configs))
 			if w.has("show-configs") {
 				for _, c := range t.Configs {
 					if c.ConfigSource != sourceDefault {
@@ -370,14 +383,17 @@ func (w *traceWorld) cmdAlterPartition() {
 		one.NewIsrWithEpochs = append(one.NewIsrWithEpochs, s)
 	}
 	one.NewIsr = w.nums("isr")
-	req.Topics = []protocol.AlterPartitionRequestTopicData{{TopicId: w.topicID(name), Partitions: []protocol.AlterPartitionRequestPartitionData{one}}}
+	req.Topics = []protocol.AlterPartitionRequestTopicData{
+		{TopicId: w.topicID(name), Partitions: []protocol.AlterPartitionRequestPartitionData{one}},
+	}
 	w.c.AlterPartition(w.ctx(protocol.KeyAlterPartition), req, func(r *protocol.AlterPartitionResponse) {
 		if r.ErrorCode != 0 {
 			w.printf("-> %s", errText(r.ErrorCode, nil))
 			return
 		}
 		a := r.Topics[0].Partitions[0]
-		w.printf("-> %s leader=%d isr=%v leaderEpoch=%d partitionEpoch=%d recovery=%d", errText(a.ErrorCode, nil), a.LeaderId, a.Isr, a.LeaderEpoch, a.PartitionEpoch, a.LeaderRecoveryState)
+		w.printf("-> %s leader=%d isr=%v leaderEpoch=%d partitionEpoch=%d recovery=%d", errText(a.ErrorCode, nil),
+			a.LeaderId, a.Isr, a.LeaderEpoch, a.PartitionEpoch, a.LeaderRecoveryState)
 	})
 }
 
@@ -389,7 +405,9 @@ func (w *traceWorld) cmdElect() {
 		req.ElectionType = 1
 	}
 	if w.has("topic") {
-		req.TopicPartitions = []protocol.ElectLeadersRequestTopicPartitions{{Topic: w.str("topic", ""), Partitions: w.nums("partitions")}}
+		req.TopicPartitions = []protocol.ElectLeadersRequestTopicPartitions{
+			{Topic: w.str("topic", ""), Partitions: w.nums("partitions")},
+		}
 	}
 	w.c.ElectLeaders(w.ctx(protocol.KeyElectLeaders), req, func(r *protocol.ElectLeadersResponse) {
 		w.printf("-> %s", errText(r.ErrorCode, nil))
@@ -434,13 +452,19 @@ func (w *traceWorld) cmdAlterConfigs() {
 	var a []protocol.IncrementalAlterConfigsRequestAlterConfigsResource
 	for line := range strings.Lines(w.d.Input) {
 		f := strings.Fields(line)
-		kind, ok := map[string]int8{"topic": configs.Topic, "broker": configs.Broker, "group": configs.Group, "client-metrics": configs.ClientMetrics}[f[0]]
+		kind, ok := map[string]int8{
+			"topic": configs.Topic, "broker": configs.Broker, "group": configs.Group,
+			"client-metrics": configs.ClientMetrics,
+		}[f[0]]
 		if !ok {
 			n, _ := strconv.Atoi(f[0])
 			kind = int8(n)
 		}
 		name := strings.Trim(f[1], `"`)
-		op := map[string]int8{"set": configs.OpSet, "null": configs.OpSet, "delete": configs.OpDelete, "append": configs.OpAppend, "subtract": configs.OpSubtract, "bad": 9}[f[2]]
+		op := map[string]int8{
+			"set": configs.OpSet, "null": configs.OpSet, "delete": configs.OpDelete, "append": configs.OpAppend,
+			"subtract": configs.OpSubtract, "bad": 9,
+		}[f[2]]
 		k, v, _ := strings.Cut(f[3], "=")
 		c := protocol.IncrementalAlterConfigsRequestAlterableConfig{Name: k, ConfigOperation: op, Value: &v}
 		if f[2] == "null" || f[2] == "delete" {
@@ -472,11 +496,12 @@ func (w *traceWorld) cmdAlterConfigs() {
 	}
 	req := protocol.NewIncrementalAlterConfigsRequest()
 	req.ValidateOnly, req.Resources = w.has("validate-only"), a
-	w.c.IncrementalAlterConfigs(w.ctx(protocol.KeyIncrementalAlterConfigs), req, func(r *protocol.IncrementalAlterConfigsResponse) {
-		for _, one := range r.Responses {
-			w.printf("-> %d %q %s", one.ResourceType, one.ResourceName, errText(one.ErrorCode, one.ErrorMessage))
-		}
-	})
+	w.c.IncrementalAlterConfigs(w.ctx(protocol.KeyIncrementalAlterConfigs), req,
+		func(r *protocol.IncrementalAlterConfigsResponse) {
+			for _, one := range r.Responses {
+				w.printf("-> %d %q %s", one.ResourceType, one.ResourceName, errText(one.ErrorCode, one.ErrorMessage))
+			}
+		})
 }
 
 // cmdUpdateFeatures runs "update-features [validate-only]". Each input line is "FEATURE LEVEL
@@ -494,9 +519,14 @@ func (w *traceWorld) cmdUpdateFeatures() {
 	for line := range strings.Lines(w.d.Input) {
 		f := strings.Fields(line)
 		n, _ := strconv.Atoi(f[1])
-		u := protocol.UpdateFeaturesRequestFeatureUpdateKey{Feature: f[0], MaxVersionLevel: int16(n), UpgradeType: features.Upgrade}
+		u := protocol.UpdateFeaturesRequestFeatureUpdateKey{
+			Feature: f[0], MaxVersionLevel: int16(n), UpgradeType: features.Upgrade,
+		}
 		if len(f) > 2 {
-			u.UpgradeType = map[string]int8{"upgrade": features.Upgrade, "safe": features.SafeDowngrade, "unsafe": features.UnsafeDowngrade, "unknown": 9}[f[2]]
+			u.UpgradeType = map[string]int8{
+				"upgrade": features.Upgrade, "safe": features.SafeDowngrade, "unsafe": features.UnsafeDowngrade,
+				"unknown": 9,
+			}[f[2]]
 		}
 		req.FeatureUpdates = append(req.FeatureUpdates, u)
 	}
@@ -535,14 +565,15 @@ func (w *traceWorld) cmdReassign() {
 		req.Topics = append(req.Topics, protocol.AlterPartitionReassignmentsRequestReassignableTopic{Name: f[0],
 			Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{one}})
 	}
-	w.c.AlterPartitionReassignments(w.ctx(protocol.KeyAlterPartitionReassignments), req, func(r *protocol.AlterPartitionReassignmentsResponse) {
-		w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage))
-		for _, t := range r.Responses {
-			for _, p := range t.Partitions {
-				w.printf("   %s-%d %s", t.Name, p.PartitionIndex, errText(p.ErrorCode, p.ErrorMessage))
+	w.c.AlterPartitionReassignments(w.ctx(protocol.KeyAlterPartitionReassignments), req,
+		func(r *protocol.AlterPartitionReassignmentsResponse) {
+			w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage))
+			for _, t := range r.Responses {
+				for _, p := range t.Partitions {
+					w.printf("   %s-%d %s", t.Name, p.PartitionIndex, errText(p.ErrorCode, p.ErrorMessage))
+				}
 			}
-		}
-	})
+		})
 }
 
 // cmdListReassignments runs "list-reassignments [topic=t partitions=(0,1)]". The default is all
@@ -550,16 +581,20 @@ func (w *traceWorld) cmdReassign() {
 func (w *traceWorld) cmdListReassignments() {
 	req := protocol.NewListPartitionReassignmentsRequest()
 	if w.has("topic") {
-		req.Topics = []protocol.ListPartitionReassignmentsRequestListPartitionReassignmentsTopics{{Name: w.str("topic", ""), PartitionIndexes: w.nums("partitions")}}
-	}
-	w.c.ListPartitionReassignments(w.ctx(protocol.KeyListPartitionReassignments), req, func(r *protocol.ListPartitionReassignmentsResponse) {
-		w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage))
-		for _, t := range r.Topics {
-			for _, p := range t.Partitions {
-				w.printf("   %s-%d replicas=%v adding=%v removing=%v", t.Name, p.PartitionIndex, p.Replicas, p.AddingReplicas, p.RemovingReplicas)
-			}
+		req.Topics = []protocol.ListPartitionReassignmentsRequestListPartitionReassignmentsTopics{
+			{Name: w.str("topic", ""), PartitionIndexes: w.nums("partitions")},
 		}
-	})
+	}
+	w.c.ListPartitionReassignments(w.ctx(protocol.KeyListPartitionReassignments), req,
+		func(r *protocol.ListPartitionReassignmentsResponse) {
+			w.printf("-> %s", errText(r.ErrorCode, r.ErrorMessage))
+			for _, t := range r.Topics {
+				for _, p := range t.Partitions {
+					w.printf("   %s-%d replicas=%v adding=%v removing=%v", t.Name, p.PartitionIndex, p.Replicas,
+						p.AddingReplicas, p.RemovingReplicas)
+				}
+			}
+		})
 }
 
 // cmdDescribeCluster runs "describe-cluster [endpoint=2] [version=2]" on the controller listener.

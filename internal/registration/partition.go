@@ -157,7 +157,10 @@ func NewReplicaState(p ReplicaState, transient TransientState) (*ReplicaState, e
 	if len(p.Directories) == 0 {
 		p.Directories = nil
 	}
-	for _, list := range []*[]int32{&p.Replicas, &p.ISR, &transient.RemovingReplicas, &transient.AddingReplicas, &transient.ELR, &transient.LastKnownELR} {
+	for _, list := range []*[]int32{
+		&p.Replicas, &p.ISR, &transient.RemovingReplicas, &transient.AddingReplicas, &transient.ELR,
+		&transient.LastKnownELR,
+	} {
 		switch {
 		case len(*list) == 0:
 			*list = nil
@@ -191,12 +194,14 @@ func (p *ReplicaState) equal(o *ReplicaState) bool {
 
 func (u *TransientState) equal(o *TransientState) bool {
 	return slices.Equal(u.RemovingReplicas, o.RemovingReplicas) && slices.Equal(u.AddingReplicas, o.AddingReplicas) &&
-		slices.Equal(u.ELR, o.ELR) && slices.Equal(u.LastKnownELR, o.LastKnownELR) && u.LeaderRecoveryState == o.LeaderRecoveryState
+		slices.Equal(u.ELR, o.ELR) && slices.Equal(u.LastKnownELR, o.LastKnownELR) &&
+		u.LeaderRecoveryState == o.LeaderRecoveryState
 }
 
 // Equal reports whether two partitions have the same state.
 func (p *Partition) Equal(o *Partition) bool {
-	return p == o || p.Leader == o.Leader && p.LeaderEpoch == o.LeaderEpoch && p.PartitionEpoch == o.PartitionEpoch && p.ReplicaState.equal(o.ReplicaState)
+	return p == o || p.Leader == o.Leader && p.LeaderEpoch == o.LeaderEpoch && p.PartitionEpoch == o.PartitionEpoch &&
+		p.ReplicaState.equal(o.ReplicaState)
 }
 
 // HasReplica reports whether a broker is one of the replicas. It returns false for a nil partition.
@@ -233,7 +238,9 @@ func (p *Partition) Record(topicID uuid.UUID, id int32, v metadata.Version) *met
 }
 
 // FillRecord is like Record, but reuses r and returns it.
-func (p *Partition) FillRecord(r *metadata.PartitionRecord, topicID uuid.UUID, id int32, v metadata.Version) *metadata.PartitionRecord {
+func (p *Partition) FillRecord(
+	r *metadata.PartitionRecord, topicID uuid.UUID, id int32, v metadata.Version,
+) *metadata.PartitionRecord {
 	r.SetDefaults()
 	r.PartitionId, r.TopicId = id, topicID
 	r.Replicas, r.Isr = p.Replicas, p.ISR

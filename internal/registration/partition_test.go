@@ -11,7 +11,9 @@ import (
 )
 
 func TestMerge(t *testing.T) {
-	p, err := New(&metadata.PartitionRecord{Replicas: []int32{1, 2}, Isr: []int32{1, 2}, Leader: 1, LeaderEpoch: 4, PartitionEpoch: 9})
+	p, err := New(&metadata.PartitionRecord{
+		Replicas: []int32{1, 2}, Isr: []int32{1, 2}, Leader: 1, LeaderEpoch: 4, PartitionEpoch: 9,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -20,9 +22,13 @@ func TestMerge(t *testing.T) {
 		want   string
 	}{
 		{metadata.PartitionChangeRecord{Isr: []int32{2}, Leader: NoLeaderChange}, "isr: [1, 2] -> [2], partitionEpoch: 9 -> 10"},
-		{metadata.PartitionChangeRecord{Leader: 1}, "leaderEpoch: 4 -> 5, partitionEpoch: 9 -> 10"}, // naming the same leader starts a new epoch
 		{
-			metadata.PartitionChangeRecord{Isr: []int32{}, Leader: NoLeader, EligibleLeaderReplicas: []int32{1}, LastKnownElr: []int32{1}},
+			metadata.PartitionChangeRecord{Leader: 1}, "leaderEpoch: 4 -> 5, partitionEpoch: 9 -> 10",
+		}, // naming the same leader starts a new epoch
+		{
+			metadata.PartitionChangeRecord{
+				Isr: []int32{}, Leader: NoLeader, EligibleLeaderReplicas: []int32{1}, LastKnownElr: []int32{1},
+			},
 			"isr: [1, 2] -> [], leader: 1 -> -1, leaderEpoch: 4 -> 5, elr: [] -> [1], lastKnownElr: [] -> [1], partitionEpoch: 9 -> 10",
 		},
 	} {

@@ -13,7 +13,7 @@ import (
 //
 //	Fenced ⇄ Unfenced → ControlledShutdown → ShutdownNow
 //
-// A broker that is fenced or leads no partition goes directly to ShutdownNow.
+// A broker that asks to shut down skips ControlledShutdown if it is fenced or leads no partition.
 type BrokerState int
 
 const (
@@ -69,8 +69,8 @@ func (m *Manager) Heartbeat(req *protocol.BrokerHeartbeatRequest,
 
 // nextState is the transition function. caughtUp says that the broker has replayed its own
 // registration.
-func (h *heartbeatManager) nextState(s *heartbeatState, req *protocol.BrokerHeartbeatRequest, caughtUp,
-	leadsPartitions bool) BrokerState {
+func (h *heartbeatManager) nextState(s *heartbeatState, req *protocol.BrokerHeartbeatRequest,
+	caughtUp, leadsPartitions bool) BrokerState {
 	switch s.state() {
 	case Fenced:
 		switch {
@@ -97,8 +97,9 @@ func (h *heartbeatManager) nextState(s *heartbeatState, req *protocol.BrokerHear
 		// would direct clients to a broker that has stopped.
 		lowest := h.lowestActiveOffset()
 		if leadsPartitions || lowest < s.controlledShutdownOffset {
-			h.log.Debug("Controlled shutdown is waiting", "broker", req.BrokerId, "leadsPartitions", leadsPartitions,
-				"shutdownOffset", s.controlledShutdownOffset, "lowestActiveOffset", lowest)
+			h.log.Debug("Controlled shutdown is waiting",
+				"broker", req.BrokerId, "leadsPartitions", leadsPartitions, "shutdownOffset", s.controlledShutdownOffset,
+				"lowestActiveOffset", lowest)
 			return ControlledShutdown
 		}
 		return ShutdownNow

@@ -38,8 +38,8 @@ func (m *Manager) ReplayRegisterBroker(r *metadata.RegisterBrokerRecord, offset 
 		}
 		m.heartbeats.register(id, b.Fenced)
 	}
-	m.log.Debug("Replayed broker registration", "broker", id, "brokerEpoch", b.Epoch, "incarnationId", b.IncarnationID,
-		"fenced", b.Fenced, "dirs", b.Dirs)
+	m.log.Debug("Replayed broker registration",
+		"broker", id, "brokerEpoch", b.Epoch, "incarnationId", b.IncarnationID, "fenced", b.Fenced, "dirs", b.Dirs)
 	return nil
 }
 
@@ -114,8 +114,9 @@ func (m *Manager) ReplayRegistrationChange(r *metadata.BrokerRegistrationChangeR
 	if !next.sameState(prev) {
 		m.brokers.Put(id, &next)
 	}
-	m.log.Debug("Replayed broker registration change", "broker", id, "fenced", next.Fenced, "inControlledShutdown",
-		next.InControlledShutdown, "dirs", next.Dirs, "cordonedDirs", next.CordonedDirs)
+	m.log.Debug("Replayed broker registration change",
+		"broker", id, "fenced", next.Fenced, "inControlledShutdown", next.InControlledShutdown, "dirs", next.Dirs,
+		"cordonedDirs", next.CordonedDirs)
 	if err := m.updateDirOwners(id, prev.Dirs, next.Dirs); err != nil {
 		return err
 	}

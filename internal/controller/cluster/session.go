@@ -78,8 +78,8 @@ func (t *Tracker) takeExpired(busy map[int32]bool) (Incarnation, bool) {
 		if contact+t.sessionTimeout >= now || busy[b.ID] {
 			continue
 		}
-		if !ok || cmp.Or(cmp.Compare(contact, oldest), cmp.Compare(b.ID, expired.ID),
-			cmp.Compare(b.Epoch, expired.Epoch)) < 0 {
+		order := cmp.Or(cmp.Compare(contact, oldest), cmp.Compare(b.ID, expired.ID), cmp.Compare(b.Epoch, expired.Epoch))
+		if !ok || order < 0 {
 			ok, expired, oldest = true, b, contact
 		}
 	}
@@ -103,8 +103,8 @@ func (m *Manager) TakeExpiredSession() (b *Broker, ok bool) {
 		m.heartbeats.remove(expired.ID)
 	}
 	if b == nil || b.Epoch != expired.Epoch {
-		m.log.Debug("Dropped the session of an unregistered incarnation", "broker", expired.ID, "brokerEpoch",
-			expired.Epoch)
+		m.log.Debug("Dropped the session of an unregistered incarnation",
+			"broker", expired.ID, "brokerEpoch", expired.Epoch)
 		return nil, true
 	}
 	return b, true

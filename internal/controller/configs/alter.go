@@ -54,8 +54,8 @@ func CheckAlterations(res Resource, alterations []Alteration) error {
 // AlterIncremental returns the records that apply all alterations to a resource, or an error and no
 // records. isNew is set for a topic that the same request creates. forwarded is set if a broker has
 // validated the request.
-func (m *Manager) AlterIncremental(res Resource, alterations []Alteration, isNew,
-	forwarded bool) ([]metadata.Versioned, error) {
+func (m *Manager) AlterIncremental(res Resource, alterations []Alteration,
+	isNew, forwarded bool) ([]metadata.Versioned, error) {
 	var records []metadata.Versioned
 	for _, a := range alterations {
 		current, wasSet := m.value(res, a.Key)

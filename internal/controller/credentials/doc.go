@@ -3,7 +3,7 @@
 //
 // Called by controller, on its queue. Brokers call TokenHMAC.
 //
-// Never authenticates a connection, and never stores or logs a password or an HMAC in the metadata
+// Never authenticates a connection, and never writes a password or an HMAC to any
 // log.
 //
 // Sources: RFC 5802 and KIP-554 (SCRAM), KIP-48, KIP-373 and KIP-900 (delegation tokens).

@@ -99,12 +99,12 @@ func (s *Scram) Alter(req *protocol.AlterUserScramCredentialsRequest, version me
 			r := metadata.NewRemoveUserScramCredentialRecord()
 			r.Name, r.Mechanism = a.name, a.deletion.Mechanism
 			res.Records = append(res.Records, metadata.Versioned{Record: r})
-			s.log.Info("Deleted SCRAM credential", "user", a.name, "mechanism", mechanismName(r.Mechanism), "principal",
-				principal)
+			s.log.Info("Deleted SCRAM credential",
+				"user", a.name, "mechanism", mechanismName(r.Mechanism), "principal", principal)
 		default:
 			res.Records = append(res.Records, metadata.Versioned{Record: scramRecord(a.upsertion)})
-			s.log.Info("Set SCRAM credential", "user", a.name, "mechanism", mechanismName(a.upsertion.Mechanism),
-				"principal", principal)
+			s.log.Info("Set SCRAM credential",
+				"user", a.name, "mechanism", mechanismName(a.upsertion.Mechanism), "principal", principal)
 		}
 		res.Response.Results = append(res.Response.Results, result)
 	}
@@ -206,7 +206,9 @@ func mechanismName(mechanism int8) string {
 
 // scramRecord derives the keys that verify a client's proof (RFC 5802, section 3). The salted
 // password is not stored, because it would suffice to log in.
-func scramRecord(upsertion *protocol.AlterUserScramCredentialsRequestScramCredentialUpsertion) *metadata.UserScramCredentialRecord {
+func scramRecord(
+	upsertion *protocol.AlterUserScramCredentialsRequestScramCredentialUpsertion,
+) *metadata.UserScramCredentialRecord {
 	newHash := scramHashes[upsertion.Mechanism]
 	sign := func(text string) []byte {
 		h := hmac.New(newHash, upsertion.SaltedPassword)
@@ -216,7 +218,8 @@ func scramRecord(upsertion *protocol.AlterUserScramCredentialsRequestScramCreden
 	stored := newHash()
 	stored.Write(sign("Client Key"))
 	r := metadata.NewUserScramCredentialRecord()
-	r.Name, r.Mechanism, r.Salt, r.Iterations = upsertion.Name, upsertion.Mechanism, cloneBytes(upsertion.Salt), upsertion.Iterations
+	r.Name, r.Mechanism = upsertion.Name, upsertion.Mechanism
+	r.Salt, r.Iterations = cloneBytes(upsertion.Salt), upsertion.Iterations
 	r.StoredKey, r.ServerKey = stored.Sum(nil), sign("Server Key")
 	return r
 }

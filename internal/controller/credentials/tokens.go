@@ -156,8 +156,8 @@ func (t *Tokens) Expire(req *protocol.ExpireDelegationTokenRequest, principal st
 		return operation.Result[int64]{}, operation.Reject(kerr.DelegationTokenExpired)
 	}
 	expiry := min(r.MaxTimestamp, saturatingAdd(now, req.ExpiryTimePeriodMs))
-	t.log.Info("Changed the expiry of a delegation token", "tokenId", r.TokenId, "owner", r.Owner, "expiry",
-		time.UnixMilli(expiry).UTC(), "principal", principal)
+	t.log.Info("Changed the expiry of a delegation token",
+		"tokenId", r.TokenId, "owner", r.Owner, "expiry", time.UnixMilli(expiry).UTC(), "principal", principal)
 	return operation.Atomic(expiry, withExpiry(r, expiry)), nil
 }
 

@@ -105,8 +105,8 @@ func (m *Manager) Alter(req *protocol.AlterClientQuotasRequest,
 		if r := v.Record.(*metadata.ClientQuotaRecord); r.Remove {
 			m.log.Info("Removed client quota", "entity", entity(r.Entity), "quota", r.Key, "principal", principal)
 		} else {
-			m.log.Info("Set client quota", "entity", entity(r.Entity), "quota", r.Key, "value", r.Value, "principal",
-				principal)
+			m.log.Info("Set client quota",
+				"entity", entity(r.Entity), "quota", r.Key, "value", r.Value, "principal", principal)
 		}
 	}
 	return operation.Atomic(resp, records...), nil

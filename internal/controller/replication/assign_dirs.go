@@ -12,8 +12,9 @@ import (
 
 // AssignReplicasToDirs returns the records that store the directory of each of a broker's replicas
 // (KIP-858). A replica that is assigned to an offline directory also leaves the ISR.
-func (m *Manager) AssignReplicasToDirs(req *protocol.AssignReplicasToDirsRequest) (operation.Result[*protocol.AssignReplicasToDirsResponse],
-	error) {
+func (m *Manager) AssignReplicasToDirs(
+	req *protocol.AssignReplicasToDirsRequest,
+) (operation.Result[*protocol.AssignReplicasToDirsResponse], error) {
 	resp := protocol.NewAssignReplicasToDirsResponse()
 	res := operation.Result[*protocol.AssignReplicasToDirsResponse]{Response: resp}
 	if !m.features.MetadataVersion().DirectoryAssignment() {
@@ -55,8 +56,9 @@ func (m *Manager) AssignReplicasToDirs(req *protocol.AssignReplicasToDirsRequest
 				if result.ErrorCode != kerr.None {
 					// The topic was deleted, or the replica was moved, while the request was in
 					// flight.
-					m.log.Debug("Rejected directory assignment", "broker", brokerID, "topicId", tp.topicID, "partition",
-						tp.partition, "error", kerr.Name(result.ErrorCode))
+					m.log.Debug("Rejected directory assignment",
+						"broker", brokerID, "topicId", tp.topicID, "partition", tp.partition,
+						"error", kerr.Name(result.ErrorCode))
 				}
 				topicResult.Partitions = append(topicResult.Partitions, result)
 			}

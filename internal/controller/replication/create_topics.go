@@ -85,9 +85,10 @@ func (m *Manager) logCreatedTopics(created []createTopicResult, records []metada
 	case 0:
 	case 1:
 		t := created[0]
-		m.log.Info("Created topic", "topic", t.Name, "topicId", t.TopicId, "partitions", t.NumPartitions,
-			"replicationFactor", t.ReplicationFactor, "settings", logattr.List(configs.Describe(records)), "principal",
-			principal)
+		m.log.Info("Created topic",
+			"topic", t.Name, "topicId", t.TopicId, "partitions", t.NumPartitions,
+			"replicationFactor", t.ReplicationFactor, "settings", logattr.List(configs.Describe(records)),
+			"principal", principal)
 	default:
 		var names []string
 		var partitions int32
@@ -95,8 +96,8 @@ func (m *Manager) logCreatedTopics(created []createTopicResult, records []metada
 			names = append(names, t.Name)
 			partitions += t.NumPartitions
 		}
-		m.log.Info("Created topics", "count", len(names), "topics", logattr.List(names), "partitions", partitions,
-			"principal", principal)
+		m.log.Info("Created topics",
+			"count", len(names), "topics", logattr.List(names), "partitions", partitions, "principal", principal)
 	}
 }
 
@@ -160,7 +161,8 @@ func (m *Manager) checkNewName(name string) error {
 		if names, ok := m.collisions.Get(topicname.CollisionKey(name)); ok {
 			for existing := range names.All() {
 				return operation.Rejectf(kerr.InvalidTopicException,
-					"topic %s would share its metric names with topic %s, because '.' and '_' count as equal; choose another name",
+					"topic %s would share its metric names with topic %s, because '.' and '_' count as equal; "+
+						"choose another name",
 					name, existing)
 			}
 		}
@@ -231,7 +233,8 @@ func (m *Manager) placePartitions(topic string, count, replicationFactor int) ([
 func (m *Manager) assignedPartitions(t *creatableTopic) ([]*partition, error) {
 	if t.ReplicationFactor != -1 || t.NumPartitions != -1 {
 		return nil, operation.Rejectf(kerr.InvalidRequest,
-			"topic %s: the request has both a replica assignment and counts; set the partition count and the replication factor to -1",
+			"topic %s: the request has both a replica assignment and counts; "+
+				"set the partition count and the replication factor to -1",
 			t.Name)
 	}
 	byID := map[int32]*partition{}

@@ -35,8 +35,8 @@ func (m *Manager) DeleteTopics(requested []protocol.DeleteTopicsRequestDeleteTop
 		return res, operation.ErrTooManyRecords
 	}
 	for _, t := range deleted {
-		m.log.Info("Deleted topic", "topic", t.Name, "topicId", t.ID, "partitions", t.partitions.Len(), "principal",
-			principal)
+		m.log.Info("Deleted topic",
+			"topic", t.Name, "topicId", t.ID, "partitions", t.partitions.Len(), "principal", principal)
 	}
 	return res, nil
 }

@@ -40,7 +40,9 @@ func (m *Manager) AlterReassignments(req *protocol.AlterPartitionReassignmentsRe
 			if len(res.Records) > operation.MaxRecordsPerRequest {
 				return res, operation.ErrTooManyRecords
 			}
-			result := protocol.AlterPartitionReassignmentsResponseReassignablePartitionResponse{PartitionIndex: target.PartitionIndex}
+			result := protocol.AlterPartitionReassignmentsResponseReassignablePartitionResponse{
+				PartitionIndex: target.PartitionIndex,
+			}
 			result.ErrorCode, result.ErrorMessage = operation.CodeAndMessage(err)
 			topicResult.Partitions = append(topicResult.Partitions, result)
 		}
@@ -139,7 +141,8 @@ func (m *Manager) ListReassignments(topics []protocol.ListPartitionReassignments
 			if p, ok := t.partitions.GetAt(id, offset); ok && p.IsReassigning() {
 				topicResult.Partitions = append(topicResult.Partitions,
 					protocol.ListPartitionReassignmentsResponseOngoingPartitionReassignment{
-						PartitionIndex: id, Replicas: p.Replicas, AddingReplicas: p.AddingReplicas, RemovingReplicas: p.RemovingReplicas,
+						PartitionIndex: id, Replicas: p.Replicas, AddingReplicas: p.AddingReplicas,
+						RemovingReplicas: p.RemovingReplicas,
 					})
 			}
 		}
@@ -156,6 +159,7 @@ func (m *Manager) ListReassignments(topics []protocol.ListPartitionReassignments
 		}
 		return resp
 	}
+	// The set is sorted, so the partitions of a topic are adjacent.
 	var t *Topic
 	var ids []int32
 	for tp := range m.reassigning.AllAt(offset) {

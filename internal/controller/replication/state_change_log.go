@@ -10,8 +10,9 @@ import (
 
 func (m *Manager) logPartition(t *Topic, id int32, p *partition) {
 	if m.log.Enabled(context.Background(), slog.LevelDebug) {
-		m.log.Debug("Replayed partition", "topic", t.Name, "partition", id, "replicas", p.Replicas, "isr", p.ISR,
-			"leader", p.Leader, "leaderEpoch", p.LeaderEpoch, "partitionEpoch", p.PartitionEpoch)
+		m.log.Debug("Replayed partition",
+			"topic", t.Name, "partition", id, "replicas", p.Replicas, "isr", p.ISR, "leader", p.Leader,
+			"leaderEpoch", p.LeaderEpoch, "partitionEpoch", p.PartitionEpoch)
 	}
 }
 

@@ -60,9 +60,9 @@ func (m *Manager) ReportUncleanElections(batch []metadata.Versioned) (recovering
 		}
 	}
 	if len(partitions) > 0 {
-		m.log.Warn("Elected leaders uncleanly; committed records may be lost, so check these partitions", "reason",
-			"no replica in the ISR or ELR was available", "count", len(partitions), "partitions",
-			logattr.List(partitions), "leaders", logattr.List(leaders))
+		m.log.Warn("Elected leaders uncleanly; committed records may be lost, so check these partitions",
+			"reason", "no replica in the ISR or ELR was available", "count", len(partitions),
+			"partitions", logattr.List(partitions), "leaders", logattr.List(leaders))
 	}
 	return recovering
 }
