@@ -78,7 +78,8 @@ image, tiered/catalog < tiered/metalog;
 tiered/reader, tiered/metalog < tiered;
 
 # partitions, and the coordinators over them, which get their log as an interface
-storage/logdir, tiered, image < replica;
+env < replica/purgatory, replica/throttle;
+storage/logdir, tiered, image, replica/purgatory, replica/throttle < replica < replica/fetcher;
 env, record, protocol < coordinator;
 coordinator < coordinator/memlog;
 coordinator, rpc, config < coordinator/txn, coordinator/share;
@@ -104,7 +105,7 @@ replica < broker/routing;
 broker/channel, image, coordinator/group, coordinator/txn < broker/topics;
 broker/topics, logging < broker/configadmin < server;
 broker/topics, broker/routing, coordinator/sharepartition < broker/coordhost;
-broker/alterpartition < node;
+broker/alterpartition, replica/fetcher < node;
 admission, security < server;
 broker/assignments, broker/lifecycle, broker/coordhost < broker < authz < server;
 storage, raft/raftlog, controller < format;

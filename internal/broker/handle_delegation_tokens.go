@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/acl"
-	"github.com/ottla-io/ottla/internal/controller"
+	"github.com/ottla-io/ottla/internal/controller/credentials"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -113,7 +113,7 @@ func describedToken(
 ) protocol.DescribeDelegationTokenResponseDescribedDelegationToken {
 	t := protocol.DescribeDelegationTokenResponseDescribedDelegationToken{
 		IssueTimestamp: r.IssueTimestamp, ExpiryTimestamp: r.ExpirationTimestamp, MaxTimestamp: r.MaxTimestamp,
-		TokenId: r.TokenId, Hmac: controller.TokenHMAC(secret, r.TokenId),
+		TokenId: r.TokenId, Hmac: credentials.TokenHMAC(secret, r.TokenId),
 	}
 	t.PrincipalType, t.PrincipalName, _ = strings.Cut(r.Owner, ":")
 	if version >= 3 {

@@ -2,13 +2,10 @@ package broker
 
 import (
 	"errors"
-	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/broker/topics"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -26,11 +23,12 @@ func (b *Broker) DeleteRecords(
 	ctx *rpc.Context, req *protocol.DeleteRecordsRequest, respond func(*protocol.DeleteRecordsResponse),
 ) {
 	requested := mergedDeletions(req)
+	reason := "DeleteRecords by " + ctx.Principal
 	var deletions []replica.Deletion
 	for i := range requested {
 		t := &requested[i]
 		for _, p := range t.Partitions {
-			d := replica.Deletion{Offset: p.Offset}
+			d := replica.Deletion{Offset: p.Offset, Reason: reason}
 			d.Partition, d.Err = b.replicas.Partition(replica.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex})
 			if topics.IsInternal(t.Name) && !errors.Is(d.Err, kerr.UnknownTopicOrPartition) {
 				d.Err = kerr.InvalidTopicException
@@ -39,7 +37,6 @@ func (b *Broker) DeleteRecords(
 		}
 	}
 	b.replicas.DeleteRecords(deletions, time.Duration(req.TimeoutMs)*time.Millisecond, func(deletions []replica.Deletion) {
-		logDeletions(b.env.Logger(), deletions, ctx.Principal)
 		resp := protocol.NewDeleteRecordsResponse()
 		for i := range requested {
 			t := &requested[i]
@@ -54,17 +51,4 @@ func (b *Broker) DeleteRecords(
 		}
 		respond(resp)
 	})
-}
-
-// logDeletions records who deleted records. A deletion that timed out has still happened on the leader.
-func logDeletions(log *slog.Logger, deletions []replica.Deletion, principal string) {
-	var deleted []string
-	for _, d := range deletions {
-		if d.Partition != nil && (d.Err == nil || errors.Is(d.Err, kerr.RequestTimedOut)) {
-			deleted = append(deleted, fmt.Sprintf("%s below %d", d.Partition.Name(), max(d.Offset, d.LowWatermark)))
-		}
-	}
-	if len(deleted) > 0 {
-		log.Info("Deleted records on request", "count", len(deleted), "partitions", logattr.List(deleted), "principal", principal)
-	}
 }

@@ -76,7 +76,7 @@ func (b *Broker) findOffset(version int16, req *protocol.ListOffsetsRequest, tp 
 	}
 	return partition.FindOffset(replica.OffsetQuery{
 		Timestamp: p.Timestamp, CurrentLeaderEpoch: p.CurrentLeaderEpoch, ReadCommitted: req.IsolationLevel == 1,
-		Client: req.ReplicaId == -1, AnyReplica: req.ReplicaId == debuggingReplica, Later: onRemote,
+		Client: req.ReplicaId == -1, AnyReplica: req.ReplicaId == debuggingReplica, OnRemoteResult: onRemote,
 	})
 }
 

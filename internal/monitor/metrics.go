@@ -162,7 +162,7 @@ func (c *collector) broker(e *exposition) {
 	e.gauge(replicas+"reassigningpartitions", "Partitions led here that are being reassigned.", float64(r.Reassigning))
 	e.counter(replicas+"isrshrinks_total", "ISRs that shrank by this leader's request.", t.ISRShrinks.Load())
 	e.counter(replicas+"isrexpands_total", "ISRs that grew by this leader's request.", t.ISRExpands.Load())
-	e.counter(replicas+"failedisrupdates_total", "Changes of ISRs that the controller refused.", t.ISRUpdatesThatFail.Load())
+	e.counter(replicas+"failedisrupdates_total", "Changes of ISRs that the controller refused.", t.FailedISRUpdates.Load())
 	const topics = "kafka_server_brokertopicmetrics_"
 	e.counter(topics+"replicationbytesin_total", "Bytes that this broker fetched from leaders.", t.ReplicationBytesIn.Load())
 	e.counter(topics+"replicationbytesout_total", "Bytes that followers fetched from this broker.", t.ReplicationBytesOut.Load())

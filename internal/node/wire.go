@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/replica/fetcher"
 	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -65,14 +66,15 @@ func (n *Node) wire() {
 
 func (n *Node) wireBroker() {
 	replicas := replica.FromNode(n.cfg)
-	replicas.Fetch.Dialer, replicas.Tier, replicas.SessionBudget = n.brokerDialer(), n.tier, n.budgets.fetchSessions
+	replicas.Tier, replicas.SessionBudget = n.tier, n.budgets.fetchSessions
 	replicas.Assign = func(topic uuid.UUID, partition int32, dir uuid.UUID, accepted func()) {
 		n.broker.AssignDirectory(topic, partition, dir, accepted)
 	}
 	n.replicas = replica.NewManager(n.env, replicas, n.logs)
 	alterChannel := n.newChannel("alter-partition", n.millis("controller.socket.timeout.ms"))
 	n.alterISR = alterpartition.New(n.env, alterChannel, n.cfg.NodeID, n.brokerEpoch)
-	n.replicas.Join(replica.Peers{BrokerEpoch: n.brokerEpoch, AlterISR: n.alterISR.Alter})
+	fetchers := fetcher.NewManager(n.env, fetcher.ConfigFrom(n.cfg, n.brokerDialer()), n.replicas, n.brokerEpoch)
+	n.replicas.Join(replica.Peers{BrokerEpoch: n.brokerEpoch, AlterISR: n.alterISR.Alter, Fetchers: fetchers})
 	n.coordinators = new(coordhost.Host)
 	groups := group.NewConfig(n.cfg)
 	groups.Budget = n.budgets.groups

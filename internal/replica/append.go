@@ -6,46 +6,47 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
-// Acks of a produce request.
+// The acks values of a Produce request.
 const (
-	AcksNone   int16 = 0  // no answer
-	AcksLeader int16 = 1  // the leader has it
-	AcksAll    int16 = -1 // every in-sync replica has it
+	AcksNone   int16 = 0  // no response
+	AcksLeader int16 = 1  // respond once the leader has the records
+	AcksAll    int16 = -1 // respond once every replica in the ISR has them
 )
 
-// Append is one produce: batches for partitions, what became of them, and its place in the purgatory while
-// it waits for the followers. They are reused (NewAppend, Release).
+// Append is one produce operation: the batches, their results and, with AcksAll, the wait for the
+// followers (Kafka's DelayedProduce). Get one from NewAppend and return it with Release.
 type Append struct {
 	Acks    int16
 	Timeout time.Duration
 	Options AppendOptions
 	Entries []AppendEntry
 
-	m       *Manager
-	done    func(*Append)
-	waiter  waiter
-	owed    []owedFlush
-	waiting int // entries that are not committed yet
+	m              *Manager
+	done           func(*Append)
+	waiter         purgatory.Waiter
+	pendingFlushes []owedFlush // see flush.go
+	waiting        int         // entries that are not complete yet
 }
 
-// AppendEntry is the batches for one partition and the outcome.
+// AppendEntry holds the batches for one partition, and their result.
 type AppendEntry struct {
-	Partition *Partition // nil if Err is set before
-	// Records is one or several whole batches. Their headers are changed in place; nobody looks at them
-	// after Append returned.
+	Partition *Partition // may be nil if the caller has set Err
+	// Records holds one or more whole batches. Append changes their headers in place, and does not
+	// use them after it returns.
 	Records []byte
-	// Verification goes with a transactional batch.
+	// Verification accompanies a transactional batch.
 	Verification *storage.Verification
 
 	Err  error      // wraps a *kerr.Error
-	Info AppendInfo // of -1 if nothing was appended
-	// LogStart is the log start offset after the append; with an error it is -1 or the log start, as Kafka has it.
+	Info AppendInfo // all -1 if nothing was appended
+	// LogStart is the log start offset after the append. After some errors it is -1, as in Kafka.
 	LogStart int64
 
-	committed   bool
+	complete    bool  // committed or failed
 	leaderEpoch int32 // of the append
 }
 
@@ -58,7 +59,7 @@ func (m *Manager) NewAppend() *Append {
 	return a
 }
 
-// Release gives a back.
+// Release returns a to the pool.
 func (a *Append) Release() {
 	clear(a.Entries)
 	a.Entries = a.Entries[:0]
@@ -67,17 +68,18 @@ func (a *Append) Release() {
 	appendPool.Put(a)
 }
 
-// Append appends each entry to its partition, as its leader, and calls done: at once, or with AcksAll when
-// all in-sync replicas have everything, or at the time-out. done owns a then, and releases it. The data is
-// in the page cache, not on disk; durability comes from replication, or from the flush settings.
+// Append appends each entry to its partition as the leader, and calls done, which must release a.
+// With AcksAll, done waits until the whole ISR has the records or the timeout passes. The records
+// are in the page cache, not on disk: durability comes from replication, or from the flush configs.
 //
-// Errors of an entry: NotLeaderOrFollower; NotEnoughReplicas (with AcksAll, nothing is appended);
-// NotEnoughReplicasAfterAppend and RequestTimedOut (it is appended, but not known to be committed);
-// KafkaStorageError; those of Log.AppendAsLeader.
+// Errors by entry: NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR and those of Log.AppendAsLeader.
+// With AcksAll also NOT_ENOUGH_REPLICAS, where nothing was appended, and
+// NOT_ENOUGH_REPLICAS_AFTER_APPEND and REQUEST_TIMED_OUT, where the records were appended but may
+// not be committed.
 func (m *Manager) Append(a *Append, done func(*Append)) {
 	a.done = done
-	var room [16]*Partition
-	wake := room[:0]
+	var buffer [16]*Partition
+	appended := buffer[:0]
 	for i := range a.Entries {
 		e := &a.Entries[i]
 		if e.Err != nil {
@@ -86,19 +88,21 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 		}
 		e.Partition.append(a, e)
 		if e.Err == nil {
-			wake = append(wake, e.Partition)
+			appended = append(appended, e.Partition)
 		}
 	}
-	if len(a.owed) > 0 {
-		wakeAll(wake...)
+	if len(a.pendingFlushes) > 0 {
+		wakeAll(appended...)
 		a.flush()
 	}
 	for i := range a.Entries {
 		e := &a.Entries[i]
-		if e.committed = e.Err != nil || a.Acks != AcksAll; e.committed {
+		e.complete = e.Err != nil || a.Acks != AcksAll
+		if e.complete {
 			continue
 		}
-		if e.committed, e.Err = e.Partition.reached(e.Info.LastOffset + 1); !e.committed {
+		e.complete, e.Err = e.Partition.checkCommitted(e.Info.LastOffset + 1)
+		if !e.complete {
 			a.waiting++
 		}
 	}
@@ -107,35 +111,36 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 	} else {
 		a.wait()
 	}
-	wakeAll(wake...)
+	wakeAll(appended...)
 }
 
 func (a *Append) wait() {
-	a.waiter.watchAt(len(a.Entries), func(i int) *watchList {
-		if a.Entries[i].committed {
+	a.waiter.Watch(len(a.Entries), func(i int) *purgatory.WatchList {
+		if a.Entries[i].complete {
 			return nil
 		}
 		return &a.Entries[i].Partition.produces
 	})
-	a.m.purgatory.wait(&a.waiter, a, a.m.env.Monotonic()+max(a.Timeout, 0))
+	a.m.purgatory.Wait(&a.waiter, a, a.m.env.Monotonic()+max(a.Timeout, 0))
 }
 
-// changed implements waiting.
-func (a *Append) changed(i int) bool {
+// TryComplete implements purgatory.Operation.
+func (a *Append) TryComplete(i int) bool {
 	e := &a.Entries[i]
-	if e.committed {
+	if e.complete {
 		return a.waiting == 0
 	}
-	if e.committed, e.Err = e.Partition.reached(e.Info.LastOffset + 1); e.committed {
+	e.complete, e.Err = e.Partition.checkCommitted(e.Info.LastOffset + 1)
+	if e.complete {
 		a.waiting--
 	}
 	return a.waiting == 0
 }
 
-// finish implements waiting.
-func (a *Append) finish(timedOut bool) {
+// OnComplete implements purgatory.Operation.
+func (a *Append) OnComplete(timedOut bool) {
 	for i := range a.Entries {
-		if e := &a.Entries[i]; timedOut && !e.committed {
+		if e := &a.Entries[i]; timedOut && !e.complete {
 			e.Err = kerr.RequestTimedOut
 		}
 	}
@@ -150,23 +155,23 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	defer p.mu.RUnlock()
 	switch {
 	case p.deleted:
-		e.Err = p.m.absent(p.Topic, p.Index)
+		e.Err = p.m.notHostedError(p.Topic, p.Index)
 		return
 	case p.log == nil:
 		e.Err = kerr.KafkaStorageError
 		return
-	case !p.leader:
+	case !p.isLeader:
 		e.Err = kerr.NotLeaderOrFollower
 		return
 	case a.Acks == AcksAll && len(p.state.ISR) < p.effectiveMinISR():
-		p.refuse(e, kerr.NotEnoughReplicas)
+		p.reject(e, kerr.NotEnoughReplicas)
 		return
 	}
 	options := a.Options
 	options.Verification, options.DeferFlush = e.Verification, true
 	info, err := p.log.AppendAsLeader(e.Records, p.state.LeaderEpoch, options)
 	if err != nil {
-		p.refuse(e, diskError(err))
+		p.reject(e, diskError(err))
 		return
 	}
 	p.m.Traffic.MessagesIn.Add(info.LastOffset - info.BaseOffset + 1)
@@ -175,19 +180,22 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	p.traffic.BytesIn.Add(int64(len(e.Records)))
 	e.Info, e.LogStart, e.leaderEpoch = info, p.log.StartOffset(), p.state.LeaderEpoch
 	if p.log.NeedsFlush() { // also after a duplicate, whose original may still wait for its fsync
-		a.owed = append(a.owed, owedFlush{e, p.log})
+		a.pendingFlushes = append(a.pendingFlushes, owedFlush{e, p.log})
 		return
 	}
-	p.advance()
+	p.advanceHighWatermark()
 }
 
 var nothingAppended = AppendInfo{BaseOffset: -1, LastOffset: -1, AppendTime: -1}
 
-// refuse notes why nothing was appended. What Kafka does not expect to happen is counted, and its answer says where the log begins.
-func (p *Partition) refuse(e *AppendEntry, err error) {
+// reject records why nothing was appended. As in Kafka, only an unexpected error counts as a failed
+// request and reports the log start offset.
+func (p *Partition) reject(e *AppendEntry, err error) {
 	e.Err = err
-	for _, k := range []error{kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.CorruptMessage, kerr.KafkaStorageError, kerr.NotLeaderOrFollower} {
-		if errors.Is(err, k) {
+	for _, expected := range []error{
+		kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.CorruptMessage, kerr.KafkaStorageError, kerr.NotLeaderOrFollower,
+	} {
+		if errors.Is(err, expected) {
 			return
 		}
 	}

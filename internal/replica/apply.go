@@ -7,48 +7,52 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/replica/throttle"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Apply makes the local partitions what the new image says: leader, follower, or gone. Deletes come first, a
-// topic of the same name may be new. The cost is that of the change. Calls come one after the other. What a Close interrupts, the next life
-// will see.
+// Apply creates and deletes local replicas and makes them leaders or followers, as the new image
+// says. Its cost is proportional to the delta. Deletions come first, because the same delta may
+// create a new topic with the same name. If Close interrupts it, the next start does the rest.
 func (m *Manager) Apply(d *image.Delta, img *image.Image) {
-	m.applying.Lock()
-	defer m.applying.Unlock()
+	m.applyMu.Lock()
+	defer m.applyMu.Unlock()
 	if m.closed.Load() {
 		return
 	}
 	m.img.Store(img)
 	m.throttles.configure(img, m.cfg.NodeID)
 	changes := d.Topics().LocalChanges(m.cfg.NodeID)
+	var summary changeSummary
 	for _, c := range changes.Deletes {
-		if !m.closed.Load() {
-			m.remove(c)
+		if !m.closed.Load() && m.remove(c) {
+			summary.addDeleted(c, img)
 		}
 	}
-	m.becomeAll(img, changes.Leaders)
-	m.becomeAll(img, changes.Followers)
-	m.closeIdleFetchers()
+	m.applyPartitions(d, img, changes.Leaders, &summary)
+	m.applyPartitions(d, img, changes.Followers, &summary)
+	summary.log(m.env.Logger())
+	m.logs.LogSummaries()
+	m.peers.Fetchers.CloseIdle()
 	if len(d.Brokers()) > 0 {
 		for _, p := range m.All() {
-			p.advanceAndWake() // it may have waited for a follower that is fenced now
-			m.purgatory.notify(&p.deletes)
+			p.advanceAndWake() // the high watermark may have waited for a follower that is now fenced
+			m.purgatory.Notify(&p.deletes)
 		}
 	}
 }
 
-// ConfigsChanged names topics whose effective settings may have changed.
+// ConfigsChanged reloads the configs of the given topics.
 func (m *Manager) ConfigsChanged(topics []string, img *image.Image) {
 	m.throttles.configure(img, m.cfg.NodeID)
 	for _, name := range topics {
 		m.mu.RLock()
 		t := m.byName[name]
-		var ps []*Partition
+		var partitions []*Partition
 		if t != nil {
-			ps = t.partitions
+			partitions = t.partitions
 		}
 		m.mu.RUnlock()
 		if t == nil {
@@ -57,9 +61,9 @@ func (m *Manager) ConfigsChanged(topics []string, img *image.Image) {
 		settings := m.cfg.Settings(img, name)
 		m.logs.Configure(name, settings)
 		if storage.TierUnavailable(settings) {
-			m.refuseTiered(ps)
+			m.offlineTiered(partitions)
 		}
-		for _, p := range ps {
+		for _, p := range partitions {
 			if p != nil {
 				p.configure(settings)
 				p.wake()
@@ -68,47 +72,51 @@ func (m *Manager) ConfigsChanged(topics []string, img *image.Image) {
 	}
 }
 
-// configure takes what the partition itself needs of its topic's settings. The high watermark may have waited for
-// a smaller min.insync.replicas.
+// configure applies the topic's configs. A lower min.insync.replicas may unblock the high
+// watermark.
 func (p *Partition) configure(settings config.Topic) {
-	p.takeSettings(settings)
+	p.loadSettings(settings)
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	if p.leader {
-		p.advance()
+	if p.isLeader {
+		p.advanceHighWatermark()
 	}
 }
 
-func (p *Partition) takeSettings(settings config.Topic) {
+func (p *Partition) loadSettings(settings config.Topic) {
 	p.minISR.Store(int32(settings.Int("min.insync.replicas")))
-	p.throttledFrom.Store(isThrottled(settings, "leader.replication.throttled.replicas", p.Index, p.m.cfg.NodeID))
-	p.throttledTo.Store(isThrottled(settings, "follower.replication.throttled.replicas", p.Index, p.m.cfg.NodeID))
+	broker := p.m.cfg.NodeID
+	p.leaderThrottled.Store(throttle.Includes(settings.List("leader.replication.throttled.replicas"), p.Index, broker))
+	p.followerThrottled.Store(throttle.Includes(settings.List("follower.replication.throttled.replicas"), p.Index, broker))
 }
 
-// madeAtOnce is how many partitions are made before the first of them are there for clients, and before an end is noticed.
-const madeAtOnce = 64
+// openBatchSize is the number of logs opened together. It bounds how long the first new partition
+// waits to serve clients, and how long Close waits.
+const openBatchSize = 64
 
-// becomeAll makes partitions leaders or followers, and first of all makes them.
-func (m *Manager) becomeAll(img *image.Image, changes []image.LocalPartition) {
-	for some := range slices.Chunk(changes, madeAtOnce) {
-		logs := m.openNew(img, some)
-		for _, c := range some {
+// applyPartitions makes replicas leaders or followers, creating them if needed.
+func (m *Manager) applyPartitions(d *image.Delta, img *image.Image, changes []image.LocalPartition, summary *changeSummary) {
+	for batch := range slices.Chunk(changes, openBatchSize) {
+		logs := m.openNew(img, batch, summary)
+		for _, c := range batch {
 			if m.closed.Load() {
 				return
 			}
-			m.become(img, c, logs)
+			p := m.applyPartition(img, c, logs)
+			summary.addApplied(p, c, d.Base())
 		}
 	}
 }
 
-// openNew opens the logs of those partitions that are not known yet.
-func (m *Manager) openNew(img *image.Image, changes []image.LocalPartition) map[TopicPartition]Log {
+// openNew opens or creates the logs of the partitions that have no Partition yet.
+func (m *Manager) openNew(img *image.Image, changes []image.LocalPartition, summary *changeSummary) map[TopicPartition]Log {
 	var wanted []logdir.OpenRequest
 	m.mu.RLock()
 	for _, c := range changes {
-		if m.byName[c.Topic.Name].partition(c.ID) == nil { // one that is there and has no log is offline, and stays so
+		if m.byName[c.Topic.Name].partition(c.ID) == nil { // an existing Partition without a log stays offline
 			wanted = append(wanted, logdir.OpenRequest{
-				TopicPartition: TopicPartition{Topic: c.Topic.Name, Partition: c.ID}, TopicID: c.Topic.ID, Directory: c.Partition.Directory(m.cfg.NodeID),
+				TopicPartition: TopicPartition{Topic: c.Topic.Name, Partition: c.ID},
+				TopicID:        c.Topic.ID, Directory: c.Partition.Directory(m.cfg.NodeID),
 			})
 		}
 	}
@@ -116,24 +124,31 @@ func (m *Manager) openNew(img *image.Image, changes []image.LocalPartition) map[
 	if len(wanted) == 0 || m.closed.Load() {
 		return nil
 	}
+	existing := make([]Log, len(wanted))
 	for i := range wanted {
 		wanted[i].Settings = m.cfg.Settings(img, wanted[i].Topic)
+		existing[i] = m.logs.Log(wanted[i].TopicPartition)
 	}
 	logs := map[TopicPartition]Log{}
 	for i, o := range m.logs.OpenAll(wanted) {
 		if o.Err == nil {
 			logs[wanted[i].TopicPartition] = o.Log
-		} else if !m.closed.Load() { // the partition is known and offline: it answers with KafkaStorageError
-			m.env.Logger().Error("log not opened", "topic", wanted[i].Topic, "partition", wanted[i].Partition, "error", o.Err)
+			if o.Log != existing[i] {
+				summary.created = append(summary.created, wanted[i].TopicPartition)
+			}
+		} else if !m.closed.Load() { // the replica is offline, and its requests fail with KAFKA_STORAGE_ERROR
+			summary.addUnopened(wanted[i].TopicPartition, o.Err)
+			m.logOpenFailure(wanted[i].TopicPartition, o.Err)
 		}
 	}
 	return logs
 }
 
-// become makes a partition leader or follower. logs are those of partitions that are new.
-func (m *Manager) become(img *image.Image, c image.LocalPartition, logs map[TopicPartition]Log) {
+// applyPartition makes one replica leader or follower. logs holds the logs of the new replicas.
+func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs map[TopicPartition]Log) *Partition {
 	s := State{
-		Replicas: c.Partition.Replicas, ISR: c.Partition.ISR, Adding: c.Partition.AddingReplicas, Removing: c.Partition.RemovingReplicas,
+		Replicas: c.Partition.Replicas, ISR: c.Partition.ISR,
+		Adding: c.Partition.AddingReplicas, Removing: c.Partition.RemovingReplicas,
 		Leader: c.Partition.Leader, LeaderEpoch: c.Partition.LeaderEpoch, PartitionEpoch: c.Partition.PartitionEpoch,
 		Directory: c.Partition.Directory(m.cfg.NodeID),
 	}
@@ -144,44 +159,46 @@ func (m *Manager) become(img *image.Image, c image.LocalPartition, logs map[Topi
 	if p == nil {
 		p = &Partition{m: m, Topic: c.Topic.Name, ID: c.Topic.ID, Index: c.ID, traffic: m.trafficOf(c.Topic.Name)}
 		p.state.PartitionEpoch, p.state.LeaderEpoch, p.state.Leader = -1, -1, NoLeader
-		p.takeSettings(m.cfg.Settings(img, p.Topic))
+		p.loadSettings(m.cfg.Settings(img, p.Topic))
 		log = logs[p.Name()]
 	}
-	newEpoch, err := p.become(s, log)
+	newEpoch, err := p.applyState(s, log)
 	if err != nil {
-		m.env.Logger().Error("leader epoch not started", "topic", p.Topic, "partition", p.Index, "error", err)
+		m.env.Logger().Error("Cannot record a new leader epoch; check the disk",
+			"topic", p.Topic, "partition", p.Index, "error", err)
 	}
-	m.put(p)
-	if _, there := m.logs.DirectoryOf(p.Name()); log != nil && !there {
-		p.goOffline() // its directory failed before the partition could be found
+	m.register(p)
+	if _, online := m.logs.DirectoryOf(p.Name()); log != nil && !online {
+		p.goOffline() // the directory failed before Offline could find this Partition
 		log = nil
 	}
 	if log != nil {
-		if future := m.logs.Future(p.Name()); future != nil { // the last life did not finish the move
+		if future := m.logs.Future(p.Name()); future != nil { // the previous run did not finish this move
 			m.beginMove(p, future)
 		}
 	}
 	m.checkDirectory(img, p, s.Directory)
-	if newEpoch {
-		m.env.Logger().Debug("new leader epoch", "topic", p.Topic, "partition", p.Index, "leader", s.Leader,
-			"leaderEpoch", s.LeaderEpoch, "partitionEpoch", s.PartitionEpoch)
-	}
-	m.assign(p, s)
+	p.logState(s, newEpoch)
+	m.updateFetcher(p, s)
 	p.wake()
+	return p
 }
 
-// checkDirectory compares where a replica is with what the metadata says, and has the controller told (KIP-858).
-func (m *Manager) checkDirectory(img *image.Image, p *Partition, said uuid.UUID) {
-	if m.cfg.Assign == nil || p.promised.Load() || p.Log() == nil || !img.Features.MetadataVersion().DirectoryAssignment() {
+// checkDirectory reports a replica's directory to the controller if the metadata has another one
+// (KIP-858).
+func (m *Manager) checkDirectory(img *image.Image, p *Partition, assigned uuid.UUID) {
+	if m.cfg.Assign == nil || p.futureDirReported.Load() || p.Log() == nil ||
+		!img.Features.MetadataVersion().DirectoryAssignment() {
 		return
 	}
-	if dir, ok := m.logs.DirectoryOf(p.Name()); ok && dir != said && (said.Reserved() || said != m.logs.FutureDirectory(p.Name())) {
+	dir, ok := m.logs.DirectoryOf(p.Name())
+	if ok && dir != assigned && (assigned.Reserved() || assigned != m.logs.FutureDirectory(p.Name())) {
 		m.cfg.Assign(p.ID, p.Index, dir, nil)
 	}
 }
 
-// put makes a partition findable.
-func (m *Manager) put(p *Partition) {
+// register makes a partition visible to lookups.
+func (m *Manager) register(p *Partition) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	t := m.byName[p.Topic]
@@ -193,7 +210,7 @@ func (m *Manager) put(p *Partition) {
 		next.partitions = t.partitions
 	}
 	if grow := int(p.Index) + 1 - len(next.partitions); grow > 0 {
-		// Room for those to come; what others see of the old array is not written to.
+		// Growing in place is safe: readers of the old slice never look past its length.
 		next.partitions = slices.Grow(next.partitions, grow)[:p.Index+1]
 	} else {
 		next.partitions = slices.Clone(next.partitions)
@@ -202,14 +219,14 @@ func (m *Manager) put(p *Partition) {
 	m.byName[p.Topic], m.byID[p.ID] = next, next
 }
 
-// remove deletes the local replica of a partition, with its log.
-func (m *Manager) remove(c image.LocalPartition) {
+// remove deletes a local replica and its log, and reports whether there was one.
+func (m *Manager) remove(c image.LocalPartition) bool {
 	m.mu.Lock()
 	t := m.byName[c.Topic.Name]
 	p := t.partition(c.ID)
 	if p == nil || p.ID != c.Topic.ID {
 		m.mu.Unlock()
-		return
+		return false
 	}
 	next := &topic{name: t.name, id: t.id, partitions: slices.Clone(t.partitions)}
 	next.partitions[c.ID] = nil
@@ -220,9 +237,12 @@ func (m *Manager) remove(c image.LocalPartition) {
 		delete(m.byID, t.id)
 	}
 	m.mu.Unlock()
-	m.unassign(p)
+	m.peers.Fetchers.Unfollow(p)
 	p.stop()
 	if err := m.logs.Delete(p.Name()); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
-		m.env.Logger().Error("log not deleted", "topic", p.Topic, "partition", p.Index, "error", err)
+		m.env.Logger().Error("Cannot delete a replica's log; check the disk",
+			"topic", p.Topic, "partition", p.Index, "error", err)
 	}
+	p.logDeleted()
+	return true
 }

@@ -59,8 +59,8 @@ func TestAnswersThatCannotBe(t *testing.T) {
 		"a start behind its own end":    answerOf(2, 1000),
 	} {
 		w, p := following(t)
-		must(t, p.take(0, 0, answerOf(4, 0, leaderBatch(0, 0, 5))))
-		err := p.take(0, 5, d)
+		must(t, p.AppendAsFollower(0, 0, answerOf(4, 0, leaderBatch(0, 0, 5))))
+		err := p.AppendAsFollower(0, 5, d)
 		l := p.Log()
 		if l.EndOffset() != 5 || l.HighWatermark() < 4 || l.HighWatermark() > 5 {
 			t.Errorf("%s: %v; the log is committed up to %d and ends at %d", name, err, l.HighWatermark(), l.EndOffset())
@@ -69,8 +69,8 @@ func TestAnswersThatCannotBe(t *testing.T) {
 			t.Errorf("%s: taken", name)
 		}
 		w.sim.RunFor(time.Second)
-		must(t, p.take(0, 5, answerOf(6, 0, leaderBatch(5, 0, 1)))) // and it goes on
-		if errors.Is(err, errNotFollowing) {
+		must(t, p.AppendAsFollower(0, 5, answerOf(6, 0, leaderBatch(5, 0, 1)))) // and it goes on
+		if errors.Is(err, ErrNotFollowing) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -7,19 +7,20 @@ import (
 
 // CoordinatorLog is a partition as a coordinator sees it.
 type CoordinatorLog struct {
-	p    *Partition
-	last Log // as it was when the coordinator came
+	p       *Partition
+	initial Log // the log when the CoordinatorLog was created
 }
 
-// log is the partition's, which may have moved to another directory, or is offline by now.
+// log returns the partition's current log, which changes with a move between directories. If the
+// replica is offline, it returns the initial log.
 func (l *CoordinatorLog) log() Log {
 	if log := l.p.Log(); log != nil {
 		return log
 	}
-	return l.last
+	return l.initial
 }
 
-// CoordinatorLog finds a partition that this node has. Errors: those of Partition, and KafkaStorageError.
+// CoordinatorLog returns a local replica. Errors: those of Partition, and KAFKA_STORAGE_ERROR.
 func (m *Manager) CoordinatorLog(topic string, partition int32) (*CoordinatorLog, error) {
 	p, err := m.Partition(TopicPartition{Topic: topic, Partition: partition})
 	if err != nil {
@@ -32,16 +33,17 @@ func (m *Manager) CoordinatorLog(topic string, partition int32) (*CoordinatorLog
 	return &CoordinatorLog{p, log}, nil
 }
 
-// StartOffset is where the log begins.
+// StartOffset returns the log start offset.
 func (l *CoordinatorLog) StartOffset() int64 { return l.log().StartOffset() }
 
-// EndOffset is where the log ends.
+// EndOffset returns the log end offset.
 func (l *CoordinatorLog) EndOffset() int64 { return l.log().EndOffset() }
 
-// HighWatermark is where the committed records end.
+// HighWatermark returns the end of the committed records.
 func (l *CoordinatorLog) HighWatermark() int64 { return l.log().HighWatermark() }
 
-// Read returns whole batches from offset on, about maxBytes of them but at least one; empty at the end.
+// Read returns about maxBytes of whole batches from offset on: at least one, or none at the log
+// end.
 func (l *CoordinatorLog) Read(offset int64, maxBytes int) ([]byte, error) {
 	log := l.log()
 	end := log.EndOffset()
@@ -57,16 +59,16 @@ func (l *CoordinatorLog) Read(offset int64, maxBytes int) ([]byte, error) {
 	return b, diskError(err)
 }
 
-// AppendAsLeader appends one batch if this node leads the partition in leaderEpoch and enough replicas are in
-// sync, and returns the offset of its last record. It does not wait for them.
+// AppendAsLeader appends one batch and returns its last offset, without waiting for the followers.
+// This broker must lead in leaderEpoch, with at least min.insync.replicas in the ISR.
 func (l *CoordinatorLog) AppendAsLeader(leaderEpoch int32, batch record.Batch) (lastOffset int64, err error) {
 	return l.AppendWith(leaderEpoch, batch, AppendOptions{})
 }
 
-// MaxBatchBytes is the size of the largest batch that the partition accepts.
+// MaxBatchBytes returns the size of the largest batch that the partition accepts.
 func (l *CoordinatorLog) MaxBatchBytes() int { return l.log().MaxBatchBytes() }
 
-// Writable is the error that an append in leaderEpoch would fail with now, whatever its batch.
+// Writable returns the error with which any append in leaderEpoch would fail now, or nil.
 func (l *CoordinatorLog) Writable(leaderEpoch int32) error {
 	l.p.mu.RLock()
 	defer l.p.mu.RUnlock()
@@ -75,7 +77,7 @@ func (l *CoordinatorLog) Writable(leaderEpoch int32) error {
 
 func (l *CoordinatorLog) writableLocked(leaderEpoch int32) error {
 	switch p := l.p; {
-	case p.deleted || !p.leader || p.log == nil || p.state.LeaderEpoch != leaderEpoch:
+	case p.deleted || !p.isLeader || p.log == nil || p.state.LeaderEpoch != leaderEpoch:
 		return kerr.NotLeaderOrFollower
 	case len(p.state.ISR) < p.effectiveMinISR():
 		return kerr.NotEnoughReplicas
@@ -97,7 +99,7 @@ func (l *CoordinatorLog) AppendWith(leaderEpoch int32, batch record.Batch, o App
 		if err != nil {
 			return -1, diskError(err)
 		}
-		p.advance()
+		p.advanceHighWatermark()
 		return info.LastOffset, nil
 	}()
 	if err == nil {
@@ -106,8 +108,8 @@ func (l *CoordinatorLog) AppendWith(leaderEpoch int32, batch record.Batch, o App
 	return lastOffset, err
 }
 
-// OnHighWatermark has fn called, from any goroutine and with no lock held, when the high watermark may have
-// moved, until remove is called. fn may be called once more while remove runs.
+// OnHighWatermark calls fn whenever the high watermark may have moved, from any goroutine and with
+// no lock held. fn may be called once more while remove runs.
 func (l *CoordinatorLog) OnHighWatermark(fn func(highWatermark int64)) (remove func()) {
-	return l.p.listen(fn)
+	return l.p.addListener(fn)
 }

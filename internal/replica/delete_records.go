@@ -4,64 +4,68 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/replica/purgatory"
 )
 
-// ToHighWatermark as the offset of a Deletion stands for the high watermark.
+// ToHighWatermark, as the Offset of a Deletion, deletes all committed records.
 const ToHighWatermark int64 = -1
 
-// Deletion is what is to be deleted of one partition, and the outcome.
+// Deletion is the request and the result of DeleteRecords for one partition.
 type Deletion struct {
-	Partition *Partition // nil if Err is set before
-	Offset    int64      // everything below it
+	Partition *Partition // may be nil if the caller has set Err
+	Offset    int64      // the new log start offset
+	Reason    string     // for the log
 
-	LowWatermark int64 // smallest log start of all replicas alive, -1 with an error
+	LowWatermark int64 // the smallest log start offset of the live replicas; -1 after an error
 	Err          error
 
 	done bool
 }
 
-// deletions is a DeleteRecords that waits for followers.
-type deletions struct {
-	all     []Deletion
-	waiting int
-	waiter  waiter
-	done    func([]Deletion)
+// delayedDelete is a DeleteRecords that waits for the followers (Kafka's DelayedDeleteRecords).
+type delayedDelete struct {
+	deletions []Deletion
+	waiting   int
+	waiter    purgatory.Waiter
+	done      func([]Deletion)
 }
 
-// DeleteRecords moves log starts forward and calls done when all replicas have done so, or at the time-out
-// (KIP-107). Errors: PolicyViolation if the topic is compacted only; OffsetOutOfRange beyond the high watermark;
-// NotLeaderOrFollower; RequestTimedOut.
-func (m *Manager) DeleteRecords(all []Deletion, timeout time.Duration, done func([]Deletion)) {
-	ds := &deletions{all: all, done: done}
-	for i := range all {
-		d := &all[i]
+// DeleteRecords advances log start offsets, and calls done when all live replicas have followed or
+// the timeout has passed (KIP-107). Errors: POLICY_VIOLATION for a compact-only topic,
+// OFFSET_OUT_OF_RANGE above the high watermark, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT.
+func (m *Manager) DeleteRecords(deletions []Deletion, timeout time.Duration, done func([]Deletion)) {
+	op := &delayedDelete{deletions: deletions, done: done}
+	for i := range deletions {
+		d := &deletions[i]
 		d.LowWatermark = -1
 		if d.Err == nil {
-			d.Err = d.Partition.deleteTo(d)
+			d.Err = d.Partition.advanceLogStart(d)
 			d.Partition.wake()
 		}
-		if d.done = d.Err != nil || d.LowWatermark >= d.Offset; !d.done {
-			ds.waiting++
+		d.done = d.Err != nil || d.LowWatermark >= d.Offset
+		if !d.done {
+			op.waiting++
 		}
 	}
-	if ds.waiting == 0 {
-		done(all)
+	m.logs.LogSummaries()
+	if op.waiting == 0 {
+		done(deletions)
 	} else {
-		ds.waiter.watchAt(len(all), func(i int) *watchList {
-			if all[i].done {
+		op.waiter.Watch(len(deletions), func(i int) *purgatory.WatchList {
+			if deletions[i].done {
 				return nil
 			}
-			return &all[i].Partition.deletes
+			return &deletions[i].Partition.deletes
 		})
-		m.purgatory.wait(&ds.waiter, ds, m.env.Monotonic()+max(timeout, 0))
+		m.purgatory.Wait(&op.waiter, op, m.env.Monotonic()+max(timeout, 0))
 	}
 }
 
-// deleteTo moves the log start.
-func (p *Partition) deleteTo(d *Deletion) error {
+// advanceLogStart deletes the leader's records below d.Offset.
+func (p *Partition) advanceLogStart(d *Deletion) error {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	log, err := p.readable(-1, true)
+	log, err := p.logForRead(-1, true)
 	if err != nil {
 		return err
 	}
@@ -74,39 +78,40 @@ func (p *Partition) deleteTo(d *Deletion) error {
 	if d.Offset < 0 || d.Offset > log.HighWatermark() {
 		return kerr.OffsetOutOfRange
 	}
-	if err := log.AdvanceStart(d.Offset); err != nil {
+	if err := log.AdvanceStartFor(d.Offset, d.Reason); err != nil {
 		return diskError(err)
 	}
 	d.LowWatermark = p.lowWatermark()
 	return nil
 }
 
-// changed implements waiting.
-func (ds *deletions) changed(i int) bool {
-	d := &ds.all[i]
+// TryComplete implements purgatory.Operation.
+func (op *delayedDelete) TryComplete(i int) bool {
+	d := &op.deletions[i]
 	if d.done {
-		return ds.waiting == 0
+		return op.waiting == 0
 	}
 	p := d.Partition
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	if p.deleted || !p.leader {
+	if p.deleted || !p.isLeader {
 		d.Err, d.LowWatermark = kerr.NotLeaderOrFollower, -1
 	} else {
 		d.LowWatermark = p.lowWatermark()
 	}
-	if d.done = d.Err != nil || d.LowWatermark >= d.Offset; d.done {
-		ds.waiting--
+	d.done = d.Err != nil || d.LowWatermark >= d.Offset
+	if d.done {
+		op.waiting--
 	}
-	return ds.waiting == 0
+	return op.waiting == 0
 }
 
-// finish implements waiting.
-func (ds *deletions) finish(timedOut bool) {
-	for i := range ds.all {
-		if d := &ds.all[i]; timedOut && !d.done {
+// OnComplete implements purgatory.Operation.
+func (op *delayedDelete) OnComplete(timedOut bool) {
+	for i := range op.deletions {
+		if d := &op.deletions[i]; timedOut && !d.done {
 			d.Err, d.LowWatermark = kerr.RequestTimedOut, -1
 		}
 	}
-	ds.done(ds.all)
+	op.done(op.deletions)
 }

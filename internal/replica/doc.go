@@ -1,17 +1,28 @@
-// Package replica owns the partitions of one broker: log ends, the in-sync replicas as the leader
-// sees them, the high watermark, the requests that wait for it (the purgatory), and the fetch
-// sessions.
+// Package replica owns the replicas of one broker (Kafka's ReplicaManager and Partition): their
+// roles, the leader's view of its followers, the high watermark, and fetch sessions.
 //
-// Called by broker (produce, fetch and the other data requests), by the coordinators (their own
-// appends, and word of the high watermark) and by the image publisher (become leader, become
-// follower, delete); from any goroutine. Locks, in the order in which they may be taken: Manager,
-// waiter, Partition, follower state, log; lists of waiters and the heap of deadlines come last. No
-// callback runs under any of them.
+// The replication protocol reads in this order:
 //
-// Never decides the ISR: it acts on what the image says. Never waits: a request that cannot be
-// answered yet is a continuation in the purgatory. Never reads a clock other than env's.
+//   - apply.go makes each replica leader or follower, as the metadata says.
+//   - append.go writes to the leader's log. With acks=all, the request waits in the purgatory.
+//   - fetch.go serves consumers and followers. A follower's fetch offset confirms all records
+//     below it.
+//   - high_watermark.go commits the records that the whole ISR has confirmed.
+//   - isr.go proposes to the controller that followers join or leave the ISR.
+//   - follower.go appends and truncates on behalf of package fetcher.
 //
-// Sources: KIP-101, KIP-279, KIP-320 (leader epochs), KIP-107 (delete records), KIP-227 (fetch
+// Called from any goroutine: by the broker's handlers and its metadata publisher, by the
+// coordinators and by the fetchers. The lock order is Manager, purgatory.Waiter, session,
+// Partition.mu, Partition.followersMu, log; the purgatory's lists and heap come last.
+//
+// Never decides the ISR or the leader: the controller does. Never blocks a request, which waits as
+// a continuation in the purgatory instead. Never reads a clock other than env's.
+//
+// Fetch sessions are part of this package because they cannot be separated without exporting
+// private state: a session subscribes to its partitions, and the leader reads a follower's session
+// entry, on the fetch path, to see when an idle follower was last caught up.
+//
+// Sources: KIP-101, KIP-279, KIP-320 (leader epochs), KIP-107 (DeleteRecords), KIP-227 (fetch
 // sessions), KIP-516 (topic ids), KIP-903 (replica epochs), KIP-951 (leader hints), KIP-966 (the
-// high watermark stands still below min.insync.replicas).
+// high watermark stops below min.insync.replicas).
 package replica

@@ -8,23 +8,25 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Fetch is one fetch: what is asked, the answer, and its place in the purgatory while it waits. They are
-// reused (NewFetch, Release), with their slices: a fetch of a session that goes on allocates nothing.
+// Fetch is one fetch operation: the request, its results and the wait for more bytes (Kafka's
+// DelayedFetch). Get one from NewFetch and return it with Release. Its slices are reused, so the
+// fetches of an established session allocate nothing.
 type Fetch struct {
 	ReplicaID     int32 // -1 for a consumer
-	ReplicaEpoch  int64 // broker epoch, -1 if not stated
+	ReplicaEpoch  int64 // the follower's broker epoch, or -1
 	Version       int16 // of the request
 	ReadCommitted bool
 	MaxWait       time.Duration
 	MinBytes      int
-	Rack          string // of a consumer, and the listener that it came by
-	Listener      string
-	MaxBytes      int // of records; the first batch is returned even if it is larger
+	Rack          string // of a consumer
+	Listener      string // on which the request arrived
+	MaxBytes      int    // of records; the first batch is returned even if it is larger
 
-	// Parts is what to read, in order of preference.
+	// Parts are the partitions to read. Earlier ones have the first claim on MaxBytes.
 	Parts []FetchPart
 	// Check, if set, may set the Err of each part before it is read. A session adds parts during a wait.
 	Check func(*FetchPart)
@@ -34,14 +36,14 @@ type Fetch struct {
 	m    *Manager
 	use  sessionUse
 	done func(*Fetch)
-	idle int // partitions of the session that are not in Parts
+	idle int // the number of the session's partitions that are not in Parts
 
-	moved  []*Partition // whose watermarks this follower's positions have moved
-	waiter waiter
-	copied int // bytes in Results that count for the leader's throttle
-	// readable is how many bytes each part could return while the fetch waits, sum their sum.
-	readable []int
-	sum      int
+	moved          []*Partition // partitions whose high or low watermark this fetch has moved
+	waiter         purgatory.Waiter
+	throttledBytes int // the bytes in Results that count against the leader's throttle
+	// While the fetch waits, readable holds the bytes that each part could return.
+	readable      []int
+	totalReadable int
 }
 
 // FetchPart is one partition of a fetch.
@@ -49,42 +51,42 @@ type FetchPart struct {
 	Topic              string
 	TopicID            uuid.UUID // zero before version 13
 	Index              int32
-	CurrentLeaderEpoch int32 // -1: not stated
-	LastFetchedEpoch   int32 // -1: not stated
+	CurrentLeaderEpoch int32 // -1 if the request has none
+	LastFetchedEpoch   int32 // -1 if the request has none
 	MaxBytes           int32
 	Offset             int64
 	LogStart           int64 // of a follower
-	HighWatermark      int64 // that a follower knows; the largest int64 if it does not say
+	HighWatermark      int64 // as a follower knows it; math.MaxInt64 if the request has none
 
-	// Err is an error known before the read: the part is answered with it, and does not end a wait.
+	// Err is an error found before the read. It becomes the part's result, but does not end a wait.
 	Err int16
 
-	partition *Partition        // found by the read, nil after an error
+	partition *Partition        // set by the read; nil if there is no local replica
 	entry     *sessionPartition // nil outside an incremental fetch
 }
 
-// FetchResult is the answer for one partition. Offsets are -1 if there is an error.
+// FetchResult is the result for one partition. Its offsets are -1 after an error.
 type FetchResult struct {
 	Err              int16
 	HighWatermark    int64
 	LastStableOffset int64
 	LogStartOffset   int64
-	DivergingEpoch   int32 // -1: none
+	DivergingEpoch   int32 // -1 for none
 	DivergingEnd     int64
-	PreferredReplica int32 // -1: none
-	// Aborted is not nil if the fetch is of committed records, or Err was known before.
+	PreferredReplica int32 // -1 for none
+	// Aborted is non-nil for a read_committed fetch, and for a part whose Err was set.
 	Aborted []AbortedTxn
 	// Records is the region of the log to send; it stays pinned until Release.
 	Records Slice
-	// Omit says that the session knows all this.
+	// Omit is set if the session's client already knows everything in this result.
 	Omit bool
 
-	settled bool // see Partition.settled
+	settled bool // see Partition.isSettled
 }
 
 var noAborted = []AbortedTxn{}
 
-// MaxPooledPartitions is the widest request whose buffers are kept for reuse.
+// MaxPooledPartitions is the partition count above which a request's buffers are not reused.
 const MaxPooledPartitions = 1 << 15
 
 var fetchPool = sync.Pool{New: func() any { return new(Fetch) }}
@@ -96,7 +98,7 @@ func (m *Manager) NewFetch() *Fetch {
 	return f
 }
 
-// Release unpins the records of f and gives it back. Nobody may use f or its results afterwards.
+// Release unpins the records of f and returns it to the pool. Its results are invalid afterwards.
 func (f *Fetch) Release() {
 	f.count()
 	f.unpin()
@@ -112,7 +114,7 @@ func (f *Fetch) Release() {
 	}
 }
 
-// Bytes is the size of the records that were read.
+// Bytes returns the size of the records that were read.
 func (f *Fetch) Bytes() (n int) {
 	for i := range f.Results {
 		n += f.Results[i].Records.Len
@@ -142,33 +144,35 @@ func (f *Fetch) unpin() {
 	}
 }
 
-func (f *Fetch) follower() bool { return f.ReplicaID >= 0 }
+func (f *Fetch) isFollower() bool { return f.ReplicaID >= 0 }
 
-// onlyLeader: consumers may read from followers since version 11 (KIP-392).
-func (f *Fetch) onlyLeader() bool { return f.follower() || f.Version < 11 }
+// onlyLeader reports whether only the leader may serve f. Consumers may read from followers from
+// version 11 on (KIP-392).
+func (f *Fetch) onlyLeader() bool { return f.isFollower() || f.Version < 11 }
 
-// Fetch reads f.Parts into f.Results and calls done, at once if there are f.MinBytes, an error, or nothing
-// to wait for; else when there are, or when f.MaxWait is over. done owns f then, and releases it.
+// Fetch reads f.Parts into f.Results and calls done, which must release f. It does so at once if it
+// finds f.MinBytes, an error, or no partition to wait for. Otherwise it waits for up to f.MaxWait.
 //
-// The order of checks in a partition: topic id, leader epoch, leadership, replica id, last fetched epoch,
-// offset. A fetch offset between the high watermark and the log end is no error, it finds nothing.
+// A partition is checked in this order: topic id, leader epoch, leadership, replica id, last
+// fetched epoch, offset. An offset between the high watermark and the log end offset is valid, and
+// returns no records to a consumer.
 func (m *Manager) Fetch(f *Fetch, done func(*Fetch)) {
 	f.done = done
 	enough := f.read(true)
 	wakeAll(f.moved...)
 	f.moved = slices.Delete(f.moved, 0, len(f.moved))
 	if enough || f.MaxWait <= 0 {
-		f.answer()
+		f.complete()
 		return
 	}
 	f.unpin()
 	if s := f.use.session; s != nil {
 		s.park(f)
-		f.waiter.watchAt(1, func(int) *watchList { return &s.fetches })
+		f.waiter.Watch(1, func(int) *purgatory.WatchList { return &s.fetches })
 	} else {
 		f.watchParts()
 	}
-	m.purgatory.wait(&f.waiter, f, m.env.Monotonic()+f.MaxWait)
+	m.purgatory.Wait(&f.waiter, f, m.env.Monotonic()+f.MaxWait)
 }
 
 // watchParts prepares the wait of a fetch that has no session to notify it.
@@ -179,8 +183,8 @@ func (f *Fetch) watchParts() {
 	}
 	f.readable = f.readable[:n]
 	clear(f.readable)
-	f.sum = 0
-	f.waiter.watchAt(n, func(i int) *watchList {
+	f.totalReadable = 0
+	f.waiter.Watch(n, func(i int) *purgatory.WatchList {
 		if p := f.Parts[i].partition; p != nil {
 			return &p.fetches
 		}
@@ -188,25 +192,27 @@ func (f *Fetch) watchParts() {
 	})
 }
 
-// read reads all parts; enough says that the answer should not wait.
-func (f *Fetch) read(first bool) (enough bool) {
-	f.Results, f.copied = f.Results[:0], 0
+// read reads all parts, and reports whether the fetch should complete without waiting.
+func (f *Fetch) read(firstRead bool) (enough bool) {
+	f.Results, f.throttledBytes = f.Results[:0], 0
 	limit, minOne := f.MaxBytes, true
-	bytes, interesting := 0, f.idle > 0
+	bytes, anyReadable := 0, f.idle > 0
 	for i := range f.Parts {
 		f.Results = append(f.Results, FetchResult{
-			HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1, DivergingEpoch: -1, DivergingEnd: -1, PreferredReplica: -1,
+			HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1,
+			DivergingEpoch: -1, DivergingEnd: -1, PreferredReplica: -1,
 		})
 		part, r := &f.Parts[i], &f.Results[i]
-		if f.Check != nil && (first || part.entry != nil) {
+		if f.Check != nil && (firstRead || part.entry != nil) {
 			f.Check(part)
 		}
 		if part.Err != 0 {
 			r.Err, r.Aborted = part.Err, noAborted
 			continue
 		}
-		interesting = true
-		if err := f.readPart(part, min(int(part.MaxBytes), limit), minOne, first, r); errors.Is(err, kerr.OffsetMovedToTieredStorage) {
+		anyReadable = true
+		err := f.readPart(part, min(int(part.MaxBytes), limit), minOne, firstRead, r)
+		if errors.Is(err, kerr.OffsetMovedToTieredStorage) {
 			r.Err = kerr.Code(err) // a Kafka follower takes the log start offset from this response
 		} else if err != nil {
 			*r = FetchResult{
@@ -219,59 +225,61 @@ func (f *Fetch) read(first bool) (enough bool) {
 		}
 		limit = max(limit-r.Records.Len, 0)
 		bytes += r.Records.Len
-		if r.Err != 0 || r.DivergingEpoch >= 0 || r.PreferredReplica >= 0 || f.wantsHigh(part, r.HighWatermark) {
+		if r.Err != 0 || r.DivergingEpoch >= 0 || r.PreferredReplica >= 0 || f.needsHighWatermark(part, r.HighWatermark) {
 			enough = true
 		}
 	}
-	return enough || !interesting || bytes >= f.MinBytes
+	return enough || !anyReadable || bytes >= f.MinBytes
 }
 
-// readPart reads one part, of the partition that has its name now: after a wait that may be another one than before.
-func (f *Fetch) readPart(part *FetchPart, maxBytes int, minOne, first bool, r *FetchResult) (err error) {
+// readPart looks the partition up again for each read, because its topic may have been recreated
+// during the wait.
+func (f *Fetch) readPart(part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) (err error) {
 	if part.partition, err = f.m.Partition(TopicPartition{Topic: part.Topic, Partition: part.Index}); err != nil {
 		return err
 	}
-	return part.partition.fetch(f, part, maxBytes, minOne, first, r)
+	return part.partition.fetch(f, part, maxBytes, minOne, firstRead, r)
 }
 
-// wantsHigh: a follower that says which high watermark it knows gets a newer one without waiting (KIP-1166).
-func (f *Fetch) wantsHigh(part *FetchPart, high int64) bool {
-	return f.follower() && part.HighWatermark < high
+// needsHighWatermark reports whether a follower knows an older high watermark, in which case it
+// gets the new one without waiting (KIP-1166).
+func (f *Fetch) needsHighWatermark(part *FetchPart, highWatermark int64) bool {
+	return f.isFollower() && part.HighWatermark < highWatermark
 }
 
-// changed implements waiting: part i has more to read, or an error.
-func (f *Fetch) changed(i int) bool {
+// TryComplete implements purgatory.Operation. Part i may have more to read, or an error.
+func (f *Fetch) TryComplete(i int) bool {
 	if s := f.use.session; s != nil {
 		return !s.isParked(f)
 	}
 	part := &f.Parts[i]
-	n, err := part.partition.available(f, part)
+	n, err := part.partition.availableBytes(f, part)
 	if err != nil {
 		return true
 	}
-	f.sum += n - f.readable[i]
+	f.totalReadable += n - f.readable[i]
 	f.readable[i] = n
-	return f.sum >= f.MinBytes || f.follower() && f.wantsHigh(part, part.partition.HighWatermark())
+	return f.totalReadable >= f.MinBytes || f.isFollower() && f.needsHighWatermark(part, part.partition.HighWatermark())
 }
 
-// finish implements waiting.
-func (f *Fetch) finish(bool) {
+// OnComplete implements purgatory.Operation.
+func (f *Fetch) OnComplete(bool) {
 	if s := f.use.session; s != nil {
 		s.unpark(f)
 	}
 	f.read(false)
-	f.answer()
+	f.complete()
 }
 
-func (f *Fetch) answer() {
-	f.m.throttles.leader.copied(f.copied)
+func (f *Fetch) complete() {
+	f.m.throttles.leader.Record(f.throttledBytes)
 	f.done(f)
 }
 
-// bound is where the fetch must stop reading.
-func (f *Fetch) bound(log Log) int64 {
+// readLimit returns the offset at which the fetch must stop reading.
+func (f *Fetch) readLimit(log Log) int64 {
 	switch {
-	case f.follower():
+	case f.isFollower():
 		return log.EndOffset()
 	case f.ReadCommitted:
 		return log.LastStableOffset()
@@ -279,19 +287,20 @@ func (f *Fetch) bound(log Log) int64 {
 	return log.HighWatermark()
 }
 
-// available is how many bytes part could return now, if anything at all would end the wait then not exactly.
-func (p *Partition) available(f *Fetch, part *FetchPart) (int, error) {
+// availableBytes returns how many bytes a part could return now. It skips the exact count when any
+// data at all would end the wait.
+func (p *Partition) availableBytes(f *Fetch, part *FetchPart) (int, error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	log, err := p.readable(part.CurrentLeaderEpoch, f.onlyLeader())
+	log, err := p.logForRead(part.CurrentLeaderEpoch, f.onlyLeader())
 	if err != nil {
 		return 0, err
 	}
-	bound := f.bound(log)
+	readLimit := f.readLimit(log)
 	switch {
-	case f.follower() && p.holds(f.ReplicaID) && p.m.throttles.leader.room() == 0:
+	case f.isFollower() && p.isThrottledFor(f.ReplicaID) && p.m.throttles.leader.Allowance() == 0:
 		return 0, nil
-	case part.Offset >= bound:
+	case part.Offset >= readLimit:
 		if part.Offset > log.EndOffset() { // the log was truncated
 			return 0, kerr.OffsetOutOfRange
 		}
@@ -301,7 +310,7 @@ func (p *Partition) available(f *Fetch, part *FetchPart) (int, error) {
 	case f.MinBytes <= 1:
 		return 1, nil
 	}
-	s, err := log.Read(part.Offset, math.MaxInt32, true, bound)
+	s, err := log.Read(part.Offset, math.MaxInt32, true, readLimit)
 	if err != nil {
 		return 0, err
 	}
@@ -313,39 +322,43 @@ func (p *Partition) available(f *Fetch, part *FetchPart) (int, error) {
 }
 
 // fetch reads the partition for one part of a fetch.
-func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first bool, r *FetchResult) error {
+func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) error {
 	if part.TopicID != uuid.Zero && part.TopicID != p.ID {
 		return kerr.InconsistentTopicId
 	}
 	p.mu.RLock()
-	log, err := p.readable(part.CurrentLeaderEpoch, f.onlyLeader())
-	if err == nil && f.follower() && !p.hasReplica(f.ReplicaID) {
-		// With an epoch it may be that the metadata has not come here yet: let it try again.
-		if err = kerr.NotLeaderOrFollower; part.CurrentLeaderEpoch >= 0 {
-			err = kerr.UnknownLeaderEpoch
+	log, err := p.logForRead(part.CurrentLeaderEpoch, f.onlyLeader())
+	if err == nil && f.isFollower() && !p.hasFollower(f.ReplicaID) {
+		err = kerr.NotLeaderOrFollower
+		if part.CurrentLeaderEpoch >= 0 {
+			err = kerr.UnknownLeaderEpoch // the reassignment may not have arrived here yet; the follower retries
 		}
 	}
 	if err != nil {
 		p.mu.RUnlock()
 		return err
 	}
-	if id := p.nearest(f, part); id != NoLeader {
-		r.HighWatermark, r.LogStartOffset, r.LastStableOffset, r.PreferredReplica = log.HighWatermark(), log.StartOffset(), log.LastStableOffset(), id
+	if id := p.preferredReadReplica(f, part); id != NoLeader {
+		r.HighWatermark, r.LogStartOffset, r.LastStableOffset = log.HighWatermark(), log.StartOffset(), log.LastStableOffset()
+		r.PreferredReplica = id
 		p.mu.RUnlock()
 		return nil
 	}
-	if !p.leader {
-		p.readAt.Store(int64(p.m.env.Monotonic()))
+	if !p.isLeader {
+		p.lastConsumerRead.Store(int64(p.m.env.Monotonic()))
 	}
-	// The log end before the read: appends that follow must not keep a follower from being in step.
+	// Take the log end offset before the read, so that later appends cannot keep a follower from
+	// counting as caught up.
 	end := log.EndOffset()
 	moved := false
-	if err = p.readLog(log, f, part, maxBytes, minOne, r); err == nil && f.follower() && first && r.DivergingEpoch < 0 {
-		if moved, err = p.fetched(f.ReplicaID, f.ReplicaEpoch, part.Offset, part.LogStart, end, part.entry); err != nil && r.Records.Len > 0 {
+	err = p.readLog(log, f, part, maxBytes, minOne, r)
+	if err == nil && f.isFollower() && firstRead && r.DivergingEpoch < 0 {
+		moved, err = p.updateFollower(f.ReplicaID, f.ReplicaEpoch, part.Offset, part.LogStart, end, part.entry)
+		if err != nil && r.Records.Len > 0 {
 			r.Records.Release()
 		}
 	}
-	r.settled = err == nil && p.settled(f, part, r)
+	r.settled = err == nil && p.isSettled(f, part, r)
 	p.mu.RUnlock()
 	if moved {
 		f.moved = append(f.moved, p)
@@ -353,9 +366,10 @@ func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first
 	return err
 }
 
-// readLog fills r. mu is held shared.
+// readLog fills r. If the fetcher's log diverges from this one, it reports where instead of reading
+// (KIP-595). The caller holds mu shared.
 func (p *Partition) readLog(log Log, f *Fetch, part *FetchPart, maxBytes int, minOne bool, r *FetchResult) error {
-	bound := f.bound(log)
+	readLimit := f.readLimit(log)
 	start, end := log.StartOffset(), log.EndOffset()
 	r.HighWatermark, r.LogStartOffset, r.LastStableOffset = log.HighWatermark(), start, log.LastStableOffset()
 	if f.ReadCommitted {
@@ -374,35 +388,36 @@ func (p *Partition) readLog(log Log, f *Fetch, part *FetchPart, maxBytes int, mi
 	switch {
 	case part.Offset < start || part.Offset > end:
 		return kerr.OffsetOutOfRange
-	case part.Offset >= bound:
+	case part.Offset >= readLimit:
 		return nil
 	case maxBytes < 0:
 		return kerr.UnknownServerError
 	case !minOne && (maxBytes == 0 || log.FilesExhausted()): // a region keeps its file open until it is sent
 		return nil
 	}
-	if f.follower() && p.holds(f.ReplicaID) {
-		room := p.m.throttles.leader.room() - int64(f.copied)
-		if room <= 0 {
+	if f.isFollower() && p.isThrottledFor(f.ReplicaID) {
+		allowance := p.m.throttles.leader.Allowance() - int64(f.throttledBytes)
+		if allowance <= 0 {
 			return nil
 		}
-		maxBytes, minOne = int(min(int64(maxBytes), room)), true // or a batch that is larger would never come
+		maxBytes, minOne = int(min(int64(maxBytes), allowance)), true // or a batch above the allowance would never be sent
 	}
-	s, err := log.Read(part.Offset, maxBytes, minOne, bound)
+	s, err := log.Read(part.Offset, maxBytes, minOne, readLimit)
 	var aborted []AbortedTxn
 	if f.ReadCommitted && s.Len > 0 {
 		aborted = log.AbortedTxns(part.Offset, s.Next)
 	}
 	if log.IsRemote(part.Offset) { // checked last, because local retention may run meanwhile
 		s.Release()
-		return p.fetchRemote(log, f, RemoteRead{Offset: part.Offset, UpTo: bound, MaxBytes: maxBytes, MinOne: minOne, ReadCommitted: f.ReadCommitted}, r)
+		read := RemoteRead{Offset: part.Offset, UpTo: readLimit, MaxBytes: maxBytes, MinOne: minOne, ReadCommitted: f.ReadCommitted}
+		return p.fetchRemote(log, f, read, r)
 	}
 	if err != nil {
 		return diskError(err)
 	}
 	r.Records = s
-	if f.follower() && p.throttledFrom.Load() {
-		f.copied += s.Len
+	if f.isFollower() && p.leaderThrottled.Load() {
+		f.throttledBytes += s.Len
 	}
 	if len(aborted) > 0 {
 		r.Aborted = aborted

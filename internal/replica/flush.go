@@ -1,10 +1,6 @@
 package replica
 
-import (
-	"time"
-
-	"github.com/ottla-io/ottla/internal/kerr"
-)
+import "github.com/ottla-io/ottla/internal/kerr"
 
 // Under flush.messages, a replica confirms records only after an fsync. The partitions of one request
 // are fsynced side by side, and the leader's fsync runs while the followers fetch.
@@ -12,7 +8,8 @@ import (
 // flushesAtOnce is how many fsyncs of one request run at the same time.
 const flushesAtOnce = 16
 
-func (m *Manager) flushEach(n int, flush func(i int)) {
+// FlushEach calls flush(0) to flush(n-1), several at a time, and waits for them.
+func (m *Manager) FlushEach(n int, flush func(i int)) {
 	if n == 1 {
 		flush(0)
 	} else {
@@ -29,14 +26,16 @@ type owedFlush struct {
 // flush settles the fsyncs that the request's appends owe. Any of its partitions may change leaders
 // meanwhile, also one that owes nothing.
 func (a *Append) flush() {
-	a.m.flushEach(len(a.owed), func(i int) { a.owed[i].entry.failIf(diskError(a.owed[i].log.GroupFlush())) })
+	a.m.FlushEach(len(a.pendingFlushes), func(i int) {
+		a.pendingFlushes[i].entry.failIf(diskError(a.pendingFlushes[i].log.GroupFlush()))
+	})
 	for i := range a.Entries {
 		if e := &a.Entries[i]; e.Err == nil {
 			e.failIf(e.Partition.flushed(e.leaderEpoch))
 		}
 	}
-	clear(a.owed)
-	a.owed = a.owed[:0]
+	clear(a.pendingFlushes)
+	a.pendingFlushes = a.pendingFlushes[:0]
 }
 
 func (e *AppendEntry) failIf(err error) {
@@ -49,38 +48,9 @@ func (e *AppendEntry) failIf(err error) {
 func (p *Partition) flushed(leaderEpoch int32) error {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	if !p.leader || p.state.LeaderEpoch != leaderEpoch {
+	if !p.isLeader || p.state.LeaderEpoch != leaderEpoch {
 		return kerr.NotLeaderOrFollower
 	}
-	p.advance()
+	p.advanceHighWatermark()
 	return nil
-}
-
-// flush runs before a request, whose fetch offsets confirm everything below them.
-func (f *fetcher) flush() {
-	var owing []*followed
-	var logs []Log
-	for _, x := range f.pending {
-		if log := x.p.Log(); log == nil { // offline, perhaps because the fsync failed
-			f.withhold(x, errNotFollowing)
-		} else if log.NeedsFlush() {
-			owing, logs = append(owing, x), append(logs, log)
-		}
-	}
-	if len(logs) == 0 {
-		return
-	}
-	errs := make([]error, len(logs))
-	f.m.flushEach(len(logs), func(i int) { errs[i] = logs[i].GroupFlush() })
-	for i, err := range errs {
-		if err != nil {
-			f.withhold(owing[i], err)
-		}
-	}
-}
-
-// withhold keeps a partition out of the next request, even if replica.fetch.backoff.ms is 0.
-func (f *fetcher) withhold(x *followed, err error) {
-	f.failed(x, err)
-	x.until += time.Millisecond
 }

@@ -31,10 +31,10 @@ func TestAFollowerKeepsMessagesOfOldFormats(t *testing.T) {
 	segment, err := os.ReadFile("../storage/testdata/legacy/00000000000000000000.log")
 	must(t, err)
 	_, p := following(t)
-	_, err = p.position(0)
+	_, err = p.FetchPosition(0)
 	must(t, err)
-	must(t, p.take(0, 0, answerOf(0, 0, segment[:750]))) // ends inside the wrapper of offsets 20 to 23
-	if at, err := p.position(0); err != nil || at.offset != 20 {
+	must(t, p.AppendAsFollower(0, 0, answerOf(0, 0, segment[:750]))) // ends inside the wrapper of offsets 20 to 23
+	if at, err := p.FetchPosition(0); err != nil || at.Offset != 20 {
 		t.Errorf("position %+v, %v", at, err)
 	}
 }

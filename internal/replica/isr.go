@@ -2,7 +2,6 @@ package replica
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -10,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// ISRChange is what the leader of a partition asks the controller for (KIP-497).
+// ISRChange is a leader's proposal for a new ISR (KIP-497).
 type ISRChange struct {
 	Partition                   TopicPartition
 	TopicID                     uuid.UUID
@@ -18,48 +17,52 @@ type ISRChange struct {
 	ISR                         []BrokerEpoch
 }
 
-// BrokerEpoch is a broker in one of its lives; an epoch of -1 is not checked (KIP-903).
+// BrokerEpoch identifies one registration of a broker. The controller does not check an epoch of -1
+// (KIP-903).
 type BrokerEpoch struct {
 	ID    int32
 	Epoch int64
 }
 
-// ISRAnswer is what the controller made of the partition.
-type ISRAnswer struct {
+// ISRResult is the partition's state after the controller has accepted an ISRChange.
+type ISRResult struct {
 	LeaderEpoch, PartitionEpoch int32
 	ISR                         []int32
 }
 
-// isrChange is an ISRChange that the controller has not answered. Until then the largest ISR that may be is the one that counts: a joining
-// replica holds the high watermark back already, a leaving one still does.
-type isrChange struct {
+// pendingChange is a proposed ISR whose fate is not known yet. Until it is, the leader acts on the
+// maximal ISR, the union of the old and the proposed one: a joining replica already holds back the
+// high watermark, and a leaving one still does.
+type pendingChange struct {
 	isr     []int32
-	joining int32 // NoLeader if replicas leave
+	joining int32 // the broker that is added, or NoLeader for a shrink
 }
 
-// maybeExpand asks for a follower that is in step again. mu is held shared, by this node as the leader.
+// maybeExpand proposes to add a follower that has reached both the high watermark and the start of
+// the leader's epoch. The caller holds mu shared, and this broker leads.
 func (p *Partition) maybeExpand(id int32) {
-	p.progress.Lock()
-	defer p.progress.Unlock()
+	p.followersMu.Lock()
+	defer p.followersMu.Unlock()
 	i := slices.IndexFunc(p.followers, func(f follower) bool { return f.id == id })
-	if i < 0 || p.asked != nil {
+	if i < 0 || p.pendingISR != nil {
 		return
 	}
 	f := &p.followers[i]
-	if f.inISR || f.logEnd < p.log.HighWatermark() || f.logEnd < p.epochStart || !p.m.mayJoin(f) {
+	if f.inISR || f.logEnd < p.log.HighWatermark() || f.logEnd < p.epochStartOffset || !p.m.isISREligible(f) {
 		return
 	}
 	f.joining = true
-	p.ask(&isrChange{isr: append(slices.Clone(p.state.ISR), id), joining: id})
+	p.propose(&pendingChange{isr: append(slices.Clone(p.state.ISR), id), joining: id})
 }
 
-// mayJoin reports whether the metadata lets a follower into an ISR: it is there, in the life in which it fetched (KIP-903).
-func (m *Manager) mayJoin(f *follower) bool {
+// isISREligible reports whether a follower may join an ISR: its broker is unfenced, is not shutting
+// down, and is registered with the epoch that its fetch carried (KIP-903).
+func (m *Manager) isISREligible(f *follower) bool {
 	b := m.img.Load().Cluster.Broker(f.id)
-	return b != nil && !b.Fenced && !b.InControlledShutdown && (f.epoch == -1 || f.epoch == b.Epoch)
+	return b != nil && !b.Fenced && !b.InControlledShutdown && (f.brokerEpoch == -1 || f.brokerEpoch == b.Epoch)
 }
 
-// epochOf is the life of a broker that the metadata knows, -1 if there is none.
+// epochOf returns a broker's epoch in the metadata, or -1 if it is not registered.
 func (m *Manager) epochOf(id int32) int64 {
 	if b := m.img.Load().Cluster.Broker(id); b != nil {
 		return b.Epoch
@@ -67,22 +70,24 @@ func (m *Manager) epochOf(id int32) int64 {
 	return -1
 }
 
-// shrink asks for an ISR without the followers that have not been in step for replica.lag.time.max.ms.
-func (p *Partition) shrink(now time.Duration) {
-	if p.askToShrink(now) {
-		p.advanceAndWake() // it may have waited for a follower outside the ISR that does not catch up after all
+// maybeShrink proposes an ISR without the followers that have not caught up for
+// replica.lag.time.max.ms, and adds them to removals.
+func (p *Partition) maybeShrink(now time.Duration, removals isrRemovals) {
+	if p.proposeShrink(now, removals) {
+		p.advanceAndWake() // the high watermark may have waited for a follower that never joined the ISR
 	}
 }
 
-func (p *Partition) askToShrink(now time.Duration) bool {
+// proposeShrink reports whether this broker leads and has followers.
+func (p *Partition) proposeShrink(now time.Duration, removals isrRemovals) bool {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	if !p.leader || p.deleted {
+	if !p.isLeader || p.deleted {
 		return false
 	}
-	p.progress.Lock()
-	defer p.progress.Unlock()
-	if p.asked != nil {
+	p.followersMu.Lock()
+	defer p.followersMu.Unlock()
+	if p.pendingISR != nil {
 		return true
 	}
 	end := p.log.EndOffset()
@@ -90,28 +95,29 @@ func (p *Partition) askToShrink(now time.Duration) bool {
 	for i := range p.followers {
 		if f := &p.followers[i]; f.inISR && !f.isCaughtUp(end, now, p.m.cfg.ReplicaLagMax) {
 			isr = slices.DeleteFunc(isr, func(id int32) bool { return id == f.id })
-			p.m.env.Logger().Info(fmt.Sprintf("Shrinking ISR of %s: follower %d is at %d, the log ends at %d", p.Name(), f.id, f.logEnd, end))
+			removals[f.id] = append(removals[f.id], p.Name())
+			p.logLaggingFollower(f, end)
 		}
 	}
 	if len(isr) < len(p.state.ISR) {
-		p.ask(&isrChange{isr: isr, joining: NoLeader})
+		p.propose(&pendingChange{isr: isr, joining: NoLeader})
 	}
 	return len(p.followers) > 0
 }
 
-// ask sends a change to the controller. mu is held shared, and progress.
-func (p *Partition) ask(c *isrChange) {
-	p.asked = c
-	p.send(c)
+// propose sends a change to the controller. The caller holds followersMu, and mu shared.
+func (p *Partition) propose(c *pendingChange) {
+	p.pendingISR = c
+	p.sendProposal(c)
 }
 
-// send is ask, and also asks again.
-func (p *Partition) send(c *isrChange) {
+// sendProposal sends the pending change, for the first time or again.
+func (p *Partition) sendProposal(c *pendingChange) {
 	r := ISRChange{Partition: p.Name(), TopicID: p.ID, LeaderEpoch: p.state.LeaderEpoch, PartitionEpoch: p.state.PartitionEpoch}
 	for _, id := range c.isr {
 		r.ISR = append(r.ISR, BrokerEpoch{id, p.epochOf(id)})
 	}
-	p.m.peers.AlterISR(r, func(a ISRAnswer, err error) { p.answered(c, a, err) })
+	p.m.peers.AlterISR(r, func(result ISRResult, err error) { p.onProposalResult(c, result, err) })
 }
 
 func (p *Partition) epochOf(id int32) int64 {
@@ -120,62 +126,67 @@ func (p *Partition) epochOf(id int32) int64 {
 	}
 	for i := range p.followers {
 		if p.followers[i].id == id {
-			return p.followers[i].epoch
+			return p.followers[i].brokerEpoch
 		}
 	}
 	return -1
 }
 
-// answered takes what the controller says about a change. What the metadata said meanwhile counts more.
-func (p *Partition) answered(c *isrChange, a ISRAnswer, err error) {
-	moved := false
+// onProposalResult handles the controller's decision. It is ignored if newer metadata has already
+// settled the change.
+func (p *Partition) onProposalResult(c *pendingChange, result ISRResult, err error) {
+	accepted := false
 	p.mu.Lock()
-	p.progress.Lock()
-	current := p.asked == c && p.leader && !p.deleted
+	p.followersMu.Lock()
+	current := p.pendingISR == c && p.isLeader && !p.deleted
 	if err != nil {
-		p.m.Traffic.ISRUpdatesThatFail.Add(1)
+		p.m.Traffic.FailedISRUpdates.Add(1)
 	}
 	switch {
 	case !current:
-	case err == nil && a.LeaderEpoch == p.state.LeaderEpoch && a.PartitionEpoch >= p.state.PartitionEpoch:
-		p.asked = nil
+	case err == nil && result.LeaderEpoch == p.state.LeaderEpoch && result.PartitionEpoch >= p.state.PartitionEpoch:
+		p.pendingISR = nil
 		if c.joining == NoLeader {
 			p.m.Traffic.ISRShrinks.Add(1)
 		} else {
 			p.m.Traffic.ISRExpands.Add(1)
 		}
-		p.state.ISR, p.state.PartitionEpoch = a.ISR, a.PartitionEpoch
+		p.state.ISR, p.state.PartitionEpoch = result.ISR, result.PartitionEpoch
 		for i := range p.followers {
 			f := &p.followers[i]
-			f.inISR, f.joining = slices.Contains(a.ISR, f.id), false
+			f.inISR, f.joining = slices.Contains(result.ISR, f.id), false
 		}
-		moved = true
-	case err == nil || waitsForMetadata(err):
-		// The metadata will say what the ISR is; until it does nothing more is asked for.
+		accepted = true
+		p.logISRResult()
+	case err == nil || isStaleMetadata(err):
+		// The change stays pending, and blocks further proposals, until new metadata arrives.
 	case errors.Is(err, kerr.OperationNotAttempted) || errors.Is(err, kerr.IneligibleReplica):
-		p.asked = nil
+		// The controller has certainly not applied the change.
+		p.pendingISR = nil
 		for i := range p.followers {
 			p.followers[i].joining = false
 		}
 	default:
-		p.send(c)
+		p.sendProposal(c) // the outcome is unknown
 	}
-	p.progress.Unlock()
-	if moved {
-		p.advance()
+	p.followersMu.Unlock()
+	if accepted {
+		p.advanceHighWatermark()
 	}
 	p.mu.Unlock()
-	if moved {
+	if accepted {
 		p.wake()
 	}
 }
 
-// waitsForMetadata: the controller knows of something that this broker has not been told yet.
-func waitsForMetadata(err error) bool {
-	for _, k := range []error{
-		kerr.UnknownTopicOrPartition, kerr.UnknownTopicId, kerr.FencedLeaderEpoch, kerr.InvalidUpdateVersion, kerr.InvalidRequest, kerr.NewLeaderElected,
+// isStaleMetadata reports whether an error means that the controller has newer metadata than this
+// broker.
+func isStaleMetadata(err error) bool {
+	for _, target := range []error{
+		kerr.UnknownTopicOrPartition, kerr.UnknownTopicId, kerr.FencedLeaderEpoch,
+		kerr.InvalidUpdateVersion, kerr.InvalidRequest, kerr.NewLeaderElected,
 	} {
-		if errors.Is(err, k) {
+		if errors.Is(err, target) {
 			return true
 		}
 	}

@@ -15,14 +15,14 @@ import (
 type asks struct {
 	t        *testing.T
 	requests []ISRChange
-	answers  []func(ISRAnswer, error)
+	answers  []func(ISRResult, error)
 }
 
 // newISRWorld is a world of brokers 1 to 3 whose controller is the test.
 func newISRWorld(t *testing.T) (*world, *asks) {
 	w := newWorld(t)
 	a := &asks{t: t}
-	w.Join(Peers{BrokerEpoch: func() int64 { return 101 }, AlterISR: func(c ISRChange, done func(ISRAnswer, error)) {
+	w.Join(Peers{BrokerEpoch: func() int64 { return 101 }, AlterISR: func(c ISRChange, done func(ISRResult, error)) {
 		a.requests, a.answers = append(a.requests, c), append(a.answers, done)
 	}})
 	w.replay(brokerRecord(1), brokerRecord(2), brokerRecord(3))
@@ -43,10 +43,10 @@ func (a *asks) last(n int) []int32 {
 }
 
 func (a *asks) answer(partitionEpoch int32, isr ...int32) {
-	a.answers[len(a.answers)-1](ISRAnswer{LeaderEpoch: 0, PartitionEpoch: partitionEpoch, ISR: isr}, nil)
+	a.answers[len(a.answers)-1](ISRResult{LeaderEpoch: 0, PartitionEpoch: partitionEpoch, ISR: isr}, nil)
 }
 
-func (a *asks) refuse(err error) { a.answers[len(a.answers)-1](ISRAnswer{}, err) }
+func (a *asks) refuse(err error) { a.answers[len(a.answers)-1](ISRResult{}, err) }
 
 // create makes topic t, which broker 1 leads, with replicas 1, 2 and 3 and the given ISR.
 func createWithISR(w *world, isr ...int32) *Partition {

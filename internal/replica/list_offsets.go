@@ -4,7 +4,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 )
 
-// Timestamps of ListOffsets that stand for a position.
+// The special timestamps of ListOffsets, each of which stands for a position in the log.
 const (
 	LatestTimestamp                int64 = -1
 	EarliestTimestamp              int64 = -2
@@ -17,41 +17,43 @@ const (
 // OffsetQuery asks for an offset by time or position.
 type OffsetQuery struct {
 	Timestamp          int64
-	CurrentLeaderEpoch int32 // -1: not stated
-	Client             bool  // sees nothing above the high watermark or, with ReadCommitted, the last stable offset
+	CurrentLeaderEpoch int32 // -1 if the request has none
+	Client             bool  // hide offsets above the high watermark or, with ReadCommitted, the last stable offset
 	ReadCommitted      bool
-	AnyReplica         bool // a follower may answer (debugging)
-	// Later, if set, gets the result after ErrRemotePending, on another goroutine.
-	Later func(TimestampOffset, error)
+	AnyReplica         bool // a follower may respond too, for debugging
+	// OnRemoteResult, if set, receives the result after ErrRemotePending, on another goroutine.
+	OnRemoteResult func(TimestampOffset, error)
 }
 
-// noOffset is the answer if there is no such record.
+// noOffset is the result if no record matches.
 var noOffset = TimestampOffset{Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 
-// FindOffset answers an OffsetQuery; offset -1 if there is no such record. Errors: those of the leader epoch;
-// OffsetNotAvailable as long as the high watermark of a new leader is behind the start of its epoch.
+// FindOffset runs an OffsetQuery, and returns offset -1 if no record matches. Besides the leader
+// epoch errors, it fails with OFFSET_NOT_AVAILABLE while a new leader's high watermark is below the
+// start of its epoch: the offsets that a client sees must never go back (KIP-207).
 func (p *Partition) FindOffset(q OffsetQuery) (TimestampOffset, error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	log, err := p.readable(q.CurrentLeaderEpoch, !q.AnyReplica)
+	log, err := p.logForRead(q.CurrentLeaderEpoch, !q.AnyReplica)
 	if err != nil {
 		return noOffset, err
 	}
 	end := log.EndOffset()
 	if q.Client {
-		if end = log.HighWatermark(); q.ReadCommitted {
+		end = log.HighWatermark()
+		if q.ReadCommitted {
 			end = log.LastStableOffset()
 		}
 	}
-	var behind error
-	if q.Client && p.leader && p.epochStart > log.HighWatermark() {
-		behind = kerr.OffsetNotAvailable
+	var notAvailable error
+	if q.Client && p.isLeader && p.epochStartOffset > log.HighWatermark() {
+		notAvailable = kerr.OffsetNotAvailable
 	}
 	var found TimestampOffset
 	var ok bool
 	switch q.Timestamp {
 	case LatestTimestamp:
-		return TimestampOffset{Timestamp: -1, Offset: end, LeaderEpoch: p.state.LeaderEpoch}, behind
+		return TimestampOffset{Timestamp: -1, Offset: end, LeaderEpoch: p.state.LeaderEpoch}, notAvailable
 	case EarliestTimestamp, EarliestLocalTimestamp:
 		start := log.StartOffset()
 		if q.Timestamp == EarliestLocalTimestamp {
@@ -72,19 +74,19 @@ func (p *Partition) FindOffset(q OffsetQuery) (TimestampOffset, error) {
 		if !ok {
 			found = noOffset
 		}
-		return p.findRemoteOffset(log, q, found, end, behind)
+		return p.findRemoteOffset(log, q, found, end, notAvailable)
 	case ok && found.Offset < end:
 		return found, nil
 	}
-	return noOffset, behind
+	return noOffset, notAvailable
 }
 
-// EndOfEpoch gives the largest leader epoch up to epoch that the leader knows, and where it ended; -1, -1 if there
-// is none (KIP-101, KIP-320).
+// EndOfEpoch returns the leader's largest epoch up to epoch, and its end offset. Both are -1 if
+// there is none (KIP-101, KIP-320).
 func (p *Partition) EndOfEpoch(currentLeaderEpoch, epoch int32) (int32, int64, error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	log, err := p.readable(currentLeaderEpoch, true)
+	log, err := p.logForRead(currentLeaderEpoch, true)
 	if err != nil {
 		return -1, -1, err
 	}
@@ -92,11 +94,11 @@ func (p *Partition) EndOfEpoch(currentLeaderEpoch, epoch int32) (int32, int64, e
 	return e, end, nil
 }
 
-// Producers describes the idempotent producers of the partition; any replica may.
+// Producers describes the partition's idempotent producers. It works on followers too.
 func (p *Partition) Producers() ([]Producer, error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	log, err := p.readable(-1, false)
+	log, err := p.logForRead(-1, false)
 	if err != nil {
 		return nil, err
 	}

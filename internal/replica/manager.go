@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -12,165 +13,177 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Config is what a Manager has to know.
+// Config configures a Manager.
 type Config struct {
 	NodeID int32
-	// ReplicaLagMax is replica.lag.time.max.ms: a follower that has not caught up for so long is out of sync.
+	// ReplicaLagMax is replica.lag.time.max.ms. A follower that has not caught up for this long
+	// leaves the ISR.
 	ReplicaLagMax time.Duration
 	// HighWatermarkInterval is replica.high.watermark.checkpoint.interval.ms.
 	HighWatermarkInterval time.Duration
-	// Fetch is how this node fetches from leaders.
-	Fetch FetchConfig
-	// SessionSlots is max.incremental.fetch.session.cache.slots; SessionEviction is how long a session has to
-	// be unused before any other may take its place, two minutes in Kafka.
-	SessionSlots    int
+	// SessionSlots is max.incremental.fetch.session.cache.slots.
+	SessionSlots int
+	// SessionEviction is how long a fetch session must be unused before any other may evict it.
 	SessionEviction time.Duration
 	// SessionBudget, which may be nil, bounds the memory of fetch sessions.
 	SessionBudget *budget.Budget
-	// RackAware lets leaders send consumers to a follower of their rack (replica.selector.class, KIP-392).
+	// RackAware lets leaders redirect consumers to a follower in their rack
+	// (replica.selector.class, KIP-392).
 	RackAware bool
-	// ThrottleWindow is replication.quota.window.size.seconds, ThrottleWindows replication.quota.window.num.
+	// ThrottleWindow and ThrottleWindows are replication.quota.window.size.seconds and .num.
 	ThrottleWindow  time.Duration
 	ThrottleWindows int
-	// MoveWindow and MoveWindows are the same for moves between log directories.
+	// MoveWindow and MoveWindows are their counterparts for moves between log directories.
 	MoveWindow  time.Duration
 	MoveWindows int
+	// MoveBytes is how much a move copies in one step, and MoveBackoff its pause after an error.
+	MoveBytes   int
+	MoveBackoff time.Duration
 	// Tier is nil unless tiered storage is enabled.
 	Tier *tiered.Manager
-	// Settings are the effective settings of a topic.
+	// Settings returns the effective configs of a topic.
 	Settings func(img *image.Image, topic string) config.Topic
-	// Movers is num.replica.alter.log.dirs.threads: so many replicas are moved between log directories at the same time.
+	// Movers is num.replica.alter.log.dirs.threads, the number of replicas that can move between
+	// log directories at the same time.
 	Movers int
-	// Assign is told of a replica that is, or soon will be, in another log directory than the metadata says; may be nil. accepted, which may
-	// be nil, is called once when the controller knows.
-	Assign func(topic uuid.UUID, partition int32, directory uuid.UUID, accepted func())
+	// Assign, if set, tells the controller which log directory holds a replica, or soon will.
+	// onAccepted, which may be nil, is called once when the controller has recorded it.
+	Assign func(topic uuid.UUID, partition int32, directory uuid.UUID, onAccepted func())
 }
 
-// FromNode takes a Config from the node's file.
+// FromNode builds a Config from the node's static configuration.
 func FromNode(n *config.Node) Config {
 	ms := func(key string) time.Duration { return time.Duration(n.Long(key)) * time.Millisecond }
 	return Config{
 		NodeID:                n.NodeID,
 		ReplicaLagMax:         ms("replica.lag.time.max.ms"),
 		HighWatermarkInterval: ms("replica.high.watermark.checkpoint.interval.ms"),
-		Fetch: FetchConfig{
-			Listener: n.InterBrokerListener, Fetchers: max(n.Int("num.replica.fetchers"), 1),
-			MaxWait: ms("replica.fetch.wait.max.ms"), MinBytes: n.Int("replica.fetch.min.bytes"), MaxBytes: n.Int("replica.fetch.response.max.bytes"),
-			PartitionBytes: n.Int("replica.fetch.max.bytes"), Backoff: ms("replica.fetch.backoff.ms"), Timeout: ms("replica.socket.timeout.ms"),
-		},
-		SessionSlots:    n.Int("max.incremental.fetch.session.cache.slots"),
-		SessionEviction: 2 * time.Minute,
-		Movers:          movers(n),
-		RackAware:       n.String("replica.selector.class") == RackAwareSelector,
-		ThrottleWindow:  time.Duration(n.Long("replication.quota.window.size.seconds")) * time.Second,
-		MoveWindow:      time.Duration(n.Long("alter.log.dirs.replication.quota.window.size.seconds")) * time.Second,
-		MoveWindows:     n.Int("alter.log.dirs.replication.quota.window.num"),
-		ThrottleWindows: n.Int("replication.quota.window.num"),
+		MoveBytes:             n.Int("replica.fetch.max.bytes"),
+		MoveBackoff:           ms("replica.fetch.backoff.ms"),
+		SessionSlots:          n.Int("max.incremental.fetch.session.cache.slots"),
+		SessionEviction:       2 * time.Minute, // as in Kafka
+		Movers:                moverCount(n),
+		RackAware:             n.String("replica.selector.class") == RackAwareSelector,
+		ThrottleWindow:        time.Duration(n.Long("replication.quota.window.size.seconds")) * time.Second,
+		MoveWindow:            time.Duration(n.Long("alter.log.dirs.replication.quota.window.size.seconds")) * time.Second,
+		MoveWindows:           n.Int("alter.log.dirs.replication.quota.window.num"),
+		ThrottleWindows:       n.Int("replication.quota.window.num"),
 		Settings: func(img *image.Image, topic string) config.Topic {
 			return config.Topic{Layers: Layers(n, img), Own: img.Configs.Get(image.ResourceTopic, topic)}
 		},
 	}
 }
 
-// Layers are a node's settings: those of its file, and what the metadata says of it and of all brokers.
+// Layers returns a node's configs: the static ones, its own dynamic ones and the cluster defaults.
 func Layers(n *config.Node, img *image.Image) config.Layers {
-	return config.Layers{Node: n, Broker: img.Configs.Get(image.ResourceBroker, fmt.Sprint(n.NodeID)), Cluster: img.Configs.Get(image.ResourceBroker, "")}
+	return config.Layers{
+		Node:    n,
+		Broker:  img.Configs.Get(image.ResourceBroker, fmt.Sprint(n.NodeID)),
+		Cluster: img.Configs.Get(image.ResourceBroker, ""),
+	}
 }
 
-// movers is what is set, or as many as there are log directories.
-func movers(n *config.Node) int {
+// moverCount defaults to the number of log directories.
+func moverCount(n *config.Node) int {
 	if threads := n.Int("num.replica.alter.log.dirs.threads"); threads > 0 {
 		return threads
 	}
 	return max(len(n.LogDirs), 1)
 }
 
-// Peers is what a Manager needs of the rest of its node to replicate.
+// Peers are a Manager's connections to the rest of the cluster.
 type Peers struct {
-	// BrokerEpoch is this broker's, -1 before it is registered.
+	// BrokerEpoch returns this broker's epoch, or -1 before it has registered.
 	BrokerEpoch func() int64
-	// AlterISR asks the controller for another ISR and calls done once, never inside: with the answer, or with an error that wraps a *kerr.Error
-	// or says that there was no answer.
-	AlterISR func(c ISRChange, done func(ISRAnswer, error))
+	// AlterISR proposes an ISR to the controller. It calls done once, and never before it returns.
+	// An error either wraps a *kerr.Error or means that the controller gave no result.
+	AlterISR func(c ISRChange, done func(ISRResult, error))
+	// Fetchers replicates the partitions that this broker follows. If it is nil, they do not fetch.
+	Fetchers Fetchers
 }
 
-// Manager keeps the partitions of one broker.
+// Manager owns the replicas of one broker (Kafka's ReplicaManager).
 type Manager struct {
 	env       env.Env
 	cfg       Config
 	logs      Logs
-	purgatory purgatory
+	purgatory purgatory.Purgatory
 	Sessions  *Sessions
 	Traffic   Traffic
 	peers     Peers
-	fetchers  map[fetcherID]*fetcher // only with applying
 	throttles throttles
 
-	applying sync.Mutex                  // held by Apply; before all others
-	img      atomic.Pointer[image.Image] // last applied
+	applyMu sync.Mutex                  // held while an image is applied; taken before all other locks
+	img     atomic.Pointer[image.Image] // the latest applied image
 
-	// moves is held by who begins or ends a move between log directories on behalf of a client; before mu.
-	moves sync.Mutex
+	// movesMu serializes client requests that start or cancel a move between log directories. It is
+	// taken before mu.
+	movesMu sync.Mutex
 
 	mu     sync.RWMutex
 	byName map[string]*topic
 	byID   map[uuid.UUID]*topic
-	movers []*mover // nil until needed
+	movers []*mover // each is nil until it is needed
 
-	// The checkpoint of high watermarks runs only while they move.
-	noteArmed atomic.Bool
-	lagging   laggingSet
-	closed    atomic.Bool
+	// High watermarks are checkpointed only after one of them has changed.
+	checkpointScheduled atomic.Bool
+	lagging             laggingSet
+	closed              atomic.Bool
 }
 
-// topic is the partitions of a topic that this node has.
+// topic holds this broker's replicas of one topic.
 type topic struct {
 	name       string
 	id         uuid.UUID
-	partitions []*Partition // by index, nil where there is none; copied on write
+	partitions []*Partition // by index, nil without a local replica; copied on write
 }
 
-// NewManager returns a manager without partitions. The image brings them.
+// NewManager returns a Manager without replicas. Apply adds them.
 func NewManager(e env.Env, cfg Config, logs Logs) *Manager {
 	m := &Manager{
 		env: e, cfg: cfg, logs: logs, Sessions: NewSessions(e, cfg.SessionSlots, cfg.SessionEviction),
 		byName: map[string]*topic{}, byID: map[uuid.UUID]*topic{},
 	}
 	m.Sessions.budget = cfg.SessionBudget
-	m.purgatory.env = e
+	m.purgatory.Init(e)
 	m.movers = make([]*mover, max(cfg.Movers, 1))
-	m.fetchers = map[fetcherID]*fetcher{}
 	m.throttles = newThrottles(e, &cfg)
 	logs.OnRetention(func(tp TopicPartition) {
 		if p, err := m.Partition(tp); err == nil {
 			p.wake()
 		}
 	})
-	m.peers = Peers{BrokerEpoch: func() int64 { return -1 }, AlterISR: func(ISRChange, func(ISRAnswer, error)) {}}
+	m.Join(Peers{BrokerEpoch: func() int64 { return -1 }, AlterISR: func(ISRChange, func(ISRResult, error)) {}})
 	m.img.Store(image.Empty)
 	return m
 }
 
-// Join tells the manager of its peers. It comes before the first image.
-func (m *Manager) Join(p Peers) { m.peers = p }
+// Join connects the Manager to its peers. Call it before the first image.
+func (m *Manager) Join(p Peers) {
+	if p.Fetchers == nil {
+		p.Fetchers = noFetchers{}
+	}
+	m.peers = p
+}
 
-// Partition finds a partition that this node has. Errors: NotLeaderOrFollower if it is another broker's,
-// UnknownTopicOrPartition if it is nobody's.
+// Partition returns the local replica of a partition. It fails with NOT_LEADER_OR_FOLLOWER if only
+// other brokers have replicas, and with UNKNOWN_TOPIC_OR_PARTITION if the partition does not exist.
 func (m *Manager) Partition(tp TopicPartition) (*Partition, error) {
 	m.mu.RLock()
 	p := m.byName[tp.Topic].partition(tp.Partition)
 	m.mu.RUnlock()
 	if p == nil {
-		return nil, m.absent(tp.Topic, tp.Partition)
+		return nil, m.notHostedError(tp.Topic, tp.Partition)
 	}
 	return p, nil
 }
 
-// PartitionByID is Partition by topic id. Unknown ids are UnknownTopicID.
+// PartitionByID is like Partition, and fails with UNKNOWN_TOPIC_ID for an unknown id.
 func (m *Manager) PartitionByID(id uuid.UUID, index int32) (*Partition, error) {
 	m.mu.RLock()
 	p := m.byID[id].partition(index)
@@ -182,37 +195,31 @@ func (m *Manager) PartitionByID(id uuid.UUID, index int32) (*Partition, error) {
 	if t == nil {
 		return nil, kerr.UnknownTopicId
 	}
-	return nil, m.absent(t.Name, index)
+	return nil, m.notHostedError(t.Name, index)
 }
 
-// Image is the image that was last applied.
+// Image returns the latest applied image.
 func (m *Manager) Image() *image.Image { return m.img.Load() }
 
-// Waiting is the number of requests in the purgatory.
-func (m *Manager) Waiting() int { return m.purgatory.waiters() }
+// Waiting returns the number of requests in the purgatory.
+func (m *Manager) Waiting() int { return m.purgatory.Len() }
 
-// All are the partitions of this node, sorted by topic and index.
+// All returns the local replicas, sorted by topic and index.
 func (m *Manager) All() []*Partition {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	var ps []*Partition
+	var partitions []*Partition
 	for _, t := range m.byName {
 		for _, p := range t.partitions {
 			if p != nil {
-				ps = append(ps, p)
+				partitions = append(partitions, p)
 			}
 		}
 	}
-	slices.SortFunc(ps, func(a, b *Partition) int {
-		if a.Topic != b.Topic {
-			if a.Topic < b.Topic {
-				return -1
-			}
-			return 1
-		}
-		return int(a.Index) - int(b.Index)
+	slices.SortFunc(partitions, func(a, b *Partition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 	})
-	return ps
+	return partitions
 }
 
 func (t *topic) partition(index int32) *Partition {
@@ -222,8 +229,8 @@ func (t *topic) partition(index int32) *Partition {
 	return t.partitions[index]
 }
 
-// absent is why there is no such partition here.
-func (m *Manager) absent(topic string, index int32) error {
+// notHostedError returns the error for a partition without a local replica.
+func (m *Manager) notHostedError(topic string, index int32) error {
 	if m.img.Load().Topics.Partition(topic, index) != nil {
 		return kerr.NotLeaderOrFollower
 	}
@@ -233,43 +240,46 @@ func (m *Manager) absent(topic string, index int32) error {
 // Directories describes the log directories.
 func (m *Manager) Directories() []Directory { return m.logs.Directories() }
 
-// alive reports whether a broker takes part in the cluster.
-func (m *Manager) alive(broker int32) bool {
+// isAlive reports whether a broker is registered and unfenced.
+func (m *Manager) isAlive(broker int32) bool {
 	b := m.img.Load().Cluster.Broker(broker)
 	return b != nil && !b.Fenced
 }
 
-// highMoved makes sure that the high watermarks are noted some time after they moved.
-func (m *Manager) highMoved() {
-	if m.noteArmed.Load() || m.closed.Load() || m.cfg.HighWatermarkInterval <= 0 || m.noteArmed.Swap(true) {
+// scheduleCheckpoint makes sure that a changed high watermark is written to disk within the
+// checkpoint interval.
+func (m *Manager) scheduleCheckpoint() {
+	if m.checkpointScheduled.Load() || m.closed.Load() || m.cfg.HighWatermarkInterval <= 0 || m.checkpointScheduled.Swap(true) {
 		return
 	}
-	m.env.AfterFunc(m.cfg.HighWatermarkInterval, func() { m.env.Go("high watermark checkpoint", m.note) })
+	m.env.AfterFunc(m.cfg.HighWatermarkInterval, func() {
+		m.env.Go("high watermark checkpoint", m.checkpointHighWatermarks)
+	})
 }
 
-func (m *Manager) note() {
-	m.noteArmed.Store(false)
+func (m *Manager) checkpointHighWatermarks() {
+	m.checkpointScheduled.Store(false)
 	if m.closed.Load() {
 		return
 	}
 	if err := m.logs.CheckpointHighWatermarks(); err != nil {
-		m.env.Logger().Error("high watermarks not noted", "error", err)
+		m.env.Logger().Error("Cannot write the high watermark checkpoint; check the disk", "error", err)
 	}
 }
 
-// Close answers everybody who waits, and notes the high watermarks. The logs are closed by their owner. An image that is being applied is
-// waited for, up to the partition that it is at.
+// Close stops replication, completes all waiting requests and checkpoints the high watermarks. It
+// does not close the logs. A concurrent Apply stops after its current partition.
 func (m *Manager) Close() error {
 	m.closed.Store(true)
-	m.applying.Lock()
-	defer m.applying.Unlock()
-	m.closeFetchers()
+	m.applyMu.Lock()
+	defer m.applyMu.Unlock()
+	m.peers.Fetchers.Close()
 	m.closeMovers()
 	for _, p := range m.All() {
 		p.stop()
 	}
 	if err := m.logs.CheckpointHighWatermarks(); err != nil {
-		return fmt.Errorf("note high watermarks: %w", err)
+		return fmt.Errorf("checkpoint high watermarks: %w", err)
 	}
 	return nil
 }

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"errors"
-	"fmt"
 	"math"
 
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -10,22 +9,26 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// maxFolderName is the longest name of a folder that Kafka makes; that of a copy ends with a random id.
-const maxFolderName = 255 - len(".00000000000000000000000000000000-future")
+// maxPartitionName is the longest topic-partition name whose future log fits into a directory name.
+const maxPartitionName = 255 - len(".00000000000000000000000000000000-future")
 
-// MoveTo has this node's replica of a partition moved to another log directory, or remembers where to make it if there is none yet (KIP-113). A
-// move to where the replica is ends one that is under way. Errors, in this order: InvalidTopicException if the name is too long; LogDirNotFound,
-// KafkaStorageError, InvalidReplicaAssignment if the directory is offline or cordoned; KafkaStorageError if the replica is offline;
-// UnknownTopicOrPartition; ReplicaNotAvailable if the partition is others'.
+// MoveTo moves the local replica of a partition to another log directory (KIP-113). Without a local
+// replica, it remembers the directory for when one is created. A move to the replica's current
+// directory cancels a move in progress.
+//
+// Errors, in order: INVALID_TOPIC_EXCEPTION if the name is too long; LOG_DIR_NOT_FOUND,
+// KAFKA_STORAGE_ERROR or INVALID_REPLICA_ASSIGNMENT if the directory is unknown, offline or
+// cordoned; KAFKA_STORAGE_ERROR if the replica is offline; UNKNOWN_TOPIC_OR_PARTITION;
+// REPLICA_NOT_AVAILABLE if only other brokers have replicas.
 func (m *Manager) MoveTo(tp TopicPartition, path string) error {
-	if len(tp.String()) > maxFolderName {
+	if len(tp.String()) > maxPartitionName {
 		return kerr.InvalidTopicException
 	}
 	if err := m.logs.CanMoveTo(path); err != nil {
 		return err
 	}
-	m.moves.Lock()
-	defer m.moves.Unlock()
+	m.movesMu.Lock()
+	defer m.movesMu.Unlock()
 	p, err := m.Partition(tp)
 	switch {
 	case errors.Is(err, kerr.NotLeaderOrFollower):
@@ -46,7 +49,7 @@ func (m *Manager) MoveTo(tp TopicPartition, path string) error {
 		}
 	}
 	if m.logs.PathOf(tp, false) == path {
-		m.env.Logger().Info(fmt.Sprintf("Current log directory %s of %s is the requested one. Nothing is moved.", path, tp))
+		m.env.Logger().Debug("Replica is already in the requested directory", "topic", tp.Topic, "partition", tp.Partition, "dir", path)
 		return nil
 	}
 	future, err := m.logs.OpenFuture(tp, path, m.cfg.Settings(m.img.Load(), tp.Topic))
@@ -57,7 +60,7 @@ func (m *Manager) MoveTo(tp TopicPartition, path string) error {
 	return nil
 }
 
-// beginMove has a replica copied to where it is to be.
+// beginMove starts copying a replica into its future log.
 func (m *Manager) beginMove(p *Partition, future Log) {
 	p.mu.Lock()
 	p.future = future
@@ -65,7 +68,7 @@ func (m *Manager) beginMove(p *Partition, future Log) {
 	m.moverOf(p).add(p, future)
 }
 
-// endMove ends the copying; the copy stays where it is.
+// endMove stops the copying, and leaves the future log on disk.
 func (m *Manager) endMove(p *Partition) {
 	p.mu.Lock()
 	moving := p.future != nil
@@ -76,11 +79,12 @@ func (m *Manager) endMove(p *Partition) {
 	}
 }
 
-// errNotMoving: the move was ended, or the partition is gone.
+// errNotMoving means that the move was cancelled, or that the replica is deleted or offline.
 var errNotMoving = errors.New("the partition is not being moved")
 
-// copyOn copies up to about limit bytes. It returns how many there were, and whether the copy ends where the log does.
-func (p *Partition) copyOn(future Log, limit int) (bytes int, level bool, err error) {
+// copyToFuture copies up to about limit bytes. It returns their number, and whether the future log
+// has caught up.
+func (p *Partition) copyToFuture(future Log, limit int) (bytes int, caughtUp bool, err error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	if p.deleted || p.log == nil || p.future != future {
@@ -89,7 +93,8 @@ func (p *Partition) copyOn(future Log, limit int) (bytes int, level bool, err er
 	return copyLog(p.log, future, limit)
 }
 
-// replaceLog puts the copy into the place of the log if it can be made equal to it. Meanwhile nothing is appended or read.
+// replaceLog copies the remaining records and swaps the future log in. It blocks appends and reads
+// meanwhile, and returns false if the future log cannot catch up yet.
 func (p *Partition) replaceLog(future Log, limit int) (done bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -97,27 +102,28 @@ func (p *Partition) replaceLog(future Log, limit int) (done bool, err error) {
 		return false, errNotMoving
 	}
 	for {
-		n, level, err := copyLog(p.log, future, limit)
-		if err != nil || n == 0 && !level {
+		n, caughtUp, err := copyLog(p.log, future, limit)
+		if err != nil || n == 0 && !caughtUp {
 			return false, err
 		}
-		if level {
+		if caughtUp {
 			break
 		}
 	}
 	log, err := p.m.logs.Replace(p.Name())
 	p.log, p.future = log, nil
-	p.leader = p.leader && log != nil
+	p.isLeader = p.isLeader && log != nil
 	return true, err
 }
 
-// copyLog brings one log nearer to another: what that does not have is cut off, then the next batches are appended.
-func copyLog(from, to Log, limit int) (bytes int, level bool, err error) {
-	if err := cutToCommon(from, to); err != nil {
+// copyLog takes one step toward making to equal to from: it truncates any divergent tail, then
+// appends the next batches.
+func copyLog(from, to Log, limit int) (bytes int, caughtUp bool, err error) {
+	if err := truncateToCommon(from, to); err != nil {
 		return 0, false, err
 	}
-	if at := to.EndOffset(); at < from.EndOffset() {
-		s, err := from.Read(at, limit, true, math.MaxInt64)
+	if offset := to.EndOffset(); offset < from.EndOffset() {
+		s, err := from.Read(offset, limit, true, math.MaxInt64)
 		if err != nil {
 			return 0, false, err
 		}
@@ -131,27 +137,27 @@ func copyLog(from, to Log, limit int) (bytes int, level bool, err error) {
 		}
 		bytes = len(b)
 	}
-	if high := min(from.HighWatermark(), to.EndOffset()); high > to.HighWatermark() {
-		to.SetHighWatermark(high)
+	if highWatermark := min(from.HighWatermark(), to.EndOffset()); highWatermark > to.HighWatermark() {
+		to.SetHighWatermark(highWatermark)
 	}
 	if start := min(from.StartOffset(), to.HighWatermark()); start > to.StartOffset() {
-		err = to.AdvanceStart(start)
+		err = to.AdvanceStartFor(start, "the start offset of the log that is being moved advanced")
 	}
 	return bytes, to.EndOffset() == from.EndOffset() && to.StartOffset() == from.StartOffset(), err
 }
 
-// cutToCommon removes from a copy what the log does not have, or not any more: the log may have been truncated, and others' records
-// appended, since it was copied. Leader epochs tell (KIP-101).
-func cutToCommon(from, to Log) error {
+// truncateToCommon removes from a copy the records that the source no longer has. The source may
+// have been truncated and appended to since, which leader epochs reveal (KIP-101).
+func truncateToCommon(from, to Log) error {
 	common := min(to.EndOffset(), from.EndOffset())
 	if epoch := to.LatestEpoch(); epoch >= 0 {
-		has, end := from.EndOffsetForEpoch(epoch)
-		if has < 0 { // newer than all that the log knows
-			has, end = from.LatestEpoch(), from.EndOffset()
+		sourceEpoch, end := from.EndOffsetForEpoch(epoch)
+		if sourceEpoch < 0 { // the copy's epoch is newer than any in the source
+			sourceEpoch, end = from.LatestEpoch(), from.EndOffset()
 		}
 		common = min(common, end)
-		if has < epoch {
-			if _, end := to.EndOffsetForEpoch(has); end >= 0 {
+		if sourceEpoch < epoch {
+			if _, end := to.EndOffsetForEpoch(sourceEpoch); end >= 0 {
 				common = min(common, end)
 			}
 		}
@@ -167,8 +173,8 @@ func cutToCommon(from, to Log) error {
 	return nil
 }
 
-// appendCopied appends batches that were read from where a log ends. One that begins in the middle of a batch, since records were deleted up to
-// there, gets all of the batch, and so begins a little earlier.
+// appendCopied appends batches that were read at the log's end offset. After DeleteRecords, an
+// empty log may start in the middle of a batch. It then restarts at that batch's base offset.
 func appendCopied(log Log, b []byte) error {
 	if first := record.Batch(b).BaseOffset(); first < log.EndOffset() && log.Size() == 0 {
 		if err := log.TruncateFullyAndStartAt(first); err != nil {
@@ -178,12 +184,13 @@ func appendCopied(log Log, b []byte) error {
 	return log.AppendUnflushed(b) // a fetcher flushes before its next request, a move before it completes
 }
 
-// tell has the controller told where a replica is, or soon will be, and calls accepted, if it is not nil, when it knows: at once if the metadata
-// does not speak of directories.
-func (m *Manager) tell(p *Partition, directory uuid.UUID, accepted func()) {
+// reportDirectory tells the controller which directory holds a replica, or soon will. It calls
+// onAccepted, if set, once the controller has recorded that, or at once if the metadata.version has
+// no directories.
+func (m *Manager) reportDirectory(p *Partition, directory uuid.UUID, onAccepted func()) {
 	if m.cfg.Assign != nil && m.img.Load().Features.MetadataVersion().DirectoryAssignment() {
-		m.cfg.Assign(p.ID, p.Index, directory, accepted)
-	} else if accepted != nil {
-		accepted()
+		m.cfg.Assign(p.ID, p.Index, directory, onAccepted)
+	} else if onAccepted != nil {
+		onAccepted()
 	}
 }

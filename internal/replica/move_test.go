@@ -28,7 +28,7 @@ type moving struct {
 	said   uuid.UUID // the directory of t-0
 	told   []byte    // first bytes of the ids that the controller was told
 	silent bool      // it does not answer
-	rate   string    // moveThrottle
+	rate   string    // "replica.alter.log.dirs.io.max.bytes.per.second"
 	broken string    // nothing can be written below it
 }
 
@@ -97,7 +97,7 @@ func (w *moving) assign(_ uuid.UUID, _ int32, dir uuid.UUID, accepted func()) {
 func (w *moving) limit(rate string) {
 	if rate != "" {
 		r := metadata.NewConfigRecord()
-		r.ResourceType, r.ResourceName, r.Name, r.Value = int8(image.ResourceBroker), "1", moveThrottle, &rate
+		r.ResourceType, r.ResourceName, r.Name, r.Value = int8(image.ResourceBroker), "1", "replica.alter.log.dirs.io.max.bytes.per.second", &rate
 		w.replay(r)
 	}
 }

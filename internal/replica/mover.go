@@ -2,7 +2,6 @@ package replica
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -11,42 +10,41 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// moveThrottle is the setting of a broker that bounds what all its movers copy in a second.
-const moveThrottle = "replica.alter.log.dirs.io.max.bytes.per.second"
-
-// mover copies replicas from one log directory to another, one after the other, so that each is there soon. When a copy is as long as the log the
-// controller is told of the new directory, and only when it knows does the copy take the log's place (KIP-858). A core.
+// mover copies replicas between log directories (Kafka's ReplicaAlterLogDirsThread). It works on
+// one replica at a time, so that each move ends early. When a future log has caught up, the mover
+// reports its directory to the controller, and swaps the logs only after the controller has
+// accepted it (KIP-858). Its state is owned by the queue.
 type mover struct {
-	m       *Manager
-	queue   env.Queue
-	parts   []*move
-	planned bool      // the next step is
-	timer   env.Timer // set while there is nothing to do before it
+	m          *Manager
+	queue      env.Queue
+	moves      []*move
+	stepPosted bool
+	timer      env.Timer // set while every move is backing off or throttled
 }
 
-// move is one replica on its way.
+// move is one replica's move in progress.
 type move struct {
-	p      *Partition
-	future Log
-	from   uuid.UUID // the directory that it is in
-	told   telling
-	until  time.Duration // not before
+	p            *Partition
+	future       Log
+	from         uuid.UUID // the current directory
+	report       reportState
+	backoffUntil time.Duration
 }
 
-// telling is what the controller knows of a move.
-type telling int8
+// reportState is what the controller knows about a move.
+type reportState int8
 
 const (
-	untold   telling = iota
-	asked            // it may know already
-	accepted         // it has noted the new directory
+	notReported    reportState = iota
+	reportSent                 // the controller may already have the new directory
+	reportAccepted             // it has recorded the new directory
 )
 
-// moverOf finds the one of num.replica.alter.log.dirs.threads movers that has a partition.
+// moverOf returns the mover that is responsible for a partition.
 func (m *Manager) moverOf(p *Partition) *mover {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	i := shardOf(p, len(m.movers))
+	i := p.Shard(len(m.movers))
 	if m.movers[i] == nil {
 		m.movers[i] = &mover{m: m, queue: m.env.NewQueue("alter-log-dirs-" + strconv.Itoa(i))}
 	}
@@ -63,148 +61,151 @@ func (m *Manager) closeMovers() {
 	}
 }
 
-// add begins a move. Any goroutine.
+// add begins a move. It may be called from any goroutine.
 func (v *mover) add(p *Partition, future Log) {
 	from, _ := v.m.logs.DirectoryOf(p.Name())
 	v.queue.Post("move", func() {
-		v.parts = append(v.parts, &move{p: p, future: future, from: from})
-		slices.SortStableFunc(v.parts, func(a, b *move) int { return a.p.Name().Compare(b.p.Name()) })
-		v.plan()
+		v.moves = append(v.moves, &move{p: p, future: future, from: from})
+		slices.SortStableFunc(v.moves, func(a, b *move) int { return a.p.Name().Compare(b.p.Name()) })
+		v.postStep()
 	})
 }
 
-// drop ends the move of a partition. Any goroutine.
+// drop cancels a move. It may be called from any goroutine.
 func (v *mover) drop(p *Partition) {
 	v.queue.Post("end move", func() {
-		if i := slices.IndexFunc(v.parts, func(x *move) bool { return x.p == p }); i >= 0 {
-			v.remove(v.parts[i])
+		if i := slices.IndexFunc(v.moves, func(mv *move) bool { return mv.p == p }); i >= 0 {
+			v.remove(v.moves[i])
 		}
 	})
 }
 
-// remove forgets a move. A controller that was told of the new directory is told of the old one again.
-func (v *mover) remove(x *move) {
-	v.parts = slices.DeleteFunc(v.parts, func(o *move) bool { return o == x })
-	x.p.promised.Store(false)
-	if x.told != untold {
-		v.m.tell(x.p, x.from, nil)
+// remove forgets a move. If the new directory was reported, it reports the old one again.
+func (v *mover) remove(mv *move) {
+	v.moves = slices.DeleteFunc(v.moves, func(o *move) bool { return o == mv })
+	mv.p.futureDirReported.Store(false)
+	if mv.report != notReported {
+		v.m.reportDirectory(mv.p, mv.from, nil)
 	}
 }
 
-// plan has the next step done: as an event of its own, so that others get their turn.
-func (v *mover) plan() {
-	if v.planned {
+// postStep runs the next step as a separate event, so that other events can run in between.
+func (v *mover) postStep() {
+	if v.stepPosted {
 		return
 	}
-	v.planned = true
+	v.stepPosted = true
 	if v.timer != nil {
 		v.timer.Stop()
 		v.timer = nil
 	}
 	v.queue.Post("copy", func() {
-		v.planned = false
+		v.stepPosted = false
 		v.next()
 	})
 }
 
-// next goes on with the first replica that does not rest.
+// next continues the first move that is not backing off.
 func (v *mover) next() {
-	now, soonest := v.m.env.Monotonic(), time.Duration(-1)
-	for _, x := range v.parts {
-		if x.until <= now {
-			wait := v.m.throttles.moves.wait()
+	now, earliest := v.m.env.Monotonic(), time.Duration(-1)
+	for _, mv := range v.moves {
+		if mv.backoffUntil <= now {
+			wait := v.m.throttles.moves.Delay()
 			if wait == 0 {
-				v.step(x)
+				v.step(mv)
 			}
-			v.rest(wait)
+			v.stepAfter(wait)
 			return
 		}
-		if soonest < 0 || x.until < soonest {
-			soonest = x.until
+		if earliest < 0 || mv.backoffUntil < earliest {
+			earliest = mv.backoffUntil
 		}
 	}
-	if soonest >= 0 {
-		v.rest(soonest - now)
+	if earliest >= 0 {
+		v.stepAfter(earliest - now)
 	}
 }
 
-// rest plans the next step in a while.
-func (v *mover) rest(d time.Duration) {
+// stepAfter schedules the next step.
+func (v *mover) stepAfter(d time.Duration) {
 	if d <= 0 {
-		v.plan()
+		v.postStep()
 		return
 	}
 	if v.timer != nil {
 		v.timer.Stop()
 	}
-	v.timer = v.queue.After(d, "copy on", func() { v.timer = nil; v.plan() })
+	v.timer = v.queue.After(d, "copy on", func() { v.timer = nil; v.postStep() })
 }
 
-// step goes on with one replica.
-func (v *mover) step(x *move) {
-	limit := int(min(int64(v.m.cfg.Fetch.PartitionBytes), max(v.m.throttles.moves.room(), 1)))
-	start := x.future.StartOffset()
-	n, level, err := x.p.copyOn(x.future, limit)
-	v.m.throttles.moves.copied(n)
+// step advances one move.
+func (v *mover) step(mv *move) {
+	limit := int(min(int64(v.m.cfg.MoveBytes), max(v.m.throttles.moves.Allowance(), 1)))
+	start := mv.future.StartOffset()
+	n, caughtUp, err := mv.p.copyToFuture(mv.future, limit)
+	v.m.throttles.moves.Record(n)
 	switch {
 	case err != nil:
-		v.failed(x, err)
-	case x.told == untold && level:
-		v.ask(x)
-	case x.told == accepted && (level || n < limit):
-		v.finish(x)
-	case n == 0: // there is nothing to copy, or the answer to wait for
-		x.until = v.m.env.Monotonic() + v.m.cfg.Fetch.Backoff
+		v.onError(mv, err)
+	case mv.report == notReported && caughtUp:
+		v.reportFutureDirectory(mv)
+	case mv.report == reportAccepted && (caughtUp || n < limit):
+		v.finish(mv)
+	case n == 0: // wait for new records, or for the controller
+		mv.backoffUntil = v.m.env.Monotonic() + v.m.cfg.MoveBackoff
 	}
-	if x.future.StartOffset() > start {
-		x.p.wake() // a deletion of records may wait for that
+	if mv.future.StartOffset() > start {
+		mv.p.wake() // a DeleteRecords may wait for the future log's start offset
 	}
 }
 
-// ask has the controller told where the replica is going to be. What is appended meanwhile is copied too.
-func (v *mover) ask(x *move) {
-	x.told = asked
-	x.p.promised.Store(true)
-	v.m.tell(x.p, v.m.logs.FutureDirectory(x.p.Name()), func() {
+// reportFutureDirectory tells the controller the replica's new directory. Copying continues
+// meanwhile.
+func (v *mover) reportFutureDirectory(mv *move) {
+	mv.report = reportSent
+	mv.p.futureDirReported.Store(true)
+	v.m.reportDirectory(mv.p, v.m.logs.FutureDirectory(mv.p.Name()), func() {
 		v.queue.Post("directory accepted", func() {
-			if x.told == asked {
-				x.told, x.until = accepted, 0
-				v.plan()
+			if mv.report == reportSent {
+				mv.report, mv.backoffUntil = reportAccepted, 0
+				v.postStep()
 			}
 		})
 	})
 }
 
-// finish puts the copy into the place of the log.
-func (v *mover) finish(x *move) {
-	if err := x.future.Flush(); err != nil { // so that there is little to do while nobody can use the partition
-		v.failed(x, err)
+// finish replaces the log with the future log.
+func (v *mover) finish(mv *move) {
+	if err := mv.future.Flush(); err != nil { // flush first, to keep the partition's lock short
+		v.onError(mv, err)
 		return
 	}
-	done, err := x.p.replaceLog(x.future, v.m.cfg.Fetch.PartitionBytes)
+	done, err := mv.p.replaceLog(mv.future, v.m.cfg.MoveBytes)
 	switch {
 	case done:
 		if err != nil {
-			v.m.env.Logger().Error("The log of "+x.p.Name().String()+" is offline after a move between directories", "err", err)
+			v.m.env.Logger().Error("Replica went offline while moving between directories; check both disks",
+				"topic", mv.p.Topic, "partition", mv.p.Index, "error", err)
 		}
-		if dir, ok := v.m.logs.DirectoryOf(x.p.Name()); !ok || dir != x.from {
-			x.told = untold // it is true
+		if dir, ok := v.m.logs.DirectoryOf(mv.p.Name()); !ok || dir != mv.from {
+			mv.report = notReported // the reported directory is correct, so remove must not undo it
 		}
-		v.remove(x)
-		x.p.wake()
+		v.remove(mv)
+		mv.p.wake()
 	case err != nil:
-		v.failed(x, err)
+		v.onError(mv, err)
 	default:
-		x.until = v.m.env.Monotonic() + v.m.cfg.Fetch.Backoff
+		mv.backoffUntil = v.m.env.Monotonic() + v.m.cfg.MoveBackoff
 	}
 }
 
-// failed lets a replica rest, or forgets it if there is nothing to be moved any more.
-func (v *mover) failed(x *move, err error) {
+// onError backs off, or forgets the move if it no longer exists.
+func (v *mover) onError(mv *move, err error) {
 	if errors.Is(err, errNotMoving) {
-		v.remove(x)
+		v.remove(mv)
 		return
 	}
-	v.m.env.Logger().Error(fmt.Sprintf("Error while moving partition %s between log directories", x.p.Name()), "err", err)
-	x.until = v.m.env.Monotonic() + v.m.cfg.Fetch.Backoff
+	v.m.env.Logger().Error("Cannot copy a replica to its new directory; retrying",
+		"topic", mv.p.Topic, "partition", mv.p.Index, "error", err)
+	mv.backoffUntil = v.m.env.Monotonic() + v.m.cfg.MoveBackoff
 }

@@ -1,16 +1,15 @@
 package replica
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
-// Offline takes partitions out of service whose log directory has failed. They answer with KafkaStorageError until the node is
-// started again, or their topic is made anew; who waits for something of them is answered (KIP-112). futures were being moved into the
-// directory, and stay where they are.
+// Offline takes the replicas in a failed log directory out of service (KIP-112), and completes the
+// requests that wait for them. They fail with KAFKA_STORAGE_ERROR until the broker restarts or
+// their topic is recreated. futures were moving into that directory; their moves are cancelled.
 func (m *Manager) Offline(partitions, futures []TopicPartition) {
 	for _, tp := range slices.Concat(partitions, futures) {
 		if p, err := m.Partition(tp); err == nil {
@@ -27,26 +26,35 @@ func (m *Manager) Offline(partitions, futures []TopicPartition) {
 			names = append(names, tp.String())
 		}
 	}
-	m.env.Logger().Warn(fmt.Sprintf("Broker %d stopped serving partitions %s because they are in a failed log directory", m.cfg.NodeID, strings.Join(names, ",")))
+	if len(names) > 0 {
+		m.env.Logger().Warn("Replicas are offline because their log directory failed; repair it and restart the broker",
+			"broker", m.cfg.NodeID, "count", len(names), "partitions", logattr.List(names))
+	}
 }
 
-// refuseTiered takes the replicas of a topic offline that has become tiered. Their files stay as they are.
-func (m *Manager) refuseTiered(partitions []*Partition) {
+// offlineTiered takes a topic's replicas offline when it becomes tiered and this broker has no
+// remote tier. Their files are left untouched.
+func (m *Manager) offlineTiered(partitions []*Partition) {
+	var names []TopicPartition
 	for _, p := range partitions {
 		if p != nil && p.Log() != nil {
-			m.env.Logger().Error("The replica goes offline", "topic", p.Topic, "partition", p.Index, "error", storage.ErrTiered)
+			names = append(names, p.Name())
 			m.endMove(p)
 			p.goOffline()
 		}
+	}
+	if len(names) > 0 {
+		m.env.Logger().Error("Replicas of a tiered topic are offline",
+			"count", len(names), "partitions", logattr.List(names), "error", storage.ErrTiered)
 	}
 }
 
 func (p *Partition) goOffline() {
 	p.mu.Lock()
-	p.log, p.leader = nil, false
-	p.progress.Lock()
-	p.followers, p.asked = nil, nil
-	p.progress.Unlock()
+	p.log, p.isLeader = nil, false
+	p.followersMu.Lock()
+	p.followers, p.pendingISR = nil, nil
+	p.followersMu.Unlock()
 	p.mu.Unlock()
 	p.wake()
 }

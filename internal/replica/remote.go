@@ -3,7 +3,6 @@ package replica
 import (
 	"cmp"
 	"errors"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/storage"
@@ -14,7 +13,7 @@ import (
 // This file connects partitions to tiered storage (KIP-405). A log is tiered only on a broker whose
 // Config.Tier is set.
 
-// ErrRemotePending says that the result of an OffsetQuery goes to its Later function.
+// ErrRemotePending means that the result of an OffsetQuery will go to its OnRemoteResult function.
 var ErrRemotePending = tiered.ErrPending
 
 // RemoteRead asks for records below the local log start.
@@ -26,48 +25,50 @@ func (p *Partition) Wake() { p.wake() }
 // Tier returns the remote tier, or nil.
 func (m *Manager) Tier() *tiered.Manager { return m.cfg.Tier }
 
-func (p *Partition) remoteID() catalog.PartitionID {
+// RemoteID returns the partition's name in the remote tier.
+func (p *Partition) RemoteID() catalog.PartitionID {
 	return catalog.PartitionID{Topic: p.Topic, TopicID: p.ID, Partition: p.Index}
 }
 
-// ReadRemote reads below the local log start. While the records are on their way it returns none,
-// and the partition wakes its listeners when they have arrived.
+// ReadRemote reads below the local log start offset. It returns no records while they are being
+// downloaded, and the partition wakes its waiters once they have arrived.
 func (p *Partition) ReadRemote(log Log, r RemoteRead) (Slice, []AbortedTxn, error) {
-	s, aborted, err := p.m.cfg.Tier.Read(p.remoteID(), log, r)
+	s, aborted, err := p.m.cfg.Tier.Read(p.RemoteID(), log, r)
 	if errors.Is(err, tiered.ErrPending) {
 		err = nil
 	}
 	return s, aborted, err
 }
 
-// RemoteBytes returns want if ReadRemote is worth calling, and else 0.
-func (p *Partition) RemoteBytes(offset int64, want int) int {
-	if p.m.cfg.Tier.Waits(p.remoteID(), offset) {
+// RemoteBytes returns 0 while a download for offset is in progress, and wanted otherwise.
+func (p *Partition) RemoteBytes(offset int64, wanted int) int {
+	if p.m.cfg.Tier.Waits(p.RemoteID(), offset) {
 		return 0
 	}
-	return want
+	return wanted
 }
 
 // fetchRemote serves a part below the local log start. As in Kafka, remote.fetch.max.wait.ms then
 // replaces the request's own wait and minimum size.
 func (p *Partition) fetchRemote(log Log, f *Fetch, read RemoteRead, r *FetchResult) error {
-	if f.follower() {
+	if f.isFollower() {
 		return kerr.OffsetMovedToTieredStorage
 	}
 	f.MinBytes, f.MaxWait = 1, p.m.cfg.Tier.FetchWait()
 	s, aborted, err := p.ReadRemote(log, read)
-	if r.Records = s; len(aborted) > 0 {
+	r.Records = s
+	if len(aborted) > 0 {
 		r.Aborted = aborted
 	}
 	return err
 }
 
-// tieredPosition answers the ListOffsets positions of KIP-1005 and KIP-1023.
+// tieredPosition resolves the special timestamps of KIP-1005 and KIP-1023.
 func (p *Partition) tieredPosition(log Log, timestamp int64) TimestampOffset {
 	if log.Config().Tier == nil {
 		return noOffset
 	}
-	tieredTo, start := p.m.cfg.Tier.TieredTo(p.remoteID(), log), log.StartOffset()
+	tieredTo, start := p.m.cfg.Tier.TieredTo(p.RemoteID(), log), log.StartOffset()
 	offset := tieredTo - 1
 	if timestamp == EarliestPendingUploadTimestamp && (tieredTo > 0 || !log.IsRemote(start)) {
 		offset = max(tieredTo, start)
@@ -77,55 +78,29 @@ func (p *Partition) tieredPosition(log Log, timestamp int64) TimestampOffset {
 
 // findRemoteOffset prefers a remote record to the result of the local search, which ran first so
 // that local retention cannot move a record out of both. Only records below end count.
-func (p *Partition) findRemoteOffset(log Log, q OffsetQuery, local TimestampOffset, end int64, behind error) (TimestampOffset, error) {
+func (p *Partition) findRemoteOffset(
+	log Log, q OffsetQuery, local TimestampOffset, end int64, notAvailable error,
+) (TimestampOffset, error) {
 	choose := func(remote *TimestampOffset, err error) (TimestampOffset, error) {
 		if found := *cmp.Or(remote, &local); err == nil && found.Offset >= 0 && found.Offset < end {
 			return found, nil
 		}
-		return noOffset, cmp.Or(err, behind)
+		return noOffset, cmp.Or(err, notAvailable)
 	}
-	return choose(p.m.cfg.Tier.OffsetForTimestamp(p.remoteID(), log, q.Timestamp, func(remote *TimestampOffset, err error) {
-		if q.Later != nil {
-			q.Later(choose(remote, err))
+	return choose(p.m.cfg.Tier.OffsetForTimestamp(p.RemoteID(), log, q.Timestamp, func(remote *TimestampOffset, err error) {
+		if q.OnRemoteResult != nil {
+			q.OnRemoteResult(choose(remote, err))
 		}
 	}))
 }
 
-// needsRebuild reports whether a Fetch error sends the follower to the remote tier.
-func (f *fetcher) needsRebuild(x *followed, err error) bool {
-	tier := f.m.cfg.Tier
-	if tier != nil && errors.Is(err, kerr.OffsetOutOfRange) && x.at.offset == 0 && tier.SkipsTieredRecords() {
-		log := x.p.Log()
-		return log != nil && log.Config().Tier != nil
-	}
-	return tier != nil && errors.Is(err, kerr.OffsetMovedToTieredStorage)
-}
-
-// rebuild pauses a partition until its log can restart where the leader has local records.
-func (f *fetcher) rebuild(x *followed) {
-	epoch, offset := x.epoch, x.at.offset
-	x.until = f.m.env.Monotonic() + time.Hour
-	f.m.cfg.Tier.Rebuild(x.p.remoteID(), f.id.leader, epoch, offset == x.at.logStart, func(prefix storage.Prefix, err error) {
-		f.queue.Post("rebuilt", func() {
-			if x.gone || x.epoch != epoch || x.at.offset != offset {
-				return
-			}
-			if x.until = 0; err == nil { // else the tier has reported the error and backed off
-				if err := cmp.Or(x.p.restartAfter(epoch, prefix), f.movedOn(x, true)); err != nil {
-					f.failed(x, err)
-				}
-			}
-			f.touch(x)
-			f.next()
-		})
-	})
-}
-
-func (p *Partition) restartAfter(leaderEpoch int32, prefix storage.Prefix) error {
-	return p.follow(leaderEpoch, func(log Log) error {
+// RestartAfter empties a follower's log, and restarts it after a prefix that is in the remote tier.
+func (p *Partition) RestartAfter(leaderEpoch int32, prefix storage.Prefix) error {
+	return p.asFollower(leaderEpoch, func(log Log) error {
 		if log.Config().Tier == nil || max(prefix.Start, prefix.End) <= log.EndOffset() {
 			return nil
 		}
+		p.logTruncation(log.EndOffset(), prefix.End, "the records that come next are in remote storage")
 		return log.RestartAfter(prefix)
 	})
 }

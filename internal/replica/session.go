@@ -9,18 +9,19 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Session epochs with a meaning of their own (KIP-227).
+// The special fetch session epochs (KIP-227).
 const (
-	initialSessionEpoch int32 = 0  // open a session
-	finalSessionEpoch   int32 = -1 // no session; close the one that is named
+	InitialSessionEpoch int32 = 0  // opens a session
+	finalSessionEpoch   int32 = -1 // uses no session, and closes the one that the request names
 )
 
-// Sessions remembers what fetchers asked for and were told, so that their requests and our answers
-// need to name only what changed (KIP-227). It is bounded: a session is the fetcher's to lose at any
-// time, it then sends everything again.
+// Sessions remembers each fetcher's partitions and last results, so that requests and responses
+// carry only what changed (KIP-227; Kafka's FetchSessionCache). The cache is bounded. A session may
+// be evicted at any time, and its fetcher then sends a full request again.
 type Sessions struct {
 	env           env.Env
 	slots         int
@@ -28,24 +29,24 @@ type Sessions struct {
 	eviction      time.Duration
 	budget        *budget.Budget // may be nil
 
-	mu          sync.Mutex
-	sessions    map[int32]*session
-	expiryArmed bool
+	mu              sync.Mutex
+	sessions        map[int32]*session
+	expiryScheduled bool
 }
 
-// session is one fetcher's.
+// session is the state of one fetcher (Kafka's FetchSession).
 type session struct {
 	id         int32
-	follower   bool // may take the place of a consumer's
+	follower   bool // a follower's session may evict a consumer's
 	usesIDs    bool // keyed by topic id; fixed when it is opened
 	created    time.Duration
 	lastUsed   atomic.Int64 // monotonic nanoseconds
-	partitions atomic.Int32 // = len(byKey), for the choice of whom to evict
+	partitions atomic.Int32 // len(byKey), readable without mu for eviction
 	bytes      atomic.Int64 // charged to budget
 	budget     *budget.Budget
 
 	mu    sync.Mutex
-	epoch int32 // that the next request has to state
+	epoch int32 // the epoch that the next request must carry
 	byKey map[sessionKey]*sessionPartition
 
 	// The ready set; see session_ready.go.
@@ -53,9 +54,9 @@ type session struct {
 	reader   readerKind
 	ready    []*sessionPartition
 	turns    uint64
-	parked   *Fetch    // the fetch that waits for more bytes, or nil
-	readable int       // bytes that it could return
-	fetches  watchList // its place in the purgatory
+	parked   *Fetch              // the fetch that waits for more bytes, or nil
+	readable int                 // the bytes that the parked fetch could return
+	fetches  purgatory.WatchList // watched by the parked fetch
 	closed   bool
 }
 
@@ -68,26 +69,27 @@ type readerKind struct {
 	acls          *image.ACLs
 }
 
+// sessionKey identifies a partition by topic id or by name, never both.
 type sessionKey struct {
-	id    uuid.UUID // or
-	name  string    // not both
+	id    uuid.UUID
+	name  string
 	index int32
 }
 
-// sessionPartition is what a session knows of a partition.
+// sessionPartition is a partition's entry in a session (Kafka's CachedPartition).
 type sessionPartition struct {
-	part          FetchPart // as last asked for
-	highWatermark int64     // as last told, -1 after an error or a divergence: it is told again when that is over
-	logStart      int64     // as last told
+	part          FetchPart // as last requested
+	highWatermark int64     // as last sent; -1 after an error or a divergence, so that it is sent again
+	logStart      int64     // as last sent
 	session       *session
 	subscription
 }
 
-// sessionUse is how a fetch uses sessions.
+// sessionUse is a fetch's relation to the session cache.
 type sessionUse struct {
 	kind    sessionKind
-	session *session // for incremental
-	epoch   int32    // that the request stated
+	session *session // set for an incremental fetch
+	epoch   int32    // from the request
 	usesIDs bool
 	from    budget.Requester
 }
@@ -101,13 +103,15 @@ const (
 	sessionError
 )
 
-// NewSessions keeps up to slots sessions (max.incremental.fetch.session.cache.slots). One that was not used
-// for eviction may be evicted by any other, KIP-227 has the other rules.
+// NewSessions returns a cache of up to slots sessions. A session that has been unused for eviction
+// may be evicted by any other; see evictionCandidate for the remaining rules.
 func NewSessions(e env.Env, slots int, eviction time.Duration) *Sessions {
-	return &Sessions{env: e, slots: slots, maxPartitions: maxSessionPartitions, eviction: eviction, sessions: map[int32]*session{}}
+	return &Sessions{
+		env: e, slots: slots, maxPartitions: maxSessionPartitions, eviction: eviction, sessions: map[int32]*session{},
+	}
 }
 
-// Len is the number of sessions.
+// Len returns the number of sessions.
 func (c *Sessions) Len() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -121,7 +125,7 @@ type ForgottenPart struct {
 	Index   int32
 }
 
-// SessionRequest is what a fetch says about its session.
+// SessionRequest holds the session fields of a Fetch request.
 type SessionRequest struct {
 	ID, Epoch int32
 	Forgotten []ForgottenPart
@@ -130,20 +134,21 @@ type SessionRequest struct {
 	From      budget.Requester
 	// ACLs are those that Fetch.Check applies. When they change, idle partitions are checked again.
 	ACLs *image.ACLs
-	// TopicName names a topic by its id, "" if there is none.
+	// TopicName resolves a topic id, and returns "" for an unknown one.
 	TopicName func(uuid.UUID) string
 }
 
-// Begin finds or closes the session that the request names and makes f.Parts what is to be read: the parts
-// of the request, which f.Parts holds before, or the ready ones of the session. The error is one of
-// FetchSessionIDNotFound, InvalidFetchSessionEpoch, FetchSessionTopicIDError.
+// Begin looks up or closes the request's session. On entry f.Parts holds the request's partitions;
+// for an incremental fetch, Begin replaces them with the session's ready partitions.
+//
+// Errors: FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_TOPIC_ID_ERROR.
 func (c *Sessions) Begin(f *Fetch, r SessionRequest) error {
 	f.use = sessionUse{kind: sessionless, epoch: r.Epoch, usesIDs: r.UsesIDs, from: r.From}
-	if r.Epoch == initialSessionEpoch || r.Epoch == finalSessionEpoch {
+	if r.Epoch == InitialSessionEpoch || r.Epoch == finalSessionEpoch {
 		if r.ID != 0 {
 			c.remove(r.ID)
 		}
-		if r.Epoch == initialSessionEpoch {
+		if r.Epoch == InitialSessionEpoch {
 			f.use.kind = sessionFull
 		}
 		return nil
@@ -159,7 +164,7 @@ func (c *Sessions) Begin(f *Fetch, r SessionRequest) error {
 	if ended {
 		c.remove(s.id)
 	}
-	s.wakeFetch() // one that this request has overtaken
+	s.wakeFetch() // completes an earlier fetch that this request supersedes
 	return err
 }
 
@@ -183,7 +188,9 @@ func (c *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, e
 		s.forget(s.key(p.Topic, p.TopicID, p.Index))
 	}
 	s.charge(len(f.Rack) - len(s.reader.rack))
-	if n := int32(len(s.byKey)); n > s.partitions.Swap(n) && c.overLimit() || s.bytes.Load() > before && !c.budget.Fits(budget.New, 0) {
+	count := int32(len(s.byKey))
+	grew := count > s.partitions.Swap(count)
+	if grew && c.overLimit() || s.bytes.Load() > before && !c.budget.Fits(budget.New, 0) {
 		return true, kerr.FetchSessionIdNotFound
 	}
 	if len(s.byKey) == 0 {
@@ -197,7 +204,7 @@ func (c *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, e
 		}
 	}
 	s.lastUsed.Store(int64(c.env.Monotonic()))
-	s.epoch, s.parked = nextSessionEpoch(s.epoch), nil
+	s.epoch, s.parked = NextSessionEpoch(s.epoch), nil
 	f.use.kind, f.use.session = sessionIncremental, s
 	for _, p := range s.ready {
 		if p.part.Topic == "" && r.TopicName != nil {
@@ -208,7 +215,7 @@ func (c *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, e
 	return false, nil
 }
 
-// remove closes the session with an id, if there is one.
+// remove closes a session, if it exists.
 func (c *Sessions) remove(id int32) {
 	c.mu.Lock()
 	s := c.sessions[id]
@@ -219,9 +226,9 @@ func (c *Sessions) remove(id int32) {
 	}
 }
 
-// Finish decides what of f.Results is told: it sets Omit where nothing changed, opens the session that
-// was asked for if there is room, and returns the session id for the answer. The error is
-// InvalidFetchSessionEpoch, if the fetcher sent another request in the meantime.
+// Finish records f.Results in the session and sets Omit on those that are unchanged. For a full
+// fetch it opens a session, if there is space. It returns the session id for the response, and
+// fails with INVALID_FETCH_SESSION_EPOCH if the fetcher has sent another request meanwhile.
 func (c *Sessions) Finish(f *Fetch) (id int32, err error) {
 	switch f.use.kind {
 	case sessionFull:
@@ -233,33 +240,34 @@ func (c *Sessions) Finish(f *Fetch) (id int32, err error) {
 	s := f.use.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.epoch != nextSessionEpoch(f.use.epoch) {
+	if s.epoch != NextSessionEpoch(f.use.epoch) {
 		return s.id, kerr.InvalidFetchSessionEpoch
 	}
 	for i := range f.Results {
 		r := &f.Results[i]
-		r.Omit = !f.Parts[i].entry.tell(r)
+		r.Omit = !f.Parts[i].entry.recordResult(r)
 	}
 	s.settle(f)
 	return s.id, nil
 }
 
-// tell notes what is told of a partition and reports whether there is anything to tell.
-func (p *sessionPartition) tell(r *FetchResult) bool {
-	news := r.Records.Len > 0 || r.PreferredReplica >= 0 || r.DivergingEpoch >= 0
+// recordResult remembers a result, and reports whether the response must include it.
+func (p *sessionPartition) recordResult(r *FetchResult) bool {
+	changed := r.Records.Len > 0 || r.PreferredReplica >= 0 || r.DivergingEpoch >= 0
 	if p.highWatermark != r.HighWatermark {
-		p.highWatermark, news = r.HighWatermark, true
+		p.highWatermark, changed = r.HighWatermark, true
 	}
 	if p.logStart != r.LogStartOffset {
-		p.logStart, news = r.LogStartOffset, true
+		p.logStart, changed = r.LogStartOffset, true
 	}
 	if r.Err != 0 || r.DivergingEpoch >= 0 {
-		p.highWatermark, news = -1, true // who has to truncate first does not take the high watermark
+		p.highWatermark, changed = -1, true // a follower that must truncate ignores the high watermark
 	}
-	return news
+	return changed
 }
 
-func nextSessionEpoch(epoch int32) int32 {
+// NextSessionEpoch returns the epoch that follows epoch. It wraps around to 1.
+func NextSessionEpoch(epoch int32) int32 {
 	switch {
 	case epoch < 0:
 		return finalSessionEpoch
@@ -269,12 +277,12 @@ func nextSessionEpoch(epoch int32) int32 {
 	return epoch + 1
 }
 
-// open makes a session of a full fetch; 0 if there is no room.
+// open creates a session from a full fetch and returns its id, or 0 if there is no space.
 func (c *Sessions) open(f *Fetch) int32 {
 	follower := f.ReplicaID >= 0
 	now := c.env.Monotonic()
 	s := &session{
-		budget: c.budget, m: f.m, follower: follower, usesIDs: f.use.usesIDs, created: now, epoch: initialSessionEpoch + 1,
+		budget: c.budget, m: f.m, follower: follower, usesIDs: f.use.usesIDs, created: now, epoch: InitialSessionEpoch + 1,
 		byKey: make(map[sessionKey]*sessionPartition, len(f.Parts)),
 	}
 	s.lastUsed.Store(int64(now))
@@ -292,8 +300,8 @@ func (c *Sessions) open(f *Fetch) int32 {
 		size += int64(sessionPartitionBytes + len(s.key(f.Parts[i].Topic, uuid.Zero, 0).name))
 	}
 	tooLarge := len(f.Parts) > c.maxPartitions || c.budget != nil && size > c.budget.Limit
-	for len(c.sessions) >= c.slots || c.cached()+len(f.Parts) > c.maxPartitions || !c.budget.Fits(budget.New, size-freed) {
-		old := c.victim(follower, int32(len(f.Parts)), now)
+	for len(c.sessions) >= c.slots || c.partitionCount()+len(f.Parts) > c.maxPartitions || !c.budget.Fits(budget.New, size-freed) {
+		old := c.evictionCandidate(follower, int32(len(f.Parts)), now)
 		if tooLarge || old == nil {
 			if !c.budget.Fits(budget.New, size-freed) {
 				c.budget.Refuse(f.use.from)
@@ -306,7 +314,7 @@ func (c *Sessions) open(f *Fetch) int32 {
 	}
 	for i := range f.Parts {
 		p := s.put(&f.Parts[i])
-		p.tell(&f.Results[i])
+		p.recordResult(&f.Results[i])
 	}
 	s.partitions.Store(int32(len(s.byKey)))
 	for s.id == 0 || c.sessions[s.id] != nil {
@@ -320,10 +328,10 @@ func (c *Sessions) open(f *Fetch) int32 {
 // maxSessionPartitions bounds the memory of the cache: clients may name partitions that do not exist.
 const maxSessionPartitions = 250_000
 
-// sessionPartitionBytes is the memory of a partition in a session, without a name that the client gave.
+// sessionPartitionBytes is the memory of one sessionPartition, not counting its topic name.
 const sessionPartitionBytes = 320
 
-// charge changes the session's size. mu is held, or nobody else knows the session yet.
+// charge changes the session's size in the budget. The caller holds mu, unless the session is new.
 func (s *session) charge(bytes int) {
 	if bytes != 0 {
 		s.bytes.Add(int64(bytes))
@@ -331,8 +339,8 @@ func (s *session) charge(bytes int) {
 	}
 }
 
-// cached counts the partitions of all sessions. mu is held.
-func (c *Sessions) cached() (n int) {
+// partitionCount counts the partitions of all sessions. The caller holds mu.
+func (c *Sessions) partitionCount() (n int) {
 	for _, s := range c.sessions {
 		n += int(s.partitions.Load())
 	}
@@ -342,23 +350,26 @@ func (c *Sessions) cached() (n int) {
 func (c *Sessions) overLimit() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.cached() > c.maxPartitions
+	return c.partitionCount() > c.maxPartitions
 }
 
-// victim is the session to evict for one of n partitions, if one may go: the longest unused if it was unused for
-// the eviction time; else the least worth of those that may be evicted, if it is not worth more than the
-// new one. A follower's session is worth more than a consumer's, then more partitions more than fewer.
-// Consumers evict only what is older than the eviction time, followers also consumers' that are not.
-func (c *Sessions) victim(follower bool, n int32, now time.Duration) *session {
-	var oldest, least *session
-	for _, s := range c.sessions { // the choice does not depend on the order
+// evictionCandidate returns the session that a new one of n partitions may evict, or nil. The least
+// recently used session goes first, if it has been unused for the eviction time. Otherwise the
+// cheapest evictable session goes, unless it is worth more than the new one.
+//
+// A session is evictable once it is older than the eviction time; a follower may also evict any
+// consumer's session.
+func (c *Sessions) evictionCandidate(follower bool, n int32, now time.Duration) *session {
+	var oldest, cheapest *session
+	for _, s := range c.sessions { // ties are broken by id, so map order does not matter
 		if oldest == nil || s.lastUsed.Load() < oldest.lastUsed.Load() ||
 			s.lastUsed.Load() == oldest.lastUsed.Load() && s.id < oldest.id {
 			oldest = s
 		}
 		if now-s.created > c.eviction || follower && !s.follower {
-			if least == nil || worthLess(s.follower, s.partitions.Load(), s.id, least.follower, least.partitions.Load(), least.id) {
-				least = s
+			if cheapest == nil ||
+				worthLess(s.follower, s.partitions.Load(), s.id, cheapest.follower, cheapest.partitions.Load(), cheapest.id) {
+				cheapest = s
 			}
 		}
 	}
@@ -367,20 +378,22 @@ func (c *Sessions) victim(follower bool, n int32, now time.Duration) *session {
 		return nil
 	case now-time.Duration(oldest.lastUsed.Load()) > c.eviction:
 		return oldest
-	case least == nil || worthLess(follower, n, 0, least.follower, least.partitions.Load(), least.id):
+	case cheapest == nil || worthLess(follower, n, 0, cheapest.follower, cheapest.partitions.Load(), cheapest.id):
 		return nil
 	}
-	return least
+	return cheapest
 }
 
-func worthLess(follower bool, n, id int32, than bool, thanN, thanID int32) bool {
-	if follower != than {
-		return than
+// worthLess compares two sessions. A follower's is worth more than a consumer's, and then a larger
+// one more than a smaller one.
+func worthLess(follower bool, n, id int32, otherFollower bool, otherN, otherID int32) bool {
+	if follower != otherFollower {
+		return otherFollower
 	}
-	if n != thanN {
-		return n < thanN
+	if n != otherN {
+		return n < otherN
 	}
-	return id < thanID
+	return id < otherID
 }
 
 func (s *session) key(topic string, id uuid.UUID, index int32) sessionKey {
@@ -390,7 +403,7 @@ func (s *session) key(topic string, id uuid.UUID, index int32) sessionKey {
 	return sessionKey{name: topic, index: index}
 }
 
-// put adds a partition at the end of the session, or notes what is asked for it now.
+// put adds a partition to the end of the session, or updates its request fields.
 func (s *session) put(f *FetchPart) *sessionPartition {
 	k := s.key(f.Topic, f.TopicID, f.Index)
 	p := s.byKey[k]
@@ -407,8 +420,8 @@ func (s *session) put(f *FetchPart) *sessionPartition {
 	p.part.partition, p.part.Err, p.part.entry = nil, 0, p
 	s.markReady(p)
 	if topic != "" {
-		// The name stays what it was: a topic that was created again shows as another id (error 103), not as
-		// an unknown one.
+		// Keep the resolved name, so that a recreated topic yields INCONSISTENT_TOPIC_ID instead of
+		// UNKNOWN_TOPIC_ID.
 		p.part.Topic = topic
 	}
 	return p

@@ -9,10 +9,10 @@ import (
 // Clients that exit, and followers that lose their last partition of a leader, leave their sessions
 // behind. A session therefore expires when nobody has used it for twice the eviction time.
 
-// scheduleExpiry arms the next sweep while there are sessions. mu is held.
+// scheduleExpiry schedules the next sweep while there are sessions. The caller holds mu.
 func (c *Sessions) scheduleExpiry() {
-	if !c.expiryArmed && len(c.sessions) > 0 && c.eviction > 0 {
-		c.expiryArmed = true
+	if !c.expiryScheduled && len(c.sessions) > 0 && c.eviction > 0 {
+		c.expiryScheduled = true
 		c.env.AfterFunc(c.eviction, c.expire)
 	}
 }
@@ -27,7 +27,7 @@ func (c *Sessions) expire() {
 			expired = append(expired, s)
 		}
 	}
-	c.expiryArmed = false
+	c.expiryScheduled = false
 	c.scheduleExpiry()
 	c.mu.Unlock()
 	for _, s := range expired {

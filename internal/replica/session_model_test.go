@@ -165,7 +165,7 @@ func (w *world) followerRound(id, epoch int32, parts ...FetchPart) (session int3
 func TestIdleFollowerStaysCaughtUp(t *testing.T) {
 	w := newWorld(t)
 	shrinks := 0
-	w.Join(Peers{BrokerEpoch: func() int64 { return 1 }, AlterISR: func(ISRChange, func(ISRAnswer, error)) { shrinks++ }})
+	w.Join(Peers{BrokerEpoch: func() int64 { return 1 }, AlterISR: func(ISRChange, func(ISRResult, error)) { shrinks++ }})
 	p := w.create("t", 1, 1, 2)
 	id, _ := w.followerRound(0, 0, part("t", 0))
 	for epoch := int32(1); epoch <= 60; epoch++ {
@@ -174,7 +174,8 @@ func TestIdleFollowerStaysCaughtUp(t *testing.T) {
 		}
 		if epoch == 30 {
 			w.produce("t", AcksLeader, 0, 1)
-			if p.shrink(w.node.Monotonic()); shrinks > 0 {
+			p.maybeShrink(w.node.Monotonic(), isrRemovals{})
+			if shrinks > 0 {
 				t.Fatal("the first append after a quiet minute shrinks the ISR")
 			}
 		}

@@ -15,15 +15,15 @@ import (
 // collect subscribes and clears the changed flag before the read; Partition.wake sets the flag
 // after a change; and settle takes a partition out only if the flag is still clear.
 //
-// Lock order: waiter.mu, session.mu, then Sessions.mu, subscribers.mu or Partition.mu.
+// Lock order: the purgatory's Waiter, session.mu, then Sessions.mu, subscribers.mu or Partition.mu.
 
 // subscription is a session partition's place in the ready set. session.mu guards the plain fields.
 type subscription struct {
-	source   *Partition // that it is subscribed to, or nil
+	source   *Partition // the subscribed partition, or nil
 	slot     int        // in source.subscribers, whose lock guards it
 	turn     uint64     // ready partitions are read in this order
 	changed  bool       // since it was last collected
-	blocked  bool       // Fetch.Check has refused it, so it must not end a wait
+	blocked  bool       // Fetch.Check has rejected it, so it must not end a wait
 	dropped  bool       // it has left the session
 	readable int        // its share of session.readable
 
@@ -70,7 +70,8 @@ func (p *sessionPartition) subscribe(source *Partition) {
 		l.n.Add(-1)
 		l.mu.Unlock()
 	}
-	if p.source = source; source != nil {
+	p.source = source
+	if source != nil {
 		l := &source.subscribers
 		l.mu.Lock()
 		p.slot, l.list = len(l.list), append(l.list, p)
@@ -79,14 +80,14 @@ func (p *sessionPartition) subscribe(source *Partition) {
 	}
 }
 
-// lastIdle is the last time that a fetch of the session passed over the partition because the
-// follower had all of it. It stands in for the reads that would have marked the follower caught up.
+// lastIdle returns the last time that a fetch skipped the partition because the follower had all of
+// it. This stands in for the reads that would have marked the follower as caught up.
 func (p *sessionPartition) lastIdle() time.Duration {
 	if p == nil {
 		return 0
 	}
-	if used := p.session.lastUsed.Load(); p.idle.Load() {
-		return time.Duration(used)
+	if lastUsed := p.session.lastUsed.Load(); p.idle.Load() {
+		return time.Duration(lastUsed)
 	}
 	return time.Duration(p.idleUntil.Load())
 }
@@ -112,29 +113,32 @@ func (s *session) onChange(p *sessionPartition) bool {
 	return s.parked != nil && s.endsWait(p)
 }
 
-func (s *session) wakeFetch() { s.m.purgatory.notify(&s.fetches) }
+func (s *session) wakeFetch() { s.m.purgatory.Notify(&s.fetches) }
 
-// collect makes f.Parts the ready partitions, in turn. mu is held.
+// collect sets f.Parts to the ready partitions, ordered by turn. The caller holds mu.
 func (s *session) collect(f *Fetch) {
 	s.ready = slices.DeleteFunc(s.ready, func(p *sessionPartition) bool { return p.dropped })
 	slices.SortFunc(s.ready, func(a, b *sessionPartition) int { return cmp.Compare(a.turn, b.turn) })
 	f.Parts, f.idle = f.Parts[:0], len(s.byKey)-len(s.ready)
 	for _, p := range s.ready {
-		source, _ := s.m.Partition(TopicPartition{Topic: p.part.Topic, Partition: p.part.Index}) // the read reports the error
+		// The read will report a lookup error.
+		source, _ := s.m.Partition(TopicPartition{Topic: p.part.Topic, Partition: p.part.Index})
 		p.subscribe(source)
 		p.changed = false
 		f.Parts = append(f.Parts, p.part)
 	}
 }
 
-// owns reports whether f is the session's latest fetch. mu is held.
-func (s *session) owns(f *Fetch) bool { return !s.closed && s.epoch == nextSessionEpoch(f.use.epoch) }
+// isLatest reports whether f is the session's latest fetch. mu is held.
+func (s *session) isLatest(f *Fetch) bool {
+	return !s.closed && s.epoch == NextSessionEpoch(f.use.epoch)
+}
 
-// park lets f wait, unless a change since its read has made that needless.
+// park lets f wait, unless enough has changed since its read.
 func (s *session) park(f *Fetch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.owns(f) {
+	if !s.isLatest(f) {
 		return
 	}
 	for i := range f.Parts {
@@ -147,22 +151,25 @@ func (s *session) park(f *Fetch) {
 			source, _ := s.m.Partition(TopicPartition{Topic: p.part.Topic, Partition: p.part.Index})
 			p.subscribe(source)
 		}
-		if p.readable = 0; s.endsWait(p) {
+		p.readable = 0
+		if s.endsWait(p) {
 			return
 		}
 	}
 }
 
-// endsWait counts what the parked fetch could read of p, and unparks it if that is enough. mu is held.
+// endsWait counts the bytes that the parked fetch could read from p, and unparks it if there are
+// enough. The caller holds mu.
 func (s *session) endsWait(p *sessionPartition) bool {
 	if p.blocked || p.dropped {
 		return false
 	}
 	if f := s.parked; p.source != nil {
-		n, err := p.source.available(f, &p.part)
+		n, err := p.source.availableBytes(f, &p.part)
 		s.readable += n - p.readable
 		p.readable = n
-		if err == nil && s.readable < f.MinBytes && !(f.follower() && f.wantsHigh(&p.part, p.source.HighWatermark())) {
+		if err == nil && s.readable < f.MinBytes &&
+			!(f.isFollower() && f.needsHighWatermark(&p.part, p.source.HighWatermark())) {
 			return false
 		}
 	}
@@ -180,7 +187,7 @@ func (s *session) isParked(f *Fetch) bool {
 func (s *session) unpark(f *Fetch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.owns(f) {
+	if s.isLatest(f) {
 		s.parked = nil
 		s.collect(f)
 	}
@@ -226,19 +233,20 @@ func (s *session) close() {
 	s.wakeFetch()
 }
 
-// settled reports whether reading a part again would have no result and no effect until the partition
-// changes. Reads that steer by rack, keep a follower's readers alive or may expand the ISR never
-// settle. mu is held shared.
-func (p *Partition) settled(f *Fetch, part *FetchPart, r *FetchResult) bool {
-	if part.entry == nil || !p.leader || r.DivergingEpoch >= 0 || part.Offset < f.bound(p.log) {
+// isSettled reports whether reading a part again would have no result and no side effect until the
+// partition changes. Three kinds of read never settle: those that may redirect a consumer by rack,
+// those on a follower, which record that it has consumers, and those that may expand the ISR. The
+// caller holds mu shared.
+func (p *Partition) isSettled(f *Fetch, part *FetchPart, r *FetchResult) bool {
+	if part.entry == nil || !p.isLeader || r.DivergingEpoch >= 0 || part.Offset < f.readLimit(p.log) {
 		return false
 	}
-	if !f.follower() {
+	if !f.isFollower() {
 		return !p.m.cfg.RackAware || f.Rack == ""
 	}
-	p.progress.Lock()
-	defer p.progress.Unlock()
-	return !f.wantsHigh(part, r.HighWatermark) && slices.ContainsFunc(p.followers, func(x follower) bool {
+	p.followersMu.Lock()
+	defer p.followersMu.Unlock()
+	return !f.needsHighWatermark(part, r.HighWatermark) && slices.ContainsFunc(p.followers, func(x follower) bool {
 		return x.entry == part.entry && x.inISR && x.logEnd == part.Offset
 	})
 }

@@ -7,21 +7,21 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 )
 
-// Traffic counts since the start of the node. Any goroutine.
+// Traffic holds the broker's counters since its start. Any goroutine may read them.
 type Traffic struct {
-	MessagesIn, BytesIn, BytesOut              atomic.Int64 // of clients; bytes of batches as they are on disk
+	MessagesIn, BytesIn, BytesOut              atomic.Int64 // of clients, in batch bytes as stored
 	ReplicationBytesIn, ReplicationBytesOut    atomic.Int64
-	ISRShrinks, ISRExpands, ISRUpdatesThatFail atomic.Int64
-	FailedProduceRequests, FailedFetchRequests atomic.Int64 // by partition, without what is expected to happen
+	ISRShrinks, ISRExpands, FailedISRUpdates   atomic.Int64
+	FailedProduceRequests, FailedFetchRequests atomic.Int64 // by partition, without routine errors
 }
 
-// Stats counts the partitions of a node, as Kafka's metrics of the same names do.
+// Stats counts the replicas of a broker, like Kafka's metrics of the same names.
 type Stats struct {
 	Partitions, Leaders, Offline                        int
-	UnderReplicated, UnderMinISR, AtMinISR, Reassigning int // of those that this node leads
+	UnderReplicated, UnderMinISR, AtMinISR, Reassigning int // among the partitions led here
 }
 
-// Stats looks at all partitions.
+// Stats visits every replica.
 func (m *Manager) Stats() Stats {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -43,11 +43,11 @@ func (p *Partition) count(s *Stats) {
 	if p.log == nil {
 		s.Offline++
 	}
-	if !p.leader {
+	if !p.isLeader {
 		return
 	}
 	s.Leaders++
-	if len(p.state.Replicas)-len(p.state.Adding) > len(p.state.ISR) { // who is being added is not missed yet
+	if len(p.state.Replicas)-len(p.state.Adding) > len(p.state.ISR) { // replicas that are being added do not count as missing
 		s.UnderReplicated++
 	}
 	switch need := p.effectiveMinISR(); {
@@ -61,25 +61,28 @@ func (p *Partition) count(s *Stats) {
 	}
 }
 
-// expectedOfFetches are the errors that come with changes of leaders, topics and logs, not from a fault of the broker. Kafka does not count them.
-var expectedOfFetches = []int16{
-	kerr.None, kerr.OffsetOutOfRange.Code, kerr.UnknownTopicOrPartition.Code, kerr.UnknownTopicId.Code, kerr.InconsistentTopicId.Code,
-	kerr.NotLeaderOrFollower.Code, kerr.FencedLeaderEpoch.Code, kerr.UnknownLeaderEpoch.Code, kerr.KafkaStorageError.Code,
+// routineFetchErrors accompany changes of leaders, topics and logs. As in Kafka, they do not count
+// as failed requests.
+var routineFetchErrors = []int16{
+	kerr.None, kerr.OffsetOutOfRange.Code, kerr.UnknownTopicOrPartition.Code, kerr.UnknownTopicId.Code,
+	kerr.InconsistentTopicId.Code, kerr.NotLeaderOrFollower.Code, kerr.FencedLeaderEpoch.Code,
+	kerr.UnknownLeaderEpoch.Code, kerr.KafkaStorageError.Code,
 }
 
-// count takes an answer into the traffic.
+// count adds the fetch's results to the traffic counters.
 func (f *Fetch) count() {
 	bytes := int64(0)
 	for i := range f.Results {
-		size, failed := int64(f.Results[i].Records.Len), !slices.Contains(expectedOfFetches, f.Results[i].Err)
-		if bytes += size; failed {
+		size, failed := int64(f.Results[i].Records.Len), !slices.Contains(routineFetchErrors, f.Results[i].Err)
+		bytes += size
+		if failed {
 			f.m.Traffic.FailedFetchRequests.Add(1)
 		}
 		if i < len(f.Parts) && f.Parts[i].partition != nil {
-			f.Parts[i].partition.traffic.countFetch(size, f.follower(), failed)
+			f.Parts[i].partition.traffic.countFetch(size, f.isFollower(), failed)
 		}
 	}
-	if f.follower() {
+	if f.isFollower() {
 		f.m.Traffic.ReplicationBytesOut.Add(bytes)
 	} else {
 		f.m.Traffic.BytesOut.Add(bytes)

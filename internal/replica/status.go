@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TopicTraffic counts the client traffic of a topic while this node has a replica of it. A request
-// counts once for each of its partitions, as in Kafka. Any goroutine.
+// TopicTraffic counts the client traffic of a topic while this broker has a replica of it. A
+// request counts once for each of its partitions, as in Kafka. Any goroutine may read it.
 type TopicTraffic struct {
 	MessagesIn, BytesIn, BytesOut              atomic.Int64
 	ProduceRequests, FetchRequests             atomic.Int64
@@ -33,7 +33,7 @@ func (m *Manager) trafficOf(name string) *TopicTraffic {
 // Traffic returns the counters of the partition's topic.
 func (p *Partition) Traffic() *TopicTraffic { return p.traffic }
 
-// Status is a replica as its broker sees it. The slices of State must not be changed.
+// Status is a snapshot of a replica. The slices of its State must not be modified.
 type Status struct {
 	State
 	Leads, Offline                              bool
@@ -55,33 +55,36 @@ type FollowerStatus struct {
 func (p *Partition) Describe(s *Status, now time.Duration) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	*s = Status{State: p.state, Leads: p.leader, Offline: p.log == nil, MinISR: p.effectiveMinISR(), Followers: s.Followers[:0]}
+	*s = Status{
+		State: p.state, Leads: p.isLeader, Offline: p.log == nil, MinISR: p.effectiveMinISR(), Followers: s.Followers[:0],
+	}
 	if s.Offline {
 		return
 	}
-	// In ascending order, so that concurrent appends cannot invert it.
+	// Read the offsets in ascending order, so that a concurrent append cannot invert them.
 	s.LogStart, s.LastStable, s.HighWatermark = p.log.StartOffset(), p.log.LastStableOffset(), p.log.HighWatermark()
-	if p.leader {
+	if p.isLeader {
 		p.describeFollowers(s, now)
 	}
 	s.LogEnd = p.log.EndOffset()
 }
 
 func (p *Partition) describeFollowers(s *Status, now time.Duration) {
-	p.progress.Lock()
-	defer p.progress.Unlock()
+	p.followersMu.Lock()
+	defer p.followersMu.Unlock()
 	for i := range p.followers {
 		f := &p.followers[i]
 		since := func(at time.Duration) time.Duration {
-			if at = max(at, f.entry.lastIdle()); at <= 0 || f.logEnd < 0 {
+			at = max(at, f.entry.lastIdle())
+			if at <= 0 || f.logEnd < 0 {
 				return -1
 			}
 			return max(now-at, 0)
 		}
-		s.Followers = append(s.Followers, FollowerStatus{f.id, f.logEnd, since(f.lastFetch), since(f.caughtUp)})
+		s.Followers = append(s.Followers, FollowerStatus{f.id, f.logEnd, since(f.lastFetch), since(f.lastCaughtUp)})
 	}
-	if p.asked != nil {
-		s.PendingISR = p.asked.isr
+	if p.pendingISR != nil {
+		s.PendingISR = p.pendingISR.isr
 	}
 }
 

@@ -1,13 +1,13 @@
 package replica
 
-// wake lets everybody look who waits for something of this partition. No lock is held.
+// wake re-checks every request that waits for this partition. The caller holds no lock.
 func (p *Partition) wake() { wakeAll(p) }
 
 // wakeAll is wake for partitions that have changed together. All of them enter their sessions' ready
 // sets before a parked fetch responds, so that one fetch round carries them all.
 func wakeAll(partitions ...*Partition) {
-	var room [8]*session
-	unparked := room[:0]
+	var buffer [8]*session
+	unparked := buffer[:0]
 	for _, p := range partitions {
 		unparked = p.subscribers.notify(unparked)
 	}
@@ -20,13 +20,13 @@ func wakeAll(partitions ...*Partition) {
 }
 
 func (p *Partition) wakeWaiters() {
-	p.m.purgatory.notify(&p.produces)
-	p.m.purgatory.notify(&p.fetches)
-	p.m.purgatory.notify(&p.deletes)
-	if ls := p.listeners.Load(); ls != nil && p.Log() != nil {
-		high := p.HighWatermark()
-		for _, l := range *ls {
-			l.fn(high)
+	p.m.purgatory.Notify(&p.produces)
+	p.m.purgatory.Notify(&p.fetches)
+	p.m.purgatory.Notify(&p.deletes)
+	if listeners := p.listeners.Load(); listeners != nil && p.Log() != nil {
+		highWatermark := p.HighWatermark()
+		for _, l := range *listeners {
+			l.fn(highWatermark)
 		}
 	}
 }

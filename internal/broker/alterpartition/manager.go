@@ -32,7 +32,7 @@ type Manager struct {
 
 type proposal struct {
 	change replica.ISRChange
-	done   func(replica.ISRAnswer, error)
+	done   func(replica.ISRResult, error)
 }
 
 // New returns the Manager of one broker.
@@ -42,7 +42,7 @@ func New(e env.Env, controller channel.Sender, brokerID int32, brokerEpoch func(
 
 // Alter proposes an ISR and calls done once, unless the Manager is closed first. It may be called
 // from any goroutine.
-func (a *Manager) Alter(c replica.ISRChange, done func(replica.ISRAnswer, error)) {
+func (a *Manager) Alter(c replica.ISRChange, done func(replica.ISRResult, error)) {
 	a.queue.Post("alter", func() {
 		a.enqueue(proposal{c, done})
 		a.maybeSend()
@@ -54,7 +54,7 @@ func (a *Manager) Alter(c replica.ISRChange, done func(replica.ISRAnswer, error)
 func (a *Manager) enqueue(item proposal) {
 	for i := range a.unsent {
 		if old := &a.unsent[i]; old.change.TopicID == item.change.TopicID && old.change.Partition == item.change.Partition {
-			old.done(replica.ISRAnswer{}, kerr.OperationNotAttempted)
+			old.done(replica.ISRResult{}, kerr.OperationNotAttempted)
 			*old = item
 			return
 		}
@@ -149,17 +149,17 @@ func (a *Manager) retry(proposals []proposal) {
 
 var errMissingPartition = errors.New("the AlterPartition response omits the partition")
 
-func resultFor(c replica.ISRChange, resp *protocol.AlterPartitionResponse) (replica.ISRAnswer, error) {
+func resultFor(c replica.ISRChange, resp *protocol.AlterPartitionResponse) (replica.ISRResult, error) {
 	for i := range resp.Topics {
 		if resp.Topics[i].TopicId != c.TopicID {
 			continue
 		}
 		for _, p := range resp.Topics[i].Partitions {
 			if p.PartitionIndex == c.Partition.Partition {
-				result := replica.ISRAnswer{LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: p.Isr}
+				result := replica.ISRResult{LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: p.Isr}
 				return result, kerr.FromCode(p.ErrorCode)
 			}
 		}
 	}
-	return replica.ISRAnswer{}, errMissingPartition
+	return replica.ISRResult{}, errMissingPartition
 }

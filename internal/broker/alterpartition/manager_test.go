@@ -47,7 +47,7 @@ func newAlterWorld(t *testing.T) *alterWorld {
 func (a *alterWorld) ask(p, epoch int32) {
 	c := replica.ISRChange{Partition: replica.TopicPartition{Topic: "t", Partition: p}, TopicID: uuid.UUID{5}, PartitionEpoch: epoch}
 	a.n.Do("ask", func() {
-		a.alter.Alter(c, func(_ replica.ISRAnswer, err error) {
+		a.alter.Alter(c, func(_ replica.ISRResult, err error) {
 			a.answers = append(a.answers, fmt.Sprintf("%d.%d: %v", p, epoch, err))
 		})
 	})

@@ -115,7 +115,7 @@ func (d *describer) describe(r *describedResource) {
 		}
 		d.group(r)
 	default:
-		fail(kerr.InvalidRequest, "resource %q: type %d is unknown", name, r.ResourceType)
+		fail(kerr.InvalidRequest, "resource %q: this API cannot describe resources of type %d", name, r.ResourceType)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/broker/topics"
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
@@ -110,7 +111,7 @@ func (h *Host) CreateTopics(ctx *rpc.Context, topics []protocol.CreateTopicsRequ
 		if r, ok := resp.(*protocol.CreateTopicsResponse); ok {
 			for _, t := range r.Topics {
 				if err == nil && t.ErrorCode != kerr.None && t.ErrorCode != kerr.TopicAlreadyExists.Code {
-					err = fmt.Errorf("%s: %w: %s", t.Name, kerr.FromCode(t.ErrorCode), membership.Text(t.ErrorMessage))
+					err = fmt.Errorf("%s: %w: %s", t.Name, kerr.FromCode(t.ErrorCode), coordinator.StringOrEmpty(t.ErrorMessage))
 				}
 			}
 		}

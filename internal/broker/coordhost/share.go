@@ -26,7 +26,7 @@ func (h *Host) ShareState(op share.Op, key share.Key, in share.State, done func(
 // DeleteRecords advances the log start offset of a partition that this broker leads.
 func (h *Host) DeleteRecords(topic string, partition int32, before int64) {
 	p, err := h.replicas.Partition(replica.TopicPartition{Topic: topic, Partition: partition})
-	deletions := []replica.Deletion{{Partition: p, Offset: before, Err: err}}
+	deletions := []replica.Deletion{{Partition: p, Offset: before, Reason: "the share coordinator has a newer snapshot", Err: err}}
 	h.replicas.DeleteRecords(deletions, h.requestTimeout, func(d []replica.Deletion) {
 		if d[0].Err != nil {
 			h.env.Logger().Info("Pruning of a coordinator's log is postponed",

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
+	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/coordinator/sharepartition"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica"
@@ -110,7 +110,7 @@ func (l *shareLog) readRemote(log replica.Log, r replica.RemoteRead) ([]byte, []
 }
 
 func shareAborted(txns []replica.AbortedTxn) []sharepartition.AbortedTxn {
-	return membership.Map(txns, func(t replica.AbortedTxn) sharepartition.AbortedTxn { return sharepartition.AbortedTxn(t) })
+	return coordinator.ListField(txns, func(t replica.AbortedTxn) sharepartition.AbortedTxn { return sharepartition.AbortedTxn(t) })
 }
 
 func (l *shareLog) ReadableBytes(offset int64, maxBytes int, committed bool) (n int) {

@@ -46,15 +46,15 @@ func must(t testing.TB, err error) {
 
 func TestAFollowerTakesWhatTheLeaderSends(t *testing.T) {
 	_, p := following(t)
-	must(t, p.take(0, 0, answerOf(2, 0, leaderBatch(0, 0, 3))))
+	must(t, p.AppendAsFollower(0, 0, answerOf(2, 0, leaderBatch(0, 0, 3))))
 	p.expectLog(t, 0, 2, 3)
-	must(t, p.take(0, 3, answerOf(100, 0))) // it cannot have committed more than there is here
+	must(t, p.AppendAsFollower(0, 3, answerOf(100, 0))) // it cannot have committed more than there is here
 	p.expectLog(t, 0, 3, 3)
-	must(t, p.take(0, 3, answerOf(1, 0)))
+	must(t, p.AppendAsFollower(0, 3, answerOf(1, 0)))
 	p.expectLog(t, 0, 3, 3) // and takes nothing back
-	must(t, p.take(0, 3, answerOf(5, 2, leaderBatch(3, 0, 2))))
+	must(t, p.AppendAsFollower(0, 3, answerOf(5, 2, leaderBatch(3, 0, 2))))
 	p.expectLog(t, 2, 5, 5)
-	if at, err := p.position(0); err != nil || at != (position{5, 0, 2}) {
+	if at, err := p.FetchPosition(0); err != nil || at != (Position{5, 0, 2}) {
 		t.Errorf("position %+v, %v", at, err)
 	}
 }
@@ -62,15 +62,15 @@ func TestAFollowerTakesWhatTheLeaderSends(t *testing.T) {
 func TestOnlyAFollowerInItsEpochTakes(t *testing.T) {
 	w, p := following(t)
 	for _, epoch := range []int32{-1, 1} {
-		if err := p.take(epoch, 0, answerOf(1, 0, leaderBatch(0, 0, 1))); !errors.Is(err, errNotFollowing) {
+		if err := p.AppendAsFollower(epoch, 0, answerOf(1, 0, leaderBatch(0, 0, 1))); !errors.Is(err, ErrNotFollowing) {
 			t.Errorf("in epoch %d: %v", epoch, err)
 		}
 	}
-	if err := p.take(0, 1, answerOf(1, 0, leaderBatch(1, 0, 1))); err == nil {
+	if err := p.AppendAsFollower(0, 1, answerOf(1, 0, leaderBatch(1, 0, 1))); err == nil {
 		t.Error("records that leave a gap were taken")
 	}
 	w.replay(change(1, 1))
-	if err := p.take(1, 0, answerOf(1, 0, leaderBatch(0, 0, 1))); !errors.Is(err, errNotFollowing) {
+	if err := p.AppendAsFollower(1, 0, answerOf(1, 0, leaderBatch(0, 0, 1))); !errors.Is(err, ErrNotFollowing) {
 		t.Errorf("as the leader: %v", err)
 	}
 	p.expectLog(t, 0, 0, 0)
@@ -78,13 +78,13 @@ func TestOnlyAFollowerInItsEpochTakes(t *testing.T) {
 
 func TestOnlyWholeBatchesOfTheEpochAreTaken(t *testing.T) {
 	_, p := following(t)
-	must(t, p.take(0, 0, answerOf(9, 0, leaderBatch(0, 0, 2), leaderBatch(2, 0, 5)[:40])))
+	must(t, p.AppendAsFollower(0, 0, answerOf(9, 0, leaderBatch(0, 0, 2), leaderBatch(2, 0, 5)[:40])))
 	p.expectLog(t, 0, 2, 2)
-	must(t, p.take(0, 2, answerOf(9, 0, leaderBatch(2, 0, 1), leaderBatch(3, 1, 1))))
+	must(t, p.AppendAsFollower(0, 2, answerOf(9, 0, leaderBatch(2, 0, 1), leaderBatch(3, 1, 1))))
 	p.expectLog(t, 0, 3, 3)
 	broken := leaderBatch(3, 0, 1)
 	broken[len(broken)-1] ^= 1
-	if err := p.take(0, 3, answerOf(9, 0, broken)); err == nil {
+	if err := p.AppendAsFollower(0, 3, answerOf(9, 0, broken)); err == nil {
 		t.Error("a damaged batch was taken")
 	}
 	p.expectLog(t, 0, 3, 3)
@@ -98,12 +98,12 @@ func TestAFollowerTakesBatchesOfAnySize(t *testing.T) {
 	b.Append(1000, nil, make([]byte, 3<<20))
 	large, err := b.Build()
 	must(t, err)
-	must(t, p.take(0, 0, answerOf(1, 0, leaderBatch(0, 0, 1))))
+	must(t, p.AppendAsFollower(0, 0, answerOf(1, 0, leaderBatch(0, 0, 1))))
 	for at := int64(1); at < 3; at++ {
 		record.Batch(large).SetBaseOffset(at)
-		must(t, p.take(0, at, answerOf(at+1, 0, large)))
+		must(t, p.AppendAsFollower(0, at, answerOf(at+1, 0, large)))
 	}
-	must(t, p.take(0, 3, answerOf(4, 0, leaderBatch(3, 0, 1))))
+	must(t, p.AppendAsFollower(0, 3, answerOf(4, 0, leaderBatch(3, 0, 1))))
 	p.expectLog(t, 0, 4, 4)
 	for at := range int64(4) {
 		s, err := p.Log().Read(at, 1, true, 4)
@@ -121,7 +121,7 @@ func diverging(t *testing.T) *Partition {
 	for range 4 {
 		w.replay(change(1, 2))
 	}
-	must(t, p.take(4, 0, answerOf(0, 0, leaderBatch(0, 0, 3), leaderBatch(3, 2, 2), leaderBatch(5, 4, 1))))
+	must(t, p.AppendAsFollower(4, 0, answerOf(0, 0, leaderBatch(0, 0, 3), leaderBatch(3, 2, 2), leaderBatch(5, 4, 1))))
 	return p
 }
 
@@ -140,7 +140,7 @@ func TestDivergence(t *testing.T) {
 	} {
 		p := diverging(t)
 		p.expectLog(t, 0, 0, 6)
-		must(t, p.diverged(4, c.epoch, c.end))
+		must(t, p.TruncateDiverged(4, c.epoch, c.end))
 		if end := p.Log().EndOffset(); end != c.cut {
 			t.Errorf("the leader's epoch %d ends at %d: cut to %d, expected %d", c.epoch, c.end, end, c.cut)
 		}
@@ -149,14 +149,14 @@ func TestDivergence(t *testing.T) {
 
 func TestOutOfRange(t *testing.T) {
 	_, p := following(t)
-	must(t, p.take(0, 0, answerOf(1, 0, leaderBatch(0, 0, 1), leaderBatch(1, 0, 3), leaderBatch(4, 0, 1))))
-	must(t, p.outOfRange(0, 0, 9)) // it is in range meanwhile
+	must(t, p.AppendAsFollower(0, 0, answerOf(1, 0, leaderBatch(0, 0, 1), leaderBatch(1, 0, 3), leaderBatch(4, 0, 1))))
+	must(t, p.ResetOutOfRange(0, 0, 9)) // it is in range meanwhile
 	p.expectLog(t, 0, 1, 5)
-	must(t, p.outOfRange(0, 0, 4))
+	must(t, p.ResetOutOfRange(0, 0, 4))
 	p.expectLog(t, 0, 1, 4)
-	must(t, p.outOfRange(0, 10, 20))
+	must(t, p.ResetOutOfRange(0, 10, 20))
 	p.expectLog(t, 10, 10, 10)
-	must(t, p.take(0, 10, answerOf(12, 10, leaderBatch(10, 0, 2))))
+	must(t, p.AppendAsFollower(0, 10, answerOf(12, 10, leaderBatch(10, 0, 2))))
 	p.expectLog(t, 10, 12, 12)
 }
 
@@ -164,10 +164,10 @@ func TestOutOfRange(t *testing.T) {
 func TestALogWithoutEpochsIsCutToItsHighWatermark(t *testing.T) {
 	_, p := following(t)
 	b := leaderBatch(0, -1, 2)
-	must(t, p.take(0, 0, answerOf(2, 0, b)))
+	must(t, p.AppendAsFollower(0, 0, answerOf(2, 0, b)))
 	must(t, p.Log().AppendAsFollower(leaderBatch(2, -1, 3)))
 	p.expectLog(t, 0, 2, 5)
-	if at, err := p.position(0); err != nil || at != (position{2, -1, 0}) {
+	if at, err := p.FetchPosition(0); err != nil || at != (Position{2, -1, 0}) {
 		t.Errorf("position %+v, %v", at, err)
 	}
 }
@@ -175,10 +175,10 @@ func TestALogWithoutEpochsIsCutToItsHighWatermark(t *testing.T) {
 // Records of the leader were deleted up to the middle of a batch. Who begins to follow there gets the whole batch.
 func TestAFollowerBeginsInTheMiddleOfABatch(t *testing.T) {
 	_, p := following(t)
-	must(t, p.outOfRange(0, 3, 9))
-	must(t, p.take(0, 3, answerOf(9, 3, leaderBatch(0, 0, 5), leaderBatch(5, 0, 4))))
+	must(t, p.ResetOutOfRange(0, 3, 9))
+	must(t, p.AppendAsFollower(0, 3, answerOf(9, 3, leaderBatch(0, 0, 5), leaderBatch(5, 0, 4))))
 	p.expectLog(t, 3, 9, 9)
-	if err := p.take(0, 9, answerOf(9, 3, leaderBatch(5, 0, 5))); err == nil {
+	if err := p.AppendAsFollower(0, 9, answerOf(9, 3, leaderBatch(5, 0, 5))); err == nil {
 		t.Error("a batch that is there already was taken")
 	}
 }

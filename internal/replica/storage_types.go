@@ -5,7 +5,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/logdir"
 )
 
-// What a partition says and hears about its log is in the words of package storage.
+// These aliases let callers use a replica's log without importing storage.
 type (
 	TopicPartition  = storage.TopicPartition
 	Log             = *storage.Log
@@ -23,7 +23,7 @@ type (
 	Logs            = *logdir.Manager
 )
 
-// Who may write.
+// The origins of an append.
 const (
 	FromClient      = storage.FromClient
 	FromCoordinator = storage.FromCoordinator

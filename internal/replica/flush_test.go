@@ -45,7 +45,7 @@ func TestOneFetchRoundCarriesAllPartitionsOfARequest(t *testing.T) {
 func TestISRCheckVisitsOnlyLaggingPartitions(t *testing.T) {
 	w, partitions, parts := leading(t)
 	var shrunk []string
-	w.Join(Peers{BrokerEpoch: func() int64 { return 1 }, AlterISR: func(c ISRChange, _ func(ISRAnswer, error)) { shrunk = append(shrunk, c.Partition.Topic) }})
+	w.Join(Peers{BrokerEpoch: func() int64 { return 1 }, AlterISR: func(c ISRChange, _ func(ISRResult, error)) { shrunk = append(shrunk, c.Partition.Topic) }})
 	w.followerRound(0, 0, parts...)
 	w.sim.RunFor(time.Minute)
 	if n := len(w.lagging.partitions); n != 0 {
@@ -83,23 +83,13 @@ func TestLeaderChangeDuringAFlushFailsTheAppend(t *testing.T) {
 	}
 }
 
-func TestFollowerFlushesBeforeItsNextFetch(t *testing.T) {
-	w, p := following(t)
-	w.replay(setting("t", "flush.messages", "1"))
-	must(t, p.take(0, 0, answerOf(0, 0, leaderBatch(0, 0, 3))))
-	w.sim.RunUntil(time.Second, func() bool { return p.fetcher.busy })
-	if sent, durable := p.fetcher.parts[0].sent.at.offset, p.Log().RecoveryPoint(); sent != 3 || durable != 3 {
-		t.Errorf("the follower confirmed offset %d with %d durable, want 3 and 3", sent, durable)
-	}
-}
-
 func TestLeaderChangeDuringAnotherPartitionsFlushFailsTheAppend(t *testing.T) {
 	w, partitions, parts := leading(t)
 	w.replay(setting("1", "flush.messages", "1"))
 	w.Fetch((&scanModel{w: w, replica: 2}).newFetch(parts, 1<<20, 1), func(*Fetch) {
 		w.replay(change(1, 2, 2))
-		must(t, partitions[0].diverged(1, 0, 0))
-		must(t, partitions[0].take(1, 0, answerOf(3, 0, leaderBatch(0, 1, 3))))
+		must(t, partitions[0].TruncateDiverged(1, 0, 0))
+		must(t, partitions[0].AppendAsFollower(1, 0, answerOf(3, 0, leaderBatch(0, 1, 3))))
 		w.replay(change(1, 1, 1))
 	})
 	var errs []error
@@ -110,30 +100,12 @@ func TestLeaderChangeDuringAnotherPartitionsFlushFailsTheAppend(t *testing.T) {
 	}
 }
 
-func TestFollowerNeverConfirmsAfterAFailedFlush(t *testing.T) {
-	for _, backoff := range []time.Duration{time.Second, 0} {
-		w, p := following(t)
-		w.cfg.Fetch.Backoff = backoff
-		w.replay(setting("t", "flush.messages", "1"))
-		must(t, p.take(0, 0, answerOf(0, 0, leaderBatch(0, 0, 3))))
-		p.Log().Fail(errors.New("input/output error"))
-		f := p.fetcher
-		w.sim.RunUntil(time.Second, func() bool { return len(f.parts) > 0 })
-		x := f.parts[0]
-		w.Offline([]TopicPartition{p.Name()}, nil)
-		w.sim.RunUntil(time.Minute, func() bool { return x.gone || x.sent.at.offset > 0 })
-		if !x.gone || x.sent.at.offset > 0 {
-			t.Errorf("backoff %s: the follower confirmed offset %d; it stopped fetching: %t", backoff, x.sent.at.offset, x.gone)
-		}
-	}
-}
-
 func TestLoweredHighWatermarkIsCheckpointed(t *testing.T) {
 	w, p := following(t)
-	must(t, p.take(0, 0, answerOf(3, 0, leaderBatch(0, 0, 3))))
+	must(t, p.AppendAsFollower(0, 0, answerOf(3, 0, leaderBatch(0, 0, 3))))
 	w.sim.RunFor(6 * time.Second) // past replica.high.watermark.checkpoint.interval.ms
-	must(t, p.diverged(0, 0, 0))
-	must(t, p.take(0, 0, answerOf(0, 0, leaderBatch(0, 0, 3))))
+	must(t, p.TruncateDiverged(0, 0, 0))
+	must(t, p.AppendAsFollower(0, 0, answerOf(0, 0, leaderBatch(0, 0, 3))))
 	w.sim.RunFor(6 * time.Second)
 	w.node.Kill()
 	again := newTestManager(t, w.node.Restart(), "/logs", func(done func() bool) { w.sim.RunUntil(time.Second, done) })

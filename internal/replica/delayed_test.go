@@ -79,7 +79,7 @@ func TestCommittedAndThenTooFewInSync(t *testing.T) {
 	w.fetch(2, 0, 0, part("t", 1))
 	w.replay(change(1, -2, 1))
 	for offset, want := range map[int64]error{1: kerr.NotEnoughReplicasAfterAppend, 2: nil} {
-		if over, err := p.reached(offset); over != (want != nil) || !errors.Is(err, want) {
+		if over, err := p.checkCommitted(offset); over != (want != nil) || !errors.Is(err, want) {
 			t.Errorf("a wait for %d: over %t, %v", offset, over, err)
 		}
 	}

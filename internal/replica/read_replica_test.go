@@ -60,13 +60,13 @@ func TestConsumersAreSentToTheirRack(t *testing.T) {
 // asks the leader.
 func TestConsumersReadFromAFollower(t *testing.T) {
 	w, p := following(t)
-	must(t, p.take(0, 0, answerOf(2, 0, leaderBatch(0, 0, 2), leaderBatch(2, 0, 3))))
+	must(t, p.AppendAsFollower(0, 0, answerOf(2, 0, leaderBatch(0, 0, 2), leaderBatch(2, 0, 3))))
 	one := len(leaderBatch(0, 0, 2))
-	if p.knownHigh(w.sim.Now()) != math.MaxInt64 {
+	if p.KnownHighWatermark(w.sim.Now()) != math.MaxInt64 {
 		t.Error("it asks for high watermarks without readers")
 	}
 	w.consumeIn("b", 17, 0).check(t, 0, nil, 2, one)
-	if high := p.knownHigh(w.sim.Now()); high != 2 {
+	if high := p.KnownHighWatermark(w.sim.Now()); high != 2 {
 		t.Errorf("with a reader it says that it knows the high watermark %d", high)
 	}
 	waits := w.consumeIn("b", 17, 2)
@@ -75,10 +75,10 @@ func TestConsumersReadFromAFollower(t *testing.T) {
 	}
 	w.consumeIn("b", 17, 6).check(t, 0, kerr.OffsetOutOfRange, -1, 0)
 	w.consumeIn("b", 10, 0).check(t, 0, kerr.NotLeaderOrFollower, -1, 0)
-	must(t, p.take(0, 5, answerOf(5, 0)))
+	must(t, p.AppendAsFollower(0, 5, answerOf(5, 0)))
 	waits.check(t, 0, nil, 5, len(leaderBatch(2, 0, 3)))
-	w.sim.RunFor(readersStay)
-	if p.knownHigh(w.sim.Now()) != math.MaxInt64 {
+	w.sim.RunFor(consumerMemory)
+	if p.KnownHighWatermark(w.sim.Now()) != math.MaxInt64 {
 		t.Error("it asks for high watermarks when the readers are gone")
 	}
 }

@@ -22,7 +22,7 @@ type meanwhile struct {
 func (h *meanwhile) Enabled(context.Context, slog.Level) bool { return true }
 
 func (h *meanwhile) Handle(_ context.Context, r slog.Record) error {
-	if strings.HasPrefix(r.Message, "Created log for partition") {
+	if strings.HasPrefix(r.Message, "Created log") {
 		h.do()
 	}
 	return nil

@@ -1,0 +1,153 @@
+package fetcher
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// Config configures the fetchers.
+type Config struct {
+	NodeID         int32
+	Listener       string        // inter.broker.listener.name
+	Fetchers       int           // num.replica.fetchers, per leader
+	MaxWait        time.Duration // replica.fetch.wait.max.ms
+	MinBytes       int           // replica.fetch.min.bytes
+	MaxBytes       int           // replica.fetch.response.max.bytes
+	PartitionBytes int           // replica.fetch.max.bytes
+	Backoff        time.Duration // replica.fetch.backoff.ms, after an error
+	Timeout        time.Duration // replica.socket.timeout.ms
+	Dialer         rpc.Dialer
+}
+
+// ConfigFrom builds a Config from the node's static configuration.
+func ConfigFrom(n *config.Node, dialer rpc.Dialer) Config {
+	ms := func(key string) time.Duration { return time.Duration(n.Long(key)) * time.Millisecond }
+	return Config{
+		NodeID:         n.NodeID,
+		Listener:       n.InterBrokerListener,
+		Fetchers:       max(n.Int("num.replica.fetchers"), 1),
+		MaxWait:        ms("replica.fetch.wait.max.ms"),
+		MinBytes:       n.Int("replica.fetch.min.bytes"),
+		MaxBytes:       n.Int("replica.fetch.response.max.bytes"),
+		PartitionBytes: n.Int("replica.fetch.max.bytes"),
+		Backoff:        ms("replica.fetch.backoff.ms"),
+		Timeout:        ms("replica.socket.timeout.ms"),
+		Dialer:         dialer,
+	}
+}
+
+// fetcherID identifies one of a leader's fetchers. There can be several, so that a slow partition
+// does not delay all others.
+type fetcherID struct {
+	leader int32
+	shard  int
+}
+
+// Manager assigns followed partitions to fetchers (Kafka's ReplicaFetcherManager). It implements
+// replica.Fetchers, whose calls never overlap.
+type Manager struct {
+	env         env.Env
+	cfg         Config
+	replicas    *replica.Manager
+	brokerEpoch func() int64
+
+	fetchers map[fetcherID]*fetcher
+	assigned map[*replica.Partition]*fetcher
+}
+
+// NewManager returns a Manager without fetchers. Pass it to replicas.Join.
+func NewManager(e env.Env, cfg Config, replicas *replica.Manager, brokerEpoch func() int64) *Manager {
+	return &Manager{
+		env: e, cfg: cfg, replicas: replicas, brokerEpoch: brokerEpoch,
+		fetchers: map[fetcherID]*fetcher{}, assigned: map[*replica.Partition]*fetcher{},
+	}
+}
+
+// Follow implements replica.Fetchers.
+func (m *Manager) Follow(p *replica.Partition, leader, leaderEpoch int32) {
+	id := fetcherID{leader, p.Shard(m.cfg.Fetchers)}
+	f := m.fetchers[id]
+	if f == nil {
+		f = newFetcher(m, id)
+		m.fetchers[id] = f
+	}
+	if m.assigned[p] != f {
+		m.Unfollow(p)
+		m.assigned[p] = f
+		f.partitionCount++
+	}
+	f.follow(p, leaderEpoch)
+}
+
+// Unfollow implements replica.Fetchers.
+func (m *Manager) Unfollow(p *replica.Partition) {
+	if f := m.assigned[p]; f != nil {
+		delete(m.assigned, p)
+		f.partitionCount--
+		f.unfollow(p)
+	}
+}
+
+// Resize implements replica.Fetchers.
+func (m *Manager) Resize(n int) bool {
+	if n == m.cfg.Fetchers {
+		return false
+	}
+	for _, f := range m.sortedFetchers() {
+		f.queue.stop()
+		f.client.Close()
+	}
+	clear(m.fetchers)
+	m.cfg.Fetchers = n
+	return true
+}
+
+// CloseIdle implements replica.Fetchers.
+func (m *Manager) CloseIdle() {
+	for _, f := range m.sortedFetchers() {
+		if f.partitionCount == 0 {
+			delete(m.fetchers, f.id)
+			f.close()
+		}
+	}
+}
+
+// Close implements replica.Fetchers.
+func (m *Manager) Close() {
+	for _, f := range m.sortedFetchers() {
+		f.close()
+	}
+}
+
+// sortedFetchers keeps map order out of the order of events, so that a simulator seed replays.
+func (m *Manager) sortedFetchers() []*fetcher {
+	return slices.SortedFunc(maps.Values(m.fetchers), func(a, b *fetcher) int {
+		return cmp.Or(cmp.Compare(a.id.leader, b.id.leader), cmp.Compare(a.id.shard, b.id.shard))
+	})
+}
+
+// address returns a broker's inter-broker host:port, or "" if the metadata has none.
+func (m *Manager) address(broker int32) string {
+	b := m.replicas.Image().Cluster.Broker(broker)
+	if b == nil {
+		return ""
+	}
+	for _, e := range b.Endpoints {
+		if e.Name == m.cfg.Listener {
+			return config.HostPort{Host: e.Host, Port: int(e.Port)}.String()
+		}
+	}
+	return ""
+}
+
+func (id fetcherID) String() string {
+	return "fetcher-" + strconv.Itoa(id.shard) + "-" + strconv.Itoa(int(id.leader))
+}

@@ -1,0 +1,121 @@
+// Package throttle limits the rate of replication, so that reassignments and moves between log
+// directories leave bandwidth for clients.
+//
+// Called by replica and by its fetchers, from any goroutine.
+//
+// Never blocks: it reports an allowance or a delay, and the caller acts on it.
+//
+// Sources: KIP-73, KIP-113.
+package throttle
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+)
+
+// Unlimited is the rate of a Throttle that never delays, the default of the rate configs.
+const Unlimited int64 = math.MaxInt64
+
+// Throttle limits the bytes per second of replication (Kafka's ReplicationQuotaManager). It is a
+// token bucket that holds at most one window's worth, and that a large copy may overdraw. Any
+// goroutine may use it.
+//
+// Kafka stops while the mean of its last eleven windows exceeds the rate, and then copies in
+// bursts. A Throttle hands out tokens as they accrue, which gives the same mean.
+type Throttle struct {
+	env     env.Env
+	window  time.Duration // replication.quota.window.size.seconds
+	maxDebt time.Duration // the span of all windows; the bucket never owes more than this refills
+
+	mu         sync.Mutex
+	rate       int64   // bytes per second
+	tokens     float64 // in bytes; negative when overdrawn
+	refilledAt time.Duration
+}
+
+// New returns a Throttle with an Unlimited rate.
+func New(e env.Env, window time.Duration, windows int) *Throttle {
+	return &Throttle{env: e, window: window, maxDebt: window * time.Duration(max(windows, 1)), rate: Unlimited}
+}
+
+// SetRate changes the rate, in bytes per second.
+func (t *Throttle) SetRate(rate int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if rate != t.rate {
+		t.rate, t.tokens, t.refilledAt = rate, 0, t.env.Monotonic()
+	}
+}
+
+// refill adds the tokens that have accrued. The caller holds mu.
+func (t *Throttle) refill() {
+	now := t.env.Monotonic()
+	t.tokens = min(t.tokens+float64(t.rate)*(now-t.refilledAt).Seconds(), float64(t.rate)*t.window.Seconds())
+	t.refilledAt = now
+}
+
+// minAllowance is the smallest amount that is worth a request. The caller holds mu.
+func (t *Throttle) minAllowance() float64 { return max(float64(t.rate)*t.window.Seconds()/10, 1) }
+
+// Allowance returns how many bytes may be copied now, or 0 if the caller must wait.
+func (t *Throttle) Allowance() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.rate == Unlimited {
+		return Unlimited
+	}
+	t.refill()
+	if t.tokens < t.minAllowance() {
+		return 0
+	}
+	return int64(min(t.tokens, 1<<62)) // a huge rate would overflow int64
+}
+
+// Delay returns how long to wait for a positive Allowance, at most one window.
+func (t *Throttle) Delay() time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.rate == Unlimited {
+		return 0
+	}
+	t.refill()
+	missing := t.minAllowance() - t.tokens
+	switch {
+	case missing <= 0:
+		return 0
+	case t.rate <= 0:
+		return t.window // until the rate is changed
+	}
+	return min(time.Duration(missing/float64(t.rate)*float64(time.Second))+time.Millisecond, t.window)
+}
+
+// Record charges n copied bytes.
+func (t *Throttle) Record(n int) {
+	if n == 0 {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.rate == Unlimited {
+		return
+	}
+	t.refill()
+	// Replicas in the ISR are charged but never delayed. The debt is capped so that their traffic
+	// cannot starve the other replicas forever.
+	t.tokens = max(t.tokens-float64(n), -float64(t.rate)*t.maxDebt.Seconds())
+}
+
+// Includes reports whether a topic's list of throttled replicas covers one replica. The list holds
+// "*" or partition:broker pairs.
+func Includes(list []string, partition, broker int32) bool {
+	return slices.Contains(list, "*") || slices.ContainsFunc(list, func(s string) bool {
+		p, b, _ := strings.Cut(strings.TrimSpace(s), ":")
+		return p == strconv.Itoa(int(partition)) && b == strconv.Itoa(int(broker))
+	})
+}
