@@ -306,8 +306,11 @@ func tell(t *testing.T, kafka, ours, own *side, story string) {
 }
 
 var (
-	// errorText is what a server says of an error, behind the name of its class.
-	errorText = regexp.MustCompile(`(?m)((?:org\.apache\.kafka|java)\.[\w.$]*(?:Exception|Error)):.*$`)
+	// errorText is a server's error message after its class. constant turns a class name of 22
+	// characters into ID.
+	errorText = regexp.MustCompile(`(?m)((?:org\.apache\.kafka|java)\.[\w.$]*(?:Exception|Error|\.ID)):.*$`)
+	// featureError is the server's reason in the result of a failed feature update.
+	featureError = regexp.MustCompile(`(?m)^((?:Can|Could) not \w+ [\w.]+(?: to \d+)?\.) .+$`)
 	// replicas are those that log-dirs names, in the order of a hash table.
 	replicas = regexp.MustCompile(`\{"partition"[^}]*\}`)
 	number   = regexp.MustCompile(`-?\d+(\.\d+)?`)
@@ -317,7 +320,10 @@ var (
 // printed is what one tool printed, without what has to differ.
 func printed(s *side, o servertest.Output, marks string) string {
 	text := fmt.Sprintf("exit %d\n%s--\n%s", o.Code, s.constant(o.Out), s.constant(o.Err))
-	return marked(errorLine.ReplaceAllString(errorText.ReplaceAllString(text, "$1"), "$1"), marks)
+	for _, message := range []*regexp.Regexp{errorText, errorLine, featureError} {
+		text = message.ReplaceAllString(text, "$1")
+	}
+	return marked(text, marks)
 }
 
 // marked leaves out what the marks of a command say is of no account.
