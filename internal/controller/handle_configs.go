@@ -131,7 +131,7 @@ func (request *alterConfigsRequest) validate(forwarded bool) []error {
 		case occurrences[r] > 1:
 			errs[i] = operation.Rejectf(kerr.InvalidRequest, "the request lists %s twice; combine its changes", r)
 		case !r.HasKnownType():
-			errs[i] = operation.Rejectf(unknownType, "resource type %d is unknown", r.Type)
+			errs[i] = operation.Rejectf(unknownType, "no resource has the type %d", r.Type)
 		default:
 			errs[i] = configs.CheckAlterations(r, request.alterations[i])
 		}

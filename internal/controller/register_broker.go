@@ -115,7 +115,7 @@ func (c *Controller) unregisterBroker(id int32, principal string) (operation.Ste
 	broker := c.state.cluster.Broker(id)
 	switch {
 	case broker == nil:
-		return nil, operation.Rejectf(kerr.BrokerIdNotRegistered, "broker %d is not registered", id)
+		return nil, operation.Rejectf(kerr.BrokerIdNotRegistered, "broker %d has no registration", id)
 	case c.state.cluster.IsBusy(id):
 		return nil, operation.ErrBusy
 	}

@@ -68,7 +68,7 @@ type tokens struct {
 func delegationTokens(ctx context.Context, s *command.Streams, cmd *cobra.Command) error {
 	wanted := slices.DeleteFunc(slices.Clone(tokenActions), func(a tokenAction) bool { return !command.Given(cmd, a.name) })
 	if len(wanted) != 1 {
-		return command.Usage("choose one action: --create, --renew, --expire or --describe")
+		return command.Usage("choose one action: --create, --describe, --renew or --expire")
 	}
 	action := wanted[0]
 	if err := admin.RequireBootstrap(s, cmd); err != nil {

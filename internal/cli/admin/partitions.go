@@ -140,7 +140,7 @@ func TopicPattern(raw string) (*regexp.Regexp, error) {
 	expr := strings.NewReplacer(",", "|", " ", "", `"`, "", "'", "").Replace(strings.TrimSpace(raw))
 	re, err := regexp.Compile(`\A(?:` + expr + `)\z`)
 	if err != nil {
-		return nil, fmt.Errorf("topic pattern %s is not a valid regular expression", expr)
+		return nil, fmt.Errorf("topic pattern %s is malformed; use a regular expression", expr)
 	}
 	return re, nil
 }

@@ -22,7 +22,7 @@ func TestTopicPattern(t *testing.T) {
 			t.Errorf("%q matches %q: %t, want %t (%v)", tc.pattern, tc.topic, !tc.want, tc.want, err)
 		}
 	}
-	if _, err := TopicPattern("["); err == nil || err.Error() != "topic pattern [ is not a valid regular expression" {
+	if _, err := TopicPattern("["); err == nil || err.Error() != "topic pattern [ is malformed; use a regular expression" {
 		t.Errorf("invalid pattern: %v", err)
 	}
 }

@@ -93,7 +93,7 @@ func consumerGroups(ctx context.Context, s *command.Streams, cmd *cobra.Command)
 		return err
 	}
 	if len(chosen) != 1 || command.Given(cmd, "validate-regex") {
-		return command.Usage("choose one action: --list, --describe, --delete, --reset-offsets, --delete-offsets or " +
+		return command.Usage("choose one action: --list, --describe, --reset-offsets, --delete-offsets, --delete or " +
 			"--validate-regex")
 	}
 	timeoutMs, err := command.Int64(cmd, "timeout")

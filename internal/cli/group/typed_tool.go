@@ -34,7 +34,7 @@ func newTypedTool(s *command.Streams, kind string, actions []groupAction) *cobra
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		chosen := slices.DeleteFunc(slices.Clone(actions), func(a groupAction) bool { return !command.Given(cmd, a.name) })
 		if len(chosen) != 1 {
-			return command.Usage("choose one action: --list, --describe, --delete, --reset-offsets or --delete-offsets")
+			return command.Usage("choose one action: --list, --describe, --reset-offsets, --delete-offsets or --delete")
 		}
 		t := &groupTool{cmd: cmd, kind: kind}
 		if err := cmp.Or(admin.RequireBootstrap(s, cmd), t.checkTypedFlags(chosen[0].name)); err != nil {

@@ -107,7 +107,7 @@ func (m *Manager) IsDirOnline(id int32, dir uuid.UUID) bool {
 func (m *Manager) CheckBrokerEpoch(id int32, epoch int64) error {
 	switch b := m.Broker(id); {
 	case b == nil:
-		return operation.Rejectf(kerr.StaleBrokerEpoch, "broker %d is not registered", id)
+		return operation.Rejectf(kerr.StaleBrokerEpoch, "broker %d has no registration", id)
 	case b.Epoch != epoch:
 		return operation.Rejectf(kerr.StaleBrokerEpoch,
 			"broker %d sent epoch %d, but is registered with epoch %d", id, epoch, b.Epoch)

@@ -153,7 +153,7 @@ func (m *Manager) checkEligible(members []isrMember) error {
 	for _, member := range members {
 		switch b := m.cluster.Broker(member.id); {
 		case b == nil:
-			return operation.Rejectf(kerr.IneligibleReplica, "broker %d is not registered", member.id)
+			return operation.Rejectf(kerr.IneligibleReplica, "broker %d has no registration", member.id)
 		case b.InControlledShutdown:
 			return operation.Rejectf(kerr.IneligibleReplica, "broker %d is shutting down", member.id)
 		case b.Fenced || m.cluster.IsLeaving(member.id):

@@ -292,7 +292,7 @@ func (m *Manager) checkAssignment(name string, replicas []int32, replicationFact
 		b := m.cluster.Broker(id)
 		switch {
 		case b == nil:
-			return invalid("broker %d is not registered", id)
+			return invalid("broker %d has no registration", id)
 		case !b.HasUncordonedDirs():
 			return invalid("broker %d has only cordoned log directories; choose another broker, or change its cordoned.log.dirs",
 				id)
