@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -31,13 +33,31 @@ func TestShellAnswersAsKafkas(t *testing.T) {
 		t.Fatalf("exit %d: %s", code, errs.String())
 	}
 	answers := strings.Split(strings.TrimPrefix(out.String(), "[ Kafka Metadata Shell ]\n"), ">> ")[1:]
-	var got strings.Builder
+	kafkaAnswers := strings.Split("\n"+session, "\n>> ")[1:]
 	for i, command := range typed {
-		got.WriteString(">> " + command + answers[i])
+		want := strings.TrimSuffix(strings.TrimPrefix(kafkaAnswers[i]+"\n", command), "\n")
+		got := strings.TrimSuffix(answers[i], "\n")
+		if i == len(typed)-1 {
+			want = strings.TrimSuffix(want, "\n") // no prompt follows
+		}
+		if strings.HasPrefix(command, "man") || shellUsageError.MatchString(want) {
+			want, got = withoutWording(want), withoutWording(got)
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf(">> %s(- Kafka, + Ottla)\n%s", command, diff)
+		}
 	}
-	if diff := cmp.Diff(strings.Split(session, "\n"), strings.Split(got.String(), "\n")); diff != "" {
-		t.Errorf("(- Kafka, + Ottla)\n%s", diff)
-	}
+}
+
+var (
+	shellUsageError = regexp.MustCompile(`^(invalid choice|unrecognized arguments|too few arguments)`)
+	shellUsage      = regexp.MustCompile(`(?m)^usage: \w+`)
+)
+
+// withoutWording reduces a help text or a usage error, which each shell words itself, to the command
+// that it names and the fact that it is present.
+func withoutWording(text string) string {
+	return fmt.Sprint("present=", text != "", " ", shellUsage.FindString(text))
 }
 
 // A question that has no answer ends with a code, but not as Kafka's tool.

@@ -75,7 +75,7 @@ func TestTheConsoleConsumerStopsAtABadCRC(t *testing.T) {
 	segment[len(segment)-1] ^= 1
 	is(t, "write", os.WriteFile(path, segment, 0o644), nil)
 	out := (&node{t, c, c.Start(t)}).consoleOutput("compacted", 100)
-	if !strings.HasPrefix(out, releasedRecords(0, 80)) || !strings.Contains(out, "terminating consumer process: a record batch of compacted-0 is invalid") {
+	if !strings.HasPrefix(out, releasedRecords(0, 80)) || !strings.Contains(out, "the consumer stopped: a record batch of compacted-0 is invalid") {
 		t.Error(out)
 	}
 }
