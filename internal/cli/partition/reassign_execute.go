@@ -202,7 +202,7 @@ func (t *reassignment) moveOne(ctx context.Context, r replicaOf, dir string) (be
 				return false, nil
 			}
 			if err := admin.AnswerError(ap.ErrorCode, nil); err != nil {
-				return false, fmt.Errorf("move replica %s to another directory: %w", r, err)
+				return false, fmt.Errorf("cannot move replica %s to another directory:\n%w", r, err)
 			}
 		}
 	}

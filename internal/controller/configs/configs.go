@@ -167,6 +167,9 @@ func Describe(records []metadata.Versioned) []string {
 
 func describe(r *metadata.ConfigRecord) string {
 	def := config.Lookup(scopeOf(r.ResourceType), r.Name)
+	if def == nil && r.ResourceType == Broker {
+		def = config.Lookup(config.ScopeBrokerQuota, r.Name) // the replication throttles
+	}
 	switch {
 	case r.Value == nil:
 		return r.Name + "=[deleted]"
