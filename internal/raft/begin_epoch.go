@@ -49,7 +49,7 @@ func (q *Quorum) handleBeginEpoch(version int16, req *protocol.BeginQuorumEpochR
 	if code == 0 {
 		var endpoints []Endpoint
 		for _, e := range req.LeaderEndpoints {
-			endpoints = append(endpoints, Endpoint{e.Name, e.Host, e.Port})
+			endpoints = append(endpoints, Endpoint{Name: e.Name, Host: e.Host, Port: e.Port})
 		}
 		if len(endpoints) == 0 {
 			endpoints = q.endpointsOf(p.LeaderId)

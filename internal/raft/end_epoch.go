@@ -56,7 +56,7 @@ func (q *Quorum) handleEndEpoch(version int16, req *protocol.EndQuorumEpochReque
 		if len(req.LeaderEndpoints) > 0 {
 			endpoints = nil
 			for _, e := range req.LeaderEndpoints {
-				endpoints = append(endpoints, Endpoint{e.Name, e.Host, e.Port})
+				endpoints = append(endpoints, Endpoint{Name: e.Name, Host: e.Host, Port: e.Port})
 			}
 		}
 		if !q.maybeTransition(p.LeaderId, p.LeaderEpoch, endpoints) {

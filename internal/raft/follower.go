@@ -59,11 +59,8 @@ func (q *Quorum) enterFollower(e quorumstate.Election, endpoints []Endpoint) {
 // enterFollowerFor follows a leader, and gives it timeout to respond to the first fetch.
 func (q *Quorum) enterFollowerFor(e quorumstate.Election, endpoints []Endpoint, timeout time.Duration) {
 	f := &followerState{fetchDeadline: q.env.Monotonic() + timeout}
-	old := q.leaderEndpoints
-	q.leaderEndpoints = endpoints
 	q.transition(f, e, endpoints, true)
 	if q.stopped {
-		q.leaderEndpoints = old
 		return
 	}
 	q.armFetchTimeout(f, timeout)

@@ -35,7 +35,8 @@ type leaderState struct {
 	change  *voterChange // the pending change of the voter set, or nil
 	removed bool         // this node's removal is committed, and it is about to resign
 	// volatile is the voter set with the directory ids and endpoints that the voters have reported
-	// in this epoch. An upgrade of kraft.version writes it to the log. It is nil unless that is 0.
+	// in this epoch. An upgrade of kraft.version writes it to the log. It is nil unless
+	// kraft.version is 0.
 	volatile *VoterSet
 }
 

@@ -14,7 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/raft/voterset"
 )
 
-// Quorum is one node's member of the KRaft quorum, as voter or observer.
+// Quorum runs the KRaft protocol on one node, as a voter or as an observer.
 type Quorum struct {
 	env    env.Env
 	cfg    Config

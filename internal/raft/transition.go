@@ -28,7 +28,7 @@ func (q *Quorum) transition(next state, e quorumstate.Election, endpoints []Endp
 		}
 	}
 	previous := q.state
-	q.leave(next)
+	q.leave()
 	q.stopTimers()
 	q.generation++
 	q.election, q.leaderEndpoints, q.state, q.started = e, endpoints, next, true
@@ -37,7 +37,7 @@ func (q *Quorum) transition(next state, e quorumstate.Election, endpoints []Endp
 }
 
 // leave releases the resources of the current state.
-func (q *Quorum) leave(next state) {
+func (q *Quorum) leave() {
 	switch s := q.state.(type) {
 	case *leaderState:
 		q.accumulator.close()
@@ -45,9 +45,6 @@ func (q *Quorum) leave(next state) {
 		q.endChange(s, kerr.NotLeaderOrFollower, "")
 		q.completeFetches(true)
 	case *followerState:
-		if n, ok := next.(*followerState); ok {
-			n.hasFetched = false
-		}
 		q.abortDownload(s)
 	case *unattachedState, *prospectiveState, *candidateState, *resignedState:
 	}

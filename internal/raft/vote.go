@@ -64,7 +64,7 @@ func (q *Quorum) handleVote(version int16, req *protocol.VoteRequest) *protocol.
 	if !q.isAddressedToSelf(req.VoterId, p.VoterDirectoryId) {
 		return q.voteResponse(version, kerr.InvalidVoterKey.Code, false)
 	}
-	candidate := ReplicaKey{p.ReplicaId, p.ReplicaDirectoryId}
+	candidate := ReplicaKey{ID: p.ReplicaId, DirectoryID: p.ReplicaDirectoryId}
 	candidateEnd := raftlog.OffsetAndEpoch{Epoch: p.LastOffsetEpoch, Offset: p.LastOffset}
 	upToDate := candidateEnd.AtLeast(q.raftLog.End())
 	granted := q.canGrant(candidate, upToDate, p.PreVote)
@@ -117,11 +117,11 @@ func (q *Quorum) addVote(k ReplicaKey) {
 		q.enterUnattached(e, s.deadline)
 	case *prospectiveState:
 		// Voting for another node gives up this epoch, but the pre-vote for the next one continues.
-		n := &prospectiveState{epochElection: s.epochElection}
-		n.inFlight = map[int32]bool{}
-		q.transition(n, e, q.leaderEndpoints, true)
-		q.armElection(n.deadline)
-		q.sendVotes(&n.epochElection, true)
+		next := &prospectiveState{epochElection: s.epochElection}
+		next.inFlight = map[int32]bool{}
+		q.transition(next, e, q.leaderEndpoints, true)
+		q.armElection(next.deadline)
+		q.sendVotes(&next.epochElection, true)
 	case *candidateState, *leaderState, *followerState, *resignedState:
 		panic(fmt.Sprintf("raft: vote for %s in %s", k, q.state.name()))
 	}
@@ -164,19 +164,19 @@ func (q *Quorum) onRetryRequests(ev retryRequests) {
 	}
 }
 
-// sendVotes sends a request to each voter that has neither responded nor a request in flight.
-func (q *Quorum) sendVotes(n *epochElection, preVote bool) {
+// sendVotes asks each voter that has not responded yet, unless a request to it is in flight.
+func (q *Quorum) sendVotes(election *epochElection, preVote bool) {
 	end := q.raftLog.End()
-	for _, id := range n.unrecorded() {
-		voter := n.voters.Get(id)
-		if n.inFlight[id] {
+	for _, id := range election.unrecorded() {
+		voter := election.voters.Get(id)
+		if election.inFlight[id] {
 			continue
 		}
 		to, ok := q.destination(id, voter.Endpoints)
 		if !ok {
 			continue
 		}
-		n.inFlight[id] = true
+		election.inFlight[id] = true
 		req := protocol.NewVoteRequest()
 		req.ClusterId, req.VoterId = &q.cfg.ClusterID, id
 		req.Topics = []protocol.VoteRequestTopicData{{
@@ -205,23 +205,23 @@ type voteResponse struct {
 func (voteResponse) event() string { return "vote-response" }
 
 func (q *Quorum) onVoteResponse(ev voteResponse) {
-	var n *epochElection
+	var election *epochElection
 	if ev.generation == q.generation {
 		switch s := q.state.(type) {
 		case *prospectiveState:
-			n = &s.epochElection
+			election = &s.epochElection
 		case *candidateState:
-			n = &s.epochElection
+			election = &s.epochElection
 		case *unattachedState, *leaderState, *followerState, *resignedState:
 		}
 	}
-	if n != nil {
-		delete(n.inFlight, ev.from)
+	if election != nil {
+		delete(election.inFlight, ev.from)
 	}
-	if s, ok := q.state.(*prospectiveState); ok && n != nil && errors.Is(ev.err, rpc.ErrUnsupportedVersion) {
+	if s, ok := q.state.(*prospectiveState); ok && election != nil && errors.Is(ev.err, rpc.ErrUnsupportedVersion) {
 		// A voter older than Kafka 4.0 has no pre-vote, so only a real election can ask it. That is
 		// justified after the fetch timeout, but not in an early round.
-		n.record(ev.from, s.early == nil)
+		election.record(ev.from, s.early == nil)
 		q.countVotes()
 		return
 	}
@@ -232,17 +232,17 @@ func (q *Quorum) onVoteResponse(ev voteResponse) {
 		var endpoints []Endpoint
 		for _, e := range ev.resp.NodeEndpoints {
 			if e.NodeId == p.LeaderId {
-				endpoints = append(endpoints, Endpoint{q.cfg.ListenerName, e.Host, e.Port})
+				endpoints = append(endpoints, Endpoint{Name: q.cfg.ListenerName, Host: e.Host, Port: e.Port})
 			}
 		}
 		generation := q.generation
 		handled := q.handleCommonResponse(p.ErrorCode, p.LeaderId, p.LeaderEpoch, endpoints)
-		if generation != q.generation || n == nil {
+		if generation != q.generation || election == nil {
 			return // the election that sent the request is over
 		}
 		ok = !handled && p.ErrorCode == 0
 		if ok {
-			n.record(ev.from, p.VoteGranted)
+			election.record(ev.from, p.VoteGranted)
 			if s, ok := q.state.(*prospectiveState); ok && s.early != nil && ev.from == q.election.LeaderID && !p.VoteGranted {
 				q.afterLostPreVote(s) // the leader is alive after all
 				return
@@ -257,7 +257,7 @@ func (q *Quorum) onVoteResponse(ev voteResponse) {
 		q.logger.Debug("Vote request was rejected", "voter", ev.from, "error", kerr.FromCode(ev.resp.ErrorCode))
 		q.reportUnreachable(ev.to, kerr.FromCode(ev.resp.ErrorCode))
 	}
-	if n != nil {
+	if election != nil {
 		q.after(q.cfg.RetryBackoff, retryRequests{q.generation})
 	}
 }

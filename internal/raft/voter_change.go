@@ -127,11 +127,11 @@ func (q *Quorum) onAddVoterRequest(ev addVoterRequest) {
 	}
 	l := q.state.(*leaderState)
 	c := &voterChange{
-		key: ReplicaKey{ev.req.VoterId, ev.req.VoterDirectoryId}, offset: -1, respond: respond,
+		key: ReplicaKey{ID: ev.req.VoterId, DirectoryID: ev.req.VoterDirectoryId}, offset: -1, respond: respond,
 		ackBeforeCommit: ev.version >= 1 && !ev.req.AckWhenCommitted,
 	}
 	for _, e := range ev.req.Listeners {
-		c.endpoints = append(c.endpoints, Endpoint{strings.ToUpper(e.Name), e.Host, e.Port})
+		c.endpoints = append(c.endpoints, Endpoint{Name: strings.ToUpper(e.Name), Host: e.Host, Port: e.Port})
 	}
 	if rejected := q.checkAdd(l, c); rejected.err != nil {
 		respond(rejected.err.Code, rejected.message)
@@ -362,7 +362,7 @@ func (q *Quorum) onRemoveVoterRequest(ev removeVoterRequest) {
 		return
 	}
 	l := q.state.(*leaderState)
-	c := &voterChange{key: ReplicaKey{ev.req.VoterId, ev.req.VoterDirectoryId}, offset: -1, respond: respond}
+	c := &voterChange{key: ReplicaKey{ID: ev.req.VoterId, DirectoryID: ev.req.VoterDirectoryId}, offset: -1, respond: respond}
 	if rejected := q.checkRemove(l, c.key); rejected.err != nil {
 		respond(rejected.err.Code, rejected.message)
 		return
