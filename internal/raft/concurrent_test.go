@@ -43,7 +43,7 @@ func TestConcurrentUse(t *testing.T) {
 	e := real.New(real.Options{Logger: slog.New(slog.DiscardHandler)})
 	cfg := DefaultConfig()
 	cfg.NodeID, cfg.Voter, cfg.ClusterID, cfg.MetadataDir, cfg.ListenerName = 1, true, "cluster", t.TempDir(), "CONTROLLER"
-	cfg.DirectoryID, cfg.Listeners = uuid.UUID{1}, []Endpoint{{"CONTROLLER", "localhost", 9093}}
+	cfg.DirectoryID, cfg.Listeners = uuid.UUID{1}, []Endpoint{{Name: "CONTROLLER", Host: "localhost", Port: 9093}}
 	cfg.StaticVoters = []Voter{{Key: ReplicaKey{ID: 1}, Endpoints: cfg.Listeners}}
 	cfg.RetentionBytes, cfg.SegmentBytes, cfg.DeleteDelay = 30_000, 8_000, time.Millisecond
 	if err := os.MkdirAll(cfg.LogDir(), 0o755); err != nil {

@@ -176,7 +176,7 @@ func (s *simulation) move(p *peer) {
 		return
 	}
 	s.world.Count("voter listens elsewhere")
-	p.cfg.Listeners = []Endpoint{{p.cfg.Listeners[0].Name, p.cfg.Listeners[0].Host, p.cfg.Listeners[0].Port + 1}}
+	p.cfg.Listeners = []Endpoint{{Name: p.cfg.Listeners[0].Name, Host: p.cfg.Listeners[0].Host, Port: p.cfg.Listeners[0].Port + 1}}
 	s.moved = p
 }
 

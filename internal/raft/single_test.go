@@ -76,7 +76,7 @@ func standaloneIn(t *testing.T, w *sim.World) (*sim.World, *sim.Node, Config) {
 	n := w.NewNode("n1")
 	cfg := DefaultConfig()
 	cfg.NodeID, cfg.Voter, cfg.ClusterID, cfg.MetadataDir, cfg.ListenerName = 1, true, "Zm9ybWF0LWZhY3RzLTAwMQ", "/d", "CONTROLLER"
-	cfg.Listeners = []Endpoint{{"CONTROLLER", "localhost", 39093}}
+	cfg.Listeners = []Endpoint{{Name: "CONTROLLER", Host: "localhost", Port: 39093}}
 	dir, err := uuid.Parse("BJeb8PwhT26mFrRo0Xnvrg")
 	if err != nil {
 		t.Fatal(err)
@@ -270,7 +270,9 @@ func TestSnapshotAndClean(t *testing.T) {
 	if sw, err := q.CreateSnapshot(SnapshotID{EndOffset: 63, Epoch: 1}, 77); sw != nil || err != nil {
 		t.Error("a snapshot that exists", sw, err)
 	}
-	for _, id := range []SnapshotID{{64, 1}, {50, 1}, {63, 2}, {62, 0}} {
+	for _, id := range []SnapshotID{
+		{EndOffset: 64, Epoch: 1}, {EndOffset: 50, Epoch: 1}, {EndOffset: 63, Epoch: 2}, {EndOffset: 62, Epoch: 0},
+	} {
 		if sw, err := q.CreateSnapshot(id, 77); sw != nil || err == nil {
 			t.Error("bad snapshot", id, sw, err)
 		}

@@ -212,7 +212,7 @@ func (w *trace) newDisk(p *peer) {
 	p.name += "b"
 	p.mem = &memorySegments{}
 	p.cfg.DirectoryID = directoryOf(p.id + 5)
-	p.cfg.Listeners = []Endpoint{{"CONTROLLER", p.name, 9093}}
+	p.cfg.Listeners = []Endpoint{{Name: "CONTROLLER", Host: p.name, Port: 9093}}
 	w.format(p, w.voterSet(1))
 	p.start()
 }

@@ -130,7 +130,7 @@ func (s *Survivor) readSegments(bases []int64, h *voterset.History) error {
 			end, last = batch.NextOffset(), batch
 		}
 	}
-	if last != nil && (raftlog.OffsetAndEpoch{last.LeaderEpoch(), end}).AtLeast(s.end()) {
+	if last != nil && (raftlog.OffsetAndEpoch{Epoch: last.LeaderEpoch(), Offset: end}).AtLeast(s.end()) {
 		s.LastEpoch, s.EndOffset, s.LastAppend = last.LeaderEpoch(), end, last.MaxTimestamp()
 	}
 	return nil
