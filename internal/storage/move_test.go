@@ -214,7 +214,7 @@ func TestCordonedDirectories(t *testing.T) {
 			t.Errorf("cordoned %q: %s, not %s", value, got, want)
 		}
 	}
-	const refused = "log directory /a is cordoned: INVALID_REPLICA_ASSIGNMENT"
+	const refused = "cannot move a log to /a, which is in cordoned.log.dirs: INVALID_REPLICA_ASSIGNMENT"
 	cordon("/a", "1 cordoned, moves to /a: "+refused+", new logs in /b /b /b")
 	cordon("", "0 cordoned, moves to /a: <nil>, new logs in /a /a /a")
 	cordon("*", "2 cordoned, moves to /a: "+refused+", new logs in /a /a /a")
