@@ -86,7 +86,7 @@ func (c *Connections) resolve(byHost map[string]int, generation int) {
 	for host, limit := range byHost {
 		addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		if err != nil {
-			c.log.Warn("An entry of max.connections.per.ip.overrides has no effect", "host", host, "err", err)
+			c.log.Warn("An entry of max.connections.per.ip.overrides has no effect; check its host name", "host", host, "error", err)
 		}
 		for _, addr := range addrs {
 			overrides[addr.Unmap()] = limit

@@ -76,7 +76,7 @@ func (a *Authorizer) reportUnmatchable(added []*metadata.AccessControlEntryRecor
 		}
 	}
 	if len(unmatchable) > 0 {
-		a.audit.env.Logger().Warn("ACLs match no client, because their host is not an address as Java prints it or a CIDR range; recreate them",
+		a.audit.env.Logger().Warn("ACLs match no client; recreate them with a CIDR range or an unabbreviated IP address as the host",
 			"count", len(unmatchable), "first", unmatchable[0].String())
 	}
 }

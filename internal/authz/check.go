@@ -146,15 +146,15 @@ func (c call) transaction(operation int8, id string) *kerr.Error {
 	return unless(c.Authorize(operation, acl.ResourceTransactionalID, id), kerr.TransactionalIdAuthorizationFailed)
 }
 
-// message is the text that Kafka's clients show for an error code.
+// message explains a denial to the client. kafka.authorizer.logger has the details.
 func message(code int16) *string {
 	switch code {
 	case kerr.TopicAuthorizationFailed.Code:
-		return new("Topic authorization failed.")
+		return new("no ACL allows the client's principal this operation on the topic; ask an administrator for one")
 	case kerr.GroupAuthorizationFailed.Code:
-		return new("Group authorization failed.")
+		return new("no ACL allows the client's principal this operation on the group; ask an administrator for one")
 	case kerr.ClusterAuthorizationFailed.Code:
-		return new("Cluster authorization failed.")
+		return new("no ACL allows the client's principal this operation on the cluster; ask an administrator for one")
 	}
 	return nil
 }

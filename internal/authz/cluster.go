@@ -54,7 +54,8 @@ func describeACLs(img *image.Image, req *protocol.DescribeAclsRequest) *protocol
 		Principal: req.PrincipalFilter, Host: req.HostFilter, Operation: req.Operation, Permission: req.PermissionType,
 	}
 	if wanted.Unknown() != "" {
-		resp.ErrorCode, resp.ErrorMessage = kerr.InvalidRequest.Code, new("The filter has an unknown type, operation or permission.")
+		resp.ErrorCode, resp.ErrorMessage = kerr.InvalidRequest.Code, new(
+			"the ACL filter has an unknown resource type, pattern type, operation or permission; use ANY to match all")
 		return resp
 	}
 	places := map[acl.Binding]int{} // by resource pattern

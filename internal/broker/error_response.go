@@ -23,7 +23,8 @@ func ErrorResponse(req protocol.Request, e *kerr.Error) protocol.Response {
 	case *protocol.DeleteTopicsRequest:
 		resp := protocol.NewDeleteTopicsResponse()
 		for _, name := range req.TopicNames {
-			resp.Responses = append(resp.Responses, protocol.DeleteTopicsResponseDeletableTopicResult{Name: &name, ErrorCode: code})
+			resp.Responses = append(resp.Responses,
+				protocol.DeleteTopicsResponseDeletableTopicResult{Name: &name, ErrorCode: code})
 		}
 		for _, t := range req.Topics {
 			resp.Responses = append(resp.Responses,

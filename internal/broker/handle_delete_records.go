@@ -43,7 +43,8 @@ func (b *Broker) DeleteRecords(
 			r := protocol.DeleteRecordsResponseDeleteRecordsTopicResult{Name: t.Name}
 			for _, p := range t.Partitions {
 				r.Partitions = append(r.Partitions, protocol.DeleteRecordsResponseDeleteRecordsPartitionResult{
-					PartitionIndex: p.PartitionIndex, LowWatermark: deletions[0].LowWatermark, ErrorCode: kerr.Code(deletions[0].Err),
+					PartitionIndex: p.PartitionIndex, LowWatermark: deletions[0].LowWatermark,
+					ErrorCode: kerr.Code(deletions[0].Err),
 				})
 				deletions = deletions[1:]
 			}

@@ -60,7 +60,8 @@ func newQuotaFilter(req *protocol.DescribeClientQuotasRequest) (f quotaFilter, c
 		case f.hasType(c.EntityType):
 			return invalid("quota filter: entity type %s is listed twice", c.EntityType)
 		case c.EntityType != "user" && c.EntityType != "client-id" && c.EntityType != "ip":
-			return f, kerr.UnsupportedVersion, "quota filter: entity type " + c.EntityType + " is unknown; use user, client-id or ip"
+			return f, kerr.UnsupportedVersion,
+				"quota filter: entity type " + c.EntityType + " is unknown; use user, client-id or ip"
 		}
 		switch c.MatchType {
 		case matchExact:

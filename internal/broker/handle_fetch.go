@@ -292,7 +292,8 @@ func (c *fetchCall) fillPartition(p *protocol.FetchResponsePartitionData, part *
 			aborted = []protocol.FetchResponseAbortedTransaction{}
 		}
 		for _, a := range r.Aborted {
-			aborted = append(aborted, protocol.FetchResponseAbortedTransaction{ProducerId: a.ProducerID, FirstOffset: a.FirstOffset})
+			aborted = append(aborted,
+				protocol.FetchResponseAbortedTransaction{ProducerId: a.ProducerID, FirstOffset: a.FirstOffset})
 		}
 		p.AbortedTransactions = aborted
 	}

@@ -11,7 +11,9 @@ import (
 )
 
 // listedTypes are the resource types that can be listed, in the order of the response.
-var listedTypes = []int8{image.ResourceGroup, image.ResourceClientMetrics, image.ResourceBrokerLogger, image.ResourceBroker, image.ResourceTopic}
+var listedTypes = []int8{
+	image.ResourceGroup, image.ResourceClientMetrics, image.ResourceBrokerLogger, image.ResourceBroker, image.ResourceTopic,
+}
 
 // ListConfigResources handles API key 74, versions 0–1. v0 lists client metrics subscriptions
 // (KIP-714). v1 lists the resources of the requested types, or of all types (KIP-1142): existing

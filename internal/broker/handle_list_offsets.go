@@ -65,8 +65,10 @@ func repeatedPartitions(req *protocol.ListOffsetsRequest) map[replica.TopicParti
 	return seen
 }
 
-func (b *Broker) findOffset(version int16, req *protocol.ListOffsetsRequest, tp replica.TopicPartition,
-	p *protocol.ListOffsetsRequestListOffsetsPartition, onRemote func(replica.TimestampOffset, error)) (replica.TimestampOffset, error) {
+func (b *Broker) findOffset(
+	version int16, req *protocol.ListOffsetsRequest, tp replica.TopicPartition,
+	p *protocol.ListOffsetsRequestListOffsetsPartition, onRemote func(replica.TimestampOffset, error),
+) (replica.TimestampOffset, error) {
 	if !timestampSupported(p.Timestamp, version) {
 		return replica.TimestampOffset{}, kerr.UnsupportedVersion
 	}

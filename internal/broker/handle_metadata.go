@@ -66,7 +66,8 @@ func (b *Broker) Metadata(ctx *rpc.Context, req *protocol.MetadataRequest, respo
 		resp.ClusterAuthorizedOperations = ctx.AuthorizedOperations(acl.ResourceCluster, acl.ClusterName)
 	}
 	for _, n := range routing.UnfencedNodes(img, ctx.Listener) {
-		resp.Brokers = append(resp.Brokers, protocol.MetadataResponseBroker{NodeId: n.ID, Host: n.Host, Port: n.Port, Rack: n.Rack})
+		resp.Brokers = append(resp.Brokers,
+			protocol.MetadataResponseBroker{NodeId: n.ID, Host: n.Host, Port: n.Port, Rack: n.Rack})
 	}
 	resp.ClusterId = &b.clusterID
 	resp.ControllerId = b.randomUnfencedBroker(img)

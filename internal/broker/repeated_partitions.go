@@ -72,7 +72,8 @@ func mergedDeletions(req *protocol.DeleteRecordsRequest) []protocol.DeleteRecord
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			i := indexOrAppend(topics, t.Name, &merged)
-			j := indexOrAppend(partitions, replica.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}, &merged[i].Partitions)
+			tp := replica.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}
+			j := indexOrAppend(partitions, tp, &merged[i].Partitions)
 			merged[i].Name, merged[i].Partitions[j] = t.Name, p
 		}
 	}

@@ -409,7 +409,9 @@ func (p *Partition) readLog(log Log, f *Fetch, part *FetchPart, maxBytes int, mi
 	}
 	if log.IsRemote(part.Offset) { // checked last, because local retention may run meanwhile
 		s.Release()
-		read := RemoteRead{Offset: part.Offset, UpTo: readLimit, MaxBytes: maxBytes, MinOne: minOne, ReadCommitted: f.ReadCommitted}
+		read := RemoteRead{
+			Offset: part.Offset, UpTo: readLimit, MaxBytes: maxBytes, MinOne: minOne, ReadCommitted: f.ReadCommitted,
+		}
 		return p.fetchRemote(log, f, read, r)
 	}
 	if err != nil {

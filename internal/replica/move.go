@@ -49,7 +49,8 @@ func (m *Manager) MoveTo(tp TopicPartition, path string) error {
 		}
 	}
 	if m.logs.PathOf(tp, false) == path {
-		m.env.Logger().Debug("Replica is already in the requested directory", "topic", tp.Topic, "partition", tp.Partition, "dir", path)
+		m.env.Logger().Debug("Replica is already in the requested directory",
+			"topic", tp.Topic, "partition", tp.Partition, "dir", path)
 		return nil
 	}
 	future, err := m.logs.OpenFuture(tp, path, m.cfg.Settings(m.img.Load(), tp.Topic))

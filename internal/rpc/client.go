@@ -36,7 +36,8 @@ type Client struct {
 	next       int32      // correlation id
 	failures   int        // attempts to connect, since the last that succeeded
 	rejections int        // failures of TLS or SASL
-	backoff    env.Timer  // will connect
+	outage     outage
+	backoff    env.Timer // will connect
 	closed     bool
 }
 
@@ -134,7 +135,7 @@ func (c *Client) encode(k *call, req protocol.Request, version int16) error {
 	c.next++
 	hv := protocol.RequestHeaderVersion(k.key, k.version)
 	if hv < 0 {
-		return fmt.Errorf("encode request: there is no API %d", k.key)
+		return fmt.Errorf("encode request: API key %d is unknown", k.key)
 	}
 	h := protocol.NewRequestHeader()
 	h.RequestApiKey, h.RequestApiVersion, h.CorrelationId, h.ClientId = k.key, k.version, k.correlationID, &c.peer.ClientID
@@ -266,14 +267,14 @@ func (c *Client) match(b []byte) (*call, protocol.Response, error) {
 		c.e.AfterFunc(0, func() { k.end(nil) })
 	}
 	if len(c.sent) == 0 {
-		return nil, nil, fmt.Errorf("%w: %s sent an answer that nobody asked for", ErrDisconnected, c.addr)
+		return nil, nil, fmt.Errorf("%w: %s sent a response without a request", ErrDisconnected, c.addr)
 	}
 	k := c.sent[0]
 	c.sent = c.sent[1:]
 	c.dialer.Traffic.received(b)
 	resp, err := k.decode(b)
 	if err != nil {
-		return k, nil, fmt.Errorf("decode answer of %s: %w", c.addr, err)
+		return k, nil, fmt.Errorf("decode response from %s: %w", c.addr, err)
 	}
 	return k, resp, nil
 }

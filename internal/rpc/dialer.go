@@ -21,6 +21,8 @@ type Dialer struct {
 
 // Peer describes the node that a client talks to.
 type Peer struct {
+	// Name identifies the node in the log, for example "broker 2".
+	Name     string
 	ClientID string
 	// Address returns the node's current host:port, or "" if it is unknown. The client calls it
 	// for every request, on the sender's goroutine, and reconnects when the result changes.

@@ -33,8 +33,6 @@ const (
 	saslVersion = 1
 	// renewPercent is the part of a session's lifetime after which the client re-authenticates.
 	renewPercent = 85
-	// failuresPerWarning spaces the warnings about one peer by about ten seconds.
-	failuresPerWarning = 40
 )
 
 func (c *Client) host() string {
@@ -46,15 +44,6 @@ func (c *Client) tlsConfig() *tls.Config {
 		return nil
 	}
 	return c.dialer.Security.ClientTLS(c.host())
-}
-
-// warnIfRejected logs a failed attempt that the operator has to fix. The lock is held.
-func (c *Client) warnIfRejected(err error) {
-	if errors.Is(err, ErrAuthentication) || errors.Is(err, env.ErrHandshake) {
-		if c.rejections++; c.rejections%failuresPerWarning == 1 {
-			c.e.Logger().Warn("Authentication with another node failed", "address", c.addr, "err", err)
-		}
-	}
 }
 
 // login authenticates if the listener requires it, and then releases the waiting requests. The
@@ -72,7 +61,7 @@ func (s *session) login() error {
 	s.authenticating = true
 	return s.loginExchange(req, func(resp protocol.Response) error {
 		if r := resp.(*protocol.SaslHandshakeResponse); r.ErrorCode != 0 {
-			return fmt.Errorf("%w: the peer does not take %s; it has %v", ErrAuthentication, req.Mechanism, r.Mechanisms)
+			return fmt.Errorf("%w: the peer has not enabled mechanism %s, only %v", ErrAuthentication, req.Mechanism, r.Mechanisms)
 		}
 		s.continueLogin(step, nil)
 		return nil

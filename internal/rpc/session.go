@@ -114,7 +114,7 @@ func (s *session) failAttempt(err error) {
 		c.waiting = nil
 		c.connectLater()
 	}
-	c.warnIfRejected(err)
+	c.logFailedAttempt(err)
 	c.failures++
 	s.abandon()
 }
@@ -125,6 +125,7 @@ func (s *session) established() {
 	s.endAttempt()
 	c.drop()
 	c.session, c.failures = s, 0
+	c.endOutage()
 	s.conn.SetMaxMessage(maxResponseBytes)
 	c.sendWaiting()
 }

@@ -11,27 +11,30 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// versions answers ApiVersions on one kind of listener.
+// versions serves ApiVersions on one kind of listener.
 type versions struct {
-	o     *Options
+	opts  *Options
 	kind  Kind
 	table map[int16]*api
 }
 
-// software is what names and versions of client software look like (KIP-511).
-var software = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
+// softwarePattern matches a valid name or version of client software (KIP-511).
+var softwarePattern = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
 
 func validSoftware(req *protocol.ApiVersionsRequest) bool {
-	return software.MatchString(req.ClientSoftwareName) && software.MatchString(req.ClientSoftwareVersion)
+	return softwarePattern.MatchString(req.ClientSoftwareName) && softwarePattern.MatchString(req.ClientSoftwareVersion)
 }
 
-// answer is ApiVersions, key 18, versions 0–5. v3: the client's software (KIP-511), features (KIP-584). v4: features whose lowest level is
-// 0 (KIP-1022). v5: whom the client believes to be talking to (KIP-1242). Path: the table → features of the image. Errors: 42 a name or
-// version of software that is none, or cluster without node or the other way round; 129 a broker that is another one; 35 in version 0 for
-// versions that do not exist.
-func (v *versions) answer(ctx *rpc.Context, req *protocol.ApiVersionsRequest, respond func(*protocol.ApiVersionsResponse)) {
+// ApiVersions handles API key 18, versions 0–5. v3 adds the client's software (KIP-511) and
+// features (KIP-584), v4 features whose minimum level is 0 (KIP-1022), and v5 the cluster and node
+// that the client expects (KIP-1242).
+//
+// Errors: INVALID_REQUEST for a malformed software name or version, or if only one of cluster id
+// and node id is set; REBOOTSTRAP_REQUIRED if the client expects another broker; and
+// UNSUPPORTED_VERSION, in a version 0 response, for an unknown version.
+func (v *versions) ApiVersions(ctx *rpc.Context, req *protocol.ApiVersionsRequest, respond func(*protocol.ApiVersionsResponse)) {
 	resp := protocol.NewApiVersionsResponse()
-	if refuseDuringExchange(ctx, func() { resp.ErrorCode = kerr.IllegalSaslState.Code; respond(resp) }) {
+	if rejectDuringExchange(ctx, func() { resp.ErrorCode = kerr.IllegalSaslState.Code; respond(resp) }) {
 		return
 	}
 	if err := v.check(ctx.APIVersion, req); err != nil {
@@ -44,7 +47,7 @@ func (v *versions) answer(ctx *rpc.Context, req *protocol.ApiVersionsRequest, re
 			resp.ApiKeys = append(resp.ApiKeys, advertised(v.table[key]))
 		}
 	}
-	v.features(resp, ctx.APIVersion)
+	v.addFeatures(resp, ctx.APIVersion)
 	respond(resp)
 }
 
@@ -56,14 +59,15 @@ func (v *versions) check(version int16, req *protocol.ApiVersionsRequest) *kerr.
 	case version < 5 || req.ClusterId == nil && req.NodeId == -1:
 	case req.ClusterId == nil || req.NodeId == -1:
 		return kerr.InvalidRequest
-	case v.kind == OnBroker && (*req.ClusterId != v.o.ClusterID || req.NodeId != v.o.NodeID): // a controller does not mind
+	case v.kind == OnBroker && (*req.ClusterId != v.opts.ClusterID || req.NodeId != v.opts.NodeID): // controllers do not check this
 		return kerr.RebootstrapRequired
 	}
 	return nil
 }
 
-// advertised is what clients are told of an API. Produce is there from version 0 on, although the first three end the connection:
-// older librdkafka takes the lowest version for the sign that compression is not supported (KAFKA-18659).
+// advertised returns the versions that clients are told. Produce is advertised from version 0,
+// although versions 0 to 2 close the connection: older librdkafka releases otherwise conclude that
+// the broker does not support compression (KAFKA-18659).
 func advertised(a *api) protocol.ApiVersionsResponseApiVersion {
 	out := protocol.ApiVersionsResponseApiVersion{ApiKey: a.key, MinVersion: a.min, MaxVersion: a.max}
 	if a.key == protocol.KeyProduce {
@@ -72,27 +76,30 @@ func advertised(a *api) protocol.ApiVersionsResponseApiVersion {
 	return out
 }
 
-func (v *versions) features(resp *protocol.ApiVersionsResponse, version int16) {
-	for _, f := range metadata.Supported(v.o.Settings != nil && v.o.Settings.Bool("unstable.feature.versions.enable")) {
+func (v *versions) addFeatures(resp *protocol.ApiVersionsResponse, version int16) {
+	for _, f := range metadata.Supported(v.opts.Settings != nil && v.opts.Settings.Bool("unstable.feature.versions.enable")) {
 		if f.Min == 0 && version < 4 {
 			continue
 		}
-		resp.SupportedFeatures = append(resp.SupportedFeatures, protocol.ApiVersionsResponseSupportedFeatureKey{Name: f.Name, MinVersion: f.Min, MaxVersion: f.Max})
+		resp.SupportedFeatures = append(resp.SupportedFeatures,
+			protocol.ApiVersionsResponseSupportedFeatureKey{Name: f.Name, MinVersion: f.Min, MaxVersion: f.Max})
 	}
-	img := v.o.Image()
+	img := v.opts.Image()
 	resp.FinalizedFeaturesEpoch = img.Provenance.Offset
 	finalized := func(name string, level int16) {
-		resp.FinalizedFeatures = append(resp.FinalizedFeatures, protocol.ApiVersionsResponseFinalizedFeatureKey{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
+		resp.FinalizedFeatures = append(resp.FinalizedFeatures,
+			protocol.ApiVersionsResponseFinalizedFeatureKey{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
 	}
 	for name, level := range img.Features.All() {
 		finalized(name, level)
 	}
-	if level := v.o.KRaftVersion(); level > 0 {
+	if level := v.opts.KRaftVersion(); level > 0 {
 		finalized(metadata.FeatureKRaft, level)
 	}
 }
 
-// unsupportedVersion is the answer to a version of ApiVersions that is not known: the versions of ApiVersions itself.
+// unsupportedVersion returns the response to an unknown version of ApiVersions. It lists only the
+// versions of ApiVersions itself.
 func unsupportedVersion(a *api) *protocol.ApiVersionsResponse {
 	resp := protocol.NewApiVersionsResponse()
 	resp.ErrorCode = kerr.UnsupportedVersion.Code

@@ -10,16 +10,17 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// authorizeAndHandle runs the check of a request's API, and the handler on what it lets through.
-func (k *connection) authorizeAndHandle(x exchange) {
-	c, a := x.base(), k.s.o.Authorizer
+// authorizeAndHandle runs the authorization check of a request's API, and then the handler on the
+// permitted parts of the request.
+func (conn *connection) authorizeAndHandle(x exchange) {
+	c, a := x.base(), conn.server.opts.Authorizer
 	if a == nil || c.api.check == authz.Public {
 		x.handle()
 		return
 	}
 	switch {
 	case !a.Ready(c.ctx.Principal): // clients retry after a disconnect, but not after a denial
-		k.drop("the ACLs are not loaded yet", fmt.Errorf("%s is not in super.users", c.ctx.Principal))
+		conn.drop("the ACLs are not loaded yet", fmt.Errorf("%s is not in super.users", c.ctx.Principal))
 		c.finish(callSilent)
 	case c.api.check.Waived():
 		x.handle()
@@ -32,7 +33,7 @@ func (x *call) respondWith(resp protocol.Response) {
 	if resp == nil {
 		x.complete(callSilent, nil)
 	} else {
-		x.complete(callAnswered, resp)
+		x.complete(callResponded, resp)
 	}
 }
 
@@ -50,17 +51,18 @@ func (x *genericCall[T]) handleChecked(req protocol.Request, respond func(protoc
 	x.h.fn(x.target, &x.ctx, req, respond)
 }
 
-// handleChecked responds past the check, because records are sent from files. So a check of Fetch
-// can refuse a request, but cannot edit its response.
+// handleChecked bypasses the check's respond function, because records are sent from files. A check
+// of Fetch can therefore reject a request, but cannot edit its response.
 func (x *fetchCall[T]) handleChecked(req protocol.Request, _ func(protocol.Response)) {
 	x.h.fn(x.target, &x.ctx, req.(*protocol.FetchRequest), x.respond)
 }
 
-// ToController hands a request to the controller of this process; false if that has no handler.
+// ToController hands a request to the controller in this process. It returns false if the
+// controller has no handler for it.
 type ToController = func(*rpc.Context, protocol.Request, func(protocol.Response)) bool
 
-// Checked puts the checks of the controller's listener in front of the two ways around it: an
-// envelope, and the broker of a combined node. That broker's own requests have no authorizer.
+// Checked applies the authorization checks of the controller listener to the two paths that bypass
+// it: envelopes, and the broker of a combined node. That broker's own requests are not checked.
 func Checked(send ToController) ToController {
 	checks := map[int16]*authz.Check{}
 	for _, r := range apis {
@@ -73,12 +75,13 @@ func Checked(send ToController) ToController {
 			return send(ctx, req, respond)
 		}
 		a := ctx.Authorizer.(*authz.Authorizer)
-		check, known := checks[req.APIKey()]
-		if known && !a.Ready(ctx.Principal) {
+		check, served := checks[req.APIKey()]
+		if served && !a.Ready(ctx.Principal) {
 			respond(broker.ErrorResponse(req, kerr.NotController)) // the broker retries
-		} else if known {
-			a.Serve(check, ctx, req, func(req protocol.Request, respond func(protocol.Response)) { known = send(ctx, req, respond) }, respond)
+		} else if served {
+			handle := func(req protocol.Request, respond func(protocol.Response)) { served = send(ctx, req, respond) }
+			a.Serve(check, ctx, req, handle, respond)
 		}
-		return known
+		return served
 	}
 }

@@ -14,40 +14,40 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// call is one request from its frame to the end of its answer.
+// call is the state of one request, from its frame until its response has been written.
 type call struct {
 	ctx    rpc.Context
 	conn   *connection
 	api    *api
-	frame  *env.Buffer // the request; nil once it is answered
+	frame  *env.Buffer // the request's bytes; nil once the handler has responded
 	lease  admission.Lease
 	unsent int64 // bytes charged for the response
 
-	// The answer: memory in buf, regions of files between.
+	// The response is parts: slices of buf, with file regions between them.
 	buf   *env.Buffer
 	parts []env.Part
-	// release is called when the answer is sent or dropped.
+	// release, if set, is called when the response has been sent or dropped.
 	release func()
-	sent    func() // = done, made once
+	sent    func() // done, bound once to avoid an allocation per request
 
-	began time.Duration
-	timed bool      // counts toward the request time quota
-	state callState // guarded by conn.mu
-	next  *call     // of the connection
-	size  int       // bytes that the connection accounts for it
-	again exchange  // what goes back to a pool at the end; nil if this is not used again
+	began  time.Duration
+	timed  bool      // counts toward the request time quota
+	state  callState // guarded by conn.mu
+	next   *call     // the next call on the same connection
+	size   int       // the request's size in bytes
+	pooled exchange  // returned to its pool at the end; nil if the call is not reused
 }
 
 type callState int8
 
 const (
-	callOpen callState = iota
-	callAnswered
-	callSilent // answered with nothing: Produce with acks=0
-	callDone
+	callOpen      callState = iota // the handler has not responded
+	callResponded                  // the response waits for its turn
+	callSilent                     // there is no response, as for Produce with acks=0
+	callDone                       // the response has been handed to the socket
 )
 
-// exchange is a call with the types of its request and response.
+// exchange is a call together with its typed request and handler.
 type exchange interface {
 	base() *call
 	request() any
@@ -56,13 +56,13 @@ type exchange interface {
 	handleChecked(req protocol.Request, respond func(protocol.Response))
 }
 
-// handler makes exchanges for a target.
+// handler creates the exchanges of one API.
 type handler interface {
-	// bind returns what makes an exchange; nil if the node has no such target.
+	// bind returns the constructor of exchanges, or nil if the node lacks the handler's target.
 	bind(t *Targets) func() exchange
 }
 
-// request and response are pointers to messages.
+// request and response constrain a type parameter to a pointer to a protocol message.
 type request[Q any] interface {
 	*Q
 	protocol.Request
@@ -73,8 +73,8 @@ type response[P any] interface {
 	protocol.Response
 }
 
-// typed is the handler of an API: a method of one of the targets. Its request is its own as long as it has not
-// responded, and responding with nil says that there is no answer.
+// typed turns a method of one of the Targets into a handler. The method owns the request until it
+// responds. Responding with nil sends no response.
 func typed[T, Q, P any, PQ request[Q], PP response[P]](fn func(T, *rpc.Context, *Q, func(*P))) handler {
 	return newTyped[T, Q, P, PQ, PP](fn)
 }
@@ -83,7 +83,8 @@ func newTyped[T, Q, P any, PQ request[Q], PP response[P]](fn func(T, *rpc.Contex
 	return &typedHandler[T, Q, P, PQ, PP]{fn: fn}
 }
 
-// typedPooled is typed for handlers that do not keep context or request after they responded.
+// typedPooled is like typed, for methods that keep neither the context nor the request after they
+// respond. Their calls are reused.
 func typedPooled[T, Q, P any, PQ request[Q], PP response[P]](fn func(T, *rpc.Context, *Q, func(*P))) handler {
 	h := newTyped[T, Q, P, PQ, PP](fn)
 	h.pool = new(sync.Pool)
@@ -92,7 +93,7 @@ func typedPooled[T, Q, P any, PQ request[Q], PP response[P]](fn func(T, *rpc.Con
 
 type typedHandler[T, Q, P any, PQ request[Q], PP response[P]] struct {
 	fn   func(T, *rpc.Context, *Q, func(*P))
-	pool *sync.Pool // nil: not reused
+	pool *sync.Pool // nil if calls are not reused
 }
 
 type typedCall[T, Q, P any, PQ request[Q], PP response[P]] struct {
@@ -100,7 +101,7 @@ type typedCall[T, Q, P any, PQ request[Q], PP response[P]] struct {
 	h       *typedHandler[T, Q, P, PQ, PP]
 	target  T
 	req     Q
-	respond func(*P) // = answer, made once
+	respond func(*P) // onResponse, bound once
 }
 
 func (h *typedHandler[T, Q, P, PQ, PP]) bind(t *Targets) func() exchange {
@@ -108,21 +109,21 @@ func (h *typedHandler[T, Q, P, PQ, PP]) bind(t *Targets) func() exchange {
 	if !ok {
 		return nil
 	}
-	return func() exchange { return h.with(target) }
+	return func() exchange { return h.newCall(target) }
 }
 
-// with makes an exchange whose request goes to a target.
-func (h *typedHandler[T, Q, P, PQ, PP]) with(target T) exchange {
+// newCall returns an exchange whose request goes to target.
+func (h *typedHandler[T, Q, P, PQ, PP]) newCall(target T) exchange {
 	if h.pool != nil {
 		if x, _ := h.pool.Get().(*typedCall[T, Q, P, PQ, PP]); x != nil && any(x.target) == any(target) {
 			return x
 		}
 	}
 	x := &typedCall[T, Q, P, PQ, PP]{h: h, target: target}
-	x.respond = x.answer
+	x.respond = x.onResponse
 	x.sent = x.done
 	if h.pool != nil {
-		x.again = x
+		x.pooled = x
 	}
 	return x
 }
@@ -137,29 +138,29 @@ func (x *typedCall[T, Q, P, PQ, PP]) decode(d *wire.Decoder, version int16) erro
 
 func (x *typedCall[T, Q, P, PQ, PP]) handle() { x.h.fn(x.target, &x.ctx, &x.req, x.respond) }
 
-func (x *typedCall[T, Q, P, PQ, PP]) answer(p *P) {
+func (x *typedCall[T, Q, P, PQ, PP]) onResponse(p *P) {
 	if x.h.pool != nil {
-		var none Q
-		x.req = none // it would keep the frame alive until the response is written
+		var zero Q
+		x.req = zero // it would keep the frame alive until the response is written
 	}
 	if p == nil {
 		x.complete(callSilent, nil)
 		return
 	}
-	x.complete(callAnswered, PP(p))
+	x.complete(callResponded, PP(p))
 }
 
-// recycle gives the exchange back to its pool.
+// recycle returns the exchange to its pool.
 func (x *typedCall[T, Q, P, PQ, PP]) recycle() {
-	var none Q
-	x.req = none
+	var zero Q
+	x.req = zero
 	x.h.pool.Put(x)
 }
 
-// recycler is an exchange that is used again.
+// recycler is an exchange that is reused.
 type recycler interface{ recycle() }
 
-// generic is the handler of APIs that are handled alike, whatever they are: forwarding.
+// generic is like typed, for a method that takes any request. Forwarding uses it.
 func generic[T any](fn func(T, *rpc.Context, protocol.Request, func(protocol.Response))) handler {
 	return &genericHandler[T]{fn}
 }
@@ -198,7 +199,7 @@ func (x *genericCall[T]) decode(d *wire.Decoder, version int16) error {
 
 func (x *genericCall[T]) handle() { x.handleChecked(x.req, x.respondWith) }
 
-// fetch is the handler of Fetch where records are sent from files.
+// fetch is like typedPooled, for Fetch, whose records are sent straight from files.
 func fetch[T any](fn func(T, *rpc.Context, *protocol.FetchRequest, func(*rpc.FetchReply))) handler {
 	return &fetchHandler[T]{fn: fn}
 }
@@ -222,15 +223,15 @@ func (h *fetchHandler[T]) bind(t *Targets) func() exchange {
 	if !ok {
 		return nil
 	}
-	return func() exchange { return h.with(target) }
+	return func() exchange { return h.newCall(target) }
 }
 
-func (h *fetchHandler[T]) with(target T) exchange {
+func (h *fetchHandler[T]) newCall(target T) exchange {
 	if x, _ := h.pool.Get().(*fetchCall[T]); x != nil && any(x.target) == any(target) {
 		return x
 	}
 	x := &fetchCall[T]{h: h, target: target}
-	x.respond, x.sent, x.again = x.answer, x.done, x
+	x.respond, x.sent, x.pooled = x.onResponse, x.done, x
 	return x
 }
 
@@ -247,11 +248,11 @@ func (x *fetchCall[T]) recycle() {
 	x.h.pool.Put(x)
 }
 
-// answer encodes the response around the regions of files that belong into it.
-func (x *fetchCall[T]) answer(r *rpc.FetchReply) {
+// onResponse encodes the response around the file regions that hold its records.
+func (x *fetchCall[T]) onResponse(r *rpc.FetchReply) {
 	x.release, x.req = r.Release, protocol.FetchRequest{}
 	x.throttle(r.Response)
-	b := x.begin()
+	b := x.beginResponse()
 	external := r.External
 	var err error
 	b, x.splits, err = r.Response.EncodeSplit(b, x.splits[:0], x.ctx.APIVersion, func(i int) int {
@@ -273,15 +274,15 @@ func (x *fetchCall[T]) answer(r *rpc.FetchReply) {
 	if from < len(b) {
 		x.parts = append(x.parts, env.Part{Bytes: b[from:]})
 	}
-	x.finish(callAnswered)
+	x.finish(callResponded)
 }
 
 // maxPresize bounds the buffer that a response gets because earlier ones were large.
 const maxPresize = 1 << 20
 
-// begin starts the answer with its header.
-func (x *call) begin() []byte {
-	x.buf = env.NewBuffer(int(min(x.api.size.Load(), maxPresize)))
+// beginResponse allocates the response buffer and writes the header.
+func (x *call) beginResponse() []byte {
+	x.buf = env.NewBuffer(int(min(x.api.responseSize.Load(), maxPresize)))
 	return responseHeader(x.buf.B[:0], &x.ctx)
 }
 
@@ -289,7 +290,7 @@ func (x *call) begin() []byte {
 func (x *call) complete(state callState, p protocol.Response) {
 	x.throttle(p)
 	if p != nil {
-		b, err := p.Encode(x.begin(), x.ctx.APIVersion)
+		b, err := p.Encode(x.beginResponse(), x.ctx.APIVersion)
 		if err != nil {
 			x.fail(err)
 			return
@@ -300,24 +301,25 @@ func (x *call) complete(state callState, p protocol.Response) {
 	x.finish(state)
 }
 
-// fail ends the connection: what we want to answer has no form in the version that was asked for.
+// fail closes the connection because the response cannot be encoded.
 func (x *call) fail(err error) {
-	x.conn.fail("response cannot be encoded", x, err)
+	x.conn.failEncoding(x, err)
 	x.finish(callSilent)
 }
 
+// finish releases the request's memory and hands the response to the connection.
 func (x *call) finish(state callState) {
 	if x.buf != nil {
-		x.api.remember(len(x.buf.B))
+		x.api.recordResponseSize(len(x.buf.B))
 	}
 	x.unsent = x.responseCost()
 	x.conn.account.Queued(x.unsent)
 	x.lease.Release()
-	if socket, ok := x.conn.conn.(env.Socket); ok && x.writesDirectly() {
+	if socket, ok := x.conn.socket.(env.Socket); ok && x.writesDirectly() {
 		socket.Cork()
 		defer socket.Uncork()
 	}
-	x.conn.answered(x, state)
+	x.conn.onResponse(x, state)
 }
 
 // maxDirectWrite is the largest response that costs less to write than to hand to another goroutine.
@@ -327,7 +329,9 @@ const maxDirectWrite = 64 << 10
 // Only a broker's Produce, Fetch and OffsetCommit do: they are frequent, and complete without a
 // lock held.
 func (x *call) writesDirectly() bool {
-	if x.conn.l.kind != OnBroker || x.api.key != protocol.KeyProduce && x.api.key != protocol.KeyFetch && x.api.key != protocol.KeyOffsetCommit {
+	key := x.api.key
+	if x.conn.listener.kind != OnBroker ||
+		key != protocol.KeyProduce && key != protocol.KeyFetch && key != protocol.KeyOffsetCommit {
 		return false
 	}
 	var size int64
@@ -337,11 +341,11 @@ func (x *call) writesDirectly() bool {
 	return size <= maxDirectWrite
 }
 
-// done ends the call: the answer was sent, or dropped.
+// done ends the call after its response has been sent or dropped.
 func (x *call) done() {
-	took := x.conn.s.env.Monotonic() - x.began
-	x.api.times.Observe(took)
-	x.logCompleted(took)
+	elapsed := x.conn.server.env.Monotonic() - x.began
+	x.api.times.Observe(elapsed)
+	x.logCompleted(elapsed)
 	x.conn.account.Written(x.unsent)
 	if x.release != nil {
 		x.release()
@@ -349,33 +353,34 @@ func (x *call) done() {
 	if x.buf != nil {
 		x.buf.Release()
 	}
-	x.conn.finished(x)
-	if x.again == nil {
+	x.conn.onWritten(x)
+	if x.pooled == nil {
 		return
 	}
-	again := x.again
+	pooled := x.pooled
 	clear(x.parts)
-	*x = call{parts: x.parts[:0], sent: x.sent, again: again}
-	again.(recycler).recycle()
+	*x = call{parts: x.parts[:0], sent: x.sent, pooled: pooled}
+	pooled.(recycler).recycle()
 }
 
-// remember makes buffers large enough for most answers, and does not let a single large one make them so.
-func (a *api) remember(n int) {
-	old := a.size.Load()
+// recordResponseSize updates the size of new response buffers. It rises at once and decays slowly,
+// so that most responses fit and one large response has no lasting effect.
+func (a *api) recordResponseSize(n int) {
+	old := a.responseSize.Load()
 	if int64(n) > old {
-		a.size.Store(int64(n))
+		a.responseSize.Store(int64(n))
 	} else if int64(n) < old {
-		a.size.Store(old - (old-int64(n))/16)
+		a.responseSize.Store(old - (old-int64(n))/16)
 	}
 }
 
-// api is a row of the table, bound to a server.
+// api is a row of the dispatch table, bound to a server.
 type api struct {
 	key, min, max int16
 	name          string
 	check         *authz.Check
-	make          func() exchange
-	size          atomic.Int64 // of answers, about
+	newCall       func() exchange
+	responseSize  atomic.Int64 // an estimate; see recordResponseSize
 	times         *requestTimes
 }
 

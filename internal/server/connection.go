@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,279 +15,290 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// anonymous is who a client is that did not say so.
+// anonymous is the principal of a client that has not authenticated.
 const anonymous = "User:ANONYMOUS"
 
-// connection is a client. Requests start in the order in which they came, before the answers to earlier ones are there; answers
-// leave in that order.
+// connection is one client connection. Its requests start in arrival order, without waiting for
+// earlier responses, and its responses are written in the same order.
 type connection struct {
-	s             *Server
-	l             *listener
-	conn          env.Conn
+	server        *Server
+	listener      *listener
+	socket        env.Conn
 	account       *admission.Account // nil in the simulator
 	id            uint64
 	remote, local string
-	waiting       bool // for its listener to serve; guarded by Server.mu
+	waiting       bool // for its listener to start serving; guarded by Server.mu
 
-	// Of the reader.
+	// The fields in this block belong to the connection's reader.
 	decoder  wire.Decoder
 	login    login
 	decoding *call
-	clientID string // the last one, so that it is not copied each time
+	clientID string // cached, so that it is not copied for each request
 
 	mu                            sync.Mutex
-	first, last                   *call // not answered yet, in order
-	calls                         int   // whose answers are not written yet
-	bytes                         int   // of their requests
-	paused                        bool
+	first, last                   *call         // the calls whose responses have not been sent, in order
+	calls                         int           // the number of calls whose responses are not fully written
+	bytes                         int           // the size of their requests
+	paused                        bool          // because too many calls are in flight
 	mutedUntil                    time.Duration // the end of the throttle time, or 0
 	unmute                        env.Timer
-	closed                        bool
-	ended                         bool // Closed was called
+	closed                        bool // the connection is closing; responses are dropped
+	ended                         bool // Closed has been called
 	closeWhenDone                 bool // once the last response is written
 	whenClosed                    []func()
 	softwareName, softwareVersion string
 }
 
-// Opened is for connections that we make.
-func (k *connection) Opened(env.Conn) {}
+// Opened implements env.Handler. It is called only for outbound connections.
+func (conn *connection) Opened(env.Conn) {}
 
-// Message starts a request.
-func (k *connection) Message(_ env.Conn, b *env.Buffer) {
-	if k.login.state == exchanging && k.login.bare {
-		k.bareMessage(b)
+// Message implements env.Handler. It decodes a request and runs its handler.
+func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
+	if conn.login.state == exchanging && conn.login.headerless {
+		conn.headerlessMessage(b)
 		return
 	}
 	h, err := parseHeader(b.B)
 	if err != nil {
 		b.Release()
-		k.drop("invalid request header", err)
+		conn.drop("invalid request header", err)
 		return
 	}
-	a := k.l.table[h.key]
+	a := conn.listener.table[h.key]
 	switch {
-	case !k.permits(h.key):
+	case !conn.permits(h.key):
 		b.Release()
 		return
 	case a == nil:
 		b.Release()
-		k.drop("unsupported api", fmt.Errorf("api key %d, version %d", h.key, h.version))
+		conn.drop("unsupported api", fmt.Errorf("api key %d, version %d", h.key, h.version))
 		return
 	case h.version < a.min || h.version > a.max:
 		b.Release()
 		if h.key == protocol.KeyApiVersions {
-			k.unsupportedApiVersions(a, h)
+			conn.unsupportedApiVersions(a, h)
 			return
 		}
-		k.drop("unsupported version", fmt.Errorf("version %d of %s", h.version, a))
+		conn.drop("unsupported version", fmt.Errorf("version %d of %s", h.version, a))
 		return
 	}
-	x := a.make()
-	if !k.begin(x.base(), a, h, b) {
+	x := a.newCall()
+	if !conn.begin(x.base(), a, h, b) {
 		x.base().finish(callSilent)
 		return
 	}
-	if err := k.decode(x, h); err != nil {
-		k.drop("invalid request", fmt.Errorf("%s version %d: %w", a, h.version, err))
+	if err := conn.decode(x, h); err != nil {
+		conn.drop("invalid request", fmt.Errorf("%s version %d: %w", a, h.version, err))
 		x.base().finish(callSilent)
 		return
 	}
-	if !k.park(x) {
-		k.drop("too many waiting requests", fmt.Errorf("%s does not fit into ottla.parked.max.request.bytes", a))
+	if !conn.park(x) {
+		conn.drop("too many waiting requests", fmt.Errorf("%s does not fit into ottla.parked.max.request.bytes", a))
 		x.base().finish(callSilent)
 		return
 	}
-	k.noteSoftware(x)
-	k.run(x)
+	conn.recordSoftware(x)
+	conn.run(x)
 }
 
-// begin puts a call at the end of those that are under way, and charges its memory. It returns
-// false if the connection closed meanwhile.
-func (k *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
-	if string(h.clientID) != k.clientID {
-		k.clientID = wire.String(h.clientID)
+// begin queues a call behind those in flight, and charges its memory. It returns false if the
+// connection has closed meanwhile.
+func (conn *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
+	if string(h.clientID) != conn.clientID {
+		conn.clientID = wire.String(h.clientID)
 	}
-	c.conn, c.api, c.frame, c.size, c.state, c.began = k, a, b, len(b.B), callOpen, k.s.env.Monotonic()
-	k.mu.Lock()
+	c.conn, c.api, c.frame, c.size = conn, a, b, len(b.B)
+	c.state, c.began = callOpen, conn.server.env.Monotonic()
+	conn.mu.Lock()
 	c.ctx = rpc.Context{
-		ClientID: k.clientID, APIKey: h.key, APIVersion: h.version, CorrelationID: h.correlationID, Listener: k.l.name,
-		Principal: k.login.principal, Authenticated: k.login.identified, TokenAuthenticated: k.login.token,
-		RemoteAddr: k.remote, LocalAddr: k.local, ConnID: k.id, Quotas: k.s.o.Quotas,
-		ClientSoftwareName: k.softwareName, ClientSoftwareVersion: k.softwareVersion, CloseConn: k.closeFor, Conn: k,
+		ClientID: conn.clientID, APIKey: h.key, APIVersion: h.version, CorrelationID: h.correlationID,
+		Principal: conn.login.principal, Authenticated: conn.login.authenticated, TokenAuthenticated: conn.login.token,
+		Listener: conn.listener.name, RemoteAddr: conn.remote, LocalAddr: conn.local, ConnID: conn.id,
+		ClientSoftwareName: conn.softwareName, ClientSoftwareVersion: conn.softwareVersion,
+		Quotas: conn.server.opts.Quotas, CloseConn: conn.closeFor, Conn: conn,
 	}
-	if a := k.s.o.Authorizer; a != nil {
+	if a := conn.server.opts.Authorizer; a != nil {
 		c.ctx.Authorizer = a
 	}
-	k.append(c)
-	k.mu.Unlock()
-	return c.lease.Begin(k.account, h.key, c.size)
+	conn.append(c)
+	conn.mu.Unlock()
+	return c.lease.Begin(conn.account, h.key, c.size)
 }
 
-// append adds a call, and stops reading when there are enough. mu is held.
-func (k *connection) append(c *call) {
+// append queues a call, and pauses reading if too many are in flight. The caller holds mu.
+func (conn *connection) append(c *call) {
 	c.next = nil
-	if k.last == nil {
-		k.first = c
+	if conn.last == nil {
+		conn.first = c
 	} else {
-		k.last.next = c
+		conn.last.next = c
 	}
-	k.last = c
-	k.calls++
-	k.bytes += c.size
-	if !k.paused && (k.calls >= k.s.o.MaxInFlight || k.bytes >= k.s.o.MaxInFlightBytes || k.account.Short()) {
-		k.paused = true
-		k.conn.Pause()
+	conn.last = c
+	conn.calls++
+	conn.bytes += c.size
+	opts := &conn.server.opts
+	if !conn.paused && (conn.calls >= opts.MaxInFlight || conn.bytes >= opts.MaxInFlightBytes || conn.account.Short()) {
+		conn.paused = true
+		conn.socket.Pause()
 	}
 }
 
-// unsupportedApiVersions answers a client from the future in version 0, so that it can ask again.
-func (k *connection) unsupportedApiVersions(a *api, h header) {
-	x := &typedCall[*versions, protocol.ApiVersionsRequest, protocol.ApiVersionsResponse, *protocol.ApiVersionsRequest, *protocol.ApiVersionsResponse]{}
+// unsupportedApiVersions responds in version 0 to a newer ApiVersions than this node serves, so
+// that the client can retry with a supported version.
+func (conn *connection) unsupportedApiVersions(a *api, h header) {
+	type (
+		request  = protocol.ApiVersionsRequest
+		response = protocol.ApiVersionsResponse
+	)
+	x := &typedCall[*versions, request, response, *request, *response]{}
 	x.sent = x.done
 	h.version = 0
-	k.begin(&x.call, a, h, env.NewBuffer(0))
-	x.complete(callAnswered, unsupportedVersion(a))
+	conn.begin(&x.call, a, h, env.NewBuffer(0))
+	x.complete(callResponded, unsupportedVersion(a))
 }
 
-// noteSoftware keeps what a client says about itself (KIP-511).
-func (k *connection) noteSoftware(x exchange) {
+// recordSoftware keeps the client's software name and version (KIP-511).
+func (conn *connection) recordSoftware(x exchange) {
 	c := x.base()
 	if c.api.key != protocol.KeyApiVersions || c.ctx.APIVersion < 3 {
 		return
 	}
 	if req, ok := x.request().(*protocol.ApiVersionsRequest); ok && validSoftware(req) {
-		k.mu.Lock()
-		k.softwareName, k.softwareVersion = req.ClientSoftwareName, req.ClientSoftwareVersion
-		k.mu.Unlock()
+		conn.mu.Lock()
+		conn.softwareName, conn.softwareVersion = req.ClientSoftwareName, req.ClientSoftwareVersion
+		conn.mu.Unlock()
 	}
 }
 
-// answered takes the answer of a call. What can leave now leaves.
-func (k *connection) answered(c *call, state callState) {
+// onResponse marks a call as complete, and sends every response that no earlier call holds back.
+func (conn *connection) onResponse(c *call, state callState) {
 	var silent []*call
-	k.mu.Lock()
+	conn.mu.Lock()
 	if c.frame != nil {
 		c.frame.Release()
 		c.frame = nil
 	}
 	c.state = state
-	if k.ended { // Closed has emptied the list
+	if conn.ended { // Closed has emptied the list
 		silent = append(silent, c)
 	}
-	for k.first != nil && k.first.state != callOpen {
-		c := k.first
-		if k.first = c.next; k.first == nil {
-			k.last = nil
+	for conn.first != nil && conn.first.state != callOpen {
+		c := conn.first
+		conn.first = c.next
+		if conn.first == nil {
+			conn.last = nil
 		}
 		c.next = nil
-		if c.state == callSilent || k.closed {
+		if c.state == callSilent || conn.closed {
 			silent = append(silent, c)
 			continue
 		}
 		c.state = callDone
-		k.conn.Send(env.Outgoing{Parts: c.parts, Done: c.sent})
+		conn.socket.Send(env.Outgoing{Parts: c.parts, Done: c.sent})
 	}
-	k.mu.Unlock()
+	conn.mu.Unlock()
 	for _, c := range silent {
 		c.done()
 	}
 }
 
-// finished says that the answer of a call of so many bytes was written or dropped.
-func (k *connection) finished(c *call) {
-	k.mu.Lock()
-	k.calls--
-	k.bytes -= c.size
-	resume := k.paused && k.calls <= k.s.o.MaxInFlight/2 && k.bytes <= k.s.o.MaxInFlightBytes/2 && (k.calls == 0 || !k.account.Short())
-	last := k.closeWhenDone && k.calls == 0
+// onWritten runs when a call's response has been written or dropped. It resumes reading once the
+// calls in flight have fallen to half of the limits.
+func (conn *connection) onWritten(c *call) {
+	conn.mu.Lock()
+	conn.calls--
+	conn.bytes -= c.size
+	opts := &conn.server.opts
+	resume := conn.paused && conn.calls <= opts.MaxInFlight/2 && conn.bytes <= opts.MaxInFlightBytes/2 &&
+		(conn.calls == 0 || !conn.account.Short())
+	last := conn.closeWhenDone && conn.calls == 0
 	if resume && !last {
-		k.paused = false
-		k.resume()
+		conn.paused = false
+		conn.resume()
 	}
-	k.mu.Unlock()
+	conn.mu.Unlock()
 	if last {
-		k.conn.Close()
+		conn.socket.Close()
 	}
 }
 
-// closeFor is rpc.Context.CloseConn.
-func (k *connection) closeFor(reason string) { k.drop(reason, nil) }
+// closeFor implements rpc.Context.CloseConn.
+func (conn *connection) closeFor(reason string) { conn.drop(reason, nil) }
 
-// fail ends the connection because of an answer of ours.
-func (k *connection) fail(what string, c *call, err error) {
-	k.s.env.Logger().Error("Closing connection: "+what, "peer", k.remote, "api", c.api.String(), "version", c.ctx.APIVersion, "err", err)
-	k.conn.Close()
+// failEncoding closes the connection because a response has no encoding in the request's version.
+func (conn *connection) failEncoding(c *call, err error) {
+	conn.server.env.Logger().Error("Closing connection because a response cannot be encoded; report this as a bug",
+		"peer", conn.remote, "api", c.api.String(), "version", c.ctx.APIVersion, "error", err)
+	conn.socket.Close()
 }
 
-// drop ends the connection because of what the client sent.
-func (k *connection) drop(what string, err error) {
-	k.mu.Lock()
-	again := k.closed
-	k.closed = true
-	k.mu.Unlock()
-	if !again {
-		k.s.log.line(what, k, err)
-		k.conn.Close()
+// drop closes the connection because of the client's behavior, and logs the reason once.
+func (conn *connection) drop(reason string, err error) {
+	conn.mu.Lock()
+	alreadyClosed := conn.closed
+	conn.closed = true
+	conn.mu.Unlock()
+	if !alreadyClosed {
+		conn.server.disconnects.log(reason, conn, err)
+		conn.socket.Close()
 	}
 }
 
-// Closed is the last call of the connection.
-func (k *connection) Closed(_ env.Conn, err error) {
-	k.mu.Lock()
-	again := k.closed
-	k.closed, k.ended = true, true
-	k.stopUnmute()
-	tell := k.whenClosed
-	k.whenClosed = nil
-	for k.first != nil { // responses must not stay behind a request that is still parked
-		c := k.first
-		if k.first, c.next = c.next, nil; c.state != callOpen {
-			tell = append(tell, c.done)
+// Closed implements env.Handler. It is the last call for a connection.
+func (conn *connection) Closed(_ env.Conn, err error) {
+	conn.mu.Lock()
+	alreadyClosed := conn.closed
+	conn.closed, conn.ended = true, true
+	conn.stopUnmute()
+	callbacks := conn.whenClosed
+	conn.whenClosed = nil
+	for conn.first != nil { // release the responses that are queued behind a parked request
+		c := conn.first
+		conn.first, c.next = c.next, nil
+		if c.state != callOpen {
+			callbacks = append(callbacks, c.done)
 		}
 	}
-	k.last = nil
-	k.mu.Unlock()
-	for _, fn := range tell {
+	conn.last = nil
+	conn.mu.Unlock()
+	for _, fn := range callbacks {
 		fn()
 	}
-	k.s.forget(k)
-	k.login.stopTimer()
+	conn.server.forget(conn)
+	conn.login.stopTimer()
 	var frame *env.FrameError
 	switch {
-	case again || err == nil:
+	case alreadyClosed || err == nil:
 	case errors.As(err, &frame):
-		k.s.log.line("invalid frame", k, err)
-	case errors.Is(err, admission.ErrStalledRequest), errors.Is(err, admission.ErrUnreadResponses), errors.Is(err, admission.ErrDisplaced):
-		k.s.log.line("limit reached", k, err)
+		conn.server.disconnects.log("invalid frame", conn, err)
+	case errors.Is(err, admission.ErrStalledRequest), errors.Is(err, admission.ErrUnreadResponses),
+		errors.Is(err, admission.ErrDisplaced):
+		conn.server.disconnects.log("limit reached", conn, err)
 	case errors.Is(err, env.ErrFileRead):
-		k.s.env.Logger().Error("Closed a connection because its response could not be read from disk; check the disk", "peer", k.remote, "error", err)
+		conn.server.env.Logger().Error("Closed a connection because its response could not be read from disk; check the disk",
+			"peer", conn.remote, "error", err)
 	case errors.Is(err, env.ErrHandshake):
-		k.logFailedLogin(err)
+		conn.logFailedLogin(err)
 	case errors.Is(err, env.ErrIdle):
-		k.s.env.Logger().Debug("Closing idle connection", "peer", k.remote, "listener", k.l.name)
+		conn.server.env.Logger().Debug("Closing idle connection", "peer", conn.remote, "listener", conn.listener.name)
 	default:
-		k.s.env.Logger().Debug("Connection broke", "peer", k.remote, "listener", k.l.name, "err", err)
+		conn.server.env.Logger().Debug("Connection lost", "peer", conn.remote, "listener", conn.listener.name, "error", err)
 	}
 }
 
-// WhenClosed is that of rpc.Conn.
-func (k *connection) WhenClosed(fn func()) {
-	k.mu.Lock()
-	ended := k.ended
+// WhenClosed implements rpc.Conn.
+func (conn *connection) WhenClosed(fn func()) {
+	conn.mu.Lock()
+	ended := conn.ended
 	if !ended {
-		k.whenClosed = append(k.whenClosed, fn)
+		conn.whenClosed = append(conn.whenClosed, fn)
 	}
-	k.mu.Unlock()
+	conn.mu.Unlock()
 	if ended {
 		fn()
 	}
 }
 
 func sortByID(conns []*connection) {
-	slices.SortFunc(conns, func(a, b *connection) int {
-		if a.id < b.id {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(conns, func(a, b *connection) int { return cmp.Compare(a.id, b.id) })
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 )
 
-// descriptors returns how many connections of a kind fit into the open file limit. A broker's logs take
-// their share first. A reserve stays for outbound connections, the HTTP listeners, the metadata log and
-// files that are open for a moment. On a combined node the controller gets an eighth of the rest.
+// descriptors returns how many connections of a kind fit into the open file limit. A broker's logs
+// take their share first. A reserve is kept for outbound connections, the HTTP listeners, the
+// metadata log and short-lived files. On a combined node the controller gets an eighth of the rest.
 func (r Resources) descriptors(kind Kind, n *config.Node) int {
 	if r.OpenFiles == 0 {
 		return math.MaxInt32

@@ -32,7 +32,7 @@ func TestTableNamesTheCode(t *testing.T) {
 				return true
 			}
 			rows++
-			line := fset.Position(lit.End()).Line
+			line := fset.Position(lit.Pos()).Line - 1 // the comment stands above the row
 			key := strings.TrimPrefix(lit.Elts[0].(*ast.SelectorExpr).Sel.Name, "Key")
 			checkRow(t, line, strings.TrimSpace(comments[line]), key, methodOf(lit.Elts[5], key))
 			return false
@@ -43,8 +43,8 @@ func TestTableNamesTheCode(t *testing.T) {
 	}
 }
 
-// methodOf is the name of the method that a handler is made of: typed((*broker.Broker).Produce). What is handed to the
-// controller is there a method with the name of the API.
+// methodOf returns the method in a handler such as typed((*broker.Broker).Produce). For a forwarded
+// API it returns the API's name, which the controller's method has too.
 func methodOf(handler ast.Expr, key string) string {
 	call, ok := handler.(*ast.CallExpr)
 	if !ok {

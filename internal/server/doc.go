@@ -1,13 +1,15 @@
-// Package server owns the listeners of a node: it reads request headers, finds the handler of an API in one table
-// (dispatch.go), starts the requests of a connection in their order, and writes the answers in the same order.
+// Package server owns the listeners and connections of a node (Kafka's SocketServer). It parses
+// each request's header, finds the handler in the dispatch table (dispatch.go), starts a
+// connection's requests in order, and writes their responses in the same order.
 //
-// Called by node. Handlers run on the goroutine of the connection that asked; they answer from any.
+// Called by node. A handler runs on the goroutine of its connection, and may respond from any
+// goroutine. The decoded request aliases its frame, which returns to a pool when the handler
+// responds.
 //
-// Never decides what a request means, except for ApiVersions, which it answers from the table: what is not in the table
-// is not advertised, and what is asked for nevertheless ends the connection. A frame belongs to its call: bytes and records
-// of the decoded request alias it, and it goes back to the pool when the answer was given. Who sends what is no
-// request is logged once, with the address, and disconnected.
+// Never interprets a request, except for ApiVersions, the SASL APIs and Envelope. It advertises
+// exactly the APIs in the table. A client that sends anything else, or a malformed request, is
+// logged once with its address and disconnected.
 //
-// Sources: KIP-35, KIP-482, KIP-511 (ApiVersions); KIP-584 and KIP-1022 (features in it); KIP-110 and KAFKA-18659 (Produce is
-// announced from version 0).
+// Sources: KIP-35, KIP-482, KIP-511 (ApiVersions); KIP-584, KIP-1022 (features); KIP-110 and
+// KAFKA-18659 (Produce is advertised from version 0).
 package server

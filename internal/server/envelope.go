@@ -12,11 +12,11 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// envelopes opens what brokers forward for their clients (KIP-590). Ottla's own brokers forward requests as they are; Kafka's put them
-// into an envelope that says who asks, and from where.
+// envelopes serves the requests that brokers forward for their clients (KIP-590). An envelope adds
+// the client's principal and address to the request.
 type envelopes struct {
-	table       map[int16]*api // of the listener
-	forwarded   map[int16]bool
+	table       map[int16]*api // of the controller listener
+	forwarded   map[int16]bool // the API keys that may be forwarded
 	maxElements int
 	send        func(*rpc.Context, protocol.Request, func(protocol.Response)) bool
 }
@@ -25,8 +25,8 @@ func newEnvelopes(t *Targets) *envelopes {
 	if t.Controller == nil {
 		return nil
 	}
-	// What brokers hand on from their own listeners, the configs of which they answer a part themselves, and tokens, for which they look at the
-	// connection.
+	// Besides the rows that only forward, brokers forward config changes after validating them, and
+	// token requests after checking the connection.
 	forwarded := map[int16]bool{
 		protocol.KeyAlterConfigs: true, protocol.KeyIncrementalAlterConfigs: true,
 		protocol.KeyCreateDelegationToken: true, protocol.KeyRenewDelegationToken: true, protocol.KeyExpireDelegationToken: true,
@@ -39,39 +39,42 @@ func newEnvelopes(t *Targets) *envelopes {
 	return &envelopes{forwarded: forwarded, send: Checked(channel.LocalController(t.Controller, t.Quorum))}
 }
 
-// Open is Envelope, key 58, version 0. Errors: 97 a principal that cannot be read; 42 an address that is none, an API that is not
-// forwarded; 35 a request that cannot be read; 41 we are not the active controller. All others are in the answer inside.
+// Open handles Envelope, API key 58, version 0.
+//
+// Errors: PRINCIPAL_DESERIALIZATION_FAILURE; INVALID_REQUEST for a malformed address or an API that
+// may not be forwarded; UNSUPPORTED_VERSION for a request that cannot be decoded; NOT_CONTROLLER.
+// All other errors are in the inner response.
 func (e *envelopes) Open(ctx *rpc.Context, req *protocol.EnvelopeRequest, respond func(*protocol.EnvelopeResponse)) {
-	refuse := func(err *kerr.Error) {
+	reject := func(err *kerr.Error) {
 		resp := protocol.NewEnvelopeResponse()
 		resp.ErrorCode = err.Code
 		respond(resp)
 	}
 	inner, body, err := e.unpack(ctx, req)
 	if err != nil {
-		refuse(err)
+		reject(err)
 		return
 	}
-	known := e.send(inner, body, func(answer protocol.Response) {
-		if channel.NotController(answer) {
-			refuse(kerr.NotController)
+	served := e.send(inner, body, func(innerResp protocol.Response) {
+		if channel.NotController(innerResp) {
+			reject(kerr.NotController)
 			return
 		}
 		resp := protocol.NewEnvelopeResponse()
 		var err error
-		if resp.ResponseData, err = answer.Encode(responseHeader(nil, inner), inner.APIVersion); err != nil {
+		if resp.ResponseData, err = innerResp.Encode(responseHeader(nil, inner), inner.APIVersion); err != nil {
 			ctx.CloseConn(fmt.Sprintf("response in an envelope cannot be encoded: %v", err))
-			refuse(kerr.UnknownServerError)
+			reject(kerr.UnknownServerError)
 			return
 		}
 		respond(resp)
 	})
-	if !known {
-		refuse(kerr.InvalidRequest)
+	if !served {
+		reject(kerr.InvalidRequest)
 	}
 }
 
-// unpack reads what is in an envelope, in the order in which Kafka does.
+// unpack decodes an envelope, checking its parts in Kafka's order.
 func (e *envelopes) unpack(ctx *rpc.Context, req *protocol.EnvelopeRequest) (*rpc.Context, protocol.Request, *kerr.Error) {
 	principal, token, ok := readPrincipal(req.RequestPrincipal)
 	if !ok {
@@ -99,26 +102,28 @@ func (e *envelopes) unpack(ctx *rpc.Context, req *protocol.EnvelopeRequest) (*rp
 		return nil, nil, kerr.UnsupportedVersion
 	}
 	inner := *ctx
-	inner.ClientID, inner.APIKey, inner.APIVersion, inner.CorrelationID = string(h.clientID), h.key, h.version, h.correlationID
+	inner.ClientID, inner.CorrelationID = string(h.clientID), h.correlationID
+	inner.APIKey, inner.APIVersion = h.key, h.version
 	inner.Principal, inner.RemoteAddr, inner.Forwarded = principal, addr.String(), true
 	inner.TokenAuthenticated = token
 	inner.ClientSoftwareName, inner.ClientSoftwareVersion = "", ""
 	return &inner, body, nil
 }
 
-// readPrincipal reads a principal as Kafka's default builder writes it: a version, and DefaultPrincipalData in it.
+// readPrincipal parses a principal as Kafka's default principal builder writes it: a version, then
+// DefaultPrincipalData.
 func readPrincipal(b []byte) (principal string, token, ok bool) {
 	d := wire.NewDecoder(b)
 	if version := d.Int16(); version != 0 {
 		return "", false, false
 	}
 	kind, name := d.String(true), d.String(true)
-	token = d.Bool() // whether a delegation token spoke for it
+	token = d.Bool() // the client authenticated with a delegation token
 	d.SkipTags()
 	return kind + ":" + name, token, !d.Failed()
 }
 
-// responseHeader begins an answer.
+// responseHeader appends a response header to b.
 func responseHeader(b []byte, ctx *rpc.Context) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(ctx.CorrelationID))
 	if protocol.ResponseHeaderVersion(ctx.APIKey, ctx.APIVersion) >= 1 {

@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
-// header is the header of a request, version 1 or 2. Its bytes alias the frame.
+// header is a request header of version 1 or 2. Its byte slices alias the frame.
 type header struct {
 	key, version  int16
 	correlationID int32
@@ -19,8 +19,9 @@ type header struct {
 
 var errShortHeader = errors.New("request ends inside its header")
 
-// parseHeader reads the header of a request. The client id keeps its length of two bytes in version 2, only tagged
-// fields follow it there. An error for an API that does not exist has key and version set.
+// parseHeader parses a request header. Version 2 differs only by its tagged fields: the client id
+// keeps its two-byte length. For an unknown API, the result has key and version set despite the
+// error.
 func parseHeader(frame []byte) (h header, err error) {
 	if len(frame) < 8 {
 		return h, errShortHeader
@@ -46,7 +47,7 @@ func parseHeader(frame []byte) (h header, err error) {
 	}
 	if v >= 2 {
 		if len(b) > 0 && b[0] == 0 {
-			b = b[1:] // no tagged fields: nearly always
+			b = b[1:] // the usual case: no tagged fields
 		} else {
 			d := wire.NewDecoder(b)
 			d.SkipTags()

@@ -18,16 +18,18 @@ func (s *Server) OnInspect(fn Inspector) { s.inspection.handler.Store(&fn) }
 
 type inspection struct{ handler atomic.Pointer[Inspector] }
 
-// api is the entry of a listener's table. It has no row in dispatch.go, which lists Kafka's APIs.
+// api returns the entry for a listener's table. Inspect has no row in dispatch.go, which lists only
+// Kafka's APIs.
 func (i *inspection) api() *api {
 	h := newTyped((*inspection).inspect)
 	return &api{
 		key: protocol.KeyInspect, name: protocol.Lookup(protocol.KeyInspect).Name, check: authz.InHandler,
-		make: func() exchange { return h.with(i) },
+		newCall: func() exchange { return h.newCall(i) },
 	}
 }
 
-// Errors: CLUSTER_AUTHORIZATION_FAILED without ClusterAction, UNSUPPORTED_VERSION without a handler.
+// inspect fails with CLUSTER_AUTHORIZATION_FAILED without ClusterAction, and with
+// UNSUPPORTED_VERSION if no handler is set.
 func (i *inspection) inspect(ctx *rpc.Context, req *protocol.InspectRequest, respond func(*protocol.InspectResponse)) {
 	resp := new(protocol.InspectResponse)
 	switch handler := i.handler.Load(); {

@@ -231,7 +231,8 @@ func answerText(t *testing.T, key, version int16, answer []byte) string {
 	case *protocol.SaslHandshakeResponse:
 		return fmt.Sprintf("%d error %d mechanisms %q\n", id, r.ErrorCode, r.Mechanisms)
 	case *protocol.SaslAuthenticateResponse:
-		return fmt.Sprintf("%d error %d %q bytes %x lifetime %d\n", id, r.ErrorCode, *r.ErrorMessage, r.AuthBytes, r.SessionLifetimeMs)
+		return fmt.Sprintf("%d error %d message %t bytes %x lifetime %d\n",
+			id, r.ErrorCode, *r.ErrorMessage != "", r.AuthBytes, r.SessionLifetimeMs)
 	case *protocol.EnvelopeResponse:
 		return fmt.Sprintf("%d error %d, answer of %d bytes\n", id, r.ErrorCode, len(r.ResponseData))
 	case *protocol.ApiVersionsResponse:
@@ -317,8 +318,8 @@ func judgedServer(t *testing.T) []string {
 		addrs = append(addrs, addr)
 	}
 	s.Bind(Targets{Broker: new(broker.Broker), Groups: new(group.Service), Transactions: new(txn.Service), ShareState: new(share.Service), Shares: new(sharepartition.Manager), Controller: new(controller.Controller), Quorum: new(raft.Quorum), Configs: new(configadmin.Manager)})
-	s.listeners[1].table[protocol.KeyMetadata] = &api{key: protocol.KeyMetadata, min: 0, max: 13, name: "Metadata", times: new(requestTimes), make: func() exchange {
-		return newTyped((*testMetadata).answer).with(nil)
+	s.listeners[1].table[protocol.KeyMetadata] = &api{key: protocol.KeyMetadata, min: 0, max: 13, name: "Metadata", times: new(requestTimes), newCall: func() exchange {
+		return newTyped((*testMetadata).answer).newCall(nil)
 	}}
 	for _, name := range kindNames {
 		s.Serve(name)

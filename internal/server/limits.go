@@ -12,7 +12,8 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// Resources are what the process may use; the default limits follow from them. Zero means unknown.
+// Resources are what the process may use. The default limits are derived from them. Zero means
+// unknown.
 type Resources struct {
 	MemoryBytes int64
 	OpenFiles   int64
@@ -27,7 +28,7 @@ const (
 	shortPoll = 500 * time.Millisecond
 )
 
-// Memory is the M of docs/limits.md.
+// Memory returns the memory from which the limits are derived, called M in docs/limits.md.
 func (r Resources) Memory() int64 { return cmp.Or(r.MemoryBytes, assumedMemory) }
 
 // limits are the node-wide bounds. The controller's listeners, a dedicated inter-broker listener
@@ -42,12 +43,12 @@ type limits struct {
 // initLimits takes the limits from the settings; without settings the defaults apply.
 func (s *Server) initLimits() {
 	setting := func(key string, fallback int64) int64 {
-		if n := s.o.Settings; n != nil && n.Long(key) > 0 {
+		if n := s.opts.Settings; n != nil && n.Long(key) > 0 {
 			return n.Long(key)
 		}
 		return fallback
 	}
-	total := s.o.Resources.Memory()
+	total := s.opts.Resources.Memory()
 	budgets := admission.MemoryLimits{
 		Requests:  setting("queued.max.request.bytes", min(total/8, 512<<20)),
 		Parked:    setting("ottla.parked.max.request.bytes", min(total/8, 512<<20)),
@@ -57,13 +58,13 @@ func (s *Server) initLimits() {
 	s.interBroker = admission.NewMemory(budgets)
 	for _, kind := range []Kind{OnBroker, OnController} {
 		s.memory[kind] = admission.NewMemory(budgets)
-		s.connections[kind] = admission.NewConnections(s.env.Logger(), s.connectionLimits(kind, s.o.Settings))
+		s.connections[kind] = admission.NewConnections(s.env.Logger(), s.connectionLimits(kind, s.opts.Settings))
 	}
 }
 
 func (s *Server) connectionLimits(kind Kind, n *config.Node) admission.ConnectionLimits {
-	descriptors := s.o.Resources.descriptors(kind, n)
-	byDefault := int(min(s.o.Resources.Memory()/connectionCost, int64(descriptors)))
+	descriptors := s.opts.Resources.descriptors(kind, n)
+	byDefault := int(min(s.opts.Resources.Memory()/connectionCost, int64(descriptors)))
 	l := admission.ConnectionLimits{
 		Total: admission.Limit{Connections: byDefault, Rate: math.MaxInt32},
 		PerIP: math.MaxInt32, Listeners: map[string]admission.Limit{}, Protected: dedicatedListener(n),
@@ -71,10 +72,11 @@ func (s *Server) connectionLimits(kind Kind, n *config.Node) admission.Connectio
 	if n == nil {
 		return l
 	}
-	if given := n.Int("max.connections"); given != math.MaxInt32 {
-		if l.Total.Connections = min(given, descriptors); given > descriptors && (kind == OnBroker) == n.HasRole(config.RoleBroker) {
+	if configured := n.Int("max.connections"); configured != math.MaxInt32 {
+		l.Total.Connections = min(configured, descriptors)
+		if configured > descriptors && (kind == OnBroker) == n.HasRole(config.RoleBroker) { // warn once per node
 			s.env.Logger().Warn("max.connections does not fit into the open file limit, so a lower value applies; raise ulimit -n",
-				"configured", given, "applied", descriptors, "openFileLimit", s.o.Resources.OpenFiles)
+				"configured", configured, "applied", descriptors, "openFileLimit", s.opts.Resources.OpenFiles)
 		}
 	}
 	l.Total.Rate, l.PerIP = n.Int("max.connection.creation.rate"), n.Int("max.connections.per.ip")
@@ -82,15 +84,15 @@ func (s *Server) connectionLimits(kind Kind, n *config.Node) admission.Connectio
 	l.MaxDelay = time.Duration(n.Int("quota.window.size.seconds")) * time.Second
 	l.RateWindow = time.Duration(max(n.Int("quota.window.num")-1, 1)) * l.MaxDelay
 	for _, listener := range n.Listeners {
-		own := func(key string, fallback int) int {
+		listenerSetting := func(key string, fallback int) int {
 			if text, ok := n.Lookup(config.ListenerKey(listener.Name, key)); ok {
 				fallback, _ = strconv.Atoi(text)
 			}
 			return fallback
 		}
 		l.Listeners[listener.Name] = admission.Limit{
-			Connections: own("max.connections", max(l.Total.Connections, byDefault)),
-			Rate:        own("max.connection.creation.rate", math.MaxInt32),
+			Connections: listenerSetting("max.connections", max(l.Total.Connections, byDefault)),
+			Rate:        listenerSetting("max.connection.creation.rate", math.MaxInt32),
 		}
 	}
 	return l
@@ -109,7 +111,7 @@ func dedicatedListener(n *config.Node) string {
 }
 
 func (s *Server) newGate(name string, kind Kind) *admission.Gate {
-	if name == dedicatedListener(s.o.Settings) {
+	if name == dedicatedListener(s.opts.Settings) {
 		return s.connections[kind].Gate(name, s.interBroker)
 	}
 	return s.connections[kind].Gate(name, s.memory[kind])
@@ -122,10 +124,10 @@ func (s *Server) Reconfigure(n *config.Node) {
 	}
 }
 
-// MaxElements is the most array elements that one request may have in total.
+// MaxElements returns the number of array elements that one request may have in total.
 func (s *Server) MaxElements() int { return s.maxElements }
 
-// Usage sums up the use of all budgets. Any goroutine.
+// Usage sums the use of all budgets. It may be called from any goroutine.
 func (s *Server) Usage() (u admission.Usage) {
 	s.interBroker.AddUsage(&u)
 	for kind, m := range s.memory {
@@ -136,39 +138,39 @@ func (s *Server) Usage() (u admission.Usage) {
 }
 
 // decode reads the body of a request within the limit on elements, and charges for the result.
-func (k *connection) decode(x exchange, h header) error {
-	k.decoding = x.base()
-	k.decoder.Reset(h.body)
-	k.decoder.LimitElements(min(admission.FreeElements, k.s.maxElements), k)
-	err := x.decode(&k.decoder, h.version)
-	if elements := k.decoder.Elements(); elements > k.s.maxElements {
-		err = fmt.Errorf("it has more than %d array elements (ottla.request.max.elements)", k.s.maxElements)
+func (conn *connection) decode(x exchange, h header) error {
+	conn.decoding = x.base()
+	conn.decoder.Reset(h.body)
+	conn.decoder.LimitElements(min(admission.FreeElements, conn.server.maxElements), conn)
+	err := x.decode(&conn.decoder, h.version)
+	if elements := conn.decoder.Elements(); elements > conn.server.maxElements {
+		err = fmt.Errorf("it has more than %d array elements (ottla.request.max.elements)", conn.server.maxElements)
 	} else if err == nil {
-		k.decoding.lease.Decoded(elements)
+		conn.decoding.lease.Decoded(elements)
 	}
-	k.decoding = nil
-	k.decoder.Reset(nil) // an idle connection must not keep its last frame alive
+	conn.decoding = nil
+	conn.decoder.Reset(nil) // an idle connection must not keep its last frame alive
 	return err
 }
 
 // MoreElements implements wire.ElementBudget. Each element takes at least one byte of the frame.
-func (k *connection) MoreElements(need int) int {
-	most := min(k.s.maxElements, k.decoding.size)
-	if need > most {
+func (conn *connection) MoreElements(need int) int {
+	limit := min(conn.server.maxElements, conn.decoding.size)
+	if need > limit {
 		return 0
 	}
-	return k.decoding.lease.Grow(need, most)
+	return conn.decoding.lease.Grow(need, limit)
 }
 
-// park charges a request that waits as long as its client chooses to the budget for such requests.
-// Without room there, a Fetch becomes a short poll; for the others park returns false.
-func (k *connection) park(x exchange) bool {
+// park charges a request whose wait time the client chooses to the budget for parked requests. If
+// that budget is full, a Fetch becomes a short poll, and for other requests park returns false.
+func (conn *connection) park(x exchange) bool {
 	lease := &x.base().lease
 	switch req := x.request().(type) {
 	case *protocol.FetchRequest:
-		req.MaxWaitMs = k.pollWait(lease, req.MaxWaitMs)
+		req.MaxWaitMs = conn.pollWait(lease, req.MaxWaitMs)
 	case *protocol.ShareFetchRequest:
-		req.MaxWaitMs = k.pollWait(lease, req.MaxWaitMs)
+		req.MaxWaitMs = conn.pollWait(lease, req.MaxWaitMs)
 	case *protocol.JoinGroupRequest, *protocol.SyncGroupRequest:
 		return lease.Park(false)
 	}
@@ -176,12 +178,12 @@ func (k *connection) park(x exchange) bool {
 }
 
 // pollWait returns how many milliseconds a poll may wait.
-func (k *connection) pollWait(lease *admission.Lease, askedMs int32) int32 {
-	wait := time.Duration(askedMs) * time.Millisecond
+func (conn *connection) pollWait(lease *admission.Lease, requestedMs int32) int32 {
+	wait := time.Duration(requestedMs) * time.Millisecond
 	if wait > shortPoll && !lease.Park(true) {
 		wait = shortPoll
 	}
-	if idle := k.s.o.IdleTimeout; idle > 0 {
+	if idle := conn.server.opts.IdleTimeout; idle > 0 {
 		wait = min(wait, idle) // by then the connection is closed
 	}
 	return int32(wait.Milliseconds())
@@ -196,7 +198,7 @@ func (x *call) responseCost() int64 {
 	if x.release != nil { // a Fetch keeps the state of its partitions, about ten times their encoding
 		cost += 10 * int64(len(x.buf.B))
 	}
-	if x.again == nil { // the handler may still refer to the request
+	if x.pooled == nil { // the handler may still refer to the request
 		cost += int64(x.size)
 	}
 	return cost

@@ -26,10 +26,10 @@ type loginMemory struct {
 	refused   map[string]int64
 }
 
-func (s *Server) loginMemoryLimit() int64 { return min(s.o.Resources.Memory()/16, 128<<20) }
+func (s *Server) loginMemoryLimit() int64 { return min(s.opts.Resources.Memory()/16, 128<<20) }
 
 // LoginMemory returns the bytes that logins in progress hold, and the refused logins by client
-// address. Any goroutine.
+// address. It may be called from any goroutine.
 func (s *Server) LoginMemory() (used int64, refused map[string]int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -45,41 +45,42 @@ func (s *Server) LoginMemory() (used int64, refused map[string]int64) {
 // loginMemory returns the budget that all client listeners share. Listeners between nodes have
 // their own, so that clients cannot lock nodes out.
 func (l *listener) loginMemory() *loginMemory {
-	if l.kind == OnController || l.name == dedicatedListener(l.s.o.Settings) {
+	if l.kind == OnController || l.name == dedicatedListener(l.server.opts.Settings) {
 		return &l.logins.memory
 	}
-	return &l.s.logins.memory
+	return &l.server.logins.memory
 }
 
-// admitLoginMessage charges a SASL message until the exchange ends. Without room it closes the
-// connection, which clients retry; they would take a failed authentication for final.
-func (k *connection) admitLoginMessage(size int) bool {
-	l, bytes, limit := &k.login, int64(size)*loginCopies, k.s.loginMemoryLimit()
-	if l.identified { // established clients can re-authenticate when new ones are refused
+// admitLoginMessage charges a SASL message until the exchange ends. If the budget is full it closes
+// the connection, because clients retry after a disconnect but not after a failed authentication.
+func (conn *connection) admitLoginMessage(size int) bool {
+	l, bytes, limit := &conn.login, int64(size)*loginCopies, conn.server.loginMemoryLimit()
+	if l.authenticated { // established clients can re-authenticate when new ones are refused
 		limit *= 2
 	}
-	if err := k.l.loginMemory().charge(k.address(), bytes, limit); err != nil {
-		k.s.logins.memory.countRefusal(k.address())
-		l.state = refused
-		k.drop("too many logins in progress", fmt.Errorf("no room for a SASL message of %d bytes: %w", size, err))
+	if err := conn.listener.loginMemory().charge(conn.address(), bytes, limit); err != nil {
+		conn.server.logins.memory.countRefusal(conn.address())
+		l.state = rejected
+		conn.drop("too many logins in progress", fmt.Errorf("a SASL message of %d bytes exceeds the memory limit: %w", size, err))
 		return false
 	}
-	if l.charged += bytes; !l.releasesOnClose {
+	l.charged += bytes
+	if !l.releasesOnClose {
 		l.releasesOnClose = true
-		k.WhenClosed(k.endExchange)
+		conn.WhenClosed(conn.endExchange)
 	}
 	return true
 }
 
 // endExchange drops the state of the mechanism, and releases its charge.
-func (k *connection) endExchange() {
-	k.l.loginMemory().release(k.address(), k.login.charged)
-	k.login.step, k.login.charged = nil, 0
+func (conn *connection) endExchange() {
+	conn.listener.loginMemory().release(conn.address(), conn.login.charged)
+	conn.login.step, conn.login.charged = nil, 0
 }
 
-// address is the client's address without its port.
-func (k *connection) address() string {
-	return strings.Trim(k.remote[:max(strings.LastIndexByte(k.remote, ':'), 0)], "[]")
+// address returns the client's address without its port.
+func (conn *connection) address() string {
+	return strings.Trim(conn.remote[:max(strings.LastIndexByte(conn.remote, ':'), 0)], "[]")
 }
 
 func (m *loginMemory) charge(address string, bytes, limit int64) error {
@@ -105,7 +106,8 @@ func (m *loginMemory) charge(address string, bytes, limit int64) error {
 func (m *loginMemory) release(address string, bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.used -= bytes; m.byAddress[address] > bytes {
+	m.used -= bytes
+	if m.byAddress[address] > bytes {
 		m.byAddress[address] -= bytes
 	} else {
 		delete(m.byAddress, address)

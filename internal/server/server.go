@@ -18,15 +18,16 @@ import (
 	"github.com/ottla-io/ottla/internal/security"
 )
 
-// Options bound what clients can do.
+// Options configure a Server.
 type Options struct {
 	MaxRequest    int           // socket.request.max.bytes
 	IdleTimeout   time.Duration // connections.max.idle.ms
 	SendBuffer    int           // socket.send.buffer.bytes
 	ReceiveBuffer int           // socket.receive.buffer.bytes
-	Backlog       int           // socket.listen.backlog.size, if it is given
+	Backlog       int           // socket.listen.backlog.size, or 0 if it is not set
 
-	// The node-wide limits come from these two. Without Settings the defaults apply.
+	// The node-wide limits are derived from Settings and Resources. Without Settings the defaults
+	// apply.
 	Settings  *config.Node
 	Resources Resources
 	// Quotas meters clients; nil means no quotas.
@@ -36,21 +37,22 @@ type Options struct {
 	// Authorizer is nil if every client may do everything.
 	Authorizer *authz.Authorizer
 
-	// Of one connection: so many requests, and so many bytes of them, may be unanswered before no more is read.
+	// A connection is not read while it has MaxInFlight requests, or MaxInFlightBytes of them,
+	// without a written response.
 	MaxInFlight      int
 	MaxInFlightBytes int
 
-	// Who the node is, for clients that say whom they mean.
+	// ClusterID and NodeID are compared with those that a client expects (KIP-1242).
 	ClusterID string
 	NodeID    int32
 
-	// Image tells which features are finalized. Any goroutine.
+	// Image returns the image that has the finalized features. It is called from any goroutine.
 	Image func() *image.Image
-	// KRaftVersion is the finalized level of kraft.version. Any goroutine.
+	// KRaftVersion returns the finalized kraft.version. It is called from any goroutine.
 	KRaftVersion func() int16
 }
 
-// OptionsFrom takes the bounds from a node's settings.
+// OptionsFrom builds Options from a node's static configuration.
 func OptionsFrom(n *config.Node) Options {
 	o := Options{
 		MaxRequest: n.Int("socket.request.max.bytes"),
@@ -66,15 +68,15 @@ func OptionsFrom(n *config.Node) Options {
 	return o
 }
 
-// Server is the listeners of a node and their connections.
+// Server holds the listeners of a node and their connections.
 type Server struct {
 	env       env.Env
-	o         Options
+	opts      Options
 	connIDs   atomic.Uint64
-	throttled atomic.Int64
-	// ThrottledClients counts the same by client.
+	throttled atomic.Int64 // requests and connections that a quota has throttled
+	// ThrottledClients counts the throttled requests by client.
 	ThrottledClients *budget.Tally
-	log              *garbageLog
+	disconnects      *disconnectLog
 	logins           loginCounts
 	limits
 	inspection inspection
@@ -82,22 +84,22 @@ type Server struct {
 	mu        sync.Mutex
 	listeners []*listener
 	roles     [2]role                 // by Kind
-	times     map[int16]*requestTimes // by API; all kinds of listeners share it
+	times     map[int16]*requestTimes // by API key; shared by all listeners
 	conns     map[*connection]struct{}
 }
 
-// role is the state that all listeners of a kind share, also those that open later.
+// role is the state that all listeners of a Kind share, including those that open later.
 type role struct {
 	table           map[int16]*api
 	serving, closed bool
 }
 
-// listener is one of them. Until it serves, its connections wait.
+// listener is one listening socket. Its connections are not read until it is serving.
 type listener struct {
-	s        *Server
+	server   *Server
 	name     string
 	kind     Kind
-	l        env.Listener
+	socket   env.Listener
 	security *security.Endpoint // nil for plaintext
 	gate     *admission.Gate
 	accepted atomic.Int64
@@ -107,20 +109,23 @@ type listener struct {
 	serving  bool           // guarded by Server.mu
 }
 
-// New makes a server without listeners.
+// New returns a server without listeners.
 func New(e env.Env, o Options) *Server {
-	s := &Server{env: e, o: o, conns: map[*connection]struct{}{}, times: map[int16]*requestTimes{}, log: newGarbageLog(e)}
+	s := &Server{
+		env: e, opts: o, disconnects: newDisconnectLog(e),
+		conns: map[*connection]struct{}{}, times: map[int16]*requestTimes{},
+	}
 	s.ThrottledClients = budget.NewTally(e.Monotonic)
 	s.initLimits()
 	return s
 }
 
-// Bind says whom the listeners that are there serve. It comes before Serve.
+// Bind connects the dispatch table to the node's handlers. Call it before Serve.
 func (s *Server) Bind(t Targets) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, kind := range []Kind{OnBroker, OnController} {
-		v := &versions{o: &s.o, kind: kind}
+		v := &versions{opts: &s.opts, kind: kind}
 		t.versions, t.sasl, t.envelopes = v, new(sasl), newEnvelopes(&t)
 		v.table = bind(&t, kind)
 		v.table[protocol.KeyInspect] = s.inspection.api()
@@ -142,8 +147,8 @@ func (s *Server) Bind(t Targets) {
 	}
 }
 
-// Listen opens a listener and returns its address, with the port filled in. Connections are taken at once and wait until Serve is
-// called with the same name.
+// Listen opens a listener and returns its address, with the port filled in. It accepts connections
+// at once, but does not read them until Serve is called with the same name.
 func (s *Server) Listen(name, addr string, kind Kind) (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -151,43 +156,47 @@ func (s *Server) Listen(name, addr string, kind Kind) (string, error) {
 	if r.closed {
 		return "", errors.New("the node is shutting down")
 	}
-	l := &listener{s: s, name: name, kind: kind, table: r.table, serving: r.serving, gate: s.newGate(name, kind)}
-	l.security = s.o.Security.All()[name]
+	l := &listener{server: s, name: name, kind: kind, table: r.table, serving: r.serving, gate: s.newGate(name, kind)}
+	l.security = s.opts.Security.All()[name]
 	var handshakeTimeout time.Duration
 	if l.security != nil {
 		handshakeTimeout = l.security.Profile().Timeout
 	}
 	var err error
-	l.l, err = s.env.Net().Listen(addr, env.ListenOptions{
-		MaxMessage: s.o.MaxRequest, IdleTimeout: s.o.IdleTimeout, SendBuffer: s.o.SendBuffer, ReceiveBuffer: s.o.ReceiveBuffer,
-		Backlog: s.o.Backlog, Gate: l.gate, TLS: l.security.ServerTLS(), HandshakeTimeout: handshakeTimeout,
+	l.socket, err = s.env.Net().Listen(addr, env.ListenOptions{
+		MaxMessage: s.opts.MaxRequest, IdleTimeout: s.opts.IdleTimeout,
+		SendBuffer: s.opts.SendBuffer, ReceiveBuffer: s.opts.ReceiveBuffer,
+		Backlog: s.opts.Backlog, Gate: l.gate, TLS: l.security.ServerTLS(), HandshakeTimeout: handshakeTimeout,
 	}, l.accept)
 	if err != nil {
 		return "", err
 	}
 	s.listeners = append(s.listeners, l)
-	return l.l.Addr(), nil
+	return l.socket.Addr(), nil
 }
 
-// accept makes the handler of a connection.
+// accept returns the handler of a new connection, or nil to reject it.
 func (l *listener) accept(c env.Conn) env.Handler {
-	k := &connection{l: l, s: l.s, conn: c, account: admission.AccountOf(c), id: l.s.connIDs.Add(1), remote: c.RemoteAddr(), local: c.LocalAddr()}
-	l.s.mu.Lock()
-	defer l.s.mu.Unlock()
+	conn := &connection{
+		listener: l, server: l.server, socket: c, account: admission.AccountOf(c),
+		id: l.server.connIDs.Add(1), remote: c.RemoteAddr(), local: c.LocalAddr(),
+	}
+	l.server.mu.Lock()
+	defer l.server.mu.Unlock()
 	if l.closed {
 		return nil
 	}
 	l.accepted.Add(1)
-	k.startLogin()
-	l.s.conns[k] = struct{}{}
-	if !k.overConnectionQuota() && !l.serving {
-		k.waiting = true
+	conn.startLogin()
+	l.server.conns[conn] = struct{}{}
+	if !conn.overConnectionQuota() && !l.serving {
+		conn.waiting = true
 		c.Pause()
 	}
-	return k
+	return conn
 }
 
-// Serve begins to read requests that come in on a listener.
+// Serve starts reading requests on a listener.
 func (s *Server) Serve(name string) { s.serve(func(l *listener) bool { return l.name == name }) }
 
 // ServeAll is Serve for all listeners of a kind, including those that open later.
@@ -213,20 +222,20 @@ func (s *Server) serve(selected func(*listener) bool) {
 			l.serving = true
 		}
 	}
-	for k := range s.conns {
-		if k.waiting && k.l.serving {
-			k.waiting = false
-			waiting = append(waiting, k)
+	for conn := range s.conns {
+		if conn.waiting && conn.listener.serving {
+			conn.waiting = false
+			waiting = append(waiting, conn)
 		}
 	}
 	s.mu.Unlock()
 	sortByID(waiting)
-	for _, k := range waiting {
-		k.conn.Resume()
+	for _, conn := range waiting {
+		conn.socket.Resume()
 	}
 }
 
-// Close ends the listeners of some kinds and their connections; all of them, if no kind is named.
+// Close closes the listeners of the given kinds, or of all kinds, and their connections.
 func (s *Server) Close(kinds ...Kind) {
 	if len(kinds) == 0 {
 		kinds = []Kind{OnBroker, OnController}
@@ -239,49 +248,49 @@ func (s *Server) Close(kinds ...Kind) {
 	s.close(func(l *listener) bool { return slices.Contains(kinds, l.kind) })
 }
 
-// CloseListener ends one listener and its connections.
+// CloseListener closes one listener and its connections.
 func (s *Server) CloseListener(name string) {
 	s.close(func(l *listener) bool { return l.name == name })
 }
 
-func (s *Server) close(closes func(*listener) bool) {
+func (s *Server) close(selected func(*listener) bool) {
 	s.mu.Lock()
 	var listeners []*listener
 	for _, l := range s.listeners {
-		if closes(l) {
+		if selected(l) {
 			l.closed = true
 			listeners = append(listeners, l)
 		}
 	}
-	s.listeners = slices.DeleteFunc(s.listeners, closes)
+	s.listeners = slices.DeleteFunc(s.listeners, selected)
 	s.mu.Unlock()
-	for _, l := range listeners { // nobody new comes
-		_ = l.l.Close() // there is nothing to be done about it
+	for _, l := range listeners { // first, so that no new connection arrives
+		_ = l.socket.Close() // nothing can be done about an error
 		l.gate.Close()
 	}
 	s.mu.Lock()
 	var conns []*connection
-	for k := range s.conns {
-		if closes(k.l) {
-			conns = append(conns, k)
+	for conn := range s.conns {
+		if selected(conn.listener) {
+			conns = append(conns, conn)
 		}
 	}
 	s.mu.Unlock()
 	sortByID(conns)
-	for _, k := range conns {
-		k.conn.Close()
+	for _, conn := range conns {
+		conn.socket.Close()
 	}
 }
 
-// Connections is the number of open connections.
+// Connections returns the number of open connections.
 func (s *Server) Connections() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.conns)
 }
 
-func (s *Server) forget(k *connection) {
+func (s *Server) forget(conn *connection) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.conns, k)
+	delete(s.conns, conn)
 }

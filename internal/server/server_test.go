@@ -94,8 +94,8 @@ func testServer(t testing.TB, o Options) (s *Server, addr string, h *held, log *
 	}
 	s.Bind(Targets{})
 	h = &held{came: make(chan string, 1000)}
-	s.listeners[0].table[protocol.KeyMetadata] = &api{key: protocol.KeyMetadata, min: 0, max: 13, name: "Metadata", times: new(requestTimes), make: func() exchange {
-		return newTyped((*held).metadata).with(h)
+	s.listeners[0].table[protocol.KeyMetadata] = &api{key: protocol.KeyMetadata, min: 0, max: 13, name: "Metadata", times: new(requestTimes), newCall: func() exchange {
+		return newTyped((*held).metadata).newCall(h)
 	}}
 	s.Serve("PLAINTEXT")
 	t.Cleanup(func() { s.Close() })
@@ -381,7 +381,7 @@ func TestServe(t *testing.T) {
 	s.listeners[1].table = s.listeners[0].table
 	p := dial(t, addr)
 	p.send(reqFrame(protocol.NewMetadataRequest(), 1, 5, "early"))
-	q := dial(t, s.listeners[0].l.Addr())
+	q := dial(t, s.listeners[0].socket.Addr())
 	q.send(reqFrame(protocol.NewMetadataRequest(), 1, 6, "in time"))
 	if got := <-h.came; got != "in time" {
 		t.Fatalf("%s was served", got)

@@ -9,19 +9,21 @@ import (
 	"github.com/ottla-io/ottla/internal/latency"
 )
 
-// requestTimes is how long the requests of an API took.
+// requestTimes holds the latencies of one API.
 type requestTimes struct {
 	name string
 	latency.Histogram
 }
 
-// RequestStats is how long the requests of an API took, from their frame to the last byte of their answer.
+// RequestStats summarizes the latencies of one API, from a request's frame to the last byte of its
+// response.
 type RequestStats struct {
 	API string
 	latency.Summary
 }
 
-// Requests are the statistics of each API that was asked for, sorted by name. Any goroutine.
+// Requests returns the statistics of each API that has been used, sorted by name. It may be called
+// from any goroutine.
 func (s *Server) Requests(quantiles ...float64) []RequestStats {
 	s.mu.Lock()
 	all := slices.SortedFunc(maps.Values(s.times), func(a, b *requestTimes) int { return strings.Compare(a.name, b.name) })
@@ -45,13 +47,13 @@ type ListenerStats struct {
 	Software                      map[Software]int // open connections
 }
 
-// Software is what a client says about itself in ApiVersions (KIP-511).
+// Software is the name and version that a client reports in ApiVersions (KIP-511).
 type Software struct{ Name, Version string }
 
 // Clients choose these names, so their length and their number per listener are bounded.
 const maxSoftwareText, maxSoftwareKinds = 64, 100
 
-// Listeners describes each open listener. Any goroutine.
+// Listeners describes each open listener. It may be called from any goroutine.
 func (s *Server) Listeners() []ListenerStats {
 	s.mu.Lock()
 	listeners, conns := slices.Clone(s.listeners), slices.Collect(maps.Keys(s.conns))
@@ -64,9 +66,9 @@ func (s *Server) Listeners() []ListenerStats {
 			Logins: l.logins.succeeded.Load(), FailedLogins: l.logins.failed.Load(), Expired: l.logins.expired.Load(),
 		}
 	}
-	for _, k := range conns {
-		if i := slices.Index(listeners, k.l); i >= 0 {
-			out[i].add(k.software())
+	for _, conn := range conns {
+		if i := slices.Index(listeners, conn.listener); i >= 0 {
+			out[i].add(conn.software())
 		}
 	}
 	return out
@@ -80,9 +82,9 @@ func (l *ListenerStats) add(s Software) {
 	l.Software[s]++
 }
 
-func (k *connection) software() Software {
-	short := func(s string) string { return cmp.Or(s[:min(len(s), maxSoftwareText)], "unknown") }
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return Software{short(k.softwareName), short(k.softwareVersion)}
+func (conn *connection) software() Software {
+	truncate := func(s string) string { return cmp.Or(s[:min(len(s), maxSoftwareText)], "unknown") }
+	conn.mu.Lock()
+	defer conn.mu.Unlock()
+	return Software{truncate(conn.softwareName), truncate(conn.softwareVersion)}
 }

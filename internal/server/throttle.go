@@ -15,15 +15,16 @@ import (
 // connection is not read for that long.
 
 // run runs a request's handler, and charges the time that it takes on the connection's goroutine.
-func (k *connection) run(x exchange) {
-	c, quotas := x.base(), k.s.o.Quotas
-	if c.timed = quotas.Limits(quota.RequestTime) && k.l.kind == OnBroker && !exempt(x); !c.timed {
-		k.authorizeAndHandle(x)
+func (conn *connection) run(x exchange) {
+	c, quotas := x.base(), conn.server.opts.Quotas
+	c.timed = quotas.Limits(quota.RequestTime) && conn.listener.kind == OnBroker && !exempt(x)
+	if !c.timed {
+		conn.authorizeAndHandle(x)
 		return
 	}
-	client, began := c.client(), k.s.env.Monotonic()
-	k.authorizeAndHandle(x) // the call may be reused from here on
-	quotas.Charge(quota.RequestTime, client, 100*(k.s.env.Monotonic()-began).Seconds())
+	client, began := c.client(), conn.server.env.Monotonic()
+	conn.authorizeAndHandle(x) // the call may be reused from here on
+	quotas.Charge(quota.RequestTime, client, 100*(conn.server.env.Monotonic()-began).Seconds())
 }
 
 // exempt reports whether a request is the cluster's own work or sets up a connection.
@@ -45,13 +46,13 @@ func (x *call) client() quota.Client { return quota.ClientOf(x.ctx.Principal, x.
 
 // throttle applies the longest throttle time of a call. resp is nil for Produce with acks=0.
 func (x *call) throttle(resp protocol.Response) {
-	quotas := x.conn.s.o.Quotas
+	quotas := x.conn.server.opts.Quotas
 	delay := time.Duration(handlerThrottleMs(resp)) * time.Millisecond
 	if x.api.key == protocol.KeyProduce && quotas.Limits(quota.Produce) {
 		delay = quotas.Charge(quota.Produce, x.client(), float64(x.size))
 	}
-	if shared, ok := resp.(*protocol.ShareFetchResponse); ok {
-		delay = quotas.Charge(quota.Fetch, x.client(), float64(shareFetchBytes(shared)))
+	if shareFetch, ok := resp.(*protocol.ShareFetchResponse); ok {
+		delay = quotas.Charge(quota.Fetch, x.client(), float64(shareFetchBytes(shareFetch)))
 	}
 	if x.timed {
 		delay = max(delay, quotas.Charge(quota.RequestTime, x.client(), 0))
@@ -64,7 +65,7 @@ func (x *call) throttle(resp protocol.Response) {
 			field.SetInt(delay.Milliseconds())
 		}
 	}
-	x.conn.s.noteThrottled(x.ctx.Client(), x.api.String(), delay)
+	x.conn.server.recordThrottled(x.ctx.Client(), x.api.String(), delay)
 	x.conn.mute(delay)
 }
 
@@ -93,57 +94,59 @@ func shareFetchBytes(resp *protocol.ShareFetchResponse) (n int) {
 }
 
 // mute stops reading requests for at least d.
-func (k *connection) mute(d time.Duration) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	until := k.s.env.Monotonic() + d
-	if k.ended || until <= k.mutedUntil {
+func (conn *connection) mute(d time.Duration) {
+	conn.mu.Lock()
+	defer conn.mu.Unlock()
+	until := conn.server.env.Monotonic() + d
+	if conn.ended || until <= conn.mutedUntil {
 		return
 	}
-	k.stopUnmute()
-	k.mutedUntil = until
-	k.conn.Pause()
-	k.unmute = k.s.env.AfterFunc(d, func() {
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		if k.mutedUntil == until {
-			k.mutedUntil = 0
-			k.resume()
+	conn.stopUnmute()
+	conn.mutedUntil = until
+	conn.socket.Pause()
+	conn.unmute = conn.server.env.AfterFunc(d, func() {
+		conn.mu.Lock()
+		defer conn.mu.Unlock()
+		if conn.mutedUntil == until {
+			conn.mutedUntil = 0
+			conn.resume()
 		}
 	})
 }
 
-// resume reads on unless requests in flight or a quota hold the connection back. mu is held.
-func (k *connection) resume() {
-	if !k.paused && k.mutedUntil == 0 {
-		k.conn.Resume()
+// resume resumes reading, unless the calls in flight or a quota hold the connection back. The
+// caller holds mu.
+func (conn *connection) resume() {
+	if !conn.paused && conn.mutedUntil == 0 {
+		conn.socket.Resume()
 	}
 }
 
-// stopUnmute cancels the end of a throttle time. mu is held.
-func (k *connection) stopUnmute() {
-	if k.unmute != nil {
-		k.unmute.Stop()
+// stopUnmute cancels the timer that ends a throttle time. The caller holds mu.
+func (conn *connection) stopUnmute() {
+	if conn.unmute != nil {
+		conn.unmute.Stop()
 	}
 }
 
 // overConnectionQuota charges a new connection to its address. A connection above the quota is
 // held unread for the throttle time and then closed.
-func (k *connection) overConnectionQuota() bool {
-	peer, err := netip.ParseAddrPort(k.remote)
-	if err != nil || k.l.kind != OnBroker {
+func (conn *connection) overConnectionQuota() bool {
+	peer, err := netip.ParseAddrPort(conn.remote)
+	if err != nil || conn.listener.kind != OnBroker {
 		return false
 	}
-	delay := k.s.o.Quotas.TryCharge(quota.Connections, quota.Client{IP: peer.Addr().Unmap().WithZone("").String()}, 1)
+	client := quota.Client{IP: peer.Addr().Unmap().WithZone("").String()}
+	delay := conn.server.opts.Quotas.TryCharge(quota.Connections, client, 1)
 	if delay > 0 {
-		k.s.noteThrottled(budget.Client{Address: peer.Addr().Unmap().String()}, "a new connection", delay)
-		k.conn.Pause()
-		k.s.env.AfterFunc(delay, func() { k.drop("connection_creation_rate exceeded", nil) })
+		conn.server.recordThrottled(budget.Client{Address: peer.Addr().Unmap().String()}, "a new connection", delay)
+		conn.socket.Pause()
+		conn.server.env.AfterFunc(delay, func() { conn.drop("connection_creation_rate exceeded", nil) })
 	}
 	return delay > 0
 }
 
-func (s *Server) noteThrottled(client budget.Client, request string, delay time.Duration) {
+func (s *Server) recordThrottled(client budget.Client, request string, delay time.Duration) {
 	s.throttled.Add(1)
 	if s.ThrottledClients.Count(client) {
 		s.env.Logger().Info("Throttled a client that exceeds its quota", "principal", client.Principal, "clientId", client.ID,

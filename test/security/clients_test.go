@@ -129,7 +129,7 @@ func TestMechanisms(t *testing.T) {
 		keytab + `"alice@TEST";`:                                                               "User:ALICE ",
 		kerberos + "useTicketCache=true;":                                                      "User:ALICE ",
 		"sasl.mechanism=PLAIN\n" + plainModule + " username=alice password=no;":                "Authentication failed: unknown user or wrong password",
-		"sasl.mechanism=SCRAM-SHA-256\n" + scramModule + " username=alice password=no;":        "due to invalid credentials with SASL mechanism SCRAM-SHA-256",
+		"sasl.mechanism=SCRAM-SHA-256\n" + scramModule + " username=alice password=no;":        "invalid credentials for SCRAM-SHA-256",
 		"sasl.mechanism=OAUTHBEARER\n" + oauthModule + " unsecuredLoginStringClaim_sub=alice;": `{"status":"invalid_token"}`,
 	} {
 		for name, server := range map[string]*node{"Ottla": n, "Kafka": kafka} {

@@ -47,7 +47,7 @@ func TestPasswords(t *testing.T) {
 	tool(t, n.listTopics(t, client+aliceLogin+";")...)
 	wrong := file(t, client+" username=alice password=no;")
 	for _, command := range []string{"topics --list", "console-producer --topic t", "console-consumer --topic t", "console-share-consumer --topic t", "broker-api-versions"} {
-		toolFails(t, "invalid credentials with SASL mechanism SCRAM-SHA-512", append(strings.Fields(command), "--bootstrap-server", n.addr, "--command-config", wrong)...)
+		toolFails(t, "invalid credentials for SCRAM-SHA-512", append(strings.Fields(command), "--bootstrap-server", n.addr, "--command-config", wrong)...)
 	}
 }
 
@@ -121,12 +121,12 @@ func TestSessionStates(t *testing.T) {
 	t.Parallel()
 	n := start(t, "SASL_PLAINTEXT", passwordSettings, clients+"plain.connections.max.reauth.ms=100")
 	for logged, prepare := range map[string]func(rawClient){
-		"API key 3 came before":    func(c rawClient) { c.ask(&kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"}) },
-		"API key 36 came before":   func(c rawClient) { c.ask(&kmsg.SASLAuthenticateRequest{}) },
-		"asked for the mechanism":  func(c rawClient) { c.ask(&kmsg.SASLHandshakeRequest{Mechanism: "GSSAPI"}) },
-		"unknown user":             func(c rawClient) { c.login("nobody") },
-		"at most 524288 allowed":   func(c rawClient) { _, _ = c.Write([]byte{0, 9, 0, 0}) },
-		"Cannot change principals": func(c rawClient) { c.login("alice"); c.login("bob") },
+		"API key 3 came before":   func(c rawClient) { c.ask(&kmsg.SASLHandshakeRequest{Mechanism: "PLAIN"}) },
+		"API key 36 came before":  func(c rawClient) { c.ask(&kmsg.SASLAuthenticateRequest{}) },
+		"asked for the mechanism": func(c rawClient) { c.ask(&kmsg.SASLHandshakeRequest{Mechanism: "GSSAPI"}) },
+		"unknown user":            func(c rawClient) { c.login("nobody") },
+		"at most 524288 allowed":  func(c rawClient) { _, _ = c.Write([]byte{0, 9, 0, 0}) },
+		"open a new connection":   func(c rawClient) { c.login("alice"); c.login("bob") },
 		"session expired": func(c rawClient) {
 			for range 2 { // an expired session can be renewed, but not used
 				if r := c.login("alice"); r.ErrorCode != 0 || r.SessionLifetimeMillis != 100 {

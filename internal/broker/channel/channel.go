@@ -133,7 +133,8 @@ func (c *Manager) attemptSend(r *request) {
 		if c.client == nil {
 			id := c.leader.LeaderID
 			c.client = c.Dialer.NewClient(c.env, rpc.Peer{
-				ClientID: c.ClientID, Address: func() string { return c.Address(id) }, OnDisconnect: c.OnDisconnect,
+				Name: fmt.Sprint("controller ", id), ClientID: c.ClientID,
+				Address: func() string { return c.Address(id) }, OnDisconnect: c.OnDisconnect,
 			})
 		}
 		c.send(r, onResponse)

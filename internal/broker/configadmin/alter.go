@@ -300,7 +300,8 @@ func validateDynamicKeys(proposed config.Layers, level config.Level) *apiError {
 		return newError(kerr.InvalidRequest, "%s cannot change while the broker runs; edit its configuration file and restart it",
 			strings.Join(readOnlyKeys, ", "))
 	case len(unprefixedKeys) > 0:
-		return newError(kerr.InvalidRequest, "%s can change at run time only for one listener; add the prefix listener.name.<name>.",
+		return newError(kerr.InvalidRequest,
+			"%s can change at run time only for one listener; add the prefix listener.name.<name>.",
 			strings.Join(unprefixedKeys, ", "))
 	}
 	for _, name := range sortedKeys(values) {

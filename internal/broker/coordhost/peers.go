@@ -40,6 +40,7 @@ func (h *Host) peer(key peerKey) *rpc.Client {
 	}
 	if h.peers.clients[key] == nil {
 		h.peers.clients[key] = h.peers.dialer.NewClient(h.env, rpc.Peer{
+			Name:     fmt.Sprint("broker ", key.broker),
 			ClientID: fmt.Sprintf("broker-%d-%s", h.id, protocol.Lookup(key.api).Name),
 			Address:  func() string { return h.peerAddress(key.broker) },
 		})

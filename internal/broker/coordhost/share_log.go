@@ -110,7 +110,9 @@ func (l *shareLog) readRemote(log replica.Log, r replica.RemoteRead) ([]byte, []
 }
 
 func shareAborted(txns []replica.AbortedTxn) []sharepartition.AbortedTxn {
-	return coordinator.ListField(txns, func(t replica.AbortedTxn) sharepartition.AbortedTxn { return sharepartition.AbortedTxn(t) })
+	return coordinator.ListField(txns, func(t replica.AbortedTxn) sharepartition.AbortedTxn {
+		return sharepartition.AbortedTxn(t)
+	})
 }
 
 func (l *shareLog) ReadableBytes(offset int64, maxBytes int, committed bool) (n int) {

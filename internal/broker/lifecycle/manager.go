@@ -199,7 +199,8 @@ func (l *Manager) NotReady() error {
 	case state != Running:
 		return fmt.Errorf("the broker is in the state %s", state)
 	case silent > l.sessionTimeout:
-		return fmt.Errorf("no controller has answered the broker's heartbeats for %v, so it is fenced or will be", silent.Round(time.Second))
+		return fmt.Errorf("no controller has answered the broker's heartbeats for %v, so it is fenced or will be",
+			silent.Round(time.Second))
 	case l.fenced.Load():
 		return errors.New("the broker is fenced")
 	}
@@ -314,7 +315,7 @@ func (l *Manager) Shutdown(timeout time.Duration, done func()) {
 			l.setState(PendingControlledShutdown)
 			if timeout > 0 {
 				l.shutdownTimer = l.queue.After(timeout, "controlled shutdown timeout", func() {
-					l.env.Logger().Warn("Controlled shutdown timed out; partitions led here are unavailable until the broker is fenced",
+					l.env.Logger().Warn("Controlled shutdown timed out; its partitions get new leaders once the broker is fenced",
 						"broker", l.id, "timeout", timeout)
 					l.stop(nil)
 				})

@@ -81,7 +81,9 @@ func newFetcher(m *Manager, id fetcherID) *fetcher {
 
 func (m *Manager) newLeaderClient(id fetcherID) *rpc.Client {
 	return m.cfg.Dialer.NewClient(m.env, rpc.Peer{
-		ClientID: fmt.Sprintf("broker-%d-%s", m.cfg.NodeID, id), Address: func() string { return m.address(id.leader) },
+		Name:     fmt.Sprint("broker ", id.leader),
+		ClientID: fmt.Sprintf("broker-%d-%s", m.cfg.NodeID, id),
+		Address:  func() string { return m.address(id.leader) },
 	})
 }
 

@@ -23,7 +23,8 @@ func (f *fetcher) needsRebuild(state *partitionState, err error) bool {
 func (f *fetcher) rebuild(state *partitionState) {
 	epoch, offset := state.epoch, state.position.Offset
 	state.backoffUntil = f.m.env.Monotonic() + time.Hour
-	f.m.replicas.Tier().Rebuild(state.p.RemoteID(), f.id.leader, epoch, offset == state.position.LogStart, func(prefix storage.Prefix, err error) {
+	empty := offset == state.position.LogStart
+	f.m.replicas.Tier().Rebuild(state.p.RemoteID(), f.id.leader, epoch, empty, func(prefix storage.Prefix, err error) {
 		f.queue.Post("rebuilt", func() {
 			if state.removed || state.epoch != epoch || state.position.Offset != offset {
 				return

@@ -1,0 +1,63 @@
+package rpc
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+)
+
+const (
+	// unreachableAfter is how long connection attempts may fail before that is worth a warning. A
+	// peer that restarts is normally back sooner.
+	unreachableAfter = 30 * time.Second
+	// outageGap separates two outages of a client that sends rarely. It is longer than the default
+	// limit of one connection attempt.
+	outageGap = time.Minute
+	// failuresPerWarning spaces the warnings about a rejected login by about ten seconds.
+	failuresPerWarning = 40
+)
+
+// outage is a run of failed connection attempts. The client's lock guards it.
+type outage struct {
+	active      bool
+	first, last time.Duration // monotonic times of the failures
+	warned      bool
+}
+
+// logFailedAttempt warns at once about a rejected login, which the operator has to fix. It warns
+// about any other failure once, when the peer has stayed unreachable. The lock is held.
+func (c *Client) logFailedAttempt(err error) {
+	if errors.Is(err, ErrAuthentication) || errors.Is(err, env.ErrHandshake) {
+		c.rejections++
+		if c.rejections%failuresPerWarning == 1 {
+			c.e.Logger().Warn("Authentication with another node failed; check the credentials and certificates on both nodes",
+				"peer", c.peerName(), "address", c.addr, "error", err)
+		}
+		return
+	}
+	if !c.negotiate { // a probe expects failures
+		return
+	}
+	o, now := &c.outage, c.e.Monotonic()
+	if !o.active || !o.warned && now-o.last > outageGap {
+		*o = outage{active: true, first: now}
+	}
+	o.last = now
+	if !o.warned && now-o.first >= unreachableAfter {
+		o.warned = true
+		c.e.Logger().Warn("Another node is unreachable; check that it is running, and its address",
+			"peer", c.peerName(), "address", c.addr, "for", (now - o.first).Round(time.Second), "error", err)
+	}
+}
+
+// endOutage runs when a connection is established. The lock is held.
+func (c *Client) endOutage() {
+	if c.outage.warned {
+		c.e.Logger().Info("Another node is reachable again", "peer", c.peerName(), "address", c.addr)
+	}
+	c.outage = outage{}
+}
+
+func (c *Client) peerName() string { return cmp.Or(c.peer.Name, c.addr) }

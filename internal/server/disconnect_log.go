@@ -1,0 +1,49 @@
+package server
+
+import (
+	"sync"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+)
+
+// linesPerSecond bounds the lines of a disconnectLog. The next line after a gap has the number
+// skipped.
+const linesPerSecond = 20
+
+// disconnectLog writes one line for each connection that is closed because of the client's
+// behavior.
+type disconnectLog struct {
+	env env.Env
+
+	mu          sync.Mutex
+	windowStart time.Duration
+	lines       int
+	skipped     int
+}
+
+func newDisconnectLog(e env.Env) *disconnectLog { return &disconnectLog{env: e} }
+
+func (g *disconnectLog) log(reason string, conn *connection, err error) {
+	g.mu.Lock()
+	if now := g.env.Monotonic(); now-g.windowStart >= time.Second {
+		g.windowStart, g.lines = now, 0
+	}
+	g.lines++
+	if g.lines > linesPerSecond {
+		g.skipped++
+		g.mu.Unlock()
+		return
+	}
+	skipped := g.skipped
+	g.skipped = 0
+	g.mu.Unlock()
+	args := []any{"reason", reason, "peer", conn.remote, "listener", conn.listener.name}
+	if err != nil {
+		args = append(args, "error", err)
+	}
+	if skipped > 0 {
+		args = append(args, "notLogged", skipped)
+	}
+	g.env.Logger().Warn("Closing connection", args...)
+}
