@@ -78,7 +78,7 @@ func TestFetchWaitsForRecords(t *testing.T) {
 }
 
 // A partition with an error known before does not keep the others from waiting, one that fails in the read does.
-func TestErrorsAndWaiting(t *testing.T) {
+func TestOnlyReadErrorsEndAFetchWait(t *testing.T) {
 	n := runNode(t)
 	n.createTopic("t", 1)
 	waits := n.send(longPoll(1000, fetchPart{topic: "t"}, fetchPart{topic: "nowhere"}), 12)
@@ -114,7 +114,7 @@ func (n *testNode) acked0(parts ...part) string {
 	return closed
 }
 
-func TestProduceWithoutAnswer(t *testing.T) {
+func TestProduceWithAcksZero(t *testing.T) {
 	n := runNode(t)
 	n.createTopic("t", 1)
 	if reason := n.acked0(part{"t", 0, batchOf(2)}); reason != "" {

@@ -10,7 +10,7 @@ import (
 )
 
 // A broker and its controller, from nothing to running and to the end.
-func TestLifeOfABroker(t *testing.T) {
+func TestBrokerStartsAndShutsDown(t *testing.T) {
 	n := newNode(t)
 	n.start()
 	n.world.RunFor(3 * time.Second) // no controller: the registration waits

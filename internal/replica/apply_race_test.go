@@ -29,7 +29,7 @@ func (h *meanwhile) Handle(_ context.Context, r slog.Record) error {
 }
 
 // A directory that fails while a partition is made in it finds no partition to take out of service. It is offline all the same.
-func TestDirectoryFailsWhileAPartitionIsMade(t *testing.T) {
+func TestDirectoryFailsDuringReplicaCreation(t *testing.T) {
 	h, broken, dir := &meanwhile{Handler: slog.DiscardHandler}, "", t.TempDir()
 	m := newTestManager(t, brokenEnv{real.New(real.Options{Logger: slog.New(h)}), &broken}, dir, func(func() bool) {})
 	h.do = func() {
@@ -53,7 +53,7 @@ func TestDirectoryFailsWhileAPartitionIsMade(t *testing.T) {
 }
 
 // An image that is being applied when everything ends leaves no partition in service.
-func TestCloseWhileAPartitionIsMade(t *testing.T) {
+func TestCloseDuringReplicaCreation(t *testing.T) {
 	h := &meanwhile{Handler: slog.DiscardHandler}
 	m := newTestManager(t, real.New(real.Options{Logger: slog.New(h)}), t.TempDir(), func(func() bool) {})
 	var first sync.Once

@@ -11,7 +11,7 @@ import (
 )
 
 // What a follower says about itself moves the high watermark and the ISR only if it can be so.
-func TestClaimsThatCannotBe(t *testing.T) {
+func TestInvalidFollowerFetches(t *testing.T) {
 	w, asks := newISRWorld(t)
 	p := createWithISR(w, 1, 2)
 	w.replay(change(1, 1)) // leader epoch 1
@@ -50,7 +50,7 @@ func TestClaimsThatCannotBe(t *testing.T) {
 }
 
 // What a leader sends is taken as a whole or not at all, and takes nothing away that is here.
-func TestAnswersThatCannotBe(t *testing.T) {
+func TestInvalidAlterPartitionResponses(t *testing.T) {
 	for name, d := range map[string]*protocol.FetchResponsePartitionData{
 		"offsets that are here already": answerOf(9, 0, leaderBatch(3, 0, 3)),
 		"offsets that go back":          answerOf(9, 0, leaderBatch(7, 0, 2), leaderBatch(5, 0, 1)),

@@ -33,7 +33,7 @@ func TestProduceWaitsForTheFollowers(t *testing.T) {
 	}
 }
 
-func TestTooFewInSync(t *testing.T) {
+func TestNotEnoughReplicas(t *testing.T) {
 	w := newWorld(t)
 	w.replay(brokerRecord(1), brokerRecord(2), setting("t", "min.insync.replicas", "2"))
 	p := w.create("t", 1, 1, 2)
@@ -71,7 +71,7 @@ func TestTheWaitOutlivesTheFollower(t *testing.T) {
 	}
 }
 
-func TestCommittedAndThenTooFewInSync(t *testing.T) {
+func TestNotEnoughReplicasAfterAppend(t *testing.T) {
 	w := newWorld(t)
 	w.replay(brokerRecord(1), brokerRecord(2), setting("t", "min.insync.replicas", "2"))
 	p := w.create("t", 1, 1, 2)
@@ -85,7 +85,7 @@ func TestCommittedAndThenTooFewInSync(t *testing.T) {
 	}
 }
 
-func TestAnotherLeaderEndsTheWait(t *testing.T) {
+func TestLeaderChangeCompletesWaitingRequests(t *testing.T) {
 	w := newWorld(t)
 	w.replay(brokerRecord(1), brokerRecord(2))
 	w.create("t", 1, 1, 2)
@@ -122,7 +122,7 @@ func TestAnotherLeaderEndsTheWait(t *testing.T) {
 	}
 }
 
-func TestDeletionEndsTheWait(t *testing.T) {
+func TestTopicDeletionCompletesWaitingRequests(t *testing.T) {
 	w := newWorld(t)
 	w.replay(brokerRecord(1), brokerRecord(2))
 	p := w.create("t", 1, 1, 2)
@@ -231,7 +231,7 @@ func (o *fetched) checkEmpty(t *testing.T) {
 	}
 }
 
-func TestManyWait(t *testing.T) {
+func TestManyWaitingRequests(t *testing.T) {
 	w := newWorld(t)
 	w.create("t", 1, 1)
 	before := runtime.NumGoroutine()

@@ -44,7 +44,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-func TestAFollowerTakesWhatTheLeaderSends(t *testing.T) {
+func TestFollowerAppendsAndAdoptsLeaderOffsets(t *testing.T) {
 	_, p := following(t)
 	must(t, p.AppendAsFollower(0, 0, answerOf(2, 0, leaderBatch(0, 0, 3))))
 	p.expectLog(t, 0, 2, 3)
@@ -59,7 +59,7 @@ func TestAFollowerTakesWhatTheLeaderSends(t *testing.T) {
 	}
 }
 
-func TestOnlyAFollowerInItsEpochTakes(t *testing.T) {
+func TestOnlyAFollowerInItsEpochAppends(t *testing.T) {
 	w, p := following(t)
 	for _, epoch := range []int32{-1, 1} {
 		if err := p.AppendAsFollower(epoch, 0, answerOf(1, 0, leaderBatch(0, 0, 1))); !errors.Is(err, ErrNotFollowing) {
@@ -76,7 +76,7 @@ func TestOnlyAFollowerInItsEpochTakes(t *testing.T) {
 	p.expectLog(t, 0, 0, 0)
 }
 
-func TestOnlyWholeBatchesOfTheEpochAreTaken(t *testing.T) {
+func TestFollowerSkipsPartialAndLaterEpochBatches(t *testing.T) {
 	_, p := following(t)
 	must(t, p.AppendAsFollower(0, 0, answerOf(9, 0, leaderBatch(0, 0, 2), leaderBatch(2, 0, 5)[:40])))
 	p.expectLog(t, 0, 2, 2)
@@ -91,7 +91,7 @@ func TestOnlyWholeBatchesOfTheEpochAreTaken(t *testing.T) {
 }
 
 // What the leader has accepted is taken whatever its size: its settings may have been others then.
-func TestAFollowerTakesBatchesOfAnySize(t *testing.T) {
+func TestFollowerAppendsBatchesOfAnySize(t *testing.T) {
 	w, p := following(t)
 	w.replay(setting("t", "max.message.bytes", "1000"), setting("t", "segment.bytes", "1048576"))
 	b := record.NewBuilder(0, record.None)
@@ -161,7 +161,7 @@ func TestOutOfRange(t *testing.T) {
 }
 
 // What no leader epoch is known of may be anything: what is not committed goes before the first fetch.
-func TestALogWithoutEpochsIsCutToItsHighWatermark(t *testing.T) {
+func TestLogWithoutEpochsIsTruncatedToItsHighWatermark(t *testing.T) {
 	_, p := following(t)
 	b := leaderBatch(0, -1, 2)
 	must(t, p.AppendAsFollower(0, 0, answerOf(2, 0, b)))

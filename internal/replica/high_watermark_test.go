@@ -16,7 +16,7 @@ func (p *Partition) expectHigh(t *testing.T, want int64) {
 	}
 }
 
-func TestTheHighWatermarkIsTheSlowestInSync(t *testing.T) {
+func TestHighWatermarkFollowsTheSlowestISRMember(t *testing.T) {
 	w := newWorld(t)
 	w.replay(brokerRecord(1), brokerRecord(2), brokerRecord(3))
 	p := w.create("t", 1, 1, 2, 3)
@@ -76,7 +76,7 @@ func TestAFollowerWithoutFetchHoldsTheHighWatermark(t *testing.T) {
 }
 
 // An old life of a broker must not speak for the new one (KIP-903).
-func TestAnOldBrokerEpochIsNotHeard(t *testing.T) {
+func TestFetchWithStaleBrokerEpochIsRejected(t *testing.T) {
 	w := newWorld(t)
 	w.replay(brokerRecord(1), brokerRecord(2))
 	p := w.create("t", 1, 1, 2)
@@ -95,7 +95,7 @@ func TestAnOldBrokerEpochIsNotHeard(t *testing.T) {
 	p.expectHigh(t, 2)
 }
 
-func TestListenersHearOfTheHighWatermark(t *testing.T) {
+func TestHighWatermarkListeners(t *testing.T) {
 	w := newWorld(t)
 	w.replay(brokerRecord(1), brokerRecord(2))
 	w.create("t", 1, 1, 2)
@@ -129,7 +129,7 @@ func TestListenersHearOfTheHighWatermark(t *testing.T) {
 	}
 }
 
-func TestHighWatermarksSurvive(t *testing.T) {
+func TestHighWatermarksSurviveARestart(t *testing.T) {
 	w := newWorld(t)
 	p := w.create("t", 1, 1)
 	w.produce("t", AcksLeader, 0, 3)
@@ -177,7 +177,7 @@ func TestDeleteAndCreateAgain(t *testing.T) {
 	w.produce("t", AcksAll, 0, 1).check(t, nil, 1)
 }
 
-func TestAPartitionThatMovesAway(t *testing.T) {
+func TestReassignedReplicaIsDeleted(t *testing.T) {
 	w := newWorld(t)
 	w.replay(brokerRecord(1), brokerRecord(2))
 	w.create("t", 1, 1, 2)

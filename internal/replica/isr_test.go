@@ -103,7 +103,7 @@ func TestAFollowerThatCatchesUpJoins(t *testing.T) {
 	}
 }
 
-func TestWhoMayNotJoin(t *testing.T) {
+func TestIneligibleFollowersDoNotJoinTheISR(t *testing.T) {
 	for name, change := range map[string]func(*metadata.RegisterBrokerRecord){
 		"fenced":           func(r *metadata.RegisterBrokerRecord) { r.Fenced = true },
 		"shutting down":    func(r *metadata.RegisterBrokerRecord) { r.InControlledShutdown = true },
@@ -121,7 +121,7 @@ func TestWhoMayNotJoin(t *testing.T) {
 }
 
 // A leader that is new in its epoch does not take the high watermark for all that is committed: who joins has to reach the start of its epoch.
-func TestNobodyJoinsBelowTheStartOfTheEpoch(t *testing.T) {
+func TestFollowerMustReachTheEpochStartToJoin(t *testing.T) {
 	w, asks := newISRWorld(t)
 	createWithISR(w, 1, 2)
 	w.produce("t", AcksLeader, 0, 5)
@@ -134,7 +134,7 @@ func TestNobodyJoinsBelowTheStartOfTheEpoch(t *testing.T) {
 	asks.last(1)
 }
 
-func TestFollowersThatLagLeave(t *testing.T) {
+func TestLaggingFollowersLeaveTheISR(t *testing.T) {
 	w, asks := newISRWorld(t)
 	p := createWithISR(w, 1, 2, 3)
 	w.produce("t", AcksLeader, 0, 5)
@@ -192,7 +192,7 @@ func broker3(change func(*metadata.RegisterBrokerRecord)) metadata.Record {
 }
 
 // A partition at rest keeps followers that are at its end, however long they are silent.
-func TestFollowersAtTheEndStay(t *testing.T) {
+func TestFollowersAtTheLogEndStayInTheISR(t *testing.T) {
 	w, asks := newISRWorld(t)
 	createWithISR(w, 1, 2)
 	w.fetchAs(2, 1, 0)
@@ -202,7 +202,7 @@ func TestFollowersAtTheEndStay(t *testing.T) {
 	}
 }
 
-func TestWhatFollowsOnARefusal(t *testing.T) {
+func TestRejectedISRChanges(t *testing.T) {
 	const (
 		waits     = iota // for the metadata
 		asksAgain        // at once
@@ -252,7 +252,7 @@ func TestWhatFollowsOnARefusal(t *testing.T) {
 }
 
 // An answer that comes after the partition has another leader, or none, changes nothing.
-func TestLateAnswers(t *testing.T) {
+func TestLateAlterPartitionResponses(t *testing.T) {
 	w, asks := newISRWorld(t)
 	p := createWithISR(w, 1, 2)
 	w.fetchAs(3, 1, 0)

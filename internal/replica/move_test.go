@@ -224,7 +224,7 @@ func (p *Partition) expectEnd(t testing.TB, end int64) {
 }
 
 // The log is truncated to another leader's, and grows again, while there is a copy that has more.
-func TestACopyFollowsATruncation(t *testing.T) {
+func TestFutureLogFollowsATruncation(t *testing.T) {
 	w := newMoving(t)
 	w.silent = true
 	w.fill(4)
@@ -252,7 +252,7 @@ func TestACopyFollowsATruncation(t *testing.T) {
 	})
 }
 
-func TestWhatCannotBeMoved(t *testing.T) {
+func TestMoveErrors(t *testing.T) {
 	w := newMoving(t)
 	w.do(func() {
 		w.replay(brokerRecord(2), topicRecord("others", 2), partitionRecord(2, 2))
@@ -326,7 +326,7 @@ func TestABatchLargerThanTheRateOfMoves(t *testing.T) {
 
 // The metadata may not know yet where a replica is when the controller is told where it is going to be. Nobody contradicts that meanwhile: what is
 // said last counts, and the move would wait for ever.
-func TestTheControllerIsToldOneDirectory(t *testing.T) {
+func TestMoveReportsOneDirectoryAtATime(t *testing.T) {
 	w := newMoving(t)
 	w.do(func() {
 		unknown := partitionRecord(1, 1)

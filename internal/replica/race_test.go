@@ -37,7 +37,7 @@ type stress struct {
 
 const recordsPerBatch = 3
 
-func TestManyAtOnce(t *testing.T) {
+func TestConcurrentRequests(t *testing.T) {
 	env.Poison.Store(true)
 	defer env.Poison.Store(false)
 	s := &stress{testManager: newRealManager(t)}

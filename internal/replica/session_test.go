@@ -90,7 +90,7 @@ func TestSession(t *testing.T) {
 	}
 }
 
-func TestSessionTellsWhatChanged(t *testing.T) {
+func TestSessionReturnsOnlyChanges(t *testing.T) {
 	w := newWorld(t)
 	w.create("a", 1, 1)
 	w.create("b", 2, 1)
@@ -113,7 +113,7 @@ func TestSessionTellsWhatChanged(t *testing.T) {
 
 // Who had records comes last the next time: nobody starves when an answer has room for one.
 // A follower that has to truncate does not take the high watermark that it is told with that: it is told again afterwards.
-func TestSessionTellsTheHighWatermarkAfterADivergence(t *testing.T) {
+func TestSessionResendsTheHighWatermarkAfterADivergence(t *testing.T) {
 	for name, inFirst := range map[string]bool{"in the first answer": true, "later": false} {
 		w := newWorld(t)
 		w.create("t", 1, 1)
@@ -141,7 +141,7 @@ func TestSessionTellsTheHighWatermarkAfterADivergence(t *testing.T) {
 	}
 }
 
-func TestSessionTakesTurns(t *testing.T) {
+func TestSessionRotatesPartitionsUnderMaxBytes(t *testing.T) {
 	w := newWorld(t)
 	var parts []FetchPart
 	for i, topic := range []string{"a", "b", "c"} {

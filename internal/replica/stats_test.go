@@ -9,7 +9,7 @@ import (
 
 // A failed request that is counted tells of something to look after: what comes with every change of a leader, or from a client that begins
 // behind the end, does not count.
-func TestFailuresThatCount(t *testing.T) {
+func TestFailedRequestMetrics(t *testing.T) {
 	w, _ := newISRWorld(t)
 	createWithISR(w, 1)
 	w.produce("t", AcksLeader, 0, 1)

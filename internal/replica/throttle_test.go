@@ -90,7 +90,7 @@ func TestAThrottledFetchWaits(t *testing.T) {
 }
 
 // A rate may be set for all brokers; that of one broker counts more. One that nobody reaches holds nobody, however large.
-func TestWhereRatesComeFrom(t *testing.T) {
+func TestBrokerRateOverridesClusterDefault(t *testing.T) {
 	w, _ := newISRWorld(t)
 	createWithISR(w, 1, 2)
 	w.produce("t", AcksLeader, 0, 100)

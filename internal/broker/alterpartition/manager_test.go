@@ -123,7 +123,7 @@ func TestOneRequestAtATime(t *testing.T) {
 }
 
 // A partition is in a request once: the newest ask is the one that counts, and it is not taken for answered by what an older one is told.
-func TestTheNewestAskCounts(t *testing.T) {
+func TestNewerProposalReplacesAnUnsentOne(t *testing.T) {
 	a := newAlterWorld(t)
 	a.ask(0, 1)
 	a.ask(0, 2)
@@ -141,7 +141,7 @@ func TestTheNewestAskCounts(t *testing.T) {
 	a.sent(3, "0.4", "1.1")
 }
 
-func TestWhatFailedIsAskedAgain(t *testing.T) {
+func TestFailedProposalsAreRetried(t *testing.T) {
 	a := newAlterWorld(t)
 	a.ask(0, 1)
 	a.ask(1, 1)

@@ -153,7 +153,7 @@ func TestHeartbeats(t *testing.T) {
 }
 
 // The controller is told at once which directories are cordoned, and not again when that stays as it is.
-func TestCordonedDirectoriesAreTold(t *testing.T) {
+func TestCordonedDirectoriesAreReported(t *testing.T) {
 	lt := newLifecycleTest(t)
 	lt.l.cordoningSupported = func() bool { return true }
 	lt.l.SetReadyToUnfence()
@@ -167,7 +167,7 @@ func TestCordonedDirectoriesAreTold(t *testing.T) {
 }
 
 // A broker that cannot tell the controller of a failed directory ends; one that could goes on.
-func TestFailedDirectoryThatNobodyHearsOf(t *testing.T) {
+func TestUnreportedDirectoryFailureStopsTheBroker(t *testing.T) {
 	lt := newLifecycleTest(t)
 	var faults []string
 	lt.l.onFault = func(err error) { faults = append(faults, lt.w.Now().Round(time.Second).String()+" "+err.Error()) }
@@ -257,7 +257,7 @@ func TestGivesUpWithoutRegistration(t *testing.T) {
 }
 
 // Clients are served once they are told of the broker, not when the controller has let it in.
-func TestRunsWhenListed(t *testing.T) {
+func TestRunningWaitsForTheImageToShowUnfencing(t *testing.T) {
 	lt := newLifecycleTest(t)
 	listed := false
 	lt.l.unfencedInImage = func() bool { return listed }
