@@ -36,7 +36,7 @@ type dataQuestion struct {
 	ours func(n *testNode)
 }
 
-// dataStory is what a story of questions has brought so far.
+// dataStory holds the ids that earlier responses have returned.
 type dataStory struct {
 	now       int64 // ms
 	topics    map[string]uuid.UUID
@@ -45,7 +45,7 @@ type dataStory struct {
 	epoch     int16
 }
 
-// asker puts a request to a broker; nil is the answer that never came.
+// asker sends a request to a broker, and returns nil if there is no response.
 type asker func(protocol.Request, int16) protocol.Response
 
 // TestDataJudgedByKafka puts data requests to a broker whose answers Apache Kafka 4.4.0 has given before.
@@ -116,7 +116,7 @@ func compareStories(t *testing.T, want, got string) {
 	}
 }
 
-// tell puts all questions and writes down the answers.
+// tell sends all requests and writes their responses to out.
 func (s *dataStory) tell(out *bytes.Buffer, n *testNode, ask asker) {
 	for _, q := range dataQuestions() {
 		fmt.Fprintf(out, "## %s v%d\n", q.name, q.version)
@@ -148,7 +148,7 @@ func (s *dataStory) tell(out *bytes.Buffer, n *testNode, ask asker) {
 	}
 }
 
-// note remembers what later questions need.
+// note keeps the ids that later requests need.
 func (s *dataStory) note(resp protocol.Response) {
 	switch r := resp.(type) {
 	case *protocol.MetadataResponse:
@@ -207,7 +207,8 @@ func askKafkaData(t *testing.T, addr string, req protocol.Request, version int16
 	return decoded(t, body[skip:], req.APIKey(), version)
 }
 
-// answerLines are an answer without what need not be the same, a line for each partition, sorted.
+// answerLines formats a response as one sorted line per partition, without the parts that may
+// differ.
 func answerLines(resp protocol.Response) []string {
 	var lines []string
 	add := func(topic string, partition int32, format string, args ...any) {

@@ -11,7 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// dataQuestions are asked in this order, each of a broker that the ones before have changed.
+// dataQuestions run in this order against one broker, so each sees the effects of the earlier ones.
 func dataQuestions() []dataQuestion {
 	var all []dataQuestion
 	for _, part := range []func() []dataQuestion{
@@ -157,7 +157,7 @@ func byIDs(q dataQuestion) dataQuestion {
 	return q
 }
 
-// id is a topic's, one that nobody has if it is not known.
+// id returns a topic's id, or an unused id for an unknown topic.
 func (s *dataStory) id(topic string) uuid.UUID {
 	if id := s.topics[topic]; !id.IsZero() {
 		return id

@@ -16,7 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// late is an answer that may take its time.
+// late collects a response that may be delayed.
 type late struct {
 	times int
 	at    time.Duration
@@ -44,7 +44,7 @@ func (l *late) check(t *testing.T, want ...string) {
 	}
 }
 
-// longPoll asks for what comes behind the end of a log.
+// longPoll returns a Fetch that waits for new records.
 func longPoll(wait int32, parts ...fetchPart) *protocol.FetchRequest {
 	return fetchRequest(func(r *protocol.FetchRequest) { r.MinBytes, r.MaxWaitMs = 1, wait }, parts...)
 }
@@ -94,7 +94,8 @@ func TestOnlyReadErrorsEndAFetchWait(t *testing.T) {
 	waits.check(t, "error 0 session false", "nowhere-0 error 3 high -1 stable -1 start -1 aborted [] preferred -1 leader {-1 -1} diverging {-1 -1} records", nothingThere)
 }
 
-// acked0 sends a produce request that nobody answers and returns why its connection was closed.
+// acked0 sends a Produce with acks=0, and returns the reason why its connection was closed, if it
+// was.
 func (n *testNode) acked0(parts ...part) string {
 	n.t.Helper()
 	closed, answers := "", 0
@@ -139,7 +140,7 @@ func TestProduceWithAcksZero(t *testing.T) {
 	n.send(produceRequest(1, part{"t", 0, batchOf(1)}), 9).check(t, "t-0 error 0 base 3 time -1 start 0 leader {-1 -1}")
 }
 
-// Kafka never answers null records: it stumbles over them.
+// Kafka throws an exception on null records and never responds.
 func TestNullRecordsAreRefused(t *testing.T) {
 	n := runNode(t)
 	n.createTopic("t", 2)
@@ -230,7 +231,7 @@ func TestAcksAllWaitsForTheFollower(t *testing.T) {
 	behind.check(t, "t-0 error 7 base 2 time -1 start 0 leader {-1 -1}")
 }
 
-// Whoever reads as a follower is told where its log leaves the leader's.
+// The leader tells a follower where their logs diverge.
 func TestDivergingEpoch(t *testing.T) {
 	n := withFollower(t, 1)
 	n.send(produceRequest(1, part{"t", 0, batchOf(2)}), 9)

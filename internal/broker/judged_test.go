@@ -206,7 +206,8 @@ func sentFetch(r *rpc.FetchReply, version int16) *protocol.FetchResponse {
 	return resp
 }
 
-// judgedForm takes out of an answer what need not be the same: random ids, the order of sets, producer ids.
+// judgedForm normalizes the parts of a response that may differ: random ids, the order of sets, and
+// producer ids.
 func judgedForm(resp protocol.Response) protocol.Response {
 	random := func(id *uuid.UUID) {
 		if !id.IsZero() && id[1] != 0 {

@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// dispatchSecurity calls the handlers of who may do what, and how much.
+// dispatchSecurity calls the handlers for ACLs, credentials, tokens and quotas.
 func dispatchSecurity(b *Broker, ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) {
 	switch req := req.(type) {
 	case *protocol.DescribeClientQuotasRequest:
@@ -143,7 +143,7 @@ func tokenQuestions() []question {
 	return all
 }
 
-// sortSecurity brings what has no order into one.
+// sortSecurity sorts the lists whose order is unspecified.
 func sortSecurity(resp protocol.Response) {
 	byText := func(a, b any) int { return strings.Compare(jsonText(a), jsonText(b)) }
 	switch r := resp.(type) {

@@ -14,7 +14,7 @@ type (
 
 func text(s string) *string { return &s }
 
-// questions are asked in this order, each of a broker that the ones before have changed.
+// questions run in this order against one broker, so each sees the effects of the earlier ones.
 func questions() []question {
 	var all []question
 	all = append(all, setupQuestions()...)

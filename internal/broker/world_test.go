@@ -112,7 +112,7 @@ func (q *memoryQuorum) elect(id int32) {
 	}
 }
 
-// told writes down what replicas and groups are told.
+// told records the broker's calls to its replicas and its group coordinator.
 type told struct {
 	lines []string
 	data  *replica.Manager // is told as well

@@ -28,7 +28,8 @@ func (h *meanwhile) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// A directory that fails while a partition is made in it finds no partition to take out of service. It is offline all the same.
+// If a directory fails while a replica is being created, Offline cannot find the replica yet. The
+// replica must end up offline anyway.
 func TestDirectoryFailsDuringReplicaCreation(t *testing.T) {
 	h, broken, dir := &meanwhile{Handler: slog.DiscardHandler}, "", t.TempDir()
 	m := newTestManager(t, brokenEnv{real.New(real.Options{Logger: slog.New(h)}), &broken}, dir, func(func() bool) {})

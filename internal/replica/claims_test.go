@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// What a follower says about itself moves the high watermark and the ISR only if it can be so.
+// A follower's fetch moves the high watermark and the ISR only if its offsets are plausible.
 func TestInvalidFollowerFetches(t *testing.T) {
 	w, asks := newISRWorld(t)
 	p := createWithISR(w, 1, 2)
@@ -49,7 +49,7 @@ func TestInvalidFollowerFetches(t *testing.T) {
 	}
 }
 
-// What a leader sends is taken as a whole or not at all, and takes nothing away that is here.
+// A follower appends a response completely or not at all, and an invalid one removes no records.
 func TestInvalidAlterPartitionResponses(t *testing.T) {
 	for name, d := range map[string]*protocol.FetchResponsePartitionData{
 		"offsets that are here already": answerOf(9, 0, leaderBatch(3, 0, 3)),

@@ -7,7 +7,7 @@ import (
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 )
 
-// ToHighWatermark, as the Offset of a Deletion, deletes all committed records.
+// ToHighWatermark is the Offset of a Deletion that deletes all committed records.
 const ToHighWatermark int64 = -1
 
 // Deletion is the request and the result of DeleteRecords for one partition.

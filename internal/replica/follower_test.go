@@ -90,7 +90,8 @@ func TestFollowerSkipsPartialAndLaterEpochBatches(t *testing.T) {
 	p.expectLog(t, 0, 3, 3)
 }
 
-// What the leader has accepted is taken whatever its size: its settings may have been others then.
+// A follower appends batches of any size, because the leader may have accepted them under other
+// configs.
 func TestFollowerAppendsBatchesOfAnySize(t *testing.T) {
 	w, p := following(t)
 	w.replay(setting("t", "max.message.bytes", "1000"), setting("t", "segment.bytes", "1048576"))
@@ -160,7 +161,8 @@ func TestOutOfRange(t *testing.T) {
 	p.expectLog(t, 10, 12, 12)
 }
 
-// What no leader epoch is known of may be anything: what is not committed goes before the first fetch.
+// Records without a leader epoch cannot be compared with the leader's, so the uncommitted ones are
+// truncated before the first fetch.
 func TestLogWithoutEpochsIsTruncatedToItsHighWatermark(t *testing.T) {
 	_, p := following(t)
 	b := leaderBatch(0, -1, 2)
@@ -172,7 +174,8 @@ func TestLogWithoutEpochsIsTruncatedToItsHighWatermark(t *testing.T) {
 	}
 }
 
-// Records of the leader were deleted up to the middle of a batch. Who begins to follow there gets the whole batch.
+// After DeleteRecords, the leader's log may start inside a batch. A new follower gets the whole
+// batch.
 func TestAFollowerBeginsInTheMiddleOfABatch(t *testing.T) {
 	_, p := following(t)
 	must(t, p.ResetOutOfRange(0, 3, 9))

@@ -75,7 +75,7 @@ func TestAFollowerWithoutFetchHoldsTheHighWatermark(t *testing.T) {
 	p.expectHigh(t, 0)
 }
 
-// An old life of a broker must not speak for the new one (KIP-903).
+// A broker's earlier incarnation must not fetch in the name of the current one (KIP-903).
 func TestFetchWithStaleBrokerEpochIsRejected(t *testing.T) {
 	w := newWorld(t)
 	w.replay(brokerRecord(1), brokerRecord(2))

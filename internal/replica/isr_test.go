@@ -11,7 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 )
 
-// asks remembers what a manager asks the controller for; the test answers.
+// asks records a manager's ISR proposals, to which the test responds.
 type asks struct {
 	t        *testing.T
 	requests []ISRChange
@@ -29,7 +29,7 @@ func newISRWorld(t *testing.T) (*world, *asks) {
 	return w, a
 }
 
-// last is the ISR that was asked for last, of n requests so far.
+// last returns the ISR of the latest proposal, and expects n proposals so far.
 func (a *asks) last(n int) []int32 {
 	a.t.Helper()
 	if len(a.requests) != n || n == 0 {
@@ -61,7 +61,7 @@ func createWithISR(w *world, isr ...int32) *Partition {
 	return p
 }
 
-// fetchAs is a fetch of a follower in a life.
+// fetchAs fetches as a follower with a given broker epoch.
 func (w *world) fetchAs(replica int32, epoch, offset int64) *fetched {
 	f := w.NewFetch()
 	f.ReplicaID, f.ReplicaEpoch, f.Version = replica, epoch, 17
@@ -120,7 +120,8 @@ func TestIneligibleFollowersDoNotJoinTheISR(t *testing.T) {
 	}
 }
 
-// A leader that is new in its epoch does not take the high watermark for all that is committed: who joins has to reach the start of its epoch.
+// A new leader's high watermark may lag the committed records, so a follower must also reach the
+// start of the leader's epoch to join.
 func TestFollowerMustReachTheEpochStartToJoin(t *testing.T) {
 	w, asks := newISRWorld(t)
 	createWithISR(w, 1, 2)
@@ -153,7 +154,7 @@ func TestLaggingFollowersLeaveTheISR(t *testing.T) {
 	p.expectHigh(t, 5)
 }
 
-// What follows is about a follower outside the ISR which was at the end of the log, and so may join: the high watermark waits for it.
+// The high watermark waits for a follower outside the ISR that was at the log end, and so may join.
 func TestHowLongTheHighWatermarkWaits(t *testing.T) {
 	for name, c := range map[string]struct {
 		then func(w *world)

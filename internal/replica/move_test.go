@@ -39,7 +39,7 @@ func newMoving(t testing.TB) *moving {
 	return w
 }
 
-// begin is a life of the broker: directories are loaded, then the metadata comes.
+// begin starts the broker: it loads the directories and then applies the metadata.
 func (w *moving) begin() {
 	w.t.Helper()
 	entries, errs := config.ParseProperties("server.properties", []byte(testProperties+"log.retention.ms=-1\n"))
@@ -80,7 +80,7 @@ func (w *moving) begin() {
 	})
 }
 
-// assign is the controller. What it knows outlives the broker.
+// assign stands in for the controller, whose state outlives the broker.
 func (w *moving) assign(_ uuid.UUID, _ int32, dir uuid.UUID, accepted func()) {
 	w.told = append(w.told, dir[0])
 	if w.silent {
@@ -304,7 +304,8 @@ func TestMovesAreThrottled(t *testing.T) {
 	})
 }
 
-// A batch that is larger than the rate is copied at once, and paid for with a few seconds: whoever raises the rate is not kept waiting for hours.
+// A batch above the rate is copied at once and delays the move by only a few seconds, so a raised
+// rate takes effect soon.
 func TestABatchLargerThanTheRateOfMoves(t *testing.T) {
 	w := newMoving(t)
 	w.do(func() {
@@ -344,7 +345,7 @@ func TestMoveReportsOneDirectoryAtATime(t *testing.T) {
 	}
 }
 
-// A topic that is deleted takes its copy with it.
+// Deleting a topic also deletes its future log.
 func TestADeletionDuringAMove(t *testing.T) {
 	w := newMoving(t)
 	w.silent = true

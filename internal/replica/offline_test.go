@@ -8,7 +8,8 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 )
 
-// A partition whose directory has failed answers who waits, and everybody later, and does not come back until its topic is another.
+// A replica in a failed directory fails its waiting requests and all later ones, until its topic is
+// recreated.
 func TestOfflinePartitions(t *testing.T) {
 	w := newWorld(t)
 	w.replay(brokerRecord(1), brokerRecord(2))

@@ -8,7 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 )
 
-// sessionFetch is a fetch in a session: which parts were told, and the session id.
+// sessionFetch is the result of a fetch in a session: the returned parts and the session id.
 type sessionFetch struct {
 	times int
 	at    time.Duration
@@ -111,8 +111,8 @@ func TestSessionReturnsOnlyChanges(t *testing.T) {
 	w.session(id, 8, 0, nil).check(t, id, nil)
 }
 
-// Who had records comes last the next time: nobody starves when an answer has room for one.
-// A follower that has to truncate does not take the high watermark that it is told with that: it is told again afterwards.
+// A follower that must truncate ignores the high watermark in that response, so the session sends
+// it again afterwards.
 func TestSessionResendsTheHighWatermarkAfterADivergence(t *testing.T) {
 	for name, inFirst := range map[string]bool{"in the first answer": true, "later": false} {
 		w := newWorld(t)
@@ -141,6 +141,7 @@ func TestSessionResendsTheHighWatermarkAfterADivergence(t *testing.T) {
 	}
 }
 
+// A partition that returned records is read last the next time, so none starves under max_bytes.
 func TestSessionRotatesPartitionsUnderMaxBytes(t *testing.T) {
 	w := newWorld(t)
 	var parts []FetchPart

@@ -73,7 +73,7 @@ func TestTheLeadersThrottle(t *testing.T) {
 	}
 }
 
-// A follower whose throttle holds it waits as long as it would with nothing to fetch: it does not ask in a circle.
+// A throttled fetch waits as if there were no records, so the follower does not spin.
 func TestAThrottledFetchWaits(t *testing.T) {
 	w, _ := newISRWorld(t)
 	createWithISR(w, 1, 2)
@@ -89,7 +89,7 @@ func TestAThrottledFetchWaits(t *testing.T) {
 	}
 }
 
-// A rate may be set for all brokers; that of one broker counts more. One that nobody reaches holds nobody, however large.
+// A broker's own rate overrides the cluster default, and a huge rate throttles nothing.
 func TestBrokerRateOverridesClusterDefault(t *testing.T) {
 	w, _ := newISRWorld(t)
 	createWithISR(w, 1, 2)

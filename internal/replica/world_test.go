@@ -33,7 +33,7 @@ type testManager struct {
 	img *image.Image
 }
 
-// newTestManager makes a manager of node 1 whose logs are in a folder.
+// newTestManager returns the manager of node 1, with its logs in dir.
 func newTestManager(t testing.TB, e env.Env, dir string, run func(done func() bool)) *testManager {
 	t.Helper()
 	entries, errs := config.ParseProperties("server.properties", []byte(testProperties))
@@ -165,7 +165,7 @@ func records(n int) []byte {
 	return slices.Clone(batch)
 }
 
-// produced is what became of an Append.
+// produced is the result of an Append.
 type produced struct {
 	times  int
 	at     time.Duration
@@ -208,7 +208,7 @@ func (o *produced) check(t *testing.T, want error, base int64) {
 	}
 }
 
-// fetched is what became of a Fetch.
+// fetched is the result of a Fetch.
 type fetched struct {
 	times   int
 	at      time.Duration

@@ -43,7 +43,7 @@ func newAlterWorld(t *testing.T) *alterWorld {
 	return a
 }
 
-// ask asks for an ISR of partition p of a topic, which it names by its partition epoch.
+// ask proposes an ISR for partition p. The partition epoch identifies the proposal.
 func (a *alterWorld) ask(p, epoch int32) {
 	c := replica.ISRChange{Partition: replica.TopicPartition{Topic: "t", Partition: p}, TopicID: uuid.UUID{5}, PartitionEpoch: epoch}
 	a.n.Do("ask", func() {
@@ -122,7 +122,8 @@ func TestOneRequestAtATime(t *testing.T) {
 	a.sent(2, "1.1", "2.1")
 }
 
-// A partition is in a request once: the newest ask is the one that counts, and it is not taken for answered by what an older one is told.
+// A request lists a partition once. The newest proposal wins, and the result of an older one does
+// not complete it.
 func TestNewerProposalReplacesAnUnsentOne(t *testing.T) {
 	a := newAlterWorld(t)
 	a.ask(0, 1)

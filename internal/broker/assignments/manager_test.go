@@ -18,7 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// assigned is a controller that notes what it is told, and answers as a test says.
+// assigned is a controller that records its requests and responds as the test says.
 type assigned struct {
 	w      *sim.World
 	n      *sim.Node

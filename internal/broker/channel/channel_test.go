@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// A request that is on its way to a controller that does not answer goes to the next one as soon as that is known.
+// A request to an unresponsive controller goes to the next controller as soon as that is elected.
 func TestRequestFollowsTheController(t *testing.T) {
 	w := sim.NewWorld(1, sim.Options{})
 	n := w.NewNode("n1")

@@ -9,7 +9,8 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// TestEnvelope: what a client asked is in the envelope as it came, with who it was; what comes back is its answer, or why there is none.
+// An envelope carries the client's request unchanged, with its principal and address. Unwrapping
+// returns the response or an error.
 func TestEnvelope(t *testing.T) {
 	ctx := &rpc.Context{ClientID: "app", APIKey: protocol.KeyDeleteTopics, APIVersion: 6, CorrelationID: 77, Principal: "User:anna", RemoteAddr: "10.1.2.3:4567"}
 	name := "orders"

@@ -18,7 +18,6 @@ import (
 
 type (
 	describedResource = protocol.DescribeConfigsResponseDescribeConfigsResult
-	describedConfig   = protocol.DescribeConfigsResponseDescribeConfigsResourceResult
 	configSynonym     = protocol.DescribeConfigsResponseDescribeConfigsSynonym
 )
 

@@ -152,7 +152,7 @@ func TestHeartbeats(t *testing.T) {
 	lt.expect(500*time.Millisecond, "11s register\n11.001s heartbeat epoch=5 offline=1")
 }
 
-// The controller is told at once which directories are cordoned, and not again when that stays as it is.
+// A change of the cordoned directories triggers a heartbeat at once; an unchanged set does not.
 func TestCordonedDirectoriesAreReported(t *testing.T) {
 	lt := newLifecycleTest(t)
 	lt.l.cordoningSupported = func() bool { return true }
@@ -166,7 +166,7 @@ func TestCordonedDirectoriesAreReported(t *testing.T) {
 	lt.expect(500*time.Millisecond, "2s heartbeat epoch=5")
 }
 
-// A broker that cannot tell the controller of a failed directory ends; one that could goes on.
+// A broker exits if it cannot report a failed directory, and keeps running if it can.
 func TestUnreportedDirectoryFailureStopsTheBroker(t *testing.T) {
 	lt := newLifecycleTest(t)
 	var faults []string
@@ -256,7 +256,8 @@ func TestGivesUpWithoutRegistration(t *testing.T) {
 	lt.expect(time.Minute, "")
 }
 
-// Clients are served once they are told of the broker, not when the controller has let it in.
+// A broker starts serving when its own image shows it unfenced, not when the heartbeat response
+// does.
 func TestRunningWaitsForTheImageToShowUnfencing(t *testing.T) {
 	lt := newLifecycleTest(t)
 	listed := false
