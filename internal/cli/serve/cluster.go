@@ -34,7 +34,8 @@ The web console is at http://127.0.0.1:9080, or on ottla.console.listener. Its l
 		Example: `  ottla cluster
   ottla cluster --brokers 3 --controllers 3 --data my-cluster
   ottla cluster --brokers 1 --controllers 0 --port 19092 --override num.partitions=6
-  ottla cluster --override ottla.http.listener=127.0.0.1:0    # metrics of each node`,
+  ottla cluster --override ottla.http.listener=127.0.0.1:0    # metrics of each node
+  ottla cluster --port 0 --topic orders:3 --json --exit-with-parent    # in a test fixture`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runCluster(cmd.Context(), s, cmd) },
 	}
@@ -45,6 +46,9 @@ The web console is at http://127.0.0.1:9080, or on ottla.console.listener. Its l
 	f.Int("port", 9092, "the `port` of the first broker (default 9092; 0 picks free ports); the other nodes use the next ports")
 	f.Bool("secure", false, "use TLS, SASL and ACLs, with generated certificates, and write a properties file for clients")
 	f.StringArray("override", nil, "a setting for all nodes of a new cluster, `key=value`; may be repeated. To change it later, edit server.properties")
+	f.StringArray("topic", nil, "a topic to create unless it exists, `name[:partitions[:replicas]]`; may be repeated")
+	f.Bool("json", false, "print only one line of JSON with the addresses, when the cluster and its topics are ready")
+	f.Bool("exit-with-parent", false, "shut down when the process that started this one exits")
 	f.String("log-level", "error", "the lowest `level` to log: debug, info, warn or error (the default)")
 	command.CompleteWith(cmd, "log-level", "debug", "info", "warn", "error")
 	nodes.AddTools(s, cmd)
@@ -56,6 +60,15 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 	o, err := clusterOptions(cmd)
 	if err != nil {
 		return err
+	}
+	topics, err := parseTopics(command.Texts(cmd, "topic"))
+	if err != nil {
+		return err
+	}
+	if follow, _ := cmd.Flags().GetBool("exit-with-parent"); follow {
+		var stop context.CancelFunc
+		ctx, stop = untilParentExits(ctx)
+		defer stop()
 	}
 	var level slog.Level
 	if text, _ := cmd.Flags().GetString("log-level"); level.UnmarshalText([]byte(text)) != nil {
@@ -99,13 +112,22 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 			return clusterError(err)
 		}
 	}
-	return superviseCluster(ctx, c, clusterConsoleListener(c, o), faults, func(consoleURL string) {
+	return superviseCluster(ctx, c, clusterConsoleListener(c, o), faults, func(consoleURL string) error {
+		if err := createTopics(ctx, s, c, topics); err != nil {
+			return err
+		}
+		if asJSON, _ := cmd.Flags().GetBool("json"); asJSON {
+			return printAddresses(s.Out, c, consoleURL)
+		}
 		describeCluster(s, c, kept, time.Since(began), consoleURL)
+		return nil
 	})
 }
 
 // superviseCluster starts the nodes and the console, calls ready, and waits for a fault or for ctx.
-func superviseCluster(ctx context.Context, c *cluster.Cluster, consoleListener string, faults <-chan error, ready func(consoleURL string)) error {
+func superviseCluster(ctx context.Context, c *cluster.Cluster, consoleListener string, faults <-chan error,
+	ready func(consoleURL string) error,
+) error {
 	started := make(chan error, 1)
 	go func() { started <- c.Start() }()
 	for {
@@ -114,16 +136,18 @@ func superviseCluster(ctx context.Context, c *cluster.Cluster, consoleListener s
 			if err != nil {
 				return clusterError(err)
 			}
-			if consoleListener == "" {
-				ready("")
-				continue
+			consoleURL := ""
+			if consoleListener != "" {
+				console, err := openOnAnyPort(consoleListener, c.OpenConsole)
+				if err != nil {
+					return clusterError(err)
+				}
+				defer console.Close()
+				consoleURL = console.URL
 			}
-			console, err := openOnAnyPort(consoleListener, c.OpenConsole)
-			if err != nil {
+			if err := ready(consoleURL); err != nil && ctx.Err() == nil {
 				return clusterError(err)
 			}
-			defer console.Close()
-			ready(console.URL)
 		case err := <-faults:
 			return clusterError(err)
 		case <-ctx.Done():

@@ -1,0 +1,58 @@
+package serve
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+)
+
+func runClusterCommand(ctx context.Context, out io.Writer, args ...string) error {
+	cmd := NewCluster(&command.Streams{Out: out, Err: io.Discard})
+	cmd.SilenceErrors, cmd.SilenceUsage = true, true
+	cmd.SetArgs(append([]string{"--port=0", "--brokers=2", "--controllers=0", "--json"}, args...))
+	return cmd.ExecuteContext(ctx)
+}
+
+func TestClusterPrintsJSONOnceItsTopicsExist(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	r, w := io.Pipe()
+	go func() { w.CloseWithError(runClusterCommand(ctx, w, "--secure", "--topic=orders:3:2")) }()
+	defer func() {
+		cancel()
+		if rest, err := io.ReadAll(r); len(rest) > 0 || err != nil {
+			t.Errorf("after the JSON line: %q, %v", rest, err)
+		}
+	}()
+	var line struct{ BootstrapServers, ClientConfig string }
+	if err := json.NewDecoder(r).Decode(&line); err != nil {
+		t.Fatal(err)
+	}
+	properties, err := admin.ReadProperties(line.ClientConfig)
+	if err != nil {
+		t.Fatal(err)
+	}
+	client, err := admin.New(&command.Streams{Err: io.Discard}, line.BootstrapServers, properties)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	topics, err := client.Kadm().ListTopics(ctx)
+	if p := topics["orders"].Partitions; err != nil || len(p) != 3 || p.NumReplicas() != 2 {
+		t.Errorf("topics %v, %v; want orders with 3 partitions and 2 replicas", topics, err)
+	}
+}
+
+func TestClusterRefusesInvalidTopics(t *testing.T) {
+	for _, topic := range []string{":1", "a:0", "a:x", "a:1:40000", "a:1:1:1", "too-wide:1:3"} {
+		name, _, _ := strings.Cut(topic, ":")
+		err := runClusterCommand(t.Context(), io.Discard, "--topic="+topic)
+		if err == nil || !strings.Contains(err.Error(), "--topic "+name) {
+			t.Errorf("--topic %s: %v", topic, err)
+		}
+	}
+}
