@@ -130,7 +130,8 @@ cli/admin, cli/java, protocol < cli/nodes;
 cli/nodes, format, raft/recovery, env/real, storage/check, storage/logdir < cli/quorum;
 cli/command, cli/java, metadata, protocol, record, /schemas < cli/dump;
 cli/quorum, cli/dump, cli/group, explain < cli/metadatalog;
-cli/nodes, cluster < cli/serve < cli/migrate < cli;
+broker/lifecycle, config, metadata < strimzi;
+cli/nodes, cluster, strimzi < cli/serve < cli/migrate < cli;
 cli/access, cli/transaction, cli/topic, cli/configs, cli/group, cli/console, cli/partition, cli/metadatalog, cli/serve < cli;
 sim, cli, /ottlatest < /cmd/ottla;
 `
@@ -149,11 +150,11 @@ var forbidden = []struct {
 	{imports: "C", reason: "the binary is static"},
 	{imports: "testing", reason: "test code does not belong into the product", but: []string{"/ottlatest", "protocol/protocoltest", "storage/storagetest"}},
 	{imports: "os/exec", reason: "the product starts no processes"},
-	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"env/objectstore", "cli/serve", "monitor", "console", "telemetry/otlp", "security/oauth"}},
+	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"env/objectstore", "cli/serve", "monitor", "console", "strimzi", "telemetry/otlp", "security/oauth"}},
 	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/sim", "cli", "cli/serve"}},
 	{imports: "math/rand", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim"}},
 	{imports: "math/rand/v2", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim", "cli/partition", "cli/perf", "protocol/protocoltest"}},
-	{imports: "net", reason: "the network is behind env", but: []string{"admission", "security/certs", "config", "env/real", "monitor", "console", "cli/...", "/ottlatest"}},
+	{imports: "net", reason: "the network is behind env", but: []string{"admission", "security/certs", "config", "env/real", "monitor", "console", "strimzi", "cli/...", "/ottlatest"}},
 	{imports: "github.com/twmb/franz-go/...", reason: "a client is for the tools; the server has a protocol of its own", but: []string{"cli/...", "security/sasl", "/ottlatest"}},
 }
 
@@ -177,7 +178,7 @@ var dependencies = map[string]struct {
 
 	"github.com/prometheus/client_golang": {[]string{"monitor"}, "the metrics endpoint, and the metrics of runtime and process"},
 	"github.com/prometheus/client_model":  {[]string{"monitor"}, "the samples that client_golang encodes"},
-	"golang.org/x/net":                    {[]string{"console", "monitor"}, "a listener with a connection limit"},
+	"golang.org/x/net":                    {[]string{"console", "monitor", "strimzi"}, "a listener with a connection limit"},
 	"github.com/prometheus/procfs":        {[]string{"monitor"}, "disk I/O of the process"},
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4": {[]string{"security/certs"}, "JKS stores"},

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/serve"
 )
 
 // Main runs the command that args names, args[0] being the name of the program, and returns the exit code:
@@ -25,6 +26,7 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	s := &command.Streams{In: stdin, Out: stdout, Err: stderr}
+	serve.RegisterConfigProviders()
 	rest := args[1:]
 	if tool := kafkaTool(args[0]); tool != "" {
 		s.AsKafka = true

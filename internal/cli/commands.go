@@ -31,6 +31,7 @@ var commands = []struct {
 	{"server", "kafka-server-start", groupServer, serve.NewServer},                                            // serve/server.go
 	{"cluster", "kafka-cluster", groupServer, serve.NewCluster},                                               // serve/cluster.go
 	{"ready", "", groupServer, serve.NewReady},                                                                // serve/ready.go
+	{"container", "", groupServer, serve.NewContainer},                                                        // serve/entrypoints.go
 	{"storage", "kafka-storage", groupServer, quorum.NewStorage},                                              // quorum/storage.go
 	{"migrate", "", groupServer, migrate.NewMigrate},                                                          // migrate/check.go
 	{"topics", "kafka-topics", groupCluster, topic.NewTopics},                                                 // topic/topics.go

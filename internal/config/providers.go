@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
+	"sync"
 
 	"github.com/magiconair/properties"
 )
@@ -32,6 +34,30 @@ type provider func(path, key string) (value string, ok bool, err error)
 // providers are the providers that a set of settings declares, by alias.
 type providers map[string]provider
 
+// ExternalProvider resolves ${ALIAS:path:key} for a provider class that does not come with Kafka.
+// The params are the settings below config.providers.ALIAS.param.
+type ExternalProvider func(params map[string]string, path, key string) (string, error)
+
+// externalProviders maps class names to ExternalProvider values.
+var externalProviders sync.Map
+
+// RegisterProvider makes a provider class available to every configuration of the process.
+func RegisterProvider(class string, p ExternalProvider) { externalProviders.Store(class, p) }
+
+// bind passes the settings that start with prefix to p as its params.
+func (p ExternalProvider) bind(settings map[string]string, prefix string) provider {
+	params := map[string]string{}
+	for key, value := range settings {
+		if name, ok := strings.CutPrefix(key, prefix); ok {
+			params[name] = value
+		}
+	}
+	return func(path, key string) (string, bool, error) {
+		value, err := p(params, path, key)
+		return value, err == nil, err
+	}
+}
+
 // declaredProviders reads config.providers and the settings below it.
 func declaredProviders(settings map[string]string) (providers, error) {
 	out := providers{}
@@ -44,6 +70,10 @@ func declaredProviders(settings map[string]string) (providers, error) {
 		const property = "org.apache.kafka.automatic.config.providers"
 		if allowed, ok := SystemProperty(property); ok && !slices.Contains(splitList(allowed), class) {
 			return nil, fmt.Errorf("%s.class is %s, which -D%s in KAFKA_OPTS does not allow", prefix, class, property)
+		}
+		if external, ok := externalProviders.Load(class); ok {
+			out[alias] = external.(ExternalProvider).bind(settings, prefix+".param.")
+			continue
 		}
 		paths := allowedPaths(splitList(settings[prefix+".param.allowed.paths"]))
 		switch class {
@@ -64,7 +94,7 @@ func declaredProviders(settings map[string]string) (providers, error) {
 		default: // deployment tools declare providers that no setting may use
 			out[alias] = func(string, string) (string, bool, error) {
 				return "", false, fmt.Errorf("%s.class is %s: Ottla cannot load Java classes, and has only Kafka's "+
-					"FileConfigProvider, DirectoryConfigProvider and EnvVarConfigProvider", prefix, class)
+					"FileConfigProvider, DirectoryConfigProvider and EnvVarConfigProvider, and Strimzi's two for Kubernetes", prefix, class)
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"strings"
 	"syscall"
 
@@ -55,6 +56,10 @@ func advice(err error, cfg *config.Node, settings settings) string {
 		return "That name does not resolve: choose another host in listeners, or omit the host to listen on all addresses"
 	case errors.Is(err, syscall.EACCES) && errors.As(err, new(*net.OpError)):
 		return "Ports below 1024 need privileges: choose another port in listeners"
+	case errors.Is(err, syscall.EROFS):
+		return "Mount the volume read-write, or choose another directory in log.dirs"
+	case errors.Is(err, syscall.EACCES) && os.Getenv(containerVariable) == "true":
+		return fmt.Sprintf("Give user %d access with chown or the pod's fsGroup, or run the container as the volume's owner", os.Getuid())
 	}
 	return ""
 }

@@ -112,7 +112,8 @@ func (b *bitnami) derive() {
 		b.fail("%s is mounted beside %s* variables: give it as the argument of ottla server", file, bitnamiPrefix)
 	}
 	if b.given["zookeeper.connect"] != "" && b.given["process.roles"] == "" {
-		b.fail("environment variable %sZOOKEEPER_CONNECT: Ottla cannot run in ZooKeeper mode", bitnamiPrefix)
+		b.fail("environment variable %sZOOKEEPER_CONNECT: Ottla cannot run in ZooKeeper mode; "+
+			"remove it and set %[1]sPROCESS_ROLES", bitnamiPrefix)
 	}
 	b.clusterID, b.initialControllers = cmp.Or(b.variables["CLUSTER_ID"], b.variables["KRAFT_CLUSTER_ID"]), b.variables["INITIAL_CONTROLLERS"]
 	if path != "" { // the variables only adjust the file, so no default may override it
@@ -121,7 +122,11 @@ func (b *bitnami) derive() {
 		}
 		return
 	}
-	if volume := filepath.Join(b.root, "bitnami"); !missing(volume) && b.given["log.dir"] == "" {
+	// The image with a shell always has /bitnami, which must not hide data that the minimal image wrote.
+	volume := filepath.Join(b.root, "bitnami")
+	hidesData := os.Getenv(containerVariable) == "true" && !missing(filepath.Join(b.root, containerData, "meta.properties")) &&
+		missing(filepath.Join(volume, "kafka/data/meta.properties"))
+	if !missing(volume) && !hidesData && b.given["log.dir"] == "" {
 		b.set("log.dirs", filepath.Join(volume, "kafka/data"))
 	}
 	for _, key := range []string{

@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/logging"
 )
 
-// containerVariable is true in Ottla's image, which has no shell: the server itself follows the
+// containerVariable is true in Ottla's images, where the server itself follows the
 // conventions of the apache/kafka image's start script.
 const containerVariable = "OTTLA_CONTAINER"
 
@@ -48,6 +48,10 @@ func (s *settings) adaptToContainer(root string) (err error) {
 	}
 	for _, e := range slices.Concat(file, s.more) {
 		c.given[e.Key] = e
+	}
+	if e := c.given["zookeeper.connect"]; e.Value != "" && c.given["process.roles"].Value == "" {
+		return fmt.Errorf("%s: Ottla cannot run in ZooKeeper mode; remove the setting and set KAFKA_PROCESS_ROLES, "+
+			"or ask Testcontainers for KRaft", e.Where())
 	}
 	if _, given := c.given["log.dirs"]; !given {
 		c.setDefault("log.dir", c.logDir())

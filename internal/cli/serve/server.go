@@ -23,6 +23,7 @@ import (
 	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/monitor"
 	"github.com/ottla-io/ottla/internal/node"
+	"github.com/ottla-io/ottla/internal/strimzi"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -69,7 +70,13 @@ The web console listens on ottla.console.listener, and without a configuration o
 			}
 			return nil
 		},
-		RunE: func(cmd *cobra.Command, args []string) error { return serve(cmd.Context(), s, cmd, args) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if s.AsKafka && len(args) == 0 && !cmd.Flags().Changed("config") { // Kafka's has no defaults to start with
+				fmt.Fprintf(s.Err, "USAGE: %s.sh server.properties [--override property=value]*\n", command.KafkaName(cmd))
+				return command.Exit(1)
+			}
+			return serve(cmd.Context(), s, command.Text(cmd, "log-level"), func() (settings, error) { return readSettings(cmd, args) })
+		},
 	}
 	f := cmd.Flags()
 	f.String("config", "", "the server.properties `file`")
@@ -81,27 +88,23 @@ The web console listens on ottla.console.listener, and without a configuration o
 }
 
 // serve runs a node to its end.
-func serve(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []string) error {
+func serve(ctx context.Context, s *command.Streams, logLevel string, read func() (settings, error)) error {
 	// From here on: a signal that comes while the folders are opened ends the node when that is done.
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, shutdownSignals()...)
 	defer signal.Stop(signals)
 	defer surviveSignals(s.Out)()
-	if s.AsKafka && len(args) == 0 && !cmd.Flags().Changed("config") { // Kafka's has no defaults to start with
-		fmt.Fprintf(s.Err, "USAGE: %s.sh server.properties [--override property=value]*\n", command.KafkaName(cmd))
-		return command.Exit(1)
-	}
-	settings, err := readSettings(cmd, args)
+	settings, err := read()
 	if err != nil {
 		return serverErrors(err)
 	}
 	cfg, err := config.Load(settings.path, settings.text, settings.more...)
 	if err != nil {
-		return serverErrors(err)
+		return serverErrors(rootCause(err))
 	}
 	var level slog.Level
-	if text := command.Text(cmd, "log-level"); level.UnmarshalText([]byte(text)) != nil {
-		return command.Usagef("--log-level %s: use debug, info, warn or error", text)
+	if level.UnmarshalText([]byte(logLevel)) != nil {
+		return command.Usagef("--log-level %s: use debug, info, warn or error", logLevel)
 	}
 	outputs := newLogOutputs(s.Out, level)
 	defer outputs.close()
@@ -115,9 +118,12 @@ func serve(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []s
 	}
 	e := real.New(real.Options{Logger: log, OnPanic: outputs.exitOnPanic})
 	if settings.ownDefaults {
-		if err := formatDefaults(e, cfg, settings, log); err != nil {
-			return advised(err, cfg, settings)
-		}
+		err = formatDefaults(e, cfg, settings, log)
+	} else if settings.pod != nil {
+		err = formatPod(e, cfg, settings.pod, log)
+	}
+	if err != nil {
+		return advised(err, cfg, settings)
 	}
 	if os.Getenv("GOGC") == "" {
 		room := uint64(garbageRoom)
@@ -135,6 +141,13 @@ func serve(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []s
 	}})
 	if err != nil {
 		return advised(err, cfg, settings)
+	}
+	if settings.pod != nil {
+		stop, err := settings.pod.StartAgent(brokerState(n))
+		if err != nil {
+			return serverErrors(err)
+		}
+		defer stop()
 	}
 	inspector := inspect.Attach(n)
 	defer inspector.Close()
@@ -211,7 +224,9 @@ type settings struct {
 	path        string // of the file
 	text        []byte // of the file
 	more        []config.Entry
-	ownDefaults bool // there is no file: the server may format its own folders
+	ownDefaults bool // the environment configures the node, so it may format empty directories
+
+	pod *strimzi.Pod // nil unless the Strimzi operator configures the node
 
 	ignoredLevels []string // of the log4j variables in a container
 

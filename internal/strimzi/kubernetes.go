@@ -1,0 +1,197 @@
+package strimzi
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+)
+
+const (
+	serviceAccountDir = "/var/run/secrets/kubernetes.io/serviceaccount"
+	maxObjectBytes    = 4 << 20 // Kubernetes limits the data to 1 MiB, before base64
+
+	secret    = "Secret"
+	configMap = "ConfigMap"
+)
+
+var objectPath = regexp.MustCompile(`^(?:([a-z0-9][a-z0-9-]*)/)?([a-z0-9][a-z0-9.-]*)$`)
+
+// API reads Secrets and ConfigMaps as the pod's service account. It reads each object once, so a
+// node that resolves its settings again does not depend on the API server.
+type API struct {
+	address    string // host:port; empty outside a pod
+	accountDir string
+
+	mu      sync.Mutex
+	objects map[string]map[string][]byte // by URL path
+}
+
+// InCluster returns the API that the pod's environment names. There is no default address.
+func InCluster() *API {
+	api := &API{accountDir: serviceAccountDir}
+	if host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT"); host != "" && port != "" {
+		api.address = net.JoinHostPort(host, port)
+	}
+	return api
+}
+
+// RegisterProviders makes Strimzi's two provider classes available to config.providers.
+func (a *API) RegisterProviders() {
+	config.RegisterProvider("io.strimzi.kafka.KubernetesSecretConfigProvider", a.provider(secret))
+	config.RegisterProvider("io.strimzi.kafka.KubernetesConfigMapConfigProvider", a.provider(configMap))
+}
+
+func (a *API) provider(kind string) config.ExternalProvider {
+	return func(params map[string]string, object, key string) (string, error) {
+		separator, given := params["separator"]
+		if !given {
+			separator = "\n"
+		}
+		return a.lookup(kind, object, key, separator)
+	}
+}
+
+// ObjectError is a failure to read a Secret or ConfigMap, or a key of one.
+type ObjectError struct {
+	kind, object string
+	err          error
+}
+
+func (e *ObjectError) Error() string { return fmt.Sprintf("read %s %s: %v", e.kind, e.object, e.err) }
+
+// lookup joins the values of the keys that match a glob pattern, in the order of the keys. The
+// object is NAMESPACE/NAME, or NAME in the pod's namespace.
+func (a *API) lookup(kind, object, pattern, separator string) (string, error) {
+	data, err := a.get(kind, object)
+	if err != nil {
+		return "", &ObjectError{kind, object, err}
+	}
+	var values []string
+	keys := slices.Sorted(maps.Keys(data))
+	for _, key := range keys {
+		if matches, _ := path.Match(pattern, key); matches { // a malformed pattern matches nothing
+			values = append(values, string(data[key]))
+		}
+	}
+	if len(values) == 0 {
+		return "", &ObjectError{kind, object, fmt.Errorf("it has no key %s; add the key, or use one of %v", pattern, keys)}
+	}
+	return strings.Join(values, separator), nil
+}
+
+func (a *API) get(kind, object string) (map[string][]byte, error) {
+	m := objectPath.FindStringSubmatch(object)
+	if m == nil {
+		return nil, errors.New("the name is invalid; use NAMESPACE/NAME or NAME")
+	}
+	if a.address == "" {
+		return nil, errors.New("the Kubernetes API has no address; set KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT")
+	}
+	var ownNamespace string
+	if m[1] == "" {
+		var err error
+		if ownNamespace, err = a.accountFile("namespace"); err != nil {
+			return nil, err
+		}
+	}
+	resource := path.Join("/api/v1/namespaces", cmp.Or(m[1], ownNamespace), strings.ToLower(kind)+"s", m[2])
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if data, cached := a.objects[resource]; cached {
+		return data, nil
+	}
+	body, err := a.request(resource)
+	if err != nil {
+		return nil, err
+	}
+	data, err := decodeObject(kind, body)
+	if err != nil { // the decoder's message may quote the data
+		return nil, fmt.Errorf("the response from %s is no %s; check KUBERNETES_SERVICE_HOST", a.address, kind)
+	}
+	if a.objects == nil {
+		a.objects = map[string]map[string][]byte{}
+	}
+	a.objects[resource] = data
+	return data, nil
+}
+
+func (a *API) accountFile(name string) (string, error) {
+	text, err := config.ReadReferencedFile(filepath.Join(a.accountDir, name))
+	if err != nil {
+		return "", fmt.Errorf("%w; mount the pod's service account token", err)
+	}
+	return strings.TrimSpace(string(text)), nil
+}
+
+func (a *API) request(resource string) ([]byte, error) {
+	token, err := a.accountFile("token")
+	if err != nil {
+		return nil, err
+	}
+	authority, err := a.accountFile("ca.crt")
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(authority)) // an empty pool trusts no server
+	client := http.Client{
+		Timeout:       10 * time.Second,
+		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+	req, err := http.NewRequest(http.MethodGet, "https://"+a.address+resource, nil)
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Authorization", "Bearer "+token)
+	resp, err := client.Do(req)
+	if err != nil {
+		return nil, fmt.Errorf("%w; check that the pod can reach and trust the Kubernetes API", err)
+	}
+	defer resp.Body.Close()
+	switch resp.StatusCode {
+	case http.StatusOK:
+		return io.ReadAll(io.LimitReader(resp.Body, maxObjectBytes))
+	case http.StatusNotFound:
+		return nil, errors.New("it does not exist; create it, or correct its name")
+	case http.StatusForbidden:
+		return nil, errors.New("access is forbidden; bind a Role that may get it to the pod's service account")
+	case http.StatusUnauthorized:
+		return nil, errors.New("the Kubernetes API rejects the service account token; recreate the pod")
+	default:
+		return nil, fmt.Errorf("the Kubernetes API responds with status %d; check the API server", resp.StatusCode)
+	}
+}
+
+// decodeObject returns the data of an object. Kubernetes sends binary values as base64.
+func decodeObject(kind string, body []byte) (map[string][]byte, error) {
+	if kind == secret {
+		var object struct{ Data map[string][]byte }
+		err := json.Unmarshal(body, &object)
+		return object.Data, err
+	}
+	var object struct{ Data map[string]string }
+	err := json.Unmarshal(body, &object)
+	data := map[string][]byte{}
+	for key, value := range object.Data {
+		data[key] = []byte(value)
+	}
+	return data, err
+}
