@@ -74,9 +74,21 @@ func (b *build) imageConfig() *v1.ConfigFile {
 	}
 }
 
-func (b *build) image() (v1.Image, error) {
+// imageSpec is one of the container images.
+type imageSpec struct {
+	name   string
+	tags   []string
+	root   []entry
+	config *v1.ConfigFile
+}
+
+func (b *build) writeImage(w io.Writer) error {
+	return b.writeLayout(w, imageSpec{"ottla", []string{b.version}, b.imageRoot(), b.imageConfig()})
+}
+
+func (b *build) image(spec imageSpec) (v1.Image, error) {
 	var root bytes.Buffer
-	if err := b.writeTarGz(&root, b.imageRoot()); err != nil {
+	if err := b.writeTarGz(&root, spec.root); err != nil {
 		return nil, err
 	}
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(root.Bytes())), nil }
@@ -85,28 +97,32 @@ func (b *build) image() (v1.Image, error) {
 		return nil, err
 	}
 	base := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
-	if base, err = mutate.ConfigFile(base, b.imageConfig()); err != nil {
+	if base, err = mutate.ConfigFile(base, spec.config); err != nil {
 		return nil, err
 	}
 	return mutate.AppendLayers(base, layer)
 }
 
-// writeImage writes an OCI image layout as a tar file.
-func (b *build) writeImage(w io.Writer) error {
-	img, err := b.image()
+// writeLayout writes an OCI image layout as a tar file.
+func (b *build) writeLayout(w io.Writer, spec imageSpec) error {
+	img, err := b.image(spec)
 	if err != nil {
 		return err
 	}
-	dir, err := layout.Write(filepath.Join(b.work, "image"), empty.Index)
+	dir, err := layout.Write(filepath.Join(b.work, "image-"+spec.name), empty.Index)
 	if err != nil {
 		return err
 	}
-	tag := "localhost/ottla:" + b.version
-	names := map[string]string{"org.opencontainers.image.ref.name": b.version, "io.containerd.image.name": tag}
-	if err := dir.AppendImage(img, layout.WithAnnotations(names), layout.WithPlatform(*b.imageConfig().Platform())); err != nil {
-		return err
+	var references []string
+	for _, tag := range spec.tags {
+		reference := "localhost/" + spec.name + ":" + tag
+		references = append(references, reference)
+		names := map[string]string{"org.opencontainers.image.ref.name": tag, "io.containerd.image.name": reference}
+		if err := dir.AppendImage(img, layout.WithAnnotations(names), layout.WithPlatform(*spec.config.Platform())); err != nil {
+			return err
+		}
 	}
-	entries, err := layoutEntries(dir, img, tag)
+	entries, err := layoutEntries(dir, img, references)
 	if err != nil {
 		return err
 	}
@@ -114,7 +130,7 @@ func (b *build) writeImage(w io.Writer) error {
 }
 
 // layoutEntries lists the files of a one-layer image, and the manifest.json that docker load needs.
-func layoutEntries(dir layout.Path, img v1.Image, tag string) ([]entry, error) {
+func layoutEntries(dir layout.Path, img v1.Image, references []string) ([]entry, error) {
 	m, err := img.Manifest()
 	if err != nil {
 		return nil, err
@@ -125,7 +141,7 @@ func layoutEntries(dir layout.Path, img v1.Image, tag string) ([]entry, error) {
 	}
 	blob := func(h v1.Hash) string { return path.Join("blobs", h.Algorithm, h.Hex) }
 	config, layer := blob(m.Config.Digest), blob(m.Layers[0].Digest)
-	docker, err := json.Marshal(tarball.Manifest{{Config: config, RepoTags: []string{tag}, Layers: []string{layer}}})
+	docker, err := json.Marshal(tarball.Manifest{{Config: config, RepoTags: references, Layers: []string{layer}}})
 	entries := []entry{{name: "manifest.json", data: docker}}
 	for _, name := range []string{"oci-layout", "index.json", blob(digest), config, layer} {
 		entries = append(entries, entry{name: name, source: filepath.Join(string(dir), name)})

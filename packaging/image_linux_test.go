@@ -19,7 +19,12 @@ type container struct {
 // newContainer unpacks the OCI layout with umoci, and reads the configuration as docker load would.
 func newContainer(t *testing.T, env ...string) container {
 	t.Helper()
-	archive, m := artifactPath(t, ".oci.tar"), newMachine(t)
+	return unpack(t, ".oci.tar", env)
+}
+
+func unpack(t testing.TB, suffix string, env []string) container {
+	t.Helper()
+	archive, m := artifactPath(t, suffix), newMachine(t)
 	m.run("tar", "--one-top-level=layout", "-xf", archive)
 	m.run("umoci", "raw", "unpack", "--image", "layout:"+host.version, "root")
 	img, err := tarball.ImageFromPath(archive, nil)

@@ -44,14 +44,14 @@ func TestMain(m *testing.M) {
 	_ = os.RemoveAll(host.work)
 }
 
-func check(t *testing.T, err error) {
+func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-func contains(t *testing.T, text string, parts ...string) {
+func contains(t testing.TB, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(text, part) {
@@ -60,7 +60,7 @@ func contains(t *testing.T, text string, parts ...string) {
 	}
 }
 
-func readFile(t *testing.T, path string) string {
+func readFile(t testing.TB, path string) string {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	check(t, err)
@@ -68,7 +68,7 @@ func readFile(t *testing.T, path string) string {
 }
 
 // artifactPath returns the absolute path of one of this platform's artifacts.
-func artifactPath(t *testing.T, suffix string) string {
+func artifactPath(t testing.TB, suffix string) string {
 	t.Helper()
 	check(t, buildArtifacts())
 	path, err := filepath.Abs(filepath.Join(*dist, host.name()+suffix))
@@ -78,7 +78,7 @@ func artifactPath(t *testing.T, suffix string) string {
 
 // isolate gives the processes that the test's goroutine starts a network with only a loopback
 // interface, so that the packaged configurations run with their own ports.
-func isolate(t *testing.T) {
+func isolate(t testing.TB) {
 	t.Helper()
 	runtime.LockOSThread() // never unlocked: the thread ends with the test
 	err := unix.Unshare(unix.CLONE_NEWNET)
@@ -97,13 +97,13 @@ func isolate(t *testing.T) {
 
 // machine runs programs in a directory, or as a user under another root.
 type machine struct {
-	t         *testing.T
+	t         testing.TB
 	dir, root string
 	user      *syscall.Credential
 	env       []string
 }
 
-func newMachine(t *testing.T) machine { return machine{t: t, dir: t.TempDir(), env: os.Environ()} }
+func newMachine(t testing.TB) machine { return machine{t: t, dir: t.TempDir(), env: os.Environ()} }
 
 // chroot returns a machine whose root is m's directory; user is "uid:gid".
 func (m machine) chroot(user string, env []string) machine {

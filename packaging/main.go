@@ -40,7 +40,12 @@ func (b *build) artifacts() []artifact {
 	if b.os != "linux" {
 		return []artifact{{".tar.gz", b.writeArchive}}
 	}
-	return []artifact{{".tar.gz", b.writeArchive}, {".deb", b.writeDeb}, {".rpm", b.writeRPM}, {".oci.tar", b.writeImage}}
+	all := []artifact{{".tar.gz", b.writeArchive}, {".deb", b.writeDeb}, {".rpm", b.writeRPM}, {".oci.tar", b.writeImage}}
+	if !hasAPT() {
+		fmt.Fprintf(os.Stderr, "packaging: leaving out %s%s, which needs apt-get and dpkg-deb\n", b.name(), shellImageSuffix)
+		return all
+	}
+	return append(all, artifact{shellImageSuffix, b.writeShellImage})
 }
 
 // run writes the artifacts of the platforms, and their checksums, to the directory out.
