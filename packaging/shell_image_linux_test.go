@@ -136,7 +136,7 @@ func BenchmarkShellImageStart(b *testing.B) {
 				}
 				b.StopTimer()
 				_, _ = cmd.Process.Kill(), cmd.Wait()
-				c.run("/bin/sh", "-c", "rm -rf /var/lib/kafka/data/*")
+				c.run("/bin/sh", "-c", "cd /var/lib/kafka/data && rm -rf * .lock .kafka*")
 				b.StartTimer()
 			}
 		})
