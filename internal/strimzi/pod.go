@@ -57,7 +57,7 @@ func ReadPod(dir string, api *API) (*Pod, error) {
 	if err := refusePlugins(settings); err != nil {
 		return nil, err
 	}
-	if _, err := os.Stat(filepath.Join(dir, "log4j2.properties")); err == nil {
+	if _, err := config.ReadReferencedFile(filepath.Join(dir, "log4j2.properties")); err == nil {
 		p.Ignored = append(p.Ignored, "log4j2.properties")
 	}
 	p.replaceMetricsPlugins(settings)
