@@ -7,7 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/config"
-	"github.com/ottla-io/ottla/internal/controller"
+	tokens "github.com/ottla-io/ottla/internal/controller/credentials"
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/security/sasl"
 	"github.com/ottla-io/ottla/internal/server"
@@ -75,5 +75,5 @@ func (c credentials) DelegationToken(id string) (sasl.DelegationToken, bool) {
 		return sasl.DelegationToken{}, false
 	}
 	owner, isUser := strings.CutPrefix(r.Owner, "User:")
-	return sasl.DelegationToken{Owner: owner, HMAC: controller.TokenHMAC(secret, id), Expires: time.UnixMilli(r.ExpirationTimestamp)}, isUser
+	return sasl.DelegationToken{Owner: owner, HMAC: tokens.TokenHMAC(secret, id), Expires: time.UnixMilli(r.ExpirationTimestamp)}, isUser
 }

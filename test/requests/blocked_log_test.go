@@ -22,7 +22,7 @@ func TestBlockedLogOutput(t *testing.T) {
 	n.coordinator()
 	p := n.dial()
 	for i := range 400 { // each logs its group id
-		ask[*protocol.JoinGroupResponse](p, 5, joinRequest(fmt.Sprint(i, strings.Repeat("x", 16_000)), "", nil))
+		ask[*protocol.JoinGroupResponse](p, 3, joinRequest(fmt.Sprint(i, strings.Repeat("x", 16_000)), "", nil))
 	}
 	n.create("t", 1)
 	is(t, "error of a produce", n.produce("t", 0, batch(1)).ErrorCode, 0)
