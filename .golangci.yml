@@ -18,7 +18,7 @@ linters:
       default-signifies-exhaustive: true
       ignore-types: "reflect.Kind|config.Type"
     sloglint:
-      static-msg: false
+      static-msg: true
       no-mixed-args: true
     godot:
       scope: toplevel

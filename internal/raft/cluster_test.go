@@ -165,7 +165,7 @@ func (p *peer) start() {
 		}
 		net := newRPCTransport(node, cfg.Dialer, p.id)
 		if p.c.noHandshake {
-			net.newClient = func(address string) *rpc.Client { return rpc.NewClient(node, address, p.name) }
+			net.newClient = func(to destination) *rpc.Client { return rpc.NewClient(node, to.address, p.name) }
 		}
 		q.net = &watchedTransport{net, p}
 		if _, err := node.Net().Listen(fmt.Sprintf(":%d",

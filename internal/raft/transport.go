@@ -31,7 +31,7 @@ type transport interface {
 
 // rpcTransport has one connection to each address.
 type rpcTransport struct {
-	newClient func(address string) *rpc.Client
+	newClient func(destination) *rpc.Client
 
 	mu      sync.Mutex
 	clients map[string]*rpc.Client
@@ -39,8 +39,12 @@ type rpcTransport struct {
 
 func newRPCTransport(e env.Env, dialer rpc.Dialer, nodeID int32) *rpcTransport {
 	clientID := "raft-client-" + strconv.Itoa(int(nodeID))
-	return &rpcTransport{clients: map[string]*rpc.Client{}, newClient: func(address string) *rpc.Client {
-		return dialer.NewClient(e, rpc.Peer{ClientID: clientID, Address: rpc.At(address)})
+	return &rpcTransport{clients: map[string]*rpc.Client{}, newClient: func(to destination) *rpc.Client {
+		peer := rpc.Peer{ClientID: clientID, Address: rpc.At(to.address)}
+		if to.id != NoNode {
+			peer.Name = "controller " + strconv.Itoa(int(to.id))
+		}
+		return dialer.NewClient(e, peer)
 	}}
 }
 
@@ -50,7 +54,7 @@ func (t *rpcTransport) send(
 	t.mu.Lock()
 	c := t.clients[to.address]
 	if c == nil {
-		c = t.newClient(to.address)
+		c = t.newClient(to)
 		t.clients[to.address] = c
 	}
 	t.mu.Unlock()
