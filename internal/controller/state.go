@@ -16,7 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// state is the cluster's metadata. Only replay changes the parts that are in the registry.
+// state is the cluster's metadata. Its timeline structures change only when a record is replayed.
 type state struct {
 	registry    *timeline.Registry
 	features    *features.Manager

@@ -47,7 +47,7 @@ func (n *Node) initSettings() {
 	}
 	n.env = loggedEnv{n.env, log}
 	n.settings = &configPublisher{
-		n: n, levels: levels, dynamic: &dynamicConfig{n: n, hasStoredSettings: map[string]bool{}},
+		n: n, levels: levels, dynamic: &dynamicConfig{n: n, hasUsableSettings: map[string]bool{}},
 		ignored: map[image.ConfigResource][]config.Ignored{},
 	}
 }
@@ -136,8 +136,8 @@ func (s *configPublisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ i
 	}
 }
 
-// reportOwn reports the node's own dynamic settings, once their placeholders are resolved.
-func (s *configPublisher) reportOwn(layers config.Layers) {
+// reportNodeSettings reports the node's own dynamic settings, once their placeholders are resolved.
+func (s *configPublisher) reportNodeSettings(layers config.Layers) {
 	own := []image.ConfigResource{
 		{Type: image.ResourceBroker}, {Type: image.ResourceBroker, Name: strconv.Itoa(int(s.n.cfg.NodeID))},
 	}

@@ -32,30 +32,31 @@ type dynamicConfig struct {
 	n        *Node
 	caughtUp atomic.Bool // the broker has read its own registration, so its image is current
 
-	mu          sync.Mutex
-	layers      config.Layers
-	generation  int              // counts resolution attempts; only the latest one takes effect
-	resolving   bool             // the latest attempt is waiting for the config providers
-	unresolved  map[string]error // by key
-	applying    bool             // the applyAll job is running
-	rerun       bool             // applyAll must run another round
-	appliedOnce bool             // the stored settings have been applied at least once
-	waiters     []func()         // called when the latest attempt has been applied
-	closed      []string         // listeners that refuse connections
-	retry       env.Timer
-	backoff     time.Duration
+	mu                  sync.Mutex
+	layers              config.Layers
+	generation          int              // counts resolution attempts; only the latest one takes effect
+	resolving           bool             // the latest attempt is waiting for the config providers
+	unresolved          map[string]error // by key
+	applying            bool             // the applyAll job is running
+	rerun               bool             // applyAll must run another round
+	appliedOnce         bool             // the stored settings have been applied at least once
+	waiters             []func()         // called when the latest attempt has been applied
+	closedListenerNames []string         // listeners that refuse connections
+	retry               env.Timer
+	backoff             time.Duration
 
 	// Only the applyAll job uses these.
-	hasStoredSettings map[string]bool // by listener
+	hasUsableSettings map[string]bool // by listener
 	loggedProblems    map[string]bool // as of the previous round
 }
 
-// update takes the layers of a new image. It runs on the loader's queue.
+// update applies the per-broker and cluster-wide settings of a new metadata image. It runs on the
+// loader's queue.
 func (d *dynamicConfig) update(layers config.Layers) {
 	d.mu.Lock()
 	d.layers, d.backoff = layers, 0
 	d.mu.Unlock()
-	d.attempt()
+	d.resolveAndApply()
 }
 
 // markNoneStored records that the node starts without dynamic settings, so the file's settings are
@@ -65,12 +66,12 @@ func (d *dynamicConfig) markNoneStored() {
 	defer d.mu.Unlock()
 	d.appliedOnce = true
 	for _, name := range d.n.cfg.ListenerNames() {
-		d.hasStoredSettings[name] = true
+		d.hasUsableSettings[name] = true
 	}
 }
 
-// attempt resolves the settings, and then applies them.
-func (d *dynamicConfig) attempt() {
+// resolveAndApply resolves the settings, and then applies them.
+func (d *dynamicConfig) resolveAndApply() {
 	d.mu.Lock()
 	if d.retry != nil {
 		d.retry.Stop()
@@ -109,7 +110,9 @@ func (d *dynamicConfig) onResolved(generation int, r *config.Resolution) {
 	}
 	d.resolving, d.unresolved = false, r.Failed()
 	if d.n.cfg.Adopt(r) {
-		d.n.loader.Reannounce(image.ConfigResource{Type: image.ResourceBroker}) // so that logs and tiered storage see the values
+		// Publish the broker config again, so that partition logs and tiered storage see the
+		// resolved values.
+		d.n.loader.Reannounce(image.ConfigResource{Type: image.ResourceBroker})
 	}
 	d.startApplying()
 }
@@ -135,10 +138,10 @@ func (d *dynamicConfig) applyAll() {
 			return // applying stays set, so the broker never starts
 		}
 		d.mu.Lock()
-		d.closed, d.appliedOnce = closed, true
+		d.closedListenerNames, d.appliedOnce = closed, true
 		if incomplete && !d.rerun && !d.resolving {
 			d.backoff = min(max(2*d.backoff, minRetryBackoff), maxRetryBackoff)
-			d.retry = d.n.env.AfterFunc(d.backoff, d.attempt)
+			d.retry = d.n.env.AfterFunc(d.backoff, d.resolveAndApply)
 		}
 	}
 	d.applying = false
@@ -154,7 +157,7 @@ func (d *dynamicConfig) applyAll() {
 
 // apply reconfigures the listeners and logs each new problem. incomplete asks for a retry.
 func (d *dynamicConfig) apply(layers config.Layers, unresolved map[string]error) (closed []string, incomplete bool, fault error) {
-	d.n.settings.reportOwn(layers)
+	d.n.settings.reportNodeSettings(layers)
 	wanted := layers.Listening()
 	slow := d.n.env.AfterFunc(slowStoreThreshold, func() {
 		d.n.env.Logger().Warn("Loading the listeners' dynamic settings is slow; check the file system of their key and trust stores",
@@ -184,7 +187,7 @@ func (d *dynamicConfig) apply(layers config.Layers, unresolved map[string]error)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(failed)) {
-		keepsPrevious := d.hasStoredSettings[name]
+		keepsPrevious := d.hasUsableSettings[name]
 		if !keepsPrevious {
 			closed = append(closed, name)
 		}
@@ -215,8 +218,10 @@ func (d *dynamicConfig) whenApplied(fn func()) {
 	d.n.loader.AddPublisher(&imageBarrier{fn: func() { // runs after the settings publisher has seen the image
 		d.mu.Lock()
 		d.caughtUp.Store(true)
-		if d.applying || !d.resolving && len(d.closed) > 0 {
-			d.startApplying() // a closed inter-broker listener now stops the start
+		if d.applying || !d.resolving && len(d.closedListenerNames) > 0 {
+			// Apply again: now that caughtUp is set, a failed inter-broker listener aborts the
+			// start.
+			d.startApplying()
 		}
 		busy := d.resolving || d.applying
 		if busy {
@@ -233,7 +238,7 @@ func (d *dynamicConfig) whenApplied(fn func()) {
 func (d *dynamicConfig) closedListeners() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.closed
+	return d.closedListenerNames
 }
 
 // notReady returns an error that names the closed listeners, or nil if there are none.

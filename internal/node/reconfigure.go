@@ -77,14 +77,14 @@ func (d *dynamicConfig) reconfigure(wanted config.Listening) (failed map[string]
 	n := d.n
 	failed = n.loadSecurity(wanted)
 	n.server.Reconfigure(n.appliedConfig.Load())
-	maps.DeleteFunc(d.hasStoredSettings, func(name string, _ bool) bool { return !slices.Contains(wanted.ListenerNames(), name) })
+	maps.DeleteFunc(d.hasUsableSettings, func(name string, _ bool) bool { return !slices.Contains(wanted.ListenerNames(), name) })
 	for _, name := range wanted.ListenerNames() {
 		_, open := findListener(n.listening, name)
 		starting := open && !n.server.Serving(name)
-		d.hasStoredSettings[name] = failed[name] == nil || d.hasStoredSettings[name] && !starting
+		d.hasUsableSettings[name] = failed[name] == nil || d.hasUsableSettings[name] && !starting
 	}
 	for _, l := range slices.Clone(n.listening) {
-		if !d.hasStoredSettings[l.Name] {
+		if !d.hasUsableSettings[l.Name] {
 			n.closeListener(l)
 		}
 	}
@@ -93,7 +93,7 @@ func (d *dynamicConfig) reconfigure(wanted config.Listening) (failed map[string]
 			continue
 		}
 		if err := n.ensureListener(l); err != nil {
-			failed[l.Name], d.hasStoredSettings[l.Name] = err, false
+			failed[l.Name], d.hasUsableSettings[l.Name] = err, false
 		}
 	}
 	return failed
@@ -106,7 +106,7 @@ func (d *dynamicConfig) interNodeFailure(failed map[string]error) error {
 		essential = append(essential, d.n.cfg.InterBrokerListener)
 	}
 	for _, name := range essential {
-		if err := failed[name]; err != nil && !d.hasStoredSettings[name] {
+		if err := failed[name]; err != nil && !d.hasUsableSettings[name] {
 			return fmt.Errorf("the dynamic settings of listener %s, which nodes use among themselves, cannot be loaded: %w. "+
 				"Restore the files that they name, or change them with ottla configs --bootstrap-controller", name, err)
 		}

@@ -130,7 +130,7 @@ func (q *Quorum) onBeginEpochResponse(ev beginEpochResponse) {
 		p := &ev.resp.Topics[0].Partitions[0]
 		q.handleCommonResponse(p.ErrorCode, p.LeaderId, p.LeaderEpoch, nil)
 		if ok && ev.generation == q.generation && p.ErrorCode == 0 {
-			for _, r := range l.replicas {
+			for _, r := range l.voterStates {
 				r.acknowledged = r.acknowledged || r.key.ID == ev.from
 			}
 		}

@@ -86,7 +86,7 @@ func (q *Quorum) describe(l *leaderState, version int16, r *protocol.DescribeQuo
 	state := func(replica *replicaState) protocol.DescribeQuorumResponseReplicaState {
 		s := protocol.DescribeQuorumResponseReplicaState{
 			ReplicaId: replica.key.ID, LogEndOffset: replica.endOffset,
-			LastFetchTimestamp: replica.lastFetch, LastCaughtUpTimestamp: replica.lastCaughtUp,
+			LastFetchTimestamp: replica.lastFetchWallMs, LastCaughtUpTimestamp: replica.lastCaughtUpWallMs,
 		}
 		if replica.key.ID == q.cfg.NodeID {
 			now := q.env.Now().UnixMilli()
@@ -97,7 +97,7 @@ func (q *Quorum) describe(l *leaderState, version int16, r *protocol.DescribeQuo
 		}
 		return s
 	}
-	for _, replica := range l.replicas {
+	for _, replica := range l.voterStates {
 		p.CurrentVoters = append(p.CurrentVoters, state(replica))
 	}
 	q.expireObservers(l)

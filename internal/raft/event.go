@@ -30,7 +30,7 @@ func (q *Quorum) Handle(ev Event) {
 	case appendScheduled:
 		q.onAppendScheduled() // accumulator.go
 	case deliver:
-		q.onDeliver() // listener.go
+		q.deliverCommitted() // listener.go
 	case listenerReady:
 		q.onListenerReady(ev) // listener.go
 	case electionTimeout:

@@ -380,6 +380,6 @@ func (q *Quorum) followHighWatermark(hw int64) {
 	hw = min(hw, q.raftLog.EndOffset())
 	if hw > q.highWatermark {
 		q.highWatermark = hw
-		q.onDeliver()
+		q.deliverCommitted()
 	}
 }

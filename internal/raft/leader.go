@@ -22,37 +22,38 @@ type leaderState struct {
 	// leader does not know which records are committed.
 	epochCommitted bool
 
-	replicas       []*replicaState // the voters in id order, normally including this node
+	voterStates    []*replicaState // the voters in id order, normally including this node
 	observers      map[ReplicaKey]*replicaState
 	grantingVoters []int32
 	beginInFlight  map[int32]bool // voters with a BeginQuorumEpoch in flight
 
-	// fetchedVoters have fetched since lastMajorityAt. When they make a majority, both are reset.
+	// fetchedVoters have fetched since lastMajorityAt. At a majority, the set is cleared and
+	// lastMajorityAt becomes the current time.
 	fetchedVoters  map[int32]bool
 	lastMajorityAt time.Duration
 	timersArmed    bool // the check-quorum and BeginQuorumEpoch timers are running
 
 	change  *voterChange // the pending change of the voter set, or nil
 	removed bool         // this node's removal is committed, and it is about to resign
-	// volatile is the voter set with the directory ids and endpoints that the voters have reported
+	// reportedVoters is the voter set with the directory ids and endpoints that the voters have reported
 	// in this epoch. An upgrade of kraft.version writes it to the log. It is nil unless
 	// kraft.version is 0.
-	volatile *VoterSet
+	reportedVoters *VoterSet
 }
 
 // replicaState is the leader's view of a voter or an observer.
 type replicaState struct {
-	key          ReplicaKey
-	endOffset    int64         // the end of the replica's synced log, or -1 if unknown
-	lastFetch    int64         // wall clock in milliseconds, or -1
-	lastCaughtUp int64         // likewise
-	leaderEnd    int64         // the leader's synced offset at the last fetch
-	fetchedAt    time.Duration // the last fetch, on the monotonic clock
-	acknowledged bool          // the replica knows of this leader
+	key                ReplicaKey
+	endOffset          int64         // the end of the replica's synced log, or -1 if unknown
+	lastFetchWallMs    int64         // wall clock in milliseconds, or -1
+	lastCaughtUpWallMs int64         // likewise
+	leaderEnd          int64         // the leader's synced offset at the last fetch
+	lastFetchMonotonic time.Duration // the last fetch, on the monotonic clock
+	acknowledged       bool          // the replica knows of this leader
 }
 
 func newReplicaState(key ReplicaKey, fetchedAt time.Duration) *replicaState {
-	return &replicaState{key: key, endOffset: -1, lastFetch: -1, lastCaughtUp: -1, fetchedAt: fetchedAt}
+	return &replicaState{key: key, endOffset: -1, lastFetchWallMs: -1, lastCaughtUpWallMs: -1, lastFetchMonotonic: fetchedAt}
 }
 
 // observerSession is how long the leader remembers an observer that has stopped fetching.
@@ -65,7 +66,7 @@ func (l *leaderState) voterState(k ReplicaKey, voters *VoterSet) *replicaState {
 	if !voters.Contains(k) {
 		return nil
 	}
-	for _, r := range l.replicas {
+	for _, r := range l.voterStates {
 		if r.key.ID == k.ID {
 			return r
 		}
@@ -85,10 +86,10 @@ func (q *Quorum) transitionToLeader(c *candidateState) {
 	for _, v := range q.voters().All() {
 		r := newReplicaState(v.Key, now)
 		r.acknowledged = v.Key.ID == q.cfg.NodeID
-		l.replicas = append(l.replicas, r)
+		l.voterStates = append(l.voterStates, r)
 	}
 	if latest := q.history.Latest(); latest.KRaftVersion < 1 {
-		l.volatile = latest.Voters.With(q.ownVoter())
+		l.reportedVoters = latest.Voters.With(q.ownVoter())
 	}
 	e := quorumstate.Election{Epoch: q.election.Epoch, LeaderID: q.cfg.NodeID, Voted: ReplicaKey{ID: NoNode}}
 	q.transition(l, e, q.cfg.Listeners, true)
@@ -114,7 +115,7 @@ func (q *Quorum) transitionToLeader(c *candidateState) {
 	q.updateReplicas(l)
 	q.syncLeaderLog(l)
 	if !q.stopped {
-		for _, r := range l.replicas {
+		for _, r := range l.voterStates {
 			q.sendBeginEpoch(l, r.key.ID)
 		}
 	}
@@ -138,7 +139,7 @@ func (q *Quorum) epochStartMessages(l *leaderState) []protocol.Message {
 	change := protocol.NewLeaderChangeMessage()
 	change.LeaderId = q.cfg.NodeID
 	change.Voters, change.GrantingVoters = []protocol.LeaderChangeMessageVoter{}, []protocol.LeaderChangeMessageVoter{}
-	for _, r := range l.replicas {
+	for _, r := range l.voterStates {
 		change.Voters = append(change.Voters, protocol.LeaderChangeMessageVoter{VoterId: r.key.ID})
 	}
 	for _, id := range l.grantingVoters {
@@ -172,11 +173,11 @@ func (q *Quorum) updateLocalReplica(l *leaderState) {
 }
 
 // updateHighWatermark raises the high watermark to the offset that a majority of the voters has
-// synced, provided that it is past the epoch start offset. A record of an earlier epoch can still
-// be overwritten even when a majority has it (Raft, 5.4.2).
+// synced, provided that it is past the epoch start offset. That condition is needed because a
+// record of an earlier epoch can still be overwritten even when a majority has it (Raft, 5.4.2).
 func (q *Quorum) updateHighWatermark(l *leaderState) {
-	ends := make([]int64, len(l.replicas))
-	for i, r := range l.replicas {
+	ends := make([]int64, len(l.voterStates))
+	for i, r := range l.voterStates {
 		ends[i] = r.endOffset
 	}
 	slices.Sort(ends)
@@ -199,7 +200,7 @@ func (q *Quorum) updateHighWatermark(l *leaderState) {
 		}
 	}
 	q.highWatermark = hw
-	q.onDeliver()
+	q.deliverCommitted()
 	q.maybeCompleteChange(l)
 	q.completeFetches(false)
 }
@@ -222,18 +223,18 @@ func (q *Quorum) updateReplicaState(l *leaderState, k ReplicaKey, offset int64) 
 	now := q.env.Now().UnixMilli()
 	switch {
 	case offset >= l.syncedOffset:
-		r.lastCaughtUp = max(now, r.lastCaughtUp)
+		r.lastCaughtUpWallMs = max(now, r.lastCaughtUpWallMs)
 	case r.leaderEnd > 0 && offset >= r.leaderEnd:
-		r.lastCaughtUp = max(r.lastFetch, r.lastCaughtUp)
+		r.lastCaughtUpWallMs = max(r.lastFetchWallMs, r.lastCaughtUpWallMs)
 	}
 	r.leaderEnd = l.syncedOffset
-	r.lastFetch = max(now, r.lastFetch)
-	r.fetchedAt = q.env.Monotonic()
+	r.lastFetchWallMs = max(now, r.lastFetchWallMs)
+	r.lastFetchMonotonic = q.env.Monotonic()
 	r.acknowledged = true
 	if isVoter {
 		q.countFetchingVoter(l, k.ID)
-		// A voter that lost its data but kept its directory id cannot be detected here; its earlier
-		// acknowledgements have already been counted.
+		// The offset may go back if the voter lost data but kept its directory id. Its earlier
+		// acknowledgements have been counted and cannot be undone.
 		r.endOffset = offset
 		q.updateHighWatermark(l)
 		return
@@ -248,7 +249,7 @@ func (q *Quorum) updateReplicaState(l *leaderState, k ReplicaKey, offset int64) 
 func (q *Quorum) expireObservers(l *leaderState) {
 	now := q.env.Monotonic()
 	for k, o := range l.observers {
-		if now-o.fetchedAt > observerSession && k != q.cfg.key() {
+		if now-o.lastFetchMonotonic > observerSession && k != q.cfg.key() {
 			delete(l.observers, k)
 		}
 	}
@@ -259,7 +260,7 @@ func (q *Quorum) checkQuorumTimeout() time.Duration { return q.cfg.FetchTimeout 
 // countFetchingVoter counts a voter towards the majority that check-quorum requires.
 func (q *Quorum) countFetchingVoter(l *leaderState, id int32) {
 	l.fetchedVoters[id] = true
-	need := len(l.replicas)/2 + 1
+	need := len(l.voterStates)/2 + 1
 	if l.voterState(q.cfg.key(), q.voters()) != nil {
 		need--
 	}
@@ -303,8 +304,8 @@ func (q *Quorum) onBeginEpochTimer(ev beginEpochTimer) {
 		return
 	}
 	period := q.cfg.FetchTimeout / 2
-	for _, r := range l.replicas {
-		if !r.acknowledged || q.env.Monotonic()-r.fetchedAt >= period {
+	for _, r := range l.voterStates {
+		if !r.acknowledged || q.env.Monotonic()-r.lastFetchMonotonic >= period {
 			q.sendBeginEpoch(l, r.key.ID)
 		}
 	}

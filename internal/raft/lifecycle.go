@@ -86,7 +86,7 @@ func (q *Quorum) onShutdown(ev shutdown) {
 	if isLeader {
 		q.onAppendScheduled()
 	}
-	if !isLeader || len(l.replicas) <= 1 {
+	if !isLeader || len(l.voterStates) <= 1 {
 		q.completeShutdown()
 		return
 	}

@@ -27,7 +27,7 @@ func (q *Quorum) onRegister(ev registration) {
 	q.listeners = append(q.listeners, &listenerContext{
 		listener: ev.listener, records: records, next: -1, lastLeader: LeaderAndEpoch{LeaderID: NoNode},
 	})
-	q.onDeliver()
+	q.deliverCommitted()
 	q.fireLeaderChange()
 }
 
@@ -46,7 +46,7 @@ func (listenerReady) event() string { return "worked" }
 
 func (q *Quorum) onListenerReady(ev listenerReady) {
 	ev.l.busy = false
-	q.onDeliver()
+	q.deliverCommitted()
 }
 
 // awaitListener pauses delivery until a Paced listener has caught up. Reading the log is faster
@@ -58,8 +58,8 @@ func (q *Quorum) awaitListener(l *listenerContext) {
 	}
 }
 
-// onDeliver sends each listener the committed records that it has not received yet.
-func (q *Quorum) onDeliver() {
+// deliverCommitted sends each listener the committed records that it has not received yet.
+func (q *Quorum) deliverCommitted() {
 	if q.highWatermark < 0 {
 		return
 	}

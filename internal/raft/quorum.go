@@ -151,7 +151,7 @@ func (q *Quorum) publish() {
 	if l, ok := q.state.(*leaderState); ok {
 		v.endOffset = l.syncedOffset
 		if latest.KRaftVersion < 1 {
-			v.volatile = l.volatile
+			v.volatile = l.reportedVoters
 		}
 	} else if q.election.LeaderID == q.cfg.NodeID {
 		v.leader.LeaderID = NoNode // this node has resigned

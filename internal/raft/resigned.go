@@ -28,7 +28,7 @@ func (q *Quorum) newResigned(preferred []ReplicaKey) *resignedState {
 }
 
 func (q *Quorum) transitionToResigned(l *leaderState) {
-	others := slices.DeleteFunc(slices.Clone(l.replicas), func(r *replicaState) bool { return r.key.ID == q.cfg.NodeID })
+	others := slices.DeleteFunc(slices.Clone(l.voterStates), func(r *replicaState) bool { return r.key.ID == q.cfg.NodeID })
 	slices.SortStableFunc(others, func(a, b *replicaState) int { return cmp.Compare(b.endOffset, a.endOffset) })
 	var preferred []ReplicaKey
 	for _, r := range others {

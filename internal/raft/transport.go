@@ -114,7 +114,7 @@ func (q *Quorum) ControllerAddress(id int32) string {
 
 var brokerNotAvailable = kerr.BrokerNotAvailable.Code
 
-// sameCluster accepts requests without a cluster id.
+// sameCluster reports whether id is this cluster's id. A nil id matches.
 func (q *Quorum) sameCluster(id *string) bool { return id == nil || *id == q.cfg.ClusterID }
 
 // checkVoterRequest makes the checks that Vote, BeginQuorumEpoch and EndQuorumEpoch share.

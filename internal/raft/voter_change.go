@@ -333,7 +333,7 @@ func (q *Quorum) checkProbe(ev probeResponse, v *Voter) rejection {
 // it will not hold back the high watermark for long.
 func (q *Quorum) isCaughtUp(l *leaderState, k ReplicaKey) bool {
 	r := l.observers[k]
-	return r != nil && r.lastCaughtUp > 0 && r.lastFetch > q.env.Now().Add(-isCaughtUpWithin).UnixMilli()
+	return r != nil && r.lastCaughtUpWallMs > 0 && r.lastFetchWallMs > q.env.Now().Add(-isCaughtUpWithin).UnixMilli()
 }
 
 // appendVoters appends a voter set, which takes effect at once, and reports whether this node still
@@ -415,8 +415,8 @@ func (q *Quorum) votersChanged() {
 
 // updateReplicas sorts the replicas into voters and observers again, and keeps their fetch state.
 func (q *Quorum) updateReplicas(l *leaderState) {
-	old := l.replicas
-	l.replicas = nil
+	old := l.voterStates
+	l.voterStates = nil
 	for _, v := range q.voters().All() {
 		r := newReplicaState(v.Key, q.env.Monotonic())
 		for i, o := range old {
@@ -429,7 +429,7 @@ func (q *Quorum) updateReplicas(l *leaderState) {
 			r = o
 			delete(l.observers, v.Key)
 		}
-		l.replicas = append(l.replicas, r)
+		l.voterStates = append(l.voterStates, r)
 	}
 	for _, o := range old {
 		if o != nil {

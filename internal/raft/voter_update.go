@@ -78,7 +78,7 @@ func (q *Quorum) updateVoter(req *protocol.UpdateRaftVoterRequest) int16 {
 	if level < 1 {
 		// Static voters have no directory ids, so any directory is accepted, as it is for their
 		// votes.
-		voters, isVoter = l.volatile, voters.Get(v.Key.ID) != nil
+		voters, isVoter = l.reportedVoters, voters.Get(v.Key.ID) != nil
 	}
 	switch {
 	case l.change != nil || !l.epochCommitted:
@@ -93,7 +93,7 @@ func (q *Quorum) updateVoter(req *protocol.UpdateRaftVoterRequest) int16 {
 	set := voters.With(v)
 	if level < 1 {
 		q.logger.Debug("Updated static voter in memory", "voter", v.Key.String(), "endpoints", v.Endpoints)
-		l.volatile = set
+		l.reportedVoters = set
 	} else if !q.appendVoters(l, nil, set) {
 		return kerr.NotLeaderOrFollower.Code
 	}

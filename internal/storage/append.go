@@ -198,7 +198,8 @@ func explainRecordErrors(err error, o record.ValidateOptions, tp TopicPartition)
 // invalid, it appends none. The offsets must not be below the log end offset. It does not retain b.
 func (l *Log) AppendAsFollower(b []byte) error { return l.appendAsFollower(b, false) }
 
-// AppendUnflushed is AppendAsFollower, but leaves flush.messages to the caller.
+// AppendUnflushed is like AppendAsFollower, but never flushes. The caller must flush if NeedsFlush
+// reports true.
 func (l *Log) AppendUnflushed(b []byte) error { return l.appendAsFollower(b, true) }
 
 func (l *Log) appendAsFollower(b []byte, deferFlush bool) error {
@@ -310,13 +311,13 @@ func (l *Log) trackBatch(b record.Batch, s *segment.Segment) error {
 
 // indexAbortedTxn adds the transaction that ended at the marker offset to the transaction index, if
 // it was aborted.
-func (l *Log) indexAbortedTxn(marker int64, s *segment.Segment) error {
+func (l *Log) indexAbortedTxn(markerOffset int64, s *segment.Segment) error {
 	n := len(l.producers.Ended)
 	if n == 0 {
 		return nil
 	}
 	t := l.producers.Ended[n-1]
-	if !t.Aborted || t.Marker != marker {
+	if !t.Aborted || t.Marker != markerOffset {
 		return nil
 	}
 	return s.Txns.Append(index.TxnEntry{

@@ -31,7 +31,8 @@ func (l *Log) seal() error {
 			return err
 		}
 	}
-	if s := v.active(); s.Scanned { // otherwise it is still sealed from the last shutdown
+	// A segment is scanned before its first write, so an unscanned one is still sealed.
+	if s := v.active(); s.Scanned {
 		if !l.keepIndexes {
 			if err := s.Seal(); err != nil {
 				return err

@@ -29,7 +29,7 @@ type Removal struct {
 func (l *Log) reportRemoval(r Removal) {
 	r.TopicPartition = l.tp
 	l.logger.Debug("Removing records", "partition", l.tp, "kind", string(r.Kind),
-		"fromOffset", r.From, "toOffset", r.To-1, "reason", r.Reason)
+		"firstRemovedOffset", r.From, "lastRemovedOffset", r.To-1, "reason", r.Reason)
 	if l.onRemoval != nil && r.From < r.To {
 		l.onRemoval(r)
 	}

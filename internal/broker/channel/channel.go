@@ -21,8 +21,8 @@ type Sender interface {
 // ErrNoController fails a request that no active controller responded to before its timeout.
 var ErrNoController = errors.New("no active controller could be reached in time")
 
-// reconnectDelay is the pause before a request is retried on the same controller.
-const reconnectDelay = 50 * time.Millisecond
+// retryDelay is the pause before a request is retried on the same controller.
+const retryDelay = 50 * time.Millisecond
 
 // Options configure a Manager.
 type Options struct {
@@ -46,7 +46,7 @@ type Options struct {
 // Manager is the Sender of a real node (Kafka's NodeToControllerChannelManager). It calls the
 // active controller directly if that runs in this process, and over one connection otherwise. A
 // request waits while there is no active controller, and is retried after NOT_CONTROLLER or a
-// network error. All state is owned by the queue.
+// network error. Only functions that run on its env.Queue access its state.
 type Manager struct {
 	Options
 	env        env.Env
@@ -159,7 +159,7 @@ func (c *Manager) handleResponse(r *request, attempt int, resp protocol.Response
 func (c *Manager) retryLater(r *request) {
 	c.waiting = append(c.waiting, r)
 	if c.retryTimer == nil {
-		c.retryTimer = c.queue.After(reconnectDelay, "retry", func() {
+		c.retryTimer = c.queue.After(retryDelay, "retry", func() {
 			c.retryTimer = nil
 			c.retryWaiting()
 		})

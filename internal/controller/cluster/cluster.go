@@ -28,8 +28,8 @@ type Manager struct {
 	// The remaining fields are not in the log, and are nil on a standby controller.
 
 	heartbeats *heartbeatManager
-	// busy holds the brokers that have a sliced operation in progress. Their heartbeats change
-	// nothing, and other operations on them wait.
+	// busy holds the brokers that an operation is changing over several controller events. Their
+	// heartbeats change nothing, and other operations on them wait.
 	busy map[int32]bool
 	// leaving holds the busy brokers that are being removed from their ISRs. They may neither lead
 	// nor join an ISR, even while their registration is still unfenced.

@@ -20,7 +20,8 @@ type isrMember struct {
 }
 
 // AlterPartition returns the records for the ISR changes that a leader proposes. Partitions succeed
-// or fail independently. The leader logs these changes, because it knows their reasons.
+// or fail independently. The controller prints no log message for them; the partition's leader
+// does, with the reason.
 func (m *Manager) AlterPartition(req *protocol.AlterPartitionRequest,
 	apiVersion int16) (operation.Result[*protocol.AlterPartitionResponse], error) {
 	resp := protocol.NewAlterPartitionResponse()

@@ -26,11 +26,11 @@ func (s *shard) upgrade(req *protocol.ConsumerGroupHeartbeatRequest) error {
 			SessionTimeoutMs: m.sessionTimeoutMs, RebalanceTimeoutMs: m.rebalanceTimeoutMs, Protocols: classicProtocols(m.protocols),
 		}
 	})
-	joining := 1
+	addedMembers := 1
 	if _, replaces := old.staticMembers[stringOr(req.InstanceId, "")]; replaces {
-		joining = 0
+		addedMembers = 0
 	}
-	return withNewGroup(s, old.id, consumerType, func(g *consumer.Group) error { return g.Upgrade(old.generation, members, joining) })
+	return withNewGroup(s, old.id, consumerType, func(g *consumer.Group) error { return g.Upgrade(old.generation, members, addedMembers) })
 }
 
 func classicProtocols(candidates []memberProtocol) []consumer.ClassicProtocol {
@@ -63,7 +63,9 @@ func (s *shard) downgrade(old *consumer.Group, members []consumer.ClassicMember,
 	if err := s.rt.Apply(append(old.Tombstones(), groupRecord(g, nil))); err != nil {
 		return err
 	}
-	s.groups[g.id] = g // replaces the replayed group, whose members have only the selected protocol
+	// Apply rebuilt the group from its record, which has only the selected protocol. g has all of
+	// them.
+	s.groups[g.id] = g
 	for _, m := range g.members {
 		s.resetSessionTimer(m)
 	}

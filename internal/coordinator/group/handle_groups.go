@@ -11,7 +11,8 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// ListGroups (16), versions 0-5: v3 flexible, v4 states (KIP-518), v5 types (KIP-848).
+// ListGroups (16), versions 0-5: v3 is flexible, v4 adds the state filter (KIP-518), and v5 the
+// type filter (KIP-848).
 //
 // The response combines the groups of all loaded shards.
 // Errors: COORDINATOR_LOAD_IN_PROGRESS, if a partition is still loading.
@@ -142,7 +143,7 @@ func (s *shard) describe(id string, version int16) protocol.DescribeGroupsRespon
 
 // DeleteGroups (42), versions 0-3: v2 flexible, v3 error message.
 //
-// Path: shard.deleteGroup → the tombstones of offsets and group are committed → respond.
+// It responds once the tombstones of the group and its offsets are committed.
 // Errors by group: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP.
 func (s *Service) DeleteGroups(_ *rpc.Context, req *protocol.DeleteGroupsRequest, respond func(*protocol.DeleteGroupsResponse)) {
 	var ids []string
@@ -173,7 +174,7 @@ func (s *Service) DeleteGroups(_ *rpc.Context, req *protocol.DeleteGroupsRequest
 func (s *shard) deleteGroup(id string, done func(error)) {
 	g, ok := groupAs[*sharegroup.Group](s, id)
 	if !ok {
-		s.deleteRecords(id, done)
+		s.writeGroupTombstones(id, done)
 		return
 	}
 	g.DeleteState(func(Topic) bool { return true }, func(err error) {
@@ -181,11 +182,11 @@ func (s *shard) deleteGroup(id string, done func(error)) {
 			done(err)
 			return
 		}
-		s.deleteRecords(id, done)
+		s.writeGroupTombstones(id, done)
 	})
 }
 
-func (s *shard) deleteRecords(id string, done func(error)) {
+func (s *shard) writeGroupTombstones(id string, done func(error)) {
 	g, ok := s.groups[id]
 	switch {
 	case !ok:

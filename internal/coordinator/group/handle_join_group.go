@@ -38,7 +38,7 @@ func (s *Service) JoinGroup(ctx *rpc.Context, req *protocol.JoinGroupRequest, re
 		protocolType: req.ProtocolType, protocols: copyProtocols(req.Protocols),
 		sessionTimeoutMs: req.SessionTimeoutMs, rebalanceTimeoutMs: req.RebalanceTimeoutMs,
 		reason:               stringOr(req.Reason, ""),
-		requireKnownMemberID: version >= 4, skipAssignment: version >= 9,
+		requireKnownMemberID: version >= 4, supportsSkipAssignment: version >= 9,
 	}
 	if version == 0 {
 		r.rebalanceTimeoutMs = r.sessionTimeoutMs

@@ -14,19 +14,19 @@ import (
 
 // joinRequest is a validated JoinGroup. It owns its byte slices.
 type joinRequest struct {
-	requester            budget.Requester
-	groupID, memberID    string
-	instanceID           *string
-	clientID             string
-	clientHost           string
-	mayDescribe          func(topic string) bool
-	protocolType         string
-	protocols            []memberProtocol
-	sessionTimeoutMs     int32
-	rebalanceTimeoutMs   int32
-	reason               string
-	requireKnownMemberID bool // v4+: a new dynamic member must rejoin with the id that it is given (KIP-394)
-	skipAssignment       bool // v9+: the response can tell a static leader to skip the assignment (KIP-814)
+	requester              budget.Requester
+	groupID, memberID      string
+	instanceID             *string
+	clientID               string
+	clientHost             string
+	mayDescribe            func(topic string) bool
+	protocolType           string
+	protocols              []memberProtocol
+	sessionTimeoutMs       int32
+	rebalanceTimeoutMs     int32
+	reason                 string
+	requireKnownMemberID   bool // v4+: a new dynamic member must rejoin with the id that it is given (KIP-394)
+	supportsSkipAssignment bool // v9+: the response can tell a static leader to skip the assignment (KIP-814)
 }
 
 // clientReason formats the client's reason for joining (KIP-800) as a suffix for the log.
@@ -136,7 +136,8 @@ func (s *shard) joinNew(g *classicGroup, r *joinRequest, respond joinCallback) {
 func (s *shard) joinExisting(g *classicGroup, r *joinRequest, respond joinCallback) {
 	if _, pending := g.pendingJoin[r.memberID]; pending {
 		if r.instanceID != nil {
-			// Only dynamic members get MEMBER_ID_REQUIRED.
+			// A static member cannot be pending, because only dynamic members get
+			// MEMBER_ID_REQUIRED.
 			respond(joinError(r.memberID, kerr.UnknownServerError))
 			return
 		}
@@ -246,7 +247,7 @@ func (s *shard) replaceStatic(g *classicGroup, r *joinRequest, oldID, newID stri
 // record could not be written, it restores the old member id.
 func (s *shard) finishStaticRejoin(g *classicGroup, m, before *member, r *joinRequest, oldID, formerLeader string, err error) {
 	if !s.isCurrent(g) || g.byID[m.id] != m || g.state == dead {
-		return // the member left, was replaced again or lost its group, and got its response then
+		return // the request was completed when the member or its group was removed
 	}
 	if err != nil {
 		g.log().Warn("Cannot store a static member's new id; it keeps the old one until the client retries",
@@ -264,7 +265,7 @@ func (s *shard) finishStaticRejoin(g *classicGroup, m, before *member, r *joinRe
 		return
 	}
 	resp := s.joinResponse(g, m)
-	if r.skipAssignment {
+	if r.supportsSkipAssignment {
 		resp.SkipAssignment = g.isLeader(m.id)
 	} else {
 		// An older client would compute an assignment, which a stable group ignores. Naming the

@@ -45,14 +45,14 @@ func (l *dnsFallback) connect(ctx context.Context, addr string, log *slog.Logger
 	if err != nil && isRefused(err) {
 		c, err = dialEach(ctx, &d, addr, err)
 	}
-	lookup, failed := errors.AsType[*net.DNSError](err)
-	if !failed || lookup.IsNotFound || errors.Is(ctx.Err(), context.Canceled) {
+	dnsErr, isDNSErr := errors.AsType[*net.DNSError](err)
+	if !isDNSErr || dnsErr.IsNotFound || errors.Is(ctx.Err(), context.Canceled) {
 		l.recordDial(addr, c, nil, log)
 		return c, err
 	}
 	if last != "" {
-		// The address may belong to another machine by now, so a refusal must not become
-		// env.ErrRefused.
+		// The DNS error is returned if this dial fails too. The address may belong to another
+		// machine by now, so its refusal would not prove that the node is down.
 		c, _ = d.DialContext(ctx, "tcp", last)
 	}
 	l.recordDial(addr, c, err, log)

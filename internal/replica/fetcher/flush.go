@@ -6,15 +6,16 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
-// flush runs before a request, whose fetch offsets confirm everything below them.
+// flush fsyncs the logs that need it before the next Fetch, because the leader treats a fetch
+// offset as an acknowledgement of everything below it.
 func (f *fetcher) flush() {
-	var owing []*partitionState
+	var unflushed []*partitionState
 	var logs []replica.Log
 	for _, state := range f.pending {
 		if log := state.p.Log(); log == nil { // offline, perhaps because the fsync failed
 			f.withhold(state, replica.ErrNotFollowing)
 		} else if log.NeedsFlush() {
-			owing, logs = append(owing, state), append(logs, log)
+			unflushed, logs = append(unflushed, state), append(logs, log)
 		}
 	}
 	if len(logs) == 0 {
@@ -24,7 +25,7 @@ func (f *fetcher) flush() {
 	f.m.replicas.FlushEach(len(logs), func(i int) { errs[i] = logs[i].GroupFlush() })
 	for i, err := range errs {
 		if err != nil {
-			f.withhold(owing[i], err)
+			f.withhold(unflushed[i], err)
 		}
 	}
 }

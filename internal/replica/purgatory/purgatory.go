@@ -2,8 +2,8 @@
 //
 // Called by replica, from any goroutine, for Produce with acks=all, Fetch and DeleteRecords.
 //
-// Never knows what an operation waits for, never polls, and never completes an operation while it
-// holds a lock.
+// Never polls, and never completes an operation while it holds a lock. Each operation decides for
+// itself when its wait is over.
 package purgatory
 
 import (
@@ -33,8 +33,8 @@ func (p *Purgatory) Init(e env.Env) { p.env = e }
 
 // Operation is a request in the purgatory (Kafka's DelayedOperation).
 type Operation interface {
-	// TryComplete reports whether the wait is over, after the operation's partition i may have
-	// changed. It runs under the Waiter's lock, so it must not respond.
+	// TryComplete reports whether the wait is over. i is the index of the watched partition that
+	// may have changed. TryComplete runs under the Waiter's lock, so it must not respond.
 	TryComplete(i int) bool
 	// OnComplete responds. It is called once, with no lock held, after TryComplete has returned true
 	// or the deadline has passed.
@@ -42,8 +42,8 @@ type Operation interface {
 }
 
 // Waiter is an operation's entry in the purgatory. It may be reused once OnComplete has been
-// called. A late notification then finds another operation or none, which is harmless. That
-// operation can even be another broker's, because the brokers of one process share their pools.
+// called. A late notification then finds another operation or none, which is harmless. Waiters are
+// pooled per process, so a reused one may even belong to another Purgatory.
 type Waiter struct {
 	mu        sync.Mutex
 	op        Operation  // nil unless waiting
@@ -213,8 +213,8 @@ func (p *Purgatory) expire() {
 	}
 	p.armTimer()
 	p.mu.Unlock()
-	for _, l := range expired {
-		w := l.Waiter
+	for _, entry := range expired {
+		w := entry.Waiter
 		w.mu.Lock()
 		// The operation may have completed meanwhile, and w may already hold another one.
 		op := w.op

@@ -50,7 +50,7 @@ type eventSummary struct {
 
 // removal is the LogOptions.OnRemoval of all logs.
 func (e *eventLog) removal(r storage.Removal) {
-	e.log(eventKind(r.Kind), r.TopicPartition, r.Reason, "fromOffset", r.From, "toOffset", r.To-1)
+	e.log(eventKind(r.Kind), r.TopicPartition, r.Reason, "firstRemovedOffset", r.From, "lastRemovedOffset", r.To-1)
 }
 
 // log logs an event or adds it to a summary. reason may be empty.
