@@ -39,7 +39,7 @@ func (l *failureLog) addPartition(state *partitionState, err error) {
 
 func (f *fetcher) logPartitionFailures() {
 	if l := &f.failures; len(l.partitions) > 0 {
-		f.m.env.Logger().Warn("Cannot replicate partitions; retrying. The error tells whether this broker or the leader has the fault",
+		f.m.env.Logger().Warn("Cannot replicate partitions; retrying",
 			"leader", f.id.leader, "count", len(l.partitions), "partitions", logattr.List(l.partitions), "error", l.firstErr)
 		l.partitions, l.firstErr = nil, nil
 	}
