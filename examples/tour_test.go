@@ -129,6 +129,7 @@ var changing = []struct {
 	to   string
 }{
 	{regexp.MustCompile(`.*: line \d+: .*Killed .*`), ""}, // the shell speaks of its job
+	{regexp.MustCompile(`=\S*/ottla-data`), "=DIR"},
 	{regexp.MustCompile(`(localhost|127\.0\.0\.1):\d+`), "HOST"},
 	{regexp.MustCompile(`\b[\w-]{22}\b`), "ID"},
 	{regexp.MustCompile(`\d+`), "N"},

@@ -39,7 +39,7 @@ func TestOnlyLastDirectoryFailureStopsNode(t *testing.T) {
 	}
 	below = "/b"
 	w.RunFor(2 * time.Minute)
-	if w.err == nil || !strings.Contains(w.err.Error(), "all log dirs in /a, /b have failed") {
+	if w.err == nil || !strings.Contains(w.err.Error(), "no working directory is left in log.dirs (/a, /b)") {
 		t.Errorf("without any directory the node says: %v", w.err)
 	}
 }

@@ -38,7 +38,7 @@ func TestToolsFindAnOpenTransaction(t *testing.T) {
 	tool("transactions $B find-hanging --topic in --max-transaction-timeout 0", `Duration\(min\) exit 0`)
 	tool("explain partition in-0 $B", `holds the last stable offset at 0, .* id is "x": state Ongoing`)
 	tool("consumer-groups $B --reset-offsets --group g --topic in:0 --by-duration PT1H --execute", `g in 0 0 exit 0`)
-	tool("explain group g $B", `classic group in state Empty.* in-0: lag 1. No member has it. An open transaction`)
+	tool("explain group g $B", `classic group in state Empty.* in-0: lag 1. No member owns it. An open transaction`)
 	tool("transactions $B abort --topic in --partition 0 --start-offset 1", `no open transaction .* exit 1`)
 	tool("transactions $B abort --topic in --partition 0 --start-offset 0", `^exit 0`)
 	tool("transactions $B describe-producers --topic in --partition 0", ` None exit 0`)
