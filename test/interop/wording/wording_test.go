@@ -11,12 +11,9 @@ import (
 	"unicode"
 )
 
-const (
-	// A string is borrowed if it shares runWords consecutive words with one of Kafka's,
-	runWords = 7
-	// or if it has at least sentenceWords words, and one of Kafka's has exactly the same ones.
-	sentenceWords = 4
-)
+// A string is borrowed if it shares runWords consecutive words with one of Kafka's. It is also borrowed
+// if it has at least sentenceWords words, and one of Kafka's has exactly the same ones.
+const runWords, sentenceWords = 7, 4
 
 // placeholder matches the placeholders of SLF4J, of format strings, and of javac's concatenation.
 var placeholder = regexp.MustCompile(`\{\}|%[-+#*0-9.\[\]]*[a-zA-Z]|\x01`)
