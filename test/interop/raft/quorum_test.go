@@ -137,7 +137,8 @@ func (q *quorum) run(args ...string) string {
 	var answer servertest.Output
 	waitFor(q.t, "the controller knows the version of the metadata", time.Minute, func() bool {
 		answer = q.jvm.Run(q.t, quorumTool, args...)
-		return !strings.Contains(answer.Out+answer.Err, "There is no finalized MetadataVersion")
+		text := answer.Out + answer.Err // Kafka's refusal, or Ottla's
+		return !strings.Contains(text, "There is no finalized MetadataVersion") && !strings.Contains(text, "has not loaded the cluster's metadata")
 	})
 	if answer.Code != 0 {
 		q.t.Fatalf("%s: %s%s", strings.Join(args, " "), answer.Out, answer.Err)
@@ -166,7 +167,7 @@ func (q *quorum) replace(v *voter) {
 	}
 	waitFor(t, "it becomes a voter", time.Minute, func() bool { // it may lag behind at first
 		answer := q.jvm.Run(t, quorumTool, controllers, "--command-config", v.Properties, "add-controller")
-		if answer.Code != 0 && !strings.Contains(answer.Err, "lagging behind") {
+		if answer.Code != 0 && !strings.Contains(answer.Err, "lagging behind") && !strings.Contains(answer.Err, "still behind") {
 			t.Fatalf("add controller %d: %s", v.ID, answer.Err)
 		}
 		return answer.Code == 0
