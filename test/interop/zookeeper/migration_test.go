@@ -228,7 +228,7 @@ func (c *cluster) upgradeFeatures() {
 	fails(t, "would lower min.insync.replicas on broker 1 from 2 to 1", upgrade...)
 	tool(t, c.at("configs --alter --entity-type brokers --entity-default --add-config min.insync.replicas=2")...)
 	shows(t, "min.insync.replicas=2", c.at("configs --describe --entity-type brokers --entity-default")...)
-	fails(t, "Controller 102", upgrade...)
+	fails(t, "controller 102", upgrade...)
 
 	// An Ottla controller with the retired id replaces the registration.
 	n := c.spareController
