@@ -121,6 +121,8 @@ func TestMechanisms(t *testing.T) {
 	jvm, n, kafka := servertest.StartJVM(t), start(t, "SASL_SSL", settings...), configure(t, "SASL_SSL", settings...)
 	jvm.StartKafka(t, kafka.Cluster)
 	base := "security.protocol=SASL_SSL\nsasl.kerberos.service.name=kafka\nssl.truststore.type=PEM\nssl.truststore.location=" + p.trust
+	inKafkasWords := strings.NewReplacer("unknown user or wrong password", "Invalid username or password",
+		"invalid credentials for", "invalid credentials with SASL mechanism")
 	for login, want := range map[string]string{
 		"sasl.mechanism=PLAIN\n" + plainModule + aliceLogin + ";":                              "User:alice ",
 		"sasl.mechanism=SCRAM-SHA-256\n" + scramModule + aliceLogin + ";":                      "User:alice ",
@@ -133,6 +135,10 @@ func TestMechanisms(t *testing.T) {
 		"sasl.mechanism=OAUTHBEARER\n" + oauthModule + " unsecuredLoginStringClaim_sub=alice;": `{"status":"invalid_token"}`,
 	} {
 		for name, server := range map[string]*node{"Ottla": n, "Kafka": kafka} {
+			want := want
+			if server == kafka {
+				want = inKafkasWords.Replace(want)
+			}
 			contains(t, "Java to "+name+": "+login, server.javaUser(t, jvm, base, login), want)
 			out, _ := servertest.Ottla(t, "delegation-tokens", "--create", "--max-life-time-period", "-1",
 				"--bootstrap-server", server.addr, "--command-config", file(t, base, login))
