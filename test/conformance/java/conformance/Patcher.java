@@ -44,6 +44,7 @@ public final class Patcher {
         patcher.exitPerLane();
         patcher.reuseKeys();
         patcher.avoidEphemeralPorts();
+        patcher.awaitCordonReport();
         for (String name : classesThatCaptureOutput(new File(args[0]))) {
             patcher.outputPerLane(name);
         }
@@ -115,6 +116,21 @@ public final class Patcher {
             public void edit(NewExpr address) throws CannotCompileException {
                 if (address.getClassName().equals("java.net.InetSocketAddress")) {
                     address.replace("$_ = $proceed(conformance.Servers.freePort());");
+                }
+            }
+        });
+    }
+
+    /**
+     * A broker reports its cordoned directories to the controller in a heartbeat. This test reassigns
+     * without waiting for that, and the controller has no API that shows whether it has arrived.
+     */
+    private void awaitCordonReport() throws NotFoundException, CannotCompileException {
+        edit("org.apache.kafka.server.CordonedLogDirsIntegrationTest").instrument(new ExprEditor() {
+            @Override
+            public void edit(MethodCall call) throws CannotCompileException {
+                if (call.getMethodName().equals("alterPartitionReassignments")) {
+                    call.replace("{ java.util.concurrent.TimeUnit.SECONDS.sleep(1L); $_ = $proceed($$); }");
                 }
             }
         });
