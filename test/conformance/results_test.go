@@ -56,6 +56,11 @@ func readResults(t *testing.T, dir string) (all []result) {
 	return all
 }
 
+// halfOfCombinedNode is the detail of a case that stopped only the broker of a combined node, which
+// is one process in Ottla. Replica placement is random and often decides which broker a case stops,
+// so the same case can pass in one run and not apply in the next. The list therefore has none of them.
+const halfOfCombinedNode = "shutdown of half a combined node"
+
 // judge fails for a case that does not pass and is not listed, and for a listed method that passes.
 func judge(t *testing.T, all []result, dir string) (passed int) {
 	expected := map[string]string{}
@@ -82,6 +87,8 @@ func judge(t *testing.T, all []result, dir string) (passed int) {
 			if r.status == "pass" && sentences[r.method] {
 				counts["of which pass without comparing a sentence"]++
 			}
+		case r.status == "internals" && r.detail == halfOfCombinedNode:
+			counts["expected: internals"]++
 		case listed && !*kafka:
 			counts["expected: "+kind]++
 		default:
