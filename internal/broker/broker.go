@@ -25,9 +25,9 @@ type ReplicaPublisher interface {
 	// Apply creates and deletes local replicas and makes them leaders or followers, as the image
 	// says.
 	Apply(d *image.Delta, img *image.Image)
-	// ConfigsChanged follows Apply and names the topics whose effective configs may have changed.
-	// After a change of the broker's own configs it names all topics, and is called even if there
-	// are none.
+	// ConfigsChanged is called after Apply, with the topics whose effective configs may have
+	// changed. After a change of the broker's own configs it is called with all topics, even if the
+	// cluster has no topics.
 	ConfigsChanged(topics []string, img *image.Image)
 }
 
@@ -36,7 +36,7 @@ type Deps struct {
 	Env       env.Env
 	Config    *config.Node
 	ClusterID string
-	// IncarnationID identifies this run of the process. New draws one if it is zero.
+	// IncarnationID identifies this run of the process. If it is zero, New generates a random id.
 	IncarnationID uuid.UUID
 	// LogDirs are the ids of the online log directories.
 	LogDirs []uuid.UUID
@@ -46,28 +46,31 @@ type Deps struct {
 	Advertised []image.Endpoint
 	// PreviousEpoch is the broker epoch of the previous run if it shut down cleanly, or else -1.
 	PreviousEpoch int64
-	// Lifecycle and Controller both lead to the active controller. Lifecycle carries registrations
-	// and heartbeats and times out after a broker session; Controller carries everything else.
+	// Lifecycle and Controller are two channels to the active controller. Lifecycle carries
+	// registrations and heartbeats, and its requests time out after broker.session.timeout.ms.
+	// Controller carries all other requests.
 	Lifecycle, Controller channel.Sender
 	// PeerDialer connects coordinators to other brokers.
 	PeerDialer rpc.Dialer
-	// MetadataOffset returns the offset of the last loaded metadata record, on any goroutine.
+	// MetadataOffset returns the offset of the last loaded metadata record. It is called from any
+	// goroutine.
 	MetadataOffset func() int64
 	Replicas       *replica.Manager
-	// ReplicaPublisher usually wraps Replicas.
+	// ReplicaPublisher passes metadata changes on, usually to Replicas.
 	ReplicaPublisher ReplicaPublisher
 	// Coordinators is an empty Host, which New binds to the broker. It is passed in because the
 	// group coordinator needs it before the broker exists.
 	Coordinators *coordhost.Host
 	// Groups is the group coordinator; it may be nil.
 	Groups coordhost.Groups
-	// CaughtUp, if set, is called once, when the node has loaded the broker's own registration.
-	// Only then may the Publishers receive images: an older image could name this broker as the
-	// leader in an epoch that belongs to its previous incarnation.
+	// CaughtUp, if set, is called once, when the node has loaded the broker's own registration. The
+	// caller must not pass images to Broker.Publishers before that: an older image could name this
+	// broker as the leader in an epoch that belongs to its previous incarnation.
 	CaughtUp func()
 	// OnFault is called, on any goroutine, with the reason why the broker must exit.
 	OnFault func(error)
-	// The budgets bound the memory of client state. Each may be nil.
+	// The budgets limit the memory that the broker uses for idempotent producers, transactions,
+	// groups and share sessions. Each may be nil.
 	ProducerBudget, TransactionBudget, GroupBudget, ShareSessionBudget *budget.Budget
 }
 
@@ -139,7 +142,8 @@ func New(d Deps) *Broker {
 // the controller has unfenced the broker, or with the reason why it never will.
 func (b *Broker) Start(onRunning func(error)) { b.lifecycle.Start(onRunning) }
 
-// ForgetCleanShutdown makes the broker register without its previous epoch. Call it before Start.
+// ForgetCleanShutdown makes the broker register without its previous epoch, so that the controller
+// treats the last shutdown as unclean. Call it before Start if the logs have lost records.
 func (b *Broker) ForgetCleanShutdown() { b.lifecycle.ForgetCleanShutdown() }
 
 // Publishers returns the broker's image publishers, in the order in which they must see an image.
@@ -171,7 +175,7 @@ func (b *Broker) AssignDirectory(topic uuid.UUID, partition int32, directory uui
 	b.assignments.Assign(topic, partition, directory, onAccepted)
 }
 
-// MetadataEnd asks the active controller for the high watermark of the metadata log.
+// MetadataHighWatermark asks the active controller for the high watermark of the metadata log.
 func (b *Broker) MetadataEnd(done func(int64, error)) {
 	channel.MetadataHighWatermark(b.controller, done)
 }

@@ -6,10 +6,10 @@
 //
 //   - lifecycle registers the broker and sends its heartbeats
 //   - channel carries requests to the active controller
-//   - alterpartition and assignments report ISR changes and replica directories to it
+//   - alterpartition and assignments report ISR changes and replica directories to the controller
 //   - configadmin describes and alters configs
 //   - coordhost gives the coordinators access to the broker
-//   - topics and routing hold the topic rules and broker addresses that these share
+//   - topics and routing hold the topic rules and broker addresses that the packages above share
 //
 // Never changes metadata itself: it forwards such requests to the controller. A handler reads one
 // image from start to finish.

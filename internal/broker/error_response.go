@@ -102,7 +102,8 @@ func ErrorResponse(req protocol.Request, e *kerr.Error) protocol.Response {
 	return securityErrorResponse(req, code)
 }
 
-// securityErrorResponse is ErrorResponse for credentials, tokens, quotas and ACLs.
+// securityErrorResponse is the part of ErrorResponse's switch that covers SCRAM credentials,
+// delegation tokens, quotas and ACLs. For any other request it returns an empty response.
 func securityErrorResponse(req protocol.Request, code int16) protocol.Response {
 	switch req := req.(type) {
 	case *protocol.AlterUserScramCredentialsRequest:

@@ -9,9 +9,10 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// Forward sends a request that only the active controller can serve to it, in the client's version,
-// and relays the response (KIP-590; Kafka's ForwardingManager). If no controller responds in time,
-// the outcome is unknown and the client gets REQUEST_TIMED_OUT.
+// Forward sends a client's request to the active controller, in the client's version, and relays
+// the response (KIP-590; Kafka's ForwardingManager). It is the handler of the APIs that only the
+// controller can serve. If no controller responds in time, the outcome is unknown and the client
+// gets REQUEST_TIMED_OUT.
 func (b *Broker) Forward(ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) {
 	b.controller.Send(ctx, req, ctx.APIVersion, func(resp protocol.Response, err error) {
 		switch {

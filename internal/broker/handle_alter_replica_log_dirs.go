@@ -12,8 +12,9 @@ import (
 )
 
 // AlterReplicaLogDirs handles API key 34, versions 1–2 (KIP-113). It starts a future replica in
-// the target directory and responds; the copy continues in the background. For a partition without
-// a replica here, it reports an error but remembers the directory for a later assignment.
+// the target directory and responds; the copy continues in the background. If this broker has no
+// replica of a partition, the handler reports an error, but remembers the directory and uses it if
+// the broker gets a replica later.
 //
 // Errors by partition, in order: INVALID_TOPIC_EXCEPTION (the name is too long for the future
 // replica's directory), LOG_DIR_NOT_FOUND, KAFKA_STORAGE_ERROR (the target is offline),
@@ -23,7 +24,7 @@ func (b *Broker) AlterReplicaLogDirs(
 	ctx *rpc.Context, req *protocol.AlterReplicaLogDirsRequest, respond func(*protocol.AlterReplicaLogDirsResponse),
 ) {
 	type result = protocol.AlterReplicaLogDirsResponseAlterReplicaLogDirPartitionResult
-	byTopic := map[string][]result{} // one topic may move to several directories
+	byTopic := map[string][]result{} // the request groups by directory, but the response by topic
 	var accepted, rejected []string
 	for _, move := range mergedMoves(req) {
 		err := b.replicas.MoveTo(move.TopicPartition, move.path)

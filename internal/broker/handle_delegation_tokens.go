@@ -19,8 +19,8 @@ func (b *Broker) tokensAllowed(ctx *rpc.Context) bool {
 }
 
 // CreateDelegationToken handles API key 38, versions 1–3 (KIP-48), by forwarding it. v3 adds
-// tokens for other owners (KIP-373). The broker itself fails it with
-// DELEGATION_TOKEN_REQUEST_NOT_ALLOWED; see tokensAllowed.
+// tokens for other owners (KIP-373). If tokensAllowed rejects the client, the broker does not
+// forward the request but fails it with DELEGATION_TOKEN_REQUEST_NOT_ALLOWED.
 func (b *Broker) CreateDelegationToken(
 	ctx *rpc.Context, req *protocol.CreateDelegationTokenRequest, respond func(*protocol.CreateDelegationTokenResponse),
 ) {
@@ -34,6 +34,8 @@ func (b *Broker) CreateDelegationToken(
 	if ctx.APIVersion >= 3 {
 		resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName = kind, name
 	}
+	// The response names the token's owner, which is the requester unless the request names
+	// another.
 	if req.OwnerPrincipalName != nil && *req.OwnerPrincipalName != "" {
 		name = *req.OwnerPrincipalName
 		kind = ""
@@ -89,37 +91,37 @@ func (b *Broker) DescribeDelegationToken(
 	case secret == "":
 		resp.ErrorCode = kerr.DelegationTokenAuthDisabled.Code
 	default:
-		for r := range b.Image().DelegationTokens.All() {
+		for token := range b.Image().DelegationTokens.All() {
 			matchesOwner := func(o protocol.DescribeDelegationTokenRequestDescribeDelegationTokenOwner) bool {
-				return ownsOrRenews(r, o.PrincipalType+":"+o.PrincipalName)
+				return ownsOrRenews(token, o.PrincipalType+":"+o.PrincipalName)
 			}
 			requested := req.Owners == nil || slices.ContainsFunc(req.Owners, matchesOwner)
-			if requested && (ownsOrRenews(r, ctx.Principal) ||
-				ctx.May(acl.Describe, acl.ResourceDelegationToken, r.TokenId) ||
-				ctx.May(acl.DescribeTokens, acl.ResourceUser, r.Owner)) {
-				resp.Tokens = append(resp.Tokens, describedToken(r, secret, ctx.APIVersion))
+			if requested && (ownsOrRenews(token, ctx.Principal) ||
+				ctx.May(acl.Describe, acl.ResourceDelegationToken, token.TokenId) ||
+				ctx.May(acl.DescribeTokens, acl.ResourceUser, token.Owner)) {
+				resp.Tokens = append(resp.Tokens, describedToken(token, secret, ctx.APIVersion))
 			}
 		}
 	}
 	respond(resp)
 }
 
-func ownsOrRenews(r *metadata.DelegationTokenRecord, principal string) bool {
-	return r.Owner == principal || slices.Contains(r.Renewers, principal)
+func ownsOrRenews(token *metadata.DelegationTokenRecord, principal string) bool {
+	return token.Owner == principal || slices.Contains(token.Renewers, principal)
 }
 
 func describedToken(
-	r *metadata.DelegationTokenRecord, secret string, version int16,
+	token *metadata.DelegationTokenRecord, secret string, version int16,
 ) protocol.DescribeDelegationTokenResponseDescribedDelegationToken {
 	t := protocol.DescribeDelegationTokenResponseDescribedDelegationToken{
-		IssueTimestamp: r.IssueTimestamp, ExpiryTimestamp: r.ExpirationTimestamp, MaxTimestamp: r.MaxTimestamp,
-		TokenId: r.TokenId, Hmac: credentials.TokenHMAC(secret, r.TokenId),
+		IssueTimestamp: token.IssueTimestamp, ExpiryTimestamp: token.ExpirationTimestamp, MaxTimestamp: token.MaxTimestamp,
+		TokenId: token.TokenId, Hmac: credentials.TokenHMAC(secret, token.TokenId),
 	}
-	t.PrincipalType, t.PrincipalName, _ = strings.Cut(r.Owner, ":")
+	t.PrincipalType, t.PrincipalName, _ = strings.Cut(token.Owner, ":")
 	if version >= 3 {
-		t.TokenRequesterPrincipalType, t.TokenRequesterPrincipalName, _ = strings.Cut(r.Requester, ":")
+		t.TokenRequesterPrincipalType, t.TokenRequesterPrincipalName, _ = strings.Cut(token.Requester, ":")
 	}
-	for _, p := range r.Renewers {
+	for _, p := range token.Renewers {
 		kind, name, _ := strings.Cut(p, ":")
 		t.Renewers = append(t.Renewers,
 			protocol.DescribeDelegationTokenResponseDescribedDelegationTokenRenewer{PrincipalType: kind, PrincipalName: name})

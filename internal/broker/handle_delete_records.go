@@ -12,8 +12,8 @@ import (
 )
 
 // DeleteRecords handles API key 21, versions 0–2 (KIP-107). It advances the log start offset,
-// waits until all live replicas have followed, and returns the low watermark: their smallest log
-// start offset. Offset -1 means the high watermark.
+// waits until all live replicas have advanced theirs, and returns the low watermark, which is the
+// smallest log start offset among them. A requested offset of -1 means the high watermark.
 //
 // Errors by partition, in order: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION (an internal
 // topic), NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR, POLICY_VIOLATION (a compact-only topic),
@@ -37,6 +37,7 @@ func (b *Broker) DeleteRecords(
 		}
 	}
 	b.replicas.DeleteRecords(deletions, time.Duration(req.TimeoutMs)*time.Millisecond, func(deletions []replica.Deletion) {
+		// deletions has one result for each requested partition, in the same order.
 		resp := protocol.NewDeleteRecordsResponse()
 		for i := range requested {
 			t := &requested[i]

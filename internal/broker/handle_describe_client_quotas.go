@@ -20,9 +20,9 @@ const (
 
 // quotaFilter selects quota entities.
 type quotaFilter struct {
-	exact  map[string]*string // entity type → required name; nil selects the default entity
-	types  map[string]bool    // entity types that must be present, with any name
-	strict bool               // the entity must have no other types
+	exactNames   map[string]*string // entity type → required name; nil selects the default entity
+	anyNameTypes map[string]bool    // entity types that must be present, with any name
+	strict       bool               // the entity must have no other types
 }
 
 // DescribeClientQuotas handles API key 48, versions 0–1 (KIP-546).
@@ -68,17 +68,17 @@ func newQuotaFilter(req *protocol.DescribeClientQuotasRequest) (f quotaFilter, c
 			if c.Match == nil {
 				return invalid("quota filter: an exact match on %s needs a name", c.EntityType)
 			}
-			f.exact[c.EntityType] = c.Match
+			f.exactNames[c.EntityType] = c.Match
 		case matchDefault:
 			if c.Match != nil {
 				return invalid("quota filter: a match on the default %s takes no name", c.EntityType)
 			}
-			f.exact[c.EntityType] = nil
+			f.exactNames[c.EntityType] = nil
 		case matchSpecified:
 			if c.Match != nil {
 				return invalid("quota filter: a match on any %s takes no name", c.EntityType)
 			}
-			f.types[c.EntityType] = true
+			f.anyNameTypes[c.EntityType] = true
 		default:
 			return invalid("quota filter: match type %d for %s is unknown; use 0 (exact), 1 (default) or 2 (any)",
 				c.MatchType, c.EntityType)
@@ -91,25 +91,25 @@ func newQuotaFilter(req *protocol.DescribeClientQuotasRequest) (f quotaFilter, c
 }
 
 func (f *quotaFilter) hasType(entityType string) bool {
-	_, exact := f.exact[entityType]
-	return exact || f.types[entityType]
+	_, exact := f.exactNames[entityType]
+	return exact || f.anyNameTypes[entityType]
 }
 
 func (f *quotaFilter) matches(entity []image.QuotaEntity) bool {
-	if len(f.exact) == 0 && len(f.types) == 0 {
+	if len(f.exactNames) == 0 && len(f.anyNameTypes) == 0 {
 		return !f.strict
 	}
-	found := 0
-	for _, p := range entity {
-		name, exact := f.exact[p.Type]
+	matchedTypes := 0
+	for _, component := range entity {
+		name, exact := f.exactNames[component.Type]
 		switch {
-		case exact && sameName(name, p.Name), f.types[p.Type]:
-			found++
+		case exact && sameName(name, component.Name), f.anyNameTypes[component.Type]:
+			matchedTypes++
 		case exact || f.strict:
 			return false
 		}
 	}
-	return found == len(f.exact)+len(f.types)
+	return matchedTypes == len(f.exactNames)+len(f.anyNameTypes)
 }
 
 func sameName(a, b *string) bool { return a == nil && b == nil || a != nil && b != nil && *a == *b }

@@ -18,7 +18,8 @@ const (
 )
 
 // DescribeCluster handles API key 60 on a broker, versions 0–2 (KIP-700). v1 adds endpoint types
-// (KIP-919), and v2 fenced brokers. It lists the brokers that have the request's listener.
+// (KIP-919), and v2 can include fenced brokers. The response lists the brokers that have the
+// listener on which the request arrived.
 //
 // Errors: UNSUPPORTED_ENDPOINT_TYPE, and MISMATCHED_ENDPOINT_TYPE for a request for controllers.
 func (b *Broker) DescribeCluster(
@@ -28,11 +29,11 @@ func (b *Broker) DescribeCluster(
 	switch req.EndpointType {
 	case endpointBroker:
 	case endpointController:
-		respond(failedCluster(resp, kerr.MismatchedEndpointType,
+		respond(describeClusterError(resp, kerr.MismatchedEndpointType,
 			"this address is a broker listener; connect to a controller listener, or use it as a bootstrap server"))
 		return
 	default:
-		respond(failedCluster(resp, kerr.UnsupportedEndpointType,
+		respond(describeClusterError(resp, kerr.UnsupportedEndpointType,
 			fmt.Sprintf("endpoint type %d is unknown; use 1 for brokers or 2 for controllers", req.EndpointType)))
 		return
 	}
@@ -46,6 +47,8 @@ func (b *Broker) DescribeCluster(
 			BrokerId: n.ID, Host: n.Host, Port: n.Port, Rack: n.Rack, IsFenced: n.Fenced,
 		})
 	}
+	// Clients cannot reach the real controller, so the response names a random broker, which
+	// forwards their requests.
 	id := b.randomUnfencedBroker(img)
 	isChosen := func(n protocol.DescribeClusterResponseDescribeClusterBroker) bool { return n.BrokerId == id }
 	if slices.ContainsFunc(resp.Brokers, isChosen) {
@@ -58,7 +61,9 @@ func (b *Broker) DescribeCluster(
 	respond(resp)
 }
 
-func failedCluster(resp *protocol.DescribeClusterResponse, e *kerr.Error, message string) *protocol.DescribeClusterResponse {
+func describeClusterError(
+	resp *protocol.DescribeClusterResponse, e *kerr.Error, message string,
+) *protocol.DescribeClusterResponse {
 	resp.ErrorCode, resp.ErrorMessage = e.Code, &message
 	return resp
 }

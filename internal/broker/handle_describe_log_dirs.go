@@ -8,9 +8,10 @@ import (
 )
 
 // DescribeLogDirs handles API key 35, versions 1–5 (KIP-113). v3 adds a top-level error, v4 the
-// volume's size (KIP-827), and v5 cordoned directories. Null topics request all logs, and
-// partitions without a replica here are omitted. The lag is the distance from the log end offset to
-// the high watermark or, for a future replica, to the current replica's log end offset.
+// volume's size (KIP-827), and v5 cordoned directories. A null topic list requests all logs, and
+// partitions without a replica on this broker are omitted. The lag of a replica is how far its log
+// end offset is behind the high watermark. The lag of a future replica is how far it is behind the
+// log end offset of the current replica.
 //
 // Error by directory: KAFKA_STORAGE_ERROR if it is offline.
 func (b *Broker) DescribeLogDirs(
@@ -41,7 +42,8 @@ func (b *Broker) DescribeLogDirs(
 	respond(resp)
 }
 
-// logsByTopic groups logs, which must be sorted by topic. A nil wanted selects all logs.
+// logsByTopic groups logs, which must be sorted by topic. It includes only the partitions in
+// wanted, or all partitions if wanted is nil.
 func logsByTopic(
 	logs []replica.DirectoryLog, wanted map[replica.TopicPartition]bool,
 ) []protocol.DescribeLogDirsResponseDescribeLogDirsTopic {

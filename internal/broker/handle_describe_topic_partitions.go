@@ -12,6 +12,9 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
+// newestMetadataVersion makes a topicView describe partitions as the newest Metadata API does.
+const newestMetadataVersion = 13
+
 // DescribeTopicPartitions handles API key 75, version 0 (KIP-966). It returns one page of
 // partitions with their ELR, sorted by topic name and starting at the cursor.
 //
@@ -25,10 +28,10 @@ func (b *Broker) DescribeTopicPartitions(
 	if c := req.Cursor; c != nil {
 		fromTopic, fromPartition = c.TopicName, c.PartitionIndex
 		isCursorTopic := func(t protocol.DescribeTopicPartitionsRequestTopicRequest) bool { return t.Name == c.TopicName }
-		outside := len(req.Topics) > 0 && !slices.ContainsFunc(req.Topics, isCursorTopic)
-		if outside || c.PartitionIndex < 0 {
+		cursorNotRequested := len(req.Topics) > 0 && !slices.ContainsFunc(req.Topics, isCursorTopic)
+		if cursorNotRequested || c.PartitionIndex < 0 {
 			for _, t := range req.Topics {
-				resp.Topics = append(resp.Topics, failedTopic(t.Name, kerr.InvalidRequest, false))
+				resp.Topics = append(resp.Topics, failedTopic(t.Name, kerr.InvalidRequest))
 			}
 			respond(resp)
 			return
@@ -36,7 +39,8 @@ func (b *Broker) DescribeTopicPartitions(
 	}
 	img := b.Image()
 	limit := max(1, min(b.cfg.Int("max.request.partition.size.limit"), int(req.ResponsePartitionLimit)))
-	page := &partitionPage{view: topicView{img: img, listener: ctx.Listener, version: 13}, remaining: limit, resp: resp}
+	view := topicView{img: img, listener: ctx.Listener, version: newestMetadataVersion}
+	page := &partitionPage{view: view, remaining: limit, resp: resp}
 	if len(req.Topics) == 0 {
 		for t := range img.Topics.From(fromTopic) {
 			if ctx.May(acl.Describe, acl.ResourceTopic, t.Name) &&
@@ -54,7 +58,7 @@ func (b *Broker) DescribeTopicPartitions(
 		slices.Sort(names)
 		for _, name := range slices.Compact(names) {
 			if !ctx.Authorize(acl.Describe, acl.ResourceTopic, name) {
-				resp.Topics = append(resp.Topics, failedTopic(name, kerr.TopicAuthorizationFailed, false))
+				resp.Topics = append(resp.Topics, failedTopic(name, kerr.TopicAuthorizationFailed))
 			} else if !page.add(name, img.Topics.ByName(name), firstPartition(name, fromTopic, fromPartition)) {
 				break
 			}
@@ -68,6 +72,8 @@ func (b *Broker) DescribeTopicPartitions(
 	respond(resp)
 }
 
+// firstPartition returns the partition at which the page starts for a topic: the cursor's partition
+// for the cursor's topic, and 0 for every other topic.
 func firstPartition(name, fromTopic string, fromPartition int32) int32 {
 	if name == fromTopic {
 		return fromPartition
@@ -75,16 +81,16 @@ func firstPartition(name, fromTopic string, fromPartition int32) int32 {
 	return 0
 }
 
-func failedTopic(name string, e *kerr.Error, internal bool) protocol.DescribeTopicPartitionsResponseTopic {
+func failedTopic(name string, e *kerr.Error) protocol.DescribeTopicPartitionsResponseTopic {
 	r := protocol.NewDescribeTopicPartitionsResponseTopic()
-	r.Name, r.ErrorCode, r.IsInternal = &name, e.Code, internal
+	r.Name, r.ErrorCode = &name, e.Code
 	return r
 }
 
 // partitionPage fills a response up to its partition limit.
 type partitionPage struct {
 	view      topicView
-	remaining int
+	remaining int // the number of partitions that still fit
 	resp      *protocol.DescribeTopicPartitionsResponse
 }
 
@@ -95,12 +101,13 @@ func (p *partitionPage) add(name string, t *image.Topic, from int32) bool {
 		p.resp.NextCursor = &protocol.DescribeTopicPartitionsResponseCursor{TopicName: name}
 		return false
 	}
-	switch {
-	case t == nil && topics.IsLegalName(name):
-		p.resp.Topics = append(p.resp.Topics, failedTopic(name, kerr.UnknownTopicOrPartition, topics.IsInternal(name)))
-		return true
-	case t == nil:
-		p.resp.Topics = append(p.resp.Topics, failedTopic(name, kerr.InvalidTopicException, topics.IsInternal(name)))
+	if t == nil {
+		missing := failedTopic(name, kerr.UnknownTopicOrPartition)
+		if !topics.IsLegalName(name) {
+			missing.ErrorCode = kerr.InvalidTopicException.Code
+		}
+		missing.IsInternal = topics.IsInternal(name)
+		p.resp.Topics = append(p.resp.Topics, missing)
 		return true
 	}
 	r := protocol.NewDescribeTopicPartitionsResponseTopic()
@@ -113,7 +120,7 @@ func (p *partitionPage) add(name string, t *image.Topic, from int32) bool {
 		if _, ok := routing.NodeOf(p.view.img.Cluster.Broker(part.Leader), p.view.listener); ok {
 			result.LeaderId = part.Leader
 		}
-		result.ReplicaNodes, result.IsrNodes, result.OfflineReplicas = part.Replicas, part.ISR, p.view.offline(part)
+		result.ReplicaNodes, result.IsrNodes, result.OfflineReplicas = part.Replicas, part.ISR, p.view.offlineReplicas(part)
 		result.EligibleLeaderReplicas, result.LastKnownElr = notNull(part.ELR), notNull(part.LastKnownELR)
 		r.Partitions = append(r.Partitions, result)
 	}

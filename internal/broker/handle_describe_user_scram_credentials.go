@@ -21,28 +21,28 @@ func (b *Broker) DescribeUserScramCredentials(
 	respond func(*protocol.DescribeUserScramCredentialsResponse),
 ) {
 	scram := b.Image().Scram
-	counts := map[string]int{}
+	timesRequested := map[string]int{}
 	for _, u := range req.Users {
-		counts[u.Name]++
+		timesRequested[u.Name]++
 	}
 	if len(req.Users) == 0 {
 		for r := range scram.All() {
-			counts[r.Name] = 1
+			timesRequested[r.Name] = 1
 		}
 	}
 	resp := protocol.NewDescribeUserScramCredentialsResponse()
-	for _, user := range slices.Sorted(maps.Keys(counts)) {
+	for _, user := range slices.Sorted(maps.Keys(timesRequested)) {
 		result := protocol.NewDescribeUserScramCredentialsResponseDescribeUserScramCredentialsResult()
 		result.User = user
 		fail := func(e *kerr.Error, message string) { result.ErrorCode, result.ErrorMessage = e.Code, &message }
 		for _, m := range scramMechanisms {
-			if r := scram.Get(m, user); r != nil && counts[user] == 1 {
+			if r := scram.Get(m, user); r != nil && timesRequested[user] == 1 {
 				result.CredentialInfos = append(result.CredentialInfos,
 					protocol.DescribeUserScramCredentialsResponseCredentialInfo{Mechanism: m, Iterations: r.Iterations})
 			}
 		}
 		switch {
-		case counts[user] > 1:
+		case timesRequested[user] > 1:
 			fail(kerr.DuplicateResource, "user "+user+" is listed more than once")
 		case len(result.CredentialInfos) == 0:
 			fail(kerr.ResourceNotFound, "user "+user+": a SCRAM credential does not exist")

@@ -15,9 +15,9 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Fetch handles API key 1, versions 4–18. It expands the fetch session into partitions, reads
-// their logs at once or when enough bytes have arrived, and updates the session. The response holds
-// file regions, which the server sends without copying.
+// Fetch handles API key 1, versions 4–18. It determines the partitions to read from the request
+// and its fetch session, reads their logs at once or when enough bytes have arrived, and updates
+// the session. The response holds file regions, which the server sends without copying.
 //
 // Versions: v5 adds the log start offset, v7 sessions (KIP-227), v9 leader epochs, v10 zstd, v11
 // fetching from followers (KIP-392), v12 diverging epochs (KIP-595), v13 topic ids (KIP-516), v15
@@ -38,11 +38,13 @@ func (b *Broker) Fetch(ctx *rpc.Context, req *protocol.FetchRequest, respond fun
 	c := b.newFetchCall()
 	c.ctx, c.respond = ctx, respond
 	f := b.replicas.NewFetch()
-	c.f = f
+	c.fetch = f
 	c.setParameters(req)
 	c.unauthorizedFollower = f.ReplicaID >= 0 && !ctx.AuthorizeCluster(acl.ClusterAction)
 	if c.unauthorizedFollower {
-		// The request must not touch a real follower's session or replica state.
+		// Treat the request as a consumer's fetch without a session, so that it cannot change the
+		// session or the replica state of a real follower. checkPartition then fails every
+		// partition.
 		f.ReplicaID, req.SessionId, req.SessionEpoch = -1, 0, -1
 	}
 	c.addPartitions(req)
@@ -56,32 +58,38 @@ func (b *Broker) Fetch(ctx *rpc.Context, req *protocol.FetchRequest, respond fun
 		UsesIDs: ctx.APIVersion >= 13, Follower: f.ReplicaID >= 0, TopicName: c.topicName, From: ctx,
 	}
 	if !session.Follower {
-		session.ACLs = b.Image().ACLs // the authorizer gets each image before the broker does
+		// The session checks its idle partitions again when the ACLs change. The authorizer gets
+		// each image before the broker does, so it already applies the ACLs of this image.
+		session.ACLs = b.Image().ACLs
 	}
 	if err := b.replicas.Sessions.Begin(f, session); err != nil {
-		c.reply(err, 0)
+		c.reply(err, noFetchSession)
 		return
 	}
 	f.Check = c.checkPart
 	b.replicas.Fetch(f, c.done)
 }
 
+// noFetchSession is the session id in a response that belongs to no session.
+const noFetchSession = 0
+
 // fetchCall is the state of one Fetch request, until its response has been sent. It is pooled.
 type fetchCall struct {
 	b       *Broker
 	ctx     *rpc.Context
 	respond func(*rpc.FetchReply)
-	f       *replica.Fetch
+	fetch   *replica.Fetch
 	// unauthorizedFollower marks a client that claims to be a follower but lacks ClusterAction.
 	unauthorizedFollower bool
 
-	seen      map[partitionKey]int
-	forgotten []replica.ForgottenPart
-	resp      protocol.FetchResponse
-	out       rpc.FetchReply
-	external  []env.Part
+	positions     map[partitionKey]int // scratch space for dropRepeated
+	forgotten     []replica.ForgottenPart
+	resp          protocol.FetchResponse
+	fetchReply    rpc.FetchReply
+	recordRegions []env.Part // the records of each partition in resp, which are sent from their files
 
-	// These methods are bound once, to avoid allocations per request.
+	// These fields hold the methods onRead, onSent, checkPartition and nameOf. They are bound once,
+	// because creating a method value for each request would allocate.
 	done      func(*replica.Fetch)
 	release   func()
 	checkPart func(*replica.FetchPart)
@@ -93,7 +101,7 @@ func (b *Broker) newFetchCall() *fetchCall {
 		return c
 	}
 	c := &fetchCall{b: b}
-	c.done, c.release, c.topicName, c.checkPart = c.onRead, c.onSent, c.nameOf, c.check
+	c.done, c.release, c.topicName, c.checkPart = c.onRead, c.onSent, c.nameOf, c.checkPartition
 	return c
 }
 
@@ -106,7 +114,7 @@ func (c *fetchCall) nameOf(id uuid.UUID) string {
 
 // setParameters copies the fields that apply to the whole fetch.
 func (c *fetchCall) setParameters(req *protocol.FetchRequest) {
-	f := c.f
+	f := c.fetch
 	f.Version = c.ctx.APIVersion
 	f.ReplicaID, f.ReplicaEpoch = req.ReplicaId, -1
 	if f.Version >= 15 {
@@ -118,7 +126,7 @@ func (c *fetchCall) setParameters(req *protocol.FetchRequest) {
 	f.MaxBytes = min(int(req.MaxBytes), c.b.fetchMaxBytes)
 	c.resp.ThrottleTimeMs = 0
 	if c.hasQuota() {
-		f.MaxBytes = int(min(float64(f.MaxBytes), c.ctx.Quotas.Burst(quota.Fetch, c.client())))
+		f.MaxBytes = int(min(float64(f.MaxBytes), c.ctx.Quotas.Burst(quota.Fetch, c.quotaClient())))
 	}
 	f.MinBytes = min(int(req.MinBytes), f.MaxBytes)
 }
@@ -134,7 +142,7 @@ func (c *fetchCall) addPartitions(req *protocol.FetchRequest) {
 		}
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			c.f.Parts = append(c.f.Parts, replica.FetchPart{
+			c.fetch.Parts = append(c.fetch.Parts, replica.FetchPart{
 				Topic: name, TopicID: t.TopicId, Index: p.Partition,
 				CurrentLeaderEpoch: p.CurrentLeaderEpoch, LastFetchedEpoch: p.LastFetchedEpoch,
 				MaxBytes: p.PartitionMaxBytes, Offset: p.FetchOffset, LogStart: p.LogStartOffset, HighWatermark: p.HighWatermark,
@@ -150,30 +158,32 @@ type partitionKey struct {
 	index int32
 }
 
-// dropRepeated keeps one entry for a repeated partition: the last, at the position of the first.
+// dropRepeated keeps only one entry for a partition that the request lists several times. The last
+// entry wins, and takes the position of the first.
 func (c *fetchCall) dropRepeated() {
-	parts := c.f.Parts
+	parts := c.fetch.Parts
 	if len(parts) < 2 {
 		return
 	}
-	if c.seen == nil || len(c.seen) > max(64, 4*len(parts)) { // clearing a map costs as much as its largest size
-		c.seen = map[partitionKey]int{}
+	// Clearing a map costs as much as the largest size it ever had, so a large map is replaced.
+	if c.positions == nil || len(c.positions) > max(64, 4*len(parts)) {
+		c.positions = map[partitionKey]int{}
 	}
-	clear(c.seen)
+	clear(c.positions)
 	n := 0
 	for i := range parts {
 		k := partitionKey{parts[i].TopicID, parts[i].Topic, parts[i].Index}
-		position, repeated := c.seen[k]
+		position, repeated := c.positions[k]
 		if !repeated {
 			position = n
-			c.seen[k] = n
+			c.positions[k] = n
 			n++
 		}
 		if position != i {
 			parts[position] = parts[i]
 		}
 	}
-	c.f.Parts = parts[:n]
+	c.fetch.Parts = parts[:n]
 }
 
 // forgottenPartitions returns the partitions that the request removes from its session.
@@ -190,23 +200,24 @@ func (c *fetchCall) forgottenPartitions(req *protocol.FetchRequest) []replica.Fo
 
 // rejectAll fails a request with an invalid isolation level.
 func (c *fetchCall) rejectAll() {
-	f := c.f
+	f := c.fetch
 	for range f.Parts {
 		f.Results = append(f.Results, replica.FetchResult{
 			Err: kerr.UnknownServerError.Code, HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1,
 			DivergingEpoch: -1, DivergingEnd: -1, PreferredReplica: -1, Aborted: []replica.AbortedTxn{},
 		})
 	}
-	c.reply(kerr.UnknownServerError, 0)
+	c.reply(kerr.UnknownServerError, noFetchSession)
 }
 
-// check sets the errors that are known without reading the log.
-func (c *fetchCall) check(part *replica.FetchPart) {
+// checkPartition sets part.Err if the partition fails a check that does not need its log: an
+// unknown topic or partition, or missing authorization.
+func (c *fetchCall) checkPartition(part *replica.FetchPart) {
 	switch {
 	case part.Topic == "" && c.ctx.APIVersion >= 13 && !c.unauthorizedFollower:
 		part.Err = kerr.UnknownTopicId.Code
 		return
-	case c.unauthorizedFollower || c.f.ReplicaID < 0 && !c.ctx.Authorize(acl.Read, acl.ResourceTopic, part.Topic):
+	case c.unauthorizedFollower || c.fetch.ReplicaID < 0 && !c.ctx.Authorize(acl.Read, acl.ResourceTopic, part.Topic):
 		part.Err = kerr.TopicAuthorizationFailed.Code
 		return
 	}
@@ -216,14 +227,16 @@ func (c *fetchCall) check(part *replica.FetchPart) {
 	}
 }
 
-func (c *fetchCall) hasQuota() bool { return c.f.ReplicaID < 0 && c.ctx.Quotas.Limits(quota.Fetch) }
+func (c *fetchCall) hasQuota() bool { return c.fetch.ReplicaID < 0 && c.ctx.Quotas.Limits(quota.Fetch) }
 
-func (c *fetchCall) client() quota.Client { return quota.ClientOf(c.ctx.Principal, c.ctx.ClientID) }
+func (c *fetchCall) quotaClient() quota.Client {
+	return quota.ClientOf(c.ctx.Principal, c.ctx.ClientID)
+}
 
 // onRead responds with the records read, or with none if they exceed the client's quota.
 func (c *fetchCall) onRead(f *replica.Fetch) {
 	if c.hasQuota() {
-		if delay := c.ctx.Quotas.TryCharge(quota.Fetch, c.client(), float64(f.Bytes())); delay > 0 {
+		if delay := c.ctx.Quotas.TryCharge(quota.Fetch, c.quotaClient(), float64(f.Bytes())); delay > 0 {
 			c.resp.ThrottleTimeMs = int32(delay.Milliseconds())
 			c.reply(nil, f.Discard())
 			return
@@ -233,23 +246,24 @@ func (c *fetchCall) onRead(f *replica.Fetch) {
 	c.reply(err, id)
 }
 
-// reply sends the response. err is the error of the whole request.
-func (c *fetchCall) reply(err error, session int32) {
-	c.resp.ErrorCode, c.resp.SessionId = kerr.Code(err), session
-	c.resp.Responses, c.external, c.resp.NodeEndpoints = c.resp.Responses[:0], c.external[:0], c.resp.NodeEndpoints[:0]
+// reply sends the response. err is the error of the whole request. After such an error the response
+// lists no partitions, except for the failures of rejectAll before v13.
+func (c *fetchCall) reply(err error, sessionID int32) {
+	c.resp.ErrorCode, c.resp.SessionId = kerr.Code(err), sessionID
+	c.resp.Responses, c.recordRegions, c.resp.NodeEndpoints = c.resp.Responses[:0], c.recordRegions[:0], c.resp.NodeEndpoints[:0]
 	if err == nil || errors.Is(err, kerr.UnknownServerError) && c.ctx.APIVersion < 13 {
 		c.fillResponse()
 	}
-	c.out = rpc.FetchReply{Response: &c.resp, External: c.external, Release: c.release}
-	c.respond(&c.out)
+	c.fetchReply = rpc.FetchReply{Response: &c.resp, External: c.recordRegions, Release: c.release}
+	c.respond(&c.fetchReply)
 }
 
 // onSent releases the log segments and returns the call to its pool.
 func (c *fetchCall) onSent() {
-	oversized := max(cap(c.f.Parts), cap(c.forgotten)) > replica.MaxPooledPartitions
-	c.f.Release()
-	c.f, c.ctx, c.respond = nil, nil, nil
-	clear(c.external)
+	oversized := max(cap(c.fetch.Parts), cap(c.forgotten)) > replica.MaxPooledPartitions
+	c.fetch.Release()
+	c.fetch, c.ctx, c.respond = nil, nil, nil
+	clear(c.recordRegions)
 	if !oversized {
 		c.b.fetchCalls.Put(c)
 	}
@@ -259,8 +273,8 @@ func (c *fetchCall) onSent() {
 func (c *fetchCall) fillResponse() {
 	var topic *protocol.FetchResponseFetchableTopicResponse
 	var last *replica.FetchPart
-	for i := range c.f.Results {
-		part, r := &c.f.Parts[i], &c.f.Results[i]
+	for i := range c.fetch.Results {
+		part, r := &c.fetch.Parts[i], &c.fetch.Results[i]
 		if r.Omit {
 			continue
 		}
@@ -275,7 +289,7 @@ func (c *fetchCall) fillResponse() {
 	}
 }
 
-// noRecords encodes as empty records, where nil would encode as null.
+// noRecords is encoded as an empty record set. A nil slice would be encoded as null.
 var noRecords = []byte{}
 
 func (c *fetchCall) fillPartition(p *protocol.FetchResponsePartitionData, part *replica.FetchPart, r *replica.FetchResult) {
@@ -298,10 +312,10 @@ func (c *fetchCall) fillPartition(p *protocol.FetchResponsePartitionData, part *
 		p.AbortedTransactions = aborted
 	}
 	if r.Records.Len > 0 {
-		c.external = append(c.external, r.Records.Part())
+		c.recordRegions = append(c.recordRegions, r.Records.Part())
 	} else {
 		p.Records = noRecords
-		c.external = append(c.external, env.Part{})
+		c.recordRegions = append(c.recordRegions, env.Part{})
 	}
 	switch {
 	case r.Err == kerr.KafkaStorageError.Code && c.ctx.APIVersion <= 5:

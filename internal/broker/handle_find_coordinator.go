@@ -30,7 +30,7 @@ func (b *Broker) FindCoordinator(
 ) {
 	resp := protocol.NewFindCoordinatorResponse()
 	if ctx.APIVersion < 4 {
-		n, err := b.coordinator(ctx, req.KeyType, req.Key)
+		n, err := b.lookupCoordinator(ctx, req.KeyType, req.Key)
 		resp.NodeId, resp.Host, resp.Port = n.ID, n.Host, n.Port
 		if err != nil {
 			resp.ErrorCode = err.Code
@@ -42,7 +42,7 @@ func (b *Broker) FindCoordinator(
 	}
 	for _, key := range req.CoordinatorKeys {
 		c := protocol.NewFindCoordinatorResponseCoordinator()
-		n, err := b.coordinator(ctx, req.KeyType, key)
+		n, err := b.lookupCoordinator(ctx, req.KeyType, key)
 		c.Key, c.NodeId, c.Host, c.Port = key, n.ID, n.Host, n.Port
 		if err != nil {
 			c.ErrorCode = err.Code
@@ -55,7 +55,8 @@ func (b *Broker) FindCoordinator(
 	respond(resp)
 }
 
-// coordinatorMessage returns the message for an error. Up to v3, even a success has one.
+// coordinatorMessage returns the error message for err. Up to v3, the response has a message even
+// if err is nil.
 func coordinatorMessage(err *kerr.Error) string {
 	switch err {
 	case nil:
@@ -72,8 +73,10 @@ func coordinatorMessage(err *kerr.Error) string {
 
 var noNode = routing.Node{ID: -1, Port: -1}
 
-func (b *Broker) coordinator(ctx *rpc.Context, keyType int8, key string) (routing.Node, *kerr.Error) {
-	name := group.OffsetsTopic
+// lookupCoordinator returns the broker that coordinates a key. If the coordinator's internal topic
+// does not exist, lookupCoordinator requests its creation and fails with a retriable error.
+func (b *Broker) lookupCoordinator(ctx *rpc.Context, keyType int8, key string) (routing.Node, *kerr.Error) {
+	topicName := group.OffsetsTopic
 	switch keyType {
 	case coordinatorGroup:
 		if !ctx.Authorize(acl.Describe, acl.ResourceGroup, key) {
@@ -83,7 +86,7 @@ func (b *Broker) coordinator(ctx *rpc.Context, keyType int8, key string) (routin
 		if !ctx.Authorize(acl.Describe, acl.ResourceTransactionalID, key) {
 			return noNode, kerr.TransactionalIdAuthorizationFailed
 		}
-		name = txn.StateTopic
+		topicName = txn.StateTopic
 	case coordinatorShare:
 		if ctx.APIVersion >= 6 && !ctx.AuthorizeCluster(acl.ClusterAction) {
 			return noNode, kerr.ClusterAuthorizationFailed
@@ -92,14 +95,14 @@ func (b *Broker) coordinator(ctx *rpc.Context, keyType int8, key string) (routin
 		if !ok || ctx.APIVersion < 6 {
 			return noNode, kerr.InvalidRequest
 		}
-		name, key = share.StateTopic, parsed.String()
+		topicName, key = share.StateTopic, parsed.String()
 	default:
 		return noNode, kerr.InvalidRequest
 	}
 	img := b.Image()
-	topic := img.Topics.ByName(name)
+	topic := img.Topics.ByName(topicName)
 	if topic == nil {
-		b.autoCreator.Create(nil, name)
+		b.autoCreator.Create(nil, topicName)
 		return noNode, kerr.CoordinatorNotAvailable
 	}
 	p := topic.Partition(group.PartitionFor(key, int32(len(topic.Partitions))))

@@ -8,7 +8,8 @@ import (
 
 // InitProducerId handles API key 22, versions 0–5. v3 adds the producer's current id and epoch,
 // for an epoch bump (KIP-360). A transactional producer is served by the transaction coordinator.
-// An idempotent producer gets the next id of this broker's block, with epoch 0.
+// An idempotent producer gets epoch 0 and the next id from the block of producer ids that the
+// controller has allocated to this broker.
 //
 // Errors: INVALID_REQUEST for an empty transactional id or if only one of id and epoch is set, and
 // COORDINATOR_LOAD_IN_PROGRESS while the broker has no ids.

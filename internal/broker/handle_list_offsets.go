@@ -7,7 +7,8 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// debuggingReplica is the replica id with which a client may query followers too.
+// debuggingReplica is a special replica id. A request that carries it is served by followers too,
+// not only by the leader.
 const debuggingReplica = -2
 
 // ListOffsets handles API key 2, versions 1–11. If no record matches, the offset and the
@@ -25,6 +26,8 @@ func (b *Broker) ListOffsets(ctx *rpc.Context, req *protocol.ListOffsetsRequest,
 	resp := protocol.NewListOffsetsResponse()
 	resp.Topics = make([]protocol.ListOffsetsResponseListOffsetsTopicResponse, len(req.Topics))
 	isRepeated := repeatedPartitions(req)
+	// The lookups in remote storage may complete at any time. Their callbacks block on lookups.mu
+	// until respondWhenDone releases it.
 	lookups := &offsetLookups{version: ctx.APIVersion, respond: func() { respond(resp) }}
 	lookups.mu.Lock()
 	for i := range req.Topics {
@@ -35,7 +38,7 @@ func (b *Broker) ListOffsets(ctx *rpc.Context, req *protocol.ListOffsetsRequest,
 			tp := replica.TopicPartition{Topic: t.Name, Partition: t.Partitions[j].PartitionIndex}
 			repeated, ok := isRepeated[tp]
 			if !ok {
-				continue // a repeated partition gets only one result
+				continue // a repeated partition that already has its result; see the delete below
 			}
 			r.Partitions = append(r.Partitions, protocol.NewListOffsetsResponseListOffsetsPartitionResponse())
 			result := &r.Partitions[len(r.Partitions)-1]
@@ -46,10 +49,10 @@ func (b *Broker) ListOffsets(ctx *rpc.Context, req *protocol.ListOffsetsRequest,
 				continue
 			}
 			found, err := b.findOffset(ctx.APIVersion, req, tp, &t.Partitions[j], lookups.callback(result))
-			lookups.record(result, found, err)
+			lookups.setResult(result, found, err)
 		}
 	}
-	lookups.wait(b, req.TimeoutMs)
+	lookups.respondWhenDone(b, req.TimeoutMs)
 }
 
 // repeatedPartitions maps each partition of a request to whether it is listed more than once.
@@ -82,8 +85,8 @@ func (b *Broker) findOffset(
 	})
 }
 
-// timestampSupported reports whether a version has a timestamp. Negative timestamps stand for
-// special positions in the log.
+// timestampSupported reports whether a request of this version may ask for the timestamp. Negative
+// timestamps stand for special positions in the log, which were added in different versions.
 func timestampSupported(timestamp int64, version int16) bool {
 	switch timestamp {
 	case replica.LatestTimestamp, replica.EarliestTimestamp:

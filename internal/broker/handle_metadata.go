@@ -14,7 +14,7 @@ import (
 )
 
 // Metadata handles API key 3, versions 0–13. It describes the topics of one image, and the
-// brokers that have the request's listener.
+// brokers that have the listener on which the request arrived.
 //
 // Versions: v0 requests all topics with an empty list, and v1 with null; v1 also adds the
 // controller id and racks. v4 adds the auto-creation flag, v5 offline replicas, v7 leader epochs,
@@ -30,8 +30,8 @@ import (
 //     UNKNOWN_SERVER_ERROR for a topic with neither name nor id from v12
 func (b *Broker) Metadata(ctx *rpc.Context, req *protocol.MetadataRequest, respond func(*protocol.MetadataResponse)) {
 	resp := protocol.NewMetadataResponse()
-	all := req.Topics == nil || ctx.APIVersion == 0 && len(req.Topics) == 0
-	if !all && ctx.APIVersion < 12 {
+	allTopics := req.Topics == nil || ctx.APIVersion == 0 && len(req.Topics) == 0
+	if !allTopics && ctx.APIVersion < 12 {
 		for _, t := range req.Topics {
 			if t.Name == nil || !t.TopicId.IsZero() {
 				respond(invalidMetadata(req, kerr.InvalidRequest))
@@ -40,13 +40,13 @@ func (b *Broker) Metadata(ctx *rpc.Context, req *protocol.MetadataRequest, respo
 		}
 	}
 	if slices.ContainsFunc(req.Topics, func(t protocol.MetadataRequestTopic) bool { return t.Name == nil && t.TopicId.IsZero() }) {
-		respond(invalidMetadata(req, kerr.UnknownServerError)) // Kafka throws an exception here
+		respond(invalidMetadata(req, kerr.UnknownServerError)) // as in Kafka, which throws an exception here
 		return
 	}
 	img := b.Image()
 	v := &topicView{img: img, listener: ctx.Listener, version: ctx.APIVersion}
 	switch {
-	case all:
+	case allTopics:
 		for t := range img.Topics.All() {
 			if ctx.May(acl.Describe, acl.ResourceTopic, t.Name) {
 				resp.Topics = append(resp.Topics, v.topic(t))
@@ -87,7 +87,7 @@ func (b *Broker) metadataTopics(ctx *rpc.Context, req *protocol.MetadataRequest,
 		}
 		return
 	}
-	create := b.cfg.Bool("auto.create.topics.enable") && (req.AllowAutoTopicCreation || ctx.APIVersion < 4)
+	autoCreate := b.cfg.Bool("auto.create.topics.enable") && (req.AllowAutoTopicCreation || ctx.APIVersion < 4)
 	var missing []string
 	seen := map[string]bool{}
 	for _, t := range req.Topics {
@@ -98,7 +98,7 @@ func (b *Broker) metadataTopics(ctx *rpc.Context, req *protocol.MetadataRequest,
 		seen[name] = true
 		topic := v.img.Topics.ByName(name)
 		if !ctx.Authorize(acl.Describe, acl.ResourceTopic, name) ||
-			topic == nil && create && !ctx.MayCluster(acl.Create) && !ctx.Authorize(acl.Create, acl.ResourceTopic, name) {
+			topic == nil && autoCreate && !ctx.MayCluster(acl.Create) && !ctx.Authorize(acl.Create, acl.ResourceTopic, name) {
 			denied := protocol.NewMetadataResponseTopic()
 			denied.Name, denied.ErrorCode = &name, kerr.TopicAuthorizationFailed.Code
 			resp.Topics = append(resp.Topics, denied)
@@ -118,7 +118,7 @@ func (b *Broker) metadataTopics(ctx *rpc.Context, req *protocol.MetadataRequest,
 		}
 		resp.Topics = append(resp.Topics, unknown)
 	}
-	if create && len(missing) > 0 {
+	if autoCreate && len(missing) > 0 {
 		b.autoCreator.Create(ctx, missing...)
 	}
 }
@@ -189,16 +189,17 @@ func (v *topicView) partition(r *protocol.MetadataResponsePartition, id int32, p
 	r.PartitionIndex, r.LeaderEpoch = id, p.LeaderEpoch
 	r.ReplicaNodes, r.IsrNodes = p.Replicas, p.ISR
 	if v.version == 0 {
-		// v0 clients fail on a replica that is missing from the broker list.
-		r.ReplicaNodes, r.IsrNodes = v.online(p.Replicas), v.online(p.ISR)
+		// v0 clients fail on a replica that is missing from the broker list, so leave such replicas
+		// out.
+		r.ReplicaNodes, r.IsrNodes = v.onlineReplicas(p.Replicas), v.onlineReplicas(p.ISR)
 	}
-	r.OfflineReplicas = v.offline(p)
+	r.OfflineReplicas = v.offlineReplicas(p)
 	leader := v.img.Cluster.Broker(p.Leader)
-	_, ok := routing.NodeOf(leader, v.listener)
+	_, leaderHasListener := routing.NodeOf(leader, v.listener)
 	switch {
-	case !ok && leader != nil && v.version >= 6:
+	case !leaderHasListener && leader != nil && v.version >= 6:
 		r.LeaderId, r.ErrorCode = image.NoLeader, kerr.ListenerNotFound.Code
-	case !ok:
+	case !leaderHasListener:
 		r.LeaderId, r.ErrorCode = image.NoLeader, kerr.LeaderNotAvailable.Code
 	case len(r.ReplicaNodes) < len(p.Replicas) || len(r.IsrNodes) < len(p.ISR):
 		r.LeaderId, r.ErrorCode = p.Leader, kerr.ReplicaNotAvailable.Code
@@ -207,8 +208,8 @@ func (v *topicView) partition(r *protocol.MetadataResponsePartition, id int32, p
 	}
 }
 
-// online returns the replicas on brokers that clients can reach.
-func (v *topicView) online(replicas []int32) []int32 {
+// onlineReplicas returns the replicas on brokers that clients can reach.
+func (v *topicView) onlineReplicas(replicas []int32) []int32 {
 	var out []int32
 	for _, id := range replicas {
 		if n, ok := routing.NodeOf(v.img.Cluster.Broker(id), v.listener); ok && !n.Fenced {
@@ -218,9 +219,9 @@ func (v *topicView) online(replicas []int32) []int32 {
 	return out
 }
 
-// offline returns the replicas whose broker is unregistered, fenced or without the listener, or
+// offlineReplicas returns the replicas whose broker is unregistered, fenced or without the listener, or
 // whose log directory has failed.
-func (v *topicView) offline(p *image.Partition) []int32 {
+func (v *topicView) offlineReplicas(p *image.Partition) []int32 {
 	var out []int32
 	for _, id := range p.Replicas {
 		broker := v.img.Cluster.Broker(id)

@@ -21,7 +21,8 @@ import (
 
 // Produce handles API key 0, versions 3–13. It appends each batch to its partition's log and,
 // with acks=all, waits for the ISR. With acks=0 there is no response, and an error closes the
-// connection. The first batch of a transaction is verified first; see appendTransactional.
+// connection. Before the first batch of a transaction is appended, the transaction coordinator must
+// confirm the partition; see appendTransactional.
 //
 // Versions: v5 adds the log start offset, v7 zstd, v8 errors for single records (KIP-467), v10 the
 // current leader (KIP-951), v12 transaction version 2 (KIP-890), and v13 topic ids (KIP-516).
@@ -41,18 +42,19 @@ import (
 //  8. while waiting for the ISR: NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS_AFTER_APPEND,
 //     REQUEST_TIMED_OUT; these results carry the base offset
 //
-// The log start offset is -1 after steps 1 to 4, MESSAGE_TOO_LARGE and CORRUPT_MESSAGE.
+// The log start offset in the response is -1 after an error of steps 1 to 4, and after
+// MESSAGE_TOO_LARGE and CORRUPT_MESSAGE.
 func (b *Broker) Produce(ctx *rpc.Context, req *protocol.ProduceRequest, respond func(*protocol.ProduceResponse)) {
 	c := b.newProduceCall()
 	c.ctx, c.req, c.respond = ctx, req, respond
 	requestErr := cmp.Or(c.validate(), c.checkCodecs())
 	c.mergeRepeated()
 	if requestErr != nil {
-		c.malformed = nil
+		c.malformed = nil // the error of the whole request takes precedence
 	}
-	a := b.replicas.NewAppend()
-	a.Acks, a.Timeout = req.Acks, time.Duration(req.TimeoutMs)*time.Millisecond
-	a.Options = replica.AppendOptions{Origin: replica.FromClient, ProduceVersion: ctx.APIVersion}
+	appendOp := b.replicas.NewAppend()
+	appendOp.Acks, appendOp.Timeout = req.Acks, time.Duration(req.TimeoutMs)*time.Millisecond
+	appendOp.Options = replica.AppendOptions{Origin: replica.FromClient, ProduceVersion: ctx.APIVersion}
 	for i := range req.TopicData {
 		t := &req.TopicData[i]
 		name, topicErr := c.topicName(t), requestErr
@@ -63,16 +65,16 @@ func (b *Broker) Produce(ctx *rpc.Context, req *protocol.ProduceRequest, respond
 			p := &t.PartitionData[j]
 			e := replica.AppendEntry{Records: p.Records, Err: topicErr}
 			if topicErr == nil {
-				e.Partition, e.Err = c.partition(name, p)
+				e.Partition, e.Err = c.checkedPartition(name, p)
 			}
-			a.Entries = append(a.Entries, e)
+			appendOp.Entries = append(appendOp.Entries, e)
 		}
 	}
 	if req.TransactionalId != nil {
-		b.appendTransactional(ctx, *req.TransactionalId, a, c.done)
+		b.appendTransactional(ctx, *req.TransactionalId, appendOp, c.done)
 		return
 	}
-	b.replicas.Append(a, c.done)
+	b.replicas.Append(appendOp, c.done)
 }
 
 // produceCall is the state of one Produce request. It is pooled.
@@ -81,11 +83,11 @@ type produceCall struct {
 	ctx     *rpc.Context
 	req     *protocol.ProduceRequest
 	respond func(*protocol.ProduceResponse)
-	done    func(*replica.Append) // finish, bound once to avoid an allocation per request
+	done    func(*replica.Append) // the method finish, bound once to avoid an allocation per request
 	resp    protocol.ProduceResponse
 
 	seen      map[partitionKey]struct{} // scratch space for hasRepeats
-	malformed map[partitionKey]error    // see mergeRepeated
+	malformed map[partitionKey]error    // the errors of malformed entries for repeated partitions; see mergeRepeated
 }
 
 func (b *Broker) newProduceCall() *produceCall {
@@ -108,7 +110,8 @@ func (c *produceCall) validate() error {
 			var bad *record.Error
 			switch {
 			case errors.As(err, &bad) && bad.Kind == kerr.CorruptMessage && !shorterThanHeader(p.Records):
-				// Kafka fails on such a batch before it looks at any partition.
+				// Fail the whole request, because Kafka fails on such a batch before it looks at
+				// any partition.
 				return &messageError{kerr.CorruptMessage, bad.Reason}
 			case err == nil && batch.IsTransactional() &&
 				(c.req.TransactionalId == nil || !c.ctx.Authorize(acl.Write, acl.ResourceTransactionalID, *c.req.TransactionalId)):
@@ -131,7 +134,7 @@ func (c *produceCall) checkCodecs() error {
 		t := &c.req.TopicData[i]
 		for _, p := range t.PartitionData {
 			batch, _, err := record.Next(p.Records)
-			if err == nil && !batch.Compression().Valid() && c.exists(t, p.Index) && c.authorize(c.topicName(t)) == nil {
+			if err == nil && !batch.Compression().Valid() && c.partitionExists(t, p.Index) && c.authorize(c.topicName(t)) == nil {
 				return kerr.UnknownServerError
 			}
 		}
@@ -139,8 +142,8 @@ func (c *produceCall) checkCodecs() error {
 	return nil
 }
 
-// shorterThanHeader reports whether a corrupt batch has a length that older formats would allow,
-// and is merely too short for a v2 header.
+// shorterThanHeader reports whether a corrupt batch is too short for a v2 header but long enough
+// for an older message format. Such a batch fails only its own partition, not the whole request.
 func shorterThanHeader(b record.Batch) bool {
 	const smallestOfAnyFormat = 26
 	return len(b) >= record.HeaderSizeUpToMagic && b.Magic() == record.MagicV2 && b.Length() >= smallestOfAnyFormat
@@ -155,7 +158,8 @@ type messageError struct {
 func (e *messageError) Error() string { return e.cause.Name + ": " + e.message }
 func (e *messageError) Unwrap() error { return e.cause }
 
-// topicName returns "" for an unknown topic id.
+// topicName returns the name of a topic of the request. From v13 it looks the topic id up, and
+// returns "" if the id is unknown.
 func (c *produceCall) topicName(t *protocol.ProduceRequestTopicProduceData) string {
 	if c.ctx.APIVersion < 13 {
 		return t.Name
@@ -166,7 +170,8 @@ func (c *produceCall) topicName(t *protocol.ProduceRequestTopicProduceData) stri
 	return ""
 }
 
-// authorize fails with UNKNOWN_TOPIC_ID or TOPIC_AUTHORIZATION_FAILED.
+// authorize checks that the client may write to a topic. It fails with UNKNOWN_TOPIC_ID or
+// TOPIC_AUTHORIZATION_FAILED.
 func (c *produceCall) authorize(topic string) error {
 	switch {
 	case topic == "" && c.ctx.APIVersion >= 13:
@@ -177,8 +182,9 @@ func (c *produceCall) authorize(topic string) error {
 	return nil
 }
 
-// partition returns the partition to append to, after the checks that need no log.
-func (c *produceCall) partition(topic string, p *protocol.ProduceRequestPartitionProduceData) (*replica.Partition, error) {
+// checkedPartition returns the partition to append to, or the error of a check that does not need
+// the partition's log.
+func (c *produceCall) checkedPartition(topic string, p *protocol.ProduceRequestPartitionProduceData) (*replica.Partition, error) {
 	partition, err := c.b.replicas.Partition(replica.TopicPartition{Topic: topic, Partition: p.Index})
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		return nil, err
@@ -200,9 +206,9 @@ func (c *produceCall) finish(a *replica.Append) {
 	entries := a.Entries
 	failed := false
 	if slices.ContainsFunc(entries, func(e replica.AppendEntry) bool { return errors.Is(e.Err, producer.ErrMemoryLimit) }) {
-		c.b.producerBudget.Refuse(c.ctx)
+		c.b.producerBudget.Refuse(c.ctx) // counts and logs the refusal
 	}
-	c.resp.ThrottleTimeMs = 0 // the server may have set it for the previous request
+	c.resp.ThrottleTimeMs = 0 // resp is reused, and may still have the previous request's throttle time
 	c.resp.Responses = resize(c.resp.Responses, len(c.req.TopicData))
 	for i := range c.req.TopicData {
 		t, r := &c.req.TopicData[i], &c.resp.Responses[i]
@@ -288,25 +294,25 @@ func (c *produceCall) addEndpoint(n routing.Node) {
 // closeConnection closes the connection of an acks=0 producer, which has no other way to notice an
 // error. The logged reason names only the first failed partition, to bound its length.
 func (c *produceCall) closeConnection() {
-	var first string
-	n := 0
+	var firstFailure string
+	failures := 0
 	for _, t := range c.resp.Responses {
 		for _, p := range t.PartitionResponses {
 			if p.ErrorCode == 0 {
 				continue
 			}
-			n++
-			if n == 1 {
+			failures++
+			if failures == 1 {
 				tp := replica.TopicPartition{Topic: t.Name, Partition: p.Index}
-				first = fmt.Sprintf("%.300s (%s)", tp, kerr.Name(p.ErrorCode))
+				firstFailure = fmt.Sprintf("%.300s (%s)", tp, kerr.Name(p.ErrorCode))
 			}
 		}
 	}
-	if n > 1 {
-		first += fmt.Sprintf(" and %d more", n-1)
+	if failures > 1 {
+		firstFailure += fmt.Sprintf(" and %d more", failures-1)
 	}
 	c.ctx.CloseConn(fmt.Sprintf("acks=0 write of client %.100s, request %d, failed for %s",
-		c.ctx.ClientID, c.ctx.CorrelationID, first))
+		c.ctx.ClientID, c.ctx.CorrelationID, firstFailure))
 }
 
 // resize returns s with length n. Existing elements keep their contents, so their buffers are

@@ -28,6 +28,8 @@ func (b *Broker) WriteTxnMarkers(
 		topicResult     = protocol.WriteTxnMarkersResponseWritableTxnMarkerTopicResult
 		partitionResult = protocol.WriteTxnMarkersResponseWritableTxnMarkerPartitionResult
 	)
+	// A Gather collects n results and then calls its function. The three levels below complete from
+	// the inside out: the partitions of a topic, the topics of a marker, all markers.
 	markers := coordinator.NewGather(len(req.Markers), func(r []markerResult) {
 		respond(&protocol.WriteTxnMarkersResponse{Markers: r})
 	})
@@ -55,7 +57,7 @@ func (b *Broker) writeMarker(m *txnMarker, tp replica.TopicPartition, done func(
 		return
 	}
 	if m.ProducerId < 0 || m.ProducerEpoch < 0 {
-		done(kerr.UnknownServerError) // Kafka fails to build such a batch
+		done(kerr.UnknownServerError) // as in Kafka, which fails to build such a batch
 		return
 	}
 	end := record.EndTxn{Commit: m.TransactionResult, CoordinatorEpoch: m.CoordinatorEpoch}

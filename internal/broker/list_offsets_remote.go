@@ -14,23 +14,25 @@ import (
 
 type listedOffset = protocol.ListOffsetsResponseListOffsetsPartitionResponse
 
-// offsetLookups holds a ListOffsets response back until its searches in remote storage have ended
-// or timed out (KIP-1075). The handler holds mu until it calls wait.
+// offsetLookups holds a ListOffsets response back until its lookups in remote storage have ended or
+// timed out (KIP-1075). The handler locks mu before it starts the lookups, and respondWhenDone
+// unlocks it.
 type offsetLookups struct {
 	version int16
 
-	mu      sync.Mutex
-	pending int
-	timer   env.Timer
-	respond func() // nil once it has been called
+	mu             sync.Mutex
+	pendingLookups int
+	timer          env.Timer
+	respond        func() // nil once it has been called
 }
 
-// record fills in a result. A pending lookup reads REQUEST_TIMED_OUT until it completes. The caller
-// holds mu.
-func (l *offsetLookups) record(result *listedOffset, found replica.TimestampOffset, err error) {
+// setResult fills in the result for one partition. If the lookup continues in remote storage, the
+// result is REQUEST_TIMED_OUT for now, and the lookup's callback overwrites it. The caller holds
+// mu.
+func (l *offsetLookups) setResult(result *listedOffset, found replica.TimestampOffset, err error) {
 	switch {
 	case errors.Is(err, replica.ErrRemotePending):
-		l.pending++
+		l.pendingLookups++
 		err = kerr.RequestTimedOut
 	case l.version < 5 && errors.Is(err, kerr.OffsetNotAvailable):
 		err = kerr.LeaderNotAvailable // clients before v5 do not know OFFSET_NOT_AVAILABLE
@@ -49,30 +51,32 @@ func (l *offsetLookups) record(result *listedOffset, found replica.TimestampOffs
 func (l *offsetLookups) callback(result *listedOffset) func(replica.TimestampOffset, error) {
 	return func(found replica.TimestampOffset, err error) {
 		l.mu.Lock()
-		l.pending--
+		l.pendingLookups--
 		if l.respond != nil {
-			l.record(result, found, err)
+			l.setResult(result, found, err)
 		}
-		l.unlock(l.pending == 0)
+		l.unlockAndMaybeRespond(l.pendingLookups == 0)
 	}
 }
 
-// wait releases mu. It responds now if no lookup is pending, or else starts the timeout.
-func (l *offsetLookups) wait(b *Broker, timeoutMs int32) {
-	if l.pending > 0 {
+// respondWhenDone releases mu. It responds now if no lookup is pending. Otherwise it starts the
+// timeout and returns, and the last lookup or the timeout sends the response.
+func (l *offsetLookups) respondWhenDone(b *Broker, timeoutMs int32) {
+	if l.pendingLookups > 0 {
 		timeout := cmp.Or(time.Duration(max(timeoutMs, 0))*time.Millisecond, b.replicas.Tier().ListOffsetsTimeout())
 		l.timer = b.env.AfterFunc(timeout, func() {
 			l.mu.Lock()
-			l.unlock(true)
+			l.unlockAndMaybeRespond(true)
 		})
 	}
-	l.unlock(l.pending == 0)
+	l.unlockAndMaybeRespond(l.pendingLookups == 0)
 }
 
-// unlock releases mu, and sends the response if it is final and has not been sent.
-func (l *offsetLookups) unlock(final bool) {
+// unlockAndMaybeRespond releases mu. If responseReady is set, it then sends the response, unless
+// the response has already been sent.
+func (l *offsetLookups) unlockAndMaybeRespond(responseReady bool) {
 	respond := l.respond
-	if !final || respond == nil {
+	if !responseReady || respond == nil {
 		l.mu.Unlock()
 		return
 	}

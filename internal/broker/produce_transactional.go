@@ -29,36 +29,40 @@ func produceError(client coordhost.TxnClient, err error) error {
 	return err
 }
 
-// appendTransactional appends the entries of a Produce request that has a transactional id, after
-// the coordinator has confirmed the partitions in which they open the transaction.
-func (b *Broker) appendTransactional(ctx *rpc.Context, transactionalID string, a *replica.Append, done func(*replica.Append)) {
+// appendTransactional appends the entries of a Produce request that has a transactional id. If an
+// entry is the first write of the transaction to its partition, the transaction coordinator must
+// first confirm that the partition belongs to the transaction (KIP-890).
+func (b *Broker) appendTransactional(
+	ctx *rpc.Context, transactionalID string, appendOp *replica.Append, done func(*replica.Append),
+) {
 	conn := ctx.ConnID
 	client := coordhost.TxnClient{KnowsAbortable: ctx.APIVersion >= 11, BumpsEpoch: ctx.APIVersion >= 12}
 	b.produceOrder.enter(conn, func() {
-		e := txn.Enlistment{TransactionalID: transactionalID, VerifyOnly: !client.BumpsEpoch, From: ctx}
-		unverified := b.startVerifications(a.Entries, client, &e)
+		enlistment := txn.Enlistment{TransactionalID: transactionalID, VerifyOnly: !client.BumpsEpoch, From: ctx}
+		unverified := b.startVerifications(appendOp.Entries, client, &enlistment)
 		proceed := func(errs []error) {
 			for i, err := range errs {
 				unverified[i].Err = produceError(client, err)
 			}
-			b.replicas.Append(a, done)
+			b.replicas.Append(appendOp, done)
 			b.produceOrder.leave(conn)
 		}
 		if len(unverified) == 0 {
 			proceed(nil)
 			return
 		}
-		// The response may arrive on a coordinator's queue, which must not wait for a large append.
-		b.coordinators.Transactions().Enlist(e, func(errs []error) {
+		// The callback may run on a coordinator's event queue. A large append must not block that
+		// queue, so the append runs on a goroutine of its own.
+		b.coordinators.Transactions().Enlist(enlistment, func(errs []error) {
 			b.env.Go("append verified batches", func() { proceed(errs) })
 		})
 	})
 }
 
-// startVerifications returns the entries that the coordinator must confirm, and adds their
-// partitions to e.
+// startVerifications returns the entries that the coordinator must confirm. It adds their producer
+// and their partitions to enlistment, which is the request to the coordinator.
 func (b *Broker) startVerifications(
-	entries []replica.AppendEntry, client coordhost.TxnClient, e *txn.Enlistment,
+	entries []replica.AppendEntry, client coordhost.TxnClient, enlistment *txn.Enlistment,
 ) (unverified []*replica.AppendEntry) {
 	first := true
 	for i := range entries {
@@ -68,53 +72,59 @@ func (b *Broker) startVerifications(
 			continue
 		}
 		producer := txn.Producer{ID: batch.ProducerID(), Epoch: batch.ProducerEpoch()}
-		if !first && producer != e.Producer {
+		if !first && producer != enlistment.Producer {
 			for j := range entries {
 				entries[j].Err = &messageError{kerr.InvalidProducerIdMapping,
 					"the request mixes transactional batches of several producer ids or epochs; send them separately"}
 			}
 			return nil
 		}
-		e.Producer, first = producer, false
+		enlistment.Producer, first = producer, false
 		entry.Verification, entry.Err = b.coordinators.StartVerification(entry.Partition, client, producer, batch.BaseSequence())
 		if entry.Verification != nil && entry.Verification.Needed() {
 			unverified = append(unverified, entry)
-			e.Partitions = append(e.Partitions, txn.Partition{Topic: entry.Partition.Topic, Index: entry.Partition.Index})
+			enlistment.Partitions = append(enlistment.Partitions,
+				txn.Partition{Topic: entry.Partition.Topic, Index: entry.Partition.Index})
 		}
 	}
 	return unverified
 }
 
-// produceOrder keeps the transactional Produce requests of a connection in order: the server starts
-// the next request while an earlier one still waits for its verification.
+// produceOrder keeps the transactional Produce requests of a connection in order. Without it, a
+// request could overtake an earlier one, because the server starts the next request while the
+// earlier one still waits for its verification.
 type produceOrder struct {
-	mu      sync.Mutex
-	waiting map[uint64][]func() // has an entry while a request of the connection is between enter and leave
+	mu sync.Mutex
+	// waiting holds, by connection id, the requests that wait for their turn. A connection has an
+	// entry, possibly an empty one, while one of its requests is between enter and leave.
+	waiting map[uint64][]func()
 }
 
-// enter runs fn when all earlier requests of the connection have left.
+// enter runs fn at once if no request of the connection is in progress, or else when all earlier
+// requests have called leave. fn must lead to one call of leave.
 func (o *produceOrder) enter(conn uint64, fn func()) {
 	o.mu.Lock()
-	queue, busy := o.waiting[conn]
+	waiters, busy := o.waiting[conn]
 	if busy {
-		queue = append(queue, fn)
+		waiters = append(waiters, fn)
 	}
-	o.waiting[conn] = queue
+	o.waiting[conn] = waiters
 	o.mu.Unlock()
 	if !busy {
 		fn()
 	}
 }
 
+// leave ends the turn of the connection's current request, and runs the next waiting request.
 func (o *produceOrder) leave(conn uint64) {
 	o.mu.Lock()
-	queue := o.waiting[conn]
-	if len(queue) == 0 {
+	waiters := o.waiting[conn]
+	if len(waiters) == 0 {
 		delete(o.waiting, conn)
 		o.mu.Unlock()
 		return
 	}
-	o.waiting[conn] = queue[1:]
+	o.waiting[conn] = waiters[1:]
 	o.mu.Unlock()
-	queue[0]()
+	waiters[0]()
 }

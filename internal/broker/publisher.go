@@ -7,12 +7,14 @@ import (
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// publisher applies each new metadata image to the broker (Kafka's BrokerMetadataPublisher). The
-// order is: handlers, replicas, coordinators (which need the replicas), then configs.
+// publisher applies each new metadata image to the broker (Kafka's BrokerMetadataPublisher). It
+// first makes the image visible to the request handlers, then updates the replicas, then the
+// coordinators (which need the replicas), and then the topic configs.
 //
-// As in Kafka, Metadata therefore names the leader of a new partition before the replica exists,
-// and requests fail with NOT_LEADER_OR_FOLLOWER meanwhile. The opposite order would break clients
-// that do not retry when no leader is named.
+// As in Kafka, a Metadata response can therefore name the leader of a new partition before the
+// replica exists, and requests fail with NOT_LEADER_OR_FOLLOWER meanwhile. If the replicas came
+// first, a Metadata response would name no leader during that time, and some clients do not retry
+// in that case.
 type publisher struct {
 	b            *Broker
 	onFirstImage func()
@@ -78,6 +80,7 @@ func topicsToReconfigure(d *image.Delta, img *image.Image, broker int32) (topics
 		}
 		return topics, true
 	}
+	// Keep only the topics that exist both before and after this change.
 	n := 0
 	for _, name := range topics {
 		if t := img.Topics.ByName(name); t != nil && d.Base().Topics.ByID(t.ID) != nil {

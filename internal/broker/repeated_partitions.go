@@ -9,28 +9,29 @@ import (
 // A request may name a topic or a partition more than once. As in Kafka, the last entry of a
 // partition counts, and the response names each topic and each partition once.
 
-// mergeRepeated rewrites a Produce request that repeats a topic or a partition. Of several entries for
-// a partition, the last well-formed one is appended. If another one is malformed, the response
-// carries that error.
+// mergeRepeated rewrites a Produce request so that it names each topic and each partition once. Of
+// several entries for a partition, it keeps the last well-formed one, which is then appended. If
+// any entry for the partition is malformed, mergeRepeated stores the error in c.malformed, and the
+// response reports that error even though the well-formed entry was appended.
 func (c *produceCall) mergeRepeated() {
 	c.malformed = nil
 	if !c.hasRepeats() {
 		return
 	}
 	var merged []protocol.ProduceRequestTopicProduceData
-	topics, partitions := map[partitionKey]int{}, map[partitionKey]int{}
+	topicIndexes, partitionIndexes := map[partitionKey]int{}, map[partitionKey]int{}
 	c.malformed = map[partitionKey]error{}
 	for _, t := range c.req.TopicData {
-		i := indexOrAppend(topics, partitionKey{id: t.TopicId, topic: t.Name}, &merged)
+		i := indexOrAppend(topicIndexes, partitionKey{id: t.TopicId, topic: t.Name}, &merged)
 		target := &merged[i]
 		target.Name, target.TopicId = t.Name, t.TopicId
 		for _, p := range t.PartitionData {
 			key := partitionKey{t.TopicId, t.Name, p.Index}
-			j := indexOrAppend(partitions, key, &target.PartitionData)
+			j := indexOrAppend(partitionIndexes, key, &target.PartitionData)
 			target.PartitionData[j].Index = p.Index
 			if _, err := record.FromProduce(p.Records, c.ctx.APIVersion); err == nil {
 				target.PartitionData[j] = p
-			} else if c.exists(&t, p.Index) {
+			} else if c.partitionExists(&t, p.Index) {
 				c.malformed[key] = err
 			}
 		}
@@ -51,7 +52,7 @@ func (c *produceCall) hasRepeats() bool {
 	entries := 0
 	for i := range topics {
 		t := &topics[i]
-		c.seen[partitionKey{t.TopicId, t.Name, -1}] = struct{}{} // stands for the topic
+		c.seen[partitionKey{t.TopicId, t.Name, -1}] = struct{}{} // partition -1 stands for the topic itself
 		for j := range t.PartitionData {
 			c.seen[partitionKey{t.TopicId, t.Name, t.PartitionData[j].Index}] = struct{}{}
 		}
@@ -60,20 +61,20 @@ func (c *produceCall) hasRepeats() bool {
 	return len(c.seen) < entries
 }
 
-// exists reports whether the metadata knows a partition of the request.
-func (c *produceCall) exists(t *protocol.ProduceRequestTopicProduceData, index int32) bool {
+// partitionExists reports whether the metadata knows a partition of the request.
+func (c *produceCall) partitionExists(t *protocol.ProduceRequestTopicProduceData, index int32) bool {
 	return c.b.Image().Topics.Partition(c.topicName(t), index) != nil
 }
 
 // mergedDeletions returns the topics of a DeleteRecords request with each partition named once.
 func mergedDeletions(req *protocol.DeleteRecordsRequest) []protocol.DeleteRecordsRequestDeleteRecordsTopic {
 	var merged []protocol.DeleteRecordsRequestDeleteRecordsTopic
-	topics, partitions := map[string]int{}, map[replica.TopicPartition]int{}
+	topicIndexes, partitionIndexes := map[string]int{}, map[replica.TopicPartition]int{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			i := indexOrAppend(topics, t.Name, &merged)
+			i := indexOrAppend(topicIndexes, t.Name, &merged)
 			tp := replica.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}
-			j := indexOrAppend(partitions, tp, &merged[i].Partitions)
+			j := indexOrAppend(partitionIndexes, tp, &merged[i].Partitions)
 			merged[i].Name, merged[i].Partitions[j] = t.Name, p
 		}
 	}
@@ -89,12 +90,12 @@ type replicaMove struct {
 // mergedMoves returns the moves of an AlterReplicaLogDirs request with each partition named once.
 func mergedMoves(req *protocol.AlterReplicaLogDirsRequest) []replicaMove {
 	var moves []replicaMove
-	partitions := map[replica.TopicPartition]int{}
+	moveIndexes := map[replica.TopicPartition]int{}
 	for _, d := range req.Dirs {
 		for _, t := range d.Topics {
 			for _, p := range t.Partitions {
 				tp := replica.TopicPartition{Topic: t.Name, Partition: p}
-				i := indexOrAppend(partitions, tp, &moves)
+				i := indexOrAppend(moveIndexes, tp, &moves)
 				moves[i] = replicaMove{tp, d.Path}
 			}
 		}

@@ -56,7 +56,7 @@ func (e *envelopes) Open(ctx *rpc.Context, req *protocol.EnvelopeRequest, respon
 		return
 	}
 	served := e.send(inner, body, func(innerResp protocol.Response) {
-		if channel.NotController(innerResp) {
+		if channel.IsNotController(innerResp) {
 			reject(kerr.NotController)
 			return
 		}

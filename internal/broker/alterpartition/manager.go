@@ -11,7 +11,8 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
-// requestVersion is the first version that names the ISR's members with their broker epochs.
+// requestVersion is the version of AlterPartition that the Manager sends. It is the first version
+// that names the ISR's members with their broker epochs.
 const requestVersion = 3
 
 // retryDelay is the pause before failed proposals are sent again.
@@ -19,7 +20,8 @@ const retryDelay = 50 * time.Millisecond
 
 // Manager sends the ISR changes that partition leaders propose to the controller (KIP-497; Kafka's
 // AlterPartitionManager). One request is in flight at a time, and proposals that arrive meanwhile
-// are batched into the next. All state is owned by the queue.
+// are batched into the next request. Only functions that run on the Manager's env.Queue access its
+// fields, so it needs no lock.
 type Manager struct {
 	brokerID    int32
 	brokerEpoch func() int64
@@ -30,6 +32,7 @@ type Manager struct {
 	closed      bool
 }
 
+// proposal is an ISR change and the callback that receives the controller's decision.
 type proposal struct {
 	change replica.ISRChange
 	done   func(replica.ISRResult, error)
@@ -108,8 +111,9 @@ func (a *Manager) buildRequest(proposals []proposal) *protocol.AlterPartitionReq
 	return req
 }
 
-// handleResponse completes each proposal. If the whole request failed, it is retried: by then
-// another controller may be active, or this broker may have registered.
+// handleResponse calls the callback of each proposal with its result. If the whole request failed,
+// handleResponse retries all proposals instead: by the time of the retry, another controller may be
+// active, or this broker may have registered.
 func (a *Manager) handleResponse(proposals []proposal, resp *protocol.AlterPartitionResponse, err error) {
 	if err == nil {
 		err = kerr.FromCode(resp.ErrorCode)
@@ -121,7 +125,8 @@ func (a *Manager) handleResponse(proposals []proposal, resp *protocol.AlterParti
 	var retries []proposal
 	for _, item := range proposals {
 		result, err := resultFor(item.change, resp)
-		if errors.Is(err, kerr.NotController) { // the controller's metadata is older than this broker's
+		if errors.Is(err, kerr.NotController) {
+			// The controller's metadata is older than this broker's, so the proposal is sent again.
 			retries = append(retries, item)
 			continue
 		}
@@ -134,6 +139,8 @@ func (a *Manager) handleResponse(proposals []proposal, resp *protocol.AlterParti
 	a.maybeSend()
 }
 
+// retry sends failed proposals again after retryDelay. A newer proposal for the same partition
+// replaces the failed one.
 func (a *Manager) retry(proposals []proposal) {
 	newer := a.unsent
 	a.unsent = proposals

@@ -20,7 +20,7 @@ const (
 	maxAssignments = 2250
 	// assignmentDelay lets the many assignments of one metadata change share a request.
 	assignmentDelay = 10 * time.Millisecond
-	// The backoff between failed attempts is Kafka's.
+	// The backoff between failed attempts doubles from minBackoff to maxBackoff, as in Kafka.
 	minBackoff = 100 * time.Millisecond
 	maxBackoff = 10 * time.Second
 )
@@ -38,23 +38,24 @@ func (r replicaID) compare(o replicaID) int {
 	return int(r.partition) - int(o.partition)
 }
 
-// Manager tells the controller which log directory holds a replica, whenever the metadata says
-// otherwise (KIP-858; Kafka's AssignmentsManager). The controller needs this to know which replicas
-// a failed directory takes offline. All state is owned by the queue, and the exported methods may
-// be called from any goroutine.
+// Manager tells the controller which log directory holds a replica, whenever the metadata names a
+// different directory (KIP-858; Kafka's AssignmentsManager). The controller needs the directory to
+// know which replicas a disk failure takes offline. The exported methods may be called from any
+// goroutine: they post their work to the Manager's env.Queue, and only functions on that queue
+// access the fields.
 type Manager struct {
-	env     env.Env
-	queue   env.Queue
-	channel channel.Sender
-	id      int32
-	epoch   func() int64 // returns the broker epoch
-	image   func() *image.Image
+	env         env.Env
+	queue       env.Queue
+	channel     channel.Sender
+	brokerID    int32
+	brokerEpoch func() int64
+	image       func() *image.Image
 
-	unsent   map[replicaID]assignment
-	inFlight map[replicaID]assignment // nil while no request is in flight
-	failures int                      // consecutive
-	timer    env.Timer                // nil unless a send is scheduled
-	waiters  []func()                 // see AfterPending
+	unsent              map[replicaID]assignment
+	inFlight            map[replicaID]assignment // nil while no request is in flight
+	consecutiveFailures int
+	timer               env.Timer // nil unless a send is scheduled
+	waiters             []func()  // the callbacks of AfterPending that have not been called yet
 }
 
 // assignment is the directory that holds a replica, or will once its move finishes.
@@ -73,7 +74,7 @@ func (a assignment) accept() {
 func New(e env.Env, controller channel.Sender, id int32, epoch func() int64, img func() *image.Image) *Manager {
 	return &Manager{
 		env: e, queue: e.NewQueue("directory-assignments"), channel: controller,
-		id: id, epoch: epoch, image: img, unsent: map[replicaID]assignment{},
+		brokerID: id, brokerEpoch: epoch, image: img, unsent: map[replicaID]assignment{},
 	}
 }
 
@@ -95,8 +96,10 @@ func (a *Manager) AfterPending(fn func()) {
 	})
 }
 
+// notifyWaiters calls the callbacks of AfterPending, unless assignments are outstanding and no
+// attempt to send them has failed.
 func (a *Manager) notifyWaiters() {
-	if a.failures == 0 && len(a.unsent)+len(a.inFlight) > 0 {
+	if a.consecutiveFailures == 0 && len(a.unsent)+len(a.inFlight) > 0 {
 		return
 	}
 	for _, fn := range a.waiters {
@@ -108,15 +111,16 @@ func (a *Manager) notifyWaiters() {
 // Close stops the Manager.
 func (a *Manager) Close() { a.queue.Close(nil) }
 
-// schedule plans the next request, unless one is in flight or already planned.
-func (a *Manager) schedule(d time.Duration) {
+// schedule sends the next request after delay, or after the backoff if the last attempt failed. It
+// does nothing if there is nothing to send, or if a request is in flight or already scheduled.
+func (a *Manager) schedule(delay time.Duration) {
 	if len(a.unsent) == 0 || a.inFlight != nil || a.timer != nil {
 		return
 	}
-	if a.failures > 0 {
-		d = min(maxBackoff, minBackoff<<min(a.failures-1, 10))
+	if a.consecutiveFailures > 0 {
+		delay = min(maxBackoff, minBackoff<<min(a.consecutiveFailures-1, 10))
 	}
-	a.timer = a.queue.After(d, "send assignments", a.send)
+	a.timer = a.queue.After(delay, "send assignments", a.send)
 }
 
 // send sends the assignments that are still needed, up to maxAssignments.
@@ -128,7 +132,7 @@ func (a *Manager) send() {
 		if len(a.inFlight) == maxAssignments {
 			break
 		}
-		if a.stillNeeded(img, r) {
+		if a.needsSending(img, r) {
 			a.inFlight[r] = a.unsent[r]
 		}
 		delete(a.unsent, r)
@@ -144,18 +148,20 @@ func (a *Manager) send() {
 	})
 }
 
-// stillNeeded reports whether the replica still belongs to this broker and the metadata has another
-// directory for it. If the metadata already agrees, it calls the assignment's callback.
-func (a *Manager) stillNeeded(img *image.Image, r replicaID) bool {
+// needsSending reports whether the replica still belongs to this broker and the metadata has
+// another directory for it.
+// If the metadata already has the right directory, needsSending also treats the assignment as
+// accepted and calls its callback.
+func (a *Manager) needsSending(img *image.Image, r replicaID) bool {
 	t := img.Topics.ByID(r.topic)
 	if t == nil {
 		return false
 	}
 	p := img.Topics.Partition(t.Name, r.partition)
-	if p == nil || !p.HasReplica(a.id) {
+	if p == nil || !p.HasReplica(a.brokerID) {
 		return false
 	}
-	if p.Directory(a.id) == a.unsent[r].dir {
+	if p.Directory(a.brokerID) == a.unsent[r].dir {
 		a.unsent[r].accept()
 		return false
 	}
@@ -164,7 +170,7 @@ func (a *Manager) stillNeeded(img *image.Image, r replicaID) bool {
 
 func (a *Manager) buildRequest() *protocol.AssignReplicasToDirsRequest {
 	req := protocol.NewAssignReplicasToDirsRequest()
-	req.BrokerId, req.BrokerEpoch = a.id, a.epoch()
+	req.BrokerId, req.BrokerEpoch = a.brokerID, a.brokerEpoch()
 	var dirs []uuid.UUID
 	for _, r := range a.inFlight {
 		dirs = append(dirs, r.dir)
@@ -191,7 +197,7 @@ func (a *Manager) buildRequest() *protocol.AssignReplicasToDirsRequest {
 func (a *Manager) handleResponse(resp protocol.Response, err error) {
 	sent := a.inFlight
 	a.inFlight = nil
-	a.failures++
+	a.consecutiveFailures++ // reset below if the controller accepted every assignment
 	r, _ := resp.(*protocol.AssignReplicasToDirsResponse)
 	switch {
 	case err != nil || r == nil:
@@ -203,7 +209,7 @@ func (a *Manager) handleResponse(resp protocol.Response, err error) {
 			a.logFailure(len(rejected), logattr.List(rejected))
 		}
 		if len(sent) == 0 {
-			a.failures = 0
+			a.consecutiveFailures = 0
 		}
 	}
 	for id, failed := range sent {
@@ -215,11 +221,12 @@ func (a *Manager) handleResponse(resp protocol.Response, err error) {
 	a.notifyWaiters()
 }
 
-// logFailure warns once failures have lasted longer than a controller failover or a partition
-// reassignment explains. Five attempts take at least 1.5 seconds.
+// logFailure logs a failed attempt at DEBUG, except for the fifth in a row, which is a warning.
+// Five attempts take at least 1.5 seconds, which is longer than the failures that a controller
+// failover or a partition reassignment causes.
 func (a *Manager) logFailure(count int, cause any) {
 	const warnAfter = 5
-	if a.failures == warnAfter {
+	if a.consecutiveFailures == warnAfter {
 		a.env.Logger().Warn("Cannot report replica directories to the controller; check the controller's log",
 			"count", count, "error", cause)
 	} else {

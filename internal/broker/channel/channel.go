@@ -18,7 +18,7 @@ type Sender interface {
 	Send(ctx *rpc.Context, req protocol.Request, version int16, done func(protocol.Response, error))
 }
 
-// ErrNoController fails a request that no active controller responded to before its timeout.
+// ErrNoController is the error of a request that timed out before an active controller responded.
 var ErrNoController = errors.New("no active controller could be reached in time")
 
 // retryDelay is the pause before a request is retried on the same controller.
@@ -28,10 +28,10 @@ const retryDelay = 50 * time.Millisecond
 type Options struct {
 	NodeID   int32
 	ClientID string
-	// Timeout bounds the whole request: the wait for an active controller and for its response.
+	// Timeout limits the whole request, including the time spent waiting for an active controller.
 	Timeout time.Duration
 	// AttemptTimeout, if set, is how long a request waits on one connection before the channel
-	// retries it on a new one. It suits only requests that are safe to repeat.
+	// retries it on a new connection. Set it only if all requests are safe to repeat.
 	AttemptTimeout time.Duration
 	Dialer         rpc.Dialer
 	// OnDisconnect, if set, runs when the connection breaks or another controller becomes active.
@@ -53,8 +53,8 @@ type Manager struct {
 	queue      env.Queue
 	leader     raft.LeaderAndEpoch
 	client     *rpc.Client
-	waiting    []*request
-	retryTimer env.Timer // set while a retry is scheduled
+	waiting    []*request // requests that wait for an active controller or for a retry
+	retryTimer env.Timer  // set while a retry is scheduled
 }
 
 // request is a request that has not completed yet.
@@ -65,7 +65,7 @@ type request struct {
 	version   int16
 	deadline  time.Duration
 	timer     env.Timer
-	attempt   int                            // responses to earlier attempts are ignored
+	attempt   int                            // number of the current attempt; responses to earlier ones are ignored
 	sentTo    raft.LeaderAndEpoch            // the target of the last attempt
 	done      func(protocol.Response, error) // nil once called
 }
@@ -113,7 +113,8 @@ func (c *Manager) finish(r *request, resp protocol.Response, err error) {
 	done(resp, err)
 }
 
-// attemptSend sends a request to the active controller, or parks it until there is one.
+// attemptSend sends a request to the active controller. If no controller is known, it adds the
+// request to c.waiting.
 func (c *Manager) attemptSend(r *request) {
 	r.attempt++
 	r.sentTo = c.leader
@@ -122,7 +123,7 @@ func (c *Manager) attemptSend(r *request) {
 		c.queue.Post("response", func() { c.handleResponse(r, attempt, resp, err) })
 	}
 	switch {
-	case r.done == nil:
+	case r.done == nil: // the request has timed out meanwhile
 	case c.leader.LeaderID == raft.NoNode:
 		c.waiting = append(c.waiting, r)
 	case c.leader.LeaderID == c.NodeID && c.Local != nil:
@@ -143,19 +144,19 @@ func (c *Manager) attemptSend(r *request) {
 
 func (c *Manager) handleResponse(r *request, attempt int, resp protocol.Response, err error) {
 	switch {
-	case r.done == nil || attempt != r.attempt:
+	case r.done == nil || attempt != r.attempt: // the response is too late; drop it
 	case errors.Is(err, rpc.ErrUnsupportedVersion), errors.Is(err, ErrEnvelope):
 		c.finish(r, nil, err)
-	case (err != nil || NotController(resp)) && r.sentTo != c.leader:
+	case (err != nil || IsNotController(resp)) && r.sentTo != c.leader:
 		c.attemptSend(r) // a new controller was elected meanwhile
-	case err != nil || NotController(resp):
+	case err != nil || IsNotController(resp):
 		c.retryLater(r)
 	default:
 		c.finish(r, resp, nil)
 	}
 }
 
-// retryLater parks a request until the leader changes or reconnectDelay has passed.
+// retryLater keeps a request in c.waiting until the leader changes or retryDelay has passed.
 func (c *Manager) retryLater(r *request) {
 	c.waiting = append(c.waiting, r)
 	if c.retryTimer == nil {
@@ -184,7 +185,9 @@ func (c *Manager) disconnect() {
 // HandleLeaderChange implements raft.LeaderListener. The quorum's leader is the active controller.
 func (c *Manager) HandleLeaderChange(l raft.LeaderAndEpoch) {
 	c.queue.Post("leader change", func() {
-		if l != c.leader { // in a new epoch the same id may be a new process, at a new address
+		// The connection is closed even if only the epoch has changed: the same node id may now
+		// belong to a new process, at a new address.
+		if l != c.leader {
 			c.disconnect()
 			if c.OnDisconnect != nil && l.LeaderID != raft.NoNode {
 				c.OnDisconnect()

@@ -25,8 +25,8 @@ func (c *Manager) send(r *request, onResponse func(protocol.Response, error)) {
 		c.client.Send(r.req, r.version, timeout, onResponse)
 		return
 	}
-	// The request is encoded here, on the queue: it aliases the client's frame, which the server
-	// reuses once the request has timed out.
+	// The request is encoded now, and not when the connection is ready. It points into the server's
+	// read buffer, which the server reuses once the request has timed out.
 	envelope, err := wrap(&r.ctx, r.req)
 	if err != nil {
 		c.finish(r, nil, err)
@@ -45,10 +45,11 @@ func (c *Manager) send(r *request, onResponse func(protocol.Response, error)) {
 	})
 }
 
-// downgrade rewrites the request in an envelope for a controller that is older than the client, and
-// records the version in ctx. A request that uses a newer field fails with rpc.ErrUnsupportedVersion.
-func downgrade(envelope *protocol.EnvelopeRequest, ctx *rpc.Context, served rpc.Versions) (*protocol.EnvelopeRequest, error) {
-	version, err := served.Pick(ctx.APIKey, ctx.APIVersion)
+// downgrade encodes the request in an envelope again if the controller does not support the
+// client's version of it, and stores the lower version in ctx.APIVersion. It fails with
+// rpc.ErrUnsupportedVersion if the request uses a field that the lower version lacks.
+func downgrade(envelope *protocol.EnvelopeRequest, ctx *rpc.Context, supported rpc.Versions) (*protocol.EnvelopeRequest, error) {
+	version, err := supported.Pick(ctx.APIKey, ctx.APIVersion)
 	if err != nil || version == ctx.APIVersion {
 		return envelope, err
 	}
@@ -66,8 +67,9 @@ func downgrade(envelope *protocol.EnvelopeRequest, ctx *rpc.Context, served rpc.
 	return envelope, nil
 }
 
-// liftFeatureError moves an older controller's per-feature error to the top level, the only place
-// where a client of version 2 sees it.
+// liftFeatureError moves the first per-feature error of an UpdateFeatures response to the top
+// level. An older controller reports errors per feature, but version 2 of the response has only the
+// top-level error.
 func liftFeatureError(resp *protocol.UpdateFeaturesResponse) {
 	for _, result := range resp.Results {
 		if resp.ErrorCode == kerr.None {
@@ -99,11 +101,12 @@ func wrap(ctx *rpc.Context, req protocol.Request) (*protocol.EnvelopeRequest, er
 func principalBytes(ctx *rpc.Context) []byte {
 	kind, name, _ := strings.Cut(ctx.Principal, ":")
 	e := wire.NewEncoder(nil)
-	e.Int16(0)
-	e.String(kind, true)
-	e.String(name, true)
+	const compact = true // strings have the encoding of flexible versions
+	e.Int16(0)           // version
+	e.String(kind, compact)
+	e.String(name, compact)
 	e.Bool(ctx.TokenAuthenticated)
-	e.Uvarint(0)
+	e.Uvarint(0)                                // no tagged fields
 	b, _ := e.Result("DefaultPrincipalData", 0) // these fields always encode
 	return b
 }

@@ -14,7 +14,9 @@ type Quorum interface {
 	RemoveRaftVoter(ctx *rpc.Context, req *protocol.RemoveRaftVoterRequest, respond func(*protocol.RemoveRaftVoterResponse))
 }
 
-// LocalController returns Options.Local for a node that is itself a controller.
+// LocalController returns the function for Options.Local on a node that is itself a controller. The
+// function passes a request directly to its handler in c or q, and returns false if the API has no
+// such handler.
 func LocalController(c *controller.Controller, q Quorum) func(*rpc.Context, protocol.Request, func(protocol.Response)) bool {
 	return func(ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) bool {
 		switch req := req.(type) {
@@ -65,7 +67,8 @@ func LocalController(c *controller.Controller, q Quorum) func(*rpc.Context, prot
 	}
 }
 
-// localSecurity is LocalController for credentials, tokens, quotas and ACLs.
+// localSecurity is the part of LocalController's switch that covers SCRAM credentials, delegation
+// tokens, quotas and ACLs. It returns false for any other request.
 func localSecurity(c *controller.Controller, ctx *rpc.Context, req protocol.Request, respond func(protocol.Response)) bool {
 	switch req := req.(type) {
 	case *protocol.AlterUserScramCredentialsRequest:

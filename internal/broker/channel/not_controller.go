@@ -7,8 +7,9 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// NotController reports whether a controller rejected a request because it is not active.
-func NotController(resp protocol.Response) bool {
+// IsNotController reports whether a controller rejected a request because it is not the active
+// controller.
+func IsNotController(resp protocol.Response) bool {
 	code := kerr.NotController.Code
 	switch r := resp.(type) {
 	case *protocol.CreateTopicsResponse:
@@ -63,11 +64,12 @@ func NotController(resp protocol.Response) bool {
 	case *protocol.AssignReplicasToDirsResponse:
 		return r.ErrorCode == code
 	}
-	return securityNotController(resp, code)
+	return hasSecurityAPIError(resp, code)
 }
 
-// securityNotController is NotController for credentials, tokens, quotas and ACLs.
-func securityNotController(resp protocol.Response, code int16) bool {
+// hasSecurityAPIError reports whether a response about SCRAM credentials, delegation tokens, quotas
+// or ACLs contains the error code. It returns false for the response of any other API.
+func hasSecurityAPIError(resp protocol.Response, code int16) bool {
 	switch r := resp.(type) {
 	case *protocol.AlterUserScramCredentialsResponse:
 		return slices.ContainsFunc(r.Results, func(u protocol.AlterUserScramCredentialsResponseAlterUserScramCredentialsResult) bool {

@@ -48,12 +48,12 @@ type resourceChanges struct {
 // Errors found here, by resource:
 //   - INVALID_REQUEST: a repeated resource or key, a null value, another broker's id, an unknown
 //     resource type, or a broker config that cannot take this value at run time
-//   - INVALID_CONFIG: an unknown logger or level, or APPEND or SUBTRACT on a config that is no list
+//   - INVALID_CONFIG: an unknown logger or level, or APPEND or SUBTRACT on a config that is not a list
 func (m *Manager) IncrementalAlterConfigs(
 	ctx *rpc.Context, req *protocol.IncrementalAlterConfigsRequest, respond func(*protocol.IncrementalAlterConfigsResponse),
 ) {
 	resources := incrementalChanges(req)
-	errs := m.validateAll(resources, true)
+	errs := m.validateAll(resources, incrementalAPI)
 	forwarded := protocol.NewIncrementalAlterConfigsRequest()
 	forwarded.ValidateOnly = req.ValidateOnly
 	resp := protocol.NewIncrementalAlterConfigsResponse()
@@ -115,7 +115,7 @@ func (m *Manager) AlterConfigs(
 			resources[i].changes = append(resources[i].changes, configChange{c.Name, opSet, c.Value})
 		}
 	}
-	errs := m.validateAll(resources, false)
+	errs := m.validateAll(resources, legacyAPI)
 	forwarded := protocol.NewAlterConfigsRequest()
 	forwarded.ValidateOnly = req.ValidateOnly
 	resp := protocol.NewAlterConfigsResponse()
@@ -152,6 +152,12 @@ func (m *Manager) AlterConfigs(
 	})
 }
 
+// The values of the incremental parameter of the validation functions.
+const (
+	incrementalAPI = true  // IncrementalAlterConfigs changes single keys
+	legacyAPI      = false // AlterConfigs replaces all keys of a resource
+)
+
 // apiError is an error code with a message for the client.
 type apiError struct {
 	code    *kerr.Error
@@ -183,32 +189,33 @@ func (m *Manager) validateAll(resources []resourceChanges, incremental bool) []*
 	return out
 }
 
-func (m *Manager) validate(a resourceChanges, incremental bool) *apiError {
+func (m *Manager) validate(resource resourceChanges, incremental bool) *apiError {
 	seen := map[string]bool{}
-	var nulls []string
-	for _, c := range a.changes {
+	var keysWithoutValue []string
+	for _, c := range resource.changes {
 		if seen[c.name] {
 			return newError(kerr.InvalidRequest, "config %s is listed more than once; change it once per request", c.name)
 		}
 		seen[c.name] = true
 		if c.op != opDelete && c.value == nil {
-			nulls = append(nulls, c.name)
+			keysWithoutValue = append(keysWithoutValue, c.name)
 		}
 	}
-	if len(nulls) > 0 {
-		return errNoValue(strings.Join(nulls, ", "))
+	if len(keysWithoutValue) > 0 {
+		return errNoValue(strings.Join(keysWithoutValue, ", "))
 	}
-	switch a.resourceType {
+	switch resource.resourceType {
 	case image.ResourceTopic, image.ResourceClientMetrics, image.ResourceGroup:
 		return nil
 	case image.ResourceBrokerLogger:
 		if incremental {
-			return validateLoggers(m.cfg.NodeID, a)
+			return validateLoggers(m.cfg.NodeID, resource)
 		}
 	case image.ResourceBroker:
-		return m.validateBrokerConfigs(a, incremental)
+		return m.validateBrokerConfigs(resource, incremental)
 	}
-	return newError(kerr.InvalidRequest, "resource %q: this API cannot alter resources of type %d", a.name, a.resourceType)
+	return newError(kerr.InvalidRequest, "resource %q: this API cannot alter resources of type %d",
+		resource.name, resource.resourceType)
 }
 
 func errNoValue(keys string) *apiError {
@@ -234,31 +241,33 @@ func validateNodeID(name string, nodeID int32) *apiError {
 
 // validateBrokerConfigs validates the broker configs as they would be after the change. An empty
 // resource name means the cluster-wide defaults.
-func (m *Manager) validateBrokerConfigs(a resourceChanges, incremental bool) *apiError {
-	if a.name != "" {
-		if err := validateNodeID(a.name, m.cfg.NodeID); err != nil {
+func (m *Manager) validateBrokerConfigs(resource resourceChanges, incremental bool) *apiError {
+	if resource.name != "" {
+		if err := validateNodeID(resource.name, m.cfg.NodeID); err != nil {
 			return err
 		}
 	}
+	// values is the layer that the request changes: this broker's configs or the cluster defaults.
 	current, level, values := m.image().Configs.Layers(m.cfg), config.BrokerLevel, map[string]string{}
 	proposed := config.Layers{Node: m.cfg, Broker: values, Cluster: current.Cluster}
-	if a.name == "" {
+	if resource.name == "" {
 		level, proposed.Broker, proposed.Cluster = config.ClusterLevel, current.Broker, values
 	}
 	for name, value := range current.Stored(level) {
-		// A stored value that the broker ignores must not block a change to another key.
+		// An incremental change starts from the stored values. Values that the broker ignores, such
+		// as invalid ones, are left out, so that they do not block a change to another key.
 		if _, effective := current.At(level, name); effective && incremental {
 			values[name] = value
 		}
 	}
-	for _, c := range a.changes {
-		if r := applyChange(values, c); r != nil {
-			return r
+	for _, c := range resource.changes {
+		if err := applyChange(values, c); err != nil {
+			return err
 		}
 	}
 	proposed = proposed.Resolved()
-	if r := validateDynamicKeys(proposed, level); r != nil {
-		return r
+	if err := validateDynamicKeys(proposed, level); err != nil {
+		return err
 	}
 	if err := m.validateTransition(current, proposed); err != nil {
 		return newError(kerr.InvalidRequest, "%s", err)
@@ -280,7 +289,9 @@ func (m *Manager) validateTransition(current, proposed config.Layers) error {
 	return m.Validate(current.Listening(), proposed.Listening())
 }
 
-// validateDynamicKeys checks each key of one dynamic layer in isolation.
+// validateDynamicKeys checks each key that is set at one level (this broker or the whole cluster):
+// the key must be changeable at run time at that level, and its value must be valid. It does not
+// check keys against each other.
 func validateDynamicKeys(proposed config.Layers, level config.Level) *apiError {
 	values := proposed.Stored(level)
 	var readOnlyKeys, unprefixedKeys, perBrokerKeys []string
@@ -306,8 +317,10 @@ func validateDynamicKeys(proposed config.Layers, level config.Level) *apiError {
 	}
 	for _, name := range sortedKeys(values) {
 		if _, err := proposed.Value(level, name); err != nil {
-			_, namesKey := errors.AsType[*config.ValueError](err)
-			if !namesKey && config.BrokerDef(name) != nil && strings.Contains(values[name], "${") {
+			// If a ${provider:...} reference cannot be resolved, the error does not name the key
+			// yet.
+			_, errorNamesKey := errors.AsType[*config.ValueError](err)
+			if !errorNamesKey && config.BrokerDef(name) != nil && strings.Contains(values[name], "${") {
 				err = fmt.Errorf("resolve %s: %w", name, err)
 			}
 			return newError(kerr.InvalidRequest, "%s", err)
@@ -339,16 +352,16 @@ func applyChange(values map[string]string, c configChange) *apiError {
 		if !ok {
 			old = def.Default
 		}
-		changes := slices.DeleteFunc(strings.Split(old, ","), func(s string) bool { return s == "" })
+		items := slices.DeleteFunc(strings.Split(old, ","), func(s string) bool { return s == "" })
 		for _, item := range strings.Split(*c.value, ",") {
-			switch has := slices.Contains(changes, item); {
+			switch has := slices.Contains(items, item); {
 			case c.op == opAppend && !has:
-				changes = append(changes, item)
+				items = append(items, item)
 			case c.op == opSubtract && has:
-				changes = slices.DeleteFunc(changes, func(s string) bool { return s == item })
+				items = slices.DeleteFunc(items, func(s string) bool { return s == item })
 			}
 		}
-		values[c.name] = strings.Join(changes, ",")
+		values[c.name] = strings.Join(items, ",")
 	default:
 		return errUnknownOperation(c)
 	}

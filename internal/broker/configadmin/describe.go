@@ -45,18 +45,18 @@ func (m *Manager) DescribeConfigs(
 	resp := protocol.NewDescribeConfigsResponse()
 	d := describer{cfg: m.cfg, img: m.image(), levels: m.Levels, includeSynonyms: req.IncludeSynonyms}
 	d.layers = d.img.Configs.Layers(m.cfg)
-	described := 0
+	describedConfigs := 0
 	for _, r := range req.Resources {
 		result := protocol.NewDescribeConfigsResponseDescribeConfigsResult()
 		result.ResourceType, result.ResourceName = r.ResourceType, r.ResourceName
 		d.keys = r.ConfigurationKeys
-		if m.MaxDescribed > 0 && described > m.MaxDescribed {
+		if m.MaxDescribed > 0 && describedConfigs > m.MaxDescribed {
 			result.ErrorCode = kerr.InvalidRequest.Code
 			result.ErrorMessage = new("the response would hold too many configs; describe fewer resources at once")
 		} else {
 			d.describe(&result)
 		}
-		described += len(result.Configs)
+		describedConfigs += len(result.Configs)
 		resp.Results = append(resp.Results, result)
 	}
 	respond(resp)
@@ -86,41 +86,41 @@ func (d *describer) describe(r *describedResource) {
 		case d.img.Topics.ByName(name) == nil:
 			r.ErrorCode = kerr.UnknownTopicOrPartition.Code
 		default:
-			d.topic(r)
+			d.describeTopic(r)
 		}
 	case image.ResourceBroker, image.ResourceBrokerLogger:
-		logger := r.ResourceType == image.ResourceBrokerLogger
+		isLogger := r.ResourceType == image.ResourceBrokerLogger
 		idErr := validateNodeID(name, d.cfg.NodeID)
 		switch {
-		case name == "" && !logger:
-			d.cluster(r)
+		case name == "" && !isLogger:
+			d.describeClusterDefaults(r)
 		case idErr != nil:
 			fail(idErr.code, "%s", idErr.message)
-		case logger:
-			d.loggers(r)
+		case isLogger:
+			d.describeLoggers(r)
 		default:
-			d.broker(r)
+			d.describeBroker(r)
 		}
 	case image.ResourceClientMetrics:
 		if name == "" {
 			fail(kerr.InvalidRequest, "the resource name is empty; name a client metrics subscription")
 			return
 		}
-		d.clientMetrics(r)
+		d.describeClientMetrics(r)
 	case image.ResourceGroup:
 		if name == "" {
 			fail(kerr.InvalidRequest, "the resource name is empty; give a group id")
 			return
 		}
-		d.group(r)
+		d.describeGroup(r)
 	default:
 		fail(kerr.InvalidRequest, "resource %q: this API cannot describe resources of type %d", name, r.ResourceType)
 	}
 }
 
-func (d *describer) topic(r *describedResource) {
+func (d *describer) describeTopic(r *describedResource) {
 	topic := d.img.Configs.Topic(d.cfg, r.ResourceName)
-	for _, def := range d.defs(config.ScopeTopic, topic.Own) {
+	for _, def := range d.requestedDefs(config.ScopeTopic, topic.Own) {
 		var synonyms []configSynonym
 		value, ok := topic.Lookup(def.Name)
 		if _, overridden := topic.Own[def.Name]; overridden {
@@ -129,41 +129,44 @@ func (d *describer) topic(r *describedResource) {
 		if keys := config.TopicSynonyms(def.Name); len(keys) > 0 {
 			synonyms = append(synonyms, d.nodeSynonyms(keys[0].NodeKey)...)
 		}
-		d.add(r, def.Name, def, value, ok, false, synonyms)
+		d.add(r, describedConfig{name: def.Name, def: def, value: value, hasValue: ok, synonyms: synonyms})
 	}
 }
 
-func (d *describer) cluster(r *describedResource) {
+func (d *describer) describeClusterDefaults(r *describedResource) {
 	for _, name := range sortedKeys(d.layers.Cluster) {
-		if value, ok := d.stored(config.ClusterLevel)(name); ok && d.wants(name) {
+		if value, ok := d.storedLookup(config.ClusterLevel)(name); ok && d.wants(name) {
 			def := config.BrokerDef(name)
-			d.add(r, name, def, value, true, readOnly(name), []configSynonym{synonym(def, name, value, sourceCluster)})
+			d.add(r, describedConfig{
+				name: name, def: def, value: value, hasValue: true, readOnly: readOnly(name),
+				synonyms: []configSynonym{synonym(def, name, value, sourceCluster)},
+			})
 		}
 	}
 }
 
-func (d *describer) broker(r *describedResource) {
-	names := map[string]string{}
+func (d *describer) describeBroker(r *describedResource) {
+	valueByName := map[string]string{}
 	for _, def := range config.Defs(config.ScopeNode) {
 		if !def.Internal {
-			names[def.Name] = ""
+			valueByName[def.Name] = ""
 		}
 	}
 	for _, e := range d.cfg.Originals() {
-		names[e.Key] = e.Value
+		valueByName[e.Key] = e.Value
 	}
 	for _, m := range []map[string]string{d.layers.Cluster, d.layers.Broker} {
 		for name, value := range m {
-			names[name] = value
+			valueByName[name] = value
 		}
 	}
-	for _, name := range sortedKeys(names) {
+	for _, name := range sortedKeys(valueByName) {
 		if !d.wants(name) {
 			continue
 		}
 		def := config.BrokerDef(name)
 		synonyms := d.nodeSynonyms(name)
-		value, ok := names[name], true
+		value, ok := valueByName[name], true
 		if def != nil {
 			value, ok = d.layers.Lookup(name)
 		}
@@ -171,13 +174,13 @@ func (d *describer) broker(r *describedResource) {
 			value, ok = strconv.Itoa(int(d.cfg.NodeID)), true
 			synonyms = []configSynonym{synonym(def, name, value, sourceStatic), synonym(def, name, def.Default, sourceDefault)}
 		}
-		d.add(r, name, def, value, ok, readOnly(name), synonyms)
+		d.add(r, describedConfig{name: name, def: def, value: value, hasValue: ok, readOnly: readOnly(name), synonyms: synonyms})
 	}
 }
 
-func (d *describer) clientMetrics(r *describedResource) {
+func (d *describer) describeClientMetrics(r *describedResource) {
 	overrides := d.img.Configs.Get(image.ResourceClientMetrics, r.ResourceName)
-	for _, def := range d.defs(config.ScopeClientMetrics, overrides) {
+	for _, def := range d.requestedDefs(config.ScopeClientMetrics, overrides) {
 		value, ok := overrides[def.Name]
 		value = def.Canonical(value)
 		var synonyms []configSynonym
@@ -186,31 +189,31 @@ func (d *describer) clientMetrics(r *describedResource) {
 		} else {
 			value = def.Default
 		}
-		d.add(r, def.Name, def, value, true, false, synonyms)
+		d.add(r, describedConfig{name: def.Name, def: def, value: value, hasValue: true, synonyms: synonyms})
 	}
 }
 
-func (d *describer) group(r *describedResource) {
+func (d *describer) describeGroup(r *describedResource) {
 	overrides := d.img.Configs.Get(image.ResourceGroup, r.ResourceName)
-	for _, def := range d.defs(config.ScopeGroup, overrides) {
-		value, set := overrides[def.Name]
+	for _, def := range d.requestedDefs(config.ScopeGroup, overrides) {
+		value, isSet := overrides[def.Name]
 		value = def.Canonical(value)
 		var synonyms []configSynonym
-		if set {
+		if isSet {
 			synonyms = append(synonyms, synonym(def, def.Name, value, sourceGroup))
 		}
 		if key := groupNodeKey(def.Name); key != "" {
-			if !set {
+			if !isSet {
 				value, _ = d.layers.Lookup(key)
 			}
 			synonyms = append(synonyms, d.nodeSynonyms(key)...)
 		} else {
-			if !set {
+			if !isSet {
 				value = def.Default
 			}
 			synonyms = append(synonyms, synonym(def, def.Name, def.Default, sourceDefault))
 		}
-		d.add(r, def.Name, def, value, true, false, synonyms)
+		d.add(r, describedConfig{name: def.Name, def: def, value: value, hasValue: true, synonyms: synonyms})
 	}
 }
 
@@ -225,15 +228,16 @@ func groupNodeKey(name string) string {
 	return ""
 }
 
-// defs returns the requested configs of a scope. An internal config is described only if it is set.
-func (d *describer) defs(s config.Scope, overrides map[string]string) []*config.Def {
+// requestedDefs returns the definitions of the requested configs of a scope. It includes an
+// internal config only if that config is set.
+func (d *describer) requestedDefs(s config.Scope, overrides map[string]string) []*config.Def {
 	var out []*config.Def
 	for _, def := range config.Defs(s) {
-		_, set := overrides[def.Name]
-		if s == config.ScopeGroup && def.Internal && !set {
-			set = d.layers.Given(groupNodeKey(def.Name))
+		_, isSet := overrides[def.Name]
+		if s == config.ScopeGroup && def.Internal && !isSet {
+			isSet = d.layers.Given(groupNodeKey(def.Name))
 		}
-		if (!def.Internal || set) && d.wants(def.Name) {
+		if (!def.Internal || isSet) && d.wants(def.Name) {
 			out = append(out, def)
 		}
 	}
@@ -271,8 +275,9 @@ func nodeKeys(key string) []string {
 	return []string{key}
 }
 
-// nodeSynonyms returns every source of a broker config, in order of precedence. As in Kafka, the
-// list starts at the key's own first entry, so a key without any value has no synonyms.
+// nodeSynonyms returns every source that has a value for a broker config, in order of precedence.
+// As in Kafka, the list starts at the first entry for key itself, which drops any earlier entries
+// for equivalent keys. If no source has a value for key itself, the list is empty.
 func (d *describer) nodeSynonyms(key string) []configSynonym {
 	var out []configSynonym
 	keys := nodeKeys(key)
@@ -283,8 +288,8 @@ func (d *describer) nodeSynonyms(key string) []configSynonym {
 			}
 		}
 	}
-	add(d.stored(config.BrokerLevel), sourceBroker)
-	add(d.stored(config.ClusterLevel), sourceCluster)
+	add(d.storedLookup(config.BrokerLevel), sourceBroker)
+	add(d.storedLookup(config.ClusterLevel), sourceCluster)
 	add(func(k string) (string, bool) { e, ok := d.cfg.Given(k); return e.Value, ok }, sourceStatic)
 	add(func(k string) (string, bool) {
 		def := config.Lookup(config.ScopeNode, k)
@@ -300,9 +305,10 @@ func (d *describer) nodeSynonyms(key string) []configSynonym {
 	return out[i:]
 }
 
-// stored returns a lookup of dynamic configs as they were written. It omits those that the broker
-// ignores.
-func (d *describer) stored(level config.Level) func(string) (string, bool) {
+// storedLookup returns a function that looks up a dynamic config at one level, in the spelling in
+// which it was stored. The function returns false if the key is not set, or if the broker ignores
+// its value.
+func (d *describer) storedLookup(level config.Level) func(string) (string, bool) {
 	return func(key string) (string, bool) {
 		_, ok := d.layers.At(level, key)
 		return d.layers.Stored(level)[key], ok
@@ -312,7 +318,8 @@ func (d *describer) stored(level config.Level) func(string) (string, bool) {
 // sensitive reports whether a value must be hidden: it is a password, or its key is unknown.
 func sensitive(def *config.Def) bool { return def == nil || def.Sensitive() }
 
-// readOnly is true for keys with a listener prefix, as in Kafka, although they can be altered.
+// readOnly reports whether DescribeConfigs marks a broker config as read-only. As in Kafka, that
+// includes keys with a listener prefix, although they can be altered.
 func readOnly(key string) bool {
 	def := config.BrokerDef(key)
 	return def == nil || def.Name != key || def.Dynamic == config.ReadOnly
@@ -326,23 +333,31 @@ func synonym(def *config.Def, name, value string, source int8) configSynonym {
 	return s
 }
 
-// add appends a config to the result. Its value is null unless hasValue is set.
-func (d *describer) add(
-	r *describedResource, name string, def *config.Def, value string, hasValue, readOnly bool, synonyms []configSynonym,
-) {
+// describedConfig is what a response reports about one config.
+type describedConfig struct {
+	name     string
+	def      *config.Def // nil for an unknown key
+	value    string
+	hasValue bool // if false, the response has a null value
+	readOnly bool
+	synonyms []configSynonym // in order of precedence
+}
+
+// add appends a config to the result for a resource.
+func (d *describer) add(r *describedResource, in describedConfig) {
 	c := protocol.NewDescribeConfigsResponseDescribeConfigsResourceResult()
-	c.Name, c.ReadOnly, c.IsSensitive = name, readOnly, sensitive(def)
-	c.ConfigSource, c.ConfigType, c.Documentation = sourceDefault, configType(def), nil
-	if hasValue && !c.IsSensitive {
-		c.Value = new(config.Redact(name, value))
+	c.Name, c.ReadOnly, c.IsSensitive = in.name, in.readOnly, sensitive(in.def)
+	c.ConfigSource, c.ConfigType, c.Documentation = sourceDefault, configType(in.def), nil
+	if in.hasValue && !c.IsSensitive {
+		c.Value = new(config.Redact(in.name, in.value))
 	} else {
 		c.Value = nil
 	}
-	if len(synonyms) > 0 {
-		c.ConfigSource = synonyms[0].Source
+	if len(in.synonyms) > 0 {
+		c.ConfigSource = in.synonyms[0].Source
 	}
 	if d.includeSynonyms {
-		c.Synonyms = synonyms
+		c.Synonyms = in.synonyms
 	}
 	r.Configs = append(r.Configs, c)
 }

@@ -19,32 +19,32 @@ func (m *Manager) IncrementalAlterControllerConfigs(
 ) {
 	forwarded := protocol.NewIncrementalAlterConfigsRequest()
 	forwarded.ValidateOnly = req.ValidateOnly
-	var local []incrementalResult
-	for i, a := range incrementalChanges(req) {
-		if a.resourceType != image.ResourceBrokerLogger {
+	var loggerResults []incrementalResult
+	for i, resource := range incrementalChanges(req) {
+		if resource.resourceType != image.ResourceBrokerLogger {
 			forwarded.Resources = append(forwarded.Resources, req.Resources[i])
 			continue
 		}
-		result := incrementalResult{ResourceType: a.resourceType, ResourceName: a.name}
-		if r := validateLoggers(m.cfg.NodeID, a); r != nil {
-			result.ErrorCode, result.ErrorMessage = r.code.Code, &r.message
+		result := incrementalResult{ResourceType: resource.resourceType, ResourceName: resource.name}
+		if err := validateLoggers(m.cfg.NodeID, resource); err != nil {
+			result.ErrorCode, result.ErrorMessage = err.code.Code, &err.message
 		} else if !req.ValidateOnly {
-			m.setLoggers(ctx, a)
+			m.setLoggers(ctx, resource)
 		}
-		local = append(local, result)
+		loggerResults = append(loggerResults, result)
 	}
 	m.Controller.IncrementalAlterConfigs(ctx, forwarded, func(resp *protocol.IncrementalAlterConfigsResponse) {
-		resp.Responses = append(local, resp.Responses...)
+		resp.Responses = append(loggerResults, resp.Responses...)
 		respond(resp)
 	})
 }
 
 // validateLoggers validates a change of the BROKER_LOGGER resource of a node.
-func validateLoggers(nodeID int32, a resourceChanges) *apiError {
-	if err := validateNodeID(a.name, nodeID); err != nil {
+func validateLoggers(nodeID int32, resource resourceChanges) *apiError {
+	if err := validateNodeID(resource.name, nodeID); err != nil {
 		return err
 	}
-	for _, c := range a.changes {
+	for _, c := range resource.changes {
 		switch {
 		case c.op == opAppend || c.op == opSubtract:
 			return newError(kerr.InvalidRequest, "logger %s: a level is not a list; use SET or DELETE", c.name)
@@ -65,21 +65,21 @@ func validateLoggers(nodeID int32, a resourceChanges) *apiError {
 }
 
 // setLoggers applies changes that validateLoggers has accepted.
-func (m *Manager) setLoggers(ctx *rpc.Context, a resourceChanges) {
-	for _, c := range a.changes {
+func (m *Manager) setLoggers(ctx *rpc.Context, resource resourceChanges) {
+	for _, c := range resource.changes {
 		level := "" // inherit from the parent logger
 		if c.op == opSet {
 			level = *c.value
 		}
 		m.Levels.Set(c.name, level)
-		if m.Log != nil {
-			m.Log.Info("Changed log level", "name", c.name, "to", m.Levels.Get(c.name), "principal", ctx.Principal)
+		if m.Logger != nil {
+			m.Logger.Info("Changed log level", "name", c.name, "to", m.Levels.Get(c.name), "principal", ctx.Principal)
 		}
 	}
 }
 
-// loggers describes the BROKER_LOGGER resource.
-func (d *describer) loggers(r *describedResource) {
+// describeLoggers describes the BROKER_LOGGER resource.
+func (d *describer) describeLoggers(r *describedResource) {
 	for _, name := range logging.Names() {
 		if d.wants(name) {
 			c := protocol.NewDescribeConfigsResponseDescribeConfigsResourceResult()

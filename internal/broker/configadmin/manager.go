@@ -11,17 +11,19 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// Hooks connect a Manager with the rest of the node. DescribeConfigs works without them, unless it
-// is asked for log levels.
+// Hooks connect a Manager with the rest of the node. DescribeConfigs uses only Levels, for the
+// BROKER_LOGGER resource, and MaxDescribed, so it also works with empty Hooks for other resources.
 type Hooks struct {
+	// Levels holds the log level of each of the node's loggers.
 	Levels *logging.Levels
-	// Log, if set, receives a line for each changed log level.
-	Log *slog.Logger
+	// Logger, if set, receives a line for each changed log level.
+	Logger *slog.Logger
 	// Validate, if set, checks that the running node can switch to the proposed listener configs.
 	Validate func(current, proposed config.Listening) error
 	// Controller is nil on a node without the controller role.
 	Controller *controller.Controller
-	// MaxDescribed bounds the configs in one DescribeConfigs response; 0 means no bound.
+	// MaxDescribed limits the number of configs in one DescribeConfigs response: once the response
+	// has more, the remaining resources fail. 0 means no limit.
 	MaxDescribed int
 }
 

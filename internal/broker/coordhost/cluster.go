@@ -21,6 +21,13 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
+// The versions of the requests that a Host sends on behalf of the coordinators.
+const (
+	createTopicsVersion = 7
+	listOffsetsVersion  = 7
+	produceVersion      = 9
+)
+
 // Leader returns the broker that leads a partition.
 func (h *Host) Leader(topic string, partition int32) (broker int32, exists bool) {
 	if p := h.image().Topics.Partition(topic, partition); p != nil {
@@ -29,17 +36,17 @@ func (h *Host) Leader(topic string, partition int32) (broker int32, exists bool)
 	return image.NoLeader, false
 }
 
-// TopicByName finds a topic.
+// TopicByName returns a topic of the current image, or false if it does not exist.
 func (h *Host) TopicByName(name string) (group.Topic, bool) {
 	return groupTopic(h.image().Topics.ByName(name))
 }
 
-// TopicByID finds a topic.
+// TopicByID returns a topic of the current image, or false if it does not exist.
 func (h *Host) TopicByID(id uuid.UUID) (group.Topic, bool) {
 	return groupTopic(h.image().Topics.ByID(id))
 }
 
-// PartitionCount returns 0 for a topic that does not exist.
+// PartitionCount returns a topic's number of partitions, or 0 if the topic does not exist.
 func (h *Host) PartitionCount(topic string) int32 {
 	t, _ := h.TopicByName(topic)
 	return t.Partitions
@@ -62,10 +69,12 @@ func (h *Host) TopicNames() iter.Seq[string] {
 	}
 }
 
-// TopicsVersion changes when a topic is created, deleted or extended.
+// TopicsVersion returns a number that changes whenever a topic is created, is deleted or gets more
+// partitions.
 func (h *Host) TopicsVersion() int64 { return h.topicsVersion.Load() }
 
-// Setting returns a group's own config, or else the broker's.
+// Setting returns the value of the group config s.Group. If the group does not override that
+// config, Setting returns the value of the broker config s.Broker, or "" if s names none.
 func (h *Host) Setting(groupID string, s membership.Setting) string {
 	configs := h.image().Configs
 	value, ok := configs.Get(image.ResourceGroup, groupID)[s.Group]
@@ -98,7 +107,7 @@ func (h *Host) MayDescribe(ctx *rpc.Context, topic string) bool {
 func (h *Host) FeatureLevel(name string) int16 { return h.image().Features.Level(name) }
 
 // NewProducerID calls done with an unused producer id.
-func (h *Host) NewProducerID(done func(int64, *kerr.Error)) { h.producerIDs.next(done) }
+func (h *Host) NewProducerID(done func(int64, *kerr.Error)) { h.producerIDs.allocate(done) }
 
 // CreateInternalTopic asks the controller for a coordinator's topic.
 func (h *Host) CreateInternalTopic(name string) { h.autoCreator.Create(nil, name) }
@@ -107,7 +116,7 @@ func (h *Host) CreateInternalTopic(name string) { h.autoCreator.Create(nil, name
 // error if a topic already exists.
 func (h *Host) CreateTopics(ctx *rpc.Context, topics []protocol.CreateTopicsRequestCreatableTopic, done func(error)) {
 	req := &protocol.CreateTopicsRequest{Topics: slices.Clone(topics), TimeoutMs: int32(h.requestTimeout.Milliseconds())}
-	h.controller.Send(ctx, req, 7, func(resp protocol.Response, err error) {
+	h.controller.Send(ctx, req, createTopicsVersion, func(resp protocol.Response, err error) {
 		if r, ok := resp.(*protocol.CreateTopicsResponse); ok {
 			for _, t := range r.Topics {
 				if err == nil && t.ErrorCode != kerr.None && t.ErrorCode != kerr.TopicAlreadyExists.Code {
@@ -128,7 +137,7 @@ func (h *Host) EndOffset(topic string, partition int32, done func(int64, error))
 			PartitionIndex: partition, CurrentLeaderEpoch: -1, Timestamp: replica.LatestTimestamp,
 		}},
 	}}}
-	h.Send(leader, req, 7, func(resp protocol.Response, _ error) {
+	h.Send(leader, req, listOffsetsVersion, func(resp protocol.Response, _ error) {
 		if r, ok := resp.(*protocol.ListOffsetsResponse); ok && len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
 			done(r.Topics[0].Partitions[0].Offset, kerr.FromCode(r.Topics[0].Partitions[0].ErrorCode))
 			return

@@ -41,14 +41,17 @@ type Deps struct {
 	Controller  channel.Sender
 	PeerDialer  rpc.Dialer
 	AutoCreator *topics.AutoCreator
-	// WriteTxnMarkers is the broker's handler, which local markers reach without a connection.
+	// WriteTxnMarkers is the broker's handler for that API. The Host calls it directly, without a
+	// connection, for markers to this broker's own partitions.
 	WriteTxnMarkers func(*rpc.Context, *protocol.WriteTxnMarkersRequest, func(*protocol.WriteTxnMarkersResponse))
-	// The budgets bound the memory of client state. Each may be nil.
+	// The budgets limit the memory that the broker uses for idempotent producers, transactions,
+	// groups and share sessions. Each may be nil.
 	ProducerBudget, TransactionBudget, GroupBudget, ShareSessionBudget *budget.Budget
 }
 
-// Host implements group.Host, txn.Cluster, share.Cluster and sharepartition.Host, which specify its
-// methods. A zero Host may be handed to a coordinator, but must be bound before its first use.
+// Host gives the coordinators access to the broker. It implements group.Host, txn.Cluster,
+// share.Cluster and sharepartition.Host, and those interfaces document its methods in full. A zero
+// Host may be handed to a coordinator, but Bind must be called before its first use.
 type Host struct {
 	env             env.Env
 	cfg             *config.Node
@@ -61,10 +64,10 @@ type Host struct {
 	requestTimeout  time.Duration // request.timeout.ms
 	producerBudget  *budget.Budget
 
-	groups       Groups
-	transactions *txn.Service
-	shareState   *share.Service
-	shares       *sharepartition.Manager
+	groups           Groups
+	transactions     *txn.Service
+	shareCoordinator *share.Service
+	sharePartitions  *sharepartition.Manager
 
 	topicsVersion atomic.Int64 // see TopicsVersion
 	peers         peers
@@ -84,41 +87,41 @@ func (h *Host) Bind(d Deps) {
 	txnConfig, shareConfig := txn.NewConfig(h.cfg), share.NewConfig(h.cfg)
 	txnConfig.Budget, shareConfig.Runtime.Budget = d.TransactionBudget, d.GroupBudget
 	h.transactions = txn.NewService(h.env, txnConfig, h, Logs(h.replicas))
-	h.shareState = share.NewService(h.env, shareConfig, h, Logs(h.replicas))
-	h.shares = sharepartition.NewManager(h.env, h)
-	h.shares.Budget = d.ShareSessionBudget
+	h.shareCoordinator = share.NewService(h.env, shareConfig, h, Logs(h.replicas))
+	h.sharePartitions = sharepartition.NewManager(h.env, h)
+	h.sharePartitions.Budget = d.ShareSessionBudget
 }
 
 // Transactions returns the transaction coordinator.
 func (h *Host) Transactions() *txn.Service { return h.transactions }
 
 // ShareCoordinator returns the share coordinator.
-func (h *Host) ShareCoordinator() *share.Service { return h.shareState }
+func (h *Host) ShareCoordinator() *share.Service { return h.shareCoordinator }
 
 // SharePartitions returns the manager that delivers this broker's partitions to share groups.
-func (h *Host) SharePartitions() *sharepartition.Manager { return h.shares }
+func (h *Host) SharePartitions() *sharepartition.Manager { return h.sharePartitions }
 
 // Close closes the peer connections, unloads the coordinators that Bind created, and calls done.
 func (h *Host) Close(done func()) {
-	h.dropPeers(true)
-	h.shares.Close(func() { h.shareState.Close(func() { h.transactions.Close(done) }) })
+	h.closeAllPeers()
+	h.sharePartitions.Close(func() { h.shareCoordinator.Close(func() { h.transactions.Close(done) }) })
 }
 
-// OnMetadataUpdate tells the coordinators about a new image. The replicas must have applied it
-// first.
+// OnMetadataUpdate tells the coordinators about a new image. The replica manager must have applied
+// the image first.
 func (h *Host) OnMetadataUpdate(d *image.Delta, img *image.Image) {
 	if d.Brokers() != nil {
-		h.dropPeers(false)
+		h.closeFencedPeers()
 	}
 	if d.Topics() == nil {
 		return
 	}
-	resized := func(t *image.TopicDelta) bool { return t.Old == nil || len(t.Old.Partitions) != len(t.New.Partitions) }
-	if len(d.Topics().Deleted()) > 0 || slices.ContainsFunc(d.Topics().Changed(), resized) {
+	createdOrResized := func(t *image.TopicDelta) bool { return t.Old == nil || len(t.Old.Partitions) != len(t.New.Partitions) }
+	if len(d.Topics().Deleted()) > 0 || slices.ContainsFunc(d.Topics().Changed(), createdOrResized) {
 		h.topicsVersion.Store(img.Provenance.Offset)
 	}
-	h.shares.OnLeadersChanged()
-	h.publishElections(d, img, share.StateTopic, h.shareState)
+	h.sharePartitions.OnLeadersChanged()
+	h.publishElections(d, img, share.StateTopic, h.shareCoordinator)
 	h.publishElections(d, img, txn.StateTopic, h.transactions)
 	if h.groups == nil {
 		return
@@ -139,12 +142,14 @@ type electable interface {
 	OnResignation(partition, leaderEpoch int32)
 }
 
-// publishElections tells a coordinator which partitions of its topic it gained and lost.
+// publishElections tells a coordinator for which partitions of its topic this broker has become, or
+// has ceased to be, the leader.
 func (h *Host) publishElections(d *image.Delta, img *image.Image, topic string, c electable) {
+	const noLeaderEpoch = -1 // the replica was deleted, so there is no new epoch
 	for _, t := range d.Topics().Deleted() {
 		for id, p := range t.Partitions {
 			if t.Name == topic && p.Leader == h.id {
-				c.OnResignation(int32(id), -1)
+				c.OnResignation(int32(id), noLeaderEpoch)
 			}
 		}
 	}
@@ -154,7 +159,7 @@ func (h *Host) publishElections(d *image.Delta, img *image.Image, topic string, 
 	}
 	changes := d.Topics().Topic(t.ID).LocalChanges(h.id)
 	for _, l := range changes.Deletes {
-		c.OnResignation(l.ID, -1)
+		c.OnResignation(l.ID, noLeaderEpoch)
 	}
 	for _, l := range changes.Leaders {
 		if l.Elected() {

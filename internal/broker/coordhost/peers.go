@@ -15,8 +15,8 @@ import (
 )
 
 // peers holds the connections of this broker's coordinators to other brokers. Each API has a
-// connection of its own, because responses come in order and a request of one API may wait for
-// a request of another.
+// connection of its own. A connection delivers responses in order, so on a shared connection a
+// request could block a later request of another API whose result it is waiting for.
 type peers struct {
 	dialer rpc.Dialer
 
@@ -30,7 +30,8 @@ type peerKey struct {
 	api    int16
 }
 
-// peer returns the client for a broker's inter-broker endpoint, or nil if it has none.
+// peer returns the client for one API of a broker, and creates it on first use. It returns nil if
+// the broker has no usable address, or if the Host is closed.
 func (h *Host) peer(key peerKey) *rpc.Client {
 	addr := h.peerAddress(key.broker)
 	h.peers.mu.Lock()
@@ -48,7 +49,8 @@ func (h *Host) peer(key peerKey) *rpc.Client {
 	return h.peers.clients[key]
 }
 
-// peerAddress returns "" for a broker that is fenced or not registered.
+// peerAddress returns the host:port of a broker's inter-broker listener, or "" if the broker is
+// fenced, is not registered or lacks that listener.
 func (h *Host) peerAddress(id int32) string {
 	n, ok := routing.NodeOf(h.image().Cluster.Broker(id), h.cfg.InterBrokerListener)
 	if !ok || n.Fenced {
@@ -57,27 +59,33 @@ func (h *Host) peerAddress(id int32) string {
 	return config.HostPort{Host: n.Host, Port: int(n.Port)}.String()
 }
 
-// dropPeers closes the connections to fenced brokers, so that requests to them fail now and not at
-// their timeout. With shutdown it closes all connections and prevents new ones.
-func (h *Host) dropPeers(shutdown bool) {
-	var stale []*rpc.Client
+// closeFencedPeers closes the connections to fenced brokers, so that requests to them fail now and
+// not at their timeout.
+func (h *Host) closeFencedPeers() { h.closePeers(false) }
+
+// closeAllPeers closes all connections and prevents new ones.
+func (h *Host) closeAllPeers() { h.closePeers(true) }
+
+func (h *Host) closePeers(shutdown bool) {
+	var toClose []*rpc.Client
 	h.peers.mu.Lock()
 	h.peers.closed = h.peers.closed || shutdown
 	for _, key := range slices.SortedFunc(maps.Keys(h.peers.clients), func(x, y peerKey) int {
 		return cmp.Or(cmp.Compare(x.broker, y.broker), cmp.Compare(x.api, y.api))
 	}) {
 		if c := h.peers.clients[key]; shutdown || c.Addr() == "" {
-			stale = append(stale, c)
+			toClose = append(toClose, c)
 			delete(h.peers.clients, key)
 		}
 	}
 	h.peers.mu.Unlock()
-	for _, c := range stale {
+	for _, c := range toClose {
 		c.Close()
 	}
 }
 
-// Send sends a coordinator's request to a broker. Markers for this broker bypass the network.
+// Send sends a coordinator's request to a broker. A WriteTxnMarkers request for this broker goes
+// directly to the handler, without a connection.
 func (h *Host) Send(broker int32, req protocol.Request, version int16, done func(protocol.Response, error)) {
 	if markers, ok := req.(*protocol.WriteTxnMarkersRequest); ok && broker == h.id {
 		h.writeTxnMarkers(nil, markers, func(resp *protocol.WriteTxnMarkersResponse) { done(resp, nil) })

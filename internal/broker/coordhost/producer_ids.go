@@ -19,24 +19,28 @@ type producerIDs struct {
 	brokerEpoch func() int64
 
 	mu       sync.Mutex
-	free     []idBlock // in order
-	inFlight bool      // a block has been requested
-	waiting  []func(int64, *kerr.Error)
+	blocks   []idBlock                  // the blocks that have unused ids, oldest first
+	inFlight bool                       // a block has been requested
+	waiting  []func(int64, *kerr.Error) // the callbacks of producers that wait for a block
 }
 
-// idBlock holds the unused ids first <= id < end of a block that had size ids.
-type idBlock struct{ first, end, size int64 }
+// idBlock is the unused part of a block of producer ids.
+type idBlock struct {
+	first, end int64 // the unused ids are first <= id < end
+	size       int64 // the number of ids that the block had when it was allocated
+}
 
-// next calls done with an unused producer id.
-func (p *producerIDs) next(done func(int64, *kerr.Error)) {
+// allocate calls done with an unused producer id.
+func (p *producerIDs) allocate(done func(int64, *kerr.Error)) {
 	p.mu.Lock()
-	if len(p.free) == 0 {
+	if len(p.blocks) == 0 {
 		p.waiting = append(p.waiting, done)
 		p.requestBlockAndUnlock()
 		return
 	}
 	id := p.take()
-	if block := p.free; len(block) > 1 || len(block) == 1 && block[0].end-block[0].first > block[0].size/10 {
+	// Request the next block unless there is a spare one, or more than 10% of this one is unused.
+	if b := p.blocks; len(b) > 1 || len(b) == 1 && b[0].end-b[0].first > b[0].size/10 {
 		p.mu.Unlock()
 	} else {
 		p.requestBlockAndUnlock()
@@ -44,11 +48,12 @@ func (p *producerIDs) next(done func(int64, *kerr.Error)) {
 	done(id, nil)
 }
 
+// take removes the first unused id and returns it. The caller holds mu, and there must be a block.
 func (p *producerIDs) take() int64 {
-	id := p.free[0].first
-	p.free[0].first++
-	if p.free[0].first == p.free[0].end {
-		p.free = p.free[1:]
+	id := p.blocks[0].first
+	p.blocks[0].first++
+	if p.blocks[0].first == p.blocks[0].end {
+		p.blocks = p.blocks[1:]
 	}
 	return id
 }
@@ -77,7 +82,8 @@ func (p *producerIDs) requestBlockAndUnlock() {
 	})
 }
 
-// onBlock serves the waiting producers. The block is empty if the request failed, and they retry.
+// onBlock stores a new block and gives each waiting producer an id. If the request for the block
+// failed, block is empty; the producers then get COORDINATOR_LOAD_IN_PROGRESS and retry.
 func (p *producerIDs) onBlock(block idBlock) {
 	type result struct {
 		done func(int64, *kerr.Error)
@@ -88,11 +94,11 @@ func (p *producerIDs) onBlock(block idBlock) {
 	p.mu.Lock()
 	p.inFlight = false
 	if block.size > 0 {
-		p.free = append(p.free, block)
+		p.blocks = append(p.blocks, block)
 	}
 	for _, done := range p.waiting {
 		switch {
-		case block.size == 0 || len(p.free) == 0:
+		case block.size == 0 || len(p.blocks) == 0:
 			results = append(results, result{done, -1, kerr.CoordinatorLoadInProgress})
 		default:
 			results = append(results, result{done, p.take(), nil})

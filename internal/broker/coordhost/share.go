@@ -18,9 +18,11 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// ShareState runs an operation on the share coordinator that owns the key.
-func (h *Host) ShareState(op share.Op, key share.Key, in share.State, done func(share.State, error)) {
-	h.shareState.ShareState(op, key, in, done)
+// RunStateOp reads, writes, initializes or deletes the stored state of one share-partition, as op
+// says. The operation runs on the share coordinator that owns the key, which may be on another
+// broker.
+func (h *Host) RunStateOp(op share.Op, key share.Key, in share.State, done func(share.State, error)) {
+	h.shareCoordinator.RunStateOp(op, key, in, done)
 }
 
 // DeleteRecords advances the log start offset of a partition that this broker leads.
@@ -48,28 +50,30 @@ func (h *Host) CurrentLeader(
 	return leader, &protocol.ShareFetchResponseNodeEndpoint{NodeId: l.ID, Host: l.Node.Host, Port: l.Node.Port, Rack: l.Node.Rack}
 }
 
-// PrepareDeadLetterTopic validates a dead-letter topic, and requests its creation if it is missing
-// and that is allowed (KIP-1191).
+// PrepareDeadLetterTopic checks that a share group may use a topic for dead letters, and returns
+// the largest batch that the topic accepts (KIP-1191). If the topic is missing and automatic
+// creation is enabled, PrepareDeadLetterTopic requests the creation and returns
+// UNKNOWN_TOPIC_OR_PARTITION without waiting for it.
 func (h *Host) PrepareDeadLetterTopic(name string) (maxBatchBytes int, err error) {
-	const enable = "errors.deadletterqueue.group.enable"
-	setting := func(key string) string { return h.Setting("", membership.Setting{Broker: key}) }
+	const enableKey = "errors.deadletterqueue.group.enable"
+	brokerConfig := func(key string) string { return h.Setting("", membership.Setting{Broker: key}) }
 	overrides, exists := h.image().Configs.Get(image.ResourceTopic, name), h.PartitionCount(name) > 0
 	switch {
 	case strings.HasPrefix(name, "__") || !topics.IsLegalName(name) ||
-		!strings.HasPrefix(name, setting("errors.deadletterqueue.topic.name.prefix")):
+		!strings.HasPrefix(name, brokerConfig("errors.deadletterqueue.topic.name.prefix")):
 		return 0, fmt.Errorf("%q is not a valid topic name that starts with errors.deadletterqueue.topic.name.prefix", name)
-	case exists && !strings.EqualFold(strings.TrimSpace(overrides[enable]), "true"):
-		return 0, fmt.Errorf("topic %s does not have %s=true", name, enable)
+	case exists && !strings.EqualFold(strings.TrimSpace(overrides[enableKey]), "true"):
+		return 0, fmt.Errorf("topic %s does not have %s=true", name, enableKey)
 	case exists:
-		return strconv.Atoi(cmp.Or(strings.TrimSpace(overrides["max.message.bytes"]), setting("message.max.bytes")))
-	case !strings.EqualFold(setting("errors.deadletterqueue.auto.create.topics.enable"), "true"):
+		return strconv.Atoi(cmp.Or(strings.TrimSpace(overrides["max.message.bytes"]), brokerConfig("message.max.bytes")))
+	case !strings.EqualFold(brokerConfig("errors.deadletterqueue.auto.create.topics.enable"), "true"):
 		return 0, fmt.Errorf("topic %s does not exist, and errors.deadletterqueue.auto.create.topics.enable is false", name)
 	}
 	on, createTime := "true", "CreateTime"
 	h.CreateTopics(nil, []protocol.CreateTopicsRequestCreatableTopic{{
 		Name: name, NumPartitions: -1, ReplicationFactor: -1,
 		Configs: []protocol.CreateTopicsRequestCreatableTopicConfig{
-			{Name: enable, Value: &on}, {Name: "message.timestamp.type", Value: &createTime},
+			{Name: enableKey, Value: &on}, {Name: "message.timestamp.type", Value: &createTime},
 		},
 	}}, func(err error) {
 		if err != nil {
@@ -79,7 +83,8 @@ func (h *Host) PrepareDeadLetterTopic(name string) (maxBatchBytes int, err error
 	return 0, kerr.UnknownTopicOrPartition
 }
 
-// ProduceDeadLetters writes a batch with acks=all, as a client of the partition's leader.
+// ProduceDeadLetters sends a batch to a dead-letter topic in a Produce request with acks=all. The
+// target partition is sourcePartition modulo the topic's partition count.
 func (h *Host) ProduceDeadLetters(topic string, sourcePartition int32, batch record.Batch, done func(error)) {
 	partition := sourcePartition % max(h.PartitionCount(topic), 1)
 	leader, _ := h.Leader(topic, partition)
@@ -88,7 +93,7 @@ func (h *Host) ProduceDeadLetters(topic string, sourcePartition int32, batch rec
 		TopicData: []protocol.ProduceRequestTopicProduceData{{
 			Name: topic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Index: partition, Records: batch}},
 		}},
-	}, 9, func(resp protocol.Response, _ error) {
+	}, produceVersion, func(resp protocol.Response, _ error) {
 		if r, ok := resp.(*protocol.ProduceResponse); ok && len(r.Responses) == 1 && len(r.Responses[0].PartitionResponses) == 1 {
 			done(kerr.FromCode(r.Responses[0].PartitionResponses[0].ErrorCode))
 			return

@@ -11,14 +11,17 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// OpenLog finds a partition that this broker leads.
+// OpenLog returns the log of a partition that this broker leads, for delivery to share groups. The
+// result is valid for the current leader epoch only.
 func (h *Host) OpenLog(topic uuid.UUID, partition int32) (sharepartition.Log, error) {
 	t, ok := h.TopicByID(topic)
 	if !ok {
 		return nil, kerr.UnknownTopicId
 	}
 	if applied := h.replicas.Image().Topics.ByID(topic); applied == nil {
-		return nil, kerr.NotLeaderOrFollower // the replicas may still know the name as a deleted topic's
+		// The replica manager has not applied the topic's creation yet. A lookup by name could
+		// find the replica of a deleted topic that had the same name.
+		return nil, kerr.NotLeaderOrFollower
 	}
 	p, partitionErr := h.replicas.Partition(replica.TopicPartition{Topic: t.Name, Partition: partition})
 	log, err := h.replicas.CoordinatorLog(t.Name, partition)
@@ -36,7 +39,7 @@ func (h *Host) OpenLog(topic uuid.UUID, partition int32) (sharepartition.Log, er
 type shareLog struct {
 	*replica.CoordinatorLog
 	partition *replica.Partition
-	epoch     int32
+	epoch     int32 // the leader epoch in which the log was opened
 }
 
 func (l *shareLog) LeaderEpoch() int32 { return l.epoch }
@@ -51,25 +54,29 @@ func (l *shareLog) IsRemote(offset int64) bool {
 func (l *shareLog) OffsetAt(timestamp int64) (int64, error) {
 	found, err := l.partition.FindOffset(replica.OffsetQuery{Timestamp: timestamp, CurrentLeaderEpoch: l.epoch, Client: true})
 	if errors.Is(err, replica.ErrRemotePending) || errors.Is(err, kerr.ReplicaNotAvailable) {
-		err = kerr.NotLeaderOrFollower // by the client's retry, the segment is in the cache
+		// The offset is in remote storage and is not cached yet. Return a retriable error: by the
+		// time the client retries, the segment has been downloaded.
+		err = kerr.NotLeaderOrFollower
 	}
 	return found.Offset, err
 }
 
-// withSlice calls use with the records that a consumer may read from offset on, if there are any.
-func (l *shareLog) withSlice(offset int64, maxBytes int, committed bool, use func(replica.Log, replica.Slice) error) error {
+// withRecords calls use with the range of the local log that a consumer may read from offset on. If
+// there are no such records, it returns nil without calling use.
+func (l *shareLog) withRecords(offset int64, maxBytes int, readCommitted bool, use func(replica.Log, replica.Slice) error) error {
 	log := l.partition.Log()
 	if log == nil {
 		return kerr.KafkaStorageError
 	}
 	end := log.HighWatermark()
-	if committed {
+	if readCommitted {
 		end = log.LastStableOffset()
 	}
 	if offset >= end {
 		return nil
 	}
-	s, err := log.Read(offset, maxBytes, true, end)
+	const atLeastOneBatch = true
+	s, err := log.Read(offset, maxBytes, atLeastOneBatch, end)
 	switch {
 	case errors.Is(err, kerr.OffsetOutOfRange): // retention has just advanced the log start offset
 		return nil
@@ -81,23 +88,25 @@ func (l *shareLog) withSlice(offset int64, maxBytes int, committed bool, use fun
 }
 
 func (l *shareLog) Read(
-	offset int64, maxBytes int, committed bool,
+	offset int64, maxBytes int, readCommitted bool,
 ) (data []byte, aborted []sharepartition.AbortedTxn, err error) {
-	err = l.withSlice(offset, maxBytes, committed, func(log replica.Log, s replica.Slice) (err error) {
-		if committed {
-			aborted = shareAborted(log.AbortedTxns(offset, s.Next))
+	err = l.withRecords(offset, maxBytes, readCommitted, func(log replica.Log, s replica.Slice) (err error) {
+		if readCommitted {
+			aborted = toShareAbortedTxns(log.AbortedTxns(offset, s.Next))
 		}
 		data, err = s.Bytes()
 		return err
 	})
 	if log := l.partition.Log(); log != nil && log.IsRemote(offset) {
-		return l.readRemote(log, replica.RemoteRead{Offset: offset, MaxBytes: maxBytes, MinOne: true, ReadCommitted: committed})
+		read := replica.RemoteRead{Offset: offset, MaxBytes: maxBytes, MinOne: true, ReadCommitted: readCommitted}
+		return l.readRemote(log, read)
 	}
 	return data, aborted, err
 }
 
-// readRemote returns no records until they are cached, and then the partition's listeners are
-// notified.
+// readRemote reads records that are only in remote storage. If they are not cached yet, it returns
+// no records and no error. When the download has finished, the partition notifies its listeners,
+// which makes the share partition read again.
 func (l *shareLog) readRemote(log replica.Log, r replica.RemoteRead) ([]byte, []sharepartition.AbortedTxn, error) {
 	r.UpTo = log.LastStableOffset()
 	s, aborted, err := l.partition.ReadRemote(log, r)
@@ -106,25 +115,27 @@ func (l *shareLog) readRemote(log replica.Log, r replica.RemoteRead) ([]byte, []
 		err = nil
 	}
 	data, readErr := s.Bytes()
-	return data, shareAborted(aborted), cmp.Or(err, readErr)
+	return data, toShareAbortedTxns(aborted), cmp.Or(err, readErr)
 }
 
-func shareAborted(txns []replica.AbortedTxn) []sharepartition.AbortedTxn {
+func toShareAbortedTxns(txns []replica.AbortedTxn) []sharepartition.AbortedTxn {
 	return coordinator.ListField(txns, func(t replica.AbortedTxn) sharepartition.AbortedTxn {
 		return sharepartition.AbortedTxn(t)
 	})
 }
 
-func (l *shareLog) ReadableBytes(offset int64, maxBytes int, committed bool) (n int) {
+func (l *shareLog) ReadableBytes(offset int64, maxBytes int, readCommitted bool) (n int) {
 	if log := l.partition.Log(); log != nil && log.IsRemote(offset) {
 		return l.partition.RemoteBytes(offset, maxBytes)
 	}
-	err := l.withSlice(offset, maxBytes, committed, func(_ replica.Log, s replica.Slice) error {
+	err := l.withRecords(offset, maxBytes, readCommitted, func(_ replica.Log, s replica.Slice) error {
 		n = s.Len
 		return nil
 	})
 	if err != nil {
-		return maxBytes // so that Read reports the error without a wait
+		// Claim that there is enough to read, so that the caller does not wait but calls Read,
+		// which reports the error.
+		return maxBytes
 	}
 	return n
 }

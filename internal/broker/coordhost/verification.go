@@ -19,10 +19,11 @@ import (
 // TxnClient is what the version of a request reveals about a transactional client (KIP-890).
 type TxnClient struct {
 	KnowsAbortable bool // it understands TRANSACTION_ABORTABLE
-	BumpsEpoch     bool // transaction version 2: the broker adds partitions on its behalf
+	BumpsEpoch     bool // transaction version 2: the broker adds partitions to the transaction for it
 }
 
-// Translate converts the transaction coordinator's error into the error for a write.
+// Translate converts an error of the transaction coordinator into the error that this client
+// expects in response to a write.
 func (c TxnClient) Translate(err error) error {
 	switch {
 	case errors.Is(err, kerr.ProducerFenced):
@@ -51,27 +52,29 @@ func (h *Host) StartVerification(
 	return log.StartVerification(producer.ID, producer.Epoch, sequence, c.BumpsEpoch)
 }
 
-// VerifyOffsetCommit implements group.Host.
+// VerifyOffsetCommit implements group.Host. Before a transactional offset commit, it has the
+// transaction coordinator confirm (or, with transaction version 2, add) the partition of
+// __consumer_offsets. It then calls done with the writer that appends the commit.
 func (h *Host) VerifyOffsetCommit(
 	partition int32, req *protocol.TxnOffsetCommitRequest, version int16, from budget.Requester,
 	done func(coordinator.TxnWriter, error),
 ) {
 	client := TxnClient{KnowsAbortable: version >= 4, BumpsEpoch: version >= 5}
 	producer := txn.Producer{ID: req.ProducerId, Epoch: req.ProducerEpoch}
-	var v *storage.Verification
+	var verification *storage.Verification
 	p, err := h.replicas.Partition(replica.TopicPartition{Topic: group.OffsetsTopic, Partition: partition})
 	if producer.ID < 0 {
 		err = kerr.InvalidProducerIdMapping
 	}
 	if err == nil {
-		v, err = h.StartVerification(p, client, producer, record.NoSequence)
+		verification, err = h.StartVerification(p, client, producer, record.NoSequence)
 	}
 	if errors.Is(err, producerstate.ErrMemoryLimit) {
-		h.producerBudget.Refuse(from)
+		h.producerBudget.Refuse(from) // counts and logs the refusal
 		err = kerr.CoordinatorLoadInProgress
 	}
-	w := h.OffsetsWriter(partition, producer, replica.AppendOptions{Verification: v})
-	if v == nil || !v.Needed() {
+	w := h.OffsetsWriter(partition, producer, replica.AppendOptions{Verification: verification})
+	if verification == nil || !verification.Needed() {
 		done(w, err)
 		return
 	}

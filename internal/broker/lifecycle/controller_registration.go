@@ -27,17 +27,18 @@ type ControllerRegistration struct {
 	incarnation uuid.UUID
 	endpoints   []image.Endpoint
 
-	// The fields below are owned by the queue.
-	img        *image.Image
-	registered bool
-	inFlight   bool
-	failures   int
-	accepted   bool // the active controller has accepted this incarnation before
-	paused     bool // waiting out replacedBackoff
+	// Only functions that run on the queue access the fields below.
+	img                 *image.Image
+	registered          bool // the image has the registration of this incarnation
+	inFlight            bool
+	consecutiveFailures int
+	accepted            bool // the active controller has accepted this incarnation before
+	paused              bool // no registration is sent until replacedBackoff has passed
 }
 
-// replacedBackoff keeps two processes with one node id from flooding the metadata log by replacing
-// each other's registration.
+// replacedBackoff is how long a controller waits before it registers again after another process
+// has replaced its registration. Without the pause, two processes with one node id would flood the
+// metadata log by replacing each other's registration.
 const replacedBackoff = 5 * time.Second
 
 // NewControllerRegistration returns the publisher that registers controller id with the endpoints
@@ -70,23 +71,24 @@ func (c *ControllerRegistration) OnMetadataUpdate(d *image.Delta, img *image.Ima
 	c.queue.Post("metadata update", func() {
 		c.img = img
 		if registrationChanged {
-			c.checkRegistration()
+			c.updateRegistered()
 		}
-		c.register()
+		c.maybeRegister()
 	})
 }
 
 // Close stops registering and then calls done.
 func (c *ControllerRegistration) Close(done func()) { c.queue.Close(done) }
 
-func (c *ControllerRegistration) checkRegistration() {
+// updateRegistered sets c.registered from the registration that the image has for this node id.
+func (c *ControllerRegistration) updateRegistered() {
 	switch r := c.img.Cluster.Controller(c.id); {
 	case r == nil:
 		c.env.Logger().Info("This controller was unregistered; registering again", "controller", c.id)
 		c.registered = false
 	case r.IncarnationID != c.incarnation:
 		c.env.Logger().Debug("Found another incarnation's registration", "controller", c.id, "incarnation", r.IncarnationID)
-		c.pause(r.IncarnationID)
+		c.pauseIfReplaced(r.IncarnationID)
 		c.registered = false
 	default:
 		c.env.Logger().Debug("Controller registration is committed", "controller", c.id)
@@ -94,8 +96,10 @@ func (c *ControllerRegistration) checkRegistration() {
 	}
 }
 
-// pause delays the next registration if another incarnation may have replaced this one.
-func (c *ControllerRegistration) pause(other uuid.UUID) {
+// pauseIfReplaced delays the next registration if the other incarnation may have replaced this one.
+// If this incarnation has never been accepted, the other one is just the previous run, and there is
+// no delay.
+func (c *ControllerRegistration) pauseIfReplaced(other uuid.UUID) {
 	if c.paused || !c.accepted && !c.registered {
 		return
 	}
@@ -106,11 +110,11 @@ func (c *ControllerRegistration) pause(other uuid.UUID) {
 	c.paused = true
 	c.queue.After(replacedBackoff, "register again", func() {
 		c.paused = false
-		c.register()
+		c.maybeRegister()
 	})
 }
 
-func (c *ControllerRegistration) register() {
+func (c *ControllerRegistration) maybeRegister() {
 	if c.registered || c.paused || c.inFlight || !c.img.Features.MetadataVersion().ControllerRegistration() {
 		return
 	}
@@ -136,17 +140,17 @@ func (c *ControllerRegistration) handleResponse(resp protocol.Response, err erro
 	c.inFlight = false
 	r, _ := resp.(*protocol.ControllerRegistrationResponse)
 	if err == nil && r != nil && r.ErrorCode == kerr.None {
-		c.failures, c.accepted = 0, true
+		c.consecutiveFailures, c.accepted = 0, true
 		c.env.Logger().Debug("Controller registration was accepted", "controller", c.id)
 		return
 	}
 	if r != nil {
 		err = kerr.FromCode(r.ErrorCode)
 	}
-	if c.failures == 0 {
+	if c.consecutiveFailures == 0 {
 		c.env.Logger().Info("Controller is not registered yet; retrying", "controller", c.id, "error", err)
 	}
-	delay := min(minBackoff<<min(c.failures, 16), 10*time.Second)
-	c.failures++
-	c.queue.After(delay, "register again", c.register)
+	delay := min(minBackoff<<min(c.consecutiveFailures, 16), 10*time.Second)
+	c.consecutiveFailures++
+	c.queue.After(delay, "register again", c.maybeRegister)
 }

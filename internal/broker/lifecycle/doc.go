@@ -9,7 +9,8 @@
 //	PENDING_CONTROLLED_SHUTDOWN  waits for the controller to move its leaderships away
 //	SHUTTING_DOWN                sends nothing more
 //
-// Called by broker and node from any goroutine; the state lives on a queue.
+// Called by broker and node from any goroutine. The calls post their work to an env.Queue, which
+// runs one function at a time.
 //
 // Never decides whether a broker is fenced: it asks, and the controller decides.
 //

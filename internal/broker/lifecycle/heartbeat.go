@@ -9,7 +9,14 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// schedule sends the next request after delay, or at once if sendAgain is set.
+// The versions of the requests that a Manager sends.
+const (
+	registrationVersion = 4
+	heartbeatVersion    = 2
+)
+
+// schedule sends the next request after delay. If a request became due while the last one was in
+// flight (sendAgain), schedule ignores delay and sends at once.
 func (l *Manager) schedule(delay time.Duration) {
 	if l.state == ShuttingDown {
 		return
@@ -26,14 +33,16 @@ func (l *Manager) schedule(delay time.Duration) {
 // retry schedules the next request after a failure, with exponential backoff.
 func (l *Manager) retry() {
 	delay := l.sessionTimeout
-	if l.failures < 16 {
-		delay = min(delay, minBackoff<<l.failures)
+	if l.consecutiveFailures < 16 { // a larger shift could overflow
+		delay = min(delay, minBackoff<<l.consecutiveFailures)
 	}
 	if l.registered {
-		delay = min(delay, l.heartbeatInterval) // a longer backoff could cost the session at the next controller
+		// Retry at least once per heartbeat interval. With a longer backoff, the broker's session
+		// could expire at a newly elected controller before the first heartbeat arrives.
+		delay = min(delay, l.heartbeatInterval)
 	}
-	l.failures++
-	l.sendAgain = false // a failure always waits out its backoff
+	l.consecutiveFailures++
+	l.sendAgain = false // after a failure, even an urgent request waits for the backoff
 	l.schedule(delay)
 }
 
@@ -66,7 +75,7 @@ func (l *Manager) sendRegistration() {
 	req.BrokerId, req.ClusterId, req.IncarnationId, req.Rack = l.id, l.clusterID, l.incarnation, l.rack
 	req.PreviousBrokerEpoch = l.previousEpoch
 	for _, dir := range l.logDirs {
-		if _, failed := l.offlineDirs[dir]; !failed {
+		if _, failed := l.failedDirsAcked[dir]; !failed {
 			req.LogDirs = append(req.LogDirs, dir)
 		}
 	}
@@ -80,7 +89,7 @@ func (l *Manager) sendRegistration() {
 			Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max,
 		})
 	}
-	l.send("registration response", req, 4, func(resp protocol.Response, err error) {
+	l.send("registration response", req, registrationVersion, func(resp protocol.Response, err error) {
 		r, _ := resp.(*protocol.BrokerRegistrationResponse)
 		switch {
 		case err != nil || r == nil:
@@ -93,7 +102,7 @@ func (l *Manager) sendRegistration() {
 			if !l.everRegistered {
 				l.firstEpoch.Store(r.BrokerEpoch)
 			}
-			l.failures, l.lastFailure, l.registered, l.everRegistered = 0, "", true, true
+			l.consecutiveFailures, l.lastFailure, l.registered, l.everRegistered = 0, "", true, true
 			l.epoch.Store(r.BrokerEpoch)
 			l.env.Logger().Info("Registered with the controller", "broker", l.id, "epoch", r.BrokerEpoch)
 			l.schedule(0)
@@ -108,12 +117,12 @@ func (l *Manager) sendHeartbeat() {
 	if l.state >= Recovery && l.cordoningSupported() {
 		req.CordonedLogDirs = append([]uuid.UUID{}, l.cordonedDirs...)
 	}
-	for dir := range l.offlineDirs {
+	for dir := range l.failedDirsAcked {
 		req.OfflineLogDirs = append(req.OfflineLogDirs, dir)
 	}
 	slices.SortFunc(req.OfflineLogDirs, uuid.UUID.Compare)
 	reportedDirs := req.OfflineLogDirs
-	l.send("heartbeat response", req, 2, func(resp protocol.Response, err error) {
+	l.send("heartbeat response", req, heartbeatVersion, func(resp protocol.Response, err error) {
 		r, _ := resp.(*protocol.BrokerHeartbeatResponse)
 		switch {
 		case l.state == ShuttingDown:
@@ -128,11 +137,11 @@ func (l *Manager) sendHeartbeat() {
 			l.retry()
 		default:
 			l.logHeartbeatSuccess(r)
-			l.failures, l.lastFailure = 0, ""
+			l.consecutiveFailures, l.lastFailure = 0, ""
 			l.lastHeartbeat.Store(int64(l.env.Monotonic()))
 			l.fenced.Store(r.IsFenced)
 			for _, dir := range reportedDirs {
-				l.offlineDirs[dir] = true
+				l.failedDirsAcked[dir] = true
 			}
 			l.onHeartbeat(r)
 		}
@@ -145,8 +154,10 @@ func (l *Manager) lostRegistration(code int16) bool {
 	case kerr.BrokerIdNotRegistered.Code:
 		return true
 	case kerr.StaleBrokerEpoch.Code:
-		// The delayed request of an earlier incarnation may have replaced this registration. If there
-		// is no registration at all, an operator has removed the broker on purpose.
+		// If the image has the registration of another incarnation, the delayed request of an
+		// earlier process may have replaced this one, so the broker registers again. If the image
+		// has no registration at all, an operator has removed the broker on purpose, and the broker
+		// stays unregistered.
 		registered := l.registeredIncarnation()
 		return registered != uuid.Zero && registered != l.incarnation
 	}

@@ -7,15 +7,16 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 )
 
-// ErrReplaced is the fault of a broker whose id another process has taken over, for example a clone
-// that registered while this broker was frozen for longer than its session.
+// ErrReplaced is the reason why a broker exits when another process has taken over its id. An
+// example is a clone that registered while this broker was frozen for longer than its session.
 var ErrReplaced = errors.New("another process is registered with this broker id")
 
 // CheckIncarnation fails if the image shows a later, unfenced incarnation of this broker. Images
 // name leaders by broker id, so applying such an image would give partitions two leaders.
 //
-// A later incarnation that is still fenced leads nothing. It may stem from the delayed request of a
-// dead process, so this broker just registers again.
+// A later incarnation that is still fenced is not an error, because it leads no partition. Its
+// registration may stem from the delayed request of a dead process, so this broker just registers
+// again.
 func (l *Manager) CheckIncarnation(img *image.Image) error {
 	registration, epoch := img.Cluster.Broker(l.id), l.epoch.Load()
 	if registration == nil || registration.Fenced || registration.IncarnationID == l.incarnation ||

@@ -48,16 +48,18 @@ func (s State) String() string {
 
 // Delays between requests to the controller.
 const (
-	// catchUpDelay is the heartbeat interval while the broker waits for a record about itself,
-	// which normally arrives within milliseconds.
+	// catchUpDelay replaces the heartbeat interval while the broker waits for the metadata record
+	// that registers or unfences it. That record normally arrives within milliseconds.
 	catchUpDelay = 10 * time.Millisecond
-	// firstShutdownDelay is shorter than the heartbeat interval because most controlled shutdowns
-	// finish at once.
+	// firstShutdownDelay is the pause between the first and the second heartbeat of a controlled
+	// shutdown. It is shorter than the heartbeat interval because most controlled shutdowns finish
+	// at once.
 	firstShutdownDelay = 50 * time.Millisecond
-	minBackoff         = 100 * time.Millisecond
+	// minBackoff is the pause after the first failed request. It doubles with each further failure.
+	minBackoff = 100 * time.Millisecond
 )
 
-// errRegistrationTimeout ends a broker that cannot register at startup.
+// errRegistrationTimeout is the reason why a broker exits if it cannot register at startup.
 var errRegistrationTimeout = errors.New("the broker did not register within initial.broker.registration.timeout.ms")
 
 // Options configure a Manager.
@@ -73,7 +75,8 @@ type Options struct {
 	Advertised []image.Endpoint
 	// PreviousEpoch is the broker epoch of the previous run if it shut down cleanly, or else -1.
 	PreviousEpoch int64
-	// Channel should time out after one broker session.
+	// Channel leads to the active controller. Its requests should time out after
+	// broker.session.timeout.ms.
 	Channel channel.Sender
 	// MetadataOffset returns the offset of the last metadata record that the node has loaded.
 	MetadataOffset func() int64
@@ -100,7 +103,7 @@ type Manager struct {
 	rack           *string
 	endpoints      []image.Endpoint
 	logDirs        []uuid.UUID // sorted
-	cordonedDirs   []uuid.UUID // owned by the queue
+	cordonedDirs   []uuid.UUID // accessed only on the queue
 	// cordoningSupported reports whether the metadata.version supports cordoned directories.
 	cordoningSupported func() bool
 	features           []metadata.Feature // supported by this binary
@@ -116,29 +119,29 @@ type Manager struct {
 	onFault             func(error)
 
 	epoch       atomic.Int64
-	firstEpoch  atomic.Int64 // of this incarnation's first registration
+	firstEpoch  atomic.Int64 // the broker epoch of this incarnation's first registration
 	sharedState atomic.Int32 // a copy of state for other goroutines
 	// lastHeartbeat is the monotonic time of the last successful heartbeat response, and fenced is
 	// that response's IsFenced.
 	lastHeartbeat atomic.Int64
 	fenced        atomic.Bool
 
-	// The fields below are owned by the queue.
+	// Only functions that run on the queue access the fields below.
 	state               State
 	readyToUnfence      bool // heartbeats ask the controller to unfence the broker
 	registered          bool // the controller is believed to have this incarnation's registration
 	everRegistered      bool
 	inFlight            bool
-	sendAgain           bool   // the next request follows the in-flight one without a delay
-	failures            int    // consecutive
-	lastFailure         string // the error last logged, so that retries do not repeat it
-	loggedRecovery      bool
+	sendAgain           bool // the next request follows the in-flight one without a delay
+	consecutiveFailures int
+	lastFailure         string             // the error last logged, so that retries do not repeat it
+	loggedRecovery      bool               // logStillRecovering has logged its line
 	gotShutdownResponse bool               // the controller has responded to a shutdown request
-	offlineDirs         map[uuid.UUID]bool // true once the controller has acknowledged the failure
+	failedDirsAcked     map[uuid.UUID]bool // each failed directory → whether the controller knows of it
 	timer               env.Timer          // sends the next request
 	registrationTimer   env.Timer
 	shutdownTimer       env.Timer
-	silenceTimer        env.Timer
+	silenceTimer        env.Timer   // runs stopIfControllerSilent
 	onRunning           func(error) // nil once called
 	onStopped           []func()
 }
@@ -152,7 +155,7 @@ func New(o Options) *Manager {
 		endpoints: o.Advertised, logDirs: slices.Clone(o.LogDirs), cordonedDirs: o.CordonedLogDirs,
 		metadataOffset: o.MetadataOffset, onCaughtUp: o.OnCaughtUp, onFault: o.OnFault,
 
-		offlineDirs:         map[uuid.UUID]bool{},
+		failedDirsAcked:     map[uuid.UUID]bool{},
 		features:            metadata.Supported(o.Config.Bool("unstable.feature.versions.enable")),
 		heartbeatInterval:   millis(o.Config, "broker.heartbeat.interval.ms"),
 		sessionTimeout:      millis(o.Config, "broker.session.timeout.ms"),
@@ -190,7 +193,7 @@ func (l *Manager) State() State { return State(l.sharedState.Load()) }
 
 // NotReady returns nil if the broker is registered, caught up and unfenced, or else the reason.
 func (l *Manager) NotReady() error {
-	silent := l.env.Monotonic() - time.Duration(l.lastHeartbeat.Load())
+	sinceHeartbeat := l.env.Monotonic() - time.Duration(l.lastHeartbeat.Load())
 	switch state := l.State(); {
 	case state == Starting && l.epoch.Load() < 0:
 		return errors.New("the broker is not registered yet: no active controller has accepted it")
@@ -198,9 +201,9 @@ func (l *Manager) NotReady() error {
 		return fmt.Errorf("the broker is catching up with the metadata log, now at offset %d", l.metadataOffset())
 	case state != Running:
 		return fmt.Errorf("the broker is in the state %s", state)
-	case silent > l.sessionTimeout:
+	case sinceHeartbeat > l.sessionTimeout:
 		return fmt.Errorf("no controller has answered the broker's heartbeats for %v, so it is fenced or will be",
-			silent.Round(time.Second))
+			sinceHeartbeat.Round(time.Second))
 	case l.fenced.Load():
 		return errors.New("the broker is fenced")
 	}
@@ -256,7 +259,8 @@ func (l *Manager) HeartbeatNow() {
 	})
 }
 
-// ForgetCleanShutdown makes the broker register without its previous epoch. Call it before Start.
+// ForgetCleanShutdown makes the broker register without its previous epoch, so that the controller
+// treats the last shutdown as unclean. Call it before Start.
 func (l *Manager) ForgetCleanShutdown() {
 	l.queue.Post("forget clean shutdown", func() { l.previousEpoch = -1 })
 }
@@ -269,13 +273,14 @@ func (l *Manager) resendRegistration() {
 	})
 }
 
-// DirectoryOffline reports a failed log directory. Its partitions get no new leaders until the
-// controller knows, so a broker that cannot report it within log.dir.failure.timeout.ms exits.
+// DirectoryOffline reports a failed log directory to the controller. The directory's partitions get
+// no new leaders until the controller knows of the failure. So if the report does not succeed
+// within log.dir.failure.timeout.ms, the broker exits.
 func (l *Manager) DirectoryOffline(dir uuid.UUID) {
 	l.queue.Post("offline log directory", func() {
-		l.offlineDirs[dir] = false
+		l.failedDirsAcked[dir] = false
 		l.queue.After(l.dirFailureTimeout, "log directory failure timeout", func() {
-			if !l.offlineDirs[dir] && l.onFault != nil {
+			if !l.failedDirsAcked[dir] && l.onFault != nil {
 				l.onFault(fmt.Errorf("log directory %s failed and no controller acknowledged that within "+
 					"log.dir.failure.timeout.ms; the broker stops so that its partitions get new leaders", dir))
 			}
@@ -330,18 +335,19 @@ func (l *Manager) Shutdown(timeout time.Duration, done func()) {
 	})
 }
 
-// stopIfControllerSilent abandons a controlled shutdown once no controller has responded for a
-// whole session since waitStart. A controller elected later fences the broker and moves its
-// leaderships. The last nodes of a cluster stop this way.
+// stopIfControllerSilent abandons a controlled shutdown once no controller has responded for
+// broker.session.timeout.ms, counted from waitStart at the earliest. Until then it schedules itself
+// again. A controller that is elected later fences the broker and moves its leaderships. When a
+// whole cluster shuts down, the last nodes stop this way, because the quorum is already gone.
 func (l *Manager) stopIfControllerSilent(waitStart time.Duration) {
-	silent := l.env.Monotonic() - max(waitStart, time.Duration(l.lastHeartbeat.Load()))
-	if silent >= l.sessionTimeout {
+	silence := l.env.Monotonic() - max(waitStart, time.Duration(l.lastHeartbeat.Load()))
+	if silence >= l.sessionTimeout {
 		l.env.Logger().Info("Stopping without controlled shutdown", "broker", l.id,
-			"reason", "no active controller", "waited", silent.Round(time.Millisecond))
+			"reason", "no active controller", "waited", silence.Round(time.Millisecond))
 		l.stop(nil)
 		return
 	}
-	l.silenceTimer = l.queue.After(l.sessionTimeout-silent, "controller silence", func() { l.stopIfControllerSilent(waitStart) })
+	l.silenceTimer = l.queue.After(l.sessionTimeout-silence, "controller silence", func() { l.stopIfControllerSilent(waitStart) })
 }
 
 // stop enters ShuttingDown, notifies all waiters and closes the queue.

@@ -7,9 +7,10 @@ import (
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// RegistrationTracker returns the publisher that registers the broker again when an upgrade of
-// metadata.version adds log directories to registrations (KIP-858; Kafka's
-// BrokerRegistrationTracker).
+// RegistrationTracker returns an image publisher that watches this broker's registration (Kafka's
+// BrokerRegistrationTracker). Under an old metadata.version, a registration has no log directories
+// (KIP-858). After an upgrade to a version that stores them, the publisher makes the broker
+// register again.
 func (l *Manager) RegistrationTracker() image.Publisher { return registrationTracker{l} }
 
 type registrationTracker struct{ l *Manager }

@@ -26,7 +26,7 @@ type AutoCreator struct {
 	image      func() *image.Image
 
 	mu       sync.Mutex
-	inFlight map[string]struct{}
+	inFlight map[string]struct{} // the topics whose creation has been requested
 }
 
 // NewAutoCreator returns an AutoCreator that takes its defaults from cfg and the current image.
@@ -34,8 +34,9 @@ func NewAutoCreator(e env.Env, cfg *config.Node, controller channel.Sender, img 
 	return &AutoCreator{env: e, cfg: cfg, controller: controller, image: img, inFlight: map[string]struct{}{}}
 }
 
-// Create requests topics with legal names and does not wait: clients retry until the topics exist.
-// ctx is the client request that needs them, or nil if the broker itself does.
+// Create asks the controller to create topics, whose names must be legal. It does not wait for the
+// result, because clients retry until the topics exist. ctx is the client request that needs the
+// topics, or nil if the broker itself needs them.
 func (c *AutoCreator) Create(ctx *rpc.Context, names ...string) {
 	req := protocol.NewCreateTopicsRequest()
 	req.TimeoutMs = int32(c.cfg.Int("request.timeout.ms"))
@@ -52,7 +53,8 @@ func (c *AutoCreator) Create(ctx *rpc.Context, names ...string) {
 	if len(requested) == 0 {
 		return
 	}
-	c.controller.Send(ctx, req, 7, func(resp protocol.Response, err error) {
+	const version = 7
+	c.controller.Send(ctx, req, version, func(resp protocol.Response, err error) {
 		c.mu.Lock()
 		for _, name := range requested {
 			delete(c.inFlight, name)
@@ -68,7 +70,8 @@ func (c *AutoCreator) Create(ctx *rpc.Context, names ...string) {
 	})
 }
 
-// logResults logs failures at DEBUG only, because clients repeat their requests many times a second.
+// logResults logs the created topics at INFO. It logs failures at DEBUG only, because clients
+// repeat their requests many times a second.
 func (c *AutoCreator) logResults(resp *protocol.CreateTopicsResponse) {
 	var created []string
 	for _, t := range resp.Topics {
@@ -88,39 +91,39 @@ func (c *AutoCreator) creatableTopic(name string) protocol.CreateTopicsRequestCr
 	t := protocol.NewCreateTopicsRequestCreatableTopic()
 	t.Name = name
 	layers := c.image().Configs.Layers(c.cfg)
-	number := func(key string) int64 {
+	intConfig := func(key string) int64 {
 		v, _ := layers.Lookup(key)
 		n, _ := strconv.ParseInt(v, 10, 64)
 		return n
 	}
-	set := func(key, value string) {
+	setTopicConfig := func(key, value string) {
 		t.Configs = append(t.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: key, Value: &value})
 	}
 	switch name {
 	case group.OffsetsTopic:
-		t.NumPartitions = int32(number("offsets.topic.num.partitions"))
-		t.ReplicationFactor = int16(number("offsets.topic.replication.factor"))
-		set("cleanup.policy", "compact")
-		set("segment.bytes", strconv.FormatInt(number("offsets.topic.segment.bytes"), 10))
-		set("compression.type", "producer")
+		t.NumPartitions = int32(intConfig("offsets.topic.num.partitions"))
+		t.ReplicationFactor = int16(intConfig("offsets.topic.replication.factor"))
+		setTopicConfig("cleanup.policy", "compact")
+		setTopicConfig("segment.bytes", strconv.FormatInt(intConfig("offsets.topic.segment.bytes"), 10))
+		setTopicConfig("compression.type", "producer")
 	case txn.StateTopic:
-		t.NumPartitions = int32(number("transaction.state.log.num.partitions"))
-		t.ReplicationFactor = int16(number("transaction.state.log.replication.factor"))
-		set("unclean.leader.election.enable", "false")
-		set("compression.type", "uncompressed")
-		set("cleanup.policy", "compact")
-		set("min.insync.replicas", strconv.FormatInt(number("transaction.state.log.min.isr"), 10))
-		set("segment.bytes", strconv.FormatInt(number("transaction.state.log.segment.bytes"), 10))
+		t.NumPartitions = int32(intConfig("transaction.state.log.num.partitions"))
+		t.ReplicationFactor = int16(intConfig("transaction.state.log.replication.factor"))
+		setTopicConfig("unclean.leader.election.enable", "false")
+		setTopicConfig("compression.type", "uncompressed")
+		setTopicConfig("cleanup.policy", "compact")
+		setTopicConfig("min.insync.replicas", strconv.FormatInt(intConfig("transaction.state.log.min.isr"), 10))
+		setTopicConfig("segment.bytes", strconv.FormatInt(intConfig("transaction.state.log.segment.bytes"), 10))
 	case share.StateTopic:
-		t.NumPartitions = int32(number("share.coordinator.state.topic.num.partitions"))
-		t.ReplicationFactor = int16(number("share.coordinator.state.topic.replication.factor"))
-		set("cleanup.policy", "delete")
-		set("compression.type", "producer")
-		set("segment.bytes", strconv.FormatInt(number("share.coordinator.state.topic.segment.bytes"), 10))
-		set("retention.ms", "-1")
-		set("min.insync.replicas", strconv.FormatInt(number("share.coordinator.state.topic.min.isr"), 10))
+		t.NumPartitions = int32(intConfig("share.coordinator.state.topic.num.partitions"))
+		t.ReplicationFactor = int16(intConfig("share.coordinator.state.topic.replication.factor"))
+		setTopicConfig("cleanup.policy", "delete")
+		setTopicConfig("compression.type", "producer")
+		setTopicConfig("segment.bytes", strconv.FormatInt(intConfig("share.coordinator.state.topic.segment.bytes"), 10))
+		setTopicConfig("retention.ms", "-1")
+		setTopicConfig("min.insync.replicas", strconv.FormatInt(intConfig("share.coordinator.state.topic.min.isr"), 10))
 	default:
-		t.NumPartitions, t.ReplicationFactor = int32(number("num.partitions")), int16(number("default.replication.factor"))
+		t.NumPartitions, t.ReplicationFactor = int32(intConfig("num.partitions")), int16(intConfig("default.replication.factor"))
 	}
 	return t
 }

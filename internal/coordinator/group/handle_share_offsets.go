@@ -61,7 +61,7 @@ func (s *Service) describeShareTopic(groupID string, q shareTopicQuery, done fun
 			return
 		}
 		key := share.Key{Group: groupID, Topic: topic.ID, Partition: partition}
-		s.host.ShareState(share.Summarize, key, share.State{}, func(state share.State, err error) {
+		s.host.RunStateOp(share.Summarize, key, share.State{}, func(state share.State, err error) {
 			o.ErrorCode = kerr.Code(err)
 			if err == nil {
 				o.StartOffset, o.LeaderEpoch = state.StartOffset, state.LeaderEpoch

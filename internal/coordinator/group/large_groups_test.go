@@ -36,7 +36,7 @@ func newSlowJobs(t *testing.T) *slowJobs {
 // acceptingShareHost has a share coordinator that accepts every operation.
 type acceptingShareHost struct{ testHost }
 
-func (acceptingShareHost) ShareState(_ share.Op, _ share.Key, in share.State, done func(share.State, error)) {
+func (acceptingShareHost) RunStateOp(_ share.Op, _ share.Key, in share.State, done func(share.State, error)) {
 	done(in, nil)
 }
 

@@ -16,9 +16,9 @@ const (
 	retryTimeout  = 15 * time.Second
 )
 
-// ShareState implements Store. It creates __share_group_state on first use.
+// RunStateOp implements Store. It creates __share_group_state on first use.
 // Errors: COORDINATOR_NOT_AVAILABLE after retryTimeout, and those of the operation.
-func (s *Service) ShareState(op Op, key Key, in State, done func(State, error)) {
+func (s *Service) RunStateOp(op Op, key Key, in State, done func(State, error)) {
 	deadline, delay := s.env.Monotonic()+retryTimeout, minRetryDelay
 	var attempt func()
 	attempt = func() {

@@ -69,7 +69,7 @@ const (
 
 // Store runs an operation on whichever broker has the state. It calls done once, from any goroutine.
 type Store interface {
-	ShareState(op Op, key Key, in State, done func(State, error))
+	RunStateOp(op Op, key Key, in State, done func(State, error))
 }
 
 // batchType is the identical batch types of the records.

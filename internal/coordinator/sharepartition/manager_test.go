@@ -25,7 +25,7 @@ func (stuckHost) Setting(string, membership.Setting) string { return "1000" }
 
 func (stuckHost) HasPartition(uuid.UUID, int32) bool { return true }
 
-func (stuckHost) ShareState(_ share.Op, _ share.Key, _ share.State, done func(share.State, error)) {
+func (stuckHost) RunStateOp(_ share.Op, _ share.Key, _ share.State, done func(share.State, error)) {
 	done(share.State{}, nil)
 }
 

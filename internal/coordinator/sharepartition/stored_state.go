@@ -24,7 +24,7 @@ var errStale = fmt.Errorf("the share-partition has to be read again: %w", kerr.N
 // is worth a retry; any other is one that clients are to see.
 func (p *partition) call(op share.Op, in share.State, done func(share.State, error)) {
 	in.StateEpoch, in.LeaderEpoch = p.stateEpoch, p.leaderEpoch
-	p.lane.host.ShareState(op, p.key, in, func(out share.State, err error) {
+	p.lane.host.RunStateOp(op, p.key, in, func(out share.State, err error) {
 		switch {
 		case errors.Is(err, kerr.FencedLeaderEpoch), errors.Is(err, kerr.FencedStateEpoch):
 			err = kerr.NotLeaderOrFollower

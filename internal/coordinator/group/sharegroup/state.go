@@ -95,7 +95,8 @@ func (g *Group) change(c stateChange, done func(error)) {
 		})
 		for i, e := range c.units {
 			key := share.Key{Group: g.ID, Topic: membership.TopicID(e.Key), Partition: e.Partition}
-			g.store.ShareState(c.op, key, share.State{StateEpoch: epoch, StartOffset: c.starts[e.Unit]}, func(_ share.State, err error) { all.Set(i, err) })
+			state := share.State{StateEpoch: epoch, StartOffset: c.starts[e.Unit]}
+			g.store.RunStateOp(c.op, key, state, func(_ share.State, err error) { all.Set(i, err) })
 		}
 	})
 }
