@@ -2,8 +2,9 @@ package node
 
 import "github.com/ottla-io/ottla/internal/budget"
 
-// budgets limit the state that clients can make a broker keep; see docs/limits.md. By default, each
-// gets a fixed fraction of the process's memory.
+// budgets limit the memory of the state that clients can make a broker keep; see docs/limits.md. If
+// a budget's setting is not given, its limit is the process's memory divided by the budget's
+// divisor, so a divisor of 5 means a fifth of the memory.
 type budgets struct{ producers, transactions, groups, fetchSessions, shareSessions *budget.Budget }
 
 func (n *Node) newBudgets() budgets {
@@ -23,7 +24,7 @@ func (n *Node) newBudgets() budgets {
 	}
 }
 
-// Budgets lists the limits on client state.
+// Budgets returns the memory budgets for client state, sorted by name.
 func (n *Node) Budgets() []*budget.Budget {
 	b := n.budgets
 	return []*budget.Budget{b.fetchSessions, b.groups, b.producers, b.shareSessions, b.transactions}

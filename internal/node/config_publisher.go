@@ -18,34 +18,35 @@ import (
 	"github.com/ottla-io/ottla/internal/raft"
 )
 
-// loggedEnv is an env whose logger obeys the node's log levels.
-type loggedEnv struct {
+// leveledLogEnv is an env.Env whose logger obeys the node's log levels.
+type leveledLogEnv struct {
 	env.Env
-	log *slog.Logger
+	logger *slog.Logger
 }
 
-func (e loggedEnv) Logger() *slog.Logger { return e.log }
+func (e leveledLogEnv) Logger() *slog.Logger { return e.logger }
 
-// configPublisher applies dynamic settings to the listeners, and reports every stored setting that
-// has no effect (Kafka's DynamicConfigPublisher).
+// configPublisher applies dynamic settings to the listeners, and logs every setting in the metadata
+// that has no effect in Ottla (Kafka's DynamicConfigPublisher).
 type configPublisher struct {
-	n       *Node
-	levels  *logging.Levels
-	dynamic *dynamicConfig
-	last    *image.Image // nil before the first one
+	n         *Node
+	levels    *logging.Levels
+	dynamic   *dynamicConfig
+	lastImage *image.Image // nil before the first image
 
 	mu      sync.Mutex
-	ignored map[image.ConfigResource][]config.Ignored
+	ignored map[image.ConfigResource][]config.Ignored // the settings without effect, by resource
 }
 
-// initSettings wraps the env's logger with the node's log levels. It runs before anything logs.
+// initSettings creates the configPublisher, and wraps the env's logger with the node's log levels.
+// It must run before anything logs.
 func (n *Node) initSettings() {
-	log, levels := logging.Wrap(n.env.Logger())
+	logger, levels := logging.Wrap(n.env.Logger())
 	initial, _ := logging.ParseLevels(n.cfg.List("ottla.log.levels")) // checkSupported reports the error
 	for name, level := range initial {
 		levels.Set(name, level)
 	}
-	n.env = loggedEnv{n.env, log}
+	n.env = leveledLogEnv{n.env, logger}
 	n.settings = &configPublisher{
 		n: n, levels: levels, dynamic: &dynamicConfig{n: n, hasUsableSettings: map[string]bool{}},
 		ignored: map[image.ConfigResource][]config.Ignored{},
@@ -72,7 +73,7 @@ func (n *Node) reportStaticSettings() {
 		case config.Unknown:
 			n.env.Logger().Warn("Ignoring an unknown setting", "source", e.Where(), "reason", i.Reason)
 		default:
-			n.reportIgnored(i, e.Where())
+			n.logIgnored(i, e.Where())
 		}
 	}
 	if len(notApplicable) > 0 {
@@ -80,17 +81,18 @@ func (n *Node) reportStaticSettings() {
 	}
 }
 
-func (n *Node) reportIgnored(i config.Ignored, source string) {
-	log := n.env.Logger().With("key", i.Key, "status", i.Status, "reason", i.Reason, "source", source)
-	if i.Status == config.NotApplicable {
-		log.Info("Setting does not apply to Ottla")
+func (n *Node) logIgnored(setting config.Ignored, source string) {
+	logger := n.env.Logger().With("key", setting.Key, "status", setting.Status, "reason", setting.Reason, "source", source)
+	if setting.Status == config.NotApplicable {
+		logger.Info("Setting does not apply to Ottla")
 	} else {
-		log.Warn("Setting has no effect")
+		logger.Warn("Setting has no effect")
 	}
 }
 
-// IgnoredSettings counts, for each setting without effect, the places that set it. Any goroutine
-// may call it.
+// IgnoredSettings returns each setting that has no effect, with the number of places that set it:
+// the static configuration, and the topics, groups and other resources in the metadata. Any
+// goroutine may call it.
 func (n *Node) IgnoredSettings() map[config.Ignored]int {
 	counts := map[config.Ignored]int{}
 	for _, i := range n.cfg.Ignored() {
@@ -117,31 +119,35 @@ func (s *configPublisher) OnControllerChange(raft.LeaderAndEpoch) {}
 
 // OnMetadataUpdate acts on the resources whose settings changed.
 func (s *configPublisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
-	// Only a current image counts. A node that has just joined may first see images from before the
-	// migration was finalized.
+	// Stop the node if a migration from ZooKeeper is unfinished, but only if the image is current.
+	// A node that has just joined the quorum may first see images from before the migration was
+	// finalized.
 	if err := img.ZkMigration.CheckFinalized(); err != nil && s.n.quorum.CoversJoin(img.Provenance.Offset) {
 		s.n.onFault(err)
 	}
-	first, reannounced := s.last == nil, s.last == img
-	s.last = img
+	// The loader publishes the same image again when a config provider's value has changed.
+	// dynamicConfig asked for that itself, so it must not start another update.
+	isFirstImage, reannounced := s.lastImage == nil, s.lastImage == img
+	s.lastImage = img
 	changed := d.Configs()
 	if !reannounced && slices.ContainsFunc(changed, s.concernsNode) {
 		s.dynamic.update(img.Configs.Layers(s.n.cfg))
-	} else if first {
+	} else if isFirstImage {
 		s.dynamic.markNoneStored()
 	}
 	changed = slices.DeleteFunc(changed, func(r image.ConfigResource) bool { return r.Type == image.ResourceBroker })
 	if len(changed) > 0 {
-		s.report(changed, func(r image.ConfigResource) []config.Ignored { return ignoredIn(r, img) })
+		s.reportIgnored(changed, func(r image.ConfigResource) []config.Ignored { return ignoredIn(r, img) })
 	}
 }
 
-// reportNodeSettings reports the node's own dynamic settings, once their placeholders are resolved.
+// reportNodeSettings logs the per-broker and cluster-wide dynamic settings that have no effect. The
+// ${provider:...} placeholders in layers must have been resolved.
 func (s *configPublisher) reportNodeSettings(layers config.Layers) {
 	own := []image.ConfigResource{
 		{Type: image.ResourceBroker}, {Type: image.ResourceBroker, Name: strconv.Itoa(int(s.n.cfg.NodeID))},
 	}
-	s.report(own, func(r image.ConfigResource) []config.Ignored {
+	s.reportIgnored(own, func(r image.ConfigResource) []config.Ignored {
 		if r.Name == "" {
 			return layers.Ignored(config.ClusterLevel)
 		}
@@ -153,20 +159,21 @@ func (s *configPublisher) concernsNode(r image.ConfigResource) bool {
 	return r.Type == image.ResourceBroker && (r.Name == "" || r.Name == strconv.Itoa(int(s.n.cfg.NodeID)))
 }
 
-// report logs one line for each newly ignored setting, however many resources have it.
-func (s *configPublisher) report(changed []image.ConfigResource, ignored func(image.ConfigResource) []config.Ignored) {
+// reportIgnored stores which settings of the changed resources have no effect, as ignoredOf returns
+// them. It logs one line for each newly ignored setting, however many resources have it.
+func (s *configPublisher) reportIgnored(changed []image.ConfigResource, ignoredOf func(image.ConfigResource) []config.Ignored) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	newlyIgnored := map[config.Ignored][]string{}
 	for _, r := range changed {
-		now := ignored(r)
-		for _, i := range now {
+		nowIgnored := ignoredOf(r)
+		for _, i := range nowIgnored {
 			if !slices.Contains(s.ignored[r], i) {
 				newlyIgnored[i] = append(newlyIgnored[i], cmp.Or(r.Name, "defaults"))
 			}
 		}
-		s.ignored[r] = now
-		if len(now) == 0 {
+		s.ignored[r] = nowIgnored
+		if len(nowIgnored) == 0 {
 			delete(s.ignored, r)
 		}
 	}
@@ -175,7 +182,7 @@ func (s *configPublisher) report(changed []image.ConfigResource, ignored func(im
 		if more := len(newlyIgnored[i]) - 1; more > 0 {
 			source += fmt.Sprintf(" and %d more", more)
 		}
-		s.n.reportIgnored(i, source)
+		s.n.logIgnored(i, source)
 	}
 }
 
@@ -192,8 +199,9 @@ func ignoredIn(r image.ConfigResource, img *image.Image) []config.Ignored {
 	return nil
 }
 
-// imageBarrier is a publisher that calls fn once, after the publishers before it have processed an
-// image.
+// imageBarrier is a publisher that calls fn once, on its first image. The loader calls publishers
+// in the order in which they were added, so all earlier publishers have processed that image by
+// then.
 type imageBarrier struct {
 	once sync.Once
 	fn   func()

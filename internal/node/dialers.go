@@ -20,8 +20,10 @@ func (n *Node) dialer(listener string) rpc.Dialer {
 	}
 }
 
-// heartbeatTimeout is how long a heartbeat waits on one connection. It is half of the session that
-// remains when the heartbeat is sent, which leaves the other half for a new connection.
+// heartbeatTimeout returns how long a heartbeat waits for a response on one connection. A heartbeat
+// is sent one interval into the broker's session. It waits for half of the rest of the session,
+// which leaves the other half for a retry on a new connection. The result is at least a quarter of
+// the session, unless controller.socket.timeout.ms is smaller.
 func (n *Node) heartbeatTimeout() time.Duration {
 	session := n.millis("broker.session.timeout.ms")
 	half := max((session-n.millis("broker.heartbeat.interval.ms"))/2, session/4)

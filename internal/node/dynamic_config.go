@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// providerTimeout is how long a change waits for the config providers. After that, the settings
-	// that need no provider are applied.
+	// providerTimeout is how long a change of settings waits for the config providers to resolve
+	// ${provider:...} placeholders. After that, the settings that need no provider are applied.
 	providerTimeout = 2 * time.Second
 	// slowStoreThreshold is how long key and trust stores may take to load before the node warns.
 	slowStoreThreshold = 10 * time.Second
@@ -25,29 +25,30 @@ const (
 	minRetryBackoff, maxRetryBackoff = time.Second, 30 * time.Second
 )
 
-// dynamicConfig applies a node's own dynamic settings (Kafka's DynamicBrokerConfig). Reading a
-// config provider or a key store can hang, so that happens in jobs and never blocks the metadata
-// loader.
+// dynamicConfig applies a node's own dynamic settings (Kafka's DynamicBrokerConfig). It works in
+// two steps: it resolves the placeholders in the settings, and then applies the settings to the
+// listeners. Reading a config provider or a key store can hang, so both steps run as background
+// jobs (env.Go) and never block the metadata loader.
 type dynamicConfig struct {
 	n        *Node
 	caughtUp atomic.Bool // the broker has read its own registration, so its image is current
 
 	mu                  sync.Mutex
-	layers              config.Layers
+	layers              config.Layers    // the settings of the latest image
 	generation          int              // counts resolution attempts; only the latest one takes effect
 	resolving           bool             // the latest attempt is waiting for the config providers
-	unresolved          map[string]error // by key
+	unresolved          map[string]error // the keys whose placeholders could not be resolved
 	applying            bool             // the applyAll job is running
 	rerun               bool             // applyAll must run another round
 	appliedOnce         bool             // the stored settings have been applied at least once
 	waiters             []func()         // called when the latest attempt has been applied
 	closedListenerNames []string         // listeners that refuse connections
-	retry               env.Timer
+	retry               env.Timer        // repeats both steps after a failure
 	backoff             time.Duration
 
-	// Only the applyAll job uses these.
-	hasUsableSettings map[string]bool // by listener
-	loggedProblems    map[string]bool // as of the previous round
+	// Only the applyAll job uses the fields below.
+	hasUsableSettings map[string]bool // by listener name; see reconfigure
+	loggedProblems    map[string]bool // the problems of the previous round, which are not logged again
 }
 
 // update applies the per-broker and cluster-wide settings of a new metadata image. It runs on the
@@ -59,8 +60,8 @@ func (d *dynamicConfig) update(layers config.Layers) {
 	d.resolveAndApply()
 }
 
-// markNoneStored records that the node starts without dynamic settings, so the file's settings are
-// valid for every listener.
+// markNoneStored notes that the metadata has no dynamic settings for this node at startup. Every
+// listener can therefore run with the settings of the configuration file.
 func (d *dynamicConfig) markNoneStored() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -70,7 +71,7 @@ func (d *dynamicConfig) markNoneStored() {
 	}
 }
 
-// resolveAndApply resolves the settings, and then applies them.
+// resolveAndApply resolves the placeholders in the settings, and then applies the settings.
 func (d *dynamicConfig) resolveAndApply() {
 	d.mu.Lock()
 	if d.retry != nil {
@@ -84,10 +85,10 @@ func (d *dynamicConfig) resolveAndApply() {
 		d.onResolved(generation, layers.Resolve())
 		return
 	}
-	slow := d.n.env.AfterFunc(providerTimeout, d.onProviderTimeout)
+	slowTimer := d.n.env.AfterFunc(providerTimeout, d.onProviderTimeout)
 	d.n.env.Go("resolve-settings", func() {
 		r := layers.Resolve()
-		slow.Stop()
+		slowTimer.Stop()
 		d.onResolved(generation, r)
 	})
 }
@@ -126,20 +127,23 @@ func (d *dynamicConfig) startApplying() {
 	}
 }
 
+// applyAll applies the settings, and repeats that for as long as changes arrive meanwhile. If a
+// round leaves problems, it schedules a retry. At the end it calls the waiters, unless a newer
+// change is still being resolved.
 func (d *dynamicConfig) applyAll() {
 	d.mu.Lock()
 	for d.rerun && !d.n.isStopping() {
 		d.rerun = false
 		layers, unresolved := d.layers, d.unresolved
 		d.mu.Unlock()
-		closed, incomplete, fault := d.apply(layers, unresolved)
+		closed, needsRetry, fault := d.apply(layers, unresolved)
 		if fault != nil {
 			d.n.onFault(fault)
-			return // applying stays set, so the broker never starts
+			return // d.applying stays true, so no waiter runs and the broker never starts
 		}
 		d.mu.Lock()
 		d.closedListenerNames, d.appliedOnce = closed, true
-		if incomplete && !d.rerun && !d.resolving {
+		if needsRetry && !d.rerun && !d.resolving {
 			d.backoff = min(max(2*d.backoff, minRetryBackoff), maxRetryBackoff)
 			d.retry = d.n.env.AfterFunc(d.backoff, d.resolveAndApply)
 		}
@@ -155,35 +159,40 @@ func (d *dynamicConfig) applyAll() {
 	}
 }
 
-// apply reconfigures the listeners and logs each new problem. incomplete asks for a retry.
-func (d *dynamicConfig) apply(layers config.Layers, unresolved map[string]error) (closed []string, incomplete bool, fault error) {
+// apply reconfigures the listeners and logs each new problem. It returns the listeners that refuse
+// connections, and whether a setting failed and should be retried. A fault means that the node
+// cannot reach other nodes with these settings and must exit.
+func (d *dynamicConfig) apply(
+	layers config.Layers, unresolved map[string]error,
+) (closed []string, needsRetry bool, fault error) {
 	d.n.settings.reportNodeSettings(layers)
 	wanted := layers.Listening()
-	slow := d.n.env.AfterFunc(slowStoreThreshold, func() {
+	slowTimer := d.n.env.AfterFunc(slowStoreThreshold, func() {
 		d.n.env.Logger().Warn("Loading the listeners' dynamic settings is slow; check the file system of their key and trust stores",
 			"effect", "later changes and a starting broker wait for it")
 	})
 	failed := d.reconfigure(wanted)
-	slow.Stop()
+	slowTimer.Stop()
 	if err := d.interNodeFailure(failed); err != nil && !errors.Is(err, config.ErrUnresolved) {
 		return nil, false, err
 	}
-	before := d.loggedProblems
+	previousProblems := d.loggedProblems
 	d.loggedProblems = map[string]bool{}
-	log := d.n.env.Logger()
+	logger := d.n.env.Logger()
+	// isNew adds a problem to this round's, and reports whether the previous round lacked it.
 	isNew := func(problem ...any) bool {
 		id := fmt.Sprintln(problem...)
 		d.loggedProblems[id] = true
-		return !before[id]
+		return !previousProblems[id]
 	}
 	for _, key := range slices.Sorted(maps.Keys(unresolved)) {
 		if isNew("unresolved", key, unresolved[key]) {
-			log.Error("Cannot resolve a dynamic setting; retrying", "key", key, "error", unresolved[key])
+			logger.Error("Cannot resolve a dynamic setting; retrying", "key", key, "error", unresolved[key])
 		}
 	}
 	for _, err := range wanted.Skipped {
 		if isNew("skipped", err) {
-			log.Error("Dynamic settings contradict the file and are not applied; correct or delete them", "error", err)
+			logger.Error("Dynamic settings contradict the file and are not applied; correct or delete them", "error", err)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(failed)) {
@@ -194,33 +203,35 @@ func (d *dynamicConfig) apply(layers config.Layers, unresolved map[string]error)
 		switch {
 		case !isNew("listener", name, keepsPrevious, failed[name]):
 		case keepsPrevious:
-			log.Error("Cannot load a listener's new dynamic settings; it keeps the previous ones while the node retries",
+			logger.Error("Cannot load a listener's new dynamic settings; it keeps the previous ones while the node retries",
 				"listener", name, "error", failed[name])
 		default:
-			log.Error("Cannot load a listener's dynamic settings; it refuses connections while the node retries",
+			logger.Error("Cannot load a listener's dynamic settings; it refuses connections while the node retries",
 				"listener", name, "error", failed[name])
 		}
 	}
-	if len(before) > 0 && len(d.loggedProblems) == 0 {
+	if len(previousProblems) > 0 && len(d.loggedProblems) == 0 {
 		d.n.env.Logger().Info("All dynamic settings are applied again")
 	}
 	return closed, len(failed)+len(unresolved) > 0, nil
 }
 
-// whenApplied calls fn once the settings of the loader's current image have been applied. A broker
-// must not serve clients, or enforce retention, with only the settings of its file.
+// whenApplied calls fn once the dynamic settings of the loader's current image have been applied.
+// The broker's start waits for that, because a broker must not serve clients, or enforce retention,
+// with only the settings of its configuration file.
 func (d *dynamicConfig) whenApplied(fn func()) {
 	if l := d.n.image().Configs.Layers(d.n.cfg); len(l.Broker)+len(l.Cluster) == 0 {
 		d.caughtUp.Store(true)
 		fn()
 		return
 	}
-	d.n.loader.AddPublisher(&imageBarrier{fn: func() { // runs after the settings publisher has seen the image
+	// The barrier runs after configPublisher has seen the current image.
+	d.n.loader.AddPublisher(&imageBarrier{fn: func() {
 		d.mu.Lock()
 		d.caughtUp.Store(true)
 		if d.applying || !d.resolving && len(d.closedListenerNames) > 0 {
-			// Apply again: now that caughtUp is set, a failed inter-broker listener aborts the
-			// start.
+			// Run another round. Earlier rounds tolerated a failed inter-broker listener, but now
+			// that caughtUp is set, that failure aborts the start.
 			d.startApplying()
 		}
 		busy := d.resolving || d.applying

@@ -47,6 +47,7 @@ func (n *Node) startBroker(onStarted func(error)) {
 		return
 	}
 	if n.logs.LostRecords() {
+		// The controller must not treat this broker's replicas as complete.
 		n.broker.ForgetCleanShutdown()
 	}
 	n.broker.Start(func(err error) {
@@ -72,13 +73,13 @@ const controlledShutdownTimeout = 5 * time.Minute
 // The quorum stops last.
 func (n *Node) Shutdown(done func()) {
 	n.mu.Lock()
-	firstCall, ended := !n.stopping, n.isShutDown
+	firstCall, alreadyShutDown := !n.stopping, n.isShutDown
 	n.stopping = true
-	if !ended {
+	if !alreadyShutDown {
 		n.shutdownWaiters = append(n.shutdownWaiters, done)
 	}
 	n.mu.Unlock()
-	if ended {
+	if alreadyShutDown {
 		done()
 	}
 	if !firstCall {
@@ -99,15 +100,16 @@ func (n *Node) Shutdown(done func()) {
 	})
 }
 
-// closeLogs checkpoints and closes the logs. It blocks on the disk, so it runs as a job.
+// closeLogs checkpoints and closes the partition logs, and then shuts the quorum down. It blocks on
+// the disk, so it runs as a background job.
 func (n *Node) closeLogs() {
-	log := n.env.Logger()
+	logger := n.env.Logger()
 	n.alterISR.Close()
 	if err := n.replicas.Close(); err != nil {
-		log.Warn("Cannot write the high watermark checkpoint; consumers may wait longer after the next start", "error", err)
+		logger.Warn("Cannot write the high watermark checkpoint; consumers may wait longer after the next start", "error", err)
 	}
 	if err := n.logs.Shutdown(n.broker.Epoch()); err != nil {
-		log.Warn("Cannot close some logs cleanly; the next start recovers them", "error", err)
+		logger.Warn("Cannot close some logs cleanly; the next start recovers them", "error", err)
 	}
 	n.shutDownQuorum()
 }
@@ -124,17 +126,17 @@ func (n *Node) shutDownQuorum() {
 	n.loader.Close(nil)
 	finish := func() {
 		if n.broker == nil {
-			n.logs.Abandon()
+			n.logs.Abandon() // a dedicated controller has no logs; only unlock its directories
 		}
-		n.unlock()
+		n.unlockMetadataDir()
 		n.security.Close()
 		n.telemetry.Close()
 		n.env.Logger().Info("Node has shut down", "node", n.cfg.NodeID)
 		n.mu.Lock()
-		stopped := n.shutdownWaiters
+		waiters := n.shutdownWaiters
 		n.isShutDown = true
 		n.mu.Unlock()
-		for _, done := range stopped {
+		for _, done := range waiters {
 			done()
 		}
 	}
@@ -148,8 +150,9 @@ func (n *Node) shutDownQuorum() {
 	})
 }
 
-// onDirectoryOffline handles a failed log directory. The node must stop if that directory holds the
-// metadata log or was the last one.
+// onDirectoryOffline handles a failed log directory; logs and futures are the current and future
+// replicas that it held. The node must stop if that directory holds the metadata log or was the
+// last working one.
 func (n *Node) onDirectoryOffline(id uuid.UUID, logs, futures []storage.TopicPartition, err error) {
 	switch {
 	case id == n.ensemble.MetadataID():
@@ -160,8 +163,8 @@ func (n *Node) onDirectoryOffline(id uuid.UUID, logs, futures []storage.TopicPar
 			strings.Join(n.cfg.LogDirs, ", "), err))
 	case n.broker != nil:
 		n.broker.DirectoryOffline(id)
-		// This runs as a job, because a request that holds a partition's lock may be blocked on the
-		// disk.
+		// Take the partitions offline in a background job. That needs their locks, and a request
+		// that holds such a lock may be blocked on the failed disk.
 		n.env.Go("partitions-offline", func() { n.replicas.Offline(logs, futures) })
 	}
 }

@@ -18,8 +18,8 @@ import (
 // securityProtocols maps each security protocol to its id in the metadata log.
 var securityProtocols = map[string]int16{config.Plaintext: 0, config.SSL: 1, config.SASLPlaintext: 2, config.SASLSSL: 3}
 
-// Check returns the problems, other than those of the directories, that would make Open fail:
-// unsupported settings and ports in use. Callers use it before they format a directory.
+// Check reports the unsupported settings and the ports in use that would make Open fail. It does
+// not look at the directories, so callers can use it before they format one.
 func Check(e env.Env, cfg *config.Node) error {
 	if err := checkSupported(cfg); err != nil {
 		return err
@@ -49,7 +49,8 @@ func checkSupported(cfg *config.Node) error {
 	return errors.Join(errs...)
 }
 
-// listen binds all listeners. They serve requests only later.
+// listen binds the ports of all listeners. The listeners read no requests until the node starts
+// serving them.
 func (n *Node) listen() error {
 	for _, l := range n.cfg.Listeners {
 		if err := n.openListener(l); err != nil {
@@ -69,7 +70,7 @@ func (n *Node) openListener(l config.Listener) error {
 	if err != nil {
 		return fmt.Errorf("listener %s cannot listen on %s: %w", l.Name, l.Addr(), err)
 	}
-	n.listening = append(n.listening, l)
+	n.openListeners = append(n.openListeners, l)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.addresses[l.Name] = addr
@@ -110,8 +111,8 @@ func findListener(list []config.Listener, name string) (config.Listener, bool) {
 	return config.Listener{}, false
 }
 
-// endpoint converts a listener to an endpoint. It fills in the host name and the bound port if the
-// listener leaves them open.
+// endpoint converts a listener to an endpoint. If the listener has no host, the endpoint gets the
+// node's host name. If the listener has port 0, the endpoint gets the port that was actually bound.
 func (n *Node) endpoint(l config.Listener) image.Endpoint {
 	e := image.Endpoint{Name: l.Name, Host: l.Host, Port: uint16(l.Port), SecurityProtocol: securityProtocols[l.Protocol]}
 	if e.Host == "" {

@@ -44,7 +44,9 @@ type Options struct {
 	// invariant. Acknowledged data is safe, but the process must exit. OnFault may be called more
 	// than once, from any goroutine.
 	OnFault func(error)
-	// SliceChanges is controller.Config.SliceChanges; only the simulator sets it.
+	// SliceChanges, if not 0, overrides how many partition changes the controller makes in one step
+	// of a large operation. Only the simulator sets it, to a tiny value, so that faults interrupt
+	// such operations.
 	SliceChanges int
 }
 
@@ -57,10 +59,10 @@ type Node struct {
 
 	sliceChanges int
 
-	incarnation            uuid.UUID // the broker's incarnation id
-	ensemble               *format.Ensemble
+	incarnation            uuid.UUID        // the broker's incarnation id
+	ensemble               *format.Ensemble // the node's directories, with the ids from their meta.properties
 	logs                   *logdir.Manager
-	lock                   io.Closer // on the metadata directory, if that is not in log.dirs
+	metadataDirLock        io.Closer // nil if the metadata directory is in log.dirs
 	quorum                 *raft.Quorum
 	ctrl                   *controller.Controller // nil without the controller role
 	loader                 *image.Loader
@@ -81,7 +83,7 @@ type Node struct {
 	budgets       budgets
 	settings      *configPublisher
 	appliedConfig atomic.Pointer[config.Node] // the settings that the listeners currently use
-	listening     []config.Listener           // open listeners; after Start, only the applyAll job uses it
+	openListeners []config.Listener           // after Start, only dynamicConfig.applyAll uses it
 
 	mu              sync.Mutex
 	addresses       map[string]string // by listener
@@ -138,7 +140,8 @@ func (n *Node) open() error {
 	o.Quotas = quota.NewManager(n.cfg, n.env.Monotonic)
 	o.Authorizer = n.authorizer
 	n.server = server.New(n.env, o)
-	// Bind before writing any file, and before building endpoints that need a bound port.
+	// Bind the ports first. If a port is in use, Open then fails before it has written any file,
+	// and the quorum's endpoints below can use the port that was bound for port 0.
 	if err := n.listen(); err != nil {
 		return err
 	}
@@ -154,7 +157,7 @@ func (n *Node) open() error {
 		return err
 	}
 	n.wire()
-	n.loader.AddPublisher(&quotaPublisher{quotas: o.Quotas, log: n.env.Logger()})
+	n.loader.AddPublisher(&quotaPublisher{quotas: o.Quotas, logger: n.env.Logger()})
 	return nil
 }
 
@@ -177,7 +180,7 @@ func (n *Node) openLogManager() error {
 	if err != nil || n.isLogDir(n.cfg.MetadataLogDir) {
 		return err
 	}
-	n.lock, err = logdir.LockDirectory(n.env.FS(), n.cfg.MetadataLogDir)
+	n.metadataDirLock, err = logdir.LockDirectory(n.env.FS(), n.cfg.MetadataLogDir)
 	return err
 }
 
@@ -254,13 +257,13 @@ func (n *Node) closeUnstarted() {
 	if n.logs != nil {
 		n.logs.Abandon()
 	}
-	n.unlock()
+	n.unlockMetadataDir()
 }
 
-func (n *Node) unlock() {
-	if n.lock != nil {
-		_ = n.lock.Close()
-		n.lock = nil
+func (n *Node) unlockMetadataDir() {
+	if n.metadataDirLock != nil {
+		_ = n.metadataDirLock.Close()
+		n.metadataDirLock = nil
 	}
 }
 

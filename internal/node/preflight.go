@@ -13,11 +13,14 @@ import (
 )
 
 // CheckSettings returns the reasons for which Open would refuse the settings. It loads certificates
-// and logins, but touches no port or log directory, so it can run beside the node's process.
+// and SASL login configurations, but touches no port or log directory, so it can run while the node
+// is running.
 func CheckSettings(e env.Env, cfg *config.Node) error {
 	n := &Node{env: e, cfg: cfg}
 	problems := []error{checkSupported(cfg), n.openSecurity(), n.openTelemetry()}
-	if _, err := authz.New(e, cfg); err != nil { // openSecurity returned early, so check the listeners separately
+	// If the authorizer's settings are invalid, openSecurity has returned before it looked at the
+	// listeners. Check the listeners separately, so that all problems are reported at once.
+	if _, err := authz.New(e, cfg); err != nil {
 		_, err = security.Open(cfg, credentials{n}, e.Logger())
 		problems = append(problems, err)
 	}
@@ -25,7 +28,7 @@ func CheckSettings(e env.Env, cfg *config.Node) error {
 }
 
 // CheckDynamicSettings returns the reasons why listeners would refuse connections with a node's
-// dynamic settings. CheckSettings covers errors in the file.
+// dynamic settings. It does not report errors in the configuration file; CheckSettings does.
 func CheckDynamicSettings(e env.Env, layers config.Layers) error {
 	wanted := layers.Listening()
 	problems := wanted.Skipped

@@ -11,9 +11,9 @@ import (
 
 // quotaPublisher applies the client quotas of each image (Kafka's DynamicClientQuotaPublisher).
 type quotaPublisher struct {
-	quotas *quota.Manager
-	log    *slog.Logger
-	last   *image.ClientQuotas
+	quotas  *quota.Manager
+	logger  *slog.Logger
+	applied *image.ClientQuotas
 }
 
 func (*quotaPublisher) Name() string { return "DynamicClientQuotaPublisher" }
@@ -21,22 +21,26 @@ func (*quotaPublisher) Name() string { return "DynamicClientQuotaPublisher" }
 func (*quotaPublisher) OnControllerChange(raft.LeaderAndEpoch) {}
 
 func (p *quotaPublisher) OnMetadataUpdate(_ *image.Delta, img *image.Image, _ image.Manifest) {
-	if img.ClientQuotas == p.last {
+	if img.ClientQuotas == p.applied {
 		return
 	}
-	p.last = img.ClientQuotas
-	for kind, key := range quota.Keys {
+	p.applied = img.ClientQuotas
+	// quota.Keys has the config key of each quota.Kind, such as producer_byte_rate, indexed by
+	// kind.
+	for kind, configKey := range quota.Keys {
 		rates := quota.Rates{}
 		for q := range img.ClientQuotas.All() {
-			if rate, ok := q.Values[key]; ok {
-				rates[p.entity(q.Entity)] = rate
+			if rate, ok := q.Values[configKey]; ok {
+				rates[p.toEntity(q.Entity)] = rate
 			}
 		}
 		p.quotas.Set(quota.Kind(kind), rates)
 	}
 }
 
-func (p *quotaPublisher) entity(parts []image.QuotaEntity) (e quota.Entity) {
+// toEntity converts a quota entity of the metadata. A part without a name stands for the default
+// user, client id or IP address.
+func (p *quotaPublisher) toEntity(parts []image.QuotaEntity) (e quota.Entity) {
 	for _, part := range parts {
 		selector := quota.Default()
 		if part.Name != nil {
@@ -47,7 +51,7 @@ func (p *quotaPublisher) entity(parts []image.QuotaEntity) (e quota.Entity) {
 			e.User = selector
 		case "client-id":
 			e.ClientID = selector
-		default:
+		default: // "ip"
 			e.IP = selector
 			if part.Name != nil {
 				e.IP = quota.Named(p.canonicalIP(*part.Name))
@@ -57,13 +61,15 @@ func (p *quotaPublisher) entity(parts []image.QuotaEntity) (e quota.Entity) {
 	return e
 }
 
+// canonicalIP returns an IP address in the spelling that the server uses for its connections. It
+// resolves no host name except localhost: it logs a warning and returns the name unchanged.
 func (p *quotaPublisher) canonicalIP(name string) string {
 	if name == "localhost" {
 		return "127.0.0.1"
 	}
 	addr, err := netip.ParseAddr(name)
 	if err != nil {
-		p.log.Warn("A connection_creation_rate for a host name is not enforced; set it for the IP address", "host", name)
+		p.logger.Warn("A connection_creation_rate for a host name is not enforced; set it for the IP address", "host", name)
 		return name
 	}
 	return addr.Unmap().String()

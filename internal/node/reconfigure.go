@@ -20,6 +20,8 @@ func (n *Node) validateSettings(current, proposed config.Listening) error {
 	if err := applied.CheckListenerChange(next); err != nil {
 		return err
 	}
+	// For each listener that the change does not touch, validate the settings that it runs with,
+	// and not its stored settings, which may be broken.
 	for _, name := range proposed.ListenerNames() {
 		if current.SameListener(proposed.Node, name) {
 			next = next.WithListenerOf(applied, name)
@@ -48,8 +50,9 @@ func (n *Node) loadSecurity(wanted config.Listening) (failed map[string]error) {
 	if len(failed) == 0 && load(wanted.Node) == nil {
 		return failed
 	}
+	// Something failed. To find out which listener is at fault, first load the wanted settings with
+	// every listener left as it is, and then change one listener at a time.
 	unchanged := wanted.Node
-	// Something failed, so load the listeners one at a time to find out which.
 	for _, name := range wanted.ListenerNames() {
 		unchanged = unchanged.WithListenerOf(n.appliedConfig.Load(), name)
 	}
@@ -69,21 +72,21 @@ func (n *Node) loadSecurity(wanted config.Listening) (failed map[string]error) {
 
 // reconfigure applies dynamic settings to the listeners, and returns the errors by listener.
 //
-// A failed listener must not fall back on the file's settings, because the stored ones may have
-// retired a CA. It keeps its previous stored settings if it is already serving, and is closed
-// otherwise. A starting node cannot trust earlier stored settings, because its first images may be
-// old.
+// A listener whose dynamic settings fail must not fall back on the configuration file, because the
+// dynamic settings may have retired a CA that the file still trusts. If the listener is already
+// serving, it keeps its previous dynamic settings. Otherwise it is closed: a starting node cannot
+// rely on the dynamic settings that it loaded earlier, because its first images may be old.
 func (d *dynamicConfig) reconfigure(wanted config.Listening) (failed map[string]error) {
 	n := d.n
 	failed = n.loadSecurity(wanted)
 	n.server.Reconfigure(n.appliedConfig.Load())
 	maps.DeleteFunc(d.hasUsableSettings, func(name string, _ bool) bool { return !slices.Contains(wanted.ListenerNames(), name) })
 	for _, name := range wanted.ListenerNames() {
-		_, open := findListener(n.listening, name)
+		_, open := findListener(n.openListeners, name)
 		starting := open && !n.server.Serving(name)
 		d.hasUsableSettings[name] = failed[name] == nil || d.hasUsableSettings[name] && !starting
 	}
-	for _, l := range slices.Clone(n.listening) {
+	for _, l := range slices.Clone(n.openListeners) {
 		if !d.hasUsableSettings[l.Name] {
 			n.closeListener(l)
 		}
@@ -99,10 +102,13 @@ func (d *dynamicConfig) reconfigure(wanted config.Listening) (failed map[string]
 	return failed
 }
 
-// interNodeFailure returns an error if a listener that nodes use to reach each other has failed.
+// interNodeFailure returns an error if a listener that nodes use to reach each other has failed and
+// has no earlier settings to run with.
 func (d *dynamicConfig) interNodeFailure(failed map[string]error) error {
 	essential := []string{d.n.cfg.ControllerListeners[0]}
-	if d.caughtUp.Load() { // an older image may name a store that was replaced long ago
+	// The inter-broker listener counts only once the broker has caught up. An older image may name
+	// a key store that was replaced long ago.
+	if d.caughtUp.Load() {
 		essential = append(essential, d.n.cfg.InterBrokerListener)
 	}
 	for _, name := range essential {
@@ -114,29 +120,31 @@ func (d *dynamicConfig) interNodeFailure(failed map[string]error) error {
 	return nil
 }
 
-// ensureListener opens a listener unless it is open. As in Kafka, one that serves keeps its address.
+// ensureListener opens a listener unless it is already open. If the address of a serving listener
+// has changed, the listener keeps its old address, as in Kafka.
 func (n *Node) ensureListener(l config.Listener) error {
-	log := n.env.Logger()
-	old, open := findListener(n.listening, l.Name)
+	logger := n.env.Logger()
+	old, open := findListener(n.openListeners, l.Name)
 	switch {
 	case open && old == l:
 		return nil
 	case open && old.Protocol == l.Protocol && n.server.Serving(l.Name):
-		log.Warn("A listener keeps its address while it is open", "listener", l.Name, "address", old.Addr(), "configured", l.Addr())
+		logger.Warn("A listener keeps its address while it is open",
+			"listener", l.Name, "address", old.Addr(), "configured", l.Addr())
 		return nil
-	case open: // the broker is starting, and the stored address replaces that of the file
+	case open: // for example, a starting broker has a dynamic address that differs from the file's
 		n.closeListener(old)
 	}
 	if err := n.openListener(l); err != nil {
 		return err
 	}
-	log.Info("Opened listener", "listener", l.Name, "address", n.Address(l.Name))
+	logger.Info("Opened listener", "listener", l.Name, "address", n.Address(l.Name))
 	return nil
 }
 
 func (n *Node) closeListener(l config.Listener) {
 	n.server.CloseListener(l.Name)
-	n.listening = slices.DeleteFunc(n.listening, func(open config.Listener) bool { return open == l })
+	n.openListeners = slices.DeleteFunc(n.openListeners, func(open config.Listener) bool { return open == l })
 	n.mu.Lock()
 	delete(n.addresses, l.Name)
 	n.mu.Unlock()

@@ -16,11 +16,11 @@ import (
 // first image it also renames stray logs, whose replicas were removed while the broker was down.
 type replicaPublisher struct {
 	*replica.Manager
-	logs          *logdir.Manager
-	cfg           *config.Node
-	log           *slog.Logger
-	cordon        func(directories []uuid.UUID) // reports the cordoned directories to the controller
-	sawFirstImage bool
+	logs           *logdir.Manager
+	cfg            *config.Node
+	logger         *slog.Logger
+	reportCordoned func(directories []uuid.UUID) // reports the cordoned directories to the controller
+	sawFirstImage  bool
 }
 
 // Apply updates the local replicas to match a new image.
@@ -28,24 +28,25 @@ func (p *replicaPublisher) Apply(d *image.Delta, img *image.Image) {
 	if !p.sawFirstImage {
 		p.sawFirstImage = true
 		p.ConfigsChanged(nil, img) // apply dynamic node settings before any log is configured
-		assigned := func(tp storage.TopicPartition) uuid.UUID {
+		assignedDir := func(tp storage.TopicPartition) uuid.UUID {
 			if part := img.Topics.Partition(tp.Topic, tp.Partition); part != nil {
 				return part.Directory(p.cfg.NodeID)
 			}
 			return uuid.DirLost
 		}
-		err := p.logs.RenameStrays(func(tp storage.TopicPartition, id uuid.UUID) bool {
+		hostedHere := func(tp storage.TopicPartition, topicID uuid.UUID) bool {
 			t := img.Topics.ByName(tp.Topic)
-			if t == nil || t.ID != id && !id.IsZero() {
+			if t == nil || t.ID != topicID && !topicID.IsZero() {
 				return false
 			}
 			part := img.Topics.Partition(tp.Topic, tp.Partition)
 			return part != nil && part.HasReplica(p.cfg.NodeID)
-		}, assigned)
-		if err != nil {
-			p.log.Error("Cannot rename the logs that this broker no longer hosts; check the log directories", "error", err)
 		}
-		p.logs.FinishMoves(assigned)
+		err := p.logs.RenameStrays(hostedHere, assignedDir)
+		if err != nil {
+			p.logger.Error("Cannot rename the logs that this broker no longer hosts; check the log directories", "error", err)
+		}
+		p.logs.FinishMoves(assignedDir) // completes moves between directories that a crash interrupted
 	}
 	p.Manager.Apply(d, img)
 }
@@ -54,8 +55,8 @@ func (p *replicaPublisher) Apply(d *image.Delta, img *image.Image) {
 func (p *replicaPublisher) ConfigsChanged(topics []string, img *image.Image) {
 	before := p.logs.CordonedIDs()
 	p.logs.ConfigureNode(replica.Layers(p.cfg, img).Effective())
-	if now := p.logs.CordonedIDs(); !slices.Equal(now, before) {
-		p.cordon(now)
+	if after := p.logs.CordonedIDs(); !slices.Equal(after, before) {
+		p.reportCordoned(after)
 	}
 	p.SetFetchers(replica.Layers(p.cfg, img).Effective().Int("num.replica.fetchers"))
 	p.Manager.ConfigsChanged(topics, img)

@@ -27,8 +27,9 @@ func (n *Node) openSecurity() (err error) {
 	return err
 }
 
-// earlyListeners returns the listeners that serve super users before the ACLs are loaded. Loading
-// ACLs needs a quorum, and the quorum needs these listeners (KIP-801).
+// earlyListeners returns the listeners that serve super users before the ACLs are loaded (KIP-801).
+// Without them the node could not start: the ACLs come from the metadata log, and the quorum needs
+// these listeners to replicate that log.
 func (n *Node) earlyListeners() (names []string) {
 	if _, given := n.cfg.Lookup("early.start.listeners"); !given {
 		return n.cfg.ControllerListeners
@@ -55,7 +56,7 @@ func (n *Node) serveEarlyListeners() {
 // Authorizer returns the node's authorizer, or nil.
 func (n *Node) Authorizer() *authz.Authorizer { return n.authorizer }
 
-// Security returns the secured listeners.
+// Security returns the TLS and SASL settings of the node's listeners.
 func (n *Node) Security() *security.Endpoints { return n.security }
 
 // credentials looks up SCRAM users and delegation tokens in the node's current image.

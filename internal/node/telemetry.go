@@ -7,8 +7,9 @@ import (
 	"github.com/ottla-io/ottla/internal/telemetry/otlp"
 )
 
-// openTelemetry enables client telemetry if a collector is configured. Without one the broker does
-// not advertise the APIs, like Kafka without a receiver plugin.
+// openTelemetry enables client telemetry (KIP-714) if an OTLP collector is configured. Without a
+// collector the broker does not advertise the telemetry APIs, just as Kafka does not without a
+// receiver plugin.
 func (n *Node) openTelemetry() error {
 	const key = "ottla.telemetry.otlp.url"
 	if n.cfg.String(key) == "" {

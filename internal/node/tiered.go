@@ -10,10 +10,11 @@ import (
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 )
 
-// Tier returns the broker's remote tier, or nil.
+// Tier returns the manager of tiered storage, or nil if tiered storage is disabled.
 func (n *Node) Tier() *tiered.Manager { return n.tier }
 
-// brokerPublishers puts the remote tier after the broker, whose replicas it looks up.
+// brokerPublishers returns the image publishers of the broker role. Tiered storage comes last,
+// because it looks up the replicas that the broker's publishers create.
 func (n *Node) brokerPublishers() []image.Publisher {
 	if n.tier == nil {
 		return n.broker.Publishers()
@@ -32,9 +33,12 @@ func (h tierHost) CreateTopic(topic protocol.CreateTopicsRequestCreatableTopic, 
 	h.n.coordinators.CreateTopics(nil, []protocol.CreateTopicsRequestCreatableTopic{topic}, done)
 }
 
-// MetadataEnd returns the metadata log's high watermark. If the broker's principal may not describe
-// the quorum, it uses the high watermark of its own fetches. The refusal and the working heartbeats
-// then prove that the broker is not cut off.
+// MetadataEnd asks the active controller for the high watermark of the metadata log.
+//
+// If the broker's principal is not authorized to describe the quorum, MetadataEnd returns the high
+// watermark that this node has learned from its own metadata fetches, provided that the broker is
+// ready. That value is recent enough: the controller's refusal and the successful heartbeats both
+// show that the broker is not cut off from the controller.
 func (h tierHost) MetadataEnd(done func(int64, error)) {
 	h.n.broker.MetadataEnd(func(end int64, err error) {
 		if errors.Is(err, kerr.ClusterAuthorizationFailed) {

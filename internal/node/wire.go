@@ -38,7 +38,8 @@ func (n *Node) wire() {
 		n.onFault(fmt.Errorf("cannot apply the metadata log: %w", err))
 	}})
 	n.quorum.Register(n.loader)
-	if n.authorizer != nil { // the authorizer must see each image before the broker does
+	// The authorizer is the first publisher, so that it sees each image before the broker does.
+	if n.authorizer != nil {
 		n.authorizer.OnLoaded = func() { n.server.ServeAll(server.OnController) }
 		n.loader.AddPublisher(n.authorizer)
 	}
@@ -56,7 +57,7 @@ func (n *Node) wire() {
 	if n.cfg.HasRole(config.RoleBroker) {
 		n.wireBroker()
 		targets.Transactions = n.coordinators.Transactions()
-		targets.ShareState, targets.Shares = n.coordinators.ShareCoordinator(), n.coordinators.SharePartitions()
+		targets.ShareCoordinator, targets.SharePartitions = n.coordinators.ShareCoordinator(), n.coordinators.SharePartitions()
 		targets.Broker, targets.Groups, targets.Configs = n.broker, n.groups, configadmin.New(n.cfg, n.broker.Image)
 		targets.Configs.Forward = n.broker.Forward
 	}
@@ -65,20 +66,20 @@ func (n *Node) wire() {
 }
 
 func (n *Node) wireBroker() {
-	replicas := replica.FromNode(n.cfg)
-	replicas.Tier, replicas.SessionBudget = n.tier, n.budgets.fetchSessions
-	replicas.Assign = func(topic uuid.UUID, partition int32, dir uuid.UUID, accepted func()) {
+	replicaConfig := replica.FromNode(n.cfg)
+	replicaConfig.Tier, replicaConfig.SessionBudget = n.tier, n.budgets.fetchSessions
+	replicaConfig.Assign = func(topic uuid.UUID, partition int32, dir uuid.UUID, accepted func()) {
 		n.broker.AssignDirectory(topic, partition, dir, accepted)
 	}
-	n.replicas = replica.NewManager(n.env, replicas, n.logs)
+	n.replicas = replica.NewManager(n.env, replicaConfig, n.logs)
 	alterChannel := n.newChannel("alter-partition", n.millis("controller.socket.timeout.ms"))
 	n.alterISR = alterpartition.New(n.env, alterChannel, n.cfg.NodeID, n.brokerEpoch)
 	fetchers := fetcher.NewManager(n.env, fetcher.ConfigFrom(n.cfg, n.brokerDialer()), n.replicas, n.brokerEpoch)
 	n.replicas.Join(replica.Peers{BrokerEpoch: n.brokerEpoch, AlterISR: n.alterISR.Alter, Fetchers: fetchers})
 	n.coordinators = new(coordhost.Host)
-	groups := group.NewConfig(n.cfg)
-	groups.Budget = n.budgets.groups
-	n.groups = group.NewService(n.env, groups, group.Deps{
+	groupConfig := group.NewConfig(n.cfg)
+	groupConfig.Budget = n.budgets.groups
+	n.groups = group.NewService(n.env, groupConfig, group.Deps{
 		Topics: coordhost.Topics(func() *image.Image { return n.replicas.Image() }), Logs: coordhost.Logs(n.replicas),
 		Host: n.coordinators,
 	})
@@ -91,8 +92,8 @@ func (n *Node) wireBroker() {
 		PeerDialer:     n.brokerDialer(),
 		MetadataOffset: func() int64 { return n.loader.Image().Provenance.Offset },
 		ReplicaPublisher: &replicaPublisher{
-			Manager: n.replicas, logs: n.logs, cfg: n.cfg, log: n.env.Logger(),
-			cordon: func(ids []uuid.UUID) { n.broker.CordonDirectories(ids) },
+			Manager: n.replicas, logs: n.logs, cfg: n.cfg, logger: n.env.Logger(),
+			reportCordoned: func(ids []uuid.UUID) { n.broker.CordonDirectories(ids) },
 		},
 		Replicas: n.replicas, Coordinators: n.coordinators, Groups: n.groups,
 		CaughtUp: func() { n.settings.dynamic.whenApplied(func() { n.loader.AddPublisher(n.brokerPublishers()...) }) },
@@ -123,7 +124,7 @@ func (n *Node) newChannelWith(name string, o channel.Options) *channel.Manager {
 	o.NodeID, o.ClientID = n.cfg.NodeID, strconv.Itoa(int(n.cfg.NodeID))
 	o.Address, o.Dialer = n.quorum.ControllerAddress, n.controllerDialer()
 	if n.ctrl != nil {
-		o.Local = server.Checked(channel.LocalController(n.ctrl, n.quorum))
+		o.Local = server.WithAuthorization(channel.LocalController(n.ctrl, n.quorum))
 	}
 	c := channel.New(n.env, fmt.Sprintf("to-controller-%s", name), o)
 	n.quorum.Register(c)

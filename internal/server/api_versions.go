@@ -11,11 +11,11 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// versions serves ApiVersions on one kind of listener.
-type versions struct {
+// versionsHandler serves ApiVersions on one kind of listener.
+type versionsHandler struct {
 	opts  *Options
 	kind  Kind
-	table map[int16]*api
+	table map[int16]*api // the APIs of this kind of listener, by API key
 }
 
 // softwarePattern matches a valid name or version of client software (KIP-511).
@@ -32,18 +32,20 @@ func validSoftware(req *protocol.ApiVersionsRequest) bool {
 // Errors: INVALID_REQUEST for a malformed software name or version, or if only one of cluster id
 // and node id is set; REBOOTSTRAP_REQUIRED if the client expects another broker; and
 // UNSUPPORTED_VERSION, in a version 0 response, for an unknown version.
-func (v *versions) ApiVersions(ctx *rpc.Context, req *protocol.ApiVersionsRequest, respond func(*protocol.ApiVersionsResponse)) {
+func (v *versionsHandler) ApiVersions(
+	ctx *rpc.Context, req *protocol.ApiVersionsRequest, respond func(*protocol.ApiVersionsResponse),
+) {
 	resp := protocol.NewApiVersionsResponse()
 	if rejectDuringExchange(ctx, func() { resp.ErrorCode = kerr.IllegalSaslState.Code; respond(resp) }) {
 		return
 	}
-	if err := v.check(ctx.APIVersion, req); err != nil {
+	if err := v.validate(ctx.APIVersion, req); err != nil {
 		resp.ErrorCode = err.Code
 		respond(resp)
 		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(v.table)) {
-		if key != protocol.KeyInspect {
+		if key != protocol.KeyInspect { // Inspect is Ottla's own API, and is not advertised
 			resp.ApiKeys = append(resp.ApiKeys, advertised(v.table[key]))
 		}
 	}
@@ -51,7 +53,9 @@ func (v *versions) ApiVersions(ctx *rpc.Context, req *protocol.ApiVersionsReques
 	respond(resp)
 }
 
-func (v *versions) check(version int16, req *protocol.ApiVersionsRequest) *kerr.Error {
+// validate checks the fields that v3 and v5 added to the request. An empty case means that the
+// request is valid.
+func (v *versionsHandler) validate(version int16, req *protocol.ApiVersionsRequest) *kerr.Error {
 	switch {
 	case version < 3:
 	case !validSoftware(req):
@@ -59,7 +63,8 @@ func (v *versions) check(version int16, req *protocol.ApiVersionsRequest) *kerr.
 	case version < 5 || req.ClusterId == nil && req.NodeId == -1:
 	case req.ClusterId == nil || req.NodeId == -1:
 		return kerr.InvalidRequest
-	case v.kind == OnBroker && (*req.ClusterId != v.opts.ClusterID || req.NodeId != v.opts.NodeID): // controllers do not check this
+	case v.kind == OnBroker && (*req.ClusterId != v.opts.ClusterID || req.NodeId != v.opts.NodeID):
+		// The client expects another cluster or node. Controllers do not check this.
 		return kerr.RebootstrapRequired
 	}
 	return nil
@@ -76,9 +81,9 @@ func advertised(a *api) protocol.ApiVersionsResponseApiVersion {
 	return out
 }
 
-func (v *versions) addFeatures(resp *protocol.ApiVersionsResponse, version int16) {
+func (v *versionsHandler) addFeatures(resp *protocol.ApiVersionsResponse, version int16) {
 	for _, f := range metadata.Supported(v.opts.Settings != nil && v.opts.Settings.Bool("unstable.feature.versions.enable")) {
-		if f.Min == 0 && version < 4 {
+		if f.Min == 0 && version < 4 { // clients before v4 reject a minimum level of 0
 			continue
 		}
 		resp.SupportedFeatures = append(resp.SupportedFeatures,
@@ -86,15 +91,15 @@ func (v *versions) addFeatures(resp *protocol.ApiVersionsResponse, version int16
 	}
 	img := v.opts.Image()
 	resp.FinalizedFeaturesEpoch = img.Provenance.Offset
-	finalized := func(name string, level int16) {
+	addFinalized := func(name string, level int16) {
 		resp.FinalizedFeatures = append(resp.FinalizedFeatures,
 			protocol.ApiVersionsResponseFinalizedFeatureKey{Name: name, MinVersionLevel: level, MaxVersionLevel: level})
 	}
 	for name, level := range img.Features.All() {
-		finalized(name, level)
+		addFinalized(name, level)
 	}
 	if level := v.opts.KRaftVersion(); level > 0 {
-		finalized(metadata.FeatureKRaft, level)
+		addFinalized(metadata.FeatureKRaft, level)
 	}
 }
 

@@ -13,19 +13,21 @@ import (
 // authorizeAndHandle runs the authorization check of a request's API, and then the handler on the
 // permitted parts of the request.
 func (conn *connection) authorizeAndHandle(x exchange) {
-	c, a := x.base(), conn.server.opts.Authorizer
-	if a == nil || c.api.check == authz.Public {
+	c, authorizer := x.base(), conn.server.opts.Authorizer
+	if authorizer == nil || c.api.check == authz.Public {
 		x.handle()
 		return
 	}
 	switch {
-	case !a.Ready(c.ctx.Principal): // clients retry after a disconnect, but not after a denial
+	case !authorizer.Ready(c.ctx.Principal):
+		// Close the connection instead of denying the request, because clients retry after a
+		// disconnect but not after a denial.
 		conn.drop("the ACLs are not loaded yet", fmt.Errorf("%s is not in super.users", c.ctx.Principal))
 		c.finish(callSilent)
-	case c.api.check.Waived():
+	case c.api.check.Waived(): // the handler or the controller authorizes this API itself
 		x.handle()
 	default:
-		a.Serve(c.api.check, &c.ctx, x.request().(protocol.Request), x.handleChecked, c.respondWith)
+		authorizer.Serve(c.api.check, &c.ctx, x.request().(protocol.Request), x.handleAuthorized, c.respondWith)
 	}
 }
 
@@ -37,7 +39,8 @@ func (x *call) respondWith(resp protocol.Response) {
 	}
 }
 
-func (x *typedCall[T, Q, P, PQ, PP]) handleChecked(req protocol.Request, respond func(protocol.Response)) {
+// handleAuthorized implements exchange.
+func (x *typedCall[T, Q, P, PQ, PP]) handleAuthorized(req protocol.Request, respond func(protocol.Response)) {
 	x.h.fn(x.target, &x.ctx, req.(PQ), func(p *P) {
 		if p == nil {
 			respond(nil)
@@ -47,13 +50,14 @@ func (x *typedCall[T, Q, P, PQ, PP]) handleChecked(req protocol.Request, respond
 	})
 }
 
-func (x *genericCall[T]) handleChecked(req protocol.Request, respond func(protocol.Response)) {
+func (x *genericCall[T]) handleAuthorized(req protocol.Request, respond func(protocol.Response)) {
 	x.h.fn(x.target, &x.ctx, req, respond)
 }
 
-// handleChecked bypasses the check's respond function, because records are sent from files. A check
-// of Fetch can therefore reject a request, but cannot edit its response.
-func (x *fetchCall[T]) handleChecked(req protocol.Request, _ func(protocol.Response)) {
+// handleAuthorized implements exchange. It responds directly and ignores the respond function of
+// the authorization check, which cannot carry records that are sent from files. A check of Fetch
+// can therefore reject a request, but cannot edit its response.
+func (x *fetchCall[T]) handleAuthorized(req protocol.Request, _ func(protocol.Response)) {
 	x.h.fn(x.target, &x.ctx, req.(*protocol.FetchRequest), x.respond)
 }
 
@@ -61,9 +65,12 @@ func (x *fetchCall[T]) handleChecked(req protocol.Request, _ func(protocol.Respo
 // controller has no handler for it.
 type ToController = func(*rpc.Context, protocol.Request, func(protocol.Response)) bool
 
-// Checked applies the authorization checks of the controller listener to the two paths that bypass
-// it: envelopes, and the broker of a combined node. That broker's own requests are not checked.
-func Checked(send ToController) ToController {
+// WithAuthorization wraps send with the authorization checks of the controller listener. Two paths
+// reach the controller without passing through that listener's dispatch table: requests inside an
+// Envelope, and requests that the broker of a combined node forwards within the process. The
+// requests that this broker makes for itself have no Authorizer in their context, and are not
+// checked.
+func WithAuthorization(send ToController) ToController {
 	checks := map[int16]*authz.Check{}
 	for _, r := range apis {
 		if r.kind == OnController {
@@ -77,7 +84,8 @@ func Checked(send ToController) ToController {
 		a := ctx.Authorizer.(*authz.Authorizer)
 		check, served := checks[req.APIKey()]
 		if served && !a.Ready(ctx.Principal) {
-			respond(broker.ErrorResponse(req, kerr.NotController)) // the broker retries
+			// The ACLs are not loaded yet. NOT_CONTROLLER makes the broker retry.
+			respond(broker.ErrorResponse(req, kerr.NotController))
 		} else if served {
 			handle := func(req protocol.Request, respond func(protocol.Response)) { served = send(ctx, req, respond) }
 			a.Serve(check, ctx, req, handle, respond)

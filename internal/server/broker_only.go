@@ -17,8 +17,8 @@ func (*brokerOnly) DescribeDelegationToken(
 	respond(&protocol.DescribeDelegationTokenResponse{ErrorCode: kerr.UnknownServerError.Code})
 }
 
-// DescribeUserScramCredentials handles API key 50 on a controller. Unlike Kafka, it explains the
-// error.
+// DescribeUserScramCredentials handles API key 50 on a controller. Unlike Kafka, it adds a message
+// that explains the error.
 func (*brokerOnly) DescribeUserScramCredentials(
 	_ *rpc.Context, req *protocol.DescribeUserScramCredentialsRequest,
 	respond func(*protocol.DescribeUserScramCredentialsResponse),

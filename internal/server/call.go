@@ -14,51 +14,58 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// call is the state of one request, from its frame until its response has been written.
+// call is the state of one request, from the arrival of its bytes until its response has been
+// written.
 type call struct {
-	ctx    rpc.Context
-	conn   *connection
-	api    *api
-	frame  *env.Buffer // the request's bytes; nil once the handler has responded
-	lease  admission.Lease
-	unsent int64 // bytes charged for the response
+	ctx            rpc.Context
+	conn           *connection
+	api            *api
+	frame          *env.Buffer     // the request's bytes; nil once the handler has responded
+	lease          admission.Lease // the request's share of the memory budget
+	responseCharge int64           // the bytes charged to the memory budget until the response is written
 
-	// The response is parts: slices of buf, with file regions between them.
+	// parts is the encoded response. Its elements are ranges of buf and, in a Fetch response, the
+	// file regions that hold the records.
 	buf   *env.Buffer
 	parts []env.Part
 	// release, if set, is called when the response has been sent or dropped.
 	release func()
-	sent    func() // done, bound once to avoid an allocation per request
+	onSent  func() // the method done, bound once to avoid an allocation per request
 
-	began  time.Duration
-	timed  bool      // counts toward the request time quota
-	state  callState // guarded by conn.mu
-	next   *call     // the next call on the same connection
-	size   int       // the request's size in bytes
-	pooled exchange  // returned to its pool at the end; nil if the call is not reused
+	began        time.Duration // monotonic time of arrival
+	hasTimeQuota bool          // the request counts toward the client's request time quota
+	state        callState     // guarded by conn.mu
+	next         *call         // the next call on the same connection
+	size         int           // the request's size in bytes
+	pooled       exchange      // returned to its pool at the end; nil if the call is not reused
 }
 
 type callState int8
 
 const (
-	callOpen      callState = iota // the handler has not responded
-	callResponded                  // the response waits for its turn
+	callHandling  callState = iota // the handler has not responded
+	callResponded                  // the response waits for those of earlier requests
 	callSilent                     // there is no response, as for Produce with acks=0
-	callDone                       // the response has been handed to the socket
+	callSent                       // the response has been handed to the socket
 )
 
-// exchange is a call together with its typed request and handler.
+// exchange is a call together with its decoded request and its handler, whose types depend on the
+// API. typedCall, genericCall and fetchCall implement it.
 type exchange interface {
 	base() *call
 	request() any
 	decode(d *wire.Decoder, version int16) error
+	// handle runs the handler on the whole request.
 	handle()
-	handleChecked(req protocol.Request, respond func(protocol.Response))
+	// handleAuthorized runs the handler on the part of the request that the client is authorized
+	// for. The response goes to the authorization check, which adds the errors for the other parts.
+	handleAuthorized(req protocol.Request, respond func(protocol.Response))
 }
 
 // handler creates the exchanges of one API.
 type handler interface {
-	// bind returns the constructor of exchanges, or nil if the node lacks the handler's target.
+	// bind returns the constructor of exchanges. It returns nil if the node lacks the component,
+	// one of the Targets, that the handler is a method of.
 	bind(t *Targets) func() exchange
 }
 
@@ -73,8 +80,11 @@ type response[P any] interface {
 	protocol.Response
 }
 
-// typed turns a method of one of the Targets into a handler. The method owns the request until it
-// responds. Responding with nil sends no response.
+// typed turns a method of one of the Targets into a handler. The method may use the request until
+// it responds. Responding with nil sends no response.
+//
+// Here and below, T is the method's receiver, Q the request struct and P the response struct. PQ
+// and PP are the pointer types *Q and *P, which have the methods.
 func typed[T, Q, P any, PQ request[Q], PP response[P]](fn func(T, *rpc.Context, *Q, func(*P))) handler {
 	return newTyped[T, Q, P, PQ, PP](fn)
 }
@@ -83,8 +93,8 @@ func newTyped[T, Q, P any, PQ request[Q], PP response[P]](fn func(T, *rpc.Contex
 	return &typedHandler[T, Q, P, PQ, PP]{fn: fn}
 }
 
-// typedPooled is like typed, for methods that keep neither the context nor the request after they
-// respond. Their calls are reused.
+// typedPooled is like typed, but reuses the call and its request for later requests. It suits only
+// methods that keep neither the context nor the request after they respond.
 func typedPooled[T, Q, P any, PQ request[Q], PP response[P]](fn func(T, *rpc.Context, *Q, func(*P))) handler {
 	h := newTyped[T, Q, P, PQ, PP](fn)
 	h.pool = new(sync.Pool)
@@ -115,13 +125,15 @@ func (h *typedHandler[T, Q, P, PQ, PP]) bind(t *Targets) func() exchange {
 // newCall returns an exchange whose request goes to target.
 func (h *typedHandler[T, Q, P, PQ, PP]) newCall(target T) exchange {
 	if h.pool != nil {
+		// The pool is shared by all nodes in the process, so a call is reused only for its own
+		// target.
 		if x, _ := h.pool.Get().(*typedCall[T, Q, P, PQ, PP]); x != nil && any(x.target) == any(target) {
 			return x
 		}
 	}
 	x := &typedCall[T, Q, P, PQ, PP]{h: h, target: target}
 	x.respond = x.onResponse
-	x.sent = x.done
+	x.onSent = x.done
 	if h.pool != nil {
 		x.pooled = x
 	}
@@ -141,7 +153,9 @@ func (x *typedCall[T, Q, P, PQ, PP]) handle() { x.h.fn(x.target, &x.ctx, &x.req,
 func (x *typedCall[T, Q, P, PQ, PP]) onResponse(p *P) {
 	if x.h.pool != nil {
 		var zero Q
-		x.req = zero // it would keep the frame alive until the response is written
+		// Drop the request now. It points into the frame, and would keep the frame's memory alive
+		// until the response is written.
+		x.req = zero
 	}
 	if p == nil {
 		x.complete(callSilent, nil)
@@ -183,7 +197,7 @@ func (h *genericHandler[T]) bind(t *Targets) func() exchange {
 	}
 	return func() exchange {
 		x := &genericCall[T]{h: h, target: target}
-		x.sent = x.done
+		x.onSent = x.done
 		return x
 	}
 }
@@ -197,7 +211,7 @@ func (x *genericCall[T]) decode(d *wire.Decoder, version int16) error {
 	return x.req.Decode(d, version)
 }
 
-func (x *genericCall[T]) handle() { x.handleChecked(x.req, x.respondWith) }
+func (x *genericCall[T]) handle() { x.handleAuthorized(x.req, x.respondWith) }
 
 // fetch is like typedPooled, for Fetch, whose records are sent straight from files.
 func fetch[T any](fn func(T, *rpc.Context, *protocol.FetchRequest, func(*rpc.FetchReply))) handler {
@@ -215,7 +229,7 @@ type fetchCall[T any] struct {
 	target  T
 	req     protocol.FetchRequest
 	respond func(*rpc.FetchReply)
-	splits  []wire.Split
+	splits  []wire.Split // the positions in buf at which records belong
 }
 
 func (h *fetchHandler[T]) bind(t *Targets) func() exchange {
@@ -231,7 +245,7 @@ func (h *fetchHandler[T]) newCall(target T) exchange {
 		return x
 	}
 	x := &fetchCall[T]{h: h, target: target}
-	x.respond, x.sent, x.pooled = x.onResponse, x.done, x
+	x.respond, x.onSent, x.pooled = x.onResponse, x.done, x
 	return x
 }
 
@@ -255,6 +269,8 @@ func (x *fetchCall[T]) onResponse(r *rpc.FetchReply) {
 	b := x.beginResponse()
 	external := r.External
 	var err error
+	// The callback returns the size of partition i's records if they are sent from a file. With -1,
+	// the encoder takes the records from the response itself.
 	b, x.splits, err = r.Response.EncodeSplit(b, x.splits[:0], x.ctx.APIVersion, func(i int) int {
 		if i < len(external) && external[i].Size() > 0 {
 			return int(external[i].Size())
@@ -277,16 +293,18 @@ func (x *fetchCall[T]) onResponse(r *rpc.FetchReply) {
 	x.finish(callResponded)
 }
 
-// maxPresize bounds the buffer that a response gets because earlier ones were large.
-const maxPresize = 1 << 20
+// maxInitialBuffer limits the initial size of a response buffer, which follows the sizes of the
+// API's recent responses.
+const maxInitialBuffer = 1 << 20
 
 // beginResponse allocates the response buffer and writes the header.
 func (x *call) beginResponse() []byte {
-	x.buf = env.NewBuffer(int(min(x.api.responseSize.Load(), maxPresize)))
+	x.buf = env.NewBuffer(int(min(x.api.responseSize.Load(), maxInitialBuffer)))
 	return responseHeader(x.buf.B[:0], &x.ctx)
 }
 
-// complete encodes the response, if there is one.
+// complete applies the client's quotas, encodes the response p unless it is nil, and finishes the
+// call.
 func (x *call) complete(state callState, p protocol.Response) {
 	x.throttle(p)
 	if p != nil {
@@ -310,24 +328,27 @@ func (x *call) fail(err error) {
 // finish releases the request's memory and hands the response to the connection.
 func (x *call) finish(state callState) {
 	if x.buf != nil {
-		x.api.recordResponseSize(len(x.buf.B))
+		x.api.updateSizeEstimate(len(x.buf.B))
 	}
-	x.unsent = x.responseCost()
-	x.conn.account.Queued(x.unsent)
+	x.responseCharge = x.responseCost()
+	x.conn.account.Queued(x.responseCharge)
 	x.lease.Release()
 	if socket, ok := x.conn.socket.(env.Socket); ok && x.writesDirectly() {
+		// While the socket is corked, Send only queues the response. Uncork then writes it on this
+		// goroutine, after onResponse has released the connection's lock.
 		socket.Cork()
 		defer socket.Uncork()
 	}
 	x.conn.onResponse(x, state)
 }
 
-// maxDirectWrite is the largest response that costs less to write than to hand to another goroutine.
+// maxDirectWrite is the size up to which writing a response directly costs less than handing it to
+// the connection's writer goroutine.
 const maxDirectWrite = 64 << 10
 
-// writesDirectly reports whether the goroutine that completes the call also writes the response.
-// Only a broker's Produce, Fetch and OffsetCommit do: they are frequent, and complete without a
-// lock held.
+// writesDirectly reports whether the goroutine that completes the call also writes the response to
+// the socket. That applies only to small responses of a broker's Produce, Fetch and OffsetCommit.
+// These APIs are frequent, and their handlers hold no lock when they respond.
 func (x *call) writesDirectly() bool {
 	key := x.api.key
 	if x.conn.listener.kind != OnBroker ||
@@ -346,7 +367,7 @@ func (x *call) done() {
 	elapsed := x.conn.server.env.Monotonic() - x.began
 	x.api.times.Observe(elapsed)
 	x.logCompleted(elapsed)
-	x.conn.account.Written(x.unsent)
+	x.conn.account.Written(x.responseCharge)
 	if x.release != nil {
 		x.release()
 	}
@@ -359,13 +380,14 @@ func (x *call) done() {
 	}
 	pooled := x.pooled
 	clear(x.parts)
-	*x = call{parts: x.parts[:0], sent: x.sent, pooled: pooled}
+	*x = call{parts: x.parts[:0], onSent: x.onSent, pooled: pooled}
 	pooled.(recycler).recycle()
 }
 
-// recordResponseSize updates the size of new response buffers. It rises at once and decays slowly,
-// so that most responses fit and one large response has no lasting effect.
-func (a *api) recordResponseSize(n int) {
+// updateSizeEstimate updates responseSize, the initial size of the API's response buffers, after a
+// response of n bytes. The estimate rises at once and decays slowly, so that most responses fit and
+// one large response has no lasting effect.
+func (a *api) updateSizeEstimate(n int) {
 	old := a.responseSize.Load()
 	if int64(n) > old {
 		a.responseSize.Store(int64(n))
@@ -376,11 +398,11 @@ func (a *api) recordResponseSize(n int) {
 
 // api is a row of the dispatch table, bound to a server.
 type api struct {
-	key, min, max int16
+	key, min, max int16 // min and max are the supported versions
 	name          string
 	check         *authz.Check
 	newCall       func() exchange
-	responseSize  atomic.Int64 // an estimate; see recordResponseSize
+	responseSize  atomic.Int64 // an estimate; see updateSizeEstimate
 	times         *requestTimes
 }
 

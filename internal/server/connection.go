@@ -24,27 +24,27 @@ type connection struct {
 	server        *Server
 	listener      *listener
 	socket        env.Conn
-	account       *admission.Account // nil in the simulator
+	account       *admission.Account // the connection's memory charges; nil in the simulator
 	id            uint64
 	remote, local string
-	waiting       bool // for its listener to start serving; guarded by Server.mu
+	awaitsServing bool // paused until its listener starts serving; guarded by Server.mu
 
-	// The fields in this block belong to the connection's reader.
+	// Only the goroutine that reads the connection uses the fields in this block.
 	decoder  wire.Decoder
 	login    login
-	decoding *call
+	decoding *call  // the call whose request is being decoded
 	clientID string // cached, so that it is not copied for each request
 
 	mu                            sync.Mutex
-	first, last                   *call         // the calls whose responses have not been sent, in order
-	calls                         int           // the number of calls whose responses are not fully written
-	bytes                         int           // the size of their requests
-	paused                        bool          // because too many calls are in flight
+	first, last                   *call         // a list of the calls whose responses have not been sent
+	callsInFlight                 int           // the calls whose responses are not fully written
+	bytesInFlight                 int           // the size of their requests
+	paused                        bool          // reading is paused because too many calls are in flight
 	mutedUntil                    time.Duration // the end of the throttle time, or 0
-	unmute                        env.Timer
-	closed                        bool // the connection is closing; responses are dropped
-	ended                         bool // Closed has been called
-	closeWhenDone                 bool // once the last response is written
+	unmuteTimer                   env.Timer
+	closing                       bool // responses are dropped from now on
+	closed                        bool // the method Closed has been called
+	closeWhenDone                 bool // close after the last response has been written
 	whenClosed                    []func()
 	softwareName, softwareVersion string
 }
@@ -54,7 +54,7 @@ func (conn *connection) Opened(env.Conn) {}
 
 // Message implements env.Handler. It decodes a request and runs its handler.
 func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
-	if conn.login.state == exchanging && conn.login.headerless {
+	if conn.login.state == exchangingSASL && conn.login.headerless {
 		conn.headerlessMessage(b)
 		return
 	}
@@ -66,7 +66,7 @@ func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
 	}
 	a := conn.listener.table[h.key]
 	switch {
-	case !conn.permits(h.key):
+	case !conn.admitRequest(h.key):
 		b.Release()
 		return
 	case a == nil:
@@ -97,7 +97,7 @@ func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
 		x.base().finish(callSilent)
 		return
 	}
-	conn.recordSoftware(x)
+	conn.saveSoftware(x)
 	conn.run(x)
 }
 
@@ -108,11 +108,11 @@ func (conn *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 		conn.clientID = wire.String(h.clientID)
 	}
 	c.conn, c.api, c.frame, c.size = conn, a, b, len(b.B)
-	c.state, c.began = callOpen, conn.server.env.Monotonic()
+	c.state, c.began = callHandling, conn.server.env.Monotonic()
 	conn.mu.Lock()
 	c.ctx = rpc.Context{
 		ClientID: conn.clientID, APIKey: h.key, APIVersion: h.version, CorrelationID: h.correlationID,
-		Principal: conn.login.principal, Authenticated: conn.login.authenticated, TokenAuthenticated: conn.login.token,
+		Principal: conn.login.principal, Authenticated: conn.login.authenticated, TokenAuthenticated: conn.login.usedToken,
 		Listener: conn.listener.name, RemoteAddr: conn.remote, LocalAddr: conn.local, ConnID: conn.id,
 		ClientSoftwareName: conn.softwareName, ClientSoftwareVersion: conn.softwareVersion,
 		Quotas: conn.server.opts.Quotas, CloseConn: conn.closeFor, Conn: conn,
@@ -120,13 +120,13 @@ func (conn *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 	if a := conn.server.opts.Authorizer; a != nil {
 		c.ctx.Authorizer = a
 	}
-	conn.append(c)
+	conn.enqueue(c)
 	conn.mu.Unlock()
 	return c.lease.Begin(conn.account, h.key, c.size)
 }
 
-// append queues a call, and pauses reading if too many are in flight. The caller holds mu.
-func (conn *connection) append(c *call) {
+// enqueue queues a call, and pauses reading if too many are in flight. The caller holds mu.
+func (conn *connection) enqueue(c *call) {
 	c.next = nil
 	if conn.last == nil {
 		conn.first = c
@@ -134,10 +134,11 @@ func (conn *connection) append(c *call) {
 		conn.last.next = c
 	}
 	conn.last = c
-	conn.calls++
-	conn.bytes += c.size
+	conn.callsInFlight++
+	conn.bytesInFlight += c.size
 	opts := &conn.server.opts
-	if !conn.paused && (conn.calls >= opts.MaxInFlight || conn.bytes >= opts.MaxInFlightBytes || conn.account.Short()) {
+	if !conn.paused &&
+		(conn.callsInFlight >= opts.MaxInFlight || conn.bytesInFlight >= opts.MaxInFlightBytes || conn.account.Short()) {
 		conn.paused = true
 		conn.socket.Pause()
 	}
@@ -150,15 +151,15 @@ func (conn *connection) unsupportedApiVersions(a *api, h header) {
 		request  = protocol.ApiVersionsRequest
 		response = protocol.ApiVersionsResponse
 	)
-	x := &typedCall[*versions, request, response, *request, *response]{}
-	x.sent = x.done
+	x := &typedCall[*versionsHandler, request, response, *request, *response]{}
+	x.onSent = x.done
 	h.version = 0
 	conn.begin(&x.call, a, h, env.NewBuffer(0))
 	x.complete(callResponded, unsupportedVersion(a))
 }
 
-// recordSoftware keeps the client's software name and version (KIP-511).
-func (conn *connection) recordSoftware(x exchange) {
+// saveSoftware keeps the client's software name and version (KIP-511).
+func (conn *connection) saveSoftware(x exchange) {
 	c := x.base()
 	if c.api.key != protocol.KeyApiVersions || c.ctx.APIVersion < 3 {
 		return
@@ -170,34 +171,35 @@ func (conn *connection) recordSoftware(x exchange) {
 	}
 }
 
-// onResponse marks a call as complete, and sends every response that no earlier call holds back.
+// onResponse marks a call as complete. Responses must go out in request order, so it then sends the
+// responses at the head of the list, up to the first call whose handler is still running.
 func (conn *connection) onResponse(c *call, state callState) {
-	var silent []*call
+	var withoutResponse []*call
 	conn.mu.Lock()
 	if c.frame != nil {
 		c.frame.Release()
 		c.frame = nil
 	}
 	c.state = state
-	if conn.ended { // Closed has emptied the list
-		silent = append(silent, c)
+	if conn.closed { // Closed has emptied the list, so the loop below does not see c
+		withoutResponse = append(withoutResponse, c)
 	}
-	for conn.first != nil && conn.first.state != callOpen {
+	for conn.first != nil && conn.first.state != callHandling {
 		c := conn.first
 		conn.first = c.next
 		if conn.first == nil {
 			conn.last = nil
 		}
 		c.next = nil
-		if c.state == callSilent || conn.closed {
-			silent = append(silent, c)
+		if c.state == callSilent || conn.closing {
+			withoutResponse = append(withoutResponse, c)
 			continue
 		}
-		c.state = callDone
-		conn.socket.Send(env.Outgoing{Parts: c.parts, Done: c.sent})
+		c.state = callSent
+		conn.socket.Send(env.Outgoing{Parts: c.parts, Done: c.onSent})
 	}
 	conn.mu.Unlock()
-	for _, c := range silent {
+	for _, c := range withoutResponse {
 		c.done()
 	}
 }
@@ -206,18 +208,18 @@ func (conn *connection) onResponse(c *call, state callState) {
 // calls in flight have fallen to half of the limits.
 func (conn *connection) onWritten(c *call) {
 	conn.mu.Lock()
-	conn.calls--
-	conn.bytes -= c.size
+	conn.callsInFlight--
+	conn.bytesInFlight -= c.size
 	opts := &conn.server.opts
-	resume := conn.paused && conn.calls <= opts.MaxInFlight/2 && conn.bytes <= opts.MaxInFlightBytes/2 &&
-		(conn.calls == 0 || !conn.account.Short())
-	last := conn.closeWhenDone && conn.calls == 0
-	if resume && !last {
+	resume := conn.paused && conn.callsInFlight <= opts.MaxInFlight/2 && conn.bytesInFlight <= opts.MaxInFlightBytes/2 &&
+		(conn.callsInFlight == 0 || !conn.account.Short())
+	shouldClose := conn.closeWhenDone && conn.callsInFlight == 0
+	if resume && !shouldClose {
 		conn.paused = false
 		conn.resume()
 	}
 	conn.mu.Unlock()
-	if last {
+	if shouldClose {
 		conn.socket.Close()
 	}
 }
@@ -235,8 +237,8 @@ func (conn *connection) failEncoding(c *call, err error) {
 // drop closes the connection because of the client's behavior, and logs the reason once.
 func (conn *connection) drop(reason string, err error) {
 	conn.mu.Lock()
-	alreadyClosed := conn.closed
-	conn.closed = true
+	alreadyClosed := conn.closing
+	conn.closing = true
 	conn.mu.Unlock()
 	if !alreadyClosed {
 		conn.server.disconnects.log(reason, conn, err)
@@ -247,15 +249,16 @@ func (conn *connection) drop(reason string, err error) {
 // Closed implements env.Handler. It is the last call for a connection.
 func (conn *connection) Closed(_ env.Conn, err error) {
 	conn.mu.Lock()
-	alreadyClosed := conn.closed
-	conn.closed, conn.ended = true, true
+	alreadyClosed := conn.closing
+	conn.closing, conn.closed = true, true
 	conn.stopUnmute()
 	callbacks := conn.whenClosed
 	conn.whenClosed = nil
-	for conn.first != nil { // release the responses that are queued behind a parked request
+	// Release the finished calls whose responses were waiting for an earlier, unfinished request.
+	for conn.first != nil {
 		c := conn.first
 		conn.first, c.next = c.next, nil
-		if c.state != callOpen {
+		if c.state != callHandling {
 			callbacks = append(callbacks, c.done)
 		}
 	}
@@ -289,7 +292,7 @@ func (conn *connection) Closed(_ env.Conn, err error) {
 // WhenClosed implements rpc.Conn.
 func (conn *connection) WhenClosed(fn func()) {
 	conn.mu.Lock()
-	ended := conn.ended
+	ended := conn.closed
 	if !ended {
 		conn.whenClosed = append(conn.whenClosed, fn)
 	}

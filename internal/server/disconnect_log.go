@@ -7,8 +7,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// linesPerSecond bounds the lines of a disconnectLog. The next line after a gap has the number
-// skipped.
+// linesPerSecond is the most lines that a disconnectLog writes in a second. It skips further lines,
+// and the next line that it writes says how many were skipped.
 const linesPerSecond = 20
 
 // disconnectLog writes one line for each connection that is closed because of the client's
@@ -18,8 +18,8 @@ type disconnectLog struct {
 
 	mu          sync.Mutex
 	windowStart time.Duration
-	lines       int
-	skipped     int
+	lines       int // the lines offered since windowStart
+	skipped     int // the lines skipped since the last one that was written
 }
 
 func newDisconnectLog(e env.Env) *disconnectLog { return &disconnectLog{env: e} }

@@ -25,14 +25,15 @@ const (
 
 // row is one API on one kind of listener: its versions, its authorization check and its handler.
 type row struct {
-	key, min, max int16
+	key, min, max int16 // min and max are the supported versions
 	kind          Kind
 	check         *authz.Check
 	handler       handler
 }
 
 // apis is the dispatch table, which ApiVersions also advertises. The versions are those of Apache
-// Kafka 4.4.0. The comment above each row names the handler's file.
+// Kafka 4.4.0. The comment above each row names the file of the handler; for a forwarded API, that
+// is the controller's handler. The adapters typed, typedPooled, fetch and generic are in call.go.
 var apis = []row{
 	// broker/handle_produce.go
 	{protocol.KeyProduce, 3, 13, OnBroker, authz.InHandler, typedPooled((*broker.Broker).Produce)},
@@ -63,7 +64,7 @@ var apis = []row{
 	// server/sasl.go
 	{protocol.KeySaslHandshake, 0, 1, OnBroker, authz.Public, typed((*sasl).Handshake)},
 	// server/api_versions.go
-	{protocol.KeyApiVersions, 0, 5, OnBroker, authz.Public, typed((*versions).ApiVersions)},
+	{protocol.KeyApiVersions, 0, 5, OnBroker, authz.Public, typed((*versionsHandler).ApiVersions)},
 	// broker/forward.go, controller/handle_topics.go
 	{protocol.KeyCreateTopics, 2, 7, OnBroker, authz.ByController, forward},
 	// controller/handle_topics.go
@@ -237,7 +238,7 @@ var apis = []row{
 	// server/sasl.go
 	{protocol.KeySaslHandshake, 0, 1, OnController, authz.Public, typed((*sasl).Handshake)},
 	// server/api_versions.go
-	{protocol.KeyApiVersions, 0, 5, OnController, authz.Public, typed((*versions).ApiVersions)},
+	{protocol.KeyApiVersions, 0, 5, OnController, authz.Public, typed((*versionsHandler).ApiVersions)},
 	// controller/handle_topics.go
 	{protocol.KeyCreateTopics, 2, 7, OnController, authz.CreateTopics, typed((*controller.Controller).CreateTopics)},
 	// controller/handle_topics.go
@@ -357,19 +358,20 @@ var apis = []row{
 // forward hands a request to the active controller.
 var forward = generic((*broker.Broker).Forward)
 
-// Targets are the receivers of a node's handlers. Those of a role that the node lacks are nil.
+// Targets are the components of a node whose methods handle requests. The components of a role that
+// the node lacks are nil, and their APIs are not served.
 type Targets struct {
-	Broker       *broker.Broker
-	Groups       *group.Service
-	Transactions *txn.Service
-	ShareState   *share.Service
-	Shares       *sharepartition.Manager
-	Controller   *controller.Controller
-	Quorum       *raft.Quorum
-	Configs      *configadmin.Manager
-	Telemetry    *telemetry.Service // nil without a collector
+	Broker           *broker.Broker
+	Groups           *group.Service
+	Transactions     *txn.Service
+	ShareCoordinator *share.Service
+	SharePartitions  *sharepartition.Manager
+	Controller       *controller.Controller
+	Quorum           *raft.Quorum
+	Configs          *configadmin.Manager
+	Telemetry        *telemetry.Service // nil without a collector
 
-	versions  *versions
+	versions  *versionsHandler
 	sasl      *sasl
 	envelopes *envelopes // nil without a controller
 }
@@ -378,7 +380,7 @@ type Targets struct {
 func targetOf[T any](t *Targets) (T, bool) {
 	var none T
 	for _, v := range []any{
-		t.Broker, t.Groups, t.Transactions, t.ShareState, t.Shares, t.Controller, t.Quorum, t.Configs, t.Telemetry,
+		t.Broker, t.Groups, t.Transactions, t.ShareCoordinator, t.SharePartitions, t.Controller, t.Quorum, t.Configs, t.Telemetry,
 		t.versions, t.sasl, t.envelopes, &brokerOnly{},
 	} {
 		if target, ok := v.(T); ok {
@@ -388,8 +390,8 @@ func targetOf[T any](t *Targets) (T, bool) {
 	return none, false
 }
 
-// bind builds the table of one kind of listener, by API key.
-func bind(t *Targets, kind Kind) map[int16]*api {
+// buildTable returns the APIs that one kind of listener serves on this node, by API key.
+func buildTable(t *Targets, kind Kind) map[int16]*api {
 	out := map[int16]*api{}
 	for _, r := range apis {
 		if r.kind != kind {

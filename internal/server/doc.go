@@ -3,8 +3,8 @@
 // connection's requests in order, and writes their responses in the same order.
 //
 // Called by node. A handler runs on the goroutine of its connection, and may respond from any
-// goroutine. The decoded request aliases its frame, which returns to a pool when the handler
-// responds.
+// goroutine. The decoded request points into the buffer that it was read into (its frame). That
+// buffer returns to a pool when the handler responds, so the handler must copy what it keeps.
 //
 // Never interprets a request, except for ApiVersions, the SASL APIs and Envelope. It advertises
 // exactly the APIs in the table. A client that sends anything else, or a malformed request, is

@@ -16,17 +16,18 @@ import (
 // the client's principal and address to the request.
 type envelopes struct {
 	table       map[int16]*api // of the controller listener
-	forwarded   map[int16]bool // the API keys that may be forwarded
+	forwardable map[int16]bool // the API keys that may be forwarded
 	maxElements int
-	send        func(*rpc.Context, protocol.Request, func(protocol.Response)) bool
+	send        ToController
 }
 
 func newEnvelopes(t *Targets) *envelopes {
 	if t.Controller == nil {
 		return nil
 	}
-	// Besides the rows that only forward, brokers forward config changes after validating them, and
-	// token requests after checking the connection.
+	// Brokers forward the APIs whose handler in the dispatch table is forward. They also forward
+	// the APIs listed here, after checks of their own: config changes and delegation token
+	// requests.
 	forwarded := map[int16]bool{
 		protocol.KeyAlterConfigs: true, protocol.KeyIncrementalAlterConfigs: true,
 		protocol.KeyCreateDelegationToken: true, protocol.KeyRenewDelegationToken: true, protocol.KeyExpireDelegationToken: true,
@@ -36,7 +37,7 @@ func newEnvelopes(t *Targets) *envelopes {
 			forwarded[r.key] = true
 		}
 	}
-	return &envelopes{forwarded: forwarded, send: Checked(channel.LocalController(t.Controller, t.Quorum))}
+	return &envelopes{forwardable: forwarded, send: WithAuthorization(channel.LocalController(t.Controller, t.Quorum))}
 }
 
 // Open handles Envelope, API key 58, version 0.
@@ -76,7 +77,7 @@ func (e *envelopes) Open(ctx *rpc.Context, req *protocol.EnvelopeRequest, respon
 
 // unpack decodes an envelope, checking its parts in Kafka's order.
 func (e *envelopes) unpack(ctx *rpc.Context, req *protocol.EnvelopeRequest) (*rpc.Context, protocol.Request, *kerr.Error) {
-	principal, token, ok := readPrincipal(req.RequestPrincipal)
+	principal, usedToken, ok := readPrincipal(req.RequestPrincipal)
 	if !ok {
 		return nil, nil, kerr.PrincipalDeserializationFailure
 	}
@@ -88,7 +89,7 @@ func (e *envelopes) unpack(ctx *rpc.Context, req *protocol.EnvelopeRequest) (*rp
 	if err != nil {
 		return nil, nil, kerr.UnsupportedVersion
 	}
-	if !e.forwarded[h.key] {
+	if !e.forwardable[h.key] {
 		return nil, nil, kerr.InvalidRequest
 	}
 	a := e.table[h.key]
@@ -105,29 +106,30 @@ func (e *envelopes) unpack(ctx *rpc.Context, req *protocol.EnvelopeRequest) (*rp
 	inner.ClientID, inner.CorrelationID = string(h.clientID), h.correlationID
 	inner.APIKey, inner.APIVersion = h.key, h.version
 	inner.Principal, inner.RemoteAddr, inner.Forwarded = principal, addr.String(), true
-	inner.TokenAuthenticated = token
+	inner.TokenAuthenticated = usedToken
 	inner.ClientSoftwareName, inner.ClientSoftwareVersion = "", ""
 	return &inner, body, nil
 }
 
 // readPrincipal parses a principal as Kafka's default principal builder writes it: a version, then
 // DefaultPrincipalData.
-func readPrincipal(b []byte) (principal string, token, ok bool) {
+func readPrincipal(b []byte) (principal string, usedToken, ok bool) {
 	d := wire.NewDecoder(b)
 	if version := d.Int16(); version != 0 {
 		return "", false, false
 	}
-	kind, name := d.String(true), d.String(true)
-	token = d.Bool() // the client authenticated with a delegation token
+	const compact = true // strings have the encoding of flexible versions
+	kind, name := d.String(compact), d.String(compact)
+	usedToken = d.Bool() // the client authenticated with a delegation token
 	d.SkipTags()
-	return kind + ":" + name, token, !d.Failed()
+	return kind + ":" + name, usedToken, !d.Failed()
 }
 
 // responseHeader appends a response header to b.
 func responseHeader(b []byte, ctx *rpc.Context) []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(ctx.CorrelationID))
 	if protocol.ResponseHeaderVersion(ctx.APIKey, ctx.APIVersion) >= 1 {
-		b = append(b, 0)
+		b = append(b, 0) // no tagged fields
 	}
 	return b
 }

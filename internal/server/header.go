@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
-// header is a request header of version 1 or 2. Its byte slices alias the frame.
+// header is a request header of version 1 or 2. Its byte slices point into the request's buffer.
 type header struct {
 	key, version  int16
 	correlationID int32
@@ -19,33 +19,33 @@ type header struct {
 
 var errShortHeader = errors.New("request ends inside its header")
 
-// parseHeader parses a request header. Version 2 differs only by its tagged fields: the client id
-// keeps its two-byte length. For an unknown API, the result has key and version set despite the
-// error.
+// parseHeader parses a request header. Header version 2 only adds tagged fields; unlike other
+// strings of flexible versions, its client id keeps the two-byte length. For an unknown API,
+// parseHeader returns an error, but still sets the key and the version.
 func parseHeader(frame []byte) (h header, err error) {
-	if len(frame) < 8 {
+	if len(frame) < 8 { // API key, API version and correlation id
 		return h, errShortHeader
 	}
 	h.key = int16(binary.BigEndian.Uint16(frame))
 	h.version = int16(binary.BigEndian.Uint16(frame[2:]))
 	h.correlationID = int32(binary.BigEndian.Uint32(frame[4:]))
-	v := protocol.RequestHeaderVersion(h.key, h.version)
-	if v < 0 {
+	headerVersion := protocol.RequestHeaderVersion(h.key, h.version)
+	if headerVersion < 0 {
 		return h, fmt.Errorf("unknown api key %d", h.key)
 	}
 	b := frame[8:]
 	if len(b) < 2 {
 		return h, errShortHeader
 	}
-	n := int(int16(binary.BigEndian.Uint16(b)))
+	clientIDLen := int(int16(binary.BigEndian.Uint16(b)))
 	b = b[2:]
-	if n >= 0 {
-		if n > len(b) {
+	if clientIDLen >= 0 {
+		if clientIDLen > len(b) {
 			return h, errShortHeader
 		}
-		h.clientID, b = b[:n], b[n:]
+		h.clientID, b = b[:clientIDLen], b[clientIDLen:]
 	}
-	if v >= 2 {
+	if headerVersion >= 2 {
 		if len(b) > 0 && b[0] == 0 {
 			b = b[1:] // the usual case: no tagged fields
 		} else {

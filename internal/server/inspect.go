@@ -10,7 +10,8 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// Inspector evaluates a query of another node's console. It must not block, and calls respond once.
+// Inspector serves Inspect, an API of Ottla's own with which the console of another node queries
+// this node's state. It must not block, and calls respond once.
 type Inspector func(query []byte, respond func(result []byte))
 
 // OnInspect sets the handler of protocol.KeyInspect on all listeners.
@@ -18,8 +19,8 @@ func (s *Server) OnInspect(fn Inspector) { s.inspection.handler.Store(&fn) }
 
 type inspection struct{ handler atomic.Pointer[Inspector] }
 
-// api returns the entry for a listener's table. Inspect has no row in dispatch.go, which lists only
-// Kafka's APIs.
+// api returns the entry for Inspect in a listener's table of APIs. Inspect has no row in
+// dispatch.go, which lists only Kafka's APIs.
 func (i *inspection) api() *api {
 	h := newTyped((*inspection).inspect)
 	return &api{
@@ -28,8 +29,9 @@ func (i *inspection) api() *api {
 	}
 }
 
-// inspect fails with CLUSTER_AUTHORIZATION_FAILED without ClusterAction, and with
-// UNSUPPORTED_VERSION if no handler is set.
+// inspect handles an Inspect request. It fails with CLUSTER_AUTHORIZATION_FAILED if the client
+// lacks the ClusterAction permission, and with UNSUPPORTED_VERSION if OnInspect has not been
+// called.
 func (i *inspection) inspect(ctx *rpc.Context, req *protocol.InspectRequest, respond func(*protocol.InspectResponse)) {
 	resp := new(protocol.InspectResponse)
 	switch handler := i.handler.Load(); {

@@ -317,7 +317,7 @@ func judgedServer(t *testing.T) []string {
 		}
 		addrs = append(addrs, addr)
 	}
-	s.Bind(Targets{Broker: new(broker.Broker), Groups: new(group.Service), Transactions: new(txn.Service), ShareState: new(share.Service), Shares: new(sharepartition.Manager), Controller: new(controller.Controller), Quorum: new(raft.Quorum), Configs: new(configadmin.Manager)})
+	s.Bind(Targets{Broker: new(broker.Broker), Groups: new(group.Service), Transactions: new(txn.Service), ShareCoordinator: new(share.Service), SharePartitions: new(sharepartition.Manager), Controller: new(controller.Controller), Quorum: new(raft.Quorum), Configs: new(configadmin.Manager)})
 	s.listeners[1].table[protocol.KeyMetadata] = &api{key: protocol.KeyMetadata, min: 0, max: 13, name: "Metadata", times: new(requestTimes), newCall: func() exchange {
 		return newTyped((*testMetadata).answer).newCall(nil)
 	}}

@@ -20,11 +20,11 @@ type Resources struct {
 }
 
 const (
-	assumedMemory = 8 << 30
-	// connectionCost is the most that a connection holds outside the memory budgets.
+	assumedMemory = 8 << 30 // if MemoryBytes is unknown
+	// connectionCost is the most memory that a connection holds outside the memory budgets.
 	connectionCost = 128 << 10
-	// shortPoll is the default wait of consumers and followers. A Fetch that waits no longer does
-	// not count as parked.
+	// shortPoll is the default fetch wait of consumers and followers. A Fetch that may wait longer
+	// than this counts as parked; see park.
 	shortPoll = 500 * time.Millisecond
 )
 
@@ -48,13 +48,13 @@ func (s *Server) initLimits() {
 		}
 		return fallback
 	}
-	total := s.opts.Resources.Memory()
+	totalMemory := s.opts.Resources.Memory()
 	budgets := admission.MemoryLimits{
-		Requests:  setting("queued.max.request.bytes", min(total/8, 512<<20)),
-		Parked:    setting("ottla.parked.max.request.bytes", min(total/8, 512<<20)),
-		Responses: setting("ottla.queued.max.response.bytes", min(total/16, 128<<20)),
+		Requests:  setting("queued.max.request.bytes", min(totalMemory/8, 512<<20)),
+		Parked:    setting("ottla.parked.max.request.bytes", min(totalMemory/8, 512<<20)),
+		Responses: setting("ottla.queued.max.response.bytes", min(totalMemory/16, 128<<20)),
 	}
-	s.maxElements = int(min(setting("ottla.request.max.elements", min(total/4096, 1<<20)), math.MaxInt32/2))
+	s.maxElements = int(min(setting("ottla.request.max.elements", min(totalMemory/4096, 1<<20)), math.MaxInt32/2))
 	s.interBroker = admission.NewMemory(budgets)
 	for _, kind := range []Kind{OnBroker, OnController} {
 		s.memory[kind] = admission.NewMemory(budgets)
@@ -63,20 +63,21 @@ func (s *Server) initLimits() {
 }
 
 func (s *Server) connectionLimits(kind Kind, n *config.Node) admission.ConnectionLimits {
-	descriptors := s.opts.Resources.descriptors(kind, n)
-	byDefault := int(min(s.opts.Resources.Memory()/connectionCost, int64(descriptors)))
+	maxByFiles := s.opts.Resources.maxConnections(kind, n)
+	defaultMax := int(min(s.opts.Resources.Memory()/connectionCost, int64(maxByFiles)))
 	l := admission.ConnectionLimits{
-		Total: admission.Limit{Connections: byDefault, Rate: math.MaxInt32},
+		Total: admission.Limit{Connections: defaultMax, Rate: math.MaxInt32},
 		PerIP: math.MaxInt32, Listeners: map[string]admission.Limit{}, Protected: dedicatedListener(n),
 	}
 	if n == nil {
 		return l
 	}
 	if configured := n.Int("max.connections"); configured != math.MaxInt32 {
-		l.Total.Connections = min(configured, descriptors)
-		if configured > descriptors && (kind == OnBroker) == n.HasRole(config.RoleBroker) { // warn once per node
+		l.Total.Connections = min(configured, maxByFiles)
+		// This function runs for both kinds of listeners, so warn only for the node's main kind.
+		if configured > maxByFiles && (kind == OnBroker) == n.HasRole(config.RoleBroker) {
 			s.env.Logger().Warn("max.connections does not fit into the open file limit, so a lower value applies; raise ulimit -n",
-				"configured", configured, "applied", descriptors, "openFileLimit", s.opts.Resources.OpenFiles)
+				"configured", configured, "applied", maxByFiles, "openFileLimit", s.opts.Resources.OpenFiles)
 		}
 	}
 	l.Total.Rate, l.PerIP = n.Int("max.connection.creation.rate"), n.Int("max.connections.per.ip")
@@ -91,14 +92,15 @@ func (s *Server) connectionLimits(kind Kind, n *config.Node) admission.Connectio
 			return fallback
 		}
 		l.Listeners[listener.Name] = admission.Limit{
-			Connections: listenerSetting("max.connections", max(l.Total.Connections, byDefault)),
+			Connections: listenerSetting("max.connections", max(l.Total.Connections, defaultMax)),
 			Rate:        listenerSetting("max.connection.creation.rate", math.MaxInt32),
 		}
 	}
 	return l
 }
 
-// dedicatedListener names the inter-broker listener if the broker has another one for clients.
+// dedicatedListener returns the name of the inter-broker listener if the broker has another
+// listener for clients. It returns "" if brokers and clients share one.
 func dedicatedListener(n *config.Node) string {
 	if n != nil {
 		for _, l := range n.Listeners {
@@ -110,6 +112,8 @@ func dedicatedListener(n *config.Node) string {
 	return ""
 }
 
+// newGate returns the admission.Gate of a listener, which admits its connections and charges their
+// requests to a memory budget.
 func (s *Server) newGate(name string, kind Kind) *admission.Gate {
 	if name == dedicatedListener(s.opts.Settings) {
 		return s.connections[kind].Gate(name, s.interBroker)
@@ -137,7 +141,8 @@ func (s *Server) Usage() (u admission.Usage) {
 	return u
 }
 
-// decode reads the body of a request within the limit on elements, and charges for the result.
+// decode decodes the body of a request. It fails if the request has too many array elements, and
+// charges the memory of the decoded elements to the request's budget.
 func (conn *connection) decode(x exchange, h header) error {
 	conn.decoding = x.base()
 	conn.decoder.Reset(h.body)
@@ -153,7 +158,9 @@ func (conn *connection) decode(x exchange, h header) error {
 	return err
 }
 
-// MoreElements implements wire.ElementBudget. Each element takes at least one byte of the frame.
+// MoreElements implements wire.ElementBudget. The decoder calls it when the request needs more
+// array elements than it has been granted, and gets the new total, or 0 for a refusal. A request
+// cannot have more elements than bytes, because each element takes at least one byte.
 func (conn *connection) MoreElements(need int) int {
 	limit := min(conn.server.maxElements, conn.decoding.size)
 	if need > limit {
@@ -162,8 +169,13 @@ func (conn *connection) MoreElements(need int) int {
 	return conn.decoding.lease.Grow(need, limit)
 }
 
-// park charges a request whose wait time the client chooses to the budget for parked requests. If
-// that budget is full, a Fetch becomes a short poll, and for other requests park returns false.
+// The arguments of Lease.Park. A request whose wait is optional gets only a part of the budget.
+const waitIsOptional, mustWait = true, false
+
+// park handles the requests that can wait on the broker for as long as the client chooses. It moves
+// their memory charge to a separate budget for such parked requests, so that they do not block
+// other requests. If that budget is full, a Fetch or ShareFetch waits only for shortPoll, and for a
+// JoinGroup or SyncGroup park returns false.
 func (conn *connection) park(x exchange) bool {
 	lease := &x.base().lease
 	switch req := x.request().(type) {
@@ -172,19 +184,20 @@ func (conn *connection) park(x exchange) bool {
 	case *protocol.ShareFetchRequest:
 		req.MaxWaitMs = conn.pollWait(lease, req.MaxWaitMs)
 	case *protocol.JoinGroupRequest, *protocol.SyncGroupRequest:
-		return lease.Park(false)
+		return lease.Park(mustWait)
 	}
 	return true
 }
 
-// pollWait returns how many milliseconds a poll may wait.
+// pollWait returns how many milliseconds a Fetch or ShareFetch may wait, and parks the request if
+// that is longer than shortPoll.
 func (conn *connection) pollWait(lease *admission.Lease, requestedMs int32) int32 {
 	wait := time.Duration(requestedMs) * time.Millisecond
-	if wait > shortPoll && !lease.Park(true) {
+	if wait > shortPoll && !lease.Park(waitIsOptional) {
 		wait = shortPoll
 	}
 	if idle := conn.server.opts.IdleTimeout; idle > 0 {
-		wait = min(wait, idle) // by then the connection is closed
+		wait = min(wait, idle) // a longer wait is useless: the connection would be closed as idle
 	}
 	return int32(wait.Milliseconds())
 }
@@ -195,7 +208,9 @@ func (x *call) responseCost() int64 {
 		return 0
 	}
 	cost := int64(cap(x.buf.B))
-	if x.release != nil { // a Fetch keeps the state of its partitions, about ten times their encoding
+	// Only a Fetch has a release function. Until its response is written, it keeps the state of its
+	// partitions, which is about ten times the size of the encoded response.
+	if x.release != nil {
 		cost += 10 * int64(len(x.buf.B))
 	}
 	if x.pooled == nil { // the handler may still refer to the request

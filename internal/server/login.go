@@ -15,7 +15,8 @@ import (
 
 const (
 	userPrefix = "User:"
-	// longestSession keeps the expiry of a credential from overflowing.
+	// longestSession caps a session's lifetime, so that a credential with a very distant expiry
+	// does not overflow the session's deadline.
 	longestSession = 50 * 365 * 24 * time.Hour
 )
 
@@ -25,26 +26,27 @@ const (
 	rejected            loginState = iota // the connection is about to close
 	awaitingCertificate                   // an SSL listener, before the first request
 	awaitingHandshake                     // only ApiVersions and SaslHandshake are allowed
-	exchanging                            // only SASL messages are allowed
+	exchangingSASL                        // only SASL messages are allowed
 	loggedIn
 )
 
-// login is the authentication state of a connection. Only the connection's reader uses it.
+// login is the authentication state of a connection. Only the goroutine that reads the connection
+// uses it.
 type login struct {
 	state         loginState
-	profile       *security.Profile
+	profile       *security.Profile // the listener's security settings; nil for plaintext
 	principal     string
 	authenticated bool // by SASL or a certificate
-	token         bool // by a delegation token
+	usedToken     bool // authenticated by a delegation token
 
 	mechanism  security.Mechanism
-	step       mechanisms.ServerStep
-	headerless bool          // SASL messages come without a request header
-	expires    time.Duration // monotonic; 0 means never
-	timer      env.Timer     // closes a connection that does not complete SASL
+	step       mechanisms.ServerStep // takes the client's next SASL message
+	headerless bool                  // SASL messages come without a request header
+	expires    time.Duration         // the session's end in monotonic time; 0 means never
+	timer      env.Timer             // closes a connection that does not complete SASL
 
-	charged         int64 // to the listener's loginMemory
-	releasesOnClose bool
+	chargedBytes    int64 // charged to the listener's loginMemory
+	releasesOnClose bool  // a callback releases chargedBytes when the connection closes
 }
 
 // loginCounts count the results of authentications, and the memory of those in progress.
@@ -69,17 +71,19 @@ func (conn *connection) startLogin() {
 		l.state = awaitingCertificate
 	default:
 		l.state = awaitingHandshake
-		conn.restrict()
+		conn.restrictUntilLogin()
 	}
 }
 
-// restrict bounds the request size and the time of a client that has yet to authenticate.
-func (conn *connection) restrict() {
+// restrictUntilLogin limits the size of a client's requests until it has authenticated, and starts
+// the timer that closes the connection if it takes too long.
+func (conn *connection) restrictUntilLogin() {
 	p := conn.login.profile
 	conn.socket.SetMaxMessage(min(p.MaxLoginBytes, conn.server.opts.MaxRequest))
 	conn.login.timer = conn.server.env.AfterFunc(p.Timeout, func() {
 		conn.drop("authentication timed out", fmt.Errorf("SASL was not complete after %v", p.Timeout))
-		conn.socket.Close() // even if the client has not read its rejection
+		// The socket closes even if the client has not read the response that rejects its login.
+		conn.socket.Close()
 	})
 }
 
@@ -89,20 +93,23 @@ func (l *login) stopTimer() {
 	}
 }
 
-// permits reports whether the state of the login allows a request; if not, the connection closes.
-func (conn *connection) permits(key int16) bool {
+// admitRequest reports whether the state of the login allows a request with this API key. If it
+// does not, admitRequest also closes the connection. On an SSL listener, the first request
+// completes the login from the client's certificate.
+func (conn *connection) admitRequest(key int16) bool {
 	l := &conn.login
 	switch l.state {
 	case rejected:
 		return false
 	case awaitingCertificate:
-		return conn.readCertificate()
+		return conn.loginByCertificate()
 	case awaitingHandshake:
 		if key == protocol.KeyApiVersions || key == protocol.KeySaslHandshake {
 			return true
 		}
-	case exchanging:
-		// The handlers of the last two reject the login; see rejectDuringExchange.
+	case exchangingSASL:
+		// ApiVersions and SaslHandshake are let through only so that their handlers can reject the
+		// login with a proper response; see rejectDuringExchange.
 		if key == protocol.KeySaslAuthenticate || key == protocol.KeyApiVersions || key == protocol.KeySaslHandshake {
 			return true
 		}
@@ -120,8 +127,10 @@ func (conn *connection) permits(key int16) bool {
 	return false
 }
 
-// readCertificate takes the principal from the verified client certificate, if there is one.
-func (conn *connection) readCertificate() bool {
+// loginByCertificate takes the principal from the verified client certificate; without a
+// certificate the client stays anonymous. It returns false, and rejects the login, if the
+// certificate maps to no user.
+func (conn *connection) loginByCertificate() bool {
 	l := &conn.login
 	if s, ok := conn.socket.(env.Socket); ok {
 		if chain := s.TLSState().PeerCertificates; len(chain) > 0 { // certs.Store has verified it
@@ -139,16 +148,17 @@ func (conn *connection) readCertificate() bool {
 	return true
 }
 
-// rejectLogin ignores the client from now on. After connection.failed.authentication.delay.ms it
-// calls onDelayed, and the connection closes once the responses are written.
-func (conn *connection) rejectLogin(reason error, onDelayed func()) {
+// rejectLogin fails the login, and ignores the client's requests from now on. After
+// connection.failed.authentication.delay.ms it calls afterDelay, which sends the error response or
+// closes the socket. The connection closes once all responses are written.
+func (conn *connection) rejectLogin(reason error, afterDelay func()) {
 	conn.login.state = rejected
 	conn.endExchange()
 	conn.logFailedLogin(reason)
 	conn.mu.Lock()
 	conn.closeWhenDone = true
 	conn.mu.Unlock()
-	conn.server.env.AfterFunc(conn.login.profile.FailureDelay, onDelayed)
+	conn.server.env.AfterFunc(conn.login.profile.FailureDelay, afterDelay)
 }
 
 func (conn *connection) logFailedLogin(reason error) {

@@ -10,7 +10,8 @@ func TestRefusedLoginsHaveBoundedLabels(t *testing.T) {
 	for i := range 1000 {
 		m.countRefusal(fmt.Sprint("client-", i%500))
 	}
-	if len(m.refused) != namedAddresses+1 || m.refused["client-0"] != 2 || m.refused[otherAddresses] != 1000-2*namedAddresses {
+	if len(m.refused) != maxCountedAddresses+1 || m.refused["client-0"] != 2 ||
+		m.refused[otherAddresses] != 1000-2*maxCountedAddresses {
 		t.Errorf("counts: %v", m.refused)
 	}
 }

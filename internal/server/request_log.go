@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// logCompleted writes the line of kafka.request.logger. It leaves out the bodies, which hold
-// records and secrets.
+// logCompleted logs a completed request at DEBUG, like Kafka's kafka.request.logger. It leaves out
+// the bodies of the request and the response, which can hold records and secrets.
 func (x *call) logCompleted(elapsed time.Duration) {
-	if log := x.conn.server.env.Logger(); log.Enabled(context.Background(), slog.LevelDebug) {
-		log.Debug("Completed request", "api", x.api.name, "version", x.ctx.APIVersion, "correlationId", x.ctx.CorrelationID,
+	if logger := x.conn.server.env.Logger(); logger.Enabled(context.Background(), slog.LevelDebug) {
+		logger.Debug("Completed request", "api", x.api.name, "version", x.ctx.APIVersion, "correlationId", x.ctx.CorrelationID,
 			"clientId", x.ctx.ClientID, "principal", x.ctx.Principal, "peer", x.ctx.RemoteAddr, "listener", x.ctx.Listener,
 			"requestBytes", x.size, "totalTime", elapsed)
 	}

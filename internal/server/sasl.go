@@ -12,12 +12,14 @@ import (
 	mechanisms "github.com/ottla-io/ottla/internal/security/sasl"
 )
 
-// sasl has the handlers of the SASL APIs. They run on the connection's reader and change its login.
+// sasl has the handlers of the SASL APIs. They run on the goroutine that reads the connection, so
+// they may change the connection's login without a lock.
 type sasl struct{}
 
-// Handshake handles SaslHandshake, API key 17, versions 0–1. After v0 the SASL messages are plain
-// frames, and after v1 they are SaslAuthenticate requests (KIP-152). It also starts a
-// re-authentication (KIP-368).
+// Handshake handles SaslHandshake, API key 17, versions 0–1. After a v0 handshake the SASL
+// messages come without a request header, and after a v1 handshake they come in SaslAuthenticate
+// requests (KIP-152). On an authenticated connection, a handshake starts a re-authentication
+// (KIP-368).
 //
 // Errors: UNSUPPORTED_SASL_MECHANISM, and ILLEGAL_SASL_STATE on a listener without SASL or in a
 // session that does not expire.
@@ -33,29 +35,32 @@ func (*sasl) Handshake(ctx *rpc.Context, req *protocol.SaslHandshakeRequest, res
 		respond(resp)
 		return
 	}
-	l.profile = conn.listener.security.Profile() // a user who was removed cannot renew a session
+	// Use the listener's current settings, so that a user who has been removed cannot renew a
+	// session.
+	l.profile = conn.listener.security.Profile()
 	for _, m := range l.profile.Mechanisms {
 		resp.Mechanisms = append(resp.Mechanisms, m.Name)
 		if m.Name == req.Mechanism && (!reauthenticating || m.Name == l.mechanism.Name) {
-			l.state, l.mechanism, l.step, l.headerless = exchanging, m, m.Start(), ctx.APIVersion == 0
+			l.state, l.mechanism, l.step, l.headerless = exchangingSASL, m, m.Start(), ctx.APIVersion == 0
 		}
 	}
-	if l.state != exchanging {
+	if l.state != exchangingSASL {
 		resp.ErrorCode = kerr.UnsupportedSaslMechanism.Code
 		conn.rejectLogin(fmt.Errorf("the client asked for the mechanism %.40q", req.Mechanism), func() { respond(resp) })
 		return
 	}
 	if reauthenticating {
-		conn.restrict()
+		conn.restrictUntilLogin()
 	}
 	respond(resp)
 }
 
-// rejectDuringExchange fails a login if another request arrives in place of SaslAuthenticate. The
-// connection closes after the response.
+// rejectDuringExchange fails the login if a SASL exchange is in progress, in which only
+// SaslAuthenticate is allowed, and reports whether it did. In that case it calls respond after the
+// failure delay, and the connection then closes.
 func rejectDuringExchange(ctx *rpc.Context, respond func()) bool {
 	conn, ok := ctx.Conn.(*connection)
-	if !ok || conn.login.state != exchanging {
+	if !ok || conn.login.state != exchangingSASL {
 		return false
 	}
 	conn.rejectLogin(fmt.Errorf("a request with API key %d came in place of SaslAuthenticate", ctx.APIKey), respond)
@@ -70,7 +75,7 @@ func (*sasl) Authenticate(
 	ctx *rpc.Context, req *protocol.SaslAuthenticateRequest, respond func(*protocol.SaslAuthenticateResponse),
 ) {
 	conn, resp := ctx.Conn.(*connection), protocol.NewSaslAuthenticateResponse()
-	if conn.login.state != exchanging {
+	if conn.login.state != exchangingSASL {
 		resp.ErrorCode = kerr.IllegalSaslState.Code
 		resp.ErrorMessage = new("no SASL exchange is in progress on this connection; start one with SaslHandshake")
 		respond(resp)
@@ -93,7 +98,8 @@ func (*sasl) Authenticate(
 	respond(resp)
 }
 
-// headerlessMessage handles a SASL message after SaslHandshake v0, which has no way to report an error.
+// headerlessMessage handles a SASL message that follows a v0 SaslHandshake. That protocol has no
+// way to report an error, so a failed login just closes the connection.
 func (conn *connection) headerlessMessage(b *env.Buffer) {
 	defer b.Release()
 	if !conn.admitLoginMessage(len(b.B)) {
@@ -106,28 +112,31 @@ func (conn *connection) headerlessMessage(b *env.Buffer) {
 	}
 }
 
-// advanceLogin passes a message to the mechanism. It returns a lifetime when it starts a session
-// that expires.
+// advanceLogin passes the client's next SASL message to the mechanism, and returns the reply. If
+// the message completes the login, advanceLogin also starts the session and returns its lifetime,
+// which is 0 for a session that does not expire.
 func (conn *connection) advanceLogin(message []byte) (reply []byte, lifetime time.Duration, err error) {
 	l := &conn.login
-	reply, id, err := l.step(message)
-	if id == nil || err != nil {
+	reply, identity, err := l.step(message)
+	if identity == nil || err != nil {
 		return reply, 0, err
 	}
-	principal := userPrefix + id.User
+	principal := userPrefix + identity.User
 	if l.authenticated && principal != l.principal {
 		return nil, 0, mechanisms.Rejection(fmt.Sprintf(
 			"Authentication failed: this connection belongs to %s; open a new connection for %s", l.principal, principal))
 	}
+	// The session ends after connections.max.reauth.ms or when the credential expires, if earlier.
 	lifetime = max(l.mechanism.MaxLifetime, 0)
-	if remaining := id.Expires.Sub(conn.server.env.Now()); !id.Expires.IsZero() && (lifetime == 0 || remaining < lifetime) {
+	remaining := identity.Expires.Sub(conn.server.env.Now())
+	if !identity.Expires.IsZero() && (lifetime == 0 || remaining < lifetime) {
 		lifetime = min(max(remaining, time.Millisecond), longestSession)
 	}
 	l.expires = 0
 	if lifetime > 0 {
 		l.expires = conn.server.env.Monotonic() + lifetime
 	}
-	l.state, l.principal, l.authenticated, l.token = loggedIn, principal, true, id.Token
+	l.state, l.principal, l.authenticated, l.usedToken = loggedIn, principal, true, identity.Token
 	conn.endExchange()
 	l.stopTimer()
 	conn.socket.SetMaxMessage(conn.server.opts.MaxRequest)
@@ -136,7 +145,8 @@ func (conn *connection) advanceLogin(message []byte) (reply []byte, lifetime tim
 	return reply, lifetime, nil
 }
 
-// publicReason returns the message for the client, which must not reveal why the credentials
+// publicReason returns the error message for the client. Only the text of a Rejection is meant for
+// clients. Any other error gets a general message, which does not reveal why the credentials
 // failed.
 func (l *login) publicReason(err error) string {
 	if r, ok := errors.AsType[mechanisms.Rejection](err); ok {

@@ -37,8 +37,8 @@ type Options struct {
 	// Authorizer is nil if every client may do everything.
 	Authorizer *authz.Authorizer
 
-	// A connection is not read while it has MaxInFlight requests, or MaxInFlightBytes of them,
-	// without a written response.
+	// The server stops reading a connection while it has MaxInFlight unanswered requests, or
+	// unanswered requests of MaxInFlightBytes in total.
 	MaxInFlight      int
 	MaxInFlightBytes int
 
@@ -83,13 +83,13 @@ type Server struct {
 
 	mu        sync.Mutex
 	listeners []*listener
-	roles     [2]role                 // by Kind
+	kinds     [2]kindState            // by Kind
 	times     map[int16]*requestTimes // by API key; shared by all listeners
 	conns     map[*connection]struct{}
 }
 
-// role is the state that all listeners of a Kind share, including those that open later.
-type role struct {
+// kindState is the state that all listeners of a Kind share, including those that open later.
+type kindState struct {
 	table           map[int16]*api
 	serving, closed bool
 }
@@ -101,11 +101,11 @@ type listener struct {
 	kind     Kind
 	socket   env.Listener
 	security *security.Endpoint // nil for plaintext
-	gate     *admission.Gate
+	gate     *admission.Gate    // enforces the limits on connections and memory
 	accepted atomic.Int64
 	logins   loginCounts
 	closed   bool           // guarded by Server.mu
-	table    map[int16]*api // set before it serves
+	table    map[int16]*api // the APIs by key; set before the listener serves
 	serving  bool           // guarded by Server.mu
 }
 
@@ -125,9 +125,9 @@ func (s *Server) Bind(t Targets) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, kind := range []Kind{OnBroker, OnController} {
-		v := &versions{opts: &s.opts, kind: kind}
+		v := &versionsHandler{opts: &s.opts, kind: kind}
 		t.versions, t.sasl, t.envelopes = v, new(sasl), newEnvelopes(&t)
-		v.table = bind(&t, kind)
+		v.table = buildTable(&t, kind)
 		v.table[protocol.KeyInspect] = s.inspection.api()
 		for key, a := range v.table {
 			if s.times[key] == nil {
@@ -138,7 +138,7 @@ func (s *Server) Bind(t Targets) {
 		if t.envelopes != nil {
 			t.envelopes.table, t.envelopes.maxElements = v.table, s.maxElements
 		}
-		s.roles[kind].table = v.table
+		s.kinds[kind].table = v.table
 		for _, l := range s.listeners {
 			if l.kind == kind {
 				l.table = v.table
@@ -152,7 +152,7 @@ func (s *Server) Bind(t Targets) {
 func (s *Server) Listen(name, addr string, kind Kind) (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r := s.roles[kind]
+	r := s.kinds[kind]
 	if r.closed {
 		return "", errors.New("the node is shutting down")
 	}
@@ -189,8 +189,8 @@ func (l *listener) accept(c env.Conn) env.Handler {
 	l.accepted.Add(1)
 	conn.startLogin()
 	l.server.conns[conn] = struct{}{}
-	if !conn.overConnectionQuota() && !l.serving {
-		conn.waiting = true
+	if !conn.enforceConnectionQuota() && !l.serving {
+		conn.awaitsServing = true
 		c.Pause()
 	}
 	return conn
@@ -202,7 +202,7 @@ func (s *Server) Serve(name string) { s.serve(func(l *listener) bool { return l.
 // ServeAll is Serve for all listeners of a kind, including those that open later.
 func (s *Server) ServeAll(kind Kind) {
 	s.mu.Lock()
-	s.roles[kind].serving = true
+	s.kinds[kind].serving = true
 	s.mu.Unlock()
 	s.serve(func(l *listener) bool { return l.kind == kind })
 }
@@ -223,8 +223,8 @@ func (s *Server) serve(selected func(*listener) bool) {
 		}
 	}
 	for conn := range s.conns {
-		if conn.waiting && conn.listener.serving {
-			conn.waiting = false
+		if conn.awaitsServing && conn.listener.serving {
+			conn.awaitsServing = false
 			waiting = append(waiting, conn)
 		}
 	}
@@ -242,7 +242,7 @@ func (s *Server) Close(kinds ...Kind) {
 	}
 	s.mu.Lock()
 	for _, kind := range kinds {
-		s.roles[kind].closed = true
+		s.kinds[kind].closed = true
 	}
 	s.mu.Unlock()
 	s.close(func(l *listener) bool { return slices.Contains(kinds, l.kind) })
@@ -264,7 +264,8 @@ func (s *Server) close(selected func(*listener) bool) {
 	}
 	s.listeners = slices.DeleteFunc(s.listeners, selected)
 	s.mu.Unlock()
-	for _, l := range listeners { // first, so that no new connection arrives
+	// Close the listeners before their connections, so that no new connection arrives meanwhile.
+	for _, l := range listeners {
 		_ = l.socket.Close() // nothing can be done about an error
 		l.gate.Close()
 	}

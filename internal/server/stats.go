@@ -15,8 +15,8 @@ type requestTimes struct {
 	latency.Histogram
 }
 
-// RequestStats summarizes the latencies of one API, from a request's frame to the last byte of its
-// response.
+// RequestStats summarizes the latencies of one API, measured from the arrival of a request until
+// the last byte of its response has been written.
 type RequestStats struct {
 	API string
 	latency.Summary
@@ -41,16 +41,17 @@ func (s *Server) Requests(quantiles ...float64) []RequestStats {
 // ListenerStats describes the connections of one listener.
 type ListenerStats struct {
 	Name                          string
-	Open                          int
-	Accepted                      int64
-	Logins, FailedLogins, Expired int64
-	Software                      map[Software]int // open connections
+	Open                          int              // connections that are open now
+	Accepted                      int64            // connections accepted since the listener was opened
+	Logins, FailedLogins, Expired int64            // Expired counts SASL sessions that were not renewed
+	Software                      map[Software]int // the number of open connections, by client software
 }
 
 // Software is the name and version that a client reports in ApiVersions (KIP-511).
 type Software struct{ Name, Version string }
 
-// Clients choose these names, so their length and their number per listener are bounded.
+// Clients choose their software name and version, so the statistics limit the length of each text,
+// and the number of different pairs per listener.
 const maxSoftwareText, maxSoftwareKinds = 64, 100
 
 // Listeners describes each open listener. It may be called from any goroutine.

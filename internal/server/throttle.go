@@ -14,21 +14,23 @@ import (
 // Throttling follows KIP-219: the response goes out at once with its throttle time, and the
 // connection is not read for that long.
 
-// run runs a request's handler, and charges the time that it takes on the connection's goroutine.
+// run runs a request's handler. The time that the handler takes on the connection's goroutine is
+// charged to the client's request time quota, whose unit is percent of a second.
 func (conn *connection) run(x exchange) {
 	c, quotas := x.base(), conn.server.opts.Quotas
-	c.timed = quotas.Limits(quota.RequestTime) && conn.listener.kind == OnBroker && !exempt(x)
-	if !c.timed {
+	c.hasTimeQuota = quotas.Limits(quota.RequestTime) && conn.listener.kind == OnBroker && !exemptFromTimeQuota(x)
+	if !c.hasTimeQuota {
 		conn.authorizeAndHandle(x)
 		return
 	}
-	client, began := c.client(), conn.server.env.Monotonic()
-	conn.authorizeAndHandle(x) // the call may be reused from here on
+	client, began := c.quotaClient(), conn.server.env.Monotonic()
+	conn.authorizeAndHandle(x) // c may be reused for another request after this call
 	quotas.Charge(quota.RequestTime, client, 100*(conn.server.env.Monotonic()-began).Seconds())
 }
 
-// exempt reports whether a request is the cluster's own work or sets up a connection.
-func exempt(x exchange) bool {
+// exemptFromTimeQuota reports whether a request does not count toward the request time quota. That
+// applies to requests between nodes, requests that set up a connection, and Produce with acks=0.
+func exemptFromTimeQuota(x exchange) bool {
 	switch req := x.request().(type) {
 	case *protocol.FetchRequest:
 		return (req.ReplicaId >= 0 || req.ReplicaState.ReplicaId >= 0) && x.base().ctx.MayCluster(acl.ClusterAction)
@@ -42,20 +44,23 @@ func exempt(x exchange) bool {
 	return protocol.Lookup(x.base().api.key).ClusterAction && x.base().ctx.MayCluster(acl.ClusterAction)
 }
 
-func (x *call) client() quota.Client { return quota.ClientOf(x.ctx.Principal, x.ctx.ClientID) }
+func (x *call) quotaClient() quota.Client { return quota.ClientOf(x.ctx.Principal, x.ctx.ClientID) }
 
-// throttle applies the longest throttle time of a call. resp is nil for Produce with acks=0.
+// throttle charges a call to the client's quotas. If a quota is exceeded, it puts the longest
+// throttle time into resp and stops reading the connection for that long. resp is nil for Produce
+// with acks=0.
 func (x *call) throttle(resp protocol.Response) {
 	quotas := x.conn.server.opts.Quotas
 	delay := time.Duration(handlerThrottleMs(resp)) * time.Millisecond
 	if x.api.key == protocol.KeyProduce && quotas.Limits(quota.Produce) {
-		delay = quotas.Charge(quota.Produce, x.client(), float64(x.size))
+		delay = quotas.Charge(quota.Produce, x.quotaClient(), float64(x.size))
 	}
 	if shareFetch, ok := resp.(*protocol.ShareFetchResponse); ok {
-		delay = quotas.Charge(quota.Fetch, x.client(), float64(shareFetchBytes(shareFetch)))
+		delay = quotas.Charge(quota.Fetch, x.quotaClient(), float64(shareFetchBytes(shareFetch)))
 	}
-	if x.timed {
-		delay = max(delay, quotas.Charge(quota.RequestTime, x.client(), 0))
+	if x.hasTimeQuota {
+		// Charging 0 only asks for the current delay; run charges the handler's time.
+		delay = max(delay, quotas.Charge(quota.RequestTime, x.quotaClient(), 0))
 	}
 	if delay <= 0 {
 		return
@@ -65,11 +70,12 @@ func (x *call) throttle(resp protocol.Response) {
 			field.SetInt(delay.Milliseconds())
 		}
 	}
-	x.conn.server.recordThrottled(x.ctx.Client(), x.api.String(), delay)
+	x.conn.server.countThrottled(x.ctx.Client(), x.api.String(), delay)
 	x.conn.mute(delay)
 }
 
-// handlerThrottleMs is the throttle time of the handlers that enforce a quota themselves.
+// handlerThrottleMs returns the throttle time that a handler has put into its response, for the
+// APIs whose handlers enforce a quota themselves. It returns 0 for other APIs.
 func handlerThrottleMs(resp protocol.Response) int32 {
 	switch r := resp.(type) {
 	case *protocol.FetchResponse:
@@ -98,13 +104,13 @@ func (conn *connection) mute(d time.Duration) {
 	conn.mu.Lock()
 	defer conn.mu.Unlock()
 	until := conn.server.env.Monotonic() + d
-	if conn.ended || until <= conn.mutedUntil {
+	if conn.closed || until <= conn.mutedUntil {
 		return
 	}
 	conn.stopUnmute()
 	conn.mutedUntil = until
 	conn.socket.Pause()
-	conn.unmute = conn.server.env.AfterFunc(d, func() {
+	conn.unmuteTimer = conn.server.env.AfterFunc(d, func() {
 		conn.mu.Lock()
 		defer conn.mu.Unlock()
 		if conn.mutedUntil == until {
@@ -114,7 +120,7 @@ func (conn *connection) mute(d time.Duration) {
 	})
 }
 
-// resume resumes reading, unless the calls in flight or a quota hold the connection back. The
+// resume resumes reading, unless too many calls are in flight or the connection is muted. The
 // caller holds mu.
 func (conn *connection) resume() {
 	if !conn.paused && conn.mutedUntil == 0 {
@@ -124,14 +130,15 @@ func (conn *connection) resume() {
 
 // stopUnmute cancels the timer that ends a throttle time. The caller holds mu.
 func (conn *connection) stopUnmute() {
-	if conn.unmute != nil {
-		conn.unmute.Stop()
+	if conn.unmuteTimer != nil {
+		conn.unmuteTimer.Stop()
 	}
 }
 
-// overConnectionQuota charges a new connection to its address. A connection above the quota is
-// held unread for the throttle time and then closed.
-func (conn *connection) overConnectionQuota() bool {
+// enforceConnectionQuota charges a new connection to the connection_creation_rate of its IP
+// address, and reports whether that quota is exceeded. In that case the connection is not read, and
+// is closed after the throttle time.
+func (conn *connection) enforceConnectionQuota() bool {
 	peer, err := netip.ParseAddrPort(conn.remote)
 	if err != nil || conn.listener.kind != OnBroker {
 		return false
@@ -139,14 +146,14 @@ func (conn *connection) overConnectionQuota() bool {
 	client := quota.Client{IP: peer.Addr().Unmap().WithZone("").String()}
 	delay := conn.server.opts.Quotas.TryCharge(quota.Connections, client, 1)
 	if delay > 0 {
-		conn.server.recordThrottled(budget.Client{Address: peer.Addr().Unmap().String()}, "a new connection", delay)
+		conn.server.countThrottled(budget.Client{Address: peer.Addr().Unmap().String()}, "a new connection", delay)
 		conn.socket.Pause()
 		conn.server.env.AfterFunc(delay, func() { conn.drop("connection_creation_rate exceeded", nil) })
 	}
 	return delay > 0
 }
 
-func (s *Server) recordThrottled(client budget.Client, request string, delay time.Duration) {
+func (s *Server) countThrottled(client budget.Client, request string, delay time.Duration) {
 	s.throttled.Add(1)
 	if s.ThrottledClients.Count(client) {
 		s.env.Logger().Info("Throttled a client that exceeds its quota", "principal", client.Principal, "clientId", client.ID,
