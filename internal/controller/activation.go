@@ -16,11 +16,11 @@ func (c *Controller) activate(epoch int32) {
 	c.activations++
 	c.nextOffset = c.quorum.LogEndOffset()
 	c.lastAppended = c.lastStable
-	c.log.Info("Became active controller", "epoch", epoch, "offset", c.nextOffset)
-	tracker := cluster.NewTracker(c.cfg.SessionTimeout, c.env.Monotonic)
-	c.state.cluster.Activate(tracker)
-	c.earlyFencing.Activate(c.state.cluster, tracker)
-	c.tracker.Store(tracker)
+	c.logger.Info("Became active controller", "epoch", epoch, "offset", c.nextOffset)
+	heartbeats := cluster.NewHeartbeatTracker(c.cfg.SessionTimeout, c.env.Monotonic)
+	c.state.cluster.Activate(heartbeats)
+	c.earlyFencing.Activate(c.state.cluster, heartbeats)
+	c.heartbeats.Store(heartbeats)
 	c.runWrite(&writeEvent{
 		name: fmt.Sprintf("completeActivation[%d]", epoch),
 		compute: func() (operation.Result[struct{}], error) {
@@ -33,7 +33,7 @@ func (c *Controller) activate(epoch int32) {
 		},
 		done: func(err error) {
 			if err != nil {
-				c.log.Debug("Activation was interrupted", "epoch", epoch, "error", err)
+				c.logger.Debug("Activation was interrupted", "epoch", epoch, "error", err)
 			}
 		},
 	})
@@ -42,12 +42,12 @@ func (c *Controller) activate(epoch int32) {
 // resign makes this controller a standby (Kafka's renounce). The state reverts to the last
 // committed offset, and the deferred events fail with NOT_CONTROLLER.
 func (c *Controller) resign(reason string) {
-	c.log.Info("Resigned as active controller",
+	c.logger.Info("Resigned as active controller",
 		"epoch", c.activeEpoch, "reason", reason, "committedOffset", c.lastCommitted)
 	c.quorum.Resign(c.activeEpoch)
 	c.activeEpoch = -1
 	c.nextOffset, c.lastAppended = -1, -1
-	c.tracker.Store(nil)
+	c.heartbeats.Store(nil)
 	c.periodic.deactivate()
 	c.earlyFencing.Deactivate()
 	c.state.cluster.Deactivate()
@@ -55,9 +55,10 @@ func (c *Controller) resign(reason string) {
 	c.failDeferred(c.notController())
 }
 
-// repairLeaders elects leaders for offline partitions that have an active, eligible replica. An
-// interrupted sliced operation can leave such partitions, and no heartbeat would repair them,
-// because their broker is already unfenced.
+// repairLeaders elects leaders for offline partitions that have an active, eligible replica. Such
+// partitions remain if an operation that spans several batches, such as unfencing a broker, was
+// interrupted halfway. No later heartbeat would elect their leaders, because the broker is already
+// unfenced.
 func (c *Controller) repairLeaders() {
 	if c.activeEpoch < 0 || !c.state.replication.HasLeaderlessPartitions() {
 		return
@@ -68,7 +69,7 @@ func (c *Controller) repairLeaders() {
 			c.state.replication.ElectForLeaderless(replication.NoBroker, &changes),
 			operation.Do(func() {
 				if len(changes.Partitions) > 0 {
-					c.log.Info("Elected missing leaders",
+					c.logger.Info("Elected missing leaders",
 						changes.Attrs("reason", "an earlier operation was interrupted")...)
 				}
 			}),
@@ -82,8 +83,9 @@ func (c *Controller) repairLeaders() {
 // ActivationRecordsGenerator). They abort a transaction that the previous controller left open, and
 // initialize a new cluster.
 func (c *Controller) activationRecords() []metadata.Versioned {
-	// The version is read at the stable offset, because an open transaction may hold incomplete
-	// bootstrap records.
+	// A version of 0 means that the cluster is new. It is read as of lastStable, the last committed
+	// offset outside any transaction, because an open transaction may hold incomplete bootstrap
+	// records.
 	version := c.state.features.MetadataVersionAt(c.lastStable)
 	var records []metadata.Versioned
 	if start := c.state.transactionStart.Get(); start >= 0 {
@@ -91,7 +93,7 @@ func (c *Controller) activationRecords() []metadata.Versioned {
 			panic(fmt.Sprintf("controller: a transaction is open at offset %d, but metadata.version %s has none",
 				start, version))
 		}
-		c.log.Info("Aborted the previous controller's metadata transaction", "offset", start)
+		c.logger.Info("Aborted the previous controller's metadata transaction", "offset", start)
 		records = append(records, abortRecord())
 	}
 	if version == 0 {
@@ -100,8 +102,8 @@ func (c *Controller) activationRecords() []metadata.Versioned {
 	return records
 }
 
-// initialRecords returns the bootstrap records, in a transaction if their metadata.version has
-// transactions.
+// initialRecords returns the bootstrap records of a new cluster. It wraps them in a metadata
+// transaction if their metadata.version supports transactions.
 func (c *Controller) initialRecords() []metadata.Versioned {
 	version, elrLevel := metadata.Version(0), int16(0)
 	for _, b := range c.bootstrapRecords {
@@ -117,7 +119,7 @@ func (c *Controller) initialRecords() []metadata.Versioned {
 	if version == 0 {
 		panic("controller: the bootstrap records have no metadata.version")
 	}
-	c.log.Info("Initialized cluster metadata", "clusterId", c.cfg.ClusterID, "metadataVersion", version.String())
+	c.logger.Info("Initialized cluster metadata", "clusterId", c.cfg.ClusterID, "metadataVersion", version.String())
 	var records []metadata.Versioned
 	if version.Transactions() {
 		begin := metadata.NewBeginTransactionRecord()

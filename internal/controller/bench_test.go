@@ -16,7 +16,7 @@ import (
 func newLoadedWorld(tb testing.TB, brokers, topics int) *worldBase {
 	w := &worldBase{}
 	w.open(tb, FromNode(testNode(tb), testClusterID))
-	w.c.log = slog.New(slog.DiscardHandler)
+	w.c.logger = slog.New(slog.DiscardHandler)
 	w.c.state = w.c.newState()
 	w.c.state.registry.Snapshot(-1)
 	w.quorum.lead()

@@ -24,19 +24,20 @@ type Config struct {
 
 	DefaultPartitions        int32         // num.partitions
 	DefaultReplicationFactor int16         // default.replication.factor
-	DeleteTopics             bool          // delete.topic.enable
+	DeleteTopicsEnabled      bool          // delete.topic.enable
 	UnstableFeatures         bool          // unstable.feature.versions.enable
 	SessionTimeout           time.Duration // broker.session.timeout.ms
 	EarlyFencing             bool          // ottla.broker.early.fencing.enable
-	MaxIdle                  time.Duration // metadata.max.idle.interval.ms; 0 disables NoOpRecords
+	MaxIdleInterval          time.Duration // metadata.max.idle.interval.ms; 0 disables NoOpRecords
 	BalanceInterval          time.Duration // leader.imbalance.check.interval.seconds; 0 disables balancing
 	UncleanInterval          time.Duration // unclean.leader.election.interval.ms
 
-	ACLs   bool // whether authorizer.class.name is set
-	Tokens credentials.TokenConfig
+	HasAuthorizer bool // whether authorizer.class.name is set
+	Tokens        credentials.TokenConfig
 
-	// SliceChanges overrides operation.DefaultSliceChanges. Tests and the simulator make it tiny,
-	// so that faults interrupt sliced operations.
+	// SliceChanges is how many partition changes go into one slice (one event and one batch) of a
+	// large operation. 0 means operation.DefaultSliceChanges. Tests and the simulator set a tiny
+	// value, so that faults strike in the middle of such operations.
 	SliceChanges int
 }
 
@@ -47,13 +48,13 @@ func FromNode(node *config.Node, clusterID string) Config {
 		Bootstrap:                DefaultBootstrap(metadata.LatestVersion),
 		DefaultPartitions:        int32(node.Int("num.partitions")),
 		DefaultReplicationFactor: int16(node.Int("default.replication.factor")),
-		DeleteTopics:             node.Bool("delete.topic.enable"),
+		DeleteTopicsEnabled:      node.Bool("delete.topic.enable"),
 		UnstableFeatures:         node.Bool("unstable.feature.versions.enable"),
 		SessionTimeout:           time.Duration(node.Long("broker.session.timeout.ms")) * time.Millisecond,
-		MaxIdle:                  time.Duration(node.Long("metadata.max.idle.interval.ms")) * time.Millisecond,
+		MaxIdleInterval:          time.Duration(node.Long("metadata.max.idle.interval.ms")) * time.Millisecond,
 		UncleanInterval:          time.Duration(node.Long("unclean.leader.election.interval.ms")) * time.Millisecond,
 		EarlyFencing:             node.Bool("ottla.broker.early.fencing.enable"),
-		ACLs:                     node.String("authorizer.class.name") != "",
+		HasAuthorizer:            node.String("authorizer.class.name") != "",
 		Tokens:                   tokenConfig(node),
 	}
 	if node.Bool("auto.leader.rebalance.enable") {

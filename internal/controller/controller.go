@@ -30,25 +30,26 @@ type Quorum interface {
 }
 
 // Controller is an active or standby controller (Kafka's QuorumController). Its exported methods
-// may be called from any goroutine. Its fields belong to its queue, unless they are atomic.
+// may be called from any goroutine. Only code on its queue may use its fields, except the atomic
+// ones.
 type Controller struct {
 	env    env.Env
 	cfg    Config
-	log    *slog.Logger
+	logger *slog.Logger
 	quorum Quorum
 	queue  env.Queue
 
 	state *state
 	// activeEpoch is the raft epoch in which this controller is active, or -1 on a standby.
 	activeEpoch int32
-	// activations counts how often this controller has become active. A sliced operation uses it to
-	// detect a resignation between two slices.
+	// activations counts how often this controller has become active. An operation that spans
+	// several events compares it to detect that the controller resigned in between.
 	activations int
 	// previousController is the last other node that led the quorum, or -1.
 	previousController int32
 
-	// The four offsets correspond to Kafka's OffsetControlManager. lastStable <= lastCommitted, and
-	// the timeline registry holds a snapshot at each of the two.
+	// These four offsets correspond to Kafka's OffsetControlManager. lastStable <= lastCommitted.
+	// The timeline registry keeps an in-memory snapshot of the state at each of these two.
 	lastCommitted int64 // a resigning controller reverts to this offset
 	lastStable    int64 // committed and outside any open transaction; reads use this offset
 	lastAppended  int64 // -1 on a standby
@@ -59,22 +60,22 @@ type Controller struct {
 	deferred     []deferredEvent
 	periodic     *periodicTasks
 	earlyFencing *earlyfencing.Detector
-	// tracker is nil on a standby. Heartbeats update it before they enter the queue.
-	tracker atomic.Pointer[cluster.Tracker]
+	// heartbeats is nil on a standby. A heartbeat updates it before the request enters the queue.
+	heartbeats atomic.Pointer[cluster.HeartbeatTracker]
 
 	bootstrapRecords []metadata.Versioned
-	lastRejection    registrationRejection
-	shuttingDown     atomic.Bool // Shutdown was called, so a standby stops replaying
-	closed           bool        // the shutdown event has run
+	lastRejection    registrationRejection // the last rejected broker registration that was logged
+	shuttingDown     atomic.Bool           // Shutdown was called, so a standby stops replaying
+	closed           bool                  // the shutdown event has run
 	metrics          Metrics
 }
 
-var _ raft.Paced = (*Controller)(nil)
+var _ raft.PacedListener = (*Controller)(nil)
 
 // New returns a standby controller. The caller must register it as a listener with raft.
 func New(e env.Env, cfg Config, q Quorum) *Controller {
 	c := &Controller{
-		env: e, cfg: cfg, log: e.Logger(), quorum: q,
+		env: e, cfg: cfg, logger: e.Logger(), quorum: q,
 		queue:       e.NewQueue("controller"),
 		activeEpoch: -1, previousController: -1, lastCommitted: -1, lastStable: -1, nextOffset: -1, lastAppended: -1,
 		bootstrapRecords: cfg.Bootstrap,
@@ -83,7 +84,7 @@ func New(e env.Env, cfg Config, q Quorum) *Controller {
 	c.periodic = newPeriodicTasks(c)
 	c.earlyFencing = earlyfencing.New(earlyfencing.Config{
 		Enabled: cfg.EarlyFencing, NodeID: cfg.NodeID, LocalBroker: cfg.LocalBroker,
-		Env: e, Log: c.log, Queue: c.queue, Post: c.post,
+		Env: e, Logger: c.logger, Queue: c.queue, Post: c.post,
 		Voters: q.Voters, OnExit: c.periodic.fenceNow,
 	})
 	return c
@@ -110,7 +111,7 @@ func (c *Controller) resetState() {
 }
 
 // Active reports whether this controller is the active one. The result may already be outdated.
-func (c *Controller) Active() bool { return c.tracker.Load() != nil }
+func (c *Controller) Active() bool { return c.heartbeats.Load() != nil }
 
 // Session describes a broker's heartbeats as the active controller sees them.
 type Session = cluster.Session
@@ -131,9 +132,12 @@ func (c *Controller) HandleCommit(batches []raft.Batch) {
 	})
 }
 
-// WorkedOff implements raft.Paced. It calls fn once the batches delivered so far are replayed.
-func (c *Controller) WorkedOff(fn func()) { c.queue.Post("workedOff", fn) }
+// AfterProcessed implements raft.PacedListener. It calls fn once the batches delivered so far are
+// replayed.
+func (c *Controller) AfterProcessed(fn func()) { c.queue.Post("workedOff", fn) }
 
+// commit handles one committed batch. It replays the batch on a standby, advances the committed and
+// stable offsets, and completes the events that waited for them.
 func (c *Controller) commit(b *raft.Batch) {
 	if len(b.Records) == 0 {
 		return // a control batch
@@ -154,6 +158,7 @@ func (c *Controller) commit(b *raft.Batch) {
 	}
 	if stable > c.lastStable {
 		c.lastStable = stable
+		// No read or revert goes below the stable offset, so older in-memory snapshots can go.
 		c.state.registry.DeleteUpTo(stable)
 	}
 	if c.activeEpoch >= 0 {
@@ -178,10 +183,12 @@ func (c *Controller) HandleLoadSnapshot(r *raft.SnapshotReader) {
 			return b.Records, ok, err
 		})
 		_ = r.Close() // a shutdown may have interrupted the reading
-		c.log.Debug("Loaded metadata snapshot", "offset", id.EndOffset, "epoch", id.Epoch)
+		c.logger.Debug("Loaded metadata snapshot", "offset", id.EndOffset, "epoch", id.Epoch)
 	})
 }
 
+// loadSnapshot replaces the state with the records that nextBatch returns, which cover the offsets
+// below endOffset.
 func (c *Controller) loadSnapshot(endOffset int64, nextBatch func() ([]metadata.Versioned, bool, error)) {
 	c.state = c.newState()
 	lastOffset := endOffset - 1
@@ -198,7 +205,7 @@ func (c *Controller) loadSnapshot(endOffset int64, nextBatch func() ([]metadata.
 			return
 		}
 		for _, v := range records {
-			if err := c.replay(v.Record, lastOffset, true); err != nil {
+			if err := c.replay(v.Record, lastOffset, fromSnapshot); err != nil {
 				panic(fmt.Sprintf("controller: apply %T of snapshot %d: %v", v.Record, endOffset, err))
 			}
 		}
@@ -238,13 +245,13 @@ func (c *Controller) HandleLeaderChange(l raft.LeaderAndEpoch) {
 		case isLeader && !c.shuttingDown.Load():
 			c.activate(l.Epoch)
 		default:
-			c.log.Debug("Standing by", "leader", l.LeaderID, "epoch", l.Epoch)
+			c.logger.Debug("Standing by", "leader", l.LeaderID, "epoch", l.Epoch)
 		}
 	})
 }
 
-// checkInvariants runs after each event. Tests check the expensive invariants, such as the
-// managers' indexes.
+// checkInvariants runs the cheap checks after each event. Only tests run the expensive ones, such
+// as the managers' CheckIndexes.
 func (c *Controller) checkInvariants(event string) {
 	switch {
 	case c.lastStable > c.lastCommitted:

@@ -16,14 +16,17 @@
 //
 // # The managers
 //
-// Each package below this one owns one part of the metadata, in timeline collections:
+// Each package below this one owns one part of the metadata. It keeps that part in timeline
+// collections, which can be read as of an earlier offset and reverted to one:
 //
 //	features      feature levels and metadata.version
 //	cluster       broker and controller registrations, sessions, heartbeats
 //	replication   topics and partitions
 //	configs       dynamic settings
 //	producerids   the next block of producer ids
-//	acls, credentials, quotas
+//	acls          access control entries
+//	credentials   SCRAM credentials and delegation tokens
+//	quotas        client quotas
 //
 // Packages election and placement are pure functions that replication calls. Package earlyfencing
 // detects brokers whose process has exited. Package operation defines the result of a write.

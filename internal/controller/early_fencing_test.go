@@ -29,7 +29,7 @@ func TestRejectedHeartbeatsLeaveNoState(t *testing.T) {
 			t.Fatalf("a heartbeat of epoch %d was accepted", req.BrokerEpoch)
 		}
 	}
-	if n := w.c.tracker.Load().Len(); n > 1 {
+	if n := w.c.heartbeats.Load().Len(); n > 1 {
 		t.Errorf("%d sessions of one broker", n)
 	}
 	if n := w.c.earlyFencing.Len() - trackedBefore; n > 0 || len(conn.waiting) > 0 {

@@ -14,19 +14,21 @@ import (
 // maxRecordsPerBatch bounds a batch. A larger result is split, unless it is atomic.
 const maxRecordsPerBatch = 10000
 
-// writeEvent is an event that may append records (Kafka's ControllerWriteEvent). A sliced operation
-// runs the same writeEvent once for each slice.
+// writeEvent is an event that may append records (Kafka's ControllerWriteEvent). A large operation
+// is divided into slices of one batch each, and runs the same writeEvent once for each slice.
 type writeEvent struct {
 	name string
 	// deadline is the monotonic time by which the event must start, or 0.
 	deadline time.Duration
-	// activation is the value of Controller.activations when the event started, or 0 before that.
+	// activation is the value that Controller.activations had when the event first ran. It is 0
+	// until then.
 	activation int
 	// compute returns the records to append. It must not change the metadata.
 	compute func() (operation.Result[struct{}], error)
 	// afterAppend, if not nil, runs once the last slice is replayed, before it is committed.
 	afterAppend func(lastOffset int64)
-	// done runs once, when everything that the event read or wrote is stable, or when it fails.
+	// done runs once: when the event fails, or when everything that it read or wrote is stable,
+	// which means committed and outside any open metadata transaction.
 	done func(err error)
 }
 
@@ -62,10 +64,10 @@ func (c *Controller) post(name string, fn func()) {
 	c.queue.Post(name, func() { c.runEvent(name, posted, fn) })
 }
 
-// runEvent runs and times one event. due is when the event became ready to run.
-func (c *Controller) runEvent(name string, due time.Duration, fn func()) {
+// runEvent runs and times one event. readyAt is when the event became ready to run.
+func (c *Controller) runEvent(name string, readyAt time.Duration, fn func()) {
 	started := c.env.Monotonic()
-	c.metrics.QueueTime.Observe(started - due)
+	c.metrics.QueueTime.Observe(started - readyAt)
 	fn()
 	c.checkInvariants(name)
 	c.metrics.ProcessingTime.Observe(c.env.Monotonic() - started)
@@ -118,6 +120,8 @@ func (c *Controller) runWrite(w *writeEvent) {
 	c.deferred = append(c.deferred, deferredEvent{c.lastAppended, onStable})
 }
 
+// checkCanWrite returns an error if the controller is stopping or not active, if it has resigned
+// since the event's first slice, or if the event has waited past its deadline.
 func (c *Controller) checkCanWrite(w *writeEvent) error {
 	started := w.activation != 0
 	switch {
@@ -126,7 +130,7 @@ func (c *Controller) checkCanWrite(w *writeEvent) error {
 	case c.activeEpoch < 0, started && w.activation != c.activations:
 		return c.notController()
 	case !started && w.deadline > 0 && c.env.Monotonic() > w.deadline:
-		c.log.Info("Request timed out in the controller's queue", "event", w.name)
+		c.logger.Info("Request timed out in the controller's queue", "event", w.name)
 		c.metrics.TimedOut.Add(1)
 		return operation.Reject(kerr.RequestTimedOut)
 	}
@@ -149,11 +153,12 @@ func (c *Controller) appendBatch(batch []metadata.Versioned) error {
 	return nil
 }
 
-// failWrite completes a failed event. Unless the request was at fault, the controller resigns.
+// failWrite completes a failed event. An invalid or oversized request only fails that request. Any
+// other error makes the controller resign.
 func (c *Controller) failWrite(w *writeEvent, err error) {
 	switch {
 	case operation.IsRejection(err):
-		c.log.Debug("Rejected request", "event", w.name, "error", err)
+		c.logger.Debug("Rejected request", "event", w.name, "error", err)
 		w.done(err)
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEpochFenced):
 		c.resign("this node no longer leads the quorum")
@@ -161,7 +166,7 @@ func (c *Controller) failWrite(w *writeEvent, err error) {
 	case errors.Is(err, raft.ErrBatchTooLarge):
 		w.done(operation.ErrTooManyRecords)
 	default:
-		c.log.Error("Controller event failed unexpectedly; please report this as a bug", "event", w.name, "error", err)
+		c.logger.Error("Controller event failed unexpectedly; please report this as a bug", "event", w.name, "error", err)
 		c.resign("an event failed")
 		w.done(operation.Reject(kerr.UnknownServerError))
 	}

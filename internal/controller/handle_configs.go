@@ -18,7 +18,7 @@ type alterConfigsRequest struct {
 	resources    []configs.Resource
 	alterations  [][]configs.Alteration // one list for each resource
 	validateOnly bool
-	replace      bool // delete the settings that the request does not list
+	replaceAll   bool // delete the settings that the request does not list
 }
 
 // IncrementalAlterConfigs handles API key 44, versions 0–1 (KIP-339). Resources succeed or fail
@@ -55,7 +55,7 @@ func (c *Controller) IncrementalAlterConfigs(ctx *rpc.Context, req *protocol.Inc
 // resource. Its errors are those of IncrementalAlterConfigs.
 func (c *Controller) AlterConfigs(ctx *rpc.Context, req *protocol.AlterConfigsRequest,
 	respond func(*protocol.AlterConfigsResponse)) {
-	request := alterConfigsRequest{validateOnly: req.ValidateOnly, replace: true}
+	request := alterConfigsRequest{validateOnly: req.ValidateOnly, replaceAll: true}
 	for _, r := range req.Resources {
 		var alterations []configs.Alteration
 		for _, entry := range r.Configs {
@@ -86,10 +86,11 @@ func (c *Controller) alterConfigs(ctx *rpc.Context, name string, request alterCo
 			if errs[i] != nil {
 				continue
 			}
-			if request.replace {
+			if request.replaceAll {
 				changes[i], errs[i] = c.state.configs.Replace(r, request.alterations[i], forwarded)
 			} else {
-				changes[i], errs[i] = c.state.configs.AlterIncremental(r, request.alterations[i], false, forwarded)
+				const isNewTopic = false
+				changes[i], errs[i] = c.state.configs.AlterIncremental(r, request.alterations[i], isNewTopic, forwarded)
 			}
 			records = append(records, changes[i]...)
 			if len(records) > operation.MaxRecordsPerRequest {
@@ -107,7 +108,7 @@ func (c *Controller) alterConfigs(ctx *rpc.Context, name string, request alterCo
 				errs[i] = err
 			} else if len(changes[i]) > 0 && !request.validateOnly {
 				settings := strings.Join(configs.Describe(changes[i]), " ")
-				c.log.Info("Changed settings", "resource", r.String(), "settings", settings, "principal", ctx.Principal)
+				c.logger.Info("Changed settings", "resource", r.String(), "settings", settings, "principal", ctx.Principal)
 			}
 		}
 		done(errs)
@@ -116,7 +117,8 @@ func (c *Controller) alterConfigs(ctx *rpc.Context, name string, request alterCo
 
 // validate runs the checks that need no metadata, and returns one error, or nil, for each resource.
 func (request *alterConfigsRequest) validate(forwarded bool) []error {
-	// Kafka's brokers and controllers use different codes for an unknown resource type.
+	// For an unknown resource type, Kafka's controllers return UNSUPPORTED_VERSION and its brokers
+	// INVALID_REQUEST. A request that came through a broker gets the brokers' code.
 	unknownType := kerr.UnsupportedVersion
 	if forwarded {
 		unknownType = kerr.InvalidRequest

@@ -16,15 +16,15 @@ import (
 )
 
 // BrokerRegistration handles API key 62, versions 0–4. Version 2 adds log directories (KIP-858),
-// version 3 the epoch of a clean shutdown (KIP-966), and version 4 features whose minimum level is
-// 0. The records come from register_broker.go.
+// version 3 the broker epoch of the last clean shutdown (KIP-966), and version 4 features whose
+// minimum level is 0. register_broker.go computes the records.
 //
 // Errors: NOT_CONTROLLER, INCONSISTENT_CLUSTER_ID, DUPLICATE_BROKER_REGISTRATION,
 // INVALID_REGISTRATION (directories, or no metadata.version), UNSUPPORTED_VERSION (features).
 func (c *Controller) BrokerRegistration(ctx *rpc.Context, req *protocol.BrokerRegistrationRequest,
 	respond func(*protocol.BrokerRegistrationResponse)) {
-	register := func(exited uuid.UUID) {
-		r := &pendingRegistration{req: req, reportsCleanShutdown: ctx.APIVersion >= 3, exited: exited}
+	register := func(exitedIncarnation uuid.UUID) {
+		r := &pendingRegistration{req: req, reportsCleanShutdown: ctx.APIVersion >= 3, exitedIncarnation: exitedIncarnation}
 		appendWrite(c, "registerBroker", 0, func() (operation.Result[int64], error) {
 			return c.registerBroker(r)
 		}, nil, func(epoch int64, err error) {
@@ -32,7 +32,7 @@ func (c *Controller) BrokerRegistration(ctx *rpc.Context, req *protocol.BrokerRe
 			if err != nil {
 				resp.ErrorCode, _ = operation.CodeAndMessage(err)
 				if r.cleanup != nil {
-					c.repairLeaders() // the cleanup may have stopped halfway
+					c.repairLeaders() // the removal of the previous incarnation from its ISRs may have stopped halfway
 				}
 			} else {
 				resp.BrokerEpoch = epoch
@@ -44,13 +44,13 @@ func (c *Controller) BrokerRegistration(ctx *rpc.Context, req *protocol.BrokerRe
 }
 
 // BrokerHeartbeat handles API key 63, versions 0–2. Version 1 adds offline directories (KIP-858),
-// and version 2 cordoned ones. The records come from heartbeat.go.
+// and version 2 cordoned directories. heartbeat.go computes the records.
 //
 // Errors: NOT_CONTROLLER, STALE_BROKER_EPOCH.
 func (c *Controller) BrokerHeartbeat(ctx *rpc.Context, req *protocol.BrokerHeartbeatRequest,
 	respond func(*protocol.BrokerHeartbeatResponse)) {
 	broker := cluster.Incarnation{ID: req.BrokerId, Epoch: req.BrokerEpoch}
-	if tracker := c.tracker.Load(); tracker != nil {
+	if tracker := c.heartbeats.Load(); tracker != nil {
 		tracker.Touch(broker) // the session is extended even if the queue is backed up
 	}
 
@@ -121,7 +121,7 @@ func (c *Controller) UnregisterController(ctx *rpc.Context, req *protocol.Unregi
 		return c.state.cluster.UnregisterController(req.ControllerId)
 	}, nil, func(_ struct{}, err error) {
 		if err == nil {
-			c.log.Info("Unregistered controller", "controller", req.ControllerId, "principal", ctx.Principal)
+			c.logger.Info("Unregistered controller", "controller", req.ControllerId, "principal", ctx.Principal)
 		}
 		resp := protocol.NewUnregisterControllerResponse()
 		resp.ErrorCode, resp.ErrorMessage = operation.CodeAndMessage(err)
@@ -170,7 +170,7 @@ func (c *Controller) UpdateFeatures(ctx *rpc.Context, req *protocol.UpdateFeatur
 		resp.ErrorCode, resp.ErrorMessage = operation.CodeAndMessage(err)
 		if err == nil && !req.ValidateOnly {
 			for _, u := range req.FeatureUpdates {
-				c.log.Info("Updated feature", "feature", u.Feature, "level", u.MaxVersionLevel, "principal", ctx.Principal)
+				c.logger.Info("Updated feature", "feature", u.Feature, "level", u.MaxVersionLevel, "principal", ctx.Principal)
 			}
 		}
 		if err == nil && version <= 1 {
@@ -203,7 +203,8 @@ func (c *Controller) updateFeatures(req *protocol.UpdateFeaturesRequest, version
 		if err := c.upgradeKRaftVersion(u.MaxVersionLevel, req.ValidateOnly); err != nil {
 			return nil, err
 		}
-		// This record commits after the new level, so the response waits for that level.
+		// Append a no-op after raft's records. The response waits for the no-op to commit, and so
+		// for the new level too.
 		records = append(records, noOpRecord())
 	}
 	return records, nil
@@ -251,9 +252,9 @@ func (c *Controller) describeCluster(ctx *rpc.Context, req *protocol.DescribeClu
 	offset int64) (*protocol.DescribeClusterResponse, error) {
 	s := c.state
 	version := s.features.MetadataVersionAt(offset)
-	unsupported, mismatched := kerr.UnsupportedEndpointType, kerr.MismatchedEndpointType
+	unsupportedTypeErr, mismatchedTypeErr := kerr.UnsupportedEndpointType, kerr.MismatchedEndpointType
 	if ctx.APIVersion == 0 {
-		unsupported, mismatched = kerr.InvalidRequest, kerr.InvalidRequest
+		unsupportedTypeErr, mismatchedTypeErr = kerr.InvalidRequest, kerr.InvalidRequest
 	}
 	switch {
 	case version == 0:
@@ -263,10 +264,10 @@ func (c *Controller) describeCluster(ctx *rpc.Context, req *protocol.DescribeClu
 		return nil, operation.Rejectf(kerr.UnsupportedVersion,
 			"controllers serve admin clients from metadata.version %s on; connect to a broker instead", metadata.V3_7_IV0)
 	case req.EndpointType != endpointBroker && req.EndpointType != endpointController:
-		return nil, operation.Rejectf(unsupported,
+		return nil, operation.Rejectf(unsupportedTypeErr,
 			"endpoint type %d is unknown; use 1 (brokers) or 2 (controllers)", req.EndpointType)
 	case req.EndpointType == endpointBroker:
-		return nil, operation.Rejectf(mismatched,
+		return nil, operation.Rejectf(mismatchedTypeErr,
 			"this address belongs to a controller, but the client asked for brokers; "+
 				"use a broker's address, or bootstrap.controllers")
 	}

@@ -12,7 +12,8 @@ import (
 // Request errors: NOT_CONTROLLER, STALE_BROKER_EPOCH. Partition errors, in the order of their
 // checks: UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION, NOT_CONTROLLER, FENCED_LEADER_EPOCH,
 // INVALID_REQUEST (not the leader), INVALID_UPDATE_VERSION, INVALID_REQUEST (a malformed ISR),
-// INELIGIBLE_REPLICA. NEW_LEADER_ELECTED reports a change that was applied.
+// INELIGIBLE_REPLICA. NEW_LEADER_ELECTED is not a failure: the change was applied, and it completed
+// a reassignment that replaced the leader.
 func (c *Controller) AlterPartition(ctx *rpc.Context, req *protocol.AlterPartitionRequest,
 	respond func(*protocol.AlterPartitionResponse)) {
 	version := ctx.APIVersion

@@ -15,8 +15,9 @@ import (
 
 // AlterUserScramCredentials handles API key 51, version 0 (KIP-554).
 //
-// User errors: NOT_CONTROLLER, DUPLICATE_RESOURCE, UNSUPPORTED_VERSION, UNACCEPTABLE_CREDENTIAL
-// (the name or the iterations), UNSUPPORTED_SASL_MECHANISM, RESOURCE_NOT_FOUND.
+// Errors for each user: NOT_CONTROLLER, DUPLICATE_RESOURCE, UNSUPPORTED_VERSION,
+// UNACCEPTABLE_CREDENTIAL (the name or the iterations), UNSUPPORTED_SASL_MECHANISM,
+// RESOURCE_NOT_FOUND.
 func (c *Controller) AlterUserScramCredentials(ctx *rpc.Context, req *protocol.AlterUserScramCredentialsRequest,
 	respond func(*protocol.AlterUserScramCredentialsResponse)) {
 	appendWrite(c, "alterUserScramCredentials", 0,
@@ -32,7 +33,7 @@ func (c *Controller) AlterUserScramCredentials(ctx *rpc.Context, req *protocol.A
 
 // AlterClientQuotas handles API key 49, versions 0–1 (KIP-546).
 //
-// Entity errors: NOT_CONTROLLER, INVALID_REQUEST, POLICY_VIOLATION.
+// Errors for each entity: NOT_CONTROLLER, INVALID_REQUEST, POLICY_VIOLATION.
 func (c *Controller) AlterClientQuotas(ctx *rpc.Context, req *protocol.AlterClientQuotasRequest,
 	respond func(*protocol.AlterClientQuotasResponse)) {
 	appendWrite(c, "alterClientQuotas", 0, func() (operation.Result[*protocol.AlterClientQuotasResponse], error) {
@@ -55,7 +56,7 @@ var errNoAuthorizer = operation.Rejectf(kerr.SecurityDisabled,
 func (c *Controller) CreateAcls(ctx *rpc.Context, req *protocol.CreateAclsRequest,
 	respond func(*protocol.CreateAclsResponse)) {
 	appendWrite(c, "createAcls", 0, func() (operation.Result[*protocol.CreateAclsResponse], error) {
-		if !c.cfg.ACLs {
+		if !c.cfg.HasAuthorizer {
 			return operation.Result[*protocol.CreateAclsResponse]{}, errNoAuthorizer
 		}
 		return c.state.acls.Create(req, c.state.features.MetadataVersion(), ctx.Principal)
@@ -85,7 +86,7 @@ func (c *Controller) DescribeAcls(_ *rpc.Context, _ *protocol.DescribeAclsReques
 func (c *Controller) DeleteAcls(ctx *rpc.Context, req *protocol.DeleteAclsRequest,
 	respond func(*protocol.DeleteAclsResponse)) {
 	appendWrite(c, "deleteAcls", 0, func() (operation.Result[*protocol.DeleteAclsResponse], error) {
-		if !c.cfg.ACLs {
+		if !c.cfg.HasAuthorizer {
 			return operation.Result[*protocol.DeleteAclsResponse]{}, errNoAuthorizer
 		}
 		return c.state.acls.Delete(req, ctx.Principal)
@@ -120,10 +121,10 @@ func (c *Controller) CreateDelegationToken(ctx *rpc.Context, req *protocol.Creat
 	respond func(*protocol.CreateDelegationTokenResponse)) {
 	requester, version := ctx.Principal, ctx.APIVersion
 	owner := tokenOwner(req, requester)
-	denied := c.checkTokenRequest(ctx)
+	deniedErr := c.checkTokenRequest(ctx)
 	appendWrite(c, "createDelegationToken", 0, func() (operation.Result[*metadata.DelegationTokenRecord], error) {
-		if denied != nil {
-			return operation.Result[*metadata.DelegationTokenRecord]{}, denied
+		if deniedErr != nil {
+			return operation.Result[*metadata.DelegationTokenRecord]{}, deniedErr
 		}
 		r, err := c.state.tokens.Create(req, owner, requester, c.state.features.MetadataVersion())
 		if err != nil {
@@ -156,10 +157,10 @@ func (c *Controller) CreateDelegationToken(ctx *rpc.Context, req *protocol.Creat
 // DELEGATION_TOKEN_OWNER_MISMATCH.
 func (c *Controller) RenewDelegationToken(ctx *rpc.Context, req *protocol.RenewDelegationTokenRequest,
 	respond func(*protocol.RenewDelegationTokenResponse)) {
-	principal, denied := ctx.Principal, c.checkTokenRequest(ctx)
+	principal, deniedErr := ctx.Principal, c.checkTokenRequest(ctx)
 	appendWrite(c, "renewDelegationToken", 0, func() (operation.Result[int64], error) {
-		if denied != nil {
-			return operation.Result[int64]{}, denied
+		if deniedErr != nil {
+			return operation.Result[int64]{}, deniedErr
 		}
 		return c.state.tokens.Renew(req, principal, c.state.features.MetadataVersion())
 	}, nil, func(expiry int64, err error) {
@@ -177,10 +178,10 @@ func (c *Controller) RenewDelegationToken(ctx *rpc.Context, req *protocol.RenewD
 // RenewDelegationToken.
 func (c *Controller) ExpireDelegationToken(ctx *rpc.Context, req *protocol.ExpireDelegationTokenRequest,
 	respond func(*protocol.ExpireDelegationTokenResponse)) {
-	principal, denied := ctx.Principal, c.checkTokenRequest(ctx)
+	principal, deniedErr := ctx.Principal, c.checkTokenRequest(ctx)
 	appendWrite(c, "expireDelegationToken", 0, func() (operation.Result[int64], error) {
-		if denied != nil {
-			return operation.Result[int64]{}, denied
+		if deniedErr != nil {
+			return operation.Result[int64]{}, deniedErr
 		}
 		return c.state.tokens.Expire(req, principal, c.state.features.MetadataVersion())
 	}, nil, func(expiry int64, err error) {

@@ -13,8 +13,8 @@ import (
 
 const clusterMetadataTopic = "__cluster_metadata"
 
-// alreadyRejected replaces the count of a duplicate topic name, so that the response lists the name
-// once.
+// alreadyRejected marks a duplicate topic name, in a map that counts how often a request lists each
+// name, once the name has its error. The response then lists the name only once.
 const alreadyRejected = -1
 
 func errDuplicateTopic(name string) error {
@@ -43,8 +43,8 @@ func (c *Controller) CreateTopics(ctx *rpc.Context, req *protocol.CreateTopicsRe
 	for i := range req.Topics {
 		occurrences[req.Topics[i].Name]++
 	}
-	valid := *req
-	valid.Topics = nil
+	filteredReq := *req
+	filteredReq.Topics = nil
 	var rejected []protocol.CreateTopicsResponseCreatableTopicResult
 	for i := range req.Topics {
 		name := req.Topics[i].Name
@@ -58,21 +58,21 @@ func (c *Controller) CreateTopics(ctx *rpc.Context, req *protocol.CreateTopicsRe
 				"topic name %s is reserved for the metadata log; choose another name", name)
 			rejected = append(rejected, replication.CreateTopicError(name, err))
 		default:
-			valid.Topics = append(valid.Topics, req.Topics[i])
+			filteredReq.Topics = append(filteredReq.Topics, req.Topics[i])
 		}
 	}
-	forwarded, mutations := c.isForwarded(ctx), newMutationQuota(ctx, strictCreateTopics)
+	forwarded, clientQuota := c.isForwarded(ctx), newMutationQuota(ctx, strictCreateTopicsVersion)
 	appendWrite(c, "createTopics", requestTimeout(req.TimeoutMs),
 		func() (operation.Result[*protocol.CreateTopicsResponse], error) {
-			return c.state.replication.CreateTopics(&valid, ctx.Principal, forwarded, mutations.charge)
+			return c.state.replication.CreateTopics(&filteredReq, ctx.Principal, forwarded, clientQuota.charge)
 		}, nil, func(resp *protocol.CreateTopicsResponse, err error) {
 			if err != nil {
 				resp = protocol.NewCreateTopicsResponse()
-				for i := range valid.Topics {
-					resp.Topics = append(resp.Topics, replication.CreateTopicError(valid.Topics[i].Name, err))
+				for i := range filteredReq.Topics {
+					resp.Topics = append(resp.Topics, replication.CreateTopicError(filteredReq.Topics[i].Name, err))
 				}
 			}
-			resp.Topics, resp.ThrottleTimeMs = append(resp.Topics, rejected...), mutations.throttleMs()
+			resp.Topics, resp.ThrottleTimeMs = append(resp.Topics, rejected...), clientQuota.throttleMs()
 			respond(resp)
 		})
 }
@@ -96,8 +96,8 @@ func (c *Controller) DeleteTopics(ctx *rpc.Context, req *protocol.DeleteTopicsRe
 		}
 		respond(resp)
 	}
-	if !c.cfg.DeleteTopics {
-		if ctx.APIVersion < 3 {
+	if !c.cfg.DeleteTopicsEnabled {
+		if ctx.APIVersion < 3 { // older clients do not know TOPIC_DELETION_DISABLED
 			failAll(operation.Rejectf(kerr.InvalidRequest,
 				"topic deletion is disabled; set delete.topic.enable=true on the controllers"))
 		} else {
@@ -105,16 +105,16 @@ func (c *Controller) DeleteTopics(ctx *rpc.Context, req *protocol.DeleteTopicsRe
 		}
 		return
 	}
-	mutations := newMutationQuota(ctx, strictDeleteTopics)
+	clientQuota := newMutationQuota(ctx, strictDeleteTopicsVersion)
 	appendWrite(c, "deleteTopics", requestTimeout(req.TimeoutMs),
 		func() (operation.Result[*protocol.DeleteTopicsResponse], error) {
-			return c.state.replication.DeleteTopics(requested, ctx.Principal, mutations.charge)
+			return c.state.replication.DeleteTopics(requested, ctx.Principal, clientQuota.charge)
 		}, nil, func(resp *protocol.DeleteTopicsResponse, err error) {
 			if err != nil {
 				failAll(err)
 				return
 			}
-			resp.ThrottleTimeMs = mutations.throttleMs()
+			resp.ThrottleTimeMs = clientQuota.throttleMs()
 			respond(resp)
 		})
 }
@@ -147,9 +147,9 @@ func (c *Controller) CreatePartitions(ctx *rpc.Context, req *protocol.CreatePart
 			topics = append(topics, t)
 		}
 	}
-	errs, mutations := make([]error, len(topics)), newMutationQuota(ctx, strictCreatePartitions)
+	errs, clientQuota := make([]error, len(topics)), newMutationQuota(ctx, strictCreatePartitionsVersion)
 	appendWrite(c, "createPartitions", requestTimeout(req.TimeoutMs), func() (operation.Result[struct{}], error) {
-		records, err := c.state.replication.CreatePartitions(topics, errs, mutations.charge)
+		records, err := c.state.replication.CreatePartitions(topics, errs, clientQuota.charge)
 		if req.ValidateOnly {
 			records = nil
 		}
@@ -160,11 +160,11 @@ func (c *Controller) CreatePartitions(ctx *rpc.Context, req *protocol.CreatePart
 				errs[i] = err
 			}
 			if errs[i] == nil && !req.ValidateOnly {
-				c.log.Info("Added partitions", "topic", t.Name, "total", t.Count, "principal", ctx.Principal)
+				c.logger.Info("Added partitions", "topic", t.Name, "total", t.Count, "principal", ctx.Principal)
 			}
 			addResult(t.Name, errs[i])
 		}
-		resp.ThrottleTimeMs = mutations.throttleMs()
+		resp.ThrottleTimeMs = clientQuota.throttleMs()
 		respond(resp)
 	})
 }

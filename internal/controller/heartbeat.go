@@ -9,8 +9,9 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// processHeartbeat computes the response to a heartbeat and the records that must be committed
-// before the response is sent (Kafka's processBrokerHeartbeat). Most heartbeats have no steps.
+// processHeartbeat computes the response to a heartbeat (Kafka's processBrokerHeartbeat). It also
+// returns the steps that produce the records, which must be committed before the response is sent.
+// Most heartbeats change nothing and have no steps.
 func (c *Controller) processHeartbeat(
 	req *protocol.BrokerHeartbeatRequest,
 ) (*protocol.BrokerHeartbeatResponse, cluster.Transition, operation.Steps, error) {
@@ -50,13 +51,13 @@ func (c *Controller) processHeartbeat(
 
 	if len(steps) > 0 {
 		leaving := changed && transition.To != cluster.Unfenced
-		steps = c.exclusively(id, leaving, steps)
+		steps = c.withBrokerBusy(id, leaving, steps)
 	}
 	return resp, transition, steps, nil
 }
 
 // unfenceBroker changes the registration first, and then lets the broker lead offline partitions.
-// It rejoins the other ISRs later, when their leaders send AlterPartition.
+// The broker rejoins the ISRs of other partitions later, when their leaders send AlterPartition.
 func (c *Controller) unfenceBroker(id int32) operation.Steps {
 	var changes replication.Summary
 	steps := operation.Steps{c.state.cluster.Unfence(id)}
@@ -64,18 +65,19 @@ func (c *Controller) unfenceBroker(id int32) operation.Steps {
 		steps = append(steps, c.state.replication.ElectForLeaderless(id, &changes))
 	}
 	return append(steps, operation.Do(func() {
-		c.log.Info("Unfenced broker", changes.Attrs("broker", id, "reason", "caught up with the metadata log")...)
+		c.logger.Info("Unfenced broker", changes.Attrs("broker", id, "reason", "caught up with the metadata log")...)
 	}))
 }
 
-// fenceBroker changes the partitions first and the registration last. If the operation is
-// interrupted, the broker is still unfenced, so the next active controller repeats it.
+// fenceBroker changes the partitions first and the registration last. If a failover interrupts the
+// operation, the broker is therefore still unfenced, and the next active controller fences it
+// again.
 func (c *Controller) fenceBroker(id int32, reason string) operation.Steps {
 	var changes replication.Summary
 	return operation.Steps{
 		c.state.replication.RemoveFromISRs(id, &changes),
 		c.state.cluster.Fence(id),
-		operation.Do(func() { c.log.Info("Fenced broker", changes.Attrs("broker", id, "reason", reason)...) }),
+		operation.Do(func() { c.logger.Info("Fenced broker", changes.Attrs("broker", id, "reason", reason)...) }),
 	}
 }
 
@@ -90,7 +92,7 @@ func (c *Controller) beginControlledShutdown(id int32) operation.Steps {
 	}
 	return append(steps,
 		c.state.replication.RemoveFromISRs(id, &changes),
-		operation.Do(func() { c.log.Info("Began controlled shutdown of broker", changes.Attrs("broker", id)...) }),
+		operation.Do(func() { c.logger.Info("Began controlled shutdown of broker", changes.Attrs("broker", id)...) }),
 	)
 }
 
@@ -107,14 +109,15 @@ func (c *Controller) failDirs(id int32, offline []uuid.UUID) operation.Steps {
 		c.state.replication.RemoveFromFailedDirs(id, failed, &changes),
 		unregisterDirs,
 		operation.Do(func() {
-			c.log.Warn("Broker reported failed log directories; repair or replace the disk and restart the broker",
+			c.logger.Warn("Broker reported failed log directories; repair or replace the disk and restart the broker",
 				changes.Attrs("broker", id, "dirIds", logattr.List(failed))...)
 		}),
 	}
 }
 
-// fenceStaleBroker is the periodic task that handles missing heartbeats. It fences one broker for
-// each run, so that the next fencing sees the new ISRs. again is set if more brokers may be stale.
+// fenceStaleBroker is the periodic task that fences a broker whose process has exited or whose
+// session has expired. It fences one broker per run, so that the next fencing sees the new ISRs.
+// again is set if the task should run again soon, because more brokers may need fencing.
 func (c *Controller) fenceStaleBroker() (steps operation.Steps, again bool) {
 	broker := c.earlyFencing.NextExited()
 	reason := "its process has exited: the heartbeat connection closed and its listeners refuse connections"
@@ -129,12 +132,16 @@ func (c *Controller) fenceStaleBroker() (steps operation.Steps, again bool) {
 		broker, reason = expired, "no heartbeat for "+c.cfg.SessionTimeout.String()
 	}
 	c.state.cluster.MarkFenced(broker.ID)
-	return c.exclusively(broker.ID, true, c.fenceBroker(broker.ID, reason)), true
+	return c.withBrokerBusy(broker.ID, leavesISRs, c.fenceBroker(broker.ID, reason)), true
 }
 
-// exclusively keeps heartbeats and other operations from changing a broker until steps have run. If
-// leaving is set, the broker may not lead or join an ISR in the meantime.
-func (c *Controller) exclusively(id int32, leaving bool, steps operation.Steps) operation.Steps {
+// leavesISRs is the leaving argument for an operation that removes a broker from its ISRs.
+const leavesISRs = true
+
+// withBrokerBusy marks a broker as busy now, and adds a last step that clears the mark. Heartbeats
+// and other operations cannot change a busy broker. If leaving is set, the broker also may not lead
+// or join an ISR in the meantime.
+func (c *Controller) withBrokerBusy(id int32, leaving bool, steps operation.Steps) operation.Steps {
 	brokers := c.state.cluster
 	brokers.BeginOperation(id, leaving)
 	return append(steps, operation.Do(func() { brokers.EndOperation(id) }))

@@ -11,9 +11,9 @@ import (
 
 // The first request versions whose clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599).
 const (
-	strictCreateTopics     = 6
-	strictDeleteTopics     = 5
-	strictCreatePartitions = 3
+	strictCreateTopicsVersion     = 6
+	strictDeleteTopicsVersion     = 5
+	strictCreatePartitionsVersion = 3
 )
 
 // mutationQuota charges a client for the partitions that one request creates or deletes (Kafka's
@@ -21,24 +21,26 @@ const (
 type mutationQuota struct {
 	quotas   *quota.Manager
 	client   quota.Client
-	strict   bool // reject while the client is over its quota; older clients are only throttled
-	throttle time.Duration
+	strict   bool          // reject requests while the client is over its quota; if false, only throttle them
+	throttle time.Duration // the throttle time for the response
 }
 
-func newMutationQuota(ctx *rpc.Context, strictFrom int16) *mutationQuota {
+func newMutationQuota(ctx *rpc.Context, firstStrictVersion int16) *mutationQuota {
 	return &mutationQuota{
 		quotas: ctx.Quotas,
 		client: quota.ClientOf(ctx.Principal, ctx.ClientID),
-		strict: ctx.APIVersion >= strictFrom,
+		strict: ctx.APIVersion >= firstStrictVersion,
 	}
 }
 
-// charge accounts for one topic. A client within its quota may overdraw it by any amount.
+// charge counts the partitions of one topic against the quota. In strict mode it fails if the
+// client was already over its quota. Otherwise it succeeds, however many partitions there are.
 func (q *mutationQuota) charge(partitions int) error {
 	if !q.strict {
 		q.throttle = q.quotas.Charge(quota.Mutations, q.client, float64(partitions))
 		return nil
 	}
+	// Charging 0 only asks whether the client is over its quota.
 	if delay := q.quotas.Charge(quota.Mutations, q.client, 0); delay > 0 {
 		q.throttle = delay
 		return operation.Reject(kerr.ThrottlingQuotaExceeded)

@@ -9,16 +9,17 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 )
 
-// retryDelay is the pause before a task runs again if it has more work to do.
-const retryDelay = 10 * time.Millisecond
+// rerunDelay is the pause before a task runs again if it has more work to do.
+const rerunDelay = 10 * time.Millisecond
 
-const fenceTask = "maybeFenceStaleBroker"
+const fenceTaskName = "maybeFenceStaleBroker"
 
 // periodicTask is an operation that the active controller starts by itself.
 type periodicTask struct {
 	name     string
 	interval time.Duration
-	// plan returns the steps of one run, and whether the next run should follow after retryDelay.
+	// plan returns the steps of one run. If again is set, the next run follows after rerunDelay
+	// instead of the full interval.
 	plan func() (steps operation.Steps, again bool)
 
 	running      bool
@@ -41,8 +42,8 @@ func newPeriodicTasks(c *Controller) *periodicTasks {
 			p.tasks = append(p.tasks, periodicTask{name: name, interval: interval, plan: plan})
 		}
 	}
-	add(fenceTask, max(time.Millisecond, c.cfg.SessionTimeout/8), c.fenceStaleBroker)
-	add("writeNoOpRecord", c.cfg.MaxIdle, func() (operation.Steps, bool) {
+	add(fenceTaskName, max(time.Millisecond, c.cfg.SessionTimeout/8), c.fenceStaleBroker)
+	add("writeNoOpRecord", c.cfg.MaxIdleInterval, func() (operation.Steps, bool) {
 		return operation.Steps{operation.Append(noOpRecord)}, false
 	})
 	add("electPreferred", c.cfg.BalanceInterval, func() (operation.Steps, bool) {
@@ -81,18 +82,19 @@ func (p *periodicTasks) deactivate() {
 	p.timers = nil
 }
 
+// schedule sets the timer of task i.
 func (p *periodicTasks) schedule(i int, after time.Duration) {
-	generation, due, name := p.generation, p.c.env.Monotonic()+after, p.tasks[i].name
+	generation, readyAt, name := p.generation, p.c.env.Monotonic()+after, p.tasks[i].name
 	p.timers[i] = p.c.queue.After(after, name, func() {
 		if generation == p.generation {
-			p.c.runEvent(name, due, func() { p.run(i) })
+			p.c.runEvent(name, readyAt, func() { p.run(i) })
 		}
 	})
 }
 
 // fenceNow runs the fencing task ahead of its schedule.
 func (p *periodicTasks) fenceNow() {
-	i := slices.IndexFunc(p.tasks, func(t periodicTask) bool { return t.name == fenceTask })
+	i := slices.IndexFunc(p.tasks, func(t periodicTask) bool { return t.name == fenceTaskName })
 	switch {
 	case i < 0 || p.timers == nil:
 	case p.tasks[i].running:
@@ -103,7 +105,7 @@ func (p *periodicTasks) fenceNow() {
 	}
 }
 
-// run runs a task. Its next interval starts when its last slice is appended.
+// run runs task i. The wait for its next run starts when its last batch of records is appended.
 func (p *periodicTasks) run(i int) {
 	again, generation := false, p.generation
 	p.tasks[i].running = true
@@ -114,7 +116,7 @@ func (p *periodicTasks) run(i int) {
 		t := &p.tasks[i]
 		wait := t.interval
 		if again || t.runAgainSoon {
-			wait = retryDelay
+			wait = rerunDelay
 		}
 		t.running, t.runAgainSoon = false, false
 		p.schedule(i, wait)

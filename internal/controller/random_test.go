@@ -44,7 +44,7 @@ func newRandomHistory(t testing.TB, seed uint64) *randomHistory {
 	if seed%4 == 3 { // an older cluster
 		cfg.Bootstrap = DefaultBootstrap(metadata.Version(7 + h.rng.IntN(25)))
 	}
-	cfg.ACLs, cfg.Tokens.Secret = true, "hush"
+	cfg.HasAuthorizer, cfg.Tokens.Secret = true, "hush"
 	if h.overlapping = seed%2 == 1; h.overlapping {
 		cfg.SliceChanges = 1 + int(seed%3)
 	}

@@ -15,17 +15,19 @@ import (
 )
 
 // pendingRegistration is a BrokerRegistration request in progress. Before a new incarnation is
-// registered, its predecessor is removed from the ISRs, which may take several slices.
+// registered, the previous one is removed from the ISRs. In a large cluster this cleanup takes
+// several events, called slices.
 type pendingRegistration struct {
 	req *protocol.BrokerRegistrationRequest
 	// reportsCleanShutdown is set if the request's version has PreviousBrokerEpoch.
 	reportsCleanShutdown bool
-	// exited is the incarnation that is proven to have exited, or zero.
-	exited uuid.UUID
+	// exitedIncarnation is the id of the broker's previous incarnation if that is proven to have
+	// exited, and zero otherwise.
+	exitedIncarnation uuid.UUID
 
 	cleanup operation.Step // nil until the cleanup begins
 	changes replication.Summary
-	reason  string // for the log
+	reason  string // why the broker registers, for the log message
 }
 
 // registerBroker computes one slice of a registration. The response is the broker epoch.
@@ -41,14 +43,15 @@ func (c *Controller) registerBroker(r *pendingRegistration) (operation.Result[in
 	return result, err
 }
 
-// registrationSlice validates the request again for each slice, because other events run in
-// between.
+// registrationSlice continues the cleanup, and adds the registration record once the cleanup is
+// done. It validates the request again for each slice, because other events run in between.
 func (c *Controller) registrationSlice(r *pendingRegistration) (operation.Result[int64], error) {
 	brokers, req := c.state.cluster, r.req
 	previous := brokers.Broker(req.BrokerId)
 
 	// Once the cleanup has begun, a late heartbeat of the previous incarnation must not abort it.
-	mayReplace := r.cleanup != nil || previous != nil && r.exited != uuid.Zero && r.exited == previous.IncarnationID
+	provenExited := previous != nil && r.exitedIncarnation != uuid.Zero && r.exitedIncarnation == previous.IncarnationID
+	mayReplace := r.cleanup != nil || provenExited
 	if err := brokers.ValidateRegistration(req, c.quorum.KRaftVersion(), mayReplace); err != nil {
 		c.logRejectedRegistration(req, err)
 		return operation.Result[int64]{}, err
@@ -66,7 +69,7 @@ func (c *Controller) registrationSlice(r *pendingRegistration) (operation.Result
 	}
 	record, epoch := brokers.RegisterBrokerRecord(req, c.nextOffset)
 	if isNew {
-		c.log.Info("Registered broker",
+		c.logger.Info("Registered broker",
 			r.changes.Attrs("broker", req.BrokerId, "brokerEpoch", epoch, "reason", r.reason)...)
 	}
 	return operation.Result[int64]{Records: append(records, record), Response: epoch}, nil
@@ -85,7 +88,7 @@ func (c *Controller) beginCleanup(r *pendingRegistration, previous *cluster.Brok
 	default:
 		r.reason = "restart after an unclean shutdown"
 	}
-	c.state.cluster.BeginOperation(r.req.BrokerId, true)
+	c.state.cluster.BeginOperation(r.req.BrokerId, leavesISRs)
 	r.cleanup = c.state.replication.RemovePreviousIncarnation(r.req.BrokerId, clean, &r.changes)
 }
 
@@ -96,7 +99,8 @@ type registrationRejection struct {
 	errorCode     int16
 }
 
-// logRejectedRegistration logs the cause, for which the response has no field.
+// logRejectedRegistration logs why a registration was rejected, because the response has only an
+// error code and no message.
 func (c *Controller) logRejectedRegistration(req *protocol.BrokerRegistrationRequest, err error) {
 	rejection := registrationRejection{req.IncarnationId, kerr.Code(err)}
 	if rejection == c.lastRejection {
@@ -107,10 +111,11 @@ func (c *Controller) logRejectedRegistration(req *protocol.BrokerRegistrationReq
 	if errors.Is(err, kerr.DuplicateBrokerRegistration) {
 		level = slog.LevelInfo // expected when a broker restarts soon after a crash
 	}
-	c.log.Log(context.Background(), level, "Rejected broker registration", "broker", req.BrokerId, "error", err)
+	c.logger.Log(context.Background(), level, "Rejected broker registration", "broker", req.BrokerId, "error", err)
 }
 
-// unregisterBroker plans the removal of a broker. As in a fencing, the registration changes last.
+// unregisterBroker returns the steps that remove a broker. The partitions change first and the
+// registration last, so that an interrupted removal can be repeated.
 func (c *Controller) unregisterBroker(id int32, principal string) (operation.Steps, error) {
 	broker := c.state.cluster.Broker(id)
 	switch {
@@ -121,9 +126,9 @@ func (c *Controller) unregisterBroker(id int32, principal string) (operation.Ste
 	}
 
 	var changes replication.Summary
-	return c.exclusively(id, true, operation.Steps{
+	return c.withBrokerBusy(id, leavesISRs, operation.Steps{
 		c.state.replication.RemoveUnregistered(id, &changes),
 		c.state.cluster.Unregister(broker.Incarnation()),
-		operation.Do(func() { c.log.Info("Unregistered broker", changes.Attrs("broker", id, "principal", principal)...) }),
+		operation.Do(func() { c.logger.Info("Unregistered broker", changes.Attrs("broker", id, "principal", principal)...) }),
 	}), nil
 }

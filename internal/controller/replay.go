@@ -7,12 +7,18 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 )
 
+// The values of replay's inSnapshot parameter.
+const (
+	fromSnapshot = true
+	fromLog      = false
+)
+
 // replayBatch replays the records of one batch. A record that contradicts the state stops the node,
 // because every later decision would rest on wrong metadata.
 func (c *Controller) replayBatch(baseOffset int64, records []metadata.Versioned) {
 	for i, v := range records {
 		offset := baseOffset + int64(i)
-		if err := c.replay(v.Record, offset, false); err != nil {
+		if err := c.replay(v.Record, offset, fromLog); err != nil {
 			panic(fmt.Sprintf("controller: replay %T at offset %d (batch at %d, active epoch %d): %v", v.Record, offset,
 				baseOffset, c.activeEpoch, err))
 		}
@@ -84,14 +90,15 @@ func (c *Controller) replay(rec metadata.Record, offset int64, inSnapshot bool) 
 	return nil
 }
 
-// replayTransaction tracks metadata transactions (KIP-868). Records in an open transaction are not
-// stable, and an abort undoes them.
+// replayTransaction applies a marker of a metadata transaction (KIP-868). Reads do not see the
+// records of an open transaction, and an abort undoes them.
 func (c *Controller) replayTransaction(rec metadata.Record, offset int64, inSnapshot bool) error {
 	s := c.state
 	if inSnapshot {
 		return errors.New("a snapshot must not contain transaction markers")
 	}
 	start := s.transactionStart.Get()
+	// A begin marker needs a closed transaction, and an end or abort marker an open one.
 	if _, begin := rec.(*metadata.BeginTransactionRecord); begin != (start < 0) {
 		return fmt.Errorf("the marker does not fit the transaction state (start offset %d)", start)
 	}
@@ -102,10 +109,11 @@ func (c *Controller) replayTransaction(rec metadata.Record, offset int64, inSnap
 	case *metadata.EndTransactionRecord:
 		s.transactionStart.Set(-1)
 	case *metadata.AbortTransactionRecord:
-		// RevertTo would be wrong here. This abort may itself be uncommitted, and if it is lost,
-		// the transaction must be open again.
+		// Restore undoes the transaction as a new change, and keeps the earlier in-memory
+		// snapshots. RevertTo would discard them. They are still needed, because this abort may be
+		// uncommitted, and if it is lost the transaction must be open again.
 		s.registry.Restore(start - 1)
 	}
-	c.log.Debug("Replayed transaction marker", "record", metadata.Name(rec.RecordKey()), "offset", offset)
+	c.logger.Debug("Replayed transaction marker", "record", metadata.Name(rec.RecordKey()), "offset", offset)
 	return nil
 }

@@ -16,7 +16,8 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// state is the cluster's metadata. Its timeline structures change only when a record is replayed.
+// state is the cluster's metadata. Its managers keep their data in timeline collections, which can
+// be read as of an earlier offset and which change only when a record is replayed.
 type state struct {
 	registry    *timeline.Registry
 	features    *features.Manager
@@ -36,21 +37,21 @@ type state struct {
 func (c *Controller) newState() *state {
 	r := timeline.NewRegistry()
 	s := &state{registry: r, transactionStart: timeline.NewValue(r, int64(-1))}
-	s.features = features.New(c.log, r, c.cfg.NodeID, c.cfg.UnstableFeatures)
-	s.cluster = cluster.New(c.log, r, c.cfg.ClusterID, s.features)
-	s.configs = configs.New(c.log, r, c.cfg.Node, c.cfg.NodeID, s.features, c.checkResourceExists)
-	s.replication = replication.New(c.log, r, replication.Config{
+	s.features = features.New(c.logger, r, c.cfg.NodeID, c.cfg.UnstableFeatures)
+	s.cluster = cluster.New(c.logger, r, c.cfg.ClusterID, s.features)
+	s.configs = configs.New(c.logger, r, c.cfg.Node, c.cfg.NodeID, s.features, c.checkResourceExists)
+	s.replication = replication.New(c.logger, r, replication.Config{
 		DefaultPartitions:        c.cfg.DefaultPartitions,
 		DefaultReplicationFactor: c.cfg.DefaultReplicationFactor,
 		SliceChanges:             cmp.Or(c.cfg.SliceChanges, operation.DefaultSliceChanges),
 		NewTopicID:               c.newID,
 		IntN:                     c.env.Rand().IntN,
 	}, s.features, s.cluster, s.configs)
-	s.producerIDs = producerids.New(c.log, r)
-	s.acls = acls.New(c.log, r, c.newID)
-	s.quotas = quotas.New(c.log, r)
-	s.scram = credentials.NewScram(c.log, r)
-	s.tokens = credentials.NewTokens(c.log, r, c.cfg.Tokens, c.env.Now, c.newID)
+	s.producerIDs = producerids.New(c.logger, r)
+	s.acls = acls.New(c.logger, r, c.newID)
+	s.quotas = quotas.New(c.logger, r)
+	s.scram = credentials.NewScram(c.logger, r)
+	s.tokens = credentials.NewTokens(c.logger, r, c.cfg.Tokens, c.env.Now, c.newID)
 	return s
 }
 

@@ -41,7 +41,7 @@ type Broker struct {
 	InControlledShutdown bool
 	IsMigratingZkBroker  bool // only in logs that a 3.x controller wrote
 	Directories          []uuid.UUID
-	CordonedDirs         []uuid.UUID // nil: never reported
+	CordonedDirs         []uuid.UUID // directories that take no new replicas; nil if the broker never reported them
 }
 
 // Controller is Kafka's ControllerRegistration. It is immutable.
@@ -118,6 +118,7 @@ func findEndpoint(all []Endpoint, listener string) (Endpoint, bool) {
 	return Endpoint{}, false
 }
 
+// clusterDelta holds the changes to the registrations since the base image.
 type clusterDelta struct {
 	brokers     tableDelta[int32, *Broker]
 	controllers tableDelta[int32, *Controller]
@@ -135,7 +136,8 @@ func (d *clusterDelta) apply() *Cluster {
 	return &Cluster{brokers: d.brokers.current(), controllers: d.controllers.current()}
 }
 
-func (d *clusterDelta) replace(next *Cluster) {
+// replaceBy records the changes that turn the base into next.
+func (d *clusterDelta) replaceBy(next *Cluster) {
 	if next == nil {
 		next = &Cluster{}
 	}
@@ -147,7 +149,7 @@ func (d *clusterDelta) registerBroker(r *metadata.RegisterBrokerRecord) {
 	b := &Broker{
 		ID: r.BrokerId, Epoch: r.BrokerEpoch, IncarnationID: r.IncarnationId, Rack: r.Rack, Fenced: r.Fenced,
 		InControlledShutdown: r.InControlledShutdown, IsMigratingZkBroker: r.IsMigratingZkBroker,
-		Directories: orNil(r.LogDirs), CordonedDirs: r.CordonedLogDirs,
+		Directories: nilIfEmpty(r.LogDirs), CordonedDirs: r.CordonedLogDirs,
 	}
 	for _, e := range r.EndPoints {
 		b.Endpoints = append(b.Endpoints, Endpoint{e.Name, e.Host, e.Port, e.SecurityProtocol})
@@ -158,7 +160,7 @@ func (d *clusterDelta) registerBroker(r *metadata.RegisterBrokerRecord) {
 	d.brokers.put(b.ID, b)
 }
 
-func orNil[T any](s []T) []T {
+func nilIfEmpty[T any](s []T) []T {
 	if len(s) == 0 {
 		return nil
 	}
@@ -181,6 +183,9 @@ func (d *clusterDelta) changeBroker(id int32, epoch int64, change func(*Broker))
 	return nil
 }
 
+// replayRegistrationChange applies a change to a broker. In the record's Fenced and
+// InControlledShutdown fields, 0 means unchanged and 1 means set. Fenced may also be -1, which
+// unfences the broker.
 func (d *clusterDelta) replayRegistrationChange(r *metadata.BrokerRegistrationChangeRecord) error {
 	if r.Fenced < -1 || r.Fenced > 1 || r.InControlledShutdown < 0 || r.InControlledShutdown > 1 {
 		return fmt.Errorf("broker %d: fenced=%d or inControlledShutdown=%d is out of range",

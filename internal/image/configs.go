@@ -12,7 +12,7 @@ import (
 // Types of the resources that have settings.
 const (
 	ResourceTopic         int8 = 2
-	ResourceBroker        int8 = 4 // name "": all brokers
+	ResourceBroker        int8 = 4 // an empty name means all brokers
 	ResourceBrokerLogger  int8 = 8
 	ResourceClientMetrics int8 = 16
 	ResourceGroup         int8 = 32
@@ -24,6 +24,7 @@ type ConfigResource struct {
 	Name string
 }
 
+// key encodes the resource as a table key: one byte of type, then the name. resourceOf decodes it.
 func (r ConfigResource) key() string { return string([]byte{byte(r.Type)}) + r.Name }
 
 func resourceOf(key string) ConfigResource { return ConfigResource{int8(key[0]), key[1:]} }
@@ -68,9 +69,11 @@ func (c *Configs) Topic(node *config.Node, topic string) config.Topic {
 	return config.Topic{Layers: c.Layers(node), Own: c.Get(ResourceTopic, topic)}
 }
 
+// configsDelta holds the changes to the settings since the base image.
 type configsDelta struct {
 	tableDelta[string, map[string]string]
-	// copied holds the resources whose map belongs to this delta and may be modified in place.
+	// copied holds the resources whose settings map this delta has already copied from the base.
+	// Only those maps may be modified in place.
 	copied map[string]struct{}
 }
 
@@ -105,7 +108,7 @@ func (d *configsDelta) replay(r *metadata.ConfigRecord) {
 	}
 	delete(d.copied, key)
 	if !d.tableDelta.delete(key) {
-		d.mutable(key) // the resource had no settings, but still counts as changed
+		d.markChanged(key) // the resource had no settings, but publishers must still see it as changed
 	}
 }
 

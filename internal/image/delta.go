@@ -25,8 +25,8 @@ type Delta struct {
 // NewDelta returns a delta without changes.
 func NewDelta(base *Image) *Delta { return &Delta{base: base} }
 
-// Between returns the delta from base to next, for an image that was loaded from a snapshot. It
-// walks both images in full, and does not count equal entries as changed.
+// Between returns the delta that turns base into next. The Loader uses it when next was loaded from
+// a snapshot. It compares both images in full, and does not count equal entries as changed.
 func Between(base, next *Image) *Delta {
 	d := &Delta{
 		base:        base,
@@ -42,8 +42,8 @@ func Between(base, next *Image) *Delta {
 		zkMigration: new(next.ZkMigration),
 	}
 	d.features.replaceBy(next.Features)
-	d.cluster.replace(next.Cluster)
-	d.topics.replace(next.Topics)
+	d.cluster.replaceBy(next.Cluster)
+	d.topics.replaceBy(next.Topics)
 	d.configs.replaceBy(next.Configs)
 	d.quotas.replaceBy(next.ClientQuotas)
 	d.acls.replaceBy(next.ACLs)
@@ -55,8 +55,8 @@ func Between(base, next *Image) *Delta {
 // Base returns the image before the changes.
 func (d *Delta) Base() *Image { return d.base }
 
-// Topics returns the topic changes. It is nil if there are none, and its methods may still be
-// called.
+// Topics returns the topic changes, or nil if there are none. The methods of a nil TopicsDelta are
+// safe to call.
 func (d *Delta) Topics() *TopicsDelta { return d.topics }
 
 // Brokers returns the sorted ids of the brokers that were registered, changed or unregistered.
@@ -64,7 +64,7 @@ func (d *Delta) Brokers() []int32 {
 	if d.cluster == nil {
 		return nil
 	}
-	return d.cluster.brokers.keys()
+	return d.cluster.brokers.changedKeys()
 }
 
 // Controllers returns the sorted ids of the controllers that were registered, changed or
@@ -73,7 +73,7 @@ func (d *Delta) Controllers() []int32 {
 	if d.cluster == nil {
 		return nil
 	}
-	return d.cluster.controllers.keys()
+	return d.cluster.controllers.changedKeys()
 }
 
 // Configs returns the resources whose settings changed, including deleted topics, sorted by type
@@ -82,7 +82,7 @@ func (d *Delta) Configs() []ConfigResource {
 	if d.configs == nil {
 		return nil
 	}
-	keys := d.configs.keys()
+	keys := d.configs.changedKeys()
 	out := make([]ConfigResource, len(keys))
 	for i, key := range keys {
 		out[i] = resourceOf(key)
@@ -95,7 +95,7 @@ func (d *Delta) Features() []string {
 	if d.features == nil {
 		return nil
 	}
-	return d.features.keys()
+	return d.features.changedKeys()
 }
 
 // MetadataVersionChanged reports whether metadata.version changed.
@@ -103,29 +103,38 @@ func (d *Delta) MetadataVersionChanged() bool {
 	return d.features != nil && d.features.apply().MetadataVersion() != d.base.Features.MetadataVersion()
 }
 
-// lazy returns *d, and creates it from base on first use.
-func lazy[B, D any](d **D, base *B, create func(*B) *D) *D {
+// getOrCreate returns the partial delta *d, and creates it from base on first use.
+func getOrCreate[B, D any](d **D, base *B, create func(*B) *D) *D {
 	if *d == nil {
 		*d = create(base)
 	}
 	return *d
 }
 
-func (d *Delta) getFeatures() *featuresDelta {
-	return lazy(&d.features, d.base.Features, newFeaturesDelta)
+func (d *Delta) ensureFeatures() *featuresDelta {
+	return getOrCreate(&d.features, d.base.Features, newFeaturesDelta)
 }
-func (d *Delta) getCluster() *clusterDelta { return lazy(&d.cluster, d.base.Cluster, newClusterDelta) }
-func (d *Delta) getTopics() *TopicsDelta   { return lazy(&d.topics, d.base.Topics, newTopicsDelta) }
-func (d *Delta) getConfigs() *configsDelta { return lazy(&d.configs, d.base.Configs, newConfigsDelta) }
-func (d *Delta) getQuotas() *quotasDelta   { return lazy(&d.quotas, d.base.ClientQuotas, newQuotasDelta) }
-func (d *Delta) getACLs() *aclsDelta       { return lazy(&d.acls, d.base.ACLs, newACLsDelta) }
-func (d *Delta) getScram() *scramDelta     { return lazy(&d.scram, d.base.Scram, newScramDelta) }
-func (d *Delta) getTokens() *tokensDelta {
-	return lazy(&d.tokens, d.base.DelegationTokens, newTokensDelta)
+func (d *Delta) ensureCluster() *clusterDelta {
+	return getOrCreate(&d.cluster, d.base.Cluster, newClusterDelta)
+}
+func (d *Delta) ensureTopics() *TopicsDelta {
+	return getOrCreate(&d.topics, d.base.Topics, newTopicsDelta)
+}
+func (d *Delta) ensureConfigs() *configsDelta {
+	return getOrCreate(&d.configs, d.base.Configs, newConfigsDelta)
+}
+func (d *Delta) ensureQuotas() *quotasDelta {
+	return getOrCreate(&d.quotas, d.base.ClientQuotas, newQuotasDelta)
+}
+func (d *Delta) ensureACLs() *aclsDelta   { return getOrCreate(&d.acls, d.base.ACLs, newACLsDelta) }
+func (d *Delta) ensureScram() *scramDelta { return getOrCreate(&d.scram, d.base.Scram, newScramDelta) }
+func (d *Delta) ensureTokens() *tokensDelta {
+	return getOrCreate(&d.tokens, d.base.DelegationTokens, newTokensDelta)
 }
 
-// Replay applies a record. The image keeps the record's slices. If the record is inconsistent with
-// the state, Replay returns an error and leaves the delta unchanged.
+// Replay applies a record. The image may keep references to the record's slices, so the caller must
+// not modify them. If the record contradicts the current state, Replay returns an error and leaves
+// the delta unchanged.
 func (d *Delta) Replay(rec metadata.Record) error {
 	if err := d.replay(rec); err != nil {
 		return fmt.Errorf("replay %s: %w", metadata.Name(rec.RecordKey()), err)
@@ -136,57 +145,57 @@ func (d *Delta) Replay(rec metadata.Record) error {
 func (d *Delta) replay(rec metadata.Record) error {
 	switch r := rec.(type) {
 	case *metadata.TopicRecord:
-		return d.getTopics().replayTopic(r)
+		return d.ensureTopics().replayTopic(r)
 	case *metadata.PartitionRecord:
-		return d.getTopics().replayPartition(r)
+		return d.ensureTopics().replayPartition(r)
 	case *metadata.PartitionChangeRecord:
-		return d.getTopics().replayPartitionChange(r)
+		return d.ensureTopics().replayPartitionChange(r)
 	case *metadata.RemoveTopicRecord:
-		name, err := d.getTopics().remove(r.TopicId)
+		name, err := d.ensureTopics().remove(r.TopicId)
 		if err == nil {
-			d.getConfigs().remove(ResourceTopic, name) // the log has no separate record for this
+			d.ensureConfigs().remove(ResourceTopic, name) // no ConfigRecords delete a removed topic's settings
 		}
 		return err
 	case *metadata.ClearElrRecord:
-		return d.getTopics().clearELR(r.TopicName)
+		return d.ensureTopics().clearELR(r.TopicName)
 	case *metadata.ConfigRecord:
-		d.getConfigs().replay(r)
+		d.ensureConfigs().replay(r)
 	case *metadata.RegisterBrokerRecord:
-		d.getCluster().registerBroker(r)
+		d.ensureCluster().registerBroker(r)
 	case *metadata.UnregisterBrokerRecord:
-		return d.getCluster().unregisterBroker(r)
+		return d.ensureCluster().unregisterBroker(r)
 	case *metadata.BrokerRegistrationChangeRecord:
-		return d.getCluster().replayRegistrationChange(r)
+		return d.ensureCluster().replayRegistrationChange(r)
 	case *metadata.FenceBrokerRecord:
-		return d.getCluster().changeBroker(r.Id, r.Epoch, func(b *Broker) { b.Fenced = true })
+		return d.ensureCluster().changeBroker(r.Id, r.Epoch, func(b *Broker) { b.Fenced = true })
 	case *metadata.UnfenceBrokerRecord:
-		return d.getCluster().changeBroker(r.Id, r.Epoch, func(b *Broker) { b.Fenced = false })
+		return d.ensureCluster().changeBroker(r.Id, r.Epoch, func(b *Broker) { b.Fenced = false })
 	case *metadata.RegisterControllerRecord:
-		d.getCluster().registerController(r)
+		d.ensureCluster().registerController(r)
 	case *metadata.UnregisterControllerRecord:
-		return d.getCluster().unregisterController(r)
+		return d.ensureCluster().unregisterController(r)
 	case *metadata.FeatureLevelRecord:
-		d.getFeatures().replay(r)
+		d.ensureFeatures().replay(r)
 	case *metadata.ClientQuotaRecord:
-		d.getQuotas().replay(r)
+		d.ensureQuotas().replay(r)
 	case *metadata.ProducerIdsRecord:
 		d.producerIDs = &ProducerIDs{Next: r.NextProducerId}
 	case *metadata.AccessControlEntryRecord:
-		d.getACLs().put(idKey(r.Id), r)
+		d.ensureACLs().put(idKey(r.Id), r)
 	case *metadata.RemoveAccessControlEntryRecord:
-		return d.getACLs().remove(r)
+		return d.ensureACLs().remove(r)
 	case *metadata.UserScramCredentialRecord:
-		d.getScram().replay(r)
+		d.ensureScram().replay(r)
 	case *metadata.RemoveUserScramCredentialRecord:
-		return d.getScram().remove(r)
+		return d.ensureScram().remove(r)
 	case *metadata.DelegationTokenRecord:
-		d.getTokens().put(r.TokenId, r)
+		d.ensureTokens().put(r.TokenId, r)
 	case *metadata.RemoveDelegationTokenRecord:
-		return d.getTokens().remove(r)
+		return d.ensureTokens().remove(r)
 	case *metadata.ZkMigrationStateRecord:
 		d.zkMigration = new(metadata.ZkMigration(r.ZkMigrationState))
 		if *d.zkMigration == metadata.ZkMigrationFinalized {
-			*d.zkMigration = metadata.ZkMigrationNone // as in Kafka 4
+			*d.zkMigration = metadata.ZkMigrationNone // like Kafka 4, treat a finished migration as none
 		}
 	case *metadata.NoOpRecord:
 		// Only the offset advances.

@@ -6,8 +6,8 @@
 // and controller, which publish and read images. Any goroutine may read an Image. A Delta belongs
 // to the Loader's queue until it is published.
 //
-// Never decides anything: it replays the log as it is. Never publishes an image before it has
-// caught up with the high watermark once, or in the middle of a metadata transaction.
+// Never makes a decision of its own: it replays the log as it is. Never publishes an image before
+// it has caught up with the high watermark once, or in the middle of a metadata transaction.
 //
 // A new image shares all unchanged data with the old one, so adding a topic to 100,000 others
 // copies none of them.

@@ -32,6 +32,7 @@ func (f *Features) All() iter.Seq2[string, int16] {
 	return f.levels.all()
 }
 
+// featuresDelta holds the changes to the feature levels since the base image.
 type featuresDelta struct{ tableDelta[string, int16] }
 
 func newFeaturesDelta(base *Features) *featuresDelta {

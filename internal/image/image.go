@@ -3,8 +3,8 @@ package image
 import "github.com/ottla-io/ottla/internal/metadata"
 
 // Image is Kafka's MetadataImage: the state of the cluster at one offset of the metadata log. It is
-// immutable, and its zero value is the empty cluster. A nil field is empty, and its methods may be
-// called.
+// immutable, and its zero value is the empty cluster. A nil pointer field stands for an empty part,
+// and its methods are safe to call.
 type Image struct {
 	Provenance       Provenance
 	Features         *Features
@@ -25,7 +25,8 @@ type Provenance struct {
 	Offset int64 // -1 in an empty image
 	Epoch  int32
 	Time   int64 // append time in milliseconds; -1 in an empty image
-	// BatchAligned is set if Offset is the last offset of its batch, which a snapshot requires.
+	// BatchAligned is set if Offset is the last offset of its batch. Only such an image can be
+	// written as a snapshot.
 	BatchAligned bool
 }
 

@@ -17,34 +17,36 @@ import (
 type HighWatermark interface{ HighWatermark() int64 }
 
 // Loader is Kafka's MetadataLoader. It replays the committed metadata log into images and passes
-// each one to its publishers. It is a core, and runs on its own queue.
+// each one to its publishers. All its work runs on its own queue, one event at a time.
 //
 // It publishes nothing until it has caught up with the high watermark, because a broker must not
-// act on stale metadata. It publishes a metadata transaction whole at its end, or not at all.
+// act on stale metadata. It publishes the records of a metadata transaction together when the
+// transaction ends, and never those of an aborted one.
 type Loader struct {
-	env     env.Env
-	queue   env.Queue
-	hw      HighWatermark
-	onFault func(error)
+	env           env.Env
+	queue         env.Queue
+	highWatermark HighWatermark
+	onFault       func(error)
 
 	image atomic.Pointer[Image] // written only on the queue
 	delta *Delta                // the changes since image
 
-	// The last replayed record, which is at or after the image's.
-	offset int64
-	epoch  int32
-	time   int64
+	// The offset, epoch and append time of the last replayed record. That record is ahead of the
+	// image if delta has changes.
+	offset     int64
+	epoch      int32
+	appendTime int64
 
-	// Totals since image, for the next Manifest.
+	// The batches, bytes and replay time since the current image, for the next Manifest.
 	batches int
 	bytes   int64
 	elapsed time.Duration
 
-	inTxn           bool // a metadata transaction is open, and delta holds its records
-	seenRecord      bool // the log has had a metadata record, not only control records
-	failed          bool // a record or a snapshot could not be loaded
-	catchingUp      bool // the loader has not yet reached the high watermark
-	lastProgressLog time.Duration
+	inTxn             bool // a metadata transaction is open, and delta holds its records
+	hasMetadataRecord bool // at least one metadata record was replayed; control records do not count
+	failed            bool // a record or a snapshot could not be loaded
+	catchingUp        bool // the loader has not yet reached the high watermark
+	lastProgressLog   time.Duration
 
 	leader        raft.LeaderAndEpoch
 	uninitialized []Publisher // publishers that await their first image
@@ -62,7 +64,7 @@ type LoaderOptions struct {
 // NewLoader returns a Loader at the beginning of the log. Register it with the quorum.
 func NewLoader(e env.Env, hw HighWatermark, o LoaderOptions) *Loader {
 	l := &Loader{
-		env: e, queue: e.NewQueue("metadata-loader"), hw: hw, onFault: o.OnFault,
+		env: e, queue: e.NewQueue("metadata-loader"), highWatermark: hw, onFault: o.OnFault,
 		catchingUp: true, leader: raft.LeaderAndEpoch{LeaderID: raft.NoNode},
 	}
 	if l.onFault == nil {
@@ -102,11 +104,13 @@ func (l *Loader) HandleCommit(batches []raft.Batch) {
 	l.queue.Post("commit", func() { l.commit(batches) })
 }
 
-// WorkedOff implements raft.Paced: it calls fn once all batches delivered so far are replayed.
-func (l *Loader) WorkedOff(fn func()) { l.queue.Post("worked off", fn) }
+// AfterProcessed implements raft.PacedListener: it calls fn once all batches delivered so far are
+// replayed.
+func (l *Loader) AfterProcessed(fn func()) { l.queue.Post("worked off", fn) }
 
 // Reannounce publishes the current image again, with the settings of a resource marked as changed.
-// It is for values that come from outside the log, through a config provider.
+// The node calls it when a config provider has new values for those settings, which no metadata
+// record would announce.
 func (l *Loader) Reannounce(r ConfigResource) {
 	l.queue.Post("reannounce", func() {
 		if l.failed {
@@ -115,7 +119,7 @@ func (l *Loader) Reannounce(r ConfigResource) {
 		img := l.image.Load()
 		d := NewDelta(img)
 		d.configs = newConfigsDelta(img.Configs)
-		d.configs.mutable(r.key())
+		d.configs.markChanged(r.key())
 		for _, p := range l.publishers {
 			p.OnMetadataUpdate(d, img, Manifest{Leader: l.leader})
 		}
@@ -145,7 +149,7 @@ func (l *Loader) HandleLeaderChange(leader raft.LeaderAndEpoch) {
 func (l *Loader) reset(img *Image) {
 	l.image.Store(img)
 	l.delta = NewDelta(img)
-	l.offset, l.epoch, l.time = img.Provenance.Offset, img.Provenance.Epoch, img.Provenance.Time
+	l.offset, l.epoch, l.appendTime = img.Provenance.Offset, img.Provenance.Epoch, img.Provenance.Time
 	l.batches, l.bytes, l.elapsed = 0, 0, 0
 }
 
@@ -156,12 +160,14 @@ func (l *Loader) fault(err error) {
 	}
 }
 
+// commit replays committed batches and publishes the result, unless a transaction is still open.
 func (l *Loader) commit(batches []raft.Batch) {
 	for i := range batches {
 		l.replayBatch(&batches[i])
 	}
 	if len(batches) > 0 && !l.inTxn {
-		l.publishDelta(true)
+		const batchAligned = true
+		l.publishDelta(batchAligned)
 	}
 }
 
@@ -175,9 +181,9 @@ func (l *Loader) replayBatch(b *raft.Batch) {
 		if err := l.replayRecord(rec.Record); err != nil {
 			l.fault(fmt.Errorf("load metadata record at offset %d: %w", b.BaseOffset+int64(i), err))
 		}
-		l.offset, l.epoch, l.time = b.BaseOffset+int64(i), b.Epoch, b.AppendTime
+		l.offset, l.epoch, l.appendTime = b.BaseOffset+int64(i), b.Epoch, b.AppendTime
 	}
-	l.offset, l.epoch, l.time = b.LastOffset, b.Epoch, b.AppendTime
+	l.offset, l.epoch, l.appendTime = b.LastOffset, b.Epoch, b.AppendTime
 	l.batches++
 	l.bytes += int64(b.Bytes)
 	l.elapsed += l.env.Monotonic() - start
@@ -202,26 +208,26 @@ func (l *Loader) replayRecord(rec metadata.Record) error {
 		l.inTxn = false
 		l.delta = NewDelta(l.image.Load()) // the image ends where the transaction began
 	default:
-		l.seenRecord = true
+		l.hasMetadataRecord = true
 		return l.delta.Replay(rec)
 	}
 	return nil
 }
 
-// publishDelta applies the delta and publishes the result. aligned says whether it ends at a batch
-// boundary.
+// publishDelta applies the delta and publishes the new image. aligned says whether the image ends
+// at the end of a batch.
 func (l *Loader) publishDelta(aligned bool) {
 	if l.failed {
 		return
 	}
 	d, m := l.delta, Manifest{Batches: l.batches, Bytes: l.bytes, Elapsed: l.elapsed, Leader: l.leader}
-	img := d.Apply(Provenance{Offset: l.offset, Epoch: l.epoch, Time: l.time, BatchAligned: aligned})
+	img := d.Apply(Provenance{Offset: l.offset, Epoch: l.epoch, Time: l.appendTime, BatchAligned: aligned})
 	l.reset(img)
 	l.publish(d, img, m)
 }
 
 func (l *Loader) publish(d *Delta, img *Image, m Manifest) {
-	if l.stillCatchingUp() {
+	if l.checkStillCatchingUp() {
 		return
 	}
 	for _, p := range l.publishers {
@@ -230,27 +236,28 @@ func (l *Loader) publish(d *Delta, img *Image, m Manifest) {
 	l.initializePublishers()
 }
 
-// stillCatchingUp reports whether the loader has yet to reach the high watermark for the first
-// time. A long replay logs its progress at intervals.
-func (l *Loader) stillCatchingUp() bool {
+// checkStillCatchingUp reports whether the loader has yet to reach the high watermark for the first
+// time, and clears catchingUp once it has. During a long replay it logs the progress every
+// progressInterval.
+func (l *Loader) checkStillCatchingUp() bool {
 	if !l.catchingUp {
 		return false
 	}
-	log, hw, offset := l.env.Logger(), l.hw.HighWatermark(), l.image.Load().Provenance.Offset
+	logger, highWatermark, offset := l.env.Logger(), l.highWatermark.HighWatermark(), l.image.Load().Provenance.Offset
 	switch {
-	case hw < 0:
-		log.Debug("Metadata loader is waiting for the high watermark")
-	case hw-1 > offset:
+	case highWatermark < 0:
+		logger.Debug("Metadata loader is waiting for the high watermark")
+	case highWatermark-1 > offset:
 		if now := l.env.Monotonic(); l.lastProgressLog == 0 {
 			l.lastProgressLog = now
 		} else if now-l.lastProgressLog >= progressInterval {
 			l.lastProgressLog = now
-			log.Info("Still loading the metadata log", "offset", offset, "highWatermark", hw)
+			logger.Info("Still loading the metadata log", "offset", offset, "highWatermark", highWatermark)
 		}
-	case !l.seenRecord:
-		log.Debug("Metadata loader is waiting for the first metadata record", "highWatermark", hw)
+	case !l.hasMetadataRecord:
+		logger.Debug("Metadata loader is waiting for the first metadata record", "highWatermark", highWatermark)
 	default:
-		log.Debug("Metadata loader has caught up", "highWatermark", hw)
+		logger.Debug("Metadata loader has caught up", "highWatermark", highWatermark)
 		l.catchingUp = false
 	}
 	return l.catchingUp
@@ -260,7 +267,7 @@ const progressInterval = 5 * time.Second
 
 // initializePublishers gives new publishers their first image.
 func (l *Loader) initializePublishers() {
-	if l.failed || len(l.uninitialized) == 0 || l.stillCatchingUp() {
+	if l.failed || len(l.uninitialized) == 0 || l.checkStillCatchingUp() {
 		return
 	}
 	start, img := l.env.Monotonic(), l.image.Load()
@@ -284,6 +291,8 @@ type snapshotSource interface {
 	Close() error
 }
 
+// loadSnapshot builds an image from a snapshot, and publishes it with its differences from the
+// current image.
 func (l *Loader) loadSnapshot(r snapshotSource) {
 	start, id := l.env.Monotonic(), r.ID()
 	d, m := NewDelta(Empty), Manifest{Snapshot: true, Leader: l.leader}
@@ -309,11 +318,11 @@ func (l *Loader) loadSnapshot(r snapshotSource) {
 	if l.failed {
 		return
 	}
-	l.seenRecord, l.inTxn = true, false
+	l.hasMetadataRecord, l.inTxn = true, false
 	old := l.image.Load()
 	img := d.Apply(Provenance{Offset: id.EndOffset - 1, Epoch: id.Epoch, Time: r.LastContainedLogTime(), BatchAligned: true})
 	d = Between(old, img)
-	img = d.Apply(img.Provenance) // shares the unchanged data with the old image
+	img = d.Apply(img.Provenance) // rebuilt from the old image, so that the two share unchanged data
 	l.reset(img)
 	m.Elapsed = l.env.Monotonic() - start
 	l.env.Logger().Info("Loaded metadata snapshot", "snapshot", id.String(), "bytes", m.Bytes,

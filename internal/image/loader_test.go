@@ -316,13 +316,13 @@ func TestSnapshotGenerator(t *testing.T) {
 
 func TestSnapshotFaults(t *testing.T) {
 	g := NewSnapshotGenerator(&direct{}, 1, 0, func(raft.SnapshotID, int64) (SnapshotWriter, error) { return nil, nil })
-	g.write(Empty, "it is there already")
-	if g.busy.Load() {
+	g.startSnapshot(Empty, "it is there already")
+	if g.writing.Load() {
 		t.Error("still busy")
 	}
 	m := &memorySnapshot{fail: errors.New("disk full")}
 	g.create = func(raft.SnapshotID, int64) (SnapshotWriter, error) { return m, nil }
-	if err := g.writeTo(Empty, raft.SnapshotID{}); !errors.Is(err, m.fail) || !m.closed {
+	if err := g.writeSnapshot(Empty, raft.SnapshotID{}); !errors.Is(err, m.fail) || !m.closed {
 		t.Errorf("%v, closed %v", err, m.closed)
 	}
 }

@@ -15,7 +15,8 @@ type Publisher interface {
 	// OnMetadataUpdate delivers the next image and its changes. A publisher's first delta starts
 	// from the empty image.
 	OnMetadataUpdate(d *Delta, img *Image, m Manifest)
-	// OnControllerChange reports the quorum's leader. Its first call follows the first update.
+	// OnControllerChange reports the quorum's leader. It is first called right after the
+	// publisher's first OnMetadataUpdate.
 	OnControllerChange(l raft.LeaderAndEpoch)
 }
 
@@ -23,8 +24,8 @@ type Publisher interface {
 type Manifest struct {
 	// Snapshot is set if the update came from a snapshot, or is the publisher's first.
 	Snapshot bool
-	Batches  int // replayed from the log; 0 for a snapshot
-	Bytes    int64
-	Elapsed  time.Duration // spent on reading and replaying
+	Batches  int           // the number of batches replayed from the log; 0 for a snapshot
+	Bytes    int64         // the size of those batches, or of the snapshot
+	Elapsed  time.Duration // the time spent on reading and replaying
 	Leader   raft.LeaderAndEpoch
 }

@@ -66,6 +66,7 @@ func quotaKey(entity []QuotaEntity) string {
 	return string(b)
 }
 
+// quotasDelta holds the changes to the quotas since the base image.
 type quotasDelta struct {
 	tableDelta[string, *ClientQuota]
 }

@@ -87,8 +87,8 @@ func (t *DelegationTokens) All() iter.Seq[*metadata.DelegationTokenRecord] {
 	return values(t.byID)
 }
 
-// ACLs, credentials and tokens need no derived state, so the image stores their records as they
-// are.
+// The deltas below store the records themselves as table values, because an ACL, a credential or a
+// token has no state besides its record.
 
 type aclsDelta struct {
 	tableDelta[string, *metadata.AccessControlEntryRecord]
@@ -133,7 +133,7 @@ func newScramDelta(base *Scram) *scramDelta {
 func (d *scramDelta) apply() *Scram { return &Scram{d.current()} }
 
 func (d *scramDelta) replay(r *metadata.UserScramCredentialRecord) {
-	c := *r // the record's bytes belong to the log's buffer
+	c := *r // copy the byte slices below, because they point into the buffer of the record's batch
 	c.Salt, c.StoredKey, c.ServerKey = bytes.Clone(r.Salt), bytes.Clone(r.StoredKey), bytes.Clone(r.ServerKey)
 	d.put(scramKey(r.Mechanism, r.Name), &c)
 }
@@ -185,7 +185,7 @@ func (d *Delta) ACLs() (removed, added []*metadata.AccessControlEntryRecord) {
 	if d.acls == nil {
 		return nil, nil
 	}
-	for _, key := range d.acls.keys() {
+	for _, key := range d.acls.changedKeys() {
 		if r, ok := d.acls.base.get(key); ok {
 			removed = append(removed, r)
 		}

@@ -26,17 +26,18 @@ type SnapshotGenerator struct {
 	maxInterval time.Duration // metadata.log.max.snapshot.interval.ms; 0 disables it
 	create      func(id raft.SnapshotID, lastAppendTime int64) (SnapshotWriter, error)
 
-	// Only the loader's queue touches these.
-	bytes int64         // of log since the last snapshot
-	last  time.Duration // monotonic time of the last snapshot
+	// Only the loader's queue uses these two fields.
+	bytesSinceSnapshot int64
+	lastSnapshotAt     time.Duration // on the monotonic clock
 
-	busy atomic.Bool // a snapshot is being written
+	writing atomic.Bool // a snapshot is being written
 	// pauseUntil is the monotonic time before which no snapshot starts.
 	pauseUntil atomic.Int64
 }
 
-// A snapshot that takes longer than slowSnapshot is followed by a pause pauseFactor times as long.
-// Under load, an image many times the size of maxBytes would otherwise be rewritten continuously.
+// If a snapshot takes longer than slowSnapshot, the generator pauses for pauseFactor times as long,
+// at most a minute. Without the pause, a busy cluster whose image is many times larger than
+// maxBytes would write snapshots continuously.
 const (
 	slowSnapshot = 250 * time.Millisecond
 	pauseFactor  = 9
@@ -48,7 +49,7 @@ func NewSnapshotGenerator(
 	e env.Env, maxBytes int64, maxInterval time.Duration,
 	create func(id raft.SnapshotID, lastAppendTime int64) (SnapshotWriter, error),
 ) *SnapshotGenerator {
-	return &SnapshotGenerator{env: e, maxBytes: maxBytes, maxInterval: maxInterval, create: create, last: e.Monotonic()}
+	return &SnapshotGenerator{env: e, maxBytes: maxBytes, maxInterval: maxInterval, create: create, lastSnapshotAt: e.Monotonic()}
 }
 
 // Name implements Publisher.
@@ -60,53 +61,54 @@ func (g *SnapshotGenerator) OnControllerChange(raft.LeaderAndEpoch) {}
 // OnMetadataUpdate starts a snapshot if one is due.
 func (g *SnapshotGenerator) OnMetadataUpdate(_ *Delta, img *Image, m Manifest) {
 	if m.Snapshot {
-		g.bytes, g.last = 0, g.env.Monotonic()
+		g.bytesSinceSnapshot, g.lastSnapshotAt = 0, g.env.Monotonic()
 		return
 	}
-	g.bytes += m.Bytes
-	since := g.env.Monotonic() - g.last
+	g.bytesSinceSnapshot += m.Bytes
+	since := g.env.Monotonic() - g.lastSnapshotAt
 	switch {
-	case !img.Provenance.BatchAligned || g.busy.Load() || g.env.Monotonic() < time.Duration(g.pauseUntil.Load()):
-		// A snapshot must end at a batch boundary, and only one runs at a time. A later update
-		// retries.
-	case g.bytes >= g.maxBytes:
-		g.write(img, "reached metadata.log.max.record.bytes.between.snapshots")
+	case !img.Provenance.BatchAligned || g.writing.Load() || g.env.Monotonic() < time.Duration(g.pauseUntil.Load()):
+		// Do nothing for now: a snapshot must end at a batch boundary, only one is written at a
+		// time, and none during a pause. A later update checks again.
+	case g.bytesSinceSnapshot >= g.maxBytes:
+		g.startSnapshot(img, "reached metadata.log.max.record.bytes.between.snapshots")
 	case g.maxInterval > 0 && since >= g.maxInterval:
-		g.write(img, "reached metadata.log.max.snapshot.interval.ms")
+		g.startSnapshot(img, "reached metadata.log.max.snapshot.interval.ms")
 	}
 }
 
-func (g *SnapshotGenerator) write(img *Image, reason string) {
-	g.bytes, g.last = 0, g.env.Monotonic()
-	g.busy.Store(true)
+func (g *SnapshotGenerator) startSnapshot(img *Image, reason string) {
+	g.bytesSinceSnapshot, g.lastSnapshotAt = 0, g.env.Monotonic()
+	g.writing.Store(true)
 	g.env.Go("metadata-snapshot", func() {
 		defer g.finish(g.env.Monotonic())
 		id := raft.SnapshotID{EndOffset: img.Provenance.Offset + 1, Epoch: img.Provenance.Epoch}
-		log := g.env.Logger()
-		if err := g.writeTo(img, id); err != nil {
-			log.Error("Cannot write a metadata snapshot; the metadata log grows until one succeeds",
+		logger := g.env.Logger()
+		if err := g.writeSnapshot(img, id); err != nil {
+			logger.Error("Cannot write a metadata snapshot; the metadata log grows until one succeeds",
 				"snapshot", id.String(), "error", err)
 			return
 		}
-		log.Info("Wrote metadata snapshot", "snapshot", id.String(), "reason", reason)
+		logger.Info("Wrote metadata snapshot", "snapshot", id.String(), "reason", reason)
 	})
 }
 
-// finish allows the next snapshot, after a pause if the one that started at begin was slow.
+// finish allows the next snapshot. If the snapshot that started at begin was slow, it first sets a
+// pause.
 func (g *SnapshotGenerator) finish(begin time.Duration) {
 	if now := g.env.Monotonic(); now-begin > slowSnapshot {
 		g.pauseUntil.Store(int64(now + min(pauseFactor*(now-begin), time.Minute)))
 	}
-	g.busy.Store(false)
+	g.writing.Store(false)
 }
 
-func (g *SnapshotGenerator) writeTo(img *Image, id raft.SnapshotID) error {
+func (g *SnapshotGenerator) writeSnapshot(img *Image, id raft.SnapshotID) error {
 	w, err := g.create(id, img.Provenance.Time)
 	if err != nil {
 		return fmt.Errorf("create snapshot %s: %w", id, err)
 	}
 	if w == nil {
-		return nil
+		return nil // the snapshot already exists
 	}
 	err = img.Write(w, WriteOptions{Transient: true})
 	if err == nil {

@@ -31,7 +31,7 @@ func TestSlowSnapshotIsFollowedByAPause(t *testing.T) {
 
 func TestTransientWriteGivesTheSameBytes(t *testing.T) {
 	records := []metadata.Record{&metadata.TopicRecord{Name: "a", TopicId: uuid.UUID{1}}}
-	for i := range int32(3 * batchRecords) {
+	for i := range int32(3 * recordsPerBatch) {
 		records = append(records, &metadata.PartitionRecord{TopicId: uuid.UUID{1}, PartitionId: i,
 			Replicas: []int32{i % 7}, Leader: i % 7, LeaderEpoch: i % 3})
 	}

@@ -44,55 +44,57 @@ func (t *table[K, V]) from(key K) iter.Seq2[K, V] {
 	}
 }
 
-// tableDelta holds the changes to a table. It copies base at the first change, in constant time,
-// because the trees share their nodes until they are written.
+// tableDelta holds the changes to a table. At the first change it copies base. The copy takes
+// constant time, because the two trees share their nodes until a node is modified.
 type tableDelta[K cmp.Ordered, V any] struct {
-	base    *table[K, V]
-	work    *table[K, V] // nil until the first change
-	changed map[K]struct{}
+	base     *table[K, V]
+	modified *table[K, V]   // the copy of base with the changes; nil until the first change
+	changed  map[K]struct{} // the keys that were put or deleted
 }
 
 func (d *tableDelta[K, V]) get(key K) (V, bool) {
-	if d.work != nil {
-		return d.work.get(key)
+	if d.modified != nil {
+		return d.modified.get(key)
 	}
 	return d.base.get(key)
 }
 
-// current returns the table with all changes. Once it is shared, the delta must not change again.
+// current returns the table with all changes. Once an image holds that table, the delta must not be
+// changed any more.
 func (d *tableDelta[K, V]) current() *table[K, V] {
-	if d.work != nil {
-		return d.work
+	if d.modified != nil {
+		return d.modified
 	}
 	return d.base
 }
 
-// mutable marks key as changed and returns the writable table.
-func (d *tableDelta[K, V]) mutable(key K) *table[K, V] {
-	if d.work == nil {
+// markChanged marks key as changed, and returns the table that the caller may modify.
+func (d *tableDelta[K, V]) markChanged(key K) *table[K, V] {
+	if d.modified == nil {
 		if d.base == nil {
-			d.work = &table[K, V]{tree.New[K, V](cmp.Compare[K])}
+			d.modified = &table[K, V]{tree.New[K, V](cmp.Compare[K])}
 		} else {
-			d.work = &table[K, V]{d.base.m.Copy()}
+			d.modified = &table[K, V]{d.base.m.Copy()}
 		}
 		d.changed = map[K]struct{}{}
 	}
 	d.changed[key] = struct{}{}
-	return d.work
+	return d.modified
 }
 
-func (d *tableDelta[K, V]) put(key K, v V) { d.mutable(key).m.Set(key, v) }
+func (d *tableDelta[K, V]) put(key K, v V) { d.markChanged(key).m.Set(key, v) }
 
+// delete removes key, and reports whether it was present.
 func (d *tableDelta[K, V]) delete(key K) bool {
 	if _, ok := d.get(key); !ok {
 		return false
 	}
-	d.mutable(key).m.Delete(key)
+	d.markChanged(key).m.Delete(key)
 	return true
 }
 
-// keys returns the sorted keys that were put or deleted.
-func (d *tableDelta[K, V]) keys() []K { return slices.Sorted(maps.Keys(d.changed)) }
+// changedKeys returns the sorted keys that were put or deleted.
+func (d *tableDelta[K, V]) changedKeys() []K { return slices.Sorted(maps.Keys(d.changed)) }
 
 // replace records the changes that turn the base into next. An equal value keeps its old object and
 // does not count as changed.
@@ -109,6 +111,7 @@ func (d *tableDelta[K, V]) replace(next *table[K, V], equal func(a, b V) bool) {
 	}
 }
 
+// values iterates over a table's values in key order.
 func values[K interface{ ~string | ~int32 }, V any](t *table[K, V]) iter.Seq[V] {
 	return func(yield func(V) bool) {
 		for _, v := range t.all() {

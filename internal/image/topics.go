@@ -14,7 +14,7 @@ const NoLeader = registration.NoLeader
 // Topics is Kafka's TopicsImage.
 type Topics struct {
 	byName *table[string, *Topic]
-	byID   *table[string, *Topic] // key: the 16 bytes of the id
+	byID   *table[string, *Topic] // keyed by idKey
 }
 
 // Topic is Kafka's TopicImage. It is immutable.
@@ -25,7 +25,8 @@ type Topic struct {
 	Partitions []*Partition
 }
 
-// Partition is a partition's registration. It is immutable, and may share slices with others.
+// Partition is a partition's registration. It is immutable, and may share its slices with other
+// partitions.
 type Partition = registration.Partition
 
 func idKey(id uuid.UUID) string { return string(id[:]) }

@@ -18,8 +18,8 @@ type TopicsDelta struct {
 	base    *Topics
 	byName  tableDelta[string, *Topic]
 	byID    tableDelta[string, *Topic]
-	changed map[uuid.UUID]*TopicDelta // created or changed, and not deleted
-	deleted map[uuid.UUID]*Topic      // as they were in base
+	changed map[uuid.UUID]*TopicDelta // the topics that were created or changed, and not deleted
+	deleted map[uuid.UUID]*Topic      // the deleted topics, as they were in base
 }
 
 // TopicDelta is the change of one topic that still exists.
@@ -28,8 +28,9 @@ type TopicDelta struct {
 	New *Topic
 	// changed holds the created and changed partitions. It is nil if the whole topic is new.
 	changed map[int32]struct{}
-	// outOfOrder holds partitions that arrived before those with lower ids, as a snapshot allows.
-	// Any that still follow a gap at Apply are left out of the image.
+	// outOfOrder holds the partitions that were replayed before a partition with a lower id, which
+	// a snapshot may do. They move to New when the gap is filled. If the gap is never filled, they
+	// are left out of the image.
 	outOfOrder map[int32]*Partition
 }
 
@@ -50,8 +51,9 @@ func (d *TopicsDelta) apply() *Topics {
 	return &Topics{byName: d.byName.current(), byID: d.byID.current()}
 }
 
-// topic returns a topic's delta, and copies the topic on first use so that New can be modified.
-func (d *TopicsDelta) topic(id uuid.UUID) (*TopicDelta, error) {
+// mutableTopic returns a topic's delta. On first use it copies the topic, so that New can be
+// modified.
+func (d *TopicsDelta) mutableTopic(id uuid.UUID) (*TopicDelta, error) {
 	if td := d.changed[id]; td != nil {
 		return td, nil
 	}
@@ -79,7 +81,7 @@ func (d *TopicsDelta) replayTopic(r *metadata.TopicRecord) error {
 }
 
 func (d *TopicsDelta) replayPartition(r *metadata.PartitionRecord) error {
-	td, err := d.topic(r.TopicId)
+	td, err := d.mutableTopic(r.TopicId)
 	if err != nil {
 		return err
 	}
@@ -116,6 +118,7 @@ func (td *TopicDelta) markChanged(id int32) {
 	}
 }
 
+// appendOutOfOrder moves the partitions that no longer follow a gap from outOfOrder to New.
 func (td *TopicDelta) appendOutOfOrder() {
 	for len(td.outOfOrder) > 0 {
 		id := int32(len(td.New.Partitions))
@@ -129,7 +132,7 @@ func (td *TopicDelta) appendOutOfOrder() {
 }
 
 func (d *TopicsDelta) replayPartitionChange(r *metadata.PartitionChangeRecord) error {
-	td, err := d.topic(r.TopicId)
+	td, err := d.mutableTopic(r.TopicId)
 	if err != nil {
 		return err
 	}
@@ -186,7 +189,7 @@ func (d *TopicsDelta) clearTopicELR(topic *Topic) error {
 		if len(p.ELR) == 0 && len(p.LastKnownELR) == 0 {
 			continue
 		}
-		td, err := d.topic(topic.ID)
+		td, err := d.mutableTopic(topic.ID)
 		if err != nil {
 			return err
 		}
@@ -196,8 +199,8 @@ func (d *TopicsDelta) clearTopicELR(topic *Topic) error {
 	return nil
 }
 
-// replace records the changes that turn the base into next.
-func (d *TopicsDelta) replace(next *Topics) {
+// replaceBy records the changes that turn the base into next.
+func (d *TopicsDelta) replaceBy(next *Topics) {
 	for topic := range d.base.All() {
 		if next.ByID(topic.ID) == nil {
 			_, _ = d.remove(topic.ID)
@@ -219,14 +222,14 @@ func (d *TopicsDelta) replace(next *Topics) {
 	}
 }
 
-func byName(a, b *Topic) int { return strings.Compare(a.Name, b.Name) }
+func compareByName(a, b *Topic) int { return strings.Compare(a.Name, b.Name) }
 
 // Changed returns the topics that were created or changed and still exist, sorted by name.
 func (d *TopicsDelta) Changed() []*TopicDelta {
 	if d == nil {
 		return nil
 	}
-	return slices.SortedFunc(maps.Values(d.changed), func(a, b *TopicDelta) int { return byName(a.New, b.New) })
+	return slices.SortedFunc(maps.Values(d.changed), func(a, b *TopicDelta) int { return compareByName(a.New, b.New) })
 }
 
 // Created returns the new topics, sorted by name.
@@ -245,7 +248,7 @@ func (d *TopicsDelta) Deleted() []*Topic {
 	if d == nil {
 		return nil
 	}
-	return slices.SortedFunc(maps.Values(d.deleted), byName)
+	return slices.SortedFunc(maps.Values(d.deleted), compareByName)
 }
 
 // Topic returns the delta of a topic, or nil if it is unchanged or deleted.
@@ -267,7 +270,7 @@ func (td *TopicDelta) Partitions() []int32 {
 	}
 	ids := slices.Sorted(maps.Keys(td.changed))
 	n := len(ids)
-	for n > 0 && int(ids[n-1]) >= len(td.New.Partitions) { // still in outOfOrder
+	for n > 0 && int(ids[n-1]) >= len(td.New.Partitions) { // leave out the partitions that are still in outOfOrder
 		n--
 	}
 	return ids[:n]

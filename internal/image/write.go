@@ -13,9 +13,9 @@ type Writer interface {
 	Append(records []metadata.Versioned) error
 }
 
-// batchRecords is the number of records per Append: large enough to amortize the batch header, and
-// small enough for a batch of large partitions to stay below the 8 MiB limit.
-const batchRecords = 1024
+// recordsPerBatch is the number of records per Append. It is large enough to amortize the batch
+// header, and small enough that a batch of large partitions stays below the 8 MiB limit.
+const recordsPerBatch = 1024
 
 // WriteOptions is Kafka's ImageWriterOptions.
 type WriteOptions struct {
@@ -23,7 +23,8 @@ type WriteOptions struct {
 	Version metadata.Version
 	// OnLoss, if set, is called with a description of any state that Version cannot represent.
 	OnLoss func(what string)
-	// Transient is set if the Writer retains no record after Append, so their memory can be reused.
+	// Transient promises that the Writer keeps no reference to a record after Append returns. Write
+	// then reuses the records' memory.
 	Transient bool
 }
 
@@ -38,14 +39,14 @@ func (img *Image) Write(w Writer, o WriteOptions) error {
 	}
 	r := &recordWriter{w: w, WriteOptions: o}
 	if o.Transient {
-		r.partitions = make([]metadata.PartitionRecord, batchRecords)
+		r.partitions = make([]metadata.PartitionRecord, recordsPerBatch)
 	}
-	r.features(img.Features)
+	r.writeFeatures(img.Features)
 	if img.ZkMigration != metadata.ZkMigrationNone {
 		r.add(&metadata.ZkMigrationStateRecord{ZkMigrationState: int8(img.ZkMigration)})
 	}
-	r.cluster(img.Cluster)
-	r.topics(img.Topics)
+	r.writeCluster(img.Cluster)
+	r.writeTopics(img.Topics)
 	for resource, settings := range img.Configs.All() {
 		for _, name := range slices.Sorted(maps.Keys(settings)) {
 			value := settings[name]
@@ -53,7 +54,7 @@ func (img *Image) Write(w Writer, o WriteOptions) error {
 		}
 	}
 	for q := range img.ClientQuotas.All() {
-		r.quota(q)
+		r.writeQuota(q)
 	}
 	if img.ProducerIDs.Next > 0 {
 		r.add(&metadata.ProducerIdsRecord{BrokerId: -1, BrokerEpoch: -1, NextProducerId: img.ProducerIDs.Next})
@@ -85,12 +86,12 @@ type recordWriter struct {
 	w          Writer
 	batch      []metadata.Versioned
 	err        error
-	partitions []metadata.PartitionRecord // reused if Transient, indexed by position in batch
+	partitions []metadata.PartitionRecord // if Transient, the reusable record for each position in batch
 }
 
 func (r *recordWriter) add(rec metadata.Record) {
 	r.batch = append(r.batch, r.Version.Versioned(rec))
-	if len(r.batch) >= batchRecords {
+	if len(r.batch) >= recordsPerBatch {
 		r.flush()
 	}
 }
@@ -105,7 +106,7 @@ func (r *recordWriter) flush() {
 	}
 }
 
-func (r *recordWriter) features(f *Features) {
+func (r *recordWriter) writeFeatures(f *Features) {
 	if f.MetadataVersion() != 0 {
 		// metadata.version comes first, because it determines the versions of the other records.
 		r.add(&metadata.FeatureLevelRecord{Name: metadata.FeatureMetadata, FeatureLevel: int16(r.Version)})
@@ -117,7 +118,7 @@ func (r *recordWriter) features(f *Features) {
 	}
 }
 
-func (r *recordWriter) cluster(c *Cluster) {
+func (r *recordWriter) writeCluster(c *Cluster) {
 	for b := range c.Brokers() {
 		rec := &metadata.RegisterBrokerRecord{
 			BrokerId: b.ID, IncarnationId: b.IncarnationID, BrokerEpoch: b.Epoch, Rack: b.Rack, Fenced: b.Fenced,
@@ -173,16 +174,16 @@ func (r *recordWriter) cluster(c *Cluster) {
 	}
 }
 
-func (r *recordWriter) topics(t *Topics) {
+func (r *recordWriter) writeTopics(t *Topics) {
 	for topic := range t.All() {
 		r.add(&metadata.TopicRecord{Name: topic.Name, TopicId: topic.ID})
 		for id, p := range topic.Partitions {
-			r.partition(topic, int32(id), p)
+			r.writePartition(topic, int32(id), p)
 		}
 	}
 }
 
-func (r *recordWriter) partition(topic *Topic, id int32, p *Partition) {
+func (r *recordWriter) writePartition(topic *Topic, id int32, p *Partition) {
 	if !r.Version.ELR() && len(p.ELR)+len(p.LastKnownELR) > 0 {
 		r.OnLoss("eligible leader replicas")
 	}
@@ -196,7 +197,7 @@ func (r *recordWriter) partition(topic *Topic, id int32, p *Partition) {
 	}
 }
 
-func (r *recordWriter) quota(q *ClientQuota) {
+func (r *recordWriter) writeQuota(q *ClientQuota) {
 	var entity []metadata.ClientQuotaRecordEntityData
 	for _, e := range q.Entity {
 		entity = append(entity, metadata.ClientQuotaRecordEntityData{EntityType: e.Type, EntityName: e.Name})

@@ -6,10 +6,12 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// BeginQuorumEpoch (key 53) announces a new leader to the voters. v0 KIP-595; v1 directory ids and
-// endpoints, KIP-853.
-// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (wrong topic, top level),
-// FENCED_LEADER_EPOCH, INVALID_REQUEST, INVALID_VOTER_KEY.
+// BeginQuorumEpoch (key 53) announces a new leader to the voters. Version 0 is from KIP-595, and
+// version 1 adds directory ids and endpoints (KIP-853).
+//
+// Errors, in the order of Kafka's checks: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (wrong topic, at
+// the top level), FENCED_LEADER_EPOCH, INVALID_REQUEST (an invalid or contradictory leader),
+// INVALID_VOTER_KEY.
 
 type beginEpochRequest struct {
 	version int16
@@ -79,7 +81,8 @@ func (q *Quorum) handleBeginEpoch(version int16, req *protocol.BeginQuorumEpochR
 	return r
 }
 
-// sendBeginEpoch announces this leader to one voter. The leader's timer repeats it after a failure.
+// sendBeginEpoch announces this leader to one voter. If the request fails, onBeginEpochTimer sends
+// it again.
 func (q *Quorum) sendBeginEpoch(l *leaderState, id int32) {
 	voter := q.voters().Get(id)
 	if id == q.cfg.NodeID || voter == nil || l.beginInFlight[id] {
@@ -104,7 +107,7 @@ func (q *Quorum) sendBeginEpoch(l *leaderState, id int32) {
 		})
 	}
 	generation := q.generation
-	q.send(to, req, 1, func(resp protocol.Response, err error) Event {
+	q.send(to, req, beginQuorumEpochVersion, func(resp protocol.Response, err error) Event {
 		r, _ := resp.(*protocol.BeginQuorumEpochResponse)
 		return beginEpochResponse{generation, id, r, err}
 	})
@@ -119,17 +122,20 @@ type beginEpochResponse struct {
 
 func (beginEpochResponse) event() string { return "begin-epoch-response" }
 
+// onBeginEpochResponse adopts a later epoch if the voter reports one. Otherwise it notes that the
+// voter has acknowledged this leader.
 func (q *Quorum) onBeginEpochResponse(ev beginEpochResponse) {
-	l, ok := q.state.(*leaderState)
-	ok = ok && ev.generation == q.generation
-	if ok {
+	l, stillLeading := q.state.(*leaderState)
+	stillLeading = stillLeading && ev.generation == q.generation
+	if stillLeading {
 		delete(l.beginInFlight, ev.from)
 	}
 	if ev.err == nil && ev.resp != nil && ev.resp.ErrorCode == 0 &&
 		len(ev.resp.Topics) == 1 && len(ev.resp.Topics[0].Partitions) == 1 {
 		p := &ev.resp.Topics[0].Partitions[0]
 		q.handleCommonResponse(p.ErrorCode, p.LeaderId, p.LeaderEpoch, nil)
-		if ok && ev.generation == q.generation && p.ErrorCode == 0 {
+		// handleCommonResponse may have caused a transition, so the generation is checked again.
+		if stillLeading && ev.generation == q.generation && p.ErrorCode == 0 {
 			for _, r := range l.voterStates {
 				r.acknowledged = r.acknowledged || r.key.ID == ev.from
 			}

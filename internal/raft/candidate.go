@@ -8,9 +8,9 @@ import (
 
 // epochElection is Kafka's EpochElection: the tally of a pre-vote or a vote.
 type epochElection struct {
-	voters   *VoterSet // as of the start of the election
-	granted  []int32   // sorted
-	rejected []int32
+	voters   *VoterSet      // as of the start of the election
+	granted  []int32        // ids of the voters that granted the vote, sorted
+	rejected []int32        // ids of the voters that rejected it, sorted
 	inFlight map[int32]bool // voters with a request in flight
 	deadline deadline
 }
@@ -22,8 +22,8 @@ func (n *epochElection) won() bool { return len(n.granted) >= n.majority() }
 // lost reports whether too many voters have rejected the node for it to win.
 func (n *epochElection) lost() bool { return n.voters.Len()-len(n.rejected) < n.majority() }
 
-// record counts a voter's response. Later responses from the same voter are ignored.
-func (n *epochElection) record(id int32, granted bool) {
+// recordVote counts a voter's response. Later responses from the same voter are ignored.
+func (n *epochElection) recordVote(id int32, granted bool) {
 	if n.voters.Get(id) == nil || slices.Contains(n.granted, id) || slices.Contains(n.rejected, id) {
 		return
 	}
@@ -35,15 +35,17 @@ func (n *epochElection) record(id int32, granted bool) {
 	slices.Sort(*list)
 }
 
-func (n *epochElection) unrecorded() []int32 {
+// undecidedVoters returns the voters whose responses have not been counted yet.
+func (n *epochElection) undecidedVoters() []int32 {
 	return slices.DeleteFunc(n.voters.IDs(), func(id int32) bool {
 		return slices.Contains(n.granted, id) || slices.Contains(n.rejected, id)
 	})
 }
 
+// newEpochElection starts a tally that already holds this node's vote for itself.
 func (q *Quorum) newEpochElection() epochElection {
 	n := epochElection{voters: q.voters(), inFlight: map[int32]bool{}, deadline: q.deadlineIn(q.randomElectionTimeout())}
-	n.record(q.cfg.NodeID, true)
+	n.recordVote(q.cfg.NodeID, true)
 	return n
 }
 
@@ -58,9 +60,11 @@ func (q *Quorum) transitionToCandidate() {
 	q.enterCandidate(e)
 }
 
+// enterCandidate makes e durable and asks the other voters for their votes. A sole voter becomes
+// leader at once.
 func (q *Quorum) enterCandidate(e quorumstate.Election) {
 	s := &candidateState{q.newEpochElection()}
-	q.transition(s, e, nil, true)
+	q.transition(s, e, nil, writeQuorumState)
 	if q.stopped {
 		return
 	}
@@ -68,6 +72,6 @@ func (q *Quorum) enterCandidate(e quorumstate.Election) {
 		q.transitionToLeader(s)
 		return
 	}
-	q.armElection(s.deadline)
-	q.sendVotes(&s.epochElection, false)
+	q.armElectionTimeout(s.deadline)
+	q.sendVotes(&s.epochElection, asBindingVote)
 }

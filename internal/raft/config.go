@@ -18,10 +18,10 @@ const Topic = raftlog.Topic
 type Config struct {
 	NodeID      int32
 	ClusterID   string
-	DirectoryID uuid.UUID // of MetadataDir
+	DirectoryID uuid.UUID // the directory id in MetadataDir's meta.properties
 	MetadataDir string    // metadata.log.dir
-	// Voter is set if the node has the controller role and so may be in the voter set. Other nodes
-	// are always observers.
+	// Voter is true if the node has the controller role, which allows it to be in the voter set.
+	// Other nodes are always observers.
 	Voter bool
 	// AutoJoin makes a controller outside the voter set ask to be added
 	// (controller.quorum.auto.join.enable).
@@ -48,17 +48,17 @@ type Config struct {
 	// connections (ottla.quorum.early.prevote.enable).
 	EarlyPreVote bool
 
-	MaxBatchBytes         int
-	FetchMaxBytes         int // controller.quorum.fetch.max.bytes
-	FetchSnapshotMaxBytes int // controller.quorum.fetch.snapshot.max.bytes
-	SegmentBytes          int32
-	SegmentMs             int64
+	MaxBatchBytes         int           // internal.metadata.max.batch.size.in.bytes
+	FetchMaxBytes         int           // controller.quorum.fetch.max.bytes
+	FetchSnapshotMaxBytes int           // controller.quorum.fetch.snapshot.max.bytes
+	SegmentBytes          int32         // metadata.log.segment.bytes
+	SegmentMs             int64         // metadata.log.segment.ms
 	RetentionBytes        int64         // metadata.max.retention.bytes, for log and snapshots; < 0: no limit
 	Retention             time.Duration // metadata.max.retention.ms; < 0: no limit
 	DeleteDelay           time.Duration // internal.metadata.delete.delay.millis
 
-	// OnFault receives a disk error that the node must not survive. The quorum has stopped by then.
-	// If OnFault is nil, the node panics.
+	// OnFault is called after the quorum has stopped on an unrecoverable error, usually of the
+	// disk. It must shut the node down. If OnFault is nil, the node panics.
 	OnFault func(error)
 }
 
@@ -136,4 +136,5 @@ func (c *Config) SegmentOptions() raftlog.SegmentOptions {
 	return raftlog.SegmentOptions{SegmentBytes: c.SegmentBytes, SegmentMs: c.SegmentMs, DeleteDelay: c.DeleteDelay}
 }
 
+// key returns this node's replica key.
 func (c *Config) key() ReplicaKey { return ReplicaKey{ID: c.NodeID, DirectoryID: c.DirectoryID} }

@@ -10,19 +10,21 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// DescribeQuorum (key 55). v0 KIP-642; v1 timestamps, KIP-836; v2 directory ids, endpoints and
-// messages, KIP-853. Errors, both per partition: UNKNOWN_TOPIC_OR_PARTITION,
-// NOT_LEADER_OR_FOLLOWER.
+// DescribeQuorum (key 55). Version 0 is from KIP-642, version 1 adds timestamps (KIP-836), and
+// version 2 adds directory ids, endpoints and error messages (KIP-853).
+//
+// Errors, both per partition: UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER.
 
 type describeRequest struct {
-	version int16
-	req     *protocol.DescribeQuorumRequest
-	respond func(*protocol.DescribeQuorumResponse)
-	explain bool
+	version         int16
+	req             *protocol.DescribeQuorumRequest
+	respond         func(*protocol.DescribeQuorumResponse)
+	fromExplainTool bool // the client id is ExplainClientID
 }
 
-// ExplainClientID is the client id of `ottla explain quorum`. A controller that does not lead lists
-// its voter set in the Nodes of its error response to that client. Others get Kafka's bare error.
+// ExplainClientID is the client id of `ottla explain quorum`. A controller that is not the leader
+// responds with NOT_LEADER_OR_FOLLOWER. For this client only, it also lists its voter set in the
+// response's Nodes field.
 const ExplainClientID = "ottla-explain"
 
 func (describeRequest) event() string { return "describe" }
@@ -62,7 +64,7 @@ func (q *Quorum) onDescribeRequest(ev describeRequest) {
 			TopicName:  Topic,
 			Partitions: []protocol.DescribeQuorumResponsePartitionData{partitionError(0, kerr.NotLeaderOrFollower, message)},
 		}}
-		if ev.explain && ev.version >= 2 {
+		if ev.fromExplainTool && ev.version >= 2 {
 			r.Nodes = q.describeNodes()
 		}
 	default:
@@ -77,13 +79,14 @@ func partitionError(index int32, e *kerr.Error, message string) protocol.Describ
 	return p
 }
 
+// describe fills r with the leader's view of each voter and observer.
 func (q *Quorum) describe(l *leaderState, version int16, r *protocol.DescribeQuorumResponse) {
 	p := protocol.NewDescribeQuorumResponsePartitionData()
 	p.LeaderId, p.LeaderEpoch, p.HighWatermark = q.cfg.NodeID, q.election.Epoch, -1
 	if l.epochCommitted {
 		p.HighWatermark = q.highWatermark
 	}
-	state := func(replica *replicaState) protocol.DescribeQuorumResponseReplicaState {
+	describeReplica := func(replica *replicaState) protocol.DescribeQuorumResponseReplicaState {
 		s := protocol.DescribeQuorumResponseReplicaState{
 			ReplicaId: replica.key.ID, LogEndOffset: replica.endOffset,
 			LastFetchTimestamp: replica.lastFetchWallMs, LastCaughtUpTimestamp: replica.lastCaughtUpWallMs,
@@ -98,11 +101,11 @@ func (q *Quorum) describe(l *leaderState, version int16, r *protocol.DescribeQuo
 		return s
 	}
 	for _, replica := range l.voterStates {
-		p.CurrentVoters = append(p.CurrentVoters, state(replica))
+		p.CurrentVoters = append(p.CurrentVoters, describeReplica(replica))
 	}
 	q.expireObservers(l)
 	for _, replica := range l.observers {
-		p.Observers = append(p.Observers, state(replica))
+		p.Observers = append(p.Observers, describeReplica(replica))
 	}
 	slices.SortFunc(p.Observers, func(a, b protocol.DescribeQuorumResponseReplicaState) int {
 		return cmp.Or(cmp.Compare(a.ReplicaId, b.ReplicaId), slices.Compare(a.ReplicaDirectoryId[:], b.ReplicaDirectoryId[:]))

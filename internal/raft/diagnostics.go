@@ -11,28 +11,30 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 )
 
-// A node that cannot reach a leader reports it after unreachableInfo, when an election should be
-// over. From unreachableWarn on, which outlasts the restart of a controller, it warns at intervals.
+// These constants set when a node logs that it cannot reach a leader. It logs once at INFO after
+// unreachableInfoAfter, by which time an election should be over. After unreachableWarnAfter, which
+// is longer than a controller takes to restart, it logs a warning every unreachableWarnInterval.
 const (
-	unreachableInfo     = 3 * time.Second
-	unreachableWarn     = 10 * time.Second
-	unreachableInterval = time.Minute
+	unreachableInfoAfter    = 3 * time.Second
+	unreachableWarnAfter    = 10 * time.Second
+	unreachableWarnInterval = time.Minute
 )
 
-// diagnostics limits how often the node logs why it has no leader. A successful fetch or the end of
-// its own leadership resets it.
+// diagnostics limits how often the node logs why it has no leader. It is reset when a fetch
+// succeeds, and when this node stops being the leader.
 type diagnostics struct {
 	loggedWrongCluster bool
 	loggedDuplicateID  bool
 	loggedSecondLeader bool
 
 	lastErrors   map[string]error // by address
-	failingSince time.Duration
-	nextReport   time.Duration
+	failingSince time.Duration    // time of the first failure, on the monotonic clock
+	nextReportAt time.Duration    // on the monotonic clock
 }
 
-// logTransition logs the state that the node has just entered. Pre-votes repeat for as long as
-// there is no majority, so only the one that gives up a working leader is logged at INFO.
+// logTransition logs the state that the node has just entered. A node without a majority enters
+// Prospective again and again, so that transition is logged at INFO only when the node gives up a
+// leader that it had fetched from.
 func (q *Quorum) logTransition(previous state, reason string) {
 	e := q.election
 	q.logger.Debug("Changed quorum state", "from", previous.name(), "to", q.state.name(), "epoch", e.Epoch,
@@ -41,7 +43,7 @@ func (q *Quorum) logTransition(previous state, reason string) {
 	case *prospectiveState:
 		if f, ok := previous.(*followerState); ok && f.hasFetched {
 			if f.leaderResigned {
-				reason = causes["end-epoch"]
+				reason = transitionReasons["end-epoch"]
 			}
 			q.loggedLeader = LeaderAndEpoch{}
 			q.logger.Info("Lost quorum leader", "leader", e.LeaderID, "epoch", e.Epoch, "reason", reason)
@@ -76,19 +78,22 @@ func (q *Quorum) logResignation(l *leaderState, reason string) {
 	q.logger.Info("Resigned as quorum leader", "epoch", q.election.Epoch, "reason", reason)
 }
 
-// logFollowing logs the first successful fetch from a new leader, or from one that was given up.
+// logFollowing runs after each successful fetch. It logs the leader if the leader is new, or if the
+// node has logged since the last success that the leader was lost or unreachable.
 func (q *Quorum) logFollowing() {
 	current := LeaderAndEpoch{q.election.LeaderID, q.election.Epoch}
-	if current != q.loggedLeader || q.diagnostics.nextReport > q.diagnostics.failingSince+unreachableInfo {
+	reportedUnreachable := q.diagnostics.nextReportAt > q.diagnostics.failingSince+unreachableInfoAfter
+	if current != q.loggedLeader || reportedUnreachable {
 		q.loggedLeader = current
 		q.logger.Info("Following quorum leader", "leader", current.LeaderID, "epoch", current.Epoch)
 	}
 }
 
-// logVoterChange logs the voter set at offset if it replaced a different one.
+// logVoterChange logs the current voter set, which was appended at offset, if it differs from
+// before.
 func (q *Quorum) logVoterChange(before *VoterSet, offset int64) {
-	if now := q.voters(); before.Len() > 0 && now.String() != before.String() {
-		q.logger.Info("Changed quorum voters", "offset", offset, "previous", before.IDs(), "voters", now.String())
+	if after := q.voters(); before.Len() > 0 && after.String() != before.String() {
+		q.logger.Info("Changed quorum voters", "offset", offset, "previous", before.IDs(), "voters", after.String())
 	}
 }
 
@@ -108,25 +113,25 @@ func (q *Quorum) reportUnreachable(to destination, err error) {
 	d, now := &q.diagnostics, q.env.Monotonic()
 	_, isLeader := q.state.(*leaderState)
 	if f, ok := q.state.(*followerState); isLeader || ok && f.hasFetched && f.failures == 0 {
-		return // a late result of a search that has succeeded
+		return // the node has a working leader, so this failure of an earlier request does not matter
 	}
 	if d.lastErrors == nil {
-		d.lastErrors, d.failingSince, d.nextReport = map[string]error{}, now, now+unreachableInfo
+		d.lastErrors, d.failingSince, d.nextReportAt = map[string]error{}, now, now+unreachableInfoAfter
 	}
 	d.lastErrors[to.address] = err
-	if now < d.nextReport {
+	if now < d.nextReportAt {
 		return
 	}
 	var tried []string
 	for _, address := range slices.Sorted(maps.Keys(d.lastErrors)) {
 		tried = append(tried, fmt.Sprintf("%s (%v)", address, d.lastErrors[address]))
 	}
-	if now < d.failingSince+unreachableWarn {
-		d.nextReport = d.failingSince + unreachableWarn
+	if now < d.failingSince+unreachableWarnAfter {
+		d.nextReportAt = d.failingSince + unreachableWarnAfter
 		q.logger.Info("Cannot reach a quorum leader yet", "tried", strings.Join(tried, ", "))
 		return
 	}
-	d.nextReport = now + unreachableInterval
+	d.nextReportAt = now + unreachableWarnInterval
 	q.logger.Warn("Cannot reach a quorum leader; check that a majority of the controllers is up and reachable",
 		"tried", strings.Join(tried, ", "), "since", (now - d.failingSince).Round(time.Second))
 }

@@ -3,9 +3,10 @@ package raft
 // discovery is the search for the leader among the bootstrap servers, one fetch at a time.
 type discovery struct {
 	inFlight bool
-	failures int // consecutive
+	failures int // consecutive failed attempts
 }
 
+// retryDiscovery is the timer event that asks the next bootstrap server for the leader.
 type retryDiscovery struct{ generation uint64 }
 
 func (retryDiscovery) event() string { return "ask-again" }
@@ -44,14 +45,16 @@ func (q *Quorum) discoveryFailed(d *discovery, to destination, err error) {
 	q.after(q.retryBackoff(1+(d.failures-1)/len(q.cfg.Bootstrap)), retryDiscovery{q.generation})
 }
 
-// nextBootstrap picks the bootstrap servers in turn, from a random start, and skips this node and
-// its leader. A server with a fetch in flight may be frozen, so it is picked only as a last resort.
+// nextBootstrap picks the bootstrap servers round-robin, from a random start, and skips the
+// addresses of this node and of its current leader. A server that has not yet responded to an
+// earlier fetch may be hung, so it is picked only if there is no other. The result is false if
+// every server was skipped.
 func (q *Quorum) nextBootstrap() (destination, bool) {
 	n := len(q.cfg.Bootstrap)
 	if q.bootstrapCursor == 0 && n > 0 {
 		q.bootstrapCursor = 1 + q.env.Rand().IntN(n)
 	}
-	isAt := func(endpoints []Endpoint, address string) bool {
+	hasAddress := func(endpoints []Endpoint, address string) bool {
 		e, ok := q.pickEndpoint(endpoints)
 		return ok && e.Address() == address
 	}
@@ -59,7 +62,7 @@ func (q *Quorum) nextBootstrap() (destination, bool) {
 	for range n {
 		address := q.cfg.Bootstrap[q.bootstrapCursor%n]
 		q.bootstrapCursor = q.bootstrapCursor%n + 1
-		if isAt(q.cfg.Listeners, address) || isAt(q.leaderEndpoints, address) {
+		if hasAddress(q.cfg.Listeners, address) || hasAddress(q.leaderEndpoints, address) {
 			continue
 		}
 		found = address

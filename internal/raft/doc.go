@@ -1,9 +1,9 @@
 // Package raft owns the KRaft quorum: the leader and epoch, the metadata log, its high watermark
 // and its snapshots.
 //
-// Quorum is Kafka's KafkaRaftClient and QuorumState in one. It is a core: every event runs to
-// completion on one queue, through Handle in event.go, and all I/O goes through env. Its exported
-// methods, other than Handle, may be called from any goroutine.
+// Quorum combines Kafka's KafkaRaftClient and QuorumState. It is a single-threaded state machine:
+// every event runs to completion on one queue, through Handle in event.go, and all I/O goes through
+// env. Its exported methods, other than Handle, may be called from any goroutine.
 //
 // # Roles
 //
@@ -33,9 +33,10 @@
 // recovery. The roles stay together, because every transition reads and writes the same fields of
 // Quorum.
 //
-// Never exposes a transition before quorum-state is durable, never counts a record before it is
-// synced, and never truncates below the high watermark. Never interprets a metadata record. Never
-// lingers: appends that arrive during an fsync already share the next batch.
+// Never lets another node observe a transition before the quorum-state file is durable, never
+// counts a record before it is synced, and never truncates below the high watermark. Never
+// interprets a metadata record. Never delays an append to build a larger batch, because appends
+// that arrive during an fsync already share the next batch.
 //
 // Sources: KIP-595 (the protocol), KIP-630 (snapshots), KIP-642 (DescribeQuorum), KIP-650, KIP-835
 // (observer state), KIP-853 (directory ids, voters in the log), KIP-996 (pre-vote), KIP-1166 (high

@@ -12,9 +12,10 @@ import (
 )
 
 // EndQuorumEpoch (key 54) tells the voters that the leader has resigned, and names its preferred
-// successors. v0 KIP-595; v1 directory ids and endpoints, KIP-853.
-// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (wrong topic, top level),
-// FENCED_LEADER_EPOCH, INVALID_REQUEST.
+// successors. Version 0 is from KIP-595, and version 1 adds directory ids and endpoints (KIP-853).
+//
+// Errors, in the order of Kafka's checks: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (wrong topic, at
+// the top level), FENCED_LEADER_EPOCH, INVALID_REQUEST (an invalid or contradictory leader).
 
 type endEpochRequest struct {
 	version int16
@@ -81,8 +82,9 @@ func (q *Quorum) handleEndEpoch(version int16, req *protocol.EndQuorumEpochReque
 	return r
 }
 
-// shortenFetchTimeout brings the next election forward. The first preferred successor starts at
-// once, and the others back off.
+// shortenFetchTimeout makes a follower start its pre-vote sooner, because the leader has resigned.
+// The first of the leader's preferred successors starts at once. The other voters wait longer the
+// further down the list they are.
 func (q *Quorum) shortenFetchTimeout(f *followerState, p *protocol.EndQuorumEpochRequestPartitionData) {
 	var successors []int32
 	for _, c := range p.PreferredCandidates {
@@ -96,11 +98,11 @@ func (q *Quorum) shortenFetchTimeout(f *followerState, p *protocol.EndQuorumEpoc
 		wait = 0
 	} else if i > 0 {
 		// The backoff doubles with each rank, and jitter keeps two voters from starting together.
-		ceiling := min(int64(q.cfg.ElectionBackoffMax/time.Millisecond), int64(q.cfg.RetryBackoff/time.Millisecond)<<min(i, 20))
-		if ceiling > 1 {
-			ceiling = ceiling/2 + int64(q.env.Rand().IntN(int(ceiling/2+1)))
+		backoffMs := min(int64(q.cfg.ElectionBackoffMax/time.Millisecond), int64(q.cfg.RetryBackoff/time.Millisecond)<<min(i, 20))
+		if backoffMs > 1 {
+			backoffMs = backoffMs/2 + int64(q.env.Rand().IntN(int(backoffMs/2+1)))
 		}
-		wait = time.Duration(ceiling) * time.Millisecond
+		wait = time.Duration(backoffMs) * time.Millisecond
 	}
 	q.logger.Debug("Quorum leader resigned", "leader", p.LeaderId, "epoch", p.LeaderEpoch, "electionBackoff", wait)
 	f.fetchDeadline = q.env.Monotonic() + wait
@@ -110,7 +112,7 @@ func (q *Quorum) shortenFetchTimeout(f *followerState, p *protocol.EndQuorumEpoc
 
 // sendEndEpoch announces the resignation to the voters that have not acknowledged it.
 func (q *Quorum) sendEndEpoch(s *resignedState) {
-	for _, id := range s.unacked {
+	for _, id := range s.unackedVoters {
 		voter := q.voters().Get(id)
 		if voter == nil || s.inFlight[id] {
 			continue
@@ -123,7 +125,7 @@ func (q *Quorum) sendEndEpoch(s *resignedState) {
 		req := protocol.NewEndQuorumEpochRequest()
 		req.ClusterId = &q.cfg.ClusterID
 		p := protocol.EndQuorumEpochRequestPartitionData{LeaderId: q.cfg.NodeID, LeaderEpoch: q.election.Epoch}
-		for _, k := range s.preferred {
+		for _, k := range s.preferredSuccessors {
 			p.PreferredCandidates = append(p.PreferredCandidates, protocol.EndQuorumEpochRequestReplicaInfo{
 				CandidateId: k.ID, CandidateDirectoryId: k.DirectoryID,
 			})
@@ -137,7 +139,7 @@ func (q *Quorum) sendEndEpoch(s *resignedState) {
 			})
 		}
 		generation := q.generation
-		q.send(to, req, 1, func(resp protocol.Response, err error) Event {
+		q.send(to, req, endQuorumEpochVersion, func(resp protocol.Response, err error) Event {
 			r, _ := resp.(*protocol.EndQuorumEpochResponse)
 			return endEpochResponse{generation, id, r, err}
 		})
@@ -153,22 +155,25 @@ type endEpochResponse struct {
 
 func (endEpochResponse) event() string { return "end-epoch-response" }
 
+// onEndEpochResponse notes a voter's acknowledgement, or schedules a retry. A node that is shutting
+// down stops waiting for a successor once too few voters are running to elect one.
 func (q *Quorum) onEndEpochResponse(ev endEpochResponse) {
-	s, ok := q.state.(*resignedState)
-	ok = ok && ev.generation == q.generation
-	if ok {
+	s, stillResigned := q.state.(*resignedState)
+	stillResigned = stillResigned && ev.generation == q.generation
+	if stillResigned {
 		delete(s.inFlight, ev.from)
 	}
 	if ev.err == nil && ev.resp != nil && ev.resp.ErrorCode == 0 &&
 		len(ev.resp.Topics) == 1 && len(ev.resp.Topics[0].Partitions) == 1 {
 		p := &ev.resp.Topics[0].Partitions[0]
 		q.handleCommonResponse(p.ErrorCode, p.LeaderId, p.LeaderEpoch, nil)
-		if ok && ev.generation == q.generation && p.ErrorCode == 0 {
-			s.unacked = slices.DeleteFunc(s.unacked, func(id int32) bool { return id == ev.from })
+		// handleCommonResponse may have caused a transition, so the generation is checked again.
+		if stillResigned && ev.generation == q.generation && p.ErrorCode == 0 {
+			s.unackedVoters = slices.DeleteFunc(s.unackedVoters, func(id int32) bool { return id == ev.from })
 			return
 		}
 	}
-	if !ok || ev.generation != q.generation {
+	if !stillResigned || ev.generation != q.generation {
 		return
 	}
 	if errors.Is(ev.err, env.ErrRefused) {

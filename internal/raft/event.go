@@ -13,9 +13,9 @@ import (
 //sumtype:decl
 type Event interface{ event() string }
 
-// Handle runs one event to completion, on the queue. It blocks only on the disk and reads only
-// env's clock. Work that happens elsewhere, such as a request to another node, returns as a later
-// event.
+// Handle runs one event to completion, and must be called on the quorum's queue. It blocks only on
+// the disk and reads only env's clock. The result of work that happens elsewhere, such as a request
+// to another node, arrives as a later event.
 func (q *Quorum) Handle(ev Event) {
 	if q.stopped {
 		q.rejectEvent(ev)
@@ -25,11 +25,11 @@ func (q *Quorum) Handle(ev Event) {
 	switch ev := ev.(type) {
 	case start:
 		q.onStart() // lifecycle.go
-	case registration:
+	case listenerRegistration:
 		q.onRegister(ev) // listener.go
 	case appendScheduled:
 		q.onAppendScheduled() // accumulator.go
-	case deliver:
+	case continueDelivery:
 		q.deliverCommitted() // listener.go
 	case listenerReady:
 		q.onListenerReady(ev) // listener.go
@@ -77,7 +77,7 @@ func (q *Quorum) Handle(ev Event) {
 		q.onAddVoterRequest(ev) // voter_change.go
 	case probeResponse:
 		q.onProbeResponse(ev) // voter_change.go
-	case caughtUp:
+	case newVoterCaughtUp:
 		q.onCaughtUp(ev) // voter_change.go
 	case removeVoterRequest:
 		q.onRemoveVoterRequest(ev) // voter_change.go
@@ -95,8 +95,8 @@ func (q *Quorum) Handle(ev Event) {
 		q.onResign(ev) // resigned.go
 	case snapshotFrozen:
 		q.onSnapshotFrozen(ev) // snapshots.go
-	case clean:
-		q.onClean() // snapshots.go
+	case retentionCheck:
+		q.applyRetention() // snapshots.go
 	case shutdown:
 		q.onShutdown(ev) // lifecycle.go
 	case shutdownTimeout:
@@ -137,11 +137,12 @@ func (q *Quorum) rejectEvent(ev Event) {
 	}
 }
 
+// post queues ev for Handle. It may be called from any goroutine.
 func (q *Quorum) post(ev Event) {
 	q.queue.Post(ev.event(), func() { q.Handle(ev) })
 }
 
-// after handles ev once d has passed, unless a transition comes first.
+// after schedules ev to be handled once d has passed. Any state transition cancels the timer.
 func (q *Quorum) after(d time.Duration, ev Event) {
 	var t env.Timer
 	t = q.queue.After(max(d, 0), ev.event(), func() {

@@ -13,13 +13,17 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Fetch (key 1) of the metadata partition. v12 diverging epoch and snapshot id, KIP-595 and
-// KIP-630; v13 topic ids; v15 replica state; v17 directory id and endpoints, KIP-853; v18 high
-// watermark, KIP-1166.
-// Path: validate → compare the logs → count the acknowledgement → respond, or park.
-// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (wrong topic, top level),
-// INVALID_REQUEST (offsets), FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, NOT_LEADER_OR_FOLLOWER,
-// BROKER_NOT_AVAILABLE.
+// Fetch (key 1) of the metadata partition. Version 12 adds the diverging epoch and the snapshot id
+// (KIP-595, KIP-630), version 13 topic ids, version 15 the replica state, version 17 the directory
+// id and endpoints (KIP-853), and version 18 the high watermark (KIP-1166).
+//
+// The leader validates the request, compares the replica's log with its own, and counts the fetch
+// offset towards the high watermark. It then responds, or parks the request if there is nothing
+// new.
+//
+// Errors, in the order of Kafka's checks: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (wrong topic, at
+// the top level), INVALID_REQUEST (offsets), FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH,
+// NOT_LEADER_OR_FOLLOWER, BROKER_NOT_AVAILABLE.
 
 type fetchRequest struct {
 	version int16
@@ -29,7 +33,8 @@ type fetchRequest struct {
 
 func (fetchRequest) event() string { return "fetch" }
 
-// parkedFetch waits for new records or a new high watermark.
+// parkedFetch is a fetch whose response is delayed until there are new records or a new high
+// watermark, or until its MaxWaitMs has passed.
 type parkedFetch struct {
 	request fetchRequest
 	timer   env.Timer
@@ -67,14 +72,14 @@ func (q *Quorum) onFetchRequest(ev fetchRequest) {
 		return
 	}
 	reply.Release()
-	w := &parkedFetch{request: ev}
+	parked := &parkedFetch{request: ev}
 	maxWait := time.Duration(ev.req.MaxWaitMs) * time.Millisecond
-	w.timer = q.queue.After(maxWait, "fetch-expired", func() { q.Handle(fetchExpired{w}) })
-	q.parkedFetches = append(q.parkedFetches, w)
+	parked.timer = q.queue.After(maxWait, "fetch-expired", func() { q.Handle(fetchExpired{parked}) })
+	q.parkedFetches = append(q.parkedFetches, parked)
 }
 
-// metadataPartition returns the request's partition, or nil unless that is exactly the metadata
-// partition.
+// metadataPartition returns the request's entry for the metadata partition. It returns nil if the
+// request names any other partition, or none.
 func metadataPartition(version int16, req *protocol.FetchRequest) *protocol.FetchRequestFetchPartition {
 	if len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 || req.Topics[0].Partitions[0].Partition != 0 {
 		return nil
@@ -86,19 +91,20 @@ func metadataPartition(version int16, req *protocol.FetchRequest) *protocol.Fetc
 	return &t.Partitions[0]
 }
 
-// tryFetch builds the current response, and reports whether it is worth sending without a wait.
-func (q *Quorum) tryFetch(ev fetchRequest, p *protocol.FetchRequestFetchPartition) (*rpc.FetchReply, bool) {
+// tryFetch records the replica's progress and builds a response. ready is true if the response
+// carries an error, records or other news, and false if the request may be parked.
+func (q *Quorum) tryFetch(ev fetchRequest, p *protocol.FetchRequestFetchPartition) (reply *rpc.FetchReply, ready bool) {
 	if code := q.checkLeaderRequest(p.CurrentLeaderEpoch); code != 0 {
 		return q.fetchReply(ev, code), true
 	}
 	l := q.state.(*leaderState)
 	validity, target := q.raftLog.Validate(p.FetchOffset, p.LastFetchedEpoch)
 	if id, ok := q.raftLog.LatestSnapshot(); ok && id != snapshot.BootstrapID && p.FetchOffset == 0 {
-		// For a replica with an empty log the snapshot is cheaper, and offset 0 may be deleted
-		// anyway.
+		// A replica with an empty log is sent to the snapshot, which is cheaper than replaying the
+		// whole log. The log may also no longer start at offset 0.
 		validity, target = raftlog.NeedsSnapshot, raftlog.OffsetAndEpoch{Epoch: id.Epoch, Offset: id.EndOffset}
 	}
-	reply := q.fetchReply(ev, 0)
+	reply = q.fetchReply(ev, 0)
 	out := &reply.Response.Responses[0].Partitions[0]
 	switch validity {
 	case raftlog.Diverging:
@@ -117,7 +123,7 @@ func (q *Quorum) tryFetch(ev fetchRequest, p *protocol.FetchRequestFetchPartitio
 	if l.epochCommitted {
 		out.HighWatermark = q.highWatermark
 	}
-	ready := p.HighWatermark < out.HighWatermark
+	ready = p.HighWatermark < out.HighWatermark
 	if p.FetchOffset < l.syncedOffset {
 		region, err := q.raftLog.Read(p.FetchOffset, fetchBytes(ev.req))
 		if err != nil {
@@ -135,13 +141,14 @@ func (q *Quorum) tryFetch(ev fetchRequest, p *protocol.FetchRequestFetchPartitio
 	return reply, ready
 }
 
-// fetchBytes bounds the records in a response. PartitionMaxBytes plays no part: Kafka's nodes leave
-// it 0.
+// fetchBytes returns the maximum size of the records in a response. It ignores the request's
+// PartitionMaxBytes, because Kafka's nodes send 0 there.
 func fetchBytes(req *protocol.FetchRequest) int {
 	return int(max(min(req.MaxBytes, int32(codec.MaxBatchBytes)), 1))
 }
 
-// checkLeaderRequest makes the checks that all requests to the leader share.
+// checkLeaderRequest returns an error code unless this node is the leader of the given epoch and is
+// not shutting down.
 func (q *Quorum) checkLeaderRequest(epoch int32) int16 {
 	_, isLeader := q.state.(*leaderState)
 	switch {
@@ -179,18 +186,22 @@ func (q *Quorum) fetchReply(ev fetchRequest, code int16) *rpc.FetchReply {
 	return &rpc.FetchReply{Response: r, Release: func() {}}
 }
 
-// completeFetches responds to the parked fetches that now have something to return. With abort set,
-// it fails all of them with NOT_LEADER_OR_FOLLOWER.
-func (q *Quorum) completeFetches(abort bool) {
+// failParkedFetches responds to all parked fetches with NOT_LEADER_OR_FOLLOWER.
+func (q *Quorum) failParkedFetches() {
+	parked := q.parkedFetches
+	q.parkedFetches = nil
+	for _, w := range parked {
+		w.timer.Stop()
+		w.request.respond(q.fetchReply(w.request, kerr.NotLeaderOrFollower.Code))
+	}
+}
+
+// completeReadyFetches responds to the parked fetches that now have something to return.
+func (q *Quorum) completeReadyFetches() {
 	parked := q.parkedFetches
 	q.parkedFetches = nil
 	for _, w := range parked {
 		p := metadataPartition(w.request.version, w.request.req)
-		if abort {
-			w.timer.Stop()
-			w.request.respond(q.fetchReply(w.request, kerr.NotLeaderOrFollower.Code))
-			continue
-		}
 		l, ok := q.state.(*leaderState)
 		if !ok || p.FetchOffset < l.syncedOffset || l.epochCommitted && p.HighWatermark < q.highWatermark {
 			w.timer.Stop()
@@ -202,13 +213,14 @@ func (q *Quorum) completeFetches(abort bool) {
 	}
 }
 
-type fetchExpired struct{ w *parkedFetch }
+// fetchExpired is the timer event for a parked fetch whose MaxWaitMs has passed.
+type fetchExpired struct{ fetch *parkedFetch }
 
 func (fetchExpired) event() string { return "fetch-expired" }
 
 func (q *Quorum) onFetchExpired(ev fetchExpired) {
 	for i, w := range q.parkedFetches {
-		if w == ev.w {
+		if w == ev.fetch {
 			q.parkedFetches = append(q.parkedFetches[:i], q.parkedFetches[i+1:]...)
 			reply, _ := q.tryFetch(w.request, metadataPartition(w.request.version, w.request.req))
 			w.request.respond(reply)

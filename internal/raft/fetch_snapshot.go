@@ -14,8 +14,10 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// FetchSnapshot (key 59). v0 KIP-630; v1 directory id and endpoints, KIP-853.
-// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, UNKNOWN_TOPIC_OR_PARTITION,
+// FetchSnapshot (key 59). Version 0 is from KIP-630, and version 1 adds the directory id and
+// endpoints (KIP-853).
+//
+// Errors, in the order of Kafka's checks: INCONSISTENT_CLUSTER_ID, UNKNOWN_TOPIC_OR_PARTITION,
 // FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH, NOT_LEADER_OR_FOLLOWER, BROKER_NOT_AVAILABLE,
 // SNAPSHOT_NOT_FOUND, POSITION_OUT_OF_RANGE.
 
@@ -114,12 +116,15 @@ func (q *Quorum) readSnapshot(
 
 // snapshotDownload is a snapshot that a follower is fetching from the leader.
 type snapshotDownload struct {
-	id   SnapshotID
-	name string
-	file env.File
-	pos  int64
+	id       SnapshotID
+	partPath string // the file's temporary name
+	file     env.File
+	pos      int64 // bytes received so far
 }
 
+// startDownload creates the file for a snapshot that the leader has told this follower to fetch. If
+// the follower already has that snapshot, it installs it at once. An error means that the leader's
+// response is invalid; a disk error stops the quorum instead.
 func (q *Quorum) startDownload(f *followerState, id SnapshotID) error {
 	if floor := max(q.highWatermark, q.raftLog.SnapshotEndOffset()); id.EndOffset < floor {
 		return fmt.Errorf("snapshot %s ends below the high watermark %d", id, floor)
@@ -137,7 +142,7 @@ func (q *Quorum) startDownload(f *followerState, id SnapshotID) error {
 	}
 	q.logger.Info("Downloading metadata snapshot", "snapshot", id.String(), "leader", q.election.LeaderID,
 		"logEndOffset", q.raftLog.EndOffset())
-	f.download = &snapshotDownload{id: id, name: name, file: file}
+	f.download = &snapshotDownload{id: id, partPath: name, file: file}
 	return nil
 }
 
@@ -151,7 +156,7 @@ func (q *Quorum) sendFetchSnapshot(f *followerState, to destination) {
 		Name: Topic, Partitions: []protocol.FetchSnapshotRequestPartitionSnapshot{p},
 	}}
 	generation := q.generation
-	q.send(to, req, 1, func(resp protocol.Response, err error) Event {
+	q.send(to, req, fetchSnapshotVersion, func(resp protocol.Response, err error) Event {
 		r, _ := resp.(*protocol.FetchSnapshotResponse)
 		return fetchSnapshotResponse{generation, to, r, err}
 	})
@@ -166,10 +171,12 @@ type fetchSnapshotResponse struct {
 
 func (fetchSnapshotResponse) event() string { return "fetch-snapshot-response" }
 
+// onFetchSnapshotResponse stores a chunk and requests the next one. An error from the leader or an
+// invalid chunk abandons the download, while a network error only causes a retry.
 func (q *Quorum) onFetchSnapshotResponse(ev fetchSnapshotResponse) {
-	f, current := q.state.(*followerState)
-	current = current && ev.generation == q.generation && f.download != nil
-	if current {
+	f, stillDownloading := q.state.(*followerState)
+	stillDownloading = stillDownloading && ev.generation == q.generation && f.download != nil
+	if stillDownloading {
 		f.fetching = false
 	}
 	err := ev.err
@@ -188,13 +195,13 @@ func (q *Quorum) onFetchSnapshotResponse(ev fetchSnapshotResponse) {
 			}
 		}
 		generation := q.generation
-		handled := q.handleCommonResponse(p.ErrorCode, p.CurrentLeader.LeaderId, p.CurrentLeader.LeaderEpoch, endpoints)
-		if generation != q.generation || !current {
+		ignoreBody := q.handleCommonResponse(p.ErrorCode, p.CurrentLeader.LeaderId, p.CurrentLeader.LeaderEpoch, endpoints)
+		if generation != q.generation || !stillDownloading {
 			return
 		}
 		id := f.download.id // the last chunk clears f.download, even if the snapshot is then rejected
 		switch {
-		case !handled && p.ErrorCode == 0:
+		case !ignoreBody && p.ErrorCode == 0:
 			if err = q.appendSnapshotChunk(f, p); err == nil {
 				if generation == q.generation && !q.stopped {
 					q.sendFetch(f)
@@ -207,13 +214,14 @@ func (q *Quorum) onFetchSnapshotResponse(ev fetchSnapshotResponse) {
 		q.logger.Info("Abandoned metadata snapshot download", "snapshot", id.String(), "error", err)
 		q.abortDownload(f)
 	}
-	if !current {
+	if !stillDownloading {
 		return
 	}
 	q.fetchFailed(f, ev.to, err)
 }
 
-// appendSnapshotChunk writes a chunk. After the last one it verifies and installs the snapshot.
+// appendSnapshotChunk writes a chunk. After the last one it verifies and installs the snapshot. An
+// error means that the leader's data is invalid; a disk error stops the quorum instead.
 func (q *Quorum) appendSnapshotChunk(f *followerState, p *protocol.FetchSnapshotResponsePartitionSnapshot) error {
 	s := f.download
 	switch {
@@ -238,7 +246,7 @@ func (q *Quorum) appendSnapshotChunk(f *followerState, p *protocol.FetchSnapshot
 	}
 	err := s.file.Sync()
 	if err = errors.Join(err, s.file.Close()); err == nil {
-		if err = q.env.FS().Rename(s.name, snapshot.Path(q.raftLog.Dir(), s.id)); err == nil {
+		if err = q.env.FS().Rename(s.partPath, snapshot.Path(q.raftLog.Dir(), s.id)); err == nil {
 			err = q.env.FS().SyncDir(q.raftLog.Dir())
 		}
 	}
@@ -272,6 +280,7 @@ func (q *Quorum) installSnapshot(id SnapshotID) error {
 	if err := q.raftLog.RemoveDeleted(obsolete); err != nil {
 		q.logger.Error("Cannot delete old metadata snapshots", "error", err)
 	}
+	// loadHistory discards the earlier voter sets, so first note whether this node was in one.
 	q.noteWasVoter(q.highWatermark)
 	if err := q.loadHistory(); err != nil {
 		q.fault(err)
@@ -285,8 +294,9 @@ func (q *Quorum) installSnapshot(id SnapshotID) error {
 // abortDownload removes the partial file of a snapshot download, if there is one.
 func (q *Quorum) abortDownload(f *followerState) {
 	if f.download != nil {
-		if err := errors.Join(f.download.file.Close(), q.env.FS().Remove(f.download.name)); err != nil {
-			q.logger.Warn("Cannot remove a partial snapshot; the next start will retry", "file", f.download.name, "error", err)
+		if err := errors.Join(f.download.file.Close(), q.env.FS().Remove(f.download.partPath)); err != nil {
+			q.logger.Warn("Cannot remove a partial snapshot; the next start will retry",
+				"file", f.download.partPath, "error", err)
 		}
 		f.download = nil
 	}

@@ -18,17 +18,17 @@ import (
 // each fetch acknowledges the records of the previous one. Observers use this state too, but never
 // start an election.
 type followerState struct {
-	fetchDeadline  time.Duration // on the monotonic clock; a voter starts a pre-vote after it
-	timerArmed     bool          // the fetch timeout is running, which it does only on voters
-	hasFetched     bool          // a fetch has succeeded in this state
-	leaderResigned bool          // the leader has sent EndQuorumEpoch
-	updateAcked    bool          // the leader has accepted this voter's UpdateRaftVoter
-	fetching       bool          // a Fetch or FetchSnapshot to the leader is in flight
-	failures       int           // consecutive failed fetches from the leader
-	altAddress     string        // a bootstrap address that reached the leader when its own did not
-	download       *snapshotDownload
-	conn           leaderConnection
-	discovery      discovery // looks for a newer leader while this one does not respond
+	fetchDeadline    time.Duration     // on the monotonic clock; a voter starts a pre-vote after it
+	timerArmed       bool              // the fetch timeout is running, which it does only on voters
+	hasFetched       bool              // a fetch has succeeded in this state
+	leaderResigned   bool              // the leader has sent EndQuorumEpoch
+	voterUpdateAcked bool              // the leader has accepted this voter's UpdateRaftVoter
+	fetching         bool              // a Fetch or FetchSnapshot to the leader is in flight
+	failures         int               // consecutive failed fetches from the leader
+	altAddress       string            // a bootstrap address at which the leader responded when its advertised one failed
+	download         *snapshotDownload // nil unless a snapshot is being fetched
+	conn             leaderConnection  // connection errors since the last successful fetch
+	discovery        discovery         // looks for a newer leader while this one does not respond
 }
 
 // maxFetchWait is how long the leader may park a fetch that has nothing to return.
@@ -52,14 +52,16 @@ func (q *Quorum) transitionToFollower(epoch, leaderID int32, endpoints []Endpoin
 	q.enterFollower(e, endpoints)
 }
 
+// enterFollower makes e durable and starts fetching from its leader.
 func (q *Quorum) enterFollower(e quorumstate.Election, endpoints []Endpoint) {
-	q.enterFollowerFor(e, endpoints, q.cfg.FetchTimeout)
+	q.enterFollowerWithTimeout(e, endpoints, q.cfg.FetchTimeout)
 }
 
-// enterFollowerFor follows a leader, and gives it timeout to respond to the first fetch.
-func (q *Quorum) enterFollowerFor(e quorumstate.Election, endpoints []Endpoint, timeout time.Duration) {
+// enterFollowerWithTimeout is enterFollower with a custom fetch timeout, which applies until the
+// first successful fetch.
+func (q *Quorum) enterFollowerWithTimeout(e quorumstate.Election, endpoints []Endpoint, timeout time.Duration) {
 	f := &followerState{fetchDeadline: q.env.Monotonic() + timeout}
-	q.transition(f, e, endpoints, true)
+	q.transition(f, e, endpoints, writeQuorumState)
 	if q.stopped {
 		return
 	}
@@ -84,6 +86,8 @@ type fetchTimeout struct{ generation uint64 }
 
 func (fetchTimeout) event() string { return "fetch-timeout" }
 
+// onFetchTimeout starts a pre-vote if the fetch deadline has passed. Successful fetches move the
+// deadline without resetting the timer, so a timer that fires too early is set again.
 func (q *Quorum) onFetchTimeout(ev fetchTimeout) {
 	f, ok := q.state.(*followerState)
 	if !ok || ev.generation != q.generation || q.stopping != nil {
@@ -93,9 +97,9 @@ func (q *Quorum) onFetchTimeout(ev fetchTimeout) {
 	if !f.timerArmed {
 		return // votersChanged rearms the timer if the node becomes a voter
 	}
-	if left := f.fetchDeadline - q.env.Monotonic(); left > 0 {
-		if !f.leaderResigned {
-			q.after(left, ev)
+	if remaining := f.fetchDeadline - q.env.Monotonic(); remaining > 0 {
+		if !f.leaderResigned { // after a resignation, shortenFetchTimeout has set a timer of its own
+			q.after(remaining, ev)
 		}
 		return
 	}
@@ -138,6 +142,8 @@ func (q *Quorum) sendFetch(f *followerState) {
 	q.fetchFrom(to)
 }
 
+// fetchFrom sends a Fetch for the records after the local log end, to the leader or to a bootstrap
+// server.
 func (q *Quorum) fetchFrom(to destination) {
 	end := q.raftLog.End()
 	req := protocol.NewFetchRequest()
@@ -158,7 +164,7 @@ func (q *Quorum) fetchFrom(to destination) {
 	req.Topics = append(req.Topics, topic)
 	generation := q.generation
 	q.fetchesInFlight[to.address] = true
-	q.send(to, req, 18, func(resp protocol.Response, err error) Event {
+	q.send(to, req, fetchVersion, func(resp protocol.Response, err error) Event {
 		r, _ := resp.(*protocol.FetchResponse)
 		return fetchResponse{generation, to, end, r, err}
 	})
@@ -167,33 +173,35 @@ func (q *Quorum) fetchFrom(to destination) {
 type fetchResponse struct {
 	generation uint64
 	to         destination
-	end        raftlog.OffsetAndEpoch // of the local log when the request was sent
+	logEnd     raftlog.OffsetAndEpoch // where the local log ended when the request was sent
 	resp       *protocol.FetchResponse
 	err        error
 }
 
 func (fetchResponse) event() string { return "fetch-response" }
 
+// onFetchResponse handles a response from the leader or from a bootstrap server. A response to a
+// request from an earlier state can only tell this node about a newer leader or epoch.
 func (q *Quorum) onFetchResponse(ev fetchResponse) {
 	delete(q.fetchesInFlight, ev.to.address)
-	current := ev.generation == q.generation
-	var search *discovery // nil if the request went to the leader
-	if current {
+	sentInThisState := ev.generation == q.generation
+	var leaderSearch *discovery // nil if the request went to the leader
+	if sentInThisState {
 		switch s := q.state.(type) {
 		case *followerState:
 			if ev.to.id == NoNode {
-				search = &s.discovery
+				leaderSearch = &s.discovery
 			} else {
 				s.fetching = false
 			}
 		case *unattachedState:
-			search = &s.discovery
+			leaderSearch = &s.discovery
 		case *prospectiveState, *candidateState, *leaderState, *resignedState:
-			current = false
+			sentInThisState = false
 		}
 	}
-	if search != nil {
-		search.inFlight = false
+	if leaderSearch != nil {
+		leaderSearch.inFlight = false
 	}
 	err := ev.err
 	if err == nil && (ev.resp == nil || len(ev.resp.Responses) != 1 || len(ev.resp.Responses[0].Partitions) != 1) {
@@ -211,14 +219,14 @@ func (q *Quorum) onFetchResponse(ev fetchResponse) {
 			}
 		}
 		generation := q.generation
-		handled := q.handleCommonResponse(p.ErrorCode, p.CurrentLeader.LeaderId, p.CurrentLeader.LeaderEpoch, endpoints)
-		if generation != q.generation || !current {
+		ignoreBody := q.handleCommonResponse(p.ErrorCode, p.CurrentLeader.LeaderId, p.CurrentLeader.LeaderEpoch, endpoints)
+		if generation != q.generation || !sentInThisState {
 			return
 		}
 		switch f, ok := q.state.(*followerState); {
-		case ok && !handled && p.ErrorCode == 0:
-			if err = q.applyFetchResponse(f, ev.end, p); err == nil {
-				if search != nil {
+		case ok && !ignoreBody && p.ErrorCode == 0:
+			if err = q.applyFetchResponse(f, ev.logEnd, p); err == nil {
+				if leaderSearch != nil {
 					f.altAddress = ev.to.address
 				}
 				if generation == q.generation && !q.stopped {
@@ -233,21 +241,23 @@ func (q *Quorum) onFetchResponse(ev fetchResponse) {
 			err = errors.New("no leader is known")
 		}
 	}
-	if !current {
+	if !sentInThisState {
 		return
 	}
 	q.logger.Debug("Fetch failed", "address", ev.to.address, "error", err)
-	if search != nil {
-		q.discoveryFailed(search, ev.to, err)
+	if leaderSearch != nil {
+		q.discoveryFailed(leaderSearch, ev.to, err)
 	} else if f, ok := q.state.(*followerState); ok {
 		q.fetchFailed(f, ev.to, err)
 		q.reportFetchError(ev.to, err)
 	}
 }
 
-// updateLeaderEndpoints adopts the leader's endpoints from another node's error response, because
-// this node may have its own from a stale voter set. The response is no sign of life from the
-// leader, so the fetch timeout keeps running. In Kafka such a node waits for the next election.
+// updateLeaderEndpoints adopts the leader's endpoints from another node's error response, if
+// fetches from that leader are failing. The endpoints that this node has been using may come from
+// an outdated voter set. (Kafka keeps them until the next election.) The fetch timeout keeps
+// running, because the response did not come from the leader. f is nil if this node is not a
+// follower.
 func (q *Quorum) updateLeaderEndpoints(f *followerState, reported *protocol.FetchResponseLeaderIdAndEpoch, endpoints []Endpoint) {
 	sameLeader := reported.LeaderId == q.election.LeaderID && reported.LeaderEpoch == q.election.Epoch
 	if f != nil && f.failures > 0 && len(endpoints) > 0 && sameLeader {
@@ -262,7 +272,8 @@ func (q *Quorum) retryBackoff(failures int) time.Duration {
 	return max(min(d, q.cfg.FetchTimeout/8), q.cfg.RetryBackoff)
 }
 
-// resetFetchTimeout records a successful response from the leader.
+// resetFetchTimeout runs after each successful response from the leader. It extends the fetch
+// deadline and clears the failure counts.
 func (q *Quorum) resetFetchTimeout(f *followerState) {
 	q.logFollowing()
 	f.failures, f.discovery.failures = 0, 0
@@ -274,10 +285,13 @@ func (q *Quorum) resetFetchTimeout(f *followerState) {
 	}
 }
 
-// applyFetchResponse truncates, starts a snapshot download or appends, as the response directs. end
-// is where the log ended when the request was sent.
-func (q *Quorum) applyFetchResponse(f *followerState, end raftlog.OffsetAndEpoch, p *protocol.FetchResponsePartitionData) error {
-	if end != q.raftLog.End() || f.download != nil {
+// applyFetchResponse truncates the log, starts a snapshot download or appends records, as the
+// response directs. logEndAtRequest is where the log ended when the request was sent. An error
+// means that the response is invalid; a disk error stops the quorum instead.
+func (q *Quorum) applyFetchResponse(
+	f *followerState, logEndAtRequest raftlog.OffsetAndEpoch, p *protocol.FetchResponsePartitionData,
+) error {
+	if logEndAtRequest != q.raftLog.End() || f.download != nil {
 		return nil // another response was applied first
 	}
 	switch {
@@ -299,7 +313,7 @@ func (q *Quorum) applyFetchResponse(f *followerState, end raftlog.OffsetAndEpoch
 	}
 	q.resetFetchTimeout(f)
 	if !q.stopped {
-		q.joinedAt.CompareAndSwap(0, max(p.HighWatermark, 0))
+		q.highWatermarkAtJoin.CompareAndSwap(0, max(p.HighWatermark, 0))
 		q.followHighWatermark(p.HighWatermark)
 	}
 	return nil
@@ -333,10 +347,11 @@ func (q *Quorum) truncateDiverged(end raftlog.OffsetAndEpoch) error {
 	return nil
 }
 
-// appendFetched appends the valid batches and syncs them, because the next fetch acknowledges them.
+// appendFetched appends the fetched batches up to the first invalid one. It fsyncs them before it
+// returns, because the next fetch tells the leader that they are durable.
 func (q *Quorum) appendFetched(records []byte) error {
 	end, epoch := q.raftLog.EndOffset(), q.raftLog.LastEpoch()
-	start, size := end, 0
+	start, validBytes := end, 0
 	var invalid error
 	err := codec.Each(records, func(b record.Batch) error {
 		switch {
@@ -350,15 +365,15 @@ func (q *Quorum) appendFetched(records []byte) error {
 		}
 		if invalid == nil {
 			end, epoch = b.NextOffset(), b.LeaderEpoch()
-			size += len(b)
+			validBytes += len(b)
 		}
 		return invalid
 	})
-	if size == 0 {
+	if validBytes == 0 {
 		return err
 	}
 	// The batches before an invalid one are still appended.
-	if err := q.raftLog.AppendAsFollower(records[:size]); err != nil {
+	if err := q.raftLog.AppendAsFollower(records[:validBytes]); err != nil {
 		q.fault(fmt.Errorf("append to metadata log at offset %d: %w", start, err))
 		return nil
 	}
@@ -367,7 +382,7 @@ func (q *Quorum) appendFetched(records []byte) error {
 		return nil
 	}
 	q.Counters.Fetched.Add(end - start)
-	if err := codec.Each(records[:size], q.applyControlRecords); err != nil {
+	if err := codec.Each(records[:validBytes], q.applyControlRecords); err != nil {
 		q.fault(fmt.Errorf("apply control records from offset %d: %w", start, err))
 		return nil
 	}

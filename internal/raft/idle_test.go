@@ -46,10 +46,10 @@ func TestIdle(t *testing.T) {
 		t.Errorf("%d appends took %d events, %d writes, %d syncs", appends, got, m.writes, m.syncs)
 	}
 	levels, voterSets := q.history.Len()
-	if len(q.timers) != 0 || cap(q.undelivered) > 4 || len(q.parkedFetches) != 0 ||
+	if len(q.timers) != 0 || cap(q.uncommitted) > 4 || len(q.parkedFetches) != 0 ||
 		len(q.accumulator.batches) != 0 || levels > 2 || voterSets > 2 {
 		t.Errorf("after a day there are %d timers, a tail of %d, %d waiting fetches, %d levels, %d voter sets",
-			len(q.timers), cap(q.undelivered), len(q.parkedFetches), levels, voterSets)
+			len(q.timers), cap(q.uncommitted), len(q.parkedFetches), levels, voterSets)
 	}
 }
 

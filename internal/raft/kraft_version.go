@@ -21,12 +21,12 @@ func (e *UpgradeError) Error() string { return e.Message }
 func (e *UpgradeError) Unwrap() error { return e.Err }
 
 // UpgradeKRaftVersion raises kraft.version and writes the static voters to the log, with the
-// directory ids that they have reported through UpdateRaftVoter. It returns before the commit; a
-// later append commits only if the upgrade does. It does nothing if the level is already in force
-// or being appended.
+// directory ids that they have reported through UpdateRaftVoter. It does not wait for the commit. A
+// caller that needs to know can append a record afterwards, which commits only if the upgrade does.
+// UpgradeKRaftVersion does nothing if the level is already in force or being appended.
 //
-// It fails with ErrNotLeader, ErrEpochFenced or an *UpgradeError. That wraps
-// INVALID_UPDATE_VERSION, or UNKNOWN_SERVER_ERROR while a directory id is missing.
+// It fails with ErrNotLeader, ErrEpochFenced or an *UpgradeError. An UpgradeError wraps
+// INVALID_UPDATE_VERSION, or UNKNOWN_SERVER_ERROR while a voter's directory id is still unknown.
 func (q *Quorum) UpgradeKRaftVersion(epoch int32, level int16, validateOnly bool) error {
 	v := q.view.Load()
 	invalid := func(format string, args ...any) error {
@@ -37,10 +37,10 @@ func (q *Quorum) UpgradeKRaftVersion(epoch int32, level int16, validateOnly bool
 		return nil
 	case level < v.kraftVersion:
 		return invalid("%s cannot be lowered from %d to %d", metadata.FeatureKRaft, v.kraftVersion, level)
-	case v.volatile == nil:
+	case v.reportedVoters == nil:
 		return ErrNotLeader
 	}
-	for _, voter := range v.volatile.All() {
+	for _, voter := range v.reportedVoters.All() {
 		switch {
 		case level < voter.MinKRaft || level > voter.MaxKRaft:
 			return invalid("%s cannot be raised to %d: voter %d has reported support for %d to %d only",
@@ -56,24 +56,24 @@ func (q *Quorum) UpgradeKRaftVersion(epoch int32, level int16, validateOnly bool
 	}
 	m := protocol.NewKRaftVersionRecord()
 	m.KRaftVersion = level
-	prepared, err := q.accumulator.prepareUpgrade(epoch, q.env.Now().UnixMilli(), m, v.volatile.Record())
+	prepared, err := q.accumulator.prepareUpgrade(epoch, q.env.Now().UnixMilli(), m, v.reportedVoters.Record())
 	if err == nil && prepared {
-		q.logger.Info("Upgrading kraft.version", "level", level, "voters", v.volatile.IDs())
+		q.logger.Info("Upgrading kraft.version", "level", level, "voters", v.reportedVoters.IDs())
 		q.SchedulePreparedAppend()
 	}
 	return err
 }
 
-// prepareUpgrade prepares the records of an upgrade at most once per epoch, and reports whether it
-// did.
+// prepareUpgrade prepares the control records of a kraft.version upgrade. It returns false if they
+// were already prepared in this epoch.
 func (a *batchAccumulator) prepareUpgrade(epoch int32, now int64, messages ...protocol.Message) (bool, error) {
 	a.mu.Lock()
-	done := a.upgraded && a.open && a.epoch == epoch
+	alreadyPrepared := a.upgradePrepared && a.open && a.epoch == epoch
 	if a.open && a.epoch == epoch {
-		a.upgraded = true
+		a.upgradePrepared = true
 	}
 	a.mu.Unlock()
-	if done {
+	if alreadyPrepared {
 		return false, nil
 	}
 	_, err := a.prepareControl(epoch, now, messages...)

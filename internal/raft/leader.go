@@ -24,17 +24,17 @@ type leaderState struct {
 
 	voterStates    []*replicaState // the voters in id order, normally including this node
 	observers      map[ReplicaKey]*replicaState
-	grantingVoters []int32
+	grantingVoters []int32        // the voters that elected this leader
 	beginInFlight  map[int32]bool // voters with a BeginQuorumEpoch in flight
 
-	// fetchedVoters have fetched since lastMajorityAt. At a majority, the set is cleared and
-	// lastMajorityAt becomes the current time.
+	// fetchedVoters holds the voters that have fetched since lastMajorityAt. Once they form a
+	// majority, the set is cleared and lastMajorityAt becomes the current time.
 	fetchedVoters  map[int32]bool
 	lastMajorityAt time.Duration
 	timersArmed    bool // the check-quorum and BeginQuorumEpoch timers are running
 
-	change  *voterChange // the pending change of the voter set, or nil
-	removed bool         // this node's removal is committed, and it is about to resign
+	pendingChange *voterChange // the pending change of the voter set, or nil
+	removed       bool         // this node's removal is committed, and it is about to resign
 	// reportedVoters is the voter set with the directory ids and endpoints that the voters have reported
 	// in this epoch. An upgrade of kraft.version writes it to the log. It is nil unless
 	// kraft.version is 0.
@@ -45,9 +45,9 @@ type leaderState struct {
 type replicaState struct {
 	key                ReplicaKey
 	endOffset          int64         // the end of the replica's synced log, or -1 if unknown
-	lastFetchWallMs    int64         // wall clock in milliseconds, or -1
-	lastCaughtUpWallMs int64         // likewise
-	leaderEnd          int64         // the leader's synced offset at the last fetch
+	lastFetchWallMs    int64         // wall-clock time of the last fetch in milliseconds, or -1
+	lastCaughtUpWallMs int64         // wall-clock time at which the replica last had the leader's whole log, or -1
+	leaderEndAtFetch   int64         // the leader's synced offset at the last fetch
 	lastFetchMonotonic time.Duration // the last fetch, on the monotonic clock
 	acknowledged       bool          // the replica knows of this leader
 }
@@ -92,7 +92,7 @@ func (q *Quorum) transitionToLeader(c *candidateState) {
 		l.reportedVoters = latest.Voters.With(q.ownVoter())
 	}
 	e := quorumstate.Election{Epoch: q.election.Epoch, LeaderID: q.cfg.NodeID, Voted: ReplicaKey{ID: NoNode}}
-	q.transition(l, e, q.cfg.Listeners, true)
+	q.transition(l, e, q.cfg.Listeners, writeQuorumState)
 	if q.stopped {
 		return
 	}
@@ -107,7 +107,7 @@ func (q *Quorum) transitionToLeader(c *candidateState) {
 		q.fault(fmt.Errorf("begin epoch %d: %w", q.election.Epoch, err))
 		return
 	}
-	q.undelivered = append(q.undelivered, Batch{
+	q.uncommitted = append(q.uncommitted, Batch{
 		BaseOffset: b.BaseOffset(), LastOffset: b.LastOffset(), Epoch: q.election.Epoch,
 		AppendTime: b.MaxTimestamp(), Bytes: len(b),
 	})
@@ -123,7 +123,7 @@ func (q *Quorum) transitionToLeader(c *candidateState) {
 
 // armLeaderTimers starts the check-quorum and BeginQuorumEpoch timers, once there are other voters.
 func (q *Quorum) armLeaderTimers(l *leaderState) {
-	if l.timersArmed || q.voters().IsOnly(q.cfg.key()) {
+	if l.timersArmed || q.voters().IsOnlyVoter(q.cfg.key()) {
 		return
 	}
 	l.timersArmed = true
@@ -146,7 +146,7 @@ func (q *Quorum) epochStartMessages(l *leaderState) []protocol.Message {
 		change.GrantingVoters = append(change.GrantingVoters, protocol.LeaderChangeMessageVoter{VoterId: id})
 	}
 	messages := []protocol.Message{change}
-	if latest := q.history.Latest(); latest.KRaftVersion > 0 && latest.InLog {
+	if latest := q.history.Latest(); latest.KRaftVersion > 0 && latest.VotersInLog {
 		fromBootstrap := latest.Offset == snapshot.BootstrapID.EndOffset-1
 		if set, changed := latest.Voters.Update(q.ownVoter()); changed || fromBootstrap {
 			m := protocol.NewKRaftVersionRecord()
@@ -184,8 +184,8 @@ func (q *Quorum) updateHighWatermark(l *leaderState) {
 	if len(ends) == 0 {
 		return
 	}
-	index := len(ends) / 2 // counted from the largest offset
-	hw := ends[len(ends)-1-index]
+	majorityIndex := len(ends) / 2 // counted from the largest offset
+	hw := ends[len(ends)-1-majorityIndex]
 	if hw <= l.epochStartOffset || hw <= q.highWatermark {
 		return
 	}
@@ -194,7 +194,7 @@ func (q *Quorum) updateHighWatermark(l *leaderState) {
 		q.logger.Debug("Committed first record of the epoch", "epoch", q.election.Epoch, "highWatermark", hw)
 	}
 	now := q.env.Now().UnixMilli()
-	for _, b := range q.undelivered {
+	for _, b := range q.uncommitted {
 		if b.LastOffset >= q.highWatermark && b.LastOffset < hw {
 			q.CommitLatency.Observe(time.Duration(now-b.AppendTime) * time.Millisecond)
 		}
@@ -202,7 +202,7 @@ func (q *Quorum) updateHighWatermark(l *leaderState) {
 	q.highWatermark = hw
 	q.deliverCommitted()
 	q.maybeCompleteChange(l)
-	q.completeFetches(false)
+	q.completeReadyFetches()
 }
 
 // updateReplicaState records that a replica has synced every record below offset.
@@ -220,28 +220,30 @@ func (q *Quorum) updateReplicaState(l *leaderState, k ReplicaKey, offset int64) 
 			l.observers[k] = r
 		}
 	}
+	// A replica at the leader's log end is caught up now. A replica that has reached where the
+	// leader's log ended at its previous fetch was caught up as of that fetch.
 	now := q.env.Now().UnixMilli()
 	switch {
 	case offset >= l.syncedOffset:
 		r.lastCaughtUpWallMs = max(now, r.lastCaughtUpWallMs)
-	case r.leaderEnd > 0 && offset >= r.leaderEnd:
+	case r.leaderEndAtFetch > 0 && offset >= r.leaderEndAtFetch:
 		r.lastCaughtUpWallMs = max(r.lastFetchWallMs, r.lastCaughtUpWallMs)
 	}
-	r.leaderEnd = l.syncedOffset
+	r.leaderEndAtFetch = l.syncedOffset
 	r.lastFetchWallMs = max(now, r.lastFetchWallMs)
 	r.lastFetchMonotonic = q.env.Monotonic()
 	r.acknowledged = true
 	if isVoter {
 		q.countFetchingVoter(l, k.ID)
-		// The offset may go back if the voter lost data but kept its directory id. Its earlier
-		// acknowledgements have been counted and cannot be undone.
+		// The offset can be lower than before if the voter lost data but kept its directory id. The
+		// leader accepts it, and the high watermark stays where the earlier offset put it.
 		r.endOffset = offset
 		q.updateHighWatermark(l)
 		return
 	}
 	r.endOffset = offset
-	if l.change != nil && l.change.awaitsCatchUp() && l.change.key == k && q.isCaughtUp(l, k) {
-		q.post(caughtUp{q.generation})
+	if l.pendingChange != nil && l.pendingChange.awaitsCatchUp() && l.pendingChange.key == k && q.isCaughtUp(l, k) {
+		q.post(newVoterCaughtUp{q.generation})
 	}
 }
 
@@ -255,16 +257,17 @@ func (q *Quorum) expireObservers(l *leaderState) {
 	}
 }
 
+// checkQuorumTimeout is how long a leader keeps leading without fetches from a majority.
 func (q *Quorum) checkQuorumTimeout() time.Duration { return q.cfg.FetchTimeout * 3 / 2 }
 
 // countFetchingVoter counts a voter towards the majority that check-quorum requires.
 func (q *Quorum) countFetchingVoter(l *leaderState, id int32) {
 	l.fetchedVoters[id] = true
-	need := len(l.voterStates)/2 + 1
+	needed := len(l.voterStates)/2 + 1
 	if l.voterState(q.cfg.key(), q.voters()) != nil {
-		need--
+		needed-- // the leader counts towards the majority without fetching
 	}
-	if len(l.fetchedVoters) >= need {
+	if len(l.fetchedVoters) >= needed {
 		clear(l.fetchedVoters)
 		l.lastMajorityAt = q.env.Monotonic()
 	}
@@ -274,20 +277,20 @@ type checkQuorum struct{ generation uint64 }
 
 func (checkQuorum) event() string { return "check-quorum" }
 
-// onCheckQuorum resigns if no majority has fetched in time, so that a leader that is cut off stops
-// serving.
+// onCheckQuorum resigns if no majority has fetched within checkQuorumTimeout, so that a leader that
+// is cut off from the other voters stops serving.
 func (q *Quorum) onCheckQuorum(ev checkQuorum) {
 	l, ok := q.state.(*leaderState)
 	if !ok || ev.generation != q.generation {
 		return
 	}
-	if q.voters().IsOnly(q.cfg.key()) {
+	if q.voters().IsOnlyVoter(q.cfg.key()) {
 		l.timersArmed = false
 		return
 	}
 	timeout := q.checkQuorumTimeout()
-	if left := l.lastMajorityAt + timeout - q.env.Monotonic(); left > 0 {
-		q.after(left, ev)
+	if remaining := l.lastMajorityAt + timeout - q.env.Monotonic(); remaining > 0 {
+		q.after(remaining, ev)
 		return
 	}
 	q.transitionToResigned(l)

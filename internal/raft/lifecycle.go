@@ -12,29 +12,31 @@ type start struct{}
 
 func (start) event() string { return "start" }
 
-// onStart resumes the role that quorum-state implies. A sole voter then elects itself at once.
+// onStart resumes the role that the quorum-state file implies. A sole voter then elects itself at
+// once.
 func (q *Quorum) onStart() {
 	if q.started {
 		return
 	}
 	e, voters := q.election, q.voters()
 	self := q.cfg.key()
-	switch last := q.raftLog.LastEpoch(); {
-	case e.Epoch < last:
+	switch lastLogEpoch := q.raftLog.LastEpoch(); {
+	case e.Epoch < lastLogEpoch:
 		q.logger.Warn("The quorum-state file is behind the metadata log; check whether it was lost or restored",
-			"dir", q.raftLog.Dir(), "storedEpoch", e.Epoch, "logEpoch", last)
-		e = quorumstate.Election{Epoch: last, LeaderID: NoNode, Voted: ReplicaKey{ID: NoNode}}
+			"dir", q.raftLog.Dir(), "storedEpoch", e.Epoch, "logEpoch", lastLogEpoch)
+		e = quorumstate.Election{Epoch: lastLogEpoch, LeaderID: NoNode, Voted: ReplicaKey{ID: NoNode}}
 		q.enterUnattached(e, q.deadlineIn(q.randomElectionTimeout()))
 	case e.LeaderID == q.cfg.NodeID:
-		// The node led this epoch before the restart, and must not append in it again. Naming
-		// successors lets them start an election without the full backoff.
+		// The node led this epoch before the restart and must not append in it again, so it
+		// resigns. With EarlyPreVote it names the other voters as its successors, which lets them
+		// start an election without waiting for the full backoff.
 		var successors []ReplicaKey
 		for _, v := range voters.Except(q.cfg.NodeID) {
 			if q.cfg.EarlyPreVote {
 				successors = append(successors, v.Key)
 			}
 		}
-		q.enterResigned(q.newResigned(successors), true)
+		q.enterResigned(q.newResigned(successors), writeQuorumState)
 	case e.VotedFor(self) && q.isVoter():
 		q.enterCandidate(e)
 	case e.LeaderID != NoNode && len(q.endpointsOf(e.LeaderID)) > 0:
@@ -49,7 +51,7 @@ func (q *Quorum) onStart() {
 	if q.stopped {
 		return
 	}
-	if q.cfg.Voter && voters.IsOnly(self) {
+	if q.cfg.Voter && voters.IsOnlyVoter(self) {
 		switch q.state.(type) {
 		case *unattachedState, *followerState, *resignedState:
 			q.transitionToProspective()
@@ -57,7 +59,7 @@ func (q *Quorum) onStart() {
 		}
 	}
 	if !q.stopped {
-		q.onClean()
+		q.applyRetention()
 	}
 }
 
@@ -84,7 +86,7 @@ func (q *Quorum) onShutdown(ev shutdown) {
 	q.stopping = &ev
 	l, isLeader := q.state.(*leaderState)
 	if isLeader {
-		q.onAppendScheduled()
+		q.onAppendScheduled() // write the records that are still in the accumulator
 	}
 	if !isLeader || len(l.voterStates) <= 1 {
 		q.completeShutdown()
@@ -101,6 +103,8 @@ func (q *Quorum) maybeCompleteShutdown() {
 	}
 }
 
+// completeShutdown fails the waiting requests, closes the log and the connections, and calls
+// Shutdown's callback.
 func (q *Quorum) completeShutdown() {
 	if q.stopping == nil || q.stopped {
 		return
@@ -108,11 +112,11 @@ func (q *Quorum) completeShutdown() {
 	done := q.stopping.done
 	q.stopped = true
 	q.accumulator.close()
-	q.completeFetches(true)
+	q.failParkedFetches()
 	q.abandonChange()
 	q.stopTimers()
-	if q.cleanTimer != nil {
-		q.cleanTimer.Stop()
+	if q.retentionTimer != nil {
+		q.retentionTimer.Stop()
 	}
 	if err := errors.Join(q.raftLog.Flush(), q.raftLog.Close()); err != nil {
 		q.logger.Error("Cannot close the metadata log", "dir", q.raftLog.Dir(), "error", err)
@@ -124,7 +128,8 @@ func (q *Quorum) completeShutdown() {
 	q.queue.Close(done)
 }
 
-// fault stops the quorum after an error that it cannot recover from, usually of the disk.
+// fault stops the quorum after an error that it cannot recover from, usually a disk error, and
+// reports the error to Config.OnFault.
 func (q *Quorum) fault(err error) {
 	if q.stopped {
 		return

@@ -11,35 +11,37 @@ import (
 
 // listenerContext tracks what one listener has received.
 type listenerContext struct {
-	listener   LeaderListener
-	records    Listener // the same listener if it also wants records, or nil
-	next       int64    // the next offset to deliver; -1 before the first snapshot or batch
-	busy       bool     // a Paced listener is still processing the last delivery
-	lastLeader LeaderAndEpoch
+	listener       LeaderListener
+	recordListener Listener // the same listener if it also wants records, or nil
+	nextOffset     int64    // the next offset to deliver; -1 before the first snapshot or batch
+	busy           bool     // a listener with flow control (PacedListener) is still processing the last delivery
+	lastLeader     LeaderAndEpoch
 }
 
-type registration struct{ listener LeaderListener }
+// listenerRegistration is the event of Quorum.Register.
+type listenerRegistration struct{ listener LeaderListener }
 
-func (registration) event() string { return "register" }
+func (listenerRegistration) event() string { return "register" }
 
-func (q *Quorum) onRegister(ev registration) {
+func (q *Quorum) onRegister(ev listenerRegistration) {
 	records, _ := ev.listener.(Listener)
 	q.listeners = append(q.listeners, &listenerContext{
-		listener: ev.listener, records: records, next: -1, lastLeader: LeaderAndEpoch{LeaderID: NoNode},
+		listener: ev.listener, recordListener: records, nextOffset: -1, lastLeader: LeaderAndEpoch{LeaderID: NoNode},
 	})
 	q.deliverCommitted()
 	q.fireLeaderChange()
 }
 
-type deliver struct{}
+// continueDelivery is the event that resumes a delivery that stopped after deliverBytes.
+type continueDelivery struct{}
 
-func (deliver) event() string { return "deliver" }
+func (continueDelivery) event() string { return "deliver" }
 
 // deliverBytes bounds what one event reads from the log for one listener, a few thousand records,
 // so that a long replay does not stall elections and fetches.
 const deliverBytes = 256 << 10
 
-// listenerReady reports that a Paced listener has processed its last delivery.
+// listenerReady reports that a PacedListener has processed its last delivery.
 type listenerReady struct{ l *listenerContext }
 
 func (listenerReady) event() string { return "worked" }
@@ -49,12 +51,12 @@ func (q *Quorum) onListenerReady(ev listenerReady) {
 	q.deliverCommitted()
 }
 
-// awaitListener pauses delivery until a Paced listener has caught up. Reading the log is faster
-// than replaying it, so the backlog would otherwise fill the memory.
+// awaitListener pauses delivery to a PacedListener until it has processed what it has received.
+// Reading the log is faster than replaying it, so the backlog would otherwise fill the memory.
 func (q *Quorum) awaitListener(l *listenerContext) {
-	if p, ok := l.listener.(Paced); ok {
+	if p, ok := l.listener.(PacedListener); ok {
 		l.busy = true
-		p.WorkedOff(func() { q.post(listenerReady{l}) })
+		p.AfterProcessed(func() { q.post(listenerReady{l}) })
 	}
 }
 
@@ -63,12 +65,12 @@ func (q *Quorum) deliverCommitted() {
 	if q.highWatermark < 0 {
 		return
 	}
-	q.publish() // listeners read the view
-	more := false
+	q.publish() // the listeners may call Quorum's getters, which must already show this high watermark
+	anyBehind := false
 	var decoded []Batch
 	for _, l := range q.listeners {
-		if l.records == nil {
-			l.next = q.highWatermark
+		if l.recordListener == nil {
+			l.nextOffset = q.highWatermark
 			continue
 		}
 		behind, err := q.deliverTo(l, &decoded)
@@ -76,58 +78,59 @@ func (q *Quorum) deliverCommitted() {
 			q.fault(fmt.Errorf("deliver committed records to %T: %w", l.listener, err))
 			return
 		}
-		more = more || behind
+		anyBehind = anyBehind || behind
 	}
-	committed := 0
-	for committed < len(q.undelivered) && q.undelivered[committed].LastOffset < q.highWatermark {
-		committed++
+	committedCount := 0
+	for committedCount < len(q.uncommitted) && q.uncommitted[committedCount].LastOffset < q.highWatermark {
+		committedCount++
 	}
-	q.undelivered = q.undelivered[committed:]
-	if len(q.undelivered) == 0 {
-		q.undelivered = nil
+	q.uncommitted = q.uncommitted[committedCount:]
+	if len(q.uncommitted) == 0 {
+		q.uncommitted = nil
 	}
-	if more && !q.deliverPosted {
+	if anyBehind && !q.deliverPosted {
 		q.deliverPosted = true
 		q.queue.Post("deliver", func() {
 			q.deliverPosted = false
-			q.Handle(deliver{})
+			q.Handle(continueDelivery{})
 		})
 	}
 	q.fireLeaderChange()
 }
 
-// deliverTo delivers to one listener, with at most one read from disk, and reports whether more is
-// ready. A stopping node no longer reads from disk. decoded holds the batches last read, which the
-// next listener usually needs too.
-func (q *Quorum) deliverTo(l *listenerContext, decoded *[]Batch) (bool, error) {
-	if q.stopping == nil && !l.busy && (l.next < 0 || l.next < q.raftLog.StartOffset()) {
+// deliverTo delivers committed records to one listener, with at most one read from disk. behind is
+// true if the caller should deliver to this listener again in a later event. A node that is
+// shutting down delivers only the batches that are in memory. decoded caches the batches last read
+// from disk, because the next listener usually needs the same ones.
+func (q *Quorum) deliverTo(l *listenerContext, decoded *[]Batch) (behind bool, err error) {
+	if q.stopping == nil && !l.busy && (l.nextOffset < 0 || l.nextOffset < q.raftLog.StartOffset()) {
 		if err := q.deliverSnapshot(l); err != nil {
 			return false, err
 		}
 	}
-	for read := false; l.next < q.highWatermark && !l.busy; {
-		if batches := q.committedInMemory(l.next); len(batches) > 0 {
-			l.next = batches[len(batches)-1].LastOffset + 1
-			l.records.HandleCommit(batches)
+	for hasReadDisk := false; l.nextOffset < q.highWatermark && !l.busy; {
+		if batches := q.committedInMemory(l.nextOffset); len(batches) > 0 {
+			l.nextOffset = batches[len(batches)-1].LastOffset + 1
+			l.recordListener.HandleCommit(batches)
 			continue
 		}
 		if q.stopping != nil {
 			return false, nil
 		}
-		if read {
+		if hasReadDisk {
 			q.awaitListener(l)
 			return !l.busy, nil
 		}
-		read = true
-		if batches := *decoded; len(batches) > 0 && batches[0].BaseOffset == l.next {
-			l.next = batches[len(batches)-1].LastOffset + 1
-			l.records.HandleCommit(batches)
+		hasReadDisk = true
+		if batches := *decoded; len(batches) > 0 && batches[0].BaseOffset == l.nextOffset {
+			l.nextOffset = batches[len(batches)-1].LastOffset + 1
+			l.recordListener.HandleCommit(batches)
 			continue
 		}
 		var batches []Batch
-		next := l.next
-		err := q.raftLog.ReadBatches(next, deliverBytes, func(b record.Batch) error {
-			if b.LastOffset() < next || b.LastOffset() >= q.highWatermark {
+		fromOffset := l.nextOffset
+		err := q.raftLog.ReadBatches(fromOffset, deliverBytes, func(b record.Batch) error {
+			if b.LastOffset() < fromOffset || b.LastOffset() >= q.highWatermark {
 				return nil
 			}
 			if err := b.CheckCRC(); err != nil {
@@ -135,17 +138,17 @@ func (q *Quorum) deliverTo(l *listenerContext, decoded *[]Batch) (bool, error) {
 			}
 			out, _, err := codec.Decode(b)
 			batches = append(batches, out)
-			l.next = b.NextOffset()
+			l.nextOffset = b.NextOffset()
 			return err
 		})
 		if err != nil {
-			return false, fmt.Errorf("from offset %d: %w", next, err)
+			return false, fmt.Errorf("from offset %d: %w", fromOffset, err)
 		}
 		if len(batches) == 0 {
-			return false, fmt.Errorf("no batch at offset %d below the high watermark %d", next, q.highWatermark)
+			return false, fmt.Errorf("no batch at offset %d below the high watermark %d", fromOffset, q.highWatermark)
 		}
 		*decoded = batches
-		l.records.HandleCommit(batches)
+		l.recordListener.HandleCommit(batches)
 	}
 	return false, nil
 }
@@ -154,21 +157,21 @@ func (q *Quorum) deliverTo(l *listenerContext, decoded *[]Batch) (bool, error) {
 // memory.
 func (q *Quorum) committedInMemory(offset int64) []Batch {
 	first := -1
-	for i := range q.undelivered {
-		if q.undelivered[i].BaseOffset == offset {
+	for i := range q.uncommitted {
+		if q.uncommitted[i].BaseOffset == offset {
 			first = i
 		}
-		if q.undelivered[i].LastOffset >= q.highWatermark {
+		if q.uncommitted[i].LastOffset >= q.highWatermark {
 			if first < 0 {
 				return nil
 			}
-			return q.undelivered[first:i:i]
+			return q.uncommitted[first:i:i]
 		}
 	}
 	if first < 0 {
 		return nil
 	}
-	return q.undelivered[first:len(q.undelivered):len(q.undelivered)]
+	return q.uncommitted[first:len(q.uncommitted):len(q.uncommitted)]
 }
 
 // deliverSnapshot sends the latest snapshot to a listener that is new or behind the log start
@@ -176,10 +179,10 @@ func (q *Quorum) committedInMemory(offset int64) []Batch {
 func (q *Quorum) deliverSnapshot(l *listenerContext) error {
 	id, ok := q.raftLog.LatestSnapshot()
 	if !ok {
-		if l.next < q.raftLog.StartOffset() && q.raftLog.StartOffset() > 0 {
+		if l.nextOffset < q.raftLog.StartOffset() && q.raftLog.StartOffset() > 0 {
 			return fmt.Errorf("the log starts at offset %d and there is no snapshot", q.raftLog.StartOffset())
 		}
-		l.next = 0
+		l.nextOffset = 0
 		return nil
 	}
 	r, err := snapshot.Open(q.env.FS(), q.raftLog.Dir(), id)
@@ -187,8 +190,8 @@ func (q *Quorum) deliverSnapshot(l *listenerContext) error {
 		return err
 	}
 	if id != snapshot.BootstrapID {
-		l.next = id.EndOffset
-		l.records.HandleLoadSnapshot(r)
+		l.nextOffset = id.EndOffset
+		l.recordListener.HandleLoadSnapshot(r)
 		q.awaitListener(l)
 		return nil
 	}
@@ -203,14 +206,14 @@ func (q *Quorum) deliverSnapshot(l *listenerContext) error {
 		}
 		records = append(records, b.Records...)
 	}
-	l.next = 0
-	l.records.HandleLoadBootstrap(records)
+	l.nextOffset = 0
+	l.recordListener.HandleLoadBootstrap(records)
 	return nil
 }
 
 // fireLeaderChange reports the current leader to the listeners. A listener learns of this node's
 // own leadership only after it has received the first batch of the epoch, so the controller
-// activates with complete state.
+// activates with complete state. A node that has resigned reports no leader for its epoch.
 func (q *Quorum) fireLeaderChange() {
 	if !q.started {
 		return
@@ -229,7 +232,7 @@ func (q *Quorum) fireLeaderChange() {
 		}
 	}
 	for _, l := range q.listeners {
-		if l.lastLeader != current && (epochStart < 0 || l.next > epochStart) {
+		if l.lastLeader != current && (epochStart < 0 || l.nextOffset > epochStart) {
 			l.lastLeader = current
 			l.listener.HandleLeaderChange(current)
 		}

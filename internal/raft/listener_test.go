@@ -8,7 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 )
 
-// slow is a Paced listener.
+// slow is a PacedListener.
 type slow struct {
 	recorder
 	bytes int // since it last caught up
@@ -24,7 +24,7 @@ func (s *slow) HandleCommit(batches []Batch) {
 	s.most = max(s.most, s.bytes)
 }
 
-func (s *slow) WorkedOff(fn func()) { s.next = fn }
+func (s *slow) AfterProcessed(fn func()) { s.next = fn }
 
 // A long log is delivered in chunks, each after the listener has processed the last, and later
 // commits follow in order. A slow listener does not delay a fast one, or one that only wants leader

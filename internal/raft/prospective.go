@@ -14,8 +14,10 @@ func (q *Quorum) transitionToProspective() {
 	q.enterProspective(&prospectiveState{epochElection: q.newEpochElection()})
 }
 
+// enterProspective asks the other voters for their pre-votes. A sole voter becomes candidate at
+// once.
 func (q *Quorum) enterProspective(s *prospectiveState) {
-	q.transition(s, q.election, q.leaderEndpoints, false)
+	q.transition(s, q.election, q.leaderEndpoints, keepQuorumState)
 	if q.stopped {
 		return
 	}
@@ -23,24 +25,25 @@ func (q *Quorum) enterProspective(s *prospectiveState) {
 		q.transitionToCandidate()
 		return
 	}
-	q.armElection(s.deadline)
-	q.sendVotes(&s.epochElection, true)
+	q.armElectionTimeout(s.deadline)
+	q.sendVotes(&s.epochElection, asPreVote)
 }
 
-// afterLostPreVote returns to the known leader, if there is one. That leader has been silent and
-// this node's voter set may be stale, so the node also searches the bootstrap servers.
+// afterLostPreVote follows the known leader again, or becomes unattached if there is none. As a
+// follower the node also asks the bootstrap servers for a newer leader, because the known leader
+// has been silent and this node's voter set may be outdated.
 func (q *Quorum) afterLostPreVote(s *prospectiveState) {
 	e := q.election
 	switch {
 	case s.early != nil:
-		q.enterFollowerFor(e, q.leaderEndpoints, max(s.early.fetchDeadline-q.env.Monotonic(), 0))
+		q.enterFollowerWithTimeout(e, q.leaderEndpoints, max(s.early.fetchDeadline-q.env.Monotonic(), 0))
 	case e.LeaderID != NoNode && len(q.leaderEndpoints) > 0 && e.LeaderID != q.cfg.NodeID:
 		q.transitionToFollower(e.Epoch, e.LeaderID, q.leaderEndpoints)
 	default:
 		q.transitionToUnattached(e.Epoch, e.LeaderID)
 	}
 	if f, ok := q.state.(*followerState); ok {
-		f.failures = 1
+		f.failures = 1 // the search goes on only while fetches from the leader count as failing
 		q.discover(&f.discovery)
 	}
 }

@@ -26,12 +26,13 @@ type Quorum struct {
 	history     *voterset.History
 	accumulator *batchAccumulator
 
-	// Only the queue touches the fields from here to steps.
+	// Only code on the queue may use the following fields, up to and including steps.
 
-	// election mirrors quorum-state, and is assigned only after that file is durable. The epoch
-	// never decreases, and within an epoch the leader and the vote are each set at most once.
+	// election is the content of the quorum-state file, and is assigned only after that file is
+	// durable. The epoch never decreases, and within an epoch the leader and the vote are each set
+	// at most once.
 	election        quorumstate.Election
-	leaderEndpoints []Endpoint // of election.LeaderID, if known
+	leaderEndpoints []Endpoint // the endpoints of election.LeaderID, if known
 	state           state
 	// generation counts transitions. Timers and requests carry the generation that started them, so
 	// that their results are recognized as stale in a later state.
@@ -41,30 +42,30 @@ type Quorum struct {
 	// until that is known. It never decreases, and log start <= highWatermark <= log end.
 	highWatermark int64
 	listeners     []*listenerContext
-	// undelivered holds the batches that this node appended as leader until they are committed,
-	// which saves listeners a read from disk.
-	undelivered   []Batch
-	deliverPosted bool // a deliver event is in the queue
-	parkedFetches []*parkedFetch
-	cleanTimer    env.Timer
+	// uncommitted holds the batches that this node has appended as leader, until they are committed
+	// and delivered. Listeners can then receive them without a read from disk.
+	uncommitted    []Batch
+	deliverPosted  bool // a continueDelivery event is in the queue
+	parkedFetches  []*parkedFetch
+	retentionTimer env.Timer
 
 	started  bool
 	stopping *shutdown // set once Shutdown was called
 	stopped  bool      // after a disk fault or a completed shutdown
 
 	bootstrapCursor int             // 1-based index of the bootstrap server that was tried last; 0 at first
-	fetchesInFlight map[string]bool // by address, including fetches of earlier generations
+	fetchesInFlight map[string]bool // by address; includes fetches that were sent in an earlier state
 	wasVoter        bool            // this replica has been seen in a committed voter set
 
-	lastChecked  checkedState
+	lastChecked  checkedState // what checkInvariants saw after the previous event
 	diagnostics  diagnostics
-	loggedLeader LeaderAndEpoch // the leader that the log last reported this node to follow
+	loggedLeader LeaderAndEpoch // the leader in the last "Following quorum leader" log line
 	currentEvent Event          // nil between events
-	steps        []Step
+	steps        []Step         // recent transitions and votes, for Status
 
 	view atomic.Pointer[view]
-	// joinedAt is the first high watermark that a leader reported to this node, or 0.
-	joinedAt atomic.Int64
+	// highWatermarkAtJoin is the first high watermark that a leader reported to this node, or 0.
+	highWatermarkAtJoin atomic.Int64
 
 	// CommitLatency measures, on the leader, the time from a batch's append to its commit.
 	CommitLatency latency.Histogram
@@ -73,14 +74,14 @@ type Quorum struct {
 
 // view is the state as of the last event, published for other goroutines.
 type view struct {
-	leader        LeaderAndEpoch
-	leaderAddress string
-	voted         int32
-	highWatermark int64
-	endOffset     int64
-	kraftVersion  int16
-	voters        *VoterSet
-	volatile      *VoterSet // see leaderState.volatile
+	leader         LeaderAndEpoch
+	leaderAddress  string
+	votedFor       int32
+	highWatermark  int64
+	endOffset      int64
+	kraftVersion   int16
+	voters         *VoterSet
+	reportedVoters *VoterSet // the leader's leaderState.reportedVoters; nil on other nodes
 }
 
 // Open loads the metadata log, its snapshots and quorum-state, and creates the log's directory if
@@ -146,12 +147,12 @@ func (q *Quorum) publish() {
 		kraftVersion:  latest.KRaftVersion,
 		voters:        latest.Voters,
 		leaderAddress: q.leaderAddress(),
-		voted:         q.election.Voted.ID,
+		votedFor:      q.election.Voted.ID,
 	}
 	if l, ok := q.state.(*leaderState); ok {
 		v.endOffset = l.syncedOffset
 		if latest.KRaftVersion < 1 {
-			v.volatile = l.reportedVoters
+			v.reportedVoters = l.reportedVoters
 		}
 	} else if q.election.LeaderID == q.cfg.NodeID {
 		v.leader.LeaderID = NoNode // this node has resigned
@@ -163,10 +164,12 @@ func (q *Quorum) publish() {
 
 func (q *Quorum) voters() *VoterSet { return q.history.Latest().Voters }
 
-// isVoter reports whether this replica is in the voter set, or was removed by a change that may not
-// be committed. Such a replica must still stand for election: the others may lack the change and
-// need its vote, which it refuses because its log is longer (Raft dissertation, 4.2.2). Its own
-// vote does not count.
+// isVoter reports whether this replica may start an election. That is true if it is in the voter
+// set, and also if it was removed by a change that may not be committed yet.
+//
+// The second case prevents a deadlock (Raft dissertation, 4.2.2). The other voters may not have the
+// removal and so still need this replica's vote. This replica rejects them because its log is
+// longer, so only it can win. Its vote for itself does not count.
 func (q *Quorum) isVoter() bool {
 	self := q.cfg.key()
 	return q.cfg.Voter && (q.voters().Contains(self) || q.history.Previous(q.highWatermark).Contains(self))
@@ -178,11 +181,12 @@ func (q *Quorum) LeaderAndEpoch() LeaderAndEpoch { return q.view.Load().leader }
 // HighWatermark returns the offset below which all records are committed, or -1 if it is unknown.
 func (q *Quorum) HighWatermark() int64 { return q.view.Load().highWatermark }
 
-// CoversJoin reports whether the records up to offset include all that were committed when this
-// node first fetched from a leader. HighWatermark cannot show that, because a follower caps it at
-// its own log end offset.
+// CoversJoin reports whether a listener that has applied the records up to offset has caught up
+// with the cluster. That is the case once it has every record that was committed when this node
+// first fetched from a leader. HighWatermark cannot tell this, because a follower caps its high
+// watermark at its own log end offset.
 func (q *Quorum) CoversJoin(offset int64) bool {
-	joined := q.joinedAt.Load()
+	joined := q.highWatermarkAtJoin.Load()
 	return joined > 0 && offset+1 >= joined
 }
 
@@ -211,14 +215,14 @@ func (q *Quorum) PrepareAppend(epoch int32, records []metadata.Versioned) (last 
 // SchedulePreparedAppend starts writing the prepared records. They commit once a majority has
 // synced them.
 func (q *Quorum) SchedulePreparedAppend() {
-	if q.accumulator.schedule() {
+	if q.accumulator.markScheduled() {
 		q.post(appendScheduled{})
 	}
 }
 
 // Register adds a listener. A Listener receives everything from the beginning: the bootstrap
 // records or a snapshot, then the committed records, then the leader.
-func (q *Quorum) Register(l LeaderListener) { q.post(registration{l}) }
+func (q *Quorum) Register(l LeaderListener) { q.post(listenerRegistration{l}) }
 
 // Start joins the quorum. A sole voter becomes leader within that first event.
 func (q *Quorum) Start() { q.post(start{}) }

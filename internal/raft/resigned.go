@@ -5,25 +5,25 @@ import (
 	"slices"
 )
 
-// resignedState is Kafka's ResignedState: the node led this epoch and has stepped down, on request,
-// because no majority fetched, or after a restart. It appends nothing, grants no binding votes, and
-// sends EndQuorumEpoch to the voters.
+// resignedState is Kafka's ResignedState: the node led this epoch and has stepped down. That
+// happens on request, when no majority fetches, and after a restart. The node appends nothing,
+// grants only pre-votes, and sends EndQuorumEpoch to the voters.
 type resignedState struct {
-	deadline  deadline
-	preferred []ReplicaKey   // successors, longest log first
-	unacked   []int32        // voters that have not acknowledged EndQuorumEpoch
-	inFlight  map[int32]bool // voters with an EndQuorumEpoch in flight
-	down      map[int32]bool // voters whose hosts refused the connection
+	deadline            deadline
+	preferredSuccessors []ReplicaKey   // longest log first
+	unackedVoters       []int32        // voters that have not acknowledged EndQuorumEpoch
+	inFlight            map[int32]bool // voters with an EndQuorumEpoch in flight
+	down                map[int32]bool // voters whose hosts refused the connection
 }
 
 func (*resignedState) name() string { return "Resigned" }
 
 func (q *Quorum) newResigned(preferred []ReplicaKey) *resignedState {
 	s := &resignedState{
-		deadline: q.deadlineIn(q.randomElectionTimeout()), preferred: preferred,
+		deadline: q.deadlineIn(q.randomElectionTimeout()), preferredSuccessors: preferred,
 		inFlight: map[int32]bool{}, down: map[int32]bool{},
 	}
-	s.unacked = slices.DeleteFunc(q.voters().IDs(), func(id int32) bool { return id == q.cfg.NodeID })
+	s.unackedVoters = slices.DeleteFunc(q.voters().IDs(), func(id int32) bool { return id == q.cfg.NodeID })
 	return s
 }
 
@@ -34,18 +34,21 @@ func (q *Quorum) transitionToResigned(l *leaderState) {
 	for _, r := range others {
 		preferred = append(preferred, r.key)
 	}
-	q.enterResigned(q.newResigned(preferred), false)
+	q.enterResigned(q.newResigned(preferred), keepQuorumState)
 }
 
+// enterResigned announces the resignation to the voters. If durable is set, it first rewrites the
+// quorum-state file.
 func (q *Quorum) enterResigned(s *resignedState, durable bool) {
 	q.transition(s, q.election, q.leaderEndpoints, durable)
 	if q.stopped {
 		return
 	}
-	q.armElection(s.deadline)
+	q.armElectionTimeout(s.deadline)
 	q.sendEndEpoch(s)
 }
 
+// resign is the event that ends this node's leadership of an epoch.
 type resign struct{ epoch int32 }
 
 func (resign) event() string { return "resign" }

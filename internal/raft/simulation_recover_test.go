@@ -114,7 +114,7 @@ func (s *simulation) runRecovery(plan *recovery.Plan, living []*peer) {
 // must follow, or stop because it knows of committed records beyond kept.
 func (s *simulation) comeBack(o *peer, kept int64) {
 	left := s.survivor(o)
-	if left.Voters.IsOnly(o.cfg.key()) {
+	if left.Voters.IsOnlyVoter(o.cfg.key()) {
 		return // a sole voter would lead a second quorum, so it must be formatted
 	}
 	s.world.Count("lost voter comes back")

@@ -76,26 +76,28 @@ func (q *Quorum) checkSnapshotEnd(id SnapshotID) error {
 	return err
 }
 
+// snapshotFrozen reports that a snapshot from CreateSnapshot is complete and durable.
 type snapshotFrozen struct{ id SnapshotID }
 
 func (snapshotFrozen) event() string { return "snapshot-frozen" }
 
 func (q *Quorum) onSnapshotFrozen(ev snapshotFrozen) {
 	q.logger.Debug("Registered metadata snapshot", "snapshot", ev.id.String())
-	q.onClean()
+	q.applyRetention()
 }
 
-type clean struct{}
+// retentionCheck is the timer event that fires when the oldest snapshot expires.
+type retentionCheck struct{}
 
-func (clean) event() string { return "clean" }
+func (retentionCheck) event() string { return "clean" }
 
-// onClean applies retention. While there are at least two snapshots and a size or time limit is
-// exceeded, it deletes the oldest snapshot and the log up to the next one. It then sets a timer for
-// when the oldest remaining snapshot expires.
-func (q *Quorum) onClean() {
-	if q.cleanTimer != nil {
-		q.cleanTimer.Stop()
-		q.cleanTimer = nil
+// applyRetention deletes old snapshots and records. While there are at least two snapshots and a
+// size or time limit is exceeded, it deletes the oldest snapshot and the log up to the next
+// snapshot. It then sets a timer for when the oldest remaining snapshot expires.
+func (q *Quorum) applyRetention() {
+	if q.retentionTimer != nil {
+		q.retentionTimer.Stop()
+		q.retentionTimer = nil
 	}
 	for !q.stopped {
 		snapshots := q.raftLog.Snapshots()
@@ -109,7 +111,7 @@ func (q *Quorum) onClean() {
 		}
 		if reason == "" {
 			if wait > 0 {
-				q.cleanTimer = q.queue.After(wait, "clean", func() { q.Handle(clean{}) })
+				q.retentionTimer = q.queue.After(wait, "clean", func() { q.Handle(retentionCheck{}) })
 			}
 			return
 		}
@@ -117,8 +119,8 @@ func (q *Quorum) onClean() {
 	}
 }
 
-// checkRetention returns the reason to delete the oldest snapshot, or else the time until it
-// expires.
+// checkRetention returns the reason to delete the oldest snapshot now. If the reason is empty, wait
+// is the time until that snapshot expires, or 0 if it never does.
 func (q *Quorum) checkRetention(snapshots []SnapshotID) (reason string, wait time.Duration, err error) {
 	if q.cfg.RetentionBytes >= 0 {
 		total := q.raftLog.Size()
@@ -172,7 +174,7 @@ func (q *Quorum) deleteBefore(id SnapshotID, reason string) {
 	q.logger.Info("Deleted old metadata records and snapshots", "logStartOffset", q.raftLog.StartOffset(),
 		"snapshots", old, "reason", reason)
 	q.queue.After(q.cfg.DeleteDelay, "delete-snapshots", func() {
-		q.env.Go("delete-snapshots", func() { // unlinking a large file is slow
+		q.env.Go("delete-snapshots", func() { // off the queue, because unlinking a large file is slow
 			if err := q.raftLog.RemoveDeleted(old); err != nil {
 				q.logger.Error("Cannot delete old metadata snapshots", "error", err)
 			}

@@ -14,10 +14,11 @@ import (
 // Counters are totals since the node started. They are safe for concurrent use.
 type Counters struct {
 	Appended, Fetched atomic.Int64 // records appended as leader and as follower
-	Channel           rpc.Traffic  // of the requests that this node sends
+	Channel           rpc.Traffic  // the traffic of the requests that this node sends
 }
 
-// Step is a transition of this node or, if Ballot is set, its response to a vote request.
+// Step is an entry in the node's election history. It describes a state transition or, if Ballot is
+// set, the node's response to a vote request.
 type Step struct {
 	Time   int64 // microseconds since 1970
 	Epoch  int32
@@ -39,8 +40,9 @@ const maxSteps = 1000
 // Started is the Reason of a node's first step.
 const Started = "the node started"
 
-// causes maps an event's name to the reason for the transition that it causes.
-var causes = map[string]string{
+// transitionReasons maps an event's name to the reason that is shown for a transition caused by
+// that event.
+var transitionReasons = map[string]string{
 	"start":            "it is the only voter",
 	"early-pre-vote":   "the leader refuses connections",
 	"fetch-timeout":    "the fetch timeout expired",
@@ -73,13 +75,14 @@ func (q *Quorum) recordTransition() string {
 	case state == "Candidate":
 		reason = "a majority granted the pre-vote"
 	case q.currentEvent != nil:
-		reason = causes[q.currentEvent.event()]
+		reason = transitionReasons[q.currentEvent.event()]
 	}
 	q.recordStep(reason, nil)
 	return reason
 }
 
-// recordBallot records the decision of canGrant, with the reason for a rejection.
+// recordBallot adds this node's response to a vote request to its history, with the reason if it is
+// a rejection. upToDate says that the candidate's log is at least as long as this node's.
 func (q *Quorum) recordBallot(b Ballot, upToDate bool) {
 	reason := ""
 	switch e := q.election; {
@@ -101,13 +104,14 @@ type Status struct {
 	State                           string
 	Epoch, Leader, Voted            int32
 	LogStart, LogEnd, HighWatermark int64
-	Snapshot                        string // end offset and epoch of the latest, if any
+	Snapshot                        string // end offset and epoch of the latest snapshot, or ""
 	Steps                           []Step
 	// Replicas lists the voters and the observers. It is set only on the leader.
 	Replicas []protocol.DescribeQuorumResponseReplicaState
 }
 
-// Status calls done on the quorum's queue, unless the quorum has stopped.
+// Status passes the node's current status to done, which runs on the quorum's queue. If the quorum
+// has stopped, done is never called.
 func (q *Quorum) Status(done func(Status)) {
 	q.queue.Post("status", func() {
 		if q.stopped {
@@ -123,7 +127,8 @@ func (q *Quorum) Status(done func(Status)) {
 		}
 		if l, ok := q.state.(*leaderState); ok {
 			var r protocol.DescribeQuorumResponse
-			q.describe(l, 2, &r)
+			const describeVersion = 2 // the first with directory ids
+			q.describe(l, describeVersion, &r)
 			p := &r.Topics[0].Partitions[0]
 			s.Replicas = slices.Concat(p.CurrentVoters, p.Observers)
 		}
@@ -132,16 +137,16 @@ func (q *Quorum) Status(done func(Status)) {
 }
 
 // Voted returns the candidate that this node voted for in the current epoch, or NoNode.
-func (q *Quorum) Voted() int32 { return q.view.Load().voted }
+func (q *Quorum) Voted() int32 { return q.view.Load().votedFor }
 
 // LogStartOffset returns the first offset that ReadLog can read.
 func (q *Quorum) LogStartOffset() int64 { return q.raftLog.StartOffset() }
 
-// ReadLog visits about maxBytes of batches, committed or not, starting with the one that holds the
-// offset from. controls maps offsets to the batch's control records. It reads the disk on the
-// caller's goroutine.
-func (q *Quorum) ReadLog(from int64, maxBytes int, visit func(b Batch, controls map[int64]protocol.Message)) error {
-	return q.raftLog.ReadBatches(from, maxBytes, func(stored record.Batch) error {
+// ReadLog visits about maxBytes of batches, committed or not, starting with the batch that holds
+// fromOffset. visit also receives the batch's control records, by offset. ReadLog reads the disk on
+// the caller's goroutine.
+func (q *Quorum) ReadLog(fromOffset int64, maxBytes int, visit func(b Batch, controls map[int64]protocol.Message)) error {
+	return q.raftLog.ReadBatches(fromOffset, maxBytes, func(stored record.Batch) error {
 		b, list, err := codec.Decode(stored)
 		if err != nil {
 			return err

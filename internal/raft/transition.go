@@ -13,9 +13,15 @@ type state interface {
 	name() string
 }
 
-// transition enters the next state. If durable is set, it first writes e to quorum-state, so that
-// no other node can observe a vote or an epoch that a crash would undo. Entering Prospective or
-// Resigned changes nothing in that file.
+// The values of transition's durable parameter.
+const (
+	writeQuorumState = true
+	keepQuorumState  = false
+)
+
+// transition enters the next state. If durable is set, it first writes e to the quorum-state file,
+// so that no other node can observe a vote or an epoch that a crash would undo. A transition to
+// Prospective or Resigned changes neither, and so does not need the write.
 func (q *Quorum) transition(next state, e quorumstate.Election, endpoints []Endpoint, durable bool) {
 	if q.stopped {
 		return
@@ -28,7 +34,7 @@ func (q *Quorum) transition(next state, e quorumstate.Election, endpoints []Endp
 		}
 	}
 	previous := q.state
-	q.leave()
+	q.leaveState()
 	q.stopTimers()
 	q.generation++
 	q.election, q.leaderEndpoints, q.state, q.started = e, endpoints, next, true
@@ -36,14 +42,14 @@ func (q *Quorum) transition(next state, e quorumstate.Election, endpoints []Endp
 	q.fireLeaderChange()
 }
 
-// leave releases the resources of the current state.
-func (q *Quorum) leave() {
+// leaveState releases the resources of the current state.
+func (q *Quorum) leaveState() {
 	switch s := q.state.(type) {
 	case *leaderState:
 		q.accumulator.close()
-		q.undelivered, q.diagnostics = nil, diagnostics{}
+		q.uncommitted, q.diagnostics = nil, diagnostics{}
 		q.endChange(s, kerr.NotLeaderOrFollower, "")
-		q.completeFetches(true)
+		q.failParkedFetches()
 	case *followerState:
 		q.abortDownload(s)
 	case *unattachedState, *prospectiveState, *candidateState, *resignedState:
@@ -73,7 +79,9 @@ type electionTimeout struct{ generation uint64 }
 
 func (electionTimeout) event() string { return "election-timeout" }
 
-func (q *Quorum) armElection(d deadline) { q.after(q.remaining(d), electionTimeout{q.generation}) }
+func (q *Quorum) armElectionTimeout(d deadline) {
+	q.after(q.remaining(d), electionTimeout{q.generation})
+}
 
 // onElectionTimeout leaves a state that has not produced a leader in time.
 func (q *Quorum) onElectionTimeout(ev electionTimeout) {
@@ -99,10 +107,11 @@ func (q *Quorum) onElectionTimeout(ev electionTimeout) {
 }
 
 // maybeTransition adopts the leader and epoch that another node reports, if the epoch is later or
-// the leader is news. It returns false and changes nothing if the report contradicts this node's
-// state: a second leader in one epoch, or this node as leader of an epoch it never won.
+// the report tells this node more about the current leader. It returns false and changes nothing if
+// the report contradicts this node's state: it names a second leader for one epoch, or names this
+// node as leader of an epoch that it never won.
 func (q *Quorum) maybeTransition(leaderID, epoch int32, endpoints []Endpoint) bool {
-	if !q.consistentLeader(leaderID, epoch) {
+	if !q.isConsistentLeader(leaderID, epoch) {
 		q.reportInconsistentLeader(leaderID, epoch)
 		return false
 	}
@@ -124,8 +133,8 @@ func (q *Quorum) isNewLeaderInfo(endpoints []Endpoint) bool {
 	return q.election.LeaderID == NoNode || len(endpoints) > len(q.leaderEndpoints)
 }
 
-// consistentLeader reports whether the given leader and epoch agree with this node's state.
-func (q *Quorum) consistentLeader(leaderID, epoch int32) bool {
+// isConsistentLeader reports whether the given leader and epoch agree with this node's state.
+func (q *Quorum) isConsistentLeader(leaderID, epoch int32) bool {
 	if leaderID == q.cfg.NodeID {
 		// Others may still name this node as leader of a past epoch, but it cannot have won an
 		// epoch without knowing.
@@ -137,7 +146,7 @@ func (q *Quorum) consistentLeader(leaderID, epoch int32) bool {
 
 // handleCommonResponse applies the leader and epoch that every response carries. It returns true if
 // the caller should ignore the rest of the response.
-func (q *Quorum) handleCommonResponse(code int16, leaderID, epoch int32, endpoints []Endpoint) bool {
+func (q *Quorum) handleCommonResponse(code int16, leaderID, epoch int32, endpoints []Endpoint) (ignoreBody bool) {
 	if len(endpoints) == 0 && leaderID != NoNode {
 		endpoints = q.endpointsOf(leaderID)
 	}

@@ -16,6 +16,19 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
+// The highest versions of the requests that this node sends.
+const (
+	voteVersion             = 2
+	beginQuorumEpochVersion = 1
+	endQuorumEpochVersion   = 1
+	fetchVersion            = 18
+	fetchSnapshotVersion    = 1
+	addRaftVoterVersion     = 1
+	removeRaftVoterVersion  = 0
+	updateRaftVoterVersion  = 0
+	apiVersionsVersion      = 5
+)
+
 // destination is the target of a request. The id is NoNode for a bootstrap server.
 type destination struct {
 	id      int32
@@ -112,12 +125,14 @@ func (q *Quorum) ControllerAddress(id int32) string {
 	return to.address
 }
 
+// brokerNotAvailable is the error code for every request that reaches a stopped quorum.
 var brokerNotAvailable = kerr.BrokerNotAvailable.Code
 
 // sameCluster reports whether id is this cluster's id. A nil id matches.
 func (q *Quorum) sameCluster(id *string) bool { return id == nil || *id == q.cfg.ClusterID }
 
-// checkVoterRequest makes the checks that Vote, BeginQuorumEpoch and EndQuorumEpoch share.
+// checkVoterRequest returns an error code if the sender of a Vote, BeginQuorumEpoch or
+// EndQuorumEpoch request has an old epoch or an invalid id.
 func (q *Quorum) checkVoterRequest(replicaID, epoch int32) int16 {
 	switch {
 	case epoch < q.election.Epoch:
@@ -128,7 +143,8 @@ func (q *Quorum) checkVoterRequest(replicaID, epoch int32) int16 {
 	return 0
 }
 
-// isAddressedToSelf reports whether the voter that a request names, if any, is this replica.
+// isAddressedToSelf reports whether a request for the voter with this id and directory is meant for
+// this replica. Old versions send a negative id and no directory, which match any replica.
 func (q *Quorum) isAddressedToSelf(id int32, dir uuid.UUID) bool {
 	return id < 0 || id == q.cfg.NodeID && (dir == uuid.Zero || dir == q.cfg.DirectoryID)
 }

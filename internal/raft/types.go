@@ -44,10 +44,10 @@ type (
 )
 
 // LeaderListener receives leader changes. Calls arrive on raft's queue, so a listener should post
-// the work to its own.
+// the work to its own queue.
 type LeaderListener interface {
-	// HandleLeaderChange reports a new leader or epoch. A node learns of its own leadership only
-	// after it has received all records of earlier epochs.
+	// HandleLeaderChange reports a new leader or epoch. If this node is the new leader, the
+	// listener is told only after it has received all records of earlier epochs.
 	HandleLeaderChange(l LeaderAndEpoch)
 }
 
@@ -64,11 +64,11 @@ type Listener interface {
 	HandleLoadBootstrap(records []metadata.Versioned)
 }
 
-// Paced is a Listener with flow control. It receives a long log in chunks, each after it has
-// processed the previous one.
-type Paced interface {
+// PacedListener is a Listener with flow control. It receives a long log in chunks, each after it
+// has processed the previous one.
+type PacedListener interface {
 	Listener
-	// WorkedOff calls fn, from any goroutine, once the listener has processed everything delivered
+	// AfterProcessed calls fn, from any goroutine, once the listener has processed everything delivered
 	// so far. It never calls fn if the listener stops first.
-	WorkedOff(fn func())
+	AfterProcessed(fn func())
 }

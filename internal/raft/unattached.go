@@ -16,8 +16,9 @@ func (*unattachedState) name() string { return "Unattached" }
 // in the same epoch is kept.
 func (q *Quorum) transitionToUnattached(epoch, leaderID int32) {
 	d := q.deadlineIn(q.randomElectionTimeout())
-	// A running election timeout carries over, so that a candidate that cannot win does not keep
-	// postponing this node's own election by raising the epoch.
+	// If an election timeout is already running, keep its deadline. Otherwise a candidate that
+	// cannot win could postpone this node's own election forever, by raising the epoch again and
+	// again.
 	switch s := q.state.(type) {
 	case *unattachedState:
 		if q.started {
@@ -28,7 +29,7 @@ func (q *Quorum) transitionToUnattached(epoch, leaderID int32) {
 	case *resignedState:
 		d = s.deadline
 	case *prospectiveState:
-		if !s.lost() && s.early == nil {
+		if !s.lost() && s.early == nil { // a lost or early pre-vote gets a new timeout
 			d = s.deadline
 		}
 	case *leaderState, *followerState:
@@ -41,13 +42,13 @@ func (q *Quorum) transitionToUnattached(epoch, leaderID int32) {
 }
 
 func (q *Quorum) enterUnattached(e quorumstate.Election, d deadline) {
-	q.transition(&unattachedState{deadline: d}, e, nil, true)
+	q.transition(&unattachedState{deadline: d}, e, nil, writeQuorumState)
 	s, ok := q.state.(*unattachedState)
 	if !ok || q.stopped {
 		return
 	}
 	if q.isVoter() {
-		q.armElection(d)
+		q.armElectionTimeout(d)
 	}
 	q.discover(&s.discovery)
 }

@@ -10,10 +10,14 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// Vote (key 52). v0 KIP-595; v1 directory ids and endpoints, KIP-853; v2 pre-vote, KIP-996.
-// Path: validate → adopt a later epoch → decide → write quorum-state → respond.
-// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (wrong topic, top level),
-// INVALID_REQUEST (epochs), FENCED_LEADER_EPOCH, INVALID_VOTER_KEY.
+// Vote (key 52). Version 0 is from KIP-595, version 1 adds directory ids and endpoints (KIP-853),
+// and version 2 adds the pre-vote (KIP-996).
+//
+// The node validates the request, adopts the candidate's epoch if it is later, and decides. It
+// writes a granted vote to the quorum-state file before it responds.
+//
+// Errors, in the order of Kafka's checks: INCONSISTENT_CLUSTER_ID, INVALID_REQUEST (wrong topic, at
+// the top level), INVALID_REQUEST (epochs), FENCED_LEADER_EPOCH, INVALID_VOTER_KEY.
 
 type voteRequest struct {
 	version int16
@@ -47,22 +51,23 @@ func (q *Quorum) handleVote(version int16, req *protocol.VoteRequest) *protocol.
 		return voteError(kerr.InvalidRequest.Code)
 	}
 	p := &req.Topics[0].Partitions[0]
-	// A candidate has raised its epoch above that of its last record; a pre-vote has not.
-	illegal := p.LastOffsetEpoch >= p.ReplicaEpoch
+	// A candidate has raised its epoch, so its last record must be from an earlier epoch. The
+	// sender of a pre-vote has not, so its last record may also be from the same epoch.
+	invalidEpochs := p.LastOffsetEpoch >= p.ReplicaEpoch
 	if p.PreVote {
-		illegal = p.LastOffsetEpoch > p.ReplicaEpoch
+		invalidEpochs = p.LastOffsetEpoch > p.ReplicaEpoch
 	}
-	if p.LastOffset < 0 || p.LastOffsetEpoch < 0 || illegal {
-		return q.voteResponse(version, kerr.InvalidRequest.Code, false)
+	if p.LastOffset < 0 || p.LastOffsetEpoch < 0 || invalidEpochs {
+		return q.voteReply(version, kerr.InvalidRequest.Code, false)
 	}
 	if code := q.checkVoterRequest(p.ReplicaId, p.ReplicaEpoch); code != 0 {
-		return q.voteResponse(version, code, false)
+		return q.voteReply(version, code, false)
 	}
 	if p.ReplicaEpoch > q.election.Epoch {
 		q.transitionToUnattached(p.ReplicaEpoch, NoNode)
 	}
 	if !q.isAddressedToSelf(req.VoterId, p.VoterDirectoryId) {
-		return q.voteResponse(version, kerr.InvalidVoterKey.Code, false)
+		return q.voteReply(version, kerr.InvalidVoterKey.Code, false)
 	}
 	candidate := ReplicaKey{ID: p.ReplicaId, DirectoryID: p.ReplicaDirectoryId}
 	candidateEnd := raftlog.OffsetAndEpoch{Epoch: p.LastOffsetEpoch, Offset: p.LastOffset}
@@ -70,7 +75,7 @@ func (q *Quorum) handleVote(version int16, req *protocol.VoteRequest) *protocol.
 	granted := q.canGrant(candidate, upToDate, p.PreVote)
 	q.recordBallot(Ballot{candidate.ID, p.PreVote, granted}, upToDate)
 	if f, ok := q.state.(*followerState); ok && p.PreVote {
-		q.yieldTo(f, granted)
+		q.rescheduleEarlyPreVote(f, granted)
 	}
 	if granted && !p.PreVote && !q.election.HasVoted() {
 		q.addVote(candidate)
@@ -80,7 +85,7 @@ func (q *Quorum) handleVote(version int16, req *protocol.VoteRequest) *protocol.
 	}
 	q.logger.Debug("Handled vote request", "candidate", candidate.ID, "epoch", p.ReplicaEpoch,
 		"lastEpoch", p.LastOffsetEpoch, "logEndOffset", p.LastOffset, "preVote", p.PreVote, "granted", granted)
-	return q.voteResponse(version, 0, granted)
+	return q.voteReply(version, 0, granted)
 }
 
 // canGrant decides on a vote in the current epoch. upToDate says that the candidate's log is at
@@ -96,9 +101,10 @@ func (q *Quorum) canGrant(k ReplicaKey, upToDate, preVote bool) bool {
 		}
 		return q.election.LeaderID == NoNode && upToDate
 	case *followerState:
-		// A follower with a working leader does not help to depose it. The fetch deadline is
-		// checked here because a node that believes itself an observer never times out, yet a newer
-		// voter set may need its vote.
+		// A follower grants a pre-vote only if it has no working leader. An expired fetch deadline
+		// counts as no leader even though the node is still a follower. That matters for a node
+		// that believes it is an observer: it never leaves this state on a timeout, but a newer
+		// voter set that it has not received may need its vote.
 		return preVote && upToDate && (!s.hasFetched || s.conn.refused || q.env.Monotonic() >= s.fetchDeadline)
 	case *candidateState, *resignedState:
 		return preVote && upToDate
@@ -116,12 +122,13 @@ func (q *Quorum) addVote(k ReplicaKey) {
 	case *unattachedState:
 		q.enterUnattached(e, s.deadline)
 	case *prospectiveState:
-		// Voting for another node gives up this epoch, but the pre-vote for the next one continues.
+		// The node has voted for another candidate in this epoch. Its own pre-vote is about the
+		// next epoch, so it continues with the same tally.
 		next := &prospectiveState{epochElection: s.epochElection}
 		next.inFlight = map[int32]bool{}
-		q.transition(next, e, q.leaderEndpoints, true)
-		q.armElection(next.deadline)
-		q.sendVotes(&next.epochElection, true)
+		q.transition(next, e, q.leaderEndpoints, writeQuorumState)
+		q.armElectionTimeout(next.deadline)
+		q.sendVotes(&next.epochElection, asPreVote)
 	case *candidateState, *leaderState, *followerState, *resignedState:
 		panic(fmt.Sprintf("raft: vote for %s in %s", k, q.state.name()))
 	}
@@ -130,7 +137,8 @@ func (q *Quorum) addVote(k ReplicaKey) {
 	}
 }
 
-func (q *Quorum) voteResponse(version, code int16, granted bool) *protocol.VoteResponse {
+// voteReply builds a response that also names the leader and epoch that this node knows.
+func (q *Quorum) voteReply(version, code int16, granted bool) *protocol.VoteResponse {
 	r := protocol.NewVoteResponse()
 	r.Topics = []protocol.VoteResponseTopicData{{
 		TopicName: Topic,
@@ -155,19 +163,25 @@ func (q *Quorum) onRetryRequests(ev retryRequests) {
 	}
 	switch s := q.state.(type) {
 	case *prospectiveState:
-		q.sendVotes(&s.epochElection, true)
+		q.sendVotes(&s.epochElection, asPreVote)
 	case *candidateState:
-		q.sendVotes(&s.epochElection, false)
+		q.sendVotes(&s.epochElection, asBindingVote)
 	case *resignedState:
 		q.sendEndEpoch(s)
 	case *unattachedState, *leaderState, *followerState:
 	}
 }
 
+// The values of sendVotes' preVote parameter.
+const (
+	asPreVote     = true
+	asBindingVote = false
+)
+
 // sendVotes asks each voter that has not responded yet, unless a request to it is in flight.
 func (q *Quorum) sendVotes(election *epochElection, preVote bool) {
 	end := q.raftLog.End()
-	for _, id := range election.unrecorded() {
+	for _, id := range election.undecidedVoters() {
 		voter := election.voters.Get(id)
 		if election.inFlight[id] {
 			continue
@@ -187,7 +201,7 @@ func (q *Quorum) sendVotes(election *epochElection, preVote bool) {
 			}},
 		}}
 		generation := q.generation
-		q.send(to, req, 2, func(resp protocol.Response, err error) Event {
+		q.send(to, req, voteVersion, func(resp protocol.Response, err error) Event {
 			r, _ := resp.(*protocol.VoteResponse)
 			return voteResponse{generation, id, to, r, err}
 		})
@@ -219,9 +233,10 @@ func (q *Quorum) onVoteResponse(ev voteResponse) {
 		delete(election.inFlight, ev.from)
 	}
 	if s, ok := q.state.(*prospectiveState); ok && election != nil && errors.Is(ev.err, rpc.ErrUnsupportedVersion) {
-		// A voter older than Kafka 4.0 has no pre-vote, so only a real election can ask it. That is
-		// justified after the fetch timeout, but not in an early round.
-		election.record(ev.from, s.early == nil)
+		// A voter older than Kafka 4.0 does not support pre-votes. Count it as granting, so that
+		// the node can go on to a real election. An early round (one that began before the fetch
+		// timeout expired) is not reason enough for an election, so there it counts as rejecting.
+		election.recordVote(ev.from, s.early == nil)
 		q.countVotes()
 		return
 	}
@@ -236,13 +251,13 @@ func (q *Quorum) onVoteResponse(ev voteResponse) {
 			}
 		}
 		generation := q.generation
-		handled := q.handleCommonResponse(p.ErrorCode, p.LeaderId, p.LeaderEpoch, endpoints)
+		ignoreBody := q.handleCommonResponse(p.ErrorCode, p.LeaderId, p.LeaderEpoch, endpoints)
 		if generation != q.generation || election == nil {
 			return // the election that sent the request is over
 		}
-		ok = !handled && p.ErrorCode == 0
+		ok = !ignoreBody && p.ErrorCode == 0
 		if ok {
-			election.record(ev.from, p.VoteGranted)
+			election.recordVote(ev.from, p.VoteGranted)
 			if s, ok := q.state.(*prospectiveState); ok && s.early != nil && ev.from == q.election.LeaderID && !p.VoteGranted {
 				q.afterLostPreVote(s) // the leader is alive after all
 				return

@@ -16,14 +16,18 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// AddRaftVoter (key 80) and RemoveRaftVoter (key 81), KIP-853. AddRaftVoter v1 can respond before
-// the commit.
-// Path: validate → probe the new voter (add only) → append the voter set → commit → respond.
-// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, NOT_LEADER_OR_FOLLOWER, BROKER_NOT_AVAILABLE,
-// INVALID_REQUEST (key, endpoints), REQUEST_TIMED_OUT (another change is pending, or the epoch has
-// no commit yet), UNSUPPORTED_VERSION (kraft.version 0), REQUEST_TIMED_OUT (the voter set is
-// uncommitted). Then for an addition DUPLICATE_VOTER, REQUEST_TIMED_OUT or INVALID_REQUEST (the
-// probe) and REQUEST_TIMED_OUT (the replica lags), and for a removal VOTER_NOT_FOUND.
+// AddRaftVoter (key 80) and RemoveRaftVoter (key 81) are from KIP-853. Version 1 of AddRaftVoter
+// can ask for a response before the commit.
+//
+// The leader validates the request and, for an addition, probes the new voter with ApiVersions. It
+// then appends the new voter set, and responds when that is committed.
+//
+// Errors, in the order of Kafka's checks: INCONSISTENT_CLUSTER_ID, NOT_LEADER_OR_FOLLOWER,
+// BROKER_NOT_AVAILABLE, INVALID_REQUEST (key, endpoints), REQUEST_TIMED_OUT (another change is
+// pending, or the epoch has no commit yet), UNSUPPORTED_VERSION (kraft.version 0),
+// REQUEST_TIMED_OUT (the voter set is uncommitted). An addition can then fail with DUPLICATE_VOTER,
+// with REQUEST_TIMED_OUT or INVALID_REQUEST (the probe), and with REQUEST_TIMED_OUT (the replica
+// lags). A removal can fail with VOTER_NOT_FOUND.
 
 // voterChange is a pending addition or removal, the state of Kafka's AddVoterHandler and
 // RemoveVoterHandler. Only one may be pending, which ensures that every majority of the old set
@@ -31,14 +35,14 @@ import (
 type voterChange struct {
 	key             ReplicaKey
 	endpoints       []Endpoint
-	offset          int64 // of the new voter set, or -1 until it is appended
-	probed          Voter // the voter to add; it has no endpoints until the probe has succeeded
+	offset          int64 // the offset of the new voter set's record, or -1 until it is appended
+	newVoter        Voter // the voter to add; it has no endpoints until the probe has succeeded
 	ackBeforeCommit bool
 	respond         func(code int16, message string) // nil once it has been called
 }
 
-// isCaughtUpWithin is how recently a replica must have fetched to become a voter.
-const isCaughtUpWithin = time.Hour
+// newVoterMaxFetchAge is how recently a replica must have fetched to become a voter.
+const newVoterMaxFetchAge = time.Hour
 
 type addVoterRequest struct {
 	version   int16
@@ -166,14 +170,14 @@ func (q *Quorum) checkAdd(l *leaderState, c *voterChange) rejection {
 func (q *Quorum) checkChange(l *leaderState, verb string) rejection {
 	latest := q.history.Latest()
 	switch {
-	case l.change != nil:
+	case l.pendingChange != nil:
 		return reject(kerr.RequestTimedOut, "cannot %s a voter while another voter change is pending; retry later", verb)
 	case !l.epochCommitted:
 		return reject(kerr.RequestTimedOut, "cannot %s a voter before the new leader has committed a record; retry later", verb)
 	case latest.KRaftVersion < 1:
 		return reject(kerr.UnsupportedVersion, "cannot %s a voter: the quorum is static (%s=%d); upgrade that feature to 1 first",
 			verb, metadata.FeatureKRaft, latest.KRaftVersion)
-	case !latest.InLog:
+	case !latest.VotersInLog:
 		return reject(kerr.RequestTimedOut, "cannot %s a voter: the log has no voter set yet; retry later", verb)
 	case latest.Offset >= q.highWatermark:
 		return reject(kerr.RequestTimedOut, "cannot %s a voter: the voter set at offset %d is not committed yet; retry later",
@@ -183,7 +187,7 @@ func (q *Quorum) checkChange(l *leaderState, verb string) rejection {
 }
 
 func (q *Quorum) beginChange(l *leaderState, c *voterChange) {
-	l.change = c
+	l.pendingChange = c
 	q.after(q.cfg.RequestTimeout, changeExpired{q.generation, c})
 }
 
@@ -197,26 +201,26 @@ func (changeExpired) event() string { return "change-expired" }
 // onChangeExpired stops waiting for a change. A voter set that was already appended may still
 // commit.
 func (q *Quorum) onChangeExpired(ev changeExpired) {
-	if l, ok := q.state.(*leaderState); ok && ev.generation == q.generation && l.change == ev.change {
+	if l, ok := q.state.(*leaderState); ok && ev.generation == q.generation && l.pendingChange == ev.change {
 		message := ""
-		if l.change.awaitsCatchUp() {
-			message = fmt.Sprintf("cannot add voter %s: its log is still behind the leader's", l.change.key)
+		if l.pendingChange.awaitsCatchUp() {
+			message = fmt.Sprintf("cannot add voter %s: its log is still behind the leader's", l.pendingChange.key)
 		}
 		q.endChange(l, kerr.RequestTimedOut, message)
 	}
 }
 
 // awaitsCatchUp reports whether the change waits only for the new voter to catch up.
-func (c *voterChange) awaitsCatchUp() bool { return c.probed.Endpoints != nil && c.offset < 0 }
+func (c *voterChange) awaitsCatchUp() bool { return c.newVoter.Endpoints != nil && c.offset < 0 }
 
-// endChange finishes the pending change, if any, and responds. A nil err means that it is
+// endChange finishes the pending change, if any, and responds. A nil err means that the change is
 // committed.
 func (q *Quorum) endChange(l *leaderState, err *kerr.Error, message string) {
-	c := l.change
+	c := l.pendingChange
 	if c == nil {
 		return
 	}
-	l.change = nil
+	l.pendingChange = nil
 	if c.respond == nil {
 		return // already acknowledged, before the commit
 	}
@@ -243,7 +247,7 @@ func (q *Quorum) probe(to destination, c *voterChange) {
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "ottla", "4.4.0"
 	req.ClusterId, req.NodeId = &q.cfg.ClusterID, to.id
 	generation := q.generation
-	q.send(to, req, 5, func(resp protocol.Response, err error) Event {
+	q.send(to, req, apiVersionsVersion, func(resp protocol.Response, err error) Event {
 		r, _ := resp.(*protocol.ApiVersionsResponse)
 		return probeResponse{generation, c, r, err}
 	})
@@ -258,11 +262,11 @@ type probeResponse struct {
 
 func (probeResponse) event() string { return "probe-response" }
 
-// onProbeResponse accepts a suitable voter. If it has not caught up yet, the change waits, whereas
-// Kafka rejects it.
+// onProbeResponse rejects the new voter if it is unreachable or incompatible. Otherwise the voter
+// is added as soon as its log has caught up. (Kafka rejects a voter that is still behind.)
 func (q *Quorum) onProbeResponse(ev probeResponse) {
 	l, ok := q.state.(*leaderState)
-	if !ok || ev.generation != q.generation || l.change != ev.change {
+	if !ok || ev.generation != q.generation || l.pendingChange != ev.change {
 		return // the change has expired
 	}
 	v := Voter{Key: ev.change.key, Endpoints: ev.change.endpoints}
@@ -271,15 +275,16 @@ func (q *Quorum) onProbeResponse(ev probeResponse) {
 		q.endChange(l, rejected.err, rejected.message)
 		return
 	}
-	ev.change.probed = v
+	ev.change.newVoter = v
 	q.admitVoter(l)
 }
 
-type caughtUp struct{ generation uint64 }
+// newVoterCaughtUp reports that the replica that is being added has caught up with the leader.
+type newVoterCaughtUp struct{ generation uint64 }
 
-func (caughtUp) event() string { return "caught-up" }
+func (newVoterCaughtUp) event() string { return "caught-up" }
 
-func (q *Quorum) onCaughtUp(ev caughtUp) {
+func (q *Quorum) onCaughtUp(ev newVoterCaughtUp) {
 	if l, ok := q.state.(*leaderState); ok && ev.generation == q.generation {
 		q.admitVoter(l)
 	}
@@ -287,11 +292,11 @@ func (q *Quorum) onCaughtUp(ev caughtUp) {
 
 // admitVoter appends the enlarged voter set once the new voter has caught up.
 func (q *Quorum) admitVoter(l *leaderState) {
-	c := l.change
+	c := l.pendingChange
 	if c == nil || !c.awaitsCatchUp() || !q.isCaughtUp(l, c.key) {
 		return
 	}
-	if !q.appendVoters(l, c, q.voters().With(c.probed)) {
+	if !q.appendVoters(l, c, q.voters().With(c.newVoter)) {
 		return
 	}
 	if c.ackBeforeCommit && c.respond != nil {
@@ -300,17 +305,19 @@ func (q *Quorum) admitVoter(l *leaderState) {
 	}
 }
 
+// checkProbe verifies the new voter's ApiVersions response, and copies its supported kraft.version
+// range into v.
 func (q *Quorum) checkProbe(ev probeResponse, v *Voter) rejection {
-	name := ""
+	errorName := ""
 	switch {
 	case ev.err != nil || ev.resp == nil:
-		name = kerr.BrokerNotAvailable.Name
+		errorName = kerr.BrokerNotAvailable.Name
 	case ev.resp.ErrorCode != 0:
-		name = kerr.Name(ev.resp.ErrorCode)
+		errorName = kerr.Name(ev.resp.ErrorCode)
 	}
-	if name != "" {
+	if errorName != "" {
 		return reject(kerr.RequestTimedOut, "cannot add voter %s: ApiVersions to %v failed with %s; check that it is running",
-			v.Key, v.Endpoints, name)
+			v.Key, v.Endpoints, errorName)
 	}
 	isVote := func(k protocol.ApiVersionsResponseApiVersion) bool { return k.ApiKey == protocol.KeyVote }
 	if !slices.ContainsFunc(ev.resp.ApiKeys, isVote) {
@@ -329,11 +336,11 @@ func (q *Quorum) checkProbe(ev probeResponse, v *Voter) rejection {
 	return rejection{}
 }
 
-// isCaughtUp reports whether an observer has reached the log end once and still fetches. As a voter
-// it will not hold back the high watermark for long.
+// isCaughtUp reports whether an observer has reached the log end at least once and still fetches.
+// Such a replica will not hold back the high watermark for long when it becomes a voter.
 func (q *Quorum) isCaughtUp(l *leaderState, k ReplicaKey) bool {
 	r := l.observers[k]
-	return r != nil && r.lastCaughtUpWallMs > 0 && r.lastFetchWallMs > q.env.Now().Add(-isCaughtUpWithin).UnixMilli()
+	return r != nil && r.lastCaughtUpWallMs > 0 && r.lastFetchWallMs > q.env.Now().Add(-newVoterMaxFetchAge).UnixMilli()
 }
 
 // appendVoters appends a voter set, which takes effect at once, and reports whether this node still
@@ -389,14 +396,14 @@ func (q *Quorum) checkRemove(l *leaderState, k ReplicaKey) rejection {
 	return rejection{}
 }
 
-// maybeCompleteChange responds to the pending change once it is committed. A leader that removed
-// itself has led until now to commit that change, and resigns.
+// maybeCompleteChange responds to the pending change once it is committed. A leader that has
+// removed itself keeps leading until the removal is committed, and then resigns here.
 func (q *Quorum) maybeCompleteChange(l *leaderState) {
-	if c := l.change; c != nil && c.offset >= 0 && q.highWatermark > c.offset {
+	if c := l.pendingChange; c != nil && c.offset >= 0 && q.highWatermark > c.offset {
 		q.endChange(l, nil, "")
 	}
 	latest := q.history.Latest()
-	if latest.InLog && q.highWatermark > latest.Offset && !latest.Voters.Contains(q.cfg.key()) && !l.removed {
+	if latest.VotersInLog && q.highWatermark > latest.Offset && !latest.Voters.Contains(q.cfg.key()) && !l.removed {
 		l.removed = true
 		q.post(resign{q.election.Epoch})
 	}
@@ -413,15 +420,16 @@ func (q *Quorum) votersChanged() {
 	}
 }
 
-// updateReplicas sorts the replicas into voters and observers again, and keeps their fetch state.
+// updateReplicas divides the leader's replicas into voters and observers according to the current
+// voter set. Each replica keeps its fetch state.
 func (q *Quorum) updateReplicas(l *leaderState) {
-	old := l.voterStates
+	previousVoters := l.voterStates
 	l.voterStates = nil
 	for _, v := range q.voters().All() {
 		r := newReplicaState(v.Key, q.env.Monotonic())
-		for i, o := range old {
+		for i, o := range previousVoters {
 			if o != nil && o.key.ID == v.Key.ID && (o.key.DirectoryID == uuid.Zero || o.key == v.Key) {
-				r, old[i] = o, nil
+				r, previousVoters[i] = o, nil
 				r.key = v.Key // a static voter had no directory id
 			}
 		}
@@ -431,7 +439,8 @@ func (q *Quorum) updateReplicas(l *leaderState) {
 		}
 		l.voterStates = append(l.voterStates, r)
 	}
-	for _, o := range old {
+	// The previous voters that were not matched above have been removed, and become observers.
+	for _, o := range previousVoters {
 		if o != nil {
 			l.observers[o.key] = o
 			delete(l.fetchedVoters, o.key.ID)

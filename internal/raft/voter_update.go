@@ -12,12 +12,15 @@ import (
 
 // UpdateRaftVoter (key 82), KIP-853: a voter reports its endpoints and supported kraft.version
 // range to the leader.
-// Path: validate → append the voter set, or under kraft.version 0 keep it in memory for the upgrade
-// → respond, without waiting for the commit.
-// Errors in Kafka's order: INCONSISTENT_CLUSTER_ID, FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH,
-// NOT_LEADER_OR_FOLLOWER, BROKER_NOT_AVAILABLE, INVALID_REQUEST (key, endpoints, range),
-// REQUEST_TIMED_OUT (another change is pending, the epoch has no commit yet, or the voter set is
-// uncommitted), INVALID_REQUEST (the range excludes the current level), VOTER_NOT_FOUND.
+//
+// The leader validates the request and appends the updated voter set. Under kraft.version 0 it only
+// keeps the set in memory, for a later upgrade. It responds without waiting for a commit.
+//
+// Errors, in the order of Kafka's checks: INCONSISTENT_CLUSTER_ID, FENCED_LEADER_EPOCH,
+// UNKNOWN_LEADER_EPOCH, NOT_LEADER_OR_FOLLOWER, BROKER_NOT_AVAILABLE, INVALID_REQUEST (key,
+// endpoints, range), REQUEST_TIMED_OUT (another change is pending, the epoch has no commit yet, or
+// the voter set is uncommitted), INVALID_REQUEST (the range excludes the current level),
+// VOTER_NOT_FOUND.
 
 type updateVoterRequest struct {
 	req     *protocol.UpdateRaftVoterRequest
@@ -53,6 +56,7 @@ func updateVoterError(code int16) *protocol.UpdateRaftVoterResponse {
 	return r
 }
 
+// updateVoter validates and applies the request, and returns the error code.
 func (q *Quorum) updateVoter(req *protocol.UpdateRaftVoterRequest) int16 {
 	if !q.sameCluster(req.ClusterId) {
 		return kerr.InconsistentClusterId.Code
@@ -73,25 +77,25 @@ func (q *Quorum) updateVoter(req *protocol.UpdateRaftVoterRequest) int16 {
 		return kerr.InvalidRequest.Code
 	}
 	latest := q.history.Latest()
-	level, voters := latest.KRaftVersion, latest.Voters
+	kraftVersion, voters := latest.KRaftVersion, latest.Voters
 	isVoter := voters.Contains(v.Key)
-	if level < 1 {
+	if kraftVersion < 1 {
 		// Static voters have no directory ids, so any directory is accepted, as it is for their
 		// votes.
 		voters, isVoter = l.reportedVoters, voters.Get(v.Key.ID) != nil
 	}
 	switch {
-	case l.change != nil || !l.epochCommitted:
+	case l.pendingChange != nil || !l.epochCommitted:
 		return kerr.RequestTimedOut.Code
-	case level >= 1 && (!latest.InLog || latest.Offset >= q.highWatermark):
+	case kraftVersion >= 1 && (!latest.VotersInLog || latest.Offset >= q.highWatermark):
 		return kerr.RequestTimedOut.Code
-	case level < v.MinKRaft || level > v.MaxKRaft:
+	case kraftVersion < v.MinKRaft || kraftVersion > v.MaxKRaft:
 		return kerr.InvalidRequest.Code
 	case !isVoter:
 		return kerr.VoterNotFound.Code
 	}
 	set := voters.With(v)
-	if level < 1 {
+	if kraftVersion < 1 {
 		q.logger.Debug("Updated static voter in memory", "voter", v.Key.String(), "endpoints", v.Endpoints)
 		l.reportedVoters = set
 	} else if !q.appendVoters(l, nil, set) {
@@ -120,14 +124,14 @@ func (q *Quorum) onVoterCheck(ev voterCheck) {
 		return
 	}
 	latest := q.history.Latest()
-	level, voters := latest.KRaftVersion, latest.Voters
+	kraftVersion, voters := latest.KRaftVersion, latest.Voters
 	self := q.cfg.key()
 	switch old := voters.Get(self.ID); {
 	case q.isVoter():
-		if _, changed := voters.Update(q.ownVoter()); level >= 1 && changed || level < 1 && !f.updateAcked {
+		if _, changed := voters.Update(q.ownVoter()); kraftVersion >= 1 && changed || kraftVersion < 1 && !f.voterUpdateAcked {
 			q.sendUpdateVoter(to)
 		}
-	case level < 1 || !q.cfg.AutoJoin || q.wasRemoved(voters):
+	case kraftVersion < 1 || !q.cfg.AutoJoin || q.wasRemoved(voters): // this node must not add itself
 	case old != nil: // the set still lists this node's previous directory
 		q.sendRemoveVoter(to, old.Key)
 	default:
@@ -142,8 +146,8 @@ func (q *Quorum) wasRemoved(voters *VoterSet) bool {
 	return q.wasVoter && !voters.Contains(q.cfg.key())
 }
 
-// noteWasVoter records whether this replica is in a voter set below the committed offset. It must
-// be called before the history is pruned or reset.
+// noteWasVoter sets q.wasVoter if this replica is in any voter set below the given committed
+// offset. It must be called before the history is pruned or reset, which discards old voter sets.
 func (q *Quorum) noteWasVoter(committed int64) {
 	q.wasVoter = q.wasVoter || q.history.WasVoter(q.cfg.key(), committed)
 }
@@ -158,7 +162,7 @@ func (q *Quorum) sendUpdateVoter(to destination) {
 	}
 	req.KRaftVersionFeature.MinSupportedVersion, req.KRaftVersionFeature.MaxSupportedVersion = v.MinKRaft, v.MaxKRaft
 	generation := q.generation
-	q.send(to, req, 0, func(resp protocol.Response, err error) Event {
+	q.send(to, req, updateRaftVoterVersion, func(resp protocol.Response, err error) Event {
 		r, _ := resp.(*protocol.UpdateRaftVoterResponse)
 		return updateVoterResponse{generation, r, err}
 	})
@@ -189,7 +193,7 @@ func (q *Quorum) onUpdateVoterResponse(ev updateVoterResponse) {
 	f, ok := q.state.(*followerState)
 	switch code := ev.resp.ErrorCode; {
 	case ok && (code == 0 || code == kerr.UnsupportedVersion.Code):
-		f.updateAcked = true
+		f.voterUpdateAcked = true
 		q.resetFetchTimeout(f)
 	case code != 0:
 		q.logger.Info("Quorum leader did not accept this voter's endpoints; retrying", "leader", q.election.LeaderID,
@@ -204,7 +208,7 @@ func (q *Quorum) sendAddVoter(to destination) {
 	for _, e := range q.cfg.Listeners {
 		req.Listeners = append(req.Listeners, protocol.AddRaftVoterRequestListener{Name: e.Name, Host: e.Host, Port: e.Port})
 	}
-	q.send(to, req, 1, func(resp protocol.Response, err error) Event {
+	q.send(to, req, addRaftVoterVersion, func(resp protocol.Response, err error) Event {
 		r, _ := resp.(*protocol.AddRaftVoterResponse)
 		if r != nil && err == nil {
 			err = kerr.FromCode(r.ErrorCode)
@@ -216,7 +220,7 @@ func (q *Quorum) sendAddVoter(to destination) {
 func (q *Quorum) sendRemoveVoter(to destination, k ReplicaKey) {
 	req := protocol.NewRemoveRaftVoterRequest()
 	req.ClusterId, req.VoterId, req.VoterDirectoryId = &q.cfg.ClusterID, k.ID, k.DirectoryID
-	q.send(to, req, 0, func(resp protocol.Response, err error) Event {
+	q.send(to, req, removeRaftVoterVersion, func(resp protocol.Response, err error) Event {
 		r, _ := resp.(*protocol.RemoveRaftVoterResponse)
 		if r != nil && err == nil {
 			err = kerr.FromCode(r.ErrorCode)
@@ -225,7 +229,8 @@ func (q *Quorum) sendRemoveVoter(to destination, k ReplicaKey) {
 	})
 }
 
-// joinResponse ends one auto-join request. The next voterCheck sees the result in the voter set.
+// joinResponse is the response to an AddRaftVoter or RemoveRaftVoter request that auto-join sent. A
+// failure is only logged, because the next voterCheck looks at the voter set and retries.
 type joinResponse struct {
 	api string
 	err error

@@ -22,24 +22,26 @@ const clusterResource = "kafka-cluster"
 
 // Manager holds the ACLs (Kafka's AclControlManager).
 type Manager struct {
-	log      *slog.Logger
-	newID    func() uuid.UUID
-	acls     *timeline.Map[uuid.UUID, *metadata.AccessControlEntryRecord]
-	bindings *timeline.Map[acl.Binding, int] // the number of entries with each binding
+	logger        *slog.Logger
+	newEntryID    func() uuid.UUID
+	entries       *timeline.Map[uuid.UUID, *metadata.AccessControlEntryRecord]
+	bindingCounts *timeline.Map[acl.Binding, int] // the number of entries with each binding; a binding is an ACL without its id
 }
 
 // New returns a manager without ACLs. newID returns the id for a new entry.
-func New(log *slog.Logger, registry *timeline.Registry, newID func() uuid.UUID) *Manager {
+func New(logger *slog.Logger, registry *timeline.Registry, newID func() uuid.UUID) *Manager {
 	return &Manager{
-		log:      log,
-		newID:    newID,
-		acls:     timeline.NewMap[uuid.UUID, *metadata.AccessControlEntryRecord](registry, uuid.UUID.Compare),
-		bindings: timeline.NewMap[acl.Binding, int](registry, compareBindings),
+		logger:        logger,
+		newEntryID:    newID,
+		entries:       timeline.NewMap[uuid.UUID, *metadata.AccessControlEntryRecord](registry, uuid.UUID.Compare),
+		bindingCounts: timeline.NewMap[acl.Binding, int](registry, compareBindings),
 	}
 }
 
 // All iterates over the entries in the order of their ids.
-func (m *Manager) All() iter.Seq2[uuid.UUID, *metadata.AccessControlEntryRecord] { return m.acls.All() }
+func (m *Manager) All() iter.Seq2[uuid.UUID, *metadata.AccessControlEntryRecord] {
+	return m.entries.All()
+}
 
 // Create returns the records for a CreateAcls request. An ACL that already exists succeeds without
 // a record.
@@ -56,10 +58,10 @@ func (m *Manager) Create(req *protocol.CreateAclsRequest, version metadata.Versi
 		result := protocol.NewCreateAclsResponseAclCreationResult()
 		if err := cmp.Or(checkBinding(b), checkHost(b.Host, version)); err != nil {
 			result.ErrorCode, result.ErrorMessage = operation.CodeAndMessage(err)
-		} else if !created[b] && !m.bindings.Has(b) {
+		} else if !created[b] && !m.bindingCounts.Has(b) {
 			created[b] = true
 			r := metadata.NewAccessControlEntryRecord()
-			r.Id, r.ResourceType, r.ResourceName, r.PatternType = m.newID(), b.ResourceType, b.ResourceName, b.PatternType
+			r.Id, r.ResourceType, r.ResourceName, r.PatternType = m.newEntryID(), b.ResourceType, b.ResourceName, b.PatternType
 			r.Principal, r.Host, r.Operation, r.PermissionType = b.Principal, b.Host, b.Operation, b.Permission
 			records = append(records, metadata.Versioned{Record: r})
 		}
@@ -69,11 +71,12 @@ func (m *Manager) Create(req *protocol.CreateAclsRequest, version metadata.Versi
 		return operation.Result[*protocol.CreateAclsResponse]{}, operation.ErrTooManyRecords
 	}
 	for _, v := range records {
-		m.log.Info("Created ACL", "acl", bindingOf(v.Record.(*metadata.AccessControlEntryRecord)), "principal", principal)
+		m.logger.Info("Created ACL", "acl", bindingOf(v.Record.(*metadata.AccessControlEntryRecord)), "principal", principal)
 	}
 	return operation.Atomic(resp, records...), nil
 }
 
+// checkBinding returns INVALID_REQUEST unless every part of a new ACL has a specific, known value.
 func checkBinding(b acl.Binding) error {
 	invalid := func(format string, args ...any) error { return operation.Rejectf(kerr.InvalidRequest, format, args...) }
 	switch {
@@ -102,7 +105,7 @@ func checkHost(host string, version metadata.Version) error {
 	switch _, valid := acl.ParseRange(host); {
 	case host == "":
 		return operation.Rejectf(kerr.InvalidRequest, "the ACL's host is empty; use * for all hosts")
-	case !acl.IsRange(host):
+	case !acl.IsRange(host): // a single address or *, which needs no check
 	case !version.CIDRACLs():
 		return operation.Rejectf(kerr.UnsupportedVersion,
 			"host %s is a CIDR range, which needs metadata.version %s; the cluster has %s", host, metadata.V4_4_IV1,
@@ -115,7 +118,7 @@ func checkHost(host string, version metadata.Version) error {
 }
 
 // Delete returns the records for a DeleteAcls request. An entry that matches several filters
-// appears in the result of each, but is removed once.
+// appears in the result of each of those filters, but gets only one removal record.
 func (m *Manager) Delete(req *protocol.DeleteAclsRequest,
 	principal string) (operation.Result[*protocol.DeleteAclsResponse], error) {
 	resp := protocol.NewDeleteAclsResponse()
@@ -133,7 +136,7 @@ func (m *Manager) Delete(req *protocol.DeleteAclsRequest,
 			resp.FilterResults = append(resp.FilterResults, result)
 			continue
 		}
-		for id, r := range m.acls.All() {
+		for id, r := range m.entries.All() {
 			b := bindingOf(r)
 			if !filter.Matches(b) {
 				continue
@@ -155,8 +158,8 @@ func (m *Manager) Delete(req *protocol.DeleteAclsRequest,
 		resp.FilterResults = append(resp.FilterResults, result)
 	}
 	for _, v := range records {
-		entry, _ := m.acls.Get(v.Record.(*metadata.RemoveAccessControlEntryRecord).Id)
-		m.log.Info("Deleted ACL", "acl", bindingOf(entry), "principal", principal)
+		entry, _ := m.entries.Get(v.Record.(*metadata.RemoveAccessControlEntryRecord).Id)
+		m.logger.Info("Deleted ACL", "acl", bindingOf(entry), "principal", principal)
 	}
 	return operation.Atomic(resp, records...), nil
 }
@@ -166,38 +169,38 @@ var errUnknownFilter = operation.Rejectf(kerr.InvalidRequest,
 
 // Replay adds an entry.
 func (m *Manager) Replay(r *metadata.AccessControlEntryRecord) error {
-	if m.acls.Has(r.Id) {
+	if m.entries.Has(r.Id) {
 		return fmt.Errorf("ACL id %s is already in use", r.Id)
 	}
-	m.acls.Put(r.Id, r)
-	n, _ := m.bindings.Get(bindingOf(r))
-	m.bindings.Put(bindingOf(r), n+1)
-	m.log.Debug("Replayed ACL", "id", r.Id, "acl", bindingOf(r))
+	m.entries.Put(r.Id, r)
+	n, _ := m.bindingCounts.Get(bindingOf(r))
+	m.bindingCounts.Put(bindingOf(r), n+1)
+	m.logger.Debug("Replayed ACL", "id", r.Id, "acl", bindingOf(r))
 	return nil
 }
 
 // ReplayRemove removes an entry.
 func (m *Manager) ReplayRemove(r *metadata.RemoveAccessControlEntryRecord) error {
-	entry, ok := m.acls.Delete(r.Id)
+	entry, ok := m.entries.Delete(r.Id)
 	if !ok {
 		return fmt.Errorf("no ACL with id %s", r.Id)
 	}
-	if n, _ := m.bindings.Get(bindingOf(entry)); n > 1 {
-		m.bindings.Put(bindingOf(entry), n-1)
+	if n, _ := m.bindingCounts.Get(bindingOf(entry)); n > 1 {
+		m.bindingCounts.Put(bindingOf(entry), n-1)
 	} else {
-		m.bindings.Delete(bindingOf(entry))
+		m.bindingCounts.Delete(bindingOf(entry))
 	}
-	m.log.Debug("Replayed ACL removal", "id", r.Id)
+	m.logger.Debug("Replayed ACL removal", "id", r.Id)
 	return nil
 }
 
 // CheckIndexes compares the binding counts with the entries. Tests call it after each event.
 func (m *Manager) CheckIndexes() error {
 	counts := map[acl.Binding]int{}
-	for _, r := range m.acls.All() {
+	for _, r := range m.entries.All() {
 		counts[bindingOf(r)]++
 	}
-	if indexed := maps.Collect(m.bindings.All()); !maps.Equal(indexed, counts) {
+	if indexed := maps.Collect(m.bindingCounts.All()); !maps.Equal(indexed, counts) {
 		return fmt.Errorf("the ACL binding counts are %v, want %v", indexed, counts)
 	}
 	return nil

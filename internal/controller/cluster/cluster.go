@@ -16,7 +16,7 @@ import (
 
 // Manager holds the registered brokers and controllers (Kafka's ClusterControlManager).
 type Manager struct {
-	log       *slog.Logger
+	logger    *slog.Logger
 	clusterID string
 	features  *features.Manager
 
@@ -25,24 +25,26 @@ type Manager struct {
 	dirOwners           *timeline.Map[uuid.UUID, int32] // the broker of each online log directory
 	controllers         *timeline.Map[int32, *Controller]
 
-	// The remaining fields are not in the log, and are nil on a standby controller.
+	// The remaining fields are not stored in the metadata log, and are nil on a standby controller.
 
 	heartbeats *heartbeatManager
-	// busy holds the brokers that an operation is changing over several controller events. Their
-	// heartbeats change nothing, and other operations on them wait.
+	// busy holds the brokers that are in the middle of an operation, such as a fencing, that spans
+	// several controller events. Heartbeats from a busy broker change nothing, and other operations
+	// on it wait.
 	busy map[int32]bool
 	// leaving holds the busy brokers that are being removed from their ISRs. They may neither lead
 	// nor join an ISR, even while their registration is still unfenced.
 	leaving map[int32]bool
-	// failingDirs holds failed directories that are still registered because their replicas are
-	// being removed from the ISRs. No replica in them may be elected.
+	// failingDirs holds the directories that a broker has reported as failed, while their replicas
+	// are being removed from the ISRs. The registration still lists them as online during that
+	// time, but no replica in them may be elected.
 	failingDirs map[uuid.UUID]bool
 }
 
 // New returns a manager without registrations.
-func New(log *slog.Logger, registry *timeline.Registry, clusterID string, f *features.Manager) *Manager {
+func New(logger *slog.Logger, registry *timeline.Registry, clusterID string, f *features.Manager) *Manager {
 	return &Manager{
-		log: log, clusterID: clusterID, features: f,
+		logger: logger, clusterID: clusterID, features: f,
 		brokers:             timeline.NewOrderedMap[int32, *Broker](registry),
 		registrationOffsets: timeline.NewOrderedMap[int32, int64](registry),
 		controllers:         timeline.NewOrderedMap[int32, *Controller](registry),
@@ -52,8 +54,8 @@ func New(log *slog.Logger, registry *timeline.Registry, clusterID string, f *fea
 
 // Activate starts tracking heartbeats. Every unfenced broker gets a full session in which to find
 // the new active controller.
-func (m *Manager) Activate(t *Tracker) {
-	m.heartbeats = &heartbeatManager{log: m.log, tracker: t, brokers: map[int32]*heartbeatState{}}
+func (m *Manager) Activate(t *HeartbeatTracker) {
+	m.heartbeats = &heartbeatManager{logger: m.logger, tracker: t, brokers: map[int32]*heartbeatState{}}
 	m.busy, m.leaving, m.failingDirs = map[int32]bool{}, map[int32]bool{}, map[uuid.UUID]bool{}
 	for id, b := range m.brokers.All() {
 		m.heartbeats.register(id, b.Fenced)
@@ -118,7 +120,7 @@ func (m *Manager) CheckBrokerEpoch(id int32, epoch int64) error {
 // UsableBrokers returns the brokers that may receive new replicas, sorted by id.
 func (m *Manager) UsableBrokers() []placement.Broker {
 	var usable []placement.Broker
-	for _, id := range m.heartbeats.ids() {
+	for _, id := range m.heartbeats.sortedBrokerIDs() {
 		state, b := m.heartbeats.brokers[id], m.Broker(id)
 		if b != nil && !state.inControlledShutdown() && b.HasUncordonedDirs() {
 			usable = append(usable, placement.Broker{ID: id, Rack: b.Rack, Fenced: state.fenced || m.leaving[id]})
@@ -154,8 +156,8 @@ func (m *Manager) FeatureSupport(voters []int32, kraftVersion int16) features.Cl
 	return support
 }
 
-// BeginOperation marks a broker as busy until EndOperation. leaving says that the operation removes
-// the broker from its ISRs.
+// BeginOperation marks a broker as busy until EndOperation. If leaving is set, the operation
+// removes the broker from its ISRs, and the broker is not active in the meantime.
 func (m *Manager) BeginOperation(id int32, leaving bool) {
 	m.busy[id] = true
 	if leaving {

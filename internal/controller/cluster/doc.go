@@ -1,8 +1,8 @@
 // Package cluster owns the registrations of brokers and controllers. On the active controller, it
 // also owns the brokers' sessions and the state machine that their heartbeats drive.
 //
-// Called by controller, replication and earlyfencing, on the controller's queue. Only Tracker may
-// be used from other goroutines.
+// Called by controller, replication and earlyfencing, on the controller's queue. Only
+// HeartbeatTracker may be used from other goroutines.
 //
 // Never changes a partition. The controller combines this package's registration records with the
 // partition changes from replication (controller/heartbeat.go).

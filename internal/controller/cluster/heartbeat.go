@@ -21,7 +21,8 @@ const (
 	Fenced BrokerState = iota
 	// Unfenced brokers may lead partitions and join ISRs.
 	Unfenced
-	// ControlledShutdown lasts until the other brokers have seen the broker lose its leaderships.
+	// ControlledShutdown lasts until the other brokers have replayed the records that moved this
+	// broker's leaderships.
 	ControlledShutdown
 	// ShutdownNow permits the broker to stop. The broker is fenced.
 	ShutdownNow
@@ -30,8 +31,8 @@ const (
 // Transition is the effect of one heartbeat. From equals To for most heartbeats.
 type Transition struct {
 	From, To BrokerState
-	// Postponed is set if the broker is busy. The heartbeat then has no effect, and the broker
-	// repeats its request in the next one.
+	// Postponed is set if another operation on the broker is still in progress. The heartbeat then
+	// has no effect, and the broker repeats its request in its next heartbeat.
 	Postponed bool
 }
 
@@ -41,8 +42,9 @@ func (m *Manager) Heartbeat(req *protocol.BrokerHeartbeatRequest,
 	leadsPartitions bool) (*protocol.BrokerHeartbeatResponse, Transition, error) {
 	id, h := req.BrokerId, m.heartbeats
 	if err := m.CheckBrokerEpoch(id, req.BrokerEpoch); err != nil {
-		// The heartbeat opened a session before it was validated. Removing that session keeps
-		// rejected heartbeats from delaying real expiries, which are handled one at a time.
+		// The request handler opened a session for this heartbeat before it was validated, so
+		// remove that session again. Sessions expire one at a time, and a session of an invalid
+		// broker would delay the expiry of real ones.
 		h.tracker.remove(Incarnation{id, req.BrokerEpoch})
 		return nil, Transition{}, err
 	}
@@ -59,16 +61,17 @@ func (m *Manager) Heartbeat(req *protocol.BrokerHeartbeatRequest,
 	t := Transition{From: s.state(), To: h.nextState(s, req, resp.IsCaughtUp, leadsPartitions)}
 	resp.IsFenced = t.To == Fenced || t.To == ShutdownNow
 	resp.ShouldShutDown = t.To == ShutdownNow
-	h.touch(id, resp.IsFenced, req.CurrentMetadataOffset)
+	h.update(id, resp.IsFenced, req.CurrentMetadataOffset)
 	if resp.ShouldShutDown {
-		// Kafka lets this session expire, so a broker that restarts at once has to wait for it.
+		// End the session now, so that the broker can register again at once after a restart.
+		// (Kafka lets the session expire.)
 		h.tracker.remove(Incarnation{id, req.BrokerEpoch})
 	}
 	return resp, t, nil
 }
 
-// nextState is the transition function. caughtUp says that the broker has replayed its own
-// registration.
+// nextState returns the state that a heartbeat moves a broker to. caughtUp says that the broker has
+// replayed its own registration record.
 func (h *heartbeatManager) nextState(s *heartbeatState, req *protocol.BrokerHeartbeatRequest,
 	caughtUp, leadsPartitions bool) BrokerState {
 	switch s.state() {
@@ -93,11 +96,11 @@ func (h *heartbeatManager) nextState(s *heartbeatState, req *protocol.BrokerHear
 		return Unfenced
 
 	default: // ControlledShutdown
-		// The broker keeps running until every active broker knows the new leaders. Otherwise they
-		// would direct clients to a broker that has stopped.
+		// The broker keeps running until every active broker knows the new leaders. Otherwise the
+		// active brokers would direct clients to a broker that has stopped.
 		lowest := h.lowestActiveOffset()
 		if leadsPartitions || lowest < s.controlledShutdownOffset {
-			h.log.Debug("Controlled shutdown is waiting",
+			h.logger.Debug("Controlled shutdown is waiting",
 				"broker", req.BrokerId, "leadsPartitions", leadsPartitions, "shutdownOffset", s.controlledShutdownOffset,
 				"lowestActiveOffset", lowest)
 			return ControlledShutdown
@@ -118,8 +121,8 @@ func (m *Manager) SetControlledShutdownOffset(id int32, offset int64) {
 // BrokerHeartbeatManager). This state is not in the log; a new active controller derives it from
 // the registrations.
 type heartbeatManager struct {
-	log     *slog.Logger
-	tracker *Tracker
+	logger  *slog.Logger
+	tracker *HeartbeatTracker
 	brokers map[int32]*heartbeatState
 }
 
@@ -144,7 +147,8 @@ func (s *heartbeatState) state() BrokerState {
 	return Unfenced
 }
 
-// register is called when a broker's registration is added or changed.
+// register is called when a broker's registration is added or changed. It keeps the broker's
+// metadata offset if the broker was fenced or unfenced, and otherwise resets it to unknown.
 func (h *heartbeatManager) register(id int32, fenced bool) {
 	s, offset := h.brokers[id], int64(-1)
 	switch {
@@ -153,11 +157,11 @@ func (h *heartbeatManager) register(id int32, fenced bool) {
 	case s.fenced != fenced:
 		offset = s.metadataOffset
 	}
-	h.touch(id, fenced, offset)
+	h.update(id, fenced, offset)
 }
 
-// touch updates the state of a registered broker.
-func (h *heartbeatManager) touch(id int32, fenced bool, metadataOffset int64) {
+// update sets the heartbeat state of a registered broker.
+func (h *heartbeatManager) update(id int32, fenced bool, metadataOffset int64) {
 	s := h.brokers[id]
 	s.fenced, s.metadataOffset = fenced, metadataOffset
 	if fenced {
@@ -179,4 +183,4 @@ func (h *heartbeatManager) lowestActiveOffset() int64 {
 	return lowest
 }
 
-func (h *heartbeatManager) ids() []int32 { return slices.Sorted(maps.Keys(h.brokers)) }
+func (h *heartbeatManager) sortedBrokerIDs() []int32 { return slices.Sorted(maps.Keys(h.brokers)) }

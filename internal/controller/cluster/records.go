@@ -10,8 +10,9 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// ValidateRegistration checks a BrokerRegistration request. Another incarnation with a live session
-// blocks the registration unless mayReplace is set.
+// ValidateRegistration checks a BrokerRegistration request. If another incarnation of the broker
+// still has a session, the request is rejected, unless mayReplace says that this incarnation may be
+// replaced.
 func (m *Manager) ValidateRegistration(req *protocol.BrokerRegistrationRequest, kraftVersion int16, mayReplace bool) error {
 	if req.ClusterId != m.clusterID {
 		return operation.Rejectf(kerr.InconsistentClusterId,
@@ -36,6 +37,8 @@ func (m *Manager) ValidateRegistration(req *protocol.BrokerRegistrationRequest, 
 	return m.checkFeatures(req.Features, kraftVersion)
 }
 
+// checkDirs verifies that a broker's directory ids are valid, distinct, and not in use by another
+// broker.
 func (m *Manager) checkDirs(id int32, dirs []uuid.UUID) error {
 	if len(dirs) == 0 {
 		return operation.Rejectf(kerr.InvalidRegistration, "the registration lists no log directory")
@@ -61,8 +64,8 @@ func (m *Manager) checkDirs(id int32, dirs []uuid.UUID) error {
 	return nil
 }
 
-// checkFeatures verifies that a broker supports every finalized level. A broker supports only level
-// 0 of a feature that it does not list.
+// checkFeatures verifies that a broker supports the finalized level of every feature. A feature
+// that the broker does not list must be at level 0.
 func (m *Manager) checkFeatures(supported []protocol.BrokerRegistrationRequestFeature, kraftVersion int16) error {
 	finalized := m.features.Finalized()
 	finalized[metadata.FeatureKRaft] = kraftVersion
@@ -121,7 +124,8 @@ func (m *Manager) RegisterBrokerRecord(req *protocol.BrokerRegistrationRequest,
 	return version.Versioned(rec), rec.BrokerEpoch
 }
 
-// Unregister returns a step that removes a broker's registration.
+// Unregister returns an operation step that appends the record that removes a broker's
+// registration.
 func (m *Manager) Unregister(b Incarnation) operation.Step {
 	return operation.Append(func() metadata.Versioned {
 		rec := metadata.NewUnregisterBrokerRecord()
@@ -151,8 +155,9 @@ func (m *Manager) SetCordonedDirs(id int32, dirs []uuid.UUID) operation.Step {
 	return m.changeRegistration(id, func(r *metadata.BrokerRegistrationChangeRecord) { r.CordonedLogDirs = dirs })
 }
 
-// FailDirs returns those offline directories that are still registered, and excludes them from
-// elections at once. The returned step removes them from the registration.
+// FailDirs handles a broker's report of offline directories. It returns the newly failed ones,
+// which its registration still lists, and excludes them from elections at once. The returned step
+// removes them from the registration.
 func (m *Manager) FailDirs(id int32, offline []uuid.UUID) (failed []uuid.UUID, unregister operation.Step) {
 	var online []uuid.UUID
 	for _, dir := range m.Broker(id).Dirs {
@@ -171,8 +176,8 @@ func (m *Manager) FailDirs(id int32, offline []uuid.UUID) (failed []uuid.UUID, u
 	})
 }
 
-// changeRegistration returns a step that changes one field. That field determines the version of
-// the record.
+// changeRegistration returns a step that appends a BrokerRegistrationChangeRecord. set fills in the
+// field to change, which also determines the version of the record.
 func (m *Manager) changeRegistration(id int32, set func(*metadata.BrokerRegistrationChangeRecord)) operation.Step {
 	return operation.Append(func() metadata.Versioned {
 		rec := metadata.NewBrokerRegistrationChangeRecord()

@@ -12,7 +12,7 @@ import (
 // a new value.
 type Broker struct {
 	ID                   int32
-	Epoch                int64 // the log end offset when this incarnation registered
+	Epoch                int64 // the metadata log's end offset when this incarnation registered
 	IncarnationID        uuid.UUID
 	Endpoints            []metadata.RegisterBrokerRecordBrokerEndpoint
 	Features             []metadata.RegisterBrokerRecordBrokerFeature
@@ -20,10 +20,10 @@ type Broker struct {
 	Fenced               bool
 	InControlledShutdown bool
 	Dirs                 []uuid.UUID // online log directories
-	CordonedDirs         []uuid.UUID // take no new replicas; nil until the broker reports them
+	CordonedDirs         []uuid.UUID // directories that take no new replicas; nil until the broker reports them
 }
 
-// Incarnation identifies one process of a broker by its broker epoch.
+// Incarnation identifies one run of a broker's process, by broker id and broker epoch.
 type Incarnation struct {
 	ID    int32
 	Epoch int64
@@ -38,7 +38,7 @@ func newBroker(r *metadata.RegisterBrokerRecord) *Broker {
 	}
 }
 
-// Incarnation identifies the registered process.
+// Incarnation returns the broker id and epoch of this registration.
 func (b *Broker) Incarnation() Incarnation { return Incarnation{b.ID, b.Epoch} }
 
 // Addresses returns the advertised endpoints as host:port.
@@ -72,7 +72,8 @@ func (b *Broker) HasUncordonedDirs() bool {
 }
 
 // CordonedDirsDiffer reports whether dirs differs, as a set, from the registered cordoned
-// directories. The first report always differs.
+// directories. It is also true if the broker has never reported them, so that the first report is
+// stored.
 func (b *Broker) CordonedDirsDiffer(dirs []uuid.UUID) bool {
 	subset := func(a, b []uuid.UUID) bool {
 		return !slices.ContainsFunc(a, func(dir uuid.UUID) bool { return !slices.Contains(b, dir) })
@@ -80,7 +81,8 @@ func (b *Broker) CordonedDirsDiffer(dirs []uuid.UUID) bool {
 	return b.CordonedDirs == nil || !subset(dirs, b.CordonedDirs) || !subset(b.CordonedDirs, dirs)
 }
 
-// supportedRange returns 0 to 0 for a feature that the broker does not know.
+// supportedRange returns the levels of a feature that the broker supports, or 0 to 0 if the broker
+// does not know the feature.
 func (b *Broker) supportedRange(feature string) (low, high int16) {
 	for _, f := range b.Features {
 		if f.Name == feature {
@@ -90,8 +92,9 @@ func (b *Broker) supportedRange(feature string) (low, high int16) {
 	return 0, 0
 }
 
-// sameState compares the fields that a BrokerRegistrationChangeRecord can change.
-func (b *Broker) sameState(o *Broker) bool {
+// sameChangeableFields reports whether b and o agree in all fields that a
+// BrokerRegistrationChangeRecord can change.
+func (b *Broker) sameChangeableFields(o *Broker) bool {
 	return b.Fenced == o.Fenced && b.InControlledShutdown == o.InControlledShutdown &&
 		slices.Equal(b.Dirs, o.Dirs) && slices.Equal(b.CordonedDirs, o.CordonedDirs) &&
 		(b.CordonedDirs == nil) == (o.CordonedDirs == nil)

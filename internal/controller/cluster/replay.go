@@ -29,7 +29,7 @@ func (m *Manager) ReplayRegisterBroker(r *metadata.RegisterBrokerRecord, offset 
 	if err := m.updateDirOwners(id, prevDirs, b.Dirs); err != nil {
 		return err
 	}
-	if m.heartbeats != nil {
+	if m.heartbeats != nil { // only the active controller tracks heartbeats
 		if prev != nil {
 			if prev.IncarnationID != b.IncarnationID && m.HasSession(prev) {
 				m.heartbeats.tracker.remove(prev.Incarnation())
@@ -38,7 +38,7 @@ func (m *Manager) ReplayRegisterBroker(r *metadata.RegisterBrokerRecord, offset 
 		}
 		m.heartbeats.register(id, b.Fenced)
 	}
-	m.log.Debug("Replayed broker registration",
+	m.logger.Debug("Replayed broker registration",
 		"broker", id, "brokerEpoch", b.Epoch, "incarnationId", b.IncarnationID, "fenced", b.Fenced, "dirs", b.Dirs)
 	return nil
 }
@@ -57,7 +57,7 @@ func (m *Manager) ReplayUnregisterBroker(r *metadata.UnregisterBrokerRecord) err
 		return err
 	}
 	m.brokers.Delete(r.BrokerId)
-	m.log.Debug("Replayed broker unregistration", "broker", r.BrokerId, "brokerEpoch", r.BrokerEpoch)
+	m.logger.Debug("Replayed broker unregistration", "broker", r.BrokerId, "brokerEpoch", r.BrokerEpoch)
 	return nil
 }
 
@@ -69,13 +69,14 @@ func (m *Manager) brokerAtEpoch(id int32, epoch int64) (*Broker, error) {
 	return b, nil
 }
 
-// ReplayFenceBroker applies the record that preceded BrokerRegistrationChangeRecord.
+// ReplayFenceBroker fences a broker. Only old Kafka versions write this record; newer ones write
+// BrokerRegistrationChangeRecord.
 func (m *Manager) ReplayFenceBroker(r *metadata.FenceBrokerRecord) error {
 	return m.ReplayRegistrationChange(&metadata.BrokerRegistrationChangeRecord{BrokerId: r.Id, BrokerEpoch: r.Epoch,
 		Fenced: flagSet})
 }
 
-// ReplayUnfenceBroker applies the counterpart of FenceBrokerRecord.
+// ReplayUnfenceBroker unfences a broker. Only old Kafka versions write this record.
 func (m *Manager) ReplayUnfenceBroker(r *metadata.UnfenceBrokerRecord) error {
 	return m.ReplayRegistrationChange(&metadata.BrokerRegistrationChangeRecord{BrokerId: r.Id, BrokerEpoch: r.Epoch,
 		Fenced: flagCleared})
@@ -111,10 +112,10 @@ func (m *Manager) ReplayRegistrationChange(r *metadata.BrokerRegistrationChangeR
 	if r.CordonedLogDirs != nil {
 		next.CordonedDirs = r.CordonedLogDirs
 	}
-	if !next.sameState(prev) {
+	if !next.sameChangeableFields(prev) {
 		m.brokers.Put(id, &next)
 	}
-	m.log.Debug("Replayed broker registration change",
+	m.logger.Debug("Replayed broker registration change",
 		"broker", id, "fenced", next.Fenced, "inControlledShutdown", next.InControlledShutdown, "dirs", next.Dirs,
 		"cordonedDirs", next.CordonedDirs)
 	if err := m.updateDirOwners(id, prev.Dirs, next.Dirs); err != nil {
@@ -126,17 +127,18 @@ func (m *Manager) ReplayRegistrationChange(r *metadata.BrokerRegistrationChangeR
 	return nil
 }
 
-// updateDirOwners returns an error if two brokers claim one directory.
-func (m *Manager) updateDirOwners(id int32, from, to []uuid.UUID) error {
-	for _, dir := range from {
+// updateDirOwners updates dirOwners when a broker's directories change from oldDirs to newDirs. It
+// returns an error if two brokers have the same directory.
+func (m *Manager) updateDirOwners(id int32, oldDirs, newDirs []uuid.UUID) error {
+	for _, dir := range oldDirs {
 		if owner, ok := m.dirOwners.Get(dir); !ok || owner != id {
 			return fmt.Errorf("directory %s is not assigned to broker %d", dir, id)
 		}
-		if !slices.Contains(to, dir) {
+		if !slices.Contains(newDirs, dir) {
 			m.dirOwners.Delete(dir)
 		}
 	}
-	for _, dir := range to {
+	for _, dir := range newDirs {
 		owner, ok := m.dirOwners.Get(dir)
 		if ok && owner != id {
 			return fmt.Errorf("directory %s is already assigned to broker %d", dir, owner)
@@ -151,7 +153,7 @@ func (m *Manager) updateDirOwners(id int32, from, to []uuid.UUID) error {
 // ReplayRegisterController adds or replaces a controller's registration.
 func (m *Manager) ReplayRegisterController(r *metadata.RegisterControllerRecord) {
 	m.controllers.Put(r.ControllerId, &Controller{r.ControllerId, r.IncarnationId, r.EndPoints, r.Features})
-	m.log.Debug("Replayed controller registration", "controller", r.ControllerId, "incarnationId", r.IncarnationId)
+	m.logger.Debug("Replayed controller registration", "controller", r.ControllerId, "incarnationId", r.IncarnationId)
 }
 
 // ReplayUnregisterController removes a controller's registration.
@@ -159,6 +161,6 @@ func (m *Manager) ReplayUnregisterController(r *metadata.UnregisterControllerRec
 	if _, ok := m.controllers.Delete(r.ControllerId); !ok {
 		return fmt.Errorf("no registration of controller %d", r.ControllerId)
 	}
-	m.log.Debug("Replayed controller unregistration", "controller", r.ControllerId)
+	m.logger.Debug("Replayed controller unregistration", "controller", r.ControllerId)
 	return nil
 }

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// Tracker holds the time of each incarnation's last heartbeat (Kafka's BrokerHeartbeatTracker). It
-// is safe for concurrent use. Heartbeats update it before they enter the controller's queue, so a
-// backlog in that queue does not expire sessions.
-type Tracker struct {
+// HeartbeatTracker holds the time of each broker incarnation's last heartbeat (Kafka's
+// BrokerHeartbeatTracker). It is safe for concurrent use. Heartbeats update it before they enter
+// the controller's queue, so a backlog in that queue does not expire sessions.
+type HeartbeatTracker struct {
 	sessionTimeout time.Duration
 	now            func() time.Duration // a monotonic clock
 
@@ -17,48 +17,49 @@ type Tracker struct {
 	lastContact map[Incarnation]time.Duration
 }
 
-// NewTracker returns a tracker without sessions.
-func NewTracker(sessionTimeout time.Duration, now func() time.Duration) *Tracker {
-	return &Tracker{sessionTimeout: sessionTimeout, now: now, lastContact: map[Incarnation]time.Duration{}}
+// NewHeartbeatTracker returns a tracker without sessions.
+func NewHeartbeatTracker(sessionTimeout time.Duration, now func() time.Duration) *HeartbeatTracker {
+	return &HeartbeatTracker{sessionTimeout: sessionTimeout, now: now, lastContact: map[Incarnation]time.Duration{}}
 }
 
 // Touch opens or extends a session.
-func (t *Tracker) Touch(b Incarnation) {
+func (t *HeartbeatTracker) Touch(b Incarnation) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.lastContact[b] = t.now()
 }
 
 // Len returns the number of tracked sessions.
-func (t *Tracker) Len() int {
+func (t *HeartbeatTracker) Len() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.lastContact)
 }
 
-// ContactAfter reports whether a heartbeat arrived after the given time, even if the heartbeat is
+// HasContactAfter reports whether a heartbeat arrived after the given time, even if the heartbeat is
 // still queued.
-func (t *Tracker) ContactAfter(b Incarnation, since time.Duration) bool {
+func (t *HeartbeatTracker) HasContactAfter(b Incarnation, since time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.lastContact[b] > since
 }
 
-func (t *Tracker) remove(b Incarnation) {
+func (t *HeartbeatTracker) remove(b Incarnation) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.lastContact, b)
 }
 
-func (t *Tracker) hasSession(b Incarnation) bool {
+func (t *HeartbeatTracker) hasSession(b Incarnation) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	contact, ok := t.lastContact[b]
 	return ok && contact+t.sessionTimeout >= t.now()
 }
 
-// sinceContact returns -1 for an incarnation without a session.
-func (t *Tracker) sinceContact(b Incarnation) time.Duration {
+// sinceContact returns the time since the last heartbeat, or -1 for an incarnation without a
+// session.
+func (t *HeartbeatTracker) sinceContact(b Incarnation) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if contact, ok := t.lastContact[b]; ok {
@@ -67,9 +68,10 @@ func (t *Tracker) sinceContact(b Incarnation) time.Duration {
 	return -1
 }
 
-// takeExpired removes and returns the oldest expired session. It skips busy brokers. Ties are
-// broken by id and epoch, so the result does not depend on map order.
-func (t *Tracker) takeExpired(busy map[int32]bool) (Incarnation, bool) {
+// takeExpired removes and returns the oldest expired session. It skips the brokers in busy, which
+// another operation is changing. Ties are broken by id and epoch, so the result does not depend on
+// map order.
+func (t *HeartbeatTracker) takeExpired(busy map[int32]bool) (Incarnation, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var expired Incarnation
@@ -87,8 +89,8 @@ func (t *Tracker) takeExpired(busy map[int32]bool) (Incarnation, bool) {
 	return expired, ok
 }
 
-// HasSession reports whether the registered incarnation has an unexpired session. Like the methods
-// below, it is for the active controller only.
+// HasSession reports whether the registered incarnation has an unexpired session. It may be called
+// only on the active controller, as may TakeExpiredSession and MarkFenced.
 func (m *Manager) HasSession(b *Broker) bool { return m.heartbeats.tracker.hasSession(b.Incarnation()) }
 
 // TakeExpiredSession removes the oldest expired session and returns its broker. The broker is nil
@@ -103,14 +105,15 @@ func (m *Manager) TakeExpiredSession() (b *Broker, ok bool) {
 		m.heartbeats.remove(expired.ID)
 	}
 	if b == nil || b.Epoch != expired.Epoch {
-		m.log.Debug("Dropped the session of an unregistered incarnation",
+		m.logger.Debug("Dropped the session of an unregistered incarnation",
 			"broker", expired.ID, "brokerEpoch", expired.Epoch)
 		return nil, true
 	}
 	return b, true
 }
 
-// MarkFenced moves a broker to the Fenced state without a heartbeat. The caller writes the records.
+// MarkFenced sets a broker's heartbeat state to Fenced, for a fencing that no heartbeat caused. The
+// caller writes the records that fence its registration.
 func (m *Manager) MarkFenced(id int32) {
 	if s := m.heartbeats.brokers[id]; s != nil {
 		s.fenced = true
@@ -133,7 +136,7 @@ func (m *Manager) Sessions() []Session {
 	}
 
 	var sessions []Session
-	for _, id := range h.ids() {
+	for _, id := range h.sortedBrokerIDs() {
 		if b := m.Broker(id); b != nil {
 			sessions = append(sessions, Session{
 				Broker:         id,

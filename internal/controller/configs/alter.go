@@ -52,10 +52,10 @@ func CheckAlterations(res Resource, alterations []Alteration) error {
 }
 
 // AlterIncremental returns the records that apply all alterations to a resource, or an error and no
-// records. isNew is set for a topic that the same request creates. forwarded is set if a broker has
-// validated the request.
+// records. isNewTopic is set for a topic that the same request creates. forwarded is set if a
+// broker has already validated the request.
 func (m *Manager) AlterIncremental(res Resource, alterations []Alteration,
-	isNew, forwarded bool) ([]metadata.Versioned, error) {
+	isNewTopic, forwarded bool) ([]metadata.Versioned, error) {
 	var records []metadata.Versioned
 	for _, a := range alterations {
 		current, wasSet := m.value(res, a.Key)
@@ -86,13 +86,14 @@ func (m *Manager) AlterIncremental(res Resource, alterations []Alteration,
 		}
 		records = append(records, Record(res, a.Key, next, isSet))
 	}
-	if err := m.validate(res, records, nil, isNew, forwarded); err != nil {
+	if err := m.validate(res, records, nil, isNewTopic, forwarded); err != nil {
 		return nil, err
 	}
 	return records, nil
 }
 
-// editList appends the missing items, or subtracts the present ones.
+// editList applies an APPEND or a SUBTRACT to a comma-separated list. Appending an item that is
+// present, or subtracting one that is not, changes nothing.
 func editList(list string, a Alteration) string {
 	items := splitNonEmpty(list)
 	value := ""
@@ -124,7 +125,7 @@ func splitNonEmpty(list string) []string {
 // Replace returns the records that make the given settings the only ones of a resource. It
 // implements the legacy AlterConfigs.
 func (m *Manager) Replace(res Resource, alterations []Alteration, forwarded bool) ([]metadata.Versioned, error) {
-	var explicit, implicit []metadata.Versioned
+	var listedChanges, unlistedDeletions []metadata.Versioned
 	listed := map[string]bool{}
 	for _, a := range alterations {
 		listed[a.Key] = true
@@ -134,24 +135,25 @@ func (m *Manager) Replace(res Resource, alterations []Alteration, forwarded bool
 			next = *a.Value
 		}
 		if wasSet != isSet || current != next || res.Type == Broker {
-			explicit = append(explicit, Record(res, a.Key, next, isSet))
+			listedChanges = append(listedChanges, Record(res, a.Key, next, isSet))
 		}
 	}
-	if settings, ok := m.data.Get(res); ok {
+	if settings, ok := m.byResource.Get(res); ok {
 		for key := range settings.All() {
 			if !listed[key] {
-				implicit = append(implicit, Record(res, key, "", false))
+				unlistedDeletions = append(unlistedDeletions, Record(res, key, "", false))
 			}
 		}
 	}
-	if err := m.validate(res, explicit, implicit, false, forwarded); err != nil {
+	if err := m.validate(res, listedChanges, unlistedDeletions, false, forwarded); err != nil {
 		return nil, err
 	}
-	return append(explicit, implicit...), nil
+	return append(listedChanges, unlistedDeletions...), nil
 }
 
 // ClearELRRecords returns a ClearElrRecord for each change of min.insync.replicas among records.
-// Membership in the ELR was decided under the old value.
+// The eligible leader replicas (ELR) must be cleared because they were chosen under the old value,
+// and may not hold all committed records under the new one.
 func (m *Manager) ClearELRRecords(records []metadata.Versioned) []metadata.Versioned {
 	if !m.features.ELREnabled() {
 		return nil
@@ -180,7 +182,7 @@ func (m *Manager) PrepareForELR() []metadata.Versioned {
 	if _, ok := m.value(allBrokers, minISRKey); !ok {
 		records = append(records, m.ClusterMinISRRecord())
 	}
-	for res, settings := range m.data.All() {
+	for res, settings := range m.byResource.All() {
 		if res.Type == Broker && res.Name != ClusterDefault && settings.Has(minISRKey) {
 			records = append(records, Record(res, minISRKey, "", false))
 		}
@@ -188,7 +190,8 @@ func (m *Manager) PrepareForELR() []metadata.Versioned {
 	return records
 }
 
-// ClusterMinISRRecord makes this controller's static min.insync.replicas the cluster-wide value.
+// ClusterMinISRRecord returns a record that makes this controller's static min.insync.replicas the
+// cluster-wide value.
 func (m *Manager) ClusterMinISRRecord() metadata.Versioned {
 	return Record(Resource{Broker, ClusterDefault}, minISRKey, m.node.String(minISRKey), true)
 }

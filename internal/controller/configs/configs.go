@@ -25,7 +25,7 @@ const (
 // ClusterDefault is the name of the Broker resource whose settings apply to all brokers.
 const ClusterDefault = ""
 
-// Settings that have rules of their own.
+// Settings that this package validates or reads specially.
 const (
 	minISRKey          = "min.insync.replicas"
 	uncleanElectionKey = "unclean.leader.election.enable"
@@ -76,53 +76,54 @@ func scopeOf(resourceType int8) config.Scope {
 
 // Manager holds all dynamic settings (Kafka's ConfigurationControlManager).
 type Manager struct {
-	log         *slog.Logger
+	logger      *slog.Logger
 	registry    *timeline.Registry
 	node        *config.Node // this controller's static configuration
 	nodeID      int32
 	features    *features.Manager
 	checkExists func(Resource) error
 
-	data *timeline.Map[Resource, *timeline.Map[string, string]] // no entry for a resource without settings
+	byResource *timeline.Map[Resource, *timeline.Map[string, string]] // no entry for a resource without settings
 }
 
 // New returns a manager without settings. checkExists rejects changes to a topic or node that does
 // not exist.
-func New(log *slog.Logger, registry *timeline.Registry, node *config.Node, nodeID int32, f *features.Manager,
+func New(logger *slog.Logger, registry *timeline.Registry, node *config.Node, nodeID int32, f *features.Manager,
 	checkExists func(Resource) error) *Manager {
 	return &Manager{
-		log: log, registry: registry, node: node, nodeID: nodeID, features: f, checkExists: checkExists,
-		data: timeline.NewMap[Resource, *timeline.Map[string, string]](registry, compareResource),
+		logger: logger, registry: registry, node: node, nodeID: nodeID, features: f, checkExists: checkExists,
+		byResource: timeline.NewMap[Resource, *timeline.Map[string, string]](registry, compareResource),
 	}
 }
 
 // Replay sets a setting, or deletes it if the record's value is null.
 func (m *Manager) Replay(r *metadata.ConfigRecord) {
 	res := Resource{r.ResourceType, r.ResourceName}
-	settings, ok := m.data.Get(res)
+	settings, ok := m.byResource.Get(res)
 	switch {
 	case r.Value != nil && !ok:
 		settings = timeline.NewOrderedMap[string, string](m.registry)
-		m.data.Put(res, settings)
+		m.byResource.Put(res, settings)
 		fallthrough
 	case r.Value != nil:
 		settings.Put(r.Name, *r.Value)
 	case ok:
 		settings.Delete(r.Name)
 		if settings.Len() == 0 {
-			m.data.Delete(res)
+			m.byResource.Delete(res)
 		}
 	}
-	m.log.Debug("Replayed setting", "resource", res, "setting", describe(r))
+	m.logger.Debug("Replayed setting", "resource", res, "setting", describe(r))
 }
 
-// DeleteTopic drops the settings of a deleted topic. The log has no records for that.
-func (m *Manager) DeleteTopic(name string) { m.data.Delete(Resource{Topic, name}) }
+// DeleteTopic drops the settings of a deleted topic. The metadata log has no ConfigRecords for
+// this; the topic's RemoveTopicRecord implies it.
+func (m *Manager) DeleteTopic(name string) { m.byResource.Delete(Resource{Topic, name}) }
 
 // All iterates over the resources that have settings, each with a copy of them.
 func (m *Manager) All() iter.Seq2[Resource, map[string]string] {
 	return func(yield func(Resource, map[string]string) bool) {
-		for res := range m.data.All() {
+		for res := range m.byResource.All() {
 			if !yield(res, m.copyOf(res)) {
 				return
 			}
@@ -131,14 +132,14 @@ func (m *Manager) All() iter.Seq2[Resource, map[string]string] {
 }
 
 func (m *Manager) value(res Resource, key string) (string, bool) {
-	if settings, ok := m.data.Get(res); ok {
+	if settings, ok := m.byResource.Get(res); ok {
 		return settings.Get(key)
 	}
 	return "", false
 }
 
 func (m *Manager) copyOf(res Resource) map[string]string {
-	if settings, ok := m.data.Get(res); ok {
+	if settings, ok := m.byResource.Get(res); ok {
 		return maps.Collect(settings.All())
 	}
 	return map[string]string{}
@@ -154,7 +155,7 @@ func Record(res Resource, key, value string, isSet bool) metadata.Versioned {
 	return metadata.Versioned{Record: rec}
 }
 
-// Describe lists the ConfigRecords among records as name=value, for the log. It hides secrets.
+// Describe lists the ConfigRecords among records as name=value, for log messages. It hides secrets.
 func Describe(records []metadata.Versioned) []string {
 	var settings []string
 	for _, v := range records {

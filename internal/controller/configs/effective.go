@@ -59,6 +59,7 @@ func (m *Manager) DescribeNewTopic(overrides []Alteration) []protocol.CreateTopi
 	return list
 }
 
+// topicValue returns the effective value of a topic's setting, or "" if that is null.
 func (m *Manager) topicValue(topic, key string) string {
 	res := Resource{Topic, topic}
 	v, _ := m.effective(config.Lookup(config.ScopeTopic, key), func(key string) (string, bool) { return m.value(res, key) })
@@ -74,6 +75,8 @@ func (m *Manager) effective(def *config.Def, override func(key string) (string, 
 	if v, ok := override(def.Name); ok {
 		return new(def.Canonical(v)), sourceTopic
 	}
+	// A topic setting falls back to the node settings that are its synonyms, such as
+	// log.retention.hours for retention.ms. The layers are tried from the highest precedence down.
 	synonyms := config.TopicSynonyms(def.Name)
 	thisNode, allBrokers := Resource{Broker, strconv.Itoa(int(m.nodeID))}, Resource{Broker, ClusterDefault}
 	for _, layer := range []struct {
@@ -101,8 +104,8 @@ func (m *Manager) effective(def *config.Def, override func(key string) (string, 
 	return &v, sourceDefault
 }
 
-// brokerValue returns a dynamic broker setting. Like the brokers, it ignores a value that is
-// invalid or read-only.
+// brokerValue returns a dynamic broker setting. It treats a value that is invalid, or that belongs
+// to a read-only setting, as not set, because the brokers ignore such values too.
 func (m *Manager) brokerValue(res Resource, key string) (string, bool) {
 	v, ok := m.value(res, key)
 	if !ok {
@@ -113,7 +116,8 @@ func (m *Manager) brokerValue(res Resource, key string) (string, bool) {
 	return v, err == nil && def.Dynamic != config.ReadOnly
 }
 
-// toMillis converts the value of a synonym that counts hours or minutes.
+// toMillis converts the value of a setting in hours or minutes, such as log.retention.hours, to
+// milliseconds. factor is the number of milliseconds per unit.
 func toMillis(value string, factor int64) string {
 	if factor == 1 {
 		return value

@@ -24,18 +24,19 @@ func invalid(res Resource, format string, args ...any) error {
 	return operation.Rejectf(kerr.InvalidConfig, "%s: %s", res, fmt.Sprintf(format, args...))
 }
 
-// validate checks the complete set of settings that a resource would have after the records
-// (Kafka's ControllerConfigurationValidator). implicit holds the deletions of a legacy
-// AlterConfigs.
-func (m *Manager) validate(res Resource, explicit, implicit []metadata.Versioned, isNew, forwarded bool) error {
+// validate checks the complete set of settings that a resource would have after the changes
+// (Kafka's ControllerConfigurationValidator). unlistedDeletions holds the records with which a
+// legacy AlterConfigs deletes the settings that it does not list.
+func (m *Manager) validate(res Resource, changes, unlistedDeletions []metadata.Versioned, isNewTopic, forwarded bool) error {
 	current := m.copyOf(res)
 	proposed := m.copyOf(res)
 	if res.Type != Broker {
-		// Settings that only an older Kafka knows stay stored, for a rollback, and do not block
-		// other changes.
+		// Stored settings that only an older Kafka knows are left out of the validation, so that
+		// they do not block other changes. They stay in the metadata log, in case the cluster is
+		// rolled back.
 		maps.DeleteFunc(proposed, func(key, _ string) bool { return config.Lookup(scopeOf(res.Type), key) == nil })
 	}
-	for _, v := range slices.Concat(explicit, implicit) {
+	for _, v := range slices.Concat(changes, unlistedDeletions) {
 		r := v.Record.(*metadata.ConfigRecord)
 		if err := m.validateRecord(r, current[cordonedDirsKey], forwarded); err != nil {
 			return err
@@ -49,7 +50,7 @@ func (m *Manager) validate(res Resource, explicit, implicit []metadata.Versioned
 	if err := m.validateResource(res, proposed, current); err != nil {
 		return err
 	}
-	if !isNew {
+	if !isNewTopic {
 		return m.checkExists(res)
 	}
 	return nil
@@ -78,7 +79,7 @@ func (m *Manager) validateRecord(r *metadata.ConfigRecord, cordonedDirs string, 
 	return nil
 }
 
-// isSubset compares two comma-separated lists.
+// isSubset reports whether every item of the comma-separated list is also in superset.
 func isSubset(list, superset string) bool {
 	allowed := strings.Split(superset, ",")
 	for i := range allowed {
@@ -127,11 +128,11 @@ func (m *Manager) validateResource(res Resource, proposed, current map[string]st
 // parsedSettings holds a resource's own settings in canonical form, and looks up the inherited
 // ones.
 type parsedSettings struct {
-	set       map[string]string
+	own       map[string]string
 	inherited func(key string) string
 }
 
-// long returns math.MaxInt64 for a setting without a numeric value.
+// long returns a setting's numeric value, or math.MaxInt64 if it has none.
 func (p parsedSettings) long(key string) int64 {
 	n, err := strconv.ParseInt(strings.TrimSpace(p.text(key)), 10, 64)
 	if err != nil {
@@ -141,7 +142,7 @@ func (p parsedSettings) long(key string) int64 {
 }
 
 func (p parsedSettings) text(key string) string {
-	if v, ok := p.set[key]; ok {
+	if v, ok := p.own[key]; ok {
 		return v
 	}
 	return p.inherited(key)
@@ -210,6 +211,8 @@ func (m *Manager) validateRemoteStorage(res Resource, p parsedSettings, current 
 	return nil
 }
 
+// validateLocalRetention checks that the local retention fits the total retention and the upload
+// lag. unit is "bytes" or "ms".
 func validateLocalRetention(res Resource, p parsedSettings, unit string) error {
 	const unlimited, sameAsTotal = -1, -2
 	totalKey, localKey, lagKey := "retention."+unit, "local.retention."+unit, "remote.copy.lag."+unit
@@ -231,7 +234,8 @@ func validateLocalRetention(res Resource, p parsedSettings, unit string) error {
 	return nil
 }
 
-// groupRange names the two node settings that bound a group setting. An empty name means no bound.
+// groupRange names a group setting (key) and the node settings that hold its lower and upper
+// bounds. An empty name means no bound.
 type groupRange struct{ key, low, high string }
 
 var groupRanges = []groupRange{

@@ -3,8 +3,8 @@
 //
 // Called by controller, on its queue. Brokers call TokenHMAC.
 //
-// Never authenticates a connection, and never writes a password or an HMAC to any
-// log.
+// Never authenticates a connection, and never writes a password or an HMAC to the metadata log or
+// to a log message.
 //
 // Sources: RFC 5802 and KIP-554 (SCRAM), KIP-48, KIP-373 and KIP-900 (delegation tokens).
 package credentials

@@ -31,7 +31,7 @@ type scramResult = protocol.AlterUserScramCredentialsResponseAlterUserScramCrede
 
 // Scram holds the SCRAM credentials (Kafka's ScramControlManager).
 type Scram struct {
-	log         *slog.Logger
+	logger      *slog.Logger
 	credentials *timeline.Map[scramKey, *metadata.UserScramCredentialRecord]
 }
 
@@ -41,8 +41,8 @@ type scramKey struct {
 }
 
 // NewScram returns a manager without credentials.
-func NewScram(log *slog.Logger, registry *timeline.Registry) *Scram {
-	return &Scram{log, timeline.NewMap[scramKey, *metadata.UserScramCredentialRecord](registry, func(a, b scramKey) int {
+func NewScram(logger *slog.Logger, registry *timeline.Registry) *Scram {
+	return &Scram{logger, timeline.NewMap[scramKey, *metadata.UserScramCredentialRecord](registry, func(a, b scramKey) int {
 		return cmp.Or(cmp.Compare(a.user, b.user), cmp.Compare(a.mechanism, b.mechanism))
 	})}
 }
@@ -59,10 +59,10 @@ func (s *Scram) All() []*metadata.UserScramCredentialRecord {
 // Replay adds or replaces a credential.
 func (s *Scram) Replay(r *metadata.UserScramCredentialRecord) {
 	c := *r
-	// The record's byte slices alias the log's buffer.
+	// Copy the record's byte slices, because they point into the buffer of its batch.
 	c.Salt, c.StoredKey, c.ServerKey = cloneBytes(r.Salt), cloneBytes(r.StoredKey), cloneBytes(r.ServerKey)
 	s.credentials.Put(scramKey{r.Name, r.Mechanism}, &c)
-	s.log.Debug("Replayed SCRAM credential", "user", r.Name, "mechanism", mechanismName(r.Mechanism))
+	s.logger.Debug("Replayed SCRAM credential", "user", r.Name, "mechanism", mechanismName(r.Mechanism))
 }
 
 func cloneBytes(b []byte) []byte { return append([]byte(nil), b...) }
@@ -72,7 +72,7 @@ func (s *Scram) ReplayRemove(r *metadata.RemoveUserScramCredentialRecord) error 
 	if _, ok := s.credentials.Delete(scramKey{r.Name, r.Mechanism}); !ok {
 		return fmt.Errorf("no SCRAM credential of user %s with mechanism %d", r.Name, r.Mechanism)
 	}
-	s.log.Debug("Replayed SCRAM credential removal", "user", r.Name, "mechanism", mechanismName(r.Mechanism))
+	s.logger.Debug("Replayed SCRAM credential removal", "user", r.Name, "mechanism", mechanismName(r.Mechanism))
 	return nil
 }
 
@@ -99,11 +99,11 @@ func (s *Scram) Alter(req *protocol.AlterUserScramCredentialsRequest, version me
 			r := metadata.NewRemoveUserScramCredentialRecord()
 			r.Name, r.Mechanism = a.name, a.deletion.Mechanism
 			res.Records = append(res.Records, metadata.Versioned{Record: r})
-			s.log.Info("Deleted SCRAM credential",
+			s.logger.Info("Deleted SCRAM credential",
 				"user", a.name, "mechanism", mechanismName(r.Mechanism), "principal", principal)
 		default:
 			res.Records = append(res.Records, metadata.Versioned{Record: scramRecord(a.upsertion)})
-			s.log.Info("Set SCRAM credential",
+			s.logger.Info("Set SCRAM credential",
 				"user", a.name, "mechanism", mechanismName(a.upsertion.Mechanism), "principal", principal)
 		}
 		res.Response.Results = append(res.Response.Results, result)
@@ -134,6 +134,8 @@ func ScramErrorResponse(req *protocol.AlterUserScramCredentialsRequest,
 // validate returns one alteration for each user of a request, in the order of the request.
 func (s *Scram) validate(req *protocol.AlterUserScramCredentialsRequest, version metadata.Version) []*scramAlteration {
 	var alterations []*scramAlteration
+	// add returns the user's alteration, which it creates and validates with check on the first
+	// call. A second call for the same user fails that user.
 	add := func(name string, check func() error) *scramAlteration {
 		if i := slices.IndexFunc(alterations, func(a *scramAlteration) bool { return a.name == name }); i >= 0 {
 			first := alterations[i]
@@ -205,7 +207,7 @@ func mechanismName(mechanism int8) string {
 }
 
 // scramRecord derives the keys that verify a client's proof (RFC 5802, section 3). The salted
-// password is not stored, because it would suffice to log in.
+// password is not stored, because anyone who read it could log in as the user.
 func scramRecord(
 	upsertion *protocol.AlterUserScramCredentialsRequestScramCredentialUpsertion,
 ) *metadata.UserScramCredentialRecord {

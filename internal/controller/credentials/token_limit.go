@@ -6,20 +6,22 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 )
 
-// maxTokenBytes bounds the memory of all delegation tokens together, because every node holds them
-// and any user may create them without an ACL. It suffices for more than 100,000 tokens.
+// maxTokenBytes limits the memory of all delegation tokens together, and allows more than 100,000
+// typical tokens. A limit is needed because every node holds all tokens in memory, and any user may
+// create tokens without an ACL.
 const maxTokenBytes = 64 << 20
 
 // tokenBytes estimates the memory that a token occupies.
 func tokenBytes(r *metadata.DelegationTokenRecord) int {
-	n := 400 + len(r.Owner) + len(r.Requester)
+	const tokenOverhead, renewerOverhead = 400, 16
+	n := tokenOverhead + len(r.Owner) + len(r.Requester)
 	for _, renewer := range r.Renewers {
-		n += 16 + len(renewer)
+		n += renewerOverhead + len(renewer)
 	}
 	return n
 }
 
-// checkCapacity returns THROTTLING_QUOTA_EXCEEDED if a new token does not fit.
+// checkCapacity returns THROTTLING_QUOTA_EXCEEDED if a new token would exceed maxTokenBytes.
 func (t *Tokens) checkCapacity(r *metadata.DelegationTokenRecord) error {
 	used := tokenBytes(r)
 	for _, other := range t.byID.All() {
@@ -28,7 +30,7 @@ func (t *Tokens) checkCapacity(r *metadata.DelegationTokenRecord) error {
 	if used <= maxTokenBytes {
 		return nil
 	}
-	t.log.Warn("Refused a delegation token because all tokens are at their memory limit; expire unused tokens",
+	t.logger.Warn("Refused a delegation token because all tokens are at their memory limit; expire unused tokens",
 		"requester", r.Requester, "tokens", t.byID.Len(), "limitBytes", maxTokenBytes)
 	return operation.Reject(kerr.ThrottlingQuotaExceeded)
 }

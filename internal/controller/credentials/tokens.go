@@ -35,22 +35,23 @@ func TokenHMAC(secret, id string) []byte {
 	return h.Sum(nil)
 }
 
-// Tokens holds the delegation tokens (Kafka's DelegationTokenControlManager). The log stores a
-// token's id, while requests identify the token by its HMAC. Timestamps are Unix milliseconds.
+// Tokens holds the delegation tokens (Kafka's DelegationTokenControlManager). The metadata log
+// stores a token's id, while requests identify the token by its HMAC. Timestamps are Unix
+// milliseconds.
 type Tokens struct {
-	log    *slog.Logger
+	logger *slog.Logger
 	config TokenConfig
 	now    func() time.Time
 	newID  func() uuid.UUID
 	byID   *timeline.Map[string, *metadata.DelegationTokenRecord]
-	byHMAC *timeline.Map[string, string] // token ids; empty without a secret
+	byHMAC *timeline.Map[string, string] // maps an HMAC to its token's id; empty if no secret is configured
 }
 
 // NewTokens returns a manager without tokens.
-func NewTokens(log *slog.Logger, registry *timeline.Registry, cfg TokenConfig, now func() time.Time,
+func NewTokens(logger *slog.Logger, registry *timeline.Registry, cfg TokenConfig, now func() time.Time,
 	newID func() uuid.UUID) *Tokens {
 	return &Tokens{
-		log: log, config: cfg, now: now, newID: newID,
+		logger: logger, config: cfg, now: now, newID: newID,
 		byID:   timeline.NewOrderedMap[string, *metadata.DelegationTokenRecord](registry),
 		byHMAC: timeline.NewOrderedMap[string, string](registry),
 	}
@@ -65,7 +66,7 @@ func (t *Tokens) Replay(r *metadata.DelegationTokenRecord) {
 	if t.config.Secret != "" {
 		t.byHMAC.Put(string(TokenHMAC(t.config.Secret, r.TokenId)), r.TokenId)
 	}
-	t.log.Debug("Replayed delegation token", "tokenId", r.TokenId, "owner", r.Owner)
+	t.logger.Debug("Replayed delegation token", "tokenId", r.TokenId, "owner", r.Owner)
 }
 
 // ReplayRemove removes a token.
@@ -74,7 +75,7 @@ func (t *Tokens) ReplayRemove(r *metadata.RemoveDelegationTokenRecord) {
 	if t.config.Secret != "" {
 		t.byHMAC.Delete(string(TokenHMAC(t.config.Secret, r.TokenId)))
 	}
-	t.log.Debug("Replayed delegation token removal", "tokenId", r.TokenId)
+	t.logger.Debug("Replayed delegation token removal", "tokenId", r.TokenId)
 }
 
 // Create returns the record of a new token.
@@ -103,7 +104,7 @@ func (t *Tokens) Create(req *protocol.CreateDelegationTokenRequest, owner, reque
 	r.TokenId = t.newID().String()
 	r.IssueTimestamp, r.MaxTimestamp = now, saturatingAdd(now, lifetime)
 	r.ExpirationTimestamp = min(r.MaxTimestamp, saturatingAdd(now, t.config.RenewPeriod.Milliseconds()))
-	t.log.Info("Created delegation token", "tokenId", r.TokenId, "owner", owner, "principal", requester)
+	t.logger.Info("Created delegation token", "tokenId", r.TokenId, "owner", owner, "principal", requester)
 	return r, nil
 }
 
@@ -129,7 +130,7 @@ func (t *Tokens) Renew(req *protocol.RenewDelegationTokenRequest, principal stri
 		period = min(period, req.RenewPeriodMs)
 	}
 	expiry := min(r.MaxTimestamp, saturatingAdd(now, period))
-	t.log.Debug("Renewed delegation token", "tokenId", r.TokenId, "owner", r.Owner, "principal", principal)
+	t.logger.Debug("Renewed delegation token", "tokenId", r.TokenId, "owner", r.Owner, "principal", principal)
 	return operation.Atomic(expiry, withExpiry(r, expiry)), nil
 }
 
@@ -150,18 +151,19 @@ func (t *Tokens) Expire(req *protocol.ExpireDelegationTokenRequest, principal st
 	now := t.nowMillis()
 	switch {
 	case req.ExpiryTimePeriodMs < 0:
-		t.log.Info("Removed delegation token", "tokenId", r.TokenId, "owner", r.Owner, "principal", principal)
+		t.logger.Info("Removed delegation token", "tokenId", r.TokenId, "owner", r.Owner, "principal", principal)
 		return operation.Atomic(now, removalRecord(r.TokenId)), nil
 	case isExpired(r, now):
 		return operation.Result[int64]{}, operation.Reject(kerr.DelegationTokenExpired)
 	}
 	expiry := min(r.MaxTimestamp, saturatingAdd(now, req.ExpiryTimePeriodMs))
-	t.log.Info("Changed the expiry of a delegation token",
+	t.logger.Info("Changed the expiry of a delegation token",
 		"tokenId", r.TokenId, "owner", r.Owner, "expiry", time.UnixMilli(expiry).UTC(), "principal", principal)
 	return operation.Atomic(expiry, withExpiry(r, expiry)), nil
 }
 
-// RemoveExpired is an operation.Step that removes the expired tokens.
+// RemoveExpired is an operation.Step that appends a removal record for each expired token. It
+// returns false if the batch is full and it must be called again.
 func (t *Tokens) RemoveExpired(records *[]metadata.Versioned) (done bool) {
 	now := t.nowMillis()
 	for id, r := range t.byID.All() {
@@ -171,7 +173,7 @@ func (t *Tokens) RemoveExpired(records *[]metadata.Versioned) (done bool) {
 		if len(*records) >= operation.DefaultSliceChanges {
 			return false
 		}
-		t.log.Info("Removed delegation token", "tokenId", id, "owner", r.Owner, "reason", "expired")
+		t.logger.Info("Removed delegation token", "tokenId", id, "owner", r.Owner, "reason", "expired")
 		*records = append(*records, removalRecord(id))
 	}
 	return true

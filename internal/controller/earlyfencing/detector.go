@@ -17,18 +17,21 @@ import (
 //   - The broker's heartbeat connection has closed, and no heartbeat has arrived since.
 //   - Every advertised address that accepted a probe from this controller now refuses one.
 //   - After fencingGrace, none of those addresses responds to a request.
-//   - The controller's own advertised address refused neither time. If it did, a proxy is down.
+//   - This controller's own advertised address accepted connections during both rounds of probes.
+//     If it refuses them too, the cause is probably a proxy in front of all nodes.
 //   - At most half of the brokers appear to have exited. If more do, the network is the likelier
 //     cause.
 //
-// A slow, frozen or partitioned broker is merely silent, so it is fenced only when its session
-// expires. A broker that was fenced early keeps its session, so a wrong verdict cannot hand its id
-// to a clone.
+// A slow, frozen or partitioned broker does not refuse connections, so it is fenced only when its
+// session expires. A broker that is fenced early keeps its session. If the detector was wrong, no
+// other process can therefore register with that broker's id.
 
 const (
-	// fencingGrace outlasts a proxy restart and still moves leaders within a second of a kill.
+	// fencingGrace is the wait between the first refused probe and the confirmation. It is longer
+	// than a proxy takes to restart, but short enough to move leaders within a second of a kill.
 	fencingGrace = 500 * time.Millisecond
-	// The kernel may close a killed process's listeners after its connections, so probes repeat.
+	// A probe that is accepted is repeated with this backoff, because the kernel may close a killed
+	// process's listeners a little later than its connections.
 	minProbeBackoff, maxProbeBackoff = 10 * time.Millisecond, 160 * time.Millisecond
 )
 
@@ -39,13 +42,13 @@ type Config struct {
 	// LocalBroker is the incarnation id of the broker in this process, or zero.
 	LocalBroker uuid.UUID
 
-	Env   env.Env
-	Log   *slog.Logger
-	Queue env.Queue
+	Env    env.Env
+	Logger *slog.Logger
+	Queue  env.Queue
 	// Post runs fn as an event of the controller.
 	Post   func(name string, fn func())
 	Voters func() *raft.VoterSet
-	// OnExit is called when NextExited has a new broker to return.
+	// OnExit is called when a broker is found to have exited. NextExited then returns that broker.
 	OnExit func()
 }
 
@@ -53,7 +56,7 @@ type Config struct {
 type Detector struct {
 	Config
 	cluster     *cluster.Manager // nil on a standby controller
-	tracker     *cluster.Tracker
+	heartbeats  *cluster.HeartbeatTracker
 	liveness    map[int32]*liveness
 	activeSince time.Duration
 }
@@ -74,13 +77,13 @@ type liveness struct {
 func New(cfg Config) *Detector { return &Detector{Config: cfg} }
 
 // Activate is called when the controller becomes active.
-func (d *Detector) Activate(m *cluster.Manager, t *cluster.Tracker) {
-	d.cluster, d.tracker = m, t
+func (d *Detector) Activate(m *cluster.Manager, t *cluster.HeartbeatTracker) {
+	d.cluster, d.heartbeats = m, t
 	d.liveness, d.activeSince = map[int32]*liveness{}, d.Env.Monotonic()
 }
 
 // Deactivate is called when the controller resigns. It ends every suspicion.
-func (d *Detector) Deactivate() { d.cluster, d.tracker, d.liveness = nil, nil, nil }
+func (d *Detector) Deactivate() { d.cluster, d.heartbeats, d.liveness = nil, nil, nil }
 
 // Forget drops the state of an unregistered broker.
 func (d *Detector) Forget(brokerID int32) { delete(d.liveness, brokerID) }
@@ -116,11 +119,11 @@ func (d *Detector) livenessOf(b cluster.Incarnation) *liveness {
 	return l
 }
 
-// silentSince reports whether l is still the registered incarnation, and has sent no heartbeat
-// since disconnectedAt.
+// silentSince reports whether l is still the registered incarnation, is still disconnected since
+// the time disconnectedAt, and has sent no heartbeat after that time.
 func (d *Detector) silentSince(l *liveness, disconnectedAt time.Duration) bool {
 	return d.livenessOf(l.Incarnation) == l && !l.connected && l.disconnectedAt == disconnectedAt &&
-		!d.tracker.ContactAfter(l.Incarnation, disconnectedAt)
+		!d.heartbeats.HasContactAfter(l.Incarnation, disconnectedAt)
 }
 
 // OnHeartbeat watches the connection of an accepted heartbeat. The first heartbeat of an unfenced
@@ -161,8 +164,9 @@ func (d *Detector) onHeartbeatConnectionClosed(l *liveness, connID uint64) {
 }
 
 // SuspectPreviousController probes the broker that shared a process with the previous active
-// controller. This controller has never reached that broker, so the addresses of both roles must
-// refuse connections.
+// controller, because a failover often means that this process has exited. This controller has
+// never connected to that broker, so it requires more evidence than usual: both the broker's and
+// the controller's addresses must refuse connections.
 func (d *Detector) SuspectPreviousController(nodeID int32) {
 	broker, voterAddrs := d.cluster.Broker(nodeID), d.voterAddresses(nodeID)
 	if d.Enabled && broker != nil && len(voterAddrs) > 0 {
@@ -179,7 +183,8 @@ func (d *Detector) voterAddresses(id int32) (addrs []string) {
 	return addrs
 }
 
-// suspicion probes a broker until the broker sends a heartbeat or is fenced.
+// suspicion is the probing of one broker whose heartbeat connection has closed. It ends when the
+// broker sends a heartbeat or is fenced.
 type suspicion struct {
 	detector       *Detector
 	broker         *liveness
@@ -195,12 +200,14 @@ func (d *Detector) suspect(l *liveness, addrs []string) {
 	}
 }
 
-// holds reports whether the broker is still silent and unfenced.
-func (s *suspicion) holds() bool {
+// stillSuspected reports whether the broker is still silent and unfenced.
+func (s *suspicion) stillSuspected() bool {
 	d := s.detector
 	return d.silentSince(s.broker, s.disconnectedAt) && !d.cluster.Broker(s.broker.ID).Fenced
 }
 
+// awaitRefusal is the first round of probes. Once all addresses refuse connections, it schedules
+// confirm.
 func (s *suspicion) awaitRefusal() {
 	s.probeRound(s.detector.probeConnect, probeResult.refused, func() {
 		s.broker.refusing = true
@@ -208,12 +215,14 @@ func (s *suspicion) awaitRefusal() {
 	})
 }
 
-// confirm accepts a timeout as well as a refusal, because a restarted process accepts connections
-// while it recovers its logs, but does not respond until it is unfenced.
+// confirm is the second round of probes, which sends a request to each address. A timeout counts as
+// an exit just like a refusal. The reason is that the broker may have been restarted: the new
+// process accepts connections while it recovers its logs, but does not respond until it is
+// unfenced.
 func (s *suspicion) confirm() {
 	s.probeRound(s.detector.probeRequest, probeResult.unresponsive, func() {
 		if s.detector.mostBrokersRefuse() {
-			s.detector.Log.Warn("Skipped early fencing because most brokers refuse connections; check the network",
+			s.detector.Logger.Warn("Skipped early fencing because most brokers refuse connections; check the network",
 				"broker", s.broker.ID)
 			return
 		}
@@ -222,10 +231,11 @@ func (s *suspicion) confirm() {
 	})
 }
 
-// probeRound probes the broker's addresses, then the controller's own. It calls next if only the
-// broker looks dead, and starts over otherwise.
+// probeRound probes the broker's addresses, then the controller's own. It calls next if all of the
+// broker's addresses look dead and the controller's does not. Otherwise it starts over with
+// awaitRefusal.
 func (s *suspicion) probeRound(p probe, looksDead func(probeResult) bool, next func()) {
-	if !s.holds() {
+	if !s.stillSuspected() {
 		return
 	}
 	d := s.detector
@@ -240,7 +250,7 @@ func (s *suspicion) probeRound(p probe, looksDead func(probeResult) bool, next f
 		d.probeAll(ownAddrs[:min(len(ownAddrs), 1)], d.probeConnect, func(results []probeResult) {
 			if len(results) > 0 && results[0].refused() {
 				s.startOver()
-			} else if s.holds() {
+			} else if s.stillSuspected() {
 				next()
 			}
 		})
@@ -248,7 +258,7 @@ func (s *suspicion) probeRound(p probe, looksDead func(probeResult) bool, next f
 }
 
 func (s *suspicion) startOver() {
-	if s.holds() {
+	if s.stillSuspected() {
 		s.broker.refusing = false
 		s.detector.Queue.After(s.backoff, "probeBroker", s.awaitRefusal)
 		s.backoff = min(2*s.backoff, maxProbeBackoff)

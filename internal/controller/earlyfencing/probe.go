@@ -18,8 +18,8 @@ const (
 type probe func(addr string, done func(probeResult))
 
 type probeResult struct {
-	err           error
-	local, remote string // the two ends of a connect probe that was accepted
+	err                   error
+	localAddr, remoteAddr string // set only by a connect probe that was accepted
 }
 
 func (r probeResult) refused() bool { return errors.Is(r.err, env.ErrRefused) }
@@ -28,8 +28,8 @@ func (r probeResult) unresponsive() bool { return r.refused() || errors.Is(r.err
 
 func (r probeResult) timedOut() bool { return errors.Is(r.err, rpc.ErrTimeout) }
 
-// served reports whether a request probe got a response or, as from a TLS listener, was
-// disconnected.
+// served reports whether a live server handled a request probe. A plaintext listener responds to
+// the probe, and a TLS listener closes the connection.
 func (r probeResult) served() bool { return r.err == nil || errors.Is(r.err, rpc.ErrDisconnected) }
 
 // probeAll probes addresses concurrently, and calls done on the queue when all results are in.
@@ -73,14 +73,14 @@ type connectProbe struct {
 }
 
 func (p *connectProbe) Opened(conn env.Conn) {
-	p.result.local, p.result.remote = conn.LocalAddr(), conn.RemoteAddr()
+	p.result.localAddr, p.result.remoteAddr = conn.LocalAddr(), conn.RemoteAddr()
 	conn.Close()
 }
 
 func (p *connectProbe) Message(_ env.Conn, b *env.Buffer) { b.Release() }
 
 func (p *connectProbe) Closed(_ env.Conn, err error) {
-	if p.result.remote == "" {
+	if p.result.remoteAddr == "" { // the connection never opened
 		p.result.err = err
 	}
 	p.done(p.result)

@@ -18,16 +18,17 @@ import (
 //
 //   - The new incarnation reports the registered epoch from its clean-shutdown marker, which the
 //     previous process wrote just before it exited.
-//   - The new incarnation runs inside the quorum's only voter. A previous process that still ran
-//     could not be part of this quorum.
+//   - The new incarnation runs in the same process as the quorum's only voter. The previous
+//     process contained that voter too, so it cannot still be running.
 //   - The broker has restarted in place. It has the same directories and endpoints, and it
 //     registers from the host of those endpoints, so it has bound the previous process's ports. In
 //     addition, the heartbeat connection has been closed for fencingGrace, and the endpoints serve
-//     no requests. A broker serves requests only after it has registered, so a response would come
-//     from the previous process, behind a proxy or NAT that it shares with a clone.
+//     no requests. The last condition rules out a copy that shares a proxy or NAT address with the
+//     live broker: the new process serves requests only after it has registered, so any response
+//     would come from the previous process.
 
-// CheckPredecessor calls done on the queue with the id of the incarnation that a registration
-// proves to have exited, or with zero.
+// CheckPredecessor decides whether a registration proves that the broker's previous incarnation has
+// exited. It calls done on the queue with that incarnation's id if so, and with zero otherwise.
 func (d *Detector) CheckPredecessor(ctx *rpc.Context, req *protocol.BrokerRegistrationRequest,
 	done func(exited uuid.UUID)) {
 	if d.cluster == nil {
@@ -49,6 +50,8 @@ func (d *Detector) CheckPredecessor(ctx *rpc.Context, req *protocol.BrokerRegist
 	}
 }
 
+// checkRestartInPlace looks for the third proof above. It first sends a request to the old
+// endpoints, which must time out, and then connects to them to see which host they lead to.
 func (d *Detector) checkRestartInPlace(ctx *rpc.Context, req *protocol.BrokerRegistrationRequest,
 	previous *cluster.Broker, done func(exited uuid.UUID)) {
 	l := d.livenessOf(previous.Incarnation())
@@ -60,11 +63,11 @@ func (d *Detector) checkRestartInPlace(ctx *rpc.Context, req *protocol.BrokerReg
 	if len(addrs) == 0 {
 		addrs = previous.Addresses()
 	}
-	leadsToRequester := func(r probeResult) bool {
+	reachesRegisteringHost := func(r probeResult) bool {
 		if d.isLocalBroker(req) {
-			return r.err == nil && sameHost(r.remote, r.local)
+			return r.err == nil && sameHost(r.remoteAddr, r.localAddr)
 		}
-		return r.err == nil && sameHost(r.remote, ctx.RemoteAddr)
+		return r.err == nil && sameHost(r.remoteAddr, ctx.RemoteAddr)
 	}
 	probeAt := func(at time.Duration, p probe, done func([]probeResult)) {
 		d.Queue.After(at-d.Env.Monotonic(), "probeRestartedBroker", func() { d.probeAll(addrs, p, done) })
@@ -73,7 +76,7 @@ func (d *Detector) checkRestartInPlace(ctx *rpc.Context, req *protocol.BrokerReg
 		probeAt(disconnectedAt+fencingGrace, d.probeConnect, func(connects []probeResult) {
 			unserved := slices.ContainsFunc(requests, probeResult.timedOut) &&
 				!slices.ContainsFunc(requests, probeResult.served)
-			if unserved && slices.ContainsFunc(connects, leadsToRequester) && d.silentSince(l, disconnectedAt) {
+			if unserved && slices.ContainsFunc(connects, reachesRegisteringHost) && d.silentSince(l, disconnectedAt) {
 				done(previous.IncarnationID)
 			} else {
 				done(uuid.Zero)
@@ -82,6 +85,7 @@ func (d *Detector) checkRestartInPlace(ctx *rpc.Context, req *protocol.BrokerReg
 	})
 }
 
+// isLocalBroker reports whether the registering broker runs in this controller's process.
 func (d *Detector) isLocalBroker(req *protocol.BrokerRegistrationRequest) bool {
 	return d.LocalBroker != uuid.Zero && d.LocalBroker == req.IncarnationId
 }

@@ -12,8 +12,8 @@ import (
 type Type int
 
 const (
-	// Online keeps a valid leader. Otherwise it elects from the ISR, or from the ELR if the ISR is
-	// empty.
+	// Online keeps the current leader if it is valid. Otherwise it elects from the ISR or, if the
+	// ISR is empty, from the eligible leader replicas (ELR).
 	Online Type = iota
 	// Preferred elects the first replica if that replica is valid, and falls back to Online.
 	Preferred
@@ -78,11 +78,13 @@ func (b *Builder) Build() (record metadata.Versioned, changed bool) {
 	b.populateELR()
 	b.tryElection(r)
 	if r.Leader == registration.NoLeaderChange && !registration.ContainsAll(b.TargetReplicas, b.Partition.Replicas) {
-		// Naming the same leader bumps the leader epoch, which a removed replica must see.
+		// A removed replica must see a new leader epoch. Setting the leader in the record bumps the
+		// epoch, even if it is the same leader.
 		r.Leader = b.Partition.Leader
 	}
 	b.setELR(r)
-	// With ELR, the ISR may become empty. Without ELR, its last member stays.
+	// An empty ISR is written only if the ELR feature is on. Otherwise the ISR keeps its last
+	// member.
 	if r.Isr == nil && (len(b.TargetISR) > 0 || b.ELREnabled) && !slices.Equal(b.TargetISR, b.Partition.ISR) {
 		r.Isr = nonNil(b.TargetISR)
 	}
@@ -130,10 +132,10 @@ func (b *Builder) completeReassignment() {
 	b.TargetRemoving, b.TargetAdding = nil, nil
 }
 
-// populateELR moves replicas that leave the ISR into the ELR while the ISR is below
-// min.insync.replicas. The high watermark cannot advance in that state, so these replicas hold
-// every committed record. Unlike Kafka's, the ELR never keeps a replica that a reassignment has
-// removed.
+// populateELR moves replicas that leave the ISR into the ELR while the ISR is smaller than
+// min.insync.replicas. The high watermark cannot advance in that state, so these replicas keep
+// every committed record. A replica that a reassignment has removed is dropped from the ELR,
+// whereas Kafka keeps it.
 func (b *Builder) populateELR() {
 	if !b.ELREnabled {
 		return
@@ -174,7 +176,8 @@ func (b *Builder) tryElection(r *metadata.PartitionChangeRecord) {
 	}
 }
 
-// electLeader tries the candidates from the safest to the least safe.
+// electLeader returns the best available leader, trying the candidates from the safest to the least
+// safe. unclean is true if that leader may lack committed records.
 func (b *Builder) electLeader() (leader int32, unclean bool) {
 	if b.Election == Preferred && b.isValidNewLeader(b.TargetReplicas[0]) {
 		return b.TargetReplicas[0], false
@@ -206,15 +209,18 @@ func (b *Builder) isValidNewLeader(id int32) bool {
 	return hasCommittedRecords && b.IsAcceptableLeader(id)
 }
 
-// canElectLastKnownLeader applies when the ISR and the ELR are both empty. No replica is then known
-// to hold every committed record, and the last leader is the most likely to (KIP-966).
+// canElectLastKnownLeader reports whether the ISR and the ELR are both empty and the partition's
+// last leader is available. No replica is then known to hold every committed record, and the last
+// leader is the best guess (KIP-966).
 func (b *Builder) canElectLastKnownLeader() bool {
 	return b.ELREnabled && len(b.TargetISR) == 0 && len(b.targetELR) == 0 &&
 		len(b.Partition.LastKnownELR) == 1 && b.IsAcceptableLeader(b.Partition.LastKnownELR[0])
 }
 
+// setELR writes the target ELR into the record, if it differs from the current one.
 func (b *Builder) setELR(r *metadata.PartitionChangeRecord) {
-	// At this point, only an unclean election has set the record's ISR. It invalidates the ELR.
+	// At this point r.Isr is set only if the election was unclean. The ELR is then emptied, because
+	// its members may not match the new leader's log.
 	if r.Isr != nil || !b.ELREnabled {
 		b.targetELR = nil
 	}
@@ -235,6 +241,8 @@ func (b *Builder) setLastKnownLeader(r *metadata.PartitionChangeRecord) {
 	}
 }
 
+// setAssignment writes the target replicas, their directories and the reassignment lists into the
+// record, where they differ from the current ones.
 func (b *Builder) setAssignment(r *metadata.PartitionChangeRecord) {
 	if len(b.TargetReplicas) > 0 {
 		if b.Version.DirectoryAssignment() {

@@ -11,15 +11,15 @@ import (
 
 // Manager holds the finalized feature levels (Kafka's FeatureControlManager).
 type Manager struct {
-	log           *slog.Logger
+	logger        *slog.Logger
 	nodeID        int32
 	allowUnstable bool                         // unstable.feature.versions.enable
 	levels        *timeline.Map[string, int16] // a feature at level 0 has no entry
 }
 
 // New returns a manager without finalized features.
-func New(log *slog.Logger, registry *timeline.Registry, nodeID int32, allowUnstable bool) *Manager {
-	return &Manager{log, nodeID, allowUnstable, timeline.NewOrderedMap[string, int16](registry)}
+func New(logger *slog.Logger, registry *timeline.Registry, nodeID int32, allowUnstable bool) *Manager {
+	return &Manager{logger, nodeID, allowUnstable, timeline.NewOrderedMap[string, int16](registry)}
 }
 
 // MetadataVersion returns the metadata.version, which is 0 until the bootstrap records are
@@ -58,8 +58,8 @@ func (m *Manager) supportedRange(name string) (low, high int16) {
 	return feature.Min, feature.Max
 }
 
-// Replay applies a feature level. An unsupported level is an error, because levels define the
-// meaning of later records.
+// Replay applies a feature level. It fails on a level that this controller does not support,
+// because the controller could then misinterpret later records.
 func (m *Manager) Replay(r *metadata.FeatureLevelRecord) error {
 	low, high := m.supportedRange(r.Name)
 	if r.FeatureLevel < low || r.FeatureLevel > high {
@@ -73,6 +73,6 @@ func (m *Manager) Replay(r *metadata.FeatureLevelRecord) error {
 	default:
 		m.levels.Put(r.Name, r.FeatureLevel)
 	}
-	m.log.Debug("Replayed feature level", "feature", r.Name, "level", r.FeatureLevel)
+	m.logger.Debug("Replayed feature level", "feature", r.Name, "level", r.FeatureLevel)
 	return nil
 }

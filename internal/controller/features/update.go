@@ -42,7 +42,8 @@ type Node struct {
 }
 
 // Update returns the records for an UpdateFeatures request. One invalid update rejects the whole
-// request with INVALID_UPDATE_VERSION. An update of kraft.version is validated but has no record.
+// request with INVALID_UPDATE_VERSION. An update of kraft.version is validated here but gets no
+// record, because raft writes that level itself.
 func (m *Manager) Update(req *protocol.UpdateFeaturesRequest, apiVersion int16,
 	cluster Cluster) ([]metadata.Versioned, error) {
 	proposed := m.Finalized()
@@ -108,6 +109,7 @@ func (m *Manager) checkMetadataVersion(target metadata.Version, upgradeType int8
 	return fmt.Errorf("a downgrade from %s to %s could lose metadata", current, target)
 }
 
+// checkDependencies verifies that the given metadata.version allows the feature at this level.
 func checkDependencies(name string, level int16, version metadata.Version) error {
 	required := metadata.MinVersion
 	if name == metadata.FeatureELR {

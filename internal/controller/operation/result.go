@@ -20,7 +20,8 @@ type Result[T any] struct {
 	Response T
 	// Atomic requires the records to form one batch.
 	Atomic bool
-	// More continues the operation in a later event. Only the last event's Response is sent.
+	// More means that the operation is not finished, and continues in a later event. Only the last
+	// event's Response is sent.
 	More bool
 }
 

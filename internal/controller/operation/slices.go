@@ -7,19 +7,21 @@ import (
 )
 
 // An operation may touch every partition, for example when a broker with 200,000 replicas is
-// fenced. Such an operation runs in slices. Each slice is an event that queues behind the waiting
-// requests, so the controller stays responsive. In a small cluster, an operation is one slice and
-// one batch.
+// fenced. Such an operation is divided into slices. A slice is a bounded part of the work that runs
+// as one controller event and appends one batch. Each slice queues behind the waiting requests, so
+// the controller stays responsive. In a small cluster, an operation has only one slice.
 //
-// If the controller resigns between two slices, its successor elects the missing leaders when it
-// becomes active. The broker's next request, or the expiry of its session, restarts the operation.
+// If the controller resigns between two slices, the next active controller first elects leaders for
+// the partitions that were left without one. The operation itself starts again with the broker's
+// next request, or when the broker's session expires.
 
 // DefaultSliceChanges is the number of changes in one slice. A change takes about 5 µs, including
 // the work of raft, so a slice takes a few milliseconds.
 const DefaultSliceChanges = 500
 
-// Step appends records to the current slice. It returns false if the slice is full; the next call
-// then resumes where this one stopped.
+// Step is one part of an operation. It appends its records to those of the current slice. It
+// returns false if the slice is full, and is then called again in the next slice to resume where it
+// stopped.
 type Step func(records *[]metadata.Versioned) (done bool)
 
 // Steps is a sliced operation. Its steps run in order.
@@ -42,7 +44,8 @@ func Do(fn func()) Step {
 	}
 }
 
-// ErrBusy postpones an operation on a broker until the running operation on that broker ends.
+// ErrBusy is returned by a plan (see Sliced) while another operation on the same broker is running.
+// It makes the new operation wait instead of fail.
 var ErrBusy = errors.New("another operation on the broker is in progress")
 
 // Sliced returns a function that computes the next slice of an operation on each call. The first

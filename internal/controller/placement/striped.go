@@ -28,7 +28,7 @@ type StripedPlacer struct {
 	numBrokers  int
 	numUnfenced int
 	round       int // partitions placed since the last shuffle
-	offset      int // index of the first rack for the next partition
+	firstRack   int // index of the first rack for the next partition
 }
 
 type rack struct {
@@ -36,29 +36,29 @@ type rack struct {
 	unfenced, fenced rotation
 }
 
-// rotation iterates over a list of brokers. Each round starts one broker later than the previous
-// round.
+// rotation iterates over a list of brokers. A round is the placement of one partition, and each
+// round starts one broker later than the previous round.
 type rotation struct {
-	ids    []int32
-	round  int
-	offset int // index of the first broker of this round
-	index  int // number of brokers returned in this round
+	ids         []int32
+	round       int
+	start       int // index of the first broker of this round
+	numReturned int // number of brokers returned in this round
 }
 
-// next returns false once the round has used every broker.
+// next returns the next broker of the given round, or false once the round has used every broker.
 func (r *rotation) next(round int) (id int32, ok bool) {
 	if len(r.ids) == 0 {
 		return 0, false
 	}
 	if r.round != round {
-		r.round, r.index = round, 0
-		r.offset = (r.offset + 1) % len(r.ids)
+		r.round, r.numReturned = round, 0
+		r.start = (r.start + 1) % len(r.ids)
 	}
-	if r.index >= len(r.ids) {
+	if r.numReturned >= len(r.ids) {
 		return 0, false
 	}
-	id = r.ids[(r.index+r.offset)%len(r.ids)]
-	r.index++
+	id = r.ids[(r.numReturned+r.start)%len(r.ids)]
+	r.numReturned++
 	return id, true
 }
 
@@ -91,12 +91,12 @@ func NewStripedPlacer(brokers []Broker, intn func(n int) int) *StripedPlacer {
 		for _, group := range []*rotation{&r.fenced, &r.unfenced} {
 			if len(group.ids) > 0 {
 				slices.Sort(group.ids)
-				group.offset = intn(len(group.ids))
+				group.start = intn(len(group.ids))
 			}
 		}
 	}
 	if len(p.racks) > 0 {
-		p.offset = intn(len(p.racks))
+		p.firstRack = intn(len(p.racks))
 	}
 	return p
 }
@@ -130,16 +130,17 @@ func (p *StripedPlacer) Check(replicationFactor int) error {
 // Place returns the replicas of the next partition, preferred leader first. Check must have
 // accepted the replication factor.
 func (p *StripedPlacer) Place(replicationFactor int) []int32 {
-	// After one round for each unfenced broker, the assignments would start to repeat.
+	// Shuffle after as many partitions as there are unfenced brokers, because the assignments would
+	// start to repeat from there.
 	if p.round == p.numUnfenced && p.numUnfenced > 1 {
 		p.shuffle()
 		p.round = 0
 	}
-	if p.offset == len(p.racks) {
-		p.offset = 0
+	if p.firstRack == len(p.racks) {
+		p.firstRack = 0
 	}
 	replicas := make([]int32, 0, replicationFactor)
-	leaderRack := p.offset
+	leaderRack := p.firstRack
 	for {
 		if id, ok := p.racks[leaderRack].unfenced.next(p.round); ok {
 			replicas = append(replicas, id)
@@ -147,9 +148,9 @@ func (p *StripedPlacer) Place(replicationFactor int) []int32 {
 		}
 		leaderRack = (leaderRack + 1) % len(p.racks)
 	}
-	// The followers start from the same rack as the search for the leader did. The leader's rack is
-	// skipped once, because it already has a replica.
-	i := p.offset
+	// Place the followers, starting at the same rack as the search for the leader did. The leader's
+	// rack is skipped the first time, because it already has a replica.
+	i := p.firstRack
 	for len(replicas) < replicationFactor {
 		if i == leaderRack {
 			leaderRack = -1
@@ -159,7 +160,7 @@ func (p *StripedPlacer) Place(replicationFactor int) []int32 {
 		i = (i + 1) % len(p.racks)
 	}
 	p.round++
-	p.offset++
+	p.firstRack++
 	return replicas
 }
 

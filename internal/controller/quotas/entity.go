@@ -10,12 +10,13 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// entity is the subject of a quota, such as one client id of one user (Kafka's ClientQuotaEntity).
-// Its parts have distinct types and are sorted by type. A nil name stands for the default entity of
-// that type.
+// entity is what a quota applies to, such as one client id of one user (Kafka's ClientQuotaEntity).
+// It has at most one part of each type (user, client-id or ip), sorted by type. A nil name stands
+// for the default entity of that type.
 type entity []metadata.ClientQuotaRecordEntityData
 
-// entityOf converts the parts of a request. The last part of each type wins.
+// entityOf builds an entity from the parts in a request. If a type occurs twice, the last part
+// wins.
 func entityOf(parts []protocol.AlterClientQuotasRequestEntityData) entity {
 	var e entity
 	for _, p := range parts {
@@ -25,6 +26,7 @@ func entityOf(parts []protocol.AlterClientQuotasRequestEntityData) entity {
 	return e.sorted()
 }
 
+// sorted sorts e in place by type, and returns it.
 func (e entity) sorted() entity {
 	slices.SortFunc(e, func(a, b metadata.ClientQuotaRecordEntityData) int {
 		return strings.Compare(a.EntityType, b.EntityType)
@@ -61,6 +63,7 @@ func (e entity) String() string {
 
 type entityResult = protocol.AlterClientQuotasResponseEntryData
 
+// result returns the entity's entry in an AlterClientQuotas response. err is nil for a success.
 func (e entity) result(err error) entityResult {
 	var r entityResult
 	r.ErrorCode, r.ErrorMessage = operation.CodeAndMessage(err)

@@ -39,18 +39,18 @@ var (
 // Key identifies one quota of one entity.
 type Key struct {
 	Entity string // canonical text, such as "user"="alice"
-	Name   string
+	Name   string // the quota's name, such as producer_byte_rate
 }
 
 // Manager holds the client quotas (Kafka's ClientQuotaControlManager).
 type Manager struct {
-	log    *slog.Logger
+	logger *slog.Logger
 	quotas *timeline.Map[Key, float64]
 }
 
 // New returns a manager without quotas.
-func New(log *slog.Logger, registry *timeline.Registry) *Manager {
-	return &Manager{log, timeline.NewMap[Key, float64](registry, func(a, b Key) int {
+func New(logger *slog.Logger, registry *timeline.Registry) *Manager {
+	return &Manager{logger, timeline.NewMap[Key, float64](registry, func(a, b Key) int {
 		return cmp.Or(cmp.Compare(a.Entity, b.Entity), cmp.Compare(a.Name, b.Name))
 	})}
 }
@@ -66,12 +66,12 @@ func (m *Manager) Replay(r *metadata.ClientQuotaRecord) {
 	} else {
 		m.quotas.Put(Key{e.key(), r.Key}, r.Value)
 	}
-	m.log.Debug("Replayed client quota", "entity", e, "quota", r.Key, "value", r.Value, "removed", r.Remove)
+	m.logger.Debug("Replayed client quota", "entity", e, "quota", r.Key, "value", r.Value, "removed", r.Remove)
 }
 
 // Alter returns the records for an AlterClientQuotas request. Entities succeed or fail
-// independently. As in Kafka, an entity that is listed twice gets an error although its first entry
-// is applied.
+// independently. If the request lists an entity twice, the response has an error for that entity,
+// but its first entry is still applied. Kafka does the same.
 func (m *Manager) Alter(req *protocol.AlterClientQuotasRequest,
 	principal string) (operation.Result[*protocol.AlterClientQuotasResponse], error) {
 	resp := protocol.NewAlterClientQuotasResponse()
@@ -103,9 +103,9 @@ func (m *Manager) Alter(req *protocol.AlterClientQuotasRequest,
 	}
 	for _, v := range records {
 		if r := v.Record.(*metadata.ClientQuotaRecord); r.Remove {
-			m.log.Info("Removed client quota", "entity", entity(r.Entity), "quota", r.Key, "principal", principal)
+			m.logger.Info("Removed client quota", "entity", entity(r.Entity), "quota", r.Key, "principal", principal)
 		} else {
-			m.log.Info("Set client quota",
+			m.logger.Info("Set client quota",
 				"entity", entity(r.Entity), "quota", r.Key, "value", r.Value, "principal", principal)
 		}
 	}
@@ -159,7 +159,8 @@ func (m *Manager) alterEntity(e entity, ops []protocol.AlterClientQuotasRequestO
 	return records, nil
 }
 
-// checkEntity validates an entity and returns the quotas that it may have.
+// checkEntity validates an entity. It returns the quotas that the entity may have, each with its
+// maximum value.
 func checkEntity(e entity) (limits map[string]float64, err error) {
 	has := map[string]bool{}
 	for _, p := range e {

@@ -20,8 +20,8 @@ type isrMember struct {
 }
 
 // AlterPartition returns the records for the ISR changes that a leader proposes. Partitions succeed
-// or fail independently. The controller prints no log message for them; the partition's leader
-// does, with the reason.
+// or fail independently. The controller does not log each ISR change, because the partition's
+// leader logs it together with the reason.
 func (m *Manager) AlterPartition(req *protocol.AlterPartitionRequest,
 	apiVersion int16) (operation.Result[*protocol.AlterPartitionResponse], error) {
 	resp := protocol.NewAlterPartitionResponse()
@@ -46,13 +46,13 @@ func (m *Manager) AlterPartition(req *protocol.AlterPartitionRequest,
 		resp.Topics = append(resp.Topics, topicResult)
 	}
 	if len(reassigned.Partitions) > 0 {
-		m.log.Info("Completed reassignments", reassigned.Attrs()...)
+		m.logger.Info("Completed reassignments", reassigned.Attrs()...)
 	}
 	return res, nil
 }
 
-// alterISR handles one partition and fills in its result. It adds the partition to reassigned if
-// the new ISR completes a reassignment.
+// alterISR handles one partition: it fills in result, and returns the record if the partition
+// changes. It adds the partition to the summary reassigned if the new ISR completes a reassignment.
 func (m *Manager) alterISR(brokerID int32, t *Topic, req *protocol.AlterPartitionRequestPartitionData, apiVersion int16,
 	result *protocol.AlterPartitionResponsePartitionData, reassigned *Summary) (record metadata.Versioned, changed bool) {
 	id := req.PartitionIndex
@@ -85,8 +85,8 @@ func (m *Manager) alterISR(brokerID int32, t *Topic, req *protocol.AlterPartitio
 			reassigned.add(t, p, record)
 		}
 		if r.Leader != brokerID && r.Leader != registration.NoLeaderChange {
-			// The completed reassignment has removed the leader. The record is written, and the
-			// error makes the old leader wait for the new metadata.
+			// The completed reassignment has replaced the leader. The record is still written.
+			// NEW_LEADER_ELECTED tells the old leader to wait for the new metadata.
 			result.ErrorCode = kerr.NewLeaderElected.Code
 			return record, true
 		}
@@ -115,8 +115,9 @@ func proposedISR(req *protocol.AlterPartitionRequestPartitionData, apiVersion in
 	return isr, members
 }
 
-// validateProposal rejects a proposal that is stale or malformed. If the leader knows a newer epoch
-// than this controller, the controller must have been replaced, hence NOT_CONTROLLER.
+// validateProposal rejects an ISR change that is stale or malformed. If the leader knows a newer
+// epoch than this controller does, another controller must have taken over, so the error is
+// NOT_CONTROLLER.
 func validateProposal(brokerID int32, p *partition, req *protocol.AlterPartitionRequestPartitionData, isr []int32) error {
 	switch {
 	case p == nil:

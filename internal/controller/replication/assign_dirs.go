@@ -56,7 +56,7 @@ func (m *Manager) AssignReplicasToDirs(
 				if result.ErrorCode != kerr.None {
 					// The topic was deleted, or the replica was moved, while the request was in
 					// flight.
-					m.log.Debug("Rejected directory assignment",
+					m.logger.Debug("Rejected directory assignment",
 						"broker", brokerID, "topicId", tp.topicID, "partition", tp.partition,
 						"error", kerr.Name(result.ErrorCode))
 				}
@@ -70,19 +70,21 @@ func (m *Manager) AssignReplicasToDirs(
 	return res, nil
 }
 
+// removeOfflineReplicas returns the records that take a broker out of the ISRs of the given
+// partitions.
 func (m *Manager) removeOfflineReplicas(brokerID int32, partitions []topicPartition) (records []metadata.Versioned) {
 	slices.SortFunc(partitions, compareTopicPartition)
-	forTopic := m.reactTo(removal(brokerID))
+	changeFuncFor := m.changesAfter(removal(brokerID))
 	var summary Summary
 	for _, tp := range partitions {
 		t, p := m.find(tp)
-		if record, ok := forTopic(t)(tp.partition, p); ok {
+		if record, ok := changeFuncFor(t)(tp.partition, p); ok {
 			records = append(records, record)
 			summary.add(t, p, record)
 		}
 	}
 	if len(records) > 0 {
-		m.log.Info("Removed offline replicas from the ISR",
+		m.logger.Info("Removed offline replicas from the ISR",
 			summary.Attrs("broker", brokerID, "reason", "their log directory has failed")...)
 	}
 	return records

@@ -8,7 +8,7 @@ import (
 )
 
 // CreatePartitions returns the records that add partitions to topics. Topics succeed or fail
-// independently, and topicErrs receives the outcome of each.
+// independently, and topicErrs[i] is set to the error of topics[i], or nil.
 func (m *Manager) CreatePartitions(topics []*protocol.CreatePartitionsRequestCreatePartitionsTopic, topicErrs []error,
 	charge ChargeFunc) ([]metadata.Versioned, error) {
 	total := int64(0)
@@ -38,6 +38,7 @@ func (m *Manager) CreatePartitions(topics []*protocol.CreatePartitionsRequestCre
 	return records, nil
 }
 
+// addPartitions validates the request for one topic and returns the records of its new partitions.
 func (m *Manager) addPartitions(req *protocol.CreatePartitionsRequestCreatePartitionsTopic) ([]metadata.Versioned, error) {
 	t := m.TopicByName(req.Name)
 	if t == nil {
@@ -73,6 +74,8 @@ func (m *Manager) addPartitions(req *protocol.CreatePartitionsRequestCreateParti
 	return records, nil
 }
 
+// additionalPartitions returns the new partitions from firstID on. It uses the request's
+// assignments if there are any, and places the replicas itself otherwise.
 func (m *Manager) additionalPartitions(req *protocol.CreatePartitionsRequestCreatePartitionsTopic, firstID int32,
 	replicationFactor int) ([]*partition, error) {
 	if req.Assignments == nil {

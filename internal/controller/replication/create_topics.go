@@ -17,8 +17,8 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// maxPartitionsPerRequest is checked first, so that an oversized request is rejected before any
-// partition is placed.
+// maxPartitionsPerRequest limits the partitions that one request may create. It is checked before
+// any partition is placed, so that an oversized request costs little.
 const maxPartitionsPerRequest = 10000
 
 var errTooManyPartitions = operation.Rejectf(kerr.PolicyViolation,
@@ -62,7 +62,7 @@ func (m *Manager) CreateTopics(req *protocol.CreateTopicsRequest, principal stri
 		}
 		if err != nil {
 			result = CreateTopicError(t.Name, err)
-			m.log.Debug("Rejected topic creation", "topic", t.Name, "error", err, "principal", principal)
+			m.logger.Debug("Rejected topic creation", "topic", t.Name, "error", err, "principal", principal)
 		} else {
 			created = append(created, result)
 			res.Records = append(res.Records, records...)
@@ -85,7 +85,7 @@ func (m *Manager) logCreatedTopics(created []createTopicResult, records []metada
 	case 0:
 	case 1:
 		t := created[0]
-		m.log.Info("Created topic",
+		m.logger.Info("Created topic",
 			"topic", t.Name, "topicId", t.TopicId, "partitions", t.NumPartitions,
 			"replicationFactor", t.ReplicationFactor, "settings", logattr.List(configs.Describe(records)),
 			"principal", principal)
@@ -96,7 +96,7 @@ func (m *Manager) logCreatedTopics(created []createTopicResult, records []metada
 			names = append(names, t.Name)
 			partitions += t.NumPartitions
 		}
-		m.log.Info("Created topics",
+		m.logger.Info("Created topics",
 			"count", len(names), "topics", logattr.List(names), "partitions", partitions, "principal", principal)
 	}
 }
@@ -124,7 +124,8 @@ func (m *Manager) createTopic(t *creatableTopic,
 	var configRecords []metadata.Versioned
 	if len(alterations) > 0 {
 		topic := configs.Resource{Type: configs.Topic, Name: t.Name}
-		configRecords, err = m.configs.AlterIncremental(topic, alterations, true, forwarded)
+		const isNewTopic = true
+		configRecords, err = m.configs.AlterIncremental(topic, alterations, isNewTopic, forwarded)
 		if err != nil {
 			return nil, result, err
 		}
@@ -154,7 +155,7 @@ func (m *Manager) createTopic(t *creatableTopic,
 
 func (m *Manager) checkNewName(name string) error {
 	if m.idsByName.Has(name) {
-		// Scripts match this text.
+		// Keep Kafka's wording, because users' scripts match this message.
 		return operation.Rejectf(kerr.TopicAlreadyExists, "Topic '%s' already exists.", name)
 	}
 	if topicname.CanCollide(name) {
@@ -190,7 +191,8 @@ func creationConfigs(t *creatableTopic) ([]configs.Alteration, error) {
 	return alterations, nil
 }
 
-// newPartitions places the partitions of a new topic, unless the request assigns them.
+// newPartitions returns the partitions of a new topic. It uses the request's assignments if there
+// are any, and places the replicas itself otherwise.
 func (m *Manager) newPartitions(t *creatableTopic) ([]*partition, error) {
 	if len(t.Assignments) > 0 {
 		return m.assignedPartitions(t)
@@ -230,6 +232,7 @@ func (m *Manager) placePartitions(topic string, count, replicationFactor int) ([
 	return partitions, nil
 }
 
+// assignedPartitions returns the partitions of a new topic whose replicas the client chose.
 func (m *Manager) assignedPartitions(t *creatableTopic) ([]*partition, error) {
 	if t.ReplicationFactor != -1 || t.NumPartitions != -1 {
 		return nil, operation.Rejectf(kerr.InvalidRequest,
@@ -277,6 +280,7 @@ func (m *Manager) assignedPartition(topic string, id int32, replicas []int32, re
 	return p, nil
 }
 
+// anyReplicationFactor makes checkAssignment accept any number of replicas.
 const anyReplicationFactor = -1
 
 // checkAssignment validates the replicas that a client chose for the named partition.
@@ -321,6 +325,7 @@ func (m *Manager) newPartition(replicas []int32) (p *partition, ok bool) {
 	if len(assignment.ISR) == 0 {
 		return nil, false
 	}
-	shared, _ := registration.NewReplicaState(assignment, registration.TransientState{}) // every replica has a directory
-	return &partition{ReplicaState: shared, Leader: assignment.ISR[0]}, true
+	// NewReplicaState cannot fail here, because each replica has a directory.
+	replicaState, _ := registration.NewReplicaState(assignment, registration.TransientState{})
+	return &partition{ReplicaState: replicaState, Leader: assignment.ISR[0]}, true
 }

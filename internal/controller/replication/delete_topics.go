@@ -35,7 +35,7 @@ func (m *Manager) DeleteTopics(requested []protocol.DeleteTopicsRequestDeleteTop
 		return res, operation.ErrTooManyRecords
 	}
 	for _, t := range deleted {
-		m.log.Info("Deleted topic",
+		m.logger.Info("Deleted topic",
 			"topic", t.Name, "topicId", t.ID, "partitions", t.partitions.Len(), "principal", principal)
 	}
 	return res, nil
@@ -50,10 +50,10 @@ func DeleteTopicResult(name *string, id uuid.UUID, err error) protocol.DeleteTop
 }
 
 // resolveDeletions returns the topics to delete, and calls reject for the other entries. A topic
-// that the request lists more than once is not deleted, and is rejected once.
+// that the request lists more than once is not deleted, and gets a single error.
 func (m *Manager) resolveDeletions(requested []protocol.DeleteTopicsRequestDeleteTopicState,
 	reject func(name *string, id uuid.UUID, err error)) []*Topic {
-	const alreadyRejected = -1
+	const alreadyRejected = -1 // replaces the count of a duplicate once it has its error
 	nameCounts, idCounts := map[string]int{}, map[uuid.UUID]int{}
 	for _, t := range requested {
 		switch {
@@ -65,6 +65,7 @@ func (m *Manager) resolveDeletions(requested []protocol.DeleteTopicsRequestDelet
 	}
 	var topics []*Topic
 	selected := map[uuid.UUID]bool{}
+	// First the entries without a name, which must have an id.
 	for _, t := range requested {
 		if t.Name != nil {
 			continue
@@ -83,6 +84,7 @@ func (m *Manager) resolveDeletions(requested []protocol.DeleteTopicsRequestDelet
 			topics, selected[t.TopicId] = append(topics, topic), true
 		}
 	}
+	// Then the entries with a name.
 	for _, t := range requested {
 		if t.Name == nil {
 			continue

@@ -8,17 +8,23 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// ElectLeaders returns the records for an ElectLeaders request. A null list means all partitions;
-// the response then omits those that need no election.
+// The election types of an ElectLeaders request.
+const (
+	requestPreferred = 0
+	requestUnclean   = 1
+)
+
+// ElectLeaders returns the records for an ElectLeaders request. A null list of partitions means all
+// partitions, and the response then omits the partitions that need no election.
 func (m *Manager) ElectLeaders(req *protocol.ElectLeadersRequest,
 	principal string) (operation.Result[*protocol.ElectLeadersResponse], error) {
 	resp := protocol.NewElectLeadersResponse()
 	res := operation.Result[*protocol.ElectLeadersResponse]{Response: resp}
 	var electionType election.Type
 	switch req.ElectionType {
-	case 0:
+	case requestPreferred:
 		electionType = election.Preferred
-	case 1:
+	case requestUnclean:
 		electionType = election.Unclean
 	default:
 		return res, operation.Rejectf(kerr.InvalidRequest,
@@ -47,7 +53,7 @@ func (m *Manager) ElectLeaders(req *protocol.ElectLeadersRequest,
 		resp.ReplicaElectionResults = append(resp.ReplicaElectionResults, topicResult)
 	}
 	if len(res.Records) > 0 {
-		m.log.Info("Elected leaders on request",
+		m.logger.Info("Elected leaders on request",
 			summary.Attrs("unclean", electionType == election.Unclean, "principal", principal)...)
 	}
 	return res, nil
@@ -104,7 +110,7 @@ func (m *Manager) electLeader(topic string, id int32, electionType election.Type
 // BalanceLeaders returns the periodic operation that gives leadership back to preferred replicas
 // (auto.leader.rebalance.enable).
 func (m *Manager) BalanceLeaders() operation.Steps {
-	if m.imbalanced.Get() == 0 {
+	if m.numImbalanced.Get() == 0 {
 		return nil
 	}
 	imbalanced := func(p *partition) bool { return !p.HasPreferredLeader() }
@@ -113,7 +119,7 @@ func (m *Manager) BalanceLeaders() operation.Steps {
 		m.scan(imbalanced, m.elect(election.Preferred), &summary),
 		operation.Do(func() {
 			if len(summary.Partitions) > 0 {
-				m.log.Info("Elected preferred leaders", summary.Attrs("reason", "periodic rebalance")...)
+				m.logger.Info("Elected preferred leaders", summary.Attrs("reason", "periodic rebalance")...)
 			}
 		}),
 	}
@@ -134,7 +140,8 @@ func (m *Manager) ElectUncleanly() operation.Steps {
 	return operation.Steps{m.scan(isLeaderless, ifEnabled, new(Summary))}
 }
 
-// elect returns the partition changes of an election among the active brokers.
+// elect returns a function that yields, for a topic, the changeFunc that runs an election among the
+// active brokers.
 func (m *Manager) elect(electionType election.Type) func(*Topic) changeFunc {
 	return func(t *Topic) changeFunc {
 		minISR := m.effectiveMinISR(t)

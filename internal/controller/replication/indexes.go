@@ -11,15 +11,16 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// updateIndexes keeps the counters in step with a partition. prev is nil for a new partition, and
-// next is nil for a deleted one.
+// updateIndexes updates the leader counts, the counts of leaderless and imbalanced partitions, and
+// the set of reassignments, after a partition has changed from prev to next. prev is nil for a new
+// partition, and next is nil for a deleted one.
 func (m *Manager) updateIndexes(tp topicPartition, prev, next *partition) {
 	if leaderOf(prev) != leaderOf(next) {
 		m.addLeaderCount(leaderOf(prev), -1)
 		m.addLeaderCount(leaderOf(next), 1)
 	}
-	updateCounter(m.leaderless, prev != nil && !prev.HasLeader(), next != nil && !next.HasLeader())
-	updateCounter(m.imbalanced, prev != nil && !prev.HasPreferredLeader(), next != nil && !next.HasPreferredLeader())
+	updateCounter(m.numLeaderless, prev != nil && !prev.HasLeader(), next != nil && !next.HasLeader())
+	updateCounter(m.numImbalanced, prev != nil && !prev.HasPreferredLeader(), next != nil && !next.HasPreferredLeader())
 	switch was, is := prev != nil && prev.IsReassigning(), next != nil && next.IsReassigning(); {
 	case is && !was:
 		m.reassigning.Add(tp)
@@ -47,11 +48,13 @@ func (m *Manager) addLeaderCount(brokerID int32, delta int) {
 	}
 }
 
-func updateCounter(c *timeline.Counter, was, is bool) {
+// updateCounter updates a count of the partitions with some property, given whether one partition
+// had the property before and has it now.
+func updateCounter(c *timeline.Counter, before, now bool) {
 	switch {
-	case is && !was:
+	case now && !before:
 		c.Add(1)
-	case was && !is:
+	case before && !now:
 		c.Add(-1)
 	}
 }
@@ -96,10 +99,10 @@ func (m *Manager) CheckIndexes() error {
 		return fmt.Errorf("the collisions are %v, want %v", storedCollisions, collisions)
 	case !maps.Equal(leaderCounts, maps.Collect(m.leaderCounts.All())):
 		return fmt.Errorf("the leader counts differ from %v", leaderCounts)
-	case leaderless != m.leaderless.Get():
-		return fmt.Errorf("the leaderless count is %d, want %d", m.leaderless.Get(), leaderless)
-	case imbalanced != m.imbalanced.Get():
-		return fmt.Errorf("the imbalanced count is %d, want %d", m.imbalanced.Get(), imbalanced)
+	case leaderless != m.numLeaderless.Get():
+		return fmt.Errorf("the leaderless count is %d, want %d", m.numLeaderless.Get(), leaderless)
+	case imbalanced != m.numImbalanced.Get():
+		return fmt.Errorf("the imbalanced count is %d, want %d", m.numImbalanced.Get(), imbalanced)
 	case !slices.Equal(reassigning, slices.Collect(m.reassigning.All())):
 		return fmt.Errorf("the reassigning partitions differ from %v", reassigning)
 	}

@@ -12,10 +12,10 @@ import (
 )
 
 // A reassignment has two phases. First, the replica list becomes the union of the old and the new
-// replicas, and the partition lists which are being added and removed. The leader admits the new
-// replicas to the ISR as they catch up. Second, the AlterPartition request that admits the last one
-// also drops the removed replicas (election.Builder.Build). A reassignment that only reorders the
-// replicas completes at once.
+// replicas, and the partition lists which of them are being added and removed. The leader admits
+// the new replicas to the ISR as they catch up. Second, the AlterPartition request that admits the
+// last new replica also drops the removed replicas (election.Builder.Build). A reassignment that
+// only reorders the replicas completes at once.
 
 // AlterReassignments returns the records that start or cancel reassignments. Partitions succeed or
 // fail independently.
@@ -49,10 +49,10 @@ func (m *Manager) AlterReassignments(req *protocol.AlterPartitionReassignmentsRe
 		resp.Responses = append(resp.Responses, topicResult)
 	}
 	if len(started.Partitions) > 0 {
-		m.log.Info("Started reassignments", started.Attrs("principal", principal)...)
+		m.logger.Info("Started reassignments", started.Attrs("principal", principal)...)
 	}
 	if len(canceled.Partitions) > 0 {
-		m.log.Info("Canceled reassignments", canceled.Attrs("principal", principal)...)
+		m.logger.Info("Canceled reassignments", canceled.Attrs("principal", principal)...)
 	}
 	return res, nil
 }
@@ -80,9 +80,10 @@ func (m *Manager) alterReassignment(topic string,
 	return record, changed, nil
 }
 
-// startReassignment sets the targets of the first phase (Kafka's PartitionReassignmentReplicas). It
-// replaces a running reassignment. A replica that was being added is still being added if the new
-// list names it, and a replica that was being removed stays if the new list names it.
+// startReassignment sets the builder's targets for the first phase (Kafka's
+// PartitionReassignmentReplicas). If a reassignment is already running, the new one replaces it. A
+// replica that was being added is still being added if the new list names it, and a replica that
+// was being removed stays if the new list names it.
 func (m *Manager) startReassignment(builder *election.Builder, t *Topic, replicas []int32, allowFactorChange bool) error {
 	p, name := builder.Partition, t.partitionName(builder.PartitionID)
 	if err := m.checkAssignment(name, replicas, anyReplicationFactor); err != nil {
@@ -101,8 +102,9 @@ func (m *Manager) startReassignment(builder *election.Builder, t *Topic, replica
 	return nil
 }
 
-// cancelReassignment restores the original replicas (Kafka's PartitionReassignmentRevert). If none
-// of them is in the ISR, that loses records, so the topic must allow unclean elections.
+// cancelReassignment restores the original replicas (Kafka's PartitionReassignmentRevert). If no
+// original replica is in the ISR, canceling can lose records, so the topic must then allow unclean
+// elections.
 func (m *Manager) cancelReassignment(builder *election.Builder, t *Topic) error {
 	p, name := builder.Partition, t.partitionName(builder.PartitionID)
 	if !p.IsReassigning() {

@@ -28,12 +28,13 @@ func (m *Manager) ReplayTopic(r *metadata.TopicRecord) error {
 		names.Add(r.Name)
 	}
 	m.topics.Put(r.TopicId, &Topic{r.Name, r.TopicId, timeline.NewList[partition](m.registry)})
-	m.log.Debug("Replayed topic", "topic", r.Name, "topicId", r.TopicId)
+	m.logger.Debug("Replayed topic", "topic", r.Name, "topicId", r.TopicId)
 	return nil
 }
 
-// maxPartitionGap bounds how far a partition's number may exceed the partitions replayed so far. A
-// snapshot may list partitions in any order, but a corrupt number must not exhaust memory.
+// maxPartitionGap bounds how far a partition's id may exceed the number of partitions replayed so
+// far. Gaps are allowed because a snapshot may list partitions in any order. They are bounded
+// because the list of partitions grows to the id, so a corrupt id could exhaust memory.
 const maxPartitionGap = 1 << 20
 
 // ReplayPartition adds or replaces a partition.
@@ -100,12 +101,12 @@ func (m *Manager) ReplayRemoveTopic(r *metadata.RemoveTopicRecord) error {
 	for id, p := range t.partitions.All() {
 		m.updateIndexes(topicPartition{t.ID, id}, p, nil)
 	}
-	m.log.Debug("Replayed topic removal", "topic", t.Name, "topicId", t.ID)
+	m.logger.Debug("Replayed topic removal", "topic", t.Name, "topicId", t.ID)
 	return nil
 }
 
-// ReplayClearELR empties the ELR and the last known ELR of one topic, or of all topics if the
-// record names none.
+// ReplayClearELR empties the eligible leader replicas (ELR) and the last known ELR of one topic's
+// partitions, or of all partitions if the record names no topic.
 func (m *Manager) ReplayClearELR(r *metadata.ClearElrRecord) error {
 	if r.TopicName == "" {
 		for _, t := range m.topics.All() {

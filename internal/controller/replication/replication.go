@@ -23,7 +23,7 @@ type Config struct {
 	// The defaults apply if a CreateTopics request gives -1 (KIP-464).
 	DefaultPartitions        int32
 	DefaultReplicationFactor int16
-	// SliceChanges is the number of partition changes in one slice of an operation.
+	// SliceChanges is the most partition changes that a large operation makes in one event.
 	SliceChanges int
 
 	NewTopicID func() uuid.UUID
@@ -37,7 +37,7 @@ type Config struct {
 // milliseconds. The counters below let most events skip the scan.
 type Manager struct {
 	Config
-	log      *slog.Logger
+	logger   *slog.Logger
 	registry *timeline.Registry
 	features *features.Manager
 	cluster  *cluster.Manager
@@ -47,10 +47,10 @@ type Manager struct {
 	idsByName  *timeline.Map[string, uuid.UUID]
 	collisions *timeline.Map[string, *timeline.Set[string]] // topic names by topicname.CollisionKey
 
-	leaderCounts *timeline.Map[int32, int] // no entry for a broker that leads no partition
-	leaderless   *timeline.Counter
-	imbalanced   *timeline.Counter // partitions that their preferred replica does not lead
-	reassigning  *timeline.Set[topicPartition]
+	leaderCounts  *timeline.Map[int32, int] // no entry for a broker that leads no partition
+	numLeaderless *timeline.Counter
+	numImbalanced *timeline.Counter // partitions whose leader is not their preferred replica
+	reassigning   *timeline.Set[topicPartition]
 }
 
 // Topic is a topic with its partitions, which are numbered from 0 (Kafka's TopicControlInfo).
@@ -84,25 +84,25 @@ func compareTopicPartition(a, b topicPartition) int {
 }
 
 // New returns a manager without topics.
-func New(log *slog.Logger, r *timeline.Registry, cfg Config, f *features.Manager, brokers *cluster.Manager,
+func New(logger *slog.Logger, r *timeline.Registry, cfg Config, f *features.Manager, brokers *cluster.Manager,
 	settings *configs.Manager) *Manager {
 	return &Manager{
-		Config: cfg, log: log, registry: r, features: f, cluster: brokers, configs: settings,
+		Config: cfg, logger: logger, registry: r, features: f, cluster: brokers, configs: settings,
 
-		topics:       timeline.NewMap[uuid.UUID, *Topic](r, uuid.UUID.Compare),
-		idsByName:    timeline.NewOrderedMap[string, uuid.UUID](r),
-		collisions:   timeline.NewOrderedMap[string, *timeline.Set[string]](r),
-		leaderCounts: timeline.NewOrderedMap[int32, int](r),
-		leaderless:   timeline.NewCounter(r),
-		imbalanced:   timeline.NewCounter(r),
-		reassigning:  timeline.NewSet(r, compareTopicPartition),
+		topics:        timeline.NewMap[uuid.UUID, *Topic](r, uuid.UUID.Compare),
+		idsByName:     timeline.NewOrderedMap[string, uuid.UUID](r),
+		collisions:    timeline.NewOrderedMap[string, *timeline.Set[string]](r),
+		leaderCounts:  timeline.NewOrderedMap[int32, int](r),
+		numLeaderless: timeline.NewCounter(r),
+		numImbalanced: timeline.NewCounter(r),
+		reassigning:   timeline.NewSet(r, compareTopicPartition),
 	}
 }
 
 // Topics iterates over the topics in the order of their ids.
 func (m *Manager) Topics() iter.Seq2[uuid.UUID, *Topic] { return m.topics.All() }
 
-// TopicByName returns nil if the topic does not exist.
+// TopicByName returns the named topic, or nil if it does not exist.
 func (m *Manager) TopicByName(name string) *Topic {
 	id, ok := m.idsByName.Get(name)
 	if !ok {
@@ -116,9 +116,9 @@ func (m *Manager) TopicByName(name string) *Topic {
 func (m *Manager) LeadsPartitions(brokerID int32) bool { return m.leaderCounts.Has(brokerID) }
 
 // HasLeaderlessPartitions reports whether any partition is offline.
-func (m *Manager) HasLeaderlessPartitions() bool { return m.leaderless.Get() > 0 }
+func (m *Manager) HasLeaderlessPartitions() bool { return m.numLeaderless.Get() > 0 }
 
-// find returns nil for a topic or a partition that does not exist.
+// find returns a partition and its topic. Either is nil if it does not exist.
 func (m *Manager) find(tp topicPartition) (*Topic, *partition) {
 	t, ok := m.topics.Get(tp.topicID)
 	if !ok {
@@ -133,8 +133,8 @@ func (m *Manager) newBuilder(p *partition, t *Topic, id int32) *election.Builder
 	return m.newBuilderWith(p, t, id, m.effectiveMinISR(t), m.cluster.IsActive)
 }
 
-// newBuilderWith is newBuilder for scans, which look up minISR once for each topic and may override
-// which brokers are active.
+// newBuilderWith is newBuilder for operations that change many partitions. They look up minISR only
+// once for each topic, and may override which brokers count as active.
 func (m *Manager) newBuilderWith(p *partition, t *Topic, id int32, minISR int,
 	isActive func(int32) bool) *election.Builder {
 	return election.NewBuilder(election.Context{
@@ -171,7 +171,8 @@ func errUnknownTopic(name string) error {
 	return operation.Rejectf(kerr.UnknownTopicOrPartition, "topic %s does not exist", name)
 }
 
-// findByName returns UNKNOWN_TOPIC_OR_PARTITION for a topic or a partition that does not exist.
+// findByName returns a partition and its topic, or UNKNOWN_TOPIC_OR_PARTITION if either does not
+// exist.
 func (m *Manager) findByName(name string, id int32) (*Topic, *partition, error) {
 	t := m.TopicByName(name)
 	if t == nil {

@@ -6,8 +6,8 @@ import (
 	"github.com/ottla-io/ottla/internal/registration"
 )
 
-// Summary counts the partition changes of one operation, so that the main log gets one line for the
-// operation instead of one for each partition.
+// Summary counts the partition changes of one operation, so that the operation can log one line
+// instead of one for each partition.
 type Summary struct {
 	Partitions   []string // the names of the changed partitions
 	LeadersMoved int      // partitions that got a new leader
@@ -18,7 +18,7 @@ func (s *Summary) add(t *Topic, prev *partition, record metadata.Versioned) {
 	r := record.Record.(*metadata.PartitionChangeRecord)
 	s.Partitions = append(s.Partitions, t.partitionName(r.PartitionId))
 	switch r.Leader {
-	case registration.NoLeaderChange, prev.Leader:
+	case registration.NoLeaderChange, prev.Leader: // the leader stays
 	case registration.NoLeader:
 		s.Leaderless++
 	default:
@@ -37,8 +37,8 @@ func (s *Summary) Attrs(attrs ...any) []any {
 }
 
 // ReportUncleanElections logs one warning for the unclean elections in a batch that the active
-// controller has just replayed. Many operations can cause such an election, and all of them pass
-// through here. It returns the number of partitions that entered leader recovery.
+// controller has just replayed. It works on the batch because many different operations can cause
+// such an election. It returns the number of partitions that entered leader recovery.
 func (m *Manager) ReportUncleanElections(batch []metadata.Versioned) (recovering int) {
 	var partitions []string
 	var leaders []int32
@@ -60,7 +60,7 @@ func (m *Manager) ReportUncleanElections(batch []metadata.Versioned) (recovering
 		}
 	}
 	if len(partitions) > 0 {
-		m.log.Warn("Elected leaders uncleanly; committed records may be lost, so check these partitions",
+		m.logger.Warn("Elected leaders uncleanly; committed records may be lost, so check these partitions",
 			"reason", "no replica in the ISR or ELR was available", "count", len(partitions),
 			"partitions", logattr.List(partitions), "leaders", logattr.List(leaders))
 	}

@@ -7,7 +7,8 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 )
 
-// maxLength leaves room for the partition number in a directory name of 255 bytes.
+// maxLength limits a topic name so that a partition's directory name, topic-partition, fits into
+// 255 bytes.
 const maxLength = 249
 
 // Validate returns INVALID_TOPIC_EXCEPTION if a topic cannot have the given name.
@@ -32,8 +33,8 @@ func Validate(name string) error {
 }
 
 // CanCollide reports whether a name contains '.' or '_'. Metric names do not distinguish the two
-// characters, so two topics must not differ in them alone.
+// characters, so two topics may not have names that differ only in them.
 func CanCollide(name string) bool { return strings.ContainsAny(name, "._") }
 
-// CollisionKey is equal for names that collide.
+// CollisionKey returns a key that is the same for all names that collide with each other.
 func CollisionKey(name string) string { return strings.ReplaceAll(name, ".", "_") }

@@ -16,8 +16,8 @@ type Batch struct {
 	BaseOffset int64
 	LastOffset int64
 	Epoch      int32
-	AppendTime int64 // milliseconds
-	Bytes      int
+	AppendTime int64                // milliseconds
+	Bytes      int                  // size of the encoded batch
 	Records    []metadata.Versioned // shared by all listeners, which must not modify them
 }
 
@@ -122,7 +122,8 @@ func decodeControl(rec *record.Record) (protocol.Message, error) {
 	default:
 		return nil, nil
 	}
-	// A control record's first field is its own version.
+	// A control record starts with its own version, as a big-endian int16. A version that this code
+	// does not know is decoded as the nearest known one.
 	version := int16(0)
 	if len(rec.Value) >= 2 && maxVersion > 0 {
 		version = min(max(int16(rec.Value[0])<<8|int16(rec.Value[1]), 0), maxVersion)
@@ -133,8 +134,8 @@ func decodeControl(rec *record.Record) (protocol.Message, error) {
 	return m, nil
 }
 
-// ReadAt reads the batch at a position of a file and checks its CRC. It returns record.ErrShort if
-// the batch extends past size.
+// ReadAt reads the batch at position pos of a file of the given size, and checks its CRC. It
+// returns record.ErrShort if the batch extends past the end of the file.
 func ReadAt(f env.File, pos, size int64) (record.Batch, error) {
 	var header [record.HeaderSizeUpToMagic]byte
 	if size-pos < int64(len(header)) {

@@ -17,7 +17,7 @@ import (
 type Election struct {
 	Epoch    int32
 	LeaderID int32               // voterset.NoNode if unknown
-	Voted    voterset.ReplicaKey // its ID is voterset.NoNode if the node has not voted
+	Voted    voterset.ReplicaKey // the candidate that the node voted for; its ID is voterset.NoNode if there is none
 }
 
 // Initial is the state of a node that has never been in a quorum.
@@ -78,9 +78,9 @@ func readFile(fsys env.FS, logDir string) (*protocol.QuorumStateData, error) {
 func Write(fsys env.FS, logDir string, e Election, kraftVersion int16, voters *voterset.Set) error {
 	d := protocol.NewQuorumStateData()
 	d.LeaderId, d.LeaderEpoch, d.VotedId = e.LeaderID, e.Epoch, e.Voted.ID
-	version := int16(1)
+	fileVersion := int16(1)
 	if kraftVersion == 0 {
-		version = 0
+		fileVersion = 0
 		d.CurrentVoters = []protocol.QuorumStateDataVoter{}
 		for _, id := range voters.IDs() {
 			d.CurrentVoters = append(d.CurrentVoters, protocol.QuorumStateDataVoter{VoterId: id})
@@ -88,7 +88,7 @@ func Write(fsys env.FS, logDir string, e Election, kraftVersion int16, voters *v
 	} else if e.Voted.ID != voterset.NoNode {
 		d.VotedDirectoryId = e.Voted.DirectoryID
 	}
-	b, err := d.EncodeFile(version)
+	b, err := d.EncodeFile(fileVersion)
 	if err != nil {
 		return err
 	}

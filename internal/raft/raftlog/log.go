@@ -88,8 +88,8 @@ type Log struct {
 
 // Load lists the snapshots in dir and aligns the segments with them, which completes a snapshot
 // download or a deletion that a crash interrupted.
-func Load(e env.Env, dir string, Segments Segments) (*Log, error) {
-	l := &Log{Segments: Segments, fsys: e.FS(), dir: dir}
+func Load(e env.Env, dir string, segments Segments) (*Log, error) {
+	l := &Log{Segments: segments, fsys: e.FS(), dir: dir}
 	removed, err := l.loadSnapshots()
 	if len(removed) > 0 {
 		e.Logger().Info("Deleted leftover metadata snapshot files", "dir", dir, "files", removed)
@@ -164,7 +164,7 @@ func (l *Log) HasSnapshotAt(offset int64) bool {
 }
 
 // SnapshotEndOffset returns the end offset of the latest snapshot, or 0. Snapshots hold only
-// SnapshotEndOffset records, so it is a lower bound of the high watermark that survives restarts.
+// committed records, so this offset is a lower bound of the high watermark that survives restarts.
 func (l *Log) SnapshotEndOffset() int64 {
 	id, _ := l.LatestSnapshot()
 	return id.EndOffset
@@ -238,8 +238,8 @@ func (l *Log) End() OffsetAndEpoch { return OffsetAndEpoch{l.LastEpoch(), l.EndO
 // epochs, the offset is the log start offset.
 func (l *Log) EndOfEpoch(epoch int32) OffsetAndEpoch {
 	e, end := l.EndOffsetForEpoch(epoch)
-	if first, ok := l.earliestSnapshot(); ok && e < 0 && first.EndOffset == l.StartOffset() && first.Epoch <= epoch {
-		return OffsetAndEpoch{first.Epoch, first.EndOffset}
+	if earliest, ok := l.earliestSnapshot(); ok && e < 0 && earliest.EndOffset == l.StartOffset() && earliest.Epoch <= epoch {
+		return OffsetAndEpoch{earliest.Epoch, earliest.EndOffset}
 	}
 	switch {
 	case e >= 0:
@@ -260,15 +260,18 @@ const (
 	NeedsSnapshot                 // the leader's log no longer reaches back that far
 )
 
-// Validate checks the end of a follower's log against this one. With Diverging it also returns the
-// end of the last epoch that the two may share, and with NeedsSnapshot the snapshot to fetch.
+// Validate checks whether a follower's log, which ends at offset with a record of the given epoch,
+// is a prefix of this log. With Diverging it also returns the end of the last epoch that the two
+// logs may share, and with NeedsSnapshot the snapshot to fetch.
 func (l *Log) Validate(offset int64, epoch int32) (Validity, OffsetAndEpoch) {
 	start := l.StartOffset()
 	if start == 0 && offset == 0 && epoch == 0 {
 		return Valid, OffsetAndEpoch{}
 	}
-	first, ok := l.earliestSnapshot()
-	if ok && (offset < start || offset == start && start > 0 && epoch != first.Epoch || epoch < first.Epoch) {
+	// The follower needs a snapshot if its log ends before this log starts, or if its last record
+	// cannot be the one with which the earliest snapshot ends.
+	earliest, ok := l.earliestSnapshot()
+	if ok && (offset < start || offset == start && start > 0 && epoch != earliest.Epoch || epoch < earliest.Epoch) {
 		last, _ := l.LatestSnapshot()
 		return NeedsSnapshot, OffsetAndEpoch{last.Epoch, last.EndOffset}
 	}
@@ -285,11 +288,11 @@ func (l *Log) TruncateToLatestSnapshot() (truncated bool, obsolete []snapshot.ID
 	if !ok {
 		return false, nil, nil
 	}
-	last := int32(0)
+	lastEpoch := int32(0)
 	if e := l.LatestEpoch(); e >= 0 {
-		last = e
+		lastEpoch = e
 	}
-	if id.Epoch > last || id.Epoch == last && id.EndOffset > l.EndOffset() {
+	if id.Epoch > lastEpoch || id.Epoch == lastEpoch && id.EndOffset > l.EndOffset() {
 		if err := l.TruncateFullyAndStartAt(id.EndOffset); err != nil {
 			return false, nil, err
 		}
@@ -298,9 +301,10 @@ func (l *Log) TruncateToLatestSnapshot() (truncated bool, obsolete []snapshot.ID
 	return false, nil, nil
 }
 
-// startAtEarliestSnapshot restores the log start offset, which no file stores. A log opens at the
-// base offset of its first segment. That can be below the earliest snapshot, in a range that the
-// leader epoch checkpoint no longer covers.
+// startAtEarliestSnapshot advances the log start offset to the end of the earliest snapshot. No
+// file stores the log start offset, so a log opens at the base offset of its first segment. That
+// base offset can be below the earliest snapshot, where the leader epoch checkpoint has no entries
+// any more.
 func (l *Log) startAtEarliestSnapshot() error {
 	first, ok := l.earliestSnapshot()
 	if !ok || first.EndOffset <= l.StartOffset() || first.EndOffset > l.EndOffset() {

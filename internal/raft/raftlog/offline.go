@@ -25,10 +25,10 @@ func ReadStored(fsys env.FS, logDir string, fn func(codec.Batch)) error {
 		return err
 	}
 	var segments []string
-	for _, e := range entries { // sorted by offset
+	for _, e := range entries { // sorted by name, and so by offset
 		if base, ok := SegmentBase(e.Name()); ok {
 			if base <= from {
-				segments = nil // the snapshot covers the earlier ones
+				segments = nil // this segment starts at or below the snapshot's end, so the earlier ones are not needed
 			}
 			segments = append(segments, filepath.Join(logDir, e.Name()))
 		}
@@ -41,7 +41,8 @@ func ReadStored(fsys env.FS, logDir string, fn func(codec.Batch)) error {
 	return nil
 }
 
-// readNewestSnapshot returns the end offset of the snapshot it read, 0 if there is none.
+// readNewestSnapshot calls fn with each batch of the newest snapshot. It returns the snapshot's end
+// offset, or 0 if there is no snapshot.
 func readNewestSnapshot(fsys env.FS, logDir string, entries []fs.DirEntry, fn func(codec.Batch)) (int64, error) {
 	for _, e := range slices.Backward(entries) {
 		id, ok := snapshot.ParseName(e.Name())
@@ -63,6 +64,8 @@ func readNewestSnapshot(fsys env.FS, logDir string, entries []fs.DirEntry, fn fu
 	return 0, nil
 }
 
+// readStoredSegment calls fn with each batch of a segment file that has records at or above the
+// offset from.
 func readStoredSegment(fsys env.FS, path string, from int64, fn func(codec.Batch)) error {
 	f, err := fsys.Open(path, os.O_RDONLY, 0)
 	if err != nil {

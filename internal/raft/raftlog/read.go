@@ -12,9 +12,10 @@ import (
 // scanBytes is how much of the log LoadHistory reads at a time.
 const scanBytes = 1 << 20
 
-// ReadBatches calls fn for about maxBytes of batches, starting with the one that holds from.
-func (l *Log) ReadBatches(from int64, maxBytes int, fn func(record.Batch) error) error {
-	region, err := l.Read(from, maxBytes)
+// ReadBatches calls fn for about maxBytes of batches, starting with the batch that holds
+// fromOffset.
+func (l *Log) ReadBatches(fromOffset int64, maxBytes int, fn func(record.Batch) error) error {
+	region, err := l.Read(fromOffset, maxBytes)
 	if err != nil {
 		return err
 	}

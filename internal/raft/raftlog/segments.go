@@ -13,7 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Kafka fixes these index settings for the metadata log.
+// The metadata log's index settings are not configurable. These are Kafka's values.
 const (
 	metadataIndexBytes    = 10 << 20
 	metadataIndexInterval = 4096
@@ -32,8 +32,9 @@ type storageSegments struct {
 	env env.Env
 }
 
-// OpenSegments opens the segments in dir, which it creates if necessary. No checkpoint file lists
-// the metadata log, so every start reads all of it, even after a clean shutdown.
+// OpenSegments opens the segments in dir, which it creates if necessary. The metadata log has no
+// recovery point in any checkpoint file, so every start reads all of it, even after a clean
+// shutdown.
 func OpenSegments(e env.Env, dir string, o SegmentOptions) (Segments, error) {
 	if err := e.FS().MkdirAll(dir, 0o755); err != nil {
 		return nil, fmt.Errorf("create metadata log directory: %w", err)
@@ -51,12 +52,12 @@ func OpenSegments(e env.Env, dir string, o SegmentOptions) (Segments, error) {
 	if !id.IsZero() && id != uuid.Metadata {
 		return nil, fmt.Errorf("%s has topic id %s, but the metadata log's is %s", dir, id, uuid.Metadata)
 	}
-	start, covered, err := snapshotEnds(e.FS(), dir)
+	firstSnapshotEnd, lastSnapshotEnd, err := snapshotEnds(e.FS(), dir)
 	if err != nil {
 		return nil, err
 	}
 	l, err := storage.OpenLog(e, storage.LogOptions{
-		StartOffset: start, Gapless: true, CoveredTo: covered,
+		StartOffset: firstSnapshotEnd, Gapless: true, CoveredTo: lastSnapshotEnd,
 		Dir: dir, TopicPartition: storage.TopicPartition{Topic: Topic}, TopicID: uuid.Metadata, KeepIndexes: true,
 		Config: storage.LogConfig{
 			SegmentBytes: int(o.SegmentBytes), SegmentMs: o.SegmentMs,
@@ -71,8 +72,9 @@ func OpenSegments(e env.Env, dir string, o SegmentOptions) (Segments, error) {
 	return &storageSegments{l, e}, l.Flush()
 }
 
-// snapshotEnds returns the end offsets of the first and the last snapshot, or zeros. The first is
-// the only record of the log start offset. Below the last, segments may be missing without loss.
+// snapshotEnds returns the end offsets of the first and the last snapshot, or zeros if there is
+// none. The first snapshot's end is the log start offset, which no other file stores. The last
+// snapshot holds everything below its end, so a missing segment below that offset loses no data.
 func snapshotEnds(fsys env.FS, dir string) (first, last int64, err error) {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
@@ -90,11 +92,12 @@ func snapshotEnds(fsys env.FS, dir string) (first, last int64, err error) {
 	return first, last, nil
 }
 
-// AppendAsLeader takes the follower's path, because the batch already has its offset and epoch.
+// AppendAsLeader calls AppendAsFollower, which keeps the offset and epoch that raft has already
+// written into the batch.
 func (s *storageSegments) AppendAsLeader(b []byte, _ int32) error { return s.AppendAsFollower(b) }
 
-// EndOffsetForEpoch differs from storage.Log's in that an epoch above the latest ends at the log
-// end offset.
+// EndOffsetForEpoch is storage.Log's method of that name, except that it treats an epoch above the
+// latest as the latest, which ends at the log end offset.
 func (s *storageSegments) EndOffsetForEpoch(epoch int32) (int32, int64) {
 	if last := s.LatestEpoch(); last >= 0 && epoch > last {
 		epoch = last
@@ -107,15 +110,17 @@ func (s *storageSegments) EndOffsetForEpoch(epoch int32) (int32, int64) {
 }
 
 func (s *storageSegments) Read(offset int64, maxBytes int) (Region, error) {
-	slice, err := s.Log.Read(offset, maxBytes, true, math.MaxInt64)
+	const atLeastOneBatch = true
+	slice, err := s.Log.Read(offset, maxBytes, atLeastOneBatch, math.MaxInt64)
 	if err != nil || slice.Len == 0 {
 		return Region{Release: func() {}}, err
 	}
 	return Region{Part: env.Part{File: slice.File, Offset: slice.Pos, Length: int64(slice.Len)}, Release: slice.Release}, nil
 }
 
-// AdvanceStart lifts storage.Log's high watermark check, because raft has already verified that
-// offset is committed.
+// AdvanceStart raises the log start offset and deletes the segments below it. storage.Log refuses a
+// start offset above its own high watermark, so that is first set to the log end offset. This is
+// safe because raft has already verified that offset is committed.
 func (s *storageSegments) AdvanceStart(offset int64) error {
 	s.SetHighWatermark(s.EndOffset())
 	if err := s.Log.AdvanceStart(offset); err != nil {

@@ -7,13 +7,19 @@
 //
 // # What survives
 //
-// Every record that a survivor knew to be committed is in the longest surviving log, where logs
-// compare by last epoch first, as in elections. The record was committed together with a record of
-// its leader's epoch T. The survivor has that record, so its last epoch is at least T, and so is
-// the longest log's. If the two last epochs are equal, the shorter log is a prefix of the longer.
-// If the longest log's is later, its leader was elected by a majority and had all earlier committed
-// records (Raft, 5.4.3). Records that only the lost nodes had are lost, and the uncommitted tail of
-// the longest log becomes committed.
+// A survivor is a node whose metadata directory still exists. The longest log is chosen as in an
+// election: by last epoch first, and then by end offset. It holds every record that any survivor
+// knew to be committed, for this reason:
+//
+// Suppose that the survivor learned of the commit from the leader of epoch T. A leader commits
+// records only together with a record of its own epoch, so the survivor's log has a record of epoch
+// T. The last epochs of the survivor's log and of the longest log are therefore at least T. If
+// these two epochs are equal, the shorter log is a prefix of the longer. If the longest log's epoch
+// is later, the leader of that epoch was elected by a majority and had all earlier committed
+// records (Raft, 5.4.3).
+//
+// Records that only the lost nodes had are lost, and the uncommitted tail of the longest log
+// becomes committed.
 //
 // # If a lost voter returns
 //

@@ -20,10 +20,11 @@ import (
 	"github.com/ottla-io/ottla/internal/raft/voterset"
 )
 
-// Plan describes one recovery. The package comment explains why it is safe.
+// Plan describes how one surviving node becomes the only voter of a quorum that has lost its
+// majority. The package comment explains why that is safe.
 type Plan struct {
 	Node    *Survivor      // the node that continues as the only voter
-	Longest *Survivor      // the survivor whose log it takes; Node itself if no log is longer
+	Longest *Survivor      // the surviving node whose log Node takes over; Node itself if no log is longer
 	Voter   voterset.Voter // Node's entry in the new voter set
 	Epoch   int32          // the new epoch
 }
@@ -49,27 +50,27 @@ func NewPlan(node *Survivor, others []*Survivor, endpoints []voterset.Endpoint) 
 		Node: node, Longest: longest(all),
 		Voter: voterset.Voter{Key: node.Key, Endpoints: endpoints, MaxKRaft: voterset.MaxKRaftVersion},
 	}
-	seen := map[voterset.ReplicaKey]string{}
-	surviving, lastEpoch := 0, int32(0)
+	dirByKey := map[voterset.ReplicaKey]string{}
+	survivingVoters, lastEpoch := 0, int32(0)
 	for _, s := range all {
-		if other, ok := seen[s.Key]; ok {
+		if other, ok := dirByKey[s.Key]; ok {
 			return nil, fmt.Errorf("%s and %s are the same directory of node %d", other, s.Dir, s.Key.ID)
 		}
-		seen[s.Key] = s.Dir
+		dirByKey[s.Key] = s.Dir
 		if s.ClusterID != node.ClusterID {
 			return nil, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s",
 				node.Dir, node.ClusterID, s.Dir, s.ClusterID)
 		}
 		if p.Longest.Voters.Contains(s.Key) {
-			surviving++
+			survivingVoters++
 		}
 		lastEpoch = max(lastEpoch, s.Election.Epoch, s.LastEpoch)
 	}
 	switch voters := p.Longest.Voters.Len(); {
 	case p.Longest.EndOffset == 0:
 		return nil, errors.New("none of the directories holds a metadata record")
-	case surviving > voters/2 && voters > 0:
-		return nil, &MajorityError{surviving, voters}
+	case survivingVoters > voters/2 && voters > 0:
+		return nil, &MajorityError{survivingVoters, voters}
 	case lastEpoch > math.MaxInt32-2*epochGap:
 		return nil, fmt.Errorf("epoch %d is too close to the largest epoch for a recovery", lastEpoch)
 	}
@@ -80,18 +81,18 @@ func NewPlan(node *Survivor, others []*Survivor, endpoints []voterset.Endpoint) 
 // Run copies the node's metadata log to the directory backup, which must not exist, and then
 // carries out the plan. After an error or a crash, the recovery can be repeated from a new plan.
 func (p *Plan) Run(e env.Env, o raftlog.SegmentOptions, backup string) error {
-	to := raftlog.Dir(p.Node.Dir)
+	logDir := raftlog.Dir(p.Node.Dir)
 	if _, err := p.Node.fsys.Stat(backup); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(fmt.Errorf("backup directory %s already exists", backup), err)
 	}
-	if err := copyDir(p.Node.fsys, to, p.Node.fsys, backup); err != nil {
+	if err := copyDir(p.Node.fsys, logDir, p.Node.fsys, backup); err != nil {
 		return fmt.Errorf("make a backup: %w", err)
 	}
 	if p.Longest != p.Node {
-		if err := emptyDir(p.Node.fsys, to); err != nil {
+		if err := removeContents(p.Node.fsys, logDir); err != nil {
 			return err
 		}
-		if err := copyDir(p.Longest.fsys, raftlog.Dir(p.Longest.Dir), p.Node.fsys, to, quorumstate.FileName); err != nil {
+		if err := copyDir(p.Longest.fsys, raftlog.Dir(p.Longest.Dir), p.Node.fsys, logDir, quorumstate.FileName); err != nil {
 			return fmt.Errorf("take over the log of %s: %w", p.Longest.Dir, err)
 		}
 	}
@@ -109,11 +110,11 @@ func (p *Plan) beginEpoch(e env.Env, o raftlog.SegmentOptions) error {
 	if err != nil {
 		return err
 	}
-	log, err := load(e, dir, s)
+	metadataLog, err := loadAndVerify(e, dir, s)
 	if err != nil {
 		return errors.Join(err, s.Close())
 	}
-	if end := log.End(); end != p.Longest.end() {
+	if end := metadataLog.End(); end != p.Longest.end() {
 		err := fmt.Errorf("the log ends at offset %d of epoch %d, but the plan expects offset %d of epoch %d",
 			end.Offset, end.Epoch, p.Longest.EndOffset, p.Longest.LastEpoch)
 		return errors.Join(err, s.Close())
@@ -123,12 +124,12 @@ func (p *Plan) beginEpoch(e env.Env, o raftlog.SegmentOptions) error {
 	change.LeaderId, version.KRaftVersion = id, voterset.MaxKRaftVersion
 	change.Voters = []protocol.LeaderChangeMessageVoter{{VoterId: id}}
 	change.GrantingVoters = change.Voters
-	b, err := codec.ControlBatch(log.EndOffset(), p.Epoch, e.Now().UnixMilli(), change, version, voters.Record())
+	b, err := codec.ControlBatch(metadataLog.EndOffset(), p.Epoch, e.Now().UnixMilli(), change, version, voters.Record())
 	if err == nil {
-		err = log.AppendAsLeader(b, p.Epoch)
+		err = metadataLog.AppendAsLeader(b, p.Epoch)
 	}
 	if err == nil {
-		err = log.Flush()
+		err = metadataLog.Flush()
 	}
 	if err = errors.Join(err, s.Close()); err != nil {
 		return err
@@ -137,25 +138,26 @@ func (p *Plan) beginEpoch(e env.Env, o raftlog.SegmentOptions) error {
 	return quorumstate.Write(e.FS(), dir, election, voterset.MaxKRaftVersion, voters)
 }
 
-// load reads everything that a starting node reads, so that damage shows before the append.
-func load(e env.Env, dir string, s raftlog.Segments) (*raftlog.Log, error) {
-	log, err := raftlog.Load(e, dir, s)
+// loadAndVerify loads the log and reads everything else that a starting node reads, so that damaged
+// files are found before the recovery appends anything.
+func loadAndVerify(e env.Env, dir string, s raftlog.Segments) (*raftlog.Log, error) {
+	metadataLog, err := raftlog.Load(e, dir, s)
 	if err == nil {
-		err = log.LoadHistory(voterset.NewHistory(nil))
+		err = metadataLog.LoadHistory(voterset.NewHistory(nil))
 	}
 	if err == nil {
 		_, err = quorumstate.Read(e.FS(), dir)
 	}
-	return log, err
+	return metadataLog, err
 }
 
 // copyDir durably copies the files of a directory, except those named in skip. Each copy gets its
 // final name only when it is complete.
-func copyDir(from env.FS, source string, to env.FS, target string, skip ...string) error {
-	if err := to.MkdirAll(target, 0o755); err != nil {
+func copyDir(sourceFS env.FS, source string, targetFS env.FS, target string, skip ...string) error {
+	if err := targetFS.MkdirAll(target, 0o755); err != nil {
 		return err
 	}
-	entries, err := from.ReadDir(source)
+	entries, err := sourceFS.ReadDir(source)
 	if err != nil {
 		return err
 	}
@@ -163,16 +165,16 @@ func copyDir(from env.FS, source string, to env.FS, target string, skip ...strin
 		name := entry.Name()
 		leftover := strings.HasSuffix(name, snapshot.PartSuffix) || strings.HasSuffix(name, snapshot.DeletedSuffix)
 		if !entry.IsDir() && !leftover && !slices.Contains(skip, name) {
-			if err := copyFile(from, filepath.Join(source, name), to, filepath.Join(target, name)); err != nil {
+			if err := copyFile(sourceFS, filepath.Join(source, name), targetFS, filepath.Join(target, name)); err != nil {
 				return err
 			}
 		}
 	}
-	return errors.Join(to.SyncDir(target), to.SyncDir(filepath.Dir(target)))
+	return errors.Join(targetFS.SyncDir(target), targetFS.SyncDir(filepath.Dir(target)))
 }
 
-func copyFile(from env.FS, source string, to env.FS, target string) error {
-	in, err := from.Open(source, os.O_RDONLY, 0)
+func copyFile(sourceFS env.FS, source string, targetFS env.FS, target string) error {
+	in, err := sourceFS.Open(source, os.O_RDONLY, 0)
 	if err != nil {
 		return err
 	}
@@ -182,7 +184,7 @@ func copyFile(from env.FS, source string, to env.FS, target string) error {
 		return err
 	}
 	part := target + snapshot.PartSuffix
-	out, err := to.Open(part, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
+	out, err := targetFS.Open(part, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
 	}
@@ -193,10 +195,11 @@ func copyFile(from env.FS, source string, to env.FS, target string) error {
 	if err = errors.Join(err, out.Close()); err != nil {
 		return err
 	}
-	return to.Rename(part, target)
+	return targetFS.Rename(part, target)
 }
 
-func emptyDir(fsys env.FS, dir string) error {
+// removeContents durably deletes everything in dir, but not dir itself.
+func removeContents(fsys env.FS, dir string) error {
 	entries, err := fsys.ReadDir(dir)
 	for _, entry := range entries {
 		err = errors.Join(err, fsys.RemoveAll(filepath.Join(dir, entry.Name())))

@@ -18,18 +18,19 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 )
 
-// Survivor describes the copy of the metadata log that a stopped node holds.
+// Survivor describes the copy of the metadata log on a stopped node that has survived the loss of
+// the quorum's majority.
 type Survivor struct {
 	Dir       string // the metadata directory, with meta.properties
 	ClusterID string
 	Key       voterset.ReplicaKey
 	Election  quorumstate.Election
 
-	LastEpoch  int32 // of the last record
+	LastEpoch  int32 // the epoch of the last record
 	EndOffset  int64
 	LastAppend int64 // append time of the last record in milliseconds, or -1
-	// Snapshot is the newest snapshot. Everything below it was committed; a stopped node does not
-	// know how much of the rest was.
+	// Snapshot is the newest snapshot. All records below its end offset were committed. The high
+	// watermark is not stored, so it is unknown which later records were.
 	Snapshot snapshot.ID
 	// KRaftVersion and Voters are those in force at the end of the log. Under kraft.version 0 the
 	// voters come from quorum-state, which stores only their ids.
@@ -63,7 +64,7 @@ func ReadSurvivor(fsys env.FS, metadataDir string) (*Survivor, error) {
 		return nil, err
 	}
 	h := voterset.NewHistory(static)
-	if err := s.read(h); err != nil {
+	if err := s.readLog(h); err != nil {
 		return nil, err
 	}
 	latest := h.Latest()
@@ -71,23 +72,23 @@ func ReadSurvivor(fsys env.FS, metadataDir string) (*Survivor, error) {
 	return s, nil
 }
 
-// read finds the newest snapshot and the end of the log, and adds their voter sets to h.
-func (s *Survivor) read(h *voterset.History) error {
+// readLog finds the newest snapshot and the end of the log, and adds their voter sets to h.
+func (s *Survivor) readLog(h *voterset.History) error {
 	dir := raftlog.Dir(s.Dir)
 	entries, err := s.fsys.ReadDir(dir)
 	if err != nil {
 		return fmt.Errorf("read metadata log: %w", err)
 	}
 	var segments []int64
-	found := false
+	hasSnapshot := false
 	for _, e := range entries { // sorted by name, and so by offset
 		if id, ok := snapshot.ParseName(e.Name()); ok {
-			s.Snapshot, found = id, true
+			s.Snapshot, hasSnapshot = id, true
 		} else if base, ok := raftlog.SegmentBase(e.Name()); ok {
 			segments = append(segments, base)
 		}
 	}
-	if found {
+	if hasSnapshot {
 		header, err := checkSnapshot(s.fsys, dir, s.Snapshot)
 		if err != nil {
 			return err
@@ -113,10 +114,11 @@ func checkSnapshot(fsys env.FS, logDir string, id snapshot.ID) (snapshot.Header,
 	}
 }
 
-// readSegments reads up to the first damaged or missing batch, where the next start would truncate
-// the log. Gaps below the snapshot do not matter.
+// readSegments sets the survivor's log end from the segments with the given base offsets. It stops
+// at the first damaged or missing batch, where the next start would truncate the log. It ignores
+// gaps below the snapshot's end offset, because the snapshot holds those records.
 func (s *Survivor) readSegments(bases []int64, h *voterset.History) error {
-	end, last := int64(-1), record.Batch(nil)
+	end, lastBatch := int64(-1), record.Batch(nil)
 	for _, base := range bases {
 		if end >= 0 && base != end && base > s.Snapshot.EndOffset {
 			break
@@ -127,11 +129,11 @@ func (s *Survivor) readSegments(bases []int64, h *voterset.History) error {
 		}
 		end = base
 		if batch != nil {
-			end, last = batch.NextOffset(), batch
+			end, lastBatch = batch.NextOffset(), batch
 		}
 	}
-	if last != nil && (raftlog.OffsetAndEpoch{Epoch: last.LeaderEpoch(), Offset: end}).AtLeast(s.end()) {
-		s.LastEpoch, s.EndOffset, s.LastAppend = last.LeaderEpoch(), end, last.MaxTimestamp()
+	if lastBatch != nil && (raftlog.OffsetAndEpoch{Epoch: lastBatch.LeaderEpoch(), Offset: end}).AtLeast(s.end()) {
+		s.LastEpoch, s.EndOffset, s.LastAppend = lastBatch.LeaderEpoch(), end, lastBatch.MaxTimestamp()
 	}
 	return nil
 }
@@ -148,12 +150,12 @@ func (s *Survivor) readSegment(base int64, h *voterset.History) (last record.Bat
 	if err != nil {
 		return nil, fmt.Errorf("read metadata log: %w", err)
 	}
-	for pos, next := int64(0), base; pos < size; {
+	for pos, nextOffset := int64(0), base; pos < size; {
 		b, err := codec.ReadAt(f, pos, size)
 		if ioErr := new(fs.PathError); errors.As(err, &ioErr) {
 			return nil, fmt.Errorf("read metadata log: %w", err)
 		}
-		if err != nil || b.BaseOffset() != next {
+		if err != nil || b.BaseOffset() != nextOffset {
 			break
 		}
 		if b.LastOffset() >= s.Snapshot.EndOffset && b.IsControl() {
@@ -165,7 +167,7 @@ func (s *Survivor) readSegment(base int64, h *voterset.History) (last record.Bat
 				h.Add(c.Offset, c.Message)
 			}
 		}
-		last, next, pos = b, b.NextOffset(), pos+int64(len(b))
+		last, nextOffset, pos = b, b.NextOffset(), pos+int64(len(b))
 	}
 	return last, nil
 }

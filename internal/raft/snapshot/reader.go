@@ -16,12 +16,12 @@ import (
 // Reader is Kafka's RecordsSnapshotReader. It keeps the file open, and is not safe for concurrent
 // use.
 type Reader struct {
-	id       ID
-	file     env.File
-	size     int64
-	pos      int64
-	header   Header
-	finished bool
+	id        ID
+	file      env.File
+	size      int64
+	pos       int64
+	header    Header
+	sawFooter bool
 }
 
 // Open opens a snapshot in the metadata log's directory and reads its header.
@@ -63,14 +63,14 @@ func (r *Reader) Close() error {
 // Next returns the next batch of metadata records. After the footer it closes the file and returns
 // false. A damaged batch or a missing footer is an error.
 func (r *Reader) Next() (codec.Batch, bool, error) {
-	for !r.finished {
+	for !r.sawFooter {
 		b, controls, err := r.nextBatch()
 		if err != nil {
 			return codec.Batch{}, false, errors.Join(fmt.Errorf("read snapshot %s: %w", r.id, err), r.Close())
 		}
 		for _, c := range controls {
 			if _, ok := c.Message.(*protocol.SnapshotFooterRecord); ok {
-				r.finished = true
+				r.sawFooter = true
 			}
 		}
 		if len(b.Records) > 0 {
@@ -123,8 +123,8 @@ func (r *Reader) readHeader() error {
 	return nil
 }
 
-// Verify reads all batches of an open snapshot file, and leaves the file open. A downloaded
-// snapshot replaces the log, so it must be checked first.
+// Verify reads all batches of an open snapshot file to check them, and leaves the file open. A
+// follower calls it on a downloaded snapshot before that snapshot replaces its log.
 func Verify(file env.File, id ID, size int64) error {
 	r := &Reader{id: id, file: keepOpen{file}, size: size}
 	if err := r.readHeader(); err != nil {
@@ -137,6 +137,7 @@ func Verify(file env.File, id ID, size int64) error {
 	}
 }
 
+// keepOpen wraps a file so that the Reader's Close does not close it.
 type keepOpen struct{ env.File }
 
 func (keepOpen) Close() error { return nil }

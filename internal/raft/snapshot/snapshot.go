@@ -25,8 +25,8 @@ type ID struct {
 	Epoch     int32
 }
 
-// BootstrapID is the snapshot that formatting writes. It holds records for the first leader to
-// append, not a state of the log.
+// BootstrapID identifies the snapshot that `storage format` writes. Unlike other snapshots it
+// summarizes no part of the log. It holds the records that the first leader appends.
 var BootstrapID = ID{}
 
 // String returns the id as the file name spells it.
@@ -47,7 +47,8 @@ func PartPath(logDir string, id ID, tag string) string {
 	return filepath.Join(logDir, id.String()+"-"+tag+Suffix+PartSuffix)
 }
 
-// ParseName parses the file name of a finished snapshot.
+// ParseName parses the file name of a finished snapshot: 20 digits of end offset, a hyphen, 10
+// digits of epoch, and Suffix.
 func ParseName(name string) (ID, bool) {
 	base, ok := strings.CutSuffix(name, Suffix)
 	if !ok || len(base) != 31 || base[20] != '-' {

@@ -16,21 +16,21 @@ import (
 // Writer is Kafka's RecordsSnapshotWriter. It touches only its own file, and is not safe for
 // concurrent use.
 type Writer struct {
-	clock      func() int64 // milliseconds
-	fsys       env.FS
-	dir        string
-	id         ID
-	partPath   string
-	file       env.File
-	pos        int64
-	builder    *record.Builder
-	batchTime  int64 // timestamp of the batch being built
-	maxBatch   int
-	value      []byte
-	frozen     bool
-	writeErr   error // the first write error; the file has a gap after it and must never be frozen
-	onFrozen   func(ID)
-	nextOffset int64 // offset of the next record
+	clock         func() int64 // milliseconds
+	fsys          env.FS
+	dir           string
+	id            ID
+	partPath      string
+	file          env.File
+	pos           int64
+	builder       *record.Builder
+	batchTime     int64 // timestamp of the batch being built
+	maxBatchBytes int
+	value         []byte // scratch space for one encoded record
+	frozen        bool   // Freeze has succeeded, so the file is complete and has its final name
+	writeErr      error  // the first write error; the file has a gap after it and must never be frozen
+	onFrozen      func(ID)
+	nextOffset    int64 // offset of the next record
 }
 
 // WriterOptions configures a Writer.
@@ -38,13 +38,13 @@ type WriterOptions struct {
 	Tag           string // part of the temporary file name; see PartPath
 	MaxBatchBytes int
 	Clock         func() int64 // milliseconds
-	OnFrozen      func(ID)     // may be nil
+	OnFrozen      func(ID)     // called when Freeze has completed the snapshot; may be nil
 }
 
 // Create starts a snapshot under its temporary name and writes the header.
 func Create(fsys env.FS, logDir string, id ID, header Header, o WriterOptions) (*Writer, error) {
 	w := &Writer{
-		clock: o.Clock, fsys: fsys, dir: logDir, id: id, maxBatch: o.MaxBatchBytes, onFrozen: o.OnFrozen,
+		clock: o.Clock, fsys: fsys, dir: logDir, id: id, maxBatchBytes: o.MaxBatchBytes, onFrozen: o.OnFrozen,
 		partPath: PartPath(logDir, id, o.Tag),
 		builder:  record.NewBuilder(0, record.None),
 	}
@@ -53,9 +53,9 @@ func Create(fsys env.FS, logDir string, id ID, header Header, o WriterOptions) (
 		return nil, fmt.Errorf("create snapshot: %w", err)
 	}
 	w.file = f
-	first := protocol.NewSnapshotHeaderRecord()
-	first.LastContainedLogTimestamp = header.LastContainedLogTime
-	messages := []protocol.Message{first}
+	headerRecord := protocol.NewSnapshotHeaderRecord()
+	headerRecord.LastContainedLogTimestamp = header.LastContainedLogTime
+	messages := []protocol.Message{headerRecord}
 	if header.KRaftVersion > 0 {
 		m := protocol.NewKRaftVersionRecord()
 		m.KRaftVersion = header.KRaftVersion
@@ -81,7 +81,7 @@ func (w *Writer) Append(records []metadata.Versioned) error {
 			return fmt.Errorf("write snapshot %s: %w", w.id, err)
 		}
 		w.value = value
-		if w.builder.Count() > 0 && w.builder.SizeWith(w.batchTime, nil, value, nil) > w.maxBatch {
+		if w.builder.Count() > 0 && w.builder.SizeWith(w.batchTime, nil, value, nil) > w.maxBatchBytes {
 			if err := w.flush(); err != nil {
 				return err
 			}

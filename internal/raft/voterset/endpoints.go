@@ -8,7 +8,8 @@ import (
 )
 
 // ControllerEndpoints returns a node's advertised controller listeners, in the order of
-// controller.listener.names.
+// controller.listener.names. A listener that is not in advertised.listeners is taken from
+// listeners.
 func ControllerEndpoints(n *config.Node) []Endpoint {
 	var out []Endpoint
 	for _, name := range n.ControllerListeners {
@@ -39,7 +40,7 @@ type Endpoint struct {
 // Address returns host:port.
 func (e Endpoint) Address() string { return config.HostPort{Host: e.Host, Port: int(e.Port)}.String() }
 
-// String returns the endpoint as a listener setting spells it.
+// String returns the endpoint in the form NAME://host:port.
 func (e Endpoint) String() string { return e.Name + "://" + e.Address() }
 
 // HasListener reports whether one of the endpoints has the listener name, ignoring case.

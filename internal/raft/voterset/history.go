@@ -15,8 +15,8 @@ import (
 type History struct {
 	mu            sync.Mutex
 	static        *Set
-	kraftVersions []entry[int16] // both in ascending offset order
-	voters        []entry[*Set]
+	kraftVersions []entry[int16] // in ascending offset order
+	voters        []entry[*Set]  // in ascending offset order
 }
 
 type entry[T any] struct {
@@ -60,7 +60,8 @@ func (h *History) Truncate(offset int64) {
 	h.voters = slices.DeleteFunc(h.voters, func(e entry[*Set]) bool { return e.offset >= offset })
 }
 
-// Prune drops the entries that were superseded below endOffset, where the log now starts.
+// Prune is called when the log start offset advances to endOffset. It drops the entries below that
+// offset, except the last of each kind, which is still in force.
 func (h *History) Prune(endOffset int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -77,7 +78,8 @@ func pruned[T any](list []entry[T], offset int64) []entry[T] {
 	return list[i:]
 }
 
-func latest[T any](list []entry[T], below int64) (entry[T], bool) {
+// lastBelow returns the last entry whose offset is less than below.
+func lastBelow[T any](list []entry[T], below int64) (entry[T], bool) {
 	for i := len(list) - 1; i >= 0; i-- {
 		if list[i].offset < below {
 			return list[i], true
@@ -91,10 +93,10 @@ func latest[T any](list []entry[T], below int64) (entry[T], bool) {
 func (h *History) At(endOffset int64) (kraftVersion int16, voters *Set) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if l, ok := latest(h.kraftVersions, endOffset); ok {
+	if l, ok := lastBelow(h.kraftVersions, endOffset); ok {
 		kraftVersion = l.value
 	}
-	if v, ok := latest(h.voters, endOffset); ok {
+	if v, ok := lastBelow(h.voters, endOffset); ok {
 		voters = v.value
 	}
 	return kraftVersion, voters
@@ -115,8 +117,8 @@ func (h *History) Previous(highWatermark int64) *Set {
 type State struct {
 	KRaftVersion int16
 	Voters       *Set
-	InLog        bool  // Voters comes from the log or a snapshot, not from the static setting
-	Offset       int64 // of the record that holds Voters; -1 unless InLog
+	VotersInLog  bool  // Voters comes from the log or a snapshot, not from the static setting
+	Offset       int64 // the offset of the record that holds Voters; -1 unless VotersInLog
 }
 
 // Latest returns the values in force, committed or not.
@@ -124,11 +126,11 @@ func (h *History) Latest() State {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := State{Voters: h.static, Offset: -1}
-	if l, ok := latest(h.kraftVersions, math.MaxInt64); ok {
+	if l, ok := lastBelow(h.kraftVersions, math.MaxInt64); ok {
 		s.KRaftVersion = l.value
 	}
-	if v, ok := latest(h.voters, math.MaxInt64); ok {
-		s.Voters, s.InLog, s.Offset = v.value, true, v.offset
+	if v, ok := lastBelow(h.voters, math.MaxInt64); ok {
+		s.Voters, s.VotersInLog, s.Offset = v.value, true, v.offset
 	}
 	return s
 }

@@ -30,7 +30,7 @@ func (k ReplicaKey) String() string {
 // Voter is a member of the voter set.
 type Voter struct {
 	Key       ReplicaKey
-	Endpoints []Endpoint // other voters dial the first
+	Endpoints []Endpoint // the first is the one that other voters connect to
 	// MinKRaft and MaxKRaft bound the levels of kraft.version that the voter supports.
 	MinKRaft, MaxKRaft int16
 }
@@ -119,8 +119,8 @@ func (s *Set) Keys() []ReplicaKey {
 	return keys
 }
 
-// IsOnly reports whether k is the only voter.
-func (s *Set) IsOnly(k ReplicaKey) bool { return s.Len() == 1 && s.Contains(k) }
+// IsOnlyVoter reports whether k is the only voter.
+func (s *Set) IsOnlyVoter(k ReplicaKey) bool { return s.Len() == 1 && s.Contains(k) }
 
 // String lists the voters with their endpoints.
 func (s *Set) String() string {
