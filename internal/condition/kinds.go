@@ -1,0 +1,68 @@
+package condition
+
+// Kind names a type of condition. It is the value of the metrics' kind label, so it never changes.
+type Kind string
+
+// The kinds of conditions. Kinds describes each.
+const (
+	AwaitingReplicas      Kind = "awaiting_replicas"
+	DamagedReplica        Kind = "damaged_replica"
+	RecopyingReplica      Kind = "recopying_replica"
+	TombstonesHeld        Kind = "tombstones_held"
+	DoubtedLogStart       Kind = "doubted_log_start"
+	ClockDisagrees        Kind = "clock_disagrees"
+	DiskFull              Kind = "disk_full"
+	DiskStalled           Kind = "disk_stalled"
+	BrokerDemoted         Kind = "broker_demoted"
+	BrokerReplaced        Kind = "broker_replaced"
+	ControllerUnreachable Kind = "controller_unreachable"
+	UnsafeSetting         Kind = "unsafe_setting"
+	StrayLog              Kind = "stray_log"
+)
+
+// Description explains a kind to an operator.
+type Description struct {
+	Kind Kind
+	// Summary says what has happened, and Remedy what the operator should do.
+	Summary, Remedy string
+}
+
+// Kinds describes every kind of condition.
+var Kinds = []Description{
+	{AwaitingReplicas, "No replica is known to be complete, so the controller waits to compare the logs",
+		"Start the missing brokers, or request an unclean election to take the best log that is online"},
+	{DamagedReplica, "A replica has damaged or missing records",
+		"Check the disk; the broker repairs the log once a replica with a good copy is online"},
+	{RecopyingReplica, "A replica of a compacted topic may have missed deletions, and is copied again",
+		"Keep the other replicas running until it is back in the ISR"},
+	{TombstonesHeld, "Compaction keeps tombstones and transaction markers for a replica that is behind",
+		"Bring the replica back soon, or it will have to copy the whole log again"},
+	{DoubtedLogStart, "No other replica has confirmed the checkpointed log start offset, so its deletion is suspended",
+		"Start the other replicas"},
+	{ClockDisagrees, "The node's clock disagrees with the cluster's, so deletion by age is suspended",
+		"Correct the clock"},
+	{DiskFull, "A log directory is down to its reserve, so producers get a retriable error",
+		"Free space, lower retention or delete topics; writes resume by themselves"},
+	{DiskStalled, "Writes to a log directory hang or are very slow",
+		"Check the disk and its file system"},
+	{BrokerDemoted, "The controller has moved a broker's partitions to other replicas",
+		"Check that broker's disks and its network; it takes its share again once it is healthy"},
+	{BrokerReplaced, "Other brokers lead partitions that this broker's outdated metadata assigns to it",
+		"Check the network between this broker and the controllers, and its disks"},
+	{ControllerUnreachable, "The broker cannot reach the active controller",
+		"Check the network between the brokers and the controllers"},
+	{UnsafeSetting, "The settings give less protection than they appear to",
+		"Change the setting as described"},
+	{StrayLog, "A log that the metadata does not assign to this broker takes up space",
+		"Remove its -stray directory if you do not need the records"},
+}
+
+// Describe returns the description of a kind. A kind from a newer release gets its name as summary.
+func Describe(kind Kind) Description {
+	for _, d := range Kinds {
+		if d.Kind == kind {
+			return d
+		}
+	}
+	return Description{Kind: kind, Summary: string(kind)}
+}
