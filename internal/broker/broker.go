@@ -176,7 +176,7 @@ func (b *Broker) AssignDirectory(topic uuid.UUID, partition int32, directory uui
 }
 
 // MetadataHighWatermark asks the active controller for the high watermark of the metadata log.
-func (b *Broker) MetadataEnd(done func(int64, error)) {
+func (b *Broker) MetadataHighWatermark(done func(int64, error)) {
 	channel.MetadataHighWatermark(b.controller, done)
 }
 

@@ -33,14 +33,14 @@ func (h tierHost) CreateTopic(topic protocol.CreateTopicsRequestCreatableTopic, 
 	h.n.coordinators.CreateTopics(nil, []protocol.CreateTopicsRequestCreatableTopic{topic}, done)
 }
 
-// MetadataEnd asks the active controller for the high watermark of the metadata log.
+// MetadataHighWatermark asks the active controller for the high watermark of the metadata log.
 //
 // If the broker's principal is not authorized to describe the quorum, MetadataEnd returns the high
 // watermark that this node has learned from its own metadata fetches, provided that the broker is
 // ready. That value is recent enough: the controller's refusal and the successful heartbeats both
 // show that the broker is not cut off from the controller.
-func (h tierHost) MetadataEnd(done func(int64, error)) {
-	h.n.broker.MetadataEnd(func(end int64, err error) {
+func (h tierHost) MetadataHighWatermark(done func(int64, error)) {
+	h.n.broker.MetadataHighWatermark(func(end int64, err error) {
 		if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 			end, err = h.n.quorum.HighWatermark(), h.n.broker.NotReady()
 		}

@@ -16,7 +16,7 @@ const (
 // confirm is a step that waits until this broker has applied every change of settings and leaders
 // that was committed before the call. It fails on a broker that is cut off from the controller.
 func (m *Manager) confirm(done func(error)) {
-	m.host.MetadataEnd(func(end int64, err error) {
+	m.host.MetadataHighWatermark(func(end int64, err error) {
 		m.queue.Post("metadata end", func() {
 			if err != nil {
 				done(fmt.Errorf("%w: %w", errUnconfirmed, err))

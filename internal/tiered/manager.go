@@ -31,8 +31,8 @@ type Host interface {
 	metalog.Cluster
 	// Replica returns nil if the broker has no replica of the partition.
 	Replica(catalog.PartitionID) Replica
-	// MetadataEnd asks the active controller for the high watermark of the cluster's metadata log.
-	MetadataEnd(done func(int64, error))
+	// MetadataHighWatermark asks the active controller for the high watermark of the cluster's metadata log.
+	MetadataHighWatermark(done func(int64, error))
 }
 
 // Manager runs the remote tier of one broker.
