@@ -4,6 +4,6 @@ package real
 
 import "net"
 
-func newSource(c net.Conn) source { return stream{c} }
+func newSource(c net.Conn) source { return streamSource{c} }
 
 func newSink(c net.Conn) sink { return streamSink{c} }
