@@ -1,6 +1,7 @@
 package server
 
 import (
+	"log/slog"
 	"sync"
 	"time"
 
@@ -24,7 +25,8 @@ type disconnectLog struct {
 
 func newDisconnectLog(e env.Env) *disconnectLog { return &disconnectLog{env: e} }
 
-func (g *disconnectLog) log(reason string, conn *connection, err error) {
+// log writes the line for one connection, unless linesPerSecond is exceeded. err may be nil.
+func (g *disconnectLog) log(reason string, conn *connection, err error, details ...slog.Attr) {
 	g.mu.Lock()
 	if now := g.env.Monotonic(); now-g.windowStart >= time.Second {
 		g.windowStart, g.lines = now, 0
@@ -39,6 +41,9 @@ func (g *disconnectLog) log(reason string, conn *connection, err error) {
 	g.skipped = 0
 	g.mu.Unlock()
 	args := []any{"reason", reason, "peer", conn.remote, "listener", conn.listener.name}
+	for _, detail := range details {
+		args = append(args, detail)
+	}
 	if err != nil {
 		args = append(args, "error", err)
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -161,8 +162,13 @@ func (conn *connection) rejectLogin(reason error, afterDelay func()) {
 	conn.server.env.AfterFunc(conn.login.profile.FailureDelay, afterDelay)
 }
 
+// logFailedLogin counts and logs a failed login, with the user name that the client claimed, if any.
 func (conn *connection) logFailedLogin(reason error) {
 	conn.server.logins.failed.Add(1)
 	conn.listener.logins.failed.Add(1)
-	conn.server.disconnects.log("failed authentication", conn, certs.Explain(reason))
+	var details []slog.Attr
+	if user := mechanisms.ClaimedUser(reason); user != "" {
+		details = append(details, slog.String("user", user))
+	}
+	conn.server.disconnects.log("failed authentication", conn, certs.Explain(reason), details...)
 }

@@ -25,20 +25,27 @@ func (users plainUsers) verify(message []byte) ([]byte, *Identity, error) {
 		return nil, nil, Rejection(fmt.Sprintf("The PLAIN message has %d fields; send authorization id, user name and password", len(fields)))
 	}
 	authorizationID, user, password := fields[0], fields[1], fields[2]
+	if err := users.check(authorizationID, user, password); err != nil {
+		return nil, nil, withClaimedUser(err, user)
+	}
+	return []byte{}, &Identity{User: user}, nil
+}
+
+func (users plainUsers) check(authorizationID, user, password string) error {
 	// Comparing digests hides the password's length. An unknown user has the empty password,
 	// which is refused first.
 	want, got := sha256.Sum256([]byte(users["user_"+user])), sha256.Sum256([]byte(password))
 	switch {
 	case user == "":
-		return nil, nil, Rejection("Authentication failed: the user name is empty")
+		return Rejection("Authentication failed: the user name is empty")
 	case password == "":
-		return nil, nil, Rejection("Authentication failed: the password is empty")
+		return Rejection("Authentication failed: the password is empty")
 	case subtle.ConstantTimeCompare(want[:], got[:]) != 1:
-		return nil, nil, Rejection("Authentication failed: unknown user or wrong password")
+		return Rejection("Authentication failed: unknown user or wrong password")
 	case authorizationID != "" && authorizationID != user:
-		return nil, nil, errOtherAuthorizationID
+		return errOtherAuthorizationID
 	}
-	return []byte{}, &Identity{User: user}, nil
+	return nil
 }
 
 func plainClient(o Options, options map[string]string) (Client, error) {

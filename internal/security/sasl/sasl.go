@@ -1,6 +1,7 @@
 package sasl
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -44,6 +45,32 @@ type Rejection string
 func (r Rejection) Error() string { return string(r) }
 
 const errOtherAuthorizationID Rejection = "Authentication failed: the authorization id must be empty or the same as the user name"
+
+// maxClaimedUser is how many characters of a claimed user name are kept. The client chooses the name.
+const maxClaimedUser = 100
+
+// claimError is the error of a failed authentication, with the user name that the client claimed.
+type claimError struct {
+	error
+	user string
+}
+
+func (e claimError) Unwrap() error { return e.error }
+
+// withClaimedUser attaches a user name to err for ClaimedUser. It returns nil if err is nil.
+func withClaimedUser(err error, user string) error {
+	if err == nil {
+		return nil
+	}
+	return claimError{err, fmt.Sprintf("%.*s", maxClaimedUser, user)}
+}
+
+// ClaimedUser returns the user name that the client claimed in the PLAIN or SCRAM authentication
+// that failed with err, cut to maxClaimedUser characters. It returns "" if there is no such name.
+func ClaimedUser(err error) string {
+	claim, _ := errors.AsType[claimError](err)
+	return claim.user
+}
 
 // Options configure one mechanism.
 type Options struct {

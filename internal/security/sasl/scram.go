@@ -61,9 +61,15 @@ type scramExchange struct {
 	conversation *scram.ServerConversation
 	id           Identity
 	lookupErr    error
+	claimedUser  string // empty for a delegation token, whose id is not a user name
 }
 
 func (x *scramExchange) step(message []byte) ([]byte, *Identity, error) {
+	reply, id, err := x.advance(message)
+	return reply, id, withClaimedUser(err, x.claimedUser)
+}
+
+func (x *scramExchange) advance(message []byte) ([]byte, *Identity, error) {
 	if len(message) > 64<<10 {
 		return nil, nil, errors.New("the SCRAM message is too long")
 	}
@@ -102,6 +108,7 @@ func (x *scramExchange) lookup(name string) (scram.StoredCredentials, error) {
 	if x.id.Token {
 		return x.lookupToken(name)
 	}
+	x.claimedUser = name
 	c, ok := x.credentials.Scram(x.number, name)
 	if !ok || c.Iterations < minIterations {
 		return scram.StoredCredentials{}, fmt.Errorf("user %.100q has no credential for this mechanism", name)
