@@ -2,10 +2,11 @@ package env
 
 import "crypto/tls"
 
-// Gate decides when a listener accepts a connection. Only env/real consults it.
+// Gate is a listener's admission control: it decides whether and when the listener accepts a
+// connection. Only env/real consults it.
 type Gate interface {
-	// Admit blocks until the connection may be served; the listener accepts no other meanwhile. It
-	// returns nil to refuse the connection.
+	// Admit blocks until the connection may be served; the listener accepts no other connection
+	// meanwhile. It returns nil to refuse the connection.
 	Admit(remoteAddr string, c Controls) Ticket
 }
 
@@ -13,19 +14,21 @@ type Gate interface {
 type Controls interface {
 	// Abort closes the connection; the handler's Closed gets the reason.
 	Abort(reason error)
-	// Flush starts writing the queued frames. It is called before the reader blocks.
+	// Flush starts writing the queued frames. The Gate calls it before it blocks the goroutine that
+	// reads the connection, because that goroutine would otherwise have written them.
 	Flush()
 }
 
-// Ticket is an admitted connection's share of the node's resources.
+// Ticket is what a Gate issues for an admitted connection. It stands for the connection's place
+// within the connection limits, and grants the memory for the connection's requests.
 type Ticket interface {
 	// Reserve blocks until a frame of size bytes, whose first two bytes are apiKey, may be read into
 	// memory. It returns false if the connection was closed.
 	Reserve(size int, apiKey int16) bool
-	// Received and Sent report progress in bytes.
+	// Received and Sent tell the Gate that n more bytes were read or written.
 	Received(n int)
 	Sent(n int)
-	// Close releases the share.
+	// Close gives the connection's place and memory back to the Gate.
 	Close()
 }
 
@@ -36,9 +39,9 @@ type Socket interface {
 	// TLSState returns the result of the TLS handshake, or nil without TLS. It is valid from the
 	// first message on.
 	TLSState() *tls.ConnectionState
-	// Cork holds back sent frames until Uncork. Uncork writes them on the caller's goroutine, as
-	// far as the socket accepts them without blocking, which saves a thread wake-up. A frame's Done
-	// may run inside Uncork.
+	// Cork makes Send only queue frames, without starting a writer goroutine, until Uncork is
+	// called. Uncork writes the frames on the caller's goroutine, as far as the socket accepts them
+	// without blocking, which saves a thread wake-up. A frame's Done may run inside Uncork.
 	Cork()
 	Uncork()
 }

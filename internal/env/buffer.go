@@ -9,7 +9,7 @@ import (
 // Buffer is a reference-counted byte slice from a pool. B must not be used after the last Release.
 type Buffer struct {
 	B       []byte
-	backing []byte // the original B, which an owner may reslice
+	backing []byte // the buffer's memory; kept separately, because its user may change B
 	refs    atomic.Int32
 	class   int // size class; -1 if the buffer is not pooled
 }
@@ -29,16 +29,18 @@ func classOf(n int) (class, size int) {
 	if n <= minPooledBytes {
 		return 0, minPooledBytes
 	}
-	below := 1 << (bits.Len(uint(n-1)) - 1) // below < n <= 2*below
-	quarter := below / 4
-	q := (n - below + quarter - 1) / quarter
-	return 4*(bits.Len(uint(below))-bits.Len(uint(minPooledBytes))) + q, below + q*quarter
+	lowerPower := 1 << (bits.Len(uint(n-1)) - 1) // below < n <= 2*below
+	quarter := lowerPower / 4
+	quarters := (n - lowerPower + quarter - 1) / quarter
+	return 4*(bits.Len(uint(lowerPower))-bits.Len(uint(minPooledBytes))) + quarters, lowerPower + quarters*quarter
 }
 
-// numClasses covers the 15 doublings from minPooledBytes to maxPooledBytes.
+// numClasses counts the class of minPooledBytes, and four classes for each of the 15 doublings from
+// there to maxPooledBytes.
 const numClasses = 4*15 + 1
 
-// pools holds the free buffers below firstLargeClass, and largeBuffers holds the rest.
+// pools holds the free buffers of the classes below firstLargeClass, and largeBuffers those of the
+// other classes.
 var (
 	pools        [numClasses]sync.Pool
 	largeBuffers largePool

@@ -1,10 +1,12 @@
-// Package env defines a core's interface to the outside world: time, event queues, files, the
-// network, random numbers and a logger.
+// Package env defines how a core reaches the outside world: time, event queues, files, the network,
+// random numbers and a logger. A core is a component that runs in the simulator as well as in
+// production, such as raft, the controller or a coordinator.
 //
 // Called by every package that does I/O or reads a clock. env/real implements it with the operating
 // system and env/sim with the simulator; callers cannot tell them apart.
 //
-// Never runs a callback inside the method that was given it, unless that method says so.
+// Never runs a callback before the method that received it has returned, unless that method says
+// so.
 package env
 
 import (

@@ -46,9 +46,9 @@ type File interface {
 	Name() string
 	Size() (int64, error)
 	Truncate(size int64) error
-	// Reserve preallocates disk blocks for a range without changing the file's size, which is
-	// cheaper than allocating them one write at a time. It is best effort. Truncate frees blocks
-	// past the end.
+	// Reserve preallocates disk blocks for the bytes from offset from up to offset to, without
+	// changing the file's size. That is cheaper than allocating blocks one write at a time. Reserve
+	// ignores failures. Truncate frees the blocks past the end of the file.
 	Reserve(from, to int64)
 	// Sync returns once the contents are durable. After an error, written data may be lost, and a
 	// retry does not bring it back.

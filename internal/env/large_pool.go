@@ -8,17 +8,20 @@ import (
 // firstLargeClass is the size class of 64 KiB, the smallest that largePool holds.
 const firstLargeClass = 4 * 7
 
-// largePool holds free large buffers. A sync.Pool would lose them at every GC cycle, and allocating
-// them again both triggers more cycles and costs as much as filling them. largePool drops only the
-// buffers that stayed unused for a whole cycle.
+// largePool holds free large buffers. A sync.Pool would lose them at every GC cycle. Allocating
+// them again would trigger more cycles, and would cost as much as filling them with data. largePool
+// drops only the buffers that stayed unused for a whole cycle.
 type largePool struct {
-	mu         sync.Mutex
-	free       [numClasses][]*Buffer
-	idle       [numClasses]int // the lowest length of each free list since the last GC cycle
+	mu   sync.Mutex
+	free [numClasses][]*Buffer // by size class; the most recently used buffers are at the end
+	// idle is the lowest length of each free list since the last GC cycle. That many buffers, at the
+	// start of the list, have not been used since then.
+	idle       [numClasses]int
 	watchingGC bool
 }
 
-// get returns a free buffer of the class, or one up to twice as large, or nil.
+// get returns a free buffer of the size class or of the next three classes, which are less than
+// twice as large. It returns nil if there is none.
 func (s *largePool) get(class int) *Buffer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,13 +42,13 @@ func (s *largePool) put(b *Buffer) {
 	s.free[b.class] = append(s.free[b.class], b)
 	if !s.watchingGC {
 		s.watchingGC = true
-		s.awaitGC()
+		s.trimAfterGC()
 	}
 }
 
-// awaitGC arranges for trim to run after the next GC cycle, as the cleanup of an unreachable
-// object.
-func (s *largePool) awaitGC() {
+// trimAfterGC arranges for trim to run after the next GC cycle. It attaches trim as the cleanup of
+// an object that is unreachable at once, so the next cycle collects that object.
+func (s *largePool) trimAfterGC() {
 	type sentinel struct{ _ [16]byte }
 	runtime.AddCleanup(new(sentinel), (*largePool).trim, s)
 }
@@ -55,10 +58,10 @@ func (s *largePool) trim() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c, free := range s.free {
-		kept := len(free) - s.idle[c] // the most recently used buffers are at the end
+		kept := len(free) - s.idle[c]
 		copy(free, free[s.idle[c]:])
 		clear(free[kept:])
 		s.free[c], s.idle[c] = free[:kept], kept
 	}
-	s.awaitGC()
+	s.trimAfterGC()
 }

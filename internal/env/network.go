@@ -19,20 +19,22 @@ type Network interface {
 
 // ListenOptions configure a listener and limit the resources of its connections.
 type ListenOptions struct {
-	MaxMessage       int           // bytes; a larger frame closes the connection with a FrameError
-	IdleTimeout      time.Duration // closes with ErrIdle after so long without a whole frame or a write; 0 = never
+	MaxMessage int // bytes; a larger frame closes the connection with a FrameError
+	// IdleTimeout closes a connection with ErrIdle if it has neither received a whole frame nor
+	// written anything for so long. 0 means never.
+	IdleTimeout      time.Duration
 	TLS              *tls.Config   // env/real only
-	SendBuffer       int           // bytes, 0 or -1 = the operating system's choice
-	ReceiveBuffer    int
-	HandshakeTimeout time.Duration // of TLS; 0 = 30 s
-	Backlog          int           // of the accept queue, 0 = the operating system's limit
+	SendBuffer       int           // bytes; with 0 or -1 the operating system chooses
+	ReceiveBuffer    int           // like SendBuffer
+	HandshakeTimeout time.Duration // of the TLS handshake; 0 means 30 s
+	Backlog          int           // length of the accept queue; 0 means the system's limit
 	Gate             Gate          // nil admits every connection
 }
 
 // DialOptions configure an outbound connection.
 type DialOptions struct {
-	Timeout    time.Duration // to connect; 0 = 30 s
-	MaxMessage int           // bytes; 0 = 100 MiB
+	Timeout    time.Duration // for establishing the connection; 0 means 30 s
+	MaxMessage int           // bytes; 0 means 100 MiB
 	TLS        *tls.Config   // env/real only
 }
 
@@ -49,7 +51,8 @@ type Conn interface {
 	Send(o Outgoing)
 	// Close drops the queued frames. The handler's Closed is called later.
 	Close()
-	// Pause stops the delivery of messages after the current one, until Resume. Calls do not nest.
+	// Pause stops the delivery of messages after the current one, until Resume. One Resume undoes
+	// any number of Pause calls.
 	Pause()
 	Resume()
 	SetMaxMessage(bytes int)
@@ -58,16 +61,16 @@ type Conn interface {
 }
 
 // Handler receives the events of a connection. Calls for one connection are serialized and must not
-// block. Responses that Message sends before it returns are batched with the responses to other
-// frames from the same read.
+// block. If one read from the socket yields several frames, the responses that Message sends before
+// it returns are written together.
 type Handler interface {
 	// Opened reports that a dialled connection is established. Accepted connections skip it.
 	Opened(c Conn)
 	// Message delivers a frame without its length. The handler owns b and releases it.
 	Message(c Conn, b *Buffer)
-	// Closed is the last call, although the Done of a sent frame may still follow. err is nil if
-	// either side closed the connection cleanly, and a *FrameError if the peer sent an invalid
-	// length.
+	// Closed is the last call to the handler, although the Outgoing.Done callback of a sent frame
+	// may still run later. err is nil if either side closed the connection cleanly, and a
+	// *FrameError if the peer sent an invalid length.
 	Closed(c Conn, err error)
 }
 

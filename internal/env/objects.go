@@ -16,9 +16,10 @@ var (
 	ErrNoCredentials    = errors.New("cannot get credentials for the object store")
 )
 
-// ObjectStore holds immutable objects under keys with slashes. Each method calls done once, on any
-// goroutine and never inside the call; it may retry a few times. A request that fails may
-// have taken effect, in whole or in part.
+// ObjectStore holds immutable objects, whose keys are paths separated by slashes. Each method
+// returns at once, and later calls done once, on any goroutine. The store may retry a request a few
+// times before it reports a failure. A request that fails may have taken effect, in whole or in
+// part.
 type ObjectStore interface {
 	// Put stores an object durably. It reads body piece by piece until it calls done.
 	Put(key string, body *io.SectionReader, done func(error))
@@ -26,7 +27,7 @@ type ObjectStore interface {
 	ReadAt(key string, p []byte, offset int64, done func(error))
 	// Get returns a whole object, and fails for one that is larger than maxBytes.
 	Get(key string, maxBytes int64, done func([]byte, error))
-	// Delete removes an object. A missing object is no error.
+	// Delete removes an object. It is not an error if the object does not exist.
 	Delete(key string, done func(error))
 	// List returns all keys directly under a prefix that ends with a slash, sorted.
 	List(prefix string, done func([]string, error))
@@ -38,25 +39,25 @@ type ObjectStore interface {
 
 // ObjectStoreOptions name a directory or an S3 bucket.
 type ObjectStoreOptions struct {
-	UploadBytesPerSecond int64 // of all uploads together; 0 for no limit
+	UploadBytesPerSecond int64 // the limit for all uploads together; 0 for none
 	Rand                 Rand  // for the jitter of retries; nil retries at once
 	// OnDelay, if set, is called for a failure that does not end its request: the store retries,
 	// keeps waiting, or keeps using its current credentials. It runs on any goroutine.
 	OnDelay func(ObjectVerb, error)
 
-	Dir string // if set, the fields below are unused
+	Dir string // the directory that holds the objects; if set, the S3 fields below are unused
 
 	Bucket, Region string
 	Endpoint       string // URL; empty for Amazon S3
-	PathStyle      *bool  // nil: as the endpoint suggests
+	PathStyle      *bool  // nil chooses the addressing style from the endpoint
 	StorageClass   string
 	PartBytes      int64 // a larger object is uploaded in parts of this size; 0 for 25 MiB
-	SignPayload    bool  // also over HTTPS
+	SignPayload    bool  // sign the body even over HTTPS; over HTTP it is always signed
 	SkipTLSVerify  bool
 	Timeout        time.Duration // of an API call with its retries; 0 for none
 	AttemptTimeout time.Duration // of each attempt; 0 for none
-	// Credentials is called for each request. If it is nil, they come from the environment, an AWS
-	// profile, or the role of the pod or instance.
+	// Credentials is called for each request. If it is nil, the credentials come from the
+	// environment, an AWS profile, or the role of the pod or instance.
 	Credentials func() (ObjectCredentials, error)
 }
 

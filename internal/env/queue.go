@@ -2,8 +2,9 @@ package env
 
 import "time"
 
-// Queue runs posted functions one at a time in FIFO order. Each core has one, in place of a thread.
-// Post never blocks and may be called from anywhere, including the queue's own functions.
+// Queue runs posted functions one at a time in FIFO order. A component whose state only its queue's
+// functions access needs no lock, and uses the queue in place of a thread. Post never blocks and
+// may be called from anywhere, including the queue's own functions.
 type Queue interface {
 	// Post appends fn to the queue. After Close it does nothing.
 	Post(name string, fn func())

@@ -17,7 +17,9 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// provider is asked for every request. Empty credentials leave the request unsigned.
+// provider adapts a function to the S3 client's credentials.Provider. It always claims to be
+// expired, so the client calls the function for every request. Empty credentials leave the request
+// unsigned.
 type provider func() (env.ObjectCredentials, error)
 
 func (p provider) IsExpired() bool { return true }
@@ -47,21 +49,23 @@ const (
 	staticLifetime = 5 * time.Minute
 )
 
-// ambientCredentials come from the environment, a profile or a role. They are renewed in the
-// background after half of their lifetime, and stay in use until they expire.
+// ambientCredentials are the credentials that the process finds by itself: in environment
+// variables, an AWS profile or an IAM role. They are renewed in the background after half of their
+// lifetime, and stay in use until they expire.
 type ambientCredentials struct {
 	ctx    context.Context
 	report func(env.ObjectVerb, error)
 	now    func() time.Time
 	rand   env.Rand
-	// optional allows unsigned requests while no credentials were ever found: the server is not
-	// Amazon's, and nothing in the environment names a source.
-	optional bool
+	// allowUnsigned lets requests go out unsigned as long as no credentials have ever been found.
+	// It is set if the store has a custom endpoint and no environment variable names a source of
+	// credentials.
+	allowUnsigned bool
 
 	mu       sync.Mutex
 	value    credentials.Value
-	err      error // of the last lookup
-	failures int
+	err      error // the error of the last lookup
+	failures int   // consecutive failed lookups
 	renewAt  time.Time
 	renewing chan struct{} // closed when the lookup in progress ends
 }
@@ -73,15 +77,21 @@ const (
 	instanceEndpointVariable = "AWS_EC2_METADATA_SERVICE_ENDPOINT"
 )
 
-func containerRole() string {
+// containerRoleURI returns the URI from which an ECS task or EKS pod gets its credentials, or "".
+func containerRoleURI() string {
 	return cmp.Or(os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"), os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
 }
 
 func newAmbientCredentials(ctx context.Context, o env.ObjectStoreOptions) *ambientCredentials {
-	named := cmp.Or(os.Getenv(webIdentityVariable), os.Getenv(profileVariable), containerRole(), os.Getenv(instanceEndpointVariable))
-	return &ambientCredentials{ctx: ctx, report: o.OnDelay, now: time.Now, rand: o.Rand, optional: o.Endpoint != "" && named == ""}
+	namedSource := cmp.Or(os.Getenv(webIdentityVariable), os.Getenv(profileVariable), containerRoleURI(),
+		os.Getenv(instanceEndpointVariable))
+	return &ambientCredentials{
+		ctx: ctx, report: o.OnDelay, now: time.Now, rand: o.Rand, allowUnsigned: o.Endpoint != "" && namedSource == "",
+	}
 }
 
+// get returns the current credentials, and starts their renewal if it is due. It waits for the
+// renewal only if there are no valid credentials and requests may not go out unsigned.
 func (a *ambientCredentials) get() (env.ObjectCredentials, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -89,12 +99,12 @@ func (a *ambientCredentials) get() (env.ObjectCredentials, error) {
 		a.renewing = make(chan struct{})
 		go a.renew()
 	}
-	if renewing := a.renewing; renewing != nil && !a.valid() && !a.unsigned() {
+	if renewing := a.renewing; renewing != nil && !a.valid() && !a.sendsUnsigned() {
 		a.mu.Unlock()
 		<-renewing
 		a.mu.Lock()
 	}
-	if !a.valid() && !a.unsigned() {
+	if !a.valid() && !a.sendsUnsigned() {
 		return env.ObjectCredentials{}, cmp.Or(a.err, errors.New("they have expired"))
 	}
 	return env.ObjectCredentials{AccessKeyID: a.value.AccessKeyID, SecretAccessKey: a.value.SecretAccessKey, SessionToken: a.value.SessionToken}, nil
@@ -104,23 +114,26 @@ func (a *ambientCredentials) valid() bool {
 	return a.value.AccessKeyID != "" && (a.value.Expiration.IsZero() || a.now().Before(a.value.Expiration))
 }
 
-func (a *ambientCredentials) unsigned() bool {
-	return a.optional && a.err != nil && a.value.AccessKeyID == ""
+func (a *ambientCredentials) sendsUnsigned() bool {
+	return a.allowUnsigned && a.err != nil && a.value.AccessKeyID == ""
 }
 
-// whyUnsigned returns nil if requests are signed. a may be nil.
+// whyUnsigned returns the lookup error because of which requests go out unsigned, or nil if they
+// are signed. The receiver may be nil.
 func (a *ambientCredentials) whyUnsigned() error {
 	if a == nil {
 		return nil
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !a.unsigned() {
+	if !a.sendsUnsigned() {
 		return nil
 	}
 	return a.err
 }
 
+// renew looks the credentials up and sets the time of the next lookup: after a backoff if this one
+// failed, or else after half of the new credentials' lifetime.
 func (a *ambientCredentials) renew() {
 	ctx, cancel := context.WithTimeout(a.ctx, lookupTimeout)
 	defer cancel()
@@ -128,13 +141,18 @@ func (a *ambientCredentials) renew() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	wait := staticLifetime
-	if a.err = err; err != nil {
+	a.err = err
+	if err != nil {
 		wait = min(minLookupInterval<<min(a.failures, 10), maxLookupBackoff)
-		if a.failures++; a.valid() {
+		a.failures++
+		if a.valid() {
 			a.report(env.ObjectSign, fmt.Errorf("%w: the current ones stay in use: %w", env.ErrNoCredentials, err))
 		}
-	} else if a.value, a.failures = value, 0; !value.Expiration.IsZero() {
-		wait = max(value.Expiration.Sub(a.now())/2, minLookupInterval)
+	} else {
+		a.value, a.failures = value, 0
+		if !value.Expiration.IsZero() {
+			wait = max(value.Expiration.Sub(a.now())/2, minLookupInterval)
+		}
 	}
 	a.renewAt = a.now().Add(wait - jitter(a.rand, wait/5))
 	close(a.renewing)
@@ -161,7 +179,7 @@ func lookUpCredentials(ctx context.Context) (credentials.Value, error) {
 		return value, err
 	}
 	switch {
-	case containerRole() != "":
+	case containerRoleURI() != "":
 		return from("container role", &credentials.IAM{})
 	case strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true"):
 		return credentials.Value{}, errors.New("the settings and the environment have none, and AWS_EC2_METADATA_DISABLED is true")
@@ -169,8 +187,9 @@ func lookUpCredentials(ctx context.Context) (credentials.Value, error) {
 	return from("instance role", &credentials.IAM{Endpoint: strings.TrimSuffix(os.Getenv(instanceEndpointVariable), "/")})
 }
 
-// readProfile returns the static keys of a profile in the shared credentials file, if it has any. The
-// library's reader would also run a profile's credential_process, and the product starts no processes.
+// readProfile returns the static keys of a profile in the shared credentials file, if the profile
+// has any. It parses the file itself, because the S3 library's reader would also run the profile's
+// credential_process, and Ottla never starts another process.
 func readProfile() *credentials.Static {
 	home, _ := os.UserHomeDir()
 	text, _ := os.ReadFile(cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), filepath.Join(home, ".aws", "credentials")))

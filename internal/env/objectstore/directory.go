@@ -13,8 +13,9 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// directory keeps each object in the file root/key. It writes in place, because nobody reads an
-// object before its upload is committed.
+// directory is the backend that keeps each object in the file root/key. It writes the file
+// directly, without a temporary name. That is safe because tiered storage reads an object only
+// after it has recorded the upload as finished.
 type directory struct {
 	fsys env.FS
 	root string
@@ -36,6 +37,7 @@ func (d directory) put(r request, body *io.SectionReader) error {
 	if err := writePieces(r, f, body); err != nil {
 		return errors.Join(err, f.Close())
 	}
+	// fsync the file, and then each directory on its path up to the root.
 	return r.call(func(attempt) error {
 		err := errors.Join(f.Sync(), f.Close())
 		for dir := r.key; err == nil && dir != path.Dir(dir); {
@@ -106,6 +108,7 @@ func (directory) transient(error) bool { return false }
 
 func (directory) close() {}
 
+// fileError converts a file system error to the matching error of env.ObjectStore.
 func fileError(err error) error {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

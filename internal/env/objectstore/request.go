@@ -21,21 +21,23 @@ const (
 
 var errStalled = errors.New("the object store stopped responding")
 
-// request is one method call of a store. It consists of one or more API calls.
+// request is one call of a method of env.ObjectStore. It consists of one or more API calls to the
+// backend, each of which may take several attempts.
 type request struct {
 	*store
 	verb env.ObjectVerb
 	key  string
 }
 
-func (r request) describe(err error) error { return fmt.Errorf("%s %s: %w", r.verb, r.key, err) }
+func (r request) wrapError(err error) error { return fmt.Errorf("%s %s: %w", r.verb, r.key, err) }
 
 // attempt is one try of an API call.
 type attempt struct {
 	ctx context.Context
-	// progress says that bytes have moved.
+	// progress restarts the stall timer. The attempt calls it whenever bytes have moved.
 	progress func()
-	// responded ends the timeouts, which do not cover the body of a download.
+	// responded stops the timeouts of the attempt and of its API call. A download calls it when the
+	// response begins, because only the stall timer applies to the body.
 	responded func()
 }
 
@@ -50,21 +52,25 @@ func (r request) call(send func(attempt) error) error {
 		if err == nil || n == maxAttempts || ctx.Err() != nil || !r.backend.transient(err) {
 			return err
 		}
-		r.o.OnDelay(r.verb, r.describe(err))
+		r.o.OnDelay(r.verb, r.wrapError(err))
 		if cause := sleep(ctx, jitter(r.o.Rand, minBackoff<<(n-1))); cause != nil {
 			return fmt.Errorf("%w after: %w", cause, err)
 		}
 	}
 }
 
+// try makes one attempt, and cancels it after the attempt timeout or when it stalls.
 func (r request) try(ctx context.Context, stopCallTimeout func(), send func(attempt) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stopTimeout := cancelAfter(r.o.AttemptTimeout, cancel)
 	defer stopTimeout()
 	stall := time.AfterFunc(r.stallTimeout, func() {
-		if cancel(errStalled); r.o.Dir != "" { // a system call on a hung file system may never return
-			r.o.OnDelay(r.verb, r.describe(errStalled))
+		cancel(errStalled)
+		// A system call on a hung file system cannot be cancelled and may never return, so report
+		// the stall now.
+		if r.o.Dir != "" {
+			r.o.OnDelay(r.verb, r.wrapError(errStalled))
 		}
 	})
 	defer stall.Stop()
@@ -79,7 +85,7 @@ func (r request) try(ctx context.Context, stopCallTimeout func(), send func(atte
 	return nil
 }
 
-// jitter returns a random duration below a limit, or 0 without a source.
+// jitter returns a random duration below limit, or 0 if source is nil.
 func jitter(source env.Rand, limit time.Duration) time.Duration {
 	if source == nil {
 		return 0
@@ -88,7 +94,7 @@ func jitter(source env.Rand, limit time.Duration) time.Duration {
 	return limit / steps * time.Duration(source.IntN(steps))
 }
 
-// cancelAfter does nothing for a timeout of 0.
+// cancelAfter calls cancel after timeout, unless stop is called first. A timeout of 0 means never.
 func cancelAfter(timeout time.Duration, cancel context.CancelCauseFunc) (stop func()) {
 	if timeout <= 0 {
 		return func() {}
@@ -111,25 +117,27 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// pacer spreads the pieces of all uploads over time.
+// pacer limits the rate of all uploads together. Each piece of an upload reserves a time slot whose
+// length is proportional to its size.
 type pacer struct {
 	bytesPerSecond int64 // 0 for no limit
 
-	mu   sync.Mutex
-	free time.Time // when the pieces so far have used up their time
+	mu        sync.Mutex
+	busyUntil time.Time // the end of the last reserved slot
 }
 
-// reserve returns how long a piece has to wait for the earlier ones.
+// reserve reserves the next slot for a piece, and returns how long the piece must wait for it.
 func (p *pacer) reserve(now time.Time, bytes int64) time.Duration {
 	if p.bytesPerSecond <= 0 {
 		return 0
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	wait := max(p.free.Sub(now), 0)
-	p.free = now.Add(wait + time.Duration(float64(bytes)/float64(p.bytesPerSecond)*float64(time.Second)))
+	wait := max(p.busyUntil.Sub(now), 0)
+	p.busyUntil = now.Add(wait + time.Duration(float64(bytes)/float64(p.bytesPerSecond)*float64(time.Second)))
 	return wait
 }
 
-// pace runs between API calls, so that no timeout counts the wait.
+// pace waits until the rate limit allows the upload of bytes. Call it between API calls, so that
+// the wait does not count toward their timeouts.
 func (r request) pace(bytes int64) error { return sleep(r.ctx, r.pacer.reserve(time.Now(), bytes)) }

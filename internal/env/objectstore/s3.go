@@ -20,14 +20,14 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// s3 is one bucket.
+// s3 is the backend for one S3 bucket.
 type s3 struct {
 	o                    env.ObjectStoreOptions
 	client               *minio.Core
 	transport            *http.Transport
 	ambient              *ambientCredentials // nil if the options give credentials
 	sendMD5, signPayload bool
-	unaborted            sync.Map // keys whose failed multipart upload may still hold parts
+	keysToAbort          sync.Map // keys whose failed multipart upload could not be aborted
 }
 
 func openS3(ctx context.Context, o env.ObjectStoreOptions) (*s3, error) {
@@ -47,23 +47,27 @@ func openS3(ctx context.Context, o env.ObjectStoreOptions) (*s3, error) {
 	if s.transport, err = minio.DefaultTransport(options.Secure); err != nil {
 		return nil, err
 	}
-	if options.Transport = s.transport; options.Secure {
+	options.Transport = s.transport
+	if options.Secure {
 		s.transport.TLSClientConfig.InsecureSkipVerify = o.SkipTLSVerify
 	}
 	if s.client, err = minio.NewCore(endpoint.Host, options); err != nil {
 		return nil, err
 	}
-	s.client.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack.")) // firewalls know the plain names
+	// The library would switch to Amazon's dual-stack host names by default. Use them only if the
+	// endpoint asks for them, because firewall rules usually list the plain names.
+	s.client.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack."))
 	return s, nil
 }
 
-// bucketLookup uses path style also where the bucket cannot be part of the host name, as the AWS SDK
-// does.
+// bucketLookup chooses whether the bucket's name goes into the URL's path or into its host name.
+// Like the AWS SDK, it overrides PathStyle=false where the host name cannot work: the endpoint is
+// an IP address, or the bucket's name has a dot, which the TLS certificate would not cover.
 func bucketLookup(o env.ObjectStoreOptions, endpoint *url.URL) minio.BucketLookupType {
-	switch _, notAnAddress := netip.ParseAddr(endpoint.Hostname()); {
+	switch _, parseIPErr := netip.ParseAddr(endpoint.Hostname()); {
 	case o.PathStyle == nil:
 		return minio.BucketLookupAuto
-	case *o.PathStyle, notAnAddress == nil, endpoint.Scheme == "https" && strings.Contains(o.Bucket, "."):
+	case *o.PathStyle, parseIPErr == nil, endpoint.Scheme == "https" && strings.Contains(o.Bucket, "."):
 		return minio.BucketLookupPath
 	}
 	return minio.BucketLookupDNS
@@ -77,17 +81,17 @@ func (s *s3) open(ctx context.Context, key string, offset, length int64) (io.Rea
 		}
 	}
 	r, info, _, err := s.client.GetObject(ctx, s.o.Bucket, key, o)
-	return r, info.Size, s.explain(err)
+	return r, info.Size, s.classify(err)
 }
 
 func (s *s3) delete(ctx context.Context, key string) error {
-	return s.explain(s.client.RemoveObject(ctx, s.o.Bucket, key, minio.RemoveObjectOptions{}))
+	return s.classify(s.client.RemoveObject(ctx, s.o.Bucket, key, minio.RemoveObjectOptions{}))
 }
 
 func (s *s3) list(ctx context.Context, prefix, after string, found func(string)) error {
 	for object := range s.client.ListObjectsIter(ctx, s.o.Bucket, minio.ListObjectsOptions{Prefix: prefix, StartAfter: after}) {
 		if object.Err != nil {
-			return s.explain(object.Err)
+			return s.classify(object.Err)
 		}
 		found(object.Key)
 	}
@@ -99,8 +103,8 @@ func (s *s3) close() { s.transport.CloseIdleConnections() }
 // checksumCodes are the error codes with which servers refuse a body that was damaged in transit.
 var checksumCodes = []string{"BadDigest", "InvalidDigest", "XAmzContentSHA256Mismatch"}
 
-// explain adds the cause that callers tell apart.
-func (s *s3) explain(err error) error {
+// classify wraps an S3 error in the matching error of env.ObjectStore, if there is one.
+func (s *s3) classify(err error) error {
 	switch r := minio.ToErrorResponse(err); {
 	case r.Code == "NoSuchKey":
 		return env.ErrObjectMissing

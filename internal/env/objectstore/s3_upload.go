@@ -17,19 +17,20 @@ import (
 
 const defaultPartBytes = 25 << 20
 
-// checksums are what the store compares a request's body with. Either may be empty.
+// checksums are sent with a request, so that the store can verify its body. Either may be empty.
 type checksums struct{ md5Base64, sha256Hex string }
 
-// checksumsOf reads a body once before it is sent. Content-MD5 is the one checksum that S3 and all
-// compatible servers verify, except for Amazon's directory buckets.
+// checksumsOf computes the checksums of a body, which takes an extra read before the body is sent.
+// It uses Content-MD5 because that is the only checksum that S3 and all compatible servers verify.
+// The exception is Amazon's directory buckets, which get a SHA-256 instead.
 func (s *s3) checksumsOf(body *io.SectionReader) (c checksums, err error) {
-	weak, strong := md5.New(), sha256.New()
+	md5Hash, sha256Hash := md5.New(), sha256.New()
 	var hashes []io.Writer
 	if s.sendMD5 {
-		hashes = append(hashes, weak)
+		hashes = append(hashes, md5Hash)
 	}
 	if s.signPayload {
-		hashes = append(hashes, strong)
+		hashes = append(hashes, sha256Hash)
 	}
 	buf := env.NewBuffer(pieceBytes)
 	defer buf.Release()
@@ -38,15 +39,16 @@ func (s *s3) checksumsOf(body *io.SectionReader) (c checksums, err error) {
 		err = io.ErrUnexpectedEOF
 	}
 	if s.sendMD5 {
-		c.md5Base64 = base64.StdEncoding.EncodeToString(weak.Sum(nil))
+		c.md5Base64 = base64.StdEncoding.EncodeToString(md5Hash.Sum(nil))
 	}
 	if s.signPayload {
-		c.sha256Hex = hex.EncodeToString(strong.Sum(nil))
+		c.sha256Hex = hex.EncodeToString(sha256Hash.Sum(nil))
 	}
 	return c, err
 }
 
-// send makes the API call that carries an object or one of its parts.
+// send uploads an object or one of its parts: it waits for the rate limit, computes the checksums,
+// and then makes the API call with retries.
 func (s *s3) send(r request, body *io.SectionReader, call func(attempt, io.Reader, checksums) error) error {
 	if err := r.pace(body.Size()); err != nil {
 		return err
@@ -55,7 +57,7 @@ func (s *s3) send(r request, body *io.SectionReader, call func(attempt, io.Reade
 	if err != nil {
 		return err
 	}
-	return r.call(func(a attempt) error { return s.explain(call(a, a.watch(body), sums)) })
+	return r.call(func(a attempt) error { return s.classify(call(a, a.watch(body), sums)) })
 }
 
 func (s *s3) put(r request, body *io.SectionReader) error {
@@ -69,21 +71,23 @@ func (s *s3) put(r request, body *io.SectionReader) error {
 	})
 }
 
-// putParts makes a multipart upload. The store bills the parts of a failed one until it is aborted.
+// putParts makes a multipart upload. It aborts an upload that fails, because the store charges for
+// the parts until then. If the abort fails too, the next upload of the same key tries again.
 func (s *s3) putParts(r request, parts []*io.SectionReader, options minio.PutObjectOptions) error {
-	if _, failed := s.unaborted.LoadAndDelete(r.key); failed {
-		_ = s.abortUploads(r) // needs a permission that uploads can do without
+	if _, failed := s.keysToAbort.LoadAndDelete(r.key); failed {
+		// An error is ignored: listing uploads needs a permission that the upload itself does not.
+		_ = s.abortUploads(r)
 	}
-	var id string
+	var uploadID string
 	err := r.call(func(a attempt) (err error) {
-		id, err = s.client.NewMultipartUpload(a.ctx, s.o.Bucket, r.key, options)
-		return s.explain(err)
+		uploadID, err = s.client.NewMultipartUpload(a.ctx, s.o.Bucket, r.key, options)
+		return s.classify(err)
 	})
 	if err != nil {
 		return err
 	}
-	if err = s.sendParts(r, id, parts); err != nil && s.abort(r, r.key, id) != nil {
-		s.unaborted.Store(r.key, true)
+	if err = s.sendParts(r, uploadID, parts); err != nil && s.abort(r, r.key, uploadID) != nil {
+		s.keysToAbort.Store(r.key, true)
 	}
 	return err
 }
@@ -103,28 +107,30 @@ func (s *s3) sendParts(r request, id string, parts []*io.SectionReader) error {
 	}
 	return r.call(func(a attempt) error {
 		_, err := s.client.CompleteMultipartUpload(a.ctx, s.o.Bucket, r.key, id, sent, minio.PutObjectOptions{})
-		return s.explain(err)
+		return s.classify(err)
 	})
 }
 
 func (s *s3) abort(r request, key, id string) error {
-	return r.call(func(a attempt) error { return s.explain(s.client.AbortMultipartUpload(a.ctx, s.o.Bucket, key, id)) })
+	return r.call(func(a attempt) error { return s.classify(s.client.AbortMultipartUpload(a.ctx, s.o.Bucket, key, id)) })
 }
 
 func (s *s3) abortUploads(r request) error {
-	s.unaborted.Delete(r.key)
+	s.keysToAbort.Delete(r.key)
 	const pageSize = 1000
 	for page := (minio.ListMultipartUploadsResult{IsTruncated: true}); page.IsTruncated; {
 		afterKey, afterID := page.NextKeyMarker, page.NextUploadIDMarker
 		err := r.call(func(a attempt) (err error) {
 			page, err = s.client.ListMultipartUploads(a.ctx, s.o.Bucket, r.key, afterKey, afterID, "", pageSize)
-			return s.explain(err)
+			return s.classify(err)
 		})
 		if err != nil || len(page.Uploads) == 0 {
 			return err
 		}
 		for _, upload := range page.Uploads {
-			if !strings.HasPrefix(upload.Key, r.key) { // it may be another broker's, and in progress
+			// Never abort an upload outside the prefix: it may be another broker's, and in
+			// progress.
+			if !strings.HasPrefix(upload.Key, r.key) {
 				return fmt.Errorf("the object store ignores the prefix, and lists the upload of %s", upload.Key)
 			}
 			if err := s.abort(r, upload.Key, upload.UploadID); err != nil {

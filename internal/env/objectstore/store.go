@@ -10,17 +10,18 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// backend is a store with blocking requests.
+// backend is a directory or an S3 bucket. Its methods block until they have finished.
 type backend interface {
 	put(r request, body *io.SectionReader) error
-	// open returns length bytes from offset on, or the whole object if length is negative, and
-	// their actual number.
+	// open returns a reader for length bytes from offset on, or for the whole object if length is
+	// negative. It also returns the number of bytes that the reader will actually yield.
 	open(ctx context.Context, key string, offset, length int64) (io.ReadCloser, int64, error)
 	delete(ctx context.Context, key string) error
-	// list finds the keys that sort after a key.
+	// list calls found for each key under prefix that sorts after the key after. A retry uses that
+	// to continue where the failed attempt stopped.
 	list(ctx context.Context, prefix, after string, found func(key string)) error
 	abortUploads(r request) error
-	// transient reports whether an API call is worth repeating at once.
+	// transient reports whether an API call that failed with err should be retried.
 	transient(err error) bool
 	close()
 }
@@ -30,7 +31,7 @@ var (
 	errTooLarge     = errors.New("the object is too large")
 )
 
-// store runs each request of a backend on a goroutine.
+// store implements env.ObjectStore. It runs each request of its backend on a new goroutine.
 type store struct {
 	o            env.ObjectStoreOptions
 	backend      backend
@@ -42,9 +43,11 @@ type store struct {
 	cancel       context.CancelFunc
 }
 
-// Open returns a store without contacting it. deliver runs the callbacks, and uploads call yield to
-// give up the CPU.
-func Open(o env.ObjectStoreOptions, fsys env.FS, deliver func(name string, callback func()), yield func()) (env.ObjectStore, error) {
+// Open returns a store without contacting it. The store passes every callback to deliver, which
+// must run it. Uploads call yield between reads to give up the CPU.
+func Open(
+	o env.ObjectStoreOptions, fsys env.FS, deliver func(name string, callback func()), yield func(),
+) (env.ObjectStore, error) {
 	s := &store{o: o, backend: directory{fsys, o.Dir}, deliver: deliver, yield: yield, stallTimeout: stallTimeout}
 	s.pacer.bytesPerSecond = o.UploadBytesPerSecond
 	s.o.OnDelay = func(verb env.ObjectVerb, err error) {
@@ -68,7 +71,7 @@ func (s *store) run(verb env.ObjectVerb, key string, serve func(request) error, 
 		r := request{s, verb, key}
 		err := serve(r)
 		if err != nil {
-			err = r.describe(err)
+			err = r.wrapError(err)
 		}
 		s.deliver("object-store", func() { done(err) })
 	}()
@@ -81,11 +84,12 @@ type yieldingBody struct {
 }
 
 func (y yieldingBody) ReadAt(p []byte, offset int64) (int, error) {
-	y.yielder.moved(len(p))
+	y.yielder.maybeYield(len(p))
 	return y.body.ReadAt(p, offset)
 }
 
-// watchedBody reports the progress of an upload, and ends it with its attempt.
+// watchedBody is the body of an upload. Each read counts as progress of the attempt, and fails once
+// the attempt has been cancelled.
 type watchedBody struct {
 	attempt
 	body io.ReaderAt
@@ -147,10 +151,10 @@ func (s *store) Get(key string, maxBytes int64, done func([]byte, error)) {
 	}, func(err error) { done(data, err) })
 }
 
-// download is what remains of a read. A retry asks only for that.
+// download is the part of a read that has not arrived yet. A retry requests only this part.
 type download struct {
-	missing []byte
-	offset  int64
+	missing []byte // the unfilled rest of the caller's buffer
+	offset  int64  // the position of those bytes in the object
 }
 
 func (d *download) resume(r request, a attempt) error {
@@ -171,12 +175,16 @@ func (d *download) resume(r request, a attempt) error {
 // pieceBytes is how much one system call moves at most.
 const pieceBytes = 256 << 10
 
+// receive fills d.missing from body.
 func (d *download) receive(a attempt, body io.Reader) error {
-	for a.responded(); len(d.missing) > 0; a.progress() {
+	a.responded()
+	for len(d.missing) > 0 {
 		n, err := body.Read(d.missing[:min(len(d.missing), pieceBytes)])
-		if d.missing, d.offset = d.missing[n:], d.offset+int64(n); err != nil && len(d.missing) > 0 {
+		d.missing, d.offset = d.missing[n:], d.offset+int64(n)
+		if err != nil && len(d.missing) > 0 {
 			return err
 		}
+		a.progress()
 	}
 	return nil
 }

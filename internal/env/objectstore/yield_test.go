@@ -10,7 +10,7 @@ func TestSaturatedCPUsDoNotStarveAnUpload(t *testing.T) {
 	var lost time.Duration
 	y := yielder{yield: func() time.Duration { lost += timeSlice; return timeSlice }}
 	for range 1_000_000_000 / piece {
-		y.moved(piece)
+		y.maybeYield(piece)
 	}
 	if lost.Round(time.Second) != 16*time.Second {
 		t.Errorf("an upload of 1 GB yields for %v", lost)

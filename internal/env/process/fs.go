@@ -34,7 +34,8 @@ func (e *Env) untrack(c io.Closer) {
 	delete(e.open, c)
 }
 
-// ifAlive runs a file operation once the node is not frozen, unless the node is dead.
+// ifAlive waits while the node is frozen, and then runs a file operation. If the node has been
+// killed, it returns ErrKilled instead.
 func (e *Env) ifAlive(fn func() error) error {
 	if !e.gate.awaitThaw() {
 		return ErrKilled

@@ -2,7 +2,8 @@ package process
 
 import "sync"
 
-// gate blocks a node's callbacks while the node is frozen or cut off, and drops them after a kill.
+// gate is the point that every callback of a node passes before it runs. It blocks the callbacks
+// while the node is frozen or cut off from the network, and drops them after a kill.
 type gate struct {
 	mu       sync.Mutex
 	changed  sync.Cond
@@ -11,7 +12,7 @@ type gate struct {
 	cutAll   bool            // the node is cut off from the whole network
 	cutAddrs map[string]bool // outbound connections to these addresses are cut off
 	running  int             // callbacks in progress
-	sending  int             // frames whose Done has not been called
+	sending  int             // outgoing frames that have been neither written nor dropped
 }
 
 func newGate() *gate {
@@ -20,8 +21,9 @@ func newGate() *gate {
 	return g
 }
 
-// enter waits while the node is frozen or blocked returns true. It returns false if the node was
-// killed. Otherwise the caller runs its callback and then calls leave.
+// enter waits as long as the node is frozen or the function blocked, which may be nil, returns
+// true. It returns false if the node was killed. Otherwise the caller runs its callback and then
+// calls leave.
 func (g *gate) enter(blocked func() bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

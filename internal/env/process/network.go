@@ -57,7 +57,9 @@ func (n *network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
 	if k == nil {
 		return &conn{Conn: deadConn{}, e: n.e}
 	}
-	k.mu.Lock() // the handler waits in awaitDial until k.Conn is set
+	// Hold k.mu until k.Conn is set. The handler may be called before Dial returns, and waits for
+	// the lock in awaitDial.
+	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.Conn = n.inner.Dial(addr, o, &handler{Handler: h, k: k})
 	return k
@@ -71,8 +73,8 @@ type conn struct {
 	closed  chan struct{} // closed by finish
 	closing bool          // guarded by gate.mu
 
-	mu      sync.Mutex
-	waiting []env.Outgoing // frames held back while the connection is cut off
+	mu         sync.Mutex
+	heldFrames []env.Outgoing // frames held back while the connection is cut off
 }
 
 // newConn registers a connection. It returns nil if the node is dead.
@@ -99,8 +101,8 @@ func (k *conn) finish() {
 	delete(k.e.conns, k)
 	k.e.mu.Unlock()
 	k.mu.Lock()
-	waiting := k.waiting
-	k.waiting = nil
+	waiting := k.heldFrames
+	k.heldFrames = nil
 	k.mu.Unlock()
 	for _, o := range waiting {
 		o.Done()
@@ -110,6 +112,7 @@ func (k *conn) finish() {
 
 // Send forwards a frame, or holds it until Reconnect.
 func (k *conn) Send(o env.Outgoing) {
+	// Unwrap this package's files, because env/real uses sendfile only for its own file type.
 	for i, p := range o.Parts {
 		if f, ok := p.File.(*file); ok {
 			o.Parts[i].File = f.File
@@ -127,7 +130,7 @@ func (k *conn) Send(o env.Outgoing) {
 	held := k.isCutOff() && !g.killed
 	if held {
 		k.mu.Lock()
-		k.waiting = append(k.waiting, o)
+		k.heldFrames = append(k.heldFrames, o)
 		k.mu.Unlock()
 	}
 	g.mu.Unlock()
@@ -141,10 +144,10 @@ func (k *conn) Send(o env.Outgoing) {
 func (k *conn) flush() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, o := range k.waiting {
+	for _, o := range k.heldFrames {
 		k.Conn.Send(o)
 	}
-	k.waiting = nil
+	k.heldFrames = nil
 }
 
 // Close closes the connection, even while it is cut off.
@@ -153,7 +156,8 @@ func (k *conn) Close() {
 	k.Conn.Close()
 }
 
-// handler passes a connection's events through the gate.
+// handler passes a connection's events to the node, but holds them back while the node is frozen or
+// the connection is cut off, and drops them after a kill.
 type handler struct {
 	env.Handler
 	k *conn
@@ -185,7 +189,8 @@ func (h *handler) Closed(_ env.Conn, err error) {
 	}
 }
 
-// awaitDial waits until Dial has set k.Conn.
+// awaitDial waits until Dial has set k.Conn. It only needs to pass through k.mu, which Dial holds
+// until then.
 func (k *conn) awaitDial() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -8,7 +8,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env/objectstore"
 )
 
-// OpenObjectStore opens a store whose callbacks pass the gate, and that Kill closes.
+// OpenObjectStore opens an object store. Its callbacks wait while the node is frozen, and Kill
+// closes the store.
 func (e *Env) OpenObjectStore(o env.ObjectStoreOptions) (env.ObjectStore, error) {
 	store, err := objectstore.Open(o, e.Env.FS(), e.Go, runtime.Gosched)
 	if err != nil {

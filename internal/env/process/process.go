@@ -18,7 +18,7 @@ var ErrKilled = errors.New("the node was killed")
 // Env implements env.Env for one incarnation of a node.
 type Env struct {
 	*real.Env
-	gate *gate
+	gate *gate // blocks callbacks while the node is frozen, and drops them after Kill
 
 	mu     sync.Mutex
 	dead   bool
@@ -29,8 +29,8 @@ type Env struct {
 
 var _ env.Env = (*Env)(nil)
 
-// New creates the environment of one incarnation. It ignores panics after Kill, and passes others
-// to o.OnPanic.
+// New creates the environment of one incarnation. It passes a panic in a callback to o.OnPanic,
+// unless the node has already been killed.
 func New(o real.Options) *Env {
 	e := &Env{gate: newGate(), queues: map[env.Queue]struct{}{}, open: map[io.Closer]struct{}{}, conns: map[*conn]struct{}{}}
 	if onPanic := o.OnPanic; onPanic != nil {
@@ -153,7 +153,8 @@ func (e *Env) Go(name string, fn func()) {
 	e.Env.Go(name, func() { e.gate.run(fn) })
 }
 
-// NewQueue creates a queue whose functions pass through the gate.
+// NewQueue creates a queue whose functions wait while the node is frozen, and are dropped after
+// Kill.
 func (e *Env) NewQueue(name string) env.Queue {
 	q := e.Env.NewQueue(name)
 	e.mu.Lock()

@@ -14,36 +14,37 @@ import (
 
 const (
 	// maxQueuedBytes is the size of the send queue above which an accepted connection is no longer
-	// read. It bounds the memory of a client that sends requests and does not read the responses,
-	// apart from its requests in flight.
+	// read. If a client sends requests and does not read the responses, its memory is thus limited
+	// to this size plus its requests in flight.
 	maxQueuedBytes = 4 << 20
 	// frameOverheadBytes is the memory that a queued frame uses in addition to its bytes.
 	frameOverheadBytes = 256
-	// maxCorkTime is how long a response waits for the responses to other requests from the same
-	// read.
-	maxCorkTime = 100 * time.Microsecond
-	// maxHandlerWait is how long after the start of a handler Send still leaves the write to the
-	// reader. After that, Send starts a writer goroutine.
+	// maxBatchDelay is how long a response may wait for the responses to other requests from the
+	// same read, so that they share a system call.
+	maxBatchDelay = 100 * time.Microsecond
+	// While the handler runs, Send normally leaves the write to the connection's goroutine, which
+	// does it when the handler returns. If the handler has already run for maxHandlerWait, Send
+	// starts a writer goroutine instead.
 	maxHandlerWait = time.Millisecond
 )
 
-// conn is one TCP connection. Its goroutine reads frames, calls the handler, and writes the frames
-// that the handler sent. An immediate response therefore needs no other goroutine, and the
-// responses to pipelined requests share one system call.
+// conn is one TCP connection. Its goroutine, also called the reader, reads frames, calls the
+// handler, and writes the frames that the handler sent. An immediate response therefore needs no
+// other goroutine, and the responses to pipelined requests share one system call.
 //
 // A temporary writer goroutine writes the frames that other goroutines send, and any that the
 // socket does not accept immediately. It exits when the queue is empty. Send itself never writes
 // and never calls Done.
 type conn struct {
-	env        *Env
-	handler    env.Handler
-	accepted   bool
-	ticket     env.Ticket // nil without a gate
-	idle       time.Duration
-	maxMessage atomic.Int64
-	lastActive atomic.Int64 // monotonic time of the last whole frame read or byte written
-	reader     reader       // used only by the connection's goroutine
-	writer     writer       // used only by the goroutine that set writing
+	env         *Env
+	handler     env.Handler
+	accepted    bool       // accepted by a listener, not dialled
+	ticket      env.Ticket // grants memory for large frames; nil if the listener has no env.Gate
+	idleTimeout time.Duration
+	maxMessage  atomic.Int64
+	lastActive  atomic.Int64 // monotonic time of the last whole frame read or byte written
+	reader      reader       // used only by the connection's goroutine
+	writer      writer       // used only by the goroutine that set writing
 
 	mu            sync.Mutex // guards the fields below
 	resumed       sync.Cond  // signalled when the reader may continue
@@ -55,17 +56,17 @@ type conn struct {
 	sendQueue     []env.Outgoing
 	queuedBytes   int  // memory of unwritten frames, including frameOverheadBytes
 	writing       bool // a goroutine owns the writer
-	handling      bool // the handler is running, and the reader writes when it returns
-	corks         int  // callers between Cork and Uncork
+	handling      bool // the handler is running; the reader writes the queue afterwards
+	corks         int  // the number of Cork calls that have not had their Uncork
 	handlingSince time.Duration
 	paused        bool
 	backlogged    bool // queuedBytes exceeded maxQueuedBytes and has not halved since
 	closed        bool
-	reason        error
+	reason        error // why the connection was closed
 }
 
 func newConn(e *Env, maxMessage int, idle time.Duration) *conn {
-	k := &conn{env: e, idle: idle}
+	k := &conn{env: e, idleTimeout: idle}
 	k.resumed.L = &k.mu
 	k.maxMessage.Store(int64(maxMessage))
 	return k
@@ -115,9 +116,9 @@ func (k *conn) attach(c net.Conn) bool {
 	}
 	k.reader.attach(c)
 	k.writer.attach(c)
-	if k.idle > 0 {
+	if k.idleTimeout > 0 {
 		k.lastActive.Store(int64(k.env.Monotonic()))
-		k.idleTimer = time.AfterFunc(k.idle, k.checkIdle)
+		k.idleTimer = time.AfterFunc(k.idleTimeout, k.checkIdle)
 	}
 	return true
 }
@@ -125,14 +126,14 @@ func (k *conn) attach(c net.Conn) bool {
 // checkIdle closes the connection if it has been idle for too long. A partial frame does not count
 // as activity.
 func (k *conn) checkIdle() {
-	left := k.idle - (k.env.Monotonic() - time.Duration(k.lastActive.Load()))
-	if left <= 0 {
+	remaining := k.idleTimeout - (k.env.Monotonic() - time.Duration(k.lastActive.Load()))
+	if remaining <= 0 {
 		k.closeWith(env.ErrIdle)
 		return
 	}
 	k.mu.Lock()
 	if !k.closed {
-		k.idleTimer.Reset(left)
+		k.idleTimer.Reset(remaining)
 	}
 	k.mu.Unlock()
 }
@@ -152,7 +153,7 @@ func (k *conn) closeWith(reason error) {
 	}
 	if len(k.sendQueue) > 0 && !k.writing {
 		k.writing = true
-		go k.env.guard("connection", "drop", k.drop)
+		go k.env.guard("connection", "drop", k.dropFrames)
 	}
 	k.mu.Unlock()
 	k.resumed.Signal()
@@ -175,8 +176,9 @@ func (k *conn) closeWith(reason error) {
 	}
 }
 
-// drop calls Done for the frames of a closed connection. The caller must have set writing.
-func (k *conn) drop() {
+// dropFrames calls Done for the unwritten frames of a closed connection. The caller must have set
+// k.writing.
+func (k *conn) dropFrames() {
 	k.writer.drop()
 	for {
 		k.mu.Lock()
@@ -196,7 +198,8 @@ func (k *conn) drop() {
 	}
 }
 
-// run is the connection's goroutine.
+// run is the connection's goroutine. It calls open to finish setting the connection up, reads
+// frames if open returns true, and finally tells the handler that the connection is closed.
 func (k *conn) run(open func() bool) {
 	k.env.guard("connection", k.RemoteAddr(), func() {
 		if open() {
@@ -216,7 +219,7 @@ func (k *conn) run(open func() bool) {
 // read delivers frames until the connection ends, and returns the reason.
 func (k *conn) read() error {
 	r := &k.reader
-	var corkedAt time.Duration // when the oldest unwritten response was queued; 0 if there is none
+	var heldSince time.Duration // when the oldest unwritten response was queued; 0 if there is none
 	for {
 		for {
 			frame, err := r.next(int(k.maxMessage.Load()))
@@ -230,11 +233,13 @@ func (k *conn) read() error {
 				frame.Release()
 				return nil
 			}
+			// A larger request may keep this goroutine busy for a while. Wake the Go runtime's
+			// monitor thread, so that it polls the network for other connections meanwhile.
 			if !k.isSmallDataFrame(frame.B) {
 				wakeMonitor()
 			}
 			k.handler.Message(k, frame)
-			k.afterMessage(r.hasFrame(), &corkedAt)
+			k.afterMessage(r.hasFrame(), &heldSince)
 		}
 		if r.needsReservation() && !k.reserve() {
 			return nil
@@ -253,7 +258,7 @@ func (k *conn) read() error {
 // isSmallDataFrame reports whether a frame is a small Produce or Fetch request, or a small
 // response. Handling one takes only microseconds.
 func (k *conn) isSmallDataFrame(frame []byte) bool {
-	const small, fetchKey = 4 << 10, 1
+	const small, fetchKey = 4 << 10, 1 // the API key of Produce is 0, and that of Fetch is 1
 	return len(frame) <= small && (!k.accepted || len(frame) >= 2 && frame[0] == 0 && frame[1] <= fetchKey)
 }
 
@@ -278,29 +283,29 @@ func (k *conn) awaitResume() {
 }
 
 // afterMessage writes the handler's responses. If another whole frame is already buffered, it holds
-// them back for up to maxCorkTime.
-func (k *conn) afterMessage(more bool, corkedAt *time.Duration) {
+// the responses back for up to maxBatchDelay, and keeps the start of that time in heldSince.
+func (k *conn) afterMessage(moreFrames bool, heldSince *time.Duration) {
 	k.mu.Lock()
 	k.handling = false
 	if len(k.sendQueue) == 0 || k.writing || k.closed {
-		*corkedAt = 0
+		*heldSince = 0
 		k.mu.Unlock()
 		return
 	}
-	if more {
+	if moreFrames {
 		now := k.env.Monotonic()
-		if *corkedAt == 0 {
-			*corkedAt = now
+		if *heldSince == 0 {
+			*heldSince = now
 		}
-		if now-*corkedAt < maxCorkTime {
+		if now-*heldSince < maxBatchDelay {
 			k.mu.Unlock()
 			return
 		}
 	}
-	*corkedAt = 0
+	*heldSince = 0
 	k.writing = true
 	k.mu.Unlock()
-	if !k.write(false) {
+	if !k.write(nonBlocking) {
 		go k.env.guard("connection", "write", k.writeAll)
 	}
 }
@@ -325,7 +330,7 @@ func (k *conn) Send(o env.Outgoing) {
 	if k.closed {
 		if !k.writing {
 			k.writing = true
-			go k.env.guard("connection", "drop", k.drop)
+			go k.env.guard("connection", "drop", k.dropFrames)
 		}
 		k.mu.Unlock()
 		return
@@ -334,25 +339,28 @@ func (k *conn) Send(o env.Outgoing) {
 	if k.accepted && k.queuedBytes > maxQueuedBytes {
 		k.backlogged = true
 	}
-	if k.corks == 0 && !k.readerWrites() {
+	if k.corks == 0 && !k.readerWillWrite() {
 		k.startWriting()
 	}
 	k.mu.Unlock()
 }
 
-// writeAll writes until the queue is empty.
-func (k *conn) writeAll() { k.write(true) }
+// The values of the wait parameter of write.
+const blocking, nonBlocking = true, false
 
-// write sends the queued frames. If wait is false, it returns false when the socket is full, and
-// the caller must start a writer goroutine.
-func (k *conn) write(wait bool) bool {
+// writeAll writes until the queue is empty.
+func (k *conn) writeAll() { k.write(blocking) }
+
+// write sends the queued frames, and reports whether it has finished. If wait is false and the
+// socket is full, it returns false, and the caller must start a writer goroutine.
+func (k *conn) write(wait bool) (finished bool) {
 	w := &k.writer
 	for {
 		if w.empty() {
 			k.mu.Lock()
 			if k.closed {
 				k.mu.Unlock()
-				k.drop()
+				k.dropFrames()
 				return true
 			}
 			if len(k.sendQueue) == 0 {
@@ -374,7 +382,7 @@ func (k *conn) write(wait bool) bool {
 		switch {
 		case err != nil:
 			k.closeWith(err)
-			k.drop()
+			k.dropFrames()
 			return true
 		case full:
 			return false

@@ -64,8 +64,8 @@ func (l *lock) Close() error {
 
 func (osFS) Usage(dir string) (total, usable int64, err error) { return usage(dir) }
 
-// osFile is an open file. sendfile uses fd directly, so the sender must keep the file open until
-// the frame is done.
+// osFile is an open file. sendfile uses the descriptor fd directly, so whoever sends a part of the
+// file must keep the file open until the frame's Done callback has run.
 type osFile struct {
 	*os.File
 	fd int

@@ -13,7 +13,8 @@ import (
 
 func syncDir(d *os.File) error { return d.Sync() }
 
-// datasync makes the contents and the size durable. A log needs no other metadata.
+// datasync makes a file's contents and size durable with fdatasync. A partition log does not depend
+// on other attributes, such as the modification time.
 func datasync(f *osFile) error {
 	err := f.control(unix.Fdatasync)
 	for errors.Is(err, unix.EINTR) {
@@ -27,7 +28,8 @@ func datasync(f *osFile) error {
 
 // Reserve allocates blocks past the end of the file. They are invisible to readers.
 func (f *osFile) Reserve(from, to int64) {
-	_ = f.control(func(fd int) error { // on a full disk, the later write reports the error
+	// An error is ignored. If the disk is full, the later write reports that.
+	_ = f.control(func(fd int) error {
 		return unix.Fallocate(fd, unix.FALLOC_FL_KEEP_SIZE, from, to-from)
 	})
 }
@@ -46,8 +48,9 @@ func (f *osFile) control(call func(fd int) error) error {
 	return callErr
 }
 
-// lockFile takes an open file description lock. It conflicts with the fcntl lock that Kafka takes,
-// and unlike that lock it also excludes a second node in the same process.
+// lockFile takes an open file description (OFD) lock. Such a lock conflicts with the classic fcntl
+// lock that Kafka takes, so it keeps Kafka out. Unlike a classic lock, it also excludes a second
+// node in the same process.
 func lockFile(f *os.File) (unlock func(), err error) {
 	err = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK, Whence: 0})
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {

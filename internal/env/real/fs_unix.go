@@ -25,8 +25,8 @@ func syncDir(d *os.File) error {
 
 func datasync(f *osFile) error { return f.File.Sync() }
 
-// An fcntl lock belongs to the process, so it would not exclude a second node in the same process.
-// locked therefore tracks the files that this process has locked.
+// locked holds the paths of the files that this process has locked. An fcntl lock belongs to the
+// whole process, so by itself it would not exclude a second node in the same process.
 var (
 	lockedMu sync.Mutex
 	locked   = map[string]bool{}

@@ -23,8 +23,9 @@ func setBacklog(l net.Listener, backlog int) error {
 	return controlListener(l, func(fd int) error { return syscall.Listen(fd, backlog) })
 }
 
-// setReceiveBuffer sets the size that accepted sockets inherit. The kernel derives a connection's
-// largest window from it during the handshake, before accept returns.
+// setReceiveBuffer sets the receive buffer size on a listener, from which accepted sockets inherit
+// it. Setting it after accept is too late: the kernel derives a connection's largest TCP window
+// from the size during the handshake.
 func setReceiveBuffer(l net.Listener, size int) error {
 	return controlListener(l, func(fd int) error { return syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_RCVBUF, size) })
 }

@@ -16,10 +16,10 @@ const lookupTimeout = time.Second
 // dnsFallback lets connections to other nodes outlast a DNS outage. While the name servers fail, a
 // dial uses the address of the last successful connection. NXDOMAIN does not count as an outage.
 type dnsFallback struct {
-	mu       sync.Mutex
-	last     map[string]string // ip:port by host:port
-	failing  map[string]bool
-	failures int64
+	mu           sync.Mutex
+	lastResolved map[string]string // host:port → the ip:port of the last successful connection
+	failing      map[string]bool   // the host:port addresses whose lookups currently fail
+	failures     int64
 }
 
 // LookupFailures counts the dials for which the name servers failed or were too slow.
@@ -29,9 +29,11 @@ func (n *network) LookupFailures() int64 {
 	return n.lookups.failures
 }
 
-func (l *dnsFallback) connect(ctx context.Context, addr string, log *slog.Logger) (net.Conn, error) {
+// connect dials addr. If the DNS lookup fails or takes longer than lookupTimeout, it dials the last
+// address that worked, if there is one.
+func (l *dnsFallback) connect(ctx context.Context, addr string, logger *slog.Logger) (net.Conn, error) {
 	l.mu.Lock()
-	last := l.last[addr]
+	last := l.lastResolved[addr]
 	l.mu.Unlock()
 	var d net.Dialer
 	lookupCtx, cancel := context.WithCancel(ctx)
@@ -39,7 +41,8 @@ func (l *dnsFallback) connect(ctx context.Context, addr string, log *slog.Logger
 	if last != "" {
 		timer := time.AfterFunc(lookupTimeout, cancel)
 		defer timer.Stop()
-		d.Control = func(string, string, syscall.RawConn) error { timer.Stop(); return nil } // the lookup has finished
+		// Control runs after the lookup and before the connect, so only the lookup is limited.
+		d.Control = func(string, string, syscall.RawConn) error { timer.Stop(); return nil }
 	}
 	c, err := d.DialContext(lookupCtx, "tcp", addr)
 	if err != nil && isRefused(err) {
@@ -47,15 +50,16 @@ func (l *dnsFallback) connect(ctx context.Context, addr string, log *slog.Logger
 	}
 	dnsErr, isDNSErr := errors.AsType[*net.DNSError](err)
 	if !isDNSErr || dnsErr.IsNotFound || errors.Is(ctx.Err(), context.Canceled) {
-		l.recordDial(addr, c, nil, log)
+		l.recordDial(addr, c, nil, logger)
 		return c, err
 	}
 	if last != "" {
-		// The DNS error is returned if this dial fails too. The address may belong to another
-		// machine by now, so its refusal would not prove that the node is down.
+		// If this dial fails too, connect returns the DNS error and not the dial's. The address may
+		// belong to another machine by now, so a refused connection would not prove that the node
+		// is down.
 		c, _ = d.DialContext(ctx, "tcp", last)
 	}
-	l.recordDial(addr, c, err, log)
+	l.recordDial(addr, c, err, logger)
 	if c != nil {
 		return c, nil
 	}
@@ -65,25 +69,25 @@ func (l *dnsFallback) connect(ctx context.Context, addr string, log *slog.Logger
 // recordDial remembers the address of a connection, and logs the start and the end of an outage. It
 // forgets the address after a failed dial, so that the next dial waits for DNS without
 // lookupTimeout.
-func (l *dnsFallback) recordDial(addr string, c net.Conn, outage error, log *slog.Logger) {
+func (l *dnsFallback) recordDial(addr string, c net.Conn, outage error, logger *slog.Logger) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.last == nil {
-		l.last, l.failing = map[string]string{}, map[string]bool{}
+	if l.lastResolved == nil {
+		l.lastResolved, l.failing = map[string]string{}, map[string]bool{}
 	}
-	delete(l.last, addr)
+	delete(l.lastResolved, addr)
 	if c != nil && c.RemoteAddr().String() != addr {
-		l.last[addr] = c.RemoteAddr().String()
+		l.lastResolved[addr] = c.RemoteAddr().String()
 	}
 	switch {
 	case outage != nil:
 		l.failures++
 		if !l.failing[addr] {
-			log.Warn("DNS lookup failed", "address", addr, "usingLastAddress", c != nil, "error", outage)
+			logger.Warn("DNS lookup failed", "address", addr, "usingLastAddress", c != nil, "error", outage)
 		}
 		l.failing[addr] = true
 	case l.failing[addr] && c != nil:
 		delete(l.failing, addr)
-		log.Info("DNS lookup works again", "address", addr)
+		logger.Info("DNS lookup works again", "address", addr)
 	}
 }

@@ -22,7 +22,7 @@ const (
 	defaultMaxMessage  = 100 << 20
 )
 
-// Listen binds at once; connections are accepted on a goroutine.
+// Listen binds the port before it returns, and then accepts connections on a goroutine.
 func (n *network) Listen(addr string, o env.ListenOptions, accept func(env.Conn) env.Handler) (env.Listener, error) {
 	l, err := n.open(addr)
 	if err != nil {
@@ -37,7 +37,7 @@ func (n *network) Listen(addr string, o env.ListenOptions, accept func(env.Conn)
 		_ = setReceiveBuffer(l, o.ReceiveBuffer) // setBufferSizes also sets it on each connection
 	}
 	ln := &listener{l: l, closed: make(chan struct{})}
-	go n.accept(ln, o, accept)
+	go n.acceptLoop(ln, o, accept)
 	return ln, nil
 }
 
@@ -56,7 +56,7 @@ func (l *listener) Close() error {
 	return err
 }
 
-func (n *network) accept(l *listener, o env.ListenOptions, accept func(env.Conn) env.Handler) {
+func (n *network) acceptLoop(l *listener, o env.ListenOptions, accept func(env.Conn) env.Handler) {
 	backoff := time.Millisecond
 	for {
 		c, err := l.l.Accept()

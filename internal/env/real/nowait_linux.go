@@ -7,16 +7,19 @@ import (
 )
 
 // An ordinary system call wakes the Go runtime's monitor thread (sysmon), in case the call blocks.
-// On a broker that idles between small requests, that thread takes a fifth of the CPU time. The raw
-// system calls in this file bypass the runtime, which is safe on non-blocking sockets.
+// On a broker that idles between small requests, that thread takes a fifth of the CPU time. This
+// file therefore makes raw system calls, which bypass the runtime. That is safe on non-blocking
+// sockets.
 //
 // A raw system call must never touch a file. Even a read with RWF_NOWAIT sleeps in readahead while
-// the disk's queue is full, and the next GC then stops the whole process.
+// the disk's queue is full. The next GC would wait for that thread, and the whole process would
+// stop until the read returns.
 
-// maxRawSyscallBytes bounds the size of a raw system call, because the runtime cannot preempt it.
+// maxRawSyscallBytes is the most data that a raw system call moves, because the runtime cannot
+// preempt such a call. Larger transfers use an ordinary system call.
 const maxRawSyscallBytes = 64 << 10
 
-func result(n uintptr, errno unix.Errno) (int, error) {
+func syscallResult(n uintptr, errno unix.Errno) (int, error) {
 	if errno != 0 {
 		return 0, errno
 	}
@@ -29,10 +32,10 @@ func receive(fd uintptr, b []byte) (int, error) {
 		return unix.Read(int(fd), b)
 	}
 	n, _, errno := unix.RawSyscall6(unix.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))), uintptr(len(b)), 0, 0, 0)
-	return result(n, errno)
+	return syscallResult(n, errno)
 }
 
-// send writes at most maxBatch slices to a non-blocking socket.
+// send writes the byte slices in list, at most maxBatch of them, to a non-blocking socket.
 func send(fd uintptr, list [][]byte, flags int) (int, error) {
 	var vectors [maxBatch]unix.Iovec
 	size := 0
@@ -47,9 +50,9 @@ func send(fd uintptr, list [][]byte, flags int) (int, error) {
 	message := unix.Msghdr{Iov: &vectors[0]}
 	message.SetIovlen(len(list))
 	n, _, errno := unix.RawSyscall(unix.SYS_SENDMSG, fd, uintptr(unsafe.Pointer(&message)), uintptr(flags))
-	return result(n, errno)
+	return syscallResult(n, errno)
 }
 
-// wakeMonitor wakes sysmon before work that may take long, so that sysmon polls the network
-// meanwhile.
+// wakeMonitor wakes sysmon by making a trivial ordinary system call. A connection calls it before
+// work that may take long, so that sysmon polls the network for other connections meanwhile.
 func wakeMonitor() { _, _, _ = unix.Syscall(unix.SYS_GETPID, 0, 0, 0) }

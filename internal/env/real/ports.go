@@ -29,8 +29,9 @@ var (
 	portsTried atomic.Uint32
 )
 
-// nextPort counts up from a random port. A port is free while its node is down, so random choices
-// would sometimes give it to a second cluster of the same process.
+// nextPort returns the next port to try, counting up from a random start. It does not choose each
+// port at random: the port of a stopped node is free, and could then be given to another cluster in
+// the same process.
 func nextPort() int { return firstPort + int((portOrigin+portsTried.Add(1))%(endPort-firstPort)) }
 
 // Reserve binds a free loopback port and returns its host:port.
@@ -57,7 +58,7 @@ func FreeAddrs(n int) ([]string, error) {
 	return addrs, ports.Close()
 }
 
-// Keep binds host:port. It fails if the port is in use.
+// Keep binds a given host:port and holds it for a later Listen. It fails if the port is in use.
 func (p *Ports) Keep(addr string) error {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {

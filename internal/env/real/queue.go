@@ -22,8 +22,8 @@ type queue struct {
 	timers  map[*queueTimer]struct{} // pending timers, which Close stops
 	waiting atomic.Int64             // functions that are posted and have not started
 
-	// panicked stops the queue, because the core's state is undefined after a panic. Only the
-	// queue's goroutine uses it.
+	// panicked is set after a function has panicked. The queue then runs nothing more, because the
+	// state of its component is undefined. Only the queue's goroutine uses this field.
 	panicked bool
 }
 
@@ -33,7 +33,7 @@ type item struct {
 	timer *queueTimer
 }
 
-// maxRetainedItems is the capacity that a queue keeps after a burst.
+// maxRetainedItems is the largest slice capacity that a queue keeps for reuse after a burst.
 const maxRetainedItems = 1024
 
 // NewQueue starts a goroutine that sleeps until something is posted.
@@ -90,7 +90,7 @@ func (q *queue) run() {
 }
 
 func (q *queue) runItem(it *item) {
-	if q.panicked || it.timer != nil && !it.timer.begin() {
+	if q.panicked || it.timer != nil && !it.timer.markStarted() {
 		return
 	}
 	q.panicked = !q.env.guard(q.name, it.name, it.fn)
@@ -154,7 +154,8 @@ func (t *queueTimer) unregister() {
 	t.q.mu.Unlock()
 }
 
-func (t *queueTimer) begin() bool { return t.state.CompareAndSwap(0, timerStarted) }
+// markStarted reports whether the timer's function may run, and makes any later Stop fail.
+func (t *queueTimer) markStarted() bool { return t.state.CompareAndSwap(0, timerStarted) }
 
 func (t *queueTimer) Stop() bool {
 	if !t.state.CompareAndSwap(0, timerStopped) {

@@ -21,12 +21,14 @@ const (
 // reader splits a stream into frames. One read fills readBuf with many small frames, which are then
 // copied out. The rest of a large frame is read directly into the frame's own buffer.
 //
-// A peer cannot claim memory by announcing a large length. An incomplete frame holds at most
-// initialFrameBytes, twice the bytes received, or twice the largest complete frame so far. With a
-// ticket, it holds initialFrameBytes until its whole size is reserved.
+// A peer cannot make the reader allocate much memory just by announcing a large length. The buffer
+// of an incomplete frame is limited to the largest of: initialFrameBytes, twice the bytes received,
+// and twice the largest complete frame so far. If the connection is subject to a memory budget (it
+// has an env.Ticket), the buffer stays at initialFrameBytes until the budget has granted the
+// frame's whole size.
 type reader struct {
 	source          source
-	ticket          env.Ticket  // nil if frames need no reservation
+	ticket          env.Ticket  // the memory budget; nil if frames need no reservation
 	readBuf         *env.Buffer // nil when empty
 	lo, hi          int         // the unread bytes are readBuf.B[lo:hi]
 	lengthPrefix    [4]byte     // an incomplete length, saved while readBuf is released
@@ -34,8 +36,8 @@ type reader struct {
 
 	frame        *env.Buffer // the incomplete frame, if any
 	size         int         // its announced length
-	filled       int
-	largestFrame int
+	filled       int         // how many of its bytes have arrived
+	largestFrame int         // the size of the largest frame that was received in several reads
 }
 
 func (r *reader) attach(c net.Conn) { r.source = newSource(c) }
@@ -88,8 +90,8 @@ func (r *reader) hasFrame() bool {
 // midFrame reports whether a frame has been received in part.
 func (r *reader) midFrame() bool { return r.frame != nil || r.hi > r.lo || r.lengthPrefixLen > 0 }
 
-// fill waits for more bytes. It is called after next has returned nil, so readBuf holds at most an
-// incomplete length.
+// fill waits for more bytes. It is called after next has returned nil, so readBuf holds at most the
+// first bytes of a length prefix.
 func (r *reader) fill() error {
 	if r.readBuf != nil {
 		r.lengthPrefixLen = copy(r.lengthPrefix[:], r.readBuf.B[r.lo:r.hi])
@@ -104,7 +106,8 @@ func (r *reader) fill() error {
 		}
 		dst = r.frame.B[r.filled:]
 	}
-	// Read ahead into readBuf only if the frame's buffer has its full size.
+	// Read beyond the frame, into readBuf, only if the frame's buffer has reached the frame's full
+	// size. Otherwise the extra bytes would still belong to the frame.
 	n, readBuf, err := r.source.read(dst, r.frame == nil || len(r.frame.B) == r.size, r.lengthPrefixLen)
 	if err != nil {
 		return err
@@ -127,8 +130,9 @@ func (r *reader) fill() error {
 	return nil
 }
 
-// needsReservation reports whether the incomplete frame is about to outgrow initialFrameBytes. An
-// announced length alone reserves nothing.
+// needsReservation reports whether the incomplete frame must now reserve its whole size in the
+// memory budget. That is the case once it has filled half of its initial buffer, so a peer that
+// only announces a length reserves nothing.
 func (r *reader) needsReservation() bool {
 	return r.ticket != nil && r.frame != nil && len(r.frame.B) < r.size && r.filled >= initialFrameBytes/2
 }
@@ -180,5 +184,6 @@ func (s streamSource) read(dst []byte, _ bool, skip int) (int, *env.Buffer, erro
 	return 0, nil, err
 }
 
-// streamReadBufferBytes is small, because a streamSource holds its buffer while it waits.
+// streamReadBufferBytes is the size of a streamSource's read buffer. It is small because an idle
+// connection holds that buffer while it waits.
 const streamReadBufferBytes = 4 << 10

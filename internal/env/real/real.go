@@ -39,7 +39,7 @@ type Env struct {
 	onPanic func(where string, reason any, stack []byte)
 	net     *network
 
-	directWrites atomic.Int32 // since the last frame received; see maxDirectWrites
+	directWrites atomic.Int32 // writes by Uncork since the last frame arrived; see maxDirectWrites
 }
 
 var _ env.Env = (*Env)(nil)
@@ -70,13 +70,13 @@ func (e *Env) Now() time.Time { return time.Now() }
 // Monotonic is the time since New.
 func (e *Env) Monotonic() time.Duration { return time.Since(e.start) }
 
-// Logger returns the logger of the options.
+// Logger returns Options.Logger, or the default logger if that is nil.
 func (e *Env) Logger() *slog.Logger { return e.logger }
 
 // FS is the operating system's file system.
 func (e *Env) FS() env.FS { return osFS{} }
 
-// Net is TCP.
+// Net returns the operating system's TCP network.
 func (e *Env) Net() env.Network { return e.net }
 
 // Rand returns an unseeded source. Its Read is cryptographically secure.
@@ -108,7 +108,8 @@ func (e *Env) Each(name string, threads, n int, fn func(i int)) {
 	workers.Wait()
 }
 
-// guard runs fn. If fn panics, guard calls Options.OnPanic and returns false.
+// guard runs fn and returns true. If fn panics, guard calls Options.OnPanic and returns false.
+// where and name describe fn in that report.
 func (e *Env) guard(where, name string, fn func()) (ok bool) {
 	defer func() {
 		if ok {

@@ -16,9 +16,9 @@ func isRefused(err error) bool {
 	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, wsaRefused)
 }
 
-// dialEach tries each address of a host after a refused dial, and reports env.ErrRefused only if
-// all of them refuse. Package net reports only the first address's error, although another address
-// may have timed out.
+// dialEach tries each IP address of a host after a refused dial, and reports env.ErrRefused only if
+// all of them refuse. The first dial cannot show that: package net returns only the error of the
+// first address, although another address may have timed out.
 func dialEach(ctx context.Context, d *net.Dialer, addr string, refusal error) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -43,11 +43,13 @@ func rawConn(c net.Conn) syscall.RawConn {
 	return raw
 }
 
-// socketSource reads a socket. It holds no buffer while it waits.
+// socketSource reads a socket. It allocates its buffer only when data is available, so an idle
+// connection holds none.
 type socketSource struct {
 	raw     syscall.RawConn
 	tryFunc func(fd uintptr) bool // the method value of try, allocated once
 
+	// The arguments and results of the current read. They are fields so that try needs no closure.
 	dst       []byte
 	readAhead bool
 	skip      int
@@ -116,6 +118,7 @@ type socketSink struct {
 	raw     syscall.RawConn
 	tryFunc func(fd uintptr) bool // the method value of try, allocated once
 
+	// The arguments and results of the current write. They are fields so that try needs no closure.
 	w       *writer
 	wait    bool
 	written int64
@@ -140,14 +143,16 @@ func (s *socketSink) write(w *writer, wait bool) (int64, bool, error) {
 	return s.written, s.full, s.err
 }
 
-// try writes until the batch is written or the socket is full. After any progress it returns
-// instead of waiting, so that the memory of finished frames is released while a slow peer reads.
+// try writes until the batch is written or the socket is full. Returning false makes the runtime
+// wait until the socket is writable and call try again. If try has written anything, it returns
+// true instead of waiting, so that the caller can release the memory of finished frames while a
+// slow peer reads.
 func (s *socketSink) try(fd uintptr) bool {
 	for s.w.firstUnwritten < len(s.w.pieces) {
 		list, fileFollows, err := s.w.gather(s.list[:0])
 		s.list = list[:0]
 		var n int
-		short := false
+		shortWrite := false
 		switch {
 		case err != nil:
 		case len(list) > 0:
@@ -159,7 +164,7 @@ func (s *socketSink) try(fd uintptr) bool {
 		default:
 			p := &s.w.pieces[s.w.firstUnwritten]
 			n, err = sendFile(int(fd), p)
-			short = err == nil && int64(n) < p.length
+			shortWrite = err == nil && int64(n) < p.length
 		}
 		switch {
 		case errors.Is(err, unix.EINTR):
@@ -179,7 +184,7 @@ func (s *socketSink) try(fd uintptr) bool {
 			s.written += int64(n)
 			s.w.advance(int64(n))
 		}
-		if short { // the socket is full; skip the system call that would return EAGAIN
+		if shortWrite { // the socket is full; skip the system call that would return EAGAIN
 			s.full = !s.wait
 			return true
 		}
@@ -196,8 +201,8 @@ func sendFile(fd int, p *piece) (int, error) {
 		if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
 			return 0, err
 		}
-		// The error may come from the socket or from the file. Reading the same offset
-		// distinguishes them.
+		// The error may come from the socket or from the file. If reading one byte at the same
+		// offset fails too, the file is at fault.
 		if _, readErr := p.file.ReadAt(make([]byte, 1), p.offset); readErr != nil || errors.Is(err, unix.EIO) {
 			return 0, p.readFailed(err)
 		}

@@ -8,7 +8,9 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// passGate asks the listener's gate to admit an accepted socket, and reports whether it did.
+// passGate asks the listener's admission control (env.Gate) to admit an accepted socket, and
+// reports whether it did. An admitted connection gets a ticket, which grants the memory for its
+// requests.
 func (k *conn) passGate(gate env.Gate, c net.Conn) bool {
 	if gate == nil {
 		return true
@@ -27,14 +29,15 @@ func (k *conn) passGate(gate env.Gate, c net.Conn) bool {
 	return !aborted
 }
 
-// reserve waits until the ticket grants the memory for the incomplete frame, and allocates it. It
-// returns false if the connection is closed. A paused connection reserves nothing, because it could
-// not deliver the frame.
+// reserve waits until the connection's ticket grants the memory for the whole incomplete frame, and
+// then allocates it. It returns false if the connection is closed. A paused connection first waits
+// to be resumed, so that it does not hold memory for a frame that it cannot deliver.
 func (k *conn) reserve() bool {
 	k.mu.Lock()
 	k.awaitResume()
 	k.mu.Unlock()
 	r := &k.reader
+	// The first two bytes of a request are its API key.
 	if !k.ticket.Reserve(r.size, int16(binary.BigEndian.Uint16(r.frame.B))) {
 		return false
 	}

@@ -15,8 +15,9 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// maxHandshakeBytes bounds what a client sends before its handshake is complete. crypto/tls would
-// buffer 256 KiB of certificates for each connection; Java takes 32 KiB.
+// maxHandshakeBytes limits how much a client may send before its handshake is complete. Without it,
+// crypto/tls would buffer up to 256 KiB of certificates for each connection. For comparison, Java
+// accepts 32 KiB.
 const maxHandshakeBytes = 48 << 10
 
 var errLongHandshake = errors.New("the client sent more than 48 KiB; shorten its certificate chain")
@@ -36,7 +37,9 @@ func (k *conn) handshake(timeout time.Duration) bool {
 	socket := c.NetConn().(*batchingConn)
 	socket.inHandshake = true
 	done := make(chan error)
-	go func() { done <- c.HandshakeContext(ctx) }() // so that the connection's own stack stays small
+	// The handshake needs a deep stack. It runs on a temporary goroutine, so that the stack of the
+	// connection's long-lived goroutine stays small.
+	go func() { done <- c.HandshakeContext(ctx) }()
 	err := <-done
 	socket.inHandshake = false
 	if err != nil {
@@ -66,8 +69,8 @@ type batchingConn struct {
 	inHandshake    bool // set only on accepted connections
 	handshakeBytes int
 
-	mu     sync.Mutex // crypto/tls also writes from its reader
-	corked *env.Buffer
+	mu        sync.Mutex  // needed because crypto/tls can also write during a Read
+	collected *env.Buffer // while set, Write appends to this buffer instead of the socket
 }
 
 func newBatchingConn(c net.Conn) *batchingConn { return &batchingConn{Conn: c, source: newSource(c)} }
@@ -106,27 +109,28 @@ func (c *batchingConn) read(p []byte) (int, error) {
 func (c *batchingConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.corked == nil {
+	if c.collected == nil {
 		return c.Conn.Write(p)
 	}
-	c.corked.B = append(c.corked.B, p...)
+	c.collected.B = append(c.collected.B, p...)
 	return len(p), nil
 }
 
-// writeRecords encrypts plain, releases it, and sends all its records with one system call.
+// writeRecords encrypts plain, releases it, and sends all the resulting TLS records with one system
+// call.
 func (c *batchingConn) writeRecords(t *tls.Conn, plain *env.Buffer) (int, error) {
-	const overhead = 1 << 10
+	const overhead = 1 << 10 // room for the headers and authentication tags of the TLS records
 	records := env.NewBuffer(len(plain.B) + overhead)
 	defer records.Release()
 	records.B = records.B[:0]
 	c.mu.Lock()
-	c.corked = records
+	c.collected = records
 	c.mu.Unlock()
 	n, err := t.Write(plain.B)
 	plain.Release()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.corked = nil
+	c.collected = nil
 	if err == nil {
 		_, err = c.Conn.Write(records.B)
 	}

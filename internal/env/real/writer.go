@@ -19,15 +19,16 @@ const (
 // point.
 var sendfileThreshold int64 = 32 << 10
 
-// writer writes frames to a connection in order.
+// writer writes frames to a connection in order. It takes a batch of frames from the send queue,
+// splits them into pieces, and writes the pieces.
 type writer struct {
 	sink            sink
 	batch           []env.Outgoing
 	nextFrame       int // index of the first frame in batch whose Done has not been called
 	pieces          []piece
-	firstUnwritten  int // index into pieces
-	header          []byte
-	firstUnfinished int // index of the first piece that finishWritten has not visited
+	firstUnwritten  int    // index into pieces
+	lengthPrefixes  []byte // the four-byte length of each frame in batch
+	firstUnfinished int    // index of the first piece that finishWritten has not visited
 }
 
 // piece is a contiguous part of a frame, in memory or in a file.
@@ -45,16 +46,17 @@ func (w *writer) attach(c net.Conn) { w.sink = newSink(c) }
 
 func (w *writer) empty() bool { return w.nextFrame == len(w.batch) }
 
-// take moves frames from the queue to the batch, and returns the rest of the queue.
+// take moves up to maxBatch frames from the send queue to w.batch, and returns the rest of the
+// queue.
 func (w *writer) take(queue []env.Outgoing) []env.Outgoing {
 	n := min(len(queue), maxBatch)
 	w.batch = append(w.batch[:0], queue[:n]...)
 	w.nextFrame, w.firstUnwritten, w.firstUnfinished = 0, 0, 0
 	w.pieces = w.pieces[:0]
-	if need := 4 * n; cap(w.header) < need {
-		w.header = make([]byte, 0, need) // allocate first, because pieces point into it
+	if need := 4 * n; cap(w.lengthPrefixes) < need {
+		w.lengthPrefixes = make([]byte, 0, need) // allocate first, because pieces point into it
 	}
-	w.header = w.header[:0]
+	w.lengthPrefixes = w.lengthPrefixes[:0]
 	for _, o := range w.batch {
 		w.add(o)
 	}
@@ -71,9 +73,9 @@ func (w *writer) add(o env.Outgoing) {
 	for _, p := range o.Parts {
 		size += p.Size()
 	}
-	from := len(w.header)
-	w.header = binary.BigEndian.AppendUint32(w.header, uint32(size))
-	w.pieces = append(w.pieces, piece{b: w.header[from:]})
+	from := len(w.lengthPrefixes)
+	w.lengthPrefixes = binary.BigEndian.AppendUint32(w.lengthPrefixes, uint32(size))
+	w.pieces = append(w.pieces, piece{b: w.lengthPrefixes[from:]})
 	for _, p := range o.Parts {
 		if p.Size() == 0 {
 			continue
@@ -103,7 +105,8 @@ func (w *writer) addRegion(p env.Part) {
 // maxReadBytes is the size of one read from a file region.
 const maxReadBytes = 128 << 10
 
-// write passes the batch to the socket. full means that the socket would block and wait is false.
+// write passes the batch to the socket. If wait is false and the socket cannot take more without
+// blocking, it returns with full set.
 func (w *writer) write(wait bool) (written int64, full bool, err error) {
 	return w.sink.write(w, wait)
 }
@@ -177,8 +180,8 @@ func (p *piece) release() {
 	p.b, p.file, p.owner = nil, nil, nil
 }
 
-// finishWritten calls Done for each fully written frame, and returns the memory that those frames
-// used.
+// finishWritten calls Done for each frame that is now fully written. It returns the memory that
+// those frames occupied in the send queue.
 func (w *writer) finishWritten() (memory int) {
 	for ; w.firstUnfinished < w.firstUnwritten; w.firstUnfinished++ {
 		if w.pieces[w.firstUnfinished].endsFrame {

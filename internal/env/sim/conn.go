@@ -44,7 +44,7 @@ type conn struct {
 	writeScheduled bool
 	closedLocally  bool // Close was called, so no further frame is transmitted
 	paused         bool
-	blackholed     bool     // see World.Blackhole
+	blackholed     bool     // frames from this end are dropped silently; see World.Blackhole
 	inbox          []*frame // frames that have arrived and wait for delivery
 	drainScheduled bool
 
@@ -56,7 +56,7 @@ type stream struct {
 	lastArrival     time.Duration
 	held            []*frame // frames that wait for a cut link to heal
 	heldSince       time.Duration
-	sent            int
+	sent            int // the number of frames sent, which numbers them in the trace
 	expiryScheduled bool
 }
 
@@ -113,8 +113,9 @@ func (c *conn) wakeWriter() {
 	w.schedule(w.Scheduling.Between(time.Microsecond, w.o.SchedulingDelay), c.node, "send", c.name(), c.write)
 }
 
-// write transmits the queued frames, or drops them if the connection is closed. It reads the parts
-// only now, as a busy socket would.
+// write transmits the queued frames, or drops them if the connection is closed. It reads the
+// frames' bytes only now and not in Send, as a busy socket would. That exposes a sender that reuses
+// its buffers too early.
 func (c *conn) write() {
 	c.writeScheduled = false
 	sendQueue := c.sendQueue
@@ -165,7 +166,7 @@ func (c *conn) transmit(b *env.Buffer) {
 		}
 		w.mix(uint64(crc32.Checksum(b.B, castagnoli)))
 	}
-	w.record(c.node, "write", c.name()+" #"+strconv.Itoa(f.seq)+" "+description)
+	w.addTrace(c.node, "write", c.name()+" #"+strconv.Itoa(f.seq)+" "+description)
 	if w.Net.Chance(w.o.Network.Reset) {
 		c.resetByNetwork(f)
 		return
@@ -190,6 +191,8 @@ func (c *conn) forward(f *frame) {
 	w.scheduleAt(s.lastArrival, nil, "arrive", c.name()+" #"+strconv.Itoa(f.seq), func() { c.arrive(f) })
 }
 
+// hold keeps a frame until its cut link heals. If the link stays cut for NetworkFaults.DeadAfter,
+// the connection times out.
 func (c *conn) hold(f *frame) {
 	w, s := c.node.w, &c.peer.inbound
 	if len(s.held) == 0 {
@@ -237,8 +240,9 @@ func (c *conn) resend() {
 	}
 }
 
-// arrive plays the receiving machine's kernel. It queues frames for a frozen process, and sends a
-// reset if the process is dead.
+// arrive handles a frame as the kernel of the receiving machine would. It queues the frame even if
+// the process is frozen. If the process is dead or its end is gone, it answers with a reset, unless
+// the machine is powered off.
 func (c *conn) arrive(f *frame) {
 	w, peer := c.node.w, c.peer
 	switch {
@@ -368,18 +372,21 @@ func (c *conn) expirePeer() {
 	}
 }
 
-// nodeDied resets the peer, or leaves it with a half-open connection.
-func (c *conn) nodeDied(silently bool) {
+// nodeDied ends a connection whose process has died. The peer normally gets a reset. If the link is
+// down, or in half of the cases after a power cut, the peer is not notified and keeps a half-open
+// connection until its keep-alive expires.
+func (c *conn) nodeDied(powerCut bool) {
 	if c.peer == nil || c.state >= closing {
 		return
 	}
 	w := c.node.w
-	if c.blackholed || w.cuts[link{c.node.m.name, c.remoteMachine}] || silently && w.Net.Chance(0.5) {
+	if c.blackholed || w.cuts[link{c.node.m.name, c.remoteMachine}] || powerCut && w.Net.Chance(0.5) {
 		w.Count("half-open connection")
 		c.expirePeer()
 		return
 	}
-	c.peer.abortAfter(max(c.peer.inbound.lastArrival-w.Now(), 0)+w.latency(), errReset) // after the frames in transit
+	// The reset arrives after the frames that are still in transit.
+	c.peer.abortAfter(max(c.peer.inbound.lastArrival-w.Now(), 0)+w.latency(), errReset)
 }
 
 // watchIdle closes this end once it has been idle for too long.

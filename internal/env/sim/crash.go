@@ -18,14 +18,17 @@ const (
 	keepRandom // each change with a probability of one half
 )
 
+const numSurvivals = int(keepRandom) + 1
+
 // crash applies a power cut to the disk, leaving the state that the next boot finds.
 func (d *disk) crash() {
 	w := d.w
 	d.unlockAll()
-	nameSurvival := survival(w.Crashes.IntN(4))
-	cut := w.Crashes.IntN(len(d.unsyncedUpdates) + 1)
+	entrySurvival := survival(w.Crashes.IntN(numSurvivals))
+	prefixLen := w.Crashes.IntN(len(d.unsyncedUpdates) + 1)
 	for i, n := range d.unsyncedUpdates {
-		if nameSurvival == keepAll || nameSurvival == keepPrefix && i < cut || nameSurvival == keepRandom && w.Crashes.Chance(0.5) {
+		if entrySurvival == keepAll || entrySurvival == keepPrefix && i < prefixLen ||
+			entrySurvival == keepRandom && w.Crashes.Chance(0.5) {
 			n.persist()
 		} else {
 			w.Count("name lost at a crash")
@@ -33,54 +36,55 @@ func (d *disk) crash() {
 	}
 	d.unsyncedUpdates = nil
 	d.used = 0
-	d.recover(d.root, survival(w.Crashes.IntN(4)))
+	d.recover(d.root, survival(w.Crashes.IntN(numSurvivals)))
 }
 
-// recover walks the durable directory tree in name order and makes it the visible one.
-func (d *disk) recover(in *inode, m survival) {
+// recover makes the durable directory tree the visible one, and decides for each file which
+// unsynced writes survive. It walks in name order, so that the random draws are deterministic.
+func (d *disk) recover(in *inode, mode survival) {
 	in.removed = false
 	if in.dir {
 		in.entries = maps.Clone(in.durable)
 		for _, name := range slices.Sorted(maps.Keys(in.entries)) {
-			d.recover(in.entries[name], m)
+			d.recover(in.entries[name], mode)
 		}
 		return
 	}
-	d.recoverFile(in, m)
+	d.recoverFile(in, mode)
 	d.used += in.pages.bytes()
 }
 
-func (d *disk) recoverFile(in *inode, m survival) {
+func (d *disk) recoverFile(in *inode, mode survival) {
 	w := d.w
 	size := in.size
 	switch {
-	case in.size == in.syncedSize || m == keepAll:
-	case m == keepNone:
+	case in.size == in.syncedSize || mode == keepAll:
+	case mode == keepNone:
 		size = in.syncedSize
 	case in.size > in.syncedSize:
-		size = in.syncedSize + w.Crashes.int64n(in.size-in.syncedSize)
+		size = in.syncedSize + w.Crashes.upToInclusive(in.size-in.syncedSize)
 	case w.Crashes.Chance(0.5):
 		size = in.syncedSize // a truncation that did not reach the disk
 	}
 	if size != in.size {
 		w.Count("file size lost at a crash")
 	}
-	for no, durable := range in.lost {
-		in.pages.set(no, durable)
+	for pageNo, durable := range in.lost {
+		in.pages.set(pageNo, durable)
 	}
-	numbers := slices.Sorted(maps.Keys(in.dirty))
-	cut := 0
-	if m == keepPrefix {
-		cut = w.Crashes.IntN(len(numbers) + 1)
+	dirtyPageNos := slices.Sorted(maps.Keys(in.dirty))
+	prefixLen := 0
+	if mode == keepPrefix {
+		prefixLen = w.Crashes.IntN(len(dirtyPageNos) + 1)
 	}
-	for i, no := range numbers {
-		if keep := m == keepAll || m == keepPrefix && i < cut || m == keepRandom && w.Crashes.Chance(0.5); !keep {
+	for i, pageNo := range dirtyPageNos {
+		if keep := mode == keepAll || mode == keepPrefix && i < prefixLen || mode == keepRandom && w.Crashes.Chance(0.5); !keep {
 			w.Count("page lost at a crash")
-			in.pages.set(no, in.dirty[no])
+			in.pages.set(pageNo, in.dirty[pageNo])
 			continue
 		}
-		if m != keepAll {
-			in.pages.set(no, d.tearOrGarble(in.pages.get(no), in.dirty[no]))
+		if mode != keepAll {
+			in.pages.set(pageNo, d.tearOrGarble(in.pages.get(pageNo), in.dirty[pageNo]))
 		}
 	}
 	in.dirty, in.lost = nil, nil
@@ -114,8 +118,9 @@ func (d *disk) tearOrGarble(written, durable *page) *page {
 		var noise [sectorSize]byte
 		w.Crashes.Read(noise[:])
 		for i := range noise {
-			// Bytes that were synced earlier stay intact. A log has to append to its last sector,
-			// so no format could survive their loss.
+			// Garble only the bytes that the write changed, and leave bytes that were synced
+			// earlier intact. A log has to append to its last sector, so no log format could
+			// survive the loss of those bytes.
 			if result[from+i] != old[from+i] {
 				result[from+i] = noise[i]
 			}

@@ -39,8 +39,9 @@ type inode struct {
 
 	pages content // a file's contents, as programs see them
 	size  int64
-	// dirty holds the durable version of each page written since the last fsync. lost holds the
-	// durable version of each page whose fsync failed.
+	// dirty holds, by page number, the version on disk of each page that was written since the last
+	// fsync. lost holds the version on disk of each page whose fsync failed. A crash can restore
+	// the versions in dirty, and always restores those in lost.
 	dirty, lost map[int64]*page
 	syncedSize  int64
 }
@@ -76,16 +77,16 @@ func (d *disk) updateEntries(changes ...entryChange) {
 	d.unsyncedUpdates = append(d.unsyncedUpdates, &dirUpdate{changes})
 }
 
-// syncDirectory makes a directory's entries durable, along with the older updates of other
-// directories that they depend on.
+// syncDirectory makes the updates of a directory's entries durable. A rename also changes a second
+// directory, so the older updates of that directory become durable too.
 func (d *disk) syncDirectory(dir *inode) {
 	dirs := map[*inode]bool{dir: true}
-	chosen := make([]bool, len(d.unsyncedUpdates))
+	mustPersist := make([]bool, len(d.unsyncedUpdates))
 	for i := len(d.unsyncedUpdates) - 1; i >= 0; i-- {
 		for _, c := range d.unsyncedUpdates[i].changes {
-			chosen[i] = chosen[i] || dirs[c.dir]
+			mustPersist[i] = mustPersist[i] || dirs[c.dir]
 		}
-		if chosen[i] {
+		if mustPersist[i] {
 			for _, c := range d.unsyncedUpdates[i].changes {
 				dirs[c.dir] = true
 			}
@@ -93,7 +94,7 @@ func (d *disk) syncDirectory(dir *inode) {
 	}
 	var rest []*dirUpdate
 	for i, n := range d.unsyncedUpdates {
-		if chosen[i] {
+		if mustPersist[i] {
 			n.persist()
 		} else {
 			rest = append(rest, n)
@@ -165,7 +166,8 @@ type fileSystem struct {
 	d *disk
 }
 
-// begin is the crash point before an operation that changes the disk.
+// begin starts an operation that changes the disk. It fails if the node is down. It is also a crash
+// point: a place at which Node.CrashAfter can stop the node.
 func (f fileSystem) begin(op, name string) error {
 	if f.n.dead {
 		return &fs.PathError{Op: op, Path: name, Err: errNodeDown}

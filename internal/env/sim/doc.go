@@ -18,8 +18,9 @@
 //
 // A Node is one incarnation of a machine. Crash cuts the power: queues, timers and connections
 // vanish, and the disk keeps the synced data and a random part of the rest. Kill ends the process
-// and preserves the page cache. Restart creates the next incarnation. CrashAfter and KillAfter
-// strike between two operations inside an event, which a panic then unwinds to the scheduler.
+// and preserves the page cache. Restart creates the next incarnation. CrashAfter and KillAfter stop
+// the node between two operations inside an event; a panic then unwinds the rest of that event, and
+// the scheduler recovers from it.
 //
 // # Reading a trace
 //

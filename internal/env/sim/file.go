@@ -40,16 +40,17 @@ func (c content) bytes() int64 {
 	return n
 }
 
-// markDirty saves the durable version of a page that is about to change, and returns a writable
-// copy.
-func (in *inode) markDirty(pageNo int64) *page {
+// writablePage returns a page for writing and marks it as dirty. On the first write since the last
+// fsync, it saves the version that is on disk in in.dirty, and replaces the page with a copy.
+func (in *inode) writablePage(pageNo int64) *page {
 	old := in.pages.get(pageNo)
 	if _, ok := in.dirty[pageNo]; !ok {
 		if in.dirty == nil {
 			in.dirty = map[int64]*page{}
 		}
 		durable := old
-		if lost, ok := in.lost[pageNo]; ok { // rewritten after a failed fsync, so the next fsync covers it
+		// The page is written again after a failed fsync, so the next fsync covers it.
+		if lost, ok := in.lost[pageNo]; ok {
 			durable = lost
 			delete(in.lost, pageNo)
 		}
@@ -95,7 +96,7 @@ func (d *disk) writeAt(in *inode, p []byte, off int64) int {
 			}
 			d.used += pageSize
 		}
-		at += copy(in.markDirty(pageNo)[from:], p[at:])
+		at += copy(in.writablePage(pageNo)[from:], p[at:])
 	}
 	if at > 0 {
 		in.size = max(in.size, off+int64(at))
@@ -106,7 +107,7 @@ func (d *disk) writeAt(in *inode, p []byte, off int64) int {
 func (f fileSystem) truncate(in *inode, size int64) {
 	for pageNo := (size + pageSize - 1) / pageSize; pageNo < int64(len(in.pages)); pageNo++ {
 		if in.pages[pageNo] != nil {
-			in.markDirty(pageNo)
+			in.writablePage(pageNo)
 			in.pages[pageNo] = nil
 			if !in.removed {
 				f.d.used -= pageSize
@@ -116,13 +117,14 @@ func (f fileSystem) truncate(in *inode, size int64) {
 	in.pages = in.pages[:min(int64(len(in.pages)), (size+pageSize-1)/pageSize)]
 	if rest := size % pageSize; rest != 0 && size < in.size {
 		if in.pages.get(size/pageSize) != nil {
-			clear(in.markDirty(size / pageSize)[rest:])
+			clear(in.writablePage(size / pageSize)[rest:])
 		}
 	}
 	in.size, in.modTime = size, f.n.Now()
 }
 
-// sync makes a file's contents or a directory's entries durable, unless it draws a fault.
+// sync makes a file's contents or a directory's entries durable. Depending on DiskFaults, it may be
+// slow or fail with EIO.
 func (f fileSystem) sync(in *inode) error {
 	w, faults := f.d.w, &f.d.faults
 	cost := w.Disks.Between(faults.MinSync, faults.MaxSync)
@@ -167,7 +169,11 @@ type file struct {
 
 func (f *file) Name() string { return f.name }
 
-func (f *file) check(write bool) error {
+// The values of the parameter of checkAccess.
+const forWriting, forReading = true, false
+
+// checkAccess returns the error of a read or a write that this file does not allow.
+func (f *file) checkAccess(write bool) error {
 	switch access := f.flag & (os.O_WRONLY | os.O_RDWR); {
 	case f.fs.n.dead:
 		return errNodeDown
@@ -182,7 +188,7 @@ func (f *file) check(write bool) error {
 }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
-	err := f.check(false)
+	err := f.checkAccess(forReading)
 	if err == nil && off < 0 {
 		err = syscall.EINVAL
 	}
@@ -202,7 +208,7 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
-	err := f.check(true)
+	err := f.checkAccess(forWriting)
 	if err == nil && (off < 0 || f.flag&os.O_APPEND != 0) {
 		err = syscall.EINVAL
 	}
@@ -225,13 +231,13 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 		err = syscall.ENOSPC
 	}
 	f.in.modTime = f.fs.n.Now()
-	w.mix(uint64(crc32.Checksum(p[:n], castagnoli)))
+	w.mix(uint64(crc32.Checksum(p[:n], castagnoli))) // makes the written bytes part of World.Hash
 	f.fs.n.crashPoint("write")
 	return n, pathError("write", f.name, err)
 }
 
 func (f *file) Truncate(size int64) error {
-	err := f.check(true)
+	err := f.checkAccess(forWriting)
 	if err == nil && size < 0 {
 		err = syscall.EINVAL
 	}

@@ -50,7 +50,7 @@ func (h *heap) pop() *event {
 	return first
 }
 
-// remove reports whether the event was still in the heap.
+// remove takes an event out of the heap, and reports whether it was in the heap.
 func (h *heap) remove(ev *event) bool {
 	i := ev.index
 	if i < 0 {

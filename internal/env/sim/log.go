@@ -28,7 +28,7 @@ func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
 	if err := h.text.Handle(ctx, r); err != nil {
 		return err
 	}
-	h.n.w.record(h.n, "log", strings.TrimSuffix(h.buf.String(), "\n"))
+	h.n.w.addTrace(h.n, "log", strings.TrimSuffix(h.buf.String(), "\n"))
 	return nil
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // Disk gives a test direct access to a machine's disk. Its operations take no virtual time, are
-// durable immediately, and are not crash points.
+// durable immediately, and do not count toward Node.CrashAfter.
 type Disk struct{ m *machine }
 
 // Disk returns the disk of this node's machine.

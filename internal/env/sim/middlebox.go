@@ -5,7 +5,7 @@ import "time"
 // Blackhole makes the established connections between two machines drop every frame from now on,
 // like a NAT that has lost its table. Neither end is notified, and new connections work.
 func (w *World) Blackhole(a, b string) {
-	w.record(nil, "blackhole", a+"<>"+b)
+	w.addTrace(nil, "blackhole", a+"<>"+b)
 	for _, c := range w.Node(a).conns {
 		if c.remoteMachine == b && c.peer != nil {
 			w.Count("connection blackholed")
@@ -15,7 +15,8 @@ func (w *World) Blackhole(a, b string) {
 }
 
 // RestartProxy simulates the outage of a TCP proxy in front of all ports of a machine. It resets
-// the inbound connections and refuses new ones, including those from the machine itself.
+// the inbound connections. For the duration down, it refuses new connections, including those from
+// the machine itself.
 func (w *World) RestartProxy(name string, down time.Duration) {
 	w.Count("proxy restart")
 	n := w.Node(name)

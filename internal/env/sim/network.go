@@ -12,7 +12,8 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-const firstPort = 30001 // the first ephemeral port, for outbound connections and listeners on port 0
+// firstPort is the first ephemeral port, for outbound connections and for listeners on port 0.
+const firstPort = 30001
 
 // link is one direction between two machines.
 type link struct{ from, to string }
@@ -21,7 +22,7 @@ type link struct{ from, to string }
 // do while TCP retransmits. A connection times out after NetworkFaults.DeadAfter.
 func (w *World) Cut(from, to string) {
 	if !w.cuts[link{from, to}] {
-		w.record(nil, "cut", from+">"+to)
+		w.addTrace(nil, "cut", from+">"+to)
 		w.Count("link cut")
 		w.cuts[link{from, to}] = true
 	}
@@ -32,7 +33,7 @@ func (w *World) Heal(from, to string) {
 	if !w.cuts[link{from, to}] {
 		return
 	}
-	w.record(nil, "heal", from+">"+to)
+	w.addTrace(nil, "heal", from+">"+to)
 	delete(w.cuts, link{from, to})
 	if n := w.Node(from); n != nil && !n.dead {
 		for _, id := range sortedKeys(n.conns) {
@@ -41,8 +42,8 @@ func (w *World) Heal(from, to string) {
 	}
 }
 
-// Partition cuts every link between machines of different groups, in both directions. Machines that are in no group
-// keep their links.
+// Partition cuts every link between machines of different groups, in both directions. Machines that
+// are in no group keep their links.
 func (w *World) Partition(groups ...[]string) {
 	for i, group := range groups {
 		for j, others := range groups {
@@ -69,7 +70,7 @@ func (w *World) HealAll() {
 
 // Reset resets all connections between two running machines, as a middlebox may.
 func (w *World) Reset(a, b string) {
-	w.record(nil, "reset", a+"<>"+b)
+	w.addTrace(nil, "reset", a+"<>"+b)
 	n := w.Node(a)
 	if n == nil || n.dead {
 		return
@@ -86,13 +87,13 @@ func (w *World) Reset(a, b string) {
 // Refuse makes every connection attempt in this direction fail with ECONNREFUSED, even to an open
 // port, until Admit.
 func (w *World) Refuse(from, to string) {
-	w.record(nil, "refuse", from+">"+to)
+	w.addTrace(nil, "refuse", from+">"+to)
 	w.refuses[link{from, to}] = true
 }
 
 // Admit undoes Refuse.
 func (w *World) Admit(from, to string) {
-	w.record(nil, "admit", from+">"+to)
+	w.addTrace(nil, "admit", from+">"+to)
 	delete(w.refuses, link{from, to})
 }
 
@@ -225,13 +226,14 @@ func (net network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn 
 		return c
 	}
 	refused := w.Net.Chance(w.o.Network.DialFail) || w.refuses[link{net.n.m.name, to.name}]
-	w.schedule(w.o.Network.Lookup+w.latency(), nil, "dial", c.local+">"+to.name+":"+strconv.Itoa(port), func() { w.syn(c, to, port, refused) })
+	name := c.local + ">" + to.name + ":" + strconv.Itoa(port)
+	w.schedule(w.o.Network.Lookup+w.latency(), nil, "dial", name, func() { w.handleSYN(c, to, port, refused) })
 	return c
 }
 
-// syn handles a connection attempt at the remote machine. The kernel completes the handshake, so
+// handleSYN handles a connection attempt at the remote machine. The kernel completes the handshake, so
 // connecting to a frozen process succeeds.
-func (w *World) syn(c *conn, to *machine, port int, refused bool) {
+func (w *World) handleSYN(c *conn, to *machine, port int, refused bool) {
 	if c.state != dialling || c.node.dead {
 		return
 	}
@@ -274,6 +276,8 @@ func (w *World) syn(c *conn, to *machine, port int, refused bool) {
 		c.wakeWriter()
 		c.drain()
 	})
+	// The process was killed, but the kernel has not closed its port yet; see Options.KillTakes.
+	// The connection opens and is then reset.
 	if l.n.dead {
 		w.Count("connection to a process that ends")
 		c.abortAfter(max(arrival, to.portsCloseAt)-w.Now()+w.latency(), errReset)

@@ -23,11 +23,11 @@ type machine struct {
 	drift                 float64
 
 	frozen        bool
-	held          []*event // events that came due while frozen
-	busyUntil     time.Duration
-	opsUntilCrash int  // crash points until the next crash; 0 = never
-	killOnly      bool // that crash kills the process and leaves the power on
-	poweredOff    bool // after a crash; the machine does not respond to connections
+	held          []*event      // events that came due while frozen
+	busyUntil     time.Duration // the end of the last event's wait for the disk
+	opsUntilCrash int           // crash points left until the crash; 0 if none is planned
+	killOnly      bool          // that crash kills the process and leaves the power on
+	poweredOff    bool          // after a crash; the machine does not respond to connections
 	ports         map[int]*listener
 	portsCloseAt  time.Duration // when the kernel closes the ports of a killed process
 	nextPort      int
@@ -168,8 +168,8 @@ func (n *Node) Rand() env.Rand { return n.rand }
 // Logger writes into the world's trace.
 func (n *Node) Logger() *slog.Logger { return n.logger }
 
-// Crash cuts the machine's power. Peers get no notice, or a reset once the machine is back. The
-// node's own events must use CrashAfter instead.
+// Crash cuts the machine's power. The peer of each connection either gets a reset or is not
+// notified at all. An event of the node itself must not call Crash; it can use CrashAfter.
 func (n *Node) Crash() {
 	if n.terminate("crash") {
 		n.m.poweredOff = true
@@ -197,11 +197,13 @@ func (n *Node) Kill() {
 	}
 }
 
+// terminate marks the incarnation as dead and ends its connections. It returns false if the
+// incarnation was dead already.
 func (n *Node) terminate(cause string) bool {
 	if n.dead {
 		return false
 	}
-	n.w.record(n, cause, "")
+	n.w.addTrace(n, cause, "")
 	n.w.Count(cause)
 	n.dead = true
 	n.m.held = nil
@@ -218,12 +220,13 @@ func (n *Node) terminate(cause string) bool {
 func (n *Node) Restart() *Node {
 	n.m.node.Kill()
 	next := n.m.start()
-	n.w.record(next, "restart", "")
+	n.w.addTrace(next, "restart", "")
 	return next
 }
 
-// CrashAfter cuts the power after a number of crash points; 0 cancels it. Each write, fsync,
-// creation, rename, removal and send has one crash point before its effect and one after.
+// CrashAfter cuts the power when the node has passed the given number of crash points; 0 cancels
+// the crash. A crash point is a place where the simulator can stop the node: each write, fsync,
+// creation, rename, removal and send has one before its effect and one after.
 func (n *Node) CrashAfter(operations int) { n.m.opsUntilCrash, n.m.killOnly = operations, false }
 
 // KillAfter is like CrashAfter, but kills only the process. It replaces a pending CrashAfter.
@@ -251,14 +254,14 @@ func (n *Node) crashPoint(op string) {
 // Freeze stops the node as SIGSTOP does. Time passes and connections stay open, but no event runs
 // until Thaw.
 func (n *Node) Freeze() {
-	n.w.record(n, "freeze", "")
+	n.w.addTrace(n, "freeze", "")
 	n.w.Count("freeze")
 	n.m.frozen = true
 }
 
 // Thaw undoes Freeze. The events that came due in the meantime run now, in order.
 func (n *Node) Thaw() {
-	n.w.record(n, "thaw", "")
+	n.w.addTrace(n, "thaw", "")
 	n.m.frozen = false
 	for _, ev := range n.m.held {
 		if ev.held {
@@ -271,18 +274,18 @@ func (n *Node) Thaw() {
 
 // StepClock moves the machine's wall clock.
 func (n *Node) StepClock(by time.Duration) {
-	n.w.record(n, "clock", by.String())
+	n.w.addTrace(n, "clock", by.String())
 	n.w.Count("clock step")
 	n.m.wall += by
 }
 
 // SetDrift makes the machine's clocks run fast by a fraction, or slow if it is negative. The
 // monotonic clock changes its rate without a jump.
-func (n *Node) SetDrift(share float64) {
-	n.w.record(n, "drift", fmt.Sprint(share))
+func (n *Node) SetDrift(fraction float64) {
+	n.w.addTrace(n, "drift", fmt.Sprint(fraction))
 	n.w.Count("clock drift")
 	n.m.rebase()
-	n.m.drift = share
+	n.m.drift = fraction
 }
 
 func sortedKeys[V any](m map[int]V) []int {

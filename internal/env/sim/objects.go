@@ -19,8 +19,8 @@ type Bucket struct {
 	Objects map[string][]byte
 	// Latency is the maximum delay of a request, and separately of its response.
 	Latency time.Duration
-	// FailureRate is the share of requests that fail. A failed Put leaves nothing, a part of the
-	// object or all of it, and a failed Delete may have deleted.
+	// FailureRate is the fraction of requests that fail. A failed Put leaves nothing, a part of the
+	// object or all of it. A failed Delete may have deleted the object.
 	FailureRate float64
 	// Outage, if set, is the error of every request.
 	Outage error
@@ -49,7 +49,8 @@ type bucketClient struct {
 var errRequestFailed = errors.New("simulated failure of the object store")
 
 // request runs effect at the store, even if the node has died in the meantime, and then runs done
-// on the node.
+// on the node. Half of the failing requests still run effect, with failed set, so that they take
+// effect in whole or in part.
 func (c bucketClient) request(name string, effect func(failed bool) error, done func(error)) {
 	if c.n.dead {
 		return

@@ -12,12 +12,13 @@ type Options struct {
 	Start time.Time
 	// SchedulingDelay is the longest delay before each function of a queue runs; default 20 µs.
 	SchedulingDelay time.Duration
-	// KillTakes is the longest time between the reset of a killed process's connections and the
-	// closing of its listening ports; default 0.
+	// KillTakes is how long the listening ports of a killed process may stay open after its
+	// connections have been reset; default 0.
 	KillTakes time.Duration
 	Network   NetworkFaults
 	Disk      DiskFaults
-	// Trace receives one line per event and per log line; nil = only the last TraceLength are kept.
+	// Trace, if set, receives one line per event and per log line. Without it, only the last
+	// TraceLength lines are kept, in memory.
 	Trace io.Writer
 	// TraceLength is the number of lines that LastEvents can return; default 200.
 	TraceLength int
@@ -28,7 +29,8 @@ type Options struct {
 	Describe func(frame []byte) string
 }
 
-// NetworkFaults are drawn for each frame. Probabilities are between 0 and 1.
+// NetworkFaults describe the network's latency and its random faults, which are decided anew for
+// each frame or dial. Every float64 field is a probability between 0 and 1.
 type NetworkFaults struct {
 	// MinLatency and MaxLatency bound the latency of a frame without faults; default 50 µs and 400
 	// µs.
@@ -36,11 +38,13 @@ type NetworkFaults struct {
 	// Late is the probability of an extra delay of up to LateBy (default 2 s).
 	Late   float64
 	LateBy time.Duration
-	// Lose drops a frame. TCP retransmits it after 200 ms or more, and later frames wait for it.
+	// Lose is the probability that a frame is dropped. TCP retransmits the frame after 200 ms or
+	// more, and later frames wait for it.
 	Lose float64
-	// Reset breaks the connection at a frame. The frame may or may not arrive before that.
+	// Reset is the probability that the connection breaks at a frame. The frame may or may not
+	// arrive before that.
 	Reset float64
-	// DialFail refuses a connection attempt although the port is open.
+	// DialFail is the probability that a connection attempt is refused although the port is open.
 	DialFail float64
 	// Lookup is the time that the name lookup of every dial takes.
 	Lookup time.Duration
@@ -50,7 +54,8 @@ type NetworkFaults struct {
 	DeadAfter time.Duration
 }
 
-// DiskFaults are drawn for each call.
+// DiskFaults describe a disk's speed and its random faults, which are decided anew for each
+// operation. Every float64 field is a probability between 0 and 1.
 type DiskFaults struct {
 	// MinSync and MaxSync bound the duration of an fsync; default 20 µs and 200 µs. Slow is the
 	// probability that an fsync takes up to SlowBy longer (default 3 s). The whole node hangs

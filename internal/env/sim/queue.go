@@ -6,14 +6,14 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// queue runs one function per event.
+// queue implements env.Queue. Each of its functions runs as a separate event of the simulator.
 type queue struct {
 	n         *Node
 	name      string
 	items     []item
 	scheduled bool
 	closed    bool
-	done      []func()
+	onClosed  []func()
 }
 
 type item struct {
@@ -59,26 +59,27 @@ func (q *queue) runNext() {
 		if len(q.items) == 0 {
 			q.items = nil
 		}
-		defer q.next() // deferred, so that it also runs if the function panics
+		defer q.scheduleNext() // deferred, so that it also runs if the function panics
 		if it.timer == nil {
 			it.fn()
-		} else if it.timer.state == waiting {
-			it.timer.state = fired
+		} else if it.timer.state == timerWaiting {
+			it.timer.state = timerFired
 			it.fn()
 		}
 		return
 	}
-	q.next()
+	q.scheduleNext()
 }
 
-// next schedules the next item, or runs the callbacks of a closed and empty queue.
-func (q *queue) next() {
+// scheduleNext schedules the next item, or runs the callbacks of Close if the queue is closed and
+// empty.
+func (q *queue) scheduleNext() {
 	switch {
 	case len(q.items) > 0:
 		q.wake()
 	case q.closed:
-		done := q.done
-		q.done = nil
+		done := q.onClosed
+		q.onClosed = nil
 		for _, fn := range done {
 			q.n.Do(q.name+"/closed", fn)
 		}
@@ -90,7 +91,7 @@ func (q *queue) Len() int { return len(q.items) }
 func (q *queue) Close(done func()) {
 	q.closed = true
 	if done != nil {
-		q.done = append(q.done, done)
+		q.onClosed = append(q.onClosed, done)
 	}
 	q.wake()
 }
@@ -105,9 +106,9 @@ type queueTimer struct {
 type timerState int
 
 const (
-	waiting timerState = iota
-	stopped
-	fired
+	timerWaiting timerState = iota
+	timerStopped
+	timerFired
 )
 
 func (q *queue) After(d time.Duration, name string, fn func()) env.Timer {
@@ -119,10 +120,10 @@ func (q *queue) After(d time.Duration, name string, fn func()) env.Timer {
 }
 
 func (t *queueTimer) Stop() bool {
-	if t.state != waiting {
+	if t.state != timerWaiting {
 		return false
 	}
-	t.state = stopped
+	t.state = timerStopped
 	t.timer.Stop()
 	return true
 }

@@ -46,5 +46,5 @@ func (r *Rand) Between(low, high time.Duration) time.Duration {
 	return low + time.Duration(r.r.Int64N(int64(high-low)+1))
 }
 
-// int64n returns a number in [0, n].
-func (r *Rand) int64n(n int64) int64 { return r.r.Int64N(n + 1) }
+// upToInclusive returns a number in [0, n].
+func (r *Rand) upToInclusive(n int64) int64 { return r.r.Int64N(n + 1) }

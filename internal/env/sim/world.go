@@ -14,7 +14,8 @@ import (
 
 // World is a set of machines, the network between them, and the virtual clock.
 type World struct {
-	// Each kind of random decision has its own stream. Workload is reserved for the caller.
+	// Each kind of random decision has its own stream of random numbers. The simulator never draws
+	// from Workload, which is for the test that drives it.
 	Net, Disks, Clocks, Crashes, Scheduling, Workload *Rand
 
 	seed       uint64
@@ -58,9 +59,10 @@ func (w *World) Seed() uint64 { return w.seed }
 // Now is the virtual time since the world began.
 func (w *World) Now() time.Duration { return w.now + w.elapsed }
 
-// SkipWallTime moves every wall clock forward at no cost. Records and files age; timers do not fire.
+// SkipWallTime moves every wall clock forward without advancing virtual time. Records and files
+// become older, but no timer fires.
 func (w *World) SkipWallTime(d time.Duration) {
-	w.record(nil, "clock", d.String())
+	w.addTrace(nil, "clock", d.String())
 	w.o.Start = w.o.Start.Add(d)
 }
 
@@ -85,7 +87,8 @@ func (w *World) After(d time.Duration, name string, fn func()) env.Timer {
 // Step runs the next event. It returns false if there is none or the world has stopped.
 func (w *World) Step() bool { return w.stepWithin(math.MaxInt64) }
 
-// stepWithin runs the next event if it is due by end. It skips events that their machine defers.
+// stepWithin runs the next event if it is due by end, and reports whether it ran one. It postpones
+// the events of machines that are frozen or waiting for their disk.
 func (w *World) stepWithin(end time.Duration) bool {
 	for w.stopped == nil {
 		next := w.events.peek()
@@ -156,7 +159,7 @@ func (w *World) Counts() []string {
 	return lines
 }
 
-// spend advances virtual time inside the current event.
+// spend advances virtual time inside the current event, which is waiting for the disk.
 func (w *World) spend(d time.Duration) {
 	if w.current != nil {
 		w.elapsed += d
@@ -184,7 +187,7 @@ func (w *World) run(ev *event) {
 		return
 	}
 	w.eventsRun++
-	w.record(ev.node, ev.kind, ev.name)
+	w.addTrace(ev.node, ev.kind, ev.name)
 	w.elapsed, w.current = 0, ev.node
 	defer func() {
 		if m := ev.machine(); m != nil && w.elapsed > 0 {
@@ -210,6 +213,7 @@ const (
 	fnvPrime  = 1099511628211
 )
 
+// mix adds x to the hash of the run.
 func (w *World) mix(x uint64) { w.hash = (w.hash ^ x) * fnvPrime }
 
 func (w *World) mixString(s string) {
@@ -231,8 +235,8 @@ func (l traceLine) String() string {
 	return fmt.Sprintf("%.6f %-6s %-8s %s", l.at.Seconds(), l.node, l.kind, l.name)
 }
 
-// record adds a line to the trace and to the hash.
-func (w *World) record(n *Node, kind, name string) {
+// addTrace adds a line to the trace and to the hash.
+func (w *World) addTrace(n *Node, kind, name string) {
 	l := traceLine{at: w.Now(), node: "-", kind: kind, name: name}
 	if n != nil {
 		l.node = n.m.name
