@@ -20,11 +20,11 @@ const consumerProtocolType = "consumer"
 type groupState int8
 
 const (
-	empty               groupState = iota // no members, but possibly offsets
+	empty               groupState = iota // no members, but possibly committed offsets
 	preparingRebalance                    // waiting for members to rejoin
 	completingRebalance                   // waiting for the leader's assignment
 	stable
-	dead // unloaded
+	dead // the shard was unloaded, or the group was replaced
 )
 
 var groupStateNames = [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead"}
@@ -59,10 +59,11 @@ type member struct {
 	protocols          []memberProtocol // in the member's order of preference
 	assignment         []byte
 
-	isNew               bool // its first JoinGroup has not been answered yet
+	isNew bool // its first JoinGroup has not been answered yet
+	// The callbacks that answer the member's waiting JoinGroup and SyncGroup; nil if none waits.
 	pendingJoinResponse func(*protocol.JoinGroupResponse)
 	pendingSyncResponse func(*protocol.SyncGroupResponse)
-	heartbeat           *coordinator.Timer
+	sessionTimer        *coordinator.Timer // removes the member unless a heartbeat resets it
 }
 
 // metadata returns the member's metadata for a protocol, or nil if it does not support the
@@ -76,14 +77,14 @@ func (m *member) metadata(name string) []byte {
 	return nil
 }
 
-// heartbeatSatisfied reports whether the member needs no heartbeat, because its JoinGroup or
-// SyncGroup is pending. New members are not exempt: a client that retries JoinGroup leaves one
-// abandoned member per attempt.
-func (m *member) heartbeatSatisfied() bool {
+// exemptFromHeartbeats reports whether the member needs no heartbeat, because it is waiting for a
+// JoinGroup or SyncGroup response. A new member is never exempt. A client that retries its first
+// JoinGroup leaves one abandoned member behind for each attempt, and those members must expire.
+func (m *member) exemptFromHeartbeats() bool {
 	return !m.isNew && (m.pendingJoinResponse != nil || m.pendingSyncResponse != nil)
 }
 
-func (m *member) matches(protocols []memberProtocol) bool {
+func (m *member) hasSameProtocols(protocols []memberProtocol) bool {
 	return slices.EqualFunc(m.protocols, protocols, func(a, b memberProtocol) bool {
 		return a.name == b.name && string(a.metadata) == string(b.metadata)
 	})
@@ -93,8 +94,8 @@ func (m *member) matches(protocols []memberProtocol) bool {
 // "simple" group has no protocol type and no members. It is created by a commit without a
 // generation, and only holds offsets.
 type classicGroup struct {
-	id     string
-	logger *slog.Logger
+	id          string
+	shardLogger *slog.Logger
 
 	state, previousState groupState
 	stateTimeMs          int64 // when the state was entered; -1 in old records
@@ -108,33 +109,35 @@ type classicGroup struct {
 	byID          map[string]*member // the same members
 	staticMembers map[string]string  // instance id → member id
 
-	pendingJoin     map[string]*coordinator.Timer // member ids that were issued but have not joined yet (KIP-394)
-	pendingSync     map[string]struct{}           // members of this generation that have not sent SyncGroup
-	awaitingJoin    int                           // number of members with a pending JoinGroup
+	pendingMembers  map[string]*coordinator.Timer // member ids that were issued but not used yet (KIP-394)
+	pendingSync     map[string]struct{}           // the members of this generation that have not sent SyncGroup
+	numAwaitingJoin int                           // the number of members whose JoinGroup is waiting
 	protocolSupport map[string]int                // protocol name → number of members that support it
 
-	// subscribedTopics is the union of the members' subscriptions, or nil if those cannot be
-	// parsed.
+	// subscribedTopics is the union of the members' subscriptions, or nil if the subscriptions
+	// cannot be parsed.
 	subscribedTopics map[string]struct{}
 
-	newMemberAdded bool // a member joined during the initial rebalance delay, which extends the delay
-	joinTimer      *coordinator.Timer
-	syncTimer      *coordinator.Timer
+	// newMemberAdded is set when a member joins during the initial rebalance delay. The delay is
+	// then extended.
+	newMemberAdded bool
+	joinTimer      *coordinator.Timer // ends the wait for JoinGroup requests
+	syncTimer      *coordinator.Timer // ends the wait for SyncGroup requests
 }
 
 func newClassicGroup(id string, logger *slog.Logger) *classicGroup {
-	return &classicGroup{id: id, logger: logger, stateTimeMs: -1}
+	return &classicGroup{id: id, shardLogger: logger, stateTimeMs: -1}
 }
 
 // initMemberMaps allocates the maps on first use, because many groups only hold offsets.
 func (g *classicGroup) initMemberMaps() {
 	if g.byID == nil {
 		g.byID, g.staticMembers, g.protocolSupport = make(map[string]*member), make(map[string]string), make(map[string]int)
-		g.pendingJoin, g.pendingSync = make(map[string]*coordinator.Timer), make(map[string]struct{})
+		g.pendingMembers, g.pendingSync = make(map[string]*coordinator.Timer), make(map[string]struct{})
 	}
 }
 
-func (g *classicGroup) log() *slog.Logger { return g.logger.With("group", g.id) }
+func (g *classicGroup) logger() *slog.Logger { return g.shardLogger.With("group", g.id) }
 
 func (g *classicGroup) groupID() string      { return g.id }
 func (g *classicGroup) groupType() groupType { return classicType }
@@ -150,7 +153,7 @@ func (g *classicGroup) isLeader(memberID string) bool {
 }
 
 func (g *classicGroup) allJoined() bool {
-	return len(g.members) == g.awaitingJoin && len(g.pendingJoin) == 0
+	return len(g.members) == g.numAwaitingJoin && len(g.pendingMembers) == 0
 }
 
 // canRebalance reports whether the group may enter PreparingRebalance.
@@ -174,7 +177,8 @@ func (g *classicGroup) transition(to groupState, nowMs int64) {
 	g.previousState, g.state, g.stateTimeMs = g.state, to, nowMs
 }
 
-// add adds a member. The caller has checked its protocols with supports.
+// add adds a member; join is the callback of its waiting JoinGroup, or nil. The caller has checked
+// the member's protocols with acceptsProtocols.
 func (g *classicGroup) add(m *member, join func(*protocol.JoinGroupResponse)) {
 	g.initMemberMaps()
 	if m.instanceID != nil {
@@ -188,19 +192,20 @@ func (g *classicGroup) add(m *member, join func(*protocol.JoinGroupResponse)) {
 	}
 	g.members = append(g.members, m)
 	g.byID[m.id] = m
-	g.countProtocols(m, 1)
+	g.addProtocolSupport(m, 1)
 	g.setPendingJoin(m, join)
 	g.removePendingMember(m.id)
 }
 
-// remove removes a member or a pending member id. The caller has responded to its pending requests.
+// remove removes a member, or a member id that was issued but not used yet. The caller has already
+// responded to the member's waiting requests.
 func (g *classicGroup) remove(memberID string) {
 	if m, ok := g.byID[memberID]; ok {
 		delete(g.byID, memberID)
 		g.members = slices.DeleteFunc(g.members, func(o *member) bool { return o == m })
-		g.countProtocols(m, -1)
+		g.addProtocolSupport(m, -1)
 		g.setPendingJoin(m, nil)
-		m.heartbeat.Stop()
+		m.sessionTimer.Stop()
 		if m.instanceID != nil {
 			delete(g.staticMembers, *m.instanceID)
 		}
@@ -216,15 +221,15 @@ func (g *classicGroup) remove(memberID string) {
 }
 
 func (g *classicGroup) removePendingMember(memberID string) {
-	if t, ok := g.pendingJoin[memberID]; ok {
+	if t, ok := g.pendingMembers[memberID]; ok {
 		t.Stop()
-		delete(g.pendingJoin, memberID)
+		delete(g.pendingMembers, memberID)
 	}
 }
 
-func (g *classicGroup) countProtocols(m *member, n int) {
+func (g *classicGroup) addProtocolSupport(m *member, delta int) {
 	for _, c := range m.protocols {
-		g.protocolSupport[c.name] += n
+		g.protocolSupport[c.name] += delta
 		if g.protocolSupport[c.name] == 0 {
 			delete(g.protocolSupport, c.name)
 		}
@@ -233,22 +238,23 @@ func (g *classicGroup) countProtocols(m *member, n int) {
 
 func (g *classicGroup) setPendingJoin(m *member, join func(*protocol.JoinGroupResponse)) {
 	if m.pendingJoinResponse != nil {
-		g.awaitingJoin--
+		g.numAwaitingJoin--
 	}
 	m.pendingJoinResponse = join
 	if join != nil {
-		g.awaitingJoin++
+		g.numAwaitingJoin++
 	}
 }
 
-// update applies a member's new JoinGroup. An older pending JoinGroup gets REBALANCE_IN_PROGRESS.
-// Kafka never responds to that request, which blocks its connection.
-func (g *classicGroup) update(
+// updateMember applies a new JoinGroup of an existing member. If an older JoinGroup of the member
+// is still waiting, it gets REBALANCE_IN_PROGRESS. This differs from Kafka, which never responds to
+// the older request and so blocks its connection.
+func (g *classicGroup) updateMember(
 	m *member, protocols []memberProtocol, rebalanceTimeoutMs, sessionTimeoutMs int32, join func(*protocol.JoinGroupResponse),
 ) {
-	g.countProtocols(m, -1)
+	g.addProtocolSupport(m, -1)
 	m.protocols = protocols
-	g.countProtocols(m, 1)
+	g.addProtocolSupport(m, 1)
 	m.rebalanceTimeoutMs, m.sessionTimeoutMs = rebalanceTimeoutMs, sessionTimeoutMs
 	if m.pendingJoinResponse != nil && join != nil {
 		g.respondToJoin(m, joinError(m.id, kerr.RebalanceInProgress))
@@ -278,13 +284,14 @@ func (g *classicGroup) respondToSync(m *member, resp *protocol.SyncGroupResponse
 	return true
 }
 
-// replaceStatic moves a static member to a new member id. Requests pending under the old id get
+// replaceStatic moves a static member to a new member id, and returns the new member, which
+// newMember builds from the old one. Requests that are waiting under the old id get
 // FENCED_INSTANCE_ID.
 func (g *classicGroup) replaceStatic(instanceID, oldID, newID string, newMember func(*member) *member) *member {
 	old := g.byID[oldID]
 	g.respondToJoin(old, joinError(oldID, kerr.FencedInstanceId))
 	g.respondToSync(old, syncError(kerr.FencedInstanceId))
-	old.heartbeat.Stop()
+	old.sessionTimer.Stop()
 
 	m := newMember(old)
 	m.id = newID
@@ -312,7 +319,7 @@ func (g *classicGroup) electJoinedLeader() bool {
 	for _, m := range g.members {
 		if m.pendingJoinResponse != nil {
 			g.leader = &m.id
-			g.log().Info("Replaced a group leader that did not rejoin in time",
+			g.logger().Info("Replaced a group leader that did not rejoin in time",
 				"oldLeader", current.id, "instanceId", stringOr(current.instanceID, ""), "leader", m.id)
 			return true
 		}
@@ -364,14 +371,15 @@ func (g *classicGroup) selectProtocol() string {
 	return best
 }
 
-// javaBucket is the bucket of a key in a small java.util.HashMap.
+// javaBucket returns the bucket of a key in a java.util.HashMap with the default of 16 buckets.
 func javaBucket(s string) int32 {
 	h := uint32(coordinator.JavaHash(s))
 	return int32((h ^ h>>16) & 15)
 }
 
-// supports reports whether a member with this protocol type and these protocols may join.
-func (g *classicGroup) supports(protocolType string, protocols []memberProtocol) bool {
+// acceptsProtocols reports whether a member with this protocol type and these protocols may join.
+// At least one of the protocols must be supported by all current members.
+func (g *classicGroup) acceptsProtocols(protocolType string, protocols []memberProtocol) bool {
 	if g.state == empty {
 		return protocolType != "" && len(protocols) > 0
 	}
@@ -389,7 +397,7 @@ func (g *classicGroup) validateMember(memberID string, instanceID *string, opera
 		case !ok:
 			return kerr.UnknownMemberId
 		case existing != memberID:
-			g.log().Info("Fenced a static member, because another member has taken over its instance id", "memberId", memberID,
+			g.logger().Info("Fenced a static member, because another member has taken over its instance id", "memberId", memberID,
 				"instanceId", *instanceID, "currentMemberId", existing, "request", operation)
 			return kerr.FencedInstanceId
 		}
@@ -422,12 +430,13 @@ func (g *classicGroup) parseSubscriptions() map[string]struct{} {
 		return nil
 	}
 	for _, m := range g.members {
-		// Every version starts like version 0: an int16 version, then the topics.
+		// Every version of a subscription starts like version 0: an int16 version, then the topics.
+		// So skip the version and decode the rest as version 0.
 		d := wire.NewDecoder(m.metadata(*g.protocol))
 		d.Int16()
 		var s protocol.ConsumerProtocolSubscription
 		if d.Failed() || s.Decode(d, 0) != nil {
-			g.log().Warn("Cannot parse a member's subscription; the group's offsets cannot expire or be deleted while it has members",
+			g.logger().Warn("Cannot parse a member's subscription; the group's offsets cannot expire or be deleted while it has members",
 				"protocol", *g.protocol, "memberId", m.id)
 			return nil
 		}
@@ -438,8 +447,8 @@ func (g *classicGroup) parseSubscriptions() map[string]struct{} {
 	return topics
 }
 
-// subscribedTo reports whether the group uses a topic's offsets. If the subscriptions are unknown,
-// a consumer group is assumed to use all topics.
+// subscribedTo reports whether the group uses a topic's offsets. If the members are consumers but
+// their subscriptions cannot be parsed, the group is assumed to use all topics.
 func (g *classicGroup) subscribedTo(topic string) bool {
 	if g.subscribedTopics == nil {
 		return g.usesConsumerProtocol()

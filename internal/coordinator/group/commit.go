@@ -16,11 +16,11 @@ type commitRequest struct {
 	requester         budget.Requester
 	groupID, memberID string
 	instanceID        *string
-	generation        int32 // or member epoch; -1 if the client is not a member
+	generation        int32 // the generation or member epoch; -1 if the client is not a member
 	retentionMs       int64 // -1 means offsets.retention.minutes
-	version           int16
+	version           int16 // of OffsetCommit; not set for TxnOffsetCommit
 	topics            []commitTopic
-	txn               *coordinator.TxnWriter // set for TxnOffsetCommit, which leaves version unset
+	txn               *coordinator.TxnWriter // set only for TxnOffsetCommit
 }
 
 func (r *commitRequest) partitions(yield func(Topic, int32) bool) {
@@ -37,7 +37,7 @@ type commitTopic struct {
 	name       string
 	id         uuid.UUID
 	partitions []protocol.OffsetCommitRequestPartition
-	errors     []int16 // parallel to partitions; set by commit
+	errors     []int16 // the error code of each partition; set by commit
 }
 
 // commit writes the offsets. It calls done when their records are committed, or with an error that
@@ -79,12 +79,14 @@ func (s *shard) commit(r *commitRequest, done func(error)) {
 	s.rt.Write(records, done)
 }
 
-// validateCommit checks the sender's membership and generation. A member's commit also counts as a
-// heartbeat.
+// validateCommit checks the sender's membership and generation. In a classic group, a member's
+// commit also counts as a heartbeat.
 func (s *shard) validateCommit(r *commitRequest) error {
-	anonymous := r.generation < 0 && r.memberID == "" && r.instanceID == nil
-	if g := s.groups[r.groupID]; r.txn != nil && anonymous && g != nil && g.groupType() != shareType {
-		return nil // a producer from before KIP-447, which only its transactional id fences
+	namesNoMember := r.generation < 0 && r.memberID == "" && r.instanceID == nil
+	if g := s.groups[r.groupID]; r.txn != nil && namesNoMember && g != nil && g.groupType() != shareType {
+		// A producer from before KIP-447 sends no member information, so there is nothing to check
+		// here. Only its transactional id fences it.
+		return nil
 	}
 	switch g := s.groups[r.groupID].(type) {
 	case nil:
@@ -97,7 +99,7 @@ func (s *shard) validateCommit(r *commitRequest) error {
 		default:
 			return kerr.IllegalGeneration
 		}
-	case *assignedGroup:
+	case *serverAssignedGroup:
 		return g.ValidateCommit(membership.Commit{
 			MemberID: r.memberID, Epoch: r.generation, KnowsEpoch: r.version >= 9 || r.txn != nil, Partitions: r.partitions,
 		})
@@ -129,8 +131,8 @@ func (g *classicGroup) validateCommit(memberID string, instanceID *string, gener
 		return kerr.UnknownMemberId
 	}
 	if g.state == completingRebalance && !transactional {
-		// The member has the new generation but not its assignment, so its offsets belong to the
-		// old assignment.
+		// The member has the new generation but has not received its new assignment. Its offsets
+		// therefore belong to the old assignment, and are rejected.
 		return kerr.RebalanceInProgress
 	}
 	return nil
@@ -168,10 +170,11 @@ type fetchedPartition struct {
 // noOffset is the result for a partition without a committed offset.
 var noOffset = offset{offset: -1, leaderEpoch: -1}
 
-// fetch reads a group's offsets from memory. The result may include uncommitted writes.
+// fetch reads a group's offsets from memory. The result may include writes whose records are not
+// committed in __consumer_offsets yet, so the caller waits for that before it responds.
 func (s *shard) fetch(r *fetchRequest) ([]fetchedTopic, error) {
 	group, exists := s.groups[r.groupID]
-	if g, ok := group.(*assignedGroup); ok {
+	if g, ok := group.(*serverAssignedGroup); ok {
 		if err := g.ValidateFetch(r.memberID, r.epoch); err != nil {
 			return nil, err
 		}
@@ -219,7 +222,7 @@ func (s *shard) deleteOffsets(
 		return
 	}
 	if g, ok := group.(*classicGroup); ok && !g.isEmpty() && !g.usesConsumerProtocol() {
-		done(nil, kerr.NonEmptyGroup) // the group's subscriptions are unknown
+		done(nil, kerr.NonEmptyGroup) // the members are not consumers, so any offset may be in use
 		return
 	}
 	var records []coordinator.Record
@@ -245,9 +248,9 @@ func (s *shard) deleteOffsets(
 	s.rt.WriteEach(records, func(err error) { done(results, err) })
 }
 
-// deleteTopics removes all groups' offsets for deleted topics. It keeps offsets that belong to a
-// newer topic with the same name.
-func (s *shard) deleteTopics(topics []Topic) {
+// deleteOffsetsOfTopics removes all groups' offsets for deleted topics. It keeps offsets that
+// belong to a newer topic with the same name.
+func (s *shard) deleteOffsetsOfTopics(topics []Topic) {
 	var records []coordinator.Record
 	for _, g := range s.sortedGroups() {
 		for _, tp := range s.offsets.partitionsOf(g.groupID()) {

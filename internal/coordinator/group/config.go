@@ -16,14 +16,14 @@ type Config struct {
 
 	InitialRebalanceDelayMs int32 // group.initial.rebalance.delay.ms
 	MaxSize                 int32 // group.max.size
-	OffsetMetadataMaxBytes  int   // offset.metadata.max.bytes, in UTF-16 code units as Kafka counts
+	OffsetMetadataMaxBytes  int   // offset.metadata.max.bytes; like Kafka, counts UTF-16 code units
 
-	OffsetsRetention       time.Duration // offsets.retention.minutes
-	RetentionCheckInterval time.Duration // offsets.retention.check.interval.ms
-	CommitTimeout          time.Duration // offsets.commit.timeout.ms
-	LoadBufferSize         int           // offsets.load.buffer.size, bytes
-	Compression            record.Compression
-	AppendLinger           time.Duration // group.coordinator.append.linger.ms
+	OffsetsRetention       time.Duration      // offsets.retention.minutes
+	RetentionCheckInterval time.Duration      // offsets.retention.check.interval.ms
+	CommitTimeout          time.Duration      // offsets.commit.timeout.ms
+	LoadBufferSize         int                // offsets.load.buffer.size, bytes
+	Compression            record.Compression // offsets.topic.compression.codec
+	AppendLinger           time.Duration      // group.coordinator.append.linger.ms
 
 	Protocols []string // group.coordinator.rebalance.protocols
 

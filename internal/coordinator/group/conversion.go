@@ -9,9 +9,9 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// upgrade converts a non-empty classic group to a consumer group when a member joins with the
-// consumer protocol. Otherwise it does nothing.
-func (s *shard) upgrade(req *protocol.ConsumerGroupHeartbeatRequest) error {
+// maybeUpgrade converts a non-empty classic group to a consumer group when a member joins with the
+// consumer protocol. In any other case it does nothing.
+func (s *shard) maybeUpgrade(req *protocol.ConsumerGroupHeartbeatRequest) error {
 	old, ok := s.groups[req.GroupId].(*classicGroup)
 	switch {
 	case !ok || old.isEmpty() || req.MemberEpoch != membership.JoinEpoch:
@@ -26,11 +26,14 @@ func (s *shard) upgrade(req *protocol.ConsumerGroupHeartbeatRequest) error {
 			SessionTimeoutMs: m.sessionTimeoutMs, RebalanceTimeoutMs: m.rebalanceTimeoutMs, Protocols: classicProtocols(m.protocols),
 		}
 	})
+	// The joining member adds to the group's size, unless it replaces a static member.
 	addedMembers := 1
 	if _, replaces := old.staticMembers[stringOr(req.InstanceId, "")]; replaces {
 		addedMembers = 0
 	}
-	return withNewGroup(s, old.id, consumerType, func(g *consumer.Group) error { return g.Upgrade(old.generation, members, addedMembers) })
+	return withNewGroup(s, old.id, consumerType, func(g *consumer.Group) error {
+		return g.Upgrade(old.generation, members, addedMembers)
+	})
 }
 
 func classicProtocols(candidates []memberProtocol) []consumer.ClassicProtocol {
@@ -39,7 +42,8 @@ func classicProtocols(candidates []memberProtocol) []consumer.ClassicProtocol {
 	})
 }
 
-// downgrade implements consumer.Downgrader.
+// downgrade implements consumer.Downgrader. It replaces a consumer group, whose remaining members
+// all use the classic protocol, with a classic group.
 func (s *shard) downgrade(old *consumer.Group, members []consumer.ClassicMember, rebalance bool) error {
 	g := s.newClassicGroup(old.ID)
 	g.state, g.stateTimeMs, g.generation = stable, s.nowMs(), old.Epoch
@@ -51,10 +55,10 @@ func (s *shard) downgrade(old *consumer.Group, members []consumer.ClassicMember,
 				return memberProtocol{p.Name, p.Metadata}
 			}),
 		}
-		m.heartbeat = s.heartbeatTimer(g, m)
+		m.sessionTimer = s.newSessionTimer(g, m)
 		g.add(m, nil)
 	}
-	if !g.supports(consumerProtocolType, g.members[0].protocols) {
+	if !g.acceptsProtocols(consumerProtocolType, g.members[0].protocols) {
 		return kerr.InconsistentGroupProtocol
 	}
 	selected := g.selectProtocol()
@@ -63,8 +67,8 @@ func (s *shard) downgrade(old *consumer.Group, members []consumer.ClassicMember,
 	if err := s.rt.Apply(append(old.Tombstones(), groupRecord(g, nil))); err != nil {
 		return err
 	}
-	// Apply rebuilt the group from its record, which has only the selected protocol. g has all of
-	// them.
+	// Apply has rebuilt the group from its record, which stores only the selected protocol of each
+	// member. Replace that copy with g, which has all of the members' protocols.
 	s.groups[g.id] = g
 	for _, m := range g.members {
 		s.resetSessionTimer(m)

@@ -4,8 +4,9 @@
 //
 // Called from any goroutine: by server, with one handler per API, and by the broker's metadata
 // publisher (OnElection, OnResignation, OnTopicsDeleted). A handler in handle_<api>.go makes the
-// stateless checks and posts an event to the group's shard. The event reads the shard's state and
-// writes records, and the response waits for their commit.
+// checks that need no group state, and posts an event to the group's shard, which is the state of
+// one partition of __consumer_offsets. The event reads that state and writes records, and the
+// response waits until the records are committed.
 //
 // shard.go holds all groups and offsets of one partition, classic.go one classic group, and
 // offsets.go the offsets. The consumer, share and streams protocols have packages of their own,
@@ -14,8 +15,8 @@
 // Never acknowledges an offset commit or reveals an assignment before the high watermark has passed
 // its record. Never uses a clock or a random source other than env's.
 //
-// Sources: KIP-62 (rebalance timeout), KIP-134 (initial rebalance delay), KIP-211 (expiry of offsets), KIP-345 (static
-// members), KIP-389 (group size), KIP-394 (known member id), KIP-447 (stable offsets), KIP-496 (OffsetDelete),
-// KIP-518 and KIP-848 (ListGroups filters), KIP-559 (protocol in sync), KIP-800 (reasons), KIP-814 (skip assignment),
-// KIP-1043 (DescribeGroups v6).
+// Sources: KIP-62 (rebalance timeout), KIP-134 (initial rebalance delay), KIP-211 (expiry of
+// offsets), KIP-345 (static members), KIP-389 (group size), KIP-394 (known member id), KIP-447
+// (stable offsets), KIP-496 (OffsetDelete), KIP-518 and KIP-848 (ListGroups filters), KIP-559
+// (protocol in sync), KIP-800 (reasons), KIP-814 (skip assignment), KIP-1043 (DescribeGroups v6).
 package group

@@ -9,16 +9,19 @@ import (
 // left (KIP-211). It runs every offsets.retention.check.interval.ms.
 func (s *shard) expireOffsets() {
 	s.expirationTimer.Reset(s.cfg.RetentionCheckInterval)
-	started := s.nowMs()
+	nowMs := s.nowMs()
 	var records []coordinator.Record
 	for _, g := range s.sortedGroups() {
-		// A share group's progress is in __share_group_state, and Kafka never expires it. A group
-		// with unknown records may be in use in a way that this release cannot see.
+		// Skip share groups: their progress is in __share_group_state, and Kafka never expires it.
+		// Also skip groups that have records of a type that only a newer release knows, because
+		// such a group may be in use in a way that this release cannot see.
 		if g.groupType() == shareType || len(s.unknownRecords[g.groupID()]) > 0 {
 			continue
 		}
-		expired, allExpired := s.expiredOffsets(g, started)
+		expired, allExpired := s.expiredOffsets(g, nowMs)
 		records = append(records, expired...)
+		// Keep a streams group whose topology description was stored by a plugin of a Kafka broker.
+		// Only that plugin can delete the description.
 		if streamsGroup, ok := groupAs[*streams.Group](s, g.groupID()); ok && streamsGroup.HasStoredDescription() {
 			continue
 		}
@@ -36,8 +39,8 @@ func (s *shard) expireOffsets() {
 	}
 }
 
-// expiredOffsets returns tombstones for a group's expired offsets, and whether those are all of its
-// offsets.
+// expiredOffsets returns tombstones for a group's expired offsets, and whether all of the group's
+// offsets have expired.
 func (s *shard) expiredOffsets(g anyGroup, nowMs int64) (tombstones []coordinator.Record, allExpired bool) {
 	offsets := s.offsets.committed[g.groupID()]
 	if offsets == nil {
@@ -63,17 +66,18 @@ func (s *shard) expiredOffsets(g anyGroup, nowMs int64) (tombstones []coordinato
 }
 
 // retentionStart returns a function that gives the start of an offset's retention period. For an
-// empty classic group that is the time when it became empty, and otherwise the commit time.
-// canExpire is false if the group's subscriptions are unknown.
+// empty classic group, the period starts when the group became empty. For other groups, it starts
+// at the offset's commit time. canExpire is false for a classic group that is rebalancing or whose
+// subscriptions cannot be parsed, because any of its offsets may be in use.
 func retentionStart(g anyGroup) (startMs func(offset) int64, canExpire bool) {
 	fromCommit := func(o offset) int64 { return o.commitTimeMs }
 	c, ok := g.(*classicGroup)
 	switch {
-	case !ok || c.protocolType == nil: // consumer, streams and simple groups
+	case !ok || c.protocolType == nil: // not a classic group, or one that only stores offsets
 		return fromCommit, true
 	case c.state == empty && c.stateTimeMs >= 0:
 		return func(offset) int64 { return c.stateTimeMs }, true
-	case c.state == empty:
+	case c.state == empty: // an old record, without the time of the state change
 		return fromCommit, true
 	case c.state == stable && c.subscribedTopics != nil:
 		return fromCommit, true
@@ -83,7 +87,7 @@ func retentionStart(g anyGroup) (startMs func(offset) int64, canExpire bool) {
 
 // groupTombstones returns the records that delete a group.
 func groupTombstones(g anyGroup) []coordinator.Record {
-	if m, ok := g.(*assignedGroup); ok {
+	if m, ok := g.(*serverAssignedGroup); ok {
 		return m.Tombstones()
 	}
 	return []coordinator.Record{{Key: groupKey(g.groupID())}}

@@ -72,7 +72,7 @@ func TestTopicDeletionKeepsOffsetsOfItsSuccessor(t *testing.T) {
 	w.on(t, func(s *shard) {
 		r := offsetRecord("g", "t", 0, offset{expireTimeMs: -1, topicID: uuid.UUID{2}})
 		succeeds(t)(s.Replay(0, 7, 0, r.Key, r.Value))
-		s.deleteTopics([]Topic{{Name: "t", ID: uuid.UUID{1}}})
+		s.deleteOffsetsOfTopics([]Topic{{Name: "t", ID: uuid.UUID{1}}})
 		if !s.offsets.hasPending("g", "t", 0) {
 			t.Error("the pending offset of the new topic was deleted")
 		}
@@ -90,7 +90,7 @@ func TestMassDeletionsAreSplitIntoBatches(t *testing.T) {
 		event  func(*shard)
 	}{
 		"expiry":         {250, (*shard).expireOffsets},
-		"topic deletion": {250, func(s *shard) { s.deleteTopics([]Topic{{Name: topic}}) }},
+		"topic deletion": {250, func(s *shard) { s.deleteOffsetsOfTopics([]Topic{{Name: topic}}) }},
 		"DeleteGroups":   {1, func(s *shard) { s.deleteGroup("g0", succeeds(t)) }},
 		"OffsetDelete": {1, func(s *shard) {
 			s.deleteOffsets("g0", []protocol.OffsetDeleteRequestTopic{all}, func(_ []protocol.OffsetDeleteResponseTopic, err error) { succeeds(t)(err) })

@@ -25,7 +25,7 @@ var groupTypeNames = [...]string{"classic", "consumer", "share", "streams"}
 
 func (t groupType) String() string { return groupTypeNames[t] }
 
-// anyGroup is a *classicGroup or an *assignedGroup.
+// anyGroup is a *classicGroup or a *serverAssignedGroup.
 type anyGroup interface {
 	groupID() string
 	groupType() groupType
@@ -34,13 +34,19 @@ type anyGroup interface {
 	subscribedTo(topic string) bool
 }
 
-// protocolGroup is a *consumer.Group, a *sharegroup.Group or a *streams.Group.
+// protocolGroup is the implementation of a group in the package of its protocol: a *consumer.Group,
+// a *sharegroup.Group or a *streams.Group.
 type protocolGroup interface {
 	// Replay applies any record of the group except the tombstone that deletes it.
 	Replay(recordType int16, name string, value []byte) error
+	// Loaded starts the group's timers after the shard has replayed its log.
 	Loaded()
+	// Replaces takes the tombstones of an earlier group with the same id. The group writes them
+	// together with its own first records.
 	Replaces(tombstones []coordinator.Record)
+	// Written reports whether the group has written any record.
 	Written() bool
+	// Tombstones returns the records that delete the group.
 	Tombstones() []coordinator.Record
 	StateName() string
 	IsEmpty() bool
@@ -49,25 +55,25 @@ type protocolGroup interface {
 	ValidateFetch(memberID *string, epoch int32) error
 }
 
-// assignedGroup is a consumer, share or streams group. The coordinator computes its assignment,
-// whereas a classic group's leader computes its own.
-type assignedGroup struct {
+// serverAssignedGroup is a consumer, share or streams group. In these groups the coordinator
+// computes the assignment, whereas in a classic group one of the clients does.
+type serverAssignedGroup struct {
 	protocolGroup
 	id   string
 	kind groupType
 
-	recordSizes map[recordName]int // see noteRecord
-	bytes       int
+	recordSizes map[recordName]int // the estimated memory of each of the group's records
+	totalBytes  int                // the sum of recordSizes
 }
 
-func (g *assignedGroup) groupID() string                { return g.id }
-func (g *assignedGroup) groupType() groupType           { return g.kind }
-func (g *assignedGroup) stateName() string              { return g.StateName() }
-func (g *assignedGroup) isEmpty() bool                  { return g.IsEmpty() }
-func (g *assignedGroup) subscribedTo(topic string) bool { return g.SubscribedTo(topic) }
+func (g *serverAssignedGroup) groupID() string                { return g.id }
+func (g *serverAssignedGroup) groupType() groupType           { return g.kind }
+func (g *serverAssignedGroup) stateName() string              { return g.StateName() }
+func (g *serverAssignedGroup) isEmpty() bool                  { return g.IsEmpty() }
+func (g *serverAssignedGroup) subscribedTo(topic string) bool { return g.SubscribedTo(topic) }
 
-func (s *shard) newAssignedGroup(id string, kind groupType) *assignedGroup {
-	g := &assignedGroup{id: id, kind: kind}
+func (s *shard) newServerAssignedGroup(id string, kind groupType) *serverAssignedGroup {
+	g := &serverAssignedGroup{id: id, kind: kind}
 	switch kind {
 	case shareType:
 		g.protocolGroup = sharegroup.New(id, s.rt.Shard, s.host, s.host)
@@ -81,14 +87,14 @@ func (s *shard) newAssignedGroup(id string, kind groupType) *assignedGroup {
 
 // groupAs returns the group with this id, if it has type G.
 func groupAs[G protocolGroup](s *shard, id string) (g G, ok bool) {
-	if a, assigned := s.groups[id].(*assignedGroup); assigned {
+	if a, assigned := s.groups[id].(*serverAssignedGroup); assigned {
 		g, ok = a.protocolGroup.(G)
 	}
 	return g, ok
 }
 
-// notFound returns GROUP_ID_NOT_FOUND. The tools print its message as their result, so it matches
-// Kafka's.
+// notFound returns GROUP_ID_NOT_FOUND. Kafka's command-line tools print the error message as their
+// result, so the message is the same as Kafka's.
 func (s *shard) notFound(id string, kind groupType) error {
 	if s.groups[id] == nil {
 		return coordinator.Errorf(kerr.GroupIdNotFound, "Group %s not found.", id)
@@ -96,8 +102,9 @@ func (s *shard) notFound(id string, kind groupType) error {
 	return coordinator.Errorf(kerr.GroupIdNotFound, "Group %s is not a %s group.", id, kind)
 }
 
-// withGroup runs fn on a group of type G. With create, it creates the group if the id is unused. A
-// consumer or streams group may also replace an empty classic group, and inherits its offsets.
+// withGroup runs fn on the group with this id, which must have type G. If create is set and the id
+// is unused, withGroup creates the group. With create, a consumer or streams group also replaces an
+// empty classic group, and inherits its offsets.
 func withGroup[G protocolGroup](s *shard, id string, kind groupType, create bool, fn func(G) error) error {
 	if g, ok := groupAs[G](s, id); ok {
 		return fn(g)
@@ -112,7 +119,7 @@ func withGroup[G protocolGroup](s *shard, id string, kind groupType, create bool
 // same id, only if fn writes a record.
 func withNewGroup[G protocolGroup](s *shard, id string, kind groupType, fn func(G) error) error {
 	old, _ := s.groups[id].(*classicGroup)
-	g := s.newAssignedGroup(id, kind)
+	g := s.newServerAssignedGroup(id, kind)
 	s.groups[id] = g
 	if old != nil {
 		g.Replaces(groupTombstones(old))
@@ -129,10 +136,10 @@ func withNewGroup[G protocolGroup](s *shard, id string, kind groupType, fn func(
 	return err
 }
 
-// groupTypeOf returns the protocol that a record type belongs to, or false for an unknown record
-// type.
-func groupTypeOf(key int16) (groupType, bool) {
-	switch key {
+// groupTypeOf returns the type of group that a record type belongs to, or false for an unknown
+// record type.
+func groupTypeOf(recordType int16) (groupType, bool) {
+	switch recordType {
 	case recordtype.ConsumerGroup, recordtype.ConsumerPartitions, recordtype.ConsumerMember,
 		recordtype.ConsumerTargetMetadata, recordtype.ConsumerTargetMember, recordtype.ConsumerCurrentAssignment,
 		recordtype.ConsumerRegex:
@@ -147,28 +154,31 @@ func groupTypeOf(key int16) (groupType, bool) {
 	return classicType, false
 }
 
-// replayAssigned routes a record to its group. Compaction may have removed the tombstone of an
-// earlier group with the same id, so a value of another protocol replaces that group.
-func (s *shard) replayAssigned(kind groupType, recordType int16, key *wire.Decoder, value []byte) error {
-	id, name := key.String(false), ""
+// replayServerAssigned passes a record to its consumer, share or streams group. If the id belongs
+// to a group of another type, the record replaces that group with a new one. This happens when
+// compaction has removed the tombstone of the earlier group.
+func (s *shard) replayServerAssigned(kind groupType, recordType int16, key *wire.Decoder, value []byte) error {
+	// The key has the group id and then, for most record types, a name such as the member id.
+	const compact = false // keys do not use the string encoding of flexible versions
+	id, name := key.String(compact), ""
 	if key.Remaining() > 0 {
-		name = key.String(false)
+		name = key.String(compact)
 	}
 	if key.Failed() {
 		return key.Err()
 	}
-	g, ok := s.groups[id].(*assignedGroup)
+	g, ok := s.groups[id].(*serverAssignedGroup)
 	switch exists := ok && g.kind == kind; {
 	case !exists && value == nil:
 		return nil
 	case !exists:
-		g = s.newAssignedGroup(id, kind)
+		g = s.newServerAssignedGroup(id, kind)
 		s.groups[id] = g
 	case value == nil &&
 		(recordType == recordtype.ConsumerGroup || recordType == recordtype.ShareGroup || recordType == recordtype.StreamsGroup):
 		delete(s.groups, id)
 		return nil
 	}
-	g.noteRecord(recordName{recordType, name}, value)
+	g.trackRecordSize(recordName{recordType, name}, value)
 	return g.Replay(recordType, name, value)
 }

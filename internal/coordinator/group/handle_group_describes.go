@@ -12,8 +12,8 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// describeAll describes groups of one protocol. newEntry creates a group's entry in the response,
-// with an error if one is given.
+// describeAll describes groups of one type; G is the group's Go type and D its entry in the
+// response. newEntry creates an entry, with an error if one is given, and describe fills it in.
 //
 // Errors by group: UNSUPPORTED_VERSION, INVALID_GROUP_ID, NOT_COORDINATOR,
 // COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND (also for a group of another protocol).
@@ -48,6 +48,8 @@ func (s *Service) checkGroupID(kind groupType, id string) error {
 	return err
 }
 
+// authorizedOperations returns the AuthorizedOperations field of an entry. math.MinInt32 is the
+// protocol's value for "not requested".
 func authorizedOperations(requested bool, err error) int32 {
 	if requested && err == nil {
 		return allGroupOperations
@@ -55,10 +57,12 @@ func authorizedOperations(requested bool, err error) int32 {
 	return math.MinInt32
 }
 
-// descriptionNotStored is the TopologyDescriptionStatus of a broker without a description plugin.
+// descriptionNotStored is the TopologyDescriptionStatus that a Kafka broker reports if it has no
+// plugin that stores topology descriptions. Ottla never stores them.
 const descriptionNotStored = 1
 
-// ConsumerGroupDescribe (69), versions 0-1: v1 marks classic members (KIP-1099).
+// ConsumerGroupDescribe handles API key 69, versions 0–1. v1 marks the members that use the
+// classic protocol (KIP-1099).
 func (s *Service) ConsumerGroupDescribe(
 	_ *rpc.Context, req *protocol.ConsumerGroupDescribeRequest, respond func(*protocol.ConsumerGroupDescribeResponse),
 ) {
@@ -70,7 +74,7 @@ func (s *Service) ConsumerGroupDescribe(
 	}, func(groups []described) { respond(&protocol.ConsumerGroupDescribeResponse{Groups: groups}) })
 }
 
-// ShareGroupDescribe (77), version 1.
+// ShareGroupDescribe handles API key 77, version 1.
 func (s *Service) ShareGroupDescribe(
 	_ *rpc.Context, req *protocol.ShareGroupDescribeRequest, respond func(*protocol.ShareGroupDescribeResponse),
 ) {
@@ -82,7 +86,8 @@ func (s *Service) ShareGroupDescribe(
 	}, func(groups []described) { respond(&protocol.ShareGroupDescribeResponse{Groups: groups}) })
 }
 
-// StreamsGroupDescribe (89), versions 0-1: v1 has the assignor and the topology description.
+// StreamsGroupDescribe handles API key 89, versions 0–1. v1 adds the assignor and the topology
+// description.
 func (s *Service) StreamsGroupDescribe(
 	_ *rpc.Context, req *protocol.StreamsGroupDescribeRequest, respond func(*protocol.StreamsGroupDescribeResponse),
 ) {

@@ -23,23 +23,24 @@ func (s *shard) whenCommitted(err error, done func(error)) {
 	s.rt.WhenCommitted(done)
 }
 
-// update runs an event on a group's shard and calls done when its writes are committed. If invalid
-// is set, it only reports that error.
-func (s *Service) update(name, groupID string, invalid error, event func(*shard) error, done func(error)) {
-	if invalid != nil {
-		done(invalid)
+// runAndCommit runs an event on a group's shard, and calls done when the event's writes are
+// committed. If validationErr is set, it skips the event and passes that error to done.
+func (s *Service) runAndCommit(name, groupID string, validationErr error, event func(*shard) error, done func(error)) {
+	if validationErr != nil {
+		done(validationErr)
 		return
 	}
 	s.do(name, groupID, func(sh *shard) { sh.whenCommitted(event(sh), done) }, done)
 }
 
-// ConsumerGroupHeartbeat (68), versions 0-1 (KIP-848): v1 has regular expressions, and the client
-// generates its member id (KIP-1082).
+// ConsumerGroupHeartbeat handles API key 68, versions 0–1 (KIP-848). v1 adds subscriptions by
+// regular expression, and has the client generate its member id (KIP-1082).
 //
 // Path: validate → convert a classic group → consumer.Group.Heartbeat → commit → respond.
 // Errors in order: UNSUPPORTED_VERSION, INVALID_REQUEST, UNSUPPORTED_ASSIGNOR,
 // INVALID_REGULAR_EXPRESSION, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND,
-// GROUP_MAX_SIZE_REACHED, UNKNOWN_MEMBER_ID, UNRELEASED_INSTANCE_ID, FENCED_INSTANCE_ID, FENCED_MEMBER_EPOCH.
+// GROUP_MAX_SIZE_REACHED, UNKNOWN_MEMBER_ID, UNRELEASED_INSTANCE_ID, FENCED_INSTANCE_ID,
+// FENCED_MEMBER_EPOCH.
 func (s *Service) ConsumerGroupHeartbeat(
 	ctx *rpc.Context, req *protocol.ConsumerGroupHeartbeatRequest, respond func(*protocol.ConsumerGroupHeartbeatResponse),
 ) {
@@ -48,13 +49,13 @@ func (s *Service) ConsumerGroupHeartbeat(
 		req.MemberId = uuid.Draw(s.env.Rand().Read).String()
 	}
 	var resp *protocol.ConsumerGroupHeartbeatResponse
-	invalid := cmp.Or(s.checkEnabled(consumerType), consumer.Validate(req, s.host))
-	s.update("ConsumerGroupHeartbeat", req.GroupId, invalid, func(sh *shard) error {
+	validationErr := cmp.Or(s.checkEnabled(consumerType), consumer.Validate(req, s.host))
+	s.runAndCommit("ConsumerGroupHeartbeat", req.GroupId, validationErr, func(sh *shard) error {
 		resubscribes := req.SubscribedTopicNames != nil || req.SubscribedTopicRegex != nil
 		if err := sh.admitHeartbeat(req.GroupId, req.MemberEpoch, resubscribes, ctx); err != nil {
 			return err
 		}
-		if err := sh.upgrade(req); err != nil {
+		if err := sh.maybeUpgrade(req); err != nil {
 			return err
 		}
 		return withGroup(sh, req.GroupId, consumerType, joins, func(g *consumer.Group) (err error) {
@@ -70,13 +71,15 @@ func (s *Service) ConsumerGroupHeartbeat(
 	})
 }
 
-// ShareGroupHeartbeat (76), version 1 (KIP-932). Errors: those of ConsumerGroupHeartbeat that do not
-// concern assignors, regular expressions or static members.
+// ShareGroupHeartbeat handles API key 76, version 1 (KIP-932). Its errors are those of
+// ConsumerGroupHeartbeat, except for the ones about assignors, regular expressions and static
+// members.
 func (s *Service) ShareGroupHeartbeat(
 	ctx *rpc.Context, req *protocol.ShareGroupHeartbeatRequest, respond func(*protocol.ShareGroupHeartbeatResponse),
 ) {
 	var resp *protocol.ShareGroupHeartbeatResponse
-	s.update("ShareGroupHeartbeat", req.GroupId, cmp.Or(s.checkEnabled(shareType), sharegroup.Validate(req)), func(sh *shard) error {
+	validationErr := cmp.Or(s.checkEnabled(shareType), sharegroup.Validate(req))
+	s.runAndCommit("ShareGroupHeartbeat", req.GroupId, validationErr, func(sh *shard) error {
 		if err := sh.admitHeartbeat(req.GroupId, req.MemberEpoch, req.SubscribedTopicNames != nil, ctx); err != nil {
 			return err
 		}
@@ -93,9 +96,12 @@ func (s *Service) ShareGroupHeartbeat(
 	})
 }
 
-// StreamsGroupHeartbeat (88), versions 0-1 (KIP-1071): v1 has a 64-bit recovery lag and the status
-// MISSING_CLIENT_TAGS. Errors: STREAMS_INVALID_TOPOLOGY, and those of ConsumerGroupHeartbeat that do
-// not concern assignors or regular expressions. A missing topic is a status, not an error.
+// StreamsGroupHeartbeat handles API key 88, versions 0–1 (KIP-1071). v1 adds a 64-bit recovery
+// lag and the status MISSING_CLIENT_TAGS.
+//
+// Its errors are STREAMS_INVALID_TOPOLOGY and those of ConsumerGroupHeartbeat, except for the ones
+// about assignors and regular expressions. A missing topic is reported as a status in the response,
+// not as an error.
 func (s *Service) StreamsGroupHeartbeat(
 	ctx *rpc.Context, req *protocol.StreamsGroupHeartbeatRequest, respond func(*protocol.StreamsGroupHeartbeatResponse),
 ) {
@@ -104,8 +110,8 @@ func (s *Service) StreamsGroupHeartbeat(
 		s.host.CreateTopics(ctx, topics, done)
 	}
 	var resp *protocol.StreamsGroupHeartbeatResponse
-	invalid := cmp.Or(s.checkEnabled(streamsType), streams.Validate(req, s.host.IsUserTopic))
-	s.update("StreamsGroupHeartbeat", req.GroupId, invalid, func(sh *shard) error {
+	validationErr := cmp.Or(s.checkEnabled(streamsType), streams.Validate(req, s.host.IsUserTopic))
+	s.runAndCommit("StreamsGroupHeartbeat", req.GroupId, validationErr, func(sh *shard) error {
 		if err := sh.admitHeartbeat(req.GroupId, req.MemberEpoch, req.ClientTags != nil, ctx); err != nil {
 			return err
 		}
@@ -122,8 +128,9 @@ func (s *Service) StreamsGroupHeartbeat(
 	})
 }
 
-// StreamsGroupTopologyDescriptionUpdate (93), version 0. Kafka hands the description to a Java plugin.
-// The response is that of a Kafka broker without one, which never asks clients for a description.
+// StreamsGroupTopologyDescriptionUpdate handles API key 93, version 0. Kafka hands the description
+// to a Java plugin. Ottla responds like a Kafka broker without such a plugin: it rejects the
+// request, and never asks clients for a description.
 func (s *Service) StreamsGroupTopologyDescriptionUpdate(_ *rpc.Context, _ *protocol.StreamsGroupTopologyDescriptionUpdateRequest,
 	respond func(*protocol.StreamsGroupTopologyDescriptionUpdateResponse),
 ) {

@@ -11,8 +11,8 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// ListGroups (16), versions 0-5: v3 is flexible, v4 adds the state filter (KIP-518), and v5 the
-// type filter (KIP-848).
+// ListGroups handles API key 16, versions 0–5. v3 is the first flexible version, v4 adds the
+// state filter (KIP-518), and v5 the type filter (KIP-848).
 //
 // The response combines the groups of all loaded shards.
 // Errors: COORDINATOR_LOAD_IN_PROGRESS, if a partition is still loading.
@@ -31,6 +31,7 @@ func (s *Service) ListGroups(_ *rpc.Context, req *protocol.ListGroupsRequest, re
 			case p.err == nil:
 				resp.Groups = append(resp.Groups, p.groups...)
 			case !errors.Is(p.err, kerr.NotCoordinator) && resp.ErrorCode == 0:
+				// NOT_COORDINATOR is not reported: it means that the partition has just moved away.
 				resp.ErrorCode = kerr.Code(p.err)
 			}
 		}
@@ -45,7 +46,7 @@ func (s *Service) ListGroups(_ *rpc.Context, req *protocol.ListGroupsRequest, re
 	}
 }
 
-// filterSet returns the names in lower case. An empty set matches everything.
+// filterSet returns the names of a filter as a set, in lower case. An empty set matches everything.
 func filterSet(names []string) map[string]bool {
 	set := make(map[string]bool, len(names))
 	for _, n := range names {
@@ -54,7 +55,8 @@ func filterSet(names []string) map[string]bool {
 	return set
 }
 
-// filterName returns the name that selects a state in a filter.
+// filterName returns the name that selects a group state in a filter. That is the state's name in
+// lower case, except that Kafka spells NotReady with an underscore there.
 func filterName(state string) string {
 	if state == "NotReady" {
 		return "not_ready"
@@ -73,7 +75,7 @@ func (s *shard) list(states, types map[string]bool) []protocol.ListGroupsRespons
 		switch g := g.(type) {
 		case *classicGroup:
 			l.ProtocolType = stringOr(g.protocolType, "")
-		case *assignedGroup:
+		case *serverAssignedGroup:
 			l.ProtocolType = g.kind.String()
 		}
 		groups = append(groups, l)
@@ -81,9 +83,9 @@ func (s *shard) list(states, types map[string]bool) []protocol.ListGroupsRespons
 	return groups
 }
 
-// DescribeGroups (15), versions 0-6: v3 authorized operations (KIP-430), v4 static members, v5
-// flexible. From v6 an unknown group is GROUP_ID_NOT_FOUND (KIP-1043); earlier versions report it
-// as Dead.
+// DescribeGroups handles API key 15, versions 0–6. v3 adds authorized operations (KIP-430), v4
+// adds static members, and v5 is the first flexible version. From v6 an unknown group fails with
+// GROUP_ID_NOT_FOUND (KIP-1043); earlier versions report it with the state Dead.
 //
 // Errors by group: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND (also for a
 // group that is not classic).
@@ -141,7 +143,8 @@ func (s *shard) describe(id string, version int16) protocol.DescribeGroupsRespon
 	return d
 }
 
-// DeleteGroups (42), versions 0-3: v2 flexible, v3 error message.
+// DeleteGroups handles API key 42, versions 0–3. v2 is the first flexible version, and v3 adds an
+// error message.
 //
 // It responds once the tombstones of the group and its offsets are committed.
 // Errors by group: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP.
@@ -177,7 +180,8 @@ func (s *shard) deleteGroup(id string, done func(error)) {
 		s.writeGroupTombstones(id, done)
 		return
 	}
-	g.DeleteState(func(Topic) bool { return true }, func(err error) {
+	allTopics := func(Topic) bool { return true }
+	g.DeleteState(allTopics, func(err error) {
 		if err != nil {
 			done(err)
 			return

@@ -8,10 +8,12 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// Heartbeat (12), versions 0-4: v3 static members, v4 flexible.
+// Heartbeat handles API key 12, versions 0–4. v3 adds static members, and v4 is the first
+// flexible version.
 //
 // Errors in order: INVALID_GROUP_ID, NOT_COORDINATOR, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID,
-// ILLEGAL_GENERATION, REBALANCE_IN_PROGRESS. A heartbeat succeeds while the shard is loading.
+// ILLEGAL_GENERATION, REBALANCE_IN_PROGRESS. While the coordinator is still loading the group's
+// partition, a heartbeat succeeds without any check.
 func (s *Service) Heartbeat(_ *rpc.Context, req *protocol.HeartbeatRequest, respond func(*protocol.HeartbeatResponse)) {
 	finish := func(err error) {
 		resp := protocol.NewHeartbeatResponse()

@@ -8,19 +8,21 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// JoinGroup (11), versions 0-9: v1 rebalance timeout, v4 a new dynamic member must rejoin with the
-// id that it is given (KIP-394), v5 static members (KIP-345), v6 flexible, v7 protocol type
-// (KIP-559), v8 reason (KIP-800), v9 skip assignment (KIP-814).
+// JoinGroup handles API key 11, versions 0–9. v1 adds the rebalance timeout. From v4, a new
+// dynamic member must rejoin with the id that it is given (KIP-394). v5 adds static members
+// (KIP-345), and v6 is the first flexible version. v7 adds the protocol type to the response
+// (KIP-559), v8 adds the client's reason (KIP-800), and v9 can tell the leader to skip the
+// assignment (KIP-814).
 //
 // Path: validate → shard.join → the next generation starts → respond.
-// Errors in order: INVALID_GROUP_ID, INVALID_SESSION_TIMEOUT, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, UNKNOWN_MEMBER_ID
-// (no such group), GROUP_MAX_SIZE_REACHED, INCONSISTENT_GROUP_PROTOCOL, MEMBER_ID_REQUIRED, UNKNOWN_MEMBER_ID,
-// FENCED_INSTANCE_ID.
+// Errors in order: INVALID_GROUP_ID, INVALID_SESSION_TIMEOUT, NOT_COORDINATOR,
+// COORDINATOR_LOAD_IN_PROGRESS, UNKNOWN_MEMBER_ID (no such group), GROUP_MAX_SIZE_REACHED,
+// INCONSISTENT_GROUP_PROTOCOL, MEMBER_ID_REQUIRED, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID.
 func (s *Service) JoinGroup(ctx *rpc.Context, req *protocol.JoinGroupRequest, respond func(*protocol.JoinGroupResponse)) {
 	version := ctx.APIVersion
 	finish := func(resp *protocol.JoinGroupResponse) {
 		if version < 7 && resp.ProtocolName == nil {
-			resp.ProtocolName = new(string)
+			resp.ProtocolName = new(string) // the field cannot be null before v7
 		}
 		respond(resp)
 	}
@@ -48,8 +50,8 @@ func (s *Service) JoinGroup(ctx *rpc.Context, req *protocol.JoinGroupRequest, re
 	})
 }
 
-// copyProtocols copies the protocols, because the request's buffer is reused. Of duplicate names it
-// keeps the first.
+// copyProtocols copies the protocols, because the server reuses the request's buffer. If a name
+// occurs twice, it keeps the first protocol.
 func copyProtocols(protocols []protocol.JoinGroupRequestProtocol) []memberProtocol {
 	copied := make([]memberProtocol, 0, len(protocols))
 	seen := make(map[string]struct{}, len(protocols))

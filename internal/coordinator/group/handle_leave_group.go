@@ -6,10 +6,12 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// LeaveGroup (13), versions 0-5: v3 several members, by instance id too (KIP-345), v4 flexible, v5 reasons (KIP-800).
+// LeaveGroup handles API key 13, versions 0–5. v3 can remove several members, which it may name
+// by instance id (KIP-345). v4 is the first flexible version, and v5 adds reasons (KIP-800).
 //
-// Errors in order: INVALID_GROUP_ID, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS; by member
-// UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID. Up to v2, the member's error becomes the top-level error.
+// Errors for the whole request, in order: INVALID_GROUP_ID, NOT_COORDINATOR,
+// COORDINATOR_LOAD_IN_PROGRESS. Errors by member: UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID. Up to v2,
+// the member's error becomes the top-level error.
 func (s *Service) LeaveGroup(ctx *rpc.Context, req *protocol.LeaveGroupRequest, respond func(*protocol.LeaveGroupResponse)) {
 	version := ctx.APIVersion
 	finish := func(err error, members []protocol.LeaveGroupResponseMemberResponse) {

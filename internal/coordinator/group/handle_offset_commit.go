@@ -6,13 +6,18 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// OffsetCommit (8), versions 2-10: v5 without retention time, v6 leader epoch (KIP-320), v7 static members, v8 flexible,
-// v9 member epoch and GROUP_ID_NOT_FOUND (KIP-848), v10 topic ids.
+// OffsetCommit handles API key 8, versions 2–10. v5 drops the retention time, v6 adds the leader
+// epoch (KIP-320), and v7 static members. v8 is the first flexible version. v9 adds the member
+// epoch and GROUP_ID_NOT_FOUND (KIP-848), and v10 topic ids.
 //
-// Path: topics → shard.commit → the records are committed → respond.
-// Errors in order: by partition UNKNOWN_TOPIC_OR_PARTITION or UNKNOWN_TOPIC_ID; then for all others NOT_COORDINATOR,
-// COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND (v9+) or ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID,
-// ILLEGAL_GENERATION, REBALANCE_IN_PROGRESS; by partition OFFSET_METADATA_TOO_LARGE.
+// Path: look up the topics → shard.commit → the records are committed → respond.
+//
+// Errors, in the order of the checks:
+//  1. for a partition that does not exist: UNKNOWN_TOPIC_OR_PARTITION or UNKNOWN_TOPIC_ID
+//  2. for all other partitions: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND
+//     (ILLEGAL_GENERATION before v9), UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION,
+//     REBALANCE_IN_PROGRESS
+//  3. for a single partition: OFFSET_METADATA_TOO_LARGE
 func (s *Service) OffsetCommit(
 	ctx *rpc.Context, req *protocol.OffsetCommitRequest, respond func(*protocol.OffsetCommitResponse),
 ) {
@@ -20,8 +25,8 @@ func (s *Service) OffsetCommit(
 		requester: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
 		generation: req.GenerationIdOrMemberEpoch, retentionMs: req.RetentionTimeMs, version: ctx.APIVersion,
 	}
-	finish := s.resolveTopics(r, req.Topics, ctx.APIVersion >= 10)
-	done := func(err error) { respond(finish(err)) }
+	buildResponse := s.resolveTopics(r, req.Topics, ctx.APIVersion >= 10)
+	done := func(err error) { respond(buildResponse(err)) }
 	if len(r.topics) == 0 {
 		done(nil)
 		return
@@ -29,11 +34,11 @@ func (s *Service) OffsetCommit(
 	s.do("OffsetCommit", r.groupID, func(sh *shard) { sh.commit(r, done) }, done)
 }
 
-// resolveTopics adds the partitions that exist to r. The returned function builds the response from
-// the result of their commit.
+// resolveTopics looks up the requested partitions, and adds those that exist to r. It returns a
+// function that builds the response once r has been committed or has failed.
 func (s *Service) resolveTopics(
 	r *commitRequest, topics []protocol.OffsetCommitRequestTopic, byID bool,
-) (finish func(error) *protocol.OffsetCommitResponse) {
+) (buildResponse func(error) *protocol.OffsetCommitResponse) {
 	resp := protocol.NewOffsetCommitResponse()
 	resp.Topics = make([]protocol.OffsetCommitResponseTopic, 0, len(topics))
 	// positions maps each partition in r.topics to its entry in resp.

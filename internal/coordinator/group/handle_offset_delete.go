@@ -6,11 +6,11 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// OffsetDelete (47), version 0 (KIP-496).
+// OffsetDelete handles API key 47, version 0 (KIP-496).
 //
-// Errors in order: by partition UNKNOWN_TOPIC_OR_PARTITION; INVALID_GROUP_ID, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS,
-// GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP (if the members are not consumers); by partition
-// GROUP_SUBSCRIBED_TO_TOPIC.
+// Errors for the whole request, in order: INVALID_GROUP_ID, NOT_COORDINATOR,
+// COORDINATOR_LOAD_IN_PROGRESS, GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP (if the members are not
+// consumers). Errors by partition: UNKNOWN_TOPIC_OR_PARTITION, GROUP_SUBSCRIBED_TO_TOPIC.
 func (s *Service) OffsetDelete(_ *rpc.Context, req *protocol.OffsetDeleteRequest, respond func(*protocol.OffsetDeleteResponse)) {
 	finish := func(topics []protocol.OffsetDeleteResponseTopic, err error) {
 		resp := protocol.NewOffsetDeleteResponse()
@@ -55,17 +55,17 @@ func (s *Service) OffsetDelete(_ *rpc.Context, req *protocol.OffsetDeleteRequest
 	}, func(err error) { finish(nil, err) })
 }
 
-// mergeTopics appends from to to, and combines the partitions of topics with the same name.
-func mergeTopics(to, from []protocol.OffsetDeleteResponseTopic) []protocol.OffsetDeleteResponseTopic {
+// mergeTopics appends the topics of src to dst. If dst already has a topic, it gets the partitions.
+func mergeTopics(dst, src []protocol.OffsetDeleteResponseTopic) []protocol.OffsetDeleteResponseTopic {
 next:
-	for _, f := range from {
-		for i := range to {
-			if to[i].Name == f.Name {
-				to[i].Partitions = append(to[i].Partitions, f.Partitions...)
+	for _, f := range src {
+		for i := range dst {
+			if dst[i].Name == f.Name {
+				dst[i].Partitions = append(dst[i].Partitions, f.Partitions...)
 				continue next
 			}
 		}
-		to = append(to, f)
+		dst = append(dst, f)
 	}
-	return to
+	return dst
 }

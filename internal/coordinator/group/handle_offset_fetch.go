@@ -10,13 +10,15 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// OffsetFetch (9), versions 1-10: v2 null means all topics, and a top-level error; v5 leader epoch
-// (KIP-320); v6 flexible; v7 stable offsets (KIP-447); v8 several groups (KIP-709); v9 member epoch
-// (KIP-848); v10 topic ids.
+// OffsetFetch handles API key 9, versions 1–10. From v2, a null topic list means all topics, and
+// the response has a top-level error. v5 adds the leader epoch (KIP-320), and v6 is the first
+// flexible version. v7 adds stable offsets (KIP-447), v8 several groups (KIP-709), v9 the member
+// epoch (KIP-848), and v10 topic ids.
 //
 // Path: shard.fetch → all earlier writes are committed → respond.
-// Errors in order: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, UNKNOWN_MEMBER_ID, STALE_MEMBER_EPOCH; by partition
-// UNKNOWN_TOPIC_ID, UNSTABLE_OFFSET_COMMIT. An unknown group has no offsets, which is no error.
+// Errors by group, in order: NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, UNKNOWN_MEMBER_ID,
+// STALE_MEMBER_EPOCH. Errors by partition: UNKNOWN_TOPIC_ID, UNSTABLE_OFFSET_COMMIT. An unknown
+// group is not an error; it just has no offsets.
 func (s *Service) OffsetFetch(ctx *rpc.Context, req *protocol.OffsetFetchRequest, respond func(*protocol.OffsetFetchResponse)) {
 	if ctx.APIVersion < 8 {
 		s.fetchOneGroup(ctx.APIVersion, req, respond)
@@ -64,8 +66,8 @@ func (s *Service) OffsetFetch(ctx *rpc.Context, req *protocol.OffsetFetchRequest
 	}
 }
 
-// topicResponse converts one topic's result. It returns false for a deleted topic if the response
-// identifies topics by id.
+// topicResponse converts one topic's result. It returns false if the topic must be left out: the
+// response identifies topics by id, but the topic has been deleted and no longer has one.
 func (s *Service) topicResponse(t fetchedTopic, byID bool) (protocol.OffsetFetchResponseTopics, bool) {
 	result := protocol.NewOffsetFetchResponseTopics()
 	result.Name, result.TopicId = t.name, t.id
@@ -152,7 +154,8 @@ func (s *Service) fetchGroup(r *fetchRequest, done func([]fetchedTopic, error)) 
 		}
 		sh.rt.WhenCommitted(func(err error) {
 			if errors.Is(err, kerr.CoordinatorNotAvailable) {
-				err = kerr.NotCoordinator // consumers before 3.9 retry only this error
+				// Consumers before 3.9 do not retry COORDINATOR_NOT_AVAILABLE here.
+				err = kerr.NotCoordinator
 			}
 			done(topics, err)
 		})

@@ -18,10 +18,12 @@ type (
 	shareOffset      = protocol.DescribeShareGroupOffsetsResponsePartition
 )
 
-// DescribeShareGroupOffsets (90), versions 0-1: v1 adds the lag (KIP-1226). Null topics select all
-// topics that the group has state for.
+// DescribeShareGroupOffsets handles API key 90, versions 0–1. v1 adds the lag (KIP-1226). A null
+// topic list selects all topics that the group has state for.
 //
-// Path: ask the share coordinator for the start offset and the partition's leader for the end.
+// It asks the share coordinator for each partition's start offset and, to compute the lag, the
+// partition's leader for its end offset.
+//
 // Errors by group: UNSUPPORTED_VERSION, INVALID_GROUP_ID, NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS.
 func (s *Service) DescribeShareGroupOffsets(
 	_ *rpc.Context, req *protocol.DescribeShareGroupOffsetsRequest,
@@ -66,6 +68,8 @@ func (s *Service) describeShareTopic(groupID string, q shareTopicQuery, done fun
 			if err == nil {
 				o.StartOffset, o.LeaderEpoch = state.StartOffset, state.LeaderEpoch
 			}
+			// state.Completed counts the finished records after the start offset, or is -1 if
+			// unknown. Without it, the lag stays -1.
 			if o.StartOffset == share.NoOffset || state.Completed < 0 {
 				done(o)
 				return
@@ -83,8 +87,12 @@ func (s *Service) describeShareTopic(groupID string, q shareTopicQuery, done fun
 	})
 }
 
-// changeShareState runs an administrator's change on a share group, and calls done when it is committed.
-func (s *Service) changeShareState(
+// The values of the create parameter of changeShareGroup.
+const createIfMissing, mustExist = true, false
+
+// changeShareGroup runs an administrator's change on a share group, and calls done when the change
+// is committed.
+func (s *Service) changeShareGroup(
 	ctx *rpc.Context, groupID string, create bool, change func(*sharegroup.Group, func(error)), done func(error),
 ) {
 	if err := s.checkGroupID(shareType, groupID); err != nil {
@@ -93,7 +101,7 @@ func (s *Service) changeShareState(
 	}
 	s.do("change share offsets", groupID, func(sh *shard) {
 		if create {
-			if err := sh.rt.Admit(sh.standing(groupID), groupBytes+len(groupID), ctx); err != nil {
+			if err := sh.rt.Admit(sh.budgetStanding(groupID), groupBytes+len(groupID), ctx); err != nil {
 				done(err)
 				return
 			}
@@ -107,14 +115,14 @@ func (s *Service) changeShareState(
 	}, done)
 }
 
-// AlterShareGroupOffsets (91), version 0. It creates a group that does not exist.
+// AlterShareGroupOffsets handles API key 91, version 0. It creates the group if it does not exist.
 //
-// Errors: those of DescribeShareGroupOffsets, GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP; by partition
-// UNKNOWN_TOPIC_OR_PARTITION.
+// Errors for the whole request: those of DescribeShareGroupOffsets, GROUP_ID_NOT_FOUND and
+// NON_EMPTY_GROUP. Error by partition: UNKNOWN_TOPIC_OR_PARTITION.
 func (s *Service) AlterShareGroupOffsets(
 	ctx *rpc.Context, req *protocol.AlterShareGroupOffsetsRequest, respond func(*protocol.AlterShareGroupOffsetsResponse),
 ) {
-	resp, starts := protocol.NewAlterShareGroupOffsetsResponse(), make(map[membership.Unit]int64)
+	resp, startOffsets := protocol.NewAlterShareGroupOffsetsResponse(), make(map[membership.Unit]int64)
 	for _, t := range req.Topics {
 		topic, _ := s.host.TopicByName(t.TopicName)
 		result := protocol.AlterShareGroupOffsetsResponseTopic{TopicName: t.TopicName, TopicId: topic.ID}
@@ -123,14 +131,14 @@ func (s *Service) AlterShareGroupOffsets(
 			if p.PartitionIndex < 0 || p.PartitionIndex >= topic.Partitions {
 				r.ErrorCode = kerr.UnknownTopicOrPartition.Code
 			} else {
-				starts[membership.Unit{Key: membership.TopicKey(topic.ID), Partition: p.PartitionIndex}] = p.StartOffset
+				startOffsets[membership.Unit{Key: membership.TopicKey(topic.ID), Partition: p.PartitionIndex}] = p.StartOffset
 			}
 			result.Partitions = append(result.Partitions, r)
 		}
 		resp.Responses = append(resp.Responses, result)
 	}
-	alter := func(g *sharegroup.Group, done func(error)) { g.AlterOffsets(starts, done) }
-	s.changeShareState(ctx, req.GroupId, true, alter, func(err error) {
+	alter := func(g *sharegroup.Group, done func(error)) { g.AlterOffsets(startOffsets, done) }
+	s.changeShareGroup(ctx, req.GroupId, createIfMissing, alter, func(err error) {
 		resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
 		if err != nil {
 			resp.Responses = nil
@@ -139,25 +147,26 @@ func (s *Service) AlterShareGroupOffsets(
 	})
 }
 
-// DeleteShareGroupOffsets (92), version 0. Errors: those of AlterShareGroupOffsets, with
-// UNKNOWN_TOPIC_OR_PARTITION also for a topic that the group has no state for.
+// DeleteShareGroupOffsets handles API key 92, version 0. Its errors are those of
+// AlterShareGroupOffsets. A topic that the group has no state for also fails with
+// UNKNOWN_TOPIC_OR_PARTITION.
 func (s *Service) DeleteShareGroupOffsets(
 	ctx *rpc.Context, req *protocol.DeleteShareGroupOffsetsRequest, respond func(*protocol.DeleteShareGroupOffsetsResponse),
 ) {
 	resp := protocol.NewDeleteShareGroupOffsetsResponse()
-	s.changeShareState(ctx, req.GroupId, false, func(g *sharegroup.Group, done func(error)) {
-		chosen := make(map[uuid.UUID]bool)
+	s.changeShareGroup(ctx, req.GroupId, mustExist, func(g *sharegroup.Group, done func(error)) {
+		toDelete := make(map[uuid.UUID]bool)
 		for _, t := range req.Topics {
 			r := protocol.DeleteShareGroupOffsetsResponseTopic{TopicName: t.TopicName}
 			if topic, _ := s.host.TopicByName(t.TopicName); g.HasState(topic) {
-				r.TopicId, chosen[topic.ID] = topic.ID, true
+				r.TopicId, toDelete[topic.ID] = topic.ID, true
 			} else {
 				err := coordinator.Errorf(kerr.UnknownTopicOrPartition, "The group has no offsets for this topic.")
 				r.ErrorCode, r.ErrorMessage = coordinator.ErrorFields(err)
 			}
 			resp.Responses = append(resp.Responses, r)
 		}
-		g.DeleteState(func(t Topic) bool { return chosen[t.ID] }, done)
+		g.DeleteState(func(t Topic) bool { return toDelete[t.ID] }, done)
 	}, func(err error) {
 		resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
 		if err != nil {

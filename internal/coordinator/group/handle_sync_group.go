@@ -10,12 +10,14 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// SyncGroup (14), versions 0-5: v3 static members, v4 flexible, v5 the protocol must be named (KIP-559).
+// SyncGroup handles API key 14, versions 0–5. v3 adds static members, and v4 is the first
+// flexible version. From v5 the request must name the protocol type and the protocol (KIP-559).
 //
 // Path: validate → shard.sync → the leader's assignment is committed → respond.
-// Errors in order: INCONSISTENT_GROUP_PROTOCOL (v5 without protocol), INVALID_GROUP_ID, NOT_COORDINATOR,
-// UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION, INCONSISTENT_GROUP_PROTOCOL, REBALANCE_IN_PROGRESS (also while the
-// coordinator loads), COORDINATOR_NOT_AVAILABLE.
+// Errors in order: INCONSISTENT_GROUP_PROTOCOL (v5 without a protocol), INVALID_GROUP_ID,
+// NOT_COORDINATOR, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION,
+// INCONSISTENT_GROUP_PROTOCOL, REBALANCE_IN_PROGRESS (also while the coordinator loads),
+// COORDINATOR_NOT_AVAILABLE.
 func (s *Service) SyncGroup(ctx *rpc.Context, req *protocol.SyncGroupRequest, respond func(*protocol.SyncGroupResponse)) {
 	switch {
 	case ctx.APIVersion >= 5 && (req.ProtocolType == nil || req.ProtocolName == nil):
@@ -40,7 +42,9 @@ func (s *Service) SyncGroup(ctx *rpc.Context, req *protocol.SyncGroupRequest, re
 		}
 		sh.sync(r, respond)
 	}, func(err error) {
-		if errors.Is(err, kerr.CoordinatorLoadInProgress) { // Java clients treat it as fatal in SyncGroup
+		// Java clients treat COORDINATOR_LOAD_IN_PROGRESS as fatal in SyncGroup, so make them
+		// rejoin.
+		if errors.Is(err, kerr.CoordinatorLoadInProgress) {
 			err = kerr.RebalanceInProgress
 		}
 		respond(syncError(protocolError(err)))

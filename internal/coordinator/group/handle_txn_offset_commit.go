@@ -10,14 +10,17 @@ import (
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
-// TxnOffsetCommit (28), versions 0-6: v2 leader epoch, v3 member and generation (KIP-447), v4
-// TRANSACTION_ABORTABLE, v5 adds the partition to the transaction (KIP-890), v6 topic ids,
+// TxnOffsetCommit handles API key 28, versions 0–6. v2 adds the leader epoch, v3 the member and
+// its generation (KIP-447), and v4 the error TRANSACTION_ABORTABLE. From v5 the broker adds the
+// group's partition to the transaction (KIP-890). v6 adds topic ids, and the errors
 // GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH.
 //
-// Path: topics → transaction coordinator → shard.commit → the records are committed → respond. The
-// offsets are pending until CompleteTransaction.
-// Errors in order: by partition UNKNOWN_TOPIC_OR_PARTITION or UNKNOWN_TOPIC_ID; INVALID_GROUP_ID,
-// NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS, those of the verification, those of OffsetCommit.
+// Path: look up the topics → verify with the transaction coordinator → shard.commit → the
+// records are committed → respond. The offsets stay pending until CompleteTransaction.
+//
+// A partition that does not exist fails with UNKNOWN_TOPIC_OR_PARTITION or UNKNOWN_TOPIC_ID. Errors
+// for the other partitions, in order: INVALID_GROUP_ID, NOT_COORDINATOR,
+// COORDINATOR_LOAD_IN_PROGRESS, the errors of the verification, and the errors of OffsetCommit.
 func (s *Service) TxnOffsetCommit(
 	ctx *rpc.Context, req *protocol.TxnOffsetCommitRequest, respond func(*protocol.TxnOffsetCommitResponse),
 ) {
@@ -26,10 +29,11 @@ func (s *Service) TxnOffsetCommit(
 		requester: ctx, groupID: req.GroupId, memberID: req.MemberId, instanceID: req.GroupInstanceId,
 		generation: req.GenerationIdOrMemberEpoch, retentionMs: -1,
 	}
-	finish := s.resolveTopics(r, toOffsetCommitTopics(req.Topics), version >= 6)
-	done := func(err error) { respond(txnCommitResponse(finish(txnCommitError(err, version)))) }
+	buildResponse := s.resolveTopics(r, toOffsetCommitTopics(req.Topics), version >= 6)
+	done := func(err error) { respond(txnCommitResponse(buildResponse(txnCommitError(err, version)))) }
 	if len(r.topics) == 0 || r.groupID == "" {
-		done(kerr.InvalidGroupId) // reported only for partitions that exist
+		// Only partitions that exist get this error. If there are none, it just ends the request.
+		done(kerr.InvalidGroupId)
 		return
 	}
 	s.do("verify TxnOffsetCommit", r.groupID, func(sh *shard) {

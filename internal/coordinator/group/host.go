@@ -28,7 +28,10 @@ type Host interface {
 	EndOffset(topic string, partition int32, done func(int64, error))
 	// VerifyOffsetCommit checks with the transaction coordinator that a partition of
 	// __consumer_offsets is part of the request's transaction (KIP-890).
-	VerifyOffsetCommit(partition int32, req *protocol.TxnOffsetCommitRequest, version int16, from budget.Requester, done func(coordinator.TxnWriter, error))
+	VerifyOffsetCommit(
+		partition int32, req *protocol.TxnOffsetCommitRequest, version int16, from budget.Requester,
+		done func(coordinator.TxnWriter, error),
+	)
 }
 
 func (s *Service) clientOf(ctx *rpc.Context) membership.Client {
@@ -36,11 +39,13 @@ func (s *Service) clientOf(ctx *rpc.Context) membership.Client {
 	return membership.Client{ID: ctx.ClientID, Host: ctx.ClientHost(), MayDescribe: mayDescribe}
 }
 
-var features = [...]string{consumerType: "group.version", shareType: "share.version", streamsType: "streams.version"}
+// enablingFeatures names, for each group type, the feature whose level must be at least 1.
+var enablingFeatures = [...]string{consumerType: "group.version", shareType: "share.version", streamsType: "streams.version"}
 
-// checkEnabled returns UNSUPPORTED_VERSION if the cluster or this broker has disabled a protocol.
+// checkEnabled returns UNSUPPORTED_VERSION if a type of group is disabled, either by its feature
+// level or by group.coordinator.rebalance.protocols. That setting does not apply to share groups.
 func (s *Service) checkEnabled(kind groupType) error {
-	if s.host.FeatureLevel(features[kind]) < 1 || kind != shareType && !slices.Contains(s.cfg.Protocols, kind.String()) {
+	if s.host.FeatureLevel(enablingFeatures[kind]) < 1 || kind != shareType && !slices.Contains(s.cfg.Protocols, kind.String()) {
 		return kerr.UnsupportedVersion
 	}
 	return nil

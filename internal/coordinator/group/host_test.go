@@ -43,7 +43,7 @@ func (h testHost) Setting(_ string, s membership.Setting) string {
 	return cmp.Or(h.w.settings[s.Broker], value)
 }
 
-func dumpAssigned(a *assignedGroup) string {
+func dumpAssigned(a *serverAssignedGroup) string {
 	switch g := a.protocolGroup.(type) {
 	case *consumer.Group:
 		return dumpEpochs(&g.Group)

@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// joinRequest is a validated JoinGroup. It owns its byte slices.
+// joinRequest is a validated JoinGroup. Its byte slices are copies, so it may outlive the request.
 type joinRequest struct {
 	requester              budget.Requester
 	groupID, memberID      string
@@ -29,7 +29,7 @@ type joinRequest struct {
 	supportsSkipAssignment bool // v9+: the response can tell a static leader to skip the assignment (KIP-814)
 }
 
-// clientReason formats the client's reason for joining (KIP-800) as a suffix for the log.
+// clientReason formats the client's reason for joining (KIP-800) as a suffix for a log message.
 func (r *joinRequest) clientReason() string {
 	if r.reason == "" {
 		return ""
@@ -57,7 +57,7 @@ func (s *shard) join(r *joinRequest, respond joinCallback) {
 	case !s.hasCapacityFor(g, r.memberID):
 		g.remove(r.memberID)
 		respond(joinError("", kerr.GroupMaxSizeReached))
-	case !g.supports(r.protocolType, r.protocols):
+	case !g.acceptsProtocols(r.protocolType, r.protocols):
 		respond(joinError(r.memberID, kerr.InconsistentGroupProtocol))
 	case r.memberID == "":
 		s.joinNew(g, r, respond)
@@ -66,14 +66,15 @@ func (s *shard) join(r *joinRequest, respond joinCallback) {
 	}
 }
 
-// groupToJoin returns the classic group, and creates it if needed. It appends a new group's record
-// before any member joins. An empty consumer or streams group is converted to a classic group.
+// groupToJoin returns the classic group that a request joins. If the group does not exist,
+// groupToJoin creates it and writes its record before any member joins. An empty consumer or
+// streams group is replaced with a classic group.
 func (s *shard) groupToJoin(r *joinRequest) (*classicGroup, *kerr.Error) {
 	var records []coordinator.Record
 	switch g := s.groups[r.groupID].(type) {
 	case *classicGroup:
 		return g, nil
-	case *assignedGroup:
+	case *serverAssignedGroup:
 		if g.kind == shareType || !g.isEmpty() {
 			return nil, kerr.InconsistentGroupProtocol
 		}
@@ -85,7 +86,7 @@ func (s *shard) groupToJoin(r *joinRequest) (*classicGroup, *kerr.Error) {
 	g := s.newClassicGroup(r.groupID)
 	g.stateTimeMs = s.nowMs()
 	if _, err := s.rt.Append(append(records, groupRecord(g, nil))); err != nil {
-		g.log().Warn("Cannot store a new group; the client retries", "error", err)
+		g.logger().Warn("Cannot store a new group; the client retries", "error", err)
 		return nil, protocolError(err)
 	}
 	s.groups[g.id] = g
@@ -99,7 +100,7 @@ func (s *shard) hasCapacityFor(g *classicGroup, memberID string) bool {
 	m, ok := g.byID[memberID]
 	switch g.state {
 	case preparingRebalance:
-		return ok && m.pendingJoinResponse != nil || g.awaitingJoin < int(s.cfg.MaxSize)
+		return ok && m.pendingJoinResponse != nil || g.numAwaitingJoin < int(s.cfg.MaxSize)
 	case completingRebalance, stable:
 		return ok || len(g.members) < int(s.cfg.MaxSize)
 	default:
@@ -112,7 +113,7 @@ func (s *shard) joinNew(g *classicGroup, r *joinRequest, respond joinCallback) {
 	if r.instanceID != nil {
 		id := s.rt.NewMemberID(*r.instanceID)
 		if old, ok := g.staticMembers[*r.instanceID]; ok {
-			g.log().Info("Static member restarted", "instanceId", *r.instanceID, "memberId", id, "oldMemberId", old)
+			g.logger().Info("Static member restarted", "instanceId", *r.instanceID, "memberId", id, "oldMemberId", old)
 			s.replaceStatic(g, r, old, id, respond)
 			return
 		}
@@ -124,17 +125,18 @@ func (s *shard) joinNew(g *classicGroup, r *joinRequest, respond joinCallback) {
 		s.addMember(g, r, id, respond)
 		return
 	}
-	g.log().Debug("Issued a member id", "memberId", id)
+	g.logger().Debug("Issued a member id", "memberId", id)
 	t := s.rt.NewTimer("pending member "+id, func() { s.expireMember(g, id) })
 	g.initMemberMaps()
-	g.pendingJoin[id] = t
+	g.pendingMembers[id] = t
 	t.Reset(ms(r.sessionTimeoutMs))
 	respond(joinError(id, kerr.MemberIdRequired))
 }
 
-// joinExisting handles a JoinGroup with a member id, from a pending member or one that rejoins.
+// joinExisting handles a JoinGroup with a member id. It comes from a member that rejoins, or from a
+// pending member: one that was given its id with MEMBER_ID_REQUIRED and now uses it.
 func (s *shard) joinExisting(g *classicGroup, r *joinRequest, respond joinCallback) {
-	if _, pending := g.pendingJoin[r.memberID]; pending {
+	if _, pending := g.pendingMembers[r.memberID]; pending {
 		if r.instanceID != nil {
 			// A static member cannot be pending, because only dynamic members get
 			// MEMBER_ID_REQUIRED.
@@ -150,23 +152,25 @@ func (s *shard) joinExisting(g *classicGroup, r *joinRequest, respond joinCallba
 	}
 	m := g.byID[r.memberID]
 	rejoin := func(reason string) {
-		g.update(m, r.protocols, r.rebalanceTimeoutMs, r.sessionTimeoutMs, respond)
-		s.prepareOrCompleteJoin(g, "member "+m.id+" "+reason+r.clientReason())
+		g.updateMember(m, r.protocols, r.rebalanceTimeoutMs, r.sessionTimeoutMs, respond)
+		s.rebalanceOrCompleteJoin(g, "member "+m.id+" "+reason+r.clientReason())
 	}
 	switch g.state {
 	case preparingRebalance:
 		rejoin("rejoined")
 	case completingRebalance:
-		if !m.matches(r.protocols) {
+		if !m.hasSameProtocols(r.protocols) {
 			rejoin("changed its subscription or protocols")
 			return
 		}
-		respond(s.joinResponse(g, m)) // the member may have lost the first response
+		respond(s.joinResponse(g, m)) // nothing has changed; the first response may have been lost
 	case stable:
 		switch {
-		case g.isLeader(m.id): // the leader rejoins when it sees a change that needs a new assignment, such as added partitions
+		// The leader rejoins when it sees a change that needs a new assignment, such as added
+		// partitions.
+		case g.isLeader(m.id):
 			rejoin("is the leader and asked for a rebalance")
-		case !m.matches(r.protocols):
+		case !m.hasSameProtocols(r.protocols):
 			rejoin("changed its subscription or protocols")
 		default:
 			resp := s.joinResponse(g, m)
@@ -174,7 +178,7 @@ func (s *shard) joinExisting(g *classicGroup, r *joinRequest, respond joinCallba
 			respond(resp)
 		}
 	default:
-		g.log().Warn("Rejected a member of a group whose state allows no members", "memberId", m.id, "state", g.state.String())
+		g.logger().Warn("Rejected a member of a group whose state allows no members", "memberId", m.id, "state", g.state.String())
 		respond(joinError(m.id, kerr.UnknownMemberId))
 	}
 }
@@ -196,16 +200,17 @@ func (s *shard) addMember(g *classicGroup, r *joinRequest, id string, respond jo
 		rebalanceTimeoutMs: r.rebalanceTimeoutMs, sessionTimeoutMs: r.sessionTimeoutMs,
 		protocolType: r.protocolType, protocols: r.protocols, isNew: true,
 	}
-	m.heartbeat = s.heartbeatTimer(g, m)
+	m.sessionTimer = s.newSessionTimer(g, m)
 	if g.state == preparingRebalance && g.previousState == empty {
 		g.newMemberAdded = true
 	}
 	g.add(m, respond)
 	// A new member cannot send heartbeats before it has its response, so the coordinator cannot
-	// detect that its client is gone. The member expires after newMemberJoinTimeout instead.
-	m.heartbeat.Reset(newMemberJoinTimeout)
-	g.log().Info("Member joined its group", "memberId", id, "instanceId", stringOr(r.instanceID, ""), "clientHost", r.clientHost)
-	s.prepareOrCompleteJoin(g, "member "+id+" joined"+r.clientReason())
+	// detect that its client is gone. The member therefore expires after newMemberJoinTimeout, and
+	// not after its session timeout.
+	m.sessionTimer.Reset(newMemberJoinTimeout)
+	g.logger().Info("Member joined its group", "memberId", id, "instanceId", stringOr(r.instanceID, ""), "clientHost", r.clientHost)
+	s.rebalanceOrCompleteJoin(g, "member "+id+" joined"+r.clientReason())
 }
 
 // replaceStatic handles a static member that has restarted and lost its member id (KIP-345). A
@@ -215,18 +220,18 @@ func (s *shard) replaceStatic(g *classicGroup, r *joinRequest, oldID, newID stri
 	copyMember := func(original *member) *member {
 		c := *original
 		c.pendingJoinResponse, c.pendingSyncResponse, c.isNew = nil, nil, false
-		c.heartbeat = s.heartbeatTimer(g, &c)
+		c.sessionTimer = s.newSessionTimer(g, &c)
 		return &c
 	}
 	m := g.replaceStatic(*r.instanceID, oldID, newID, copyMember)
-	m.heartbeat.Reset(ms(m.sessionTimeoutMs))
+	m.sessionTimer.Reset(ms(m.sessionTimeoutMs))
 	before := *m
-	g.update(m, r.protocols, r.rebalanceTimeoutMs, r.sessionTimeoutMs, respond)
+	g.updateMember(m, r.protocols, r.rebalanceTimeoutMs, r.sessionTimeoutMs, respond)
 
 	switch g.state {
 	case stable:
 		if stringOr(g.protocol, "") != g.selectProtocol() {
-			s.prepareOrCompleteJoin(g, "static member "+*r.instanceID+" restarted with other protocols"+r.clientReason())
+			s.rebalanceOrCompleteJoin(g, "static member "+*r.instanceID+" restarted with other protocols"+r.clientReason())
 			return
 		}
 		onStored := func(err error) { s.finishStaticRejoin(g, m, &before, r, oldID, formerLeader, err) }
@@ -236,7 +241,8 @@ func (s *shard) replaceStatic(g *classicGroup, r *joinRequest, oldID, newID stri
 		}
 		s.rt.WhenCommitted(onStored)
 	case completingRebalance:
-		// The leader may have received the old member id, and would assign partitions to it.
+		// Restart the rebalance. The leader may have received the old member id, and would assign
+		// partitions to that id.
 		s.prepareRebalance(g, "static member "+*r.instanceID+" restarted during a rebalance"+r.clientReason())
 	default:
 		s.maybeCompleteJoin(g)
@@ -250,34 +256,36 @@ func (s *shard) finishStaticRejoin(g *classicGroup, m, before *member, r *joinRe
 		return // the request was completed when the member or its group was removed
 	}
 	if err != nil {
-		g.log().Warn("Cannot store a static member's new id; it keeps the old one until the client retries",
+		g.logger().Warn("Cannot store a static member's new id; it keeps the old one until the client retries",
 			"memberId", m.id, "instanceId", *r.instanceID, "oldMemberId", oldID, "error", err)
 		resp := joinError("", protocolError(err))
 		resp.GenerationId, resp.ProtocolName, resp.ProtocolType, resp.Leader = g.generation, g.protocol, g.protocolType, formerLeader
 		g.respondToJoin(m, resp)
-		g.update(m, before.protocols, before.rebalanceTimeoutMs, before.sessionTimeoutMs, nil)
+		g.updateMember(m, before.protocols, before.rebalanceTimeoutMs, before.sessionTimeoutMs, nil)
 		old := g.replaceStatic(*r.instanceID, m.id, oldID, func(original *member) *member {
 			c := *original
-			c.heartbeat = s.heartbeatTimer(g, &c)
+			c.sessionTimer = s.newSessionTimer(g, &c)
 			return &c
 		})
-		old.heartbeat.Reset(ms(old.sessionTimeoutMs))
+		old.sessionTimer.Reset(ms(old.sessionTimeoutMs))
 		return
 	}
 	resp := s.joinResponse(g, m)
 	if r.supportsSkipAssignment {
 		resp.SkipAssignment = g.isLeader(m.id)
 	} else {
-		// An older client would compute an assignment, which a stable group ignores. Naming the
-		// replaced member as leader prevents that.
+		// An older client cannot be told to skip the assignment. If it saw itself as the leader, it
+		// would compute an assignment, which a stable group ignores. So the response names the
+		// leader by its member id from before the restart, which the client does not recognize as
+		// its own.
 		resp.Leader, resp.Members = formerLeader, nil
 	}
 	g.respondToJoin(m, resp)
 }
 
-// prepareOrCompleteJoin starts a rebalance, or completes the current one if all members have
-// rejoined.
-func (s *shard) prepareOrCompleteJoin(g *classicGroup, reason string) {
+// rebalanceOrCompleteJoin starts a rebalance. If one is already waiting for members, it ends that
+// wait if all members have rejoined.
+func (s *shard) rebalanceOrCompleteJoin(g *classicGroup, reason string) {
 	if g.canRebalance() {
 		s.prepareRebalance(g, reason)
 		return
@@ -285,8 +293,8 @@ func (s *shard) prepareOrCompleteJoin(g *classicGroup, reason string) {
 	s.maybeCompleteJoin(g)
 }
 
-// maybeCompleteJoin ends the join phase if all members have joined. It does not cut the initial
-// rebalance delay short.
+// maybeCompleteJoin ends the join phase if all members have joined. The exception is the first
+// rebalance of an empty group, which always waits for the initial rebalance delay.
 func (s *shard) maybeCompleteJoin(g *classicGroup) {
 	if g.state == preparingRebalance && g.previousState != empty && g.allJoined() {
 		s.completeJoin(g)
@@ -303,16 +311,16 @@ func (s *shard) prepareRebalance(g *classicGroup, reason string) {
 	s.initRebalanceTimers(g)
 	g.syncTimer.Stop()
 
-	initial := g.state == empty
-	if initial {
+	isInitial := g.state == empty
+	if isInitial {
 		// More members are likely to join a new group, so wait briefly for them (KIP-134).
 		delay := s.cfg.InitialRebalanceDelayMs
 		remaining := max(g.rebalanceTimeoutMs()-delay, 0)
 		g.joinTimer.Start(ms(delay), func() { s.onInitialDelayExpired(g, delay, remaining) })
 	}
 	g.transition(preparingRebalance, s.nowMs())
-	g.log().Info("Rebalancing group", "generation", g.generation, "reason", reason)
-	if initial {
+	g.logger().Info("Rebalancing group", "generation", g.generation, "reason", reason)
+	if isInitial {
 		return
 	}
 	if g.allJoined() {
@@ -323,18 +331,18 @@ func (s *shard) prepareRebalance(g *classicGroup, reason string) {
 }
 
 // onInitialDelayExpired extends the delay while members keep joining, up to the rebalance timeout.
-func (s *shard) onInitialDelayExpired(g *classicGroup, delay, remaining int32) {
+func (s *shard) onInitialDelayExpired(g *classicGroup, delayMs, remainingMs int32) {
 	if !s.isCurrent(g) {
 		return
 	}
-	if !g.newMemberAdded || remaining == 0 {
+	if !g.newMemberAdded || remainingMs == 0 {
 		s.completeJoin(g)
 		return
 	}
 	g.newMemberAdded = false
-	next := min(s.cfg.InitialRebalanceDelayMs, remaining)
-	nextRemaining := max(remaining-delay, 0)
-	g.joinTimer.Start(ms(next), func() { s.onInitialDelayExpired(g, next, nextRemaining) })
+	nextDelayMs := min(s.cfg.InitialRebalanceDelayMs, remainingMs)
+	nextRemainingMs := max(remainingMs-delayMs, 0)
+	g.joinTimer.Start(ms(nextDelayMs), func() { s.onInitialDelayExpired(g, nextDelayMs, nextRemainingMs) })
 }
 
 // completeJoin removes the dynamic members that have not rejoined, and starts the next generation.
@@ -351,29 +359,29 @@ func (s *shard) completeJoin(g *classicGroup) {
 		}
 	}
 	if len(absent) > 0 {
-		g.log().Info("Removed members that did not rejoin within the rebalance timeout", "members", logattr.List(absent))
+		g.logger().Info("Removed members that did not rejoin within the rebalance timeout", "members", logattr.List(absent))
 	}
 	if !g.electJoinedLeader() && len(g.members) > 0 {
 		// Only static members remain, and none has rejoined. Wait for one to rejoin or for their
 		// sessions to expire.
-		g.log().Warn("Rebalance is stalled, because no static member has rejoined; check that the consumers are running")
+		g.logger().Warn("Rebalance is stalled, because no static member has rejoined; check that the consumers are running")
 		g.joinTimer.Start(ms(g.rebalanceTimeoutMs()), func() { s.completeJoin(g) })
 		return
 	}
 	g.nextGeneration(s.nowMs())
 	if g.state == empty {
-		g.log().Info("Group has no members left", "generation", g.generation)
-		// Losing this record is harmless. The next load restores the previous generation, whose
-		// members then expire.
+		g.logger().Info("Group has no members left", "generation", g.generation)
+		// Do not wait for this record, because losing it is harmless: the next load restores the
+		// previous generation, whose members then expire.
 		if _, err := s.rt.Append([]coordinator.Record{groupRecord(g, nil)}); err != nil {
-			g.log().Warn("Cannot store that a group is empty", "error", err)
+			g.logger().Warn("Cannot store that a group is empty", "error", err)
 		}
 		return
 	}
-	g.log().Info("Started group generation", "generation", g.generation, "members", len(g.members))
+	g.logger().Info("Started group generation", "generation", g.generation, "members", len(g.members))
 	for _, m := range g.members {
 		g.respondToJoin(m, s.joinResponse(g, m))
-		m.heartbeat.Reset(ms(m.sessionTimeoutMs))
+		m.sessionTimer.Reset(ms(m.sessionTimeoutMs))
 		m.isNew = false
 		g.pendingSync[m.id] = struct{}{}
 	}

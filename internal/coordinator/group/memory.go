@@ -6,14 +6,15 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/group/recordtype"
 )
 
-// Estimated memory of a group's parts, excluding their names and contents.
+// The estimated memory of a group's parts, in bytes, without their names and contents.
 const (
-	groupBytes   = 400
-	memberBytes  = 800
-	pendingBytes = 300
-	offsetBytes  = 160
-	// recordBytes and recordExpansion estimate the memory that one record of an assignedGroup
-	// occupies after replay.
+	groupBytes         = 400
+	memberBytes        = 800
+	pendingMemberBytes = 300
+	offsetBytes        = 160
+	protocolEntryBytes = 64
+	// After replay, one record of a serverAssignedGroup is estimated to occupy recordBytes plus
+	// recordExpansion times the size of its value.
 	recordBytes, recordExpansion = 300, 3
 )
 
@@ -28,8 +29,8 @@ func (s *shard) Bytes() int64 {
 		switch g := g.(type) {
 		case *classicGroup:
 			n += g.bytes()
-		case *assignedGroup:
-			n += g.bytes
+		case *serverAssignedGroup:
+			n += g.totalBytes
 		}
 	}
 	return int64(n)
@@ -51,28 +52,29 @@ func (g *classicGroup) bytes() int {
 		n += memberBytes + len(m.id) + len(m.clientID) + len(stringOr(m.instanceID, "")) + len(m.protocolType)
 		n += protocolBytes(m.protocols) + len(m.assignment)
 	}
-	for id := range g.pendingJoin {
-		n += pendingBytes + 2*len(id) // the timer's name repeats the id
+	for id := range g.pendingMembers {
+		n += pendingMemberBytes + 2*len(id) // the timer's name repeats the id
 	}
 	return n
 }
 
 func protocolBytes(protocols []memberProtocol) (n int) {
 	for _, c := range protocols {
-		n += 64 + len(c.name) + len(c.metadata)
+		n += protocolEntryBytes + len(c.name) + len(c.metadata)
 	}
 	return n
 }
 
-// recordName identifies a record within an assignedGroup.
+// recordName identifies a record within a serverAssignedGroup.
 type recordName struct {
 	recordType int16
 	name       string
 }
 
-// noteRecord updates the group's size when a record is written or deleted.
-func (g *assignedGroup) noteRecord(r recordName, value []byte) {
-	g.bytes -= g.recordSizes[r]
+// trackRecordSize updates the group's estimated memory when a record is written, or deleted if
+// value is nil.
+func (g *serverAssignedGroup) trackRecordSize(r recordName, value []byte) {
+	g.totalBytes -= g.recordSizes[r]
 	if value == nil {
 		delete(g.recordSizes, r)
 		return
@@ -81,19 +83,20 @@ func (g *assignedGroup) noteRecord(r recordName, value []byte) {
 		g.recordSizes = map[recordName]int{}
 	}
 	g.recordSizes[r] = recordBytes + 2*len(r.name) + recordExpansion*len(value)
-	g.bytes += g.recordSizes[r]
+	g.totalBytes += g.recordSizes[r]
 }
 
-// standing classifies a client that adds a member or an offset: it either creates a group or joins
-// one.
-func (s *shard) standing(groupID string) budget.Standing {
+// budgetStanding returns the priority in the memory budget of a client that adds a member or an
+// offset. Joining an existing group may use more of the budget than creating a new group.
+func (s *shard) budgetStanding(groupID string) budget.Standing {
 	if s.groups[groupID] == nil {
 		return budget.New
 	}
 	return budget.Joining
 }
 
-// admitJoin checks the memory budget, unless a member rejoins with metadata that has not grown.
+// admitJoin checks that the memory budget has room for a JoinGroup. For an existing member of a
+// classic group, only the growth of its metadata counts.
 func (s *shard) admitJoin(r *joinRequest) error {
 	size := protocolBytes(r.protocols)
 	switch g := s.groups[r.groupID].(type) {
@@ -105,13 +108,13 @@ func (s *shard) admitJoin(r *joinRequest) error {
 		if m != nil {
 			return s.admitGrowth(size-protocolBytes(m.protocols), r.requester)
 		}
-	case *assignedGroup:
+	case *serverAssignedGroup:
 		if _, member := g.recordSizes[recordName{recordtype.ConsumerMember, r.memberID}]; member {
 			return s.admitGrowth(size, r.requester)
 		}
 	}
 	size += memberBytes + len(r.groupID) + 2*len(r.clientID) + 2*len(stringOr(r.instanceID, "")) + len(r.protocolType)
-	return s.rt.Admit(s.standing(r.groupID), size, r.requester)
+	return s.rt.Admit(s.budgetStanding(r.groupID), size, r.requester)
 }
 
 // admitAssignment checks the memory budget for the assignment that a classic group's leader has
@@ -131,27 +134,29 @@ func (s *shard) admitGrowth(bytes int, requester budget.Requester) error {
 	return s.rt.Admit(budget.Established, bytes, requester)
 }
 
-// admitHeartbeat checks the memory budget for a member that joins or changes its subscription.
+// admitHeartbeat checks that the memory budget has room for a member that joins or changes its
+// subscription. Other heartbeats are always admitted.
 func (s *shard) admitHeartbeat(groupID string, epoch int32, resubscribes bool, requester budget.Requester) error {
 	switch {
 	case epoch == membership.JoinEpoch:
-		return s.rt.Admit(s.standing(groupID), memberBytes+len(groupID), requester)
+		return s.rt.Admit(s.budgetStanding(groupID), memberBytes+len(groupID), requester)
 	case epoch > 0 && resubscribes:
 		return s.admitGrowth(recordBytes, requester)
 	}
 	return nil
 }
 
-// admitCommit checks the memory budget, unless a commit only replaces offsets. A transaction's
-// offsets need memory in addition to the committed ones until it ends.
+// admitCommit checks that the memory budget has room for a commit. A commit that only replaces
+// offsets needs no room, unless its metadata grows. A transactional commit always needs room,
+// because its offsets are kept in addition to the committed ones until the transaction ends.
 func (s *shard) admitCommit(r *commitRequest) error {
-	added, growth, committed := 0, 0, s.offsets.committed[r.groupID]
+	newOffsetBytes, growth, committed := 0, 0, s.offsets.committed[r.groupID]
 	for _, t := range r.topics {
 		for _, p := range t.partitions {
 			metadata := len(stringOr(p.CommittedMetadata, ""))
 			switch old, exists := committed.get(t.name, p.PartitionIndex); {
 			case !exists:
-				added += offsetBytes + len(t.name) + metadata
+				newOffsetBytes += offsetBytes + len(t.name) + metadata
 			case r.txn != nil:
 				growth += offsetBytes + len(t.name) + metadata
 			default:
@@ -159,8 +164,9 @@ func (s *shard) admitCommit(r *commitRequest) error {
 			}
 		}
 	}
-	if added == 0 || r.generation >= 0 { // an existing member may always commit a new partition
-		return s.admitGrowth(added+growth, r.requester)
+	// A member's commit gets the highest priority in the budget, even for a new partition.
+	if newOffsetBytes == 0 || r.generation >= 0 {
+		return s.admitGrowth(newOffsetBytes+growth, r.requester)
 	}
-	return s.rt.Admit(s.standing(r.groupID), added+growth+len(r.groupID), r.requester)
+	return s.rt.Admit(s.budgetStanding(r.groupID), newOffsetBytes+growth+len(r.groupID), r.requester)
 }

@@ -14,9 +14,9 @@ type offset struct {
 	leaderEpoch  int32 // -1 if unknown
 	metadata     string
 	commitTimeMs int64
-	expireTimeMs int64     // set by v2-4 commits with a retention time; otherwise -1
-	topicID      uuid.UUID // zero before 4.4-IV2
-	recordOffset int64     // position of the record in __consumer_offsets; the later record wins
+	expireTimeMs int64     // set by OffsetCommit v2–4 with a retention time; otherwise -1
+	topicID      uuid.UUID // zero before metadata.version 4.4-IV2
+	recordOffset int64     // the offset of this commit's record in __consumer_offsets
 }
 
 // matchesTopic reports whether the offset belongs to this incarnation of its topic. A recreated
@@ -25,8 +25,8 @@ func (o offset) matchesTopic(topicID uuid.UUID) bool {
 	return o.topicID == uuid.Zero || topicID == uuid.Zero || o.topicID == topicID
 }
 
-// offsets holds the committed and the pending transactional offsets of one shard (Kafka's
-// OffsetMetadataManager).
+// offsets holds the offsets of one shard (Kafka's OffsetMetadataManager). An offset that is written
+// in a transaction is pending until the transaction's marker commits or aborts it.
 type offsets struct {
 	committed     groupOffsets
 	pending       map[int64]groupOffsets        // by producer id, until the transaction's marker
@@ -118,9 +118,10 @@ func (o *offsets) removeOpenProducer(group string, producer int64) {
 	}
 }
 
-// replayEnd commits or aborts a transaction's pending offsets. If a plain commit competes with one
-// of them, the later offset record wins, regardless of the marker's position. Compaction would keep
-// the same record.
+// replayEnd commits or aborts a transaction's pending offsets. If a non-transactional commit was
+// written for the same partition, the offset whose record is later in the log wins; the position of
+// the transaction's marker does not matter. Compaction keeps that same record, so a reload gives
+// the same result.
 func (o *offsets) replayEnd(producerID int64, commit bool) {
 	pending, ok := o.pending[producerID]
 	if !ok {

@@ -12,9 +12,9 @@ import (
 
 // The value versions that this package writes. It reads all versions.
 const (
-	groupMetadataVersion      = 3 // without tags, as 4.4.0 writes it
+	groupMetadataVersion      = 3 // the last version without tagged fields, as Kafka 4.4.0 writes
 	offsetCommitVersion       = 4 // with the topic id
-	offsetCommitExpireVersion = 1 // the only version with an expiry time, for commits with a retention time
+	offsetCommitExpireVersion = 1 // the only version with an expiry time; used if a commit sets one
 )
 
 func offsetKey(group, topic string, partition int32) []byte {
@@ -41,7 +41,7 @@ func offsetTombstone(group, topic string, partition int32) coordinator.Record {
 }
 
 // groupRecord encodes a classic group with the given assignments, by member id. If assignments is
-// nil, it uses the members' current ones.
+// nil, it uses the members' current assignments.
 func groupRecord(g *classicGroup, assignments map[string][]byte) coordinator.Record {
 	v := protocol.NewGroupMetadataValue()
 	v.ProtocolType, v.Generation, v.Protocol, v.Leader = stringOr(g.protocolType, ""), g.generation, g.protocol, g.leader
@@ -64,6 +64,7 @@ func groupKey(id string) []byte { return coordinator.EncodeKey(&protocol.GroupMe
 // replay applies one record of the log. It skips unknown record types, which a newer release has
 // written and may need again.
 func (s *shard) replay(recordOffset, producerID int64, key, value []byte) error {
+	// A key starts with its record type as an int16. Offset commits take a fast path.
 	if len(key) >= 2 && key[0] == 0 && (int16(key[1]) == recordtype.Offset || int16(key[1]) == recordtype.LegacyOffset) {
 		return s.replayOffset(recordOffset, producerID, key[2:], value)
 	}
@@ -78,17 +79,17 @@ func (s *shard) replay(recordOffset, producerID int64, key, value []byte) error 
 		}
 		return s.replayClassic(k.Group, value)
 	}
-	protocolType, known := groupTypeOf(recordType)
+	kind, known := groupTypeOf(recordType)
 	if !known {
 		s.rt.Logger().Warn("Skipping a group record that only a newer release can read", "recordType", recordType)
 		s.trackUnknownRecord(d.String(false), key, value)
 		return nil
 	}
-	return s.replayAssigned(protocolType, recordType, d, value)
+	return s.replayServerAssigned(kind, recordType, d, value)
 }
 
-// trackUnknownRecord remembers a record of an unknown type, so that its group does not expire.
-// Every known key starts with the group id, and this one is assumed to as well.
+// trackUnknownRecord remembers a record of an unknown type, so that its group does not expire. The
+// caller assumes that the key starts with the group id, as the keys of all known types do.
 func (s *shard) trackUnknownRecord(groupID string, key, value []byte) {
 	if value == nil {
 		delete(s.unknownRecords[groupID], string(key))
@@ -100,8 +101,9 @@ func (s *shard) trackUnknownRecord(groupID string, key, value []byte) {
 	s.unknownRecords[groupID][string(key)] = struct{}{}
 }
 
-// replayOffset handles nearly all records of the log. It decodes without the Message interface,
-// which would move the decoders and the value to the heap.
+// replayOffset applies an offset commit or its tombstone. Nearly all records of the log are of this
+// type, so it calls the decoders directly. Going through the Message interface would move the
+// decoders and the value to the heap.
 func (s *shard) replayOffset(recordOffset, producerID int64, key, value []byte) error {
 	var k protocol.OffsetCommitKey // the legacy key has the same fields
 	if err := k.Decode(wire.NewDecoder(key), 0); err != nil {
@@ -116,14 +118,14 @@ func (s *shard) replayOffset(recordOffset, producerID int64, key, value []byte) 
 		return err
 	}
 	if _, ok := s.groups[k.Group]; !ok {
-		s.groups[k.Group] = s.newClassicGroup(k.Group) // a simple group: offsets without members
+		s.groups[k.Group] = s.newClassicGroup(k.Group) // a group that only stores offsets
 	}
 	s.offsets.replayCommit(producerID, k.Group, k.Topic, k.Partition, offsetFromValue(v, recordOffset))
 	return nil
 }
 
-// replayClassic replaces a group with the contents of its record. Loaded starts the members' timers
-// later.
+// replayClassic replaces a classic group with the contents of its record. It starts no timers;
+// shard.Loaded does that after the whole log has been replayed.
 func (s *shard) replayClassic(id string, value []byte) error {
 	old, classic := s.groups[id].(*classicGroup)
 	if classic {
@@ -175,9 +177,9 @@ func (s *shard) memberFromRecord(
 		protocols:  []memberProtocol{{stringOr(v.Protocol, ""), slices.Clone(d.Subscription)}},
 		assignment: slices.Clone(d.Assignment),
 	}
-	if m.rebalanceTimeoutMs == -1 {
+	if m.rebalanceTimeoutMs == -1 { // a record of version 0 has no rebalance timeout
 		m.rebalanceTimeoutMs = m.sessionTimeoutMs
 	}
-	m.heartbeat = s.heartbeatTimer(g, m)
+	m.sessionTimer = s.newSessionTimer(g, m)
 	return m
 }

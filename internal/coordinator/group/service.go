@@ -58,8 +58,8 @@ type shardRuntime struct{ *coordinator.Shard }
 func (r shardRuntime) NewMemberID(prefix string) string {
 	var u [16]byte
 	r.Env().Rand().Read(u[:])
-	u[6] = u[6]&0x0f | 0x40
-	u[8] = u[8]&0x3f | 0x80
+	u[6] = u[6]&0x0f | 0x40 // the UUID version
+	u[8] = u[8]&0x3f | 0x80 // the UUID variant
 	h := hex.EncodeToString(u[:])
 	suffix := "-" + h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 	return wire.Truncate(prefix, wire.MaxStringLen-len(suffix)) + suffix
@@ -81,7 +81,7 @@ func (s *Service) OnTopicsDeleted(topics []Topic) {
 	}
 	topics = slices.Clone(topics)
 	for _, p := range s.runtime.Partitions() {
-		s.runtime.Do(p, "topics deleted", func(sh *shard) { sh.deleteTopics(topics) }, func(error) {})
+		s.runtime.Do(p, "topics deleted", func(sh *shard) { sh.deleteOffsetsOfTopics(topics) }, func(error) {})
 	}
 }
 
@@ -98,7 +98,8 @@ func (s *Service) PartitionOf(groupID string) int32 {
 	return PartitionFor(groupID, n)
 }
 
-// do runs an event on the shard that owns a group, or calls refuse if the shard is not active.
+// do runs an event on the shard that owns a group. If this node does not lead the group's
+// partition, or is still loading it, do calls refuse with the error instead.
 func (s *Service) do(name, groupID string, event func(*shard), refuse func(error)) {
 	s.runtime.Do(s.PartitionOf(groupID), name, event, refuse)
 }

@@ -15,11 +15,11 @@ import (
 // abandoned.
 const newMemberJoinTimeout = 5 * time.Minute
 
-func (s *shard) heartbeatTimer(g *classicGroup, m *member) *coordinator.Timer {
+func (s *shard) newSessionTimer(g *classicGroup, m *member) *coordinator.Timer {
 	return s.rt.NewTimer("session of a member", func() { s.expireMember(g, m.id) })
 }
 
-// heartbeat handles Heartbeat.
+// heartbeat handles the Heartbeat of a classic member, which may belong to a consumer group.
 func (s *shard) heartbeat(groupID, memberID string, instanceID *string, generation int32) error {
 	if g, ok := groupAs[*consumer.Group](s, groupID); ok {
 		return g.HeartbeatClassic(membership.Heartbeat{MemberID: memberID, InstanceID: instanceID, Epoch: generation})
@@ -40,22 +40,24 @@ func (s *shard) heartbeat(groupID, memberID string, instanceID *string, generati
 	case preparingRebalance:
 		s.resetSessionTimer(g.byID[memberID])
 		return kerr.RebalanceInProgress
-	default: // including CompletingRebalance, because members send heartbeats as soon as they have joined
+		// This includes CompletingRebalance, because members send heartbeats as soon as they have
+		// joined.
+	default:
 		s.resetSessionTimer(g.byID[memberID])
 		return nil
 	}
 }
 
-func (s *shard) resetSessionTimer(m *member) { m.heartbeat.Reset(ms(m.sessionTimeoutMs)) }
+func (s *shard) resetSessionTimer(m *member) { m.sessionTimer.Reset(ms(m.sessionTimeoutMs)) }
 
-// expireMember removes a member whose session has timed out, or a pending member id that was never
-// used.
+// expireMember removes a member whose session has timed out, or a member id that was issued with
+// MEMBER_ID_REQUIRED and never used.
 func (s *shard) expireMember(g *classicGroup, id string) {
 	if !s.isCurrent(g) {
 		return
 	}
-	if _, pending := g.pendingJoin[id]; pending {
-		g.log().Debug("Dropped a member id that its client never used", "memberId", id)
+	if _, pending := g.pendingMembers[id]; pending {
+		g.logger().Debug("Dropped a member id that its client never used", "memberId", id)
 		g.remove(id)
 		if g.state == preparingRebalance && g.allJoined() {
 			s.completeJoin(g)
@@ -63,15 +65,15 @@ func (s *shard) expireMember(g *classicGroup, id string) {
 		return
 	}
 	m, ok := g.byID[id]
-	if !ok || m.heartbeatSatisfied() {
+	if !ok || m.exemptFromHeartbeats() {
 		return
 	}
-	g.log().Info("Removed a member from its group", "memberId", id, "reason", "session timeout", "sessionTimeoutMs", m.sessionTimeoutMs)
+	g.logger().Info("Removed a member from its group", "memberId", id, "reason", "session timeout", "sessionTimeoutMs", m.sessionTimeoutMs)
 	g.respondToJoin(m, joinError("", kerr.UnknownMemberId))
 	g.remove(id)
 	switch {
 	case g.state == stable || g.state == completingRebalance:
-		s.prepareOrCompleteJoin(g, "the session of member "+id+" timed out")
+		s.rebalanceOrCompleteJoin(g, "the session of member "+id+" timed out")
 	case g.state == preparingRebalance && g.allJoined():
 		s.completeJoin(g)
 	}
@@ -87,7 +89,7 @@ func (s *shard) leave(
 	}
 	results := make([]protocol.LeaveGroupResponseMemberResponse, 0, len(members))
 	g, ok := s.groups[groupID].(*classicGroup)
-	var left []string
+	var departed []string
 	for _, identity := range members {
 		result := protocol.NewLeaveGroupResponseMemberResponse()
 		result.MemberId, result.GroupInstanceId = identity.MemberId, identity.GroupInstanceId
@@ -96,15 +98,15 @@ func (s *shard) leave(
 			err = s.leaveMember(g, identity.MemberId, identity.GroupInstanceId, stringOr(identity.Reason, ""))
 		}
 		if err == nil {
-			left = append(left, identity.MemberId)
+			departed = append(departed, identity.MemberId)
 		}
 		result.ErrorCode = kerr.Code(err)
 		results = append(results, result)
 	}
-	if len(left) > 0 {
+	if len(departed) > 0 {
 		switch g.state {
 		case stable, completingRebalance:
-			s.prepareOrCompleteJoin(g, "members "+logattr.List(left).String()+" left")
+			s.rebalanceOrCompleteJoin(g, "members "+logattr.List(departed).String()+" left")
 		case preparingRebalance:
 			s.maybeCompleteJoin(g)
 		default:
@@ -119,14 +121,14 @@ func (s *shard) leaveMember(g *classicGroup, id string, instanceID *string, reas
 			return kerr.UnknownMemberId
 		}
 		id = g.staticMembers[*instanceID]
-	} else if _, pending := g.pendingJoin[id]; pending {
-		g.log().Debug("Dropped a member id whose client left before joining", "memberId", id, "reason", reason)
+	} else if _, pending := g.pendingMembers[id]; pending {
+		g.logger().Debug("Dropped a member id whose client left before joining", "memberId", id, "reason", reason)
 		g.remove(id)
 		return nil
 	} else if err := g.validateMember(id, instanceID, "leave-group"); err != nil {
 		return err
 	}
-	g.log().Info("Member left its group", "memberId", id, "reason", reason)
+	g.logger().Info("Member left its group", "memberId", id, "reason", reason)
 	m := g.byID[id]
 	g.respondToJoin(m, joinError("", kerr.UnknownMemberId))
 	g.respondToSync(m, syncError(kerr.UnknownMemberId))

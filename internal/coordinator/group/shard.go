@@ -13,15 +13,16 @@ import (
 )
 
 // shard holds all groups of one partition of __consumer_offsets (Kafka's GroupCoordinatorShard).
-// Its methods run on the partition's queue.
+// Its methods run one at a time, on the partition's event queue.
 type shard struct {
 	cfg             *Config
 	host            Host
-	rt              shardRuntime
+	rt              shardRuntime // writes records and runs timers
 	groups          map[string]anyGroup
 	offsets         offsets
 	expirationTimer *coordinator.Timer
-	// unknownRecords holds, by group id, the keys of live records whose type this release does not know.
+	// unknownRecords holds, by group id, the keys of the records whose type this release does not
+	// know. A tombstone removes its key.
 	unknownRecords map[string]map[string]struct{}
 }
 
@@ -52,12 +53,12 @@ func (s *shard) Loaded() {
 		case *classicGroup:
 			s.rt.Logger().Debug("Loaded classic group", "group", g.id, "members", len(g.members))
 			for _, m := range g.members {
-				m.heartbeat.Reset(ms(m.sessionTimeoutMs))
+				m.sessionTimer.Reset(ms(m.sessionTimeoutMs))
 			}
 			if len(g.members) > int(s.cfg.MaxSize) {
 				s.prepareRebalance(g, fmt.Sprintf("the group has %d members, and group.max.size is %d", len(g.members), s.cfg.MaxSize))
 			}
-		case *assignedGroup:
+		case *serverAssignedGroup:
 			g.Loaded()
 		}
 	}
@@ -71,7 +72,7 @@ func (s *shard) Unloaded() {
 		if !ok {
 			continue
 		}
-		g.log().Debug("Unloaded classic group", "generation", g.generation)
+		g.logger().Debug("Unloaded classic group", "generation", g.generation)
 		s.unloadClassic(g, kerr.NotCoordinator)
 	}
 	s.expirationTimer.Stop()
@@ -86,8 +87,9 @@ func (s *shard) sortedGroups() []anyGroup {
 	return groups
 }
 
-// groupsWithMembers is like sortedGroups, but omits classic groups that have had no member since
-// the load.
+// groupsWithMembers is like sortedGroups, but omits the classic groups that have never had a member
+// since the shard was loaded. Such groups only hold offsets, and have no timers or waiting
+// requests.
 func (s *shard) groupsWithMembers() (groups []anyGroup) {
 	for _, g := range s.groups {
 		if c, classic := g.(*classicGroup); !classic || c.byID != nil {
@@ -115,9 +117,9 @@ func (s *shard) stopTimers(g *classicGroup) {
 	g.joinTimer.Stop()
 	g.syncTimer.Stop()
 	for _, m := range g.members {
-		m.heartbeat.Stop()
+		m.sessionTimer.Stop()
 	}
-	for _, t := range g.pendingJoin {
+	for _, t := range g.pendingMembers {
 		t.Stop()
 	}
 }

@@ -8,7 +8,8 @@ type Summary struct {
 	Offsets         int // partitions with a committed offset
 }
 
-// Summaries lists the groups of the active shards, in no particular order.
+// Summaries lists the groups of all partitions that this coordinator has loaded, in no particular
+// order.
 func (s *Service) Summaries(done func([]Summary)) {
 	coordinator.Survey(s.runtime, func(sh *shard) []Summary {
 		list := make([]Summary, 0, len(sh.groups))
@@ -19,5 +20,6 @@ func (s *Service) Summaries(done func([]Summary)) {
 	}, done)
 }
 
-// Stats counts the coordinator's shards.
+// Stats returns the statistics of the coordinator's shards, one for each partition of
+// __consumer_offsets that this node leads.
 func (s *Service) Stats() coordinator.Stats { return s.runtime.Stats() }

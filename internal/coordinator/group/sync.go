@@ -10,7 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
-// syncRequest is a validated SyncGroup. It owns its byte slices.
+// syncRequest is a validated SyncGroup. Its byte slices are copies, so it may outlive the request.
 type syncRequest struct {
 	requester              budget.Requester
 	groupID, memberID      string
@@ -20,8 +20,8 @@ type syncRequest struct {
 	assignments            map[string][]byte // from the leader, by member id
 }
 
-// sync handles SyncGroup. The leader's request carries the assignment, and every member's response
-// waits for its commit.
+// sync handles SyncGroup. The leader's request carries the assignment. Every member's response
+// waits until the record with that assignment is committed.
 func (s *shard) sync(r *syncRequest, respond func(*protocol.SyncGroupResponse)) {
 	g, ok := s.groups[r.groupID].(*classicGroup)
 	if !ok || g.isEmpty() {
@@ -38,11 +38,15 @@ func (s *shard) sync(r *syncRequest, respond func(*protocol.SyncGroupResponse)) 
 		respond(syncError(kerr.RebalanceInProgress))
 	case completingRebalance:
 		if s.admitAssignment(g, r) != nil {
-			// Java clients back off and retry this error. COORDINATOR_LOAD_IN_PROGRESS is fatal to them here.
+			// The memory budget has no room for the assignment. Java clients back off and retry
+			// after COORDINATOR_NOT_AVAILABLE, whereas the budget's usual error,
+			// COORDINATOR_LOAD_IN_PROGRESS, is fatal to them in SyncGroup.
 			respond(syncError(kerr.CoordinatorNotAvailable))
 			return
 		}
-		g.respondToSync(m, syncError(kerr.RebalanceInProgress)) // fail an earlier request that the client has abandoned
+		// If an earlier SyncGroup of the member is still waiting, the client has abandoned it. Fail
+		// it.
+		g.respondToSync(m, syncError(kerr.RebalanceInProgress))
 		m.pendingSyncResponse = respond
 		s.markSynced(g, m)
 		if g.isLeader(m.id) {
@@ -70,7 +74,7 @@ func (s *shard) validateSync(g *classicGroup, r *syncRequest) error {
 	return nil
 }
 
-// markSynced records that a member has sent its SyncGroup.
+// markSynced notes that a member has sent its SyncGroup, and stops the timer after the last member.
 func (s *shard) markSynced(g *classicGroup, m *member) {
 	delete(g.pendingSync, m.id)
 	if len(g.pendingSync) == 0 {
@@ -86,7 +90,7 @@ func syncResponse(g *classicGroup, m *member) *protocol.SyncGroupResponse {
 
 // storeAssignment writes the leader's assignment, which takes effect when its record is committed.
 func (s *shard) storeAssignment(g *classicGroup, r *syncRequest) {
-	g.log().Debug("Storing the leader's assignment", "leader", r.memberID, "generation", g.generation,
+	g.logger().Debug("Storing the leader's assignment", "leader", r.memberID, "generation", g.generation,
 		"members", len(g.members), "static", len(g.staticMembers))
 	assignments := make(map[string][]byte, len(g.members))
 	var missing []string
@@ -98,19 +102,19 @@ func (s *shard) storeAssignment(g *classicGroup, r *syncRequest) {
 		assignments[m.id] = a
 	}
 	if len(missing) > 0 {
-		g.log().Warn("The group leader's assignment omits members, which get no partitions; check the client's assignor",
+		g.logger().Warn("The group leader's assignment omits members, which get no partitions; check the client's assignor",
 			"members", logattr.List(missing), "generation", g.generation)
 	}
 	onStored := func(err error) {
-		// A member may have joined or left during the write. That ended this generation and failed
-		// its pending requests.
+		// If a member has joined or left during the write, this generation has ended and its
+		// waiting requests have already failed. There is nothing left to do then.
 		if !s.isCurrent(g) || g.state != completingRebalance || g.generation != r.generation {
 			return
 		}
 		if err != nil {
 			e := protocolError(err)
 			s.resetAssignment(g, e)
-			s.prepareOrCompleteJoin(g, "the assignment could not be stored: "+e.Name)
+			s.rebalanceOrCompleteJoin(g, "the assignment could not be stored: "+e.Name)
 			return
 		}
 		for _, m := range g.members {
@@ -135,8 +139,9 @@ func (s *shard) resetAssignment(g *classicGroup, e *kerr.Error) {
 	s.respondToSyncs(g, e)
 }
 
-// respondToSyncs completes all pending SyncGroups. It restarts those members' sessions, because a
-// waiting member sends no heartbeats.
+// respondToSyncs answers all waiting SyncGroup requests, with the member's assignment or, if e is
+// set, with that error. It restarts the sessions of those members, because they sent no heartbeats
+// while they waited.
 func (s *shard) respondToSyncs(g *classicGroup, e *kerr.Error) {
 	for _, m := range g.members {
 		resp := syncResponse(g, m)
@@ -144,7 +149,7 @@ func (s *shard) respondToSyncs(g *classicGroup, e *kerr.Error) {
 			resp = syncError(e)
 		}
 		if g.respondToSync(m, resp) {
-			m.heartbeat.Reset(ms(m.sessionTimeoutMs))
+			m.sessionTimer.Reset(ms(m.sessionTimeoutMs))
 		}
 	}
 }
@@ -162,6 +167,6 @@ func (s *shard) expireSync(g *classicGroup, generation int32) {
 			g.remove(m.id)
 		}
 	}
-	g.log().Info("Removed members that did not send SyncGroup within the rebalance timeout", "members", logattr.List(unsynced))
+	g.logger().Info("Removed members that did not send SyncGroup within the rebalance timeout", "members", logattr.List(unsynced))
 	s.prepareRebalance(g, "members did not send SyncGroup in time")
 }

@@ -18,7 +18,7 @@ func compareTopicPartition(a, b topicPartition) int {
 // topicOffsets is one group's offsets by topic and partition. A nil pointer reads as empty.
 type topicOffsets struct {
 	entries []offsetEntry          // unordered
-	index   map[topicPartition]int // into entries; nil until there are more than maxScanned
+	index   map[topicPartition]int // positions in entries; nil up to maxScanned entries
 }
 
 type offsetEntry struct {
@@ -26,8 +26,8 @@ type offsetEntry struct {
 	value offset
 }
 
-// maxScanned is the number of offsets up to which a group uses a linear search. An index would
-// double their memory.
+// maxScanned is the number of offsets up to which a group uses a linear search. For such small
+// groups, an index would double the memory.
 const maxScanned = 16
 
 func (t *topicOffsets) count() int {
@@ -85,6 +85,8 @@ func (t *topicOffsets) put(tp topicPartition, o offset) {
 	if t.index == nil && len(t.entries) > maxScanned {
 		t.index = make(map[topicPartition]int)
 	}
+	// Index the entries that are not indexed yet: all of them for a new index, or else the last
+	// one.
 	for i := len(t.index); t.index != nil && i < len(t.entries); i++ {
 		t.index[t.entries[i].key] = i
 	}

@@ -108,7 +108,7 @@ func (s *shard) dump() string {
 				fmt.Fprintf(&out, "  member %s instance=%s client=%s%s session=%d rebalance=%d reads=%s assignment=%q\n", m.id, ptr(m.instanceID),
 					m.clientID, m.clientHost, m.sessionTimeoutMs, m.rebalanceTimeoutMs, subscribed(m.metadata(stringOr(g.protocol, ""))), m.assignment)
 			}
-		case *assignedGroup:
+		case *serverAssignedGroup:
 			out.WriteString(dumpAssigned(g))
 		}
 		for tp, o := range s.offsets.committed[g.groupID()].all() {
