@@ -18,36 +18,39 @@ const (
 )
 
 // Append is one produce operation: the batches, their results and, with AcksAll, the wait for the
-// followers (Kafka's DelayedProduce). Get one from NewAppend and return it with Release.
+// followers (Kafka's DelayedProduce). Get one from Manager.NewAppend, and give it back with
+// Release.
 type Append struct {
 	Acks    int16
 	Timeout time.Duration
 	Options AppendOptions
 	Entries []AppendEntry
 
-	m              *Manager
-	done           func(*Append)
-	waiter         purgatory.Waiter
-	pendingFlushes []owedFlush // see flush.go
-	waiting        int         // entries that are not complete yet
+	m                 *Manager
+	done              func(*Append)
+	waiter            purgatory.Waiter
+	pendingFlushes    []pendingFlush // the appends that must be fsynced before the response
+	incompleteEntries int            // the number of entries that still wait for the high watermark
 }
 
 // AppendEntry holds the batches for one partition, and their result.
 type AppendEntry struct {
 	Partition *Partition // may be nil if the caller has set Err
-	// Records holds one or more whole batches. Append changes their headers in place, and does not
-	// use them after it returns.
+	// Records holds one or more whole batches. Manager.Append changes their headers in place, and
+	// does not use the bytes after it has returned.
 	Records []byte
-	// Verification accompanies a transactional batch.
+	// Verification is set for a transactional batch. It is the result of checking with the
+	// transaction coordinator that this partition belongs to the producer's transaction.
 	Verification *storage.Verification
 
 	Err  error      // wraps a *kerr.Error
-	Info AppendInfo // all -1 if nothing was appended
-	// LogStart is the log start offset after the append. After some errors it is -1, as in Kafka.
+	Info AppendInfo // its offsets and time are -1 if nothing was appended
+	// LogStart is the log start offset after the append. After an error it is -1, except for the
+	// unexpected errors that Partition.reject describes.
 	LogStart int64
 
-	complete    bool  // committed or failed
-	leaderEpoch int32 // of the append
+	complete    bool  // the entry has its final result: it is committed, or it has failed
+	leaderEpoch int32 // the leader epoch in which the records were appended
 }
 
 var appendPool = sync.Pool{New: func() any { return new(Append) }}
@@ -64,18 +67,19 @@ func (a *Append) Release() {
 	clear(a.Entries)
 	a.Entries = a.Entries[:0]
 	a.Acks, a.Timeout, a.Options = 0, 0, AppendOptions{}
-	a.m, a.done, a.waiting = nil, nil, 0
+	a.m, a.done, a.incompleteEntries = nil, nil, 0
 	appendPool.Put(a)
 }
 
-// Append appends each entry to its partition as the leader, and calls done, which must release a.
-// With AcksAll, done waits until the whole ISR has the records or the timeout passes. The records
-// are in the page cache, not on disk: durability comes from replication, or from the flush configs.
+// Append appends each entry to its partition as the leader, and then calls done, which must release
+// a. With AcksAll, the call of done is delayed until the whole ISR has the records or the timeout
+// has passed. The records are then in the page cache and not necessarily on disk: durability comes
+// from replication, unless flush.messages asks for an fsync.
 //
-// Errors by entry: NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR and those of Log.AppendAsLeader.
-// With AcksAll also NOT_ENOUGH_REPLICAS, where nothing was appended, and
-// NOT_ENOUGH_REPLICAS_AFTER_APPEND and REQUEST_TIMED_OUT, where the records were appended but may
-// not be committed.
+// Each entry has its own error: NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR or an error of
+// Log.AppendAsLeader. AcksAll adds three more. After NOT_ENOUGH_REPLICAS, nothing was appended.
+// After NOT_ENOUGH_REPLICAS_AFTER_APPEND and REQUEST_TIMED_OUT, the records are in the leader's log
+// but may not be committed.
 func (m *Manager) Append(a *Append, done func(*Append)) {
 	a.done = done
 	var buffer [16]*Partition
@@ -92,7 +96,7 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 		}
 	}
 	if len(a.pendingFlushes) > 0 {
-		wakeAll(appended...)
+		wakeAll(appended...) // let the followers fetch while the leader fsyncs
 		a.flush()
 	}
 	for i := range a.Entries {
@@ -103,10 +107,10 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 		}
 		e.complete, e.Err = e.Partition.checkCommitted(e.Info.LastOffset + 1)
 		if !e.complete {
-			a.waiting++
+			a.incompleteEntries++
 		}
 	}
-	if a.waiting == 0 {
+	if a.incompleteEntries == 0 {
 		done(a)
 	} else {
 		a.wait()
@@ -114,6 +118,8 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 	wakeAll(appended...)
 }
 
+// wait puts the append into the purgatory, where it watches the partitions of its incomplete
+// entries.
 func (a *Append) wait() {
 	a.waiter.Watch(len(a.Entries), func(i int) *purgatory.WatchList {
 		if a.Entries[i].complete {
@@ -128,13 +134,13 @@ func (a *Append) wait() {
 func (a *Append) TryComplete(i int) bool {
 	e := &a.Entries[i]
 	if e.complete {
-		return a.waiting == 0
+		return a.incompleteEntries == 0
 	}
 	e.complete, e.Err = e.Partition.checkCommitted(e.Info.LastOffset + 1)
 	if e.complete {
-		a.waiting--
+		a.incompleteEntries--
 	}
-	return a.waiting == 0
+	return a.incompleteEntries == 0
 }
 
 // OnComplete implements purgatory.Operation.
@@ -147,7 +153,7 @@ func (a *Append) OnComplete(timedOut bool) {
 	a.done(a)
 }
 
-// append writes an entry to the log.
+// append writes one entry to the partition's log, and stores the result in the entry.
 func (p *Partition) append(a *Append, e *AppendEntry) {
 	e.Info, e.LogStart = nothingAppended, -1
 	p.traffic.ProduceRequests.Add(1)
@@ -179,8 +185,10 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	p.traffic.MessagesIn.Add(info.LastOffset - info.BaseOffset + 1)
 	p.traffic.BytesIn.Add(int64(len(e.Records)))
 	e.Info, e.LogStart, e.leaderEpoch = info, p.log.StartOffset(), p.state.LeaderEpoch
-	if p.log.NeedsFlush() { // also after a duplicate, whose original may still wait for its fsync
-		a.pendingFlushes = append(a.pendingFlushes, owedFlush{e, p.log})
+	// If the log needs an fsync, the high watermark advances only after it. A duplicate batch waits
+	// for the fsync as well, because the original batch may not have been fsynced yet.
+	if p.log.NeedsFlush() {
+		a.pendingFlushes = append(a.pendingFlushes, pendingFlush{e, p.log})
 		return
 	}
 	p.advanceHighWatermark()
@@ -188,8 +196,9 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 
 var nothingAppended = AppendInfo{BaseOffset: -1, LastOffset: -1, AppendTime: -1}
 
-// reject records why nothing was appended. As in Kafka, only an unexpected error counts as a failed
-// request and reports the log start offset.
+// reject fails an entry for which nothing was appended. As in Kafka, the errors listed below are
+// expected. Any other error also counts as a failed request in the metrics, and its response
+// includes the log start offset.
 func (p *Partition) reject(e *AppendEntry, err error) {
 	e.Err = err
 	for _, expected := range []error{

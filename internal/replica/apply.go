@@ -14,8 +14,9 @@ import (
 )
 
 // Apply creates and deletes local replicas and makes them leaders or followers, as the new image
-// says. Its cost is proportional to the delta. Deletions come first, because the same delta may
-// create a new topic with the same name. If Close interrupts it, the next start does the rest.
+// says. Its cost is proportional to the size of the delta. Deletions come first, because the same
+// delta may create a new topic with the same name. If Close interrupts Apply, the remaining changes
+// are applied when the broker next starts.
 func (m *Manager) Apply(d *image.Delta, img *image.Image) {
 	m.applyMu.Lock()
 	defer m.applyMu.Unlock()
@@ -37,8 +38,10 @@ func (m *Manager) Apply(d *image.Delta, img *image.Image) {
 	m.logs.LogSummaries()
 	m.peers.Fetchers.CloseIdle()
 	if len(d.Brokers()) > 0 {
+		// A broker may have been fenced. The high watermark and DeleteRecords may have been waiting for
+		// a follower on that broker, so both are checked again.
 		for _, p := range m.All() {
-			p.advanceAndWake() // the high watermark may have waited for a follower that is now fenced
+			p.advanceAndWake()
 			m.purgatory.Notify(&p.deletes)
 		}
 	}
@@ -72,8 +75,8 @@ func (m *Manager) ConfigsChanged(topics []string, img *image.Image) {
 	}
 }
 
-// configure applies the topic's configs. A lower min.insync.replicas may unblock the high
-// watermark.
+// configure applies the topic's configs. On the leader it also tries to advance the high watermark,
+// which may have been stopped by a higher min.insync.replicas.
 func (p *Partition) configure(settings config.Topic) {
 	p.loadSettings(settings)
 	p.mu.RLock()
@@ -97,7 +100,7 @@ const openBatchSize = 64
 // applyPartitions makes replicas leaders or followers, creating them if needed.
 func (m *Manager) applyPartitions(d *image.Delta, img *image.Image, changes []image.LocalPartition, summary *changeSummary) {
 	for batch := range slices.Chunk(changes, openBatchSize) {
-		logs := m.openNew(img, batch, summary)
+		logs := m.openNewLogs(img, batch, summary)
 		for _, c := range batch {
 			if m.closed.Load() {
 				return
@@ -108,37 +111,41 @@ func (m *Manager) applyPartitions(d *image.Delta, img *image.Image, changes []im
 	}
 }
 
-// openNew opens or creates the logs of the partitions that have no Partition yet.
-func (m *Manager) openNew(img *image.Image, changes []image.LocalPartition, summary *changeSummary) map[TopicPartition]Log {
-	var wanted []logdir.OpenRequest
+// openNewLogs opens or creates the logs of the partitions that have no Partition object yet, and
+// returns the logs that it could open.
+func (m *Manager) openNewLogs(
+	img *image.Image, changes []image.LocalPartition, summary *changeSummary,
+) map[TopicPartition]Log {
+	var requests []logdir.OpenRequest
 	m.mu.RLock()
 	for _, c := range changes {
-		if m.byName[c.Topic.Name].partition(c.ID) == nil { // an existing Partition without a log stays offline
-			wanted = append(wanted, logdir.OpenRequest{
+		// An existing Partition is skipped even if it has no log: an offline replica stays offline.
+		if m.byName[c.Topic.Name].partition(c.ID) == nil {
+			requests = append(requests, logdir.OpenRequest{
 				TopicPartition: TopicPartition{Topic: c.Topic.Name, Partition: c.ID},
 				TopicID:        c.Topic.ID, Directory: c.Partition.Directory(m.cfg.NodeID),
 			})
 		}
 	}
 	m.mu.RUnlock()
-	if len(wanted) == 0 || m.closed.Load() {
+	if len(requests) == 0 || m.closed.Load() {
 		return nil
 	}
-	existing := make([]Log, len(wanted))
-	for i := range wanted {
-		wanted[i].Settings = m.cfg.Settings(img, wanted[i].Topic)
-		existing[i] = m.logs.Log(wanted[i].TopicPartition)
+	existing := make([]Log, len(requests))
+	for i := range requests {
+		requests[i].Settings = m.cfg.Settings(img, requests[i].Topic)
+		existing[i] = m.logs.Log(requests[i].TopicPartition)
 	}
 	logs := map[TopicPartition]Log{}
-	for i, o := range m.logs.OpenAll(wanted) {
-		if o.Err == nil {
-			logs[wanted[i].TopicPartition] = o.Log
-			if o.Log != existing[i] {
-				summary.created = append(summary.created, wanted[i].TopicPartition)
+	for i, opened := range m.logs.OpenAll(requests) {
+		if opened.Err == nil {
+			logs[requests[i].TopicPartition] = opened.Log
+			if opened.Log != existing[i] {
+				summary.created = append(summary.created, requests[i].TopicPartition)
 			}
 		} else if !m.closed.Load() { // the replica is offline, and its requests fail with KAFKA_STORAGE_ERROR
-			summary.addUnopened(wanted[i].TopicPartition, o.Err)
-			m.logOpenFailure(wanted[i].TopicPartition, o.Err)
+			summary.addUnopened(requests[i].TopicPartition, opened.Err)
+			m.logOpenFailure(requests[i].TopicPartition, opened.Err)
 		}
 	}
 	return logs
@@ -169,24 +176,28 @@ func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs 
 	}
 	m.register(p)
 	if _, online := m.logs.DirectoryOf(p.Name()); log != nil && !online {
-		p.goOffline() // the directory failed before Offline could find this Partition
+		// The directory failed before this Partition was registered, so Manager.Offline missed it.
+		p.goOffline()
 		log = nil
 	}
 	if log != nil {
-		if future := m.logs.Future(p.Name()); future != nil { // the previous run did not finish this move
+		// A future log on disk is a move between log directories that the broker had not finished
+		// when it last stopped. Resume that move.
+		if future := m.logs.Future(p.Name()); future != nil {
 			m.beginMove(p, future)
 		}
 	}
-	m.checkDirectory(img, p, s.Directory)
+	m.reportDirectoryIfChanged(img, p, s.Directory)
 	p.logState(s, newEpoch)
 	m.updateFetcher(p, s)
 	p.wake()
 	return p
 }
 
-// checkDirectory reports a replica's directory to the controller if the metadata has another one
-// (KIP-858).
-func (m *Manager) checkDirectory(img *image.Image, p *Partition, assigned uuid.UUID) {
+// reportDirectoryIfChanged tells the controller which log directory holds a replica, if that
+// differs from the directory assigned in the metadata (KIP-858). It reports nothing if the replica
+// is being moved and the controller has already been told the destination.
+func (m *Manager) reportDirectoryIfChanged(img *image.Image, p *Partition, assigned uuid.UUID) {
 	if m.cfg.Assign == nil || p.futureDirReported.Load() || p.Log() == nil ||
 		!img.Features.MetadataVersion().DirectoryAssignment() {
 		return
@@ -205,21 +216,21 @@ func (m *Manager) register(p *Partition) {
 	if t.partition(p.Index) == p {
 		return
 	}
-	next := &topic{name: p.Topic, id: p.ID}
+	updated := &topic{name: p.Topic, id: p.ID}
 	if t != nil {
-		next.partitions = t.partitions
+		updated.partitions = t.partitions
 	}
-	if grow := int(p.Index) + 1 - len(next.partitions); grow > 0 {
+	if missingSlots := int(p.Index) + 1 - len(updated.partitions); missingSlots > 0 {
 		// Growing in place is safe: readers of the old slice never look past its length.
-		next.partitions = slices.Grow(next.partitions, grow)[:p.Index+1]
+		updated.partitions = slices.Grow(updated.partitions, missingSlots)[:p.Index+1]
 	} else {
-		next.partitions = slices.Clone(next.partitions)
+		updated.partitions = slices.Clone(updated.partitions)
 	}
-	next.partitions[p.Index] = p
-	m.byName[p.Topic], m.byID[p.ID] = next, next
+	updated.partitions[p.Index] = p
+	m.byName[p.Topic], m.byID[p.ID] = updated, updated
 }
 
-// remove deletes a local replica and its log, and reports whether there was one.
+// remove deletes a local replica and its log, and reports whether this broker had that replica.
 func (m *Manager) remove(c image.LocalPartition) bool {
 	m.mu.Lock()
 	t := m.byName[c.Topic.Name]
@@ -228,10 +239,10 @@ func (m *Manager) remove(c image.LocalPartition) bool {
 		m.mu.Unlock()
 		return false
 	}
-	next := &topic{name: t.name, id: t.id, partitions: slices.Clone(t.partitions)}
-	next.partitions[c.ID] = nil
-	if slices.ContainsFunc(next.partitions, func(p *Partition) bool { return p != nil }) {
-		m.byName[t.name], m.byID[t.id] = next, next
+	updated := &topic{name: t.name, id: t.id, partitions: slices.Clone(t.partitions)}
+	updated.partitions[c.ID] = nil
+	if slices.ContainsFunc(updated.partitions, func(p *Partition) bool { return p != nil }) {
+		m.byName[t.name], m.byID[t.id] = updated, updated
 	} else {
 		delete(m.byName, t.name)
 		delete(m.byID, t.id)

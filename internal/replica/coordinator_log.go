@@ -5,14 +5,15 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// CoordinatorLog is a partition as a coordinator sees it.
+// CoordinatorLog gives a coordinator access to one partition of its internal topic, such as
+// __consumer_offsets.
 type CoordinatorLog struct {
 	p       *Partition
 	initial Log // the log when the CoordinatorLog was created
 }
 
-// log returns the partition's current log, which changes with a move between directories. If the
-// replica is offline, it returns the initial log.
+// log returns the partition's current log. A move between log directories replaces the log, so it
+// is looked up on every call. If the replica is offline, log returns the initial log.
 func (l *CoordinatorLog) log() Log {
 	if log := l.p.Log(); log != nil {
 		return log
@@ -20,7 +21,8 @@ func (l *CoordinatorLog) log() Log {
 	return l.initial
 }
 
-// CoordinatorLog returns a local replica. Errors: those of Partition, and KAFKA_STORAGE_ERROR.
+// CoordinatorLog returns the CoordinatorLog of a local replica. It fails like Manager.Partition if
+// there is no such replica, and with KAFKA_STORAGE_ERROR if the replica is offline.
 func (m *Manager) CoordinatorLog(topic string, partition int32) (*CoordinatorLog, error) {
 	p, err := m.Partition(TopicPartition{Topic: topic, Partition: partition})
 	if err != nil {
@@ -42,20 +44,20 @@ func (l *CoordinatorLog) EndOffset() int64 { return l.log().EndOffset() }
 // HighWatermark returns the end of the committed records.
 func (l *CoordinatorLog) HighWatermark() int64 { return l.log().HighWatermark() }
 
-// Read returns about maxBytes of whole batches from offset on: at least one, or none at the log
-// end.
+// Read returns whole batches, starting with the one that contains offset, up to about maxBytes. It
+// returns at least one batch, unless offset is at or beyond the log end offset.
 func (l *CoordinatorLog) Read(offset int64, maxBytes int) ([]byte, error) {
 	log := l.log()
 	end := log.EndOffset()
 	if offset >= end {
 		return nil, nil
 	}
-	s, err := log.Read(offset, maxBytes, true, end)
+	region, err := log.Read(offset, maxBytes, true, end)
 	if err != nil {
 		return nil, diskError(err)
 	}
-	defer s.Release()
-	b, err := s.Bytes()
+	defer region.Release()
+	b, err := region.Bytes()
 	return b, diskError(err)
 }
 

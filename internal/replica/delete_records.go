@@ -14,25 +14,27 @@ const ToHighWatermark int64 = -1
 type Deletion struct {
 	Partition *Partition // may be nil if the caller has set Err
 	Offset    int64      // the new log start offset
-	Reason    string     // for the log
+	Reason    string     // why the records are deleted; appears in the server's log message
 
 	LowWatermark int64 // the smallest log start offset of the live replicas; -1 after an error
 	Err          error
 
-	done bool
+	complete bool // the result is final: the followers have deleted the records too, or there was an error
 }
 
 // delayedDelete is a DeleteRecords that waits for the followers (Kafka's DelayedDeleteRecords).
 type delayedDelete struct {
-	deletions []Deletion
-	waiting   int
-	waiter    purgatory.Waiter
-	done      func([]Deletion)
+	deletions  []Deletion
+	incomplete int // the number of deletions that are not complete yet
+	waiter     purgatory.Waiter
+	done       func([]Deletion)
 }
 
-// DeleteRecords advances log start offsets, and calls done when all live replicas have followed or
-// the timeout has passed (KIP-107). Errors: POLICY_VIOLATION for a compact-only topic,
-// OFFSET_OUT_OF_RANGE above the high watermark, NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT.
+// DeleteRecords advances the log start offset of each partition on the leader. It calls done when
+// all live replicas have advanced theirs too, or when the timeout has passed (KIP-107).
+//
+// Errors: POLICY_VIOLATION for a topic that is only compacted, OFFSET_OUT_OF_RANGE for an offset
+// above the high watermark, NOT_LEADER_OR_FOLLOWER and REQUEST_TIMED_OUT.
 func (m *Manager) DeleteRecords(deletions []Deletion, timeout time.Duration, done func([]Deletion)) {
 	op := &delayedDelete{deletions: deletions, done: done}
 	for i := range deletions {
@@ -42,17 +44,17 @@ func (m *Manager) DeleteRecords(deletions []Deletion, timeout time.Duration, don
 			d.Err = d.Partition.advanceLogStart(d)
 			d.Partition.wake()
 		}
-		d.done = d.Err != nil || d.LowWatermark >= d.Offset
-		if !d.done {
-			op.waiting++
+		d.complete = d.Err != nil || d.LowWatermark >= d.Offset
+		if !d.complete {
+			op.incomplete++
 		}
 	}
 	m.logs.LogSummaries()
-	if op.waiting == 0 {
+	if op.incomplete == 0 {
 		done(deletions)
 	} else {
 		op.waiter.Watch(len(deletions), func(i int) *purgatory.WatchList {
-			if deletions[i].done {
+			if deletions[i].complete {
 				return nil
 			}
 			return &deletions[i].Partition.deletes
@@ -65,7 +67,7 @@ func (m *Manager) DeleteRecords(deletions []Deletion, timeout time.Duration, don
 func (p *Partition) advanceLogStart(d *Deletion) error {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	log, err := p.logForRead(-1, true)
+	log, err := p.logForRead(noLeaderEpoch, leaderOnly)
 	if err != nil {
 		return err
 	}
@@ -88,8 +90,8 @@ func (p *Partition) advanceLogStart(d *Deletion) error {
 // TryComplete implements purgatory.Operation.
 func (op *delayedDelete) TryComplete(i int) bool {
 	d := &op.deletions[i]
-	if d.done {
-		return op.waiting == 0
+	if d.complete {
+		return op.incomplete == 0
 	}
 	p := d.Partition
 	p.mu.RLock()
@@ -99,17 +101,17 @@ func (op *delayedDelete) TryComplete(i int) bool {
 	} else {
 		d.LowWatermark = p.lowWatermark()
 	}
-	d.done = d.Err != nil || d.LowWatermark >= d.Offset
-	if d.done {
-		op.waiting--
+	d.complete = d.Err != nil || d.LowWatermark >= d.Offset
+	if d.complete {
+		op.incomplete--
 	}
-	return op.waiting == 0
+	return op.incomplete == 0
 }
 
 // OnComplete implements purgatory.Operation.
 func (op *delayedDelete) OnComplete(timedOut bool) {
 	for i := range op.deletions {
-		if d := &op.deletions[i]; timedOut && !d.done {
+		if d := &op.deletions[i]; timedOut && !d.complete {
 			d.Err, d.LowWatermark = kerr.RequestTimedOut, -1
 		}
 	}

@@ -15,12 +15,13 @@
 // coordinators and by the fetchers. The lock order is Manager, purgatory.Waiter, session,
 // Partition.mu, Partition.followersMu, log; the purgatory's lists and heap come last.
 //
-// Never decides the ISR or the leader: the controller does. Never blocks a request, which waits as
-// a continuation in the purgatory instead. Never reads a clock other than env's.
+// Never decides the ISR or the leader: the controller does. Never blocks a request's goroutine: a
+// request that must wait goes into the purgatory, which calls it back later. Never reads a clock
+// other than env's.
 //
-// Fetch sessions are part of this package because they cannot be separated without exporting
-// private state: a session subscribes to its partitions, and the leader reads a follower's session
-// entry, on the fetch path, to see when an idle follower was last caught up.
+// Fetch sessions are part of this package because a separate package would need access to private
+// state in both directions. A session subscribes to changes of its partitions. The leader, in turn,
+// reads a follower's session to learn when an idle follower was last caught up.
 //
 // Sources: KIP-101, KIP-279, KIP-320 (leader epochs), KIP-107 (DeleteRecords), KIP-227 (fetch
 // sessions), KIP-516 (topic ids), KIP-903 (replica epochs), KIP-951 (leader hints), KIP-966 (the

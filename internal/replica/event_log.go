@@ -12,22 +12,26 @@ import (
 	"github.com/ottla-io/ottla/internal/logattr"
 )
 
-// This file writes the main log: one line for each event, however many partitions it touches. The
-// details of each partition are in state_change_log.go. Package logdir logs every truncation.
+// This file writes the INFO and higher messages of the server's log: one line for each event,
+// however many partitions the event touches. The DEBUG lines for single partitions are in
+// state_change_log.go. Truncations are logged by package logdir.
 
 // changeSummary collects what one metadata image changed on this broker.
 type changeSummary struct {
-	topicDeleted, reassigned, created []TopicPartition
-	leading, following, leaderless    []TopicPartition
-	newLeaders                        []int32 // of following
+	topicDeleted []TopicPartition // deleted here because their topic was deleted
+	reassigned   []TopicPartition // deleted here because they were reassigned to other brokers
+	created      []TopicPartition
 
-	expanded []TopicPartition // led here, with new ISR members
-	joined   []int32
-	shrunk   []TopicPartition // led here, with ISR members that the controller has removed
-	removed  []int32
+	leading, following, leaderless []TopicPartition // by their new role
+	newLeaders                     []int32          // the leaders of the partitions in following
 
-	unopened []TopicPartition
-	openErr  error // of the first in unopened
+	expanded []TopicPartition // partitions led by this broker whose ISR gained members
+	joined   []int32          // the brokers that joined those ISRs
+	shrunk   []TopicPartition // partitions led by this broker whose ISR lost members
+	removed  []int32          // the brokers that the controller removed from those ISRs
+
+	unopened []TopicPartition // their logs could not be opened
+	openErr  error            // the error of the first partition in unopened
 }
 
 func (s *changeSummary) addDeleted(c image.LocalPartition, img *image.Image) {
@@ -43,7 +47,8 @@ func (s *changeSummary) addUnopened(tp TopicPartition, err error) {
 	s.unopened, s.openErr = append(s.unopened, tp), cmp.Or(s.openErr, err)
 }
 
-// addApplied compares a replica's new registration with the one in the previous image.
+// addApplied adds a replica's change of role or ISR to the summary. It finds the change by
+// comparing the partition's new registration with its registration in the previous image.
 func (s *changeSummary) addApplied(p *Partition, c image.LocalPartition, previous *image.Image) {
 	var old *image.Partition
 	if t := previous.Topics.ByID(p.ID); t != nil {
@@ -52,11 +57,11 @@ func (s *changeSummary) addApplied(p *Partition, c image.LocalPartition, previou
 	leader, self := c.Partition.Leader, p.m.cfg.NodeID
 	sameRole := old != nil && old.HasReplica(self) && old.Leader == leader
 	switch {
-	case p.Log() == nil:
+	case p.Log() == nil: // offline replicas are reported separately
 	case sameRole && leader == self:
 		s.addISRGrowth(p.Name(), old.ISR, c.Partition.ISR)
 		s.addISRLoss(p, old.ISR, c.Partition)
-	case sameRole:
+	case sameRole: // still following the same leader, or still without one
 	case leader == self:
 		s.leading = append(s.leading, p.Name())
 	case leader == NoLeader:
@@ -78,7 +83,9 @@ func (s *changeSummary) addISRGrowth(tp TopicPartition, oldISR, newISR []int32) 
 	}
 }
 
-// addISRLoss leaves out lagging followers, which the ISR check has logged.
+// addISRLoss adds the brokers that left the ISR because they are fenced, shutting down or no longer
+// replicas. It leaves out followers that were removed for lagging, because the leader logged those
+// when it proposed their removal.
 func (s *changeSummary) addISRLoss(p *Partition, oldISR []int32, current *image.Partition) {
 	before := len(s.removed)
 	for _, id := range oldISR {
@@ -94,49 +101,51 @@ func (s *changeSummary) addISRLoss(p *Partition, oldISR []int32, current *image.
 	}
 }
 
-func (s *changeSummary) log(log *slog.Logger) {
+func (s *changeSummary) log(logger *slog.Logger) {
 	if len(s.topicDeleted) > 0 {
-		log.Info("Deleted replicas", partitionAttrs(s.topicDeleted, "reason", "topic deleted")...)
+		logger.Info("Deleted replicas", partitionAttrs(s.topicDeleted, "reason", "topic deleted")...)
 	}
 	if len(s.reassigned) > 0 {
-		log.Info("Deleted replicas", partitionAttrs(s.reassigned, "reason", "reassigned to other brokers")...)
+		logger.Info("Deleted replicas", partitionAttrs(s.reassigned, "reason", "reassigned to other brokers")...)
 	}
 	if len(s.created) > 0 {
-		log.Info("Created replicas", partitionAttrs(s.created)...)
+		logger.Info("Created replicas", partitionAttrs(s.created)...)
 	}
 	if len(s.unopened) > 0 {
-		log.Error("Replicas are offline because their logs cannot be opened", partitionAttrs(s.unopened, "error", s.openErr)...)
+		logger.Error("Replicas are offline because their logs cannot be opened",
+			partitionAttrs(s.unopened, "error", s.openErr)...)
 	}
 	if len(s.leading) > 0 {
-		log.Info("Became leader", partitionAttrs(s.leading)...)
+		logger.Info("Became leader", partitionAttrs(s.leading)...)
 	}
 	if len(s.following) > 0 {
-		log.Info("Became follower", partitionAttrs(s.following, "leaders", brokerList(s.newLeaders))...)
+		logger.Info("Became follower", partitionAttrs(s.following, "leaders", brokerList(s.newLeaders))...)
 	}
 	if len(s.leaderless) > 0 {
-		log.Info("Replicas are waiting for a leader", partitionAttrs(s.leaderless)...)
+		logger.Info("Replicas are waiting for a leader", partitionAttrs(s.leaderless)...)
 	}
 	if len(s.shrunk) > 0 {
-		log.Info("Shrank ISR", partitionAttrs(s.shrunk,
+		logger.Info("Shrank ISR", partitionAttrs(s.shrunk,
 			"followers", brokerList(s.removed), "reason", "fenced, shutting down or reassigned")...)
 	}
 	if len(s.expanded) > 0 {
-		log.Info("Expanded ISR", partitionAttrs(s.expanded, "followers", brokerList(s.joined), "reason", "caught up")...)
+		logger.Info("Expanded ISR", partitionAttrs(s.expanded, "followers", brokerList(s.joined), "reason", "caught up")...)
 	}
 }
 
-// isrRemovals holds, by follower, the partitions from whose ISR one check proposes to remove it.
+// isrRemovals collects what one check for lagging followers has proposed. It maps a follower's
+// broker id to the partitions whose ISR that follower is to leave.
 type isrRemovals map[int32][]TopicPartition
 
-func (r isrRemovals) log(log *slog.Logger, lagMax time.Duration) {
+func (r isrRemovals) log(logger *slog.Logger, lagMax time.Duration) {
 	for _, id := range slices.Sorted(maps.Keys(r)) {
 		reason := fmt.Sprintf("not caught up for %v (replica.lag.time.max.ms)", lagMax)
-		log.Info("Removing a lagging follower from the ISR", partitionAttrs(r[id], "follower", id, "reason", reason)...)
+		logger.Info("Removing a lagging follower from the ISR", partitionAttrs(r[id], "follower", id, "reason", reason)...)
 	}
 }
 
 // logLostRecords warns that a follower has truncated records below its high watermark. The caller
-// holds mu shared.
+// holds p.mu for reading.
 func (p *Partition) logLostRecords(newEnd, highWatermark int64) {
 	p.m.env.Logger().Warn("Discarded committed records that the leader lacks; check for an unclean election",
 		"topic", p.Topic, "partition", p.Index, "offset", newEnd, "highWatermark", highWatermark,
@@ -147,7 +156,8 @@ func partitionAttrs(partitions []TopicPartition, more ...any) []any {
 	return append([]any{"count", len(partitions), "partitions", logattr.List(partitions)}, more...)
 }
 
-// brokerList sorts ids in place, and lists each one once.
+// brokerList formats broker ids for a log attribute, sorted and without duplicates. It modifies
+// ids.
 func brokerList(ids []int32) slog.Value {
 	slices.Sort(ids)
 	return logattr.List(slices.Compact(ids))

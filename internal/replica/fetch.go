@@ -22,28 +22,30 @@ type Fetch struct {
 	ReadCommitted bool
 	MaxWait       time.Duration
 	MinBytes      int
-	Rack          string // of a consumer
-	Listener      string // on which the request arrived
-	MaxBytes      int    // of records; the first batch is returned even if it is larger
+	Rack          string // the consumer's client.rack
+	Listener      string // the listener on which the request arrived
+	MaxBytes      int    // the limit on record bytes; the first batch is returned even if it is larger
 
-	// Parts are the partitions to read. Earlier ones have the first claim on MaxBytes.
+	// Parts are the partitions to read. They are read in this order until MaxBytes is used up.
 	Parts []FetchPart
-	// Check, if set, may set the Err of each part before it is read. A session adds parts during a wait.
+	// Check, if set, is called for each part before it is read, and rejects the part by setting its
+	// Err. It is a callback because a fetch session can add parts while the fetch waits.
 	Check func(*FetchPart)
 	// Results has an entry for each of Parts.
 	Results []FetchResult
 
-	m    *Manager
-	use  sessionUse
-	done func(*Fetch)
-	idle int // the number of the session's partitions that are not in Parts
+	m          *Manager
+	sessionUse sessionUse
+	done       func(*Fetch)
+	idleParts  int // the number of the session's partitions that have nothing new, and so are not in Parts
 
-	moved          []*Partition // partitions whose high or low watermark this fetch has moved
+	toWake         []*Partition // partitions whose high or low watermark this follower's fetch has moved
 	waiter         purgatory.Waiter
 	throttledBytes int // the bytes in Results that count against the leader's throttle
-	// While the fetch waits, readable holds the bytes that each part could return.
-	readable      []int
-	totalReadable int
+	// While the fetch waits, readableBytes holds the bytes that each part could return, and
+	// totalReadableBytes their sum.
+	readableBytes      []int
+	totalReadableBytes int
 }
 
 // FetchPart is one partition of a fetch.
@@ -55,14 +57,16 @@ type FetchPart struct {
 	LastFetchedEpoch   int32 // -1 if the request has none
 	MaxBytes           int32
 	Offset             int64
-	LogStart           int64 // of a follower
-	HighWatermark      int64 // as a follower knows it; math.MaxInt64 if the request has none
+	LogStart           int64 // the follower's log start offset
+	HighWatermark      int64 // the high watermark that the follower knows; math.MaxInt64 if the request has none
 
-	// Err is an error found before the read. It becomes the part's result, but does not end a wait.
+	// Err is an error code that was found before the read, such as a failed authorization. It
+	// becomes the part's result. Unlike an error from the read, it does not make the fetch respond
+	// early.
 	Err int16
 
 	partition *Partition        // set by the read; nil if there is no local replica
-	entry     *sessionPartition // nil outside an incremental fetch
+	entry     *sessionPartition // the partition's entry in the fetch session; nil unless the fetch is incremental
 }
 
 // FetchResult is the result for one partition. Its offsets are -1 after an error.
@@ -74,14 +78,18 @@ type FetchResult struct {
 	DivergingEpoch   int32 // -1 for none
 	DivergingEnd     int64
 	PreferredReplica int32 // -1 for none
-	// Aborted is non-nil for a read_committed fetch, and for a part whose Err was set.
+	// Aborted lists the aborted transactions among the records. It is empty instead of nil for a
+	// read_committed fetch and for a part whose Err was set, because the wire format distinguishes
+	// the two.
 	Aborted []AbortedTxn
-	// Records is the region of the log to send; it stays pinned until Release.
+	// Records is the region of a segment file to send. It is pinned, which keeps the file open,
+	// until Fetch.Release.
 	Records Slice
-	// Omit is set if the session's client already knows everything in this result.
+	// Omit tells the caller to leave this partition out of an incremental response, because nothing
+	// has changed since the session's last response.
 	Omit bool
 
-	settled bool // see Partition.isSettled
+	settled bool // reading the partition again is pointless until it changes; see Partition.isSettled
 }
 
 var noAborted = []AbortedTxn{}
@@ -100,7 +108,7 @@ func (m *Manager) NewFetch() *Fetch {
 
 // Release unpins the records of f and returns it to the pool. Its results are invalid afterwards.
 func (f *Fetch) Release() {
-	f.count()
+	f.countTraffic()
 	f.unpin()
 	clear(f.Parts)
 	clear(f.Results)
@@ -108,7 +116,7 @@ func (f *Fetch) Release() {
 	f.ReplicaID, f.ReplicaEpoch, f.Version, f.ReadCommitted = 0, 0, 0, false
 	f.MaxWait, f.MinBytes, f.MaxBytes = 0, 0, 0
 	f.Rack, f.Listener = "", ""
-	f.m, f.use, f.done, f.Check, f.idle = nil, sessionUse{}, nil, nil, 0
+	f.m, f.sessionUse, f.done, f.Check, f.idleParts = nil, sessionUse{}, nil, nil, 0
 	if cap(f.Parts) <= MaxPooledPartitions {
 		fetchPool.Put(f)
 	}
@@ -122,18 +130,20 @@ func (f *Fetch) Bytes() (n int) {
 	return n
 }
 
-// Discard drops the results, in place of Sessions.Finish, and returns the session id for an empty
-// response. The session's next fetch reads them again.
+// Discard drops the results of a fetch that will get an empty response, and returns the session id
+// for that response. Call it instead of Sessions.Finish. The session then does not count the
+// results as sent, so its next fetch reads them again.
 func (f *Fetch) Discard() (sessionID int32) {
 	f.unpin()
 	clear(f.Results)
 	f.Results = f.Results[:0]
-	if f.use.kind == sessionIncremental {
-		return f.use.session.id
+	if f.sessionUse.kind == sessionIncremental {
+		return f.sessionUse.session.id
 	}
 	return 0
 }
 
+// unpin releases the segment files that the results keep open.
 func (f *Fetch) unpin() {
 	for i := range f.Results {
 		r := &f.Results[i]
@@ -150,23 +160,24 @@ func (f *Fetch) isFollower() bool { return f.ReplicaID >= 0 }
 // version 11 on (KIP-392).
 func (f *Fetch) onlyLeader() bool { return f.isFollower() || f.Version < 11 }
 
-// Fetch reads f.Parts into f.Results and calls done, which must release f. It does so at once if it
-// finds f.MinBytes, an error, or no partition to wait for. Otherwise it waits for up to f.MaxWait.
+// Fetch reads f.Parts into f.Results and calls done, which must release f. It calls done at once if
+// the read finds f.MinBytes of records or an error, or if there is no partition to wait for.
+// Otherwise the fetch waits in the purgatory for up to f.MaxWait.
 //
 // A partition is checked in this order: topic id, leader epoch, leadership, replica id, last
 // fetched epoch, offset. An offset between the high watermark and the log end offset is valid, and
 // returns no records to a consumer.
 func (m *Manager) Fetch(f *Fetch, done func(*Fetch)) {
 	f.done = done
-	enough := f.read(true)
-	wakeAll(f.moved...)
-	f.moved = slices.Delete(f.moved, 0, len(f.moved))
-	if enough || f.MaxWait <= 0 {
+	respondNow := f.read(true /* firstRead */)
+	wakeAll(f.toWake...)
+	f.toWake = slices.Delete(f.toWake, 0, len(f.toWake))
+	if respondNow || f.MaxWait <= 0 {
 		f.complete()
 		return
 	}
 	f.unpin()
-	if s := f.use.session; s != nil {
+	if s := f.sessionUse.session; s != nil {
 		s.park(f)
 		f.waiter.Watch(1, func(int) *purgatory.WatchList { return &s.fetches })
 	} else {
@@ -175,15 +186,16 @@ func (m *Manager) Fetch(f *Fetch, done func(*Fetch)) {
 	m.purgatory.Wait(&f.waiter, f, m.env.Monotonic()+f.MaxWait)
 }
 
-// watchParts prepares the wait of a fetch that has no session to notify it.
+// watchParts makes a fetch without a session watch each of its partitions in the purgatory. A fetch
+// with a session does not need this, because its session notifies it.
 func (f *Fetch) watchParts() {
 	n := len(f.Parts)
-	if cap(f.readable) < n {
-		f.readable = make([]int, n)
+	if cap(f.readableBytes) < n {
+		f.readableBytes = make([]int, n)
 	}
-	f.readable = f.readable[:n]
-	clear(f.readable)
-	f.totalReadable = 0
+	f.readableBytes = f.readableBytes[:n]
+	clear(f.readableBytes)
+	f.totalReadableBytes = 0
 	f.waiter.Watch(n, func(i int) *purgatory.WatchList {
 		if p := f.Parts[i].partition; p != nil {
 			return &p.fetches
@@ -192,11 +204,13 @@ func (f *Fetch) watchParts() {
 	})
 }
 
-// read reads all parts, and reports whether the fetch should complete without waiting.
-func (f *Fetch) read(firstRead bool) (enough bool) {
+// read reads all parts, and reports whether the fetch should respond without waiting. firstRead is
+// true when the request arrives, and false for the second read at the end of a wait.
+func (f *Fetch) read(firstRead bool) (respondNow bool) {
 	f.Results, f.throttledBytes = f.Results[:0], 0
-	limit, minOne := f.MaxBytes, true
-	bytes, anyReadable := 0, f.idle > 0
+	// minOne allows one batch above the byte limits, until some part has returned records.
+	remainingBytes, minOne := f.MaxBytes, true
+	bytes, anyReadable := 0, f.idleParts > 0
 	for i := range f.Parts {
 		f.Results = append(f.Results, FetchResult{
 			HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1,
@@ -211,9 +225,9 @@ func (f *Fetch) read(firstRead bool) (enough bool) {
 			continue
 		}
 		anyReadable = true
-		err := f.readPart(part, min(int(part.MaxBytes), limit), minOne, firstRead, r)
+		err := f.readPart(part, min(int(part.MaxBytes), remainingBytes), minOne, firstRead, r)
 		if errors.Is(err, kerr.OffsetMovedToTieredStorage) {
-			r.Err = kerr.Code(err) // a Kafka follower takes the log start offset from this response
+			r.Err = kerr.Code(err) // keep the offsets: a Kafka follower needs the log start offset
 		} else if err != nil {
 			*r = FetchResult{
 				Err: kerr.Code(err), HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1,
@@ -223,17 +237,17 @@ func (f *Fetch) read(firstRead bool) (enough bool) {
 		if r.Records.Len > 0 {
 			minOne = false
 		}
-		limit = max(limit-r.Records.Len, 0)
+		remainingBytes = max(remainingBytes-r.Records.Len, 0)
 		bytes += r.Records.Len
 		if r.Err != 0 || r.DivergingEpoch >= 0 || r.PreferredReplica >= 0 || f.needsHighWatermark(part, r.HighWatermark) {
-			enough = true
+			respondNow = true
 		}
 	}
-	return enough || !anyReadable || bytes >= f.MinBytes
+	return respondNow || !anyReadable || bytes >= f.MinBytes
 }
 
-// readPart looks the partition up again for each read, because its topic may have been recreated
-// during the wait.
+// readPart reads one part. It looks the partition up again on each read, because the topic may have
+// been deleted and recreated while the fetch waited.
 func (f *Fetch) readPart(part *FetchPart, maxBytes int, minOne, firstRead bool, r *FetchResult) (err error) {
 	if part.partition, err = f.m.Partition(TopicPartition{Topic: part.Topic, Partition: part.Index}); err != nil {
 		return err
@@ -241,15 +255,17 @@ func (f *Fetch) readPart(part *FetchPart, maxBytes int, minOne, firstRead bool, 
 	return part.partition.fetch(f, part, maxBytes, minOne, firstRead, r)
 }
 
-// needsHighWatermark reports whether a follower knows an older high watermark, in which case it
-// gets the new one without waiting (KIP-1166).
+// needsHighWatermark reports whether the fetch comes from a follower that knows an older high
+// watermark than the given one. Such a follower gets a response without waiting (KIP-1166).
 func (f *Fetch) needsHighWatermark(part *FetchPart, highWatermark int64) bool {
 	return f.isFollower() && part.HighWatermark < highWatermark
 }
 
-// TryComplete implements purgatory.Operation. Part i may have more to read, or an error.
+// TryComplete implements purgatory.Operation. It reports whether the wait is over after a change to
+// the partition of part i: the fetch can now return MinBytes, an error or a newer high watermark.
+// For a fetch with a session, the session has already made that decision.
 func (f *Fetch) TryComplete(i int) bool {
-	if s := f.use.session; s != nil {
+	if s := f.sessionUse.session; s != nil {
 		return !s.isParked(f)
 	}
 	part := &f.Parts[i]
@@ -257,17 +273,17 @@ func (f *Fetch) TryComplete(i int) bool {
 	if err != nil {
 		return true
 	}
-	f.totalReadable += n - f.readable[i]
-	f.readable[i] = n
-	return f.totalReadable >= f.MinBytes || f.isFollower() && f.needsHighWatermark(part, part.partition.HighWatermark())
+	f.totalReadableBytes += n - f.readableBytes[i]
+	f.readableBytes[i] = n
+	return f.totalReadableBytes >= f.MinBytes || f.isFollower() && f.needsHighWatermark(part, part.partition.HighWatermark())
 }
 
 // OnComplete implements purgatory.Operation.
 func (f *Fetch) OnComplete(bool) {
-	if s := f.use.session; s != nil {
+	if s := f.sessionUse.session; s != nil {
 		s.unpark(f)
 	}
-	f.read(false)
+	f.read(false /* firstRead */)
 	f.complete()
 }
 
@@ -287,8 +303,8 @@ func (f *Fetch) readLimit(log Log) int64 {
 	return log.HighWatermark()
 }
 
-// availableBytes returns how many bytes a part could return now. It skips the exact count when any
-// data at all would end the wait.
+// availableBytes returns how many bytes a part could return now. If MinBytes is 1 or less, any
+// record ends the wait, so it returns 1 without reading the log for the exact count.
 func (p *Partition) availableBytes(f *Fetch, part *FetchPart) (int, error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -310,15 +326,17 @@ func (p *Partition) availableBytes(f *Fetch, part *FetchPart) (int, error) {
 	case f.MinBytes <= 1:
 		return 1, nil
 	}
-	s, err := log.Read(part.Offset, math.MaxInt32, true, readLimit)
+	region, err := log.Read(part.Offset, math.MaxInt32, true, readLimit)
 	if err != nil {
 		return 0, err
 	}
-	defer s.Release()
-	if s.EndsSegment { // a read never crosses into the next segment, so waiting adds nothing
+	defer region.Release()
+	// A read never continues into the next segment, so waiting could not add any bytes. Report
+	// enough to end the wait.
+	if region.EndsSegment {
 		return f.MinBytes, nil
 	}
-	return min(s.Len, int(part.MaxBytes)), nil
+	return min(region.Len, int(part.MaxBytes)), nil
 }
 
 // fetch reads the partition for one part of a fetch.
@@ -331,7 +349,9 @@ func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first
 	if err == nil && f.isFollower() && !p.hasFollower(f.ReplicaID) {
 		err = kerr.NotLeaderOrFollower
 		if part.CurrentLeaderEpoch >= 0 {
-			err = kerr.UnknownLeaderEpoch // the reassignment may not have arrived here yet; the follower retries
+			// A reassignment may have added this follower, and this broker's metadata may not show
+			// that yet. UNKNOWN_LEADER_EPOCH makes the follower retry.
+			err = kerr.UnknownLeaderEpoch
 		}
 	}
 	if err != nil {
@@ -347,27 +367,28 @@ func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first
 	if !p.isLeader {
 		p.lastConsumerRead.Store(int64(p.m.env.Monotonic()))
 	}
-	// Take the log end offset before the read, so that later appends cannot keep a follower from
-	// counting as caught up.
+	// A follower counts as caught up if it fetches at the leader's log end offset. Take that offset
+	// before the read, so that records appended during the read do not count against the follower.
 	end := log.EndOffset()
-	moved := false
+	watermarkMoved := false
 	err = p.readLog(log, f, part, maxBytes, minOne, r)
 	if err == nil && f.isFollower() && firstRead && r.DivergingEpoch < 0 {
-		moved, err = p.updateFollower(f.ReplicaID, f.ReplicaEpoch, part.Offset, part.LogStart, end, part.entry)
+		watermarkMoved, err = p.updateFollower(f.ReplicaID, f.ReplicaEpoch, part.Offset, part.LogStart, end, part.entry)
 		if err != nil && r.Records.Len > 0 {
 			r.Records.Release()
 		}
 	}
 	r.settled = err == nil && p.isSettled(f, part, r)
 	p.mu.RUnlock()
-	if moved {
-		f.moved = append(f.moved, p)
+	if watermarkMoved {
+		f.toWake = append(f.toWake, p)
 	}
 	return err
 }
 
-// readLog fills r. If the fetcher's log diverges from this one, it reports where instead of reading
-// (KIP-595). The caller holds mu shared.
+// readLog reads the records and offsets of one part into r. If the fetcher's log diverges from this
+// log, readLog returns no records and sets the diverging epoch instead (KIP-595). The caller holds
+// mu for reading.
 func (p *Partition) readLog(log Log, f *Fetch, part *FetchPart, maxBytes int, minOne bool, r *FetchResult) error {
 	readLimit := f.readLimit(log)
 	start, end := log.StartOffset(), log.EndOffset()
@@ -392,7 +413,9 @@ func (p *Partition) readLog(log Log, f *Fetch, part *FetchPart, maxBytes int, mi
 		return nil
 	case maxBytes < 0:
 		return kerr.UnknownServerError
-	case !minOne && (maxBytes == 0 || log.FilesExhausted()): // a region keeps its file open until it is sent
+	case !minOne && (maxBytes == 0 || log.FilesExhausted()):
+		// The response already has records. Skip this part if the byte limit is used up, or if no
+		// file descriptor is free: each part keeps a segment file open until the response is sent.
 		return nil
 	}
 	if f.isFollower() && p.isThrottledFor(f.ReplicaID) {
@@ -400,15 +423,18 @@ func (p *Partition) readLog(log Log, f *Fetch, part *FetchPart, maxBytes int, mi
 		if allowance <= 0 {
 			return nil
 		}
-		maxBytes, minOne = int(min(int64(maxBytes), allowance)), true // or a batch above the allowance would never be sent
+		// Allow at least one batch, because a batch larger than the allowance would never be sent.
+		maxBytes, minOne = int(min(int64(maxBytes), allowance)), true
 	}
-	s, err := log.Read(part.Offset, maxBytes, minOne, readLimit)
+	region, err := log.Read(part.Offset, maxBytes, minOne, readLimit)
 	var aborted []AbortedTxn
-	if f.ReadCommitted && s.Len > 0 {
-		aborted = log.AbortedTxns(part.Offset, s.Next)
+	if f.ReadCommitted && region.Len > 0 {
+		aborted = log.AbortedTxns(part.Offset, region.Next)
 	}
-	if log.IsRemote(part.Offset) { // checked last, because local retention may run meanwhile
-		s.Release()
+	// Check for a remote offset only after the local read, because local retention may delete the
+	// segment at any time before that.
+	if log.IsRemote(part.Offset) {
+		region.Release()
 		read := RemoteRead{
 			Offset: part.Offset, UpTo: readLimit, MaxBytes: maxBytes, MinOne: minOne, ReadCommitted: f.ReadCommitted,
 		}
@@ -417,9 +443,9 @@ func (p *Partition) readLog(log Log, f *Fetch, part *FetchPart, maxBytes int, mi
 	if err != nil {
 		return diskError(err)
 	}
-	r.Records = s
+	r.Records = region
 	if f.isFollower() && p.leaderThrottled.Load() {
-		f.throttledBytes += s.Len
+		f.throttledBytes += region.Len
 	}
 	if len(aborted) > 0 {
 		r.Aborted = aborted

@@ -8,19 +8,19 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// ErrNotFollowing means that the replica's role or leader epoch has changed. The fetcher is about
-// to be notified of that.
+// ErrNotFollowing means that the replica's role or leader epoch has changed since the fetcher was
+// given the partition. The Manager will shortly tell the fetcher about the change.
 var ErrNotFollowing = errors.New("the partition does not follow in this leader epoch")
 
 // Position is where a follower continues to fetch.
 type Position struct {
 	Offset   int64 // the log end offset
-	Epoch    int32 // of the last record, or -1
+	Epoch    int32 // the leader epoch of the last record, or -1
 	LogStart int64
 }
 
-// asFollower runs fn on the log if this broker follows in the given leader epoch. Only one fetcher
-// at a time calls it.
+// asFollower runs fn on the log if this broker follows in the given leader epoch, and returns
+// ErrNotFollowing otherwise. Only one fetcher at a time calls it for a partition.
 func (p *Partition) asFollower(leaderEpoch int32, fn func(log Log) error) error {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -29,19 +29,21 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(log Log) error) error 
 	}
 	highWatermark := p.log.HighWatermark()
 	err := fn(p.log)
-	if p.log.HighWatermark() != highWatermark { // a truncation may lower it
+	if p.log.HighWatermark() != highWatermark { // fn raised it, or lowered it by a truncation
 		p.m.scheduleCheckpoint()
 	}
 	return err
 }
 
-// FetchPosition returns where the follower's log ends. A log without leader epochs is first
-// truncated to its high watermark, because nothing else shows which records the leader has. This
-// happens only once per leader epoch: fetched messages of format 0 or 1 add no epoch either.
+// FetchPosition returns where the follower's log ends, which is where it continues to fetch.
+//
+// If the log has no leader epochs, the leader cannot detect a divergence, so the first call in each
+// leader epoch truncates the log to its high watermark. Later calls must not truncate: fetched
+// messages of format 0 or 1 carry no epoch either, and would be discarded again and again.
 func (p *Partition) FetchPosition(leaderEpoch int32) (pos Position, err error) {
 	err = p.asFollower(leaderEpoch, func(log Log) error {
-		first := p.positionedEpoch.Swap(leaderEpoch+1) != leaderEpoch+1
-		if first && log.LatestEpoch() < 0 && log.EndOffset() > log.HighWatermark() {
+		firstInEpoch := p.positionedEpoch.Swap(leaderEpoch+1) != leaderEpoch+1
+		if firstInEpoch && log.LatestEpoch() < 0 && log.EndOffset() > log.HighWatermark() {
 			if err := p.truncate(log, log.HighWatermark(), "uncommitted records have no leader epoch"); err != nil {
 				return err
 			}
@@ -80,32 +82,36 @@ func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protoco
 	return err
 }
 
-// appendableBatches drops a trailing partial batch, which a leader may send to fill its response.
-// It also drops batches of a later leader epoch than the fetch had, because the leader has not
-// checked that they continue this log.
+// appendableBatches returns the leading batches of b that the follower may append. It drops a
+// partial batch at the end, which a leader may send to fill its response. It also stops at the
+// first batch with a later leader epoch than the fetch request had, because the leader has not
+// checked that such a batch continues this log.
 func appendableBatches(b []byte, leaderEpoch int32) []byte {
-	n := 0
+	validBytes := 0
 	for rest := b; len(rest) > 0; {
 		batch, next, err := record.NextStored(rest)
 		if errors.Is(err, record.ErrShort) || err == nil && batch.LeaderEpoch() > leaderEpoch {
-			return b[:n]
+			return b[:validBytes]
 		}
 		if err != nil {
 			return b // the append reports the error
 		}
-		n += len(batch)
+		validBytes += len(batch)
 		rest = next
 	}
 	return b
 }
 
-// TruncateDiverged removes the records that the leader lacks (KIP-101, KIP-595). epoch is the
-// leader's largest epoch up to the follower's last, and end is where it ends in the leader's log.
-// The two logs can agree only up to the earlier of their two ends of that epoch.
-func (p *Partition) TruncateDiverged(leaderEpoch int32, epoch int32, end int64) error {
+// TruncateDiverged removes the records that the leader does not have (KIP-101, KIP-595).
+//
+// divergingEpoch is the largest epoch in the leader's log that is not above the follower's last
+// epoch, and leaderEpochEnd is the offset at which that epoch ends in the leader's log. The two
+// logs can only agree up to where divergingEpoch ends in both, so the log is truncated to the
+// smaller of the two end offsets.
+func (p *Partition) TruncateDiverged(leaderEpoch int32, divergingEpoch int32, leaderEpochEnd int64) error {
 	return p.asFollower(leaderEpoch, func(log Log) error {
-		target := end
-		if _, localEnd := log.EndOffsetForEpoch(epoch); localEnd >= 0 {
+		target := leaderEpochEnd
+		if _, localEnd := log.EndOffsetForEpoch(divergingEpoch); localEnd >= 0 {
 			target = min(target, localEnd)
 		}
 		target = min(target, log.EndOffset())
@@ -113,9 +119,9 @@ func (p *Partition) TruncateDiverged(leaderEpoch int32, epoch int32, end int64) 
 	})
 }
 
-// ResetOutOfRange reacts to OFFSET_OUT_OF_RANGE, given the leader's offsets. A log that is longer
-// than the leader's is truncated. A log that ends before the leader's starts is emptied, and
-// restarts there.
+// ResetOutOfRange reacts to OFFSET_OUT_OF_RANGE, given the leader's log start offset and log end
+// offset. If the local log ends after the leader's log, it is truncated to leaderEnd. If it ends
+// before the leader's log starts, it is emptied and restarts at leaderStart.
 func (p *Partition) ResetOutOfRange(leaderEpoch int32, leaderStart, leaderEnd int64) error {
 	return p.asFollower(leaderEpoch, func(log Log) error {
 		switch end := log.EndOffset(); {
@@ -129,7 +135,8 @@ func (p *Partition) ResetOutOfRange(leaderEpoch int32, leaderStart, leaderEnd in
 	})
 }
 
-// truncate truncates a follower's log and logs the records lost. The caller holds mu shared.
+// truncate truncates a follower's log to offset, and warns if that discards committed records. The
+// caller holds mu for reading.
 func (p *Partition) truncate(log Log, offset int64, reason string) error {
 	end, highWatermark := log.EndOffset(), log.HighWatermark()
 	err := log.TruncateTo(offset)

@@ -13,8 +13,9 @@ func (p *Partition) effectiveMinISR() int {
 	return min(int(p.minISR.Load()), len(p.state.Replicas))
 }
 
-// maximalISRSize returns the size of the largest ISR that the controller may have committed. The
-// caller holds mu.
+// maximalISRSize returns the size of the maximal ISR. While a change of the ISR awaits the
+// controller's decision, that is the larger of the current and the proposed ISR, because the
+// controller may have committed either. The caller holds mu.
 func (p *Partition) maximalISRSize() int {
 	p.followersMu.Lock()
 	defer p.followersMu.Unlock()
@@ -24,14 +25,15 @@ func (p *Partition) maximalISRSize() int {
 	return len(p.state.ISR)
 }
 
-// advanceHighWatermark raises the high watermark to the smallest log end offset in the maximal ISR,
-// and reports whether it moved. The caller holds mu, at least shared, and this broker leads.
+// advanceHighWatermark raises the high watermark to the smallest log end offset in the maximal ISR
+// (the ISR and any follower that is proposed to join it), and reports whether the high watermark
+// moved. The caller holds mu for reading or writing, and this broker leads.
 func (p *Partition) advanceHighWatermark() bool {
 	p.followersMu.Lock()
 	defer p.followersMu.Unlock()
 	highWatermark := p.log.EndOffset()
 	if slices.ContainsFunc(p.followers, func(f follower) bool { return f.logEnd != highWatermark }) {
-		p.m.watchISR(p)
+		p.m.watchISR(p) // a follower is behind, so the next ISR check must look at this partition
 	}
 	if len(p.state.ISR) < p.effectiveMinISR() {
 		return false // below min.insync.replicas, nothing is committed (KIP-966)
@@ -39,8 +41,9 @@ func (p *Partition) advanceHighWatermark() bool {
 	now := p.m.env.Monotonic
 	for i := range p.followers {
 		f := &p.followers[i]
-		// Also wait for a follower that is close to joining the ISR. Otherwise, under steady load,
-		// it would never reach the high watermark.
+		// Besides the maximal ISR, wait for a follower that is caught up and eligible to join. It
+		// can join only at the high watermark, and under steady load it would never reach a high
+		// watermark that did not wait for it.
 		if f.logEnd < highWatermark && (f.inISR || f.joining ||
 			f.logEnd >= 0 && f.isCaughtUp(highWatermark, now(), p.m.cfg.ReplicaLagMax) && p.m.isISREligible(f)) {
 			highWatermark = f.logEnd
@@ -54,7 +57,8 @@ func (p *Partition) advanceHighWatermark() bool {
 	return true
 }
 
-// advanceAndWake advances the high watermark and wakes its waiters. The caller holds no lock.
+// advanceAndWake advances the high watermark if this broker leads, and wakes the requests that wait
+// for the partition if it moved. The caller holds no lock.
 func (p *Partition) advanceAndWake() {
 	p.mu.RLock()
 	moved := p.isLeader && !p.deleted && p.advanceHighWatermark()
@@ -64,22 +68,25 @@ func (p *Partition) advanceAndWake() {
 	}
 }
 
-// isCaughtUp reports whether the follower has the leader's whole log, or had it within lagMax.
+// isCaughtUp reports whether the follower has the leader's whole log, or had it at some time within
+// the last lagMax.
 func (f *follower) isCaughtUp(leaderEnd int64, now, lagMax time.Duration) bool {
 	lastCaughtUp := max(f.lastCaughtUp, f.entry.lastIdle())
 	return leaderEnd == f.logEnd || now-lastCaughtUp <= lagMax && lastCaughtUp > 0
 }
 
-// updateFollower records a follower's fetch, which confirms every record below offset. It rejects a
-// fetch from an earlier incarnation of the follower, and reports whether the high watermark or the
-// low watermark may have moved. The caller holds mu shared.
+// updateFollower updates the leader's view of a follower from its fetch. A fetch at offset confirms
+// that the follower has every record below offset. updateFollower rejects a fetch with an outdated
+// broker epoch, and reports whether the high watermark or the low watermark may have moved. entry
+// is the partition's entry in the follower's fetch session, or nil. The caller holds mu for
+// reading.
 func (p *Partition) updateFollower(
 	id int32, brokerEpoch, offset, logStart, leaderEnd int64, entry *sessionPartition,
 ) (moved bool, err error) {
 	now := p.m.env.Monotonic()
 	p.followersMu.Lock()
 	i := slices.IndexFunc(p.followers, func(f follower) bool { return f.id == id })
-	if i < 0 || max(p.followers[i].brokerEpoch, p.m.epochOf(id)) > brokerEpoch && brokerEpoch >= 0 {
+	if i < 0 || max(p.followers[i].brokerEpoch, p.m.registeredBrokerEpoch(id)) > brokerEpoch && brokerEpoch >= 0 {
 		p.followersMu.Unlock()
 		return false, kerr.NotLeaderOrFollower
 	}
@@ -91,7 +98,7 @@ func (p *Partition) updateFollower(
 	switch {
 	case offset >= leaderEnd:
 		f.lastCaughtUp = max(f.lastCaughtUp, now)
-	case offset >= f.lastFetchLeaderEnd:
+	case offset >= f.lastFetchLeaderEnd: // it now has all that the leader had at its previous fetch
 		f.lastCaughtUp = max(f.lastCaughtUp, f.lastFetch)
 	}
 	endMoved, startMoved := f.logEnd != offset, f.logStart != logStart
@@ -122,9 +129,10 @@ func (p *Partition) lowWatermark() int64 {
 	return low
 }
 
-// checkCommitted reports whether an acks=all write that ends before offset has an outcome, and its
-// error. As in Kafka, it checks leadership, then the high watermark, then the size of the ISR.
-func (p *Partition) checkCommitted(offset int64) (bool, error) {
+// checkCommitted reports whether an acks=all write whose records end before offset is complete, and
+// with which error. As in Kafka, it checks leadership first, then the high watermark, and then the
+// size of the ISR.
+func (p *Partition) checkCommitted(offset int64) (complete bool, err error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	switch {
@@ -142,11 +150,12 @@ func (p *Partition) checkCommitted(offset int64) (bool, error) {
 
 type highWatermarkListener struct{ fn func(int64) }
 
-// addListener registers fn for changes of the high watermark. Calls may be late, spurious or out of
-// order, so fn should keep the largest value.
+// addListener registers fn to be called when the high watermark changes. Calls may be late,
+// spurious or out of order, so fn should keep the largest value that it has seen.
 func (p *Partition) addListener(fn func(int64)) (remove func()) {
 	l := &highWatermarkListener{fn}
-	change := func(edit func([]*highWatermarkListener) []*highWatermarkListener) {
+	// The list is copied on write, so that waking the partition can read it without a lock.
+	updateListeners := func(edit func([]*highWatermarkListener) []*highWatermarkListener) {
 		for {
 			old := p.listeners.Load()
 			var listeners []*highWatermarkListener
@@ -159,9 +168,9 @@ func (p *Partition) addListener(fn func(int64)) (remove func()) {
 			}
 		}
 	}
-	change(func(listeners []*highWatermarkListener) []*highWatermarkListener { return append(listeners, l) })
+	updateListeners(func(listeners []*highWatermarkListener) []*highWatermarkListener { return append(listeners, l) })
 	return func() {
-		change(func(listeners []*highWatermarkListener) []*highWatermarkListener {
+		updateListeners(func(listeners []*highWatermarkListener) []*highWatermarkListener {
 			return slices.DeleteFunc(listeners, func(x *highWatermarkListener) bool { return x == l })
 		})
 	}

@@ -30,16 +30,18 @@ type ISRResult struct {
 	ISR                         []int32
 }
 
-// pendingChange is a proposed ISR whose fate is not known yet. Until it is, the leader acts on the
-// maximal ISR, the union of the old and the proposed one: a joining replica already holds back the
-// high watermark, and a leaving one still does.
+// pendingChange is a proposed ISR on which the controller's decision is not known yet. Until the
+// decision arrives, the leader uses the maximal ISR, which is the union of the old and the proposed
+// ISR. The high watermark thus already waits for a joining replica, and still waits for a leaving
+// one.
 type pendingChange struct {
 	isr     []int32
-	joining int32 // the broker that is added, or NoLeader for a shrink
+	joining int32 // the broker that is added, or NoLeader (-1) if the change shrinks the ISR
 }
 
-// maybeExpand proposes to add a follower that has reached both the high watermark and the start of
-// the leader's epoch. The caller holds mu shared, and this broker leads.
+// maybeExpand proposes to add a follower to the ISR if it has reached both the high watermark and
+// the start offset of the current leader epoch. The caller holds mu for reading, and this broker
+// leads.
 func (p *Partition) maybeExpand(id int32) {
 	p.followersMu.Lock()
 	defer p.followersMu.Unlock()
@@ -62,8 +64,8 @@ func (m *Manager) isISREligible(f *follower) bool {
 	return b != nil && !b.Fenced && !b.InControlledShutdown && (f.brokerEpoch == -1 || f.brokerEpoch == b.Epoch)
 }
 
-// epochOf returns a broker's epoch in the metadata, or -1 if it is not registered.
-func (m *Manager) epochOf(id int32) int64 {
+// registeredBrokerEpoch returns a broker's epoch in the metadata, or -1 if it is not registered.
+func (m *Manager) registeredBrokerEpoch(id int32) int64 {
 	if b := m.img.Load().Cluster.Broker(id); b != nil {
 		return b.Epoch
 	}
@@ -74,12 +76,16 @@ func (m *Manager) epochOf(id int32) int64 {
 // replica.lag.time.max.ms, and adds them to removals.
 func (p *Partition) maybeShrink(now time.Duration, removals isrRemovals) {
 	if p.proposeShrink(now, removals) {
-		p.advanceAndWake() // the high watermark may have waited for a follower that never joined the ISR
+		// The high watermark also waits for caught-up followers outside the ISR. One of those may
+		// have fallen behind by now, which lets the high watermark advance.
+		p.advanceAndWake()
 	}
 }
 
-// proposeShrink reports whether this broker leads and has followers.
-func (p *Partition) proposeShrink(now time.Duration, removals isrRemovals) bool {
+// proposeShrink does the part of maybeShrink that needs the locks. It proposes nothing while
+// another change is pending. Its result does not say whether it proposed a change, but whether this
+// broker leads and has followers.
+func (p *Partition) proposeShrink(now time.Duration, removals isrRemovals) (leadsFollowers bool) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	if !p.isLeader || p.deleted {
@@ -105,7 +111,8 @@ func (p *Partition) proposeShrink(now time.Duration, removals isrRemovals) bool 
 	return len(p.followers) > 0
 }
 
-// propose sends a change to the controller. The caller holds followersMu, and mu shared.
+// propose makes c the pending change and sends it to the controller. The caller holds followersMu,
+// and mu for reading.
 func (p *Partition) propose(c *pendingChange) {
 	p.pendingISR = c
 	p.sendProposal(c)
@@ -113,14 +120,18 @@ func (p *Partition) propose(c *pendingChange) {
 
 // sendProposal sends the pending change, for the first time or again.
 func (p *Partition) sendProposal(c *pendingChange) {
-	r := ISRChange{Partition: p.Name(), TopicID: p.ID, LeaderEpoch: p.state.LeaderEpoch, PartitionEpoch: p.state.PartitionEpoch}
-	for _, id := range c.isr {
-		r.ISR = append(r.ISR, BrokerEpoch{id, p.epochOf(id)})
+	request := ISRChange{
+		Partition: p.Name(), TopicID: p.ID, LeaderEpoch: p.state.LeaderEpoch, PartitionEpoch: p.state.PartitionEpoch,
 	}
-	p.m.peers.AlterISR(r, func(result ISRResult, err error) { p.onProposalResult(c, result, err) })
+	for _, id := range c.isr {
+		request.ISR = append(request.ISR, BrokerEpoch{id, p.brokerEpochForProposal(id)})
+	}
+	p.m.peers.AlterISR(request, func(result ISRResult, err error) { p.onProposalResult(c, result, err) })
 }
 
-func (p *Partition) epochOf(id int32) int64 {
+// brokerEpochForProposal returns the broker epoch to send for a member of a proposed ISR: this
+// broker's own epoch, or the epoch in the follower's last fetch. It returns -1 if that is unknown.
+func (p *Partition) brokerEpochForProposal(id int32) int64 {
 	if id == p.m.cfg.NodeID {
 		return p.m.peers.BrokerEpoch()
 	}
@@ -132,18 +143,18 @@ func (p *Partition) epochOf(id int32) int64 {
 	return -1
 }
 
-// onProposalResult handles the controller's decision. It is ignored if newer metadata has already
-// settled the change.
+// onProposalResult handles the controller's response to the proposal c. It ignores the response if
+// c is no longer pending, which happens when newer metadata arrives first.
 func (p *Partition) onProposalResult(c *pendingChange, result ISRResult, err error) {
 	accepted := false
 	p.mu.Lock()
 	p.followersMu.Lock()
-	current := p.pendingISR == c && p.isLeader && !p.deleted
+	stillPending := p.pendingISR == c && p.isLeader && !p.deleted
 	if err != nil {
 		p.m.Traffic.FailedISRUpdates.Add(1)
 	}
 	switch {
-	case !current:
+	case !stillPending:
 	case err == nil && result.LeaderEpoch == p.state.LeaderEpoch && result.PartitionEpoch >= p.state.PartitionEpoch:
 		p.pendingISR = nil
 		if c.joining == NoLeader {
@@ -159,7 +170,8 @@ func (p *Partition) onProposalResult(c *pendingChange, result ISRResult, err err
 		accepted = true
 		p.logISRResult()
 	case err == nil || isStaleMetadata(err):
-		// The change stays pending, and blocks further proposals, until new metadata arrives.
+		// The controller has newer state than this broker. The change stays pending, which blocks
+		// further proposals, until the new metadata arrives.
 	case errors.Is(err, kerr.OperationNotAttempted) || errors.Is(err, kerr.IneligibleReplica):
 		// The controller has certainly not applied the change.
 		p.pendingISR = nil
@@ -167,7 +179,7 @@ func (p *Partition) onProposalResult(c *pendingChange, result ISRResult, err err
 			p.followers[i].joining = false
 		}
 	default:
-		p.sendProposal(c) // the outcome is unknown
+		p.sendProposal(c) // the outcome is unknown, so retry
 	}
 	p.followersMu.Unlock()
 	if accepted {

@@ -2,14 +2,16 @@ package replica
 
 import "sync"
 
-// laggingSet holds the partitions led here in which a follower has been behind since the last ISR
-// check. No other ISR can shrink, so the check costs nothing for idle partitions.
+// laggingSet holds the partitions that this broker leads and in which a follower has been behind at
+// some time since the last ISR check. Only these partitions can need a smaller ISR, so the check
+// skips all others, and idle partitions cost it nothing.
 type laggingSet struct {
 	mu         sync.Mutex
 	partitions []*Partition
 }
 
-// watchISR adds p to the next ISR check. Checks are half of replica.lag.time.max.ms apart.
+// watchISR adds p to the next ISR check, and schedules that check if p is the first partition in
+// it. The check runs after half of replica.lag.time.max.ms.
 func (m *Manager) watchISR(p *Partition) {
 	if p.lagging.Load() || m.cfg.ReplicaLagMax <= 0 || m.closed.Load() || p.lagging.Swap(true) {
 		return
@@ -22,7 +24,9 @@ func (m *Manager) watchISR(p *Partition) {
 	}
 }
 
-// shrinkLagging is the ISR check. advanceHighWatermark puts back the partitions that still lag.
+// shrinkLagging is the ISR check: it empties the lagging set, and proposes to remove the followers
+// that have lagged for too long. A partition that still has a follower behind returns to the set,
+// because maybeShrink calls advanceHighWatermark, which calls watchISR.
 func (m *Manager) shrinkLagging() {
 	m.lagging.mu.Lock()
 	partitions := m.lagging.partitions

@@ -18,19 +18,25 @@ const (
 type OffsetQuery struct {
 	Timestamp          int64
 	CurrentLeaderEpoch int32 // -1 if the request has none
-	Client             bool  // hide offsets above the high watermark or, with ReadCommitted, the last stable offset
-	ReadCommitted      bool
-	AnyReplica         bool // a follower may respond too, for debugging
-	// OnRemoteResult, if set, receives the result after ErrRemotePending, on another goroutine.
+	// Client is set for a consumer's query, which must not see offsets above the high watermark or,
+	// with ReadCommitted, above the last stable offset.
+	Client        bool
+	ReadCommitted bool
+	AnyReplica    bool // a follower may answer as well as the leader; debugging tools ask for this
+	// OnRemoteResult, if set, receives the result of a query for which FindOffset has returned
+	// ErrRemotePending, because it has to search tiered storage. It is called on another goroutine.
 	OnRemoteResult func(TimestampOffset, error)
 }
 
 // noOffset is the result if no record matches.
 var noOffset = TimestampOffset{Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 
-// FindOffset runs an OffsetQuery, and returns offset -1 if no record matches. Besides the leader
-// epoch errors, it fails with OFFSET_NOT_AVAILABLE while a new leader's high watermark is below the
-// start of its epoch: the offsets that a client sees must never go back (KIP-207).
+// FindOffset runs an OffsetQuery, and returns offset -1 if no record matches.
+//
+// It fails if the query's leader epoch is not the current one. It also fails, with
+// OFFSET_NOT_AVAILABLE, while a new leader's high watermark is below the start offset of its epoch.
+// The previous leader may have reported a higher offset, and the offsets that a client sees must
+// never decrease (KIP-207).
 func (p *Partition) FindOffset(q OffsetQuery) (TimestampOffset, error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -38,22 +44,22 @@ func (p *Partition) FindOffset(q OffsetQuery) (TimestampOffset, error) {
 	if err != nil {
 		return noOffset, err
 	}
-	end := log.EndOffset()
+	visibleEnd := log.EndOffset()
 	if q.Client {
-		end = log.HighWatermark()
+		visibleEnd = log.HighWatermark()
 		if q.ReadCommitted {
-			end = log.LastStableOffset()
+			visibleEnd = log.LastStableOffset()
 		}
 	}
-	var notAvailable error
+	var errNotAvailable error
 	if q.Client && p.isLeader && p.epochStartOffset > log.HighWatermark() {
-		notAvailable = kerr.OffsetNotAvailable
+		errNotAvailable = kerr.OffsetNotAvailable
 	}
 	var found TimestampOffset
 	var ok bool
 	switch q.Timestamp {
 	case LatestTimestamp:
-		return TimestampOffset{Timestamp: -1, Offset: end, LeaderEpoch: p.state.LeaderEpoch}, notAvailable
+		return TimestampOffset{Timestamp: -1, Offset: visibleEnd, LeaderEpoch: p.state.LeaderEpoch}, errNotAvailable
 	case EarliestTimestamp, EarliestLocalTimestamp:
 		start := log.StartOffset()
 		if q.Timestamp == EarliestLocalTimestamp {
@@ -74,31 +80,31 @@ func (p *Partition) FindOffset(q OffsetQuery) (TimestampOffset, error) {
 		if !ok {
 			found = noOffset
 		}
-		return p.findRemoteOffset(log, q, found, end, notAvailable)
-	case ok && found.Offset < end:
+		return p.findRemoteOffset(log, q, found, visibleEnd, errNotAvailable)
+	case ok && found.Offset < visibleEnd:
 		return found, nil
 	}
-	return noOffset, notAvailable
+	return noOffset, errNotAvailable
 }
 
-// EndOfEpoch returns the leader's largest epoch up to epoch, and its end offset. Both are -1 if
-// there is none (KIP-101, KIP-320).
-func (p *Partition) EndOfEpoch(currentLeaderEpoch, epoch int32) (int32, int64, error) {
+// EndOfEpoch returns the largest epoch in the leader's log that is not above epoch, and the offset
+// at which it ends. Both are -1 if there is no such epoch (KIP-101, KIP-320).
+func (p *Partition) EndOfEpoch(currentLeaderEpoch, epoch int32) (foundEpoch int32, endOffset int64, err error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	log, err := p.logForRead(currentLeaderEpoch, true)
+	log, err := p.logForRead(currentLeaderEpoch, leaderOnly)
 	if err != nil {
 		return -1, -1, err
 	}
-	e, end := log.EndOffsetForEpoch(epoch)
-	return e, end, nil
+	foundEpoch, endOffset = log.EndOffsetForEpoch(epoch)
+	return foundEpoch, endOffset, nil
 }
 
 // Producers describes the partition's idempotent producers. It works on followers too.
 func (p *Partition) Producers() ([]Producer, error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	log, err := p.logForRead(-1, false)
+	log, err := p.logForRead(noLeaderEpoch, anyReplica)
 	if err != nil {
 		return nil, err
 	}

@@ -28,20 +28,24 @@ type Config struct {
 	HighWatermarkInterval time.Duration
 	// SessionSlots is max.incremental.fetch.session.cache.slots.
 	SessionSlots int
-	// SessionEviction is how long a fetch session must be unused before any other may evict it.
+	// SessionEviction is how long a fetch session must have been unused before any new session may
+	// evict it.
 	SessionEviction time.Duration
 	// SessionBudget, which may be nil, bounds the memory of fetch sessions.
 	SessionBudget *budget.Budget
 	// RackAware lets leaders redirect consumers to a follower in their rack
 	// (replica.selector.class, KIP-392).
 	RackAware bool
-	// ThrottleWindow and ThrottleWindows are replication.quota.window.size.seconds and .num.
+	// ThrottleWindow is replication.quota.window.size.seconds, and ThrottleWindows is
+	// replication.quota.window.num.
 	ThrottleWindow  time.Duration
 	ThrottleWindows int
-	// MoveWindow and MoveWindows are their counterparts for moves between log directories.
+	// MoveWindow and MoveWindows are the same two settings for moves between log directories
+	// (alter.log.dirs.replication.quota.window.*).
 	MoveWindow  time.Duration
 	MoveWindows int
-	// MoveBytes is how much a move copies in one step, and MoveBackoff its pause after an error.
+	// MoveBytes is how many bytes a move between log directories copies in one step. MoveBackoff is
+	// how long the move pauses after an error, or when it has nothing to copy.
 	MoveBytes   int
 	MoveBackoff time.Duration
 	// Tier is nil unless tiered storage is enabled.
@@ -51,8 +55,9 @@ type Config struct {
 	// Movers is num.replica.alter.log.dirs.threads, the number of replicas that can move between
 	// log directories at the same time.
 	Movers int
-	// Assign, if set, tells the controller which log directory holds a replica, or soon will.
-	// onAccepted, which may be nil, is called once when the controller has recorded it.
+	// Assign, if set, tells the controller which log directory holds a replica, or will hold it
+	// when a move completes. onAccepted, which may be nil, is called once when the controller has
+	// stored the assignment.
 	Assign func(topic uuid.UUID, partition int32, directory uuid.UUID, onAccepted func())
 }
 
@@ -79,7 +84,8 @@ func FromNode(n *config.Node) Config {
 	}
 }
 
-// Layers returns a node's configs: the static ones, its own dynamic ones and the cluster defaults.
+// Layers returns the three sources of a node's configs: its static configuration, its dynamic
+// per-broker configs and the dynamic cluster-wide defaults.
 func Layers(n *config.Node, img *image.Image) config.Layers {
 	return config.Layers{
 		Node:    n,
@@ -88,7 +94,8 @@ func Layers(n *config.Node, img *image.Image) config.Layers {
 	}
 }
 
-// moverCount defaults to the number of log directories.
+// moverCount returns num.replica.alter.log.dirs.threads, which defaults to the number of log
+// directories.
 func moverCount(n *config.Node) int {
 	if threads := n.Int("num.replica.alter.log.dirs.threads"); threads > 0 {
 		return threads
@@ -100,10 +107,12 @@ func moverCount(n *config.Node) int {
 type Peers struct {
 	// BrokerEpoch returns this broker's epoch, or -1 before it has registered.
 	BrokerEpoch func() int64
-	// AlterISR proposes an ISR to the controller. It calls done once, and never before it returns.
-	// An error either wraps a *kerr.Error or means that the controller gave no result.
+	// AlterISR proposes an ISR to the controller. It calls done exactly once, and only after
+	// AlterISR itself has returned. An error that wraps a *kerr.Error is the controller's response;
+	// any other error means that no response arrived.
 	AlterISR func(c ISRChange, done func(ISRResult, error))
-	// Fetchers replicates the partitions that this broker follows. If it is nil, they do not fetch.
+	// Fetchers replicates the partitions that this broker follows. If it is nil, nothing is
+	// replicated.
 	Fetchers Fetchers
 }
 
@@ -128,11 +137,12 @@ type Manager struct {
 	mu     sync.RWMutex
 	byName map[string]*topic
 	byID   map[uuid.UUID]*topic
-	movers []*mover // each is nil until it is needed
+	movers []*mover // they copy replicas between log directories; each is nil until first needed
 
-	// High watermarks are checkpointed only after one of them has changed.
+	// checkpointScheduled is set while a write of the high watermark checkpoint is scheduled. A
+	// write is scheduled only when a high watermark has changed.
 	checkpointScheduled atomic.Bool
-	lagging             laggingSet
+	lagging             laggingSet // the partitions for the next ISR check
 	closed              atomic.Bool
 }
 
@@ -140,7 +150,7 @@ type Manager struct {
 type topic struct {
 	name       string
 	id         uuid.UUID
-	partitions []*Partition // by index, nil without a local replica; copied on write
+	partitions []*Partition // by partition index, nil where there is no local replica; copied on write
 }
 
 // NewManager returns a Manager without replicas. Apply adds them.
@@ -163,7 +173,7 @@ func NewManager(e env.Env, cfg Config, logs Logs) *Manager {
 	return m
 }
 
-// Join connects the Manager to its peers. Call it before the first image.
+// Join connects the Manager to its peers. Call it before the first call of Apply.
 func (m *Manager) Join(p Peers) {
 	if p.Fetchers == nil {
 		p.Fetchers = noFetchers{}

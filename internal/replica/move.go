@@ -9,17 +9,23 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// maxPartitionName is the longest topic-partition name whose future log fits into a directory name.
+// maxPartitionName is the length of the longest topic-partition name that can be moved. A move
+// copies the replica into a "future log", whose directory name adds this suffix and must still fit
+// into 255 bytes.
 const maxPartitionName = 255 - len(".00000000000000000000000000000000-future")
 
 // MoveTo moves the local replica of a partition to another log directory (KIP-113). Without a local
 // replica, it remembers the directory for when one is created. A move to the replica's current
 // directory cancels a move in progress.
 //
-// Errors, in order: INVALID_TOPIC_EXCEPTION if the name is too long; LOG_DIR_NOT_FOUND,
-// KAFKA_STORAGE_ERROR or INVALID_REPLICA_ASSIGNMENT if the directory is unknown, offline or
-// cordoned; KAFKA_STORAGE_ERROR if the replica is offline; UNKNOWN_TOPIC_OR_PARTITION;
-// REPLICA_NOT_AVAILABLE if only other brokers have replicas.
+// Errors, in the order of the checks:
+//   - INVALID_TOPIC_EXCEPTION: the partition's name is too long.
+//   - LOG_DIR_NOT_FOUND: the directory is unknown.
+//   - KAFKA_STORAGE_ERROR: the directory is offline.
+//   - INVALID_REPLICA_ASSIGNMENT: the directory is cordoned.
+//   - UNKNOWN_TOPIC_OR_PARTITION: the partition does not exist.
+//   - REPLICA_NOT_AVAILABLE: only other brokers have replicas.
+//   - KAFKA_STORAGE_ERROR: the replica is offline.
 func (m *Manager) MoveTo(tp TopicPartition, path string) error {
 	if len(tp.String()) > maxPartitionName {
 		return kerr.InvalidTopicException
@@ -40,15 +46,15 @@ func (m *Manager) MoveTo(tp TopicPartition, path string) error {
 	case p.Log() == nil:
 		return kerr.KafkaStorageError
 	}
-	if to := m.logs.PathOf(tp, true); to == path {
-		return nil
-	} else if to != "" {
+	if destination := m.logs.PathOf(tp, true /* future */); destination == path {
+		return nil // the replica is already moving there
+	} else if destination != "" { // cancel the move to another directory
 		m.endMove(p)
 		if err := m.logs.DropFuture(tp); err != nil {
 			return diskError(err)
 		}
 	}
-	if m.logs.PathOf(tp, false) == path {
+	if m.logs.PathOf(tp, false /* future */) == path {
 		m.env.Logger().Debug("Replica is already in the requested directory",
 			"topic", tp.Topic, "partition", tp.Partition, "dir", path)
 		return nil
@@ -83,8 +89,8 @@ func (m *Manager) endMove(p *Partition) {
 // errNotMoving means that the move was cancelled, or that the replica is deleted or offline.
 var errNotMoving = errors.New("the partition is not being moved")
 
-// copyToFuture copies up to about limit bytes. It returns their number, and whether the future log
-// has caught up.
+// copyToFuture copies up to about limit bytes into the future log. It returns the number of bytes
+// copied, and whether the future log has caught up with the current log.
 func (p *Partition) copyToFuture(future Log, limit int) (bytes int, caughtUp bool, err error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -94,9 +100,9 @@ func (p *Partition) copyToFuture(future Log, limit int) (bytes int, caughtUp boo
 	return copyLog(p.log, future, limit)
 }
 
-// replaceLog copies the remaining records and swaps the future log in. It blocks appends and reads
-// meanwhile, and returns false if the future log cannot catch up yet.
-func (p *Partition) replaceLog(future Log, limit int) (done bool, err error) {
+// replaceLog copies the remaining records, and then makes the future log the replica's log. It
+// blocks appends and reads meanwhile. replaced is false if the future log cannot catch up yet.
+func (p *Partition) replaceLog(future Log, limit int) (replaced bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.deleted || p.log == nil || p.future != future {
@@ -117,77 +123,82 @@ func (p *Partition) replaceLog(future Log, limit int) (done bool, err error) {
 	return true, err
 }
 
-// copyLog takes one step toward making to equal to from: it truncates any divergent tail, then
-// appends the next batches.
-func copyLog(from, to Log, limit int) (bytes int, caughtUp bool, err error) {
-	if err := truncateToCommon(from, to); err != nil {
+// copyLog takes one step toward making dst a copy of src. It truncates any records of dst that src
+// no longer has, appends the next batches of up to about limit bytes, and then updates the high
+// watermark and the log start offset of dst.
+func copyLog(src, dst Log, limit int) (bytes int, caughtUp bool, err error) {
+	if err := truncateToCommon(src, dst); err != nil {
 		return 0, false, err
 	}
-	if offset := to.EndOffset(); offset < from.EndOffset() {
-		s, err := from.Read(offset, limit, true, math.MaxInt64)
+	if offset := dst.EndOffset(); offset < src.EndOffset() {
+		region, err := src.Read(offset, limit, true, math.MaxInt64)
 		if err != nil {
 			return 0, false, err
 		}
-		b, err := s.Bytes()
-		s.Release()
+		b, err := region.Bytes()
+		region.Release()
 		if err == nil && len(b) > 0 {
-			err = appendCopied(to, b)
+			err = appendCopied(dst, b)
 		}
 		if err != nil {
 			return 0, false, err
 		}
 		bytes = len(b)
 	}
-	if highWatermark := min(from.HighWatermark(), to.EndOffset()); highWatermark > to.HighWatermark() {
-		to.SetHighWatermark(highWatermark)
+	if highWatermark := min(src.HighWatermark(), dst.EndOffset()); highWatermark > dst.HighWatermark() {
+		dst.SetHighWatermark(highWatermark)
 	}
-	if start := min(from.StartOffset(), to.HighWatermark()); start > to.StartOffset() {
-		err = to.AdvanceStartFor(start, "the start offset of the log that is being moved advanced")
+	if start := min(src.StartOffset(), dst.HighWatermark()); start > dst.StartOffset() {
+		err = dst.AdvanceStartFor(start, "the start offset of the log that is being moved advanced")
 	}
-	return bytes, to.EndOffset() == from.EndOffset() && to.StartOffset() == from.StartOffset(), err
+	return bytes, dst.EndOffset() == src.EndOffset() && dst.StartOffset() == src.StartOffset(), err
 }
 
-// truncateToCommon removes from a copy the records that the source no longer has. The source may
-// have been truncated and appended to since, which leader epochs reveal (KIP-101).
-func truncateToCommon(from, to Log) error {
-	common := min(to.EndOffset(), from.EndOffset())
-	if epoch := to.LatestEpoch(); epoch >= 0 {
-		sourceEpoch, end := from.EndOffsetForEpoch(epoch)
-		if sourceEpoch < 0 { // the copy's epoch is newer than any in the source
-			sourceEpoch, end = from.LatestEpoch(), from.EndOffset()
+// truncateToCommon removes from dst the records that src no longer has. Since the last step, src
+// may have been truncated and then appended to, so the end offsets alone do not show where the logs
+// diverge. Their leader epochs do (KIP-101).
+func truncateToCommon(src, dst Log) error {
+	commonEnd := min(dst.EndOffset(), src.EndOffset())
+	if epoch := dst.LatestEpoch(); epoch >= 0 {
+		sourceEpoch, end := src.EndOffsetForEpoch(epoch)
+		if sourceEpoch < 0 { // the last epoch of dst is newer than any in src
+			sourceEpoch, end = src.LatestEpoch(), src.EndOffset()
 		}
-		common = min(common, end)
+		commonEnd = min(commonEnd, end)
 		if sourceEpoch < epoch {
-			if _, end := to.EndOffsetForEpoch(sourceEpoch); end >= 0 {
-				common = min(common, end)
+			if _, end := dst.EndOffsetForEpoch(sourceEpoch); end >= 0 {
+				commonEnd = min(commonEnd, end)
 			}
 		}
 	}
-	switch start := from.StartOffset(); {
-	case from.IsRemote(max(common, start)):
-		return copyRemotePrefix(from, to)
-	case common < start && to.EndOffset() != start:
-		return to.TruncateFullyAndStartAt(start)
-	case common < to.EndOffset():
-		return to.TruncateTo(common)
+	switch start := src.StartOffset(); {
+	case src.IsRemote(max(commonEnd, start)):
+		return copyRemotePrefix(src, dst)
+	case commonEnd < start && dst.EndOffset() != start:
+		return dst.TruncateFullyAndStartAt(start)
+	case commonEnd < dst.EndOffset():
+		return dst.TruncateTo(commonEnd)
 	}
 	return nil
 }
 
-// appendCopied appends batches that were read at the log's end offset. After DeleteRecords, an
-// empty log may start in the middle of a batch. It then restarts at that batch's base offset.
+// appendCopied appends batches that were read from another log at this log's end offset. After
+// DeleteRecords, an empty log may start in the middle of a batch, so the first batch begins below
+// the log's end offset. In that case the log is first restarted at the batch's base offset.
 func appendCopied(log Log, b []byte) error {
 	if first := record.Batch(b).BaseOffset(); first < log.EndOffset() && log.Size() == 0 {
 		if err := log.TruncateFullyAndStartAt(first); err != nil {
 			return err
 		}
 	}
-	return log.AppendUnflushed(b) // a fetcher flushes before its next request, a move before it completes
+	// The fsync is left to the caller: a fetcher flushes before its next request, and a move
+	// flushes before it completes.
+	return log.AppendUnflushed(b)
 }
 
-// reportDirectory tells the controller which directory holds a replica, or soon will. It calls
-// onAccepted, if set, once the controller has recorded that, or at once if the metadata.version has
-// no directories.
+// reportDirectory tells the controller which directory holds a replica, or will hold it when a move
+// completes. It calls onAccepted, if set, once the controller has stored the assignment. If the
+// metadata.version is too old for directory assignments, it calls onAccepted at once.
 func (m *Manager) reportDirectory(p *Partition, directory uuid.UUID, onAccepted func()) {
 	if m.cfg.Assign != nil && m.img.Load().Features.MetadataVersion().DirectoryAssignment() {
 		m.cfg.Assign(p.ID, p.Index, directory, onAccepted)

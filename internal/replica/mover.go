@@ -10,15 +10,17 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// mover copies replicas between log directories (Kafka's ReplicaAlterLogDirsThread). It works on
-// one replica at a time, so that each move ends early. When a future log has caught up, the mover
-// reports its directory to the controller, and swaps the logs only after the controller has
-// accepted it (KIP-858). Its state is owned by the queue.
+// mover copies replicas between log directories (Kafka's ReplicaAlterLogDirsThread). It copies one
+// replica at a time, so that the first moves finish early instead of all finishing late. The copy
+// is called the future log. When a future log has caught up, the mover reports its directory to the
+// controller, and swaps the logs only after the controller has accepted the report (KIP-858).
+//
+// The mover's fields are accessed only by events on its queue.
 type mover struct {
 	m          *Manager
 	queue      env.Queue
 	moves      []*move
-	stepPosted bool
+	stepPosted bool      // the next step is already on the queue
 	timer      env.Timer // set while every move is backing off or throttled
 }
 
@@ -26,7 +28,7 @@ type mover struct {
 type move struct {
 	p            *Partition
 	future       Log
-	from         uuid.UUID // the current directory
+	sourceDir    uuid.UUID // the id of the directory that the replica is leaving
 	report       reportState
 	backoffUntil time.Duration
 }
@@ -36,8 +38,8 @@ type reportState int8
 
 const (
 	notReported    reportState = iota
-	reportSent                 // the controller may already have the new directory
-	reportAccepted             // it has recorded the new directory
+	reportSent                 // the report is in flight, so the controller may already have the new directory
+	reportAccepted             // the controller has stored the new directory
 )
 
 // moverOf returns the mover that is responsible for a partition.
@@ -65,7 +67,7 @@ func (m *Manager) closeMovers() {
 func (v *mover) add(p *Partition, future Log) {
 	from, _ := v.m.logs.DirectoryOf(p.Name())
 	v.queue.Post("move", func() {
-		v.moves = append(v.moves, &move{p: p, future: future, from: from})
+		v.moves = append(v.moves, &move{p: p, future: future, sourceDir: from})
 		slices.SortStableFunc(v.moves, func(a, b *move) int { return a.p.Name().Compare(b.p.Name()) })
 		v.postStep()
 	})
@@ -80,16 +82,17 @@ func (v *mover) drop(p *Partition) {
 	})
 }
 
-// remove forgets a move. If the new directory was reported, it reports the old one again.
+// remove forgets a move. If the controller has been told the new directory, remove reports the
+// source directory again to undo that.
 func (v *mover) remove(mv *move) {
 	v.moves = slices.DeleteFunc(v.moves, func(o *move) bool { return o == mv })
 	mv.p.futureDirReported.Store(false)
 	if mv.report != notReported {
-		v.m.reportDirectory(mv.p, mv.from, nil)
+		v.m.reportDirectory(mv.p, mv.sourceDir, nil)
 	}
 }
 
-// postStep runs the next step as a separate event, so that other events can run in between.
+// postStep posts the next step as an event of its own, so that other events can run between steps.
 func (v *mover) postStep() {
 	if v.stepPosted {
 		return
@@ -101,13 +104,14 @@ func (v *mover) postStep() {
 	}
 	v.queue.Post("copy", func() {
 		v.stepPosted = false
-		v.next()
+		v.stepFirstReadyMove()
 	})
 }
 
-// next continues the first move that is not backing off.
-func (v *mover) next() {
-	now, earliest := v.m.env.Monotonic(), time.Duration(-1)
+// stepFirstReadyMove advances the first move that is not backing off, unless the throttle delays
+// it, and schedules the next step.
+func (v *mover) stepFirstReadyMove() {
+	now, earliestRetry := v.m.env.Monotonic(), time.Duration(-1)
 	for _, mv := range v.moves {
 		if mv.backoffUntil <= now {
 			wait := v.m.throttles.moves.Delay()
@@ -117,12 +121,12 @@ func (v *mover) next() {
 			v.stepAfter(wait)
 			return
 		}
-		if earliest < 0 || mv.backoffUntil < earliest {
-			earliest = mv.backoffUntil
+		if earliestRetry < 0 || mv.backoffUntil < earliestRetry {
+			earliestRetry = mv.backoffUntil
 		}
 	}
-	if earliest >= 0 {
-		v.stepAfter(earliest - now)
+	if earliestRetry >= 0 {
+		v.stepAfter(earliestRetry - now)
 	}
 }
 
@@ -138,20 +142,21 @@ func (v *mover) stepAfter(d time.Duration) {
 	v.timer = v.queue.After(d, "copy on", func() { v.timer = nil; v.postStep() })
 }
 
-// step advances one move.
+// step copies the next records of one move. Once the future log has caught up, it reports the new
+// directory to the controller, and once the controller has accepted that, it finishes the move.
 func (v *mover) step(mv *move) {
 	limit := int(min(int64(v.m.cfg.MoveBytes), max(v.m.throttles.moves.Allowance(), 1)))
 	start := mv.future.StartOffset()
-	n, caughtUp, err := mv.p.copyToFuture(mv.future, limit)
-	v.m.throttles.moves.Record(n)
+	copiedBytes, caughtUp, err := mv.p.copyToFuture(mv.future, limit)
+	v.m.throttles.moves.Record(copiedBytes)
 	switch {
 	case err != nil:
 		v.onError(mv, err)
 	case mv.report == notReported && caughtUp:
 		v.reportFutureDirectory(mv)
-	case mv.report == reportAccepted && (caughtUp || n < limit):
+	case mv.report == reportAccepted && (caughtUp || copiedBytes < limit):
 		v.finish(mv)
-	case n == 0: // wait for new records, or for the controller
+	case copiedBytes == 0: // wait for new records, or for the controller
 		mv.backoffUntil = v.m.env.Monotonic() + v.m.cfg.MoveBackoff
 	}
 	if mv.future.StartOffset() > start {
@@ -176,19 +181,22 @@ func (v *mover) reportFutureDirectory(mv *move) {
 
 // finish replaces the log with the future log.
 func (v *mover) finish(mv *move) {
-	if err := mv.future.Flush(); err != nil { // flush first, to keep the partition's lock short
+	// Flush most of the future log now, so that replaceLog holds the partition's lock only briefly.
+	if err := mv.future.Flush(); err != nil {
 		v.onError(mv, err)
 		return
 	}
-	done, err := mv.p.replaceLog(mv.future, v.m.cfg.MoveBytes)
+	replaced, err := mv.p.replaceLog(mv.future, v.m.cfg.MoveBytes)
 	switch {
-	case done:
+	case replaced:
 		if err != nil {
 			v.m.env.Logger().Error("Replica went offline while moving between directories; check both disks",
 				"topic", mv.p.Topic, "partition", mv.p.Index, "error", err)
 		}
-		if dir, ok := v.m.logs.DirectoryOf(mv.p.Name()); !ok || dir != mv.from {
-			mv.report = notReported // the reported directory is correct, so remove must not undo it
+		if dir, ok := v.m.logs.DirectoryOf(mv.p.Name()); !ok || dir != mv.sourceDir {
+			// The replica has left its source directory, so remove must not report that directory
+			// again.
+			mv.report = notReported
 		}
 		v.remove(mv)
 		mv.p.wake()
@@ -199,7 +207,8 @@ func (v *mover) finish(mv *move) {
 	}
 }
 
-// onError backs off, or forgets the move if it no longer exists.
+// onError makes a move back off before it retries. If the error says that the move was cancelled,
+// onError forgets the move instead.
 func (v *mover) onError(mv *move, err error) {
 	if errors.Is(err, errNotMoving) {
 		v.remove(mv)

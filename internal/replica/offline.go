@@ -8,8 +8,9 @@ import (
 )
 
 // Offline takes the replicas in a failed log directory out of service (KIP-112), and completes the
-// requests that wait for them. They fail with KAFKA_STORAGE_ERROR until the broker restarts or
-// their topic is recreated. futures were moving into that directory; their moves are cancelled.
+// requests that wait for them. Requests for these replicas fail with KAFKA_STORAGE_ERROR until the
+// broker restarts or their topic is recreated. futures lists the replicas that were being moved
+// into the failed directory: they stay online, and their moves are cancelled.
 func (m *Manager) Offline(partitions, futures []TopicPartition) {
 	for _, tp := range slices.Concat(partitions, futures) {
 		if p, err := m.Partition(tp); err == nil {
@@ -32,8 +33,9 @@ func (m *Manager) Offline(partitions, futures []TopicPartition) {
 	}
 }
 
-// offlineTiered takes a topic's replicas offline when it becomes tiered and this broker has no
-// remote tier. Their files are left untouched.
+// offlineTiered takes a topic's replicas offline. It is called when the topic enables remote
+// storage although tiered storage is not enabled on this broker. The replicas' files are left
+// untouched.
 func (m *Manager) offlineTiered(partitions []*Partition) {
 	var names []TopicPartition
 	for _, p := range partitions {
@@ -49,6 +51,8 @@ func (m *Manager) offlineTiered(partitions []*Partition) {
 	}
 }
 
+// goOffline drops the replica's log and its leadership, and completes the requests that wait for
+// it.
 func (p *Partition) goOffline() {
 	p.mu.Lock()
 	p.log, p.isLeader = nil, false

@@ -35,20 +35,20 @@ type Partition struct {
 	m       *Manager
 	traffic *TopicTraffic
 
-	// mu guards the fields below. Appends and reads hold it shared, so once a leadership change has
-	// taken it, no operation of the old epoch is still running.
+	// mu guards the fields below. Appends and reads hold it for reading. A leadership change locks
+	// it for writing, and so waits until no operation of the old leader epoch is running.
 	mu  sync.RWMutex
 	log Log // nil if its directory is offline
 	// future is the copy that will replace log, during a move between log directories.
 	future Log
-	// futureDirReported is set once the controller has been told the future log's directory. The
-	// current directory must not be reported after that.
+	// futureDirReported is set once the controller has been told the future log's directory. While
+	// it is set, the current directory must not be reported, because that would undo the report.
 	futureDirReported atomic.Bool
 	state             State
 	// isLeader is true if state.Leader is this broker and the log is online. Every client append
 	// happens while it is true and carries state.LeaderEpoch, so an epoch has at most one writer.
 	isLeader         bool
-	deleted          bool
+	deleted          bool  // the replica was deleted, or the Manager was closed
 	epochStartOffset int64 // the log end offset when this broker became leader in the current epoch
 
 	// followersMu guards followers and pendingISR, and orders the updates of the high watermark.
@@ -58,37 +58,39 @@ type Partition struct {
 	followers   []follower     // sorted by broker id; empty unless this broker leads
 	pendingISR  *pendingChange // the change that awaits the controller's decision, or nil
 
-	lagging          atomic.Bool  // in Manager.lagging
+	lagging          atomic.Bool  // the partition is in Manager.lagging, awaiting the next ISR check
 	minISR           atomic.Int32 // min.insync.replicas of the topic
 	lastConsumerRead atomic.Int64 // monotonic time of the last consumer read on this follower, or 0
-	// positionedEpoch is the last leader epoch in which FetchPosition was called, plus one.
+	// positionedEpoch is the last leader epoch in which FetchPosition was called, plus one so that
+	// the zero value means "never".
 	positionedEpoch atomic.Int32
-	// leaderThrottled and followerThrottled say whether the topic's configs throttle replication
-	// from this replica and to it.
+	// leaderThrottled is set if the topic's configs throttle replication from this replica, and
+	// followerThrottled if they throttle replication to it.
 	leaderThrottled, followerThrottled atomic.Bool
 
+	// The requests in the purgatory that wait for this partition.
 	fetches  purgatory.WatchList // wait for the log end offset, the high watermark or the last stable offset
 	produces purgatory.WatchList // wait for the high watermark
 	deletes  purgatory.WatchList // wait for the low watermark
 
-	subscribers subscribers
-	listeners   atomic.Pointer[[]*highWatermarkListener]
+	subscribers subscribers                              // the fetch sessions to notify of a change
+	listeners   atomic.Pointer[[]*highWatermarkListener] // the coordinators' high watermark callbacks
 }
 
 // follower is the leader's view of another replica (Kafka's Replica).
 type follower struct {
 	id           int32
 	inISR        bool
-	joining      bool  // a pending ISR change adds it
+	joining      bool  // a proposal to add this follower to the ISR is pending
 	brokerEpoch  int64 // from its last fetch; -1 if the fetch had none (KIP-903)
 	logEnd       int64 // its last fetch offset, below which it has every record; -1 if unknown
 	logStart     int64
-	lastCaughtUp time.Duration
-	lastFetch    time.Duration
+	lastCaughtUp time.Duration // monotonic time at which it last had the leader's whole log
+	lastFetch    time.Duration // monotonic time of its last fetch
 	// lastFetchLeaderEnd is the leader's log end offset at lastFetch. A follower that reaches this
 	// offset was caught up as of that time.
 	lastFetchLeaderEnd int64
-	// entry is the partition in the follower's fetch session, or nil.
+	// entry is this partition's entry in the follower's fetch session, or nil.
 	entry *sessionPartition
 }
 
@@ -131,8 +133,16 @@ func (p *Partition) HighWatermark() int64 {
 	return 0
 }
 
-// logForRead returns the log after checking the request's leader epoch (-1 for none) and, with
-// onlyLeader, that this broker leads. The caller holds mu.
+// Arguments of logForRead.
+const (
+	noLeaderEpoch int32 = -1    // the request has no leader epoch to check
+	leaderOnly          = true  // only the leader may serve the request
+	anyReplica          = false // a follower may serve it too
+)
+
+// logForRead returns the log for a request that reads it. It checks the request's leader epoch,
+// unless that is noLeaderEpoch, and, if onlyLeader is set, that this broker leads. The caller holds
+// mu.
 func (p *Partition) logForRead(epoch int32, onlyLeader bool) (Log, error) {
 	switch {
 	case p.deleted:
@@ -161,17 +171,17 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 		p.log = log
 	}
 	newEpoch = s.LeaderEpoch > p.state.LeaderEpoch || p.state.PartitionEpoch < 0
-	changed := s.PartitionEpoch > p.state.PartitionEpoch
+	newPartitionEpoch := s.PartitionEpoch > p.state.PartitionEpoch
 	p.state = s
 	p.isLeader = s.Leader == p.m.cfg.NodeID && p.log != nil
 	if p.isLeader {
 		if newEpoch {
 			p.epochStartOffset = p.log.EndOffset()
-			// Record the epoch before it has any records, because followers may ask where it starts
-			// (KIP-279).
+			// Store the epoch's start offset now, before the epoch has any records, because
+			// followers may already ask where the previous epoch ends (KIP-279).
 			err = p.log.AssignEpochStart(s.LeaderEpoch, p.epochStartOffset)
 		}
-		p.resetFollowers(newEpoch, changed)
+		p.resetFollowers(newEpoch, newPartitionEpoch)
 		p.advanceHighWatermark()
 	} else {
 		p.followersMu.Lock()
@@ -185,12 +195,13 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 	return newEpoch, err
 }
 
-// resetFollowers rebuilds the followers from the replica list and the ISR. changed means that the
-// partition epoch is new, which settles any pending ISR change. The caller holds mu.
-func (p *Partition) resetFollowers(newEpoch, changed bool) {
+// resetFollowers rebuilds the followers from the replica list and the ISR. newEpoch means that the
+// leader epoch has changed. A new partition epoch discards any pending ISR change: the controller
+// has either applied that change or will reject it. The caller holds mu.
+func (p *Partition) resetFollowers(newEpoch, newPartitionEpoch bool) {
 	p.followersMu.Lock()
 	defer p.followersMu.Unlock()
-	if changed {
+	if newPartitionEpoch {
 		p.pendingISR = nil
 	}
 	now := p.m.env.Monotonic()
@@ -205,7 +216,7 @@ func (p *Partition) resetFollowers(newEpoch, changed bool) {
 			f = old[i]
 		}
 		f.inISR = slices.Contains(p.state.ISR, id)
-		f.joining = f.joining && !changed
+		f.joining = f.joining && !newPartitionEpoch
 		if newEpoch {
 			f.lastFetchLeaderEnd = p.epochStartOffset
 			f.lastFetch = 0
@@ -220,13 +231,14 @@ func (p *Partition) resetFollowers(newEpoch, changed bool) {
 	p.followers = followers
 }
 
-// isThrottledFor reports whether the leader's throttle delays a follower. It never delays a member
-// of the ISR. The caller holds mu, and this broker leads.
+// isThrottledFor reports whether the leader's replication throttle applies to a follower. The
+// throttle never applies to a member of the ISR. The caller holds mu, and this broker leads.
 func (p *Partition) isThrottledFor(follower int32) bool {
 	return p.leaderThrottled.Load() && !slices.Contains(p.state.ISR, follower)
 }
 
-// hasFollower reports whether another broker is one of the replicas. The caller holds mu.
+// hasFollower reports whether id is a broker other than this one that has a replica of the
+// partition. The caller holds mu.
 func (p *Partition) hasFollower(id int32) bool {
 	return id != p.m.cfg.NodeID && slices.Contains(p.state.Replicas, id)
 }
@@ -239,10 +251,12 @@ func (p *Partition) stop() {
 	p.wake()
 }
 
-// diskError gives a log's error a protocol code. An error that has none is a storage failure.
+// diskError makes sure that an error from the log carries a protocol error code. An error that
+// already has a code is returned as it is. Damaged data becomes CORRUPT_MESSAGE, and anything else
+// KAFKA_STORAGE_ERROR.
 func diskError(err error) error {
-	var k *kerr.Error
-	if err == nil || errors.As(err, &k) {
+	var protocolErr *kerr.Error
+	if err == nil || errors.As(err, &protocolErr) {
 		return err
 	}
 	var damage *storage.DamageError

@@ -13,8 +13,10 @@ import (
 const RackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 // preferredReadReplica returns the follower to which a consumer is redirected (KIP-392), or
-// NoLeader if it should stay here. A consumer outside the leader's rack goes to the most advanced
-// ISR member in its own rack that has the offset. The caller holds mu shared.
+// NoLeader (-1) if the consumer should keep reading from this broker. A consumer is redirected only
+// if the leader is in another rack. It is sent to an ISR member in its own rack that has the fetch
+// offset, and among several to the one with the highest log end offset. The caller holds mu for
+// reading.
 func (p *Partition) preferredReadReplica(f *Fetch, part *FetchPart) int32 {
 	if !p.m.cfg.RackAware || !p.isLeader || f.isFollower() || f.onlyLeader() || f.Rack == "" {
 		return NoLeader
@@ -55,14 +57,17 @@ func (f *follower) isAheadOf(other *follower) bool {
 	) > 0
 }
 
-// consumerMemory is how long after a consumer's read a follower still counts as having consumers.
-const consumerMemory = 10 * time.Second
+// recentConsumerWindow is how long after a consumer's read a follower still counts as having
+// consumers.
+const recentConsumerWindow = 10 * time.Second
 
-// KnownHighWatermark returns the high watermark that a follower reports in its fetches (KIP-1166).
-// It is math.MaxInt64 unless consumers read here. For those consumers, the leader then responds as
-// soon as the high watermark moves, instead of with the next records.
+// KnownHighWatermark returns the high watermark that this follower reports in its fetches
+// (KIP-1166). The leader responds at once to a follower that reports an outdated high watermark,
+// which costs an extra round trip and only benefits consumers that read from the follower. A
+// follower without recent consumers therefore reports math.MaxInt64, and learns the new high
+// watermark with the next records.
 func (p *Partition) KnownHighWatermark(now time.Duration) int64 {
-	if at := p.lastConsumerRead.Load(); at > 0 && now-time.Duration(at) < consumerMemory {
+	if lastRead := p.lastConsumerRead.Load(); lastRead > 0 && now-time.Duration(lastRead) < recentConsumerWindow {
 		return p.HighWatermark()
 	}
 	return math.MaxInt64

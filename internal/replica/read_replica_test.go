@@ -77,7 +77,7 @@ func TestConsumersReadFromAFollower(t *testing.T) {
 	w.consumeIn("b", 10, 0).check(t, 0, kerr.NotLeaderOrFollower, -1, 0)
 	must(t, p.AppendAsFollower(0, 5, answerOf(5, 0)))
 	waits.check(t, 0, nil, 5, len(leaderBatch(2, 0, 3)))
-	w.sim.RunFor(consumerMemory)
+	w.sim.RunFor(recentConsumerWindow)
 	if p.KnownHighWatermark(w.sim.Now()) != math.MaxInt64 {
 		t.Error("it asks for high watermarks when the readers are gone")
 	}

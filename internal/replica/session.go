@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,10 +25,10 @@ const (
 // be evicted at any time, and its fetcher then sends a full request again.
 type Sessions struct {
 	env           env.Env
-	slots         int
-	maxPartitions int // of all sessions together
-	eviction      time.Duration
-	budget        *budget.Budget // may be nil
+	slots         int            // the maximum number of sessions
+	maxPartitions int            // the maximum number of partitions in all sessions together
+	evictionAge   time.Duration  // a session that is unused for this long may be evicted by any other
+	budget        *budget.Budget // bounds the sessions' memory; may be nil
 
 	mu              sync.Mutex
 	sessions        map[int32]*session
@@ -37,30 +38,32 @@ type Sessions struct {
 // session is the state of one fetcher (Kafka's FetchSession).
 type session struct {
 	id         int32
-	follower   bool // a follower's session may evict a consumer's
-	usesIDs    bool // keyed by topic id; fixed when it is opened
+	follower   bool // the fetcher is a follower, whose session may evict a consumer's
+	usesIDs    bool // partitions are keyed by topic id instead of name; fixed when the session is opened
 	created    time.Duration
 	lastUsed   atomic.Int64 // monotonic nanoseconds
 	partitions atomic.Int32 // len(byKey), readable without mu for eviction
-	bytes      atomic.Int64 // charged to budget
+	bytes      atomic.Int64 // the session's memory, as charged to budget
 	budget     *budget.Budget
 
 	mu    sync.Mutex
 	epoch int32 // the epoch that the next request must carry
 	byKey map[sessionKey]*sessionPartition
 
-	// The ready set; see session_ready.go.
-	m        *Manager
-	reader   readerKind
-	ready    []*sessionPartition
-	turns    uint64
-	parked   *Fetch              // the fetch that waits for more bytes, or nil
-	readable int                 // the bytes that the parked fetch could return
-	fetches  purgatory.WatchList // watched by the parked fetch
-	closed   bool
+	// The fields below track which partitions may have something new to report. session_ready.go
+	// explains how.
+	m             *Manager
+	reader        readerKind          // of the latest request
+	ready         []*sessionPartition // the partitions that the next fetch must read
+	turns         uint64              // the last value given to a sessionPartition.turn
+	parked        *Fetch              // the fetch that waits for more bytes, or nil
+	readableBytes int                 // the bytes that the parked fetch could return
+	fetches       purgatory.WatchList // the purgatory list on which the parked fetch waits
+	closed        bool
 }
 
-// readerKind holds the fields of a request that change what a read of any partition returns.
+// readerKind holds the fields of a request that affect the result of every partition. When one of
+// them changes, the session reads all its partitions again.
 type readerKind struct {
 	replicaID     int32
 	replicaEpoch  int64
@@ -85,29 +88,29 @@ type sessionPartition struct {
 	subscription
 }
 
-// sessionUse is a fetch's relation to the session cache.
+// sessionUse describes how one fetch uses the session cache.
 type sessionUse struct {
 	kind    sessionKind
 	session *session // set for an incremental fetch
 	epoch   int32    // from the request
 	usesIDs bool
-	from    budget.Requester
+	from    budget.Requester // the client, for reporting that the memory budget refused it a session
 }
 
 type sessionKind int8
 
 const (
-	sessionless sessionKind = iota
-	sessionFull
-	sessionIncremental
-	sessionError
+	sessionless        sessionKind = iota // the fetch uses no session
+	sessionFull                           // the fetch lists all its partitions, and asks for a new session
+	sessionIncremental                    // the fetch lists only the changes to its session
+	sessionError                          // the fetch names a session that it cannot use
 )
 
-// NewSessions returns a cache of up to slots sessions. A session that has been unused for eviction
-// may be evicted by any other; see evictionCandidate for the remaining rules.
-func NewSessions(e env.Env, slots int, eviction time.Duration) *Sessions {
+// NewSessions returns a cache of up to slots sessions. A session that has been unused for
+// evictionAge may be evicted by any new session; see evictionCandidate for the other rules.
+func NewSessions(e env.Env, slots int, evictionAge time.Duration) *Sessions {
 	return &Sessions{
-		env: e, slots: slots, maxPartitions: maxSessionPartitions, eviction: eviction, sessions: map[int32]*session{},
+		env: e, slots: slots, maxPartitions: maxSessionPartitions, evictionAge: evictionAge, sessions: map[int32]*session{},
 	}
 }
 
@@ -132,28 +135,30 @@ type SessionRequest struct {
 	UsesIDs   bool // version 13 and up
 	Follower  bool
 	From      budget.Requester
-	// ACLs are those that Fetch.Check applies. When they change, idle partitions are checked again.
+	// ACLs are the ACLs that Fetch.Check applies. When they change, every partition of the session
+	// is checked again, including those that have nothing new.
 	ACLs *image.ACLs
 	// TopicName resolves a topic id, and returns "" for an unknown one.
 	TopicName func(uuid.UUID) string
 }
 
-// Begin looks up or closes the request's session. On entry f.Parts holds the request's partitions;
-// for an incremental fetch, Begin replaces them with the session's ready partitions.
+// Begin looks up or closes the request's session. On entry, f.Parts holds the partitions that the
+// request lists. For an incremental fetch, Begin adds them to the session, and replaces f.Parts
+// with the session's partitions that may have something new to report.
 //
 // Errors: FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_TOPIC_ID_ERROR.
 func (c *Sessions) Begin(f *Fetch, r SessionRequest) error {
-	f.use = sessionUse{kind: sessionless, epoch: r.Epoch, usesIDs: r.UsesIDs, from: r.From}
+	f.sessionUse = sessionUse{kind: sessionless, epoch: r.Epoch, usesIDs: r.UsesIDs, from: r.From}
 	if r.Epoch == InitialSessionEpoch || r.Epoch == finalSessionEpoch {
 		if r.ID != 0 {
 			c.remove(r.ID)
 		}
 		if r.Epoch == InitialSessionEpoch {
-			f.use.kind = sessionFull
+			f.sessionUse.kind = sessionFull
 		}
 		return nil
 	}
-	f.use.kind = sessionError
+	f.sessionUse.kind = sessionError
 	c.mu.Lock()
 	s := c.sessions[r.ID]
 	c.mu.Unlock()
@@ -164,7 +169,7 @@ func (c *Sessions) Begin(f *Fetch, r SessionRequest) error {
 	if ended {
 		c.remove(s.id)
 	}
-	s.wakeFetch() // completes an earlier fetch that this request supersedes
+	s.wakeFetch() // if the session's previous fetch is still waiting, make it respond now
 	return err
 }
 
@@ -180,21 +185,21 @@ func (c *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, e
 	case s.usesIDs != r.UsesIDs:
 		return false, kerr.FetchSessionTopicIdError
 	}
-	before := s.bytes.Load()
+	bytesBefore := s.bytes.Load()
 	for i := range f.Parts {
 		s.put(&f.Parts[i])
 	}
 	for _, p := range r.Forgotten {
 		s.forget(s.key(p.Topic, p.TopicID, p.Index))
 	}
-	s.charge(len(f.Rack) - len(s.reader.rack))
+	s.charge(len(f.Rack) - len(s.reader.rack)) // the session stores the rack string
 	count := int32(len(s.byKey))
 	grew := count > s.partitions.Swap(count)
-	if grew && c.overLimit() || s.bytes.Load() > before && !c.budget.Fits(budget.New, 0) {
+	if grew && c.overLimit() || s.bytes.Load() > bytesBefore && !c.budget.Fits(budget.New, 0) {
 		return true, kerr.FetchSessionIdNotFound
 	}
 	if len(s.byKey) == 0 {
-		f.use.kind = sessionless
+		f.sessionUse.kind = sessionless
 		return true, nil
 	}
 	if reader := (readerKind{f.ReplicaID, f.ReplicaEpoch, f.ReadCommitted, f.Rack, r.ACLs}); reader != s.reader {
@@ -205,7 +210,7 @@ func (c *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, e
 	}
 	s.lastUsed.Store(int64(c.env.Monotonic()))
 	s.epoch, s.parked = NextSessionEpoch(s.epoch), nil
-	f.use.kind, f.use.session = sessionIncremental, s
+	f.sessionUse.kind, f.sessionUse.session = sessionIncremental, s
 	for _, p := range s.ready {
 		if p.part.Topic == "" && r.TopicName != nil {
 			p.part.Topic = r.TopicName(p.part.TopicID)
@@ -226,21 +231,22 @@ func (c *Sessions) remove(id int32) {
 	}
 }
 
-// Finish records f.Results in the session and sets Omit on those that are unchanged. For a full
-// fetch it opens a session, if there is space. It returns the session id for the response, and
-// fails with INVALID_FETCH_SESSION_EPOCH if the fetcher has sent another request meanwhile.
+// Finish stores f.Results in the session as the last ones sent, and sets Omit on the results that
+// are unchanged. For a full fetch it opens a session, if the cache has space. It returns the
+// session id for the response. It fails with INVALID_FETCH_SESSION_EPOCH if the fetcher has sent
+// another request since f.
 func (c *Sessions) Finish(f *Fetch) (id int32, err error) {
-	switch f.use.kind {
+	switch f.sessionUse.kind {
 	case sessionFull:
 		return c.open(f), nil
-	case sessionIncremental:
+	case sessionIncremental: // handled below
 	default:
 		return 0, nil
 	}
-	s := f.use.session
+	s := f.sessionUse.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.epoch != NextSessionEpoch(f.use.epoch) {
+	if s.epoch != NextSessionEpoch(f.sessionUse.epoch) {
 		return s.id, kerr.InvalidFetchSessionEpoch
 	}
 	for i := range f.Results {
@@ -251,8 +257,9 @@ func (c *Sessions) Finish(f *Fetch) (id int32, err error) {
 	return s.id, nil
 }
 
-// recordResult remembers a result, and reports whether the response must include it.
-func (p *sessionPartition) recordResult(r *FetchResult) bool {
+// recordResult remembers a result as the last one sent, and reports whether the response must
+// include it.
+func (p *sessionPartition) recordResult(r *FetchResult) (mustSend bool) {
 	changed := r.Records.Len > 0 || r.PreferredReplica >= 0 || r.DivergingEpoch >= 0
 	if p.highWatermark != r.HighWatermark {
 		p.highWatermark, changed = r.HighWatermark, true
@@ -261,7 +268,9 @@ func (p *sessionPartition) recordResult(r *FetchResult) bool {
 		p.logStart, changed = r.LogStartOffset, true
 	}
 	if r.Err != 0 || r.DivergingEpoch >= 0 {
-		p.highWatermark, changed = -1, true // a follower that must truncate ignores the high watermark
+		// Forget the high watermark, so that the next response sends it again. The fetcher ignores
+		// it in a response that has an error or makes it truncate.
+		p.highWatermark, changed = -1, true
 	}
 	return changed
 }
@@ -271,7 +280,7 @@ func NextSessionEpoch(epoch int32) int32 {
 	switch {
 	case epoch < 0:
 		return finalSessionEpoch
-	case epoch == 1<<31-1:
+	case epoch == math.MaxInt32:
 		return 1
 	}
 	return epoch + 1
@@ -282,12 +291,12 @@ func (c *Sessions) open(f *Fetch) int32 {
 	follower := f.ReplicaID >= 0
 	now := c.env.Monotonic()
 	s := &session{
-		budget: c.budget, m: f.m, follower: follower, usesIDs: f.use.usesIDs, created: now, epoch: InitialSessionEpoch + 1,
+		budget: c.budget, m: f.m, follower: follower, usesIDs: f.sessionUse.usesIDs, created: now, epoch: InitialSessionEpoch + 1,
 		byKey: make(map[sessionKey]*sessionPartition, len(f.Parts)),
 	}
 	s.lastUsed.Store(int64(now))
 	var evicted []*session
-	defer func() { // after the cache is unlocked
+	defer func() { // runs after c.mu has been unlocked
 		for _, old := range evicted {
 			old.close()
 		}
@@ -295,21 +304,22 @@ func (c *Sessions) open(f *Fetch) int32 {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var size, freed int64
+	var neededBytes, freedBytes int64
 	for i := range f.Parts {
-		size += int64(sessionPartitionBytes + len(s.key(f.Parts[i].Topic, uuid.Zero, 0).name))
+		neededBytes += int64(sessionPartitionBytes + len(s.key(f.Parts[i].Topic, uuid.Zero, 0).name))
 	}
-	tooLarge := len(f.Parts) > c.maxPartitions || c.budget != nil && size > c.budget.Limit
-	for len(c.sessions) >= c.slots || c.partitionCount()+len(f.Parts) > c.maxPartitions || !c.budget.Fits(budget.New, size-freed) {
+	tooLarge := len(f.Parts) > c.maxPartitions || c.budget != nil && neededBytes > c.budget.Limit
+	for len(c.sessions) >= c.slots || c.partitionCount()+len(f.Parts) > c.maxPartitions ||
+		!c.budget.Fits(budget.New, neededBytes-freedBytes) {
 		old := c.evictionCandidate(follower, int32(len(f.Parts)), now)
 		if tooLarge || old == nil {
-			if !c.budget.Fits(budget.New, size-freed) {
-				c.budget.Refuse(f.use.from)
+			if !c.budget.Fits(budget.New, neededBytes-freedBytes) {
+				c.budget.Refuse(f.sessionUse.from)
 			}
 			return 0
 		}
 		delete(c.sessions, old.id)
-		freed += old.bytes.Load()
+		freedBytes += old.bytes.Load()
 		evicted = append(evicted, old)
 	}
 	for i := range f.Parts {
@@ -318,20 +328,22 @@ func (c *Sessions) open(f *Fetch) int32 {
 	}
 	s.partitions.Store(int32(len(s.byKey)))
 	for s.id == 0 || c.sessions[s.id] != nil {
-		s.id = int32(c.env.Rand().IntN(1<<31 - 1))
+		s.id = int32(c.env.Rand().IntN(math.MaxInt32))
 	}
 	c.sessions[s.id] = s
 	c.scheduleExpiry()
 	return s.id
 }
 
-// maxSessionPartitions bounds the memory of the cache: clients may name partitions that do not exist.
+// maxSessionPartitions limits the partitions of all sessions together. The number of partitions in
+// the cluster is no limit, because clients may name partitions that do not exist.
 const maxSessionPartitions = 250_000
 
 // sessionPartitionBytes is the memory of one sessionPartition, not counting its topic name.
 const sessionPartitionBytes = 320
 
-// charge changes the session's size in the budget. The caller holds mu, unless the session is new.
+// charge adds bytes, which may be negative, to the session's size and to the memory budget. The
+// caller holds mu, unless the session is not in the cache yet.
 func (s *session) charge(bytes int) {
 	if bytes != 0 {
 		s.bytes.Add(int64(bytes))
@@ -347,53 +359,62 @@ func (c *Sessions) partitionCount() (n int) {
 	return n
 }
 
+// overLimit reports whether the sessions together hold more than maxPartitions.
 func (c *Sessions) overLimit() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.partitionCount() > c.maxPartitions
 }
 
-// evictionCandidate returns the session that a new one of n partitions may evict, or nil. The least
-// recently used session goes first, if it has been unused for the eviction time. Otherwise the
-// cheapest evictable session goes, unless it is worth more than the new one.
+// evictionCandidate returns the session that a new session of n partitions may evict, or nil. The
+// first choice is the least recently used session, if it has been unused for evictionAge. The
+// second choice is the least valuable of the evictable sessions (see sessionWorth), unless the new
+// session is worth even less.
 //
-// A session is evictable once it is older than the eviction time; a follower may also evict any
-// consumer's session.
+// A session is evictable once it was created more than evictionAge ago. If the new session is a
+// follower's, every consumer's session is evictable too.
 func (c *Sessions) evictionCandidate(follower bool, n int32, now time.Duration) *session {
-	var oldest, cheapest *session
+	var leastRecent, leastValuable *session
 	for _, s := range c.sessions { // ties are broken by id, so map order does not matter
-		if oldest == nil || s.lastUsed.Load() < oldest.lastUsed.Load() ||
-			s.lastUsed.Load() == oldest.lastUsed.Load() && s.id < oldest.id {
-			oldest = s
+		if leastRecent == nil || s.lastUsed.Load() < leastRecent.lastUsed.Load() ||
+			s.lastUsed.Load() == leastRecent.lastUsed.Load() && s.id < leastRecent.id {
+			leastRecent = s
 		}
-		if now-s.created > c.eviction || follower && !s.follower {
-			if cheapest == nil ||
-				worthLess(s.follower, s.partitions.Load(), s.id, cheapest.follower, cheapest.partitions.Load(), cheapest.id) {
-				cheapest = s
+		if now-s.created > c.evictionAge || follower && !s.follower {
+			if leastValuable == nil || s.worth().less(leastValuable.worth()) {
+				leastValuable = s
 			}
 		}
 	}
 	switch {
-	case oldest == nil:
+	case leastRecent == nil:
 		return nil
-	case now-time.Duration(oldest.lastUsed.Load()) > c.eviction:
-		return oldest
-	case cheapest == nil || worthLess(follower, n, 0, cheapest.follower, cheapest.partitions.Load(), cheapest.id):
+	case now-time.Duration(leastRecent.lastUsed.Load()) > c.evictionAge:
+		return leastRecent
+	case leastValuable == nil || sessionWorth{follower: follower, partitions: n}.less(leastValuable.worth()):
 		return nil
 	}
-	return cheapest
+	return leastValuable
 }
 
-// worthLess compares two sessions. A follower's is worth more than a consumer's, and then a larger
-// one more than a smaller one.
-func worthLess(follower bool, n, id int32, otherFollower bool, otherN, otherID int32) bool {
-	if follower != otherFollower {
-		return otherFollower
+// sessionWorth ranks sessions for eviction. A follower's session is worth more than a consumer's.
+// Between two of the same kind, the one with more partitions is worth more, and the session id
+// breaks a tie.
+type sessionWorth struct {
+	follower       bool
+	partitions, id int32
+}
+
+func (s *session) worth() sessionWorth { return sessionWorth{s.follower, s.partitions.Load(), s.id} }
+
+func (w sessionWorth) less(other sessionWorth) bool {
+	if w.follower != other.follower {
+		return other.follower
 	}
-	if n != otherN {
-		return n < otherN
+	if w.partitions != other.partitions {
+		return w.partitions < other.partitions
 	}
-	return id < otherID
+	return w.id < other.id
 }
 
 func (s *session) key(topic string, id uuid.UUID, index int32) sessionKey {
@@ -403,12 +424,13 @@ func (s *session) key(topic string, id uuid.UUID, index int32) sessionKey {
 	return sessionKey{name: topic, index: index}
 }
 
-// put adds a partition to the end of the session, or updates its request fields.
-func (s *session) put(f *FetchPart) *sessionPartition {
-	k := s.key(f.Topic, f.TopicID, f.Index)
+// put adds a partition to the session, last in the read order. If the session already has the
+// partition, put updates its request fields instead.
+func (s *session) put(part *FetchPart) *sessionPartition {
+	k := s.key(part.Topic, part.TopicID, part.Index)
 	p := s.byKey[k]
 	if p == nil {
-		p = &sessionPartition{session: s, part: *f, highWatermark: -1, logStart: -1}
+		p = &sessionPartition{session: s, part: *part, highWatermark: -1, logStart: -1}
 		p.part.partition, p.part.Err, p.part.entry = nil, 0, p
 		s.byKey[k], s.ready = p, append(s.ready, p)
 		s.nextTurn(p)
@@ -416,7 +438,7 @@ func (s *session) put(f *FetchPart) *sessionPartition {
 		return p
 	}
 	topic := p.part.Topic
-	p.part = *f
+	p.part = *part
 	p.part.partition, p.part.Err, p.part.entry = nil, 0, p
 	s.markReady(p)
 	if topic != "" {

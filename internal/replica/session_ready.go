@@ -8,37 +8,44 @@ import (
 	"time"
 )
 
-// A session subscribes to its partitions, and keeps a ready set of those that may have something to
-// report. An incremental fetch reads only that set, so a round costs what has changed.
+// A fetch session subscribes to changes of its partitions, and keeps a "ready set" of the
+// partitions that may have something to report. An incremental fetch reads only the ready set, so
+// its cost depends on how many partitions have changed and not on how many the session has. A
+// partition outside the ready set is called idle. A fetch that waits for more bytes is called
+// parked.
 //
-// Invariant: a partition outside the ready set is subscribed, and reading it would report nothing.
-// collect subscribes and clears the changed flag before the read; Partition.wake sets the flag
-// after a change; and settle takes a partition out only if the flag is still clear.
+// Invariant: an idle partition is subscribed, and reading it would report nothing. Three steps keep
+// this true when a change races with a read:
+//  1. Before the read, collect subscribes to the partition and clears its changed flag.
+//  2. After any change, Partition.wake sets the flag.
+//  3. After the read, settle makes the partition idle only if the flag is still clear.
 //
 // Lock order: the purgatory's Waiter, session.mu, then Sessions.mu, subscribers.mu or Partition.mu.
 
-// subscription is a session partition's place in the ready set. session.mu guards the plain fields.
+// subscription is the state of one session partition with regard to the ready set. session.mu
+// guards the fields that are not atomic, except slot.
 type subscription struct {
-	source   *Partition // the subscribed partition, or nil
-	slot     int        // in source.subscribers, whose lock guards it
-	turn     uint64     // ready partitions are read in this order
-	changed  bool       // since it was last collected
-	blocked  bool       // Fetch.Check has rejected it, so it must not end a wait
-	dropped  bool       // it has left the session
-	readable int        // its share of session.readable
+	source        *Partition // the subscribed partition, or nil
+	slot          int        // the index in source.subscribers.list; guarded by source.subscribers.mu
+	turn          uint64     // ready partitions are read in this order
+	changed       bool       // the partition has changed since collect last took it for a read
+	rejected      bool       // Fetch.Check has rejected the partition, so its records must not end a wait
+	dropped       bool       // the partition has left the session
+	readableBytes int        // this partition's share of session.readableBytes
 
-	idle      atomic.Bool  // outside the ready set
-	idleUntil atomic.Int64 // session.lastUsed when it was last idle
+	idle      atomic.Bool  // the partition is outside the ready set
+	idleUntil atomic.Int64 // the value of session.lastUsed when the partition last stopped being idle
 }
 
 // subscribers are the session partitions that one Partition notifies.
 type subscribers struct {
-	n    atomic.Int32
+	n    atomic.Int32 // len(list), readable without mu
 	mu   sync.Mutex
 	list []*sessionPartition
 }
 
-// notify marks the partition ready in each session, and appends the sessions whose wait is over.
+// notify marks the partition as ready in each subscribed session. If that ends the wait of a
+// session's parked fetch, notify appends the session to unparked. It returns the extended slice.
 func (l *subscribers) notify(unparked []*session) []*session {
 	if l.n.Load() == 0 {
 		return unparked
@@ -55,7 +62,8 @@ func (l *subscribers) notify(unparked []*session) []*session {
 	return unparked
 }
 
-// subscribe moves the subscription to source; nil ends it. session.mu is held.
+// subscribe moves the subscription to source, or ends it if source is nil. The caller holds
+// session.mu.
 func (p *sessionPartition) subscribe(source *Partition) {
 	if source == p.source {
 		return
@@ -80,8 +88,10 @@ func (p *sessionPartition) subscribe(source *Partition) {
 	}
 }
 
-// lastIdle returns the last time that a fetch skipped the partition because the follower had all of
-// it. This stands in for the reads that would have marked the follower as caught up.
+// lastIdle returns the time of the last fetch that skipped this partition because it was idle, or 0
+// if p is nil. A follower's partition is idle only if the follower has all of its records. The
+// leader therefore counts the follower as caught up at that time, although it did not read the
+// partition.
 func (p *sessionPartition) lastIdle() time.Duration {
 	if p == nil {
 		return 0
@@ -92,7 +102,7 @@ func (p *sessionPartition) lastIdle() time.Duration {
 	return time.Duration(p.idleUntil.Load())
 }
 
-// markReady puts a partition into the ready set. mu is held.
+// markReady puts a partition into the ready set. The caller holds mu.
 func (s *session) markReady(p *sessionPartition) {
 	if p.idle.Load() {
 		p.idleUntil.Store(s.lastUsed.Load())
@@ -101,16 +111,19 @@ func (s *session) markReady(p *sessionPartition) {
 	}
 }
 
-// onChange runs after a subscribed partition has changed, and reports whether that ends a wait.
+// onChange runs after a subscribed partition has changed, and reports whether the change ends the
+// wait of the parked fetch.
 func (s *session) onChange(p *sessionPartition) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.markReady(p)
 	if p.changed && s.parked == nil {
-		p.subscribe(nil) // until the next fetch: an abandoned session must not slow down appends
+		// This is the second change since the last fetch, and no fetch is waiting. Unsubscribe
+		// until the next fetch, so that an abandoned session does not slow down appends.
+		p.subscribe(nil)
 	}
 	p.changed = true
-	return s.parked != nil && s.endsWait(p)
+	return s.parked != nil && s.unparkIfSatisfied(p)
 }
 
 func (s *session) wakeFetch() { s.m.purgatory.Notify(&s.fetches) }
@@ -119,9 +132,10 @@ func (s *session) wakeFetch() { s.m.purgatory.Notify(&s.fetches) }
 func (s *session) collect(f *Fetch) {
 	s.ready = slices.DeleteFunc(s.ready, func(p *sessionPartition) bool { return p.dropped })
 	slices.SortFunc(s.ready, func(a, b *sessionPartition) int { return cmp.Compare(a.turn, b.turn) })
-	f.Parts, f.idle = f.Parts[:0], len(s.byKey)-len(s.ready)
+	f.Parts, f.idleParts = f.Parts[:0], len(s.byKey)-len(s.ready)
 	for _, p := range s.ready {
-		// The read will report a lookup error.
+		// A lookup error is ignored here, because the read looks the partition up again and reports
+		// it.
 		source, _ := s.m.Partition(TopicPartition{Topic: p.part.Topic, Partition: p.part.Index})
 		p.subscribe(source)
 		p.changed = false
@@ -129,12 +143,13 @@ func (s *session) collect(f *Fetch) {
 	}
 }
 
-// isLatest reports whether f is the session's latest fetch. mu is held.
+// isLatest reports whether f is the session's latest fetch. The caller holds mu.
 func (s *session) isLatest(f *Fetch) bool {
-	return !s.closed && s.epoch == NextSessionEpoch(f.use.epoch)
+	return !s.closed && s.epoch == NextSessionEpoch(f.sessionUse.epoch)
 }
 
-// park lets f wait, unless enough has changed since its read.
+// park makes f the session's parked fetch. It leaves f unparked, so that f responds at once, if a
+// newer fetch has arrived or if enough bytes have arrived since f's first read.
 func (s *session) park(f *Fetch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,32 +158,33 @@ func (s *session) park(f *Fetch) {
 	}
 	for i := range f.Parts {
 		part := &f.Parts[i]
-		part.entry.blocked = part.Err != 0
+		part.entry.rejected = part.Err != 0
 	}
-	s.parked, s.readable = f, 0
+	s.parked, s.readableBytes = f, 0
 	for _, p := range s.ready {
 		if p.source == nil { // onChange has ended the subscription
 			source, _ := s.m.Partition(TopicPartition{Topic: p.part.Topic, Partition: p.part.Index})
 			p.subscribe(source)
 		}
-		p.readable = 0
-		if s.endsWait(p) {
+		p.readableBytes = 0
+		if s.unparkIfSatisfied(p) {
 			return
 		}
 	}
 }
 
-// endsWait counts the bytes that the parked fetch could read from p, and unparks it if there are
-// enough. The caller holds mu.
-func (s *session) endsWait(p *sessionPartition) bool {
-	if p.blocked || p.dropped {
+// unparkIfSatisfied updates the number of bytes that the parked fetch could read from p. It unparks
+// the fetch, and returns true, if the fetch now has MinBytes, an error or a newer high watermark to
+// report. The caller holds mu.
+func (s *session) unparkIfSatisfied(p *sessionPartition) bool {
+	if p.rejected || p.dropped {
 		return false
 	}
 	if f := s.parked; p.source != nil {
 		n, err := p.source.availableBytes(f, &p.part)
-		s.readable += n - p.readable
-		p.readable = n
-		if err == nil && s.readable < f.MinBytes &&
+		s.readableBytes += n - p.readableBytes
+		p.readableBytes = n
+		if err == nil && s.readableBytes < f.MinBytes &&
 			!(f.isFollower() && f.needsHighWatermark(&p.part, p.source.HighWatermark())) {
 			return false
 		}
@@ -193,7 +209,9 @@ func (s *session) unpark(f *Fetch) {
 	}
 }
 
-// settle takes the partitions that f has read to their end out of the ready set. mu is held.
+// settle updates the ready set after the fetch f. A partition that returned records moves to the
+// end of the read order. A partition that has nothing more to report, and has not changed since the
+// read, becomes idle. The caller holds mu.
 func (s *session) settle(f *Fetch) {
 	for i := range f.Results {
 		p, r := f.Parts[i].entry, &f.Results[i]
@@ -201,22 +219,23 @@ func (s *session) settle(f *Fetch) {
 			s.nextTurn(p)
 		}
 		if r.settled && !p.changed && p.source == f.Parts[i].partition {
-			p.blocked, p.readable = false, 0
+			p.rejected, p.readableBytes = false, 0
 			p.idle.Store(true)
 		}
 	}
 	s.ready = slices.DeleteFunc(s.ready, func(p *sessionPartition) bool { return p.idle.Load() })
 }
 
-// nextTurn moves a partition to the end of the order, so that none starves under max_bytes.
+// nextTurn moves a partition to the end of the read order. The partitions thus take turns at being
+// read first, and none starves when max_bytes is too small for all of them.
 func (s *session) nextTurn(p *sessionPartition) {
 	s.turns++
 	p.turn = s.turns
 }
 
-// drop ends a partition's subscription for good. mu is held.
+// drop ends the subscription of a partition that leaves the session. The caller holds mu.
 func (s *session) drop(p *sessionPartition) {
-	s.markReady(p)
+	s.markReady(p) // stops lastIdle from advancing; collect removes the partition from the ready set
 	p.subscribe(nil)
 	p.dropped = true
 }
@@ -233,10 +252,13 @@ func (s *session) close() {
 	s.wakeFetch()
 }
 
-// isSettled reports whether reading a part again would have no result and no side effect until the
-// partition changes. Three kinds of read never settle: those that may redirect a consumer by rack,
-// those on a follower, which record that it has consumers, and those that may expand the ISR. The
-// caller holds mu shared.
+// isSettled reports whether a part may become idle: until the partition changes, reading it again
+// would return nothing and have no side effect. The caller holds mu for reading.
+//
+// Three kinds of read are never settled, because they must be repeated on every fetch:
+//   - a read by a consumer with a rack, which the leader may redirect to a follower;
+//   - a read served by a follower, which notes the time of its last consumer read;
+//   - a read by a follower outside the ISR, which may expand the ISR.
 func (p *Partition) isSettled(f *Fetch, part *FetchPart, r *FetchResult) bool {
 	if part.entry == nil || !p.isLeader || r.DivergingEpoch >= 0 || part.Offset < f.readLimit(p.log) {
 		return false

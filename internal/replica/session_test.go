@@ -229,7 +229,7 @@ func TestSessionsShareALimitOfPartitions(t *testing.T) {
 
 func TestAbandonedSessionsExpire(t *testing.T) {
 	w := newWorld(t)
-	w.Sessions.eviction = time.Minute
+	w.Sessions.evictionAge = time.Minute
 	w.create("t", 1, 1)
 	w.session(0, 0, 0, nil, part("t", 0))
 	used := w.session(0, 0, 0, nil, part("t", 0)).id

@@ -5,11 +5,12 @@ import (
 	"log/slog"
 )
 
-// The calls in this file go to state.change.logger, at DEBUG: one line for each partition.
+// This file holds the DEBUG messages about single partitions. The log handler recognizes the file's
+// name, and assigns them to the logger state.change.logger.
 
 func (p *Partition) logState(s State, newEpoch bool) {
-	if log := p.m.env.Logger(); log.Enabled(context.Background(), slog.LevelDebug) {
-		log.Debug("Applied partition state", "topic", p.Topic, "partition", p.Index,
+	if logger := p.m.env.Logger(); logger.Enabled(context.Background(), slog.LevelDebug) {
+		logger.Debug("Applied partition state", "topic", p.Topic, "partition", p.Index,
 			"leader", s.Leader, "leaderEpoch", s.LeaderEpoch, "newLeaderEpoch", newEpoch,
 			"partitionEpoch", s.PartitionEpoch, "replicas", s.Replicas, "isr", s.ISR)
 	}
@@ -23,19 +24,20 @@ func (m *Manager) logOpenFailure(tp TopicPartition, err error) {
 	m.env.Logger().Debug("Cannot open log", "topic", tp.Topic, "partition", tp.Partition, "error", err)
 }
 
-// logLaggingFollower is called with followersMu held.
+// logLaggingFollower logs a follower that is proposed to leave the ISR. The caller holds
+// followersMu.
 func (p *Partition) logLaggingFollower(f *follower, leaderEnd int64) {
 	p.m.env.Logger().Debug("Proposing to shrink the ISR", "topic", p.Topic, "partition", p.Index,
 		"follower", f.id, "followerEndOffset", f.logEnd, "leaderEndOffset", leaderEnd)
 }
 
-// logISRResult is called with mu held.
+// logISRResult logs the ISR that the controller has accepted. The caller holds mu.
 func (p *Partition) logISRResult() {
 	p.m.env.Logger().Debug("Controller accepted the ISR", "topic", p.Topic, "partition", p.Index,
 		"isr", p.state.ISR, "partitionEpoch", p.state.PartitionEpoch)
 }
 
-// logTruncation is called with mu held.
+// logTruncation logs why a follower's log end offset is reset. The caller holds mu.
 func (p *Partition) logTruncation(oldEnd, newEnd int64, reason string) {
 	p.m.env.Logger().Debug("Resetting a follower's log end offset", "topic", p.Topic, "partition", p.Index,
 		"from", oldEnd, "to", newEnd, "leader", p.state.Leader, "leaderEpoch", p.state.LeaderEpoch, "reason", reason)

@@ -9,10 +9,10 @@ import (
 
 // Traffic holds the broker's counters since its start. Any goroutine may read them.
 type Traffic struct {
-	MessagesIn, BytesIn, BytesOut              atomic.Int64 // of clients, in batch bytes as stored
+	MessagesIn, BytesIn, BytesOut              atomic.Int64 // client traffic; bytes are those of the batches as stored
 	ReplicationBytesIn, ReplicationBytesOut    atomic.Int64
 	ISRShrinks, ISRExpands, FailedISRUpdates   atomic.Int64
-	FailedProduceRequests, FailedFetchRequests atomic.Int64 // by partition, without routine errors
+	FailedProduceRequests, FailedFetchRequests atomic.Int64 // once for each failed partition; routine errors do not count
 }
 
 // Stats counts the replicas of a broker, like Kafka's metrics of the same names.
@@ -21,7 +21,7 @@ type Stats struct {
 	UnderReplicated, UnderMinISR, AtMinISR, Reassigning int // among the partitions led here
 }
 
-// Stats visits every replica.
+// Stats computes the counts. It visits every replica to do so.
 func (m *Manager) Stats() Stats {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -29,14 +29,14 @@ func (m *Manager) Stats() Stats {
 	for _, t := range m.byName {
 		for _, p := range t.partitions {
 			if p != nil {
-				p.count(&s)
+				p.addToStats(&s)
 			}
 		}
 	}
 	return s
 }
 
-func (p *Partition) count(s *Stats) {
+func (p *Partition) addToStats(s *Stats) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	s.Partitions++
@@ -47,13 +47,14 @@ func (p *Partition) count(s *Stats) {
 		return
 	}
 	s.Leaders++
-	if len(p.state.Replicas)-len(p.state.Adding) > len(p.state.ISR) { // replicas that are being added do not count as missing
+	// Replicas that a reassignment is still adding do not count as missing from the ISR.
+	if len(p.state.Replicas)-len(p.state.Adding) > len(p.state.ISR) {
 		s.UnderReplicated++
 	}
-	switch need := p.effectiveMinISR(); {
-	case len(p.state.ISR) < need:
+	switch minISR := p.effectiveMinISR(); {
+	case len(p.state.ISR) < minISR:
 		s.UnderMinISR++
-	case len(p.state.ISR) == need:
+	case len(p.state.ISR) == minISR:
 		s.AtMinISR++
 	}
 	if len(p.state.Adding)+len(p.state.Removing) > 0 {
@@ -61,16 +62,16 @@ func (p *Partition) count(s *Stats) {
 	}
 }
 
-// routineFetchErrors accompany changes of leaders, topics and logs. As in Kafka, they do not count
-// as failed requests.
+// routineFetchErrors are the errors that occur in normal operation, when leaders move, topics are
+// deleted or logs are truncated. As in Kafka, they do not count as failed requests.
 var routineFetchErrors = []int16{
 	kerr.None, kerr.OffsetOutOfRange.Code, kerr.UnknownTopicOrPartition.Code, kerr.UnknownTopicId.Code,
 	kerr.InconsistentTopicId.Code, kerr.NotLeaderOrFollower.Code, kerr.FencedLeaderEpoch.Code,
 	kerr.UnknownLeaderEpoch.Code, kerr.KafkaStorageError.Code,
 }
 
-// count adds the fetch's results to the traffic counters.
-func (f *Fetch) count() {
+// countTraffic adds the fetch's results to the traffic counters.
+func (f *Fetch) countTraffic() {
 	bytes := int64(0)
 	for i := range f.Results {
 		size, failed := int64(f.Results[i].Records.Len), !slices.Contains(routineFetchErrors, f.Results[i].Err)

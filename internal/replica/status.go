@@ -16,7 +16,8 @@ type TopicTraffic struct {
 	FailedProduceRequests, FailedFetchRequests atomic.Int64
 }
 
-// trafficOf returns the counters for a new partition of a topic.
+// trafficOf returns the counters for a new partition of a topic. All partitions of a topic share
+// one TopicTraffic, so it returns that of an existing partition if there is one.
 func (m *Manager) trafficOf(name string) *TopicTraffic {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -39,7 +40,8 @@ type Status struct {
 	Leads, Offline                              bool
 	MinISR                                      int
 	LogStart, LastStable, HighWatermark, LogEnd int64
-	// Followers and PendingISR, the ISR of an AlterPartition in flight, are set on the leader.
+	// Followers and PendingISR are set only on the leader. PendingISR is the ISR proposed by an
+	// AlterPartition request that is in flight, or nil.
 	Followers  []FollowerStatus
 	PendingISR []int32
 }
@@ -51,7 +53,8 @@ type FollowerStatus struct {
 	SinceFetch, SinceCaughtUp time.Duration
 }
 
-// Describe overwrites s, reusing its Followers. now is the monotonic time.
+// Describe overwrites s with the replica's current status, reusing the memory of s.Followers. now
+// is the current monotonic time.
 func (p *Partition) Describe(s *Status, now time.Duration) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -61,7 +64,8 @@ func (p *Partition) Describe(s *Status, now time.Duration) {
 	if s.Offline {
 		return
 	}
-	// Read the offsets in ascending order, so that a concurrent append cannot invert them.
+	// The offsets satisfy LogStart <= LastStable <= HighWatermark <= LogEnd. Read them in that
+	// order, so that the snapshot satisfies this too while appends make them grow.
 	s.LogStart, s.LastStable, s.HighWatermark = p.log.StartOffset(), p.log.LastStableOffset(), p.log.HighWatermark()
 	if p.isLeader {
 		p.describeFollowers(s, now)
@@ -88,7 +92,8 @@ func (p *Partition) describeFollowers(s *Status, now time.Duration) {
 	}
 }
 
-// Each visits this node's partitions by topic name and index, without holding a lock.
+// Each calls visit for each local replica, ordered by topic name and partition index. No lock is
+// held during the calls.
 func (m *Manager) Each(visit func(*Partition)) {
 	m.mu.RLock()
 	topics := slices.Collect(maps.Values(m.byName))

@@ -8,10 +8,12 @@ import (
 	"github.com/ottla-io/ottla/internal/replica/throttle"
 )
 
-// throttles are a broker's limits on replication from it, replication to it, and moves between its
-// log directories. Each Partition records whether the first two apply to it.
+// throttles are a broker's three limits on the rate of copying replicas. Each Partition knows
+// whether the leader and follower throttles apply to it.
 type throttles struct {
-	leader, follower, moves *throttle.Throttle
+	leader   *throttle.Throttle // replication from this broker
+	follower *throttle.Throttle // replication to this broker
+	moves    *throttle.Throttle // moves between this broker's log directories
 }
 
 func newThrottles(e env.Env, cfg *Config) throttles {

@@ -1,17 +1,19 @@
 package replica
 
-// wake re-checks every request that waits for this partition. The caller holds no lock.
+// wake tells the requests that wait for this partition that it has changed, so that each checks
+// whether it can complete. The caller holds no lock.
 func (p *Partition) wake() { wakeAll(p) }
 
-// wakeAll is wake for partitions that have changed together. All of them enter their sessions' ready
-// sets before a parked fetch responds, so that one fetch round carries them all.
+// wakeAll is like wake, for partitions that have changed together. It first marks all of them as
+// changed in the fetch sessions, and only then lets the sessions' waiting fetches respond. One
+// fetch response thus carries the records of all the partitions.
 func wakeAll(partitions ...*Partition) {
 	var buffer [8]*session
-	unparked := buffer[:0]
+	sessionsToWake := buffer[:0]
 	for _, p := range partitions {
-		unparked = p.subscribers.notify(unparked)
+		sessionsToWake = p.subscribers.notify(sessionsToWake)
 	}
-	for _, s := range unparked {
+	for _, s := range sessionsToWake {
 		s.wakeFetch()
 	}
 	for _, p := range partitions {
@@ -19,6 +21,8 @@ func wakeAll(partitions ...*Partition) {
 	}
 }
 
+// wakeWaiters notifies the requests in the purgatory that watch this partition directly, and the
+// high watermark listeners.
 func (p *Partition) wakeWaiters() {
 	p.m.purgatory.Notify(&p.produces)
 	p.m.purgatory.Notify(&p.fetches)

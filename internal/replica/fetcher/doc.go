@@ -5,7 +5,7 @@
 // the logs that need it (flush.go), sends a Fetch (request.go), and appends or truncates as the
 // response says (response.go). The next request's offsets tell the leader what the follower has.
 //
-// Called by replica.Manager when it applies metadata. Each fetcher runs on its own queue.
+// Called by replica.Manager when it applies metadata. Each fetcher runs on its own event queue.
 //
 // Never writes to a log itself: replica.Partition does, and rejects a write from an old leader epoch.
 //

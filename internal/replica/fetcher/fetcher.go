@@ -14,29 +14,31 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// fetcher replicates partitions from one leader (Kafka's ReplicaFetcherThread). It keeps one
-// request in flight, in a fetch session, so that a request lists only the partitions that changed
-// (KIP-227). Its state is owned by the queue.
+// fetcher replicates partitions from one leader (Kafka's ReplicaFetcherThread). It has one request
+// in flight at a time. It uses a fetch session, so a request lists only the partitions that have
+// changed (KIP-227). Its fields are accessed only by events on its queue.
 type fetcher struct {
 	m              *Manager
 	id             fetcherID
 	queue          *fetcherQueue
-	partitionCount int // owned by Manager, not by the queue
+	partitionCount int // an exception: only the Manager accesses this field
 
 	client     *rpc.Client
 	partitions []*partitionState // sorted by topic and index
 	byID       map[partitionID]*partitionState
-	// pending are the partitions that the next request may have to list or forget. The session has
-	// the current state of all others, so a round costs only as much as has changed.
-	pending  []*partitionState
-	inFlight bool
+	// dirty holds the partitions that the next request may have to list or remove from the session.
+	// For all other partitions the leader's session is up to date, so a round does not look at
+	// them.
+	dirty    []*partitionState
+	inFlight bool // a request is in flight
 	closed   bool
 	timer    env.Timer // set while every partition is backing off
 
-	sentAt, nextInterrupt time.Duration // see interrupt
-	interrupting          bool
+	sentAt        time.Duration // when the last fetch was sent
+	nextInterrupt time.Duration // the earliest time at which a fetch may be interrupted again
+	interrupting  bool          // an interrupt is scheduled
 
-	session      int32
+	sessionID    int32
 	sessionEpoch int32
 	toForget     []*partitionState // partitions that the next request removes from the session
 
@@ -52,24 +54,25 @@ type partitionID struct {
 // partitionState is a fetcher's state for one partition (Kafka's PartitionFetchState).
 type partitionState struct {
 	p                  *replica.Partition
-	epoch              int32 // the leader epoch
+	leaderEpoch        int32
 	position           replica.Position
 	backoffUntil       time.Duration // the partition is not fetched before this time
-	staleLeaderRetries int           // consecutive responses from a broker that did not know yet that it leads
+	staleLeaderRetries int           // consecutive responses in which the leader did not know yet that it leads
 	outOfRange         bool          // the leader does not have the fetch offset
 	caughtUp           bool          // the last response brought the log up to the high watermark
-	removed            bool
-	pending            bool // in fetcher.pending
-	inSession          bool
-	sent               sessionEntry // valid while inSession
-	lastError          string       // already logged
+	removed            bool          // the fetcher no longer follows the partition
+	dirty              bool          // the partition is in fetcher.dirty
+	inSession          bool          // the leader's fetch session contains the partition
+	sent               sessionEntry  // valid while inSession
+	lastError          string        // the last error that was logged, so that it is not logged again
 }
 
-// sessionEntry is a partition's state as last sent, which is what the next response refers to.
+// sessionEntry is what the fetcher last sent for a partition. The leader's session remembers these
+// values, and its responses refer to them until the fetcher sends new ones.
 type sessionEntry struct {
-	epoch         int32
+	leaderEpoch   int32
 	position      replica.Position
-	highWatermark int64 // the one that this follower reported as known
+	highWatermark int64 // the high watermark that this follower reported to know (KIP-1166)
 }
 
 func newFetcher(m *Manager, id fetcherID) *fetcher {
@@ -87,13 +90,15 @@ func (m *Manager) newLeaderClient(id fetcherID) *rpc.Client {
 	})
 }
 
-// interruptDelay gives a fetch that is not parked time to complete by itself.
+// interruptDelay is how long interrupt waits before it closes the connection. A fetch that the
+// leader answers at once completes within this time, and needs no interrupt.
 const interruptDelay = 20 * time.Millisecond
 
-// interrupt abandons the fetch in flight. The leader may park that fetch for
-// replica.fetch.wait.max.ms, while the producers of a partition that it has just taken over wait
-// for this follower. Only closing the connection cancels a fetch, so a fetcher does this at most
-// once per wait time.
+// interrupt abandons the fetch in flight, so that the next fetch can include a partition whose
+// leader has just changed. The leader may hold the current fetch for replica.fetch.wait.max.ms, and
+// acks=all producers of that partition would wait for this follower all that time. The only way to
+// cancel a fetch is to close the connection, so a fetcher interrupts at most once per
+// replica.fetch.wait.max.ms.
 func (f *fetcher) interrupt() {
 	now, sentAt := f.m.env.Monotonic(), f.sentAt
 	if !f.inFlight || f.interrupting || now < f.nextInterrupt || now >= sentAt+f.m.cfg.MaxWait {
@@ -116,16 +121,16 @@ func (f *fetcher) follow(p *replica.Partition, epoch int32) {
 	f.queue.Post("follow", func() {
 		i, found := f.find(p)
 		if !found {
-			state := &partitionState{p: p, epoch: -1}
+			state := &partitionState{p: p, leaderEpoch: -1}
 			f.partitions = slices.Insert(f.partitions, i, state)
 			f.byID[partitionID{p.ID, p.Index}] = state
 		}
-		if state := f.partitions[i]; state.epoch != epoch {
-			state.epoch, state.backoffUntil, state.staleLeaderRetries = epoch, 0, 0
+		if state := f.partitions[i]; state.leaderEpoch != epoch {
+			state.leaderEpoch, state.backoffUntil, state.staleLeaderRetries = epoch, 0, 0
 			state.outOfRange, state.caughtUp = false, false
 			f.updatePosition(state)
-			f.markPending(state)
-			if epoch > 0 {
+			f.markDirty(state)
+			if epoch > 0 { // a leader change; epoch 0 is a newly created partition
 				f.interrupt()
 			}
 		}
@@ -156,7 +161,8 @@ func (f *fetcher) close() {
 	})
 }
 
-func (f *fetcher) find(p *replica.Partition) (int, bool) {
+// find returns the index of p in f.partitions, or the index at which to insert it.
+func (f *fetcher) find(p *replica.Partition) (index int, found bool) {
 	i, found := slices.BinarySearchFunc(f.partitions, p, (*partitionState).compare)
 	return i, found && f.partitions[i].p == p
 }
@@ -165,27 +171,29 @@ func (state *partitionState) compare(p *replica.Partition) int {
 	return cmp.Or(strings.Compare(state.p.Topic, p.Topic), cmp.Compare(state.p.Index, p.Index), state.p.ID.Compare(p.ID))
 }
 
-// markPending makes the next round consider a partition.
-func (f *fetcher) markPending(state *partitionState) {
-	if !state.pending {
-		state.pending, f.pending = true, append(f.pending, state)
+// markDirty makes the next round look at a partition.
+func (f *fetcher) markDirty(state *partitionState) {
+	if !state.dirty {
+		state.dirty, f.dirty = true, append(f.dirty, state)
 	}
 }
 
-// prune keeps only those partitions pending whose request can change without a response: when a
-// backoff or a throttle ends, or a local consumer goes away.
-func (f *fetcher) prune() {
-	f.pending = slices.DeleteFunc(f.pending, func(state *partitionState) bool {
-		state.pending = state.backoffUntil > 0 || state.outOfRange ||
+// pruneDirty runs after a request has been built, and removes the partitions from f.dirty that need
+// no attention until a response mentions them. A partition stays dirty if its next request can
+// change even without a response: it is backing off, out of range or throttled, or it has reported
+// a high watermark, which it stops doing when consumers stop reading from this follower.
+func (f *fetcher) pruneDirty() {
+	f.dirty = slices.DeleteFunc(f.dirty, func(state *partitionState) bool {
+		state.dirty = state.backoffUntil > 0 || state.outOfRange ||
 			!state.caughtUp && state.p.FollowerThrottled() || state.sent.highWatermark != math.MaxInt64
-		return !state.pending
+		return !state.dirty
 	})
 }
 
-// updatePosition reads where the local log ends. A replica that no longer follows in this epoch
-// backs off until the Manager updates it.
+// updatePosition reads where the local log ends. If the replica no longer follows in this leader
+// epoch, the partition backs off until the Manager passes on the new epoch or removes it.
 func (f *fetcher) updatePosition(state *partitionState) {
-	position, err := state.p.FetchPosition(state.epoch)
+	position, err := state.p.FetchPosition(state.leaderEpoch)
 	if err != nil {
 		f.onPartitionError(state, err)
 		return
@@ -193,8 +201,8 @@ func (f *fetcher) updatePosition(state *partitionState) {
 	state.position = position
 }
 
-// onPartitionError makes a partition back off. A partition whose log directory has failed is
-// dropped.
+// onPartitionError makes a partition back off. If the partition's log directory has failed, the
+// fetcher also stops following it.
 func (f *fetcher) onPartitionError(state *partitionState, err error) {
 	if state.p.Log() == nil {
 		f.unfollow(state.p)
@@ -214,20 +222,20 @@ func (f *fetcher) sendNext() {
 		f.timer = nil
 	}
 	now := f.m.env.Monotonic()
-	earliest := time.Duration(-1)
+	firstBackoffEnd := time.Duration(-1)
 	throttleDelay := f.m.replicas.FollowerThrottle().Delay()
-	f.pending = slices.DeleteFunc(f.pending, func(state *partitionState) bool { return state.removed })
-	slices.SortFunc(f.pending, func(a, b *partitionState) int { return a.compare(b.p) })
+	f.dirty = slices.DeleteFunc(f.dirty, func(state *partitionState) bool { return state.removed })
+	slices.SortFunc(f.dirty, func(a, b *partitionState) int { return a.compare(b.p) })
 	f.flush()
 	var ready, outOfRange []*partitionState
-	for _, state := range f.pending {
+	for _, state := range f.dirty {
 		if throttleDelay > 0 && !state.caughtUp && state.p.FollowerThrottled() {
 			state.backoffUntil = max(state.backoffUntil, now+throttleDelay)
 		}
 		switch {
 		case state.backoffUntil > now:
-			if earliest < 0 || state.backoffUntil < earliest {
-				earliest = state.backoffUntil
+			if firstBackoffEnd < 0 || state.backoffUntil < firstBackoffEnd {
+				firstBackoffEnd = state.backoffUntil
 			}
 		case state.outOfRange:
 			outOfRange = append(outOfRange, state)
@@ -238,13 +246,15 @@ func (f *fetcher) sendNext() {
 	switch {
 	case len(outOfRange) > 0:
 		f.resetOutOfRange(outOfRange)
-	case len(ready) > 0 || len(f.pending) < len(f.partitions):
+	case len(ready) > 0 || len(f.dirty) < len(f.partitions):
 		wait := f.m.cfg.MaxWait
-		if earliest >= 0 { // a partition's backoff must not be prolonged by a parked fetch
-			wait = min(wait, earliest-now+time.Millisecond)
+		// Make the leader respond by the time the first backoff ends, so that the partition can be
+		// fetched again without further delay.
+		if firstBackoffEnd >= 0 {
+			wait = min(wait, firstBackoffEnd-now+time.Millisecond)
 		}
 		f.fetch(ready, wait)
-	case earliest >= 0:
-		f.timer = f.queue.After(earliest-now, "back-off", func() { f.timer = nil; f.sendNext() })
+	case firstBackoffEnd >= 0:
+		f.timer = f.queue.After(firstBackoffEnd-now, "back-off", func() { f.timer = nil; f.sendNext() })
 	}
 }

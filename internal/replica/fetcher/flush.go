@@ -11,8 +11,8 @@ import (
 func (f *fetcher) flush() {
 	var unflushed []*partitionState
 	var logs []replica.Log
-	for _, state := range f.pending {
-		if log := state.p.Log(); log == nil { // offline, perhaps because the fsync failed
+	for _, state := range f.dirty {
+		if log := state.p.Log(); log == nil { // the replica is offline, perhaps because an fsync failed
 			f.withhold(state, replica.ErrNotFollowing)
 		} else if log.NeedsFlush() {
 			unflushed, logs = append(unflushed, state), append(logs, log)
@@ -30,7 +30,8 @@ func (f *fetcher) flush() {
 	}
 }
 
-// withhold keeps a partition out of the next request, even if replica.fetch.backoff.ms is 0.
+// withhold keeps a partition whose records may not be on disk out of the next request. It adds a
+// millisecond to the backoff, so that this works even if replica.fetch.backoff.ms is 0.
 func (f *fetcher) withhold(state *partitionState, err error) {
 	f.onPartitionError(state, err)
 	state.backoffUntil += time.Millisecond

@@ -10,20 +10,24 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
-// errRequestFailed fails the partitions of a request whose error has already been logged.
+// errRequestFailed is the error of each partition in a request that failed as a whole. The
+// request's own error has already been logged, so this error is not logged.
 var errRequestFailed = errors.New("the request to the leader failed")
 
-// warnAfter is how long requests may fail before that is worth a warning. A leader that has died is
-// replaced well within this time, which ends its fetchers.
+// warnAfter is how long requests may go unanswered before the fetcher logs a warning. If a leader
+// dies, the controller replaces it well within this time, and its fetchers are closed without a
+// warning.
 const warnAfter = 30 * time.Second
 
-// failureLog keeps a fetcher, which retries every second, from repeating itself in the log.
+// failureLog remembers which failures a fetcher has logged. A fetcher retries every second, and
+// would otherwise log the same failure on each retry.
 type failureLog struct {
 	failing      bool // the last request failed
 	failingSince time.Duration
-	warned       bool
+	warned       bool // the current run of failed requests has been logged as a warning
 
-	// partitions have failed with a new error since the last request; firstErr is the first one's.
+	// partitions lists the partitions that have failed with a new error since the last request.
+	// firstErr is the error of the first of them.
 	partitions []replica.TopicPartition
 	firstErr   error
 }
@@ -45,8 +49,9 @@ func (f *fetcher) logPartitionFailures() {
 	}
 }
 
-// logRequestFailure warns once: at once if the leader rejected the request, and after warnAfter if
-// it did not respond.
+// logRequestFailure logs one warning for a run of failed requests, and the other failures at DEBUG.
+// The warning comes immediately if the leader rejected the request, and only after warnAfter if the
+// leader did not respond.
 func (f *fetcher) logRequestFailure(err error) {
 	l, now := &f.failures, f.m.env.Monotonic()
 	if !l.failing {

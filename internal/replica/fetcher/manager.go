@@ -44,15 +44,15 @@ func ConfigFrom(n *config.Node, dialer rpc.Dialer) Config {
 	}
 }
 
-// fetcherID identifies one of a leader's fetchers. There can be several, so that a slow partition
-// does not delay all others.
+// fetcherID identifies one of the fetchers that replicate from a leader. A leader can have several
+// fetchers, so that a slow partition does not delay all its other partitions.
 type fetcherID struct {
 	leader int32
 	shard  int
 }
 
 // Manager assigns followed partitions to fetchers (Kafka's ReplicaFetcherManager). It implements
-// replica.Fetchers, whose calls never overlap.
+// replica.Fetchers. It needs no lock, because replica.Manager never calls it concurrently.
 type Manager struct {
 	env         env.Env
 	cfg         Config
@@ -127,7 +127,8 @@ func (m *Manager) Close() {
 	}
 }
 
-// sortedFetchers keeps map order out of the order of events, so that a simulator seed replays.
+// sortedFetchers returns the fetchers in a fixed order. Iterating over the map would post events in
+// random order, and a simulator run could then not be reproduced from its seed.
 func (m *Manager) sortedFetchers() []*fetcher {
 	return slices.SortedFunc(maps.Values(m.fetchers), func(a, b *fetcher) int {
 		return cmp.Or(cmp.Compare(a.id.leader, b.id.leader), cmp.Compare(a.id.shard, b.id.shard))

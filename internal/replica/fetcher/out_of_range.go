@@ -8,8 +8,9 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
-// resetOutOfRange asks the leader for the log end offsets and then the log start offsets of
-// partitions that got OFFSET_OUT_OF_RANGE, and moves their local logs into that range.
+// resetOutOfRange recovers the partitions that got OFFSET_OUT_OF_RANGE. It asks the leader for
+// their log end offsets and then for their log start offsets, and truncates or restarts each local
+// log so that it ends within that range.
 func (f *fetcher) resetOutOfRange(partitions []*partitionState) {
 	f.inFlight = true
 	f.listOffsets(partitions, replica.LatestTimestamp, func(ends []int64) {
@@ -20,9 +21,9 @@ func (f *fetcher) resetOutOfRange(partitions []*partitionState) {
 					continue
 				}
 				state.outOfRange = false
-				err := state.p.ResetOutOfRange(state.epoch, starts[i], ends[i])
+				err := state.p.ResetOutOfRange(state.leaderEpoch, starts[i], ends[i])
 				if err == nil {
-					err = f.checkProgress(state, true)
+					err = f.checkProgress(state, true /* expectProgress */)
 				}
 				if err != nil {
 					f.onPartitionError(state, err)
@@ -33,14 +34,14 @@ func (f *fetcher) resetOutOfRange(partitions []*partitionState) {
 	})
 }
 
-// listOffsets looks up one timestamp for each partition. A partition that fails gets -1 and backs
-// off.
+// listOffsets asks the leader for the offset of timestamp in each partition, and passes the offsets
+// to done in the same order. A partition whose lookup fails gets offset -1, and backs off.
 func (f *fetcher) listOffsets(partitions []*partitionState, timestamp int64, done func([]int64)) {
 	req := protocol.NewListOffsetsRequest()
 	req.ReplicaId = f.m.cfg.NodeID
 	for _, state := range partitions {
 		p := protocol.NewListOffsetsRequestListOffsetsPartition()
-		p.PartitionIndex, p.CurrentLeaderEpoch, p.Timestamp = state.p.Index, state.epoch, timestamp
+		p.PartitionIndex, p.CurrentLeaderEpoch, p.Timestamp = state.p.Index, state.leaderEpoch, timestamp
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].Name != state.p.Topic {
 			req.Topics = append(req.Topics, protocol.ListOffsetsRequestListOffsetsTopic{Name: state.p.Topic})
 		}
@@ -59,6 +60,8 @@ func (f *fetcher) listOffsets(partitions []*partitionState, timestamp int64, don
 	})
 }
 
+// offsetsFrom extracts each partition's offset from a response. err is the request's error, if it
+// failed as a whole.
 func (f *fetcher) offsetsFrom(partitions []*partitionState, resp *protocol.ListOffsetsResponse, err error) []int64 {
 	offsets := make([]int64, len(partitions))
 	if err != nil {

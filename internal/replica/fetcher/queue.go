@@ -7,9 +7,10 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// fetcherQueue is a queue that can be stopped synchronously. When a partition moves to another
-// fetcher within one leader epoch, nothing else keeps the old fetcher from truncating what the new
-// one has appended.
+// fetcherQueue is an event queue that can be stopped synchronously: after stop has returned, no
+// event runs. This matters when num.replica.fetchers changes and a partition moves to another
+// fetcher. The leader epoch stays the same, so the Partition would still accept writes from the old
+// fetcher, which could truncate records that the new fetcher has appended.
 type fetcherQueue struct {
 	env.Queue
 	mu      sync.Mutex // held while an event runs
@@ -24,8 +25,9 @@ func (q *fetcherQueue) After(d time.Duration, name string, fn func()) env.Timer 
 
 func (q *fetcherQueue) guard(fn func()) func() { return func() { q.run(fn) } }
 
-// run runs an event on the caller's goroutine, ahead of the posted ones. A fetch round thus stays on
-// its connection's goroutine, from reading the response to writing the next request.
+// run runs an event directly on the caller's goroutine, without waiting for the posted events. The
+// fetcher handles responses this way, so that reading a response, appending its records and writing
+// the next request all happen on the connection's goroutine, without a goroutine switch.
 func (q *fetcherQueue) run(fn func()) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

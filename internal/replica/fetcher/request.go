@@ -8,22 +8,26 @@ import (
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
+// endSession forgets the fetch session, so that the next request is a full fetch that lists every
+// partition and opens a new session.
 func (f *fetcher) endSession() {
-	f.session, f.sessionEpoch, f.toForget = 0, replica.InitialSessionEpoch, nil
+	f.sessionID, f.sessionEpoch, f.toForget = 0, replica.InitialSessionEpoch, nil
 	for _, state := range f.partitions {
 		state.inSession = false
-		f.markPending(state)
+		f.markDirty(state)
 	}
 }
 
-// fetch sends a Fetch that updates the ready partitions. The other pending ones leave the session.
+// fetch sends a Fetch request that may wait on the leader for up to wait. ready holds the changed
+// partitions that can be fetched now. The changed partitions that are backing off or out of range
+// are removed from the session.
 func (f *fetcher) fetch(ready []*partitionState, wait time.Duration) {
 	version := f.m.replicas.Image().Features.MetadataVersion().FetchVersion()
 	req := f.buildRequest(ready, version)
 	req.MaxWaitMs = int32(wait.Milliseconds())
 	f.inFlight, f.sentAt = true, f.m.env.Monotonic()
 	timeout := f.m.cfg.Timeout + f.m.cfg.MaxWait
-	f.client.SendLent(req, version, timeout, func(resp protocol.Response, b *env.Buffer, err error) {
+	f.client.SendLent(req, version, timeout, func(resp protocol.Response, buffer *env.Buffer, err error) {
 		f.queue.run(func() {
 			f.inFlight = false
 			if f.closed {
@@ -31,41 +35,42 @@ func (f *fetcher) fetch(ready []*partitionState, wait time.Duration) {
 			}
 			r, _ := resp.(*protocol.FetchResponse)
 			f.handleResponse(r, err)
-			if b != nil {
-				b.Release() // its records have been copied into the logs
+			if buffer != nil {
+				buffer.Release() // the response's records have been copied into the logs
 			}
 			f.sendNext()
 		})
 	})
 }
 
-// buildRequest lists the ready partitions that are new to the session or have changed.
+// buildRequest builds the next Fetch request. It lists those of the ready partitions that are new
+// to the session or differ from what was last sent, and notes them as sent.
 func (f *fetcher) buildRequest(ready []*partitionState, version int16) *protocol.FetchRequest {
-	c := &f.m.cfg
+	cfg := &f.m.cfg
 	req := protocol.NewFetchRequest()
 	if version < 15 {
 		req.ReplicaId = f.m.cfg.NodeID
 	} else {
 		req.ReplicaState.ReplicaId, req.ReplicaState.ReplicaEpoch = f.m.cfg.NodeID, f.m.brokerEpoch()
 	}
-	req.MinBytes, req.MaxBytes = int32(c.MinBytes), int32(c.MaxBytes)
-	req.SessionId, req.SessionEpoch = f.session, f.sessionEpoch
-	for _, state := range f.pending {
+	req.MinBytes, req.MaxBytes = int32(cfg.MinBytes), int32(cfg.MaxBytes)
+	req.SessionId, req.SessionEpoch = f.sessionID, f.sessionEpoch
+	for _, state := range f.dirty {
 		if state.inSession && (state.backoffUntil > 0 || state.outOfRange) {
 			f.toForget = append(f.toForget, state)
 		}
 	}
 	for _, state := range ready {
 		state.backoffUntil = 0
-		current := sessionEntry{state.epoch, state.position, state.p.KnownHighWatermark(f.m.env.Monotonic())}
+		current := sessionEntry{state.leaderEpoch, state.position, state.p.KnownHighWatermark(f.m.env.Monotonic())}
 		if state.inSession && state.sent == current {
 			continue
 		}
 		state.inSession, state.sent = true, current
 		p := protocol.NewFetchRequestFetchPartition()
-		p.Partition, p.CurrentLeaderEpoch = state.p.Index, state.epoch
+		p.Partition, p.CurrentLeaderEpoch = state.p.Index, state.leaderEpoch
 		p.FetchOffset, p.LastFetchedEpoch = state.position.Offset, state.position.Epoch
-		p.LogStartOffset, p.PartitionMaxBytes = state.position.LogStart, int32(c.PartitionBytes)
+		p.LogStartOffset, p.PartitionMaxBytes = state.position.LogStart, int32(cfg.PartitionBytes)
 		p.HighWatermark = current.highWatermark
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].TopicId != state.p.ID {
 			req.Topics = append(req.Topics, protocol.FetchRequestFetchTopic{Topic: state.p.Topic, TopicId: state.p.ID})
@@ -77,18 +82,22 @@ func (f *fetcher) buildRequest(ready []*partitionState, version int16) *protocol
 		req.ForgottenTopicsData = f.forgottenTopics()
 	}
 	f.toForget = nil
-	f.prune()
+	f.pruneDirty()
 	return req
 }
 
+// forgottenTopics returns the partitions that the request removes from the session, and marks them
+// as outside the session.
 func (f *fetcher) forgottenTopics() (list []protocol.FetchRequestForgottenTopic) {
 	for _, state := range f.toForget {
 		if !state.removed && state.backoffUntil == 0 && !state.outOfRange {
-			continue // the request lists it again
+			continue // its backoff has ended, so it stays in the session
 		}
 		successor := f.byID[partitionID{state.p.ID, state.p.Index}]
 		if state.removed && successor != nil && successor.inSession {
-			continue // it was added again, and the leader applies removals after additions
+			// The partition was removed and then followed again, and this request adds it. The
+			// leader applies removals after additions, so a removal would cancel that addition.
+			continue
 		}
 		state.inSession = false
 		if n := len(list); n == 0 || list[n-1].TopicId != state.p.ID {

@@ -21,34 +21,38 @@ func (f *fetcher) handleResponse(resp *protocol.FetchResponse, err error) {
 		return
 	}
 	f.logRecovery()
-	f.session, f.sessionEpoch = resp.SessionId, replica.NextSessionEpoch(f.sessionEpoch)
-	if f.session == 0 {
+	f.sessionID, f.sessionEpoch = resp.SessionId, replica.NextSessionEpoch(f.sessionEpoch)
+	if f.sessionID == 0 { // the leader did not open a session, or has closed it
 		f.endSession()
 	}
 	for i := range resp.Responses {
 		t := &resp.Responses[i]
 		for j := range t.Partitions {
-			d := &t.Partitions[j]
+			data := &t.Partitions[j]
 			// Skip a partition that was removed, or changed its leader epoch, since the request was
 			// sent.
-			if state := f.byID[partitionID{t.TopicId, d.PartitionIndex}]; state != nil && state.epoch == state.sent.epoch {
-				f.markPending(state)
-				f.handlePartition(state, d)
+			state := f.byID[partitionID{t.TopicId, data.PartitionIndex}]
+			if state != nil && state.leaderEpoch == state.sent.leaderEpoch {
+				f.markDirty(state)
+				f.handlePartition(state, data)
 			}
 		}
 	}
 }
 
-// onRequestError ends the session and makes its partitions back off. After a session error, the
-// next full request follows at once.
+// onRequestError ends the fetch session after a request has failed as a whole, and makes the
+// request's partitions back off. There is no backoff if the fetcher itself interrupted the request,
+// or if the error only concerns the session: a full fetch then follows at once.
 func (f *fetcher) onRequestError(err error) {
-	session := f.session
+	oldSessionID := f.sessionID
 	requested := slices.DeleteFunc(slices.Clone(f.partitions), func(state *partitionState) bool {
-		return !state.inSession || state.epoch != state.sent.epoch
+		return !state.inSession || state.leaderEpoch != state.sent.leaderEpoch
 	})
 	f.endSession()
 	if errors.Is(err, rpc.ErrClosed) {
-		f.session = session // interrupted: a full fetch that names the old session frees it on the leader
+		// The fetcher has interrupted the request. Name the old session in the next full fetch,
+		// which makes the leader free that session.
+		f.sessionID = oldSessionID
 		return
 	}
 	for _, target := range []error{kerr.FetchSessionIdNotFound, kerr.InvalidFetchSessionEpoch, kerr.FetchSessionTopicIdError} {
@@ -63,8 +67,8 @@ func (f *fetcher) onRequestError(err error) {
 }
 
 // handlePartition processes the response for one partition.
-func (f *fetcher) handlePartition(state *partitionState, d *protocol.FetchResponsePartitionData) {
-	err := kerr.FromCode(d.ErrorCode)
+func (f *fetcher) handlePartition(state *partitionState, data *protocol.FetchResponsePartitionData) {
+	err := kerr.FromCode(data.ErrorCode)
 	switch {
 	case f.needsRebuild(state, err):
 		f.rebuild(state)
@@ -77,32 +81,33 @@ func (f *fetcher) handlePartition(state *partitionState, d *protocol.FetchRespon
 			"topic", state.p.Topic, "partition", state.p.Index, "leader", f.id.leader, "error", err)
 		state.backoffUntil = f.m.env.Monotonic() + f.metadataBackoff(state, err)
 		return
-	case err == nil && d.DivergingEpoch.EndOffset >= 0:
-		err = state.p.TruncateDiverged(state.epoch, d.DivergingEpoch.Epoch, d.DivergingEpoch.EndOffset)
+	case err == nil && data.DivergingEpoch.EndOffset >= 0:
+		err = state.p.TruncateDiverged(state.leaderEpoch, data.DivergingEpoch.Epoch, data.DivergingEpoch.EndOffset)
 	case err == nil:
-		err = state.p.AppendAsFollower(state.epoch, state.sent.position.Offset, d)
+		err = state.p.AppendAsFollower(state.leaderEpoch, state.sent.position.Offset, data)
 		if state.p.FollowerThrottled() {
-			f.m.replicas.FollowerThrottle().Record(len(d.Records))
+			f.m.replicas.FollowerThrottle().Record(len(data.Records))
 		}
 	}
 	if err == nil {
-		err = f.checkProgress(state, len(d.Records) > 0 || d.DivergingEpoch.EndOffset >= 0)
+		err = f.checkProgress(state, len(data.Records) > 0 || data.DivergingEpoch.EndOffset >= 0)
 	}
 	if err != nil {
 		f.onPartitionError(state, err)
 		return
 	}
-	state.caughtUp, state.staleLeaderRetries = state.position.Offset >= d.HighWatermark, 0
+	state.caughtUp, state.staleLeaderRetries = state.position.Offset >= data.HighWatermark, 0
 	state.lastError = ""
 }
 
-// checkProgress updates the position. If the response had data and the position is unchanged, the
-// next response would be the same, so the partition must back off. This happens with a partial
-// batch, or with records of an epoch that the local metadata has not reached.
-func (f *fetcher) checkProgress(state *partitionState, hadData bool) error {
+// checkProgress updates the fetch position, and returns errNoProgress if it should have moved but
+// has not. The next response would then be the same, so the partition must back off. This happens
+// when a response holds only a partial batch, or only records of a leader epoch that this broker's
+// metadata has not reached.
+func (f *fetcher) checkProgress(state *partitionState, expectProgress bool) error {
 	before := state.position
 	f.updatePosition(state)
-	if hadData && state.position == before && state.backoffUntil == 0 {
+	if expectProgress && state.position == before && state.backoffUntil == 0 {
 		return errNoProgress
 	}
 	return nil
@@ -110,8 +115,9 @@ func (f *fetcher) checkProgress(state *partitionState, hadData bool) error {
 
 var errNoProgress = errors.New("the leader's response had no records that could be appended")
 
-// metadataBackoff returns the pause after an isMetadataLag error. A leader that is behind catches
-// up within moments, and producers are waiting, so the first retries come quickly.
+// metadataBackoff returns the pause after an error for which isMetadataLag is true. If the leader's
+// metadata is behind, it usually catches up within milliseconds, and producers are waiting for this
+// follower. The pause therefore starts at 10 ms and doubles up to replica.fetch.backoff.ms.
 func (f *fetcher) metadataBackoff(state *partitionState, err error) time.Duration {
 	if errors.Is(err, kerr.FencedLeaderEpoch) {
 		return f.m.cfg.Backoff // this broker's own metadata is behind

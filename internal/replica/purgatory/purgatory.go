@@ -22,8 +22,9 @@ type Purgatory struct {
 
 	mu   sync.Mutex
 	heap []*Waiter // by deadline
-	// The timer fires no later than the earliest deadline. It keeps running when that operation
-	// completes, because one spurious firing is cheaper than a reset for every request.
+	// The timer fires no later than the earliest deadline. When the operation with that deadline
+	// completes early, the timer is not reset: one needless firing is cheaper than a reset for
+	// every request.
 	timer         env.Timer
 	timerDeadline time.Duration
 }
@@ -41,9 +42,10 @@ type Operation interface {
 	OnComplete(timedOut bool)
 }
 
-// Waiter is an operation's entry in the purgatory. It may be reused once OnComplete has been
-// called. A late notification then finds another operation or none, which is harmless. Waiters are
-// pooled per process, so a reused one may even belong to another Purgatory.
+// Waiter is an operation's entry in the purgatory. It may be reused for another operation once
+// OnComplete has been called. A late notification then checks the new operation, or finds none,
+// which is harmless. The operations that contain Waiters are pooled per process, and a process may
+// run several brokers, so a reused Waiter may even belong to another Purgatory.
 type Waiter struct {
 	mu        sync.Mutex
 	op        Operation  // nil unless waiting
@@ -57,13 +59,13 @@ type Waiter struct {
 type watch struct {
 	Waiter     *Waiter
 	list       *WatchList
-	index      int32 // of the partition in the operation
+	index      int32 // the partition's index among those that the operation watches
 	prev, next *watch
 }
 
 // WatchList holds the waiters of one partition in arrival order. The zero value is empty.
 type WatchList struct {
-	n    atomic.Int32
+	n    atomic.Int32 // the length of the list, readable without mu
 	mu   sync.Mutex
 	root watch // the sentinel of a circular list
 }
@@ -97,29 +99,33 @@ type wakeup struct {
 
 var wakeupPool = sync.Pool{New: func() any { s := make([]wakeup, 0, 64); return &s }}
 
-// Notify tries to complete every operation on the list. Without waiters it costs one atomic load.
-// Call it with no lock held, after the change is visible. No wakeup is lost, because an operation
-// joins the list before it checks: either it sees the change, or Notify sees the operation.
+// Notify tries to complete every operation on the list. If the list is empty, it costs one atomic
+// load. Call it with no lock held, after the change has become visible. No wakeup can be lost,
+// because Wait adds an operation to the list before it checks the operation's condition: either
+// that check sees the change, or Notify sees the operation.
 func (p *Purgatory) Notify(l *WatchList) {
 	if l.n.Load() == 0 {
 		return
 	}
-	s := wakeupPool.Get().(*[]wakeup)
-	wakeups := (*s)[:0]
+	pooled := wakeupPool.Get().(*[]wakeup)
+	wakeups := (*pooled)[:0]
 	l.mu.Lock()
 	for w := l.root.next; w != nil && w != &l.root; w = w.next {
 		wakeups = append(wakeups, wakeup{w.Waiter, w.index})
 	}
 	l.mu.Unlock()
 	for _, w := range wakeups {
-		p.check(w.Waiter, w.index)
+		p.tryComplete(w.Waiter, w.index)
 	}
 	clear(wakeups)
-	*s = wakeups
-	wakeupPool.Put(s)
+	*pooled = wakeups
+	wakeupPool.Put(pooled)
 }
 
-func (p *Purgatory) check(w *Waiter, index int32) {
+// tryComplete completes the operation in w if its wait is over. index is the watched partition that
+// has changed. w may have been reused since the notification, so tryComplete first checks that w
+// still waits in this Purgatory and watches that index.
+func (p *Purgatory) tryComplete(w *Waiter, index int32) {
 	w.mu.Lock()
 	op := w.op
 	if w.owner != p || int(index) >= len(w.watches) || w.watches[index].list == nil || !op.TryComplete(int(index)) {
@@ -131,8 +137,8 @@ func (p *Purgatory) check(w *Waiter, index int32) {
 	op.OnComplete(false)
 }
 
-// Watch prepares w, which must not be waiting, to watch list(0) to list(n-1). A nil list is
-// skipped.
+// Watch sets the n lists on which w will wait; list(i) returns the i-th, or nil to skip it. Call
+// Watch before Wait, while w is not waiting.
 func (w *Waiter) Watch(n int, list func(i int) *WatchList) {
 	if cap(w.watches) < n {
 		w.watches = make([]watch, n)
@@ -189,22 +195,22 @@ func (p *Purgatory) armTimer() {
 	if len(p.heap) == 0 {
 		return
 	}
-	at := p.heap[0].deadline
+	earliestDeadline := p.heap[0].deadline
 	if p.timer != nil {
-		if p.timerDeadline <= at {
+		if p.timerDeadline <= earliestDeadline {
 			return
 		}
 		p.timer.Stop()
 	}
-	p.timerDeadline = at
-	p.timer = p.env.AfterFunc(max(at-p.env.Monotonic(), 0), p.expire)
+	p.timerDeadline = earliestDeadline
+	p.timer = p.env.AfterFunc(max(earliestDeadline-p.env.Monotonic(), 0), p.expire)
 }
 
 // expire completes the operations whose deadline has passed.
 func (p *Purgatory) expire() {
 	now := p.env.Monotonic()
-	s := wakeupPool.Get().(*[]wakeup)
-	expired := (*s)[:0]
+	pooled := wakeupPool.Get().(*[]wakeup)
+	expired := (*pooled)[:0]
 	p.mu.Lock()
 	p.timer = nil
 	for len(p.heap) > 0 && p.heap[0].deadline <= now {
@@ -227,8 +233,8 @@ func (p *Purgatory) expire() {
 		op.OnComplete(true)
 	}
 	clear(expired)
-	*s = expired
-	wakeupPool.Put(s)
+	*pooled = expired
+	wakeupPool.Put(pooled)
 }
 
 // Len returns the number of waiting operations.

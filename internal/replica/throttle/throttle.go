@@ -23,15 +23,16 @@ import (
 const Unlimited int64 = math.MaxInt64
 
 // Throttle limits the bytes per second of replication (Kafka's ReplicationQuotaManager). It is a
-// token bucket that holds at most one window's worth, and that a large copy may overdraw. Any
-// goroutine may use it.
+// token bucket in which one token is one byte. The bucket holds at most the tokens that accrue in
+// one quota window, and a large copy may overdraw it. Any goroutine may use a Throttle.
 //
-// Kafka stops while the mean of its last eleven windows exceeds the rate, and then copies in
-// bursts. A Throttle hands out tokens as they accrue, which gives the same mean.
+// Kafka instead stops copying while the mean rate of its last eleven windows exceeds the limit, and
+// so copies in bursts. A Throttle hands out tokens as they accrue, which gives the same mean rate
+// without the bursts.
 type Throttle struct {
 	env     env.Env
 	window  time.Duration // replication.quota.window.size.seconds
-	maxDebt time.Duration // the span of all windows; the bucket never owes more than this refills
+	maxDebt time.Duration // the longest time that refilling an overdrawn bucket may take
 
 	mu         sync.Mutex
 	rate       int64   // bytes per second
@@ -39,7 +40,8 @@ type Throttle struct {
 	refilledAt time.Duration
 }
 
-// New returns a Throttle with an Unlimited rate.
+// New returns a Throttle with an Unlimited rate. window and windows are the size and the number of
+// the quota windows.
 func New(e env.Env, window time.Duration, windows int) *Throttle {
 	return &Throttle{env: e, window: window, maxDebt: window * time.Duration(max(windows, 1)), rate: Unlimited}
 }
@@ -60,7 +62,8 @@ func (t *Throttle) refill() {
 	t.refilledAt = now
 }
 
-// minAllowance is the smallest amount that is worth a request. The caller holds mu.
+// minAllowance returns the smallest number of bytes that is worth a request: a tenth of a full
+// bucket. The caller holds mu.
 func (t *Throttle) minAllowance() float64 { return max(float64(t.rate)*t.window.Seconds()/10, 1) }
 
 // Allowance returns how many bytes may be copied now, or 0 if the caller must wait.
@@ -77,7 +80,7 @@ func (t *Throttle) Allowance() int64 {
 	return int64(min(t.tokens, 1<<62)) // a huge rate would overflow int64
 }
 
-// Delay returns how long to wait for a positive Allowance, at most one window.
+// Delay returns how long to wait until Allowance is positive, but no more than one window.
 func (t *Throttle) Delay() time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,12 +93,12 @@ func (t *Throttle) Delay() time.Duration {
 	case missing <= 0:
 		return 0
 	case t.rate <= 0:
-		return t.window // until the rate is changed
+		return t.window // no tokens accrue; the caller checks again in case the rate has changed
 	}
 	return min(time.Duration(missing/float64(t.rate)*float64(time.Second))+time.Millisecond, t.window)
 }
 
-// Record charges n copied bytes.
+// Record takes the tokens for n bytes that have been copied.
 func (t *Throttle) Record(n int) {
 	if n == 0 {
 		return
@@ -106,8 +109,8 @@ func (t *Throttle) Record(n int) {
 		return
 	}
 	t.refill()
-	// Replicas in the ISR are charged but never delayed. The debt is capped so that their traffic
-	// cannot starve the other replicas forever.
+	// Replicas in the ISR use up tokens but are never delayed, so they can overdraw the bucket
+	// without limit. Cap the debt, so that their traffic cannot starve the other replicas forever.
 	t.tokens = max(t.tokens-float64(n), -float64(t.rate)*t.maxDebt.Seconds())
 }
 
@@ -115,7 +118,7 @@ func (t *Throttle) Record(n int) {
 // "*" or partition:broker pairs.
 func Includes(list []string, partition, broker int32) bool {
 	return slices.Contains(list, "*") || slices.ContainsFunc(list, func(s string) bool {
-		p, b, _ := strings.Cut(strings.TrimSpace(s), ":")
-		return p == strconv.Itoa(int(partition)) && b == strconv.Itoa(int(broker))
+		partitionText, brokerText, _ := strings.Cut(strings.TrimSpace(s), ":")
+		return partitionText == strconv.Itoa(int(partition)) && brokerText == strconv.Itoa(int(broker))
 	})
 }
