@@ -38,8 +38,8 @@ func (m *Manager) Apply(d *image.Delta, img *image.Image) {
 	m.logs.LogSummaries()
 	m.peers.Fetchers.CloseIdle()
 	if len(d.Brokers()) > 0 {
-		// A broker may have been fenced. The high watermark and DeleteRecords may have been waiting for
-		// a follower on that broker, so both are checked again.
+		// A broker may have been fenced. The high watermark and DeleteRecords may have been waiting
+		// for a follower on that broker, so both are checked again.
 		for _, p := range m.All() {
 			p.advanceAndWake()
 			m.purgatory.Notify(&p.deletes)

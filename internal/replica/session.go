@@ -291,7 +291,8 @@ func (c *Sessions) open(f *Fetch) int32 {
 	follower := f.ReplicaID >= 0
 	now := c.env.Monotonic()
 	s := &session{
-		budget: c.budget, m: f.m, follower: follower, usesIDs: f.sessionUse.usesIDs, created: now, epoch: InitialSessionEpoch + 1,
+		budget: c.budget, m: f.m, follower: follower, usesIDs: f.sessionUse.usesIDs, created: now,
+		epoch: InitialSessionEpoch + 1,
 		byKey: make(map[sessionKey]*sessionPartition, len(f.Parts)),
 	}
 	s.lastUsed.Store(int64(now))

@@ -7,7 +7,8 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// Types of lower packages that appear in the methods of Log.
+// These types of the subpackages appear in the methods of Log. The aliases let callers use a Log
+// without importing the subpackages.
 type (
 	TopicPartition  = layout.TopicPartition
 	DamageError     = layout.DamageError

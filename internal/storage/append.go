@@ -15,11 +15,11 @@ import (
 // AppendInfo is Kafka's LogAppendInfo: the result of an append.
 type AppendInfo struct {
 	BaseOffset, LastOffset int64
-	// AppendTime is the broker's time in ms for a LogAppendTime topic, and otherwise -1. For a
-	// duplicate it is the original's largest timestamp.
+	// AppendTime is the broker's time in ms if the topic uses LogAppendTime, and otherwise -1. For
+	// a duplicate batch, it is the largest timestamp of the original batch.
 	AppendTime int64
-	// Duplicate is set if an idempotent producer has sent the batch before. The offsets are then
-	// the original's.
+	// Duplicate is set if an idempotent producer has sent this batch before. Nothing was appended,
+	// and the offsets are those of the original batch.
 	Duplicate bool
 }
 
@@ -41,9 +41,9 @@ func (e *RecordValidationError) Error() string { return e.Cause.Error() }
 // Unwrap returns the cause.
 func (e *RecordValidationError) Unwrap() error { return e.Cause }
 
-// AppendAsLeader validates one batch and appends it with the next offsets and the leader epoch. It
-// modifies the header in place and does not retain b. A coordinator's batch skips record
-// validation.
+// AppendAsLeader validates the one batch in b, assigns it the next offsets and the leader epoch,
+// and appends it. It modifies the batch header in place, and does not retain b. The records of a
+// coordinator's batch are not validated.
 //
 // Errors: those of record validation, which wrap *record.Error; MESSAGE_TOO_LARGE;
 // RECORD_LIST_TOO_LARGE; OUT_OF_ORDER_SEQUENCE_NUMBER; INVALID_PRODUCER_EPOCH; INVALID_TXN_STATE;
@@ -59,15 +59,15 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 	if l.failure != nil || l.closed {
 		return a.info, l.closedError()
 	}
-	dup, isDup, err := l.producers.Check(a.batch, o, a.marker)
+	original, isDuplicate, err := l.producers.Check(a.batch, o, a.marker)
 	switch {
 	case err != nil:
 		return a.info, err
-	case isDup:
+	case isDuplicate:
 		// Kafka reports a duplicate's largest timestamp as its append time, whatever the timestamp
 		// type.
-		a.info.BaseOffset, a.info.LastOffset = dup.FirstOffset(), dup.LastOffset
-		a.info.AppendTime, a.info.Duplicate = dup.Timestamp, true
+		a.info.BaseOffset, a.info.LastOffset = original.FirstOffset(), original.LastOffset
+		a.info.AppendTime, a.info.Duplicate = original.Timestamp, true
 		return a.info, nil
 	}
 	if err := l.producers.Admit(a.batch.ProducerID(), a.batch.BaseSequence(), o, a.now); err != nil {
@@ -87,19 +87,19 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 	return a.info, l.write(a.batch, a.now, o.DeferFlush)
 }
 
-// leaderAppend is a batch on its way through validation, like Kafka's LogValidator.
+// leaderAppend holds one batch while the leader validates it, like Kafka's LogValidator.
 type leaderAppend struct {
 	tp     TopicPartition
 	cfg    *LogConfig
 	origin Origin
 	now    int64 // ms
 	batch  record.Batch
-	marker *record.EndTxn
+	marker *record.EndTxn // set if the batch is a transaction marker
 	info   AppendInfo
 }
 
 // prepare does the work that needs no lock: validation, timestamps and compression.
-func (a *leaderAppend) prepare(b []byte, version int16) error {
+func (a *leaderAppend) prepare(b []byte, produceVersion int16) error {
 	if a.origin != FromClient {
 		batch, rest, err := record.Next(b)
 		if err != nil {
@@ -114,7 +114,7 @@ func (a *leaderAppend) prepare(b []byte, version int16) error {
 		}
 		return a.checkSize()
 	}
-	batch, err := record.FromProduce(b, version)
+	batch, err := record.FromProduce(b, produceVersion)
 	if err != nil {
 		return err
 	}
@@ -151,7 +151,8 @@ func (a *leaderAppend) validate() error {
 		return explainRecordErrors(err, o, a.tp)
 	}
 	recompress := a.cfg.Recompress && a.cfg.Codec != a.batch.Compression()
-	// Recompression and compaction both rebuild the batch in memory.
+	// Recompression and compaction both hold the decompressed batch in memory, so reject a batch
+	// that would be too large for either.
 	if dec != nil && (recompress || a.cfg.Compact) && info.UncompressedBytes > record.MaxBuffered {
 		return fmt.Errorf("the record batch decompresses to %d bytes, more than %d: %w",
 			info.UncompressedBytes, record.MaxBuffered, kerr.MessageTooLarge)
@@ -179,28 +180,30 @@ func (a *leaderAppend) recompress(dec *record.Decompressor) error {
 	return a.checkSize()
 }
 
-// explainRecordErrors adds the messages for clients to a validation error that names records.
+// explainRecordErrors turns a validation error that lists invalid records into a
+// *RecordValidationError, which has the messages for the client. It returns any other error
+// unchanged.
 func explainRecordErrors(err error, o record.ValidateOptions, tp TopicPartition) error {
 	var cause *record.Error
 	if !errors.As(err, &cause) || len(cause.Records) == 0 {
 		return err
 	}
-	r := &RecordValidationError{Cause: cause}
-	for _, p := range cause.Records {
-		r.Records = append(r.Records, RecordError{p.Index, p.Message(o, tp.String())})
+	explained := &RecordValidationError{Cause: cause}
+	for _, problem := range cause.Records {
+		explained.Records = append(explained.Records, RecordError{problem.Index, problem.Message(o, tp.String())})
 	}
-	r.Message = fmt.Sprintf("the batch for %s was rejected for %d invalid record(s); the first: %s",
-		tp, len(cause.Records)+cause.More, r.Records[0].Message)
-	return r
+	explained.Message = fmt.Sprintf("the batch for %s was rejected for %d invalid record(s); the first: %s",
+		tp, len(cause.Records)+cause.More, explained.Records[0].Message)
+	return explained
 }
 
 // AppendAsFollower appends batches that already carry their offsets and epochs. If any batch is
 // invalid, it appends none. The offsets must not be below the log end offset. It does not retain b.
-func (l *Log) AppendAsFollower(b []byte) error { return l.appendAsFollower(b, false) }
+func (l *Log) AppendAsFollower(b []byte) error { return l.appendAsFollower(b, false /* deferFlush */) }
 
 // AppendUnflushed is like AppendAsFollower, but never flushes. The caller must flush if NeedsFlush
 // reports true.
-func (l *Log) AppendUnflushed(b []byte) error { return l.appendAsFollower(b, true) }
+func (l *Log) AppendUnflushed(b []byte) error { return l.appendAsFollower(b, true /* deferFlush */) }
 
 func (l *Log) appendAsFollower(b []byte, deferFlush bool) error {
 	if err := validateReplicated(b); err != nil {
@@ -240,6 +243,7 @@ func validateReplicated(b []byte) error {
 	return nil
 }
 
+// closedError returns the error for an operation on a log that has failed or is closed. mu is held.
 func (l *Log) closedError() error {
 	if l.failure != nil {
 		return l.failure
@@ -247,7 +251,8 @@ func (l *Log) closedError() error {
 	return fmt.Errorf("the log of %s is closed: %w", l.tp, kerr.NotLeaderOrFollower)
 }
 
-// write appends finished batches, with one write per segment. mu is held.
+// write appends batches that already have their offsets, rolling to a new segment where necessary.
+// It makes one write to each segment. mu is held.
 func (l *Log) write(b []byte, nowMs int64, deferFlush bool) error {
 	cfg := l.cfg.Load()
 	for len(b) > 0 {
@@ -309,20 +314,20 @@ func (l *Log) trackBatch(b record.Batch, s *segment.Segment) error {
 	return nil
 }
 
-// indexAbortedTxn adds the transaction that ended at the marker offset to the transaction index, if
-// it was aborted.
+// indexAbortedTxn runs after the marker at markerOffset has been appended to s. If that marker
+// aborted a transaction, it adds the transaction to the segment's transaction index.
 func (l *Log) indexAbortedTxn(markerOffset int64, s *segment.Segment) error {
 	n := len(l.producers.Ended)
 	if n == 0 {
 		return nil
 	}
-	t := l.producers.Ended[n-1]
-	if !t.Aborted || t.Marker != markerOffset {
+	txn := l.producers.Ended[n-1]
+	if !txn.Aborted || txn.Marker != markerOffset {
 		return nil
 	}
 	return s.Txns.Append(index.TxnEntry{
-		ProducerID: t.ProducerID, First: t.FirstOffset, Last: t.Marker,
-		LastStable: l.producers.StableAfter(t),
+		ProducerID: txn.ProducerID, First: txn.FirstOffset, Last: txn.Marker,
+		LastStable: l.producers.StableAfter(txn),
 	})
 }
 

@@ -13,29 +13,30 @@ import (
 
 // LogConfig holds the topic settings that a log uses, like Kafka's class of that name.
 type LogConfig struct {
-	SegmentBytes    int   // segment.bytes
-	SegmentMs       int64 // segment.ms
-	SegmentJitterMs int64 // segment.jitter.ms
-	IndexBytes      int   // segment.index.bytes
-	IndexInterval   int   // index.interval.bytes
-	Preallocate     bool  // preallocate
-	FlushMessages   int64 // flush.messages
-	FlushMs         int64 // flush.ms
-	RetentionBytes  int64 // retention.bytes; < 0: no limit
-	RetentionMs     int64 // retention.ms; < 0: no limit
-	DeleteDelay     time.Duration
-	MaxMessageBytes int // max.message.bytes
-	MaxRecordBytes  int // max.decompressed.message.bytes
+	SegmentBytes    int           // segment.bytes
+	SegmentMs       int64         // segment.ms
+	SegmentJitterMs int64         // segment.jitter.ms
+	IndexBytes      int           // segment.index.bytes
+	IndexInterval   int           // index.interval.bytes
+	Preallocate     bool          // preallocate
+	FlushMessages   int64         // flush.messages
+	FlushMs         int64         // flush.ms
+	RetentionBytes  int64         // retention.bytes; < 0: no limit
+	RetentionMs     int64         // retention.ms; < 0: no limit
+	DeleteDelay     time.Duration // file.delete.delay.ms
+	MaxMessageBytes int           // max.message.bytes
+	MaxRecordBytes  int           // max.decompressed.message.bytes
 
 	Compact, Delete    bool    // cleanup.policy
 	MinDirtyRatio      float64 // min.cleanable.dirty.ratio
 	MinCompactionLagMs int64   // min.compaction.lag.ms
 	MaxCompactionLagMs int64   // max.compaction.lag.ms
-	DeleteRetentionMs  int64   // delete.retention.ms, of tombstones
+	DeleteRetentionMs  int64   // delete.retention.ms: how long tombstones are kept
 	TimestampType      record.TimestampType
 	Before, After      int64 // message.timestamp.{before,after}.max.ms
 
-	// Recompress is set unless compression.type is "producer". Batches are then stored with Codec.
+	// Recompress is set unless compression.type is "producer". Batches are then stored with Codec
+	// at compression level Level.
 	Recompress bool
 	Codec      record.Compression
 	Level      int
@@ -43,17 +44,20 @@ type LogConfig struct {
 	// Tier is nil unless remote.storage.enable is true.
 	Tier *TierConfig
 
-	// ProducerExpiry is producer.id.expiration.ms of the node.
+	// ProducerExpiry is producer.id.expiration.ms, which is a setting of the node and not of the
+	// topic.
 	ProducerExpiry time.Duration
 
-	// Provisional marks the settings of a log that was loaded from disk and that the metadata has
-	// not claimed yet, or of a tiered topic on a broker without tiered storage. Retention,
-	// compaction and producer expiry skip such a log.
+	// Provisional is set if these may not be the topic's real settings, so that nothing may be
+	// deleted because of them. Retention, compaction and producer expiry skip such a log. A log has
+	// provisional settings from being loaded until the metadata supplies its topic's configs (see
+	// Log.Claim), and also while its topic is tiered but this broker has no tiered storage.
 	Provisional bool
 }
 
-// AsProvisional returns the settings to load a log with. They lack the topic's overrides and the
-// dynamic defaults, so nothing may be deleted because of them.
+// AsProvisional returns a copy of c that deletes nothing. Logs are loaded with such settings,
+// because the topic's own configs and the dynamic defaults are not known until the metadata has
+// loaded.
 func (c LogConfig) AsProvisional() LogConfig {
 	c.Provisional, c.ProducerExpiry, c.Tier = true, math.MaxInt64, nil
 	return c
@@ -81,7 +85,7 @@ func LogConfigFrom(t config.Topic, producerExpiry time.Duration) LogConfig {
 	if t.String("message.timestamp.type") == "LogAppendTime" {
 		c.TimestampType = record.LogAppendTime
 	}
-	c.compression(t)
+	c.setCompression(t)
 	if TierUnavailable(t) {
 		return c.AsProvisional()
 	}
@@ -89,8 +93,8 @@ func LogConfigFrom(t config.Topic, producerExpiry time.Duration) LogConfig {
 	return c
 }
 
-// retentionLimit reads a retention setting. A stored value that is not a number means no limit,
-// because zero would delete everything.
+// retentionLimit reads a retention setting. It returns -1, which means no limit, if the stored
+// value is not a number. Reading such a value as zero would delete all records.
 func retentionLimit(t config.Topic, key string) int64 {
 	n, err := strconv.ParseInt(t.String(key), 10, 64)
 	if err != nil {
@@ -99,8 +103,9 @@ func retentionLimit(t config.Topic, key string) int64 {
 	return n
 }
 
-// maxSegmentMs is how long a segment may stay active. The cleaner skips the active segment, so it
-// must roll within max.compaction.lag.ms.
+// maxSegmentMs returns how long a segment may stay active. That is segment.ms, capped for a
+// compacted topic at max.compaction.lag.ms, because the cleaner can only compact a segment after it
+// has rolled.
 func (c *LogConfig) maxSegmentMs() int64 {
 	if c.Compact && c.MaxCompactionLagMs > 0 {
 		return min(c.SegmentMs, c.MaxCompactionLagMs)
@@ -108,7 +113,7 @@ func (c *LogConfig) maxSegmentMs() int64 {
 	return c.SegmentMs
 }
 
-func (c *LogConfig) compression(t config.Topic) {
+func (c *LogConfig) setCompression(t config.Topic) {
 	name := t.String("compression.type")
 	switch name {
 	case "producer":

@@ -3,9 +3,10 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"github.com/ottla-io/ottla/internal/storage/segment"
 	"math"
 	"slices"
+
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
 // NeedsFlush reports whether flush.messages requires a flush.
@@ -14,8 +15,8 @@ func (l *Log) NeedsFlush() bool {
 	return limit < math.MaxInt64 && l.EndOffset()-l.recoveryPoint.Load() >= limit
 }
 
-// GroupFlush makes the current contents of the log durable. Appends continue meanwhile, and all
-// callers that wait for one fsync share the next.
+// GroupFlush makes the current contents of the log durable, without blocking appends. It is a group
+// commit: the callers that arrive while an fsync is running are all served by the next fsync.
 func (l *Log) GroupFlush() error {
 	end := l.EndOffset()
 	l.flushMu.Lock()
@@ -36,7 +37,8 @@ func (l *Log) flushTo(offset int64) error {
 	return l.flushExclusively(offset)
 }
 
-// flushExclusively is flushTo with flushMu held.
+// flushExclusively is flushTo for a caller that already holds flushMu, but not mu. It releases mu
+// during the fsyncs.
 func (l *Log) flushExclusively(offset int64) error {
 	l.mu.Lock()
 	if l.failure != nil || l.closed {
@@ -53,13 +55,16 @@ func (l *Log) flushExclusively(offset int64) error {
 		return l.failOnError(err)
 	}
 	l.finishFlush(plan)
+	// Once no sealed segment is left unsynced, earlier removals are durable too, and the files that
+	// mark them as pending can go.
 	if err := errors.Join(l.epochs.Flush(), l.removeOldSnapshots()); err != nil || len(l.unsynced) > 0 {
 		return l.failOnError(err)
 	}
-	return l.failOnError(l.clearCutMarkers())
+	return l.failOnError(l.clearRemovalMarkers())
 }
 
-// flushLocked is Flush for a caller that holds mu.
+// flushLocked is Flush for a caller that holds mu. It keeps mu, and so blocks appends, during the
+// fsyncs.
 func (l *Log) flushLocked(nowMs int64) error {
 	plan := l.planFlush(math.MaxInt64)
 	if err := plan.run(); err != nil {
@@ -77,9 +82,10 @@ type flushPlan struct {
 	active     *segment.Segment // nil if it needs no sync
 	dirChanges uint64           // the value of Log.dirChanges that this flush makes durable
 	dir        string           // empty if the directory needs no sync
-	// snapshots is a copy of Log.unsyncedSnapshots.
+	// snapshots lists the producer snapshots to sync, by offset. It is a copy of
+	// Log.unsyncedSnapshots.
 	snapshots []int64
-	upTo      int64
+	upTo      int64 // the recovery point after this flush
 }
 
 // planFlush lists what must be synced to make everything below offset durable. mu is held.
@@ -94,8 +100,9 @@ func (l *Log) planFlush(offset int64) flushPlan {
 			plan.sealed = append(plan.sealed, s)
 		}
 	}
-	if a := v.active(); a.Base < plan.upTo && l.recoveryPoint.Load() < plan.upTo && !slices.Contains(plan.sealed, a) {
-		plan.active = a
+	active := v.active()
+	if active.Base < plan.upTo && l.recoveryPoint.Load() < plan.upTo && !slices.Contains(plan.sealed, active) {
+		plan.active = active
 	}
 	l.lastFlush = l.env.Now().UnixMilli()
 	return plan
@@ -129,10 +136,10 @@ func (plan flushPlan) run() error {
 	return nil
 }
 
-// finishFlush records what a completed flush has made durable. mu is held.
+// finishFlush updates the log's state after the files of plan have been synced. mu is held.
 func (l *Log) finishFlush(plan flushPlan) {
-	// Remove only one entry per segment: a recovered segment that rolled during the flush is listed
-	// twice, and needs another sync.
+	// Remove only the first entry of each segment. A segment is listed twice if it was recovered at
+	// the start and then rolled during this flush, and the second entry needs another sync.
 	for _, s := range plan.sealed {
 		if i := slices.Index(l.unsynced, s); i >= 0 {
 			l.unsynced = slices.Delete(l.unsynced, i, i+1)

@@ -94,7 +94,7 @@ func (h *history) checkProducers(batches []record.Batch) {
 		// Only a marker may remain of a producer whose batches are deleted. As in Kafka, it must
 		// start again.
 		if e := h.naive.Entries[p.ID]; p.LastSequence == -1 && e != nil && e.LastOffset() >= 0 && e.LastOffset() < h.start {
-			e.Kept, all = 0, append(all, p)
+			e.BatchCount, all = 0, append(all, p)
 		}
 		same := func(q storage.Producer) bool {
 			return p == q || q.TxnStart < h.start && p.ID == q.ID && p.Epoch == q.Epoch && p.LastSequence == q.LastSequence

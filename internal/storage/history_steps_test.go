@@ -68,7 +68,7 @@ func (h *history) draw() (record.Batch, storage.AppendOptions) {
 			return batch, storage.AppendOptions{Origin: storage.FromCoordinator, TransactionVersion: 1}
 		}
 		sequence := int32(0)
-		if e.Kept > 0 {
+		if e.BatchCount > 0 {
 			sequence = record.IncrementSequence(e.LastSequence(), 1)
 		}
 		b.SetProducer(id, e.Epoch, sequence)

@@ -32,30 +32,35 @@ type LogOptions struct {
 	RecoveryPoint int64
 	StartOffset   int64 // from the checkpoint, or 0
 	StartKnown    bool  // the checkpoint has an entry for the log
-	// Gapless is set if every offset has a record, as in the metadata log. A gap between segments
-	// then means that a crash lost files. Recovery drops the segments after the gap, unless the gap
-	// is below CoveredTo, up to which snapshots hold the same data; then it drops those before it.
-	Gapless   bool
+	// Gapless is set if every offset has a record, as in the metadata log. A gap between two
+	// segments then means that a crash has lost files, and recovery drops the segments after the
+	// gap.
+	Gapless bool
+	// CoveredTo applies to a gapless log, and is the offset up to which snapshots hold the same
+	// data as the log. For a gap at or below it, recovery drops the segments before the gap
+	// instead.
 	CoveredTo int64
 	// Compacted is set if the cleaner has run, so gaps in the offsets are expected.
 	Compacted bool
-	// KeepIndexes leaves the active segment's indexes untrimmed at a clean close, as Kafka does for
-	// the metadata log.
+	// KeepIndexes leaves the active segment's indexes at their preallocated size at a clean close,
+	// as Kafka does for the metadata log.
 	KeepIndexes bool
 	// Files is the cache of open files that logs share. If it is nil, the log gets its own.
 	Files *filecache.Cache
 	// FlushTimes, which may be nil, records the duration of flushes.
 	FlushTimes *latency.Histogram
-	// Producers, which may be nil, is charged for the log's producer state.
+	// Producers, which may be nil, accounts for the memory of the log's producer state.
 	Producers *producer.Ledger
 	// ReadErrors, which may be nil, counts the reads that fail with an I/O error.
 	ReadErrors *atomic.Int64
 	// OnFailure is called once, under the log's lock, with the disk error that failed the log.
 	OnFailure func(error)
-	// OnDirty is called under the log's lock when FlushEpochs has something to write.
+	// OnDirty is called under the log's lock when the leader epochs have changed. The owner should
+	// then call FlushEpochs soon.
 	OnDirty func(*Log)
-	// OnCheckpointsStale must rewrite the directory's checkpoints, which no longer match the log,
-	// for example after a truncation below the recovery point. It is called without Log.mu.
+	// OnCheckpointsStale is called when the directory's checkpoint files no longer match the log,
+	// for example after a truncation below the recovery point. It must rewrite them. It is called
+	// without Log.mu.
 	OnCheckpointsStale func() error
 	// OnRemoval is called under the log's lock when records are truncated or deleted.
 	OnRemoval func(Removal)
@@ -82,45 +87,49 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 	l.copied.Store(-1)
 	l.checkpointedRecoveryPoint.Store(o.RecoveryPoint)
 	l.lastFlush = e.Now().UnixMilli()
-	ld := loader{l: l, o: o, now: l.lastFlush, replayed: map[*segment.Segment]int64{}, recovered: math.MaxInt64}
+	ld := loader{
+		l: l, o: o, nowMs: l.lastFlush, replayedEnds: map[*segment.Segment]int64{}, firstRecoveredBase: math.MaxInt64,
+	}
 	if err := ld.run(); err != nil {
-		_ = ld.abandon()
+		_ = ld.closeSegments()
 		l.producers.Release()
 		return nil, fmt.Errorf("load log of %s in %s: %w", o.TopicPartition, o.Dir, err)
 	}
 	return l, nil
 }
 
-// loader is Kafka's LogLoader: the state of OpenLog.
+// loader holds the state of one OpenLog call (Kafka's LogLoader).
 type loader struct {
 	l                  *Log
 	o                  LogOptions
-	now                int64
+	nowMs              int64
 	segments           []*segment.Segment
-	end                int64
-	replayed           map[*segment.Segment]int64 // the end offset of each segment that was replayed
-	names              []string                   // the directory's files, sorted
+	logEnd             int64
+	replayedEnds       map[*segment.Segment]int64 // the end offset of each segment that was read in full
+	fileNames          []string                   // the directory's files, sorted
 	rebuildEpochs      bool                       // read all segments to rebuild the leader epochs
-	checkpointedEpochs []checkpoint.EpochStart    // from the first recovered segment on
-	cut                bool                       // recovery truncated a segment
-	// firstRecovered is the base offset of the first recovered segment.
-	recovered int64
+	checkpointedEpochs []checkpoint.EpochStart    // removed from the log's epochs for recovery; see replayEpoch
+	truncatedSegment   bool                       // recovery truncated a segment
+	// firstRecoveredBase is the base offset of the first recovered segment, or math.MaxInt64.
+	firstRecoveredBase int64
 }
 
 func (ld *loader) run() error {
 	l := ld.l
 	var err error
-	if err = ld.list(); err != nil {
+	if err = ld.listFiles(); err != nil {
 		return err
 	}
-	l.epochs = checkpoint.NewLeaderEpochs(l.fsys, l.path(layout.LeaderEpochFile), false)
-	if ld.has(layout.LeaderEpochFile) {
+	l.epochs = checkpoint.NewLeaderEpochs(l.fsys, l.path(layout.LeaderEpochFile), false /* dirty */)
+	if ld.hasFile(layout.LeaderEpochFile) {
 		if l.epochs, err = checkpoint.OpenLeaderEpochs(l.fsys, l.path(layout.LeaderEpochFile)); err != nil {
 			l.logger.Warn("Rebuilding an unreadable leader epoch checkpoint from the log", "partition", l.tp, "error", err)
-			l.epochs = checkpoint.NewLeaderEpochs(l.fsys, l.path(layout.LeaderEpochFile), true)
+			l.epochs = checkpoint.NewLeaderEpochs(l.fsys, l.path(layout.LeaderEpochFile), true /* dirty */)
 			ld.rebuildEpochs = true
 		}
-	} else { // a tiered log finds its remote segments by epoch
+	} else {
+		// The file is missing. Rebuild it if the log starts before its first local segment: the log
+		// is then tiered, and needs the epochs to find its remote segments.
 		ld.rebuildEpochs = ld.o.StartKnown && len(ld.segments) > 0 && ld.o.StartOffset < ld.segments[0].Base
 	}
 	l.start.Store(ld.o.StartOffset)
@@ -131,55 +140,59 @@ func (ld *loader) run() error {
 		return err
 	}
 	ld.setStart()
-	l.epochs.TruncateEnd(ld.end)
-	if !ld.o.Config.Provisional { // otherwise Claim does this
+	l.epochs.TruncateEnd(ld.logEnd)
+	// Provisional settings do not say whether the log is tiered and so still needs its older
+	// epochs. Log.Claim drops those epochs once the real settings are known.
+	if !ld.o.Config.Provisional {
 		l.epochs.TruncateStart(l.start.Load())
 	}
 	l.highWatermark.Store(max(l.start.Load(), ld.segments[0].Base))
-	l.recoveryPoint.Store(min(ld.o.RecoveryPoint, ld.end))
+	l.recoveryPoint.Store(min(ld.o.RecoveryPoint, ld.logEnd))
 	if ld.o.Clean {
-		l.recoveryPoint.Store(ld.end)
+		l.recoveryPoint.Store(ld.logEnd)
 	}
-	l.publish(view{segments: ld.segments, size: ld.segments[len(ld.segments)-1].Size.Load(), end: ld.end})
-	if err := ld.removeSnapshotsAbove(ld.end); err != nil {
+	l.publish(view{segments: ld.segments, size: ld.segments[len(ld.segments)-1].Size.Load(), end: ld.logEnd})
+	if err := ld.removeSnapshotsAbove(ld.logEnd); err != nil {
 		return err
 	}
-	if err := l.reloadProducers(ld.end); err != nil || ld.o.Clean {
+	if err := l.reloadProducers(ld.logEnd); err != nil || ld.o.Clean {
 		return err
 	}
-	l.recoveryRemovedData = ld.cut || l.dirChanges != l.dirChangesSynced || len(l.cutMarkers) > 0
+	l.recoveryRemovedData = ld.truncatedSegment || l.dirChanges != l.dirChangesSynced || len(l.removalMarkers) > 0
 	l.dirChanges++ // the previous process may have left unsynced changes
 	for _, o := range l.snapshots {
-		if o >= ld.recovered {
+		if o >= ld.firstRecoveredBase {
 			l.unsyncedSnapshots = append(l.unsyncedSnapshots, o)
 		}
 	}
 	return nil
 }
 
-// removeSnapshotsAbove removes the producer snapshots above end. If a crash brought one back, it
-// would be mistaken for the state of records appended later.
+// removeSnapshotsAbove removes the producer snapshots above end. The removal must become durable
+// before the next append, because a snapshot that a crash brought back would be mistaken for the
+// state of the new records at its offset.
 func (ld *loader) removeSnapshotsAbove(end int64) error {
 	above := func(o int64) bool { return o > end }
 	if !slices.ContainsFunc(ld.l.snapshots, above) {
 		return nil
 	}
-	if err := ld.markCut(); err != nil {
+	if err := ld.markRemovalPending(); err != nil {
 		return err
 	}
 	return ld.l.removeSnapshots(above)
 }
 
-// markCut calls Log.markCut, except after a clean shutdown, when only data below the log start
-// offset is removed.
-func (ld *loader) markCut() error {
+// markRemovalPending calls Log.markRemovalPending, except after a clean shutdown. Loading then
+// removes only data below the log start offset, which is harmless if a crash brings it back.
+func (ld *loader) markRemovalPending() error {
 	if ld.o.Clean {
 		return nil
 	}
-	return ld.l.markCut()
+	return ld.l.markRemovalPending()
 }
 
-func (ld *loader) abandon() error {
+// closeSegments closes the segments' files after loading has failed.
+func (ld *loader) closeSegments() error {
 	var errs []error
 	for _, s := range ld.segments {
 		errs = append(errs, s.Close())
@@ -187,9 +200,9 @@ func (ld *loader) abandon() error {
 	return errors.Join(errs...)
 }
 
-// list finds the segments, after completing the deletions and swaps that the previous process
-// began.
-func (ld *loader) list() error {
+// listFiles finds the segments and producer snapshots in the directory. It first completes any
+// deletion or compaction that the previous process left unfinished.
+func (ld *loader) listFiles() error {
 	l := ld.l
 	entries, err := l.finishSwaps()
 	if err != nil {
@@ -202,11 +215,13 @@ func (ld *loader) list() error {
 			continue // even if its name looks like a segment's
 		}
 		name := e.Name()
-		ld.names = append(ld.names, name)
+		ld.fileNames = append(ld.fileNames, name)
 		base, isLog := layout.ParseOffsetName(name, layout.LogSuffix)
 		switch {
 		case (strings.HasSuffix(name, layout.DeletedSuffix) || strings.HasSuffix(name, layout.TruncatedSuffix)) && !ld.o.Clean:
-			l.cutMarkers = append(l.cutMarkers, name) // keep it until the removal is durable
+			// After a crash, such a file shows that a removal may not be durable. It stays until
+			// the next flush, in case the process is killed again before that.
+			l.removalMarkers = append(l.removalMarkers, name)
 		case strings.HasSuffix(name, layout.DeletedSuffix), strings.HasSuffix(name, layout.TruncatedSuffix):
 			l.dirChanges++
 			if err := l.fsys.Remove(l.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -216,7 +231,7 @@ func (ld *loader) list() error {
 			bases[base] = true
 		case strings.HasSuffix(name, layout.SnapshotSuffix):
 			if offset, ok := layout.ParseOffsetName(name, layout.SnapshotSuffix); ok {
-				l.snapshots = append(l.snapshots, offset) // sorted, because the names are
+				l.snapshots = append(l.snapshots, offset) // ReadDir sorts by name, so the offsets ascend
 			}
 		case layout.IsIndexName(name):
 			indexes = append(indexes, name)
@@ -226,7 +241,7 @@ func (ld *loader) list() error {
 		return err
 	}
 	for base := range bases {
-		ld.segments = append(ld.segments, segment.New(l.files, l.dir, base, ld.now))
+		ld.segments = append(ld.segments, segment.New(l.files, l.dir, base, ld.nowMs))
 	}
 	slices.SortFunc(ld.segments, func(a, b *segment.Segment) int {
 		if a.Base < b.Base {
@@ -237,8 +252,9 @@ func (ld *loader) list() error {
 	return nil
 }
 
-// removeOrphans removes indexes whose segment is missing. It first makes the segment's removal
-// durable; see Segment.MarkDeleted.
+// removeOrphans removes the index files whose segment is missing. It syncs the directory first,
+// because a crash must not bring a segment back without its transaction index: its aborted records
+// would count as committed.
 func (ld *loader) removeOrphans(indexes []string, bases map[int64]bool) error {
 	l := ld.l
 	indexes = slices.DeleteFunc(indexes, func(name string) bool {
@@ -263,9 +279,9 @@ func (ld *loader) removeOrphans(indexes []string, bases map[int64]bool) error {
 	return nil
 }
 
-// has reports whether a file existed when the directory was listed.
-func (ld *loader) has(name string) bool {
-	_, ok := slices.BinarySearch(ld.names, name)
+// hasFile reports whether a file existed when the directory was listed.
+func (ld *loader) hasFile(name string) bool {
+	_, ok := slices.BinarySearch(ld.fileNames, name)
 	return ok
 }
 
@@ -291,7 +307,7 @@ func (ld *loader) loadSegments() error {
 			continue
 		}
 		l.logger.Debug("Recovering segment", "partition", l.tp, "baseOffset", s.Base)
-		cut, err := ld.recover(i)
+		truncated, err := ld.recover(i)
 		if err != nil {
 			return err
 		}
@@ -299,20 +315,20 @@ func (ld *loader) loadSegments() error {
 			break
 		}
 		next := ld.segments[i+1].Base
-		if next < ld.replayed[s] {
+		if next < ld.replayedEnds[s] {
 			return &DamageError{
 				File: ld.segments[i+1].Path(layout.LogSuffix), Position: 0,
-				Problem: fmt.Sprintf("it starts at offset %d, but the previous segment ends at %d", next, ld.replayed[s]),
+				Problem: fmt.Sprintf("it starts at offset %d, but the previous segment ends at %d", next, ld.replayedEnds[s]),
 			}
 		}
-		switch follows := !cut && (next == ld.replayed[s] || !ld.o.Gapless); {
-		case follows:
-			ld.warnOfGap(i, ld.replayed[s])
+		switch nextContinues := !truncated && (next == ld.replayedEnds[s] || !ld.o.Gapless); {
+		case nextContinues:
+			ld.warnOfGap(i, ld.replayedEnds[s])
 		case ld.o.Gapless && next <= ld.o.CoveredTo:
 			if err := ld.dropUpTo(i); err != nil {
 				return err
 			}
-			i = -1
+			i = -1 // start over with the first remaining segment
 		default:
 			return ld.dropAfter(i)
 		}
@@ -320,7 +336,8 @@ func (ld *loader) loadSegments() error {
 	return ld.dropEmptyTail()
 }
 
-// warnOfGap warns if segment i, which ends at end, is not followed directly by the next one.
+// warnOfGap warns if the next segment starts above end, the end offset of segment i. A compacted
+// log gets no warning.
 func (ld *loader) warnOfGap(i int, end int64) {
 	if i+1 < len(ld.segments) && ld.segments[i+1].Base > end && !ld.o.Compacted {
 		ld.l.logger.Warn("Log has a gap; unless the topic was compacted, these records are lost", "partition", ld.l.tp,
@@ -328,13 +345,14 @@ func (ld *loader) warnOfGap(i int, end int64) {
 	}
 }
 
-// dropEmptyTail removes empty last segments that do not start where their predecessor ends. A crash
-// lost the predecessor's tail but kept the new file, and the log end offset would cover lost
-// records. Before a non-empty segment, such a gap may come from compaction.
+// dropEmptyTail removes empty segments at the end of the log that start above the end of the
+// previous segment. Such a segment remains if a crash loses the last records of the previous
+// segment but keeps the new file. Keeping it would put the log end offset above the lost records. A
+// gap before a segment that has records is left alone, because compaction may have caused it.
 func (ld *loader) dropEmptyTail() error {
 	for i := len(ld.segments) - 1; i > 0; i-- {
 		s := ld.segments[i]
-		end, recovered := ld.replayed[ld.segments[i-1]]
+		end, recovered := ld.replayedEnds[ld.segments[i-1]]
 		if !recovered || end == s.Base || s.Size.Load() > 0 {
 			return nil
 		}
@@ -363,7 +381,7 @@ func (ld *loader) activate() error {
 	if err := ld.findEnd(s); err != nil {
 		return err
 	}
-	if ld.o.StartOffset > ld.end { // a crash lost records that had been deleted anyway
+	if ld.o.StartOffset > ld.logEnd { // the records that the crash lost were below the log start offset anyway
 		if err := ld.drop(ld.segments, "the log ends below its checkpointed start offset"); err != nil {
 			return err
 		}
@@ -373,23 +391,24 @@ func (ld *loader) activate() error {
 	return nil
 }
 
-// findEnd finds the log end offset. After a clean shutdown the recovery point is that offset,
-// confirmed by a producer snapshot there, and the segment need not be read.
+// findEnd sets the log end offset from the last segment, s. It avoids reading the segment after a
+// clean shutdown: the recovery point is then the log end offset, which is confirmed by a producer
+// snapshot at that offset.
 func (ld *loader) findEnd(s *segment.Segment) error {
-	p := ld.o.RecoveryPoint
-	switch end, replayed := ld.replayed[s]; {
+	recoveryPoint := ld.o.RecoveryPoint
+	switch end, replayed := ld.replayedEnds[s]; {
 	case replayed:
-		ld.end = end
+		ld.logEnd = end
 		return nil
 	case s.Size.Load() == 0:
-		ld.end = s.Base
+		ld.logEnd = s.Base
 		return nil
-	case ld.o.Clean && p > s.Base && slices.Contains(ld.l.snapshots, p):
-		ld.end = p
+	case ld.o.Clean && recoveryPoint > s.Base && slices.Contains(ld.l.snapshots, recoveryPoint):
+		ld.logEnd = recoveryPoint
 		return nil
 	}
 	var err error
-	ld.end, err = s.EnsureScanned()
+	ld.logEnd, err = s.EnsureScanned()
 	return err
 }
 
@@ -397,8 +416,8 @@ func (ld *loader) findEnd(s *segment.Segment) error {
 // deleted segments.
 func (ld *loader) createFirstSegment() error {
 	l := ld.l
-	s := segment.New(l.files, l.dir, ld.o.StartOffset, ld.now)
-	ld.segments, ld.end = []*segment.Segment{s}, ld.o.StartOffset
+	s := segment.New(l.files, l.dir, ld.o.StartOffset, ld.nowMs)
+	ld.segments, ld.logEnd = []*segment.Segment{s}, ld.o.StartOffset
 	l.dirChanges++
 	l.epochs.Clear()
 	l.snapshotOffset = -1

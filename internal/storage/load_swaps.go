@@ -16,28 +16,29 @@ import (
 // finishSwaps completes or rolls back an interrupted segment swap of the cleaner, and returns the
 // directory's entries.
 //
-// The cleaner writes .cleaned files, renames them to .swap when they are complete, deletes the old
-// segments, and drops the suffix. So .cleaned files are discarded, and .swap files replace the
-// segments that they cover. The exception is a .swap file next to .cleaned files of the same
-// segment: the renaming was incomplete, and nothing was deleted yet.
+// A swap has four steps: the cleaner writes the new segment's files with the suffix .cleaned,
+// renames them to .swap when they are complete, deletes the old segments, and removes the suffix.
+// After a crash, .cleaned files are therefore discarded, and .swap files replace the old segments
+// that they cover. The exception is a .swap file whose segment also has .cleaned files. The crash
+// then came during the renaming, before anything was deleted, so that .swap file is discarded too.
 func (l *Log) finishSwaps() ([]fs.DirEntry, error) {
 	entries, err := l.readDir()
 	if err != nil {
 		return nil, err
 	}
-	incomplete := int64(math.MaxInt64)
+	firstIncompleteBase := int64(math.MaxInt64)
 	for _, e := range entries {
 		if base, _, ok := parseSegmentFile(e.Name(), layout.CleanedSuffix); ok {
-			incomplete = min(incomplete, base)
+			firstIncompleteBase = min(firstIncompleteBase, base)
 		}
 	}
-	var obsolete, logs, others []string
+	var obsolete, swapLogs, swapIndexes []string
 	ranges := map[int64]int64{} // base offset to end offset of each new segment
 	for _, e := range entries {
 		name := e.Name()
 		base, suffix, ok := parseSegmentFile(name, layout.SwapSuffix)
 		switch {
-		case strings.HasSuffix(name, layout.CleanedSuffix), ok && base >= incomplete:
+		case strings.HasSuffix(name, layout.CleanedSuffix), ok && base >= firstIncompleteBase:
 			obsolete = append(obsolete, name)
 		case !strings.HasSuffix(name, layout.SwapSuffix):
 		case ok && suffix == layout.LogSuffix:
@@ -45,30 +46,33 @@ func (l *Log) finishSwaps() ([]fs.DirEntry, error) {
 			if ranges[base], err = l.nextOffsetIn(name, base); err != nil {
 				return nil, err
 			}
-			logs = append(logs, name)
+			swapLogs = append(swapLogs, name)
 		default:
-			others = append(others, name)
+			swapIndexes = append(swapIndexes, name)
 		}
 	}
-	if len(obsolete)+len(logs)+len(others) == 0 {
+	if len(obsolete)+len(swapLogs)+len(swapIndexes) == 0 {
 		return entries, nil
 	}
 	for _, e := range entries {
-		if base, _, ok := parseSegmentFile(e.Name(), ""); ok && covered(ranges, base) {
+		if base, _, ok := parseSegmentFile(e.Name(), ""); ok && isReplaced(ranges, base) {
 			l.logger.Debug("Deleting a file that compaction has replaced", "file", l.path(e.Name()))
 			obsolete = append(obsolete, e.Name())
 		}
 	}
-	l.dirChanges++ // the .swap names must be durable before the old segments are deleted
+	// The .swap names must be durable before the old segments are deleted. Count them as a change,
+	// so that syncDir does sync.
+	l.dirChanges++
 	if err := l.syncDir(); err != nil {
 		return nil, err
 	}
 	if err := l.removeFiles(obsolete); err != nil {
 		return nil, err
 	}
-	// The .log files go first: while a .log.swap exists, a restart would take renamed indexes for
-	// the old segment's and delete them.
-	for _, names := range [][]string{logs, others} {
+	// Rename the .log files before the indexes. If the process crashed while a .log.swap file still
+	// existed, the next start would take the renamed indexes for those of the old segment, and
+	// delete them.
+	for _, names := range [][]string{swapLogs, swapIndexes} {
 		if err := l.stripSwapSuffix(names); err != nil {
 			return nil, err
 		}
@@ -76,9 +80,10 @@ func (l *Log) finishSwaps() ([]fs.DirEntry, error) {
 	return l.readDir()
 }
 
-// parseSegmentFile parses the name of a segment's file that ends in the extra suffix mark.
-func parseSegmentFile(name, mark string) (base int64, suffix string, ok bool) {
-	name, ok = strings.CutSuffix(name, mark)
+// parseSegmentFile parses the name of a segment's records file or index that ends in extraSuffix,
+// such as .swap. It returns the segment's base offset and the file's regular suffix.
+func parseSegmentFile(name, extraSuffix string) (base int64, suffix string, ok bool) {
+	name, ok = strings.CutSuffix(name, extraSuffix)
 	if !ok {
 		return 0, "", false
 	}
@@ -90,9 +95,10 @@ func parseSegmentFile(name, mark string) (base int64, suffix string, ok bool) {
 	return 0, "", false
 }
 
-// covered reports whether a new segment replaces the one at base. An equal base offset always
-// counts, even if the new segment is empty.
-func covered(ranges map[int64]int64, base int64) bool {
+// isReplaced reports whether the old segment at base lies within one of the new segments' ranges.
+// An old segment with the same base offset as a new one is always replaced, even if the new segment
+// is empty.
+func isReplaced(ranges map[int64]int64, base int64) bool {
 	for from, to := range ranges {
 		if base == from || base > from && base < to {
 			return true
@@ -101,7 +107,7 @@ func covered(ranges map[int64]int64, base int64) bool {
 	return false
 }
 
-// nextOffsetIn returns the offset after the last batch in a file.
+// nextOffsetIn returns the offset after the last batch in a file, or base if the file is empty.
 func (l *Log) nextOffsetIn(name string, base int64) (int64, error) {
 	f, err := l.fsys.Open(l.path(name), os.O_RDWR, 0)
 	if err != nil {

@@ -12,10 +12,12 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// repairTail checks that the last segment of a cleanly closed log still ends where it did; an
-// interrupted copy of the directory, for example, leaves it short. It truncates a partial batch, so
-// that appends can follow, and reports whether the indexes must be rebuilt.
-func (ld *loader) repairTail(s *segment.Segment) (bool, error) {
+// repairTail checks that the last segment of a cleanly closed log still ends where it did at the
+// shutdown. It may not, for example after an interrupted copy of the directory. If the segment now
+// ends in a partial batch, repairTail truncates that batch, so that appends can follow. If changed
+// is true, the segment's indexes must be rebuilt. For any segment but the last, repairTail does
+// nothing.
+func (ld *loader) repairTail(s *segment.Segment) (changed bool, err error) {
 	l, size := ld.l, s.Size.Load()
 	if s != ld.segments[len(ld.segments)-1] || ld.o.Gapless {
 		return false, nil
@@ -53,12 +55,14 @@ func (ld *loader) scanTail(s *segment.Segment) (end int64, err error) {
 	if from := ld.lastIndexedPosition(s); from > 0 && scan(from) == nil && end > s.Base && end >= ld.o.RecoveryPoint {
 		return end, nil
 	}
-	err = scan(0) // the index itself may be wrong
+	// The index is missing or may itself be wrong, so scan the whole segment.
+	err = scan(0)
 	return end, err
 }
 
-// lastIndexedPosition returns the position in the last entry of a trimmed offset index, or 0 if it
-// cannot be read.
+// lastIndexedPosition returns the file position in the last entry of the segment's offset index, or
+// 0 if the index cannot be read. After a clean shutdown the index has no preallocated space, so its
+// last bytes are that entry.
 func (ld *loader) lastIndexedPosition(s *segment.Segment) int64 {
 	var entry [index.OffsetEntrySize]byte
 	info, err := ld.l.fsys.Stat(s.Path(layout.OffsetIndexSuffix))
@@ -69,14 +73,15 @@ func (ld *loader) lastIndexedPosition(s *segment.Segment) int64 {
 	if s.Offsets.File.Use(read) != nil {
 		return 0
 	}
-	return int64(binary.BigEndian.Uint32(entry[4:]))
+	return int64(binary.BigEndian.Uint32(entry[4:])) // the position follows a 4-byte relative offset
 }
 
 // cutTail saves a copy of the segment and truncates it at the damage.
 func (ld *loader) cutTail(s *segment.Segment, damage *DamageError) error {
 	if h, err := s.FrameAt(damage.Position); err != nil {
 		return err
-	} else if segment.HasUnknownMagic(h) { // a clean shutdown leaves no torn write
+	} else if segment.HasUnknownMagic(h) {
+		// A clean shutdown leaves no torn write, so this batch comes from a newer version. Keep it.
 		return s.UnknownMagicError(h, damage.Position)
 	}
 	if err := ld.saveCopy(s); err != nil {
@@ -89,9 +94,10 @@ func (ld *loader) cutTail(s *segment.Segment, damage *DamageError) error {
 	return nil
 }
 
-// saveCopy durably copies the records of a segment to a file beside it.
+// saveCopy durably copies a segment's records file to a file in the same directory, so that an
+// operator can inspect what recovery is about to truncate.
 func (ld *loader) saveCopy(s *segment.Segment) error {
-	l, path := ld.l, fmt.Sprintf("%s.%d%s", s.Path(layout.LogSuffix), ld.now, layout.SavedSuffix)
+	l, path := ld.l, fmt.Sprintf("%s.%d%s", s.Path(layout.LogSuffix), ld.nowMs, layout.SavedSuffix)
 	err := s.Log.Use(func(f *filecache.Handle) error {
 		size, err := f.Size()
 		if err != nil {

@@ -42,34 +42,37 @@ type Log struct {
 	flushTimes         *latency.Histogram
 	readErrors         *atomic.Int64
 
-	nextReadErrorLog atomic.Int64 // monotonic time
-	futureWarned     atomic.Int64 // 1 + the base offset of the last segment reported for a future timestamp
+	nextReadErrorLog atomic.Int64 // the monotonic time before which no further read error is logged
+	// futureTimestampWarned is the base offset, plus one, of the last segment for which retention
+	// has warned of a future timestamp.
+	futureTimestampWarned atomic.Int64
 
 	cfg atomic.Pointer[LogConfig]
 
-	// mu is held for every change of the log, and guards the fields up to recoveryPoint.
+	// mu is held for every change of the log, and guards the fields from here to failure.
 	mu        sync.Mutex
 	dir       string
 	epochs    *checkpoint.LeaderEpochs
 	producers *producer.State
-	unsynced  []*segment.Segment // sealed segments that are not yet durable with their indexes
-	// dirChanges counts the files created, renamed or removed. The directory needs an fsync while
-	// dirChangesSynced is behind it.
+	unsynced  []*segment.Segment // segments that have rolled, and whose records or indexes still need an fsync
+	// dirChanges counts the creations, renames and removals of files. dirChangesSynced is its value
+	// at the last fsync of the directory, so the directory needs an fsync while the two differ.
 	dirChanges       uint64
 	dirChangesSynced uint64
-	lastFlush        int64   // ms
+	lastFlush        int64   // the time of the last flush, in Unix milliseconds
 	snapshots        []int64 // offsets of the producer snapshots on disk, ascending
 	// snapshotOffset is the offset of the snapshot that the producer state was last loaded from or
 	// written to, or -1.
 	snapshotOffset int64
 	// unsyncedSnapshots are producer snapshots that the previous process may not have synced.
 	unsyncedSnapshots []int64
-	// cutMarkers are files that tell the next start that a removal may not be durable; see markCut.
-	cutMarkers          []string
-	recoveryRemovedData bool // see NeedsFlushAfterRecovery
+	// removalMarkers names the files that tell the next start that a removal may not be durable
+	// yet; see markRemovalPending.
+	removalMarkers      []string
+	recoveryRemovedData bool // recovery has truncated or deleted data; see NeedsFlushAfterRecovery
 	closed              bool
-	sealed              bool // closed cleanly, so everything is durable, including the indexes
-	failure             error
+	closedCleanly       bool  // everything is durable, including the indexes
+	failure             error // the disk error that has failed the log, or nil
 
 	recoveryPoint             atomic.Int64 // all records below it are durable
 	checkpointedRecoveryPoint atomic.Int64 // the recovery point in the checkpoint file
@@ -87,32 +90,40 @@ type Log struct {
 	cleanMu     sync.Mutex
 	rewrite     *Rewrite // the cleaner's pass, or nil; guarded by cleanMu
 	truncations uint64   // counts truncations; written under both cleanMu and mu
-	// cleanedOffset is the offset below which the log is compacted, or -1 before the first pass.
+	// cleanedOffset is the offset below which the log is compacted, or -1 if it has never been
+	// compacted.
 	cleanedOffset atomic.Int64
-	// cleaningPaused is set on both logs while a partition moves to another directory. If the
-	// source lost a tombstone meanwhile, the copy would keep the deleted value.
+	// cleaningPaused stops compaction. It is set on the source and on the copy while a partition
+	// moves to another directory. If compaction removed a tombstone from the source before it was
+	// copied, the copy would keep the deleted value forever.
 	cleaningPaused atomic.Bool
 
-	// copied is the offset below which the local segments are in remote storage; see Copied.
+	// copied is the offset below which the local segments have been uploaded to remote storage, or
+	// -1; see SetCopied.
 	copied atomic.Int64
-	// loadedStart is the start that a provisional log gets if it turns out to be tiered.
-	loadedStart int64
-	// partitionStart is 1 + the offset given to NotePartitionStart, or 0.
+	// startIfTiered is the log start offset that applies if the topic turns out to be tiered. It is
+	// needed between loading the log and learning the topic's settings; see loader.tieredStart.
+	startIfTiered int64
+	// partitionStart is the leader's log start offset plus one, or 0 if it is unknown; see
+	// NotePartitionStart.
 	partitionStart atomic.Int64
 
-	// published is the readers' view. viewMu guards these fields and is held only briefly.
+	// viewMu guards the fields below, and is held only briefly, so that readers never wait for a
+	// write.
 	viewMu           sync.Mutex
-	published        view
-	readPositions    [4]readPosition // where the latest reads ended
-	nextReadPosition int
+	published        view            // the log as readers see it
+	readPositions    [4]readPosition // where the latest reads ended, so that sequential readers can skip the index
+	nextReadPosition int             // the element of readPositions to overwrite next
 }
 
-// view is an immutable picture of the log for readers.
+// view is an immutable snapshot of the log's segments and end, which readers use without holding
+// mu.
 type view struct {
 	segments []*segment.Segment // never empty; sorted by base offset; never modified in place
 	size     int64              // of the active segment
 	end      int64              // the log end offset
-	// generation counts removals. A file position is valid only within its generation.
+	// generation increases whenever data is removed. A file position found in one generation is not
+	// valid in another.
 	generation uint64
 }
 
@@ -136,8 +147,9 @@ func (l *Log) publish(v view) {
 	l.viewMu.Unlock()
 }
 
-// publishRemoval makes a view with removed data visible to readers. It must precede the change on
-// disk: a reader pins a file and then checks that the generation is unchanged.
+// publishRemoval makes a view from which data was removed visible to readers. Call it before
+// changing the files. A reader first opens a file and then checks that the generation is unchanged,
+// so it either has the old file or notices the removal.
 func (l *Log) publishRemoval(v view) {
 	l.viewMu.Lock()
 	v.generation = l.published.generation + 1
@@ -146,7 +158,8 @@ func (l *Log) publishRemoval(v view) {
 	l.viewMu.Unlock()
 }
 
-// readStable runs read, and repeats it if data was removed meanwhile.
+// readStable runs read on the current view, and repeats it with a new view if data was removed
+// while it ran.
 func (l *Log) readStable(read func(v view) error) error {
 	for {
 		v := l.view()
@@ -157,8 +170,8 @@ func (l *Log) readStable(read func(v view) error) error {
 	}
 }
 
-// readError counts a read's I/O error, or turns a closed file into the reason why the log is
-// closed.
+// readError returns the error to report for a failed read. If the read found a closed file, that is
+// the error that says why the log is closed. Any other error is counted, and returned as it is.
 func (l *Log) readError(err error) error {
 	if !errors.Is(err, fs.ErrClosed) {
 		l.countReadError(err)
@@ -224,8 +237,9 @@ func (l *Log) EndOffset() int64 { return l.view().end }
 // HighWatermark returns the offset below which all records are committed.
 func (l *Log) HighWatermark() int64 { return l.highWatermark.Load() }
 
-// LastStableOffset returns the start of the first undecided transaction, bounded by the log start
-// offset and the high watermark.
+// LastStableOffset returns the first offset of the earliest transaction that is still open or whose
+// marker is not committed. The result is at least the log start offset and at most the high
+// watermark.
 func (l *Log) LastStableOffset() int64 {
 	return min(l.highWatermark.Load(), max(l.start.Load(), l.firstUnstableOffset.Load()))
 }
@@ -258,8 +272,8 @@ func (l *Log) Configure(c LogConfig) {
 	l.configure(c)
 }
 
-// Deletable reports whether DeleteRecords is allowed, which it is unless cleanup.policy is only
-// compact.
+// Deletable reports whether DeleteRecords is allowed. It is forbidden only if cleanup.policy has
+// compact without delete.
 func (l *Log) Deletable() bool {
 	cfg := l.cfg.Load()
 	return cfg.Delete || !cfg.Compact
@@ -273,15 +287,15 @@ func (l *Log) LatestEpoch() int32 { return l.epochs.Latest() }
 
 // EndOffsetForEpoch returns the largest known epoch at or below epoch, and its end offset. It
 // returns -1, -1 if there is none, or if epoch is above all known epochs (KIP-279).
-func (l *Log) EndOffsetForEpoch(epoch int32) (int32, int64) {
+func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, endOffset int64) {
 	return l.epochs.EndOffsetFor(epoch, l.EndOffset())
 }
 
 // EpochAt returns the leader epoch of the record at offset, or -1.
 func (l *Log) EpochAt(offset int64) int32 { return l.epochs.At(offset) }
 
-// AssignEpochStart records that an epoch starts at offset, unless the log already has that epoch or
-// a later one.
+// AssignEpochStart notes that a leader epoch starts at offset, unless the log already has that
+// epoch or a later one.
 func (l *Log) AssignEpochStart(epoch int32, offset int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -294,15 +308,16 @@ func (l *Log) AssignEpochStart(epoch int32, offset int64) error {
 	return nil
 }
 
-// assignEpoch records an epoch in memory; FlushEpochs writes it later. mu is held.
+// assignEpoch adds a leader epoch in memory; FlushEpochs writes it to disk later. mu is held.
 func (l *Log) assignEpoch(epoch int32, offset int64) {
 	if l.epochs.Assign(epoch, offset) && l.onDirty != nil {
 		l.onDirty(l)
 	}
 }
 
-// FlushEpochs writes leader-epoch-checkpoint if it is outdated. Appends do not wait for its two
-// fsyncs: a fetcher that waited would stall all of its other partitions too.
+// FlushEpochs writes leader-epoch-checkpoint if it is outdated. The write takes two fsyncs, and
+// runs without the log's lock so that appends can continue. A replica fetcher whose append had to
+// wait would stall all its other partitions too.
 func (l *Log) FlushEpochs() error {
 	l.mu.Lock()
 	if l.closed || l.failure != nil {
@@ -340,7 +355,8 @@ func (l *Log) ExpireProducers(nowMs int64) {
 	l.producers.Expire(nowMs)
 }
 
-// failOnError fails the log permanently if err, a disk error, is not nil. mu is held.
+// failOnError fails the log permanently if err, which must be a disk error, is not nil. It returns
+// nil only if err is nil and the log has not failed earlier. mu is held.
 func (l *Log) failOnError(err error) error {
 	if err == nil || l.failure != nil {
 		return errors.Join(l.failure, err)

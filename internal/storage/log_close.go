@@ -7,21 +7,23 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// Close closes the log cleanly. It flushes everything and writes a producer snapshot at the end, so
-// that the next start need not read the log. After an error the log must be recovered.
+// Close closes the log cleanly. It flushes everything, and writes a producer snapshot at the log
+// end offset so that the next start need not read the records. If Close fails, the next start must
+// recover the log.
 func (l *Log) Close() error {
 	if err := l.Flush(); err != nil {
 		return errors.Join(err, l.CloseFiles())
 	}
 	l.mu.Lock()
-	err := l.seal()
+	err := l.prepareCleanClose()
 	l.mu.Unlock()
 	return errors.Join(err, l.CloseFiles())
 }
 
-// seal writes the final producer snapshot and trims the indexes. It opens no file of a log that is
-// unchanged since loading. mu is held.
-func (l *Log) seal() error {
+// prepareCleanClose writes the final producer snapshot, and trims the preallocated space off the
+// active segment's indexes. If the log is unchanged since it was loaded, it opens no file. mu is
+// held.
+func (l *Log) prepareCleanClose() error {
 	if l.closed || l.failure != nil {
 		return l.failure
 	}
@@ -31,23 +33,25 @@ func (l *Log) seal() error {
 			return err
 		}
 	}
-	// A segment is scanned before its first write, so an unscanned one is still sealed.
+	// Every append scans the segment first. A segment that has not been scanned is therefore
+	// unchanged since the last clean close, and is already trimmed.
 	if s := v.active(); s.Scanned {
 		if !l.keepIndexes {
 			if err := s.Seal(); err != nil {
 				return err
 			}
 		}
-		// If the segment was truncated below the recovery point, the flush skipped it, but its
-		// indexes changed.
+		// The flush skips the active segment if it has no records above the recovery point. A
+		// truncation may still have changed its indexes, so sync them here.
 		if err := s.SyncIndexes(); err != nil {
 			return err
 		}
 	}
-	l.sealed = true
+	l.closedCleanly = true
 	if l.dirChanges == l.dirChangesSynced {
 		return nil
 	}
+	// Keep only the producer snapshots at the log end offset and at the starts of segments.
 	if err := l.removeSnapshots(func(o int64) bool {
 		return o != v.end && !slices.ContainsFunc(v.segments, func(s *segment.Segment) bool { return s.Base == o })
 	}); err != nil {
@@ -69,7 +73,7 @@ func (l *Log) CloseFiles() error {
 	}
 	l.closed = true
 	l.producers.Release()
-	l.epochs.AwaitFlush() // the directory may be renamed next
+	l.epochs.AwaitFlush() // the caller may rename the directory next, so no write may be in progress
 	var errs []error
 	if l.rewrite != nil {
 		errs = append(errs, l.rewrite.abort())

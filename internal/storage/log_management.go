@@ -19,8 +19,10 @@ func (l *Log) Unusable() bool {
 	return l.closed || l.failure != nil
 }
 
-// Claim replaces the provisional settings of a loaded log. Only now is it known whether remote
-// records precede the first local segment, so only now can older leader epochs be dropped.
+// Claim gives a loaded log its topic's real settings, once the metadata has confirmed that the log
+// belongs to this broker. It also drops the leader epochs below the log start offset. Loading could
+// not do that, because only the settings say whether the log is tiered and so starts before its
+// first local segment.
 func (l *Log) Claim(cfg LogConfig) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -30,15 +32,18 @@ func (l *Log) Claim(cfg LogConfig) {
 
 // NeedsFlushAfterRecovery reports whether a recovered log must be flushed before the first append.
 //
-// Most logs need not be, which keeps a start with many of them fast. The recovered records are no
-// less durable than before, and the recovery point stays below them, so another recovery would
-// rebuild the indexes, leader epochs and producer state again. A flush is needed if recovery
-// removed data, which a crash could bring back among new appends, or if flush.messages is exceeded.
+// A flush is needed if recovery has removed data, because a crash could otherwise bring that data
+// back among new appends. It is also needed if the unflushed records exceed flush.messages.
+//
+// Other logs skip the flush, which keeps a start with many logs fast. That is safe, because their
+// records are as durable as they were before the start. The recovery point stays below those
+// records, so after another crash their indexes, leader epochs and producer state are simply
+// rebuilt again.
 func (l *Log) NeedsFlushAfterRecovery() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	bound := l.cfg.Load().FlushMessages
-	return l.recoveryRemovedData || bound < math.MaxInt64 && l.published.end-l.recoveryPoint.Load() >= bound
+	flushMessages := l.cfg.Load().FlushMessages
+	return l.recoveryRemovedData || flushMessages < math.MaxInt64 && l.published.end-l.recoveryPoint.Load() >= flushMessages
 }
 
 // FlushRecovered makes the result of recovery durable, with a producer snapshot at the log end
@@ -46,7 +51,7 @@ func (l *Log) NeedsFlushAfterRecovery() bool {
 func (l *Log) FlushRecovered() error {
 	l.mu.Lock()
 	if end := l.published.end; l.failure == nil && !l.closed && !slices.Contains(l.snapshots, end) {
-		_ = l.failOnError(l.writeSnapshot(end)) // Flush returns the error
+		_ = l.failOnError(l.writeSnapshot(end)) // the Flush below returns the log's failure
 	}
 	l.mu.Unlock()
 	return l.Flush()
@@ -77,7 +82,8 @@ func (l *Log) Fail(err error) {
 	_ = l.CloseFiles()
 }
 
-// HasOtherTopicID reports whether two logs belong to different topics of the same name.
+// HasOtherTopicID reports whether both logs have a topic id and the two ids differ. That means that
+// a topic was deleted and recreated under the same name.
 func (l *Log) HasOtherTopicID(other *Log) bool {
 	return !l.TopicID().IsZero() && !other.TopicID().IsZero() && l.TopicID() != other.TopicID()
 }
@@ -101,7 +107,8 @@ func (l *Log) RecoveryPoint() int64 { return l.recoveryPoint.Load() }
 // CheckpointedRecoveryPoint returns the last result of CheckpointRecoveryPoint.
 func (l *Log) CheckpointedRecoveryPoint() int64 { return l.checkpointedRecoveryPoint.Load() }
 
-// FlushDue reports whether records are unflushed and flush.ms has passed.
+// FlushDue reports whether the log has unflushed records and flush.ms has passed since its last
+// flush.
 func (l *Log) FlushDue(nowMs int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -115,30 +122,32 @@ func (l *Log) AssignTopicID(id uuid.UUID) error {
 	if err := checkpoint.WritePartitionMetadata(l.fsys, l.dir, id); err != nil {
 		return l.failOnError(err)
 	}
-	l.topicID, l.dirChangesSynced = id, l.dirChanges
+	l.topicID, l.dirChangesSynced = id, l.dirChanges // the write has synced the directory
 	return nil
 }
 
-// CheckpointRecoveryPoint returns the offset below which records and indexes are durable, where
-// recovery starts after a crash. The caller must write it to the checkpoint file.
+// CheckpointRecoveryPoint returns the offset at which recovery must start after a crash: below it,
+// both the records and the indexes are durable. It remembers the result as checkpointed, so the
+// caller must write it to the checkpoint file.
 func (l *Log) CheckpointRecoveryPoint() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	p := l.recoverFrom()
+	p := l.recoveryStart()
 	l.checkpointedRecoveryPoint.Store(p)
 	return p
 }
 
-func (l *Log) recoverFrom() int64 {
-	p := l.recoveryPoint.Load()
-	if !l.sealed {
-		// A flush syncs the active segment's records but not its indexes. If the segment rolled
-		// before a power failure, a higher recovery point would make those indexes count as
-		// durable.
-		p = min(p, l.published.active().Base)
+// recoveryStart computes the result of CheckpointRecoveryPoint. mu is held.
+func (l *Log) recoveryStart() int64 {
+	offset := l.recoveryPoint.Load()
+	if !l.closedCleanly {
+		// A flush syncs the active segment's records but not its indexes, so recovery must include
+		// the whole active segment. Otherwise, if that segment rolled and the power then failed,
+		// recovery would skip it and trust indexes that were never synced.
+		offset = min(offset, l.published.active().Base)
 	}
 	if len(l.unsynced) > 0 {
-		p = min(p, l.unsynced[0].Base)
+		offset = min(offset, l.unsynced[0].Base)
 	}
-	return p
+	return offset
 }

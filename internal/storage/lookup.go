@@ -23,7 +23,7 @@ func (l *Log) offsetForTimestamp(v view, ms int64) (TimestampOffset, bool, error
 	start := l.start.Load()
 	for i, s := range v.segments {
 		size, end := v.bounds(i)
-		largest, err := l.largest(s)
+		largest, err := l.largestTimestamp(s)
 		if err != nil {
 			return TimestampOffset{}, false, err
 		}
@@ -40,15 +40,17 @@ func (l *Log) offsetForTimestamp(v view, ms int64) (TimestampOffset, bool, error
 }
 
 // largestTimestamp returns a segment's largest timestamp and its offset.
-func (l *Log) largest(s *segment.Segment) (index.TimeEntry, error) {
+func (l *Log) largestTimestamp(s *segment.Segment) (index.TimeEntry, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	err := l.ensureTimestamps(s)
 	return s.MaxTimestamp, err
 }
 
-// ensureTimestamps is Segment.EnsureScanned, but accepts a sealed segment that ends inside a batch:
-// its whole batches supply the timestamps. Reads of the incomplete batch still fail. mu is held.
+// ensureTimestamps makes the segment's timestamp fields valid, like Segment.EnsureScanned. Unlike
+// that method, it tolerates a segment other than the active one that ends in the middle of a batch,
+// and takes the timestamps from the complete batches. Reads of the incomplete batch still fail. mu
+// is held.
 func (l *Log) ensureTimestamps(s *segment.Segment) error {
 	_, err := s.EnsureScanned()
 	damage, damaged := errors.AsType[*DamageError](err)
@@ -72,21 +74,21 @@ func (l *Log) MaxTimestamp() (found TimestampOffset, ok bool, err error) {
 }
 
 func (l *Log) maxTimestamp(v view) (TimestampOffset, bool, error) {
-	best, largest := 0, index.TimeEntry{Timestamp: -1}
+	bestSegment, largest := 0, index.TimeEntry{Timestamp: -1}
 	for i, s := range v.segments {
-		t, err := l.largest(s)
+		t, err := l.largestTimestamp(s)
 		if err != nil {
 			return TimestampOffset{}, false, err
 		}
 		if t.Timestamp > largest.Timestamp {
-			best, largest = i, t
+			bestSegment, largest = i, t
 		}
 	}
 	if largest.Timestamp < 0 {
 		return TimestampOffset{}, false, nil
 	}
-	s := v.segments[best]
-	size, _ := v.bounds(best)
+	s := v.segments[bestSegment]
+	size, _ := v.bounds(bestSegment)
 	position, err := s.VerifiedPosition(s.Offsets.Lookup(largest.Offset))
 	if err != nil {
 		return TimestampOffset{}, false, err

@@ -12,35 +12,38 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// preloadProducers loads the producer state at the start of a segment that is being recovered,
-// which its transaction index depends on. It rewrites a lost snapshot there, because that is the
-// only record of the state once the earlier segments are deleted.
+// preloadProducers loads the producer state as of the start of a segment that is about to be
+// reindexed, because rebuilding the transaction index needs that state. If the snapshot at that
+// offset is missing, preloadProducers writes it again: once the earlier segments are deleted, the
+// snapshot is the only source of the state.
 func (ld *loader) preloadProducers(s *segment.Segment) error {
 	l, base := ld.l, s.Base
-	from, err := l.loadProducers(ld.segments, base)
-	if err == nil && from != base && s != ld.segments[0] {
+	snapshotOffset, err := l.loadProducers(ld.segments, base)
+	if err == nil && snapshotOffset != base && s != ld.segments[0] {
 		err = l.writeSnapshot(base)
 	}
 	return err
 }
 
-// reloadProducers loads the producer state at end. A snapshot does not list the transactions whose
-// markers are above the high watermark, so those are carried over.
+// reloadProducers replaces the producer state with the state at offset end. A snapshot does not
+// list the transactions that have ended but whose markers are not committed yet. Those that ended
+// before the snapshot are therefore carried over from the current state.
 func (l *Log) reloadProducers(end int64) error {
 	ended := l.producers.Ended
-	from, err := l.loadProducers(l.published.segments, end)
+	snapshotOffset, err := l.loadProducers(l.published.segments, end)
 	if err != nil {
 		return err
 	}
-	ended = slices.DeleteFunc(ended, func(t producer.EndedTxn) bool { return t.Marker >= min(from, end) })
+	ended = slices.DeleteFunc(ended, func(t producer.EndedTxn) bool { return t.Marker >= min(snapshotOffset, end) })
 	l.producers.Ended = append(ended, l.producers.Ended...)
 	l.producers.OnHighWatermark(l.highWatermark.Load())
 	l.updateFirstUnstable()
 	return nil
 }
 
-// loadProducers replaces the log's producer state with the state at end. from is the offset of the
-// snapshot that it started from, or 0.
+// loadProducers replaces the log's producer state with the state at offset end, by loading a
+// snapshot and replaying the later batches. from is the offset of that snapshot, or 0 if there was
+// none.
 func (l *Log) loadProducers(segments []*segment.Segment, end int64) (from int64, err error) {
 	l.producers.Reset()
 	l.producers.Expiry = l.cfg.Load().ProducerExpiry
@@ -52,8 +55,9 @@ func (l *Log) loadProducers(segments []*segment.Segment, end int64) (from int64,
 	return from, replayProducers(l.producers, segments, from, end)
 }
 
-// producersAt returns a snapshot of the producer state at a segment boundary, and leaves the log's
-// own state alone. It replays the log if the snapshot file there is missing or damaged. mu is held.
+// producersAt returns an encoded snapshot of the producer state at a segment boundary, without
+// changing the log's own state. If the snapshot file at that offset is missing or damaged, it
+// replays the log to compute the state. mu is held.
 func (l *Log) producersAt(offset int64) ([]byte, error) {
 	state := producer.NewState(l.cfg.Load().ProducerExpiry)
 	from, err := l.loadLatestSnapshot(state, offset, l.unlinkSnapshot)
@@ -125,7 +129,8 @@ func replaySegment(state *producer.State, s *segment.Segment, from, end int64) e
 	return errors.Join(err, batchErr)
 }
 
-// replayProducerBatch applies the batch with header h at position p. Only a marker is read in full.
+// replayProducerBatch applies the batch with header h at position p to state. It reads the batch's
+// records only for a transaction marker; for other batches the header is enough.
 func replayProducerBatch(state *producer.State, f env.File, h record.Batch, p int64) error {
 	var marker *record.EndTxn
 	if h.IsControl() {
@@ -142,8 +147,9 @@ func replayProducerBatch(state *producer.State, f env.File, h record.Batch, p in
 	return nil
 }
 
-// StartVerification returns the guard that a transactional batch must present in AppendOptions.
-// Errors: INVALID_PRODUCER_EPOCH.
+// StartVerification begins the check that this partition belongs to a producer's transaction
+// (KIP-890). The caller asks the transaction coordinator, and then passes the result to the append
+// in AppendOptions. It fails with INVALID_PRODUCER_EPOCH, or with producer.ErrMemoryLimit.
 func (l *Log) StartVerification(producerID int64, epoch int16, sequence int32, bumpsEpoch bool) (*Verification, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -10,18 +10,19 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// Slice is a region of a segment's file. Its bytes stay valid until Release, even if the log is
-// truncated or deleted.
+// Slice is the result of a read: a region of a segment's file that holds whole batches. Its bytes
+// stay valid until Release, even if the log is truncated or deleted meanwhile.
 type Slice struct {
 	File env.File
 	Pos  int64
 	Len  int
-	// Next is greater than the offset of every record in the region.
+	// Next is the offset at which to continue reading. It is greater than the offset of every
+	// record in the region.
 	Next int64
 	Pin  Pin
 	// Data holds the records in place of File if they come from remote storage.
 	Data []byte
-	// EndsSegment is set if the region reaches the end of a sealed segment.
+	// EndsSegment is set if the region reaches the end of a segment other than the active one.
 	EndsSegment bool
 }
 
@@ -69,25 +70,31 @@ func (l *Log) read(v view, r segment.ReadRequest) (Slice, error) {
 		s := v.segments[i]
 		size, end := v.bounds(i)
 		position, found, err := l.locate(s, r.Offset, size)
-		if err = l.handleDamage(s, err, !found && i < len(v.segments)-1, r.Offset, end); err != nil {
+		hasNext := !found && i < len(v.segments)-1
+		if err = l.handleDamage(s, err, hasNext, r.Offset, end); err != nil {
 			return Slice{}, err
 		}
 		if !found {
 			continue
 		}
-		out, err := l.slice(v, s, position, size, end, r)
-		if err2 := l.recheckIndex(s); err2 != nil {
+		out, err := l.pinRegion(v, s, position, size, end, r)
+		if indexErr := l.recheckIndex(s); indexErr != nil {
 			out.Release()
-			return Slice{}, errors.Join(err, err2)
+			return Slice{}, errors.Join(err, indexErr)
 		}
 		return out, err
 	}
 	return Slice{Next: r.Offset}, nil // compaction has removed everything from offset on
 }
 
-// handleDamage logs a segment's damage once. If the file has only lost its end and hasNext says
-// that more segments follow, it returns nil so that readers skip the gap, as in Kafka. Other damage
-// is an error, and so is any gap in a gapless log.
+// handleDamage decides what a read does after looking for an offset in segment s. err is the error
+// of that search, hasNext says that the offset was not found and that more segments follow, and
+// [from, to) are the offsets that the read wanted from s.
+//
+// If the segment is damaged, handleDamage logs that, once for each segment. If the file has only
+// lost its end and more segments follow, it returns nil, so that the reader skips the missing
+// offsets as in Kafka. It returns any other damage as an error. In a gapless log, missing offsets
+// are an error too.
 func (l *Log) handleDamage(s *segment.Segment, err error, hasNext bool, from, to int64) error {
 	var damage *DamageError
 	switch {
@@ -111,37 +118,39 @@ func (l *Log) handleDamage(s *segment.Segment, err error, hasNext bool, from, to
 	return damage
 }
 
-// locate returns the position of a read's first batch. Sequential readers skip the index lookup.
-func (l *Log) locate(s *segment.Segment, offset, size int64) (int64, bool, error) {
+// locate returns the file position of the first batch of a read. If an earlier read ended at this
+// offset, its cached position saves the index lookup.
+func (l *Log) locate(s *segment.Segment, offset, size int64) (position int64, found bool, err error) {
 	if position, ok := l.cachedPosition(s, offset); ok && position < size {
 		return position, true, nil
 	}
-	position, _, found, err := s.Locate(offset, size)
+	position, _, found, err = s.Locate(offset, size)
 	return position, found, err
 }
 
-// recheckIndex verifies a suspect offset index entry again under the lock, where no truncation can
-// interfere. If the entry is wrong, the segment is scanned without indexes until the next start
-// rebuilds them.
+// recheckIndex follows up on an offset index entry that a reader has found not to point to its
+// batch. A concurrent truncation may have been the cause, so it verifies the entry again under mu,
+// which excludes truncations. If the entry is really wrong, it discards the segment's indexes, and
+// reads scan the segment until the next start rebuilds them.
 func (l *Log) recheckIndex(s *segment.Segment) error {
 	if s.Suspect.Load() == nil {
 		return nil
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e := s.Suspect.Swap(nil)
-	if e == nil {
+	suspect := s.Suspect.Swap(nil)
+	if suspect == nil {
 		return nil
 	}
-	current, ok, err := s.Offsets.Lookup(e.Offset)
-	if err != nil || !ok || current != *e {
+	current, ok, err := s.Offsets.Lookup(suspect.Offset)
+	if err != nil || !ok || current != *suspect {
 		return err
 	}
 	if valid, err := s.ConfirmEntry(current); err != nil || valid {
 		return err
 	}
 	l.logger.Warn("Discarded a damaged index; the next start rebuilds it",
-		"file", s.Path(layout.OffsetIndexSuffix), "offset", e.Offset)
+		"file", s.Path(layout.OffsetIndexSuffix), "offset", suspect.Offset)
 	return s.DiscardIndexes()
 }
 
@@ -172,14 +181,16 @@ func (l *Log) cachePosition(v view, p readPosition) {
 	l.nextReadPosition = (l.nextReadPosition + 1) % len(l.readPositions)
 }
 
-// slice pins the batches from position on.
-func (l *Log) slice(v view, s *segment.Segment, position, size, segmentEnd int64, r segment.ReadRequest) (Slice, error) {
+// pinRegion returns the batches of s from position on, up to the limits of r, and pins their file.
+func (l *Log) pinRegion(v view, s *segment.Segment, position, size, segmentEnd int64, r segment.ReadRequest) (Slice, error) {
 	file, err := s.Log.Acquire()
 	if err != nil {
 		return Slice{}, err
 	}
 	end, next, err := s.Extent(position, size, segmentEnd, r)
-	if err == nil && end > position && !l.gapless { // the metadata log does not share its connection
+	// Find I/O errors before the response is sent, where they would fail all partitions on the
+	// connection. A gapless log is the metadata log, which has a connection to itself.
+	if err == nil && end > position && !l.gapless {
 		err = checkReadable(file, position, end)
 	}
 	if err != nil || end == position {
@@ -193,10 +204,12 @@ func (l *Log) slice(v view, s *segment.Segment, position, size, segmentEnd int64
 	}, nil
 }
 
-// FilesExhausted reports whether readers pin more files than the node's logs may keep open.
+// FilesExhausted reports whether the readers of all logs together keep more files open than the
+// node's limit allows.
 func (l *Log) FilesExhausted() bool { return l.files.Exhausted() }
 
-// AbortedTxns returns the aborted transactions with records in [from, to), in index order.
+// AbortedTxns returns the aborted transactions with records in [from, to), ordered by the offsets
+// of their markers.
 func (l *Log) AbortedTxns(from, to int64) []AbortedTxn {
 	v := l.view()
 	var out []AbortedTxn

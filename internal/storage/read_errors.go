@@ -11,17 +11,18 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 )
 
-// A region is read while its response is being sent. By then an I/O error can only close the
-// connection, which fails every partition on it. So a read first checks that its region is
-// readable.
+// Log.Read returns a region of a file, whose bytes are read only while the response is being sent.
+// An I/O error at that point can only be handled by closing the connection, which fails every
+// partition on that connection. Log.Read therefore first checks that the region is readable, so
+// that an error affects only its own partition.
 
 const (
-	checkChunk           = 64 << 10
+	checkChunk           = 64 << 10 // how many bytes checkReadable reads at once
 	readErrorLogInterval = time.Minute
 )
 
-// checkReadable reads the last byte of a region, or all of it if a send from this file has failed
-// before.
+// checkReadable tests the bytes [from, to) of a file by reading the last one. If sending from this
+// file has failed before, it reads all of them.
 func checkReadable(file *filecache.Handle, from, to int64) error {
 	if !file.HasFailedRead() {
 		from = to - 1
@@ -42,7 +43,8 @@ func (s Slice) Part() env.Part {
 	return env.Part{Bytes: s.Data, File: s.File, Offset: s.Pos, Length: int64(s.Len), Owner: owner}
 }
 
-// countReadError counts an I/O error of a read, and logs it at most once a minute.
+// countReadError counts a read's error if it is an I/O error, and logs at most one such error a
+// minute.
 func (l *Log) countReadError(err error) {
 	if err == nil || !errors.As(err, new(*fs.PathError)) && !errors.Is(err, io.EOF) {
 		return

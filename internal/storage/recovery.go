@@ -17,8 +17,9 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// openDurable opens a segment that needs no recovery. It reads only the transaction index, and the
-// tail of the last segment. Missing or damaged indexes are rebuilt.
+// openDurable opens a segment that needs no recovery. It does not read the records, except for the
+// end of the log's last segment. It loads the transaction index, and rebuilds the indexes if one is
+// missing or damaged.
 func (ld *loader) openDurable(s *segment.Segment) error {
 	repaired, err := ld.repairTail(s)
 	if err != nil {
@@ -30,10 +31,10 @@ func (ld *loader) openDurable(s *segment.Segment) error {
 		reason = "the segment changed after the clean shutdown"
 	case ld.rebuildEpochs:
 		reason = "the leader epochs must be rebuilt"
-	case !ld.has(layout.OffsetName(s.Base, layout.OffsetIndexSuffix)) ||
-		!ld.has(layout.OffsetName(s.Base, layout.TimeIndexSuffix)):
+	case !ld.hasFile(layout.OffsetName(s.Base, layout.OffsetIndexSuffix)) ||
+		!ld.hasFile(layout.OffsetName(s.Base, layout.TimeIndexSuffix)):
 		reason = "an index file is missing"
-	case ld.has(layout.OffsetName(s.Base, layout.TxnIndexSuffix)):
+	case ld.hasFile(layout.OffsetName(s.Base, layout.TxnIndexSuffix)):
 		err := s.Txns.Load()
 		var damage *DamageError
 		if err != nil && !errors.As(err, &damage) {
@@ -50,17 +51,19 @@ func (ld *loader) openDurable(s *segment.Segment) error {
 	return ld.rebuild(s)
 }
 
-// rebuild recreates the indexes of a durable segment, up to any damage, which stays in place for
-// readers to report. The new files get their final names only when they are complete and durable.
-// The next start trusts them unread, and an incomplete transaction index would expose aborted
-// records.
+// rebuild recreates the indexes of a segment that needs no recovery. If the records are damaged, it
+// indexes them up to the damage, and leaves the damage in place for readers to report.
+//
+// The new index files are written with the suffix .cleaned, and get their final names only when
+// they are complete and durable. The next start trusts any index that has its final name, and an
+// incomplete transaction index would expose aborted records to consumers.
 func (ld *loader) rebuild(s *segment.Segment) error {
 	l := ld.l
-	indexes := s.FileList()[1:]
+	indexes := s.FileList()[1:] // all but the records file
 	for _, f := range indexes {
 		f.SetMark(layout.CleanedSuffix)
 	}
-	valid, err := ld.reindex(s)
+	validBytes, err := ld.reindex(s)
 	var damage *DamageError
 	if err != nil && !errors.As(err, &damage) {
 		return err
@@ -68,17 +71,19 @@ func (ld *loader) rebuild(s *segment.Segment) error {
 	switch {
 	case err == nil:
 	case s == ld.segments[len(ld.segments)-1]:
-		return err // the log end offset is unknown
+		return err // with damage in the last segment, the log end offset is unknown
 	default:
 		l.logger.Error("Flushed segment is damaged; shut the node down and run ottla storage check", "file", damage.File,
-			"position", damage.Position, "problem", damage.Problem, "bytes", s.Size.Load(), "readableBytes", valid)
+			"position", damage.Position, "problem", damage.Problem, "bytes", s.Size.Load(), "readableBytes", validBytes)
 	}
 	s.Scanned = true
 	if err := errors.Join(s.Seal(), s.SyncIndexes()); err != nil {
 		return err
 	}
 	l.dirChanges++
-	// The transaction index gets its name first, because its absence would go unnoticed.
+	// Rename the transaction index first. After a crash, the next start notices a missing offset or
+	// time index and rebuilds again, but it takes a missing transaction index to mean that nothing
+	// was aborted.
 	if !s.Txns.Any() {
 		if err := l.fsys.Remove(s.Path(layout.TxnIndexSuffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove transaction index: %w", err)
@@ -95,8 +100,9 @@ func (ld *loader) rebuild(s *segment.Segment) error {
 	return l.syncDir()
 }
 
-// reindex reads a segment into new indexes, up to the first invalid batch.
-func (ld *loader) reindex(s *segment.Segment) (valid int64, err error) {
+// reindex reads a segment into new indexes, up to the first invalid batch. It returns the size of
+// the valid batches.
+func (ld *loader) reindex(s *segment.Segment) (validBytes int64, err error) {
 	if err := s.ResetIndexes(ld.o.Config.SegmentLimits()); err != nil {
 		return 0, err
 	}
@@ -111,27 +117,29 @@ func (ld *loader) reindex(s *segment.Segment) (valid int64, err error) {
 	return ld.replay(s, f, s.Size.Load())
 }
 
-// dropAfter removes the segments after segment i, which no longer continue it.
+// dropAfter removes the segments after segment i, because records between segment i and them are
+// missing.
 func (ld *loader) dropAfter(i int) error {
 	dropped := ld.segments[i+1:]
 	ld.segments = ld.segments[:i+1]
 	return ld.drop(dropped, "earlier records were truncated or lost in a crash")
 }
 
-// dropUpTo removes the segments up to i, which a crash left over from a deletion.
+// dropUpTo removes the segments up to and including segment i. They had been deleted, and a crash
+// has brought them back.
 func (ld *loader) dropUpTo(i int) error {
 	dropped := ld.segments[:i+1]
 	ld.segments = ld.segments[i+1:]
 	return ld.drop(dropped, "a gap follows them, and a snapshot covers their records")
 }
 
-// drop deletes segments without the usual delay.
+// drop deletes segments at once, without waiting for file.delete.delay.ms.
 func (ld *loader) drop(segments []*segment.Segment, reason string) error {
 	l := ld.l
 	if len(segments) == 0 {
 		return nil
 	}
-	if err := ld.markCut(); err != nil {
+	if err := ld.markRemovalPending(); err != nil {
 		return err
 	}
 	l.logger.Warn("Deleting segments during recovery", "partition", l.tp, "segments", len(segments),
@@ -147,50 +155,52 @@ func (ld *loader) drop(segments []*segment.Segment, reason string) error {
 }
 
 // recover verifies segment i, truncates it at the first invalid batch, and rebuilds its indexes.
-// cut reports whether it truncated anything.
-func (ld *loader) recover(i int) (cut bool, err error) {
+func (ld *loader) recover(i int) (truncated bool, err error) {
 	l, s := ld.l, ld.segments[i]
-	ld.recovered = min(ld.recovered, s.Base)
+	ld.firstRecoveredBase = min(ld.firstRecoveredBase, s.Base)
 	fileSize := s.Size.Load()
 	ld.checkpointedEpochs = append(ld.checkpointedEpochs, l.epochs.TruncateEnd(s.Base)...)
-	valid, err := ld.reindex(s)
+	validBytes, err := ld.reindex(s)
 	var damage *DamageError
 	if err != nil && !errors.As(err, &damage) {
 		return false, err
 	}
-	if valid < fileSize {
-		if err := ld.protectUnknownFormat(i, valid); err != nil {
+	if validBytes < fileSize {
+		if err := ld.protectUnknownFormat(i, validBytes); err != nil {
 			return false, err
 		}
-		if err := ld.protectMetadata(i, valid); err != nil {
+		if err := ld.protectMetadata(i, validBytes); err != nil {
 			return false, err
 		}
-		cut, ld.cut = true, true
+		truncated, ld.truncatedSegment = true, true
 		l.logger.Warn("Truncating an incomplete or invalid end of a segment during recovery", "partition", l.tp,
-			"file", s.Path(layout.LogSuffix), "position", valid, "bytesCut", fileSize-valid, "reason", err)
-		err := ld.markCut()
+			"file", s.Path(layout.LogSuffix), "position", validBytes, "bytesCut", fileSize-validBytes, "reason", err)
+		err := ld.markRemovalPending()
 		if err == nil {
-			err = ld.dropAfterCut(i)
+			err = ld.dropAfterTruncated(i)
 		}
 		if err != nil {
 			return false, err
 		}
-		if err := s.Log.Use(func(f *filecache.Handle) error { return f.Truncate(valid) }); err != nil {
+		if err := s.Log.Use(func(f *filecache.Handle) error { return f.Truncate(validBytes) }); err != nil {
 			return false, fmt.Errorf("truncate %s: %w", s.Path(layout.LogSuffix), err)
 		}
 	}
-	s.Size.Store(valid)
+	s.Size.Store(validBytes)
 	s.Scanned = true
-	if valid > 0 { // the previous process may have reserved space past the end; Seal releases it
-		s.Reserved = valid + 1
+	// The previous process may have reserved disk space past the end of the file. Pretend that some
+	// is reserved, so that Seal releases it.
+	if validBytes > 0 {
+		s.Reserved = validBytes + 1
 	}
 	l.unsynced = append(l.unsynced, s)
-	return cut, s.Seal()
+	return truncated, s.Seal()
 }
 
-// dropAfterCut durably removes the segments after one that is about to be truncated. If a crash
-// brought them back, the gap before them would go unnoticed.
-func (ld *loader) dropAfterCut(i int) error {
+// dropAfterTruncated durably removes the segments after segment i, before segment i is truncated.
+// In the other order, a crash could keep the truncation and bring the later segments back, and the
+// next start would not notice the gap. A gapless log keeps them if a snapshot covers the gap.
+func (ld *loader) dropAfterTruncated(i int) error {
 	if i == len(ld.segments)-1 || ld.o.Gapless && ld.segments[i+1].Base <= ld.o.CoveredTo {
 		return nil
 	}
@@ -200,8 +210,8 @@ func (ld *loader) dropAfterCut(i int) error {
 // replay applies a segment's batches to its indexes, the leader epochs and the producer state. It
 // returns the position of the first invalid batch, or the file's size.
 func (ld *loader) replay(s *segment.Segment, f env.File, size int64) (int64, error) {
-	last := s.Base - 1
-	valid := int64(0)
+	lastOffset := s.Base - 1
+	validBytes := int64(0)
 	var batchErr error
 	buf := env.NewBuffer(64 << 10)
 	defer func() { buf.Release() }()
@@ -216,36 +226,40 @@ func (ld *loader) replay(s *segment.Segment, f env.File, size int64) (int64, err
 			batchErr = err
 			return false
 		}
-		problem := segment.BatchProblem(b, last)
-		if problem == "" && b.BaseOffset() > last+1 && segment.MayHaveTornOffset(p) {
-			if next := ld.offsetAfter(s, f, p+int64(n), size); next > last && next <= b.LastOffset() {
+		problem := segment.BatchProblem(b, lastOffset)
+		// The CRC does not cover the base offset. If the batch skips offsets and a torn write may
+		// have changed its base offset, check that it still ends before whatever follows it.
+		if problem == "" && b.BaseOffset() > lastOffset+1 && segment.MayHaveTornOffset(p) {
+			if next := ld.offsetAfter(s, f, p+int64(n), size); next > lastOffset && next <= b.LastOffset() {
 				problem = fmt.Sprintf("a batch with offsets %d to %d does not fit between offsets %d and %d",
-					b.BaseOffset(), b.LastOffset(), last, next)
+					b.BaseOffset(), b.LastOffset(), lastOffset, next)
 			}
 		}
 		if problem != "" {
 			batchErr = &DamageError{File: f.Name(), Position: p, Problem: problem}
 			return false
 		}
-		ld.replayEpoch(b, last+1)
+		ld.replayEpoch(b, lastOffset+1)
 		if batchErr = ld.replayBatch(s, b, p); batchErr != nil {
 			return false
 		}
-		last, valid = b.LastOffset(), p+int64(n)
+		lastOffset, validBytes = b.LastOffset(), p+int64(n)
 		return true
 	})
 	if batchErr != nil {
 		err = batchErr
 	}
-	ld.replayed[s] = last + 1
-	return valid, err
+	ld.replayedEnds[s] = lastOffset + 1
+	return validBytes, err
 }
 
-// offsetAfter returns the base offset of the batch at position, or else of the next segment, or -1.
+// offsetAfter returns the base offset of the batch at position. At the end of the file it returns
+// the base offset of the next segment instead. It returns -1 if neither exists.
 func (ld *loader) offsetAfter(s *segment.Segment, f env.File, position, size int64) int64 {
 	next := int64(-1)
 	if position < size {
-		_ = segment.ScanFile(f, position, size, func(h record.Batch, _ int64) bool { // replay reports any damage there
+		// An error is ignored here, because replay reports it when it reaches this position.
+		_ = segment.ScanFile(f, position, size, func(h record.Batch, _ int64) bool {
 			next = h.BaseOffset()
 			return false
 		})
@@ -255,9 +269,10 @@ func (ld *loader) offsetAfter(s *segment.Segment, f env.File, position, size int
 	return next
 }
 
-// replayEpoch records a batch's leader epoch if it is new. Compaction may have removed the epoch's
-// first batches, and whole epochs before it, so start offsets in the gap [from, base offset) are
-// taken from the checkpoint.
+// replayEpoch adds a batch's leader epoch to the log's epochs if it is new. from is the offset
+// after the previous batch. If there is a gap between from and the batch, compaction may have
+// removed the first batches of this epoch, or whole earlier epochs. The records no longer show
+// where those epochs started, so their start offsets are taken from the checkpoint file.
 func (ld *loader) replayEpoch(b record.Batch, from int64) {
 	epoch, start := b.LeaderEpoch(), b.BaseOffset()
 	if epoch < 0 || epoch <= ld.l.epochs.Latest() {
@@ -266,7 +281,7 @@ func (ld *loader) replayEpoch(b record.Batch, from int64) {
 	var compactedEpochs []checkpoint.EpochStart
 	for _, e := range ld.checkpointedEpochs {
 		switch {
-		case e.Start < from || e.Start >= start:
+		case e.Start < from || e.Start >= start: // outside the gap
 		case e.Epoch == epoch:
 			start = e.Start
 		case e.Epoch > ld.l.epochs.Latest() && e.Epoch < epoch:

@@ -2,13 +2,13 @@ package storage
 
 import (
 	"fmt"
-	"github.com/ottla-io/ottla/internal/storage/segment"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
 // AdvanceStart raises the log start offset. Records below it are no longer served, and retention
@@ -17,7 +17,7 @@ func (l *Log) AdvanceStart(offset int64) error {
 	return l.AdvanceStartFor(offset, "a DeleteRecords request, or the leader's log start offset")
 }
 
-// AdvanceStartFor is AdvanceStart with the reason to log.
+// AdvanceStartFor is like AdvanceStart, and takes the reason to give in the server's log message.
 func (l *Log) AdvanceStartFor(offset int64, reason string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -56,7 +56,9 @@ func (l *Log) DeleteOldSegments(nowMs int64) error {
 	if l.failure != nil || l.closed || cfg.Provisional || cfg.uploads() {
 		return nil
 	}
-	if l.IsRemote(l.start.Load()) { // a higher start offset would abandon the remote segments, which must expire first
+	// The topic is tiered with uploads disabled, and still has remote segments. Deleting a local
+	// segment would raise the log start offset past them, so they must expire first.
+	if l.IsRemote(l.start.Load()) {
 		return nil
 	}
 	n, reason := l.countDeletable(nowMs, cfg)
@@ -64,18 +66,19 @@ func (l *Log) DeleteOldSegments(nowMs int64) error {
 		return nil
 	}
 	v := l.published
-	if n == len(v.segments) {
+	if n == len(v.segments) { // a log always has a segment, so start an empty one
 		if err := l.roll(v.end, nowMs, cfg); err != nil {
 			return l.failOnError(err)
 		}
 		v = l.published
 	}
 	l.reportRemoval(Removal{Kind: SegmentDeletion, From: v.segments[0].Base, To: v.segments[n].Base, Reason: reason})
-	return l.failOnError(l.dropFirst(v, n))
+	return l.failOnError(l.deleteFirstAndAdvanceStart(v, n))
 }
 
-// dropFirst deletes the first n segments, which must not be all, and raises the log start offset.
-func (l *Log) dropFirst(v view, n int) error {
+// deleteFirstAndAdvanceStart deletes the first n segments, and raises the log start offset to the
+// first remaining segment. At least one segment must remain.
+func (l *Log) deleteFirstAndAdvanceStart(v view, n int) error {
 	if base := v.segments[n].Base; base > l.start.Load() {
 		l.start.Store(base)
 		l.epochs.TruncateStart(base)
@@ -83,13 +86,14 @@ func (l *Log) dropFirst(v view, n int) error {
 	return l.removeFirst(v, n)
 }
 
-// removeFirst is dropFirst without a change of the log start offset.
+// removeFirst deletes the first n segments, and leaves the log start offset as it is.
 func (l *Log) removeFirst(v view, n int) error {
 	rest := slices.Clone(v.segments[n:])
 	base := rest[0].Base
 	l.publishRemoval(view{segments: rest, size: v.size, end: v.end})
-	// The snapshot at base becomes the only record of the deleted segments' producers, so its name
-	// must be durable first.
+	// The producer snapshot at base is about to become the only source of the deleted segments'
+	// producer state. If the segment before it is not flushed yet, the snapshot's directory entry
+	// may not be durable, so sync the directory first.
 	if len(l.unsynced) > 0 && l.unsynced[0].Base < base {
 		if err := l.syncDir(); err != nil {
 			return err
@@ -101,9 +105,9 @@ func (l *Log) removeFirst(v view, n int) error {
 	return l.epochs.Flush()
 }
 
-// removeOldSnapshots removes the producer snapshots below the first segment, once the deletion of
-// their segments is durable. A segment that a crash brought back without its snapshot would lack
-// the state of earlier producers. mu is held.
+// removeOldSnapshots removes the producer snapshots below the first segment. It does nothing until
+// the deletion of their segments is durable: if a crash brought a segment back without its
+// snapshot, the state of earlier producers would be lost. mu is held.
 func (l *Log) removeOldSnapshots() error {
 	if l.dirChanges != l.dirChangesSynced {
 		return nil
@@ -112,56 +116,58 @@ func (l *Log) removeOldSnapshots() error {
 	return l.removeSnapshots(func(o int64) bool { return o < first })
 }
 
-// countDeletable returns how many leading segments can be deleted, and why. Only committed records
-// can be.
+// countDeletable returns how many segments at the start of the log can be deleted, and why. A
+// segment with uncommitted records is never deleted.
 func (l *Log) countDeletable(nowMs int64, cfg *LogConfig) (int, string) {
 	v := l.published
-	excess := int64(-1)
+	excessBytes := int64(-1)
 	if cfg.Delete && cfg.RetentionBytes >= 0 {
-		excess = v.bytes() - cfg.RetentionBytes
+		excessBytes = v.bytes() - cfg.RetentionBytes
 	}
 	reasons := map[string]bool{}
 	n := 0
 	for i, s := range v.segments {
 		size, end := v.bounds(i)
-		last := i == len(v.segments)-1
-		if end > l.highWatermark.Load() || last && size == 0 {
+		isActive := i == len(v.segments)-1
+		if end > l.highWatermark.Load() || isActive && size == 0 {
 			break
 		}
 		reason := ""
 		switch {
-		case end <= l.start.Load() && !last:
+		case end <= l.start.Load() && !isActive:
 			reason = "below the log start offset"
 		case cfg.Delete && cfg.RetentionMs >= 0 && l.expired(s, nowMs, cfg):
 			reason = "older than retention.ms"
-		case excess >= size && size > 0:
+		case excessBytes >= size && size > 0:
 			reason = "over retention.bytes"
 		}
 		if reason == "" {
 			break
 		}
 		reasons[reason] = true
-		excess -= size
+		excessBytes -= size
 		n++
 	}
 	return n, strings.Join(slices.Sorted(maps.Keys(reasons)), " and ")
 }
 
-// expired reports whether retention.ms has passed since the segment's largest timestamp, or since
-// its last append if its records have none.
+// expired reports whether retention.ms has passed since the segment's largest timestamp. If its
+// records have no timestamps, the time of its last append counts instead.
 func (l *Log) expired(s *segment.Segment, nowMs int64, cfg *LogConfig) bool {
 	if err := l.ensureTimestamps(s); err != nil {
 		l.logger.Error("Retention keeps a segment whose timestamps cannot be read; check the disk",
 			"partition", l.tp, "error", err)
 		return false
 	}
-	t := s.MaxTimestamp.Timestamp
-	if t < 0 || s.EndsMidBatch { // the unreadable bytes are no newer than the file
-		t = max(t, s.ModifiedMs)
+	newestMs := s.MaxTimestamp.Timestamp
+	// If the last batch is incomplete, its timestamp is unknown, but it was written no later than
+	// the file was modified.
+	if newestMs < 0 || s.EndsMidBatch {
+		newestMs = max(newestMs, s.ModifiedMs)
 	}
-	if t > nowMs && l.futureWarned.Swap(s.Base+1) != s.Base+1 {
+	if newestMs > nowMs && l.futureTimestampWarned.Swap(s.Base+1) != s.Base+1 {
 		l.logger.Warn("A future timestamp delays retention; check the producer's clock and message.timestamp.after.max.ms",
-			"partition", l.tp, "segment", s.Base, "timestamp", time.UnixMilli(t).UTC().Format(time.RFC3339))
+			"partition", l.tp, "segment", s.Base, "timestamp", time.UnixMilli(newestMs).UTC().Format(time.RFC3339))
 	}
-	return nowMs-t > cfg.RetentionMs
+	return nowMs-newestMs > cfg.RetentionMs
 }

@@ -6,15 +6,17 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/compaction"
 )
 
-// Rewrite is the cleaner's claim on the sealed segments of a log. The cleaner locks it for each
-// step, so that truncating or closing the log waits for one step at most.
+// Rewrite represents one pass of the cleaner over a log's sealed segments, which are all but the
+// active one. The pass works in short steps and locks the Rewrite for each. Truncating or closing
+// the log takes the same lock, and so waits for one step at most; it then invalidates the Rewrite.
 type Rewrite struct {
 	l           *Log
-	truncations uint64
+	truncations uint64 // Log.truncations when the pass began
 	abort       func() error
 }
 
-// BeginRewrite returns a locked claim. Closing the log calls abort, with the claim locked.
+// BeginRewrite starts a pass, and returns its Rewrite in the locked state. If the log is closed
+// during the pass, abort is called with the Rewrite locked.
 func (l *Log) BeginRewrite(abort func() error) *Rewrite {
 	l.cleanMu.Lock()
 	r := &Rewrite{l: l, truncations: l.truncations, abort: abort}
@@ -24,19 +26,19 @@ func (l *Log) BeginRewrite(abort func() error) *Rewrite {
 	return r
 }
 
-// Lock keeps the log from being truncated or closed.
+// Lock begins a step. The log cannot be truncated or closed until Unlock.
 func (r *Rewrite) Lock() { r.l.cleanMu.Lock() }
 
 // Unlock ends a step.
 func (r *Rewrite) Unlock() { r.l.cleanMu.Unlock() }
 
-// Valid reports whether the log has not been truncated, closed or paused since BeginRewrite. The
-// claim must be locked.
+// Valid reports whether the pass may continue. It may not if the log has been truncated or closed
+// since BeginRewrite, or if cleaning is paused. The Rewrite must be locked.
 func (r *Rewrite) Valid() bool {
 	return r.l.rewrite == r && r.l.truncations == r.truncations && !r.l.cleaningPaused.Load()
 }
 
-// End releases the claim, which must be locked.
+// End ends the pass. The Rewrite must be locked, and stays locked.
 func (r *Rewrite) End() {
 	if r.l.rewrite == r {
 		r.l.rewrite = nil
@@ -46,7 +48,7 @@ func (r *Rewrite) End() {
 // CleanedOffset returns the offset below which the log is compacted, or -1.
 func (l *Log) CleanedOffset() int64 { return l.cleanedOffset.Load() }
 
-// SetCleanedOffset records how far the log is compacted.
+// SetCleanedOffset sets the offset below which the log is compacted.
 func (l *Log) SetCleanedOffset(offset int64) { l.cleanedOffset.Store(offset) }
 
 // CleaningPaused reports whether PauseCleaning is in effect.
@@ -55,14 +57,14 @@ func (l *Log) CleaningPaused() bool { return l.cleaningPaused.Load() }
 // ResumeCleaning undoes PauseCleaning.
 func (l *Log) ResumeCleaning() { l.cleaningPaused.Store(false) }
 
-// ReportDiskError fails the log and its directory.
+// ReportDiskError fails the log, which in turn takes its log directory offline.
 func (l *Log) ReportDiskError(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	_ = l.failOnError(err)
 }
 
-// PauseCleaning keeps the cleaner off the log, and aborts a pass in progress.
+// PauseCleaning stops the cleaner from compacting the log, and aborts a pass in progress.
 func (l *Log) PauseCleaning() {
 	l.cleanMu.Lock()
 	defer l.cleanMu.Unlock()
@@ -80,17 +82,17 @@ func (l *Log) DescribeForCleaner(cfg *LogConfig) (compaction.Log, error) {
 	}
 	for i, s := range v.segments {
 		size, _ := v.bounds(i)
-		d := compaction.Segment{Base: s.Base, Size: size}
+		described := compaction.Segment{Base: s.Base, Size: size}
 		if i < len(v.segments)-1 && (cfg.MinCompactionLagMs > 0 || cfg.MaxCompactionLagMs < math.MaxInt64) {
 			if _, err := s.EnsureScanned(); err != nil {
 				return out, err
 			}
-			d.Largest, d.First = s.MaxTimestamp.Timestamp, s.FirstTimestamp
-			if d.Largest < 0 {
-				d.Largest = s.ModifiedMs
+			described.Largest, described.First = s.MaxTimestamp.Timestamp, s.FirstTimestamp
+			if described.Largest < 0 {
+				described.Largest = s.ModifiedMs
 			}
 		}
-		out.Segments = append(out.Segments, d)
+		out.Segments = append(out.Segments, described)
 	}
 	return out, nil
 }
@@ -108,7 +110,7 @@ func (l *Log) AbortedIn(from, to int64) []compaction.AbortedTxn {
 					LastStable: e.LastStable,
 				})
 			}
-			done = e.LastStable >= to
+			done = e.LastStable >= to // all transactions that began below to have ended by this entry
 			if done {
 				break
 			}

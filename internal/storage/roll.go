@@ -13,32 +13,34 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// maybeRoll starts a new segment if b does not fit the active one. mu is held.
+// maybeRoll starts a new segment if b does not fit into the active one, or if that is older than
+// segment.ms. mu is held.
 func (l *Log) maybeRoll(b record.Batch, nowMs int64, cfg *LogConfig) error {
-	v := &l.published // only the holder of mu changes it
+	v := &l.published // viewMu is not needed: only a holder of mu changes the view
 	s := v.active()
-	if err := l.ensureActive(v); err != nil {
+	if err := l.ensureActiveScanned(v); err != nil {
 		return err
 	}
 	size := s.Size.Load()
 	full := size > int64(cfg.SegmentBytes)-int64(len(b))
 	switch {
-	case b.LastOffset()-s.Base > math.MaxInt32:
+	case b.LastOffset()-s.Base > math.MaxInt32: // roll: an index entry could not hold the offset
 	case size == 0:
 		return nil
-	case full, l.tooOld(s, b, nowMs, cfg):
+	case full, l.tooOld(s, b, nowMs, cfg): // roll
 	default:
 		if indexFull, err := s.IndexFull(); err != nil || !indexFull {
 			return err
 		}
 	}
-	// A compacted leader may skip more offsets than one segment can span.
+	// Start the new segment at the batch's base offset, which may be above the log end offset. The
+	// leader of a compacted log may skip more offsets than one segment can span.
 	return l.roll(max(v.end, b.BaseOffset()), nowMs, cfg)
 }
 
-// ensureActive scans the active segment before the first append since loading, and checks that it
-// ends at the log end offset.
-func (l *Log) ensureActive(v *view) error {
+// ensureActiveScanned scans the active segment before the first append after loading, and checks
+// that the segment ends at the log end offset.
+func (l *Log) ensureActiveScanned(v *view) error {
 	s := v.active()
 	if s.Scanned {
 		return nil
@@ -52,15 +54,18 @@ func (l *Log) ensureActive(v *view) error {
 			File: s.Path(layout.LogSuffix), Position: s.Size.Load(),
 			Problem: fmt.Sprintf("its batches end at offset %d, past the log end offset %d", end, v.end),
 		}
-	case end < v.end && end > s.Base: // possible after a truncation into a gap that follows the last batch
+	case end < v.end && end > s.Base:
+		// This is not necessarily damage: a truncation to an offset in a gap that compaction has
+		// left also puts the log end offset above the last batch.
 		l.logger.Warn("Active segment ends below the log end offset; records may be missing",
 			"file", s.Path(layout.LogSuffix), "segmentEndOffset", end, "logEndOffset", v.end)
 	}
 	return nil
 }
 
-// tooOld reports whether segment.ms has passed, by record timestamps if there are any and otherwise
-// by the clock.
+// tooOld reports whether segment.ms has passed for segment s. It compares the timestamp of b with
+// that of the segment's first batch or, if that batch has none, the clock with the segment's
+// creation time.
 func (l *Log) tooOld(s *segment.Segment, b record.Batch, nowMs int64, cfg *LogConfig) bool {
 	limit := cfg.maxSegmentMs() - l.jitter(s, cfg)
 	if s.FirstTimestamp >= 0 {
@@ -69,15 +74,17 @@ func (l *Log) tooOld(s *segment.Segment, b record.Batch, nowMs int64, cfg *LogCo
 	return nowMs-s.CreatedMs > limit
 }
 
-// jitter spreads the rolls of many logs. It is a hash, so a segment always gets the same value.
+// jitter returns a pseudo-random part of segment.jitter.ms, so that many logs do not all roll at
+// the same time. It hashes the segment's identity, so a segment always gets the same value.
 func (l *Log) jitter(s *segment.Segment, cfg *LogConfig) int64 {
 	bound := min(cfg.SegmentJitterMs, cfg.SegmentMs)
 	if bound <= 0 {
 		return 0
 	}
-	h := uint64(s.Base) + uint64(s.CreatedMs)*0x9e3779b97f4a7c15
+	const goldenRatio, fnvPrime = 0x9e3779b97f4a7c15, 0x100000001b3 // common multipliers for hashing
+	h := uint64(s.Base) + uint64(s.CreatedMs)*goldenRatio
 	for _, c := range l.tp.String() {
-		h = (h ^ uint64(c)) * 0x100000001b3
+		h = (h ^ uint64(c)) * fnvPrime
 	}
 	return int64((h ^ h>>32) % uint64(bound))
 }
@@ -104,7 +111,9 @@ func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
 	v.segments, v.size = append(slices.Clip(v.segments), next), 0
 	l.publish(v)
 	l.logger.Debug("Rolled segment", "partition", l.tp, "baseOffset", base)
-	if !l.keepIndexes { // raft flushes the metadata log itself
+	// Flush the old segment in the background. The metadata log, the only one with keepIndexes, is
+	// flushed by raft instead.
+	if !l.keepIndexes {
 		l.env.Go("flush-log", func() {
 			if err := l.flushTo(base); err != nil {
 				l.logger.Error("Cannot flush a rolled segment", "partition", l.tp, "error", err)
@@ -114,8 +123,9 @@ func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
 	return nil
 }
 
-// writeSnapshot writes the producer state at an offset. The file's name becomes durable with the
-// next flush; if it is lost, the state is replayed from the log.
+// writeSnapshot writes the current producer state as the snapshot at offset. It syncs the file, but
+// leaves the sync of the directory to the next flush. If a crash loses the file, the state is
+// replayed from the log.
 func (l *Log) writeSnapshot(offset int64) error {
 	path := l.path(layout.OffsetName(offset, layout.SnapshotSuffix))
 	f, err := l.fsys.Open(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)

@@ -12,16 +12,17 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// Sealed describes a segment that is no longer appended to.
+// Sealed describes a sealed segment: one that has rolled and is no longer appended to. Tiered
+// storage uploads such segments.
 type Sealed struct {
-	Base, Next   int64
+	Base, Next   int64 // the base offsets of this segment and of the next one
 	Size         int64
-	MaxTimestamp int64 // the file's modification time if no record has one
-	BytesAfter   int64 // of the later segments
-	HasAborted   bool
+	MaxTimestamp int64 // the file's modification time if no record has a timestamp
+	BytesAfter   int64 // the total size of the later segments
+	HasAborted   bool  // the segment has a transaction index
 
 	segment     *segment.Segment
-	truncations uint64
+	truncations uint64 // Log.truncations when the segment was described
 }
 
 // SealedAt returns the sealed segment that holds an offset, or nil.
@@ -60,8 +61,8 @@ func (l *Log) SizeFrom(offset int64) (sealed int, sealedBytes, activeBytes int64
 
 // SealedFiles holds the open files of a sealed segment.
 type SealedFiles struct {
-	Records, Offsets, Times, Txns *io.SectionReader
-	Snapshot                      []byte // of the producers at the segment's end
+	Records, Offsets, Times, Txns *io.SectionReader // the records file and the three indexes
+	Snapshot                      []byte            // the producer snapshot at the segment's end offset
 
 	closers []func()
 }
@@ -86,8 +87,8 @@ func (l *Log) OpenSealed(s *Sealed) (*SealedFiles, error) {
 	}
 	f := &SealedFiles{Records: io.NewSectionReader(records, 0, s.Size), closers: []func(){records.Unpin}}
 	var errs [4]error
-	f.Offsets, errs[0] = l.openIndex(f, s.segment.Path(layout.OffsetIndexSuffix), false)
-	f.Times, errs[1] = l.openIndex(f, s.segment.Path(layout.TimeIndexSuffix), false)
+	f.Offsets, errs[0] = l.openIndex(f, s.segment.Path(layout.OffsetIndexSuffix), false /* required */)
+	f.Times, errs[1] = l.openIndex(f, s.segment.Path(layout.TimeIndexSuffix), false /* required */)
 	f.Txns, errs[2] = l.openIndex(f, s.segment.Path(layout.TxnIndexSuffix), s.HasAborted)
 	f.Snapshot, errs[3] = l.producersAt(s.Next)
 	if err := errors.Join(errs[:]...); err != nil {
@@ -97,7 +98,8 @@ func (l *Log) OpenSealed(s *Sealed) (*SealedFiles, error) {
 	return f, nil
 }
 
-// openIndex treats a missing index as empty, unless it is required.
+// openIndex opens an index file, and arranges for owner.Close to close it. A missing file is
+// treated as empty, unless it is required.
 func (l *Log) openIndex(owner *SealedFiles, path string, required bool) (*io.SectionReader, error) {
 	f, err := l.fsys.Open(path, os.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) && !required {

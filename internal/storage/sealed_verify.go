@@ -13,7 +13,8 @@ import (
 
 const (
 	verifyBufferBytes = 256 << 10
-	// maxVerifiedBatch keeps a corrupt length from pulling a whole segment into memory.
+	// maxVerifiedBatch is the size of the largest batch that Verify reads. Without a limit, a
+	// corrupt length field could make it read a whole segment into memory.
 	maxVerifiedBatch = 256 << 20
 )
 
@@ -51,7 +52,9 @@ func (f *SealedFiles) Verify(s *Sealed) error {
 	case next == s.Next:
 		return nil
 	}
-	// Compaction also leaves a gap at the end, but no index entry in it.
+	// The batches end below the next segment's base offset. Either the file has lost its end, or
+	// compaction has removed the last records. Only in the first case does the offset index have an
+	// entry past the end of the file.
 	entries, err := io.ReadAll(io.NewSectionReader(f.Offsets, 0, f.Offsets.Size()))
 	if err == nil && index.FloorPosition(entries, s.Base, s.Next-1) >= max(s.Size, 1) {
 		return damage("the file ends before batches that its index names")

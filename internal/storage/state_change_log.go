@@ -3,7 +3,8 @@ package storage
 // RemovalKind says how records were removed from a log.
 type RemovalKind string
 
-// The kinds of Removal. Compaction is reported by the cleaner, and recovery logs its own.
+// The kinds of Removal. Records that compaction or recovery removes are not reported as a Removal,
+// because the cleaner and the loader log those themselves.
 const (
 	Truncation      RemovalKind = "truncation"
 	StartAdvance    RemovalKind = "log start offset"
@@ -24,8 +25,9 @@ type Removal struct {
 	Reason   string
 }
 
-// reportRemoval passes a removal to the log's owner, which logs it at INFO and can summarize many.
-// The line here goes to state.change.logger, because of this file's name. mu is held.
+// reportRemoval passes a removal to LogOptions.OnRemoval. The log's owner logs it at INFO, and may
+// combine the removals of many partitions into one line. reportRemoval also writes a DEBUG line,
+// which the log handler assigns to state.change.logger because of this file's name. mu is held.
 func (l *Log) reportRemoval(r Removal) {
 	r.TopicPartition = l.tp
 	l.logger.Debug("Removing records", "partition", l.tp, "kind", string(r.Kind),

@@ -21,9 +21,10 @@ func (l *Log) NewCleanedSegment(base, createdMs int64) *segment.Segment {
 	return s
 }
 
-// ReplaceSegments swaps a complete cleaned segment for the segments that it was made from. A crash
-// leaves either the old ones or the new one: the new one is durable as .swap before the old ones
-// are deleted, and gets its final name once their deletion is durable. cleanMu is held.
+// ReplaceSegments replaces the old segments with s, the completed segment that compaction has made
+// from them. A crash leaves either the old segments or the new one: the new one is durably renamed
+// to .swap before the old ones are deleted, and gets its final name only when their deletion is
+// durable. cleanMu is held.
 //
 // It fails with ErrCleaningAborted, or with a disk error, which fails the log.
 func (l *Log) ReplaceSegments(s *segment.Segment, old []*segment.Segment) error {
@@ -46,7 +47,10 @@ func (l *Log) ReplaceSegments(s *segment.Segment, old []*segment.Segment) error 
 		err = s.Log.Rename("")
 	}
 	if err == nil {
-		err = l.fsys.SyncDir(l.dir) // while a .log.swap exists, loading takes renamed indexes for old ones
+		// The records file must have its final name durably before the indexes get theirs. A start
+		// that finds a .log.swap file deletes indexes with final names, taking them for the old
+		// segment's.
+		err = l.fsys.SyncDir(l.dir)
 	}
 	if err == nil {
 		err = s.Rename("")
@@ -62,7 +66,8 @@ func (l *Log) ReplaceSegments(s *segment.Segment, old []*segment.Segment) error 
 	return l.failOnError(fmt.Errorf("swap segment %s: %w", s.Path(layout.LogSuffix), err))
 }
 
-// hasSegments reports whether old is still a run of sealed segments of the log. flushMu is held.
+// hasSegments reports whether the log still has the old segments, consecutively and before the
+// active segment. flushMu is held.
 func (l *Log) hasSegments(old []*segment.Segment) bool {
 	v := l.view()
 	i := slices.Index(v.segments, old[0])

@@ -185,7 +185,7 @@ const swapOrder = "keeps the steps of a swap in order, whatever the folder would
 var otherSyncs = map[string]string{
 	"WriteMetaProperties WriteFileAtomic": "no history formats a directory",
 	"Log.MoveTo SyncDir":                  "a log whose deletion comes undone is deleted again when the metadata says so",
-	"loader.dropAfterCut syncDir":         "only a log that may not have gaps needs it, and that of the histories may",
+	"loader.dropAfterTruncated syncDir":   "only a log that may not have gaps needs it, and that of the histories may",
 	"loader.rebuild SyncIndexes":          "TestCrashWhileIndexesAreRebuilt needs it",
 	"loader.rebuild syncDir":              "TestCrashWhileAllIndexesAreRebuilt needs it",
 	"loader.rebuild syncDir 2":            "TestCrashWhileIndexesAreRebuilt needs it",

@@ -9,8 +9,9 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// The start offset and the leader epochs of a tiered log (KIP-405) cover its remote segments too.
-// Package tiered tells the log how far its local segments are copied.
+// This file holds what a log does for tiered storage (KIP-405). The log start offset and the leader
+// epochs of a tiered log cover its remote segments as well as its local ones. Package tiered
+// uploads the segments, and tells the log how far it has got.
 
 // TierConfig holds the topic settings of tiered storage, with their defaults resolved.
 type TierConfig struct {
@@ -19,8 +20,10 @@ type TierConfig struct {
 	CopyLagMs, CopyLagBytes               int64 // negative for no limit
 }
 
-// ErrTiered is the reason why the log of a tiered topic is neither opened nor created.
-var ErrTiered = errors.New("the topic has remote.storage.enable=true, but this broker has remote.log.storage.system.enable=false")
+// ErrTiered is the error for a tiered topic on a broker without tiered storage. Its logs are
+// neither opened nor created.
+var ErrTiered = errors.New(
+	"the topic has remote.storage.enable=true, but this broker has remote.log.storage.system.enable=false")
 
 // TierUnavailable reports whether a topic is tiered and the broker has no remote storage.
 func TierUnavailable(t config.Topic) bool {
@@ -34,11 +37,11 @@ func tierConfigFrom(t config.Topic) *TierConfig {
 	}
 	limits := func(totalKey, localKey, lagKey string) (local, lag int64) {
 		local = retentionLimit(t, localKey)
-		if local == -2 {
+		if local == -2 { // -2 means "the same as the total retention"
 			local = retentionLimit(t, totalKey)
 		}
 		lag = t.Long(lagKey)
-		if lag == -1 {
+		if lag == -1 { // -1 means "the same as the local retention"
 			lag = local
 		}
 		return local, lag
@@ -49,7 +52,8 @@ func tierConfigFrom(t config.Topic) *TierConfig {
 	return c
 }
 
-// uploads reports whether local retention applies in place of the topic's total retention.
+// uploads reports whether the topic's segments are uploaded to remote storage. If so, the local
+// segments are deleted by local retention instead of by the topic's total retention.
 func (c *LogConfig) uploads() bool { return c.Tier != nil && !c.Tier.CopyDisabled }
 
 // LocalStartOffset returns the first offset that the local segments serve.
@@ -65,7 +69,7 @@ type Extent struct {
 	Start, LocalStart, End int64
 	Epochs                 []checkpoint.EpochStart
 
-	truncations uint64
+	truncations uint64 // Log.truncations when the Extent was taken
 }
 
 // Extent returns the log's current extent.
@@ -75,8 +79,9 @@ func (l *Log) Extent() Extent {
 	return Extent{l.start.Load(), l.LocalStartOffset(), l.published.end, l.epochs.All(), l.truncations}
 }
 
-// SetCopied lets local retention delete the segments below offset, unless the log has been truncated
-// since the extent was taken.
+// SetCopied notes that the segments below offset have been uploaded, which allows local retention
+// to delete them. It does nothing if the log has been truncated since extent was taken, because the
+// uploads may then hold other records than the log.
 func (l *Log) SetCopied(offset int64, extent Extent) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -85,7 +90,8 @@ func (l *Log) SetCopied(offset int64, extent Extent) {
 	}
 }
 
-// Copied returns what SetCopied has set. It is -1 before that, and after a truncation.
+// Copied returns the offset last given to SetCopied. It returns -1 before the first call, and after
+// a truncation.
 func (l *Log) Copied() int64 { return l.copied.Load() }
 
 // BytesFrom returns the size of the local batches that end above an offset.
@@ -117,7 +123,8 @@ func (s *Sealed) BytesBelow(offset int64) (int64, error) {
 	return position, err
 }
 
-// PrependEpochs restores leader epochs that precede those of the extent.
+// PrependEpochs adds leader epochs that come before the log's first epoch. It does nothing if the
+// log has been truncated since extent was taken.
 func (l *Log) PrependEpochs(epochs []checkpoint.EpochStart, extent Extent) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -128,8 +135,9 @@ func (l *Log) PrependEpochs(epochs []checkpoint.EpochStart, extent Extent) error
 	return l.failOnError(l.epochs.Flush())
 }
 
-// NotePartitionStart records the leader's log start offset on a follower. The follower's own can be
-// higher, because each replica of a topic that is not tiered starts with its local segments.
+// NotePartitionStart remembers, on a follower, the leader's log start offset. The follower's own
+// log start offset can be higher: while a topic is not tiered, each replica applies retention by
+// itself, and starts at its own first segment.
 func (l *Log) NotePartitionStart(offset int64) {
 	if offset >= l.partitionStart.Load() {
 		l.partitionStart.Store(offset + 1)
@@ -139,11 +147,14 @@ func (l *Log) NotePartitionStart(offset int64) {
 // PartitionStart returns the highest offset given to NotePartitionStart, or -1.
 func (l *Log) PartitionStart() int64 { return l.partitionStart.Load() - 1 }
 
-// ForgetPartitionStart is called on a new leader, whose own log start offset is the partition's.
+// ForgetPartitionStart clears the offset from NotePartitionStart. It is called when the replica
+// becomes leader, because its own log start offset is then the partition's.
 func (l *Log) ForgetPartitionStart() { l.partitionStart.Store(0) }
 
-// ExtendStart lowers the log start offset to that of remote records, whose epochs precede those of
-// the extent. It does nothing if the log or the partition's start has changed meanwhile.
+// ExtendStart lowers the log start offset to start, so that the log includes earlier records that
+// are in remote storage. epochs are the leader epochs of those records. It does nothing if the log
+// has been truncated or its start has moved since extent was taken, or if start is below the
+// leader's log start offset.
 func (l *Log) ExtendStart(start int64, epochs []checkpoint.EpochStart, extent Extent) error {
 	l.mu.Lock()
 	if l.truncations != extent.truncations || l.closed || l.start.Load() != extent.Start ||
@@ -165,45 +176,50 @@ func (l *Log) ExtendStart(start int64, epochs []checkpoint.EpochStart, extent Ex
 // setStart sets the start offset of a loaded log.
 func (ld *loader) setStart() {
 	start := max(ld.o.StartOffset, ld.segments[0].Base)
-	ld.l.loadedStart = ld.tieredStart()
+	ld.l.startIfTiered = ld.tieredStart()
 	if ld.o.Config.Tier != nil {
-		start = ld.l.loadedStart
+		start = ld.l.startIfTiered
 	}
 	ld.l.start.Store(start)
 }
 
 // tieredStart returns the start offset that a loaded log has if its topic turns out to be tiered.
-// Too high a value would make the leader delete remote segments, so in doubt it is 0.
+// That offset may be below the first local segment. If the files leave it in doubt, tieredStart
+// returns the checkpointed offset, which is 0 without a checkpoint, because too high a value would
+// make the leader delete remote segments.
 func (ld *loader) tieredStart() int64 {
 	first, epochs := ld.segments[0].Base, ld.l.epochs.All()
 	switch {
 	case len(epochs) > 0 && epochs[0].Start < first:
 		return max(ld.o.StartOffset, epochs[0].Start)
-	case ld.o.StartKnown || ld.rebuildEpochs || !ld.has(layout.LeaderEpochFile):
+	case ld.o.StartKnown || ld.rebuildEpochs || !ld.hasFile(layout.LeaderEpochFile):
 		return ld.o.StartOffset
 	}
 	return max(ld.o.StartOffset, first)
 }
 
-// StartCheckpoint returns the log's entry for log-start-offset-checkpoint, and whether it needs
-// one.
-func (l *Log) StartCheckpoint() (int64, bool) {
+// StartCheckpoint returns the log's entry for log-start-offset-checkpoint. needed is false if the
+// log is not tiered and starts at its first segment, because loading then finds the same offset
+// without an entry.
+func (l *Log) StartCheckpoint() (offset int64, needed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	cfg, start := l.cfg.Load(), l.start.Load()
 	if cfg.Provisional {
-		start = min(start, l.loadedStart)
+		start = min(start, l.startIfTiered)
 	}
 	return start, cfg.Tier != nil || start != l.published.segments[0].Base
 }
 
-// configure applies settings. A log that is not tiered starts with its local segments. mu is held.
+// configure applies new settings, and adjusts the log start offset if they show that the log is
+// tiered, or that it no longer is. A tiered log may start in remote storage, while any other log
+// starts within its local segments. mu is held.
 func (l *Log) configure(cfg LogConfig) {
 	switch old := l.cfg.Swap(&cfg); {
 	case cfg.Provisional:
-		l.loadedStart = l.start.Load()
+		l.startIfTiered = l.start.Load()
 	case old.Provisional && cfg.Tier != nil:
-		l.start.Store(min(l.start.Load(), l.loadedStart))
+		l.start.Store(min(l.start.Load(), l.startIfTiered))
 	case old.Tier != nil && cfg.Tier == nil:
 		l.copied.Store(-1)
 		l.start.Store(l.LocalStartOffset())
@@ -214,8 +230,9 @@ func (l *Log) configure(cfg LogConfig) {
 	}
 }
 
-// deleteCopiedSegments applies local retention. Each deletion is durable before the next, because a
-// crash that undid only an earlier one would leave a gap that hides remote records.
+// deleteCopiedSegments applies local retention to a tiered log. It deletes one segment at a time,
+// and makes each deletion durable before the next. If a crash undid an earlier deletion but not a
+// later one, the local log would have a gap, and reads in that gap would not go to remote storage.
 func (l *Log) deleteCopiedSegments(nowMs int64) error {
 	durableStart, err := l.checkpointStart()
 	if err != nil {
@@ -231,10 +248,10 @@ func (l *Log) deleteCopiedSegments(nowMs int64) error {
 	}
 }
 
-// checkpointStart makes the log start offset durable if it has passed a local segment, and returns
-// it; else 0. That segment may have no upload, so the start must not fall back below it after a
-// crash.
-func (l *Log) checkpointStart() (int64, error) {
+// checkpointStart writes the log start offset to the checkpoint file if a whole local segment lies
+// below it, and returns the offset written. Otherwise it returns 0. Such a segment may be deleted
+// without having been uploaded, so a crash must not move the log start offset back into it.
+func (l *Log) checkpointStart() (durableStart int64, err error) {
 	start, segments := l.start.Load(), l.view().segments
 	switch {
 	case len(segments) == 1 || segments[1].Base > start:
@@ -245,6 +262,8 @@ func (l *Log) checkpointStart() (int64, error) {
 	return start, l.onCheckpointsStale()
 }
 
+// deleteCopiedSegment deletes the first segment if it is below durableStart, the checkpointed log
+// start offset, or if it is both uploaded and past local retention.
 func (l *Log) deleteCopiedSegment(nowMs, durableStart int64) (deleted bool, err error) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -255,17 +274,19 @@ func (l *Log) deleteCopiedSegment(nowMs, durableStart int64) (deleted bool, err 
 	if l.failure != nil || l.closed || cfg.Tier == nil || end > l.highWatermark.Load() {
 		return false, nil
 	}
-	breached := l.breachesLocalRetention(v, cfg.Tier, nowMs)
+	pastRetention := l.breachesLocalRetention(v, cfg.Tier, nowMs)
 	if len(v.segments) == 1 {
-		if breached && size > 0 { // only a sealed segment can be uploaded
+		if pastRetention && size > 0 { // roll, because the active segment cannot be uploaded
 			err = l.failOnError(l.roll(v.end, nowMs, cfg))
 		}
 		return false, err
 	}
-	if end > min(durableStart, l.start.Load()) && (end <= l.start.Load() || !breached || end > l.copied.Load()) {
+	belowDurableStart := end <= min(durableStart, l.start.Load())
+	if !belowDurableStart && (end <= l.start.Load() || !pastRetention || end > l.copied.Load()) {
 		return false, nil
 	}
-	if err := l.epochs.Flush(); err != nil { // recovery cannot read them from remote segments
+	// Write the leader epochs first, because recovery can rebuild them only from local segments.
+	if err := l.epochs.Flush(); err != nil {
 		return false, l.failOnError(err)
 	}
 	reason := "copied to remote storage and past local retention"
@@ -276,6 +297,8 @@ func (l *Log) deleteCopiedSegment(nowMs, durableStart int64) (deleted bool, err 
 	return true, l.failOnError(l.removeFirst(v, 1))
 }
 
+// breachesLocalRetention reports whether the first segment is past local.retention.bytes or
+// local.retention.ms.
 func (l *Log) breachesLocalRetention(v view, cfg *TierConfig, nowMs int64) bool {
 	s := v.segments[0]
 	if size, _ := v.bounds(0); cfg.LocalRetentionBytes >= 0 && v.bytes()-size >= cfg.LocalRetentionBytes {
@@ -285,20 +308,22 @@ func (l *Log) breachesLocalRetention(v view, cfg *TierConfig, nowMs int64) bool 
 		return false
 	}
 	newest := s.MaxTimestamp.Timestamp
-	if newest < 0 || newest > nowMs { // a future timestamp must not let the disk fill up
+	// Ignore a timestamp in the future, which would keep the segment until the disk is full.
+	if newest < 0 || newest > nowMs {
 		newest = s.ModifiedMs
 	}
 	return nowMs-newest > cfg.LocalRetentionMs
 }
 
-// Prefix is the state that a log needs about the records before its first local segment.
+// Prefix describes the records from Start to End that come before a log's first local segment and
+// are in remote storage. It holds the state that the log cannot derive from its local segments.
 type Prefix struct {
 	Start, End int64
 	Epochs     []checkpoint.EpochStart
-	Snapshot   []byte // of the producers at End
+	Snapshot   []byte // the producer snapshot at End
 }
 
-// RemotePrefix returns the log's own prefix.
+// RemotePrefix returns the Prefix of this log.
 func (l *Log) RemotePrefix() (Prefix, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -307,8 +332,9 @@ func (l *Log) RemotePrefix() (Prefix, error) {
 	return Prefix{l.start.Load(), base, l.epochs.All(), snapshot}, err
 }
 
-// RestartAfter removes all local records, and continues the log after a prefix in remote storage.
-// The new segment is created last: recovery discards the prefix of a log without segments.
+// RestartAfter removes all local records, and continues the log at the end of a prefix that is in
+// remote storage. It creates the new segment last. After a crash before that, recovery finds no
+// segment and discards the half-written state of the prefix.
 func (l *Log) RestartAfter(p Prefix) error {
 	return l.runTruncation(func(v view) error {
 		if p.Start >= p.End {
@@ -317,7 +343,7 @@ func (l *Log) RestartAfter(p Prefix) error {
 		l.reportRemoval(Removal{
 			Kind: Truncation, From: l.LocalStartOffset(), To: v.end, Reason: "the log continues after the remote segments",
 		})
-		if err := l.markCut(); err != nil {
+		if err := l.markRemovalPending(); err != nil {
 			return err
 		}
 		s := segment.New(l.files, l.dir, p.End, l.env.Now().UnixMilli())
@@ -344,5 +370,5 @@ func (l *Log) writePrefix(p Prefix) error {
 	l.epochs.Replace(p.Epochs)
 	l.epochs.TruncateEnd(p.End)
 	l.epochs.TruncateStart(p.Start)
-	return errors.Join(l.writeSnapshot(p.End), l.epochs.Flush()) // the flush makes both names durable
+	return errors.Join(l.writeSnapshot(p.End), l.epochs.Flush()) // Flush syncs the directory, for both files
 }

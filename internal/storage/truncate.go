@@ -18,21 +18,24 @@ func (l *Log) TruncateTo(offset int64) error {
 	return l.runTruncation(func(v view) error {
 		switch {
 		case offset >= v.end:
-			// This replica may have led a last epoch without writing to it, and the leader lacks
-			// that epoch.
+			// There are no records to remove. But this replica may have been leader in a last epoch
+			// without writing to it, and the new leader does not know that epoch, so drop it.
 			l.epochs.TruncateEnd(offset)
 			return l.epochs.Flush()
-		case offset == v.segments[0].Base && l.start.Load() < offset: // the remote records stay
-		case offset <= v.segments[0].Base: // a tiered follower then rebuilds its state
+		case offset == v.segments[0].Base && l.start.Load() < offset:
+			// Only the local records go. Truncate normally, which keeps the earlier, remote records.
+		case offset <= v.segments[0].Base:
+			// No local record remains. A tiered follower then rebuilds its state from remote storage.
 			return l.restartAt(min(offset, l.start.Load()), reasonDiverged)
 		}
 		return l.truncate(v, offset)
 	})
 }
 
-// runTruncation runs truncate under all locks, and then rewrites the checkpoints if necessary. A
-// checkpointed recovery point above the new end would vouch for unsynced appends, and a
-// checkpointed start offset would hide them.
+// runTruncation runs truncate under all of the log's locks. It then rewrites the directory's
+// checkpoints if they hold offsets above the log's new ones. After a crash, too high a recovery
+// point would make recovery skip appends that were never synced, and too high a log start offset
+// would hide them.
 func (l *Log) runTruncation(truncate func(v view) error) error {
 	l.cleanMu.Lock()
 	defer l.cleanMu.Unlock()
@@ -48,57 +51,59 @@ func (l *Log) runTruncation(truncate func(v view) error) error {
 	start := l.start.Load()
 	err := truncate(l.published)
 	if err == nil {
-		err = l.clearCutMarkers()
+		err = l.clearRemovalMarkers()
 	}
 	err = l.failOnError(err)
-	stale := l.recoveryPoint.Load() < l.checkpointedRecoveryPoint.Load() || l.start.Load() < start
+	checkpointsStale := l.recoveryPoint.Load() < l.checkpointedRecoveryPoint.Load() || l.start.Load() < start
 	if end := l.published.end; end < l.cleanedOffset.Load() {
 		l.cleanedOffset.Store(end)
-		stale = true
+		checkpointsStale = true
 	}
 	l.mu.Unlock()
-	if err == nil && stale && l.onCheckpointsStale != nil {
+	if err == nil && checkpointsStale && l.onCheckpointsStale != nil {
 		err = l.onCheckpointsStale()
 	}
 	return err
 }
 
-// markCut creates a marker file before a removal. If the process is killed before the removal is
-// synced, the next one sees it as done, and only the marker tells it to sync before appending. The
-// marker itself needs no fsync: after a power failure, the visible state is the durable one.
-func (l *Log) markCut() error {
-	if slices.Contains(l.cutMarkers, layout.CutMark) {
+// markRemovalPending creates a marker file before files are removed or truncated. If the process is
+// killed before the removal is synced, the next process sees the removal as done although a power
+// failure could still undo it. The marker tells that process to sync before it appends. The marker
+// itself needs no fsync, because after a power failure whatever is visible is also durable.
+func (l *Log) markRemovalPending() error {
+	if slices.Contains(l.removalMarkers, layout.CutMark) {
 		return nil
 	}
 	f, err := l.fsys.Open(l.path(layout.CutMark), os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
 		return fmt.Errorf("create truncation marker: %w", err)
 	}
-	l.cutMarkers = append(l.cutMarkers, layout.CutMark)
+	l.removalMarkers = append(l.removalMarkers, layout.CutMark)
 	return f.Close()
 }
 
-// clearCutMarkers removes the markers of removals that are now durable. mu is held.
-func (l *Log) clearCutMarkers() error {
-	for _, name := range l.cutMarkers {
+// clearRemovalMarkers deletes the marker files, once the removals that they stand for are durable.
+// mu is held.
+func (l *Log) clearRemovalMarkers() error {
+	for _, name := range l.removalMarkers {
 		if err := l.fsys.Remove(l.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove %s: %w", name, err)
 		}
 	}
-	l.cutMarkers = nil
+	l.removalMarkers = nil
 	return nil
 }
 
 func (l *Log) truncate(v view, offset int64) error {
-	keep := v.find(offset)
-	if v.segments[keep].Base == offset && keep > 0 {
-		keep-- // it would be empty
+	lastKept := v.find(offset)
+	if v.segments[lastKept].Base == offset && lastKept > 0 {
+		lastKept-- // the segment at offset would be left empty, so remove it entirely
 	}
-	s := v.segments[keep]
-	size, _ := v.bounds(keep)
+	s := v.segments[lastKept]
+	size, _ := v.bounds(lastKept)
 	position, end, found, err := s.Locate(offset, size)
 	if err == nil {
-		err = l.markCut()
+		err = l.markRemovalPending()
 	}
 	if err != nil {
 		return err
@@ -110,12 +115,12 @@ func (l *Log) truncate(v view, offset int64) error {
 	l.start.Store(min(l.start.Load(), end))
 	l.highWatermark.Store(min(l.highWatermark.Load(), end))
 	l.recoveryPoint.Store(min(l.recoveryPoint.Load(), end))
-	l.publishRemoval(view{segments: slices.Clone(v.segments[:keep+1]), size: position, end: end})
-	if err := l.removeLast(v.segments[keep+1:], end); err != nil {
+	l.publishRemoval(view{segments: slices.Clone(v.segments[:lastKept+1]), size: position, end: end})
+	if err := l.removeLast(v.segments[lastKept+1:], end); err != nil {
 		return err
 	}
 	if found {
-		if err := l.cut(s, position, end); err != nil {
+		if err := l.shortenSegment(s, position, end); err != nil {
 			return err
 		}
 	}
@@ -127,8 +132,9 @@ func (l *Log) truncate(v view, offset int64) error {
 	return l.reloadProducers(end)
 }
 
-// removeLast removes the last segments, newest first and each durably, so that a crash leaves no
-// gap. It also removes the producer snapshots above end.
+// removeLast removes segments from the end of the log, and the producer snapshots above end. It
+// removes the newest segment first and syncs the directory after each, so that a crash cannot leave
+// a gap in the log.
 func (l *Log) removeLast(segments []*segment.Segment, end int64) error {
 	for _, s := range slices.Backward(segments) {
 		if err := errors.Join(l.removeSegments([]*segment.Segment{s}), l.syncDir()); err != nil {
@@ -150,13 +156,14 @@ func (l *Log) syncDir() error {
 	return nil
 }
 
-// cut shortens a segment to size bytes. base is the offset of the first removed batch.
-func (l *Log) cut(s *segment.Segment, size, base int64) error {
+// shortenSegment truncates a segment to size bytes, and its indexes to match. firstRemoved is the
+// base offset of the first removed batch.
+func (l *Log) shortenSegment(s *segment.Segment, size, firstRemoved int64) error {
 	copied, err := s.Log.Cut(size)
 	if err != nil {
 		return err
 	}
-	if copied {
+	if copied { // readers had the file open, so a shortened copy was renamed over it
 		l.dirChanges++
 		if err := l.syncDir(); err != nil {
 			return err
@@ -164,10 +171,13 @@ func (l *Log) cut(s *segment.Segment, size, base int64) error {
 	}
 	s.Size.Store(size)
 	s.Reserved = 0
-	if err := errors.Join(s.Offsets.Truncate(base), s.Times.Truncate(base), s.Txns.Truncate(base)); err != nil {
+	err = errors.Join(s.Offsets.Truncate(firstRemoved), s.Times.Truncate(firstRemoved), s.Txns.Truncate(firstRemoved))
+	if err != nil {
 		return err
 	}
-	l.dirChanges++ // the transaction index may be a new file, and no other change may sync it before the close
+	// The transaction index may have been created since the directory was last synced. Count a
+	// change, so that the next flush or the close syncs the directory.
+	l.dirChanges++
 	s.SetFileSize(size)
 	if size == 0 {
 		s.FirstTimestamp, s.SinceIndexed, s.MaxTimestamp = -1, 0, index.TimeEntry{Timestamp: -1, Offset: s.Base}
@@ -182,9 +192,11 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 	return l.runTruncation(func(view) error { return l.restartAt(offset, reasonOutOfRange) })
 }
 
+// restartAt removes all segments, leader epochs and producer state, and starts an empty log at
+// offset.
 func (l *Log) restartAt(offset int64, reason string) error {
 	l.reportRemoval(Removal{Kind: Truncation, From: l.LocalStartOffset(), To: l.published.end, Reason: reason})
-	if err := l.markCut(); err != nil {
+	if err := l.markRemovalPending(); err != nil {
 		return err
 	}
 	old := l.published.segments
@@ -204,8 +216,8 @@ func (l *Log) restartAt(offset int64, reason string) error {
 	return errors.Join(s.Create(l.cfg.Load().SegmentLimits()), l.epochs.Flush(), l.syncDir())
 }
 
-// removeSegments renames the segments' files at once, and unlinks them after file.delete.delay.ms.
-// mu and flushMu are held.
+// removeSegments renames the segments' files to *.deleted now, and removes them after
+// file.delete.delay.ms. mu and flushMu are held.
 func (l *Log) removeSegments(segments []*segment.Segment) error {
 	if len(segments) == 0 {
 		return nil
@@ -243,6 +255,7 @@ func (l *Log) removeSnapshots(match func(offset int64) bool) error {
 	return nil
 }
 
+// unlinkSnapshot removes a producer snapshot's file, without updating l.snapshots.
 func (l *Log) unlinkSnapshot(offset int64) error {
 	err := l.fsys.Remove(l.path(layout.OffsetName(offset, layout.SnapshotSuffix)))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

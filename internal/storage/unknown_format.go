@@ -4,25 +4,29 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// A batch with an unknown magic may come from a newer version, and then it must not be truncated.
-// It may also be garbage from a torn write, and then the node must start. Recovery rejects the log
-// where garbage is implausible, and saves a copy when in doubt.
+// Recovery normally truncates a log at the first batch that it cannot read. A batch with an unknown
+// magic needs more care. It may have been written by a newer version, and must then be kept. It may
+// also be garbage from a torn write, and must then not stop the node from starting. If the batch
+// looks intact, recovery refuses to open the log. Otherwise it saves a copy of the segments, and
+// truncates.
 
-// protectUnknownFormat runs before recovery truncates segment i at a position and removes the later
+// protectUnknownFormat runs before recovery truncates segment i at position and removes the later
+// segments. If a batch with an unknown magic starts there, it either fails or saves a copy of the
 // segments.
 func (ld *loader) protectUnknownFormat(i int, position int64) error {
 	s := ld.segments[i]
 	if h, err := s.FrameAt(position); !segment.HasUnknownMagic(h) {
 		return err
 	}
-	if err := s.UnknownFormatAt(position, ld.replayed[s]); err != nil {
+	if err := s.UnknownFormatAt(position, ld.replayedEnds[s]); err != nil {
 		return err
 	}
 	return ld.saveFrom(i)
 }
 
-// protectMetadata saves what recovery is about to cut from the metadata log, unless that is just an
-// incomplete last batch. That log is recovered at every start, and a single voter has no other copy.
+// protectMetadata saves a copy of the segments before recovery truncates the metadata log, because
+// a single voter has no other copy of that log. It saves nothing if only a small incomplete batch
+// at the very end is cut off, which is the normal result of a crash.
 func (ld *loader) protectMetadata(i int, position int64) error {
 	if !ld.o.Gapless {
 		return nil
@@ -31,7 +35,8 @@ func (ld *loader) protectMetadata(i int, position int64) error {
 	s := ld.segments[i]
 	h, err := s.FrameAt(position)
 	incomplete := h == nil && i == len(ld.segments)-1 && s.Size.Load()-position < smallTail
-	if err != nil || incomplete || segment.HasUnknownMagic(h) { // protectUnknownFormat has saved the last kind
+	// For an unknown magic, protectUnknownFormat has already saved a copy.
+	if err != nil || incomplete || segment.HasUnknownMagic(h) {
 		return err
 	}
 	return ld.saveFrom(i)

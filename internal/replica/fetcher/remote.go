@@ -35,7 +35,8 @@ func (f *fetcher) rebuild(state *partitionState) {
 			}
 			state.backoffUntil = 0
 			if err == nil { // otherwise the tier has logged the error and backed off
-				if err := cmp.Or(state.p.RestartAfter(epoch, prefix), f.checkProgress(state, true /* expectProgress */)); err != nil {
+				err = cmp.Or(state.p.RestartAfter(epoch, prefix), f.checkProgress(state, true /* expectProgress */))
+				if err != nil {
 					f.onPartitionError(state, err)
 				}
 			}

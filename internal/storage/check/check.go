@@ -20,8 +20,8 @@ type Finding struct {
 	Path     string
 	Position int64 // in bytes; -1 for the whole file
 	Problem  string
-	// Harmless is set for leftovers that the next start repairs, and for things that may be
-	// correct.
+	// Harmless is set if the next start repairs the irregularity, or if it may have an innocent
+	// cause, such as a gap left by compaction.
 	Harmless bool
 }
 
@@ -46,7 +46,7 @@ type Options struct {
 // Directory checks every file of a log directory, which must not be in use. An error means that the
 // check could not run.
 func Directory(fsys env.FS, dir string, o Options) (Totals, error) {
-	c := &checker{fsys: fsys, o: o, dir: dir, ends: map[layout.TopicPartition]int64{}}
+	c := &checker{fsys: fsys, o: o, dir: dir, logEnds: map[layout.TopicPartition]int64{}}
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
 		return c.totals, fmt.Errorf("list %s: %w", dir, err)
@@ -55,56 +55,58 @@ func Directory(fsys env.FS, dir string, o Options) (Totals, error) {
 		return c.totals, fmt.Errorf("%s is a partition's directory; check the log directory that holds it: %s",
 			dir, filepath.Join(dir, ".."))
 	}
-	_, c.clean, err = checkpoint.ReadCleanShutdown(fsys, dir)
+	_, c.cleanShutdown, err = checkpoint.ReadCleanShutdown(fsys, dir)
 	if err != nil {
 		return c.totals, err
 	}
-	// Errors are reported below, with the other checkpoints.
-	c.recovery, _ = checkpoint.ReadOffsets(fsys, filepath.Join(dir, layout.RecoveryPointCheckpoint))
-	c.cleaned, _ = checkpoint.ReadOffsets(fsys, filepath.Join(dir, layout.CleanerCheckpoint))
-	var rest []string
+	// Errors are ignored here, because checkCheckpoint reads these files again and reports them.
+	c.recoveryPoints, _ = checkpoint.ReadOffsets(fsys, filepath.Join(dir, layout.RecoveryPointCheckpoint))
+	c.cleanedOffsets, _ = checkpoint.ReadOffsets(fsys, filepath.Join(dir, layout.CleanerCheckpoint))
+	var files []string
 	for _, e := range entries {
 		if e.IsDir() {
-			c.subdir(filepath.Join(dir, e.Name()))
+			c.checkSubdir(filepath.Join(dir, e.Name()))
 		} else {
-			rest = append(rest, e.Name())
+			files = append(files, e.Name())
 		}
 	}
-	for _, name := range rest {
-		c.topFile(name)
+	for _, name := range files {
+		c.checkTopFile(name)
 	}
-	if !slices.Contains(rest, layout.MetaPropertiesFile) {
+	if !slices.Contains(files, layout.MetaPropertiesFile) {
 		c.problem(filepath.Join(dir, layout.MetaPropertiesFile), -1, "is missing: the directory was never formatted")
 	}
 	return c.totals, nil
 }
 
-// isPartitionDir reports whether entries belong to one log instead of a log directory.
+// isPartitionDir reports whether entries are the files of one partition, and not the contents of a
+// directory from log.dirs.
 func isPartitionDir(entries []fs.DirEntry) bool {
-	log := false
+	hasLogFiles := false
 	for _, e := range entries {
 		if e.IsDir() || e.Name() == layout.MetaPropertiesFile {
 			return false
 		}
 		_, isSegment := layout.ParseOffsetName(e.Name(), layout.LogSuffix)
-		log = log || isSegment || e.Name() == layout.PartitionMetadataFile
+		hasLogFiles = hasLogFiles || isSegment || e.Name() == layout.PartitionMetadataFile
 	}
-	return log
+	return hasLogFiles
 }
 
 // checker checks one log directory.
 type checker struct {
-	fsys   env.FS
-	o      Options
-	dir    string
-	clean  bool // it has a clean-shutdown marker
-	totals Totals
-	ends   map[layout.TopicPartition]int64 // log end offsets
+	fsys          env.FS
+	o             Options
+	dir           string
+	cleanShutdown bool // the directory has a clean-shutdown marker
+	totals        Totals
+	logEnds       map[layout.TopicPartition]int64
 
-	recovery map[layout.TopicPartition]int64 // recovery points
-	cleaned  map[layout.TopicPartition]int64 // cleaned offsets
+	recoveryPoints map[layout.TopicPartition]int64 // from the checkpoint file
+	cleanedOffsets map[layout.TopicPartition]int64 // from the checkpoint file
 }
 
+// problem reports a finding that is not harmless. position is -1 for the whole file.
 func (c *checker) problem(path string, position int64, format string, args ...any) {
 	c.totals.Problems++
 	c.o.Found(Finding{path, position, fmt.Sprintf(format, args...), false})
@@ -118,15 +120,15 @@ func (c *checker) note(path string, position int64, format string, args ...any) 
 // problemIfClean reports a finding that is a problem after a clean shutdown, and harmless after a
 // crash.
 func (c *checker) problemIfClean(path string, position int64, format string, args ...any) {
-	if c.clean {
+	if c.cleanShutdown {
 		c.problem(path, position, format, args...)
 		return
 	}
 	c.note(path, position, format, args...)
 }
 
-// failed reports err as a problem and returns true, unless err is nil.
-func (c *checker) failed(path string, err error) bool {
+// reportIfError reports err as a problem if it is not nil, and returns whether it did.
+func (c *checker) reportIfError(path string, err error) bool {
 	var damage *layout.DamageError
 	switch {
 	case err == nil:
@@ -139,21 +141,21 @@ func (c *checker) failed(path string, err error) bool {
 	return true
 }
 
-// topFile checks a file at the top of the directory.
-func (c *checker) topFile(name string) {
+// checkTopFile checks a file at the top level of the log directory.
+func (c *checker) checkTopFile(name string) {
 	path := filepath.Join(c.dir, name)
 	c.totals.Files++
 	switch name {
 	case layout.MetaPropertiesFile:
 		_, err := checkpoint.ReadMetaProperties(c.fsys, c.dir)
-		c.failed(path, err)
+		c.reportIfError(path, err)
 	case layout.CleanShutdownFile:
-		if epoch, _, err := checkpoint.ReadCleanShutdown(c.fsys, c.dir); !c.failed(path, err) && epoch < -1 {
+		if epoch, _, err := checkpoint.ReadCleanShutdown(c.fsys, c.dir); !c.reportIfError(path, err) && epoch < -1 {
 			c.problem(path, -1, "has the invalid broker epoch %d", epoch)
 		}
 	case layout.LockFile:
 	case layout.RecoveryPointCheckpoint, layout.HighWatermarkCheckpoint, layout.LogStartCheckpoint, layout.CleanerCheckpoint:
-		c.checkpoint(name)
+		c.checkCheckpoint(name)
 	default:
 		if strings.HasSuffix(name, ".tmp") {
 			c.note(path, -1, "was being written when the node stopped")
@@ -163,15 +165,15 @@ func (c *checker) topFile(name string) {
 	}
 }
 
-// checkpoint compares the offsets in a file with the logs.
-func (c *checker) checkpoint(name string) {
+// checkCheckpoint compares the offsets in a checkpoint file with the logs.
+func (c *checker) checkCheckpoint(name string) {
 	path := filepath.Join(c.dir, name)
 	offsets, err := checkpoint.ReadOffsets(c.fsys, path)
-	if c.failed(path, err) {
+	if c.reportIfError(path, err) {
 		return
 	}
 	for _, tp := range slices.SortedFunc(maps.Keys(offsets), layout.TopicPartition.Compare) {
-		end, ok := c.ends[tp]
+		end, ok := c.logEnds[tp]
 		switch offset := offsets[tp]; {
 		case !ok:
 			c.note(path, -1, "lists %s, whose log is not here", tp)
@@ -183,8 +185,8 @@ func (c *checker) checkpoint(name string) {
 	}
 }
 
-// subdir checks a subdirectory, which normally holds a log.
-func (c *checker) subdir(path string) {
+// checkSubdir checks a subdirectory, which normally holds a log.
+func (c *checker) checkSubdir(path string) {
 	name := filepath.Base(path)
 	switch {
 	case strings.HasSuffix(name, layout.DeleteDirSuffix):
@@ -200,16 +202,17 @@ func (c *checker) subdir(path string) {
 		return
 	}
 	l := &logCheck{
-		checker: c, dir: path, metadata: name == layout.MetadataDir, recovery: c.recovery[tp], files: filecache.New(c.fsys, 0),
+		checker: c, dir: path, isMetadataLog: name == layout.MetadataDir, recoveryPoint: c.recoveryPoints[tp],
+		files: filecache.New(c.fsys, 0),
 	}
-	_, l.compacted = c.cleaned[tp]
+	_, l.compacted = c.cleanedOffsets[tp]
 	l.run()
 	c.totals.Logs++
 	if future {
 		c.note(path, -1, "is being moved here from another directory")
 	}
-	if !l.metadata {
-		c.ends[tp] = l.end
+	if !l.isMetadataLog {
+		c.logEnds[tp] = l.end
 	}
 }
 

@@ -1,3 +1,3 @@
-// Package check reads every file of a stopped log directory and reports problems, for the command
-// `ottla storage check`. It never changes a file.
+// Package check reads every file of a log directory whose node is stopped, and reports problems. It
+// implements the command `ottla storage check`. It never changes a file.
 package check

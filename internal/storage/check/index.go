@@ -13,25 +13,25 @@ import (
 // indexCheck compares the indexes of a segment with its batches.
 type indexCheck struct {
 	*logCheck
-	s             *segment.Segment
-	sc            *segmentCheck
-	rebuilt       bool // the next start rebuilds them anyway
-	active        bool
-	offsetEntries int
+	s              *segment.Segment
+	scanned        *segmentCheck
+	rebuiltAtStart bool // the next start rebuilds these indexes anyway
+	active         bool // this is the log's last segment
+	offsetEntries  int  // the number of entries in the offset index
 }
 
-// entries returns an index's entries without the preallocated space. ok is false if the file cannot
-// be read.
-func (l *indexCheck) entries(x *index.Index) (data []byte, ok bool) {
+// readEntries returns an index's entries, without the zeros of its preallocated space. ok is false
+// if the file cannot be read.
+func (l *indexCheck) readEntries(x *index.Index) (data []byte, ok bool) {
 	path := x.File.Path()
 	data, err := env.ReadFile(l.fsys, path)
 	if errors.Is(err, fs.ErrNotExist) {
-		if len(l.sc.batches) > 0 {
+		if len(l.scanned.batches) > 0 {
 			l.note(path, -1, "is missing")
 		}
 		return nil, false
 	}
-	if l.failed(path, err) {
+	if l.reportIfError(path, err) {
 		return nil, false
 	}
 	l.totals.Bytes += int64(len(data))
@@ -39,30 +39,32 @@ func (l *indexCheck) entries(x *index.Index) (data []byte, ok bool) {
 	for used > 0 && data[used-1] == 0 {
 		used--
 	}
-	whole := (used + x.EntrySize - 1) / x.EntrySize * x.EntrySize
-	if whole > len(data) {
-		l.badIndex(path, int64(whole-x.EntrySize), "ends inside an entry")
-		return data[:whole-x.EntrySize], true
+	entryBytes := (used + x.EntrySize - 1) / x.EntrySize * x.EntrySize
+	if entryBytes > len(data) {
+		l.badIndex(path, int64(entryBytes-x.EntrySize), "ends inside an entry")
+		return data[:entryBytes-x.EntrySize], true
 	}
-	if len(data) > whole+x.EntrySize && !(l.active && l.rebuilt) { // the last entry may end in zeros
-		l.badIndex(path, int64(whole), "has %d bytes of preallocated space after its entries, as if it were still active",
-			len(data)-whole)
+	// Allow one entry of zeros, because a valid last entry may consist of zeros. An active index
+	// that the next start rebuilds may have any amount of preallocated space.
+	if len(data) > entryBytes+x.EntrySize && !(l.active && l.rebuiltAtStart) {
+		l.badIndex(path, int64(entryBytes), "has %d bytes of preallocated space after its entries, as if it were still active",
+			len(data)-entryBytes)
 	}
-	return data[:whole], true
+	return data[:entryBytes], true
 }
 
 // badIndex reports an index's defect, which is harmless if the next start rebuilds the index.
 func (l *indexCheck) badIndex(path string, position int64, format string, args ...any) {
-	if l.rebuilt {
+	if l.rebuiltAtStart {
 		l.note(path, position, format, args...)
 		return
 	}
 	l.problem(path, position, format, args...)
 }
 
-// offsets checks that each entry points to its batch.
-func (l *indexCheck) offsets() {
-	data, ok := l.entries(&l.s.Offsets.Index)
+// checkOffsetIndex checks that the entries ascend, and that each points to its batch.
+func (l *indexCheck) checkOffsetIndex() {
+	data, ok := l.readEntries(&l.s.Offsets.Index)
 	if !ok {
 		return
 	}
@@ -72,13 +74,13 @@ func (l *indexCheck) offsets() {
 	for at := 0; at < len(data); at += index.OffsetEntrySize {
 		e := l.s.Offsets.Parse(data[at:])
 		position := int64(at)
-		b := l.sc.at(e.Position)
+		b := l.scanned.batchAt(e.Position)
 		switch {
 		case e.Offset <= last.Offset || e.Position <= last.Position:
 			l.badIndex(path, position, "offset %d at position %d follows offset %d at position %d",
 				e.Offset, e.Position, last.Offset, last.Position)
 			return
-		case e.Position >= l.sc.size:
+		case e.Position >= l.scanned.validBytes:
 			l.badIndex(path, position, "points to position %d, past the end of the segment", e.Position)
 			return
 		case b == nil:
@@ -90,9 +92,9 @@ func (l *indexCheck) offsets() {
 	}
 }
 
-// times checks that the entries ascend, and that each matches the timestamp of its batch.
-func (l *indexCheck) times() {
-	data, ok := l.entries(&l.s.Times.Index)
+// checkTimeIndex checks that the entries ascend, and that each matches the timestamp of its batch.
+func (l *indexCheck) checkTimeIndex() {
+	data, ok := l.readEntries(&l.s.Times.Index)
 	if !ok {
 		return
 	}
@@ -101,7 +103,7 @@ func (l *indexCheck) times() {
 	for at := 0; at < len(data); at += index.TimeEntrySize {
 		t := l.s.Times.Parse(data[at:])
 		position := int64(at)
-		b := l.sc.holding(t.Offset)
+		b := l.scanned.batchHolding(t.Offset)
 		switch {
 		case t.Timestamp <= last.Timestamp || t.Offset < last.Offset:
 			l.badIndex(path, position, "time %d at offset %d follows time %d at offset %d",
@@ -110,22 +112,24 @@ func (l *indexCheck) times() {
 		case b == nil:
 			l.badIndex(path, position, "points to offset %d, which the segment does not have", t.Offset)
 			return
-		case b.base <= t.Offset && b.timestamp != t.Timestamp: // otherwise compaction has removed the batch
-			l.badIndex(path, position, "time %d points to offset %d, whose batch has time %d", t.Timestamp, t.Offset, b.timestamp)
+		case b.base <= t.Offset && b.timestamp != t.Timestamp: // if b starts later, compaction has removed the entry's batch
+			l.badIndex(path, position, "time %d points to offset %d, whose batch has time %d",
+				t.Timestamp, t.Offset, b.timestamp)
 		}
 		last = t
 	}
-	// A tiny segment.index.bytes leaves no space for a time entry, and for at most one offset
-	// entry. Lookups then scan the records.
-	small := len(data) == 0 && l.offsetEntries <= 1
-	if last.Timestamp < l.sc.largest && !small && !(l.active && l.rebuilt) {
+	// The last entry should have the segment's largest timestamp. An empty index is accepted if
+	// segment.index.bytes may be too small for any time entry, which is the case if the offset
+	// index has at most one entry. Lookups then scan the records.
+	tooSmallForEntries := len(data) == 0 && l.offsetEntries <= 1
+	if last.Timestamp < l.scanned.maxTimestamp && !tooSmallForEntries && !(l.active && l.rebuiltAtStart) {
 		l.badIndex(path, int64(len(data)), "ends at time %d, but the segment has a batch with time %d",
-			last.Timestamp, l.sc.largest)
+			last.Timestamp, l.scanned.maxTimestamp)
 	}
 }
 
-// txns checks that each entry matches an abort marker.
-func (l *indexCheck) txns() {
+// checkTxnIndex checks that each entry matches an abort marker.
+func (l *indexCheck) checkTxnIndex() {
 	path := l.s.Txns.File.Path()
 	if !l.exists(path) {
 		return
@@ -135,12 +139,12 @@ func (l *indexCheck) txns() {
 	case errors.As(err, &damage):
 		l.badIndex(path, damage.Position, "%s", damage.Problem)
 		return
-	case l.failed(path, err):
+	case l.reportIfError(path, err):
 		return
 	}
 	for i, e := range l.s.Txns.All {
-		b := l.sc.holding(e.Last)
-		if b == nil || b.last != e.Last || b.aborts != e.ProducerID {
+		b := l.scanned.batchHolding(e.Last)
+		if b == nil || b.last != e.Last || b.abortedProducer != e.ProducerID {
 			l.badIndex(path, int64(i*index.TxnEntrySize), "names offset %d, where producer %d has aborted nothing",
 				e.Last, e.ProducerID)
 		}

@@ -20,85 +20,85 @@ import (
 type logCheck struct {
 	*checker
 	dir               string
-	metadata          bool  // the metadata log is recovered at each start, and has no checkpoint
-	recovery          int64 // recovery point
-	compacted         bool  // gaps in the offsets are expected
+	isMetadataLog     bool // that log is recovered at each start, and has no checkpoint
+	recoveryPoint     int64
+	compacted         bool // gaps in the offsets are expected
 	files             *filecache.Cache
 	segments          []*segment.Segment
-	indexes           []int64 // base offsets of the indexes
-	end               int64
-	cut               bool                     // the previous segment could not be read to its end
-	epochs            *checkpoint.LeaderEpochs // nil once they have proved wrong
-	firstEpochChecked bool                     // a missing first epoch need not be reported (again)
-	latest            int32                    // leader epoch of the last batch
+	indexBases        []int64                  // the base offsets of the index files
+	end               int64                    // the end offset of the segments that have been checked so far
+	previousDamaged   bool                     // the previous segment could not be read to its end
+	epochs            *checkpoint.LeaderEpochs // from leader-epoch-checkpoint; nil once an error in it has been reported
+	firstEpochChecked bool                     // set after the first batch, so that a missing epoch is reported only once
+	latestEpoch       int32                    // the highest leader epoch of the batches so far
 }
 
 // recovers reports whether the next start recovers segment i, truncating any damage.
 func (l *logCheck) recovers(i int) bool {
 	last := i == len(l.segments)-1
-	if l.metadata {
+	if l.isMetadataLog {
 		return last
 	}
-	return !l.clean && (last || l.segments[i+1].Base > l.recovery)
+	return !l.cleanShutdown && (last || l.segments[i+1].Base > l.recoveryPoint)
 }
 
 // rebuildsIndexes reports whether the next start rebuilds the indexes of segment i.
-func (l *logCheck) rebuildsIndexes(i int) bool { return l.metadata || l.recovers(i) }
+func (l *logCheck) rebuildsIndexes(i int) bool { return l.isMetadataLog || l.recovers(i) }
 
 func (l *logCheck) path(name string) string { return filepath.Join(l.dir, name) }
 
 // run checks the segments in order, and then the other files.
 func (l *logCheck) run() {
 	entries, err := l.fsys.ReadDir(l.dir)
-	if l.failed(l.dir, err) {
+	if l.reportIfError(l.dir, err) {
 		return
 	}
-	var rest []string
+	var otherFiles []string
 	for _, e := range entries {
 		name := e.Name()
 		l.totals.Files++
 		if base, ok := layout.ParseOffsetName(name, layout.LogSuffix); ok {
 			s := segment.New(l.files, l.dir, base, 0)
 			l.segments = append(l.segments, s)
-			if info, err := e.Info(); !l.failed(l.path(name), err) {
+			if info, err := e.Info(); !l.reportIfError(l.path(name), err) {
 				s.SetFileSize(info.Size())
 				l.totals.Bytes += info.Size()
 			}
 			continue
 		}
-		rest = append(rest, name)
+		otherFiles = append(otherFiles, name)
 		if layout.IsIndexName(name) {
 			base, _ := layout.ParseOffsetName(strings.TrimSuffix(name, filepath.Ext(name)), "")
-			l.indexes = append(l.indexes, base)
+			l.indexBases = append(l.indexBases, base)
 		}
 	}
-	l.latest = -1
+	l.latestEpoch = -1
 	l.epochs, err = checkpoint.OpenLeaderEpochs(l.fsys, l.path(layout.LeaderEpochFile))
-	if l.failed(l.path(layout.LeaderEpochFile), err) {
+	if l.reportIfError(l.path(layout.LeaderEpochFile), err) {
 		l.epochs = nil
 	}
 	for i, s := range l.segments {
-		l.segment(i, s)
+		l.checkSegment(i, s)
 	}
-	for _, name := range rest {
-		l.otherFile(name)
+	for _, name := range otherFiles {
+		l.checkOtherFile(name)
 	}
 	if len(l.segments) == 0 {
 		l.note(l.dir, -1, "has no segment: the log is empty")
 	}
 }
 
-// otherFile checks a file that is not a segment.
-func (l *logCheck) otherFile(name string) {
+// checkOtherFile checks a file other than a segment's records file.
+func (l *logCheck) checkOtherFile(name string) {
 	path := l.path(name)
 	offset, isSnapshot := layout.ParseOffsetName(name, layout.SnapshotSuffix)
 	switch {
 	case isSnapshot:
-		l.snapshot(path, offset)
+		l.checkSnapshot(path, offset)
 	case name == layout.LeaderEpochFile: // checked with the batches
 	case name == layout.PartitionMetadataFile:
 		_, err := checkpoint.ReadPartitionMetadata(l.fsys, l.dir)
-		l.failed(path, err)
+		l.reportIfError(path, err)
 	case layout.IsIndexName(name):
 		if !l.exists(strings.TrimSuffix(path, filepath.Ext(name)) + layout.LogSuffix) {
 			l.note(path, -1, "is an index without a segment")
@@ -117,31 +117,31 @@ func (l *logCheck) otherFile(name string) {
 		if l.o.Other != nil {
 			known, err = l.o.Other(path)
 		}
-		if !l.failed(path, err) && !known {
+		if !l.reportIfError(path, err) && !known {
 			l.note(path, -1, "is not a file that a broker uses")
 		}
 	}
 }
 
-// snapshot checks a producer snapshot.
-func (l *logCheck) snapshot(path string, offset int64) {
+// checkSnapshot checks a producer snapshot.
+func (l *logCheck) checkSnapshot(path string, offset int64) {
 	data, err := env.ReadFile(l.fsys, path)
-	p := producer.NewState(math.MaxInt64) // so that no producer expires
+	state := producer.NewState(math.MaxInt64) // so that no producer expires
 	if err == nil {
-		err = p.LoadSnapshot(data, 0)
+		err = state.LoadSnapshot(data, 0)
 	}
-	if errors.Is(err, producer.ErrBadSnapshot) && !l.clean && offset >= l.recovery {
+	if errors.Is(err, producer.ErrBadSnapshot) && !l.cleanShutdown && offset >= l.recoveryPoint {
 		l.note(path, -1, "%v: the next start reads the log instead", err)
 		return
 	}
-	if l.failed(path, err) {
+	if l.reportIfError(path, err) {
 		return
 	}
 	if len(l.segments) > 0 && offset > l.end {
 		l.problemIfClean(path, -1, "is for offset %d, but the log ends at %d", offset, l.end)
 	}
-	for _, info := range p.All() {
-		if e := p.Entries[info.ID]; e.LastOffset() >= offset {
+	for _, info := range state.All() {
+		if e := state.Entries[info.ID]; e.LastOffset() >= offset {
 			l.problem(path, -1, "says that producer %d wrote at offset %d, which is not below %d", e.ID, e.LastOffset(), offset)
 		}
 	}
@@ -149,32 +149,33 @@ func (l *logCheck) snapshot(path string, offset int64) {
 
 // segmentCheck holds what was read from a segment's records file.
 type segmentCheck struct {
-	batches []checkedBatch
-	largest int64 // timestamp
-	size    int64 // of the valid batches
+	batches      []checkedBatch
+	maxTimestamp int64
+	validBytes   int64 // the size of the batches before the first invalid one
 }
 
 // checkedBatch holds the facts about a batch that the indexes are compared with.
 type checkedBatch struct {
-	position, base, last int64
-	timestamp            int64
-	aborts               int64 // the producer whose transaction it aborts, or -1
+	position        int64
+	base, last      int64 // its first and last offset
+	timestamp       int64
+	abortedProducer int64 // the producer whose transaction this batch aborts, or -1
 }
 
-// segment checks a segment with its indexes.
-func (l *logCheck) segment(i int, s *segment.Segment) {
+// checkSegment checks the records of segment i, and then its indexes.
+func (l *logCheck) checkSegment(i int, s *segment.Segment) {
 	path := s.Path(layout.LogSuffix)
 	switch {
 	case i == 0:
 	case s.Base < l.end:
 		l.problem(path, -1, "begins at offset %d, but the segment before it ends at %d", s.Base, l.end)
-	case s.Base > l.end && !l.cut && !l.compacted:
-		l.gap(l.end, s.Base)
+	case s.Base > l.end && !l.previousDamaged && !l.compacted:
+		l.reportGap(l.end, s.Base)
 	}
 	l.end = max(l.end, s.Base)
-	sc := segmentCheck{largest: -1}
-	err := l.batches(s, &sc)
-	l.cut = err != nil
+	sc := segmentCheck{maxTimestamp: -1}
+	err := l.checkBatches(s, &sc)
+	l.previousDamaged = err != nil
 	if n := len(sc.batches); n > 0 {
 		l.end = sc.batches[n-1].last + 1
 	}
@@ -182,31 +183,33 @@ func (l *logCheck) segment(i int, s *segment.Segment) {
 	switch {
 	case err == nil:
 	case errors.As(err, &damage) && s.UnknownFormatAt(damage.Position, l.end) != nil:
-		l.failed(path, s.UnknownFormatAt(damage.Position, l.end))
+		l.reportIfError(path, s.UnknownFormatAt(damage.Position, l.end))
 	case errors.As(err, &damage) && l.recovers(i):
 		andLater := ""
-		if i < len(l.segments)-1 && filepath.Base(l.dir) != layout.MetadataDir { // a metadata snapshot may cover the rest
+		// The metadata log may keep its later segments, if a snapshot covers the gap.
+		if i < len(l.segments)-1 && filepath.Base(l.dir) != layout.MetadataDir {
 			andLater = ", and removes the later segments"
 		}
-		l.note(path, damage.Position, "%s: the next start cuts off %d bytes%s", damage.Problem, s.Size.Load()-sc.size, andLater)
+		l.note(path, damage.Position, "%s: the next start cuts off %d bytes%s",
+			damage.Problem, s.Size.Load()-sc.validBytes, andLater)
 	default:
-		l.failed(path, err)
+		l.reportIfError(path, err)
 	}
-	x := indexCheck{logCheck: l, s: s, sc: &sc, rebuilt: l.rebuildsIndexes(i), active: i == len(l.segments)-1}
-	x.offsets()
-	x.times()
-	x.txns()
+	x := indexCheck{logCheck: l, s: s, scanned: &sc, rebuiltAtStart: l.rebuildsIndexes(i), active: i == len(l.segments)-1}
+	x.checkOffsetIndex()
+	x.checkTimeIndex()
+	x.checkTxnIndex()
 	_ = errors.Join(s.Close())
 }
 
-// gap reports that no segment has the offsets [from, to). That is certainly a loss in the metadata
-// log, which has no gaps, or if an index of a missing segment remains. Otherwise it may be
-// harmless: a replica copies the gaps of a compacted leader, and an old crash may have cut a
-// segment.
-func (l *logCheck) gap(from, to int64) {
+// reportGap reports that no segment has the offsets [from, to). In two cases records are certainly
+// lost: in the metadata log, which never has gaps, and if an index of a missing segment remains.
+// Any other gap is reported as harmless, because a follower copies the gaps of a compacted leader,
+// and recovery after an earlier crash may have truncated a segment.
+func (l *logCheck) reportGap(from, to int64) {
 	l.totals.Gaps++
-	if l.metadata || slices.ContainsFunc(l.indexes, func(base int64) bool {
-		// The segment before the gap may exist but be empty.
+	if l.isMetadataLog || slices.ContainsFunc(l.indexBases, func(base int64) bool {
+		// An index in the gap proves nothing if its segment exists and is merely empty.
 		return from <= base && base < to && !l.exists(l.path(layout.OffsetName(base, layout.LogSuffix)))
 	}) {
 		l.problemIfClean(l.dir, -1, "has no records from offset %d to %d", from, to-1)
@@ -215,8 +218,8 @@ func (l *logCheck) gap(from, to int64) {
 	l.note(l.dir, -1, "has no records from offset %d to %d: they were compacted, or are lost", from, to-1)
 }
 
-// batches reads a segment's batches, up to the first invalid one.
-func (l *logCheck) batches(s *segment.Segment, sc *segmentCheck) error {
+// checkBatches reads a segment's batches, up to the first invalid one.
+func (l *logCheck) checkBatches(s *segment.Segment, sc *segmentCheck) error {
 	f, err := s.Log.Acquire()
 	if err != nil {
 		return err
@@ -224,7 +227,7 @@ func (l *logCheck) batches(s *segment.Segment, sc *segmentCheck) error {
 	defer f.Unpin()
 	last := s.Base - 1
 	var batchErr error
-	dec := new(record.Decompressor) // a tool is not held to the memory budget of a node
+	dec := new(record.Decompressor) // not from the shared pool, whose memory limit is meant for a running node
 	err = segment.ScanFile(f, 0, s.Size.Load(), func(h record.Batch, p int64) bool {
 		b := record.Batch(make([]byte, h.Length()))
 		if _, batchErr = f.ReadAt(b, p); batchErr != nil {
@@ -234,35 +237,37 @@ func (l *logCheck) batches(s *segment.Segment, sc *segmentCheck) error {
 			batchErr = &layout.DamageError{File: f.Name(), Position: p, Problem: problem}
 			return false
 		}
-		last, sc.size = b.LastOffset(), p+int64(len(b))
-		l.batch(f.Name(), b, p, s, sc, dec)
+		last, sc.validBytes = b.LastOffset(), p+int64(len(b))
+		l.checkBatch(f.Name(), b, p, s, sc, dec)
 		return true
 	})
 	return errors.Join(batchErr, err)
 }
 
-// batch checks the contents of a batch whose CRC is valid.
-func (l *logCheck) batch(path string, b record.Batch, p int64, s *segment.Segment, sc *segmentCheck, dec *record.Decompressor) {
+// checkBatch checks the contents of the batch at position p, whose CRC is valid.
+func (l *logCheck) checkBatch(
+	path string, b record.Batch, p int64, s *segment.Segment, sc *segmentCheck, dec *record.Decompressor,
+) {
 	l.totals.Batches++
 	if l.o.Progress != nil {
 		l.o.Progress(len(b))
 	}
-	cb := checkedBatch{p, b.BaseOffset(), b.LastOffset(), b.MaxTimestamp(), -1}
+	checked := checkedBatch{p, b.BaseOffset(), b.LastOffset(), b.MaxTimestamp(), -1}
 	if b.LastOffset()-s.Base > math.MaxInt32 {
 		l.problem(path, p, "offset %d is too far from the segment's base %d", b.LastOffset(), s.Base)
 	}
 	if e := b.LeaderEpoch(); e >= 0 {
-		if e < l.latest {
-			l.problem(path, p, "leader epoch %d follows epoch %d", e, l.latest)
+		if e < l.latestEpoch {
+			l.problem(path, p, "leader epoch %d follows epoch %d", e, l.latestEpoch)
 		}
-		l.latest = max(l.latest, e)
-		l.epoch(b, e)
+		l.latestEpoch = max(l.latestEpoch, e)
+		l.checkEpoch(b, e)
 	}
 	var r record.Record
 	it := b.Iter(dec)
 	for it.Next(&r) {
 		l.totals.Records++
-		if r.Offset < cb.base || r.Offset > b.LastOffset() {
+		if r.Offset < checked.base || r.Offset > b.LastOffset() {
 			l.problem(path, p, "a record with offset %d in a batch from %d to %d", r.Offset, b.BaseOffset(), b.LastOffset())
 		}
 	}
@@ -272,15 +277,15 @@ func (l *logCheck) batch(path string, b record.Batch, p int64, s *segment.Segmen
 	if m, err := producer.MarkerOf(b); err != nil {
 		l.problem(path, p, "a control record that cannot be read: %v", err)
 	} else if m != nil && !m.Commit {
-		cb.aborts = b.ProducerID()
+		checked.abortedProducer = b.ProducerID()
 	}
-	sc.largest = max(sc.largest, cb.timestamp)
-	sc.batches = append(sc.batches, cb)
+	sc.maxTimestamp = max(sc.maxTimestamp, checked.timestamp)
+	sc.batches = append(sc.batches, checked)
 }
 
-// epoch compares a batch's leader epoch with leader-epoch-checkpoint, and reports only the first
-// conflict.
-func (l *logCheck) epoch(b record.Batch, e int32) {
+// checkEpoch compares a batch's leader epoch e with leader-epoch-checkpoint. It reports only the
+// first conflict of a log.
+func (l *logCheck) checkEpoch(b record.Batch, e int32) {
 	if l.epochs == nil {
 		return
 	}
@@ -303,8 +308,8 @@ func (l *logCheck) epoch(b record.Batch, e int32) {
 	}
 }
 
-// holding returns the first batch that ends at or above offset, or nil.
-func (sc *segmentCheck) holding(offset int64) *checkedBatch {
+// batchHolding returns the first batch that ends at or above offset, or nil.
+func (sc *segmentCheck) batchHolding(offset int64) *checkedBatch {
 	i, _ := slices.BinarySearchFunc(sc.batches, offset, func(b checkedBatch, o int64) int {
 		if b.last < o {
 			return -1
@@ -317,8 +322,8 @@ func (sc *segmentCheck) holding(offset int64) *checkedBatch {
 	return &sc.batches[i]
 }
 
-// at returns the batch that starts at position, or nil.
-func (sc *segmentCheck) at(position int64) *checkedBatch {
+// batchAt returns the batch that starts at position, or nil.
+func (sc *segmentCheck) batchAt(position int64) *checkedBatch {
 	i, ok := slices.BinarySearchFunc(sc.batches, position, func(b checkedBatch, p int64) int {
 		switch {
 		case b.position < p:

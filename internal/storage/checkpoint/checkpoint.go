@@ -16,8 +16,13 @@ import (
 // checkpointVersion is the first line of all checkpoint files.
 const checkpointVersion = "0"
 
-// readCheckpoint reads Kafka's CheckpointFile format: a version, a count, and that many lines of
-// fields. A file that is missing, empty or ends before the count has no lines.
+// firstEntryLine is the line number of the first entry, which follows the version and the count.
+const firstEntryLine = 3
+
+// readCheckpoint reads a file in Kafka's CheckpointFile format: a line with the version, a line
+// with the number of entries, and one line for each entry. It returns the entries, each split into
+// the given number of fields. A file that is missing or empty, or has only the version line, has no
+// entries.
 func readCheckpoint(fsys env.FS, path string, fields int) ([][]string, error) {
 	data, err := env.ReadFile(fsys, path)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(data) == 0 {
@@ -56,20 +61,21 @@ func parseCheckpoint(path string, data []byte, fields int) ([][]string, error) {
 	return out, nil
 }
 
-// ReadOffsets reads one of the four files that hold an offset for each partition of a directory.
+// ReadOffsets reads a checkpoint file that holds one offset for each partition of a log directory:
+// the recovery points, log start offsets, high watermarks or cleaned offsets.
 func ReadOffsets(fsys env.FS, path string) (map[layout.TopicPartition]int64, error) {
-	lines, err := readCheckpoint(fsys, path, 3)
+	lines, err := readCheckpoint(fsys, path, 3) // topic, partition, offset
 	if err != nil {
 		return nil, err
 	}
 	out := make(map[layout.TopicPartition]int64, len(lines))
-	for i, l := range lines {
-		partition, err1 := strconv.ParseInt(l[1], 10, 32)
-		offset, err2 := strconv.ParseInt(l[2], 10, 64)
+	for i, fields := range lines {
+		partition, err1 := strconv.ParseInt(fields[1], 10, 32)
+		offset, err2 := strconv.ParseInt(fields[2], 10, 64)
 		if err := errors.Join(err1, err2); err != nil {
-			return nil, fmt.Errorf("read %s: malformed line %d: %w", path, i+3, err)
+			return nil, fmt.Errorf("read %s: malformed line %d: %w", path, firstEntryLine+i, err)
 		}
-		out[layout.TopicPartition{Topic: l[0], Partition: int32(partition)}] = offset
+		out[layout.TopicPartition{Topic: fields[0], Partition: int32(partition)}] = offset
 	}
 	return out, nil
 }

@@ -22,21 +22,22 @@ type LeaderEpochs struct {
 	fsys env.FS
 	path string
 
-	writing sync.Mutex // held throughout a flush; taken before mu
+	flushMu sync.Mutex // held throughout a flush; taken before mu
 
 	mu      sync.RWMutex
 	entries []EpochStart
-	dirty   bool
+	dirty   bool // the file is outdated
 }
 
-// NewLeaderEpochs returns an empty list. If dirty, the next Flush replaces the file in any case.
+// NewLeaderEpochs returns an empty list. If dirty is set, the next Flush writes the file even if no
+// epoch has been added.
 func NewLeaderEpochs(fsys env.FS, path string, dirty bool) *LeaderEpochs {
 	return &LeaderEpochs{fsys: fsys, path: path, dirty: dirty}
 }
 
 // OpenLeaderEpochs reads the file, which may be missing.
 func OpenLeaderEpochs(fsys env.FS, path string) (*LeaderEpochs, error) {
-	lines, err := readCheckpoint(fsys, path, 2)
+	lines, err := readCheckpoint(fsys, path, 2) // epoch, start offset
 	if err != nil {
 		return nil, err
 	}
@@ -67,11 +68,11 @@ func EncodeLeaderEpochs(epochs []EpochStart) []byte {
 
 func leaderEpochsOf(fsys env.FS, path string, lines [][]string) (*LeaderEpochs, error) {
 	c := &LeaderEpochs{fsys: fsys, path: path}
-	for i, l := range lines {
-		epoch, err1 := strconv.ParseInt(l[0], 10, 32)
-		start, err2 := strconv.ParseInt(l[1], 10, 64)
+	for i, fields := range lines {
+		epoch, err1 := strconv.ParseInt(fields[0], 10, 32)
+		start, err2 := strconv.ParseInt(fields[1], 10, 64)
 		if err1 != nil || err2 != nil || epoch < 0 || start < 0 {
-			return nil, fmt.Errorf("read %s: malformed line %d", path, i+3)
+			return nil, fmt.Errorf("read %s: malformed line %d", path, firstEntryLine+i)
 		}
 		c.Assign(int32(epoch), start)
 	}
@@ -82,20 +83,22 @@ func leaderEpochsOf(fsys env.FS, path string, lines [][]string) (*LeaderEpochs, 
 // Flush writes the file if anything changed since it was written.
 func (c *LeaderEpochs) Flush() error { return c.BeginFlush()() }
 
-// BeginFlush captures the entries and returns the function that writes them, which must be called.
-// The entries may be read and changed meanwhile; other flushes wait.
+// BeginFlush splits Flush in two, so that the caller can release its own lock during the I/O. It
+// captures the entries, and returns a function that writes them. The caller must call that
+// function, because other flushes wait until it has run. The entries may be read and changed
+// meanwhile.
 func (c *LeaderEpochs) BeginFlush() (write func() error) {
-	c.writing.Lock()
+	c.flushMu.Lock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.dirty {
-		c.writing.Unlock()
+		c.flushMu.Unlock()
 		return func() error { return nil }
 	}
 	data := EncodeLeaderEpochs(c.entries)
 	c.dirty = false
 	return func() error {
-		defer c.writing.Unlock()
+		defer c.flushMu.Unlock()
 		err := env.WriteFileAtomic(c.fsys, c.path, data, 0o644)
 		if err != nil {
 			c.mu.Lock()
@@ -108,12 +111,13 @@ func (c *LeaderEpochs) BeginFlush() (write func() error) {
 
 // AwaitFlush waits for a flush in progress.
 func (c *LeaderEpochs) AwaitFlush() {
-	c.writing.Lock()
-	defer c.writing.Unlock()
+	c.flushMu.Lock()
+	defer c.flushMu.Unlock()
 }
 
-// Assign records that an epoch starts at an offset, and drops the entries that contradict it. It
-// reports whether anything changed.
+// Assign adds an epoch that starts at the given offset. It drops the entries that contradict it,
+// which are those with an equal or higher epoch or start offset. It reports whether anything
+// changed.
 func (c *LeaderEpochs) Assign(epoch int32, start int64) bool {
 	if epoch < 0 || start < 0 {
 		return false
@@ -142,7 +146,8 @@ func (c *LeaderEpochs) Latest() int32 {
 	return c.LatestLocked()
 }
 
-// LatestLocked is Latest for a caller that holds the log's lock, which every change also holds.
+// LatestLocked is Latest without taking mu. The caller must hold the lock of the partition's log
+// instead, which is enough because every change of the epochs is made under that lock.
 func (c *LeaderEpochs) LatestLocked() int32 {
 	if n := len(c.entries); n > 0 {
 		return c.entries[n-1].Epoch
@@ -153,7 +158,7 @@ func (c *LeaderEpochs) LatestLocked() int32 {
 // EndOffsetFor returns the largest known epoch at or below epoch, and its end offset. It returns
 // -1, -1 if epoch is above all known epochs. An epoch below all of them ends where the first one
 // starts (KIP-279).
-func (c *LeaderEpochs) EndOffsetFor(epoch int32, logEnd int64) (int32, int64) {
+func (c *LeaderEpochs) EndOffsetFor(epoch int32, logEnd int64) (foundEpoch int32, endOffset int64) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	n := len(c.entries)
@@ -195,8 +200,8 @@ func (c *LeaderEpochs) TruncateEnd(offset int64) (dropped []EpochStart) {
 	return dropped
 }
 
-// TruncateStart drops the epochs that end at or below offset, and moves the next one's start up to
-// offset.
+// TruncateStart drops the epochs that end at or below offset. The epoch that contains offset then
+// starts at offset.
 func (c *LeaderEpochs) TruncateStart(offset int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -226,7 +231,8 @@ func (c *LeaderEpochs) All() []EpochStart {
 	return slices.Clone(c.entries)
 }
 
-// Replace swaps all entries at once. Repeated epochs are merged.
+// Replace replaces all entries at once. If an epoch is listed several times in a row, its first
+// entry counts.
 func (c *LeaderEpochs) Replace(epochs []EpochStart) {
 	var next LeaderEpochs
 	for _, e := range epochs {

@@ -29,12 +29,12 @@ func ReadPartitionMetadata(fsys env.FS, dir string) (uuid.UUID, error) {
 		return uuid.Zero, fmt.Errorf("read %s: %w", path, err)
 	}
 	first, second, _ := strings.Cut(strings.TrimSuffix(string(data), "\n"), "\n")
-	version, ok := strings.CutPrefix(first, "version:")
-	text, ok2 := strings.CutPrefix(second, "topic_id:")
-	if !ok || !ok2 || strings.TrimSpace(version) != "0" {
+	version, hasVersion := strings.CutPrefix(first, "version:")
+	idText, hasTopicID := strings.CutPrefix(second, "topic_id:")
+	if !hasVersion || !hasTopicID || strings.TrimSpace(version) != "0" {
 		return uuid.Zero, fmt.Errorf("read %s: expected version 0 and a topic_id", path)
 	}
-	id, err := uuid.Parse(strings.TrimSpace(text))
+	id, err := uuid.Parse(strings.TrimSpace(idText))
 	if err == nil && id.IsZero() {
 		err = errors.New("the id is zero")
 	}
@@ -80,7 +80,8 @@ func ReadMetaProperties(fsys env.FS, dir string) (MetaProperties, error) {
 	return p, nil
 }
 
-// parseMetaProperties treats a missing version as 0.
+// parseMetaProperties validates the values of meta.properties. A missing version counts as version
+// 0, in which the node's id is called broker.id.
 func parseMetaProperties(values map[string]string) (MetaProperties, error) {
 	p := MetaProperties{NodeID: -1, ClusterID: values["cluster.id"]}
 	idKey := "broker.id"
@@ -120,7 +121,8 @@ func parseMetaProperties(values map[string]string) (MetaProperties, error) {
 	return p, nil
 }
 
-// WriteMetaProperties replaces meta.properties. now appears only in the file's comment.
+// WriteMetaProperties durably replaces meta.properties. now is written into the comment at the top
+// of the file.
 func WriteMetaProperties(fsys env.FS, dir string, p MetaProperties, now time.Time) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "#\n#%s\n", now.UTC().Format("Mon Jan 02 15:04:05 MST 2006"))
@@ -140,7 +142,7 @@ func WriteMetaProperties(fsys env.FS, dir string, p MetaProperties, now time.Tim
 	return env.WriteFileAtomic(fsys, filepath.Join(dir, layout.MetaPropertiesFile), []byte(b.String()), 0o644)
 }
 
-// escapeProperty writes a value so that java.util.Properties reads it.
+// escapeProperty escapes a value so that java.util.Properties reads it back unchanged.
 func escapeProperty(value string) string {
 	var b strings.Builder
 	for i, u := range utf16.Encode([]rune(value)) {
@@ -191,7 +193,7 @@ func ReadCleanShutdown(fsys env.FS, dir string) (brokerEpoch int64, clean bool, 
 
 // WriteCleanShutdown durably writes the clean-shutdown marker.
 func WriteCleanShutdown(fsys env.FS, dir string, brokerEpoch int64) error {
-	data, err := json.Marshal(cleanShutdown{0, brokerEpoch})
+	data, err := json.Marshal(cleanShutdown{Version: 0, BrokerEpoch: brokerEpoch})
 	if err != nil {
 		return err
 	}

@@ -47,7 +47,8 @@ func (o Options) mapBytes() int64 {
 	return min(o.DedupeBuffer/int64(max(o.Threads, 1)), math.MaxInt32)
 }
 
-// readBytes returns the size of one thread's read buffer.
+// readBytes returns the size of one thread's read buffer, which is half of the thread's share of
+// the I/O buffers.
 func (o Options) readBytes() int {
 	return max(o.IOBuffer/max(o.Threads, 1)/2, record.BatchHeaderSize)
 }
@@ -60,21 +61,22 @@ func (o Options) usableThreads() int {
 	return o.Threads
 }
 
-// Cleaner is Kafka's LogCleaner and LogCleanerManager. Each thread repeatedly compacts the dirtiest
-// log with cleanup.policy=compact.
+// Cleaner is Kafka's LogCleaner and LogCleanerManager. Each of its threads repeatedly selects the
+// dirtiest log with cleanup.policy=compact, and compacts it. One compaction of one log is called a
+// pass. A thread is not a goroutine that stays alive, but a chain of background jobs and timers.
 type Cleaner struct {
 	env   env.Env
 	queue env.Queue
 	host  Host
 
 	mu          sync.Mutex
-	o           Options          // applies to passes that start from now on
-	threads     map[int]struct{} // ids of the running threads; nil before Start
-	busy        map[*storage.Log]struct{}
+	opts        Options                   // applies to passes that start from now on
+	threads     map[int]struct{}          // ids of the running threads; nil before Start
+	busy        map[*storage.Log]struct{} // logs that a thread is compacting
 	uncleanable map[*storage.Log]struct{} // logs whose compaction has failed
 	throttle    throttle
 
-	statsMu sync.Mutex // separate from mu, which is held while logs are assessed
+	statsMu sync.Mutex // not mu, because that is held during the slow search for the dirtiest log
 	stats   Stats
 }
 
@@ -82,7 +84,8 @@ type Cleaner struct {
 type Host interface {
 	// Logs returns all logs in a stable order.
 	Logs() []*storage.Log
-	// PrepareCleaning makes durable what the compaction of a log below offset relies on.
+	// PrepareCleaning is called before a log is compacted below offset. It flushes the log and
+	// checkpoints its recovery point.
 	PrepareCleaning(l *storage.Log, offset int64) error
 	// Cleaned checkpoints the cleaned offset of a log after a pass.
 	Cleaned(l *storage.Log)
@@ -90,7 +93,7 @@ type Host interface {
 
 // New returns a cleaner that is not started. Closing the queue stops it.
 func New(e env.Env, queue env.Queue, host Host, o Options) *Cleaner {
-	return &Cleaner{env: e, queue: queue, host: host, o: o, busy: map[*storage.Log]struct{}{},
+	return &Cleaner{env: e, queue: queue, host: host, opts: o, busy: map[*storage.Log]struct{}{},
 		uncleanable: map[*storage.Log]struct{}{}}
 }
 
@@ -113,13 +116,13 @@ func (c *Cleaner) Start() {
 func (c *Cleaner) Configure(o Options) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if o == c.o {
+	if o == c.opts {
 		return
 	}
-	if o.MaxBytesPerSecond != c.o.MaxBytesPerSecond {
+	if o.MaxBytesPerSecond != c.opts.MaxBytesPerSecond {
 		c.env.Logger().Info("Changed the log cleaner's I/O limit", "bytesPerSecond", o.MaxBytesPerSecond)
 	}
-	c.o, c.throttle = o, throttle{}
+	c.opts, c.throttle = o, throttle{}
 	if c.threads != nil {
 		c.startThreads()
 	}
@@ -127,21 +130,21 @@ func (c *Cleaner) Configure(o Options) {
 
 // startThreads starts the threads that are not running. mu is held.
 func (c *Cleaner) startThreads() {
-	if c.o.Threads < 1 {
+	if c.opts.Threads < 1 {
 		return
 	}
 	logger := c.env.Logger()
-	if c.o.usableThreads() == 0 {
+	if c.opts.usableThreads() == 0 {
 		logger.Error("Compaction is off because an offset map cannot hold one key; raise log.cleaner.dedupe.buffer.size",
-			"bytesPerThread", c.o.mapBytes(), "threads", c.o.Threads)
+			"bytesPerThread", c.opts.mapBytes(), "threads", c.opts.Threads)
 		return
 	}
-	if c.o.DedupeBuffer/int64(c.o.Threads) > math.MaxInt32 {
+	if c.opts.DedupeBuffer/int64(c.opts.Threads) > math.MaxInt32 {
 		logger.Warn("Each cleaner thread uses at most 2 GiB; lower log.cleaner.dedupe.buffer.size or add threads",
-			"bytes", c.o.DedupeBuffer, "threads", c.o.Threads)
+			"bytes", c.opts.DedupeBuffer, "threads", c.opts.Threads)
 	}
-	logger.Debug("Starting log cleaner threads", "threads", c.o.Threads)
-	for id := range c.o.Threads {
+	logger.Debug("Starting log cleaner threads", "threads", c.opts.Threads)
+	for id := range c.opts.Threads {
 		if _, running := c.threads[id]; !running {
 			c.threads[id] = struct{}{}
 			c.schedule(id, 0)
@@ -149,21 +152,21 @@ func (c *Cleaner) startThreads() {
 	}
 }
 
-// options returns the options for a thread's next pass, or false if the thread is surplus and must
-// stop.
-func (c *Cleaner) options(id int) (Options, bool) {
+// optionsForNextPass returns the options for a thread's next pass. If the configured number of
+// threads no longer includes this thread, it unregisters the thread and returns false.
+func (c *Cleaner) optionsForNextPass(id int) (Options, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if id >= c.o.usableThreads() {
+	if id >= c.opts.usableThreads() {
 		delete(c.threads, id)
-		return c.o, false
+		return c.opts, false
 	}
-	return c.o, true
+	return c.opts, true
 }
 
 func threadName(id int) string { return fmt.Sprintf("kafka-log-cleaner-thread-%d", id) }
 
-// schedule runs a thread's next search after a delay.
+// schedule makes a thread search for the dirtiest log after a delay.
 func (c *Cleaner) schedule(id int, after time.Duration) {
 	c.queue.After(after, threadName(id), func() {
 		c.env.Go(threadName(id), func() { c.cleanDirtiest(id) })
@@ -172,21 +175,21 @@ func (c *Cleaner) schedule(id int, after time.Duration) {
 
 // cleanDirtiest starts a pass over the dirtiest log, if any is dirty.
 func (c *Cleaner) cleanDirtiest(id int) {
-	o, ok := c.options(id)
+	o, ok := c.optionsForNextPass(id)
 	if !ok {
 		return
 	}
-	f := c.selectLog()
-	c.countSearch(f)
-	if f.log == nil {
+	selected := c.selectLog()
+	c.countSearch(selected)
+	if selected.log == nil {
 		c.schedule(id, o.Backoff)
 		return
 	}
-	if err := c.host.PrepareCleaning(f.log, f.dirt.FirstUncleanable); err != nil {
-		c.done(id, f.log, nil, err)
+	if err := c.host.PrepareCleaning(selected.log, selected.dirt.FirstUncleanable); err != nil {
+		c.finishPass(id, selected.log, nil, err)
 		return
 	}
-	c.runPass(id, f.log, newPass(c.env, f, o))
+	c.runPass(id, selected.log, newPass(c.env, selected, o))
 }
 
 // runPass continues a pass until it is done or the throttle pauses it.
@@ -195,7 +198,7 @@ func (c *Cleaner) runPass(id int, l *storage.Log, p *pass) {
 		bytes, done, err := p.step()
 		c.countStep(p, bytes, done && err == nil)
 		if done || err != nil {
-			c.done(id, l, p, err)
+			c.finishPass(id, l, p, err)
 			return
 		}
 		if wait := c.pace(bytes); wait > 0 {
@@ -207,19 +210,20 @@ func (c *Cleaner) runPass(id int, l *storage.Log, p *pass) {
 	}
 }
 
+// pace charges bytes to the I/O throttle, and returns how long the thread must pause.
 func (c *Cleaner) pace(bytes int64) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.throttle.pace(c.env.Monotonic(), bytes, c.o.MaxBytesPerSecond)
+	return c.throttle.pace(c.env.Monotonic(), bytes, c.opts.MaxBytesPerSecond)
 }
 
-// finishPass records the outcome of a pass, and schedules the thread's next search.
-func (c *Cleaner) done(id int, l *storage.Log, p *pass, err error) {
+// finishPass handles the outcome of a pass, and schedules the thread's next search.
+func (c *Cleaner) finishPass(id int, l *storage.Log, p *pass, err error) {
 	switch {
 	case err == nil:
 		c.host.Cleaned(l)
 		p.report()
-	case errors.Is(err, storage.ErrCleaningAborted) || l.Unusable():
+	case errors.Is(err, storage.ErrCleaningAborted) || l.Unusable(): // the log was truncated, moved or closed
 	case isCorruption(err):
 		c.env.Logger().Warn("Stopped compacting a log with damaged records; shut the node down and run ottla storage check",
 			"partition", l.TopicPartition(), "error", err)
@@ -232,7 +236,7 @@ func (c *Cleaner) done(id int, l *storage.Log, p *pass, err error) {
 	}
 	c.mu.Lock()
 	delete(c.busy, l)
-	backoff := c.o.Backoff
+	backoff := c.opts.Backoff
 	c.mu.Unlock()
 	if err != nil {
 		c.schedule(id, backoff)
@@ -252,8 +256,8 @@ func isCorruption(err error) bool {
 type selection struct {
 	log       *storage.Log // the dirtiest log, or nil if none needs compaction
 	dirt      compaction.Dirt
-	cleanable int   // logs that need compaction
-	delayed   int   // logs that are past max.compaction.lag.ms
+	cleanable int   // the number of logs that need compaction
+	delayed   int   // the number of logs that are past max.compaction.lag.ms
 	maxDelay  int64 // the longest such delay, in ms
 }
 
@@ -276,7 +280,7 @@ func (c *Cleaner) selectLog() selection {
 			delete(c.uncleanable, l)
 		}
 	}
-	var f selection
+	var selected selection
 	for _, l := range logs {
 		_, busy := c.busy[l]
 		_, uncleanable := c.uncleanable[l]
@@ -291,29 +295,31 @@ func (c *Cleaner) selectLog() selection {
 				"partition", l.TopicPartition(), "error", err)
 			continue
 		}
-		f.add(l, d, cfg.MinDirtyRatio)
+		selected.add(l, d, cfg.MinDirtyRatio)
 	}
-	if f.log != nil {
-		c.busy[f.log] = struct{}{}
+	if selected.log != nil {
+		c.busy[selected.log] = struct{}{}
 	}
-	return f
+	return selected
 }
 
-// add considers one log for the selection.
-func (f *selection) add(l *storage.Log, d compaction.Dirt, minRatio float64) {
-	if d.Delay > 0 {
-		f.delayed++
-		f.maxDelay = max(f.maxDelay, d.Delay)
+// add considers one log for the selection. A log needs compaction if its dirty ratio exceeds
+// minRatio, or if it has cleanable records older than max.compaction.lag.ms.
+func (s *selection) add(l *storage.Log, dirt compaction.Dirt, minRatio float64) {
+	if dirt.Delay > 0 {
+		s.delayed++
+		s.maxDelay = max(s.maxDelay, dirt.Delay)
 	}
-	if ratio := d.Ratio(); d.Delay > 0 && d.CleanableBytes > 0 || ratio > minRatio {
-		f.cleanable++
-		if f.log == nil || ratio > f.dirt.Ratio() {
-			f.log, f.dirt = l, d
+	if ratio := dirt.Ratio(); dirt.Delay > 0 && dirt.CleanableBytes > 0 || ratio > minRatio {
+		s.cleanable++
+		if s.log == nil || ratio > s.dirt.Ratio() {
+			s.log, s.dirt = l, dirt
 		}
 	}
 }
 
-// assess measures how dirty a log is, and resets a checkpointed offset that is outside the log.
+// assess measures how dirty a log is. If the log's cleaned offset lies outside the log, assess
+// resets it to the log start offset.
 func (c *Cleaner) assess(l *storage.Log, now int64, cfg *storage.LogConfig) (compaction.Dirt, error) {
 	described, err := l.DescribeForCleaner(cfg)
 	if err != nil {
@@ -334,11 +340,11 @@ func (c *Cleaner) assess(l *storage.Log, now int64, cfg *storage.LogConfig) (com
 	return d, nil
 }
 
-// throttle limits the I/O rate. paidUntil is the time at which the bytes so far are within the
-// limit.
+// throttle limits the I/O rate. paidUntil is the time at which the bytes transferred so far would
+// be finished at exactly the permitted rate. A thread that is ahead of that time must pause.
 type throttle struct{ paidUntil time.Duration }
 
-// minWait is the shortest pause. Shorter ones accumulate.
+// minWait is the shortest pause. A shorter pause is skipped, and adds to the next one.
 const minWait = 10 * time.Millisecond
 
 // pace accounts for bytes at time now, and returns the pause that keeps the rate within perSecond.

@@ -18,30 +18,32 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
-// pass is Kafka's Cleaner: one compaction of one log. It reads the dirty section into an offset
-// map, and then rewrites all segments up to the end of that section. It works in steps of one
-// buffer, so that truncating or closing the log never waits long.
+// pass is one compaction of one log (Kafka's Cleaner). It has two phases. The first reads the log's
+// dirty section, which has not been compacted yet, into an offset map of each key's last offset.
+// The second rewrites all segments up to the end of that section, merging each group of small
+// segments into one. A pass works in steps of one buffer, so that truncating or closing the log
+// never waits long.
 type pass struct {
 	env env.Env
 	l   *storage.Log
 	o   Options
 	selection
-	begun int64 // ms
-	claim *storage.Rewrite
-	cfg   *storage.LogConfig
+	startMs int64            // the wall-clock time at which the pass began
+	rewrite *storage.Rewrite // locked during each step
+	cfg     *storage.LogConfig
 
 	segments     []*segment.Segment // the log's segments below the first uncleanable offset
-	segmentIndex int                // index of the segment being read
-	position     int64              // of the next batch in that segment
+	segmentIndex int                // the index of the segment that is being read
+	position     int64              // the file position of the next batch in that segment
 	buf          []byte             // the read buffer
-	out          []byte             // the retained batches of buf
+	out          []byte             // what remains of buf after filtering
 
-	filter   compaction.Filter
-	mapped   bool             // the offset map is complete
-	end      int64            // the offset after the last mapped record
-	groups   []int            // the number of segments in each remaining group
-	target   *segment.Segment // the cleaned segment of the current group, or nil
-	groupEnd int              // index of the first segment after the current group
+	filter      compaction.Filter
+	mapComplete bool             // the first phase is over
+	mappedEnd   int64            // the offset after the last mapped record
+	groupSizes  []int            // the number of segments in each remaining group
+	target      *segment.Segment // the new segment that replaces the current group, or nil
+	groupEnd    int              // index of the first segment after the current group
 
 	stats passStats
 }
@@ -49,17 +51,17 @@ type pass struct {
 // passStats describes one pass. The times are monotonic.
 type passStats struct {
 	compaction.Stats
-	begun, mapped, ended  time.Duration
-	mapMessages, mapBytes int64
-	utilization           float64 // of the offset map
+	begun, mapped, ended  time.Duration // when the pass began, completed its offset map, and ended
+	mapMessages, mapBytes int64         // read in the first phase
+	utilization           float64       // how full the offset map was, from 0 to 1
 }
 
-// newPass claims the selected log and starts its offset map.
-func newPass(e env.Env, f selection, o Options) *pass {
-	l := f.log
-	p := &pass{env: e, l: l, o: o, selection: f, cfg: l.Config(), begun: e.Now().UnixMilli()}
-	p.claim = l.BeginRewrite(p.discard)
-	defer p.claim.Unlock()
+// newPass begins a pass over the selected log, and allocates its offset map.
+func newPass(e env.Env, selected selection, o Options) *pass {
+	l := selected.log
+	p := &pass{env: e, l: l, o: o, selection: selected, cfg: l.Config(), startMs: e.Now().UnixMilli()}
+	p.rewrite = l.BeginRewrite(p.discard)
+	defer p.rewrite.Unlock()
 	all := l.Segments()
 	for _, s := range all[:len(all)-1] {
 		if s.Base < p.dirt.FirstUncleanable {
@@ -90,21 +92,21 @@ func (p *pass) beginMap() {
 // is done. It fails with storage.ErrCleaningAborted, with *DamageError or *record.Error for damaged
 // records, or with an I/O error.
 func (p *pass) step() (bytes int64, done bool, err error) {
-	p.claim.Lock()
-	defer p.claim.Unlock()
+	p.rewrite.Lock()
+	defer p.rewrite.Unlock()
 	if s := p.target; s != nil && p.segmentIndex == p.groupEnd {
-		err = p.complete(s)
+		err = p.syncUnlocked(s)
 	}
-	if !p.claim.Valid() {
+	if !p.rewrite.Valid() {
 		return 0, false, errors.Join(storage.ErrCleaningAborted, p.discard())
 	}
 	switch {
 	case err != nil:
-	case !p.mapped:
+	case !p.mapComplete:
 		bytes, err = p.readKeys()
 	case p.target != nil && p.segmentIndex == p.groupEnd:
 		err = p.swap()
-	case p.target == nil && len(p.groups) > 0:
+	case p.target == nil && len(p.groupSizes) > 0:
 		err = p.beginGroup()
 	case p.target != nil:
 		bytes, err = p.clean()
@@ -118,16 +120,17 @@ func (p *pass) step() (bytes int64, done bool, err error) {
 	return bytes, false, err
 }
 
-// complete syncs a cleaned segment without the lock, because that can be slow. Only this pass knows
-// its files, and closing the log meanwhile removes them.
-func (p *pass) complete(s *segment.Segment) error {
-	p.claim.Unlock()
-	defer p.claim.Lock()
+// syncUnlocked seals and fsyncs a finished new segment. That can be slow, so it unlocks the Rewrite
+// meanwhile. This is safe because no other code knows the segment's files; if the log is closed
+// meanwhile, discard removes them.
+func (p *pass) syncUnlocked(s *segment.Segment) error {
+	p.rewrite.Unlock()
+	defer p.rewrite.Lock()
 	return s.Complete()
 }
 
-// abortIfClosed turns the error of a segment that was deleted meanwhile into an abort, so that it
-// does not count as a disk failure.
+// abortIfClosed turns the error for a closed file into ErrCleaningAborted. It means that retention
+// has deleted the segment during the pass, which must not count as a disk failure.
 func (p *pass) abortIfClosed(err error) error {
 	if errors.Is(err, fs.ErrClosed) {
 		return storage.ErrCleaningAborted
@@ -135,9 +138,9 @@ func (p *pass) abortIfClosed(err error) error {
 	return err
 }
 
-// discard abandons the pass and removes its unfinished segment. The claim is locked.
+// discard abandons the pass and removes its unfinished segment. The Rewrite is locked.
 func (p *pass) discard() error {
-	p.claim.End()
+	p.rewrite.End()
 	p.release()
 	if p.target == nil {
 		return nil
@@ -155,10 +158,10 @@ func (p *pass) release() {
 	p.filter.Map, p.buf, p.out = nil, nil, nil
 }
 
-// finish records the log's new cleaned offset.
+// finish ends a successful pass, and sets the log's new cleaned offset.
 func (p *pass) finish() {
-	p.claim.End()
-	p.l.SetCleanedOffset(p.end)
+	p.rewrite.End()
+	p.l.SetCleanedOffset(p.mappedEnd)
 	p.stats.Stats = p.filter.Stats
 	p.stats.utilization = p.filter.Map.Utilization()
 	p.stats.ended = p.env.Monotonic()
@@ -190,7 +193,8 @@ func (p *pass) readKeys() (int64, error) {
 		}
 	}
 	if p.nextSegment() {
-		// Offsets without records may follow the last batch.
+		// The map now covers the whole segment, including any offsets without records after its
+		// last batch.
 		end := p.dirt.FirstUncleanable
 		if p.segmentIndex < len(p.segments) {
 			end = p.segments[p.segmentIndex].Base
@@ -202,11 +206,11 @@ func (p *pass) readKeys() (int64, error) {
 
 // endMap ends the first phase, and groups the segments for rewriting.
 func (p *pass) endMap() error {
-	p.mapped = true
+	p.mapComplete = true
 	p.stats.mapped = p.env.Monotonic()
-	p.end = p.filter.Map.Latest() + 1
+	p.mappedEnd = p.filter.Map.Latest() + 1
 	n := 0
-	for n < len(p.segments) && p.segments[n].Base < p.end {
+	for n < len(p.segments) && p.segments[n].Base < p.mappedEnd {
 		n++
 	}
 	p.segments, p.segmentIndex, p.position = p.segments[:n], 0, 0
@@ -219,7 +223,7 @@ func (p *pass) endMap() error {
 		}
 		described[i] = compaction.Segment{Base: s.Base, Size: s.Size.Load(), Offsets: offsets, Times: times}
 	}
-	p.groups = compaction.Group(described, int64(p.cfg.SegmentBytes), int64(p.cfg.IndexBytes), p.dirt.FirstUncleanable)
+	p.groupSizes = compaction.Group(described, int64(p.cfg.SegmentBytes), int64(p.cfg.IndexBytes), p.dirt.FirstUncleanable)
 	f := &p.filter
 	f.Transactions = compaction.NewTransactions()
 	f.Transactions.Kept = func(a compaction.AbortedTxn) error {
@@ -228,13 +232,13 @@ func (p *pass) endMap() error {
 			LastStable: a.LastStable,
 		})
 	}
-	f.Now, f.DeleteRetention = p.begun, p.cfg.DeleteRetentionMs
+	f.Now, f.DeleteRetention = p.startMs, p.cfg.DeleteRetentionMs
 	return nil
 }
 
 // beginGroup creates the cleaned segment for the next group.
 func (p *pass) beginGroup() error {
-	group := p.segments[p.segmentIndex : p.segmentIndex+p.groups[0]]
+	group := p.segments[p.segmentIndex : p.segmentIndex+p.groupSizes[0]]
 	p.groupEnd = p.segmentIndex + len(group)
 	p.target = p.l.NewCleanedSegment(group[0].Base, group[len(group)-1].ModifiedMs)
 	p.filter.LastRecords = p.l.LastRecords()
@@ -253,7 +257,7 @@ func (p *pass) beginSegment() {
 	p.filter.Transactions.Expect(p.l.AbortedIn(s.Base, end))
 }
 
-// clean filters one buffer of a segment into the cleaned segment.
+// clean filters the next buffer of the current segment into the new segment.
 func (p *pass) clean() (int64, error) {
 	chunk, err := p.read()
 	if err != nil {
@@ -267,7 +271,9 @@ func (p *pass) clean() (int64, error) {
 			return 0, p.locateError(b, err)
 		}
 	}
-	if p.target.Size.Load()+int64(len(p.out)) > math.MaxInt32 { // small messages of an old format grow when they are converted
+	// The new segment can be larger than the old ones, because small messages of format 0 or 1 grow
+	// when they are converted.
+	if p.target.Size.Load()+int64(len(p.out)) > math.MaxInt32 {
 		return 0, &storage.DamageError{
 			File:     p.segments[p.segmentIndex].Path(layout.LogSuffix),
 			Position: p.position, Problem: "the compacted segment would be larger than 2 GiB",
@@ -286,12 +292,14 @@ func (p *pass) clean() (int64, error) {
 
 // swap replaces the current group with its cleaned segment.
 func (p *pass) swap() error {
-	s, group := p.target, p.segments[p.groupEnd-p.groups[0]:p.groupEnd]
+	s, group := p.target, p.segments[p.groupEnd-p.groupSizes[0]:p.groupEnd]
 	p.env.Logger().Debug("Swapping in cleaned segment", "partition", p.l.TopicPartition(), "baseOffset", s.Base,
 		"replacedSegments", len(group))
 	err := p.l.ReplaceSegments(s, group)
 	if !errors.Is(err, storage.ErrCleaningAborted) {
-		p.target, p.groups = nil, p.groups[1:] // even after an error, its files may be the only copy
+		// Forget the new segment even after a disk error, so that discard does not remove it: the
+		// old segments may already be deleted.
+		p.target, p.groupSizes = nil, p.groupSizes[1:]
 	}
 	return err
 }
@@ -303,14 +311,14 @@ func (p *pass) nextSegment() bool {
 		return false
 	}
 	p.segmentIndex, p.position = p.segmentIndex+1, 0
-	if n := p.o.readBytes(); len(p.buf) > n {
+	if n := p.o.readBytes(); len(p.buf) > n { // undo any enlargement for a large batch
 		p.buf, p.out = p.buf[:n:n], nil
 	}
 	return true
 }
 
-// read returns the next whole batches. It verifies their CRCs, because rewriting would give damaged
-// records a valid one.
+// read returns the next whole batches of the current segment. It verifies their CRCs, because
+// rewriting damaged records would give them a valid CRC and so hide the damage.
 func (p *pass) read() ([]byte, error) {
 	s := p.segments[p.segmentIndex]
 	size := s.Size.Load()
@@ -360,7 +368,7 @@ func wholeBatches(b []byte) ([]byte, error) {
 	}
 }
 
-// grow enlarges the read buffer to fit the next batch.
+// grow enlarges the read buffer to fit the next batch of s. size is the size of the segment.
 func (p *pass) grow(s *segment.Segment, size int64) error {
 	need := int64(record.HeaderSizeUpToMagic)
 	if int64(len(p.buf)) >= need {
@@ -389,7 +397,7 @@ func (p *pass) locateError(b record.Batch, err error) error {
 // report logs a completed pass.
 func (p *pass) report() {
 	s, logger := p.stats, p.env.Logger()
-	logger.Info("Compacted log", "partition", p.l.TopicPartition(), "cleanedOffset", p.end,
+	logger.Info("Compacted log", "partition", p.l.TopicPartition(), "cleanedOffset", p.mappedEnd,
 		"recordsBefore", s.MessagesRead, "recordsAfter", s.MessagesWritten,
 		"bytesBefore", s.BytesRead, "bytesAfter", s.BytesWritten, "elapsed", (s.ended - s.begun).Round(time.Millisecond))
 	if p.delayed > 0 {

@@ -4,32 +4,34 @@ import "time"
 
 // Stats describes the cleaner's work.
 type Stats struct {
-	Passes, Bytes int64 // since the start; bytes read and written
+	Passes, Bytes int64 // completed passes, and bytes read and written, since the node started
 
-	// Searched is the monotonic time of the last search for a dirty log, which these fields
-	// describe.
+	// Searched is the monotonic time at which a thread last searched for the dirtiest log.
+	// DirtyRatio and MaxDelay are results of that search.
 	Searched   time.Duration
-	DirtyRatio float64       // of the log that it chose, or 0
-	MaxDelay   time.Duration // beyond max.compaction.lag.ms
+	DirtyRatio float64       // the dirty ratio of the chosen log, or 0 if none was chosen
+	MaxDelay   time.Duration // the longest time by which any log exceeded max.compaction.lag.ms
 
-	// These describe the last completed pass.
+	// CleanTime is the duration of the last completed pass, and BufferUtilization is how full its
+	// offset map was, from 0 to 1.
 	CleanTime         time.Duration
 	BufferUtilization float64
 }
 
-// Stats may be called from any goroutine.
+// Stats returns the cleaner's statistics. It may be called from any goroutine.
 func (c *Cleaner) Stats() Stats {
 	c.statsMu.Lock()
 	defer c.statsMu.Unlock()
 	return c.stats
 }
 
-func (c *Cleaner) countSearch(f selection) {
+func (c *Cleaner) countSearch(selected selection) {
 	c.statsMu.Lock()
 	defer c.statsMu.Unlock()
-	c.stats.Searched, c.stats.DirtyRatio, c.stats.MaxDelay = c.env.Monotonic(), 0, time.Duration(f.maxDelay)*time.Millisecond
-	if f.log != nil {
-		c.stats.DirtyRatio = f.dirt.Ratio()
+	c.stats.Searched, c.stats.DirtyRatio = c.env.Monotonic(), 0
+	c.stats.MaxDelay = time.Duration(selected.maxDelay) * time.Millisecond
+	if selected.log != nil {
+		c.stats.DirtyRatio = selected.dirt.Ratio()
 	}
 }
 

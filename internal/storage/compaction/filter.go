@@ -9,7 +9,7 @@ import (
 
 // LastRecord is the latest write of an active producer.
 type LastRecord struct {
-	Offset int64 // of its last data record; -1 if it has only written a marker in this epoch
+	Offset int64 // the offset of its last data record; -1 if it has only written a marker in this epoch
 	Epoch  int16
 }
 
@@ -17,7 +17,7 @@ type LastRecord struct {
 type Stats struct {
 	MessagesRead, MessagesWritten int64
 	BytesRead, BytesWritten       int64
-	InvalidMessages               int64 // without a key
+	InvalidMessages               int64 // records without a key, which are dropped
 }
 
 // Filter decides what remains of each batch. The caller sets the exported fields, except Stats,
@@ -33,14 +33,15 @@ type Filter struct {
 	EpochAt         func(offset int64) int32 // the log's leader epochs; nil keeps the batches' own
 	Stats           Stats
 	builder         record.Builder
-	records         []recordInfo // of the current batch
-	retained        []bool
-	hasTombstones   bool // among the retained records
-	allRetained     bool // every record is retained
+	records         []recordInfo // the records of the current batch
+	retained        []bool       // for each of records, whether it stays
+	hasTombstones   bool         // some retained record is a tombstone
+	allRetained     bool         // every record is retained
 }
 
-// Batch appends what remains of b, possibly nothing, to dst. The result keeps b's offsets, producer
-// and sequences. An invalid batch is a *record.Error.
+// Batch appends what remains of b after compaction, which may be nothing, to dst. The remaining
+// batch keeps the offset range, producer and sequence numbers of b. Batch fails with a
+// *record.Error if b is invalid.
 func (f *Filter) Batch(dst []byte, b record.Batch) ([]byte, error) {
 	f.Stats.BytesRead += int64(len(b))
 	obsolete, err := f.isObsolete(b)
@@ -49,8 +50,8 @@ func (f *Filter) Batch(dst []byte, b record.Batch) ([]byte, error) {
 	}
 	discard := obsolete
 	if b.IsControl() {
-		// A marker stays as long as a tombstone, so that a consumer that has read the transaction's
-		// records still finds it.
+		// An obsolete marker is kept until its delete horizon, like a tombstone. A consumer that
+		// read the transaction's records before they were removed must still find the marker.
 		horizon, ok := b.DeleteHorizon()
 		discard = obsolete && ok && horizon <= f.Now
 	}
@@ -58,24 +59,24 @@ func (f *Filter) Batch(dst []byte, b record.Batch) ([]byte, error) {
 	if discard && !keepEmpty {
 		return dst, nil
 	}
-	n, err := f.selectRecords(b, discard)
+	retainedCount, err := f.selectRecords(b, discard)
 	if err != nil {
 		return dst, err
 	}
 	start := len(dst)
-	_, has := b.DeleteHorizon()
-	switch newHorizon := !has && (f.hasTombstones || obsolete && b.IsControl()); {
-	case n == 0 && !keepEmpty:
+	_, hasHorizon := b.DeleteHorizon()
+	switch setHorizon := !hasHorizon && (f.hasTombstones || obsolete && b.IsControl()); {
+	case retainedCount == 0 && !keepEmpty:
 		return dst, nil
-	case n == 0:
-		dst, err = f.empty(dst, b)
-	case f.allRetained && !newHorizon && !b.IsLegacy(): // formats 0 and 1 are always converted (KIP-724)
+	case retainedCount == 0:
+		dst, err = f.appendEmpty(dst, b)
+	case f.allRetained && !setHorizon && !b.IsLegacy(): // formats 0 and 1 are always converted (KIP-724)
 		dst = append(dst, b...)
 		record.Batch(dst[start:]).SetLeaderEpoch(f.leaderEpoch(b))
 	default:
-		dst, err = f.rebuild(dst, b, newHorizon)
+		dst, err = f.rebuild(dst, b, setHorizon)
 	}
-	f.Stats.MessagesWritten += int64(n)
+	f.Stats.MessagesWritten += int64(retainedCount)
 	f.Stats.BytesWritten += int64(len(dst) - start)
 	return dst, err
 }
@@ -89,8 +90,9 @@ func (f *Filter) isObsolete(b record.Batch) (bool, error) {
 	return f.Transactions.Batch(b), nil
 }
 
-// isLastOfProducer reports whether b must stay, even if empty, so that replaying the log recovers
-// its producer's last sequence, or its epoch if it has no sequence.
+// isLastOfProducer reports whether b is its producer's last data batch or, if the producer has
+// written no data in its epoch, that epoch's marker. Such a batch must stay even without records,
+// so that replaying the log still finds the producer's last sequence number and epoch.
 func (f *Filter) isLastOfProducer(b record.Batch) bool {
 	if !b.HasProducerID() {
 		return false
@@ -112,38 +114,39 @@ type recordInfo struct {
 	keyed, tombstone bool
 }
 
-// read collects the recordInfo of a batch. The map lookups then run back to back, which lets the
-// processor overlap their cache misses.
-func (f *Filter) read(b record.Batch) error {
+// readRecords collects the recordInfo of a batch's records in f.records. The lookups in the offset
+// map then run in a tight loop, which lets the CPU overlap their cache misses.
+func (f *Filter) readRecords(b record.Batch) error {
 	f.records = f.records[:0]
 	var r record.Record
 	it := b.Iter(f.Decompressor)
 	for it.Next(&r) {
-		m := recordInfo{offset: r.Offset, keyed: r.Key != nil, tombstone: r.Value == nil}
-		if m.keyed {
-			m.key = digestOf(r.Key)
+		info := recordInfo{offset: r.Offset, keyed: r.Key != nil, tombstone: r.Value == nil}
+		if info.keyed {
+			info.key = digestOf(r.Key)
 		}
-		f.records = append(f.records, m)
+		f.records = append(f.records, info)
 	}
 	return it.Err()
 }
 
-// selectRecords decides which records to retain, and returns their number.
+// selectRecords decides which records of b to retain, and returns their number. If discard is set,
+// it retains none.
 func (f *Filter) selectRecords(b record.Batch, discard bool) (n int, err error) {
-	if err := f.read(b); err != nil {
+	if err := f.readRecords(b); err != nil {
 		return 0, err
 	}
 	f.retained, f.hasTombstones, f.allRetained = f.retained[:0], false, true
 	for i := range f.records {
-		m := &f.records[i]
-		keep := !discard && (b.IsControl() || f.retains(b, m))
+		info := &f.records[i]
+		keep := !discard && (b.IsControl() || f.retains(b, info))
 		f.retained = append(f.retained, keep)
 		if !keep {
 			f.allRetained = false
 			continue
 		}
 		n++
-		if m.tombstone {
+		if info.tombstone {
 			f.hasTombstones = true
 		}
 	}
@@ -151,42 +154,43 @@ func (f *Filter) selectRecords(b record.Batch, discard bool) (n int, err error) 
 	return n, nil
 }
 
-// retains reports whether a record is the latest of its key and not an expired tombstone.
-func (f *Filter) retains(b record.Batch, m *recordInfo) bool {
-	if m.offset > f.Map.Latest() {
+// retains reports whether a record stays: it is the latest of its key and is not an expired
+// tombstone, or it lies beyond the offset map.
+func (f *Filter) retains(b record.Batch, info *recordInfo) bool {
+	if info.offset > f.Map.Latest() {
 		return true
 	}
-	if !m.keyed {
+	if !info.keyed {
 		f.Stats.InvalidMessages++
 		return false
 	}
-	if m.offset < f.Map.Get(m.key) {
+	if info.offset < f.Map.Get(info.key) {
 		return false
 	}
-	if !m.tombstone {
+	if !info.tombstone {
 		return true
 	}
 	horizon, ok := b.DeleteHorizon()
 	return !ok || f.Now < horizon
 }
 
-// empty appends a batch without records, which preserves a producer's state or the log's last
-// offset.
-func (f *Filter) empty(dst []byte, b record.Batch) ([]byte, error) {
-	f.header(b, record.None)
+// appendEmpty appends b without its records. Such a batch preserves a producer's state, or the
+// log's last offset.
+func (f *Filter) appendEmpty(dst []byte, b record.Batch) ([]byte, error) {
+	f.beginBatch(b, record.None)
 	f.builder.SetMaxTimestamp(b.MaxTimestamp())
-	return f.finish(dst, b)
+	return f.finishBatch(dst, b)
 }
 
-// rebuild appends b with only the retained records. newHorizon sets the delete horizon of its
-// tombstones and markers (KIP-534).
-func (f *Filter) rebuild(dst []byte, b record.Batch, newHorizon bool) ([]byte, error) {
-	f.header(b, b.Compression())
-	horizon, has := b.DeleteHorizon()
-	if newHorizon {
-		horizon, has = f.Now+f.DeleteRetention, true
+// rebuild appends b with only the retained records. If setHorizon is true, the batch gets a delete
+// horizon: the time after which its tombstones or its marker may be removed (KIP-534).
+func (f *Filter) rebuild(dst []byte, b record.Batch, setHorizon bool) ([]byte, error) {
+	f.beginBatch(b, b.Compression())
+	horizon, hasHorizon := b.DeleteHorizon()
+	if setHorizon {
+		horizon, hasHorizon = f.Now+f.DeleteRetention, true
 	}
-	if has {
+	if hasHorizon {
 		f.builder.SetDeleteHorizon(horizon)
 	}
 	var r record.Record
@@ -199,13 +203,15 @@ func (f *Filter) rebuild(dst []byte, b record.Batch, newHorizon bool) ([]byte, e
 	if err := it.Err(); err != nil {
 		return dst, err
 	}
-	return f.finish(dst, b)
+	return f.finishBatch(dst, b)
 }
 
-// header starts a batch with b's header fields.
-func (f *Filter) header(b record.Batch, codec record.Compression) {
+// beginBatch starts building a batch with the header fields of b.
+func (f *Filter) beginBatch(b record.Batch, codec record.Compression) {
 	base := b.BaseOffset()
-	if first := slices.Index(f.retained, true); b.IsLegacy() && first >= 0 { // no sequence depends on its offset range
+	// A batch of format 0 or 1 has no sequence numbers that depend on its base offset, so the new
+	// batch can start at the first retained record.
+	if first := slices.Index(f.retained, true); b.IsLegacy() && first >= 0 {
 		base = f.records[first].offset
 	}
 	f.builder.Reset(base, codec)
@@ -222,9 +228,10 @@ func (f *Filter) header(b record.Batch, codec record.Compression) {
 	}
 }
 
-// leaderEpoch returns the epoch for what remains of b. Formats 0 and 1 have none, and a follower
-// that runs Kafka 3.9 cannot append a batch of format 2 with epoch -1. The fallback is epoch 0, the
-// lowest.
+// leaderEpoch returns the leader epoch for what remains of b. A batch of format 0 or 1 has no
+// epoch, but it is converted to format 2, and a follower that runs Kafka 3.9 cannot append such a
+// batch with epoch -1. It therefore gets the log's epoch at its offset, or epoch 0 if the log has
+// none there.
 func (f *Filter) leaderEpoch(b record.Batch) int32 {
 	if b.LeaderEpoch() < 0 && f.EpochAt != nil {
 		return max(f.EpochAt(b.LastOffset()), 0)
@@ -232,7 +239,8 @@ func (f *Filter) leaderEpoch(b record.Batch) int32 {
 	return b.LeaderEpoch()
 }
 
-func (f *Filter) finish(dst []byte, b record.Batch) ([]byte, error) {
+// finishBatch appends the batch that has been built from b to dst.
+func (f *Filter) finishBatch(dst []byte, b record.Batch) ([]byte, error) {
 	if !b.IsLegacy() || f.builder.Count() == 0 {
 		f.builder.SetLastOffset(b.LastOffset())
 	}
@@ -243,8 +251,9 @@ func (f *Filter) finish(dst []byte, b record.Batch) ([]byte, error) {
 	return dst, nil
 }
 
-// MapKeys adds the keys of a batch's records at or above from to the offset map. If the map is
-// full, the rest is left to a later pass. Aborted batches and markers add no keys.
+// MapKeys adds the keys of a batch's records at or above offset from to the offset map, and counts
+// the records that it has read. Aborted batches and markers add no keys. If the map becomes full,
+// MapKeys stops and returns true, and a later pass handles the remaining records.
 func (f *Filter) MapKeys(b record.Batch, from int64) (full bool, messages int64, err error) {
 	obsolete, err := f.isObsolete(b)
 	switch {
@@ -255,7 +264,7 @@ func (f *Filter) MapKeys(b record.Batch, from int64) (full bool, messages int64,
 	case obsolete:
 		messages = int64(b.Count())
 	default:
-		if err := f.read(b); err != nil {
+		if err := f.readRecords(b); err != nil {
 			return false, 0, err
 		}
 		for i := range f.records {

@@ -6,33 +6,36 @@ import "math"
 type Segment struct {
 	Base int64
 	Size int64 // bytes
-	// Offsets and Times are the sizes of its index entries in bytes.
+	// Offsets and Times are the sizes, in bytes, of its offset index and its time index.
 	Offsets, Times int64
-	// Largest is its largest timestamp in ms, or its modification time if it has none. First is the
-	// largest timestamp of its first batch. Only the compaction lags need them.
+	// Largest is its largest timestamp in ms, or its modification time if its records have no
+	// timestamps. First is the largest timestamp of its first batch. The two are needed only for
+	// min.compaction.lag.ms and max.compaction.lag.ms.
 	Largest, First int64
 }
 
 // Log describes a log for the planning of a pass.
 type Log struct {
 	Segments     []Segment // in offset order, including the active one
-	Start        int64
-	End          int64
-	Stable       int64 // the last stable offset, at most the high watermark
-	Checkpointed int64 // the cleaned offset from the checkpoint, or -1
-	MinLag       int64 // ms, min.compaction.lag.ms
-	MaxLag       int64 // ms, max.compaction.lag.ms
+	Start        int64     // the log start offset
+	End          int64     // the log end offset
+	Stable       int64     // the last stable offset, at most the high watermark
+	Checkpointed int64     // the offset below which the log is already compacted, or -1
+	MinLag       int64     // ms, min.compaction.lag.ms
+	MaxLag       int64     // ms, max.compaction.lag.ms
 }
 
-// Dirt is Kafka's OffsetsToClean, with the sizes of the clean and the dirty section.
+// Dirt says which part of a log needs compaction (Kafka's OffsetsToClean). A log consists of a
+// clean section that is already compacted, a dirty section that can be compacted now, and an
+// uncleanable section at its end.
 type Dirt struct {
 	// FirstDirty is the first offset that has not been compacted. FirstUncleanable is the first
 	// that must not be compacted yet, and is always a segment's base offset.
 	FirstDirty, FirstUncleanable int64
-	// BelowStart and AboveEnd report a checkpoint outside the log. FirstDirty is then the log start
-	// offset.
+	// BelowStart and AboveEnd are set if Log.Checkpointed is below the log start offset or above
+	// the log end offset. FirstDirty is then the log start offset.
 	BelowStart, AboveEnd       bool
-	CleanBytes, CleanableBytes int64
+	CleanBytes, CleanableBytes int64 // the sizes of the clean and of the dirty section
 	// Delay is how many ms the oldest dirty segment is past max.compaction.lag.ms, or 0.
 	Delay int64
 }
@@ -56,48 +59,50 @@ func Assess(l Log, now int64) Dirt {
 	active := len(l.Segments) - 1
 	var dirty []Segment // without the active segment
 	if d.FirstDirty < l.Segments[active].Base {
-		dirty = l.Segments[floor(l.Segments, d.FirstDirty):active]
+		dirty = l.Segments[segmentIndexOf(l.Segments, d.FirstDirty):active]
 	}
-	bound := min(l.Stable, l.Segments[active].Base)
+	cleanableEnd := min(l.Stable, l.Segments[active].Base)
 	if l.MinLag > 0 {
 		for _, s := range dirty {
 			if s.Largest > now-l.MinLag {
-				bound = min(bound, s.Base)
+				cleanableEnd = min(cleanableEnd, s.Base)
 				break
 			}
 		}
 	}
-	bound = max(d.FirstDirty, bound)
-	uncleanable := floor(l.Segments, bound)
+	cleanableEnd = max(d.FirstDirty, cleanableEnd)
+	uncleanable := segmentIndexOf(l.Segments, cleanableEnd)
 	d.FirstUncleanable = l.Segments[uncleanable].Base
 	for _, s := range l.Segments {
 		if s.Base < d.FirstDirty {
 			d.CleanBytes += s.Size
 		}
 	}
-	for _, s := range l.Segments[floor(l.Segments, min(d.FirstDirty, d.FirstUncleanable)):uncleanable] {
+	for _, s := range l.Segments[segmentIndexOf(l.Segments, min(d.FirstDirty, d.FirstUncleanable)):uncleanable] {
 		d.CleanableBytes += s.Size
 	}
-	d.Delay = delay(dirty, now, max(l.MaxLag, 0))
+	d.Delay = delayBeyondMaxLag(dirty, now, max(l.MaxLag, 0))
 	return d
 }
 
-// delay returns by how much the oldest first batch of the segments exceeds maxLag.
-func delay(dirty []Segment, now, maxLag int64) int64 {
+// delayBeyondMaxLag returns by how many ms the age of the oldest first batch among the segments
+// exceeds maxLag, or 0.
+func delayBeyondMaxLag(dirty []Segment, now, maxLag int64) int64 {
 	earliest := int64(math.MaxInt64)
 	for _, s := range dirty {
 		if s.First > 0 {
 			earliest = min(earliest, s.First)
 		}
 	}
-	if until := now - maxLag; earliest < until {
-		return until - earliest
+	if deadline := now - maxLag; earliest < deadline {
+		return deadline - earliest
 	}
 	return 0
 }
 
-// floor returns the index of the segment that holds offset, or 0 if offset is below all.
-func floor(segments []Segment, offset int64) int {
+// segmentIndexOf returns the index of the segment that holds offset, or 0 if offset is below the
+// first segment.
+func segmentIndexOf(segments []Segment, offset int64) int {
 	i := 0
 	for i+1 < len(segments) && segments[i+1].Base <= offset {
 		i++
@@ -105,8 +110,10 @@ func floor(segments []Segment, offset int64) int {
 	return i
 }
 
-// Group splits the segments into runs that each fit one segment and its indexes, and returns the
-// runs' lengths. next is the offset after the last segment.
+// Group splits the segments into consecutive groups, each of which is compacted into one new
+// segment, and returns the number of segments in each group. A group's records must fit into
+// maxSize bytes, and each of its indexes into maxIndex bytes. next is the offset after the last
+// segment.
 func Group(segments []Segment, maxSize, maxIndex, next int64) []int {
 	var groups []int
 	for i := 0; i < len(segments); {
@@ -123,7 +130,7 @@ func Group(segments []Segment, maxSize, maxIndex, next int64) []int {
 				last = segments[i+1].Base - 1
 			}
 			if s.Size > 0 && last-segments[first].Base > math.MaxInt32 {
-				break // an offset relative to the first would not fit into an index entry
+				break // an index entry stores offsets relative to the base offset, in 32 bits
 			}
 		}
 		groups = append(groups, i-first)

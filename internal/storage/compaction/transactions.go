@@ -16,23 +16,24 @@ type AbortedTxn struct {
 // Transactions is Kafka's CleanedTransactionMetadata. It tracks the transactions of a log that is
 // read in order, to find the aborted batches and the markers that have no records left.
 type Transactions struct {
-	committed map[int64]struct{}    // producers with batches in an open, unaborted transaction
-	aborted   map[int64]*abortedTxn // aborted transactions that have started, by producer
-	upcoming  []AbortedTxn          // those that have not started yet, by first offset
+	openUnaborted map[int64]struct{}    // producers that have batches in an open transaction that is not aborted
+	aborted       map[int64]*abortedTxn // by producer, the aborted transactions whose first offset has been reached
+	upcoming      []AbortedTxn          // the aborted transactions that start later, sorted by first offset
 
-	// Kept, which may be nil, receives each aborted transaction that still has batches when its
-	// marker is read. The cleaned segment's transaction index needs it.
+	// Kept, which may be nil, is called when an abort marker is read whose transaction still has
+	// batches in the log. The caller must add that transaction to the new segment's transaction
+	// index.
 	Kept func(AbortedTxn) error
 }
 
 type abortedTxn struct {
 	AbortedTxn
-	seen bool // one of its batches was read
+	hasBatches bool // a batch of this transaction has been read
 }
 
 // NewTransactions returns the state before the first batch.
 func NewTransactions() *Transactions {
-	return &Transactions{committed: map[int64]struct{}{}, aborted: map[int64]*abortedTxn{}}
+	return &Transactions{openUnaborted: map[int64]struct{}{}, aborted: map[int64]*abortedTxn{}}
 }
 
 // Expect adds the aborted transactions of the next segment. Duplicates are harmless.
@@ -41,8 +42,9 @@ func (t *Transactions) Expect(txns []AbortedTxn) {
 	slices.SortStableFunc(t.upcoming, func(a, b AbortedTxn) int { return cmp.Compare(a.First, b.First) })
 }
 
-// begin starts the aborted transactions whose first offset is at or below offset.
-func (t *Transactions) begin(offset int64) {
+// startAborted moves the aborted transactions whose first offset is at or below offset from
+// upcoming to aborted.
+func (t *Transactions) startAborted(offset int64) {
 	n := 0
 	for n < len(t.upcoming) && t.upcoming[n].First <= offset {
 		if a := t.upcoming[n]; t.aborted[a.ProducerID] == nil {
@@ -55,26 +57,26 @@ func (t *Transactions) begin(offset int64) {
 
 // Batch tracks a data batch, and reports whether its transaction was aborted.
 func (t *Transactions) Batch(b record.Batch) (aborted bool) {
-	t.begin(b.LastOffset())
+	t.startAborted(b.LastOffset())
 	if !b.IsTransactional() {
 		return false
 	}
 	if a := t.aborted[b.ProducerID()]; a != nil {
-		a.seen = true
+		a.hasBatches = true
 		return true
 	}
-	t.committed[b.ProducerID()] = struct{}{}
+	t.openUnaborted[b.ProducerID()] = struct{}{}
 	return false
 }
 
 // Control tracks a control batch, and reports whether it is obsolete because its transaction has no
 // records left. It fails with a *record.Error or the error of Kept.
 func (t *Transactions) Control(b record.Batch, dec *record.Decompressor) (obsolete bool, err error) {
-	t.begin(b.LastOffset())
+	t.startAborted(b.LastOffset())
 	var r record.Record
 	it := b.Iter(dec)
 	if !it.Next(&r) {
-		return true, it.Err() // an earlier pass emptied it
+		return true, it.Err() // an earlier compaction has already removed the marker record
 	}
 	kind, err := record.ParseControlKey(r.Key)
 	if err != nil {
@@ -85,7 +87,7 @@ func (t *Transactions) Control(b record.Batch, dec *record.Decompressor) (obsole
 	case record.Abort:
 		a := t.aborted[id]
 		delete(t.aborted, id)
-		if a == nil || !a.seen {
+		if a == nil || !a.hasBatches {
 			return true, nil
 		}
 		if t.Kept != nil {
@@ -93,9 +95,9 @@ func (t *Transactions) Control(b record.Batch, dec *record.Decompressor) (obsole
 		}
 		return false, err
 	case record.Commit:
-		_, seen := t.committed[id]
-		delete(t.committed, id)
-		return !seen, nil
+		_, hasBatches := t.openUnaborted[id]
+		delete(t.openUnaborted, id)
+		return !hasBatches, nil
 	case record.LeaderChange, record.SnapshotHeader, record.SnapshotFooter, record.KRaftVersion, record.KRaftVoters:
 	}
 	return false, nil

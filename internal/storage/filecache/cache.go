@@ -7,23 +7,25 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// defaultOpenFiles is the default limit, provided that the process may open twice as many files.
+// defaultOpenFiles is the number of files that the logs may keep open on a typical system; see
+// DefaultLimit.
 const defaultOpenFiles = 4096
 
-// maxOpenFiles caps the share of a large descriptor limit. With fewer files than busy partitions,
-// every append opens one.
+// maxOpenFiles caps the logs' share of a very high open file limit. The cap is generous, because
+// with fewer open files than busy partitions, every append has to reopen a file.
 const maxOpenFiles = 65536
 
-// Cache holds the open files of logs. It opens them on demand and, above its limit, closes the
-// least recently used ones with a clock algorithm. Pinned files stay open even above the limit.
+// Cache holds the open files of logs, and opens them on demand. Above its limit it closes files
+// that have not been used recently, which it finds with the clock algorithm. A file that is pinned,
+// which means in use, stays open even above the limit.
 type Cache struct {
 	fsys  env.FS
 	limit int
 
-	mu   sync.Mutex
-	ring []*Handle
-	hand int
-	over atomic.Bool // the last trim left more than limit
+	mu        sync.Mutex
+	ring      []*Handle   // the open files
+	hand      int         // the clock hand: the index in ring that was last considered for eviction
+	overLimit atomic.Bool // after the last eviction, more than limit files were still open
 }
 
 // New returns a cache of at most limit files. A limit below 1 selects DefaultLimit, which leaves
@@ -35,18 +37,20 @@ func New(fsys env.FS, limit int) *Cache {
 	return &Cache{fsys: fsys, limit: limit}
 }
 
-// DefaultLimit returns the logs' share of a process's open file limit.
+// DefaultLimit returns the logs' share of a process's open file limit: half of it, up to
+// defaultOpenFiles, or a quarter of it, up to maxOpenFiles, whichever is more.
 func DefaultLimit(fileLimit int) int {
 	return max(1, min(defaultOpenFiles, fileLimit/2), min(maxOpenFiles, fileLimit/4))
 }
 
-// Exhausted reports whether the files that are in use exceed the limit.
+// Exhausted reports whether more files are pinned than the limit allows. If the cache is over its
+// limit, Exhausted first evicts the files that are no longer pinned.
 func (c *Cache) Exhausted() bool {
-	if c.over.Load() {
+	if c.overLimit.Load() {
 		c.mu.Lock()
-		c.trimUnlock()
+		c.evictAndUnlock()
 	}
-	return c.over.Load()
+	return c.overLimit.Load()
 }
 
 // Count returns the number of open files.
@@ -56,17 +60,19 @@ func (c *Cache) Count() int {
 	return len(c.ring)
 }
 
-// Handle is a reference-counted open file. It closes when its File and all users have released it.
+// Handle is a reference-counted open file. It is closed when its owner and all its users have
+// released it.
 type Handle struct {
 	env.File
 	owner *File
 	refs  atomic.Int32 // one for the owner, and one per user
-	used  atomic.Bool  // since the clock hand last passed
-	// unsynced files are evicted last. A reopened file can still be synced, but the kernel may
-	// forget a write error that occurs while it is closed.
+	used  atomic.Bool  // the file has been used since the clock hand last passed it
+	// unsynced is set if the file has writes that are not fsynced yet. Such files are evicted last:
+	// a file can be fsynced after it is reopened, but the kernel may forget a write error that
+	// occurs while the file is closed.
 	unsynced atomic.Bool
 
-	at int // index in Cache.ring; guarded by Cache.mu
+	ringIndex int // guarded by Cache.mu
 }
 
 // WriteAt writes, and marks the file as unsynced.
@@ -89,11 +95,14 @@ func (h *Handle) markUnsynced() {
 
 // Sync makes the file durable.
 func (h *Handle) Sync() error {
-	h.unsynced.Store(false) // first, because the fsync may miss concurrent writes
+	// Clear the flag before the fsync, so that a concurrent write, which the fsync may miss, sets
+	// it again.
+	h.unsynced.Store(false)
 	return h.File.Sync()
 }
 
-// ReadFailed implements env.FileOwner. The mark outlives the handle.
+// ReadFailed implements env.FileOwner. It notes that sending from the file has failed, and the File
+// remembers that even after this Handle is closed.
 func (h *Handle) ReadFailed() { h.owner.failedRead.Store(true) }
 
 // HasFailedRead reports whether ReadFailed was ever called for the file.
@@ -112,13 +121,14 @@ func (h *Handle) release() error {
 // add registers a newly opened file, and evicts others if the cache is over its limit.
 func (c *Cache) add(h *Handle) {
 	c.mu.Lock()
-	h.at = len(c.ring)
+	h.ringIndex = len(c.ring)
 	c.ring = append(c.ring, h)
-	c.trimUnlock()
+	c.evictAndUnlock()
 }
 
-// trimUnlock evicts unpinned files down to the limit, and releases mu.
-func (c *Cache) trimUnlock() {
+// evictAndUnlock evicts unpinned files until the cache is within its limit. The caller holds mu,
+// which is unlocked before the files are closed.
+func (c *Cache) evictAndUnlock() {
 	var victims []*Handle
 	for len(c.ring) > c.limit {
 		v := c.takeVictim()
@@ -127,20 +137,20 @@ func (c *Cache) trimUnlock() {
 		}
 		victims = append(victims, v)
 	}
-	c.over.Store(len(c.ring) > c.limit)
+	c.overLimit.Store(len(c.ring) > c.limit)
 	c.mu.Unlock()
 	for _, v := range victims {
 		v.owner.recordCloseError(v.release())
 	}
 }
 
-// maxDirtySkips is how many unsynced files the clock hand skips in search of a synced one.
-const maxDirtySkips = 64
+// maxUnsyncedSkips is how many unsynced files the clock hand skips in search of a synced one.
+const maxUnsyncedSkips = 64
 
 // takeVictim picks a file to evict and detaches it from its owner. It returns nil if all are
 // pinned. mu is held.
 func (c *Cache) takeVictim() *Handle {
-	var fallback *Handle
+	var fallback *Handle // the first unsynced file that was skipped
 	skipped := 0
 	for range 2 * len(c.ring) {
 		c.hand++
@@ -151,35 +161,36 @@ func (c *Cache) takeVictim() *Handle {
 		if h.used.Swap(false) || h.refs.Load() > 1 {
 			continue
 		}
-		if h.unsynced.Load() && skipped < maxDirtySkips {
+		if h.unsynced.Load() && skipped < maxUnsyncedSkips {
 			skipped++
 			if fallback == nil {
 				fallback = h
 			}
 			continue
 		}
-		if c.take(h) {
+		if c.tryDetach(h) {
 			return h
 		}
 	}
-	if fallback != nil && c.take(fallback) {
+	if fallback != nil && c.tryDetach(fallback) {
 		return fallback
 	}
 	return nil
 }
 
-// take detaches an unpinned handle from its owner. mu is held. It must not wait for the owner's
-// lock, which comes before mu in the lock order.
-func (c *Cache) take(h *Handle) bool {
+// tryDetach detaches an unpinned handle from its owner, and reports whether it did. mu is held. The
+// owner's lock comes before mu in the lock order, so waiting for it could deadlock; tryDetach gives
+// up instead if that lock is taken.
+func (c *Cache) tryDetach(h *Handle) bool {
 	f := h.owner
 	if !f.mu.TryLock() {
 		return false
 	}
 	defer f.mu.Unlock()
-	if f.file != h || h.refs.Load() > 1 {
+	if f.handle != h || h.refs.Load() > 1 {
 		return false
 	}
-	f.file = nil
+	f.handle = nil
 	c.removeLocked(h)
 	return true
 }
@@ -192,7 +203,7 @@ func (c *Cache) remove(h *Handle) {
 
 func (c *Cache) removeLocked(h *Handle) {
 	last := c.ring[len(c.ring)-1]
-	c.ring[h.at], last.at = last, h.at
+	c.ring[h.ringIndex], last.ringIndex = last, h.ringIndex
 	c.ring[len(c.ring)-1] = nil
 	c.ring = c.ring[:len(c.ring)-1]
 }

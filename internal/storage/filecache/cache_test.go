@@ -27,8 +27,8 @@ func TestUnsyncedFilesAreClosedLast(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := open(4)
-	if a.file == nil || b.file == nil || d.file == nil || clean.file != nil {
-		t.Errorf("open: %t %t %t, and the synced one %t", a.file != nil, b.file != nil, d.file != nil, clean.file != nil)
+	if a.handle == nil || b.handle == nil || d.handle == nil || clean.handle != nil {
+		t.Errorf("open: %t %t %t, and the synced one %t", a.handle != nil, b.handle != nil, d.handle != nil, clean.handle != nil)
 	}
 	open(5)
 	if n := c.Count(); n != 3 {

@@ -1,4 +1,4 @@
-// Package filecache bounds the number of open segment and index files. A file opens on first use
-// and stays open while a reader pins it. Packages index and segment call it. It never interprets a
-// file.
+// Package filecache bounds the number of open segment and index files. A file is opened on first
+// use, and may be closed again whenever nobody is using it. Packages index and segment call it. It
+// never interprets the contents of a file.
 package filecache

@@ -27,16 +27,16 @@ func (n *SegmentName) Path(suffix string) string {
 
 // File is one of the files of a segment, open or not.
 type File struct {
-	name   *SegmentName
-	suffix string
-	mark   atomic.Pointer[string] // an extra suffix such as .cleaned, until the file joins the log
+	name        *SegmentName
+	suffix      string
+	extraSuffix atomic.Pointer[string] // such as .cleaned or .swap, while the file is not yet part of the log
 
-	mu    sync.Mutex
-	file  *Handle
-	ended bool
+	mu            sync.Mutex
+	handle        *Handle // nil while the file is not open
+	closedForGood bool    // End has been called
 
-	failedRead atomic.Bool
-	err        atomic.Pointer[error] // from closing the file on eviction
+	failedRead atomic.Bool           // see Handle.ReadFailed
+	closeErr   atomic.Pointer[error] // the error from closing the file when it was evicted
 }
 
 // Init names the file. It precedes every other call.
@@ -50,28 +50,29 @@ func (f *File) FS() env.FS { return f.name.Files.fsys }
 
 // Path returns the file's current path.
 func (f *File) Path() string {
-	if mark := f.mark.Load(); mark != nil {
+	if mark := f.extraSuffix.Load(); mark != nil {
 		return f.name.Path(f.suffix) + *mark
 	}
 	return f.name.Path(f.suffix)
 }
 
-// SetMark sets the extra suffix of a file that has not been created yet.
-func (f *File) SetMark(mark string) { f.mark.Store(&mark) }
+// SetMark sets an extra suffix, such as .cleaned, for a file that has not been created yet.
+func (f *File) SetMark(mark string) { f.extraSuffix.Store(&mark) }
 
-// Rename changes the file's extra suffix. A missing file is not an error.
+// Rename renames the file so that it has mark as its extra suffix; "" removes the extra suffix. A
+// missing file is not an error.
 func (f *File) Rename(mark string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	from := f.Path()
-	f.mark.Store(&mark)
+	f.extraSuffix.Store(&mark)
 	if err := f.name.Files.fsys.Rename(from, f.Path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("rename %s: %w", from, err)
 	}
 	return nil
 }
 
-// Acquire opens the file if necessary, and pins it until Unpin.
+// Acquire opens the file if necessary, and pins it: the file stays open until Handle.Unpin.
 func (f *File) Acquire() (*Handle, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -79,21 +80,21 @@ func (f *File) Acquire() (*Handle, error) {
 }
 
 func (f *File) acquireLocked() (*Handle, error) {
-	if h := f.file; h != nil {
+	if h := f.handle; h != nil {
 		h.refs.Add(1)
 		if !h.used.Load() {
 			h.used.Store(true)
 		}
 		return h, nil
 	}
-	if f.ended {
+	if f.closedForGood {
 		return nil, fmt.Errorf("%s: %w", f.Path(), fs.ErrClosed)
 	}
-	if err := f.err.Load(); err != nil {
+	if err := f.closeErr.Load(); err != nil {
 		return nil, *err
 	}
 	flags := os.O_RDWR
-	if f.suffix != layout.LogSuffix { // a missing index can be recreated, but missing records cannot
+	if f.suffix != layout.LogSuffix { // create a missing index, but never hide a missing records file
 		flags |= os.O_CREATE
 	}
 	file, err := f.name.Files.fsys.Open(f.Path(), flags, 0o644)
@@ -101,8 +102,8 @@ func (f *File) acquireLocked() (*Handle, error) {
 		return nil, fmt.Errorf("open %s: %w", f.Path(), err)
 	}
 	f.setLocked(file)
-	f.file.refs.Add(1)
-	return f.file, nil
+	f.handle.refs.Add(1)
+	return f.handle, nil
 }
 
 // setLocked makes file the open handle. f.mu is held.
@@ -110,17 +111,18 @@ func (f *File) setLocked(file env.File) {
 	h := &Handle{File: file, owner: f}
 	h.refs.Store(1)
 	h.used.Store(true)
-	f.file = h
+	f.handle = h
 	f.name.Files.add(h)
 }
 
-// recordCloseError keeps the error of an eviction for the file's next user.
+// recordCloseError keeps an error from closing an evicted file, so that the file's next user gets
+// it.
 func (f *File) recordCloseError(err error) {
 	if err == nil {
 		return
 	}
 	err = fmt.Errorf("close %s: %w", f.Path(), err)
-	f.err.Store(&err)
+	f.closeErr.Store(&err)
 }
 
 // Touch creates the file if it does not exist.
@@ -152,26 +154,27 @@ func (f *File) Evict() error {
 func (f *File) End() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.ended = true
+	f.closedForGood = true
 	return f.closeLocked()
 }
 
-// closeLocked closes the file until it is needed again.
+// closeLocked closes the file until it is needed again. f.mu is held.
 func (f *File) closeLocked() error {
-	h := f.file
+	h := f.handle
 	if h == nil {
-		if err := f.err.Load(); err != nil {
+		if err := f.closeErr.Load(); err != nil {
 			return *err
 		}
 		return nil
 	}
-	f.file = nil
+	f.handle = nil
 	f.name.Files.remove(h)
 	return h.release()
 }
 
-// Cut durably truncates a segment's records file. If a reader has it pinned, a truncated copy
-// replaces it, so that the reader's bytes stay intact.
+// Cut durably truncates a segment's records file to size bytes. If a reader has the file pinned,
+// Cut renames a truncated copy over it instead, so that the bytes that the reader is sending stay
+// intact. copied is then true, and the caller must sync the directory.
 func (f *File) Cut(size int64) (copied bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -180,7 +183,7 @@ func (f *File) Cut(size int64) (copied bool, err error) {
 		return false, err
 	}
 	defer h.Unpin()
-	if h.refs.Load() == 2 { // only the owner and this call
+	if h.refs.Load() == 2 { // no reader: the only references are the owner's and this call's
 		if err := h.Truncate(size); err != nil {
 			return false, fmt.Errorf("truncate segment %s to %d: %w", h.Name(), size, err)
 		}
@@ -190,17 +193,17 @@ func (f *File) Cut(size int64) (copied bool, err error) {
 		return false, nil
 	}
 	path, fsys := f.Path(), f.name.Files.fsys
-	next, err := CopyFile(fsys, h, path+layout.TruncatedSuffix, size)
+	truncatedCopy, err := CopyFile(fsys, h, path+layout.TruncatedSuffix, size)
 	if err != nil {
 		return false, fmt.Errorf("copy segment %s: %w", path, err)
 	}
 	if err := fsys.Rename(path+layout.TruncatedSuffix, path); err != nil {
-		return false, errors.Join(err, next.Close())
+		return false, errors.Join(err, truncatedCopy.Close())
 	}
 	if err := f.closeLocked(); err != nil {
-		return false, errors.Join(err, next.Close())
+		return false, errors.Join(err, truncatedCopy.Close())
 	}
-	f.setLocked(next)
+	f.setLocked(truncatedCopy)
 	return true, nil
 }
 

@@ -12,32 +12,32 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 )
 
-// The entry sizes: relative offset and position; timestamp and relative offset.
+// The sizes of index entries in bytes.
 const (
-	OffsetEntrySize = 8
-	TimeEntrySize   = 12
+	OffsetEntrySize = 8  // a 4-byte relative offset and a 4-byte position
+	TimeEntrySize   = 12 // an 8-byte timestamp and a 4-byte relative offset
 )
 
 // bufferedEntries is how many new entries an index holds in memory before it writes them. Losing
 // them is harmless, because recovery rebuilds the active segment's indexes.
 const bufferedEntries = 64
 
-// Index is Kafka's AbstractIndex: a file of fixed-size entries in ascending order. An active index
-// is preallocated with zeros, and trimmed when its segment is sealed. Unlike Kafka's it is not
-// memory-mapped: lookups read the file.
+// Index is Kafka's AbstractIndex: a file of fixed-size entries in ascending order. The file of the
+// active segment's index is preallocated with zeros, and is trimmed to its entries when the segment
+// rolls. Unlike in Kafka, the file is not memory-mapped: lookups read it.
 type Index struct {
 	File      filecache.File
 	EntrySize int
-	maxBytes  int // 0: read only
+	maxBytes  int // the limit on the file's size; 0 if the index is only read
 
-	mu       sync.Mutex
-	counted  bool   // count is valid; otherwise it must be read from the file
-	count    int    // entries
-	buffered []byte // the last entries, not yet written to the file
-	reserved bool   // the file was preallocated
-	unsynced bool
-	// discarded is set once a wrong file has been removed. The index stays empty until the next
-	// start rebuilds it.
+	mu           sync.Mutex
+	counted      bool   // count is valid; otherwise it must be read from the file
+	count        int    // the number of entries, including the buffered ones
+	buffered     []byte // the last entries, not yet written to the file
+	preallocated bool   // the file has been extended to maxBytes
+	unsynced     bool
+	// discarded is set once the file has been removed because it did not match the segment. The
+	// index then stays empty until the next start rebuilds it.
 	discarded bool
 	// damaged is set if the valid entries are followed by something other than zeros.
 	damaged bool
@@ -90,15 +90,15 @@ func (x *Index) countEntries(valid func(i int, entry []byte) bool) (n int, err e
 // written returns the number of entries in the file. mu is held.
 func (x *Index) written() int { return x.count - len(x.buffered)/x.EntrySize }
 
-// full reports whether no entry can be added while the given number of slots stays free. mu is
-// held.
-func (x *Index) full(slots int) bool {
-	return !x.discarded && (x.count+slots)*x.EntrySize >= x.maxBytes-x.maxBytes%x.EntrySize
+// full reports whether the index has no space for another entry, if keepFree slots must stay
+// unused. mu is held.
+func (x *Index) full(keepFree int) bool {
+	return !x.discarded && (x.count+keepFree)*x.EntrySize >= x.maxBytes-x.maxBytes%x.EntrySize
 }
 
 // append adds an entry. mu is held.
 func (x *Index) append(entry []byte) error {
-	if err := x.reserve(); err != nil {
+	if err := x.preallocate(); err != nil {
 		return err
 	}
 	if x.buffered == nil {
@@ -137,8 +137,9 @@ const searchBlock = 64
 // searchBuffers hold entries while they are searched.
 var searchBuffers = sync.Pool{New: func() any { b := make([]byte, searchBlock*TimeEntrySize); return &b }}
 
-// search returns the number of the last entry that satisfies notAbove, or -1, and copies that entry
-// to buf. It starts at entry guess. mu is held.
+// search finds the last entry for which notAbove is true; notAbove must be true for a prefix of the
+// entries. It returns that entry's index, or -1, and copies the entry to buf. It is a binary search
+// over blocks of entries, starting with the block around index guess. mu is held.
 func (x *Index) search(buf []byte, guess int, notAbove func(entry []byte) bool) (int, error) {
 	n := x.written()
 	if len(x.buffered) > 0 && notAbove(x.buffered[:x.EntrySize]) {
@@ -151,7 +152,7 @@ func (x *Index) search(buf []byte, guess int, notAbove func(entry []byte) bool) 
 	defer searchBuffers.Put(pooled)
 	low := -1
 	err := x.File.Use(func(f *filecache.Handle) error {
-		high := n // notAbove(low) && !notAbove(high)
+		high := n // invariant: notAbove is true for entry low, and false for entry high
 		for high-low > 1 {
 			from := max(low+1, min(guess-searchBlock/2, high-searchBlock))
 			block := (*pooled)[:min(searchBlock, high-from)*x.EntrySize]
@@ -182,12 +183,12 @@ func (x *Index) searchEntries(entries, buf []byte, notAbove func(entry []byte) b
 	return above - 1
 }
 
-// reserve preallocates the file to its limit, as Kafka does. mu is held.
-func (x *Index) reserve() error {
-	if x.reserved || x.maxBytes == 0 {
+// preallocate extends the file to its maximum size, as Kafka does. mu is held.
+func (x *Index) preallocate() error {
+	if x.preallocated || x.maxBytes == 0 {
 		return nil
 	}
-	x.reserved = true
+	x.preallocated = true
 	return x.resize(int64(max(x.maxBytes, x.count*x.EntrySize)))
 }
 
@@ -198,8 +199,8 @@ func (x *Index) Limit(maxBytes int) {
 	x.maxBytes = maxBytes - maxBytes%x.EntrySize
 }
 
-// Trim cuts off the preallocated space. An index that was never read has not changed, and is left
-// alone.
+// Trim cuts off the preallocated space. It does nothing if the index has not been used since it was
+// loaded, because its file is then unchanged.
 func (x *Index) Trim() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -209,7 +210,7 @@ func (x *Index) Trim() error {
 	if err := x.writeBuffered(); err != nil {
 		return err
 	}
-	x.buffered, x.reserved = nil, false
+	x.buffered, x.preallocated = nil, false
 	return x.resize(int64(x.count) * int64(x.EntrySize))
 }
 
@@ -227,8 +228,8 @@ func (x *Index) resize(size int64) error {
 	})
 }
 
-// cut drops the entries from n on, and zeroes their space. mu is held.
-func (x *Index) cut(n int) error {
+// truncateEntries keeps the first n entries, and leaves zeros in place of the others. mu is held.
+func (x *Index) truncateEntries(n int) error {
 	if n >= x.count {
 		return nil
 	}
@@ -240,9 +241,9 @@ func (x *Index) cut(n int) error {
 	if err := x.resize(int64(n) * int64(x.EntrySize)); err != nil {
 		return err
 	}
-	if x.reserved {
-		x.reserved = false
-		return x.reserve()
+	if x.preallocated {
+		x.preallocated = false
+		return x.preallocate()
 	}
 	return nil
 }
@@ -251,20 +252,23 @@ func (x *Index) cut(n int) error {
 func (x *Index) Reset() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.counted, x.count, x.buffered, x.reserved, x.discarded, x.damaged = true, 0, nil, false, false, false
-	x.unsynced = true // even if it is already empty: an earlier truncation may not be durable
+	x.counted, x.count, x.buffered = true, 0, nil
+	x.preallocated, x.discarded, x.damaged = false, false, false
+	x.unsynced = true // sync even a file that is already empty, because its truncation may not be durable
 	return x.resize(0)
 }
 
-// Discard removes a wrong index. Lookups then scan the segment, until the next start rebuilds the
-// index.
+// Discard removes the file of an index that does not match its segment. Lookups then scan the
+// segment, until the next start rebuilds the index.
 func (x *Index) Discard() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.counted, x.count, x.buffered, x.reserved, x.unsynced, x.discarded, x.damaged = true, 0, nil, false, false, true, false
+	x.counted, x.count, x.buffered = true, 0, nil
+	x.preallocated, x.unsynced, x.damaged = false, false, false
+	x.discarded = true
 	err := x.File.Evict()
-	if err2 := x.File.FS().Remove(x.File.Path()); err2 != nil && !errors.Is(err2, fs.ErrNotExist) {
-		err = errors.Join(err, err2)
+	if removeErr := x.File.FS().Remove(x.File.Path()); removeErr != nil && !errors.Is(removeErr, fs.ErrNotExist) {
+		err = errors.Join(err, removeErr)
 	}
 	return err
 }

@@ -8,10 +8,11 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// Offsets is Kafka's OffsetIndex: it maps the last offsets of some batches to their positions.
+// Offsets is Kafka's OffsetIndex. It is a sparse index: for some of a segment's batches, it maps
+// the batch's last offset to its position in the file.
 type Offsets struct {
 	Index
-	size int64 // of the segment at load time; no stored entry may point past it
+	segmentSize int64 // at load time; an entry in the file that points past it is invalid
 }
 
 // OffsetEntry holds a batch's last offset and the position at which the batch starts.
@@ -22,8 +23,9 @@ func (x *Offsets) Parse(e []byte) OffsetEntry {
 	return OffsetEntry{x.File.Base() + int64(binary.BigEndian.Uint32(e)), int64(binary.BigEndian.Uint32(e[4:]))}
 }
 
-// ensureCount counts the valid entries: offsets and positions ascend, and stay within the segment.
-// mu is held.
+// ensureCount counts the file's valid entries on first use. Entries are valid while their offsets
+// and positions ascend, and the positions are within the segment. An entry of all zeros is
+// preallocated space. mu is held.
 func (x *Offsets) ensureCount() error {
 	if x.counted {
 		return nil
@@ -32,7 +34,7 @@ func (x *Offsets) ensureCount() error {
 	return x.Index.ensureCount(func(i int, b []byte) bool {
 		e := x.Parse(b)
 		if e.Position == 0 && e.Offset == x.File.Base() ||
-			e.Offset <= last.Offset || e.Position <= last.Position || e.Position >= x.size {
+			e.Offset <= last.Offset || e.Position <= last.Position || e.Position >= x.segmentSize {
 			return false
 		}
 		last = e
@@ -74,10 +76,11 @@ func (x *Offsets) Bytes() (int64, error) {
 
 // Lookup returns the last entry at or below offset, if there is one.
 func (x *Offsets) Lookup(offset int64) (OffsetEntry, bool, error) {
-	return x.find(0.5, func(e OffsetEntry) bool { return e.Offset <= offset })
+	return x.find(0.5 /* start in the middle */, func(e OffsetEntry) bool { return e.Offset <= offset })
 }
 
-// Last returns the last entry. complete is false if later entries were lost to damage.
+// Last returns the last entry; ok is false if there is none. complete is false if damage has made
+// later entries unusable.
 func (x *Offsets) Last() (e OffsetEntry, ok, complete bool, err error) {
 	e, ok, err = x.Lookup(math.MaxInt64)
 	x.mu.Lock()
@@ -85,20 +88,22 @@ func (x *Offsets) Last() (e OffsetEntry, ok, complete bool, err error) {
 	return e, ok, !x.damaged && !x.discarded, err
 }
 
-// HasInvalidEntries reports whether the file has entries after the valid ones, such as for batches
-// that the segment has lost.
+// HasInvalidEntries reports whether the valid entries in the file are followed by invalid ones.
+// That is the case, for example, if the segment has lost batches that the index still lists.
 func (x *Offsets) HasInvalidEntries() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.damaged
 }
 
-// Before returns the last entry at or below position. size is the segment's, and guides the search.
+// Before returns the last entry at or below a file position, if there is one. size is the size of
+// the segment, and is used to guess where in the index that entry is.
 func (x *Offsets) Before(position, size int64) (OffsetEntry, bool, error) {
 	return x.find(float64(position)/float64(size), func(e OffsetEntry) bool { return e.Position <= position })
 }
 
-// find starts its search at a fraction of the entries, from 0 to 1.
+// find returns the last entry for which notAbove is true. fraction, from 0 to 1, says how far into
+// the index the search starts.
 func (x *Offsets) find(fraction float64, notAbove func(OffsetEntry) bool) (OffsetEntry, bool, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -125,7 +130,7 @@ func (x *Offsets) Truncate(offset int64) error {
 	if err != nil {
 		return err
 	}
-	return x.cut(i + 1)
+	return x.truncateEntries(i + 1)
 }
 
 // Init ties the index to its segment. It precedes every other call.
@@ -134,9 +139,10 @@ func (x *Offsets) Init(name *filecache.SegmentName) {
 	x.File.Init(name, layout.OffsetIndexSuffix)
 }
 
-// SetSegmentSize sets the position that no entry read from the file may reach.
+// SetSegmentSize sets the size of the segment on disk. When the index file is read, entries that
+// point to or past that size are treated as invalid.
 func (x *Offsets) SetSegmentSize(size int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.size = size
+	x.segmentSize = size
 }

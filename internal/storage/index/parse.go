@@ -11,6 +11,7 @@ import (
 
 // FloorPosition returns the position of the last entry of an offset index at or below offset, or 0.
 func FloorPosition(file []byte, base, offset int64) int64 {
+	// An entry is a 4-byte relative offset followed by a 4-byte position.
 	field := func(i, at int) int64 { return int64(binary.BigEndian.Uint32(file[i*OffsetEntrySize+at:])) }
 	above := sort.Search(len(file)/OffsetEntrySize, func(i int) bool { return base+field(i, 0) > offset })
 	if above == 0 {

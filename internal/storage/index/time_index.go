@@ -7,7 +7,8 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// Times is Kafka's TimeIndex: it maps the largest timestamp so far to the offset that has it.
+// Times is Kafka's TimeIndex. Each entry holds the largest timestamp of the segment up to some
+// point, and the offset of the batch that has this timestamp.
 type Times struct {
 	Index
 	latest TimeEntry // the last entry, valid once the entries are counted
@@ -21,7 +22,8 @@ func (x *Times) Parse(e []byte) TimeEntry {
 	return TimeEntry{int64(binary.BigEndian.Uint64(e)), x.File.Base() + int64(binary.BigEndian.Uint32(e[8:]))}
 }
 
-// ensureCount counts the valid entries, whose timestamps ascend. mu is held.
+// ensureCount counts the file's valid entries on first use. Entries are valid while their
+// timestamps ascend. An entry of all zeros is preallocated space. mu is held.
 func (x *Times) ensureCount() error {
 	if x.counted {
 		return nil
@@ -38,8 +40,8 @@ func (x *Times) ensureCount() error {
 	})
 }
 
-// Last returns the last entry, with timestamp -1 if there is none. complete is false if later
-// entries were lost to damage.
+// Last returns the last entry, which has timestamp -1 if the index is empty. complete is false if
+// damage has made later entries unusable.
 func (x *Times) Last() (t TimeEntry, complete bool, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -55,7 +57,8 @@ func (x *Times) Bytes() (int64, error) {
 	return int64(x.count) * int64(x.EntrySize), err
 }
 
-// Full reports whether only the slot for the final entry is left.
+// Full reports whether the index has at most one free slot. That slot is reserved for the final
+// entry, which is added when the segment rolls.
 func (x *Times) Full() (bool, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -63,10 +66,11 @@ func (x *Times) Full() (bool, error) {
 	return x.Index.full(1), err
 }
 
-// MaybeAdd adds an entry if its timestamp is above the last one. Only a final entry may use the
-// last slot.
+// MaybeAdd adds an entry if its timestamp is above that of the last entry, and there is space.
+// final marks the entry that is added when the segment rolls; only that entry may use the last
+// slot.
 func (x *Times) MaybeAdd(t TimeEntry, final bool) error {
-	if t.Timestamp < 0 { // never above the last entry, so the file need not be read
+	if t.Timestamp < 0 { // the records have no timestamps; return without opening the file
 		return nil
 	}
 	x.mu.Lock()
@@ -112,7 +116,7 @@ func (x *Times) Truncate(offset int64) error {
 	if i >= 0 {
 		x.latest = x.Parse(e[:])
 	}
-	return x.cut(i + 1)
+	return x.truncateEntries(i + 1)
 }
 
 // Discard removes the file.

@@ -12,7 +12,8 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// TxnEntrySize is the size of an entry of a transaction index.
+// TxnEntrySize is the size of an entry of a transaction index: a 2-byte version, and the four
+// 8-byte fields of TxnEntry.
 const TxnEntrySize = 2 + 4*8
 
 // AbortedTxn is an aborted transaction as a Fetch response lists it.
@@ -20,24 +21,26 @@ type AbortedTxn struct {
 	ProducerID, FirstOffset int64
 }
 
-// TxnEntry is an aborted transaction: its first offset, the offset of its marker, and the last
-// stable offset after that marker. Entries are ordered by Last.
+// TxnEntry describes an aborted transaction. The entries of an index are ordered by Last.
 type TxnEntry struct {
-	ProducerID, First, Last, LastStable int64
+	ProducerID int64
+	First      int64 // the offset of the transaction's first record
+	Last       int64 // the offset of its abort marker
+	LastStable int64 // the last stable offset after that marker
 }
 
-// Txns is Kafka's TransactionIndex: the aborted transactions whose markers are in a segment. The
-// first entry creates the file.
+// Txns is Kafka's TransactionIndex: the aborted transactions whose markers are in one segment. The
+// file exists only once the index has an entry.
 type Txns struct {
 	File filecache.File
 
 	mu       sync.RWMutex
 	entries  []TxnEntry
-	unsynced bool // since the last Sync
+	unsynced bool // the file has changed since the last Sync
 }
 
-// Load reads the file, if it exists. After a *DamageError the index is empty and must be rebuilt,
-// or readers would see aborted records.
+// Load reads the file, if it exists. After a *DamageError the index is empty. The caller must then
+// rebuild it, or read_committed consumers would see aborted records.
 func (x *Txns) Load() error {
 	path := x.File.Path()
 	data, err := env.ReadFile(x.File.FS(), path)
@@ -70,8 +73,8 @@ func parseAbortedTxn(b []byte, last int64) (e TxnEntry, problem string) {
 	if v := binary.BigEndian.Uint16(b); v != 0 {
 		return e, fmt.Sprintf("an entry has unknown version %d", v)
 	}
-	at := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[i:])) }
-	e = TxnEntry{at(2), at(10), at(18), at(26)}
+	int64At := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[i:])) }
+	e = TxnEntry{int64At(2), int64At(10), int64At(18), int64At(26)}
 	if e.First < 0 || e.First > e.Last || e.Last <= last {
 		return e, fmt.Sprintf("a transaction from offset %d to %d cannot follow a marker at %d", e.First, e.Last, last)
 	}
@@ -98,8 +101,9 @@ func (x *Txns) Append(e TxnEntry) error {
 	return nil
 }
 
-// Collect appends the transactions with records in [from, to) to out. done reports that later
-// segments cannot have any.
+// Collect appends the aborted transactions with records in [from, to) to out, and returns the
+// result. done is true if the indexes of later segments cannot have any more, because all
+// transactions that began below to have ended.
 func (x *Txns) Collect(out []AbortedTxn, from, to int64) (_ []AbortedTxn, done bool) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
@@ -129,17 +133,18 @@ func (x *Txns) Truncate(offset int64) error {
 	for n > 0 && x.entries[n-1].Last >= offset {
 		n--
 	}
-	return x.cut(n)
+	return x.truncateEntries(n)
 }
 
 // Reset drops all entries.
 func (x *Txns) Reset() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.cut(0)
+	return x.truncateEntries(0)
 }
 
-func (x *Txns) cut(n int) error {
+// truncateEntries keeps the first n entries, in memory and in the file. mu is held.
+func (x *Txns) truncateEntries(n int) error {
 	x.entries = x.entries[:n]
 	_, err := x.File.FS().Stat(x.File.Path())
 	if errors.Is(err, fs.ErrNotExist) {

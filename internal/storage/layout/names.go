@@ -45,11 +45,13 @@ const (
 	DeletedSuffix     = ".deleted"
 	CleanedSuffix     = ".cleaned"
 	SwapSuffix        = ".swap"
-	TruncatedSuffix   = ".truncated" // Ottla only: the copy that replaces a pinned segment in a truncation
+	TruncatedSuffix   = ".truncated" // Ottla only: a shortened copy of a segment, about to replace it
 )
 
-// CutMark is the file that exists while a removal is not yet durable; see storage.Log.markCut. Its
-// suffix makes Kafka delete it.
+// CutMark is the name of an empty file that exists in a partition's directory while a truncation or
+// removal of its files may not be durable yet. If a process finds it after a crash, it syncs the
+// log before it appends. The name ends in .deleted, so that Kafka removes the file if it takes over
+// the directory.
 const CutMark = "cut" + DeletedSuffix
 
 // Suffixes of partition directories.
@@ -90,19 +92,20 @@ func ParsePartitionDir(name string) (TopicPartition, bool) {
 
 // ParseLogDir parses the directory name of a partition's log or of its future log.
 func ParseLogDir(name string) (tp TopicPartition, future, ok bool) {
-	if marked, found := strings.CutSuffix(name, FutureDirSuffix); found {
-		i := strings.LastIndexByte(marked, '.')
-		if i < 0 || i == len(marked)-1 {
+	if nameWithID, found := strings.CutSuffix(name, FutureDirSuffix); found {
+		i := strings.LastIndexByte(nameWithID, '.')
+		if i < 0 || i == len(nameWithID)-1 {
 			return tp, true, false
 		}
-		name, future = marked[:i], true
+		name, future = nameWithID[:i], true
 	}
 	tp, ok = ParsePartitionDir(name)
 	return tp, future, ok
 }
 
-// MarkedDir returns the name of a deleted, stray or future log's directory, which id makes unique.
-// For a deletion, the topic name is shortened to fit maxNameLength.
+// MarkedDir returns the directory name for a deleted, stray or future log, such as
+// "orders-0.<id>-delete". The id makes the name unique. For a deleted log, a long topic name is
+// shortened so that the result fits into maxNameLength.
 func MarkedDir(tp TopicPartition, id uuid.UUID, suffix string) string {
 	tail := fmt.Sprintf("-%d.%x%s", tp.Partition, id[:], suffix)
 	topic := tp.Topic
@@ -131,6 +134,7 @@ func IsIndexName(name string) bool {
 	return false
 }
 
-// SavedSuffix marks a copy of a segment, made before recovery truncated damage that a torn write
-// may not explain. Ottla never reads or removes such a file.
+// SavedSuffix ends the name of a copy of a damaged segment. Recovery saves such a copy before it
+// truncates damage that may have another cause than a torn write. The copy is for the operator:
+// Ottla never reads or removes it.
 const SavedSuffix = ".damaged"

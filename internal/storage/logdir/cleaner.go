@@ -5,16 +5,19 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// prepareCleaning flushes a log, including the transaction markers above offset that compaction
-// relies on, and checkpoints a recovery point at or above offset. A compacted segment no longer
-// shows where leader epochs start, so it must never be recovered.
+// prepareCleaning runs before a log is compacted below offset. It flushes the whole log, because
+// compaction also relies on transaction markers above offset. It then makes sure that the
+// checkpointed recovery point is at or above offset. Recovery must never replay a compacted
+// segment, because such a segment no longer shows where leader epochs start.
 func (m *Manager) prepareCleaning(e *entry, offset int64) error {
 	if err := e.log.Flush(); err != nil {
 		return err
 	}
-	e.dir.checkpoints.Lock() // wait for a write in progress, whose value is already visible
+	// The log reports its checkpointed recovery point as soon as a write of the file begins. Take
+	// the lock to wait until any such write has finished.
+	e.dir.checkpointMu.Lock()
 	checkpointed := e.log.CheckpointedRecoveryPoint()
-	e.dir.checkpoints.Unlock()
+	e.dir.checkpointMu.Unlock()
 	if checkpointed >= offset {
 		return nil
 	}

@@ -10,13 +10,14 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// closeConcurrency is the minimum number of a directory's logs that are closed at once. Each waits
-// for a few fsyncs, which the disk can batch, so exceeding num.recovery.threads.per.data.dir costs
-// nothing.
+// closeConcurrency is how many of a directory's logs are closed at once, unless
+// num.recovery.threads.per.data.dir is higher. Closing a log mostly waits for a few fsyncs, which
+// the disk can batch, so it pays to close many more logs at once than that setting's default.
 const closeConcurrency = 32
 
-// Shutdown closes all directories in parallel and writes their clean-shutdown markers. A directory
-// that has an error, or was not fully loaded, keeps its previous marker or lack of one.
+// Shutdown closes all directories in parallel, and writes their clean-shutdown markers. If a
+// directory has an error, or its logs were not all loaded, Shutdown neither writes nor removes its
+// marker.
 func (m *Manager) Shutdown(brokerEpoch int64) error {
 	m.stop()
 	m.awaitLoading()

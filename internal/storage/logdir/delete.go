@@ -13,11 +13,14 @@ import (
 // removed after log.segment.delete.delay.ms.
 func (m *Manager) Delete(tp storage.TopicPartition) error {
 	const reason = "the topic was deleted or the replica was reassigned"
-	return errors.Join(m.remove(tp, false, layout.DeleteDirSuffix, reason), m.remove(tp, true, layout.DeleteDirSuffix, reason))
+	return errors.Join(
+		m.remove(tp, currentLog, layout.DeleteDirSuffix, reason), m.remove(tp, futureLog, layout.DeleteDirSuffix, reason))
 }
 
-// RenameStrays sets aside the logs that keep rejects, such as those of a topic that was deleted or
-// reassigned while the node was down. assigned returns a partition's directory in the metadata.
+// RenameStrays renames the directories of stray logs to *-stray. A log is stray if keep returns
+// false for its partition and topic id, for example because the topic was deleted or reassigned
+// while the node was down. If two directories hold a log of the same partition, one of the two
+// becomes stray as well. assigned returns the directory that the metadata assigns to a partition.
 func (m *Manager) RenameStrays(
 	keep func(storage.TopicPartition, uuid.UUID) bool, assigned func(storage.TopicPartition) uuid.UUID,
 ) error {
@@ -40,8 +43,8 @@ const (
 
 // remove unregisters a log and renames its directory with the suffix of a deleted or a stray log.
 func (m *Manager) remove(tp storage.TopicPartition, future bool, suffix, reason string) error {
-	m.changes.Lock()
-	defer m.changes.Unlock()
+	m.changesMu.Lock()
+	defer m.changesMu.Unlock()
 	e := m.unregister(tp, future)
 	if e == nil {
 		return nil
@@ -78,10 +81,12 @@ func (m *Manager) unregister(tp storage.TopicPartition, future bool) *entry {
 	m.sorted = nil
 	delete(byPartition, tp)
 	delete(e.dir.logs, tp)
-	delete(m.dirty, e.log)
+	delete(m.dirtyEpochs, e.log)
 	for _, f := range offsetFiles {
 		if f.name == layout.CleanerCheckpoint && e.log.CleanedOffset() < 0 {
-			continue // the file never listed this log, and is rarely rewritten
+			// The file does not list a log that was never compacted, so creating a new log for this
+			// partition need not rewrite it.
+			continue
 		}
 		e.dir.markStale(f.name, tp)
 	}

@@ -24,27 +24,28 @@ type directory struct {
 	DirectoryOptions // Cordoned is guarded by the Manager's mu
 
 	// Guarded by the Manager's mu.
-	lock io.Closer
-	err  error                                   // set once the directory is offline
-	logs map[storage.TopicPartition]*storage.Log // current and future logs
-	// stale holds, by checkpoint file, the deleted partitions that the file may still list.
-	stale map[string]map[storage.TopicPartition]struct{}
+	lockFile io.Closer
+	err      error                                   // set once the directory is offline
+	logs     map[storage.TopicPartition]*storage.Log // current and future logs
+	// staleEntries maps the name of each checkpoint file to the deleted partitions that the file
+	// may still list.
+	staleEntries map[string]map[storage.TopicPartition]struct{}
 
-	toLoad atomic.Int32 // subdirectories that Load has yet to open
+	toLoad atomic.Int32 // the number of subdirectories that Load has yet to open
 
-	checkpoints sync.Mutex         // held while a checkpoint file is written
-	offsets     checkpoint.Offsets // scratch space; guarded by checkpoints
+	checkpointMu     sync.Mutex         // held while a checkpoint file is written
+	checkpointBuffer checkpoint.Offsets // reused for each write; guarded by checkpointMu
 	// loaded is set once all logs are open. Until then the checkpoints and the clean-shutdown
 	// marker must keep their old contents.
 	loaded atomic.Bool
 }
 
-// markStale records that a checkpoint may still list a deleted log. The Manager's mu is held.
+// markStale notes that a checkpoint file may still list a deleted log. The Manager's mu is held.
 func (d *directory) markStale(file string, tp storage.TopicPartition) {
-	if d.stale[file] == nil {
-		d.stale[file] = map[storage.TopicPartition]struct{}{}
+	if d.staleEntries[file] == nil {
+		d.staleEntries[file] = map[storage.TopicPartition]struct{}{}
 	}
-	d.stale[file][tp] = struct{}{}
+	d.staleEntries[file][tp] = struct{}{}
 }
 
 // Directory describes a log directory, for DescribeLogDirs and metrics.
@@ -52,11 +53,11 @@ type Directory struct {
 	Path          string
 	ID            uuid.UUID
 	Err           error // set if it is offline
-	Total, Usable int64 // bytes of its volume
+	Total, Usable int64 // the size of its volume and the free space on it, in bytes; -1 if unknown
 	Cordoned      bool
 	Logs          []DirectoryLog // sorted by topic and partition
-	ToLoad        int            // logs that Load has yet to open
-	Uncleanable   int            // logs whose compaction has failed
+	ToLoad        int            // the number of logs that Load has yet to open
+	Uncleanable   int            // the number of logs whose compaction has failed
 }
 
 // DirectoryLog is a log in a directory.
@@ -64,8 +65,8 @@ type DirectoryLog struct {
 	storage.TopicPartition
 	Size   int64
 	Future bool // the target of a move between directories
-	// Lag is the distance to the high watermark, or for a future log to the current log's end. It
-	// is -1 if unknown.
+	// Lag is how many offsets the log's end is behind its high watermark or, for a future log,
+	// behind the end of the current log. It is -1 if unknown.
 	Lag int64
 	// Start and End are the log start offset and the log end offset.
 	Start, End int64
@@ -146,7 +147,8 @@ func (m *Manager) CordonedIDs() []uuid.UUID {
 	return out
 }
 
-// cordon sets which directories take no new logs. Their existing logs stay.
+// cordon applies cordoned.log.dirs: the given directories take no new logs, and all others do. A
+// cordoned directory keeps its existing logs.
 func (m *Manager) cordon(paths []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -215,11 +217,12 @@ func (m *Manager) checkpointCallback(d *directory) func() error {
 	}
 }
 
-// takeOffline takes a directory and all its logs out of service until the next restart, because one
-// log's disk error applies to the others too (KIP-112). No lock is held.
+// takeOffline takes a directory and all its logs out of service until the next restart. A disk
+// error in one log means that the other logs on that disk cannot be trusted either (KIP-112). The
+// caller holds no lock.
 func (m *Manager) takeOffline(d *directory, err error) {
-	currentLogs, futureLogs, first := m.markOffline(d, err)
-	if !first {
+	currentLogs, futureLogs, newlyOffline := m.markOffline(d, err)
+	if !newlyOffline {
 		return
 	}
 	logs, futures := partitionsOf(currentLogs), partitionsOf(futureLogs)
@@ -245,8 +248,9 @@ func partitionsOf(logs []*storage.Log) []storage.TopicPartition {
 	return out
 }
 
-// markOffline unregisters a directory's logs. first is false if it was already offline.
-func (m *Manager) markOffline(d *directory, err error) (logs, futures []*storage.Log, first bool) {
+// markOffline marks a directory as offline, and unregisters and returns its current and future
+// logs. newlyOffline is false if the directory was already offline, or the Manager has stopped.
+func (m *Manager) markOffline(d *directory, err error) (logs, futures []*storage.Log, newlyOffline bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if d.err != nil || m.stopped {
@@ -264,13 +268,13 @@ func (m *Manager) markOffline(d *directory, err error) (logs, futures []*storage
 			delete(m.logs, l.TopicPartition())
 			logs = append(logs, l)
 		}
-		delete(m.dirty, l)
+		delete(m.dirtyEpochs, l)
 	}
 	clear(d.logs)
 	m.sorted = nil
-	if d.lock != nil {
-		_ = d.lock.Close()
-		d.lock = nil
+	if d.lockFile != nil {
+		_ = d.lockFile.Close()
+		d.lockFile = nil
 	}
 	return logs, futures, true
 }

@@ -10,11 +10,14 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// Two directories can hold a log of the same partition: one directory was offline while the topic
-// was recreated, or while the replica was reassigned away and back, and the new log went to the
-// other. Only the metadata knows which log counts, so the second one waits for RenameStrays.
+// Two directories can hold a log of the same partition. This happens if one directory is offline
+// while the topic is recreated, or while the replica is reassigned away and back, so that a new log
+// is created in another directory. Only the metadata says which log is the right one. Loading
+// therefore keeps the second log in Manager.duplicates, and RenameStrays decides once the metadata
+// is known.
 
-// resolveDuplicates keeps one log of each partition, and renames the others as strays.
+// resolveDuplicates keeps one log of each partition, and renames the others as strays. keep and
+// assigned are the arguments of RenameStrays.
 func (m *Manager) resolveDuplicates(
 	keep func(storage.TopicPartition, uuid.UUID) bool, assigned func(storage.TopicPartition) uuid.UUID,
 ) error {
@@ -36,13 +39,15 @@ func (m *Manager) resolveDuplicates(
 			errs = append(errs, e.log.MoveTo(path))
 			continue
 		}
-		errs = append(errs, m.remove(tp, false, layout.StrayDirSuffix, reasonDuplicate), m.add(e.log, e.dir, false))
+		// The duplicate wins, and replaces the log that was registered first.
+		errs = append(errs, m.remove(tp, currentLog, layout.StrayDirSuffix, reasonDuplicate), m.add(e.log, e.dir, currentLog))
 	}
 	return errors.Join(errs...)
 }
 
-// supersedes decides between two logs of one partition: by the assigned directory, or else by which
-// has the later records.
+// supersedes reports whether e should be kept instead of other, a log of the same partition. The
+// log in the assigned directory wins. If neither is there, the log with the later leader epoch
+// wins, and then the longer one.
 func (e *entry) supersedes(other *entry, assigned uuid.UUID) bool {
 	if e.dir.ID == assigned || other.dir.ID == assigned {
 		return e.dir.ID == assigned

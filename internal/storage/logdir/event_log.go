@@ -10,7 +10,8 @@ import (
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
-// eventKind is something that happens to one log, and can happen to thousands at once.
+// eventKind is the kind of an event that happens to one partition's log. Many partitions often have
+// the same event at once, for example when a topic is deleted.
 type eventKind string
 
 const (

@@ -48,7 +48,7 @@ func TestDeletedTopicsAreForgotten(t *testing.T) {
 		}
 	}, func(m *Manager) {
 		err := m.CheckpointHighWatermarks() // package replica normally calls this
-		if left := m.dirs[0].stale; len(left) > 0 || err != nil {
+		if left := m.dirs[0].staleEntries; len(left) > 0 || err != nil {
 			t.Errorf("of deleted topics there are still %v (%v)", left, err)
 		}
 	})

@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	// FirstCheck delays the first periodic task, so that it does not compete with startup for the
-	// disk.
+	// FirstCheck is how long after loading each periodic task first runs, unless its interval is
+	// shorter. The delay keeps the tasks from competing with startup for the disk.
 	FirstCheck = 30 * time.Second
-	// epochDelay is how long leader-epoch-checkpoint may lag, which batches the partitions of one
-	// leader change.
+	// epochDelay is how long the write of a changed leader-epoch-checkpoint is delayed. One leader
+	// change affects many partitions, and the delay lets a single job write all their files.
 	epochDelay = time.Second
 )
 
@@ -29,24 +29,27 @@ func (m *Manager) startHousekeeping() {
 	m.every("producer-id-expiration", m.o.ProducerCheck, m.expireProducers)
 }
 
+// every runs fn on the Manager's queue at the given interval. An interval above ten years means
+// never.
 func (m *Manager) every(name string, interval time.Duration, fn func()) {
 	if interval <= 0 || interval > 10*365*24*time.Hour {
 		return // never
 	}
-	var again func()
-	again = func() {
+	var runAndReschedule func()
+	runAndReschedule = func() {
 		fn()
 		m.events.flush()
-		m.queue.After(interval, name, again)
+		m.queue.After(interval, name, runAndReschedule)
 	}
 	first := min(FirstCheck, interval)
 	if m.o.InitialDelay != nil {
 		first = *m.o.InitialDelay
 	}
-	m.queue.After(first, name, again)
+	m.queue.After(first, name, runAndReschedule)
 }
 
-// all returns the sorted logs, or none once the Manager has stopped.
+// all returns the current logs and then the future logs, each sorted by partition. It returns none
+// once the Manager has stopped.
 func (m *Manager) all() []*entry {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -67,7 +70,7 @@ func (m *Manager) deleteOldSegments() {
 	now := m.env.Now().UnixMilli()
 	for _, e := range m.all() {
 		start := e.log.StartOffset()
-		_ = e.log.DeleteOldSegments(now) // an error has taken the directory offline
+		_ = e.log.DeleteOldSegments(now) // on an error, the log takes its directory offline and that is logged
 		if notify := m.onRetention.Load(); notify != nil && e.log.StartOffset() != start {
 			(*notify)(e.log.TopicPartition())
 		}
@@ -90,7 +93,7 @@ func (m *Manager) flushDue() {
 	now := m.env.Now().UnixMilli()
 	for _, e := range m.all() {
 		if e.log.FlushDue(now) {
-			_ = e.log.Flush() // an error has taken the directory offline
+			_ = e.log.Flush() // on an error, the log takes its directory offline and that is logged
 		}
 	}
 }
@@ -100,8 +103,8 @@ func (m *Manager) flushDue() {
 func (m *Manager) markDirty(l *storage.Log) {
 	m.queue.Post("leader epochs changed", func() {
 		m.mu.Lock()
-		first := len(m.dirty) == 0
-		m.dirty[l] = struct{}{}
+		first := len(m.dirtyEpochs) == 0
+		m.dirtyEpochs[l] = struct{}{}
 		m.mu.Unlock()
 		if first {
 			m.queue.After(epochDelay, "write leader epochs", m.flushEpochs)
@@ -109,20 +112,21 @@ func (m *Manager) markDirty(l *storage.Log) {
 	})
 }
 
-// flushEpochs writes the dirty leader epochs in a background job. After a start every log is dirty,
-// which would stall the queue.
+// flushEpochs writes the leader epochs of the logs that markDirty has collected. It does so in a
+// background job: after a start, every log has a new epoch, and writing all those files would stall
+// the Manager's queue.
 func (m *Manager) flushEpochs() {
 	m.env.Go("write-leader-epochs", func() {
-		m.epochWrites.Lock()
-		defer m.epochWrites.Unlock()
+		m.epochWritesMu.Lock()
+		defer m.epochWritesMu.Unlock()
 		entries := m.all()
 		m.mu.Lock()
-		dirty := m.dirty
-		m.dirty = map[*storage.Log]struct{}{}
+		dirty := m.dirtyEpochs
+		m.dirtyEpochs = map[*storage.Log]struct{}{}
 		m.mu.Unlock()
 		for _, e := range entries {
 			if _, ok := dirty[e.log]; ok && !m.Stopped() {
-				_ = e.log.FlushEpochs() // an error has taken the directory offline
+				_ = e.log.FlushEpochs() // on an error, the log takes its directory offline
 			}
 		}
 	})
@@ -168,7 +172,8 @@ func (m *Manager) writeRecoveryPoints(d *directory) error {
 	})
 }
 
-// writeLogStarts checkpoints the log start offsets that the segments do not imply.
+// writeLogStarts writes log-start-offset-checkpoint. It leaves out the logs that simply start at
+// their first segment.
 func (m *Manager) writeLogStarts(d *directory) error {
 	return m.writeOffsets(d, layout.LogStartCheckpoint, (*storage.Log).StartCheckpoint)
 }
@@ -184,9 +189,9 @@ var offsetFiles = []struct {
 	{layout.CleanerCheckpoint, (*Manager).writeCleanerPoints},
 }
 
-// purgeCheckpoints rewrites the checkpoints that still list a deleted log of the same partition.
-// After a crash, the new log would otherwise inherit its start offset, high watermark, recovery
-// point and cleaned offset.
+// purgeCheckpoints runs before a log is created. It rewrites the checkpoint files that still list a
+// deleted log of the same partition. Otherwise, after a crash, the new log would be loaded with the
+// deleted log's start offset, high watermark, recovery point and cleaned offset.
 func (m *Manager) purgeCheckpoints(d *directory, tp storage.TopicPartition) error {
 	for _, f := range offsetFiles {
 		if !m.hasStaleEntry(d, f.name, tp) {
@@ -199,36 +204,38 @@ func (m *Manager) purgeCheckpoints(d *directory, tp storage.TopicPartition) erro
 	return nil
 }
 
-// hasStaleEntry reports whether a checkpoint may still list a deleted log. It waits for a write of
-// the file in progress.
+// hasStaleEntry reports whether the named checkpoint file may still list a deleted log of tp. If
+// the file is being written, it waits for the write to finish.
 func (m *Manager) hasStaleEntry(d *directory, name string, tp storage.TopicPartition) bool {
-	d.checkpoints.Lock()
-	defer d.checkpoints.Unlock()
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	_, stale := d.stale[name][tp]
+	_, stale := d.staleEntries[name][tp]
 	return stale
 }
 
-// writeOffsets rewrites a checkpoint file from the directory's current logs.
+// writeOffsets rewrites the named checkpoint file. offset returns the entry for each of the
+// directory's logs, or false to leave a log out.
 func (m *Manager) writeOffsets(d *directory, name string, offset func(*storage.Log) (int64, bool)) error {
-	d.checkpoints.Lock()
-	defer d.checkpoints.Unlock()
+	d.checkpointMu.Lock()
+	defer d.checkpointMu.Unlock()
 	m.mu.Lock()
 	entries := m.sortedLocked()
-	delete(d.stale, name) // if the write fails, the directory goes offline anyway
+	delete(d.staleEntries, name) // safe before the write, because a failed write takes the directory offline
 	m.mu.Unlock()
-	d.offsets.Reset()
+	d.checkpointBuffer.Reset()
 	for _, e := range entries {
 		if e.dir != d {
 			continue
 		}
 		if o, ok := offset(e.log); ok {
-			d.offsets.Add(e.log.TopicPartition(), o)
+			d.checkpointBuffer.Add(e.log.TopicPartition(), o)
 		}
 	}
-	if err := m.failure(d); err != nil { // its logs are unregistered, but their entries must survive
+	// An offline directory has no registered logs, so writing now would erase their entries.
+	if err := m.failure(d); err != nil {
 		return fmt.Errorf("write %s: the directory is offline: %w", filepath.Join(d.Path, name), err)
 	}
-	return d.offsets.Write(m.fsys, filepath.Join(d.Path, name))
+	return d.checkpointBuffer.Write(m.fsys, filepath.Join(d.Path, name))
 }

@@ -30,8 +30,8 @@ func (m *Manager) Load(done func(error)) {
 
 // load loads all directories in parallel, each with num.recovery.threads.per.data.dir jobs.
 func (m *Manager) load() error {
-	m.loading.Lock()
-	defer m.loading.Unlock()
+	m.loadingMu.Lock()
+	defer m.loadingMu.Unlock()
 	begin := m.env.Monotonic()
 	paths := make([]string, len(m.dirs))
 	for i, d := range m.dirs {
@@ -50,7 +50,7 @@ func (m *Manager) load() error {
 		}
 	})
 	var errs []error
-	var unclean []string
+	var uncleanDirs []string
 	loaded := 0
 	for i := range loads {
 		ld := &loads[i]
@@ -58,7 +58,7 @@ func (m *Manager) load() error {
 			return ld.err
 		}
 		if !ld.clean && len(ld.subdirs) > 0 {
-			unclean = append(unclean, ld.d.Path)
+			uncleanDirs = append(uncleanDirs, ld.d.Path)
 		}
 		errs = append(errs, ld.err)
 		loaded += int(ld.loaded.Load())
@@ -66,7 +66,7 @@ func (m *Manager) load() error {
 	if len(m.online()) == 0 {
 		return errors.Join(append([]error{errors.New("no directory in log.dirs could be loaded")}, errs...)...)
 	}
-	m.env.Logger().Info("Loaded logs", "count", loaded, "dirs", paths, "recoveredDirs", len(unclean),
+	m.env.Logger().Info("Loaded logs", "count", loaded, "dirs", paths, "recoveredDirs", len(uncleanDirs),
 		"elapsed", (m.env.Monotonic() - begin).Round(time.Millisecond))
 	return nil
 }
@@ -78,12 +78,12 @@ var errStopped = errors.New("shut down before all logs were loaded")
 type directoryLoad struct {
 	m       *Manager
 	d       *directory
-	clean   bool
-	offsets checkpointed
+	clean   bool // the directory has a clean-shutdown marker
+	offsets checkpointedOffsets
 	subdirs []string
-	loaded  atomic.Int32 // logs
-	visited atomic.Int32 // subdirectories, with or without a log
-	strays  atomic.Int32
+	loaded  atomic.Int32 // the number of logs that have been opened
+	visited atomic.Int32 // the number of subdirectories that have been looked at, with or without a log
+	strays  atomic.Int32 // the number of *-stray subdirectories
 
 	mu           sync.Mutex
 	err          error          // the first error; no further log is opened after it
@@ -91,15 +91,16 @@ type directoryLoad struct {
 	lastProgress time.Duration  // when progress was last logged
 }
 
-// checkpointed holds the offsets from a directory's checkpoint files.
-type checkpointed struct {
-	recovery, start, high, cleaned map[storage.TopicPartition]int64
+// checkpointedOffsets holds the offsets from a directory's four checkpoint files.
+type checkpointedOffsets struct {
+	recoveryPoints, logStarts, highWatermarks, cleanedOffsets map[storage.TopicPartition]int64
 }
 
-func (c *checkpointed) byFile() map[string]*map[storage.TopicPartition]int64 {
+// byFile maps the name of each checkpoint file to the field that holds its offsets.
+func (c *checkpointedOffsets) byFile() map[string]*map[storage.TopicPartition]int64 {
 	return map[string]*map[storage.TopicPartition]int64{
-		layout.RecoveryPointCheckpoint: &c.recovery, layout.LogStartCheckpoint: &c.start,
-		layout.HighWatermarkCheckpoint: &c.high, layout.CleanerCheckpoint: &c.cleaned,
+		layout.RecoveryPointCheckpoint: &c.recoveryPoints, layout.LogStartCheckpoint: &c.logStarts,
+		layout.HighWatermarkCheckpoint: &c.highWatermarks, layout.CleanerCheckpoint: &c.cleanedOffsets,
 	}
 }
 
@@ -157,7 +158,8 @@ func (ld *directoryLoad) run() error {
 	return nil
 }
 
-// markStale records the checkpoint entries whose logs were deleted before the last shutdown.
+// markStale notes the checkpoint entries that have no log, because the log was deleted before the
+// last shutdown. They must be purged before a new log of the same partition is created.
 func (ld *directoryLoad) markStale() {
 	m, d := ld.m, ld.d
 	m.mu.Lock()
@@ -182,12 +184,12 @@ const progressInterval = 10 * time.Second
 
 // open opens the log in one subdirectory.
 func (ld *directoryLoad) open(name string) {
-	log := ld.m.env.Logger()
+	logger := ld.m.env.Logger()
 	l, err := ld.openSubdir(name)
 	done, now := ld.visited.Add(1), ld.m.env.Monotonic()
 	if err == nil && l != nil {
 		ld.loaded.Add(1)
-		log.Debug("Loaded log", "partition", l.TopicPartition(), "dir", ld.d.Path, "segments", len(l.Segments()),
+		logger.Debug("Loaded log", "partition", l.TopicPartition(), "dir", ld.d.Path, "segments", len(l.Segments()),
 			"logStartOffset", l.StartOffset(), "logEndOffset", l.EndOffset())
 	}
 	ld.mu.Lock()
@@ -197,14 +199,14 @@ func (ld *directoryLoad) open(name string) {
 	}
 	if now-ld.lastProgress >= progressInterval {
 		ld.lastProgress = now
-		log.Info("Still loading logs", "dir", ld.d.Path, "done", done, "count", len(ld.subdirs))
+		logger.Info("Still loading logs", "dir", ld.d.Path, "done", done, "count", len(ld.subdirs))
 	}
 }
 
 // readCheckpoints reads a directory's checkpoint files. An unreadable file or a negative offset
 // counts as missing.
-func (m *Manager) readCheckpoints(d *directory) (checkpointed, error) {
-	var out checkpointed
+func (m *Manager) readCheckpoints(d *directory) (checkpointedOffsets, error) {
+	var out checkpointedOffsets
 	for name, into := range out.byFile() {
 		offsets, err := checkpoint.ReadOffsets(m.fsys, filepath.Join(d.Path, name))
 		if err != nil {
@@ -244,17 +246,17 @@ func (ld *directoryLoad) openSubdir(name string) (*storage.Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	start, startKnown := ld.offsets.start[tp]
-	cleaned, compacted := ld.offsets.cleaned[tp]
+	start, startKnown := ld.offsets.logStarts[tp]
+	cleaned, compacted := ld.offsets.cleanedOffsets[tp]
 	l, err := m.openLog(ld.d, storage.LogOptions{
 		Compacted: compacted, Dir: path, TopicPartition: tp, TopicID: topicID,
 		Config: m.logConfig(m.o.Settings(tp.Topic)).AsProvisional(),
-		Clean:  ld.clean, RecoveryPoint: ld.offsets.recovery[tp], StartOffset: start, StartKnown: startKnown,
+		Clean:  ld.clean, RecoveryPoint: ld.offsets.recoveryPoints[tp], StartOffset: start, StartKnown: startKnown,
 	})
 	if err != nil {
 		return nil, err
 	}
-	l.SetHighWatermark(max(l.StartOffset(), ld.offsets.high[tp]))
+	l.SetHighWatermark(max(l.StartOffset(), ld.offsets.highWatermarks[tp]))
 	if compacted {
 		l.SetCleanedOffset(cleaned)
 	}
@@ -272,18 +274,18 @@ func (ld *directoryLoad) openSubdir(name string) (*storage.Log, error) {
 	if future {
 		return l, ld.addFuture(l)
 	}
-	return l, m.add(l, ld.d, false)
+	return l, m.add(l, ld.d, currentLog)
 }
 
-// flushPauseFactor is the pause after flushing a recovered log, as a multiple of the flush's
-// duration. It leaves the disk to clients.
+// flushPauseFactor is the pause after flushing a recovered log, as a multiple of that flush's
+// duration. The pauses leave most of the disk's time to client requests.
 const flushPauseFactor = 4
 
 // flushRecoveredLater flushes recovered logs one by one in the background, so that a clean shutdown
 // has less to do.
 func (m *Manager) flushRecoveredLater(logs []*storage.Log) {
-	var after func(pause time.Duration)
-	after = func(pause time.Duration) {
+	var flushNextAfter func(pause time.Duration)
+	flushNextAfter = func(pause time.Duration) {
 		if len(logs) == 0 {
 			return
 		}
@@ -293,11 +295,11 @@ func (m *Manager) flushRecoveredLater(logs []*storage.Log) {
 					return
 				}
 				begin := m.env.Monotonic()
-				_ = logs[0].FlushRecovered() // an error has taken the directory offline
+				_ = logs[0].FlushRecovered() // on an error, the log takes its directory offline
 				logs = logs[1:]
-				after(flushPauseFactor * (m.env.Monotonic() - begin))
+				flushNextAfter(flushPauseFactor * (m.env.Monotonic() - begin))
 			})
 		})
 	}
-	after(FirstCheck)
+	flushNextAfter(FirstCheck)
 }

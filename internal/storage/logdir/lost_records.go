@@ -5,13 +5,15 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 )
 
-// LostRecords reports whether Load found a log shorter than at its clean shutdown, or missing. The
-// broker must then register as after a crash, so that it leaves the ISR and the ELR.
+// LostRecords reports whether Load found that a log is missing, or is shorter than it was at the
+// clean shutdown. The broker must then register as if it had crashed, so that the controller
+// removes it from the ISRs and the eligible leader replicas.
 func (m *Manager) LostRecords() bool { return m.lostRecords.Load() }
 
-// checkLostRecords compares the loaded logs with the log end offsets that a clean shutdown left in
-// the recovery point checkpoint. After a loss it removes the clean-shutdown marker before that
-// checkpoint is rewritten, so that a crash in between cannot hide the loss.
+// checkLostRecords compares the loaded logs with the recovery point checkpoint, which after a clean
+// shutdown holds the log end offsets. If records are missing, it removes the clean-shutdown marker
+// right away. The caller rewrites the checkpoint next, which erases the evidence, and a crash after
+// that must not leave a directory that looks clean.
 func (ld *directoryLoad) checkLostRecords() error {
 	if !ld.clean {
 		return nil
@@ -20,7 +22,7 @@ func (ld *directoryLoad) checkLostRecords() error {
 	for _, l := range m.logsIn(ld.d) {
 		ends[l.TopicPartition()] = l.EndOffset()
 	}
-	for tp, end := range ld.offsets.recovery {
+	for tp, end := range ld.offsets.recoveryPoints {
 		if ends[tp] < end {
 			lost++
 		}

@@ -24,7 +24,8 @@ import (
 // ManagerOptions holds a node's log directories and the intervals of their periodic tasks.
 type ManagerOptions struct {
 	Directories []DirectoryOptions
-	// Settings returns a topic's settings at load time, when only the node's defaults are known.
+	// Settings returns the settings with which to load a topic's logs. They hold only the node's
+	// defaults, because the metadata is not known yet.
 	Settings func(topic string) config.Topic
 
 	ProducerExpiry        time.Duration  // producer.id.expiration.ms
@@ -34,15 +35,15 @@ type ManagerOptions struct {
 	FlushCheck            time.Duration  // log.flush.scheduler.interval.ms
 	RecoveryPointInterval time.Duration  // log.flush.offset.checkpoint.interval.ms
 	LogStartInterval      time.Duration  // log.flush.start.offset.checkpoint.interval.ms
-	DeleteDelay           time.Duration  // log.segment.delete.delay.ms, of whole logs
+	DeleteDelay           time.Duration  // log.segment.delete.delay.ms: how long the directory of a deleted log stays
 	Cleaner               cleaner.Options
 	RecoveryThreads       int // num.recovery.threads.per.data.dir, for loading and closing
 	OpenFiles             int // the limit on the logs' open files; 0 for the default
 	// Producers, which may be nil, bounds the producer state of all logs.
 	Producers *producer.Ledger
 
-	// OnOffline is called, on any goroutine, with a failed directory and the sorted partitions
-	// whose logs and future logs it held.
+	// OnOffline is called, on any goroutine, when a directory has failed. logs lists the partitions
+	// whose logs it held, and futures those that were being moved into it. Both are sorted.
 	OnOffline func(directory uuid.UUID, logs, futures []storage.TopicPartition, err error)
 }
 
@@ -106,21 +107,22 @@ type Manager struct {
 	// lostRecords is the result of LostRecords.
 	lostRecords atomic.Bool
 
-	// loading is held while logs are loaded. It is taken before all other locks.
-	loading sync.Mutex
-	// changes is held while a log and its files are created or removed. It is taken before mu.
-	changes sync.Mutex
-	// epochWrites is held while leader epoch checkpoints are written. It is taken before mu.
-	epochWrites sync.Mutex
+	// loadingMu is held while logs are loaded. It is taken before all other locks.
+	loadingMu sync.Mutex
+	// changesMu is held while a log and its files are created or removed. It is taken before mu.
+	changesMu sync.Mutex
+	// epochWritesMu is held while leader epoch checkpoints are written. It is taken before mu.
+	epochWritesMu sync.Mutex
 	// mu guards the fields below, and is never held during I/O.
-	mu        sync.Mutex
-	logs      map[storage.TopicPartition]*entry
-	futures   map[storage.TopicPartition]*entry // the targets of moves between directories
-	preferred map[storage.TopicPartition]string // the directory in which to create a log; see Prefer
-	dirty     map[*storage.Log]struct{}         // logs whose leader epochs need writing
-	sorted    []*entry                          // the result of sortedLocked; nil after a change
-	stopped   bool
-	// duplicates holds second logs of a partition until the metadata decides; see duplicates.go.
+	mu          sync.Mutex
+	logs        map[storage.TopicPartition]*entry
+	futures     map[storage.TopicPartition]*entry // future logs: the copies being made by moves between directories
+	preferred   map[storage.TopicPartition]string // the directory in which to create a log; see Prefer
+	dirtyEpochs map[*storage.Log]struct{}         // logs whose leader epochs need writing
+	sorted      []*entry                          // the cached result of sortedLocked; nil after a change
+	stopped     bool
+	// duplicates holds the logs whose partition already had a log in another directory at load
+	// time. They stay here until the metadata shows which to keep; see duplicates.go.
 	duplicates []*entry
 }
 
@@ -131,20 +133,26 @@ type entry struct {
 	future bool
 }
 
+// Values for the parameters named future, which select one of a partition's two possible logs.
+const (
+	currentLog = false
+	futureLog  = true
+)
+
 // OpenManager locks the directories; Load then opens their logs. It fails if another process holds
 // a directory, or if none is usable.
 func OpenManager(e env.Env, o ManagerOptions) (*Manager, error) {
 	m := &Manager{
 		env: e, fsys: e.FS(), files: filecache.New(e.FS(), o.OpenFiles), o: o, events: eventLog{env: e},
 		logs: map[storage.TopicPartition]*entry{}, futures: map[storage.TopicPartition]*entry{},
-		preferred: map[storage.TopicPartition]string{}, dirty: map[*storage.Log]struct{}{},
+		preferred: map[storage.TopicPartition]string{}, dirtyEpochs: map[*storage.Log]struct{}{},
 	}
 	m.setDynamic(o)
 	usable := 0
 	for _, d := range o.Directories {
 		dir := &directory{
 			DirectoryOptions: d, err: d.Err,
-			logs: map[storage.TopicPartition]*storage.Log{}, stale: map[string]map[storage.TopicPartition]struct{}{},
+			logs: map[storage.TopicPartition]*storage.Log{}, staleEntries: map[string]map[storage.TopicPartition]struct{}{},
 		}
 		m.dirs = append(m.dirs, dir)
 		if d.Err != nil {
@@ -160,7 +168,7 @@ func OpenManager(e env.Env, o ManagerOptions) (*Manager, error) {
 			m.env.Logger().Error("Log directory is offline; repair it and restart the node", "dir", d.Path, "error", err)
 			dir.err = err
 		default:
-			dir.lock = lock
+			dir.lockFile = lock
 			usable++
 		}
 	}
@@ -181,9 +189,9 @@ func (m *Manager) unlock() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, d := range m.dirs {
-		if d.lock != nil {
-			_ = d.lock.Close()
-			d.lock = nil
+		if d.lockFile != nil {
+			_ = d.lockFile.Close()
+			d.lockFile = nil
 		}
 	}
 }
@@ -201,24 +209,25 @@ func (m *Manager) Abandon() {
 
 // stop prevents new logs and new periodic work.
 func (m *Manager) stop() {
-	m.changes.Lock()
-	defer m.changes.Unlock()
+	m.changesMu.Lock()
+	defer m.changesMu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.stopped = true
 }
 
-// awaitLoading waits until a load that stop has interrupted returns, and returns all logs, sorted.
+// awaitLoading waits for a load in progress to end, which it does early after stop. It then returns
+// all logs, sorted.
 func (m *Manager) awaitLoading() []*entry {
-	m.loading.Lock()
-	defer m.loading.Unlock()
+	m.loadingMu.Lock()
+	defer m.loadingMu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.sortedLocked()
 }
 
-// PreviousEpoch returns the broker epoch of the last clean shutdown, or -1 unless all directories
-// record the same one.
+// PreviousEpoch returns the broker epoch of the last clean shutdown. It returns -1 unless every
+// directory has a clean-shutdown marker with the same epoch.
 func (m *Manager) PreviousEpoch() int64 {
 	epoch := int64(-1)
 	for i, d := range m.dirs {
@@ -287,8 +296,9 @@ func (m *Manager) logConfig(settings config.Topic) storage.LogConfig {
 	return storage.LogConfigFrom(settings, m.dynamic.Load().producerExpiry)
 }
 
-// Configure changes the settings of the logs of a topic. It skips a log that OpenAll has not
-// returned, which may belong to an earlier topic of that name.
+// Configure changes the settings of the logs of a topic. It skips a log that was loaded from disk
+// and has not been passed through OpenAll yet, because that log may belong to a deleted topic of
+// the same name.
 func (m *Manager) Configure(topic string, settings config.Topic) {
 	cfg := m.logConfig(settings)
 	for _, e := range m.all() {

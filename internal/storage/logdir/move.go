@@ -12,10 +12,13 @@ import (
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// A log moves to another directory in three steps (KIP-113). A future log is created there, package
-// replica copies the records into it, and once it has caught up it replaces the current log. A
-// crash leaves either both logs, and the copy resumes, or only the future log, which is then
-// complete.
+// A log moves to another directory in three steps (KIP-113):
+//  1. OpenFuture creates an empty "future log" in the destination.
+//  2. Package replica copies the records into the future log.
+//  3. Once the future log has caught up, Replace makes it the current log.
+//
+// After a crash, either both logs exist, and the copying resumes, or only the future log exists,
+// and it is then complete.
 
 // CanMoveTo checks that a directory can receive logs. Errors: LOG_DIR_NOT_FOUND,
 // KAFKA_STORAGE_ERROR if it is offline, INVALID_REPLICA_ASSIGNMENT if it is cordoned.
@@ -34,11 +37,12 @@ func (m *Manager) CanMoveTo(path string) error {
 	return fmt.Errorf("log directory %s is not in this broker's log.dirs: %w", path, kerr.LogDirNotFound)
 }
 
-// maxPreferred bounds the preferences, because a client can name partitions that will never exist.
+// maxPreferred limits the number of directories that Prefer remembers, because a client can name
+// partitions that will never exist.
 const maxPreferred = 100_000
 
-// Prefer sets the directory for the next creation of a partition's log. It is ignored beyond
-// maxPreferred entries.
+// Prefer sets the directory in which the partition's log will be created, if it is ever created.
+// The call is ignored once maxPreferred partitions have a preferred directory.
 func (m *Manager) Prefer(tp storage.TopicPartition, path string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -57,7 +61,7 @@ func (m *Manager) PathOf(tp storage.TopicPartition, future bool) string {
 
 // Future returns a partition's future log, or nil if it is not being moved.
 func (m *Manager) Future(tp storage.TopicPartition) *storage.Log {
-	if e := m.find(tp, true); e != nil {
+	if e := m.find(tp, futureLog); e != nil {
 		return e.log
 	}
 	return nil
@@ -65,7 +69,7 @@ func (m *Manager) Future(tp storage.TopicPartition) *storage.Log {
 
 // FutureDirectory returns the id of the directory that a partition is being moved to, or zero.
 func (m *Manager) FutureDirectory(tp storage.TopicPartition) uuid.UUID {
-	if e := m.find(tp, true); e != nil {
+	if e := m.find(tp, futureLog); e != nil {
 		return e.dir.ID
 	}
 	return uuid.Zero
@@ -80,8 +84,8 @@ func (m *Manager) find(tp storage.TopicPartition, future bool) *entry {
 // OpenFuture creates an empty future log for a partition. Errors: KAFKA_STORAGE_ERROR;
 // NOT_LEADER_OR_FOLLOWER if the partition has no current log.
 func (m *Manager) OpenFuture(tp storage.TopicPartition, path string, settings config.Topic) (*storage.Log, error) {
-	m.changes.Lock()
-	defer m.changes.Unlock()
+	m.changesMu.Lock()
+	defer m.changesMu.Unlock()
 	current := m.entry(tp)
 	if current == nil {
 		return nil, fmt.Errorf("this broker has no log of %s: %w", tp, kerr.NotLeaderOrFollower)
@@ -94,7 +98,7 @@ func (m *Manager) OpenFuture(tp storage.TopicPartition, path string, settings co
 		l, err := m.create(d, name, tp, current.log.TopicID(), m.logConfig(settings))
 		if err == nil {
 			l.PauseCleaning()
-			err = m.add(l, d, true)
+			err = m.add(l, d, futureLog)
 		}
 		if err != nil {
 			m.fail(d, err)
@@ -112,34 +116,34 @@ func (m *Manager) DropFuture(tp storage.TopicPartition) error {
 	if e := m.entry(tp); e != nil {
 		e.log.ResumeCleaning()
 	}
-	return m.remove(tp, true, layout.DeleteDirSuffix, "its move between directories was cancelled")
+	return m.remove(tp, futureLog, layout.DeleteDirSuffix, "its move between directories was cancelled")
 }
 
-// Replace makes the future log the current one, and returns the log that the partition now has.
-// That is the old log if the new directory fails. The caller ensures that the two are equal and not
-// in use. An error means that the partition has no log left.
+// Replace makes the future log the current one, and returns the log that the partition now has. If
+// the destination directory fails, that is the old log. An error means that the partition has no
+// log left. The caller must ensure that the two logs have the same records and are not in use.
 func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
-	m.changes.Lock()
-	defer m.changes.Unlock()
-	current, future := m.entry(tp), m.find(tp, true)
+	m.changesMu.Lock()
+	defer m.changesMu.Unlock()
+	current, future := m.entry(tp), m.find(tp, futureLog)
 	if current == nil || future == nil {
 		return nil, fmt.Errorf("the source or target directory of the move of %s is offline: %w", tp, kerr.KafkaStorageError)
 	}
-	if err := future.log.Close(); err != nil { // it must be durable before the old log is deleted
+	if err := future.log.Close(); err != nil { // this makes the copy durable before the old log is deleted
 		m.fail(future.dir, err)
 		return current.log, nil
 	}
 	r := replacement{m: m, old: current, end: future.log.EndOffset()}
-	m.unregister(tp, false)
-	m.unregister(tp, true)
+	m.unregister(tp, currentLog)
+	m.unregister(tp, futureLog)
 	deletedPath := filepath.Join(current.dir.Path, layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), layout.DeleteDirSuffix))
 	if err := current.log.MoveTo(deletedPath); err != nil {
-		m.fail(current.dir, err) // the future log has all records
+		m.fail(current.dir, err) // continue, because the future log has all the records
 	}
-	l, err := r.open(future.dir, future.log.Dir(), true)
+	l, err := r.open(future.dir, future.log.Dir(), true /* clean */)
 	if err != nil {
 		m.fail(future.dir, err)
-		l, err = r.open(current.dir, current.log.Dir(), false)
+		l, err = r.open(current.dir, current.log.Dir(), false /* clean */)
 		return l, err
 	}
 	m.events.log(moveFinished, tp, "", "from", current.dir.Path, "to", future.dir.Path)
@@ -148,15 +152,16 @@ func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 	return l, nil
 }
 
-// replacement reopens a partition's log from another subdirectory.
+// replacement opens the log that takes the place of old at the end of a move.
 type replacement struct {
 	m   *Manager
 	old *entry
-	end int64
+	end int64 // the log end offset
 }
 
-// open renames a subdirectory to the partition's name and opens it with the old log's state. clean
-// says that it was closed cleanly.
+// open renames subdir to the partition's regular directory name, opens it as the current log, and
+// gives it the old log's settings and offsets. clean says whether the log in subdir was closed
+// cleanly; otherwise it is recovered.
 func (r *replacement) open(d *directory, subdir string, clean bool) (*storage.Log, error) {
 	m, old := r.m, r.old.log
 	path := filepath.Join(d.Path, old.TopicPartition().String())
@@ -178,7 +183,7 @@ func (r *replacement) open(d *directory, subdir string, clean bool) (*storage.Lo
 	}
 	l.SetHighWatermark(old.HighWatermark())
 	l.SetCleanedOffset(old.CleanedOffset())
-	if err := m.add(l, d, false); err != nil {
+	if err := m.add(l, d, currentLog); err != nil {
 		return nil, err
 	}
 	return l, nil
@@ -200,7 +205,7 @@ func (m *Manager) checkpointMove(dirs ...*directory) {
 // stray.
 func (ld *directoryLoad) addFuture(l *storage.Log) error {
 	l.PauseCleaning()
-	err := ld.m.add(l, ld.d, true)
+	err := ld.m.add(l, ld.d, futureLog)
 	if !errors.Is(err, errDuplicate) {
 		return err
 	}
@@ -211,10 +216,11 @@ func (ld *directoryLoad) addFuture(l *storage.Log) error {
 	return l.MoveTo(path)
 }
 
-// FinishMoves promotes each future log whose current log is missing, if the metadata assigns the
-// partition to its directory. That happens after a crash or a disk failure that followed the
-// controller's acknowledgement of the move (KIP-858). assigned returns a partition's directory in
-// the metadata.
+// FinishMoves completes the moves that were interrupted at their last step. It makes a future log
+// the current log if the partition has no current log and the metadata does not assign the
+// partition to another directory. This state is left by a crash or a disk failure after the
+// controller has acknowledged the move (KIP-858). assigned returns the directory that the metadata
+// assigns to a partition.
 func (m *Manager) FinishMoves(assigned func(storage.TopicPartition) uuid.UUID) {
 	for _, e := range m.all() {
 		tp := e.log.TopicPartition()
@@ -222,7 +228,7 @@ func (m *Manager) FinishMoves(assigned func(storage.TopicPartition) uuid.UUID) {
 			continue
 		}
 		if current := m.entry(tp); current != nil {
-			current.log.PauseCleaning()
+			current.log.PauseCleaning() // this move is still copying
 			continue
 		}
 		if dir := assigned(tp); dir != e.dir.ID && !dir.Reserved() {
@@ -236,14 +242,14 @@ func (m *Manager) FinishMoves(assigned func(storage.TopicPartition) uuid.UUID) {
 
 // promote makes a future log the current log of its partition.
 func (m *Manager) promote(e *entry) error {
-	m.changes.Lock()
-	defer m.changes.Unlock()
+	m.changesMu.Lock()
+	defer m.changesMu.Unlock()
 	if err := e.log.Close(); err != nil {
 		return err
 	}
-	m.unregister(e.log.TopicPartition(), true)
+	m.unregister(e.log.TopicPartition(), futureLog)
 	r := replacement{m: m, old: e, end: e.log.EndOffset()}
-	l, err := r.open(e.dir, e.log.Dir(), true)
+	l, err := r.open(e.dir, e.log.Dir(), true /* clean */)
 	if err == nil {
 		m.events.log(moveFinished, l.TopicPartition(), "the move was interrupted after its copy was complete", "to", e.dir.Path)
 	}

@@ -33,38 +33,40 @@ const createConcurrency = 32
 
 // Open is OpenAll for one partition.
 func (m *Manager) Open(tp storage.TopicPartition, topicID, dirID uuid.UUID, settings config.Topic) (*storage.Log, error) {
-	o := m.OpenAll([]OpenRequest{{tp, topicID, dirID, settings}})
-	return o[0].Log, o[0].Err
+	results := m.OpenAll([]OpenRequest{{tp, topicID, dirID, settings}})
+	return results[0].Log, results[0].Err
 }
 
-// OpenAll returns the logs of distinct partitions, in order, with their checkpointed high
-// watermarks. It creates missing logs in the assigned directory, or else in the one with the fewest
-// logs.
+// OpenAll returns the log for each request, in the same order. The requests must name distinct
+// partitions. A log that was loaded from disk is given its topic's settings, and has its
+// checkpointed high watermark. A missing log is created in the assigned directory or, without an
+// assignment, in the directory with the fewest logs.
 //
-// Errors: INCONSISTENT_TOPIC_ID if the existing log has another topic id; KAFKA_STORAGE_ERROR, also
-// if the log may be in an offline directory.
+// Errors: INCONSISTENT_TOPIC_ID if the existing log has another topic id. KAFKA_STORAGE_ERROR after
+// a disk error, or if the log may be in an offline directory.
 func (m *Manager) OpenAll(requests []OpenRequest) []OpenResult {
-	m.changes.Lock()
-	defer m.changes.Unlock()
+	m.changesMu.Lock()
+	defer m.changesMu.Unlock()
 	results, dirs := make([]OpenResult, len(requests)), make([]*directory, len(requests))
-	chosen := map[*directory]int{}
+	plannedLogs := map[*directory]int{}
 	for i := range requests {
-		w, o := &requests[i], &results[i]
-		if storage.TierUnavailable(w.Settings) {
-			o.Err = fmt.Errorf("open log of %s: %w: %w", w, kerr.KafkaStorageError, storage.ErrTiered)
+		request, result := &requests[i], &results[i]
+		if storage.TierUnavailable(request.Settings) {
+			result.Err = fmt.Errorf("open log of %s: %w: %w", request, kerr.KafkaStorageError, storage.ErrTiered)
 			continue
 		}
-		if e := m.entry(w.TopicPartition); e != nil {
-			o.Log, o.Err = e.log, m.reopen(e, w.TopicID, m.logConfig(w.Settings))
+		if e := m.entry(request.TopicPartition); e != nil {
+			result.Log, result.Err = e.log, m.adoptLoaded(e, request.TopicID, m.logConfig(request.Settings))
 			continue
 		}
-		dirs[i], o.Err = m.chooseDirectory(w.TopicPartition, w.Directory, chosen)
-		if o.Err != nil {
-			o.Err = fmt.Errorf("create log of %s: %w: %w", w, kerr.KafkaStorageError, o.Err)
+		dirs[i], result.Err = m.chooseDirectory(request.TopicPartition, request.Directory, plannedLogs)
+		if result.Err != nil {
+			result.Err = fmt.Errorf("create log of %s: %w: %w", request, kerr.KafkaStorageError, result.Err)
 		}
-		chosen[dirs[i]]++
+		plannedLogs[dirs[i]]++
 	}
-	// The directories were chosen above, so the placement does not depend on scheduling.
+	// Only the creation runs in parallel. The directories were chosen one by one above, so the
+	// placement is deterministic.
 	m.env.Each("make-log", createConcurrency, len(requests), func(i int) {
 		if dirs[i] != nil {
 			results[i] = m.createAndAdd(dirs[i], &requests[i])
@@ -74,21 +76,22 @@ func (m *Manager) OpenAll(requests []OpenRequest) []OpenResult {
 }
 
 // createAndAdd creates a partition's log in dir and registers it.
-func (m *Manager) createAndAdd(dir *directory, w *OpenRequest) OpenResult {
-	l, err := m.create(dir, w.String(), w.TopicPartition, w.TopicID, m.logConfig(w.Settings))
+func (m *Manager) createAndAdd(dir *directory, request *OpenRequest) OpenResult {
+	l, err := m.create(dir, request.String(), request.TopicPartition, request.TopicID, m.logConfig(request.Settings))
 	if err == nil {
-		err = m.add(l, dir, false)
+		err = m.add(l, dir, currentLog)
 	}
 	if err != nil {
 		m.fail(dir, err)
-		return OpenResult{Err: fmt.Errorf("create log of %s in %s: %w: %w", w, dir.Path, kerr.KafkaStorageError, err)}
+		return OpenResult{Err: fmt.Errorf("create log of %s in %s: %w: %w", request, dir.Path, kerr.KafkaStorageError, err)}
 	}
-	m.env.Logger().Debug("Created log", "partition", w.TopicPartition, "dir", dir.Path)
+	m.env.Logger().Debug("Created log", "partition", request.TopicPartition, "dir", dir.Path)
 	return OpenResult{Log: l}
 }
 
-// reopen gives a loaded log its topic's id and settings.
-func (m *Manager) reopen(e *entry, topicID uuid.UUID, cfg storage.LogConfig) error {
+// adoptLoaded checks that a loaded log belongs to the topic with the given id, and gives it the
+// topic's settings. A log without a topic id is given this one.
+func (m *Manager) adoptLoaded(e *entry, topicID uuid.UUID, cfg storage.LogConfig) error {
 	current := e.log.TopicID()
 	if current.IsZero() && !topicID.IsZero() {
 		if err := e.log.AssignTopicID(topicID); err != nil {
@@ -107,11 +110,16 @@ func (m *Manager) reopen(e *entry, topicID uuid.UUID, cfg storage.LogConfig) err
 	return nil
 }
 
-// chooseDirectory picks the directory for a new log; a choice made with Prefer comes first. If the
-// assigned directory is not online while some directory is offline, the log may be there, and this
-// fails: an empty replacement could become leader and lose committed records. chosen counts the
-// logs about to be created in each directory.
-func (m *Manager) chooseDirectory(tp storage.TopicPartition, id uuid.UUID, chosen map[*directory]int) (*directory, error) {
+// chooseDirectory picks the directory for a new log. In order of preference, that is the directory
+// set with Prefer, the assigned directory, and the directory with the fewest logs. plannedLogs
+// counts the logs that are about to be created in each directory.
+//
+// It fails if the assigned directory is not among the online ones while some directory is offline.
+// The partition's records may be in that offline directory, and an empty log in their place could
+// become leader and lose committed records.
+func (m *Manager) chooseDirectory(
+	tp storage.TopicPartition, assigned uuid.UUID, plannedLogs map[*directory]int,
+) (*directory, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	preferred := m.preferred[tp]
@@ -127,20 +135,22 @@ func (m *Manager) chooseDirectory(tp storage.TopicPartition, id uuid.UUID, chose
 		switch {
 		case d.err != nil || m.stopped:
 			offline++
-		case d.ID == id && !id.Reserved():
+		case d.ID == assigned && !assigned.Reserved():
 			return d, nil
 		case d.Cordoned:
 			cordoned = cmp.Or(cordoned, d)
-		case best == nil || len(d.logs)+chosen[d] < len(best.logs)+chosen[best]:
+		case best == nil || len(d.logs)+plannedLogs[d] < len(best.logs)+plannedLogs[best]:
 			best = d
 		}
 	}
 	switch {
-	case offline > 0 && offline < len(m.dirs) && id != uuid.DirUnassigned:
-		return nil, fmt.Errorf("its assigned directory %s is not online, and may hold its records", id)
+	case offline > 0 && offline < len(m.dirs) && assigned != uuid.DirUnassigned:
+		return nil, fmt.Errorf("its assigned directory %s is not online, and may hold its records", assigned)
 	case best == nil && cordoned == nil:
 		return nil, errors.New("no log directory is online")
-	case best == nil: // the controller placed the replica before it learned of the cordon
+	case best == nil:
+		// Every online directory is cordoned. Use one anyway, because the controller placed the
+		// replica here before it learned of that.
 		return cordoned, nil
 	}
 	return best, nil
@@ -164,7 +174,8 @@ func (m *Manager) create(
 	if err != nil || topicID.IsZero() {
 		return l, err
 	}
-	// This also syncs the directory, so a crash cannot lose the first segment and keep later ones.
+	// Writing the topic id also syncs the directory. That makes the first segment durable, so a
+	// crash cannot lose it while keeping later segments.
 	if err := l.AssignTopicID(topicID); err != nil {
 		return nil, errors.Join(err, l.CloseFiles())
 	}
@@ -183,7 +194,8 @@ func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, e
 // errDuplicate reports that two directories hold a future log of the same partition.
 var errDuplicate = errors.New("duplicate log directories")
 
-// add registers a log. If that fails, it closes the log.
+// add registers a log, or closes it if that fails. A second current log of the same partition is
+// kept in m.duplicates, and a second future log fails with errDuplicate.
 func (m *Manager) add(l *storage.Log, dir *directory, future bool) error {
 	m.mu.Lock()
 	byPartition := m.entries(future)
@@ -194,7 +206,7 @@ func (m *Manager) add(l *storage.Log, dir *directory, future bool) error {
 	}
 	if other != nil && err == nil && !future {
 		if !l.HasOtherTopicID(other.log) {
-			m.lostRecords.Store(true) // the log that stays may lack records that the other has
+			m.lostRecords.Store(true) // the log that is kept may lack records that the other one has
 		}
 		m.duplicates = append(m.duplicates, &entry{log: l, dir: dir})
 		m.mu.Unlock()

@@ -2,8 +2,8 @@ package logdir
 
 import "log/slog"
 
-// logDetails logs an event that the main log only summarizes. The line goes to
-// state.change.logger, because of this file's name.
+// logDetails writes the DEBUG line for one partition of an event that is only summarized at INFO.
+// The log handler assigns the line to state.change.logger because of this file's name.
 func logDetails(logger *slog.Logger, kind eventKind, attrs []any) {
 	logger.Debug("Changed log", append([]any{"event", string(kind)}, attrs...)...)
 }

@@ -11,17 +11,19 @@ import (
 // CleanerStats describes the work of log compaction.
 func (m *Manager) CleanerStats() cleaner.Stats { return m.cleaner.Stats() }
 
-// Usage is a log directory with the sums of its logs. Total and Usable are -1 if unknown.
+// Usage describes a log directory, with totals instead of a list of its logs.
 type Usage struct {
-	Path                string
-	Err                 error // set if it is offline
-	Cordoned            bool
-	Uncleanable         int
-	Logs, ToLoad        int
-	Size, Total, Usable int64
+	Path          string
+	Err           error // set if it is offline
+	Cordoned      bool
+	Uncleanable   int   // the number of logs whose compaction has failed
+	Logs, ToLoad  int   // the number of open logs, and of logs that are still to be loaded
+	Size          int64 // the bytes in its logs
+	Total, Usable int64 // the size of its volume and the free space on it, in bytes; -1 if unknown
 }
 
-// Usage is Directories without the sorted list of logs, for callers that ask every second.
+// Usage describes all directories. It is cheaper than Directories, which sorts and lists the logs,
+// so it suits callers that ask every second.
 func (m *Manager) Usage() []Usage {
 	all, anyUncleanable := make([]Usage, len(m.dirs)), len(m.cleaner.Uncleanable()) > 0
 	for i, d := range m.dirs {

@@ -9,71 +9,78 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 )
 
-// ErrMemoryLimit rejects a producer that is new to a partition. All clients retry
-// NOT_ENOUGH_REPLICAS.
+// ErrMemoryLimit rejects a producer that is new to a partition when the broker has no memory for
+// its state. It uses the code NOT_ENOUGH_REPLICAS, because all clients retry that error.
 var ErrMemoryLimit = fmt.Errorf("the broker's producer state is at its memory limit: %w", kerr.NotEnoughReplicas)
 
 const (
-	// entryBytes is an Entry, its slot in the map, and its share of the ledger.
+	// entryBytes is the memory for one producer in one partition: an Entry, its slot in the map,
+	// and its share of Ledger.producers.
 	entryBytes = 224
-	// orderWindowMs is how long the later batches of a refused producer may still be in flight.
+	// orderWindowMs is how long after a producer's batch was refused its later batches may still be
+	// in flight.
 	orderWindowMs = 5000
 )
 
-// Ledger charges the producer state of all logs of a broker to one budget. A nil Ledger bounds
-// nothing.
+// Ledger accounts for the memory of the producer state of all logs of a broker, and charges it to
+// one budget. A nil Ledger imposes no limit.
 type Ledger struct {
 	budget *budget.Budget
 
-	mu        sync.Mutex
-	uses      map[int64]usage // by producer id
-	peak      int
-	refusedMs int64 // when any producer was last rejected, or 0
+	mu            sync.Mutex
+	producers     map[int64]usage // by producer id
+	peak          int             // the largest size of producers since it was allocated
+	lastRefusalMs int64           // when any producer was last refused, or 0
 }
 
 // usage counts one producer's state across the logs of a broker.
 type usage struct {
-	count int32 // entries and verifications
-	// refusedMs is the ledger's refusedMs when the producer was first added. Later rejections of
-	// new producers cannot have been its own.
-	refusedMs int64
+	count int32 // the number of its entries and verifications, in all logs together
+	// refusalBeforeAddMs is Ledger.lastRefusalMs at the time when this producer was first added.
+	// That refusal may have been of this producer. Any later refusal of a new producer was of
+	// another one.
+	refusalBeforeAddMs int64
 }
 
 // NewLedger returns a ledger without producers.
-func NewLedger(b *budget.Budget) *Ledger { return &Ledger{budget: b, uses: map[int64]usage{}} }
+func NewLedger(b *budget.Budget) *Ledger { return &Ledger{budget: b, producers: map[int64]usage{}} }
 
-// fits reports whether the budget has space for an entry. It favours a producer that another
-// partition already has.
-func (l *Ledger) fits(id, nowMs int64) (u usage, ok bool) {
+// checkSpace reports whether the budget has space for another entry of a producer, and notes the
+// time if it has not. The budget grants more to a producer that some other partition already knows
+// than to a new one. checkSpace also returns the producer's current usage.
+func (l *Ledger) checkSpace(id, nowMs int64) (u usage, ok bool) {
 	if l == nil {
 		return u, true
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	standing := budget.New
-	u = l.uses[id]
+	u = l.producers[id]
 	if u.count > 0 {
 		standing = budget.Established
 	}
 	ok = l.budget.Fits(standing, entryBytes)
 	if !ok {
-		l.refusedMs = nowMs
+		l.lastRefusalMs = nowMs
 	}
 	return u, ok
 }
 
+// add charges one entry of a producer. admitted is true if the entry has passed checkSpace, and
+// false for state that cannot be refused, such as that loaded from disk or replicated from the
+// leader.
 func (l *Ledger) add(id int64, admitted bool) {
 	if l == nil {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	u := l.uses[id]
+	u := l.producers[id]
 	u.count++
 	if u.count == 1 {
-		u.refusedMs = l.refusedMs
+		u.refusalBeforeAddMs = l.lastRefusalMs
 	}
-	l.uses[id] = u
+	l.producers[id] = u
 	if admitted {
 		l.budget.Add(entryBytes)
 	} else {
@@ -87,19 +94,20 @@ func (l *Ledger) remove(id int64) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.peak = max(l.peak, len(l.uses))
-	if u := l.uses[id]; u.count > 1 {
+	l.peak = max(l.peak, len(l.producers))
+	if u := l.producers[id]; u.count > 1 {
 		u.count--
-		l.uses[id] = u
+		l.producers[id] = u
 	} else {
-		delete(l.uses, id)
-		l.uses, l.peak = shrunk(l.uses, l.peak)
+		delete(l.producers, id)
+		l.producers, l.peak = shrinkMap(l.producers, l.peak)
 	}
 	l.budget.Add(-entryBytes)
 }
 
-// shrunk copies a map that has lost most of its entries, because a map never gives memory back.
-func shrunk[V any](m map[int64]V, peak int) (_ map[int64]V, newPeak int) {
+// shrinkMap returns a smaller copy of m if m has less than a quarter of its peak size left, and
+// otherwise m itself. A Go map never releases the memory of deleted entries.
+func shrinkMap[V any](m map[int64]V, peak int) (_ map[int64]V, newPeak int) {
 	if peak < 64 || len(m) > peak/4 {
 		return m, peak
 	}
@@ -108,54 +116,61 @@ func shrunk[V any](m map[int64]V, peak int) (_ map[int64]V, newPeak int) {
 	return small, len(m)
 }
 
-// admit decides whether a producer that this log does not know may start with a sequence. An
-// unknown producer may start anywhere, so after a refusal a later batch must not overtake the
-// refused first one. Refusals of new producers do not hold back one that the broker has known for
-// longer.
-func (p *State) admit(id int64, sequence int32, nowMs int64) error {
-	u, ok := p.Ledger.fits(id, nowMs)
+// admitUnknown decides whether a producer that this log does not know may write a batch with the
+// given base sequence. It refuses the producer if the memory budget is used up.
+//
+// It also keeps a producer's batches in order. The log accepts any first sequence from an unknown
+// producer, so if the first batch was refused and memory then became free, the second batch could
+// overtake it. For orderWindowMs after a refusal, a batch with a sequence above 0 is therefore
+// refused too, if the earlier refusal may have been of the same producer.
+func (p *State) admitUnknown(id int64, sequence int32, nowMs int64) error {
+	u, ok := p.Ledger.checkSpace(id, nowMs)
 	if !ok {
-		p.refusedMs = nowMs
+		p.lastRefusalMs = nowMs
 		if u.count > 0 {
-			p.refusedKnownMs = nowMs
+			p.lastKnownRefusalMs = nowMs
 		}
 		return ErrMemoryLimit
 	}
 	recent := func(ms int64) bool { return ms != 0 && nowMs >= ms && nowMs-ms < orderWindowMs }
-	wasNew := u.count == 0 || recent(u.refusedMs)
-	if sequence > 0 && (recent(p.refusedKnownMs) || wasNew && recent(p.refusedMs)) {
+	// A producer that the broker has known for longer than the window cannot have been refused as a
+	// new one.
+	wasNew := u.count == 0 || recent(u.refusalBeforeAddMs)
+	if sequence > 0 && (recent(p.lastKnownRefusalMs) || wasNew && recent(p.lastRefusalMs)) {
 		return ErrMemoryLimit
 	}
 	return nil
 }
 
-// Admit charges a new producer before the leader appends a batch that Check has accepted. It fails
-// with ErrMemoryLimit.
+// Admit checks that there is memory for the producer of a batch that Check has accepted, before the
+// leader appends the batch. It fails with ErrMemoryLimit. The memory is charged later, by Update.
 func (p *State) Admit(id int64, sequence int32, o AppendOptions, nowMs int64) error {
 	if p.Ledger == nil || id < 0 || p.Entries[id] != nil {
 		return nil
 	}
 	switch {
-	case o.Verification != nil: // StartVerification has admitted it
+	case o.Verification != nil: // StartVerification has already admitted the producer
 	case o.Origin != FromClient:
-		// A marker cannot be refused. It counts as stored state, which leaves known producers their
-		// share.
+		// A coordinator's batch, such as a transaction marker, cannot be refused. It is not noted
+		// as admitted, so Update charges it as stored state, which does not use up the part of the
+		// budget that is kept for known producers.
 		id = -1
 	default:
-		if err := p.admit(id, sequence, nowMs); err != nil {
+		if err := p.admitUnknown(id, sequence, nowMs); err != nil {
 			return err
 		}
 	}
-	p.admitted = id
+	p.lastAdmittedID = id
 	return nil
 }
 
-// Release removes the state from its ledger when the log closes.
+// Release returns the state's memory to the Ledger when the log closes.
 func (p *State) Release() {
 	p.uncharge()
 	p.Ledger = nil
 }
 
+// uncharge returns the memory of all entries and verifications to the Ledger.
 func (p *State) uncharge() {
 	for id := range p.Entries {
 		p.Ledger.remove(id)

@@ -10,11 +10,16 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// A producer snapshot consists of a version, a CRC-32C of the rest, a count and the entries.
+// A producer snapshot consists of a header and one entry for each producer.
 const (
 	producerSnapshotVersion = 1
-	producerSnapshotHeader  = 2 + 4 + 4
-	producerSnapshotEntry   = 8 + 2 + 4 + 8 + 4 + 8 + 4 + 8
+	// The header has the version, a CRC-32C of everything after the CRC, and the number of entries.
+	producerSnapshotHeader = 2 + 4 + 4
+	snapshotCRCAt          = 2
+	snapshotCountAt        = 6
+	// An entry has the producer id, epoch, last sequence, last offset, offset delta, timestamp,
+	// coordinator epoch and the first offset of the open transaction.
+	producerSnapshotEntry = 8 + 2 + 4 + 8 + 4 + 8 + 4 + 8
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -32,11 +37,11 @@ func (p *State) EncodeSnapshot() []byte {
 	slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Compare(a.ID, b.ID) })
 	b := make([]byte, producerSnapshotHeader, producerSnapshotHeader+len(entries)*producerSnapshotEntry)
 	binary.BigEndian.PutUint16(b, producerSnapshotVersion)
-	binary.BigEndian.PutUint32(b[6:], uint32(len(entries)))
+	binary.BigEndian.PutUint32(b[snapshotCountAt:], uint32(len(entries)))
 	for _, e := range entries {
 		last := Batch{lastSequence: record.NoSequence, LastOffset: -1}
-		if e.Kept > 0 {
-			last = e.batches[e.Kept-1]
+		if e.BatchCount > 0 {
+			last = e.batches[e.BatchCount-1]
 		}
 		b = binary.BigEndian.AppendUint64(b, uint64(e.ID))
 		b = binary.BigEndian.AppendUint16(b, uint16(e.Epoch))
@@ -47,7 +52,7 @@ func (p *State) EncodeSnapshot() []byte {
 		b = binary.BigEndian.AppendUint32(b, uint32(e.CoordinatorEpoch))
 		b = binary.BigEndian.AppendUint64(b, uint64(e.TxnStart))
 	}
-	binary.BigEndian.PutUint32(b[2:], crc32.Checksum(b[6:], castagnoli))
+	binary.BigEndian.PutUint32(b[snapshotCRCAt:], crc32.Checksum(b[snapshotCountAt:], castagnoli))
 	return b
 }
 
@@ -55,10 +60,10 @@ func (p *State) EncodeSnapshot() []byte {
 func (p *State) LoadSnapshot(b []byte, nowMs int64) error {
 	p.Reset()
 	if len(b) < producerSnapshotHeader || binary.BigEndian.Uint16(b) != producerSnapshotVersion ||
-		binary.BigEndian.Uint32(b[2:]) != crc32.Checksum(b[6:], castagnoli) {
+		binary.BigEndian.Uint32(b[snapshotCRCAt:]) != crc32.Checksum(b[snapshotCountAt:], castagnoli) {
 		return ErrBadSnapshot
 	}
-	count := int(binary.BigEndian.Uint32(b[6:]))
+	count := int(binary.BigEndian.Uint32(b[snapshotCountAt:]))
 	b = b[producerSnapshotHeader:]
 	if len(b) != count*producerSnapshotEntry {
 		return ErrBadSnapshot
@@ -70,15 +75,15 @@ func (p *State) LoadSnapshot(b []byte, nowMs int64) error {
 	for ; len(b) > 0; b = b[producerSnapshotEntry:] {
 		if e := parseSnapshotEntry(b); !p.expired(e, nowMs) {
 			if p.Entries[e.ID] == nil {
-				p.Ledger.add(e.ID, false)
+				p.Ledger.add(e.ID, false /* admitted */)
 			}
 			p.Entries[e.ID] = e
 			if e.TxnStart >= 0 {
-				p.open = append(p.open, e.TxnStart)
+				p.openTxnStarts = append(p.openTxnStarts, e.TxnStart)
 			}
 		}
 	}
-	slices.Sort(p.open)
+	slices.Sort(p.openTxnStarts)
 	return nil
 }
 

@@ -55,39 +55,39 @@ type Entry struct {
 	CoordinatorEpoch int32
 	lastTimestamp    int64
 	TxnStart         int64              // the first offset of the open transaction, or -1
-	Kept             int                // the number of valid elements in batches
+	BatchCount       int                // the number of valid elements in batches
 	batches          [batchesKept]Batch // oldest first
 }
 
 // LastSequence returns the producer's last sequence in its epoch, or record.NoSequence.
 func (e *Entry) LastSequence() int32 {
-	if e.Kept == 0 {
+	if e.BatchCount == 0 {
 		return record.NoSequence
 	}
-	return e.batches[e.Kept-1].lastSequence
+	return e.batches[e.BatchCount-1].lastSequence
 }
 
 // LastOffset returns the offset of the producer's last record in its epoch, or -1.
 func (e *Entry) LastOffset() int64 {
-	if e.Kept == 0 {
+	if e.BatchCount == 0 {
 		return -1
 	}
-	return e.batches[e.Kept-1].LastOffset
+	return e.batches[e.BatchCount-1].LastOffset
 }
 
 func (e *Entry) add(b Batch) {
-	if e.Kept == batchesKept {
+	if e.BatchCount == batchesKept {
 		copy(e.batches[:], e.batches[1:])
-		e.Kept--
+		e.BatchCount--
 	}
-	e.batches[e.Kept] = b
-	e.Kept++
+	e.batches[e.BatchCount] = b
+	e.BatchCount++
 }
 
 // setEpoch switches to an epoch. A new epoch restarts the sequences.
 func (e *Entry) setEpoch(epoch int16) {
 	if e.Epoch != epoch {
-		e.Epoch, e.Kept = epoch, 0
+		e.Epoch, e.BatchCount = epoch, 0
 	}
 }
 
@@ -103,50 +103,55 @@ type EndedTxn struct {
 type State struct {
 	Expiry  time.Duration
 	Entries map[int64]*Entry
-	// open holds the first offsets of the open transactions. Ended holds the transactions whose
-	// markers are not yet below the high watermark. Both are in offset order.
-	open  []int64
+	// openTxnStarts holds the first offsets of the open transactions, in ascending order.
+	openTxnStarts []int64
+	// Ended holds the transactions whose markers are in the log but not yet below the high
+	// watermark, in the order of their markers.
 	Ended []EndedTxn
-	// verifying holds the producers whose transaction is about to open here.
+	// verifying holds, by producer id, the verifications of transactions that have not written to
+	// this partition yet.
 	verifying map[int64]*Verification
 
-	// Ledger, which may be nil, is charged for Entries and verifying.
-	Ledger    *Ledger
-	admitted  int64 // the producer that Admit accepted last
-	refusedMs int64 // when a producer was last rejected for lack of memory, or 0
-	peak      int   // the largest size of Entries since it was allocated
+	// Ledger, which may be nil, accounts for the memory of Entries and verifying.
+	Ledger         *Ledger
+	lastAdmittedID int64 // the producer that Admit accepted last, or -1
+	lastRefusalMs  int64 // when this log last refused a producer for lack of memory, or 0
+	peak           int   // the largest size of Entries since it was allocated
 
-	refusedKnownMs int64 // likewise, for a producer that another log already has
+	// lastKnownRefusalMs is like lastRefusalMs, but counts only the refusals of producers that
+	// another log of this broker already knew.
+	lastKnownRefusalMs int64
 }
 
 // NewState returns an empty state.
-func NewState(expiry time.Duration) *State { return &State{Expiry: expiry, admitted: -1} }
+func NewState(expiry time.Duration) *State { return &State{Expiry: expiry, lastAdmittedID: -1} }
 
-// Check validates a leader's append. For a duplicate it returns the original batch and true. marker
-// is the batch's transaction marker, if any. An unknown producer may start at any sequence, a known
-// one must continue, and a new epoch must start at 0.
+// Check validates a batch that the leader is about to append. marker is the batch's transaction
+// marker, if it is one. If the batch is a duplicate, Check returns the original batch and true. An
+// unknown producer may start at any sequence number. A known producer must continue its sequence,
+// or start at 0 in a new epoch.
 //
 // Errors: INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_TXN_STATE,
 // TRANSACTION_COORDINATOR_FENCED.
-func (p *State) Check(b record.Batch, o AppendOptions, marker *record.EndTxn) (dup Batch, ok bool, err error) {
+func (p *State) Check(b record.Batch, o AppendOptions, marker *record.EndTxn) (original Batch, isDuplicate bool, err error) {
 	if !b.HasProducerID() {
-		return dup, false, nil
+		return original, false, nil
 	}
 	e := p.Entries[b.ProducerID()]
 	switch {
 	case e == nil:
-		return dup, false, p.checkVerified(b, o)
+		return original, false, p.checkVerified(b, o)
 	case marker != nil:
-		return dup, false, e.checkMarker(b.ProducerEpoch(), *marker, o.TransactionVersion)
+		return original, false, e.checkMarker(b.ProducerEpoch(), *marker, o.TransactionVersion)
 	case b.IsControl():
-		return dup, false, nil
+		return original, false, nil
 	}
 	if o.Origin == FromClient {
-		if dup, ok := e.findDuplicate(b); ok {
-			return dup, true, nil
+		if original, found := e.findDuplicate(b); found {
+			return original, true, nil
 		}
 	}
-	return dup, false, cmp.Or(p.checkVerified(b, o), e.checkData(b, o.Origin))
+	return original, false, cmp.Or(p.checkVerified(b, o), e.checkData(b, o.Origin))
 }
 
 func (e *Entry) checkData(b record.Batch, origin Origin) error {
@@ -170,8 +175,10 @@ func (e *Entry) staleEpochError(epoch int16) error {
 		e.ID, epoch, e.Epoch, kerr.InvalidProducerEpoch)
 }
 
-// checkMarker validates a transaction marker. From transaction version 2 on, a marker has a higher
-// epoch than its transaction, unless it is a retry or the epoch is exhausted (KIP-890, KIP-1228).
+// checkMarker validates a transaction marker. From transaction version 2 on, the coordinator bumps
+// the producer's epoch for each marker, so a marker must have a higher epoch than the open
+// transaction. The same epoch is allowed if no transaction is open, which makes the marker a retry,
+// or if the epoch cannot go any higher (KIP-890, KIP-1228).
 func (e *Entry) checkMarker(epoch int16, m record.EndTxn, transactionVersion int16) error {
 	sameEpochAllowed := transactionVersion < 2 || e.TxnStart < 0 || epoch == math.MaxInt16
 	if epoch < e.Epoch || epoch == e.Epoch && !sameEpochAllowed {
@@ -190,9 +197,9 @@ func (e *Entry) findDuplicate(b record.Batch) (Batch, bool) {
 		return Batch{}, false
 	}
 	first, last := b.BaseSequence(), b.LastSequence()
-	for _, k := range e.batches[:e.Kept] {
-		if k.lastSequence == last && k.firstSequence() == first {
-			return k, true
+	for _, remembered := range e.batches[:e.BatchCount] {
+		if remembered.lastSequence == last && remembered.firstSequence() == first {
+			return remembered, true
 		}
 	}
 	return Batch{}, false
@@ -207,6 +214,7 @@ func (e *Entry) checkSequence(b record.Batch) error {
 		return fmt.Errorf("producer %d started epoch %d (after %d) at sequence %d instead of 0: %w",
 			e.ID, b.ProducerEpoch(), e.Epoch, first, kerr.OutOfOrderSequenceNumber)
 	}
+	// The batch must continue the sequence, which wraps around from math.MaxInt32 to 0.
 	if last := e.LastSequence(); int64(first) != int64(last)+1 && (first != 0 || last != math.MaxInt32) {
 		return fmt.Errorf("producer %d sent sequence %d after sequence %d: %w", e.ID, first, last, kerr.OutOfOrderSequenceNumber)
 	}
@@ -216,7 +224,7 @@ func (e *Entry) checkSequence(b record.Batch) error {
 // Update applies a batch that has been appended. marker is its transaction marker, if any.
 func (p *State) Update(b record.Batch, marker *record.EndTxn) {
 	if !b.HasProducerID() || b.IsControl() && marker == nil {
-		return // the cleaner leaves control batches empty
+		return // a control batch has no marker if compaction has emptied it
 	}
 	if b.IsTransactional() {
 		p.endVerification(b)
@@ -228,7 +236,7 @@ func (p *State) Update(b record.Batch, marker *record.EndTxn) {
 	if e == nil {
 		e = &Entry{ID: b.ProducerID(), Epoch: b.ProducerEpoch(), CoordinatorEpoch: -1, TxnStart: -1}
 		p.Entries[e.ID] = e
-		p.Ledger.add(e.ID, e.ID == p.admitted)
+		p.Ledger.add(e.ID, e.ID == p.lastAdmittedID)
 	}
 	if marker != nil {
 		p.endTxn(e, b, *marker)
@@ -237,7 +245,7 @@ func (p *State) Update(b record.Batch, marker *record.EndTxn) {
 		e.add(Batch{b.LastSequence(), b.LastOffsetDelta(), b.LastOffset(), b.MaxTimestamp()})
 		if b.IsTransactional() && e.TxnStart < 0 {
 			e.TxnStart = b.BaseOffset()
-			p.open = append(p.open, e.TxnStart)
+			p.openTxnStarts = append(p.openTxnStarts, e.TxnStart)
 		}
 	}
 	e.lastTimestamp = b.MaxTimestamp()
@@ -256,27 +264,27 @@ func (p *State) endTxn(e *Entry, b record.Batch, m record.EndTxn) {
 
 // closeTxn removes a producer's transaction from the open ones.
 func (p *State) closeTxn(e *Entry) {
-	if i := slices.Index(p.open, e.TxnStart); i >= 0 {
-		p.open = slices.Delete(p.open, i, i+1)
+	if i := slices.Index(p.openTxnStarts, e.TxnStart); i >= 0 {
+		p.openTxnStarts = slices.Delete(p.openTxnStarts, i, i+1)
 	}
 	e.TxnStart = -1
 }
 
-// StableAfter returns the last stable offset after the marker of t, the transaction that ended
-// last.
+// StableAfter returns the last stable offset just after the marker of t. t must be the transaction
+// that has ended most recently.
 func (p *State) StableAfter(t EndedTxn) int64 {
-	if len(p.open) > 0 {
-		return p.open[0]
+	if len(p.openTxnStarts) > 0 {
+		return p.openTxnStarts[0]
 	}
 	return t.Marker + 1
 }
 
-// FirstUndecided returns the first offset of any transaction that is open or whose marker is
-// uncommitted.
+// FirstUndecided returns the first offset of the earliest transaction that is open or whose marker
+// is not committed yet, and false if there is none.
 func (p *State) FirstUndecided() (int64, bool) {
 	first := int64(math.MaxInt64)
-	if len(p.open) > 0 {
-		first = p.open[0]
+	if len(p.openTxnStarts) > 0 {
+		first = p.openTxnStarts[0]
 	}
 	for _, t := range p.Ended {
 		first = min(first, t.FirstOffset)
@@ -309,7 +317,7 @@ func (p *State) Expire(nowMs int64) {
 			p.Ledger.remove(id)
 		}
 	}
-	p.Entries, p.peak = shrunk(p.Entries, peak)
+	p.Entries, p.peak = shrinkMap(p.Entries, peak)
 }
 
 func (p *State) expired(e *Entry, nowMs int64) bool {
@@ -319,7 +327,7 @@ func (p *State) expired(e *Entry, nowMs int64) bool {
 // Reset drops all state.
 func (p *State) Reset() {
 	p.uncharge()
-	p.Entries, p.open, p.Ended, p.verifying = nil, nil, nil, nil
+	p.Entries, p.openTxnStarts, p.Ended, p.verifying = nil, nil, nil, nil
 }
 
 // MarkerOf returns the transaction marker in a control batch, or nil for any other batch.
@@ -346,7 +354,8 @@ type AppendOptions struct {
 	ProduceVersion int16
 	// TransactionVersion comes from WriteTxnMarkers, and applies to markers.
 	TransactionVersion int16
-	// DeferFlush leaves flush.messages to the caller: see Log.NeedsFlush and Log.GroupFlush.
+	// DeferFlush makes the append skip the fsync that flush.messages may require. The caller must
+	// then check Log.NeedsFlush and call Log.GroupFlush.
 	DeferFlush bool
 	// Verification is the result of StartVerification for a transactional batch, or nil to skip
 	// verification.

@@ -7,22 +7,28 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 )
 
-// Verification guards the first write of a transaction to a partition (KIP-890). The leader starts
-// one, asks the transaction coordinator, and presents it with the batch. A marker that arrives in
-// between invalidates it, so a late write cannot open a transaction that nobody will end.
+// Verification protects the first write of a transaction to a partition (KIP-890). The leader calls
+// StartVerification, asks the transaction coordinator whether the partition belongs to the
+// transaction, and then appends the batch together with the Verification. A marker that arrives
+// between those steps invalidates the Verification, and the append fails. Otherwise the late batch
+// would open a transaction that no coordinator would ever end.
 type Verification struct {
 	epoch          int16
-	lowestSequence int32 // of the batches awaiting verification; the first write must not skip it
-	bumpsEpoch     bool  // transaction version 2
+	lowestSequence int32 // the lowest sequence of the waiting batches; no later batch may be written first
+	bumpsEpoch     bool  // the producer uses transaction version 2, which bumps the epoch for each transaction
 	startedMs      int64
 }
 
-// alreadyOpen stands for a transaction that needs no verification, as long as it stays open.
+// alreadyOpen is the Verification for a producer whose transaction is already open in this
+// partition. The coordinator need not be asked. The append fails if the transaction has ended by
+// then.
 var alreadyOpen = new(Verification)
 
 // Needed reports whether the transaction coordinator has to be asked.
 func (v *Verification) Needed() bool { return v != alreadyOpen }
 
+// inTransaction reports whether a producer has an open transaction in the given epoch. It fails if
+// that epoch is outdated.
 func (p *State) inTransaction(producerID int64, epoch int16) (bool, error) {
 	e := p.Entries[producerID]
 	if e != nil && epoch < e.Epoch {
@@ -31,7 +37,8 @@ func (p *State) inTransaction(producerID int64, epoch int16) (bool, error) {
 	return e != nil && e.Epoch == epoch && e.TxnStart >= 0, nil
 }
 
-// checkVerified refuses a batch that would open a transaction with an invalidated verification.
+// checkVerified refuses a batch that would open a transaction although its Verification has been
+// invalidated, or although an earlier batch of that transaction is still missing.
 func (p *State) checkVerified(b record.Batch, o AppendOptions) error {
 	v, id := o.Verification, b.ProducerID()
 	if v == nil {
@@ -44,7 +51,7 @@ func (p *State) checkVerified(b record.Batch, o AppendOptions) error {
 		return fmt.Errorf("the transaction of producer %d ended before its batch arrived: %w", id, kerr.InvalidTxnState)
 	}
 	e := p.Entries[id]
-	startsAtZero := v.bumpsEpoch && (e == nil || e.Kept == 0)
+	startsAtZero := v.bumpsEpoch && (e == nil || e.BatchCount == 0)
 	if first := b.BaseSequence(); o.Origin == FromClient && (first > v.lowestSequence || startsAtZero && first != 0) {
 		return fmt.Errorf("sequence %d of producer %d is not the first of its transaction: %w",
 			first, id, kerr.OutOfOrderSequenceNumber)
@@ -52,9 +59,10 @@ func (p *State) checkVerified(b record.Batch, o AppendOptions) error {
 	return nil
 }
 
-// endVerification drops the verification that a transactional batch completes or invalidates. In
-// transaction version 2 a marker has the epoch of the next transaction, whose verification must
-// stay.
+// endVerification drops the producer's Verification when a transactional batch is appended: a data
+// batch completes it, and a marker invalidates it. The exception is a marker of transaction version
+// 2 with the Verification's own epoch. Such a marker ends the previous transaction and already
+// carries the next one's epoch, so the Verification belongs to the next transaction and stays.
 func (p *State) endVerification(b record.Batch) {
 	v := p.verifying[b.ProducerID()]
 	if v == nil || b.IsControl() && v.bumpsEpoch && v.epoch == b.ProducerEpoch() {
@@ -64,7 +72,7 @@ func (p *State) endVerification(b record.Batch) {
 	p.Ledger.remove(b.ProducerID())
 }
 
-// expireVerifications drops verifications that no write followed.
+// expireVerifications drops the verifications that have not been followed by a write within Expiry.
 func (p *State) expireVerifications(nowMs int64) {
 	for id, v := range p.verifying {
 		if nowMs-v.startedMs >= p.Expiry.Milliseconds() {
@@ -74,7 +82,8 @@ func (p *State) expireVerifications(nowMs int64) {
 	}
 }
 
-// StartVerification returns the guard that a transactional batch must present in AppendOptions.
+// StartVerification returns the Verification that the append of a transactional batch must pass in
+// AppendOptions.
 // Errors: INVALID_PRODUCER_EPOCH, ErrMemoryLimit.
 func (p *State) StartVerification(
 	producerID int64, epoch int16, sequence int32, bumpsEpoch bool, nowMs int64,
@@ -86,11 +95,11 @@ func (p *State) StartVerification(
 	switch {
 	case v == nil:
 		if p.Entries[producerID] == nil {
-			if err := p.admit(producerID, sequence, nowMs); err != nil {
+			if err := p.admitUnknown(producerID, sequence, nowMs); err != nil {
 				return nil, err
 			}
 		}
-		p.Ledger.add(producerID, true)
+		p.Ledger.add(producerID, true /* admitted */)
 		v = &Verification{epoch, sequence, bumpsEpoch, nowMs}
 		if p.verifying == nil {
 			p.verifying = make(map[int64]*Verification)

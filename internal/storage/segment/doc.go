@@ -1,4 +1,4 @@
-// Package segment owns one segment: a file of batches with its indexes. storage.Log changes it
-// under the log's lock; readers, the cleaner and the offline check need no lock. A segment knows
-// nothing of other segments.
+// Package segment owns one segment: a file of batches with its indexes. storage.Log changes a
+// segment under the log's lock. Readers, the cleaner and the command `ottla storage check` read it
+// without that lock. A segment knows nothing of other segments.
 package segment

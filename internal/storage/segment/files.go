@@ -15,7 +15,8 @@ func (s *Segment) FileList() []*filecache.File {
 	return []*filecache.File{&s.Log, &s.Offsets.File, &s.Times.File, &s.Txns.File}
 }
 
-// Rename gives all files the extra suffix mark, the records file first.
+// Rename renames all files so that they have mark, such as .swap, as their extra suffix; "" removes
+// the extra suffix. The records file is renamed first.
 func (s *Segment) Rename(mark string) error {
 	for _, f := range s.FileList() {
 		if err := f.Rename(mark); err != nil {
@@ -25,7 +26,8 @@ func (s *Segment) Rename(mark string) error {
 	return nil
 }
 
-// Complete seals a cleaned segment, and syncs its files and their directory.
+// Complete finishes a segment that compaction has written: it seals the segment, and syncs its
+// files and their directory.
 func (s *Segment) Complete() error {
 	if err := errors.Join(s.Seal(), s.Sync()); err != nil {
 		return err
@@ -44,9 +46,11 @@ func (s *Segment) Remove() error {
 	return errors.Join(errs...)
 }
 
-// MarkDeleted renames the files with the .deleted suffix. If the segment has aborted transactions,
-// the rename of the records is synced first: were a crash to bring them back without the
-// transaction index, they would count as committed. The other indexes can be rebuilt.
+// MarkDeleted adds the suffix .deleted to the names of the files. If the segment has aborted
+// transactions, the rename of the records file is made durable before the transaction index is
+// renamed. Otherwise a crash could bring the records back without that index, and the aborted
+// records would count as committed. The other indexes need no such care, because a start rebuilds
+// them if they are missing.
 func (s *Segment) MarkDeleted() error {
 	var errs []error
 	for _, suffix := range []string{layout.LogSuffix, layout.OffsetIndexSuffix, layout.TimeIndexSuffix, layout.TxnIndexSuffix} {
@@ -63,7 +67,7 @@ func (s *Segment) MarkDeleted() error {
 	return errors.Join(errs...)
 }
 
-// RemoveMarked removes the files of a deleted segment.
+// RemoveMarked removes the files that MarkDeleted has renamed.
 func (s *Segment) RemoveMarked() error {
 	var errs []error
 	for _, suffix := range []string{layout.LogSuffix, layout.OffsetIndexSuffix, layout.TimeIndexSuffix, layout.TxnIndexSuffix} {

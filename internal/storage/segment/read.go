@@ -17,23 +17,25 @@ type ReadRequest struct {
 	UpTo     int64
 }
 
-// Extent returns the end position and the next offset of a read whose first batch is at position.
-// segmentEnd is the end offset of the segment's first size bytes.
+// Extent finds where a read ends, given the position of its first batch. It returns the file
+// position after the last batch to read, and the offset at which the next read continues. It
+// considers only the first size bytes of the segment, and segmentEnd is the offset at which those
+// bytes end.
 func (s *Segment) Extent(position, size, segmentEnd int64, r ReadRequest) (end, next int64, err error) {
-	limit := position + int64(r.MaxBytes)
-	bounded := r.UpTo < segmentEnd
-	if !bounded && limit >= size {
+	maxPosition := position + int64(r.MaxBytes)
+	stopsAtOffset := r.UpTo < segmentEnd
+	if !stopsAtOffset && maxPosition >= size {
 		return size, segmentEnd, nil
 	}
-	from, err := s.skip(position, limit, size, bounded, r.UpTo)
+	from, err := s.boundaryNearEnd(position, maxPosition, size, stopsAtOffset, r.UpTo)
 	if err != nil {
 		return 0, 0, err
 	}
 	end, next = from, r.Offset
 	err = s.Scan(from, size, func(h record.Batch, p int64) bool {
 		batchEnd := p + int64(h.Length())
-		matches := batchEnd <= limit || r.MinOne && p == position
-		if !matches || bounded && h.BaseOffset() >= r.UpTo {
+		fits := batchEnd <= maxPosition || r.MinOne && p == position
+		if !fits || stopsAtOffset && h.BaseOffset() >= r.UpTo {
 			if p > position {
 				next = h.BaseOffset()
 			}
@@ -43,23 +45,25 @@ func (s *Segment) Extent(position, size, segmentEnd int64, r ReadRequest) (end, 
 		return true
 	})
 	var damage *layout.DamageError
-	if errors.As(err, &damage) && end > position { // the batches before the damage are readable
+	if errors.As(err, &damage) && end > position { // return the batches before the damage
 		return end, segmentEnd, nil
 	}
 	return end, next, err
 }
 
-// skip uses the index to find a batch boundary shortly before the end of a read.
-func (s *Segment) skip(position, limit, size int64, bounded bool, upTo int64) (int64, error) {
+// boundaryNearEnd uses the offset index to find a batch boundary shortly before the end of a read,
+// so that Extent has to scan only the last few batches. The read ends at maxPosition or, if
+// stopsAtOffset is set, at offset upTo, whichever comes first.
+func (s *Segment) boundaryNearEnd(position, maxPosition, size int64, stopsAtOffset bool, upTo int64) (int64, error) {
 	from := size
-	if limit < size {
-		p, err := s.VerifiedPosition(s.Offsets.Before(limit, size))
+	if maxPosition < size {
+		p, err := s.VerifiedPosition(s.Offsets.Before(maxPosition, size))
 		if err != nil {
 			return 0, err
 		}
 		from = p
 	}
-	if bounded {
+	if stopsAtOffset {
 		p, err := s.VerifiedPosition(s.Offsets.Lookup(upTo - 1))
 		if err != nil {
 			return 0, err
@@ -75,9 +79,13 @@ type TimestampOffset struct {
 	LeaderEpoch       int32
 }
 
-// FirstAt finds the first record at or above start whose timestamp is at least ms.
+// FirstAt finds the first record at or above offset start whose timestamp is at least ms, within
+// the first size bytes.
 func (s *Segment) FirstAt(ms, start, size int64) (TimestampOffset, bool, error) {
-	t, ok, err := s.Times.Lookup(ms - 1) // an entry with ms itself cannot be confirmed to be the first
+	// Start from an index entry strictly below ms. An entry with exactly ms might skip an earlier
+	// record with the same timestamp, and checking the entry against its batch would not reveal
+	// that.
+	t, ok, err := s.Times.Lookup(ms - 1)
 	if ok && err == nil {
 		_, ok, err = s.confirmTime(t, size)
 	}
@@ -96,7 +104,8 @@ func (s *Segment) FirstAt(ms, start, size int64) (TimestampOffset, bool, error) 
 		func(offset, timestamp int64) bool { return timestamp >= ms && offset >= start })
 }
 
-// Search finds the first record that matches, reading only the batches whose header passes mayHave.
+// Search finds the first record between position and size for which matches is true. It reads the
+// records of a batch only if mayHave is true for the batch's header.
 func (s *Segment) Search(
 	position, size int64, mayHave func(header record.Batch) bool, matches func(offset, timestamp int64) bool,
 ) (TimestampOffset, bool, error) {

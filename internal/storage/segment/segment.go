@@ -18,33 +18,34 @@ import (
 // Segment is Kafka's LogSegment: a file of batches with its indexes. The log's lock guards changes.
 type Segment struct {
 	filecache.SegmentName
-	Log     filecache.File
+	Log     filecache.File // the records file
 	Offsets index.Offsets
 	Times   index.Times
 	Txns    index.Txns
 
-	// Suspect is an offset index entry that did not point to its batch, because of damage or a
-	// concurrent truncation.
+	// Suspect is an offset index entry that a reader has found not to point to its batch. The cause
+	// is either damage or a concurrent truncation. The log decides which, under its lock.
 	Suspect atomic.Pointer[index.OffsetEntry]
 	// DamageLogged is set once the segment's damage has been logged.
 	DamageLogged atomic.Bool
 
-	// Size is the number of bytes that hold batches. Readers of the active segment use the size in
-	// the log's view instead.
+	// Size is the number of bytes that hold batches. Readers of the active segment do not use it,
+	// but the size that the log has published together with its end offset.
 	Size atomic.Int64
 
-	// The log's lock guards the remaining fields. Those about timestamps and index intervals are
-	// valid once Scanned is set; see EnsureScanned.
+	// The log's lock guards the remaining fields. Loading does not read a segment's records, so
+	// MaxTimestamp, FirstTimestamp and SinceIndexed are valid only once Scanned is set; see
+	// EnsureScanned.
 	Scanned          bool
-	EndsMidBatch     bool            // the segment is sealed and its last batch is incomplete
+	EndsMidBatch     bool            // the segment is no longer active, and its last batch is incomplete
 	MaxTimestamp     index.TimeEntry // the largest timestamp and its batch's last offset; -1 if empty
 	FirstTimestamp   int64           // the largest timestamp of the first batch; -1 if empty
 	SinceIndexed     int             // bytes since the last index entry
-	Reserved         int64           // disk space is reserved up to here; 0 if none is
+	Reserved         int64           // the file position up to which disk space is reserved; 0 if none is
 	preallocateBytes int64           // the size to reserve at once if preallocate=true
-	indexesHaveSpace bool            // IndexFull was false, and no entry has been added since
+	indexesHaveSpace bool            // caches a false result of IndexFull until the next entry is added
 	CreatedMs        int64
-	ModifiedMs       int64 // of the last append; stands in for the timestamp of records that have none
+	ModifiedMs       int64 // the time of the last append; used for retention if the records have no timestamps
 }
 
 // New returns an empty segment. It does no I/O.
@@ -60,7 +61,7 @@ func New(files *filecache.Cache, dir string, base int64, nowMs int64) *Segment {
 	return s
 }
 
-// SetFileSize records the size of an existing file. Its contents are scanned only when needed.
+// SetFileSize sets the size of an existing records file, and marks the segment as not scanned.
 func (s *Segment) SetFileSize(size int64) {
 	s.Size.Store(size)
 	s.Offsets.SetSegmentSize(size)
@@ -94,15 +95,16 @@ func (s *Segment) Limit(cfg Limits) {
 	s.Times.Limit(cfg.IndexBytes)
 }
 
-// EnsureScanned reads the timestamps and the index state that loading skipped. It returns the
-// segment's end offset, or -1 if it was already scanned. The log's lock is held. It fails with an
-// I/O error or a *DamageError.
+// EnsureScanned fills in the timestamps and SinceIndexed, if that has not happened since the
+// segment was loaded. It reads the first batch header, and the headers after the last index entry.
+// It returns the segment's end offset, or -1 if the segment was already scanned. It fails with an
+// I/O error or a *DamageError. The log's lock is held.
 func (s *Segment) EnsureScanned() (end int64, err error) {
 	if s.Scanned {
 		return -1, nil
 	}
 	size := s.Size.Load()
-	from, err := s.indexedUpTo()
+	from, err := s.loadIndexedTimestamp()
 	if err != nil {
 		return -1, err
 	}
@@ -126,30 +128,33 @@ func (s *Segment) EnsureScanned() (end int64, err error) {
 	return end, err
 }
 
-// indexedUpTo loads the largest timestamp from the time index, and returns the position up to which
-// that is valid. It discards indexes that do not match the records.
-func (s *Segment) indexedUpTo() (position int64, err error) {
-	t, valid, err := s.Times.Last()
+// loadIndexedTimestamp sets MaxTimestamp from the time index, and returns the file position up to
+// which that value is known to be right. If the indexes do not match the records, it discards them
+// and returns position 0.
+func (s *Segment) loadIndexedTimestamp() (position int64, err error) {
+	lastTime, valid, err := s.Times.Last()
 	if err != nil {
 		return 0, err
 	}
-	e, ok, offsetsValid, err := s.Offsets.Last()
+	lastEntry, hasEntry, offsetsValid, err := s.Offsets.Last()
 	if err != nil {
 		return 0, err
 	}
 	valid = valid && offsetsValid
-	if ok && valid {
-		if valid, err = s.ConfirmEntry(e); err != nil {
+	if hasEntry && valid {
+		if valid, err = s.ConfirmEntry(lastEntry); err != nil {
 			return 0, err
 		}
 	}
-	if valid && t.Timestamp >= 0 {
-		if valid, err = s.confirmLastTime(t, e.Position); err != nil {
+	if valid && lastTime.Timestamp >= 0 {
+		if valid, err = s.confirmLastTime(lastTime, lastEntry.Position); err != nil {
 			return 0, err
 		}
 	}
-	if valid && ok && t.Timestamp < 0 { // either the records have no timestamps, or a crash lost the entries
-		if err := s.Scan(0, e.Position, func(h record.Batch, _ int64) bool {
+	// The time index is empty although the offset index is not. That is right only if the records
+	// have no timestamps; otherwise a crash has lost the time index's entries.
+	if valid && hasEntry && lastTime.Timestamp < 0 {
+		if err := s.Scan(0, lastEntry.Position, func(h record.Batch, _ int64) bool {
 			valid = h.MaxTimestamp() < 0
 			return valid
 		}); err != nil {
@@ -160,13 +165,13 @@ func (s *Segment) indexedUpTo() (position int64, err error) {
 		s.MaxTimestamp = index.TimeEntry{Timestamp: -1, Offset: s.Base}
 		return 0, s.DiscardIndexes()
 	}
-	s.MaxTimestamp = t
-	return e.Position, nil
+	s.MaxTimestamp = lastTime
+	return lastEntry.Position, nil
 }
 
-// VerifiedPosition takes the results of an index lookup and returns the entry's position. It
-// returns 0 if there is no entry, or if the entry does not point to its batch, in which case the
-// entry becomes Suspect.
+// VerifiedPosition takes the three results of an offset index lookup, and returns the position from
+// which to scan. That is the entry's position, or 0 if there is no entry. It is also 0 if the entry
+// does not point to its batch, and the entry is then stored in Suspect.
 func (s *Segment) VerifiedPosition(e index.OffsetEntry, ok bool, err error) (int64, error) {
 	if err != nil || !ok {
 		return 0, err
@@ -176,15 +181,15 @@ func (s *Segment) VerifiedPosition(e index.OffsetEntry, ok bool, err error) (int
 		return 0, err
 	}
 	if !valid {
-		wrong := e // a copy, so that e escapes to the heap only here
+		wrong := e // taking the address of e would allocate on every call
 		s.Suspect.Store(&wrong)
 		return 0, nil
 	}
 	return e.Position, nil
 }
 
-// ConfirmEntry reports whether an index entry points to its batch. An entry past Size counts as
-// valid, because its batch is being appended.
+// ConfirmEntry reports whether an index entry points to its batch. An entry at or past Size counts
+// as valid, because an append adds its index entries before it increases Size.
 func (s *Segment) ConfirmEntry(e index.OffsetEntry) (valid bool, err error) {
 	size := s.Size.Load()
 	if e.Position >= size {
@@ -201,7 +206,8 @@ func (s *Segment) ConfirmEntry(e index.OffsetEntry) (valid bool, err error) {
 	return valid, err
 }
 
-// DiscardIndexes stops using the offset and time indexes, which are wrong. The log's lock is held.
+// DiscardIndexes removes the offset and time indexes after they have proved wrong. Lookups then
+// scan the records. The log's lock is held.
 func (s *Segment) DiscardIndexes() error {
 	return errors.Join(s.Offsets.Discard(), s.Times.Discard())
 }
@@ -220,8 +226,9 @@ func (s *Segment) BytesThatFit(b []byte, segmentBytes int) int {
 	return n
 }
 
-// A segment that has reached FirstReserve will probably keep growing, so an eighth of its size is
-// reserved ahead. maxReserve caps that, because a node may have many partitions.
+// Append reserves disk space ahead of the writes. It starts to do so when a segment has reached
+// FirstReserve bytes, because such a segment will probably keep growing. It reserves an eighth of
+// the segment's size, but at most maxReserve, because a node may have many partitions.
 const (
 	FirstReserve = 4 << 20
 	maxReserve   = 4 << 20
@@ -267,7 +274,7 @@ func (s *Segment) IndexBatch(b record.Batch, position int64, indexInterval int) 
 		if err := s.Offsets.MaybeAdd(last, position); err != nil {
 			return err
 		}
-		if err := s.Times.MaybeAdd(s.MaxTimestamp, false); err != nil {
+		if err := s.Times.MaybeAdd(s.MaxTimestamp, false /* final */); err != nil {
 			return err
 		}
 		s.SinceIndexed, s.indexesHaveSpace = 0, false
@@ -281,20 +288,21 @@ func (s *Segment) IndexFull() (bool, error) {
 	if s.indexesHaveSpace {
 		return false, nil
 	}
-	offsets, err1 := s.Offsets.Full()
-	times, err2 := s.Times.Full()
+	offsetsFull, err1 := s.Offsets.Full()
+	timesFull, err2 := s.Times.Full()
 	err := errors.Join(err1, err2)
-	s.indexesHaveSpace = !offsets && !times && err == nil
+	s.indexesHaveSpace = !offsetsFull && !timesFull && err == nil
 	return !s.indexesHaveSpace, err
 }
 
-// Seal finishes a segment that is no longer appended to: it indexes the largest timestamp and trims
-// the files.
+// Seal finishes a segment that is no longer appended to. It adds the largest timestamp to the time
+// index, and trims the preallocated space off the files.
 func (s *Segment) Seal() error {
 	if _, err := s.EnsureScanned(); err != nil {
 		return err
 	}
-	return errors.Join(s.Times.MaybeAdd(s.MaxTimestamp, true), s.Offsets.Trim(), s.Times.Trim(), s.releaseReserved())
+	return errors.Join(
+		s.Times.MaybeAdd(s.MaxTimestamp, true /* final */), s.Offsets.Trim(), s.Times.Trim(), s.releaseReserved())
 }
 
 // releaseReserved frees the disk space reserved past the end.
@@ -320,8 +328,8 @@ func (s *Segment) SyncIndexes() error {
 	return errors.Join(s.Offsets.Sync(), s.Times.Sync(), s.Txns.Sync())
 }
 
-// SyncRecords fsyncs the records and the transaction index, the files whose loss a reader would
-// notice.
+// SyncRecords fsyncs the records file and the transaction index. These two determine what consumers
+// read, whereas the other indexes only speed up lookups.
 func (s *Segment) SyncRecords() error {
 	if err := s.Log.Use((*filecache.Handle).Sync); err != nil {
 		return fmt.Errorf("sync segment %s: %w", s.Path(layout.LogSuffix), err)
@@ -360,8 +368,9 @@ func ScanFile(f env.File, position, end int64, fn func(header record.Batch, posi
 	return nil
 }
 
-// readHeader reads the header of the batch at a position into buf. It returns a compressed message
-// of format 0 or 1 as a whole, because only its contents tell its base offset.
+// readHeader reads the header of the batch at position into buf. For a compressed message of format
+// 0 or 1 it reads the whole message, because the base offset of such a message can only be found by
+// decompressing it.
 func readHeader(f env.File, buf []byte, position, end int64) (record.Batch, error) {
 	h := record.Batch(buf[:min(int64(len(buf)), end-position)])
 	if err := ReadAt(f, h, position); err != nil {
@@ -392,7 +401,8 @@ func ReadAt(f env.File, b []byte, position int64) error {
 	}
 }
 
-// Locate finds the first batch that ends at or above offset, within the first size bytes.
+// Locate finds the first batch that ends at or above offset, within the first size bytes. It
+// returns the batch's file position and base offset.
 func (s *Segment) Locate(offset, size int64) (position int64, base int64, found bool, err error) {
 	from, err := s.VerifiedPosition(s.Offsets.Lookup(offset))
 	if err != nil {

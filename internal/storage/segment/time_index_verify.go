@@ -24,11 +24,15 @@ func (s *Segment) confirmTime(t index.TimeEntry, size int64) (position int64, va
 	return position, valid, ignoreDamage(err)
 }
 
-// maxTimeProbes bounds the batch headers that confirmLastTime reads under the log's lock.
+// maxTimeProbes limits how many batch headers one scan of confirmLastTime reads, because the log's
+// lock is held meanwhile.
 const maxTimeProbes = 4096
 
-// confirmLastTime reports whether t can be the largest timestamp up to the batch at position upTo,
-// the last one in the offset index. It is not if the time index has lost entries at its end.
+// confirmLastTime checks t, the last entry of the time index. It reports whether t holds the
+// largest timestamp of all batches up to position upTo, where the last entry of the offset index
+// points. The result is false if the time index has lost its last entries. Because the number of
+// headers read is limited, it scans from the batch of t, and then checks the batch at upTo
+// separately.
 func (s *Segment) confirmLastTime(t index.TimeEntry, upTo int64) (bool, error) {
 	size := s.Size.Load()
 	position, valid, err := s.confirmTime(t, size)
@@ -46,7 +50,8 @@ func (s *Segment) confirmLastTime(t index.TimeEntry, upTo int64) (bool, error) {
 	return valid, ignoreDamage(err)
 }
 
-// ignoreDamage keeps only I/O errors. Damaged records are reported when they are read.
+// ignoreDamage returns nil for a *DamageError, and any other error unchanged. Damaged records are
+// reported later, when somebody reads them.
 func ignoreDamage(err error) error {
 	if _, damaged := errors.AsType[*layout.DamageError](err); damaged {
 		return nil

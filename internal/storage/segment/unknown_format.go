@@ -10,12 +10,14 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
-// maxFutureMagic is the largest magic that counts as a newer format without a matching CRC.
+// maxFutureMagic is the largest magic that is plausible for a future record format. A batch with a
+// larger magic is taken for garbage, unless its CRC matches.
 const maxFutureMagic = 9
 
-// UnknownFormatAt returns a *DamageError if an intact batch with an unknown magic starts at the
-// position: its CRC matches, or it has the offset that comes next and ends where the file does or
-// another batch starts. Other errors are I/O errors.
+// UnknownFormatAt returns a *DamageError if the bytes at position look like an intact batch of a
+// newer format. They do if they have an unknown magic and either the CRC matches, or the batch fits
+// its place: it starts at nextOffset, and it ends at the end of the file or at the start of another
+// batch. Any other error is an I/O error.
 func (s *Segment) UnknownFormatAt(position, nextOffset int64) error {
 	h, err := s.FrameAt(position)
 	if !HasUnknownMagic(h) {
@@ -45,8 +47,9 @@ func (s *Segment) UnknownMagicError(h record.Batch, position int64) error {
 // HasUnknownMagic reports whether h, which may be nil, has a magic above the latest known one.
 func HasUnknownMagic(h record.Batch) bool { return h != nil && uint8(h.Magic()) > record.MagicV2 }
 
-// FrameAt returns the bytes up to the magic at position, if the offset and length there, which all
-// formats share, fit the segment. Otherwise it returns nil.
+// FrameAt reads the part of a batch header that all formats share: the offset, the length, and the
+// bytes up to the magic. It returns nil if the offset or the length at position is impossible for
+// this segment.
 func (s *Segment) FrameAt(position int64) (record.Batch, error) {
 	h := make(record.Batch, record.HeaderSizeUpToMagic)
 	if err := s.readAt(h, position); err != nil {
@@ -63,16 +66,21 @@ func (s *Segment) readAt(b []byte, position int64) error {
 	return s.Log.Use(func(f *filecache.Handle) error { return ReadAt(f, b, position) })
 }
 
-// MayHaveTornOffset reports whether a torn write could have changed only the base offset of the
-// batch at position. The CRC does not cover that field. Disks write whole sectors, so this needs a
-// sector boundary within the 17 bytes before the CRC. Elsewhere, an offset conflict means that the
-// next batch is torn, and this one may have been durable for a long time.
+// MayHaveTornOffset reports whether a torn write could have changed the base offset of the batch at
+// position while leaving the batch's CRC valid. The CRC covers only the bytes after it. Disks write
+// whole sectors, so this can only happen if a sector boundary lies within the 17 bytes before the
+// CRC.
+//
+// Recovery uses this when the offsets of two consecutive batches conflict. If the first batch
+// cannot have a torn offset, the second is the damaged one, and the first must be kept: it may have
+// been durable for a long time.
 func MayHaveTornOffset(position int64) bool {
-	const sector, crc = 512, 17
-	return position/sector != (position+crc)/sector
+	const sectorBytes, bytesBeforeCRC = 512, 17
+	return position/sectorBytes != (position+bytesBeforeCRC)/sectorBytes
 }
 
-// BatchProblem describes why b cannot follow the offset last, or returns "".
+// BatchProblem describes why b is not a valid batch to follow the offset last, or returns "" if it
+// is.
 func BatchProblem(b record.Batch, last int64) string {
 	switch {
 	case b.CheckCRC() != nil:
