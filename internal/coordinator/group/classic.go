@@ -436,7 +436,8 @@ func (g *classicGroup) parseSubscriptions() map[string]struct{} {
 		d.Int16()
 		var s protocol.ConsumerProtocolSubscription
 		if d.Failed() || s.Decode(d, 0) != nil {
-			g.logger().Warn("Cannot parse a member's subscription; the group's offsets cannot expire or be deleted while it has members",
+			g.logger().Warn(
+				"Cannot parse a member's subscription; the group's offsets cannot expire or be deleted while it has members",
 				"protocol", *g.protocol, "memberId", m.id)
 			return nil
 		}

@@ -209,7 +209,8 @@ func (s *shard) addMember(g *classicGroup, r *joinRequest, id string, respond jo
 	// detect that its client is gone. The member therefore expires after newMemberJoinTimeout, and
 	// not after its session timeout.
 	m.sessionTimer.Reset(newMemberJoinTimeout)
-	g.logger().Info("Member joined its group", "memberId", id, "instanceId", stringOr(r.instanceID, ""), "clientHost", r.clientHost)
+	g.logger().Info("Member joined its group",
+		"memberId", id, "instanceId", stringOr(r.instanceID, ""), "clientHost", r.clientHost)
 	s.rebalanceOrCompleteJoin(g, "member "+id+" joined"+r.clientReason())
 }
 

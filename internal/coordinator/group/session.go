@@ -68,7 +68,8 @@ func (s *shard) expireMember(g *classicGroup, id string) {
 	if !ok || m.exemptFromHeartbeats() {
 		return
 	}
-	g.logger().Info("Removed a member from its group", "memberId", id, "reason", "session timeout", "sessionTimeoutMs", m.sessionTimeoutMs)
+	g.logger().Info("Removed a member from its group",
+		"memberId", id, "reason", "session timeout", "sessionTimeoutMs", m.sessionTimeoutMs)
 	g.respondToJoin(m, joinError("", kerr.UnknownMemberId))
 	g.remove(id)
 	switch {
