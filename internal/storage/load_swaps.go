@@ -151,7 +151,7 @@ func (l *Log) removeFiles(names []string) error {
 func (l *Log) readDir() ([]fs.DirEntry, error) {
 	entries, err := l.fsys.ReadDir(l.dir)
 	if err != nil {
-		return nil, fmt.Errorf("list %s: %w", l.dir, err)
+		return nil, fmt.Errorf("list the segments: %w", err)
 	}
 	return entries, nil
 }

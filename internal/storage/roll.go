@@ -130,7 +130,7 @@ func (l *Log) writeSnapshot(offset int64) error {
 	path := l.path(layout.OffsetName(offset, layout.SnapshotSuffix))
 	f, err := l.fsys.Open(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
 	if err != nil {
-		return fmt.Errorf("create producer snapshot %s: %w", path, err)
+		return fmt.Errorf("create producer snapshot: %w", err)
 	}
 	l.dirChanges++
 	if i, found := slices.BinarySearch(l.snapshots, offset); !found {
@@ -154,7 +154,7 @@ func (l *Log) syncSnapshot(offset int64) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("open producer snapshot %s: %w", path, err)
+		return fmt.Errorf("sync producer snapshot: %w", err)
 	}
 	if err := f.Sync(); err != nil {
 		return errors.Join(fmt.Errorf("sync producer snapshot %s: %w", path, err), f.Close())

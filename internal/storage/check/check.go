@@ -49,7 +49,7 @@ func Directory(fsys env.FS, dir string, o Options) (Totals, error) {
 	c := &checker{fsys: fsys, o: o, dir: dir, logEnds: map[layout.TopicPartition]int64{}}
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
-		return c.totals, fmt.Errorf("list %s: %w", dir, err)
+		return c.totals, fmt.Errorf("list the logs: %w", err)
 	}
 	if isPartitionDir(entries) {
 		return c.totals, fmt.Errorf("%s is a partition's directory; check the log directory that holds it: %s",

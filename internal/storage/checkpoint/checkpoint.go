@@ -29,7 +29,7 @@ func readCheckpoint(fsys env.FS, path string, fields int) ([][]string, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", path, err)
+		return nil, err
 	}
 	return parseCheckpoint(path, data, fields)
 }

@@ -26,7 +26,7 @@ func ReadPartitionMetadata(fsys env.FS, dir string) (uuid.UUID, error) {
 		return uuid.Zero, nil
 	}
 	if err != nil {
-		return uuid.Zero, fmt.Errorf("read %s: %w", path, err)
+		return uuid.Zero, err
 	}
 	first, second, _ := strings.Cut(strings.TrimSuffix(string(data), "\n"), "\n")
 	version, hasVersion := strings.CutPrefix(first, "version:")
@@ -62,8 +62,11 @@ type MetaProperties struct {
 func ReadMetaProperties(fsys env.FS, dir string) (MetaProperties, error) {
 	path := filepath.Join(dir, layout.MetaPropertiesFile)
 	data, err := env.ReadFile(fsys, path)
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok { // start like the errors below, and name the path once
+		err = &fs.PathError{Op: "read", Path: path, Err: pathErr.Err}
+	}
 	if err != nil {
-		return MetaProperties{}, fmt.Errorf("read %s: %w", path, err)
+		return MetaProperties{}, err
 	}
 	entries, problems := config.ParseProperties(path, data)
 	if len(problems) > 0 {
@@ -182,7 +185,7 @@ func ReadCleanShutdown(fsys env.FS, dir string) (brokerEpoch int64, clean bool, 
 		return -1, false, nil
 	}
 	if err != nil {
-		return -1, false, fmt.Errorf("read %s: %w", path, err)
+		return -1, false, err
 	}
 	c := cleanShutdown{BrokerEpoch: -1}
 	if json.Unmarshal(data, &c) != nil {

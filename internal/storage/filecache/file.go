@@ -99,7 +99,7 @@ func (f *File) acquireLocked() (*Handle, error) {
 	}
 	file, err := f.name.Files.fsys.Open(f.Path(), flags, 0o644)
 	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", f.Path(), err)
+		return nil, err
 	}
 	f.setLocked(file)
 	f.handle.refs.Add(1)
@@ -129,7 +129,7 @@ func (f *File) recordCloseError(err error) {
 func (f *File) Touch() error {
 	file, err := f.name.Files.fsys.Open(f.Path(), os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
-		return fmt.Errorf("create %s: %w", f.Path(), err)
+		return err
 	}
 	return file.Close()
 }

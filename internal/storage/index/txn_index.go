@@ -48,7 +48,7 @@ func (x *Txns) Load() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("read transaction index %s: %w", path, err)
+		return fmt.Errorf("read transaction index: %w", err)
 	}
 	entries, last := make([]TxnEntry, 0, len(data)/TxnEntrySize), x.File.Base()-1
 	for position := 0; position < len(data); position += TxnEntrySize {

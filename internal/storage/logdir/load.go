@@ -109,7 +109,7 @@ func (ld *directoryLoad) run() error {
 	m, d := ld.m, ld.d
 	entries, err := m.fsys.ReadDir(d.Path)
 	if err != nil {
-		return fmt.Errorf("list %s: %w", d.Path, err)
+		return fmt.Errorf("list the logs: %w", err)
 	}
 	if _, ld.clean, err = checkpoint.ReadCleanShutdown(m.fsys, d.Path); err != nil {
 		return err
