@@ -50,7 +50,9 @@ func (m *Manager) MoveTo(tp TopicPartition, path string) error {
 		return nil // the replica is already moving there
 	} else if destination != "" { // cancel the move to another directory
 		m.endMove(p)
-		if err := m.logs.DropFuture(tp); err != nil {
+		err := m.logs.DropFuture(tp)
+		m.logs.LogSummaries()
+		if err != nil {
 			return diskError(err)
 		}
 	}

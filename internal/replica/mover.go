@@ -117,6 +117,7 @@ func (v *mover) stepFirstReadyMove() {
 			wait := v.m.throttles.moves.Delay()
 			if wait == 0 {
 				v.step(mv)
+				v.m.logs.LogTruncations()
 			}
 			v.stepAfter(wait)
 			return

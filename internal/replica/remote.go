@@ -19,8 +19,13 @@ var ErrRemotePending = tiered.ErrPending
 // RemoteRead asks for records below the local log start.
 type RemoteRead = tiered.Read
 
-// Wake implements tiered.Replica.
-func (p *Partition) Wake() { p.wake() }
+// Wake implements tiered.Replica. Tiered storage calls it after a download, and after it has raised
+// the log start offset. Wake logs such a deletion, and wakes the requests that wait for the
+// partition.
+func (p *Partition) Wake() {
+	p.m.logs.LogTruncations()
+	p.wake()
+}
 
 // Tier returns the manager of tiered storage, or nil if tiered storage is disabled.
 func (m *Manager) Tier() *tiered.Manager { return m.cfg.Tier }

@@ -211,8 +211,10 @@ func (f *fetcher) onPartitionError(state *partitionState, err error) {
 	f.failures.addPartition(state, err)
 }
 
-// sendNext sends the next request, or sets a timer if every partition is backing off.
+// sendNext ends a round by logging its truncations and failures. It then sends the next request, or
+// sets a timer if every partition is backing off.
 func (f *fetcher) sendNext() {
+	f.m.replicas.LogTruncations()
 	f.logPartitionFailures()
 	if f.inFlight || f.closed {
 		return

@@ -3,6 +3,7 @@ package fetcher
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -36,6 +37,7 @@ type world struct {
 	replicas  *replica.Manager
 	fetchers  *Manager
 	partition *replica.Partition
+	trace     strings.Builder // includes the log messages
 }
 
 // following returns a world whose leader cannot be reached.
@@ -45,7 +47,8 @@ func following(t *testing.T) (*world, *replica.Partition) {
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{t: t, sim: sim.NewWorld(1, sim.Options{}), img: image.Empty}
+	w := &world{t: t, img: image.Empty}
+	w.sim = sim.NewWorld(1, sim.Options{Trace: &w.trace})
 	w.node = w.sim.NewNode("n1")
 	entries, errs := config.ParseProperties("server.properties", []byte(properties))
 	w.must(errors.Join(errs...))

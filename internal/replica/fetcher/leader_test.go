@@ -1,6 +1,7 @@
 package fetcher
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -106,6 +107,28 @@ func ledBy(t *testing.T, l *testLeader) (*world, *replica.Partition) {
 	w.sim.RunFor(time.Second)
 	w.expectLog(0, 4, 5)
 	return w, p
+}
+
+// Only the first few deletions of a burst are logged at once. The others must be in the server's
+// log before the follower sends its next request.
+func TestEachRoundLogsItsDeletions(t *testing.T) {
+	l := &testLeader{}
+	w, p := ledBy(t, l)
+	deletions := 0
+	l.fetch = func(r *protocol.FetchRequestFetchPartition) *protocol.FetchResponsePartitionData {
+		if logged := strings.Count(w.trace.String(), "Deleted records by raising"); logged != deletions {
+			t.Errorf("%d of %d deletions are logged", logged, deletions)
+		}
+		if r.FetchOffset == 15 {
+			return partitionData(15, 14)
+		}
+		deletions++
+		return partitionData(r.FetchOffset+1, r.FetchOffset, leaderBatch(r.FetchOffset, 0, 1))
+	}
+	w.sim.RunFor(2 * time.Second)
+	if start := p.Log().StartOffset(); start != 14 {
+		t.Errorf("the log starts at %d, want 14", start)
+	}
 }
 
 // Producers wait for the follower, so it retries quickly while a new leader lacks the metadata.

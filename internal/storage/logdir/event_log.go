@@ -3,6 +3,7 @@ package logdir
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -31,23 +32,32 @@ const (
 	eventWindow    = 10 * time.Second
 )
 
-// eventLog keeps the main log short without leaving an event out. Events beyond linesPerWindow are
-// counted by kind and reason, and flush logs one summary for each. The Manager's periodic tasks call
-// flush, so no summary stays pending for long.
+// eventLog writes the INFO messages about single logs, and keeps their number small without leaving
+// an event out. Events beyond linesPerWindow are collected into one summary for each kind and
+// reason. An operation that removes records must flush those summaries before it ends, so that a
+// crash afterwards cannot keep the removal out of the server's log.
 type eventLog struct {
 	env env.Env
 
 	mu        sync.Mutex // no other lock is taken while it is held
 	windowEnd time.Duration
-	lines     int // in the current window
-	pending   []*eventSummary
+	lines     int             // in the current window
+	pending   []*eventSummary // not logged yet
+	// hasTruncations is set while pending has a summary for which isTruncation is true. It is
+	// written under mu, and lets replica fetchers check for such a summary without the lock.
+	hasTruncations atomic.Bool
 }
 
+// eventSummary lists the partitions that had the same kind of event for the same reason.
 type eventSummary struct {
 	kind       eventKind
 	reason     string
 	partitions []storage.TopicPartition
 }
+
+// isTruncation reports whether the events removed records from either end of a log that still
+// exists, other than by retention.
+func (s *eventSummary) isTruncation() bool { return s.kind == truncated || s.kind == startAdvanced }
 
 // removal is the LogOptions.OnRemoval of all logs.
 func (e *eventLog) removal(r storage.Removal) {
@@ -64,7 +74,8 @@ func (e *eventLog) log(kind eventKind, tp storage.TopicPartition, reason string,
 	e.write(kind, attrs)
 }
 
-// summarize adds an event to its summary and returns true, unless the window has a line left.
+// summarize adds an event to its summary and returns true. If the current window has a line left,
+// it uses up that line instead and returns false, and the caller logs the event by itself.
 func (e *eventLog) summarize(kind eventKind, tp storage.TopicPartition, reason string) bool {
 	now := e.env.Monotonic()
 	e.mu.Lock()
@@ -82,16 +93,37 @@ func (e *eventLog) summarize(kind eventKind, tp storage.TopicPartition, reason s
 		e.pending = append(e.pending, &eventSummary{kind: kind, reason: reason})
 	}
 	e.pending[i].partitions = append(e.pending[i].partitions, tp)
+	if e.pending[i].isTruncation() {
+		e.hasTruncations.Store(true)
+	}
 	return true
 }
 
-// flush logs the pending summaries.
+// flush logs all pending summaries.
 func (e *eventLog) flush() {
 	e.mu.Lock()
-	pending := e.pending
+	summaries := e.pending
 	e.pending = nil
+	e.hasTruncations.Store(false)
 	e.mu.Unlock()
-	for _, s := range pending {
+	e.writeSummaries(summaries)
+}
+
+// flushTruncations logs the pending summaries of truncations, and leaves the others pending.
+func (e *eventLog) flushTruncations() {
+	if !e.hasTruncations.Load() {
+		return
+	}
+	e.mu.Lock()
+	summaries := slices.DeleteFunc(slices.Clone(e.pending), func(s *eventSummary) bool { return !s.isTruncation() })
+	e.pending = slices.DeleteFunc(e.pending, (*eventSummary).isTruncation)
+	e.hasTruncations.Store(false)
+	e.mu.Unlock()
+	e.writeSummaries(summaries)
+}
+
+func (e *eventLog) writeSummaries(summaries []*eventSummary) {
+	for _, s := range summaries {
 		slices.SortFunc(s.partitions, storage.TopicPartition.Compare)
 		partitions := slices.Compact(s.partitions)
 		e.write(s.kind, withReason([]any{"count", len(partitions), "partitions", logattr.List(partitions)}, s.reason))
@@ -124,6 +156,12 @@ func withReason(attrs []any, reason string) []any {
 	return append(attrs, "reason", reason)
 }
 
-// LogSummaries logs the summaries of recent deletions, truncations and moves. The periodic tasks do
-// that too, but a caller that has just changed many logs can make them appear at once.
+// LogSummaries logs the summaries of all recent deletions, truncations and moves. A caller that has
+// deleted logs or records calls it when its operation ends.
 func (m *Manager) LogSummaries() { m.events.flush() }
+
+// LogTruncations is like LogSummaries, but only for truncations and raised log start offsets. It is
+// for frequent callers, such as each round of a replica fetcher: it costs one atomic load if there
+// is nothing to log, and does not split the summary of a retention pass or a topic deletion that is
+// in progress.
+func (m *Manager) LogTruncations() { m.events.flushTruncations() }

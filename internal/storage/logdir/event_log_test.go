@@ -22,6 +22,7 @@ func TestEventLogSummarizesBursts(t *testing.T) {
 	})
 	events.flush()
 	events.flush()
+	events.flushTruncations()
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 	if len(lines) != linesPerWindow+2 {
 		t.Fatalf("%d lines:\n%s", len(lines), &out)
@@ -34,5 +35,25 @@ func TestEventLogSummarizesBursts(t *testing.T) {
 		if !strings.Contains(lines[i], want) {
 			t.Errorf("line %d is %s, want %s", i, lines[i], want)
 		}
+	}
+}
+
+// A fetch round logs its truncations without splitting the summary of a retention pass.
+func TestEventLogFlushesTruncationsAlone(t *testing.T) {
+	var out strings.Builder
+	events := eventLog{env: real.New(real.Options{Logger: slog.New(slog.NewTextHandler(&out, nil))})}
+	for i := range int32(linesPerWindow + 2) {
+		events.log(segmentsDeleted, storage.TopicPartition{Topic: "t", Partition: i}, "old")
+	}
+	events.log(truncated, storage.TopicPartition{Topic: "u"}, "diverged")
+	out.Reset()
+	events.flushTruncations()
+	if got := out.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, `"Truncated log" count=1`) {
+		t.Errorf("flushTruncations logged %q", got)
+	}
+	out.Reset()
+	events.flush()
+	if got := out.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, `"Deleted log segments" count=2`) {
+		t.Errorf("flush logged %q", got)
 	}
 }
