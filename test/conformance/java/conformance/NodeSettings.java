@@ -46,8 +46,8 @@ final class NodeSettings {
     Properties build(String testName) throws Exception {
         Properties p = new Properties();
         originals.forEach((key, value) -> {
-            if (value != null && !key.startsWith("unstable.")) {
-                p.put(key, text(value));
+            if (value != null) { // unreleased versions stay off, but the keys stay set: a test counts them
+                p.put(key, key.startsWith("unstable.") ? "false" : text(value));
             }
         });
         if (!p.containsKey("log.dirs") && !p.containsKey("log.dir")) {

@@ -81,6 +81,9 @@ public final class Patcher {
         String versions = "org.apache.kafka.server.common.MetadataVersion";
         edit("kafka.server.KafkaConfig", "unstableApiVersionsEnabled").setBody("return Boolean.FALSE;");
         edit("kafka.server.KafkaConfig", "unstableFeatureVersionsEnabled").setBody("return Boolean.FALSE;");
+        // A node describes every key in its file, and NodeSettings adds this one.
+        edit("kafka.server.KafkaConfig", "nonInternalValues")
+            .insertAfter("if (conformance.Servers.OTTLA) { $_ = new java.util.HashMap($_); $_.put(\"ottla.http.listener\", \"\"); }");
         edit(versions, "latestTesting").setBody("return latestProduction();");
         edit("org.apache.kafka.common.test.api.ClusterConfig", "metadataVersion")
             .insertAfter("if (!$_.isProduction()) $_ = " + versions + ".latestProduction();");
