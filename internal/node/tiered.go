@@ -35,7 +35,7 @@ func (h tierHost) CreateTopic(topic protocol.CreateTopicsRequestCreatableTopic, 
 
 // MetadataHighWatermark asks the active controller for the high watermark of the metadata log.
 //
-// If the broker's principal is not authorized to describe the quorum, MetadataEnd returns the high
+// If the broker's principal is not authorized to describe the quorum, this method returns the high
 // watermark that this node has learned from its own metadata fetches, provided that the broker is
 // ready. That value is recent enough: the controller's refusal and the successful heartbeats both
 // show that the broker is not cut off from the controller.
