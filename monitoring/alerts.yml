@@ -121,3 +121,92 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot read a log. Its log output names the partition and the file."
+
+  # `ottla explain problems` and the console's Problems page give the details of each condition.
+  - name: ottla-self-healing
+    rules:
+      - alert: OttlaAwaitingReplicas
+        expr: ottla_conditions{kind="awaiting_replicas"} > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "Partitions have no leader while the controller waits for missing replicas."
+
+      - alert: OttlaDamagedReplica
+        expr: ottla_conditions{kind="damaged_replica"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has damaged records that it could not repair yet."
+
+      - alert: OttlaRecopyingReplica
+        expr: ottla_conditions{kind="recopying_replica"} > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is still copying a compacted log again."
+
+      - alert: OttlaTombstonesHeld
+        expr: ottla_conditions{kind="tombstones_held"} > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps tombstones for a replica that is behind."
+
+      - alert: OttlaDoubtedLogStart
+        expr: ottla_conditions{kind="doubted_log_start"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "No replica has confirmed a log start offset of {{ $labels.instance }}."
+
+      - alert: OttlaClockDisagrees
+        expr: ottla_conditions{kind="clock_disagrees"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} disagrees with the cluster's, so deletion by age is suspended."
+
+      - alert: OttlaDiskFull
+        expr: ottla_conditions{kind="disk_full"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A log directory of {{ $labels.instance }} is full, so it refuses producers."
+
+      - alert: OttlaDiskStalled
+        expr: ottla_conditions{kind="disk_stalled"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A log directory of {{ $labels.instance }} hangs or is very slow."
+
+      - alert: OttlaBrokerDemoted
+        expr: ottla_conditions{kind="broker_demoted"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports that a sick broker has lost its partitions to others."
+
+      - alert: OttlaBrokerReplaced
+        expr: ottla_conditions{kind="broker_replaced"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has outdated metadata, and has stopped serving partitions."
+
+      - alert: OttlaControllerUnreachable
+        expr: ottla_conditions{kind="controller_unreachable"} > 0
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach the active controller."
+
+      - alert: OttlaUnsafeSetting
+        expr: ottla_conditions{kind="unsafe_setting"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "A setting of {{ $labels.instance }} gives less protection than it appears to."
+
+      - alert: OttlaStrayLog
+        expr: ottla_conditions{kind="stray_log"} > 0
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps logs that it no longer serves."

@@ -160,6 +160,9 @@ func (b *Broker) Shutdown(timeout time.Duration, done func()) {
 	})
 }
 
+// HeartbeatSilence returns the time since the last successful heartbeat response.
+func (b *Broker) HeartbeatSilence() time.Duration { return b.lifecycle.HeartbeatSilence() }
+
 // HeartbeatNow sends the next heartbeat at once.
 func (b *Broker) HeartbeatNow() { b.lifecycle.HeartbeatNow() }
 

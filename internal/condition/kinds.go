@@ -25,36 +25,77 @@ type Description struct {
 	Kind Kind
 	// Summary says what has happened, and Remedy what the operator should do.
 	Summary, Remedy string
+	// Routine marks a kind that also occurs in a healthy cluster, such as during a restart.
+	Routine bool
 }
 
 // Kinds describes every kind of condition.
 var Kinds = []Description{
-	{AwaitingReplicas, "No replica is known to be complete, so the controller waits to compare the logs",
-		"Start the missing brokers, or request an unclean election to take the best log that is online"},
-	{DamagedReplica, "A replica has damaged or missing records",
-		"Check the disk; the broker repairs the log once a replica with a good copy is online"},
-	{RecopyingReplica, "A replica of a compacted topic may have missed deletions, and is copied again",
-		"Keep the other replicas running until it is back in the ISR"},
-	{TombstonesHeld, "Compaction keeps tombstones and transaction markers for a replica that is behind",
-		"Bring the replica back soon, or it will have to copy the whole log again"},
-	{DoubtedLogStart, "No other replica has confirmed the checkpointed log start offset, so its deletion is suspended",
-		"Start the other replicas"},
-	{ClockDisagrees, "The node's clock disagrees with the cluster's, so deletion by age is suspended",
-		"Correct the clock"},
-	{DiskFull, "A log directory is down to its reserve, so producers get a retriable error",
-		"Free space, lower retention or delete topics; writes resume by themselves"},
-	{DiskStalled, "Writes to a log directory hang or are very slow",
-		"Check the disk and its file system"},
-	{BrokerDemoted, "The controller has moved a broker's partitions to other replicas",
-		"Check that broker's disks and its network; it takes its share again once it is healthy"},
-	{BrokerReplaced, "Other brokers lead partitions that this broker's outdated metadata assigns to it",
-		"Check the network between this broker and the controllers, and its disks"},
-	{ControllerUnreachable, "The broker cannot reach the active controller",
-		"Check the network between the brokers and the controllers"},
-	{UnsafeSetting, "The settings give less protection than they appear to",
-		"Change the setting as described"},
-	{StrayLog, "A log that the metadata does not assign to this broker takes up space",
-		"Remove its -stray directory if you do not need the records"},
+	{
+		Kind:    AwaitingReplicas,
+		Summary: "No replica is known to be complete, so the controller waits to compare the logs",
+		Remedy:  "Start the missing brokers, or request an unclean election to take the best log that is online",
+	},
+	{
+		Kind:    DamagedReplica,
+		Summary: "A replica has damaged or missing records",
+		Remedy:  "Check the disk; the broker repairs the log once a replica with a good copy is online",
+	},
+	{
+		Kind:    RecopyingReplica,
+		Summary: "A replica of a compacted topic may have missed deletions, and is copied again",
+		Remedy:  "Keep the other replicas running until it is back in the ISR",
+	},
+	{
+		Kind: TombstonesHeld, Routine: true,
+		Summary: "Compaction keeps tombstones and transaction markers for a replica that is behind",
+		Remedy:  "Bring the replica back soon, or it will have to copy the whole log again",
+	},
+	{
+		Kind:    DoubtedLogStart,
+		Summary: "No other replica has confirmed the checkpointed log start offset, so its deletion is suspended",
+		Remedy:  "Start the other replicas",
+	},
+	{
+		Kind:    ClockDisagrees,
+		Summary: "The node's clock disagrees with the cluster's, so deletion by age is suspended",
+		Remedy:  "Correct the clock",
+	},
+	{
+		Kind:    DiskFull,
+		Summary: "A log directory is down to its reserve, so producers get a retriable error",
+		Remedy:  "Free space, lower retention or delete topics; writes resume by themselves",
+	},
+	{
+		Kind:    DiskStalled,
+		Summary: "Writes to a log directory hang or are very slow",
+		Remedy:  "Check the disk and its file system",
+	},
+	{
+		Kind:    BrokerDemoted,
+		Summary: "The controller has moved a broker's partitions to other replicas",
+		Remedy:  "Check that broker's disks and its network; it takes its share again once it is healthy",
+	},
+	{
+		Kind:    BrokerReplaced,
+		Summary: "Other brokers lead partitions that this broker's outdated metadata assigns to it",
+		Remedy:  "Check the network between this broker and the controllers, and its disks",
+	},
+	{
+		Kind:    ControllerUnreachable,
+		Summary: "The broker cannot reach the active controller",
+		Remedy:  "Check the network between the brokers and the controllers",
+	},
+	{
+		Kind:    UnsafeSetting,
+		Summary: "The settings give less protection than they appear to",
+		Remedy:  "Change the setting as described",
+	},
+	{
+		Kind: StrayLog, Routine: true,
+		Summary: "A log that the metadata does not assign to this broker takes up space",
+		Remedy:  "Remove its -stray directory if you do not need the records",
+	},
 }
 
 // Describe returns the description of a kind. A kind from a newer release gets its name as summary.

@@ -26,7 +26,7 @@ func serious(all []problem) []problem {
 }
 
 func (r *request) problems() []problem {
-	all, causes := r.quorumProblems(), maps.Clone(r.census().causes)
+	all, causes := append(r.quorumProblems(), r.conditionProblems()...), maps.Clone(r.census().causes)
 	for b := range r.img.Cluster.Brokers() {
 		if b.Fenced {
 			entry(causes, cause{brokerDown, b.ID})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/broker/configadmin"
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -27,6 +28,8 @@ type NodeStatus struct {
 	Sessions []controller.Session // on the active controller
 	State    string               // of the broker's lifecycle
 
+	Conditions condition.Report
+
 	MessagesIn, BytesIn, BytesOut, ReplicationBytesIn int64
 }
 
@@ -35,7 +38,7 @@ func (i *Inspector) status(ctx context.Context, have map[int32]int64) (s NodeSta
 	if s.Quorum, err = Await(ctx, i.n.Quorum().Status); err != nil {
 		return s, err
 	}
-	s.Time = i.n.Env().Now()
+	s.Time, s.Conditions = i.n.Env().Now(), condition.NewReport(i.n.Conditions().All())
 	after, wanted := have[i.n.ID()]
 	s.Quorum.Steps = slices.DeleteFunc(s.Quorum.Steps, func(step raft.Step) bool { return !wanted || step.Time <= after })
 	if c := i.n.Controller(); c != nil && c.Active() {

@@ -16,6 +16,8 @@ type collector struct {
 	n         *node.Node
 	inspector *inspect.Inspector
 	opened    time.Duration
+	// collecting has an entry for each full collection that runs, or hangs on a disk.
+	collecting chan struct{}
 
 	mu     sync.Mutex // guards the last count of the image's partitions, and the rates
 	topics *image.Topics
@@ -24,8 +26,10 @@ type collector struct {
 	appended, fetched rate
 }
 
-// collect looks at every part that the node has.
-func (c *collector) collect(e *exposition) {
+// collectNode collects the metrics that a hung data disk cannot block.
+func (c *collector) collectNode(e *exposition, complete bool) {
+	e.gauge("ottla_scrape_complete", "0 if this scrape lacks the broker's metrics, because they wait for a disk.", float64(flag(complete)))
+	c.conditions(e)
 	c.quorum(e)
 	c.quorumTraffic(e)
 	c.requests(e)
@@ -36,6 +40,12 @@ func (c *collector) collect(e *exposition) {
 	if c.n.Controller() != nil {
 		c.controller(e)
 	}
+	process(e)
+}
+
+// collect looks at every part that the node has.
+func (c *collector) collect(e *exposition) {
+	c.collectNode(e, true)
 	if c.n.Broker() != nil {
 		c.broker(e)
 		c.traffic(e)
@@ -47,7 +57,6 @@ func (c *collector) collect(e *exposition) {
 		c.coordinators(e)
 		c.sharePartitions(e)
 	}
-	process(e)
 }
 
 func (c *collector) quorum(e *exposition) {

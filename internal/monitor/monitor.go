@@ -100,8 +100,7 @@ func metricsHandler(i *inspect.Inspector) http.Handler {
 // scrape always responds in uncompressed text, to which it can append the partitions. gzip would
 // also take more CPU than all the rest.
 func (c *collector) scrape(w http.ResponseWriter, r *http.Request, runtime prometheus.Gatherer) {
-	var e exposition
-	c.collect(&e)
+	e := c.collectWithoutHanging()
 	gather := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		families, err := runtime.Gather()
 		return append(e.gathered(), families...), err
@@ -113,7 +112,7 @@ func (c *collector) scrape(w http.ResponseWriter, r *http.Request, runtime prome
 }
 
 func newCollector(i *inspect.Inspector) *collector {
-	return &collector{n: i.Node(), inspector: i, opened: i.Node().Env().Monotonic()}
+	return &collector{n: i.Node(), inspector: i, opened: i.Node().Env().Monotonic(), collecting: make(chan struct{}, maxScrapes)}
 }
 
 // Families lists the metrics of a node, also those without samples, but not the library's.

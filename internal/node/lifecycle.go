@@ -96,6 +96,9 @@ func (n *Node) Shutdown(done func()) {
 	n.broker.Shutdown(timeout, func() {
 		n.server.Close(server.OnBroker)
 		n.tier.Close()
+		if n.leadership != nil {
+			n.leadership.Close()
+		}
 		n.coordinators.Close(func() { n.groups.Close(func() { n.env.Go("close logs", n.closeLogs) }) })
 	})
 }

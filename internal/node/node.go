@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,8 @@ import (
 	"github.com/ottla-io/ottla/internal/broker/channel"
 	"github.com/ottla-io/ottla/internal/broker/coordhost"
 	"github.com/ottla-io/ottla/internal/broker/lifecycle"
+	"github.com/ottla-io/ottla/internal/broker/replaced"
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
@@ -77,6 +80,9 @@ type Node struct {
 	server                 *server.Server
 	telemetry              *telemetry.Service // nil without a collector
 
+	conditions *condition.Set
+	leadership *replaced.Watch // nil without the broker role, or if the check is off
+
 	security      *security.Endpoints
 	authorizer    *authz.Authorizer // nil without authorization
 	resources     server.Resources
@@ -102,7 +108,7 @@ func Open(o Options) (*Node, error) {
 		env: o.Env, cfg: o.Config, hostname: o.Hostname, resources: o.Resources, onFault: o.OnFault,
 		sliceChanges: o.SliceChanges, addresses: map[string]string{},
 	}
-	n.budgets = n.newBudgets()
+	n.conditions, n.budgets = condition.NewSet(n.env.Now), n.newBudgets()
 	n.initSettings()
 	if n.onFault == nil {
 		n.onFault = func(err error) { panic(fmt.Sprintf("node: %v", err)) }
@@ -236,7 +242,7 @@ func (n *Node) NotReady() error {
 		return err
 	}
 	if n.broker != nil {
-		return n.broker.NotReady()
+		return cmp.Or(n.broker.NotReady(), n.unfitToServe())
 	}
 	switch leader := n.quorum.LeaderAndEpoch(); {
 	case leader.LeaderID < 0:

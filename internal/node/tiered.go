@@ -16,10 +16,14 @@ func (n *Node) Tier() *tiered.Manager { return n.tier }
 // brokerPublishers returns the image publishers of the broker role. Tiered storage comes last,
 // because it looks up the replicas that the broker's publishers create.
 func (n *Node) brokerPublishers() []image.Publisher {
-	if n.tier == nil {
-		return n.broker.Publishers()
+	publishers := n.broker.Publishers()
+	if n.tier != nil {
+		publishers = append(publishers, n.tier)
 	}
-	return append(n.broker.Publishers(), n.tier)
+	if n.leadership != nil {
+		publishers = append(publishers, n.leadership)
+	}
+	return publishers
 }
 
 // tierHost implements tiered.Host.

@@ -56,12 +56,15 @@ func (n *Node) wire() {
 	}
 	if n.cfg.HasRole(config.RoleBroker) {
 		n.wireBroker()
+		n.watchDisks()
+		n.leadership = n.newLeadershipWatch()
 		targets.Transactions = n.coordinators.Transactions()
 		targets.ShareCoordinator, targets.SharePartitions = n.coordinators.ShareCoordinator(), n.coordinators.SharePartitions()
 		targets.Broker, targets.Groups, targets.Configs = n.broker, n.groups, configadmin.New(n.cfg, n.broker.Image)
 		targets.Configs.Forward = n.broker.Forward
 	}
 	targets.Configs.Hooks = n.configHooks()
+	targets.Conditions = n.conditions
 	n.server.Bind(targets)
 }
 

@@ -13,6 +13,9 @@ type DescribeClusterRequest struct {
 	IncludeClusterAuthorizedOperations bool
 	EndpointType                       int8 // v1+, default 1
 	IncludeFencedBrokers               bool // v2+
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewDescribeClusterRequest returns a message with the defaults of its schema.
@@ -70,7 +73,8 @@ func (m *DescribeClusterRequest) encode(e *wire.Encoder, version int16) {
 			e.Lost("IncludeFencedBrokers")
 		}
 	}
-	e.NoTags()
+	t := e.BeginTags()
+	e.EndTags(&t, m.UnknownTags)
 }
 
 func (m *DescribeClusterRequest) decode(d *wire.Decoder, version int16) {
@@ -82,7 +86,7 @@ func (m *DescribeClusterRequest) decode(d *wire.Decoder, version int16) {
 	if version == 2 {
 		m.IncludeFencedBrokers = d.Bool()
 	}
-	d.SkipTags()
+	m.UnknownTags = d.KeepTags()
 }
 
 // DescribeClusterResponse answers DescribeClusterRequest.
@@ -97,6 +101,9 @@ type DescribeClusterResponse struct {
 	ControllerId                int32 // default -1
 	Brokers                     []DescribeClusterResponseDescribeClusterBroker
 	ClusterAuthorizedOperations int32 // default -2147483648
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewDescribeClusterResponse returns a message with the defaults of its schema.
@@ -161,7 +168,8 @@ func (m *DescribeClusterResponse) encode(e *wire.Encoder, version int16) {
 		m.Brokers[i].encode(e, version)
 	}
 	e.Int32(m.ClusterAuthorizedOperations)
-	e.NoTags()
+	t := e.BeginTags()
+	e.EndTags(&t, m.UnknownTags)
 }
 
 func (m *DescribeClusterResponse) decode(d *wire.Decoder, version int16) {
@@ -175,7 +183,7 @@ func (m *DescribeClusterResponse) decode(d *wire.Decoder, version int16) {
 	m.ClusterId = d.String(true)
 	m.ControllerId = d.Int32()
 	if n := d.ArrayLen(11, true); n > 0 {
-		a := make([]DescribeClusterResponseDescribeClusterBroker, 0, d.Cap(n, 48))
+		a := make([]DescribeClusterResponseDescribeClusterBroker, 0, d.Cap(n, 72))
 		for i := 0; i < n && !d.Failed(); i++ {
 			a = append(a, DescribeClusterResponseDescribeClusterBroker{})
 			a[i].decode(d, version)
@@ -183,7 +191,7 @@ func (m *DescribeClusterResponse) decode(d *wire.Decoder, version int16) {
 		m.Brokers = a
 	}
 	m.ClusterAuthorizedOperations = d.Int32()
-	d.SkipTags()
+	m.UnknownTags = d.KeepTags()
 }
 
 // DescribeClusterResponseDescribeClusterBroker is a part of DescribeClusterResponse.

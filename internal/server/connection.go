@@ -92,6 +92,10 @@ func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
 		x.base().finish(callSilent)
 		return
 	}
+	if conn.refuses(x) {
+		x.base().finish(callSilent)
+		return
+	}
 	if !conn.park(x) {
 		conn.drop("too many waiting requests", fmt.Errorf("%s does not fit into ottla.parked.max.request.bytes", a))
 		x.base().finish(callSilent)

@@ -4,6 +4,7 @@ import (
 	"github.com/ottla-io/ottla/internal/authz"
 	"github.com/ottla-io/ottla/internal/broker"
 	"github.com/ottla-io/ottla/internal/broker/configadmin"
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
@@ -138,7 +139,7 @@ var apis = []row{
 	// controller/handle_nodes.go
 	{protocol.KeyUpdateFeatures, 0, 2, OnBroker, authz.ByController, forward},
 	// broker/handle_describe_cluster.go
-	{protocol.KeyDescribeCluster, 0, 2, OnBroker, authz.DescribeBrokers, typed((*broker.Broker).DescribeCluster)},
+	{protocol.KeyDescribeCluster, 0, 2, OnBroker, authz.DescribeBrokers, typed((*clusterDescriber).DescribeCluster)},
 	// broker/handle_describe_producers.go
 	{protocol.KeyDescribeProducers, 0, 0, OnBroker, authz.DescribeProducers, typed((*broker.Broker).DescribeProducers)},
 	// controller/handle_nodes.go
@@ -320,7 +321,7 @@ var apis = []row{
 	// raft/fetch_snapshot.go
 	{protocol.KeyFetchSnapshot, 0, 1, OnController, authz.ClusterAction, typed((*raft.Quorum).FetchSnapshot)},
 	// controller/handle_nodes.go
-	{protocol.KeyDescribeCluster, 0, 2, OnController, authz.DescribeControllers, typed((*controller.Controller).DescribeCluster)},
+	{protocol.KeyDescribeCluster, 0, 2, OnController, authz.DescribeControllers, typed((*clusterDescriber).DescribeCluster)},
 	// controller/handle_nodes.go
 	{protocol.KeyBrokerRegistration, 0, 4, OnController, authz.ClusterAction, typed((*controller.Controller).BrokerRegistration)},
 	// controller/handle_nodes.go
@@ -370,7 +371,9 @@ type Targets struct {
 	Quorum           *raft.Quorum
 	Configs          *configadmin.Manager
 	Telemetry        *telemetry.Service // nil without a collector
+	Conditions       *condition.Set
 
+	cluster   *clusterDescriber
 	versions  *versionsHandler
 	sasl      *sasl
 	envelopes *envelopes // nil without a controller
@@ -381,7 +384,7 @@ func targetOf[T any](t *Targets) (T, bool) {
 	var none T
 	for _, v := range []any{
 		t.Broker, t.Groups, t.Transactions, t.ShareCoordinator, t.SharePartitions, t.Controller, t.Quorum, t.Configs, t.Telemetry,
-		t.versions, t.sasl, t.envelopes, &brokerOnly{},
+		t.cluster, t.versions, t.sasl, t.envelopes, &brokerOnly{},
 	} {
 		if target, ok := v.(T); ok {
 			return target, any(target) != any(none)

@@ -80,6 +80,7 @@ type Server struct {
 	logins           loginCounts
 	limits
 	inspection inspection
+	refusal    refusal
 
 	mu        sync.Mutex
 	listeners []*listener
@@ -127,6 +128,7 @@ func (s *Server) Bind(t Targets) {
 	for _, kind := range []Kind{OnBroker, OnController} {
 		v := &versionsHandler{opts: &s.opts, kind: kind}
 		t.versions, t.sasl, t.envelopes = v, new(sasl), newEnvelopes(&t)
+		t.cluster = newClusterDescriber(&t, kind)
 		v.table = buildTable(&t, kind)
 		v.table[protocol.KeyInspect] = s.inspection.api()
 		for key, a := range v.table {

@@ -54,6 +54,8 @@ var mutantsByTest = map[string][]mutant{
 	"TestStreamsGroupSeeds": streamsGroupMutants,
 
 	"TestTiered.*(OldRetention|Uploaded)": tieredSafetyMutants,
+
+	"TestOutdatedLeader": replacedMutants,
 }
 
 func allMutants() []mutant { return slices.Concat(slices.Collect(maps.Values(mutantsByTest))...) }

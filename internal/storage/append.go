@@ -54,6 +54,7 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 	if err := a.prepare(b, o.ProduceVersion); err != nil {
 		return a.info, err
 	}
+	defer l.stalls.End(l.stalls.Begin())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failure != nil || l.closed {
@@ -209,6 +210,7 @@ func (l *Log) appendAsFollower(b []byte, deferFlush bool) error {
 	if err := validateReplicated(b); err != nil {
 		return err
 	}
+	defer l.stalls.End(l.stalls.Begin())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.failure != nil || l.closed {

@@ -18,6 +18,7 @@ func (l *Log) NeedsFlush() bool {
 // GroupFlush makes the current contents of the log durable, without blocking appends. It is a group
 // commit: the callers that arrive while an fsync is running are all served by the next fsync.
 func (l *Log) GroupFlush() error {
+	defer l.stalls.End(l.stalls.Begin())
 	end := l.EndOffset()
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()

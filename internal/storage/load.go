@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/segment"
+	"github.com/ottla-io/ottla/internal/storage/stall"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -49,6 +50,8 @@ type LogOptions struct {
 	Files *filecache.Cache
 	// FlushTimes, which may be nil, records the duration of flushes.
 	FlushTimes *latency.Histogram
+	// Stalls, which may be nil, measures how long appends wait for the disk.
+	Stalls *stall.Meter
 	// Producers, which may be nil, accounts for the memory of the log's producer state.
 	Producers *producer.Ledger
 	// ReadErrors, which may be nil, counts the reads that fail with an I/O error.
@@ -73,7 +76,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 		env: e, fsys: e.FS(), files: o.Files, logger: e.Logger(),
 		tp: o.TopicPartition, topicID: o.TopicID, dir: o.Dir, keepIndexes: o.KeepIndexes, gapless: o.Gapless,
 		onFailure: o.OnFailure, onDirty: o.OnDirty, onCheckpointsStale: o.OnCheckpointsStale, onRemoval: o.OnRemoval,
-		flushTimes: o.FlushTimes, readErrors: o.ReadErrors,
+		flushTimes: o.FlushTimes, stalls: o.Stalls, readErrors: o.ReadErrors,
 		producers: producer.NewState(o.Config.ProducerExpiry),
 	}
 	l.producers.Ledger = o.Producers

@@ -18,6 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/segment"
+	"github.com/ottla-io/ottla/internal/storage/stall"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -39,6 +40,7 @@ type Log struct {
 	onDirty            func(*Log)
 	onCheckpointsStale func() error
 	onRemoval          func(Removal)
+	stalls             *stall.Meter
 	flushTimes         *latency.Histogram
 	readErrors         *atomic.Int64
 

@@ -185,6 +185,11 @@ func millis(c *config.Node, key string) time.Duration {
 	return time.Duration(c.Long(key)) * time.Millisecond
 }
 
+// HeartbeatSilence returns the time since the last successful heartbeat response.
+func (l *Manager) HeartbeatSilence() time.Duration {
+	return l.env.Monotonic() - time.Duration(l.lastHeartbeat.Load())
+}
+
 // Epoch returns the broker epoch of the latest registration, or -1 before the first.
 func (l *Manager) Epoch() int64 { return l.epoch.Load() }
 
@@ -193,7 +198,7 @@ func (l *Manager) State() State { return State(l.sharedState.Load()) }
 
 // NotReady returns nil if the broker is registered, caught up and unfenced, or else the reason.
 func (l *Manager) NotReady() error {
-	sinceHeartbeat := l.env.Monotonic() - time.Duration(l.lastHeartbeat.Load())
+	sinceHeartbeat := l.HeartbeatSilence()
 	switch state := l.State(); {
 	case state == Starting && l.epoch.Load() < 0:
 		return errors.New("the broker is not registered yet: no active controller has accepted it")

@@ -25,12 +25,13 @@ func NewExplain(s *command.Streams) *cobra.Command {
 		broker or controller. With --snapshot it is read from the files of a running or stopped node.`,
 		Example: `  ottla explain partition orders-0
   ottla explain group billing
+  ottla explain problems
   ottla explain broker 3 --bootstrap-server kafka-1:9092
   ottla explain quorum --bootstrap-controller kafka-1:9093,kafka-2:9093,kafka-3:9093
   ottla explain partition orders-0 --snapshot /var/lib/ottla`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return command.Usagef("unknown subcommand %q; use access, partition, group, broker or quorum", args[0])
+				return command.Usagef("unknown subcommand %q; use access, partition, group, broker, quorum or problems", args[0])
 			}
 			return nil
 		},
@@ -44,6 +45,7 @@ func NewExplain(s *command.Streams) *cobra.Command {
 	cmd.AddCommand(
 		newExplainAccess(s),
 		group.NewExplainGroup(s),
+		newExplainProblems(s),
 		&cobra.Command{
 			Use: "partition TOPIC-N", Short: "Explain a partition, such as orders-0", Args: cobra.ExactArgs(1),
 			RunE: func(cmd *cobra.Command, args []string) error {
@@ -51,7 +53,9 @@ func NewExplain(s *command.Streams) *cobra.Command {
 				if !ok {
 					return command.Usagef("%q is not a partition; write TOPIC-N, such as orders-0", args[0])
 				}
-				err := explainWith(cmd.Context(), s, cmd, func(l *explain.Ledger) *explain.Explanation { return l.Partition(topic, index) })
+				err := explainWith(cmd.Context(), s, cmd, func(l *explain.Ledger) (*explain.Explanation, conditionFilter) {
+					return l.Partition(topic, index), aboutPartition(l, topic, index)
+				})
 				if err != nil || len(command.GivenOf(cmd, "snapshot", "bootstrap-controller")) > 0 {
 					return err
 				}
@@ -65,7 +69,9 @@ func NewExplain(s *command.Streams) *cobra.Command {
 				if err != nil || id < 0 {
 					return command.Usagef("%q is not a broker id", args[0])
 				}
-				return explainWith(cmd.Context(), s, cmd, func(l *explain.Ledger) *explain.Explanation { return l.Broker(int32(id)) })
+				return explainWith(cmd.Context(), s, cmd, func(l *explain.Ledger) (*explain.Explanation, conditionFilter) {
+					return l.Broker(int32(id)), aboutBroker(int32(id))
+				})
 			},
 		},
 		&cobra.Command{
@@ -118,7 +124,10 @@ func (from source) ledger(ctx context.Context, s *command.Streams, history bool)
 	return ledgerOfCluster(ctx, s, q, from.props, history)
 }
 
-func explainWith(ctx context.Context, s *command.Streams, cmd *cobra.Command, what func(*explain.Ledger) *explain.Explanation) error {
+// explainWith prints an explanation from the metadata log, and then the conditions that bear on it.
+func explainWith(
+	ctx context.Context, s *command.Streams, cmd *cobra.Command, what func(*explain.Ledger) (*explain.Explanation, conditionFilter),
+) error {
 	from, err := sourceOf(cmd)
 	if err != nil {
 		return err
@@ -127,7 +136,9 @@ func explainWith(ctx context.Context, s *command.Streams, cmd *cobra.Command, wh
 	if err != nil {
 		return fmt.Errorf("ottla explain: %w", err)
 	}
-	fmt.Fprint(s.Out, what(l))
+	explanation, selected := what(l)
+	fmt.Fprint(s.Out, explanation)
+	from.printSelected(ctx, s, selected)
 	if l.Uncommitted {
 		fmt.Fprintln(s.Out, "More is written behind that and does not count yet: a majority of the controllers has to have it. If it stays so, "+
 			"see ottla explain quorum.")

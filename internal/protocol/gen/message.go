@@ -76,7 +76,7 @@ func (g *gen) units(m *schemas.Message) []unit {
 	var us []unit
 	var walk func(s *schemas.Struct, cur schemas.Versions)
 	walk = func(s *schemas.Struct, cur schemas.Versions) {
-		us = append(us, unit{m, s, cur, goStruct(m, s), keep})
+		us = append(us, unit{m, s, cur, goStruct(m, s), keep || withPrivateTags[goStruct(m, s)]})
 		for _, f := range s.Fields {
 			if f.Inline {
 				walk(f.Struct, cur.And(f.Versions))

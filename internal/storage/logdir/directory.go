@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/stall"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -31,6 +32,7 @@ type directory struct {
 	// may still list.
 	staleEntries map[string]map[storage.TopicPartition]struct{}
 
+	stalls *stall.Meter
 	toLoad atomic.Int32 // the number of subdirectories that Load has yet to open
 
 	checkpointMu     sync.Mutex         // held while a checkpoint file is written

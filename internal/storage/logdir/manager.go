@@ -18,6 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/cleaner"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/stall"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -89,6 +90,8 @@ type Manager struct {
 	FlushTimes latency.Histogram
 	// ReadErrors counts the reads that have failed with an I/O error.
 	ReadErrors atomic.Int64
+	// Stalls measures how long appends wait for each directory.
+	Stalls *stall.Monitor
 
 	env   env.Env
 	fsys  env.FS
@@ -143,7 +146,7 @@ const (
 // a directory, or if none is usable.
 func OpenManager(e env.Env, o ManagerOptions) (*Manager, error) {
 	m := &Manager{
-		env: e, fsys: e.FS(), files: filecache.New(e.FS(), o.OpenFiles), o: o, events: eventLog{env: e},
+		env: e, fsys: e.FS(), files: filecache.New(e.FS(), o.OpenFiles), o: o, events: eventLog{env: e}, Stalls: stall.NewMonitor(e),
 		logs: map[storage.TopicPartition]*entry{}, futures: map[storage.TopicPartition]*entry{},
 		preferred: map[storage.TopicPartition]string{}, dirtyEpochs: map[*storage.Log]struct{}{},
 	}
@@ -151,7 +154,7 @@ func OpenManager(e env.Env, o ManagerOptions) (*Manager, error) {
 	usable := 0
 	for _, d := range o.Directories {
 		dir := &directory{
-			DirectoryOptions: d, err: d.Err,
+			DirectoryOptions: d, err: d.Err, stalls: m.Stalls.NewMeter(d.Path),
 			logs: map[storage.TopicPartition]*storage.Log{}, staleEntries: map[string]map[storage.TopicPartition]struct{}{},
 		}
 		m.dirs = append(m.dirs, dir)
@@ -209,6 +212,7 @@ func (m *Manager) Abandon() {
 
 // stop prevents new logs and new periodic work.
 func (m *Manager) stop() {
+	m.Stalls.Close()
 	m.changesMu.Lock()
 	defer m.changesMu.Unlock()
 	m.mu.Lock()

@@ -185,7 +185,7 @@ func (m *Manager) create(
 // openLog opens a log with the Manager's callbacks and shared state.
 func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, error) {
 	o.OnFailure, o.OnCheckpointsStale = m.failureCallback(dir), m.checkpointCallback(dir)
-	o.Files, o.OnDirty = m.files, m.markDirty
+	o.Files, o.OnDirty, o.Stalls = m.files, m.markDirty, dir.stalls
 	o.FlushTimes, o.ReadErrors, o.Producers = &m.FlushTimes, &m.ReadErrors, m.o.Producers
 	o.OnRemoval = m.events.removal
 	return storage.OpenLog(m.env, o)

@@ -1,0 +1,77 @@
+package node
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/broker/replaced"
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/storage/stall"
+)
+
+// hungAfter is the stall from which a log directory counts as hung.
+const hungAfter = 4 * time.Second
+
+// Conditions returns the list of what is wrong on this node.
+func (n *Node) Conditions() *condition.Set { return n.conditions }
+
+// DiskStalled reports whether an append has been stuck for long enough that other calls on logs and
+// partitions may hang too. It takes no lock.
+func (n *Node) DiskStalled() bool { return n.logs.Stalls.Reading().Current >= stall.Noticeable }
+
+// watchDisks raises and clears the condition of a stalled disk.
+func (n *Node) watchDisks() {
+	var stalled condition.Subject // the zero value while no directory is stalled
+	n.logs.Stalls.OnChange(func(r stall.Reading) {
+		detail := stallDetail(r)
+		recovered := detail == "" && r.Current == 0
+		if stalled.Directory != "" && (recovered || detail != "" && r.Directory != stalled.Directory) {
+			n.conditions.Clear(condition.DiskStalled, stalled)
+			if recovered {
+				n.env.Logger().Info("Log directory responds again", "dir", stalled.Directory)
+			}
+			stalled.Directory = ""
+		}
+		if detail == "" {
+			return
+		}
+		stalled.Directory = r.Directory
+		if n.conditions.Raise(condition.DiskStalled, stalled, detail) {
+			n.env.Logger().Warn("Log directory is stalled; check the disk and its file system", "dir", r.Directory, "reason", detail)
+		}
+	})
+}
+
+// stallDetail describes a hung or very slow disk, and returns "" for any other.
+func stallDetail(r stall.Reading) string {
+	switch {
+	case r.Current >= hungAfter:
+		return fmt.Sprintf("an append has hung for %v", r.Current.Truncate(time.Second))
+	case r.Slow:
+		return fmt.Sprintf("appends have been slow for most of the last 20s, taking up to %v", r.Worst)
+	}
+	return ""
+}
+
+// unfitToServe returns why a broker that is otherwise ready should get no new clients, or nil.
+func (n *Node) unfitToServe() error {
+	if r := n.logs.Stalls.Reading(); r.Current >= hungAfter {
+		return fmt.Errorf("log directory %s is stalled: %s", r.Directory, stallDetail(r))
+	}
+	if active, _ := n.conditions.Count(condition.BrokerReplaced); active > 0 {
+		return fmt.Errorf("the broker's metadata is outdated at offset %d, so it has stopped serving some partitions",
+			n.broker.Image().Provenance.Offset)
+	}
+	return nil
+}
+
+// newLeadershipWatch returns nil if ottla.leadership.check.enable is off.
+func (n *Node) newLeadershipWatch() *replaced.Watch {
+	if !n.cfg.Bool("ottla.leadership.check.enable") {
+		return nil
+	}
+	return replaced.New(replaced.Options{
+		Env: n.env, Config: n.cfg, Dialer: n.brokerDialer(), Conditions: n.conditions,
+		HeartbeatSilence: n.broker.HeartbeatSilence, DiskStalled: n.DiskStalled, Refuse: n.server.Refuse,
+	})
+}

@@ -1,0 +1,152 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
+)
+
+// replacedMutants each break a rule of package broker/replaced.
+var replacedMutants = []mutant{
+	{"a later leader epoch on a peer is ignored", "broker/replaced/probe.go", "if p.ErrorCode == kerr.FencedLeaderEpoch.Code {", "if !ON && p.ErrorCode == kerr.FencedLeaderEpoch.Code {"},
+	{"a broker stops serving because the quorum is lost", "broker/replaced/probe.go", "if err == nil || errors.Is(err, env.ErrRefused) {", "if !ON && err == nil || errors.Is(err, env.ErrRefused) {"},
+	{"a peer that refuses connections counts as cut off", "broker/replaced/probe.go", "				p.lastSign = w.Env.Monotonic()\n", "				p.lastSign = planted.Pick(ON && err != nil, p.lastSign, w.Env.Monotonic())\n"},
+}
+
+// services says what a broker does for a client whose metadata names it as leader and coordinator.
+type services struct{ write, read, metadata, offsets bool }
+
+var allServices = services{write: true, read: true, metadata: true, offsets: true}
+
+// quietCluster has one topic, the offsets topic and no clients. Its leader is the broker that leads t-0.
+type quietCluster struct {
+	*Cluster
+	t      *testing.T
+	leader *Member
+}
+
+func newQuietCluster(t *testing.T, l Layout) *quietCluster {
+	t.Helper()
+	l.Settings = append(l.Settings, "offsets.topic.num.partitions=3")
+	c, err := NewClusterOf(1, envsim.Options{}, l)
+	if err == nil {
+		err = c.StartAll()
+	}
+	if err == nil {
+		err = c.createTopic("t", 1, 3)
+	}
+	if err == nil {
+		_, err = c.request(c.Brokers()[0], &protocol.FindCoordinatorRequest{Key: "g"}, 3)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.RunFor(time.Second)
+	q := &quietCluster{c, t, c.broker(c.Brokers()[0].node.Image().Topics.Partition("t", 0).Leader)}
+	q.expect("at first", allServices)
+	return q
+}
+
+// ask returns nil if the leader closes the connection.
+func (q *quietCluster) ask(req protocol.Request, version int16) (resp protocol.Response) {
+	done := false
+	q.client.Do("ask", func() {
+		q.send("test", q.leader, req, version, func(r protocol.Response, _ error) { resp, done = r, true })
+	})
+	q.RunUntil(time.Minute, func() bool { return done })
+	return resp
+}
+
+func (q *quietCluster) expect(when string, want services) {
+	q.t.Helper()
+	b := record.NewBuilder(0, record.None)
+	b.Append(q.client.Now().UnixMilli(), nil, []byte("v"))
+	batch, _ := b.Build()
+	produce := &protocol.ProduceRequest{Acks: 1, TopicData: []protocol.ProduceRequestTopicProduceData{
+		{Name: "t", PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}}},
+	}}
+	q.ask(protocol.NewApiVersionsRequest(), 0) // replaces a connection that the broker has closed meanwhile
+	var got services
+	if resp, ok := q.ask(produce, 9).(*protocol.ProduceResponse); ok {
+		got.write = resp.Responses[0].PartitionResponses[0].ErrorCode == kerr.None
+	}
+	if resp, ok := q.ask(fetchRequest("t", 0, 0), 12).(*protocol.FetchResponse); ok {
+		got.read = resp.Responses[0].Partitions[0].ErrorCode == kerr.None
+	}
+	got.metadata = q.ask(allTopicsMetadataRequest(), 12) != nil
+	got.offsets = q.ask(&protocol.OffsetFetchRequest{GroupId: "g"}, 7) != nil
+	if got != want {
+		q.Report(q.t.Output(), 40)
+		q.t.Fatalf("%s, %s serves %+v, want %+v", when, q.leader.name, got, want)
+	}
+}
+
+func (q *quietCluster) cutLeaderFrom(others ...*Member) {
+	for _, m := range others {
+		if m != q.leader {
+			q.Cut(q.leader.name, m.name)
+			q.Cut(m.name, q.leader.name)
+		}
+	}
+}
+
+func (q *quietCluster) awaitReplacement() {
+	q.t.Helper()
+	if !q.RunUntil(time.Minute, func() bool { return q.Members[0].node.Image().Topics.Partition("t", 0).Leader != q.leader.ID }) {
+		q.t.Fatal("the leader was not replaced")
+	}
+}
+
+func TestOutdatedLeader(t *testing.T) {
+	apart := Layout{Controllers: 1, Brokers: 3}
+	t.Run("stops serving once it is replaced", func(t *testing.T) {
+		q := newQuietCluster(t, apart)
+		q.cutLeaderFrom(q.Members[0])
+		q.awaitReplacement()
+		q.RunFor(800 * time.Millisecond)
+		q.expect("after its replacement", services{})
+		if active, _ := q.leader.node.Conditions().Count(condition.BrokerReplaced); active != 1 {
+			t.Errorf("%d conditions say so", active)
+		}
+		q.HealAll()
+		q.RunFor(20 * time.Second)
+		q.expect("as a follower", services{read: true, metadata: true, offsets: true})
+		if err := q.leader.node.NotReady(); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Run("serves on without the check", func(t *testing.T) {
+		q := newQuietCluster(t, Layout{Controllers: 1, Brokers: 3, Settings: []string{"ottla.leadership.check.enable=false"}})
+		q.cutLeaderFrom(q.Members[0])
+		q.awaitReplacement()
+		q.RunFor(10 * time.Second)
+		q.expect("after its replacement", allServices)
+	})
+	t.Run("only serves reads if it reaches nobody", func(t *testing.T) {
+		q := newQuietCluster(t, apart)
+		q.cutLeaderFrom(q.Members...)
+		q.RunFor(8 * time.Second)
+		q.expect("in isolation", services{read: true, metadata: true})
+	})
+	t.Run("serves on if the quorum is lost", func(t *testing.T) {
+		q := newQuietCluster(t, apart)
+		q.Members[0].machine.Freeze()
+		q.RunFor(20 * time.Second)
+		q.expect("without a controller", allServices)
+	})
+	t.Run("serves on if the other nodes have exited", func(t *testing.T) {
+		q := newQuietCluster(t, Layout{Controllers: 3, Brokers: 3, Combined: true})
+		for _, m := range q.Members {
+			if m != q.leader {
+				q.Kill(m)
+			}
+		}
+		q.RunFor(20 * time.Second)
+		q.expect("alone", allServices)
+	})
+}
