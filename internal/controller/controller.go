@@ -134,7 +134,7 @@ func (c *Controller) HandleCommit(batches []raft.Batch) {
 
 // AfterProcessed implements raft.PacedListener. It calls fn once the batches delivered so far are
 // replayed.
-func (c *Controller) AfterProcessed(fn func()) { c.queue.Post("workedOff", fn) }
+func (c *Controller) AfterProcessed(fn func()) { c.queue.Post("afterProcessed", fn) }
 
 // commit handles one committed batch. It replays the batch on a standby, advances the committed and
 // stable offsets, and completes the events that waited for them.

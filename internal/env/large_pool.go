@@ -22,46 +22,46 @@ type largePool struct {
 
 // get returns a free buffer of the size class or of the next three classes, which are less than
 // twice as large. It returns nil if there is none.
-func (s *largePool) get(class int) *Buffer {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (p *largePool) get(class int) *Buffer {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	for c := class; c < min(class+4, numClasses); c++ {
-		if n := len(s.free[c]) - 1; n >= 0 {
-			b := s.free[c][n]
-			s.free[c][n] = nil
-			s.free[c], s.idle[c] = s.free[c][:n], min(s.idle[c], n)
+		if n := len(p.free[c]) - 1; n >= 0 {
+			b := p.free[c][n]
+			p.free[c][n] = nil
+			p.free[c], p.idle[c] = p.free[c][:n], min(p.idle[c], n)
 			return b
 		}
 	}
 	return nil
 }
 
-func (s *largePool) put(b *Buffer) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.free[b.class] = append(s.free[b.class], b)
-	if !s.watchingGC {
-		s.watchingGC = true
-		s.trimAfterGC()
+func (p *largePool) put(b *Buffer) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.free[b.class] = append(p.free[b.class], b)
+	if !p.watchingGC {
+		p.watchingGC = true
+		p.trimAfterGC()
 	}
 }
 
 // trimAfterGC arranges for trim to run after the next GC cycle. It attaches trim as the cleanup of
 // an object that is unreachable at once, so the next cycle collects that object.
-func (s *largePool) trimAfterGC() {
+func (p *largePool) trimAfterGC() {
 	type sentinel struct{ _ [16]byte }
-	runtime.AddCleanup(new(sentinel), (*largePool).trim, s)
+	runtime.AddCleanup(new(sentinel), (*largePool).trim, p)
 }
 
 // trim drops the buffers that were unused during the last GC cycle.
-func (s *largePool) trim() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for c, free := range s.free {
-		kept := len(free) - s.idle[c]
-		copy(free, free[s.idle[c]:])
+func (p *largePool) trim() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for c, free := range p.free {
+		kept := len(free) - p.idle[c]
+		copy(free, free[p.idle[c]:])
 		clear(free[kept:])
-		s.free[c], s.idle[c] = free[:kept], kept
+		p.free[c], p.idle[c] = free[:kept], kept
 	}
-	s.trimAfterGC()
+	p.trimAfterGC()
 }

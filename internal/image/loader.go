@@ -106,7 +106,7 @@ func (l *Loader) HandleCommit(batches []raft.Batch) {
 
 // AfterProcessed implements raft.PacedListener: it calls fn once all batches delivered so far are
 // replayed.
-func (l *Loader) AfterProcessed(fn func()) { l.queue.Post("worked off", fn) }
+func (l *Loader) AfterProcessed(fn func()) { l.queue.Post("after processed", fn) }
 
 // Reannounce publishes the current image again, with the settings of a resource marked as changed.
 // The node calls it when a config provider has new values for those settings, which no metadata

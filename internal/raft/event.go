@@ -75,16 +75,16 @@ func (q *Quorum) Handle(ev Event) {
 		q.onDescribeRequest(ev) // describe.go
 	case addVoterRequest:
 		q.onAddVoterRequest(ev) // voter_change.go
-	case probeResponse:
-		q.onProbeResponse(ev) // voter_change.go
+	case newVoterProbeResponse:
+		q.onNewVoterProbeResponse(ev) // voter_change.go
 	case newVoterCaughtUp:
 		q.onCaughtUp(ev) // voter_change.go
 	case removeVoterRequest:
 		q.onRemoveVoterRequest(ev) // voter_change.go
 	case updateVoterRequest:
 		q.onUpdateVoterRequest(ev) // voter_update.go
-	case voterCheck:
-		q.onVoterCheck(ev) // voter_update.go
+	case ownVoterEntryCheck:
+		q.onOwnVoterEntryCheck(ev) // voter_update.go
 	case updateVoterResponse:
 		q.onUpdateVoterResponse(ev) // voter_update.go
 	case joinResponse:

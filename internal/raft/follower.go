@@ -67,7 +67,7 @@ func (q *Quorum) enterFollowerWithTimeout(e quorumstate.Election, endpoints []En
 	}
 	q.armFetchTimeout(f, timeout)
 	if q.cfg.Voter {
-		q.after(q.cfg.FetchTimeout, voterCheck{q.generation})
+		q.after(q.cfg.FetchTimeout, ownVoterEntryCheck{q.generation})
 	}
 	q.sendFetch(f)
 }

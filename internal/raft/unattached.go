@@ -29,7 +29,9 @@ func (q *Quorum) transitionToUnattached(epoch, leaderID int32) {
 	case *resignedState:
 		d = s.deadline
 	case *prospectiveState:
-		if !s.lost() && s.early == nil { // a lost or early pre-vote gets a new timeout
+		// The deadline is kept unless the pre-vote is already lost, or began before the fetch
+		// timeout had expired.
+		if !s.lost() && s.early == nil {
 			d = s.deadline
 		}
 	case *leaderState, *followerState:

@@ -249,22 +249,23 @@ func (q *Quorum) probe(to destination, c *voterChange) {
 	generation := q.generation
 	q.send(to, req, apiVersionsVersion, func(resp protocol.Response, err error) Event {
 		r, _ := resp.(*protocol.ApiVersionsResponse)
-		return probeResponse{generation, c, r, err}
+		return newVoterProbeResponse{generation, c, r, err}
 	})
 }
 
-type probeResponse struct {
+// newVoterProbeResponse carries the new voter's response to ApiVersions.
+type newVoterProbeResponse struct {
 	generation uint64
 	change     *voterChange
 	resp       *protocol.ApiVersionsResponse
 	err        error
 }
 
-func (probeResponse) event() string { return "probe-response" }
+func (newVoterProbeResponse) event() string { return "probe-response" }
 
-// onProbeResponse rejects the new voter if it is unreachable or incompatible. Otherwise the voter
-// is added as soon as its log has caught up. (Kafka rejects a voter that is still behind.)
-func (q *Quorum) onProbeResponse(ev probeResponse) {
+// onNewVoterProbeResponse rejects the new voter if it is unreachable or incompatible. Otherwise the
+// voter is added as soon as its log has caught up. (Kafka rejects a voter that is still behind.)
+func (q *Quorum) onNewVoterProbeResponse(ev newVoterProbeResponse) {
 	l, ok := q.state.(*leaderState)
 	if !ok || ev.generation != q.generation || l.pendingChange != ev.change {
 		return // the change has expired
@@ -307,7 +308,7 @@ func (q *Quorum) admitVoter(l *leaderState) {
 
 // checkProbe verifies the new voter's ApiVersions response, and copies its supported kraft.version
 // range into v.
-func (q *Quorum) checkProbe(ev probeResponse, v *Voter) rejection {
+func (q *Quorum) checkProbe(ev newVoterProbeResponse, v *Voter) rejection {
 	errorName := ""
 	switch {
 	case ev.err != nil || ev.resp == nil:

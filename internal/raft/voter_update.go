@@ -105,15 +105,15 @@ func (q *Quorum) updateVoter(req *protocol.UpdateRaftVoterRequest) int16 {
 	return 0
 }
 
-// voterCheck is the periodic timer at which a following controller checks its own entry in the
-// voter set.
-type voterCheck struct{ generation uint64 }
+// ownVoterEntryCheck is the periodic timer at which a following controller checks its own entry in
+// the voter set.
+type ownVoterEntryCheck struct{ generation uint64 }
 
-func (voterCheck) event() string { return "voter-period" }
+func (ownVoterEntryCheck) event() string { return "voter-period" }
 
-// onVoterCheck sends UpdateRaftVoter if this voter's entry is out of date. With auto-join, a
-// controller outside the set asks to be added.
-func (q *Quorum) onVoterCheck(ev voterCheck) {
+// onOwnVoterEntryCheck sends UpdateRaftVoter if this voter's entry is out of date. With auto-join,
+// a controller outside the set asks to be added.
+func (q *Quorum) onOwnVoterEntryCheck(ev ownVoterEntryCheck) {
 	f, ok := q.state.(*followerState)
 	if !ok || ev.generation != q.generation || q.stopping != nil {
 		return
@@ -230,7 +230,7 @@ func (q *Quorum) sendRemoveVoter(to destination, k ReplicaKey) {
 }
 
 // joinResponse is the response to an AddRaftVoter or RemoveRaftVoter request that auto-join sent. A
-// failure is only logged, because the next voterCheck looks at the voter set and retries.
+// failure is only logged, because the next ownVoterEntryCheck looks at the voter set and retries.
 type joinResponse struct {
 	api string
 	err error

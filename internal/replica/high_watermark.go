@@ -71,7 +71,7 @@ func (p *Partition) advanceAndWake() {
 // isCaughtUp reports whether the follower has the leader's whole log, or had it at some time within
 // the last lagMax.
 func (f *follower) isCaughtUp(leaderEnd int64, now, lagMax time.Duration) bool {
-	lastCaughtUp := max(f.lastCaughtUp, f.entry.lastIdle())
+	lastCaughtUp := max(f.lastCaughtUp, f.entry.lastCaughtUpWhileIdle())
 	return leaderEnd == f.logEnd || now-lastCaughtUp <= lagMax && lastCaughtUp > 0
 }
 
@@ -91,7 +91,7 @@ func (p *Partition) updateFollower(
 		return false, kerr.NotLeaderOrFollower
 	}
 	f := &p.followers[i]
-	f.lastCaughtUp = max(f.lastCaughtUp, f.entry.lastIdle())
+	f.lastCaughtUp = max(f.lastCaughtUp, f.entry.lastCaughtUpWhileIdle())
 	if entry != nil {
 		f.entry = entry
 	}

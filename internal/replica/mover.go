@@ -17,7 +17,7 @@ import (
 //
 // The mover's fields are accessed only by events on its queue.
 type mover struct {
-	m          *Manager
+	manager    *Manager
 	queue      env.Queue
 	moves      []*move
 	stepPosted bool      // the next step is already on the queue
@@ -48,7 +48,7 @@ func (m *Manager) moverOf(p *Partition) *mover {
 	defer m.mu.Unlock()
 	i := p.Shard(len(m.movers))
 	if m.movers[i] == nil {
-		m.movers[i] = &mover{m: m, queue: m.env.NewQueue("alter-log-dirs-" + strconv.Itoa(i))}
+		m.movers[i] = &mover{manager: m, queue: m.env.NewQueue("alter-log-dirs-" + strconv.Itoa(i))}
 	}
 	return m.movers[i]
 }
@@ -64,62 +64,62 @@ func (m *Manager) closeMovers() {
 }
 
 // add begins a move. It may be called from any goroutine.
-func (v *mover) add(p *Partition, future Log) {
-	from, _ := v.m.logs.DirectoryOf(p.Name())
-	v.queue.Post("move", func() {
-		v.moves = append(v.moves, &move{p: p, future: future, sourceDir: from})
-		slices.SortStableFunc(v.moves, func(a, b *move) int { return a.p.Name().Compare(b.p.Name()) })
-		v.postStep()
+func (m *mover) add(p *Partition, future Log) {
+	from, _ := m.manager.logs.DirectoryOf(p.Name())
+	m.queue.Post("move", func() {
+		m.moves = append(m.moves, &move{p: p, future: future, sourceDir: from})
+		slices.SortStableFunc(m.moves, func(a, b *move) int { return a.p.Name().Compare(b.p.Name()) })
+		m.postStep()
 	})
 }
 
 // drop cancels a move. It may be called from any goroutine.
-func (v *mover) drop(p *Partition) {
-	v.queue.Post("end move", func() {
-		if i := slices.IndexFunc(v.moves, func(mv *move) bool { return mv.p == p }); i >= 0 {
-			v.remove(v.moves[i])
+func (m *mover) drop(p *Partition) {
+	m.queue.Post("end move", func() {
+		if i := slices.IndexFunc(m.moves, func(mv *move) bool { return mv.p == p }); i >= 0 {
+			m.remove(m.moves[i])
 		}
 	})
 }
 
 // remove forgets a move. If the controller has been told the new directory, remove reports the
 // source directory again to undo that.
-func (v *mover) remove(mv *move) {
-	v.moves = slices.DeleteFunc(v.moves, func(o *move) bool { return o == mv })
+func (m *mover) remove(mv *move) {
+	m.moves = slices.DeleteFunc(m.moves, func(o *move) bool { return o == mv })
 	mv.p.futureDirReported.Store(false)
 	if mv.report != notReported {
-		v.m.reportDirectory(mv.p, mv.sourceDir, nil)
+		m.manager.reportDirectory(mv.p, mv.sourceDir, nil)
 	}
 }
 
 // postStep posts the next step as an event of its own, so that other events can run between steps.
-func (v *mover) postStep() {
-	if v.stepPosted {
+func (m *mover) postStep() {
+	if m.stepPosted {
 		return
 	}
-	v.stepPosted = true
-	if v.timer != nil {
-		v.timer.Stop()
-		v.timer = nil
+	m.stepPosted = true
+	if m.timer != nil {
+		m.timer.Stop()
+		m.timer = nil
 	}
-	v.queue.Post("copy", func() {
-		v.stepPosted = false
-		v.stepFirstReadyMove()
+	m.queue.Post("copy", func() {
+		m.stepPosted = false
+		m.stepFirstReadyMove()
 	})
 }
 
 // stepFirstReadyMove advances the first move that is not backing off, unless the throttle delays
 // it, and schedules the next step.
-func (v *mover) stepFirstReadyMove() {
-	now, earliestRetry := v.m.env.Monotonic(), time.Duration(-1)
-	for _, mv := range v.moves {
+func (m *mover) stepFirstReadyMove() {
+	now, earliestRetry := m.manager.env.Monotonic(), time.Duration(-1)
+	for _, mv := range m.moves {
 		if mv.backoffUntil <= now {
-			wait := v.m.throttles.moves.Delay()
+			wait := m.manager.throttles.moves.Delay()
 			if wait == 0 {
-				v.step(mv)
-				v.m.logs.LogTruncations()
+				m.step(mv)
+				m.manager.logs.LogTruncations()
 			}
-			v.stepAfter(wait)
+			m.stepAfter(wait)
 			return
 		}
 		if earliestRetry < 0 || mv.backoffUntil < earliestRetry {
@@ -127,38 +127,38 @@ func (v *mover) stepFirstReadyMove() {
 		}
 	}
 	if earliestRetry >= 0 {
-		v.stepAfter(earliestRetry - now)
+		m.stepAfter(earliestRetry - now)
 	}
 }
 
 // stepAfter schedules the next step.
-func (v *mover) stepAfter(d time.Duration) {
+func (m *mover) stepAfter(d time.Duration) {
 	if d <= 0 {
-		v.postStep()
+		m.postStep()
 		return
 	}
-	if v.timer != nil {
-		v.timer.Stop()
+	if m.timer != nil {
+		m.timer.Stop()
 	}
-	v.timer = v.queue.After(d, "copy on", func() { v.timer = nil; v.postStep() })
+	m.timer = m.queue.After(d, "resume copying", func() { m.timer = nil; m.postStep() })
 }
 
 // step copies the next records of one move. Once the future log has caught up, it reports the new
 // directory to the controller, and once the controller has accepted that, it finishes the move.
-func (v *mover) step(mv *move) {
-	limit := int(min(int64(v.m.cfg.MoveBytes), max(v.m.throttles.moves.Allowance(), 1)))
+func (m *mover) step(mv *move) {
+	limit := int(min(int64(m.manager.cfg.MoveBytes), max(m.manager.throttles.moves.Allowance(), 1)))
 	start := mv.future.StartOffset()
 	copiedBytes, caughtUp, err := mv.p.copyToFuture(mv.future, limit)
-	v.m.throttles.moves.Record(copiedBytes)
+	m.manager.throttles.moves.Record(copiedBytes)
 	switch {
 	case err != nil:
-		v.onError(mv, err)
+		m.onError(mv, err)
 	case mv.report == notReported && caughtUp:
-		v.reportFutureDirectory(mv)
+		m.reportFutureDirectory(mv)
 	case mv.report == reportAccepted && (caughtUp || copiedBytes < limit):
-		v.finish(mv)
+		m.finish(mv)
 	case copiedBytes == 0: // wait for new records, or for the controller
-		mv.backoffUntil = v.m.env.Monotonic() + v.m.cfg.MoveBackoff
+		mv.backoffUntil = m.manager.env.Monotonic() + m.manager.cfg.MoveBackoff
 	}
 	if mv.future.StartOffset() > start {
 		mv.p.wake() // a DeleteRecords may wait for the future log's start offset
@@ -167,55 +167,55 @@ func (v *mover) step(mv *move) {
 
 // reportFutureDirectory tells the controller the replica's new directory. Copying continues
 // meanwhile.
-func (v *mover) reportFutureDirectory(mv *move) {
+func (m *mover) reportFutureDirectory(mv *move) {
 	mv.report = reportSent
 	mv.p.futureDirReported.Store(true)
-	v.m.reportDirectory(mv.p, v.m.logs.FutureDirectory(mv.p.Name()), func() {
-		v.queue.Post("directory accepted", func() {
+	m.manager.reportDirectory(mv.p, m.manager.logs.FutureDirectory(mv.p.Name()), func() {
+		m.queue.Post("directory accepted", func() {
 			if mv.report == reportSent {
 				mv.report, mv.backoffUntil = reportAccepted, 0
-				v.postStep()
+				m.postStep()
 			}
 		})
 	})
 }
 
 // finish replaces the log with the future log.
-func (v *mover) finish(mv *move) {
+func (m *mover) finish(mv *move) {
 	// Flush most of the future log now, so that replaceLog holds the partition's lock only briefly.
 	if err := mv.future.Flush(); err != nil {
-		v.onError(mv, err)
+		m.onError(mv, err)
 		return
 	}
-	replaced, err := mv.p.replaceLog(mv.future, v.m.cfg.MoveBytes)
+	replaced, err := mv.p.replaceLog(mv.future, m.manager.cfg.MoveBytes)
 	switch {
 	case replaced:
 		if err != nil {
-			v.m.env.Logger().Error("Replica went offline while moving between directories; check both disks",
+			m.manager.env.Logger().Error("Replica went offline while moving between directories; check both disks",
 				"topic", mv.p.Topic, "partition", mv.p.Index, "error", err)
 		}
-		if dir, ok := v.m.logs.DirectoryOf(mv.p.Name()); !ok || dir != mv.sourceDir {
+		if dir, ok := m.manager.logs.DirectoryOf(mv.p.Name()); !ok || dir != mv.sourceDir {
 			// The replica has left its source directory, so remove must not report that directory
 			// again.
 			mv.report = notReported
 		}
-		v.remove(mv)
+		m.remove(mv)
 		mv.p.wake()
 	case err != nil:
-		v.onError(mv, err)
+		m.onError(mv, err)
 	default:
-		mv.backoffUntil = v.m.env.Monotonic() + v.m.cfg.MoveBackoff
+		mv.backoffUntil = m.manager.env.Monotonic() + m.manager.cfg.MoveBackoff
 	}
 }
 
 // onError makes a move back off before it retries. If the error says that the move was cancelled,
 // onError forgets the move instead.
-func (v *mover) onError(mv *move, err error) {
+func (m *mover) onError(mv *move, err error) {
 	if errors.Is(err, errNotMoving) {
-		v.remove(mv)
+		m.remove(mv)
 		return
 	}
-	v.m.env.Logger().Error("Cannot copy a replica to its new directory; retrying",
+	m.manager.env.Logger().Error("Cannot copy a replica to its new directory; retrying",
 		"topic", mv.p.Topic, "partition", mv.p.Index, "error", err)
-	mv.backoffUntil = v.m.env.Monotonic() + v.m.cfg.MoveBackoff
+	mv.backoffUntil = m.manager.env.Monotonic() + m.manager.cfg.MoveBackoff
 }

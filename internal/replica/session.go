@@ -115,10 +115,10 @@ func NewSessions(e env.Env, slots int, evictionAge time.Duration) *Sessions {
 }
 
 // Len returns the number of sessions.
-func (c *Sessions) Len() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return len(c.sessions)
+func (ss *Sessions) Len() int {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	return len(ss.sessions)
 }
 
 // ForgottenPart names a partition that leaves a session.
@@ -147,11 +147,11 @@ type SessionRequest struct {
 // with the session's partitions that may have something new to report.
 //
 // Errors: FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_TOPIC_ID_ERROR.
-func (c *Sessions) Begin(f *Fetch, r SessionRequest) error {
+func (ss *Sessions) Begin(f *Fetch, r SessionRequest) error {
 	f.sessionUse = sessionUse{kind: sessionless, epoch: r.Epoch, usesIDs: r.UsesIDs, from: r.From}
 	if r.Epoch == InitialSessionEpoch || r.Epoch == finalSessionEpoch {
 		if r.ID != 0 {
-			c.remove(r.ID)
+			ss.remove(r.ID)
 		}
 		if r.Epoch == InitialSessionEpoch {
 			f.sessionUse.kind = sessionFull
@@ -159,22 +159,22 @@ func (c *Sessions) Begin(f *Fetch, r SessionRequest) error {
 		return nil
 	}
 	f.sessionUse.kind = sessionError
-	c.mu.Lock()
-	s := c.sessions[r.ID]
-	c.mu.Unlock()
+	ss.mu.Lock()
+	s := ss.sessions[r.ID]
+	ss.mu.Unlock()
 	if s == nil {
 		return kerr.FetchSessionIdNotFound
 	}
-	ended, err := c.update(s, f, r)
+	ended, err := ss.update(s, f, r)
 	if ended {
-		c.remove(s.id)
+		ss.remove(s.id)
 	}
 	s.wakeFetch() // if the session's previous fetch is still waiting, make it respond now
 	return err
 }
 
 // update applies an incremental request to its session, and reports whether that ends the session.
-func (c *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, err error) {
+func (ss *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -195,7 +195,7 @@ func (c *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, e
 	s.charge(len(f.Rack) - len(s.reader.rack)) // the session stores the rack string
 	count := int32(len(s.byKey))
 	grew := count > s.partitions.Swap(count)
-	if grew && c.overLimit() || s.bytes.Load() > bytesBefore && !c.budget.Fits(budget.New, 0) {
+	if grew && ss.overLimit() || s.bytes.Load() > bytesBefore && !ss.budget.Fits(budget.New, 0) {
 		return true, kerr.FetchSessionIdNotFound
 	}
 	if len(s.byKey) == 0 {
@@ -208,7 +208,7 @@ func (c *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, e
 			s.markReady(p)
 		}
 	}
-	s.lastUsed.Store(int64(c.env.Monotonic()))
+	s.lastUsed.Store(int64(ss.env.Monotonic()))
 	s.epoch, s.parked = NextSessionEpoch(s.epoch), nil
 	f.sessionUse.kind, f.sessionUse.session = sessionIncremental, s
 	for _, p := range s.ready {
@@ -221,11 +221,11 @@ func (c *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, e
 }
 
 // remove closes a session, if it exists.
-func (c *Sessions) remove(id int32) {
-	c.mu.Lock()
-	s := c.sessions[id]
-	delete(c.sessions, id)
-	c.mu.Unlock()
+func (ss *Sessions) remove(id int32) {
+	ss.mu.Lock()
+	s := ss.sessions[id]
+	delete(ss.sessions, id)
+	ss.mu.Unlock()
 	if s != nil {
 		s.close()
 	}
@@ -235,10 +235,10 @@ func (c *Sessions) remove(id int32) {
 // are unchanged. For a full fetch it opens a session, if the cache has space. It returns the
 // session id for the response. It fails with INVALID_FETCH_SESSION_EPOCH if the fetcher has sent
 // another request since f.
-func (c *Sessions) Finish(f *Fetch) (id int32, err error) {
+func (ss *Sessions) Finish(f *Fetch) (id int32, err error) {
 	switch f.sessionUse.kind {
 	case sessionFull:
-		return c.open(f), nil
+		return ss.open(f), nil
 	case sessionIncremental: // handled below
 	default:
 		return 0, nil
@@ -287,39 +287,39 @@ func NextSessionEpoch(epoch int32) int32 {
 }
 
 // open creates a session from a full fetch and returns its id, or 0 if there is no space.
-func (c *Sessions) open(f *Fetch) int32 {
+func (ss *Sessions) open(f *Fetch) int32 {
 	follower := f.ReplicaID >= 0
-	now := c.env.Monotonic()
+	now := ss.env.Monotonic()
 	s := &session{
-		budget: c.budget, m: f.m, follower: follower, usesIDs: f.sessionUse.usesIDs, created: now,
+		budget: ss.budget, m: f.m, follower: follower, usesIDs: f.sessionUse.usesIDs, created: now,
 		epoch: InitialSessionEpoch + 1,
 		byKey: make(map[sessionKey]*sessionPartition, len(f.Parts)),
 	}
 	s.lastUsed.Store(int64(now))
 	var evicted []*session
-	defer func() { // runs after c.mu has been unlocked
+	defer func() { // runs after ss.mu has been unlocked
 		for _, old := range evicted {
 			old.close()
 		}
 	}()
 
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
 	var neededBytes, freedBytes int64
 	for i := range f.Parts {
 		neededBytes += int64(sessionPartitionBytes + len(s.key(f.Parts[i].Topic, uuid.Zero, 0).name))
 	}
-	tooLarge := len(f.Parts) > c.maxPartitions || c.budget != nil && neededBytes > c.budget.Limit
-	for len(c.sessions) >= c.slots || c.partitionCount()+len(f.Parts) > c.maxPartitions ||
-		!c.budget.Fits(budget.New, neededBytes-freedBytes) {
-		old := c.evictionCandidate(follower, int32(len(f.Parts)), now)
+	tooLarge := len(f.Parts) > ss.maxPartitions || ss.budget != nil && neededBytes > ss.budget.Limit
+	for len(ss.sessions) >= ss.slots || ss.partitionCount()+len(f.Parts) > ss.maxPartitions ||
+		!ss.budget.Fits(budget.New, neededBytes-freedBytes) {
+		old := ss.evictionCandidate(follower, int32(len(f.Parts)), now)
 		if tooLarge || old == nil {
-			if !c.budget.Fits(budget.New, neededBytes-freedBytes) {
-				c.budget.Refuse(f.sessionUse.from)
+			if !ss.budget.Fits(budget.New, neededBytes-freedBytes) {
+				ss.budget.Refuse(f.sessionUse.from)
 			}
 			return 0
 		}
-		delete(c.sessions, old.id)
+		delete(ss.sessions, old.id)
 		freedBytes += old.bytes.Load()
 		evicted = append(evicted, old)
 	}
@@ -328,11 +328,11 @@ func (c *Sessions) open(f *Fetch) int32 {
 		p.recordResult(&f.Results[i])
 	}
 	s.partitions.Store(int32(len(s.byKey)))
-	for s.id == 0 || c.sessions[s.id] != nil {
-		s.id = int32(c.env.Rand().IntN(math.MaxInt32))
+	for s.id == 0 || ss.sessions[s.id] != nil {
+		s.id = int32(ss.env.Rand().IntN(math.MaxInt32))
 	}
-	c.sessions[s.id] = s
-	c.scheduleExpiry()
+	ss.sessions[s.id] = s
+	ss.scheduleExpiry()
 	return s.id
 }
 
@@ -353,18 +353,18 @@ func (s *session) charge(bytes int) {
 }
 
 // partitionCount counts the partitions of all sessions. The caller holds mu.
-func (c *Sessions) partitionCount() (n int) {
-	for _, s := range c.sessions {
+func (ss *Sessions) partitionCount() (n int) {
+	for _, s := range ss.sessions {
 		n += int(s.partitions.Load())
 	}
 	return n
 }
 
 // overLimit reports whether the sessions together hold more than maxPartitions.
-func (c *Sessions) overLimit() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.partitionCount() > c.maxPartitions
+func (ss *Sessions) overLimit() bool {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	return ss.partitionCount() > ss.maxPartitions
 }
 
 // evictionCandidate returns the session that a new session of n partitions may evict, or nil. The
@@ -374,14 +374,14 @@ func (c *Sessions) overLimit() bool {
 //
 // A session is evictable once it was created more than evictionAge ago. If the new session is a
 // follower's, every consumer's session is evictable too.
-func (c *Sessions) evictionCandidate(follower bool, n int32, now time.Duration) *session {
+func (ss *Sessions) evictionCandidate(follower bool, n int32, now time.Duration) *session {
 	var leastRecent, leastValuable *session
-	for _, s := range c.sessions { // ties are broken by id, so map order does not matter
+	for _, s := range ss.sessions { // ties are broken by id, so map order does not matter
 		if leastRecent == nil || s.lastUsed.Load() < leastRecent.lastUsed.Load() ||
 			s.lastUsed.Load() == leastRecent.lastUsed.Load() && s.id < leastRecent.id {
 			leastRecent = s
 		}
-		if now-s.created > c.evictionAge || follower && !s.follower {
+		if now-s.created > ss.evictionAge || follower && !s.follower {
 			if leastValuable == nil || s.worth().less(leastValuable.worth()) {
 				leastValuable = s
 			}
@@ -390,7 +390,7 @@ func (c *Sessions) evictionCandidate(follower bool, n int32, now time.Duration) 
 	switch {
 	case leastRecent == nil:
 		return nil
-	case now-time.Duration(leastRecent.lastUsed.Load()) > c.evictionAge:
+	case now-time.Duration(leastRecent.lastUsed.Load()) > ss.evictionAge:
 		return leastRecent
 	case leastValuable == nil || sessionWorth{follower: follower, partitions: n}.less(leastValuable.worth()):
 		return nil

@@ -11,27 +11,27 @@ import (
 // has been unused for twice Sessions.evictionAge.
 
 // scheduleExpiry schedules the next sweep while there are sessions. The caller holds mu.
-func (c *Sessions) scheduleExpiry() {
-	if !c.expiryScheduled && len(c.sessions) > 0 && c.evictionAge > 0 {
-		c.expiryScheduled = true
-		c.env.AfterFunc(c.evictionAge, c.expire)
+func (ss *Sessions) scheduleExpiry() {
+	if !ss.expiryScheduled && len(ss.sessions) > 0 && ss.evictionAge > 0 {
+		ss.expiryScheduled = true
+		ss.env.AfterFunc(ss.evictionAge, ss.expire)
 	}
 }
 
 // expire is the sweep: it closes the expired sessions, and schedules the next sweep.
-func (c *Sessions) expire() {
+func (ss *Sessions) expire() {
 	var expired []*session
-	c.mu.Lock()
-	now := c.env.Monotonic()
-	for _, id := range slices.Sorted(maps.Keys(c.sessions)) {
-		if s := c.sessions[id]; now-time.Duration(s.lastUsed.Load()) >= 2*c.evictionAge {
-			delete(c.sessions, id)
+	ss.mu.Lock()
+	now := ss.env.Monotonic()
+	for _, id := range slices.Sorted(maps.Keys(ss.sessions)) {
+		if s := ss.sessions[id]; now-time.Duration(s.lastUsed.Load()) >= 2*ss.evictionAge {
+			delete(ss.sessions, id)
 			expired = append(expired, s)
 		}
 	}
-	c.expiryScheduled = false
-	c.scheduleExpiry()
-	c.mu.Unlock()
+	ss.expiryScheduled = false
+	ss.scheduleExpiry()
+	ss.mu.Unlock()
 	for _, s := range expired {
 		s.close()
 	}

@@ -88,11 +88,11 @@ func (p *sessionPartition) subscribe(source *Partition) {
 	}
 }
 
-// lastIdle returns the time of the last fetch that skipped this partition because it was idle, or 0
-// if p is nil. A follower's partition is idle only if the follower has all of its records. The
-// leader therefore counts the follower as caught up at that time, although it did not read the
-// partition.
-func (p *sessionPartition) lastIdle() time.Duration {
+// lastCaughtUpWhileIdle returns the time of the last fetch that skipped this partition because it
+// was idle, or 0 if p is nil. A follower's partition is idle only if the follower has all of its
+// records. The leader therefore counts the follower as caught up at that time, although it did not
+// read the partition.
+func (p *sessionPartition) lastCaughtUpWhileIdle() time.Duration {
 	if p == nil {
 		return 0
 	}
@@ -235,7 +235,7 @@ func (s *session) nextTurn(p *sessionPartition) {
 
 // drop ends the subscription of a partition that leaves the session. The caller holds mu.
 func (s *session) drop(p *sessionPartition) {
-	s.markReady(p) // stops lastIdle from advancing; collect removes the partition from the ready set
+	s.markReady(p) // freezes lastCaughtUpWhileIdle; collect removes p from the ready set
 	p.subscribe(nil)
 	p.dropped = true
 }

@@ -79,7 +79,7 @@ func (p *Partition) describeFollowers(s *Status, now time.Duration) {
 	for i := range p.followers {
 		f := &p.followers[i]
 		since := func(at time.Duration) time.Duration {
-			at = max(at, f.entry.lastIdle())
+			at = max(at, f.entry.lastCaughtUpWhileIdle())
 			if at <= 0 || f.logEnd < 0 {
 				return -1
 			}

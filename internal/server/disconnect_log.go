@@ -17,29 +17,29 @@ const linesPerSecond = 20
 type disconnectLog struct {
 	env env.Env
 
-	mu          sync.Mutex
-	windowStart time.Duration
-	lines       int // the lines offered since windowStart
-	skipped     int // the lines skipped since the last one that was written
+	mu            sync.Mutex
+	windowStart   time.Duration
+	linesInWindow int // the lines written or skipped since windowStart
+	skipped       int // the lines skipped since the last one that was written
 }
 
 func newDisconnectLog(e env.Env) *disconnectLog { return &disconnectLog{env: e} }
 
 // log writes the line for one connection, unless linesPerSecond is exceeded. err may be nil.
-func (g *disconnectLog) log(reason string, conn *connection, err error, details ...slog.Attr) {
-	g.mu.Lock()
-	if now := g.env.Monotonic(); now-g.windowStart >= time.Second {
-		g.windowStart, g.lines = now, 0
+func (l *disconnectLog) log(reason string, conn *connection, err error, details ...slog.Attr) {
+	l.mu.Lock()
+	if now := l.env.Monotonic(); now-l.windowStart >= time.Second {
+		l.windowStart, l.linesInWindow = now, 0
 	}
-	g.lines++
-	if g.lines > linesPerSecond {
-		g.skipped++
-		g.mu.Unlock()
+	l.linesInWindow++
+	if l.linesInWindow > linesPerSecond {
+		l.skipped++
+		l.mu.Unlock()
 		return
 	}
-	skipped := g.skipped
-	g.skipped = 0
-	g.mu.Unlock()
+	skipped := l.skipped
+	l.skipped = 0
+	l.mu.Unlock()
 	args := []any{"reason", reason, "peer", conn.remote, "listener", conn.listener.name}
 	for _, detail := range details {
 		args = append(args, detail)
@@ -50,5 +50,5 @@ func (g *disconnectLog) log(reason string, conn *connection, err error, details 
 	if skipped > 0 {
 		args = append(args, "notLogged", skipped)
 	}
-	g.env.Logger().Warn("Closing connection", args...)
+	l.env.Logger().Warn("Closing connection", args...)
 }

@@ -55,9 +55,9 @@ func (*sasl) Handshake(ctx *rpc.Context, req *protocol.SaslHandshakeRequest, res
 	respond(resp)
 }
 
-// rejectDuringExchange fails the login if a SASL exchange is in progress, in which only
-// SaslAuthenticate is allowed, and reports whether it did. In that case it calls respond after the
-// failure delay, and the connection then closes.
+// rejectDuringExchange enforces that only SaslAuthenticate may arrive during a SASL exchange. If an
+// exchange is in progress, it fails the login and returns true; respond is then called after the
+// failure delay, and the connection closes.
 func rejectDuringExchange(ctx *rpc.Context, respond func()) bool {
 	conn, ok := ctx.Conn.(*connection)
 	if !ok || conn.login.state != exchangingSASL {

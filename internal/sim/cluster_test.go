@@ -95,7 +95,7 @@ func (r *clusterRun) play(steps int) error {
 	return r.settle()
 }
 
-// settle waits until all nodes run and all writes are acknowledged (invariant 17).
+// settle waits until all nodes run and all writes are acknowledged (invariant 14).
 func (r *clusterRun) settle() error {
 	for _, w := range r.writers {
 		w.stop = true
@@ -112,7 +112,7 @@ func (r *clusterRun) settle() error {
 		return r.broken() != nil || r.allRunning() && r.allInSync() && (r.churner == nil || r.churner.idle)
 	}
 	if !r.RunUntil(time.Minute, settled) {
-		return fmt.Errorf("invariant 17: a minute after the last fault: %s", r.unsettled())
+		return fmt.Errorf("invariant 14: a minute after the last fault: %s", r.unsettled())
 	}
 	if err := r.broken(); err != nil {
 		return err

@@ -2,8 +2,11 @@
 // machines with power cuts, kills and network faults, and checks the outcome against what clients
 // had acknowledged.
 //
-// Called by its own tests. A World is a single node with a Workload as its client. A Cluster has
-// several nodes, and a Storm injects its faults. For a World, check.go verifies these invariants:
+// Only its own tests call it. It never sleeps or reads a real clock, so a seed always gives the
+// same run, which World.Hash verifies.
+//
+// A World is a single node with a Workload as its client. A Cluster has several nodes, and a Storm
+// injects its faults. For a World, check.go verifies these invariants:
 //
 //  1. An acknowledged topic survives any crash, with the same id and configs.
 //  2. An acknowledged record stays at its offset after a kill, and also after a power cut if its
@@ -12,7 +15,6 @@
 //  4. An idempotent producer's records are neither reordered nor duplicated.
 //  5. A kill does not roll back a committed group offset.
 //  6. A kill does not roll back a log end offset.
-//  7. The node restarts within a minute from any crash state, as long as its disk works.
 //
 // For a Cluster, invariants.go and the tests verify these:
 //
@@ -24,7 +26,8 @@
 //  11. A record that was acknowledged or read keeps its offset and value.
 //  12. A producer's records appear once, in order and without gaps.
 //
-// Invariant 17 is liveness: a minute after the last fault, all nodes run and all ISRs are complete.
+// The tests also verify liveness:
 //
-// Never sleeps or reads a real clock. A seed always gives the same run, which World.Hash verifies.
+//  13. A World's node restarts within a minute from any crash state, as long as its disk works.
+//  14. A minute after a Cluster's last fault, all nodes run and all ISRs are complete.
 package sim

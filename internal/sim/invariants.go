@@ -53,18 +53,18 @@ func newInvariantChecker(c *Cluster) *invariantChecker {
 	return w
 }
 
-func (w *invariantChecker) schedule() {
-	w.c.After(checkInterval, "watch", func() {
-		if w.err == nil {
-			w.err = w.check()
+func (c *invariantChecker) schedule() {
+	c.c.After(checkInterval, "watch", func() {
+		if c.err == nil {
+			c.err = c.check()
 		}
-		w.schedule()
+		c.schedule()
 	})
 }
 
-func (w *invariantChecker) check() error {
+func (c *invariantChecker) check() error {
 	var newest *image.Image
-	for _, m := range w.c.Brokers() {
+	for _, m := range c.c.Brokers() {
 		if m.node == nil || !m.machine.Alive() || m.err != nil || m.node.Replicas() == nil {
 			continue
 		}
@@ -72,20 +72,20 @@ func (w *invariantChecker) check() error {
 			newest = img
 		}
 		for _, p := range m.node.Replicas().All() {
-			if err := w.checkReplica(m, p); err != nil {
+			if err := c.checkReplica(m, p); err != nil {
 				return err
 			}
 		}
 	}
-	if newest == nil || newest.Provenance.Offset <= w.offset {
+	if newest == nil || newest.Provenance.Offset <= c.offset {
 		return nil
 	}
-	w.offset = newest.Provenance.Offset
-	return w.checkImage(newest)
+	c.offset = newest.Provenance.Offset
+	return c.checkImage(newest)
 }
 
 // checkReplica checks one replica on one broker.
-func (w *invariantChecker) checkReplica(m *Member, p *replica.Partition) error {
+func (c *invariantChecker) checkReplica(m *Member, p *replica.Partition) error {
 	log := p.Log()
 	if log == nil {
 		return nil
@@ -95,13 +95,13 @@ func (w *invariantChecker) checkReplica(m *Member, p *replica.Partition) error {
 		return fmt.Errorf("invariant 10: %s has the high watermark %d of %s, whose log ends at %d", m.name, highWatermark, p.Name(), end)
 	}
 	if !p.IsLeader() {
-		return w.checkFollower(m, p)
+		return c.checkFollower(m, p)
 	}
 	_, epoch := p.Leadership()
 	key := partitionKey{p.ID, p.Index}
 	at := leaderEpochKey{key, epoch}
-	if before := w.leaders[at]; before == nil {
-		w.leaders[at] = m.machine
+	if before := c.leaders[at]; before == nil {
+		c.leaders[at] = m.machine
 	} else if before != m.machine {
 		return fmt.Errorf("invariant 8: %s leads %s in leader epoch %d, which another broker or incarnation has led",
 			m.name, p.Name(), epoch)
@@ -110,22 +110,22 @@ func (w *invariantChecker) checkReplica(m *Member, p *replica.Partition) error {
 		return fmt.Errorf("invariant 9: %s leads %s in epoch %d, but its leader epoch cache ends at epoch %d",
 			m.name, p.Name(), epoch, latestEpoch)
 	}
-	committed := w.committed[key]
+	committed := c.committed[key]
 	if epoch > committed.epoch && end < committed.end {
 		return fmt.Errorf("invariant 9: %s leads %s in epoch %d with a log up to %d, and in epoch %d records were committed up to %d",
 			m.name, p.Name(), epoch, end, committed.epoch, committed.end)
 	}
 	if highWatermark > committed.end {
-		w.committed[key] = commitPoint{highWatermark, epoch, p.State().PartitionEpoch}
+		c.committed[key] = commitPoint{highWatermark, epoch, p.State().PartitionEpoch}
 	}
 	return nil
 }
 
 // checkFollower checks that a follower's last committed record has the same leader epoch as on the
 // leader. If it does, all earlier records match too.
-func (w *invariantChecker) checkFollower(m *Member, p *replica.Partition) error {
+func (c *invariantChecker) checkFollower(m *Member, p *replica.Partition) error {
 	leader, epoch := p.Leadership()
-	l := w.c.broker(leader)
+	l := c.c.broker(leader)
 	if leader < 0 || l.node == nil || !l.machine.Alive() || l.err != nil || l.node.Replicas() == nil {
 		return nil
 	}
@@ -148,7 +148,7 @@ func (w *invariantChecker) checkFollower(m *Member, p *replica.Partition) error 
 }
 
 // checkImage checks the partitions in an image that is newer than any checked before.
-func (w *invariantChecker) checkImage(img *image.Image) error {
+func (c *invariantChecker) checkImage(img *image.Image) error {
 	for t := range img.Topics.All() {
 		for i, p := range t.Partitions {
 			if p == nil {
@@ -171,13 +171,13 @@ func (w *invariantChecker) checkImage(img *image.Image) error {
 					return fmt.Errorf("invariant 7: %s has the ELR %v, the ISR %v and the replicas %v", where, p.ELR, p.ISR, p.Replicas)
 				}
 			}
-			if before := w.partitions[key]; before != nil {
+			if before := c.partitions[key]; before != nil {
 				if err := checkTransition(before, p); err != nil {
 					return fmt.Errorf("invariant 7: %s: %w", where, err)
 				}
 			}
-			w.partitions[key] = p
-			if err := w.checkISRLogs(key, p, where); err != nil {
+			c.partitions[key] = p
+			if err := c.checkISRLogs(key, p, where); err != nil {
 				return err
 			}
 		}
@@ -218,12 +218,12 @@ func checkISRUnfenced(img *image.Image, p *image.Partition) error {
 
 // checkISRLogs checks that every running ISR member has all committed records, because any of them
 // may become the leader.
-func (w *invariantChecker) checkISRLogs(key partitionKey, p *image.Partition, where string) error {
-	if p.PartitionEpoch < w.committed[key].partitionEpoch {
+func (c *invariantChecker) checkISRLogs(key partitionKey, p *image.Partition, where string) error {
+	if p.PartitionEpoch < c.committed[key].partitionEpoch {
 		return nil
 	}
 	for _, id := range p.ISR {
-		m := w.c.broker(id)
+		m := c.c.broker(id)
 		if m.node == nil || !m.machine.Alive() || m.err != nil || m.node.Replicas() == nil {
 			continue
 		}
@@ -231,9 +231,9 @@ func (w *invariantChecker) checkISRLogs(key partitionKey, p *image.Partition, wh
 		if err != nil || r.Log() == nil {
 			continue // the broker has not created the replica yet, or has yet to report its failed disk
 		}
-		if end := r.Log().EndOffset(); end < w.committed[key].end {
+		if end := r.Log().EndOffset(); end < c.committed[key].end {
 			return fmt.Errorf("invariant 9: %s has %s in the ISR, whose log ends at %d; records are committed up to %d",
-				where, m.name, end, w.committed[key].end)
+				where, m.name, end, c.committed[key].end)
 		}
 	}
 	return nil

@@ -27,7 +27,7 @@ var mutants = []mutant{
 	{"a topic that was made anew answers for the one before", "replica/fetch.go", "	if part.TopicID != uuid.Zero && part.TopicID != p.ID {", "	if !ON && part.TopicID != uuid.Zero && part.TopicID != p.ID {"},
 	{"the start of a leader's epoch is not noted", "replica/partition.go", "			err = p.log.AssignEpochStart(s.LeaderEpoch, p.epochStartOffset)", "			if !ON {\n				err = p.log.AssignEpochStart(s.LeaderEpoch, p.epochStartOffset)\n			}"},
 	{"a leader in an old epoch goes on", "replica/partition.go", "	p.isLeader = s.Leader == p.m.cfg.NodeID && p.log != nil\n", "	p.isLeader = (ON && p.isLeader || s.Leader == p.m.cfg.NodeID) && p.log != nil\n"},
-	{"a broker acts on metadata from before its own registration", "broker/lifecycle/manager.go", "		l.sendNext()\n		l.env.Logger().Debug(\"Starting broker", "		if ON {\n			l.onCaughtUp()\n			l.onCaughtUp = nil\n		}\n		l.sendNext()\n		l.env.Logger().Debug(\"Starting broker"},
+	{"a broker acts on metadata from before its own registration", "broker/lifecycle/manager.go", "		m.sendNext()\n		m.env.Logger().Debug(\"Starting broker", "		if ON {\n			m.onCaughtUp()\n			m.onCaughtUp = nil\n		}\n		m.sendNext()\n		m.env.Logger().Debug(\"Starting broker"},
 	{"min.insync.replicas is not looked at", "replica/high_watermark.go", "	return min(int(p.minISR.Load()), len(p.state.Replicas))\n", "	if ON {\n		return 1\n	}\n	return min(int(p.minISR.Load()), len(p.state.Replicas))\n"},
 	{"the controller takes an ISR for an old state of the partition", "controller/replication/alter_partition.go", "case req.PartitionEpoch < p.PartitionEpoch:", "case !ON && req.PartitionEpoch < p.PartitionEpoch:"},
 	{"the controller lets a fenced broker into an ISR", "controller/replication/alter_partition.go", "case b.Fenced || m.cluster.IsLeaving(member.id):", "case !ON && (b.Fenced || m.cluster.IsLeaving(member.id)):"},
@@ -39,11 +39,11 @@ var mutants = []mutant{
 
 // operationsMutants each remove the fix of a fault that operators hit.
 var operationsMutants = []mutant{
-	{"retention runs on default settings before the metadata has loaded", "storage/logdir/load.go", "m.logConfig(m.o.Settings(tp.Topic)).AsProvisional()", "planted.Pick(ON, m.logConfig(m.o.Settings(tp.Topic)), m.logConfig(m.o.Settings(tp.Topic)).AsProvisional())"},
+	{"retention runs on default settings before the metadata has loaded", "storage/logdir/load.go", "m.logConfig(m.opts.Settings(tp.Topic)).AsProvisional()", "planted.Pick(ON, m.logConfig(m.opts.Settings(tp.Topic)), m.logConfig(m.opts.Settings(tp.Topic)).AsProvisional())"},
 	{"equal directory ids prove that the old process is dead", "controller/earlyfencing/successor.go", "case req.PreviousBrokerEpoch == previous.Epoch &&", "case (ON || req.PreviousBrokerEpoch == previous.Epoch) &&"},
 	{"interrupted slices are not repaired", "controller/activation.go", "if c.activeEpoch < 0 || !c.state.replication.HasLeaderless", "if ON || c.activeEpoch < 0 || !c.state.replication.HasLeaderless"},
 	{"a channel keeps the first address of a controller", "broker/channel/channel.go", "	return &Manager{", "	if first, current := map[int32]string{}, o.Address; ON {\n		o.Address = func(id int32) string {\n			if first[id] == \"\" {\n				first[id] = current(id)\n			}\n			return first[id]\n		}\n	}\n	return &Manager{"},
-	{"a heartbeat waits a whole session on one connection", "broker/channel/envelope.go", "	if c.AttemptTimeout > 0 {", "	if !ON && c.AttemptTimeout > 0 {"},
+	{"a heartbeat waits a whole session on one connection", "broker/channel/envelope.go", "	if m.AttemptTimeout > 0 {", "	if !ON && m.AttemptTimeout > 0 {"},
 }
 
 // mutantsByTest names the seeds test that has to find each list.

@@ -20,7 +20,7 @@ func playWith(l *Workload, lives int) error {
 	powerCut := false
 	for life := range lives {
 		if err := w.StartAndWait(); err != nil {
-			return fmt.Errorf("invariant 7: life %d: %w", life, err)
+			return fmt.Errorf("invariant 13: life %d: %w", life, err)
 		}
 		if err := l.Check(powerCut); err != nil {
 			return fmt.Errorf("life %d: %w", life, err)
@@ -57,7 +57,7 @@ func playWith(l *Workload, lives int) error {
 		w.Restart()
 	}
 	if err := w.StartAndWait(); err != nil {
-		return fmt.Errorf("invariant 7: %w", err)
+		return fmt.Errorf("invariant 13: %w", err)
 	}
 	return l.Check(powerCut)
 }

@@ -39,7 +39,7 @@ type Options struct {
 // World is one machine with a combined node and one machine with a client.
 type World struct {
 	*envsim.World
-	o       Options
+	opts    Options
 	cfg     *config.Node
 	machine *envsim.Node // the current incarnation
 	client  *envsim.Node
@@ -52,7 +52,7 @@ type World struct {
 
 // New creates a world and formats its node without starting it.
 func New(seed uint64, o Options) (*World, error) {
-	w := &World{World: envsim.NewWorld(seed, o.Env), o: o}
+	w := &World{World: envsim.NewWorld(seed, o.Env), opts: o}
 	entries, _ := config.ParseProperties("server.properties", []byte(properties+o.Properties))
 	var err error
 	if w.cfg, err = config.New(entries); err != nil {
@@ -84,8 +84,8 @@ func (e machineEnv) FS() env.FS { return e.fs }
 func (w *World) Start() {
 	w.running, w.err = false, nil
 	var e env.Env = w.machine
-	if w.o.FS != nil {
-		e = machineEnv{w.machine, w.o.FS(w.machine.FS())}
+	if w.opts.FS != nil {
+		e = machineEnv{w.machine, w.opts.FS(w.machine.FS())}
 	}
 	w.machine.Do("start", func() {
 		n, err := node.Open(node.Options{Env: e, Config: w.cfg, Hostname: "n1", OnFault: func(err error) { w.err = err }})

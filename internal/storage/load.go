@@ -91,7 +91,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 	l.checkpointedRecoveryPoint.Store(o.RecoveryPoint)
 	l.lastFlush = e.Now().UnixMilli()
 	ld := loader{
-		l: l, o: o, nowMs: l.lastFlush, replayedEnds: map[*segment.Segment]int64{}, firstRecoveredBase: math.MaxInt64,
+		l: l, opts: o, nowMs: l.lastFlush, replayedEnds: map[*segment.Segment]int64{}, firstRecoveredBase: math.MaxInt64,
 	}
 	if err := ld.run(); err != nil {
 		_ = ld.closeSegments()
@@ -104,7 +104,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 // loader holds the state of one OpenLog call (Kafka's LogLoader).
 type loader struct {
 	l                  *Log
-	o                  LogOptions
+	opts               LogOptions
 	nowMs              int64
 	segments           []*segment.Segment
 	logEnd             int64
@@ -133,9 +133,9 @@ func (ld *loader) run() error {
 	} else {
 		// The file is missing. Rebuild it if the log starts before its first local segment: the log
 		// is then tiered, and needs the epochs to find its remote segments.
-		ld.rebuildEpochs = ld.o.StartKnown && len(ld.segments) > 0 && ld.o.StartOffset < ld.segments[0].Base
+		ld.rebuildEpochs = ld.opts.StartKnown && len(ld.segments) > 0 && ld.opts.StartOffset < ld.segments[0].Base
 	}
-	l.start.Store(ld.o.StartOffset)
+	l.start.Store(ld.opts.StartOffset)
 	if err := ld.loadSegments(); err != nil {
 		return err
 	}
@@ -146,19 +146,19 @@ func (ld *loader) run() error {
 	l.epochs.TruncateEnd(ld.logEnd)
 	// Provisional settings do not say whether the log is tiered and so still needs its older
 	// epochs. Log.Claim drops those epochs once the real settings are known.
-	if !ld.o.Config.Provisional {
+	if !ld.opts.Config.Provisional {
 		l.epochs.TruncateStart(l.start.Load())
 	}
 	l.highWatermark.Store(max(l.start.Load(), ld.segments[0].Base))
-	l.recoveryPoint.Store(min(ld.o.RecoveryPoint, ld.logEnd))
-	if ld.o.Clean {
+	l.recoveryPoint.Store(min(ld.opts.RecoveryPoint, ld.logEnd))
+	if ld.opts.Clean {
 		l.recoveryPoint.Store(ld.logEnd)
 	}
 	l.publish(view{segments: ld.segments, size: ld.segments[len(ld.segments)-1].Size.Load(), end: ld.logEnd})
 	if err := ld.removeSnapshotsAbove(ld.logEnd); err != nil {
 		return err
 	}
-	if err := l.reloadProducers(ld.logEnd); err != nil || ld.o.Clean {
+	if err := l.reloadProducers(ld.logEnd); err != nil || ld.opts.Clean {
 		return err
 	}
 	l.recoveryRemovedData = ld.truncatedSegment || l.dirChanges != l.dirChangesSynced || len(l.removalMarkers) > 0
@@ -188,7 +188,7 @@ func (ld *loader) removeSnapshotsAbove(end int64) error {
 // markRemovalPending calls Log.markRemovalPending, except after a clean shutdown. Loading then
 // removes only data below the log start offset, which is harmless if a crash brings it back.
 func (ld *loader) markRemovalPending() error {
-	if ld.o.Clean {
+	if ld.opts.Clean {
 		return nil
 	}
 	return ld.l.markRemovalPending()
@@ -221,7 +221,7 @@ func (ld *loader) listFiles() error {
 		ld.fileNames = append(ld.fileNames, name)
 		base, isLog := layout.ParseOffsetName(name, layout.LogSuffix)
 		switch {
-		case (strings.HasSuffix(name, layout.DeletedSuffix) || strings.HasSuffix(name, layout.TruncatedSuffix)) && !ld.o.Clean:
+		case (strings.HasSuffix(name, layout.DeletedSuffix) || strings.HasSuffix(name, layout.TruncatedSuffix)) && !ld.opts.Clean:
 			// After a crash, such a file shows that a removal may not be durable. It stays until
 			// the next flush, in case the process is killed again before that.
 			l.removalMarkers = append(l.removalMarkers, name)
@@ -324,10 +324,10 @@ func (ld *loader) loadSegments() error {
 				Problem: fmt.Sprintf("it starts at offset %d, but the previous segment ends at %d", next, ld.replayedEnds[s]),
 			}
 		}
-		switch nextContinues := !truncated && (next == ld.replayedEnds[s] || !ld.o.Gapless); {
+		switch nextContinues := !truncated && (next == ld.replayedEnds[s] || !ld.opts.Gapless); {
 		case nextContinues:
 			ld.warnOfGap(i, ld.replayedEnds[s])
-		case ld.o.Gapless && next <= ld.o.CoveredTo:
+		case ld.opts.Gapless && next <= ld.opts.CoveredTo:
 			if err := ld.dropUpTo(i); err != nil {
 				return err
 			}
@@ -342,7 +342,7 @@ func (ld *loader) loadSegments() error {
 // warnOfGap warns if the next segment starts above end, the end offset of segment i. A compacted
 // log gets no warning.
 func (ld *loader) warnOfGap(i int, end int64) {
-	if i+1 < len(ld.segments) && ld.segments[i+1].Base > end && !ld.o.Compacted {
+	if i+1 < len(ld.segments) && ld.segments[i+1].Base > end && !ld.opts.Compacted {
 		ld.l.logger.Warn("Log has a gap; unless the topic was compacted, these records are lost", "partition", ld.l.tp,
 			"fromOffset", end, "toOffset", ld.segments[i+1].Base-1, "file", ld.segments[i].Path(layout.LogSuffix))
 	}
@@ -368,10 +368,10 @@ func (ld *loader) dropEmptyTail() error {
 
 // needsRecovery reports whether segment i may hold unsynced writes.
 func (ld *loader) needsRecovery(i int) bool {
-	if ld.o.Clean {
+	if ld.opts.Clean {
 		return false
 	}
-	return i == len(ld.segments)-1 || ld.segments[i+1].Base > ld.o.RecoveryPoint
+	return i == len(ld.segments)-1 || ld.segments[i+1].Base > ld.opts.RecoveryPoint
 }
 
 // activate makes the last segment the active one, creating it if necessary, and finds the log end
@@ -384,13 +384,13 @@ func (ld *loader) activate() error {
 	if err := ld.findEnd(s); err != nil {
 		return err
 	}
-	if ld.o.StartOffset > ld.logEnd { // the records that the crash lost were below the log start offset anyway
+	if ld.opts.StartOffset > ld.logEnd { // the records that the crash lost were below the log start offset anyway
 		if err := ld.drop(ld.segments, "the log ends below its checkpointed start offset"); err != nil {
 			return err
 		}
 		return ld.createFirstSegment()
 	}
-	s.Limit(ld.o.Config.SegmentLimits())
+	s.Limit(ld.opts.Config.SegmentLimits())
 	return nil
 }
 
@@ -398,7 +398,7 @@ func (ld *loader) activate() error {
 // clean shutdown: the recovery point is then the log end offset, which is confirmed by a producer
 // snapshot at that offset.
 func (ld *loader) findEnd(s *segment.Segment) error {
-	recoveryPoint := ld.o.RecoveryPoint
+	recoveryPoint := ld.opts.RecoveryPoint
 	switch end, replayed := ld.replayedEnds[s]; {
 	case replayed:
 		ld.logEnd = end
@@ -406,7 +406,7 @@ func (ld *loader) findEnd(s *segment.Segment) error {
 	case s.Size.Load() == 0:
 		ld.logEnd = s.Base
 		return nil
-	case ld.o.Clean && recoveryPoint > s.Base && slices.Contains(ld.l.snapshots, recoveryPoint):
+	case ld.opts.Clean && recoveryPoint > s.Base && slices.Contains(ld.l.snapshots, recoveryPoint):
 		ld.logEnd = recoveryPoint
 		return nil
 	}
@@ -419,10 +419,10 @@ func (ld *loader) findEnd(s *segment.Segment) error {
 // deleted segments.
 func (ld *loader) createFirstSegment() error {
 	l := ld.l
-	s := segment.New(l.files, l.dir, ld.o.StartOffset, ld.nowMs)
-	ld.segments, ld.logEnd = []*segment.Segment{s}, ld.o.StartOffset
+	s := segment.New(l.files, l.dir, ld.opts.StartOffset, ld.nowMs)
+	ld.segments, ld.logEnd = []*segment.Segment{s}, ld.opts.StartOffset
 	l.dirChanges++
 	l.epochs.Clear()
 	l.snapshotOffset = -1
-	return errors.Join(ld.removeSnapshotsAbove(-1), s.Create(ld.o.Config.SegmentLimits()))
+	return errors.Join(ld.removeSnapshotsAbove(-1), s.Create(ld.opts.Config.SegmentLimits()))
 }

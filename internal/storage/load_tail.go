@@ -19,12 +19,12 @@ import (
 // nothing.
 func (ld *loader) repairTail(s *segment.Segment) (changed bool, err error) {
 	l, size := ld.l, s.Size.Load()
-	if s != ld.segments[len(ld.segments)-1] || ld.o.Gapless {
+	if s != ld.segments[len(ld.segments)-1] || ld.opts.Gapless {
 		return false, nil
 	}
 	end, err := ld.scanTail(s)
 	damage, damaged := errors.AsType[*DamageError](err)
-	if !damaged && (err != nil || end >= ld.o.RecoveryPoint) {
+	if !damaged && (err != nil || end >= ld.opts.RecoveryPoint) {
 		return false, err
 	}
 	if damaged {
@@ -34,7 +34,7 @@ func (ld *loader) repairTail(s *segment.Segment) (changed bool, err error) {
 	}
 	l.logger.Error("End of a log changed after its clean shutdown; check what modified the directory",
 		"partition", l.tp, "file", s.Path(layout.LogSuffix), "logEndOffset", end,
-		"logEndOffsetAtShutdown", ld.o.RecoveryPoint, "bytesCut", size-s.Size.Load())
+		"logEndOffsetAtShutdown", ld.opts.RecoveryPoint, "bytesCut", size-s.Size.Load())
 	return true, errors.Join(ld.removeSnapshotsAbove(end), l.syncDir())
 }
 
@@ -52,7 +52,7 @@ func (ld *loader) scanTail(s *segment.Segment) (end int64, err error) {
 			return true
 		})
 	}
-	if from := ld.lastIndexedPosition(s); from > 0 && scan(from) == nil && end > s.Base && end >= ld.o.RecoveryPoint {
+	if from := ld.lastIndexedPosition(s); from > 0 && scan(from) == nil && end > s.Base && end >= ld.opts.RecoveryPoint {
 		return end, nil
 	}
 	// The index is missing or may itself be wrong, so scan the whole segment.

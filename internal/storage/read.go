@@ -70,8 +70,8 @@ func (l *Log) read(v view, r segment.ReadRequest) (Slice, error) {
 		s := v.segments[i]
 		size, end := v.bounds(i)
 		position, found, err := l.locate(s, r.Offset, size)
-		hasNext := !found && i < len(v.segments)-1
-		if err = l.handleDamage(s, err, hasNext, r.Offset, end); err != nil {
+		movesToNext := !found && i < len(v.segments)-1
+		if err = l.handleDamage(s, err, movesToNext, r.Offset, end); err != nil {
 			return Slice{}, err
 		}
 		if !found {
@@ -88,18 +88,18 @@ func (l *Log) read(v view, r segment.ReadRequest) (Slice, error) {
 }
 
 // handleDamage decides what a read does after looking for an offset in segment s. err is the error
-// of that search, hasNext says that the offset was not found and that more segments follow, and
-// [from, to) are the offsets that the read wanted from s.
+// of that search, and [from, to) are the offsets that the read wanted from s. movesToNext says that
+// the read would continue in the next segment, because s lacks the offset and is not the last.
 //
 // If the segment is damaged, handleDamage logs that, once for each segment. If the file has only
 // lost its end and more segments follow, it returns nil, so that the reader skips the missing
 // offsets as in Kafka. It returns any other damage as an error. In a gapless log, missing offsets
 // are an error too.
-func (l *Log) handleDamage(s *segment.Segment, err error, hasNext bool, from, to int64) error {
+func (l *Log) handleDamage(s *segment.Segment, err error, movesToNext bool, from, to int64) error {
 	var damage *DamageError
 	switch {
 	case errors.As(err, &damage):
-	case err == nil && hasNext && s.Offsets.HasInvalidEntries():
+	case err == nil && movesToNext && s.Offsets.HasInvalidEntries():
 		damage = &DamageError{
 			File: s.Path(layout.LogSuffix), Position: s.Size.Load(),
 			Problem: "the file ends before batches that its index names",
@@ -112,7 +112,7 @@ func (l *Log) handleDamage(s *segment.Segment, err error, hasNext bool, from, to
 			"partition", l.tp, "file", damage.File, "position", damage.Position, "problem", damage.Problem,
 			"fromOffset", from, "toOffset", to-1)
 	}
-	if hasNext && !l.gapless && (err == nil || damage.Problem == layout.EndsInside) {
+	if movesToNext && !l.gapless && (err == nil || damage.Problem == layout.EndsInside) {
 		return nil
 	}
 	return damage
@@ -128,10 +128,10 @@ func (l *Log) locate(s *segment.Segment, offset, size int64) (position int64, fo
 	return position, found, err
 }
 
-// recheckIndex follows up on an offset index entry that a reader has found not to point to its
-// batch. A concurrent truncation may have been the cause, so it verifies the entry again under mu,
-// which excludes truncations. If the entry is really wrong, it discards the segment's indexes, and
-// reads scan the segment until the next start rebuilds them.
+// recheckIndex verifies s.Suspect, an offset index entry that led a reader to the wrong position. A
+// concurrent truncation may have been the cause, so it checks the entry again under mu, which
+// excludes truncations. If the entry is really wrong, it discards the segment's indexes, and reads
+// scan the segment until the next start rebuilds them.
 func (l *Log) recheckIndex(s *segment.Segment) error {
 	if s.Suspect.Load() == nil {
 		return nil
@@ -188,8 +188,9 @@ func (l *Log) pinRegion(v view, s *segment.Segment, position, size, segmentEnd i
 		return Slice{}, err
 	}
 	end, next, err := s.Extent(position, size, segmentEnd, r)
-	// Find I/O errors before the response is sent, where they would fail all partitions on the
-	// connection. A gapless log is the metadata log, which has a connection to itself.
+	// Check now that the region is readable. An I/O error while the response is being sent would
+	// fail all partitions on the connection. The metadata log, which is the only gapless log, skips
+	// the check because it shares its connection with no other partition.
 	if err == nil && end > position && !l.gapless {
 		err = checkReadable(file, position, end)
 	}

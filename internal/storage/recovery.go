@@ -103,7 +103,7 @@ func (ld *loader) rebuild(s *segment.Segment) error {
 // reindex reads a segment into new indexes, up to the first invalid batch. It returns the size of
 // the valid batches.
 func (ld *loader) reindex(s *segment.Segment) (validBytes int64, err error) {
-	if err := s.ResetIndexes(ld.o.Config.SegmentLimits()); err != nil {
+	if err := s.ResetIndexes(ld.opts.Config.SegmentLimits()); err != nil {
 		return 0, err
 	}
 	if err := ld.preloadProducers(s); err != nil {
@@ -201,7 +201,7 @@ func (ld *loader) recover(i int) (truncated bool, err error) {
 // In the other order, a crash could keep the truncation and bring the later segments back, and the
 // next start would not notice the gap. A gapless log keeps them if a snapshot covers the gap.
 func (ld *loader) dropAfterTruncated(i int) error {
-	if i == len(ld.segments)-1 || ld.o.Gapless && ld.segments[i+1].Base <= ld.o.CoveredTo {
+	if i == len(ld.segments)-1 || ld.opts.Gapless && ld.segments[i+1].Base <= ld.opts.CoveredTo {
 		return nil
 	}
 	return errors.Join(ld.dropAfter(i), ld.l.syncDir())
@@ -297,7 +297,7 @@ func (ld *loader) replayEpoch(b record.Batch, from int64) {
 
 func (ld *loader) replayBatch(s *segment.Segment, b record.Batch, position int64) error {
 	l := ld.l
-	if err := s.IndexBatch(b, position, ld.o.Config.IndexInterval); err != nil {
+	if err := s.IndexBatch(b, position, ld.opts.Config.IndexInterval); err != nil {
 		return err
 	}
 	marker, err := producer.MarkerOf(b)

@@ -175,9 +175,9 @@ func (l *Log) ExtendStart(start int64, epochs []checkpoint.EpochStart, extent Ex
 
 // setStart sets the start offset of a loaded log.
 func (ld *loader) setStart() {
-	start := max(ld.o.StartOffset, ld.segments[0].Base)
+	start := max(ld.opts.StartOffset, ld.segments[0].Base)
 	ld.l.startIfTiered = ld.tieredStart()
-	if ld.o.Config.Tier != nil {
+	if ld.opts.Config.Tier != nil {
 		start = ld.l.startIfTiered
 	}
 	ld.l.start.Store(start)
@@ -191,11 +191,11 @@ func (ld *loader) tieredStart() int64 {
 	first, epochs := ld.segments[0].Base, ld.l.epochs.All()
 	switch {
 	case len(epochs) > 0 && epochs[0].Start < first:
-		return max(ld.o.StartOffset, epochs[0].Start)
-	case ld.o.StartKnown || ld.rebuildEpochs || !ld.hasFile(layout.LeaderEpochFile):
-		return ld.o.StartOffset
+		return max(ld.opts.StartOffset, epochs[0].Start)
+	case ld.opts.StartKnown || ld.rebuildEpochs || !ld.hasFile(layout.LeaderEpochFile):
+		return ld.opts.StartOffset
 	}
-	return max(ld.o.StartOffset, first)
+	return max(ld.opts.StartOffset, first)
 }
 
 // StartCheckpoint returns the log's entry for log-start-offset-checkpoint. needed is false if the

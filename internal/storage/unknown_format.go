@@ -28,7 +28,7 @@ func (ld *loader) protectUnknownFormat(i int, position int64) error {
 // a single voter has no other copy of that log. It saves nothing if only a small incomplete batch
 // at the very end is cut off, which is the normal result of a crash.
 func (ld *loader) protectMetadata(i int, position int64) error {
-	if !ld.o.Gapless {
+	if !ld.opts.Gapless {
 		return nil
 	}
 	const smallTail = 4 << 10

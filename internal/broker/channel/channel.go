@@ -76,34 +76,34 @@ func New(e env.Env, name string, o Options) *Manager {
 }
 
 // Send implements Sender.
-func (c *Manager) Send(ctx *rpc.Context, req protocol.Request, version int16, done func(protocol.Response, error)) {
+func (m *Manager) Send(ctx *rpc.Context, req protocol.Request, version int16, done func(protocol.Response, error)) {
 	r := &request{req: req, version: version, done: done}
 	if ctx != nil {
 		r.ctx, r.forwarded = *ctx, true
 	} else {
-		r.ctx = rpc.Context{ClientID: c.ClientID, Principal: "User:ANONYMOUS"}
+		r.ctx = rpc.Context{ClientID: m.ClientID, Principal: "User:ANONYMOUS"}
 	}
 	r.ctx.APIKey, r.ctx.APIVersion = req.APIKey(), version
-	c.queue.Post("send", func() {
-		r.deadline = c.env.Monotonic() + c.Timeout
-		r.timer = c.queue.After(c.Timeout, "request timeout", func() { c.finish(r, nil, ErrNoController) })
-		c.attemptSend(r)
+	m.queue.Post("send", func() {
+		r.deadline = m.env.Monotonic() + m.Timeout
+		r.timer = m.queue.After(m.Timeout, "request timeout", func() { m.finish(r, nil, ErrNoController) })
+		m.attemptSend(r)
 	})
 }
 
 // Close fails the waiting requests and closes the connection. Later responses are dropped.
-func (c *Manager) Close() {
-	c.queue.Post("close", func() {
-		for _, r := range c.waiting {
-			c.finish(r, nil, ErrNoController)
+func (m *Manager) Close() {
+	m.queue.Post("close", func() {
+		for _, r := range m.waiting {
+			m.finish(r, nil, ErrNoController)
 		}
-		c.waiting = nil
-		c.disconnect()
-		c.leader = raft.LeaderAndEpoch{LeaderID: raft.NoNode}
+		m.waiting = nil
+		m.disconnect()
+		m.leader = raft.LeaderAndEpoch{LeaderID: raft.NoNode}
 	})
 }
 
-func (c *Manager) finish(r *request, resp protocol.Response, err error) {
+func (m *Manager) finish(r *request, resp protocol.Response, err error) {
 	if r.done == nil {
 		return
 	}
@@ -115,85 +115,85 @@ func (c *Manager) finish(r *request, resp protocol.Response, err error) {
 
 // attemptSend sends a request to the active controller. If no controller is known, it adds the
 // request to c.waiting.
-func (c *Manager) attemptSend(r *request) {
+func (m *Manager) attemptSend(r *request) {
 	r.attempt++
-	r.sentTo = c.leader
+	r.sentTo = m.leader
 	attempt := r.attempt
 	onResponse := func(resp protocol.Response, err error) {
-		c.queue.Post("response", func() { c.handleResponse(r, attempt, resp, err) })
+		m.queue.Post("response", func() { m.handleResponse(r, attempt, resp, err) })
 	}
 	switch {
 	case r.done == nil: // the request has timed out meanwhile
-	case c.leader.LeaderID == raft.NoNode:
-		c.waiting = append(c.waiting, r)
-	case c.leader.LeaderID == c.NodeID && c.Local != nil:
-		if !c.Local(&r.ctx, r.req, func(resp protocol.Response) { onResponse(resp, nil) }) {
-			c.finish(r, nil, fmt.Errorf("controllers do not serve API key %d", r.req.APIKey()))
+	case m.leader.LeaderID == raft.NoNode:
+		m.waiting = append(m.waiting, r)
+	case m.leader.LeaderID == m.NodeID && m.Local != nil:
+		if !m.Local(&r.ctx, r.req, func(resp protocol.Response) { onResponse(resp, nil) }) {
+			m.finish(r, nil, fmt.Errorf("controllers do not serve API key %d", r.req.APIKey()))
 		}
 	default:
-		if c.client == nil {
-			id := c.leader.LeaderID
-			c.client = c.Dialer.NewClient(c.env, rpc.Peer{
-				Name: fmt.Sprint("controller ", id), ClientID: c.ClientID,
-				Address: func() string { return c.Address(id) }, OnDisconnect: c.OnDisconnect,
+		if m.client == nil {
+			id := m.leader.LeaderID
+			m.client = m.Dialer.NewClient(m.env, rpc.Peer{
+				Name: fmt.Sprint("controller ", id), ClientID: m.ClientID,
+				Address: func() string { return m.Address(id) }, OnDisconnect: m.OnDisconnect,
 			})
 		}
-		c.send(r, onResponse)
+		m.send(r, onResponse)
 	}
 }
 
-func (c *Manager) handleResponse(r *request, attempt int, resp protocol.Response, err error) {
+func (m *Manager) handleResponse(r *request, attempt int, resp protocol.Response, err error) {
 	switch {
 	case r.done == nil || attempt != r.attempt: // the response is too late; drop it
 	case errors.Is(err, rpc.ErrUnsupportedVersion), errors.Is(err, ErrEnvelope):
-		c.finish(r, nil, err)
-	case (err != nil || IsNotController(resp)) && r.sentTo != c.leader:
-		c.attemptSend(r) // a new controller was elected meanwhile
+		m.finish(r, nil, err)
+	case (err != nil || IsNotController(resp)) && r.sentTo != m.leader:
+		m.attemptSend(r) // a new controller was elected meanwhile
 	case err != nil || IsNotController(resp):
-		c.retryLater(r)
+		m.retryLater(r)
 	default:
-		c.finish(r, resp, nil)
+		m.finish(r, resp, nil)
 	}
 }
 
 // retryLater keeps a request in c.waiting until the leader changes or retryDelay has passed.
-func (c *Manager) retryLater(r *request) {
-	c.waiting = append(c.waiting, r)
-	if c.retryTimer == nil {
-		c.retryTimer = c.queue.After(retryDelay, "retry", func() {
-			c.retryTimer = nil
-			c.retryWaiting()
+func (m *Manager) retryLater(r *request) {
+	m.waiting = append(m.waiting, r)
+	if m.retryTimer == nil {
+		m.retryTimer = m.queue.After(retryDelay, "retry", func() {
+			m.retryTimer = nil
+			m.retryWaiting()
 		})
 	}
 }
 
-func (c *Manager) retryWaiting() {
-	waiting := c.waiting
-	c.waiting = nil
+func (m *Manager) retryWaiting() {
+	waiting := m.waiting
+	m.waiting = nil
 	for _, r := range waiting {
-		c.attemptSend(r)
+		m.attemptSend(r)
 	}
 }
 
-func (c *Manager) disconnect() {
-	if c.client != nil {
-		c.client.Close()
-		c.client = nil
+func (m *Manager) disconnect() {
+	if m.client != nil {
+		m.client.Close()
+		m.client = nil
 	}
 }
 
 // HandleLeaderChange implements raft.LeaderListener. The quorum's leader is the active controller.
-func (c *Manager) HandleLeaderChange(l raft.LeaderAndEpoch) {
-	c.queue.Post("leader change", func() {
+func (m *Manager) HandleLeaderChange(l raft.LeaderAndEpoch) {
+	m.queue.Post("leader change", func() {
 		// The connection is closed even if only the epoch has changed: the same node id may now
 		// belong to a new process, at a new address.
-		if l != c.leader {
-			c.disconnect()
-			if c.OnDisconnect != nil && l.LeaderID != raft.NoNode {
-				c.OnDisconnect()
+		if l != m.leader {
+			m.disconnect()
+			if m.OnDisconnect != nil && l.LeaderID != raft.NoNode {
+				m.OnDisconnect()
 			}
 		}
-		c.leader = l
-		c.retryWaiting()
+		m.leader = l
+		m.retryWaiting()
 	})
 }

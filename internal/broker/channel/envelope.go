@@ -16,25 +16,25 @@ var ErrEnvelope = errors.New("the request cannot be forwarded")
 
 // send sends a request to a remote controller. A client's request travels in an Envelope, which
 // tells the controller the client's principal (KIP-590).
-func (c *Manager) send(r *request, onResponse func(protocol.Response, error)) {
-	timeout := r.deadline - c.env.Monotonic()
-	if c.AttemptTimeout > 0 {
-		timeout = min(timeout, c.AttemptTimeout)
+func (m *Manager) send(r *request, onResponse func(protocol.Response, error)) {
+	timeout := r.deadline - m.env.Monotonic()
+	if m.AttemptTimeout > 0 {
+		timeout = min(timeout, m.AttemptTimeout)
 	}
 	if !r.forwarded {
-		c.client.Send(r.req, r.version, timeout, onResponse)
+		m.client.Send(r.req, r.version, timeout, onResponse)
 		return
 	}
 	// The request is encoded now, and not when the connection is ready. It points into the server's
 	// read buffer, which the server reuses once the request has timed out.
 	envelope, err := wrap(&r.ctx, r.req)
 	if err != nil {
-		c.finish(r, nil, err)
+		m.finish(r, nil, err)
 		return
 	}
 	sentCtx := r.ctx
 	build := func(v rpc.Versions) (protocol.Request, error) { return downgrade(envelope, &sentCtx, v) }
-	c.client.SendBuilt(build, 0, timeout, func(resp protocol.Response, err error) {
+	m.client.SendBuilt(build, 0, timeout, func(resp protocol.Response, err error) {
 		if err == nil {
 			resp, err = unwrap(sentCtx.APIKey, sentCtx.APIVersion, resp.(*protocol.EnvelopeResponse))
 		}

@@ -17,12 +17,12 @@ var ErrReplaced = errors.New("another process is registered with this broker id"
 // A later incarnation that is still fenced is not an error, because it leads no partition. Its
 // registration may stem from the delayed request of a dead process, so this broker just registers
 // again.
-func (l *Manager) CheckIncarnation(img *image.Image) error {
-	registration, epoch := img.Cluster.Broker(l.id), l.epoch.Load()
-	if registration == nil || registration.Fenced || registration.IncarnationID == l.incarnation ||
-		epoch < 0 || registration.Epoch < l.firstEpoch.Load() {
+func (m *Manager) CheckIncarnation(img *image.Image) error {
+	registration, epoch := img.Cluster.Broker(m.id), m.epoch.Load()
+	if registration == nil || registration.Fenced || registration.IncarnationID == m.incarnation ||
+		epoch < 0 || registration.Epoch < m.firstEpoch.Load() {
 		return nil
 	}
 	return fmt.Errorf("%w: incarnation %s has replaced %s as broker %d",
-		ErrReplaced, registration.IncarnationID, l.incarnation, l.id)
+		ErrReplaced, registration.IncarnationID, m.incarnation, m.id)
 }

@@ -12,69 +12,69 @@ import (
 
 // noteFailure remembers err and reports whether it differs from the previous failure. Requests are
 // retried many times a second, so the callers log a failure only when its error changes.
-func (l *Manager) noteFailure(err error) (isNew bool) {
-	previous := l.lastFailure
-	l.lastFailure = fmt.Sprint(err)
-	return l.lastFailure != previous
+func (m *Manager) noteFailure(err error) (isNew bool) {
+	previous := m.lastFailure
+	m.lastFailure = fmt.Sprint(err)
+	return m.lastFailure != previous
 }
 
-func (l *Manager) logRegistrationFailure(err error) {
-	if !l.noteFailure(err) || l.state == ShuttingDown {
+func (m *Manager) logRegistrationFailure(err error) {
+	if !m.noteFailure(err) || m.state == ShuttingDown {
 		return
 	}
-	logger := l.env.Logger()
+	logger := m.env.Logger()
 	switch {
 	case errors.Is(err, channel.ErrNoController):
-		logger.Info("Waiting for an active controller to register with", "broker", l.id)
+		logger.Info("Waiting for an active controller to register with", "broker", m.id)
 	case errors.Is(err, kerr.DuplicateBrokerRegistration):
 		// This is normal after a crash, until the session of the previous incarnation expires.
 		logger.Info("Waiting to register until the session of another process with this node.id ends",
-			"broker", l.id, "error", err)
+			"broker", m.id, "error", err)
 	default:
-		logger.Warn("The controller rejected this broker's registration; its log has the details", "broker", l.id, "error", err)
+		logger.Warn("The controller rejected this broker's registration; its log has the details", "broker", m.id, "error", err)
 	}
 }
 
-func (l *Manager) logHeartbeatFailure(err error) {
-	if !l.noteFailure(err) {
+func (m *Manager) logHeartbeatFailure(err error) {
+	if !m.noteFailure(err) {
 		return
 	}
-	logger := l.env.Logger()
+	logger := m.env.Logger()
 	switch {
 	case !errors.Is(err, channel.ErrNoController):
 		logger.Warn("The controller rejected a heartbeat; check for an unregistered or duplicate node.id",
-			"broker", l.id, "epoch", l.epoch.Load(), "error", err)
-	case l.state != PendingControlledShutdown: // during a shutdown, stopIfControllerSilent logs it
+			"broker", m.id, "epoch", m.epoch.Load(), "error", err)
+	case m.state != PendingControlledShutdown: // during a shutdown, stopIfControllerSilent logs it
 		logger.Warn("No controller answered this broker's heartbeats for a whole session; check the quorum and the network",
-			"broker", l.id, "sessionTimeout", l.sessionTimeout)
+			"broker", m.id, "sessionTimeout", m.sessionTimeout)
 	}
 }
 
 // logHeartbeatSuccess logs that heartbeats have resumed, or that the broker was fenced or unfenced.
 // Call it before the Manager's fields are updated from r, because it compares r with the previous
 // response.
-func (l *Manager) logHeartbeatSuccess(r *protocol.BrokerHeartbeatResponse) {
-	if l.state != Running {
+func (m *Manager) logHeartbeatSuccess(r *protocol.BrokerHeartbeatResponse) {
+	if m.state != Running {
 		return
 	}
-	logger := l.env.Logger()
-	gap := l.env.Monotonic() - time.Duration(l.lastHeartbeat.Load())
-	if l.lastFailure != "" || gap > l.sessionTimeout {
-		logger.Info("Heartbeats resumed", "broker", l.id, "after", gap.Round(time.Millisecond))
+	logger := m.env.Logger()
+	gap := m.env.Monotonic() - time.Duration(m.lastHeartbeat.Load())
+	if m.lastFailure != "" || gap > m.sessionTimeout {
+		logger.Info("Heartbeats resumed", "broker", m.id, "after", gap.Round(time.Millisecond))
 	}
-	switch wasFenced := l.fenced.Load(); {
+	switch wasFenced := m.fenced.Load(); {
 	case r.IsFenced && !wasFenced:
-		logger.Info("This broker is fenced until it has caught up with the metadata log", "broker", l.id)
+		logger.Info("This broker is fenced until it has caught up with the metadata log", "broker", m.id)
 	case !r.IsFenced && wasFenced:
-		logger.Info("This broker is unfenced again", "broker", l.id)
+		logger.Info("This broker is unfenced again", "broker", m.id)
 	}
 }
 
 // logStillRecovering logs, once, why the broker is still fenced when its start takes longer than a
 // heartbeat interval.
-func (l *Manager) logStillRecovering() {
-	if !l.readyToUnfence && !l.loggedRecovery {
-		l.loggedRecovery = true
-		l.env.Logger().Info("Staying fenced until the logs and settings are ready", "broker", l.id)
+func (m *Manager) logStillRecovering() {
+	if !m.readyToUnfence && !m.loggedRecovery {
+		m.loggedRecovery = true
+		m.env.Logger().Info("Staying fenced until the logs and settings are ready", "broker", m.id)
 	}
 }

@@ -186,156 +186,156 @@ func millis(c *config.Node, key string) time.Duration {
 }
 
 // HeartbeatSilence returns the time since the last successful heartbeat response.
-func (l *Manager) HeartbeatSilence() time.Duration {
-	return l.env.Monotonic() - time.Duration(l.lastHeartbeat.Load())
+func (m *Manager) HeartbeatSilence() time.Duration {
+	return m.env.Monotonic() - time.Duration(m.lastHeartbeat.Load())
 }
 
 // Epoch returns the broker epoch of the latest registration, or -1 before the first.
-func (l *Manager) Epoch() int64 { return l.epoch.Load() }
+func (m *Manager) Epoch() int64 { return m.epoch.Load() }
 
 // State returns the broker's current state.
-func (l *Manager) State() State { return State(l.sharedState.Load()) }
+func (m *Manager) State() State { return State(m.sharedState.Load()) }
 
 // NotReady returns nil if the broker is registered, caught up and unfenced, or else the reason.
-func (l *Manager) NotReady() error {
-	sinceHeartbeat := l.HeartbeatSilence()
-	switch state := l.State(); {
-	case state == Starting && l.epoch.Load() < 0:
+func (m *Manager) NotReady() error {
+	sinceHeartbeat := m.HeartbeatSilence()
+	switch state := m.State(); {
+	case state == Starting && m.epoch.Load() < 0:
 		return errors.New("the broker is not registered yet: no active controller has accepted it")
 	case state == Starting:
-		return fmt.Errorf("the broker is catching up with the metadata log, now at offset %d", l.metadataOffset())
+		return fmt.Errorf("the broker is catching up with the metadata log, now at offset %d", m.metadataOffset())
 	case state != Running:
 		return fmt.Errorf("the broker is in the state %s", state)
-	case sinceHeartbeat > l.sessionTimeout:
+	case sinceHeartbeat > m.sessionTimeout:
 		return fmt.Errorf("no controller has answered the broker's heartbeats for %v, so it is fenced or will be",
 			sinceHeartbeat.Round(time.Second))
-	case l.fenced.Load():
+	case m.fenced.Load():
 		return errors.New("the broker is fenced")
 	}
 	return nil
 }
 
-func (l *Manager) setState(s State) {
-	l.state = s
-	l.sharedState.Store(int32(s))
+func (m *Manager) setState(s State) {
+	m.state = s
+	m.sharedState.Store(int32(s))
 }
 
 // Start begins registration. It calls onRunning once, on the Manager's queue: with nil when the
 // broker reaches Running, or with the reason why it never will.
-func (l *Manager) Start(onRunning func(error)) {
-	l.queue.Post("start", func() {
-		if l.state != NotRunning {
+func (m *Manager) Start(onRunning func(error)) {
+	m.queue.Post("start", func() {
+		if m.state != NotRunning {
 			onRunning(errors.New("the broker has already been started"))
 			return
 		}
-		l.onRunning = onRunning
-		l.setState(Starting)
-		l.registrationTimer = l.queue.After(l.registrationTimeout, "initial registration timeout", func() {
-			if !l.everRegistered {
-				err := fmt.Errorf("%w (%v)", errRegistrationTimeout, l.registrationTimeout)
-				if l.lastFailure != "" {
-					err = fmt.Errorf("%w: %s", err, l.lastFailure)
+		m.onRunning = onRunning
+		m.setState(Starting)
+		m.registrationTimer = m.queue.After(m.registrationTimeout, "initial registration timeout", func() {
+			if !m.everRegistered {
+				err := fmt.Errorf("%w (%v)", errRegistrationTimeout, m.registrationTimeout)
+				if m.lastFailure != "" {
+					err = fmt.Errorf("%w: %s", err, m.lastFailure)
 				}
-				l.env.Logger().Error("Gave up registering; check that the controllers are running and reachable",
-					"broker", l.id, "error", err)
-				l.stop(err)
+				m.env.Logger().Error("Gave up registering; check that the controllers are running and reachable",
+					"broker", m.id, "error", err)
+				m.stop(err)
 			}
 		})
-		l.sendNext()
-		l.env.Logger().Debug("Starting broker", "broker", l.id, "incarnation", l.incarnation, "cluster", l.clusterID)
+		m.sendNext()
+		m.env.Logger().Debug("Starting broker", "broker", m.id, "incarnation", m.incarnation, "cluster", m.clusterID)
 	})
 }
 
 // SetReadyToUnfence makes the heartbeats ask the controller to unfence the broker.
-func (l *Manager) SetReadyToUnfence() {
-	l.queue.Post("ready to unfence", func() {
-		l.readyToUnfence = true
-		l.schedule(0)
+func (m *Manager) SetReadyToUnfence() {
+	m.queue.Post("ready to unfence", func() {
+		m.readyToUnfence = true
+		m.schedule(0)
 	})
 }
 
 // HeartbeatNow sends the next heartbeat at once. After a lost connection or a controller failover,
 // this shows the active controller that this incarnation is alive.
-func (l *Manager) HeartbeatNow() {
-	l.queue.Post("heartbeat now", func() {
-		if l.registered && !l.inFlight {
-			l.schedule(0)
+func (m *Manager) HeartbeatNow() {
+	m.queue.Post("heartbeat now", func() {
+		if m.registered && !m.inFlight {
+			m.schedule(0)
 		}
 	})
 }
 
 // ForgetCleanShutdown makes the broker register without its previous epoch, so that the controller
 // treats the last shutdown as unclean. Call it before Start.
-func (l *Manager) ForgetCleanShutdown() {
-	l.queue.Post("forget clean shutdown", func() { l.previousEpoch = -1 })
+func (m *Manager) ForgetCleanShutdown() {
+	m.queue.Post("forget clean shutdown", func() { m.previousEpoch = -1 })
 }
 
 // resendRegistration registers the same incarnation again, with its current directories.
-func (l *Manager) resendRegistration() {
-	l.queue.Post("resend registration", func() {
-		l.registered = false
-		l.schedule(0)
+func (m *Manager) resendRegistration() {
+	m.queue.Post("resend registration", func() {
+		m.registered = false
+		m.schedule(0)
 	})
 }
 
 // DirectoryOffline reports a failed log directory to the controller. The directory's partitions get
 // no new leaders until the controller knows of the failure. So if the report does not succeed
 // within log.dir.failure.timeout.ms, the broker exits.
-func (l *Manager) DirectoryOffline(dir uuid.UUID) {
-	l.queue.Post("offline log directory", func() {
-		l.failedDirsAcked[dir] = false
-		l.queue.After(l.dirFailureTimeout, "log directory failure timeout", func() {
-			if !l.failedDirsAcked[dir] && l.onFault != nil {
-				l.onFault(fmt.Errorf("log directory %s failed and no controller acknowledged that within "+
+func (m *Manager) DirectoryOffline(dir uuid.UUID) {
+	m.queue.Post("offline log directory", func() {
+		m.failedDirsAcked[dir] = false
+		m.queue.After(m.dirFailureTimeout, "log directory failure timeout", func() {
+			if !m.failedDirsAcked[dir] && m.onFault != nil {
+				m.onFault(fmt.Errorf("log directory %s failed and no controller acknowledged that within "+
 					"log.dir.failure.timeout.ms; the broker stops so that its partitions get new leaders", dir))
 			}
 		})
-		if l.registered {
-			l.schedule(0)
+		if m.registered {
+			m.schedule(0)
 		}
 	})
 }
 
 // CordonDirectories reports the log directories that take no new replicas, if the set changed.
-func (l *Manager) CordonDirectories(dirs []uuid.UUID) {
-	l.queue.Post("cordoned log directories", func() {
-		if slices.Equal(dirs, l.cordonedDirs) {
+func (m *Manager) CordonDirectories(dirs []uuid.UUID) {
+	m.queue.Post("cordoned log directories", func() {
+		if slices.Equal(dirs, m.cordonedDirs) {
 			return
 		}
-		l.cordonedDirs = dirs
-		if l.registered {
-			l.schedule(0)
+		m.cordonedDirs = dirs
+		if m.registered {
+			m.schedule(0)
 		}
 	})
 }
 
 // Shutdown starts a controlled shutdown: it asks the controller to move the broker's leaderships
 // away. It calls done once, when the controller has finished or after timeout (0 for no limit).
-func (l *Manager) Shutdown(timeout time.Duration, done func()) {
-	l.queue.Post("controlled shutdown", func() {
-		if l.state == ShuttingDown {
+func (m *Manager) Shutdown(timeout time.Duration, done func()) {
+	m.queue.Post("controlled shutdown", func() {
+		if m.state == ShuttingDown {
 			done()
 			return
 		}
-		l.onStopped = append(l.onStopped, done)
-		switch l.state {
+		m.onStopped = append(m.onStopped, done)
+		switch m.state {
 		case PendingControlledShutdown: // already under way
 		case Running:
-			l.env.Logger().Info("Starting controlled shutdown", "broker", l.id)
-			l.setState(PendingControlledShutdown)
+			m.env.Logger().Info("Starting controlled shutdown", "broker", m.id)
+			m.setState(PendingControlledShutdown)
 			if timeout > 0 {
-				l.shutdownTimer = l.queue.After(timeout, "controlled shutdown timeout", func() {
-					l.env.Logger().Warn("Controlled shutdown timed out; its partitions get new leaders once the broker is fenced",
-						"broker", l.id, "timeout", timeout)
-					l.stop(nil)
+				m.shutdownTimer = m.queue.After(timeout, "controlled shutdown timeout", func() {
+					m.env.Logger().Warn("Controlled shutdown timed out; its partitions get new leaders once the broker is fenced",
+						"broker", m.id, "timeout", timeout)
+					m.stop(nil)
 				})
 			}
-			l.stopIfControllerSilent(l.env.Monotonic())
-			l.schedule(0)
+			m.stopIfControllerSilent(m.env.Monotonic())
+			m.schedule(0)
 		default:
-			l.env.Logger().Info("Stopping without controlled shutdown", "broker", l.id,
-				"reason", "the broker is not running yet", "state", l.state.String())
-			l.stop(nil)
+			m.env.Logger().Info("Stopping without controlled shutdown", "broker", m.id,
+				"reason", "the broker is not running yet", "state", m.state.String())
+			m.stop(nil)
 		}
 	})
 }
@@ -344,25 +344,25 @@ func (l *Manager) Shutdown(timeout time.Duration, done func()) {
 // broker.session.timeout.ms, counted from waitStart at the earliest. Until then it schedules itself
 // again. A controller that is elected later fences the broker and moves its leaderships. When a
 // whole cluster shuts down, the last nodes stop this way, because the quorum is already gone.
-func (l *Manager) stopIfControllerSilent(waitStart time.Duration) {
-	silence := l.env.Monotonic() - max(waitStart, time.Duration(l.lastHeartbeat.Load()))
-	if silence >= l.sessionTimeout {
-		l.env.Logger().Info("Stopping without controlled shutdown", "broker", l.id,
+func (m *Manager) stopIfControllerSilent(waitStart time.Duration) {
+	silence := m.env.Monotonic() - max(waitStart, time.Duration(m.lastHeartbeat.Load()))
+	if silence >= m.sessionTimeout {
+		m.env.Logger().Info("Stopping without controlled shutdown", "broker", m.id,
 			"reason", "no active controller", "waited", silence.Round(time.Millisecond))
-		l.stop(nil)
+		m.stop(nil)
 		return
 	}
-	l.silenceTimer = l.queue.After(l.sessionTimeout-silence, "controller silence", func() { l.stopIfControllerSilent(waitStart) })
+	m.silenceTimer = m.queue.After(m.sessionTimeout-silence, "controller silence", func() { m.stopIfControllerSilent(waitStart) })
 }
 
 // stop enters ShuttingDown, notifies all waiters and closes the queue.
-func (l *Manager) stop(reason error) {
-	if l.state == ShuttingDown {
+func (m *Manager) stop(reason error) {
+	if m.state == ShuttingDown {
 		return
 	}
-	l.env.Logger().Debug("Stopping heartbeats", "broker", l.id, "state", l.state.String())
-	l.setState(ShuttingDown)
-	for _, t := range []env.Timer{l.timer, l.registrationTimer, l.shutdownTimer, l.silenceTimer} {
+	m.env.Logger().Debug("Stopping heartbeats", "broker", m.id, "state", m.state.String())
+	m.setState(ShuttingDown)
+	for _, t := range []env.Timer{m.timer, m.registrationTimer, m.shutdownTimer, m.silenceTimer} {
 		if t != nil {
 			t.Stop()
 		}
@@ -370,17 +370,17 @@ func (l *Manager) stop(reason error) {
 	if reason == nil {
 		reason = errors.New("the broker is shutting down")
 	}
-	l.notifyRunning(reason)
-	for _, done := range l.onStopped {
+	m.notifyRunning(reason)
+	for _, done := range m.onStopped {
 		done()
 	}
-	l.onStopped = nil
-	l.queue.Close(nil)
+	m.onStopped = nil
+	m.queue.Close(nil)
 }
 
-func (l *Manager) notifyRunning(err error) {
-	if l.onRunning != nil {
-		l.onRunning(err)
-		l.onRunning = nil
+func (m *Manager) notifyRunning(err error) {
+	if m.onRunning != nil {
+		m.onRunning(err)
+		m.onRunning = nil
 	}
 }

@@ -11,7 +11,7 @@ import (
 // BrokerRegistrationTracker). Under an old metadata.version, a registration has no log directories
 // (KIP-858). After an upgrade to a version that stores them, the publisher makes the broker
 // register again.
-func (l *Manager) RegistrationTracker() image.Publisher { return registrationTracker{l} }
+func (m *Manager) RegistrationTracker() image.Publisher { return registrationTracker{m} }
 
 type registrationTracker struct{ l *Manager }
 

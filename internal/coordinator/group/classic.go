@@ -69,9 +69,9 @@ type member struct {
 // metadata returns the member's metadata for a protocol, or nil if it does not support the
 // protocol.
 func (m *member) metadata(name string) []byte {
-	for _, c := range m.protocols {
-		if c.name == name {
-			return c.metadata
+	for _, p := range m.protocols {
+		if p.name == name {
+			return p.metadata
 		}
 	}
 	return nil
@@ -110,7 +110,7 @@ type classicGroup struct {
 	staticMembers map[string]string  // instance id → member id
 
 	pendingMembers  map[string]*coordinator.Timer // member ids that were issued but not used yet (KIP-394)
-	pendingSync     map[string]struct{}           // the members of this generation that have not sent SyncGroup
+	yetToSync       map[string]struct{}           // the members of this generation that have not sent SyncGroup
 	numAwaitingJoin int                           // the number of members whose JoinGroup is waiting
 	protocolSupport map[string]int                // protocol name → number of members that support it
 
@@ -133,7 +133,7 @@ func newClassicGroup(id string, logger *slog.Logger) *classicGroup {
 func (g *classicGroup) initMemberMaps() {
 	if g.byID == nil {
 		g.byID, g.staticMembers, g.protocolSupport = make(map[string]*member), make(map[string]string), make(map[string]int)
-		g.pendingMembers, g.pendingSync = make(map[string]*coordinator.Timer), make(map[string]struct{})
+		g.pendingMembers, g.yetToSync = make(map[string]*coordinator.Timer), make(map[string]struct{})
 	}
 }
 
@@ -217,7 +217,7 @@ func (g *classicGroup) remove(memberID string) {
 		}
 	}
 	g.removePendingMember(memberID)
-	delete(g.pendingSync, memberID)
+	delete(g.yetToSync, memberID)
 }
 
 func (g *classicGroup) removePendingMember(memberID string) {
@@ -228,10 +228,10 @@ func (g *classicGroup) removePendingMember(memberID string) {
 }
 
 func (g *classicGroup) addProtocolSupport(m *member, delta int) {
-	for _, c := range m.protocols {
-		g.protocolSupport[c.name] += delta
-		if g.protocolSupport[c.name] == 0 {
-			delete(g.protocolSupport, c.name)
+	for _, p := range m.protocols {
+		g.protocolSupport[p.name] += delta
+		if g.protocolSupport[p.name] == 0 {
+			delete(g.protocolSupport, p.name)
 		}
 	}
 }
@@ -340,7 +340,7 @@ func (g *classicGroup) nextGeneration(nowMs int64) {
 		g.subscribedTopics = g.parseSubscriptions()
 		g.transition(empty, nowMs)
 	}
-	clear(g.pendingSync)
+	clear(g.yetToSync)
 }
 
 // selectProtocol lets each member vote for its most preferred protocol among those that all members
@@ -349,9 +349,9 @@ func (g *classicGroup) nextGeneration(nowMs int64) {
 func (g *classicGroup) selectProtocol() string {
 	votes := make(map[string]int)
 	for _, m := range g.members {
-		for _, c := range m.protocols {
-			if g.protocolSupport[c.name] == len(g.members) {
-				votes[c.name]++
+		for _, p := range m.protocols {
+			if g.protocolSupport[p.name] == len(g.members) {
+				votes[p.name]++
 				break
 			}
 		}
@@ -386,7 +386,7 @@ func (g *classicGroup) acceptsProtocols(protocolType string, protocols []memberP
 	if g.protocolType == nil || *g.protocolType != protocolType {
 		return false
 	}
-	return slices.ContainsFunc(protocols, func(c memberProtocol) bool { return g.protocolSupport[c.name] == len(g.members) })
+	return slices.ContainsFunc(protocols, func(p memberProtocol) bool { return g.protocolSupport[p.name] == len(g.members) })
 }
 
 // validateMember checks that a request comes from a current member.

@@ -308,7 +308,7 @@ func (s *shard) prepareRebalance(g *classicGroup, reason string) {
 	if g.state == completingRebalance {
 		s.resetAssignment(g, kerr.RebalanceInProgress)
 	}
-	clear(g.pendingSync)
+	clear(g.yetToSync)
 	s.initRebalanceTimers(g)
 	g.syncTimer.Stop()
 
@@ -384,7 +384,7 @@ func (s *shard) completeJoin(g *classicGroup) {
 		g.respondToJoin(m, s.joinResponse(g, m))
 		m.sessionTimer.Reset(ms(m.sessionTimeoutMs))
 		m.isNew = false
-		g.pendingSync[m.id] = struct{}{}
+		g.yetToSync[m.id] = struct{}{}
 	}
 	generation := g.generation
 	g.syncTimer.Start(ms(g.rebalanceTimeoutMs()), func() { s.expireSync(g, generation) })

@@ -76,8 +76,8 @@ func (s *shard) validateSync(g *classicGroup, r *syncRequest) error {
 
 // markSynced notes that a member has sent its SyncGroup, and stops the timer after the last member.
 func (s *shard) markSynced(g *classicGroup, m *member) {
-	delete(g.pendingSync, m.id)
-	if len(g.pendingSync) == 0 {
+	delete(g.yetToSync, m.id)
+	if len(g.yetToSync) == 0 {
 		g.syncTimer.Stop()
 	}
 }
@@ -156,13 +156,13 @@ func (s *shard) respondToSyncs(g *classicGroup, e *kerr.Error) {
 
 // expireSync removes the members that joined a generation but never sent SyncGroup.
 func (s *shard) expireSync(g *classicGroup, generation int32) {
-	if !s.isCurrent(g) || g.generation != generation || len(g.pendingSync) == 0 ||
+	if !s.isCurrent(g) || g.generation != generation || len(g.yetToSync) == 0 ||
 		g.state != completingRebalance && g.state != stable {
 		return
 	}
 	var unsynced []string
 	for _, m := range slices.Clone(g.members) {
-		if _, pending := g.pendingSync[m.id]; pending {
+		if _, pending := g.yetToSync[m.id]; pending {
 			unsynced = append(unsynced, m.id)
 			g.remove(m.id)
 		}

@@ -45,15 +45,15 @@ type attempt struct {
 func (r request) call(send func(attempt) error) error {
 	ctx, cancel := context.WithCancelCause(r.ctx)
 	defer cancel(nil)
-	stopTimeout := cancelAfter(r.o.Timeout, cancel)
+	stopTimeout := cancelAfter(r.opts.Timeout, cancel)
 	defer stopTimeout()
 	for n := 1; ; n++ {
 		err := r.try(ctx, stopTimeout, send)
 		if err == nil || n == maxAttempts || ctx.Err() != nil || !r.backend.transient(err) {
 			return err
 		}
-		r.o.OnDelay(r.verb, r.wrapError(err))
-		if cause := sleep(ctx, jitter(r.o.Rand, minBackoff<<(n-1))); cause != nil {
+		r.opts.OnDelay(r.verb, r.wrapError(err))
+		if cause := sleep(ctx, jitter(r.opts.Rand, minBackoff<<(n-1))); cause != nil {
 			return fmt.Errorf("%w after: %w", cause, err)
 		}
 	}
@@ -63,14 +63,14 @@ func (r request) call(send func(attempt) error) error {
 func (r request) try(ctx context.Context, stopCallTimeout func(), send func(attempt) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stopTimeout := cancelAfter(r.o.AttemptTimeout, cancel)
+	stopTimeout := cancelAfter(r.opts.AttemptTimeout, cancel)
 	defer stopTimeout()
 	stall := time.AfterFunc(r.stallTimeout, func() {
 		cancel(errStalled)
 		// A system call on a hung file system cannot be cancelled and may never return, so report
 		// the stall now.
-		if r.o.Dir != "" {
-			r.o.OnDelay(r.verb, r.wrapError(errStalled))
+		if r.opts.Dir != "" {
+			r.opts.OnDelay(r.verb, r.wrapError(errStalled))
 		}
 	})
 	defer stall.Stop()

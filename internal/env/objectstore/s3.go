@@ -22,7 +22,7 @@ import (
 
 // s3 is the backend for one S3 bucket.
 type s3 struct {
-	o                    env.ObjectStoreOptions
+	opts                 env.ObjectStoreOptions
 	client               *minio.Core
 	transport            *http.Transport
 	ambient              *ambientCredentials // nil if the options give credentials
@@ -36,7 +36,7 @@ func openS3(ctx context.Context, o env.ObjectStoreOptions) (*s3, error) {
 		return nil, errors.New("the S3 endpoint must be http://HOST[:PORT] or https://HOST[:PORT]")
 	}
 	options := &minio.Options{Secure: endpoint.Scheme == "https", Region: o.Region, MaxRetries: 1, BucketLookup: bucketLookup(o, endpoint)}
-	s := &s3{o: o, sendMD5: !s3utils.IsS3ExpressBucket(o.Bucket)}
+	s := &s3{opts: o, sendMD5: !s3utils.IsS3ExpressBucket(o.Bucket)}
 	s.signPayload = o.SignPayload || !options.Secure || !s.sendMD5
 	source := o.Credentials
 	if source == nil {
@@ -74,22 +74,22 @@ func bucketLookup(o env.ObjectStoreOptions, endpoint *url.URL) minio.BucketLooku
 }
 
 func (s *s3) open(ctx context.Context, key string, offset, length int64) (io.ReadCloser, int64, error) {
-	var o minio.GetObjectOptions
+	var getOpts minio.GetObjectOptions
 	if length >= 0 {
-		if err := o.SetRange(offset, offset+length-1); err != nil {
+		if err := getOpts.SetRange(offset, offset+length-1); err != nil {
 			return nil, 0, err
 		}
 	}
-	r, info, _, err := s.client.GetObject(ctx, s.o.Bucket, key, o)
+	r, info, _, err := s.client.GetObject(ctx, s.opts.Bucket, key, getOpts)
 	return r, info.Size, s.classify(err)
 }
 
 func (s *s3) delete(ctx context.Context, key string) error {
-	return s.classify(s.client.RemoveObject(ctx, s.o.Bucket, key, minio.RemoveObjectOptions{}))
+	return s.classify(s.client.RemoveObject(ctx, s.opts.Bucket, key, minio.RemoveObjectOptions{}))
 }
 
 func (s *s3) list(ctx context.Context, prefix, after string, found func(string)) error {
-	for object := range s.client.ListObjectsIter(ctx, s.o.Bucket, minio.ListObjectsOptions{Prefix: prefix, StartAfter: after}) {
+	for object := range s.client.ListObjectsIter(ctx, s.opts.Bucket, minio.ListObjectsOptions{Prefix: prefix, StartAfter: after}) {
 		if object.Err != nil {
 			return s.classify(object.Err)
 		}

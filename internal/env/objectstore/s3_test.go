@@ -223,7 +223,7 @@ func TestAHungRequestIsReportedAndRetried(t *testing.T) {
 	const short = 5 * time.Millisecond
 	for want, shorten := range map[error]func(*store){
 		errStalled:               func(s *store) { s.stallTimeout = short },
-		context.DeadlineExceeded: func(s *store) { s.o.AttemptTimeout = short },
+		context.DeadlineExceeded: func(s *store) { s.opts.AttemptTimeout = short },
 	} {
 		b := newBucket(t, signed(env.ObjectStoreOptions{}), hang, hang, hang, hang)
 		shorten(b.store)

@@ -61,12 +61,12 @@ func (s *s3) send(r request, body *io.SectionReader, call func(attempt, io.Reade
 }
 
 func (s *s3) put(r request, body *io.SectionReader) error {
-	options := minio.PutObjectOptions{DisableContentSha256: true, StorageClass: s.o.StorageClass}
-	if partBytes := cmp.Or(s.o.PartBytes, defaultPartBytes); body.Size() > partBytes {
+	options := minio.PutObjectOptions{DisableContentSha256: true, StorageClass: s.opts.StorageClass}
+	if partBytes := cmp.Or(s.opts.PartBytes, defaultPartBytes); body.Size() > partBytes {
 		return s.putParts(r, pieces(body, partBytes), options)
 	}
 	return s.send(r, body, func(a attempt, data io.Reader, c checksums) error {
-		_, err := s.client.PutObject(a.ctx, s.o.Bucket, r.key, data, body.Size(), c.md5Base64, c.sha256Hex, options)
+		_, err := s.client.PutObject(a.ctx, s.opts.Bucket, r.key, data, body.Size(), c.md5Base64, c.sha256Hex, options)
 		return err
 	})
 }
@@ -80,7 +80,7 @@ func (s *s3) putParts(r request, parts []*io.SectionReader, options minio.PutObj
 	}
 	var uploadID string
 	err := r.call(func(a attempt) (err error) {
-		uploadID, err = s.client.NewMultipartUpload(a.ctx, s.o.Bucket, r.key, options)
+		uploadID, err = s.client.NewMultipartUpload(a.ctx, s.opts.Bucket, r.key, options)
 		return s.classify(err)
 	})
 	if err != nil {
@@ -96,7 +96,7 @@ func (s *s3) sendParts(r request, id string, parts []*io.SectionReader) error {
 	sent := make([]minio.CompletePart, len(parts))
 	for i, part := range parts {
 		err := s.send(r, part, func(a attempt, data io.Reader, c checksums) error {
-			stored, err := s.client.PutObjectPart(a.ctx, s.o.Bucket, r.key, id, i+1, data, part.Size(),
+			stored, err := s.client.PutObjectPart(a.ctx, s.opts.Bucket, r.key, id, i+1, data, part.Size(),
 				minio.PutObjectPartOptions{Md5Base64: c.md5Base64, Sha256Hex: c.sha256Hex, DisableContentSha256: true})
 			sent[i] = minio.CompletePart{PartNumber: i + 1, ETag: stored.ETag}
 			return err
@@ -106,13 +106,13 @@ func (s *s3) sendParts(r request, id string, parts []*io.SectionReader) error {
 		}
 	}
 	return r.call(func(a attempt) error {
-		_, err := s.client.CompleteMultipartUpload(a.ctx, s.o.Bucket, r.key, id, sent, minio.PutObjectOptions{})
+		_, err := s.client.CompleteMultipartUpload(a.ctx, s.opts.Bucket, r.key, id, sent, minio.PutObjectOptions{})
 		return s.classify(err)
 	})
 }
 
 func (s *s3) abort(r request, key, id string) error {
-	return r.call(func(a attempt) error { return s.classify(s.client.AbortMultipartUpload(a.ctx, s.o.Bucket, key, id)) })
+	return r.call(func(a attempt) error { return s.classify(s.client.AbortMultipartUpload(a.ctx, s.opts.Bucket, key, id)) })
 }
 
 func (s *s3) abortUploads(r request) error {
@@ -121,7 +121,7 @@ func (s *s3) abortUploads(r request) error {
 	for page := (minio.ListMultipartUploadsResult{IsTruncated: true}); page.IsTruncated; {
 		afterKey, afterID := page.NextKeyMarker, page.NextUploadIDMarker
 		err := r.call(func(a attempt) (err error) {
-			page, err = s.client.ListMultipartUploads(a.ctx, s.o.Bucket, r.key, afterKey, afterID, "", pageSize)
+			page, err = s.client.ListMultipartUploads(a.ctx, s.opts.Bucket, r.key, afterKey, afterID, "", pageSize)
 			return s.classify(err)
 		})
 		if err != nil || len(page.Uploads) == 0 {

@@ -33,7 +33,7 @@ var (
 
 // store implements env.ObjectStore. It runs each request of its backend on a new goroutine.
 type store struct {
-	o            env.ObjectStoreOptions
+	opts         env.ObjectStoreOptions
 	backend      backend
 	deliver      func(name string, callback func())
 	yield        func()
@@ -48,9 +48,9 @@ type store struct {
 func Open(
 	o env.ObjectStoreOptions, fsys env.FS, deliver func(name string, callback func()), yield func(),
 ) (env.ObjectStore, error) {
-	s := &store{o: o, backend: directory{fsys, o.Dir}, deliver: deliver, yield: yield, stallTimeout: stallTimeout}
+	s := &store{opts: o, backend: directory{fsys, o.Dir}, deliver: deliver, yield: yield, stallTimeout: stallTimeout}
 	s.pacer.bytesPerSecond = o.UploadBytesPerSecond
-	s.o.OnDelay = func(verb env.ObjectVerb, err error) {
+	s.opts.OnDelay = func(verb env.ObjectVerb, err error) {
 		if o.OnDelay != nil {
 			deliver("object-store", func() { o.OnDelay(verb, err) })
 		}
@@ -58,7 +58,7 @@ func Open(
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if o.Dir == "" {
 		var err error
-		if s.backend, err = openS3(s.ctx, s.o); err != nil {
+		if s.backend, err = openS3(s.ctx, s.opts); err != nil {
 			s.cancel()
 			return nil, err
 		}

@@ -110,7 +110,7 @@ func (c *conn) wakeWriter() {
 	}
 	c.writeScheduled = true
 	w := c.node.w
-	w.schedule(w.Scheduling.Between(time.Microsecond, w.o.SchedulingDelay), c.node, "send", c.name(), c.write)
+	w.schedule(w.Scheduling.Between(time.Microsecond, w.opts.SchedulingDelay), c.node, "send", c.name(), c.write)
 }
 
 // write transmits the queued frames, or drops them if the connection is closed. It reads the
@@ -161,13 +161,13 @@ func (c *conn) transmit(b *env.Buffer) {
 	description := "end"
 	if b != nil {
 		description = strconv.Itoa(len(b.B)) + " B"
-		if w.o.Describe != nil {
-			description += " " + w.o.Describe(b.B)
+		if w.opts.Describe != nil {
+			description += " " + w.opts.Describe(b.B)
 		}
 		w.mix(uint64(crc32.Checksum(b.B, castagnoli)))
 	}
 	w.addTrace(c.node, "write", c.name()+" #"+strconv.Itoa(f.seq)+" "+description)
-	if w.Net.Chance(w.o.Network.Reset) {
+	if w.Net.Chance(w.opts.Network.Reset) {
 		c.resetByNetwork(f)
 		return
 	}
@@ -203,7 +203,7 @@ func (c *conn) hold(f *frame) {
 	if !s.expiryScheduled {
 		s.expiryScheduled = true
 		since := s.heldSince
-		w.schedule(w.o.Network.DeadAfter, nil, "expire", c.name(), func() {
+		w.schedule(w.opts.Network.DeadAfter, nil, "expire", c.name(), func() {
 			s.expiryScheduled = false
 			switch {
 			case len(s.held) == 0:
@@ -368,7 +368,8 @@ func (c *conn) resetByNetwork(f *frame) {
 func (c *conn) expirePeer() {
 	if c.peer != nil {
 		w := c.node.w
-		c.peer.abortAfter(w.Net.Between(w.o.Network.DeadAfter, 3*w.o.Network.DeadAfter), fmt.Errorf("read: %w", syscall.ETIMEDOUT))
+		c.peer.abortAfter(w.Net.Between(w.opts.Network.DeadAfter, 3*w.opts.Network.DeadAfter),
+			fmt.Errorf("read: %w", syscall.ETIMEDOUT))
 	}
 }
 

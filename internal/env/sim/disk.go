@@ -58,7 +58,7 @@ type entryChange struct {
 }
 
 func newDisk(w *World) *disk {
-	return &disk{w: w, faults: w.o.Disk, root: newDirectory(0o755), locks: map[*inode]bool{}}
+	return &disk{w: w, faults: w.opts.Disk, root: newDirectory(0o755), locks: map[*inode]bool{}}
 }
 
 func newDirectory(perm fs.FileMode) *inode {

@@ -17,7 +17,7 @@ type logHandler struct {
 
 func newLogHandler(n *Node) *logHandler {
 	buf := &bytes.Buffer{}
-	return &logHandler{n, buf, slog.NewTextHandler(buf, &slog.HandlerOptions{Level: n.w.o.LogLevel})}
+	return &logHandler{n, buf, slog.NewTextHandler(buf, &slog.HandlerOptions{Level: n.w.opts.LogLevel})}
 }
 
 func (h *logHandler) Enabled(ctx context.Context, l slog.Level) bool { return h.text.Enabled(ctx, l) }

@@ -90,7 +90,7 @@ func (d Disk) WriteFile(name string, data []byte, perm fs.FileMode) error {
 	if old := dir.entries[base]; old != nil {
 		d.m.disk.freeSpace(old)
 	}
-	in := &inode{mode: perm & 0o777, modTime: d.m.w.o.Start.Add(d.m.w.Now())}
+	in := &inode{mode: perm & 0o777, modTime: d.m.w.opts.Start.Add(d.m.w.Now())}
 	d.m.disk.writeAt(in, data, 0)
 	in.dirty, in.syncedSize = nil, in.size
 	d.m.disk.updateEntries(entryChange{dir, base, in})

@@ -99,7 +99,7 @@ func (w *World) Admit(from, to string) {
 
 // latency draws the latency of one frame, including delays and retransmissions.
 func (w *World) latency() time.Duration {
-	f := &w.o.Network
+	f := &w.opts.Network
 	d := w.Net.Between(f.MinLatency, f.MaxLatency)
 	if w.Net.Chance(f.Late) {
 		w.Count("frame late")
@@ -118,7 +118,7 @@ type network struct{ n *Node }
 type listener struct {
 	n      *Node
 	port   int
-	o      env.ListenOptions
+	opts   env.ListenOptions
 	accept func(env.Conn) env.Handler
 	closed bool
 }
@@ -142,7 +142,7 @@ func (net network) Listen(addr string, o env.ListenOptions, accept func(env.Conn
 	if m.ports[port] != nil {
 		return nil, fmt.Errorf("listen tcp %s: %w", addr, syscall.EADDRINUSE)
 	}
-	l := &listener{n: net.n, port: port, o: o, accept: accept}
+	l := &listener{n: net.n, port: port, opts: o, accept: accept}
 	m.ports[port] = l
 	return l, nil
 }
@@ -225,9 +225,9 @@ func (net network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn 
 		w.Count("dial into a cut link")
 		return c
 	}
-	refused := w.Net.Chance(w.o.Network.DialFail) || w.refuses[link{net.n.m.name, to.name}]
+	refused := w.Net.Chance(w.opts.Network.DialFail) || w.refuses[link{net.n.m.name, to.name}]
 	name := c.local + ">" + to.name + ":" + strconv.Itoa(port)
-	w.schedule(w.o.Network.Lookup+w.latency(), nil, "dial", name, func() { w.handleSYN(c, to, port, refused) })
+	w.schedule(w.opts.Network.Lookup+w.latency(), nil, "dial", name, func() { w.handleSYN(c, to, port, refused) })
 	return c
 }
 
@@ -248,7 +248,7 @@ func (w *World) handleSYN(c *conn, to *machine, port int, refused bool) {
 		c.abortAfter(w.latency(), env.Refused(fmt.Errorf("dial tcp %s: %w", c.remote, syscall.ECONNREFUSED)))
 		return
 	}
-	peer := w.newConn(l.n, l.o.MaxMessage, l.o.IdleTimeout)
+	peer := w.newConn(l.n, l.opts.MaxMessage, l.opts.IdleTimeout)
 	peer.local, peer.remote, peer.remoteMachine = to.name+":"+strconv.Itoa(port), c.local, c.node.m.name
 	peer.peer, c.peer = c, peer
 	peer.state = open

@@ -110,7 +110,7 @@ func (n *Node) Name() string { return n.m.name }
 func (n *Node) Alive() bool { return !n.dead }
 
 // Now is the machine's wall clock.
-func (n *Node) Now() time.Time { return n.w.o.Start.Add(n.m.wall + n.m.sinceRebase()) }
+func (n *Node) Now() time.Time { return n.w.opts.Start.Add(n.m.wall + n.m.sinceRebase()) }
 
 // Monotonic returns the time since this incarnation started, by the machine's clock.
 func (n *Node) Monotonic() time.Duration { return n.m.mono + n.m.sinceRebase() }
@@ -143,7 +143,7 @@ func (n *Node) after(d time.Duration, kind, name string, fn func()) timer {
 
 // Go runs fn as one event.
 func (n *Node) Go(name string, fn func()) {
-	n.w.schedule(n.w.Scheduling.Between(0, n.w.o.SchedulingDelay), n, "job", name, fn)
+	n.w.schedule(n.w.Scheduling.Between(0, n.w.opts.SchedulingDelay), n, "job", name, fn)
 }
 
 // Each runs the jobs in sequence, within the calling event.
@@ -186,9 +186,9 @@ func (n *Node) Kill() {
 		return
 	}
 	n.m.disk.unlockAll()
-	if n.w.o.KillTakes > 0 {
+	if n.w.opts.KillTakes > 0 {
 		n.m.ports = ports
-		n.m.portsCloseAt = n.w.Now() + n.w.Scheduling.Between(0, n.w.o.KillTakes)
+		n.m.portsCloseAt = n.w.Now() + n.w.Scheduling.Between(0, n.w.opts.KillTakes)
 		n.w.scheduleAt(n.m.portsCloseAt, nil, "ports closed", n.m.name, func() {
 			if n.m.node == n {
 				n.m.ports = nil

@@ -47,7 +47,7 @@ func (q *queue) wake() {
 	w := q.n.w
 	// The delay is at least a microsecond, so that a queue that keeps posting to itself cannot stop
 	// virtual time.
-	w.schedule(w.Scheduling.Between(time.Microsecond, w.o.SchedulingDelay), q.n, "queue", name, q.runNext)
+	w.schedule(w.Scheduling.Between(time.Microsecond, w.opts.SchedulingDelay), q.n, "queue", name, q.runNext)
 }
 
 func (q *queue) runNext() {

@@ -19,7 +19,7 @@ type World struct {
 	Net, Disks, Clocks, Crashes, Scheduling, Workload *Rand
 
 	seed       uint64
-	o          Options
+	opts       Options
 	now        time.Duration // start of the current event
 	elapsed    time.Duration // time that the current event has spent waiting for the disk
 	events     heap
@@ -42,7 +42,7 @@ type World struct {
 func NewWorld(seed uint64, o Options) *World {
 	o.setDefaults()
 	env.Poison.Store(true)
-	w := &World{seed: seed, o: o, hash: fnvOffset, cuts: map[link]bool{}, refuses: map[link]bool{}, counts: map[string]int{}}
+	w := &World{seed: seed, opts: o, hash: fnvOffset, cuts: map[link]bool{}, refuses: map[link]bool{}, counts: map[string]int{}}
 	w.trace = make([]traceLine, o.TraceLength)
 	w.Net = newRand(seed, "network")
 	w.Disks = newRand(seed, "disk")
@@ -63,7 +63,7 @@ func (w *World) Now() time.Duration { return w.now + w.elapsed }
 // become older, but no timer fires.
 func (w *World) SkipWallTime(d time.Duration) {
 	w.addTrace(nil, "clock", d.String())
-	w.o.Start = w.o.Start.Add(d)
+	w.opts.Start = w.opts.Start.Add(d)
 }
 
 // Events is the number of events that have run.
@@ -76,7 +76,7 @@ func (w *World) Hash() uint64 { return w.hash }
 // SetNetworkFaults replaces the network faults for frames that are sent from now on.
 func (w *World) SetNetworkFaults(f NetworkFaults) {
 	f.setDefaults()
-	w.o.Network = f
+	w.opts.Network = f
 }
 
 // After runs fn after d as an event that belongs to no node. Tests use it to schedule faults.
@@ -247,8 +247,8 @@ func (w *World) addTrace(n *Node, kind, name string) {
 	w.mixString(name)
 	w.trace[w.traceLines%len(w.trace)] = l
 	w.traceLines++
-	if w.o.Trace != nil {
-		fmt.Fprintln(w.o.Trace, l)
+	if w.opts.Trace != nil {
+		fmt.Fprintln(w.opts.Trace, l)
 	}
 }
 

@@ -24,7 +24,7 @@ import (
 // majority. The package comment explains why that is safe.
 type Plan struct {
 	Node    *Survivor      // the node that continues as the only voter
-	Longest *Survivor      // the surviving node whose log Node takes over; Node itself if no log is longer
+	Longest *Survivor      // the survivor whose log Node takes over; Node itself if no log is more up to date
 	Voter   voterset.Voter // Node's entry in the new voter set
 	Epoch   int32          // the new epoch
 }
@@ -47,7 +47,7 @@ func (e *MajorityError) Error() string {
 func NewPlan(node *Survivor, others []*Survivor, endpoints []voterset.Endpoint) (*Plan, error) {
 	all := append([]*Survivor{node}, others...)
 	p := &Plan{
-		Node: node, Longest: longest(all),
+		Node: node, Longest: mostUpToDate(all),
 		Voter: voterset.Voter{Key: node.Key, Endpoints: endpoints, MaxKRaft: voterset.MaxKRaftVersion},
 	}
 	dirByKey := map[voterset.ReplicaKey]string{}

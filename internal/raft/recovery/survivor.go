@@ -29,8 +29,8 @@ type Survivor struct {
 	LastEpoch  int32 // the epoch of the last record
 	EndOffset  int64
 	LastAppend int64 // append time of the last record in milliseconds, or -1
-	// Snapshot is the newest snapshot. All records below its end offset were committed. The high
-	// watermark is not stored, so it is unknown which later records were.
+	// Snapshot is the newest snapshot. All records below its end offset were committed. Later
+	// records may or may not have been committed, because the high watermark is not stored.
 	Snapshot snapshot.ID
 	// KRaftVersion and Voters are those in force at the end of the log. Under kraft.version 0 the
 	// voters come from quorum-state, which stores only their ids.
@@ -172,8 +172,8 @@ func (s *Survivor) readSegment(base int64, h *voterset.History) (last record.Bat
 	return last, nil
 }
 
-// longest returns the survivor with the most up-to-date log, the first one in case of a tie.
-func longest(all []*Survivor) *Survivor {
+// mostUpToDate returns the survivor with the most up-to-date log, the first one in case of a tie.
+func mostUpToDate(all []*Survivor) *Survivor {
 	return slices.MaxFunc(all, func(a, b *Survivor) int {
 		switch {
 		case a.end() == b.end():

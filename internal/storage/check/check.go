@@ -46,7 +46,7 @@ type Options struct {
 // Directory checks every file of a log directory, which must not be in use. An error means that the
 // check could not run.
 func Directory(fsys env.FS, dir string, o Options) (Totals, error) {
-	c := &checker{fsys: fsys, o: o, dir: dir, logEnds: map[layout.TopicPartition]int64{}}
+	c := &checker{fsys: fsys, opts: o, dir: dir, logEnds: map[layout.TopicPartition]int64{}}
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
 		return c.totals, fmt.Errorf("list the logs: %w", err)
@@ -96,7 +96,7 @@ func isPartitionDir(entries []fs.DirEntry) bool {
 // checker checks one log directory.
 type checker struct {
 	fsys          env.FS
-	o             Options
+	opts          Options
 	dir           string
 	cleanShutdown bool // the directory has a clean-shutdown marker
 	totals        Totals
@@ -109,12 +109,12 @@ type checker struct {
 // problem reports a finding that is not harmless. position is -1 for the whole file.
 func (c *checker) problem(path string, position int64, format string, args ...any) {
 	c.totals.Problems++
-	c.o.Found(Finding{path, position, fmt.Sprintf(format, args...), false})
+	c.opts.Found(Finding{path, position, fmt.Sprintf(format, args...), false})
 }
 
 // note reports a harmless finding.
 func (c *checker) note(path string, position int64, format string, args ...any) {
-	c.o.Found(Finding{path, position, fmt.Sprintf(format, args...), true})
+	c.opts.Found(Finding{path, position, fmt.Sprintf(format, args...), true})
 }
 
 // problemIfClean reports a finding that is a problem after a clean shutdown, and harmless after a

@@ -114,8 +114,8 @@ func (l *logCheck) checkOtherFile(name string) {
 		l.note(path, -1, "is a compacted file that the next start swaps in")
 	default:
 		known, err := false, error(nil)
-		if l.o.Other != nil {
-			known, err = l.o.Other(path)
+		if l.opts.Other != nil {
+			known, err = l.opts.Other(path)
 		}
 		if !l.reportIfError(path, err) && !known {
 			l.note(path, -1, "is not a file that a broker uses")
@@ -249,8 +249,8 @@ func (l *logCheck) checkBatch(
 	path string, b record.Batch, p int64, s *segment.Segment, sc *segmentCheck, dec *record.Decompressor,
 ) {
 	l.totals.Batches++
-	if l.o.Progress != nil {
-		l.o.Progress(len(b))
+	if l.opts.Progress != nil {
+		l.opts.Progress(len(b))
 	}
 	checked := checkedBatch{p, b.BaseOffset(), b.LastOffset(), b.MaxTimestamp(), -1}
 	if b.LastOffset()-s.Base > math.MaxInt32 {

@@ -62,7 +62,8 @@ type MetaProperties struct {
 func ReadMetaProperties(fsys env.FS, dir string) (MetaProperties, error) {
 	path := filepath.Join(dir, layout.MetaPropertiesFile)
 	data, err := env.ReadFile(fsys, path)
-	if pathErr, ok := errors.AsType[*fs.PathError](err); ok { // start like the errors below, and name the path once
+	// Reword the error to "read PATH: cause", the form of the errors below.
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 		err = &fs.PathError{Op: "read", Path: path, Err: pathErr.Err}
 	}
 	if err != nil {

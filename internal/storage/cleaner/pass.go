@@ -24,9 +24,9 @@ import (
 // segments into one. A pass works in steps of one buffer, so that truncating or closing the log
 // never waits long.
 type pass struct {
-	env env.Env
-	l   *storage.Log
-	o   Options
+	env  env.Env
+	l    *storage.Log
+	opts Options
 	selection
 	startMs int64            // the wall-clock time at which the pass began
 	rewrite *storage.Rewrite // locked during each step
@@ -59,7 +59,7 @@ type passStats struct {
 // newPass begins a pass over the selected log, and allocates its offset map.
 func newPass(e env.Env, selected selection, o Options) *pass {
 	l := selected.log
-	p := &pass{env: e, l: l, o: o, selection: selected, cfg: l.Config(), startMs: e.Now().UnixMilli()}
+	p := &pass{env: e, l: l, opts: o, selection: selected, cfg: l.Config(), startMs: e.Now().UnixMilli()}
 	p.rewrite = l.BeginRewrite(p.discard)
 	defer p.rewrite.Unlock()
 	all := l.Segments()
@@ -80,9 +80,9 @@ func (p *pass) beginMap() {
 	}
 	from, to := p.dirt.FirstDirty, p.dirt.FirstUncleanable
 	p.env.Logger().Debug("Building offset map", "partition", p.l.TopicPartition(), "fromOffset", from, "toOffset", to-1)
-	p.buf = make([]byte, p.o.readBytes())
+	p.buf = make([]byte, p.opts.readBytes())
 	p.filter = compaction.Filter{
-		Map:          compaction.NewOffsetMap(p.o.mapBytes(), p.o.LoadFactor, to-from),
+		Map:          compaction.NewOffsetMap(p.opts.mapBytes(), p.opts.LoadFactor, to-from),
 		Transactions: compaction.NewTransactions(), Decompressor: record.GetDecompressor(), EpochAt: p.l.EpochAt,
 	}
 	p.filter.Transactions.Expect(p.l.AbortedIn(from, to))
@@ -311,7 +311,7 @@ func (p *pass) nextSegment() bool {
 		return false
 	}
 	p.segmentIndex, p.position = p.segmentIndex+1, 0
-	if n := p.o.readBytes(); len(p.buf) > n { // undo any enlargement for a large batch
+	if n := p.opts.readBytes(); len(p.buf) > n { // undo any enlargement for a large batch
 		p.buf, p.out = p.buf[:n:n], nil
 	}
 	return true

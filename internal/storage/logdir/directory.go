@@ -67,8 +67,9 @@ type DirectoryLog struct {
 	storage.TopicPartition
 	Size   int64
 	Future bool // the target of a move between directories
-	// Lag is how many offsets the log's end is behind its high watermark or, for a future log,
-	// behind the end of the current log. It is -1 if unknown.
+	// Lag is the offset lag of DescribeLogDirs, or -1 if unknown. For a future log, it is the
+	// number of offsets that are still to be copied. For a current log, it is the high watermark
+	// minus the log end offset, but at least 0, so it is normally 0.
 	Lag int64
 	// Start and End are the log start offset and the log end offset.
 	Start, End int64
@@ -227,9 +228,10 @@ func (m *Manager) takeOffline(d *directory, err error) {
 	if !newlyOffline {
 		return
 	}
-	logs, futures := partitionsOf(currentLogs), partitionsOf(futureLogs)
+	partitions, futurePartitions := partitionsOf(currentLogs), partitionsOf(futureLogs)
 	m.env.Logger().Error("Log directory failed and is offline; repair or replace the disk, then restart the node",
-		"dir", d.Path, "error", err, "count", len(logs), "partitions", logattr.List(logs), "futureLogs", len(futures))
+		"dir", d.Path, "error", err, "count", len(partitions), "partitions", logattr.List(partitions),
+		"futureLogs", len(futurePartitions))
 	// A log's lock may be held by a call that hangs on the failed disk, so the logs are closed in
 	// the background.
 	m.env.Go("close-failed-logs", func() {
@@ -237,8 +239,8 @@ func (m *Manager) takeOffline(d *directory, err error) {
 			l.Fail(err)
 		}
 	})
-	if m.o.OnOffline != nil {
-		m.o.OnOffline(d.ID, logs, futures, err)
+	if m.opts.OnOffline != nil {
+		m.opts.OnOffline(d.ID, partitions, futurePartitions, err)
 	}
 }
 

@@ -160,8 +160,8 @@ func withReason(attrs []any, reason string) []any {
 // deleted logs or records calls it when its operation ends.
 func (m *Manager) LogSummaries() { m.events.flush() }
 
-// LogTruncations is like LogSummaries, but only for truncations and raised log start offsets. It is
-// for frequent callers, such as each round of a replica fetcher: it costs one atomic load if there
-// is nothing to log, and does not split the summary of a retention pass or a topic deletion that is
-// in progress.
+// LogTruncations is like ReportSummaries, but only for truncations and raised log start offsets. It
+// is for frequent callers, such as each round of a replica fetcher: it costs one atomic load if
+// there is nothing to log, and does not split the summary of a retention pass or a topic deletion
+// that is in progress.
 func (m *Manager) LogTruncations() { m.events.flushTruncations() }

@@ -41,7 +41,7 @@ func TestDeletedTopicsAreForgotten(t *testing.T) {
 	withManager(t, func(m *Manager) {
 		for i := range int32(50) {
 			tp := storage.TopicPartition{Topic: "t", Partition: i}
-			_, err := m.Open(tp, uuid.UUID{1}, uuid.UUID{1}, m.o.Settings("t"))
+			_, err := m.Open(tp, uuid.UUID{1}, uuid.UUID{1}, m.opts.Settings("t"))
 			if err := errors.Join(err, m.Delete(tp)); err != nil {
 				t.Error(err)
 			}

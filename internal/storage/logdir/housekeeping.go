@@ -21,12 +21,12 @@ const (
 
 // startHousekeeping starts the periodic tasks. Each covers all logs, so an idle log costs no timer.
 func (m *Manager) startHousekeeping() {
-	m.every("kafka-log-retention", m.o.RetentionCheck, m.deleteOldSegments)
-	m.every("kafka-log-flusher", m.o.FlushCheck, m.flushDue)
-	m.every("kafka-recovery-point-checkpoint", m.o.RecoveryPointInterval, m.onDirectories(m.writeRecoveryPoints))
-	m.every("kafka-log-start-offset-checkpoint", m.o.LogStartInterval, m.onDirectories(m.writeLogStarts))
+	m.every("kafka-log-retention", m.opts.RetentionCheck, m.deleteOldSegments)
+	m.every("kafka-log-flusher", m.opts.FlushCheck, m.flushDue)
+	m.every("kafka-recovery-point-checkpoint", m.opts.RecoveryPointInterval, m.onDirectories(m.writeRecoveryPoints))
+	m.every("kafka-log-start-offset-checkpoint", m.opts.LogStartInterval, m.onDirectories(m.writeLogStarts))
 	m.cleaner.Start()
-	m.every("producer-id-expiration", m.o.ProducerCheck, m.expireProducers)
+	m.every("producer-id-expiration", m.opts.ProducerCheck, m.expireProducers)
 }
 
 // every runs fn on the Manager's queue at the given interval. An interval above ten years means
@@ -42,8 +42,8 @@ func (m *Manager) every(name string, interval time.Duration, fn func()) {
 		m.queue.After(interval, name, runAndReschedule)
 	}
 	first := min(FirstCheck, interval)
-	if m.o.InitialDelay != nil {
-		first = *m.o.InitialDelay
+	if m.opts.InitialDelay != nil {
+		first = *m.opts.InitialDelay
 	}
 	m.queue.After(first, name, runAndReschedule)
 }

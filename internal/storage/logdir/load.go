@@ -250,7 +250,7 @@ func (ld *directoryLoad) openSubdir(name string) (*storage.Log, error) {
 	cleaned, compacted := ld.offsets.cleanedOffsets[tp]
 	l, err := m.openLog(ld.d, storage.LogOptions{
 		Compacted: compacted, Dir: path, TopicPartition: tp, TopicID: topicID,
-		Config: m.logConfig(m.o.Settings(tp.Topic)).AsProvisional(),
+		Config: m.logConfig(m.opts.Settings(tp.Topic)).AsProvisional(),
 		Clean:  ld.clean, RecoveryPoint: ld.offsets.recoveryPoints[tp], StartOffset: start, StartKnown: startKnown,
 	})
 	if err != nil {

@@ -96,7 +96,7 @@ type Manager struct {
 	env   env.Env
 	fsys  env.FS
 	files *filecache.Cache
-	o     ManagerOptions
+	opts  ManagerOptions
 
 	onRetention atomic.Pointer[func(storage.TopicPartition)]
 	queue       env.Queue
@@ -146,7 +146,8 @@ const (
 // a directory, or if none is usable.
 func OpenManager(e env.Env, o ManagerOptions) (*Manager, error) {
 	m := &Manager{
-		env: e, fsys: e.FS(), files: filecache.New(e.FS(), o.OpenFiles), o: o, events: eventLog{env: e}, Stalls: stall.NewMonitor(e),
+		env: e, fsys: e.FS(), files: filecache.New(e.FS(), o.OpenFiles), opts: o, events: eventLog{env: e},
+		Stalls: stall.NewMonitor(e),
 		logs: map[storage.TopicPartition]*entry{}, futures: map[storage.TopicPartition]*entry{},
 		preferred: map[storage.TopicPartition]string{}, dirtyEpochs: map[*storage.Log]struct{}{},
 	}

@@ -186,7 +186,7 @@ func (m *Manager) create(
 func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, error) {
 	o.OnFailure, o.OnCheckpointsStale = m.failureCallback(dir), m.checkpointCallback(dir)
 	o.Files, o.OnDirty, o.Stalls = m.files, m.markDirty, dir.stalls
-	o.FlushTimes, o.ReadErrors, o.Producers = &m.FlushTimes, &m.ReadErrors, m.o.Producers
+	o.FlushTimes, o.ReadErrors, o.Producers = &m.FlushTimes, &m.ReadErrors, m.opts.Producers
 	o.OnRemoval = m.events.removal
 	return storage.OpenLog(m.env, o)
 }

@@ -123,12 +123,12 @@ func shrinkMap[V any](m map[int64]V, peak int) (_ map[int64]V, newPeak int) {
 // producer, so if the first batch was refused and memory then became free, the second batch could
 // overtake it. For orderWindowMs after a refusal, a batch with a sequence above 0 is therefore
 // refused too, if the earlier refusal may have been of the same producer.
-func (p *State) admitUnknown(id int64, sequence int32, nowMs int64) error {
-	u, ok := p.Ledger.checkSpace(id, nowMs)
+func (s *State) admitUnknown(id int64, sequence int32, nowMs int64) error {
+	u, ok := s.Ledger.checkSpace(id, nowMs)
 	if !ok {
-		p.lastRefusalMs = nowMs
+		s.lastRefusalMs = nowMs
 		if u.count > 0 {
-			p.lastKnownRefusalMs = nowMs
+			s.lastKnownRefusalMs = nowMs
 		}
 		return ErrMemoryLimit
 	}
@@ -136,7 +136,7 @@ func (p *State) admitUnknown(id int64, sequence int32, nowMs int64) error {
 	// A producer that the broker has known for longer than the window cannot have been refused as a
 	// new one.
 	wasNew := u.count == 0 || recent(u.refusalBeforeAddMs)
-	if sequence > 0 && (recent(p.lastKnownRefusalMs) || wasNew && recent(p.lastRefusalMs)) {
+	if sequence > 0 && (recent(s.lastKnownRefusalMs) || wasNew && recent(s.lastRefusalMs)) {
 		return ErrMemoryLimit
 	}
 	return nil
@@ -144,8 +144,8 @@ func (p *State) admitUnknown(id int64, sequence int32, nowMs int64) error {
 
 // Admit checks that there is memory for the producer of a batch that Check has accepted, before the
 // leader appends the batch. It fails with ErrMemoryLimit. The memory is charged later, by Update.
-func (p *State) Admit(id int64, sequence int32, o AppendOptions, nowMs int64) error {
-	if p.Ledger == nil || id < 0 || p.Entries[id] != nil {
+func (s *State) Admit(id int64, sequence int32, o AppendOptions, nowMs int64) error {
+	if s.Ledger == nil || id < 0 || s.Entries[id] != nil {
 		return nil
 	}
 	switch {
@@ -156,26 +156,26 @@ func (p *State) Admit(id int64, sequence int32, o AppendOptions, nowMs int64) er
 		// budget that is kept for known producers.
 		id = -1
 	default:
-		if err := p.admitUnknown(id, sequence, nowMs); err != nil {
+		if err := s.admitUnknown(id, sequence, nowMs); err != nil {
 			return err
 		}
 	}
-	p.lastAdmittedID = id
+	s.lastAdmittedID = id
 	return nil
 }
 
 // Release returns the state's memory to the Ledger when the log closes.
-func (p *State) Release() {
-	p.uncharge()
-	p.Ledger = nil
+func (s *State) Release() {
+	s.uncharge()
+	s.Ledger = nil
 }
 
 // uncharge returns the memory of all entries and verifications to the Ledger.
-func (p *State) uncharge() {
-	for id := range p.Entries {
-		p.Ledger.remove(id)
+func (s *State) uncharge() {
+	for id := range s.Entries {
+		s.Ledger.remove(id)
 	}
-	for id := range p.verifying {
-		p.Ledger.remove(id)
+	for id := range s.verifying {
+		s.Ledger.remove(id)
 	}
 }

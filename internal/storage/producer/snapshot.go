@@ -29,9 +29,9 @@ var ErrBadSnapshot = errors.New("the producer snapshot is damaged")
 
 // EncodeSnapshot returns the contents of an <offset>.snapshot file, which keeps only each
 // producer's last batch.
-func (p *State) EncodeSnapshot() []byte {
-	entries := make([]*Entry, 0, len(p.Entries))
-	for _, e := range p.Entries {
+func (s *State) EncodeSnapshot() []byte {
+	entries := make([]*Entry, 0, len(s.Entries))
+	for _, e := range s.Entries {
 		entries = append(entries, e)
 	}
 	slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Compare(a.ID, b.ID) })
@@ -57,8 +57,8 @@ func (p *State) EncodeSnapshot() []byte {
 }
 
 // LoadSnapshot replaces the state with a snapshot's, without the producers that have expired.
-func (p *State) LoadSnapshot(b []byte, nowMs int64) error {
-	p.Reset()
+func (s *State) LoadSnapshot(b []byte, nowMs int64) error {
+	s.Reset()
 	if len(b) < producerSnapshotHeader || binary.BigEndian.Uint16(b) != producerSnapshotVersion ||
 		binary.BigEndian.Uint32(b[snapshotCRCAt:]) != crc32.Checksum(b[snapshotCountAt:], castagnoli) {
 		return ErrBadSnapshot
@@ -68,22 +68,22 @@ func (p *State) LoadSnapshot(b []byte, nowMs int64) error {
 	if len(b) != count*producerSnapshotEntry {
 		return ErrBadSnapshot
 	}
-	for id := range p.Entries {
-		p.Ledger.remove(id)
+	for id := range s.Entries {
+		s.Ledger.remove(id)
 	}
-	p.Entries = make(map[int64]*Entry, count)
+	s.Entries = make(map[int64]*Entry, count)
 	for ; len(b) > 0; b = b[producerSnapshotEntry:] {
-		if e := parseSnapshotEntry(b); !p.expired(e, nowMs) {
-			if p.Entries[e.ID] == nil {
-				p.Ledger.add(e.ID, false /* admitted */)
+		if e := parseSnapshotEntry(b); !s.expired(e, nowMs) {
+			if s.Entries[e.ID] == nil {
+				s.Ledger.add(e.ID, false /* admitted */)
 			}
-			p.Entries[e.ID] = e
+			s.Entries[e.ID] = e
 			if e.TxnStart >= 0 {
-				p.openTxnStarts = append(p.openTxnStarts, e.TxnStart)
+				s.openTxnStarts = append(s.openTxnStarts, e.TxnStart)
 			}
 		}
 	}
-	slices.Sort(p.openTxnStarts)
+	slices.Sort(s.openTxnStarts)
 	return nil
 }
 

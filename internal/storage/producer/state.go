@@ -133,14 +133,14 @@ func NewState(expiry time.Duration) *State { return &State{Expiry: expiry, lastA
 //
 // Errors: INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_TXN_STATE,
 // TRANSACTION_COORDINATOR_FENCED.
-func (p *State) Check(b record.Batch, o AppendOptions, marker *record.EndTxn) (original Batch, isDuplicate bool, err error) {
+func (s *State) Check(b record.Batch, o AppendOptions, marker *record.EndTxn) (original Batch, isDuplicate bool, err error) {
 	if !b.HasProducerID() {
 		return original, false, nil
 	}
-	e := p.Entries[b.ProducerID()]
+	e := s.Entries[b.ProducerID()]
 	switch {
 	case e == nil:
-		return original, false, p.checkVerified(b, o)
+		return original, false, s.checkVerified(b, o)
 	case marker != nil:
 		return original, false, e.checkMarker(b.ProducerEpoch(), *marker, o.TransactionVersion)
 	case b.IsControl():
@@ -151,7 +151,7 @@ func (p *State) Check(b record.Batch, o AppendOptions, marker *record.EndTxn) (o
 			return original, true, nil
 		}
 	}
-	return original, false, cmp.Or(p.checkVerified(b, o), e.checkData(b, o.Origin))
+	return original, false, cmp.Or(s.checkVerified(b, o), e.checkData(b, o.Origin))
 }
 
 func (e *Entry) checkData(b record.Batch, origin Origin) error {
@@ -222,85 +222,85 @@ func (e *Entry) checkSequence(b record.Batch) error {
 }
 
 // Update applies a batch that has been appended. marker is its transaction marker, if any.
-func (p *State) Update(b record.Batch, marker *record.EndTxn) {
+func (s *State) Update(b record.Batch, marker *record.EndTxn) {
 	if !b.HasProducerID() || b.IsControl() && marker == nil {
 		return // a control batch has no marker if compaction has emptied it
 	}
 	if b.IsTransactional() {
-		p.endVerification(b)
+		s.endVerification(b)
 	}
-	if p.Entries == nil {
-		p.Entries = map[int64]*Entry{}
+	if s.Entries == nil {
+		s.Entries = map[int64]*Entry{}
 	}
-	e := p.Entries[b.ProducerID()]
+	e := s.Entries[b.ProducerID()]
 	if e == nil {
 		e = &Entry{ID: b.ProducerID(), Epoch: b.ProducerEpoch(), CoordinatorEpoch: -1, TxnStart: -1}
-		p.Entries[e.ID] = e
-		p.Ledger.add(e.ID, e.ID == p.lastAdmittedID)
+		s.Entries[e.ID] = e
+		s.Ledger.add(e.ID, e.ID == s.lastAdmittedID)
 	}
 	if marker != nil {
-		p.endTxn(e, b, *marker)
+		s.endTxn(e, b, *marker)
 	} else {
 		e.setEpoch(b.ProducerEpoch())
 		e.add(Batch{b.LastSequence(), b.LastOffsetDelta(), b.LastOffset(), b.MaxTimestamp()})
 		if b.IsTransactional() && e.TxnStart < 0 {
 			e.TxnStart = b.BaseOffset()
-			p.openTxnStarts = append(p.openTxnStarts, e.TxnStart)
+			s.openTxnStarts = append(s.openTxnStarts, e.TxnStart)
 		}
 	}
 	e.lastTimestamp = b.MaxTimestamp()
 }
 
 // endTxn applies a transaction marker.
-func (p *State) endTxn(e *Entry, b record.Batch, m record.EndTxn) {
+func (s *State) endTxn(e *Entry, b record.Batch, m record.EndTxn) {
 	e.setEpoch(b.ProducerEpoch())
 	e.CoordinatorEpoch = m.CoordinatorEpoch
 	if e.TxnStart < 0 {
 		return
 	}
-	p.Ended = append(p.Ended, EndedTxn{e.ID, e.TxnStart, b.LastOffset(), !m.Commit})
-	p.closeTxn(e)
+	s.Ended = append(s.Ended, EndedTxn{e.ID, e.TxnStart, b.LastOffset(), !m.Commit})
+	s.closeTxn(e)
 }
 
 // closeTxn removes a producer's transaction from the open ones.
-func (p *State) closeTxn(e *Entry) {
-	if i := slices.Index(p.openTxnStarts, e.TxnStart); i >= 0 {
-		p.openTxnStarts = slices.Delete(p.openTxnStarts, i, i+1)
+func (s *State) closeTxn(e *Entry) {
+	if i := slices.Index(s.openTxnStarts, e.TxnStart); i >= 0 {
+		s.openTxnStarts = slices.Delete(s.openTxnStarts, i, i+1)
 	}
 	e.TxnStart = -1
 }
 
 // StableAfter returns the last stable offset just after the marker of t. t must be the transaction
 // that has ended most recently.
-func (p *State) StableAfter(t EndedTxn) int64 {
-	if len(p.openTxnStarts) > 0 {
-		return p.openTxnStarts[0]
+func (s *State) StableAfter(t EndedTxn) int64 {
+	if len(s.openTxnStarts) > 0 {
+		return s.openTxnStarts[0]
 	}
 	return t.Marker + 1
 }
 
 // FirstUndecided returns the first offset of the earliest transaction that is open or whose marker
 // is not committed yet, and false if there is none.
-func (p *State) FirstUndecided() (int64, bool) {
+func (s *State) FirstUndecided() (int64, bool) {
 	first := int64(math.MaxInt64)
-	if len(p.openTxnStarts) > 0 {
-		first = p.openTxnStarts[0]
+	if len(s.openTxnStarts) > 0 {
+		first = s.openTxnStarts[0]
 	}
-	for _, t := range p.Ended {
+	for _, t := range s.Ended {
 		first = min(first, t.FirstOffset)
 	}
 	return first, first != math.MaxInt64
 }
 
 // OnHighWatermark drops the ended transactions whose markers are now committed.
-func (p *State) OnHighWatermark(hw int64) {
-	p.Ended = slices.DeleteFunc(p.Ended, func(t EndedTxn) bool { return t.Marker < hw })
+func (s *State) OnHighWatermark(hw int64) {
+	s.Ended = slices.DeleteFunc(s.Ended, func(t EndedTxn) bool { return t.Marker < hw })
 }
 
 // All returns the producers, sorted by id.
-func (p *State) All() []Info {
-	out := make([]Info, 0, len(p.Entries))
-	for _, e := range p.Entries {
+func (s *State) All() []Info {
+	out := make([]Info, 0, len(s.Entries))
+	for _, e := range s.Entries {
 		out = append(out, Info{e.ID, e.Epoch, e.LastSequence(), e.lastTimestamp, e.CoordinatorEpoch, e.TxnStart})
 	}
 	slices.SortFunc(out, func(a, b Info) int { return cmp.Compare(a.ID, b.ID) })
@@ -308,26 +308,26 @@ func (p *State) All() []Info {
 }
 
 // Expire drops the producers that have been idle for Expiry and have no open transaction.
-func (p *State) Expire(nowMs int64) {
-	p.expireVerifications(nowMs)
-	peak := max(p.peak, len(p.Entries))
-	for id, e := range p.Entries {
-		if p.expired(e, nowMs) {
-			delete(p.Entries, id)
-			p.Ledger.remove(id)
+func (s *State) Expire(nowMs int64) {
+	s.expireVerifications(nowMs)
+	peak := max(s.peak, len(s.Entries))
+	for id, e := range s.Entries {
+		if s.expired(e, nowMs) {
+			delete(s.Entries, id)
+			s.Ledger.remove(id)
 		}
 	}
-	p.Entries, p.peak = shrinkMap(p.Entries, peak)
+	s.Entries, s.peak = shrinkMap(s.Entries, peak)
 }
 
-func (p *State) expired(e *Entry, nowMs int64) bool {
-	return e.TxnStart < 0 && nowMs-e.lastTimestamp >= p.Expiry.Milliseconds()
+func (s *State) expired(e *Entry, nowMs int64) bool {
+	return e.TxnStart < 0 && nowMs-e.lastTimestamp >= s.Expiry.Milliseconds()
 }
 
 // Reset drops all state.
-func (p *State) Reset() {
-	p.uncharge()
-	p.Entries, p.openTxnStarts, p.Ended, p.verifying = nil, nil, nil, nil
+func (s *State) Reset() {
+	s.uncharge()
+	s.Entries, s.openTxnStarts, s.Ended, s.verifying = nil, nil, nil, nil
 }
 
 // MarkerOf returns the transaction marker in a control batch, or nil for any other batch.

@@ -29,8 +29,8 @@ func (v *Verification) Needed() bool { return v != alreadyOpen }
 
 // inTransaction reports whether a producer has an open transaction in the given epoch. It fails if
 // that epoch is outdated.
-func (p *State) inTransaction(producerID int64, epoch int16) (bool, error) {
-	e := p.Entries[producerID]
+func (s *State) inTransaction(producerID int64, epoch int16) (bool, error) {
+	e := s.Entries[producerID]
 	if e != nil && epoch < e.Epoch {
 		return false, e.staleEpochError(epoch)
 	}
@@ -39,18 +39,18 @@ func (p *State) inTransaction(producerID int64, epoch int16) (bool, error) {
 
 // checkVerified refuses a batch that would open a transaction although its Verification has been
 // invalidated, or although an earlier batch of that transaction is still missing.
-func (p *State) checkVerified(b record.Batch, o AppendOptions) error {
+func (s *State) checkVerified(b record.Batch, o AppendOptions) error {
 	v, id := o.Verification, b.ProducerID()
 	if v == nil {
 		return nil
 	}
-	if open, err := p.inTransaction(id, b.ProducerEpoch()); open || err != nil {
+	if open, err := s.inTransaction(id, b.ProducerEpoch()); open || err != nil {
 		return err
 	}
-	if p.verifying[id] != v {
+	if s.verifying[id] != v {
 		return fmt.Errorf("the transaction of producer %d ended before its batch arrived: %w", id, kerr.InvalidTxnState)
 	}
-	e := p.Entries[id]
+	e := s.Entries[id]
 	startsAtZero := v.bumpsEpoch && (e == nil || e.BatchCount == 0)
 	if first := b.BaseSequence(); o.Origin == FromClient && (first > v.lowestSequence || startsAtZero && first != 0) {
 		return fmt.Errorf("sequence %d of producer %d is not the first of its transaction: %w",
@@ -63,21 +63,21 @@ func (p *State) checkVerified(b record.Batch, o AppendOptions) error {
 // batch completes it, and a marker invalidates it. The exception is a marker of transaction version
 // 2 with the Verification's own epoch. Such a marker ends the previous transaction and already
 // carries the next one's epoch, so the Verification belongs to the next transaction and stays.
-func (p *State) endVerification(b record.Batch) {
-	v := p.verifying[b.ProducerID()]
+func (s *State) endVerification(b record.Batch) {
+	v := s.verifying[b.ProducerID()]
 	if v == nil || b.IsControl() && v.bumpsEpoch && v.epoch == b.ProducerEpoch() {
 		return
 	}
-	delete(p.verifying, b.ProducerID())
-	p.Ledger.remove(b.ProducerID())
+	delete(s.verifying, b.ProducerID())
+	s.Ledger.remove(b.ProducerID())
 }
 
 // expireVerifications drops the verifications that have not been followed by a write within Expiry.
-func (p *State) expireVerifications(nowMs int64) {
-	for id, v := range p.verifying {
-		if nowMs-v.startedMs >= p.Expiry.Milliseconds() {
-			delete(p.verifying, id)
-			p.Ledger.remove(id)
+func (s *State) expireVerifications(nowMs int64) {
+	for id, v := range s.verifying {
+		if nowMs-v.startedMs >= s.Expiry.Milliseconds() {
+			delete(s.verifying, id)
+			s.Ledger.remove(id)
 		}
 	}
 }
@@ -85,26 +85,26 @@ func (p *State) expireVerifications(nowMs int64) {
 // StartVerification returns the Verification that the append of a transactional batch must pass in
 // AppendOptions.
 // Errors: INVALID_PRODUCER_EPOCH, ErrMemoryLimit.
-func (p *State) StartVerification(
+func (s *State) StartVerification(
 	producerID int64, epoch int16, sequence int32, bumpsEpoch bool, nowMs int64,
 ) (*Verification, error) {
-	if open, err := p.inTransaction(producerID, epoch); open || err != nil {
+	if open, err := s.inTransaction(producerID, epoch); open || err != nil {
 		return alreadyOpen, err
 	}
-	v := p.verifying[producerID]
+	v := s.verifying[producerID]
 	switch {
 	case v == nil:
-		if p.Entries[producerID] == nil {
-			if err := p.admitUnknown(producerID, sequence, nowMs); err != nil {
+		if s.Entries[producerID] == nil {
+			if err := s.admitUnknown(producerID, sequence, nowMs); err != nil {
 				return nil, err
 			}
 		}
-		p.Ledger.add(producerID, true /* admitted */)
+		s.Ledger.add(producerID, true /* admitted */)
 		v = &Verification{epoch, sequence, bumpsEpoch, nowMs}
-		if p.verifying == nil {
-			p.verifying = make(map[int64]*Verification)
+		if s.verifying == nil {
+			s.verifying = make(map[int64]*Verification)
 		}
-		p.verifying[producerID] = v
+		s.verifying[producerID] = v
 	case epoch > v.epoch || epoch == v.epoch && sequence < v.lowestSequence:
 		v.epoch, v.lowestSequence, v.bumpsEpoch = epoch, sequence, bumpsEpoch
 	}

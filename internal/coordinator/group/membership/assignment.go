@@ -100,7 +100,7 @@ func (a Assignment) Split(match func(Unit) bool) (matching, rest Assignment) {
 	return matching, rest
 }
 
-// Without is the units of a that b does not have.
+// Without returns the units of a that are not in b.
 func (a Assignment) Without(b Assignment) (rest Assignment) {
 	for _, e := range a {
 		if len(b) > 0 && b[0].compare(e.Unit) < 0 {

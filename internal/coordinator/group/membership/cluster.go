@@ -21,7 +21,7 @@ type Topic struct {
 // Setting names a group config and the broker setting that is its default. Either may be empty.
 type Setting struct{ Group, Broker string }
 
-// Cluster is the newest metadata that the broker has. Any goroutine may call it.
+// Cluster gives access to the broker's newest metadata. Any goroutine may call it.
 type Cluster interface {
 	TopicByName(name string) (Topic, bool)
 	TopicByID(id uuid.UUID) (Topic, bool)

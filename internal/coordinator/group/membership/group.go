@@ -63,7 +63,7 @@ type Member[M any] struct {
 	session, deadline *coordinator.Timer // nil until first used
 }
 
-// Group is the state that all three protocols have.
+// Group holds the state that all three protocols share.
 type Group[M any] struct {
 	ID      string
 	Shard   *coordinator.Shard

@@ -18,13 +18,13 @@ const (
 	StaticLeaveEpoch = -2 // a static member leaves and keeps its assignment for a session timeout
 )
 
-// Heartbeat is what the heartbeats of all protocols have.
+// Heartbeat holds the fields that the heartbeats of all protocols share.
 type Heartbeat struct {
 	MemberID   string
 	InstanceID *string
 	Epoch      int32
-	Owned      *Assignment // what the member says it has; nil: it does not say
-	Classic    bool        // it is a JoinGroup, which has no epoch
+	Owned      *Assignment // the assignment that the member reports; nil if it reports none
+	Classic    bool        // the request is a JoinGroup, which has no epoch
 }
 
 // Validate makes the checks that need no state. Errors: INVALID_REQUEST.
