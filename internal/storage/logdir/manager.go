@@ -148,7 +148,7 @@ func OpenManager(e env.Env, o ManagerOptions) (*Manager, error) {
 	m := &Manager{
 		env: e, fsys: e.FS(), files: filecache.New(e.FS(), o.OpenFiles), opts: o, events: eventLog{env: e},
 		Stalls: stall.NewMonitor(e),
-		logs: map[storage.TopicPartition]*entry{}, futures: map[storage.TopicPartition]*entry{},
+		logs:   map[storage.TopicPartition]*entry{}, futures: map[storage.TopicPartition]*entry{},
 		preferred: map[storage.TopicPartition]string{}, dirtyEpochs: map[*storage.Log]struct{}{},
 	}
 	m.setDynamic(o)
