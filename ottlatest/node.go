@@ -18,6 +18,7 @@ type Node struct {
 	mu      sync.Mutex
 	life    *process.Env // the present one, or the last
 	frozen  bool
+	badDisk bool // the disk hangs, so the node's metadata is outdated
 	cut     bool
 	cutFrom map[*Node]bool
 }
@@ -76,7 +77,7 @@ func (n *Node) Running() bool { return n.n.Running() }
 func (n *Node) answers() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return !n.frozen && !n.cut && n.n.Running()
+	return !n.frozen && !n.badDisk && !n.cut && n.n.Running()
 }
 
 // Start starts a node that was stopped or killed, with its data and at its address, and returns when it serves: a broker that was
@@ -93,6 +94,7 @@ func (n *Node) Start() {
 func (n *Node) Stop() {
 	n.c.t.Helper()
 	n.Thaw()
+	n.HealDisk()
 	n.Reconnect()
 	err := within(func() error { n.n.Stop(); return nil })
 	n.kill() // what is left of it: connections that still close
@@ -107,7 +109,7 @@ func (n *Node) Kill() { n.kill() }
 func (n *Node) kill() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.frozen = false
+	n.frozen, n.badDisk = false, false
 	if n.life != nil {
 		n.n.Forget()
 		n.life.Kill()

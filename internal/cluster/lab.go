@@ -25,12 +25,14 @@ const (
 	killed   = "killed"
 	frozen   = "frozen"
 	isolated = "isolated"
+	diskHung = "disk hung"
 )
 
 // actions lists what can be done in each state.
 var actions = map[string][]string{
-	running: {"kill", "freeze", "isolate", "stop"}, starting: {"kill"}, stopping: {"kill"},
+	running: {"kill", "freeze", "isolate", "hang disk", "stop"}, starting: {"kill"}, stopping: {"kill"},
 	stopped: {"start"}, killed: {"start"}, frozen: {"thaw", "kill"}, isolated: {"reconnect", "kill"},
+	diskHung: {"heal disk", "kill"},
 }
 
 // lab implements console.Lab.
@@ -100,7 +102,7 @@ func (c *Cluster) OpenConsole(listener string) (*console.Console, error) {
 func (l *lab) bestView() *inspect.Inspector {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, state := range []string{running, stopping, isolated} {
+	for _, state := range []string{running, stopping, diskHung, isolated} {
 		for _, n := range l.c.Nodes {
 			if i := n.Inspector(); i != nil && l.subjects[n.ID].state == state {
 				l.vantage = i
@@ -146,7 +148,10 @@ func (l *lab) Do(id int32, action string) error {
 	case "isolate":
 		s.env.CutOff()
 		s.state = isolated
-	case "thaw", "reconnect":
+	case "hang disk":
+		s.env.HangDisk()
+		s.state = diskHung
+	case "thaw", "reconnect", "heal disk":
 		s.heal()
 	case "stop":
 		s.state = stopping
@@ -187,6 +192,7 @@ func (s *subject) kill(n *Node, state string) {
 func (s *subject) heal() {
 	s.env.Thaw()
 	s.env.Reconnect()
+	s.env.ResumeDisk()
 	s.state = running
 }
 
@@ -198,7 +204,7 @@ func (l *lab) close() {
 	margin := 0 // running voters minus the others
 	for _, n := range l.c.Nodes {
 		s := l.subjects[n.ID]
-		if s.state == frozen || s.state == isolated {
+		if s.state == frozen || s.state == isolated || s.state == diskHung {
 			s.heal()
 		}
 		if n.Controller && (s.state == running || s.state == starting) {

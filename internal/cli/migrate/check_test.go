@@ -62,6 +62,7 @@ func TestFindings(t *testing.T) {
 		{"create.topic.policy.class.name=com.example.Policy", 0, "the policy is not enforced"},
 		{"num.partition=3", 0, "is it num.partitions?"},
 		{"log.retention.ms=1000", 0, "CHANGE  log.retention.ms differs"},
+		{"min.insync.replicas=3", 0, "min.insync.replicas=3 in this broker's configuration has no effect, because the cluster-wide value is 2"},
 		{"min.insync.replicas=1", 0, "CHANGE  min.insync.replicas differs"},
 		{"authorizer.class.name=com.example.Authorizer", 1, "BLOCK   authorizer.class.name is com.example.Authorizer"},
 		{"replica.selector.class=com.example.Selector", 1, "BLOCK   replica.selector.class"},

@@ -15,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
+	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/node"
 )
 
@@ -100,6 +101,8 @@ func (c *checker) checkDirectories() {
 		if d.Err != nil {
 			c.add(block, "%s would be offline: %v", d.Path, d.Err)
 		}
+		entries, _ := fsys.ReadDir(d.Path) // d.Err covers an unreadable directory
+		c.addList(warn, "stray logs in "+d.Path+", which keep their records and their space until you remove them", layout.Strays(entries))
 	}
 }
 

@@ -111,6 +111,9 @@ func (c *checker) checkDynamic(layers config.Layers, complete bool) {
 		c.add(block, "dynamic configuration: cannot resolve %s: %v", key, failed[key])
 	}
 	layers = layers.Resolved()
+	if reason := layers.LoweredMinISR(); reason != "" {
+		c.add(warn, "%s", reason)
+	}
 	for _, i := range slices.Concat(layers.Ignored(config.ClusterLevel), layers.Ignored(config.BrokerLevel)) {
 		value, counts := layers.At(config.BrokerLevel, i.Key)
 		file, _ := c.cfg.Lookup(i.Key)

@@ -3,6 +3,7 @@ package process
 import (
 	"io"
 	"io/fs"
+	"os"
 
 	"github.com/ottla-io/ottla/internal/env"
 )
@@ -34,17 +35,17 @@ func (e *Env) untrack(c io.Closer) {
 	delete(e.open, c)
 }
 
-// ifAlive waits while the node is frozen, and then runs a file operation. If the node has been
-// killed, it returns ErrKilled instead.
+// ifAlive waits while the node is frozen or its disk hangs, and then changes a file. If the node has
+// been killed, it returns ErrKilled instead.
 func (e *Env) ifAlive(fn func() error) error {
-	if !e.gate.awaitThaw() {
+	if !e.gate.awaitWritable() {
 		return ErrKilled
 	}
 	return fn()
 }
 
 func (f *fileSystem) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
-	if !f.e.gate.awaitThaw() {
+	if !f.e.gate.awaitThaw() || flag&(os.O_CREATE|os.O_TRUNC) != 0 && !f.e.gate.awaitWritable() {
 		return nil, ErrKilled
 	}
 	inner, err := f.FS.Open(name, flag, perm)
@@ -119,7 +120,7 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
-	if !f.e.gate.awaitThaw() {
+	if !f.e.gate.awaitWritable() {
 		return 0, ErrKilled
 	}
 	return f.File.WriteAt(p, off)
@@ -130,7 +131,7 @@ func (f *file) Truncate(size int64) error {
 }
 
 func (f *file) Reserve(from, to int64) {
-	if f.e.gate.awaitThaw() {
+	if f.e.gate.awaitWritable() {
 		f.File.Reserve(from, to)
 	}
 }

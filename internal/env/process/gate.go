@@ -8,6 +8,7 @@ type gate struct {
 	mu       sync.Mutex
 	changed  sync.Cond
 	frozen   bool
+	diskHung bool
 	killed   bool
 	cutAll   bool            // the node is cut off from the whole network
 	cutAddrs map[string]bool // outbound connections to these addresses are cut off

@@ -83,7 +83,12 @@ func (e *Env) Reconnect(addresses ...string) {
 	}
 	e.mu.Unlock()
 	for _, k := range conns {
-		k.flush()
+		e.gate.mu.Lock()
+		stillCutOff := k.isCutOff()
+		e.gate.mu.Unlock()
+		if !stillCutOff {
+			k.flush()
+		}
 	}
 }
 
