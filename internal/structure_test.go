@@ -125,6 +125,7 @@ cli/command < cli/progress < cli/partition, cli/quorum;
 cli/command, storage, security/sasl < cli/admin;
 cli/admin, acl < cli/access;
 cli/admin < cli/perf < cli;
+cli/admin, cli/progress < cli/compare < cli;
 cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
 cli/admin, controller/placement, protocol, registration < cli/partition;

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/access"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/compare"
 	"github.com/ottla-io/ottla/internal/cli/configs"
 	"github.com/ottla-io/ottla/internal/cli/console"
 	"github.com/ottla-io/ottla/internal/cli/dump"
@@ -41,6 +42,7 @@ var commands = []struct {
 	{"features", "kafka-features", groupCluster, quorum.NewFeatures},                                          // quorum/features.go
 	{"acls", "kafka-acls", groupCluster, access.NewACLs},                                                      // access/acls.go
 	{"delegation-tokens", "kafka-delegation-tokens", groupCluster, access.NewDelegationTokens},                // access/delegation_tokens.go
+	{"compare-replicas", "", groupCluster, compare.New},                                                       // compare/command.go
 	{"leader-election", "kafka-leader-election", groupCluster, partition.NewLeaderElection},                   // partition/leader_election.go
 	{"reassign-partitions", "kafka-reassign-partitions", groupCluster, partition.NewReassignPartitions},       // partition/reassign.go
 	{"log-dirs", "kafka-log-dirs", groupCluster, partition.NewLogDirs},                                        // partition/log_dirs.go

@@ -19,12 +19,17 @@ type Bar struct {
 }
 
 // New returns a bar, or nil if w is not a terminal.
-func New(w io.Writer) *Bar {
+func New(w io.Writer) *Bar { return newBar(w, progressbar.OptionShowBytes(true)) }
+
+// NewCounter is New for a bar that counts something other than bytes.
+func NewCounter(w io.Writer) *Bar { return newBar(w, progressbar.OptionShowBytes(false)) }
+
+func newBar(w io.Writer, unit progressbar.Option) *Bar {
 	if !command.IsTerminal(w) || os.Getenv("TERM") == "dumb" {
 		return nil
 	}
 	return &Bar{bar: progressbar.NewOptions64(1, progressbar.OptionSetWriter(w), progressbar.OptionFullWidth(),
-		progressbar.OptionShowBytes(true), progressbar.OptionShowCount(), progressbar.OptionSetTheme(progressbar.ThemeASCII))}
+		unit, progressbar.OptionShowCount(), progressbar.OptionSetTheme(progressbar.ThemeASCII))}
 }
 
 // Set updates the bar. The total may grow from call to call.
