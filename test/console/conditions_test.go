@@ -19,7 +19,7 @@ func TestHungDiskShowsEverywhere(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, cluster.Options{Brokers: 1, Controllers: 1}, "ottla.http.listener=127.0.0.1:0")
 	v := openConsole(t, c, "127.0.0.1:0")
-	monitor := visitor{t: t, url: "http://" + c.Nodes[0].HTTP(), transport: v.transport}
+	monitor := visitor{t: t, url: "http://" + c.Nodes[0].HTTP(), transport: v.transport, header: http.Header{}}
 	client := shop.Client(t, c.BootstrapServers())
 	shop.CreateTopic(t, client, "orders", 1)
 	shop.Check(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
