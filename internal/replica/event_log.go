@@ -31,11 +31,17 @@ type changeSummary struct {
 
 	expanded []TopicPartition // partitions led by this broker whose ISR gained members
 	joined   []int32          // the brokers that joined those ISRs
-	shrunk   []TopicPartition // partitions led by this broker whose ISR lost members
-	removed  []int32          // the brokers that the controller removed from those ISRs
+
+	losses map[string]isrLoss // by the reason for the removal
 
 	unopened []TopicPartition // their logs could not be opened
 	openErr  error            // the error of the first partition in unopened
+}
+
+// isrLoss is what the controller removed from the ISRs of partitions that this broker leads.
+type isrLoss struct {
+	partitions []TopicPartition
+	followers  []int32
 }
 
 func (s *changeSummary) addDeleted(c image.LocalPartition, img *image.Image) {
@@ -91,18 +97,34 @@ func (s *changeSummary) addISRGrowth(tp TopicPartition, oldISR, newISR []int32) 
 // replicas. It leaves out followers that were removed for lagging, because the leader logged those
 // when it proposed their removal.
 func (s *changeSummary) addISRLoss(p *Partition, oldISR []int32, current *image.Partition) {
-	before := len(s.removed)
 	for _, id := range oldISR {
 		if slices.Contains(current.ISR, id) {
 			continue
 		}
-		if b := p.m.Image().Cluster.Broker(id); b == nil || b.Fenced || b.InControlledShutdown || !current.HasReplica(id) {
-			s.removed = append(s.removed, id)
+		switch b := p.m.Image().Cluster.Broker(id); {
+		case !current.HasReplica(id):
+			s.addRemoval(p.Name(), id, "reassigned to other brokers")
+		case b == nil:
+			s.addRemoval(p.Name(), id, "unregistered")
+		case b.InControlledShutdown:
+			s.addRemoval(p.Name(), id, "shutting down")
+		case b.Fenced:
+			s.addRemoval(p.Name(), id, "fenced")
 		}
 	}
-	if len(s.removed) > before {
-		s.shrunk = append(s.shrunk, p.Name())
+}
+
+// addRemoval adds one follower that left an ISR. The calls for one partition must be consecutive.
+func (s *changeSummary) addRemoval(tp TopicPartition, follower int32, reason string) {
+	if s.losses == nil {
+		s.losses = map[string]isrLoss{}
 	}
+	loss := s.losses[reason]
+	if n := len(loss.partitions); n == 0 || loss.partitions[n-1] != tp {
+		loss.partitions = append(loss.partitions, tp)
+	}
+	loss.followers = append(loss.followers, follower)
+	s.losses[reason] = loss
 }
 
 func (s *changeSummary) log(logger *slog.Logger) {
@@ -128,9 +150,9 @@ func (s *changeSummary) log(logger *slog.Logger) {
 	if len(s.leaderless) > 0 {
 		logger.Info("Replicas are waiting for a leader", partitionAttrs(s.leaderless)...)
 	}
-	if len(s.shrunk) > 0 {
-		logger.Info("Shrank ISR", partitionAttrs(s.shrunk,
-			"followers", brokerList(s.removed), "reason", "fenced, shutting down or reassigned")...)
+	for _, reason := range slices.Sorted(maps.Keys(s.losses)) {
+		loss := s.losses[reason]
+		logger.Info("Shrank ISR", partitionAttrs(loss.partitions, "followers", brokerList(loss.followers), "reason", reason)...)
 	}
 	if len(s.expanded) > 0 {
 		logger.Info("Expanded ISR", partitionAttrs(s.expanded, "followers", brokerList(s.joined), "reason", "caught up")...)
