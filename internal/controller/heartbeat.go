@@ -35,7 +35,7 @@ func (c *Controller) processHeartbeat(
 		case cluster.ControlledShutdown:
 			steps = c.beginControlledShutdown(id)
 		case cluster.ShutdownNow:
-			steps = c.fenceBroker(id, "clean shutdown")
+			steps = c.fenceBroker(id, cleanShutdownReason)
 		}
 	}
 
@@ -69,6 +69,9 @@ func (c *Controller) unfenceBroker(id int32) operation.Steps {
 	}))
 }
 
+// cleanShutdownReason is the reason for the only fencing that an operator intends.
+const cleanShutdownReason = "clean shutdown"
+
 // fenceBroker changes the partitions first and the registration last. If a failover interrupts the
 // operation, the broker is therefore still unfenced, and the next active controller fences it
 // again.
@@ -77,7 +80,13 @@ func (c *Controller) fenceBroker(id int32, reason string) operation.Steps {
 	return operation.Steps{
 		c.state.replication.RemoveFromISRs(id, &changes),
 		c.state.cluster.Fence(id),
-		operation.Do(func() { c.logger.Info("Fenced broker", changes.Attrs("broker", id, "reason", reason)...) }),
+		operation.Do(func() {
+			c.logger.Info("Fenced broker", changes.Attrs("broker", id, "reason", reason)...)
+			if offline := changes.Leaderless; len(offline) > 0 && reason != cleanShutdownReason {
+				c.logger.Warn("Partitions are offline because no other replica can lead them; bring the broker back",
+					"broker", id, "count", len(offline), "partitions", logattr.List(offline))
+			}
+		}),
 	}
 }
 

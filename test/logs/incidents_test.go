@@ -122,9 +122,11 @@ func TestFailedDisk(t *testing.T) {
 func TestUncleanElection(t *testing.T) {
 	in := newIncident(t, "unclean.leader.election.enable=true").start()
 	in.running[3].Stop(t)
+	in.expect(2, `Shrank ISR .*orders-0.*followers=\[3\], reason=fenced\)`) // it led nothing, so it was fenced at once
 	in.produce()
 	in.running[2].Kill()
 	in.expect(controller, `Fenced broker \(broker=2, .*leaderless=1`)
+	in.expect(controller, `WARN Partitions are offline .*broker=2, count=1, partitions=\[orders-0\]`)
 	in.launch(3)
 	in.expect(controller, `WARN .*(?i:unclean).*orders-0`)
 	in.launch(2)

@@ -11,16 +11,17 @@ import (
 type Summary struct {
 	Partitions   []string // the names of the changed partitions
 	LeadersMoved int      // partitions that got a new leader
-	Leaderless   int      // partitions that lost their leader and got none
+	Leaderless   []string // the names of the partitions that lost their leader and got none
 }
 
 func (s *Summary) add(t *Topic, prev *partition, record metadata.Versioned) {
 	r := record.Record.(*metadata.PartitionChangeRecord)
-	s.Partitions = append(s.Partitions, t.partitionName(r.PartitionId))
+	name := t.partitionName(r.PartitionId)
+	s.Partitions = append(s.Partitions, name)
 	switch r.Leader {
 	case registration.NoLeaderChange, prev.Leader: // the leader stays
 	case registration.NoLeader:
-		s.Leaderless++
+		s.Leaderless = append(s.Leaderless, name)
 	default:
 		s.LeadersMoved++
 	}
@@ -32,7 +33,7 @@ func (s *Summary) Attrs(attrs ...any) []any {
 	if len(s.Partitions) == 0 {
 		return attrs
 	}
-	return append(attrs, "leadersMoved", s.LeadersMoved, "leaderless", s.Leaderless, "changed", len(s.Partitions),
+	return append(attrs, "leadersMoved", s.LeadersMoved, "leaderless", len(s.Leaderless), "changed", len(s.Partitions),
 		"partitions", logattr.List(s.Partitions))
 }
 
