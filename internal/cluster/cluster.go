@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"math"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -58,6 +59,10 @@ type Cluster struct {
 func New(o Options) (*Cluster, error) {
 	if o.Brokers < 1 || o.Brokers > 100 || o.Controllers < 0 || o.Controllers > 100 {
 		return nil, fmt.Errorf("a cluster of %d brokers and %d controllers: there must be 1 to 100 brokers, and 0 to 100 controllers", o.Brokers, o.Controllers)
+	}
+	if highest := math.MaxUint16 - o.Brokers - max(o.Controllers, 1) + 1; o.Port < 0 || o.Port > highest {
+		return nil, fmt.Errorf("port %d is out of range; use 1 to %d for a cluster of this size, or 0 for free ports",
+			o.Port, highest)
 	}
 	if o.Env == nil {
 		o.Env = func(_ *Node, o real.Options) env.Env { return real.New(o) }
@@ -134,6 +139,9 @@ func (c *Cluster) find(fsys env.FS) (bool, error) {
 // create chooses ports, writes the configurations and formats the folders.
 func (c *Cluster) create(e *real.Env) error {
 	if err := c.choosePorts(); err != nil {
+		return err
+	}
+	if err := e.FS().MkdirAll(c.o.Dir, 0o755); err != nil { // otherwise every node would report the error
 		return err
 	}
 	p := &plan{o: c.o}

@@ -3,6 +3,7 @@ package serve
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"strings"
@@ -60,6 +61,14 @@ func advice(err error, cfg *config.Node, settings settings) string {
 		return "Mount the volume read-write, or choose another directory in log.dirs"
 	case errors.Is(err, syscall.EACCES) && os.Getenv(containerVariable) == "true":
 		return fmt.Sprintf("Give user %d access with chown or the pod's fsGroup, or run the container as the volume's owner", os.Getuid())
+	case isFileError(err, syscall.EACCES):
+		return fmt.Sprintf("Give user %d access to that path, or run the node as its owner", os.Getuid())
 	}
 	return ""
+}
+
+// isFileError reports whether a file operation, and not a network call, failed with errno.
+func isFileError(err error, errno syscall.Errno) bool {
+	pathErr, ok := errors.AsType[*fs.PathError](err)
+	return ok && errors.Is(pathErr, errno)
 }

@@ -88,7 +88,7 @@ func runCluster(ctx context.Context, s *command.Streams, cmd *cobra.Command) err
 	kept := o.Dir != ""
 	if !kept {
 		if o.Dir, err = os.MkdirTemp("", "ottla-cluster-"); err != nil {
-			return err
+			return clusterError(fmt.Errorf("create a temporary directory: %w", err))
 		}
 		defer os.RemoveAll(o.Dir)
 	}
@@ -172,9 +172,12 @@ func clusterOptions(cmd *cobra.Command) (cluster.Options, error) {
 	for _, setting := range overrides {
 		key, value, ok := strings.Cut(setting, "=")
 		if !ok {
-			return o, command.Usagef("--override %s: it must be key=value", setting)
+			return o, command.Usagef("--override %s: it must be key=value", withoutValue(setting))
 		}
 		e := config.Entry{Key: strings.TrimSpace(key), Value: strings.TrimSpace(value), File: "--override"}
+		if e.Key == "node.id" || e.Key == "broker.id" || e.Key == "process.roles" {
+			return o, command.Usagef("--override %s: the cluster sets it for each node; use --brokers and --controllers", e.Key)
+		}
 		if err := config.CheckSetting(e); err != nil { // here, or each node would complain of a file that nobody wrote
 			problems = append(problems, err)
 		}
@@ -212,10 +215,14 @@ func describeCluster(s *command.Streams, c *cluster.Cluster, kept bool, took tim
 		took.Milliseconds(), where, consoleURL, c.BootstrapServers())
 }
 
-// clusterError names the program in front of every problem, and what can be done about a port.
+// clusterError names the program in front of every problem, and adds the remedy for a
+// busy port or an unwritable directory.
 func clusterError(err error) error {
-	if errors.Is(err, syscall.EADDRINUSE) {
+	switch {
+	case errors.Is(err, syscall.EADDRINUSE):
 		err = fmt.Errorf("%w. Stop what listens there, or choose other ports with --port", err)
+	case isFileError(err, syscall.EACCES), isFileError(err, syscall.EROFS), isFileError(err, syscall.ENOTDIR):
+		err = fmt.Errorf("%w. Check that path, or choose a writable directory with --data", err)
 	}
 	return errors.New("ottla cluster: " + strings.ReplaceAll(err.Error(), "\n", "\nottla cluster: "))
 }

@@ -56,3 +56,19 @@ func TestClusterRefusesInvalidTopics(t *testing.T) {
 		}
 	}
 }
+
+func TestClusterRefusesInvalidFlags(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // a cluster that starts by mistake ends at once
+	for flag, want := range map[string]string{
+		"--port=-4":                           "port -4 is out of range",
+		"--port=65534":                        "use 1 to 65533",
+		"--override=node.id=5":                "--override node.id: the cluster sets it",
+		"--override=ssl.key.password:hunter2": "--override ssl.key.password...: it must be key=value",
+		"--data=fixture_test.go":              "choose a writable directory with --data",
+	} {
+		if err := runClusterCommand(ctx, io.Discard, flag); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", flag, err, want)
+		}
+	}
+}

@@ -279,7 +279,7 @@ func readSettings(cmd *cobra.Command, args []string) (settings, error) {
 	for _, o := range command.Texts(cmd, "override") {
 		key, value, ok := strings.Cut(o, "=")
 		if !ok {
-			return out, fmt.Errorf("--override %s: it must be key=value", o)
+			return out, fmt.Errorf("--override %s: it must be key=value", withoutValue(o))
 		}
 		out.more = append(out.more, config.Entry{Key: config.Trim(key), Value: config.Trim(value), File: "--override"})
 	}
@@ -289,6 +289,16 @@ func readSettings(cmd *cobra.Command, args []string) (settings, error) {
 		}
 	}
 	return out, nil
+}
+
+// withoutValue shortens a malformed --override to what looks like its key. The rest may be a
+// password, as in ssl.key.password:secret.
+func withoutValue(override string) string {
+	rest := strings.TrimLeft(override, "abcdefghijklmnopqrstuvwxyz0123456789.-")
+	if rest == "" {
+		return override
+	}
+	return strings.TrimSuffix(override, rest) + "..."
 }
 
 // formatDefaults formats the folders of a server that has no configuration file, unless they are formatted.
