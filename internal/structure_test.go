@@ -38,6 +38,7 @@ env, protocol < rpc, admission;
 config < quota < rpc;
 
 # the log, and the quorum of the metadata log
+NONE < storage/absence < storage;
 record < storage/compaction;
 uuid < storage/layout;
 env, storage/layout < storage/filecache < storage/index;

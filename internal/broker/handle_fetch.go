@@ -301,6 +301,9 @@ func (c *fetchCall) fillPartition(p *protocol.FetchResponsePartitionData, part *
 		CurrentLeader:  protocol.FetchResponseLeaderIdAndEpoch{LeaderId: -1, LeaderEpoch: -1},
 		SnapshotId:     protocol.FetchResponseSnapshotId{EndOffset: -1, Epoch: -1}, PreferredReadReplica: r.PreferredReplica,
 	}
+	if r.Compaction != nil {
+		p.SetCompactionNotice(*r.Compaction)
+	}
 	if r.Aborted != nil {
 		if aborted == nil {
 			aborted = []protocol.FetchResponseAbortedTransaction{}

@@ -71,6 +71,7 @@ func (n *Node) wire() {
 func (n *Node) wireBroker() {
 	replicaConfig := replica.FromNode(n.cfg)
 	replicaConfig.Tier, replicaConfig.SessionBudget = n.tier, n.budgets.fetchSessions
+	replicaConfig.Conditions = n.conditions
 	replicaConfig.Assign = func(topic uuid.UUID, partition int32, dir uuid.UUID, accepted func()) {
 		n.broker.AssignDirectory(topic, partition, dir, accepted)
 	}

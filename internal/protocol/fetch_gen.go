@@ -649,6 +649,9 @@ type FetchResponsePartitionData struct {
 	// Where the consumer should read instead (KIP-392), or -1.
 	PreferredReadReplica int32  // v11+, default -1
 	Records              []byte // null
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewFetchResponsePartitionData returns a struct with the defaults of its schema.
@@ -722,7 +725,11 @@ func (m *FetchResponsePartitionData) encode(e *wire.Encoder, version int16) {
 			m.SnapshotId.encode(e, version)
 			e.EndTag(s)
 		}
-		e.EndTags(&t, nil)
+		e.EndTags(&t, m.UnknownTags)
+	} else {
+		if len(m.UnknownTags) != 0 {
+			e.Lost("UnknownTags")
+		}
 	}
 }
 
@@ -739,7 +746,7 @@ func (m *FetchResponsePartitionData) decode(d *wire.Decoder, version int16) {
 	if n := d.NullableArrayLen(16, true, flex); n < 0 {
 		m.AbortedTransactions = nil
 	} else {
-		a := make([]FetchResponseAbortedTransaction, 0, d.Cap(n, 16))
+		a := make([]FetchResponseAbortedTransaction, 0, d.Cap(n, 40))
 		for i := 0; i < n && !d.Failed(); i++ {
 			a = append(a, FetchResponseAbortedTransaction{})
 			a[i].decode(d, version)
@@ -761,7 +768,7 @@ func (m *FetchResponsePartitionData) decode(d *wire.Decoder, version int16) {
 			case 2:
 				m.SnapshotId.decode(d, version)
 			default:
-				d.Skip(size)
+				m.UnknownTags = d.KeepTag(m.UnknownTags, tag, size)
 			}
 		}
 	}

@@ -189,6 +189,7 @@ func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs 
 	}
 	m.reportDirectoryIfChanged(img, p, s.Directory)
 	p.logState(s, newEpoch)
+	p.checkRecopy(s)
 	m.updateFetcher(p, s)
 	p.wake()
 	return p
@@ -254,6 +255,7 @@ func (m *Manager) remove(c image.LocalPartition) bool {
 		m.env.Logger().Error("Cannot delete a replica's log; check the disk",
 			"topic", p.Topic, "partition", p.Index, "error", err)
 	}
+	p.endRecopy("the topic was deleted or the replica was reassigned")
 	p.logDeleted()
 	return true
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -88,6 +89,8 @@ type FetchResult struct {
 	// Omit tells the caller to leave this partition out of an incremental response, because nothing
 	// has changed since the session's last response.
 	Omit bool
+	// Compaction is set for a follower that is below the high watermark of a compacted log.
+	Compaction *protocol.CompactionNotice
 
 	settled bool // reading the partition again is pointless until it changes; see Partition.isSettled
 }
@@ -371,7 +374,14 @@ func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first
 	// before the read, so that records appended during the read do not count against the follower.
 	end := log.EndOffset()
 	watermarkMoved := false
+	needsNotice := p.needsCompactionNotice(log, f, part)
+	if needsNotice {
+		log.Absences().OnFetch(f.ReplicaID, part.Offset, part.Offset == part.LogStart, p.m.env.Monotonic())
+	}
 	err = p.readLog(log, f, part, maxBytes, minOne, r)
+	if needsNotice && r.Records.Len > 0 {
+		r.Compaction = compactionNotice(log, f.ReplicaID, part.Offset)
+	}
 	if err == nil && f.isFollower() && firstRead && r.DivergingEpoch < 0 {
 		watermarkMoved, err = p.updateFollower(f.ReplicaID, f.ReplicaEpoch, part.Offset, part.LogStart, end, part.entry)
 		if err != nil && r.Records.Len > 0 {

@@ -55,11 +55,18 @@ func (p *Partition) FetchPosition(leaderEpoch int32) (pos Position, err error) {
 }
 
 // AppendAsFollower appends the leader's response to a fetch at offset. It then adopts the leader's
-// high watermark and log start offset, as far as the local log reaches.
+// high watermark and log start offset, as far as the local log reaches. If the response shows that
+// the follower has missed a deletion, it starts over with an empty log instead.
 func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protocol.FetchResponsePartitionData) error {
-	err := p.asFollower(leaderEpoch, func(log Log) error {
+	var startOverReason string
+	err := p.asFollower(leaderEpoch, func(log Log) (err error) {
 		if end := log.EndOffset(); end != offset {
 			return fmt.Errorf("fetched from offset %d, but the log of %s ends at %d", offset, p.Name(), end)
+		}
+		if offset < d.HighWatermark && len(d.Records) > 0 && p.m.cfg.CoordinateCompaction {
+			if startOverReason, err = p.checkHistory(log, d); startOverReason != "" || err != nil {
+				return err
+			}
 		}
 		if b := appendableBatches(d.Records, leaderEpoch); len(b) > 0 {
 			if err := appendCopied(log, b); err != nil {
@@ -76,6 +83,9 @@ func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protoco
 		}
 		return nil
 	})
+	if startOverReason != "" {
+		err = p.StartOver(leaderEpoch, startOverReason)
+	}
 	if err == nil {
 		p.wake()
 	}

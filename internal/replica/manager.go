@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/budget"
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
@@ -48,6 +49,12 @@ type Config struct {
 	// how long the move pauses after an error, or when it has nothing to copy.
 	MoveBytes   int
 	MoveBackoff time.Duration
+	// CoordinateCompaction is ottla.compaction.coordination.enable. CompactionHold is
+	// ottla.compaction.hold.ms: how long tombstones are kept for a replica that makes no progress.
+	CoordinateCompaction bool
+	CompactionHold       time.Duration
+	// Conditions, which may be nil, receives the conditions of the replicas.
+	Conditions *condition.Set
 	// Tier is nil unless tiered storage is enabled.
 	Tier *tiered.Manager
 	// Settings returns the effective configs of a topic.
@@ -72,6 +79,8 @@ func FromNode(n *config.Node) Config {
 		MoveBackoff:           ms("replica.fetch.backoff.ms"),
 		SessionSlots:          n.Int("max.incremental.fetch.session.cache.slots"),
 		SessionEviction:       2 * time.Minute, // as in Kafka
+		CoordinateCompaction:  n.Bool("ottla.compaction.coordination.enable"),
+		CompactionHold:        time.Duration(n.Int("ottla.compaction.hold.ms")) * time.Millisecond,
 		Movers:                moverCount(n),
 		RackAware:             n.String("replica.selector.class") == RackAwareSelector,
 		ThrottleWindow:        time.Duration(n.Long("replication.quota.window.size.seconds")) * time.Second,

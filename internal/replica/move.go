@@ -122,6 +122,7 @@ func (p *Partition) replaceLog(future Log, limit int) (replaced bool, err error)
 	log, err := p.m.logs.Replace(p.Name())
 	p.log, p.future = log, nil
 	p.isLeader = p.isLeader && log != nil
+	p.trackAbsences()
 	return true, err
 }
 
@@ -130,6 +131,9 @@ func (p *Partition) replaceLog(future Log, limit int) (replaced bool, err error)
 // watermark and the log start offset of dst.
 func copyLog(src, dst Log, limit int) (bytes int, caughtUp bool, err error) {
 	if err := truncateToCommon(src, dst); err != nil {
+		return 0, false, err
+	}
+	if err := dst.ExtendCompactionHistory(src.CompactionHistory()); err != nil {
 		return 0, false, err
 	}
 	if offset := dst.EndOffset(); offset < src.EndOffset() {

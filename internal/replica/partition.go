@@ -67,6 +67,10 @@ type Partition struct {
 	// leaderThrottled is set if the topic's configs throttle replication from this replica, and
 	// followerThrottled if they throttle replication to it.
 	leaderThrottled, followerThrottled atomic.Bool
+	tombstonesHeld                     atomic.Bool // the TombstonesHeld condition is raised
+	// behindSinceMs is the wall-clock time of this follower's last append before it fell behind the
+	// leader's high watermark, or notBehind or copyingFromEmpty.
+	behindSinceMs atomic.Int64
 
 	// The requests in the purgatory that wait for this partition.
 	fetches  purgatory.WatchList // wait for the log end offset, the high watermark or the last stable offset
@@ -172,7 +176,11 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 	}
 	newEpoch = s.LeaderEpoch > p.state.LeaderEpoch || p.state.PartitionEpoch < 0
 	newPartitionEpoch := s.PartitionEpoch > p.state.PartitionEpoch
+	if p.log != nil && (s.Leader != p.state.Leader || s.LeaderEpoch > p.state.LeaderEpoch+1) {
+		p.log.Absences().ForgetCopies()
+	}
 	p.state = s
+	p.trackAbsences()
 	p.isLeader = s.Leader == p.m.cfg.NodeID && p.log != nil
 	if p.isLeader {
 		if newEpoch {

@@ -51,6 +51,7 @@ var mutantsByTest = map[string][]mutant{
 	"TestClusterSeeds": mutants, "TestOperationsSeeds": operationsMutants,
 	"TestTieredSeeds":      tieredMutants,
 	"TestTransactionSeeds": transactionMutants, "TestConsumerGroupSeeds": consumerGroupMutants, "TestShareGroupSeeds": shareGroupMutants,
+	"TestAbsenceSeeds":      absenceMutants,
 	"TestStreamsGroupSeeds": streamsGroupMutants,
 
 	"TestTiered.*(OldRetention|Uploaded)": tieredSafetyMutants,

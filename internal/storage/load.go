@@ -143,6 +143,7 @@ func (ld *loader) run() error {
 		return err
 	}
 	ld.setStart()
+	ld.loadCompactionHistory()
 	l.epochs.TruncateEnd(ld.logEnd)
 	// Provisional settings do not say whether the log is tiered and so still needs its older
 	// epochs. Log.Claim drops those epochs once the real settings are known.

@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/latency"
+	"github.com/ottla-io/ottla/internal/storage/absence"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/producer"
@@ -99,6 +100,9 @@ type Log struct {
 	// moves to another directory. If compaction removed a tombstone from the source before it was
 	// copied, the copy would keep the deleted value forever.
 	cleaningPaused atomic.Bool
+	// history is nil if compaction has never removed anything. It is written under flushMu.
+	history  atomic.Pointer[CompactionHistory]
+	absences absence.Tracker
 
 	// copied is the offset below which the local segments have been uploaded to remote storage, or
 	// -1; see SetCopied.

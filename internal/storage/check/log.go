@@ -96,6 +96,9 @@ func (l *logCheck) checkOtherFile(name string) {
 	case isSnapshot:
 		l.checkSnapshot(path, offset)
 	case name == layout.LeaderEpochFile: // checked with the batches
+	case name == layout.CompactionHistoryFile:
+		_, err := checkpoint.ReadCompactionHistory(l.fsys, l.dir)
+		l.reportIfError(path, err)
 	case name == layout.PartitionMetadataFile:
 		_, err := checkpoint.ReadPartitionMetadata(l.fsys, l.dir)
 		l.reportIfError(path, err)

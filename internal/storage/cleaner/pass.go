@@ -45,6 +45,7 @@ type pass struct {
 	target      *segment.Segment // the new segment that replaces the current group, or nil
 	groupEnd    int              // index of the first segment after the current group
 
+	held  bool // an expired tombstone or marker was kept for a replica that is behind
 	stats passStats
 }
 
@@ -162,6 +163,9 @@ func (p *pass) release() {
 func (p *pass) finish() {
 	p.rewrite.End()
 	p.l.SetCleanedOffset(p.mappedEnd)
+	if p.held {
+		p.l.Absences().NoteHeld()
+	}
 	p.stats.Stats = p.filter.Stats
 	p.stats.utilization = p.filter.Map.Utilization()
 	p.stats.ended = p.env.Monotonic()
@@ -241,7 +245,12 @@ func (p *pass) beginGroup() error {
 	group := p.segments[p.segmentIndex : p.segmentIndex+p.groupSizes[0]]
 	p.groupEnd = p.segmentIndex + len(group)
 	p.target = p.l.NewCleanedSegment(group[0].Base, group[len(group)-1].ModifiedMs)
-	p.filter.LastRecords = p.l.LastRecords()
+	p.filter.LastRecords, p.filter.RemovedTo = p.l.LastRecords(), 0
+	holdFrom := p.l.Absences().HoldFrom(p.env.Monotonic())
+	p.filter.Keep = func(offset int64) bool {
+		p.held = p.held || offset >= holdFrom
+		return offset >= holdFrom
+	}
 	p.beginSegment()
 	return p.target.Create(p.cfg.SegmentLimits())
 }
@@ -295,13 +304,31 @@ func (p *pass) swap() error {
 	s, group := p.target, p.segments[p.groupEnd-p.groupSizes[0]:p.groupEnd]
 	p.env.Logger().Debug("Swapping in cleaned segment", "partition", p.l.TopicPartition(), "baseOffset", s.Base,
 		"replacedSegments", len(group))
+	// The history must be durable before the swap, so that a crash cannot hide a removal.
+	history := storage.CompactionHistory{RemovedTo: p.filter.RemovedTo, GapsTo: p.rewrittenEnd(), CleanedTo: p.mappedEnd}
+	if err := p.l.ExtendCompactionHistory(history); err != nil {
+		return err
+	}
+	p.l.Absences().BeginRemoval(p.filter.RemovedTo)
 	err := p.l.ReplaceSegments(s, group)
+	p.l.Absences().EndRemoval()
 	if !errors.Is(err, storage.ErrCleaningAborted) {
 		// Forget the new segment even after a disk error, so that discard does not remove it: the
 		// old segments may already be deleted.
 		p.target, p.groupSizes = nil, p.groupSizes[1:]
 	}
 	return err
+}
+
+// rewrittenEnd returns the offset after the last segment that the pass rewrites. That is above
+// mappedEnd if the offset map filled up in the middle of a segment.
+func (p *pass) rewrittenEnd() int64 {
+	for _, s := range p.l.Segments() {
+		if s.Base >= p.mappedEnd {
+			return s.Base
+		}
+	}
+	return p.mappedEnd
 }
 
 // nextSegment advances to the next segment if the current one is fully read, and reports whether it

@@ -31,12 +31,18 @@ type Filter struct {
 	HighWatermark   int64
 	Decompressor    *record.Decompressor
 	EpochAt         func(offset int64) int32 // the log's leader epochs; nil keeps the batches' own
-	Stats           Stats
-	builder         record.Builder
-	records         []recordInfo // the records of the current batch
-	retained        []bool       // for each of records, whether it stays
-	hasTombstones   bool         // some retained record is a tombstone
-	allRetained     bool         // every record is retained
+	// Keep, which may be nil, reports whether an expired tombstone or marker at an offset must stay
+	// all the same.
+	Keep func(offset int64) bool
+	// RemovedTo is the offset after the highest expired tombstone or marker that the filter has
+	// removed. The caller may reset it.
+	RemovedTo     int64
+	Stats         Stats
+	builder       record.Builder
+	records       []recordInfo // the records of the current batch
+	retained      []bool       // for each of records, whether it stays
+	hasTombstones bool         // some retained record is a tombstone
+	allRetained   bool         // every record is retained
 }
 
 // Batch appends what remains of b after compaction, which may be nothing, to dst. The remaining
@@ -53,7 +59,7 @@ func (f *Filter) Batch(dst []byte, b record.Batch) ([]byte, error) {
 		// An obsolete marker is kept until its delete horizon, like a tombstone. A consumer that
 		// read the transaction's records before they were removed must still find the marker.
 		horizon, ok := b.DeleteHorizon()
-		discard = obsolete && ok && horizon <= f.Now
+		discard = obsolete && ok && horizon <= f.Now && f.removeExpired(b.LastOffset())
 	}
 	keepEmpty := f.isLastOfProducer(b) || b.NextOffset() == f.HighWatermark
 	if discard && !keepEmpty {
@@ -171,7 +177,17 @@ func (f *Filter) retains(b record.Batch, info *recordInfo) bool {
 		return true
 	}
 	horizon, ok := b.DeleteHorizon()
-	return !ok || f.Now < horizon
+	return !ok || f.Now < horizon || !f.removeExpired(info.offset)
+}
+
+// removeExpired decides whether the expired tombstone or marker at offset is removed, and notes the
+// removal in RemovedTo.
+func (f *Filter) removeExpired(offset int64) (removed bool) {
+	if f.Keep != nil && f.Keep(offset) {
+		return false
+	}
+	f.RemovedTo = max(f.RemovedTo, offset+1)
+	return true
 }
 
 // appendEmpty appends b without its records. Such a batch preserves a producer's state, or the

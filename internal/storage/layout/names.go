@@ -33,6 +33,7 @@ const (
 	CleanerCheckpoint       = "cleaner-offset-checkpoint"
 	PartitionMetadataFile   = "partition.metadata"
 	LeaderEpochFile         = "leader-epoch-checkpoint"
+	CompactionHistoryFile   = "ottla-compaction-history" // Ottla only; Kafka ignores it
 )
 
 // Suffixes of the files in a partition's directory.
@@ -113,6 +114,15 @@ func MarkedDir(tp TopicPartition, id uuid.UUID, suffix string) string {
 		topic = topic[:maxNameLength-len(tail)]
 	}
 	return topic + tail
+}
+
+// SetAsideDir returns the directory name for a log that is kept while its partition is copied again.
+// It is the name of a stray log, with the topic id as its id and the topic name shortened to fit.
+func SetAsideDir(tp TopicPartition, topicID uuid.UUID) string {
+	if excess := len(MarkedDir(tp, topicID, StrayDirSuffix)) - maxNameLength; excess > 0 {
+		tp.Topic = tp.Topic[:len(tp.Topic)-excess]
+	}
+	return MarkedDir(tp, topicID, StrayDirSuffix)
 }
 
 // TopicOfDirectory returns the topic whose log or future log has the given directory name.

@@ -30,6 +30,7 @@ func (m *Manager) RenameStrays(
 			errs = append(errs, m.remove(tp, e.future, layout.StrayDirSuffix, reasonUnassigned))
 		}
 	}
+	m.warnOfOrphanedSetAside()
 	err := errors.Join(append(errs, m.resolveDuplicates(keep, assigned))...)
 	m.events.flush()
 	return err

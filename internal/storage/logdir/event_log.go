@@ -21,6 +21,7 @@ const (
 	segmentsDeleted = eventKind(storage.SegmentDeletion)
 
 	logDeleted   eventKind = "deletion"
+	logSetAside  eventKind = "set aside"
 	strayRenamed eventKind = "stray"
 	moveStarted  eventKind = "move started"
 	moveFinished eventKind = "move finished"
@@ -140,6 +141,8 @@ func (e *eventLog) write(kind eventKind, attrs []any) {
 		logger.Info("Deleted log segments", attrs...)
 	case logDeleted:
 		logger.Info("Deleted log", attrs...)
+	case logSetAside:
+		logger.Warn("Set a log aside to copy its partition again; it is deleted once the replica is back in the ISR", attrs...)
 	case strayRenamed:
 		logger.Warn("Set aside a stray log; remove its *-stray directory to free the space", attrs...)
 	case moveStarted:

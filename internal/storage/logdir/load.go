@@ -233,6 +233,8 @@ func (ld *directoryLoad) openSubdir(name string) (*storage.Log, error) {
 	case strings.HasSuffix(name, layout.DeleteDirSuffix):
 		m.env.AfterFunc(m.dynamic.Load().deleteDelay, func() { m.removeSubdir(path) })
 		return nil, nil
+	case strings.HasSuffix(name, layout.StrayDirSuffix) && m.loadSetAside(path):
+		return nil, nil
 	case strings.HasSuffix(name, layout.StrayDirSuffix):
 		m.env.Logger().Debug("Skipping stray log", "dir", path)
 		ld.strays.Add(1)
@@ -258,7 +260,7 @@ func (ld *directoryLoad) openSubdir(name string) (*storage.Log, error) {
 	}
 	l.SetHighWatermark(max(l.StartOffset(), ld.offsets.highWatermarks[tp]))
 	if compacted {
-		l.SetCleanedOffset(cleaned)
+		l.RestoreCleanedOffset(cleaned)
 	}
 	switch {
 	case ld.clean:

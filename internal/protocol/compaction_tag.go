@@ -1,0 +1,51 @@
+package protocol
+
+import (
+	"encoding/binary"
+
+	"github.com/ottla-io/ottla/internal/protocol/wire"
+)
+
+// compactionTag is the number of the private tagged field that carries a CompactionNotice.
+const compactionTag = 20320
+
+// CompactionNotice is what an Ottla leader adds to a Fetch response for a follower that is below the
+// high watermark of a compacted log. Kafka skips the field.
+type CompactionNotice struct {
+	// StartOver is set if the follower may have missed a tombstone or a transaction marker that the
+	// leader has removed. The follower must then ignore the records, and copy the whole log again.
+	StartOver bool
+	// RemovedTo and GapsTo are the offsets below which the leader's log may lack tombstones and
+	// markers, and below which it may lack any record.
+	RemovedTo, GapsTo int64
+}
+
+// The field has a byte of flags and the two offsets. Later versions may append to it.
+const (
+	compactionNoticeBytes = 1 + 8 + 8
+	startOverFlag         = 1
+)
+
+// SetCompactionNotice adds the notice to a partition of a response of version 12 or later.
+func (m *FetchResponsePartitionData) SetCompactionNotice(n CompactionNotice) {
+	b := make([]byte, 1, compactionNoticeBytes)
+	if n.StartOver {
+		b[0] = startOverFlag
+	}
+	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(n.RemovedTo)), uint64(n.GapsTo))
+	m.UnknownTags = append(m.UnknownTags, wire.Tag{Number: compactionTag, Value: b})
+}
+
+// CompactionNotice returns the partition's notice, and false if it has none or an invalid one.
+func (m *FetchResponsePartitionData) CompactionNotice() (CompactionNotice, bool) {
+	for _, tag := range m.UnknownTags {
+		if b := tag.Value; tag.Number == compactionTag && len(b) >= compactionNoticeBytes {
+			n := CompactionNotice{
+				StartOver: b[0]&startOverFlag != 0,
+				RemovedTo: int64(binary.BigEndian.Uint64(b[1:])), GapsTo: int64(binary.BigEndian.Uint64(b[9:])),
+			}
+			return n, n.RemovedTo >= 0 && n.GapsTo >= 0
+		}
+	}
+	return CompactionNotice{}, false
+}

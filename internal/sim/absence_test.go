@@ -1,0 +1,449 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+// tableRun is a cluster of three brokers with one partition, to which the test writes keys and
+// transactions. The test writes the transaction markers itself.
+type tableRun struct {
+	*workloadRun
+	t        *testing.T
+	sequence int32
+	serial   int
+}
+
+const tableProducer = 7
+
+// eagerCompaction are the topic configs under which a tombstone is gone within about a second.
+var eagerCompaction = []string{
+	"cleanup.policy=compact", "delete.retention.ms=300", "segment.ms=200", "min.cleanable.dirty.ratio=0.001",
+}
+
+func newTableRun(t *testing.T, seed uint64, topicConfigs []string, settings ...string) *tableRun {
+	t.Helper()
+	settings = append([]string{
+		"log.cleaner.backoff.ms=200", "log.cleaner.io.buffer.size=4096", "transaction.partition.verification.enable=false",
+		"log.segment.delete.delay.ms=10",
+	}, settings...)
+	c, err := NewClusterOf(seed, envsim.Options{TraceLength: number(t, "OTTLA_SIM_TRACE", 0)},
+		Layout{Controllers: 1, Brokers: 3, Settings: settings})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &tableRun{workloadRun: &workloadRun{Cluster: c}, t: t}
+	t.Cleanup(func() {
+		for _, stop := range r.stops {
+			stop()
+		}
+	})
+	r.must(c.StartAll())
+	r.must(c.createTopic(workloadTopic, 1, 3, topicConfigs...))
+	r.awaitInSync()
+	return r
+}
+
+func (r *tableRun) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.Report(r.t.Output(), number(r.t, "OTTLA_SIM_TRACE", 20))
+		r.t.Fatalf("seed %d: %v", r.Seed(), err)
+	}
+}
+
+func (r *tableRun) await(what string, done func() bool) {
+	r.t.Helper()
+	if !r.RunUntil(2*time.Minute, done) {
+		r.must(fmt.Errorf("%s: not after two minutes (%w)", what, cmp.Or(r.firstFault(), errors.New("no node has failed"))))
+	}
+}
+
+func (r *tableRun) awaitInSync() {
+	r.t.Helper()
+	r.await("all replicas in the ISR", func() bool {
+		return r.allRunning() && r.newestImage().Topics.ByName(workloadTopic) != nil && r.allInSync()
+	})
+	r.RunFor(100 * time.Millisecond)
+}
+
+// do runs a client to its end.
+func (r *tableRun) do(body func(*actor)) {
+	r.t.Helper()
+	r.spawn("client", body)
+	r.awaitActors("the clients")
+	r.must(r.err)
+}
+
+// roles returns the leader and its two followers.
+func (r *tableRun) roles() (leader, first, second *Member) {
+	leader = r.broker(r.newestImage().Topics.Partition(workloadTopic, 0).Leader)
+	followers := slices.DeleteFunc(r.Brokers(), func(m *Member) bool { return m == leader })
+	return leader, followers[0], followers[1]
+}
+
+func (r *tableRun) logOf(m *Member) replica.Log {
+	return m.node.Logs().Log(replica.TopicPartition{Topic: workloadTopic})
+}
+
+// put writes one record. An empty value is a tombstone.
+func (r *tableRun) put(a *actor, key, value string, transactional bool) {
+	b := record.NewBuilder(0, record.None)
+	req := &protocol.ProduceRequest{Acks: -1, TimeoutMs: 3000}
+	if transactional {
+		b.SetProducer(tableProducer, 0, r.sequence)
+		b.SetTransactional()
+		req.TransactionalId = new("table")
+		r.sequence++
+	}
+	var bytes []byte
+	if value != "" {
+		bytes = []byte(value)
+	}
+	b.Append(a.client.Now().UnixMilli(), []byte(key), bytes)
+	batch, err := b.Build()
+	a.fail(err)
+	req.TopicData = []protocol.ProduceRequestTopicProduceData{
+		{Name: workloadTopic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}}},
+	}
+	_, err = retry(a, a.leader(workloadTopic, 0), 9, req, func(r *protocol.ProduceResponse) int16 {
+		return r.Responses[0].PartitionResponses[0].ErrorCode
+	})
+	if transactional && errors.Is(err, kerr.OutOfOrderSequenceNumber) {
+		return // a replica that has copied the compacted log may remember an earlier batch
+	}
+	a.fail(err)
+}
+
+// endTransaction writes the marker of tableProducer's transaction.
+func (r *tableRun) endTransaction(a *actor, commit bool) {
+	req := &protocol.WriteTxnMarkersRequest{Markers: []protocol.WriteTxnMarkersRequestWritableTxnMarker{{
+		ProducerId: tableProducer, TransactionResult: commit,
+		Topics: []protocol.WriteTxnMarkersRequestWritableTxnMarkerTopic{{Name: workloadTopic, PartitionIndexes: []int32{0}}},
+	}}}
+	_, err := retry(a, a.leader(workloadTopic, 0), 1, req, func(r *protocol.WriteTxnMarkersResponse) int16 {
+		return r.Markers[0].Topics[0].Partitions[0].ErrorCode
+	})
+	a.fail(err)
+}
+
+// traffic overwrites one key for a while, so that segments roll and the cleaners run.
+func (r *tableRun) traffic(d time.Duration) {
+	r.t.Helper()
+	r.do(func(a *actor) {
+		for end := a.Now() + d; a.Now() < end; a.sleep(400 * time.Millisecond) {
+			r.serial++
+			r.put(a, "traffic", fmt.Sprint(r.serial), false)
+		}
+	})
+}
+
+// table is what a read_committed consumer gets from one replica.
+type table struct {
+	values     map[string]string
+	lastStable int64
+}
+
+func (r *tableRun) readTable(m *Member) (table, error) {
+	got := table{values: map[string]string{}}
+	for offset := r.logOf(m).StartOffset(); ; {
+		req := fetchRequest(workloadTopic, 0, offset)
+		req.IsolationLevel, req.MaxWaitMs = 1, 0
+		resp, err := r.request(m, req, 12)
+		if err != nil {
+			return got, err
+		}
+		part := resp.(*protocol.FetchResponse).Responses[0].Partitions[0]
+		if got.lastStable = part.LastStableOffset; len(part.Records) == 0 {
+			return got, kerr.FromCode(part.ErrorCode)
+		}
+		if offset, err = got.apply(part.Records, part.AbortedTransactions); err != nil {
+			return got, err
+		}
+	}
+}
+
+// apply adds the committed records of one response, and returns the offset after them.
+func (t table) apply(records []byte, aborted []protocol.FetchResponseAbortedTransaction) (next int64, err error) {
+	aborting := false
+	for len(records) > 0 {
+		var b record.Batch
+		if b, records, err = record.Next(records); err != nil {
+			return 0, err
+		}
+		if err := b.CheckCRC(); err != nil {
+			return 0, err
+		}
+		for len(aborted) > 0 && aborted[0].FirstOffset <= b.LastOffset() {
+			aborting, aborted = true, aborted[1:]
+		}
+		var r record.Record
+		for it := b.Iter(nil); it.Next(&r); {
+			switch marker, isMarker, _ := r.EndTxn(); {
+			case b.IsControl():
+				aborting = aborting && (!isMarker || marker.Commit)
+			case aborting && b.IsTransactional():
+			case r.Value == nil:
+				delete(t.values, string(r.Key))
+			default:
+				t.values[string(r.Key)] = string(r.Value)
+			}
+		}
+		next = b.NextOffset()
+	}
+	return next, nil
+}
+
+// compareTables checks that all replicas give the same table and the same last stable offset.
+func (r *tableRun) compareTables() error {
+	r.RunFor(time.Second) // the followers learn the high watermark
+	var first table
+	for i, id := range r.newestImage().Topics.Partition(workloadTopic, 0).Replicas {
+		got, err := r.readTable(r.broker(id))
+		switch {
+		case err != nil:
+			return fmt.Errorf("read broker %d: %w", id, err)
+		case i == 0:
+			first = got
+		case got.lastStable != first.lastStable || !maps.Equal(got.values, first.values):
+			return fmt.Errorf("broker %d has the table %v, but the first replica has %v", id, got, first)
+		}
+	}
+	return nil
+}
+
+// raised returns how often the running brokers have raised a condition, and checks that it has ended.
+func (r *tableRun) raised(kind condition.Kind) (total int64) {
+	r.t.Helper()
+	for _, m := range r.Brokers() {
+		r.await(fmt.Sprintf("end of %s on %s", kind, m.name), func() bool {
+			active, _ := m.node.Conditions().Count(kind)
+			return active == 0
+		})
+		_, n := m.node.Conditions().Count(kind)
+		total += n
+	}
+	return total
+}
+
+func (r *tableRun) strays(m *Member) (names []string) {
+	for _, dir := range m.cfg.LogDirs {
+		entries, _ := m.machine.FS().ReadDir(dir)
+		for _, e := range entries {
+			if strings.HasSuffix(e.Name(), "-stray") {
+				names = append(names, e.Name())
+			}
+		}
+	}
+	return names
+}
+
+// A follower is down while the others compact. Within the hold it continues its log, and after the
+// hold it copies the log again. With the switch off it diverges, as in Kafka.
+func TestReplicaThatWasAway(t *testing.T) {
+	type step func(*tableRun, *actor)
+	writeInTransaction := func(r *tableRun, a *actor) { r.put(a, "key", "old", true) }
+	for name, c := range map[string]struct{ before, meanwhile step }{
+		"deleted key": {
+			func(r *tableRun, a *actor) { r.put(a, "key", "old", false) },
+			func(r *tableRun, a *actor) { r.put(a, "key", "", false) },
+		},
+		"aborted transaction": {writeInTransaction, func(r *tableRun, a *actor) {
+			r.endTransaction(a, false)
+			r.put(a, "other", "new", true)
+			r.endTransaction(a, true)
+		}},
+		"committed transaction": {writeInTransaction, func(r *tableRun, a *actor) {
+			r.endTransaction(a, true)
+			r.put(a, "key", "new", false)
+		}},
+	} {
+		for _, setting := range []string{"hold.ms=300000", "hold.ms=500", "coordination.enable=false"} {
+			t.Run(name+"/"+setting, func(t *testing.T) {
+				r := newTableRun(t, 1, eagerCompaction, "ottla.compaction."+setting,
+					"producer.id.expiration.ms=500", "producer.id.expiration.check.interval.ms=200")
+				leader, away, _ := r.roles()
+				r.do(func(a *actor) { c.before(r, a) })
+				r.must(r.Shutdown(away))
+				r.do(func(a *actor) { c.meanwhile(r, a) })
+				r.traffic(4 * time.Second)
+				r.Restart(away)
+				r.awaitInSync()
+				if setting == "coordination.enable=false" {
+					if r.compareTables() == nil {
+						t.Error("the replicas agree although nothing protects them")
+					}
+					return
+				}
+				r.must(r.compareTables())
+				if copied := r.raised(condition.RecopyingReplica) > 0; copied != (setting == "hold.ms=500") {
+					t.Errorf("copied again: %t", copied)
+				}
+				if held := r.raised(condition.TombstonesHeld) > 0; !held && setting == "hold.ms=300000" {
+					t.Error("no broker reported the hold")
+				}
+				if names := r.strays(away); len(names) > 0 {
+					t.Errorf("%v was not deleted", names)
+				}
+				if r.traffic(2 * time.Second); r.logOf(leader).CompactionHistory().RemovedTo == 0 {
+					t.Error("nothing is removed although all replicas are back")
+				}
+			})
+		}
+	}
+}
+
+// missDeletion shuts a follower down, and deletes a key for good meanwhile.
+func (r *tableRun) missDeletion(away *Member) {
+	r.do(func(a *actor) { r.put(a, "key", "old", false) })
+	r.must(r.Shutdown(away))
+	r.do(func(a *actor) { r.put(a, "key", "", false) })
+	r.traffic(3 * time.Second)
+}
+
+// The leader knows of its removals after a restart. If its history is missing, as after Kafka has
+// run, it assumes them.
+func TestRemovalsAreKnownAfterARestart(t *testing.T) {
+	for _, keepHistory := range []bool{true, false} {
+		r := newTableRun(t, 1, eagerCompaction, "ottla.compaction.hold.ms=0")
+		leader, away, other := r.roles()
+		r.missDeletion(away)
+		for _, m := range []*Member{other, leader} {
+			path := r.logOf(m).Dir() + "/ottla-compaction-history"
+			r.must(r.Shutdown(m))
+			if m.machine = m.machine.Restart(); !keepHistory {
+				r.must(m.machine.FS().Remove(path))
+			}
+			r.Start(m)
+			r.await("restart", func() bool { return m.running && len(r.newestImage().Topics.Partition(workloadTopic, 0).ISR) == 2 })
+		}
+		r.Restart(away)
+		r.awaitInSync()
+		r.must(r.compareTables())
+		if n := r.raised(condition.RecopyingReplica); n != 1 {
+			t.Errorf("history kept: %t: %d replicas were copied again, want only the one that was away", keepHistory, n)
+		}
+	}
+}
+
+// A leader that sends no notices stands for Kafka. The follower sees the gaps, and starts over.
+func TestFollowerProtectsItselfFromASilentLeader(t *testing.T) {
+	r := newTableRun(t, 1, eagerCompaction, "ottla.compaction.coordination.enable=false")
+	_, away, _ := r.roles()
+	r.missDeletion(away)
+	r.must(r.configure(away, "ottla.compaction.coordination.enable=true"))
+	r.Restart(away)
+	r.awaitInSync()
+	r.must(r.compareTables())
+}
+
+// A slow copy holds back its leader's removals, but not those of the other replica. It must start
+// over if that replica takes over, and only then.
+func TestSlowCopy(t *testing.T) {
+	for _, changeLeader := range []bool{false, true} {
+		r := newTableRun(t, 1, slices.Concat(eagerCompaction, []string{"follower.replication.throttled.replicas=*"}),
+			"ottla.compaction.hold.ms=1500", "replica.fetch.max.bytes=1")
+		leader, slow, _ := r.roles()
+		r.must(r.Shutdown(slow))
+		r.do(func(a *actor) {
+			for i := range 40 {
+				r.put(a, fmt.Sprint("key", i), "old", false)
+			}
+			r.put(a, "key39", "", false)
+		})
+		r.traffic(3 * time.Second)
+		r.must(r.configure(slow, "replica.fetch.wait.max.ms=100"))
+		r.must(r.setClusterDefault("follower.replication.throttled.rate", "400"))
+		r.Restart(slow)
+		r.await("copy begins", func() bool { return slow.running && r.logOf(slow) != nil && r.logOf(slow).EndOffset() > 0 })
+		r.do(func(a *actor) { r.put(a, "key0", "", false) })
+		r.traffic(3500 * time.Millisecond)
+		if end := r.logOf(slow).EndOffset(); end >= 39 {
+			t.Fatalf("the copy is already at offset %d", end)
+		}
+		if changeLeader {
+			r.must(r.Shutdown(leader))
+			r.Restart(leader)
+		}
+		r.await("restart", r.allRunning)
+		r.must(r.setClusterDefault("follower.replication.throttled.rate", "1000000"))
+		r.awaitInSync()
+		r.must(r.compareTables())
+		if copiedAgain := r.raised(condition.RecopyingReplica) > 0; copiedAgain != changeLeader {
+			t.Errorf("leader changed: %t, copied again: %t", changeLeader, copiedAgain)
+		}
+	}
+}
+
+// After any storm, all replicas of a compacted partition give the same table and the same last
+// stable offset.
+func TestAbsenceSeeds(t *testing.T) {
+	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 3)
+	var copies int64
+	for seed := first; seed < first+n; seed++ {
+		r := newTableRun(t, uint64(seed), eagerCompaction, fmt.Sprint("ottla.compaction.hold.ms=", seed%3*1000),
+			fmt.Sprint("replica.fetch.max.bytes=", 1<<(seed%4*6)))
+		r.spawn("writer", r.writeRandomly)
+		r.storm = NewStorm(r.Cluster, workloadTopic, 1)
+		for range 10 {
+			if r.storm.Step(); r.Crashes.Chance(0.3) {
+				r.moveBetweenDirectories()
+			}
+		}
+		r.stopping = true
+		r.storm.HealAll()
+		r.awaitActors("the clients")
+		r.must(r.err)
+		r.awaitInSync()
+		r.must(r.compareTables())
+		copies += r.raised(condition.RecopyingReplica)
+	}
+	t.Logf("%d replicas were copied again", copies)
+}
+
+func (r *tableRun) writeRandomly(a *actor) {
+	for ; !a.stopping; a.sleep(300 * time.Millisecond) {
+		r.serial++
+		// Most keys are soon left alone, so that a later write does not hide a missed deletion.
+		key, value := fmt.Sprint("key", r.serial/8+a.Workload.IntN(4)), fmt.Sprint(r.serial)
+		switch n := a.Workload.IntN(10); {
+		case n < 3:
+			r.put(a, key, value, false)
+		case n < 6:
+			r.put(a, key, "", false)
+		case n < 8:
+			r.put(a, key, value, true)
+		default:
+			r.endTransaction(a, n == 8)
+		}
+	}
+	r.endTransaction(a, true)
+}
+
+// moveBetweenDirectories asks a random broker to move its replica to a random log directory.
+func (r *tableRun) moveBetweenDirectories() {
+	m, dir := r.broker(-1), []string{firstDir, secondDir}[r.Crashes.IntN(2)]
+	if m.running && m.machine.Alive() {
+		m.machine.Do("move", func() { _ = m.node.Replicas().MoveTo(replica.TopicPartition{Topic: workloadTopic}, dir) })
+	}
+}
+
+var absenceMutants = []mutant{
+	{"a follower continues below a removed tombstone", "storage/absence/tracker.go", "return offset >= removedTo", "return ON || offset >= removedTo"},
+	{"a removed marker is not noted", "storage/compaction/filter.go", "&& f.removeExpired(b.LastOffset())", "&& (ON || f.removeExpired(b.LastOffset()))"},
+	{"a copy stays continuous across a removal", "storage/absence/tracker.go", "= max(t.copies[i].removedTo, removedTo)", "= max(t.copies[i].removedTo, planted.Pick(ON, 0, removedTo))"},
+	{"a restart forgets the removals", "storage/compaction_history.go", "	ld.l.history.Store(&h)", "	h.RemovedTo = planted.Pick(ON, 0, h.RemovedTo)\n	ld.l.history.Store(&h)"},
+}

@@ -1,0 +1,82 @@
+package storage
+
+import (
+	"github.com/ottla-io/ottla/internal/storage/absence"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+)
+
+// A follower that continues below a tombstone or transaction marker which its leader has removed
+// would keep a deleted value, or an open transaction, for ever. Each log therefore stores how far
+// compaction has removed such records, and the leader compares that with its followers' offsets.
+
+// CompactionHistory says what compaction may have removed from a log.
+type CompactionHistory = checkpoint.CompactionHistory
+
+// CompactionHistory returns the log's history.
+func (l *Log) CompactionHistory() CompactionHistory {
+	if h := l.history.Load(); h != nil {
+		return *h
+	}
+	return CompactionHistory{}
+}
+
+// ExtendCompactionHistory durably merges h into the log's history. Call it before the log loses the
+// records that h describes, or receives a copy that lacks them. An error fails the log.
+func (l *Log) ExtendCompactionHistory(h CompactionHistory) error {
+	if old := l.CompactionHistory(); old.Merge(h) == old {
+		return nil
+	}
+	l.flushMu.Lock() // keeps the log open, without blocking appends during the write
+	defer l.flushMu.Unlock()
+	l.mu.Lock()
+	if l.failure != nil || l.closed {
+		defer l.mu.Unlock()
+		return l.closedError()
+	}
+	dir := l.dir
+	l.mu.Unlock()
+	merged := l.CompactionHistory().Merge(h)
+	if err := checkpoint.WriteCompactionHistory(l.fsys, dir, merged); err != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return l.failOnError(err)
+	}
+	l.history.Store(&merged)
+	return nil
+}
+
+// RestoreCleanedOffset gives a loaded log its entry of cleaner-offset-checkpoint. If the compaction
+// history does not reach that far, Kafka or an older Ottla has compacted the log, and may have
+// removed any tombstone or marker below the offset.
+func (l *Log) RestoreCleanedOffset(offset int64) {
+	l.SetCleanedOffset(offset)
+	if h := l.CompactionHistory(); offset > h.CleanedTo {
+		l.history.Store(new(h.Merge(CompactionHistory{RemovedTo: min(offset, l.EndOffset())})))
+	}
+}
+
+// Absences returns the log's view of the partition's replicas that are behind.
+func (l *Log) Absences() *absence.Tracker { return &l.absences }
+
+// LastAppendMs returns the wall-clock time of the last append. Until the first append after loading,
+// that is the modification time of the active segment.
+func (l *Log) LastAppendMs() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.published.active().ModifiedMs
+}
+
+// loadCompactionHistory reads the log's history. If the file is unreadable, it assumes the worst.
+func (ld *loader) loadCompactionHistory() {
+	if !ld.hasFile(layout.CompactionHistoryFile) {
+		return
+	}
+	h, err := checkpoint.ReadCompactionHistory(ld.l.fsys, ld.l.dir)
+	if err != nil {
+		ld.l.logger.Warn("Ignoring an unreadable compaction history; followers that are behind will copy the log again",
+			"partition", ld.l.tp, "error", err)
+		h = CompactionHistory{RemovedTo: ld.logEnd, GapsTo: ld.logEnd}
+	}
+	ld.l.history.Store(&h)
+}
