@@ -1,0 +1,75 @@
+// Command outages makes one replica sick in many ways, in a cluster of Ottla and then of Apache Kafka
+// 4.4.0. It prints the seconds without writes and the records lost. It needs root on Linux, because
+// each node gets a network namespace and some get a disk of their own. docs/self-healing.md has the results.
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+
+	"github.com/ottla-io/ottla/bench/beside"
+	"github.com/ottla-io/ottla/test/chaos/lab"
+)
+
+// outage is one case. Each gets a new cluster.
+type outage struct {
+	name   string
+	layout layout
+	run    func(c *cluster) error
+}
+
+var outages = []outage{
+	{"lost tails", layout{}, lostTails},
+	{"flipped bit", layout{}, flippedBit},
+	{"cut segment", layout{}, cutSegment},
+	{"damaged offsets", layout{}, damagedOffsets},
+	{"lost transaction index", layout{}, lostTransactionIndex},
+	{"wrong log start", layout{}, wrongLogStart},
+	{"full disks", layout{disk: smallDisk}, fullDisks},
+	{"hung leader disk", layout{disk: loopDisk}, hungLeaderDisk},
+	{"hung follower disk", layout{disk: loopDisk}, hungFollowerDisk},
+	{"hung disk of the active controller", layout{disk: loopDisk, combined: true}, hungControllerDisk},
+	{"leader cut from followers", layout{}, leaderCutFromFollowers},
+	{"leader cut from controller", layout{}, leaderCutFromController},
+	{"controller cut from brokers", layout{controllers: 3}, controllerCutFromBrokers},
+	{"leader cut from clients", layout{}, leaderCutFromClients},
+	{"missed deletions", layout{settings: quickCompaction}, missedDeletions},
+}
+
+var (
+	selected = flag.String("cases", "", "run only the cases whose names match this `regexp`")
+	logs     = flag.String("logs", "", "keep the nodes' logs in this `directory`")
+	reopen   = flag.Bool("reopen", false, "after each repair by Ottla, start Kafka on that directory and read the records again")
+)
+
+func main() {
+	lab.Enter()
+	beside.Main(func(dir string, kind *beside.Kind, out *beside.Figures) error {
+		pattern, err := regexp.Compile(*selected)
+		if err != nil {
+			return err
+		}
+		for _, o := range outages {
+			if pattern.MatchString(o.name) {
+				if err := measure(dir, o, kind, out); err != nil {
+					return fmt.Errorf("%s: %w", o.name, err)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+func measure(dir string, o outage, kind *beside.Kind, out *beside.Figures) (err error) {
+	kind.Heap = "384m"
+	c := &cluster{name: o.name, kind: kind, out: out, root: dir, dir: filepath.Join(dir, "nodes")}
+	defer func() { err = errors.Join(err, c.close(), os.RemoveAll(c.dir)) }()
+	if err := c.start(o.layout); err != nil {
+		return err
+	}
+	return o.run(c)
+}
