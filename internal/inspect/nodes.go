@@ -35,7 +35,7 @@ type NodeStatus struct {
 
 // status includes the quorum's steps after the time that have gives for this node, if it gives one.
 func (i *Inspector) status(ctx context.Context, have map[int32]int64) (s NodeStatus, err error) {
-	if s.Quorum, err = Await(ctx, i.n.Quorum().Status); err != nil {
+	if s.Quorum, err = i.quorumStatus(ctx); err != nil {
 		return s, err
 	}
 	s.Time, s.Conditions = i.n.Env().Now(), condition.NewReport(i.n.Conditions().All())
@@ -52,6 +52,18 @@ func (i *Inspector) status(ctx context.Context, have map[int32]int64) (s NodeSta
 		s.BytesOut, s.ReplicationBytesIn = t.BytesOut.Load(), t.ReplicationBytesIn.Load()
 	}
 	return s, nil
+}
+
+// quorumStatus returns the zero status if the quorum waits for a stalled disk, so that the node can
+// still report that disk.
+func (i *Inspector) quorumStatus(ctx context.Context) (raft.Status, error) {
+	if !i.n.DiskStalled() {
+		return Await(ctx, i.n.Quorum().Status)
+	}
+	ctx, cancel := context.WithTimeout(ctx, Timeout/4)
+	defer cancel()
+	status, _ := Await(ctx, i.n.Quorum().Status)
+	return status, nil
 }
 
 // Broker describes a broker's directories, requests, clients and settings.
