@@ -73,7 +73,7 @@ func (s *simulation) plan(survivors []*recovery.Survivor, order []int) (*recover
 func (s *simulation) runRecovery(plan *recovery.Plan, living []*peer) {
 	p := living[0]
 	s.world.Count("quorum recovered")
-	if plan.Longest != plan.Node {
+	if plan.LogSource != plan.Node {
 		s.world.Count("log of another node taken over")
 	}
 	cfg := p.cfg

@@ -195,7 +195,7 @@ func (w *trace) recover(all []*peer) {
 	}
 	plan, err := recovery.NewPlan(survivors[0], survivors[1:], all[0].cfg.Listeners)
 	if err == nil {
-		w.printf("%d goes on with the log of %d in epoch=%d", plan.Node.Key.ID, plan.Longest.Key.ID, plan.Epoch)
+		w.printf("%d goes on with the log of %d in epoch=%d", plan.Node.Key.ID, plan.LogSource.Key.ID, plan.Epoch)
 		err = plan.Run(all[0].node, all[0].cfg.SegmentOptions(), "/backup")
 	}
 	if err != nil {

@@ -35,7 +35,7 @@ func (m *Manager) Apply(d *image.Delta, img *image.Image) {
 	m.applyPartitions(d, img, changes.Leaders, &summary)
 	m.applyPartitions(d, img, changes.Followers, &summary)
 	summary.log(m.env.Logger())
-	m.logs.LogSummaries()
+	m.logs.ReportSummaries()
 	m.peers.Fetchers.CloseIdle()
 	if len(d.Brokers()) > 0 {
 		// A broker may have been fenced. The high watermark and DeleteRecords may have been waiting

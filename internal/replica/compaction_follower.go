@@ -97,7 +97,7 @@ func (p *Partition) StartOver(leaderEpoch int32, reason string) error {
 		slices.Contains(p.state.ISR, p.m.cfg.NodeID) {
 		return ErrNotFollowing
 	}
-	defer p.m.logs.LogSummaries()
+	defer p.m.logs.ReportSummaries()
 	if p.future != nil { // the copy in another log directory lacks the same records
 		if err := p.future.TruncateFullyAndStartAt(0); err != nil {
 			return err

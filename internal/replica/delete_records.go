@@ -49,7 +49,7 @@ func (m *Manager) DeleteRecords(deletions []Deletion, timeout time.Duration, don
 			op.incomplete++
 		}
 	}
-	m.logs.LogSummaries()
+	m.logs.ReportSummaries()
 	if op.incomplete == 0 {
 		done(deletions)
 	} else {

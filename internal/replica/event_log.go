@@ -16,9 +16,9 @@ import (
 // however many partitions the event touches. The DEBUG lines for single partitions are in
 // state_change_log.go. Truncations are logged by package logdir.
 
-// LogTruncations logs the truncations and raised log start offsets that are waiting to be
+// ReportTruncations logs the truncations and raised log start offsets that are waiting to be
 // summarized. A replica fetcher calls it at the end of each round.
-func (m *Manager) LogTruncations() { m.logs.LogTruncations() }
+func (m *Manager) ReportTruncations() { m.logs.ReportTruncations() }
 
 // changeSummary collects what one metadata image changed on this broker.
 type changeSummary struct {

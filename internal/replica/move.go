@@ -51,7 +51,7 @@ func (m *Manager) MoveTo(tp TopicPartition, path string) error {
 	} else if destination != "" { // cancel the move to another directory
 		m.endMove(p)
 		err := m.logs.DropFuture(tp)
-		m.logs.LogSummaries()
+		m.logs.ReportSummaries()
 		if err != nil {
 			return diskError(err)
 		}

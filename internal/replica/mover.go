@@ -117,7 +117,7 @@ func (m *mover) stepFirstReadyMove() {
 			wait := m.manager.throttles.moves.Delay()
 			if wait == 0 {
 				m.step(mv)
-				m.manager.logs.LogTruncations()
+				m.manager.logs.ReportTruncations()
 			}
 			m.stepAfter(wait)
 			return

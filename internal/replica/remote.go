@@ -23,7 +23,7 @@ type RemoteRead = tiered.Read
 // the log start offset. Wake logs such a deletion, and wakes the requests that wait for the
 // partition.
 func (p *Partition) Wake() {
-	p.m.logs.LogTruncations()
+	p.m.logs.ReportTruncations()
 	p.wake()
 }
 

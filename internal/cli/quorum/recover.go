@@ -133,7 +133,7 @@ func lockStopped(fsys env.FS, dir string) (unlock func(), err error) {
 // printSurvivors tells what is there and what could be lost.
 func printSurvivors(w io.Writer, plan *recovery.Plan, all []*recovery.Survivor) error {
 	rows := [][]string{{"NodeId", "DirectoryId", "Voter", "LastEpoch", "LogEndOffset", "LastAppend", "LastSnapshot", "Directory"}}
-	voters := plan.Longest.Voters
+	voters := plan.LogSource.Voters
 	here := 0
 	for _, r := range all {
 		voter := "no"
@@ -151,7 +151,7 @@ func printSurvivors(w io.Writer, plan *recovery.Plan, all []*recovery.Survivor) 
 	for _, id := range voters.IDs() {
 		ids = append(ids, strconv.Itoa(int(id)))
 	}
-	l := plan.Longest
+	l := plan.LogSource
 	_, err := fmt.Fprintf(w, `
 The voters are %s; %d of %d are here, and it takes %d to elect a leader.
 The longest log is that of node %d. It ends at offset %d, with a record of %s.
@@ -178,8 +178,8 @@ func timeText(ms int64) string {
 
 func printPlan(w io.Writer, plan *recovery.Plan, backup string, execute bool) {
 	steps := []string{fmt.Sprintf("copy %s to %s", raftlog.Dir(plan.Node.Dir), backup)}
-	if plan.Longest != plan.Node {
-		steps = append(steps, fmt.Sprintf("replace it by %s", raftlog.Dir(plan.Longest.Dir)))
+	if plan.LogSource != plan.Node {
+		steps = append(steps, fmt.Sprintf("replace it by %s", raftlog.Dir(plan.LogSource.Dir)))
 	}
 	var ends []string
 	for _, e := range plan.Voter.Endpoints {

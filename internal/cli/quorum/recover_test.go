@@ -14,7 +14,7 @@ func TestRecoveryReport(t *testing.T) {
 	young := &recovery.Survivor{Dir: "young", EndOffset: 120, LastAppend: -1, Voters: voterset.New()}
 	old := &recovery.Survivor{Dir: "old", EndOffset: 90, LastAppend: -1, Snapshot: snapshot.ID{EndOffset: 70}}
 	var out strings.Builder
-	if err := printSurvivors(&out, &recovery.Plan{Node: young, Longest: young}, []*recovery.Survivor{young, old}); err != nil {
+	if err := printSurvivors(&out, &recovery.Plan{Node: young, LogSource: young}, []*recovery.Survivor{young, old}); err != nil {
 		t.Fatal(err)
 	}
 	text := strings.Join(strings.Fields(out.String()), " ")

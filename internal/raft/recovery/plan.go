@@ -23,10 +23,10 @@ import (
 // Plan describes how one surviving node becomes the only voter of a quorum that has lost its
 // majority. The package comment explains why that is safe.
 type Plan struct {
-	Node    *Survivor      // the node that continues as the only voter
-	Longest *Survivor      // the survivor whose log Node takes over; Node itself if no log is more up to date
-	Voter   voterset.Voter // Node's entry in the new voter set
-	Epoch   int32          // the new epoch
+	Node      *Survivor      // the node that continues as the only voter
+	LogSource *Survivor      // the survivor whose log Node takes over; Node itself if no log is more up to date
+	Voter     voterset.Voter // Node's entry in the new voter set
+	Epoch     int32          // the new epoch
 }
 
 // epochGap is the distance from the latest known epoch to the new one. An election takes about a
@@ -47,7 +47,7 @@ func (e *MajorityError) Error() string {
 func NewPlan(node *Survivor, others []*Survivor, endpoints []voterset.Endpoint) (*Plan, error) {
 	all := append([]*Survivor{node}, others...)
 	p := &Plan{
-		Node: node, Longest: mostUpToDate(all),
+		Node: node, LogSource: mostUpToDate(all),
 		Voter: voterset.Voter{Key: node.Key, Endpoints: endpoints, MaxKRaft: voterset.MaxKRaftVersion},
 	}
 	dirByKey := map[voterset.ReplicaKey]string{}
@@ -61,13 +61,13 @@ func NewPlan(node *Survivor, others []*Survivor, endpoints []voterset.Endpoint) 
 			return nil, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s",
 				node.Dir, node.ClusterID, s.Dir, s.ClusterID)
 		}
-		if p.Longest.Voters.Contains(s.Key) {
+		if p.LogSource.Voters.Contains(s.Key) {
 			survivingVoters++
 		}
 		lastEpoch = max(lastEpoch, s.Election.Epoch, s.LastEpoch)
 	}
-	switch voters := p.Longest.Voters.Len(); {
-	case p.Longest.EndOffset == 0:
+	switch voters := p.LogSource.Voters.Len(); {
+	case p.LogSource.EndOffset == 0:
 		return nil, errors.New("none of the directories holds a metadata record")
 	case survivingVoters > voters/2 && voters > 0:
 		return nil, &MajorityError{survivingVoters, voters}
@@ -88,12 +88,12 @@ func (p *Plan) Run(e env.Env, o raftlog.SegmentOptions, backup string) error {
 	if err := copyDir(p.Node.fsys, logDir, p.Node.fsys, backup); err != nil {
 		return fmt.Errorf("make a backup: %w", err)
 	}
-	if p.Longest != p.Node {
+	if p.LogSource != p.Node {
 		if err := removeContents(p.Node.fsys, logDir); err != nil {
 			return err
 		}
-		if err := copyDir(p.Longest.fsys, raftlog.Dir(p.Longest.Dir), p.Node.fsys, logDir, quorumstate.FileName); err != nil {
-			return fmt.Errorf("take over the log of %s: %w", p.Longest.Dir, err)
+		if err := copyDir(p.LogSource.fsys, raftlog.Dir(p.LogSource.Dir), p.Node.fsys, logDir, quorumstate.FileName); err != nil {
+			return fmt.Errorf("take over the log of %s: %w", p.LogSource.Dir, err)
 		}
 	}
 	if err := p.beginEpoch(e, o); err != nil {
@@ -114,9 +114,9 @@ func (p *Plan) beginEpoch(e env.Env, o raftlog.SegmentOptions) error {
 	if err != nil {
 		return errors.Join(err, s.Close())
 	}
-	if end := metadataLog.End(); end != p.Longest.end() {
+	if end := metadataLog.End(); end != p.LogSource.end() {
 		err := fmt.Errorf("the log ends at offset %d of epoch %d, but the plan expects offset %d of epoch %d",
-			end.Offset, end.Epoch, p.Longest.EndOffset, p.Longest.LastEpoch)
+			end.Offset, end.Epoch, p.LogSource.EndOffset, p.LogSource.LastEpoch)
 		return errors.Join(err, s.Close())
 	}
 	voters, id := voterset.New(p.Voter), p.Voter.Key.ID

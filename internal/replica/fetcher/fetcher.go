@@ -214,7 +214,7 @@ func (f *fetcher) onPartitionError(state *partitionState, err error) {
 // sendNext ends a round by logging its truncations and failures. It then sends the next request, or
 // sets a timer if every partition is backing off.
 func (f *fetcher) sendNext() {
-	f.m.replicas.LogTruncations()
+	f.m.replicas.ReportTruncations()
 	f.logPartitionFailures()
 	if f.inFlight || f.closed {
 		return

@@ -159,12 +159,12 @@ func withReason(attrs []any, reason string) []any {
 	return append(attrs, "reason", reason)
 }
 
-// LogSummaries logs the summaries of all recent deletions, truncations and moves. A caller that has
+// ReportSummaries logs the summaries of all recent deletions, truncations and moves. A caller that has
 // deleted logs or records calls it when its operation ends.
-func (m *Manager) LogSummaries() { m.events.flush() }
+func (m *Manager) ReportSummaries() { m.events.flush() }
 
-// LogTruncations is like ReportSummaries, but only for truncations and raised log start offsets. It
+// ReportTruncations is like ReportSummaries, but only for truncations and raised log start offsets. It
 // is for frequent callers, such as each round of a replica fetcher: it costs one atomic load if
 // there is nothing to log, and does not split the summary of a retention pass or a topic deletion
 // that is in progress.
-func (m *Manager) LogTruncations() { m.events.flushTruncations() }
+func (m *Manager) ReportTruncations() { m.events.flushTruncations() }

@@ -149,7 +149,7 @@ func (m *Manager) onDirectories(fn func(*directory) error) func() {
 // CheckpointHighWatermarks writes the high watermarks of all logs to the checkpoint files. A
 // directory whose file cannot be written goes offline.
 func (m *Manager) CheckpointHighWatermarks() error {
-	m.LogSummaries() // moves between directories have no other operation that logs their summary soon
+	m.ReportSummaries() // moves between directories have no other operation that logs their summary soon
 	var errs []error
 	for _, d := range m.online() {
 		if err := m.writeHighWatermarks(d); err != nil {
