@@ -95,13 +95,14 @@ func historyOf(seed uint64, node *config.Node, wrap func(env.Env) env.Env) *hist
 var (
 	firstSeed = flag.Uint64("seed", 0, "the first seed of histories and sweeps")
 	seedCount = flag.Uint64("seeds", 0, "how many seeds to take of each kind; 0: some, as time allows")
+	thorough  = flag.Bool("thorough", false, "take ten times the seeds, and crash at every operation of a sweep")
 )
 
-// seeds yields n seeds, a tenth of them with -short, or those that the flags select. A long run:
+// seeds yields a tenth of n seeds, all with -thorough, or those that the flags select. A long run:
 //
 //	go test ./internal/storage -run 'Histories$|TestCrashAt|TestEverySync' -seed 1000 -seeds 5000 -timeout 0
 func seeds(n uint64) iter.Seq[uint64] {
-	if testing.Short() {
+	if !*thorough {
 		n = max(n/10, 1)
 	}
 	if *seedCount > 0 {

@@ -91,9 +91,9 @@ func (c *compactHistory) fill() {
 	})
 }
 
-// stride is 1, except with -short.
+// stride is the distance between the operations at which a sweep crashes.
 func stride() int {
-	if testing.Short() {
+	if !*thorough {
 		return 7
 	}
 	return 1

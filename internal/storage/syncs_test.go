@@ -1,6 +1,7 @@
 package storage_test
 
 import (
+	"cmp"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -233,6 +234,16 @@ func (s syncSite) breaks(node *config.Node, seeds iter.Seq[uint64]) (err error) 
 	return nil
 }
 
+// thirtySeeds does not depend on -thorough: with fewer seeds, some missing syncs go unnoticed. A search
+// ends at the first seed that fails.
+func thirtySeeds(yield func(uint64) bool) {
+	for i := range cmp.Or(*seedCount, 30) {
+		if !yield(*firstSeed + i) {
+			return
+		}
+	}
+}
+
 // Leaving out any one sync in the code makes a history fail.
 func TestEverySyncCounts(t *testing.T) {
 	if testing.Short() {
@@ -248,7 +259,7 @@ func TestEverySyncCounts(t *testing.T) {
 				return
 			}
 			t.Parallel()
-			err := s.breaks(node, seeds(30))
+			err := s.breaks(node, thirtySeeds)
 			if err == nil {
 				t.Fatalf("%s:%d: nothing goes wrong without it", s.file, s.line)
 			}
