@@ -166,6 +166,9 @@ func (b *Broker) HeartbeatSilence() time.Duration { return b.lifecycle.Heartbeat
 // HeartbeatNow sends the next heartbeat at once.
 func (b *Broker) HeartbeatNow() { b.lifecycle.HeartbeatNow() }
 
+// HeartbeatOverdue returns how long ago the response to a heartbeat was due, or 0.
+func (b *Broker) HeartbeatOverdue() time.Duration { return b.lifecycle.HeartbeatOverdue() }
+
 // DirectoryOffline tells the controller that a log directory has failed.
 func (b *Broker) DirectoryOffline(id uuid.UUID) { b.lifecycle.DirectoryOffline(id) }
 

@@ -50,6 +50,7 @@ func (c *Controller) resign(reason string) {
 	c.heartbeats.Store(nil)
 	c.periodic.deactivate()
 	c.earlyFencing.Deactivate()
+	c.forgetReports()
 	c.state.cluster.Deactivate()
 	c.state.registry.RevertTo(c.lastCommitted)
 	c.failDeferred(c.notController())

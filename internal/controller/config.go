@@ -3,6 +3,7 @@ package controller
 import (
 	"time"
 
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller/credentials"
 	"github.com/ottla-io/ottla/internal/metadata"
@@ -32,6 +33,11 @@ type Config struct {
 	BalanceInterval          time.Duration // leader.imbalance.check.interval.seconds; 0 disables balancing
 	UncleanInterval          time.Duration // unclean.leader.election.interval.ms
 
+	CompareLogs   bool           // ottla.unclean.recovery.enable
+	ReportTimeout time.Duration  // ottla.unclean.recovery.timeout.ms
+	Demotion      bool           // ottla.demotion.enable
+	Conditions    *condition.Set // may be nil
+
 	HasAuthorizer bool // whether authorizer.class.name is set
 	Tokens        credentials.TokenConfig
 
@@ -53,6 +59,9 @@ func FromNode(node *config.Node, clusterID string) Config {
 		SessionTimeout:           time.Duration(node.Long("broker.session.timeout.ms")) * time.Millisecond,
 		MaxIdleInterval:          time.Duration(node.Long("metadata.max.idle.interval.ms")) * time.Millisecond,
 		UncleanInterval:          time.Duration(node.Long("unclean.leader.election.interval.ms")) * time.Millisecond,
+		CompareLogs:              node.Bool("ottla.unclean.recovery.enable"),
+		ReportTimeout:            time.Duration(node.Long("ottla.unclean.recovery.timeout.ms")) * time.Millisecond,
+		Demotion:                 node.Bool("ottla.demotion.enable"),
 		EarlyFencing:             node.Bool("ottla.broker.early.fencing.enable"),
 		HasAuthorizer:            node.String("authorizer.class.name") != "",
 		Tokens:                   tokenConfig(node),

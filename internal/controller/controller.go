@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/controller/cluster"
+	"github.com/ottla-io/ottla/internal/controller/demotion"
 	"github.com/ottla-io/ottla/internal/controller/earlyfencing"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/metadata"
@@ -63,6 +64,11 @@ type Controller struct {
 	// heartbeats is nil on a standby. A heartbeat updates it before the request enters the queue.
 	heartbeats atomic.Pointer[cluster.HeartbeatTracker]
 
+	// The tasks and the state that follow from the reports of the brokers (handle_report.go).
+	onDemand       []*onDemandTask
+	health         brokerHealth
+	awaitsReplicas bool // the operator has been told that elections wait for missing replicas
+
 	bootstrapRecords []metadata.Versioned
 	lastRejection    registrationRejection // the last rejected broker registration that was logged
 	shuttingDown     atomic.Bool           // Shutdown was called, so a standby stops replaying
@@ -82,6 +88,8 @@ func New(e env.Env, cfg Config, q Quorum) *Controller {
 	}
 	c.resetState()
 	c.periodic = newPeriodicTasks(c)
+	c.health.judge = demotion.NewJudge()
+	c.onDemand = []*onDemandTask{c.newWaitingElectionsTask(), c.newJudgeTask()}
 	c.earlyFencing = earlyfencing.New(earlyfencing.Config{
 		Enabled: cfg.EarlyFencing, NodeID: cfg.NodeID, LocalBroker: cfg.LocalBroker,
 		Env: e, Logger: c.logger, Queue: c.queue, Post: c.post,

@@ -31,6 +31,9 @@
 // Packages election and placement are pure functions that replication calls. Package earlyfencing
 // detects brokers whose process has exited. Package operation defines the result of a write.
 //
+// Brokers report faults (handle_report.go). From their reports the controller elects the most complete
+// log (compare_logs.go), and moves work away from the brokers that package demotion finds sick.
+//
 // An operation that spans several managers is composed here. heartbeat.go follows a heartbeat from
 // the request to its records, and register_broker.go does the same for a registration.
 //

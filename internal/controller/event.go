@@ -69,6 +69,9 @@ func (c *Controller) runEvent(name string, readyAt time.Duration, fn func()) {
 	started := c.env.Monotonic()
 	c.metrics.QueueTime.Observe(started - readyAt)
 	fn()
+	for _, task := range c.onDemand {
+		task.scheduleIfNeeded(c)
+	}
 	c.checkInvariants(name)
 	c.metrics.ProcessingTime.Observe(c.env.Monotonic() - started)
 }

@@ -55,7 +55,9 @@ func (c *Controller) BrokerHeartbeat(ctx *rpc.Context, req *protocol.BrokerHeart
 	}
 
 	var transition cluster.Transition
+	reportsLogs := protocol.ReportsLogs(ctx.ClientID)
 	compute := operation.Sliced(func() (resp *protocol.BrokerHeartbeatResponse, steps operation.Steps, err error) {
+		c.state.replication.SetReportsLogs(broker, reportsLogs)
 		resp, transition, steps, err = c.processHeartbeat(req)
 		return resp, steps, err
 	})

@@ -1,7 +1,10 @@
 package controller
 
 import (
+	"errors"
+
 	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/controller/replication"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
@@ -37,8 +40,16 @@ func (c *Controller) ElectLeaders(ctx *rpc.Context, req *protocol.ElectLeadersRe
 	respond func(*protocol.ElectLeadersResponse)) {
 	appendWrite(c, "electLeaders", requestTimeout(req.TimeoutMs),
 		func() (operation.Result[*protocol.ElectLeadersResponse], error) {
-			return c.state.replication.ElectLeaders(req, ctx.Principal)
+			result, err := c.state.replication.ElectLeaders(req, ctx.Principal)
+			if errors.Is(err, replication.ErrAwaitingReports) {
+				return result, nil // without a response
+			}
+			return result, err
 		}, nil, func(resp *protocol.ElectLeadersResponse, err error) {
+			if resp == nil && err == nil { // an unclean election waits a moment for the reports of the logs
+				c.queue.After(uncleanRetryDelay, "electLeaders", func() { c.ElectLeaders(ctx, req, respond) })
+				return
+			}
 			if err != nil {
 				resp = protocol.NewElectLeadersResponse()
 				code, message := operation.CodeAndMessage(err)

@@ -44,6 +44,9 @@ func (c *Controller) newState() *state {
 		DefaultPartitions:        c.cfg.DefaultPartitions,
 		DefaultReplicationFactor: c.cfg.DefaultReplicationFactor,
 		SliceChanges:             cmp.Or(c.cfg.SliceChanges, operation.DefaultSliceChanges),
+		CompareLogs:              c.cfg.CompareLogs,
+		ReportTimeout:            c.cfg.ReportTimeout,
+		Monotonic:                c.env.Monotonic,
 		NewTopicID:               c.newID,
 		IntN:                     c.env.Rand().IntN,
 	}, s.features, s.cluster, s.configs)

@@ -119,7 +119,7 @@ func (l *Ledger) leaderless(x *Explanation, topic string, index int32, p *image.
 	if len(p.LastKnownELR) > 0 {
 		reason += fmt.Sprintf(": broker %s did, but it restarted after an unclean shutdown and may have lost the end of its log", ids(p.LastKnownELR))
 	}
-	x.add(reason, fmt.Sprintf("start all replicas, so that the controller can elect the last known leader; "+
+	x.add(reason, fmt.Sprintf("start all replicas, so that the controller can compare their logs; "+
 		"or accept the loss of records and run an unclean election of %s-%d", topic, index))
 }
 

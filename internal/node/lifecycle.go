@@ -120,6 +120,7 @@ func (n *Node) closeLogs() {
 // shutDownQuorum stops the quorum and then the controller. The controller listeners stay open until
 // the quorum has stopped, so that a resigning leader can learn of its successor.
 func (n *Node) shutDownQuorum() {
+	n.closeReports()
 	for _, c := range n.channels {
 		c.Close()
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/broker/coordhost"
 	"github.com/ottla-io/ottla/internal/broker/lifecycle"
 	"github.com/ottla-io/ottla/internal/broker/replaced"
+	"github.com/ottla-io/ottla/internal/broker/report"
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller"
@@ -76,7 +77,9 @@ type Node struct {
 	coordinators           *coordhost.Host
 	alterISR               *alterpartition.Manager
 	groups                 *group.Service
-	broker                 *broker.Broker // nil without the broker role
+	broker                 *broker.Broker   // nil without the broker role
+	reporter               *report.Reporter // nil without the broker role
+	reportRelay            *report.Relay    // nil without the controller role
 	server                 *server.Server
 	telemetry              *telemetry.Service // nil without a collector
 

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"time"
@@ -11,10 +12,12 @@ import (
 	"github.com/ottla-io/ottla/internal/broker/configadmin"
 	"github.com/ottla-io/ottla/internal/broker/coordhost"
 	"github.com/ottla-io/ottla/internal/broker/lifecycle"
+	"github.com/ottla-io/ottla/internal/broker/report"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/replica/fetcher"
@@ -31,6 +34,8 @@ func (n *Node) wire() {
 			c.LocalBroker = n.incarnation
 		}
 		c.SliceChanges = n.sliceChanges
+		c.Conditions = n.conditions
+		n.reportRelay = report.NewRelay(n.reportNetwork())
 		n.ctrl = controller.New(n.env, c, n.quorum)
 		n.quorum.Register(n.ctrl)
 	}
@@ -62,6 +67,9 @@ func (n *Node) wire() {
 		targets.ShareCoordinator, targets.SharePartitions = n.coordinators.ShareCoordinator(), n.coordinators.SharePartitions()
 		targets.Broker, targets.Groups, targets.Configs = n.broker, n.groups, configadmin.New(n.cfg, n.broker.Image)
 		targets.Configs.Forward = n.broker.Forward
+	}
+	if n.ctrl != nil {
+		targets.Reports = n.onReport
 	}
 	targets.Configs.Hooks = n.configHooks()
 	targets.Conditions = n.conditions
@@ -106,6 +114,7 @@ func (n *Node) wireBroker() {
 		ProducerBudget: n.budgets.producers, TransactionBudget: n.budgets.transactions,
 		GroupBudget: n.budgets.groups, ShareSessionBudget: n.budgets.shareSessions,
 	})
+	n.reporter = n.newReporter(fetchers)
 }
 
 func (n *Node) brokerEpoch() int64 { return n.broker.Epoch() }
@@ -118,14 +127,19 @@ func (n *Node) newChannel(name string, timeout time.Duration) *channel.Manager {
 // heartbeatChannel creates a channel that replaces a silent or broken connection before the
 // broker's session expires.
 func (n *Node) heartbeatChannel() *channel.Manager {
+	clientID := strconv.Itoa(int(n.cfg.NodeID))
+	if n.reportsLogs() {
+		clientID += protocol.ReportsLogsSuffix
+	}
 	return n.newChannelWith("heartbeat", channel.Options{
-		Timeout: n.millis("broker.session.timeout.ms"), AttemptTimeout: n.heartbeatTimeout(),
+		ClientID: clientID,
+		Timeout:  n.millis("broker.session.timeout.ms"), AttemptTimeout: n.heartbeatTimeout(),
 		OnDisconnect: func() { n.broker.HeartbeatNow() },
 	})
 }
 
 func (n *Node) newChannelWith(name string, o channel.Options) *channel.Manager {
-	o.NodeID, o.ClientID = n.cfg.NodeID, strconv.Itoa(int(n.cfg.NodeID))
+	o.NodeID, o.ClientID = n.cfg.NodeID, cmp.Or(o.ClientID, strconv.Itoa(int(n.cfg.NodeID)))
 	o.Address, o.Dialer = n.quorum.ControllerAddress, n.controllerDialer()
 	if n.ctrl != nil {
 		o.Local = server.WithAuthorization(channel.LocalController(n.ctrl, n.quorum))

@@ -71,8 +71,11 @@ func Lookup(key int16) *API {
 		i -= 4
 	}
 	if i < 0 || i >= len(APIs) || APIs[i].Key != key {
-		if key == KeyInspect {
+		switch key {
+		case KeyInspect:
 			return &inspectAPI
+		case KeyReport:
+			return &reportAPI
 		}
 		return nil
 	}

@@ -2,7 +2,7 @@ package protocol
 
 import "github.com/ottla-io/ottla/internal/protocol/wire"
 
-// KeyInspect is the one API that Kafka does not have: with it, the web console of a node reads the
+// KeyInspect is an API that Kafka does not have: with it, the web console of a node reads the
 // state of the other nodes. It is not in APIs, and ApiVersions does not advertise it.
 const KeyInspect int16 = 20308
 

@@ -61,7 +61,7 @@ func (p *Partition) maybeExpand(id int32) {
 // down, and is registered with the epoch that its fetch carried (KIP-903).
 func (m *Manager) isISREligible(f *follower) bool {
 	b := m.img.Load().Cluster.Broker(f.id)
-	return b != nil && !b.Fenced && !b.InControlledShutdown && (f.brokerEpoch == -1 || f.brokerEpoch == b.Epoch)
+	return b != nil && !b.Fenced && !b.InControlledShutdown && (f.brokerEpoch == -1 || f.brokerEpoch == b.Epoch) && !m.isRefused(f)
 }
 
 // registeredBrokerEpoch returns a broker's epoch in the metadata, or -1 if it is not registered.
@@ -176,7 +176,11 @@ func (p *Partition) onProposalResult(c *pendingChange, result ISRResult, err err
 		// The controller has certainly not applied the change.
 		p.pendingISR = nil
 		for i := range p.followers {
-			p.followers[i].joining = false
+			f := &p.followers[i]
+			if f.joining && errors.Is(err, kerr.IneligibleReplica) {
+				f.onRefusal(p.m.env.Monotonic())
+			}
+			f.joining = false
 		}
 	default:
 		p.sendProposal(c) // the outcome is unknown, so retry

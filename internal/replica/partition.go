@@ -95,7 +95,8 @@ type follower struct {
 	// offset was caught up as of that time.
 	lastFetchLeaderEnd int64
 	// entry is this partition's entry in the follower's fetch session, or nil.
-	entry *sessionPartition
+	entry    *sessionPartition
+	refusals refusals
 }
 
 // Name returns the partition's topic and index.
@@ -222,6 +223,14 @@ func (p *Partition) resetFollowers(newEpoch, newPartitionEpoch bool) {
 		f := follower{id: id, brokerEpoch: -1, logEnd: -1, logStart: -1}
 		if i := slices.IndexFunc(old, func(f follower) bool { return f.id == id }); i >= 0 {
 			f = old[i]
+		}
+		if newEpoch && f.inISR && !slices.Contains(p.state.ISR, id) {
+			// The controller has removed the follower. Its idle fetch session must not make it look
+			// caught up in the new epoch, or the high watermark would keep waiting for it.
+			f.entry = nil
+		}
+		if newPartitionEpoch {
+			f.refusals = refusals{}
 		}
 		f.inISR = slices.Contains(p.state.ISR, id)
 		f.joining = f.joining && !newPartitionEpoch

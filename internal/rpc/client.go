@@ -119,7 +119,7 @@ func (c *Client) prepare(k *call) (err error) {
 		}
 	}
 	wanted, version := k.version, k.version
-	if c.negotiate && k.req.APIKey() != protocol.KeyInspect { // which is not advertised
+	if c.negotiate && !protocol.IsPrivate(k.req.APIKey()) { // a private API is not advertised
 		if version, err = c.session.versions.Pick(k.req.APIKey(), wanted); err != nil {
 			return err
 		}
@@ -289,8 +289,11 @@ func (k *call) decode(b []byte) (protocol.Response, error) {
 		return nil, fmt.Errorf("correlation id is %d, not %d", h.CorrelationId, k.correlationID)
 	}
 	resp := protocol.NewResponse(k.key)
-	if k.key == protocol.KeyInspect {
+	switch k.key {
+	case protocol.KeyInspect:
 		resp = new(protocol.InspectResponse)
+	case protocol.KeyReport:
+		resp = new(protocol.ReportResponse)
 	}
 	if err := resp.Decode(d, k.version); err != nil {
 		return nil, err

@@ -45,7 +45,7 @@ func (v *versionsHandler) ApiVersions(
 		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(v.table)) {
-		if key != protocol.KeyInspect { // Inspect is Ottla's own API, and is not advertised
+		if !protocol.IsPrivate(key) { // Ottla's own APIs are not advertised
 			resp.ApiKeys = append(resp.ApiKeys, advertised(v.table[key]))
 		}
 	}

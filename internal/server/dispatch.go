@@ -371,6 +371,7 @@ type Targets struct {
 	Quorum           *raft.Quorum
 	Configs          *configadmin.Manager
 	Telemetry        *telemetry.Service // nil without a collector
+	Reports          ReportHandler      // nil without a controller
 	Conditions       *condition.Set
 
 	cluster   *clusterDescriber

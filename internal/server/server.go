@@ -131,6 +131,9 @@ func (s *Server) Bind(t Targets) {
 		t.cluster = newClusterDescriber(&t, kind)
 		v.table = buildTable(&t, kind)
 		v.table[protocol.KeyInspect] = s.inspection.api()
+		if kind == OnController && t.Reports != nil {
+			v.table[protocol.KeyReport] = t.Reports.api()
+		}
 		for key, a := range v.table {
 			if s.times[key] == nil {
 				s.times[key] = &requestTimes{name: a.name}

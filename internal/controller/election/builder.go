@@ -34,6 +34,11 @@ type Context struct {
 	IsAcceptableLeader func(brokerID int32) bool
 	// DefaultDir returns the log directory for a new replica on a broker.
 	DefaultDir func(brokerID int32) uuid.UUID
+	// LastResorts are replicas that are elected only if no other replica is valid.
+	LastResorts []int32
+	// CompareLogs, if set, is asked for a leader when no replica is known to have every committed
+	// record. It returns NoLeader to wait for more reports, and false to leave the choice to the Builder.
+	CompareLogs func(*Builder) (leader int32, decided bool)
 }
 
 // Builder builds one PartitionChangeRecord (Kafka's PartitionChangeBuilder). The caller sets the
@@ -43,6 +48,8 @@ type Builder struct {
 	Election Type
 	// UncleanShutdownReplicas may have lost unflushed records, so they must leave the ELR.
 	UncleanShutdownReplicas []int32
+	// BumpLeaderEpoch starts a new leader epoch even if the leader stays.
+	BumpLeaderEpoch bool
 
 	TargetISR           []int32
 	TargetReplicas      []int32
@@ -77,7 +84,8 @@ func (b *Builder) Build() (record metadata.Versioned, changed bool) {
 	b.completeReassignment()
 	b.populateELR()
 	b.tryElection(r)
-	if r.Leader == registration.NoLeaderChange && !registration.ContainsAll(b.TargetReplicas, b.Partition.Replicas) {
+	removesReplica := !registration.ContainsAll(b.TargetReplicas, b.Partition.Replicas)
+	if r.Leader == registration.NoLeaderChange && (removesReplica || b.BumpLeaderEpoch) {
 		// A removed replica must see a new leader epoch. Setting the leader in the record bumps the
 		// epoch, even if it is the same leader.
 		r.Leader = b.Partition.Leader
@@ -179,15 +187,26 @@ func (b *Builder) tryElection(r *metadata.PartitionChangeRecord) {
 // electLeader returns the best available leader, trying the candidates from the safest to the least
 // safe. unclean is true if that leader may lack committed records.
 func (b *Builder) electLeader() (leader int32, unclean bool) {
-	if b.Election == Preferred && b.isValidNewLeader(b.TargetReplicas[0]) {
+	if b.Election == Preferred && b.isValidNewLeader(b.TargetReplicas[0]) && !slices.Contains(b.LastResorts, b.TargetReplicas[0]) {
 		return b.TargetReplicas[0], false
 	}
 	if b.isValidNewLeader(b.Partition.Leader) {
 		return b.Partition.Leader, false
 	}
 	for _, id := range b.TargetReplicas {
+		if b.isValidNewLeader(id) && !slices.Contains(b.LastResorts, id) {
+			return id, false
+		}
+	}
+	for _, id := range b.LastResorts {
 		if b.isValidNewLeader(id) {
 			return id, false
+		}
+	}
+	noneIsComplete := b.ELREnabled && len(b.TargetISR) == 0 && len(b.targetELR) == 0
+	if b.CompareLogs != nil && (noneIsComplete || b.Election == Unclean) {
+		if leader, decided := b.CompareLogs(b); decided {
+			return leader, leader != registration.NoLeader
 		}
 	}
 	if b.canElectLastKnownLeader() {

@@ -62,6 +62,9 @@ func (m *Manager) alterISR(brokerID int32, t *Topic, req *protocol.AlterPartitio
 	if err == nil {
 		err = m.checkEligible(members)
 	}
+	if err == nil {
+		err = m.checkNotDemoted(t, p, isr)
+	}
 	if err != nil {
 		m.logRejectedISR(t, id, brokerID, err)
 		result.ErrorCode = kerr.Code(err)

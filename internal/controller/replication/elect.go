@@ -1,6 +1,9 @@
 package replication
 
 import (
+	"errors"
+	"slices"
+
 	"github.com/ottla-io/ottla/internal/controller/election"
 	"github.com/ottla-io/ottla/internal/controller/operation"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -36,10 +39,12 @@ func (m *Manager) ElectLeaders(req *protocol.ElectLeadersRequest,
 	}
 
 	var summary Summary
+	awaitsReports := false
 	for _, t := range topics {
 		topicResult := protocol.ElectLeadersResponseReplicaElectionResult{Topic: t.Topic}
 		for _, id := range t.Partitions {
 			record, err := m.electLeader(t.Topic, id, electionType, &summary)
+			awaitsReports = awaitsReports || errors.Is(err, ErrAwaitingReports)
 			if err == nil {
 				res.Records = append(res.Records, record)
 			}
@@ -51,6 +56,9 @@ func (m *Manager) ElectLeaders(req *protocol.ElectLeadersRequest,
 			topicResult.PartitionResult = append(topicResult.PartitionResult, result)
 		}
 		resp.ReplicaElectionResults = append(resp.ReplicaElectionResults, topicResult)
+	}
+	if awaitsReports {
+		return operation.Result[*protocol.ElectLeadersResponse]{}, ErrAwaitingReports
 	}
 	if len(res.Records) > 0 {
 		m.logger.Info("Elected leaders on request",
@@ -93,8 +101,15 @@ func (m *Manager) electLeader(topic string, id int32, electionType election.Type
 	}
 	builder := m.newBuilder(p, t, id)
 	builder.Election = electionType
+	// An operator's request ends the probation of a broker that was demoted.
+	builder.LastResorts = slices.DeleteFunc(builder.LastResorts, func(broker int32) bool {
+		return !m.health.isDemoted(broker) && !m.health.handsOver(broker, t.ID, id)
+	})
 	record, changed := builder.Build()
+	_, awaitsReports := m.reports.waitingSince[electionKey{topicPartition{t.ID, id}, true}]
 	switch {
+	case awaitsReports && electionType == election.Unclean:
+		return record, ErrAwaitingReports
 	case changed:
 		summary.add(t, p, record)
 		return record, nil

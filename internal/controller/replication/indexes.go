@@ -15,6 +15,9 @@ import (
 // the set of reassignments, after a partition has changed from prev to next. prev is nil for a new
 // partition, and next is nil for a deleted one.
 func (m *Manager) updateIndexes(tp topicPartition, prev, next *partition) {
+	if prev != nil && !prev.HasLeader() && (next == nil || next.HasLeader()) {
+		m.reports.forget(tp)
+	}
 	if leaderOf(prev) != leaderOf(next) {
 		m.addLeaderCount(leaderOf(prev), -1)
 		m.addLeaderCount(leaderOf(next), 1)

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"log/slog"
 	"strconv"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/controller/cluster"
 	"github.com/ottla-io/ottla/internal/controller/configs"
@@ -18,14 +19,18 @@ import (
 
 type partition = registration.Partition
 
-// Config holds the settings of a Manager and its sources of randomness.
+// Config holds the settings of a Manager, its clock and its sources of randomness.
 type Config struct {
 	// The defaults apply if a CreateTopics request gives -1 (KIP-464).
 	DefaultPartitions        int32
 	DefaultReplicationFactor int16
 	// SliceChanges is the most partition changes that a large operation makes in one event.
 	SliceChanges int
+	// CompareLogs is ottla.unclean.recovery.enable, and ReportTimeout ottla.unclean.recovery.timeout.ms.
+	CompareLogs   bool
+	ReportTimeout time.Duration
 
+	Monotonic  func() time.Duration
 	NewTopicID func() uuid.UUID
 	IntN       func(n int) int // returns a random number in [0, n)
 }
@@ -51,6 +56,10 @@ type Manager struct {
 	numLeaderless *timeline.Counter
 	numImbalanced *timeline.Counter // partitions whose leader is not their preferred replica
 	reassigning   *timeline.Set[topicPartition]
+
+	// Only the active controller fills these two, from the reports of the brokers.
+	reports logReports
+	health  Health
 }
 
 // Topic is a topic with its partitions, which are numbered from 0 (Kafka's TopicControlInfo).
@@ -88,6 +97,7 @@ func New(logger *slog.Logger, r *timeline.Registry, cfg Config, f *features.Mana
 	settings *configs.Manager) *Manager {
 	return &Manager{
 		Config: cfg, logger: logger, registry: r, features: f, cluster: brokers, configs: settings,
+		reports: newLogReports(),
 
 		topics:        timeline.NewMap[uuid.UUID, *Topic](r, uuid.UUID.Compare),
 		idsByName:     timeline.NewOrderedMap[string, uuid.UUID](r),
@@ -145,6 +155,8 @@ func (m *Manager) newBuilderWith(p *partition, t *Topic, id int32, minISR int,
 		ELREnabled:  m.features.ELREnabled(),
 		MinISR:      minISR,
 		DefaultDir:  m.defaultDir,
+		LastResorts: m.health.lastResorts(p, t.ID, id),
+		CompareLogs: m.compareLogs,
 		IsAcceptableLeader: func(brokerID int32) bool {
 			return isActive(brokerID) && p.HasReplica(brokerID) && m.cluster.IsDirOnline(brokerID, p.Directory(brokerID))
 		},

@@ -41,8 +41,8 @@ func (s *Summary) Attrs(attrs ...any) []any {
 // controller has just replayed. It works on the batch because many different operations can cause
 // such an election. It returns the number of partitions that entered leader recovery.
 func (m *Manager) ReportUncleanElections(batch []metadata.Versioned) (recovering int) {
-	var partitions []string
-	var leaders []int32
+	var partitions, compared []string
+	var leaders, comparedLeaders []int32
 	for _, v := range batch {
 		r, ok := v.Record.(*metadata.PartitionChangeRecord)
 		if !ok {
@@ -54,12 +54,19 @@ func (m *Manager) ReportUncleanElections(batch []metadata.Versioned) (recovering
 		if r.Leader < 0 || len(r.Isr) != 1 {
 			continue // an unclean election names a leader and makes it the only member of the ISR
 		}
-		t, p := m.find(topicPartition{r.TopicId, r.PartitionId})
-		if p != nil && p.LeaderRecoveryState == registration.Recovering {
+		tp := topicPartition{r.TopicId, r.PartitionId}
+		switch t, p := m.find(tp); {
+		case p == nil || p.LeaderRecoveryState != registration.Recovering:
+		case m.reports.bestOfAll[tp]:
+			delete(m.reports.bestOfAll, tp)
+			compared = append(compared, t.partitionName(r.PartitionId))
+			comparedLeaders = append(comparedLeaders, r.Leader)
+		default:
 			partitions = append(partitions, t.partitionName(r.PartitionId))
 			leaders = append(leaders, r.Leader)
 		}
 	}
+	m.logComparedElections(compared, comparedLeaders)
 	if len(partitions) > 0 {
 		m.logger.Warn("Elected leaders uncleanly; committed records may be lost, so check these partitions",
 			"reason", "no replica in the ISR or ELR was available", "count", len(partitions),

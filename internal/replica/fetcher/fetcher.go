@@ -43,6 +43,7 @@ type fetcher struct {
 	toForget     []*partitionState // partitions that the next request removes from the session
 
 	failures failureLog
+	wait     *responseWait
 }
 
 // partitionID identifies a partition in a response.
@@ -78,7 +79,7 @@ type sessionEntry struct {
 func newFetcher(m *Manager, id fetcherID) *fetcher {
 	return &fetcher{
 		m: m, id: id, client: m.newLeaderClient(id), queue: &fetcherQueue{Queue: m.env.NewQueue(id.String())},
-		byID: map[partitionID]*partitionState{},
+		byID: map[partitionID]*partitionState{}, wait: m.waits.add(id.leader),
 	}
 }
 
@@ -154,6 +155,7 @@ func (f *fetcher) unfollow(p *replica.Partition) {
 }
 
 func (f *fetcher) close() {
+	f.m.waits.remove(f.wait)
 	f.queue.Post("close", func() {
 		f.closed = true
 		f.client.Close()

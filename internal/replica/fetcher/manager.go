@@ -61,6 +61,7 @@ type Manager struct {
 
 	fetchers map[fetcherID]*fetcher
 	assigned map[*replica.Partition]*fetcher
+	waits    responseWaits
 }
 
 // NewManager returns a Manager without fetchers. Pass it to replicas.Join.
@@ -104,6 +105,7 @@ func (m *Manager) Resize(n int) bool {
 	for _, f := range m.sortedFetchers() {
 		f.queue.stop()
 		f.client.Close()
+		m.waits.remove(f.wait)
 	}
 	clear(m.fetchers)
 	m.cfg.Fetchers = n

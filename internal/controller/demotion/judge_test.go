@@ -1,0 +1,82 @@
+package demotion
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+func TestDiagnose(t *testing.T) {
+	type health = protocol.BrokerHealth
+	hung, stalledBefore := health{Stall: time.Minute}, health{WorstStall: 2 * time.Second}
+	misses := func(leaders ...int32) (h health) {
+		for _, id := range leaders {
+			h.SilentLeaders = append(h.SilentLeaders, protocol.SilentLeader{Broker: id, Overdue: time.Minute})
+		}
+		return h
+	}
+	for name, c := range map[string]struct {
+		brokers []health // numbered from 1; each follows all others
+		want    []int32
+	}{
+		"one hung disk":               {[]health{hung, {}, {}}, []int32{1}},
+		"one slow disk":               {[]health{{}, {SlowDisk: true}, {}}, []int32{2}},
+		"a short stall":               {[]health{{Stall: 2 * time.Second}, {}, {}}, nil},
+		"the others stall too":        {[]health{hung, stalledBefore, {}}, nil},
+		"one of two":                  {[]health{hung, {}}, nil},
+		"a broker that is cut off":    {[]health{misses(2, 3), misses(1), misses(1)}, []int32{1}},
+		"two of four followers":       {[]health{{}, misses(1), misses(1), {}, {}}, nil},
+		"a network split in halves":   {[]health{misses(3, 4), misses(3, 4), misses(1, 2), misses(1, 2)}, nil},
+		"the smaller side of a split": {[]health{misses(3, 4, 5), misses(3, 4, 5), misses(1, 2), misses(1, 2), misses(1, 2)}, []int32{1, 2}},
+	} {
+		var brokers []Broker
+		for i, h := range c.brokers {
+			brokers = append(brokers, Broker{ID: int32(i + 1), Health: h})
+		}
+		var got []int32
+		for id, d := range Diagnose(brokers, func(int32) int { return len(brokers) - 1 }) {
+			if d.Reason != "" {
+				got = append(got, id)
+			}
+		}
+		if slices.Sort(got); !slices.Equal(got, c.want) {
+			t.Errorf("%s: brokers %v are sick, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestProbationDoubles(t *testing.T) {
+	judge, now := NewJudge(), time.Hour
+	step := func(h protocol.BrokerHealth) Verdicts {
+		now += time.Second
+		return judge.Update([]Broker{{ID: 1, Health: h}, {ID: 2}, {ID: 3}}, nil, now)
+	}
+	for _, want := range []time.Duration{time.Minute, 2 * time.Minute, 4 * time.Minute} {
+		if hung := (protocol.BrokerHealth{Stall: time.Minute}); len(step(hung).Demoted) != 0 || len(step(hung).Demoted) != 1 {
+			t.Fatal("the verdict does not come with the second report")
+		}
+		began := now
+		for v := step(protocol.BrokerHealth{}); len(v.Demoted)+len(v.OnProbation) > 0; {
+			v = step(protocol.BrokerHealth{})
+		}
+		if got := now - began - verdictHold; got != want {
+			t.Errorf("the probation lasted %s, want %s", got, want)
+		}
+	}
+}
+
+func TestResignationsBackOff(t *testing.T) {
+	judge := NewJudge()
+	var at []int
+	for second := 1; second <= 80; second++ {
+		if judge.ShouldResign(2, 3, time.Duration(second)*time.Second) {
+			at = append(at, second)
+			judge.Reset()
+		}
+	}
+	if want := []int{2, 12, 32, 72}; !slices.Equal(at, want) || NewJudge().ShouldResign(2, 4, time.Hour) {
+		t.Errorf("resigned at the seconds %v, want %v", at, want)
+	}
+}

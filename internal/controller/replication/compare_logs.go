@@ -1,0 +1,196 @@
+package replication
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/controller/cluster"
+	"github.com/ottla-io/ottla/internal/controller/election"
+	"github.com/ottla-io/ottla/internal/logattr"
+	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/registration"
+)
+
+// When no replica of a partition is known to have every committed record, the controller compares
+// the logs that the brokers report, and elects the most complete one. This file keeps the reports,
+// and election.Comparison decides.
+
+// uncleanReportTimeout is how long an unclean election waits for the report of a replica that is
+// online. Such a report normally takes a few milliseconds.
+const uncleanReportTimeout = 2 * time.Second
+
+// ErrAwaitingReports means that an unclean election should be tried again in a moment.
+var ErrAwaitingReports = errors.New("an online replica has not reported its log yet")
+
+// logReports is what the active controller knows about the logs of leaderless partitions. It is not
+// in the metadata log; the brokers report again to the next active controller.
+type logReports struct {
+	// neverReports holds the broker epoch of each broker whose heartbeats say that it sends no reports.
+	neverReports map[int32]int64
+	byPartition  map[topicPartition][]logReport
+	// waitingSince holds the partitions whose election waits for a report, with the monotonic time at
+	// which it began to wait.
+	waitingSince map[electionKey]time.Duration
+	// bestOfAll holds the partitions whose new leader was chosen among all replicas, until
+	// ReportUncleanElections sees the record.
+	bestOfAll map[topicPartition]bool
+}
+
+// electionKey tells an unclean election of a partition from its ordinary one, which waits longer.
+type electionKey struct {
+	topicPartition
+	unclean bool
+}
+
+// logReport is valid only for the broker incarnation and the leader epoch in which it was made.
+type logReport struct {
+	broker      cluster.Incarnation
+	leaderEpoch int32
+	log         election.Log
+}
+
+func newLogReports() logReports {
+	return logReports{
+		neverReports: map[int32]int64{}, byPartition: map[topicPartition][]logReport{},
+		waitingSince: map[electionKey]time.Duration{}, bestOfAll: map[topicPartition]bool{},
+	}
+}
+
+// forget drops the state of a partition that has a leader again, or was deleted.
+func (r *logReports) forget(tp topicPartition) {
+	delete(r.byPartition, tp)
+	delete(r.waitingSince, electionKey{tp, false})
+	delete(r.waitingSince, electionKey{tp, true})
+}
+
+// Deactivate drops the state that only the active controller keeps.
+func (m *Manager) Deactivate() { m.reports, m.health = newLogReports(), Health{} }
+
+// SetReportsLogs notes, from a heartbeat, whether a broker reports its logs.
+func (m *Manager) SetReportsLogs(broker cluster.Incarnation, reportsLogs bool) {
+	if !reportsLogs && m.cluster.CheckBrokerEpoch(broker.ID, broker.Epoch) == nil {
+		m.reports.neverReports[broker.ID] = broker.Epoch
+	}
+}
+
+// AddLogReports stores a broker's reports, and returns the records of the elections that they decide.
+func (m *Manager) AddLogReports(broker cluster.Incarnation, logs []protocol.ReportedLog) (records []metadata.Versioned) {
+	if !m.CompareLogs || m.cluster.CheckBrokerEpoch(broker.ID, broker.Epoch) != nil {
+		return nil
+	}
+	var topic *Topic
+	var elect changeFunc
+	seen := map[topicPartition]bool{}
+	for _, l := range logs {
+		tp := topicPartition{l.TopicID, l.Partition}
+		t, p := m.find(tp)
+		if p == nil || p.HasLeader() || p.LeaderEpoch != l.LeaderEpoch || !p.HasReplica(broker.ID) || seen[tp] {
+			continue
+		}
+		seen[tp] = true
+		others := slices.DeleteFunc(m.reports.byPartition[tp], func(r logReport) bool { return r.broker.ID == broker.ID })
+		m.reports.byPartition[tp] = append(others, logReport{broker, l.LeaderEpoch, election.Log{
+			LastEpoch: l.LastEpoch, LastEpochStart: l.LastEpochStart, EndOffset: l.EndOffset,
+			HighWatermark: l.HighWatermark, Replaced: l.Replaced,
+		}})
+		if t != topic {
+			topic, elect = t, m.changesAfter(brokerChange{removed: NoBroker, unfenced: NoBroker})(t)
+		}
+		if record, changed := elect(l.Partition, p); changed {
+			records = append(records, record)
+		}
+	}
+	return records
+}
+
+// compareLogs implements election.Context.CompareLogs.
+func (m *Manager) compareLogs(b *election.Builder) (leader int32, decided bool) {
+	if !m.CompareLogs {
+		return registration.NoLeader, false
+	}
+	p, tp := b.Partition, topicPartition{b.TopicID, b.PartitionID}
+	key, now := electionKey{tp, b.Election == election.Unclean}, m.Monotonic()
+	since, isWaiting := m.reports.waitingSince[key]
+	timeout := m.ReportTimeout
+	if key.unclean {
+		timeout = min(timeout, uncleanReportTimeout)
+	}
+	c := election.Comparison{LastLeader: registration.NoLeader, Unclean: key.unclean, TimedOut: isWaiting && now-since >= timeout}
+	if len(p.LastKnownELR) == 1 {
+		c.LastLeader = p.LastKnownELR[0]
+	}
+	for _, id := range b.TargetReplicas {
+		if broker := m.cluster.Broker(id); broker != nil {
+			epoch, neverReports := m.reports.neverReports[id]
+			c.Replicas = append(c.Replicas, election.Replica{
+				Broker: id, Online: b.IsAcceptableLeader(id), NeverReports: neverReports && epoch == broker.Epoch,
+				Log: m.reportedLog(tp, p, broker),
+			})
+		} else if id == c.LastLeader || c.LastLeader == registration.NoLeader {
+			// An unregistered broker is not waited for, unless it may be the one with the most records.
+			c.Replicas = append(c.Replicas, election.Replica{Broker: id})
+		}
+	}
+
+	outcome, leader := c.Decide()
+	delete(m.reports.bestOfAll, tp)
+	switch {
+	case outcome != election.Wait:
+		delete(m.reports.waitingSince, key)
+	case !isWaiting:
+		m.reports.waitingSince[key] = now
+	}
+	if outcome == election.BestOfAll && len(c.Replicas) == len(b.TargetReplicas) {
+		m.reports.bestOfAll[tp] = true
+	}
+	return leader, outcome != election.NotCompared
+}
+
+// reportedLog returns the log that a broker has reported in its current incarnation and in the
+// partition's current leader epoch, or nil.
+func (m *Manager) reportedLog(tp topicPartition, p *partition, broker *cluster.Broker) *election.Log {
+	for _, r := range m.reports.byPartition[tp] {
+		if r.broker == broker.Incarnation() && r.leaderEpoch == p.LeaderEpoch {
+			return &r.log
+		}
+	}
+	return nil
+}
+
+// IsAwaitingReports reports whether any election waits for a replica.
+func (m *Manager) IsAwaitingReports() bool { return len(m.reports.waitingSince) > 0 }
+
+// AwaitedReplicas returns the number of partitions whose election has waited for at least minWait,
+// and the sorted brokers that they wait for.
+func (m *Manager) AwaitedReplicas(minWait time.Duration) (partitions int, brokers []int32) {
+	missing, now := map[int32]bool{}, m.Monotonic()
+	for key, since := range m.reports.waitingSince {
+		_, p := m.find(key.topicPartition)
+		if p == nil || p.HasLeader() || key.unclean && now-since > 2*uncleanReportTimeout {
+			delete(m.reports.waitingSince, key) // the change or the request that began the wait has failed
+			continue
+		}
+		if key.unclean || now-since < minWait {
+			continue
+		}
+		partitions++
+		for _, id := range p.Replicas {
+			if b := m.cluster.Broker(id); !m.cluster.IsActive(id) || m.reportedLog(key.topicPartition, p, b) == nil {
+				missing[id] = true
+			}
+		}
+	}
+	return partitions, slices.Sorted(maps.Keys(missing))
+}
+
+// logComparedElections logs the elections that have compared the logs of all replicas.
+func (m *Manager) logComparedElections(partitions []string, leaders []int32) {
+	if len(partitions) > 0 {
+		m.logger.Info("Elected the replicas with the most complete logs",
+			"reason", "all replicas had shut down uncleanly or left the ISR", "count", len(partitions),
+			"partitions", logattr.List(partitions), "leaders", logattr.List(leaders))
+	}
+}

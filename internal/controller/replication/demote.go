@@ -1,0 +1,166 @@
+package replication
+
+import (
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/controller/demotion"
+	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/registration"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// A demoted broker is registered and unfenced, but sick (package demotion). This file moves its
+// leaderships and takes it out of the ISRs that can spare it. It also moves single leaderships that a
+// broker has asked to hand over.
+
+// Health is what the active controller knows about sick brokers. It is not in the metadata log.
+type Health struct {
+	demotion.Verdicts
+	// HandOvers holds, for a partition, the brokers that would rather not lead it.
+	HandOvers map[protocol.PartitionID][]int32
+	// IsResponsive reports whether a broker has sent a heartbeat recently. A broker that has died is
+	// unfenced until its session expires, but must not be given work.
+	IsResponsive func(broker int32) bool
+}
+
+// SetHealth replaces what the manager knows about sick brokers.
+func (m *Manager) SetHealth(h Health) { m.health = h }
+
+func (h *Health) isDemoted(broker int32) bool {
+	_, demoted := h.Demoted[broker]
+	return demoted
+}
+
+func (h *Health) handsOver(broker int32, topicID uuid.UUID, partition int32) bool {
+	return slices.Contains(h.HandOvers[protocol.PartitionID{TopicID: topicID, Partition: partition}], broker)
+}
+
+// lastResorts returns the replicas of a partition that an election chooses only if no other is valid.
+func (h *Health) lastResorts(p *partition, topicID uuid.UUID, partition int32) (brokers []int32) {
+	if len(h.Demoted)+len(h.OnProbation)+len(h.HandOvers) == 0 {
+		return nil
+	}
+	for _, id := range p.Replicas {
+		if h.isDemoted(id) || h.OnProbation[id] || h.handsOver(id, topicID, partition) {
+			brokers = append(brokers, id)
+		}
+	}
+	return brokers
+}
+
+// checkNotDemoted keeps a demoted broker from joining an ISR, unless the ISR needs it to reach
+// min.insync.replicas.
+func (m *Manager) checkNotDemoted(t *Topic, p *partition, isr []int32) error {
+	if len(m.health.Demoted) == 0 || len(p.ISR) < m.effectiveMinISR(t) {
+		return nil
+	}
+	for _, id := range isr {
+		if m.health.isDemoted(id) && !slices.Contains(p.ISR, id) {
+			return operation.Rejectf(kerr.IneligibleReplica, "broker %d is demoted", id)
+		}
+	}
+	return nil
+}
+
+// CountFollowers returns the number of active brokers that have a replica of a partition that the
+// given broker leads.
+func (m *Manager) CountFollowers(leader int32) int {
+	followers := map[int32]bool{}
+	for _, t := range m.topics.All() {
+		for _, p := range t.partitions.All() {
+			if p.Leader != leader {
+				continue
+			}
+			for _, id := range p.Replicas {
+				if id != leader && !followers[id] && m.cluster.IsActive(id) {
+					followers[id] = true
+				}
+			}
+		}
+	}
+	return len(followers)
+}
+
+// MoveWorkFromSick returns a step that moves what can be moved away from the demoted brokers, and
+// carries out the hand-overs.
+func (m *Manager) MoveWorkFromSick(summary *Summary) operation.Step {
+	asksForHandOver := map[int32]bool{}
+	for _, brokers := range m.health.HandOvers {
+		for _, id := range brokers {
+			asksForHandOver[id] = true
+		}
+	}
+	affected := func(p *partition) bool {
+		return p.HasLeader() && (asksForHandOver[p.Leader] || slices.ContainsFunc(p.ISR, m.health.isDemoted))
+	}
+	return m.scan(affected, func(t *Topic) changeFunc {
+		minISR := m.effectiveMinISR(t)
+		return func(id int32, p *partition) (metadata.Versioned, bool) { return m.moveWork(t, id, p, minISR) }
+	}, summary)
+}
+
+// moveWork returns the change of one partition. The partition keeps its leader unless a healthy
+// replica with all committed records can take over, and its ISR never shrinks below minISR.
+func (m *Manager) moveWork(t *Topic, id int32, p *partition, minISR int) (metadata.Versioned, bool) {
+	h, leader := &m.health, p.Leader
+	if !h.handsOver(leader, t.ID, id) && !slices.ContainsFunc(p.ISR, h.isDemoted) {
+		return metadata.Versioned{}, false
+	}
+	builder := m.newBuilderWith(p, t, id, minISR, m.cluster.IsActive)
+	isOnline := builder.IsAcceptableLeader
+	isUnfit := func(broker int32) bool {
+		return !isOnline(broker) || h.isDemoted(broker) || h.Suspect[broker] || !h.IsResponsive(broker)
+	}
+	healthyISR := slices.DeleteFunc(slices.Clone(p.ISR), isUnfit)
+
+	if h.isDemoted(leader) || h.handsOver(leader, t.ID, id) {
+		successors := healthyISR
+		// An unreachable leader drops all followers from its ISR. Below min.insync.replicas it has
+		// committed nothing since, so the ELR has every committed record. With min.insync.replicas=1
+		// there is no ELR, and the leader stays.
+		fromELR := len(p.ISR) == 1 && h.Demoted[leader].Unreachable
+		if fromELR {
+			successors = slices.DeleteFunc(slices.Clone(p.ELR), isUnfit)
+		}
+		if successor, ok := m.chooseSuccessor(t, id, p, successors); ok {
+			leader = successor
+			if fromELR {
+				builder.TargetISR = nil // the election makes the successor its only member
+			}
+		}
+	}
+	if len(healthyISR) >= minISR {
+		builder.TargetISR = slices.DeleteFunc(slices.Clone(p.ISR), func(b int32) bool { return b != leader && h.isDemoted(b) })
+		// A leader's high watermark waits for a follower that was caught up a moment ago, even outside the
+		// ISR. A new leader epoch makes it forget that.
+		builder.BumpLeaderEpoch = len(builder.TargetISR) < len(p.ISR)
+	}
+	if leader == p.Leader && !builder.BumpLeaderEpoch {
+		return metadata.Versioned{}, false
+	}
+	builder.IsAcceptableLeader = func(broker int32) bool { return broker == leader }
+	builder.CompareLogs = nil
+	record, changed := builder.Build()
+	return record, changed && record.Record.(*metadata.PartitionChangeRecord).Leader == leader
+}
+
+// chooseSuccessor returns the first of the replicas that is among the candidates and may take over. A
+// broker on probation is chosen last.
+func (m *Manager) chooseSuccessor(t *Topic, id int32, p *partition, candidates []int32) (successor int32, ok bool) {
+	successor = registration.NoLeader
+	for _, broker := range p.Replicas {
+		// A replica that hands the partition over is still better than a demoted leader.
+		handsOver := m.health.handsOver(broker, t.ID, id)
+		switch {
+		case broker == p.Leader || !slices.Contains(candidates, broker) || handsOver && !m.health.isDemoted(p.Leader):
+		case !handsOver && !m.health.OnProbation[broker]:
+			return broker, true
+		case !ok:
+			successor, ok = broker, true
+		}
+	}
+	return successor, ok
+}

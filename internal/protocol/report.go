@@ -1,0 +1,182 @@
+package protocol
+
+import (
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/protocol/wire"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// KeyReport is an API of Ottla's own, with which a broker tells the controllers about a fault. A
+// healthy cluster never uses it. It is not in APIs, and ApiVersions does not advertise it.
+const KeyReport int16 = 20309
+
+var reportAPI = API{Key: KeyReport, Name: "OttlaReport", On: OnController, ClusterAction: true}
+
+// IsPrivate reports whether an API is Ottla's own. Kafka closes the connection on such a request.
+func IsPrivate(key int16) bool { return key == KeyInspect || key == KeyReport }
+
+// ReportsLogsSuffix ends the client id of the heartbeats of a broker that reports its logs. The
+// controller waits for no report from any other broker.
+const ReportsLogsSuffix = "-reports-logs"
+
+// ReportsLogs reports whether a heartbeat's client id ends in ReportsLogsSuffix.
+func ReportsLogs(clientID string) bool { return strings.HasSuffix(clientID, ReportsLogsSuffix) }
+
+// ReportRequest is a broker's report. A later release may add tagged fields, which Decode skips.
+type ReportRequest struct {
+	BrokerID    int32
+	BrokerEpoch int64
+	// Relayed is set if a standby controller passes the report on.
+	Relayed bool
+	// A report has either Logs, which add to the logs that the broker has reported before, or Health.
+	Health BrokerHealth
+	Logs   []ReportedLog
+}
+
+// BrokerHealth is everything that a broker currently sees wrong. It replaces the previous report's.
+type BrokerHealth struct {
+	// Stall is how long the oldest running append has been stuck, and WorstStall the largest such
+	// value of the last 30 s. SlowDisk is set if appends were stuck for most of the last 20 s.
+	Stall, WorstStall time.Duration
+	SlowDisk          bool
+	// SilentLeaders are the brokers that do not respond to this broker's fetches.
+	SilentLeaders []SilentLeader
+	// SilentControllers are the voters that do not respond to this broker's reports. They are listed
+	// only while its heartbeats fail.
+	SilentControllers []int32
+	// HandOvers are the partitions that this broker would rather not lead.
+	HandOvers []PartitionID
+}
+
+// SilentLeader is a leader whose response to a fetch is overdue.
+type SilentLeader struct {
+	Broker  int32
+	Overdue time.Duration
+}
+
+// PartitionID identifies a partition by topic id.
+type PartitionID struct {
+	TopicID   uuid.UUID
+	Partition int32
+}
+
+// ReportedLog describes a broker's replica of a partition that has no leader.
+type ReportedLog struct {
+	PartitionID
+	// LeaderEpoch is the partition's leader epoch. The log cannot change before the next one.
+	LeaderEpoch int32
+	// LastEpoch is the leader epoch of the last record, or -1. LastEpochStart is the offset of the
+	// first record of that epoch.
+	LastEpoch                                int32
+	LastEpochStart, EndOffset, HighWatermark int64
+	// Replaced is set if the replica used to be in a log directory that the broker no longer has.
+	Replaced bool
+}
+
+// APIKey returns KeyReport.
+func (*ReportRequest) APIKey() int16 { return KeyReport }
+
+// SetDefaults empties the request.
+func (m *ReportRequest) SetDefaults() { *m = ReportRequest{} }
+
+// Encode appends the request to b.
+func (m *ReportRequest) Encode(b []byte, version int16) ([]byte, error) {
+	e, h := wire.NewEncoder(b), &m.Health
+	e.Int32(m.BrokerID)
+	e.Int64(m.BrokerEpoch)
+	e.Bool(m.Relayed)
+	e.Int64(int64(h.Stall))
+	e.Int64(int64(h.WorstStall))
+	e.Bool(h.SlowDisk)
+	encodeList(&e, h.SilentLeaders, func(l SilentLeader) {
+		e.Int32(l.Broker)
+		e.Int64(int64(l.Overdue))
+	})
+	encodeList(&e, h.SilentControllers, e.Int32)
+	partition := func(p PartitionID) {
+		e.UUID(p.TopicID)
+		e.Int32(p.Partition)
+	}
+	encodeList(&e, h.HandOvers, partition)
+	encodeList(&e, m.Logs, func(l ReportedLog) {
+		partition(l.PartitionID)
+		e.Int32(l.LeaderEpoch)
+		e.Int32(l.LastEpoch)
+		e.Int64(l.LastEpochStart)
+		e.Int64(l.EndOffset)
+		e.Int64(l.HighWatermark)
+		e.Bool(l.Replaced)
+	})
+	e.NoTags()
+	return e.Result("ReportRequest", version)
+}
+
+// Decode reads the request.
+func (m *ReportRequest) Decode(d *wire.Decoder, version int16) error {
+	const silentLeaderBytes, brokerIDBytes, partitionBytes, logBytes = 12, 4, 20, 53
+	*m = ReportRequest{BrokerID: d.Int32(), BrokerEpoch: d.Int64(), Relayed: d.Bool()}
+	h := &m.Health
+	h.Stall, h.WorstStall, h.SlowDisk = time.Duration(d.Int64()), time.Duration(d.Int64()), d.Bool()
+	h.SilentLeaders = decodeList(d, silentLeaderBytes, func() SilentLeader {
+		return SilentLeader{d.Int32(), time.Duration(d.Int64())}
+	})
+	h.SilentControllers = decodeList(d, brokerIDBytes, d.Int32)
+	partition := func() PartitionID { return PartitionID{d.UUID(), d.Int32()} }
+	h.HandOvers = decodeList(d, partitionBytes, partition)
+	m.Logs = decodeList(d, logBytes, func() ReportedLog {
+		return ReportedLog{partition(), d.Int32(), d.Int32(), d.Int64(), d.Int64(), d.Int64(), d.Bool()}
+	})
+	d.SkipTags()
+	if d.Failed() {
+		return wire.DecodeError("ReportRequest", version, d.Err())
+	}
+	return nil
+}
+
+func encodeList[T any](e *wire.Encoder, list []T, encode func(T)) {
+	e.ArrayLen(len(list), true)
+	for _, item := range list {
+		encode(item)
+	}
+}
+
+func decodeList[T any](d *wire.Decoder, itemBytes int, decode func() T) (list []T) {
+	for n := d.ArrayLen(itemBytes, true); n > 0 && !d.Failed(); n-- {
+		list = append(list, decode())
+	}
+	return list
+}
+
+// ReportResponse acknowledges a report. A standby controller responds with NOT_CONTROLLER.
+type ReportResponse struct {
+	ErrorCode int16
+	// Demoted is the reason why the controller has demoted the broker, or empty.
+	Demoted string
+}
+
+// APIKey returns KeyReport.
+func (*ReportResponse) APIKey() int16 { return KeyReport }
+
+// SetDefaults empties the response.
+func (m *ReportResponse) SetDefaults() { *m = ReportResponse{} }
+
+// Encode appends the response to b.
+func (m *ReportResponse) Encode(b []byte, version int16) ([]byte, error) {
+	e := wire.NewEncoder(b)
+	e.Int16(m.ErrorCode)
+	e.String(m.Demoted, true)
+	e.NoTags()
+	return e.Result("ReportResponse", version)
+}
+
+// Decode reads the response.
+func (m *ReportResponse) Decode(d *wire.Decoder, version int16) error {
+	*m = ReportResponse{d.Int16(), d.String(true)}
+	d.SkipTags()
+	if d.Failed() {
+		return wire.DecodeError("ReportResponse", version, d.Err())
+	}
+	return nil
+}
