@@ -63,8 +63,8 @@ func (c *cluster) start(l layout) error {
 	}
 	c.client = c.newClient()
 	c.admin = kadm.NewClient(c.client)
-	return eventually(3*time.Minute, func(ctx context.Context) error {
-		m, err := c.admin.BrokerMetadata(ctx)
+	return eventually(90*time.Second, func(ctx context.Context) error {
+		m, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.client) // kadm would return a cached response
 		if err == nil && len(m.Brokers) < len(c.brokers) {
 			err = fmt.Errorf("%d brokers are registered", len(m.Brokers))
 		}
@@ -201,15 +201,25 @@ func (c *cluster) createTopic(name string, leaders []int32, settings ...string) 
 }
 
 // partition returns the state of a topic's first partition.
-func (c *cluster) partition(ctx context.Context, topic string) (kadm.PartitionDetail, error) {
-	m, err := c.admin.Metadata(ctx, topic)
-	return m.Topics[topic].Partitions[0], err
+func (c *cluster) partition(ctx context.Context, topic string) (p kmsg.MetadataResponseTopicPartition, _ error) {
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
+	resp, err := req.RequestWith(ctx, c.client)
+	if err != nil {
+		return p, err
+	}
+	for _, p := range resp.Topics[0].Partitions {
+		if p.Partition == 0 {
+			return p, nil
+		}
+	}
+	return p, fmt.Errorf("topic %s has no partitions", topic)
 }
 
 // electPreferred waits for a topic's first partition to have a full ISR, and requests that its first
 // replica lead. That replica may hand the leadership on at once.
 func (c *cluster) electPreferred(topic string) error {
-	return eventually(2*time.Minute, func(ctx context.Context) error {
+	return eventually(time.Minute, func(ctx context.Context) error {
 		p, err := c.partition(ctx, topic)
 		if err != nil || len(p.ISR) < len(c.brokers) {
 			return errors.Join(err, fmt.Errorf("the ISR of %s-0 is %v", topic, p.ISR))

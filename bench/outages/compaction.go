@@ -43,7 +43,7 @@ func missedDeletions(c *cluster) (err error) {
 		aborting.EndTransaction(ctx, kgo.TryAbort), transact(aborting, kgo.TryCommit, keyed(missedAbort, "kept", payload)),
 		committing.EndTransaction(ctx, kgo.TryCommit), c.client.ProduceSync(ctx, keyed(missedCommit, "overwritten", payload)).FirstErr(),
 		c.trickle(20*time.Second), away.Start())
-	for _, name := range compactedTopics {
+	for _, name := range append([]string{"__transaction_state"}, compactedTopics...) {
 		err = errors.Join(err, c.electPreferred(name))
 	}
 	if err != nil {

@@ -43,6 +43,7 @@ func (p *plan) properties(n *Node) string {
 	set("controller.quorum.election.timeout.ms", 100)
 	set("controller.quorum.election.backoff.max.ms", 100)
 	set("group.initial.rebalance.delay.ms", 0)
+	set("ottla.unclean.recovery.timeout.ms", 3000) // a test that kills all brokers may start only one again
 	factor := min(3, p.o.Brokers)
 	set("default.replication.factor", factor)
 	for _, topic := range []string{"offsets.topic", "transaction.state.log", "share.coordinator.state.topic"} {
