@@ -88,7 +88,7 @@ func (c *cluster) createNodes(l layout) error {
 		}
 		hosts[id] = host
 		if l.combined || id > 100 {
-			voters = append(voters, fmt.Sprintf("%d@%s:9093:AAAAAAAAAAAAAAAAAAAA%02d", id, host.IP, 10+i))
+			voters = append(voters, fmt.Sprintf("%d@%s:9093:AAAAAAAAAAAAAAAAAAA%02dA", id, host.IP, 10+i))
 			bootstrap = append(bootstrap, host.IP+":9093")
 		}
 	}

@@ -108,7 +108,7 @@ func TestOutdatedLeader(t *testing.T) {
 		q := newQuietCluster(t, apart)
 		q.cutLeaderFrom(q.Members[0])
 		q.awaitReplacement()
-		q.RunFor(800 * time.Millisecond)
+		q.RunFor(300 * time.Millisecond)
 		q.expect("after its replacement", services{})
 		if active, _ := q.leader.node.Conditions().Count(condition.BrokerReplaced); active != 1 {
 			t.Errorf("%d conditions say so", active)

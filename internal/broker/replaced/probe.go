@@ -113,6 +113,8 @@ func (w *Watch) probe(p *peer) {
 			}
 			if p.toSweep > 0 {
 				w.probe(p)
+			} else if len(w.superseded) > 0 && w.filter == nil {
+				w.updateFilter()
 			}
 		})
 	})

@@ -22,8 +22,7 @@ const (
 	// staleAfter is the age at which the applied metadata counts as stale. The active controller
 	// writes a record every metadata.max.idle.interval.ms, by default every 500 ms.
 	staleAfter = 2 * time.Second
-	// probeInterval is the time between checks while the metadata is stale. Evidence must also be this
-	// old before it counts: after a controller failover, a peer may get the same records just sooner.
+	// probeInterval is the time between checks while the metadata is stale.
 	probeInterval = 250 * time.Millisecond
 )
 
@@ -168,9 +167,12 @@ func (w *Watch) updateFilter() {
 
 // buildFilter returns the filter for the current evidence, or nil if there is none.
 func (w *Watch) buildFilter(img *image.Image) *filter {
+	// After a controller failover, a peer may get the same records just before this broker does, so
+	// evidence normally counts only after probeInterval. A broker whose session has expired does not wait.
+	sessionExpired := w.HeartbeatSilence() > w.sessionTimeout
 	var lost []partitionID
 	for id, e := range w.superseded {
-		if w.Env.Monotonic()-e.foundAt >= probeInterval {
+		if sessionExpired || w.Env.Monotonic()-e.foundAt >= probeInterval {
 			lost = append(lost, id)
 		}
 	}
