@@ -83,6 +83,8 @@ tiered/reader, tiered/metalog < tiered;
 # partitions, and the coordinators over them, which get their log as an interface
 env < replica/purgatory, replica/throttle;
 storage/logdir, tiered, image, replica/purgatory, replica/throttle < replica < replica/fetcher;
+storage < storage/scrub;
+replica, storage/scrub < replica/repair < node;
 env, record, protocol < coordinator;
 coordinator < coordinator/memlog;
 coordinator, rpc, config < coordinator/txn, coordinator/share;

@@ -81,6 +81,9 @@ type fetchCall struct {
 	fetch   *replica.Fetch
 	// unauthorizedFollower marks a client that claims to be a follower but lacks ClusterAction.
 	unauthorizedFollower bool
+	// fromRepair marks a broker that reads this replica to repair its own. Like a follower, it needs
+	// ClusterAction instead of Read on the topic, and has no quota.
+	fromRepair bool
 
 	positions     map[partitionKey]int // scratch space for dropRepeated
 	forgotten     []replica.ForgottenPart
@@ -120,6 +123,7 @@ func (c *fetchCall) setParameters(req *protocol.FetchRequest) {
 	if f.Version >= 15 {
 		f.ReplicaID, f.ReplicaEpoch = req.ReplicaState.ReplicaId, req.ReplicaState.ReplicaEpoch
 	}
+	c.fromRepair = f.ReplicaID == replica.AnyReplicaReader && c.ctx.AuthorizeCluster(acl.ClusterAction)
 	f.Rack, f.Listener = req.RackId, c.ctx.Listener
 	f.ReadCommitted = req.IsolationLevel == 1
 	f.MaxWait = time.Duration(req.MaxWaitMs) * time.Millisecond
@@ -146,6 +150,7 @@ func (c *fetchCall) addPartitions(req *protocol.FetchRequest) {
 				Topic: name, TopicID: t.TopicId, Index: p.Partition,
 				CurrentLeaderEpoch: p.CurrentLeaderEpoch, LastFetchedEpoch: p.LastFetchedEpoch,
 				MaxBytes: p.PartitionMaxBytes, Offset: p.FetchOffset, LogStart: p.LogStartOffset, HighWatermark: p.HighWatermark,
+				WantsToStartOver: p.WantsToStartOver(),
 			})
 		}
 	}
@@ -217,7 +222,7 @@ func (c *fetchCall) checkPartition(part *replica.FetchPart) {
 	case part.Topic == "" && c.ctx.APIVersion >= 13 && !c.unauthorizedFollower:
 		part.Err = kerr.UnknownTopicId.Code
 		return
-	case c.unauthorizedFollower || c.fetch.ReplicaID < 0 && !c.ctx.Authorize(acl.Read, acl.ResourceTopic, part.Topic):
+	case c.unauthorizedFollower || c.isConsumer() && !c.ctx.Authorize(acl.Read, acl.ResourceTopic, part.Topic):
 		part.Err = kerr.TopicAuthorizationFailed.Code
 		return
 	}
@@ -227,7 +232,9 @@ func (c *fetchCall) checkPartition(part *replica.FetchPart) {
 	}
 }
 
-func (c *fetchCall) hasQuota() bool { return c.fetch.ReplicaID < 0 && c.ctx.Quotas.Limits(quota.Fetch) }
+func (c *fetchCall) isConsumer() bool { return c.fetch.ReplicaID < 0 && !c.fromRepair }
+
+func (c *fetchCall) hasQuota() bool { return c.isConsumer() && c.ctx.Quotas.Limits(quota.Fetch) }
 
 func (c *fetchCall) quotaClient() quota.Client {
 	return quota.ClientOf(c.ctx.Principal, c.ctx.ClientID)

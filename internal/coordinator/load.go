@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
 )
 
@@ -33,6 +34,9 @@ func (sh *Shard) start(logs Logs) {
 	sh.chunk()
 }
 
+// repairPoll is how often a load checks whether damaged records have been repaired.
+const repairPoll = 250 * time.Millisecond
+
 // chunk replays about Config.LoadBufferSize bytes.
 func (sh *Shard) chunk() {
 	if status(sh.status.Load()) != loading {
@@ -44,6 +48,10 @@ func (sh *Shard) chunk() {
 		return
 	}
 	b, err := sh.log.Read(sh.load.offset, sh.cfg.LoadBufferSize)
+	if errors.Is(err, kerr.OffsetNotAvailable) { // the records are damaged, and their repair is under way
+		sh.queue.After(repairPoll, "load chunk", sh.chunk)
+		return
+	}
 	if err == nil {
 		err = sh.replay(b)
 	}

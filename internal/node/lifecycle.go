@@ -108,6 +108,7 @@ func (n *Node) Shutdown(done func()) {
 func (n *Node) closeLogs() {
 	logger := n.env.Logger()
 	n.alterISR.Close()
+	n.repairs.Close()
 	if err := n.replicas.Close(); err != nil {
 		logger.Warn("Cannot write the high watermark checkpoint; consumers may wait longer after the next start", "error", err)
 	}

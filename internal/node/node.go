@@ -27,6 +27,7 @@ import (
 	"github.com/ottla-io/ottla/internal/quota"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/replica/repair"
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
@@ -73,6 +74,7 @@ type Node struct {
 	channels               []*channel.Manager
 	controllerRegistration *lifecycle.ControllerRegistration // nil without the controller role
 	replicas               *replica.Manager
+	repairs                *repair.Manager
 	tier                   *tiered.Manager // nil without tiered storage
 	coordinators           *coordhost.Host
 	alterISR               *alterpartition.Manager

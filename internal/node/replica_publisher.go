@@ -20,6 +20,7 @@ type replicaPublisher struct {
 	cfg            *config.Node
 	logger         *slog.Logger
 	reportCordoned func(directories []uuid.UUID) // reports the cordoned directories to the controller
+	onReplicasOpen func()                        // called once the first image has been applied
 	sawFirstImage  bool
 }
 
@@ -27,6 +28,7 @@ type replicaPublisher struct {
 func (p *replicaPublisher) Apply(d *image.Delta, img *image.Image) {
 	if !p.sawFirstImage {
 		p.sawFirstImage = true
+		defer p.onReplicasOpen()
 		p.ConfigsChanged(nil, img) // apply dynamic node settings before any log is configured
 		assignedDir := func(tp storage.TopicPartition) uuid.UUID {
 			if part := img.Topics.Partition(tp.Topic, tp.Partition); part != nil {

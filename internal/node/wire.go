@@ -88,6 +88,7 @@ func (n *Node) wireBroker() {
 	n.alterISR = alterpartition.New(n.env, alterChannel, n.cfg.NodeID, n.brokerEpoch)
 	fetchers := fetcher.NewManager(n.env, fetcher.ConfigFrom(n.cfg, n.brokerDialer()), n.replicas, n.brokerEpoch)
 	n.replicas.Join(replica.Peers{BrokerEpoch: n.brokerEpoch, AlterISR: n.alterISR.Alter, Fetchers: fetchers})
+	n.repairs = n.newRepairs()
 	n.coordinators = new(coordhost.Host)
 	groupConfig := group.NewConfig(n.cfg)
 	groupConfig.Budget = n.budgets.groups
@@ -104,7 +105,7 @@ func (n *Node) wireBroker() {
 		PeerDialer:     n.brokerDialer(),
 		MetadataOffset: func() int64 { return n.loader.Image().Provenance.Offset },
 		ReplicaPublisher: &replicaPublisher{
-			Manager: n.replicas, logs: n.logs, cfg: n.cfg, logger: n.env.Logger(),
+			Manager: n.replicas, logs: n.logs, cfg: n.cfg, logger: n.env.Logger(), onReplicasOpen: n.repairs.StartScrub,
 			reportCordoned: func(ids []uuid.UUID) { n.broker.CordonDirectories(ids) },
 		},
 		Replicas: n.replicas, Coordinators: n.coordinators, Groups: n.groups,

@@ -289,6 +289,9 @@ type FetchRequestFetchPartition struct {
 	ReplicaDirectoryId uuid.UUID // v17+, tag 0, ignorable
 	// The high watermark the replica knows; the leader answers at once when it has moved on.
 	HighWatermark int64 // v18+, tag 1, default 9223372036854775807, ignorable
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewFetchRequestFetchPartition returns a struct with the defaults of its schema.
@@ -333,7 +336,11 @@ func (m *FetchRequestFetchPartition) encode(e *wire.Encoder, version int16) {
 			e.FixedTag(&t, 1, 8)
 			e.Int64(m.HighWatermark)
 		}
-		e.EndTags(&t, nil)
+		e.EndTags(&t, m.UnknownTags)
+	} else {
+		if len(m.UnknownTags) != 0 {
+			e.Lost("UnknownTags")
+		}
 	}
 }
 
@@ -368,7 +375,7 @@ func (m *FetchRequestFetchPartition) decode(d *wire.Decoder, version int16) {
 					d.BadTag()
 				}
 			default:
-				d.Skip(size)
+				m.UnknownTags = d.KeepTag(m.UnknownTags, tag, size)
 			}
 		}
 	}

@@ -110,6 +110,7 @@ func (p *Partition) StartOver(leaderEpoch int32, reason string) error {
 	if p.future != nil {
 		p.log.PauseCleaning()
 	}
+	p.startOverReason.Store(nil)
 	p.trackAbsences()
 	p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), reason)
 	return nil

@@ -46,6 +46,7 @@ func (l *CoordinatorLog) HighWatermark() int64 { return l.log().HighWatermark() 
 
 // Read returns whole batches, starting with the one that contains offset, up to about maxBytes. It
 // returns at least one batch, unless offset is at or beyond the log end offset.
+// It verifies their CRCs, and fails with OFFSET_NOT_AVAILABLE while a damaged one awaits its repair.
 func (l *CoordinatorLog) Read(offset int64, maxBytes int) ([]byte, error) {
 	log := l.log()
 	end := log.EndOffset()
@@ -58,7 +59,10 @@ func (l *CoordinatorLog) Read(offset int64, maxBytes int) ([]byte, error) {
 	}
 	defer region.Release()
 	b, err := region.Bytes()
-	return b, diskError(err)
+	if err != nil {
+		return nil, diskError(err)
+	}
+	return verifiedBatches(log, b, offset)
 }
 
 // AppendAsLeader appends one batch and returns its last offset, without waiting for the followers.

@@ -60,6 +60,7 @@ type FetchPart struct {
 	Offset             int64
 	LogStart           int64 // the follower's log start offset
 	HighWatermark      int64 // the high watermark that the follower knows; math.MaxInt64 if the request has none
+	WantsToStartOver   bool  // the follower asks to leave the ISR and copy the log again
 
 	// Err is an error code that was found before the read, such as a failed authorization. It
 	// becomes the part's result. Unlike an error from the read, it does not make the fetch respond
@@ -89,7 +90,8 @@ type FetchResult struct {
 	// Omit tells the caller to leave this partition out of an incremental response, because nothing
 	// has changed since the session's last response.
 	Omit bool
-	// Compaction is set for a follower that is below the high watermark of a compacted log.
+	// Compaction is set for a follower that is below the high watermark of a compacted log, and for
+	// one that may start over as it has asked.
 	Compaction *protocol.CompactionNotice
 
 	settled bool // reading the partition again is pointless until it changes; see Partition.isSettled
@@ -382,13 +384,19 @@ func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first
 	if needsNotice && r.Records.Len > 0 {
 		r.Compaction = compactionNotice(log, f.ReplicaID, part.Offset)
 	}
+	if f.isFollower() && r.Records.Len > 0 && part.Offset < r.HighWatermark {
+		p.checkResend(log, f.ReplicaID, part.Offset, r.Records)
+	}
+	if err == nil && f.isFollower() && part.WantsToStartOver && p.releaseFollower(f.ReplicaID) {
+		r.Compaction = &protocol.CompactionNotice{StartOver: true}
+	}
 	if err == nil && f.isFollower() && firstRead && r.DivergingEpoch < 0 {
 		watermarkMoved, err = p.updateFollower(f.ReplicaID, f.ReplicaEpoch, part.Offset, part.LogStart, end, part.entry)
 		if err != nil && r.Records.Len > 0 {
 			r.Records.Release()
 		}
 	}
-	r.settled = err == nil && p.isSettled(f, part, r)
+	r.settled = err == nil && !part.WantsToStartOver && p.isSettled(f, part, r)
 	p.mu.RUnlock()
 	if watermarkMoved {
 		f.toWake = append(f.toWake, p)

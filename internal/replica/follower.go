@@ -58,6 +58,9 @@ func (p *Partition) FetchPosition(leaderEpoch int32) (pos Position, err error) {
 // high watermark and log start offset, as far as the local log reaches. If the response shows that
 // the follower has missed a deletion, it starts over with an empty log instead.
 func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protocol.FetchResponsePartitionData) error {
+	if reason := p.grantedStartOver(d); reason != "" {
+		return p.StartOver(leaderEpoch, reason)
+	}
 	var startOverReason string
 	err := p.asFollower(leaderEpoch, func(log Log) (err error) {
 		if end := log.EndOffset(); end != offset {

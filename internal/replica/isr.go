@@ -53,6 +53,9 @@ func (p *Partition) maybeExpand(id int32) {
 	if f.inISR || f.logEnd < p.log.HighWatermark() || f.logEnd < p.epochStartOffset || !p.m.isISREligible(f) {
 		return
 	}
+	if p.m.env.Monotonic() < f.mayJoinAt {
+		return
+	}
 	f.joining = true
 	p.propose(&pendingChange{isr: append(slices.Clone(p.state.ISR), id), joining: id})
 }

@@ -70,7 +70,8 @@ type Partition struct {
 	tombstonesHeld                     atomic.Bool // the TombstonesHeld condition is raised
 	// behindSinceMs is the wall-clock time of this follower's last append before it fell behind the
 	// leader's high watermark, or notBehind or copyingFromEmpty.
-	behindSinceMs atomic.Int64
+	behindSinceMs   atomic.Int64
+	startOverReason atomic.Pointer[string] // see RequestStartOver
 
 	// The requests in the purgatory that wait for this partition.
 	fetches  purgatory.WatchList // wait for the log end offset, the high watermark or the last stable offset
@@ -97,6 +98,10 @@ type follower struct {
 	// entry is this partition's entry in the follower's fetch session, or nil.
 	entry    *sessionPartition
 	refusals refusals
+	// sentOffset is the last fetch offset below the high watermark for which the follower got records,
+	// and timesSent counts those responses; see checkResend.
+	sentOffset, timesSent int64
+	mayJoinAt             time.Duration // it stays outside the ISR until this monotonic time; see releaseFollower
 }
 
 // Name returns the partition's topic and index.

@@ -260,7 +260,7 @@ func (ss *Sessions) Finish(f *Fetch) (id int32, err error) {
 // recordResult remembers a result as the last one sent, and reports whether the response must
 // include it.
 func (p *sessionPartition) recordResult(r *FetchResult) (mustSend bool) {
-	changed := r.Records.Len > 0 || r.PreferredReplica >= 0 || r.DivergingEpoch >= 0
+	changed := r.Records.Len > 0 || r.PreferredReplica >= 0 || r.DivergingEpoch >= 0 || r.Compaction != nil
 	if p.highWatermark != r.HighWatermark {
 		p.highWatermark, changed = r.HighWatermark, true
 	}

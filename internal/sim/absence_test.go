@@ -410,6 +410,9 @@ func TestAbsenceSeeds(t *testing.T) {
 		r.awaitInSync()
 		r.must(r.compareTables())
 		copies += r.raised(condition.RecopyingReplica)
+		if r.raised(condition.DamagedReplica) > 0 {
+			r.must(errors.New("the scrub took a compacted log for damaged"))
+		}
 	}
 	t.Logf("%d replicas were copied again", copies)
 }

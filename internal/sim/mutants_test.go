@@ -52,6 +52,7 @@ var mutantsByTest = map[string][]mutant{
 	"TestTieredSeeds":      tieredMutants,
 	"TestTransactionSeeds": transactionMutants, "TestConsumerGroupSeeds": consumerGroupMutants, "TestShareGroupSeeds": shareGroupMutants,
 	"TestAbsenceSeeds":      absenceMutants,
+	"TestDamageSeeds":       damageMutants,
 	"TestStreamsGroupSeeds": streamsGroupMutants,
 
 	"TestTiered.*(OldRetention|Uploaded)": tieredSafetyMutants,

@@ -188,7 +188,8 @@ func (r *operationsRun) outage() error {
 
 func (r *operationsRun) daysPass() error {
 	r.skipDays()
-	return r.topics[r.Workload.IntN(3)].deleteOldest()
+	// In the topic without retention, expiry cannot hide the deletion.
+	return errors.Join(r.topics[r.Workload.IntN(3)].deleteOldest(), r.topics[1].deleteOldest())
 }
 
 // startClone starts a copy of a live broker, which may even advertise the original's address.

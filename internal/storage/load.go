@@ -67,6 +67,9 @@ type LogOptions struct {
 	OnCheckpointsStale func() error
 	// OnRemoval is called under the log's lock when records are truncated or deleted.
 	OnRemoval func(Removal)
+	// OnDamage is called without locks when a reader suspects damage in the segment with the given
+	// base offset. It reports whether the segment will be checked, and repaired if necessary.
+	OnDamage func(l *Log, base int64) bool
 }
 
 // OpenLog opens the log in a directory, which may be empty. It fails with an I/O error, or with a
@@ -76,7 +79,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 		env: e, fsys: e.FS(), files: o.Files, logger: e.Logger(),
 		tp: o.TopicPartition, topicID: o.TopicID, dir: o.Dir, keepIndexes: o.KeepIndexes, gapless: o.Gapless,
 		onFailure: o.OnFailure, onDirty: o.OnDirty, onCheckpointsStale: o.OnCheckpointsStale, onRemoval: o.OnRemoval,
-		flushTimes: o.FlushTimes, stalls: o.Stalls, readErrors: o.ReadErrors,
+		flushTimes: o.FlushTimes, stalls: o.Stalls, readErrors: o.ReadErrors, onDamage: o.OnDamage,
 		producers: producer.NewState(o.Config.ProducerExpiry),
 	}
 	l.producers.Ledger = o.Producers
@@ -115,6 +118,7 @@ type loader struct {
 	truncatedSegment   bool                       // recovery truncated a segment
 	// firstRecoveredBase is the base offset of the first recovered segment, or math.MaxInt64.
 	firstRecoveredBase int64
+	abortedCounts      []byte // the contents of layout.AbortedCountsFile, once it has been read
 }
 
 func (ld *loader) run() error {

@@ -40,6 +40,7 @@ type Log struct {
 	onFailure          func(error)
 	onDirty            func(*Log)
 	onCheckpointsStale func() error
+	onDamage           func(l *Log, base int64) bool
 	onRemoval          func(Removal)
 	stalls             *stall.Meter
 	flushTimes         *latency.Histogram
@@ -103,6 +104,7 @@ type Log struct {
 	// history is nil if compaction has never removed anything. It is written under flushMu.
 	history  atomic.Pointer[CompactionHistory]
 	absences absence.Tracker
+	damaged  atomic.Bool // a segment awaits its repair; see SetDamaged
 
 	// copied is the offset below which the local segments have been uploaded to remote storage, or
 	// -1; see SetCopied.

@@ -14,6 +14,7 @@ func (l *Log) Close() error {
 	if err := l.Flush(); err != nil {
 		return errors.Join(err, l.CloseFiles())
 	}
+	l.saveAbortedCounts()
 	l.mu.Lock()
 	err := l.prepareCleanClose()
 	l.mu.Unlock()

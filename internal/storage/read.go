@@ -71,6 +71,9 @@ func (l *Log) read(v view, r segment.ReadRequest) (Slice, error) {
 		size, end := v.bounds(i)
 		position, found, err := l.locate(s, r.Offset, size)
 		movesToNext := !found && i < len(v.segments)-1
+		if err := l.checkRead(s, err, movesToNext, r.Offset); err != nil {
+			return Slice{}, err
+		}
 		if err = l.handleDamage(s, err, movesToNext, r.Offset, end); err != nil {
 			return Slice{}, err
 		}

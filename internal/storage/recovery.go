@@ -44,6 +44,9 @@ func (ld *loader) openDurable(s *segment.Segment) error {
 			reason = "the transaction index is damaged"
 		}
 	}
+	if reason == "" && ld.hasLostAbortedTxns(s) {
+		reason = "the transaction index has lost entries"
+	}
 	if reason == "" {
 		return nil
 	}

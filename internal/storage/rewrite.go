@@ -20,11 +20,15 @@ type Rewrite struct {
 func (l *Log) BeginRewrite(abort func() error) *Rewrite {
 	l.cleanMu.Lock()
 	r := &Rewrite{l: l, truncations: l.truncations, abort: abort}
-	if !l.Unusable() {
+	if l.rewrite == nil && !l.Unusable() {
 		l.rewrite = r
 	}
 	return r
 }
+
+// IsOwner reports whether BeginRewrite has granted the log to this Rewrite. A log has one at a time:
+// the cleaner's, or that of a repair. The Rewrite must be locked.
+func (r *Rewrite) IsOwner() bool { return r.l.rewrite == r }
 
 // Lock begins a step. The log cannot be truncated or closed until Unlock.
 func (r *Rewrite) Lock() { r.l.cleanMu.Lock() }
@@ -35,7 +39,7 @@ func (r *Rewrite) Unlock() { r.l.cleanMu.Unlock() }
 // Valid reports whether the pass may continue. It may not if the log has been truncated or closed
 // since BeginRewrite, or if cleaning is paused. The Rewrite must be locked.
 func (r *Rewrite) Valid() bool {
-	return r.l.rewrite == r && r.l.truncations == r.truncations && !r.l.cleaningPaused.Load()
+	return r.l.rewrite == r && r.l.truncations == r.truncations && !r.l.CleaningPaused()
 }
 
 // End ends the pass. The Rewrite must be locked, and stays locked.
@@ -51,8 +55,8 @@ func (l *Log) CleanedOffset() int64 { return l.cleanedOffset.Load() }
 // SetCleanedOffset sets the offset below which the log is compacted.
 func (l *Log) SetCleanedOffset(offset int64) { l.cleanedOffset.Store(offset) }
 
-// CleaningPaused reports whether PauseCleaning is in effect.
-func (l *Log) CleaningPaused() bool { return l.cleaningPaused.Load() }
+// CleaningPaused reports whether PauseCleaning or SetDamaged is in effect.
+func (l *Log) CleaningPaused() bool { return l.cleaningPaused.Load() || l.damaged.Load() }
 
 // ResumeCleaning undoes PauseCleaning.
 func (l *Log) ResumeCleaning() { l.cleaningPaused.Store(false) }

@@ -117,6 +117,8 @@ func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
 		l.env.Go("flush-log", func() {
 			if err := l.flushTo(base); err != nil {
 				l.logger.Error("Cannot flush a rolled segment", "partition", l.tp, "error", err)
+			} else if old.Txns.Any() {
+				l.saveAbortedCounts()
 			}
 		})
 	}

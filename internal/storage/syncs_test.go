@@ -186,6 +186,8 @@ const swapOrder = "keeps the steps of a swap in order, whatever the folder would
 var otherSyncs = map[string]string{
 	"WriteMetaProperties WriteFileAtomic":    "no history formats a directory",
 	"WriteCompactionHistory WriteFileAtomic": "only other replicas need it; the simulator of clusters covers it",
+	"Log.saveAbortedCounts WriteFileAtomic":  "the file is only a hint",
+	"Rebuild.Commit Complete":                swapOrder,
 	"Log.MoveTo SyncDir":                     "a log whose deletion comes undone is deleted again when the metadata says so",
 	"loader.dropAfterTruncated syncDir":      "only a log that may not have gaps needs it, and that of the histories may",
 	"loader.rebuild SyncIndexes":             "TestCrashWhileIndexesAreRebuilt needs it",

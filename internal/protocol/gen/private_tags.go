@@ -5,5 +5,6 @@ package main
 var withPrivateTags = map[string]bool{
 	"DescribeClusterRequest":     true,
 	"DescribeClusterResponse":    true,
+	"FetchRequestFetchPartition": true,
 	"FetchResponsePartitionData": true,
 }

@@ -71,9 +71,10 @@ type partitionState struct {
 // sessionEntry is what the fetcher last sent for a partition. The leader's session remembers these
 // values, and its responses refer to them until the fetcher sends new ones.
 type sessionEntry struct {
-	leaderEpoch   int32
-	position      replica.Position
-	highWatermark int64 // the high watermark that this follower reported to know (KIP-1166)
+	leaderEpoch      int32
+	position         replica.Position
+	highWatermark    int64 // the high watermark that this follower reported to know (KIP-1166)
+	wantsToStartOver bool
 }
 
 func newFetcher(m *Manager, id fetcherID) *fetcher {
@@ -135,6 +136,9 @@ func (f *fetcher) follow(p *replica.Partition, epoch int32) {
 				f.interrupt()
 			}
 		}
+		if p.WantsToStartOver() {
+			f.markDirty(f.partitions[i])
+		}
 		f.sendNext()
 	})
 }
@@ -186,7 +190,7 @@ func (f *fetcher) markDirty(state *partitionState) {
 // a high watermark, which it stops doing when consumers stop reading from this follower.
 func (f *fetcher) pruneDirty() {
 	f.dirty = slices.DeleteFunc(f.dirty, func(state *partitionState) bool {
-		state.dirty = state.backoffUntil > 0 || state.outOfRange ||
+		state.dirty = state.backoffUntil > 0 || state.outOfRange || state.sent.wantsToStartOver ||
 			!state.caughtUp && state.p.FollowerThrottled() || state.sent.highWatermark != math.MaxInt64
 		return !state.dirty
 	})

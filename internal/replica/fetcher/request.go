@@ -66,7 +66,9 @@ func (f *fetcher) buildRequest(ready []*partitionState, version int16) *protocol
 	}
 	for _, state := range ready {
 		state.backoffUntil = 0
-		current := sessionEntry{state.leaderEpoch, state.position, state.p.KnownHighWatermark(f.m.env.Monotonic())}
+		current := sessionEntry{
+			state.leaderEpoch, state.position, state.p.KnownHighWatermark(f.m.env.Monotonic()), state.p.WantsToStartOver(),
+		}
 		if state.inSession && state.sent == current {
 			continue
 		}
@@ -76,6 +78,9 @@ func (f *fetcher) buildRequest(ready []*partitionState, version int16) *protocol
 		p.FetchOffset, p.LastFetchedEpoch = state.position.Offset, state.position.Epoch
 		p.LogStartOffset, p.PartitionMaxBytes = state.position.LogStart, int32(cfg.PartitionBytes)
 		p.HighWatermark = current.highWatermark
+		if current.wantsToStartOver {
+			p.SetWantsToStartOver()
+		}
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].TopicId != state.p.ID {
 			req.Topics = append(req.Topics, protocol.FetchRequestFetchTopic{Topic: state.p.Topic, TopicId: state.p.ID})
 		}

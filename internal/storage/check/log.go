@@ -96,6 +96,7 @@ func (l *logCheck) checkOtherFile(name string) {
 	case isSnapshot:
 		l.checkSnapshot(path, offset)
 	case name == layout.LeaderEpochFile: // checked with the batches
+	case name == layout.AbortedCountsFile: // only a hint; the indexes themselves are checked
 	case name == layout.CompactionHistoryFile:
 		_, err := checkpoint.ReadCompactionHistory(l.fsys, l.dir)
 		l.reportIfError(path, err)

@@ -261,6 +261,13 @@ type selection struct {
 	maxDelay  int64 // the longest such delay, in ms
 }
 
+// Retry makes a log eligible again after its compaction has failed.
+func (c *Cleaner) Retry(l *storage.Log) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.uncleanable, l)
+}
+
 // FailedOn reports whether the compaction of a log has failed.
 func (c *Cleaner) FailedOn(l *storage.Log) bool {
 	c.mu.Lock()

@@ -118,6 +118,13 @@ func (x *Txns) Collect(out []AbortedTxn, from, to int64) (_ []AbortedTxn, done b
 	return out, false
 }
 
+// Len returns the number of entries.
+func (x *Txns) Len() int {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return len(x.entries)
+}
+
 // Any reports whether the index has entries.
 func (x *Txns) Any() bool {
 	x.mu.RLock()

@@ -33,6 +33,7 @@ const (
 	CleanerCheckpoint       = "cleaner-offset-checkpoint"
 	PartitionMetadataFile   = "partition.metadata"
 	LeaderEpochFile         = "leader-epoch-checkpoint"
+	AbortedCountsFile       = "ottla-aborted-counts"     // Ottla only; Kafka ignores it
 	CompactionHistoryFile   = "ottla-compaction-history" // Ottla only; Kafka ignores it
 )
 

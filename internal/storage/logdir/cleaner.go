@@ -35,6 +35,9 @@ func (m *Manager) writeCleanerPoints(d *directory) error {
 // Uncleanable returns the partitions whose compaction has failed, sorted.
 func (m *Manager) Uncleanable() []storage.TopicPartition { return m.cleaner.Uncleanable() }
 
+// RetryCleaning resumes the compaction of a log whose damage has been repaired.
+func (m *Manager) RetryCleaning(l *storage.Log) { m.cleaner.Retry(l) }
+
 // CleanerThreads returns the number of running cleaner threads.
 func (m *Manager) CleanerThreads() int { return m.cleaner.Threads() }
 

@@ -98,6 +98,7 @@ type Manager struct {
 	files *filecache.Cache
 	opts  ManagerOptions
 
+	onDamage    atomic.Pointer[func(l *storage.Log, base int64) bool]
 	onRetention atomic.Pointer[func(storage.TopicPartition)]
 	queue       env.Queue
 

@@ -187,8 +187,16 @@ func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, e
 	o.OnFailure, o.OnCheckpointsStale = m.failureCallback(dir), m.checkpointCallback(dir)
 	o.Files, o.OnDirty, o.Stalls = m.files, m.markDirty, dir.stalls
 	o.FlushTimes, o.ReadErrors, o.Producers = &m.FlushTimes, &m.ReadErrors, m.opts.Producers
-	o.OnRemoval = m.events.removal
+	o.OnRemoval, o.OnDamage = m.events.removal, m.reportDamage
 	return storage.OpenLog(m.env, o)
+}
+
+// OnDamage registers the LogOptions.OnDamage of all logs.
+func (m *Manager) OnDamage(fn func(l *storage.Log, base int64) bool) { m.onDamage.Store(&fn) }
+
+func (m *Manager) reportDamage(l *storage.Log, base int64) bool {
+	fn := m.onDamage.Load()
+	return fn != nil && (*fn)(l, base)
 }
 
 // errDuplicate reports that two directories hold a future log of the same partition.

@@ -28,6 +28,9 @@ type Segment struct {
 	Suspect atomic.Pointer[index.OffsetEntry]
 	// DamageLogged is set once the segment's damage has been logged.
 	DamageLogged atomic.Bool
+	// GapAccepted is set once readers need no longer wait for a repair of the segment, because it has
+	// proved good or because no other replica has the records.
+	GapAccepted atomic.Bool
 
 	// Size is the number of bytes that hold batches. Readers of the active segment do not use it,
 	// but the size that the log has published together with its end offset.

@@ -1,0 +1,134 @@
+package replica
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
+)
+
+// This file holds the partition's share in finding and repairing damaged records. Package repair does
+// the rest.
+
+// AnyReplicaReader is the replica id of a Fetch that reads committed records from any replica, without
+// being a follower. Kafka calls it the debugging consumer.
+const AnyReplicaReader int32 = -2
+
+// ValidPrefix returns the size of the leading batches of b that have valid CRCs and ascending offsets
+// below end, and the offset after them, or 0.
+func ValidPrefix(b []byte, end int64) (size int, next int64) {
+	previousSize, previousNext := 0, int64(0)
+	for {
+		batch, _, err := record.NextStored(b[size:])
+		if err != nil || batch.CheckCRC() != nil || batch.LastOffset() >= end || batch.BaseOffset() < 0 {
+			return size, next
+		}
+		if batch.BaseOffset() < next { // the CRC does not cover base offsets, so either batch may be the damaged one
+			return previousSize, previousNext
+		}
+		previousSize, previousNext = size, next
+		size, next = size+len(batch), batch.NextOffset()
+	}
+}
+
+// verifiedBatches returns the valid batches at the start of b, which was read at offset. If there are
+// none, it reports the damage. The error is then OFFSET_NOT_AVAILABLE if a repair is under way.
+func verifiedBatches(log Log, b []byte, offset int64) ([]byte, error) {
+	size, _ := ValidPrefix(b, log.EndOffset())
+	if size > 0 || len(b) == 0 {
+		return b[:size], nil
+	}
+	code := kerr.CorruptMessage
+	if log.ReportDamage(offset) {
+		code = kerr.OffsetNotAvailable
+	}
+	return nil, fmt.Errorf("the batch at offset %d of %s is damaged: %w", offset, log.TopicPartition(), code)
+}
+
+// checkResend runs when committed records are sent to a follower. A follower that asks for the same
+// records again may have rejected them for a wrong CRC, so the leader then checks them once. The caller
+// holds mu for reading.
+func (p *Partition) checkResend(log Log, id int32, offset int64, region Slice) {
+	p.followersMu.Lock()
+	isFirstResend := false
+	if f := p.follower(id); f != nil {
+		if f.sentOffset != offset {
+			f.sentOffset, f.timesSent = offset, 0
+		}
+		f.timesSent++
+		isFirstResend = f.timesSent == 2
+	}
+	p.followersMu.Unlock()
+	if !isFirstResend {
+		return
+	}
+	if b, err := region.Bytes(); err == nil {
+		if size, _ := ValidPrefix(b, log.EndOffset()); size < len(b) {
+			log.ReportDamage(offset)
+		}
+	}
+}
+
+// follower returns the leader's view of a follower, or nil. The caller holds followersMu.
+func (p *Partition) follower(id int32) *follower {
+	if i := slices.IndexFunc(p.followers, func(f follower) bool { return f.id == id }); i >= 0 {
+		return &p.followers[i]
+	}
+	return nil
+}
+
+// RequestStartOver makes this follower ask its leader for permission to set its log aside and copy it
+// again. The leader gives that once it has removed the follower from the ISR. An empty reason withdraws
+// the request.
+func (p *Partition) RequestStartOver(reason string) {
+	if reason == "" {
+		p.startOverReason.Store(nil)
+		return
+	}
+	p.startOverReason.Store(&reason)
+	p.m.applyMu.Lock()
+	defer p.m.applyMu.Unlock()
+	if current, _ := p.m.Partition(p.Name()); current == p {
+		p.m.updateFetcher(p, p.State()) // makes the fetcher send the partition again
+	}
+}
+
+// WantsToStartOver reports whether RequestStartOver is in effect.
+func (p *Partition) WantsToStartOver() bool { return p.startOverReason.Load() != nil }
+
+// grantedStartOver returns the reason given to RequestStartOver if the response grants the request.
+func (p *Partition) grantedStartOver(d *protocol.FetchResponsePartitionData) string {
+	if reason := p.startOverReason.Load(); reason != nil {
+		if notice, ok := d.CompactionNotice(); ok && notice.StartOver {
+			return *reason
+		}
+	}
+	return ""
+}
+
+// rejoinDelay is how long a follower that may start over is kept out of the ISR. A delayed copy of an
+// earlier fetch must not bring it back, now that its log may be empty.
+const rejoinDelay = 5 * time.Second
+
+// releaseFollower handles a fetch that asks to start over, and reports whether the follower may. If the
+// ISR can spare the follower, it first proposes to remove it. The caller holds mu for reading.
+func (p *Partition) releaseFollower(id int32) bool {
+	p.followersMu.Lock()
+	defer p.followersMu.Unlock()
+	f := p.follower(id)
+	others := slices.DeleteFunc(slices.Clone(p.state.ISR), func(member int32) bool { return member == id })
+	switch {
+	case f == nil || p.pendingISR != nil || len(others) < p.effectiveMinISR():
+		return false
+	case f.inISR:
+		p.m.env.Logger().Info("Removing a damaged follower from the ISR so that it can copy the log again",
+			"partition", p.Name(), "follower", id)
+		p.propose(&pendingChange{isr: others, joining: NoLeader})
+		return false
+	}
+	f.mayJoinAt = p.m.env.Monotonic() + rejoinDelay
+	return true
+}

@@ -1,0 +1,107 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/storage/segment"
+)
+
+// This file holds what a log does so that damaged segments can be found and replaced. Package scrub
+// checks and rewrites the segments, and package repair fetches the records from other replicas.
+
+// SegmentView is one segment as it was at some moment.
+type SegmentView struct {
+	Segment *segment.Segment
+	Size    int64
+	Next    int64 // the base offset of the next segment, or the log end offset
+	Active  bool
+	// Generation changes whenever data is removed from the log, including by compaction.
+	Generation  uint64
+	truncations uint64
+}
+
+// SegmentAt returns the segment that holds offset, or the first one if offset is below it. ok is false
+// at the end of the log, or if the log is closed.
+func (l *Log) SegmentAt(offset int64) (s SegmentView, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	v := l.published
+	i := max(v.find(offset), 0)
+	s = SegmentView{Segment: v.segments[i], Active: i == len(v.segments)-1, Generation: v.generation, truncations: l.truncations}
+	s.Size, s.Next = v.bounds(i)
+	return s, max(offset, s.Segment.Base) < v.end && !l.closed && l.failure == nil
+}
+
+// IsCurrent reports whether the log still has the segment, with the bytes that it had in the view.
+func (l *Log) IsCurrent(s SegmentView) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	v := l.published
+	return !l.closed && l.failure == nil && l.truncations == s.truncations &&
+		v.segments[max(v.find(s.Segment.Base), 0)] == s.Segment
+}
+
+// SealForRepair rolls the log if s is still its active segment, because only a sealed segment can be
+// replaced.
+func (l *Log) SealForRepair(s SegmentView) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.closed || l.failure != nil || l.published.active() != s.Segment || l.published.size == 0 {
+		return nil
+	}
+	if _, err := s.Segment.EnsureScanned(); err != nil {
+		if _, damaged := errors.AsType[*DamageError](err); !damaged {
+			return err
+		}
+		s.Segment.Scanned = true // its timestamps are incomplete until it is replaced
+	}
+	return l.failOnError(l.roll(l.published.end, l.env.Now().UnixMilli(), l.cfg.Load()))
+}
+
+// ProducersAt returns an encoded snapshot of the producer state at the base offset of a segment.
+func (l *Log) ProducersAt(base int64) ([]byte, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.producersAt(base)
+}
+
+// ModifiedMs returns the time of the last append to a segment.
+func (l *Log) ModifiedMs(s *segment.Segment) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return s.ModifiedMs
+}
+
+// SetDamaged suspends or resumes compaction, which would hide missing records among its own gaps.
+func (l *Log) SetDamaged(damaged bool) { l.damaged.Store(damaged) }
+
+// ReportDamage asks for a check of the segment that holds offset, and reports whether one will run.
+func (l *Log) ReportDamage(offset int64) bool {
+	v := l.view()
+	return l.onDamage != nil && l.onDamage(l, v.segments[max(v.find(offset), 0)].Base)
+}
+
+// GapsAreExpected reports whether compaction may explain missing records at offset.
+func (l *Log) GapsAreExpected(offset int64) bool {
+	return l.cfg.Load().Compact || offset < max(l.CompactionHistory().GapsTo, l.start.Load())
+}
+
+// checkRead runs after a read has looked for offset in s. err is the error of that search, and
+// movesToNext says that the read would skip to the next segment. If records may be missing there,
+// checkRead reports the damage and returns a retriable error, until the other replicas have been
+// asked for them.
+func (l *Log) checkRead(s *segment.Segment, err error, movesToNext bool, offset int64) error {
+	if l.onDamage == nil || err == nil && !movesToNext || s.GapAccepted.Load() {
+		return nil
+	}
+	_, damaged := errors.AsType[*DamageError](err)
+	suspect := damaged || err == nil && (s.Offsets.HasInvalidEntries() || !l.GapsAreExpected(offset))
+	if !suspect || !slices.Contains(l.Segments(), s) || !l.onDamage(l, s.Base) {
+		return nil
+	}
+	return fmt.Errorf("the records of %s at offset %d are being checked against other replicas: %w",
+		l.tp, offset, kerr.OffsetNotAvailable)
+}
