@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"sort"
@@ -45,6 +46,10 @@ func New(entries []Entry) (*Node, error) { return check(entries, nil) }
 // check is New with problems that were found before.
 func check(entries []Entry, problems []error) (*Node, error) {
 	n := &Node{values: map[string]string{}, originals: map[string]Entry{}, resolution: new(atomic.Pointer[Resolution])}
+	written := map[string]string{} // the values with their placeholders
+	for _, e := range entries {
+		written[e.Key] = e.Value
+	}
 	entries, unresolved := resolve(entries, isSecurityKey)
 	for _, e := range entries {
 		n.originals[e.Key] = e
@@ -61,14 +66,18 @@ func check(entries []Entry, problems []error) (*Node, error) {
 		switch {
 		case given:
 			v, err := d.Parse(e.Value)
+			if text, ok := written[d.Name]; err != nil && ok && text != e.Value { // a provider's value may be a secret
+				err = fmt.Errorf("%s: the value that %s resolves to is not valid for this setting; correct it at its source", d.Name, text)
+			}
 			if err != nil {
 				problems = append(problems, &problem{d.Name, e, err})
 				continue
 			}
 			n.values[d.Name] = v
 		case d.Name == "process.roles" && n.originals["zookeeper.connect"].Value != "":
-			problems = append(problems, n.problem(d.Name, "the file has zookeeper.connect and no process.roles: Ottla cannot run in ZooKeeper mode. "+
-				"Migrate the cluster to KRaft with Kafka 3.9 first (KIP-866)"))
+			// The other problems of such a file follow from this one.
+			return nil, n.problem(d.Name, "the file has zookeeper.connect and no process.roles: Ottla cannot run in ZooKeeper mode. "+
+				"Migrate the cluster to KRaft with Kafka 3.9 first (KIP-866)")
 		case d.Required:
 			problems = append(problems, n.problem(d.Name, "%s is required but not set", d.Name))
 		case !d.Null:
