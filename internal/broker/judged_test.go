@@ -87,6 +87,7 @@ func TestJudgedByKafka(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		answer = noPrivateTags.ReplaceAll(answer, nil)
 		var want bytes.Buffer
 		if i >= len(judged) || judged[i].Question != name {
 			t.Fatalf("%s: question %d was not put to Kafka", name, i)
@@ -109,6 +110,7 @@ func TestJudgedByKafka(t *testing.T) {
 }
 
 var (
+	noPrivateTags    = regexp.MustCompile(`,\s*"UnknownTags": null`)
 	errorMessageLine = regexp.MustCompile(`^ *"ErrorMessage": "(.+)",?$`)
 	objectNameLine   = regexp.MustCompile(`^ *"(?:ResourceName|User)": "(.+)",?$`)
 )

@@ -15,7 +15,8 @@
 // Responses with records (Fetch, FetchSnapshot, ShareFetch) can be encoded with EncodeSplit, which leaves the
 // records out and says where they belong, so that they can be sent from a file.
 //
-// Unknown tagged fields are kept in UnknownTags by everything that is stored, skipped in requests and responses.
+// Unknown tagged fields are kept in UnknownTags by everything that is stored, and by the structs of requests and
+// responses that gen/private_tags.go lists. All others skip them.
 //
 // Sources: KIP-482 (flexible versions); the schemas of Kafka 4.4.0.
 package protocol

@@ -328,8 +328,8 @@ func TestDamageInACompactedLog(t *testing.T) {
 	}
 }
 
-// Every replica is damaged, each in other batches, while brokers are killed during their repairs. All
-// records survive, in plain logs byte for byte.
+// Every replica is damaged, but each batch keeps a good copy, and a broker is killed during the repairs.
+// All records survive byte for byte.
 func TestDamageSeeds(t *testing.T) {
 	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 4)
 	for seed := first; seed < first+n; seed++ {
@@ -337,9 +337,13 @@ func TestDamageSeeds(t *testing.T) {
 		segments := len(r.logOf(r.broker(1)).Segments()) - 1
 		for i, m := range r.Brokers() {
 			paths := []string{r.segmentFile(m, r.Crashes.IntN(segments)), r.segmentFile(m, r.Crashes.IntN(segments))}
+			firstSegment, isLast := r.segmentFile(m, 0), i == 2
 			r.whileDown(m, func() {
+				if !isLast { // only the last broker has a good copy of this batch
+					r.editFile(m, firstSegment+".log", flipBit(20, 70, 1))
+				}
 				for j, path := range slices.Compact(paths) {
-					r.editFile(m, path+".log", r.randomDamage(i*6+j*2+r.Crashes.IntN(2), i == 2))
+					r.editFile(m, path+".log", r.randomDamage(i*6+j*2+r.Crashes.IntN(2), isLast && path != firstSegment))
 				}
 			})
 			r.awaitInSync()
