@@ -31,7 +31,7 @@ const (
 // actions lists what can be done in each state.
 var actions = map[string][]string{
 	running: {"kill", "freeze", "isolate", "hang disk", "stop"}, starting: {"kill"}, stopping: {"kill"},
-	stopped: {"start"}, killed: {"start"}, frozen: {"thaw", "kill"}, isolated: {"reconnect", "kill"},
+	stopped: {"start", "corrupt"}, killed: {"start"}, frozen: {"thaw", "kill"}, isolated: {"reconnect", "kill"},
 	diskHung: {"heal disk", "kill"},
 }
 
@@ -153,6 +153,8 @@ func (l *lab) Do(id int32, action string) error {
 		s.state = diskHung
 	case "thaw", "reconnect", "heal disk":
 		s.heal()
+	case "corrupt":
+		return n.corruptAny()
 	case "stop":
 		s.state = stopping
 		go l.finish(n, s, stopped, func() error { n.Stop(); return nil })

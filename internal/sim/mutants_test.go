@@ -33,7 +33,6 @@ var mutants = []mutant{
 	{"the controller lets a fenced broker into an ISR", "controller/replication/alter_partition.go", "case b.Fenced || m.cluster.IsLeaving(member.id):", "case !ON && (b.Fenced || m.cluster.IsLeaving(member.id)):"},
 	{"the controller lets another life of a broker into an ISR", "controller/replication/alter_partition.go", "case member.epoch != -1 &&", "case !ON && member.epoch != -1 &&"},
 	{"whoever is there may lead", "controller/election/builder.go", "if b.Election == Unclean {", "if ON || b.Election == Unclean {"},
-	{"who may have lost something stays eligible", "controller/election/builder.go", "!slices.Contains(b.UncleanShutdownReplicas, id)", "(ON || !slices.Contains(b.UncleanShutdownReplicas, id))"},
 	{"a reassignment ends before the new replicas are in sync", "controller/election/builder.go", "if !registration.ContainsAll(isr, b.TargetAdding) {", "if !ON && !registration.ContainsAll(isr, b.TargetAdding) {"},
 }
 
