@@ -82,7 +82,7 @@ func (q *quietCluster) expect(when string, want services) {
 	got.offsets = q.ask(&protocol.OffsetFetchRequest{GroupId: "g"}, 7) != nil
 	if got != want {
 		q.Report(q.t.Output(), 40)
-		q.t.Fatalf("%s, %s serves %+v, want %+v", when, q.leader.name, got, want)
+		q.t.Fatalf("seed %d: %s, %s serves %+v, want %+v", q.Seed(), when, q.leader.name, got, want)
 	}
 }
 
