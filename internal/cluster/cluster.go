@@ -183,7 +183,7 @@ func (c *Cluster) choosePorts() (err error) {
 		case err != nil:
 		case next > 0:
 			addr = "127.0.0.1:" + strconv.Itoa(next)
-			err = c.ports.Keep(addr)
+			err = c.ports.ReserveAddr(addr)
 			next++
 		default:
 			addr, err = c.ports.Reserve()

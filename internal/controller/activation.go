@@ -77,7 +77,7 @@ func (c *Controller) repairLeaders() {
 		}, nil
 	})
 	// The event fails only if this controller resigns, and the next active controller repeats it.
-	appendWrite(c, "repairLeaders", 0, compute, nil, func(struct{}, error) {})
+	appendWrite(c, "repairLeaders", noTimeout, compute, nil, func(struct{}, error) {})
 }
 
 // activationRecords returns the first records of an activation (Kafka's

@@ -20,8 +20,8 @@ const (
 	// waitingElectionsInterval is how often the waiting elections are repeated, so that they notice
 	// their timeout. A report or an unfenced broker repeats them at once.
 	waitingElectionsInterval = time.Second
-	// awaitedAfter is the wait from which an operator is told. Brokers that start together after an
-	// outage report within a few seconds of each other.
+	// awaitedAfter is how long an election waits before the controller warns. Brokers that start
+	// together after an outage report within a few seconds of each other.
 	awaitedAfter = 10 * time.Second
 	// uncleanRetryDelay is the pause before a requested unclean election looks for reports again.
 	uncleanRetryDelay = 20 * time.Millisecond
@@ -30,7 +30,7 @@ const (
 // addLogReports stores the logs that a broker has reported, and elects the leaders that they decide.
 func (c *Controller) addLogReports(broker cluster.Incarnation, logs []protocol.ReportedLog) {
 	for chunk := range slices.Chunk(logs, operation.DefaultSliceChanges) {
-		appendWrite(c, "addLogReports", 0, func() (operation.Result[struct{}], error) {
+		appendWrite(c, "addLogReports", noTimeout, func() (operation.Result[struct{}], error) {
 			return operation.Result[struct{}]{Records: c.state.replication.AddLogReports(broker, chunk)}, nil
 		}, nil, func(struct{}, error) {})
 	}

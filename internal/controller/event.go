@@ -32,8 +32,11 @@ type writeEvent struct {
 	done func(err error)
 }
 
+// noTimeout lets a write event wait on the queue for any length of time.
+const noTimeout time.Duration = 0
+
 // appendWrite posts a write event. compute runs on the queue, and done receives its response or an
-// error. A timeout of 0 means none.
+// error. afterAppend may be nil.
 func appendWrite[T any](c *Controller, name string, timeout time.Duration,
 	compute func() (operation.Result[T], error), afterAppend func(lastOffset int64), done func(T, error)) {
 	var response T

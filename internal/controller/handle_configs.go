@@ -80,7 +80,7 @@ func (c *Controller) alterConfigs(ctx *rpc.Context, name string, request alterCo
 	forwarded := c.isForwarded(ctx)
 	errs := request.validate(forwarded)
 	changes := make([][]metadata.Versioned, len(request.resources))
-	appendWrite(c, name, 0, func() (operation.Result[struct{}], error) {
+	compute := func() (operation.Result[struct{}], error) {
 		var records []metadata.Versioned
 		for i, r := range request.resources {
 			if errs[i] != nil {
@@ -102,7 +102,8 @@ func (c *Controller) alterConfigs(ctx *rpc.Context, name string, request alterCo
 			records = nil
 		}
 		return operation.Result[struct{}]{Records: records, Atomic: true}, nil
-	}, nil, func(_ struct{}, err error) {
+	}
+	appendWrite(c, name, noTimeout, compute, nil /* afterAppend */, func(_ struct{}, err error) {
 		for i, r := range request.resources {
 			if err != nil {
 				errs[i] = err

@@ -25,7 +25,7 @@ func (c *Controller) BrokerRegistration(ctx *rpc.Context, req *protocol.BrokerRe
 	respond func(*protocol.BrokerRegistrationResponse)) {
 	register := func(exitedIncarnation uuid.UUID) {
 		r := &pendingRegistration{req: req, reportsCleanShutdown: ctx.APIVersion >= 3, exitedIncarnation: exitedIncarnation}
-		appendWrite(c, "registerBroker", 0, func() (operation.Result[int64], error) {
+		appendWrite(c, "registerBroker", noTimeout, func() (operation.Result[int64], error) {
 			return c.registerBroker(r)
 		}, nil, func(epoch int64, err error) {
 			resp := protocol.NewBrokerRegistrationResponse()
@@ -66,7 +66,7 @@ func (c *Controller) BrokerHeartbeat(ctx *rpc.Context, req *protocol.BrokerHeart
 			c.state.cluster.SetControlledShutdownOffset(broker.ID, lastOffset)
 		}
 	}
-	appendWrite(c, "processBrokerHeartbeat", 0, compute, afterAppend,
+	appendWrite(c, "processBrokerHeartbeat", noTimeout, compute, afterAppend,
 		func(resp *protocol.BrokerHeartbeatResponse, err error) {
 			if err != nil {
 				resp = protocol.NewBrokerHeartbeatResponse()
@@ -83,7 +83,7 @@ func (c *Controller) BrokerHeartbeat(ctx *rpc.Context, req *protocol.BrokerHeart
 // Errors: NOT_CONTROLLER, BROKER_ID_NOT_REGISTERED.
 func (c *Controller) UnregisterBroker(ctx *rpc.Context, req *protocol.UnregisterBrokerRequest,
 	respond func(*protocol.UnregisterBrokerResponse)) {
-	appendWrite(c, "unregisterBroker", 0, operation.Sliced(func() (struct{}, operation.Steps, error) {
+	appendWrite(c, "unregisterBroker", noTimeout, operation.Sliced(func() (struct{}, operation.Steps, error) {
 		steps, err := c.unregisterBroker(req.BrokerId, ctx.Principal)
 		return struct{}{}, steps, err
 	}), nil, func(_ struct{}, err error) {
@@ -100,7 +100,7 @@ func (c *Controller) UnregisterBroker(ctx *rpc.Context, req *protocol.Unregister
 // Errors: NOT_CONTROLLER, UNSUPPORTED_VERSION.
 func (c *Controller) ControllerRegistration(_ *rpc.Context, req *protocol.ControllerRegistrationRequest,
 	respond func(*protocol.ControllerRegistrationResponse)) {
-	appendWrite(c, "registerController", 0, func() (operation.Result[struct{}], error) {
+	appendWrite(c, "registerController", noTimeout, func() (operation.Result[struct{}], error) {
 		return c.state.cluster.RegisterController(req)
 	}, nil, func(_ struct{}, err error) {
 		resp := protocol.NewControllerRegistrationResponse()
@@ -115,7 +115,7 @@ func (c *Controller) ControllerRegistration(_ *rpc.Context, req *protocol.Contro
 // CONTROLLER_ID_NOT_REGISTERED.
 func (c *Controller) UnregisterController(ctx *rpc.Context, req *protocol.UnregisterControllerRequest,
 	respond func(*protocol.UnregisterControllerResponse)) {
-	appendWrite(c, "unregisterController", 0, func() (operation.Result[struct{}], error) {
+	appendWrite(c, "unregisterController", noTimeout, func() (operation.Result[struct{}], error) {
 		if req.ControllerId == c.cfg.NodeID {
 			return operation.Result[struct{}]{}, operation.Rejectf(kerr.InvalidRequest,
 				"controller %d is the active controller; stop it before you unregister it", req.ControllerId)
@@ -136,7 +136,7 @@ func (c *Controller) UnregisterController(ctx *rpc.Context, req *protocol.Unregi
 // Errors: NOT_CONTROLLER, STALE_BROKER_EPOCH.
 func (c *Controller) AllocateProducerIds(_ *rpc.Context, req *protocol.AllocateProducerIdsRequest,
 	respond func(*protocol.AllocateProducerIdsResponse)) {
-	appendWrite(c, "allocateProducerIds", 0, func() (operation.Result[int64], error) {
+	appendWrite(c, "allocateProducerIds", noTimeout, func() (operation.Result[int64], error) {
 		if err := c.state.cluster.CheckBrokerEpoch(req.BrokerId, req.BrokerEpoch); err != nil {
 			return operation.Result[int64]{}, err
 		}
@@ -161,7 +161,7 @@ func (c *Controller) AllocateProducerIds(_ *rpc.Context, req *protocol.AllocateP
 func (c *Controller) UpdateFeatures(ctx *rpc.Context, req *protocol.UpdateFeaturesRequest,
 	respond func(*protocol.UpdateFeaturesResponse)) {
 	version := ctx.APIVersion
-	appendWrite(c, "updateFeatures", 0, func() (operation.Result[struct{}], error) {
+	appendWrite(c, "updateFeatures", noTimeout, func() (operation.Result[struct{}], error) {
 		records, err := c.updateFeatures(req, version)
 		if req.ValidateOnly {
 			records = nil

@@ -20,7 +20,7 @@ import (
 func (c *Controller) AlterPartition(ctx *rpc.Context, req *protocol.AlterPartitionRequest,
 	respond func(*protocol.AlterPartitionResponse)) {
 	version := ctx.APIVersion
-	appendWrite(c, "alterPartition", 0, func() (operation.Result[*protocol.AlterPartitionResponse], error) {
+	appendWrite(c, "alterPartition", noTimeout, func() (operation.Result[*protocol.AlterPartitionResponse], error) {
 		return c.state.replication.AlterPartition(req, version)
 	}, nil, func(resp *protocol.AlterPartitionResponse, err error) {
 		if err != nil {
@@ -74,7 +74,7 @@ func (c *Controller) ElectLeaders(ctx *rpc.Context, req *protocol.ElectLeadersRe
 // UNKNOWN_TOPIC_ID, UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER.
 func (c *Controller) AssignReplicasToDirs(_ *rpc.Context, req *protocol.AssignReplicasToDirsRequest,
 	respond func(*protocol.AssignReplicasToDirsResponse)) {
-	appendWrite(c, "assignReplicasToDirs", 0, func() (operation.Result[*protocol.AssignReplicasToDirsResponse], error) {
+	appendWrite(c, "assignReplicasToDirs", noTimeout, func() (operation.Result[*protocol.AssignReplicasToDirsResponse], error) {
 		return c.state.replication.AssignReplicasToDirs(req)
 	}, nil, func(resp *protocol.AssignReplicasToDirsResponse, err error) {
 		if err != nil {

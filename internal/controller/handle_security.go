@@ -20,7 +20,7 @@ import (
 // RESOURCE_NOT_FOUND.
 func (c *Controller) AlterUserScramCredentials(ctx *rpc.Context, req *protocol.AlterUserScramCredentialsRequest,
 	respond func(*protocol.AlterUserScramCredentialsResponse)) {
-	appendWrite(c, "alterUserScramCredentials", 0,
+	appendWrite(c, "alterUserScramCredentials", noTimeout,
 		func() (operation.Result[*protocol.AlterUserScramCredentialsResponse], error) {
 			return c.state.scram.Alter(req, c.state.features.MetadataVersion(), ctx.Principal), nil
 		}, nil, func(resp *protocol.AlterUserScramCredentialsResponse, err error) {
@@ -36,7 +36,7 @@ func (c *Controller) AlterUserScramCredentials(ctx *rpc.Context, req *protocol.A
 // Errors for each entity: NOT_CONTROLLER, INVALID_REQUEST, POLICY_VIOLATION.
 func (c *Controller) AlterClientQuotas(ctx *rpc.Context, req *protocol.AlterClientQuotasRequest,
 	respond func(*protocol.AlterClientQuotasResponse)) {
-	appendWrite(c, "alterClientQuotas", 0, func() (operation.Result[*protocol.AlterClientQuotasResponse], error) {
+	appendWrite(c, "alterClientQuotas", noTimeout, func() (operation.Result[*protocol.AlterClientQuotasResponse], error) {
 		return c.state.quotas.Alter(req, ctx.Principal)
 	}, nil, func(resp *protocol.AlterClientQuotasResponse, err error) {
 		if err != nil {
@@ -55,7 +55,7 @@ var errNoAuthorizer = operation.Rejectf(kerr.SecurityDisabled,
 // Errors: NOT_CONTROLLER, SECURITY_DISABLED, INVALID_REQUEST, POLICY_VIOLATION.
 func (c *Controller) CreateAcls(ctx *rpc.Context, req *protocol.CreateAclsRequest,
 	respond func(*protocol.CreateAclsResponse)) {
-	appendWrite(c, "createAcls", 0, func() (operation.Result[*protocol.CreateAclsResponse], error) {
+	appendWrite(c, "createAcls", noTimeout, func() (operation.Result[*protocol.CreateAclsResponse], error) {
 		if !c.cfg.HasAuthorizer {
 			return operation.Result[*protocol.CreateAclsResponse]{}, errNoAuthorizer
 		}
@@ -85,7 +85,7 @@ func (c *Controller) DescribeAcls(_ *rpc.Context, _ *protocol.DescribeAclsReques
 // DeleteAcls handles API key 31, versions 1–3. Its versions and errors are those of CreateAcls.
 func (c *Controller) DeleteAcls(ctx *rpc.Context, req *protocol.DeleteAclsRequest,
 	respond func(*protocol.DeleteAclsResponse)) {
-	appendWrite(c, "deleteAcls", 0, func() (operation.Result[*protocol.DeleteAclsResponse], error) {
+	appendWrite(c, "deleteAcls", noTimeout, func() (operation.Result[*protocol.DeleteAclsResponse], error) {
 		if !c.cfg.HasAuthorizer {
 			return operation.Result[*protocol.DeleteAclsResponse]{}, errNoAuthorizer
 		}
@@ -122,7 +122,7 @@ func (c *Controller) CreateDelegationToken(ctx *rpc.Context, req *protocol.Creat
 	requester, version := ctx.Principal, ctx.APIVersion
 	owner := tokenOwner(req, requester)
 	deniedErr := c.checkTokenRequest(ctx)
-	appendWrite(c, "createDelegationToken", 0, func() (operation.Result[*metadata.DelegationTokenRecord], error) {
+	appendWrite(c, "createDelegationToken", noTimeout, func() (operation.Result[*metadata.DelegationTokenRecord], error) {
 		if deniedErr != nil {
 			return operation.Result[*metadata.DelegationTokenRecord]{}, deniedErr
 		}
@@ -158,7 +158,7 @@ func (c *Controller) CreateDelegationToken(ctx *rpc.Context, req *protocol.Creat
 func (c *Controller) RenewDelegationToken(ctx *rpc.Context, req *protocol.RenewDelegationTokenRequest,
 	respond func(*protocol.RenewDelegationTokenResponse)) {
 	principal, deniedErr := ctx.Principal, c.checkTokenRequest(ctx)
-	appendWrite(c, "renewDelegationToken", 0, func() (operation.Result[int64], error) {
+	appendWrite(c, "renewDelegationToken", noTimeout, func() (operation.Result[int64], error) {
 		if deniedErr != nil {
 			return operation.Result[int64]{}, deniedErr
 		}
@@ -179,7 +179,7 @@ func (c *Controller) RenewDelegationToken(ctx *rpc.Context, req *protocol.RenewD
 func (c *Controller) ExpireDelegationToken(ctx *rpc.Context, req *protocol.ExpireDelegationTokenRequest,
 	respond func(*protocol.ExpireDelegationTokenResponse)) {
 	principal, deniedErr := ctx.Principal, c.checkTokenRequest(ctx)
-	appendWrite(c, "expireDelegationToken", 0, func() (operation.Result[int64], error) {
+	appendWrite(c, "expireDelegationToken", noTimeout, func() (operation.Result[int64], error) {
 		if deniedErr != nil {
 			return operation.Result[int64]{}, deniedErr
 		}

@@ -26,6 +26,6 @@ func (t *onDemandTask) scheduleIfNeeded(c *Controller) {
 	compute := operation.Sliced(func() (struct{}, operation.Steps, error) { return struct{}{}, t.plan(), nil })
 	t.timer = c.queue.After(t.interval, t.name, func() {
 		// The write fails if the controller has resigned, and the next active controller takes over.
-		appendWrite(c, t.name, 0, compute, nil, func(struct{}, error) { t.timer = nil })
+		appendWrite(c, t.name, noTimeout, compute, nil, func(struct{}, error) { t.timer = nil })
 	})
 }

@@ -136,8 +136,8 @@ func (d *clusterDelta) apply() *Cluster {
 	return &Cluster{brokers: d.brokers.current(), controllers: d.controllers.current()}
 }
 
-// replaceBy records the changes that turn the base into next.
-func (d *clusterDelta) replaceBy(next *Cluster) {
+// diffAgainst records the changes that turn the base into next.
+func (d *clusterDelta) diffAgainst(next *Cluster) {
 	if next == nil {
 		next = &Cluster{}
 	}

@@ -118,7 +118,7 @@ func (d *configsDelta) remove(resourceType int8, name string) {
 	d.tableDelta.delete(key)
 }
 
-func (d *configsDelta) replaceBy(next *Configs) {
+func (d *configsDelta) diffAgainst(next *Configs) {
 	if next == nil {
 		next = &Configs{}
 	}

@@ -41,14 +41,14 @@ func Between(base, next *Image) *Delta {
 		producerIDs: &ProducerIDs{next.ProducerIDs.Next},
 		zkMigration: new(next.ZkMigration),
 	}
-	d.features.replaceBy(next.Features)
-	d.cluster.replaceBy(next.Cluster)
-	d.topics.replaceBy(next.Topics)
-	d.configs.replaceBy(next.Configs)
-	d.quotas.replaceBy(next.ClientQuotas)
-	d.acls.replaceBy(next.ACLs)
-	d.scram.replaceBy(next.Scram)
-	d.tokens.replaceBy(next.DelegationTokens)
+	d.features.diffAgainst(next.Features)
+	d.cluster.diffAgainst(next.Cluster)
+	d.topics.diffAgainst(next.Topics)
+	d.configs.diffAgainst(next.Configs)
+	d.quotas.diffAgainst(next.ClientQuotas)
+	d.acls.diffAgainst(next.ACLs)
+	d.scram.diffAgainst(next.Scram)
+	d.tokens.diffAgainst(next.DelegationTokens)
 	return d
 }
 

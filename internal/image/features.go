@@ -53,7 +53,7 @@ func (d *featuresDelta) replay(r *metadata.FeatureLevelRecord) {
 	}
 }
 
-func (d *featuresDelta) replaceBy(next *Features) {
+func (d *featuresDelta) diffAgainst(next *Features) {
 	if next == nil {
 		next = &Features{}
 	}

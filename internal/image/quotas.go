@@ -104,7 +104,7 @@ func (d *quotasDelta) replay(r *metadata.ClientQuotaRecord) {
 	}
 }
 
-func (d *quotasDelta) replaceBy(next *ClientQuotas) {
+func (d *quotasDelta) diffAgainst(next *ClientQuotas) {
 	if next == nil {
 		next = &ClientQuotas{}
 	}

@@ -111,7 +111,7 @@ func (d *aclsDelta) remove(r *metadata.RemoveAccessControlEntryRecord) error {
 	return nil
 }
 
-func (d *aclsDelta) replaceBy(next *ACLs) {
+func (d *aclsDelta) diffAgainst(next *ACLs) {
 	if next == nil {
 		next = &ACLs{}
 	}
@@ -145,7 +145,7 @@ func (d *scramDelta) remove(r *metadata.RemoveUserScramCredentialRecord) error {
 	return nil
 }
 
-func (d *scramDelta) replaceBy(next *Scram) {
+func (d *scramDelta) diffAgainst(next *Scram) {
 	if next == nil {
 		next = &Scram{}
 	}
@@ -173,7 +173,7 @@ func (d *tokensDelta) remove(r *metadata.RemoveDelegationTokenRecord) error {
 	return nil
 }
 
-func (d *tokensDelta) replaceBy(next *DelegationTokens) {
+func (d *tokensDelta) diffAgainst(next *DelegationTokens) {
 	if next == nil {
 		next = &DelegationTokens{}
 	}

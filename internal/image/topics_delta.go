@@ -199,8 +199,8 @@ func (d *TopicsDelta) clearTopicELR(topic *Topic) error {
 	return nil
 }
 
-// replaceBy records the changes that turn the base into next.
-func (d *TopicsDelta) replaceBy(next *Topics) {
+// diffAgainst records the changes that turn the base into next.
+func (d *TopicsDelta) diffAgainst(next *Topics) {
 	for topic := range d.base.All() {
 		if next.ByID(topic.ID) == nil {
 			_, _ = d.remove(topic.ID)

@@ -9,7 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/stall"
 )
 
-// hungAfter is the stall from which a log directory counts as hung.
+// hungAfter is how long an append must be stuck before its log directory counts as hung.
 const hungAfter = 4 * time.Second
 
 // Conditions returns the list of what is wrong on this node.

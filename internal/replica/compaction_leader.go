@@ -11,7 +11,7 @@ import (
 
 // A replica that is behind must not miss a tombstone or a transaction marker that compaction removes
 // from the other replicas. This file makes the cleaner keep those records for a while, and tells a
-// follower when it has missed one all the same. compaction_follower.go has the follower's side.
+// follower when it has missed one despite that. compaction_follower.go has the follower's side.
 
 // trackAbsences tells the log which replicas are outside the ISR, so that its cleaner keeps what they
 // have not fetched. A follower does this too, because it may be the next leader. The caller holds mu.

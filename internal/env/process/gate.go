@@ -22,9 +22,8 @@ func newGate() *gate {
 	return g
 }
 
-// enter waits as long as the node is frozen or the function blocked, which may be nil, returns
-// true. It returns false if the node was killed. Otherwise the caller runs its callback and then
-// calls leave.
+// enter waits while the node is frozen, and while blocked is set and returns true. It returns false
+// if the node was killed. Otherwise the caller runs its callback and then calls leave.
 func (g *gate) enter(blocked func() bool) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

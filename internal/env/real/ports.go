@@ -38,7 +38,7 @@ func nextPort() int { return firstPort + int((portOrigin+portsTried.Add(1))%(end
 func (p *Ports) Reserve() (addr string, err error) {
 	for range 1000 {
 		addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(nextPort()))
-		if err = p.Keep(addr); err == nil {
+		if err = p.ReserveAddr(addr); err == nil {
 			return addr, nil
 		}
 	}
@@ -58,8 +58,8 @@ func FreeAddrs(n int) ([]string, error) {
 	return addrs, ports.Close()
 }
 
-// Keep binds a given host:port and holds it for a later Listen. It fails if the port is in use.
-func (p *Ports) Keep(addr string) error {
+// ReserveAddr is like Reserve for a given host:port. It fails if the port is in use.
+func (p *Ports) ReserveAddr(addr string) error {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return err

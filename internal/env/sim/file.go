@@ -41,7 +41,7 @@ func (c content) bytes() int64 {
 }
 
 // writablePage returns a page for writing and marks it as dirty. On the first write since the last
-// fsync, it saves the version that is on disk in in.dirty, and replaces the page with a copy.
+// fsync, it saves the durable version, which a crash may restore, and replaces the page with a copy.
 func (in *inode) writablePage(pageNo int64) *page {
 	old := in.pages.get(pageNo)
 	if _, ok := in.dirty[pageNo]; !ok {

@@ -247,7 +247,7 @@ func (p *pass) beginGroup() error {
 	p.target = p.l.NewCleanedSegment(group[0].Base, group[len(group)-1].ModifiedMs)
 	p.filter.LastRecords, p.filter.RemovedTo = p.l.LastRecords(), 0
 	holdFrom := p.l.Absences().HoldFrom(p.env.Monotonic())
-	p.filter.Keep = func(offset int64) bool {
+	p.filter.MustKeep = func(offset int64) bool {
 		p.held = p.held || offset >= holdFrom
 		return offset >= holdFrom
 	}

@@ -31,9 +31,9 @@ type Filter struct {
 	HighWatermark   int64
 	Decompressor    *record.Decompressor
 	EpochAt         func(offset int64) int32 // the log's leader epochs; nil keeps the batches' own
-	// Keep, which may be nil, reports whether an expired tombstone or marker at an offset must stay
-	// all the same.
-	Keep func(offset int64) bool
+	// MustKeep reports whether the tombstone or marker at an offset must stay although it has
+	// expired. It may be nil.
+	MustKeep func(offset int64) bool
 	// RemovedTo is the offset after the highest expired tombstone or marker that the filter has
 	// removed. The caller may reset it.
 	RemovedTo     int64
@@ -59,7 +59,7 @@ func (f *Filter) Batch(dst []byte, b record.Batch) ([]byte, error) {
 		// An obsolete marker is kept until its delete horizon, like a tombstone. A consumer that
 		// read the transaction's records before they were removed must still find the marker.
 		horizon, ok := b.DeleteHorizon()
-		discard = obsolete && ok && horizon <= f.Now && f.removeExpired(b.LastOffset())
+		discard = obsolete && ok && horizon <= f.Now && f.approveRemoval(b.LastOffset())
 	}
 	keepEmpty := f.isLastOfProducer(b) || b.NextOffset() == f.HighWatermark
 	if discard && !keepEmpty {
@@ -177,13 +177,13 @@ func (f *Filter) retains(b record.Batch, info *recordInfo) bool {
 		return true
 	}
 	horizon, ok := b.DeleteHorizon()
-	return !ok || f.Now < horizon || !f.removeExpired(info.offset)
+	return !ok || f.Now < horizon || !f.approveRemoval(info.offset)
 }
 
-// removeExpired decides whether the expired tombstone or marker at offset is removed, and notes the
-// removal in RemovedTo.
-func (f *Filter) removeExpired(offset int64) (removed bool) {
-	if f.Keep != nil && f.Keep(offset) {
+// approveRemoval reports whether the expired tombstone or marker at offset may be removed. If so,
+// it advances RemovedTo.
+func (f *Filter) approveRemoval(offset int64) bool {
+	if f.MustKeep != nil && f.MustKeep(offset) {
 		return false
 	}
 	f.RemovedTo = max(f.RemovedTo, offset+1)

@@ -12,7 +12,7 @@ import (
 // misses its ticks too, so it does not blame its disks for the pause.
 const (
 	tick = 250 * time.Millisecond
-	// Noticeable is the stall from which a disk is suspect.
+	// Noticeable is how long an append must be stuck before its disk is suspect.
 	Noticeable = time.Second
 	// historyTicks is the window of Reading.Worst, and slowTicks that of Reading.Slow.
 	historyTicks = int(30 * time.Second / tick)
