@@ -150,3 +150,39 @@ func TestOutdatedLeader(t *testing.T) {
 		q.expect("alone", allServices)
 	})
 }
+
+// OffsetForLeaderEpoch names no topic id. A peer that has missed the deletion of a topic therefore
+// answers for its successor with the old topic's leader epoch, which the new one may never reach.
+func TestOutdatedPeerDoesNotStopALeaderForGood(t *testing.T) {
+	q := newQuietCluster(t, Layout{Controllers: 1, Brokers: 3})
+	controller := q.Members[0]
+	if err := q.Shutdown(q.leader); err != nil { // raises the leader epoch
+		t.Fatal(err)
+	}
+	q.Restart(q.leader)
+	q.RunFor(5 * time.Second)
+	outdated := q.Brokers()[2]
+	q.Cut(outdated.name, controller.name)
+	q.Cut(controller.name, outdated.name)
+	q.RunFor(15 * time.Second)
+	_, err := q.request(q.Brokers()[0], &protocol.DeleteTopicsRequest{TopicNames: []string{"t"}, TimeoutMs: 5000}, 5)
+	if err == nil {
+		_, err = q.request(q.Brokers()[0], &protocol.CreateTopicsRequest{
+			Topics: []protocol.CreateTopicsRequestCreatableTopic{{Name: "t", NumPartitions: 1, ReplicationFactor: 3}}, TimeoutMs: 5000,
+		}, 5)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	q.RunFor(time.Second)
+	q.leader = q.broker(controller.node.Image().Topics.Partition("t", 0).Leader)
+	controller.machine.Freeze()
+	q.RunFor(3 * time.Second)
+	if active, _ := q.leader.node.Conditions().Count(condition.BrokerReplaced); active != 1 {
+		t.Fatal("the peer has not misled the leader")
+	}
+	controller.machine.Thaw()
+	q.HealAll()
+	q.RunFor(20 * time.Second)
+	q.expect("with current metadata", allServices)
+}
