@@ -374,3 +374,30 @@ var damageMutants = []mutant{
 	{"a repair takes another replica's damaged batch", "storage/scrub/patch.go", "|| b.CheckCRC() != nil || !p.fits(b)", "|| !ON && (b.CheckCRC() != nil || !p.fits(b))"},
 	{"a repaired segment loses its aborted transactions", "storage/scrub/rebuild.go", "	if !b.IsTransactional() {", "	if ON || !b.IsTransactional() {"},
 }
+
+// removeBatch leaves a gap in every replica's first segment, like a compaction that left no trace.
+func (r *tableRun) removeBatch(n int) {
+	for _, m := range r.Brokers() {
+		path := r.segmentFile(m, 0)
+		r.whileDown(m, func() {
+			r.editFile(m, path+".log", func(b []byte) []byte { return slices.Delete(b, batchStart(b, n), batchStart(b, n+1)) })
+			r.must(errors.Join(m.machine.FS().Remove(path+".index"), m.machine.FS().Remove(path+".timeindex")))
+		})
+		r.awaitInSync()
+	}
+}
+
+// A gap that is still being checked when the log start offset passes it is not damage.
+func TestDeletedGapIsNotDamage(t *testing.T) {
+	r := newDamageRun(t, 1, "ottla.log.scrub.enable=false")
+	r.removeBatch(2)
+	leader, away, _ := r.roles()
+	r.must(r.Shutdown(away)) // its silence keeps the check open
+	r.logOf(leader).ReportDamage(0)
+	r.RunFor(time.Second)
+	r.must(r.logOf(leader).AdvanceStartFor(4, "the test deletes records"))
+	r.RunFor(10 * time.Second)
+	if _, n := leader.node.Conditions().Count(condition.DamagedReplica); n != 0 {
+		t.Error("the leader was reported as damaged")
+	}
+}

@@ -158,6 +158,8 @@ func (j *job) probe(holes []scrub.Hole, result probeResult) {
 		case err != nil:
 			j.fail(err)
 			return
+		case !h.Certain && h.To <= j.log.StartOffset():
+			// The range has been deleted since the survey, so no replica can show that it was damaged.
 		case o == filled:
 			result.fillable = append(result.fillable, *h)
 		case !h.Certain:
