@@ -47,6 +47,9 @@ func (b *Broker) Fetch(ctx *rpc.Context, req *protocol.FetchRequest, respond fun
 		// partition.
 		f.ReplicaID, req.SessionId, req.SessionEpoch = -1, 0, -1
 	}
+	if f.ReplicaID >= 0 && len(req.UnknownTags) > 0 {
+		b.replicas.FollowerOutOfSpace(f.ReplicaID, req.OutOfSpace())
+	}
 	c.addPartitions(req)
 	c.dropRepeated()
 	if req.IsolationLevel < 0 || req.IsolationLevel > 1 {

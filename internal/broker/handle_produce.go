@@ -242,6 +242,9 @@ var errProducerStateFull = &messageError{kerr.NotEnoughReplicas,
 	"the broker's producer state is at its memory limit, ottla.producer.state.max.bytes; " +
 		"retry later, and reuse producers instead of creating new ones"}
 
+var errDiskFull = &messageError{kerr.NotEnoughReplicas,
+	"the leader's log directory is out of disk space; retry later, or delete topics, lower retention or add space"}
+
 func (c *produceCall) fillPartition(
 	r *protocol.ProduceResponsePartitionProduceResponse, t *protocol.ProduceRequestTopicProduceData, index int32,
 	e *replica.AppendEntry,
@@ -257,6 +260,8 @@ func (c *produceCall) fillPartition(
 	}
 	if errors.Is(e.Err, producer.ErrMemoryLimit) {
 		e.Err = errProducerStateFull
+	} else if errors.Is(e.Err, replica.ErrDiskFull) {
+		e.Err = errDiskFull
 	}
 	var withMessage *messageError
 	if errors.As(e.Err, &withMessage) {

@@ -26,13 +26,14 @@ const (
 	frozen   = "frozen"
 	isolated = "isolated"
 	diskHung = "disk hung"
+	diskFull = "disk full"
 )
 
 // actions lists what can be done in each state.
 var actions = map[string][]string{
-	running: {"kill", "freeze", "isolate", "hang disk", "stop"}, starting: {"kill"}, stopping: {"kill"},
+	running: {"kill", "freeze", "isolate", "hang disk", "fill disk", "stop"}, starting: {"kill"}, stopping: {"kill"},
 	stopped: {"start", "corrupt"}, killed: {"start"}, frozen: {"thaw", "kill"}, isolated: {"reconnect", "kill"},
-	diskHung: {"heal disk", "kill"},
+	diskHung: {"heal disk", "kill"}, diskFull: {"heal disk", "kill"},
 }
 
 // lab implements console.Lab.
@@ -102,7 +103,7 @@ func (c *Cluster) OpenConsole(listener string) (*console.Console, error) {
 func (l *lab) bestView() *inspect.Inspector {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, state := range []string{running, stopping, diskHung, isolated} {
+	for _, state := range []string{running, diskFull, stopping, diskHung, isolated} {
 		for _, n := range l.c.Nodes {
 			if i := n.Inspector(); i != nil && l.subjects[n.ID].state == state {
 				l.vantage = i
@@ -151,6 +152,10 @@ func (l *lab) Do(id int32, action string) error {
 	case "hang disk":
 		s.env.HangDisk()
 		s.state = diskHung
+	case "fill disk":
+		s.env.FillDisk()
+		s.state = diskFull
+		go n.CheckDiskSpace()
 	case "thaw", "reconnect", "heal disk":
 		s.heal()
 	case "corrupt":
@@ -206,7 +211,7 @@ func (l *lab) close() {
 	margin := 0 // running voters minus the others
 	for _, n := range l.c.Nodes {
 		s := l.subjects[n.ID]
-		if s.state == frozen || s.state == isolated || s.state == diskHung {
+		if s.state == frozen || s.state == isolated || s.state == diskHung || s.state == diskFull {
 			s.heal()
 		}
 		if n.Controller && (s.state == running || s.state == starting) {

@@ -186,6 +186,16 @@ func (n *Node) Leader() (int32, bool) {
 	return id, id >= 0
 }
 
+// CheckDiskSpace makes a running node measure its free disk space now.
+func (n *Node) CheckDiskSpace() {
+	n.mu.Lock()
+	life := n.life
+	n.mu.Unlock()
+	if life != nil {
+		life.node.CheckDiskSpace()
+	}
+}
+
 // Config returns the node's settings.
 func (n *Node) Config() *config.Node { return n.cfg }
 

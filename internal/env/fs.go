@@ -34,6 +34,8 @@ type FS interface {
 	Lock(name string) (io.Closer, error)
 	// Usage returns the total and the available bytes of the volume that holds dir.
 	Usage(dir string) (total, usable int64, err error)
+	// IsNoSpace reports whether a call has failed because the disk is full or a quota is exceeded.
+	IsNoSpace(err error) bool
 	// FileLimit returns the number of files and sockets that the process may have open.
 	FileLimit() int
 }

@@ -22,6 +22,7 @@ func (n *Node) Start(onStarted func(error)) {
 		"cluster", n.ensemble.ClusterID, "listeners", logattr.List(listeners))
 	n.reportStaticSettings()
 	n.loader.AddPublisher(n.settings)
+	n.space.Start()
 	n.quorum.Start()
 	n.serveEarlyListeners()
 	if n.controllerRegistration != nil {
@@ -85,6 +86,7 @@ func (n *Node) Shutdown(done func()) {
 	if !firstCall {
 		return
 	}
+	n.space.Stop()
 	if n.broker == nil {
 		n.shutDownQuorum()
 		return
@@ -133,6 +135,7 @@ func (n *Node) shutDownQuorum() {
 		if n.broker == nil {
 			n.logs.Abandon() // a dedicated controller has no logs; only unlock its directories
 		}
+		n.space.Close()
 		n.unlockMetadataDir()
 		n.security.Close()
 		n.telemetry.Close()

@@ -32,6 +32,7 @@ import (
 	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
 	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/space"
 	"github.com/ottla-io/ottla/internal/telemetry"
 	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -86,6 +87,7 @@ type Node struct {
 	telemetry              *telemetry.Service // nil without a collector
 
 	conditions *condition.Set
+	space      *space.Monitor  // nil if the reserve is off
 	leadership *replaced.Watch // nil without the broker role, or if the check is off
 
 	security      *security.Endpoints
@@ -164,7 +166,7 @@ func (n *Node) open() error {
 			cfg.Listeners = append(cfg.Listeners, raft.Endpoint{Name: e.Name, Host: e.Host, Port: e.Port})
 		}
 	}
-	if n.quorum, err = raft.Open(n.env, cfg); err != nil {
+	if n.quorum, err = raft.Open(n.storageEnv(), cfg); err != nil {
 		return err
 	}
 	n.wire()
@@ -174,7 +176,9 @@ func (n *Node) open() error {
 
 // openLogManager locks the directories. It does not load the logs.
 func (n *Node) openLogManager() error {
+	n.watchSpace()
 	o := logdir.ManagerOptionsFrom(n.cfg)
+	o.Space = n.space
 	o.Settings = func(topic string) config.Topic { return n.image().Configs.Topic(n.cfg, topic) }
 	o.OnOffline, o.Producers = n.onDirectoryOffline, producer.NewLedger(n.budgets.producers)
 	cordoned := n.cfg.CordonedLogDirs()
@@ -187,11 +191,11 @@ func (n *Node) openLogManager() error {
 		}
 	}
 	var err error
-	n.logs, err = logdir.OpenManager(n.env, o)
+	n.logs, err = logdir.OpenManager(n.storageEnv(), o)
 	if err != nil || n.isLogDir(n.cfg.MetadataLogDir) {
 		return err
 	}
-	n.metadataDirLock, err = logdir.LockDirectory(n.env.FS(), n.cfg.MetadataLogDir)
+	n.metadataDirLock, err = logdir.LockDirectory(n.storageEnv().FS(), n.cfg.MetadataLogDir)
 	return err
 }
 

@@ -19,6 +19,9 @@ type BrokerHeartbeatRequest struct {
 	WantShutDown          bool
 	OfflineLogDirs        []uuid.UUID // v1+, tag 0
 	CordonedLogDirs       []uuid.UUID // v2+, tag 1, null
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewBrokerHeartbeatRequest returns a message with the defaults of its schema.
@@ -93,7 +96,7 @@ func (m *BrokerHeartbeatRequest) encode(e *wire.Encoder, version int16) {
 		}
 		e.EndTag(s)
 	}
-	e.EndTags(&t, nil)
+	e.EndTags(&t, m.UnknownTags)
 }
 
 func (m *BrokerHeartbeatRequest) decode(d *wire.Decoder, version int16) {
@@ -133,7 +136,7 @@ func (m *BrokerHeartbeatRequest) decode(d *wire.Decoder, version int16) {
 				d.BadTag()
 			}
 		default:
-			d.Skip(size)
+			m.UnknownTags = d.KeepTag(m.UnknownTags, tag, size)
 		}
 	}
 }
@@ -147,6 +150,9 @@ type BrokerHeartbeatResponse struct {
 	IsCaughtUp     bool
 	IsFenced       bool // default true
 	ShouldShutDown bool
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewBrokerHeartbeatResponse returns a message with the defaults of its schema.
@@ -197,7 +203,8 @@ func (m *BrokerHeartbeatResponse) encode(e *wire.Encoder, version int16) {
 	e.Bool(m.IsCaughtUp)
 	e.Bool(m.IsFenced)
 	e.Bool(m.ShouldShutDown)
-	e.NoTags()
+	t := e.BeginTags()
+	e.EndTags(&t, m.UnknownTags)
 }
 
 func (m *BrokerHeartbeatResponse) decode(d *wire.Decoder, version int16) {
@@ -207,5 +214,5 @@ func (m *BrokerHeartbeatResponse) decode(d *wire.Decoder, version int16) {
 	m.IsCaughtUp = d.Bool()
 	m.IsFenced = d.Bool()
 	m.ShouldShutDown = d.Bool()
-	d.SkipTags()
+	m.UnknownTags = d.KeepTags()
 }

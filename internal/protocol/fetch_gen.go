@@ -26,6 +26,9 @@ type FetchRequest struct {
 	// What leaves the session.
 	ForgottenTopicsData []FetchRequestForgottenTopic // v7+
 	RackId              string                       // v11+, ignorable
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewFetchRequest returns a message with the defaults of its schema.
@@ -123,7 +126,11 @@ func (m *FetchRequest) encode(e *wire.Encoder, version int16) {
 			m.ReplicaState.encode(e, version)
 			e.EndTag(s)
 		}
-		e.EndTags(&t, nil)
+		e.EndTags(&t, m.UnknownTags)
+	} else {
+		if len(m.UnknownTags) != 0 {
+			e.Lost("UnknownTags")
+		}
 	}
 }
 
@@ -144,7 +151,7 @@ func (m *FetchRequest) decode(d *wire.Decoder, version int16) {
 		m.SessionEpoch = d.Int32()
 	}
 	if n := d.ArrayLen(3, flex); n > 0 {
-		a := make([]FetchRequestFetchTopic, 0, d.Cap(n, 56))
+		a := make([]FetchRequestFetchTopic, 0, d.Cap(n, 80))
 		for i := 0; i < n && !d.Failed(); i++ {
 			a = append(a, FetchRequestFetchTopic{})
 			a[i].decode(d, version)
@@ -153,7 +160,7 @@ func (m *FetchRequest) decode(d *wire.Decoder, version int16) {
 	}
 	if version >= 7 {
 		if n := d.ArrayLen(3, flex); n > 0 {
-			a := make([]FetchRequestForgottenTopic, 0, d.Cap(n, 56))
+			a := make([]FetchRequestForgottenTopic, 0, d.Cap(n, 80))
 			for i := 0; i < n && !d.Failed(); i++ {
 				a = append(a, FetchRequestForgottenTopic{})
 				a[i].decode(d, version)
@@ -177,7 +184,7 @@ func (m *FetchRequest) decode(d *wire.Decoder, version int16) {
 					d.BadTag()
 				}
 			default:
-				d.Skip(size)
+				m.UnknownTags = d.KeepTag(m.UnknownTags, tag, size)
 			}
 		}
 	}

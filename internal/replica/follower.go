@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -72,19 +73,21 @@ func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protoco
 			}
 		}
 		if b := appendableBatches(d.Records, leaderEpoch); len(b) > 0 {
-			if err := appendCopied(log, b); err != nil {
+			// On a full disk, the leader's log start offset still applies, since it may free space.
+			if err = appendCopied(log, b); err == nil {
+				p.m.Traffic.ReplicationBytesIn.Add(int64(len(b)))
+			} else if !errors.Is(err, ErrDiskFull) {
 				return err
 			}
-			p.m.Traffic.ReplicationBytesIn.Add(int64(len(b)))
 		}
 		if highWatermark := min(d.HighWatermark, log.EndOffset()); highWatermark > log.HighWatermark() {
 			log.SetHighWatermark(highWatermark)
 		}
 		log.NotePartitionStart(d.LogStartOffset)
 		if start := min(d.LogStartOffset, log.HighWatermark()); start > log.StartOffset() {
-			return log.AdvanceStartFor(start, "the leader's log start offset moved")
+			return cmp.Or(log.AdvanceStartFor(start, "the leader's log start offset moved"), err)
 		}
-		return nil
+		return err
 	})
 	if startOverReason != "" {
 		err = p.StartOver(leaderEpoch, startOverReason)

@@ -215,7 +215,9 @@ func (m *mover) onError(mv *move, err error) {
 		m.remove(mv)
 		return
 	}
-	m.manager.env.Logger().Error("Cannot copy a replica to its new directory; retrying",
-		"topic", mv.p.Topic, "partition", mv.p.Index, "error", err)
+	if !errors.Is(err, ErrDiskFull) { // the directory reports that itself
+		m.manager.env.Logger().Error("Cannot copy a replica to its new directory; retrying",
+			"topic", mv.p.Topic, "partition", mv.p.Index, "error", err)
+	}
 	mv.backoffUntil = m.manager.env.Monotonic() + m.manager.cfg.MoveBackoff
 }

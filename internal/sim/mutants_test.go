@@ -57,6 +57,7 @@ var mutantsByTest = map[string][]mutant{
 	"TestTiered.*(OldRetention|Uploaded)": tieredSafetyMutants,
 
 	"TestOutdatedLeader": replacedMutants,
+	"TestFullDisk":       fullDiskMutants,
 }
 
 func allMutants() []mutant { return slices.Concat(slices.Collect(maps.Values(mutantsByTest))...) }

@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/index"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/segment"
+	"github.com/ottla-io/ottla/internal/storage/space"
 )
 
 // AppendInfo is Kafka's LogAppendInfo: the result of an append.
@@ -47,7 +48,7 @@ func (e *RecordValidationError) Unwrap() error { return e.Cause }
 //
 // Errors: those of record validation, which wrap *record.Error; MESSAGE_TOO_LARGE;
 // RECORD_LIST_TOO_LARGE; OUT_OF_ORDER_SEQUENCE_NUMBER; INVALID_PRODUCER_EPOCH; INVALID_TXN_STATE;
-// TRANSACTION_COORDINATOR_FENCED; KAFKA_STORAGE_ERROR if the directory has failed.
+// TRANSACTION_COORDINATOR_FENCED; KAFKA_STORAGE_ERROR if the directory has failed; ErrDiskFull.
 func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (AppendInfo, error) {
 	cfg := l.cfg.Load()
 	a := leaderAppend{tp: l.tp, cfg: cfg, origin: o.Origin, now: l.env.Now().UnixMilli(), info: AppendInfo{AppendTime: -1}}
@@ -70,6 +71,9 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 		a.info.BaseOffset, a.info.LastOffset = original.FirstOffset(), original.LastOffset
 		a.info.AppendTime, a.info.Duplicate = original.Timestamp, true
 		return a.info, nil
+	}
+	if err := l.admit(a.batch, space.Produced); err != nil {
+		return a.info, err
 	}
 	if err := l.producers.Admit(a.batch.ProducerID(), a.batch.BaseSequence(), o, a.now); err != nil {
 		return a.info, err
@@ -219,6 +223,9 @@ func (l *Log) appendAsFollower(b []byte, deferFlush bool) error {
 	if first := record.Batch(b); len(b) > 0 && first.BaseOffset() < l.published.end {
 		return fmt.Errorf("batch at offset %d is below the log end offset %d of %s: %w",
 			first.BaseOffset(), l.published.end, l.tp, kerr.OffsetOutOfRange)
+	}
+	if err := l.admit(b, space.Replicated); err != nil {
+		return err
 	}
 	return l.write(b, l.env.Now().UnixMilli(), deferFlush)
 }

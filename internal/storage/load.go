@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/segment"
+	"github.com/ottla-io/ottla/internal/storage/space"
 	"github.com/ottla-io/ottla/internal/storage/stall"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -52,6 +53,8 @@ type LogOptions struct {
 	FlushTimes *latency.Histogram
 	// Stalls, which may be nil, measures how long appends wait for the disk.
 	Stalls *stall.Meter
+	// Space, which may be nil, refuses appends while the disk is full.
+	Space *space.Volume
 	// Producers, which may be nil, accounts for the memory of the log's producer state.
 	Producers *producer.Ledger
 	// ReadErrors, which may be nil, counts the reads that fail with an I/O error.
@@ -79,7 +82,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 		env: e, fsys: e.FS(), files: o.Files, logger: e.Logger(),
 		tp: o.TopicPartition, topicID: o.TopicID, dir: o.Dir, keepIndexes: o.KeepIndexes, gapless: o.Gapless,
 		onFailure: o.OnFailure, onDirty: o.OnDirty, onCheckpointsStale: o.OnCheckpointsStale, onRemoval: o.OnRemoval,
-		flushTimes: o.FlushTimes, stalls: o.Stalls, readErrors: o.ReadErrors, onDamage: o.OnDamage,
+		flushTimes: o.FlushTimes, stalls: o.Stalls, space: o.Space, readErrors: o.ReadErrors, onDamage: o.OnDamage,
 		producers: producer.NewState(o.Config.ProducerExpiry),
 	}
 	l.producers.Ledger = o.Producers

@@ -19,6 +19,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/segment"
+	"github.com/ottla-io/ottla/internal/storage/space"
 	"github.com/ottla-io/ottla/internal/storage/stall"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -43,6 +44,7 @@ type Log struct {
 	onDamage           func(l *Log, base int64) bool
 	onRemoval          func(Removal)
 	stalls             *stall.Meter
+	space              *space.Volume
 	flushTimes         *latency.Histogram
 	readErrors         *atomic.Int64
 
@@ -364,9 +366,10 @@ func (l *Log) ExpireProducers(nowMs int64) {
 }
 
 // failOnError fails the log permanently if err, which must be a disk error, is not nil. It returns
-// nil only if err is nil and the log has not failed earlier. mu is held.
+// nil only if err is nil and the log has not failed earlier. ErrDiskFull is returned without
+// failing the log, because that write has been undone. mu is held.
 func (l *Log) failOnError(err error) error {
-	if err == nil || l.failure != nil {
+	if err == nil || l.failure != nil || errors.Is(err, ErrDiskFull) {
 		return errors.Join(l.failure, err)
 	}
 	l.failure = fmt.Errorf("log of %s: %w: %w", l.tp, kerr.KafkaStorageError, err)

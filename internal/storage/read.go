@@ -203,7 +203,7 @@ func (l *Log) pinRegion(v view, s *segment.Segment, position, size, segmentEnd i
 	}
 	l.cachePosition(v, readPosition{next, s, end})
 	return Slice{
-		File: file.File, Pos: position, Len: int(end - position), Next: next, Pin: file,
+		File: env.UnwrapFile(file.File), Pos: position, Len: int(end - position), Next: next, Pin: file,
 		EndsSegment: end == size && s != v.active(),
 	}, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/storage/segment"
+	"github.com/ottla-io/ottla/internal/storage/space"
 )
 
 // AdvanceStart raises the log start offset. Records below it are no longer served, and retention
@@ -62,6 +63,9 @@ func (l *Log) DeleteOldSegments(nowMs int64) error {
 		return nil
 	}
 	n, reason := l.countDeletable(nowMs, cfg)
+	if n == len(l.published.segments) && !l.space.Allows(space.Essential) {
+		n-- // deleting the active segment needs a new one, so the others must free some space first
+	}
 	if n == 0 {
 		return nil
 	}

@@ -217,7 +217,7 @@ func (l *Log) restartAt(offset int64, reason string) error {
 }
 
 // removeSegments renames the segments' files to *.deleted now, and removes them after
-// file.delete.delay.ms. mu and flushMu are held.
+// file.delete.delay.ms, or when the disk is full. mu and flushMu are held.
 func (l *Log) removeSegments(segments []*segment.Segment) error {
 	if len(segments) == 0 {
 		return nil
@@ -231,7 +231,7 @@ func (l *Log) removeSegments(segments []*segment.Segment) error {
 		l.unsynced = slices.DeleteFunc(l.unsynced, func(u *segment.Segment) bool { return u == s })
 	}
 	segments = slices.Clone(segments)
-	l.env.AfterFunc(l.cfg.Load().DeleteDelay, func() {
+	l.space.RemoveAfter(l.env, l.cfg.Load().DeleteDelay, func() {
 		for _, s := range segments {
 			if err := s.RemoveMarked(); err != nil {
 				l.logger.Warn("Cannot remove the files of a deleted segment; the next start will retry",

@@ -4,8 +4,26 @@ package process
 // Reads go on, and so does everything that does not wait for a write.
 func (e *Env) HangDisk() { e.gate.update(func() { e.gate.diskHung = true }) }
 
-// ResumeDisk undoes HangDisk. The blocked writes then complete.
-func (e *Env) ResumeDisk() { e.gate.update(func() { e.gate.diskHung = false }) }
+// FillDisk makes the node's disks report that they are almost full until ResumeDisk, as if another
+// program had filled them. It uses no space, and writes still succeed.
+func (e *Env) FillDisk() { e.gate.update(func() { e.gate.diskFull = true }) }
+
+// ResumeDisk undoes HangDisk and FillDisk. The blocked writes then complete.
+func (e *Env) ResumeDisk() { e.gate.update(func() { e.gate.diskHung, e.gate.diskFull = false, false }) }
+
+// leftOnFullDisk is the free space after FillDisk. It is far below the default reserve.
+const leftOnFullDisk = 4 << 20
+
+func (f *fileSystem) Usage(dir string) (total, usable int64, err error) {
+	total, usable, err = f.FS.Usage(dir)
+	g := f.e.gate
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.diskFull {
+		usable = min(usable, leftOnFullDisk)
+	}
+	return total, usable, err
+}
 
 // awaitWritable is awaitThaw for a change to a file: it also blocks while the disk hangs.
 func (g *gate) awaitWritable() bool {

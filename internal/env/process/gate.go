@@ -9,6 +9,7 @@ type gate struct {
 	changed  sync.Cond
 	frozen   bool
 	diskHung bool
+	diskFull bool
 	killed   bool
 	cutAll   bool            // the node is cut off from the whole network
 	cutAddrs map[string]bool // outbound connections to these addresses are cut off

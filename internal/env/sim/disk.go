@@ -441,6 +441,8 @@ func (f fileSystem) Usage(dir string) (total, usable int64, err error) {
 	return f.d.faults.Capacity, max(f.d.faults.Capacity-f.d.used, 0), nil
 }
 
+func (f fileSystem) IsNoSpace(err error) bool { return errors.Is(err, syscall.ENOSPC) }
+
 func (f fileSystem) FileLimit() int { return math.MaxInt32 }
 
 // info implements fs.FileInfo.

@@ -61,6 +61,7 @@ type partitionState struct {
 	staleLeaderRetries int           // consecutive responses in which the leader did not know yet that it leads
 	outOfRange         bool          // the leader does not have the fetch offset
 	caughtUp           bool          // the last response brought the log up to the high watermark
+	outOfSpace         bool          // the log has refused the last response's records, because its disk is full
 	removed            bool          // the fetcher no longer follows the partition
 	dirty              bool          // the partition is in fetcher.dirty
 	inSession          bool          // the leader's fetch session contains the partition

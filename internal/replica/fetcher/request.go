@@ -59,6 +59,7 @@ func (f *fetcher) buildRequest(ready []*partitionState, version int16) *protocol
 	}
 	req.MinBytes, req.MaxBytes = int32(cfg.MinBytes), int32(cfg.MaxBytes)
 	req.SessionId, req.SessionEpoch = f.sessionID, f.sessionEpoch
+	req.SetOutOfSpace(f.outOfSpace())
 	for _, state := range f.dirty {
 		if state.inSession && (state.backoffUntil > 0 || state.outOfRange) {
 			f.toForget = append(f.toForget, state)

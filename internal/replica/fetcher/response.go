@@ -92,6 +92,11 @@ func (f *fetcher) handlePartition(state *partitionState, data *protocol.FetchRes
 	if err == nil {
 		err = f.checkProgress(state, len(data.Records) > 0 || data.DivergingEpoch.EndOffset >= 0)
 	}
+	state.outOfSpace = false
+	if errors.Is(err, replica.ErrDiskFull) {
+		f.onDiskFull(state)
+		return
+	}
 	if err != nil {
 		f.onPartitionError(state, err)
 		return

@@ -224,6 +224,7 @@ func (c *Cleaner) finishPass(id int, l *storage.Log, p *pass, err error) {
 		c.host.Cleaned(l)
 		p.report()
 	case errors.Is(err, storage.ErrCleaningAborted) || l.Unusable(): // the log was truncated, moved or closed
+	case errors.Is(err, storage.ErrDiskFull): // the new segment is removed, and a later pass tries again
 	case isCorruption(err):
 		c.env.Logger().Warn("Stopped compacting a log with damaged records; shut the node down and run ottla storage check",
 			"partition", l.TopicPartition(), "error", err)

@@ -66,7 +66,7 @@ func (m *Manager) remove(tp storage.TopicPartition, future bool, suffix, reason 
 		return nil
 	}
 	m.events.log(logDeleted, tp, reason, "dir", e.dir.Path, "bytes", e.log.Size())
-	m.env.AfterFunc(m.dynamic.Load().deleteDelay, func() { m.removeSubdir(path) })
+	m.removeLater(path)
 	return nil
 }
 

@@ -139,6 +139,9 @@ func (m *Manager) onDirectories(fn func(*directory) error) func() {
 			if m.Stopped() {
 				return
 			}
+			if !m.canCheckpoint(d) {
+				continue
+			}
 			if err := fn(d); err != nil {
 				m.fail(d, err)
 			}
@@ -152,6 +155,9 @@ func (m *Manager) CheckpointHighWatermarks() error {
 	m.ReportSummaries() // moves between directories have no other operation that logs their summary soon
 	var errs []error
 	for _, d := range m.online() {
+		if !m.canCheckpoint(d) {
+			continue
+		}
 		if err := m.writeHighWatermarks(d); err != nil {
 			m.fail(d, err)
 			errs = append(errs, err)

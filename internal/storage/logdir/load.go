@@ -231,7 +231,7 @@ func (ld *directoryLoad) openSubdir(name string) (*storage.Log, error) {
 	m, path := ld.m, filepath.Join(ld.d.Path, name)
 	switch {
 	case strings.HasSuffix(name, layout.DeleteDirSuffix):
-		m.env.AfterFunc(m.dynamic.Load().deleteDelay, func() { m.removeSubdir(path) })
+		m.removeLater(path)
 		return nil, nil
 	case strings.HasSuffix(name, layout.StrayDirSuffix) && m.loadSetAside(path):
 		return nil, nil

@@ -18,6 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/cleaner"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/producer"
+	"github.com/ottla-io/ottla/internal/storage/space"
 	"github.com/ottla-io/ottla/internal/storage/stall"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -42,6 +43,8 @@ type ManagerOptions struct {
 	OpenFiles             int // the limit on the logs' open files; 0 for the default
 	// Producers, which may be nil, bounds the producer state of all logs.
 	Producers *producer.Ledger
+	// Space, which may be nil, keeps a reserve on each disk. The Manager's Env must have its FS.
+	Space *space.Monitor
 
 	// OnOffline is called, on any goroutine, when a directory has failed. logs lists the partitions
 	// whose logs it held, and futures those that were being moved into it. Both are sorted.

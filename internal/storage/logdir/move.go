@@ -147,7 +147,7 @@ func (m *Manager) Replace(tp storage.TopicPartition) (*storage.Log, error) {
 		return l, err
 	}
 	m.events.log(moveFinished, tp, "", "from", current.dir.Path, "to", future.dir.Path)
-	m.env.AfterFunc(m.dynamic.Load().deleteDelay, func() { m.removeSubdir(deletedPath) })
+	m.removeLater(deletedPath)
 	m.queue.Post("checkpoints after a move", func() { m.checkpointMove(current.dir, future.dir) })
 	return l, nil
 }

@@ -188,6 +188,7 @@ func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, e
 	o.Files, o.OnDirty, o.Stalls = m.files, m.markDirty, dir.stalls
 	o.FlushTimes, o.ReadErrors, o.Producers = &m.FlushTimes, &m.ReadErrors, m.opts.Producers
 	o.OnRemoval, o.OnDamage = m.events.removal, m.reportDamage
+	o.Space = m.opts.Space.Volume(dir.Path)
 	return storage.OpenLog(m.env, o)
 }
 

@@ -59,7 +59,7 @@ func (m *Manager) moveAside(e *entry, reason string) error {
 	if m.HasSetAside(topicID, tp.Partition) {
 		path := filepath.Join(e.dir.Path, layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), layout.DeleteDirSuffix))
 		m.events.log(logDeleted, tp, reason, "dir", e.dir.Path, "bytes", e.log.Size())
-		m.env.AfterFunc(m.dynamic.Load().deleteDelay, func() { m.removeSubdir(path) })
+		m.removeLater(path)
 		return e.log.MoveTo(path)
 	}
 	path := filepath.Join(e.dir.Path, layout.SetAsideDir(tp, topicID))
@@ -96,7 +96,7 @@ func (m *Manager) DeleteSetAside(tp storage.TopicPartition, topicID uuid.UUID, r
 		return
 	}
 	m.events.log(logDeleted, tp, reason, "dir", path)
-	m.env.AfterFunc(m.dynamic.Load().deleteDelay, func() { m.removeSubdir(deleted) })
+	m.removeLater(deleted)
 }
 
 // warnOfOrphanedSetAside warns of the logs that were set aside for a partition which no longer has a

@@ -59,7 +59,7 @@ func (w *window) bytes(position, n int64) ([]byte, error) {
 // damaged.
 func (w *window) fill(h *filecache.Handle) error {
 	readAt := h.ReadAt
-	if f, ok := h.File.(env.UncachedReader); ok && w.uncached {
+	if f, ok := env.UnwrapFile(h.File).(env.UncachedReader); ok && w.uncached {
 		readAt = f.ReadUncached
 	}
 	if n, _ := readAt(w.buf, w.start); n == len(w.buf) {

@@ -250,7 +250,7 @@ func (s *Segment) Append(b []byte, indexInterval int) error {
 		f.Reserve(position, s.Reserved)
 	}
 	if _, err := f.WriteAt(b, position); err != nil {
-		return fmt.Errorf("write segment %s at %d: %w", s.Path(layout.LogSuffix), position, err)
+		return s.undoWrite(f, position, err)
 	}
 	for rest := record.Batch(b); len(rest) > 0; {
 		n := rest.Length()

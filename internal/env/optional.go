@@ -1,0 +1,23 @@
+package env
+
+import "time"
+
+// Sleeper is an Env whose callers can block, which those of the simulator cannot.
+type Sleeper interface {
+	// Sleep blocks the calling goroutine, as a slow disk would.
+	Sleep(d time.Duration)
+}
+
+// FileWrapper is a File that adds something to the writes of another.
+type FileWrapper interface {
+	Unwrap() File
+}
+
+// UnwrapFile returns the file below a FileWrapper, and any other file as it is. Readers need it for
+// what only the operating system's files can do, such as sendfile.
+func UnwrapFile(f File) File {
+	if w, ok := f.(FileWrapper); ok {
+		return w.Unwrap()
+	}
+	return f
+}

@@ -1,0 +1,12 @@
+package real
+
+import (
+	"errors"
+
+	"golang.org/x/sys/windows"
+)
+
+func (osFS) IsNoSpace(err error) bool {
+	return errors.Is(err, windows.ERROR_DISK_FULL) || errors.Is(err, windows.ERROR_HANDLE_DISK_FULL) ||
+		errors.Is(err, windows.ERROR_DISK_QUOTA_EXCEEDED)
+}

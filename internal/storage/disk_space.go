@@ -1,0 +1,36 @@
+package storage
+
+import (
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/space"
+)
+
+// ErrDiskFull is the error of an append that was refused or undone for lack of space. The log stays
+// usable.
+var ErrDiskFull = space.ErrFull
+
+// holdsClusterState reports whether a topic is needed to consume, to end transactions or to free
+// space. Such a topic may use the disk's reserve.
+func holdsClusterState(topic string) bool {
+	switch topic {
+	case "__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata":
+		return true
+	}
+	return false
+}
+
+// admit returns ErrDiskFull if the disk has too little space to append the batches in b, which have
+// priority p unless they are essential.
+func (l *Log) admit(b []byte, p space.Priority) error {
+	if l.space.Admit(p) == nil {
+		return nil
+	}
+	if !holdsClusterState(l.tp.Topic) {
+		for ; len(b) > 0; b = b[record.Batch(b).Length():] {
+			if batch := record.Batch(b); batch.IsLegacy() || !batch.IsControl() {
+				return ErrDiskFull
+			}
+		}
+	}
+	return l.space.Admit(space.Essential)
+}
