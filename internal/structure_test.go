@@ -47,6 +47,7 @@ record < storage/producer;
 env, kerr, storage/layout < storage/space;
 record, storage/index, storage/space < storage/segment;
 storage/segment, storage/checkpoint, storage/producer < storage/check, storage;
+env < clock < controller;
 env < storage/stall;
 storage/compaction, storage/stall, latency < storage < storage/cleaner < storage/logdir;
 env/real, config < storage/storagetest;

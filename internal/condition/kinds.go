@@ -53,8 +53,8 @@ var Kinds = []Description{
 	},
 	{
 		Kind:    DoubtedLogStart,
-		Summary: "No other replica has confirmed the checkpointed log start offset, so its deletion is suspended",
-		Remedy:  "Start the other replicas",
+		Summary: "A checkpointed log start offset was too high, so the broker ignored it and deleted nothing",
+		Remedy:  "Check the disk and what wrote log-start-offset-checkpoint; the broker rewrites the file",
 	},
 	{
 		Kind:    ClockDisagrees,

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
+	"github.com/ottla-io/ottla/internal/clock"
 	"github.com/ottla-io/ottla/internal/controller/cluster"
 	"github.com/ottla-io/ottla/internal/controller/demotion"
 	"github.com/ottla-io/ottla/internal/controller/earlyfencing"
@@ -39,6 +40,8 @@ type Controller struct {
 	logger *slog.Logger
 	quorum Quorum
 	queue  env.Queue
+
+	clocks clock.Poll
 
 	state *state
 	// activeEpoch is the raft epoch in which this controller is active, or -1 on a standby.

@@ -55,6 +55,7 @@ func (c *Controller) BrokerHeartbeat(ctx *rpc.Context, req *protocol.BrokerHeart
 	}
 
 	var transition cluster.Transition
+	brokerClock := req.Clock()
 	reportsLogs := protocol.ReportsLogs(ctx.ClientID)
 	compute := operation.Sliced(func() (resp *protocol.BrokerHeartbeatResponse, steps operation.Steps, err error) {
 		c.state.replication.SetReportsLogs(broker, reportsLogs)
@@ -73,6 +74,9 @@ func (c *Controller) BrokerHeartbeat(ctx *rpc.Context, req *protocol.BrokerHeart
 				resp.ErrorCode, _ = operation.CodeAndMessage(err)
 			} else {
 				c.earlyFencing.OnHeartbeat(ctx, broker)
+				if !brokerClock.IsZero() {
+					resp.SetClusterTime(c.clocks.Exchange(c.env, c.cfg.NodeID, broker.ID, brokerClock))
+				}
 			}
 			respond(resp)
 		})

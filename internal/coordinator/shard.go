@@ -87,6 +87,9 @@ func (sh *Shard) Env() env.Env { return sh.env }
 // Now is the wall clock.
 func (sh *Shard) Now() time.Time { return sh.env.Now() }
 
+// ExpiryTime replaces Now in deciding what is old enough to be deleted; see env.ExpiryTime.
+func (sh *Shard) ExpiryTime() time.Time { return env.ExpiryTime(sh.env) }
+
 // Logger names the partition.
 func (sh *Shard) Logger() *slog.Logger { return sh.logger }
 

@@ -21,3 +21,18 @@ func UnwrapFile(f File) File {
 	}
 	return f
 }
+
+// ExpiryClock is an Env that may distrust its wall clock.
+type ExpiryClock interface {
+	// ExpiryTime is never after Now.
+	ExpiryTime() time.Time
+}
+
+// ExpiryTime returns the time to use in place of Now when deciding whether data is old enough to be
+// deleted. It is earlier than Now while the node doubts its clock.
+func ExpiryTime(e Env) time.Time {
+	if c, ok := e.(ExpiryClock); ok {
+		return c.ExpiryTime()
+	}
+	return e.Now()
+}

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/storage/space"
@@ -13,6 +15,8 @@ type diskEnv struct {
 }
 
 func (e diskEnv) FS() env.FS { return e.fsys }
+
+func (e diskEnv) ExpiryTime() time.Time { return env.ExpiryTime(e.Env) }
 
 // watchSpace creates the monitor of the node's directories, unless ottla.log.disk.reserve.enable is
 // off.

@@ -87,6 +87,7 @@ type Node struct {
 	telemetry              *telemetry.Service // nil without a collector
 
 	conditions *condition.Set
+	hasPeers   atomic.Bool     // the metadata has listed another broker
 	space      *space.Monitor  // nil if the reserve is off
 	leadership *replaced.Watch // nil without the broker role, or if the check is off
 
@@ -117,6 +118,7 @@ func Open(o Options) (*Node, error) {
 	}
 	n.conditions, n.budgets = condition.NewSet(n.env.Now), n.newBudgets()
 	n.initSettings()
+	n.guardClock()
 	if n.onFault == nil {
 		n.onFault = func(err error) { panic(fmt.Sprintf("node: %v", err)) }
 	}
@@ -178,7 +180,7 @@ func (n *Node) open() error {
 func (n *Node) openLogManager() error {
 	n.watchSpace()
 	o := logdir.ManagerOptionsFrom(n.cfg)
-	o.Space = n.space
+	o.Space, o.Conditions = n.space, n.conditions
 	o.Settings = func(topic string) config.Topic { return n.image().Configs.Topic(n.cfg, topic) }
 	o.OnOffline, o.Producers = n.onDirectoryOffline, producer.NewLedger(n.budgets.producers)
 	cordoned := n.cfg.CordonedLogDirs()

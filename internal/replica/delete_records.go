@@ -37,6 +37,7 @@ type delayedDelete struct {
 // above the high watermark, NOT_LEADER_OR_FOLLOWER and REQUEST_TIMED_OUT.
 func (m *Manager) DeleteRecords(deletions []Deletion, timeout time.Duration, done func([]Deletion)) {
 	op := &delayedDelete{deletions: deletions, done: done}
+	var advanced []TopicPartition
 	for i := range deletions {
 		d := &deletions[i]
 		d.LowWatermark = -1
@@ -44,11 +45,15 @@ func (m *Manager) DeleteRecords(deletions []Deletion, timeout time.Duration, don
 			d.Err = d.Partition.advanceLogStart(d)
 			d.Partition.wake()
 		}
+		if d.Err == nil {
+			advanced = append(advanced, d.Partition.Name())
+		}
 		d.complete = d.Err != nil || d.LowWatermark >= d.Offset
 		if !d.complete {
 			op.incomplete++
 		}
 	}
+	m.logs.CheckpointLogStarts(advanced)
 	m.logs.ReportSummaries()
 	if op.incomplete == 0 {
 		done(deletions)
@@ -61,6 +66,11 @@ func (m *Manager) DeleteRecords(deletions []Deletion, timeout time.Duration, don
 		})
 		m.purgatory.Wait(&op.waiter, op, m.env.Monotonic()+max(timeout, 0))
 	}
+}
+
+// CheckpointLogStarts makes the log start offsets of the partitions durable. It blocks on the disk.
+func (m *Manager) CheckpointLogStarts(partitions []TopicPartition) {
+	m.logs.CheckpointLogStarts(partitions)
 }
 
 // advanceLogStart deletes the leader's records below d.Offset.

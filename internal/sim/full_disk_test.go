@@ -60,8 +60,7 @@ func (r *diskRun) produce(size int) error {
 	b.Append(r.client.Now().UnixMilli(), []byte("key"), []byte(value))
 	batch, err := b.Build()
 	r.must(err)
-	leader, _, _ := r.roles()
-	resp, err := r.request(leader, &protocol.ProduceRequest{Acks: -1, TimeoutMs: 3000, TopicData: []protocol.ProduceRequestTopicProduceData{
+	resp, err := r.request(r.leader(), &protocol.ProduceRequest{Acks: -1, TimeoutMs: 3000, TopicData: []protocol.ProduceRequestTopicProduceData{
 		{Name: workloadTopic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}}},
 	}}, 9)
 	if err == nil {

@@ -58,6 +58,7 @@ var mutantsByTest = map[string][]mutant{
 
 	"TestOutdatedLeader": replacedMutants,
 	"TestFullDisk":       fullDiskMutants,
+	"TestDeletionGuard":  deletionGuardMutants,
 }
 
 func allMutants() []mutant { return slices.Concat(slices.Collect(maps.Values(mutantsByTest))...) }

@@ -34,6 +34,7 @@ type LogOptions struct {
 	RecoveryPoint int64
 	StartOffset   int64 // from the checkpoint, or 0
 	StartKnown    bool  // the checkpoint has an entry for the log
+	CheckStart    bool  // StartOffset counts only as far as the leader epochs confirm it
 	// Gapless is set if every offset has a record, as in the metadata log. A gap between two
 	// segments then means that a crash has lost files, and recovery drops the segments after the
 	// gap.
@@ -83,7 +84,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 		tp: o.TopicPartition, topicID: o.TopicID, dir: o.Dir, keepIndexes: o.KeepIndexes, gapless: o.Gapless,
 		onFailure: o.OnFailure, onDirty: o.OnDirty, onCheckpointsStale: o.OnCheckpointsStale, onRemoval: o.OnRemoval,
 		flushTimes: o.FlushTimes, stalls: o.Stalls, space: o.Space, readErrors: o.ReadErrors, onDamage: o.OnDamage,
-		producers: producer.NewState(o.Config.ProducerExpiry),
+		producers: producer.NewState(o.Config.ProducerExpiry), checksStart: o.CheckStart,
 	}
 	l.producers.Ledger = o.Producers
 	if l.files == nil {
@@ -142,6 +143,7 @@ func (ld *loader) run() error {
 		// is then tiered, and needs the epochs to find its remote segments.
 		ld.rebuildEpochs = ld.opts.StartKnown && len(ld.segments) > 0 && ld.opts.StartOffset < ld.segments[0].Base
 	}
+	ld.checkStart()
 	l.start.Store(ld.opts.StartOffset)
 	if err := ld.loadSegments(); err != nil {
 		return err
@@ -156,6 +158,8 @@ func (ld *loader) run() error {
 	// epochs. Log.Claim drops those epochs once the real settings are known.
 	if !ld.opts.Config.Provisional {
 		l.epochs.TruncateStart(l.start.Load())
+	} else if ld.opts.CheckStart { // recovery has added the epochs of deleted records again
+		l.epochs.TruncateStart(ld.opts.StartOffset)
 	}
 	l.highWatermark.Store(max(l.start.Load(), ld.segments[0].Base))
 	l.recoveryPoint.Store(min(ld.opts.RecoveryPoint, ld.logEnd))

@@ -37,6 +37,7 @@ type Log struct {
 	logger  *slog.Logger
 	// These come from LogOptions, which documents them. The functions and pointers may be nil.
 	keepIndexes        bool
+	checksStart        bool
 	gapless            bool
 	onFailure          func(error)
 	onDirty            func(*Log)
@@ -117,6 +118,8 @@ type Log struct {
 	// partitionStart is the leader's log start offset plus one, or 0 if it is unknown; see
 	// NotePartitionStart.
 	partitionStart atomic.Int64
+	rejectedStart  int64       // see RejectedStart
+	startMoved     atomic.Bool // see StartMoved
 
 	// viewMu guards the fields below, and is held only briefly, so that readers never wait for a
 	// write.

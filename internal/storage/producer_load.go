@@ -70,7 +70,7 @@ func (l *Log) producersAt(offset int64) ([]byte, error) {
 // loadLatestSnapshot loads the newest readable snapshot at or below end into state, and returns its
 // offset, or -1. It passes the offsets of unreadable snapshots to discard.
 func (l *Log) loadLatestSnapshot(state *producer.State, end int64, discard func(offset int64) error) (int64, error) {
-	now := l.env.Now().UnixMilli()
+	now := env.ExpiryTime(l.env).UnixMilli()
 	for _, offset := range slices.Backward(slices.Clone(l.snapshots)) {
 		if offset > end {
 			continue

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/storage/segment"
 	"github.com/ottla-io/ottla/internal/storage/space"
@@ -36,6 +37,7 @@ func (l *Log) AdvanceStartFor(offset int64, reason string) error {
 	}
 	l.reportRemoval(Removal{Kind: StartAdvance, From: l.start.Load(), To: offset, Reason: reason})
 	l.start.Store(offset)
+	l.startMoved.Store(l.checksStart)
 	l.epochs.TruncateStart(offset)
 	if l.onDirty != nil {
 		l.onDirty(l)
@@ -169,9 +171,18 @@ func (l *Log) expired(s *segment.Segment, nowMs int64, cfg *LogConfig) bool {
 	if newestMs < 0 || s.EndsMidBatch {
 		newestMs = max(newestMs, s.ModifiedMs)
 	}
-	if newestMs > nowMs && l.futureTimestampWarned.Swap(s.Base+1) != s.Base+1 {
+	if l.isInFuture(newestMs, nowMs) && l.futureTimestampWarned.Swap(s.Base+1) != s.Base+1 {
 		l.logger.Warn("A future timestamp delays retention; check the producer's clock and message.timestamp.after.max.ms",
 			"partition", l.tp, "segment", s.Base, "timestamp", time.UnixMilli(newestMs).UTC().Format(time.RFC3339))
 	}
 	return nowMs-newestMs > cfg.RetentionMs
+}
+
+// isInFuture compares a timestamp with nowMs, which lags behind the wall clock while the node doubts
+// that clock.
+func (l *Log) isInFuture(timestampMs, nowMs int64) bool {
+	if timestampMs <= nowMs {
+		return false
+	}
+	return timestampMs-nowMs > l.env.Now().UnixMilli()-env.ExpiryTime(l.env).UnixMilli()
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/segment"
@@ -208,7 +209,11 @@ func (l *Log) StartCheckpoint() (offset int64, needed bool) {
 	if cfg.Provisional {
 		start = min(start, l.startIfTiered)
 	}
-	return start, cfg.Tier != nil || start != l.published.segments[0].Base
+	l.startMoved.Store(false)
+	if needed = cfg.Tier != nil || start != l.published.segments[0].Base; needed {
+		l.confirmStart(start)
+	}
+	return start, needed
 }
 
 // configure applies new settings, and adjusts the log start offset if they show that the log is
@@ -363,7 +368,7 @@ func (l *Log) RestartAfter(p Prefix) error {
 }
 
 func (l *Log) writePrefix(p Prefix) error {
-	if err := l.producers.LoadSnapshot(p.Snapshot, l.env.Now().UnixMilli()); err != nil {
+	if err := l.producers.LoadSnapshot(p.Snapshot, env.ExpiryTime(l.env).UnixMilli()); err != nil {
 		return err
 	}
 	l.updateFirstUnstable()

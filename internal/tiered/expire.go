@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/tiered/catalog"
 )
@@ -122,7 +123,8 @@ func (p *partition) retainedFrom(log *storage.Log) (start, size int64, err error
 // exceedsRetention reports whether a segment is too old, or the rest of the log too large.
 func (p *partition) exceedsRetention(log *storage.Log, s *catalog.Segment, rest int64) bool {
 	cfg := log.Config()
-	return cfg.Delete && (cfg.RetentionMs >= 0 && p.m.nowMs()-s.MaxTimestamp > cfg.RetentionMs || cfg.RetentionBytes >= 0 && rest >= cfg.RetentionBytes)
+	age := env.ExpiryTime(p.m.env).UnixMilli() - s.MaxTimestamp
+	return cfg.Delete && (cfg.RetentionMs >= 0 && age > cfg.RetentionMs || cfg.RetentionBytes >= 0 && rest >= cfg.RetentionBytes)
 }
 
 // garbage is a segment that no replica needs.

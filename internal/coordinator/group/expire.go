@@ -9,7 +9,7 @@ import (
 // left (KIP-211). It runs every offsets.retention.check.interval.ms.
 func (s *shard) expireOffsets() {
 	s.expirationTimer.Reset(s.cfg.RetentionCheckInterval)
-	nowMs := s.nowMs()
+	nowMs := s.rt.ExpiryTime().UnixMilli()
 	var records []coordinator.Record
 	for _, g := range s.sortedGroups() {
 		// Skip share groups: their progress is in __share_group_state, and Kafka never expires it.

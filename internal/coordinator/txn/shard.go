@@ -177,7 +177,7 @@ func (s *shard) abortTimedOut() {
 // expireIDs deletes the transactional ids that were idle for transactional.id.expiration.ms.
 func (s *shard) expireIDs() {
 	s.expiryTimer.Reset(s.svc.cfg.ExpiryInterval)
-	limit := s.rt.Now().Add(-s.svc.cfg.IDExpiration).UnixMilli()
+	limit := s.rt.ExpiryTime().Add(-s.svc.cfg.IDExpiration).UnixMilli()
 	var tombstones []coordinator.Record
 	for _, id := range s.where(func(t transaction) bool { return (t.status == empty || t.status.complete()) && t.updateMs <= limit }) {
 		tombstones = append(tombstones, coordinator.Record{Key: recordKey(id)})

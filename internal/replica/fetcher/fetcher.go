@@ -42,8 +42,9 @@ type fetcher struct {
 	sessionEpoch int32
 	toForget     []*partitionState // partitions that the next request removes from the session
 
-	failures failureLog
-	wait     *responseWait
+	unsavedStarts []unsavedStart
+	failures      failureLog
+	wait          *responseWait
 }
 
 // partitionID identifies a partition in a response.
@@ -61,6 +62,8 @@ type partitionState struct {
 	staleLeaderRetries int           // consecutive responses in which the leader did not know yet that it leads
 	outOfRange         bool          // the leader does not have the fetch offset
 	caughtUp           bool          // the last response brought the log up to the high watermark
+	savingStart        bool          // the log start offset is being checkpointed
+	savedStart         int64         // the last log start offset that this fetcher has had checkpointed
 	outOfSpace         bool          // the log has refused the last response's records, because its disk is full
 	removed            bool          // the fetcher no longer follows the partition
 	dirty              bool          // the partition is in fetcher.dirty
@@ -205,6 +208,7 @@ func (f *fetcher) updatePosition(state *partitionState) {
 		f.onPartitionError(state, err)
 		return
 	}
+	position.LogStart = f.reportableStart(state, position.LogStart)
 	state.position = position
 }
 
@@ -223,6 +227,7 @@ func (f *fetcher) onPartitionError(state *partitionState, err error) {
 func (f *fetcher) sendNext() {
 	f.m.replicas.ReportTruncations()
 	f.logPartitionFailures()
+	f.saveStarts()
 	if f.inFlight || f.closed {
 		return
 	}

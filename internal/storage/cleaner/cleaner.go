@@ -280,7 +280,7 @@ func (c *Cleaner) FailedOn(l *storage.Log) bool {
 // selectLog picks the dirtiest eligible log and marks it busy.
 func (c *Cleaner) selectLog() selection {
 	logs := c.host.Logs()
-	now := c.env.Now().UnixMilli()
+	now := env.ExpiryTime(c.env).UnixMilli()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for l := range c.uncleanable {

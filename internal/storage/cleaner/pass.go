@@ -237,6 +237,7 @@ func (p *pass) endMap() error {
 		})
 	}
 	f.Now, f.DeleteRetention = p.startMs, p.cfg.DeleteRetentionMs
+	f.ClockLead = max(p.startMs-env.ExpiryTime(p.env).UnixMilli(), 0)
 	return nil
 }
 

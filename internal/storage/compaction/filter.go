@@ -26,6 +26,7 @@ type Filter struct {
 	Map             *OffsetMap
 	Transactions    *Transactions
 	Now             int64 // ms
+	ClockLead       int64 // ms by which Now may be too late; it delays removals, but not new horizons
 	DeleteRetention int64 // ms, delete.retention.ms
 	LastRecords     map[int64]LastRecord
 	HighWatermark   int64
@@ -59,7 +60,7 @@ func (f *Filter) Batch(dst []byte, b record.Batch) ([]byte, error) {
 		// An obsolete marker is kept until its delete horizon, like a tombstone. A consumer that
 		// read the transaction's records before they were removed must still find the marker.
 		horizon, ok := b.DeleteHorizon()
-		discard = obsolete && ok && horizon <= f.Now && f.approveRemoval(b.LastOffset())
+		discard = obsolete && ok && horizon <= f.Now-f.ClockLead && f.approveRemoval(b.LastOffset())
 	}
 	keepEmpty := f.isLastOfProducer(b) || b.NextOffset() == f.HighWatermark
 	if discard && !keepEmpty {
@@ -177,7 +178,7 @@ func (f *Filter) retains(b record.Batch, info *recordInfo) bool {
 		return true
 	}
 	horizon, ok := b.DeleteHorizon()
-	return !ok || f.Now < horizon || !f.approveRemoval(info.offset)
+	return !ok || f.Now-f.ClockLead < horizon || !f.approveRemoval(info.offset)
 }
 
 // approveRemoval reports whether the expired tombstone or marker at offset may be removed. If so,

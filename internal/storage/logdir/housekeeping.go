@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
@@ -67,7 +69,7 @@ func (m *Manager) Stopped() bool {
 }
 
 func (m *Manager) deleteOldSegments() {
-	now := m.env.Now().UnixMilli()
+	now := env.ExpiryTime(m.env).UnixMilli()
 	for _, e := range m.all() {
 		start := e.log.StartOffset()
 		_ = e.log.DeleteOldSegments(now) // on an error, the log takes its directory offline and that is logged
@@ -82,7 +84,7 @@ func (m *Manager) deleteOldSegments() {
 func (m *Manager) OnRetention(fn func(storage.TopicPartition)) { m.onRetention.Store(&fn) }
 
 func (m *Manager) expireProducers() {
-	now := m.env.Now().UnixMilli()
+	now := env.ExpiryTime(m.env).UnixMilli()
 	for _, e := range m.all() {
 		e.log.ExpireProducers(now)
 	}
@@ -181,7 +183,11 @@ func (m *Manager) writeRecoveryPoints(d *directory) error {
 // writeLogStarts writes log-start-offset-checkpoint. It leaves out the logs that simply start at
 // their first segment.
 func (m *Manager) writeLogStarts(d *directory) error {
-	return m.writeOffsets(d, layout.LogStartCheckpoint, (*storage.Log).StartCheckpoint)
+	err := m.writeOffsets(d, layout.LogStartCheckpoint, (*storage.Log).StartCheckpoint)
+	if err == nil {
+		m.opts.Conditions.Clear(condition.DoubtedLogStart, condition.Subject{Directory: d.Path})
+	}
+	return err
 }
 
 // offsetFiles lists the checkpoint files of a directory.

@@ -144,6 +144,7 @@ func (ld *directoryLoad) run() error {
 			"dir", d.Path, "count", n)
 	}
 	ld.markStale()
+	m.reportRejectedStarts(d)
 	if err := ld.checkLostRecords(); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/latency"
@@ -44,7 +45,9 @@ type ManagerOptions struct {
 	// Producers, which may be nil, bounds the producer state of all logs.
 	Producers *producer.Ledger
 	// Space, which may be nil, keeps a reserve on each disk. The Manager's Env must have its FS.
-	Space *space.Monitor
+	Space       *space.Monitor
+	CheckStarts bool // ottla.deletion.guard.enable
+	Conditions  *condition.Set
 
 	// OnOffline is called, on any goroutine, when a directory has failed. logs lists the partitions
 	// whose logs it held, and futures those that were being moved into it. Both are sorted.
@@ -73,6 +76,7 @@ func ManagerOptionsFrom(n *config.Node) ManagerOptions {
 		initialDelay = new(ms("log.initial.task.delay.ms"))
 	}
 	return ManagerOptions{
+		CheckStarts:           n.Bool("ottla.deletion.guard.enable"),
 		InitialDelay:          initialDelay,
 		ProducerExpiry:        ms("producer.id.expiration.ms"),
 		ProducerCheck:         ms("producer.id.expiration.check.interval.ms"),

@@ -189,6 +189,7 @@ func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, e
 	o.FlushTimes, o.ReadErrors, o.Producers = &m.FlushTimes, &m.ReadErrors, m.opts.Producers
 	o.OnRemoval, o.OnDamage = m.events.removal, m.reportDamage
 	o.Space = m.opts.Space.Volume(dir.Path)
+	o.CheckStart = m.opts.CheckStarts
 	return storage.OpenLog(m.env, o)
 }
 

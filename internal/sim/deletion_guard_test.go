@@ -1,0 +1,183 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+)
+
+// deletionGuardMutants each break a rule of package clock or of the check of log start offsets.
+var deletionGuardMutants = []mutant{
+	{"the latest clock is the cluster's time", "clock/poll.go", "return times[(len(times)-1)/2]", "return times[planted.Pick(ON, len(times)-1, (len(times)-1)/2)]"},
+	{"a single node never accepts a jump", "clock/guard.go", "if !g.heard && now-g.aheadAt >= holdAlone ||", "if !ON && !g.heard && now-g.aheadAt >= holdAlone ||"},
+	{"a checkpointed log start offset is believed", "storage/start_check.go", "if !ld.opts.CheckStart ||", "if ON || !ld.opts.CheckStart ||"},
+	{"the log start offset is checkpointed before the leader epochs", "storage/start_check.go", "if l.checksStart &&", "if !ON && l.checksStart &&"},
+}
+
+const guardOff = "ottla.deletion.guard.enable=false"
+
+// newGuardRun starts combined nodes that check for expired data every second, and writes 6 records
+// with a segment each.
+func newGuardRun(t *testing.T, nodes int, topicConfigs []string, settings ...string) *diskRun {
+	t.Helper()
+	c, err := NewClusterOf(1, envsim.Options{}, Layout{Controllers: nodes, Brokers: nodes, Combined: true, Settings: append([]string{
+		"log.retention.check.interval.ms=1000", "offsets.retention.check.interval.ms=1000", "log.cleaner.backoff.ms=200",
+		"log.cleaner.io.buffer.size=4096", fmt.Sprint("offsets.topic.replication.factor=", nodes),
+	}, settings...)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &diskRun{tableRun: &tableRun{workloadRun: &workloadRun{Cluster: c}, t: t}}
+	r.must(c.StartAll())
+	r.must(c.createTopic(workloadTopic, 1, int16(nodes), append(topicConfigs, "internal.segment.bytes=1000", "flush.messages=1")...))
+	r.RunFor(time.Second)
+	for range 6 {
+		r.must(r.produce(600))
+	}
+	r.RunFor(2 * time.Second) // the leader epochs are written
+	return r
+}
+
+func (r *diskRun) leader() *Member {
+	return r.broker(r.newestImage().Topics.Partition(workloadTopic, 0).Leader)
+}
+
+func (r *diskRun) expectStarts(when string, want int64) {
+	r.t.Helper()
+	for _, m := range r.Brokers() {
+		if got := r.logOf(m).StartOffset(); got != want {
+			r.must(fmt.Errorf("%s, the log of %s starts at %d, want %d", when, m.name, got, want))
+		}
+	}
+}
+
+func (r *diskRun) hasCommittedOffset() bool {
+	resp, err := r.request(r.broker(1), &protocol.FindCoordinatorRequest{Key: "g"}, 3)
+	r.must(err)
+	resp, err = r.request(r.broker(resp.(*protocol.FindCoordinatorResponse).NodeId), &protocol.OffsetFetchRequest{GroupId: "g"}, 7)
+	r.must(err)
+	r.must(kerr.FromCode(resp.(*protocol.OffsetFetchResponse).ErrorCode))
+	return len(resp.(*protocol.OffsetFetchResponse).Topics) > 0
+}
+
+// restartWithLogStart restarts a member with a wrong log-start-offset-checkpoint, and waits until it
+// has had the chance to lead again.
+func (r *diskRun) restartWithLogStart(m *Member, offset int64) {
+	r.must(r.Shutdown(m))
+	for _, dir := range m.cfg.LogDirs {
+		r.must(m.machine.Disk().WriteFile(dir+"/"+layout.LogStartCheckpoint, fmt.Appendf(nil, "0\n1\n%s 0 %d\n", workloadTopic, offset), 0o644))
+	}
+	r.Restart(m)
+	r.await("the restart", r.allRunning)
+	r.RunFor(4 * time.Second)
+}
+
+func TestDeletionGuard(t *testing.T) {
+	t.Run("one clock after another is 8 days ahead", func(t *testing.T) {
+		r := newGuardRun(t, 3, nil)
+		r.commitOffset()
+		for _, m := range r.Members { // the leader, the coordinator and the active controller
+			m.machine.StepClock(8 * day)
+			r.RunFor(6 * time.Second)
+			if active, _ := m.node.Conditions().Count(condition.ClockDisagrees); active != 1 || r.active(condition.ClockDisagrees) != 1 {
+				t.Errorf("%s is not the one node that doubts its clock", m.name)
+			}
+			m.machine.StepClock(-8 * day)
+			r.RunFor(time.Second)
+		}
+		r.expectStarts("after the jumps", 0)
+		if !r.hasCommittedOffset() || r.active(condition.ClockDisagrees) > 0 {
+			t.Error("the offset has expired, or a condition remains")
+		}
+	})
+	t.Run("a clock is ahead from the start", func(t *testing.T) {
+		r := newGuardRun(t, 3, nil)
+		r.Members[0].machine.StepClock(8 * day)
+		for range 2 { // the second time, the node's own files agree with its clock
+			r.crashAndRestart(r.Members...)
+			r.awaitInSync()
+			r.RunFor(3 * time.Second)
+		}
+		r.expectStarts("after the restarts", 0)
+	})
+	t.Run("a tombstone outlives a jump", func(t *testing.T) {
+		r := newGuardRun(t, 1, []string{"cleanup.policy=compact", "min.cleanable.dirty.ratio=0.001"})
+		r.do(func(a *actor) { r.put(a, "gone", "", false) })
+		for range 2 { // the first pass sets the horizon
+			r.must(r.produce(900))
+			r.must(r.produce(900))
+			r.RunFor(time.Second)
+			r.Members[0].machine.StepClock(8 * day)
+		}
+		if removedTo := r.logOf(r.Members[0]).CompactionHistory().RemovedTo; removedTo > 0 {
+			t.Errorf("tombstones below offset %d were removed", removedTo)
+		}
+	})
+	t.Run("a cluster that was down for 8 days deletes at once", func(t *testing.T) {
+		r := newGuardRun(t, 3, nil)
+		r.SkipWallTime(8 * day)
+		r.crashAndRestart(r.Members...)
+		r.awaitInSync()
+		r.RunFor(3 * time.Second)
+		if r.expectStarts("after the downtime", 6); r.raised(condition.ClockDisagrees) > 0 {
+			t.Error("a condition was raised")
+		}
+	})
+	t.Run("a single node accepts a jump after a while", func(t *testing.T) {
+		r := newGuardRun(t, 1, nil)
+		r.SkipWallTime(8 * day)
+		r.RunFor(time.Minute)
+		r.expectStarts("after a minute", 0)
+		r.RunFor(70 * time.Second)
+		r.expectStarts("after two minutes", 6)
+	})
+	t.Run("without the guard, a jump deletes", func(t *testing.T) {
+		r := newGuardRun(t, 3, nil, guardOff)
+		r.leader().machine.StepClock(8 * day)
+		r.RunFor(3 * time.Second)
+		r.expectStarts("after the jump", 6)
+	})
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint("a log start offset is too high on one of ", nodes), func(t *testing.T) {
+			r := newGuardRun(t, nodes, nil)
+			for _, offset := range []int64{4, 1000} {
+				m := r.leader()
+				r.restartWithLogStart(m, offset)
+				if r.expectStarts("after the restart", 0); r.active(condition.DoubtedLogStart) == 0 {
+					t.Error("no condition says so")
+				}
+			}
+			r.expectAcked()
+			if r.RunFor(30 * time.Second); r.active(condition.DoubtedLogStart) > 0 {
+				t.Error("the condition has outlived the checkpoint")
+			}
+		})
+	}
+	t.Run("without the guard, the checkpoint deletes", func(t *testing.T) {
+		r := newGuardRun(t, 1, nil, guardOff)
+		r.restartWithLogStart(r.leader(), 4)
+		r.expectStarts("after the restart", 4)
+	})
+	t.Run("deleted records stay deleted after crashes", func(t *testing.T) {
+		r := newGuardRun(t, 3, nil, "log.retention.check.interval.ms=300000")
+		resp, err := r.request(r.leader(), &protocol.DeleteRecordsRequest{TimeoutMs: 3000, Topics: []protocol.DeleteRecordsRequestDeleteRecordsTopic{
+			{Name: workloadTopic, Partitions: []protocol.DeleteRecordsRequestDeleteRecordsPartition{{Offset: 4}}},
+		}}, 2)
+		r.must(err)
+		r.must(kerr.FromCode(resp.(*protocol.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode))
+		for range 2 {
+			r.crashAndRestart(r.Members...)
+			r.awaitInSync()
+			r.RunFor(time.Second)
+			if r.expectStarts("after a crash", 4); r.raised(condition.DoubtedLogStart) > 0 {
+				t.Error("a condition was raised")
+			}
+		}
+	})
+}

@@ -1,0 +1,45 @@
+package logdir
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/logattr"
+	"github.com/ottla-io/ottla/internal/storage"
+)
+
+// CheckpointLogStarts makes the log start offsets of the partitions durable now, unless
+// ottla.deletion.guard.enable is off. A directory whose file cannot be written goes offline.
+func (m *Manager) CheckpointLogStarts(partitions []storage.TopicPartition) {
+	if !m.opts.CheckStarts {
+		return
+	}
+	var written []*directory
+	for _, tp := range partitions {
+		e := m.entry(tp)
+		if e == nil || slices.Contains(written, e.dir) || m.Stopped() || !m.canCheckpoint(e.dir) {
+			continue
+		}
+		written = append(written, e.dir)
+		if err := m.writeLogStarts(e.dir); err != nil {
+			m.fail(e.dir, err)
+		}
+	}
+}
+
+// reportRejectedStarts warns of the loaded logs whose checkpointed start offset was ignored. The
+// condition lasts until the checkpoint file is rewritten.
+func (m *Manager) reportRejectedStarts(d *directory) {
+	var rejected []string
+	for _, l := range m.logsIn(d) {
+		if offset := l.RejectedStart(); offset > 0 {
+			rejected = append(rejected, fmt.Sprintf("%s starts at %d, not %d", l.TopicPartition(), l.StartOffset(), offset))
+		}
+	}
+	if len(rejected) > 0 {
+		m.opts.Conditions.Raise(condition.DoubtedLogStart, condition.Subject{Directory: d.Path}, rejected[0])
+		m.env.Logger().Warn("Ignoring checkpointed log start offsets that the leader epochs contradict; check the disk",
+			"dir", d.Path, "count", len(rejected), "partitions", logattr.List(rejected))
+	}
+}
