@@ -26,7 +26,7 @@ func (n *Node) watchSpace() {
 	}
 	n.space = space.NewMonitor(n.env, space.Options{
 		Reserve: n.cfg.Long("ottla.log.disk.reserve.bytes"), Conditions: n.conditions,
-		Reclaim: func() { n.logs.ApplyRetention() },
+		Sleeper: n.sleeper, Reclaim: func() { n.logs.ApplyRetention() },
 	})
 	for _, d := range n.ensemble.Dirs {
 		if d.Err == nil && (n.cfg.HasRole(config.RoleBroker) || d.Path == n.cfg.MetadataLogDir) {

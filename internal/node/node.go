@@ -64,6 +64,7 @@ type Node struct {
 	onFault  func(error)
 
 	sliceChanges int
+	sleeper      env.Sleeper // nil in the simulator
 
 	incarnation            uuid.UUID        // the broker's incarnation id
 	ensemble               *format.Ensemble // the node's directories, with the ids from their meta.properties
@@ -116,6 +117,7 @@ func Open(o Options) (*Node, error) {
 		env: o.Env, cfg: o.Config, hostname: o.Hostname, resources: o.Resources, onFault: o.OnFault,
 		sliceChanges: o.SliceChanges, addresses: map[string]string{},
 	}
+	n.sleeper, _ = o.Env.(env.Sleeper)
 	n.conditions, n.budgets = condition.NewSet(n.env.Now), n.newBudgets()
 	n.initSettings()
 	n.guardClock()

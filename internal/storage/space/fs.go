@@ -38,8 +38,8 @@ func (v *Volume) persist(change func() error) error {
 		if v.removeDeleted() || v.dropBallast() {
 			continue
 		}
-		sleeper, canWait := v.m.env.(env.Sleeper)
-		if !canWait || !v.m.running.Load() {
+		sleeper := v.m.opts.Sleeper
+		if sleeper == nil || !v.m.running.Load() {
 			return err
 		}
 		sleeper.Sleep(retryInterval)

@@ -14,6 +14,8 @@ type Options struct {
 	// Reserve is ottla.log.disk.reserve.bytes. A negative value scales the reserve with the volume.
 	Reserve    int64
 	Conditions *condition.Set
+	// Sleeper lets writes wait for space. It is nil in the simulator.
+	Sleeper env.Sleeper
 	// Reclaim, which may be nil, is called every few seconds while a directory is full. It should
 	// apply retention, and must not block.
 	Reclaim func()

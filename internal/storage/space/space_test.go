@@ -52,7 +52,7 @@ func start(t *testing.T) (*sim.World, *testEnv, *Monitor) {
 	if err := e.FS().Mkdir("/data", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	m := NewMonitor(e, Options{Reserve: -1})
+	m := NewMonitor(e, Options{Reserve: -1, Sleeper: e})
 	m.Add("/data", "/data")
 	m.Start()
 	w.RunFor(time.Minute)
