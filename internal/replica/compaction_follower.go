@@ -127,8 +127,9 @@ func (p *Partition) checkRecopy(s State) {
 	if log == nil || !p.m.logs.HasSetAside(p.ID, p.Index) {
 		return
 	}
-	// An unclean election puts a replica into the ISR although its copy is unfinished.
-	if end := log.EndOffset(); !inISR || end == 0 || s.Leader == p.m.cfg.NodeID && end < log.CompactionHistory().GapsTo {
+	// A replica can be in the ISR although its copy is unfinished: after an unclean election, or in a
+	// state that reaches this broker late.
+	if end := log.EndOffset(); !inISR || end == 0 || end < log.CompactionHistory().GapsTo {
 		p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), "the new copy has not caught up yet")
 		return
 	}

@@ -151,9 +151,9 @@ func TestOutdatedLeader(t *testing.T) {
 	})
 }
 
-// OffsetForLeaderEpoch names no topic id. A peer that has missed the deletion of a topic therefore
-// answers for its successor with the old topic's leader epoch, which the new one may never reach.
-func TestOutdatedPeerDoesNotStopALeaderForGood(t *testing.T) {
+// A peer that has missed the deletion of a topic knows a higher leader epoch than the new topic of that
+// name has.
+func TestOutdatedPeerDoesNotStopALeader(t *testing.T) {
 	q := newQuietCluster(t, Layout{Controllers: 1, Brokers: 3})
 	controller := q.Members[0]
 	if err := q.Shutdown(q.leader); err != nil { // raises the leader epoch
@@ -178,11 +178,5 @@ func TestOutdatedPeerDoesNotStopALeaderForGood(t *testing.T) {
 	q.leader = q.broker(controller.node.Image().Topics.Partition("t", 0).Leader)
 	controller.machine.Freeze()
 	q.RunFor(3 * time.Second)
-	if active, _ := q.leader.node.Conditions().Count(condition.BrokerReplaced); active != 1 {
-		t.Fatal("the peer has not misled the leader")
-	}
-	controller.machine.Thaw()
-	q.HealAll()
-	q.RunFor(20 * time.Second)
-	q.expect("with current metadata", allServices)
+	q.expect("without a controller", allServices)
 }

@@ -40,7 +40,6 @@ type peer struct {
 // ledPartition is a partition that this broker leads according to its metadata.
 type ledPartition struct {
 	id          partitionID
-	topic       string
 	leaderEpoch int32
 }
 
@@ -56,7 +55,7 @@ func (w *Watch) listPeers(img *image.Image) {
 		for index, p := range t.Partitions {
 			for _, replica := range p.Replicas {
 				if p.Leader == self && replica != self {
-					byPeer[replica] = append(byPeer[replica], ledPartition{partitionID{t.ID, int32(index)}, t.Name, p.LeaderEpoch})
+					byPeer[replica] = append(byPeer[replica], ledPartition{partitionID{t.ID, int32(index)}, p.LeaderEpoch})
 				}
 			}
 		}
@@ -91,15 +90,16 @@ func (w *Watch) closePeers() {
 	w.peers, w.peersOf = nil, nil
 }
 
-// probe sends this broker's leader epochs to a peer in OffsetForLeaderEpoch. Kafka and Ottla check
-// the epoch before the leadership, so FENCED_LEADER_EPOCH comes from any replica that knows a later one.
+// probe sends this broker's leader epochs to a peer in a Fetch. The peer does not lead in those epochs,
+// so every partition fails. Kafka and Ottla check the epoch before the leadership, so the error is
+// FENCED_LEADER_EPOCH on any replica that knows a later epoch.
 func (w *Watch) probe(p *peer) {
 	if p.inFlight {
 		return
 	}
 	sample := p.partitions[p.next:min(p.next+partitionsPerProbe, len(p.partitions))]
 	p.next, p.inFlight = (p.next+len(sample))%len(p.partitions), true
-	p.client.Send(epochRequest(w.Config.NodeID, sample), 4, probeTimeout, func(resp protocol.Response, err error) {
+	p.client.Send(probeRequest(w.Config.NodeID, sample), probeVersion, probeTimeout, func(resp protocol.Response, err error) {
 		w.queue.Post("probe response", func() {
 			p.inFlight, p.toSweep = false, p.toSweep-len(sample)
 			if err == nil || errors.Is(err, env.ErrRefused) {
@@ -108,7 +108,7 @@ func (w *Watch) probe(p *peer) {
 			if err != nil {
 				return
 			}
-			if w.collectEvidence(sample, resp.(*protocol.OffsetForLeaderEpochResponse)) {
+			if w.collectEvidence(sample, resp.(*protocol.FetchResponse)) {
 				p.toSweep = len(p.partitions) - len(sample)
 			}
 			if p.toSweep > 0 {
@@ -120,38 +120,38 @@ func (w *Watch) probe(p *peer) {
 	})
 }
 
-func epochRequest(self int32, sample []ledPartition) *protocol.OffsetForLeaderEpochRequest {
-	req := protocol.NewOffsetForLeaderEpochRequest()
-	req.ReplicaId = self
+// probeVersion is the first version of Fetch with topic ids. With names, a peer that has missed the
+// deletion of a topic would respond for the new topic of that name with the old one's epochs.
+const probeVersion = 13
+
+func probeRequest(self int32, sample []ledPartition) *protocol.FetchRequest {
+	req := protocol.NewFetchRequest()
+	req.ReplicaId = self // so that the request needs ClusterAction, and not Read on the topics
 	for _, led := range sample {
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != led.topic {
-			req.Topics = append(req.Topics, protocol.OffsetForLeaderEpochRequestOffsetForLeaderTopic{Topic: led.topic})
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].TopicId != led.id.topic {
+			req.Topics = append(req.Topics, protocol.FetchRequestFetchTopic{TopicId: led.id.topic})
 		}
+		p := protocol.NewFetchRequestFetchPartition()
+		p.Partition, p.CurrentLeaderEpoch = led.id.index, led.leaderEpoch
 		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, protocol.OffsetForLeaderEpochRequestOffsetForLeaderPartition{
-			Partition: led.id.index, CurrentLeaderEpoch: led.leaderEpoch, LeaderEpoch: led.leaderEpoch,
-		})
+		t.Partitions = append(t.Partitions, p)
 	}
 	return req
 }
 
 // collectEvidence records the partitions of a sample that have a later leader epoch, and reports
 // whether any of them is new.
-func (w *Watch) collectEvidence(sample []ledPartition, resp *protocol.OffsetForLeaderEpochResponse) (foundNew bool) {
-	type named struct {
-		topic string
-		index int32
-	}
-	fenced := map[named]bool{}
-	for _, t := range resp.Topics {
+func (w *Watch) collectEvidence(sample []ledPartition, resp *protocol.FetchResponse) (foundNew bool) {
+	fenced := map[partitionID]bool{}
+	for _, t := range resp.Responses {
 		for _, p := range t.Partitions {
 			if p.ErrorCode == kerr.FencedLeaderEpoch.Code {
-				fenced[named{t.Topic, p.Partition}] = true
+				fenced[partitionID{t.TopicId, p.PartitionIndex}] = true
 			}
 		}
 	}
 	for _, led := range sample {
-		if _, known := w.superseded[led.id]; !known && fenced[named{led.topic, led.id.index}] {
+		if _, known := w.superseded[led.id]; !known && fenced[led.id] {
 			w.superseded[led.id], foundNew = evidence{led.leaderEpoch, w.Env.Monotonic()}, true
 		}
 	}

@@ -73,8 +73,7 @@ type Watch struct {
 	peers      []*peer       // sorted by id; nil while the metadata advances
 	peersOf    *image.Topics // from which the peers' partitions were listed
 	superseded map[partitionID]evidence
-	lastStale  time.Duration // when the metadata was last found to be stale
-	filter     *filter       // the one in force, or nil
+	filter     *filter // the one in force, or nil
 	closed     bool
 }
 
@@ -122,18 +121,12 @@ func (w *Watch) checkPeriodically() {
 	applied := w.applied.Load()
 	age := w.Env.Monotonic() - applied.at
 	if w.isStale(age) {
-		w.lastStale = w.Env.Monotonic()
 		w.listPeers(applied.Image)
 		for _, p := range w.peers {
 			w.probe(p)
 		}
 	} else {
 		w.closePeers()
-		// Evidence that outlives a whole session of advancing metadata is false. A probe names no
-		// topic id, so an outdated peer may have answered for a deleted topic of the same name.
-		if w.Env.Monotonic()-w.lastStale > w.sessionTimeout {
-			clear(w.superseded)
-		}
 	}
 	w.updateFilter()
 	w.queue.After(max(staleAfter-age, probeInterval), "check", w.checkPeriodically)
