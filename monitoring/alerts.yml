@@ -154,11 +154,10 @@ groups:
           summary: "{{ $labels.instance }} keeps tombstones for a replica that is behind."
 
       - alert: OttlaDoubtedLogStart
-        expr: ottla_conditions{kind="doubted_log_start"} > 0
-        for: 10m
+        expr: max_over_time(ottla_conditions{kind="doubted_log_start"}[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "No replica has confirmed a log start offset of {{ $labels.instance }}."
+          summary: "{{ $labels.instance }} has ignored a checkpointed log start offset that was too high."
 
       - alert: OttlaClockDisagrees
         expr: ottla_conditions{kind="clock_disagrees"} > 0
