@@ -211,6 +211,9 @@ var otherSyncs = map[string]string{
 	"Segment.Complete SyncDir":               swapOrder,
 }
 
+// rareSeeds names later seeds for the syncs that none of the first thirty needs. Find one with -seeds.
+var rareSeeds = map[string][]uint64{"Log.ReplaceSegments SyncDir": {109}}
+
 // breaks returns the failure that some seed produces without the sync.
 func (s syncSite) breaks(node *config.Node, seeds iter.Seq[uint64]) (err error) {
 	defer func() {
@@ -261,7 +264,10 @@ func TestEverySyncCounts(t *testing.T) {
 				return
 			}
 			t.Parallel()
-			err := s.breaks(node, thirtySeeds)
+			err := s.breaks(node, slices.Values(rareSeeds[s.name]))
+			if err == nil {
+				err = s.breaks(node, thirtySeeds)
+			}
 			if err == nil {
 				t.Fatalf("%s:%d: nothing goes wrong without it", s.file, s.line)
 			}

@@ -84,6 +84,7 @@ func folder(t *testing.T, c *servertest.Cluster, topic string) map[string][]byte
 		}
 	}
 	delete(files, "partition.metadata")
+	delete(files, "ottla-aborted-counts") // Kafka has no such file
 	return files
 }
 
