@@ -82,8 +82,8 @@ func buildMutants(t *testing.T) (binary string) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			head, rest, _ := strings.Cut(string(text), "\n\nimport (")
-			changed[path] = head + "\n\nimport \"github.com/ottla-io/ottla/internal/planted\"\n\nimport (" + rest
+			end := regexp.MustCompile(`(?m)^package \w+$`).FindIndex(text)[1]
+			changed[path] = string(text[:end]) + "\n\nimport \"github.com/ottla-io/ottla/internal/planted\"" + string(text[end:])
 		}
 		changed[path] = strings.Replace(changed[path], m.old, strings.ReplaceAll(m.new, "ON", fmt.Sprintf("planted.Is(%q)", m.name)), 1)
 	}
