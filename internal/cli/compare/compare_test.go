@@ -96,7 +96,7 @@ func removeBatches(t *testing.T, n *ottlatest.Node, topic string, offsets ...int
 func TestFindsWhatAReplicaHasMissed(t *testing.T) {
 	t.Parallel()
 	c := ottlatest.Start(t, ottlatest.Brokers(3), ottlatest.Setting("transaction.state.log.num.partitions", "1"),
-		ottlatest.Setting("ottla.log.scrub.enable", "false"))
+		ottlatest.Setting("ottla.log.scrub.enable", "false"), ottlatest.Setting("ottla.log.repair.enable", "false"))
 	plain, txn := newClient(t, c), newClient(t, c, kgo.TransactionalID("t"))
 	topics := []string{"aborted", "committed", "compacted", "deleted"}
 	_, err := kadm.NewClient(plain).CreateTopics(t.Context(), 1, 3, map[string]*string{"cleanup.policy": new("compact")}, topics...)
