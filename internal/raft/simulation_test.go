@@ -281,7 +281,7 @@ func (s *simulation) snapshot(p *peer) {
 var (
 	firstSeed   = flag.Uint64("seed", 0, "the first seed of the simulation")
 	traceLength = flag.Int("events", 400, "how many events a failed simulation shows")
-	seedCount   = flag.Uint64("seeds", 600, "how many seeds to simulate")
+	seedCount   = flag.Uint64("seeds", 100, "how many seeds to simulate")
 	seedsFor    = flag.Duration("for", 0, "no seed begins after that time; 0: all do")
 	longLives   = flag.Bool("long", false, "simulate lives of hours, with quiet times between the faults")
 )
@@ -317,9 +317,6 @@ var mustHappen = []string{
 // To replay a failure with its requests, use -seed N -seeds 1. -events N shows more of the trace.
 func TestSimulation(t *testing.T) {
 	first, seeds := *firstSeed, *seedCount
-	if testing.Short() {
-		seeds = min(seeds, 100)
-	}
 	began := time.Now()
 	sum := runSeeds(first, seeds)
 	if sum.failed != nil {

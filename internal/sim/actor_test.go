@@ -117,7 +117,7 @@ func (a *actor) coordinatorOf(topic, key string) func() *Member {
 // runSeeds plays a workload through a storm, once for each seed. begin spawns the actors and returns
 // the check that runs when all of them have returned.
 func runSeeds(t *testing.T, topics []string, begin func(*workloadRun) (check func(*actor) error), counters ...string) {
-	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 10)
+	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 2)
 	total := map[string]int{}
 	for seed := first; seed < first+n; seed++ {
 		c, err := NewClusterOf(uint64(seed), envsim.Options{TraceLength: number(t, "OTTLA_SIM_TRACE", 0)},

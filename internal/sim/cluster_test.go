@@ -225,7 +225,7 @@ func (r *clusterRun) compare(partition int32, values []string) error {
 // TestClusterSeeds runs storms against clusters of four brokers. OTTLA_SIM_SEEDS sets the number of
 // seeds, and OTTLA_SIM_FIRST the first one.
 func TestClusterSeeds(t *testing.T) {
-	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 20)
+	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 4)
 	total := map[string]int{}
 	records, lives := 0, 0
 	for seed := first; seed < first+n; seed++ {

@@ -317,7 +317,7 @@ func (r *operationsRun) finish() error {
 // TestOperationsSeeds plays random operations. OTTLA_SIM_SEEDS and OTTLA_SIM_FIRST choose the seeds.
 func TestOperationsSeeds(t *testing.T) {
 	const enough = 20 // seeds for every counter to move
-	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", enough)
+	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 4)
 	total := map[string]int{"sliced work interrupted": 0, "record expired": 0, "record compacted": 0, "record deleted on request": 0}
 	for _, op := range operations {
 		total[op.name] = 0

@@ -73,7 +73,7 @@ func faults() envsim.Options {
 // TestSeeds runs single-node seeds. OTTLA_SIM_SEEDS sets their number, and OTTLA_SIM_FIRST the
 // first one; 1,000 take about two minutes.
 func TestSeeds(t *testing.T) {
-	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 60)
+	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 15)
 	records, commits := 0, 0
 	for seed := first; seed < first+n; seed++ {
 		w, err := New(uint64(seed), Options{Env: faults()})

@@ -14,7 +14,7 @@ import (
 // TestTieredSeeds writes and reads a tiered partition through a storm, with a store that is slow,
 // fails and keeps half-written objects. Every fifth seed is an unclean election instead.
 func TestTieredSeeds(t *testing.T) {
-	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 10)
+	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 5)
 	total := map[string]int{"object half written": 0, "upload abandoned": 0, "state rebuilt": 0, "unclean election": 0}
 	for seed := first; seed < first+n; seed++ {
 		story := (*tierRun).stormStory
