@@ -57,10 +57,13 @@ func (c *collector) tryCollect() *exposition {
 		result <- e
 	}()
 	for waited := time.Duration(0); waited < diskPatience && !c.n.DiskStalled(); waited += stallCheck {
+		tick := make(chan struct{})
+		timer := c.n.Env().AfterFunc(stallCheck, func() { close(tick) })
 		select {
 		case e := <-result:
+			timer.Stop()
 			return e
-		case <-time.After(stallCheck):
+		case <-tick:
 		}
 	}
 	return nil
