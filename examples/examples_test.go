@@ -11,6 +11,7 @@ import (
 )
 
 func TestLedger(t *testing.T) {
+	t.Parallel()
 	prints(t, "01-ledger/run.sh",
 		`^Created topic orders\.$`,
 		`^LeaderId: +1$`,
@@ -26,6 +27,7 @@ func TestLedger(t *testing.T) {
 }
 
 func TestElection(t *testing.T) {
+	t.Parallel()
 	prints(t, "02-election/run.sh",
 		`^Created topic before\.$`, `^## kill -9 the leader, 10[123]$`, `^Created topic after\.$`,
 		`^[\d:.]+  Became quorum leader \(epoch=\d+.*\n\{"leaderId":10[123],"leaderEpoch":\d+,"votedId":-1,`,
