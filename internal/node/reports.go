@@ -16,7 +16,7 @@ func (n *Node) newReporter(fetchers *fetcher.Manager) *report.Reporter {
 		Network: n.reportNetwork(), BrokerEpoch: n.brokerEpoch, Conditions: n.conditions,
 		ReportLogs: n.reportsLogs(), Replicas: n.replicas, LogDirs: n.logs.DirectoryIDs(),
 		ReportHealth: n.cfg.Bool("ottla.demotion.enable"), Stall: n.logs.Stalls.Reading,
-		SilentLeaders: fetchers.SilentLeaders, HeartbeatOverdue: n.broker.HeartbeatOverdue,
+		SilentLeaders: fetchers.SilentLeaders, HeartbeatOverdue: n.broker.HeartbeatOverdue, OnFullDisks: n.replicasOnFullDisks,
 	}
 	if n.ctrl != nil {
 		o.Local = n.onReport

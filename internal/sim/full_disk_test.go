@@ -192,6 +192,21 @@ func TestFullDisk(t *testing.T) {
 		r.RunFor(time.Second)
 		r.expectAcked()
 	})
+	t.Run("a full leader hands its partition over", func(t *testing.T) {
+		r := newDiskRun(t, 1, nil)
+		r.RunFor(6 * time.Second)
+		full := r.leader()
+		r.leaveFree(0, full)
+		r.produceUntilRefused()
+		if r.RunFor(3 * time.Second); r.leader() == full {
+			t.Fatal("the broker with the full disk still leads")
+		}
+		r.awaitProduce()
+		r.leaveFree(1<<30, full)
+		r.awaitInSync()
+		r.RunFor(time.Second)
+		r.expectAcked()
+	})
 	t.Run("nodes restart on disks that another program has filled", func(t *testing.T) {
 		r := newDiskRun(t, 1, []string{"flush.messages=1"})
 		r.commitOffset()

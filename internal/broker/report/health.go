@@ -93,6 +93,13 @@ func (r *Reporter) health() (h protocol.BrokerHealth, hasSymptoms bool) {
 		return p == nil || !p.HasReplica(r.NodeID)
 	})
 	h.HandOvers = slices.SortedFunc(maps.Keys(r.handOvers), comparePartitions)
+	if r.ReportHealth {
+		// Followers are listed too, so that a leadership never moves from one full disk to another. The
+		// order is fixed, so that the same partitions are cut off each time.
+		onFullDisks := slices.DeleteFunc(r.OnFullDisks(), func(id protocol.PartitionID) bool { return r.handOvers[id] })
+		slices.SortFunc(onFullDisks, comparePartitions)
+		h.HandOvers = append(h.HandOvers, onFullDisks...)
+	}
 	h.HandOvers = h.HandOvers[:min(len(h.HandOvers), maxHandOvers)]
 	if !r.ReportHealth {
 		return h, len(h.HandOvers) > 0

@@ -36,6 +36,7 @@ type Options struct {
 	Stall            func() stall.Reading
 	SilentLeaders    func(atLeast time.Duration) []protocol.SilentLeader
 	HeartbeatOverdue func() time.Duration
+	OnFullDisks      func() []protocol.PartitionID // the replicas that other brokers should lead for lack of space
 	Conditions       *condition.Set
 }
 

@@ -45,7 +45,7 @@ func (c *cluster) do(what func() error) {
 }
 
 // Two brokers do not reach each other any more, while everybody else reaches both. Who leads throws the other one out of the ISR, and takes it back
-// when the link is there again. Then the disk of a broker fills up: it goes, the two others go on, and with more room it comes back.
+// when the link is there again. Then the disk of a broker fills up: the two others take over, and with more space it rejoins.
 func TestCutLinkAndFullDisk(t *testing.T) {
 	c, hosts := onHosts(t, 300)
 	l := c.load()
@@ -77,11 +77,7 @@ func TestCutLinkAndFullDisk(t *testing.T) {
 	l.flows()
 	t.Logf("disk full: at most %s without any acknowledgement", gap().Round(time.Millisecond))
 	c.do(func() error { return os.Remove(filler) })
-	if b.server.Running() {
-		c.waitFor("the broker without a disk has ended", func() bool { return !b.server.Running() })
-	}
-	b.restart(t)
-	c.whole()
+	c.whole() // without a restart
 	l.flows()
 	l.end()
 	l.readBack()
