@@ -1,6 +1,6 @@
 // Command outages makes one replica sick in many ways, in a cluster of Ottla and then of Apache Kafka
 // 4.4.0. It prints the seconds without writes and the records lost. It needs root on Linux, because
-// each node gets a network namespace and some get a disk of their own. docs/self-healing.md has the results.
+// each node gets a network namespace and some get a disk of their own.
 package main
 
 import (
