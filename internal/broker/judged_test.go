@@ -95,7 +95,6 @@ func TestJudgedByKafka(t *testing.T) {
 		if err := json.Indent(&want, judged[i].Answer, "", " "); err != nil {
 			t.Fatal(err)
 		}
-		answer = bytes.Replace(answer, []byte(",\n \"UnknownTags\": null"), nil, 1) // the recorded answers lack this empty field
 		wantLines, gotLines := strings.Split(want.String(), "\n"), strings.Split(string(answer), "\n")
 		acceptOwnWording(wantLines, gotLines)
 		if diff := cmp.Diff(wantLines, gotLines); diff != "" {
