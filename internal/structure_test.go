@@ -61,7 +61,7 @@ raft/raftlog, raft/quorumstate, rpc, latency < raft;
 
 # what is in it
 metadata < registration;
-NONE < controller/placement;
+NONE < controller/placement, balance;
 registration < controller/election;
 kerr, metadata, protocol, timeline, logattr < controller/operation;
 controller/operation < controller/topicname, controller/features, controller/producerids, controller/credentials;
@@ -147,7 +147,7 @@ sim, cli, /ottlatest < /cmd/ottla;
 `
 
 // cores run on queues of env: no goroutine and no channel of their own, and nothing of the outside but through env.
-var cores = []string{"raft", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "tiered", "record", "metadata", "broker", "sim", "format", "node", "server", "authz", "budget", "rpc", "protocol"}
+var cores = []string{"raft", "balance", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "tiered", "record", "metadata", "broker", "sim", "format", "node", "server", "authz", "budget", "rpc", "protocol"}
 
 // forbidden imports, by path or by a path that ends in /..., in code that is not a test. What may have them is named in the same way.
 var forbidden = []struct {
