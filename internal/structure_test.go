@@ -132,6 +132,7 @@ cli/command < cli/progress < cli/partition, cli/quorum;
 cli/command, storage, security/sasl < cli/admin;
 cli/admin, acl < cli/access;
 cli/admin < cli/perf < cli;
+cli/admin < cli/safestop < cli/serve;
 cli/admin, cli/progress < cli/compare < cli;
 cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;

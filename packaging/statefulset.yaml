@@ -8,7 +8,7 @@ spec:
   serviceName: ottla
   replicas: 3 # the voters below
   podManagementPolicy: Parallel # no pod is ready without a quorum
-  minReadySeconds: 60 # time for a restarted broker to rejoin the ISRs
+  minReadySeconds: 10 # a new version that fails at once stops the rollout
   selector:
     matchLabels: {app.kubernetes.io/name: ottla}
   template:
@@ -68,7 +68,8 @@ spec:
             periodSeconds: 2
             failureThreshold: 300
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /insyncz, port: http} # a rollout or a drain waits for the pod's replicas
+            timeoutSeconds: 5
             periodSeconds: 5
           livenessProbe:
             httpGet: {path: /healthz, port: http}
@@ -97,7 +98,7 @@ metadata:
   name: ottla
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true # the voters must find each other before they are ready
+  publishNotReadyAddresses: true # nodes must find each other to become ready, and to catch up
   selector: {app.kubernetes.io/name: ottla}
   ports:
     - {name: kafka, port: 9092}

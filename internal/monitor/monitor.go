@@ -22,6 +22,8 @@ const (
 	HealthPath = "/healthz"
 	// ReadyPath answers 200 if the node is ready, else 503 with the reason.
 	ReadyPath = "/readyz"
+	// InSyncPath is like ReadyPath, but after a start it also waits for the node's replicas.
+	InSyncPath = "/insyncz"
 	// MetricsPath has the metrics.
 	MetricsPath = "/metrics"
 )
@@ -63,13 +65,8 @@ func Handler(i *inspect.Inspector) http.Handler {
 	n := i.Node()
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+HealthPath, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
-	mux.HandleFunc("GET "+ReadyPath, func(w http.ResponseWriter, _ *http.Request) {
-		if err := n.NotReady(); err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		fmt.Fprintln(w, "ready")
-	})
+	mux.Handle("GET "+ReadyPath, readinessHandler(n.NotReady))
+	mux.Handle("GET "+InSyncPath, readinessHandler(n.NotInSync))
 	mux.Handle("GET "+MetricsPath, metricsHandler(i))
 	if n.Config().Bool("ottla.http.pprof.enable") { // without cmdline: overrides may hold passwords
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
@@ -77,6 +74,16 @@ func Handler(i *inspect.Inspector) http.Handler {
 		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	}
 	return mux
+}
+
+func readinessHandler(notReady func() error) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		if err := notReady(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ready")
+	}
 }
 
 // maxScrapes bounds the scrapes in memory. Further ones wait.

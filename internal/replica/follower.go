@@ -83,6 +83,7 @@ func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protoco
 		if highWatermark := min(d.HighWatermark, log.EndOffset()); highWatermark > log.HighWatermark() {
 			log.SetHighWatermark(highWatermark)
 		}
+		p.lagPlusOne.Store(max(d.HighWatermark-log.EndOffset(), 0) + 1)
 		log.NotePartitionStart(d.LogStartOffset)
 		if start := min(d.LogStartOffset, log.HighWatermark()); start > log.StartOffset() {
 			return cmp.Or(log.AdvanceStartFor(start, "the leader's log start offset moved"), err)
@@ -97,6 +98,10 @@ func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protoco
 	}
 	return err
 }
+
+// FollowerLag returns how many offsets this follower was behind the leader's high watermark after
+// its last fetch, or -1 before the first.
+func (p *Partition) FollowerLag() int64 { return p.lagPlusOne.Load() - 1 }
 
 // appendableBatches returns the leading batches of b that the follower may append. It drops a
 // partial batch at the end, which a leader may send to fill its response. It also stops at the

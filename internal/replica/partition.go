@@ -72,6 +72,7 @@ type Partition struct {
 	// leader's high watermark, or notBehind or copyingFromEmpty.
 	behindSinceMs   atomic.Int64
 	startOverReason atomic.Pointer[string] // see RequestStartOver
+	lagPlusOne      atomic.Int64           // see FollowerLag
 
 	// The requests in the purgatory that wait for this partition.
 	fetches  purgatory.WatchList // wait for the log end offset, the high watermark or the last stable offset

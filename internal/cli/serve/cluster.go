@@ -15,6 +15,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/nodes"
+	"github.com/ottla-io/ottla/internal/cli/safestop"
 	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/internal/config"
 )
@@ -52,6 +53,9 @@ The web console is at http://127.0.0.1:9080, or on ottla.console.listener. Its l
 	f.String("log-level", "error", "the lowest `level` to log: debug, info, warn or error (the default)")
 	command.CompleteWith(cmd, "log-level", "debug", "info", "warn", "error")
 	nodes.AddTools(s, cmd)
+	if !s.AsKafka {
+		cmd.AddCommand(safestop.New(s))
+	}
 	return cmd
 }
 

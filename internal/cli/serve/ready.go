@@ -37,6 +37,7 @@ the setting ottla.http.listener=127.0.0.1:9095 for example, where others can ask
 	f.String("config", "", "the configuration of the node, a `file` of properties")
 	f.StringArray("override", nil, "a setting that wins over the file, `key=value`; may be repeated")
 	f.Duration("wait", 0, "how `long` to wait until the node is ready, such as 30s (default: not at all)")
+	f.Bool("in-sync", false, "also require that the node's replicas have caught up since its start, as /insyncz does")
 	return cmd
 }
 
@@ -47,8 +48,12 @@ func ready(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []s
 		return fmt.Errorf("ottla ready: %w", err)
 	}
 	wait, _ := cmd.Flags().GetDuration("wait")
+	url := "http://" + addr + monitor.ReadyPath
+	if command.Given(cmd, "in-sync") {
+		url = "http://" + addr + monitor.InSyncPath
+	}
 	for began := time.Now(); ; {
-		if err = askReady(ctx, addr); err == nil {
+		if err = askReady(ctx, url); err == nil {
 			fmt.Fprintln(s.Out, "ready")
 			return nil
 		}
@@ -88,10 +93,10 @@ func httpAddress(cmd *cobra.Command, args []string) (string, error) {
 }
 
 // askReady says why the node is not ready.
-func askReady(ctx context.Context, addr string) error {
+func askReady(ctx context.Context, url string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+monitor.ReadyPath, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
 	}

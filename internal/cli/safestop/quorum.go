@@ -1,0 +1,109 @@
+package safestop
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// fetchDeadline is how long a voter may take to show a new fetch. An idle one fetches twice a second.
+	fetchDeadline = 3 * time.Second
+	pollInterval  = 50 * time.Millisecond
+)
+
+type (
+	quorumState  = kmsg.DescribeQuorumResponseTopicPartition
+	replicaState = kmsg.DescribeQuorumResponseTopicPartitionReplicaState
+)
+
+func (c *checker) describeQuorum(ctx context.Context) (*quorumState, error) {
+	req := kmsg.NewPtrDescribeQuorumRequest()
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{
+		Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1),
+	}}
+	answer, err := c.client.Ask(ctx, "describeMetadataQuorum", req)
+	if err != nil {
+		return nil, fmt.Errorf("the quorum may have no leader: %w", err)
+	}
+	resp := answer.(*kmsg.DescribeQuorumResponse)
+	if err := responseError("describe the quorum", resp.ErrorCode); err != nil {
+		return nil, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return nil, errors.New("the DescribeQuorum response lacks the metadata partition")
+	}
+	q := &resp.Topics[0].Partitions[0]
+	if err := responseError("describe the quorum", q.ErrorCode); err != nil {
+		return nil, err
+	}
+	if q.HighWatermark < 0 {
+		return nil, errors.New("the quorum's new leader has not committed a record yet")
+	}
+	return q, nil
+}
+
+// watchQuorum describes the quorum until enough voters have fetched again, or the deadline has
+// passed. A single description shows a voter that has just died as caught up. It also returns a
+// broker with current metadata: one that is cut off from the controller reports ISRs of the past.
+func (c *checker) watchQuorum(ctx context.Context, first *quorumState, brokers []*broker) (*quorumState, *broker, error) {
+	deadline := time.Now().Add(fetchDeadline)
+	for latest := first; ; {
+		voters, offsets := compareVoters(first, latest), metadataOffsets(latest)
+		current := slices.IndexFunc(brokers, func(b *broker) bool { return offsets[b.id] >= first.HighWatermark })
+		isDecided := quorumProblem(voters, c.node) == "" ||
+			!slices.ContainsFunc(voters, func(v voter) bool { return v.id != c.node && v.problem != "" })
+		switch isLate := time.Now().After(deadline); {
+		case current >= 0 && (isDecided || isLate):
+			return latest, brokers[current], nil
+		case isLate:
+			return nil, nil, errors.New("no broker that responds has current metadata")
+		}
+		select {
+		case <-ctx.Done():
+			return nil, nil, ctx.Err()
+		case <-time.After(pollInterval):
+		}
+		var err error
+		if latest, err = c.describeQuorum(ctx); err != nil {
+			return nil, nil, err
+		}
+		if latest.LeaderEpoch != first.LeaderEpoch {
+			return nil, nil, errors.New("the quorum elected a new leader during the check")
+		}
+	}
+}
+
+// compareVoters judges each voter by two descriptions from the same leader.
+func compareVoters(first, latest *quorumState) (voters []voter) {
+	for _, now := range latest.CurrentVoters {
+		v := voter{id: now.ReplicaID}
+		i := slices.IndexFunc(first.CurrentVoters, func(r replicaState) bool { return r.ReplicaID == now.ReplicaID })
+		switch {
+		case now.ReplicaID == latest.LeaderID:
+		case i < 0 || now.LastFetchTimestamp == first.CurrentVoters[i].LastFetchTimestamp:
+			v.problem = "does not fetch from the leader"
+		case now.LogEndOffset < first.HighWatermark:
+			v.problem = fmt.Sprintf("is %d records behind", latest.HighWatermark-max(now.LogEndOffset, 0))
+		}
+		voters = append(voters, v)
+	}
+	slices.SortFunc(voters, func(a, b voter) int { return int(a.id) - int(b.id) })
+	return voters
+}
+
+// metadataOffsets returns the end of each node's copy of the metadata log. An id is listed twice
+// for a while after its disk was replaced; the entry with the later fetch counts.
+func metadataOffsets(q *quorumState) map[int32]int64 {
+	offsets, fetchedAt := map[int32]int64{}, map[int32]int64{}
+	for _, r := range slices.Concat(q.CurrentVoters, q.Observers) {
+		if at, seen := fetchedAt[r.ReplicaID]; !seen || r.LastFetchTimestamp > at {
+			offsets[r.ReplicaID], fetchedAt[r.ReplicaID] = r.LogEndOffset, r.LastFetchTimestamp
+		}
+	}
+	return offsets
+}
