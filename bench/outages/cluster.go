@@ -131,7 +131,7 @@ func (c *cluster) createNode(l layout, id int32, host *lab.Host, voters string) 
 	if n.Node, err = c.kind.NewNode(dir, id, addr, n.settings, format...); err != nil {
 		return err
 	}
-	n.Under = host.Run()
+	n.Under, n.Log = host.Run(), dir+".log"
 	if *logs != "" {
 		n.Log = filepath.Join(*logs, fmt.Sprintf("%s %s %d.log", c.kind.Name, c.name, id))
 	}
@@ -214,6 +214,24 @@ func (c *cluster) partition(ctx context.Context, topic string) (p kmsg.MetadataR
 		}
 	}
 	return p, fmt.Errorf("topic %s has no partitions", topic)
+}
+
+// awaitInSync waits until a broker that has just started says that a topic's first partition has a full ISR.
+func (c *cluster) awaitInSync(n *node, topic string) error {
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
+	return eventually(2*time.Minute, func(ctx context.Context) error {
+		resp, err := req.RequestWith(ctx, c.client.Broker(int(n.ID)))
+		if err != nil {
+			return err
+		}
+		for _, p := range resp.Topics[0].Partitions {
+			if p.Partition == 0 && len(p.ISR) == len(c.brokers) {
+				return nil
+			}
+		}
+		return fmt.Errorf("broker %d is not in the ISR of %s-0", n.ID, topic)
+	})
 }
 
 // electPreferred waits for a topic's first partition to have a full ISR, and requests that its first

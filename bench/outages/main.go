@@ -38,6 +38,9 @@ var outages = []outage{
 	{"controller cut from brokers", layout{controllers: 3}, controllerCutFromBrokers},
 	{"leader cut from clients", layout{}, leaderCutFromClients},
 	{"missed deletions", layout{settings: quickCompaction}, missedDeletions},
+	{"all disks hung", layout{disk: loopDisk}, allDisksHung},
+	{"rolling restarts", layout{combined: true}, rollingRestarts},
+	{"saturated nodes", layout{combined: true, settings: frequentRetention}, saturatedNodes},
 }
 
 var (
