@@ -24,7 +24,7 @@ func TestFutureTimestampThatDelaysRetentionIsLoggedOnce(t *testing.T) {
 	for _, check := range []struct {
 		now      time.Time
 		warnings int
-	}{{written, 0}, {written.Add(-time.Hour), 1}, {written.Add(-time.Minute), 1}} {
+	}{{written, 0}, {written.Add(-time.Minute), 0}, {written.Add(-time.Hour), 1}, {written.Add(-time.Hour / 2), 1}} {
 		if err := l.DeleteOldSegments(check.now.UnixMilli()); err != nil {
 			t.Fatal(err)
 		}

@@ -178,10 +178,13 @@ func (l *Log) expired(s *segment.Segment, nowMs int64, cfg *LogConfig) bool {
 	return nowMs-newestMs > cfg.RetentionMs
 }
 
+// futureToleranceMs covers ordinary clock skew, and records appended since a pass of retention began.
+const futureToleranceMs = 5 * 60_000
+
 // isInFuture compares a timestamp with nowMs, which lags behind the wall clock while the node doubts
 // that clock.
 func (l *Log) isInFuture(timestampMs, nowMs int64) bool {
-	if timestampMs <= nowMs {
+	if timestampMs-futureToleranceMs <= nowMs {
 		return false
 	}
 	return timestampMs-nowMs > l.env.Now().UnixMilli()-env.ExpiryTime(l.env).UnixMilli()
