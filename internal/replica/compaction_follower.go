@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/condition"
@@ -20,7 +21,18 @@ const (
 	copyingFromEmpty = -1
 )
 
-// checkHistory runs before a follower appends records from below the leader's high watermark. It
+// mayBeCompacted reports whether a response has records that the leader's cleaner may have reached.
+// They lie below its high watermark, unless a crash has set that back.
+func mayBeCompacted(log Log, d *protocol.FetchResponsePartitionData) bool {
+	if len(d.Records) == 0 {
+		return false
+	}
+	_, hasNotice := d.CompactionNotice()
+	end := log.EndOffset()
+	return hasNotice || end < d.HighWatermark || log.Config().Compact && endOfLastGap(d.Records, end) > 0
+}
+
+// checkHistory runs before a follower appends records that may have been compacted. It
 // returns the reason why the follower must start over instead, or "". If the follower may continue,
 // its log inherits the leader's compaction history. The caller holds mu for reading.
 func (p *Partition) checkHistory(log Log, d *protocol.FetchResponsePartitionData) (startOverReason string, err error) {
@@ -68,7 +80,8 @@ func (p *Partition) guessNotice(log Log, d *protocol.FetchResponsePartitionData)
 	since := p.behindSinceMs.Load()
 	n.StartOver = since != copyingFromEmpty && p.m.env.Now().UnixMilli()-since >= cfg.DeleteRetentionMs
 	if gapsTo > log.CompactionHistory().RemovedTo {
-		n.RemovedTo, n.GapsTo = d.HighWatermark, d.HighWatermark
+		n.RemovedTo = max(d.HighWatermark, gapsTo)
+		n.GapsTo = n.RemovedTo
 	}
 	return n
 }
@@ -97,6 +110,10 @@ func (p *Partition) StartOver(leaderEpoch int32, reason string) error {
 		slices.Contains(p.state.ISR, p.m.cfg.NodeID) {
 		return ErrNotFollowing
 	}
+	if err := p.checkSpaceToStartOver(p.log); err != nil {
+		p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), err.Error())
+		return err
+	}
 	defer p.m.logs.ReportSummaries()
 	if p.future != nil { // the copy in another log directory lacks the same records
 		if err := p.future.TruncateFullyAndStartAt(0); err != nil {
@@ -116,6 +133,18 @@ func (p *Partition) StartOver(leaderEpoch int32, reason string) error {
 	return nil
 }
 
+// CheckSpaceToStartOver returns an error if a new copy beside the old log would fill the disk, which
+// would stop the producers of all its partitions. The size of the old log stands for that of the copy.
+func (p *Partition) CheckSpaceToStartOver() error { return p.checkSpaceToStartOver(p.Log()) }
+
+func (p *Partition) checkSpaceToStartOver(log Log) error {
+	if log == nil || log.HasSpaceForCopy() || p.m.logs.HasSetAside(p.ID, p.Index) { // the copy replaces an unfinished one
+		return nil
+	}
+	return fmt.Errorf("the log must be copied again, but its disk lacks the space for a second copy of %s; "+
+		"free space, or remove that directory while the broker is down", log.Dir())
+}
+
 // checkRecopy runs after each change of the partition's state. Once a replica that has started over
 // is back in the ISR, it deletes the log that was set aside. The caller holds no lock.
 func (p *Partition) checkRecopy(s State) {
@@ -125,6 +154,9 @@ func (p *Partition) checkRecopy(s State) {
 	}
 	log := p.Log()
 	if log == nil || !p.m.logs.HasSetAside(p.ID, p.Index) {
+		if inISR { // it may have waited for space, until a new leader let it continue
+			p.m.cfg.Conditions.Clear(condition.RecopyingReplica, p.subject())
+		}
 		return
 	}
 	// A replica can be in the ISR although its copy is unfinished: after an unclean election, or in a

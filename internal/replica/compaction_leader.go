@@ -70,11 +70,18 @@ func (p *Partition) checkHold() {
 const firstTaggedFetchVersion = 12
 
 // needsCompactionNotice reports whether a fetch comes from a follower that reads records which
-// compaction may have touched. Compaction stays below the high watermark, so that is never true of a
+// compaction may have touched. Compaction touches only committed records, so that is never true of a
 // follower in the ISR. The caller holds mu for reading.
 func (p *Partition) needsCompactionNotice(log Log, f *Fetch, part *FetchPart) bool {
-	if !f.isFollower() || part.Offset >= log.HighWatermark() || !p.m.cfg.CoordinateCompaction {
+	if !f.isFollower() || !p.m.cfg.CoordinateCompaction {
 		return false
+	}
+	if part.Offset >= log.HighWatermark() {
+		// After a crash, the high watermark starts from an old checkpoint, below what has been compacted.
+		h := log.CompactionHistory()
+		if part.Offset >= max(h.RemovedTo, h.GapsTo) || part.Offset >= log.EndOffset() || slices.Contains(p.state.ISR, f.ReplicaID) {
+			return false
+		}
 	}
 	cfg := log.Config()
 	return f.Version >= firstTaggedFetchVersion && cfg.Tier == nil && (cfg.Compact || log.CompactionHistory().GapsTo > 0)

@@ -73,6 +73,10 @@ func (m *Manager) MoveTo(tp TopicPartition, path string) error {
 func (m *Manager) beginMove(p *Partition, future Log) {
 	p.mu.Lock()
 	p.future = future
+	// The log is not compacted during a move, but it may have been while the future log was offline.
+	if p.m.cfg.CoordinateCompaction && p.log != nil && future.Size() > 0 && future.EndOffset() < p.log.CompactionHistory().RemovedTo {
+		_ = future.TruncateFullyAndStartAt(0) // an error fails the future log, and with it the move
+	}
 	p.mu.Unlock()
 	m.moverOf(p).add(p, future)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/env"
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
@@ -23,6 +24,7 @@ import (
 type tableRun struct {
 	*workloadRun
 	t        *testing.T
+	topic    string // workloadTopic unless a test sets it
 	sequence int32
 	serial   int
 }
@@ -57,6 +59,8 @@ func newTableRun(t *testing.T, seed uint64, topicConfigs []string, settings ...s
 	return r
 }
 
+func (r *tableRun) topicName() string { return cmp.Or(r.topic, workloadTopic) }
+
 func (r *tableRun) must(err error) {
 	r.t.Helper()
 	if err != nil {
@@ -90,13 +94,13 @@ func (r *tableRun) do(body func(*actor)) {
 
 // roles returns the leader and its two followers.
 func (r *tableRun) roles() (leader, first, second *Member) {
-	leader = r.broker(r.newestImage().Topics.Partition(workloadTopic, 0).Leader)
+	leader = r.broker(r.newestImage().Topics.Partition(r.topicName(), 0).Leader)
 	followers := slices.DeleteFunc(r.Brokers(), func(m *Member) bool { return m == leader })
 	return leader, followers[0], followers[1]
 }
 
 func (r *tableRun) logOf(m *Member) replica.Log {
-	return m.node.Logs().Log(replica.TopicPartition{Topic: workloadTopic})
+	return m.node.Logs().Log(replica.TopicPartition{Topic: r.topicName()})
 }
 
 // put writes one record. An empty value is a tombstone.
@@ -132,9 +136,9 @@ func (r *tableRun) put(a *actor, key, value string, transactional bool) {
 func (r *tableRun) endTransaction(a *actor, commit bool) {
 	req := &protocol.WriteTxnMarkersRequest{Markers: []protocol.WriteTxnMarkersRequestWritableTxnMarker{{
 		ProducerId: tableProducer, TransactionResult: commit,
-		Topics: []protocol.WriteTxnMarkersRequestWritableTxnMarkerTopic{{Name: workloadTopic, PartitionIndexes: []int32{0}}},
+		Topics: []protocol.WriteTxnMarkersRequestWritableTxnMarkerTopic{{Name: r.topicName(), PartitionIndexes: []int32{0}}},
 	}}}
-	_, err := retry(a, a.leader(workloadTopic, 0), 1, req, func(r *protocol.WriteTxnMarkersResponse) int16 {
+	_, err := retry(a, a.leader(r.topicName(), 0), 1, req, func(r *protocol.WriteTxnMarkersResponse) int16 {
 		return r.Markers[0].Topics[0].Partitions[0].ErrorCode
 	})
 	a.fail(err)
@@ -160,7 +164,7 @@ type table struct {
 func (r *tableRun) readTable(m *Member) (table, error) {
 	got := table{values: map[string]string{}}
 	for offset := r.logOf(m).StartOffset(); ; {
-		req := fetchRequest(workloadTopic, 0, offset)
+		req := fetchRequest(r.topicName(), 0, offset)
 		req.IsolationLevel, req.MaxWaitMs = 1, 0
 		resp, err := r.request(m, req, 12)
 		if err != nil {
@@ -211,7 +215,7 @@ func (t table) apply(records []byte, aborted []protocol.FetchResponseAbortedTran
 func (r *tableRun) compareTables() error {
 	r.RunFor(time.Second) // the followers learn the high watermark
 	var first table
-	for i, id := range r.newestImage().Topics.Partition(workloadTopic, 0).Replicas {
+	for i, id := range r.newestImage().Topics.Partition(r.topicName(), 0).Replicas {
 		got, err := r.readTable(r.broker(id))
 		switch {
 		case err != nil:
@@ -337,6 +341,90 @@ func TestRemovalsAreKnownAfterARestart(t *testing.T) {
 			t.Errorf("history kept: %t: %d replicas were copied again, want only the one that was away", keepHistory, n)
 		}
 	}
+}
+
+// After a crash, the leader's high watermark is below the follower's offset, although the leader has
+// compacted beyond that. A leader that sends no notices stands for Kafka.
+func TestRemovalsAboveAnOldHighWatermark(t *testing.T) {
+	for _, notices := range []bool{true, false} {
+		r := newTableRun(t, 1, eagerCompaction, "ottla.compaction.hold.ms=0", "replica.high.watermark.checkpoint.interval.ms=600000",
+			"ottla.demotion.enable=false", fmt.Sprint("ottla.compaction.coordination.enable=", notices))
+		leader, away, other := r.roles()
+		r.missDeletion(away)
+		r.must(r.configure(away, "ottla.compaction.coordination.enable=true"))
+		r.Kill(other)
+		r.await("the ISR shrinks", func() bool { return len(r.newestImage().Topics.Partition(workloadTopic, 0).ISR) == 1 })
+		r.Kill(leader)
+		r.Cut(leader.name, other.name) // with that follower in the ISR, the high watermark would rise at once
+		r.RunFor(5 * time.Second)
+		r.Restart(other)
+		r.Restart(leader)
+		r.Restart(away)
+		r.await("the follower joins", func() bool {
+			return r.allRunning() && slices.Contains(r.newestImage().Topics.Partition(workloadTopic, 0).ISR, away.cfg.NodeID)
+		})
+		r.Heal(leader.name, other.name)
+		r.awaitInSync()
+		r.must(r.compareTables())
+	}
+}
+
+// A move resumes with a future log that was offline while a deletion came and went.
+func TestResumedMoveThatMissedARemoval(t *testing.T) {
+	r := newTableRun(t, 1, eagerCompaction)
+	_, m, _ := r.roles()
+	r.do(func(a *actor) { r.put(a, "key", "old", false) })
+	dir, files := r.logOf(m).Dir(), map[string][]byte{}
+	for _, name := range []string{"00000000000000000000.log", "partition.metadata"} {
+		data, err := env.ReadFile(m.machine.FS(), dir+"/"+name)
+		r.must(err)
+		files[name] = data
+	}
+	r.do(func(a *actor) { r.put(a, "key", "", false) })
+	r.traffic(3 * time.Second)
+	target := firstDir
+	if strings.HasPrefix(dir, firstDir) {
+		target = secondDir
+	}
+	r.whileDown(m, func() {
+		future := fmt.Sprintf("%s/%s-0.%032x-future", target, workloadTopic, 1)
+		r.must(m.machine.FS().MkdirAll(future, 0o755))
+		for _, name := range slices.Sorted(maps.Keys(files)) {
+			r.must(m.machine.Disk().WriteFile(future+"/"+name, files[name], 0o644))
+		}
+	})
+	r.awaitInSync()
+	r.await("the move", func() bool { return strings.HasPrefix(r.logOf(m).Dir(), target) })
+	r.must(r.compareTables())
+}
+
+func TestReplicaThatWasAwayWithRetention(t *testing.T) {
+	r := newTableRun(t, 1, append([]string{"cleanup.policy=compact,delete"}, eagerCompaction[1:]...), "ottla.compaction.hold.ms=0")
+	_, away, _ := r.roles()
+	r.missDeletion(away)
+	r.Restart(away)
+	r.awaitInSync()
+	r.must(r.compareTables())
+}
+
+// A replica does not begin a copy that would fill its disk. It says so, and begins once there is space.
+func TestCopyWaitsForSpace(t *testing.T) {
+	r := newDiskRun(t, 1, slices.Concat(eagerCompaction[:3], []string{"min.cleanable.dirty.ratio=0"}),
+		"ottla.compaction.hold.ms=0", "log.segment.delete.delay.ms=10")
+	_, away, _ := r.roles()
+	r.do(func(a *actor) { r.put(a, "large", strings.Repeat("x", testReserve/2), false) })
+	r.RunFor(6 * time.Second) // the ballast is written
+	r.missDeletion(away)
+	r.Restart(away)
+	r.leaveFree(testReserve*5/4, away)
+	r.RunFor(5 * time.Second)
+	if got := fmt.Sprint(away.node.Conditions().All()); !strings.Contains(got, "lacks the space") || r.active(condition.DiskFull) > 0 {
+		r.must(fmt.Errorf("the conditions are %s", got))
+	}
+	r.leaveFree(2*testReserve, away)
+	r.awaitInSync()
+	r.must(r.compareTables())
+	r.raised(condition.RecopyingReplica)
 }
 
 // A leader that sends no notices stands for Kafka. The follower sees the gaps, and starts over.

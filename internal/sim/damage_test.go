@@ -356,6 +356,7 @@ func TestDamageSeeds(t *testing.T) {
 		r.RunFor(3 * time.Second)
 		r.Kill(victim)
 		r.Restart(victim)
+		r.RunFor(5 * time.Second) // a fetch from the victim times out, and the repairs behind it begin
 		r.awaitScrub()
 		r.expectIntact()
 	}
@@ -384,6 +385,27 @@ func (r *tableRun) removeBatch(n int) {
 			r.must(errors.Join(m.machine.FS().Remove(path+".index"), m.machine.FS().Remove(path+".timeindex")))
 		})
 		r.awaitInSync()
+	}
+}
+
+// A segment whose gap has proved innocent is checked again when a reader meets new damage in it.
+func TestDamageAfterAFalseAlarm(t *testing.T) {
+	for _, pause := range []time.Duration{0, 2 * time.Minute} { // while the false alarm is remembered, and later
+		r := newDamageRun(t, 1, "ottla.log.scrub.enable=false")
+		r.removeBatch(2)
+		leader, _, _ := r.roles()
+		r.logOf(leader).ReportDamage(0)
+		r.RunFor(time.Second + pause)
+		var err error
+		r.want, err = r.readTable(leader)
+		r.must(err)
+		r.editFile(leader, r.segmentFile(leader, 0)+".log", flipBit(0, 8, 0x80))
+		if _, err := r.readTable(leader); err == nil {
+			t.Fatal("the damage has no effect")
+		}
+		r.await("the check", func() bool { _, n := leader.node.Conditions().Count(condition.DamagedReplica); return n > 0 })
+		r.raised(condition.DamagedReplica)
+		r.expectIntact()
 	}
 }
 

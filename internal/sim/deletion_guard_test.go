@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -26,7 +27,12 @@ const guardOff = "ottla.deletion.guard.enable=false"
 // with a segment each.
 func newGuardRun(t *testing.T, nodes int, topicConfigs []string, settings ...string) *diskRun {
 	t.Helper()
-	c, err := NewClusterOf(1, envsim.Options{}, Layout{Controllers: nodes, Brokers: nodes, Combined: true, Settings: append([]string{
+	return newSeededGuardRun(t, 1, nodes, topicConfigs, settings...)
+}
+
+func newSeededGuardRun(t *testing.T, seed uint64, nodes int, topicConfigs []string, settings ...string) *diskRun {
+	t.Helper()
+	c, err := NewClusterOf(seed, envsim.Options{}, Layout{Controllers: nodes, Brokers: nodes, Combined: true, Settings: append([]string{
 		"log.retention.check.interval.ms=1000", "offsets.retention.check.interval.ms=1000", "log.cleaner.backoff.ms=200",
 		"log.cleaner.io.buffer.size=4096", fmt.Sprint("offsets.topic.replication.factor=", nodes),
 	}, settings...)})
@@ -76,6 +82,38 @@ func (r *diskRun) restartWithLogStart(m *Member, offset int64) {
 	r.Restart(m)
 	r.await("the restart", r.allRunning)
 	r.RunFor(4 * time.Second)
+}
+
+// One node at a time has a clock that is far ahead or a log start offset that is too high, while nodes
+// crash and leaders change. No record and no committed offset is deleted.
+func TestDeletionGuardSeeds(t *testing.T) {
+	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 2)
+	for seed := first; seed < first+n; seed++ {
+		r := newSeededGuardRun(t, uint64(seed), 3, nil)
+		r.commitOffset()
+		r.RunFor(time.Second)
+		for range 3 {
+			m := r.broker(-1)
+			if r.Crashes.Chance(0.3) {
+				r.restartWithLogStart(m, int64(1+r.Crashes.IntN(10)))
+			} else {
+				ahead := r.Crashes.Between(8*day, 400*day)
+				m.machine.StepClock(ahead)
+				r.RunFor(r.Crashes.Between(0, 2*time.Second))
+				if victim := r.broker(-1); r.Crashes.Chance(0.5) {
+					r.crashAndRestart(victim)
+				}
+				r.RunFor(r.Crashes.Between(time.Second, 4*time.Second))
+				m.machine.StepClock(-ahead)
+			}
+			r.awaitInSync()
+			r.RunFor(time.Second)
+		}
+		r.expectStarts("after the faults", 0)
+		if r.expectAcked(); !r.hasCommittedOffset() {
+			r.must(errors.New("the committed offset has expired"))
+		}
+	}
 }
 
 func TestDeletionGuard(t *testing.T) {

@@ -94,12 +94,13 @@ func (l *Log) GapsAreExpected(offset int64) bool {
 // checkRead reports the damage and returns a retriable error, until the other replicas have been
 // asked for them.
 func (l *Log) checkRead(s *segment.Segment, err error, movesToNext bool, offset int64) error {
-	if l.onDamage == nil || err == nil && !movesToNext || s.GapAccepted.Load() {
+	if l.onDamage == nil || err == nil && !movesToNext {
 		return nil
 	}
 	_, damaged := errors.AsType[*DamageError](err)
-	suspect := damaged || err == nil && (s.Offsets.HasInvalidEntries() || !l.GapsAreExpected(offset))
-	if !suspect || !slices.Contains(l.Segments(), s) || !l.onDamage(l, s.Base) {
+	accepted := s.GapAccepted.Load() // invalid bytes are reported even then, since they may be new
+	suspect := damaged || err == nil && !accepted && (s.Offsets.HasInvalidEntries() || !l.GapsAreExpected(offset))
+	if !suspect || !slices.Contains(l.Segments(), s) || !l.onDamage(l, s.Base) || accepted {
 		return nil
 	}
 	return fmt.Errorf("the records of %s at offset %d are being checked against other replicas: %w",

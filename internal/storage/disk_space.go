@@ -9,6 +9,9 @@ import (
 // usable.
 var ErrDiskFull = space.ErrFull
 
+// HasSpaceForCopy reports whether a second log of this size would leave the disk's reserve free.
+func (l *Log) HasSpaceForCopy() bool { return l.space.Fits(l.Size()) }
+
 // holdsClusterState reports whether a topic is needed to consume, to end transactions or to free
 // space. Such a topic may use the disk's reserve.
 func holdsClusterState(topic string) bool {

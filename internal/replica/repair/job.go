@@ -15,7 +15,7 @@ import (
 const (
 	// The pause after a failed attempt doubles from minBackoff to maxBackoff.
 	minBackoff, maxBackoff = 250 * time.Millisecond, 30 * time.Second
-	// falseAlarmPause is how long further reports about a segment are ignored after it has proved good.
+	// falseAlarmPause is how long further reports about a segment wait after it has proved good.
 	falseAlarmPause = time.Minute
 	// maxGapWait is how long readers wait at a gap that may be innocent, if a replica does not respond.
 	maxGapWait = 30 * time.Second
@@ -38,7 +38,10 @@ type job struct {
 	// page cache. Damage that a reader has met may be in the page cache only.
 	readsDisk bool
 	createdAt time.Duration
-	dueAt     time.Duration // guarded by Manager.mu
+
+	// Manager.mu guards these two.
+	dueAt         time.Duration
+	reportedAgain bool
 
 	// Only the attempt in progress uses the remaining fields.
 	partition  *replica.Partition
@@ -47,7 +50,7 @@ type job struct {
 	// indexProblem outlives a new survey, which cannot see the transactions of earlier segments.
 	indexProblem string
 	backoff      time.Duration
-	falseAlarm   bool   // the job only keeps further reports away
+	falseAlarm   bool   // the job only delays further reports
 	confirmed    bool   // the DamagedReplica condition is raised
 	handedOver   bool   // the controller has been asked to move the leadership
 	startingOver bool   // the replica has asked its leader for a new copy
@@ -67,9 +70,13 @@ func (j *job) peers() []int32 {
 
 func (j *job) attempt() {
 	p, err := j.m.Replicas.Partition(j.log.TopicPartition())
-	if j.falseAlarm || err != nil || p.Log() != j.log {
+	again := j.m.takeReportedAgain(j)
+	if j.falseAlarm && !again || err != nil || p.Log() != j.log {
 		j.m.remove(j)
 		return
+	}
+	if j.falseAlarm {
+		j.falseAlarm, j.report = false, nil
 	}
 	j.partition = p
 	exists, err := j.survey()
@@ -126,6 +133,7 @@ func (j *job) survey() (exists bool, err error) {
 func (j *job) confirm(detail string, lostRecords bool) {
 	if !j.confirmed {
 		j.confirmed = true
+		j.report.View.Segment.GapAccepted.Store(false) // it may be set from an earlier false alarm
 		j.log.SetDamaged(j.m.repairs)
 		j.m.Conditions.Raise(condition.DamagedReplica, j.subject(), detail)
 		j.m.Env.Logger().Warn("Found a damaged segment; check the disk",
@@ -202,6 +210,7 @@ func (j *job) decide(r probeResult) {
 	default:
 		acceptGap()
 		j.falseAlarm = true
+		j.m.takeReportedAgain(j) // these reports were about what has just been checked
 		j.m.retry(j, falseAlarmPause)
 	}
 }
@@ -262,6 +271,10 @@ func (j *job) copyWholeLog(h *scrub.Hole) {
 	leader, _ := j.partition.Leadership()
 	if leader == j.m.Config.NodeID || leader == replica.NoLeader {
 		j.fail(fmt.Errorf("%v; the log must be copied again, but no other replica leads it", h))
+		return
+	}
+	if err := j.partition.CheckSpaceToStartOver(); err != nil {
+		j.fail(fmt.Errorf("%v; %w", h, err))
 		return
 	}
 	j.m.verifyReplica(j.partition, leader, j.log.StartOffset(), func(valid bool) {

@@ -58,16 +58,20 @@ func (m *Manager) Close() {
 	m.closeClients()
 }
 
-// maxJobs bounds the memory for a disk on which everything is damaged. Further segments are found again
-// by the next pass of the scrub.
-const maxJobs = 1000
+// maxQueuedReports bounds the memory for a disk on which everything is damaged. Further jobs are queued
+// without their report, and read their segment again when their turn comes.
+const maxQueuedReports = 1000
 
 // add queues a job, unless its segment has one already.
 func (m *Manager) add(j *job) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.jobs) >= maxJobs || slices.ContainsFunc(m.jobs, func(o *job) bool { return o.log == j.log && o.base == j.base }) {
+	if i := slices.IndexFunc(m.jobs, func(o *job) bool { return o.log == j.log && o.base == j.base }); i >= 0 {
+		m.jobs[i].reportedAgain = true
 		return
+	}
+	if j.report != nil && len(m.jobs) >= maxQueuedReports {
+		j.indexProblem, j.report = j.report.IndexProblem, nil
 	}
 	now := m.Env.Monotonic()
 	j.m, j.createdAt, j.dueAt, j.surveyedAt = m, now, now, now
@@ -129,6 +133,14 @@ func (m *Manager) retry(j *job, delay time.Duration) {
 	defer m.mu.Unlock()
 	j.dueAt, m.working = m.Env.Monotonic()+delay, false
 	m.scheduleLocked()
+}
+
+// takeReportedAgain reports whether a job's segment has been reported since the previous call.
+func (m *Manager) takeReportedAgain(j *job) (again bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	again, j.reportedAgain = j.reportedAgain, false
+	return again
 }
 
 // remove ends an attempt and its job. If that was the last damaged segment of its replica, the replica

@@ -1,0 +1,112 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/coordinator/group"
+	"github.com/ottla-io/ottla/internal/coordinator/share"
+	"github.com/ottla-io/ottla/internal/coordinator/txn"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// The coordinators' topics get their tombstones and markers from the coordinators themselves. A
+// replica that has missed them ends with the others' table, and without the coordination it does not.
+func TestCoordinatorTopicsOfAReplicaThatWasAway(t *testing.T) {
+	type step func(*tableRun, *actor)
+	commit := func(r *tableRun, a *actor) { r.commitFor(a, "traffic") }
+	for name, c := range map[string]struct {
+		topic                      string
+		before, meanwhile, traffic step
+	}{
+		"deleted group": {group.OffsetsTopic, func(r *tableRun, a *actor) { r.commitFor(a, "gone") }, (*tableRun).deleteGroup, commit},
+		"aborted offset": {
+			group.OffsetsTopic, (*tableRun).commitInTransaction, func(r *tableRun, a *actor) { r.endTransaction(a, false) }, commit,
+		},
+		"expired transactional id": {
+			txn.StateTopic, func(r *tableRun, a *actor) { r.initTransactions(a, "gone") }, func(*tableRun, *actor) {},
+			func(r *tableRun, a *actor) { r.initTransactions(a, "traffic") },
+		},
+		"deleted share state": {
+			share.StateTopic, func(r *tableRun, a *actor) { r.initShareState(a, "gone") }, (*tableRun).deleteShareState,
+			func(r *tableRun, a *actor) { r.initShareState(a, "traffic") },
+		},
+	} {
+		for _, setting := range []string{"hold.ms=500", "coordination.enable=false"} {
+			t.Run(name+"/"+setting, func(t *testing.T) {
+				r := newTableRun(t, 1, nil, "ottla.compaction."+setting,
+					"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "share.coordinator.state.topic.num.partitions=1",
+					"producer.id.expiration.ms=500", "producer.id.expiration.check.interval.ms=200",
+					"transactional.id.expiration.ms=1500", "transaction.remove.expired.transaction.cleanup.interval.ms=200")
+				r.topic, r.topicID = c.topic, r.newestImage().Topics.ByName(workloadTopic).ID
+				r.must(r.createTopic(c.topic, 1, 3, eagerCompaction...))
+				r.RunFor(time.Second)
+				_, away, _ := r.roles()
+				r.do(func(a *actor) { c.before(r, a) })
+				r.must(r.Shutdown(away))
+				r.do(func(a *actor) {
+					c.meanwhile(r, a)
+					for end := a.Now() + 6*time.Second; a.Now() < end; a.sleep(400 * time.Millisecond) {
+						r.serial++
+						c.traffic(r, a)
+					}
+				})
+				r.Restart(away)
+				r.awaitInSync()
+				if err := r.compareTables(); setting != "coordination.enable=false" {
+					r.must(err)
+				} else if err == nil {
+					t.Error("the replicas agree although nothing protects them")
+				}
+			})
+		}
+	}
+}
+
+func (r *tableRun) commitFor(a *actor, groupID string) {
+	req := protocol.NewOffsetCommitRequest()
+	req.GroupId = groupID
+	req.Topics = []protocol.OffsetCommitRequestTopic{{Name: workloadTopic, Partitions: []protocol.OffsetCommitRequestPartition{{}}}}
+	_, err := retry(a, a.leader(r.topic, 0), 8, req, func(r *protocol.OffsetCommitResponse) int16 { return r.Topics[0].Partitions[0].ErrorCode })
+	a.fail(err)
+}
+
+func (r *tableRun) deleteGroup(a *actor) {
+	req := &protocol.DeleteGroupsRequest{GroupsNames: []string{"gone"}}
+	_, err := retry(a, a.leader(r.topic, 0), 2, req, func(r *protocol.DeleteGroupsResponse) int16 { return r.Results[0].ErrorCode })
+	a.fail(err)
+}
+
+func (r *tableRun) commitInTransaction(a *actor) {
+	req := protocol.NewTxnOffsetCommitRequest()
+	req.TransactionalId, req.GroupId, req.ProducerId = "table", "gone", tableProducer
+	req.Topics = []protocol.TxnOffsetCommitRequestTopic{{Name: workloadTopic, Partitions: []protocol.TxnOffsetCommitRequestPartition{{}}}}
+	_, err := retry(a, a.leader(r.topic, 0), 4, req, func(r *protocol.TxnOffsetCommitResponse) int16 { return r.Topics[0].Partitions[0].ErrorCode })
+	a.fail(err)
+}
+
+func (r *tableRun) initTransactions(a *actor, id string) {
+	req := &protocol.InitProducerIdRequest{TransactionalId: &id, TransactionTimeoutMs: 4000, ProducerId: -1, ProducerEpoch: -1}
+	_, err := retry(a, a.leader(r.topic, 0), 5, req, func(r *protocol.InitProducerIdResponse) int16 { return r.ErrorCode })
+	a.fail(err)
+}
+
+func (r *tableRun) initShareState(a *actor, groupID string) {
+	req := &protocol.InitializeShareGroupStateRequest{GroupId: groupID, Topics: []protocol.InitializeShareGroupStateRequestInitializeStateData{
+		{TopicId: r.topicID, Partitions: []protocol.InitializeShareGroupStateRequestPartitionData{{StateEpoch: int32(r.serial)}}},
+	}}
+	_, err := retry(a, a.leader(r.topic, 0), 0, req, func(r *protocol.InitializeShareGroupStateResponse) int16 {
+		return r.Results[0].Partitions[0].ErrorCode
+	})
+	a.fail(err)
+}
+
+func (r *tableRun) deleteShareState(a *actor) {
+	req := &protocol.DeleteShareGroupStateRequest{GroupId: "gone", Topics: []protocol.DeleteShareGroupStateRequestDeleteStateData{
+		{TopicId: r.topicID, Partitions: []protocol.DeleteShareGroupStateRequestPartitionData{{}}},
+	}}
+	_, err := retry(a, a.leader(r.topic, 0), 0, req, func(r *protocol.DeleteShareGroupStateResponse) int16 {
+		return r.Results[0].Partitions[0].ErrorCode
+	})
+	a.fail(err)
+}
