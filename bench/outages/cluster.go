@@ -48,6 +48,7 @@ type cluster struct {
 	client               *kgo.Client
 	admin                *kadm.Client
 	cleanups             []func() error
+	serial               int // of the last churn
 }
 
 var ctx = context.Background()
@@ -279,13 +280,41 @@ func (c *cluster) replaceByKafka(n *node) error {
 	return n.Start()
 }
 
-// tool runs one of Ottla's tools against the cluster.
-func (c *cluster) tool(args ...string) ([]byte, error) {
+// restartBrokers shuts all brokers down, calls meanwhile, and starts them with one more setting. It
+// returns when they are in the ISR of topic.
+func (c *cluster) restartBrokers(topic, setting string, meanwhile func() error) error {
+	for _, b := range c.brokers {
+		b.End(syscall.SIGTERM)
+	}
+	err := meanwhile()
+	for _, b := range c.brokers {
+		_, writeErr := c.kind.NewNode(filepath.Dir(b.Data), b.ID, b.Addr, append(slices.Clone(b.settings), setting))
+		err = errors.Join(err, writeErr, b.Start())
+	}
+	for _, b := range c.brokers {
+		err = errors.Join(err, c.awaitInSync(b, topic))
+	}
+	return err
+}
+
+// awaitLog waits until a node has logged a message a number of times.
+func (n *node) awaitLog(message string, times int) error {
+	return eventually(5*time.Minute, func(context.Context) error {
+		log, err := os.ReadFile(n.Log)
+		if err == nil && strings.Count(string(log), message) < times {
+			err = fmt.Errorf("node %d has not logged %q", n.ID, message)
+		}
+		return err
+	})
+}
+
+// tool returns the command that runs one of Ottla's tools against the cluster.
+func (c *cluster) tool(args ...string) *exec.Cmd {
 	binary := flag.Lookup("ottla").Value.String()
 	if binary == "" {
 		binary = filepath.Join(c.root, "ottla")
 	}
-	return exec.Command(binary, append(args, "--bootstrap-server", c.brokers[0].Addr)...).Output()
+	return exec.Command(binary, append(args, "--bootstrap-server", c.brokers[0].Addr)...)
 }
 
 func (c *cluster) report(what, unit string, value float64) {

@@ -77,7 +77,7 @@ func (c *cluster) trickle(d time.Duration) error {
 
 // compareReplicas reports in how many of the topics ottla compare-replicas finds a difference.
 func (c *cluster) compareReplicas() error {
-	out, err := c.tool("compare-replicas")
+	out, err := c.tool("compare-replicas").Output()
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited || bytes.Contains(out, []byte("was not compared")) {
 		return errors.Join(err, fmt.Errorf("compare-replicas printed: %s", out))
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,9 @@ import (
 )
 
 const firstSegment = "00000000000000000000"
+
+// noProblems is how the output of ottla explain problems starts if no node has a condition.
+const noProblems = "No conditions on nodes"
 
 func (n *node) file(partition, name string) string { return filepath.Join(n.Data, partition, name) }
 
@@ -68,7 +72,21 @@ func (c *cluster) verify(sick *node, topic string, countWrong func() int) error 
 	if !*reopen || c.kind.Name == "Kafka" {
 		return nil
 	}
-	time.Sleep(15 * time.Second) // consumers may have read from another leader while the repair went on
+	return c.reopenWithKafka(sick, topic, countWrong)
+}
+
+// reopenWithKafka waits until no node has a problem, and then reads from Kafka on the sick broker's directory.
+func (c *cluster) reopenWithKafka(sick *node, topic string, countWrong func() int) error {
+	err := eventually(2*time.Minute, func(context.Context) error {
+		out, err := c.tool("explain", "problems").Output()
+		if err == nil && !bytes.HasPrefix(out, []byte(noProblems)) {
+			err = fmt.Errorf("the repair has not ended: %s", out)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	if err := c.replaceByKafka(sick); err != nil {
 		return err
 	}
@@ -148,10 +166,10 @@ func damagedOffsets(c *cluster) error {
 		return err
 	}
 	return c.verify(sick, offsetsTopic, func() (wrong int) {
-		time.Sleep(2 * time.Second) // until the coordinator has moved
 		wrong = 1
 		_ = eventually(readPatience, func(ctx context.Context) error {
-			offsets, err := c.admin.FetchOffsets(ctx, "g")
+			// A new client asks the new coordinator, and not the old one before that has resigned.
+			offsets, err := kadm.NewClient(c.newClient()).FetchOffsets(ctx, "g")
 			if err == nil && offsets[topic][0].At == committed {
 				wrong = 0
 			}

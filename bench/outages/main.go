@@ -41,6 +41,12 @@ var outages = []outage{
 	{"all disks hung", layout{disk: loopDisk}, allDisksHung},
 	{"rolling restarts", layout{combined: true}, rollingRestarts},
 	{"saturated nodes", layout{combined: true, settings: frequentRetention}, saturatedNodes},
+	{"cost of the scrub", layout{}, scrubCost},
+	{"cost of a repair", layout{}, repairCost},
+	{"cost of coordinated compaction", layout{settings: quickCompaction}, compactionCost},
+	{"cost of an absent replica", layout{settings: quickCompaction}, absenceCost},
+	{"comparison under load", layout{settings: quickCompaction}, comparisonUnderLoad},
+	{"comparison of many keys", layout{}, comparisonOfManyKeys},
 }
 
 var (
