@@ -45,7 +45,7 @@ func NextBatch(brokers []Broker, moves []Move, l Limits) (batch, rest []Move) {
 		var taken []int32 // volumes
 		for _, r := range targets {
 			b, known := m.byID[r.Broker]
-			if ok = ok && known && m.brokers[b].open && admits(in[r.Broker], 1, move.Size); !ok {
+			if ok = ok && known && m.brokers[b].member && admits(in[r.Broker], 1, move.Size); !ok {
 				break
 			}
 			if d := m.slotOf(r).dir; d != UnknownDir {

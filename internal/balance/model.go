@@ -27,8 +27,11 @@ type model struct {
 	bytes, replicas gauge
 	meanSize        float64 // of a replica, at least 1
 	// inTopic counts each broker's replicas of the topic that a sweep is in.
-	inTopic []int32
-	changes int // counts every change, so that a caller can see whether a step made one
+	inTopic   []int32
+	entered   bool
+	reordered bool // evenLeaders has run
+	evening   bool // the present goal only evens out
+	changes   int  // counts every change, so that a caller can see whether a step made one
 }
 
 type broker struct {
@@ -38,8 +41,8 @@ type broker struct {
 	capacity int64
 	weight   float64 // capacity, or a guess
 	fraction float64 // its share of all replicas
-	member   bool    // takes part in the balance: healthy, staying, and with a directory online
-	open     bool    // a member with a directory that is not cordoned
+	serving  bool    // healthy and staying, so it may lead
+	member   bool    // serving, with a directory that takes replicas: it has a share of the load
 }
 
 type dir struct {
@@ -54,6 +57,8 @@ func (d *dir) open() bool { return !d.Cordoned && !d.Offline }
 type volume struct {
 	capacity, used int64
 	limit          int64 // MaxFill of capacity
+	// comfort is as far as the goals that only even out fill it, so that growth does not undo them.
+	comfort int64
 }
 
 func (v *volume) overfull() bool { return v.capacity > 0 && v.used > v.limit }
@@ -120,14 +125,14 @@ func (m *model) loadBrokers(c *Cluster) {
 			racks[b.Rack] = int32(len(racks))
 		}
 		b.rack, b.firstDir = racks[b.Rack], int32(len(m.dirs))
-		online, open := len(b.Dirs) == 0, len(b.Dirs) == 0
+		open := len(b.Dirs) == 0
 		for j := range b.Dirs {
 			d := dir{Dir: &b.Dirs[j], broker: int32(i)}
-			online, open = online || !d.Offline, open || d.open()
+			open = open || d.open()
 			m.dirs = append(m.dirs, d)
 		}
-		b.member = b.Health == Healthy && !b.Drain && online
-		b.open = b.member && open
+		b.serving = b.Health == Healthy && !b.Drain
+		b.member = b.serving && open
 		if !b.Drain && b.located() {
 			staying[b.Rack] = true
 		}
@@ -153,6 +158,7 @@ func (m *model) loadVolumes() {
 		if v := &m.volumes[at]; !d.Offline && d.Capacity > 0 {
 			v.capacity, v.used = max(v.capacity, d.Capacity), max(v.used, d.Used)
 			v.limit = int64(m.MaxFill * float64(v.capacity))
+			v.comfort = int64((1 - min(m.Tolerance, 0.1)) * float64(v.limit))
 		}
 	}
 	type tenancy struct{ broker, volume int32 }
@@ -348,7 +354,9 @@ func (m *model) account(s slot, size, sign int64) {
 // the sweep is in.
 func (m *model) occupy(s slot, size, sign int64) {
 	m.account(s, size, sign)
-	m.inTopic[s.broker] += int32(sign)
+	if m.entered {
+		m.inTopic[s.broker] += int32(sign)
+	}
 	if s.dir != UnknownDir && m.online(s) {
 		m.volumeOf(s.dir).used += sign * size
 	}
@@ -372,6 +380,7 @@ func (m *model) changed(p *part, why Reason) {
 
 // enter fills inTopic, and leave clears it.
 func (m *model) enter(t *topic) {
+	m.entered = true
 	for i := t.first; i < t.end; i++ {
 		for _, s := range m.slotsOf(&m.parts[i]) {
 			m.inTopic[s.broker]++
@@ -380,6 +389,7 @@ func (m *model) enter(t *topic) {
 }
 
 func (m *model) leave(t *topic) {
+	m.entered = false
 	if int(t.end-t.first) > len(m.inTopic)/16 {
 		clear(m.inTopic)
 		return
@@ -400,6 +410,8 @@ func (m *model) fits(d int32, size int64, from int32) bool {
 		return true
 	case from != UnknownDir && m.dirs[from].volume == m.dirs[d].volume && m.online(slot{m.dirs[from].broker, from}):
 		return size <= (v.capacity-v.used)/2
+	case m.evening:
+		return v.used+size <= v.comfort
 	}
 	return v.used+size <= v.limit
 }
@@ -409,8 +421,8 @@ func (m *model) fits(d int32, size int64, from int32) bool {
 func (m *model) place(p *part, b, from int32) (to slot, ok bool) {
 	br := &m.brokers[b]
 	to = slot{b, UnknownDir}
-	if !br.open || len(br.Dirs) == 0 {
-		return to, br.open
+	if !br.member || len(br.Dirs) == 0 {
+		return to, br.member
 	}
 	var best float64
 	for i, d := range m.dirsOf(b) {

@@ -7,7 +7,7 @@ import (
 )
 
 // maxRounds bounds Plan. Every step lowers the penalty of its goal and raises none of a more
-// important goal, so the rounds end by themselves, usually after two or three.
+// important goal, so the rounds end by themselves, usually after four or five.
 const maxRounds = 100
 
 // Plan returns the moves that drain the brokers and change the factors that c asks for, and that
@@ -24,11 +24,20 @@ func Plan(c *Cluster, o Options) *Result {
 	for round := range maxRounds {
 		before := m.changes
 		m.comply()
-		if round == 0 || m.changes > before {
-			m.setShares()
-		}
 		m.pursue(GoalRacks, m.repairRacks)
 		m.pursue(GoalSpace, m.relieve)
+		if round == 0 || m.changes > before { // only these steps take replicas off brokers without a share
+			m.setShares()
+		}
+		m.pursue(GoalBytes, m.evenBytes)
+		m.pursue(GoalTopics, m.spreadTopics) // before the counts, which it mostly evens out too
+		m.pursue(GoalReplicas, m.evenReplicas)
+		if m.changes == before {
+			m.pursue(GoalDirs, m.evenDirs)
+		}
+		if m.changes == before {
+			m.pursue(GoalLeaders, m.evenLeaders)
+		}
 		if m.changes == before {
 			break
 		}
@@ -40,7 +49,9 @@ func Plan(c *Cluster, o Options) *Result {
 
 func (m *model) pursue(goal Goals, step func()) {
 	if m.Goals&goal != 0 {
+		m.evening = goal > GoalSpace
 		step()
+		m.evening = false
 	}
 }
 
@@ -84,7 +95,7 @@ func (m *model) elects(p *part) bool {
 	}
 	first := m.slotsOf(p)[0]
 	b := &m.brokers[first.broker]
-	if b.ID == in.Leader || !b.member || !m.inSync(p, first) {
+	if b.ID == in.Leader || !b.serving || !m.inSync(p, first) {
 		return false
 	}
 	return m.Goals&GoalLeaders != 0 || b.ID != in.Replicas[0].Broker

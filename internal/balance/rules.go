@@ -120,8 +120,8 @@ func (m *model) drop(t *topic, p *part) {
 	for i, s := range slots {
 		b := &m.brokers[s.broker]
 		rank := []float64{
-			number(!m.inSync(p, s)), number(b.Drain), float64(m.inRack(p, s.broker, i)), number(!b.member),
-			m.cost(t, p, s.broker, -1) - 0.5*number(i == 0),
+			number(!m.inSync(p, s)), number(b.Drain), float64(m.inRack(p, s.broker, i)), number(!b.serving),
+			number(i > 0), m.cost(t, p, s.broker, -1),
 		}
 		if i == 0 || slices.Compare(rank, worstRank) > 0 {
 			worst, worstRank = i, rank
@@ -164,7 +164,7 @@ func (m *model) bestTarget(t *topic, p *part, i, maxInRack int) (best slot, caus
 	cause = TooFewBrokers
 	bestCrowd, crampedCrowd, bestCost := maxInRack, math.MaxInt, math.Inf(1)
 	for b := range int32(len(m.brokers)) {
-		if !m.brokers[b].open || m.holds(p, b) {
+		if !m.brokers[b].member || m.holds(p, b) {
 			continue
 		}
 		crowd := m.inRack(p, b, i)
@@ -191,7 +191,7 @@ func (m *model) repairRacks() {
 	}
 	open := make([]int, m.racks)
 	for _, b := range m.brokers {
-		if b.open {
+		if b.member {
 			open[b.rack]++
 		}
 	}
@@ -242,7 +242,7 @@ func (m *model) relieve() {
 	aim, found := make([]int64, len(m.volumes)), false
 	for i := range m.volumes {
 		if aim[i] = math.MaxInt64; m.volumes[i].overfull() {
-			aim[i], found = int64(float64(m.volumes[i].limit)*(1-m.Tolerance/2)), true
+			aim[i], found = int64(float64(m.volumes[i].limit)*(1-min(m.Tolerance, 0.1)/2)), true
 		}
 	}
 	if !found {

@@ -1,6 +1,9 @@
 package balance
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // gauge compares one kind of load of each broker with the broker's share of it.
 type gauge struct {
@@ -34,6 +37,36 @@ func (g *gauge) gain(from, to int32, amount int64) float64 {
 	return (g.penalty(from, 0) - g.penalty(from, -amount)) + (g.penalty(to, 0) - g.penalty(to, amount))
 }
 
+// settled says whether the load after adding delta is within half the slack, or no further from the
+// share than now. A count may always round either way.
+func (g *gauge) settled(b int32, delta int64) bool {
+	return math.Abs(g.excess(b)+float64(delta)) <= max(g.aim(b), math.Abs(g.excess(b)))
+}
+
+func (g *gauge) aim(b int32) float64 { return max(g.slack[b]/2, rounding) }
+
+// harmless says whether a less important goal may take amount from one broker to another.
+func (g *gauge) harmless(from, to int32, amount int64) bool {
+	return g.settled(from, -amount) && g.settled(to, amount)
+}
+
+// direct says whether amount is neither more than one broker can spare nor than the other lacks.
+// Such moves never have to be made up for, so together they copy no more than is necessary.
+func (g *gauge) direct(from, to int32, amount int64) bool {
+	spare, lack := g.excess(from), -g.excess(to)
+	return spare > 0 && lack > 0 && float64(amount) <= min(spare+g.aim(from), lack+g.aim(to))
+}
+
+// improves says whether moving amount brings the two nearer to their slack, on the whole. It leaves
+// alone brokers that are alike, as they may all be if the shares cannot be reached.
+func (g *gauge) improves(from, to int32, amount int64) bool {
+	apart := g.level(from, 0)-g.level(to, 0) > min(g.slack[from]/max(g.share[from], 1e-9), g.slack[to]/max(g.share[to], 1e-9))
+	return apart && g.gain(from, to, amount) > 1e-6*(g.penalty(from, 0)+g.penalty(to, 0))
+}
+
+// rounding is the slack that lets a count be the integer on either side of its share.
+const rounding = 0.999
+
 // setShares divides the members' bytes and replicas among them in proportion to capacity, as far as
 // the racks allow: a rack of one broker among three racks holds a third of the replicas of factor
 // 3, however large the other racks are. The shares do not depend on which members hold the replicas.
@@ -48,13 +81,52 @@ func (m *model) setShares() {
 			bytes[n], counts[n], t.replicas = bytes[n]+float64(p.size), counts[n]+1, t.replicas+int32(n)
 		}
 	}
-	allBytes, allReplicas := m.divide(bytes, m.bytes.share), m.divide(counts, m.replicas.share)
+	var allBytes, allReplicas float64
+	for n := range bytes {
+		allBytes, allReplicas = allBytes+float64(n)*bytes[n], allReplicas+float64(n)*counts[n]
+	}
 	m.meanSize = max(1, allBytes/max(1, allReplicas))
+	space := m.space()
+	m.divide(bytes, m.bytes.share, func(b int) float64 { return space[b] })
+	m.divide(counts, m.replicas.share, func(b int) float64 { return space[b] / m.meanSize })
 	for b := range m.brokers {
 		m.bytes.slack[b] = max(m.Tolerance*m.bytes.share[b], float64(m.MinBytes))
-		m.replicas.slack[b] = max(m.Tolerance*m.replicas.share[b], 0.999) // a count rounds either way
+		m.replicas.slack[b] = max(m.Tolerance*m.replicas.share[b], rounding)
 		m.brokers[b].fraction = m.replicas.share[b] / max(1, allReplicas)
 	}
+}
+
+// space returns the bytes of logs that each broker's volumes can hold beside their other files. It
+// is infinite for a broker that shares a volume, where moves between the tenants change nothing.
+func (m *model) space() []float64 {
+	const nobody, several = -1, -2
+	owner, logs := slices.Repeat([]int32{nobody}, len(m.volumes)), make([]int64, len(m.volumes))
+	for _, d := range m.dirs {
+		if d.Offline {
+			continue
+		}
+		if logs[d.volume] += d.bytes; owner[d.volume] == nobody {
+			owner[d.volume] = d.broker
+		} else if owner[d.volume] != d.broker {
+			owner[d.volume] = several
+		}
+	}
+	space := make([]float64, len(m.brokers))
+	for i, v := range m.volumes {
+		if owner[i] >= 0 {
+			space[owner[i]] += float64(max(0, v.comfort-(v.used-logs[i])))
+		}
+	}
+	for b := range m.brokers {
+		dirs := m.dirsOf(int32(b))
+		unbounded := func(d dir) bool {
+			return !d.Offline && (owner[d.volume] == several || m.volumes[d.volume].capacity == 0)
+		}
+		if len(dirs) == 0 || slices.ContainsFunc(dirs, unbounded) {
+			space[b] = math.Inf(1)
+		}
+	}
+	return space
 }
 
 // factorOnMembers is the number of p's replicas that the members hold once the plan is done.
@@ -71,8 +143,8 @@ func (m *model) factorOnMembers(t *topic, p *part) int {
 	return min(max(n, 0), len(m.brokers))
 }
 
-// divide fills share and returns the total. amounts[n] sums the partitions that have n replicas.
-func (m *model) divide(amounts, share []float64) (total float64) {
+// divide fills share. amounts[n] sums the partitions that have n replicas, and space bounds a broker.
+func (m *model) divide(amounts, share []float64, space func(b int) float64) {
 	members, racks := make([]int, m.racks), make([]bucket, m.racks)
 	for _, b := range m.brokers {
 		if b.member {
@@ -80,7 +152,7 @@ func (m *model) divide(amounts, share []float64) (total float64) {
 			racks[b.rack].weight += b.weight
 		}
 	}
-	var once float64 // a broker holds at most one replica of each partition
+	var total, once float64 // a broker holds at most one replica of each partition
 	for n, amount := range amounts {
 		if n == 0 || amount == 0 {
 			continue
@@ -92,13 +164,17 @@ func (m *model) divide(amounts, share []float64) (total float64) {
 			racks[r].most += float64(most[r]) * amount
 		}
 	}
-	pour(total, racks)
-	inRack := make([][]bucket, m.racks)
-	for _, b := range m.brokers {
+	inRack, rackSpace := make([][]bucket, m.racks), make([]float64, m.racks)
+	for i, b := range m.brokers {
 		if b.member {
-			inRack[b.rack] = append(inRack[b.rack], bucket{weight: b.weight, most: once})
+			most := min(once, space(i))
+			inRack[b.rack], rackSpace[b.rack] = append(inRack[b.rack], bucket{weight: b.weight, most: most}), rackSpace[b.rack]+most
 		}
 	}
+	for r := range racks {
+		racks[r].most = min(racks[r].most, rackSpace[r])
+	}
+	pour(total, racks)
 	for r := range racks {
 		pour(racks[r].amount, inRack[r])
 	}
@@ -107,7 +183,6 @@ func (m *model) divide(amounts, share []float64) (total float64) {
 			share[i], inRack[b.rack] = inRack[b.rack][0].amount, inRack[b.rack][1:]
 		}
 	}
-	return total
 }
 
 // rackBounds returns how many of n replicas each rack holds at least and at most, if they are

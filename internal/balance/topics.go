@@ -1,0 +1,131 @@
+package balance
+
+import (
+	"cmp"
+	"math"
+	"slices"
+)
+
+// wish is a move that would spread a topic, but that alone would unbalance bytes or counts.
+type wish struct {
+	position
+	from, to int32
+}
+
+// spreadTopics moves replicas of the topics that some broker has too many or too few of, smallest
+// first. A move that would undo a more important goal is made only together with an opposite one.
+func (m *model) spreadTopics() {
+	var members, givers, takers []int32
+	for b := range int32(len(m.brokers)) {
+		if m.brokers[b].member {
+			members = append(members, b)
+		}
+	}
+	var wishes []wish
+	for i := range m.topics {
+		t := &m.topics[i]
+		if t.end-t.first < 2 {
+			continue
+		}
+		m.enter(t)
+		givers, takers = givers[:0], takers[:0]
+		for _, b := range members {
+			// The slack is a replica and a half at least, since byte moves need that much freedom.
+			switch excess, slack := m.topicExcess(t, b), max(1.5, 2*m.Tolerance*m.topicShare(t, b)); {
+			case excess > slack:
+				givers = append(givers, b)
+			case excess < -slack:
+				takers = append(takers, b)
+			}
+		}
+		if len(givers)+len(takers) > 0 {
+			m.spreadTopic(t, members, givers, takers, nil)
+			m.spreadTopic(t, members, givers, takers, &wishes)
+		}
+		m.leave(t)
+		clear(m.inTopic) // wishes have counted on other brokers
+	}
+	m.grant(wishes)
+}
+
+// spreadTopic makes the harmless moves of t, or with wishes notes the others and counts them as made.
+func (m *model) spreadTopic(t *topic, members, givers, takers []int32, wishes *[]wish) {
+	for j := t.end - 1; j >= t.first; j-- {
+		p := &m.parts[j]
+		if !p.movable {
+			continue
+		}
+		best, bestCost, bestTo := -1, math.Inf(1), slot{}
+		for i, s := range m.slotsOf(p) {
+			spare := m.topicExcess(t, s.broker)
+			if !m.brokers[s.broker].member || spare <= 0 {
+				continue
+			}
+			targets := takers
+			if spare > rounding && slices.Contains(givers, s.broker) {
+				targets = members
+			}
+			for _, b := range targets {
+				lack := -m.topicExcess(t, b)
+				if lack <= 0 || spare+lack <= 1.001 || !m.keepsSpread(t, s.broker, b) || !m.mayMove(p, i, b) {
+					continue
+				}
+				if wishes == nil && !(m.sparesBytes(s.broker, b, p.size) && m.sparesCounts(s.broker, b)) {
+					continue
+				}
+				if cost := m.moveCost(t, p, s, b); cost < bestCost {
+					if to, ok := m.place(p, b, s.dir); ok {
+						best, bestCost, bestTo = i, cost, to
+					}
+				}
+			}
+		}
+		switch {
+		case best < 0:
+		case wishes == nil:
+			m.move(p, best, bestTo, ReasonTopics)
+		default:
+			from := m.slotsOf(p)[best].broker
+			*wishes = append(*wishes, wish{position{p, best}, from, bestTo.broker})
+			m.inTopic[from]--
+			m.inTopic[bestTo.broker]++
+		}
+	}
+}
+
+func (m *model) sparesCounts(from, to int32) bool {
+	return m.Goals&GoalReplicas == 0 || m.replicas.harmless(from, to, 1)
+}
+
+// grant pairs opposite wishes of similar sizes.
+func (m *model) grant(wishes []wish) {
+	pair := func(w wish) [2]int32 { return [2]int32{min(w.from, w.to), max(w.from, w.to)} }
+	slices.SortStableFunc(wishes, func(a, b wish) int {
+		x, y := pair(a), pair(b)
+		return cmp.Or(slices.Compare(x[:], y[:]), cmp.Compare(a.from, b.from), cmp.Compare(a.part.size, b.part.size))
+	})
+	run := func(from, to int32) (same []wish) {
+		n := 0
+		for n < len(wishes) && wishes[n].from == from && wishes[n].to == to {
+			n++
+		}
+		same, wishes = wishes[:n], wishes[n:]
+		return same
+	}
+	for len(wishes) > 0 {
+		a, b := wishes[0].from, wishes[0].to
+		there, back := run(a, b), run(b, a)
+		for len(there) > 0 && len(back) > 0 {
+			x, y := there[0], back[0]
+			switch net := x.part.size - y.part.size; {
+			case m.sparesBytes(a, b, net) && m.canSwap(x.position, y.position):
+				m.swap(x.position, y.position, ReasonTopics)
+				there, back = there[1:], back[1:]
+			case net < 0:
+				there = there[1:]
+			default:
+				back = back[1:]
+			}
+		}
+	}
+}
