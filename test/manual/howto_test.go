@@ -135,9 +135,10 @@ func (w *walkthrough) setUp() {
 
 func (w *walkthrough) restart() {
 	w.await(2, w.block("Check each node", 0), "Nothing blocks")
-	for _, heading := range []string{"Upgrade", "Replace each node"} {
+	for _, start := range []string{w.block("Restart a node", 1), w.block("Replace each node", 0)} {
+		w.run(1, w.block("Restart a node", 0))
 		w.signal(syscall.SIGTERM, 2)
-		w.run(2, w.block(heading, 0))
+		w.run(2, start)
 		w.run(2, ready)
 	}
 }

@@ -83,11 +83,11 @@ func (c *checker) check(ctx context.Context) (verdict, error) {
 		return verdict{}, err
 	}
 
-	quorum, source, err := c.watchQuorum(ctx, first, brokers)
+	samples, source, err := c.watchQuorum(ctx, first, brokers)
 	if err != nil {
 		return verdict{}, err
 	}
-	o.voters = compareVoters(first, quorum)
+	o.voters = compareVoters(samples)
 	ctx, cancel := context.WithTimeout(ctx, c.client.Timeout)
 	defer cancel()
 	if o.partitions, err = c.describePartitions(ctx, source, brokers, isBroker); err != nil {
@@ -99,7 +99,7 @@ func (c *checker) check(ctx context.Context) (verdict, error) {
 			own = append(own, &o.partitions[i])
 		}
 	}
-	if _, inQuorum := metadataOffsets(quorum)[c.node]; !inQuorum && !isBroker && len(own) == 0 {
+	if _, inQuorum := metadataOffsets(samples[len(samples)-1])[c.node]; !inQuorum && !isBroker && len(own) == 0 {
 		return verdict{}, finalError{errors.New("the cluster has no broker, voter or running controller with this id")}
 	}
 	if len(own) > 0 {

@@ -50,16 +50,16 @@ func (c *checker) describeQuorum(ctx context.Context) (*quorumState, error) {
 // watchQuorum describes the quorum until enough voters have fetched again, or the deadline has
 // passed. A single description shows a voter that has just died as caught up. It also returns a
 // broker with current metadata: one that is cut off from the controller reports ISRs of the past.
-func (c *checker) watchQuorum(ctx context.Context, first *quorumState, brokers []*broker) (*quorumState, *broker, error) {
+func (c *checker) watchQuorum(ctx context.Context, first *quorumState, brokers []*broker) ([]*quorumState, *broker, error) {
 	deadline := time.Now().Add(fetchDeadline)
-	for latest := first; ; {
-		voters, offsets := compareVoters(first, latest), metadataOffsets(latest)
+	for samples := []*quorumState{first}; ; {
+		voters, offsets := compareVoters(samples), metadataOffsets(samples[len(samples)-1])
 		current := slices.IndexFunc(brokers, func(b *broker) bool { return offsets[b.id] >= first.HighWatermark })
 		isDecided := quorumProblem(voters, c.node) == "" ||
 			!slices.ContainsFunc(voters, func(v voter) bool { return v.id != c.node && v.problem != "" })
 		switch isLate := time.Now().After(deadline); {
 		case current >= 0 && (isDecided || isLate):
-			return latest, brokers[current], nil
+			return samples, brokers[current], nil
 		case isLate:
 			return nil, nil, errors.New("no broker that responds has current metadata")
 		}
@@ -68,24 +68,34 @@ func (c *checker) watchQuorum(ctx context.Context, first *quorumState, brokers [
 			return nil, nil, ctx.Err()
 		case <-time.After(pollInterval):
 		}
-		var err error
-		if latest, err = c.describeQuorum(ctx); err != nil {
+		latest, err := c.describeQuorum(ctx)
+		if err != nil {
 			return nil, nil, err
 		}
 		if latest.LeaderEpoch != first.LeaderEpoch {
 			return nil, nil, errors.New("the quorum elected a new leader during the check")
 		}
+		samples = append(samples, latest)
 	}
 }
 
-// compareVoters judges each voter by two descriptions from the same leader.
-func compareVoters(first, latest *quorumState) (voters []voter) {
+// compareVoters judges each voter by successive descriptions from the same leader. One new fetch
+// time proves nothing, because a leader also notes the time when it completes a waiting fetch.
+func compareVoters(samples []*quorumState) (voters []voter) {
+	first, latest := samples[0], samples[len(samples)-1]
 	for _, now := range latest.CurrentVoters {
+		fetchTimes, offsets := map[int64]bool{}, map[int64]bool{}
+		for _, sample := range samples {
+			for _, then := range sample.CurrentVoters {
+				if then.ReplicaID == now.ReplicaID {
+					fetchTimes[then.LastFetchTimestamp], offsets[then.LogEndOffset] = true, true
+				}
+			}
+		}
 		v := voter{id: now.ReplicaID}
-		i := slices.IndexFunc(first.CurrentVoters, func(r replicaState) bool { return r.ReplicaID == now.ReplicaID })
 		switch {
 		case now.ReplicaID == latest.LeaderID:
-		case i < 0 || now.LastFetchTimestamp == first.CurrentVoters[i].LastFetchTimestamp:
+		case len(offsets) < 2 && len(fetchTimes) < 3:
 			v.problem = "does not fetch from the leader"
 		case now.LogEndOffset < first.HighWatermark:
 			v.problem = fmt.Sprintf("is %d records behind", latest.HighWatermark-max(now.LogEndOffset, 0))
