@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"math"
 
@@ -126,6 +127,9 @@ func (p *Partition) replaceLog(future Log, limit int) (replaced bool, err error)
 	log, err := p.m.logs.Replace(p.Name())
 	p.log, p.future = log, nil
 	p.isLeader = p.isLeader && log != nil
+	if p.isLeader && log.LatestEpoch() < p.state.LeaderEpoch { // an epoch without records is not copied
+		err = cmp.Or(err, log.AssignEpochStart(p.state.LeaderEpoch, log.EndOffset()))
+	}
 	p.trackAbsences()
 	return true, err
 }
