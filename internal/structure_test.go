@@ -75,6 +75,8 @@ controller/cluster, controller/configs, controller/election, controller/demotion
 controller/replication, controller/earlyfencing, controller/producerids < controller;
 controller/acls, controller/credentials, controller/quotas < controller;
 raft, registration, tree < image < explain;
+image < controller/balancer/ledger;
+balance, controller, controller/balancer/ledger < controller/balancer < node;
 
 # tiered storage
 protocol, storage/checkpoint < tiered/catalog < tiered/objects;
@@ -110,6 +112,7 @@ image < broker/assignments, broker/lifecycle;
 broker/channel, replica < broker/alterpartition;
 replica < broker/routing;
 replica < broker/report < node;
+replica, controller/balancer/ledger < broker/usage < node;
 broker/channel, image, coordinator/group, coordinator/txn < broker/topics;
 broker/topics, logging < broker/configadmin < server;
 broker/topics, broker/routing, coordinator/sharepartition < broker/coordhost;

@@ -203,6 +203,20 @@ groups:
         annotations:
           summary: "A setting of {{ $labels.instance }} gives less protection than it appears to."
 
+      - alert: OttlaBalancerPaused
+        expr: ottla_conditions{kind="balancer_paused"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports that continuous balancing is on, but cannot run."
+
+      - alert: OttlaBalancerBlocked
+        expr: ottla_conditions{kind="balancer_blocked"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Continuous balancing cannot restore a replica or relieve a disk."
+
       - alert: OttlaStrayLog
         expr: ottla_conditions{kind="stray_log"} > 0
         for: 1d

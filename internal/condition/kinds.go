@@ -18,6 +18,8 @@ const (
 	ControllerUnreachable Kind = "controller_unreachable"
 	UnsafeSetting         Kind = "unsafe_setting"
 	StrayLog              Kind = "stray_log"
+	BalancerPaused        Kind = "balancer_paused"
+	BalancerBlocked       Kind = "balancer_blocked"
 )
 
 // Description explains a kind to an operator.
@@ -95,6 +97,16 @@ var Kinds = []Description{
 		Kind: StrayLog, Routine: true,
 		Summary: "A log that the metadata does not assign to this broker takes up space",
 		Remedy:  "Remove its -stray directory if you do not need the records",
+	},
+	{
+		Kind:    BalancerPaused,
+		Summary: "Continuous balancing is on, but starts no moves",
+		Remedy:  "Remove the cause, or move replicas with ottla rebalance",
+	},
+	{
+		Kind:    BalancerBlocked,
+		Summary: "Continuous balancing cannot restore a replica or relieve a disk",
+		Remedy:  "Bring the missing brokers back, or add brokers or disk space",
 	},
 }
 

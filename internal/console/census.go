@@ -16,6 +16,8 @@ type census struct {
 	topics  map[string]*health // only those with an unhealthy partition
 	brokers map[int32]*brokerCount
 	causes  map[cause]*affected
+	// reassigning is sorted.
+	reassigning []replica.TopicPartition
 }
 
 // health counts each partition under its worst state.
@@ -81,6 +83,9 @@ func takeCensus(img *image.Image, cfg *config.Node) *census {
 			}
 			state := partitionState(p, need)
 			c.count(t.Name, p, state)
+			if p.IsReassigning() {
+				c.reassigning = append(c.reassigning, replica.TopicPartition{Topic: t.Name, Partition: int32(index)})
+			}
 			causes = appendCauses(causes[:0], img, p)
 			for _, why := range causes {
 				a := entry(c.causes, why)

@@ -98,6 +98,7 @@ func (r *request) menu(p page) (items []menuItem) {
 		add("Quorum", "/quorum", "q")
 		add("Metadata log", "/metadata-log", "m")
 		add("Brokers", "/brokers", "b")
+		add("Balance", "/balance", "a")
 	}
 	add("Topics", "/topics", "t")
 	add("Groups", "/groups", "g")

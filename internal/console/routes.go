@@ -31,6 +31,7 @@ func (c *Console) routes() http.Handler {
 		"GET /metadata-log":                   ofCluster((*request).metadataLog),
 		"GET /brokers":                        ofCluster((*request).brokers),
 		"GET /brokers/{id}":                   ofCluster((*request).broker),
+		"GET /balance":                        ofCluster((*request).balance),
 		"GET /topics":                         (*request).topics,
 		"GET /topics/{topic}":                 ofTopic(acl.Describe, (*request).topic),
 		"GET /topics/{topic}/{index}":         ofPartition(acl.Describe, (*request).partition),

@@ -26,7 +26,7 @@ func (n *Node) Start(onStarted func(error)) {
 	n.quorum.Start()
 	n.serveEarlyListeners()
 	if n.controllerRegistration != nil {
-		n.loader.AddPublisher(n.controllerRegistration)
+		n.loader.AddPublisher(n.controllerRegistration, n.balancer)
 	}
 	if n.broker == nil {
 		n.finishStart(onStarted)
@@ -124,6 +124,7 @@ func (n *Node) closeLogs() {
 // the quorum has stopped, so that a resigning leader can learn of its successor.
 func (n *Node) shutDownQuorum() {
 	n.closeReports()
+	n.closeBalancer()
 	for _, c := range n.channels {
 		c.Close()
 	}

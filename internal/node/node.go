@@ -17,9 +17,11 @@ import (
 	"github.com/ottla-io/ottla/internal/broker/lifecycle"
 	"github.com/ottla-io/ottla/internal/broker/replaced"
 	"github.com/ottla-io/ottla/internal/broker/report"
+	"github.com/ottla-io/ottla/internal/broker/usage"
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller"
+	"github.com/ottla-io/ottla/internal/controller/balancer"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/format"
@@ -81,9 +83,11 @@ type Node struct {
 	coordinators           *coordhost.Host
 	alterISR               *alterpartition.Manager
 	groups                 *group.Service
-	broker                 *broker.Broker   // nil without the broker role
-	reporter               *report.Reporter // nil without the broker role
-	reportRelay            *report.Relay    // nil without the controller role
+	broker                 *broker.Broker     // nil without the broker role
+	reporter               *report.Reporter   // nil without the broker role
+	reportRelay            *report.Relay      // nil without the controller role
+	balancer               *balancer.Balancer // nil without the controller role
+	usage                  *usage.Agent       // nil without the broker role
 	server                 *server.Server
 	telemetry              *telemetry.Service // nil without a collector
 

@@ -13,6 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/broker/coordhost"
 	"github.com/ottla-io/ottla/internal/broker/lifecycle"
 	"github.com/ottla-io/ottla/internal/broker/report"
+	"github.com/ottla-io/ottla/internal/broker/usage"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/controller"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
@@ -68,8 +69,9 @@ func (n *Node) wire() {
 		targets.Broker, targets.Groups, targets.Configs = n.broker, n.groups, configadmin.New(n.cfg, n.broker.Image)
 		targets.Configs.Forward = n.broker.Forward
 	}
+	n.wireBalancer()
 	if n.ctrl != nil {
-		targets.Reports = n.onReport
+		targets.Reports, targets.Usage = n.onReport, n.balancer.Usage
 	}
 	targets.Configs.Hooks = n.configHooks()
 	targets.Conditions = n.conditions
@@ -79,7 +81,7 @@ func (n *Node) wire() {
 func (n *Node) wireBroker() {
 	replicaConfig := replica.FromNode(n.cfg)
 	replicaConfig.Tier, replicaConfig.SessionBudget = n.tier, n.budgets.fetchSessions
-	replicaConfig.Conditions = n.conditions
+	replicaConfig.Conditions, replicaConfig.Balancer = n.conditions, usage.Throttling{Config: n.cfg}
 	replicaConfig.Assign = func(topic uuid.UUID, partition int32, dir uuid.UUID, accepted func()) {
 		n.broker.AssignDirectory(topic, partition, dir, accepted)
 	}

@@ -76,6 +76,8 @@ func Lookup(key int16) *API {
 			return &inspectAPI
 		case KeyReport:
 			return &reportAPI
+		case KeyUsage:
+			return &usageAPI
 		}
 		return nil
 	}

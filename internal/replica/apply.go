@@ -24,7 +24,7 @@ func (m *Manager) Apply(d *image.Delta, img *image.Image) {
 		return
 	}
 	m.img.Store(img)
-	m.throttles.configure(img, m.cfg.NodeID)
+	m.throttles.configure(img, &m.cfg)
 	changes := d.Topics().LocalChanges(m.cfg.NodeID)
 	var summary changeSummary
 	for _, c := range changes.Deletes {
@@ -49,7 +49,7 @@ func (m *Manager) Apply(d *image.Delta, img *image.Image) {
 
 // ConfigsChanged reloads the configs of the given topics.
 func (m *Manager) ConfigsChanged(topics []string, img *image.Image) {
-	m.throttles.configure(img, m.cfg.NodeID)
+	m.throttles.configure(img, &m.cfg)
 	for _, name := range topics {
 		m.mu.RLock()
 		t := m.byName[name]
@@ -169,6 +169,7 @@ func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs 
 		p.loadSettings(m.cfg.Settings(img, p.Topic))
 		log = logs[p.Name()]
 	}
+	p.noteBalancerCopy(img, s)
 	newEpoch, err := p.applyState(s, log)
 	if err != nil {
 		m.env.Logger().Error("Cannot record a new leader epoch; check the disk",

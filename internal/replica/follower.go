@@ -83,7 +83,11 @@ func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protoco
 		if highWatermark := min(d.HighWatermark, log.EndOffset()); highWatermark > log.HighWatermark() {
 			log.SetHighWatermark(highWatermark)
 		}
-		p.lagPlusOne.Store(max(d.HighWatermark-log.EndOffset(), 0) + 1)
+		lag := max(d.HighWatermark-log.EndOffset(), 0)
+		p.lagPlusOne.Store(lag + 1)
+		if copying := p.balancerCopy.Load(); copying != nil {
+			p.m.throttles.balancer.Record(copying.charge(len(d.Records), offset, log.EndOffset(), lag))
+		}
 		log.NotePartitionStart(d.LogStartOffset)
 		if start := min(d.LogStartOffset, log.HighWatermark()); start > log.StartOffset() {
 			return cmp.Or(log.AdvanceStartFor(start, "the leader's log start offset moved"), err)

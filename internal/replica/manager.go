@@ -55,6 +55,8 @@ type Config struct {
 	CompactionHold       time.Duration
 	// Conditions, which may be nil, receives the conditions of the replicas.
 	Conditions *condition.Set
+	// Balancer may be nil.
+	Balancer Balancer
 	// Tier is nil unless tiered storage is enabled.
 	Tier *tiered.Manager
 	// Settings returns the effective configs of a topic.

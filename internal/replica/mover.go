@@ -31,6 +31,7 @@ type move struct {
 	sourceDir    uuid.UUID // the id of the directory that the replica is leaving
 	report       reportState
 	backoffUntil time.Duration
+	backlog      backlog
 }
 
 // reportState is what the controller knows about a move.
@@ -114,7 +115,7 @@ func (m *mover) stepFirstReadyMove() {
 	now, earliestRetry := m.manager.env.Monotonic(), time.Duration(-1)
 	for _, mv := range m.moves {
 		if mv.backoffUntil <= now {
-			wait := m.manager.throttles.moves.Delay()
+			wait := mv.throttle().Delay()
 			if wait == 0 {
 				m.step(mv)
 				m.manager.logs.ReportTruncations()
@@ -146,10 +147,10 @@ func (m *mover) stepAfter(d time.Duration) {
 // step copies the next records of one move. Once the future log has caught up, it reports the new
 // directory to the controller, and once the controller has accepted that, it finishes the move.
 func (m *mover) step(mv *move) {
-	limit := int(min(int64(m.manager.cfg.MoveBytes), max(m.manager.throttles.moves.Allowance(), 1)))
-	start := mv.future.StartOffset()
+	limit := int(min(int64(m.manager.cfg.MoveBytes), max(mv.throttle().Allowance(), 1)))
+	start, end := mv.future.StartOffset(), mv.future.EndOffset()
 	copiedBytes, caughtUp, err := mv.p.copyToFuture(mv.future, limit)
-	m.manager.throttles.moves.Record(copiedBytes)
+	mv.recordCopy(copiedBytes, end)
 	switch {
 	case err != nil:
 		m.onError(mv, err)

@@ -67,7 +67,11 @@ type Partition struct {
 	// leaderThrottled is set if the topic's configs throttle replication from this replica, and
 	// followerThrottled if they throttle replication to it.
 	leaderThrottled, followerThrottled atomic.Bool
-	tombstonesHeld                     atomic.Bool // the TombstonesHeld condition is raised
+	// balancerCopy is set while the balancer adds this replica, and balancerRelocation while it moves
+	// the replica to another log directory.
+	balancerCopy       atomic.Pointer[backlog]
+	balancerRelocation atomic.Bool
+	tombstonesHeld     atomic.Bool // the TombstonesHeld condition is raised
 	// behindSinceMs is the wall-clock time of this follower's last append before it fell behind the
 	// leader's high watermark, or notBehind or copyingFromEmpty.
 	behindSinceMs   atomic.Int64

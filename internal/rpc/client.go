@@ -294,6 +294,8 @@ func (k *call) decode(b []byte) (protocol.Response, error) {
 		resp = new(protocol.InspectResponse)
 	case protocol.KeyReport:
 		resp = new(protocol.ReportResponse)
+	case protocol.KeyUsage:
+		resp = new(protocol.UsageResponse)
 	}
 	if err := resp.Decode(d, k.version); err != nil {
 		return nil, err

@@ -372,6 +372,7 @@ type Targets struct {
 	Configs          *configadmin.Manager
 	Telemetry        *telemetry.Service // nil without a collector
 	Reports          ReportHandler      // nil without a controller
+	Usage            UsageHandler       // nil without a controller
 	Conditions       *condition.Set
 
 	cluster   *clusterDescriber

@@ -134,6 +134,9 @@ func (s *Server) Bind(t Targets) {
 		if kind == OnController && t.Reports != nil {
 			v.table[protocol.KeyReport] = t.Reports.api()
 		}
+		if kind == OnController && t.Usage != nil {
+			v.table[protocol.KeyUsage] = t.Usage.api()
+		}
 		for key, a := range v.table {
 			if s.times[key] == nil {
 				s.times[key] = &requestTimes{name: a.name}

@@ -195,7 +195,8 @@ func (f *fetcher) markDirty(state *partitionState) {
 func (f *fetcher) pruneDirty() {
 	f.dirty = slices.DeleteFunc(f.dirty, func(state *partitionState) bool {
 		state.dirty = state.backoffUntil > 0 || state.outOfRange || state.sent.wantsToStartOver ||
-			!state.caughtUp && state.p.FollowerThrottled() || state.sent.highWatermark != math.MaxInt64
+			!state.caughtUp && (state.p.FollowerThrottled() || state.p.BalancerThrottled()) ||
+			state.sent.highWatermark != math.MaxInt64
 		return !state.dirty
 	})
 }
@@ -245,6 +246,11 @@ func (f *fetcher) sendNext() {
 	for _, state := range f.dirty {
 		if throttleDelay > 0 && !state.caughtUp && state.p.FollowerThrottled() {
 			state.backoffUntil = max(state.backoffUntil, now+throttleDelay)
+		}
+		if !state.caughtUp && state.p.BalancerThrottled() {
+			if delay := f.m.replicas.BalancerThrottle().Delay(); delay > 0 {
+				state.backoffUntil = max(state.backoffUntil, now+delay)
+			}
 		}
 		switch {
 		case state.backoffUntil > now:

@@ -6,6 +6,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/cleaner"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // CleanerStats describes the work of log compaction.
@@ -14,6 +15,7 @@ func (m *Manager) CleanerStats() cleaner.Stats { return m.cleaner.Stats() }
 // Usage describes a log directory, with totals instead of a list of its logs.
 type Usage struct {
 	Path          string
+	ID            uuid.UUID
 	Err           error // set if it is offline
 	Cordoned      bool
 	Uncleanable   int   // the number of logs whose compaction has failed
@@ -28,7 +30,7 @@ func (m *Manager) Usage() []Usage {
 	all, anyUncleanable := make([]Usage, len(m.dirs)), len(m.cleaner.Uncleanable()) > 0
 	for i, d := range m.dirs {
 		u := &all[i]
-		*u = Usage{Path: d.Path, Err: m.failure(d), Cordoned: m.cordoned(d), Total: -1, Usable: -1}
+		*u = Usage{Path: d.Path, ID: d.ID, Err: m.failure(d), Cordoned: m.cordoned(d), Total: -1, Usable: -1}
 		if u.Err != nil {
 			continue
 		}

@@ -1,0 +1,54 @@
+package ledger
+
+import (
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/image"
+)
+
+// Settings are the effective ottla.balancer.* settings of a node. docs/continuous-balancing.md describes them.
+type Settings struct {
+	Enabled        bool
+	Interval       time.Duration
+	BytesPerSecond int64
+	GoneAfter      time.Duration
+	// MaxDown, MaxFill and Tolerance are fractions.
+	MaxDown, MaxFill, Tolerance float64
+	ToleranceBytes              int64
+
+	ElectsPreferred bool          // auto.leader.rebalance.enable
+	DeleteDelay     time.Duration // log.segment.delete.delay.ms
+}
+
+// ReadSettings returns a node's settings as of an image.
+func ReadSettings(node *config.Node, img *image.Image) Settings {
+	n := img.Configs.Layers(node).Effective()
+	millis := func(key string) time.Duration {
+		const longest = math.MaxInt64 / 16 / int64(time.Millisecond) // callers add and multiply
+		return time.Duration(min(n.Long(key), longest)) * time.Millisecond
+	}
+	fraction := func(key string) float64 { return float64(n.Long(key)) / 100 }
+	return Settings{
+		Enabled: n.Bool("ottla.balancer.enable"), Interval: millis("ottla.balancer.interval.ms"),
+		BytesPerSecond: Rate(node, img), GoneAfter: millis("ottla.balancer.broker.gone.ms"),
+		MaxDown: fraction("ottla.balancer.max.down.percent"), MaxFill: fraction("ottla.balancer.max.disk.percent"),
+		Tolerance: fraction("ottla.balancer.tolerance.percent"), ToleranceBytes: n.Long("ottla.balancer.tolerance.bytes"),
+		ElectsPreferred: n.Bool("auto.leader.rebalance.enable"), DeleteDelay: millis("log.segment.delete.delay.ms"),
+	}
+}
+
+// Rate returns ottla.balancer.bytes.per.second, at a lower cost than ReadSettings.
+func Rate(node *config.Node, img *image.Image) int64 {
+	text, _ := img.Configs.Layers(node).Lookup("ottla.balancer.bytes.per.second")
+	rate, _ := strconv.ParseInt(text, 10, 64)
+	return rate
+}
+
+// Changed reports whether a delta may change the ledger or a node's settings.
+func Changed(d *image.Delta) bool {
+	return slices.ContainsFunc(d.Configs(), func(r image.ConfigResource) bool { return r.Type == image.ResourceBroker })
+}
