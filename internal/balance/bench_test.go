@@ -25,6 +25,18 @@ func large(partitions, filled int) *Cluster {
 	return c.measure()
 }
 
+// spread returns by how many percent the furthest broker is off the mean.
+func spread(loads []Load, of func(Load) int64) (percent float64) {
+	var mean float64
+	for _, l := range loads {
+		mean += float64(of(l)) / float64(len(loads))
+	}
+	for _, l := range loads {
+		percent = max(percent, 100*math.Abs(float64(of(l))/mean-1))
+	}
+	return percent
+}
+
 // BenchmarkPlan reports, beside the time, all memory that the process has taken from the system, with
 // the input. That never falls, so run one case at a time, or read them from the smallest up.
 func BenchmarkPlan(b *testing.B) {
@@ -48,6 +60,10 @@ func BenchmarkPlan(b *testing.B) {
 				runtime.ReadMemStats(&memory)
 				b.ReportMetric(float64(memory.Sys)/1e6, "process-MB")
 				b.ReportMetric(float64(len(plan.Moves)), "moves")
+				staying := plan.After[change.drained:]
+				b.ReportMetric(spread(staying, func(l Load) int64 { return l.Bytes }), "%-off-bytes")
+				b.ReportMetric(spread(staying, func(l Load) int64 { return int64(l.Replicas) }), "%-off-replicas")
+				b.ReportMetric(spread(staying, func(l Load) int64 { return int64(l.Leaders) }), "%-off-leaders")
 			})
 		}
 	}

@@ -40,7 +40,8 @@ func (m *model) evenDirs() {
 		active[d] = g.over(d) || g.under(d)
 	}
 	direct := func(p *part, s slot, to int32) bool {
-		return (active[s.dir] && outside(s.dir, 1) || active[to] && outside(to, -1)) && g.direct(s.dir, to, p.size)
+		return (active[s.dir] && outside(s.dir, 1) || active[to] && outside(to, -1)) &&
+			g.direct(s.dir, -1, p.size) && g.direct(to, 1, p.size)
 	}
 	pass(largestFirst, func(p *part, s slot, to int32) bool {
 		home, was := m.home(p, s.broker)

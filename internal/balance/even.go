@@ -17,6 +17,7 @@ type effort struct {
 	takers  []int32 // those that are taking
 	members []int32
 	active  int
+	sources []source // of step
 }
 
 // newEffort returns nil if all brokers are within their slack.
@@ -52,45 +53,73 @@ func (e *effort) retire(b int32) {
 	}
 }
 
-// pass sweeps the partitions that wanted selects. From each it makes the best of the moves that accept
+// rule says which moves a pass makes. It asks about the two brokers separately where it can, since a
+// pass may look at every replica together with every broker.
+type rule struct {
+	// allows says whether broker b may gain (sign 1) or lose (sign -1) a replica of p.
+	allows func(t *topic, p *part, b int32, sign int64) bool
+	// pair is for conditions on both. Without it, only a broker below its share can gain.
+	pair func(p *part, from, to int32) bool
+	// toTakers keeps a giving broker from moving replicas to one that is within its slack.
+	toTakers bool
+}
+
+// pass sweeps the partitions that wanted selects. From each it makes the best of the moves that the rule
 // allows, from a giving broker or to a taking one, until there is none.
-func (e *effort) pass(order direction, wanted func(*part) bool, accept func(t *topic, p *part, from, to int32) bool) {
-	if e.active == 0 {
+func (e *effort) pass(order direction, wanted func(*part) bool, r rule) {
+	if e.active == 0 || r.toTakers && len(e.takers) == 0 {
 		return
 	}
 	e.sweep(order, func(p *part) bool {
-		return e.active > 0 && wanted(p) &&
-			(len(e.takers) > 0 || slices.ContainsFunc(e.slotsOf(p), func(s slot) bool { return e.giving[s.broker] }))
+		return wanted(p) && (len(e.takers) > 0 ||
+			!r.toTakers && e.active > 0 && slices.ContainsFunc(e.slotsOf(p), func(s slot) bool { return e.giving[s.broker] }))
 	}, func(t *topic, p *part) {
-		for e.step(t, p, accept) {
+		for e.step(t, p, r) {
 		}
 	})
 }
 
-func (e *effort) step(t *topic, p *part, accept func(t *topic, p *part, from, to int32) bool) bool {
+// source is a replica that may leave its broker.
+type source struct {
+	slot int
+	cost float64
+}
+
+func (e *effort) step(t *topic, p *part, r rule) bool {
+	slots, targets := e.slotsOf(p), e.takers
+	e.sources = e.sources[:0]
+	for i, s := range slots {
+		if e.brokers[s.broker].member && (e.giving[s.broker] || len(e.takers) > 0) && r.allows(t, p, s.broker, -1) {
+			e.sources = append(e.sources, source{i, e.cost(t, p, s.broker, -1)})
+			if e.giving[s.broker] && !r.toTakers {
+				targets = e.members
+			}
+		}
+	}
+	if len(e.sources) == 0 {
+		return false
+	}
 	best, bestCost, bestTo := -1, math.Inf(1), slot{}
-	for i, s := range e.slotsOf(p) {
-		targets := e.takers
-		if e.giving[s.broker] {
-			targets = e.members
-		} else if !e.brokers[s.broker].member {
+	for _, b := range targets {
+		if r.pair == nil && e.gauge.excess(b) >= 0 || !r.allows(t, p, b, 1) {
 			continue
 		}
-		for _, b := range targets {
-			if !accept(t, p, s.broker, b) || !e.mayMove(p, i, b) {
+		cost := e.cost(t, p, b, 1)
+		for _, src := range e.sources {
+			from := slots[src.slot]
+			if cost-src.cost >= bestCost || !e.taking[b] && !e.giving[from.broker] ||
+				!e.mayMove(p, src.slot, b) || r.pair != nil && !r.pair(p, from.broker, b) {
 				continue
 			}
-			if cost := e.moveCost(t, p, s, b); cost < bestCost {
-				if to, ok := e.place(p, b, s.dir); ok {
-					best, bestCost, bestTo = i, cost, to
-				}
+			if to, ok := e.place(p, b, from.dir); ok {
+				best, bestCost, bestTo = src.slot, cost-src.cost, to
 			}
 		}
 	}
 	if best < 0 {
 		return false
 	}
-	from := e.slotsOf(p)[best].broker
+	from := slots[best].broker
 	e.move(p, best, bestTo, e.reason)
 	e.retire(from)
 	e.retire(bestTo.broker)
@@ -101,10 +130,6 @@ func (e *effort) step(t *topic, p *part, accept func(t *topic, p *part, from, to
 func (m *model) mayMove(p *part, i int, b int32) bool {
 	from := m.slotsOf(p)[i].broker
 	return !m.holds(p, b) && (m.brokers[from].rack == m.brokers[b].rack || m.inRack(p, b, i) <= m.inRack(p, from, i))
-}
-
-func (m *model) moveCost(t *topic, p *part, from slot, to int32) float64 {
-	return m.cost(t, p, to, 1) - m.cost(t, p, from.broker, -1)
 }
 
 // copyCost is how many more bytes the plan copies if p goes from one broker to another. A replica
@@ -119,10 +144,10 @@ func (m *model) copyCost(p *part, from, to int32) (bytes int64) {
 	return bytes
 }
 
-// keepsSpread says whether a move leaves both brokers within rounding of their share of the topic,
-// or no further from it than they are.
-func (m *model) keepsSpread(t *topic, from, to int32) bool {
-	return m.topicExcess(t, from)-1 >= -rounding && m.topicExcess(t, to)+1 <= rounding
+// keepsSpread says whether a broker can gain or lose a replica of the topic without passing its share
+// by more than rounding.
+func (m *model) keepsSpread(t *topic, b int32, sign int64) bool {
+	return float64(sign)*m.topicExcess(t, b)+1 <= rounding
 }
 
 // evenBytes brings the brokers' bytes to their shares. Each pass is less choosy than the one before,
@@ -135,36 +160,30 @@ func (m *model) evenBytes() {
 	g := e.gauge
 	hasBytes := func(p *part) bool { return p.size > 0 }
 	// A small log gains too little to be worth unbalancing the counts.
-	worthwhile := func(p *part, from, to int32) bool {
-		return float64(p.size) >= m.meanSize/8 || m.replicas.harmless(from, to, 1)
+	worthwhile := func(_ *topic, p *part, b int32, sign int64) bool {
+		return float64(p.size) >= m.meanSize/8 || m.replicas.settled(b, sign)
 	}
 	e.fill()
-	for _, both := range []bool{true, false} {
-		direct := func(p *part, from, to int32) bool {
-			return (!both || e.taking[to]) && g.direct(from, to, p.size)
-		}
-		if both && len(e.takers) == 0 {
-			continue
-		}
-		e.pass(largestFirst, hasBytes, func(t *topic, p *part, from, to int32) bool {
-			return direct(p, from, to) && m.keepsSpread(t, from, to) && m.replicas.harmless(from, to, 1)
-		})
-		e.pass(largestFirst, hasBytes, func(t *topic, p *part, from, to int32) bool {
-			return direct(p, from, to) && m.keepsSpread(t, from, to) && worthwhile(p, from, to)
-		})
-		e.pass(largestFirst, hasBytes, func(_ *topic, p *part, from, to int32) bool {
-			return direct(p, from, to) && worthwhile(p, from, to)
-		})
+	for _, toTakers := range []bool{true, false} {
+		e.pass(largestFirst, hasBytes, rule{toTakers: toTakers, allows: func(t *topic, p *part, b int32, sign int64) bool {
+			return g.direct(b, sign, p.size) && m.keepsSpread(t, b, sign) && m.replicas.settled(b, sign)
+		}})
+		e.pass(largestFirst, hasBytes, rule{toTakers: toTakers, allows: func(t *topic, p *part, b int32, sign int64) bool {
+			return g.direct(b, sign, p.size) && m.keepsSpread(t, b, sign) && worthwhile(t, p, b, sign)
+		}})
+		e.pass(largestFirst, hasBytes, rule{toTakers: toTakers, allows: func(t *topic, p *part, b int32, sign int64) bool {
+			return g.direct(b, sign, p.size) && worthwhile(t, p, b, sign)
+		}})
 	}
 	if e = m.newEffort(g, ReasonBytes); e == nil {
 		return
 	}
-	e.pass(largestFirst, hasBytes, func(_ *topic, p *part, from, to int32) bool {
-		return e.taking[to] && g.level(from, -p.size) >= g.level(to, p.size) && g.improves(from, to, p.size) && worthwhile(p, from, to)
-	})
-	e.pass(smallestFirst, hasBytes, func(_ *topic, p *part, from, to int32) bool {
-		return g.improves(from, to, p.size) && worthwhile(p, from, to)
-	})
+	e.pass(largestFirst, hasBytes, rule{toTakers: true, allows: worthwhile, pair: func(p *part, from, to int32) bool {
+		return g.level(from, -p.size) >= g.level(to, p.size) && g.improves(from, to, p.size)
+	}})
+	e.pass(smallestFirst, hasBytes, rule{allows: worthwhile, pair: func(p *part, from, to int32) bool {
+		return g.improves(from, to, p.size)
+	}})
 	m.swapBytes()
 }
 
@@ -191,13 +210,12 @@ func (e *effort) fill() {
 	var visited int
 	// lag is how many bytes a broker has yet to shed, or if negative to take, to keep pace.
 	lag := func(b int32) float64 { return g.excess(b) - start[b]*(1-progress) }
-	accept := func(t *topic, p *part, from, to int32) bool {
-		size := float64(p.size)
-		if !e.taking[to] || -lag(to) < size/2 && float64(e.inTopic[to])+1 > e.topicShare(t, to)*inTopic {
+	paced := rule{toTakers: true, allows: func(t *topic, p *part, b int32, sign int64) bool {
+		if sign > 0 && -lag(b) < float64(p.size)/2 && float64(e.inTopic[b])+1 > e.topicShare(t, b)*inTopic {
 			return false
 		}
-		return start[from] > 0 && g.direct(from, to, p.size) && e.keepsSpread(t, from, to)
-	}
+		return g.direct(b, sign, p.size) && e.keepsSpread(t, b, sign)
+	}}
 	e.sweep(largestFirst, func(p *part) bool { return p.size > 0 && len(e.takers) > 0 }, func(t *topic, p *part) {
 		if t != current {
 			current, visited = t, 0
@@ -205,7 +223,7 @@ func (e *effort) fill() {
 		swept, visited = swept+float64(p.size), visited+1
 		progress = swept / total
 		inTopic = float64(visited) / float64(t.end-t.first)
-		for e.step(t, p, accept) {
+		for e.step(t, p, paced) {
 		}
 	})
 }
@@ -217,18 +235,21 @@ func (m *model) evenReplicas() {
 		return
 	}
 	g := e.gauge
+	smaller := -1.0
 	for _, limit := range []float64{m.meanSize / 256, m.meanSize / 16, m.meanSize / 2, math.Inf(1)} {
-		small := func(p *part) bool { return float64(p.size) <= limit }
+		small := func(p *part) bool { return smaller < float64(p.size) && float64(p.size) <= limit }
 		for _, choosy := range []bool{true, false} {
-			e.pass(smallestFirst, small, func(t *topic, p *part, from, to int32) bool {
-				return g.direct(from, to, 1) && m.sparesBytes(from, to, p.size) && (!choosy || m.keepsSpread(t, from, to))
-			})
+			e.pass(smallestFirst, small, rule{allows: func(t *topic, p *part, b int32, sign int64) bool {
+				return g.direct(b, sign, 1) && m.sparesBytes(b, sign*p.size) && (!choosy || m.keepsSpread(t, b, sign))
+			}})
 		}
+		smaller = limit
 	}
 }
 
-func (m *model) sparesBytes(from, to int32, size int64) bool {
-	return m.Goals&GoalBytes == 0 || m.bytes.harmless(from, to, size)
+// sparesBytes says whether a less important goal may add delta to a broker's bytes.
+func (m *model) sparesBytes(b int32, delta int64) bool {
+	return m.Goals&GoalBytes == 0 || m.bytes.settled(b, delta)
 }
 
 // swapLimit is the number of replicas above which a broker takes no part in swaps. With so many, some

@@ -134,6 +134,13 @@ func (m *model) loads(leader func(*part) int32) []Load {
 }
 
 func (m *model) moves() (moves []Move) {
+	changed := 0
+	for i := range m.parts {
+		if m.parts[i].reason != 0 {
+			changed++
+		}
+	}
+	moves = slices.Grow(moves, changed)
 	for i := range m.parts {
 		p := &m.parts[i]
 		elect := m.elects(p)

@@ -12,6 +12,7 @@ import (
 
 var (
 	seeds     = flag.Uint64("seeds", 150, "the number of random clusters")
+	perBroker = flag.Int("replicas", 150, "the replicas on each broker before one is added")
 	firstSeed = flag.Uint64("first-seed", 0, "the seed of the first random cluster")
 )
 
@@ -142,7 +143,7 @@ func grown(r *rand.Rand, skew int, racks, balanced bool) *Cluster {
 		}
 	}
 	c := &Cluster{Brokers: newBrokers(1<<50, names...)}
-	for replicas := 0; replicas < 150*len(names); {
+	for replicas := 0; replicas < *perBroker*len(names); {
 		scale, partitions := gb*math.Exp(r.NormFloat64()), 1+r.IntN(40)
 		c.addTopic(striped(r, c.Brokers, partitions, 3), func() int64 { return int64(scale * skews[skew].draw(r)) })
 		replicas += 3 * partitions

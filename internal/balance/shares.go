@@ -40,21 +40,24 @@ func (g *gauge) gain(from, to int32, amount int64) float64 {
 // settled says whether the load after adding delta is within half the slack, or no further from the
 // share than now. A count may always round either way.
 func (g *gauge) settled(b int32, delta int64) bool {
-	return math.Abs(g.excess(b)+float64(delta)) <= max(g.aim(b), math.Abs(g.excess(b)))
+	now := g.excess(b)
+	after := math.Abs(now + float64(delta))
+	return after <= math.Abs(now) || after <= g.aim(b)
 }
 
-func (g *gauge) aim(b int32) float64 { return max(g.slack[b]/2, rounding) }
-
-// harmless says whether a less important goal may take amount from one broker to another.
-func (g *gauge) harmless(from, to int32, amount int64) bool {
-	return g.settled(from, -amount) && g.settled(to, amount)
+// aim is the distance from its share at which a broker is even enough to stop.
+func (g *gauge) aim(b int32) float64 {
+	if half := g.slack[b] / 2; half > rounding { // faster than max, which looks for NaN
+		return half
+	}
+	return rounding
 }
 
-// direct says whether amount is neither more than one broker can spare nor than the other lacks.
-// Such moves never have to be made up for, so together they copy no more than is necessary.
-func (g *gauge) direct(from, to int32, amount int64) bool {
-	spare, lack := g.excess(from), -g.excess(to)
-	return spare > 0 && lack > 0 && float64(amount) <= min(spare+g.aim(from), lack+g.aim(to))
+// direct says whether a broker lacks amount (sign 1) or can spare it (sign -1). Moves between such
+// brokers never have to be made up for, so together they copy no more than is necessary.
+func (g *gauge) direct(b int32, sign, amount int64) bool {
+	gap := -float64(sign) * g.excess(b)
+	return gap > 0 && float64(amount) <= gap+g.aim(b)
 }
 
 // improves says whether moving amount brings the two nearer to their slack, on the whole. It leaves

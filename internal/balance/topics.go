@@ -50,6 +50,10 @@ func (m *model) spreadTopics() {
 
 // spreadTopic makes the harmless moves of t, or with wishes notes the others and counts them as made.
 func (m *model) spreadTopic(t *topic, members, givers, takers []int32, wishes *[]wish) {
+	allows := func(p *part, b int32, sign int64) bool {
+		return m.keepsSpread(t, b, sign) &&
+			(wishes != nil || m.sparesBytes(b, sign*p.size) && (m.Goals&GoalReplicas == 0 || m.replicas.settled(b, sign)))
+	}
 	for j := t.end - 1; j >= t.first; j-- {
 		p := &m.parts[j]
 		if !p.movable {
@@ -57,23 +61,18 @@ func (m *model) spreadTopic(t *topic, members, givers, takers []int32, wishes *[
 		}
 		best, bestCost, bestTo := -1, math.Inf(1), slot{}
 		for i, s := range m.slotsOf(p) {
-			spare := m.topicExcess(t, s.broker)
-			if !m.brokers[s.broker].member || spare <= 0 {
+			if !m.brokers[s.broker].member || !allows(p, s.broker, -1) {
 				continue
 			}
-			targets := takers
-			if spare > rounding && slices.Contains(givers, s.broker) {
+			targets, relief := takers, m.cost(t, p, s.broker, -1)
+			if m.topicExcess(t, s.broker) > rounding && slices.Contains(givers, s.broker) {
 				targets = members
 			}
 			for _, b := range targets {
-				lack := -m.topicExcess(t, b)
-				if lack <= 0 || spare+lack <= 1.001 || !m.keepsSpread(t, s.broker, b) || !m.mayMove(p, i, b) {
+				if !allows(p, b, 1) || m.topicExcess(t, s.broker)-m.topicExcess(t, b) <= 1.001 {
 					continue
 				}
-				if wishes == nil && !(m.sparesBytes(s.broker, b, p.size) && m.sparesCounts(s.broker, b)) {
-					continue
-				}
-				if cost := m.moveCost(t, p, s, b); cost < bestCost {
+				if cost := m.cost(t, p, b, 1) - relief; cost < bestCost && m.mayMove(p, i, b) {
 					if to, ok := m.place(p, b, s.dir); ok {
 						best, bestCost, bestTo = i, cost, to
 					}
@@ -91,10 +90,6 @@ func (m *model) spreadTopic(t *topic, members, givers, takers []int32, wishes *[
 			m.inTopic[bestTo.broker]++
 		}
 	}
-}
-
-func (m *model) sparesCounts(from, to int32) bool {
-	return m.Goals&GoalReplicas == 0 || m.replicas.harmless(from, to, 1)
 }
 
 // grant pairs opposite wishes of similar sizes.
@@ -118,7 +113,7 @@ func (m *model) grant(wishes []wish) {
 		for len(there) > 0 && len(back) > 0 {
 			x, y := there[0], back[0]
 			switch net := x.part.size - y.part.size; {
-			case m.sparesBytes(a, b, net) && m.canSwap(x.position, y.position):
+			case m.sparesBytes(a, -net) && m.sparesBytes(b, net) && m.canSwap(x.position, y.position):
 				m.swap(x.position, y.position, ReasonTopics)
 				there, back = there[1:], back[1:]
 			case net < 0:
