@@ -137,6 +137,7 @@ cli/admin, acl < cli/access;
 cli/admin < cli/perf < cli;
 cli/admin < cli/safestop < cli/serve;
 cli/admin, cli/progress < cli/compare < cli;
+cli/admin, cli/progress, balance < cli/rebalance < cli;
 cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
 cli/admin, controller/placement, protocol, registration < cli/partition;

@@ -22,7 +22,8 @@ type cluster struct {
 	controller *beside.Node
 	brokers    []*beside.Node // 1, 2, 3
 	admin      *kgo.Client
-	topics     []string     // that were made
+	topics     []string // that were made
+	newBroker  func(id int32) (*beside.Node, error)
 	baselines  map[int]cost // by rate; nil before the warm-up
 }
 
@@ -48,6 +49,13 @@ func start(ctx context.Context, dir string, k *beside.Kind, settings ...string) 
 			return nil, err
 		}
 		c.brokers = append(c.brokers, b)
+	}
+	c.newBroker = func(id int32) (*beside.Node, error) {
+		free, err := real.FreeAddrs(1)
+		if err != nil {
+			return nil, err
+		}
+		return k.NewNode(dir, id, free[0], append([]string{"process.roles=broker", "listeners=PLAINTEXT://" + free[0]}, common...), "--no-initial-controllers")
 	}
 	for _, n := range c.nodes() {
 		if err := n.Format(); err != nil {

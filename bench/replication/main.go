@@ -30,7 +30,7 @@ func main() {
 	flag.IntVar(&s.idle, "idle", 10_000, "idle partitions of the step partitions")
 	flag.IntVar(&s.rate, "rate", keyedRate, "records per second of the steps flush and wide")
 	flag.IntVar(&s.warmup, "warmup", 120, "seconds of traffic before keyed traffic is measured")
-	flag.StringVar(&s.steps, "steps", "throughput,latency,gap,restart,replace,reassign,idle", "what is measured; also: keyed, java, fanout, flush, retention, backlog, ceiling, partitions, wide, replicas, copy")
+	flag.StringVar(&s.steps, "steps", "throughput,latency,gap,restart,replace,reassign,idle", "what is measured; also: keyed, java, fanout, flush, retention, backlog, ceiling, partitions, wide, replicas, copy, rebalance")
 	beside.Main(func(dir string, k *beside.Kind, out *beside.Figures) error { return measure(dir, k, s, out) })
 }
 
@@ -59,7 +59,7 @@ func measure(dir string, k *beside.Kind, s size, out *beside.Figures) error {
 	}
 	steps := map[string]func(context.Context, size, *beside.Figures) error{
 		"throughput": c.throughput, "latency": c.latency, "gap": c.gap, "restart": c.restart, "replace": c.replace, "reassign": c.reassign, "idle": c.idle,
-		"partitions": c.partitions, "wide": c.wide, "replicas": c.replicas, "copy": c.bareCopy,
+		"partitions": c.partitions, "wide": c.wide, "replicas": c.replicas, "copy": c.bareCopy, "rebalance": c.rebalance,
 		"keyed": c.keyed, "java": c.java, "fanout": c.fanOut, "flush": c.flush, "retention": c.retention, "backlog": c.backlog, "ceiling": c.ceiling,
 	}
 	for name := range strings.SplitSeq(s.steps, ",") {

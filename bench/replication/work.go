@@ -108,6 +108,10 @@ func (c *cluster) latency(ctx context.Context, s size, out *beside.Figures) erro
 
 // paced sends records at a rate, and returns the sorted times to their acknowledgements, from when each was due.
 func (c *cluster) paced(ctx context.Context, topic string, rate, seconds int) ([]time.Duration, error) {
+	return c.pacedUntil(ctx, topic, rate, func(sent int) bool { return sent == rate*seconds })
+}
+
+func (c *cluster) pacedUntil(ctx context.Context, topic string, rate int, done func(sent int) bool) ([]time.Duration, error) {
 	cl, err := c.client(kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0),
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	if err != nil {
@@ -124,7 +128,7 @@ func (c *cluster) paced(ctx context.Context, topic string, rate, seconds int) ([
 	var times []time.Duration
 	var failed error
 	begin := time.Now()
-	for i := range rate * seconds {
+	for i := 0; !done(i); i++ {
 		due := begin.Add(time.Duration(i) * time.Second / time.Duration(rate))
 		time.Sleep(time.Until(due)) // the rate
 		cl.Produce(ctx, &kgo.Record{Value: v}, func(_ *kgo.Record, err error) {

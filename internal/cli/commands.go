@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/partition"
 	"github.com/ottla-io/ottla/internal/cli/perf"
 	"github.com/ottla-io/ottla/internal/cli/quorum"
+	"github.com/ottla-io/ottla/internal/cli/rebalance"
 	"github.com/ottla-io/ottla/internal/cli/serve"
 	"github.com/ottla-io/ottla/internal/cli/topic"
 	"github.com/ottla-io/ottla/internal/cli/transaction"
@@ -45,6 +46,7 @@ var commands = []struct {
 	{"compare-replicas", "", groupCluster, compare.New},                                                       // compare/command.go
 	{"leader-election", "kafka-leader-election", groupCluster, partition.NewLeaderElection},                   // partition/leader_election.go
 	{"reassign-partitions", "kafka-reassign-partitions", groupCluster, partition.NewReassignPartitions},       // partition/reassign.go
+	{"rebalance", "", groupCluster, rebalance.New},                                                            // rebalance/command.go
 	{"log-dirs", "kafka-log-dirs", groupCluster, partition.NewLogDirs},                                        // partition/log_dirs.go
 	{"delete-records", "kafka-delete-records", groupCluster, partition.NewDeleteRecords},                      // partition/delete_records.go
 	{"consumer-groups", "kafka-consumer-groups", groupCluster, group.NewConsumerGroups},                       // group/groups.go

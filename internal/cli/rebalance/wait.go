@@ -1,0 +1,253 @@
+package rebalance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/balance"
+)
+
+const (
+	minPoll, maxPoll = 20 * time.Millisecond, time.Second
+	// maxRaises bounds how often the default throttle doubles.
+	maxRaises = 4
+	// plainProgress is the time between progress lines where no bar can be drawn.
+	plainProgress = 10 * time.Second
+)
+
+// batchState is one look at a batch.
+type batchState struct {
+	*disks
+	running map[partition]reassignment
+}
+
+func (r *run) poll(ctx context.Context, batch []flight) (s batchState, err error) {
+	if err = errors.Join(r.checkOwner(ctx), r.refreshNodes(ctx)); err != nil {
+		return s, err
+	}
+	if s.running, err = r.reassignments(ctx); err != nil {
+		return s, err
+	}
+	involved := slices.DeleteFunc(r.liveBrokers(), func(id int32) bool {
+		return !slices.ContainsFunc(batch, func(f flight) bool { return slices.Contains(f.From, id) || slices.Contains(f.To, id) })
+	})
+	s.disks, err = r.describeDisks(ctx, involved, partitionsOf(batch))
+	return s, err
+}
+
+// relocating says whether a broker is copying the replica of f to the directory that f names.
+func (s batchState) relocating(f *flight, broker int32) bool {
+	future, ok := s.log(f.partition, broker, true)
+	return ok && s.dirs[broker][future.dir].Path == f.Dirs[broker]
+}
+
+// left returns whether f still runs, the bytes that it has yet to copy, and the size of its source.
+func (s batchState) left(f *flight) (runs bool, bytes, source int64) {
+	for _, id := range f.From {
+		l, _ := s.log(f.partition, id, false)
+		source = max(source, l.size)
+	}
+	if runs = f.ours(s.running); runs {
+		for _, id := range f.added() {
+			l, _ := s.log(f.partition, id, false)
+			bytes += max(0, source-l.size)
+		}
+	}
+	for _, id := range f.relocated() {
+		if s.relocating(f, id) {
+			future, _ := s.log(f.partition, id, true)
+			runs, bytes = true, bytes+max(0, source-future.size)
+		}
+	}
+	return runs, bytes, source
+}
+
+// watch follows the progress of a batch in windows of an eighth of --stall-timeout. The lowest backlog
+// of a window is compared with that of the one before, because Kafka's throttle copies in bursts.
+type watch struct {
+	window, progressed time.Time // when the window began, and when the last one with progress ended
+	lowest, previous   int64
+	moves              int   // that ran when the window began
+	sources            int64 // the size of the moving logs
+	written            bool  // that size has changed since progressed
+	told               bool
+	downSince          map[int32]time.Time
+}
+
+// restart begins a window that is compared with the present.
+func (w *watch) restart(left int64, moves int) {
+	w.window, w.lowest, w.previous, w.moves = time.Now(), left, left, moves
+}
+
+// stalled takes one observation, and says whether it ends a window without progress.
+func (w *watch) stalled(left, sources int64, moves int, window time.Duration) bool {
+	w.written, w.sources, w.lowest = w.written || sources != w.sources, sources, min(w.lowest, left)
+	if time.Since(w.window) < window {
+		return false
+	}
+	lowest, progress := w.lowest, w.lowest < w.previous || moves < w.moves
+	w.restart(left, moves)
+	if w.previous = lowest; progress {
+		w.progressed, w.written = time.Now(), false
+	}
+	return !progress
+}
+
+// await waits until the journal's batch has ended. It cancels and returns the moves to a broker that
+// stays down, and fails if the others make no progress for --stall-timeout.
+func (r *run) await(ctx context.Context) (abandoned map[partition]bool, err error) {
+	abandoned = map[partition]bool{}
+	batch := slices.Clone(r.journal.Batch)
+	w := watch{downSince: map[int32]time.Time{}}
+	var planned int64
+	for _, f := range batch {
+		planned += f.bytes()
+	}
+	for pause := minPoll; len(batch) > 0; pause = min(pause*3/2, maxPoll, r.stallTimeout/8) {
+		var state batchState
+		if err := r.retry(ctx, func() (err error) { state, err = r.poll(ctx, batch); return err }); err != nil {
+			return nil, err
+		}
+		var left, sources int64
+		batch = slices.DeleteFunc(batch, func(f flight) bool {
+			runs, bytes, source := state.left(&f)
+			if runs {
+				left, sources = left+bytes, sources+source
+			}
+			return !runs
+		})
+		if len(batch) == 0 {
+			break
+		}
+		r.meter.show(r, "", max(0, planned-left))
+		stranded, waiting := r.stranded(&w, batch)
+		if err := r.cancelFlights(ctx, stranded); err != nil {
+			return nil, err
+		}
+		for _, f := range stranded {
+			abandoned[f.partition] = true
+		}
+		batch = slices.DeleteFunc(batch, func(f flight) bool { return abandoned[f.partition] })
+		if waiting || w.window.IsZero() {
+			w.restart(left, len(batch))
+			w.progressed, w.sources = time.Now(), sources
+		} else if w.stalled(left, sources, len(batch), r.stallTimeout/8) {
+			if err := r.handleStall(ctx, &w, batch, left); err != nil {
+				return nil, err
+			}
+		}
+		if err := sleep(ctx, pause); err != nil {
+			return nil, err
+		}
+	}
+	return abandoned, nil
+}
+
+// stranded returns the moves whose target has been down for --stall-timeout. waiting says that
+// some target is down.
+func (r *run) stranded(w *watch, batch []flight) (stranded []flight, waiting bool) {
+	for _, f := range batch {
+		for _, id := range f.added() {
+			if r.up(id) {
+				delete(w.downSince, id)
+				continue
+			}
+			if waiting = true; w.downSince[id].IsZero() {
+				w.downSince[id] = time.Now()
+				r.warn("Waiting up to %v for broker %d to come back.", r.stallTimeout, id)
+			}
+			if time.Since(w.downSince[id]) > r.stallTimeout {
+				r.giveUpOn([]int32{id})
+				stranded = append(stranded, f)
+				break
+			}
+		}
+	}
+	return stranded, waiting
+}
+
+// handleStall deals with a window without progress. If producers write to the moving partitions, the
+// throttle is the likely cause, and the default one doubles.
+func (r *run) handleStall(ctx context.Context, w *watch, batch []flight, left int64) error {
+	expired, outrun := time.Since(w.progressed) > r.stallTimeout, r.throttle != noThrottle && w.written
+	names := some(batch, func(f flight) string { return f.String() })
+	switch {
+	case expired && outrun:
+		return fmt.Errorf("the moves of %s have not gained on their producers for %v; use a --throttle well above the rate "+
+			"of writes to these partitions times their replication factor, or a smaller --batch-size", names, r.stallTimeout)
+	case expired:
+		return fmt.Errorf("the moves of %s have made no progress for %v, with %s left; see `ottla explain partition %s`",
+			names, r.stallTimeout, size(left), batch[0].partition)
+	case !outrun:
+		return nil
+	}
+	if !r.ownThrottle && r.raises < maxRaises {
+		r.throttle *= 2
+		raised, err := r.setRates(ctx)
+		if raised {
+			r.warn("The moves do not gain on their producers, so the throttle rises to %s/s.", size(r.throttle))
+			r.raises, w.progressed = r.raises+1, time.Now()
+			w.restart(left, len(batch))
+		}
+		if raised || err != nil {
+			return err
+		}
+		r.throttle /= 2 // all the brokers have rates of their own
+	}
+	if !w.told {
+		w.told = true
+		r.warn("The moves of %s do not gain on their producers. Repeat the command with a higher --throttle; "+
+			"it takes over from this one.", names)
+	}
+	return nil
+}
+
+// meter counts the progress of a run, and shows it.
+type meter struct {
+	plans int
+	// Of the present plan:
+	moves, totalMoves int
+	bytes, totalBytes int64
+	// Of the run:
+	changed  int
+	copied   int64
+	lastLine time.Time
+}
+
+func (m *meter) begin(moves []balance.Move) {
+	m.plans++
+	m.moves, m.totalMoves, m.bytes, m.totalBytes, m.lastLine = 0, len(moves), 0, 0, time.Now()
+	for i := range moves {
+		m.totalBytes += moves[i].Bytes()
+	}
+}
+
+func (m *meter) resume(batch []flight) {
+	m.totalMoves, m.lastLine = len(batch), time.Now()
+	for _, f := range batch {
+		m.totalBytes += f.bytes()
+	}
+}
+
+func (m *meter) advance(moves []balance.Move) {
+	m.moves += len(moves)
+	for i := range moves {
+		m.bytes += moves[i].Bytes()
+	}
+}
+
+// show draws the bar, or now and then prints a line. inBatch is what the running batch has copied.
+func (m *meter) show(r *run, remark string, inBatch int64) {
+	label := fmt.Sprintf("%d/%d partitions", m.moves, m.totalMoves)
+	if remark != "" {
+		label += ", " + remark
+	}
+	r.bar.Set(label, m.bytes+inBatch, m.totalBytes)
+	if r.bar == nil && time.Since(m.lastLine) >= plainProgress {
+		m.lastLine = time.Now()
+		r.warn("Copied %s of %s (%s)", size(m.bytes+inBatch), size(m.totalBytes), label)
+	}
+}
