@@ -25,6 +25,7 @@ import (
 type layout struct {
 	controllers int  // 0 means one
 	combined    bool // the brokers are the controllers
+	mixed       bool // all nodes but the sick broker 1 are Kafka's
 	// disk, if set, mounts a disk for a broker.
 	disk     func(dir string) (unmount func() error, err error)
 	settings []string
@@ -41,6 +42,7 @@ type node struct {
 type cluster struct {
 	name      string
 	kind      *beside.Kind
+	mixed     bool
 	out       *beside.Figures
 	root, dir string // of the whole run, and of this case
 
@@ -50,6 +52,8 @@ type cluster struct {
 	cleanups             []func() error
 	serial               int // of the last churn
 }
+
+const heap = "384m" // of each JVM
 
 var ctx = context.Background()
 
@@ -129,7 +133,11 @@ func (c *cluster) createNode(l layout, id int32, host *lab.Host, voters string) 
 		n.mount, c.cleanups = dir, append(c.cleanups, unmount)
 	}
 	n.settings = append([]string{"process.roles=" + strings.Join(roles, ","), "listeners=" + strings.Join(listeners, ",")}, l.settings...)
-	if n.Node, err = c.kind.NewNode(dir, id, addr, n.settings, format...); err != nil {
+	kind := c.kind
+	if l.mixed && id != 1 {
+		kind = c.kafka()
+	}
+	if n.Node, err = kind.NewNode(dir, id, addr, n.settings, format...); err != nil {
 		return err
 	}
 	n.Under, n.Log = host.Run(), dir+".log"
@@ -267,11 +275,16 @@ func (c *cluster) activeController() (*node, error) {
 	return nil, errors.New("no controller is active")
 }
 
+func (c *cluster) kafka() *beside.Kind {
+	kafka := beside.Kafka(c.root, flag.Lookup("kafka-libs").Value.String())
+	kafka.Heap = heap
+	return kafka
+}
+
 // replaceByKafka shuts a broker down and starts Kafka on its directory.
 func (c *cluster) replaceByKafka(n *node) error {
 	n.End(syscall.SIGTERM)
-	kafka := beside.Kafka(c.root, flag.Lookup("kafka-libs").Value.String())
-	successor, err := kafka.NewNode(c.dir, n.ID, n.Addr, append(slices.Clone(n.settings), "log.dirs="+n.Data))
+	successor, err := c.kafka().NewNode(c.dir, n.ID, n.Addr, append(slices.Clone(n.settings), "log.dirs="+n.Data))
 	if err != nil {
 		return err
 	}

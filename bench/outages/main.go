@@ -38,6 +38,9 @@ var outages = []outage{
 	{"controller cut from brokers", layout{controllers: 3}, controllerCutFromBrokers},
 	{"leader cut from clients", layout{}, leaderCutFromClients},
 	{"missed deletions", layout{settings: quickCompaction}, missedDeletions},
+	{"flipped bit beside Kafka", layout{mixed: true}, flippedBit},
+	{"hung leader disk beside Kafka", layout{mixed: true, disk: loopDisk}, hungLeaderDisk},
+	{"missed deletions beside Kafka", layout{mixed: true, settings: quickCompaction}, missedDeletions},
 	{"all disks hung", layout{disk: loopDisk}, allDisksHung},
 	{"rolling restarts", layout{combined: true}, rollingRestarts},
 	{"saturated nodes", layout{combined: true, settings: frequentRetention}, saturatedNodes},
@@ -63,7 +66,7 @@ func main() {
 			return err
 		}
 		for _, o := range outages {
-			if pattern.MatchString(o.name) {
+			if pattern.MatchString(o.name) && (!o.layout.mixed || kind.Name != "Kafka") {
 				if err := measure(dir, o, kind, out); err != nil {
 					return fmt.Errorf("%s: %w", o.name, err)
 				}
@@ -74,8 +77,8 @@ func main() {
 }
 
 func measure(dir string, o outage, kind *beside.Kind, out *beside.Figures) (err error) {
-	kind.Heap = "384m"
-	c := &cluster{name: o.name, kind: kind, out: out, root: dir, dir: filepath.Join(dir, "nodes")}
+	kind.Heap = heap
+	c := &cluster{name: o.name, mixed: o.layout.mixed, kind: kind, out: out, root: dir, dir: filepath.Join(dir, "nodes")}
 	defer func() { err = errors.Join(err, c.close(), os.RemoveAll(c.dir)) }()
 	if err := c.start(o.layout); err != nil {
 		return err
