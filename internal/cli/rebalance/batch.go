@@ -365,7 +365,7 @@ func (r *run) cancelFlights(ctx context.Context, batch []flight) error {
 				orders[f.partition] = f.From
 			}
 		}
-		if _, err := r.reassign(ctx, orders); err != nil && !refused(err) { // refused if a broker is unregistered
+		if _, err := r.reassign(ctx, orders); err != nil && !refused(err) { // as for a cordoned broker
 			return err
 		}
 		return r.moveToDirs(ctx, dirs)

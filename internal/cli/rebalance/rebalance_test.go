@@ -107,7 +107,7 @@ const stuck = "--remove-brokers 2 --execute --throttle 1"
 
 func TestInterruptCancelAndResume(t *testing.T) {
 	f := newFixture(t, 3)
-	f.create("a", 400, []int32{2, 1}, []int32{1, 2})
+	f.create("a", 400, []int32{1, 2}, []int32{2, 1})
 	f.setBroker(1, balance.LeaderRate, "123456789")
 	f.setTopic("a", balance.LeaderReplicas, "0:1")
 	before := f.settings()
@@ -118,7 +118,7 @@ func TestInterruptCancelAndResume(t *testing.T) {
 	p.interrupt()
 	p.expect(1, "was interrupted", "throttles are as before")
 	f.expectSettings(before)
-	f.expectReplicas("a", "[[2 1] [1 2]]")
+	f.expectReplicas("a", "[[1 2] [2 1]]")
 
 	f.run(stuck+" --stall-timeout 400ms", 1, "have made no progress", "throttles are as before")
 	f.expectSettings(before)
@@ -130,7 +130,7 @@ func TestInterruptCancelAndResume(t *testing.T) {
 	f.run("--cancel", 0, "The rebalance is cancelled")
 	p.expect(1, "has taken this run over")
 	f.expectSettings(before)
-	f.expectReplicas("a", "[[2 1] [1 2]]")
+	f.expectReplicas("a", "[[1 2] [2 1]]")
 
 	// The first run changes nothing once it is taken over, so the second finds what a kill leaves.
 	p = f.launch(stuck)
