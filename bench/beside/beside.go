@@ -16,10 +16,11 @@ import (
 
 // Kind is how nodes are formatted and started.
 type Kind struct {
-	Name    string
-	Heap    string // of Kafka's servers, as -Xmx takes it
-	format  func(args ...string) []string
-	command func(k *Kind, properties string) []string
+	Name     string
+	Heap     string   // of Kafka's servers, as -Xmx takes it
+	settings []string // that every node gets
+	format   func(args ...string) []string
+	command  func(k *Kind, properties string) []string
 }
 
 // ClusterID is the id of every cluster that is measured.
@@ -82,7 +83,7 @@ func (k *Kind) NewNode(dir string, id int32, addr string, settings []string, for
 	base := filepath.Join(dir, fmt.Sprintf("%s-%d", k.Name, id))
 	n := &Node{ID: id, Addr: addr, Data: base, kind: k, properties: base + ".properties"}
 	n.format = append([]string{"-t", ClusterID, "-c", n.properties}, format...)
-	lines := append([]string{fmt.Sprintf("node.id=%d", id), "log.dirs=" + n.Data}, settings...)
+	lines := slices.Concat([]string{fmt.Sprintf("node.id=%d", id), "log.dirs=" + n.Data}, k.settings, settings)
 	return n, os.WriteFile(n.properties, []byte(strings.Join(lines, "\n")+"\n"), 0o644)
 }
 

@@ -4,28 +4,43 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 )
 
-// figure is one number about each kind.
+// figure is one measurement of each kind.
 type figure struct {
 	name, unit string
-	limit      float64 // of ours / Kafka's, where less is better; 0: none
-	values     []float64
+	limit      float64     // of the first kind's median / the last one's, where less is better; 0: none
+	values     [][]float64 // by kind
 }
 
-// Figures are numbers about one kind after the other, in the order in which they were first measured.
-type Figures []*figure
+// table holds the figures of all kinds, in the order in which they were first measured.
+type table struct {
+	kinds   []*Kind
+	figures []*figure
+}
 
-// Add notes a number, and says it at once on standard error. limit is the largest ratio of the first kind's to the second's, 0 for none.
+// Figures takes the numbers about one kind.
+type Figures struct {
+	table *table
+	kind  int
+	turns *turns
+}
+
+// Turn lets each other kind run until its next Turn, while this one's nodes stay idle. A program that
+// calls it before each measurement spreads the machine's changes of speed over all kinds.
+func (f *Figures) Turn() { f.turns.pass(f.kind) }
+
+// Add notes a number, and says it at once on standard error. The numbers of one name are summarized
+// by their median and range. limit is the largest ratio of Ottla's to Kafka's, or 0 for none.
 func (f *Figures) Add(name, unit string, limit, value float64) {
-	fmt.Fprintf(os.Stderr, "  %-60s %10.2f %s\n", name, value, unit)
-	for _, x := range *f {
-		if x.name == name {
-			x.values = append(x.values, value)
-			return
-		}
+	t := f.table
+	fmt.Fprintf(os.Stderr, "  %-8s %-60s %10.2f %s\n", t.kinds[f.kind].Name, name, value, unit)
+	i := slices.IndexFunc(t.figures, func(x *figure) bool { return x.name == name })
+	if i < 0 {
+		i, t.figures = len(t.figures), append(t.figures, &figure{name, unit, limit, make([][]float64, len(t.kinds))})
 	}
-	*f = append(*f, &figure{name, unit, limit, []float64{value}})
+	t.figures[i].values[f.kind] = append(t.figures[i].values[f.kind], value)
 }
 
 // AddAtMost notes a number whose target is absolute, and names the target beside it.
@@ -33,16 +48,22 @@ func (f *Figures) AddAtMost(name, unit string, target, value float64) {
 	f.Add(fmt.Sprintf("%s (target %g)", name, target), unit, 0, value)
 }
 
-// Print writes a line for each number: one column a kind, the ratio, and whether the limit was reached.
-func (f *Figures) Print() {
-	for _, x := range *f {
-		fmt.Printf("%-60s", x.name)
-		for _, v := range x.values {
-			fmt.Printf(" %10.2f", v)
+// print writes a line for each figure: a column for each kind, the ratio of the first to the last,
+// and whether the limit was reached.
+func (t *table) print() {
+	fmt.Printf("%-66s", "")
+	for _, k := range t.kinds {
+		fmt.Printf(" %26s", k.Name)
+	}
+	fmt.Println()
+	for _, x := range t.figures {
+		fmt.Printf("%-66s", x.name)
+		for _, values := range x.values {
+			fmt.Printf(" %26s", summary(values))
 		}
 		fmt.Printf(" %-6s", x.unit)
-		if len(x.values) == 2 && x.values[1] != 0 {
-			ratio := x.values[0] / x.values[1]
+		if first, last := x.values[0], x.values[len(x.values)-1]; len(x.values) > 1 && len(first) > 0 && len(last) > 0 && Median(last) != 0 {
+			ratio := Median(first) / Median(last)
 			fmt.Printf(" ratio %.3f", ratio)
 			switch {
 			case x.limit > 0 && ratio <= x.limit:
@@ -53,6 +74,23 @@ func (f *Figures) Print() {
 		}
 		fmt.Println()
 	}
+}
+
+// summary gives the median of some numbers and, if there are several, their range.
+func summary(values []float64) string {
+	if len(values) == 0 {
+		return "-"
+	}
+	text := func(v float64) string {
+		if v >= 100 {
+			return fmt.Sprintf("%.0f", v)
+		}
+		return strings.TrimSuffix(fmt.Sprintf("%.2f", v), ".00")
+	}
+	if len(values) == 1 {
+		return text(values[0])
+	}
+	return fmt.Sprintf("%s (%s to %s)", text(Median(values)), text(slices.Min(values)), text(slices.Max(values)))
 }
 
 // Median is the middle one of some numbers, which it sorts.

@@ -1,55 +1,92 @@
 package beside
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 )
 
-// Main is the main function of a comparison: after the flags that the caller has defined it reads those that all have, measures one kind
-// after the other on fresh folders below dir, prints the figures of both, and ends the process if something went wrong.
+// Main is the main function of a comparison. It adds the common flags to the caller's, measures each
+// kind on fresh directories below dir, prints all figures, and exits if something went wrong. One
+// call of measure runs at a time, until it returns or calls Figures.Turn.
 func Main(measure func(dir string, k *Kind, out *Figures) error) {
-	libs := flag.String("kafka-libs", os.Getenv("KAFKA_LIBS"), "folder with the jars of Apache Kafka 4.4.0")
-	only := flag.String("only", "", "ottla or kafka: measure one of them")
-	binary := flag.String("ottla", "", "the binary of Ottla; it is built if there is none")
+	var s selection
+	flag.StringVar(&s.libs, "kafka-libs", os.Getenv("KAFKA_LIBS"), "directory with the jars of Apache Kafka 4.4.0")
+	flag.StringVar(&s.only, "only", "", "ottla or kafka: measure one of them")
+	flag.StringVar(&s.binary, "ottla", "", "the binary of Ottla; it is built if there is none")
+	flag.BoolVar(&s.journal, "journal", false, "also measure Ottla with ottla.log.journal.enable=true")
+	flag.Func("other", "also measure this binary of Ottla, such as an earlier version; may be repeated", func(path string) error {
+		s.others = append(s.others, path)
+		return nil
+	})
 	flag.Parse()
-	err := compare(*libs, *only, *binary, measure)
-	if err != nil {
+	if err := compare(s, measure); err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", filepath.Base(os.Args[0]), err)
 		os.Exit(1)
 	}
 }
 
-func compare(libs, only, binary string, measure func(string, *Kind, *Figures) error) error {
-	if libs == "" && only != "ottla" {
-		return fmt.Errorf("set KAFKA_LIBS or -kafka-libs: export KAFKA_LIBS=$(test/interop/libs.sh)")
+// selection says what to compare.
+type selection struct {
+	libs, only, binary string
+	journal            bool
+	others             []string
+}
+
+func (s selection) kinds(dir string) (kinds []*Kind, err error) {
+	if s.only != "kafka" {
+		k := OttlaBinary(s.binary)
+		if s.binary == "" {
+			if k, err = Ottla(dir); err != nil {
+				return nil, err
+			}
+		}
+		if kinds = append(kinds, k); s.journal {
+			journaled := *k
+			journaled.Name, journaled.settings = "Journal", []string{"ottla.log.journal.enable=true"}
+			kinds = append(kinds, &journaled)
+		}
+	}
+	for i, path := range s.others {
+		k := OttlaBinary(path)
+		k.Name = fmt.Sprint("Other", i+1)
+		kinds = append(kinds, k)
+	}
+	if s.only != "ottla" {
+		kinds = append(kinds, Kafka(dir, s.libs))
+	}
+	return kinds, nil
+}
+
+func compare(s selection, measure func(string, *Kind, *Figures) error) error {
+	if s.libs == "" && s.only != "ottla" {
+		return errors.New("set KAFKA_LIBS or -kafka-libs: export KAFKA_LIBS=$(test/interop/libs.sh)")
 	}
 	dir, err := os.MkdirTemp("", "ottla-bench")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	var kinds []*Kind
-	if only != "kafka" {
-		k := OttlaBinary(binary)
-		if binary == "" {
-			if k, err = Ottla(dir); err != nil {
-				return err
+	kinds, err := s.kinds(dir)
+	if err != nil {
+		return err
+	}
+	all, turns, errs := &table{kinds: kinds}, newTurns(len(kinds)), make([]error, len(kinds))
+	var running sync.WaitGroup
+	for i, k := range kinds {
+		running.Go(func() {
+			turns.await(i)
+			defer turns.end(i, true /* finished */)
+			if err := measure(dir, k, &Figures{all, i, turns}); err != nil {
+				errs[i] = fmt.Errorf("%s: %w", k.Name, err)
+				fmt.Fprintln(os.Stderr, errs[i])
 			}
-		}
-		kinds = append(kinds, k)
+		})
 	}
-	if only != "ottla" {
-		kinds = append(kinds, Kafka(dir, libs))
-	}
-	var all Figures
-	for _, k := range kinds {
-		fmt.Fprintln(os.Stderr, k.Name)
-		if err := measure(dir, k, &all); err != nil {
-			return fmt.Errorf("%s: %w", k.Name, err)
-		}
-	}
-	all.Print()
-	return nil
+	running.Wait()
+	all.print()
+	return errors.Join(errs...)
 }

@@ -19,7 +19,9 @@ import (
 
 // cluster is a controller and three brokers, with Kafka's defaults.
 type cluster struct {
+	name       string // of its kind
 	controller *beside.Node
+	warm       bool           // throughput has had its warm-up
 	brokers    []*beside.Node // 1, 2, 3
 	admin      *kgo.Client
 	topics     []string // that were made
@@ -32,7 +34,7 @@ func start(ctx context.Context, dir string, k *beside.Kind, settings ...string) 
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{}
+	c := &cluster{name: k.Name}
 	common := []string{
 		"controller.listener.names=CONTROLLER", "controller.quorum.bootstrap.servers=" + addrs[0],
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
@@ -154,6 +156,9 @@ func (c *cluster) create(ctx context.Context, name string, partitions int, on ..
 }
 
 func (c *cluster) createTopic(ctx context.Context, t kmsg.CreateTopicsRequestTopic) error {
+	if slices.Contains(c.topics, t.Topic) { // by an earlier round
+		return c.whole(ctx, t.Topic)
+	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Topics, req.TimeoutMillis = append(req.Topics, t), 60_000
 	c.topics = append(c.topics, t.Topic)

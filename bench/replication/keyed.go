@@ -45,6 +45,7 @@ func (r cost) report(name string, out *beside.Figures) {
 func ratio(a, b time.Duration) float64 { return a.Seconds() / b.Seconds() }
 
 func (c *cluster) reportLoad(ctx context.Context, name string, l load, out *beside.Figures) (cost, error) {
+	out.Turn()
 	r, err := c.run(ctx, l)
 	if err == nil {
 		r.report(fmt.Sprintf("%s, %d/s", name, l.rate), out)

@@ -1,5 +1,6 @@
-// Command replication runs a controller and three brokers of Ottla, then of Apache Kafka 4.4.0, under one load after the other, and prints
-// what replication costs and how long it stands still when a broker dies. bench/README.md says what the numbers mean.
+// Command replication runs a controller and three brokers of Ottla beside the same of Apache Kafka
+// 4.4.0. The clusters take each load in turns. It prints what replication costs, and how long it stands
+// still when a broker dies. bench/README.md says what the numbers mean.
 package main
 
 import (
@@ -9,6 +10,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,8 +31,9 @@ func main() {
 	flag.IntVar(&s.partitions, "partitions", 1000, "how many partitions the broker has that is killed and restarted")
 	flag.IntVar(&s.idle, "idle", 10_000, "idle partitions of the step partitions")
 	flag.IntVar(&s.rate, "rate", keyedRate, "records per second of the steps flush and wide")
-	flag.IntVar(&s.warmup, "warmup", 120, "seconds of traffic before keyed traffic is measured")
-	flag.StringVar(&s.steps, "steps", "throughput,latency,gap,restart,replace,reassign,idle", "what is measured; also: keyed, java, fanout, flush, retention, backlog, ceiling, partitions, wide, replicas, copy, rebalance")
+	flag.IntVar(&s.warmup, "warmup", 120, "seconds of traffic on Kafka before keyed traffic is measured; Ottla gets at most 3")
+	flag.IntVar(&s.rounds, "rounds", 1, "how often the list of steps is run; the output has medians and ranges")
+	flag.StringVar(&s.steps, "steps", "throughput,latency,gap,restart,replace,reassign,idle", "what is measured; also: keyed, java, fanout, flush, retention, backlog, ceiling, flush-ceiling, partitions, wide, replicas, copy, rebalance")
 	beside.Main(func(dir string, k *beside.Kind, out *beside.Figures) error { return measure(dir, k, s, out) })
 }
 
@@ -38,12 +41,16 @@ func main() {
 type size struct {
 	megabytes, seconds, partitions int
 	idle, replicas, warmup, rate   int
+	rounds                         int
 	steps                          string
 }
 
+// step is one measurement, or a few.
+type step func(context.Context, size, *beside.Figures) error
+
 // measure runs a cluster of one kind through everything.
 func measure(dir string, k *beside.Kind, s size, out *beside.Figures) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Hour)
 	defer cancel()
 	var settings []string
 	if strings.Contains(s.steps, "retention") {
@@ -57,12 +64,15 @@ func measure(dir string, k *beside.Kind, s size, out *beside.Figures) error {
 	if err := c.create(ctx, "load", 6); err != nil {
 		return err
 	}
-	steps := map[string]func(context.Context, size, *beside.Figures) error{
+	steps := map[string]step{
 		"throughput": c.throughput, "latency": c.latency, "gap": c.gap, "restart": c.restart, "replace": c.replace, "reassign": c.reassign, "idle": c.idle,
 		"partitions": c.partitions, "wide": c.wide, "replicas": c.replicas, "copy": c.bareCopy, "rebalance": c.rebalance,
-		"keyed": c.keyed, "java": c.java, "fanout": c.fanOut, "flush": c.flush, "retention": c.retention, "backlog": c.backlog, "ceiling": c.ceiling,
+		"keyed": c.keyed, "java": c.java, "fanout": c.fanOut, "flush": c.flush, "retention": c.retention, "backlog": c.backlog,
+		"ceiling": c.ceiling(false /* flushed */), "flush-ceiling": c.ceiling(true /* flushed */),
 	}
-	for name := range strings.SplitSeq(s.steps, ",") {
+	defer out.Turn() // the others finish their last step before this cluster is stopped
+	for _, name := range slices.Repeat(strings.Split(s.steps, ","), s.rounds) {
+		out.Turn()
 		step := steps[name]
 		if step == nil {
 			return fmt.Errorf("there is no step %s", name)

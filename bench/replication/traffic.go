@@ -28,7 +28,11 @@ func (c *cluster) warmUp(ctx context.Context, s size) error {
 	if err := c.create(ctx, "keyed", 30); err != nil {
 		return err
 	}
-	_, err := c.run(ctx, load{"keyed", keyedRate, s.warmup, 1})
+	seconds := s.warmup
+	if c.name != "Kafka" { // only a JVM needs long
+		seconds = min(seconds, 3)
+	}
+	_, err := c.run(ctx, load{"keyed", keyedRate, seconds, 1})
 	unix.Sync()
 	return err
 }
@@ -45,6 +49,7 @@ func (c *cluster) baseline(ctx context.Context, s size, rate int, out *beside.Fi
 // keyed measures the cost per record. The cores in use tell at which rates a server is saturated.
 func (c *cluster) keyed(ctx context.Context, s size, out *beside.Figures) error {
 	for _, rate := range []int{keyedRate, lightRate, 100} {
+		delete(c.baselines, rate) // each round measures it again
 		r, err := c.baseline(ctx, s, rate, out)
 		if err != nil {
 			return err
@@ -52,49 +57,6 @@ func (c *cluster) keyed(ctx context.Context, s size, out *beside.Figures) error 
 		out.Add(fmt.Sprintf("30 partitions, %d/s: cores in use", rate), "", 0, float64(rate)*r.cpuPerRecord.Seconds())
 	}
 	return nil
-}
-
-// ceiling finds the highest rate with a p99 under 100 ms: it doubles the rate, then bisects twice.
-func (c *cluster) ceiling(ctx context.Context, s size, out *beside.Figures) error {
-	if err := c.warmUp(ctx, s); err != nil {
-		return err
-	}
-	good, bad := 0, 0
-	for bisections := 0; bisections < 2; {
-		rate := max(2*good, keyedRate)
-		if bad > 0 {
-			rate, bisections = (good+bad)/2, bisections+1
-		}
-		r, err := c.run(ctx, load{"keyed", rate, max(s.seconds/4, 3), 1})
-		switch {
-		case errors.Is(err, errOverloaded), err == nil && r.p99 >= 100*time.Millisecond:
-			bad = rate
-		case err != nil:
-			return err
-		default:
-			good = rate
-		}
-		fmt.Fprintf(os.Stderr, "    %d/s: p99 %s\n", rate, r.p99.Round(time.Millisecond))
-		unix.Sync()
-	}
-	out.Add("highest rate with a p99 under 100 ms", "1/s", 0, float64(good))
-	return nil
-}
-
-// flush runs the keyed traffic with an fsync before every acknowledgement.
-func (c *cluster) flush(ctx context.Context, s size, out *beside.Figures) error {
-	plain, err := c.baseline(ctx, s, s.rate, out)
-	if err != nil {
-		return err
-	}
-	if err := c.createWith(ctx, "flushed", map[string]string{"flush.messages": "1"}); err != nil {
-		return err
-	}
-	r, err := c.reportLoad(ctx, "flush.messages=1", load{"flushed", s.rate, s.seconds, 1}, out)
-	if err == nil {
-		out.AddAtMost("with / without flush.messages=1: p99", "x", 2, ratio(r.p99, plain.p99))
-	}
-	return err
 }
 
 // fanOut lets 50 consumers read every record.
@@ -109,7 +71,7 @@ func (c *cluster) fanOut(ctx context.Context, s size, out *beside.Figures) error
 // retention runs the keyed traffic while each partition rolls and deletes a segment every few seconds.
 func (c *cluster) retention(ctx context.Context, s size, out *beside.Figures) error {
 	settings := map[string]string{"segment.ms": "3000", "segment.jitter.ms": "2000", "retention.ms": "3000", "file.delete.delay.ms": "100"}
-	if err := errors.Join(c.warmUp(ctx, s), c.createWith(ctx, "expiring", settings)); err != nil {
+	if err := errors.Join(c.warmUp(ctx, s), c.createWith(ctx, "expiring", 30, settings)); err != nil {
 		return err
 	}
 	if _, err := c.run(ctx, load{"expiring", keyedRate, 5, 1}); err != nil {
@@ -130,6 +92,7 @@ func (c *cluster) backlog(ctx context.Context, s size, out *beside.Figures) erro
 		return err
 	}
 	unix.Sync()
+	out.Turn()
 	draining, stop := context.WithCancel(ctx)
 	var drainer errgroup.Group
 	records, begin := 0, time.Now()
@@ -139,9 +102,11 @@ func (c *cluster) backlog(ctx context.Context, s size, out *beside.Figures) erro
 		}
 		return err
 	})
-	_, err := c.reportLoad(ctx, "beside a cold backlog", load{"keyed", keyedRate, s.seconds, 1}, out)
+	r, err := c.run(ctx, load{"keyed", keyedRate, s.seconds, 1})
 	stop()
-	err = errors.Join(err, drainer.Wait())
+	if err = errors.Join(err, drainer.Wait()); err == nil {
+		r.report(fmt.Sprintf("beside a cold backlog, %d/s", keyedRate), out)
+	}
 	out.Add("backlog drained meanwhile", "MB/s", 0, float64(records)*recordSize/1e6/time.Since(begin).Seconds())
 	return err
 }
@@ -167,10 +132,10 @@ func (c *cluster) drainCold(ctx context.Context, topic string, records int) (rea
 	return read, nil
 }
 
-// createWith creates a topic of 30 partitions with settings of its own.
-func (c *cluster) createWith(ctx context.Context, name string, settings map[string]string) error {
+// createWith creates a topic with settings of its own.
+func (c *cluster) createWith(ctx context.Context, name string, partitions int, settings map[string]string) error {
 	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, 30, 3
+	t.Topic, t.NumPartitions, t.ReplicationFactor = name, int32(partitions), 3
 	for key, value := range settings {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
 	}

@@ -31,9 +31,15 @@ func value() []byte {
 
 // throughput produces with acks=all to the six partitions of a topic that is always there, once to warm up and once that counts.
 func (c *cluster) throughput(ctx context.Context, s size, out *beside.Figures) error {
-	if err := c.produce(ctx, "load", 3*s.megabytes); err != nil { // the warm-up
-		return err
+	if !c.warm {
+		c.warm = true
+		if err := c.produce(ctx, "load", 3*s.megabytes); err != nil {
+			return err
+		}
+		unix.Sync()
+		out.Turn()
 	}
+	defer unix.Sync() // so that the next turn does not pay for the writeback
 	before, err := c.cpu()
 	if err != nil {
 		return err
@@ -90,6 +96,7 @@ func (c *cluster) latency(ctx context.Context, s size, out *beside.Figures) erro
 		}
 	}
 	for _, rate := range []int{500, 5000} {
+		out.Turn()
 		times, err := c.paced(ctx, "load", rate, s.seconds)
 		if err != nil {
 			return err
