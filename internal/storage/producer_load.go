@@ -106,11 +106,13 @@ func replayProducers(state *producer.State, segments []*segment.Segment, from, e
 }
 
 func replaySegment(state *producer.State, s *segment.Segment, from, end int64) error {
-	f, err := s.Log.Acquire()
+	handle, err := s.Log.Acquire()
 	if err != nil {
 		return err
 	}
-	defer f.Unpin()
+	defer handle.Unpin()
+	f := &segment.ReadAhead{File: handle}
+	defer f.Release()
 	position, err := s.VerifiedPosition(s.Offsets.Lookup(from))
 	if err != nil {
 		return err

@@ -117,7 +117,9 @@ func (ld *loader) reindex(s *segment.Segment) (validBytes int64, err error) {
 		return 0, err
 	}
 	defer f.Unpin()
-	return ld.replay(s, f, s.Size.Load())
+	buffered := &segment.ReadAhead{File: f}
+	defer buffered.Release()
+	return ld.replay(s, buffered, s.Size.Load())
 }
 
 // dropAfter removes the segments after segment i, because records between segment i and them are
