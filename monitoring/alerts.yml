@@ -139,6 +139,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has damaged records that it could not repair yet."
 
+      - alert: OttlaDamagedJournal
+        expr: ottla_conditions{kind="damaged_journal"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} could not replay a journal in full, and may have lost acknowledged records."
+
       - alert: OttlaRecopyingReplica
         expr: ottla_conditions{kind="recopying_replica"} > 0
         for: 30m

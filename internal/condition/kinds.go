@@ -7,6 +7,7 @@ type Kind string
 const (
 	AwaitingReplicas      Kind = "awaiting_replicas"
 	DamagedReplica        Kind = "damaged_replica"
+	DamagedJournal        Kind = "damaged_journal"
 	RecopyingReplica      Kind = "recopying_replica"
 	TombstonesHeld        Kind = "tombstones_held"
 	DoubtedLogStart       Kind = "doubted_log_start"
@@ -42,6 +43,11 @@ var Kinds = []Description{
 		Kind:    DamagedReplica,
 		Summary: "A replica has damaged or missing records",
 		Remedy:  "Check the disk; the broker repairs the log once a replica with a good copy is online",
+	},
+	{
+		Kind:    DamagedJournal,
+		Summary: "A journal could not be replayed in full, so its directory's replicas may have lost acknowledged records",
+		Remedy:  "Start the other replicas and check the disk; remove the kept file once the replicas are in their ISRs",
 	},
 	{
 		Kind:    RecopyingReplica,

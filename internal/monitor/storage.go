@@ -16,4 +16,9 @@ func (c *collector) flushes(e *exposition) {
 	times := c.n.Logs().FlushTimes.Summarize(c.n.Env().Monotonic(), quantiles...)
 	e.summaries("kafka_log_logflushstats_logflushrateandtimems", "Milliseconds that the fsyncs of a log took.")(times)
 	e.counter("ottla_log_read_errors_total", "Reads of a log that failed with an I/O error.", c.n.Logs().ReadErrors.Load())
+	j := &c.n.Logs().JournalStats
+	e.counter("ottla_log_journal_entries_total", "Flushes of a log that went through a journal.", j.Entries.Load())
+	e.counter("ottla_log_journal_fsyncs_total", "Fsyncs of the journals.", j.Syncs.Load())
+	e.counter("ottla_log_journal_written_bytes_total", "Bytes written to the journals.", j.Bytes.Load())
+	e.counter("ottla_log_journal_overflows_total", "Commits that found a journal full, and fsynced their segments.", j.Overflows.Load())
 }

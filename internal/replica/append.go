@@ -29,7 +29,8 @@ type Append struct {
 	m                 *Manager
 	done              func(*Append)
 	waiter            purgatory.Waiter
-	pendingFlushes    []pendingFlush // the appends that must be fsynced before the response
+	pendingFlushes    []Log          // the logs that must be fsynced before the response
+	pendingEntries    []*AppendEntry // the entry for each of those logs
 	incompleteEntries int            // the number of entries that still wait for the high watermark
 }
 
@@ -188,7 +189,7 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	// If the log needs an fsync, the high watermark advances only after it. A duplicate batch waits
 	// for the fsync as well, because the original batch may not have been fsynced yet.
 	if p.log.NeedsFlush() {
-		a.pendingFlushes = append(a.pendingFlushes, pendingFlush{e, p.log})
+		a.pendingFlushes, a.pendingEntries = append(a.pendingFlushes, p.log), append(a.pendingEntries, e)
 		return
 	}
 	p.advanceHighWatermark()

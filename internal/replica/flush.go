@@ -1,43 +1,32 @@
 package replica
 
-import "github.com/ottla-io/ottla/internal/kerr"
+import (
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/storage"
+)
 
 // This file implements flush.messages for the leader. When that config calls for an fsync, a
 // replica acknowledges records only after the fsync. The partitions of one request are fsynced in
-// parallel, and the followers can fetch the records while the leader's fsync runs.
+// parallel, or at once in a journal, and the followers can fetch the records while that runs.
 
-// maxParallelFlushes is how many fsyncs of one request run at the same time.
-const maxParallelFlushes = 16
-
-// FlushEach calls flush(0) to flush(n-1), several at a time, and waits for them.
-func (m *Manager) FlushEach(n int, flush func(i int)) {
-	if n == 1 {
-		flush(0)
-	} else {
-		m.env.Each("flush", maxParallelFlushes, n, flush)
-	}
-}
-
-// pendingFlush is an append that must be fsynced before it is acknowledged.
-type pendingFlush struct {
-	entry *AppendEntry
-	log   Log
+// FlushAll makes the logs durable, and calls failed for each one that it could not.
+func (m *Manager) FlushAll(logs []Log, failed func(i int, err error)) {
+	storage.GroupFlushAll(m.env, logs, failed)
 }
 
 // flush fsyncs the logs in pendingFlushes. It then checks every successful entry again, including
 // the entries that needed no fsync, because any partition may have changed its leader while the
 // fsyncs ran.
 func (a *Append) flush() {
-	a.m.FlushEach(len(a.pendingFlushes), func(i int) {
-		a.pendingFlushes[i].entry.failIf(diskError(a.pendingFlushes[i].log.GroupFlush()))
-	})
+	a.m.FlushAll(a.pendingFlushes, func(i int, err error) { a.pendingEntries[i].failIf(diskError(err)) })
 	for i := range a.Entries {
 		if e := &a.Entries[i]; e.Err == nil {
 			e.failIf(e.Partition.completeAfterFlush(e.leaderEpoch))
 		}
 	}
 	clear(a.pendingFlushes)
-	a.pendingFlushes = a.pendingFlushes[:0]
+	clear(a.pendingEntries)
+	a.pendingFlushes, a.pendingEntries = a.pendingFlushes[:0], a.pendingEntries[:0]
 }
 
 // failIf fails the entry with err, unless err is nil.

@@ -29,6 +29,7 @@ type actor struct {
 type workloadRun struct {
 	*Cluster
 	storm    *Storm
+	faults   func() // replaces the steps of the storm; may be nil
 	topicID  uuid.UUID
 	stopping bool // the storm is over: actors finish what they are doing
 	active   int  // actors that have not returned
@@ -152,8 +153,12 @@ func (r *workloadRun) play(topics []string, begin func(*workloadRun) func(*actor
 	}
 	check := begin(r)
 	r.storm = NewStorm(r.Cluster, workloadTopic, workloadPartitions)
-	for range 12 {
-		r.storm.Step()
+	if r.faults != nil {
+		r.faults()
+	} else {
+		for range 12 {
+			r.storm.Step()
+		}
 	}
 	r.stopping = true
 	r.storm.HealAll()

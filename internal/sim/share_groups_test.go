@@ -14,25 +14,27 @@ import (
 // TestShareGroupSeeds has consumers accept, release and forget records. No record may be lost, none
 // may come back once its acceptance was confirmed, and delivery counts must not go back.
 func TestShareGroupSeeds(t *testing.T) {
-	runSeeds(t, []string{group.OffsetsTopic, share.StateTopic}, func(r *workloadRun) func(*actor) error {
-		r.spawn("administrator", startShareGroup)
-		r.awaitActors("the start offsets")
-		var queues []*modelQueue
-		for p := range int32(workloadPartitions) {
-			q := &modelQueue{plainProducer: newPlainProducer(r.Cluster, fmt.Sprint("writer", p), workloadTopic, p), fates: map[int64]fate{}}
-			queues = append(queues, q)
-			q.start()
-			for i := range 2 {
-				r.spawn(fmt.Sprint("share", p, "-", i), func(a *actor) { (&shareConsumer{actor: a, queue: q}).run() })
-			}
+	runSeeds(t, []string{group.OffsetsTopic, share.StateTopic}, shareWorkload, "redelivery", "failed acknowledgement")
+}
+
+func shareWorkload(r *workloadRun) func(*actor) error {
+	r.spawn("administrator", startShareGroup)
+	r.awaitActors("the start offsets")
+	var queues []*modelQueue
+	for p := range int32(workloadPartitions) {
+		q := &modelQueue{plainProducer: newPlainProducer(r.Cluster, fmt.Sprint("writer", p), workloadTopic, p), fates: map[int64]fate{}}
+		queues = append(queues, q)
+		q.start()
+		for i := range 2 {
+			r.spawn(fmt.Sprint("share", p, "-", i), func(a *actor) { (&shareConsumer{actor: a, queue: q}).run() })
 		}
-		return func(*actor) (err error) { // consumers return only when they have accepted every record
-			for _, q := range queues {
-				err = cmp.Or(err, q.err)
-			}
-			return err
+	}
+	return func(*actor) (err error) { // consumers return only when they have accepted every record
+		for _, q := range queues {
+			err = cmp.Or(err, q.err)
 		}
-	}, "redelivery", "failed acknowledgement")
+		return err
+	}
 }
 
 var shareGroupID = "s"

@@ -17,23 +17,26 @@ import (
 // transaction, that no acknowledged commit is lost, that offsets commit with their records, and that
 // no last stable offset stays stuck.
 func TestTransactionSeeds(t *testing.T) {
+	runSeeds(t, []string{group.OffsetsTopic, txn.StateTopic}, transactionWorkload,
+		"committed transaction", "failed transaction", "late request", "failover after a marker")
+}
+
+func transactionWorkload(r *workloadRun) func(*actor) error {
 	ids := []string{"a", "b", "c", "d"}
-	runSeeds(t, []string{group.OffsetsTopic, txn.StateTopic}, func(r *workloadRun) func(*actor) error {
-		l := &ledger{commitSent: map[string]bool{}}
-		for i := range len(ids) + 2 {
-			r.spawn(fmt.Sprint("counter", i), func(a *actor) { (&counter{actor: a, ledger: l, id: ids[i%len(ids)], v2: r.Workload.Chance(0.6)}).run() })
-		}
-		readers := make([]committedReader, workloadPartitions)
-		for p := range readers {
-			readers[p] = committedReader{partition: int32(p), open: map[int64]bool{}}
-			r.spawn(fmt.Sprint("reader", p), func(a *actor) {
-				for !a.stopping {
-					readers[p].poll(a)
-				}
-			})
-		}
-		return func(a *actor) error { return l.check(a, ids, readers) }
-	}, "committed transaction", "failed transaction", "late request", "failover after a marker")
+	l := &ledger{commitSent: map[string]bool{}}
+	for i := range len(ids) + 2 {
+		r.spawn(fmt.Sprint("counter", i), func(a *actor) { (&counter{actor: a, ledger: l, id: ids[i%len(ids)], v2: r.Workload.Chance(0.6)}).run() })
+	}
+	readers := make([]committedReader, workloadPartitions)
+	for p := range readers {
+		readers[p] = committedReader{partition: int32(p), open: map[int64]bool{}}
+		r.spawn(fmt.Sprint("reader", p), func(a *actor) {
+			for !a.stopping {
+				readers[p].poll(a)
+			}
+		})
+	}
+	return func(a *actor) error { return l.check(a, ids, readers) }
 }
 
 func (l *ledger) check(a *actor, ids []string, readers []committedReader) error {

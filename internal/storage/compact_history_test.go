@@ -228,7 +228,7 @@ func (c *compactHistory) stop() {
 func (c *compactHistory) afterCrash() {
 	flushed := int64(0)
 	if c.l != nil {
-		flushed = c.l.RecoveryPoint()
+		flushed = c.l.DurableEnd()
 	}
 	c.reopen()
 	c.do(func() {

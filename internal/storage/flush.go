@@ -12,14 +12,20 @@ import (
 // NeedsFlush reports whether flush.messages requires a flush.
 func (l *Log) NeedsFlush() bool {
 	limit := l.cfg.Load().FlushMessages
-	return limit < math.MaxInt64 && l.EndOffset()-l.recoveryPoint.Load() >= limit
+	return limit < math.MaxInt64 && l.EndOffset()-l.DurableEnd() >= limit
 }
 
 // GroupFlush makes the current contents of the log durable, without blocking appends. It is a group
-// commit: the callers that arrive while an fsync is running are all served by the next fsync.
+// commit: the callers that arrive while an fsync is running are all served by the next fsync. That
+// is the journal's, if the log has one and few unflushed bytes.
 func (l *Log) GroupFlush() error {
 	defer l.stalls.End(l.stalls.Begin())
 	end := l.EndOffset()
+	if staged, err := l.stage(); err != nil {
+		return err
+	} else if staged.link != nil {
+		return l.await(staged)
+	}
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	if l.recoveryPoint.Load() >= end {
@@ -64,9 +70,14 @@ func (l *Log) flushExclusively(offset int64) error {
 	return l.failOnError(l.clearRemovalMarkers())
 }
 
-// flushLocked is Flush for a caller that holds mu. It keeps mu, and so blocks appends, during the
-// fsyncs.
+// flushLocked is GroupFlush for a caller that holds mu. It keeps mu, and so blocks appends, during
+// the fsyncs.
 func (l *Log) flushLocked(nowMs int64) error {
+	if staged, err := l.stageLocked(); err != nil {
+		return err
+	} else if staged.link != nil {
+		return staged.wait()
+	}
 	plan := l.planFlush(math.MaxInt64)
 	if err := plan.run(); err != nil {
 		return err
@@ -87,6 +98,9 @@ type flushPlan struct {
 	// Log.unsyncedSnapshots.
 	snapshots []int64
 	upTo      int64 // the recovery point after this flush
+	// link is set if the flush covers the whole of a linked segment, which has activeBytes.
+	link        *journalLink
+	activeBytes int64
 }
 
 // planFlush lists what must be synced to make everything below offset durable. mu is held.
@@ -104,6 +118,9 @@ func (l *Log) planFlush(offset int64) flushPlan {
 	active := v.active()
 	if active.Base < plan.upTo && l.recoveryPoint.Load() < plan.upTo && !slices.Contains(plan.sealed, active) {
 		plan.active = active
+	}
+	if plan.upTo == v.end {
+		plan.link, plan.activeBytes = l.link.Load(), v.size
 	}
 	l.lastFlush = l.env.Now().UnixMilli()
 	return plan
@@ -149,5 +166,8 @@ func (l *Log) finishFlush(plan flushPlan) {
 	l.dirChangesSynced, l.unsyncedSnapshots = max(l.dirChangesSynced, plan.dirChanges), nil
 	if plan.upTo > l.recoveryPoint.Load() {
 		l.recoveryPoint.Store(plan.upTo)
+	}
+	if plan.link != nil {
+		plan.link.position = max(plan.link.position, plan.activeBytes)
 	}
 }

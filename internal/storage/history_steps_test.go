@@ -42,7 +42,7 @@ func (h *history) appendAsLeader() {
 			h.fail("append at %d: %+v, now the end is %d", before, info, h.l.EndOffset())
 		}
 		h.appended(after)
-		switch unflushed, bound := h.end-h.l.RecoveryPoint(), h.l.Config().FlushMessages; {
+		switch unflushed, bound := h.end-h.l.DurableEnd(), h.l.Config().FlushMessages; {
 		case unflushed >= bound:
 			h.fail("%d records are not flushed", unflushed)
 		case unflushed == 0:

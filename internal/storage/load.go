@@ -232,7 +232,12 @@ func (ld *loader) listFiles() error {
 		name := e.Name()
 		ld.fileNames = append(ld.fileNames, name)
 		base, isLog := layout.ParseOffsetName(name, layout.LogSuffix)
+		_, _, isJournalMarker := layout.ParseJournalMarker(name)
 		switch {
+		case isJournalMarker: // its journal has been replayed, so the removal need not be durable
+			if err := l.fsys.Remove(l.path(name)); err != nil {
+				return fmt.Errorf("remove %s: %w", name, err)
+			}
 		case (strings.HasSuffix(name, layout.DeletedSuffix) || strings.HasSuffix(name, layout.TruncatedSuffix)) && !ld.opts.Clean:
 			// After a crash, such a file shows that a removal may not be durable. It stays until
 			// the next flush, in case the process is killed again before that.

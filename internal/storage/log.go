@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/absence"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
+	"github.com/ottla-io/ottla/internal/storage/journal"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/segment"
 	"github.com/ottla-io/ottla/internal/storage/space"
@@ -81,7 +82,10 @@ type Log struct {
 	closedCleanly       bool  // everything is durable, including the indexes
 	failure             error // the disk error that has failed the log, or nil
 
-	recoveryPoint             atomic.Int64 // all records below it are durable
+	journal *journal.Journal            // nil if the log fsyncs only its own files; guarded by mu
+	link    atomic.Pointer[journalLink] // set while the journal may have entries of the log; written under mu
+
+	recoveryPoint             atomic.Int64 // all records below it are durable in the segments
 	checkpointedRecoveryPoint atomic.Int64 // the recovery point in the checkpoint file
 	start                     atomic.Int64 // the log start offset
 	highWatermark             atomic.Int64

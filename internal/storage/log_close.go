@@ -11,7 +11,7 @@ import (
 // end offset so that the next start need not read the records. If Close fails, the next start must
 // recover the log.
 func (l *Log) Close() error {
-	if err := l.Flush(); err != nil {
+	if err := errors.Join(l.Flush(), l.leaveJournal()); err != nil {
 		return errors.Join(err, l.CloseFiles())
 	}
 	l.saveAbortedCounts()

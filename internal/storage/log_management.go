@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -59,7 +60,7 @@ func (l *Log) FlushRecovered() error {
 
 // MoveTo closes the log and renames its directory.
 func (l *Log) MoveTo(path string) error {
-	err := l.CloseFiles()
+	err := errors.Join(l.leaveJournal(), l.CloseFiles())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err != nil {

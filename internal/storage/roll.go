@@ -96,6 +96,9 @@ func (l *Log) roll(base, nowMs int64, cfg *LogConfig) error {
 	if old.Base == base {
 		return fmt.Errorf("roll segment %s: it is empty", old.Path(layout.LogSuffix))
 	}
+	if err := l.unlinkJournal(); err != nil {
+		return err
+	}
 	if err := old.Seal(); err != nil {
 		return err
 	}

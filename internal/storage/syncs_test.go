@@ -21,7 +21,7 @@ import (
 )
 
 // syncing names the functions that make data durable, directly or through others.
-var syncing = []string{"Sync", "SyncDir", "SyncRecords", "SyncIndexes", "syncDir", "Complete", "WriteFileAtomic"}
+var syncing = []string{"Sync", "SyncDir", "SyncRecords", "SyncBatches", "SyncIndexes", "syncDir", "Complete", "WriteFileAtomic"}
 
 // syncSite is a call of one of those functions.
 type syncSite struct {
@@ -226,6 +226,12 @@ func (s syncSite) breaks(node *config.Node, seeds iter.Seq[uint64]) (err error) 
 	}()
 	wrap := s.without()
 	for seed := range seeds {
+		if strings.Contains(s.file, "/journal") {
+			if err = newSharedHistory(seed, node, wrap).run(historySteps); err != nil {
+				return err
+			}
+			continue
+		}
 		err = historyOf(seed, node, wrap).run(historySteps)
 		if err == nil {
 			err = newCompactHistory(seed, node, wrap).run(historySteps)

@@ -49,7 +49,10 @@ func (l *Log) runTruncation(truncate func(v view) error) error {
 	l.truncations++
 	l.copied.Store(-1)
 	start := l.start.Load()
-	err := truncate(l.published)
+	err := l.unlinkJournal()
+	if err == nil {
+		err = truncate(l.published)
+	}
 	if err == nil {
 		err = l.clearRemovalMarkers()
 	}

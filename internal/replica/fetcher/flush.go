@@ -18,15 +18,8 @@ func (f *fetcher) flush() {
 			unflushed, logs = append(unflushed, state), append(logs, log)
 		}
 	}
-	if len(logs) == 0 {
-		return
-	}
-	errs := make([]error, len(logs))
-	f.m.replicas.FlushEach(len(logs), func(i int) { errs[i] = logs[i].GroupFlush() })
-	for i, err := range errs {
-		if err != nil {
-			f.withhold(unflushed[i], err)
-		}
+	if len(logs) > 0 {
+		f.m.replicas.FlushAll(logs, func(i int, err error) { f.withhold(unflushed[i], err) })
 	}
 }
 

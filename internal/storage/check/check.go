@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
+	"github.com/ottla-io/ottla/internal/storage/journal"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
@@ -154,6 +155,8 @@ func (c *checker) checkTopFile(name string) {
 			c.problem(path, -1, "has the invalid broker epoch %d", epoch)
 		}
 	case layout.LockFile:
+	case layout.JournalFile:
+		c.checkJournal(path)
 	case layout.RecoveryPointCheckpoint, layout.HighWatermarkCheckpoint, layout.LogStartCheckpoint, layout.CleanerCheckpoint:
 		c.checkCheckpoint(name)
 	default:
@@ -161,7 +164,30 @@ func (c *checker) checkTopFile(name string) {
 			c.note(path, -1, "was being written when the node stopped")
 			return
 		}
+		if layout.IsKeptJournal(name) {
+			c.note(path, -1, "is a journal that could not be replayed in full; remove it once the replicas are in their ISRs")
+			return
+		}
 		c.note(path, -1, "is not a file that a broker uses")
+	}
+}
+
+// checkJournal says what the next start will do with the journal that a crash has left.
+func (c *checker) checkJournal(path string) {
+	meta, err := checkpoint.ReadMetaProperties(c.fsys, c.dir)
+	if err != nil {
+		return // reported for that file
+	}
+	r, err := journal.Inspect(c.fsys, c.dir, meta.DirectoryID)
+	switch {
+	case c.reportIfError(path, err):
+	case r.Problem != "":
+		c.problem(path, -1, "cannot be replayed in full: %s", r.Problem)
+	case r.Replayed == 0 || c.cleanShutdown:
+		c.note(path, -1, "is a journal that no log needs; the next start removes it")
+	default:
+		c.note(path, -1, "has %d bytes of records that %d logs may lack; start this version of Ottla to replay them",
+			r.Bytes, r.Logs)
 	}
 }
 

@@ -107,6 +107,7 @@ func (l *logCheck) checkOtherFile(name string) {
 		if !l.exists(strings.TrimSuffix(path, filepath.Ext(name)) + layout.LogSuffix) {
 			l.note(path, -1, "is an index without a segment")
 		}
+	case strings.HasPrefix(name, layout.JournalFile+"-"): // a marker; the journal's own finding covers it
 	case strings.HasSuffix(name, layout.DeletedSuffix):
 		l.note(path, -1, "is deleted and about to be removed")
 	case strings.HasSuffix(name, layout.CleanedSuffix), strings.HasSuffix(name, layout.TruncatedSuffix),

@@ -53,6 +53,9 @@ func (m *Manager) closeDirectory(d *directory, brokerEpoch int64) error {
 		}
 	})
 	if err := errors.Join(errs...); err != nil {
+		return errors.Join(err, d.journal.Load().Close())
+	}
+	if err := m.removeJournal(d); err != nil {
 		return err
 	}
 	if !d.loaded.Load() {

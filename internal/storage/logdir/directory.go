@@ -15,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/journal"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/stall"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -31,6 +32,9 @@ type directory struct {
 	// staleEntries maps the name of each checkpoint file to the deleted partitions that the file
 	// may still list.
 	staleEntries map[string]map[storage.TopicPartition]struct{}
+
+	journal      atomic.Pointer[journal.Journal] // nil until the logs are loaded, and if the node keeps none
+	keptJournals []string                        // paths; used by Load, and then on the Manager's queue
 
 	stalls *stall.Meter
 	toLoad atomic.Int32 // the number of subdirectories that Load has yet to open
@@ -238,6 +242,7 @@ func (m *Manager) takeOffline(d *directory, err error) {
 		for _, l := range slices.Concat(currentLogs, futureLogs) {
 			l.Fail(err)
 		}
+		_ = d.journal.Load().Close()
 	})
 	if m.opts.OnOffline != nil {
 		m.opts.OnOffline(d.ID, partitions, futurePartitions, err)

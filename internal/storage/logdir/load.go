@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -120,6 +121,13 @@ func (ld *directoryLoad) run() error {
 	for _, e := range entries {
 		if e.IsDir() && e.Name() != layout.MetadataDir {
 			ld.subdirs = append(ld.subdirs, e.Name())
+		} else if layout.IsKeptJournal(e.Name()) {
+			ld.noteKeptJournal(e.Name())
+		}
+	}
+	if slices.ContainsFunc(entries, isJournal) {
+		if err := ld.replayJournal(); err != nil {
+			return err
 		}
 	}
 	if len(ld.subdirs) > 0 && !ld.clean {
@@ -155,6 +163,9 @@ func (ld *directoryLoad) run() error {
 		return err
 	}
 	d.loaded.Store(true)
+	if err := m.startJournal(d); err != nil {
+		return err
+	}
 	m.flushRecoveredLater(ld.unflushed)
 	return nil
 }

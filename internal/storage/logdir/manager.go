@@ -18,6 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/cleaner"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
+	"github.com/ottla-io/ottla/internal/storage/journal"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/space"
 	"github.com/ottla-io/ottla/internal/storage/stall"
@@ -48,6 +49,8 @@ type ManagerOptions struct {
 	Space       *space.Monitor
 	CheckStarts bool // ottla.deletion.guard.enable
 	Conditions  *condition.Set
+	// JournalBytes is the size of each directory's journal, or 0 for none.
+	JournalBytes int64
 
 	// OnOffline is called, on any goroutine, when a directory has failed. logs lists the partitions
 	// whose logs it held, and futures those that were being moved into it. Both are sorted.
@@ -75,7 +78,12 @@ func ManagerOptionsFrom(n *config.Node) ManagerOptions {
 	if _, given := n.Given("log.initial.task.delay.ms"); given {
 		initialDelay = new(ms("log.initial.task.delay.ms"))
 	}
+	var journalBytes int64
+	if n.Bool("ottla.log.journal.enable") {
+		journalBytes = n.Long("ottla.log.journal.bytes")
+	}
 	return ManagerOptions{
+		JournalBytes:          journalBytes,
 		CheckStarts:           n.Bool("ottla.deletion.guard.enable"),
 		InitialDelay:          initialDelay,
 		ProducerExpiry:        ms("producer.id.expiration.ms"),
@@ -99,6 +107,8 @@ type Manager struct {
 	ReadErrors atomic.Int64
 	// Stalls measures how long appends wait for each directory.
 	Stalls *stall.Monitor
+	// JournalStats counts the work of the directories' journals.
+	JournalStats journal.Stats
 
 	env   env.Env
 	fsys  env.FS
@@ -216,6 +226,9 @@ func (m *Manager) Abandon() {
 	m.events.flush()
 	for _, e := range append(m.awaitLoading(), m.duplicates...) {
 		_ = e.log.CloseFiles()
+	}
+	for _, d := range m.dirs {
+		_ = d.journal.Load().Close()
 	}
 	m.unlock()
 	m.queue.Close(nil)

@@ -190,7 +190,11 @@ func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, e
 	o.OnRemoval, o.OnDamage = m.events.removal, m.reportDamage
 	o.Space = m.opts.Space.Volume(dir.Path)
 	o.CheckStart = m.opts.CheckStarts
-	return storage.OpenLog(m.env, o)
+	l, err := storage.OpenLog(m.env, o)
+	if err == nil {
+		l.UseJournal(dir.journal.Load())
+	}
+	return l, err
 }
 
 // OnDamage registers the LogOptions.OnDamage of all logs.

@@ -36,6 +36,11 @@ type Segment struct {
 	// but the size that the log has published together with its end offset.
 	Size atomic.Int64
 
+	// syncMu is held during an fsync of the records, and guards syncErr. The kernel reports a lost write
+	// to only one fsync, so a second one, such as the journal's, must not take its own success as proof.
+	syncMu  sync.Mutex
+	syncErr error
+
 	// The log's lock guards the remaining fields. Loading does not read a segment's records, so
 	// MaxTimestamp, FirstTimestamp and SinceIndexed are valid only once Scanned is set; see
 	// EnsureScanned.
@@ -334,10 +339,22 @@ func (s *Segment) SyncIndexes() error {
 // SyncRecords fsyncs the records file and the transaction index. These two determine what consumers
 // read, whereas the other indexes only speed up lookups.
 func (s *Segment) SyncRecords() error {
-	if err := s.Log.Use((*filecache.Handle).Sync); err != nil {
-		return fmt.Errorf("sync segment %s: %w", s.Path(layout.LogSuffix), err)
+	if err := s.SyncBatches(); err != nil {
+		return err
 	}
 	return s.Txns.Sync()
+}
+
+// SyncBatches fsyncs only the records file, and needs no lock. Once it has failed, it always fails.
+func (s *Segment) SyncBatches() error {
+	s.syncMu.Lock()
+	defer s.syncMu.Unlock()
+	if s.syncErr == nil {
+		if err := s.Log.Use((*filecache.Handle).Sync); err != nil {
+			s.syncErr = fmt.Errorf("sync segment %s: %w", s.Path(layout.LogSuffix), err)
+		}
+	}
+	return s.syncErr
 }
 
 // headerBuffers pools the buffers that ScanFile reads headers into.

@@ -113,6 +113,16 @@ func (v *Volume) Allows(p Priority) bool {
 	}
 }
 
+// HasRoomFor measures the volume, and reports whether producers could still write after a new file
+// has taken n bytes.
+func (v *Volume) HasRoomFor(n int64) bool {
+	if v == nil {
+		return true
+	}
+	total, free, err := v.m.env.FS().Usage(v.dir)
+	return err != nil || total <= 0 || free-n > reserveOf(v.m.opts.Reserve, total)
+}
+
 // Admit is Allows for an append. It also makes sure that the volume is measured again soon, since
 // other programs may be writing to it.
 func (v *Volume) Admit(p Priority) error {

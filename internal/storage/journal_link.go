@@ -1,0 +1,228 @@
+package storage
+
+import (
+	"errors"
+	"sync/atomic"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/storage/filecache"
+	"github.com/ottla-io/ottla/internal/storage/journal"
+	"github.com/ottla-io/ottla/internal/storage/segment"
+)
+
+// This file lets a log satisfy flush.messages through its directory's journal. Only the active
+// segment is ever linked to the journal, and the link ends before anything but an append changes that
+// segment. docs/design/journal.md has the reasons.
+
+// journalLink is a log's link to the journal.
+type journalLink struct {
+	*journal.Link
+	journal *journal.Journal
+	// Every byte of the active segment below position is durable in the segment, or is in the journal
+	// once ticket is durable. end is the offset that follows the last entry. Guarded by Log.mu.
+	position, end int64
+	ticket        journal.Ticket
+	durableEnd    atomic.Int64 // the records below it survive a crash
+}
+
+// stagedFlush is a flush whose data the journal has, but may not have fsynced yet. The zero value
+// means that the log has to fsync its own files.
+type stagedFlush struct {
+	link   *journalLink
+	ticket journal.Ticket
+	end    int64
+}
+
+// UseJournal gives the log its directory's journal, which may be nil.
+func (l *Log) UseJournal(j *journal.Journal) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.journal = j
+}
+
+// DurableEnd returns the offset below which all records survive a crash, in the segments or in the
+// journal.
+func (l *Log) DurableEnd() int64 {
+	if link := l.link.Load(); link != nil {
+		return max(l.recoveryPoint.Load(), link.durableEnd.Load())
+	}
+	return l.recoveryPoint.Load()
+}
+
+// maxParallelFlushes is how many logs of one GroupFlushAll fsync their own files at the same time.
+const maxParallelFlushes = 16
+
+// GroupFlushAll calls GroupFlush for each log, and passes any error to failed, on the caller's
+// goroutine. The logs that use a journal share one fsync, and the others are fsynced side by side.
+func GroupFlushAll(e env.Env, logs []*Log, failed func(i int, err error)) {
+	var buffer [16]stagedFlush
+	staged, own := buffer[:0], []int(nil)
+	for i, l := range logs {
+		s, err := l.stageIfLinked()
+		if staged = append(staged, s); err != nil {
+			failed(i, err)
+		} else if s.link == nil {
+			own = append(own, i)
+		}
+	}
+	errs := make([]error, len(own))
+	if len(own) == 1 {
+		errs[0] = logs[own[0]].GroupFlush()
+	} else if len(own) > 1 {
+		e.Each("flush", maxParallelFlushes, len(own), func(k int) { errs[k] = logs[own[k]].GroupFlush() })
+	}
+	for k, err := range errs {
+		if err != nil {
+			failed(own[k], err)
+		}
+	}
+	for i, s := range staged {
+		if s.link == nil {
+			continue
+		}
+		if err := logs[i].await(s); err != nil {
+			failed(i, err)
+		}
+	}
+}
+
+// stageIfLinked is stage for a log that needs no fsync of its own to use the journal.
+func (l *Log) stageIfLinked() (stagedFlush, error) {
+	if l.link.Load() == nil {
+		return stagedFlush{}, nil
+	}
+	defer l.stalls.End(l.stalls.Begin())
+	return l.stage()
+}
+
+// stage adds the log's unflushed bytes to the journal, unless there is none or they are too many.
+func (l *Log) stage() (stagedFlush, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.failure != nil || l.closed {
+		return stagedFlush{}, l.failure
+	}
+	s, err := l.stageLocked()
+	return s, l.failOnError(err)
+}
+
+// stageLocked is stage for a caller that holds mu. It reads the bytes back from the page cache, and
+// so also covers earlier appends that owed no fsync.
+func (l *Log) stageLocked() (stagedFlush, error) {
+	if l.journal != nil && l.link.Load() == nil {
+		if err := l.linkJournal(); err != nil {
+			return stagedFlush{}, err
+		}
+	}
+	link, v := l.link.Load(), &l.published
+	if link == nil || !l.journal.Accepts(v.size-link.position) {
+		return stagedFlush{}, nil
+	}
+	if v.size > link.position {
+		buf := env.NewBuffer(int(v.size - link.position))
+		defer buf.Release()
+		err := v.active().Log.Use(func(f *filecache.Handle) error { return segment.ReadAt(f, buf.B, link.position) })
+		if _, damaged := errors.AsType[*DamageError](err); damaged {
+			return stagedFlush{}, nil // the file was cut short, which readers report
+		}
+		if err == nil {
+			link.ticket, err = l.journal.Add(link.Link, link.position, buf.B)
+		}
+		if err != nil {
+			return stagedFlush{}, err
+		}
+		link.position, link.end = v.size, v.end
+	}
+	return stagedFlush{link, link.ticket, v.end}, nil
+}
+
+// await waits until a staged flush is durable.
+func (l *Log) await(s stagedFlush) error {
+	defer l.stalls.End(l.stalls.Begin())
+	err := s.wait()
+	if err != nil {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return l.failOnError(err)
+	}
+	return nil
+}
+
+func (s stagedFlush) wait() error {
+	if err := s.link.journal.Wait(s.ticket); err != nil {
+		return err
+	}
+	for {
+		if end := s.link.durableEnd.Load(); end >= s.end || s.link.durableEnd.CompareAndSwap(end, s.end) {
+			return nil
+		}
+	}
+}
+
+// linkJournal links the active segment to the journal, if its unflushed bytes fit into an entry. It
+// first makes the earlier segments, the leader epochs and the directory durable, because an entry
+// helps only if everything before it survives too. mu is held.
+func (l *Log) linkJournal() error {
+	v := l.published
+	s, position := v.active(), int64(0)
+	if recoveryPoint := l.recoveryPoint.Load(); recoveryPoint > s.Base {
+		var found bool
+		// After an error the log fsyncs its own files, and readers report the damage.
+		if position, _, found, _ = s.Locate(recoveryPoint, v.size); !found {
+			return nil
+		}
+	}
+	if position == v.size || !l.journal.Accepts(v.size-position) {
+		return nil
+	}
+	link, err := l.journal.Link(l.dir, s.Base, s)
+	if err != nil {
+		return err
+	}
+	l.dirChanges++
+	plan := l.planFlush(s.Base)
+	if err := plan.run(); err != nil {
+		return err
+	}
+	l.finishFlush(plan)
+	if err := l.epochs.Flush(); err != nil {
+		return err
+	}
+	l.link.Store(&journalLink{Link: link, journal: l.journal, position: position})
+	return nil
+}
+
+// leaveJournal ends the log's use of the journal for good.
+func (l *Log) leaveJournal() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.journal = nil
+	if l.link.Load() == nil {
+		return nil
+	}
+	if l.failure != nil || l.closed {
+		return l.closedError()
+	}
+	return l.failOnError(l.unlinkJournal())
+}
+
+// unlinkJournal makes the journal's entries for this log unnecessary, and then revokes them durably.
+// It precedes a roll, a truncation, a rename of the directory and a clean close. mu is held.
+func (l *Log) unlinkJournal() error {
+	link := l.link.Load()
+	if link == nil {
+		return nil
+	}
+	if l.recoveryPoint.Load() < link.end {
+		if err := l.published.active().SyncRecords(); err != nil {
+			return err
+		}
+		l.recoveryPoint.Store(l.published.end)
+	}
+	l.link.Store(nil)
+	l.dirChanges++
+	if err := link.Revoke(l.fsys); err != nil {
+		return err
+	}
+	return l.syncDir()
+}

@@ -1,0 +1,147 @@
+package logdir
+
+import (
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/journal"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+)
+
+func isJournal(e fs.DirEntry) bool {
+	return e.Name() == layout.JournalFile || e.Name() == layout.JournalFile+".tmp"
+}
+
+// replayJournal replays and removes the journal that a crash has left, whether or not this process
+// will keep one. The removal becomes durable with the recovery point checkpoint, before any log is
+// served.
+func (ld *directoryLoad) replayJournal() error {
+	m, d := ld.m, ld.d
+	begin := m.env.Monotonic()
+	var r journal.Report
+	var err error
+	if ld.clean { // whoever wrote the clean-shutdown marker came after the journal
+		r, err = journal.Inspect(m.fsys, d.Path, d.ID)
+		r.Replayed = 0
+	} else {
+		r, err = journal.Replay(m.env, d.Path, d.ID)
+	}
+	switch {
+	case err != nil:
+		return err
+	case r.Problem != "":
+		return ld.keepJournal(r)
+	case r.Replayed > 0:
+		m.env.Logger().Info("Replayed the journal", "dir", d.Path, "logs", r.Logs, "entries", r.Replayed, "bytes", r.Bytes,
+			"obsoleteEntries", r.Entries-r.Replayed, "elapsed", (m.env.Monotonic() - begin).Round(time.Millisecond))
+	case r.Entries > 0:
+		m.env.Logger().Info("Discarded an obsolete journal: its logs have since been flushed, or loaded by another broker version",
+			"dir", d.Path, "entries", r.Entries)
+	}
+	return journal.Remove(m.fsys, d.Path)
+}
+
+// keepJournal renames a journal that could not be replayed in full. The directory then counts as
+// crashed, even if another broker version has since shut it down cleanly.
+func (ld *directoryLoad) keepJournal(r journal.Report) error {
+	m, d := ld.m, ld.d
+	m.lostRecords.Store(true)
+	ld.clean = false
+	if err := checkpoint.RemoveCleanShutdown(m.fsys, d.Path); err != nil {
+		return err
+	}
+	kept := filepath.Join(d.Path, layout.KeptJournal(m.env.Now().UnixMilli()))
+	if err := m.fsys.Rename(filepath.Join(d.Path, layout.JournalFile), kept); err != nil {
+		return fmt.Errorf("keep the journal: %w", err)
+	}
+	m.env.Logger().Error("Cannot replay the whole journal, so this directory's replicas may lack acknowledged records; "+
+		"start the other replicas, check the disk, then remove the file",
+		"file", kept, "problem", r.Problem, "replayedEntries", r.Replayed)
+	m.opts.Conditions.Raise(condition.DamagedJournal, condition.Subject{Directory: d.Path}, kept+": "+r.Problem)
+	d.keptJournals = append(d.keptJournals, kept)
+	return nil
+}
+
+// noteKeptJournal reports a journal that an earlier start has kept.
+func (ld *directoryLoad) noteKeptJournal(name string) {
+	path := filepath.Join(ld.d.Path, name)
+	ld.d.keptJournals = append(ld.d.keptJournals, path)
+	ld.m.opts.Conditions.Raise(condition.DamagedJournal, condition.Subject{Directory: ld.d.Path},
+		path+": an earlier start could not replay it in full")
+}
+
+// keptJournalCheck is how often the broker looks whether the operator has removed a kept journal.
+const keptJournalCheck = 10 * time.Second
+
+// watchKeptJournals clears a directory's condition once its kept journals are gone.
+func (m *Manager) watchKeptJournals(d *directory) {
+	if len(d.keptJournals) == 0 {
+		return
+	}
+	m.queue.After(keptJournalCheck, "check kept journals", func() {
+		d.keptJournals = slices.DeleteFunc(d.keptJournals, func(path string) bool {
+			_, err := m.fsys.Stat(path)
+			return err != nil
+		})
+		if len(d.keptJournals) == 0 {
+			m.opts.Conditions.Clear(condition.DamagedJournal, condition.Subject{Directory: d.Path})
+		}
+		m.watchKeptJournals(d)
+	})
+}
+
+// startJournal creates the directory's journal, if the node keeps one, and gives it to the loaded
+// logs. Without the space for it, they fsync their own segments.
+func (m *Manager) startJournal(d *directory) error {
+	m.watchKeptJournals(d)
+	size := m.opts.JournalBytes
+	if size == 0 {
+		return nil
+	}
+	var j *journal.Journal
+	var err error
+	if m.opts.Space.Volume(d.Path).HasRoomFor(size) {
+		j, err = journal.Create(m.env, journal.Options{
+			Dir: d.Path, DirectoryID: d.ID, Bytes: size,
+			FlushTimes: &m.FlushTimes, Stats: &m.JournalStats, OnFailure: m.failureCallback(d),
+		})
+	}
+	if err != nil && !m.fsys.IsNoSpace(err) {
+		return err
+	}
+	if j == nil {
+		m.env.Logger().Warn("No disk space for the journal, so each log fsyncs its own segment; free space and restart the node",
+			"dir", d.Path, "bytes", size)
+		return nil
+	}
+	d.journal.Store(j)
+	for _, l := range m.loadedIn(d) {
+		l.log.UseJournal(j)
+	}
+	return nil
+}
+
+// loadedIn returns the logs of a directory, including duplicates.
+func (m *Manager) loadedIn(d *directory) []*entry {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.DeleteFunc(append(m.sortedLocked(), m.duplicates...), func(e *entry) bool { return e.dir != d })
+}
+
+// removeJournal ends a clean shutdown's use of the journal. All logs are closed, so no marker refers
+// to it.
+func (m *Manager) removeJournal(d *directory) error {
+	j := d.journal.Load()
+	if j == nil {
+		return nil
+	}
+	if err := j.Close(); err != nil {
+		return err
+	}
+	return journal.Remove(m.fsys, d.Path)
+}
