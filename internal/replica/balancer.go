@@ -36,11 +36,15 @@ func (p *Partition) noteBalancerCopy(img *image.Image, s State) {
 	}
 }
 
-// backlog follows the lag of one of the balancer's copies. Only the bytes that take the lag to a new
-// low count against the throttle, so a copy catches up however fast producers write.
+// backlog decides which bytes of one of the balancer's copies count against the throttle. The records
+// that existed when the copy began all count. Later ones count only as far as they take the lag to a
+// new low, so the copy catches up however fast producers write.
 type backlog struct {
 	mu sync.Mutex
-	// end is the copy's log end offset after the last charge, and lowestLag the lowest lag until then.
+	// initialEnd is the source's end offset when the copy began, or 0 before that.
+	initialEnd int64
+	// end is the copy's log end offset after the last charge, and lowestLag its lowest lag since it
+	// passed initialEnd.
 	end, lowestLag int64
 }
 
@@ -52,11 +56,15 @@ func (b *backlog) charge(bytes int, before, end, lag int64) int {
 	if end <= before {
 		return bytes
 	}
-	if before != b.end || before == 0 { // the copy has just begun, or has begun again
-		b.lowestLag = lag + end - before
+	if b.initialEnd == 0 || before < b.end { // the copy has just begun, or has begun again
+		b.initialEnd = end + lag
+	}
+	if b.end = end; before < b.initialEnd {
+		b.lowestLag = lag
+		return bytes
 	}
 	gained := min(max(b.lowestLag-lag, 0), end-before)
-	b.end, b.lowestLag = end, min(b.lowestLag, lag)
+	b.lowestLag = min(b.lowestLag, lag)
 	return int(float64(bytes) * float64(gained) / float64(end-before))
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // plan holds the moves that have not started yet. Only the active controller's memory has it.
@@ -23,78 +24,79 @@ type plan struct {
 	blocked string
 }
 
-// makePlan plans the urgent moves, or the others if there are none. It takes seconds in a large
-// cluster, so it runs in a background job.
+// makePlan takes seconds in a large cluster, so it runs in a background job.
 func (v *view) makePlan() *plan {
 	goals, _ := v.goals()
-	cluster := &balance.Cluster{Brokers: v.adjustedBrokers(v.whileFreeing), Topics: v.topics()}
-	options := balance.Options{
-		Goals: goals & balance.GoalSpace, Tolerance: v.settings.Tolerance, MinBytes: v.settings.ToleranceBytes,
-		MaxFill: v.settings.MaxFill, FewerRacks: true, // a replica in the wrong rack is better than none
+	cluster := &balance.Cluster{Brokers: slices.Clone(v.brokers), Topics: v.topics()}
+	for i := range v.brokers {
+		b := &v.brokers[i]
+		cluster.Brokers[i].Dirs = slices.Clone(b.Dirs)
+		for j := range b.Dirs {
+			cluster.Brokers[i].Dirs[j].Used = v.usedForPlanning(b, j)
+		}
 	}
-	urgent := balance.Plan(cluster, options)
-	p := &plan{moves: urgent.Moves, situation: v.situation(), img: v.img, blocked: v.describeBlocked(cluster, urgent, goals)}
-	if options.Goals = goals &^ balance.GoalSpace; len(p.moves) == 0 && options.Goals != 0 {
-		options.MaxFill, cluster.Brokers = v.comfortableFill(), v.adjustedBrokers(v.sharingRoom)
-		p.moves = balance.Plan(cluster, options).Moves
-	}
+	result := balance.Plan(cluster, balance.Options{
+		Goals: goals, Tolerance: v.settings.Tolerance, MinBytes: v.settings.ToleranceBytes, MaxFill: v.settings.MaxFill,
+		FewerRacks: true, // a replica in the wrong rack is better than none
+	})
+	p := &plan{moves: result.Moves, situation: v.situation(), img: v.img, blocked: v.describeBlocked(cluster, result, goals)}
 	if !v.settings.ElectsPreferred {
 		p.moves = slices.DeleteFunc(p.moves, func(m balance.Move) bool { return m.Reason == balance.ReasonElection })
 	}
 	return p
 }
 
-// comfortableFill is the fraction to which the planner relieves a full disk. Evening out fills no
-// disk further, or it would bring back what the relief has moved away.
+// comfortableFill is the fraction beyond which the planner does not fill a disk to even out.
 func (v *view) comfortableFill() float64 {
-	return v.settings.MaxFill * (1 - min(v.settings.Tolerance, 0.1)/2)
+	return v.settings.MaxFill * (1 - min(v.settings.Tolerance, 0.1))
 }
 
-// adjustedBrokers returns a copy of the brokers, with the used bytes that a function returns.
-func (v *view) adjustedBrokers(used func(*balance.Broker, balance.Dir) int64) []balance.Broker {
-	brokers := slices.Clone(v.brokers)
-	for i := range brokers {
-		brokers[i].Dirs = slices.Clone(brokers[i].Dirs)
-		for j, dir := range v.brokers[i].Dirs {
-			brokers[i].Dirs[j].Used = used(&v.brokers[i], dir)
-		}
-	}
-	return brokers
-}
-
-// whileFreeing takes a disk to be just at its limit until the replicas that it has given up are
-// deleted. Before that, nobody knows whether it needs more relief.
-func (v *view) whileFreeing(b *balance.Broker, dir balance.Dir) int64 {
+// usedForPlanning corrects the used bytes of a directory, so that they start no moves that a later
+// plan would undo.
+func (v *view) usedForPlanning(b *balance.Broker, index int) int64 {
+	dir, id := b.Dirs[index], v.dirIDs[b.ID][index]
+	// The planner itself reserves the full size of a running copy.
+	used, comfort := dir.Used-v.copied[id]-v.partialCopies(b.ID, id), int64(v.comfortableFill()*float64(dir.Capacity))
 	if v.isFreeing(b.ID) {
-		return min(dir.Used, v.limit(dir))
+		used = min(used, comfort) // until the old replicas are deleted, nobody knows whether it needs more relief
 	}
-	return dir.Used
-}
-
-// sharingRoom divides the room on a well-filled volume among the broker's directories that seem to
-// be on it. Otherwise each would take all of that room.
-func (v *view) sharingRoom(b *balance.Broker, dir balance.Dir) int64 {
-	limit := int64(v.comfortableFill() * float64(dir.Capacity))
-	if dir.Used <= limit/2 || dir.Used >= limit {
-		return dir.Used
+	if used <= comfort/2 || used >= comfort {
+		return used
 	}
+	// Directories that seem to be on one well-filled volume share its room.
 	var sharing int64
 	for _, other := range b.Dirs {
 		if other.Capacity == dir.Capacity && max(other.Used-dir.Used, dir.Used-other.Used) <= dir.Capacity/100 {
 			sharing++
 		}
 	}
-	return limit - (limit-dir.Used)/sharing
+	return comfort - (comfort-used)/sharing
+}
+
+// partialCopies returns the reported bytes of the replicas that reassignments are adding to a directory.
+func (v *view) partialCopies(broker int32, dirID uuid.UUID) (bytes int64) {
+	for _, dir := range v.reports[broker].Dirs {
+		if dir.ID != dirID || v.reassigning == 0 {
+			continue
+		}
+		for _, log := range dir.Logs {
+			p := v.img.Topics.ByID(log.TopicID).Partition(log.Partition)
+			if p != nil && slices.Contains(p.AddingReplicas, broker) && !slices.Contains(p.ISR, broker) {
+				bytes += log.Size
+			}
+		}
+	}
+	return bytes
 }
 
 // describeBlocked names no partition, because a condition about the cluster is shown without topic ACLs.
-func (v *view) describeBlocked(cluster *balance.Cluster, urgent *balance.Result, goals balance.Goals) string {
-	blocked := slices.DeleteFunc(urgent.Blocked, func(b balance.Blocked) bool { return b.Cause == balance.Pinned })
+func (v *view) describeBlocked(cluster *balance.Cluster, result *balance.Result, goals balance.Goals) string {
+	blocked := slices.DeleteFunc(result.Blocked, func(b balance.Blocked) bool { return b.Cause == balance.Pinned })
 	if len(blocked) > 0 {
 		return fmt.Sprintf("%d partitions with a replica on brokers %v cannot be restored: %s",
 			len(blocked), logattr.List(v.down), blocked[0].Cause)
 	}
-	if goals&balance.GoalSpace == 0 || len(v.ledger.Moves) > 0 || len(urgent.Moves) > 0 {
+	if goals&balance.GoalSpace == 0 || len(v.ledger.Moves) > 0 || result.Bytes() > 0 {
 		return ""
 	}
 	var full, unusable []int32
@@ -102,7 +104,7 @@ func (v *view) describeBlocked(cluster *balance.Cluster, urgent *balance.Result,
 		hasRoom := slices.ContainsFunc(b.Dirs, func(dir balance.Dir) bool {
 			return dir.Cordoned || float64(dir.Used) <= v.comfortableFill()*float64(dir.Capacity)
 		})
-		isEmpty := slices.ContainsFunc(urgent.Before, func(l balance.Load) bool { return l.Broker == b.ID && l.Replicas == 0 })
+		isEmpty := slices.ContainsFunc(result.Before, func(l balance.Load) bool { return l.Broker == b.ID && l.Replicas == 0 })
 		if slices.ContainsFunc(b.Dirs, func(dir balance.Dir) bool { return dir.Used > v.limit(dir) }) {
 			full = append(full, b.ID)
 		} else if isEmpty && len(b.Dirs) > 0 && !hasRoom && !v.isFreeing(b.ID) && len(cluster.Topics) > 0 {

@@ -163,7 +163,7 @@ func (v *view) describeDir(b *image.Broker, usage protocol.DirUsage, isClosed bo
 		return dir
 	}
 	dir.Capacity, dir.Used = usage.Total, usage.Total-usage.Usable+v.copied[usage.ID]
-	if dir.Used > v.limit(dir) {
+	if usage.Total-usage.Usable > v.limit(dir) {
 		v.overfull = append(v.overfull, fmt.Sprintf("%d:%s", b.ID, dir.Path))
 	}
 	return dir
