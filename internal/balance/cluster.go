@@ -2,7 +2,7 @@ package balance
 
 // Cluster is what the planner knows of a cluster.
 type Cluster struct {
-	// Brokers may lack a broker that a replica names. That broker then counts as Down.
+	// Brokers may lack a broker that a replica names. That broker then counts as Down and Unlistable.
 	Brokers []Broker
 	Topics  []Topic
 }
@@ -24,6 +24,9 @@ type Broker struct {
 	Health Health
 	// Drain asks for all replicas to move to other brokers. The broker may have any Health.
 	Drain bool
+	// Unlistable says that the controller refuses every assignment that lists the broker, even for a
+	// replica that it already has. Kafka does so if it is unregistered or has only cordoned directories.
+	Unlistable bool
 	// Dirs may be empty if the directories are unknown. The broker then has no space limit.
 	Dirs []Dir
 }

@@ -224,6 +224,7 @@ func (c *Cluster) breakThings(r *rand.Rand) {
 		if b.Health == Down && sometimes(2) {
 			b.Dirs = nil
 		}
+		b.Unlistable = !slices.ContainsFunc(b.Dirs, func(d Dir) bool { return !d.Cordoned }) && b.ID%3 > 0
 	}
 	for _, t := range c.Topics {
 		for i := range t.Partitions {

@@ -26,7 +26,9 @@ func (m *model) evenDirs() {
 				if !uneven[s.broker] || !p.movable || p.size == 0 || s.dir == UnknownDir || !m.dirs[s.dir].open() {
 					continue
 				}
-				to := m.emptiestDir(&g, s.broker, func(d int32) bool { return d != s.dir && accept(p, s, d) && m.fits(d, p.size, s.dir) })
+				to := m.emptiestDir(&g, s.broker, func(d int32) bool {
+					return d != s.dir && accept(p, s, d) && m.fits(d, p.size, s.dir)
+				})
 				if to != UnknownDir {
 					g.load[s.dir], g.load[to] = g.load[s.dir]-p.size, g.load[to]+p.size
 					m.move(p, j, slot{s.broker, to}, ReasonDirs)

@@ -164,6 +164,13 @@ func (m *model) evenBytes() {
 		return float64(p.size) >= m.meanSize/8 || m.replicas.settled(b, sign)
 	}
 	e.fill()
+	// The counts are made up with small logs now, while there is room for their bytes. The passes below
+	// take large logs, which hardly change the counts.
+	m.pursue(GoalTopics, m.spreadTopics)
+	m.pursue(GoalReplicas, m.evenReplicas)
+	for _, b := range e.members {
+		e.retire(b)
+	}
 	for _, toTakers := range []bool{true, false} {
 		e.pass(largestFirst, hasBytes, rule{toTakers: toTakers, allows: func(t *topic, p *part, b int32, sign int64) bool {
 			return g.direct(b, sign, p.size) && m.keepsSpread(t, b, sign) && m.replicas.settled(b, sign)
@@ -189,7 +196,8 @@ func (m *model) evenBytes() {
 
 // fill gives the taking brokers a cross-section of the cluster: the same fraction of every topic
 // and of every size of log. That evens out bytes, counts and topics with one set of copies. A taker
-// takes a log when it has fallen behind the sweep, in bytes or in its share of the topic.
+// takes a log when it has fallen behind the sweep, in bytes or in its share of the topic. A source
+// gives one unless it is ahead of the sweep.
 func (e *effort) fill() {
 	if len(e.takers) == 0 {
 		return
@@ -214,6 +222,9 @@ func (e *effort) fill() {
 		if sign > 0 && -lag(b) < float64(p.size)/2 && float64(e.inTopic[b])+1 > e.topicShare(t, b)*inTopic {
 			return false
 		}
+		if sign < 0 && lag(b) < float64(p.size)/2-g.aim(b)/4 {
+			return false
+		}
 		return g.direct(b, sign, p.size) && e.keepsSpread(t, b, sign)
 	}}
 	e.sweep(largestFirst, func(p *part) bool { return p.size > 0 && len(e.takers) > 0 }, func(t *topic, p *part) {
@@ -236,7 +247,8 @@ func (m *model) evenReplicas() {
 	}
 	g := e.gauge
 	smaller := -1.0
-	for _, limit := range []float64{m.meanSize / 256, m.meanSize / 16, m.meanSize / 2, math.Inf(1)} {
+	for _, fraction := range []float64{1.0 / 256, 1.0 / 32, 1.0 / 16, 1.0 / 8, 1.0 / 4, 1.0 / 2, 1, math.Inf(1)} {
+		limit := fraction * m.meanSize
 		small := func(p *part) bool { return smaller < float64(p.size) && float64(p.size) <= limit }
 		for _, choosy := range []bool{true, false} {
 			e.pass(smallestFirst, small, rule{allows: func(t *topic, p *part, b int32, sign int64) bool {

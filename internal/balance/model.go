@@ -81,6 +81,8 @@ type part struct {
 	blocked Cause
 	// movable: the goals may change it. It has a leader, is not pinned, and all replicas are in sync.
 	movable bool
+	// tied: it would be movable, but for replicas on unlistable brokers.
+	tied bool
 }
 
 type slot struct {
@@ -111,7 +113,7 @@ func (m *model) loadBrokers(c *Cluster) {
 		for _, p := range t.Partitions {
 			for _, r := range p.Replicas {
 				if _, ok := m.byID[r.Broker]; !ok {
-					add(&Broker{ID: r.Broker, Health: Down})
+					add(&Broker{ID: r.Broker, Health: Down, Unlistable: true})
 				}
 			}
 		}
@@ -132,7 +134,7 @@ func (m *model) loadBrokers(c *Cluster) {
 			m.dirs = append(m.dirs, d)
 		}
 		b.serving = b.Health == Healthy && !b.Drain
-		b.member = b.serving && open
+		b.member = b.serving && open && !b.Unlistable
 		if !b.Drain && b.located() {
 			staying[b.Rack] = true
 		}
@@ -274,10 +276,26 @@ func (m *model) loadParts(at int32) {
 				m.volumeOf(s.dir).used += p.size
 			}
 		}
+		m.tie(p)
 		for range m.room(t) - int(p.count) {
 			m.slots = append(m.slots, slot{})
 		}
 	}
+}
+
+// tie updates movable and tied from where the replicas of p are.
+func (m *model) tie(p *part) {
+	sound, free := p.movable || p.tied, m.unlistables(p) == 0
+	p.movable, p.tied = sound && free, sound && !free
+}
+
+func (m *model) unlistables(p *part) (n int) {
+	for _, s := range m.slotsOf(p) {
+		if m.brokers[s.broker].Unlistable {
+			n++
+		}
+	}
+	return n
 }
 
 func (m *model) slotOf(r Replica) slot {

@@ -17,6 +17,7 @@ const maxRounds = 100
 // Factor, is spread over the racks no worse than before, and gets new replicas only in directories
 // that are online, not cordoned and below MaxFill, on healthy brokers that are not draining. The
 // goals leave alone a partition that is pinned, leaderless or has a replica out of sync.
+// No new assignment lists an Unlistable broker.
 func Plan(c *Cluster, o Options) *Result {
 	m := newModel(c, o)
 	r := &Result{Before: m.loads(func(p *part) int32 { return m.inputOf(p).Leader })}
@@ -49,9 +50,10 @@ func Plan(c *Cluster, o Options) *Result {
 
 func (m *model) pursue(goal Goals, step func()) {
 	if m.Goals&goal != 0 {
+		outer := m.evening
 		m.evening = goal > GoalSpace
 		step()
-		m.evening = false
+		m.evening = outer
 	}
 }
 
@@ -62,7 +64,8 @@ const (
 	smallestFirst direction = true
 )
 
-// sweep calls visit, with inTopic filled, for each movable partition that wanted selects.
+// sweep calls visit, with inTopic filled, for each movable partition that wanted selects. The hard
+// rules also see the tied ones.
 func (m *model) sweep(order direction, wanted func(*part) bool, visit func(*topic, *part)) {
 	var current *topic
 	for i := range m.parts {
@@ -70,7 +73,7 @@ func (m *model) sweep(order direction, wanted func(*part) bool, visit func(*topi
 			i = len(m.parts) - 1 - i
 		}
 		p := &m.parts[i]
-		if !p.movable || !wanted(p) {
+		if !p.movable && (!p.tied || m.evening) || !wanted(p) {
 			continue
 		}
 		if t := &m.topics[p.topic]; t != current {

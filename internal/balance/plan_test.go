@@ -88,7 +88,9 @@ func TestDriftWithinTheToleranceMovesNothing(t *testing.T) {
 	c.Topics[0].Partitions[0].Size = 10 * gb
 	expect(t, "moves at 4%", len(Plan(c, Defaults()).Moves), "0")
 	c.Topics[0].Partitions[0].Size = 13 * gb
-	expect(t, "within half the tolerance from 6%", spread(Plan(c, Defaults()).After, func(l Load) int64 { return l.Bytes }) <= 2.5, "true")
+	expect(t, "within half the tolerance from 6%", spread(Plan(c, Defaults()).After, func(l Load) int64 {
+		return l.Bytes
+	}) <= 2.5, "true")
 }
 
 func TestALowerFactorKeepsTheLeaderAndTheReplicasInSync(t *testing.T) {
@@ -102,7 +104,8 @@ func TestALowerFactorKeepsTheLeaderAndTheReplicasInSync(t *testing.T) {
 func TestBatches(t *testing.T) {
 	brokers := newBrokers(100*gb, "", "", "")
 	move := func(partition, from, to int32, size int64) Move {
-		return Move{Topic: "a", Partition: partition, Leader: from, Size: size, From: []Replica{{Broker: from}}, To: []Replica{{Broker: to}}}
+		return Move{Topic: "a", Partition: partition, Leader: from, Size: size, From: []Replica{{Broker: from}},
+			To: []Replica{{Broker: to}}}
 	}
 	moves := []Move{move(0, 1, 2, 50*gb), move(1, 1, 3, gb), move(2, 3, 2, 45*gb), move(3, 2, 3, gb)}
 	batch := func(l Limits) (partitions []int32) {

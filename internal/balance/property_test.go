@@ -52,7 +52,9 @@ func brokenRule(c *Cluster, o Options, plan *Result) error {
 		for _, p := range t.Partitions {
 			left := slices.ContainsFunc(p.Replicas, func(r Replica) bool { return c.broker(r.Broker).Drain && !r.Leaving })
 			staying := len(slices.DeleteFunc(slices.Clone(p.Replicas), func(r Replica) bool { return r.Leaving }))
-			listed := slices.ContainsFunc(plan.Blocked, func(b Blocked) bool { return b.Topic == t.Name && b.Partition == p.Index })
+			listed := slices.ContainsFunc(plan.Blocked, func(b Blocked) bool {
+				return b.Topic == t.Name && b.Partition == p.Index
+			})
 			if undone := left || t.Factor > 0 && staying != t.Factor; undone != listed {
 				return fmt.Errorf("%s-%d is listed as blocked: %t, and ends as %+v", t.Name, p.Index, listed, p)
 			}
@@ -82,6 +84,11 @@ func brokenByMove(c *Cluster, o Options, m Move) error {
 		return fmt.Errorf("a replica is out of sync")
 	case m.Elect && (m.To[0].OutOfSync || c.broker(m.To[0].Broker).Health != Healthy || c.broker(m.To[0].Broker).Drain):
 		return fmt.Errorf("the new leader cannot lead")
+	}
+	for _, r := range m.To {
+		if b := c.broker(r.Broker); m.Reassigns() && b.Unlistable {
+			return fmt.Errorf("the controller refuses broker %d", b.ID)
+		}
 	}
 	for _, r := range append(m.Added(), m.Relocated()...) {
 		if b, d := c.broker(r.Broker), c.dir(r); b.Health != Healthy || b.Drain || d != nil && (d.Cordoned || d.Offline) {
@@ -193,7 +200,9 @@ func TestAddingABrokerMovesLittleMoreThanItMust(t *testing.T) {
 				}
 				ratio := float64(plan.Bytes()) / bound
 				ours, generated, spread = append(ours, ratio), append(generated, copied/bound), append(spread, worst)
-				unevenLeaders := slices.ContainsFunc(plan.After, func(l Load) bool { return math.Abs(float64(l.Leaders)/leaders-1) > 0.1 })
+				unevenLeaders := slices.ContainsFunc(plan.After, func(l Load) bool {
+					return math.Abs(float64(l.Leaders)/leaders-1) > 0.1
+				})
 				if ratio > 1.15 || worst > 0.1 || unevenLeaders {
 					t.Errorf("%s %+v seed %d: %.3f times the bound, %.1f%% off the mean, uneven leaders: %t",
 						skews[skew].name, shape, seed, ratio, 100*worst, unevenLeaders)
@@ -202,7 +211,8 @@ func TestAddingABrokerMovesLittleMoreThanItMust(t *testing.T) {
 			slices.Sort(ours)
 			slices.Sort(generated)
 			t.Logf("%-9s %+v: median %.2f, worst %.2f times the bound, at most %.1f%% off the mean; --generate: median %.1f",
-				skews[skew].name, shape, ours[len(ours)/2], slices.Max(ours), 100*slices.Max(spread), generated[len(generated)/2])
+				skews[skew].name, shape, ours[len(ours)/2], slices.Max(ours), 100*slices.Max(spread),
+				generated[len(generated)/2])
 		}
 	}
 }

@@ -146,6 +146,7 @@ const (
 	BelowMinISR
 	Leaderless
 	Pinned
+	Unlistable
 )
 
 var causes = [...]string{
@@ -156,6 +157,7 @@ var causes = [...]string{
 	"the replication factor would be below min.insync.replicas",
 	"the partition has no leader to copy from",
 	"another reassignment is running",
+	"a replica would stay on a broker that is cordoned or unregistered, which the controller refuses",
 }
 
 // String returns the cause as a clause.

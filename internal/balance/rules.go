@@ -50,7 +50,11 @@ func (m *model) tryRebuild(t *topic, p *part, want int) Cause {
 	}
 	before, slots, changes := *p, slices.Clone(m.slotsOf(p)), m.changes
 	cause := m.rebuild(t, p, want)
+	if cause == 0 && m.unlistables(p) > 0 {
+		cause = Unlistable
+	}
 	if cause == 0 {
+		p.tied = false
 		p.movable = !slices.ContainsFunc(m.slotsOf(p), func(s slot) bool { return !m.inSync(p, s) })
 		return 0
 	}
@@ -62,7 +66,7 @@ func (m *model) tryRebuild(t *topic, p *part, want int) Cause {
 		m.slotsOf(p)[i] = s
 		m.occupy(s, p.size, 1)
 	}
-	p.movable = false
+	p.movable, p.tied = false, false
 	return cause
 }
 
@@ -120,7 +124,7 @@ func (m *model) drop(t *topic, p *part) {
 	for i, s := range slots {
 		b := &m.brokers[s.broker]
 		rank := []float64{
-			number(!m.inSync(p, s)), number(b.Drain), float64(m.inRack(p, s.broker, i)), number(!b.serving),
+			number(!m.inSync(p, s)), number(b.Drain || b.Unlistable), float64(m.inRack(p, s.broker, i)), number(!b.serving),
 			number(i > 0), m.cost(t, p, s.broker, -1),
 		}
 		if i == 0 || slices.Compare(rank, worstRank) > 0 {
@@ -197,6 +201,9 @@ func (m *model) repairRacks() {
 	}
 	held := make([]int, m.racks)
 	crowded := func(p *part) bool {
+		if p.tied {
+			return false
+		}
 		most := 0
 		for _, s := range m.slotsOf(p) {
 			held[m.brokers[s.broker].rack]++
@@ -250,6 +257,9 @@ func (m *model) relieve() {
 	}
 	pass := func(order direction, needed func(v *volume, aim, size int64) bool) {
 		leaves := func(p *part, s slot) bool {
+			if p.tied && (!m.brokers[s.broker].Unlistable || m.unlistables(p) > 1) {
+				return false
+			}
 			return p.size > 0 && s.dir != UnknownDir && needed(m.volumeOf(s.dir), aim[m.dirs[s.dir].volume], p.size)
 		}
 		m.sweep(order, func(p *part) bool {
@@ -279,5 +289,6 @@ func (m *model) evict(t *topic, p *part, i int) {
 	}
 	if ok && (to.dir == UnknownDir || m.dirs[to.dir].volume != m.dirs[from.dir].volume) {
 		m.move(p, i, to, ReasonSpace)
+		m.tie(p)
 	}
 }

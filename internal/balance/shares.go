@@ -171,7 +171,8 @@ func (m *model) divide(amounts, share []float64, space func(b int) float64) {
 	for i, b := range m.brokers {
 		if b.member {
 			most := min(once, space(i))
-			inRack[b.rack], rackSpace[b.rack] = append(inRack[b.rack], bucket{weight: b.weight, most: most}), rackSpace[b.rack]+most
+			inRack[b.rack], rackSpace[b.rack] = append(inRack[b.rack],
+				bucket{weight: b.weight, most: most}), rackSpace[b.rack]+most
 		}
 	}
 	for r := range racks {

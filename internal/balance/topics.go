@@ -40,6 +40,9 @@ func (m *model) spreadTopics() {
 		}
 		if len(givers)+len(takers) > 0 {
 			m.spreadTopic(t, members, givers, takers, nil)
+		}
+		// A swap copies twice, which only a topic that is concentrated on some broker is worth.
+		if slices.ContainsFunc(givers, func(b int32) bool { return m.topicExcess(t, b) > max(1.5, 0.6*m.topicShare(t, b)) }) {
 			m.spreadTopic(t, members, givers, takers, &wishes)
 		}
 		m.leave(t)

@@ -2,6 +2,7 @@ package rebalance
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -136,7 +137,8 @@ func (r *run) finishBatch(ctx context.Context) (abandoned map[partition]bool, er
 
 // assignments returns the partitions of the moves' topics, unless a topic has been replaced by another
 // of its name since the survey.
-func (r *run) assignments(ctx context.Context, s *survey, of []partition) (map[partition]kmsg.MetadataResponseTopicPartition, error) {
+func (r *run) assignments(ctx context.Context, s *survey, of []partition) (map[partition]kmsg.MetadataResponseTopicPartition,
+	error) {
 	found := map[partition]kmsg.MetadataResponseTopicPartition{}
 	err := r.retry(ctx, func() error {
 		topics, err := r.metadata(ctx, slices.AppendSeq([]string{}, maps.Keys(byTopic(of))))
@@ -176,7 +178,9 @@ func (r *run) stillValid(ctx context.Context, s *survey, moves []balance.Move) (
 		f := flight{partitions[i], balance.Brokers(m.From), balance.Brokers(m.To), map[int32]string{}, m.Size, m.Elect}
 		p := now[f.partition]
 		_, busy := running[f.partition]
-		fellBehind := slices.ContainsFunc(m.From, func(r balance.Replica) bool { return !r.OutOfSync && !slices.Contains(p.ISR, r.Broker) })
+		fellBehind := slices.ContainsFunc(m.From, func(r balance.Replica) bool {
+			return !r.OutOfSync && !slices.Contains(p.ISR, r.Broker)
+		})
 		if busy || fellBehind || p.Leader < 0 || !slices.Equal(p.Replicas, f.From) {
 			continue
 		}
@@ -206,6 +210,9 @@ func (r *run) startBatch(ctx context.Context) error {
 	}
 	return r.retry(ctx, func() error {
 		_, err := r.reassign(ctx, targets)
+		if e, ok := errors.AsType[responseError](err); ok && hasCode(e.code, kerr.InvalidReplicaAssignment) {
+			return transient{err} // the controller learns only from a heartbeat that a cordon was lifted
+		}
 		return err
 	})
 }
@@ -236,9 +243,11 @@ func (c *connection) moveToDirs(ctx context.Context, dirs map[int32]map[string][
 		for _, t := range response.Topics {
 			for _, p := range t.Partitions {
 				// The replica is yet to come, or the next plan will see what has happened to topic or directory.
-				if p.ErrorCode != 0 && !hasCode(p.ErrorCode, kerr.ReplicaNotAvailable, kerr.NotLeaderForPartition, kerr.UnknownTopicOrPartition,
+				if p.ErrorCode != 0 && !hasCode(p.ErrorCode, kerr.ReplicaNotAvailable, kerr.NotLeaderForPartition,
+					kerr.UnknownTopicOrPartition,
 					kerr.InvalidTopicException, kerr.KafkaStorageError, kerr.LogDirNotFound, kerr.InvalidReplicaAssignment) {
-					return fmt.Errorf("move %s to another directory of broker %d: %w", partition{t.Topic, p.Partition}, id, errorOf(p.ErrorCode, nil))
+					return fmt.Errorf("move %s to another directory of broker %d: %w", partition{t.Topic, p.Partition}, id,
+						errorOf(p.ErrorCode, nil))
 				}
 			}
 		}
@@ -258,7 +267,8 @@ func (c *connection) reassign(ctx context.Context, targets map[partition][]int32
 		t := kmsg.AlterPartitionAssignmentsRequestTopic{Topic: topic}
 		for _, index := range indexes {
 			t.Partitions = append(t.Partitions,
-				kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: index, Replicas: targets[partition{topic, index}]})
+				kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: index,
+					Replicas: targets[partition{topic, index}]})
 		}
 		req.Topics = append(req.Topics, t)
 	}

@@ -49,14 +49,16 @@ type options struct {
 	ownThrottle  bool // --throttle was given: it replaces the brokers' rates, and is never raised
 	batchSize    int
 	stallTimeout time.Duration
+	downTimeout  time.Duration // how long a move waits for its target; also --stall-timeout
 	jsonFile     string
 	verbose      bool
 }
 
 // New returns the command rebalance.
-func New(s *command.Streams) *cobra.Command { return newCommand(s, defaultThrottle) }
+func New(s *command.Streams) *cobra.Command { return newCommand(s, func(*options) {}) }
 
-func newCommand(s *command.Streams, throttle int64) *cobra.Command {
+// newCommand lets adjust change the options in ways that no flag does.
+func newCommand(s *command.Streams, adjust func(*options)) *cobra.Command {
 	o := options{planner: balance.Defaults()}
 	cmd := &cobra.Command{
 		Use:   "rebalance [--remove-brokers IDS] [--topic NAMES --replication-factor N] [--execute | --cancel] [flags]",
@@ -80,6 +82,7 @@ DescribeConfigs and AlterConfigs on the cluster and on the topics that move.`,
 			if err := o.parse(cmd); err != nil {
 				return err
 			}
+			adjust(&o)
 			client, err := admin.Dial(cmd.Context(), s, cmd)
 			if err != nil {
 				return err
@@ -100,7 +103,7 @@ DescribeConfigs and AlterConfigs on the cluster and on the topics that move.`,
 	f.StringArray("remove-brokers", nil, "cordon the brokers with these `ids`, and move all their replicas away")
 	f.StringArray("topic", nil, "the `names` of the topics that get --replication-factor, separated by commas")
 	f.IntVar(&o.Factor, "replication-factor", 0, "the new `number` of replicas of each partition of --topic")
-	f.Int64Var(&o.throttle, "throttle", throttle, "the `bytes` per second that each broker may send and receive "+
+	f.Int64Var(&o.throttle, "throttle", defaultThrottle, "the `bytes` per second that each broker may send and receive "+
 		"for the moves, or -1 for no limit; the default yields to a broker's own rate, and rises if producers outrun it")
 	f.IntVar(&o.batchSize, "batch-size", 200, "the largest `number` of partitions that change at once")
 	f.DurationVar(&o.stallTimeout, "stall-timeout", 2*time.Minute,
@@ -116,7 +119,8 @@ DescribeConfigs and AlterConfigs on the cluster and on the topics that move.`,
 
 func (o *options) parse(cmd *cobra.Command) error {
 	err := command.RefuseTogether(cmd, "cancel", "execute", "remove-brokers", "topic", "replication-factor", "throttle",
-		"batch-size", "stall-timeout", "tolerance", "max-disk-use", "allow-fewer-racks", "disable-rack-aware", "write-json", "verbose")
+		"batch-size", "stall-timeout", "tolerance", "max-disk-use", "allow-fewer-racks",
+		"disable-rack-aware", "write-json", "verbose")
 	if err != nil {
 		return err
 	}
@@ -128,6 +132,7 @@ func (o *options) parse(cmd *cobra.Command) error {
 		o.Remove = append(o.Remove, int32(id))
 	}
 	o.Topics, o.ownThrottle = items(cmd, "topic"), command.Given(cmd, "throttle")
+	o.downTimeout = o.stallTimeout
 	slices.Sort(o.Remove)
 	slices.Sort(o.Topics)
 	o.Remove, o.Topics = slices.Compact(o.Remove), slices.Compact(o.Topics)
@@ -138,7 +143,8 @@ func (o *options) parse(cmd *cobra.Command) error {
 		ok      bool
 		problem string
 	}{
-		{command.Given(cmd, "topic") == command.Given(cmd, "replication-factor"), "--topic and --replication-factor go together"},
+		{command.Given(cmd, "topic") == command.Given(cmd, "replication-factor"),
+			"--topic and --replication-factor go together"},
 		{!slices.Contains(o.Topics, ""), "--topic has an empty name"},
 		{len(o.Topics) == 0 || o.Factor >= 1, "--replication-factor must be at least 1"},
 		{o.throttle > 0 || o.throttle == noThrottle, "--throttle must be at least 1, or -1 for no limit"},

@@ -57,7 +57,8 @@ func (c *connection) topicSettings(ctx context.Context, topics []string, keys ..
 			continue
 		}
 		if err := errorOf(resource.ErrorCode, resource.ErrorMessage); err != nil {
-			return nil, fmt.Errorf("read the settings of topic %s, which needs DescribeConfigs: %w", printable(resource.ResourceName), err)
+			return nil, fmt.Errorf("read the settings of topic %s, which needs DescribeConfigs: %w",
+				printable(resource.ResourceName), err)
 		}
 		all[resource.ResourceName] = settingsOf(resource)
 	}
@@ -99,7 +100,8 @@ func alterRequest(kind kmsg.ConfigResourceType, changes map[string][]change) *km
 // alterError ignores topics that have been deleted.
 func alterError(response *kmsg.IncrementalAlterConfigsResponse) error {
 	for _, resource := range response.Resources {
-		if err := errorOf(resource.ErrorCode, resource.ErrorMessage); err != nil && !hasCode(resource.ErrorCode, kerr.UnknownTopicOrPartition) {
+		if err := errorOf(resource.ErrorCode, resource.ErrorMessage); err != nil &&
+			!hasCode(resource.ErrorCode, kerr.UnknownTopicOrPartition) {
 			return fmt.Errorf("change the settings of %s %s: %w", resource.ResourceType, printable(resource.ResourceName), err)
 		}
 	}

@@ -69,7 +69,8 @@ func (c *connection) connect(ctx context.Context, toChange bool) error {
 		needed = append(needed, kmsg.ACLOperationAlter, kmsg.ACLOperationDescribeConfigs, kmsg.ACLOperationAlterConfigs)
 	}
 	if missing := missingRights(cluster.ClusterAuthorizedOperations, needed...); missing != "" {
-		return fmt.Errorf("CLUSTER_AUTHORIZATION_FAILED: this user lacks %s on the cluster; add the ACLs with `ottla acls`", missing)
+		return fmt.Errorf("CLUSTER_AUTHORIZATION_FAILED: this user lacks %s on the cluster; add the ACLs with `ottla acls`",
+			missing)
 	}
 	return nil
 }

@@ -97,7 +97,8 @@ func (r *run) converge(ctx context.Context, s *survey, plan *balance.Result) (*s
 			}
 		}
 	}
-	return nil, nil, fmt.Errorf("the cluster still needs moves after %d plans; see whether brokers restart or topics are being created", maxPlans)
+	return nil, nil, fmt.Errorf("the cluster still needs moves after %d plans; see whether brokers restart or topics "+
+		"are being created", maxPlans)
 }
 
 // planAgain waits, up to --stall-timeout, for what would make the plan a detour or leave it incomplete.
@@ -157,8 +158,11 @@ func (r *run) obstacle(s *survey, plan *balance.Result, down []int32) (what stri
 		what, fatal = "a way to go on, since "+plan.Blocked[0].Cause.String(), r.blockedError(s, plan.Blocked)
 	case len(occupied) > 0:
 		what = "other reassignments to leave " + brokerNames(occupied)
-		fatal = fmt.Errorf("another reassignment has yet to take replicas off %s; repeat the command when it has ended", brokerNames(occupied))
-	case s.lagging > 0 && !slices.ContainsFunc(s.Brokers, func(b balance.Broker) bool { return b.Health == balance.Sick && r.absent[b.ID] }):
+		fatal = fmt.Errorf("another reassignment has yet to take replicas off %s; repeat the command when it has ended",
+			brokerNames(occupied))
+	case s.lagging > 0 && !slices.ContainsFunc(s.Brokers, func(b balance.Broker) bool {
+		return b.Health == balance.Sick && r.absent[b.ID]
+	}):
 		what = "replicas to catch up"
 	}
 	if len(down) > 0 {
@@ -314,14 +318,16 @@ func (r *run) printResult(s *survey, last *balance.Result) error {
 		r.say("Done.")
 	}
 	if len(last.Moves) > 0 {
-		r.warn("The preferred leader of %s could not be elected; see `ottla explain problems`.", count(len(last.Moves), "partition"))
+		r.warn("The preferred leader of %s could not be elected; see `ottla explain problems`.",
+			count(len(last.Moves), "partition"))
 	}
 	for _, id := range r.Remove {
 		switch b := s.broker(id); {
 		case b == nil:
 			r.say("Broker %d holds no replicas.", id)
 		case cordoned(b):
-			r.say("Broker %d holds no replicas, and stays cordoned. Shut it down, then: ottla cluster unregister --id %d", id, id)
+			r.say("Broker %d holds no replicas, and stays cordoned. Shut it down, then: ottla cluster unregister --id %d",
+				id, id)
 		default:
 			r.say("Broker %d holds no replicas. Once it is shut down: ottla cluster unregister --id %d", id, id)
 		}
@@ -329,9 +335,12 @@ func (r *run) printResult(s *survey, last *balance.Result) error {
 	if len(r.Remove) > 0 {
 		r.say("If a node is also a controller, remove its voter before you shut it down.")
 	}
-	lost := slices.DeleteFunc(r.lost, func(id int32) bool { return s.broker(id) == nil || s.broker(id).Health == balance.Healthy })
+	lost := slices.DeleteFunc(r.lost, func(id int32) bool {
+		return s.broker(id) == nil || s.broker(id).Health == balance.Healthy
+	})
 	if len(lost) > 0 {
-		return fmt.Errorf("the cluster is not even, because the run lost %s; repeat the command after the restart", brokerNames(lost))
+		return fmt.Errorf("the cluster is not even, because the run lost %s; repeat the command after the restart",
+			brokerNames(lost))
 	}
 	return nil
 }

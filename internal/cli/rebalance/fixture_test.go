@@ -33,15 +33,15 @@ func must(t *testing.T, err error) {
 // fixture is a running cluster, a client of it, and the way to run the command on it.
 type fixture struct {
 	*ottlatest.Cluster
-	t        *testing.T
-	client   *kgo.Client
-	admin    *kadm.Client
-	throttle int64 // the command's default
+	t      *testing.T
+	client *kgo.Client
+	admin  *kadm.Client
+	adjust func(*options)
 }
 
-func newFixture(t *testing.T, brokers int, options ...ottlatest.Option) *fixture {
+func newFixture(t *testing.T, brokers int, more ...ottlatest.Option) *fixture {
 	t.Parallel()
-	c := ottlatest.Start(t, append(options, ottlatest.Brokers(brokers), ottlatest.Setting("replica.fetch.wait.max.ms", "50"),
+	c := ottlatest.Start(t, append(more, ottlatest.Brokers(brokers), ottlatest.Setting("replica.fetch.wait.max.ms", "50"),
 		ottlatest.Setting("replica.fetch.backoff.ms", "50"), ottlatest.Setting("replica.fetch.max.bytes", "8192"))...)
 	props, err := admin.ReadProperties(c.ClientFile())
 	must(t, err)
@@ -51,7 +51,7 @@ func newFixture(t *testing.T, brokers int, options ...ottlatest.Option) *fixture
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0), kgo.DisableIdempotentWrite())...)
 	must(t, err)
 	t.Cleanup(client.Close)
-	return &fixture{c, t, client, kadm.NewClient(client), defaultThrottle}
+	return &fixture{c, t, client, kadm.NewClient(client), func(*options) {}}
 }
 
 func (f *fixture) await(what string, is func() bool) {
@@ -69,7 +69,8 @@ func (f *fixture) await(what string, is func() bool) {
 func (f *fixture) tryCreate(topic string, replicas ...[]int32) error {
 	t := kmsg.CreateTopicsRequestTopic{Topic: topic, NumPartitions: -1, ReplicationFactor: -1}
 	for i, ids := range replicas {
-		t.ReplicaAssignment = append(t.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: ids})
+		t.ReplicaAssignment = append(t.ReplicaAssignment,
+			kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: ids})
 	}
 	req := &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}, TimeoutMillis: 60_000}
 	response, err := ask[*kmsg.CreateTopicsResponse](f.t.Context(), f.inspect(), req)
@@ -116,7 +117,8 @@ func (f *fixture) settle() {
 	must(f.t, err)
 	for _, address := range c.seed.Seeds {
 		f.await("the metadata to reach "+address, func() bool {
-			response, err := c.send(f.t.Context(), address, describeRequest(kmsg.ConfigResourceTypeClientMetrics, []string{"stamp"}))
+			response, err := c.send(f.t.Context(), address,
+				describeRequest(kmsg.ConfigResourceTypeClientMetrics, []string{"stamp"}))
 			return err == nil && settingsOf(response.(*kmsg.DescribeConfigsResponse).Resources[0])["metrics"].value == stamp
 		})
 	}
@@ -140,7 +142,8 @@ func (f *fixture) settings() string {
 		must(f.t, err)
 		add(id, values)
 	}
-	topics, err := c.topicSettings(ctx, slices.Collect(maps.Keys(f.replicas())), balance.LeaderReplicas, balance.FollowerReplicas)
+	topics, err := c.topicSettings(ctx, slices.Collect(maps.Keys(f.replicas())), balance.LeaderReplicas,
+		balance.FollowerReplicas)
 	must(f.t, err)
 	for name, values := range topics {
 		add(name, values)
@@ -229,7 +232,11 @@ func (f *fixture) launch(args string) *process {
 	ctx, cancel := context.WithCancel(f.t.Context())
 	p := &process{f: f, interrupt: cancel, code: make(chan int, 1)}
 	s := &command.Streams{Out: p, Err: p}
-	cmd := newCommand(s, f.throttle)
+	adjust := f.adjust
+	cmd := newCommand(s, func(o *options) {
+		o.planner.MaxFill = 1 // however full this machine's disk is
+		adjust(o)
+	})
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	command.Prepare(s, cmd)
 	cmd.SetArgs(append(strings.Fields(args), "--bootstrap-server", f.BootstrapServers()))
@@ -247,7 +254,8 @@ func (p *process) awaitOutput(text string) {
 func (p *process) expect(code int, texts ...string) {
 	p.f.t.Helper()
 	p.f.await("the command to exit", func() bool { return len(p.code) > 0 })
-	if got := <-p.code; got != code || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(p.output(), text) }) {
+	if got := <-p.code; got != code || slices.ContainsFunc(texts,
+		func(text string) bool { return !strings.Contains(p.output(), text) }) {
 		p.f.t.Fatalf("exit code %d, want %d and %q in:\n%s", got, code, texts, p.output())
 	}
 }

@@ -242,7 +242,9 @@ func (r *run) release(ctx context.Context) error {
 		return err
 	}
 	_ = eachBroker(r.liveBrokers(), func(_ int, id int32) error {
-		return r.pollJournal(ctx, admin.AddressOf(*r.node(id)), func(owner, _ string) (bool, error) { return owner != r.owner, nil })
+		return r.pollJournal(ctx, admin.AddressOf(*r.node(id)), func(owner, _ string) (bool, error) {
+			return owner != r.owner, nil
+		})
 	})
 	return nil
 }

@@ -51,14 +51,16 @@ func TestGrowShrinkAndChangeTheFactor(t *testing.T) {
 	}
 	f.run("--execute", 0, "There is nothing to move")
 
-	f.run("--topic orders --replication-factor 3 --execute --throttle 77000000", 0, "6 partitions", "to change the replication factor")
+	f.run("--topic orders --replication-factor 3 --execute --throttle 77000000", 0, "6 partitions",
+		"to change the replication factor")
 	f.expectSettings(before)
 	f.setTopic("orders", "min.insync.replicas", "2")
 	unchanged := fmt.Sprint(f.replicas())
 	for args, cause := range map[string]string{
-		"--remove-brokers 9":                                                "broker 9 is unknown",
-		"--remove-brokers 101":                                              "broker 101 is unknown",
-		"--remove-brokers 3":                                                "too few brokers can take a replica; the replication factor is 3, with 2 brokers",
+		"--remove-brokers 9":   "broker 9 is unknown",
+		"--remove-brokers 101": "broker 101 is unknown",
+		"--remove-brokers 3": "too few brokers can take a replica; " +
+			"the replication factor is 3, with 2 brokers",
 		"--remove-brokers 1,2 --remove-brokers 3":                           "too few brokers",
 		"--topic orders --replication-factor 4":                             "too few brokers",
 		"--topic orders --replication-factor 2000000000":                    "too few brokers",
@@ -73,7 +75,8 @@ func TestGrowShrinkAndChangeTheFactor(t *testing.T) {
 		t.Fatal("bad input has moved replicas")
 	}
 
-	f.run("--remove-brokers 3 --topic orders --replication-factor 2 --execute --throttle -1", 0, "Broker 3 holds no replicas, and stays cordoned")
+	f.run("--remove-brokers 3 --topic orders --replication-factor 2 --execute --throttle -1", 0,
+		"Broker 3 holds no replicas, and stays cordoned")
 	for topic, partitions := range f.replicas() {
 		if slices.ContainsFunc(partitions, func(ids []int32) bool { return len(ids) != 2 || slices.Contains(ids, 3) }) {
 			t.Errorf("%s is on %v", topic, partitions)
@@ -87,7 +90,8 @@ func TestBadFlags(t *testing.T) {
 	for args, problem := range map[string]string{
 		"--remove-brokers 1,x": `"x" is not a broker id`, "--remove-brokers=": `"" is not a broker id`,
 		"--topic a": "go together", "--replication-factor 2": "go together", "--topic a --replication-factor 0": "at least 1",
-		"--topic= --replication-factor 1": "empty name", "--cancel --execute": "cannot be combined", "--batch-size 0": "at least 1",
+		"--topic= --replication-factor 1": "empty name", "--cancel --execute": "cannot be combined", "--batch-size " +
+			"0": "at least 1",
 		"--tolerance NaN": "--tolerance must", "--max-disk-use 101": "--max-disk-use must", "--stall-timeout 0s": "positive",
 	} {
 		var out strings.Builder
@@ -96,7 +100,8 @@ func TestBadFlags(t *testing.T) {
 		cmd.SilenceErrors, cmd.SilenceUsage = true, true
 		command.Prepare(s, cmd)
 		cmd.SetArgs(append(strings.Fields(args), "--bootstrap-server", "no-port")) // never dialled
-		if code := command.Report(s, cmd, cmd.ExecuteContext(t.Context())); code != 1 || !strings.Contains(out.String(), problem) {
+		if code := command.Report(s, cmd, cmd.ExecuteContext(t.Context())); code != 1 ||
+			!strings.Contains(out.String(), problem) {
 			t.Errorf("%s: exit code %d, %s", args, code, &out)
 		}
 	}
@@ -142,6 +147,35 @@ func TestInterruptCancelAndResume(t *testing.T) {
 	f.expectSettings(strings.Replace(before, "\na ", "\n2 cordoned.log.dirs=*\n3 "+balance.LeaderRate+"=5000000\na ", 1))
 }
 
+func TestACancelledMoveKeepsItsPreferredLeader(t *testing.T) {
+	f := newFixture(t, 3)
+	f.create("a", 400, []int32{2, 1})
+	r := &run{Streams: &command.Streams{Out: t.Output(), Err: t.Output()}, connection: f.inspect()}
+	r.options, r.touched = options{throttle: 1}, map[brokerKey]bool{}
+	must(t, r.claim(t.Context(), storedJournal{}))
+	r.journal.Batch = []flight{{partition: partition{"a", 0}, From: []int32{2, 1}, To: []int32{3, 1}}}
+	f.setTopic("a", balance.LeaderReplicas, "*")
+	must(t, r.applyThrottles(t.Context()))
+	must(t, r.startBatch(t.Context()))
+	f.expectReplicas("a", "[[3 1 2]]")
+	must(t, r.cleanUp(t.Context()))
+	f.expectReplicas("a", "[[2 1]]")
+}
+
+func TestACordonedBrokerKeepsItsPartitionsAsTheyAre(t *testing.T) {
+	f := newFixture(t, 3)
+	f.create("tied", 0, slices.Repeat([][]int32{{2, 1}}, 4)...)
+	f.create("free", 0, slices.Repeat([][]int32{{2}}, 4)...)
+	f.setBroker(1, cordonKey, "*")
+	f.await("the cordon", func() bool {
+		d, err := f.inspect().describeDisks(t.Context(), []int32{1}, nil)
+		return err == nil && d.dirs[1][0].Cordoned
+	})
+	f.run("--remove-brokers 2 --execute", 1, "a replica would stay on a broker that is cordoned")
+	f.run("--execute", 0, "Broker 1 is cordoned", "Done")
+	f.expectReplicas("tied", "[[2 1] [2 1] [2 1] [2 1]]")
+}
+
 func TestChangesByOthersDuringARun(t *testing.T) {
 	f := newFixture(t, 4)
 	f.create("deleted", 400, []int32{1, 2})
@@ -185,7 +219,8 @@ func TestBrokersThatDie(t *testing.T) {
 	p.awaitOutput(fmt.Sprintf("for broker %d to come back", target.ID()))
 
 	// The move to the dead broker is cancelled, and its throttle waits in the journal.
-	f.run("--remove-brokers 2 --execute --throttle -1 --stall-timeout 1s", 1,
+	f.adjust = func(o *options) { o.downTimeout = 0 }
+	f.run("--remove-brokers 2 --execute --throttle -1", 1,
 		"goes on without it", "Broker 2 holds no replicas", "cannot be restored while down", "the run lost broker")
 	p.expect(1, "has taken this run over")
 	f.expectReplicas("a", fmt.Sprintf("[[1 %d]]", 7-target.ID()))
@@ -225,7 +260,7 @@ func TestProducersThatOutrunTheThrottle(t *testing.T) {
 	p.awaitOutput("Repeat the command with a higher --throttle")
 	p.interrupt()
 	p.expect(1)
-	f.throttle = 1
+	f.adjust = func(o *options) { o.throttle = 1 }
 	p = f.launch(args + " --stall-timeout 4s")
 	p.awaitOutput("the throttle rises to 4 B/s")
 	p.interrupt()

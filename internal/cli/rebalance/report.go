@@ -114,7 +114,8 @@ func (r *run) printLoads(s *survey, before, after []balance.Load) {
 				state = "cordoned"
 			}
 			if len(b.Dirs) > 1 {
-				fmt.Fprintf(w, "  %s\t\t%s\t\t\t%s\n", printable(d.Path), state, use(was.DirBytes[j], is.DirBytes[j], d.Capacity))
+				fmt.Fprintf(w, "  %s\t\t%s\t\t\t%s\n", printable(d.Path), state,
+					use(was.DirBytes[j], is.DirBytes[j], d.Capacity))
 			}
 		}
 	}
@@ -178,14 +179,17 @@ func (r *run) printNotes(s *survey) {
 		switch b := &s.Brokers[i]; {
 		case b.Drain:
 		case b.Health == balance.Down && s.replicas[b.ID] > 0:
-			r.say("Broker %d is down, so its partitions are not evened out. If it is gone for good, use --remove-brokers %d.", b.ID, b.ID)
+			r.say("Broker %d is down, so its partitions are not evened out. If it is gone for good, use "+
+				"--remove-brokers %d.", b.ID, b.ID)
 		case cordoned(b):
-			r.say("Broker %d is cordoned and gets no replicas. To use it: ottla configs --alter --broker %d --delete-config %s",
+			r.say("Broker %d is cordoned, so it gets no replicas and its partitions stay as they are. "+
+				"To use it: ottla configs --alter --broker %d --delete-config %s",
 				b.ID, b.ID, cordonKey)
 		}
 		for _, d := range s.Brokers[i].Dirs {
 			if use := float64(d.Used) / float64(max(d.Capacity, 1)); use > r.planner.MaxFill && !s.Brokers[i].Drain {
-				r.say("The volume of %s on broker %d is %.0f%% full, which is above --max-disk-use.", printable(d.Path), s.Brokers[i].ID, 100*use)
+				r.say("The volume of %s on broker %d is %.0f%% full, which is above --max-disk-use.", printable(d.Path),
+					s.Brokers[i].ID, 100*use)
 			}
 		}
 	}
@@ -193,7 +197,8 @@ func (r *run) printNotes(s *survey) {
 		r.say("A replica is out of sync in %s, which the plan does not even out.", count(s.lagging, "partition"))
 	}
 	if s.moving > 0 {
-		r.say("The plan leaves alone %s on the move. If the continuous balancer started that, ottla.balancer.enable=false cancels it.",
+		r.say("The plan leaves alone %s on the move. If the continuous balancer started that, "+
+			"ottla.balancer.enable=false cancels it.",
 			count(s.moving, "partition"))
 	}
 }
@@ -205,10 +210,11 @@ func (r *run) blockedError(s *survey, blocked []balance.Blocked) error {
 		byCause[b.Cause] = append(byCause[b.Cause], b)
 	}
 	var errs []error
-	for cause := balance.TooFewBrokers; cause <= balance.Pinned; cause++ {
+	for cause := balance.TooFewBrokers; cause <= balance.Unlistable; cause++ {
 		if list := byCause[cause]; len(list) > 0 {
 			names := some(list, func(b balance.Blocked) string { return partition{b.Topic, b.Partition}.String() })
-			errs = append(errs, fmt.Errorf("cannot change %s (%s): %s%s", count(len(list), "partition"), names, cause, r.remedy(s, list)))
+			errs = append(errs, fmt.Errorf("cannot change %s (%s): %s%s", count(len(list), "partition"), names, cause,
+				r.remedy(s, list)))
 		}
 	}
 	return errors.Join(errs...)
@@ -222,13 +228,15 @@ func (r *run) remedy(s *survey, list []balance.Blocked) string {
 	}
 	for i := range s.Brokers {
 		b := &s.Brokers[i]
-		if b.Health == balance.Healthy && !b.Drain && slices.ContainsFunc(b.Dirs, func(d balance.Dir) bool { return !d.Cordoned && !d.Offline }) {
+		if b.Health == balance.Healthy && !b.Drain &&
+			slices.ContainsFunc(b.Dirs, func(d balance.Dir) bool { return !d.Cordoned && !d.Offline }) {
 			usable++
 		}
 	}
 	switch list[0].Cause {
 	case balance.TooFewBrokers:
-		return fmt.Sprintf("; the replication factor is %d, with %s up, in sync, not cordoned and staying; add brokers, or lower the factor",
+		return fmt.Sprintf("; the replication factor is %d, with %s up, in sync, not cordoned and staying; add "+
+			"brokers, or lower the factor",
 			factor, count(usable, "broker"))
 	case balance.TooFewRacks:
 		return "; add a broker to the missing rack, or use --allow-fewer-racks"
@@ -240,6 +248,8 @@ func (r *run) remedy(s *survey, list []balance.Blocked) string {
 		return fmt.Sprintf(", which is %d; lower that first", t.MinISR)
 	case balance.Leaderless:
 		return "; start a broker that has its data, or see `ottla explain partition`"
+	case balance.Unlistable:
+		return "; add that broker to --remove-brokers, or delete its " + cordonKey
 	case balance.Pinned:
 		return "; wait for it or cancel it (if the continuous balancer started it, with ottla.balancer.enable=false)"
 	}

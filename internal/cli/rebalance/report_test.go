@@ -13,7 +13,8 @@ import (
 func described(racks ...string) (*run, *survey, *strings.Builder) {
 	out, s := &strings.Builder{}, &survey{}
 	for i, rack := range racks {
-		s.Brokers = append(s.Brokers, balance.Broker{ID: int32(i + 1), Rack: rack, Dirs: []balance.Dir{{Path: "/data", Capacity: 100}}})
+		s.Brokers = append(s.Brokers, balance.Broker{ID: int32(i + 1), Rack: rack,
+			Dirs: []balance.Dir{{Path: "/data", Capacity: 100}}})
 	}
 	s.Topics = []balance.Topic{{Name: "a", Partitions: []balance.Partition{
 		{Leader: 1, Size: 60, Replicas: []balance.Replica{{Broker: 1}, {Broker: 2}}},

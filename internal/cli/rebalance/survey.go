@@ -35,7 +35,8 @@ type survey struct {
 }
 
 func (s *survey) broker(id int32) *balance.Broker {
-	if i, ok := slices.BinarySearchFunc(s.Brokers, id, func(b balance.Broker, id int32) int { return cmp.Compare(b.ID, id) }); ok {
+	if i, ok := slices.BinarySearchFunc(s.Brokers, id,
+		func(b balance.Broker, id int32) int { return cmp.Compare(b.ID, id) }); ok {
 		return &s.Brokers[i]
 	}
 	return nil
@@ -283,6 +284,7 @@ func (r *run) addBrokers(s *survey, d *disks, outOfSync map[int32]int) {
 		} else if 2*outOfSync[id] > s.replicas[id] {
 			b.Health = balance.Sick
 		}
+		b.Unlistable = r.node(id) == nil || cordoned(&b)
 		s.Brokers = append(s.Brokers, b)
 	}
 	findSharedVolumes(d, hosts)
@@ -318,7 +320,8 @@ func (r *run) checkRequest(s *survey) error {
 	}
 	for _, id := range r.Remove {
 		if s.broker(id) == nil {
-			return fmt.Errorf("broker %d is unknown: it is not registered and holds no replica; the cluster has %s", id, brokerNames(ids))
+			return fmt.Errorf("broker %d is unknown: it is not registered and holds no replica; the cluster has %s", id,
+				brokerNames(ids))
 		}
 	}
 	for _, name := range r.Topics {
@@ -330,7 +333,8 @@ func (r *run) checkRequest(s *survey) error {
 	case len(withRack)+len(withoutRack) == 0:
 		return errors.New("too few brokers: no running broker would be left")
 	case len(withRack) > 0 && len(withoutRack) > 0:
-		return fmt.Errorf("only some brokers have a rack; set broker.rack on %s, or use --disable-rack-aware", brokerNames(withoutRack))
+		return fmt.Errorf("only some brokers have a rack; set broker.rack on %s, or use --disable-rack-aware",
+			brokerNames(withoutRack))
 	}
 	return nil
 }

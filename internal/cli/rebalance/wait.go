@@ -32,7 +32,9 @@ func (r *run) poll(ctx context.Context, batch []flight) (s batchState, err error
 		return s, err
 	}
 	involved := slices.DeleteFunc(r.liveBrokers(), func(id int32) bool {
-		return !slices.ContainsFunc(batch, func(f flight) bool { return slices.Contains(f.From, id) || slices.Contains(f.To, id) })
+		return !slices.ContainsFunc(batch, func(f flight) bool {
+			return slices.Contains(f.From, id) || slices.Contains(f.To, id)
+		})
 	})
 	s.disks, err = r.describeDisks(ctx, involved, partitionsOf(batch))
 	return s, err
@@ -157,9 +159,9 @@ func (r *run) stranded(w *watch, batch []flight) (stranded []flight, waiting boo
 			}
 			if waiting = true; w.downSince[id].IsZero() {
 				w.downSince[id] = time.Now()
-				r.warn("Waiting up to %v for broker %d to come back.", r.stallTimeout, id)
+				r.warn("Waiting up to %v for broker %d to come back.", r.downTimeout, id)
 			}
-			if time.Since(w.downSince[id]) > r.stallTimeout {
+			if time.Since(w.downSince[id]) > r.downTimeout {
 				r.giveUpOn([]int32{id})
 				stranded = append(stranded, f)
 				break

@@ -81,8 +81,10 @@ func newSite(t *testing.T, secured bool) *site {
 	}
 	s.start(1, 2, 3)
 	if secured {
-		s.ottla("acls", "--add", "--allow-principal", "User:operator", "--cluster", "--operation", "Alter", "--operation", "AlterConfigs")
-		s.ottla("acls", "--add", "--allow-principal", "User:operator", "--topic", "*", "--operation", "Describe", "--operation", "AlterConfigs")
+		s.ottla("acls", "--add", "--allow-principal", "User:operator", "--cluster", "--operation", "Alter", "--operation",
+			"AlterConfigs")
+		s.ottla("acls", "--add", "--allow-principal", "User:operator", "--topic", "*", "--operation", "Describe",
+			"--operation", "AlterConfigs")
 	}
 	return s
 }
@@ -100,7 +102,8 @@ func (s *site) secure() map[string]string {
 	key, err := authority.Issue("node", expiry, "127.0.0.1")
 	must(t, err)
 	trust := "ssl.truststore.type=PEM\nssl.truststore.location=" + write("ca.pem", authority.PEM)
-	const login = `sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="%s" password="secret"`
+	const login = `sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule ` +
+		`required username="%s" password="secret"`
 	server := fmt.Sprintf(login, "admin") + ` user_admin="secret" user_operator="secret";`
 	for _, n := range s.nodes {
 		n.Set(t, "listener.security.protocol.map=PLAINTEXT:SASL_SSL,CONTROLLER:SASL_SSL", "inter.broker.listener.name=PLAINTEXT",
@@ -110,7 +113,8 @@ func (s *site) secure() map[string]string {
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 	}
 	client := func(user string) string {
-		return write("client.properties", fmt.Appendf(nil, "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\n%s\n"+login+";\n", trust, user))
+		return write("client.properties",
+			fmt.Appendf(nil, "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\n%s\n"+login+";\n", trust, user))
 	}
 	s.asOperator = slices.Concat(s.asAdmin, []string{"--command-config", client("operator")})
 	s.asAdmin = slices.Concat(s.asAdmin, []string{"--command-config", client("admin")})
@@ -184,15 +188,16 @@ var topics = map[string]int32{"orders": 36, "clicks": 24}
 func (l *load) send(topic string, partition int32, bytes int) {
 	l.sent++
 	value := binary.BigEndian.AppendUint64(make([]byte, 0, bytes), l.sent)[:bytes]
-	l.client.Produce(context.Background(), &kgo.Record{Topic: topic, Partition: partition, Value: value}, func(r *kgo.Record, err error) {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if err != nil {
-			l.failed = err
-		} else {
-			l.acked[place{r.Topic, r.Partition, r.Offset}] = binary.BigEndian.Uint64(r.Value)
-		}
-	})
+	l.client.Produce(context.Background(), &kgo.Record{Topic: topic, Partition: partition, Value: value},
+		func(r *kgo.Record, err error) {
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if err != nil {
+				l.failed = err
+			} else {
+				l.acked[place{r.Topic, r.Partition, r.Offset}] = binary.BigEndian.Uint64(r.Value)
+			}
+		})
 }
 
 // startLoad fills the partitions unevenly, from 40 kB to 1.3 MB, and then writes 200 records a second.
@@ -276,7 +281,8 @@ func (s *site) rebalance(args ...string) {
 	})
 	s.start(controller)
 	s.await("the tool to exit", func() bool { return !tool.Running() })
-	if s.t.Logf("resumed, with controller %d killed:\n%s", controller, tool.Log()); !strings.Contains(tool.Log(), "Done: changed") {
+	if s.t.Logf("resumed, with controller %d killed:\n%s", controller, tool.Log()); !strings.Contains(tool.Log(),
+		"Done: changed") {
 		s.t.Fatal("the tool has failed")
 	}
 }
@@ -306,7 +312,8 @@ func (s *site) checkBalance(brokers int) {
 		}
 	})
 	last := s.nodes[brokers-3].Data
-	for what, values := range map[string][]float64{"bytes": bytes, "leaders": leaders, "a broker's directories": {dirs[last], dirs[last+"2"]}} {
+	for what, values := range map[string][]float64{"bytes": bytes, "leaders": leaders,
+		"a broker's directories": {dirs[last], dirs[last+"2"]}} {
 		var mean float64
 		for _, v := range values {
 			mean += v / float64(len(values))
@@ -325,7 +332,8 @@ func (s *site) throttles() (lines []string) {
 		out += s.ottla("configs", "--describe", "--broker", fmt.Sprint(id+1))
 	}
 	for line := range strings.Lines(out) {
-		if strings.Contains(line, "throttled") || strings.Contains(line, "alter.log.dirs") || strings.Contains(line, "rebalance") {
+		if strings.Contains(line, "throttled") || strings.Contains(line, "alter.log.dirs") ||
+			strings.Contains(line, "rebalance") {
 			lines = append(lines, line)
 		}
 	}
@@ -339,7 +347,9 @@ func TestFromThreeBrokersToSixAndBack(t *testing.T) {
 			stopLoad := s.startLoad()
 			var offsets kadm.Offsets
 			offsets.AddOffset("orders", 0, 7, -1)
-			s.await("the group's coordinator", func() bool { return s.admin.CommitAllOffsets(t.Context(), "shop", offsets) == nil })
+			s.await("the group's coordinator", func() bool {
+				return s.admin.CommitAllOffsets(t.Context(), "shop", offsets) == nil
+			})
 			s.ottla("configs", "--alter", "--broker", "2", "--add-config", "leader.replication.throttled.rate=123456789")
 			s.ottla("configs", "--alter", "--topic", "clicks", "--add-config", "leader.replication.throttled.replicas=[0:1,1:2]")
 			s.start(4, 5, 6)
