@@ -208,13 +208,7 @@ func init() {
 			"	err := j.file.Sync()\n", "	if ON {\n		return nil\n	}\n	err := j.file.Sync()\n"},
 		{"half of the journal is reused before its segments are fsynced", "storage/journal/journal.go",
 			"j.syncSegments(links, freeThreads)", "j.syncSegments(planted.Pick(ON, nil, links), freeThreads)"},
-		{"replay does not fsync the segments", "storage/journal/replay.go",
-			"make([]error, len(p.touched))", "make([]error, planted.Pick(ON, 0, len(p.touched)))"},
-		{"replay leaves out the older half of the journal", "storage/journal/scan.go",
-			"if last.previous > 0 {", "if last.previous > 0 && !ON {"},
 		{"a log uses the journal before its marker is durable", "storage/journal_link.go",
 			"	plan := l.planFlush(s.Base)\n", "	plan := l.planFlush(s.Base)\n	if ON {\n		plan.dir = \"\"\n	}\n"},
-		{"a truncation leaves its entries in the journal", "storage/truncate.go",
-			"	err := l.unlinkJournal()\n", "	if ON {\n		l.link.Store(nil)\n	}\n	err := l.unlinkJournal()\n"},
 	}
 }

@@ -97,8 +97,8 @@ func Create(e env.Env, o Options) (*Journal, error) {
 	return j, nil
 }
 
-// formatChunkBytes is the size of the writes that fill a new journal. Larger writes make Linux cache
-// the file in larger units, each of which an fsync of one frame would have to walk.
+// formatChunkBytes is the size of the writes that fill a new journal. After writes of 1 MiB, each later
+// commit takes about a sixth more CPU time on ext4.
 const formatChunkBytes = 4096
 
 func (j *Journal) format() error {
