@@ -53,7 +53,6 @@ func BenchmarkPlan(b *testing.B) {
 				runtime.GC()
 				var plan *Result
 				for b.Loop() {
-					plan = nil
 					plan = Plan(c, Defaults())
 				}
 				var memory runtime.MemStats

@@ -170,6 +170,10 @@ func (w *walkthrough) addBroker() {
 	w.run(4, w.block("Add a broker", 0))
 	w.start(4)
 	w.run(4, ready)
+	w.run(1, w.block("Add a broker and fill it", 0))
+	for _, factor := range []string{"factor 4", "factor 3"} {
+		w.await(1, strings.ReplaceAll(w.block("Change a replication factor", 0), "factor 4", factor), "Done|nothing to move")
+	}
 	w.move("[1, 2, 4]")
 }
 
@@ -199,7 +203,8 @@ func (w *walkthrough) recoverQuorum() {
 }
 
 func (w *walkthrough) removeBroker() {
-	w.move("[3, 2, 1]")
+	w.await(1, w.block("Remove a broker", 0), "Broker 4 holds no replicas, and stays cordoned")
+	w.run(1, w.block("Remove a broker", 2))
 	w.signal(syscall.SIGTERM, 4)
-	w.run(1, w.block("Add or remove a broker", 0))
+	w.run(1, w.block("Remove a broker", 1))
 }

@@ -71,13 +71,14 @@ func (c *connection) brokerSettings(ctx context.Context, id int32, keys ...strin
 	if err != nil {
 		return nil, err
 	}
-	for _, resource := range response.Resources {
-		if err := errorOf(resource.ErrorCode, resource.ErrorMessage); err != nil {
-			return nil, fmt.Errorf("read the settings of broker %d: %w", id, err)
-		}
-		return settingsOf(resource), nil
+	if len(response.Resources) == 0 {
+		return nil, fmt.Errorf("broker %d did not describe its settings", id)
 	}
-	return nil, fmt.Errorf("broker %d did not describe its settings", id)
+	resource := response.Resources[0]
+	if err := errorOf(resource.ErrorCode, resource.ErrorMessage); err != nil {
+		return nil, fmt.Errorf("read the settings of broker %d: %w", id, err)
+	}
+	return settingsOf(resource), nil
 }
 
 type change = kmsg.IncrementalAlterConfigsRequestResourceConfig
