@@ -67,28 +67,32 @@ func scrubCost(c *cluster) error {
 	if err != nil {
 		return err
 	}
-	var read, cached float64
-	evictCold := func() (err error) {
+	// A system may reclaim idle pages by itself, so each round first reads the hot log.
+	var read, cached, hotEvicted float64
+	prepareCache := func() (err error) {
+		for _, path := range c.segments(topic) {
+			err = errors.Join(err, command("dd", "if="+path, "of=/dev/null", "bs=1M"))
+		}
 		for _, path := range c.segments(cold) {
 			err = errors.Join(err, command("sync", path), command("dd", "if="+path, "iflag=nocache", "count=0"))
 		}
 		return err
 	}
-	err = c.inTurns("ottla.log.scrub.enable", "produce p99", "ms", evictCold, func() (float64, error) {
+	err = c.inTurns("ottla.log.scrub.enable", "produce p99", "ms", prepareCache, func() (float64, error) {
 		p99, err := c.produceLatency()
 		nowRead, readErr := c.brokers[0].DiskReadMB()
 		nowCached, cacheErr := cachedShare(c.segments(cold))
-		read, cached = max(read, nowRead), max(cached, nowCached)
-		return p99, errors.Join(err, readErr, cacheErr)
+		hot, hotErr := cachedShare(c.segments(topic))
+		read, cached, hotEvicted = max(read, nowRead), max(cached, nowCached), max(hotEvicted, 1-hot)
+		return p99, errors.Join(err, readErr, cacheErr, hotErr)
 	})
 	if err != nil || c.kind.Name == "Kafka" {
 		return err
 	}
-	hot, err := cachedShare(c.segments(topic))
 	c.report("read by one scrub", "MB", read)
 	c.report("scrubbed log in the page cache", "%", 100*cached)
-	c.report("hot log in the page cache", "%", 100*hot)
-	return err
+	c.report("hot log evicted from the page cache", "%", 100*hotEvicted)
+	return nil
 }
 
 // segments returns the record files of a topic's first partition on all brokers.

@@ -5,8 +5,11 @@ import (
 	"io"
 	"io/fs"
 	"strconv"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ottla-io/ottla/internal/env"
 )
 
 // directAlignment is a multiple of the block size of common disks, to which O_DIRECT must be aligned.
@@ -30,11 +33,10 @@ func (f *osFile) ReadUncached(b []byte, at int64) (int, error) {
 	defer func() { _ = unix.Close(direct) }()
 	skip := int(at % directAlignment)
 	size := (skip + len(b) + directAlignment - 1) / directAlignment * directAlignment
-	aligned, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
-	if err != nil {
-		return f.ReadAt(b, at)
-	}
-	defer func() { _ = unix.Munmap(aligned) }()
+	// A pooled buffer has its pages already. Mapping new ones would cost several times as much as the read.
+	buf := env.NewBuffer(size + directAlignment)
+	defer buf.Release()
+	aligned := buf.B[-uintptr(unsafe.Pointer(&buf.B[0]))%directAlignment:][:size]
 	n, err := unix.Pread(direct, aligned, at-int64(skip))
 	switch {
 	case errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EINTR):
