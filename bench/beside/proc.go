@@ -8,19 +8,22 @@ import (
 )
 
 // PeakResidentMB is the highest resident memory that the process has had.
-func (n *Node) PeakResidentMB() (float64, error) {
-	kb, err := n.procField("status", "VmHWM:")
+func (n *Node) PeakResidentMB() (float64, error) { return PeakResidentMB(n.cmd.Process.Pid) }
+
+// PeakResidentMB is the highest resident memory of any process. It fails once that has exited.
+func PeakResidentMB(pid int) (float64, error) {
+	kb, err := procField(pid, "status", "VmHWM:")
 	return kb / 1024, err
 }
 
 // DiskReadMB is how much the process has read from disks, not counting the page cache.
 func (n *Node) DiskReadMB() (float64, error) {
-	bytes, err := n.procField("io", "\nread_bytes:")
+	bytes, err := procField(n.cmd.Process.Pid, "io", "\nread_bytes:")
 	return bytes / (1 << 20), err
 }
 
-func (n *Node) procField(file, label string) (float64, error) {
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", n.cmd.Process.Pid, file))
+func procField(pid int, file, label string) (float64, error) {
+	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
 	if err != nil {
 		return 0, err
 	}

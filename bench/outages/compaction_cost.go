@@ -140,10 +140,24 @@ func comparisonOfManyKeys(c *cluster) error {
 		return errors.Join(flushErr, err)
 	}
 	tool, start := c.tool("compare-replicas", "--topic", topic), time.Now()
-	if out, err := tool.Output(); err != nil || !bytes.Contains(out, []byte("1 equal")) {
-		return errors.Join(err, fmt.Errorf("compare-replicas printed: %s", out))
+	var out bytes.Buffer
+	tool.Stdout = &out
+	if err := tool.Start(); err != nil {
+		return err
+	}
+	// The usage that Wait returns would include the memory of this process at the fork.
+	var peak float64
+	for ; ; time.Sleep(50 * time.Millisecond) {
+		mb, err := beside.PeakResidentMB(tool.Process.Pid)
+		if err != nil { // the tool has exited
+			break
+		}
+		peak = mb
+	}
+	if err := tool.Wait(); err != nil || !bytes.Contains(out.Bytes(), []byte("1 equal")) {
+		return errors.Join(err, fmt.Errorf("compare-replicas printed: %s", &out))
 	}
 	c.report("time", "s", time.Since(start).Seconds())
-	c.report("peak memory", "MB", float64(tool.ProcessState.SysUsage().(*syscall.Rusage).Maxrss)/1024)
+	c.report("peak memory", "MB", peak)
 	return nil
 }
