@@ -23,6 +23,8 @@ type testLeader struct {
 	list     func(timestamp int64) (offset int64, err int16)
 	raw      []byte // if set, the body of every response
 	atEnd    bool   // the last Fetch found nothing new, so its response is delayed
+	// sessionID, if set, is the session that a full Fetch opens. Incremental ones then have nothing new.
+	sessionID int32
 }
 
 func (l *testLeader) Opened(env.Conn)        {}
@@ -62,7 +64,7 @@ func (l *testLeader) Message(c env.Conn, b *env.Buffer) {
 	send()
 }
 
-// respond opens no session, so every request lists the partition.
+// respond normally opens no session, so every request lists the partition.
 func (l *testLeader) respond(req protocol.Request) protocol.Response {
 	if _, ok := req.(*protocol.ListOffsetsRequest); ok {
 		p := protocol.NewListOffsetsResponseListOffsetsPartitionResponse()
@@ -71,9 +73,12 @@ func (l *testLeader) respond(req protocol.Request) protocol.Response {
 		resp.Topics = []protocol.ListOffsetsResponseListOffsetsTopicResponse{{Name: "t", Partitions: []protocol.ListOffsetsResponseListOffsetsPartitionResponse{p}}}
 		return resp
 	}
+	resp := protocol.NewFetchResponse()
+	if resp.SessionId = l.sessionID; req.(*protocol.FetchRequest).SessionEpoch > 0 {
+		return resp
+	}
 	d := l.fetch(&req.(*protocol.FetchRequest).Topics[0].Partitions[0])
 	l.atEnd = len(d.Records) == 0 && d.ErrorCode == 0 && d.DivergingEpoch.EndOffset < 0
-	resp := protocol.NewFetchResponse()
 	resp.Responses = []protocol.FetchResponseFetchableTopicResponse{{Topic: "t", TopicId: uuid.UUID{1, 1}, Partitions: []protocol.FetchResponsePartitionData{*d}}}
 	return resp
 }
@@ -148,6 +153,25 @@ func TestFollowerRetriesQuicklyOnUnknownLeaderEpoch(t *testing.T) {
 	}
 	w.sim.RunFor(700 * time.Millisecond)
 	w.expectLog(0, 5, 6)
+}
+
+// The follower skips a response of an earlier leader epoch, and a session sends each high watermark
+// only once.
+func TestSkippedHighWatermarkIsFetchedAgain(t *testing.T) {
+	l := &testLeader{}
+	w, p := ledBy(t, l)
+	l.sessionID = 7
+	l.fetch = func(*protocol.FetchRequestFetchPartition) *protocol.FetchResponsePartitionData {
+		return partitionData(5, 0)
+	}
+	for range 2 { // the first change interrupts the waiting fetch, and the second is too soon for that
+		change := metadata.NewPartitionChangeRecord()
+		change.TopicId, change.Leader = p.ID, 2
+		w.replay(change)
+		w.sim.RunFor(100 * time.Millisecond)
+	}
+	w.sim.RunFor(2 * time.Second)
+	w.expectLog(0, 5, 5)
 }
 
 // After an invalid response, the follower keeps its committed records and backs off. It resumes

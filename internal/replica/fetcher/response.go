@@ -25,6 +25,7 @@ func (f *fetcher) handleResponse(resp *protocol.FetchResponse, err error) {
 	if f.sessionID == 0 { // the leader did not open a session, or has closed it
 		f.endSession()
 	}
+	skipped := false
 	for i := range resp.Responses {
 		t := &resp.Responses[i]
 		for j := range t.Partitions {
@@ -35,8 +36,15 @@ func (f *fetcher) handleResponse(resp *protocol.FetchResponse, err error) {
 			if state != nil && state.leaderEpoch == state.sent.leaderEpoch {
 				f.markDirty(state)
 				f.handlePartition(state, data)
+			} else if state != nil {
+				skipped = true
 			}
 		}
+	}
+	// The session counts a skipped high watermark as sent, and an idle partition would never get it.
+	if skipped {
+		f.endSession()
+		f.sessionID = resp.SessionId // makes the leader free the old session
 	}
 }
 
