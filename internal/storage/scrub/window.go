@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// ChunkBytes is how much of a segment is read at once.
-	ChunkBytes = 256 << 10
+	// ChunkBytes is how much of a segment is read at once. Each read of the scrub may delay a request,
+	// so few large ones affect the p99 less than many small ones.
+	ChunkBytes = 1 << 20
 	// sectorBytes is the unit in which a chunk is read again after an I/O error.
 	sectorBytes = 4096
 	// maxBatchBytes keeps a damaged length field from pulling a whole segment into memory.
