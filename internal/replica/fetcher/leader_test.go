@@ -166,7 +166,7 @@ func TestSkippedHighWatermarkIsFetchedAgain(t *testing.T) {
 	}
 	for range 2 { // the first change interrupts the waiting fetch, and the second is too soon for that
 		change := metadata.NewPartitionChangeRecord()
-		change.TopicId, change.Leader = p.ID, 2
+		change.TopicId, change.PartitionId, change.Leader = p.ID, 0, 2
 		w.replay(change)
 		w.sim.RunFor(100 * time.Millisecond)
 	}
