@@ -160,6 +160,7 @@ func TestFollowerRetriesQuicklyOnUnknownLeaderEpoch(t *testing.T) {
 func TestSkippedHighWatermarkIsFetchedAgain(t *testing.T) {
 	l := &testLeader{}
 	w, p := ledBy(t, l)
+	w.sim.RunFor(200 * time.Millisecond) // into the middle of a fetch's wait
 	l.sessionID = 7
 	l.fetch = func(*protocol.FetchRequestFetchPartition) *protocol.FetchResponsePartitionData {
 		return partitionData(5, 0)
