@@ -321,3 +321,26 @@ func (r *clusterRun) completeReplicas(partition int32) (complete []*Member) {
 func (r *clusterRun) partitionName(partition int32) replica.TopicPartition {
 	return replica.TopicPartition{Topic: r.topic, Partition: partition}
 }
+
+// A partition with one replica stays in the recovery state after a crash. That does not make its
+// later elections unclean.
+func TestCleanRestartOfTheOnlyReplicaIsNoUncleanElection(t *testing.T) {
+	var trace strings.Builder
+	c, err := NewClusterOf(1, envsim.Options{Trace: &trace}, Layout{Controllers: 1, Brokers: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &tableRun{workloadRun: &workloadRun{Cluster: c}, t: t}
+	r.must(c.StartAll())
+	r.must(c.createTopic(workloadTopic, 1, 1))
+	m := r.broker(1)
+	r.awaitInSync()
+	r.Kill(m)
+	r.Restart(m)
+	r.RunFor(5 * time.Second)
+	r.whileDown(m, func() {})
+	r.awaitInSync()
+	if !strings.Contains(trace.String(), "most complete logs") || strings.Contains(trace.String(), "Elected leaders uncleanly") {
+		t.Error("want one election by comparison, and no warning of an unclean one")
+	}
+}

@@ -234,8 +234,9 @@ func (ld *loader) listFiles() error {
 		base, isLog := layout.ParseOffsetName(name, layout.LogSuffix)
 		_, _, isJournalMarker := layout.ParseJournalMarker(name)
 		switch {
-		case isJournalMarker: // its journal has been replayed, so the removal need not be durable
-			if err := l.fsys.Remove(l.path(name)); err != nil {
+		case isJournalMarker: // its journal has been replayed; the fsync keeps it out of a later stray log
+			l.dirChanges++
+			if err := errors.Join(l.fsys.Remove(l.path(name)), l.syncDir()); err != nil {
 				return fmt.Errorf("remove %s: %w", name, err)
 			}
 		case (strings.HasSuffix(name, layout.DeletedSuffix) || strings.HasSuffix(name, layout.TruncatedSuffix)) && !ld.opts.Clean:

@@ -191,6 +191,7 @@ var otherSyncs = map[string]string{
 	"Volume.writeBallast Sync":               "the ballast holds no data; the sync only makes the file system allocate it",
 	"Volume.writeBallast SyncDir":            "a ballast that a crash removes is written again",
 	"Segment.undoWrite Sync":                 "no history fills its disk",
+	"loader.listFiles syncDir":               "a marker that a crash brings back has no entries; it is only litter in a stray log",
 	"Log.MoveTo SyncDir":                     "a log whose deletion comes undone is deleted again when the metadata says so",
 	"loader.dropAfterTruncated syncDir":      "only a log that may not have gaps needs it, and that of the histories may",
 	"loader.rebuild SyncIndexes":             "TestCrashWhileIndexesAreRebuilt needs it",

@@ -61,6 +61,8 @@ func (m *Manager) ReportUncleanElections(batch []metadata.Versioned) (recovering
 			delete(m.reports.bestOfAll, tp)
 			compared = append(compared, t.partitionName(r.PartitionId))
 			comparedLeaders = append(comparedLeaders, r.Leader)
+		case len(p.Replicas) == 1 && r.LeaderRecoveryState != registration.Recovering:
+			// No follower joins to end an earlier recovery, so the state outlasts clean elections.
 		default:
 			partitions = append(partitions, t.partitionName(r.PartitionId))
 			leaders = append(leaders, r.Leader)

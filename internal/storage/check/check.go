@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/journal"
 	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/space"
 )
 
 // Finding is one irregularity in a file.
@@ -154,7 +155,7 @@ func (c *checker) checkTopFile(name string) {
 		if epoch, _, err := checkpoint.ReadCleanShutdown(c.fsys, c.dir); !c.reportIfError(path, err) && epoch < -1 {
 			c.problem(path, -1, "has the invalid broker epoch %d", epoch)
 		}
-	case layout.LockFile:
+	case layout.LockFile, space.BallastFile:
 	case layout.JournalFile:
 		c.checkJournal(path)
 	case layout.RecoveryPointCheckpoint, layout.HighWatermarkCheckpoint, layout.LogStartCheckpoint, layout.CleanerCheckpoint:

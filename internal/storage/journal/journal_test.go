@@ -222,3 +222,23 @@ func watchMemory() (stop func() uint64) {
 	}()
 	return func() uint64 { close(done); return <-result }
 }
+
+// The journal cannot tell a log from a copy of its directory, so both get the entries.
+func TestACopiedLogIsReplayedToo(t *testing.T) {
+	simulated(t, func(f *fixture, e *heldEnv, disk sim.Disk) {
+		f.commits(3)
+		f.must(e.FS().Mkdir("/d/z-0", 0o755))
+		files, err := e.FS().ReadDir("/d/t-0")
+		f.must(err)
+		for _, file := range files {
+			f.must(disk.WriteFile("/d/z-0/"+file.Name(), nil, 0o644))
+		}
+		r, err := Replay(e, "/d", directoryID)
+		f.must(err)
+		for _, dir := range []string{"/d/t-0/", "/d/z-0/"} {
+			if got, _ := disk.ReadFile(dir + layout.OffsetName(0, layout.LogSuffix)); string(got) != "xxx" || !strings.Contains(r.Problem, "copy") {
+				t.Errorf("%s has %q, and the problem is %q", dir, got, r.Problem)
+			}
+		}
+	})
+}

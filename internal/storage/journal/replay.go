@@ -28,7 +28,7 @@ func Replay(e env.Env, dir string, directoryID uuid.UUID) (Report, error) {
 		return Report{}, err
 	}
 	defer p.close()
-	if err = p.each(p.collect); err == nil {
+	if err = p.each(p.admitting(p.collect)); err == nil {
 		err = p.writeAll()
 	}
 	if err == nil {
@@ -49,10 +49,7 @@ func Inspect(fsys env.FS, dir string, directoryID uuid.UUID) (Report, error) {
 		return Report{}, err
 	}
 	defer p.close()
-	err = p.each(func(e entry) error {
-		_, err := p.admit(e)
-		return err
-	})
+	err = p.each(p.admitting(func(*target, entry) error { return nil }))
 	return p.Report, err
 }
 
@@ -60,8 +57,8 @@ func Inspect(fsys env.FS, dir string, directoryID uuid.UUID) (Report, error) {
 type replay struct {
 	*reader
 	fsys     env.FS
-	targets  map[uint64]*target // by token
-	touched  []*target          // those with entries, in the order of their first
+	targets  map[uint64][]*target // by token; several if someone has copied a log's directory
+	touched  []*target            // those with entries, in the order of their first
 	buffered int
 }
 
@@ -80,7 +77,7 @@ func newReplay(fsys env.FS, dir string, directoryID uuid.UUID) (*replay, error) 
 	if err != nil {
 		return nil, err
 	}
-	p := &replay{reader: r, fsys: fsys, targets: map[uint64]*target{}}
+	p := &replay{reader: r, fsys: fsys, targets: map[uint64][]*target{}}
 	if len(r.laps) > 0 {
 		if err := p.findMarkers(dir); err != nil {
 			r.close()
@@ -110,27 +107,40 @@ func (p *replay) findMarkers(dir string) error {
 				continue
 			}
 			path := filepath.Join(dir, subdir.Name(), layout.OffsetName(base, layout.LogSuffix))
-			if other := p.targets[token]; other != nil {
-				p.Problem = fmt.Sprintf("its entries for %s also fit %s, which may be a copy", other.path, path)
+			if others := p.targets[token]; len(others) > 0 {
+				p.Problem = fmt.Sprintf("its entries for %s also fit %s, which may be a copy", others[0].path, path)
 			}
-			p.targets[token] = &target{path: path}
+			p.targets[token] = append(p.targets[token], &target{path: path})
 		}
 	}
 	return nil
 }
 
-// admit returns the segment of an entry, or nil if the entry is revoked or cannot be applied.
-func (p *replay) admit(e entry) (*target, error) {
-	t := p.targets[e.token]
-	if t == nil {
-		return nil, nil
+// admitting returns a function that calls apply for each segment that an entry fits. A revoked entry
+// has none.
+func (p *replay) admitting(apply func(*target, entry) error) func(entry) error {
+	return func(e entry) error {
+		for _, t := range p.targets[e.token] {
+			fits, err := p.admit(t, e)
+			if fits {
+				err = apply(t, e)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
 	}
+}
+
+// admit reports whether an entry continues a segment, and counts it if so.
+func (p *replay) admit(t *target, e entry) (fits bool, _ error) {
 	if !t.touched {
 		switch info, err := p.fsys.Stat(t.path); {
 		case errors.Is(err, fs.ErrNotExist):
 			t.size = -1
 		case err != nil:
-			return nil, err
+			return false, err
 		default:
 			t.size, p.touched = info.Size(), append(p.touched, t)
 			p.Logs++
@@ -141,20 +151,16 @@ func (p *replay) admit(e entry) (*target, error) {
 		if p.Problem == "" {
 			p.Problem = fmt.Sprintf("it continues %s at position %d, but that file is shorter or missing", t.path, e.position)
 		}
-		return nil, nil
+		return false, nil
 	}
 	t.size = max(t.size, e.position+int64(len(e.data)))
 	p.Replayed++
 	p.Bytes += int64(len(e.data))
-	return t, nil
+	return true, nil
 }
 
 // collect adds an entry to its segment's run.
-func (p *replay) collect(e entry) error {
-	t, err := p.admit(e)
-	if t == nil {
-		return err
-	}
+func (p *replay) collect(t *target, e entry) error {
 	if e.position != t.position+int64(len(t.run)) {
 		if err := p.write(t); err != nil {
 			return err
