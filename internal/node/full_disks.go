@@ -1,16 +1,16 @@
 package node
 
 import (
-	"strings"
-
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // replicasOnFullDisks returns the replicas that would refuse producers as leaders, because their log
-// directory is full. Internal topics are left out, since their writes go on. It waits for no disk.
+// directory is full. The coordinators' topics are left out, since their writes go on. It waits for no
+// disk.
 func (n *Node) replicasOnFullDisks() (replicas []protocol.PartitionID) {
 	if active, _ := n.conditions.Count(condition.DiskFull); active == 0 {
 		return nil
@@ -27,7 +27,7 @@ func (n *Node) replicasOnFullDisks() (replicas []protocol.PartitionID) {
 	for _, log := range n.logs.CurrentLogs() {
 		tp := log.TopicPartition()
 		dir, _ := n.logs.DirectoryOf(tp)
-		if t := topics.ByName(tp.Topic); t != nil && full[dir] && !strings.HasPrefix(tp.Topic, "__") {
+		if t := topics.ByName(tp.Topic); t != nil && full[dir] && !storage.HoldsClusterState(tp.Topic) {
 			replicas = append(replicas, protocol.PartitionID{TopicID: t.ID, Partition: tp.Partition})
 		}
 	}

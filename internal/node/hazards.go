@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
@@ -53,7 +54,7 @@ func (p *hazardPublisher) findStrays() {
 	for _, dir := range p.n.cfg.LogDirs {
 		entries, _ := p.n.env.FS().ReadDir(dir) // a failed directory is reported as offline
 		subject := condition.Subject{Directory: dir}
-		if strays := layout.Strays(entries); len(strays) > 0 {
+		if strays := slices.DeleteFunc(layout.Strays(entries), p.n.logs.IsSetAside); len(strays) > 0 {
 			// The names are left out, because a viewer may lack access to their topics.
 			p.n.conditions.Raise(condition.StrayLog, subject, fmt.Sprintf("stray logs: %d", len(strays)))
 			found = true

@@ -110,6 +110,8 @@ func (p *Partition) StartOver(leaderEpoch int32, reason string) error {
 		slices.Contains(p.state.ISR, p.m.cfg.NodeID) {
 		return ErrNotFollowing
 	}
+	p.m.startOverMu.Lock()
+	defer p.m.startOverMu.Unlock()
 	if err := p.checkSpaceToStartOver(p.log); err != nil {
 		p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), err.Error())
 		return err
@@ -134,15 +136,15 @@ func (p *Partition) StartOver(leaderEpoch int32, reason string) error {
 }
 
 // CheckSpaceToStartOver returns an error if a new copy beside the old log would fill the disk, which
-// would stop the producers of all its partitions. The size of the old log stands for that of the copy.
+// would stop the producers of all its partitions.
 func (p *Partition) CheckSpaceToStartOver() error { return p.checkSpaceToStartOver(p.Log()) }
 
 func (p *Partition) checkSpaceToStartOver(log Log) error {
-	if log == nil || log.HasSpaceForCopy() || p.m.logs.HasSetAside(p.ID, p.Index) { // the copy replaces an unfinished one
+	if log == nil || p.m.logs.HasSpaceToStartOver(log) {
 		return nil
 	}
 	return fmt.Errorf("the log must be copied again, but its disk lacks the space for a second copy of %s; "+
-		"free space, or remove that directory while the broker is down", log.Dir())
+		"let the other copies finish, free space, or remove that directory while the broker is down", log.Dir())
 }
 
 // checkRecopy runs after each change of the partition's state. Once a replica that has started over

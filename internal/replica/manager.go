@@ -144,6 +144,8 @@ type Manager struct {
 	// movesMu serializes client requests that start or cancel a move between log directories. It is
 	// taken before mu.
 	movesMu sync.Mutex
+	// startOverMu keeps two partitions from counting on the same free space for their new copies.
+	startOverMu sync.Mutex
 
 	mu     sync.RWMutex
 	byName map[string]*topic

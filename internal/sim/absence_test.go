@@ -121,9 +121,9 @@ func (r *tableRun) put(a *actor, key, value string, transactional bool) {
 	batch, err := b.Build()
 	a.fail(err)
 	req.TopicData = []protocol.ProduceRequestTopicProduceData{
-		{Name: workloadTopic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}}},
+		{Name: r.topicName(), PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}}},
 	}
-	_, err = retry(a, a.leader(workloadTopic, 0), 9, req, func(r *protocol.ProduceResponse) int16 {
+	_, err = retry(a, a.leader(r.topicName(), 0), 9, req, func(r *protocol.ProduceResponse) int16 {
 		return r.Responses[0].PartitionResponses[0].ErrorCode
 	})
 	if transactional && errors.Is(err, kerr.OutOfOrderSequenceNumber) {
@@ -425,6 +425,33 @@ func TestCopyWaitsForSpace(t *testing.T) {
 	r.awaitInSync()
 	r.must(r.compareTables())
 	r.raised(condition.RecopyingReplica)
+}
+
+// Space for one copy at a time is enough for two partitions, and the disk never counts as full.
+func TestCopiesTakeTurnsOnASmallDisk(t *testing.T) {
+	configs := slices.Concat(eagerCompaction[:3], []string{"min.cleanable.dirty.ratio=0"})
+	r := newDiskRun(t, 1, configs, "ottla.compaction.hold.ms=0", "log.segment.delete.delay.ms=10", "log.dirs="+firstDir)
+	r.must(r.createTopic("second", 1, 3, configs...))
+	r.RunFor(6 * time.Second) // the ballast is written
+	away := r.broker(3)
+	forBoth := func(step func()) {
+		for _, r.topic = range []string{"second", workloadTopic} {
+			step()
+		}
+	}
+	forBoth(func() { r.do(func(a *actor) { r.put(a, "large", strings.Repeat("x", testReserve/2), false) }) })
+	r.must(r.Shutdown(away))
+	forBoth(func() {
+		r.do(func(a *actor) { r.put(a, "key", "", false) })
+		r.traffic(3 * time.Second)
+	})
+	r.Restart(away)
+	r.leaveFree(testReserve*7/4, away)
+	r.RunFor(10 * time.Second)
+	forBoth(func() { r.must(r.compareTables()) })
+	if copies, full := r.raised(condition.RecopyingReplica), r.raised(condition.DiskFull); copies != 2 || full > 0 {
+		t.Errorf("%d copies, want 2; the disk was full %d times", copies, full)
+	}
 }
 
 // A leader that sends no notices stands for Kafka. The follower sees the gaps, and starts over.

@@ -9,12 +9,9 @@ import (
 // usable.
 var ErrDiskFull = space.ErrFull
 
-// HasSpaceForCopy reports whether a second log of this size would leave the disk's reserve free.
-func (l *Log) HasSpaceForCopy() bool { return l.space.Fits(l.Size()) }
-
-// holdsClusterState reports whether a topic is needed to consume, to end transactions or to free
+// HoldsClusterState reports whether a topic is needed to consume, to end transactions or to free
 // space. Such a topic may use the disk's reserve.
-func holdsClusterState(topic string) bool {
+func HoldsClusterState(topic string) bool {
 	switch topic {
 	case "__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata":
 		return true
@@ -28,7 +25,7 @@ func (l *Log) admit(b []byte, p space.Priority) error {
 	if l.space.Admit(p) == nil {
 		return nil
 	}
-	if !holdsClusterState(l.tp.Topic) {
+	if !HoldsClusterState(l.tp.Topic) {
 		for ; len(b) > 0; b = b[record.Batch(b).Length():] {
 			if batch := record.Batch(b); batch.IsLegacy() || !batch.IsControl() {
 				return ErrDiskFull

@@ -101,7 +101,7 @@ func (m *Manager) electLeader(topic string, id int32, electionType election.Type
 	}
 	builder := m.newBuilder(p, t, id)
 	builder.Election = electionType
-	// An operator's request ends the probation of a broker that was demoted.
+	// An operator's request overrides the probation of a broker that was demoted.
 	builder.LastResorts = slices.DeleteFunc(builder.LastResorts, func(broker int32) bool {
 		return !m.health.isDemoted(broker) && !m.health.handsOver(broker, t.ID, id)
 	})
@@ -113,6 +113,10 @@ func (m *Manager) electLeader(topic string, id int32, electionType election.Type
 	case changed:
 		summary.add(t, p, record)
 		return record, nil
+	case electionType == election.Preferred && slices.Contains(builder.LastResorts, p.Replicas[0]):
+		return record, operation.Rejectf(kerr.PreferredLeaderNotAvailable,
+			"partition %s: preferred leader %d is demoted, out of disk space or damaged; run ottla explain problems",
+			t.partitionName(id), p.Replicas[0])
 	case electionType == election.Preferred:
 		return record, operation.Rejectf(kerr.PreferredLeaderNotAvailable,
 			"partition %s: preferred leader %d is offline or not in the ISR; retry when it has caught up",

@@ -52,6 +52,7 @@ type job struct {
 	backoff      time.Duration
 	falseAlarm   bool   // the job only delays further reports
 	confirmed    bool   // the DamagedReplica condition is raised
+	problem      string // the damage that has confirmed the job
 	handedOver   bool   // the controller has been asked to move the leadership
 	startingOver bool   // the replica has asked its leader for a new copy
 	lastObstacle string // already logged
@@ -97,7 +98,7 @@ func (j *job) attempt() {
 	case !j.m.repairs && (!j.confirmed || j.report.IsClean() && j.indexProblem == ""):
 		j.m.remove(j)
 	case !j.m.repairs:
-		j.fail(errors.New("ottla.log.repair.enable is false"))
+		j.fail(fmt.Errorf("%s; ottla.log.repair.enable is false", j.problem))
 	case j.startingOver:
 		j.fail(errors.New("the replica must leave the ISR to be copied again; " +
 			"that needs an Ottla leader and more replicas in the ISR than min.insync.replicas"))
@@ -132,7 +133,7 @@ func (j *job) survey() (exists bool, err error) {
 // confirm makes the damage known. If records are lost, it asks for another leader.
 func (j *job) confirm(detail string, lostRecords bool) {
 	if !j.confirmed {
-		j.confirmed = true
+		j.confirmed, j.problem = true, detail
 		j.report.View.Segment.GapAccepted.Store(false) // it may be set from an earlier false alarm
 		j.log.SetDamaged(j.m.repairs)
 		j.m.Conditions.Raise(condition.DamagedReplica, j.subject(), detail)

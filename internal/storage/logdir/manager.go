@@ -145,7 +145,7 @@ type Manager struct {
 	// duplicates holds the logs whose partition already had a log in another directory at load
 	// time. They stay here until the metadata shows which to keep; see duplicates.go.
 	duplicates []*entry
-	setAside   map[setAsideKey]string // the paths of the logs that StartOver has set aside
+	setAside   map[setAsideKey]setAsideLog // the logs that StartOver has set aside
 }
 
 // entry is a log and its directory.
@@ -169,7 +169,7 @@ func OpenManager(e env.Env, o ManagerOptions) (*Manager, error) {
 		Stalls: stall.NewMonitor(e),
 		logs:   map[storage.TopicPartition]*entry{}, futures: map[storage.TopicPartition]*entry{},
 		preferred: map[storage.TopicPartition]string{}, dirtyEpochs: map[*storage.Log]struct{}{},
-		setAside: map[setAsideKey]string{},
+		setAside: map[setAsideKey]setAsideLog{},
 	}
 	m.setDynamic(o)
 	usable := 0

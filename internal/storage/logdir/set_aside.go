@@ -27,6 +27,40 @@ type setAsideKey struct {
 	partition int32
 }
 
+type setAsideLog struct {
+	path  string
+	bytes int64
+}
+
+// HasSpaceToStartOver reports whether a new copy of a log would leave the disk's reserve free, beside
+// the directory's unfinished copies. The size of each old log stands for that of its copy.
+func (m *Manager) HasSpaceToStartOver(l *storage.Log) bool {
+	if m.HasSetAside(l.TopicID(), l.TopicPartition().Partition) {
+		return true // the copy replaces an unfinished one
+	}
+	dir, needed := filepath.Dir(l.Dir()), l.Size()
+	m.mu.Lock()
+	for _, other := range m.setAside {
+		if filepath.Dir(other.path) == dir {
+			needed += other.bytes
+		}
+	}
+	m.mu.Unlock()
+	return m.opts.Space.Volume(dir).HasRoomFor(needed)
+}
+
+// IsSetAside reports whether a *-stray directory is a log that StartOver has set aside.
+func (m *Manager) IsSetAside(name string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, l := range m.setAside {
+		if filepath.Base(l.path) == name {
+			return true
+		}
+	}
+	return false
+}
+
 // StartOver replaces a partition's log by an empty one in the same log directory, and returns the
 // new log. It sets the old log aside until DeleteSetAside. If a log is already set aside, that one
 // stays, and the unfinished copy is deleted instead. The caller must ensure that the log is not in
@@ -59,7 +93,7 @@ func (m *Manager) moveAside(e *entry, reason string) error {
 	if m.HasSetAside(topicID, tp.Partition) {
 		path := filepath.Join(e.dir.Path, layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), layout.DeleteDirSuffix))
 		m.events.log(logDeleted, tp, reason, "dir", e.dir.Path, "bytes", e.log.Size())
-		m.removeLater(path)
+		defer m.removeLater(path) // on a full disk that is at once, so it must follow the rename
 		return e.log.MoveTo(path)
 	}
 	path := filepath.Join(e.dir.Path, layout.SetAsideDir(tp, topicID))
@@ -69,7 +103,7 @@ func (m *Manager) moveAside(e *entry, reason string) error {
 	m.events.log(logSetAside, tp, reason, "dir", path)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.setAside[setAsideKey{topicID, tp.Partition}] = path
+	m.setAside[setAsideKey{topicID, tp.Partition}] = setAsideLog{path, e.log.Size()}
 	return nil
 }
 
@@ -77,14 +111,14 @@ func (m *Manager) moveAside(e *entry, reason string) error {
 func (m *Manager) HasSetAside(topicID uuid.UUID, partition int32) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.setAside[setAsideKey{topicID, partition}] != ""
+	return m.setAside[setAsideKey{topicID, partition}].path != ""
 }
 
 // DeleteSetAside deletes the log that StartOver has set aside, if there is one.
 func (m *Manager) DeleteSetAside(tp storage.TopicPartition, topicID uuid.UUID, reason string) {
 	key := setAsideKey{topicID, tp.Partition}
 	m.mu.Lock()
-	path := m.setAside[key]
+	path := m.setAside[key].path
 	delete(m.setAside, key)
 	m.mu.Unlock()
 	if path == "" {
@@ -111,8 +145,8 @@ func (m *Manager) warnOfOrphanedSetAside() {
 	for _, e := range m.all() {
 		delete(orphans, setAsideKey{e.log.TopicID(), e.log.TopicPartition().Partition})
 	}
-	for _, path := range slices.Sorted(maps.Values(orphans)) {
-		m.env.Logger().Warn("A log that was set aside has no successor; remove it to free its space", "dir", path)
+	for _, l := range slices.SortedFunc(maps.Values(orphans), func(a, b setAsideLog) int { return strings.Compare(a.path, b.path) }) {
+		m.env.Logger().Warn("A log that was set aside has no successor; remove it to free its space", "dir", l.path)
 	}
 }
 
@@ -125,8 +159,15 @@ func (m *Manager) loadSetAside(path string) bool {
 	if !found || errors.Join(err, parseErr) != nil {
 		return false
 	}
+	l := setAsideLog{path: path}
+	files, _ := m.fsys.ReadDir(path) // the size is only an estimate
+	for _, f := range files {
+		if info, err := m.fsys.Stat(filepath.Join(path, f.Name())); err == nil && strings.HasSuffix(f.Name(), layout.LogSuffix) {
+			l.bytes += info.Size()
+		}
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.setAside[setAsideKey{topicID, int32(partition)}] = path
+	m.setAside[setAsideKey{topicID, int32(partition)}] = l
 	return true
 }

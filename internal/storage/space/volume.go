@@ -136,12 +136,6 @@ func (v *Volume) Admit(p Priority) error {
 	return nil
 }
 
-// Fits reports whether that many bytes would leave the reserve free. Like Admit, it has the volume
-// measured again soon.
-func (v *Volume) Fits(bytes int64) bool {
-	return v == nil || v.Admit(Produced) == nil && v.free()-bytes >= v.reserve.Load()
-}
-
 // charge counts bytes that were written or preallocated.
 func (v *Volume) charge(n int64) {
 	if v.written.Add(n) > v.checkAt.Load() {
