@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -51,6 +53,7 @@ type options struct {
 	stallTimeout time.Duration
 	downTimeout  time.Duration // how long a move waits for its target; also --stall-timeout
 	jsonFile     string
+	givenFlags   string // see journal.Flags
 	verbose      bool
 }
 
@@ -83,6 +86,11 @@ DescribeConfigs and AlterConfigs on the cluster and on the topics that move.`,
 				return err
 			}
 			adjust(&o)
+			if !signal.Ignored(syscall.SIGHUP) { // a lost terminal must not leave throttles behind, but nohup goes on
+				ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGHUP)
+				defer stop()
+				cmd.SetContext(ctx)
+			}
 			client, err := admin.Dial(cmd.Context(), s, cmd)
 			if err != nil {
 				return err
@@ -133,6 +141,13 @@ func (o *options) parse(cmd *cobra.Command) error {
 	}
 	o.Topics, o.ownThrottle = items(cmd, "topic"), command.Given(cmd, "throttle")
 	o.downTimeout = o.stallTimeout
+	for _, name := range []string{
+		"throttle", "batch-size", "stall-timeout", "tolerance", "max-disk-use", "allow-fewer-racks", "disable-rack-aware",
+	} {
+		if command.Given(cmd, name) {
+			o.givenFlags += fmt.Sprintf(" --%s=%s", name, cmd.Flags().Lookup(name).Value)
+		}
+	}
 	slices.Sort(o.Remove)
 	slices.Sort(o.Topics)
 	o.Remove, o.Topics = slices.Compact(o.Remove), slices.Compact(o.Topics)
@@ -206,7 +221,7 @@ func (r *run) start(ctx context.Context, execute, cancel bool) error {
 	case execute:
 		return r.execute(ctx, found)
 	case found.unfinished():
-		r.say("A rebalance is running, or was killed. To resume it: ottla rebalance%s --execute", found.Request)
+		r.say("A rebalance is running, or was killed. To resume it: %s", found.resumeCommand())
 	}
 	_, plan, err := r.propose(ctx, false)
 	if err == nil && len(plan.Moves) > 0 {

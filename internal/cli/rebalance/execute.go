@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -33,19 +34,24 @@ func (r *run) execute(ctx context.Context, found storedJournal) error {
 			return err
 		}
 		for _, b := range s.Brokers {
-			r.absent[b.ID] = b.Health != balance.Healthy
+			if b.Health != balance.Healthy {
+				r.absent[b.ID] = true
+			}
 		}
 	case found.Request.String() != r.request.String():
-		return fmt.Errorf("another rebalance is running, or was killed; resume it with `ottla rebalance%s --execute`, "+
-			"or end it with `ottla rebalance --cancel`", found.Request)
+		return fmt.Errorf("another rebalance is running, or was killed; resume it with `%s`, "+
+			"or end it with `ottla rebalance --cancel`", found.resumeCommand())
 	default:
 		r.say("Resuming the rebalance that was under way.")
+		for _, id := range found.Absent {
+			r.absent[id] = true
+		}
 	}
 	// An interrupt within the claim would leave a journal without an owner.
 	if err := r.claim(context.WithoutCancel(ctx), found); err != nil {
 		return err
 	}
-	r.journal.Request = &r.request
+	r.journal.Request, r.journal.Flags, r.journal.Absent = &r.request, r.givenFlags, slices.Sorted(maps.Keys(r.absent))
 	err := r.save(ctx)
 	if err == nil {
 		err = r.cordon(ctx)

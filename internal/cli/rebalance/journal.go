@@ -40,7 +40,11 @@ var errTakenOver = errors.New("another `ottla rebalance` has taken this run over
 // that it describes.
 type journal struct {
 	// Request is nil once the run has ended and only Settings of brokers that are down remain.
-	Request  *request       `json:"request,omitempty"`
+	Request *request `json:"request,omitempty"`
+	// Flags are the run's other flags, each after a space, for the command that resumes it.
+	Flags string `json:"flags,omitempty"`
+	// Absent are the brokers that were down or lagging when the run began. It does not wait for them.
+	Absent   []int32        `json:"absent,omitempty"`
 	Batch    []flight       `json:"batch,omitempty"`
 	Entries  []addedEntries `json:"entries,omitempty"`
 	Settings []savedSetting `json:"settings,omitempty"`
@@ -53,6 +57,15 @@ type storedJournal struct {
 }
 
 func (j *journal) unfinished() bool { return j.Request != nil }
+
+// resumeCommand returns the command that resumes an unfinished run as it was started.
+func (j *journal) resumeCommand() string {
+	command := "ottla rebalance" + j.Request.String() + " --execute"
+	for flag := range strings.FieldsSeq(j.Flags) {
+		command += " " + printable(flag)
+	}
+	return command
+}
 
 func (j *journal) encode() string {
 	var packed bytes.Buffer

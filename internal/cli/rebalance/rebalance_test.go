@@ -130,7 +130,7 @@ func TestInterruptCancelAndResume(t *testing.T) {
 
 	p = f.launch(stuck)
 	f.awaitMoving(1)
-	f.run("", 0, "To resume it: ottla rebalance --remove-brokers 2 --execute", "leaves alone 1 partition")
+	f.run("", 0, "To resume it: ottla rebalance --remove-brokers 2 --execute --throttle=1", "leaves alone 1 partition")
 	f.run("--execute", 1, "another rebalance is running")
 	f.run("--cancel", 0, "The rebalance is cancelled")
 	p.expect(1, "has taken this run over")

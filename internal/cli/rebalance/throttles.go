@@ -256,6 +256,12 @@ func (r *run) restoreBrokers(ctx context.Context) error {
 				r.warn("Broker %d keeps its %s, which was changed during the run.", ids[i], key)
 			}
 		}
+		for _, s := range r.journal.Settings {
+			if r.node(s.Broker) == nil {
+				r.warn("Broker %d is no longer registered, so its %s stays. If that id returns, change it with `ottla configs`.",
+					s.Broker, s.Key)
+			}
+		}
 		r.journal.Settings = slices.DeleteFunc(r.journal.Settings, func(s savedSetting) bool {
 			return r.node(s.Broker) == nil || r.up(s.Broker)
 		})

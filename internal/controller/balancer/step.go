@@ -250,6 +250,9 @@ func (b *Balancer) show(v *view) {
 			problem = s.Paused
 		}
 		_, s.Restricted = v.goals()
+		if problem == "" && len(v.overfull) > 0 && hasUnfinishedRebalance(v.img) {
+			problem = "a disk is filling, but a run of ottla rebalance is unfinished; if that was killed, resume or cancel it"
+		}
 	}
 	if p := b.term.plan; p != nil {
 		s.Blocked, s.Planned = p.blocked, len(p.moves)
