@@ -13,6 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/env"
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
@@ -352,6 +353,13 @@ func TestRemovalsAboveAnOldHighWatermark(t *testing.T) {
 		leader, away, other := r.roles()
 		r.missDeletion(away)
 		r.must(r.configure(away, "ottla.compaction.coordination.enable=true"))
+		if notices { // the follower then sees no reason of its own to start over
+			_, err := r.request(leader, &protocol.IncrementalAlterConfigsRequest{Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
+				ResourceType: image.ResourceTopic, ResourceName: workloadTopic,
+				Configs: []protocol.IncrementalAlterConfigsRequestAlterableConfig{{Name: "delete.retention.ms", Value: new("3600000")}},
+			}}}, 1)
+			r.must(err)
+		}
 		r.Kill(other)
 		r.await("the ISR shrinks", func() bool { return len(r.newestImage().Topics.Partition(workloadTopic, 0).ISR) == 1 })
 		r.Kill(leader)
