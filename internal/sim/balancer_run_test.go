@@ -178,14 +178,15 @@ func (r *balancerRun) staysStill(d time.Duration) bool {
 	return !r.RunUntil(d, func() bool { return r.version() != before })
 }
 
-// awaitStill waits until nothing has moved for 12 intervals.
+// awaitStill waits until nothing has moved for 12 intervals, and the ledger has no moves. A move between
+// directories may first wait for the timeout of a request on a half-open connection.
 func (r *balancerRun) awaitStill() {
 	r.t.Helper()
-	for deadline := r.Now() + 3*time.Minute; !r.staysStill(6*time.Second) || len(r.copying()) > 0; {
+	hasMoves := func() bool { return len(r.copying())+len(moves.Read(r.image()).Moves) > 0 }
+	for deadline := r.Now() + 3*time.Minute; !r.staysStill(6*time.Second) || hasMoves(); {
 		r.must(r.broken())
 		r.expect(r.Now() < deadline, "moves stop")
 	}
-	r.expect(len(moves.Read(r.image()).Moves) == 0, "the ledger has no moves")
 }
 
 func (r *balancerRun) running() *Member {
