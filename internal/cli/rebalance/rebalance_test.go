@@ -65,7 +65,7 @@ func TestGrowShrinkAndChangeTheFactor(t *testing.T) {
 		"--topic orders --replication-factor 4":                             "too few brokers",
 		"--topic orders --replication-factor 2000000000":                    "too few brokers",
 		"--topic orders --replication-factor 1":                             "below min.insync.replicas, which is 2",
-		"--topic orders,order.* --replication-factor 2":                     "topic order.* does not exist",
+		"--topic orders,order.* --replication-factor 2":                     "the cluster has no topic order.*",
 		"--topic __consumer_offsets --replication-factor 3 --throttle 0":    "--throttle must be",
 		"--write-json " + file + "/x --topic orders --replication-factor 2": "write the plan",
 	} {

@@ -326,7 +326,7 @@ func (r *run) checkRequest(s *survey) error {
 	}
 	for _, name := range r.Topics {
 		if _, ok := s.topicIDs[name]; !ok {
-			return fmt.Errorf("topic %s does not exist", printable(name))
+			return fmt.Errorf("the cluster has no topic %s", printable(name))
 		}
 	}
 	switch {
