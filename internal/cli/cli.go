@@ -17,7 +17,12 @@ import (
 // Main runs the command that args names, args[0] being the name of the program, and returns the exit code:
 // 0 for success, 1 for everything else, as Kafka's tools do.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	// A lost terminal must not leave the throttles of a rebalance behind. Under nohup, the run goes on.
+	if len(args) > 1 && args[1] == "rebalance" && !signal.Ignored(syscall.SIGHUP) {
+		signals = append(signals, syscall.SIGHUP)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), signals...)
 	defer stop()
 	// The first signal asks the tool to finish, a second one ends the process.
 	context.AfterFunc(ctx, stop)

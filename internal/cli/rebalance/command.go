@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -86,11 +84,6 @@ DescribeConfigs and AlterConfigs on the cluster and on the topics that move.`,
 				return err
 			}
 			adjust(&o)
-			if !signal.Ignored(syscall.SIGHUP) { // a lost terminal must not leave throttles behind, but nohup goes on
-				ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGHUP)
-				defer stop()
-				cmd.SetContext(ctx)
-			}
 			client, err := admin.Dial(cmd.Context(), s, cmd)
 			if err != nil {
 				return err
