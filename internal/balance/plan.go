@@ -43,7 +43,7 @@ func Plan(c *Cluster, o Options) *Result {
 			break
 		}
 	}
-	r.Moves, r.Blocked = m.moves(), m.blocked()
+	r.Moves, r.Blocked, r.Cramped = m.moves(), m.blocked(), m.cramped()
 	r.After = m.loads(m.leaderAfter)
 	return r
 }

@@ -82,6 +82,35 @@ func TestAFullVolumeIsRelievedWithRoomToGrow(t *testing.T) {
 	expect(t, "replicas", column(plan.After, replicaCounts), "[11 29]")
 }
 
+func TestBrokersWithoutRoomAreNamed(t *testing.T) {
+	for _, x := range []struct {
+		capacity, used int64
+		replicas       string
+		cramped        string
+	}{
+		{100 * gb, 0, "[20 20]", "[]"},
+		{100 * gb, 75 * gb, "[35 5]", "[2]"},
+		{100 * gb, 90 * gb, "[40 0]", "[2]"},
+		{gb / 2, 0, "[40 0]", "[2]"},
+	} {
+		c := &Cluster{Brokers: newBrokers(100*gb, "", "")}
+		c.Brokers[1].Dirs[0].Capacity, c.Brokers[1].Dirs[0].Used = x.capacity, x.used
+		c.addTopic(on(40, 1), sized(gb))
+		plan := Plan(c.measure(), Defaults())
+		expect(t, "replicas", column(plan.After, replicaCounts), x.replicas)
+		expect(t, "cramped", plan.Cramped, x.cramped)
+	}
+}
+
+func TestTheControllersOwnSpreadOfATopicIsLeftAlone(t *testing.T) {
+	c := &Cluster{Brokers: newBrokers(0, make([]string, 13)...)}
+	for first := range int32(13) {
+		a, b := []int32{first%13 + 1, (first+1)%13 + 1, (first+2)%13 + 1}, (first+3)%13+1
+		c.addTopic([][]int32{a, {a[1], a[2], b}}, sized(gb))
+	}
+	expect(t, "bytes", Plan(c, Defaults()).Bytes(), "0")
+}
+
 func TestDriftWithinTheToleranceMovesNothing(t *testing.T) {
 	c := &Cluster{Brokers: newBrokers(0, "", "")}
 	c.addTopic(slices.Concat(on(100, 1), on(100, 2)), sized(gb))

@@ -9,6 +9,8 @@ type Result struct {
 	// Blocked lists the partitions that a drain or a new factor must change and cannot, by topic and
 	// partition. Moves is safe to carry out all the same.
 	Blocked []Blocked
+	// Cramped lists the brokers that would get more logs if their volumes had room, by ID.
+	Cramped []int32
 	// Before and After have one entry for each broker, by ID.
 	Before, After []Load
 }

@@ -132,6 +132,29 @@ func (m *model) space() []float64 {
 	return space
 }
 
+// cramped returns the members whose share is bounded by their space, and the empty ones that have no
+// room for even the smallest log.
+func (m *model) cramped() (ids []int32) {
+	var smallest *part
+	for i := range m.parts {
+		if p := &m.parts[i]; p.movable && p.size > 0 && (smallest == nil || p.size < smallest.size) {
+			smallest = p
+		}
+	}
+	if smallest == nil {
+		return nil
+	}
+	m.pursue(GoalBytes, func() {
+		for b, space := range m.space() {
+			_, fits := m.place(smallest, int32(b), m.slotsOf(smallest)[0].dir)
+			if m.brokers[b].member && (m.bytes.share[b] >= space || m.bytes.load[b] == 0 && !fits) {
+				ids = append(ids, m.brokers[b].ID)
+			}
+		}
+	})
+	return ids
+}
+
 // factorOnMembers is the number of p's replicas that the members hold once the plan is done.
 func (m *model) factorOnMembers(t *topic, p *part) int {
 	n := int(p.count)

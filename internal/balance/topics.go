@@ -29,9 +29,9 @@ func (m *model) spreadTopics() {
 		}
 		m.enter(t)
 		givers, takers = givers[:0], takers[:0]
+		least := t.leastSlack()
 		for _, b := range members {
-			// The slack is a replica and a half at least, since byte moves need that much freedom.
-			switch excess, slack := m.topicExcess(t, b), max(1.5, 2*m.Tolerance*m.topicShare(t, b)); {
+			switch excess, slack := m.topicExcess(t, b), max(least, 2*m.Tolerance*m.topicShare(t, b)); {
 			case excess > slack:
 				givers = append(givers, b)
 			case excess < -slack:
@@ -49,6 +49,13 @@ func (m *model) spreadTopics() {
 		clear(m.inTopic) // wishes have counted on other brokers
 	}
 	m.grant(wishes)
+}
+
+// leastSlack is the number of replicas by which a broker may always miss its share of t. Byte moves
+// need 1.5. The controller's own placement differs by nearly the replication factor, because the
+// replicas of successive partitions overlap, and correcting that is not worth the copies.
+func (t *topic) leastSlack() float64 {
+	return max(1.5, float64(t.replicas)/float64(t.end-t.first)-0.75)
 }
 
 // spreadTopic makes the harmless moves of t, or with wishes notes the others and counts them as made.
