@@ -114,8 +114,22 @@ func (r *run) resumeBatch(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	r.meter.resume(r.journal.Batch)
-	_, err = r.finishBatch(ctx)
+	batch := r.journal.Batch
+	r.meter.resume(batch)
+	if _, err := r.finishBatch(ctx); err != nil {
+		return err
+	}
+	return r.countArrivals(ctx, batch)
+}
+
+// countArrivals adds the reassignments of a resumed batch that have ended as planned to the run's total.
+func (r *run) countArrivals(ctx context.Context, batch []flight) error {
+	now, err := r.assignments(ctx, nil, partitionsOf(batch))
+	for _, f := range batch {
+		if !slices.Equal(f.From, f.To) && slices.Equal(now[f.partition].Replicas, f.To) {
+			r.meter.arrived(&f)
+		}
+	}
 	return err
 }
 
@@ -136,7 +150,7 @@ func (r *run) finishBatch(ctx context.Context) (abandoned map[partition]bool, er
 }
 
 // assignments returns the partitions of the moves' topics, unless a topic has been replaced by another
-// of its name since the survey.
+// of its name since the survey, which may be nil.
 func (r *run) assignments(ctx context.Context, s *survey, of []partition) (map[partition]kmsg.MetadataResponseTopicPartition,
 	error) {
 	found := map[partition]kmsg.MetadataResponseTopicPartition{}
@@ -144,7 +158,7 @@ func (r *run) assignments(ctx context.Context, s *survey, of []partition) (map[p
 		topics, err := r.metadata(ctx, slices.AppendSeq([]string{}, maps.Keys(byTopic(of))))
 		for _, t := range topics {
 			for _, p := range t.Partitions {
-				if t.TopicID == s.topicIDs[*t.Topic] {
+				if s == nil || t.TopicID == s.topicIDs[*t.Topic] {
 					found[partition{*t.Topic, p.Partition}] = p
 				}
 			}
@@ -319,7 +333,7 @@ func (r *run) verify(ctx context.Context, s *survey, batch []flight) error {
 		switch p, exists := now[f.partition]; {
 		case !exists:
 		case slices.Equal(p.Replicas, f.To):
-			r.meter.changed, r.meter.copied = r.meter.changed+1, r.meter.copied+f.bytes()
+			r.meter.arrived(&f)
 		default:
 			r.pinned[f.partition] = true
 			r.warn("The move of %s was cancelled or replaced by somebody else, so this run leaves it alone.", f.partition)

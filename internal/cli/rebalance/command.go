@@ -226,15 +226,21 @@ func (r *run) start(ctx context.Context, execute, cancel bool) error {
 // propose surveys the cluster, plans, and prints the plan. It fails if the request cannot be met.
 func (r *run) propose(ctx context.Context, toExecute bool) (*survey, *balance.Result, error) {
 	s, err := r.survey(ctx)
-	if err != nil {
-		return nil, nil, err
+	if err == nil {
+		err = r.checkRequest(s)
 	}
-	if err := r.checkRequest(s); err != nil {
+	if err == nil && toExecute {
+		s, err = r.awaitLaggards(ctx, s)
+	}
+	if err != nil {
 		return nil, nil, err
 	}
 	plan := r.plan(s, balance.AllGoals)
 	if len(plan.Blocked) > 0 {
 		return nil, nil, r.blockedError(s, plan.Blocked)
+	}
+	if err := r.checkRoom(plan); err != nil {
+		return nil, nil, err
 	}
 	if toExecute {
 		if err := r.checkTopicRights(s, plan.Moves); err != nil {

@@ -145,6 +145,39 @@ func (r *run) planAgain(ctx context.Context, goals balance.Goals) (*survey, *bal
 	}
 }
 
+// awaitLaggards surveys the cluster until the brokers that stay are in sync, for up to --stall-timeout.
+// A plan made right after a broker's restart would leave out all of its partitions.
+func (r *run) awaitLaggards(ctx context.Context, s *survey) (*survey, error) {
+	deadline, told := time.Now().Add(r.stallTimeout), false
+	for pause := minPoll; len(r.laggards(s)) > 0 && time.Now().Before(deadline); pause = min(2*pause, 2*maxPoll) {
+		if !told {
+			told = true
+			r.warn("Waiting up to %v for %s to catch up.", r.stallTimeout, brokerNames(r.laggards(s)))
+		}
+		err := sleep(ctx, pause)
+		if err == nil {
+			s, err = r.survey(ctx)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	for _, id := range r.laggards(s) {
+		r.absent[id] = true
+	}
+	return s, nil
+}
+
+// laggards returns the running brokers that stay, have a replica out of sync, and are still waited for.
+func (r *run) laggards(s *survey) (ids []int32) {
+	for _, b := range s.Brokers {
+		if s.outOfSync[b.ID] > 0 && !b.Drain && !r.absent[b.ID] {
+			ids = append(ids, b.ID)
+		}
+	}
+	return ids
+}
+
 // awaited returns the brokers that are down or lagging, and that the run has not given up on.
 func (r *run) awaited(s *survey) (ids []int32) {
 	for _, b := range s.Brokers {
@@ -166,10 +199,8 @@ func (r *run) obstacle(s *survey, plan *balance.Result, down []int32) (what stri
 		what = "other reassignments to leave " + brokerNames(occupied)
 		fatal = fmt.Errorf("another reassignment has yet to take replicas off %s; repeat the command when it has ended",
 			brokerNames(occupied))
-	case s.lagging > 0 && !slices.ContainsFunc(s.Brokers, func(b balance.Broker) bool {
-		return b.Health == balance.Sick && r.absent[b.ID]
-	}):
-		what = "replicas to catch up"
+	case len(r.laggards(s)) > 0:
+		what = brokerNames(r.laggards(s)) + " to catch up"
 	}
 	if len(down) > 0 {
 		what = brokerNames(down) + " to come back"
@@ -318,7 +349,7 @@ func (r *run) printResult(s *survey, last *balance.Result) error {
 	if r.meter.changed > 0 {
 		r.say("")
 		r.printLoads(s, last.Before, last.Before)
-		r.printNotes(s)
+		r.printNotes(s, last)
 		r.say("Done: changed %s and copied %s.", count(r.meter.changed, "partition"), size(r.meter.copied))
 	} else if s.moving+s.lagging == 0 && len(r.Remove) == 0 {
 		r.say("Done.")

@@ -83,9 +83,14 @@ func (f *fixture) create(topic string, kilobytes int, replicas ...[]int32) {
 	f.t.Helper()
 	must(f.t, f.tryCreate(topic, replicas...))
 	f.settle()
+	f.write(topic, len(replicas), kilobytes)
+}
+
+func (f *fixture) write(topic string, partitions, kilobytes int) {
+	f.t.Helper()
 	var records []*kgo.Record
-	for i := range len(replicas) * (kilobytes / 4) {
-		records = append(records, &kgo.Record{Topic: topic, Partition: int32(i % len(replicas)), Value: make([]byte, 4000)})
+	for i := range partitions * (kilobytes / 4) {
+		records = append(records, &kgo.Record{Topic: topic, Partition: int32(i % partitions), Value: make([]byte, 4000)})
 	}
 	must(f.t, f.client.ProduceSync(f.t.Context(), records...).FirstErr())
 }

@@ -143,7 +143,8 @@ func TestInterruptCancelAndResume(t *testing.T) {
 	f.setBroker(3, balance.LeaderRate, "5000000")
 	second := f.launch("--remove-brokers 2 --execute")
 	p.expect(1, "has taken this run over")
-	second.expect(0, "Resuming", "Broker 3 keeps its leader.replication.throttled.rate", "Broker 2 holds no replicas")
+	second.expect(0, "Resuming", "Broker 3 keeps its leader.replication.throttled.rate", "Broker 2 holds no replicas",
+		"Done: changed 2 partitions")
 	f.expectSettings(strings.Replace(before, "\na ", "\n2 cordoned.log.dirs=*\n3 "+balance.LeaderRate+"=5000000\na ", 1))
 }
 
@@ -243,6 +244,33 @@ func TestBrokersThatDie(t *testing.T) {
 	if ids := slices.Sorted(slices.Values(f.replicas()["a"][0])); !slices.Equal(ids, []int32{3, 4}) {
 		t.Errorf("the replicas are %v", ids)
 	}
+}
+
+func TestARunWaitsForABrokerThatIsCatchingUp(t *testing.T) {
+	f := newFixture(t, 3)
+	f.create("a", 0, slices.Repeat([][]int32{{1, 2}}, 3)...)
+	f.setTopic("a", balance.LeaderReplicas, "*")
+	f.setBroker(1, balance.LeaderRate, "1")
+	f.Node(2).Stop()
+	f.write("a", 3, 400)
+	f.Node(2).Start()
+	f.settle()
+	f.run("--execute --stall-timeout 100ms", 0, "for broker 2 to catch up", "out of sync in 3 partitions")
+
+	p := f.launch("--execute")
+	p.awaitOutput("for broker 2 to catch up")
+	f.setBroker(1, balance.LeaderRate, "1000000000")
+	p.expect(0, "0 -> 2", "Done: changed")
+}
+
+func TestGrowingWithoutRoomIsRefused(t *testing.T) {
+	plan := &balance.Result{Cramped: []int32{2, 3}, After: []balance.Load{{Broker: 1}, {Broker: 2, Bytes: 1}, {Broker: 3}}}
+	r := &run{options: options{planner: balance.Defaults()}}
+	if err := r.checkRoom(plan); !strings.Contains(fmt.Sprint(err), "cannot fill broker 3: too little disk space") {
+		t.Errorf("got %v", err)
+	}
+	r.Remove = []int32{1}
+	must(t, r.checkRoom(plan))
 }
 
 func TestProducersThatOutrunTheThrottle(t *testing.T) {

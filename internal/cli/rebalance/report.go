@@ -125,7 +125,7 @@ func (r *run) printLoads(s *survey, before, after []balance.Load) {
 
 func (r *run) printPlan(s *survey, plan *balance.Result) {
 	r.printLoads(s, plan.Before, plan.After)
-	r.printNotes(s)
+	r.printNotes(s, plan)
 	if len(plan.Moves) == 0 {
 		r.say("There is nothing to move.")
 		return
@@ -174,7 +174,7 @@ func (s *survey) targetDir(m *balance.Move, replica balance.Replica) string {
 }
 
 // printNotes says what the plan has to work around.
-func (r *run) printNotes(s *survey) {
+func (r *run) printNotes(s *survey, plan *balance.Result) {
 	for i := range s.Brokers {
 		switch b := &s.Brokers[i]; {
 		case b.Drain:
@@ -185,6 +185,8 @@ func (r *run) printNotes(s *survey) {
 			r.say("Broker %d is cordoned, so it gets no replicas and its partitions stay as they are. "+
 				"To use it: ottla configs --alter --broker %d --delete-config %s",
 				b.ID, b.ID, cordonKey)
+		case slices.Contains(plan.Cramped, b.ID):
+			r.say("Broker %d gets less than its share, because its volumes have no more room below --max-disk-use.", b.ID)
 		}
 		for _, d := range s.Brokers[i].Dirs {
 			if use := float64(d.Used) / float64(max(d.Capacity, 1)); use > r.planner.MaxFill && !s.Brokers[i].Drain {

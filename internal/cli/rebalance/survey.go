@@ -32,6 +32,7 @@ type survey struct {
 	// the others that have a replica out of sync on a live broker.
 	moving, lagging int
 	replicas        map[int32]int // by broker, with those that are being added or removed
+	outOfSync       map[int32]int // by live broker, without those that are being added
 }
 
 func (s *survey) broker(id int32) *balance.Broker {
@@ -208,12 +209,13 @@ func (r *run) surveyOnce(ctx context.Context) (*survey, error) {
 		return nil, err
 	}
 	maps.Copy(running, later)
-	s := &survey{topicIDs: map[string][16]byte{}, rights: map[string]int32{}, replicas: map[int32]int{}}
-	outOfSync := map[int32]int{}
-	for _, t := range topics {
-		s.addTopic(t, d, running, outOfSync)
+	s := &survey{
+		topicIDs: map[string][16]byte{}, rights: map[string]int32{}, replicas: map[int32]int{}, outOfSync: map[int32]int{},
 	}
-	r.addBrokers(s, d, outOfSync)
+	for _, t := range topics {
+		s.addTopic(t, d, running)
+	}
+	r.addBrokers(s, d)
 	if err := r.checkHiddenTopics(ctx, s, d); err != nil {
 		return nil, err
 	}
@@ -227,7 +229,7 @@ func (r *run) surveyOnce(ctx context.Context) (*survey, error) {
 	return s, err
 }
 
-func (s *survey) addTopic(t kmsg.MetadataResponseTopic, d *disks, running map[partition]reassignment, outOfSync map[int32]int) {
+func (s *survey) addTopic(t kmsg.MetadataResponseTopic, d *disks, running map[partition]reassignment) {
 	s.topicIDs[*t.Topic], s.rights[*t.Topic] = t.TopicID, t.AuthorizedOperations
 	topic := balance.Topic{Name: *t.Topic}
 	for _, described := range t.Partitions {
@@ -247,7 +249,7 @@ func (s *survey) addTopic(t kmsg.MetadataResponseTopic, d *disks, running map[pa
 				}
 			}
 			if replica.OutOfSync && !offline && !slices.Contains(moving.adding, id) {
-				outOfSync[id]++
+				s.outOfSync[id]++
 				lagging = true
 			}
 			s.replicas[id]++
@@ -265,7 +267,7 @@ func (s *survey) addTopic(t kmsg.MetadataResponseTopic, d *disks, running map[pa
 
 // addBrokers adds the registered brokers, and those that are gone but still have replicas. Kafka's
 // APIs do not say that a broker is sick, so one counts as sick if most of its replicas are out of sync.
-func (r *run) addBrokers(s *survey, d *disks, outOfSync map[int32]int) {
+func (r *run) addBrokers(s *survey, d *disks) {
 	ids := slices.Collect(maps.Keys(s.replicas))
 	for _, n := range r.nodes {
 		ids = append(ids, n.NodeID)
@@ -281,7 +283,7 @@ func (r *run) addBrokers(s *survey, d *disks, outOfSync map[int32]int) {
 		}
 		if !r.up(id) {
 			b.Health = balance.Down
-		} else if 2*outOfSync[id] > s.replicas[id] {
+		} else if 2*s.outOfSync[id] > s.replicas[id] {
 			b.Health = balance.Sick
 		}
 		b.Unlistable = r.node(id) == nil || cordoned(&b)
@@ -337,6 +339,22 @@ func (r *run) checkRequest(s *survey) error {
 			brokerNames(withoutRack))
 	}
 	return nil
+}
+
+// checkRoom fails if a broker that a plain rebalance should fill stays empty for lack of disk space.
+func (r *run) checkRoom(plan *balance.Result) error {
+	var empty []int32
+	for _, l := range plan.After {
+		if l.Bytes == 0 && slices.Contains(plan.Cramped, l.Broker) {
+			empty = append(empty, l.Broker)
+		}
+	}
+	if len(empty) == 0 || len(r.Remove)+len(r.Topics) > 0 {
+		return nil
+	}
+	return fmt.Errorf("cannot fill %s: too little disk space is left for any log within %.0f%% of each volume; "+
+		"free some or raise --max-disk-use, or set %s=* there to even out only the other brokers",
+		brokerNames(empty), 100*r.planner.MaxFill, cordonKey)
 }
 
 // checkTopicRights fails unless this user may throttle the topics that move.

@@ -234,6 +234,8 @@ func (m *meter) resume(batch []flight) {
 	}
 }
 
+func (m *meter) arrived(f *flight) { m.changed, m.copied = m.changed+1, m.copied+f.bytes() }
+
 func (m *meter) advance(moves []balance.Move) {
 	m.moves += len(moves)
 	for i := range moves {
