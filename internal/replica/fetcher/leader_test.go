@@ -7,11 +7,13 @@ import (
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/replica/throttle"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -25,6 +27,7 @@ type testLeader struct {
 	atEnd    bool   // the last Fetch found nothing new, so its response is delayed
 	// sessionID, if set, is the session that a full Fetch opens. Incremental ones then have nothing new.
 	sessionID int32
+	maxBytes  int32 // of the last Fetch
 }
 
 func (l *testLeader) Opened(env.Conn)        {}
@@ -73,6 +76,7 @@ func (l *testLeader) respond(req protocol.Request) protocol.Response {
 		resp.Topics = []protocol.ListOffsetsResponseListOffsetsTopicResponse{{Name: "t", Partitions: []protocol.ListOffsetsResponseListOffsetsPartitionResponse{p}}}
 		return resp
 	}
+	l.maxBytes = req.(*protocol.FetchRequest).MaxBytes
 	resp := protocol.NewFetchResponse()
 	if resp.SessionId = l.sessionID; req.(*protocol.FetchRequest).SessionEpoch > 0 {
 		return resp
@@ -173,6 +177,26 @@ func TestSkippedHighWatermarkIsFetchedAgain(t *testing.T) {
 	}
 	w.sim.RunFor(2 * time.Second)
 	w.expectLog(0, 5, 5)
+}
+
+func TestAThrottledFollowerAsksForSmallSteps(t *testing.T) {
+	l := &testLeader{}
+	w, _ := ledBy(t, l)
+	full := l.maxBytes
+	w.replay(
+		&metadata.ConfigRecord{ResourceType: image.ResourceBroker, Name: "follower.replication.throttled.rate", Value: new("1000")},
+		&metadata.ConfigRecord{
+			ResourceType: image.ResourceTopic, ResourceName: "t", Name: "follower.replication.throttled.replicas", Value: new("*"),
+		},
+	)
+	w.replicas.ConfigsChanged([]string{"t"}, w.img)
+	l.log(100)
+	if w.sim.RunFor(2 * time.Second); l.maxBytes != throttle.StepBytes {
+		t.Errorf("while it is behind, the follower asks for %d bytes", l.maxBytes)
+	}
+	if w.sim.RunFor(time.Minute); l.maxBytes != full {
+		t.Errorf("once it has caught up, the follower asks for %d bytes, want %d", l.maxBytes, full)
+	}
 }
 
 // After an invalid response, the follower keeps its committed records and backs off. It resumes

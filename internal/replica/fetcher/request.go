@@ -1,11 +1,13 @@
 package fetcher
 
 import (
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/replica/throttle"
 )
 
 // endSession forgets the fetch session, so that the next request is a full fetch that lists every
@@ -57,7 +59,7 @@ func (f *fetcher) buildRequest(ready []*partitionState, version int16) *protocol
 	} else {
 		req.ReplicaState.ReplicaId, req.ReplicaState.ReplicaEpoch = f.m.cfg.NodeID, f.m.brokerEpoch()
 	}
-	req.MinBytes, req.MaxBytes = int32(cfg.MinBytes), int32(cfg.MaxBytes)
+	req.MinBytes, req.MaxBytes = int32(cfg.MinBytes), f.maxBytes(ready)
 	req.SessionId, req.SessionEpoch = f.sessionID, f.sessionEpoch
 	req.SetOutOfSpace(f.outOfSpace())
 	for _, state := range f.dirty {
@@ -94,6 +96,20 @@ func (f *fetcher) buildRequest(ready []*partitionState, version int16) *protocol
 	f.toForget = nil
 	f.pruneDirty()
 	return req
+}
+
+// maxBytes returns the limit on a response. With a throttled partition it is what the throttle allows
+// now, so that a copy arrives in small steps instead of in bursts of full responses.
+func (f *fetcher) maxBytes(ready []*partitionState) int32 {
+	allowance := throttle.Unlimited
+	if slices.ContainsFunc(ready, func(s *partitionState) bool { return !s.caughtUp && s.p.FollowerThrottled() }) {
+		allowance = f.m.replicas.FollowerThrottle().Allowance()
+	}
+	if slices.ContainsFunc(ready, func(s *partitionState) bool { return !s.caughtUp && s.p.BalancerThrottled() }) {
+		allowance = min(allowance, f.m.replicas.BalancerThrottle().Allowance())
+	}
+	cfg := &f.m.cfg
+	return int32(min(int64(cfg.MaxBytes), max(allowance, throttle.StepBytes, int64(cfg.MinBytes))))
 }
 
 // forgottenTopics returns the partitions that the request removes from the session, and marks them

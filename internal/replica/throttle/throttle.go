@@ -62,9 +62,15 @@ func (t *Throttle) refill() {
 	t.refilledAt = now
 }
 
+// StepBytes is enough for a request at any rate. Copying more at once would delay the appends of
+// producers noticeably.
+const StepBytes = 256 << 10
+
 // minAllowance returns the smallest number of bytes that is worth a request: a tenth of a full
-// bucket. The caller holds mu.
-func (t *Throttle) minAllowance() float64 { return max(float64(t.rate)*t.window.Seconds()/10, 1) }
+// bucket, or StepBytes. The caller holds mu.
+func (t *Throttle) minAllowance() float64 {
+	return min(max(float64(t.rate)*t.window.Seconds()/10, 1), StepBytes)
+}
 
 // Allowance returns how many bytes may be copied now, or 0 if the caller must wait.
 func (t *Throttle) Allowance() int64 {
