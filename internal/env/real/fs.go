@@ -13,7 +13,7 @@ import (
 type osFS struct{}
 
 func (osFS) Open(name string, flag int, perm fs.FileMode) (env.File, error) {
-	f, err := os.OpenFile(name, flag, perm)
+	f, err := openFile(name, flag, perm)
 	if err != nil {
 		return nil, err
 	}

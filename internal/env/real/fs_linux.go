@@ -11,6 +11,16 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
+// openFile asks for no access times, because by default the first read after each append would update
+// the inode. Only a file's owner may ask that.
+func openFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
+	f, err := os.OpenFile(name, flag|unix.O_NOATIME, perm)
+	if errors.Is(err, unix.EPERM) {
+		return os.OpenFile(name, flag, perm)
+	}
+	return f, err
+}
+
 func syncDir(d *os.File) error { return d.Sync() }
 
 // datasync makes a file's contents and size durable with fdatasync. A partition log does not depend

@@ -23,6 +23,8 @@ func syncDir(d *os.File) error {
 	return nil
 }
 
+var openFile = os.OpenFile
+
 func datasync(f *osFile) error { return f.File.Sync() }
 
 // locked holds the paths of the files that this process has locked. An fcntl lock belongs to the

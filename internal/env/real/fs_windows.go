@@ -14,6 +14,8 @@ import (
 // syncDir does nothing: NTFS journals directory entries, and Windows cannot fsync a directory.
 func syncDir(*os.File) error { return nil }
 
+var openFile = os.OpenFile
+
 func datasync(f *osFile) error { return f.File.Sync() }
 
 func lockFile(f *os.File) (unlock func(), err error) {
