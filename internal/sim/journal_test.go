@@ -206,8 +206,8 @@ func init() {
 	mutantsByTest["TestJournalSeeds"] = []mutant{
 		{"a commit of the journal does not fsync", "storage/journal/journal.go",
 			"	err := j.file.Sync()\n", "	if ON {\n		return nil\n	}\n	err := j.file.Sync()\n"},
-		{"half of the journal is reused before its segments are fsynced", "storage/journal/journal.go",
-			"j.syncSegments(links, freeThreads)", "j.syncSegments(planted.Pick(ON, nil, links), freeThreads)"},
+		{"half of the journal is reused before its segments are fsynced", "storage/journal/free.go",
+			"j.syncSegments(due, freeThreads)", "j.syncSegments(planted.Pick(ON, nil, due), freeThreads)"},
 		{"a log uses the journal before its marker is durable", "storage/journal_link.go",
 			"	plan := l.planFlush(s.Base)\n", "	plan := l.planFlush(s.Base)\n	if ON {\n		plan.dir = \"\"\n	}\n"},
 	}

@@ -273,6 +273,9 @@ func (l *Log) write(b []byte, nowMs int64, deferFlush bool) error {
 			return l.failOnError(err)
 		}
 		l.published.active().ModifiedMs = nowMs
+		if err := l.stageAppended(b[:n]); err != nil {
+			return l.failOnError(err)
+		}
 		b = b[n:]
 	}
 	if !deferFlush && l.NeedsFlush() {

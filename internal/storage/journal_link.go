@@ -126,14 +126,32 @@ func (l *Log) stageLocked() (stagedFlush, error) {
 			return stagedFlush{}, nil // the file was cut short, which readers report
 		}
 		if err == nil {
-			link.ticket, err = l.journal.Add(link.Link, link.position, buf.B)
+			err = link.add(buf.B, v.end)
 		}
 		if err != nil {
 			return stagedFlush{}, err
 		}
-		link.position, link.end = v.size, v.end
 	}
 	return stagedFlush{link, link.ticket, v.end}, nil
+}
+
+// stageAppended adds the bytes that an append has just published to the journal, if they owe an fsync
+// and are all that is unflushed. That spares the following flush its read. mu is held.
+func (l *Log) stageAppended(b []byte) error {
+	link, size := l.link.Load(), int64(len(b))
+	if link == nil || link.position+size != l.published.size || !l.NeedsFlush() || !link.journal.Accepts(size) {
+		return nil
+	}
+	return link.add(b, l.published.end)
+}
+
+// add puts the bytes at the link's position into the journal. end is the offset that follows them.
+func (link *journalLink) add(b []byte, end int64) error {
+	ticket, err := link.journal.Add(link.Link, link.position, b)
+	if err == nil {
+		link.ticket, link.position, link.end = ticket, link.position+int64(len(b)), end
+	}
+	return err
 }
 
 // await waits until a staged flush is durable.

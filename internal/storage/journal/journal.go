@@ -54,6 +54,7 @@ type Journal struct {
 	durable    Ticket    // the last group that is durable; taken or taken - 1
 	failure    error
 	committing bool
+	freeing    freeing
 
 	// Only the caller that commits uses these.
 	lap   uint64
@@ -226,6 +227,7 @@ func (j *Journal) commit(g *group) error {
 	if j.used+int64(padded(len(g.frame)))+sectorBytes > j.halfBytes {
 		if j.previous.Load() != 0 { // the other half is still needed
 			j.opts.Stats.Overflows.Add(1)
+			j.paceFreeing(j.halfBytes)
 			return j.syncSegments(g.links, overflowThreads)
 		}
 		if err := j.nextLap(); err != nil {
@@ -238,7 +240,11 @@ func (j *Journal) commit(g *group) error {
 		}
 	}
 	g.frame = sealFrame(g.frame, j.id, j.lap, j.previous.Load())
-	return j.write(g.frame)
+	if err := j.write(g.frame); err != nil {
+		return err
+	}
+	j.paceFreeing(j.used)
+	return nil
 }
 
 // write appends a frame to the lap, and fsyncs it. Only one frame at a time is unsynced, so a frame
@@ -256,33 +262,14 @@ func (j *Journal) write(frame []byte) error {
 	return err
 }
 
-// nextLap moves on to the other half, and frees this one in the background. The closing frame first
-// records that the other half is free, so that replay does not take its overwritten frames for damage.
+// nextLap moves on to the other half. The closing frame first records that the other half is free, so
+// that replay does not take its overwritten frames for damage.
 func (j *Journal) nextLap() error {
 	if err := j.write(sealFrame(make([]byte, frameHeaderBytes), j.id, j.lap, 0)); err != nil {
 		return err
 	}
-	links := j.links
 	j.previous.Store(j.used)
+	j.beginFreeing(j.links)
 	j.lap, j.used, j.links = j.lap+1, 0, nil
-	j.env.Go("free-journal", func() {
-		err := j.syncSegments(links, freeThreads)
-		if err == nil {
-			j.previous.Store(0)
-		}
-		j.mu.Lock()
-		defer j.mu.Unlock()
-		j.fail(err)
-	})
 	return nil
-}
-
-// How many segments are fsynced at once: few in the background, where commits compete for the disk,
-// and more while callers wait.
-const freeThreads, overflowThreads = 2, 16
-
-func (j *Journal) syncSegments(links []*Link, threads int) error {
-	errs := make([]error, len(links))
-	j.env.Each("sync-journaled", threads, len(links), func(i int) { errs[i] = links[i].sync() })
-	return errors.Join(errs...)
 }

@@ -125,6 +125,28 @@ func TestAFullJournalFsyncsTheSegments(t *testing.T) {
 	})
 }
 
+func TestFreeingKeepsPaceWithTheNextLap(t *testing.T) {
+	simulated(t, func(_ *fixture, e *heldEnv, _ sim.Disk) {
+		f := newFixture(t, e, "/six", MinBytes, 6)
+		for range 11 {
+			f.must(f.commitEach([]byte("x"), f.segments...))
+		}
+		for commit := 1; commit <= 6; commit++ {
+			f.commits(1)
+			for ; len(e.jobs) > 0; e.jobs = e.jobs[1:] {
+				e.jobs[0]()
+			}
+			synced := 0
+			for _, s := range f.segments {
+				synced += int(s.syncs.Load())
+			}
+			if free := f.previous.Load() == 0; synced != commit || free != (commit == 6) {
+				t.Errorf("after %d commits, %d segments are fsynced, and the half is free: %t", commit, synced, free)
+			}
+		}
+	})
+}
+
 func TestDamageInTheOlderHalfCountsWhileThatIsNeeded(t *testing.T) {
 	for _, freed := range []bool{false, true} {
 		simulated(t, func(f *fixture, e *heldEnv, disk sim.Disk) {
