@@ -9,6 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sys/unix"
+
+	"github.com/ottla-io/ottla/bench/beside"
 )
 
 // load is a kind of records.
@@ -16,27 +19,16 @@ type load struct {
 	name  string
 	size  int // bytes of a value
 	codec kgo.CompressionCodec
-
-	produceCPU, consumeCPU, produceSpeed, consumeSpeed *measure
 }
 
-func loadMeasures() []*load {
-	loads := []*load{
-		{name: "1 KB records", size: 1000, codec: kgo.NoCompression()},
-		{name: "200 B lz4 records", size: 200, codec: kgo.Lz4Compression()},
-	}
-	for _, l := range loads {
-		l.produceCPU = &measure{name: l.name + ": processor per GB produced", unit: "s/GB", limit: 0.5}
-		l.consumeCPU = &measure{name: l.name + ": processor per GB consumed", unit: "s/GB", limit: 0.9}
-		l.produceSpeed = &measure{name: l.name + ": produced", unit: "MB/s"}
-		l.consumeSpeed = &measure{name: l.name + ": consumed", unit: "MB/s"}
-	}
-	return loads
+var loads = []*load{
+	{name: "1 KB records", size: 1000, codec: kgo.NoCompression()},
+	{name: "200 B lz4 records", size: 200, codec: kgo.Lz4Compression()},
 }
 
 // createTopics creates topics one after the other and returns the median time in milliseconds.
 func createTopics(ctx context.Context, s *server, n int) (float64, error) {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(s.addr))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(s.Addr))
 	if err != nil {
 		return 0, err
 	}
@@ -49,7 +41,7 @@ func createTopics(ctx context.Context, s *server, n int) (float64, error) {
 		}
 		times = append(times, float64(time.Since(begin).Microseconds())/1000)
 	}
-	return median(times), nil
+	return beside.Median(times), nil
 }
 
 func createTopic(ctx context.Context, cl *kgo.Client, name string, partitions int32) error {
@@ -68,23 +60,12 @@ func createTopic(ctx context.Context, cl *kgo.Client, name string, partitions in
 // warmUps is how often the loads run before they count, so that Kafka's JIT compiler has seen them.
 const warmUps = 3
 
-func warmUp(ctx context.Context, s *server, megabytes int) error {
-	for pass := range warmUps {
-		for _, l := range loadMeasures() {
-			if err := l.run(ctx, s, megabytes, pass); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // run produces and consumes so many MB of values.
 func (l *load) run(ctx context.Context, s *server, megabytes, pass int) error {
 	topic := fmt.Sprintf("load-%d-%d", l.size, pass)
 	n := megabytes * 1_000_000 / l.size
 	gb := float64(n*l.size) / 1e9
-	cl, err := kgo.NewClient(kgo.SeedBrokers(s.addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(l.codec),
+	cl, err := kgo.NewClient(kgo.SeedBrokers(s.Addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(l.codec),
 		kgo.MaxBufferedRecords(50_000), kgo.ProducerLinger(5*time.Millisecond))
 	if err != nil {
 		return err
@@ -93,27 +74,40 @@ func (l *load) run(ctx context.Context, s *server, megabytes, pass int) error {
 	if err := createTopic(ctx, cl, topic, 6); err != nil {
 		return err
 	}
-	if err := l.measured(s, gb, l.produceCPU, l.produceSpeed, func() error { return l.produce(ctx, cl, n) }); err != nil {
-		return err
+	defer unix.Sync() // so that the next turn does not pay for the writeback
+	for _, phase := range []struct {
+		name  string
+		limit float64
+		run   func() error
+	}{
+		{"produced", 0.5, func() error { return l.produce(ctx, cl, n) }},
+		{"consumed", 0.9, func() error { return consume(ctx, s, topic, n) }},
+	} {
+		took, cpu, err := s.timed(phase.run)
+		if err != nil {
+			return err
+		}
+		if pass >= warmUps {
+			s.out.Add(l.name+": "+phase.name, "MB/s", 0, gb*1000/took.Seconds())
+			s.out.Add(l.name+": CPU time per GB "+phase.name, "s/GB", phase.limit, cpu.Seconds()/gb)
+		}
 	}
-	return l.measured(s, gb, l.consumeCPU, l.consumeSpeed, func() error { return consume(ctx, s, topic, n) })
+	return nil
 }
 
-// measured runs fn and notes the server's processor time and the speed.
-func (l *load) measured(s *server, gb float64, cpu, speed *measure, fn func() error) error {
-	before, err := s.cpu()
+// timed runs fn, and returns its duration and the server's CPU time meanwhile.
+func (s *server) timed(fn func() error) (took, cpu time.Duration, err error) {
+	before, err := s.CPU()
 	if err != nil {
-		return err
+		return 0, 0, err
 	}
 	begin := time.Now()
 	if err := fn(); err != nil {
-		return err
+		return 0, 0, err
 	}
-	took := time.Since(begin)
-	after, err := s.cpu()
-	cpu.add(s, (after-before).Seconds()/gb)
-	speed.add(s, gb*1000/took.Seconds())
-	return err
+	took = time.Since(begin)
+	after, err := s.CPU()
+	return took, after - before, err
 }
 
 func (l *load) produce(ctx context.Context, cl *kgo.Client, n int) error {
@@ -159,7 +153,7 @@ func (l *load) values() [][]byte {
 }
 
 func consume(ctx context.Context, s *server, topic string, n int) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(s.addr), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(s.Addr), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
 		return err
 	}

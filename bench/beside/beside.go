@@ -20,6 +20,7 @@ type Kind struct {
 	Heap     string   // of Kafka's servers, as -Xmx takes it
 	settings []string // that every node gets
 	format   func(args ...string) []string
+	topics   []string // the command line of the tool
 	command  func(k *Kind, properties string) []string
 }
 
@@ -39,6 +40,7 @@ func OttlaBinary(binary string) *Kind {
 	return &Kind{
 		Name:    "Ottla",
 		format:  func(args ...string) []string { return append([]string{binary, "storage", "format"}, args...) },
+		topics:  []string{binary, "topics"},
 		command: func(_ *Kind, properties string) []string { return []string{binary, "server", properties} },
 	}
 }
@@ -56,10 +58,16 @@ func Kafka(dir, libs string) *Kind {
 		format: func(args ...string) []string {
 			return append(append(java("-Xmx256m"), "kafka.tools.StorageTool", "format"), args...)
 		},
+		topics: append(java("-Xmx256m"), "org.apache.kafka.tools.TopicCommand"),
 		command: func(k *Kind, properties string) []string {
 			return append(java("-Xms"+k.Heap, "-Xmx"+k.Heap), "kafka.Kafka", properties)
 		},
 	}
+}
+
+// Topics returns a run of the kind's topics tool.
+func (k *Kind) Topics(args ...string) *exec.Cmd {
+	return exec.Command(k.topics[0], slices.Concat(k.topics[1:], args)...)
 }
 
 // Node is one process of a cluster, on a folder of its own.

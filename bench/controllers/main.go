@@ -1,4 +1,4 @@
-// Command controllers runs three controllers of Ottla, then three of Apache Kafka 4.4.0, with pretended brokers - registered and
+// Command controllers runs three controllers of Ottla beside three of Apache Kafka 4.4.0, with pretended brokers - registered and
 // heartbeating over the wire, without a process of their own - and grows the cluster to many partitions, so that only controllers work.
 // bench/README.md says what the numbers mean.
 package main
@@ -42,20 +42,10 @@ func measure(dir string, k *beside.Kind, partitions int, out *beside.Figures) er
 		return err
 	}
 	out.Add("one small change at 1,000 partitions", "ms", 0, small)
-	took, err := c.grow(partitions - 1000)
-	if err != nil {
+	if err := c.growInTurns(partitions, out); err != nil {
 		return err
 	}
-	out.Add(fmt.Sprintf("partitions created, up to %d of three replicas", partitions), "1/s", 0, float64(partitions-1000)/took.Seconds())
-	if small, err = c.small(20); err != nil {
-		return err
-	}
-	out.Add("one small change at full size", "ms", 0, small)
-	memory, err := c.leader().ResidentMB()
-	if err != nil {
-		return err
-	}
-	out.Add("resident memory of the active controller", "MB", 0.25, memory)
+	out.Turn()
 	beats.silence(3)
 	held, err := c.probe(20 * time.Second)
 	if err != nil {
@@ -72,9 +62,50 @@ func measure(dir string, k *beside.Kind, partitions int, out *beside.Figures) er
 		return err
 	}
 	out.Add("kill -9 of the active controller to the next change", "s", 0, s)
-	if s, err = c.restart(); err != nil {
-		return err
+	for range rounds {
+		out.Turn()
+		if s, err = c.restart(); err != nil {
+			return err
+		}
+		out.Add("start of all three to the next change", "s", 0.2, s)
+		if err := beside.AwaitQuiet(c.controllers); err != nil {
+			return err
+		}
 	}
-	out.Add("start of all three to the next change", "s", 0.2, s)
+	return nil
+}
+
+// rounds is the number of turns that a measurement gets.
+const rounds = 3
+
+// growInTurns takes the cluster from 1,000 partitions to its full size, and measures it there.
+func (c *cluster) growInTurns(partitions int, out *beside.Figures) error {
+	left := (partitions - 1) / 1000 // thousands
+	for turns := rounds; turns > 0 && left > 0; turns-- {
+		out.Turn()
+		n := (left + turns - 1) / turns
+		took, err := c.grow(1000 * n)
+		if err != nil {
+			return err
+		}
+		left -= n
+		out.Add(fmt.Sprintf("partitions created, up to %d of three replicas", partitions), "1/s", 0, float64(1000*n)/took.Seconds())
+		if err := beside.AwaitQuiet(c.controllers); err != nil {
+			return err
+		}
+	}
+	for range rounds {
+		out.Turn()
+		small, err := c.small(20)
+		if err != nil {
+			return err
+		}
+		out.Add("one small change at full size", "ms", 0, small)
+		memory, err := c.leader().ResidentMB()
+		if err != nil {
+			return err
+		}
+		out.Add("resident memory of the active controller", "MB", 0.25, memory)
+	}
 	return nil
 }

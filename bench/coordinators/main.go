@@ -1,5 +1,5 @@
-// Command coordinators measures transactions and groups on two nodes of Ottla, then of Apache Kafka
-// 4.4.0. Every topic has two replicas.
+// Command coordinators measures transactions and groups on two nodes of Ottla beside two of Apache Kafka
+// 4.4.0, in turns. Every topic has two replicas.
 package main
 
 import (
@@ -21,7 +21,7 @@ import (
 
 var (
 	warmUp = flag.Duration("warm-up", time.Minute, "how long each load runs before it is measured")
-	window = flag.Duration("window", 10*time.Second, "how long each load is measured")
+	window = flag.Duration("window", 10*time.Second, "how long each load is measured in each of its three turns")
 	groups = flag.Int("groups", 100_000, "how many groups commit offsets")
 )
 
@@ -130,9 +130,23 @@ func (c *cluster) connected(n int, work func(*beside.Conn) error) error {
 	})
 }
 
+// inTurns gives a load three turns, and reports each. The first begins with the warm-up, and the others
+// with a second in which the clients connect.
+func (c *cluster) inTurns(load func(next func() bool) error, report func(perSecond, cpuMicros float64)) error {
+	for _, lead := range []time.Duration{*warmUp, time.Second, time.Second} {
+		c.out.Turn()
+		perSecond, cpuMicros, err := c.steady(load, lead)
+		if err != nil {
+			return err
+		}
+		report(perSecond, cpuMicros)
+	}
+	return nil
+}
+
 // steady runs a load whose workers call next before each operation, and stop when it returns false.
-// It returns the operations per second and the CPU time of both nodes per operation, after the warm-up.
-func (c *cluster) steady(load func(next func() bool) error) (perSecond, cpuMicros float64, err error) {
+// It returns the operations per second and the CPU time of both nodes per operation, after lead.
+func (c *cluster) steady(load func(next func() bool) error, lead time.Duration) (perSecond, cpuMicros float64, err error) {
 	var count atomic.Int64
 	var stop atomic.Bool
 	ended := make(chan error)
@@ -145,7 +159,7 @@ func (c *cluster) steady(load func(next func() bool) error) (perSecond, cpuMicro
 		}
 		return float64(count.Load()), micros
 	}
-	n0, cpu0 := sample(*warmUp)
+	n0, cpu0 := sample(lead)
 	n1, cpu1 := sample(*window)
 	stop.Store(true)
 	return (n1 - n0) / window.Seconds(), (cpu1 - cpu0) / (n1 - n0), cmp.Or(<-ended, err)

@@ -25,7 +25,7 @@ const (
 )
 
 func (c *cluster) transactions(ctx context.Context) error {
-	rate, _, err := c.steady(func(next func() bool) error {
+	return c.inTurns(func(next func() bool) error {
 		return parallel(producers, func(i int) error {
 			client, err := kgo.NewClient(kgo.SeedBrokers(c.nodes[0].Addr), kgo.TransactionalID(strconv.Itoa(i)), kgo.DefaultProduceTopic("t"), kgo.ProducerLinger(0))
 			if err != nil {
@@ -37,9 +37,7 @@ func (c *cluster) transactions(ctx context.Context) error {
 			}
 			return err
 		})
-	})
-	c.out.Add("transactions of one record, 16 producers", "1/s", 0, rate)
-	return err
+	}, func(rate, _ float64) { c.out.Add("transactions of one record, 16 producers", "1/s", 0, rate) })
 }
 
 // commit commits one offset for one group after the other.
@@ -63,10 +61,10 @@ func (c *cluster) commit(next func() bool) error {
 }
 
 func (c *cluster) commits(context.Context) error {
-	rate, cpu, err := c.steady(c.commit)
-	c.out.Add("offset commits, 64 connections", "1/s", 0, rate)
-	c.out.Add("CPU per offset commit", "µs", 1.0/3, cpu)
-	return err
+	return c.inTurns(c.commit, func(rate, cpu float64) {
+		c.out.Add("offset commits, 64 connections", "1/s", 0, rate)
+		c.out.Add("CPU per offset commit", "µs", 1.0/3, cpu)
+	})
 }
 
 // moveCoordinator elects a node, and returns the time from its last NOT_COORDINATOR to its first success.
@@ -97,17 +95,18 @@ func (c *cluster) moveCoordinator(ctx context.Context, to *beside.Node) (time.Du
 	return time.Since(began), cmp.Or(<-elected, err)
 }
 
-// report adds the median of the warm runs of once.
+// report adds the warm runs of once, each in a turn of its own.
 func (c *cluster) report(name string, limit float64, once func(i int) (time.Duration, error)) error {
-	var ms []float64
 	for i := range repeats {
+		c.out.Turn()
 		took, err := once(i)
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		ms = append(ms, took.Seconds()*1000)
+		if i >= repeats/2 {
+			c.out.Add(name, "ms", limit, took.Seconds()*1000)
+		}
 	}
-	c.out.Add(name, "ms", limit, beside.Median(ms[repeats/2:]))
 	return nil
 }
 

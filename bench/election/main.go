@@ -1,4 +1,4 @@
-// Command election runs three controllers and a broker of Ottla, then of Apache Kafka 4.4.0, takes the leader of the quorum away again and
+// Command election runs three controllers and a broker of Ottla beside the same of Apache Kafka 4.4.0, takes the leader of the quorum away again and
 // again, and prints how long no topic can be made. bench/README.md says what the numbers mean.
 package main
 
@@ -48,6 +48,7 @@ func measure(dir string, k *beside.Kind, r rounds, out *beside.Figures) error {
 	if r.freezes == 0 {
 		return nil
 	}
+	out.Turn()
 	elections, err := freeze(q, r.freezes)
 	out.Add(fmt.Sprintf("elections because of %d short freezes", r.freezes), "", 0, float64(elections))
 	return err
@@ -55,8 +56,8 @@ func measure(dir string, k *beside.Kind, r rounds, out *beside.Figures) error {
 
 // without takes the leader away, and measures the time until a topic can be made; then it brings it back.
 func without(q *beside.Quorum, how syscall.Signal, times int, name string, limit float64, out *beside.Figures) error {
-	var took []float64
 	for i := range times {
+		out.Turn()
 		leader, _, err := q.Whole(time.Minute)
 		if err != nil {
 			return err
@@ -70,21 +71,18 @@ func without(q *beside.Quorum, how syscall.Signal, times int, name string, limit
 		if err != nil {
 			return err
 		}
-		took = append(took, d.Seconds())
+		out.Add(name+" until a topic is made", "s", limit, d.Seconds())
 		if how == syscall.SIGKILL {
 			err = leader.Start()
 		} else {
 			err = leader.Signal(syscall.SIGCONT)
 		}
+		if err == nil {
+			_, _, err = q.Whole(time.Minute) // so that the next turn does not pay for the start
+		}
 		if err != nil {
 			return err
 		}
-	}
-	if len(took) > 0 {
-		median := beside.Median(took)
-		out.Add(fmt.Sprintf("%s until a topic is made: median of %d", name, times), "s", limit, median)
-		out.Add(name+": shortest", "s", 0, took[0])
-		out.Add(name+": longest", "s", 0, took[len(took)-1])
 	}
 	return nil
 }

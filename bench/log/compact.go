@@ -27,8 +27,9 @@ func compact(ctx context.Context, dir string, k *beside.Kind, s size, out *besid
 	}
 	defer n.end()
 	for _, codec := range []record.Compression{record.None, record.LZ4} {
-		var speed, used []float64
+		what := fmt.Sprintf("compaction, 200 B records, compression %s", codec)
 		for round := range s.rounds {
+			out.Turn()
 			name := fmt.Sprintf("%s-%d", codec, round)
 			if err := n.dirty(ctx, name, codec, s.megabytes); err != nil {
 				return err
@@ -37,11 +38,9 @@ func compact(ctx context.Context, dir string, k *beside.Kind, s size, out *besid
 			if err != nil {
 				return err
 			}
-			speed, used = append(speed, mb/took.Seconds()), append(used, cpu.Seconds()/mb*1000)
+			out.Add(what, "MB/s", 0, mb/took.Seconds())
+			out.Add(what+": processor", "s/GB", 1, cpu.Seconds()/mb*1000)
 		}
-		what := fmt.Sprintf("compaction, 200 B records, compression %s", codec)
-		out.Add(what, "MB/s", 0, beside.Median(speed))
-		out.Add(what+": processor", "s/GB", 1, beside.Median(used))
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func main() {
 	s := size{}
 	flag.IntVar(&s.partitions, "partitions", 20_000, "how many partitions the node has that is restarted")
 	flag.IntVar(&s.megabytes, "mb", 200, "MB of each log that is compacted")
-	flag.IntVar(&s.rounds, "rounds", 3, "how often each measurement is repeated; the median counts")
+	flag.IntVar(&s.rounds, "rounds", 3, "how often each measurement is repeated; the output has medians and ranges")
 	beside.Main(func(dir string, k *beside.Kind, out *beside.Figures) error {
 		k.Heap = *heap
 		s.bound()

@@ -43,8 +43,9 @@ func restart(ctx context.Context, dir string, k *beside.Kind, s size, out *besid
 		name string
 		how  syscall.Signal
 	}{{"a stop in order", syscall.SIGTERM}, {"kill -9", syscall.SIGKILL}} {
-		var took, used, memory []float64
+		after := fmt.Sprintf("start after %s, %d partitions", stop.name, s.partitions)
 		for range s.rounds {
+			out.Turn()
 			n.End(stop.how)
 			begin := time.Now()
 			if err := n.Start(); err != nil {
@@ -58,7 +59,7 @@ func restart(ctx context.Context, dir string, k *beside.Kind, s size, out *besid
 					return err
 				}
 			}
-			took = append(took, time.Since(begin).Seconds())
+			took := time.Since(begin)
 			cpu, err := n.CPU()
 			if err != nil {
 				return err
@@ -67,12 +68,10 @@ func restart(ctx context.Context, dir string, k *beside.Kind, s size, out *besid
 			if err != nil {
 				return err
 			}
-			used, memory = append(used, cpu.Seconds()), append(memory, mb)
+			out.Add(after, "s", 0.2, took.Seconds())
+			out.Add(after+": processor", "s", 0, cpu.Seconds())
+			out.Add(after+": resident memory", "MB", 0, mb)
 		}
-		after := fmt.Sprintf("start after %s, %d partitions", stop.name, s.partitions)
-		out.Add(after, "s", 0.2, beside.Median(took))
-		out.Add(after+": processor", "s", 0, beside.Median(used))
-		out.Add(after+": resident memory", "MB", 0, beside.Median(memory))
 	}
 	return nil
 }

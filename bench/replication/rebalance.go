@@ -11,44 +11,41 @@ import (
 	"github.com/ottla-io/ottla/internal/cli"
 )
 
+// rebalanceRate is the producer's records per second.
+const rebalanceRate = 500
+
 // rebalance adds a broker with `ottla rebalance --execute` at its default throttle, and measures what
 // a producer notices from the tool's start to its exit. The producer's partitions move too.
 func (c *cluster) rebalance(ctx context.Context, s size, out *beside.Figures) error {
-	const rate = 500
-	if err := c.create(ctx, "stored", 48); err != nil {
-		return err
+	prepare := c.storeAndAddBroker
+	if len(c.brokers) > 3 { // by an earlier round
+		prepare = c.emptyFourthBroker
 	}
-	if err := c.produce(ctx, "stored", s.megabytes); err != nil {
-		return err
-	}
-	if err := c.addBroker(ctx); err != nil {
-		return err
-	}
-	if _, err := c.paced(ctx, "load", rate, s.warmup); err != nil {
+	if err := prepare(ctx, s); err != nil {
 		return err
 	}
 	if err := beside.AwaitQuiet(c.nodes()); err != nil {
 		return err
 	}
-	before, err := c.paced(ctx, "load", rate, s.seconds)
+	out.Turn()
+	before, err := c.paced(ctx, "load", rebalanceRate, s.seconds)
 	if err != nil {
 		return err
 	}
 	running, exited := context.WithCancel(ctx)
 	defer exited()
-	var output bytes.Buffer
-	var code int
+	var toolErr error
 	begin := time.Now()
 	go func() {
 		defer exited()
-		code = cli.Main([]string{"ottla", "rebalance", "--execute", "--bootstrap-server", c.brokers[0].Addr}, nil, &output, &output)
+		toolErr = c.tool("rebalance", "--execute")
 	}()
-	during, err := c.pacedUntil(ctx, "load", rate, func(int) bool { return running.Err() != nil })
+	during, err := c.pacedUntil(ctx, "load", rebalanceRate, func(int) bool { return running.Err() != nil })
 	if <-running.Done(); err != nil || ctx.Err() != nil {
 		return fmt.Errorf("produce during the rebalance: %w", cmp.Or(err, ctx.Err()))
 	}
-	if code != 0 {
-		return fmt.Errorf("ottla rebalance failed:\n%s", &output)
+	if toolErr != nil {
+		return toolErr
 	}
 	millis := func(times []time.Duration, quantile float64) float64 {
 		return float64(times[int(quantile*float64(len(times)-1))].Microseconds()) / 1000
@@ -58,6 +55,36 @@ func (c *cluster) rebalance(ctx context.Context, s size, out *beside.Figures) er
 	out.Add("the same during the rebalance", "ms", 0, millis(during, 0.99))
 	out.Add("p99.9 during the rebalance", "ms", 0, millis(during, 0.999))
 	out.AddAtMost("p99 during the rebalance over p99 before", "x", 2, millis(during, 0.99)/millis(before, 0.99))
+	return nil
+}
+
+func (c *cluster) storeAndAddBroker(ctx context.Context, s size) error {
+	if err := c.create(ctx, "stored", 48); err != nil {
+		return err
+	}
+	if err := c.produce(ctx, "stored", s.megabytes); err != nil {
+		return err
+	}
+	if err := c.addBroker(ctx); err != nil {
+		return err
+	}
+	_, err := c.paced(ctx, "load", rebalanceRate, c.warmUpSeconds(s))
+	return err
+}
+
+func (c *cluster) emptyFourthBroker(context.Context, size) error {
+	if err := c.tool("rebalance", "--execute", "--remove-brokers", "4", "--throttle", "-1"); err != nil {
+		return err
+	}
+	return c.tool("configs", "--alter", "--broker", "4", "--delete-config", "cordoned.log.dirs")
+}
+
+// tool runs one of Ottla's tools on the cluster.
+func (c *cluster) tool(name string, args ...string) error {
+	var output bytes.Buffer
+	if cli.Main(append([]string{"ottla", name, "--bootstrap-server", c.brokers[0].Addr}, args...), nil, &output, &output) != 0 {
+		return fmt.Errorf("ottla %s failed:\n%s", name, &output)
+	}
 	return nil
 }
 

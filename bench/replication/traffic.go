@@ -28,13 +28,16 @@ func (c *cluster) warmUp(ctx context.Context, s size) error {
 	if err := c.create(ctx, "keyed", 30); err != nil {
 		return err
 	}
-	seconds := s.warmup
-	if c.name != "Kafka" { // only a JVM needs long
-		seconds = min(seconds, 3)
-	}
-	_, err := c.run(ctx, load{"keyed", keyedRate, seconds, 1})
+	_, err := c.run(ctx, load{"keyed", keyedRate, c.warmUpSeconds(s), 1})
 	unix.Sync()
 	return err
+}
+
+func (c *cluster) warmUpSeconds(s size) int {
+	if c.name != "Kafka" { // only a JVM needs long
+		return min(s.warmup, 3)
+	}
+	return s.warmup
 }
 
 // baseline is the cost of keyed traffic on 30 partitions, measured once per rate.

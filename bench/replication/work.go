@@ -170,16 +170,14 @@ func (c *cluster) gap(ctx context.Context, _ size, out *beside.Figures) error {
 		{"longest time without acknowledgement after a leader's kill -9", syscall.SIGKILL, 0.2},
 		{"the same after its kill -STOP", syscall.SIGSTOP, 1.1},
 	} {
-		var times []float64
 		for range 3 {
+			out.Turn()
 			longest, err := c.without(ctx, trouble.how)
 			if err != nil {
 				return err
 			}
-			times = append(times, longest.Seconds())
+			out.Add(trouble.name, "s", trouble.limit, longest.Seconds())
 		}
-		slices.Sort(times)
-		out.Add(trouble.name, "s", trouble.limit, times[1])
 	}
 	return nil
 }
@@ -264,7 +262,7 @@ func (c *cluster) restart(ctx context.Context, s size, out *beside.Figures) erro
 		return err
 	}
 	out.Add(fmt.Sprintf("start after kill -9 until all of %d partitions are served", s.partitions), "s", 0.1, time.Since(begin).Seconds())
-	return nil
+	return c.whole(ctx, c.topics...) // so that the next turn does not pay for it
 }
 
 // serves waits until a broker answers ListOffsets for all partitions of a topic.
