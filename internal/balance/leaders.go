@@ -17,9 +17,7 @@ type leadership struct {
 	edges [][]int32
 }
 
-// evenLeaders does nothing while all leader counts are within the tolerance and no replica has moved.
-// Otherwise it evens out each topic's leaders, and then all of them as far as the replicas allow.
-func (m *model) evenLeaders() {
+func newLeadership(m *model) *leadership {
 	l := &leadership{model: m, leads: make([]int, len(m.brokers))}
 	for i := range m.parts {
 		if p := &m.parts[i]; p.count > 0 {
@@ -32,6 +30,13 @@ func (m *model) evenLeaders() {
 		}
 	}
 	l.mean /= max(1, float64(len(l.members)))
+	return l
+}
+
+// evenLeaders does nothing while all leader counts are within the tolerance and no replica has moved.
+// Otherwise it evens out each topic's leaders, and then all of them as far as the replicas allow.
+func (m *model) evenLeaders() {
+	l := newLeadership(m)
 	first, uneven, before := !m.reordered, l.uneven(), m.changes
 	m.reordered = true
 	if !uneven && (!first || m.changes == 0) {
@@ -118,15 +123,20 @@ func (l *leadership) promote(p *part, i int) {
 
 // uneven says whether a broker is outside the tolerance, and a chain of leader changes would help.
 func (l *leadership) uneven() bool {
-	slack := max(l.Tolerance*l.mean, rounding)
-	outside := func(b int32) bool { return math.Abs(float64(l.leads[b])-l.mean) > slack }
-	if !slices.ContainsFunc(l.members, outside) {
+	if !slices.ContainsFunc(l.members, l.outside) {
 		return false
 	}
 	l.link()
-	return l.search(func(from, to int32) bool {
-		return (outside(from) || outside(to)) && float64(l.leads[from]-l.leads[to]) >= max(2, slack)
-	}) != nil
+	return l.search(l.needed) != nil
+}
+
+func (l *leadership) slack() float64 { return max(l.Tolerance*l.mean, rounding) }
+
+func (l *leadership) outside(b int32) bool { return math.Abs(float64(l.leads[b])-l.mean) > l.slack() }
+
+// needed says whether one of two brokers is outside the tolerance, and a leadership should pass between them.
+func (l *leadership) needed(from, to int32) bool {
+	return float64(l.leads[from]-l.leads[to]) >= max(2, l.slack()) && (l.outside(from) || l.outside(to))
 }
 
 func (l *leadership) link() {

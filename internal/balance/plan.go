@@ -40,6 +40,9 @@ func Plan(c *Cluster, o Options) *Result {
 			m.pursue(GoalLeaders, m.evenLeaders)
 		}
 		if m.changes == before {
+			m.pursue(GoalLeaders, m.bridgeLeaders)
+		}
+		if m.changes == before {
 			break
 		}
 	}
@@ -179,9 +182,11 @@ func (m *model) replicasOf(p *part) []Replica {
 	for i, s := range m.slotsOf(p) {
 		b := &m.brokers[s.broker]
 		to[i] = Replica{Broker: b.ID, Dir: UnknownDir}
-		if j := find(from, b.ID); j >= 0 && m.slotOf(from[j]) == s {
-			to[i] = from[j]
-		} else if s.dir != UnknownDir {
+		j := find(from, b.ID)
+		if j >= 0 {
+			to[i] = from[j] // another directory does not bring it into sync
+		}
+		if (j < 0 || m.slotOf(from[j]) != s) && s.dir != UnknownDir {
 			to[i].Dir = int16(s.dir - b.firstDir)
 		}
 	}

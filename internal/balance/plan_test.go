@@ -35,6 +35,15 @@ func TestLeadersAreEvenedOutWithoutCopies(t *testing.T) {
 	expect(t, "bytes", plan.Bytes(), "0")
 }
 
+func TestOneSmallCopyEvensOutLeadersBetweenSeparateGroups(t *testing.T) {
+	c := &Cluster{Brokers: newBrokers(0, "a", "b", "c", "a", "b", "c")}
+	c.addTopic(slices.Concat(on(31, 1, 2, 3), on(29, 4, 5, 6)), sized(gb))
+	c.addTopic(slices.Concat(on(3, 1, 2, 3), on(2, 4, 5, 6)), sized(mb))
+	plan := Plan(c, Defaults())
+	expect(t, "most leaders", slices.Max(column(plan.After, func(l Load) int { return l.Leaders })), "11")
+	expect(t, "MiB copied", plan.Bytes()/mb, "1")
+}
+
 func TestSharesFollowCapacity(t *testing.T) {
 	c := &Cluster{Brokers: newBrokers(100*gb, "", "", "")}
 	c.Brokers[2].Dirs = append(c.Brokers[2].Dirs, Dir{Path: "/more", Capacity: 100 * gb})
