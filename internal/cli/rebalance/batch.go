@@ -122,11 +122,19 @@ func (r *run) resumeBatch(ctx context.Context) (err error) {
 	return r.countArrivals(ctx, batch)
 }
 
-// countArrivals adds the reassignments of a resumed batch that have ended as planned to the run's total.
+// countArrivals adds the moves of a resumed batch that have ended as planned to the run's total.
 func (r *run) countArrivals(ctx context.Context, batch []flight) error {
+	var state batchState
+	if err := r.retry(ctx, func() (err error) { state, err = r.poll(ctx, batch); return err }); err != nil {
+		return err
+	}
 	now, err := r.assignments(ctx, nil, partitionsOf(batch))
 	for _, f := range batch {
-		if !slices.Equal(f.From, f.To) && slices.Equal(now[f.partition].Replicas, f.To) {
+		elsewhere := slices.ContainsFunc(f.relocated(), func(id int32) bool {
+			l, ok := state.log(f.partition, id, false)
+			return !ok || state.dirs[id][l.dir].Path != f.Dirs[id]
+		})
+		if !elsewhere && slices.Equal(now[f.partition].Replicas, f.To) {
 			r.meter.arrived(&f)
 		}
 	}

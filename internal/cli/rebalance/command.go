@@ -40,6 +40,9 @@ func (q request) String() (flags string) {
 	return flags
 }
 
+// onlyEvens says that even brokers are all that is asked for.
+func (q request) onlyEvens() bool { return len(q.Remove)+len(q.Topics) == 0 }
+
 // options are the command's flags.
 type options struct {
 	request
@@ -196,12 +199,14 @@ type run struct {
 	// absent has the brokers that the run no longer waits for, and lost those that it lost on its way.
 	absent map[int32]bool
 	lost   []int32
-	raises int // how often the throttle has doubled
+	kept   map[int32]bool // the brokers whose own throttle the run has mentioned
+	raises int            // how often the throttle has doubled
 	meter  meter
 }
 
 func (r *run) start(ctx context.Context, execute, cancel bool) error {
 	r.touched, r.pinned, r.absent = map[brokerKey]bool{}, map[partition]bool{}, map[int32]bool{}
+	r.kept = map[int32]bool{}
 	if err := r.connect(ctx, execute || cancel); err != nil {
 		return err
 	}
@@ -230,7 +235,7 @@ func (r *run) propose(ctx context.Context, toExecute bool) (*survey, *balance.Re
 		err = r.checkRequest(s)
 	}
 	if err == nil && toExecute {
-		s, err = r.awaitLaggards(ctx, s)
+		s, err = r.awaitBrokers(ctx, s)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -240,6 +245,8 @@ func (r *run) propose(ctx context.Context, toExecute bool) (*survey, *balance.Re
 		return nil, nil, r.blockedError(s, plan.Blocked)
 	}
 	if err := r.checkRoom(plan); err != nil {
+		r.printLoads(s, plan.Before, plan.Before)
+		r.printNotes(s, plan)
 		return nil, nil, err
 	}
 	if toExecute {

@@ -30,8 +30,11 @@ func (r *run) execute(ctx context.Context, found storedJournal) error {
 	switch {
 	case !found.unfinished():
 		var err error
-		if s, plan, err = r.propose(ctx, true); err != nil || len(plan.Moves)+len(r.Remove) == 0 && !found.exists {
+		if s, plan, err = r.propose(ctx, true); err != nil {
 			return err
+		}
+		if len(plan.Moves)+len(r.Remove) == 0 && !found.exists {
+			return r.checkComplete(s)
 		}
 		for _, b := range s.Brokers {
 			if b.Health != balance.Healthy {
@@ -145,49 +148,6 @@ func (r *run) planAgain(ctx context.Context, goals balance.Goals) (*survey, *bal
 	}
 }
 
-// awaitLaggards surveys the cluster until the brokers that stay are in sync, for up to --stall-timeout.
-// A plan made right after a broker's restart would leave out all of its partitions.
-func (r *run) awaitLaggards(ctx context.Context, s *survey) (*survey, error) {
-	deadline, told := time.Now().Add(r.stallTimeout), false
-	for pause := minPoll; len(r.laggards(s)) > 0 && time.Now().Before(deadline); pause = min(2*pause, 2*maxPoll) {
-		if !told {
-			told = true
-			r.warn("Waiting up to %v for %s to catch up.", r.stallTimeout, brokerNames(r.laggards(s)))
-		}
-		err := sleep(ctx, pause)
-		if err == nil {
-			s, err = r.survey(ctx)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	for _, id := range r.laggards(s) {
-		r.absent[id] = true
-	}
-	return s, nil
-}
-
-// laggards returns the running brokers that stay, have a replica out of sync, and are still waited for.
-func (r *run) laggards(s *survey) (ids []int32) {
-	for _, b := range s.Brokers {
-		if s.outOfSync[b.ID] > 0 && !b.Drain && !r.absent[b.ID] {
-			ids = append(ids, b.ID)
-		}
-	}
-	return ids
-}
-
-// awaited returns the brokers that are down or lagging, and that the run has not given up on.
-func (r *run) awaited(s *survey) (ids []int32) {
-	for _, b := range s.Brokers {
-		if b.Health != balance.Healthy && !b.Drain && !r.absent[b.ID] && (s.replicas[b.ID] > 0 || r.meter.plans > 0) {
-			ids = append(ids, b.ID)
-		}
-	}
-	return ids
-}
-
 // obstacle names what to wait for, if anything, and returns the error if waiting should not help.
 func (r *run) obstacle(s *survey, plan *balance.Result, down []int32) (what string, fatal error) {
 	occupied := slices.DeleteFunc(slices.Clone(r.Remove), func(id int32) bool { return s.replicas[id] == 0 })
@@ -206,15 +166,6 @@ func (r *run) obstacle(s *survey, plan *balance.Result, down []int32) (what stri
 		what = brokerNames(down) + " to come back"
 	}
 	return what, fatal
-}
-
-func (r *run) giveUpOn(ids []int32) {
-	for _, id := range ids {
-		if !r.absent[id] && !slices.Contains(r.Remove, id) {
-			r.absent[id], r.lost = true, append(r.lost, id)
-			r.warn("Broker %d has not come back, so the run goes on without it.", id)
-		}
-	}
 }
 
 // carryOut runs the moves in batches. whole is false if the cluster has changed under the plan.
@@ -372,12 +323,5 @@ func (r *run) printResult(s *survey, last *balance.Result) error {
 	if len(r.Remove) > 0 {
 		r.say("If a node is also a controller, remove its voter before you shut it down.")
 	}
-	lost := slices.DeleteFunc(r.lost, func(id int32) bool {
-		return s.broker(id) == nil || s.broker(id).Health == balance.Healthy
-	})
-	if len(lost) > 0 {
-		return fmt.Errorf("the cluster is not even, because the run lost %s; repeat the command after the restart",
-			brokerNames(lost))
-	}
-	return nil
+	return r.checkComplete(s)
 }

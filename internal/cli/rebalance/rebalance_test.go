@@ -41,7 +41,7 @@ func TestGrowShrinkAndChangeTheFactor(t *testing.T) {
 	must(t, err)
 	must(t, json.Unmarshal(text, &written))
 
-	f.run("--execute --batch-size 4", 0, "Broker 2 keeps its own throttle", "Done: changed")
+	f.run("--execute --batch-size 4", 0, "Broker 1 keeps its own throttle", "Done: changed")
 	f.expectSettings(before)
 	replicas := f.replicas()
 	for _, p := range written.Partitions {
@@ -253,9 +253,11 @@ func TestARunWaitsForABrokerThatIsCatchingUp(t *testing.T) {
 	f.setBroker(1, balance.LeaderRate, "1")
 	f.Node(2).Stop()
 	f.write("a", 3, 400)
+	f.settle()
+	f.run("--execute --stall-timeout 100ms", 1, "for broker 2 to catch up", "down or out of sync on broker 2")
 	f.Node(2).Start()
 	f.settle()
-	f.run("--execute --stall-timeout 100ms", 0, "for broker 2 to catch up", "out of sync in 3 partitions")
+	f.run("--execute --stall-timeout 100ms", 1, "Broker 2 has not caught up", "down or out of sync on broker 2")
 
 	p := f.launch("--execute")
 	p.awaitOutput("for broker 2 to catch up")
@@ -264,7 +266,11 @@ func TestARunWaitsForABrokerThatIsCatchingUp(t *testing.T) {
 }
 
 func TestGrowingWithoutRoomIsRefused(t *testing.T) {
-	plan := &balance.Result{Cramped: []int32{2, 3}, After: []balance.Load{{Broker: 1}, {Broker: 2, Bytes: 1}, {Broker: 3}}}
+	plan := &balance.Result{ // broker 2 has room for a part of its share, and the plan relieves broker 4
+		Cramped: []int32{2, 3, 4},
+		Before:  []balance.Load{{Broker: 1}, {Broker: 2}, {Broker: 3}, {Broker: 4, Bytes: 1}},
+		After:   []balance.Load{{Broker: 1}, {Broker: 2, Bytes: 1}, {Broker: 3}, {Broker: 4}},
+	}
 	r := &run{options: options{planner: balance.Defaults()}}
 	if err := r.checkRoom(plan); !strings.Contains(fmt.Sprint(err), "cannot fill broker 3: too little disk space") {
 		t.Errorf("got %v", err)

@@ -182,7 +182,7 @@ func (r *run) printNotes(s *survey, plan *balance.Result) {
 			r.say("Broker %d is down, so its partitions are not evened out. If it is gone for good, use "+
 				"--remove-brokers %d.", b.ID, b.ID)
 		case cordoned(b):
-			r.say("Broker %d is cordoned, so it gets no replicas and its partitions stay as they are. "+
+			r.say("Broker %d is cordoned, so it gets no replicas and its partitions are not evened out. "+
 				"To use it: ottla configs --alter --broker %d --delete-config %s",
 				b.ID, b.ID, cordonKey)
 		case slices.Contains(plan.Cramped, b.ID):

@@ -344,15 +344,15 @@ func (r *run) checkRequest(s *survey) error {
 // checkRoom fails if a broker that a plain rebalance should fill stays empty for lack of disk space.
 func (r *run) checkRoom(plan *balance.Result) error {
 	var empty []int32
-	for _, l := range plan.After {
-		if l.Bytes == 0 && slices.Contains(plan.Cramped, l.Broker) {
+	for i, l := range plan.After {
+		if plan.Before[i].Bytes+l.Bytes == 0 && slices.Contains(plan.Cramped, l.Broker) {
 			empty = append(empty, l.Broker)
 		}
 	}
-	if len(empty) == 0 || len(r.Remove)+len(r.Topics) > 0 {
+	if len(empty) == 0 || !r.onlyEvens() {
 		return nil
 	}
-	return fmt.Errorf("cannot fill %s: too little disk space is left for any log within %.0f%% of each volume; "+
+	return fmt.Errorf("cannot fill %s: too little disk space is left within %.0f%% of each volume; "+
 		"free some or raise --max-disk-use, or set %s=* there to even out only the other brokers",
 		brokerNames(empty), 100*r.planner.MaxFill, cordonKey)
 }

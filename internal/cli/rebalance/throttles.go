@@ -91,7 +91,8 @@ func (r *run) note(key brokerKey, now setting, value string, force bool) bool {
 		return false
 	case ours:
 	case now.own && now.hidden, (now.own || now.inherited) && !(force && first):
-		if first && key.Key == balance.FollowerRate {
+		if key.Key != cordonKey && !r.kept[key.Broker] {
+			r.kept[key.Broker] = true
 			r.say("Broker %d keeps its own throttle; --throttle would replace it for this run.", key.Broker)
 		}
 		return false

@@ -10,10 +10,12 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -28,7 +30,10 @@ import (
 
 var kafka = flag.Bool("kafka", false, "run Apache Kafka's servers instead of Ottla's")
 
-func TestMain(m *testing.M) { servertest.Main(m) }
+func TestMain(m *testing.M) {
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) // under nohup the tool would inherit an ignored SIGHUP
+	servertest.Main(m)
+}
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -248,8 +253,8 @@ func (s *site) checkRecords(l *load) {
 	s.t.Logf("all %d acknowledged records are at their offsets", len(l.acked))
 }
 
-// rebalance runs the tool and kills it while it moves replicas. It runs it again, and kills and restarts
-// the active controller while that run moves replicas.
+// rebalance runs the tool three times. While it moves replicas, the first run loses its terminal, the
+// second is killed, and the third loses the active controller, which restarts.
 func (s *site) rebalance(args ...string) {
 	args = slices.Concat([]string{"rebalance", "--execute", "--batch-size", "16"}, args, s.asOperator)
 	var tool *servertest.Server
@@ -262,6 +267,13 @@ func (s *site) rebalance(args ...string) {
 			return err == nil && len(response.Topics) > 0
 		})
 	}
+	before := s.throttles()
+	tool = servertest.LaunchOttla(s.t, append(args, "--throttle", "100000")...)
+	awaitMoves()
+	tool.Signal(syscall.SIGHUP)
+	s.await("the tool to exit", func() bool { return !tool.Running() })
+	s.await("the throttles to be restored after SIGHUP", func() bool { return slices.Equal(s.throttles(), before) })
+
 	tool = servertest.LaunchOttla(s.t, append(args, "--throttle", "100000")...)
 	awaitMoves()
 	tool.Kill()
