@@ -33,6 +33,8 @@ type fetcher struct {
 	inFlight bool // a request is in flight
 	closed   bool
 	timer    env.Timer // set while every partition is backing off
+	// awaitsStep is set from a request that was limited for a throttle until throttled records arrive.
+	awaitsStep bool
 
 	sentAt        time.Duration // when the last fetch was sent
 	nextInterrupt time.Duration // the earliest time at which a fetch may be interrupted again

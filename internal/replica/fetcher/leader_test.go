@@ -194,6 +194,13 @@ func TestAThrottledFollowerAsksForSmallSteps(t *testing.T) {
 	if w.sim.RunFor(2 * time.Second); l.maxBytes != throttle.StepBytes {
 		t.Errorf("while it is behind, the follower asks for %d bytes", l.maxBytes)
 	}
+	l.fetch = func(*protocol.FetchRequestFetchPartition) *protocol.FetchResponsePartitionData {
+		return partitionData(99, 0)
+	}
+	if w.sim.RunFor(2 * time.Second); l.maxBytes != full {
+		t.Errorf("while the leader withholds the records, the follower asks for %d bytes, want %d", l.maxBytes, full)
+	}
+	l.log(100)
 	if w.sim.RunFor(time.Minute); l.maxBytes != full {
 		t.Errorf("once it has caught up, the follower asks for %d bytes, want %d", l.maxBytes, full)
 	}

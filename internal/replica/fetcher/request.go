@@ -99,8 +99,13 @@ func (f *fetcher) buildRequest(ready []*partitionState, version int16) *protocol
 }
 
 // maxBytes returns the limit on a response. With a throttled partition it is what the throttle allows
-// now, so that a copy arrives in small steps instead of in bursts of full responses.
+// now, so that a copy arrives in small steps instead of in bursts of full responses. Until a step has
+// arrived there is no second such limit, which would only slow down the other partitions.
 func (f *fetcher) maxBytes(ready []*partitionState) int32 {
+	cfg := &f.m.cfg
+	if f.awaitsStep {
+		return int32(cfg.MaxBytes)
+	}
 	allowance := throttle.Unlimited
 	if slices.ContainsFunc(ready, func(s *partitionState) bool { return !s.caughtUp && s.p.FollowerThrottled() }) {
 		allowance = f.m.replicas.FollowerThrottle().Allowance()
@@ -108,7 +113,7 @@ func (f *fetcher) maxBytes(ready []*partitionState) int32 {
 	if slices.ContainsFunc(ready, func(s *partitionState) bool { return !s.caughtUp && s.p.BalancerThrottled() }) {
 		allowance = min(allowance, f.m.replicas.BalancerThrottle().Allowance())
 	}
-	cfg := &f.m.cfg
+	f.awaitsStep = allowance != throttle.Unlimited
 	return int32(min(int64(cfg.MaxBytes), max(allowance, throttle.StepBytes, int64(cfg.MinBytes))))
 }
 

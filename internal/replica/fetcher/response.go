@@ -93,6 +93,9 @@ func (f *fetcher) handlePartition(state *partitionState, data *protocol.FetchRes
 		err = state.p.TruncateDiverged(state.leaderEpoch, data.DivergingEpoch.Epoch, data.DivergingEpoch.EndOffset)
 	case err == nil:
 		err = state.p.AppendAsFollower(state.leaderEpoch, state.sent.position.Offset, data)
+		if len(data.Records) > 0 && !state.caughtUp && (state.p.FollowerThrottled() || state.p.BalancerThrottled()) {
+			f.awaitsStep = false
+		}
 		if state.p.FollowerThrottled() {
 			f.m.replicas.FollowerThrottle().Record(len(data.Records))
 		}
