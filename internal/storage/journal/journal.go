@@ -86,14 +86,17 @@ func Create(e env.Env, o Options) (*Journal, error) {
 	if j.file, err = e.FS().Open(path+".tmp", os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o644); err != nil {
 		return nil, fmt.Errorf("create the journal: %w", err)
 	}
-	if err = j.format(); err == nil {
+	if err = errors.Join(j.format(), j.file.Close()); err == nil {
 		err = e.FS().Rename(path+".tmp", path)
 	}
 	if err == nil {
 		err = e.FS().SyncDir(o.Dir)
 	}
+	if err == nil {
+		j.file, err = e.FS().Open(path, os.O_RDWR, 0) // so that errors have its final name
+	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("create the journal: %w", err), j.file.Close(), Remove(e.FS(), o.Dir))
+		return nil, errors.Join(fmt.Errorf("create the journal: %w", err), Remove(e.FS(), o.Dir))
 	}
 	return j, nil
 }
