@@ -383,7 +383,8 @@ func TestFromThreeBrokersToSixAndBack(t *testing.T) {
 				s.servers[id].Kill()
 			}
 			s.checkRecords(stopLoad())
-			committed, err := s.admin.FetchOffsets(t.Context(), "shop")
+			// s.admin still has connections to killed processes, and may take one for the coordinator.
+			committed, err := kadm.NewClient(s.client()).FetchOffsets(t.Context(), "shop")
 			if o, _ := committed.Lookup("orders", 0); err != nil || o.At != 7 {
 				t.Errorf("the group's offset is %d: %v", o.At, err)
 			}
