@@ -176,21 +176,6 @@ func (c *Cluster) means(loads []Load) []float64 {
 	return means
 }
 
-// crowdedOut says whether a broker ends with a log of more than a fifth of its bytes, and with fewer
-// replicas than it should lead. Evening that out would copy far more than the bound, if it is possible at all.
-func (c *Cluster) crowdedOut(plan *Result, leaders float64) bool {
-	for _, t := range c.after(plan.Moves).Topics {
-		for _, p := range t.Partitions {
-			for _, r := range p.Replicas {
-				if l := plan.After[r.Broker-1]; 5*p.Size > l.Bytes && float64(l.Replicas) < leaders {
-					return true
-				}
-			}
-		}
-	}
-	return false
-}
-
 // The lower bound is what the brokers below their mean lack. With -v the test prints how the plan and
 // `reassign-partitions --generate` compare with it.
 func TestAddingABrokerMovesLittleMoreThanItMust(t *testing.T) {
@@ -218,11 +203,6 @@ func TestAddingABrokerMovesLittleMoreThanItMust(t *testing.T) {
 				unevenLeaders := slices.ContainsFunc(plan.After, func(l Load) bool {
 					return math.Abs(float64(l.Leaders)/leaders-1) > 0.1
 				})
-				if (worst > 0.1 || unevenLeaders) && c.crowdedOut(plan, leaders) {
-					t.Logf("%s %+v seed %d: huge logs leave a broker %.1f%% off the mean, uneven leaders: %t",
-						skews[skew].name, shape, seed, 100*worst, unevenLeaders)
-					worst, unevenLeaders = 0, false
-				}
 				if ratio > 1.15 || worst > 0.1 || unevenLeaders {
 					t.Errorf("%s %+v seed %d: %.3f times the bound, %.1f%% off the mean, uneven leaders: %t",
 						skews[skew].name, shape, seed, ratio, 100*worst, unevenLeaders)

@@ -41,7 +41,8 @@ func TestGrowShrinkAndChangeTheFactor(t *testing.T) {
 	must(t, err)
 	must(t, json.Unmarshal(text, &written))
 
-	f.run("--execute --batch-size 4", 0, "Broker 1 keeps its own throttle", "Done: changed")
+	f.run("--execute --batch-size 4", 0, "Broker 1 keeps its own throttle", "Broker 2 keeps its own throttle",
+		"Done: changed")
 	f.expectSettings(before)
 	replicas := f.replicas()
 	for _, p := range written.Partitions {
