@@ -1,6 +1,7 @@
 package real
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"math"
@@ -11,12 +12,15 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// openFile asks for no access times, because by default the first read after each append would update
-// the inode. Only a file's owner may ask that.
+// openFile turns access times off, because by default the first read after each append would update
+// the inode. Only a file's owner may do that, and some volumes, such as NFS with all_squash, show
+// another owner even for a new file. The flag is therefore set after the open: open(2) would create
+// the file and then fail.
 func openFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
-	f, err := os.OpenFile(name, flag|unix.O_NOATIME, perm)
-	if errors.Is(err, unix.EPERM) {
-		return os.OpenFile(name, flag, perm)
+	f, err := os.OpenFile(name, flag, perm)
+	if err == nil {
+		// F_SETFL ignores the access mode and the creation flags. After EPERM the file works as usual.
+		_, _ = unix.FcntlInt(f.Fd(), unix.F_SETFL, flag|unix.O_NOATIME)
 	}
 	return f, err
 }
@@ -86,5 +90,13 @@ func usage(dir string) (total, usable int64, err error) {
 	if err := unix.Statfs(dir, &s); err != nil {
 		return 0, 0, &fs.PathError{Op: "statfs", Path: dir, Err: err}
 	}
-	return int64(s.Blocks) * s.Bsize, int64(s.Bavail) * s.Bsize, nil
+	total, usable = sizesOf(&s)
+	return total, usable, nil
+}
+
+// sizesOf converts block counts to bytes. Their unit is f_frsize. f_bsize is the preferred size of a
+// transfer, which is 256 times larger on virtiofs.
+func sizesOf(s *unix.Statfs_t) (total, usable int64) {
+	unit := int64(cmp.Or(s.Frsize, s.Bsize))
+	return int64(s.Blocks) * unit, int64(s.Bavail) * unit
 }

@@ -73,7 +73,9 @@ func usage(dir string) (total, usable int64, err error) {
 	if err := unix.Statfs(dir, &s); err != nil {
 		return 0, 0, &fs.PathError{Op: "statfs", Path: dir, Err: err}
 	}
-	return int64(s.Blocks) * int64(s.Bsize), int64(s.Bavail) * int64(s.Bsize), nil
+	// On these systems f_bsize is the unit of the counts. FreeBSD's f_bavail is negative once root
+	// has used its reserve.
+	return int64(s.Blocks) * int64(s.Bsize), max(int64(s.Bavail), 0) * int64(s.Bsize), nil
 }
 
 // Reserve does nothing, because preallocation saves little on these systems.
