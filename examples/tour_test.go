@@ -80,9 +80,7 @@ func readTour(text string) (steps []step) {
 func installOttla(t *testing.T, dir string) {
 	t.Helper()
 	binary := filepath.Join(dir, "binary")
-	build := exec.Command("go", "build", "-o", binary, "../cmd/ottla")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-o", binary, "../cmd/ottla").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	addrs, err := real.FreeAddrs(2)

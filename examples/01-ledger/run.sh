@@ -13,7 +13,7 @@ say() { printf '\n## %s\n' "$*"; }
 port() { while :; do local p=$((20000 + RANDOM % 12000)); (exec 3<>"/dev/tcp/127.0.0.1/$p") 2>/dev/null || { echo "$p"; return; }; done; }
 
 ottla="$work/ottla"
-(cd "$here/../.." && CGO_ENABLED=0 go build -o "$ottla" ./cmd/ottla)
+(cd "$here/../.." && go build -o "$ottla" ./cmd/ottla)
 if [ "${1:-ottla}" = kafka ]; then
   : "${KAFKA_LIBS:?is not set: export KAFKA_LIBS=\$(test/interop/libs.sh)}"
   kafka() { java -Xmx512m -cp "$KAFKA_LIBS/*" "$@" 2>/dev/null; }

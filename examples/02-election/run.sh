@@ -26,7 +26,7 @@ END
   server=(java -Xmx256m "-Dlog4j2.configurationFile=$work/log4j2.yaml" -cp "$KAFKA_LIBS/*" kafka.Kafka)
 else
   ottla="$work/ottla"
-  (cd "$here/../.." && CGO_ENABLED=0 go build -o "$ottla" ./cmd/ottla)
+  (cd "$here/../.." && go build -o "$ottla" ./cmd/ottla)
   storage() { "$ottla" storage "$@"; }
   topics() { "$ottla" topics "$@"; }
   quorum() { "$ottla" metadata-quorum "$@"; }

@@ -8,4 +8,4 @@ if [ "${1:-ottla}" = kafka ]; then
   : "${KAFKA_LIBS:?is not set: export KAFKA_LIBS=\$(test/interop/libs.sh)}"
   exec java -Xmx256m -cp "$KAFKA_LIBS/*" "$here/Ledger.java" 2>/dev/null
 fi
-cd "$here" && CGO_ENABLED=0 exec go run .
+cd "$here" && exec go run .

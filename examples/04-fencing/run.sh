@@ -14,7 +14,7 @@ port() { while :; do local p=$((20000 + RANDOM % 12000)); (exec 3<>"/dev/tcp/127
 now() { date +%s%3N; }
 
 ottla="$work/ottla"
-(cd "$here/../.." && CGO_ENABLED=0 go build -o "$ottla" ./cmd/ottla)
+(cd "$here/../.." && go build -o "$ottla" ./cmd/ottla)
 if [ "${1:-ottla}" = kafka ]; then
   : "${KAFKA_LIBS:?is not set: export KAFKA_LIBS=\$(test/interop/libs.sh)}"
   storage() { java -Xmx256m -cp "$KAFKA_LIBS/*" kafka.tools.StorageTool "$@" 2>/dev/null; }

@@ -140,11 +140,11 @@ var buildOnce = sync.OnceValues(func() (string, error) {
 	}
 	built = dir
 	path := filepath.Join(dir, "ottla")
+	// The build has the flags and environment of go test, so it finds every package in the build cache.
 	cmd := exec.Command("go", "build", "-o", path, "./cmd/ottla")
 	if cmd.Dir, err = source(); err != nil {
 		return "", err
 	}
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build ottla: %w\n%s", err, out)
 	}
