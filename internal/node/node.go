@@ -144,7 +144,7 @@ func Open(o Options) (*Node, error) {
 
 func (n *Node) open() error {
 	var err error
-	if n.tier, err = tiered.Open(n.env, n.cfg, tierHost{n}); err != nil {
+	if n.tier, err = tiered.Open(n.env, n.cfg, tierHost{n}, n.conditions); err != nil {
 		return err
 	}
 	if n.ensemble, err = format.Verify(n.env, n.cfg); err != nil {

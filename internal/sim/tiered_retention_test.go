@@ -61,10 +61,10 @@ func TestTieredStartNeverFallsBackToDeletedRecords(t *testing.T) {
 			}
 			r.expect(r.RunUntil(time.Minute, func() bool { return r.leading() != nil }), "no broker leads")
 			r.expect(c.staleCheckpoint || r.log(r.leading()).StartOffset() == start, "the log starts at %d after the crash", r.log(r.leading()).StartOffset())
+			r.Bucket().Outage = nil // only the store can show that the offsets below the start are gone
 			r.await("the log starts with its records", func() bool { return r.listOffset(replica.EarliestTimestamp).Offset == start })
 			r.await("all brokers run", r.allRunning)
 
-			r.Bucket().Outage = nil
 			wiped := r.replicaThat(false)
 			r.must(r.Shutdown(wiped))
 			r.removeFiles(wiped, "")

@@ -5,7 +5,8 @@
 // read.go and rebuild.go from any goroutine.
 //
 // Never lets a log delete a segment before COPY_SEGMENT_FINISHED is committed. Never deletes an
-// object because the metadata lacks it: this broker's view may be stale, and so may its leadership.
+// object, or moves the log start offset past one, because the metadata lacks it: this broker's view
+// may be stale, and the metadata topic may have lost records.
 //
 // Sources: KIP-405, KIP-950 (disabling), KIP-956 (quotas), KIP-1005, KIP-1023, KIP-1075.
 package tiered

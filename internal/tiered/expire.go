@@ -19,13 +19,9 @@ func (p *partition) runExpiration(done func(error)) {
 			done(err)
 			return
 		}
-		p.expire(func(err error) {
-			if err != nil {
-				done(err)
-				return
-			}
-			p.m.expirers.run(p.sweep, done)
-		})
+		sweep := func(done func(error)) { p.m.expirers.run(p.sweep, done) }
+		steps := []func(done func(error)){p.checkGap, p.expire, sweep}
+		forEach(steps, func(step func(func(error)), done func(error)) { step(done) }, done)
 	})
 }
 
@@ -52,7 +48,7 @@ func (p *partition) expire(done func(error)) {
 	}
 	advanceStart := func(done func(error)) {
 		confirmedStart, _, err := p.retainedFrom(log)
-		done(cmp.Or(err, p.advanceStart(min(start, confirmedStart))))
+		done(cmp.Or(err, p.advanceStart(min(start, confirmedStart), "remote segment deletion")))
 	}
 	p.runConfirmed(log, epoch, advanceStart, func(err error) {
 		if err != nil {
@@ -93,11 +89,8 @@ func (p *partition) runConfirmed(log *storage.Log, epoch int32, job func(done fu
 func (p *partition) retainedFrom(log *storage.Log) (start, size int64, err error) {
 	cfg, start := log.Config(), log.StartOffset()
 	spans, uploadedTo := p.view.Load().spans.After(start), start
-	switch {
-	case cfg.Tier == nil || !cfg.Delete || log.Copied() < 0:
+	if cfg.Tier == nil || !cfg.Delete || log.Copied() < 0 {
 		return start, 0, nil
-	case cfg.Tier.CopyDisabled && len(p.catalog().Segments) == 0: // else local retention waits forever
-		return log.LocalStartOffset(), 0, nil
 	}
 	for _, s := range spans {
 		size, uploadedTo = size+s.Bytes(), s.To

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
@@ -45,6 +46,9 @@ type Manager struct {
 	layout objects.Layout
 	reader *reader.Reader
 
+	conditions *condition.Set
+	health     *storeHealth
+
 	options               atomic.Pointer[options]
 	copyQuota, fetchQuota quota
 	knownSegments         atomic.Int64 // in memory, as of the last search for deleted topics
@@ -65,7 +69,7 @@ type Manager struct {
 
 // Open checks the settings and returns a Manager, or nil if tiered storage is off. It writes no file
 // and does not contact the store. The first image starts the Manager.
-func Open(e env.Env, n *config.Node, host Host) (*Manager, error) {
+func Open(e env.Env, n *config.Node, host Host, conditions *condition.Set) (*Manager, error) {
 	remote, err := n.RemoteStorage()
 	if remote == nil || err != nil {
 		return nil, err
@@ -73,11 +77,14 @@ func Open(e env.Env, n *config.Node, host Host) (*Manager, error) {
 	m := &Manager{
 		env: e, node: n, remote: remote, host: host, layout: layoutOf(remote), img: image.Empty,
 		partitions: map[catalog.PartitionID]*partition{}, purges: map[catalog.PartitionID]*task{},
-		topicless: map[catalog.PartitionID]*absence{},
+		topicless: map[catalog.PartitionID]*absence{}, conditions: conditions,
 	}
-	if m.store, err = e.OpenObjectStore(m.storeOptions()); err != nil {
+	m.health = &storeHealth{m: m, failing: map[Operation]*outage{}}
+	store, err := e.OpenObjectStore(m.storeOptions())
+	if err != nil {
 		return nil, fmt.Errorf("open the remote store: %w", err)
 	}
+	m.store = watchedStore{store, m.health}
 	m.queue, m.reader = e.NewQueue("tiered-storage"), reader.New(e, m.store, m.layout, m.readerOptions(n))
 	m.metadata = &metalog.Log{Env: e, Queue: m.queue, Cluster: host, Image: func() *image.Image { return m.img }, Options: topicOptions(remote), Wanted: m.wants}
 	m.configure(n)

@@ -36,6 +36,8 @@ type partition struct {
 	nextSweep       time.Duration
 	sweptMs         int64 // when the last sweep began
 	rebuildFailures int
+	listedGap       gap           // the last gap for which the store had objects
+	nextListing     time.Duration // when listedGap is checked again
 }
 
 // view is the part of the metadata that belongs to the replica's lineage. It is immutable.
@@ -43,6 +45,7 @@ type view struct {
 	spans    catalog.Spans
 	tieredTo int64 // one above the highest offset that was uploaded; 0 if none was
 	deleting int   // segments whose deletion is due
+	gap      gap   // the first one, if there is any
 }
 
 func newPartition(m *Manager, id catalog.PartitionID, replica Replica) *partition {
@@ -56,6 +59,7 @@ func newPartition(m *Manager, id catalog.PartitionID, replica Replica) *partitio
 func (p *partition) stop() {
 	p.copier.stop()
 	p.expirer.stop()
+	p.clearGap()
 }
 
 func (p *partition) catalog() *catalog.Partition { return p.shard.Catalog.Partition(p.id) }
@@ -106,6 +110,10 @@ func (p *partition) reconcile() error {
 	}
 	extent := log.Extent()
 	v := &view{spans: known.Spans(lineageOf(extent), false).After(extent.Start)}
+	v.gap = firstGap(v.spans, extent)
+	if lost := lostSegments(p.view.Load().spans.After(extent.Start), known); len(lost) > 0 {
+		v.spans = known.With(lost).Spans(lineageOf(extent), false).After(extent.Start)
+	}
 	whole := known.Spans(lineageOf(extent), true)
 	if len(whole) > 0 {
 		v.tieredTo = whole[len(whole)-1].To
@@ -119,7 +127,8 @@ func (p *partition) reconcile() error {
 	}
 	p.view.Store(v)
 	log.SetCopied(whole.Reach(extent.LocalStart), extent)
-	return p.advanceStart(firstHeld(known, v.spans, extent))
+	// An earlier leader may have deleted segments before this replica heard of the new start.
+	return p.advanceStart(min(known.DeletedTo, firstHeld(known, v.spans, extent)), "remote segment deletion")
 }
 
 // extendStart lowers a follower's log start offset to the partition's, as far as the leader has uploaded
@@ -138,29 +147,25 @@ func (p *partition) extendStart(log *storage.Log) error {
 	return log.ExtendStart(epochs[0].Start, epochs, extent)
 }
 
-// firstHeld returns the first offset of the log that some tier holds. The log start offset can be
-// lower: an earlier leader may have deleted segments before this replica heard of the new start, and a
-// crash may have undone a new start after the local segments below it were deleted.
+// firstHeld returns the first offset that the spans or the local segments hold.
 func firstHeld(known *catalog.Partition, spans catalog.Spans, e storage.Extent) int64 {
 	switch {
 	case len(spans) > 0:
 		return min(spans[0].From, e.LocalStart)
-	case e.Start == e.LocalStart, len(known.Containing(e.LocalStart-1)) == 0:
-		return e.LocalStart
-	case len(e.Epochs) == 0: // the lineage is unknown
+	case len(e.Epochs) == 0 && len(known.Containing(e.LocalStart-1)) > 0: // the lineage is unknown
 		return e.Start
 	}
-	return min(known.DeletedTo, e.LocalStart)
+	return e.LocalStart
 }
 
 // advanceStart moves the log start offset on the leader. Followers adopt it from Fetch responses.
-func (p *partition) advanceStart(offset int64) error {
+func (p *partition) advanceStart(offset int64, reason string) error {
 	log, _ := p.leaderLog()
 	if log == nil || offset <= log.StartOffset() {
 		return nil
 	}
 	defer p.replica.Wake()
-	return log.AdvanceStartFor(offset, "remote segment deletion")
+	return log.AdvanceStartFor(offset, reason)
 }
 
 // update commits a segment's new state.

@@ -103,6 +103,9 @@ func (p *partition) readError(err error) error {
 	}
 	p.refresh()
 	p.m.report(Fetch, p.id, err)
+	if errors.Is(err, reader.ErrNoSegment) { // the metadata may return, or the log start offset move
+		return kerr.ReplicaNotAvailable
+	}
 	switch causeOf(err) {
 	case causeCorrupt:
 		return kerr.CorruptMessage

@@ -31,6 +31,7 @@ const (
 const (
 	causeCorrupt     = "corrupt"
 	causeCredentials = "credentials"
+	causeDenied      = "denied"
 	causeThrottled   = "throttled"
 	causeUnavailable = "unavailable"
 )
@@ -48,7 +49,7 @@ func causeOf(err error) string {
 	case errors.Is(err, env.ErrDamagedInTransit):
 		return "checksum"
 	case errors.Is(err, env.ErrStoreDenied):
-		return "denied"
+		return causeDenied
 	case errors.Is(err, env.ErrStoreThrottled):
 		return causeThrottled
 	case errors.Is(err, env.ErrObjectMissing), errors.Is(err, reader.ErrNoSegment):
@@ -109,6 +110,9 @@ var operationOf = map[env.ObjectVerb]Operation{
 
 // storeDelayed reports a failure that clients and tasks do not see, because it is retried.
 func (m *Manager) storeDelayed(verb env.ObjectVerb, err error) {
+	if verb != env.ObjectSign { // the old credentials are still valid
+		m.health.observe(operationOf[verb], err)
+	}
 	if kind := (Failure{operationOf[verb], causeOf(err)}); m.retries.count(kind, m.env.Monotonic()) {
 		m.env.Logger().Warn("Retrying a request to the remote store", "operation", kind.Operation, "cause", kind.Cause, "error", err)
 	}

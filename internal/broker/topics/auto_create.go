@@ -86,7 +86,8 @@ func (c *AutoCreator) logResults(resp *protocol.CreateTopicsResponse) {
 	}
 }
 
-// creatableTopic returns a topic's partition count, replication factor and configs.
+// creatableTopic returns a topic's partition count, replication factor and configs. An internal topic
+// holds state of other topics, so it does not inherit the cluster's consent to unclean elections.
 func (c *AutoCreator) creatableTopic(name string) protocol.CreateTopicsRequestCreatableTopic {
 	t := protocol.NewCreateTopicsRequestCreatableTopic()
 	t.Name = name
@@ -106,6 +107,7 @@ func (c *AutoCreator) creatableTopic(name string) protocol.CreateTopicsRequestCr
 		setTopicConfig("cleanup.policy", "compact")
 		setTopicConfig("segment.bytes", strconv.FormatInt(intConfig("offsets.topic.segment.bytes"), 10))
 		setTopicConfig("compression.type", "producer")
+		setTopicConfig("unclean.leader.election.enable", "false")
 	case txn.StateTopic:
 		t.NumPartitions = int32(intConfig("transaction.state.log.num.partitions"))
 		t.ReplicationFactor = int16(intConfig("transaction.state.log.replication.factor"))
@@ -121,6 +123,7 @@ func (c *AutoCreator) creatableTopic(name string) protocol.CreateTopicsRequestCr
 		setTopicConfig("compression.type", "producer")
 		setTopicConfig("segment.bytes", strconv.FormatInt(intConfig("share.coordinator.state.topic.segment.bytes"), 10))
 		setTopicConfig("retention.ms", "-1")
+		setTopicConfig("unclean.leader.election.enable", "false")
 		setTopicConfig("min.insync.replicas", strconv.FormatInt(intConfig("share.coordinator.state.topic.min.isr"), 10))
 	default:
 		t.NumPartitions, t.ReplicationFactor = int32(intConfig("num.partitions")), int16(intConfig("default.replication.factor"))

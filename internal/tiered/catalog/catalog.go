@@ -75,6 +75,13 @@ type Abandoned struct {
 // Segment returns a segment in its current state, or nil.
 func (p *Partition) Segment(id uuid.UUID) *Segment { return p.byID[id] }
 
+// With returns a partition that has only Segments: those of p, and some more.
+func (p *Partition) With(more []*Segment) *Partition {
+	all := slices.Concat(p.Segments, more)
+	slices.SortFunc(all, compareSegments)
+	return &Partition{Segments: all}
+}
+
 func compareSegments(a, b *Segment) int {
 	return cmp.Or(cmp.Compare(a.Base, b.Base), a.ID.Compare(b.ID))
 }

@@ -63,10 +63,15 @@ type replayed struct {
 	skipped map[catalog.PartitionID]bool // partitions with records that Catalog lacks
 	topicID uuid.UUID
 	next    int64 // offset to replay
+	// batchEpoch is the leader epoch of the last batch replayed, or -1.
+	batchEpoch int32
+	// checkedEpoch is the leader epoch whose log is known to continue these records.
+	checkedEpoch int32
+	diverged     bool // the leader's log lacks records that were replayed
 }
 
 func newReplayed(topicID uuid.UUID) *replayed {
-	return &replayed{Catalog: catalog.Catalog{}, skipped: map[catalog.PartitionID]bool{}, topicID: topicID}
+	return &replayed{Catalog: catalog.Catalog{}, skipped: map[catalog.PartitionID]bool{}, topicID: topicID, batchEpoch: -1}
 }
 
 // Trim frees the segments of the partitions that are no longer wanted.
@@ -93,7 +98,7 @@ func (l *Log) Segments() (n int) {
 
 // serves reports whether replaying the rest of a topic's partition makes r complete.
 func (r *replayed) serves(topicID uuid.UUID, end int64, wanted func(catalog.PartitionID) bool) bool {
-	if r == nil || r.topicID != topicID || end < r.next { // recreated or truncated
+	if r == nil || r.topicID != topicID || end < r.next || r.diverged { // recreated or truncated
 		return false
 	}
 	for id := range r.skipped {
@@ -132,6 +137,8 @@ func (l *Log) Create(done func(error)) {
 			{Name: "min.insync.replicas", Value: new(strconv.Itoa(o.MinISR))},
 			{Name: "remote.storage.enable", Value: new("false")},
 			{Name: "retention.ms", Value: new(strconv.FormatInt(o.RetentionMs, 10))},
+			// An unclean election would make records unreadable in topics that do not allow one.
+			{Name: "unclean.leader.election.enable", Value: new("false")},
 		},
 	}, func(err error) {
 		if errors.Is(err, kerr.InvalidReplicationFactor) {
@@ -211,8 +218,39 @@ func (s *Shard) startSync() {
 				finish(err)
 				return
 			}
-			s.catchUp(leader, end, finish)
+			s.checkLineage(leader, func(err error) {
+				if err != nil {
+					finish(err)
+					return
+				}
+				s.catchUp(leader, end, finish)
+			})
 		})
+	})
+}
+
+// checkLineage finds out whether a new leader has the records that were replayed. After an unclean
+// election or a change of disks, its log may be as long and yet have other records.
+func (s *Shard) checkLineage(leader Leader, done func(error)) {
+	s.replayed.checkAgainst(leader, func(err error) {
+		if err != nil || s.reload == nil {
+			done(err)
+			return
+		}
+		s.reload.checkAgainst(leader, done)
+	})
+}
+
+func (r *replayed) checkAgainst(leader Leader, done func(error)) {
+	if r.batchEpoch < 0 || r.checkedEpoch == leader.Epoch || r.topicID != leader.Partition.TopicID {
+		done(nil)
+		return
+	}
+	leader.EpochEnd(r.batchEpoch, func(end int64, err error) {
+		if err == nil {
+			r.checkedEpoch, r.diverged = leader.Epoch, r.diverged || end < r.next
+		}
+		done(err)
 	})
 }
 
@@ -237,6 +275,7 @@ func (s *Shard) catchUp(leader Leader, end int64, done func(error)) {
 
 func (s *Shard) readTo(r *replayed, leader Leader, end int64, done func(error)) {
 	from := r.next
+	r.checkedEpoch = leader.Epoch
 	if from >= end {
 		done(nil)
 		return
@@ -280,7 +319,7 @@ func (r *replayed) replay(records []byte, wanted func(catalog.PartitionID) bool)
 		if err != nil {
 			return fmt.Errorf("record at offset %d: %w", r.next, err)
 		}
-		records, r.next = rest, batch.NextOffset()
+		records, r.next, r.batchEpoch = rest, batch.NextOffset(), batch.LeaderEpoch()
 	}
 	return nil
 }
