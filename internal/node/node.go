@@ -105,6 +105,8 @@ type Node struct {
 	appliedConfig atomic.Pointer[config.Node] // the settings that the listeners currently use
 	openListeners []config.Listener           // after Start, only dynamicConfig.applyAll uses it
 
+	applied appliedPublisher
+
 	mu              sync.Mutex
 	addresses       map[string]string // by listener
 	stopping        bool
@@ -188,6 +190,9 @@ func (n *Node) openLogManager() error {
 	n.watchSpace()
 	o := logdir.ManagerOptionsFrom(n.cfg)
 	o.Space, o.Conditions = n.space, n.conditions
+	if n.cfg.Bool("ottla.deletion.guard.enable") {
+		o.SettingsCurrent = func() bool { return n.quorum.IsCurrent(n.applied.offset.Load()) }
+	}
 	o.Settings = func(topic string) config.Topic { return n.image().Configs.Topic(n.cfg, topic) }
 	o.OnOffline, o.Producers = n.onDirectoryOffline, producer.NewLedger(n.budgets.producers)
 	cordoned := n.cfg.CordonedLogDirs()

@@ -66,6 +66,8 @@ type Quorum struct {
 	view atomic.Pointer[view]
 	// highWatermarkAtJoin is the first high watermark that a leader reported to this node, or 0.
 	highWatermarkAtJoin atomic.Int64
+	// leaderReport is what the last Fetch response said about the leader's log, or nil.
+	leaderReport atomic.Pointer[leaderReport]
 
 	// CommitLatency measures, on the leader, the time from a batch's append to its commit.
 	CommitLatency latency.Histogram

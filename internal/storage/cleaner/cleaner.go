@@ -84,6 +84,8 @@ type Cleaner struct {
 type Host interface {
 	// Logs returns all logs in a stable order.
 	Logs() []*storage.Log
+	// MayCompact returns false while a log's cleanup.policy may be outdated.
+	MayCompact(l *storage.Log) bool
 	// PrepareCleaning is called before a log is compacted below offset. It flushes the log and
 	// checkpoints its recovery point.
 	PrepareCleaning(l *storage.Log, offset int64) error
@@ -280,6 +282,12 @@ func (c *Cleaner) FailedOn(l *storage.Log) bool {
 // selectLog picks the dirtiest eligible log and marks it busy.
 func (c *Cleaner) selectLog() selection {
 	logs := c.host.Logs()
+	held := map[*storage.Log]bool{}
+	for _, l := range logs {
+		if l.Config().Compact && !c.host.MayCompact(l) {
+			held[l] = true
+		}
+	}
 	now := env.ExpiryTime(c.env).UnixMilli()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -293,7 +301,7 @@ func (c *Cleaner) selectLog() selection {
 		_, busy := c.busy[l]
 		_, uncleanable := c.uncleanable[l]
 		cfg := l.Config()
-		if busy || uncleanable || !cfg.Compact || cfg.Provisional || l.CleaningPaused() || l.Unusable() {
+		if busy || uncleanable || held[l] || !cfg.Compact || cfg.Provisional || l.CleaningPaused() || l.Unusable() {
 			continue
 		}
 		d, err := c.assess(l, now, cfg)

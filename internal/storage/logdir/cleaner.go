@@ -53,6 +53,11 @@ func (h cleanerHost) Logs() []*storage.Log {
 	return logs
 }
 
+func (h cleanerHost) MayCompact(l *storage.Log) bool {
+	e := h.m.entry(l.TopicPartition())
+	return e == nil || h.m.mayDeleteIn(e.dir)
+}
+
 func (h cleanerHost) PrepareCleaning(l *storage.Log, offset int64) error {
 	e := h.m.entry(l.TopicPartition())
 	if e == nil || e.log != l {

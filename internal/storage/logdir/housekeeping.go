@@ -70,7 +70,13 @@ func (m *Manager) Stopped() bool {
 
 func (m *Manager) deleteOldSegments() {
 	now := env.ExpiryTime(m.env).UnixMilli()
+	mayDelete, skipped := m.deletionFilter(), false
+	defer func() { m.retryRetentionIf(skipped) }()
 	for _, e := range m.all() {
+		if !mayDelete(e.dir) {
+			skipped = true
+			continue
+		}
 		start := e.log.StartOffset()
 		_ = e.log.DeleteOldSegments(now) // on an error, the log takes its directory offline and that is logged
 		if notify := m.onRetention.Load(); notify != nil && e.log.StartOffset() != start {

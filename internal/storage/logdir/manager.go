@@ -49,6 +49,9 @@ type ManagerOptions struct {
 	Space       *space.Monitor
 	CheckStarts bool // ottla.deletion.guard.enable
 	Conditions  *condition.Set
+	// SettingsCurrent, which may be nil, reports whether the logs have the settings that the cluster
+	// has committed. It is called from any goroutine, and must not block.
+	SettingsCurrent func() bool
 	// JournalBytes is the size of each directory's journal, or 0 for none.
 	JournalBytes int64
 
@@ -125,6 +128,8 @@ type Manager struct {
 
 	dirs   []*directory
 	events eventLog
+	// retentionWait is the state of a retention check that waits for current settings.
+	retentionWait retentionWait
 	// lostRecords is the result of LostRecords.
 	lostRecords atomic.Bool
 
