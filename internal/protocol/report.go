@@ -68,12 +68,25 @@ type ReportedLog struct {
 	// LeaderEpoch is the partition's leader epoch. The log cannot change before the next one.
 	LeaderEpoch int32
 	// LastEpoch is the leader epoch of the last record, or -1. LastEpochStart is the offset of the
-	// first record of that epoch.
+	// first record of that epoch. They are for controllers that do not read Epochs.
 	LastEpoch                                int32
 	LastEpochStart, EndOffset, HighWatermark int64
 	// Replaced is set if the replica used to be in a log directory that the broker no longer has.
 	Replaced bool
+	// StartOffset and Epochs travel in a tagged field, and are zero if the broker does not send it.
+	// Epochs begins with the epoch of the last committed record. The last one may have no records.
+	StartOffset int64
+	Epochs      []ReportedEpoch
 }
+
+// ReportedEpoch is a leader epoch of a log, and the offset at which it starts.
+type ReportedEpoch struct {
+	Epoch int32
+	Start int64
+}
+
+// logEpochsTag is the tagged field of a ReportRequest that has StartOffset and Epochs for each log.
+const logEpochsTag = 0
 
 // APIKey returns KeyReport.
 func (*ReportRequest) APIKey() int16 { return KeyReport }
@@ -109,7 +122,19 @@ func (m *ReportRequest) Encode(b []byte, version int16) ([]byte, error) {
 		e.Int64(l.HighWatermark)
 		e.Bool(l.Replaced)
 	})
-	e.NoTags()
+	tags := e.BeginTags()
+	if len(m.Logs) > 0 {
+		start := e.BeginTag(&tags, logEpochsTag)
+		for _, l := range m.Logs {
+			e.Int64(l.StartOffset)
+			encodeList(&e, l.Epochs, func(epoch ReportedEpoch) {
+				e.Int32(epoch.Epoch)
+				e.Int64(epoch.Start)
+			})
+		}
+		e.EndTag(start)
+	}
+	e.EndTags(&tags, nil)
 	return e.Result("ReportRequest", version)
 }
 
@@ -126,13 +151,29 @@ func (m *ReportRequest) Decode(d *wire.Decoder, version int16) error {
 	partition := func() PartitionID { return PartitionID{d.UUID(), d.Int32()} }
 	h.HandOvers = decodeList(d, partitionBytes, partition)
 	m.Logs = decodeList(d, logBytes, func() ReportedLog {
-		return ReportedLog{partition(), d.Int32(), d.Int32(), d.Int64(), d.Int64(), d.Int64(), d.Bool()}
+		return ReportedLog{
+			PartitionID: partition(), LeaderEpoch: d.Int32(), LastEpoch: d.Int32(), LastEpochStart: d.Int64(),
+			EndOffset: d.Int64(), HighWatermark: d.Int64(), Replaced: d.Bool(),
+		}
 	})
-	d.SkipTags()
+	for _, tag := range d.KeepTags() {
+		if tag.Number == logEpochsTag && !m.decodeLogEpochs(wire.NewDecoder(tag.Value)) {
+			d.Fail("malformed leader epochs")
+		}
+	}
 	if d.Failed() {
 		return wire.DecodeError("ReportRequest", version, d.Err())
 	}
 	return nil
+}
+
+func (m *ReportRequest) decodeLogEpochs(d *wire.Decoder) (ok bool) {
+	const epochBytes = 12
+	for i := range m.Logs {
+		m.Logs[i].StartOffset = d.Int64()
+		m.Logs[i].Epochs = decodeList(d, epochBytes, func() ReportedEpoch { return ReportedEpoch{d.Int32(), d.Int64()} })
+	}
+	return !d.Failed()
 }
 
 func encodeList[T any](e *wire.Encoder, list []T, encode func(T)) {

@@ -44,6 +44,9 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(log Log) error) error 
 func (p *Partition) FetchPosition(leaderEpoch int32) (pos Position, err error) {
 	err = p.asFollower(leaderEpoch, func(log Log) error {
 		firstInEpoch := p.positionedEpoch.Swap(leaderEpoch+1) != leaderEpoch+1
+		if firstInEpoch {
+			log.DropEmptyEpoch()
+		}
 		if firstInEpoch && log.LatestEpoch() < 0 && log.EndOffset() > log.HighWatermark() {
 			if err := p.truncate(log, log.HighWatermark(), "uncommitted records have no leader epoch"); err != nil {
 				return err

@@ -200,7 +200,7 @@ func truncateToCommon(src, dst Log) error {
 // DeleteRecords, an empty log may start in the middle of a batch, so the first batch begins below
 // the log's end offset. In that case the log is first restarted at the batch's base offset.
 func appendCopied(log Log, b []byte) error {
-	if first := record.Batch(b).BaseOffset(); first < log.EndOffset() && log.Size() == 0 {
+	if first := record.Batch(b).BaseOffset(); first < log.EndOffset() && (log.Size() == 0 || log.StartOffset() == log.EndOffset()) {
 		if err := log.TruncateFullyAndStartAt(first); err != nil {
 			return err
 		}

@@ -220,6 +220,9 @@ func (h *history) open() {
 	h.do(func() {
 		var err error
 		h.l, err = h.m.Open(historyPartition, uuid.UUID{9}, uuid.Zero, h.settings(""))
+		if err == nil {
+			h.l.DropEmptyEpoch() // as a follower does
+		}
 		h.notOpened(err)
 	})
 }

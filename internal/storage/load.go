@@ -35,6 +35,8 @@ type LogOptions struct {
 	StartOffset   int64 // from the checkpoint, or 0
 	StartKnown    bool  // the checkpoint has an entry for the log
 	CheckStart    bool  // StartOffset counts only as far as the leader epochs confirm it
+	// KeepEmptyEpoch keeps a last leader epoch that starts at the log end offset; see DropEmptyEpoch.
+	KeepEmptyEpoch bool
 	// Gapless is set if every offset has a record, as in the metadata log. A gap between two
 	// segments then means that a crash has lost files, and recovery drops the segments after the
 	// gap.
@@ -144,6 +146,7 @@ func (ld *loader) run() error {
 		ld.rebuildEpochs = ld.opts.StartKnown && len(ld.segments) > 0 && ld.opts.StartOffset < ld.segments[0].Base
 	}
 	ld.checkStart()
+	storedEpochs := l.epochs.All()
 	l.start.Store(ld.opts.StartOffset)
 	if err := ld.loadSegments(); err != nil {
 		return err
@@ -154,6 +157,7 @@ func (ld *loader) run() error {
 	ld.setStart()
 	ld.loadCompactionHistory()
 	l.epochs.TruncateEnd(ld.logEnd)
+	lostEpochs := ld.keepEmptyEpoch(storedEpochs)
 	// Provisional settings do not say whether the log is tiered and so still needs its older
 	// epochs. Log.Claim drops those epochs once the real settings are known.
 	if !ld.opts.Config.Provisional {
@@ -173,7 +177,7 @@ func (ld *loader) run() error {
 	if err := l.reloadProducers(ld.logEnd); err != nil || ld.opts.Clean {
 		return err
 	}
-	l.recoveryRemovedData = ld.truncatedSegment || l.dirChanges != l.dirChangesSynced || len(l.removalMarkers) > 0
+	l.recoveryRemovedData = ld.truncatedSegment || lostEpochs || l.dirChanges != l.dirChangesSynced || len(l.removalMarkers) > 0
 	l.dirChanges++ // the previous process may have left unsynced changes
 	for _, o := range l.snapshots {
 		if o >= ld.firstRecoveredBase {

@@ -39,6 +39,7 @@ type Log struct {
 	// These come from LogOptions, which documents them. The functions and pointers may be nil.
 	keepIndexes        bool
 	checksStart        bool
+	keptEmptyEpoch     bool // loading has kept a last epoch without records; guarded by mu
 	gapless            bool
 	onFailure          func(error)
 	onDirty            func(*Log)

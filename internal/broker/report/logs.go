@@ -8,11 +8,16 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
-// maxLogsPerReport bounds a request to about 100 kB.
-const maxLogsPerReport = 2000
+const (
+	// maxLogsPerReport bounds a request to about 150 kB, or 1 MB if all logs have maxEpochsPerLog.
+	maxLogsPerReport = 2000
+	// maxEpochsPerLog bounds the leader epochs of a log. More than two are rare above the high watermark.
+	maxEpochsPerLog = 32
+)
 
 // leaderlessLogs holds this broker's logs of partitions without a leader, and which of them the active
 // controller has yet to receive.
@@ -132,20 +137,32 @@ func (p *publisher) logToReport(id protocol.PartitionID, state *image.Partition)
 	if state.HasLeader() || len(state.Replicas) == 1 || inISR || slices.Contains(state.ELR, self) {
 		return protocol.ReportedLog{}, false
 	}
-	replica, err := p.r.Replicas.PartitionByID(id.TopicID, id.Partition)
+	partition, err := p.r.Replicas.PartitionByID(id.TopicID, id.Partition)
 	if err != nil {
 		return protocol.ReportedLog{}, false
 	}
-	log := replica.Log()
-	if _, epoch := replica.Leadership(); log == nil || epoch != state.LeaderEpoch {
+	log := partition.Log()
+	if _, epoch := partition.Leadership(); log == nil || epoch != state.LeaderEpoch {
 		return protocol.ReportedLog{}, false
 	}
-	// The latest known epoch may have no record, so the epoch is that of the last offset.
-	end := log.EndOffset()
-	lastEpoch := log.EpochAt(end - 1)
-	_, lastEpochStart := log.EndOffsetForEpoch(lastEpoch - 1)
-	return protocol.ReportedLog{
-		PartitionID: id, LeaderEpoch: state.LeaderEpoch, LastEpoch: lastEpoch, LastEpochStart: max(lastEpochStart, 0),
-		EndOffset: end, HighWatermark: log.HighWatermark(), Replaced: p.replaced[id],
-	}, true
+	reported := describeLog(log)
+	reported.PartitionID, reported.LeaderEpoch, reported.Replaced = id, state.LeaderEpoch, p.replaced[id]
+	return reported, true
+}
+
+// describeLog returns the offsets and leader epochs of a log.
+func describeLog(log replica.Log) protocol.ReportedLog {
+	extent := log.Extent()
+	l := protocol.ReportedLog{LastEpoch: -1, StartOffset: extent.Start, EndOffset: extent.End, HighWatermark: log.HighWatermark()}
+	for _, e := range extent.Epochs[max(len(extent.Epochs)-maxEpochsPerLog, 0):] {
+		if e.Start < l.HighWatermark {
+			l.Epochs = l.Epochs[:0]
+		}
+		l.Epochs = append(l.Epochs, protocol.ReportedEpoch(e))
+		// The latest epoch may have no record. It counts as the last one only in an emptied log.
+		if e.Start < extent.End || extent.Start == extent.End && extent.End > 0 {
+			l.LastEpoch, l.LastEpochStart = e.Epoch, e.Start
+		}
+	}
+	return l
 }

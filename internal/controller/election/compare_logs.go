@@ -7,16 +7,6 @@ import (
 	"github.com/ottla-io/ottla/internal/registration"
 )
 
-// Log describes the end of a replica's log, as its broker has reported it.
-type Log struct {
-	// LastEpoch is the leader epoch of the last record, or -1 if the log has no record or no epochs.
-	// LastEpochStart is the offset of the first record of that epoch.
-	LastEpoch                                int32
-	LastEpochStart, EndOffset, HighWatermark int64
-	// Replaced is set if the replica has lost its log directory, and has started again elsewhere.
-	Replaced bool
-}
-
 // Replica is a replica that the election waits for.
 type Replica struct {
 	Broker int32
@@ -96,10 +86,29 @@ func (c Comparison) decideWithoutMissing(best Replica) (Outcome, int32) {
 	return BestOfSome, best.Broker
 }
 
-// best returns the replica with the most complete reported log. Among equal logs it prefers one that
-// is online, then the last leader, and then the first.
+// best returns the replica with the most complete reported log, in three steps:
+//
+//  1. The last leader had every committed record, and a crash can only have shortened its log. Only
+//     logs that continue what it still has are considered, so it wins whenever it has lost nothing.
+//  2. A log drops out if it lacks a record that another log knows to be committed.
+//  3. The highest last epoch wins, and then the highest end offset. Among equal logs, best prefers
+//     one that is online, the last leader's, the one with the most deleted records, and the first.
 func (c Comparison) best(candidates []Replica) (best Replica, anyReported bool) {
 	reported := slices.DeleteFunc(slices.Clone(candidates), func(r Replica) bool { return r.Log == nil })
+	if len(reported) == 0 {
+		return Replica{}, false
+	}
+	// In a replaced directory, the last leader has another log than the one that it led with.
+	if i := slices.IndexFunc(reported, func(r Replica) bool { return r.Broker == c.LastLeader && !r.Log.Replaced }); i >= 0 {
+		last := reported[i].Log
+		reported = slices.DeleteFunc(reported, func(r Replica) bool { return r.Log != last && !r.Log.continues(last) })
+	}
+	complete := slices.DeleteFunc(slices.Clone(reported), func(r Replica) bool {
+		return slices.ContainsFunc(reported, func(other Replica) bool { return r.Log.lacksCommitted(other.Log) })
+	})
+	if len(complete) == 0 { // after an unclean election, committed records can contradict each other
+		complete = reported
+	}
 	preference := func(r Replica) int {
 		switch {
 		case !r.Online:
@@ -109,31 +118,7 @@ func (c Comparison) best(candidates []Replica) (best Replica, anyReported bool) 
 		}
 		return 2
 	}
-	for _, r := range reported {
-		if slices.ContainsFunc(reported, func(other Replica) bool { return r.Log.isOverruledBy(other.Log) }) {
-			continue
-		}
-		if !anyReported || cmp.Or(r.Log.compare(best.Log), cmp.Compare(preference(r), preference(best))) > 0 {
-			best, anyReported = r, true
-		}
-	}
-	return best, anyReported
-}
-
-// compare orders logs by last epoch, then by end offset. If either has no epoch, for example because
-// retention has deleted all its records, only the offsets count.
-func (l *Log) compare(other *Log) int {
-	if l.LastEpoch >= 0 && other.LastEpoch >= 0 && l.LastEpoch != other.LastEpoch {
-		return cmp.Compare(l.LastEpoch, other.LastEpoch)
-	}
-	return cmp.Compare(l.EndOffset, other.EndOffset)
-}
-
-// isOverruledBy reports whether l's last epoch is uncommitted, and occupies offsets at which the other
-// log has committed records of an earlier epoch. This happens if l's broker led briefly without
-// followers, and the next leader then committed older records without appending any of its own. The
-// later epoch must not win in that case.
-func (l *Log) isOverruledBy(other *Log) bool {
-	return other.LastEpoch >= 0 && other.LastEpoch < l.LastEpoch &&
-		other.HighWatermark > l.LastEpochStart && l.HighWatermark <= l.LastEpochStart
+	return slices.MaxFunc(complete, func(a, b Replica) int {
+		return cmp.Or(a.Log.compare(b.Log), cmp.Compare(preference(a), preference(b)), cmp.Compare(a.Log.StartOffset, b.Log.StartOffset))
+	}), true
 }

@@ -92,10 +92,7 @@ func (m *Manager) AddLogReports(broker cluster.Incarnation, logs []protocol.Repo
 		}
 		seen[tp] = true
 		others := slices.DeleteFunc(m.reports.byPartition[tp], func(r logReport) bool { return r.broker.ID == broker.ID })
-		m.reports.byPartition[tp] = append(others, logReport{broker, l.LeaderEpoch, election.Log{
-			LastEpoch: l.LastEpoch, LastEpochStart: l.LastEpochStart, EndOffset: l.EndOffset,
-			HighWatermark: l.HighWatermark, Replaced: l.Replaced,
-		}})
+		m.reports.byPartition[tp] = append(others, logReport{broker, l.LeaderEpoch, electionLog(l)})
 		if t != topic {
 			topic, elect = t, m.changesAfter(brokerChange{removed: NoBroker, unfenced: NoBroker})(t)
 		}
@@ -104,6 +101,18 @@ func (m *Manager) AddLogReports(broker cluster.Incarnation, logs []protocol.Repo
 		}
 	}
 	return records
+}
+
+// electionLog converts a report. A broker that sends no list of epochs still names the last one.
+func electionLog(l protocol.ReportedLog) election.Log {
+	log := election.Log{StartOffset: l.StartOffset, EndOffset: l.EndOffset, HighWatermark: l.HighWatermark, Replaced: l.Replaced}
+	for _, e := range l.Epochs {
+		log.Epochs = append(log.Epochs, election.Epoch(e))
+	}
+	if len(l.Epochs) == 0 && l.LastEpoch >= 0 {
+		log.Epochs = []election.Epoch{{Epoch: l.LastEpoch, Start: l.LastEpochStart}}
+	}
+	return log
 }
 
 // compareLogs implements election.Context.CompareLogs.

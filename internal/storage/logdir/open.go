@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strings"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -190,6 +192,7 @@ func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, e
 	o.OnRemoval, o.OnDamage = m.events.removal, m.reportDamage
 	o.Space = m.opts.Space.Volume(dir.Path)
 	o.CheckStart = m.opts.CheckStarts
+	o.KeepEmptyEpoch = !strings.HasSuffix(o.Dir, layout.FutureDirSuffix)
 	l, err := storage.OpenLog(m.env, o)
 	if err == nil {
 		l.UseJournal(dir.journal.Load())
