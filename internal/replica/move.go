@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"math"
 
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -74,10 +75,6 @@ func (m *Manager) MoveTo(tp TopicPartition, path string) error {
 func (m *Manager) beginMove(p *Partition, future Log) {
 	p.mu.Lock()
 	p.future = future
-	// The log is not compacted during a move, but it may have been while the future log was offline.
-	if p.m.cfg.CoordinateCompaction && p.log != nil && future.Size() > 0 && future.EndOffset() < p.log.CompactionHistory().RemovedTo {
-		_ = future.TruncateFullyAndStartAt(0) // an error fails the future log, and with it the move
-	}
 	p.mu.Unlock()
 	m.moverOf(p).add(p, future)
 }
@@ -98,18 +95,22 @@ var errNotMoving = errors.New("the partition is not being moved")
 
 // copyToFuture copies up to about limit bytes into the future log. It returns the number of bytes
 // copied, and whether the future log has caught up with the current log.
-func (p *Partition) copyToFuture(future Log, limit int) (bytes int, caughtUp bool, err error) {
+func (p *Partition) copyToFuture(future Log, check *copyCheck, limit int) (bytes int, caughtUp bool, err error) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	if p.deleted || p.log == nil || p.future != future {
 		return 0, false, errNotMoving
 	}
-	return copyLog(p.log, future, limit)
+	bytes, caughtUp, err = copyLog(p.log, future, limit)
+	if err == nil && (caughtUp || !check.hasRun) {
+		err = check.run(p.log, future)
+	}
+	return bytes, caughtUp, err
 }
 
 // replaceLog copies the remaining records, and then makes the future log the replica's log. It
 // blocks appends and reads meanwhile. replaced is false if the future log cannot catch up yet.
-func (p *Partition) replaceLog(future Log, limit int) (replaced bool, err error) {
+func (p *Partition) replaceLog(future Log, check *copyCheck, limit int) (replaced bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.deleted || p.log == nil || p.future != future {
@@ -124,6 +125,9 @@ func (p *Partition) replaceLog(future Log, limit int) (replaced bool, err error)
 			break
 		}
 	}
+	if err := check.run(p.log, future); err != nil {
+		return false, err
+	}
 	log, err := p.m.logs.Replace(p.Name())
 	p.log, p.future = log, nil
 	p.isLeader = p.isLeader && log != nil
@@ -132,6 +136,37 @@ func (p *Partition) replaceLog(future Log, limit int) (replaced bool, err error)
 	}
 	p.trackAbsences()
 	return true, err
+}
+
+// errCopyDiffers means that a future log has the wrong records, and must be copied again.
+var errCopyDiffers = errors.New("the copy differs from the log")
+
+// copyCheck compares a future log with the current log. Equal start and end offsets do not prove that
+// a copy is whole: a power cut can leave a gap in it, the log may have been compacted while the copy
+// was offline, and a repair may have filled a gap that was already copied. A move copies batches
+// unchanged, so each of these changes the number of bytes between two offsets.
+type copyCheck struct {
+	hasRun bool
+	// lastDifference is the difference of the last failed check. If a new copy has the same one, it
+	// consists of bytes that no reader gets, such as an incomplete batch at the end of a segment.
+	lastDifference int64
+}
+
+// run returns errCopyDiffers unless dst has the batches that src has below the end of dst.
+func (c *copyCheck) run(src, dst Log) error {
+	c.hasRun = true
+	start, end := src.StartOffset(), dst.EndOffset()
+	if dst.StartOffset() > start && dst.Size() > 0 && src.Config().Tier == nil {
+		return fmt.Errorf("%w: it starts at offset %d instead of %d", errCopyDiffers, dst.StartOffset(), start)
+	}
+	start = max(start, src.LocalStartOffset(), dst.LocalStartOffset())
+	want, srcErr := src.BytesBetween(start, end)
+	got, dstErr := dst.BytesBetween(start, end)
+	if err := errors.Join(srcErr, dstErr); err != nil || got == want || want-got == c.lastDifference {
+		return err
+	}
+	c.lastDifference = want - got
+	return fmt.Errorf("%w: offsets %d to %d take %d bytes instead of %d", errCopyDiffers, start, end-1, got, want)
 }
 
 // copyLog takes one step toward making dst a copy of src. It truncates any records of dst that src
@@ -155,6 +190,9 @@ func copyLog(src, dst Log, limit int) (bytes int, caughtUp bool, err error) {
 			err = appendCopied(dst, b)
 		}
 		if err != nil {
+			if size, _ := ValidPrefix(b, src.EndOffset()); size < len(b) {
+				src.ReportDamage(offset)
+			}
 			return 0, false, err
 		}
 		bytes = len(b)

@@ -32,6 +32,7 @@ type move struct {
 	report       reportState
 	backoffUntil time.Duration
 	backlog      backlog
+	check        copyCheck
 }
 
 // reportState is what the controller knows about a move.
@@ -87,10 +88,15 @@ func (m *mover) drop(p *Partition) {
 // source directory again to undo that.
 func (m *mover) remove(mv *move) {
 	m.moves = slices.DeleteFunc(m.moves, func(o *move) bool { return o == mv })
+	m.withdrawReport(mv)
+}
+
+func (m *mover) withdrawReport(mv *move) {
 	mv.p.futureDirReported.Store(false)
 	if mv.report != notReported {
 		m.manager.reportDirectory(mv.p, mv.sourceDir, nil)
 	}
+	mv.report = notReported
 }
 
 // postStep posts the next step as an event of its own, so that other events can run between steps.
@@ -149,7 +155,7 @@ func (m *mover) stepAfter(d time.Duration) {
 func (m *mover) step(mv *move) {
 	limit := int(min(int64(m.manager.cfg.MoveBytes), max(mv.throttle().Allowance(), 1)))
 	start, end := mv.future.StartOffset(), mv.future.EndOffset()
-	copiedBytes, caughtUp, err := mv.p.copyToFuture(mv.future, limit)
+	copiedBytes, caughtUp, err := mv.p.copyToFuture(mv.future, &mv.check, limit)
 	mv.recordCopy(copiedBytes, end)
 	switch {
 	case err != nil:
@@ -167,8 +173,13 @@ func (m *mover) step(mv *move) {
 }
 
 // reportFutureDirectory tells the controller the replica's new directory. Copying continues
-// meanwhile.
+// meanwhile. It first flushes the future log, because from now on that log takes over at a start that
+// finds the source directory offline.
 func (m *mover) reportFutureDirectory(mv *move) {
+	if err := mv.future.Flush(); err != nil {
+		m.onError(mv, err)
+		return
+	}
 	mv.report = reportSent
 	mv.p.futureDirReported.Store(true)
 	m.manager.reportDirectory(mv.p, m.manager.logs.FutureDirectory(mv.p.Name()), func() {
@@ -188,7 +199,7 @@ func (m *mover) finish(mv *move) {
 		m.onError(mv, err)
 		return
 	}
-	replaced, err := mv.p.replaceLog(mv.future, m.manager.cfg.MoveBytes)
+	replaced, err := mv.p.replaceLog(mv.future, &mv.check, m.manager.cfg.MoveBytes)
 	switch {
 	case replaced:
 		if err != nil {
@@ -210,11 +221,19 @@ func (m *mover) finish(mv *move) {
 }
 
 // onError makes a move back off before it retries. If the error says that the move was cancelled,
-// onError forgets the move instead.
+// onError forgets the move instead, and if it says that the copy is wrong, it empties the copy.
 func (m *mover) onError(mv *move, err error) {
 	if errors.Is(err, errNotMoving) {
 		m.remove(mv)
 		return
+	}
+	if errors.Is(err, errCopyDiffers) {
+		m.manager.env.Logger().Warn("Restarting a move between log directories; the source is kept until the new copy is whole",
+			"topic", mv.p.Topic, "partition", mv.p.Index, "reason", err)
+		m.withdrawReport(mv)
+		if err = mv.future.TruncateFullyAndStartAt(0); err == nil {
+			return
+		}
 	}
 	if !errors.Is(err, ErrDiskFull) { // the directory reports that itself
 		m.manager.env.Logger().Error("Cannot copy a replica to its new directory; retrying",

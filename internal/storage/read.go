@@ -208,6 +208,36 @@ func (l *Log) pinRegion(v view, s *segment.Segment, position, size, segmentEnd i
 	}, nil
 }
 
+// BytesBetween returns the size of the local batches that end at or above from, and below to.
+func (l *Log) BytesBetween(from, to int64) (int64, error) {
+	for from < to {
+		v := l.view()
+		first, firstErr := v.bytesBelow(from)
+		last, lastErr := v.bytesBelow(to)
+		if l.view().generation == v.generation {
+			return last - first, l.readError(errors.Join(firstErr, lastErr))
+		}
+	}
+	return 0, nil
+}
+
+// bytesBelow returns the size of the batches that end below offset.
+func (v view) bytesBelow(offset int64) (bytes int64, err error) {
+	for i, s := range v.segments {
+		size, end := v.bounds(i)
+		if offset <= s.Base {
+			break
+		}
+		if offset < end {
+			if position, _, found, err := s.Locate(offset, size); err != nil || found {
+				return bytes + position, err
+			}
+		}
+		bytes += size
+	}
+	return bytes, nil
+}
+
 // FilesExhausted reports whether the readers of all logs together keep more files open than the
 // node's limit allows.
 func (l *Log) FilesExhausted() bool { return l.files.Exhausted() }
