@@ -36,6 +36,9 @@ type DialOptions struct {
 	Timeout    time.Duration // for establishing the connection; 0 means 30 s
 	MaxMessage int           // bytes; 0 means 100 MiB
 	TLS        *tls.Config   // env/real only
+	// ResetOnClose makes the kernel discard unsent bytes when the connection is closed or the process
+	// dies. Otherwise the kernel retransmits them for minutes.
+	ResetOnClose bool
 }
 
 // Listener accepts connections until it is closed. Closing it leaves its connections open.
@@ -56,6 +59,9 @@ type Conn interface {
 	Pause()
 	Resume()
 	SetMaxMessage(bytes int)
+	// LastProgress returns the monotonic time at which a part of a large inbound frame last arrived,
+	// or 0. It tells a slow transfer from a silent peer.
+	LastProgress() time.Duration
 	LocalAddr() string
 	RemoteAddr() string
 }

@@ -14,6 +14,9 @@ type ApiVersionsRequest struct {
 	ClientSoftwareVersion string  // v3+, ignorable
 	ClusterId             *string // v5+, null, ignorable
 	NodeId                int32   // v5+, default -1, ignorable
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewApiVersionsRequest returns a message with the defaults of its schema.
@@ -69,7 +72,12 @@ func (m *ApiVersionsRequest) encode(e *wire.Encoder, version int16) {
 		e.Int32(m.NodeId)
 	}
 	if version >= 3 {
-		e.NoTags()
+		t := e.BeginTags()
+		e.EndTags(&t, m.UnknownTags)
+	} else {
+		if len(m.UnknownTags) != 0 {
+			e.Lost("UnknownTags")
+		}
 	}
 }
 
@@ -88,7 +96,7 @@ func (m *ApiVersionsRequest) decode(d *wire.Decoder, version int16) {
 		m.NodeId = d.Int32()
 	}
 	if version >= 3 {
-		d.SkipTags()
+		m.UnknownTags = d.KeepTags()
 	}
 }
 

@@ -3,6 +3,7 @@ package rpc
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,7 +38,8 @@ type Client struct {
 	failures   int        // attempts to connect, since the last that succeeded
 	rejections int        // failures of TLS or SASL
 	outage     outage
-	backoff    env.Timer // will connect
+	lineage    protocol.Lineage // of the next connection
+	backoff    env.Timer        // will connect
 	closed     bool
 }
 
@@ -49,6 +51,7 @@ type call struct {
 	correlationID int32
 	frame         []byte
 	oneWay        bool // nobody will answer
+	timeout       time.Duration
 	timer         env.Timer
 	done          func(protocol.Response, *env.Buffer, error)
 }
@@ -65,7 +68,8 @@ func (c *Client) Addr() string { return c.peer.Address() }
 // Send sends a request and calls done once, never inside Send: with the response, whose bytes stay
 // valid, or with an error. The caller must not change the request until then.
 //
-// Requests wait for a connection, and fail if the attempt fails. A request in flight that times out
+// Requests wait for a connection, and fail if the attempt fails. The timeout starts again whenever a part
+// of a large response arrives, so a slow link does not fail a request. A request in flight that times out
 // closes the connection, because responses come in order; the others in flight then fail with
 // ErrDisconnected. The peer may have carried out a request that fails here. A Produce request with
 // acks=0 completes with a nil response once it is written.
@@ -103,7 +107,7 @@ func (c *Client) enqueue(k *call, timeout time.Duration) {
 		}
 		c.addr, c.failures = addr, 0
 	}
-	k.timer = c.e.AfterFunc(timeout, func() { c.timedOut(k) })
+	k.timeout, k.timer = timeout, c.e.AfterFunc(timeout, func() { c.timedOut(k) })
 	c.waiting = append(c.waiting, k)
 	if c.session != nil && c.session.ready() {
 		c.sendWaiting()
@@ -210,8 +214,38 @@ func remove(list *[]*call, k *call) bool {
 	return false
 }
 
+// LastProgress returns the monotonic time at which a part of a large response last arrived, or 0.
+func (c *Client) LastProgress() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.lastProgress()
+}
+
+func (c *Client) lastProgress() time.Duration {
+	if c.session == nil {
+		return 0
+	}
+	return c.session.conn.LastProgress()
+}
+
+// extendTimeout restarts the timer of a request in flight if a response is still arriving, and reports
+// whether it did. The lock is held.
+func (c *Client) extendTimeout(k *call) bool {
+	progress := c.lastProgress()
+	remaining := progress + k.timeout - c.e.Monotonic()
+	if progress == 0 || remaining <= 0 || !slices.Contains(c.sent, k) {
+		return false
+	}
+	k.timer = c.e.AfterFunc(remaining, func() { c.timedOut(k) })
+	return true
+}
+
 func (c *Client) timedOut(k *call) {
 	c.mu.Lock()
+	if c.extendTimeout(k) {
+		c.mu.Unlock()
+		return
+	}
 	found, addr := remove(&c.waiting, k), c.addr
 	var broken []*call
 	if found {

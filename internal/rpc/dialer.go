@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // Dialer holds the settings that a node's connections to one kind of listener share. The zero
@@ -37,8 +39,22 @@ func At(addr string) func() string { return func() string { return addr } }
 
 // NewClient returns the client for node-to-node requests. Each of its connections starts with
 // ApiVersions, so the version given to Send is an upper bound.
+//
+// A request that has failed does not take effect after a later request of the same client. The client
+// resets the connection, which discards what the kernel has not delivered. For what has arrived
+// already, the next handshake makes an Ottla peer close the old connection first (protocol.Lineage).
 func (d Dialer) NewClient(e env.Env, p Peer) *Client {
-	return &Client{e: e, dialer: d, peer: p, negotiate: true}
+	return &Client{e: e, dialer: d, peer: p, negotiate: true, lineage: protocol.Lineage{Client: uuid.Draw(e.Rand().Read)}}
+}
+
+// Successor returns a client that takes the place of c, which the caller closes. It keeps the promise of
+// NewClient for the requests that c has given up.
+func (c *Client) Successor(p Peer) *Client {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	lineage := c.lineage
+	lineage.Generation++ // c may still complete an attempt
+	return &Client{e: c.e, dialer: c.dialer, peer: p, negotiate: c.negotiate, lineage: lineage}
 }
 
 // setupTimeout is the time allowed for a connection attempt that follows so many failed ones.

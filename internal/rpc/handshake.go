@@ -34,6 +34,7 @@ func (s *session) handshake() error {
 	}
 	req := protocol.NewApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "ottla", "4.4.0"
+	req.SetLineage(s.client.lineage)
 	return s.exchange(req, handshakeVersion, s.onAPIVersions)
 }
 

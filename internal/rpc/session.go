@@ -55,7 +55,9 @@ func (c *Client) connect() {
 		defer c.mu.Unlock()
 		s.failAttempt(fmt.Errorf("%w: connection setup with %s took more than %v", ErrTimeout, c.addr, timeout))
 	})
-	s.conn = c.e.Net().Dial(c.addr, env.DialOptions{Timeout: timeout, MaxMessage: maxHandshakeBytes, TLS: c.tlsConfig()}, s)
+	s.conn = c.e.Net().Dial(c.addr, env.DialOptions{
+		Timeout: timeout, MaxMessage: maxHandshakeBytes, TLS: c.tlsConfig(), ResetOnClose: c.negotiate,
+	}, s)
 }
 
 // connectLater delays the next attempt by an exponential backoff with 20% jitter. The lock is held.
@@ -125,6 +127,7 @@ func (s *session) established() {
 	s.endAttempt()
 	c.drop()
 	c.session, c.failures = s, 0
+	c.lineage.Generation++
 	c.endOutage()
 	s.conn.SetMaxMessage(maxResponseBytes)
 	c.sendWaiting()

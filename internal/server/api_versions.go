@@ -50,6 +50,12 @@ func (v *versionsHandler) ApiVersions(
 		}
 	}
 	v.addFeatures(resp, ctx.APIVersion)
+	if conn, ok := ctx.Conn.(*connection); ok {
+		if lineage, ok := req.Lineage(); ok {
+			conn.supersede(lineage, func() { respond(resp) })
+			return
+		}
+	}
 	respond(resp)
 }
 

@@ -27,7 +27,8 @@ type connection struct {
 	account       *admission.Account // the connection's memory charges; nil in the simulator
 	id            uint64
 	remote, local string
-	awaitsServing bool // paused until its listener starts serving; guarded by Server.mu
+	awaitsServing bool             // paused until its listener starts serving; guarded by Server.mu
+	lineage       protocol.Lineage // zero unless the peer is an Ottla node; guarded by Server.mu
 
 	// Only the goroutine that reads the connection uses the fields in this block.
 	decoder  wire.Decoder

@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/quota"
 	"github.com/ottla-io/ottla/internal/security"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // Options configure a Server.
@@ -87,6 +88,7 @@ type Server struct {
 	kinds     [2]kindState            // by Kind
 	times     map[int16]*requestTimes // by API key; shared by all listeners
 	conns     map[*connection]struct{}
+	lineages  map[uuid.UUID][]*connection // by protocol.Lineage.Client
 }
 
 // kindState is the state that all listeners of a Kind share, including those that open later.
@@ -114,7 +116,7 @@ type listener struct {
 func New(e env.Env, o Options) *Server {
 	s := &Server{
 		env: e, opts: o, disconnects: newDisconnectLog(e),
-		conns: map[*connection]struct{}{}, times: map[int16]*requestTimes{},
+		conns: map[*connection]struct{}{}, times: map[int16]*requestTimes{}, lineages: map[uuid.UUID][]*connection{},
 	}
 	s.ThrottledClients = budget.NewTally(e.Monotonic)
 	s.initLimits()
@@ -302,4 +304,5 @@ func (s *Server) forget(conn *connection) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, conn)
+	s.leaveLineage(conn)
 }

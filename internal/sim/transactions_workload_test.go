@@ -27,6 +27,9 @@ type counter struct {
 	id       string // also its group
 	v2       bool   // transaction version 2
 	producer txn.Producer
+	// keepsEpoch makes a producer of version 1 go on in its epoch. It then sends no late request itself.
+	keepsEpoch bool
+	sequence   int32
 }
 
 func (c *counter) run() {
@@ -44,7 +47,7 @@ func (c *counter) run() {
 			}
 			c.sleep(retryBackoff)
 			// Before version 2 only a new epoch keeps a late request out of the next transaction.
-			if err != nil || !c.v2 {
+			if err != nil || !c.v2 && !c.keepsEpoch {
 				break
 			}
 		}
@@ -64,7 +67,7 @@ func (c *counter) initProducer() {
 	req := &protocol.InitProducerIdRequest{TransactionalId: &c.id, TransactionTimeoutMs: 4000, ProducerId: -1, ProducerEpoch: -1}
 	resp, err := retry(c.actor, c.transactionCoordinator, 5, req, func(r *protocol.InitProducerIdResponse) int16 { return r.ErrorCode })
 	c.fail(err)
-	c.producer = txn.Producer{ID: resp.ProducerId, Epoch: resp.ProducerEpoch}
+	c.producer, c.sequence = txn.Producer{ID: resp.ProducerId, Epoch: resp.ProducerEpoch}, 0
 }
 
 // committedOffset reads a group's stable offset of partition 0. A deposed coordinator may serve a
@@ -92,7 +95,7 @@ func (c *counter) attempt(count int64) (committed bool, err error) {
 	}
 	for p := range int32(workloadPartitions) {
 		to, req := c.leader(workloadTopic, p), c.produceRequest(p, name)
-		if c.Workload.Chance(0.05) { // the client gives up on a write, which then races with the abort
+		if c.misbehaves(0.05) { // the client gives up on a write, which then races with the abort
 			c.sendLate(to(), c.version(11, 12), req, 3*time.Millisecond)
 			return false, c.end(false)
 		}
@@ -105,10 +108,14 @@ func (c *counter) attempt(count int64) (committed bool, err error) {
 	if err := c.commitOffset(count + 1); err != nil {
 		return false, err
 	}
+	if c.keepsEpoch {
+		c.sequence++
+		c.sleep(time.Second)
+	}
 	switch {
 	case c.stopping || c.Workload.Chance(0.02):
 		return false, errors.New("the producer crashed")
-	case c.Workload.Chance(0.1):
+	case c.Workload.Chance(0.1) || c.keepsEpoch && c.Workload.Chance(0.4):
 		return false, c.end(false)
 	}
 	c.commitSent[name] = true
@@ -118,6 +125,10 @@ func (c *counter) attempt(count int64) (committed bool, err error) {
 	c.Count("committed transaction")
 	c.acknowledged = append(c.acknowledged, name)
 	return true, nil
+}
+
+func (c *counter) misbehaves(probability float64) bool {
+	return !c.keepsEpoch && c.Workload.Chance(probability)
 }
 
 // sendLate delivers a request within a delay, over another connection, and ignores the response.
@@ -145,7 +156,7 @@ func (c *counter) addPartitions() error {
 
 func (c *counter) produceRequest(partition int32, value string) *protocol.ProduceRequest {
 	b := record.NewBuilder(0, record.None)
-	b.SetProducer(c.producer.ID, c.producer.Epoch, 0)
+	b.SetProducer(c.producer.ID, c.producer.Epoch, c.sequence)
 	b.SetTransactional()
 	b.Append(c.client.Now().UnixMilli(), nil, []byte(value))
 	batch, err := b.Build()
@@ -160,7 +171,7 @@ func (c *counter) commitOffset(offset int64) error {
 	req.TransactionalId, req.GroupId, req.ProducerId, req.ProducerEpoch = c.id, c.id, c.producer.ID, c.producer.Epoch
 	req.Topics = []protocol.TxnOffsetCommitRequestTopic{{Name: workloadTopic, Partitions: []protocol.TxnOffsetCommitRequestPartition{{CommittedOffset: offset}}}}
 	to := c.coordinatorOf(group.OffsetsTopic, c.id)
-	if c.Workload.Chance(0.1) {
+	if c.misbehaves(0.1) {
 		c.sendLate(to(), c.version(4, 5), req, retryBackoff)
 	}
 	_, err := retry(c.actor, to, c.version(4, 5), req, func(r *protocol.TxnOffsetCommitResponse) int16 { return r.Topics[0].Partitions[0].ErrorCode })
@@ -187,11 +198,11 @@ func (c *counter) failOverAfterMarker() {
 }
 
 func (c *counter) end(commit bool) error {
-	if c.Workload.Chance(0.005) {
+	if c.misbehaves(0.005) {
 		c.failOverAfterMarker()
 	}
 	req := &protocol.EndTxnRequest{TransactionalId: c.id, ProducerId: c.producer.ID, ProducerEpoch: c.producer.Epoch, Committed: commit}
-	if c.Workload.Chance(0.2) {
+	if c.misbehaves(0.2) {
 		c.sendLate(c.transactionCoordinator(), c.version(4, 5), req, retryBackoff)
 	}
 	resp, err := retry(c.actor, c.transactionCoordinator, c.version(4, 5), req, func(r *protocol.EndTxnResponse) int16 { return r.ErrorCode })

@@ -53,8 +53,9 @@ type Manager struct {
 	queue      env.Queue
 	leader     raft.LeaderAndEpoch
 	client     *rpc.Client
-	waiting    []*request // requests that wait for an active controller or for a retry
-	retryTimer env.Timer  // set while a retry is scheduled
+	lastClient *rpc.Client // stays when client is closed
+	waiting    []*request  // requests that wait for an active controller or for a retry
+	retryTimer env.Timer   // set while a retry is scheduled
 }
 
 // request is a request that has not completed yet.
@@ -132,14 +133,23 @@ func (m *Manager) attemptSend(r *request) {
 		}
 	default:
 		if m.client == nil {
-			id := m.leader.LeaderID
-			m.client = m.Dialer.NewClient(m.env, rpc.Peer{
-				Name: fmt.Sprint("controller ", id), ClientID: m.ClientID,
-				Address: func() string { return m.Address(id) }, OnDisconnect: m.OnDisconnect,
-			})
+			m.client = m.newClient(m.leader.LeaderID)
+			m.lastClient = m.client
 		}
 		m.send(r, onResponse)
 	}
+}
+
+// newClient continues the lineage of the earlier clients, in case a controller is active a second time.
+func (m *Manager) newClient(id int32) *rpc.Client {
+	peer := rpc.Peer{
+		Name: fmt.Sprint("controller ", id), ClientID: m.ClientID,
+		Address: func() string { return m.Address(id) }, OnDisconnect: m.OnDisconnect,
+	}
+	if m.lastClient != nil {
+		return m.lastClient.Successor(peer)
+	}
+	return m.Dialer.NewClient(m.env, peer)
 }
 
 func (m *Manager) handleResponse(r *request, attempt int, resp protocol.Response, err error) {

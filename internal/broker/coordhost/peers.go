@@ -40,13 +40,17 @@ func (h *Host) peer(key peerKey) *rpc.Client {
 		return nil
 	}
 	if h.peers.clients[key] == nil {
-		h.peers.clients[key] = h.peers.dialer.NewClient(h.env, rpc.Peer{
-			Name:     fmt.Sprint("broker ", key.broker),
-			ClientID: fmt.Sprintf("broker-%d-%s", h.id, protocol.Lookup(key.api).Name),
-			Address:  func() string { return h.peerAddress(key.broker) },
-		})
+		h.peers.clients[key] = h.peers.dialer.NewClient(h.env, h.describePeer(key))
 	}
 	return h.peers.clients[key]
+}
+
+func (h *Host) describePeer(key peerKey) rpc.Peer {
+	return rpc.Peer{
+		Name:     fmt.Sprint("broker ", key.broker),
+		ClientID: fmt.Sprintf("broker-%d-%s", h.id, protocol.Lookup(key.api).Name),
+		Address:  func() string { return h.peerAddress(key.broker) },
+	}
 }
 
 // peerAddress returns the host:port of a broker's inter-broker listener, or "" if the broker is
@@ -75,7 +79,7 @@ func (h *Host) closePeers(shutdown bool) {
 	}) {
 		if c := h.peers.clients[key]; shutdown || c.Addr() == "" {
 			toClose = append(toClose, c)
-			delete(h.peers.clients, key)
+			h.peers.clients[key] = c.Successor(h.describePeer(key)) // a marker may still be on its way
 		}
 	}
 	h.peers.mu.Unlock()

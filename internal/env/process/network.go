@@ -2,6 +2,7 @@ package process
 
 import (
 	"sync"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
 )
@@ -210,3 +211,5 @@ func (deadConn) Resume()            {}
 func (deadConn) SetMaxMessage(int)  {}
 func (deadConn) LocalAddr() string  { return "" }
 func (deadConn) RemoteAddr() string { return "" }
+
+func (deadConn) LastProgress() time.Duration { return 0 }

@@ -43,6 +43,7 @@ type conn struct {
 	idleTimeout time.Duration
 	maxMessage  atomic.Int64
 	lastActive  atomic.Int64 // monotonic time of the last whole frame read or byte written
+	lastPartial atomic.Int64 // monotonic time of the last read that left a frame incomplete
 	reader      reader       // used only by the connection's goroutine
 	writer      writer       // used only by the goroutine that set writing
 
@@ -85,6 +86,8 @@ func (k *conn) RemoteAddr() string {
 }
 
 func (k *conn) SetMaxMessage(bytes int) { k.maxMessage.Store(int64(bytes)) }
+
+func (k *conn) LastProgress() time.Duration { return time.Duration(k.lastPartial.Load()) }
 
 func (k *conn) Pause() {
 	k.mu.Lock()
@@ -240,6 +243,9 @@ func (k *conn) read() error {
 			}
 			k.handler.Message(k, frame)
 			k.afterMessage(r.hasFrame(), &heldSince)
+		}
+		if r.midFrame() {
+			k.lastPartial.Store(int64(k.env.Monotonic()))
 		}
 		if r.needsReservation() && !k.reserve() {
 			return nil

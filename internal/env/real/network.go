@@ -119,7 +119,7 @@ func (n *network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
 	k.handler, k.remote, k.cancelDial = h, addr, cancel
 	go k.run(func() bool {
 		defer cancel()
-		c, err := n.dial(ctx, addr, o.TLS)
+		c, err := n.dial(ctx, addr, o)
 		if err != nil {
 			k.closeWith(err)
 			return false
@@ -139,8 +139,12 @@ func (n *network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
 	return k
 }
 
-func (n *network) dial(ctx context.Context, addr string, config *tls.Config) (net.Conn, error) {
+func (n *network) dial(ctx context.Context, addr string, o env.DialOptions) (net.Conn, error) {
 	c, err := n.lookups.connect(ctx, addr, n.env.logger)
+	if t, ok := c.(*net.TCPConn); ok && o.ResetOnClose {
+		_ = t.SetLinger(0) // fails only if the connection is broken already
+	}
+	config := o.TLS
 	if err != nil || config == nil {
 		return c, err
 	}

@@ -32,7 +32,7 @@ func TestRefusedIsNotTimeout(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Nanosecond)
 	defer cancel()
 	<-ctx.Done()
-	if _, err := New(Options{}).net.dial(ctx, "127.0.0.1:"+port, nil); err == nil || errors.Is(err, env.ErrRefused) {
+	if _, err := New(Options{}).net.dial(ctx, "127.0.0.1:"+port, env.DialOptions{}); err == nil || errors.Is(err, env.ErrRefused) {
 		t.Errorf("no time to ask: %v", err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -47,6 +48,10 @@ type conn struct {
 	blackholed     bool     // frames from this end are dropped silently; see World.Blackhole
 	inbox          []*frame // frames that have arrived and wait for delivery
 	drainScheduled bool
+	stalledUntil   time.Duration // no frame is delivered before this virtual time; see World.Stall
+	lastProgress   time.Duration // by the node's monotonic clock
+	resetOnClose   bool
+	discarding     bool // the kernel has dropped the frames that this end had not got through
 
 	inbound stream // from the peer to this end
 }
@@ -54,6 +59,7 @@ type conn struct {
 // stream is one direction of a connection. Its frames arrive in order.
 type stream struct {
 	lastArrival     time.Duration
+	queued          []*frame // frames that wait for the bandwidth of a shaped link
 	held            []*frame // frames that wait for a cut link to heal
 	heldSince       time.Duration
 	sent            int // the number of frames sent, which numbers them in the trace
@@ -85,6 +91,8 @@ func (c *conn) LocalAddr() string       { return c.local }
 func (c *conn) RemoteAddr() string      { return c.remote }
 func (c *conn) SetMaxMessage(bytes int) { c.maxMessage = bytes }
 func (c *conn) Pause()                  { c.paused = true }
+
+func (c *conn) LastProgress() time.Duration { return c.lastProgress }
 
 func (c *conn) Resume() {
 	c.paused = false
@@ -171,7 +179,7 @@ func (c *conn) transmit(b *env.Buffer) {
 		c.resetByNetwork(f)
 		return
 	}
-	c.forward(f)
+	c.shape(f)
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -187,7 +195,7 @@ func (c *conn) forward(f *frame) {
 		c.hold(f)
 		return
 	}
-	s.lastArrival = max(s.lastArrival, w.Now()+w.latency())
+	s.lastArrival = max(s.lastArrival, w.Now()+w.latency()+c.linkDelay())
 	w.scheduleAt(s.lastArrival, nil, "arrive", c.name()+" #"+strconv.Itoa(f.seq), func() { c.arrive(f) })
 }
 
@@ -199,7 +207,7 @@ func (c *conn) hold(f *frame) {
 		s.heldSince = w.Now()
 		w.Count("frames held at a cut link")
 	}
-	s.held = append(s.held, f)
+	s.held, w.holding[c.id] = append(s.held, f), c
 	if !s.expiryScheduled {
 		s.expiryScheduled = true
 		since := s.heldSince
@@ -209,6 +217,7 @@ func (c *conn) hold(f *frame) {
 			case len(s.held) == 0:
 			case s.heldSince == since:
 				s.held = nil
+				delete(w.holding, c.id)
 				w.Count("connection died of a cut link")
 				c.abort(fmt.Errorf("write: %w", syscall.ETIMEDOUT))
 				c.expirePeer()
@@ -225,20 +234,24 @@ func (c *conn) hold(f *frame) {
 
 // resend retransmits the held frames if the link has healed.
 func (c *conn) resend() {
-	if c.peer == nil {
-		return
-	}
 	w, s := c.node.w, &c.peer.inbound
-	if len(s.held) == 0 || w.cuts[link{c.node.m.name, c.remoteMachine}] {
+	if w.cuts[link{c.node.m.name, c.remoteMachine}] {
 		return
 	}
-	held := s.held
+	held := slices.DeleteFunc(s.held, c.isDiscarded)
 	s.held = nil
+	delete(w.holding, c.id)
+	if len(held) > 0 && held[0].buf != nil && (c.state != open || c.node.dead) {
+		w.Count("frame retransmitted after its sender had closed")
+	}
 	s.lastArrival = max(s.lastArrival, w.Now()+w.Net.Between(0, time.Second)) // TCP's retransmission delay
 	for _, f := range held {
 		c.forward(f)
 	}
 }
+
+// isDiscarded reports whether the sender's kernel has dropped a frame that was waiting for the link.
+func (c *conn) isDiscarded(f *frame) bool { return c.discarding && f.buf != nil }
 
 // arrive handles a frame as the kernel of the receiving machine would. It queues the frame even if
 // the process is frozen. If the process is dead or its end is gone, it answers with a reset, unless
@@ -276,7 +289,7 @@ func (c *conn) drain() {
 	} else {
 		description += " " + strconv.Itoa(len(f.buf.B)) + " B"
 	}
-	c.node.w.schedule(0, c.node, "deliver", description, func() {
+	c.node.w.schedule(max(c.stalledUntil-c.node.w.Now(), 0), c.node, "deliver", description, func() {
 		c.drainScheduled = false
 		if c.paused || c.state != open || c.closedLocally {
 			return
@@ -306,6 +319,7 @@ func (c *conn) Close() {
 	if c.closedLocally || c.node.dead {
 		return
 	}
+	c.discarding = c.resetOnClose
 	if c.state == open {
 		c.transmit(nil)
 	}
@@ -357,7 +371,7 @@ func (c *conn) resetByNetwork(f *frame) {
 	w.Count("connection reset")
 	if w.Net.Chance(0.5) {
 		w.Count("frame delivered before the reset")
-		c.forward(f)
+		c.shape(f)
 	}
 	after := max(c.peer.inbound.lastArrival-w.Now(), 0)
 	c.peer.abortAfter(after+w.latency(), errReset)
@@ -381,6 +395,7 @@ func (c *conn) nodeDied(powerCut bool) {
 		return
 	}
 	w := c.node.w
+	c.discarding = c.resetOnClose || powerCut
 	if c.blackholed || w.cuts[link{c.node.m.name, c.remoteMachine}] || powerCut && w.Net.Chance(0.5) {
 		w.Count("half-open connection")
 		c.expirePeer()

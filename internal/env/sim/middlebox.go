@@ -31,3 +31,16 @@ func (w *World) RestartProxy(name string, down time.Duration) {
 		w.After(down, "proxy is back", func() { w.Admit(from.name, name) })
 	}
 }
+
+// Stall delays for d what arrives on the established connections from one machine to another, as a
+// proxy or an unread socket may. The frames are delivered even if their sender resets the connection
+// meanwhile. New connections work.
+func (w *World) Stall(from, to string, d time.Duration) {
+	w.addTrace(nil, "stall", from+">"+to)
+	for _, c := range w.Node(to).conns {
+		if c.remoteMachine == from {
+			w.Count("connection stalled")
+			c.stalledUntil = w.Now() + d
+		}
+	}
+}

@@ -28,17 +28,16 @@ func (w *World) Cut(from, to string) {
 	}
 }
 
-// Heal undoes Cut. Waiting frames arrive within a second.
+// Heal undoes Cut. Waiting frames arrive within a second, even if their sender has closed the
+// connection or was killed meanwhile, unless it dialled with ResetOnClose.
 func (w *World) Heal(from, to string) {
 	if !w.cuts[link{from, to}] {
 		return
 	}
 	w.addTrace(nil, "heal", from+">"+to)
 	delete(w.cuts, link{from, to})
-	if n := w.Node(from); n != nil && !n.dead {
-		for _, id := range sortedKeys(n.conns) {
-			n.conns[id].resend()
-		}
+	for _, id := range sortedKeys(w.holding) {
+		w.holding[id].resend()
 	}
 }
 
@@ -201,7 +200,7 @@ func (net network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn 
 		o.MaxMessage = 100 << 20
 	}
 	c := w.newConn(net.n, o.MaxMessage, 0)
-	c.handler, c.dialled, c.remote = h, true, addr
+	c.handler, c.dialled, c.remote, c.resetOnClose = h, true, addr, o.ResetOnClose
 	if net.n.dead {
 		return c
 	}

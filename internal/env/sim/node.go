@@ -109,6 +109,9 @@ func (n *Node) Name() string { return n.m.name }
 // Alive is false after Crash and Kill.
 func (n *Node) Alive() bool { return !n.dead }
 
+// PoweredOff is true from a crash of the machine until its restart.
+func (n *Node) PoweredOff() bool { return n.m.poweredOff }
+
 // Now is the machine's wall clock.
 func (n *Node) Now() time.Time { return n.w.opts.Start.Add(n.m.wall + n.m.sinceRebase()) }
 

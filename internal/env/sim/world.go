@@ -30,6 +30,8 @@ type World struct {
 	machines   []*machine // in creation order
 	cuts       map[link]bool
 	refuses    map[link]bool
+	shapes     map[link]*shapedLink
+	holding    map[int]*conn // the connections with frames that wait for a cut link, closed ones too
 	counts     map[string]int
 	trace      []traceLine // a ring buffer
 	traceLines int
@@ -43,6 +45,7 @@ func NewWorld(seed uint64, o Options) *World {
 	o.setDefaults()
 	env.Poison.Store(true)
 	w := &World{seed: seed, opts: o, hash: fnvOffset, cuts: map[link]bool{}, refuses: map[link]bool{}, counts: map[string]int{}}
+	w.shapes, w.holding = map[link]*shapedLink{}, map[int]*conn{}
 	w.trace = make([]traceLine, o.TraceLength)
 	w.Net = newRand(seed, "network")
 	w.Disks = newRand(seed, "disk")

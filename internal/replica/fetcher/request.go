@@ -28,7 +28,7 @@ func (f *fetcher) fetch(ready []*partitionState, wait time.Duration) {
 	req := f.buildRequest(ready, version)
 	req.MaxWaitMs = int32(wait.Milliseconds())
 	f.inFlight, f.sentAt = true, f.m.env.Monotonic()
-	f.wait.onRequest(f.sentAt)
+	f.wait.onRequest(f.client, f.sentAt)
 	timeout := f.m.cfg.Timeout + f.m.cfg.MaxWait
 	f.client.SendLent(req, version, timeout, func(resp protocol.Response, buffer *env.Buffer, err error) {
 		if err == nil {

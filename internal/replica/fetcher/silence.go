@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // responseWaits tracks how long each fetcher has waited for its leader. It is read without a fetcher's
@@ -19,9 +20,25 @@ type responseWaits struct {
 
 // responseWait holds the monotonic time of a fetcher's first request since its last response, or 0.
 // Failed requests do not end the wait.
-type responseWait struct{ since atomic.Int64 }
+type responseWait struct {
+	since  atomic.Int64
+	client atomic.Pointer[rpc.Client] // of the latest request
+}
 
-func (w *responseWait) onRequest(now time.Duration) { w.since.CompareAndSwap(0, int64(now)) }
+// silentSince returns the start of the wait, or 0. A response that is still arriving is not silence,
+// however long a slow link takes to carry it.
+func (w *responseWait) silentSince() time.Duration {
+	since := time.Duration(w.since.Load())
+	if since == 0 {
+		return 0
+	}
+	return max(since, w.client.Load().LastProgress())
+}
+
+func (w *responseWait) onRequest(client *rpc.Client, now time.Duration) {
+	w.client.Store(client)
+	w.since.CompareAndSwap(0, int64(now))
+}
 
 func (w *responseWait) onResponse() { w.since.Store(0) }
 
@@ -51,7 +68,7 @@ func (m *Manager) SilentLeaders(atLeast time.Duration) (silent []protocol.Silent
 	m.waits.mu.Lock()
 	for w, leader := range m.waits.leaders {
 		late := time.Duration(0)
-		if since := time.Duration(w.since.Load()); since != 0 {
+		if since := w.silentSince(); since != 0 {
 			late = due - since
 		}
 		if least, ok := overdue[leader]; !ok || late < least {

@@ -1,0 +1,57 @@
+package server
+
+import (
+	"slices"
+	"sync/atomic"
+
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// A node that gives up a request retries it on a new connection. The first copy may still wait in a
+// socket or a proxy, and must not run after the retry: a late transaction marker, for example, would
+// end the producer's next transaction. Each connection of an Ottla node therefore names its lineage in
+// ApiVersions, and gets the response only when its predecessors can start no further request.
+
+// supersede closes the connections that precede conn in its lineage, and calls done when their
+// handlers have returned.
+func (conn *connection) supersede(l protocol.Lineage, done func()) {
+	predecessors := conn.server.joinLineage(conn, l)
+	var pending atomic.Int32
+	pending.Store(int32(len(predecessors)) + 1)
+	countDown := func() {
+		if pending.Add(-1) == 0 {
+			done()
+		}
+	}
+	for _, old := range predecessors {
+		old.socket.Close()
+		old.WhenClosed(countDown)
+	}
+	countDown()
+}
+
+// joinLineage returns the open connections of earlier generations. Only a connection's first lineage counts.
+func (s *Server) joinLineage(conn *connection, l protocol.Lineage) (predecessors []*connection) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !conn.lineage.Client.IsZero() {
+		return nil
+	}
+	for _, other := range s.lineages[l.Client] {
+		if other.lineage.Generation < l.Generation {
+			predecessors = append(predecessors, other)
+		}
+	}
+	conn.lineage, s.lineages[l.Client] = l, append(s.lineages[l.Client], conn)
+	return predecessors
+}
+
+// leaveLineage forgets a closed connection. The caller holds s.mu.
+func (s *Server) leaveLineage(conn *connection) {
+	client := conn.lineage.Client
+	if rest := slices.DeleteFunc(s.lineages[client], func(other *connection) bool { return other == conn }); len(rest) > 0 {
+		s.lineages[client] = rest
+	} else {
+		delete(s.lineages, client)
+	}
+}
