@@ -190,6 +190,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports that a sick broker has lost its partitions to others."
 
+      - alert: OttlaHandoverBlocked
+        expr: ottla_conditions{kind="handover_blocked"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reports that a sick broker keeps partitions, because a handover could lose records."
+
       - alert: OttlaBrokerReplaced
         expr: ottla_conditions{kind="broker_replaced"} > 0
         labels: {severity: critical}

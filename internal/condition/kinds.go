@@ -15,6 +15,7 @@ const (
 	DiskFull              Kind = "disk_full"
 	DiskStalled           Kind = "disk_stalled"
 	BrokerDemoted         Kind = "broker_demoted"
+	HandoverBlocked       Kind = "handover_blocked"
 	BrokerReplaced        Kind = "broker_replaced"
 	ControllerUnreachable Kind = "controller_unreachable"
 	UnsafeSetting         Kind = "unsafe_setting"
@@ -81,8 +82,13 @@ var Kinds = []Description{
 	},
 	{
 		Kind:    BrokerDemoted,
-		Summary: "The controller has moved a broker's partitions to other replicas",
+		Summary: "The controller moves a sick broker's partitions to other replicas",
 		Remedy:  "Check that broker's disks and its network; it takes its share again once it is healthy",
+	},
+	{
+		Kind:    HandoverBlocked,
+		Summary: "A sick, damaged or full broker keeps leaderships, because no other replica is known to have all acknowledged records",
+		Remedy:  "Fix that broker's fault; shutting it down moves the leaderships, but can lose acks=1 records",
 	},
 	{
 		Kind:    BrokerReplaced,

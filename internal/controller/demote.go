@@ -24,8 +24,13 @@ const judgeInterval = 500 * time.Millisecond
 // changes (replication/demote.go).
 type brokerHealth struct {
 	judge *demotion.Judge
-	// isWatching is set while a verdict, a probation or a hand-over is in force.
+	// isWatching is set while a suspicion, a verdict, a probation or a hand-over is in force.
 	isWatching bool
+	looksSick  map[int32]bool // the suspect and the demoted brokers
+	// wanted holds the leaderships that each broker should release. It is replaced, never modified.
+	// keptSince is since when a broker has had leaderships that should move.
+	wanted    atomic.Pointer[map[int32]protocol.Handovers]
+	keptSince map[int32]time.Duration
 	// demoted holds the verdicts in force, for the responses to reports. It is replaced, never modified.
 	demoted atomic.Pointer[map[int32]demotion.Verdict]
 }
@@ -41,7 +46,7 @@ func (h *brokerHealth) verdicts() map[int32]demotion.Verdict {
 func (c *Controller) addHealthReport(broker cluster.Incarnation, health protocol.BrokerHealth) {
 	arrival := c.env.Monotonic()
 	if !c.cfg.Demotion {
-		health = protocol.BrokerHealth{HandOvers: health.HandOvers}
+		health = protocol.BrokerHealth{HandOvers: health.HandOvers, Released: health.Released}
 	}
 	c.post("addHealthReport", func() {
 		if c.activeEpoch >= 0 && c.state.cluster.CheckBrokerEpoch(broker.ID, broker.Epoch) == nil {
@@ -67,6 +72,7 @@ func (c *Controller) judgeBrokers() operation.Steps {
 
 	var brokers []demotion.Broker
 	handOvers, responsive := map[protocol.PartitionID][]int32{}, map[int32]bool{}
+	released := map[protocol.Leadership]int32{}
 	for _, session := range c.state.cluster.Sessions() {
 		id := session.Broker
 		if !c.state.cluster.IsActive(id) {
@@ -80,22 +86,34 @@ func (c *Controller) judgeBrokers() operation.Steps {
 		for _, partition := range b.Health.HandOvers {
 			handOvers[partition] = append(handOvers[partition], id)
 		}
+		if b.Health.Released.ControllerEpoch == c.activeEpoch { // the broker withdraws the releases to an earlier one
+			for _, leadership := range b.Health.Released.Leaderships {
+				released[leadership] = id
+			}
+		}
 		brokers = append(brokers, b)
 	}
 	verdicts := judge.Update(brokers, c.state.replication.CountFollowers, now)
 	c.showVerdicts(verdicts.Demoted)
 	c.state.replication.SetHealth(replication.Health{
-		Verdicts: verdicts, HandOvers: handOvers, IsResponsive: func(id int32) bool { return responsive[id] },
+		Verdicts: verdicts, HandOvers: handOvers, Released: released, IsResponsive: func(id int32) bool { return responsive[id] },
 	})
-	c.health.isWatching = len(verdicts.Demoted)+len(verdicts.OnProbation)+len(handOvers) > 0
-	if len(verdicts.Demoted)+len(handOvers) == 0 {
+	c.health.looksSick = maps.Clone(verdicts.Suspect)
+	for id := range verdicts.Demoted {
+		c.health.looksSick[id] = true
+	}
+	c.health.isWatching = len(c.health.looksSick)+len(verdicts.OnProbation)+len(handOvers) > 0
+	if len(verdicts.Demoted)+len(handOvers)+len(released) == 0 {
+		c.showKept(nil)
 		return nil
 	}
 
 	var changes replication.Summary
+	kept := replication.KeptLeaderships{}
 	return operation.Steps{
-		c.state.replication.MoveWorkFromSick(&changes),
+		c.state.replication.MoveWorkFromSick(&changes, kept),
 		operation.Do(func() {
+			c.showKept(kept)
 			if len(changes.Partitions) > 0 {
 				c.logger.Info("Moved partitions to healthy replicas",
 					changes.Attrs("demoted", slices.Sorted(maps.Keys(verdicts.Demoted)), "handOvers", len(handOvers))...)

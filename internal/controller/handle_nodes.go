@@ -77,6 +77,9 @@ func (c *Controller) BrokerHeartbeat(ctx *rpc.Context, req *protocol.BrokerHeart
 				if !brokerClock.IsZero() {
 					resp.SetClusterTime(c.clocks.Exchange(c.env, c.cfg.NodeID, broker.ID, brokerClock))
 				}
+				if c.health.looksSick[broker.ID] {
+					resp.SetSuspect()
+				}
 			}
 			respond(resp)
 		})

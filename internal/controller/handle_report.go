@@ -21,7 +21,7 @@ func (c *Controller) Report(req *protocol.ReportRequest) *protocol.ReportRespons
 	} else {
 		c.addHealthReport(broker, req.Health)
 	}
-	return &protocol.ReportResponse{Demoted: c.health.verdicts()[broker.ID].Reason}
+	return &protocol.ReportResponse{Demoted: c.health.verdicts()[broker.ID].Reason, Wanted: c.health.wantedFrom(broker.ID)}
 }
 
 // forgetReports drops everything that a resigning controller has learned from reports.
@@ -30,6 +30,7 @@ func (c *Controller) forgetReports() {
 	c.awaitsReplicas = false
 	c.cfg.Conditions.ClearKind(condition.AwaitingReplicas)
 	c.health.judge.Reset()
-	c.health.isWatching = false
+	c.health.isWatching, c.health.looksSick = false, nil
 	c.showVerdicts(nil)
+	c.showKept(nil)
 }

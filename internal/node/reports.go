@@ -1,9 +1,11 @@
 package node
 
 import (
+	"github.com/ottla-io/ottla/internal/broker/channel"
 	"github.com/ottla-io/ottla/internal/broker/report"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica/fetcher"
+	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 func (n *Node) reportNetwork() report.Network {
@@ -14,7 +16,7 @@ func (n *Node) reportNetwork() report.Network {
 func (n *Node) newReporter(fetchers *fetcher.Manager) *report.Reporter {
 	o := report.Options{
 		Network: n.reportNetwork(), BrokerEpoch: n.brokerEpoch, Conditions: n.conditions,
-		ReportLogs: n.reportsLogs(), Replicas: n.replicas, LogDirs: n.logs.DirectoryIDs(),
+		ReportLogs: n.reportsLogs(), Replicas: n.replicas, Image: n.broker.Image, LogDirs: n.logs.DirectoryIDs(),
 		ReportHealth: n.cfg.Bool("ottla.demotion.enable"), Stall: n.logs.Stalls.Reading,
 		SilentLeaders: fetchers.SilentLeaders, HeartbeatOverdue: n.broker.HeartbeatOverdue, OnFullDisks: n.replicasOnFullDisks,
 	}
@@ -25,6 +27,21 @@ func (n *Node) newReporter(fetchers *fetcher.Manager) *report.Reporter {
 }
 
 func (n *Node) reportsLogs() bool { return n.cfg.Bool("ottla.unclean.recovery.enable") }
+
+// suspicionRelay is a heartbeat channel that tells the reporter whether the broker looks sick.
+type suspicionRelay struct {
+	channel.Sender
+	n *Node
+}
+
+func (c suspicionRelay) Send(ctx *rpc.Context, req protocol.Request, version int16, done func(protocol.Response, error)) {
+	c.Sender.Send(ctx, req, version, func(resp protocol.Response, err error) {
+		if r, ok := resp.(*protocol.BrokerHeartbeatResponse); ok && r != nil {
+			c.n.reporter.SetSuspect(r.Suspect())
+		}
+		done(resp, err)
+	})
+}
 
 // onReport handles a broker's report on a controller.
 func (n *Node) onReport(req *protocol.ReportRequest) *protocol.ReportResponse {

@@ -102,7 +102,7 @@ func (n *Node) wireBroker() {
 		Env: n.env, Config: n.cfg, ClusterID: n.ensemble.ClusterID, IncarnationID: n.incarnation,
 		LogDirs: n.logs.DirectoryIDs(), CordonedLogDirs: n.logs.CordonedIDs(),
 		Advertised: n.advertisedEndpoints(), PreviousEpoch: n.logs.PreviousEpoch(),
-		Lifecycle:      n.exchangingClocks(n.heartbeatChannel()),
+		Lifecycle:      suspicionRelay{n.exchangingClocks(n.heartbeatChannel()), n},
 		Controller:     n.newChannel("forwarding", n.millis("controller.socket.timeout.ms")),
 		PeerDialer:     n.brokerDialer(),
 		MetadataOffset: func() int64 { return n.loader.Image().Provenance.Offset },

@@ -48,6 +48,8 @@ type BrokerHealth struct {
 	SilentControllers []int32
 	// HandOvers are the partitions that this broker would rather not lead.
 	HandOvers []PartitionID
+	// Released travels in a tagged field.
+	Released Handovers
 }
 
 // SilentLeader is a leader whose response to a fetch is overdue.
@@ -134,7 +136,7 @@ func (m *ReportRequest) Encode(b []byte, version int16) ([]byte, error) {
 		}
 		e.EndTag(start)
 	}
-	e.EndTags(&tags, nil)
+	e.EndTags(&tags, h.Released.tags())
 	return e.Result("ReportRequest", version)
 }
 
@@ -156,7 +158,9 @@ func (m *ReportRequest) Decode(d *wire.Decoder, version int16) error {
 			EndOffset: d.Int64(), HighWatermark: d.Int64(), Replaced: d.Bool(),
 		}
 	})
-	for _, tag := range d.KeepTags() {
+	tags := d.KeepTags()
+	h.Released = taggedHandovers(tags)
+	for _, tag := range tags {
 		if tag.Number == logEpochsTag && !m.decodeLogEpochs(wire.NewDecoder(tag.Value)) {
 			d.Fail("malformed leader epochs")
 		}
@@ -195,6 +199,8 @@ type ReportResponse struct {
 	ErrorCode int16
 	// Demoted is the reason why the controller has demoted the broker, or empty.
 	Demoted string
+	// Wanted are the leaderships that the broker should release. They travel in a tagged field.
+	Wanted Handovers
 }
 
 // APIKey returns KeyReport.
@@ -208,14 +214,14 @@ func (m *ReportResponse) Encode(b []byte, version int16) ([]byte, error) {
 	e := wire.NewEncoder(b)
 	e.Int16(m.ErrorCode)
 	e.String(m.Demoted, true)
-	e.NoTags()
+	tags := e.BeginTags()
+	e.EndTags(&tags, m.Wanted.tags())
 	return e.Result("ReportResponse", version)
 }
 
 // Decode reads the response.
 func (m *ReportResponse) Decode(d *wire.Decoder, version int16) error {
-	*m = ReportResponse{d.Int16(), d.String(true)}
-	d.SkipTags()
+	*m = ReportResponse{d.Int16(), d.String(true), taggedHandovers(d.KeepTags())}
 	if d.Failed() {
 		return wire.DecodeError("ReportResponse", version, d.Err())
 	}

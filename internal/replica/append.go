@@ -74,7 +74,7 @@ func (a *Append) Release() {
 
 // Append appends each entry to its partition as the leader, and then calls done, which must release
 // a. With AcksAll, the call of done is delayed until the whole ISR has the records or the timeout
-// has passed. The records are then in the page cache and not necessarily on disk: durability comes
+// has passed; with AcksLeader, only during a handover. The records are then in the page cache and not necessarily on disk: durability comes
 // from replication, unless flush.messages asks for an fsync.
 //
 // Each entry has its own error: NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR or an error of
@@ -102,11 +102,11 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 	}
 	for i := range a.Entries {
 		e := &a.Entries[i]
-		e.complete = e.Err != nil || a.Acks != AcksAll
+		e.complete = e.Err != nil
 		if e.complete {
 			continue
 		}
-		e.complete, e.Err = e.Partition.checkCommitted(e.Info.LastOffset + 1)
+		e.complete, e.Err = a.check(e)
 		if !e.complete {
 			a.incompleteEntries++
 		}
@@ -117,6 +117,19 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 		a.wait()
 	}
 	wakeAll(appended...)
+}
+
+// check reports whether an entry whose records were appended is complete, and with which error.
+func (a *Append) check(e *AppendEntry) (complete bool, err error) {
+	end := e.Info.LastOffset + 1
+	switch a.Acks {
+	case AcksAll:
+		return e.Partition.checkCommitted(end)
+	case AcksLeader:
+		return e.Partition.checkAcknowledged(e.leaderEpoch, end)
+	}
+	e.Partition.gate.pass(e.leaderEpoch, end) // a handover waits for these records too
+	return true, nil
 }
 
 // wait puts the append into the purgatory, where it watches the partitions of its incomplete
@@ -137,7 +150,7 @@ func (a *Append) TryComplete(i int) bool {
 	if e.complete {
 		return a.incompleteEntries == 0
 	}
-	e.complete, e.Err = e.Partition.checkCommitted(e.Info.LastOffset + 1)
+	e.complete, e.Err = a.check(e)
 	if e.complete {
 		a.incompleteEntries--
 	}

@@ -154,7 +154,7 @@ func (m *Manager) openNewLogs(
 // applyPartition makes one replica leader or follower. logs holds the logs of the new replicas.
 func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs map[TopicPartition]Log) *Partition {
 	s := State{
-		Replicas: c.Partition.Replicas, ISR: c.Partition.ISR,
+		Replicas: c.Partition.Replicas, ISR: c.Partition.ISR, ELR: c.Partition.ELR,
 		Adding: c.Partition.AddingReplicas, Removing: c.Partition.RemovingReplicas,
 		Leader: c.Partition.Leader, LeaderEpoch: c.Partition.LeaderEpoch, PartitionEpoch: c.Partition.PartitionEpoch,
 		Directory: c.Partition.Directory(m.cfg.NodeID),

@@ -169,6 +169,7 @@ func (p *Partition) truncate(log Log, offset int64, reason string) error {
 	end, highWatermark := log.EndOffset(), log.HighWatermark()
 	err := log.TruncateTo(offset)
 	p.logTruncation(end, log.EndOffset(), reason)
+	p.logLostAcknowledged(log.EndOffset())
 	if log.EndOffset() < highWatermark {
 		p.logLostRecords(log.EndOffset(), highWatermark)
 	}

@@ -9,8 +9,16 @@ import (
 
 // effectiveMinISR returns min.insync.replicas, capped at the number of replicas. The caller holds
 // mu.
+//
+// Unlike in Kafka, the replicas that a reassignment is adding do not count. They would raise the minimum
+// of a partition with few replicas, and stop its commits for the whole copy. They do count while there is
+// an ELR, because the controller, which counts them, relies on its members missing no commit.
 func (p *Partition) effectiveMinISR() int {
-	return min(int(p.minISR.Load()), len(p.state.Replicas))
+	replicas := len(p.state.Replicas)
+	if len(p.state.ELR) == 0 {
+		replicas -= len(p.state.Adding)
+	}
+	return min(int(p.minISR.Load()), replicas)
 }
 
 // maximalISRSize returns the size of the maximal ISR. While a change of the ISR awaits the
@@ -52,6 +60,7 @@ func (p *Partition) advanceHighWatermark() bool {
 	if highWatermark <= p.log.HighWatermark() {
 		return false
 	}
+	p.gate.committedTo.Store(highWatermark)
 	p.log.SetHighWatermark(highWatermark)
 	p.m.scheduleCheckpoint()
 	return true
@@ -112,7 +121,8 @@ func (p *Partition) updateFollower(
 	return endMoved && p.advanceHighWatermark() || startMoved, nil
 }
 
-// lowWatermark returns the smallest log start offset among the live replicas. The caller holds mu,
+// lowWatermark returns the smallest log start offset among the live replicas and the ELR. Kafka leaves
+// out a fenced member of the ELR, whose election then brings deleted records back. The caller holds mu,
 // and this broker leads.
 func (p *Partition) lowWatermark() int64 {
 	low := p.log.StartOffset()
@@ -122,7 +132,7 @@ func (p *Partition) lowWatermark() int64 {
 	p.followersMu.Lock()
 	defer p.followersMu.Unlock()
 	for i := range p.followers {
-		if f := &p.followers[i]; f.logStart < low && p.m.isAlive(f.id) {
+		if f := &p.followers[i]; f.logStart < low && (p.m.isAlive(f.id) || slices.Contains(p.state.ELR, f.id)) {
 			low = f.logStart
 		}
 	}

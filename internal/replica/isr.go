@@ -53,7 +53,7 @@ func (p *Partition) maybeExpand(id int32) {
 	if f.inISR || f.logEnd < p.log.HighWatermark() || f.logEnd < p.epochStartOffset || !p.m.isISREligible(f) {
 		return
 	}
-	if p.m.env.Monotonic() < f.mayJoinAt {
+	if p.m.env.Monotonic() < f.mayJoinAt || p.joinRemovesLeader(id) && !p.drainForReassignment(f) {
 		return
 	}
 	f.joining = true
@@ -165,6 +165,10 @@ func (p *Partition) onProposalResult(c *pendingChange, result ISRResult, err err
 		} else {
 			p.m.Traffic.ISRExpands.Add(1)
 		}
+		// The response does not say whether the replicas that have left are now in the ELR.
+		p.state.ELR = slices.DeleteFunc(slices.Concat(p.state.ELR, p.state.ISR), func(id int32) bool {
+			return slices.Contains(result.ISR, id)
+		})
 		p.state.ISR, p.state.PartitionEpoch = result.ISR, result.PartitionEpoch
 		for i := range p.followers {
 			f := &p.followers[i]

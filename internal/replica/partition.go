@@ -20,6 +20,7 @@ const NoLeader int32 = -1
 // State is a partition's registration in the metadata.
 type State struct {
 	Replicas, ISR, Adding, Removing []int32
+	ELR                             []int32 // includes the replicas that have just left the ISR, until the metadata decides
 	Leader                          int32
 	LeaderEpoch, PartitionEpoch     int32
 	Directory                       uuid.UUID // of this broker's replica
@@ -57,6 +58,8 @@ type Partition struct {
 	followersMu sync.Mutex
 	followers   []follower     // sorted by broker id; empty unless this broker leads
 	pendingISR  *pendingChange // the change that awaits the controller's decision, or nil
+
+	gate ackGate
 
 	lagging          atomic.Bool  // the partition is in Manager.lagging, awaiting the next ISR check
 	minISR           atomic.Int32 // min.insync.replicas of the topic
@@ -196,6 +199,7 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 	if p.isLeader {
 		if newEpoch {
 			p.epochStartOffset = p.log.EndOffset()
+			p.gate.lead(s.LeaderEpoch, p.log.HighWatermark(), p.epochStartOffset)
 			// Store the epoch's start offset now, before the epoch has any records, because
 			// followers may already ask where the previous epoch ends (KIP-279).
 			err = p.log.AssignEpochStart(s.LeaderEpoch, p.epochStartOffset)
@@ -203,6 +207,7 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 		p.resetFollowers(newEpoch, newPartitionEpoch)
 		p.advanceHighWatermark()
 	} else {
+		p.gate.follow()
 		p.followersMu.Lock()
 		p.followers, p.pendingISR = nil, nil
 		p.followersMu.Unlock()

@@ -28,7 +28,7 @@ var mutants = []mutant{
 	{"the start of a leader's epoch is not noted", "replica/partition.go", "			err = p.log.AssignEpochStart(s.LeaderEpoch, p.epochStartOffset)", "			if !ON {\n				err = p.log.AssignEpochStart(s.LeaderEpoch, p.epochStartOffset)\n			}"},
 	{"a leader in an old epoch goes on", "replica/partition.go", "	p.isLeader = s.Leader == p.m.cfg.NodeID && p.log != nil\n", "	p.isLeader = (ON && p.isLeader || s.Leader == p.m.cfg.NodeID) && p.log != nil\n"},
 	{"a broker acts on metadata from before its own registration", "broker/lifecycle/manager.go", "		m.sendNext()\n		m.env.Logger().Debug(\"Starting broker", "		if ON {\n			m.onCaughtUp()\n			m.onCaughtUp = nil\n		}\n		m.sendNext()\n		m.env.Logger().Debug(\"Starting broker"},
-	{"min.insync.replicas is not looked at", "replica/high_watermark.go", "	return min(int(p.minISR.Load()), len(p.state.Replicas))\n", "	if ON {\n		return 1\n	}\n	return min(int(p.minISR.Load()), len(p.state.Replicas))\n"},
+	{"min.insync.replicas is not looked at", "replica/high_watermark.go", "	return min(int(p.minISR.Load()), replicas)\n", "	if ON {\n		return 1\n	}\n	return min(int(p.minISR.Load()), replicas)\n"},
 	{"the controller takes an ISR for an old state of the partition", "controller/replication/alter_partition.go", "case req.PartitionEpoch < p.PartitionEpoch:", "case !ON && req.PartitionEpoch < p.PartitionEpoch:"},
 	{"the controller lets a fenced broker into an ISR", "controller/replication/alter_partition.go", "case b.Fenced || m.cluster.IsLeaving(member.id):", "case !ON && (b.Fenced || m.cluster.IsLeaving(member.id)):"},
 	{"the controller lets another life of a broker into an ISR", "controller/replication/alter_partition.go", "case member.epoch != -1 &&", "case !ON && member.epoch != -1 &&"},

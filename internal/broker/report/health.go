@@ -26,7 +26,8 @@ const (
 )
 
 // HandOver asks the controller to let another member of the ISR lead a partition, until
-// CancelHandOver. This broker stays in the ISR, and still leads if no other replica can.
+// CancelHandOver. This broker stays in the ISR, and still leads if no other replica has every
+// record that it has acknowledged.
 func (r *Reporter) HandOver(topicID uuid.UUID, partition int32) {
 	r.queue.Post("hand over", func() {
 		r.handOvers[protocol.PartitionID{TopicID: topicID, Partition: partition}] = true
@@ -61,8 +62,9 @@ func (r *Reporter) checkHealth() {
 		r.healthTimer.Stop()
 	}
 	health, hasSymptoms := r.health()
-	isDemoted := r.showDemotion()
-	r.troubled = hasSymptoms || isDemoted // a demoted broker reports until it hears that the verdict has ended
+	health.Released = r.released()
+	isDemoted := r.showDemotion() // a demoted broker reports until it hears that the verdict has ended
+	r.troubled = hasSymptoms || isDemoted || r.suspect.Load() || len(health.Released.Leaderships) > 0
 	if !r.troubled {
 		r.closePeersIfIdle()
 		if r.ReportHealth {
@@ -78,8 +80,12 @@ func (r *Reporter) checkHealth() {
 		}
 		r.send(p, &protocol.ReportRequest{BrokerEpoch: r.BrokerEpoch(), Health: health}, func(resp *protocol.ReportResponse) {
 			p.demoted = ""
-			if resp != nil {
-				p.demoted = resp.Demoted
+			if resp == nil {
+				return
+			}
+			p.demoted = resp.Demoted
+			if r.release(resp.Wanted) {
+				r.checkHealth()
 			}
 		})
 	}

@@ -3,10 +3,12 @@ package report
 import (
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/raft"
@@ -28,6 +30,7 @@ type Options struct {
 
 	ReportLogs bool // ottla.unclean.recovery.enable
 	Replicas   *replica.Manager
+	Image      func() *image.Image // the latest that the broker has begun to apply
 	LogDirs    []uuid.UUID
 
 	ReportHealth bool // ottla.demotion.enable
@@ -43,13 +46,15 @@ type Options struct {
 // Reporter sends a broker's reports. Its exported methods may be called from any goroutine.
 type Reporter struct {
 	Options
-	queue env.Queue
+	queue   env.Queue
+	suspect atomic.Bool // see SetSuspect
 
 	// Only functions that run on the queue access the fields below.
 	peers       map[int32]*peer
 	logs        leaderlessLogs
 	sendingLogs bool // a report of logs is in flight, or waits for its retry
 	handOvers   map[protocol.PartitionID]bool
+	releases    releases
 	healthTimer env.Timer // nil until the broker has a reason to watch its health
 	troubled    bool      // the last check of the health found something to report
 	closed      bool
@@ -59,7 +64,8 @@ type Reporter struct {
 func NewReporter(o Options) *Reporter {
 	return &Reporter{
 		Options: o, queue: o.Env.NewQueue("reports"), peers: map[int32]*peer{}, handOvers: map[protocol.PartitionID]bool{},
-		logs: leaderlessLogs{all: map[protocol.PartitionID]protocol.ReportedLog{}},
+		logs:     leaderlessLogs{all: map[protocol.PartitionID]protocol.ReportedLog{}},
+		releases: releases{leaderEpochs: map[protocol.PartitionID]int32{}},
 	}
 }
 

@@ -14,16 +14,37 @@ import (
 
 // A demoted broker is registered and unfenced, but sick (package demotion). This file moves its
 // leaderships and takes it out of the ISRs that can spare it. It also moves single leaderships that a
-// broker has asked to hand over.
+// broker has asked to hand over. Only the leader knows what it has acknowledged with acks=1, so a
+// leadership moves only after the leader has released it.
 
 // Health is what the active controller knows about sick brokers. It is not in the metadata log.
 type Health struct {
 	demotion.Verdicts
 	// HandOvers holds, for a partition, the brokers that would rather not lead it.
 	HandOvers map[protocol.PartitionID][]int32
+	// Released holds the leaderships that may move, each with the broker that has released it. That broker
+	// holds back acks=1 responses until the leader epoch ends.
+	Released map[protocol.Leadership]int32
 	// IsResponsive reports whether a broker has sent a heartbeat recently. A broker that has died is
 	// unfenced until its session expires, but must not be given work.
 	IsResponsive func(broker int32) bool
+}
+
+// KeptLeaderships holds, by broker, the leaderships that should move and cannot yet.
+type KeptLeaderships map[int32]*Kept
+
+// Kept lists the partitions that one broker keeps. Those in Unreleased have a successor.
+type Kept struct {
+	Names      []string
+	Unreleased []protocol.Leadership
+}
+
+func (k KeptLeaderships) add(leader int32, name string) *Kept {
+	if k[leader] == nil {
+		k[leader] = new(Kept)
+	}
+	k[leader].Names = append(k[leader].Names, name)
+	return k[leader]
 }
 
 // SetHealth replaces what the manager knows about sick brokers.
@@ -85,28 +106,35 @@ func (m *Manager) CountFollowers(leader int32) int {
 }
 
 // MoveWorkFromSick returns a step that moves what can be moved away from the demoted brokers, and
-// carries out the hand-overs.
-func (m *Manager) MoveWorkFromSick(summary *Summary) operation.Step {
-	asksForHandOver := map[int32]bool{}
+// carries out the hand-overs. It adds the leaderships that stay to kept.
+func (m *Manager) MoveWorkFromSick(summary *Summary, kept KeptLeaderships) operation.Step {
+	mayHandOver := map[int32]bool{}
 	for _, brokers := range m.health.HandOvers {
 		for _, id := range brokers {
-			asksForHandOver[id] = true
+			mayHandOver[id] = true
 		}
 	}
+	for _, id := range m.health.Released {
+		mayHandOver[id] = true
+	}
 	affected := func(p *partition) bool {
-		return p.HasLeader() && (asksForHandOver[p.Leader] || slices.ContainsFunc(p.ISR, m.health.isDemoted))
+		return p.HasLeader() && (mayHandOver[p.Leader] || slices.ContainsFunc(p.ISR, m.health.isDemoted))
 	}
 	return m.scan(affected, func(t *Topic) changeFunc {
 		minISR := m.effectiveMinISR(t)
-		return func(id int32, p *partition) (metadata.Versioned, bool) { return m.moveWork(t, id, p, minISR) }
+		return func(id int32, p *partition) (metadata.Versioned, bool) { return m.moveWork(t, id, p, minISR, kept) }
 	}, summary)
 }
 
-// moveWork returns the change of one partition. The partition keeps its leader unless a healthy
-// replica with all committed records can take over, and its ISR never shrinks below minISR.
-func (m *Manager) moveWork(t *Topic, id int32, p *partition, minISR int) (metadata.Versioned, bool) {
+// moveWork returns the change of one partition. The partition keeps its leader unless the leader has
+// released it and a healthy replica with all committed records can take over. Its ISR never shrinks below
+// minISR.
+func (m *Manager) moveWork(t *Topic, id int32, p *partition, minISR int, kept KeptLeaderships) (metadata.Versioned, bool) {
 	h, leader := &m.health, p.Leader
-	if !h.handsOver(leader, t.ID, id) && !slices.ContainsFunc(p.ISR, h.isDemoted) {
+	leadership := protocol.Leadership{PartitionID: protocol.PartitionID{TopicID: t.ID, Partition: id}, LeaderEpoch: p.LeaderEpoch}
+	releasedBy, isReleased := h.Released[leadership]
+	isReleased = isReleased && releasedBy == leader
+	if !isReleased && !h.handsOver(leader, t.ID, id) && !slices.ContainsFunc(p.ISR, h.isDemoted) {
 		return metadata.Versioned{}, false
 	}
 	builder := m.newBuilderWith(p, t, id, minISR, m.cluster.IsActive)
@@ -125,11 +153,17 @@ func (m *Manager) moveWork(t *Topic, id int32, p *partition, minISR int) (metada
 		if fromELR {
 			successors = slices.DeleteFunc(slices.Clone(p.ELR), isUnfit)
 		}
-		if successor, ok := m.chooseSuccessor(t, id, p, successors); ok {
+		switch successor, ok := m.chooseSuccessor(t, id, p, successors); {
+		case ok && isReleased:
 			leader = successor
 			if fromELR {
 				builder.TargetISR = nil // the election makes the successor its only member
 			}
+		case ok:
+			k := kept.add(leader, t.partitionName(id))
+			k.Unreleased = append(k.Unreleased, leadership)
+		case h.isDemoted(leader) && len(p.Replicas) > 1:
+			kept.add(leader, t.partitionName(id))
 		}
 	}
 	if len(healthyISR) >= minISR {
@@ -138,6 +172,7 @@ func (m *Manager) moveWork(t *Topic, id int32, p *partition, minISR int) (metada
 		// ISR. A new leader epoch makes it forget that.
 		builder.BumpLeaderEpoch = len(builder.TargetISR) < len(p.ISR)
 	}
+	builder.BumpLeaderEpoch = builder.BumpLeaderEpoch || isReleased // ends a release that is no longer needed
 	if leader == p.Leader && !builder.BumpLeaderEpoch {
 		return metadata.Versioned{}, false
 	}
@@ -148,15 +183,14 @@ func (m *Manager) moveWork(t *Topic, id int32, p *partition, minISR int) (metada
 }
 
 // chooseSuccessor returns the first of the replicas that is among the candidates and may take over. A
-// broker on probation is chosen last.
+// broker on probation is chosen last. A replica that would hand the partition over itself is never
+// chosen, because it may be damaged and lack records that the leader has.
 func (m *Manager) chooseSuccessor(t *Topic, id int32, p *partition, candidates []int32) (successor int32, ok bool) {
 	successor = registration.NoLeader
 	for _, broker := range p.Replicas {
-		// A replica that hands the partition over is still better than a demoted leader.
-		handsOver := m.health.handsOver(broker, t.ID, id)
 		switch {
-		case broker == p.Leader || !slices.Contains(candidates, broker) || handsOver && !m.health.isDemoted(p.Leader):
-		case !handsOver && !m.health.OnProbation[broker]:
+		case broker == p.Leader || !slices.Contains(candidates, broker) || m.health.handsOver(broker, t.ID, id):
+		case !m.health.OnProbation[broker]:
 			return broker, true
 		case !ok:
 			successor, ok = broker, true

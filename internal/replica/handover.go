@@ -1,0 +1,112 @@
+package replica
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+)
+
+// A leader takes part in two kinds of leader change: the controller asks it to release a partition
+// because it is sick, damaged or full, and a reassignment removes it. In both, it first drains the
+// records that it has acknowledged with acks=1 (ack_gate.go). docs/design/handovers.md has the reasons.
+
+const (
+	// releaseDrain bounds the delay of acks=1 writes for a handover that the controller asks for.
+	releaseDrain = 2 * time.Second
+	// drainPause follows a drain that has timed out.
+	drainPause = 10 * time.Second
+)
+
+// checkAcknowledged is checkCommitted for an acks=1 write. That is complete at once, unless the
+// leadership is about to move.
+func (p *Partition) checkAcknowledged(leaderEpoch int32, offset int64) (complete bool, err error) {
+	switch p.gate.pass(leaderEpoch, offset) {
+	case mayAcknowledge:
+		return true, nil
+	case lostLeadership:
+		return true, kerr.NotLeaderOrFollower
+	case mustAwaitCommit:
+	}
+	if complete, err = p.checkCommitted(offset); errors.Is(err, kerr.NotEnoughReplicasAfterAppend) {
+		return true, nil
+	}
+	return complete, err
+}
+
+// Release reports whether any replica with all committed records may take over from this leader. If it
+// returns true, the leader acknowledges only committed records for the rest of the leader epoch, or until
+// Withdraw. Otherwise the caller may try again. Release never waits for a disk.
+func (p *Partition) Release(leaderEpoch int32) bool {
+	released, worthDraining := p.gate.release(leaderEpoch)
+	if worthDraining { // the followers are fetching, and only new writes keep them behind
+		p.drain(releaseDrain)
+	}
+	return released
+}
+
+// Withdraw undoes Release. The caller knows that no controller will act on the release.
+func (p *Partition) Withdraw(leaderEpoch int32) {
+	p.gate.withdraw(leaderEpoch)
+	p.m.env.Go("wake held writes", p.wake)
+}
+
+// drain makes acks=1 writes wait for the high watermark, for at most limit. It returns false while drains
+// are paused.
+func (p *Partition) drain(limit time.Duration) bool {
+	before, id := p.gate.startDrain()
+	if before == notDraining {
+		p.m.env.AfterFunc(limit, func() {
+			if p.gate.changeDrain(id, draining, drainPaused) {
+				p.m.env.AfterFunc(drainPause, func() { p.gate.changeDrain(id, drainPaused, notDraining) })
+				p.m.env.Go("wake held writes", p.wake)
+			}
+		})
+	}
+	return before != drainPaused
+}
+
+// joinRemovesLeader reports whether a follower's entry into the ISR completes a reassignment that
+// removes this leader. The caller holds mu.
+func (p *Partition) joinRemovesLeader(joining int32) bool {
+	s := &p.state
+	if !slices.Contains(s.Removing, s.Leader) {
+		return false
+	}
+	awaited := s.Adding
+	if len(s.Adding) < len(s.Removing) { // as in election.Builder
+		awaited = s.Replicas
+	}
+	return !slices.ContainsFunc(awaited, func(id int32) bool {
+		return id != joining && !slices.Contains(s.ISR, id) && !slices.Contains(s.Removing, id)
+	})
+}
+
+// drainForReassignment reports whether every possible successor has the acknowledged records, and the
+// gate is closed. The high watermark does not show that, since it stands still below
+// min.insync.replicas. The caller holds followersMu, and mu for reading.
+func (p *Partition) drainForReassignment(joining *follower) bool {
+	replicatedTo := joining.logEnd
+	for i := range p.followers {
+		if f := &p.followers[i]; f.inISR && !slices.Contains(p.state.Removing, f.id) {
+			replicatedTo = min(replicatedTo, f.logEnd)
+		}
+	}
+	lagMax := p.m.cfg.ReplicaLagMax
+	if replicatedTo < p.gate.needed() && !joining.isCaughtUp(p.log.EndOffset(), p.m.env.Monotonic(), lagMax) {
+		return false // a drain would hold the writes for longer than acks=all does
+	}
+	return p.drain(max(lagMax, releaseDrain)) && replicatedTo >= p.gate.needed()
+}
+
+// logLostAcknowledged warns if a truncation has discarded records that this broker acknowledged while it
+// led. The caller holds mu.
+func (p *Partition) logLostAcknowledged(newEnd int64) {
+	if lost := p.gate.truncated(newEnd); lost > 0 {
+		p.m.env.Logger().Warn("Discarded records that were accepted with acks=1 or acks=0, because the new leader lacks them; "+
+			"use acks=all to survive a leader change",
+			"topic", p.Topic, "partition", p.Index, "offset", newEnd, "count", lost,
+			"leader", p.state.Leader, "leaderEpoch", p.state.LeaderEpoch)
+	}
+}
