@@ -30,4 +30,13 @@
 //
 //  13. A World's node restarts within a minute from any crash state, as long as its disk works.
 //  14. A minute after a Cluster's last fault, all nodes run and all ISRs are complete.
+//
+// The composed seeds add faults that destroy data, and verify these:
+//
+//  15. An acknowledged record survives as long as a replica has an intact copy. With acks=1, it may
+//     also be lost by a leader change that Kafka would make too.
+//  16. An acknowledged deletion never returns, unless a broker's disks are lost.
+//  17. After the faults, every partition and coordinator serves again, and every condition clears
+//     unless data is really gone.
+//  18. No broker is demoted while every node and link works, however slowly.
 package sim

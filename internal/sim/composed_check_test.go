@@ -1,0 +1,336 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/coordinator/group"
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+// This file checks the invariants 15 to 18 of the package comment.
+
+// sentRecord is a record that a writer has sent at least once.
+type sentRecord struct {
+	key                  string
+	acks                 int16
+	offset               int64 // if isAcked
+	isTombstone, isAcked bool
+	isSuperseded         bool // a tombstone for it was sent
+	isExcused            bool // a fault has destroyed its last intact copy, or may have
+	isSettled            bool // all replicas had it at the end of a round
+}
+
+// partitionLedger is what the clients and the faults have done to one partition.
+type partitionLedger struct {
+	topic   string
+	index   int32
+	state   *image.Partition
+	records []*sentRecord
+
+	// Records below mayBeDeletedTo may be gone. Those below deletedTo must be, on the leaders after
+	// deletedInEpoch.
+	mayBeDeletedTo, deletedTo int64
+	deletedInEpoch            int32
+
+	harmed        map[*Member]bool  // by damage or the loss of a disk
+	damagedFrom   map[*Member]int64 // the base offset of the first damaged segment
+	lostDisks     int
+	reassignments int
+	mayHaveLost   bool // for the group's partition, whose records the ledger does not list
+}
+
+func newPartitionLedger(topic string, index int32) *partitionLedger {
+	return &partitionLedger{topic: topic, index: index, harmed: map[*Member]bool{}, damagedFrom: map[*Member]int64{}}
+}
+
+func (l *partitionLedger) name() replica.TopicPartition {
+	return replica.TopicPartition{Topic: l.topic, Partition: l.index}
+}
+
+func (l *partitionLedger) String() string { return l.name().String() }
+
+func (l *partitionLedger) wasDamaged() bool { return len(l.damagedFrom) > 0 }
+
+func (l *partitionLedger) add(key string, acks int16, isTombstone bool) *sentRecord {
+	rec := &sentRecord{key: key, acks: acks, isTombstone: isTombstone}
+	l.records = append(l.records, rec)
+	return rec
+}
+
+// drawLive returns a record that may be deleted, or nil. A record without idempotence is left alone, since
+// a late duplicate could follow its tombstone.
+func (l *partitionLedger) drawLive(rand *envsim.Rand) *sentRecord {
+	if len(l.records) == 0 {
+		return nil
+	}
+	if rec := pick(rand, l.records...); rec.isAcked && rec.acks < 0 && !rec.isTombstone && !rec.isSuperseded && !rec.isExcused {
+		return rec
+	}
+	return nil
+}
+
+// contents holds the offset of each record that a log has.
+type contents map[recordID]int64
+
+type recordID struct {
+	key         string
+	isTombstone bool
+}
+
+// addBatches adds the records below limit, up to the first batch that is damaged. It returns the offset
+// after the last batch, and whether all were intact.
+func (c contents) addBatches(data []byte, limit int64) (next int64, intact bool) {
+	for len(data) > 0 {
+		b, rest, err := record.Next(data)
+		if err != nil || b.CheckCRC() != nil {
+			return next, false
+		}
+		var rec record.Record
+		for it := b.Iter(nil); it.Next(&rec) && rec.Offset < limit; {
+			c[recordID{string(rec.Key), rec.Value == nil}] = rec.Offset
+		}
+		next, data = b.NextOffset(), rest
+	}
+	return next, true
+}
+
+// segmentFiles lists a broker's segments of the partition, with those of copies and of logs that were set aside.
+func (l *partitionLedger) segmentFiles(m *Member) []string {
+	return slices.DeleteFunc(m.machine.Disk().Files(), func(name string) bool {
+		dir, _, _ := strings.Cut(path.Base(path.Dir(name)), ".")
+		return dir != l.String() || !strings.HasSuffix(name, ".log") || strings.HasSuffix(path.Dir(name), "-delete")
+	})
+}
+
+const noLimit = 1 << 62
+
+// intactCopies returns the records that some replica holds with no damage before them. It leaves out
+// unfinished moves, whose segments may have reached the disk in any order.
+func (r *composedRun) intactCopies(l *partitionLedger) contents {
+	found, p := contents{}, r.state(l)
+	for _, m := range r.Brokers() {
+		limit, isDamaged := l.damagedFrom[m]
+		if !isDamaged {
+			limit = noLimit
+		}
+		if !p.HasReplica(m.ID) || slices.Contains(p.RemovingReplicas, m.ID) && l.reassignments > 1 || r.unregistered[m] {
+			continue
+		}
+		ends, broken := map[string]int64{}, map[string]bool{}
+		for _, name := range l.segmentFiles(m) {
+			dir := path.Dir(name)
+			end, hasPredecessor := ends[dir]
+			broken[dir] = broken[dir] || strings.HasSuffix(dir, "-future") ||
+				hasPredecessor && path.Base(name) != fmt.Sprintf("%020d.log", end) && (!r.plan.compacted || !r.isFlushed(m, l, end))
+			if data, err := m.machine.Disk().ReadFile(name); err == nil && !broken[dir] {
+				next, intact := found.addBatches(data, limit)
+				ends[dir], broken[dir] = next, !intact
+			}
+		}
+	}
+	return found
+}
+
+// isFlushed reports whether a gap that follows an offset must be the cleaner's, and not a crash's.
+func (r *composedRun) isFlushed(m *Member, l *partitionLedger, offset int64) bool {
+	if m.node == nil || m.node.Logs().Log(l.name()) == nil {
+		return false
+	}
+	return offset < m.node.Logs().Log(l.name()).CompactionHistory().GapsTo
+}
+
+// excuseDestroyed runs after each fault that destroys data.
+func (r *composedRun) excuseDestroyed() {
+	r.watch, r.forcedChange = nil, true
+	hasLostDisks := slices.ContainsFunc(r.allLedgers(), func(l *partitionLedger) bool { return len(l.harmed) > 0 })
+	if slices.Contains(r.plan.layout.Settings, recipe[0]) && !hasLostDisks {
+		return // every acknowledged record was fsynced, if only to the journal
+	}
+	r.offsets.mayHaveLost = true
+	for _, l := range r.ledgers {
+		intact := r.intactCopies(l)
+		for _, rec := range l.records {
+			if _, ok := intact[recordID{rec.key, rec.isTombstone}]; !ok && !rec.isExcused {
+				rec.isExcused = true
+				r.Count("excused record")
+			}
+		}
+	}
+}
+
+// checkRunning makes the checks that hold at every moment.
+func (r *composedRun) checkRunning() {
+	if r.watch != nil {
+		r.fail(r.watch.err)
+	}
+	for _, l := range r.ledgers {
+		if p := r.leaderReplica(l); p != nil && p.State().LeaderEpoch > l.deletedInEpoch && p.Log().StartOffset() < l.deletedTo {
+			r.fail(fmt.Errorf("invariant 16: %s was deleted up to %d, but starts at %d on its leader %d",
+				l, l.deletedTo, p.Log().StartOffset(), p.State().Leader))
+		}
+	}
+	if m := r.activeController(); m != nil && !r.mayLookSick {
+		if _, raised := m.node.Conditions().Count(condition.BrokerDemoted); raised > 0 {
+			r.fail(errors.New("invariant 18: a broker was demoted although nothing was broken"))
+		}
+	}
+}
+
+// isRepairable reports whether a replica has all of a damaged partition.
+func (r *composedRun) isRepairable(l *partitionLedger) bool {
+	return !l.wasDamaged() || l.reassignments == 0 && !l.mayHaveLost &&
+		slices.ContainsFunc(r.state(l).Replicas, func(id int32) bool { return !l.harmed[r.broker(id)] }) &&
+		!slices.ContainsFunc(l.records, func(rec *sentRecord) bool { return rec.isExcused && !rec.isSuperseded && !rec.isTombstone })
+}
+
+// unhealed returns what keeps the cluster from being healthy, or nil.
+func (r *composedRun) unhealed() error {
+	if !r.allRunning() || r.active > 0 {
+		return errors.New("a node does not run, or a client is stuck")
+	}
+	allRepairable := true
+	for _, l := range r.allLedgers() {
+		p, leader := r.state(l), r.leaderReplica(l)
+		if allRepairable = allRepairable && r.isRepairable(l); leader == nil {
+			return fmt.Errorf("%s has no leader: %v", l, p)
+		}
+		isInSync := len(p.ISR) == len(p.Replicas) && !p.IsReassigning() && leader.HighWatermark() == leader.Log().EndOffset()
+		if !isInSync && r.isRepairable(l) {
+			return fmt.Errorf("%s is not in sync: %v, high watermark %d of %d", l, p, leader.HighWatermark(), leader.Log().EndOffset())
+		}
+	}
+	for _, m := range r.Members {
+		for _, c := range m.node.Conditions().All() {
+			if allRepairable && c.Kind != condition.StrayLog && c.Kind != condition.UnsafeSetting {
+				return fmt.Errorf("%s still has the condition %v", m.name, c)
+			}
+		}
+	}
+	return nil
+}
+
+// checkHealed waits until the cluster has been healthy for as long as a scrub takes, and checks its data.
+func (r *composedRun) checkHealed() error {
+	const step, calm, limit = 500 * time.Millisecond, 3 * time.Second, 3 * time.Minute
+	for began, healthySince := r.Now(), r.Now(); r.err == nil && r.Now()-healthySince < calm; {
+		r.RunFor(step)
+		if err := r.unhealed(); err != nil && r.Now()-began > limit {
+			return fmt.Errorf("invariant 17: %s after the last fault: %w", limit, err)
+		} else if err != nil {
+			healthySince = r.Now()
+		}
+	}
+	clear(r.unregistered)
+	for _, l := range r.ledgers {
+		if r.err == nil {
+			r.fail(r.checkRecords(l))
+		}
+		l.reassignments = 0
+	}
+	return cmp.Or(r.err, r.checkGroup())
+}
+
+// checkRecords reads a partition from every replica. Where damage cannot be repaired, or cannot be told
+// from compaction, it is enough that the records are still on some disk.
+func (r *composedRun) checkRecords(l *partitionLedger) error {
+	if l.wasDamaged() && (r.plan.compacted || !r.isRepairable(l)) {
+		found := contents{}
+		for _, m := range r.Brokers() {
+			for _, name := range l.segmentFiles(m) {
+				data, _ := m.machine.Disk().ReadFile(name)
+				found.addBatches(data, noLimit)
+			}
+		}
+		if l.reassignments > 0 { // the operator has removed a replica, which may have had the good copy
+			return nil
+		}
+		return r.compareRecords(l, found, "any disk", false)
+	}
+	for _, id := range r.state(l).Replicas {
+		found, err := r.readReplica(l, r.broker(id))
+		if err = cmp.Or(err, r.compareRecords(l, found, r.broker(id).name, true)); err != nil {
+			return err
+		}
+		for _, rec := range l.records {
+			_, isThere := found[recordID{rec.key, rec.isTombstone}]
+			rec.isSettled, rec.isExcused = rec.isSettled || isThere, rec.isExcused || !isThere && !rec.isTombstone && !rec.isSettled && r.forcedChange
+		}
+	}
+	return nil
+}
+
+func (r *composedRun) readReplica(l *partitionLedger, m *Member) (contents, error) {
+	found := contents{}
+	for offset := m.node.Logs().Log(l.name()).StartOffset(); ; {
+		req := fetchRequest(l.topic, l.index, offset)
+		req.MaxWaitMs = 0
+		resp, err := r.request(m, req, 12)
+		if err != nil {
+			return nil, err
+		}
+		part := resp.(*protocol.FetchResponse).Responses[0].Partitions[0]
+		next, _ := found.addBatches(part.Records, noLimit)
+		if err := kerr.FromCode(part.ErrorCode); err != nil || next <= offset && offset < part.HighWatermark && len(part.Records) > 0 {
+			return nil, fmt.Errorf("invariant 17: read %s from %s at %d: %w", l, m.name, offset, cmp.Or[error](err, kerr.CorruptMessage))
+		}
+		if len(part.Records) == 0 {
+			return found, nil
+		}
+		offset = next
+	}
+}
+
+func (r *composedRun) compareRecords(l *partitionLedger, found contents, where string, isOneLog bool) error {
+	for _, rec := range l.records {
+		_, hasValue := found[recordID{rec.key, false}]
+		_, hasTombstone := found[recordID{rec.key, true}]
+		switch {
+		case !rec.isAcked || rec.isExcused || rec.isSuperseded || rec.offset < l.mayBeDeletedTo:
+		case rec.acks > 0 && !rec.isSettled && r.forcedChange:
+		case rec.isTombstone && hasValue && !hasTombstone && isOneLog:
+			return fmt.Errorf("invariant 16: the key %s of %s was deleted at offset %d, but %s has its value", rec.key, l, rec.offset, where)
+		case rec.isTombstone:
+		case !hasValue:
+			return fmt.Errorf("invariant 15: offset %d of %s (%s) was acknowledged with acks=%d, and is not on %s", rec.offset, l, rec.key, rec.acks, where)
+		case rec.acks > 0:
+			r.Count("demanded acks=1 record")
+		default:
+			r.Count("demanded record")
+		}
+	}
+	return nil
+}
+
+// checkGroup checks that the coordinator serves, with the last offset that it acknowledged or a later one.
+func (r *composedRun) checkGroup() error {
+	req := protocol.NewOffsetFetchRequest()
+	req.GroupId, req.Topics = composedGroup, []protocol.OffsetFetchRequestTopic{{Name: workloadTopic, PartitionIndexes: []int32{0}}}
+	var err error
+	for began := r.Now(); r.Now()-began < time.Minute; r.RunFor(time.Second) {
+		var resp protocol.Response
+		if resp, err = r.request(r.broker(r.state(r.offsets).Leader), req, 7); err != nil {
+			continue
+		}
+		fetched := resp.(*protocol.OffsetFetchResponse)
+		if err = kerr.FromCode(fetched.ErrorCode); err != nil {
+			continue
+		}
+		if got := fetched.Topics[0].Partitions[0].CommittedOffset; max(got, 0) < r.committedOffset && !r.offsets.mayHaveLost {
+			return fmt.Errorf("invariant 15: the group committed offset %d, but has %d", r.committedOffset, got)
+		}
+		return nil
+	}
+	return fmt.Errorf("invariant 17: the coordinator of %s does not serve: %w", group.OffsetsTopic, err)
+}

@@ -1,0 +1,288 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/format"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+// composedFault is a fault, or an operator's action, that concerns a member and a partition. Each ends
+// by itself.
+type composedFault struct {
+	name   string
+	inject func(r *composedRun, m *Member, l *partitionLedger)
+	// isHealthy is set if every node and link works meanwhile, so that no demotion is justified.
+	isHealthy bool
+}
+
+var composedFaults = []composedFault{
+	{name: "cut one link", inject: (*composedRun).cutOneLink},
+	{name: "cut from the brokers", inject: func(r *composedRun, m *Member, _ *partitionLedger) { r.cutFrom(m, r.Brokers()) }},
+	{name: "cut from all", inject: func(r *composedRun, m *Member, _ *partitionLedger) { r.cutFrom(m, r.Members) }},
+	{name: "stall connections", inject: (*composedRun).stallConnections},
+	{name: "degrade the network", inject: (*composedRun).degradeNetwork},
+	{name: "freeze a process", inject: (*composedRun).freeze},
+	{name: "hang a disk", inject: (*composedRun).hangDisk},
+	{name: "kill a process", inject: func(r *composedRun, m *Member, _ *partitionLedger) { r.Kill(m) }},
+	{name: "shut down", inject: (*composedRun).shutDown},
+	{name: "cut the power", inject: (*composedRun).cutPower},
+	{name: "stop all nodes", inject: (*composedRun).stopAll},
+	{name: "replace the disks", inject: (*composedRun).replaceDisks},
+	{name: "damage a segment", inject: (*composedRun).damageSegment},
+	{name: "unregister", inject: (*composedRun).unregister},
+	{name: "move a log", inject: (*composedRun).moveLog},
+	{name: "ask for a handover", inject: (*composedRun).askForHandover, isHealthy: true},
+	{name: "reassign", inject: (*composedRun).reassignAtRandom, isHealthy: true},
+	{name: "delete records", inject: (*composedRun).deleteAtRandom, isHealthy: true},
+	{name: "burst", inject: (*composedRun).burstAtRandom, isHealthy: true},
+}
+
+// drawFaults returns a few kinds of fault, so that each of their combinations is likely in some seeds.
+func drawFaults(rand *envsim.Rand) (menu []composedFault) {
+	for range pick(rand, 1, 2, 2, 3, 3, 5) {
+		menu = append(menu, pick(rand, composedFaults...))
+	}
+	return menu
+}
+
+func (r *composedRun) inject(f composedFault, m *Member, l *partitionLedger) {
+	r.Count(f.name)
+	r.mayLookSick = r.mayLookSick || !f.isHealthy
+	r.history = append(r.history, fmt.Sprintf("%s %s %s/%d;", r.Now().Round(time.Millisecond), f.name, m.name, l.index))
+	f.inject(r, m, l)
+}
+
+const longestFault = 12 * time.Second
+
+func (r *composedRun) cutOneLink(m *Member, l *partitionLedger) {
+	r.cutFrom(m, []*Member{r.drawVictim(l)})
+}
+
+func (r *composedRun) cutFrom(m *Member, others []*Member) {
+	bothWays, d := r.Crashes.Chance(0.5), r.lastsUpTo(longestFault)
+	for _, other := range others {
+		if other == m {
+			continue
+		}
+		if r.Cut(m.name, other.name); bothWays {
+			r.Cut(other.name, m.name)
+		}
+		r.After(d, "heal", func() { r.Heal(m.name, other.name); r.Heal(other.name, m.name) })
+	}
+}
+
+func (r *composedRun) stallConnections(m *Member, _ *partitionLedger) {
+	for _, to := range r.Members {
+		if r.Crashes.Chance(0.5) {
+			r.Stall(m.name, to.name, r.lastsUpTo(longestFault))
+		}
+	}
+}
+
+func (r *composedRun) degradeNetwork(*Member, *partitionLedger) {
+	r.SetNetworkFaults(patient(badNetwork()))
+	r.After(r.lastsUpTo(longestFault), "good network", func() { r.SetNetworkFaults(patient(goodNetwork())) })
+}
+
+func (r *composedRun) freeze(m *Member, _ *partitionLedger) {
+	m.machine.Freeze()
+	r.After(r.lastsUpTo(longestFault), "thaw", m.machine.Thaw)
+}
+
+func (r *composedRun) isServing(m *Member) bool { return m.Broker && m.running && m.machine.Alive() }
+
+func (r *composedRun) hangDisk(m *Member, _ *partitionLedger) {
+	if r.isServing(m) {
+		r.After(r.lastsUpTo(longestFault), "end of the stall", stallDisk(m))
+	}
+}
+
+func (r *composedRun) shutDown(m *Member, _ *partitionLedger) {
+	if machine := m.machine; m.running && machine.Alive() {
+		m.running = false
+		machine.Do("stop", func() { m.node.Shutdown(func() { r.After(0, "stopped", machine.Kill) }) })
+	}
+}
+
+// cutPower strikes at once, or in the middle of one of the member's next writes.
+func (r *composedRun) cutPower(m *Member, _ *partitionLedger) {
+	if r.Crashes.Chance(0.5) {
+		m.machine.Crash()
+		return
+	}
+	m.machine.CrashAfter(1 + r.Crashes.IntN(pick(r.Crashes, 10, 300)))
+}
+
+func (r *composedRun) stopAll(*Member, *partitionLedger) {
+	for _, m := range r.Members {
+		pick(r.Crashes, m.machine.Kill, m.machine.Crash)()
+	}
+}
+
+// replaceDisks gives a broker empty directories.
+func (r *composedRun) replaceDisks(m *Member, _ *partitionLedger) {
+	if m.Controller {
+		return
+	}
+	r.Kill(m)
+	delete(r.restartAt, m)
+	m.machine = m.machine.Restart()
+	fs, done := m.machine.FS(), false
+	m.machine.Do("replace the disks", func() {
+		for _, dir := range m.cfg.LogDirs {
+			r.fail(errors.Join(fs.RemoveAll(dir), fs.MkdirAll(dir, 0o755)))
+		}
+		_, err := format.Format(fs, m.machine.Rand(), format.Options{Config: m.cfg, ClusterID: clusterID, Now: m.machine.Now(), NoInitialControllers: true})
+		r.fail(errors.Join(err, fs.SyncDir("/")))
+		done = true
+	})
+	r.RunUntil(time.Second, func() bool { return done })
+	r.Kill(m)
+	r.loseDisks(m)
+}
+
+// loseDisks excuses what only one broker had. That includes the knowledge of a deletion.
+func (r *composedRun) loseDisks(m *Member) {
+	for _, l := range r.allLedgers() {
+		l.lostDisks++
+		l.deletedTo, l.harmed[m] = 0, true
+	}
+	r.excuseDestroyed()
+}
+
+// unregister tells the controller that a broker is gone for good. It returns all the same.
+func (r *composedRun) unregister(m *Member, _ *partitionLedger) {
+	if m.Controller {
+		return
+	}
+	r.Kill(m)
+	r.restartAt[m], r.unregistered[m] = r.Now()+6*time.Second+r.lastsUpTo(r.downFor), true
+	r.loseDisks(m)
+	r.administer(r.broker(m.ID%int32(len(r.Brokers()))+1), 0, &protocol.UnregisterBrokerRequest{BrokerId: m.ID})
+}
+
+// damageSegment stops a broker and damages one of its sealed segments. The scrub runs after the restart.
+func (r *composedRun) damageSegment(m *Member, l *partitionLedger) {
+	if r.Crashes.Chance(0.15) {
+		l = r.offsets
+		m = r.drawVictim(l)
+	}
+	if !m.Broker {
+		return
+	}
+	if r.shutDown(m, l); !r.RunUntil(r.Crashes.Between(0, 20*time.Second), func() bool { return !m.machine.Alive() }) {
+		r.Kill(m)
+	}
+	disk := m.machine.Disk()
+	segments := slices.DeleteFunc(l.segmentFiles(m), func(name string) bool { return path.Base(path.Dir(name)) != l.String() })
+	if len(segments) < 3 {
+		return
+	}
+	name := segments[r.Crashes.IntN(len(segments)-1)]
+	data, err := disk.ReadFile(name)
+	if r.fail(err); len(data) < record.BatchHeaderSize {
+		return
+	}
+	kind := pick(r.Crashes, "flip", "zero", "cut", "remove")
+	switch at := r.Crashes.IntN(len(data)); {
+	case kind == "remove" && name != segments[0]: // a lost first segment looks like a deletion
+		for _, file := range disk.Files() {
+			if strings.HasPrefix(file, strings.TrimSuffix(name, "log")) {
+				r.fail(disk.RemoveFile(file))
+			}
+		}
+	case kind == "cut":
+		r.fail(disk.WriteFile(name, data[:at], 0o644))
+	case kind == "zero":
+		clear(data[at:min(at+400, len(data))])
+		r.fail(disk.WriteFile(name, data, 0o644))
+	default:
+		data[min(record.BatchHeaderSize, len(data)-1)] ^= 1
+		r.fail(disk.WriteFile(name, data, 0o644))
+	}
+	r.history = append(r.history, fmt.Sprintf("(%s %s:%s);", kind, m.name, name))
+	base, _ := strconv.ParseInt(strings.TrimSuffix(path.Base(name), ".log"), 10, 64)
+	if before, ok := l.damagedFrom[m]; !ok || base < before {
+		l.damagedFrom[m] = base
+	}
+	l.harmed[m] = true
+	r.excuseDestroyed()
+}
+
+// moveLog moves a replica to the broker's other directory, and often cuts the power meanwhile.
+func (r *composedRun) moveLog(m *Member, l *partitionLedger) {
+	if !r.isServing(m) {
+		return
+	}
+	target := firstDir
+	if log := m.node.Logs().Log(l.name()); log != nil && strings.HasPrefix(log.Dir(), firstDir) {
+		target = secondDir
+	}
+	r.administer(m, 2, &protocol.AlterReplicaLogDirsRequest{Dirs: []protocol.AlterReplicaLogDirsRequestAlterReplicaLogDir{{
+		Path: target, Topics: []protocol.AlterReplicaLogDirsRequestAlterReplicaLogDirTopic{{Name: l.topic, Partitions: []int32{l.index}}},
+	}}})
+	if r.Crashes.Chance(0.6) {
+		m.machine.CrashAfter(1 + r.Crashes.IntN(300))
+	}
+}
+
+// askForHandover does what a broker does for a damaged replica or a full disk.
+func (r *composedRun) askForHandover(m *Member, l *partitionLedger) {
+	if t := r.newest().Topics.ByName(l.topic); r.isServing(m) && t != nil {
+		reporter := m.node.Reporter()
+		reporter.HandOver(t.ID, l.index)
+		r.After(r.lastsUpTo(longestFault), "cancel the handover", func() { reporter.CancelHandOver(t.ID, l.index) })
+	}
+}
+
+// reassignAtRandom replaces a replica, adds one, or moves the partition to any brokers.
+func (r *composedRun) reassignAtRandom(m *Member, l *partitionLedger) {
+	p := r.state(l)
+	var target []int32
+	if r.Crashes.Chance(0.7) {
+		target = slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return id == m.ID && r.Crashes.Chance(0.8) })
+	}
+	for range pick(r.Crashes, 1, 1, 2) {
+		if id := pick(r.Crashes, r.Brokers()...).ID; !slices.Contains(target, id) {
+			target = append(target, id)
+		}
+	}
+	// A reassignment with nothing left to copy completes at once, and may replace the leader.
+	if !slices.ContainsFunc(target, func(id int32) bool { return !p.HasReplica(id) }) || l.reassignments > 0 {
+		r.forcedChange = true
+	}
+	l.reassignments++
+	r.reassign(l, target)
+}
+
+// deleteAtRandom deletes some of the committed records, or all.
+func (r *composedRun) deleteAtRandom(_ *Member, l *partitionLedger) {
+	if p := r.leaderReplica(l); p != nil && !r.plan.compacted {
+		end := p.HighWatermark()
+		r.deleteRecords(l, r.broker(r.state(l).Leader), pick(r.Crashes, end, end, int64(r.Crashes.IntN(int(end)+1))))
+	}
+}
+
+func (r *composedRun) leaderReplica(l *partitionLedger) *replica.Partition {
+	if p := r.state(l); p.HasLeader() && r.isServing(r.broker(p.Leader)) {
+		if leader, err := r.broker(p.Leader).node.Replicas().Partition(l.name()); err == nil && leader.IsLeader() {
+			return leader
+		}
+	}
+	return nil
+}
+
+func (r *composedRun) burstAtRandom(_ *Member, l *partitionLedger) {
+	r.burst(l, 10+r.Crashes.IntN(30), min(r.plan.segmentBytes/3, 10_000))
+	r.lastsUpTo(longestFault)
+}

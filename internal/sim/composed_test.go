@@ -1,0 +1,308 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/coordinator/group"
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/image"
+)
+
+// TestComposedSeeds draws a cluster, a topic and a few kinds of fault from those of all other seed
+// families, and lets the faults overlap and strike during each other's recovery. It does not keep them
+// within a guarantee. Instead it looks at the disks after each fault that destroys data, and demands
+// every record that still has an intact copy (composed_check_test.go).
+func TestComposedSeeds(t *testing.T) {
+	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 4)
+	total := map[string]int{}
+	for seed := first; seed < first+n; seed++ {
+		r, err := newComposedRun(uint64(seed), number(t, "OTTLA_SIM_TRACE", 0), drawPlan)
+		if err == nil {
+			err = r.playRounds()
+		}
+		r.close()
+		if err != nil {
+			r.Report(t.Output(), number(t, "OTTLA_SIM_TRACE", 0))
+			t.Errorf("seed %d: %v\nplan: %+v\nfaults: %v", seed, err, r.plan, r.history)
+		}
+		if t.Failed() && number(t, "OTTLA_SIM_KEEP_GOING", 0) == 0 {
+			return
+		}
+		for _, f := range composedFaults {
+			total[f.name] += r.Counted(f.name)
+		}
+		for _, name := range []string{"demanded record", "demanded acks=1 record", "excused record", "acknowledged deletion"} {
+			total[name] += r.Counted(name)
+		}
+	}
+	t.Log(total)
+}
+
+// composedPlan is what a seed draws before it starts.
+type composedPlan struct {
+	layout           Layout
+	partitions       int32
+	replicas, minISR int
+	compacted        bool
+	segmentBytes     int
+	link             envsim.Shape  // between brokers
+	acks             []int16       // one writer for each, on every partition
+	pause            time.Duration // the longest between two writes
+}
+
+func pick[T any](rand *envsim.Rand, choices ...T) T { return choices[rand.IntN(len(choices))] }
+
+func drawPlan(rand *envsim.Rand) composedPlan {
+	p := composedPlan{
+		layout: Layout{Controllers: 1, Brokers: 4}, partitions: pick[int32](rand, 1, 1, 2),
+		replicas: pick(rand, 1, 2, 2, 3, 3), minISR: pick(rand, 1, 1, 2, 2, 3), compacted: rand.Chance(0.35),
+		segmentBytes: pick(rand, 1500, 1500, 12_000, 1<<20), acks: pick(rand, []int16{-1}, []int16{-1, -1}, []int16{1}, []int16{1, -1}),
+		pause: pick(rand, 200*time.Millisecond, 600*time.Millisecond, 8*time.Second),
+	}
+	if rand.Chance(0.5) {
+		p.link = envsim.Shape{BytesPerSecond: pick(rand, 0, 20_000, 20_000, 200_000), Delay: pick(rand, 0, time.Millisecond, 40*time.Millisecond)}
+	} else if rand.Chance(0.3) {
+		p.layout.Controllers, p.layout.Combined = 3, true
+	}
+	if rand.Chance(0.5) {
+		p.layout = withDefaultTimeouts(p.layout)
+	}
+	if rand.Chance(0.3) {
+		p.layout.Settings = append(p.layout.Settings, recipe[:1+rand.IntN(2)]...)
+	}
+	if p.compacted {
+		p.layout.Settings = append(p.layout.Settings, fmt.Sprint("ottla.compaction.hold.ms=", pick(rand, 0, 300_000)))
+	}
+	return p
+}
+
+// composedRun is a cluster with the topic workloadTopic, a consumer group, and their clients.
+type composedRun struct {
+	*workloadRun
+	plan    composedPlan
+	ledgers []*partitionLedger
+	watch   *invariantChecker // nil once a fault has destroyed data
+	history []string
+
+	restartAt    map[*Member]time.Duration // of the members that are down
+	downFor      time.Duration             // the longest time for which a member stays down
+	faultsEndAt  time.Duration
+	brokerEpochs map[int32]int64
+	unregistered map[*Member]bool
+	// forcedChange is set if this round has had a leader change that Kafka would make too.
+	forcedChange bool
+	// mayLookSick is set once a fault could justify a demotion.
+	mayLookSick     bool
+	committedOffset int64 // the group's, as acknowledged
+	offsets         *partitionLedger
+}
+
+const (
+	composedGroup  = "g"
+	superviseEvery = 20 * time.Millisecond
+)
+
+func newComposedRun(seed uint64, trace int, draw func(*envsim.Rand) composedPlan) (*composedRun, error) {
+	plan := draw(envsim.NewWorld(seed, envsim.Options{}).Workload)
+	plan.layout.Settings = append([]string{
+		fmt.Sprint("min.insync.replicas=", plan.minISR), "auto.leader.rebalance.enable=false", "log.cleaner.backoff.ms=500",
+		"log.cleaner.io.buffer.size=65536", "log.segment.delete.delay.ms=100", "ottla.log.journal.bytes=262144",
+	}, plan.layout.Settings...)
+	o := envsim.Options{TraceLength: trace, Disk: envsim.DiskFaults{Torn: 0.3, Garbled: 0.2}, Network: patient(goodNetwork())}
+	c, err := NewClusterOf(seed, o, plan.layout)
+	r := &composedRun{
+		workloadRun: &workloadRun{Cluster: c}, plan: plan, offsets: newPartitionLedger(group.OffsetsTopic, 0),
+		restartAt: map[*Member]time.Duration{}, brokerEpochs: map[int32]int64{}, unregistered: map[*Member]bool{},
+	}
+	if err != nil {
+		return r, err
+	}
+	r.watch = newInvariantChecker(c)
+	configs := []string{"retention.ms=-1", fmt.Sprint("internal.segment.bytes=", plan.segmentBytes), "index.interval.bytes=300"}
+	if plan.compacted {
+		configs = append(configs, "cleanup.policy=compact", "delete.retention.ms=1000", "min.cleanable.dirty.ratio=0.01")
+	}
+	if err := cmp.Or(c.StartAll(), c.createTopic(workloadTopic, plan.partitions, int16(plan.replicas), configs...),
+		c.createTopic(group.OffsetsTopic, 1, int16(plan.replicas), "cleanup.policy=compact", "internal.segment.bytes=1500")); err != nil {
+		return r, err
+	}
+	r.RunFor(time.Second)
+	for p := range plan.partitions {
+		r.ledgers = append(r.ledgers, newPartitionLedger(workloadTopic, p))
+	}
+	r.eachBrokerLink(func(from, to *Member) { r.SetShape(from.name, to.name, plan.link) })
+	r.supervise()
+	return r, nil
+}
+
+// patient makes the kernel retransmit for longer than any request waits, as Linux does.
+func patient(f envsim.NetworkFaults) envsim.NetworkFaults {
+	f.DeadAfter = 15 * time.Minute
+	return f
+}
+
+func (r *composedRun) close() {
+	for _, stop := range r.stops {
+		stop()
+	}
+}
+
+func (r *composedRun) eachBrokerLink(visit func(from, to *Member)) {
+	for _, from := range r.Brokers() {
+		for _, to := range r.Brokers() {
+			if from != to {
+				visit(from, to)
+			}
+		}
+	}
+}
+
+// playRounds plays rounds of faults, and checks the healed cluster after each.
+func (r *composedRun) playRounds() error {
+	menu := drawFaults(r.Crashes)
+	for range 2 {
+		r.startRound()
+		r.RunFor(r.Crashes.Between(time.Second, 8*time.Second))
+		for range 1 + r.Crashes.IntN(6) {
+			l := pick(r.Crashes, r.ledgers...)
+			r.inject(pick(r.Crashes, menu...), r.drawVictim(l), l)
+			r.pauseBetweenFaults()
+		}
+		if err := r.endRound(); err != nil || slices.ContainsFunc(r.allLedgers(), (*partitionLedger).wasDamaged) {
+			return err // damage that nobody can notice would spoil the next round
+		}
+	}
+	return nil
+}
+
+func (r *composedRun) allLedgers() []*partitionLedger {
+	return append(slices.Clone(r.ledgers), r.offsets)
+}
+
+func (r *composedRun) startRound() {
+	r.stopping, r.forcedChange, r.downFor = false, false, pick(r.Crashes, time.Second, 6*time.Second, 25*time.Second)
+	for _, l := range r.ledgers {
+		for i, acks := range r.plan.acks {
+			r.spawn(fmt.Sprintf("w%d.%d", l.index, i), func(a *actor) { (&composedWriter{actor: a, run: r, ledger: l, acks: acks}).write() })
+		}
+	}
+	r.spawn("committer", r.commitOffsets)
+}
+
+// endRound lets the faults end, stops the clients and checks the result.
+func (r *composedRun) endRound() error {
+	r.RunFor(max(r.faultsEndAt-r.Now(), 0) + time.Second)
+	for _, m := range r.Members {
+		m.machine.CrashAfter(0)
+	}
+	r.stopping = true
+	return r.checkHealed()
+}
+
+// pauseBetweenFaults waits for a random time, or until just after the cluster's next step of recovery.
+func (r *composedRun) pauseBetweenFaults() {
+	if r.Crashes.Chance(0.4) {
+		r.RunFor(r.Crashes.Between(0, pick(r.Crashes, 100*time.Millisecond, 4*time.Second, 12*time.Second)))
+		return
+	}
+	deadline := r.Now() + 12*time.Second
+	for range 1 + r.Crashes.IntN(3) {
+		for before := r.recoveryStep(); r.recoveryStep() == before && r.Now() < deadline; {
+			r.RunFor(superviseEvery)
+		}
+	}
+	r.RunFor(r.Crashes.Between(0, pick(r.Crashes, 5*time.Millisecond, 500*time.Millisecond)))
+}
+
+// recoveryStep returns a number that changes with each change of a partition or of the conditions.
+func (r *composedRun) recoveryStep() (step int) {
+	for _, l := range r.ledgers {
+		step += int(r.state(l).PartitionEpoch)
+	}
+	for _, m := range r.Members {
+		if m.running {
+			step += 1000 * len(m.node.Conditions().All())
+		}
+	}
+	return step
+}
+
+// newest returns the latest metadata that a controller has committed.
+func (r *composedRun) newest() *image.Image {
+	img := image.Empty
+	for _, m := range r.Controllers() {
+		if m.node != nil && m.node.Image().Provenance.Offset > img.Provenance.Offset {
+			img = m.node.Image()
+		}
+	}
+	return img
+}
+
+// state returns the latest state of a partition that any controller has had.
+func (r *composedRun) state(l *partitionLedger) *image.Partition {
+	if p := r.newest().Topics.Partition(l.topic, l.index); p != nil && (l.state == nil || p.PartitionEpoch > l.state.PartitionEpoch) {
+		l.state = p
+	}
+	return l.state
+}
+
+// drawVictim prefers the partition's leader, and then its followers.
+func (r *composedRun) drawVictim(l *partitionLedger) *Member {
+	switch p := r.state(l); {
+	case r.Crashes.Chance(0.1):
+		return pick(r.Crashes, r.Members...)
+	case p.HasLeader() && r.Crashes.Chance(0.35):
+		return r.broker(p.Leader)
+	default:
+		return r.broker(pick(r.Crashes, p.Replicas...))
+	}
+}
+
+// supervise restarts the members that have stopped, and makes the checks that hold at every moment.
+func (r *composedRun) supervise() {
+	for _, m := range r.Members {
+		at, isDown := r.restartAt[m]
+		switch {
+		case m.machine.Alive():
+			if m.err != nil {
+				r.fail(fmt.Errorf("%s has failed: %w", m.name, m.err))
+			}
+		case !isDown:
+			r.onStop(m)
+		case r.Now() >= at || r.stopping:
+			delete(r.restartAt, m)
+			r.Restart(m)
+		}
+	}
+	for _, m := range r.Brokers() {
+		b := r.newest().Cluster.Broker(m.ID)
+		if b == nil || b.Fenced || b.InControlledShutdown || b.Epoch != cmp.Or(r.brokerEpochs[m.ID], b.Epoch) {
+			r.forcedChange = true
+		}
+		if b != nil {
+			r.brokerEpochs[m.ID] = b.Epoch
+		}
+	}
+	r.checkRunning()
+	r.After(superviseEvery, "supervise", r.supervise)
+}
+
+// onStop plans the restart of a member, and excuses what its crash has destroyed.
+func (r *composedRun) onStop(m *Member) {
+	m.running, r.forcedChange = false, true
+	r.restartAt[m] = r.lastsUpTo(r.downFor) + r.Now()
+	if m.machine.PoweredOff() && m.Broker {
+		r.excuseDestroyed()
+	}
+}
+
+// lastsUpTo draws the duration of a fault.
+func (r *composedRun) lastsUpTo(limit time.Duration) time.Duration {
+	d := r.Crashes.Between(0, limit)
+	r.faultsEndAt = max(r.faultsEndAt, r.Now()+d)
+	return d
+}
