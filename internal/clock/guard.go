@@ -18,7 +18,8 @@ const (
 	// peerWait is how long after its start a broker with peers waits to hear the cluster's time.
 	peerWait = 30 * time.Second
 	// reportAfter keeps a disagreement quiet that the next heartbeats settle, as when all clocks jump.
-	reportAfter = 3 * time.Second
+	// That takes two rounds of heartbeats, which are 2 s apart by default.
+	reportAfter = 5 * time.Second
 )
 
 // Options configure a Guard.
@@ -118,6 +119,14 @@ func (g *Guard) report(lead time.Duration) {
 	if g.downtime { // an ordinary restart, which is no fault
 		if !g.reported {
 			g.env.Logger().Info("Delaying deletion by age until the clock is confirmed", "downtime", lead, "maxDelay", holdAlone)
+		}
+		g.reported = true
+		return
+	}
+	if !g.heard && !g.opts.HasPeers() { // no clock disagrees, and a laptop that has slept looks the same
+		if !g.reported {
+			g.env.Logger().Warn("The clock has jumped ahead or the machine has slept, so deletion by age is delayed; "+
+				"if the clock is wrong, correct it now", "jump", lead, "maxDelay", holdAlone)
 		}
 		g.reported = true
 		return

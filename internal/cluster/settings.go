@@ -6,6 +6,10 @@ import (
 	"strings"
 )
 
+// DiskReserve is the ottla.log.disk.reserve.bytes of development nodes, 8 MiB. They share a disk with
+// other programs, which may have left less than the default of 1% free.
+const DiskReserve = "8388608"
+
 // firstController is the id of the first controller; brokers are 1 and so on.
 const firstController = 101
 
@@ -44,6 +48,7 @@ func (p *plan) properties(n *Node) string {
 	set("controller.quorum.election.backoff.max.ms", 100)
 	set("group.initial.rebalance.delay.ms", 0)
 	set("ottla.unclean.recovery.timeout.ms", 3000) // a test that kills all brokers may start only one again
+	set("ottla.log.disk.reserve.bytes", DiskReserve)
 	factor := min(3, p.o.Brokers)
 	set("default.replication.factor", factor)
 	for _, topic := range []string{"offsets.topic", "transaction.state.log", "share.coordinator.state.topic"} {
