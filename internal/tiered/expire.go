@@ -2,9 +2,7 @@ package tiered
 
 import (
 	"cmp"
-	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -232,7 +230,7 @@ func (p *partition) sweep(done func(error)) {
 		for _, key := range keys {
 			orphans[key] = true
 		}
-		uploads = append(uploads, strings.TrimSuffix(keys[0], path.Ext(keys[0])))
+		uploads = append(uploads, keys...)
 	}
 	if len(orphans) == 0 {
 		done(nil)
@@ -247,7 +245,7 @@ func (p *partition) sweep(done func(error)) {
 }
 
 // deleteListed deletes the objects of a partition that match, and the parts of the interrupted uploads
-// under some prefixes. match runs off the queue.
+// under some prefixes. MinIO finds an upload only by its whole key. match runs off the queue.
 func (m *Manager) deleteListed(id catalog.PartitionID, uploads []string, match func(key string) bool, done func(error)) {
 	done = m.onQueue(done)
 	m.store.List(m.layout.Prefix(id), func(keys []string, err error) {

@@ -129,7 +129,11 @@ func (m *Manager) purge(id catalog.PartitionID, delay time.Duration) {
 			}
 			return
 		}
-		m.deleteListed(id, []string{m.layout.Prefix(id)}, func(string) bool { return true }, func(err error) {
+		uploads := []string{m.layout.Prefix(id)}
+		for _, s := range known.Abandoned {
+			uploads = append(uploads, m.layout.Keys(s.Segment)...)
+		}
+		m.deleteListed(id, uploads, func(string) bool { return true }, func(err error) {
 			t.delay = adoptIntervals * min(t.delay, time.Hour)
 			listings++
 			if err == nil && listings > 1 {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -57,6 +58,7 @@ type ambientCredentials struct {
 	report func(env.ObjectVerb, error)
 	now    func() time.Time
 	rand   env.Rand
+	proxy  func(*http.Request) (*url.URL, error) // for requests to STS
 	// allowUnsigned lets requests go out unsigned as long as no credentials have ever been found.
 	// It is set if the store has a custom endpoint and no environment variable names a source of
 	// credentials.
@@ -86,7 +88,8 @@ func newAmbientCredentials(ctx context.Context, o env.ObjectStoreOptions) *ambie
 	namedSource := cmp.Or(os.Getenv(webIdentityVariable), os.Getenv(profileVariable), containerRoleURI(),
 		os.Getenv(instanceEndpointVariable))
 	return &ambientCredentials{
-		ctx: ctx, report: o.OnDelay, now: time.Now, rand: o.Rand, allowUnsigned: o.Endpoint != "" && namedSource == "",
+		ctx: ctx, report: o.OnDelay, now: time.Now, rand: o.Rand, proxy: http.ProxyFromEnvironment,
+		allowUnsigned: o.Endpoint != "" && namedSource == "",
 	}
 }
 
@@ -137,7 +140,7 @@ func (a *ambientCredentials) whyUnsigned() error {
 func (a *ambientCredentials) renew() {
 	ctx, cancel := context.WithTimeout(a.ctx, lookupTimeout)
 	defer cancel()
-	value, err := lookUpCredentials(ctx)
+	value, err := lookUpCredentials(ctx, a.proxy)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	wait := staticLifetime
@@ -160,8 +163,12 @@ func (a *ambientCredentials) renew() {
 }
 
 // lookUpCredentials tries the sources in the order of the AWS SDK for Java.
-func lookUpCredentials(ctx context.Context) (credentials.Value, error) {
-	client := &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}, Timeout: lookupTimeout}
+//
+// Only a web identity uses the proxy, for HTTPS to STS. The endpoints of a container and an instance
+// are local and speak plain HTTP, so a proxy would see the token and the keys, or return its own role.
+func lookUpCredentials(ctx context.Context, proxy func(*http.Request) (*url.URL, error)) (credentials.Value, error) {
+	transport := &http.Transport{DisableKeepAlives: true}
+	client := &http.Client{Transport: transport, Timeout: lookupTimeout}
 	from := func(source string, p credentials.Provider) (credentials.Value, error) {
 		value, err := p.RetrieveWithCredContext(&credentials.CredContext{Client: client, Context: ctx})
 		if err != nil || value.AccessKeyID == "" || value.SecretAccessKey == "" {
@@ -173,6 +180,7 @@ func lookUpCredentials(ctx context.Context) (credentials.Value, error) {
 		return value, nil
 	}
 	if os.Getenv(webIdentityVariable) != "" {
+		transport.Proxy = proxy
 		return from("web identity role", &credentials.IAM{})
 	}
 	if value, err := from("AWS profile", readProfile()); err == nil || os.Getenv(profileVariable) != "" {

@@ -3,6 +3,8 @@ package objectstore
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -27,16 +29,18 @@ type s3 struct {
 	transport            *http.Transport
 	ambient              *ambientCredentials // nil if the options give credentials
 	sendMD5, signPayload bool
+	directoryBucket      bool     // one of Amazon's, which list only by prefixes that end with a slash
 	keysToAbort          sync.Map // keys whose failed multipart upload could not be aborted
 }
 
-func openS3(ctx context.Context, o env.ObjectStoreOptions) (*s3, error) {
+func openS3(ctx context.Context, o env.ObjectStoreOptions, authorities []*x509.Certificate) (*s3, error) {
 	endpoint, err := url.Parse(cmp.Or(o.Endpoint, "https://s3.amazonaws.com"))
 	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.User != nil || len(endpoint.Path) > 1 {
 		return nil, errors.New("the S3 endpoint must be http://HOST[:PORT] or https://HOST[:PORT]")
 	}
 	options := &minio.Options{Secure: endpoint.Scheme == "https", Region: o.Region, MaxRetries: 1, BucketLookup: bucketLookup(o, endpoint)}
-	s := &s3{opts: o, sendMD5: !s3utils.IsS3ExpressBucket(o.Bucket)}
+	s := &s3{opts: o, directoryBucket: s3utils.IsS3ExpressBucket(o.Bucket)}
+	s.sendMD5 = !s.directoryBucket
 	s.signPayload = o.SignPayload || !options.Secure || !s.sendMD5
 	source := o.Credentials
 	if source == nil {
@@ -50,6 +54,7 @@ func openS3(ctx context.Context, o env.ObjectStoreOptions) (*s3, error) {
 	options.Transport = s.transport
 	if options.Secure {
 		s.transport.TLSClientConfig.InsecureSkipVerify = o.SkipTLSVerify
+		trust(s.transport.TLSClientConfig, authorities)
 	}
 	if s.client, err = minio.NewCore(endpoint.Host, options); err != nil {
 		return nil, err
@@ -58,6 +63,17 @@ func openS3(ctx context.Context, o env.ObjectStoreOptions) (*s3, error) {
 	// endpoint asks for them, because firewall rules usually list the plain names.
 	s.client.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack."))
 	return s, nil
+}
+
+// trust adds authorities to those of the system and of SSL_CERT_FILE.
+func trust(c *tls.Config, authorities []*x509.Certificate) {
+	for _, authority := range authorities {
+		if c.RootCAs == nil {
+			system, _ := x509.SystemCertPool() // a machine may have none
+			c.RootCAs = cmp.Or(system, x509.NewCertPool())
+		}
+		c.RootCAs.AddCert(authority)
+	}
 }
 
 // bucketLookup chooses whether the bucket's name goes into the URL's path or into its host name.

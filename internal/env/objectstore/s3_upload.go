@@ -115,13 +115,19 @@ func (s *s3) abort(r request, key, id string) error {
 	return r.call(func(a attempt) error { return s.classify(s.client.AbortMultipartUpload(a.ctx, s.opts.Bucket, key, id)) })
 }
 
+// abortUploads aborts the uploads whose keys start with r.key. MinIO finds them only if that is a
+// whole key.
 func (s *s3) abortUploads(r request) error {
 	s.keysToAbort.Delete(r.key)
+	listed := r.key
+	if s.directoryBucket {
+		listed = r.key[:strings.LastIndex(r.key, "/")+1]
+	}
 	const pageSize = 1000
 	for page := (minio.ListMultipartUploadsResult{IsTruncated: true}); page.IsTruncated; {
 		afterKey, afterID := page.NextKeyMarker, page.NextUploadIDMarker
 		err := r.call(func(a attempt) (err error) {
-			page, err = s.client.ListMultipartUploads(a.ctx, s.opts.Bucket, r.key, afterKey, afterID, "", pageSize)
+			page, err = s.client.ListMultipartUploads(a.ctx, s.opts.Bucket, listed, afterKey, afterID, "", pageSize)
 			return s.classify(err)
 		})
 		if err != nil || len(page.Uploads) == 0 {
@@ -130,8 +136,11 @@ func (s *s3) abortUploads(r request) error {
 		for _, upload := range page.Uploads {
 			// Never abort an upload outside the prefix: it may be another broker's, and in
 			// progress.
-			if !strings.HasPrefix(upload.Key, r.key) {
+			if !strings.HasPrefix(upload.Key, listed) {
 				return fmt.Errorf("the object store ignores the prefix, and lists the upload of %s", upload.Key)
+			}
+			if !strings.HasPrefix(upload.Key, r.key) {
+				continue
 			}
 			if err := s.abort(r, upload.Key, upload.UploadID); err != nil {
 				return err

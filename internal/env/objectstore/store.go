@@ -2,6 +2,7 @@ package objectstore
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -44,9 +45,11 @@ type store struct {
 }
 
 // Open returns a store without contacting it. The store passes every callback to deliver, which
-// must run it. Uploads call yield between reads to give up the CPU.
+// must run it. Uploads call yield between reads to give up the CPU. An S3 server's certificate
+// may come from the system's authorities or from the given ones.
 func Open(
 	o env.ObjectStoreOptions, fsys env.FS, deliver func(name string, callback func()), yield func(),
+	authorities ...*x509.Certificate,
 ) (env.ObjectStore, error) {
 	s := &store{opts: o, backend: directory{fsys, o.Dir}, deliver: deliver, yield: yield, stallTimeout: stallTimeout}
 	s.pacer.bytesPerSecond = o.UploadBytesPerSecond
@@ -58,7 +61,7 @@ func Open(
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if o.Dir == "" {
 		var err error
-		if s.backend, err = openS3(s.ctx, s.opts); err != nil {
+		if s.backend, err = openS3(s.ctx, s.opts, authorities); err != nil {
 			s.cancel()
 			return nil, err
 		}

@@ -7,5 +7,5 @@ import (
 
 // OpenObjectStore implements env.Env.
 func (e *Env) OpenObjectStore(o env.ObjectStoreOptions) (env.ObjectStore, error) {
-	return objectstore.Open(o, e.FS(), e.Go, yieldCPU)
+	return objectstore.Open(o, e.FS(), e.Go, yieldCPU, e.storeAuthorities...)
 }

@@ -8,6 +8,7 @@ package real
 
 import (
 	crand "crypto/rand"
+	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -30,6 +31,8 @@ type Options struct {
 	OnPanic func(where string, reason any, stack []byte)
 	// Listen opens a TCP listener. Default: net.Listen.
 	Listen func(addr string) (net.Listener, error)
+	// StoreAuthorities are trusted, beside the system's, for the certificate of an S3 server.
+	StoreAuthorities []*x509.Certificate
 }
 
 // Env implements env.Env.
@@ -39,6 +42,8 @@ type Env struct {
 	onPanic func(where string, reason any, stack []byte)
 	net     *network
 
+	storeAuthorities []*x509.Certificate
+
 	directWrites atomic.Int32 // writes by Uncork since the last frame arrived; see maxDirectWrites
 }
 
@@ -46,7 +51,7 @@ var _ env.Env = (*Env)(nil)
 
 // New creates the environment of one node.
 func New(o Options) *Env {
-	e := &Env{start: time.Now(), logger: o.Logger, onPanic: o.OnPanic}
+	e := &Env{start: time.Now(), logger: o.Logger, onPanic: o.OnPanic, storeAuthorities: o.StoreAuthorities}
 	if e.logger == nil {
 		e.logger = slog.Default()
 	}
