@@ -40,7 +40,7 @@ func (s *settings) readEnvironment(environ []string, root string) error {
 	b := &bitnami{settings: s, root: root, variables: map[string]string{}, given: map[string]string{}}
 	var others []string
 	var own []config.Entry
-	for _, kv := range slices.Sorted(slices.Values(environ)) {
+	for _, kv := range slices.Sorted(slices.Values(resolveAliases(environ))) {
 		name, value, _ := strings.Cut(kv, "=")
 		if rest, ok := strings.CutPrefix(name, bitnamiPrefix); ok {
 			key := strings.ReplaceAll(config.Lower(rest), "_", ".")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/format"
+	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
 // selfFormatOptions decides how a node without a configuration file formats its empty directories. A
@@ -98,5 +99,14 @@ func isWildcard(host string) bool {
 	return host == "" || err == nil && ip.IsUnspecified()
 }
 
-// holdsData is false for lost+found, which mkfs puts at the root of a new volume.
-func holdsData(e fs.DirEntry) bool { return e.Name() != "lost+found" || !e.IsDir() }
+// holdsData reports whether a directory entry may be what a node has left. Other programs leave
+// entries in a new volume too: lost+found, .gitkeep, .DS_Store, .snapshot.
+func holdsData(e fs.DirEntry) bool {
+	name := e.Name()
+	if e.Type().IsRegular() {
+		return name == "meta.properties" || name == ".kafka_cleanshutdown" ||
+			strings.HasSuffix(name, "checkpoint") || strings.HasPrefix(name, layout.JournalFile)
+	}
+	_, isLog := layout.TopicOfDirectory(name) // a topic's name may start with a dot
+	return isLog || name != "lost+found" && !strings.HasPrefix(name, ".")
+}

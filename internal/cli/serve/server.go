@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cluster"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env/real"
 	"github.com/ottla-io/ottla/internal/format"
@@ -45,6 +46,7 @@ transaction.state.log.min.isr=1
 share.coordinator.state.topic.replication.factor=1
 share.coordinator.state.topic.min.isr=1
 group.initial.rebalance.delay.ms=0
+ottla.log.disk.reserve.bytes=` + cluster.DiskReserve + `
 ottla.console.listener=` + defaultConsole + `
 `
 
@@ -116,7 +118,11 @@ func serve(ctx context.Context, s *command.Streams, logLevel string, read func()
 	if len(settings.ignoredLevels) > 0 {
 		log.Warn("Levels in KAFKA_LOG4J_* variables have no effect; see ottla.log.levels", "levels", settings.ignoredLevels)
 	}
-	e := real.New(real.Options{Logger: log, OnPanic: outputs.exitOnPanic})
+	authorities, err := storeAuthorities(cfg, log)
+	if err != nil {
+		return serverErrors(err)
+	}
+	e := real.New(real.Options{Logger: log, OnPanic: outputs.exitOnPanic, StoreAuthorities: authorities})
 	if settings.ownDefaults {
 		err = formatDefaults(e, cfg, settings, log)
 	} else if settings.pod != nil {

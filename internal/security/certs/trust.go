@@ -2,7 +2,9 @@ package certs
 
 import (
 	"cmp"
+	"crypto/x509"
 	"fmt"
+	"log/slog"
 	"os"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -25,6 +27,19 @@ func withJVMTrustStore(v config.View) (config.View, error) {
 	kind, _ := config.SystemProperty(jvmTrustStore + "Type")
 	overrides := map[string]string{"ssl.truststore.location": path, "ssl.truststore.password": password, "ssl.truststore.type": cmp.Or(kind, "JKS")}
 	return func(key string) string { return cmp.Or(overrides[key], v(key)) }, nil
+}
+
+// JVMAuthorities returns the certificates of the trust store that KAFKA_OPTS names, if it names one.
+func JVMAuthorities(log *slog.Logger) ([]*x509.Certificate, error) {
+	v, err := withJVMTrustStore(config.ClientView(nil))
+	if err != nil {
+		return nil, err
+	}
+	trusted, err := loadTrustStore(v, log)
+	if err != nil {
+		return nil, fmt.Errorf("-D%s in KAFKA_OPTS: %w", jvmTrustStore, err)
+	}
+	return trusted, nil
 }
 
 // VerifyOwn says why a node with the same trust store would reject this store's certificate. Java
