@@ -114,7 +114,8 @@ func (k kubernetes) newPod(t *testing.T, id int, token string) *pod {
 	check(t, k.network.enter())
 	k.run("ip", "link", "set", fmt.Sprint("pod", id), "master", "bridge0", "up")
 	p.container = newShellContainer(t, "KUBERNETES_SERVICE_HOST="+apiHost, "KUBERNETES_SERVICE_PORT=6443",
-		"KAFKA_JMX_EXPORTER_ENABLED=true", "KAFKA_HEAP_OPTS=-Xms128M", "KAFKA_NODE_ID=set-by-a-service")
+		"KAFKA_JMX_EXPORTER_ENABLED=true", "KAFKA_HEAP_OPTS=-Xms128M", "KAFKA_NODE_ID=set-by-a-service",
+		"KAFKA_CLUSTER_NAME=shop", fmt.Sprintf("HOSTNAME="+strimziPodName, id))
 	p.user.Uid, p.user.Gid = 1001, 0
 	hosts := "127.0.0.1 localhost\n"
 	for id := range 3 {
@@ -128,10 +129,13 @@ func (k kubernetes) newPod(t *testing.T, id int, token string) *pod {
 
 		"opt/kafka/custom-config/cluster.id":       "q1Sh-9_ISia_zwGINzRvyQ",
 		"opt/kafka/custom-config/metadata.version": "4.1-IV1",
-		"opt/kafka/custom-config/agent.config": fmt.Sprintf(
-			"namespace=kafka\nsslTrustStoreSecretName=shop-cluster-ca-cert\nsslKeyStoreSecretName="+strimziPodName, id),
 	} {
 		p.write(name, text)
+	}
+	p.write(accountDir+"namespace", "kafka")
+	if id == 2 { // the others are as the releases 1.0.0 to 1.2.0 make them
+		p.write("opt/kafka/custom-config/agent.config", fmt.Sprintf(
+			"namespace=kafka\nsslTrustStoreSecretName=shop-cluster-ca-cert\nsslKeyStoreSecretName="+strimziPodName, id))
 	}
 	return p
 }

@@ -65,7 +65,7 @@ func (n *Node) configHooks() configadmin.Hooks {
 // effect.
 func (n *Node) reportStaticSettings() {
 	var notApplicable []string
-	for _, i := range n.cfg.Ignored() {
+	for _, i := range ignoredStatic(n.cfg) {
 		e, _ := n.cfg.Given(i.Key)
 		switch i.Status {
 		case config.NotApplicable:
@@ -95,7 +95,7 @@ func (n *Node) logIgnored(setting config.Ignored, source string) {
 // goroutine may call it.
 func (n *Node) IgnoredSettings() map[config.Ignored]int {
 	counts := map[config.Ignored]int{}
-	for _, i := range n.cfg.Ignored() {
+	for _, i := range ignoredStatic(n.cfg) {
 		counts[i]++
 	}
 	for _, name := range n.settings.dynamic.closedListeners() {

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -38,14 +39,17 @@ var objectPath = regexp.MustCompile(`^(?:([a-z0-9][a-z0-9-]*)/)?([a-z0-9][a-z0-9
 type API struct {
 	address    string // host:port; empty outside a pod
 	accountDir string
+	sleep      func(time.Duration) // between attempts
 
-	mu      sync.Mutex
+	mu sync.Mutex
+	// retries counts since the last success. All settings share it, because each would otherwise wait anew.
+	retries int
 	objects map[string]map[string][]byte // by URL path
 }
 
 // InCluster returns the API that the pod's environment names. There is no default address.
 func InCluster() *API {
-	api := &API{accountDir: serviceAccountDir}
+	api := &API{accountDir: serviceAccountDir, sleep: time.Sleep}
 	if host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT"); host != "" && port != "" {
 		api.address = net.JoinHostPort(host, port)
 	}
@@ -117,7 +121,7 @@ func (a *API) get(kind, object string) (map[string][]byte, error) {
 	if data, cached := a.objects[resource]; cached {
 		return data, nil
 	}
-	body, err := a.request(resource)
+	body, err := a.requestWithRetries(resource)
 	if err != nil {
 		return nil, err
 	}
@@ -138,6 +142,29 @@ func (a *API) accountFile(name string) (string, error) {
 		return "", fmt.Errorf("%w; mount the pod's service account token", err)
 	}
 	return strings.TrimSpace(string(text)), nil
+}
+
+// transientError is a failure that may pass: the API server is overloaded, restarting or unreachable.
+type transientError struct {
+	error
+	retryAfter time.Duration // what the server has asked for, or 0
+}
+
+// requestWithRetries waits 16 s in all, or at most a minute if the server asks for longer pauses.
+func (a *API) requestWithRetries(resource string) ([]byte, error) {
+	const maxRetries, firstBackoff, maxRetryAfter = 6, 250 * time.Millisecond, 10 * time.Second
+	for {
+		body, err := a.request(resource)
+		if err == nil {
+			a.retries = 0
+		}
+		transient, ok := errors.AsType[transientError](err)
+		if !ok || a.retries == maxRetries {
+			return body, err
+		}
+		a.sleep(max(firstBackoff<<a.retries, min(transient.retryAfter, maxRetryAfter)))
+		a.retries++
+	}
 }
 
 func (a *API) request(resource string) ([]byte, error) {
@@ -163,21 +190,33 @@ func (a *API) request(resource string) ([]byte, error) {
 	req.Header.Set("Authorization", "Bearer "+token)
 	resp, err := client.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("%w; check that the pod can reach and trust the Kubernetes API", err)
+		err = fmt.Errorf("%w; check that the pod can reach and trust the Kubernetes API", err)
+		if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+			return nil, err
+		}
+		return nil, transientError{error: err}
 	}
 	defer resp.Body.Close()
 	switch resp.StatusCode {
 	case http.StatusOK:
-		return io.ReadAll(io.LimitReader(resp.Body, maxObjectBytes))
+		body, err := io.ReadAll(io.LimitReader(resp.Body, maxObjectBytes))
+		if err != nil {
+			return nil, transientError{error: err}
+		}
+		return body, nil
 	case http.StatusNotFound:
 		return nil, errors.New("it does not exist; create it, or correct its name")
 	case http.StatusForbidden:
 		return nil, errors.New("access is forbidden; bind a Role that may get it to the pod's service account")
 	case http.StatusUnauthorized:
 		return nil, errors.New("the Kubernetes API rejects the service account token; recreate the pod")
-	default:
-		return nil, fmt.Errorf("the Kubernetes API responds with status %d; check the API server", resp.StatusCode)
 	}
+	err = fmt.Errorf("the Kubernetes API responds with status %d; check the API server", resp.StatusCode)
+	if resp.StatusCode == http.StatusTooManyRequests || resp.StatusCode >= http.StatusInternalServerError {
+		seconds, _ := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 16) // 0 if there is none
+		return nil, transientError{err, time.Duration(seconds) * time.Second}
+	}
+	return nil, err
 }
 
 // decodeObject returns the data of an object. Kubernetes sends binary values as base64.

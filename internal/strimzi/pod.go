@@ -3,6 +3,7 @@ package strimzi
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -35,7 +36,7 @@ type Pod struct {
 // ReadPod reads the files in dir. It refuses a configuration that needs a Java plugin.
 func ReadPod(dir string, api *API) (*Pod, error) {
 	files := map[string][]byte{}
-	for _, name := range []string{"server.config", "cluster.id", "metadata.version", "agent.config"} {
+	for _, name := range []string{"server.config", "cluster.id", "metadata.version"} {
 		var err error
 		if files[name], err = config.ReadReferencedFile(filepath.Join(dir, name)); err != nil {
 			return nil, fmt.Errorf("%w; use a Strimzi operator that mounts %s in %s", err, name, dir)
@@ -47,7 +48,7 @@ func ReadPod(dir string, api *API) (*Pod, error) {
 	if p.Release, err = metadata.ParseVersion(strings.TrimSpace(string(files["metadata.version"]))); err != nil {
 		return nil, fmt.Errorf("%s/metadata.version: %w; correct spec.kafka.metadataVersion", dir, err)
 	}
-	if p.agent, err = parse(filepath.Join(dir, "agent.config"), files["agent.config"]); err != nil {
+	if p.agent, err = agentSettings(filepath.Join(dir, "agent.config")); err != nil {
 		return nil, err
 	}
 	settings, err := parse(p.Path, p.Text)
@@ -62,6 +63,28 @@ func ReadPod(dir string, api *API) (*Pod, error) {
 	}
 	p.replaceMetricsPlugins(settings)
 	return p, nil
+}
+
+// agentSettings reads agent.config. The operator's releases up to 1.2.0 mount no such file: their
+// agent always uses mutual TLS, with Secrets that are named after the cluster and the pod, in the
+// service account's namespace.
+func agentSettings(path string) (map[string]string, error) {
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		text, err := config.ReadReferencedFile(path)
+		if err != nil {
+			return nil, err
+		}
+		return parse(path, text)
+	}
+	cluster, pod := os.Getenv("KAFKA_CLUSTER_NAME"), os.Getenv("HOSTNAME")
+	if pod == "" {
+		pod, _ = os.Hostname() // checked below
+	}
+	if cluster == "" || pod == "" {
+		return nil, fmt.Errorf("%s does not exist, and KAFKA_CLUSTER_NAME or HOSTNAME is not set, "+
+			"so the agent's Secrets are unknown; use Strimzi 1.0.0 or later", path)
+	}
+	return map[string]string{"sslTrustStoreSecretName": cluster + "-cluster-ca-cert", "sslKeyStoreSecretName": pod}, nil
 }
 
 func parse(path string, text []byte) (map[string]string, error) {
