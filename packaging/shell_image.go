@@ -21,15 +21,18 @@ const applets = `[ awk base64 basename cat chgrp chmod chown cp cut date dd df d
 	gzip head hostname id kill less ln ls mkdir mktemp mv netstat nslookup od pidof printf ps pwd readlink realpath rm rmdir sed seq
 	sha256sum sleep sort stat tail tar tee test timeout touch tr true uname uniq vi wc wget which whoami xargs yes`
 
+// exportArguments turns the leading NAME=value arguments of a script into environment variables.
+const exportArguments = `while [[ $1 =~ ^[A-Za-z_][A-Za-z0-9_]*= ]]; do export "$1"; shift; done` + "\n"
+
 // imageScripts are the entry points of other Kafka images, by path. Testcontainers appends commands
 // to configure, which therefore must not end with exec.
 var imageScripts = map[string]string{
-	"etc/kafka/docker/run":                    `exec ottla server "$@"`,
+	"etc/kafka/docker/run":                    exportArguments + `exec ottla server "$@"`,
 	"etc/confluent/docker/bash-config":        `set -o errexit`,
 	"etc/confluent/docker/configure":          "set -o errexit\nottla container configure /etc/kafka/kafka.properties",
 	"etc/confluent/docker/ensure":             `# The node checks its directories when it starts.`,
 	"etc/confluent/docker/launch":             `exec ottla container launch /etc/kafka/kafka.properties`,
-	"etc/confluent/docker/run":                "/etc/confluent/docker/configure && /etc/confluent/docker/ensure && exec /etc/confluent/docker/launch",
+	"etc/confluent/docker/run":                exportArguments + "/etc/confluent/docker/configure && /etc/confluent/docker/ensure && exec /etc/confluent/docker/launch",
 	"usr/bin/cub":                             `exec ottla container "$@"`,
 	"opt/bitnami/scripts/kafka/entrypoint.sh": `exec "$@"`,
 	"opt/bitnami/scripts/kafka/run.sh":        `exec ottla server "$@"`,

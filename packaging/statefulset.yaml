@@ -8,7 +8,9 @@ spec:
   serviceName: ottla
   replicas: 3 # the voters below
   podManagementPolicy: Parallel # no pod is ready without a quorum
-  minReadySeconds: 10 # a new version that fails at once stops the rollout
+  # Under Parallel, a rolling update deletes a pod even while another is down, and so loses the quorum.
+  # After a change, replace the pods yourself, as docs/install.md describes.
+  updateStrategy: {type: OnDelete}
   selector:
     matchLabels: {app.kubernetes.io/name: ottla}
   template:
@@ -68,7 +70,7 @@ spec:
             periodSeconds: 2
             failureThreshold: 300
           readinessProbe:
-            httpGet: {path: /insyncz, port: http} # a rollout or a drain waits for the pod's replicas
+            httpGet: {path: /insyncz, port: http} # an eviction waits for the pod's replicas
             timeoutSeconds: 5
             periodSeconds: 5
           livenessProbe:
