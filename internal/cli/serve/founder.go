@@ -110,3 +110,5 @@ func holdsData(e fs.DirEntry) bool {
 	_, isLog := layout.TopicOfDirectory(name) // a topic's name may start with a dot
 	return isLog || name != "lost+found" && !strings.HasPrefix(name, ".")
 }
+
+func isVisibleFile(e fs.DirEntry) bool { return !e.IsDir() && !strings.HasPrefix(e.Name(), ".") }

@@ -310,13 +310,15 @@ func withoutValue(override string) string {
 // formatDefaults formats the folders of a server that has no configuration file, unless they are formatted.
 func formatDefaults(e *real.Env, cfg *config.Node, s settings, log *slog.Logger) error {
 	dirs := dataDirs(cfg)
+	// On a desktop, a mistyped log.dirs may name somebody's documents.
+	onDesktop := s.builtIn() && os.Getenv(containerVariable) != "true"
 	for _, dir := range dirs {
 		entries, err := os.ReadDir(dir)
 		switch {
 		case errors.Is(err, os.ErrNotExist):
 		case err != nil:
 			return fmt.Errorf("read directory %s: %w", dir, err)
-		case slices.ContainsFunc(entries, holdsData):
+		case slices.ContainsFunc(entries, holdsData), onDesktop && slices.ContainsFunc(entries, isVisibleFile):
 			return nil // whatever it is, it is not ours to overwrite; opening it says what is wrong
 		}
 	}
