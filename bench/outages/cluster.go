@@ -24,6 +24,7 @@ import (
 // layout describes a cluster of three brokers. All timeouts keep their defaults.
 type layout struct {
 	controllers int  // 0 means one
+	spare       bool // a fourth broker starts without replicas
 	combined    bool // the brokers are the controllers
 	mixed       bool // all nodes but the sick broker 1 are Kafka's
 	// disk, if set, mounts a disk for a broker.
@@ -79,6 +80,9 @@ func (c *cluster) start(l layout) error {
 
 func (c *cluster) createNodes(l layout) error {
 	ids := []int32{1, 2, 3}
+	if l.spare {
+		ids = append(ids, 4)
+	}
 	for i := range max(l.controllers, 1) {
 		if !l.combined {
 			ids = append(ids, int32(101+i))
@@ -190,10 +194,15 @@ func (c *cluster) newClient(options ...kgo.Opt) *kgo.Client {
 
 // createTopic creates a topic with a replica of each partition on every broker, and the given preferred leaders.
 func (c *cluster) createTopic(name string, leaders []int32, settings ...string) error {
+	return c.createTopicOf(name, 3, leaders, settings...)
+}
+
+// createTopicOf is createTopic for up to three replicas.
+func (c *cluster) createTopicOf(name string, replicas int, leaders []int32, settings ...string) error {
 	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: -1, ReplicationFactor: -1}
 	for i, first := range leaders {
 		t.ReplicaAssignment = append(t.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{
-			Partition: int32(i), Replicas: []int32{first, first%3 + 1, (first+1)%3 + 1},
+			Partition: int32(i), Replicas: []int32{first, first%3 + 1, (first+1)%3 + 1}[:replicas],
 		})
 	}
 	for _, s := range settings {

@@ -39,6 +39,14 @@ func frozenDisk(n *node) lab.Fault {
 
 func hungLeaderDisk(c *cluster) error { return c.underLoad(c.brokers[0], frozenDisk(c.brokers[0])) }
 
+func hungLeaderDiskWithAcksOne(c *cluster) error {
+	return c.underLoad(c.brokers[0], frozenDisk(c.brokers[0]), acksOne...)
+}
+
+func hungFollowerDiskWithAcksOne(c *cluster) error {
+	return c.underLoad(c.brokers[0], frozenDisk(c.brokers[1]), acksOne...)
+}
+
 func hungFollowerDisk(c *cluster) error { return c.underLoad(c.brokers[0], frozenDisk(c.brokers[1])) }
 
 // hungControllerDisk hangs the one disk of a node that leads both the partition and the quorum.

@@ -52,11 +52,15 @@ func leaderCutFromFollowers(c *cluster) error {
 	return c.underLoad(leader, lab.CutOff(leader.Host, hostsOf(c.brokers, leader)...))
 }
 
-// leaderCutFromController is the only case with acks=1.
+func leaderCutFromFollowersWithAcksOne(c *cluster) error {
+	leader := c.brokers[0]
+	return c.underLoad(leader, lab.CutOff(leader.Host, hostsOf(c.brokers, leader)...), acksOne...)
+}
+
+// leaderCutFromController writes with acks=1.
 func leaderCutFromController(c *cluster) error {
 	leader := c.brokers[0]
-	return c.underLoad(leader, lab.Isolate(leader.Host, hostsOf(c.controllers, nil)...),
-		kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+	return c.underLoad(leader, lab.Isolate(leader.Host, hostsOf(c.controllers, nil)...), acksOne...)
 }
 
 func leaderCutFromClients(c *cluster) error {

@@ -54,6 +54,19 @@ func (h *Host) Mend(to *Host) error {
 	return run(fmt.Sprintf("ip %s neigh del %s dev %s", h.options, to.IP, h.device))
 }
 
+// Limit caps the rate at which the host sends to some others, all together.
+func (h *Host) Limit(megabits int, to ...*Host) error {
+	tc := fmt.Sprintf("tc %s %%s add dev %s ", h.options, h.device)
+	lines := []string{
+		fmt.Sprintf(tc+"root handle 1: htb", "qdisc"),
+		fmt.Sprintf(tc+"parent 1: classid 1:1 htb rate %dmbit", "class", megabits),
+	}
+	for _, other := range to {
+		lines = append(lines, fmt.Sprintf(tc+"parent 1: protocol ip u32 match ip dst %s flowid 1:1", "filter", other.IP))
+	}
+	return run(lines...)
+}
+
 // Disk puts an empty disk of a fixed size on a folder, which it makes. Remove takes it away.
 func Disk(folder string, megabytes int) (remove func() error, err error) {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
