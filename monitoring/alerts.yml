@@ -50,8 +50,13 @@ groups:
         annotations:
           summary: "{{ $value }} partitions led by {{ $labels.instance }} lack replicas in their ISR."
 
+      # increase() misses an event before a process's first scrape. The second term covers a series that is
+      # new or has had a gap, and the third a restart after which the counter has its old value.
       - alert: OttlaUncleanElection
-        expr: increase(kafka_controller_controllerstats_uncleanleaderelections_total[15m]) > 0
+        expr: >-
+          increase(kafka_controller_controllerstats_uncleanleaderelections_total[15m]) > 0
+          or (kafka_controller_controllerstats_uncleanleaderelections_total > 0 unless kafka_controller_controllerstats_uncleanleaderelections_total offset 15m)
+          or (kafka_controller_controllerstats_uncleanleaderelections_total > 0 and on (job, instance) time() - process_start_time_seconds < 900)
         labels: {severity: critical}
         annotations:
           summary: "An unclean election in {{ $labels.job }} may have lost committed records."
@@ -117,7 +122,10 @@ groups:
           summary: "State of {{ $labels.state }} on {{ $labels.instance }} is near the limit at which new clients are refused."
 
       - alert: OttlaLogReadErrors
-        expr: increase(ottla_log_read_errors_total[10m]) > 0
+        expr: >-
+          increase(ottla_log_read_errors_total[10m]) > 0
+          or (ottla_log_read_errors_total > 0 unless ottla_log_read_errors_total offset 10m)
+          or (ottla_log_read_errors_total > 0 and on (job, instance) time() - process_start_time_seconds < 600)
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot read a log. Its log output names the partition and the file."
@@ -159,8 +167,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps tombstones for a replica that is behind."
 
+      # The condition is raised at a start, and can end before the first scrape.
       - alert: OttlaDoubtedLogStart
-        expr: max_over_time(ottla_conditions{kind="doubted_log_start"}[1h]) > 0
+        expr: >-
+          max_over_time(ottla_conditions{kind="doubted_log_start"}[1h]) > 0
+          or (ottla_conditions_raised_total{kind="doubted_log_start"} > 0 unless ottla_conditions_raised_total{kind="doubted_log_start"} offset 1h)
+          or (ottla_conditions_raised_total{kind="doubted_log_start"} > 0 and on (job, instance) time() - process_start_time_seconds < 3600)
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has ignored a checkpointed log start offset that was too high."
@@ -214,6 +226,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A setting of {{ $labels.instance }} gives less protection than it appears to."
+
+      - alert: OttlaRemoteMetadataMissing
+        expr: ottla_conditions{kind="remote_metadata_missing"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} leads tiered partitions whose remote segments __remote_log_metadata has lost."
+
+      - alert: OttlaRemoteStoreFailing
+        expr: ottla_conditions{kind="remote_store_failing"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the remote store."
 
       - alert: OttlaBalancerPaused
         expr: ottla_conditions{kind="balancer_paused"} > 0

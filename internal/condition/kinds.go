@@ -20,6 +20,8 @@ const (
 	ControllerUnreachable Kind = "controller_unreachable"
 	UnsafeSetting         Kind = "unsafe_setting"
 	StrayLog              Kind = "stray_log"
+	RemoteMetadataMissing Kind = "remote_metadata_missing"
+	RemoteStoreFailing    Kind = "remote_store_failing"
 	BalancerPaused        Kind = "balancer_paused"
 	BalancerBlocked       Kind = "balancer_blocked"
 )
@@ -109,6 +111,16 @@ var Kinds = []Description{
 		Kind: StrayLog, Routine: true,
 		Summary: "A log that the metadata does not assign to this broker takes up space",
 		Remedy:  "Remove its -stray directory if you do not need the records",
+	},
+	{
+		Kind:    RemoteMetadataMissing,
+		Summary: "__remote_log_metadata lacks the remote segments of some offsets, so consumers may stop there",
+		Remedy:  "Restore that topic's partition, or give up the offsets with ottla delete-records",
+	},
+	{
+		Kind:    RemoteStoreFailing,
+		Summary: "The broker's requests to the remote store fail, so uploads, remote reads or deletions wait",
+		Remedy:  "Check its network and credentials; if other brokers can use the store, shut it down to move its leaderships",
 	},
 	{
 		Kind:    BalancerPaused,

@@ -10,7 +10,6 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/tiered/metalog"
 )
 
@@ -58,7 +57,7 @@ func playMetadataLoss(t *testing.T, story func(r *tierRun, restore func())) {
 			r.Restart(holder)
 			r.await("the leader reports the loss", func() bool {
 				r.expect(r.log(r.leading()).StartOffset() == 0, "the log start offset has moved")
-				return r.hasCondition(r.leading(), tiered.RemoteMetadataMissing)
+				return r.hasCondition(r.leading(), condition.RemoteMetadataMissing)
 			})
 			story(r, func() {
 				r.must(r.Shutdown(holder))
@@ -76,7 +75,7 @@ func (r *tierRun) restartLeader() {
 	r.must(r.Shutdown(m))
 	r.Restart(m)
 	r.await("the leader reports the loss", func() bool {
-		return r.leading() != nil && r.hasCondition(m, tiered.RemoteMetadataMissing)
+		return r.leading() != nil && r.hasCondition(m, condition.RemoteMetadataMissing)
 	})
 	r.RunFor(10 * time.Second)
 	r.expect(r.log(m).StartOffset() == 0, "the log starts at %d", r.log(m).StartOffset())
@@ -93,7 +92,7 @@ func TestTieredLostMetadataDeletesNothing(t *testing.T) {
 			r.expect(errors.Is(got, kerr.ReplicaNotAvailable), "a read in the gap gets %v", got)
 
 			restore()
-			r.await("the condition has ended", func() bool { return !r.hasCondition(r.leading(), tiered.RemoteMetadataMissing) })
+			r.await("the condition has ended", func() bool { return !r.hasCondition(r.leading(), condition.RemoteMetadataMissing) })
 			r.check()
 			r.expect(slices.Equal(slices.Sorted(maps.Keys(r.Bucket().Objects)), objects), "objects were deleted")
 		})
@@ -108,7 +107,7 @@ func TestTieredRestoredMetadataIsReplayedFromItsStart(t *testing.T) {
 		r.settle()
 		restore()
 		r.check()
-		r.expect(r.hasCondition(r.leading(), tiered.RemoteMetadataMissing), "the loss of the later uploads' metadata is not reported")
+		r.expect(r.hasCondition(r.leading(), condition.RemoteMetadataMissing), "the loss of the later uploads' metadata is not reported")
 	})
 }
 
@@ -117,7 +116,7 @@ func TestTieredDeleteRecordsGivesUpOffsetsWithoutMetadata(t *testing.T) {
 		r.restartLeader()
 		r.start = r.log(r.leading()).LocalStartOffset()
 		r.deleteRecords(r.start)
-		r.await("the condition has ended", func() bool { return !r.hasCondition(r.leading(), tiered.RemoteMetadataMissing) })
+		r.await("the condition has ended", func() bool { return !r.hasCondition(r.leading(), condition.RemoteMetadataMissing) })
 		r.check()
 	})
 }
@@ -152,14 +151,14 @@ func TestTieredStoreOutageRaisesACondition(t *testing.T) {
 		r.Bucket().Outage = errors.New("no route to host")
 		r.fill(2, 30)
 		old := r.leading()
-		r.expect(r.RunUntil(25*time.Second, func() bool { return r.hasCondition(old, tiered.RemoteStoreFailing) }), "the leader has no condition")
-		r.expect(!r.hasCondition(r.replicaThat(false), tiered.RemoteStoreFailing), "a follower has a condition")
+		r.expect(r.RunUntil(25*time.Second, func() bool { return r.hasCondition(old, condition.RemoteStoreFailing) }), "the leader has no condition")
+		r.expect(!r.hasCondition(r.replicaThat(false), condition.RemoteStoreFailing), "a follower has a condition")
 
 		next := r.replicaThat(false)
 		r.reassign(next.ID)
-		r.await("the broker that no longer tries has no condition", func() bool { return !r.hasCondition(old, tiered.RemoteStoreFailing) })
-		r.expect(r.hasCondition(next, tiered.RemoteStoreFailing), "the next leader has no condition")
+		r.await("the broker that no longer tries has no condition", func() bool { return !r.hasCondition(old, condition.RemoteStoreFailing) })
+		r.expect(r.hasCondition(next, condition.RemoteStoreFailing), "the next leader has no condition")
 		r.Bucket().Outage = nil
-		r.expect(r.RunUntil(5*time.Second, func() bool { return !r.hasCondition(next, tiered.RemoteStoreFailing) }), "the condition outlasts the outage")
+		r.expect(r.RunUntil(5*time.Second, func() bool { return !r.hasCondition(next, condition.RemoteStoreFailing) }), "the condition outlasts the outage")
 	})
 }

@@ -118,7 +118,7 @@ func (p *partition) subject() condition.Subject {
 
 func (p *partition) raiseGap(g gap) {
 	detail := fmt.Sprintf("offsets %d to %d are not on the leader's disk, and no committed upload holds them", g.from, g.to-1)
-	if p.m.conditions.Raise(RemoteMetadataMissing, p.subject(), detail) {
+	if p.m.conditions.Raise(condition.RemoteMetadataMissing, p.subject(), detail) {
 		p.m.env.Logger().Error("__remote_log_metadata lacks the segments of some offsets, so their objects are kept and reads may fail; "+
 			"restore that topic's partition, or give up the offsets with ottla delete-records",
 			"partition", p.id, "from", g.from, "to", g.to,
@@ -128,5 +128,5 @@ func (p *partition) raiseGap(g gap) {
 
 func (p *partition) clearGap() {
 	p.listedGap = gap{}
-	p.m.conditions.Clear(RemoteMetadataMissing, p.subject())
+	p.m.conditions.Clear(condition.RemoteMetadataMissing, p.subject())
 }

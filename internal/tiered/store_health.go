@@ -78,14 +78,14 @@ func (h *storeHealth) update() {
 	for _, operation := range slices.Sorted(maps.Keys(h.failing)) {
 		if o := h.failing[operation]; now-o.since >= outageAfter {
 			detail := fmt.Sprintf("%s requests fail with the cause %s: %v", operation, causeOf(o.err), o.err)
-			if h.m.conditions.Raise(RemoteStoreFailing, condition.Subject{}, detail) {
+			if h.m.conditions.Raise(condition.RemoteStoreFailing, condition.Subject{}, detail) {
 				logger.Warn("This broker cannot use the remote store; check its network and credentials, "+
 					"and shut it down to move its leaderships if other brokers can", "reason", detail)
 			}
 			return
 		}
 	}
-	if h.m.conditions.Clear(RemoteStoreFailing, condition.Subject{}) {
+	if h.m.conditions.Clear(condition.RemoteStoreFailing, condition.Subject{}) {
 		logger.Info("Requests to the remote store no longer fail")
 	}
 }

@@ -1,0 +1,43 @@
+# Input of promtool test rules. Each test counts the alerts of one name that fire.
+rule_files: [../../../../monitoring/alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: an unclean election before the first scrape after 20 minutes of outage
+    interval: 1m
+    input_series:
+      - {series: 'kafka_controller_controllerstats_uncleanleaderelections_total{job="j",instance="a"}', values: 0x9 _x20 1x40}
+    promql_expr_test:
+      - {expr: &unclean 'count(ALERTS{alertname="OttlaUncleanElection"})', eval_time: 9m, exp_samples: []}
+      - {expr: *unclean, eval_time: 31m, exp_samples: &one [{labels: "{}", value: 1}]}
+      - {expr: *unclean, eval_time: 50m, exp_samples: []}
+
+  - name: an unclean election under a new instance label
+    interval: 1m
+    input_series:
+      - {series: 'kafka_controller_controllerstats_uncleanleaderelections_total{job="j",instance="a"}', values: 0x19 stale}
+      - {series: 'kafka_controller_controllerstats_uncleanleaderelections_total{job="j",instance="b"}', values: _x20 1x40}
+    promql_expr_test:
+      - {expr: *unclean, eval_time: 21m, exp_samples: *one}
+      - {expr: *unclean, eval_time: 40m, exp_samples: []}
+
+  - name: a second unclean election right after a quick restart
+    interval: 1m
+    input_series:
+      - {series: 'kafka_controller_controllerstats_uncleanleaderelections_total{job="j",instance="a"}', values: 0 1x70}
+      - {series: 'process_start_time_seconds{job="j",instance="a"}', values: 0x39 2390x31}
+    promql_expr_test:
+      - {expr: *unclean, eval_time: 2m, exp_samples: *one}
+      - {expr: *unclean, eval_time: 39m, exp_samples: []}
+      - {expr: *unclean, eval_time: 41m, exp_samples: *one}
+      - {expr: *unclean, eval_time: 60m, exp_samples: []}
+
+  - name: a read error and a doubted log start before the first scrape
+    interval: 1m
+    input_series:
+      - {series: 'ottla_log_read_errors_total{job="j",instance="a"}', values: _x5 1x90}
+      - {series: 'ottla_conditions{job="j",instance="a",kind="doubted_log_start"}', values: _x5 0x90}
+      - {series: 'ottla_conditions_raised_total{job="j",instance="a",kind="doubted_log_start"}', values: _x5 1x90}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname="OttlaLogReadErrors"})', eval_time: 6m, exp_samples: *one}
+      - {expr: 'count(ALERTS{alertname="OttlaDoubtedLogStart"})', eval_time: 6m, exp_samples: *one}
+      - {expr: count(ALERTS), eval_time: 70m, exp_samples: []}
