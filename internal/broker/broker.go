@@ -44,8 +44,8 @@ type Deps struct {
 	CordonedLogDirs []uuid.UUID
 	// Advertised are the endpoints of all listeners except the controller listeners.
 	Advertised []image.Endpoint
-	// PreviousEpoch is the broker epoch of the previous run if it shut down cleanly, or else -1.
-	PreviousEpoch int64
+	// OnRegistered, if set, is called with the broker epoch of each registration.
+	OnRegistered func(brokerEpoch int64)
 	// Lifecycle and Controller are two channels to the active controller. Lifecycle carries
 	// registrations and heartbeats, and its requests time out after broker.session.timeout.ms.
 	// Controller carries all other requests.
@@ -120,7 +120,7 @@ func New(d Deps) *Broker {
 	b.img.Store(image.Empty)
 	b.lifecycle = lifecycle.New(lifecycle.Options{
 		Env: d.Env, Config: d.Config, ClusterID: d.ClusterID, IncarnationID: d.IncarnationID,
-		LogDirs: d.LogDirs, CordonedLogDirs: d.CordonedLogDirs, Advertised: d.Advertised, PreviousEpoch: d.PreviousEpoch,
+		LogDirs: d.LogDirs, CordonedLogDirs: d.CordonedLogDirs, Advertised: d.Advertised, OnRegistered: d.OnRegistered,
 		Channel: d.Lifecycle, MetadataOffset: d.MetadataOffset, Image: b.Image, OnCaughtUp: d.CaughtUp, OnFault: d.OnFault,
 	})
 	// A replica cannot be elected until the controller knows its directory, so the broker reports
@@ -142,9 +142,8 @@ func New(d Deps) *Broker {
 // the controller has unfenced the broker, or with the reason why it never will.
 func (b *Broker) Start(onRunning func(error)) { b.lifecycle.Start(onRunning) }
 
-// ForgetCleanShutdown makes the broker register without its previous epoch, so that the controller
-// treats the last shutdown as unclean. Call it before Start if the logs have lost records.
-func (b *Broker) ForgetCleanShutdown() { b.lifecycle.ForgetCleanShutdown() }
+// SetPreviousEpoch names the incarnation whose records the logs still have. Call it before Start.
+func (b *Broker) SetPreviousEpoch(epoch int64) { b.lifecycle.SetPreviousEpoch(epoch) }
 
 // Publishers returns the broker's image publishers, in the order in which they must see an image.
 func (b *Broker) Publishers() []image.Publisher {

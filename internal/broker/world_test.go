@@ -225,7 +225,7 @@ func newNode(t *testing.T) *testNode {
 	n.quorum.listeners = []raft.LeaderListener{n.ctrl, n.loader, n.channel}
 	n.openLogs(cfg)
 	n.broker = New(Deps{
-		Env: n.node, Config: cfg, ClusterID: "AAAAAAAAAAAAAAAAAAAAAQ", LogDirs: []uuid.UUID{{7, 1}}, PreviousEpoch: -1,
+		Env: n.node, Config: cfg, ClusterID: "AAAAAAAAAAAAAAAAAAAAAQ", LogDirs: []uuid.UUID{{7, 1}},
 		Lifecycle: n.channel, Controller: n.channel,
 		Advertised:       []image.Endpoint{{Name: "PLAINTEXT", Host: "localhost", Port: 19092}, {Name: "EXT", Host: "127.0.0.1", Port: 19094}},
 		MetadataOffset:   func() int64 { return n.loader.Image().Provenance.Offset },

@@ -22,8 +22,9 @@ type Node struct {
 	Addr               string // of the broker, host:port
 	ControllerAddr     string // of the controller, host:port
 
-	c   *Cluster
-	cfg *config.Node
+	c      *Cluster
+	cfg    *config.Node
+	memory env.HeapMemory // survives a kill of the node
 
 	mu   sync.Mutex
 	life *life // nil: it does not run
@@ -103,7 +104,9 @@ func (n *Node) open(report func(error)) (*life, error) {
 	}
 	l := &life{env: n.c.o.Env(n, o), over: make(chan struct{})}
 	var err error
-	l.node, err = node.Open(node.Options{Env: l.env, Config: n.cfg, Hostname: "127.0.0.1", Resources: n.c.o.Resources, OnFault: fault})
+	l.node, err = node.Open(node.Options{
+		Env: l.env, Config: n.cfg, Hostname: "127.0.0.1", Resources: n.c.o.Resources, Memory: &n.memory, OnFault: fault,
+	})
 	if err != nil {
 		return nil, err
 	}

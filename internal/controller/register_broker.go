@@ -57,6 +57,11 @@ func (c *Controller) registrationSlice(r *pendingRegistration) (operation.Result
 		return operation.Result[int64]{}, err
 	}
 
+	if r.cleanup == nil && provenExited && r.hasCompleteLogs(previous) && c.earlyFencing.HoldBack(previous) {
+		return operation.Result[int64]{}, operation.Rejectf(kerr.DuplicateBrokerRegistration,
+			"broker %d keeps its place in the ISRs until the silent brokers have returned or are fenced", req.BrokerId)
+	}
+
 	var records []metadata.Versioned
 	isNew := previous == nil || previous.IncarnationID != req.IncarnationId
 	if isNew {
@@ -75,16 +80,20 @@ func (c *Controller) registrationSlice(r *pendingRegistration) (operation.Result
 	return operation.Result[int64]{Records: append(records, record), Response: epoch}, nil
 }
 
-// beginCleanup starts removing the previous incarnation, which is nil for a new broker. The
-// shutdown was clean if the broker found the registered epoch in its clean-shutdown marker
-// (KIP-966).
+// hasCompleteLogs reports whether the broker has all records of its previous incarnation, which is nil
+// for a new broker. It then names that incarnation's epoch, as after a clean shutdown (KIP-966).
+func (r *pendingRegistration) hasCompleteLogs(previous *cluster.Broker) bool {
+	return r.reportsCleanShutdown && previous != nil && previous.Epoch == r.req.PreviousBrokerEpoch
+}
+
+// beginCleanup starts removing the previous incarnation, which is nil for a new broker.
 func (c *Controller) beginCleanup(r *pendingRegistration, previous *cluster.Broker) {
-	clean := r.reportsCleanShutdown && previous != nil && previous.Epoch == r.req.PreviousBrokerEpoch
+	clean := r.hasCompleteLogs(previous)
 	switch {
 	case previous == nil:
 		r.reason = "first start"
 	case clean:
-		r.reason = "restart after a clean shutdown"
+		r.reason = "restart with complete logs"
 	default:
 		r.reason = "restart after an unclean shutdown"
 	}

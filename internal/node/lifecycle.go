@@ -47,10 +47,7 @@ func (n *Node) startBroker(onStarted func(error)) {
 		onStarted(errStopping)
 		return
 	}
-	if n.logs.LostRecords() {
-		// The controller must not treat this broker's replicas as complete.
-		n.broker.ForgetCleanShutdown()
-	}
+	n.broker.SetPreviousEpoch(n.completeEpoch())
 	n.broker.Start(func(err error) {
 		if err != nil {
 			onStarted(err)
@@ -117,6 +114,8 @@ func (n *Node) closeLogs() {
 	if err := n.logs.Shutdown(n.broker.Epoch()); err != nil {
 		logger.Warn("Cannot close some logs cleanly; the next start recovers them", "error", err)
 	}
+	n.logEnds.Invalidate() // the clean-shutdown markers take over
+	n.closeLogEnds()
 	n.shutDownQuorum()
 }
 
@@ -163,6 +162,7 @@ func (n *Node) shutDownQuorum() {
 // replicas that it held. The node must stop if that directory holds the metadata log or was the
 // last working one.
 func (n *Node) onDirectoryOffline(id uuid.UUID, logs, futures []storage.TopicPartition, err error) {
+	n.logEnds.Invalidate()
 	switch {
 	case id == n.ensemble.MetadataID():
 		n.onFault(fmt.Errorf("directory %s failed, and the node cannot run without its metadata log: %w. Repair the disk and restart the node",

@@ -33,6 +33,7 @@ import (
 	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/internal/server"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
+	"github.com/ottla-io/ottla/internal/storage/logends"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/space"
 	"github.com/ottla-io/ottla/internal/telemetry"
@@ -52,6 +53,9 @@ type Options struct {
 	// invariant. Acknowledged data is safe, but the process must exit. OnFault may be called more
 	// than once, from any goroutine.
 	OnFault func(error)
+	// Memory, if set, takes the place of the system's shared memory, for a node that has no process of
+	// its own. Each incarnation of the node must get the same one.
+	Memory *env.HeapMemory
 	// SliceChanges, if not 0, overrides how many partition changes the controller makes in one step
 	// of a large operation. Only the simulator sets it, to a tiny value, so that faults interrupt
 	// such operations.
@@ -66,7 +70,11 @@ type Node struct {
 	onFault  func(error)
 
 	sliceChanges int
-	sleeper      env.Sleeper // nil in the simulator
+	sleeper      env.Sleeper      // nil in the simulator
+	memory       env.MemoryOpener // nil if the system has no shared memory
+
+	logEnds            *logends.Table // may be nil
+	cleanShutdownEpoch int64          // from the clean-shutdown markers, or -1
 
 	incarnation            uuid.UUID        // the broker's incarnation id
 	ensemble               *format.Ensemble // the node's directories, with the ids from their meta.properties
@@ -125,6 +133,9 @@ func Open(o Options) (*Node, error) {
 		sliceChanges: o.SliceChanges, addresses: map[string]string{},
 	}
 	n.sleeper, _ = o.Env.(env.Sleeper)
+	if n.memory, _ = o.Env.(env.MemoryOpener); o.Memory != nil {
+		n.memory = o.Memory
+	}
 	n.conditions, n.budgets = condition.NewSet(n.env.Now), n.newBudgets()
 	n.initSettings()
 	n.guardClock()
@@ -204,6 +215,8 @@ func (n *Node) openLogManager() error {
 			})
 		}
 	}
+	n.openLogEnds(o.Directories)
+	o.Ends = n.logEnds
 	var err error
 	n.logs, err = logdir.OpenManager(n.storageEnv(), o)
 	if err != nil || n.isLogDir(n.cfg.MetadataLogDir) {
@@ -286,6 +299,7 @@ func (n *Node) closeUnstarted() {
 	if n.logs != nil {
 		n.logs.Abandon()
 	}
+	n.closeLogEnds()
 	n.unlockMetadataDir()
 }
 

@@ -98,10 +98,11 @@ func (n *Node) wireBroker() {
 		Topics: coordhost.Topics(func() *image.Image { return n.replicas.Image() }), Logs: coordhost.Logs(n.replicas),
 		Host: n.coordinators,
 	})
+	n.cleanShutdownEpoch = n.logs.PreviousEpoch() // before loading removes the markers
 	n.broker = broker.New(broker.Deps{
 		Env: n.env, Config: n.cfg, ClusterID: n.ensemble.ClusterID, IncarnationID: n.incarnation,
 		LogDirs: n.logs.DirectoryIDs(), CordonedLogDirs: n.logs.CordonedIDs(),
-		Advertised: n.advertisedEndpoints(), PreviousEpoch: n.logs.PreviousEpoch(),
+		Advertised: n.advertisedEndpoints(), OnRegistered: n.logEnds.SetBrokerEpoch,
 		Lifecycle:      suspicionRelay{n.exchangingClocks(n.heartbeatChannel()), n},
 		Controller:     n.newChannel("forwarding", n.millis("controller.socket.timeout.ms")),
 		PeerDialer:     n.brokerDialer(),

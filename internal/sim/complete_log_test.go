@@ -64,7 +64,7 @@ func (r *clusterRun) loseTails(m *Member, share float64) (err error) {
 	return err
 }
 
-// crashWithShortLastLeader kills all brokers. Broker 3 loses half of its records, and is the last to
+// crashWithShortLastLeader reboots all brokers. Broker 3 loses half of its records, and is the last to
 // leave the ISRs. Brokers 1 and 2 have restarted once in the meantime, and are down again.
 func (r *clusterRun) crashWithShortLastLeader() error {
 	for _, w := range r.writers {
@@ -73,6 +73,7 @@ func (r *clusterRun) crashWithShortLastLeader() error {
 	r.RunFor(time.Second)
 	for _, m := range r.Brokers() {
 		r.Kill(m)
+		m.machine.Reboot()
 	}
 	if err := r.loseTails(r.broker(3), 0.5); err != nil {
 		return err
@@ -235,7 +236,7 @@ func TestAnEmptyReplacementIsNotElected(t *testing.T) {
 
 // TestPowerCutSeeds checks that an acknowledged record survives if one intact copy does and all
 // replicas return (invariant 11). All nodes stop at once. For each partition, one broker with all
-// committed records is only killed; every other node loses its power, and with it any unsynced data.
+// committed records is only killed or rebooted; every other node loses its power, and any unsynced data.
 func TestPowerCutSeeds(t *testing.T) {
 	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 4)
 	for seed := first; seed < first+n; seed++ {
@@ -275,10 +276,13 @@ func (r *clusterRun) cutAllPower() error {
 	}
 	for _, m := range r.Members {
 		m.running = false
-		if intact[m] {
-			m.machine.Kill()
-		} else {
+		switch {
+		case !intact[m]:
 			m.machine.Crash()
+		case r.Crashes.Chance(0.25):
+			m.machine.Kill()
+		default:
+			m.machine.Reboot()
 		}
 		r.After(r.Crashes.Between(0, 6*time.Second), "restart", func() { r.Restart(m) })
 	}
@@ -335,7 +339,7 @@ func TestCleanRestartOfTheOnlyReplicaIsNoUncleanElection(t *testing.T) {
 	r.must(c.createTopic(workloadTopic, 1, 1))
 	m := r.broker(1)
 	r.awaitInSync()
-	r.Kill(m)
+	m.machine.Reboot()
 	r.Restart(m)
 	r.RunFor(5 * time.Second)
 	r.whileDown(m, func() {})

@@ -50,8 +50,8 @@ func (s *explainStory) step() string {
 		s.check(err)
 	case "topic": // orders replicas=1,2,3 min=2
 		s.topic()
-	case "kill":
-		s.members(func(m *Member) { m.machine.Kill() })
+	case "kill": // with its machine, so that the broker cannot prove its logs complete
+		s.members(func(m *Member) { m.machine.Reboot() })
 	case "freeze":
 		s.members(func(m *Member) { m.machine.Freeze() })
 	case "thaw":

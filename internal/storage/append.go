@@ -298,6 +298,7 @@ func (l *Log) writeActive(b []byte, indexInterval int) error {
 		}
 		end, b = batch.NextOffset(), b[len(batch):]
 	}
+	l.endSlot.Set(end, l.epochs.LatestLocked())
 	l.viewMu.Lock()
 	l.published.end, l.published.size = end, s.Size.Load()
 	l.viewMu.Unlock()

@@ -15,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/logends"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/segment"
 	"github.com/ottla-io/ottla/internal/storage/space"
@@ -58,6 +59,8 @@ type LogOptions struct {
 	Stalls *stall.Meter
 	// Space, which may be nil, refuses appends while the disk is full.
 	Space *space.Volume
+	// Ends, which may be nil, keeps the log end offset for the next process.
+	Ends *logends.Table
 	// Producers, which may be nil, accounts for the memory of the log's producer state.
 	Producers *producer.Ledger
 	// ReadErrors, which may be nil, counts the reads that fail with an I/O error.
@@ -107,6 +110,7 @@ func OpenLog(e env.Env, o LogOptions) (*Log, error) {
 		l.producers.Release()
 		return nil, fmt.Errorf("load log of %s in %s: %w", o.TopicPartition, o.Dir, err)
 	}
+	l.ends, l.endSlot = o.Ends, o.Ends.Attach(o.Dir, l.published.end, l.EpochAt)
 	return l, nil
 }
 

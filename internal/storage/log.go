@@ -18,6 +18,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/journal"
+	"github.com/ottla-io/ottla/internal/storage/logends"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/segment"
 	"github.com/ottla-io/ottla/internal/storage/space"
@@ -48,6 +49,8 @@ type Log struct {
 	onRemoval          func(Removal)
 	stalls             *stall.Meter
 	space              *space.Volume
+	ends               *logends.Table
+	endSlot            *logends.Slot // guarded by mu
 	flushTimes         *latency.Histogram
 	readErrors         *atomic.Int64
 
@@ -169,6 +172,9 @@ func (l *Log) publish(v view) {
 // changing the files. A reader first opens a file and then checks that the generation is unchanged,
 // so it either has the old file or notices the removal.
 func (l *Log) publishRemoval(v view) {
+	if v.end != l.published.end {
+		l.endSlot.Set(v.end, logends.NoEpoch)
+	}
 	l.viewMu.Lock()
 	v.generation = l.published.generation + 1
 	l.published = v

@@ -66,6 +66,8 @@ func (l *Log) MoveTo(path string) error {
 	if err != nil {
 		return err
 	}
+	l.ends.Detach(l.endSlot)
+	l.endSlot = nil
 	if err := l.fsys.Rename(l.dir, path); err != nil {
 		return fmt.Errorf("rename %s: %w", l.dir, err)
 	}

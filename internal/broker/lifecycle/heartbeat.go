@@ -104,6 +104,9 @@ func (m *Manager) sendRegistration() {
 			}
 			m.consecutiveFailures, m.lastFailure, m.registered, m.everRegistered = 0, "", true, true
 			m.epoch.Store(r.BrokerEpoch)
+			if m.onRegistered != nil {
+				m.onRegistered(r.BrokerEpoch)
+			}
 			m.env.Logger().Info("Registered with the controller", "broker", m.id, "epoch", r.BrokerEpoch)
 			m.schedule(0)
 		}

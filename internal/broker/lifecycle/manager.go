@@ -73,8 +73,8 @@ type Options struct {
 	LogDirs, CordonedLogDirs []uuid.UUID
 	// Advertised are the endpoints to register.
 	Advertised []image.Endpoint
-	// PreviousEpoch is the broker epoch of the previous run if it shut down cleanly, or else -1.
-	PreviousEpoch int64
+	// OnRegistered, if set, is called with the broker epoch of each registration.
+	OnRegistered func(brokerEpoch int64)
 	// Channel leads to the active controller. Its requests should time out after
 	// broker.session.timeout.ms.
 	Channel channel.Sender
@@ -115,6 +115,7 @@ type Manager struct {
 	sessionTimeout      time.Duration
 	registrationTimeout time.Duration // applies to the first registration only
 	dirFailureTimeout   time.Duration // how long reporting a failed directory may take
+	onRegistered        func(brokerEpoch int64)
 	onCaughtUp          func()
 	onFault             func(error)
 
@@ -151,7 +152,7 @@ func New(o Options) *Manager {
 	id := o.Config.NodeID
 	l := &Manager{
 		env: o.Env, queue: o.Env.NewQueue("broker-lifecycle"), channel: o.Channel,
-		id: id, clusterID: o.ClusterID, incarnation: o.IncarnationID, previousEpoch: o.PreviousEpoch,
+		id: id, clusterID: o.ClusterID, incarnation: o.IncarnationID, previousEpoch: -1, onRegistered: o.OnRegistered,
 		endpoints: o.Advertised, logDirs: slices.Clone(o.LogDirs), cordonedDirs: o.CordonedLogDirs,
 		metadataOffset: o.MetadataOffset, onCaughtUp: o.OnCaughtUp, onFault: o.OnFault,
 
@@ -264,10 +265,10 @@ func (m *Manager) HeartbeatNow() {
 	})
 }
 
-// ForgetCleanShutdown makes the broker register without its previous epoch, so that the controller
-// treats the last shutdown as unclean. Call it before Start.
-func (m *Manager) ForgetCleanShutdown() {
-	m.queue.Post("forget clean shutdown", func() { m.previousEpoch = -1 })
+// SetPreviousEpoch makes the broker register with the epoch of an incarnation whose records its logs
+// still have. Otherwise the controller treats the last shutdown as unclean. Call it before Start.
+func (m *Manager) SetPreviousEpoch(epoch int64) {
+	m.queue.Post("set previous epoch", func() { m.previousEpoch = epoch })
 }
 
 // resendRegistration registers the same incarnation again, with its current directories.

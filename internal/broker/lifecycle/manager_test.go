@@ -115,10 +115,11 @@ func newLifecycleTest(t *testing.T) *lifecycleTest {
 		t.Fatal(errs, err)
 	}
 	lt.l = New(Options{
-		Env: n, Config: cfg, ClusterID: "c", Channel: s, PreviousEpoch: 3, LogDirs: []uuid.UUID{{2}, {1}},
+		Env: n, Config: cfg, ClusterID: "c", Channel: s, LogDirs: []uuid.UUID{{2}, {1}},
 		MetadataOffset: func() int64 { return 0 }, Image: func() *image.Image { return image.Empty },
 	})
 	lt.l.unfencedInImage = func() bool { return true }
+	lt.l.SetPreviousEpoch(3)
 	lt.l.Start(func(err error) { lt.running = append(lt.running, fmt.Sprint(err)) })
 	return lt
 }

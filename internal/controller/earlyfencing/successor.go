@@ -17,7 +17,7 @@ import (
 // nothing, because a copy of a live broker's directory has them too. Each of these is a proof:
 //
 //   - The new incarnation reports the registered epoch from its clean-shutdown marker, which the
-//     previous process wrote just before it exited.
+//     previous process wrote just before it exited, or from shared memory, which that process had locked.
 //   - The new incarnation runs in the same process as the quorum's only voter. The previous
 //     process contained that voter too, so it cannot still be running.
 //   - The broker has restarted in place. It has the same directories and endpoints, and it
@@ -48,6 +48,23 @@ func (d *Detector) CheckPredecessor(ctx *rpc.Context, req *protocol.BrokerRegist
 	default:
 		done(uuid.Zero)
 	}
+}
+
+// HoldBack reports whether the exited incarnation of a broker with complete logs should stay registered
+// for now, and extends its session if so. That is the case while another unfenced broker is silent. Were
+// the silent one the last to leave an ISR, it could be the only replica that is eligible to lead. The
+// wait ends when that broker sends a heartbeat, tries to register with complete logs, or is fenced.
+func (d *Detector) HoldBack(exited *cluster.Broker) bool {
+	if d.cluster == nil || exited.Fenced {
+		return false
+	}
+	for id, b := range d.cluster.Brokers() {
+		if l := d.livenessOf(b.Incarnation()); id != exited.ID && !b.Fenced && d.silentSince(l, l.disconnectedAt) {
+			d.heartbeats.Touch(exited.Incarnation())
+			return true
+		}
+	}
+	return false
 }
 
 // checkRestartInPlace looks for the third proof above. It first sends a request to the old

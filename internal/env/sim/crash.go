@@ -24,6 +24,7 @@ const numSurvivals = int(keepRandom) + 1
 func (d *disk) crash() {
 	w := d.w
 	d.unlockAll()
+	d.memory = nil
 	entrySurvival := survival(w.Crashes.IntN(numSurvivals))
 	prefixLen := w.Crashes.IntN(len(d.unsyncedUpdates) + 1)
 	for i, n := range d.unsyncedUpdates {

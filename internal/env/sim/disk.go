@@ -19,6 +19,8 @@ import (
 // disk is a tree of inodes. Each inode holds both the state that programs see and the durable
 // state.
 type disk struct {
+	memory map[string]*env.HeapMemory // the machine's shared memory, which a crash clears with the page cache
+
 	w               *World
 	faults          DiskFaults
 	root            *inode

@@ -143,6 +143,7 @@ func (d Disk) Copy(to *Node) {
 	copied.faults = d.m.disk.faults
 	copied.root = d.m.disk.root.clone()
 	copied.used = d.m.disk.used
+	copied.memory = to.m.disk.memory
 	to.m.disk = copied
 }
 

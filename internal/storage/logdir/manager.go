@@ -19,6 +19,7 @@ import (
 	"github.com/ottla-io/ottla/internal/storage/cleaner"
 	"github.com/ottla-io/ottla/internal/storage/filecache"
 	"github.com/ottla-io/ottla/internal/storage/journal"
+	"github.com/ottla-io/ottla/internal/storage/logends"
 	"github.com/ottla-io/ottla/internal/storage/producer"
 	"github.com/ottla-io/ottla/internal/storage/space"
 	"github.com/ottla-io/ottla/internal/storage/stall"
@@ -43,6 +44,8 @@ type ManagerOptions struct {
 	Cleaner               cleaner.Options
 	RecoveryThreads       int // num.recovery.threads.per.data.dir, for loading and closing
 	OpenFiles             int // the limit on the logs' open files; 0 for the default
+	// Ends, which may be nil, keeps the end offsets of all logs for the next process.
+	Ends *logends.Table
 	// Producers, which may be nil, bounds the producer state of all logs.
 	Producers *producer.Ledger
 	// Space, which may be nil, keeps a reserve on each disk. The Manager's Env must have its FS.

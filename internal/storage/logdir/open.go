@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"strings"
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -192,7 +191,9 @@ func (m *Manager) openLog(dir *directory, o storage.LogOptions) (*storage.Log, e
 	o.OnRemoval, o.OnDamage = m.events.removal, m.reportDamage
 	o.Space = m.opts.Space.Volume(dir.Path)
 	o.CheckStart = m.opts.CheckStarts
-	o.KeepEmptyEpoch = !strings.HasSuffix(o.Dir, layout.FutureDirSuffix)
+	if _, future, ok := layout.ParseLogDir(filepath.Base(o.Dir)); ok && !future { // the log counts in elections
+		o.KeepEmptyEpoch, o.Ends = true, m.opts.Ends
+	}
 	l, err := storage.OpenLog(m.env, o)
 	if err == nil {
 		l.UseJournal(dir.journal.Load())

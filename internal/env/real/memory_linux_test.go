@@ -1,0 +1,54 @@
+package real
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/ottla-io/ottla/internal/env"
+)
+
+func TestMemoryOutlivesItsUser(t *testing.T) {
+	e := New(Options{})
+	name := fmt.Sprint("ottla-test-", e.Rand().Uint64())
+	path := filepath.Join(sharedMemoryDir, name)
+	t.Cleanup(func() { _ = os.Remove(path) })
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	m, err := e.OpenMemory(name)
+	if errors.Is(err, errors.ErrUnsupported) {
+		t.Skip(err)
+	}
+	must(err)
+	for i := range int64(2) {
+		page, err := m.Grow()
+		must(err)
+		page[len(page)-1].Store(7 + i)
+	}
+	if _, err := e.OpenMemory(name); !errors.Is(err, env.ErrLocked) {
+		t.Errorf("a second open returns %v, want ErrLocked", err)
+	}
+	must(m.Close(true))
+
+	must(os.Chmod(path, 0o666))
+	if _, err := e.OpenMemory(name); err == nil {
+		t.Error("a file that other users can write was accepted")
+	}
+	must(os.Chmod(path, 0o600))
+
+	m, err = e.OpenMemory(name)
+	must(err)
+	if pages := m.Pages(); len(pages) != 2 || pages[1][len(pages[1])-1].Load() != 8 {
+		t.Errorf("the %d pages do not have what was stored", len(pages))
+	}
+	must(m.Close(false))
+	if _, err := os.Stat(path); err == nil {
+		t.Error("the file remains")
+	}
+}
