@@ -42,9 +42,11 @@ func (e *AppendEntry) failIf(err error) {
 func (p *Partition) completeAfterFlush(leaderEpoch int32) error {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
+	if p.isLeader {
+		p.advanceHighWatermark() // in a later epoch too, since it may have waited for this fsync
+	}
 	if !p.isLeader || p.state.LeaderEpoch != leaderEpoch {
 		return kerr.NotLeaderOrFollower
 	}
-	p.advanceHighWatermark()
 	return nil
 }

@@ -89,7 +89,7 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 	a.batch.SetBaseOffset(end)
 	a.batch.SetLeaderEpoch(leaderEpoch)
 	a.info.BaseOffset, a.info.LastOffset = end, a.batch.LastOffset()
-	return a.info, l.write(a.batch, a.now, o.DeferFlush)
+	return a.info, l.writeAsLeader(a.batch, a.now, o.DeferFlush)
 }
 
 // leaderAppend holds one batch while the leader validates it, like Kafka's LogValidator.

@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
@@ -13,6 +14,31 @@ import (
 func (l *Log) NeedsFlush() bool {
 	limit := l.cfg.Load().FlushMessages
 	return limit < math.MaxInt64 && l.EndOffset()-l.DurableEnd() >= limit
+}
+
+// writeAsLeader is write for a leader's batch. If the batch owes an fsync, it holds the high watermark
+// back until then, whatever other producers and the followers do meanwhile. mu is held.
+func (l *Log) writeAsLeader(b record.Batch, nowMs int64, deferFlush bool) error {
+	if b.NextOffset()-l.DurableEnd() < l.cfg.Load().FlushMessages {
+		return l.write(b, nowMs, deferFlush)
+	}
+	before := l.flushOwedTo.Swap(b.NextOffset())
+	err := l.write(b, nowMs, deferFlush)
+	if err != nil {
+		l.flushOwedTo.CompareAndSwap(b.NextOffset(), min(before, l.published.end))
+	}
+	return err
+}
+
+// committableEnd returns the offset up to which the high watermark may advance.
+func (l *Log) committableEnd() int64 {
+	end := l.EndOffset() // first, because an append sets flushOwedTo before it moves the end
+	if owed := l.flushOwedTo.Load(); owed > 0 {
+		if durable := l.DurableEnd(); durable < owed && end-durable >= l.cfg.Load().FlushMessages {
+			return min(end, max(durable, l.highWatermark.Load()))
+		}
+	}
+	return end
 }
 
 // GroupFlush makes the current contents of the log durable, without blocking appends. It is a group

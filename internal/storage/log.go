@@ -54,6 +54,7 @@ type Log struct {
 	flushTimes         *latency.Histogram
 	readErrors         *atomic.Int64
 
+	flushOwedTo      atomic.Int64 // the end of the leader's last append that owed an fsync, or 0
 	nextReadErrorLog atomic.Int64 // the monotonic time before which no further read error is logged
 	// futureTimestampWarned is the base offset, plus one, of the last segment for which retention
 	// has warned of a future timestamp.
@@ -174,6 +175,7 @@ func (l *Log) publish(v view) {
 func (l *Log) publishRemoval(v view) {
 	if v.end != l.published.end {
 		l.endSlot.Set(v.end, logends.NoEpoch)
+		l.flushOwedTo.Store(0)
 	}
 	l.viewMu.Lock()
 	v.generation = l.published.generation + 1
@@ -268,9 +270,10 @@ func (l *Log) LastStableOffset() int64 {
 	return min(l.highWatermark.Load(), max(l.start.Load(), l.firstUnstableOffset.Load()))
 }
 
-// SetHighWatermark sets the high watermark, capped at the log end offset.
+// SetHighWatermark sets the high watermark, capped at the log end offset and at a leader's records
+// that still await the fsync of flush.messages.
 func (l *Log) SetHighWatermark(offset int64) {
-	l.highWatermark.Store(min(offset, l.EndOffset()))
+	l.highWatermark.Store(min(offset, l.committableEnd()))
 	if l.hasUnreplicatedTxns.Load() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
