@@ -241,7 +241,13 @@ func (ld *loader) listFiles() error {
 		ld.fileNames = append(ld.fileNames, name)
 		base, isLog := layout.ParseOffsetName(name, layout.LogSuffix)
 		_, _, isJournalMarker := layout.ParseJournalMarker(name)
+		_, isJournalOwner := layout.ParseJournalOwner(name)
 		switch {
+		case isJournalOwner:
+			l.dirChanges++
+			if err := l.fsys.Remove(l.path(name)); err != nil {
+				return fmt.Errorf("remove %s: %w", name, err)
+			}
 		case isJournalMarker: // its journal has been replayed; the fsync keeps it out of a later stray log
 			l.dirChanges++
 			if err := errors.Join(l.fsys.Remove(l.path(name)), l.syncDir()); err != nil {

@@ -23,7 +23,7 @@ type Segment interface {
 // whose token no marker has, so removing the marker revokes all entries of the link at once.
 type Link struct {
 	token   uint64
-	marker  string
+	files   [2]string // the paths of the marker, and of the file that names the journal's directory
 	segment Segment
 	revoked atomic.Bool
 
@@ -35,20 +35,27 @@ type Link struct {
 // dir before it adds an entry.
 func (j *Journal) Link(dir string, base int64, s Segment) (*Link, error) {
 	l := &Link{token: j.env.Rand().Uint64(), segment: s}
-	l.marker = filepath.Join(dir, layout.JournalMarker(base, l.token))
-	f, err := j.env.FS().Open(l.marker, os.O_CREATE|os.O_WRONLY, 0o644)
-	if err != nil {
-		return nil, fmt.Errorf("create journal marker: %w", err)
+	l.files = [2]string{filepath.Join(dir, layout.JournalMarker(base, l.token)), filepath.Join(dir, layout.JournalOwner(j.directory))}
+	for _, path := range l.files {
+		f, err := j.env.FS().Open(path, os.O_CREATE|os.O_WRONLY, 0o644)
+		if err == nil {
+			err = f.Close()
+		}
+		if err != nil {
+			return nil, fmt.Errorf("create journal marker: %w", err)
+		}
 	}
-	return l, f.Close()
+	return l, nil
 }
 
 // Revoke removes the marker. The segment must hold all of the link's entries durably, and the caller
 // must fsync the directory before it changes the segment.
 func (l *Link) Revoke(fsys env.FS) error {
 	l.revoked.Store(true)
-	if err := fsys.Remove(l.marker); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("remove journal marker: %w", err)
+	for _, path := range l.files {
+		if err := fsys.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("remove journal marker: %w", err)
+		}
 	}
 	return nil
 }

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"github.com/ottla-io/ottla/internal/env"
-	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -21,9 +19,10 @@ const (
 
 // Replay writes the entries of a directory's journal back into the segments, and fsyncs those. It
 // runs before the logs are loaded, and does not change the journal, so it can be repeated after a
-// crash. Of a damaged journal it replays the intact entries. An error is a disk error.
-func Replay(e env.Env, dir string, directoryID uuid.UUID) (Report, error) {
-	p, err := newReplay(e.FS(), dir, directoryID)
+// crash. Of a damaged journal it replays the intact entries. elsewhere lists the markers in other
+// directories, to which logs may have been moved. An error is a disk error.
+func Replay(e env.Env, dir string, directoryID uuid.UUID, elsewhere ...Marker) (Report, error) {
+	p, err := newReplay(e.FS(), dir, directoryID, elsewhere)
 	if err != nil {
 		return Report{}, err
 	}
@@ -44,7 +43,7 @@ func Replay(e env.Env, dir string, directoryID uuid.UUID) (Report, error) {
 
 // Inspect returns what Replay would find in the journal, and changes nothing.
 func Inspect(fsys env.FS, dir string, directoryID uuid.UUID) (Report, error) {
-	p, err := newReplay(fsys, dir, directoryID)
+	p, err := newReplay(fsys, dir, directoryID, nil)
 	if err != nil {
 		return Report{}, err
 	}
@@ -72,48 +71,27 @@ type target struct {
 	position int64
 }
 
-func newReplay(fsys env.FS, dir string, directoryID uuid.UUID) (*replay, error) {
+func newReplay(fsys env.FS, dir string, directoryID uuid.UUID, elsewhere []Marker) (*replay, error) {
 	r, err := openReader(fsys, dir, directoryID)
 	if err != nil {
 		return nil, err
 	}
 	p := &replay{reader: r, fsys: fsys, targets: map[uint64][]*target{}}
-	if len(r.laps) > 0 {
-		if err := p.findMarkers(dir); err != nil {
-			r.close()
-			return nil, fmt.Errorf("find the journal's markers: %w", err)
+	if len(r.laps) == 0 {
+		return p, nil
+	}
+	markers, err := FindMarkers(fsys, dir)
+	if err != nil {
+		r.close()
+		return nil, err
+	}
+	for _, m := range append(markers, elsewhere...) {
+		if others := p.targets[m.token]; len(others) > 0 {
+			p.Problem = fmt.Sprintf("its entries for %s also fit %s, which may be a copy", others[0].path, m.Segment)
 		}
+		p.targets[m.token] = append(p.targets[m.token], &target{path: m.Segment})
 	}
 	return p, nil
-}
-
-// findMarkers looks into every log that loading will open. A log is renamed only without a marker.
-func (p *replay) findMarkers(dir string) error {
-	subdirs, err := p.fsys.ReadDir(dir)
-	if err != nil {
-		return err
-	}
-	for _, subdir := range subdirs {
-		if _, _, ok := layout.ParseLogDir(subdir.Name()); !ok || !subdir.IsDir() {
-			continue
-		}
-		files, err := p.fsys.ReadDir(filepath.Join(dir, subdir.Name()))
-		if err != nil {
-			return err
-		}
-		for _, f := range files {
-			base, token, ok := layout.ParseJournalMarker(f.Name())
-			if !ok {
-				continue
-			}
-			path := filepath.Join(dir, subdir.Name(), layout.OffsetName(base, layout.LogSuffix))
-			if others := p.targets[token]; len(others) > 0 {
-				p.Problem = fmt.Sprintf("its entries for %s also fit %s, which may be a copy", others[0].path, path)
-			}
-			p.targets[token] = append(p.targets[token], &target{path: path})
-		}
-	}
-	return nil
 }
 
 // admitting returns a function that calls apply for each segment that an entry fits. A revoked entry

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // JournalFile is the name of a log directory's write-ahead journal. Kafka ignores it.
@@ -35,4 +37,20 @@ func ParseJournalMarker(name string) (base int64, token uint64, ok bool) {
 	base, _ = strconv.ParseInt(baseText, 10, 64) // after an error, the names below differ
 	token, _ = strconv.ParseUint(tokenText, 16, 64)
 	return base, token, name == JournalMarker(base, token)
+}
+
+// JournalOwner returns the name of the empty file that accompanies a JournalMarker, and says which log
+// directory has the journal. It stays true if someone moves the log to another directory.
+func JournalOwner(directoryID uuid.UUID) string {
+	return fmt.Sprintf("%s-in-%s%s", JournalFile, directoryID, DeletedSuffix)
+}
+
+// ParseJournalOwner is the inverse of JournalOwner.
+func ParseJournalOwner(name string) (directoryID uuid.UUID, ok bool) {
+	text, ok := strings.CutPrefix(name, JournalFile+"-in-")
+	if !ok {
+		return uuid.Zero, false
+	}
+	directoryID, err := uuid.Parse(strings.TrimSuffix(text, DeletedSuffix))
+	return directoryID, err == nil && name == JournalOwner(directoryID)
 }

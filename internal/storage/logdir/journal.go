@@ -8,20 +8,82 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
 	"github.com/ottla-io/ottla/internal/storage/journal"
 	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 func isJournal(e fs.DirEntry) bool {
 	return e.Name() == layout.JournalFile || e.Name() == layout.JournalFile+".tmp"
 }
 
+func mayHaveCrashed(all []directoryLoad) bool {
+	for i := range all {
+		if !all[i].clean {
+			return true
+		}
+	}
+	return false
+}
+
+// findMarkers notes which logs have entries in a journal. A log that was moved here from a crashed
+// directory needs recovery, even if this directory was shut down cleanly.
+func (ld *directoryLoad) findMarkers() (err error) {
+	if ld.markers, err = journal.FindMarkers(ld.m.fsys, ld.d.Path); err != nil {
+		return err
+	}
+	if ld.clean && slices.ContainsFunc(ld.markers, ld.isMoved) {
+		ld.clean = false
+		return checkpoint.RemoveCleanShutdown(ld.m.fsys, ld.d.Path)
+	}
+	return nil
+}
+
+func (ld *directoryLoad) isMoved(marker journal.Marker) bool {
+	return !marker.Journal.IsZero() && marker.Journal != ld.d.ID
+}
+
+// reportMissingJournals reports the logs that were moved here without the journal that has their last
+// records. Loading removes their markers, so that journal can never be replayed into them.
+func (ld *directoryLoad) reportMissingJournals(all []directoryLoad) {
+	replayed := map[uuid.UUID]bool{}
+	for i := range all {
+		replayed[all[i].d.ID] = all[i].replayed
+	}
+	var logs []string
+	for _, marker := range ld.markers {
+		if ld.isMoved(marker) && !replayed[marker.Journal] {
+			logs = append(logs, filepath.Base(filepath.Dir(marker.Segment)))
+		}
+	}
+	if len(logs) == 0 {
+		return
+	}
+	ld.m.lostRecords.Store(true)
+	ld.m.env.Logger().Error("Logs were moved here after a crash without their directory's journal, so they may lack "+
+		"acknowledged records; start the other replicas", "dir", ld.d.Path, "count", len(logs), "partitions", logattr.List(logs))
+	ld.m.opts.Conditions.Raise(condition.DamagedJournal, condition.Subject{Directory: ld.d.Path},
+		fmt.Sprintf("%d logs were moved here after a crash, and their journal is missing", len(logs)))
+}
+
 // replayJournal replays and removes the journal that a crash has left, whether or not this process
 // will keep one. The removal becomes durable with the recovery point checkpoint, before any log is
 // served.
-func (ld *directoryLoad) replayJournal() error {
+func (ld *directoryLoad) replayJournal(all []directoryLoad) error {
+	if !ld.hasJournal {
+		return nil
+	}
 	m, d := ld.m, ld.d
+	var elsewhere []journal.Marker
+	for i := range all {
+		for _, marker := range all[i].markers {
+			if &all[i] != ld && (marker.Journal == d.ID || marker.Journal.IsZero()) {
+				elsewhere = append(elsewhere, marker)
+			}
+		}
+	}
 	begin := m.env.Monotonic()
 	var r journal.Report
 	var err error
@@ -29,7 +91,8 @@ func (ld *directoryLoad) replayJournal() error {
 		r, err = journal.Inspect(m.fsys, d.Path, d.ID)
 		r.Replayed = 0
 	} else {
-		r, err = journal.Replay(m.env, d.Path, d.ID)
+		r, err = journal.Replay(m.env, d.Path, d.ID, elsewhere...)
+		ld.replayed = err == nil
 	}
 	switch {
 	case err != nil:

@@ -13,6 +13,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/checkpoint"
+	"github.com/ottla-io/ottla/internal/storage/journal"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
@@ -39,17 +40,25 @@ func (m *Manager) load() error {
 		paths[i] = d.Path
 	}
 	loads := make([]directoryLoad, len(m.dirs))
-	m.env.Each("load-directory", len(m.dirs), len(m.dirs), func(i int) {
-		ld := &loads[i]
-		ld.m, ld.d = m, m.dirs[i]
-		if m.failure(ld.d) != nil {
-			return
-		}
-		ld.err = ld.run()
-		if ld.err != nil && !errors.Is(ld.err, errStopped) {
-			m.takeOffline(ld.d, ld.err)
-		}
-	})
+	for i, d := range m.dirs {
+		loads[i].m, loads[i].d = m, d
+	}
+	inEach := func(name string, step func(*directoryLoad) error) {
+		m.env.Each(name, len(loads), len(loads), func(i int) {
+			if ld := &loads[i]; m.failure(ld.d) == nil {
+				if ld.err = step(ld); ld.err != nil && !errors.Is(ld.err, errStopped) {
+					m.takeOffline(ld.d, ld.err)
+				}
+			}
+		})
+	}
+	// All journals are replayed before any log is loaded, because a log may have been moved by hand.
+	inEach("list-directory", (*directoryLoad).list)
+	if mayHaveCrashed(loads) {
+		inEach("find-journal-markers", (*directoryLoad).findMarkers)
+	}
+	inEach("replay-journal", func(ld *directoryLoad) error { return ld.replayJournal(loads) })
+	inEach("load-directory", func(ld *directoryLoad) error { return ld.run(loads) })
 	var errs []error
 	var uncleanDirs []string
 	loaded := 0
@@ -82,6 +91,11 @@ type directoryLoad struct {
 	clean   bool // the directory has a clean-shutdown marker
 	offsets checkpointedOffsets
 	subdirs []string
+
+	hasJournal bool
+	replayed   bool             // the journal has been replayed, as far as it is intact
+	markers    []journal.Marker // of the directory's logs
+
 	loaded  atomic.Int32 // the number of logs that have been opened
 	visited atomic.Int32 // the number of subdirectories that have been looked at, with or without a log
 	strays  atomic.Int32 // the number of *-stray subdirectories
@@ -105,8 +119,8 @@ func (c *checkpointedOffsets) byFile() map[string]*map[storage.TopicPartition]in
 	}
 }
 
-// run opens all logs of the directory.
-func (ld *directoryLoad) run() error {
+// list reads the directory's entries and checkpoints.
+func (ld *directoryLoad) list() error {
 	m, d := ld.m, ld.d
 	entries, err := m.fsys.ReadDir(d.Path)
 	if err != nil {
@@ -125,11 +139,14 @@ func (ld *directoryLoad) run() error {
 			ld.noteKeptJournal(e.Name())
 		}
 	}
-	if slices.ContainsFunc(entries, isJournal) {
-		if err := ld.replayJournal(); err != nil {
-			return err
-		}
-	}
+	ld.hasJournal = slices.ContainsFunc(entries, isJournal)
+	return nil
+}
+
+// run opens all logs of the directory, which is one of all.
+func (ld *directoryLoad) run(all []directoryLoad) error {
+	m, d := ld.m, ld.d
+	ld.reportMissingJournals(all)
 	if len(ld.subdirs) > 0 && !ld.clean {
 		m.env.Logger().Info("Recovering logs after an unclean shutdown", "dir", d.Path, "count", len(ld.subdirs))
 	}
