@@ -3,10 +3,13 @@ package node
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 )
@@ -19,6 +22,8 @@ const strayRecheck = time.Minute
 type hazardPublisher struct {
 	n             *Node
 	sawFirstImage bool
+
+	loweredMinISR, lacksELR bool // the warnings that are in effect
 }
 
 // Name implements image.Publisher.
@@ -32,18 +37,38 @@ func (p *hazardPublisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ i
 	if !p.sawFirstImage {
 		p.n.env.Go("find stray logs", p.findStrays)
 	}
-	if !p.sawFirstImage || len(d.Configs()) > 0 {
-		p.checkMinISR(img)
+	if !p.sawFirstImage || len(d.Configs()) > 0 || len(d.Features()) > 0 {
+		p.checkSettings(img)
 	}
 	p.sawFirstImage = true
 }
 
-func (p *hazardPublisher) checkMinISR(img *image.Image) {
-	reason := img.Configs.Layers(p.n.cfg).LoweredMinISR()
-	if reason == "" {
+// checkSettings keeps one condition for all unsafe settings, and logs each when it becomes unsafe.
+func (p *hazardPublisher) checkSettings(img *image.Image) {
+	logger, layers := p.n.env.Logger(), img.Configs.Layers(p.n.cfg)
+	var reasons []string
+	minISR := layers.LoweredMinISR()
+	if minISR != "" {
+		reasons = append(reasons, minISR)
+		if !p.loweredMinISR {
+			logger.Warn("Writes with acks=all need fewer replicas than this broker's configuration says", "reason", minISR)
+		}
+	}
+	durable := p.n.cfg.Bool("ottla.log.journal.enable") || config.Topic{Layers: layers}.Long("flush.messages") == 1
+	lacksELR := durable && img.Features.Level(metadata.FeatureELR) < 1
+	if lacksELR {
+		const reason = "this broker fsyncs every write, but " + metadata.FeatureELR + " is 0"
+		reasons = append(reasons, reason)
+		if !p.lacksELR {
+			logger.Warn("After a crash of all replicas, one that has lost its disk can be elected and erase the others; "+
+				"run ottla features upgrade --feature "+metadata.FeatureELR+"=1", "reason", reason)
+		}
+	}
+	p.loweredMinISR, p.lacksELR = minISR != "", lacksELR
+	if len(reasons) == 0 {
 		p.n.conditions.Clear(condition.UnsafeSetting, condition.Subject{})
-	} else if p.n.conditions.Raise(condition.UnsafeSetting, condition.Subject{}, reason) {
-		p.n.env.Logger().Warn("Writes with acks=all need fewer replicas than this broker's configuration says", "reason", reason)
+	} else {
+		p.n.conditions.Raise(condition.UnsafeSetting, condition.Subject{}, strings.Join(reasons, "; "))
 	}
 }
 
