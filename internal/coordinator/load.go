@@ -108,6 +108,7 @@ func (sh *Shard) replayBatch(batch record.Batch, dec *record.Decompressor) error
 				err = sh.state.ReplayEndTxn(batch.ProducerID(), batch.ProducerEpoch(), marker.Commit)
 			}
 		} else {
+			sh.replayedTimeMs = r.Timestamp
 			err = sh.state.Replay(r.Offset, producerID, producerEpoch, r.Key, r.Value)
 		}
 		if err != nil {

@@ -53,8 +53,10 @@ type Shard struct {
 	log    Log
 	state  State
 	loaded bool // state.Loaded was called
-	load   load
-	memory memory
+	// replayedTimeMs is the timestamp of the record that loading has reached.
+	replayedTimeMs int64
+	load           load
+	memory         memory
 
 	builder *record.Builder
 	codec   record.Compression
@@ -86,6 +88,14 @@ func (sh *Shard) Env() env.Env { return sh.env }
 
 // Now is the wall clock.
 func (sh *Shard) Now() time.Time { return sh.env.Now() }
+
+// RecordTimeMs returns when the record that State.Replay is applying was written.
+func (sh *Shard) RecordTimeMs() int64 {
+	if sh.loaded {
+		return sh.env.Now().UnixMilli()
+	}
+	return sh.replayedTimeMs
+}
 
 // ExpiryTime replaces Now in deciding what is old enough to be deleted; see env.ExpiryTime.
 func (sh *Shard) ExpiryTime() time.Time { return env.ExpiryTime(sh.env) }

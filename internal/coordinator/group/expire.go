@@ -66,11 +66,15 @@ func (s *shard) expiredOffsets(g anyGroup, nowMs int64) (tombstones []coordinato
 }
 
 // retentionStart returns a function that gives the start of an offset's retention period. For an
-// empty classic group, the period starts when the group became empty. For other groups, it starts
-// at the offset's commit time. canExpire is false for a classic group that is rebalancing or whose
+// empty group, the period starts when the group became empty, and otherwise at the offset's commit
+// time. canExpire is false for a classic group that is rebalancing or whose
 // subscriptions cannot be parsed, because any of its offsets may be in use.
 func retentionStart(g anyGroup) (startMs func(offset) int64, canExpire bool) {
 	fromCommit := func(o offset) int64 { return o.commitTimeMs }
+	if a, ok := g.(*serverAssignedGroup); ok && a.isEmpty() {
+		// Kafka counts from the commit here, so a quiet partition's offset expires as its consumer restarts.
+		return func(o offset) int64 { return max(o.commitTimeMs, a.changedMs) }, true
+	}
 	c, ok := g.(*classicGroup)
 	switch {
 	case !ok || c.protocolType == nil: // not a classic group, or one that only stores offsets

@@ -61,6 +61,9 @@ type serverAssignedGroup struct {
 	protocolGroup
 	id   string
 	kind groupType
+	// changedMs is the time of the group's last record. For an empty group, that is when the last member
+	// left: its leaving bumps the group epoch, whose record compaction keeps.
+	changedMs int64
 
 	recordSizes map[recordName]int // the estimated memory of each of the group's records
 	totalBytes  int                // the sum of recordSizes
@@ -179,6 +182,7 @@ func (s *shard) replayServerAssigned(kind groupType, recordType int16, key *wire
 		delete(s.groups, id)
 		return nil
 	}
+	g.changedMs = s.rt.RecordTimeMs()
 	g.trackRecordSize(recordName{recordType, name}, value)
 	return g.Replay(recordType, name, value)
 }
