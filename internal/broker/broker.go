@@ -95,6 +95,7 @@ type Broker struct {
 	lifecycle   *lifecycle.Manager
 	assignments *assignments.Manager
 	autoCreator *topics.AutoCreator
+	newLeaders  newLeaders
 
 	fetchMaxBytes            int           // fetch.max.bytes
 	requestTimeout           time.Duration // request.timeout.ms
@@ -118,6 +119,7 @@ func New(d Deps) *Broker {
 		produceOrder:   produceOrder{waiting: make(map[uint64][]func())},
 	}
 	b.img.Store(image.Empty)
+	b.newLeaders.env = d.Env
 	b.lifecycle = lifecycle.New(lifecycle.Options{
 		Env: d.Env, Config: d.Config, ClusterID: d.ClusterID, IncarnationID: d.IncarnationID,
 		LogDirs: d.LogDirs, CordonedLogDirs: d.CordonedLogDirs, Advertised: d.Advertised, OnRegistered: d.OnRegistered,

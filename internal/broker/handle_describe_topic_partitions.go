@@ -69,7 +69,7 @@ func (b *Broker) DescribeTopicPartitions(
 			t.TopicAuthorizedOperations = ctx.AuthorizedOperations(acl.ResourceTopic, *t.Name)
 		}
 	}
-	respond(resp)
+	b.newLeaders.whenReady(len(resp.Topics), func(i int) *string { return resp.Topics[i].Name }, func() { respond(resp) })
 }
 
 // firstPartition returns the partition at which the page starts for a topic: the cursor's partition

@@ -23,6 +23,10 @@ const debuggingReplica = -2
 // (not the leader), and OFFSET_NOT_AVAILABLE while a new leader's high watermark may still lag
 // (LEADER_NOT_AVAILABLE before v5).
 func (b *Broker) ListOffsets(ctx *rpc.Context, req *protocol.ListOffsetsRequest, respond func(*protocol.ListOffsetsResponse)) {
+	b.newLeaders.whenReady(len(req.Topics), func(i int) *string { return &req.Topics[i].Name }, func() { b.listOffsets(ctx, req, respond) })
+}
+
+func (b *Broker) listOffsets(ctx *rpc.Context, req *protocol.ListOffsetsRequest, respond func(*protocol.ListOffsetsResponse)) {
 	resp := protocol.NewListOffsetsResponse()
 	resp.Topics = make([]protocol.ListOffsetsResponseListOffsetsTopicResponse, len(req.Topics))
 	isRepeated := repeatedPartitions(req)

@@ -71,7 +71,7 @@ func (b *Broker) Metadata(ctx *rpc.Context, req *protocol.MetadataRequest, respo
 	}
 	resp.ClusterId = &b.clusterID
 	resp.ControllerId = b.randomUnfencedBroker(img)
-	respond(resp)
+	b.newLeaders.whenReady(len(resp.Topics), func(i int) *string { return resp.Topics[i].Name }, func() { respond(resp) })
 }
 
 // metadataTopics describes the requested topics: by id if the request has any id, or else by name.

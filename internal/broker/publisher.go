@@ -11,10 +11,8 @@ import (
 // first makes the image visible to the request handlers, then updates the replicas, then the
 // coordinators (which need the replicas), and then the topic configs.
 //
-// As in Kafka, a Metadata response can therefore name the leader of a new partition before the
-// replica exists, and requests fail with NOT_LEADER_OR_FOLLOWER meanwhile. If the replicas came
-// first, a Metadata response would name no leader during that time, and some clients do not retry
-// in that case.
+// If the replicas came first, a Metadata response would call a new topic unknown while its logs are
+// created, and some clients do not retry in that case. Such a response waits instead; see newLeaders.
 type publisher struct {
 	b            *Broker
 	onFirstImage func()
@@ -39,6 +37,7 @@ func (p *publisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.M
 		b.onFault(err)
 		return
 	}
+	b.newLeaders.begin(d, b.id)
 	b.img.Store(img)
 	if !p.initialized {
 		b.env.Logger().Debug("Applying initial metadata", "offset", img.Provenance.Offset,
@@ -47,6 +46,7 @@ func (p *publisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.M
 	if d.Topics() != nil || d.Brokers() != nil || d.Features() != nil {
 		b.replicaPublisher.Apply(d, img)
 	}
+	b.newLeaders.end()
 	b.coordinators.OnMetadataUpdate(d, img)
 	if topics, all := topicsToReconfigure(d, img, b.id); all || len(topics) > 0 {
 		b.replicaPublisher.ConfigsChanged(topics, img)

@@ -62,6 +62,9 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 		return a.info, l.closedError()
 	}
 	original, isDuplicate, err := l.producers.Check(a.batch, o, a.marker)
+	if err == nil && l.published.end == 0 {
+		err = producer.CheckFirst(a.batch, o.Origin)
+	}
 	switch {
 	case err != nil:
 		return a.info, err
