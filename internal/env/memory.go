@@ -5,8 +5,9 @@ import "sync/atomic"
 // MemoryOpener is an Env that has memory which outlives its process, but not a reboot.
 type MemoryOpener interface {
 	// OpenMemory opens or creates the named memory. It returns ErrLocked while another process has it
-	// open, and errors.ErrUnsupported if the machine has no such memory.
-	OpenMemory(name string) (Memory, error)
+	// open, and errors.ErrUnsupported if the machine has no such memory. The memory describes the
+	// directory dir, and may be discarded once that is gone.
+	OpenMemory(name, dir string) (Memory, error)
 }
 
 // Memory is a list of pages. An access to a page never waits for a disk, and is allowed even after
@@ -23,8 +24,8 @@ type Memory interface {
 // HeapMemory is the Memory of a node whose process is simulated. The zero value is empty.
 type HeapMemory struct{ pages [][]atomic.Int64 }
 
-// OpenMemory implements MemoryOpener for a single node, so it ignores the name.
-func (m *HeapMemory) OpenMemory(string) (Memory, error) { return m, nil }
+// OpenMemory implements MemoryOpener for a single node, so it ignores its arguments.
+func (m *HeapMemory) OpenMemory(_, _ string) (Memory, error) { return m, nil }
 
 // Pages implements Memory.
 func (m *HeapMemory) Pages() [][]atomic.Int64 { return m.pages }

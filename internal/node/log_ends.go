@@ -15,14 +15,14 @@ import (
 
 // openLogEnds opens the table for the given directories. The broker also works without one.
 func (n *Node) openLogEnds(dirs []logdir.DirectoryOptions) {
-	if n.memory == nil || !n.cfg.HasRole(config.RoleBroker) || !n.cfg.Bool("ottla.unclean.recovery.enable") {
+	if n.memory == nil || len(dirs) == 0 || !n.cfg.HasRole(config.RoleBroker) || !n.cfg.Bool("ottla.unclean.recovery.enable") {
 		return
 	}
 	hash := fnv.New64a()
 	for _, d := range dirs {
 		_, _ = fmt.Fprintln(hash, d.ID, d.Path) // never fails
 	}
-	memory, err := n.memory.OpenMemory(fmt.Sprintf("ottla-%d-%016x", n.cfg.NodeID, hash.Sum64()))
+	memory, err := n.memory.OpenMemory(fmt.Sprintf("%d-%016x", n.cfg.NodeID, hash.Sum64()), dirs[0].Path)
 	if err == nil {
 		if n.logEnds, err = logends.Open(memory, n.env.Logger()); err != nil {
 			err = errors.Join(err, memory.Close(false))

@@ -40,6 +40,8 @@ func (m *Manager) retry() {
 		// Retry at least once per heartbeat interval. With a longer backoff, the broker's session
 		// could expire at a newly elected controller before the first heartbeat arrives.
 		delay = min(delay, m.heartbeatInterval)
+	} else if m.previousEpoch >= 0 {
+		delay = min(delay, maxResumeBackoff)
 	}
 	m.consecutiveFailures++
 	m.sendAgain = false // after a failure, even an urgent request waits for the backoff

@@ -57,6 +57,9 @@ const (
 	firstShutdownDelay = 50 * time.Millisecond
 	// minBackoff is the pause after the first failed request. It doubles with each further failure.
 	minBackoff = 100 * time.Millisecond
+	// maxResumeBackoff bounds that pause for the registration of a broker with complete logs. The
+	// controller may be postponing it, and partitions wait for this broker meanwhile.
+	maxResumeBackoff = 800 * time.Millisecond
 )
 
 // errRegistrationTimeout is the reason why a broker exits if it cannot register at startup.

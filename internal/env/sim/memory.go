@@ -3,7 +3,7 @@ package sim
 import "github.com/ottla-io/ottla/internal/env"
 
 // OpenMemory implements env.MemoryOpener. Like the page cache, the memory survives Kill but not Crash.
-func (n *Node) OpenMemory(name string) (env.Memory, error) {
+func (n *Node) OpenMemory(name, _ string) (env.Memory, error) {
 	d := n.m.disk
 	if d.memory == nil {
 		d.memory = map[string]*env.HeapMemory{}
