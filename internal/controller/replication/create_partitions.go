@@ -5,6 +5,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/registration"
 )
 
 // CreatePartitions returns the records that add partitions to topics. Topics succeed or fail
@@ -62,7 +63,8 @@ func (m *Manager) addPartitions(req *protocol.CreatePartitionsRequestCreateParti
 	if first == nil {
 		return nil, operation.Rejectf(kerr.UnknownServerError, "topic %s has no partition 0", t.Name)
 	}
-	partitions, err := m.additionalPartitions(req, current, len(first.Replicas))
+	// During a reassignment, the replicas are the old and the new ones together.
+	partitions, err := m.additionalPartitions(req, current, len(registration.Without(first.Replicas, first.RemovingReplicas...)))
 	if err != nil {
 		return nil, err
 	}
