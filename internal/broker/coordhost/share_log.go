@@ -46,6 +46,14 @@ func (l *shareLog) LeaderEpoch() int32 { return l.epoch }
 
 func (l *shareLog) Leads() bool { return !errors.Is(l.Writable(l.epoch), kerr.NotLeaderOrFollower) }
 
+func (l *shareLog) Ends() (epochStart, end int64) {
+	end = l.EndOffset()
+	if log := l.partition.Log(); log != nil {
+		_, epochStart = log.EndOffsetForEpoch(l.epoch - 1)
+	}
+	return max(epochStart, l.StartOffset()), end
+}
+
 func (l *shareLog) IsRemote(offset int64) bool {
 	log := l.partition.Log()
 	return log != nil && log.IsRemote(offset)

@@ -41,6 +41,8 @@ type Log interface {
 	// Leads reports whether this broker still leads in that epoch.
 	Leads() bool
 	StartOffset() int64
+	// Ends returns where the leader epoch starts in the log, and the log end offset.
+	Ends() (epochStart, end int64)
 	// IsRemote reports whether an offset is only in remote storage, where Read returns nothing until
 	// the records have been downloaded.
 	IsRemote(offset int64) bool

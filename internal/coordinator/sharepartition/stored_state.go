@@ -52,9 +52,38 @@ func (p *partition) load() {
 			p.drop(err)
 			return
 		}
-		p.window, p.stateEpoch, p.storedStart = newWindow(start, s.Batches), s.StateEpoch, s.StartOffset
+		p.stateEpoch = s.StateEpoch
+		if epochStart, end := p.log.Ends(); storedEnd(s) > end {
+			p.rewind(s, min(start, epochStart), end)
+			return
+		}
+		p.window, p.storedStart = newWindow(start, s.Batches), s.StartOffset
 		p.save(nil)
 		p.wake()
+	})
+}
+
+// storedEnd returns the offset after the last record of which the state knows.
+func storedEnd(s share.State) int64 {
+	end := s.StartOffset
+	for _, b := range s.Batches {
+		end = max(end, b.LastOffset+1)
+	}
+	return end
+}
+
+// rewind resets state that names records beyond the log end, as after an unclean election. New records take
+// those offsets, and would count as delivered. A write cannot lower the start offset, so rewind initializes
+// the state again, and then reads it.
+func (p *partition) rewind(stored share.State, start, logEnd int64) {
+	p.lane.env.Logger().Warn("Rewinding a share group whose state is beyond the end of the log; records may be delivered again",
+		"sharePartition", p.key, "storedEndOffset", storedEnd(stored), "logEndOffset", logEnd, "startOffset", start)
+	p.call(share.Initialize, share.State{StartOffset: start}, func(_ share.State, err error) {
+		if err != nil || p.err != nil {
+			p.drop(errStale)
+			return
+		}
+		p.load()
 	})
 }
 
