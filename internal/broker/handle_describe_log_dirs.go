@@ -15,8 +15,9 @@ import (
 //
 // Error by directory: KAFKA_STORAGE_ERROR if it is offline.
 func (b *Broker) DescribeLogDirs(
-	_ *rpc.Context, req *protocol.DescribeLogDirsRequest, respond func(*protocol.DescribeLogDirsResponse),
+	c *rpc.Context, req *protocol.DescribeLogDirsRequest, respond func(*protocol.DescribeLogDirsResponse),
 ) {
+	const firstTaggedVersion = 2
 	resp := protocol.NewDescribeLogDirsResponse()
 	var wanted map[replica.TopicPartition]bool
 	if req.Topics != nil {
@@ -36,6 +37,9 @@ func (b *Broker) DescribeLogDirs(
 			r.TotalBytes, r.UsableBytes = d.Total, d.Usable
 			r.IsCordoned = d.Cordoned && b.Image().Features.MetadataVersion().CordonedLogDirs()
 			r.Topics = logsByTopic(d.Logs, wanted)
+			if d.Full && c.APIVersion >= firstTaggedVersion {
+				r.SetFull()
+			}
 		}
 		resp.Results = append(resp.Results, r)
 	}

@@ -219,6 +219,9 @@ type DescribeLogDirsResponseDescribeLogDirsResult struct {
 	TotalBytes  int64 // v4+, default -1, ignorable
 	UsableBytes int64 // v4+, default -1, ignorable
 	IsCordoned  bool  // v5+, ignorable
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewDescribeLogDirsResponseDescribeLogDirsResult returns a struct with the defaults of its schema.
@@ -252,7 +255,12 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) encode(e *wire.Encoder, v
 		e.Bool(m.IsCordoned)
 	}
 	if version >= 2 {
-		e.NoTags()
+		t := e.BeginTags()
+		e.EndTags(&t, m.UnknownTags)
+	} else {
+		if len(m.UnknownTags) != 0 {
+			e.Lost("UnknownTags")
+		}
 	}
 }
 
@@ -262,7 +270,7 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) decode(d *wire.Decoder, v
 	m.ErrorCode = d.Int16()
 	m.LogDir = d.String(flex)
 	if n := d.ArrayLen(3, flex); n > 0 {
-		a := make([]DescribeLogDirsResponseDescribeLogDirsTopic, 0, d.Cap(n, 40))
+		a := make([]DescribeLogDirsResponseDescribeLogDirsTopic, 0, d.Cap(n, 64))
 		for i := 0; i < n && !d.Failed(); i++ {
 			a = append(a, DescribeLogDirsResponseDescribeLogDirsTopic{})
 			a[i].decode(d, version)
@@ -279,7 +287,7 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) decode(d *wire.Decoder, v
 		m.IsCordoned = d.Bool()
 	}
 	if version >= 2 {
-		d.SkipTags()
+		m.UnknownTags = d.KeepTags()
 	}
 }
 

@@ -18,7 +18,8 @@ type observation struct {
 	voters     []voter
 	partitions []partition
 	// silent says why a broker that is not fenced has not listed its logs.
-	silent map[int32]error
+	silent   map[int32]error
+	fullDirs map[int32][]string // by broker
 }
 
 type voter struct {
@@ -32,8 +33,9 @@ type partition struct {
 	storage.TopicPartition
 	hasLeader bool
 	replicas  []int32
-	// inSync are the members of the ISR whose brokers have listed the log during the check. A broker
-	// that has just died stays in the ISR until its session expires.
+	// inSync are the members of the ISR whose brokers have listed the log during the check, in a
+	// directory with free space. A broker that has just died stays in the ISR until its session expires,
+	// and one with a full disk until the next write.
 	inSync           []int32
 	adding, removing []int32
 	minISR           int // known only for the partitions of the node
@@ -75,6 +77,11 @@ func judge(o *observation, node int32, ignores func(topic string) bool) (v verdi
 			v.blockers = append(v.blockers, fmt.Sprintf("Broker %d is not fenced, but does not list its logs (%v).", id, o.silent[id]))
 		} else {
 			v.notes = append(v.notes, fmt.Sprintf("broker %d does not list its logs (%v), so its replicas do not count.", id, o.silent[id]))
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(o.fullDirs)) {
+		if id != node {
+			v.notes = append(v.notes, fmt.Sprintf("the disk of broker %d is full, so its replicas in %s do not count.", id, list(o.fullDirs[id])))
 		}
 	}
 	if len(ignored) > 0 {

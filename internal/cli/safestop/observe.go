@@ -32,8 +32,10 @@ type checker struct {
 type broker struct {
 	id     int32
 	client *kgo.Client
-	logs   map[storage.TopicPartition]bool // in its online directories
-	err    error                           // why it has not listed them
+	// logs has the logs in its online directories, and says for each whether that has space for writes.
+	logs     map[storage.TopicPartition]bool
+	fullDirs []string
+	err      error // why it has not listed them
 }
 
 // request sends one request, without retries: a broker that needs one is in doubt.
@@ -78,9 +80,14 @@ func (c *checker) check(ctx context.Context) (verdict, error) {
 		defer b.client.Close()
 		brokers = append(brokers, b)
 	}
-	o := &observation{silent: map[int32]error{}}
+	o := &observation{silent: map[int32]error{}, fullDirs: map[int32][]string{}}
 	if brokers, err = listLogs(ctx, brokers, o.silent); err != nil {
 		return verdict{}, err
+	}
+	for _, b := range brokers {
+		if len(b.fullDirs) > 0 {
+			o.fullDirs[b.id] = b.fullDirs
+		}
 	}
 
 	samples, source, err := c.watchQuorum(ctx, first, brokers)
@@ -152,15 +159,32 @@ func (b *broker) listLogs(ctx context.Context) error {
 	resp := answer.(*kmsg.DescribeLogDirsResponse)
 	b.logs = map[storage.TopicPartition]bool{}
 	for _, dir := range resp.Dirs {
+		full := isFull(&dir)
+		if full {
+			b.fullDirs = append(b.fullDirs, dir.Dir)
+		}
 		for _, t := range dir.Topics {
 			for _, p := range t.Partitions {
 				if !p.IsFuture {
-					b.logs[storage.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = true
+					b.logs[storage.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = !full
 				}
 			}
 		}
 	}
 	return responseError("describe the log directories", resp.ErrorCode)
+}
+
+// minUsableBytes is the free space below which a directory counts as full even if its broker does not
+// say so, as a Kafka broker does not.
+const minUsableBytes = 1 << 20
+
+// fullDirTag is the tagged field with which an Ottla broker marks a full directory (protocol/full_dir_tag.go).
+const fullDirTag = 20322
+
+func isFull(dir *kmsg.DescribeLogDirsResponseDir) bool {
+	full := dir.ErrorCode == kerr.None && dir.TotalBytes > 0 && dir.UsableBytes >= 0 && dir.UsableBytes < minUsableBytes
+	dir.UnknownTags.Each(func(tag uint32, _ []byte) { full = full || tag == fullDirTag })
+	return full
 }
 
 // describePartitions returns all partitions that this user may see, sorted. It fails if the node

@@ -3,12 +3,13 @@ package main
 // withPrivateTags names the structs of requests and responses in which Ottla sends tagged fields of its
 // own. They keep their unknown tagged fields, which all other such structs drop.
 var withPrivateTags = map[string]bool{
-	"ApiVersionsRequest":         true,
-	"BrokerHeartbeatRequest":     true,
-	"BrokerHeartbeatResponse":    true,
-	"DescribeClusterRequest":     true,
-	"DescribeClusterResponse":    true,
-	"FetchRequestFetchPartition": true,
-	"FetchRequest":               true,
-	"FetchResponsePartitionData": true,
+	"ApiVersionsRequest":                           true,
+	"BrokerHeartbeatRequest":                       true,
+	"BrokerHeartbeatResponse":                      true,
+	"DescribeClusterRequest":                       true,
+	"DescribeClusterResponse":                      true,
+	"DescribeLogDirsResponseDescribeLogDirsResult": true,
+	"FetchRequestFetchPartition":                   true,
+	"FetchRequest":                                 true,
+	"FetchResponsePartitionData":                   true,
 }

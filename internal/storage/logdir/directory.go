@@ -61,6 +61,7 @@ type Directory struct {
 	Err           error // set if it is offline
 	Total, Usable int64 // the size of its volume and the free space on it, in bytes; -1 if unknown
 	Cordoned      bool
+	Full          bool           // it refuses the records of producers, or will at the next append
 	Logs          []DirectoryLog // sorted by topic and partition
 	ToLoad        int            // the number of logs that Load has yet to open
 	Uncleanable   int            // the number of logs whose compaction has failed
@@ -108,6 +109,7 @@ func (m *Manager) Directories() []Directory {
 		}
 		if total, usable, err := m.fsys.Usage(d.Path); err == nil {
 			out[i].Total, out[i].Usable = total, usable
+			out[i].Full = m.opts.Space.Volume(d.Path).IsFullAt(total, usable)
 		}
 		out[i].ToLoad = int(d.toLoad.Load())
 		for _, l := range m.logsIn(d) {

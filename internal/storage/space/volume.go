@@ -123,6 +123,12 @@ func (v *Volume) HasRoomFor(n int64) bool {
 	return err != nil || total <= 0 || free-n > reserveOf(v.m.opts.Reserve, total)
 }
 
+// IsFullAt reports whether producers cannot write, given the result of a statfs. An idle broker does not
+// measure its volumes, so Allows may not know yet.
+func (v *Volume) IsFullAt(total, free int64) bool {
+	return v != nil && (v.full.Load() || total > 0 && free < reserveOf(v.m.opts.Reserve, total))
+}
+
 // Admit is Allows for an append. It also makes sure that the volume is measured again soon, since
 // other programs may be writing to it.
 func (v *Volume) Admit(p Priority) error {
