@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/cli/command"
 	"github.com/ottla-io/ottla/internal/cli/serve"
@@ -17,16 +18,38 @@ import (
 // Main runs the command that args names, args[0] being the name of the program, and returns the exit code:
 // 0 for success, 1 for everything else, as Kafka's tools do.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	// A lost terminal must not leave the throttles of a rebalance behind. Under nohup, the run goes on.
-	if len(args) > 1 && args[1] == "rebalance" && !signal.Ignored(syscall.SIGHUP) {
-		signals = append(signals, syscall.SIGHUP)
-	}
-	ctx, stop := signal.NotifyContext(context.Background(), signals...)
+	ctx, stop := watchSignals(len(args) > 1 && args[1] == "rebalance")
 	defer stop()
-	// The first signal asks the tool to finish, a second one ends the process.
-	context.AfterFunc(ctx, stop)
 	return run(ctx, args, stdin, stdout, stderr)
+}
+
+// echoDelay is how long after the first signal further ones count as its copies. timeout(1) and sudo pass
+// on a signal that the process may also get as a member of its group.
+const echoDelay = 500 * time.Millisecond
+
+// watchSignals returns a context that the first SIGINT or SIGTERM ends. A second one ends the process.
+//
+// A tool that cleansUp must get to do so when its terminal or the reader of its output is gone. SIGHUP then
+// ends the context too, except under nohup, and neither SIGHUP nor SIGPIPE ever ends the process.
+func watchSignals(cleansUp bool) (ctx context.Context, stop func()) {
+	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !cleansUp {
+		ctx, stop = signal.NotifyContext(context.Background(), signals...)
+		context.AfterFunc(ctx, stop)
+		return ctx, stop
+	}
+	harmless := make(chan os.Signal, 1)
+	signal.Notify(harmless, syscall.SIGPIPE)
+	if !signal.Ignored(syscall.SIGHUP) {
+		signals = append(signals, syscall.SIGHUP)
+		signal.Notify(harmless, syscall.SIGHUP)
+	}
+	ctx, stopContext := signal.NotifyContext(context.Background(), signals...)
+	context.AfterFunc(ctx, func() { time.AfterFunc(echoDelay, stopContext) })
+	return ctx, func() {
+		stopContext()
+		signal.Stop(harmless)
+	}
 }
 
 func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {

@@ -1,0 +1,66 @@
+//go:build unix
+
+package cli
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+	"testing"
+)
+
+const signalChild = "OTTLA_TEST_SIGNAL_CHILD"
+
+// cleanUpAfterASignal stands for a tool that prints while it cleans up, until its input ends.
+func cleanUpAfterASignal() {
+	ctx, _ := watchSignals(true /* cleansUp */)
+	fmt.Fprintln(os.Stderr, "running")
+	<-ctx.Done()
+	fmt.Println("to a reader that is gone")
+	fmt.Fprintln(os.Stderr, "cleaning up")
+	_, _ = io.Copy(io.Discard, os.Stdin)
+	os.Exit(7)
+}
+
+// A closed terminal sends SIGHUP twice, and Ctrl-C also ends the tee behind the tool.
+func TestCleanupSurvivesALostTerminal(t *testing.T) {
+	if os.Getenv(signalChild) != "" {
+		cleanUpAfterASignal()
+	}
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP) // under nohup the child would inherit an ignored SIGHUP
+	defer signal.Stop(hangups)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, first := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT} {
+		self, err := os.Executable()
+		must(err)
+		cmd := exec.CommandContext(t.Context(), self, "-test.run=^"+t.Name()+"$")
+		cmd.Env = append(os.Environ(), signalChild+"=1")
+		stdin, err := cmd.StdinPipe()
+		must(err)
+		stdout, err := cmd.StdoutPipe()
+		must(err)
+		stderr, err := cmd.StderrPipe()
+		must(err)
+		must(cmd.Start())
+		must(stdout.Close())
+		lines := bufio.NewScanner(stderr)
+		for _, s := range []syscall.Signal{first, syscall.SIGHUP} {
+			lines.Scan()
+			must(cmd.Process.Signal(s))
+		}
+		must(stdin.Close())
+		if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 7 {
+			t.Errorf("after %v, the tool ended with %v", first, err)
+		}
+	}
+}
