@@ -79,11 +79,14 @@ type Replica struct {
 	Broker    int32
 	Dir       int16 // an index into the broker's Dirs, or UnknownDir
 	OutOfSync bool
-	Leaving   bool // a running reassignment removes it; only in a Pinned partition
+	// Lost says that the replica's directory has failed while its broker runs. The replica is no load
+	// there, and the plan replaces it by one on another broker.
+	Lost    bool
+	Leaving bool // a running reassignment removes it; only in a Pinned partition
 }
 
-// Goals is a set of things that a plan tries to improve. Draining brokers and changing replication
-// factors are not goals: the input asks for them.
+// Goals is a set of things that a plan tries to improve. Draining brokers, replacing lost replicas
+// and changing replication factors are not goals: the input asks for them.
 type Goals uint8
 
 // The goals, from the most important to the least. A goal never undoes one before it.

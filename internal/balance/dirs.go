@@ -31,7 +31,7 @@ func (m *model) evenDirs() {
 				})
 				if to != UnknownDir {
 					g.load[s.dir], g.load[to] = g.load[s.dir]-p.size, g.load[to]+p.size
-					m.move(p, j, slot{s.broker, to}, ReasonDirs)
+					m.move(p, j, slot{broker: s.broker, dir: to}, ReasonDirs)
 				}
 			}
 		}

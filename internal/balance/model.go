@@ -30,6 +30,8 @@ type model struct {
 	inTopic   []int32
 	entered   bool
 	reordered bool // evenLeaders has run
+	hasLost   bool // some partition has
+	restoring bool // the present rebuild also replaces lost replicas
 	evening   bool // the present goal only evens out
 	changes   int  // counts every change, so that a caller can see whether a step made one
 }
@@ -79,6 +81,9 @@ type part struct {
 	count   int16
 	reason  Reason
 	blocked Cause
+	// hasLost: the input has a Lost replica. unrestored says why the plan leaves it there.
+	hasLost    bool
+	unrestored Cause
 	// movable: the goals may change it. It has a leader, is not pinned, and all replicas are in sync.
 	movable bool
 	// tied: it would be movable, but for replicas on unlistable brokers.
@@ -88,6 +93,7 @@ type part struct {
 type slot struct {
 	broker int32
 	dir    int32 // or UnknownDir
+	lost   bool
 }
 
 func newModel(c *Cluster, o Options) *model {
@@ -271,6 +277,7 @@ func (m *model) loadParts(at int32) {
 			s := m.slotOf(r)
 			m.slots, p.count = append(m.slots, s), p.count+1
 			m.account(s, p.size, 1)
+			p.hasLost, m.hasLost = p.hasLost || r.Lost, m.hasLost || r.Lost
 			p.movable = p.movable && !r.OutOfSync && m.online(s)
 			if in.Pinned && r.OutOfSync && s.dir != UnknownDir {
 				m.volumeOf(s.dir).used += p.size
@@ -299,8 +306,9 @@ func (m *model) unlistables(p *part) (n int) {
 }
 
 func (m *model) slotOf(r Replica) slot {
-	s := slot{broker: m.byID[r.Broker], dir: UnknownDir}
+	s := slot{broker: m.byID[r.Broker], dir: UnknownDir, lost: r.Lost}
 	switch b := &m.brokers[s.broker]; {
+	case r.Lost:
 	case r.Dir >= 0 && int(r.Dir) < len(b.Dirs):
 		s.dir = b.firstDir + int32(r.Dir)
 	case len(b.Dirs) == 1:
@@ -319,7 +327,7 @@ func (m *model) dirsOf(b int32) []dir {
 }
 
 func (m *model) online(s slot) bool {
-	return m.brokers[s.broker].Health != Down && (s.dir == UnknownDir || !m.dirs[s.dir].Offline)
+	return !s.lost && m.brokers[s.broker].Health != Down && (s.dir == UnknownDir || !m.dirs[s.dir].Offline)
 }
 
 // inSync says whether a replica is in sync, or will be once the plan has created it.
@@ -338,7 +346,14 @@ func (m *model) home(p *part, b int32) (slot, bool) {
 	return slot{}, false
 }
 
+// holds says whether broker b has a replica of p. A lost replica counts for the whole plan, because one
+// reassignment cannot replace it on the same broker.
 func (m *model) holds(p *part, b int32) bool {
+	if p.hasLost {
+		if s, _ := m.home(p, b); s.lost {
+			return true
+		}
+	}
 	for _, s := range m.slotsOf(p) {
 		if s.broker == b {
 			return true
@@ -361,6 +376,9 @@ func (m *model) inRack(p *part, b int32, skip int) (n int) {
 // account adds a replica to the loads, or with sign -1 takes it off. The volumes are separate,
 // because the input's Used has the existing replicas in it.
 func (m *model) account(s slot, size, sign int64) {
+	if s.lost {
+		return
+	}
 	m.bytes.load[s.broker] += sign * size
 	m.replicas.load[s.broker] += sign
 	if s.dir != UnknownDir {
@@ -426,7 +444,7 @@ func (m *model) fits(d int32, size int64, from int32) bool {
 	switch {
 	case v.capacity == 0:
 		return true
-	case from != UnknownDir && m.dirs[from].volume == m.dirs[d].volume && m.online(slot{m.dirs[from].broker, from}):
+	case from != UnknownDir && m.dirs[from].volume == m.dirs[d].volume && m.online(slot{broker: m.dirs[from].broker, dir: from}):
 		return size <= (v.capacity-v.used)/2
 	case m.evening:
 		return v.used+size <= v.comfort
@@ -438,7 +456,7 @@ func (m *model) fits(d int32, size int64, from int32) bool {
 // that it had there before the plan, or else the emptiest one with room.
 func (m *model) place(p *part, b, from int32) (to slot, ok bool) {
 	br := &m.brokers[b]
-	to = slot{b, UnknownDir}
+	to = slot{broker: b, dir: UnknownDir}
 	if !br.member || len(br.Dirs) == 0 {
 		return to, br.member
 	}

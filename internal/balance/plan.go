@@ -46,7 +46,14 @@ func Plan(c *Cluster, o Options) *Result {
 			break
 		}
 	}
-	r.Moves, r.Blocked, r.Cramped = m.moves(), m.blocked(), m.cramped()
+	r.Moves, r.Cramped = m.moves(), m.cramped()
+	r.Blocked = m.blocked(func(p *part) Cause { return p.blocked })
+	r.Unrestored = m.blocked(func(p *part) Cause {
+		if !p.hasLost || !slices.ContainsFunc(m.slotsOf(p), func(s slot) bool { return s.lost }) {
+			return 0 // a lower factor may have dropped it
+		}
+		return p.unrestored
+	})
 	r.After = m.loads(m.leaderAfter)
 	return r
 }
@@ -193,10 +200,10 @@ func (m *model) replicasOf(p *part) []Replica {
 	return to
 }
 
-func (m *model) blocked() (blocked []Blocked) {
+func (m *model) blocked(cause func(*part) Cause) (blocked []Blocked) {
 	for i := range m.parts {
-		if p := &m.parts[i]; p.blocked != 0 {
-			blocked = append(blocked, Blocked{m.topics[p.topic].Name, m.inputOf(p).Index, p.blocked, m.factor(p), p.size})
+		if p := &m.parts[i]; cause(p) != 0 {
+			blocked = append(blocked, Blocked{m.topics[p.topic].Name, m.inputOf(p).Index, cause(p), m.factor(p), p.size})
 		}
 	}
 	slices.SortFunc(blocked, func(a, b Blocked) int {

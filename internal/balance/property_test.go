@@ -127,6 +127,13 @@ func TestPlansKeepTheRulesAndLeaveNothingToDo(t *testing.T) {
 		if !reflect.DeepEqual(Plan(input, o), plan) {
 			t.Errorf("seed %d: the plan depends on the order of the input", seed)
 		}
+		if lossy, ok := c.withLostReplicas(); ok {
+			restoring := Plan(lossy, o)
+			if err := brokenRule(lossy, o, restoring); err != nil {
+				t.Errorf("seed %d, with lost replicas: %v", seed, err)
+			}
+			plan.Moves = append(plan.Moves, restoring.Moves...)
+		}
 		for _, m := range plan.Moves {
 			seen[m.Reason]++
 		}

@@ -9,6 +9,8 @@ type Result struct {
 	// Blocked lists the partitions that a drain or a new factor must change and cannot, by topic and
 	// partition. Moves is safe to carry out all the same.
 	Blocked []Blocked
+	// Unrestored lists the partitions that keep a Lost replica, in the same order.
+	Unrestored []Blocked
 	// Cramped lists the brokers that would get more logs if their volumes had room, by ID.
 	Cramped []int32
 	// Before and After have one entry for each broker, by ID.
@@ -39,6 +41,7 @@ type Reason uint8
 // The reasons of a move.
 const (
 	ReasonDrain Reason = iota + 1
+	ReasonRestore
 	ReasonFactor
 	ReasonRacks
 	ReasonSpace
@@ -53,6 +56,7 @@ const (
 var reasons = [...]string{
 	"no reason",
 	"empty a broker",
+	"replace a replica whose directory has failed",
 	"change the replication factor",
 	"spread a partition over the racks",
 	"relieve a full disk",

@@ -5,19 +5,27 @@ import (
 	"slices"
 )
 
-// This file has the moves that the hard rules force: drains, factors, racks and full volumes.
+// This file has the moves that the hard rules force: drains, lost replicas, factors, racks and full volumes.
 
-// comply drains brokers and changes factors. It changes a partition completely or not at all.
+// comply drains brokers, replaces lost replicas and changes factors. It changes a partition completely or
+// not at all, except that a lost replica which cannot be replaced does not hold up the rest.
 func (m *model) comply() {
 	draining := slices.ContainsFunc(m.brokers, func(b broker) bool { return b.Drain })
 	for i := range m.topics {
 		t := &m.topics[i]
-		if !draining && t.Factor == 0 {
+		if !draining && !m.hasLost && t.Factor == 0 {
 			continue
 		}
 		m.enter(t)
 		for j := t.first; j < t.end; j++ {
 			p := &m.parts[j]
+			if p.hasLost && slices.ContainsFunc(m.slotsOf(p), func(s slot) bool { return s.lost }) {
+				m.restoring = true
+				p.unrestored = m.tryRebuild(t, p, m.factor(p))
+				if m.restoring = false; p.unrestored == 0 {
+					p.blocked = 0
+				}
+			}
 			if want := m.factor(p); want != int(p.count) || m.drainingSlot(p) >= 0 {
 				p.blocked = m.tryRebuild(t, p, want)
 			}
@@ -34,7 +42,7 @@ func (m *model) factor(p *part) int {
 }
 
 func (m *model) drainingSlot(p *part) int {
-	return slices.IndexFunc(m.slotsOf(p), func(s slot) bool { return m.brokers[s.broker].Drain })
+	return slices.IndexFunc(m.slotsOf(p), func(s slot) bool { return m.brokers[s.broker].Drain || s.lost && m.restoring })
 }
 
 func (m *model) tryRebuild(t *topic, p *part, want int) Cause {
@@ -81,6 +89,8 @@ func (m *model) rebuild(t *topic, p *part, want int) Cause {
 		switch cramped = cramped || second; {
 		case cause != 0:
 			return cause
+		case i >= 0 && !m.brokers[m.slotsOf(p)[i].broker].Drain:
+			m.move(p, i, to, ReasonRestore)
 		case i >= 0:
 			m.move(p, i, to, ReasonDrain)
 		default:

@@ -162,7 +162,7 @@ func (m *model) factorOnMembers(t *topic, p *part) int {
 		n = m.room(t)
 	}
 	for _, s := range m.slotsOf(p) {
-		if b := &m.brokers[s.broker]; !b.member && (!b.Drain || p.blocked != 0) {
+		if b := &m.brokers[s.broker]; s.lost || !b.member && (!b.Drain || p.blocked != 0) {
 			n--
 		}
 	}

@@ -80,13 +80,15 @@ func (r *run) giveUpOn(ids []int32) {
 // checkComplete fails if the run has lost a broker on its way, or if it should only even out and had to
 // leave out partitions whose replicas are down or out of sync.
 func (r *run) checkComplete(s *survey) error {
-	var lost, behind []int32
+	var lost, behind, failed []int32
 	for _, b := range s.Brokers {
 		switch {
 		case b.Health != balance.Healthy && slices.Contains(r.lost, b.ID):
 			lost = append(lost, b.ID)
 		case r.onlyEvens() && (s.outOfSync[b.ID] > 0 || b.Health == balance.Down && s.replicas[b.ID] > 0):
 			behind = append(behind, b.ID)
+		case r.onlyEvens() && s.lost[b.ID] > 0:
+			failed = append(failed, b.ID)
 		}
 	}
 	switch {
@@ -96,6 +98,9 @@ func (r *run) checkComplete(s *survey) error {
 	case len(behind) > 0:
 		return fmt.Errorf("the partitions that are down or out of sync on %s are not evened out; repeat the command "+
 			"once they are in sync, or use --remove-brokers", brokerNames(behind))
+	case len(failed) > 0:
+		return fmt.Errorf("replicas remain in a failed directory of %s; add a broker, or replace the disk and restart",
+			brokerNames(failed))
 	}
 	return nil
 }

@@ -48,6 +48,7 @@ type options struct {
 	request
 	planner      balance.Options
 	ignoreRacks  bool
+	skipOffline  bool
 	throttle     int64
 	ownThrottle  bool // --throttle was given: it replaces the brokers' rates, and is never raised
 	batchSize    int
@@ -116,6 +117,7 @@ DescribeConfigs and AlterConfigs on the cluster and on the topics that move.`,
 	f.Float64("max-disk-use", 100*o.planner.MaxFill, "the `percent` of a volume that the plan may fill")
 	f.BoolVar(&o.planner.FewerRacks, "allow-fewer-racks", false, "go on even if partitions end up on fewer racks")
 	f.BoolVar(&o.ignoreRacks, "disable-rack-aware", false, "plan as if no broker had a rack")
+	f.BoolVar(&o.skipOffline, "skip-offline", false, "go on even if partitions without a leader must stay as they are")
 	f.StringVar(&o.jsonFile, "write-json", "", "write the plan to this `file`, in the format of reassign-partitions")
 	f.BoolVar(&o.verbose, "verbose", false, "print every move with its reason")
 	return cmd
@@ -124,7 +126,7 @@ DescribeConfigs and AlterConfigs on the cluster and on the topics that move.`,
 func (o *options) parse(cmd *cobra.Command) error {
 	err := command.RefuseTogether(cmd, "cancel", "execute", "remove-brokers", "topic", "replication-factor", "throttle",
 		"batch-size", "stall-timeout", "tolerance", "max-disk-use", "allow-fewer-racks",
-		"disable-rack-aware", "write-json", "verbose")
+		"disable-rack-aware", "skip-offline", "write-json", "verbose")
 	if err != nil {
 		return err
 	}
@@ -139,6 +141,7 @@ func (o *options) parse(cmd *cobra.Command) error {
 	o.downTimeout = o.stallTimeout
 	for _, name := range []string{
 		"throttle", "batch-size", "stall-timeout", "tolerance", "max-disk-use", "allow-fewer-racks", "disable-rack-aware",
+		"skip-offline",
 	} {
 		if command.Given(cmd, name) {
 			o.givenFlags += fmt.Sprintf(" --%s=%s", name, cmd.Flags().Lookup(name).Value)
@@ -200,8 +203,12 @@ type run struct {
 	absent map[int32]bool
 	lost   []int32
 	kept   map[int32]bool // the brokers whose own throttle the run has mentioned
-	raises int            // how often the throttle has doubled
-	meter  meter
+	// cancelled has the old replicas of the cancelled moves whose order could not be restored yet.
+	cancelled map[partition][]int32
+	unstopped map[partition]bool // the moves that could not be cancelled
+	offline   []balance.Blocked  // what --skip-offline has left out of the last plan
+	raises    int                // how often the throttle has doubled
+	meter     meter
 }
 
 func (r *run) start(ctx context.Context, execute, cancel bool) error {
@@ -273,7 +280,33 @@ func (r *run) plan(s *survey, goals balance.Goals) *balance.Result {
 			p.Pinned = p.Pinned || factorOnly && t.Factor == 0 || r.pinned[partition{t.Name, p.Index}]
 		}
 	}
-	return balance.Plan(&s.Cluster, o)
+	plan := balance.Plan(&s.Cluster, o)
+	plan.Unrestored = slices.DeleteFunc(plan.Unrestored, func(b balance.Blocked) bool { return b.Cause == balance.Pinned })
+	if r.skipOffline {
+		r.skipLeaderless(s, plan)
+	}
+	return plan
+}
+
+// skipLeaderless keeps the partitions without a leader from blocking a plan.
+func (r *run) skipLeaderless(s *survey, plan *balance.Result) {
+	r.offline = nil
+	plan.Blocked = slices.DeleteFunc(plan.Blocked, func(b balance.Blocked) bool {
+		if b.Cause == balance.Leaderless {
+			r.offline = append(r.offline, b)
+		}
+		return b.Cause == balance.Leaderless
+	})
+	clear(s.skipped)
+	for _, t := range s.Topics {
+		for _, p := range t.Partitions {
+			for _, replica := range p.Replicas {
+				if p.Leader == balance.NoLeader && !p.Pinned {
+					s.skipped[replica.Broker]++
+				}
+			}
+		}
+	}
 }
 
 // say prints a line of the result.

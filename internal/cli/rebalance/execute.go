@@ -150,7 +150,7 @@ func (r *run) planAgain(ctx context.Context, goals balance.Goals) (*survey, *bal
 
 // obstacle names what to wait for, if anything, and returns the error if waiting should not help.
 func (r *run) obstacle(s *survey, plan *balance.Result, down []int32) (what string, fatal error) {
-	occupied := slices.DeleteFunc(slices.Clone(r.Remove), func(id int32) bool { return s.replicas[id] == 0 })
+	occupied := slices.DeleteFunc(slices.Clone(r.Remove), func(id int32) bool { return s.replicas[id] == s.skipped[id] })
 	switch {
 	case len(plan.Moves) > 0: // what can move goes first
 	case len(plan.Blocked) > 0:
@@ -247,7 +247,28 @@ func (r *run) abort(ctx context.Context, cause error) error {
 	if err := r.cleanUp(context.WithoutCancel(ctx)); err != nil {
 		return fmt.Errorf("%w\nMoves and throttles may remain (%w). Repeat the command to resume, or use --cancel", cause, err)
 	}
-	return fmt.Errorf("%w\nThe finished moves stay, and the throttles are as before. Repeat the command to go on", cause)
+	return fmt.Errorf("%w\n%s. Repeat the command to go on", cause, r.leftovers())
+}
+
+// leftovers says what cleanUp has left of the run.
+func (r *run) leftovers() string {
+	text := "The finished moves stay"
+	if len(r.unstopped) > 0 {
+		text += fmt.Sprintf(", %s could not be cancelled", count(len(r.unstopped), "move"))
+	}
+	if down := r.unrestoredBrokers(); len(down) > 0 {
+		return fmt.Sprintf("%s, and the run's settings remain on %s", text, brokerNames(down))
+	}
+	return text + ", and the throttles are as before"
+}
+
+// unrestoredBrokers returns the brokers that still have a throttle or a cordon of the run.
+func (r *run) unrestoredBrokers() (ids []int32) {
+	for _, s := range r.journal.Settings {
+		ids = append(ids, s.Broker)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // cancel is --cancel.
@@ -266,7 +287,7 @@ func (r *run) cancel(ctx context.Context, found storedJournal) error {
 	if len(r.journal.Settings) > 0 {
 		return errors.New("the rebalance is cancelled, but not all throttles are restored")
 	}
-	r.say("The rebalance is cancelled. The finished moves stay, and the throttles are as before.")
+	r.say("The rebalance is cancelled. %s.", r.leftovers())
 	return nil
 }
 
@@ -282,16 +303,16 @@ func (r *run) cleanUp(ctx context.Context) error {
 	if err := r.restoreLists(ctx); err != nil {
 		return err
 	}
+	liftsCordon := slices.ContainsFunc(r.journal.Settings, func(s savedSetting) bool { return s.Key == cordonKey && r.up(s.Broker) })
 	if err := r.restoreBrokers(ctx); err != nil {
 		return err
 	}
-	var down []int32
-	for _, s := range r.journal.Settings {
-		down = append(down, s.Broker)
+	if err := r.restoreOrders(ctx, liftsCordon); err != nil {
+		return err
 	}
-	if slices.Sort(down); len(down) > 0 {
+	if down := r.unrestoredBrokers(); len(down) > 0 {
 		r.warn("The settings of %s cannot be restored while down. Run `ottla rebalance --cancel` after the restart.",
-			brokerNames(slices.Compact(down)))
+			brokerNames(down))
 	}
 	return r.release(ctx)
 }
@@ -313,6 +334,9 @@ func (r *run) printResult(s *survey, last *balance.Result) error {
 		switch b := s.broker(id); {
 		case b == nil:
 			r.say("Broker %d holds no replicas.", id)
+		case s.skipped[id] > 0:
+			r.say("Broker %d still holds %s without a leader. Keep its disks until those are recovered or deleted.",
+				id, count(s.skipped[id], "partition"))
 		case cordoned(b):
 			r.say("Broker %d holds no replicas, and stays cordoned. Shut it down, then: ottla cluster unregister --id %d",
 				id, id)

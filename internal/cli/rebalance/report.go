@@ -195,6 +195,13 @@ func (r *run) printNotes(s *survey, plan *balance.Result) {
 			}
 		}
 	}
+	if len(r.offline) > 0 {
+		r.say("The plan skips %s without a leader (%s).", count(len(r.offline), "partition"), namesOf(r.offline))
+	}
+	if lost := plan.Unrestored; len(lost) > 0 {
+		r.say("The plan cannot replace the replica in a failed directory of %s (%s): %s.",
+			count(len(lost), "partition"), namesOf(lost), lost[0].Cause)
+	}
 	if s.lagging > 0 {
 		r.say("A replica is out of sync in %s, which the plan does not even out.", count(s.lagging, "partition"))
 	}
@@ -203,6 +210,10 @@ func (r *run) printNotes(s *survey, plan *balance.Result) {
 			"ottla.balancer.enable=false cancels it.",
 			count(s.moving, "partition"))
 	}
+}
+
+func namesOf(list []balance.Blocked) string {
+	return some(list, func(b balance.Blocked) string { return partition{b.Topic, b.Partition}.String() })
 }
 
 // blockedError has a line for each cause, with what would remove it.
@@ -214,8 +225,7 @@ func (r *run) blockedError(s *survey, blocked []balance.Blocked) error {
 	var errs []error
 	for cause := balance.TooFewBrokers; cause <= balance.Unlistable; cause++ {
 		if list := byCause[cause]; len(list) > 0 {
-			names := some(list, func(b balance.Blocked) string { return partition{b.Topic, b.Partition}.String() })
-			errs = append(errs, fmt.Errorf("cannot change %s (%s): %s%s", count(len(list), "partition"), names, cause,
+			errs = append(errs, fmt.Errorf("cannot change %s (%s): %s%s", count(len(list), "partition"), namesOf(list), cause,
 				r.remedy(s, list)))
 		}
 	}
@@ -249,7 +259,7 @@ func (r *run) remedy(s *survey, list []balance.Blocked) string {
 		t := s.Topics[slices.IndexFunc(s.Topics, func(t balance.Topic) bool { return t.Name == list[0].Topic })]
 		return fmt.Sprintf(", which is %d; lower that first", t.MinISR)
 	case balance.Leaderless:
-		return "; start a broker that has its data, or see `ottla explain partition`"
+		return "; start a broker that has its data, see `ottla explain partition`, or use --skip-offline"
 	case balance.Unlistable:
 		return "; add that broker to --remove-brokers, or delete its " + cordonKey
 	case balance.Pinned:

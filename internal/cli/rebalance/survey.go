@@ -32,7 +32,10 @@ type survey struct {
 	// the others that have a replica out of sync on a live broker.
 	moving, lagging int
 	replicas        map[int32]int // by broker, with those that are being added or removed
-	outOfSync       map[int32]int // by live broker, without those that are being added
+	lost            map[int32]int // by live broker: the replicas in its failed directories
+	// skipped counts, by broker, the replicas of the partitions that --skip-offline leaves out.
+	skipped   map[int32]int
+	outOfSync map[int32]int // by live broker, without those that are being added
 }
 
 func (s *survey) broker(id int32) *balance.Broker {
@@ -211,6 +214,7 @@ func (r *run) surveyOnce(ctx context.Context) (*survey, error) {
 	maps.Copy(running, later)
 	s := &survey{
 		topicIDs: map[string][16]byte{}, rights: map[string]int32{}, replicas: map[int32]int{}, outOfSync: map[int32]int{},
+		lost: map[int32]int{}, skipped: map[int32]int{},
 	}
 	for _, t := range topics {
 		s.addTopic(t, d, running)
@@ -247,6 +251,9 @@ func (s *survey) addTopic(t kmsg.MetadataResponseTopic, d *disks, running map[pa
 				if id == p.Leader || p.Leader == balance.NoLeader { // a new replica copies the leader's local log
 					p.Size = max(p.Size, l.size)
 				}
+			} else if offline && slices.ContainsFunc(d.dirs[id], func(dir balance.Dir) bool { return dir.Offline }) {
+				replica.Lost = true
+				s.lost[id]++
 			}
 			if replica.OutOfSync && !offline && !slices.Contains(moving.adding, id) {
 				s.outOfSync[id]++

@@ -46,8 +46,19 @@ func (s batchState) relocating(f *flight, broker int32) bool {
 	return ok && s.dirs[broker][future.dir].Path == f.Dirs[broker]
 }
 
-// left returns whether f still runs, the bytes that it has yet to copy, and the size of its source.
-func (s batchState) left(f *flight) (runs bool, bytes, source int64) {
+// transfer is the copy of one log: to another broker, or with future to another directory.
+type transfer struct {
+	partition
+	broker int32
+	future bool
+}
+
+// sizes are those of the two logs of a transfer.
+type sizes struct{ source, copy int64 }
+
+// transfers returns whether f still runs, and adds its copies to all.
+func (s batchState) transfers(f *flight, all map[transfer]sizes) (runs bool) {
+	var source int64
 	for _, id := range f.From {
 		l, _ := s.log(f.partition, id, false)
 		source = max(source, l.size)
@@ -55,43 +66,59 @@ func (s batchState) left(f *flight) (runs bool, bytes, source int64) {
 	if runs = f.ours(s.running); runs {
 		for _, id := range f.added() {
 			l, _ := s.log(f.partition, id, false)
-			bytes += max(0, source-l.size)
+			all[transfer{f.partition, id, false}] = sizes{source, l.size}
 		}
 	}
 	for _, id := range f.relocated() {
 		if s.relocating(f, id) {
 			future, _ := s.log(f.partition, id, true)
-			runs, bytes = true, bytes+max(0, source-future.size)
+			runs, all[transfer{f.partition, id, true}] = true, sizes{source, future.size}
 		}
 	}
-	return runs, bytes, source
+	return runs
 }
 
 // watch follows the progress of a batch in windows of an eighth of --stall-timeout. The lowest backlog
 // of a window is compared with that of the one before, because Kafka's throttle copies in bursts.
 type watch struct {
 	window, progressed time.Time // when the window began, and when the last one with progress ended
-	lowest, previous   int64
-	moves              int   // that ran when the window began
-	sources            int64 // the size of the moving logs
-	written            bool  // that size has changed since progressed
-	told               bool
-	downSince          map[int32]time.Time
+	last               map[transfer]sizes
+	// backlog is what the sources have grown minus what the copies have. The difference of the sizes
+	// would not do: compaction and retention shrink each log at times of their own.
+	backlog          int64
+	lowest, previous int64
+	moves            int  // that ran when the window began
+	written          bool // a source has grown since progressed
+	told             bool
+	downSince        map[int32]time.Time
+}
+
+// observe takes the present sizes, and returns an estimate of the bytes that are left to copy.
+func (w *watch) observe(now map[transfer]sizes) (left int64) {
+	for t, is := range now {
+		left += max(0, is.source-is.copy)
+		if was, ok := w.last[t]; ok {
+			written := max(0, is.source-was.source)
+			w.backlog, w.written = w.backlog+written-max(0, is.copy-was.copy), w.written || written > 0
+		}
+	}
+	w.last = now
+	return left
 }
 
 // restart begins a window that is compared with the present.
-func (w *watch) restart(left int64, moves int) {
-	w.window, w.lowest, w.previous, w.moves = time.Now(), left, left, moves
+func (w *watch) restart(moves int) {
+	w.window, w.lowest, w.previous, w.moves = time.Now(), w.backlog, w.backlog, moves
 }
 
-// stalled takes one observation, and says whether it ends a window without progress.
-func (w *watch) stalled(left, sources int64, moves int, window time.Duration) bool {
-	w.written, w.sources, w.lowest = w.written || sources != w.sources, sources, min(w.lowest, left)
+// stalled says whether the last observation ends a window without progress.
+func (w *watch) stalled(moves int, window time.Duration) bool {
+	w.lowest = min(w.lowest, w.backlog)
 	if time.Since(w.window) < window {
 		return false
 	}
 	lowest, progress := w.lowest, w.lowest < w.previous || moves < w.moves
-	w.restart(left, moves)
+	w.restart(moves)
 	if w.previous = lowest; progress {
 		w.progressed, w.written = time.Now(), false
 	}
@@ -113,14 +140,9 @@ func (r *run) await(ctx context.Context) (abandoned map[partition]bool, err erro
 		if err := r.retry(ctx, func() (err error) { state, err = r.poll(ctx, batch); return err }); err != nil {
 			return nil, err
 		}
-		var left, sources int64
-		batch = slices.DeleteFunc(batch, func(f flight) bool {
-			runs, bytes, source := state.left(&f)
-			if runs {
-				left, sources = left+bytes, sources+source
-			}
-			return !runs
-		})
+		transfers := map[transfer]sizes{}
+		batch = slices.DeleteFunc(batch, func(f flight) bool { return !state.transfers(&f, transfers) })
+		left := w.observe(transfers)
 		if len(batch) == 0 {
 			break
 		}
@@ -134,9 +156,9 @@ func (r *run) await(ctx context.Context) (abandoned map[partition]bool, err erro
 		}
 		batch = slices.DeleteFunc(batch, func(f flight) bool { return abandoned[f.partition] })
 		if waiting || w.window.IsZero() {
-			w.restart(left, len(batch))
-			w.progressed, w.sources = time.Now(), sources
-		} else if w.stalled(left, sources, len(batch), r.stallTimeout/8) {
+			w.restart(len(batch))
+			w.progressed, w.written = time.Now(), false
+		} else if w.stalled(len(batch), r.stallTimeout/8) {
 			if err := r.handleStall(ctx, &w, batch, left); err != nil {
 				return nil, err
 			}
@@ -192,7 +214,7 @@ func (r *run) handleStall(ctx context.Context, w *watch, batch []flight, left in
 		if raised {
 			r.warn("The moves do not gain on their producers, so the throttle rises to %s/s.", size(r.throttle))
 			r.raises, w.progressed = r.raises+1, time.Now()
-			w.restart(left, len(batch))
+			w.restart(len(batch))
 		}
 		if raised || err != nil {
 			return err

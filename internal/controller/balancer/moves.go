@@ -154,7 +154,7 @@ func (v *view) stillApplies(planned *plan, m *balance.Move) bool {
 	}
 	m.Leader = p.Leader
 	return slices.EqualFunc(m.From, v.replicas(p, nil), func(then, now balance.Replica) bool {
-		return then.Broker == now.Broker && then.Dir == now.Dir && (then.OutOfSync || !now.OutOfSync)
+		return then.Broker == now.Broker && then.Dir == now.Dir && then.Lost == now.Lost && (then.OutOfSync || !now.OutOfSync)
 	})
 }
 

@@ -91,10 +91,14 @@ func (v *view) partialCopies(broker int32, dirID uuid.UUID) (bytes int64) {
 
 // describeBlocked names no partition, because a condition about the cluster is shown without topic ACLs.
 func (v *view) describeBlocked(cluster *balance.Cluster, result *balance.Result, goals balance.Goals) string {
-	blocked := slices.DeleteFunc(result.Blocked, func(b balance.Blocked) bool { return b.Cause == balance.Pinned })
+	isPinned := func(b balance.Blocked) bool { return b.Cause == balance.Pinned }
+	blocked := slices.DeleteFunc(result.Blocked, isPinned)
 	if len(blocked) > 0 {
 		return fmt.Sprintf("%d partitions with a replica on brokers %v cannot be restored: %s",
 			len(blocked), logattr.List(v.down), blocked[0].Cause)
+	}
+	if lost := slices.DeleteFunc(result.Unrestored, isPinned); len(lost) > 0 {
+		return fmt.Sprintf("%d partitions with a replica in a failed log directory cannot be restored: %s", len(lost), lost[0].Cause)
 	}
 	if goals&balance.GoalSpace == 0 || len(v.ledger.Moves) > 0 || result.Bytes() > 0 {
 		return ""
@@ -163,6 +167,9 @@ func (v *view) replicas(p *image.Partition, move *ledger.Move) []balance.Replica
 		replicas[i] = balance.Replica{
 			Broker: id, Dir: int16(slices.Index(v.dirIDs[id], p.Directories[i])), // UnknownDir is -1
 			OutOfSync: !slices.Contains(p.ISR, id), Leaving: slices.Contains(p.RemovingReplicas, id),
+		}
+		if b, dir := v.img.Cluster.Broker(id), p.Directories[i]; len(v.dirIDs[id]) > 0 && replicas[i].OutOfSync {
+			replicas[i].Lost = dir == uuid.DirLost || !dir.Reserved() && !slices.Contains(b.Directories, dir)
 		}
 		if move == nil {
 			continue
