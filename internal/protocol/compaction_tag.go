@@ -18,21 +18,31 @@ type CompactionNotice struct {
 	// RemovedTo and GapsTo are the offsets below which the leader's log may lack tombstones and
 	// markers, and below which it may lack any record.
 	RemovedTo, GapsTo int64
+	// Damaged is set while the leader's log has damage that awaits its repair.
+	Damaged bool
+	// LogBytes is the size of the leader's log, or 0 if the leader does not say.
+	LogBytes int64
 }
 
-// The field has a byte of flags and the two offsets. Later versions may append to it.
+// The field has a byte of flags, the two offsets and, optionally, the size. Later versions may append
+// to it.
 const (
 	compactionNoticeBytes = 1 + 8 + 8
 	startOverFlag         = 1
+	damagedFlag           = 2
 )
 
 // SetCompactionNotice adds the notice to a partition of a response of version 12 or later.
 func (m *FetchResponsePartitionData) SetCompactionNotice(n CompactionNotice) {
-	b := make([]byte, 1, compactionNoticeBytes)
+	b := make([]byte, 1, compactionNoticeBytes+8)
 	if n.StartOver {
 		b[0] = startOverFlag
 	}
+	if n.Damaged {
+		b[0] |= damagedFlag
+	}
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(n.RemovedTo)), uint64(n.GapsTo))
+	b = binary.BigEndian.AppendUint64(b, uint64(n.LogBytes))
 	m.UnknownTags = append(m.UnknownTags, wire.Tag{Number: compactionTag, Value: b})
 }
 
@@ -41,10 +51,13 @@ func (m *FetchResponsePartitionData) CompactionNotice() (CompactionNotice, bool)
 	for _, tag := range m.UnknownTags {
 		if b := tag.Value; tag.Number == compactionTag && len(b) >= compactionNoticeBytes {
 			n := CompactionNotice{
-				StartOver: b[0]&startOverFlag != 0,
+				StartOver: b[0]&startOverFlag != 0, Damaged: b[0]&damagedFlag != 0,
 				RemovedTo: int64(binary.BigEndian.Uint64(b[1:])), GapsTo: int64(binary.BigEndian.Uint64(b[9:])),
 			}
-			return n, n.RemovedTo >= 0 && n.GapsTo >= 0
+			if len(b) >= compactionNoticeBytes+8 {
+				n.LogBytes = int64(binary.BigEndian.Uint64(b[compactionNoticeBytes:]))
+			}
+			return n, n.RemovedTo >= 0 && n.GapsTo >= 0 && n.LogBytes >= 0
 		}
 	}
 	return CompactionNotice{}, false

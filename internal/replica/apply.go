@@ -181,7 +181,7 @@ func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs 
 		p.goOffline()
 		log = nil
 	}
-	if log != nil {
+	if log != nil && p.Log() != nil {
 		// A future log on disk is a move between log directories that the broker had not finished
 		// when it last stopped. Resume that move.
 		if future := m.logs.Future(p.Name()); future != nil {

@@ -1,10 +1,8 @@
 package replica
 
 import (
-	"fmt"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
@@ -12,8 +10,8 @@ import (
 
 // A follower that has missed a tombstone or a transaction marker, which its leader has removed
 // since, would serve a deleted value or an aborted record once it leads. Such a follower starts over:
-// it sets its log aside and copies the leader's log from the start. compaction_leader.go has the
-// leader's side.
+// it sets its log aside and copies the leader's log from the start (recopy.go).
+// compaction_leader.go has the leader's side.
 
 // The values of Partition.behindSinceMs that are not times.
 const (
@@ -47,8 +45,13 @@ func (p *Partition) checkHistory(log Log, d *protocol.FetchResponsePartitionData
 	if !hasNotice {
 		notice = p.guessNotice(log, d)
 	}
+	if r := p.recopy.Load(); r != nil && notice.Damaged {
+		r.sourceWasDamaged.Store(true)
+	}
+	// A copy inherits the leader's history with its first records, so a log without it is no such copy.
+	missedRemoval := !isEmpty && max(end, log.CompactionHistory().RemovedTo) < notice.RemovedTo
 	switch {
-	case notice.StartOver && hasNotice:
+	case hasNotice && (notice.StartOver || missedRemoval):
 		return "the leader has removed tombstones or transaction markers that this replica has not fetched", nil
 	case notice.StartOver:
 		return "this replica was behind for delete.retention.ms, and the leader has compacted the records that it lacks", nil
@@ -99,81 +102,4 @@ func endOfLastGap(b []byte, next int64) (end int64) {
 		}
 		b, next = rest, batch.NextOffset()
 	}
-}
-
-// StartOver sets a follower's log aside and replaces it by an empty one. It fails with
-// ErrNotFollowing while the replica is in the ISR: a replica that may be elected keeps its log.
-func (p *Partition) StartOver(leaderEpoch int32, reason string) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.deleted || p.isLeader || p.log == nil || p.state.LeaderEpoch != leaderEpoch ||
-		slices.Contains(p.state.ISR, p.m.cfg.NodeID) {
-		return ErrNotFollowing
-	}
-	p.m.startOverMu.Lock()
-	defer p.m.startOverMu.Unlock()
-	if err := p.checkSpaceToStartOver(p.log); err != nil {
-		p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), err.Error())
-		return err
-	}
-	defer p.m.logs.ReportSummaries()
-	if p.future != nil { // the copy in another log directory lacks the same records
-		if err := p.future.TruncateFullyAndStartAt(0); err != nil {
-			return err
-		}
-	}
-	var err error
-	if p.log, err = p.m.logs.StartOver(p.Name(), reason); err != nil {
-		return err
-	}
-	if p.future != nil {
-		p.log.PauseCleaning()
-	}
-	p.startOverReason.Store(nil)
-	p.trackAbsences()
-	p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), reason)
-	return nil
-}
-
-// CheckSpaceToStartOver returns an error if a new copy beside the old log would fill the disk, which
-// would stop the producers of all its partitions.
-func (p *Partition) CheckSpaceToStartOver() error { return p.checkSpaceToStartOver(p.Log()) }
-
-func (p *Partition) checkSpaceToStartOver(log Log) error {
-	if log == nil || p.m.logs.HasSpaceToStartOver(log) {
-		return nil
-	}
-	return fmt.Errorf("the log must be copied again, but its disk lacks the space for a second copy of %s; "+
-		"let the other copies finish, free space, or remove that directory while the broker is down", log.Dir())
-}
-
-// checkRecopy runs after each change of the partition's state. Once a replica that has started over
-// is back in the ISR, it deletes the log that was set aside. The caller holds no lock.
-func (p *Partition) checkRecopy(s State) {
-	inISR := slices.Contains(s.ISR, p.m.cfg.NodeID)
-	if inISR {
-		p.behindSinceMs.Store(notBehind)
-	}
-	log := p.Log()
-	if log == nil || !p.m.logs.HasSetAside(p.ID, p.Index) {
-		if inISR { // it may have waited for space, until a new leader let it continue
-			p.m.cfg.Conditions.Clear(condition.RecopyingReplica, p.subject())
-		}
-		return
-	}
-	// A replica can be in the ISR although its copy is unfinished: after an unclean election, or in a
-	// state that reaches this broker late.
-	if end := log.EndOffset(); !inISR || end == 0 || end < log.CompactionHistory().GapsTo {
-		p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), "the new copy has not caught up yet")
-		return
-	}
-	if log.Flush() == nil { // on an error, the log takes its directory offline
-		p.endRecopy("a new copy has replaced it and is in the ISR")
-	}
-}
-
-// endRecopy deletes the log that StartOver has set aside, if there is one.
-func (p *Partition) endRecopy(reason string) {
-	p.m.logs.DeleteSetAside(p.Name(), p.ID, reason)
-	p.m.cfg.Conditions.Clear(condition.RecopyingReplica, p.subject())
 }

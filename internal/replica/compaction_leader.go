@@ -87,10 +87,24 @@ func (p *Partition) needsCompactionNotice(log Log, f *Fetch, part *FetchPart) bo
 	return f.Version >= firstTaggedFetchVersion && cfg.Tier == nil && (cfg.Compact || log.CompactionHistory().GapsTo > 0)
 }
 
+// noteFetchOfCompactedRange tells the log's tracker of a fetch for which needsCompactionNotice is true.
+// The caller holds mu for reading.
+func (p *Partition) noteFetchOfCompactedRange(log Log, f *Fetch, part *FetchPart) {
+	p.followersMu.Lock()
+	known := p.follower(f.ReplicaID)
+	restarted := known != nil && known.brokerEpoch != f.ReplicaEpoch
+	p.followersMu.Unlock()
+	if restarted { // it may have gone back to its old log, or a power cut may have left gaps in its copy
+		log.Absences().ForgetCopy(f.ReplicaID)
+	}
+	log.Absences().OnFetch(f.ReplicaID, part.Offset, part.Offset == part.LogStart, p.m.env.Monotonic())
+}
+
 // compactionNotice returns the notice for a follower whose records have just been read.
 func compactionNotice(log Log, follower int32, offset int64) *protocol.CompactionNotice {
 	h := log.CompactionHistory()
 	return &protocol.CompactionNotice{
 		StartOver: !log.Absences().MayContinue(follower, offset, h.RemovedTo), RemovedTo: h.RemovedTo, GapsTo: h.GapsTo,
+		Damaged: log.IsDamaged(), LogBytes: log.Size(),
 	}
 }

@@ -80,15 +80,22 @@ func (p *Partition) follower(id int32) *follower {
 	return nil
 }
 
+// StartOverRequest says why a follower must copy its log again.
+type StartOverRequest struct {
+	LeaderEpoch int32 // the request lapses with this epoch, because it rests on that leader's log
+	Reason      string
+	// DamagedOffset is an offset in the damaged range of the follower's log, or noDamage.
+	DamagedOffset int64
+}
+
+const noDamage = -1
+
 // RequestStartOver makes this follower ask its leader for permission to set its log aside and copy it
-// again. The leader gives that once it has removed the follower from the ISR. An empty reason withdraws
-// the request.
-func (p *Partition) RequestStartOver(reason string) {
-	if reason == "" {
-		p.startOverReason.Store(nil)
+// again. The leader gives that once it has removed the follower from the ISR. nil withdraws the request.
+func (p *Partition) RequestStartOver(request *StartOverRequest) {
+	if p.startOverRequest.Store(request); request == nil {
 		return
 	}
-	p.startOverReason.Store(&reason)
 	p.m.applyMu.Lock()
 	defer p.m.applyMu.Unlock()
 	if current, _ := p.m.Partition(p.Name()); current == p {
@@ -97,16 +104,22 @@ func (p *Partition) RequestStartOver(reason string) {
 }
 
 // WantsToStartOver reports whether RequestStartOver is in effect.
-func (p *Partition) WantsToStartOver() bool { return p.startOverReason.Load() != nil }
+func (p *Partition) WantsToStartOver() bool { return p.startOverRequest.Load() != nil }
 
-// grantedStartOver returns the reason given to RequestStartOver if the response grants the request.
-func (p *Partition) grantedStartOver(d *protocol.FetchResponsePartitionData) string {
-	if reason := p.startOverReason.Load(); reason != nil {
-		if notice, ok := d.CompactionNotice(); ok && notice.StartOver {
-			return *reason
-		}
+// grantedStartOver returns the argument of RequestStartOver if the response grants that request.
+func (p *Partition) grantedStartOver(leaderEpoch int32, d *protocol.FetchResponsePartitionData) *StartOverRequest {
+	request := p.startOverRequest.Load()
+	if request == nil {
+		return nil
 	}
-	return ""
+	if request.LeaderEpoch != leaderEpoch {
+		p.startOverRequest.CompareAndSwap(request, nil)
+		return nil
+	}
+	if notice, ok := d.CompactionNotice(); ok && notice.StartOver {
+		return request
+	}
+	return nil
 }
 
 // rejoinDelay is how long a follower that may start over is kept out of the ISR. A delayed copy of an

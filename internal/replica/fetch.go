@@ -363,6 +363,9 @@ func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first
 		p.mu.RUnlock()
 		return err
 	}
+	if f.ReplicaID == AnyReplicaReader {
+		log = p.logForRepair(part.Offset)
+	}
 	if id := p.preferredReadReplica(f, part); id != NoLeader {
 		r.HighWatermark, r.LogStartOffset, r.LastStableOffset = log.HighWatermark(), log.StartOffset(), log.LastStableOffset()
 		r.PreferredReplica = id
@@ -378,7 +381,7 @@ func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first
 	watermarkMoved := false
 	needsNotice := p.needsCompactionNotice(log, f, part)
 	if needsNotice {
-		log.Absences().OnFetch(f.ReplicaID, part.Offset, part.Offset == part.LogStart, p.m.env.Monotonic())
+		p.noteFetchOfCompactedRange(log, f, part)
 	}
 	err = p.readLog(log, f, part, maxBytes, minOne, r)
 	if needsNotice && r.Records.Len > 0 {
@@ -388,7 +391,7 @@ func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first
 		p.checkResend(log, f.ReplicaID, part.Offset, r.Records)
 	}
 	if err == nil && f.isFollower() && part.WantsToStartOver && p.releaseFollower(f.ReplicaID) {
-		r.Compaction = &protocol.CompactionNotice{StartOver: true}
+		r.Compaction = &protocol.CompactionNotice{StartOver: true, LogBytes: log.Size()}
 	}
 	if err == nil && f.isFollower() && firstRead && r.DivergingEpoch < 0 {
 		watermarkMoved, err = p.updateFollower(f.ReplicaID, f.ReplicaEpoch, part.Offset, part.LogStart, end, part.entry)

@@ -42,6 +42,7 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(log Log) error) error 
 // leader epoch truncates the log to its high watermark. Later calls must not truncate: fetched
 // messages of format 0 or 1 carry no epoch either, and would be discarded again and again.
 func (p *Partition) FetchPosition(leaderEpoch int32) (pos Position, err error) {
+	p.finishRecopy()
 	err = p.asFollower(leaderEpoch, func(log Log) error {
 		firstInEpoch := p.positionedEpoch.Swap(leaderEpoch+1) != leaderEpoch+1
 		if firstInEpoch {
@@ -62,8 +63,8 @@ func (p *Partition) FetchPosition(leaderEpoch int32) (pos Position, err error) {
 // high watermark and log start offset, as far as the local log reaches. If the response shows that
 // the follower has missed a deletion, it starts over with an empty log instead.
 func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protocol.FetchResponsePartitionData) error {
-	if reason := p.grantedStartOver(d); reason != "" {
-		return p.StartOver(leaderEpoch, reason)
+	if request := p.grantedStartOver(leaderEpoch, d); request != nil {
+		return p.startOver(*request, d)
 	}
 	var startOverReason string
 	err := p.asFollower(leaderEpoch, func(log Log) (err error) {
@@ -98,7 +99,7 @@ func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protoco
 		return err
 	})
 	if startOverReason != "" {
-		err = p.StartOver(leaderEpoch, startOverReason)
+		err = p.startOver(StartOverRequest{LeaderEpoch: leaderEpoch, Reason: startOverReason, DamagedOffset: noDamage}, d)
 	}
 	if err == nil {
 		p.wake()

@@ -77,9 +77,10 @@ type Partition struct {
 	tombstonesHeld     atomic.Bool // the TombstonesHeld condition is raised
 	// behindSinceMs is the wall-clock time of this follower's last append before it fell behind the
 	// leader's high watermark, or notBehind or copyingFromEmpty.
-	behindSinceMs   atomic.Int64
-	startOverReason atomic.Pointer[string] // see RequestStartOver
-	lagPlusOne      atomic.Int64           // see FollowerLag
+	behindSinceMs    atomic.Int64
+	startOverRequest atomic.Pointer[StartOverRequest] // see RequestStartOver
+	recopy           atomic.Pointer[recopy]           // set while an old log is set aside; changed under mu
+	lagPlusOne       atomic.Int64                     // see FollowerLag
 
 	// The requests in the purgatory that wait for this partition.
 	fetches  purgatory.WatchList // wait for the log end offset, the high watermark or the last stable offset
@@ -190,8 +191,9 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 	}
 	newEpoch = s.LeaderEpoch > p.state.LeaderEpoch || p.state.PartitionEpoch < 0
 	newPartitionEpoch := s.PartitionEpoch > p.state.PartitionEpoch
-	if p.log != nil && (s.Leader != p.state.Leader || s.LeaderEpoch > p.state.LeaderEpoch+1) {
+	if p.log != nil && newEpoch {
 		p.log.Absences().ForgetCopies()
+		p.interruptRecopy(s)
 	}
 	p.state = s
 	p.trackAbsences()
@@ -203,6 +205,7 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 			// Store the epoch's start offset now, before the epoch has any records, because
 			// followers may already ask where the previous epoch ends (KIP-279).
 			err = p.log.AssignEpochStart(s.LeaderEpoch, p.epochStartOffset)
+			err = errors.Join(err, p.log.TrimCompactionHistory())
 		}
 		p.resetFollowers(newEpoch, newPartitionEpoch)
 		p.advanceHighWatermark()
@@ -279,6 +282,9 @@ func (p *Partition) hasFollower(id int32) bool {
 func (p *Partition) stop() {
 	p.mu.Lock()
 	p.deleted, p.isLeader = true, false
+	if r := p.recopy.Load(); r != nil {
+		_ = r.old.CloseFiles() // it has only been read
+	}
 	p.mu.Unlock()
 	p.wake()
 }

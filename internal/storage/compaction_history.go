@@ -46,6 +46,34 @@ func (l *Log) ExtendCompactionHistory(h CompactionHistory) error {
 	return nil
 }
 
+// TrimCompactionHistory durably lowers the history's offsets to the log end offset. A new leader calls
+// it, because the records that it appends are not the ones that the history describes. The history
+// can reach further if the log is an unfinished copy, or has lost its end in a crash.
+func (l *Log) TrimCompactionHistory() error {
+	if h := l.CompactionHistory(); h.Below(l.EndOffset()) == h {
+		return nil
+	}
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.failure != nil || l.closed {
+		return l.closedError()
+	}
+	return l.failOnError(l.trimHistory())
+}
+
+// trimHistory is TrimCompactionHistory for a caller that holds flushMu and mu.
+func (l *Log) trimHistory() error {
+	old := l.CompactionHistory()
+	h := old.Below(l.published.end)
+	if h == old {
+		return nil
+	}
+	l.history.Store(&h)
+	return checkpoint.WriteCompactionHistory(l.fsys, l.dir, h)
+}
+
 // RestoreCleanedOffset gives a loaded log its entry of cleaner-offset-checkpoint. If the compaction
 // history does not reach that far, Kafka or an older Ottla has compacted the log, and may have
 // removed any tombstone or marker below the offset.

@@ -78,6 +78,9 @@ func (l *Log) ModifiedMs(s *segment.Segment) int64 {
 // SetDamaged suspends or resumes compaction, which would hide missing records among its own gaps.
 func (l *Log) SetDamaged(damaged bool) { l.damaged.Store(damaged) }
 
+// IsDamaged reports whether the log has damage that another replica may still repair.
+func (l *Log) IsDamaged() bool { return l.damaged.Load() }
+
 // ReportDamage asks for a check of the segment that holds offset, and reports whether one will run.
 func (l *Log) ReportDamage(offset int64) bool {
 	v := l.view()

@@ -272,7 +272,7 @@ func (h *sharedHistory) recreate(l *modelLog) {
 
 func (h *sharedHistory) startOver(l *modelLog) {
 	h.remove(l, 0, "start over", func() error {
-		_, err := h.m.StartOver(l.tp, "a test")
+		_, err := h.m.StartOver(l.tp, 0, "a test")
 		return err
 	})
 }

@@ -48,10 +48,13 @@ func (l *Log) runTruncation(truncate func(v view) error) error {
 	}
 	l.truncations++
 	l.copied.Store(-1)
-	start := l.start.Load()
+	start, oldEnd := l.start.Load(), l.published.end
 	err := l.unlinkJournal()
 	if err == nil {
 		err = truncate(l.published)
+	}
+	if err == nil && l.published.end < oldEnd {
+		err = l.trimHistory()
 	}
 	if err == nil {
 		err = l.clearRemovalMarkers()

@@ -50,12 +50,12 @@ type job struct {
 	// indexProblem outlives a new survey, which cannot see the transactions of earlier segments.
 	indexProblem string
 	backoff      time.Duration
-	falseAlarm   bool   // the job only delays further reports
-	confirmed    bool   // the DamagedReplica condition is raised
-	problem      string // the damage that has confirmed the job
-	handedOver   bool   // the controller has been asked to move the leadership
-	startingOver bool   // the replica has asked its leader for a new copy
-	lastObstacle string // already logged
+	minPause     time.Duration // for the next pause only
+	falseAlarm   bool          // the job only delays further reports
+	confirmed    bool          // the DamagedReplica condition is raised
+	problem      string        // the damage that has confirmed the job
+	handedOver   bool          // the controller has been asked to move the leadership
+	lastObstacle string        // already logged
 }
 
 func (j *job) subject() condition.Subject {
@@ -99,7 +99,7 @@ func (j *job) attempt() {
 		j.m.remove(j)
 	case !j.m.repairs:
 		j.fail(fmt.Errorf("%s; ottla.log.repair.enable is false", j.problem))
-	case j.startingOver:
+	case j.partition.WantsToStartOver():
 		j.fail(errors.New("the replica must leave the ISR to be copied again; " +
 			"that needs an Ottla leader and more replicas in the ISR than min.insync.replicas"))
 	default:
@@ -266,25 +266,29 @@ func (j *job) fillNext(r *scrub.Rebuild, holes []scrub.Hole, total int) {
 	})
 }
 
-// copyWholeLog makes the replica copy its leader's log again. It first reads that log once, because the
-// leader may in turn need this replica to repair damage of its own.
+// copyWholeLog makes the replica copy its leader's log again, if that log has every record that this
+// replica can still read.
 func (j *job) copyWholeLog(h *scrub.Hole) {
-	leader, _ := j.partition.Leadership()
+	leader, epoch := j.partition.Leadership()
 	if leader == j.m.Config.NodeID || leader == replica.NoLeader {
 		j.fail(fmt.Errorf("%v; the log must be copied again, but no other replica leads it", h))
 		return
 	}
-	if err := j.partition.CheckSpaceToStartOver(); err != nil {
-		j.fail(fmt.Errorf("%v; %w", h, err))
-		return
-	}
-	j.m.verifyReplica(j.partition, leader, j.log.StartOffset(), func(valid bool) {
-		if !valid {
-			j.fail(fmt.Errorf("%v; the log must be copied again, but the leader's is not readable throughout", h))
+	began := j.m.Env.Monotonic()
+	j.compareWith(leader, func(leaderBytes int64, err error) {
+		if err == nil {
+			err = j.partition.CheckSpaceToStartOver(leaderBytes)
+		}
+		if err != nil {
+			j.minPause = pauseFactor * (j.m.Env.Monotonic() - began) // the comparison reads both logs
+			j.fail(fmt.Errorf("%v; the log must be copied again, but %w", h, err))
 			return
 		}
-		j.partition.RequestStartOver("it is damaged in a range that the other replicas have compacted differently")
-		j.startingOver, j.backoff = true, startOverWait/2
+		j.partition.RequestStartOver(&replica.StartOverRequest{
+			LeaderEpoch: epoch, DamagedOffset: h.From,
+			Reason: "it is damaged in a range that the other replicas have compacted differently",
+		})
+		j.backoff = startOverWait / 2
 		j.backOff()
 	})
 }
@@ -309,5 +313,7 @@ func (j *job) fail(err error) {
 
 func (j *job) backOff() {
 	j.backoff = min(max(2*j.backoff, minBackoff), maxBackoff)
-	j.m.retry(j, j.backoff)
+	pause := max(j.backoff, min(j.minPause, maxReportAge))
+	j.minPause = 0
+	j.m.retry(j, pause)
 }

@@ -154,7 +154,7 @@ func (m *Manager) remove(j *job) {
 	m.mu.Unlock()
 	if healthy {
 		j.log.SetDamaged(false)
-		j.partition.RequestStartOver("")
+		j.partition.RequestStartOver(nil)
 		m.Conditions.Clear(condition.DamagedReplica, j.subject())
 		m.CancelHandOver(j.partition.ID, j.partition.Index)
 	}

@@ -155,22 +155,3 @@ func (d *download) isAnswer(data *protocol.FetchResponsePartitionData) bool {
 	return (data.ErrorCode == kerr.None || data.ErrorCode == kerr.OffsetOutOfRange.Code) &&
 		!slices.Contains(d.job.partition.State().ISR, d.peers[0])
 }
-
-// verifyReplica reads another replica from offset up to its high watermark, and tells done whether
-// every batch is valid.
-func (m *Manager) verifyReplica(p *replica.Partition, broker int32, offset int64, done func(valid bool)) {
-	m.fetch(p, broker, offset, func(data *protocol.FetchResponsePartitionData) {
-		if data == nil || data.ErrorCode != kerr.None {
-			done(false)
-			return
-		}
-		switch _, next := replica.ValidPrefix(data.Records, data.HighWatermark); {
-		case max(offset, next) >= data.HighWatermark:
-			done(true)
-		case next <= offset:
-			done(false)
-		default:
-			m.verifyReplica(p, broker, next, done)
-		}
-	})
-}

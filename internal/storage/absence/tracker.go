@@ -110,8 +110,15 @@ func (t *Tracker) MayContinue(id int32, offset, removedTo int64) bool {
 	return offset >= removedTo
 }
 
-// ForgetCopies is called when another broker may have led the partition. A follower may have fetched
-// from that broker, so its copy is no longer known to be continuous.
+// ForgetCopy is called when a follower has restarted. Its log may no longer be the continuous copy.
+func (t *Tracker) ForgetCopy(id int32) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.copies = slices.DeleteFunc(t.copies, func(c continuousCopy) bool { return c.id == id })
+}
+
+// ForgetCopies is called in each new leader epoch. A follower may have fetched from another broker, or
+// have gone back to its old log, so its copy is no longer known to be continuous.
 func (t *Tracker) ForgetCopies() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 )
 
 // CompactionHistory says what compaction may have removed from a log, here or on the replicas that
-// the log was copied from. Its offsets only grow. The zero value describes a complete log.
+// the log was copied from. Only a truncation lowers its offsets. The zero value describes a complete log.
 type CompactionHistory struct {
 	// RemovedTo is the offset after the highest tombstone or transaction marker that may be gone.
 	RemovedTo int64
@@ -29,6 +29,11 @@ func (h CompactionHistory) Merge(other CompactionHistory) CompactionHistory {
 		GapsTo:    max(h.GapsTo, other.GapsTo, other.RemovedTo),
 		CleanedTo: max(h.CleanedTo, other.CleanedTo),
 	}
+}
+
+// Below returns the history of the records below end.
+func (h CompactionHistory) Below(end int64) CompactionHistory {
+	return CompactionHistory{RemovedTo: min(h.RemovedTo, end), GapsTo: min(h.GapsTo, end), CleanedTo: min(h.CleanedTo, end)}
 }
 
 // ReadCompactionHistory reads the file in a partition's directory. It has the format of a

@@ -142,7 +142,7 @@ func (e *eventLog) write(kind eventKind, attrs []any) {
 	case logDeleted:
 		logger.Info("Deleted log", attrs...)
 	case logSetAside:
-		logger.Warn("Set a log aside to copy its partition again; it is deleted once the replica is back in the ISR", attrs...)
+		logger.Warn("Set a log aside to copy its partition again; it is deleted once the new copy is whole", attrs...)
 	case strayRenamed:
 		logger.Warn("Set aside a stray log; remove its *-stray directory to free the space", attrs...)
 	case moveStarted:

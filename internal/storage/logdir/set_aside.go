@@ -28,25 +28,29 @@ type setAsideKey struct {
 }
 
 type setAsideLog struct {
-	path  string
-	bytes int64
+	path string
+	dir  *directory
+	// copyBytes is the expected size of the new copy. It is 0 for a log that was found at the start.
+	copyBytes int64
+	// log is the log at path, closed until OpenSetAside. It is nil for one that was found at the start.
+	log *storage.Log
 }
 
-// HasSpaceToStartOver reports whether a new copy of a log would leave the disk's reserve free, beside
-// the directory's unfinished copies. The size of each old log stands for that of its copy.
-func (m *Manager) HasSpaceToStartOver(l *storage.Log) bool {
+// HasSpaceToStartOver reports whether a new copy of a log, of the given size, would leave the disk's
+// reserve free once the directory's other copies have finished too.
+func (m *Manager) HasSpaceToStartOver(l *storage.Log, copyBytes int64) bool {
 	if m.HasSetAside(l.TopicID(), l.TopicPartition().Partition) {
 		return true // the copy replaces an unfinished one
 	}
-	dir, needed := filepath.Dir(l.Dir()), l.Size()
+	dir := filepath.Dir(l.Dir())
 	m.mu.Lock()
 	for _, other := range m.setAside {
 		if filepath.Dir(other.path) == dir {
-			needed += other.bytes
+			copyBytes += other.copyBytes
 		}
 	}
 	m.mu.Unlock()
-	return m.opts.Space.Volume(dir).HasRoomFor(needed)
+	return m.opts.Space.Volume(dir).HasRoomFor(copyBytes)
 }
 
 // IsSetAside reports whether a *-stray directory is a log that StartOver has set aside.
@@ -64,8 +68,8 @@ func (m *Manager) IsSetAside(name string) bool {
 // StartOver replaces a partition's log by an empty one in the same log directory, and returns the
 // new log. It sets the old log aside until DeleteSetAside. If a log is already set aside, that one
 // stays, and the unfinished copy is deleted instead. The caller must ensure that the log is not in
-// use. After an error, the partition has no log.
-func (m *Manager) StartOver(tp storage.TopicPartition, reason string) (*storage.Log, error) {
+// use. copyBytes is the expected size of the new copy. After an error, the partition has no log.
+func (m *Manager) StartOver(tp storage.TopicPartition, copyBytes int64, reason string) (*storage.Log, error) {
 	m.changesMu.Lock()
 	defer m.changesMu.Unlock()
 	e := m.unregister(tp, currentLog)
@@ -74,7 +78,7 @@ func (m *Manager) StartOver(tp storage.TopicPartition, reason string) (*storage.
 	}
 	topicID, cfg := e.log.TopicID(), *e.log.Config()
 	var l *storage.Log
-	err := m.moveAside(e, reason)
+	err := m.moveAside(e, copyBytes, reason)
 	if err == nil {
 		l, err = m.create(e.dir, tp.String(), tp, topicID, cfg)
 	}
@@ -88,22 +92,38 @@ func (m *Manager) StartOver(tp storage.TopicPartition, reason string) (*storage.
 	return l, nil
 }
 
-func (m *Manager) moveAside(e *entry, reason string) error {
+func (m *Manager) moveAside(e *entry, copyBytes int64, reason string) error {
 	tp, topicID := e.log.TopicPartition(), e.log.TopicID()
 	if m.HasSetAside(topicID, tp.Partition) {
-		path := filepath.Join(e.dir.Path, layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), layout.DeleteDirSuffix))
-		m.events.log(logDeleted, tp, reason, "dir", e.dir.Path, "bytes", e.log.Size())
-		defer m.removeLater(path) // on a full disk that is at once, so it must follow the rename
-		return e.log.MoveTo(path)
+		return m.retire(e, layout.DeleteDirSuffix, reason)
 	}
 	path := filepath.Join(e.dir.Path, layout.SetAsideDir(tp, topicID))
+	if err := e.log.Close(); err != nil {
+		return err
+	}
 	if err := e.log.MoveTo(path); err != nil {
 		return err
 	}
 	m.events.log(logSetAside, tp, reason, "dir", path)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.setAside[setAsideKey{topicID, tp.Partition}] = setAsideLog{path, e.log.Size()}
+	m.setAside[setAsideKey{topicID, tp.Partition}] = setAsideLog{path: path, dir: e.dir, copyBytes: copyBytes, log: e.log}
+	return nil
+}
+
+// retire renames the directory of an unregistered log with the suffix of a deleted or a stray log.
+func (m *Manager) retire(e *entry, suffix, reason string) error {
+	tp := e.log.TopicPartition()
+	path := filepath.Join(e.dir.Path, layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), suffix))
+	if err := e.log.MoveTo(path); err != nil {
+		return err
+	}
+	if suffix == layout.StrayDirSuffix {
+		m.events.log(strayRenamed, tp, reason, "dir", path)
+		return nil
+	}
+	m.events.log(logDeleted, tp, reason, "dir", e.dir.Path, "bytes", e.log.Size())
+	m.removeLater(path)
 	return nil
 }
 
@@ -116,21 +136,48 @@ func (m *Manager) HasSetAside(topicID uuid.UUID, partition int32) bool {
 
 // DeleteSetAside deletes the log that StartOver has set aside, if there is one.
 func (m *Manager) DeleteSetAside(tp storage.TopicPartition, topicID uuid.UUID, reason string) {
+	if path := m.releaseSetAside(tp, topicID, layout.DeleteDirSuffix); path != "" {
+		m.events.log(logDeleted, tp, reason, "dir", path)
+		m.removeLater(path)
+	}
+}
+
+// KeepSetAside turns the log that StartOver has set aside into a stray log, which is never deleted.
+func (m *Manager) KeepSetAside(tp storage.TopicPartition, topicID uuid.UUID, reason string) {
+	if path := m.releaseSetAside(tp, topicID, layout.StrayDirSuffix); path != "" {
+		m.events.log(strayRenamed, tp, reason, "dir", path)
+	}
+}
+
+// releaseSetAside forgets a log that is set aside, and durably renames it with the given suffix. It
+// returns the new path, or "" if there is no such log or its directory has failed.
+func (m *Manager) releaseSetAside(tp storage.TopicPartition, topicID uuid.UUID, suffix string) string {
+	old := m.takeSetAside(tp, topicID)
+	if old.path == "" {
+		return ""
+	}
+	if old.log != nil {
+		_ = old.log.CloseFiles() // it has only been read
+	}
+	name := layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), suffix)
+	if suffix == layout.StrayDirSuffix {
+		name = layout.SetAsideDir(tp, uuid.Draw(m.env.Rand().Read)) // shortens a long name
+	}
+	path := filepath.Join(old.dir.Path, name)
+	if err := errors.Join(m.fsys.Rename(old.path, path), m.fsys.SyncDir(old.dir.Path)); err != nil {
+		m.fail(old.dir, err)
+		return ""
+	}
+	return path
+}
+
+func (m *Manager) takeSetAside(tp storage.TopicPartition, topicID uuid.UUID) setAsideLog {
 	key := setAsideKey{topicID, tp.Partition}
 	m.mu.Lock()
-	path := m.setAside[key].path
+	defer m.mu.Unlock()
+	old := m.setAside[key]
 	delete(m.setAside, key)
-	m.mu.Unlock()
-	if path == "" {
-		return
-	}
-	deleted := filepath.Join(filepath.Dir(path), layout.MarkedDir(tp, uuid.Draw(m.env.Rand().Read), layout.DeleteDirSuffix))
-	if err := m.fsys.Rename(path, deleted); err != nil {
-		m.env.Logger().Warn("Cannot delete a log that was set aside; remove it to free its space", "dir", path, "error", err)
-		return
-	}
-	m.events.log(logDeleted, tp, reason, "dir", path)
-	m.removeLater(deleted)
+	return old
 }
 
 // warnOfOrphanedSetAside warns of the logs that were set aside for a partition which no longer has a
@@ -159,15 +206,9 @@ func (m *Manager) loadSetAside(path string) bool {
 	if !found || errors.Join(err, parseErr) != nil {
 		return false
 	}
-	l := setAsideLog{path: path}
-	files, _ := m.fsys.ReadDir(path) // the size is only an estimate
-	for _, f := range files {
-		if info, err := m.fsys.Stat(filepath.Join(path, f.Name())); err == nil && strings.HasSuffix(f.Name(), layout.LogSuffix) {
-			l.bytes += info.Size()
-		}
-	}
+	d := m.dirs[slices.IndexFunc(m.dirs, func(d *directory) bool { return filepath.Clean(d.Path) == filepath.Dir(path) })]
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.setAside[setAsideKey{topicID, int32(partition)}] = l
+	m.setAside[setAsideKey{topicID, int32(partition)}] = setAsideLog{path: path, dir: d}
 	return true
 }

@@ -42,6 +42,9 @@ func (r *Report) IsClean() bool { return len(r.Holes) == 0 && r.IndexProblem == 
 // Survey checks one segment in steps.
 type Survey struct {
 	Report
+	// OnBatch, if set, gets each good batch. The bytes are valid only during the call.
+	OnBatch func(record.Batch)
+
 	file     window
 	indexes  indexCheck
 	position int64
@@ -102,6 +105,9 @@ func (s *Survey) checkBatch() error {
 	if !hasLogsEpoch(s.Log, b) {
 		s.addSuspicion(Hole{From: b.BaseOffset(), To: b.NextOffset(), Start: s.position, End: end,
 			Problem: "a batch has a wrong leader epoch"})
+	}
+	if s.OnBatch != nil {
+		s.OnBatch(b)
 	}
 	s.indexes.checkBatch(b, s.position)
 	s.position, s.next = end, b.NextOffset()

@@ -1,0 +1,208 @@
+package replica
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// A follower that has missed a deletion, or is damaged in a compacted range, sets its old log aside and
+// copies the leader's log from the start. Until the copy is whole, the old log is what the replica
+// really has:
+//
+//   - Repairs of other replicas read it.
+//   - A copy lasts for one leader epoch and one process. After that the old log returns, to stand in
+//     the election or to be checked against the next leader. An unfinished copy thus never hides it.
+
+// recopy is the state of a partition whose old log is set aside.
+type recopy struct {
+	old Log
+	// leaderEpoch is the epoch in which the copy began, or noLeaderEpoch if an earlier process began it.
+	leaderEpoch   int32
+	damagedOffset int64 // in the old log, or noDamage
+	// sourceWasDamaged is set if the leader had unrepaired damage during the copy.
+	sourceWasDamaged atomic.Bool
+}
+
+// startOver sets a follower's log aside and replaces it by an empty one. d is the leader's response
+// that calls for it. It fails with ErrNotFollowing while the replica is in the ISR.
+func (p *Partition) startOver(request StartOverRequest, d *protocol.FetchResponsePartitionData) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.deleted || p.isLeader || p.log == nil || p.state.LeaderEpoch != request.LeaderEpoch ||
+		slices.Contains(p.state.ISR, p.m.cfg.NodeID) {
+		return ErrNotFollowing
+	}
+	p.m.startOverMu.Lock()
+	defer p.m.startOverMu.Unlock()
+	notice, _ := d.CompactionNotice()
+	copyBytes := cmp.Or(notice.LogBytes, p.log.Size()) // a Kafka leader does not say
+	if err := p.checkSpaceToStartOver(p.log, copyBytes); err != nil {
+		err = fmt.Errorf("the log must be copied again, but %w", err)
+		p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), err.Error())
+		return err
+	}
+	defer p.m.logs.ReportSummaries()
+	if p.future != nil { // the copy in another log directory lacks the same records
+		if err := p.future.TruncateFullyAndStartAt(0); err != nil {
+			return err
+		}
+	}
+	var err error
+	if p.log, err = p.m.logs.StartOver(p.Name(), copyBytes, request.Reason); err != nil {
+		return err
+	}
+	if p.future != nil {
+		p.log.PauseCleaning()
+	}
+	p.startOverRequest.Store(nil)
+	p.trackAbsences()
+	p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), request.Reason)
+	if p.recopy.Load() == nil {
+		p.openOldLog(request.LeaderEpoch, request.DamagedOffset)
+	}
+	return nil
+}
+
+// openOldLog sets p.recopy if a log is set aside. The caller holds mu.
+func (p *Partition) openOldLog(leaderEpoch int32, damagedOffset int64) {
+	switch old, err := p.m.logs.OpenSetAside(p.log); {
+	case err != nil:
+		p.keepOldLog("it was set aside for a new copy, and cannot be opened again: " + err.Error())
+	case old != nil:
+		p.recopy.Store(&recopy{old: old, leaderEpoch: leaderEpoch, damagedOffset: damagedOffset})
+	}
+}
+
+// CheckSpaceToStartOver returns an error if a new copy of the given size beside the old log would fill
+// the disk, which would stop the producers of all its partitions.
+func (p *Partition) CheckSpaceToStartOver(copyBytes int64) error {
+	return p.checkSpaceToStartOver(p.Log(), copyBytes)
+}
+
+func (p *Partition) checkSpaceToStartOver(log Log, copyBytes int64) error {
+	if log == nil || p.m.logs.HasSpaceToStartOver(log, copyBytes) {
+		return nil
+	}
+	return fmt.Errorf("its disk lacks the space for a second copy of %s; "+
+		"let the other copies finish, free space, or remove that directory while the broker is down", log.Dir())
+}
+
+// logForRepair returns the log that serves another replica's repair at offset. The caller holds mu.
+func (p *Partition) logForRepair(offset int64) Log {
+	if r := p.recopy.Load(); r != nil && offset >= p.log.HighWatermark() && offset < r.old.HighWatermark() {
+		return r.old
+	}
+	return p.log
+}
+
+// interruptRecopy runs before the state of a new leader epoch applies, which includes the first state
+// after a start. It decides which of the two logs the replica goes on with. The caller holds mu.
+func (p *Partition) interruptRecopy(s State) {
+	p.startOverRequest.Store(nil)
+	if p.state.PartitionEpoch < 0 {
+		p.openOldLog(noLeaderEpoch, noDamage)
+	}
+	r := p.recopy.Load()
+	if r == nil {
+		return
+	}
+	defer p.m.logs.ReportSummaries()
+	self := p.m.cfg.NodeID
+	end, oldEnd := p.log.EndOffset(), r.old.EndOffset()
+	copyIsAhead := end > oldEnd || p.log.EpochAt(end-1) > r.old.EpochAt(oldEnd-1)
+	followsAnother := s.Leader != self && s.Leader != NoLeader
+	switch {
+	case copyIsAhead && (slices.Contains(s.ISR, self) || slices.Contains(s.ELR, self)):
+		p.keepOldLog("its unfinished copy has later records and serves the partition, but may lack values that this log has")
+	case copyIsAhead && !followsAnother:
+		// The copy stands in the election, and the next leader epoch decides.
+		p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), "the new copy is unfinished, and the partition has no leader")
+	default:
+		// Without a leader, the copy may be the only one that has the records of the damaged range.
+		p.restoreOldLog(r, !followsAnother && r.damagedOffset != noDamage && end > r.damagedOffset)
+	}
+}
+
+// restoreOldLog replaces the unfinished copy by the old log. The caller holds mu.
+func (p *Partition) restoreOldLog(r *recopy, keepCopy bool) {
+	logs := p.m.logs
+	p.recopy.Store(nil)
+	p.m.cfg.Conditions.Clear(condition.RecopyingReplica, p.subject())
+	if logs.PathOf(p.Name(), true /* future */) == filepath.Dir(r.old.Dir()) { // the replica was moving back there
+		p.future = nil
+		_ = logs.DropFuture(p.Name()) // on an error, the directory is offline and the next call fails
+	}
+	var err error
+	p.log, err = logs.RestoreSetAside(p.Name(), keepCopy, "the copy was unfinished when the leader epoch changed or the broker restarted")
+	if err != nil {
+		p.m.env.Logger().Error("Replica is offline; check the disk, then restart the broker", "partition", p.Name(), "error", err)
+		return
+	}
+	p.behindSinceMs.Store(notBehind)
+	if future := logs.Future(p.Name()); future != nil {
+		p.log.PauseCleaning()
+		_ = future.TruncateFullyAndStartAt(0) // an error fails the future log, and with it the move
+	}
+	if r.damagedOffset != noDamage {
+		p.log.ReportDamage(r.damagedOffset)
+	}
+}
+
+// checkRecopy runs after each change of the partition's state. The caller holds no lock.
+func (p *Partition) checkRecopy(s State) {
+	if !slices.Contains(s.ISR, p.m.cfg.NodeID) {
+		return
+	}
+	p.behindSinceMs.Store(notBehind)
+	if p.finishRecopy(); p.recopy.Load() == nil { // it may have waited for space, until a new leader let it continue
+		p.m.cfg.Conditions.Clear(condition.RecopyingReplica, p.subject())
+	}
+}
+
+// finishRecopy deletes the old log once the copy is whole and durable. It must reach the end of the old
+// log. It must also reach the end of the leader's compacted range, because a value that the old log has
+// may be missing here in favor of a later one. The caller holds no lock.
+func (p *Partition) finishRecopy() {
+	r := p.recopy.Load()
+	if r == nil {
+		return
+	}
+	log, s := p.Log(), p.State()
+	if log == nil || s.LeaderEpoch != r.leaderEpoch || log.EndOffset() < r.old.EndOffset() ||
+		log.EndOffset() < log.CompactionHistory().GapsTo && !slices.Contains(s.ISR, p.m.cfg.NodeID) {
+		return
+	}
+	if log.Flush() != nil { // the log takes its directory offline
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.deleted || p.log != log || p.recopy.Load() != r:
+	case r.sourceWasDamaged.Load():
+		p.keepOldLog("its new copy comes from a damaged leader, and may lack records that this log has")
+	default:
+		p.endRecopy("a whole new copy has replaced it")
+	}
+	p.m.logs.ReportSummaries()
+}
+
+// keepOldLog ends a recopy, and leaves the old log on disk for the operator.
+func (p *Partition) keepOldLog(reason string) {
+	p.recopy.Store(nil)
+	p.m.logs.KeepSetAside(p.Name(), p.ID, reason)
+	p.m.cfg.Conditions.Clear(condition.RecopyingReplica, p.subject())
+}
+
+// endRecopy deletes the log that startOver has set aside, if there is one.
+func (p *Partition) endRecopy(reason string) {
+	p.recopy.Store(nil)
+	p.m.logs.DeleteSetAside(p.Name(), p.ID, reason)
+	p.m.cfg.Conditions.Clear(condition.RecopyingReplica, p.subject())
+}

@@ -1,0 +1,216 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// pairRun has a compacted partition with two replicas, and a follower that copies it slowly.
+type pairRun struct {
+	*tableRun
+	leader, follower *Member
+}
+
+const pairKeys = 60
+
+func newPairRun(t *testing.T, settings ...string) *pairRun {
+	t.Helper()
+	r := &pairRun{tableRun: newTableRun(t, 1, nil, append(settings, "ottla.compaction.hold.ms=0", "replica.fetch.max.bytes=1")...)}
+	r.topic = "pair"
+	r.must(r.createTopic(r.topic, 1, 2, slices.Concat(eagerCompaction,
+		[]string{"internal.segment.bytes=1000", "min.insync.replicas=1", "follower.replication.throttled.replicas=*"})...))
+	r.RunFor(time.Second)
+	replicas := r.newestImage().Topics.Partition(r.topic, 0).Replicas
+	r.leader, r.follower = r.broker(replicas[0]), r.broker(replicas[1])
+	r.do(func(a *actor) {
+		for i := range pairKeys {
+			r.put(a, fmt.Sprint("key", i), "value", false)
+			r.put(a, "traffic", fmt.Sprint(i), false)
+		}
+	})
+	r.traffic(2 * time.Second)
+	return r
+}
+
+// damageFollower zeroes two batches in the follower's compacted range, which no other replica can fill.
+func (r *pairRun) damageFollower() {
+	path := r.segmentFile(r.follower, 1) + ".log"
+	r.whileDown(r.follower, func() {
+		r.editFile(r.follower, path, func(b []byte) []byte { clear(b[batchStart(b, 1):batchStart(b, 3)]); return b })
+	})
+}
+
+// awaitPartialCopy slows the follower down, and waits until it has begun to copy its log again.
+func (r *pairRun) awaitPartialCopy() {
+	r.must(r.setClusterDefault("follower.replication.throttled.rate", "100"))
+	r.await("a partial copy", func() bool {
+		return r.follower.running && len(r.strays(r.follower)) > 0 && r.logOf(r.follower) != nil && r.logOf(r.follower).EndOffset() > 0
+	})
+}
+
+func (r *pairRun) awaitLeader(m *Member) {
+	r.t.Helper()
+	r.await(m.name+" leads", func() bool { return m.running && r.newestImage().Topics.Partition(r.topic, 0).Leader == m.ID })
+	r.RunFor(time.Second)
+}
+
+// keysIn counts the keys whose records are in a replica's segment files.
+func (r *pairRun) keysIn(m *Member) (n int) {
+	var all []byte
+	for _, s := range r.logOf(m).Segments() {
+		r.editFile(m, s.Path(".log"), func(b []byte) []byte { all = append(all, b...); return b })
+	}
+	for i := range pairKeys {
+		if strings.Contains(string(all), fmt.Sprint("key", i, "\x0avalue")) {
+			n++
+		}
+	}
+	return n
+}
+
+// The leader loses its log while the follower copies it. The follower's old log is elected, also after
+// a restart of the follower at any point of the restoration.
+func TestOldLogOutlivesTheSourceOfItsCopy(t *testing.T) {
+	for name, c := range map[string]struct {
+		damaged    bool
+		crashAfter int // file operations of the follower after the leader's death; 0 for no crash
+	}{
+		"damaged": {true, 0}, "missed deletion": {false, 0},
+		"crash at once": {true, 1}, "early crash": {true, 6}, "crash in the checkpoints": {true, 18}, "late crash": {true, 36},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, want := newPairRun(t), pairKeys
+			if c.damaged {
+				r.damageFollower()
+				want -= 2
+			} else {
+				r.missDeletion(r.follower)
+				r.must(r.setClusterDefault("follower.replication.throttled.rate", "100"))
+				r.Restart(r.follower)
+			}
+			r.awaitPartialCopy()
+			dir := r.logOf(r.leader).Dir()
+			r.Kill(r.leader)
+			if c.crashAfter > 0 {
+				r.follower.machine.CrashAfter(c.crashAfter)
+				r.RunFor(15 * time.Second)
+				r.Kill(r.follower)
+				r.Restart(r.follower)
+			}
+			r.leader.machine = r.leader.machine.Restart()
+			r.must(r.leader.machine.FS().RemoveAll(dir))
+			r.Start(r.leader)
+			r.awaitLeader(r.follower)
+			if got := r.keysIn(r.follower); got != want {
+				t.Errorf("the new leader has %d keys, want %d", got, want)
+			}
+		})
+	}
+}
+
+// The old log returns when the follower restarts. Its leader, which saw the copy begin, must not take
+// that log for the copy.
+func TestRestoredLogIsCopiedAgain(t *testing.T) {
+	r := newPairRun(t)
+	r.missDeletion(r.follower)
+	r.must(r.setClusterDefault("follower.replication.throttled.rate", "100"))
+	r.Restart(r.follower)
+	r.awaitPartialCopy()
+	r.whileDown(r.follower, func() {})
+	r.must(r.setClusterDefault("follower.replication.throttled.rate", "1000000"))
+	r.awaitInSync()
+	r.must(r.compareTables())
+	if r.raised(condition.RecopyingReplica); len(r.strays(r.follower)) > 0 {
+		t.Errorf("%v was not deleted", r.strays(r.follower))
+	}
+}
+
+// The leader finds damage in records that the follower has only in the log that it has set aside.
+func TestOldLogServesRepairs(t *testing.T) {
+	r := newPairRun(t)
+	r.missDeletion(r.follower)
+	r.must(r.setClusterDefault("follower.replication.throttled.rate", "100"))
+	r.Restart(r.follower)
+	r.awaitPartialCopy()
+	r.editFile(r.leader, r.segmentFile(r.leader, 3)+".log", flipBit(1, 68, 1))
+	r.logOf(r.leader).ReportDamage(r.logOf(r.leader).Segments()[3].Base)
+	r.RunFor(2 * time.Second)
+	if got := r.keysIn(r.leader); got != pairKeys || r.isDamaged(r.leader) {
+		t.Errorf("the leader has %d of %d keys, and the conditions %v", got, pairKeys, r.leader.node.Conditions().All())
+	}
+}
+
+// The leader has lost a segment, which in a compacted log looks like compaction. A damaged follower does
+// not replace its own records by that log.
+func TestDamagedFollowerKeepsWhatItsLeaderLacks(t *testing.T) {
+	r := newPairRun(t)
+	lost := r.segmentFile(r.leader, 3)
+	r.must(r.Shutdown(r.follower))
+	r.whileDown(r.leader, func() {
+		fs := r.leader.machine.FS()
+		r.must(errors.Join(fs.Remove(lost+".log"), fs.Remove(lost+".index"), fs.Remove(lost+".timeindex")))
+	})
+	r.awaitLeader(r.leader)
+	r.Restart(r.follower)
+	r.awaitInSync()
+	r.damageFollower()
+	r.RunFor(20 * time.Second)
+	if got := r.keysIn(r.follower); got != pairKeys-2 {
+		t.Errorf("the follower has %d keys, want %d", got, pairKeys-2)
+	}
+	if got := fmt.Sprint(r.follower.node.Conditions().All()); !strings.Contains(got, "the leader, lacks") {
+		t.Errorf("the follower has the conditions %s", got)
+	}
+}
+
+// The space that a copy needs is the size of the leader's log, not that of the old one.
+func TestSmallCopyOfALargeLogNeedsLittleSpace(t *testing.T) {
+	r := newDiskRun(t, 1, slices.Concat(eagerCompaction[:3], []string{"min.cleanable.dirty.ratio=0"}),
+		"ottla.compaction.hold.ms=0", "log.segment.delete.delay.ms=10")
+	_, away, _ := r.roles()
+	r.do(func(a *actor) { r.put(a, "large", strings.Repeat("x", testReserve/2), false) })
+	r.RunFor(6 * time.Second) // the ballast is written
+	r.must(r.Shutdown(away))
+	r.do(func(a *actor) { r.put(a, "large", "", false) })
+	r.traffic(3 * time.Second)
+	r.Restart(away)
+	r.leaveFree(testReserve*5/4, away)
+	r.awaitInSync()
+	r.must(r.compareTables())
+}
+
+// An unclean election cuts a compacted log far below the offsets of its compaction history. A follower
+// that restarts later has missed nothing.
+func TestCompactionHistoryFollowsATruncation(t *testing.T) {
+	r := newPairRun(t)
+	short, long := r.follower, r.leader
+	r.missDeletion(short)
+	r.traffic(5 * time.Second)
+	r.must(r.Shutdown(long))
+	r.Restart(short)
+	r.await("restart", func() bool { return short.running })
+	_, err := r.request(short, &protocol.ElectLeadersRequest{ElectionType: 1, TimeoutMs: 4000, TopicPartitions: []protocol.ElectLeadersRequestTopicPartitions{
+		{Topic: r.topic, Partitions: []int32{0}},
+	}}, 2)
+	r.must(err)
+	r.awaitLeader(short)
+	r.Restart(long)
+	r.awaitInSync()
+	if log := r.logOf(long); log.CompactionHistory().GapsTo > log.EndOffset() {
+		t.Errorf("the log ends at %d, but its history is %+v", log.EndOffset(), log.CompactionHistory())
+	}
+	r.must(r.Shutdown(short))
+	r.do(func(a *actor) { r.put(a, "key", "new", false) })
+	r.Restart(short)
+	r.awaitInSync()
+	if n := r.raised(condition.RecopyingReplica); n > 0 || len(r.strays(short)) > 0 {
+		t.Errorf("%d replicas were copied again, and the stray logs are %v", n, r.strays(short))
+	}
+}
