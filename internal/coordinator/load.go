@@ -15,6 +15,8 @@ type load struct {
 	offset  int64 // next to replay
 	records int64
 	bytes   int64
+	// metDamage is set once the load has met damage that no repair has removed.
+	metDamage bool
 }
 
 // start begins to load; the chunks follow as events of their own, so that requests which come meanwhile are
@@ -48,7 +50,21 @@ func (sh *Shard) chunk() {
 		return
 	}
 	b, err := sh.log.Read(sh.load.offset, sh.cfg.LoadBufferSize)
-	if errors.Is(err, kerr.OffsetNotAvailable) { // the records are damaged, and their repair is under way
+	salvager, canSalvage := sh.log.(Salvager)
+	switch unrepaired := canSalvage && errors.Is(err, kerr.CorruptMessage); {
+	case unrepaired && sh.cfg.SkipsDamage:
+		if b, err = sh.skipDamage(salvager); err == nil && len(b) == 0 {
+			sh.queue.Post("load chunk", sh.chunk)
+			return
+		}
+	case unrepaired:
+		if !sh.load.metDamage {
+			sh.load.metDamage = true
+			sh.logger.Error("Cannot load coordinator state past damaged records; "+
+				"start a replica with a good copy, or discard them as the damaged_replica condition says", "error", err)
+		}
+		fallthrough
+	case errors.Is(err, kerr.OffsetNotAvailable): // the records are damaged, and their repair is under way
 		sh.queue.After(repairPoll, "load chunk", sh.chunk)
 		return
 	}
@@ -64,6 +80,17 @@ func (sh *Shard) chunk() {
 		return
 	}
 	sh.queue.Post("load chunk", sh.chunk)
+}
+
+// skipDamage moves the load past damaged records, and returns the batches that follow them.
+func (sh *Shard) skipDamage(log Salvager) ([]byte, error) {
+	b, from, err := log.ReadPastDamage(sh.load.offset, sh.cfg.LoadBufferSize)
+	if err == nil && from > sh.load.offset {
+		sh.logger.Error("Loading coordinator state without damaged records; updates in them are lost unless later ones "+
+			"replaced them, so check the disk and the groups' offsets", "fromOffset", sh.load.offset, "toOffset", from-1)
+		sh.load.offset, sh.load.metDamage = from, true
+	}
+	return b, err
 }
 
 // replay applies whole batches; a cut one at the end is read again with the next chunk.
@@ -111,7 +138,9 @@ func (sh *Shard) replayBatch(batch record.Batch, dec *record.Decompressor) error
 			sh.replayedTimeMs = r.Timestamp
 			err = sh.state.Replay(r.Offset, producerID, producerEpoch, r.Key, r.Value)
 		}
-		if err != nil {
+		if err != nil && sh.load.metDamage && sh.cfg.SkipsDamage {
+			sh.logger.Error("Skipped a record that does not apply without the damaged ones", "offset", r.Offset, "error", err)
+		} else if err != nil {
 			return fmt.Errorf("replay offset %d: %w", r.Offset, err)
 		}
 	}

@@ -29,6 +29,14 @@ type Log interface {
 	OnHighWatermark(fn func(highWatermark int64)) (remove func())
 }
 
+// Salvager is a Log whose records can be damaged. Its Read then fails with OFFSET_NOT_AVAILABLE while a
+// repair is under way, and otherwise with CORRUPT_MESSAGE.
+type Salvager interface {
+	// ReadPastDamage returns the good batches that follow the damage at offset, which may be none, and
+	// the offset at which to go on.
+	ReadPastDamage(offset int64, maxBytes int) (b []byte, from int64, err error)
+}
+
 // Appender is a function like Log.AppendAsLeader.
 type Appender = func(leaderEpoch int32, batch record.Batch) (lastOffset int64, err error)
 

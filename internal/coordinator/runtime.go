@@ -23,6 +23,9 @@ type Config struct {
 	Compression    record.Compression // of the batches (offsets.topic.compression.codec)
 	AppendLinger   time.Duration      // how long a batch stays open; not positive: until the queued events have run
 	Budget         *budget.Budget     // is charged for a Sized state; may be nil
+	// SkipsDamage lets a load go on without records that cannot be repaired. Set it only if older state is
+	// safe to serve. Otherwise the load waits until they are repaired, or until an operator discards them.
+	SkipsDamage bool
 }
 
 // Runtime owns the shards of one coordinator on one node. S is the coordinator's State.

@@ -46,24 +46,32 @@ func (l *CoordinatorLog) HighWatermark() int64 { return l.log().HighWatermark() 
 
 // Read returns whole batches, starting with the one that contains offset, up to about maxBytes. It
 // returns at least one batch, unless offset is at or beyond the log end offset.
-// It verifies their CRCs, and fails with OFFSET_NOT_AVAILABLE while a damaged one awaits its repair.
+// It verifies their CRCs, and fails with OFFSET_NOT_AVAILABLE while a damaged one awaits its repair,
+// and with CORRUPT_MESSAGE once that has failed.
 func (l *CoordinatorLog) Read(offset int64, maxBytes int) ([]byte, error) {
 	log := l.log()
 	end := log.EndOffset()
 	if offset >= end {
 		return nil, nil
 	}
-	region, err := log.Read(offset, maxBytes, true, end)
-	if err != nil {
-		return nil, diskError(err)
-	}
-	defer region.Release()
-	b, err := region.Bytes()
-	if err != nil {
-		return nil, diskError(err)
-	}
-	return verifiedBatches(log, b, offset)
+	return readVerified(log, offset, maxBytes, end)
 }
+
+// ReadPastDamage returns the good batches that follow the damage at which Read has failed, up to about
+// maxBytes, and the offset at which they start. Without any in that segment, it returns the segment's end.
+func (l *CoordinatorLog) ReadPastDamage(offset int64, maxBytes int) (b []byte, from int64, err error) {
+	salvage := l.p.m.salvage.Load()
+	if salvage == nil {
+		return nil, 0, kerr.CorruptMessage
+	}
+	return (*salvage)(l.log(), offset, maxBytes)
+}
+
+// Salvage is the function behind CoordinatorLog.ReadPastDamage.
+type Salvage = func(log Log, offset int64, maxBytes int) (b []byte, from int64, err error)
+
+// SetSalvage gives the Manager package repair's way to find good batches among damaged ones.
+func (m *Manager) SetSalvage(fn Salvage) { m.salvage.Store(&fn) }
 
 // AppendAsLeader appends one batch and returns its last offset, without waiting for the followers.
 // This broker must lead in leaderEpoch, with at least min.insync.replicas in the ISR.

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
 )
 
 // This file holds the partition's share in finding and repairing damaged records. Package repair does
@@ -34,15 +36,24 @@ func ValidPrefix(b []byte, end int64) (size int, next int64) {
 	}
 }
 
-// verifiedBatches returns the valid batches at the start of b, which was read at offset. If there are
-// none, it reports the damage. The error is then OFFSET_NOT_AVAILABLE if a repair is under way.
-func verifiedBatches(log Log, b []byte, offset int64) ([]byte, error) {
-	size, _ := ValidPrefix(b, log.EndOffset())
-	if size > 0 || len(b) == 0 {
+// readVerified returns the valid batches from offset on, up to about maxBytes. If the first one is
+// damaged, it reports that, and fails with OFFSET_NOT_AVAILABLE while a repair is under way, and
+// otherwise with CORRUPT_MESSAGE.
+func readVerified(log Log, offset int64, maxBytes int, end int64) ([]byte, error) {
+	region, err := log.Read(offset, maxBytes, true, end)
+	var b []byte
+	if err == nil {
+		b, err = region.Bytes()
+		region.Release()
+	}
+	if _, damaged := errors.AsType[*storage.DamageError](err); err != nil && !damaged {
+		return nil, diskError(err)
+	}
+	if size, _ := ValidPrefix(b, log.EndOffset()); err == nil && (size > 0 || len(b) == 0) {
 		return b[:size], nil
 	}
 	code := kerr.CorruptMessage
-	if log.ReportDamage(offset) {
+	if log.ReportBadRead(offset) {
 		code = kerr.OffsetNotAvailable
 	}
 	return nil, fmt.Errorf("the batch at offset %d of %s is damaged: %w", offset, log.TopicPartition(), code)
@@ -67,7 +78,7 @@ func (p *Partition) checkResend(log Log, id int32, offset int64, region Slice) {
 	}
 	if b, err := region.Bytes(); err == nil {
 		if size, _ := ValidPrefix(b, log.EndOffset()); size < len(b) {
-			log.ReportDamage(offset)
+			log.ReportBadRead(offset)
 		}
 	}
 }

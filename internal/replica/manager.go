@@ -146,6 +146,7 @@ type Manager struct {
 	movesMu sync.Mutex
 	// startOverMu keeps two partitions from counting on the same free space for their new copies.
 	startOverMu sync.Mutex
+	salvage     atomic.Pointer[Salvage]
 
 	mu     sync.RWMutex
 	byName map[string]*topic

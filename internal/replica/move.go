@@ -191,7 +191,7 @@ func copyLog(src, dst Log, limit int) (bytes int, caughtUp bool, err error) {
 		}
 		if err != nil {
 			if size, _ := ValidPrefix(b, src.EndOffset()); size < len(b) {
-				src.ReportDamage(offset)
+				src.ReportBadRead(offset)
 			}
 			return 0, false, err
 		}

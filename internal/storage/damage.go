@@ -87,6 +87,28 @@ func (l *Log) ReportDamage(offset int64) bool {
 	return l.onDamage != nil && l.onDamage(l, v.segments[max(v.find(offset), 0)].Base)
 }
 
+// ReportBadRead asks for a check of the segment whose damage a read at offset has met. That is a later
+// segment if compaction has removed the rest of the one that holds offset. It reports whether the reader
+// should wait for a repair.
+func (l *Log) ReportBadRead(offset int64) (awaitsRepair bool) {
+	v := l.view()
+	i := max(v.find(offset), 0)
+	for ; i < len(v.segments)-1; i++ {
+		size, _ := v.bounds(i)
+		if _, _, found, err := v.segments[i].Locate(offset, size); found || err != nil {
+			break
+		}
+	}
+	return l.onDamage != nil && l.onDamage(l, v.segments[i].Base) && !v.segments[i].Unrepaired.Load()
+}
+
+// MayHaveLostEnd reports whether the index of a sealed segment names batches that its file lacks, and a
+// repair has yet to look for them.
+func (l *Log) MayHaveLostEnd(s *segment.Segment) bool {
+	_, _, err := s.Offsets.Lookup(s.Base) // loads the index
+	return err == nil && s.Offsets.HasInvalidEntries() && !s.GapAccepted.Load() && l.ReportDamage(s.Base)
+}
+
 // GapsAreExpected reports whether compaction may explain missing records at offset.
 func (l *Log) GapsAreExpected(offset int64) bool {
 	return l.cfg.Load().Compact || offset < max(l.CompactionHistory().GapsTo, l.start.Load())

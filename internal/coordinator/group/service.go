@@ -44,6 +44,7 @@ func NewService(e env.Env, cfg Config, d Deps) *Service {
 	s.runtime = coordinator.NewRuntime(e, coordinator.Config{
 		Name: "GroupCoordinator", Topic: OffsetsTopic, CommitTimeout: cfg.CommitTimeout,
 		LoadBufferSize: cfg.LoadBufferSize, Compression: cfg.Compression, AppendLinger: cfg.AppendLinger, Budget: cfg.Budget,
+		SkipsDamage: true, // an older offset repeats records, and members join again
 	}, d.Logs, func(sh *coordinator.Shard) *shard {
 		return newShard(&s.cfg, s.host, shardRuntime{sh})
 	})

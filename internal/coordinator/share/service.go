@@ -30,6 +30,7 @@ func NewConfig(n *config.Node) Config {
 		NodeID: n.NodeID,
 		Runtime: coordinator.Config{
 			Name: "ShareCoordinator", Topic: StateTopic,
+			SkipsDamage:    true, // older state delivers records again
 			CommitTimeout:  millis("share.coordinator.write.timeout.ms"),
 			AppendLinger:   millis("share.coordinator.append.linger.ms"),
 			LoadBufferSize: n.Int("share.coordinator.load.buffer.size"),

@@ -7,5 +7,5 @@
 // steps and the jobs are another, so at most one segment is being repaired at a time.
 //
 // Never removes a good batch, and never gives up on a damaged one: a job is retried until its segment
-// is repaired or has left the log.
+// is repaired or has left the log, or until an operator discards the damage (discard.go).
 package repair

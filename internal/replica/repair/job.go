@@ -19,6 +19,8 @@ const (
 	falseAlarmPause = time.Minute
 	// maxGapWait is how long readers wait at a gap that may be innocent, if a replica does not respond.
 	maxGapWait = 30 * time.Second
+	// maxRepairWait is how long readers wait at certain damage, whatever holds up its repair.
+	maxRepairWait = 5 * time.Minute
 	// maxReportAge is how often a segment that cannot be repaired is read again. Its errors may have
 	// been transient.
 	maxReportAge = 10 * time.Minute
@@ -55,6 +57,7 @@ type job struct {
 	confirmed    bool          // the DamagedReplica condition is raised
 	problem      string        // the damage that has confirmed the job
 	handedOver   bool          // the controller has been asked to move the leadership
+	discarded    []scrub.Hole  // the holes that the rebuild in progress leaves out
 	lastObstacle string        // already logged
 }
 
@@ -62,11 +65,15 @@ func (j *job) subject() condition.Subject {
 	return condition.Subject{Topic: j.partition.Topic, Partition: j.partition.Index}
 }
 
-// peers returns the other replicas, the members of the ISR first.
+// peers returns the other replicas, the members of the ISR first. It leaves out unregistered brokers,
+// which are not expected back.
 func (j *job) peers() []int32 {
 	state := j.partition.State()
 	outside := slices.DeleteFunc(slices.Clone(state.Replicas), func(id int32) bool { return slices.Contains(state.ISR, id) })
-	return slices.DeleteFunc(slices.Concat(state.ISR, outside), func(id int32) bool { return id == j.m.Config.NodeID })
+	brokers := j.m.Replicas.Image().Cluster
+	return slices.DeleteFunc(slices.Concat(state.ISR, outside), func(id int32) bool {
+		return id == j.m.Config.NodeID || brokers.Broker(id) == nil
+	})
 }
 
 func (j *job) attempt() {
@@ -77,7 +84,7 @@ func (j *job) attempt() {
 		return
 	}
 	if j.falseAlarm {
-		j.falseAlarm, j.report = false, nil
+		j.falseAlarm, j.report, j.createdAt = false, nil, j.m.Env.Monotonic()
 	}
 	j.partition = p
 	exists, err := j.survey()
@@ -99,7 +106,7 @@ func (j *job) attempt() {
 		j.m.remove(j)
 	case !j.m.repairs:
 		j.fail(fmt.Errorf("%s; ottla.log.repair.enable is false", j.problem))
-	case j.partition.WantsToStartOver():
+	case j.partition.WantsToStartOver() && !j.mayDiscard():
 		j.fail(errors.New("the replica must leave the ISR to be copied again; " +
 			"that needs an Ottla leader and more replicas in the ISR than min.insync.replicas"))
 	default:
@@ -191,16 +198,19 @@ func (j *job) decide(r probeResult) {
 	// Once there is nothing to wait for, readers skip a gap or get the error for damage, as in Kafka.
 	acceptGap := func() { j.report.View.Segment.GapAccepted.Store(true) }
 	switch {
+	case cmp.Or(r.unanswered, r.lost, r.differing) != nil && j.mayDiscard():
+		j.discard(r.fillable)
 	case r.unanswered != nil:
 		j.fail(fmt.Errorf("%v; a replica that may have a good copy has not responded", r.unanswered))
 	case r.lost != nil:
-		acceptGap()
+		j.releaseReaders()
 		j.log.SetDamaged(false) // compaction must not stay suspended for ever
-		j.fail(fmt.Errorf("%v; no replica has a good copy", r.lost))
+		j.fail(fmt.Errorf("%v; no replica has a good copy; to go on without these records, set %s=%s",
+			r.lost, discardSetting, j.segmentName()))
 	case r.differing != nil:
 		j.copyWholeLog(r.differing)
 	case len(r.fillable) > 0 || j.indexProblem != "":
-		j.rebuild(r.fillable)
+		j.rebuild(r.fillable, nil)
 	case r.undecided:
 		if j.m.Env.Monotonic()-j.createdAt >= maxGapWait {
 			acceptGap()
@@ -216,8 +226,9 @@ func (j *job) decide(r probeResult) {
 	}
 }
 
-// rebuild replaces the segment by one in which the given holes are filled.
-func (j *job) rebuild(holes []scrub.Hole) {
+// rebuild replaces the segment by one in which the given holes are filled, except for the discarded ones
+// among them, which are left out.
+func (j *job) rebuild(holes, discarded []scrub.Hole) {
 	if j.report.View.Active {
 		if err := j.log.SealForRepair(j.report.View); err != nil {
 			j.fail(err)
@@ -232,7 +243,8 @@ func (j *job) rebuild(holes []scrub.Hole) {
 		j.fail(err)
 		return
 	}
-	j.fillNext(r, holes, len(holes))
+	j.discarded = discarded
+	j.fillNext(r, holes, len(holes)-len(discarded))
 }
 
 // fillNext copies the segment up to the first of holes, fills that hole, and goes on with the others.
@@ -240,6 +252,9 @@ func (j *job) fillNext(r *scrub.Rebuild, holes []scrub.Hole, total int) {
 	abort := func(err error) { j.fail(errors.Join(err, r.Abort())) }
 	if len(holes) == 0 {
 		err := r.CopyUpTo(j.report.View.Size, j.report.View.Size)
+		if err == nil {
+			err = j.saveDiscarded()
+		}
 		if err == nil {
 			err = r.Commit()
 		}
@@ -255,6 +270,10 @@ func (j *job) fillNext(r *scrub.Rebuild, holes []scrub.Hole, total int) {
 	}
 	if err := r.CopyUpTo(holes[0].Start, holes[0].End); err != nil {
 		abort(err)
+		return
+	}
+	if slices.Contains(j.discarded, holes[0]) {
+		j.fillNext(r, holes[1:], total)
 		return
 	}
 	j.download(holes[0], r.Write, func(o outcome, err error) {
@@ -298,6 +317,9 @@ const startOverWait = 5 * time.Second
 
 // fail ends an attempt that has not repaired the segment. It logs each obstacle once.
 func (j *job) fail(err error) {
+	if j.m.Env.Monotonic()-j.createdAt >= maxRepairWait {
+		j.releaseReaders()
+	}
 	if errors.Is(err, scrub.ErrChanged) {
 		j.report = nil
 	} else if text := err.Error(); text != j.lastObstacle && !errors.Is(err, scrub.ErrBusy) && !j.log.Unusable() {
@@ -309,6 +331,15 @@ func (j *job) fail(err error) {
 		}
 	}
 	j.backOff()
+}
+
+// releaseReaders ends the wait of the segment's readers. They skip missing records and get an error for
+// damaged ones, as in Kafka.
+func (j *job) releaseReaders() {
+	if view, ok := j.log.SegmentAt(j.base); ok && view.Segment.Base == j.base {
+		view.Segment.GapAccepted.Store(true)
+		view.Segment.Unrepaired.Store(true)
+	}
 }
 
 func (j *job) backOff() {

@@ -9,6 +9,7 @@ import (
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/storage/scrub"
@@ -20,6 +21,7 @@ type Options struct {
 	Env        env.Env
 	Config     *config.Node
 	Dialer     rpc.Dialer
+	Image      func() *image.Image // the node's latest metadata
 	Replicas   *replica.Manager
 	Logs       replica.Logs
 	Conditions *condition.Set // may be nil
@@ -43,6 +45,7 @@ type Manager struct {
 // New returns a Manager that repairs the damage which readers meet. StartScrub makes it search too.
 func New(o Options) *Manager {
 	m := &Manager{Options: o, repairs: o.Config.Bool("ottla.log.repair.enable"), clients: map[int32]*rpc.Client{}}
+	o.Replicas.SetSalvage(scrub.ReadPastDamage)
 	if m.repairs {
 		o.Logs.OnDamage(func(log replica.Log, base int64) bool {
 			m.add(&job{log: log, base: base})

@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/compaction"
+	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
 // Options is Kafka's CleanerConfig. With no threads, nothing is compacted.
@@ -228,11 +229,16 @@ func (c *Cleaner) finishPass(id int, l *storage.Log, p *pass, err error) {
 	case errors.Is(err, storage.ErrCleaningAborted) || l.Unusable(): // the log was truncated, moved or closed
 	case errors.Is(err, storage.ErrDiskFull): // the new segment is removed, and a later pass tries again
 	case isCorruption(err):
-		c.env.Logger().Warn("Stopped compacting a log with damaged records; shut the node down and run ottla storage check",
-			"partition", l.TopicPartition(), "error", err)
 		c.mu.Lock()
 		c.uncleanable[l] = struct{}{}
 		c.mu.Unlock()
+		if reportDamage(l, err) {
+			c.env.Logger().Warn("Paused compacting a log until its damaged records are repaired; check the disk",
+				"partition", l.TopicPartition(), "error", err)
+		} else {
+			c.env.Logger().Warn("Stopped compacting a log with damaged records; shut the node down and run ottla storage check",
+				"partition", l.TopicPartition(), "error", err)
+		}
 	default:
 		err = fmt.Errorf("compact %s in %s: %w", l.TopicPartition(), filepath.Dir(l.Dir()), err)
 		l.ReportDiskError(err)
@@ -246,6 +252,17 @@ func (c *Cleaner) finishPass(id int, l *storage.Log, p *pass, err error) {
 		return
 	}
 	c.schedule(id, 0)
+}
+
+// reportDamage asks for the repair of the segment that an error names, and reports whether one will run.
+// A repair ends with Retry.
+func reportDamage(l *storage.Log, err error) bool {
+	damage, ok := errors.AsType[*storage.DamageError](err)
+	if !ok {
+		return false
+	}
+	base, ok := layout.ParseOffsetName(filepath.Base(damage.File), layout.LogSuffix)
+	return ok && l.ReportDamage(base)
 }
 
 // isCorruption distinguishes damaged records from I/O errors.
@@ -307,6 +324,7 @@ func (c *Cleaner) selectLog() selection {
 		d, err := c.assess(l, now, cfg)
 		if err != nil {
 			c.uncleanable[l] = struct{}{}
+			reportDamage(l, err)
 			c.env.Logger().Warn("Stopped compacting a log whose segments cannot be read; check the disk",
 				"partition", l.TopicPartition(), "error", err)
 			continue
@@ -374,7 +392,7 @@ func (t *throttle) pace(now time.Duration, bytes int64, perSecond float64) time.
 }
 
 // Uncleanable returns the sorted partitions whose compaction has failed. They are not retried until
-// a restart.
+// a repair or a restart.
 func (c *Cleaner) Uncleanable() []storage.TopicPartition {
 	var out []storage.TopicPartition
 	c.mu.Lock()

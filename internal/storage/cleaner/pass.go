@@ -350,6 +350,9 @@ func (p *pass) nextSegment() bool {
 func (p *pass) read() ([]byte, error) {
 	s := p.segments[p.segmentIndex]
 	size := s.Size.Load()
+	if p.position == 0 && p.l.MayHaveLostEnd(s) { // a new segment would make the loss look like compaction
+		return nil, storage.ErrCleaningAborted
+	}
 	for {
 		n := min(size-p.position, int64(len(p.buf)))
 		err := s.Log.Use(func(f *filecache.Handle) error {

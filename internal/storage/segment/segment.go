@@ -31,6 +31,8 @@ type Segment struct {
 	// GapAccepted is set once readers need no longer wait for a repair of the segment, because it has
 	// proved good or because no other replica has the records.
 	GapAccepted atomic.Bool
+	// Unrepaired is set, with GapAccepted, once a repair has failed or has taken too long. It goes on trying.
+	Unrepaired atomic.Bool
 
 	// Size is the number of bytes that hold batches. Readers of the active segment do not use it,
 	// but the size that the log has published together with its end offset.
