@@ -50,8 +50,14 @@ func (m *model) evenDirs() {
 		return (!was || home != s) && direct(p, s, to)
 	})
 	pass(largestFirst, direct)
-	pass(smallestFirst, func(p *part, s slot, to int32) bool { return g.improves(s.dir, to, p.size) })
+	pass(smallestFirst, func(p *part, s slot, to int32) bool {
+		return g.improves(s.dir, to, p.size) && g.excess(s.dir)-g.excess(to) > minDirGap*float64(p.size)
+	})
 }
+
+// minDirGap is how far apart two directories must be for a log to move, as a multiple of its size. At 1, the
+// move would only swap their roles, and logs of similar size that keep growing would go back and forth.
+const minDirGap = 1.25
 
 func (m *model) setDirShares(g *gauge, b int32) {
 	var bytes, weight float64
