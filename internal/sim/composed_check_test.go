@@ -188,9 +188,10 @@ func (r *composedRun) checkRunning() {
 	}
 }
 
-// isRepairable reports whether a replica has all of a damaged partition.
+// isRepairable reports whether a replica has all of a damaged partition. A compacted log may have to be
+// copied again, for which the ISR must be able to spare its replica.
 func (r *composedRun) isRepairable(l *partitionLedger) bool {
-	return !l.wasDamaged() || l.reassignments == 0 && !l.mayHaveLost &&
+	return !l.wasDamaged() || l.reassignments == 0 && !l.mayHaveLost && (!r.plan.compacted || r.plan.replicas > r.plan.minISR) &&
 		slices.ContainsFunc(r.state(l).Replicas, func(id int32) bool { return !l.harmed[r.broker(id)] }) &&
 		!slices.ContainsFunc(l.records, func(rec *sentRecord) bool { return rec.isExcused && !rec.isSuperseded && !rec.isTombstone })
 }

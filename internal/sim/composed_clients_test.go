@@ -63,6 +63,8 @@ func (w *composedWriter) send(rec *sentRecord, valueBytes int) {
 				w.producerID = 0 // the checks decide whether the loss of its predecessor is excused
 				clear(w.routes)
 				return
+			case p.ErrorCode == kerr.NotEnoughReplicas.Code && w.run.isMovingOnlyReplica(w.ledger):
+				w.fail(fmt.Errorf("invariant 18: %s refuses writes although nothing is broken: %v", w.ledger, w.run.state(w.ledger)))
 			case !kerr.Retriable(kerr.FromCode(p.ErrorCode)):
 				w.fail(fmt.Errorf("%s: produce: %w", w.name, kerr.FromCode(p.ErrorCode)))
 			}
@@ -70,6 +72,12 @@ func (w *composedWriter) send(rec *sentRecord, valueBytes int) {
 		}
 		clear(w.routes)
 	}
+}
+
+// isMovingOnlyReplica reports whether a healthy partition with one replica is getting another.
+func (r *composedRun) isMovingOnlyReplica(l *partitionLedger) bool {
+	p := r.state(l)
+	return !r.mayLookSick && l.reassignments == 1 && len(p.Replicas) == 2 && len(p.AddingReplicas) == 1
 }
 
 func (w *composedWriter) initProducer() bool {

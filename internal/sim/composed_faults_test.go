@@ -47,12 +47,33 @@ var composedFaults = []composedFault{
 	{name: "burst", inject: (*composedRun).burstAtRandom, isHealthy: true},
 }
 
-// drawFaults returns a few kinds of fault, so that each of their combinations is likely in some seeds.
-func drawFaults(rand *envsim.Rand) (menu []composedFault) {
-	for range pick(rand, 1, 2, 2, 3, 3, 5) {
-		menu = append(menu, pick(rand, composedFaults...))
+func faultNamed(name string) composedFault {
+	return composedFaults[slices.IndexFunc(composedFaults, func(f composedFault) bool { return f.name == name })]
+}
+
+// drawFaults adds a few kinds of fault to a plan, so that each combination is likely in some seeds. Half
+// of the seeds begin with kinds that concern the same mechanism, on a topic that gives it work.
+func drawFaults(rand *envsim.Rand, p *composedPlan) {
+	switch rand.IntN(10) {
+	case 0, 1: // repairs
+		p.faults = []string{"damage a segment", pick(rand, "damage a segment", "replace the disks", "replace the disks", "cut the power")}
+		p.compacted, p.segmentBytes, p.pause = rand.Chance(0.7), 1500, 200*time.Millisecond
+		p.replicas, p.minISR, p.partitions = pick(rand, 2, 2, 3), pick(rand, 1, 1, 2), 1
+	case 2: // elections
+		p.faults = []string{"delete records", "cut the power", pick(rand, "cut the power", "stop all nodes", "cut one link")}
+		p.compacted, p.replicas, p.partitions, p.pause = false, max(p.replicas, 2), 1, pick(rand, p.pause, time.Minute)
+	case 3: // moves
+		p.faults = []string{pick(rand, "move a log", "reassign")}
+		p.replicas, p.segmentBytes, p.pause = pick(rand, 1, p.replicas), 1500, 200*time.Millisecond
+	case 4: // handovers
+		p.faults = []string{"burst", pick(rand, "burst", "cut from the brokers", "hang a disk", "ask for a handover")}
+		p.replicas, p.segmentBytes = pick(rand, 2, 3, 3), 1<<20
+	default:
+		p.faults = []string{pick(rand, composedFaults...).name}
 	}
-	return menu
+	for range pick(rand, 0, 0, 1, 2, 4) {
+		p.faults = append(p.faults, pick(rand, composedFaults...).name)
+	}
 }
 
 func (r *composedRun) inject(f composedFault, m *Member, l *partitionLedger) {

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"slices"
 	"testing"
 	"time"
@@ -52,6 +53,7 @@ type composedPlan struct {
 	link             envsim.Shape  // between brokers
 	acks             []int16       // one writer for each, on every partition
 	pause            time.Duration // the longest between two writes
+	faults           []string
 }
 
 func pick[T any](rand *envsim.Rand, choices ...T) T { return choices[rand.IntN(len(choices))] }
@@ -74,6 +76,7 @@ func drawPlan(rand *envsim.Rand) composedPlan {
 	if rand.Chance(0.3) {
 		p.layout.Settings = append(p.layout.Settings, recipe[:1+rand.IntN(2)]...)
 	}
+	drawFaults(rand, &p)
 	if p.compacted {
 		p.layout.Settings = append(p.layout.Settings, fmt.Sprint("ottla.compaction.hold.ms=", pick(rand, 0, 300_000)))
 	}
@@ -87,6 +90,8 @@ type composedRun struct {
 	ledgers []*partitionLedger
 	watch   *invariantChecker // nil once a fault has destroyed data
 	history []string
+
+	logLines, warnings int
 
 	restartAt    map[*Member]time.Duration // of the members that are down
 	downFor      time.Duration             // the longest time for which a member stays down
@@ -113,12 +118,13 @@ func newComposedRun(seed uint64, trace int, draw func(*envsim.Rand) composedPlan
 		"log.cleaner.io.buffer.size=65536", "log.segment.delete.delay.ms=100", "ottla.log.journal.bytes=262144",
 	}, plan.layout.Settings...)
 	o := envsim.Options{TraceLength: trace, Disk: envsim.DiskFaults{Torn: 0.3, Garbled: 0.2}, Network: patient(goodNetwork())}
-	c, err := NewClusterOf(seed, o, plan.layout)
 	r := &composedRun{
-		workloadRun: &workloadRun{Cluster: c}, plan: plan, offsets: newPartitionLedger(group.OffsetsTopic, 0),
+		workloadRun: new(workloadRun), plan: plan, offsets: newPartitionLedger(group.OffsetsTopic, 0),
 		restartAt: map[*Member]time.Duration{}, brokerEpochs: map[int32]int64{}, unregistered: map[*Member]bool{},
 	}
-	if err != nil {
+	o.OnLog = r.onLog
+	c, err := NewClusterOf(seed, o, plan.layout)
+	if r.Cluster = c; err != nil {
 		return r, err
 	}
 	r.watch = newInvariantChecker(c)
@@ -163,13 +169,12 @@ func (r *composedRun) eachBrokerLink(visit func(from, to *Member)) {
 
 // playRounds plays rounds of faults, and checks the healed cluster after each.
 func (r *composedRun) playRounds() error {
-	menu := drawFaults(r.Crashes)
 	for range 2 {
 		r.startRound()
 		r.RunFor(r.Crashes.Between(time.Second, 8*time.Second))
 		for range 1 + r.Crashes.IntN(6) {
 			l := pick(r.Crashes, r.ledgers...)
-			r.inject(pick(r.Crashes, menu...), r.drawVictim(l), l)
+			r.inject(faultNamed(pick(r.Crashes, r.plan.faults...)), r.drawVictim(l), l)
 			r.pauseBetweenFaults()
 		}
 		if err := r.endRound(); err != nil || slices.ContainsFunc(r.allLedgers(), (*partitionLedger).wasDamaged) {
@@ -209,26 +214,24 @@ func (r *composedRun) pauseBetweenFaults() {
 		r.RunFor(r.Crashes.Between(0, pick(r.Crashes, 100*time.Millisecond, 4*time.Second, 12*time.Second)))
 		return
 	}
-	deadline := r.Now() + 12*time.Second
-	for range 1 + r.Crashes.IntN(3) {
-		for before := r.recoveryStep(); r.recoveryStep() == before && r.Now() < deadline; {
-			r.RunFor(superviseEvery)
-		}
+	counter, steps := &r.warnings, 1+r.Crashes.IntN(3)
+	if r.Crashes.Chance(0.4) {
+		counter, steps = &r.logLines, 1+r.Crashes.IntN(20)
 	}
-	r.RunFor(r.Crashes.Between(0, pick(r.Crashes, 5*time.Millisecond, 500*time.Millisecond)))
+	goal := *counter + steps
+	r.RunUntil(r.downFor+8*time.Second, func() bool { return *counter >= goal })
+	r.RunFor(r.Crashes.Between(0, pick(r.Crashes, 2*time.Millisecond, 300*time.Millisecond)))
 }
 
-// recoveryStep returns a number that changes with each change of a partition or of the conditions.
-func (r *composedRun) recoveryStep() (step int) {
-	for _, l := range r.ledgers {
-		step += int(r.state(l).PartitionEpoch)
+// onLog counts the steps of recovery, which the nodes log.
+func (r *composedRun) onLog(line slog.Record) {
+	r.logLines++
+	if line.Level >= slog.LevelWarn {
+		r.warnings++
 	}
-	for _, m := range r.Members {
-		if m.running {
-			step += 1000 * len(m.node.Conditions().All())
-		}
+	if line.Message == "Fenced broker" { // which can end before supervise sees it
+		r.forcedChange = true
 	}
-	return step
 }
 
 // newest returns the latest metadata that a controller has committed.

@@ -38,5 +38,6 @@
 //  16. An acknowledged deletion never returns, unless a broker's disks are lost.
 //  17. After the faults, every partition and coordinator serves again, and every condition clears
 //     unless data is really gone.
-//  18. No broker is demoted while every node and link works, however slowly.
+//  18. While every node and link works, however slowly, no broker is demoted, and moving a partition's
+//     only replica fails no write.
 package sim

@@ -24,6 +24,9 @@ func (h *logHandler) Enabled(ctx context.Context, l slog.Level) bool { return h.
 
 func (h *logHandler) Handle(ctx context.Context, r slog.Record) error {
 	r.Time = time.Time{} // the real time would make the trace nondeterministic
+	if onLog := h.n.w.opts.OnLog; onLog != nil {
+		onLog(r)
+	}
 	h.buf.Reset()
 	if err := h.text.Handle(ctx, r); err != nil {
 		return err

@@ -24,6 +24,8 @@ type Options struct {
 	TraceLength int
 	// LogLevel is the lowest level that nodes log at; default info.
 	LogLevel slog.Level
+	// OnLog, if set, receives every line that a node logs.
+	OnLog func(slog.Record)
 	// Describe returns a frame's description for the trace. If it is nil, the trace has only the
 	// size.
 	Describe func(frame []byte) string
