@@ -21,6 +21,9 @@ type ackGate struct {
 	// acknowledgedTo is the end of the records that have passed the gate. inheritedTo is the log end
 	// offset at firstEpoch: an earlier leader may have acknowledged any record below it.
 	acknowledgedTo, inheritedTo int64
+	// recoveredTo is the end of the records that this process has found after a crash. Its predecessor may
+	// have acknowledged any of them.
+	recoveredTo int64
 	// released closes the gate until the leader epoch ends.
 	released    bool
 	drain       drainState
@@ -130,11 +133,26 @@ func (g *ackGate) changeDrain(id uint32, from, to drainState) bool {
 	return true
 }
 
-// truncated returns how many offsets that have passed the gate are at or above a new log end offset.
-func (g *ackGate) truncated(logEnd int64) (lost int64) {
+func (g *ackGate) setRecovered(logEnd int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	lost = max(g.acknowledgedTo-logEnd, 0)
-	g.acknowledgedTo -= lost
-	return lost
+	g.recoveredTo = logEnd
+}
+
+// truncated returns how many offsets at or above a new log end offset have passed the gate, and how many
+// were found after a crash.
+func (g *ackGate) truncated(logEnd int64) (acknowledged, recovered int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	acknowledged, recovered = max(g.acknowledgedTo-logEnd, 0), max(g.recoveredTo-logEnd, 0)
+	g.acknowledgedTo -= acknowledged
+	g.recoveredTo -= recovered
+	return acknowledged, recovered
+}
+
+// isUnconfirmed reports whether this former leader has acknowledged records above a high watermark.
+func (g *ackGate) isUnconfirmed(highWatermark int64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return !g.leading && g.acknowledgedTo > highWatermark
 }

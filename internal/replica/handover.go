@@ -100,13 +100,34 @@ func (p *Partition) drainForReassignment(joining *follower) bool {
 	return p.drain(max(lagMax, releaseDrain)) && replicatedTo >= p.gate.needed()
 }
 
-// logLostAcknowledged warns if a truncation has discarded records that this broker acknowledged while it
-// led. The caller holds mu.
+// logLostAcknowledged warns if a truncation has discarded records that this broker has acknowledged, or
+// may have before a crash. The caller holds mu.
 func (p *Partition) logLostAcknowledged(newEnd int64) {
-	if lost := p.gate.truncated(newEnd); lost > 0 {
-		p.m.env.Logger().Warn("Discarded records that were accepted with acks=1 or acks=0, because the new leader lacks them; "+
-			"use acks=all to survive a leader change",
-			"topic", p.Topic, "partition", p.Index, "offset", newEnd, "count", lost,
-			"leader", p.state.Leader, "leaderEpoch", p.state.LeaderEpoch)
+	acknowledged, recovered := p.gate.truncated(newEnd)
+	if acknowledged+recovered == 0 {
+		return
+	}
+	logger := p.m.env.Logger().With("topic", p.Topic, "partition", p.Index, "offset", newEnd,
+		"count", max(acknowledged, recovered), "leader", p.state.Leader, "leaderEpoch", p.state.LeaderEpoch)
+	if acknowledged > 0 {
+		logger.Warn("Discarded records that were accepted with acks=1 or acks=0, because the new leader lacks them; " +
+			"use acks=all to survive a leader change")
+		return
+	}
+	logger.Warn("Discarded records from before a crash that the new leader lacks; any that were written with acks=1 are lost")
+}
+
+// logUnconfirmed warns at a shutdown of the records that the next process may discard without knowing
+// that they were acknowledged.
+func (m *Manager) logUnconfirmed() {
+	var unconfirmed []TopicPartition
+	for _, p := range m.All() {
+		if leader, _ := p.Leadership(); leader != NoLeader && p.Log() != nil && p.gate.isUnconfirmed(p.HighWatermark()) {
+			unconfirmed = append(unconfirmed, p.Name())
+		}
+	}
+	if len(unconfirmed) > 0 {
+		m.env.Logger().Warn("Records that were accepted with acks=1 or acks=0 are lost unless the new leaders have them; "+
+			"use acks=all to survive a leader change", partitionAttrs(unconfirmed)...)
 	}
 }

@@ -299,6 +299,7 @@ func (m *Manager) Close() error {
 	defer m.applyMu.Unlock()
 	m.peers.Fetchers.Close()
 	m.closeMovers()
+	m.logUnconfirmed()
 	for _, p := range m.All() {
 		p.stop()
 	}

@@ -188,6 +188,9 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 	}
 	if log != nil {
 		p.log = log
+		if p.m.logs.FollowsCrash() {
+			p.gate.setRecovered(log.EndOffset())
+		}
 	}
 	newEpoch = s.LeaderEpoch > p.state.LeaderEpoch || p.state.PartitionEpoch < 0
 	newPartitionEpoch := s.PartitionEpoch > p.state.PartitionEpoch

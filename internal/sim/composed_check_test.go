@@ -300,6 +300,9 @@ func (r *composedRun) compareRecords(l *partitionLedger, found contents, where s
 		switch {
 		case !rec.isAcked || rec.isExcused || rec.isSuperseded || rec.offset < l.mayBeDeletedTo:
 		case rec.acks > 0 && !rec.isSettled && r.forcedChange:
+			if !hasValue && !r.warnedOfLoss && r.watch != nil {
+				return fmt.Errorf("invariant 15: offset %d of %s was acknowledged with acks=1, and was lost without a warning", rec.offset, l)
+			}
 		case rec.isTombstone && hasValue && !hasTombstone && isOneLog:
 			return fmt.Errorf("invariant 16: the key %s of %s was deleted at offset %d, but %s has its value", rec.key, l, rec.offset, where)
 		case rec.isTombstone:

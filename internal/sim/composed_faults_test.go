@@ -33,7 +33,9 @@ var composedFaults = []composedFault{
 	{name: "degrade the network", inject: (*composedRun).degradeNetwork},
 	{name: "freeze a process", inject: (*composedRun).freeze},
 	{name: "hang a disk", inject: (*composedRun).hangDisk},
-	{name: "kill a process", inject: func(r *composedRun, m *Member, _ *partitionLedger) { r.Kill(m) }},
+	{name: "kill a process", inject: func(r *composedRun, m *Member, _ *partitionLedger) {
+		pick(r.Crashes, m.machine.Kill, m.machine.Reboot)()
+	}},
 	{name: "shut down", inject: (*composedRun).shutDown},
 	{name: "cut the power", inject: (*composedRun).cutPower},
 	{name: "stop all nodes", inject: (*composedRun).stopAll},
@@ -146,7 +148,7 @@ func (r *composedRun) cutPower(m *Member, _ *partitionLedger) {
 
 func (r *composedRun) stopAll(*Member, *partitionLedger) {
 	for _, m := range r.Members {
-		pick(r.Crashes, m.machine.Kill, m.machine.Crash)()
+		pick(r.Crashes, m.machine.Kill, m.machine.Reboot, m.machine.Crash)()
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -92,6 +93,7 @@ type composedRun struct {
 	history []string
 
 	logLines, warnings int
+	warnedOfLoss       bool // of acks=1 records
 
 	restartAt    map[*Member]time.Duration // of the members that are down
 	downFor      time.Duration             // the longest time for which a member stays down
@@ -229,6 +231,7 @@ func (r *composedRun) onLog(line slog.Record) {
 	if line.Level >= slog.LevelWarn {
 		r.warnings++
 	}
+	r.warnedOfLoss = r.warnedOfLoss || line.Level >= slog.LevelWarn && strings.Contains(line.Message, "with acks=1")
 	if line.Message == "Fenced broker" { // which can end before supervise sees it
 		r.forcedChange = true
 	}

@@ -34,7 +34,7 @@
 // The composed seeds add faults that destroy data, and verify these:
 //
 //  15. An acknowledged record survives as long as a replica has an intact copy. With acks=1, it may
-//     also be lost by a leader change that Kafka would make too.
+//     also be lost by a leader change that Kafka would make too, but not without a warning.
 //  16. An acknowledged deletion never returns, unless a broker's disks are lost.
 //  17. After the faults, every partition and coordinator serves again, and every condition clears
 //     unless data is really gone.

@@ -76,6 +76,7 @@ func (m *Manager) load() error {
 	if len(m.online()) == 0 {
 		return errors.Join(append([]error{errors.New("no directory in log.dirs could be loaded")}, errs...)...)
 	}
+	m.followsCrash.Store(len(uncleanDirs) > 0)
 	m.env.Logger().Info("Loaded logs", "count", loaded, "dirs", paths, "recoveredDirs", len(uncleanDirs),
 		"elapsed", (m.env.Monotonic() - begin).Round(time.Millisecond))
 	return nil

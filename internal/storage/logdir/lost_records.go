@@ -10,6 +10,9 @@ import (
 // removes it from the ISRs and the eligible leader replicas.
 func (m *Manager) LostRecords() bool { return m.lostRecords.Load() }
 
+// FollowsCrash reports whether loading has found logs that were not closed by a clean shutdown.
+func (m *Manager) FollowsCrash() bool { return m.followsCrash.Load() }
+
 // checkLostRecords compares the loaded logs with the recovery point checkpoint, which after a clean
 // shutdown holds the log end offsets. If records are missing, it removes the clean-shutdown marker
 // right away. The caller rewrites the checkpoint next, which erases the evidence, and a crash after

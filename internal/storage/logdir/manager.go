@@ -134,7 +134,8 @@ type Manager struct {
 	// retentionWait is the state of a retention check that waits for current settings.
 	retentionWait retentionWait
 	// lostRecords is the result of LostRecords.
-	lostRecords atomic.Bool
+	lostRecords  atomic.Bool
+	followsCrash atomic.Bool
 
 	// loadingMu is held while logs are loaded. It is taken before all other locks.
 	loadingMu sync.Mutex
