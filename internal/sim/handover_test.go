@@ -108,7 +108,7 @@ func TestInheritedRecordsBlockAHandover(t *testing.T) {
 			return errors.New("the handover went to a replica that is behind")
 		}
 		r.HealAll()
-		err := r.awaitNewLeader(l, second, 5*time.Second)
+		err := r.awaitNewLeader(l, second, 30*time.Second) // a connection attempt into the cut must time out first
 		r.restartAt[first], r.faultsEndAt = 0, 0
 		r.RunFor(5 * time.Second)
 		r.forcedChange = false

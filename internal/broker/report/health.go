@@ -64,7 +64,8 @@ func (r *Reporter) checkHealth() {
 	health, hasSymptoms := r.health()
 	health.Released = r.released()
 	isDemoted := r.showDemotion() // a demoted broker reports until it hears that the verdict has ended
-	r.troubled = hasSymptoms || isDemoted || r.suspect.Load() || len(health.Released.Leaderships) > 0
+	r.troubled = hasSymptoms || isDemoted || r.suspect.Load() || len(health.Released.Leaderships) > 0 || r.sentHandOvers
+	r.sentHandOvers = len(health.HandOvers) > 0
 	if !r.troubled {
 		r.closePeersIfIdle()
 		if r.ReportHealth {

@@ -57,7 +57,9 @@ type Reporter struct {
 	releases    releases
 	healthTimer env.Timer // nil until the broker has a reason to watch its health
 	troubled    bool      // the last check of the health found something to report
-	closed      bool
+	// sentHandOvers is set if the last report had any. One more report then cancels them.
+	sentHandOvers bool
+	closed        bool
 }
 
 // NewReporter returns a Reporter that has nothing to report. Add its Publisher to the metadata loader.
