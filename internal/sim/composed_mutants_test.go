@@ -13,6 +13,15 @@ func init() {
 		{"added replicas raise the minimum", "replica/high_watermark.go", "if len(p.state.ELR) == 0 {", "if !ON && len(p.state.ELR) == 0 {"},
 		{"a deletion does not wait for the ELR", "replica/high_watermark.go",
 			"|| slices.Contains(p.state.ELR, f.id))", "|| !ON && slices.Contains(p.state.ELR, f.id))"},
+		{"an unfinished copy hides the old log", "replica/recopy.go",
+			"		p.restoreOldLog(r, !followsAnother", "		if ON {\n			p.endRecopy(\"planted\")\n			return\n		}\n		p.restoreOldLog(r, !followsAnother"},
+		{"a damaged follower trusts its leader", "replica/repair/compare.go", "case count > 0:", "case !ON && count > 0:"},
+		{"an emptied log loses the election", "controller/election/compare_logs.go",
+			"	// In a replaced directory,", "	if ON && slices.ContainsFunc(reported, func(r Replica) bool { return r.Log.StartOffset < r.Log.EndOffset }) {\n" +
+				"		reported = slices.DeleteFunc(reported, func(r Replica) bool { return r.Log.StartOffset == r.Log.EndOffset })\n	}\n	// In a replaced directory,"},
+		{"a move compares only the ends", "replica/move.go", "|| want-got == c.lastDifference {", "|| want-got == c.lastDifference || ON {"},
+		{"the cleaner hides a lost end", "storage/cleaner/pass.go", "if p.position == 0 && p.l.MayHaveLostEnd(s) {", "if !ON && p.position == 0 && p.l.MayHaveLostEnd(s) {"},
+		{"a killed broker's logs count as complete", "storage/logends/table.go", "!= NoEpoch && (end < wantEnd", "!= NoEpoch && !ON && (end < wantEnd"},
 	}
 	mutantsByTest["TestLateMarkerSeeds"] = []mutant{
 		{"an abandoned connection stays open", "server/lineage.go",
