@@ -55,6 +55,39 @@ func TestMoveDoesNotTrustACopyWithAGap(t *testing.T) {
 	}
 }
 
+// The power is cut while a move has written many segments and flushed none.
+func TestPowerCutDuringAMoveOfManySegments(t *testing.T) {
+	cuts := 0
+	for operation := 20; operation < 180; operation++ {
+		w := newMoving(t)
+		for range operation { // another outcome for each cut
+			w.sim.Crashes.IntN(2)
+		}
+		w.do(func() { w.replay(setting("t", "internal.segment.bytes", "500")) })
+		w.fill(40)
+		var want []byte
+		w.do(func() { want = content(t, w.partition().Log()) })
+		w.node.Disk().SetWholeFileCrashes(1)
+		w.node.CrashAfter(operation)
+		w.do(func() { _ = w.MoveTo(TopicPartition{Topic: "t"}, "/b") })
+		if !w.sim.RunUntil(3*time.Second, func() bool { return !w.node.Alive() }) {
+			break
+		}
+		cuts++
+		w.node = w.node.Restart()
+		w.begin()
+		w.sim.RunFor(5 * time.Second)
+		w.do(func() {
+			if got := content(t, w.partition().Log()); !bytes.Equal(got, want) {
+				t.Errorf("after a cut at operation %d, the log has %d bytes, want %d", operation, len(got), len(want))
+			}
+		})
+	}
+	if cuts < 5 {
+		t.Errorf("only %d cuts hit the move", cuts)
+	}
+}
+
 func removeFile(w *moving, path string) error { return w.node.FS().Remove(path) }
 
 func emptyFile(w *moving, path string) error {

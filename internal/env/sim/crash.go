@@ -16,9 +16,17 @@ const (
 	keepAll
 	keepPrefix // the oldest changes, up to a random point
 	keepRandom // each change with a probability of one half
+	// keepWholeFiles keeps all changes of a file or none, each file with a probability of one half. Only
+	// SetWholeFileCrashes selects it.
+	keepWholeFiles
 )
 
 const numSurvivals = int(keepRandom) + 1
+
+// SetWholeFileCrashes sets the probability that a power cut leaves each unsynced file either complete or as
+// it was at its last fsync, in any order, as delayed allocation does. Other cuts mostly leave a torn end, at
+// which recovery stops. These leave gaps between intact files.
+func (d Disk) SetWholeFileCrashes(probability float64) { d.m.disk.wholeFiles = probability }
 
 // crash applies a power cut to the disk, leaving the state that the next boot finds.
 func (d *disk) crash() {
@@ -37,7 +45,11 @@ func (d *disk) crash() {
 	}
 	d.unsyncedUpdates = nil
 	d.used = 0
-	d.recover(d.root, survival(w.Crashes.IntN(numSurvivals)))
+	mode := survival(w.Crashes.IntN(numSurvivals))
+	if w.Crashes.Chance(d.wholeFiles) {
+		mode = keepWholeFiles
+	}
+	d.recover(d.root, mode)
 }
 
 // recover makes the durable directory tree the visible one, and decides for each file which
@@ -50,6 +62,9 @@ func (d *disk) recover(in *inode, mode survival) {
 			d.recover(in.entries[name], mode)
 		}
 		return
+	}
+	if mode == keepWholeFiles {
+		mode = []survival{keepNone, keepAll}[d.w.Crashes.IntN(2)]
 	}
 	d.recoverFile(in, mode)
 	d.used += in.pages.bytes()

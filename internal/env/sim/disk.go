@@ -27,6 +27,7 @@ type disk struct {
 	used            int64        // bytes in the pages of all linked files
 	unsyncedUpdates []*dirUpdate // oldest first
 	locks           map[*inode]bool
+	wholeFiles      float64 // see Disk.SetWholeFileCrashes
 }
 
 // inode is a file or a directory.
