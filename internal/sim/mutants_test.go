@@ -59,6 +59,8 @@ var mutantsByTest = map[string][]mutant{
 	"TestOutdatedLeader": replacedMutants,
 	"TestFullDisk":       fullDiskMutants,
 	"TestDeletionGuard":  deletionGuardMutants,
+
+	"TestTieredMetadataLossSeeds": tieredMetadataMutants,
 }
 
 func allMutants() []mutant { return slices.Concat(slices.Collect(maps.Values(mutantsByTest))...) }
