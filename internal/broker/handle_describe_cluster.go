@@ -58,6 +58,7 @@ func (b *Broker) DescribeCluster(
 		resp.ClusterAuthorizedOperations = ctx.AuthorizedOperations(acl.ResourceCluster, acl.ClusterName)
 	}
 	resp.ClusterId, resp.EndpointType = b.clusterID, endpointBroker
+	resp.ConfirmMinISRExcludesAdding(req)
 	respond(resp)
 }
 

@@ -20,6 +20,8 @@ type UsageRequest struct {
 	// MetadataOffset is that of the latest image on which the broker had acted before it measured.
 	MetadataOffset int64
 	Dirs           []DirUsage
+	// MinISRExcludesAdding travels as minISRTag.
+	MinISRExcludesAdding bool
 }
 
 // DirUsage is a log directory. Total and Usable are bytes of its volume, and not positive if unknown.
@@ -64,7 +66,12 @@ func (m *UsageRequest) Encode(b []byte, version int16) ([]byte, error) {
 			e.Int64(l.Size)
 		}
 	})
-	e.NoTags()
+	var tags []wire.Tag
+	if m.MinISRExcludesAdding {
+		tags = []wire.Tag{{Number: minISRTag}}
+	}
+	t := e.BeginTags()
+	e.EndTags(&t, tags)
 	return e.Result("UsageRequest", version)
 }
 
@@ -84,7 +91,7 @@ func (m *UsageRequest) Decode(d *wire.Decoder, version int16) error {
 		}
 		return dir
 	})
-	d.SkipTags()
+	m.MinISRExcludesAdding = hasMinISRTag(d.KeepTags())
 	if d.Failed() {
 		return wire.DecodeError("UsageRequest", version, d.Err())
 	}

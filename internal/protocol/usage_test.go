@@ -10,7 +10,7 @@ import (
 
 func TestUsageRequestRoundTrip(t *testing.T) {
 	p := PartitionID{uuid.Metadata, 7}
-	want := UsageRequest{1, 2, 3, []DirUsage{{uuid.DirLost, 4, 5, []LogUsage{{p, false, 6}, {p, true, 8}}}, {Logs: []LogUsage{}}}}
+	want := UsageRequest{1, 2, 3, []DirUsage{{uuid.DirLost, 4, 5, []LogUsage{{p, false, 6}, {p, true, 8}}}, {Logs: []LogUsage{}}}, true}
 	b, err := want.Encode(nil, 0)
 	var got UsageRequest
 	if err != nil || got.Decode(wire.NewDecoder(b), 0) != nil || !reflect.DeepEqual(got, want) {

@@ -167,7 +167,9 @@ func (a *Agent) run() {
 }
 
 func (a *Agent) measure(img *image.Image) *protocol.UsageRequest {
-	req := &protocol.UsageRequest{BrokerID: a.Config.NodeID, BrokerEpoch: a.BrokerEpoch(), MetadataOffset: img.Provenance.Offset}
+	req := &protocol.UsageRequest{
+		BrokerID: a.Config.NodeID, BrokerEpoch: a.BrokerEpoch(), MetadataOffset: img.Provenance.Offset, MinISRExcludesAdding: true,
+	}
 	for _, dir := range a.Replicas.Directories() {
 		if dir.Err != nil {
 			continue

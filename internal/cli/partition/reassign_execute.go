@@ -43,6 +43,7 @@ func executeReassignment(ctx context.Context, t *reassignment) error {
 	}
 	fmt.Fprintf(t.Out, "Current partition replica assignment\n\n%s\n\nSave this to use as the --reassignment-json-file option during rollback\n",
 		before.json(dirs))
+	t.warnBelowMinISR(ctx, p, current, before)
 	if err := t.throttle(ctx, p, current, before); err != nil {
 		return err
 	}

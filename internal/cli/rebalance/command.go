@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/internal/balance"
 	"github.com/ottla-io/ottla/internal/cli/admin"
@@ -57,6 +58,7 @@ type options struct {
 	jsonFile     string
 	givenFlags   string // see journal.Flags
 	verbose      bool
+	minISRQuery  func() *kmsg.DescribeClusterRequest
 }
 
 // New returns the command rebalance.
@@ -64,7 +66,7 @@ func New(s *command.Streams) *cobra.Command { return newCommand(s, func(*options
 
 // newCommand lets adjust change the options in ways that no flag does.
 func newCommand(s *command.Streams, adjust func(*options)) *cobra.Command {
-	o := options{planner: balance.Defaults()}
+	o := options{planner: balance.Defaults(), minISRQuery: admin.NewMinISRQuery}
 	cmd := &cobra.Command{
 		Use:   "rebalance [--remove-brokers IDS] [--topic NAMES --replication-factor N] [--execute | --cancel] [flags]",
 		Short: "Even out the brokers, empty some, or change a replication factor",
@@ -260,6 +262,9 @@ func (r *run) propose(ctx context.Context, toExecute bool) (*survey, *balance.Re
 		if err := r.checkTopicRights(s, plan.Moves); err != nil {
 			return nil, nil, err
 		}
+	}
+	if err := r.checkMinISR(ctx, plan.Moves, toExecute); err != nil {
+		return nil, nil, err
 	}
 	r.printPlan(s, plan)
 	return s, plan, r.writeJSON(s, plan.Moves)

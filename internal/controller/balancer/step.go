@@ -64,6 +64,7 @@ func (b *Balancer) step() {
 	}
 	v.ledger = ledger.Read(v.img)
 	v.survey()
+	v.holdBelowMinISR(func(topic string) int { return v.img.Configs.Topic(b.Config, topic).Int("min.insync.replicas") })
 	defer b.show(v)
 	if b.endMoves(v) {
 		return
@@ -268,7 +269,7 @@ func (b *Balancer) show(v *view) {
 		b.Env.Logger().Warn("Balancer is paused, and starts no moves", "reason", problem)
 	}
 	if !b.term.isPlanning && b.setCondition(v, condition.BalancerBlocked, s.Blocked) {
-		b.Env.Logger().Warn("Balancer cannot make needed moves; add brokers or disk space", "reason", s.Blocked)
+		b.Env.Logger().Warn("Balancer cannot make needed moves; add brokers or disk space, unless the reason names another remedy", "reason", s.Blocked)
 	}
 }
 

@@ -1,0 +1,64 @@
+package partition
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/storage"
+)
+
+// warnBelowMinISR warns if a plan adds a replica to a partition with fewer replicas than min.insync.replicas,
+// unless all its old and new brokers confirm that this is safe; see admin.MinISRExcludesAdding.
+func (t *reassignment) warnBelowMinISR(ctx context.Context, p *plan, current map[storage.TopicPartition]moving, before assignment) {
+	minISR, confirmed := t.minISRs(ctx, p.topics()), map[int32]bool{}
+	isUnconfirmed := func(id int32) bool {
+		if _, asked := confirmed[id]; !asked {
+			response, err := t.AskNode(ctx, id, "describeCluster", admin.NewMinISRQuery())
+			confirmed[id] = err == nil && admin.MinISRExcludesAdding(response.(*kmsg.DescribeClusterResponse))
+		}
+		return !confirmed[id]
+	}
+	atRisk := assignment{}
+	for _, tp := range p.partitions {
+		old := slices.DeleteFunc(slices.Clone(before[tp]), func(id int32) bool { return slices.Contains(current[tp].adding, id) })
+		adds := slices.ContainsFunc(p.replicas[tp], func(id int32) bool { return !slices.Contains(old, id) })
+		if adds && len(old) < minISR[tp.Topic] && slices.ContainsFunc(slices.Concat(old, p.replicas[tp]), isUnconfirmed) {
+			atRisk[tp] = old
+		}
+	}
+	if len(atRisk) > 0 {
+		fmt.Fprintf(t.Err, "Warning: the replication factor of %s is below min.insync.replicas. While a replica is added, Kafka and "+
+			"older Ottla brokers stop acks=all writes, and can lose acks=1 records. Lower that setting to each topic's factor now.\n",
+			joinedPartitions(atRisk))
+	}
+}
+
+// minISRs returns min.insync.replicas by topic. It leaves out the topics whose settings it cannot read,
+// because a reassignment needs no right to them.
+func (t *reassignment) minISRs(ctx context.Context, topics []string) map[string]int {
+	const key = "min.insync.replicas"
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	for _, topic := range topics {
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic, ConfigNames: []string{key},
+		})
+	}
+	response, err := t.Ask(ctx, "describeConfigs", req)
+	if err != nil {
+		return nil
+	}
+	values := map[string]int{}
+	for _, resource := range response.(*kmsg.DescribeConfigsResponse).Resources {
+		for _, c := range resource.Configs {
+			if c.Name == key && c.Value != nil {
+				values[resource.ResourceName], _ = strconv.Atoi(*c.Value) // the broker has validated it
+			}
+		}
+	}
+	return values
+}
