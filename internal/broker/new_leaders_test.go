@@ -79,11 +79,18 @@ func TestTheWaitForANewLeaderEnds(t *testing.T) {
 func TestABatchCannotOvertakeTheFirstOfAPartition(t *testing.T) {
 	n := runNode(t)
 	n.createTopic("t", 1)
+	retry := kerr.NotLeaderOrFollower.Code
 	for _, c := range []struct {
 		producer int64
 		sequence int32
 		want     int16
-	}{{7, 1, kerr.OutOfOrderSequenceNumber.Code}, {7, 0, kerr.None}, {7, 1, kerr.None}, {8, 5, kerr.None}} {
+	}{
+		{7, 1, retry}, {7, 2, retry}, // these have overtaken sequence 0
+		{9, 40, retry}, // this producer has outlived an earlier topic of the same name
+		{7, 0, kerr.None}, {7, 1, kerr.None}, {7, 2, kerr.None},
+		{9, 41, retry}, {9, 40, kerr.None}, {9, 41, kerr.None},
+		{8, 5, kerr.None},
+	} {
 		b := record.NewBuilder(0, record.None)
 		b.SetProducer(c.producer, 0, c.sequence)
 		b.Append(n.node.Now().UnixMilli(), nil, []byte("v"))

@@ -48,7 +48,8 @@ func (e *RecordValidationError) Unwrap() error { return e.Cause }
 //
 // Errors: those of record validation, which wrap *record.Error; MESSAGE_TOO_LARGE;
 // RECORD_LIST_TOO_LARGE; OUT_OF_ORDER_SEQUENCE_NUMBER; INVALID_PRODUCER_EPOCH; INVALID_TXN_STATE;
-// TRANSACTION_COORDINATOR_FENCED; KAFKA_STORAGE_ERROR if the directory has failed; ErrDiskFull.
+// TRANSACTION_COORDINATOR_FENCED; KAFKA_STORAGE_ERROR if the directory has failed; ErrDiskFull;
+// NOT_LEADER_OR_FOLLOWER from producer.State.CheckFirst.
 func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (AppendInfo, error) {
 	cfg := l.cfg.Load()
 	a := leaderAppend{tp: l.tp, cfg: cfg, origin: o.Origin, now: l.env.Now().UnixMilli(), info: AppendInfo{AppendTime: -1}}
@@ -62,8 +63,8 @@ func (l *Log) AppendAsLeader(b []byte, leaderEpoch int32, o AppendOptions) (Appe
 		return a.info, l.closedError()
 	}
 	original, isDuplicate, err := l.producers.Check(a.batch, o, a.marker)
-	if err == nil && l.published.end == 0 {
-		err = producer.CheckFirst(a.batch, o.Origin)
+	if err == nil && !isDuplicate && o.Origin == producer.FromClient {
+		err = l.producers.CheckFirst(a.batch, leaderEpoch, l.published.end == 0)
 	}
 	switch {
 	case err != nil:

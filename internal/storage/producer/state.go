@@ -111,6 +111,8 @@ type State struct {
 	// verifying holds, by producer id, the verifications of transactions that have not written to
 	// this partition yet.
 	verifying map[int64]*Verification
+	// refusedFirst holds the sequences that CheckFirst has refused, until the producers retry.
+	refusedFirst map[firstAttempt]int32
 
 	// Ledger, which may be nil, accounts for the memory of Entries and verifying.
 	Ledger         *Ledger
@@ -152,17 +154,6 @@ func (s *State) Check(b record.Batch, o AppendOptions, marker *record.EndTxn) (o
 		}
 	}
 	return original, false, cmp.Or(s.checkVerified(b, o), e.checkData(b, o.Origin))
-}
-
-// CheckFirst validates the first batch that a partition ever gets. No producer state can have been lost
-// yet, so a sequence above 0 means that the batch has overtaken an earlier one, which would be out of
-// order for good if this one were appended (KAFKA-15591).
-func CheckFirst(b record.Batch, origin Origin) error {
-	if origin != FromClient || !b.HasProducerID() || b.IsControl() || b.BaseSequence() == 0 {
-		return nil
-	}
-	return fmt.Errorf("producer %d sent sequence %d instead of 0 to a partition that has never had a record: %w",
-		b.ProducerID(), b.BaseSequence(), kerr.OutOfOrderSequenceNumber)
 }
 
 func (e *Entry) checkData(b record.Batch, origin Origin) error {
