@@ -21,7 +21,7 @@ type txnMarker = protocol.WriteTxnMarkersRequestWritableTxnMarker
 // Errors by partition: UNKNOWN_TOPIC_OR_PARTITION (no replica here), NOT_LEADER_OR_FOLLOWER,
 // NOT_ENOUGH_REPLICAS, INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED, REQUEST_TIMED_OUT.
 func (b *Broker) WriteTxnMarkers(
-	_ *rpc.Context, req *protocol.WriteTxnMarkersRequest, respond func(*protocol.WriteTxnMarkersResponse),
+	ctx *rpc.Context, req *protocol.WriteTxnMarkersRequest, respond func(*protocol.WriteTxnMarkersResponse),
 ) {
 	type (
 		markerResult    = protocol.WriteTxnMarkersResponseWritableTxnMarkerResult
@@ -42,6 +42,10 @@ func (b *Broker) WriteTxnMarkers(
 				topics.Set(j, topicResult{Name: t.Name, Partitions: r})
 			})
 			for k, index := range t.PartitionIndexes {
+				if ctx.IsAbandoned() { // an earlier append has hung, and this marker could now end a later transaction
+					partitions.Set(k, partitionResult{PartitionIndex: index, ErrorCode: kerr.RequestTimedOut.Code})
+					continue
+				}
 				b.writeMarker(&m, replica.TopicPartition{Topic: t.Name, Partition: index}, func(err error) {
 					partitions.Set(k, partitionResult{PartitionIndex: index, ErrorCode: kerr.Code(err)})
 				})

@@ -8,6 +8,7 @@ package rpc
 
 import (
 	"net/netip"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/env"
@@ -42,7 +43,13 @@ type Context struct {
 	Conn Conn
 	// CloseConn ends the connection after a request that cannot be answered. Set by server.
 	CloseConn func(reason string)
+	// Superseded turns true when a newer connection of the same node replaces Conn. Set by server.
+	Superseded *atomic.Bool
 }
+
+// IsAbandoned reports whether the sender has given the request up, and may have retried it already.
+// A request that the node makes itself has a nil Context.
+func (c *Context) IsAbandoned() bool { return c != nil && c.Superseded != nil && c.Superseded.Load() }
 
 // Conn is what a handler may ask of a connection.
 type Conn interface {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/admission"
@@ -29,6 +30,7 @@ type connection struct {
 	remote, local string
 	awaitsServing bool             // paused until its listener starts serving; guarded by Server.mu
 	lineage       protocol.Lineage // zero unless the peer is an Ottla node; guarded by Server.mu
+	superseded    atomic.Bool      // a later connection of the lineage has closed this one
 
 	// Only the goroutine that reads the connection uses the fields in this block.
 	decoder  wire.Decoder
@@ -120,7 +122,7 @@ func (conn *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 		Principal: conn.login.principal, Authenticated: conn.login.authenticated, TokenAuthenticated: conn.login.usedToken,
 		Listener: conn.listener.name, RemoteAddr: conn.remote, LocalAddr: conn.local, ConnID: conn.id,
 		ClientSoftwareName: conn.softwareName, ClientSoftwareVersion: conn.softwareVersion,
-		Quotas: conn.server.opts.Quotas, CloseConn: conn.closeFor, Conn: conn,
+		Quotas: conn.server.opts.Quotas, CloseConn: conn.closeFor, Conn: conn, Superseded: &conn.superseded,
 	}
 	if a := conn.server.opts.Authorizer; a != nil {
 		c.ctx.Authorizer = a

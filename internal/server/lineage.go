@@ -3,6 +3,7 @@ package server
 import (
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/protocol"
 )
@@ -12,22 +13,37 @@ import (
 // end the producer's next transaction. Each connection of an Ottla node therefore names its lineage in
 // ApiVersions, and gets the response only when its predecessors can start no further request.
 
+// maxHandlerWait bounds the wait for the handlers of superseded connections. One that hangs on a disk
+// would otherwise cut its sender off from the broker's other directories too.
+const maxHandlerWait = time.Second
+
 // supersede closes the connections that precede conn in its lineage, and calls done when their
-// handlers have returned.
+// handlers have returned, or after maxHandlerWait.
 func (conn *connection) supersede(l protocol.Lineage, done func()) {
 	predecessors := conn.server.joinLineage(conn, l)
-	var pending atomic.Int32
-	pending.Store(int32(len(predecessors)) + 1)
-	countDown := func() {
-		if pending.Add(-1) == 0 {
-			done()
-		}
+	if len(predecessors) == 0 {
+		done()
+		return
 	}
 	for _, old := range predecessors {
+		old.superseded.Store(true)
 		old.socket.Close()
-		old.WhenClosed(countDown)
 	}
-	countDown()
+	var pending atomic.Int32
+	pending.Store(int32(len(predecessors)))
+	timer := conn.server.env.AfterFunc(maxHandlerWait, func() {
+		if pending.Swap(0) > 0 {
+			done()
+		}
+	})
+	for _, old := range predecessors {
+		old.WhenClosed(func() {
+			if pending.Add(-1) == 0 {
+				timer.Stop()
+				done()
+			}
+		})
+	}
 }
 
 // joinLineage returns the open connections of earlier generations. Only a connection's first lineage counts.
