@@ -44,15 +44,16 @@ type partitionLedger struct {
 	mayBeDeletedTo, deletedTo int64
 	deletedInEpoch            int32
 
-	harmed        map[*Member]bool  // by damage or the loss of a disk
-	damagedFrom   map[*Member]int64 // the base offset of the first damaged segment
+	harmed map[*Member]bool // by damage or the loss of a disk
+	// flushedTo has an entry for each damaged replica: the name of the first segment that a recovery may cut.
+	flushedTo     map[*Member]string
 	lostDisks     int
 	reassignments int
 	mayHaveLost   bool // for the group's partition, whose records the ledger does not list
 }
 
 func newPartitionLedger(topic string, index int32) *partitionLedger {
-	return &partitionLedger{topic: topic, index: index, harmed: map[*Member]bool{}, damagedFrom: map[*Member]int64{}}
+	return &partitionLedger{topic: topic, index: index, harmed: map[*Member]bool{}, flushedTo: map[*Member]string{}}
 }
 
 func (l *partitionLedger) name() replica.TopicPartition {
@@ -61,7 +62,7 @@ func (l *partitionLedger) name() replica.TopicPartition {
 
 func (l *partitionLedger) String() string { return l.name().String() }
 
-func (l *partitionLedger) wasDamaged() bool { return len(l.damagedFrom) > 0 }
+func (l *partitionLedger) wasDamaged() bool { return len(l.flushedTo) > 0 }
 
 func (l *partitionLedger) add(key string, acks int16, isTombstone bool) *sentRecord {
 	rec := &sentRecord{key: key, acks: acks, isTombstone: isTombstone}
@@ -89,16 +90,16 @@ type recordID struct {
 	isTombstone bool
 }
 
-// addBatches adds the records below limit, up to the first batch that is damaged. It returns the offset
+// addBatches adds the records up to the first batch that is damaged. It returns the offset
 // after the last batch, and whether all were intact.
-func (c contents) addBatches(data []byte, limit int64) (next int64, intact bool) {
+func (c contents) addBatches(data []byte) (next int64, intact bool) {
 	for len(data) > 0 {
 		b, rest, err := record.Next(data)
 		if err != nil || b.CheckCRC() != nil {
 			return next, false
 		}
 		var rec record.Record
-		for it := b.Iter(nil); it.Next(&rec) && rec.Offset < limit; {
+		for it := b.Iter(nil); it.Next(&rec); {
 			c[recordID{string(rec.Key), rec.Value == nil}] = rec.Offset
 		}
 		next, data = b.NextOffset(), rest
@@ -114,37 +115,31 @@ func (l *partitionLedger) segmentFiles(m *Member) []string {
 	})
 }
 
-const noLimit = 1 << 62
-
-// intactCopies returns the records that some replica holds with no damage before them. It leaves out
+// intactCopies returns the records that some replica holds, and will hold after its recovery. It leaves out
 // unfinished moves, whose segments may have reached the disk in any order.
 func (r *composedRun) intactCopies(l *partitionLedger) contents {
 	found, p := contents{}, r.state(l)
 	for _, m := range r.Brokers() {
-		limit, isDamaged := l.damagedFrom[m]
-		if !isDamaged {
-			limit = noLimit
-		}
 		if !p.HasReplica(m.ID) || slices.Contains(p.RemovingReplicas, m.ID) && l.reassignments > 1 || r.unregistered[m] {
 			continue
 		}
 		ends, broken := map[string]int64{}, map[string]bool{}
 		for _, name := range l.segmentFiles(m) {
-			dir := path.Dir(name)
+			dir, file := path.Split(name)
 			end, hasPredecessor := ends[dir]
-			broken[dir] = broken[dir] || strings.HasSuffix(dir, "-future") ||
-				hasPredecessor && path.Base(name) != fmt.Sprintf("%020d.log", end) && (!r.plan.compacted || !r.isFlushed(m, l, end))
+			followsGap := hasPredecessor && file != fmt.Sprintf("%020d.log", end) && (!r.plan.compacted || !r.isCompacted(m, l, end))
+			broken[dir] = broken[dir] || strings.HasSuffix(dir, "-future/") || followsGap && file > l.flushedTo[m]
 			if data, err := m.machine.Disk().ReadFile(name); err == nil && !broken[dir] {
-				next, intact := found.addBatches(data, limit)
-				ends[dir], broken[dir] = next, !intact
+				next, intact := found.addBatches(data)
+				ends[dir], broken[dir] = next, !intact && file >= l.flushedTo[m]
 			}
 		}
 	}
 	return found
 }
 
-// isFlushed reports whether a gap that follows an offset must be the cleaner's, and not a crash's.
-func (r *composedRun) isFlushed(m *Member, l *partitionLedger, offset int64) bool {
+// isCompacted reports whether a gap that follows an offset must be the cleaner's, and not a crash's.
+func (r *composedRun) isCompacted(m *Member, l *partitionLedger, offset int64) bool {
 	if m.node == nil || m.node.Logs().Log(l.name()) == nil {
 		return false
 	}
@@ -251,7 +246,7 @@ func (r *composedRun) checkRecords(l *partitionLedger) error {
 		for _, m := range r.Brokers() {
 			for _, name := range l.segmentFiles(m) {
 				data, _ := m.machine.Disk().ReadFile(name)
-				found.addBatches(data, noLimit)
+				found.addBatches(data)
 			}
 		}
 		if l.reassignments > 0 { // the operator has removed a replica, which may have had the good copy
@@ -282,7 +277,7 @@ func (r *composedRun) readReplica(l *partitionLedger, m *Member) (contents, erro
 			return nil, err
 		}
 		part := resp.(*protocol.FetchResponse).Responses[0].Partitions[0]
-		next, _ := found.addBatches(part.Records, noLimit)
+		next, _ := found.addBatches(part.Records)
 		if err := kerr.FromCode(part.ErrorCode); err != nil || next <= offset && offset < part.HighWatermark && len(part.Records) > 0 {
 			return nil, fmt.Errorf("invariant 17: read %s from %s at %d: %w", l, m.name, offset, cmp.Or[error](err, kerr.CorruptMessage))
 		}

@@ -25,7 +25,7 @@ type composedWriter struct {
 const overwrittenKey = "overwritten"
 
 func (w *composedWriter) write() {
-	for plan := &w.run.plan; !w.stopping; w.sleep(plan.pause) {
+	for plan := &w.run.plan; !w.stopping; w.pause() {
 		switch victim := w.ledger.drawLive(w.Workload); {
 		case plan.compacted && w.Workload.Chance(0.3):
 			w.send(&sentRecord{key: overwrittenKey}, 100)
@@ -35,6 +35,15 @@ func (w *composedWriter) write() {
 		default:
 			w.writeNew(pick(w.Workload, 20, 200, min(plan.segmentBytes/3, 1000)))
 		}
+	}
+}
+
+// pause waits for up to the plan's time, but not beyond the round.
+func (w *composedWriter) pause() {
+	until := w.Now() + w.Workload.Between(0, w.run.plan.pause)
+	for !w.stopping && w.Now() < until {
+		w.client.AfterFunc(min(until-w.Now(), time.Second), func() { w.resume() })
+		w.wait()
 	}
 }
 

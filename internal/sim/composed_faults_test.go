@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
 // composedFault is a fault, or an operator's action, that concerns a member and a partition. Each ends
@@ -38,6 +38,7 @@ var composedFaults = []composedFault{
 	}},
 	{name: "shut down", inject: (*composedRun).shutDown},
 	{name: "cut the power", inject: (*composedRun).cutPower},
+	{name: "stop or start", inject: (*composedRun).stopOrStart},
 	{name: "stop all nodes", inject: (*composedRun).stopAll},
 	{name: "replace the disks", inject: (*composedRun).replaceDisks},
 	{name: "damage a segment", inject: (*composedRun).damageSegment},
@@ -54,26 +55,35 @@ func faultNamed(name string) composedFault {
 }
 
 // drawFaults adds a few kinds of fault to a plan, so that each combination is likely in some seeds. Half
-// of the seeds begin with kinds that concern the same mechanism, on a topic that gives it work.
-func drawFaults(rand *envsim.Rand, p *composedPlan) {
-	switch rand.IntN(10) {
-	case 0, 1: // repairs
-		p.faults = []string{"damage a segment", pick(rand, "damage a segment", "replace the disks", "replace the disks", "cut the power")}
-		p.compacted, p.segmentBytes, p.pause = rand.Chance(0.7), 1500, 200*time.Millisecond
-		p.replicas, p.minISR, p.partitions = pick(rand, 2, 2, 3), pick(rand, 1, 1, 2), 1
+// of the seeds, by their last digit, begin with kinds that concern one mechanism, on a topic that gives it work.
+func drawFaults(seed uint64, rand *envsim.Rand, p *composedPlan) {
+	p.maxFaults = 6
+	switch seed % 10 {
+	case 0: // copies of compacted logs
+		p.faults, p.ambush = []string{pick(rand, "damage a segment", "shut down"), pick(rand, "replace the disks", "replace the disks", "stop all nodes")}, "Set a log aside"
+		p.compacted, p.segmentBytes, p.pause, p.partitions = true, 1500, 200*time.Millisecond, 1
+		p.replicas, p.minISR, p.acks = pick(rand, 2, 2, 2, 3), 1, []int16{-1, -1}
+	case 1: // repairs
+		p.faults, p.ambush = []string{"damage a segment"}, pick(rand, "", "Found a damaged segment")
+		p.compacted, p.segmentBytes, p.pause, p.partitions = rand.Chance(0.7), 1500, 200*time.Millisecond, 1
+		p.replicas, p.minISR = pick(rand, 2, 2, 3), pick(rand, 1, 1, 1, 2)
 	case 2: // elections
-		p.faults = []string{"delete records", "cut the power", pick(rand, "cut the power", "stop all nodes", "cut one link")}
-		p.compacted, p.replicas, p.partitions, p.pause = false, max(p.replicas, 2), 1, pick(rand, p.pause, time.Minute)
+		p.faults = []string{"delete records", "stop or start", "stop or start", pick(rand, "stop or start", "cut one link", "burst")}
+		p.compacted, p.replicas, p.partitions, p.pause, p.maxFaults = false, pick(rand, 2, 2, 3), 1, pick(rand, p.pause, time.Hour, time.Hour), 14
 	case 3: // moves
 		p.faults = []string{pick(rand, "move a log", "reassign")}
 		p.replicas, p.segmentBytes, p.pause = pick(rand, 1, p.replicas), 1500, 200*time.Millisecond
+		p.layout.Settings = append(p.layout.Settings, recipe[:rand.IntN(3)]...)
 	case 4: // handovers
 		p.faults = []string{"burst", pick(rand, "burst", "cut from the brokers", "hang a disk", "ask for a handover")}
-		p.replicas, p.segmentBytes = pick(rand, 2, 3, 3), 1<<20
+		p.replicas, p.segmentBytes, p.acks, p.pause = pick(rand, 2, 3, 3), 1<<20, []int16{1, pick[int16](rand, 1, -1)}, 200*time.Millisecond
+		if !p.layout.Combined {
+			p.link = envsim.Shape{BytesPerSecond: pick(rand, 0, 20_000), Delay: 40 * time.Millisecond}
+		}
 	default:
 		p.faults = []string{pick(rand, composedFaults...).name}
 	}
-	for range pick(rand, 0, 0, 1, 2, 4) {
+	for range pick(rand, 0, 0, 0, 1, 2, 4) {
 		p.faults = append(p.faults, pick(rand, composedFaults...).name)
 	}
 }
@@ -107,7 +117,7 @@ func (r *composedRun) cutFrom(m *Member, others []*Member) {
 func (r *composedRun) stallConnections(m *Member, _ *partitionLedger) {
 	for _, to := range r.Members {
 		if r.Crashes.Chance(0.5) {
-			r.Stall(m.name, to.name, r.lastsUpTo(longestFault))
+			r.Stall(m.name, to.name, 0.5, r.lastsUpTo(longestFault))
 		}
 	}
 }
@@ -144,6 +154,17 @@ func (r *composedRun) cutPower(m *Member, _ *partitionLedger) {
 		return
 	}
 	m.machine.CrashAfter(1 + r.Crashes.IntN(pick(r.Crashes, 10, 300)))
+}
+
+// stopOrStart starts a member that is down. It stops any other until that happens, or until the round ends.
+func (r *composedRun) stopOrStart(m *Member, _ *partitionLedger) {
+	if _, isDown := r.restartAt[m]; isDown {
+		r.restartAt[m] = 0
+		return
+	}
+	pick(r.Crashes, m.machine.Kill, m.machine.Reboot, m.machine.Reboot, m.machine.Crash)()
+	r.onStop(m)
+	r.restartAt[m] = r.Now() + time.Hour
 }
 
 func (r *composedRun) stopAll(*Member, *partitionLedger) {
@@ -206,6 +227,7 @@ func (r *composedRun) damageSegment(m *Member, l *partitionLedger) {
 	if r.shutDown(m, l); !r.RunUntil(r.Crashes.Between(0, 20*time.Second), func() bool { return !m.machine.Alive() }) {
 		r.Kill(m)
 	}
+	_, notClean := m.machine.Disk().ReadFile(path.Join(firstDir, layout.CleanShutdownFile))
 	disk := m.machine.Disk()
 	segments := slices.DeleteFunc(l.segmentFiles(m), func(name string) bool { return path.Base(path.Dir(name)) != l.String() })
 	if len(segments) < 3 {
@@ -234,9 +256,8 @@ func (r *composedRun) damageSegment(m *Member, l *partitionLedger) {
 		r.fail(disk.WriteFile(name, data, 0o644))
 	}
 	r.history = append(r.history, fmt.Sprintf("(%s %s:%s);", kind, m.name, name))
-	base, _ := strconv.ParseInt(strings.TrimSuffix(path.Base(name), ".log"), 10, 64)
-	if before, ok := l.damagedFrom[m]; !ok || base < before {
-		l.damagedFrom[m] = base
+	if l.flushedTo[m] = ""; notClean == nil {
+		l.flushedTo[m] = path.Base(segments[len(segments)-1])
 	}
 	l.harmed[m] = true
 	r.excuseDestroyed()

@@ -20,8 +20,8 @@ import (
 // every record that still has an intact copy (composed_check_test.go).
 func TestComposedSeeds(t *testing.T) {
 	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 4)
-	total := map[string]int{}
-	for seed := first; seed < first+n; seed++ {
+	step, total := number(t, "OTTLA_SIM_STEP", 1), map[string]int{}
+	for seed := first; seed < first+n*step; seed += step {
 		r, err := newComposedRun(uint64(seed), number(t, "OTTLA_SIM_TRACE", 0), drawPlan)
 		if err == nil {
 			err = r.playRounds()
@@ -37,7 +37,7 @@ func TestComposedSeeds(t *testing.T) {
 		for _, f := range composedFaults {
 			total[f.name] += r.Counted(f.name)
 		}
-		for _, name := range []string{"demanded record", "demanded acks=1 record", "excused record", "acknowledged deletion"} {
+		for _, name := range []string{"demanded record", "demanded acks=1 record", "excused record", "acknowledged deletion", "ambush"} {
 			total[name] += r.Counted(name)
 		}
 	}
@@ -55,11 +55,13 @@ type composedPlan struct {
 	acks             []int16       // one writer for each, on every partition
 	pause            time.Duration // the longest between two writes
 	faults           []string
+	maxFaults        int    // in a round
+	ambush           string // the start of a log message after which a fault is likely to hit the leader
 }
 
 func pick[T any](rand *envsim.Rand, choices ...T) T { return choices[rand.IntN(len(choices))] }
 
-func drawPlan(rand *envsim.Rand) composedPlan {
+func drawPlan(seed uint64, rand *envsim.Rand) composedPlan {
 	p := composedPlan{
 		layout: Layout{Controllers: 1, Brokers: 4}, partitions: pick[int32](rand, 1, 1, 2),
 		replicas: pick(rand, 1, 2, 2, 3, 3), minISR: pick(rand, 1, 1, 2, 2, 3), compacted: rand.Chance(0.35),
@@ -77,7 +79,7 @@ func drawPlan(rand *envsim.Rand) composedPlan {
 	if rand.Chance(0.3) {
 		p.layout.Settings = append(p.layout.Settings, recipe[:1+rand.IntN(2)]...)
 	}
-	drawFaults(rand, &p)
+	drawFaults(seed, rand, &p)
 	if p.compacted {
 		p.layout.Settings = append(p.layout.Settings, fmt.Sprint("ottla.compaction.hold.ms=", pick(rand, 0, 300_000)))
 	}
@@ -92,8 +94,8 @@ type composedRun struct {
 	watch   *invariantChecker // nil once a fault has destroyed data
 	history []string
 
-	logLines, warnings int
-	warnedOfLoss       bool // of acks=1 records
+	logLines, warnings, ambushes int
+	warnedOfLoss                 bool // of acks=1 records
 
 	restartAt    map[*Member]time.Duration // of the members that are down
 	downFor      time.Duration             // the longest time for which a member stays down
@@ -113,8 +115,8 @@ const (
 	superviseEvery = 20 * time.Millisecond
 )
 
-func newComposedRun(seed uint64, trace int, draw func(*envsim.Rand) composedPlan) (*composedRun, error) {
-	plan := draw(envsim.NewWorld(seed, envsim.Options{}).Workload)
+func newComposedRun(seed uint64, trace int, draw func(uint64, *envsim.Rand) composedPlan) (*composedRun, error) {
+	plan := draw(seed, envsim.NewWorld(seed, envsim.Options{}).Workload)
 	plan.layout.Settings = append([]string{
 		fmt.Sprint("min.insync.replicas=", plan.minISR), "auto.leader.rebalance.enable=false", "log.cleaner.backoff.ms=500",
 		"log.cleaner.io.buffer.size=65536", "log.segment.delete.delay.ms=100", "ottla.log.journal.bytes=262144",
@@ -130,6 +132,9 @@ func newComposedRun(seed uint64, trace int, draw func(*envsim.Rand) composedPlan
 		return r, err
 	}
 	r.watch = newInvariantChecker(c)
+	for _, m := range c.Members {
+		m.machine.Disk().SetWholeFileCrashes(0.5)
+	}
 	configs := []string{"retention.ms=-1", fmt.Sprint("internal.segment.bytes=", plan.segmentBytes), "index.interval.bytes=300"}
 	if plan.compacted {
 		configs = append(configs, "cleanup.policy=compact", "delete.retention.ms=1000", "min.cleanable.dirty.ratio=0.01")
@@ -174,9 +179,13 @@ func (r *composedRun) playRounds() error {
 	for range 2 {
 		r.startRound()
 		r.RunFor(r.Crashes.Between(time.Second, 8*time.Second))
-		for range 1 + r.Crashes.IntN(6) {
+		for range 1 + r.Crashes.IntN(r.plan.maxFaults) {
 			l := pick(r.Crashes, r.ledgers...)
-			r.inject(faultNamed(pick(r.Crashes, r.plan.faults...)), r.drawVictim(l), l)
+			if r.plan.ambush != "" && r.Crashes.Chance(0.8) {
+				r.layAmbush(l)
+			} else {
+				r.inject(faultNamed(pick(r.Crashes, r.plan.faults...)), r.drawVictim(l), l)
+			}
 			r.pauseBetweenFaults()
 		}
 		if err := r.endRound(); err != nil || slices.ContainsFunc(r.allLedgers(), (*partitionLedger).wasDamaged) {
@@ -210,6 +219,21 @@ func (r *composedRun) endRound() error {
 	return r.checkHealed()
 }
 
+// layAmbush injects the plan's first kind of fault, and another into the leader if the recovery reaches the
+// step that the plan names.
+func (r *composedRun) layAmbush(l *partitionLedger) {
+	r.inject(faultNamed(r.plan.faults[0]), r.drawVictim(l), l)
+	before := r.ambushes
+	if !r.RunUntil(r.downFor+8*time.Second, func() bool { return r.ambushes > before }) {
+		return
+	}
+	r.RunFor(r.Crashes.Between(0, 2*time.Millisecond+6*r.plan.link.Delay))
+	if p := r.state(l); p.HasLeader() {
+		r.Count("ambush")
+		r.inject(faultNamed(pick(r.Crashes, r.plan.faults[min(1, len(r.plan.faults)-1):]...)), r.broker(p.Leader), l)
+	}
+}
+
 // pauseBetweenFaults waits for a random time, or until just after the cluster's next step of recovery.
 func (r *composedRun) pauseBetweenFaults() {
 	if r.Crashes.Chance(0.4) {
@@ -221,7 +245,7 @@ func (r *composedRun) pauseBetweenFaults() {
 		counter, steps = &r.logLines, 1+r.Crashes.IntN(20)
 	}
 	goal := *counter + steps
-	r.RunUntil(r.downFor+8*time.Second, func() bool { return *counter >= goal })
+	r.RunUntil(min(r.downFor, 8*time.Second)+4*time.Second, func() bool { return *counter >= goal })
 	r.RunFor(r.Crashes.Between(0, pick(r.Crashes, 2*time.Millisecond, 300*time.Millisecond)))
 }
 
@@ -230,6 +254,9 @@ func (r *composedRun) onLog(line slog.Record) {
 	r.logLines++
 	if line.Level >= slog.LevelWarn {
 		r.warnings++
+	}
+	if strings.HasPrefix(line.Message, r.plan.ambush) {
+		r.ambushes++
 	}
 	r.warnedOfLoss = r.warnedOfLoss || line.Level >= slog.LevelWarn && strings.Contains(line.Message, "with acks=1")
 	if line.Message == "Fenced broker" { // which can end before supervise sees it

@@ -18,7 +18,7 @@ func handoverCase(t *testing.T, plan composedPlan, script func(r *composedRun, l
 	t.Helper()
 	plan.layout = withDefaultTimeouts(Layout{Controllers: 1, Brokers: 4})
 	plan.partitions, plan.segmentBytes, plan.pause = 1, 1<<20, 40*time.Millisecond
-	r, err := newComposedRun(1, number(t, "OTTLA_SIM_TRACE", 0), func(*envsim.Rand) composedPlan { return plan })
+	r, err := newComposedRun(1, number(t, "OTTLA_SIM_TRACE", 0), func(uint64, *envsim.Rand) composedPlan { return plan })
 	defer r.close()
 	if err == nil {
 		r.startRound()
@@ -144,7 +144,7 @@ func TestAReleaseWithoutAHandoverEnds(t *testing.T) {
 				leader.node.Reporter().HandOver(topic, 0)
 				r.RunFor(600 * time.Millisecond)
 				controller := r.Members[0]
-				r.Stall(controller.name, leader.name, time.Second) // delays the response that asks for the release
+				r.Stall(controller.name, leader.name, 1, time.Second) // delays the response that asks for the release
 				r.RunFor(500 * time.Millisecond)
 				follower.node.Reporter().HandOver(topic, 0)
 				if restartController {

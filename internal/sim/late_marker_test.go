@@ -24,7 +24,7 @@ func TestLateMarkerSeeds(t *testing.T) {
 		}
 		r := &workloadRun{Cluster: c}
 		r.faults = func() {
-			for range 10 {
+			for range 20 {
 				r.delayBetweenBrokers(seed%2 == 0)
 			}
 		}
@@ -41,7 +41,7 @@ func TestLateMarkerSeeds(t *testing.T) {
 func (r *workloadRun) delayBetweenBrokers(afterSending bool) {
 	from, to, d := r.broker(-1), r.broker(-1), r.Crashes.Between(time.Second, 3*time.Second)
 	if afterSending {
-		r.Stall(from.name, to.name, d)
+		r.Stall(from.name, to.name, 0.3, d)
 	} else {
 		r.Cut(from.name, to.name)
 	}

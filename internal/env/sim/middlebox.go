@@ -32,13 +32,14 @@ func (w *World) RestartProxy(name string, down time.Duration) {
 	}
 }
 
-// Stall delays for d what arrives on the established connections from one machine to another, as a
-// proxy or an unread socket may. The frames are delivered even if their sender resets the connection
+// Stall delays for d what arrives on a share of the established connections from one machine to another,
+// as a proxy or an unread socket may. The frames are delivered even if their sender resets the connection
 // meanwhile. New connections work.
-func (w *World) Stall(from, to string, d time.Duration) {
+func (w *World) Stall(from, to string, share float64, d time.Duration) {
 	w.addTrace(nil, "stall", from+">"+to)
-	for _, c := range w.Node(to).conns {
-		if c.remoteMachine == from {
+	conns := w.Node(to).conns
+	for _, id := range sortedKeys(conns) {
+		if c := conns[id]; c.remoteMachine == from && w.Net.Chance(share) {
 			w.Count("connection stalled")
 			c.stalledUntil = w.Now() + d
 		}
