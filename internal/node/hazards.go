@@ -61,7 +61,7 @@ func (p *hazardPublisher) checkSettings(img *image.Image) {
 		reasons = append(reasons, reason)
 		if !p.lacksELR {
 			logger.Warn("After a crash of all replicas, one that has lost its disk can be elected and erase the others; "+
-				"run ottla features upgrade --feature "+metadata.FeatureELR+"=1", "reason", reason)
+				"run ottla features upgrade --feature eligible.leader.replicas.version=1", "reason", reason)
 		}
 	}
 	p.loweredMinISR, p.lacksELR = minISR != "", lacksELR

@@ -150,9 +150,9 @@ func (g *ackGate) truncated(logEnd int64) (acknowledged, recovered int64) {
 	return acknowledged, recovered
 }
 
-// isUnconfirmed reports whether this former leader has acknowledged records above a high watermark.
+// isUnconfirmed reports whether this broker has acknowledged records above a high watermark.
 func (g *ackGate) isUnconfirmed(highWatermark int64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return !g.leading && g.acknowledgedTo > highWatermark
+	return g.acknowledgedTo > highWatermark
 }

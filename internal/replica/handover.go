@@ -122,12 +122,12 @@ func (p *Partition) logLostAcknowledged(newEnd int64) {
 func (m *Manager) logUnconfirmed() {
 	var unconfirmed []TopicPartition
 	for _, p := range m.All() {
-		if leader, _ := p.Leadership(); leader != NoLeader && p.Log() != nil && p.gate.isUnconfirmed(p.HighWatermark()) {
+		if p.Log() != nil && p.gate.isUnconfirmed(p.HighWatermark()) {
 			unconfirmed = append(unconfirmed, p.Name())
 		}
 	}
 	if len(unconfirmed) > 0 {
-		m.env.Logger().Warn("Records that were accepted with acks=1 or acks=0 are lost unless the new leaders have them; "+
+		m.env.Logger().Warn("Shutting down with uncommitted records that were accepted with acks=1 or acks=0, which the next leader may lack; "+
 			"use acks=all to survive a leader change", partitionAttrs(unconfirmed)...)
 	}
 }

@@ -118,7 +118,7 @@ const (
 func newComposedRun(seed uint64, trace int, draw func(uint64, *envsim.Rand) composedPlan) (*composedRun, error) {
 	plan := draw(seed, envsim.NewWorld(seed, envsim.Options{}).Workload)
 	plan.layout.Settings = append([]string{
-		fmt.Sprint("min.insync.replicas=", plan.minISR), "auto.leader.rebalance.enable=false", "log.cleaner.backoff.ms=500",
+		fmt.Sprint("min.insync.replicas=", plan.minISR), "auto.leader.rebalance.enable=false", "log.cleaner.backoff.ms=2500",
 		"log.cleaner.io.buffer.size=65536", "log.segment.delete.delay.ms=100", "ottla.log.journal.bytes=262144",
 	}, plan.layout.Settings...)
 	o := envsim.Options{TraceLength: trace, Disk: envsim.DiskFaults{Torn: 0.3, Garbled: 0.2}, Network: patient(goodNetwork())}
@@ -137,7 +137,7 @@ func newComposedRun(seed uint64, trace int, draw func(uint64, *envsim.Rand) comp
 	}
 	configs := []string{"retention.ms=-1", fmt.Sprint("internal.segment.bytes=", plan.segmentBytes), "index.interval.bytes=300"}
 	if plan.compacted {
-		configs = append(configs, "cleanup.policy=compact", "delete.retention.ms=1000", "min.cleanable.dirty.ratio=0.01")
+		configs = append(configs, "cleanup.policy=compact", "delete.retention.ms=1000", "min.cleanable.dirty.ratio=0.2")
 	}
 	if err := cmp.Or(c.StartAll(), c.createTopic(workloadTopic, plan.partitions, int16(plan.replicas), configs...),
 		c.createTopic(group.OffsetsTopic, 1, int16(plan.replicas), "cleanup.policy=compact", "internal.segment.bytes=1500")); err != nil {

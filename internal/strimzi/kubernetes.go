@@ -49,7 +49,7 @@ type API struct {
 
 // InCluster returns the API that the pod's environment names. There is no default address.
 func InCluster() *API {
-	api := &API{accountDir: serviceAccountDir, sleep: time.Sleep}
+	api := &API{accountDir: serviceAccountDir, sleep: time.Sleep} //nolint:forbidigo // runs before the node starts, and never in the simulator
 	if host, port := os.Getenv("KUBERNETES_SERVICE_HOST"), os.Getenv("KUBERNETES_SERVICE_PORT"); host != "" && port != "" {
 		api.address = net.JoinHostPort(host, port)
 	}
