@@ -32,7 +32,10 @@ type voter struct {
 type partition struct {
 	storage.TopicPartition
 	hasLeader bool
-	replicas  []int32
+	leader    int32
+	// hasBacklog is set if the node leads, and its followers have not fetched all its records during the check.
+	hasBacklog bool
+	replicas   []int32
 	// inSync are the members of the ISR whose brokers have listed the log during the check, in a
 	// directory with free space. A broker that has just died stays in the ISR until its session expires,
 	// and one with a full disk until the next write.
@@ -61,7 +64,11 @@ func judge(o *observation, node int32, ignores func(topic string) bool) (v verdi
 			}
 			continue
 		}
-		switch problem := p.problemWithout(node); {
+		problem := p.problemWithout(node)
+		if problem == "" && p.hasBacklog {
+			problem = "the followers have not fetched the leader's latest records, so a stop can lose those written with acks=1"
+		}
+		switch {
 		case problem == "":
 		case ignores(p.Topic):
 			ignored = append(ignored, p.String())

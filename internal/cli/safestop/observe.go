@@ -114,6 +114,11 @@ func (c *checker) check(ctx context.Context) (verdict, error) {
 			return verdict{}, err
 		}
 	}
+	if i := slices.IndexFunc(brokers, func(b *broker) bool { return b.id == c.node }); i >= 0 {
+		if err := brokers[i].markBacklogs(ctx, own); err != nil {
+			return verdict{}, err
+		}
+	}
 	return judge(o, c.node, c.ignores), nil
 }
 
@@ -208,7 +213,7 @@ func (c *checker) describePartitions(ctx context.Context, source *broker, broker
 		for _, p := range t.Partitions {
 			tp := storage.TopicPartition{Topic: *t.Topic, Partition: p.Partition}
 			partitions = append(partitions, partition{
-				TopicPartition: tp, hasLeader: p.Leader >= 0, replicas: p.Replicas,
+				TopicPartition: tp, hasLeader: p.Leader >= 0, leader: p.Leader, replicas: p.Replicas,
 				inSync: slices.DeleteFunc(p.ISR, func(id int32) bool { return !logs[id][tp] }),
 			})
 		}
