@@ -90,7 +90,7 @@ var Kinds = []Description{
 	{
 		Kind:    HandoverBlocked,
 		Summary: "A sick, damaged or full broker keeps leaderships, because no other replica is known to have all acknowledged records",
-		Remedy:  "Fix that broker's fault; shutting it down moves the leaderships, but can lose acks=1 records",
+		Remedy:  "Fix that broker's fault; a shutdown can lose acks=1 records, and leaves partitions without another replica in sync offline",
 	},
 	{
 		Kind:    BrokerReplaced,
@@ -130,7 +130,7 @@ var Kinds = []Description{
 	{
 		Kind:    BalancerBlocked,
 		Summary: "Continuous balancing cannot restore a replica or relieve a disk",
-		Remedy:  "Bring the missing brokers back, or add brokers or disk space",
+		Remedy:  "Bring the missing brokers back, upgrade the older ones, or add brokers or disk space",
 	},
 }
 

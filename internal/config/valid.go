@@ -71,6 +71,8 @@ func checkList(d *Def, items []string) string {
 	switch rule := d.Valid; {
 	case strings.HasPrefix(rule, "[partitionId]:[brokerId]"):
 		return checkThrottledReplicas(items)
+	case d.Name == "ottla.log.repair.discard.segments":
+		return checkSegmentNames(items)
 	case strings.HasPrefix(rule, "[") && !strings.Contains(rule, "..."):
 		options := splitList(strings.Trim(rule, "[]"))
 		for _, item := range items {
@@ -104,6 +106,17 @@ func checkThrottledReplicas(items []string) string {
 		p, b, ok := strings.Cut(Trim(item), ":")
 		if Trim(item) != "" && (!ok || !isDigits(p) || !isDigits(b)) {
 			return "use * for all replicas, or PARTITION:BROKER pairs such as 0:1,1:2"
+		}
+	}
+	return ""
+}
+
+// checkSegmentNames takes names such as orders-0:1200.
+func checkSegmentNames(items []string) string {
+	for _, item := range items {
+		partition, base, _ := strings.Cut(item, ":")
+		if dash := strings.LastIndexByte(partition, '-'); dash < 1 || !isDigits(partition[dash+1:]) || !isDigits(base) {
+			return "use TOPIC-PARTITION:BASE_OFFSET, such as orders-0:1200, as the damaged_replica condition gives it"
 		}
 	}
 	return ""
