@@ -44,6 +44,19 @@ func TestComposedSeeds(t *testing.T) {
 	t.Log(total)
 }
 
+// In this seed a coordinator's log must be copied again, and no other replica can lead it. The coordinator
+// loads what is left instead of waiting for a repair that cannot start.
+func TestCoordinatorDoesNotWaitForACopyWithoutASource(t *testing.T) {
+	r, err := newComposedRun(1781, 0, drawPlan)
+	if err == nil {
+		err = r.playRounds()
+	}
+	r.close()
+	if err != nil {
+		t.Error(err)
+	}
+}
+
 // composedPlan is what a seed draws before it starts.
 type composedPlan struct {
 	layout           Layout

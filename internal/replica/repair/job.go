@@ -290,6 +290,9 @@ func (j *job) fillNext(r *scrub.Rebuild, holes []scrub.Hole, total int) {
 func (j *job) copyWholeLog(h *scrub.Hole) {
 	leader, epoch := j.partition.Leadership()
 	if leader == j.m.Config.NodeID || leader == replica.NoLeader {
+		if j.m.Env.Monotonic()-j.createdAt >= maxGapWait { // no handover has come, so no repair is in sight
+			j.releaseReaders()
+		}
 		j.fail(fmt.Errorf("%v; the log must be copied again, but no other replica leads it", h))
 		return
 	}
