@@ -135,8 +135,8 @@ func (s *simulation) wipe(p *peer) {
 // directory ids.
 func (s *simulation) allSetsHave(n int) bool {
 	for _, w := range s.check.logs {
-		set, _ := w.voters()
-		if set.Len() < n {
+		set, at := w.voters()
+		if isStatic := s.kraft == 0 && at < 0; isStatic || set.Len() < n {
 			return false
 		}
 	}
