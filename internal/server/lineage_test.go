@@ -26,7 +26,9 @@ func TestAHungHandlerDoesNotBlockItsLineage(t *testing.T) {
 	s, addr, _, _ := testServer(t, Options{})
 	h := &hungHandler{started: make(chan struct{}), resume: make(chan struct{}), abandoned: make(chan bool, 1)}
 	defer close(h.resume)
+	s.mu.Lock() // orders the change before the connections, which the server accepts under this lock
 	s.listeners[0].table[protocol.KeyMetadata].newCall = func() exchange { return newTyped((*hungHandler).metadata).newCall(h) }
+	s.mu.Unlock()
 	connect := func(generation int64) peer {
 		req := protocol.NewApiVersionsRequest()
 		req.ClientSoftwareName, req.ClientSoftwareVersion = "ottla", "1"
