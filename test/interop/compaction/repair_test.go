@@ -98,7 +98,8 @@ func TestRepairBesideKafka(t *testing.T) {
 	}
 	ottla := ours.Start(t)
 	ottla.WaitFor(t, "Repaired a damaged segment")
-	ottla.WaitFor(t, "a new copy has replaced it and is in the ISR")
+	ottla.WaitFor(t, "a whole new copy has replaced it")
+	kafka.WaitForMatch(t, `Partition table-0 broker=2.*ISR updated to (1,2|2,1)`)
 
 	kafka.Stop(t)
 	ottla.Stop(t)
