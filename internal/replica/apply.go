@@ -28,8 +28,11 @@ func (m *Manager) Apply(d *image.Delta, img *image.Image) {
 	changes := d.Topics().LocalChanges(m.cfg.NodeID)
 	var summary changeSummary
 	for _, c := range changes.Deletes {
-		if !m.closed.Load() && m.remove(c) {
-			summary.addDeleted(c, img)
+		if m.closed.Load() {
+			break
+		}
+		if removed, unconfirmed := m.remove(c); removed {
+			summary.addDeleted(c, img, unconfirmed)
 		}
 	}
 	m.applyPartitions(d, img, changes.Leaders, &summary)
@@ -232,14 +235,15 @@ func (m *Manager) register(p *Partition) {
 	m.byName[p.Topic], m.byID[p.ID] = updated, updated
 }
 
-// remove deletes a local replica and its log, and reports whether this broker had that replica.
-func (m *Manager) remove(c image.LocalPartition) bool {
+// remove deletes a local replica and its log, and reports whether this broker had that replica, and
+// whether it had acknowledged records that it did not know to be committed.
+func (m *Manager) remove(c image.LocalPartition) (removed, unconfirmed bool) {
 	m.mu.Lock()
 	t := m.byName[c.Topic.Name]
 	p := t.partition(c.ID)
 	if p == nil || p.ID != c.Topic.ID {
 		m.mu.Unlock()
-		return false
+		return false, false
 	}
 	updated := &topic{name: t.name, id: t.id, partitions: slices.Clone(t.partitions)}
 	updated.partitions[c.ID] = nil
@@ -251,6 +255,7 @@ func (m *Manager) remove(c image.LocalPartition) bool {
 	}
 	m.mu.Unlock()
 	m.peers.Fetchers.Unfollow(p)
+	highWatermark := p.HighWatermark()
 	p.stop()
 	if err := m.logs.Delete(p.Name()); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		m.env.Logger().Error("Cannot delete a replica's log; check the disk",
@@ -258,5 +263,5 @@ func (m *Manager) remove(c image.LocalPartition) bool {
 	}
 	p.endRecopy("the topic was deleted or the replica was reassigned")
 	p.logDeleted()
-	return true
+	return true, p.gate.isUnconfirmed(highWatermark)
 }

@@ -24,6 +24,7 @@ func (m *Manager) ReportTruncations() { m.logs.ReportTruncations() }
 type changeSummary struct {
 	topicDeleted []TopicPartition // deleted here because their topic was deleted
 	reassigned   []TopicPartition // deleted here because they were reassigned to other brokers
+	unconfirmed  []TopicPartition // those of reassigned that had acknowledged records above the high watermark
 	created      []TopicPartition
 
 	leading, following, leaderless []TopicPartition // by their new role
@@ -44,12 +45,15 @@ type isrLoss struct {
 	followers  []int32
 }
 
-func (s *changeSummary) addDeleted(c image.LocalPartition, img *image.Image) {
+func (s *changeSummary) addDeleted(c image.LocalPartition, img *image.Image, unconfirmed bool) {
 	tp := TopicPartition{Topic: c.Topic.Name, Partition: c.ID}
 	if img.Topics.ByID(c.Topic.ID) == nil {
 		s.topicDeleted = append(s.topicDeleted, tp)
-	} else {
-		s.reassigned = append(s.reassigned, tp)
+		return
+	}
+	s.reassigned = append(s.reassigned, tp)
+	if unconfirmed {
+		s.unconfirmed = append(s.unconfirmed, tp)
 	}
 }
 
@@ -133,6 +137,10 @@ func (s *changeSummary) log(logger *slog.Logger) {
 	}
 	if len(s.reassigned) > 0 {
 		logger.Info("Deleted replicas", partitionAttrs(s.reassigned, "reason", "reassigned to other brokers")...)
+	}
+	if len(s.unconfirmed) > 0 {
+		logger.Warn("A reassignment deleted uncommitted records that were accepted with acks=1 or acks=0, which the new leader may lack; "+
+			"use acks=all to survive a leader change", partitionAttrs(s.unconfirmed)...)
 	}
 	if len(s.created) > 0 {
 		logger.Info("Created replicas", partitionAttrs(s.created)...)

@@ -44,16 +44,24 @@ func TestComposedSeeds(t *testing.T) {
 	t.Log(total)
 }
 
-// In this seed a coordinator's log must be copied again, and no other replica can lead it. The coordinator
-// loads what is left instead of waiting for a repair that cannot start.
-func TestCoordinatorDoesNotWaitForACopyWithoutASource(t *testing.T) {
-	r, err := newComposedRun(1781, 0, drawPlan)
-	if err == nil {
-		err = r.playRounds()
-	}
-	r.close()
-	if err != nil {
-		t.Error(err)
+func TestComposedRegressions(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		seed uint64
+	}{
+		{"a coordinator does not wait for a copy that has no source", 1781},
+		{"a reassignment that drops the leader warns of its acks=1 records", 804},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r, err := newComposedRun(c.seed, 0, drawPlan)
+			if err == nil {
+				err = r.playRounds()
+			}
+			r.close()
+			if err != nil {
+				t.Error(err)
+			}
+		})
 	}
 }
 
