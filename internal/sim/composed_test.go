@@ -118,11 +118,12 @@ type composedRun struct {
 	logLines, warnings, ambushes int
 	warnedOfLoss                 bool // of acks=1 records
 
-	restartAt    map[*Member]time.Duration // of the members that are down
-	downFor      time.Duration             // the longest time for which a member stays down
-	faultsEndAt  time.Duration
-	brokerEpochs map[int32]int64
-	unregistered map[*Member]bool
+	restartAt     map[*Member]time.Duration // of the members that are down
+	downFor       time.Duration             // the longest time for which a member stays down
+	faultsEndAt   time.Duration
+	brokerEpochs  map[int32]int64
+	unregistered  map[*Member]bool
+	wasRegistered map[*Member]bool // when supervise last ran
 	// forcedChange is set if this round has had a leader change that Kafka would make too.
 	forcedChange bool
 	// mayLookSick is set once a fault could justify a demotion.
@@ -146,6 +147,7 @@ func newComposedRun(seed uint64, trace int, draw func(uint64, *envsim.Rand) comp
 	r := &composedRun{
 		workloadRun: new(workloadRun), plan: plan, offsets: newPartitionLedger(group.OffsetsTopic, 0),
 		restartAt: map[*Member]time.Duration{}, brokerEpochs: map[int32]int64{}, unregistered: map[*Member]bool{},
+		wasRegistered: map[*Member]bool{},
 	}
 	o.OnLog = r.onLog
 	c, err := NewClusterOf(seed, o, plan.layout)
@@ -339,7 +341,10 @@ func (r *composedRun) supervise() {
 		}
 		if b != nil {
 			r.brokerEpochs[m.ID] = b.Epoch
+		} else if r.wasRegistered[m] && m.machine.Alive() {
+			r.Kill(m) // a late request has unregistered the running broker, which only a restart registers again
 		}
+		r.wasRegistered[m] = b != nil
 	}
 	r.checkRunning()
 	r.After(superviseEvery, "supervise", r.supervise)
