@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
@@ -106,6 +107,10 @@ func TestConsumerGroups(t *testing.T) {
 	conversionStory(s)
 	regexAndTimeoutStory(s)
 	s.setFeature("group.version", 0)
+	s.eventually("the level in the group coordinator", func() bool { // it gets the image after ApiVersions does
+		req := &protocol.ConsumerGroupDescribeRequest{GroupIds: []string{"static"}}
+		return ask[*protocol.ConsumerGroupDescribeResponse](s.conn, 1, req).Groups[0].ErrorCode == kerr.UnsupportedVersion.Code
+	})
 	s.consumer("off", "a").beat("joins")
 	s.describeConsumers("static")
 }
