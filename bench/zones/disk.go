@@ -1,0 +1,111 @@
+package zones
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Disk gives the fsync and fdatasync calls of processes a fixed duration. It intercepts them with
+// seccomp, so reads and writes use the real file system at its full speed. Concurrent calls overlap,
+// as on a network disk with a deep queue. A delayed call flushes nothing: never use it for real data.
+//
+// The zero Disk passes the calls on to the file system.
+type Disk struct{ fsync atomic.Int64 }
+
+// SetFsync sets the duration, also for running processes. 0 passes the calls on to the file system.
+func (d *Disk) SetFsync(duration time.Duration) { d.fsync.Store(int64(duration)) }
+
+// Do calls f on a thread that uses the disk. So do the processes that f starts, and their children.
+func (d *Disk) Do(f func() error) error {
+	return onOwnThread(func() error {
+		listener, err := interceptFsync()
+		if err != nil {
+			return err
+		}
+		go d.serve(listener)
+		return f()
+	})
+}
+
+// interceptFsync installs the seccomp filter on this thread, and returns the descriptor that
+// receives its notifications.
+func interceptFsync() (int, error) {
+	const equals = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the system call
+		{Code: equals, K: unix.SYS_FSYNC, Jt: 2},
+		{Code: equals, K: unix.SYS_FDATASYNC, Jt: 1},
+		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW},
+		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_USER_NOTIF},
+	}
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	// Like a real fsync, the wait is not interrupted by signals. SPEC_ALLOW keeps the filter from
+	// turning on CPU mitigations, which would slow the process down.
+	const flags = unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV | unix.SECCOMP_FILTER_FLAG_SPEC_ALLOW
+	fd, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&program)))
+	if errno != 0 {
+		return 0, fmt.Errorf("intercept fsync with seccomp (root and Linux 5.19 are needed): %w", errno)
+	}
+	return int(fd), nil
+}
+
+// notification is struct seccomp_notif, and response is struct seccomp_notif_resp.
+type (
+	notification struct {
+		id uint64
+		_  [72]byte
+	}
+	response struct {
+		id    uint64
+		_     [12]byte // the result and the error, both 0
+		flags uint32
+	}
+)
+
+// serve completes the intercepted calls, until no process uses the filter.
+func (d *Disk) serve(listener int) {
+	defer unix.Close(listener)
+	runtime.LockOSThread() // for good, because of the priority
+	_ = unix.SchedSetAttr(0, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 1}, 0)
+	type call struct {
+		response
+		due time.Time
+	}
+	var waiting []call
+	for {
+		var timeout *unix.Timespec
+		if len(waiting) > 0 {
+			timeout = new(unix.NsecToTimespec(int64(max(time.Until(waiting[0].due), 0))))
+		}
+		fds := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
+		if _, err := unix.Ppoll(fds, timeout, nil); err != nil && !errors.Is(err, unix.EINTR) || fds[0].Revents&unix.POLLHUP != 0 {
+			return
+		}
+		// Both ioctls fail if the calling process has been killed meanwhile.
+		if n := new(notification); fds[0].Revents != 0 && ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(n)) {
+			duration := time.Duration(d.fsync.Load())
+			c := call{response{id: n.id}, time.Now().Add(duration)}
+			if duration == 0 {
+				c.flags = unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE
+			}
+			waiting = append(waiting, c)
+		}
+		for ; len(waiting) > 0 && time.Until(waiting[0].due) <= 0; waiting = waiting[1:] {
+			ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&waiting[0].response))
+		}
+	}
+}
+
+func ioctl(fd int, request uintptr, argument unsafe.Pointer) (ok bool) {
+	for {
+		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), request, uintptr(argument)); errno != unix.EINTR {
+			return errno == 0
+		}
+	}
+}
