@@ -65,6 +65,13 @@ func Kafka(dir, libs string) *Kind {
 	}
 }
 
+// Variant returns the same kind under another name, with more settings for every node.
+func (k *Kind) Variant(name string, settings ...string) *Kind {
+	variant := *k
+	variant.Name, variant.settings = name, slices.Concat(k.settings, settings)
+	return &variant
+}
+
 // Topics returns a run of the kind's topics tool.
 func (k *Kind) Topics(args ...string) *exec.Cmd {
 	return exec.Command(k.topics[0], slices.Concat(k.topics[1:], args)...)

@@ -13,7 +13,12 @@ import (
 // kind on fresh directories below dir, prints all figures, and exits if something went wrong. One
 // call of measure runs at a time, until it returns or calls Figures.Turn.
 func Main(measure func(dir string, k *Kind, out *Figures) error) {
-	var s selection
+	MainWithVariants(func(kinds []*Kind) []*Kind { return kinds }, measure)
+}
+
+// MainWithVariants is Main for a program that changes the list of kinds which the flags select.
+func MainWithVariants(variants func([]*Kind) []*Kind, measure func(dir string, k *Kind, out *Figures) error) {
+	s := selection{variants: variants}
 	flag.StringVar(&s.libs, "kafka-libs", os.Getenv("KAFKA_LIBS"), "directory with the jars of Apache Kafka 4.4.0")
 	flag.StringVar(&s.only, "only", "", "ottla or kafka: measure one of them")
 	flag.StringVar(&s.binary, "ottla", "", "the binary of Ottla; it is built if there is none")
@@ -34,6 +39,7 @@ type selection struct {
 	libs, only, binary string
 	journal            bool
 	others             []string
+	variants           func([]*Kind) []*Kind
 }
 
 func (s selection) kinds(dir string) (kinds []*Kind, err error) {
@@ -45,9 +51,7 @@ func (s selection) kinds(dir string) (kinds []*Kind, err error) {
 			}
 		}
 		if kinds = append(kinds, k); s.journal {
-			journaled := *k
-			journaled.Name, journaled.settings = "Journal", []string{"ottla.log.journal.enable=true"}
-			kinds = append(kinds, &journaled)
+			kinds = append(kinds, k.Variant("Journal", "ottla.log.journal.enable=true"))
 		}
 	}
 	for i, path := range s.others {
@@ -58,7 +62,7 @@ func (s selection) kinds(dir string) (kinds []*Kind, err error) {
 	if s.only != "ottla" {
 		kinds = append(kinds, Kafka(dir, s.libs))
 	}
-	return kinds, nil
+	return s.variants(kinds), nil
 }
 
 func compare(s selection, measure func(string, *Kind, *Figures) error) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"hash/crc32"
 	"io"
 	"net"
 	"os"
@@ -12,8 +11,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
 	"github.com/ottla-io/ottla/bench/beside"
@@ -22,20 +19,18 @@ import (
 // bareCopyVariable makes this program the bare copy's server, and names its directory.
 const bareCopyVariable = "OTTLA_BENCH_BARE_COPY"
 
-const copyProduceVersion = 8
-
 // bareCopy sends the same 1 MB Produce requests to a broker without followers, and to a process
 // that only writes them to a file. The two take turns, and the medians count.
 func (c *cluster) bareCopy(ctx context.Context, s size, out *beside.Figures) error {
 	if err := errors.Join(c.create(ctx, "large", 1, []int32{1}), c.serves(ctx, 1, "large", 1)); err != nil {
 		return err
 	}
-	b, frame, gigabytes := c.brokers[0], largeRequest("large"), float64(s.megabytes)/1000
+	b, frame, gigabytes := c.brokers[0], beside.LargeProduce("large", 0, -1), float64(s.megabytes)/1000
 	var broker, bare []float64
 	for range 5 {
 		unix.Sync()
 		before, beforeErr := b.CPU()
-		sendErr := sendFrames(b.Addr, frame, s.megabytes, checkProduced)
+		sendErr := sendFrames(b.Addr, frame, s.megabytes, beside.CheckLargeProduce)
 		after, afterErr := b.CPU()
 		unix.Sync()
 		cpu, bareErr := runBareCopy(ctx, filepath.Dir(b.Data), frame, s.megabytes)
@@ -48,35 +43,6 @@ func (c *cluster) bareCopy(ctx context.Context, s size, out *beside.Figures) err
 	out.Add("1 MB batches: CPU of a bare socket-to-file copy", "s/GB", 0, beside.Median(bare))
 	out.AddAtMost("broker / bare copy", "x", 1.25, beside.Median(broker)/beside.Median(bare))
 	return nil
-}
-
-// largeRequest is a framed Produce request with 1 MB of uncompressed 1 KB records.
-func largeRequest(topic string) []byte {
-	const records, crcAt = 1_000_000 / recordSize, 17
-	now := time.Now().UnixMilli()
-	batch := kmsg.RecordBatch{
-		Magic: 2, NumRecords: records, LastOffsetDelta: records - 1, FirstTimestamp: now, MaxTimestamp: now,
-		ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
-	}
-	for i := range int32(records) {
-		r := kmsg.Record{OffsetDelta: i, Value: value()}
-		r.Length = int32(len(r.AppendTo(nil)) - 1)
-		batch.Records = r.AppendTo(batch.Records)
-	}
-	raw := batch.AppendTo(nil)
-	batch.Length, batch.CRC = int32(len(raw)-12), int32(crc32.Checksum(raw[crcAt+4:], crc32.MakeTable(crc32.Castagnoli)))
-	req := kmsg.ProduceRequest{Version: copyProduceVersion, Acks: -1, TimeoutMillis: 60_000, Topics: []kmsg.ProduceRequestTopic{
-		{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch.AppendTo(nil)}}},
-	}}
-	return kmsg.NewRequestFormatter().AppendRequest(nil, &req, 1)
-}
-
-func checkProduced(frame []byte) error {
-	resp := kmsg.ProduceResponse{Version: copyProduceVersion}
-	if err := resp.ReadFrom(frame[4:]); err != nil {
-		return err
-	}
-	return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 }
 
 // sendFrames sends a request n times, and waits for each response.

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -19,15 +18,7 @@ import (
 
 const recordSize = 1000
 
-// value is bytes that do not compress.
-func value() []byte {
-	b := make([]byte, recordSize)
-	r := rand.New(rand.NewPCG(1, 2))
-	for i := range b {
-		b[i] = byte(r.Uint32())
-	}
-	return b
-}
+func value() []byte { return beside.RecordValue(recordSize) }
 
 // throughput produces with acks=all to the six partitions of a topic that is always there, once to warm up and once that counts.
 func (c *cluster) throughput(ctx context.Context, s size, out *beside.Figures) error {

@@ -1,0 +1,293 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/bench/beside"
+)
+
+// The names of the figures that targets refer to.
+const (
+	plainTCPRate     = "plain TCP"
+	throughputRate   = "one partition, RF 3, acks=all"
+	catchUpRate      = "catch-up of an empty replica"
+	producerRate     = "producer in another zone, RF 1"
+	consumerRate     = "consumer in another zone"
+	journalBaseline  = "300 partitions, no fsync: median"
+	journalFlushed   = "300 partitions, 3 ms fsyncs: median"
+	loopbackCPU      = "loopback, 2,000/s: CPU time per record"
+	loopbackP99      = "loopback, 2,000/s: p99"
+	loopbackBulkCPU  = "loopback, 1 MB batches: CPU time per GB"
+	stalledMemory    = "stalled follower: more memory of its leader"
+	replicatedName   = "acks=all, %d/s: %s"
+	unreplicatedName = "unreplicated from another zone, %d/s: %s"
+)
+
+const (
+	slowFsync      = 3 * time.Millisecond
+	stallRoundTrip = 20 * time.Millisecond
+)
+
+var latencyRates = []int{200, 1000}
+
+// spread lets each broker lead a third of a topic's partitions.
+var spread = [][]int32{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}}
+
+// plainTCP measures one connection, with the kernel's buffers and with the largest send buffer.
+func (s *system) plainTCP(ctx context.Context, c *cluster) error {
+	for _, v := range []struct {
+		name       string
+		sendBuffer int
+	}{{plainTCPRate, 0}, {plainTCPRate + ", largest send buffer", 32 << 20}} {
+		rate, err := c.transfer(ctx, v.sendBuffer, limit{s.window, 4 * s.megabytes})
+		if err != nil {
+			return err
+		}
+		s.add(at(c.roundTrip, v.name), "MB/s", rate)
+	}
+	return nil
+}
+
+func (c *cluster) transfer(ctx context.Context, sendBuffer int, l limit) (float64, error) {
+	listener, err := c.leaderHost().Listen()
+	if err != nil {
+		return 0, err
+	}
+	defer listener.Close()
+	sender, err := c.clientHost().Dial(ctx, "tcp", listener.Addr().String())
+	if err != nil {
+		return 0, err
+	}
+	defer sender.Close()
+	if sendBuffer > 0 {
+		_ = sender.(*net.TCPConn).SetWriteBuffer(sendBuffer)
+	}
+	receiver, err := listener.Accept()
+	if err != nil {
+		return 0, err
+	}
+	defer receiver.Close()
+	go func() {
+		for chunk, err := make([]byte, 1<<20), error(nil); err == nil; {
+			_, err = sender.Write(chunk)
+		}
+	}()
+	m := newMeter(l, c.roundTrip)
+	for buffer := make([]byte, 1<<20); ; {
+		if n, err := receiver.Read(buffer); err != nil || !m.add(n) {
+			return m.rate, err
+		}
+	}
+}
+
+// latency compares two writes that each cross the link once and return: one with acks=all from the
+// leader's zone, and one to a single replica from another zone.
+func (s *system) latency(ctx context.Context, c *cluster) error {
+	for _, rate := range latencyRates {
+		all, allErr := c.paced(ctx, c.leaderHost(), replicated, rate, s.window)
+		single, singleErr := c.paced(ctx, c.clientHost(), unreplicated, rate, s.window)
+		if err := errors.Join(allErr, singleErr); err != nil {
+			return err
+		}
+		s.add(at(c.roundTrip, fmt.Sprintf(replicatedName, rate, "median")), "ms", all.quantile(0.5))
+		s.add(at(c.roundTrip, fmt.Sprintf(replicatedName, rate, "p99")), "ms", all.quantile(0.99))
+		s.add(at(c.roundTrip, fmt.Sprintf(unreplicatedName, rate, "median")), "ms", single.quantile(0.5))
+		s.add(at(c.roundTrip, fmt.Sprintf(unreplicatedName, rate, "p99")), "ms", single.quantile(0.99))
+	}
+	return nil
+}
+
+func (s *system) throughput(ctx context.Context, c *cluster) error {
+	rate, err := c.produceBulk(ctx, c.leaderHost(), allBrokers, s.producers, s.limit())
+	if err == nil {
+		s.add(at(c.roundTrip, throughputRate), "MB/s", rate)
+	}
+	return err
+}
+
+// catchUp gives broker 3 a replica of a large partition, and watches its files grow. A reassignment
+// starts the same copy as a new disk does, but keeps the JVM warm.
+func (s *system) catchUp(ctx context.Context, c *cluster) error {
+	return c.withScratchTopic(ctx, firstBroker, func(topic string) error {
+		if err := c.fill(ctx, topic, 0, -1, s.megabytes*3/2+10); err != nil {
+			return err
+		}
+		resp, err := ask[*kmsg.AlterPartitionAssignmentsResponse](ctx, c, &kmsg.AlterPartitionAssignmentsRequest{
+			TimeoutMillis: 60_000, AllowReplicationFactorChange: true,
+			Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{
+				{Topic: topic, Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1, 3}}}},
+			},
+		})
+		if err != nil {
+			return err
+		}
+		if resp.ErrorCode != 0 {
+			return kerr.ErrorForCode(resp.ErrorCode)
+		}
+		if err := kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode); err != nil {
+			return err
+		}
+		defer c.startDuring()()
+		var m *meter
+		copied, total := 0, logBytes(c.nodes[0], topic)
+		err = until(ctx, "the copy", func() bool {
+			grown := logBytes(c.nodes[2], topic) - copied
+			if grown <= 0 {
+				return false
+			}
+			if copied += grown; m == nil {
+				m = newMeter(s.limit(), c.roundTrip)
+			}
+			if copied >= total { // the measurement ends early
+				m.limit.window = 0
+			}
+			return !m.add(grown) || copied >= total
+		})
+		if err == nil && m.rate == 0 {
+			err = errors.New("the copy was too short to measure; raise -mb")
+		}
+		if err == nil {
+			s.add(at(c.roundTrip, catchUpRate), "MB/s", m.rate)
+		}
+		return err
+	})
+}
+
+// logBytes is the size of a node's replica of a topic's first partition.
+func logBytes(n *beside.Node, topic string) (bytes int) {
+	segments, _ := filepath.Glob(filepath.Join(n.Data, topic+"-0", "*.log")) // the pattern is valid
+	for _, path := range segments {
+		if info, err := os.Stat(path); err == nil {
+			bytes += int(info.Size())
+		}
+	}
+	return bytes
+}
+
+func (s *system) remoteClients(ctx context.Context, c *cluster) error {
+	produced, produceErr := c.produceBulk(ctx, c.clientHost(), firstBroker, 1, s.limit())
+	consumed, consumeErr := c.consumeBulk(ctx, limit{s.window, 4 * s.megabytes})
+	if err := errors.Join(produceErr, consumeErr); err != nil {
+		return err
+	}
+	s.add(at(c.roundTrip, producerRate), "MB/s", produced)
+	s.add(at(c.roundTrip, consumerRate), "MB/s", consumed)
+	return nil
+}
+
+// journal compares writes to 300 partitions without and with flush.messages=1, on a slow disk.
+func (s *system) journal(ctx context.Context, c *cluster) error {
+	const partitions, rate = 300, 1000
+	err := errors.Join(
+		c.create(ctx, "plain", partitions, nil, spread...),
+		c.create(ctx, "flushed", partitions, map[string]string{"flush.messages": "1"}, spread...),
+	)
+	if err != nil {
+		return err
+	}
+	c.disk.SetFsync(slowFsync)
+	defer c.disk.SetFsync(0)
+	plain, plainErr := c.paced(ctx, c.clientHost(), "plain", rate, s.window)
+	flushed, flushedErr := c.paced(ctx, c.clientHost(), "flushed", rate, s.window)
+	if err := errors.Join(plainErr, flushedErr); err != nil {
+		return err
+	}
+	s.add(at(c.roundTrip, journalBaseline), "ms", plain.quantile(0.5))
+	s.add(at(c.roundTrip, journalFlushed), "ms", flushed.quantile(0.5))
+	s.add(at(c.roundTrip, "300 partitions, 3 ms fsyncs: p99"), "ms", flushed.quantile(0.99))
+	return nil
+}
+
+// loopback measures what replication costs where there is no delay to hide.
+func (s *system) loopback(ctx context.Context, c *cluster) error {
+	const rate = 2000
+	if err := c.create(ctx, "spread", 6, nil, spread...); err != nil {
+		return err
+	}
+	var times latencies
+	cpu, err := c.cpuOf(func() (err error) {
+		times, err = c.paced(ctx, c.leaderHost(), "spread", rate, s.window)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	s.add(loopbackCPU, "µs", float64(cpu.Microseconds())/(rate*(c.pacedLeadIn()+s.window).Seconds()))
+	s.add("loopback, 2,000/s: median", "ms", times.quantile(0.5))
+	s.add(loopbackP99, "ms", times.quantile(0.99))
+	return c.withScratchTopic(ctx, allBrokers, func(topic string) error {
+		cpu, err := c.cpuOf(func() error { return c.fill(ctx, topic, 0, -1, s.megabytes) })
+		if err == nil {
+			s.add(loopbackBulkCPU, "s/GB", cpu.Seconds()*1000/float64(s.megabytes))
+		}
+		return err
+	})
+}
+
+// cpuOf returns the CPU time that the nodes use while f runs.
+func (c *cluster) cpuOf(f func() error) (time.Duration, error) {
+	before, beforeErr := beside.TotalCPU(c.nodes)
+	err := f()
+	after, afterErr := beside.TotalCPU(c.nodes)
+	return after - before, errors.Join(beforeErr, err, afterErr)
+}
+
+// stall compares the leader's peak memory under the same acks=1 load, without and with a frozen
+// follower.
+func (s *system) stall(ctx context.Context, c *cluster) error {
+	active, _, err := c.quorum(ctx)
+	if err != nil {
+		return err
+	}
+	follower := c.nodes[slices.IndexFunc(c.nodes, func(n *beside.Node) bool { return n.ID != 1 && n.ID != active })]
+	var peaks [2]float64
+	for i := range peaks {
+		err := c.withScratchTopic(ctx, allBrokers, func(topic string) (err error) {
+			if i == 1 {
+				if err := follower.Freeze(); err != nil {
+					return err
+				}
+				defer func() { err = errors.Join(err, follower.Signal(syscall.SIGCONT)) }()
+			}
+			peaks[i], err = c.peakMemory(func() error { return c.fill(ctx, topic, 0, 1, s.megabytes) })
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	s.add("stalled follower: memory of its leader", "MB", peaks[1])
+	s.add(stalledMemory, "MB", peaks[1]-peaks[0])
+	return nil
+}
+
+// peakMemory samples the RSS and the socket memory of broker 1 while f runs, and for a second more.
+func (c *cluster) peakMemory(f func() error) (peak float64, err error) {
+	result := make(chan error, 1)
+	go func() {
+		err := f()
+		time.Sleep(time.Second)
+		result <- err
+	}()
+	for {
+		resident, residentErr := c.nodes[0].ResidentMB()
+		sockets, socketsErr := c.leaderHost().SocketBytes()
+		peak, err = max(peak, resident+float64(sockets)/(1<<20)), errors.Join(err, residentErr, socketsErr)
+		select {
+		case loadErr := <-result:
+			return peak, errors.Join(err, loadErr)
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
