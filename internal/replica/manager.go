@@ -299,10 +299,10 @@ func (m *Manager) Close() error {
 	defer m.applyMu.Unlock()
 	m.peers.Fetchers.Close()
 	m.closeMovers()
-	m.logUnconfirmed()
 	for _, p := range m.All() {
 		p.stop()
 	}
+	m.logUnconfirmed()
 	if err := m.logs.CheckpointHighWatermarks(); err != nil {
 		return fmt.Errorf("checkpoint high watermarks: %w", err)
 	}

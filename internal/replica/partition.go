@@ -285,6 +285,7 @@ func (p *Partition) hasFollower(id int32) bool {
 func (p *Partition) stop() {
 	p.mu.Lock()
 	p.deleted, p.isLeader = true, false
+	p.gate.follow() // an append that has left mu may not have passed the gate yet
 	if r := p.recopy.Load(); r != nil {
 		_ = r.old.CloseFiles() // it has only been read
 	}
