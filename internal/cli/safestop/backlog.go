@@ -23,7 +23,7 @@ const (
 	consumerID, debuggingReplicaID, latestOffset = -1, -2, -1
 )
 
-// markBacklogs sets hasBacklog for the partitions that this broker leads.
+// markBacklogs sets hasBacklog or endUnknown for the partitions that this broker leads.
 func (b *broker) markBacklogs(ctx context.Context, partitions []*partition) error {
 	pending := map[storage.TopicPartition]*partition{}
 	for _, p := range partitions {
@@ -32,6 +32,12 @@ func (b *broker) markBacklogs(ctx context.Context, partitions []*partition) erro
 		}
 	}
 	ends, err := b.latestOffsets(ctx, debuggingReplicaID, pending)
+	for tp, p := range pending {
+		if _, listed := ends[tp]; !listed {
+			p.endUnknown = true
+			delete(pending, tp)
+		}
+	}
 	for deadline := time.Now().Add(backlogWait); err == nil; time.Sleep(backlogPoll) {
 		var committed map[storage.TopicPartition]int64
 		committed, err = b.latestOffsets(ctx, consumerID, pending)

@@ -35,6 +35,7 @@ type partition struct {
 	leader    int32
 	// hasBacklog is set if the node leads, and its followers have not fetched all its records during the check.
 	hasBacklog bool
+	endUnknown bool // the node leads, and has returned an error in place of its log end offset
 	replicas   []int32
 	// inSync are the members of the ISR whose brokers have listed the log during the check, in a
 	// directory with free space. A broker that has just died stays in the ISR until its session expires,
@@ -67,6 +68,9 @@ func judge(o *observation, node int32, ignores func(topic string) bool) (v verdi
 		problem := p.problemWithout(node)
 		if problem == "" && p.hasBacklog {
 			problem = "the followers have not fetched the leader's latest records, so a stop can lose those written with acks=1"
+		}
+		if problem == "" && p.endUnknown {
+			problem = "the leader did not return its log end offset, so the followers may lack its latest records"
 		}
 		switch {
 		case problem == "":
