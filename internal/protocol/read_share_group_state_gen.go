@@ -13,6 +13,9 @@ import (
 type ReadShareGroupStateRequest struct {
 	GroupId string
 	Topics  []ReadShareGroupStateRequestReadStateData
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewReadShareGroupStateRequest returns a message with the defaults of its schema.
@@ -59,21 +62,22 @@ func (m *ReadShareGroupStateRequest) encode(e *wire.Encoder, version int16) {
 	for i := range m.Topics {
 		m.Topics[i].encode(e, version)
 	}
-	e.NoTags()
+	t := e.BeginTags()
+	e.EndTags(&t, m.UnknownTags)
 }
 
 func (m *ReadShareGroupStateRequest) decode(d *wire.Decoder, version int16) {
 	m.SetDefaults()
 	m.GroupId = d.String(true)
 	if n := d.ArrayLen(18, true); n > 0 {
-		a := make([]ReadShareGroupStateRequestReadStateData, 0, d.Cap(n, 40))
+		a := make([]ReadShareGroupStateRequestReadStateData, 0, d.Cap(n, 64))
 		for i := 0; i < n && !d.Failed(); i++ {
 			a = append(a, ReadShareGroupStateRequestReadStateData{})
 			a[i].decode(d, version)
 		}
 		m.Topics = a
 	}
-	d.SkipTags()
+	m.UnknownTags = d.KeepTags()
 }
 
 // ReadShareGroupStateRequestReadStateData is a part of ReadShareGroupStateRequest.
@@ -151,6 +155,9 @@ func (m *ReadShareGroupStateRequestPartitionData) decode(d *wire.Decoder, versio
 // API key 84, versions 0, flexible.
 type ReadShareGroupStateResponse struct {
 	Results []ReadShareGroupStateResponseReadStateResult
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewReadShareGroupStateResponse returns a message with the defaults of its schema.
@@ -196,20 +203,21 @@ func (m *ReadShareGroupStateResponse) encode(e *wire.Encoder, version int16) {
 	for i := range m.Results {
 		m.Results[i].encode(e, version)
 	}
-	e.NoTags()
+	t := e.BeginTags()
+	e.EndTags(&t, m.UnknownTags)
 }
 
 func (m *ReadShareGroupStateResponse) decode(d *wire.Decoder, version int16) {
 	m.SetDefaults()
 	if n := d.ArrayLen(18, true); n > 0 {
-		a := make([]ReadShareGroupStateResponseReadStateResult, 0, d.Cap(n, 40))
+		a := make([]ReadShareGroupStateResponseReadStateResult, 0, d.Cap(n, 64))
 		for i := 0; i < n && !d.Failed(); i++ {
 			a = append(a, ReadShareGroupStateResponseReadStateResult{})
 			a[i].decode(d, version)
 		}
 		m.Results = a
 	}
-	d.SkipTags()
+	m.UnknownTags = d.KeepTags()
 }
 
 // ReadShareGroupStateResponseReadStateResult is a part of ReadShareGroupStateResponse.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -35,5 +36,31 @@ func TestShareGroupFollowsATruncation(t *testing.T) {
 		r.await("all replicas are in sync", func() bool { return r.allRunning() && r.allInSync() && r.leading() == short })
 		r.produce(10)
 		r.member("after").acquires(100, 109, 1)
+	})
+}
+
+// An administrator's offset beyond the log end is no sign of a truncation. As in Kafka, the group waits for
+// the log to reach it. The leader changes between the rounds.
+func TestShareGroupKeepsAnOffsetThatWasSetBeyondTheLogEnd(t *testing.T) {
+	playShared(t, 100, func(r shareRun) {
+		remote := 0
+		for round := range int64(3) {
+			start := 150 + 100*round
+			r.resetOffset(start)
+			c := r.member(fmt.Sprint("member", round))
+			got := c.poll(100).AcquiredRecords
+			r.expect(len(got) == 0, "the group gets %+v, below its start offset %d", got, start)
+			r.produce(100)
+			c.acquires(start, start+49, 1)
+			c.close()
+			old := r.leading()
+			if old != r.leaderOf(share.StateTopic) {
+				remote++
+			}
+			r.must(r.Shutdown(old))
+			r.Restart(old)
+			r.await("all replicas are in sync", func() bool { return r.allRunning() && r.allInSync() })
+		}
+		r.expect(remote > 0, "the share coordinator was always on the partition's leader")
 	})
 }

@@ -2,11 +2,13 @@ package share
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/wire"
 )
 
 // An operation is retried while its coordinator moves or loads, with a delay that doubles.
@@ -15,6 +17,16 @@ const (
 	maxRetryDelay = 500 * time.Millisecond
 	retryTimeout  = 15 * time.Second
 )
+
+// untouchedTag is the number of a private tagged field of ReadShareGroupState, which Kafka skips. In a request
+// it asks for State.Untouched. In the response it says that this holds for every partition.
+const untouchedTag = 20324
+
+func untouchedTags() []wire.Tag { return []wire.Tag{{Number: untouchedTag}} }
+
+func hasUntouchedTag(tags []wire.Tag) bool {
+	return slices.ContainsFunc(tags, func(t wire.Tag) bool { return t.Number == untouchedTag })
+}
 
 // RunStateOp implements Store. It creates __share_group_state on first use.
 // Errors: COORDINATOR_NOT_AVAILABLE after retryTimeout, and those of the operation.
@@ -65,7 +77,7 @@ func newRequest(op Op, key Key, in State) (req protocol.Request, version int16) 
 	case Read:
 		p := []protocol.ReadShareGroupStateRequestPartitionData{{Partition: key.Partition, LeaderEpoch: in.LeaderEpoch}}
 		t := []protocol.ReadShareGroupStateRequestReadStateData{{TopicId: key.Topic, Partitions: p}}
-		return &protocol.ReadShareGroupStateRequest{GroupId: key.Group, Topics: t}, 0
+		return &protocol.ReadShareGroupStateRequest{GroupId: key.Group, Topics: t, UnknownTags: untouchedTags()}, 0
 	case Write:
 		p := []protocol.WriteShareGroupStateRequestPartitionData{{
 			Partition: key.Partition, StateEpoch: in.StateEpoch, LeaderEpoch: in.LeaderEpoch, StartOffset: in.StartOffset,
@@ -94,7 +106,9 @@ func readResponse(resp protocol.Response) (out State, errorCode int16) {
 	case *protocol.ReadShareGroupStateResponse:
 		if len(r.Results) == 1 && len(r.Results[0].Partitions) == 1 {
 			p := r.Results[0].Partitions[0]
-			return State{StateEpoch: p.StateEpoch, StartOffset: p.StartOffset, Batches: fromWire(p.StateBatches)}, p.ErrorCode
+			return State{
+				StateEpoch: p.StateEpoch, StartOffset: p.StartOffset, Batches: fromWire(p.StateBatches), Untouched: hasUntouchedTag(r.UnknownTags),
+			}, p.ErrorCode
 		}
 	case *protocol.WriteShareGroupStateResponse:
 		if len(r.Results) == 1 && len(r.Results[0].Partitions) == 1 {
@@ -107,7 +121,7 @@ func readResponse(resp protocol.Response) (out State, errorCode int16) {
 	case *protocol.ReadShareGroupStateSummaryResponse:
 		if len(r.Results) == 1 && len(r.Results[0].Partitions) == 1 {
 			p := r.Results[0].Partitions[0]
-			return State{p.StateEpoch, p.LeaderEpoch, p.StartOffset, p.DeliveryCompleteCount, nil}, p.ErrorCode
+			return State{p.StateEpoch, p.LeaderEpoch, p.StartOffset, p.DeliveryCompleteCount, nil, false}, p.ErrorCode
 		}
 	}
 	return out, kerr.CoordinatorNotAvailable.Code

@@ -1,6 +1,8 @@
 package share
 
 import (
+	"sync/atomic"
+
 	"github.com/ottla-io/ottla/internal/coordinator"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/rpc"
@@ -49,10 +51,15 @@ func (s *Service) ReadShareGroupState(_ *rpc.Context, req *protocol.ReadShareGro
 		topic  = protocol.ReadShareGroupStateResponseReadStateResult
 		result = protocol.ReadShareGroupStateResponsePartitionResult
 	)
+	asksUntouched := hasUntouchedTag(req.UnknownTags)
+	var anyTouched atomic.Bool
 	coordinator.Each(ofGroup(req.GroupId, req.Topics), func(t protocol.ReadShareGroupStateRequestReadStateData, done func(topic)) {
 		coordinator.Each(t.Partitions, func(p protocol.ReadShareGroupStateRequestPartitionData, done func(result)) {
 			in := State{LeaderEpoch: p.LeaderEpoch}
 			s.serve(Read, Key{req.GroupId, t.TopicId, p.Partition}, in, func(out State, err error) {
+				if !out.Untouched {
+					anyTouched.Store(true)
+				}
 				r := result{
 					Partition: p.Partition, StateEpoch: out.StateEpoch, StartOffset: out.StartOffset,
 					StateBatches: toWire[protocol.ReadShareGroupStateResponseStateBatch](out.Batches),
@@ -61,7 +68,13 @@ func (s *Service) ReadShareGroupState(_ *rpc.Context, req *protocol.ReadShareGro
 				done(r)
 			})
 		}, func(r []result) { done(topic{TopicId: t.TopicId, Partitions: r}) })
-	}, func(t []topic) { respond(&protocol.ReadShareGroupStateResponse{Results: t}) })
+	}, func(t []topic) {
+		resp := &protocol.ReadShareGroupStateResponse{Results: t}
+		if asksUntouched && !anyTouched.Load() {
+			resp.UnknownTags = untouchedTags()
+		}
+		respond(resp)
+	})
 }
 
 // WriteShareGroupState (85), versions 0-1: v1 counts completed records, for the lag (KIP-1226).
@@ -72,7 +85,7 @@ func (s *Service) WriteShareGroupState(_ *rpc.Context, req *protocol.WriteShareG
 	)
 	coordinator.Each(ofGroup(req.GroupId, req.Topics), func(t protocol.WriteShareGroupStateRequestWriteStateData, done func(topic)) {
 		coordinator.Each(t.Partitions, func(p protocol.WriteShareGroupStateRequestPartitionData, done func(result)) {
-			in := State{p.StateEpoch, p.LeaderEpoch, p.StartOffset, p.DeliveryCompleteCount, fromWire(p.StateBatches)}
+			in := State{p.StateEpoch, p.LeaderEpoch, p.StartOffset, p.DeliveryCompleteCount, fromWire(p.StateBatches), false}
 			s.serve(Write, Key{req.GroupId, t.TopicId, p.Partition}, in, func(_ State, err error) {
 				r := result{Partition: p.Partition}
 				r.ErrorCode, r.ErrorMessage = coordinator.ErrorFields(err)

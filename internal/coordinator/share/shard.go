@@ -24,6 +24,7 @@ type entry struct {
 	updates      int
 	newestLeader int32 // survives Initialize, which resets LeaderEpoch
 	inUse        bool  // a partition leader has written in this state epoch
+	untouched    bool  // see State.Untouched; lost if the initializing snapshot is pruned before a load
 }
 
 // shard is the keys of one partition. Its methods run on the partition's queue.
@@ -66,7 +67,7 @@ func (s *shard) Replay(offset, _ int64, _ int16, key, value []byte) error {
 		return nil
 	}
 	e := cmp.Or(s.entries[id], &entry{offset: offset})
-	stateEpoch := e.StateEpoch
+	stateEpoch, startOffset, isNew, snapshotDue := e.StateEpoch, e.StartOffset, s.entries[id] == nil, e.updates >= s.svc.cfg.UpdatesPerSnapshot
 	if s.entries[id] = e; recordType == snapshotType {
 		e.SetDefaults()
 		e.offset, e.updates, err = offset, 0, coordinator.DecodeValue(&e.ShareSnapshotValue, bytes.Clone(value))
@@ -74,6 +75,14 @@ func (s *shard) Replay(offset, _ int64, _ int16, key, value []byte) error {
 		err = e.replayUpdate(value)
 	}
 	e.inUse = recordType == updateType || e.inUse && e.StateEpoch == stateEpoch
+	switch {
+	case len(e.StateBatches) > 0:
+		e.untouched = false
+	case isNew: // earlier snapshots may have been pruned
+		e.untouched = recordType == snapshotType && e.SnapshotEpoch == 0
+	case e.StartOffset != startOffset: // a leader's write is an update, unless a snapshot is due
+		e.untouched = recordType == snapshotType && !snapshotDue
+	}
 	e.newestLeader = max(e.newestLeader, e.LeaderEpoch)
 	return err
 }
@@ -132,7 +141,7 @@ func (s *shard) check(op Op, key Key, in State) error {
 func (s *shard) run(op Op, key Key, in State) (out State, records []coordinator.Record) {
 	e := s.entries[key]
 	if out = (State{StartOffset: NoOffset, Completed: -1}); e != nil {
-		out = State{e.StateEpoch, e.LeaderEpoch, e.StartOffset, e.DeliveryCompleteCount, e.StateBatches}
+		out = State{e.StateEpoch, e.LeaderEpoch, e.StartOffset, e.DeliveryCompleteCount, e.StateBatches, e.untouched}
 	}
 	switch {
 	case op == Initialize && in.StartOffset == NoOffset && e != nil && e.StateEpoch == in.StateEpoch && e.inUse:

@@ -53,6 +53,9 @@ type State struct {
 	StartOffset int64 // all records below are done with
 	Completed   int32 // how many records from StartOffset on are done with; -1: unknown
 	Batches     []Batch
+	// Untouched is set if the state is known to be as it was initialized, for example by an administrator.
+	// Only Read reports it, and only from an Ottla coordinator.
+	Untouched bool
 }
 
 // Op is an operation on the state of a share-partition.

@@ -53,7 +53,7 @@ func (p *partition) load() {
 			return
 		}
 		p.stateEpoch = s.StateEpoch
-		if epochStart, end := p.log.Ends(); storedEnd(s) > end {
+		if epochStart, end := p.log.Ends(); storedEnd(s) > end && !s.Untouched {
 			p.rewind(s, min(start, epochStart), end)
 			return
 		}

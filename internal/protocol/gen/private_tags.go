@@ -12,4 +12,7 @@ var withPrivateTags = map[string]bool{
 	"FetchRequestFetchPartition":                   true,
 	"FetchRequest":                                 true,
 	"FetchResponsePartitionData":                   true,
+
+	"ReadShareGroupStateRequest":  true,
+	"ReadShareGroupStateResponse": true,
 }
