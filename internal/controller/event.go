@@ -150,8 +150,8 @@ func (c *Controller) appendBatch(batch []metadata.Versioned) error {
 	if err != nil {
 		return err
 	}
-	c.replayBatch(lastOffset-int64(len(batch))+1, batch)
 	c.metrics.UncleanElections.Add(int64(c.state.replication.ReportUncleanElections(batch)))
+	c.replayBatch(lastOffset-int64(len(batch))+1, batch)
 	c.nextOffset = lastOffset + 1
 	c.lastAppended = lastOffset
 	c.state.registry.Snapshot(lastOffset)

@@ -31,6 +31,10 @@ func TestRareStates(t *testing.T) {
 			[]string{"is offline", "broker 1 did, but it restarted after an unclean shutdown", "broker 1 is fenced since", "it has registered but was never unfenced",
 				"broker 2 is running, but may lack committed records", "an unclean election of orders-0"},
 		},
+		"offline after an unclean election": {
+			[]metadata.Record{broker(1, true), broker(2, true), partition(func(r *metadata.PartitionRecord) { r.Leader, r.LeaderRecoveryState = -1, 1 })},
+			[]string{"its last leader was elected uncleanly, and may lack committed records"},
+		},
 		"a lost disk": {
 			[]metadata.Record{broker(1, false), broker(2, false), partition(func(r *metadata.PartitionRecord) { r.Directories[1] = gone })},
 			[]string{"broker 2 has lost the log directory of its replica", "replace that disk"},

@@ -30,7 +30,9 @@ func (l *Ledger) Partition(topic string, index int32) *Explanation {
 	l.leaderless(x, topic, index, p)
 	l.minISR(x, topic, p)
 	l.reassignment(x, topic, p)
-	if p.LeaderRecoveryState != 0 {
+	if p.LeaderRecoveryState != 0 && p.Leader < 0 {
+		x.add("its last leader was elected uncleanly, and may lack committed records", "")
+	} else if p.LeaderRecoveryState != 0 {
 		x.add(fmt.Sprintf("its leader was elected uncleanly: broker %d may lack committed records", p.Leader), "")
 	}
 	if p.Leader >= 0 && p.Leader != p.Replicas[0] && len(x.Reasons) == 0 {

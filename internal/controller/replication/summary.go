@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"slices"
+
 	"github.com/ottla-io/ottla/internal/logattr"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/registration"
@@ -38,9 +40,9 @@ func (s *Summary) Attrs(attrs ...any) []any {
 }
 
 // ReportUncleanElections logs one warning for the unclean elections in a batch that the active
-// controller has just replayed. It works on the batch because many different operations can cause
-// such an election. It returns the number of partitions that entered leader recovery.
-func (m *Manager) ReportUncleanElections(batch []metadata.Versioned) (recovering int) {
+// controller is about to replay, and returns their number. It works on the batch because many
+// different operations can cause such an election.
+func (m *Manager) ReportUncleanElections(batch []metadata.Versioned) (count int) {
 	var partitions, compared []string
 	var leaders, comparedLeaders []int32
 	for _, v := range batch {
@@ -48,21 +50,13 @@ func (m *Manager) ReportUncleanElections(batch []metadata.Versioned) (recovering
 		if !ok {
 			continue
 		}
-		if r.LeaderRecoveryState == registration.Recovering {
-			recovering++
-		}
-		if r.Leader < 0 || len(r.Isr) != 1 {
-			continue // an unclean election names a leader and makes it the only member of the ISR
-		}
 		tp := topicPartition{r.TopicId, r.PartitionId}
 		switch t, p := m.find(tp); {
-		case p == nil || p.LeaderRecoveryState != registration.Recovering:
+		case p == nil || !electsUncleanly(r, p):
 		case m.reports.bestOfAll[tp]:
 			delete(m.reports.bestOfAll, tp)
 			compared = append(compared, t.partitionName(r.PartitionId))
 			comparedLeaders = append(comparedLeaders, r.Leader)
-		case len(p.Replicas) == 1 && r.LeaderRecoveryState != registration.Recovering:
-			// No follower joins to end an earlier recovery, so the state outlasts clean elections.
 		default:
 			partitions = append(partitions, t.partitionName(r.PartitionId))
 			leaders = append(leaders, r.Leader)
@@ -74,5 +68,15 @@ func (m *Manager) ReportUncleanElections(batch []metadata.Versioned) (recovering
 			"reason", "no replica in the ISR or ELR was available", "count", len(partitions),
 			"partitions", logattr.List(partitions), "leaders", logattr.List(leaders))
 	}
-	return recovering
+	return len(partitions) + len(compared)
+}
+
+// electsUncleanly reports whether a change makes a replica leader that may lack committed records. Only
+// the first such change starts leader recovery, which lasts until a follower joins the ISR.
+func electsUncleanly(r *metadata.PartitionChangeRecord, prev *partition) bool {
+	if r.Leader < 0 || len(r.Isr) != 1 {
+		return false // an unclean election names a leader and makes it the only member of the ISR
+	}
+	return r.LeaderRecoveryState == registration.Recovering ||
+		prev.LeaderRecoveryState == registration.Recovering && !slices.Contains(prev.ISR, r.Leader) && !slices.Contains(prev.ELR, r.Leader)
 }

@@ -1,0 +1,72 @@
+package sim
+
+import (
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// A partition stays in the recovery state until a follower joins. Meanwhile a clean restart of its leader
+// is no unclean election, and a second crash is one.
+func TestEachUncleanElectionIsReportedOnce(t *testing.T) {
+	var trace strings.Builder
+	c, err := NewClusterOf(1, envsim.Options{Trace: &trace}, Layout{Controllers: 1, Brokers: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &tableRun{workloadRun: &workloadRun{Cluster: c}, t: t}
+	r.must(c.StartAll())
+	r.must(c.createTopic(workloadTopic, 1, 2, "unclean.leader.election.enable=true", "min.insync.replicas=1"))
+	r.awaitInSync()
+	stale, m := r.broker(1), r.broker(2)
+	expect := func(leader *Member, want int) {
+		t.Helper()
+		r.await("a leader", func() bool {
+			return leader.running && r.newestImage().Topics.Partition(workloadTopic, 0).Leader == leader.ID
+		})
+		r.RunFor(time.Second)
+		warnings := strings.Count(trace.String(), "Elected leaders uncleanly")
+		counted := r.Controllers()[0].node.Controller().Metrics().UncleanElections.Load()
+		if warnings != want || counted != int64(want) {
+			t.Fatalf("%d warnings and %d counted unclean elections, want %d", warnings, counted, want)
+		}
+	}
+	r.must(r.Shutdown(stale))
+	r.must(r.Shutdown(m))
+	r.Restart(stale)
+	expect(stale, 1)
+	r.whileDown(stale, func() {})
+	expect(stale, 1)
+	r.must(r.Shutdown(stale))
+	r.Restart(m)
+	expect(m, 2)
+}
+
+// A reassignment with nothing to copy completes at once, and the former leader deletes its log.
+func TestAReassignmentThatDropsAcknowledgedRecordsWarns(t *testing.T) {
+	warned := false
+	c, err := NewClusterOf(1, envsim.Options{OnLog: func(line slog.Record) {
+		warned = warned || line.Level == slog.LevelWarn && strings.HasPrefix(line.Message, "A reassignment deleted uncommitted records")
+	}}, Layout{Controllers: 1, Brokers: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &electionRun{diskRun: &diskRun{tableRun: &tableRun{workloadRun: &workloadRun{Cluster: c}, t: t}}}
+	r.must(c.StartAll())
+	r.must(c.createTopic(workloadTopic, 1, 2))
+	r.awaitInSync()
+	leader, follower := r.leader(), r.broker(r.state().Replicas[1])
+	r.Cut(leader.name, follower.name)
+	r.appendToLeader(1)
+	_, err = r.request(leader, &protocol.AlterPartitionReassignmentsRequest{
+		TimeoutMs: 4000, AllowReplicationFactorChange: true, Topics: []protocol.AlterPartitionReassignmentsRequestReassignableTopic{
+			{Name: workloadTopic, Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{{Replicas: []int32{follower.ID}}}},
+		},
+	}, 0)
+	r.must(err)
+	r.await("the warning", func() bool { return warned })
+}
