@@ -52,7 +52,8 @@ func (v *versionsHandler) ApiVersions(
 	v.addFeatures(resp, ctx.APIVersion)
 	if conn, ok := ctx.Conn.(*connection); ok {
 		if lineage, ok := req.Lineage(); ok {
-			conn.supersede(lineage, func() { respond(resp) })
+			conn.login.lineage = &lineage
+			conn.supersedeIfLoggedIn(func() { respond(resp) })
 			return
 		}
 	}

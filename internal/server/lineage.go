@@ -11,11 +11,24 @@ import (
 // A node that gives up a request retries it on a new connection. The first copy may still wait in a
 // socket or a proxy, and must not run after the retry: a late transaction marker, for example, would
 // end the producer's next transaction. Each connection of an Ottla node therefore names its lineage in
-// ApiVersions, and gets the response only when its predecessors can start no further request.
+// ApiVersions, and gets the last response of its handshake only when its predecessors can start no
+// further request.
 
 // maxHandlerWait bounds the wait for the handlers of superseded connections. One that hangs on a disk
 // would otherwise cut its sender off from the broker's other directories too.
 const maxHandlerWait = time.Second
+
+// supersedeIfLoggedIn acts on the lineage that the peer has named, and then calls done. A peer that has
+// not authenticated must not close other connections, so its lineage waits for the end of SASL.
+func (conn *connection) supersedeIfLoggedIn(done func()) {
+	l := conn.login.lineage
+	if l == nil || conn.login.state != loggedIn {
+		done()
+		return
+	}
+	conn.login.lineage = nil
+	conn.supersede(*l, done)
+}
 
 // supersede closes the connections that precede conn in its lineage, and calls done when their
 // handlers have returned, or after maxHandlerWait.

@@ -40,6 +40,8 @@ type login struct {
 	authenticated bool // by SASL or a certificate
 	usedToken     bool // authenticated by a delegation token
 
+	lineage *protocol.Lineage // named in ApiVersions, and not acted on yet
+
 	mechanism  security.Mechanism
 	step       mechanisms.ServerStep // takes the client's next SASL message
 	headerless bool                  // SASL messages come without a request header

@@ -95,7 +95,7 @@ func (*sasl) Authenticate(
 	if ctx.APIVersion >= 1 {
 		resp.SessionLifetimeMs = lifetime.Milliseconds()
 	}
-	respond(resp)
+	conn.supersedeIfLoggedIn(func() { respond(resp) })
 }
 
 // headerlessMessage handles a SASL message that follows a v0 SaslHandshake. That protocol has no
