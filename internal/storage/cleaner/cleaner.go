@@ -85,8 +85,9 @@ type Cleaner struct {
 type Host interface {
 	// Logs returns all logs in a stable order.
 	Logs() []*storage.Log
-	// MayCompact returns false while a log's cleanup.policy may be outdated.
-	MayCompact(l *storage.Log) bool
+	// CompactionFilter returns a function for one selection, which is false for the logs whose
+	// cleanup.policy may be outdated.
+	CompactionFilter() func(*storage.Log) bool
 	// PrepareCleaning is called before a log is compacted below offset. It flushes the log and
 	// checkpoints its recovery point.
 	PrepareCleaning(l *storage.Log, offset int64) error
@@ -299,9 +300,9 @@ func (c *Cleaner) FailedOn(l *storage.Log) bool {
 // selectLog picks the dirtiest eligible log and marks it busy.
 func (c *Cleaner) selectLog() selection {
 	logs := c.host.Logs()
-	held := map[*storage.Log]bool{}
+	held, mayCompact := map[*storage.Log]bool{}, c.host.CompactionFilter()
 	for _, l := range logs {
-		if l.Config().Compact && !c.host.MayCompact(l) {
+		if l.Config().Compact && !mayCompact(l) {
 			held[l] = true
 		}
 	}

@@ -53,9 +53,12 @@ func (h cleanerHost) Logs() []*storage.Log {
 	return logs
 }
 
-func (h cleanerHost) MayCompact(l *storage.Log) bool {
-	e := h.m.entry(l.TopicPartition())
-	return e == nil || h.m.mayDeleteIn(e.dir)
+func (h cleanerHost) CompactionFilter() func(*storage.Log) bool {
+	mayDeleteIn := h.m.deletionFilter()
+	return func(l *storage.Log) bool {
+		e := h.m.entry(l.TopicPartition())
+		return e == nil || mayDeleteIn(e.dir)
+	}
 }
 
 func (h cleanerHost) PrepareCleaning(l *storage.Log, offset int64) error {

@@ -38,7 +38,7 @@ func (m *Manager) mayDeleteIn(d *directory) bool {
 	return err != nil || total <= 0 || free < total/100*minFreePercent
 }
 
-// deletionFilter returns mayDeleteIn for one retention check, which asks once for each directory.
+// deletionFilter returns mayDeleteIn for one pass over the logs, which asks once for each directory.
 func (m *Manager) deletionFilter() func(*directory) bool {
 	verdicts := map[*directory]bool{}
 	return func(d *directory) bool {
