@@ -96,6 +96,10 @@ func TestTransactionCoordinatorWaitsForTheOperator(t *testing.T) {
 		t.Fatalf("%d producers wait, and the conditions are %s", r.active, got)
 	}
 	r.must(r.setClusterDefault(setting, segment))
+	r.await("the discard", func() bool { return len(m.node.Conditions().All()) == 0 })
+	if events := strings.Join(r.LastEvents(100), "\n"); !strings.Contains(events, "Discarding damaged records") || strings.Contains(events, "Repaired") {
+		t.Errorf("the discard is not logged, or is logged as a repair:\n%s", events)
+	}
 	r.awaitActors("the producers")
 	r.must(r.err)
 	r.raised(condition.DamagedReplica)

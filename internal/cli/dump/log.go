@@ -28,7 +28,8 @@ func NewDumpLog(s *command.Streams) *cobra.Command {
 		Short: "Print the contents of log segments, indexes and snapshots",
 		Long: `Print the contents of a partition's files, as kafka-dump-log.sh does: log segments (.log), snapshots of the
 metadata (.checkpoint), offset and time indexes (.index, .timeindex), producer states (.snapshot) and aborted
-transactions (.txnindex). Files may be read while a server writes them.`,
+transactions (.txnindex). It also reads the saved copies of damaged segments (.log.*.damaged). Files may be
+read while a server writes them.`,
 		Example: `  ottla dump-log --files ottla-data/orders-0/00000000000000000000.log --print-data-log
   ottla dump-log --files ottla-data/__cluster_metadata-0/00000000000000000000.log --cluster-metadata-decoder
   ottla dump-log --files ottla-data/orders-0/00000000000000000000.index --index-sanity-check`,
@@ -171,7 +172,7 @@ func (d *dump) complain() {
 // file prints one file by the kind that its name shows.
 func (d *dump) file(name string) error {
 	fmt.Fprintf(d.out, "Dumping %s\n", name)
-	switch filepath.Ext(name) {
+	switch kindOf(name) {
 	case ".log", ".checkpoint":
 		return d.log(name)
 	case ".index":
@@ -188,6 +189,14 @@ func (d *dump) file(name string) error {
 	}
 	fmt.Fprintf(d.err, "Ignoring unknown file %s\n", name)
 	return nil
+}
+
+// kindOf returns a file's extension, and ".log" for the saved copy of a damaged segment.
+func kindOf(name string) string {
+	if filepath.Ext(name) == ".damaged" && strings.Contains(filepath.Base(name), ".log.") {
+		return ".log"
+	}
+	return filepath.Ext(name)
 }
 
 // baseOffset is the offset in a file's name.
@@ -209,7 +218,7 @@ func absolute(name string) string {
 }
 
 func (d *dump) log(name string) error {
-	if filepath.Ext(name) == ".log" {
+	if kindOf(name) == ".log" {
 		base, err := baseOffset(name)
 		if err != nil {
 			return err

@@ -262,8 +262,13 @@ func (j *job) fillNext(r *scrub.Rebuild, holes []scrub.Hole, total int) {
 			abort(err)
 			return
 		}
-		j.m.Env.Logger().Info("Repaired a damaged segment", "partition", j.partition.Name(), "baseOffset", j.base,
-			"rangesFromOtherReplicas", total)
+		logger := j.m.Env.Logger().With("partition", j.partition.Name(), "baseOffset", j.base, "rangesFromOtherReplicas", total)
+		if len(j.discarded) > 0 {
+			logger.Warn("Rewrote a segment without its discarded records; remove the segment from the setting",
+				"rangesDiscarded", len(j.discarded), "setting", discardSetting)
+		} else {
+			logger.Info("Repaired a damaged segment")
+		}
 		j.m.Logs.RetryCleaning(j.log)
 		j.m.remove(j)
 		return
