@@ -6,13 +6,14 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 func TestAnAbandonedRequestWritesNoMarker(t *testing.T) {
 	n := runNode(t)
 	n.createTopic("t", 1)
-	for _, want := range []int16{kerr.RequestTimedOut.Code, kerr.None} {
+	for markers, want := range []int16{kerr.RequestTimedOut.Code, kerr.None} {
 		req := &protocol.WriteTxnMarkersRequest{Markers: []protocol.WriteTxnMarkersRequestWritableTxnMarker{{
 			ProducerId: 7, Topics: []protocol.WriteTxnMarkersRequestWritableTxnMarkerTopic{{Name: "t", PartitionIndexes: []int32{0}}},
 		}}}
@@ -23,6 +24,9 @@ func TestAnAbandonedRequestWritesNoMarker(t *testing.T) {
 		})
 		if got := resp.(*protocol.WriteTxnMarkersResponse).Markers[0].Topics[0].Partitions[0].ErrorCode; got != want {
 			t.Errorf("error code %d, want %d", got, want)
+		}
+		if p, err := n.data.Partition(replica.TopicPartition{Topic: "t"}); err != nil || p.Log().EndOffset() != int64(markers) {
+			t.Errorf("the log does not have %d markers: %v", markers, err)
 		}
 	}
 }
