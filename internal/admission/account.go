@@ -21,6 +21,7 @@ type Account struct {
 	used    atomic.Int64 // time of the last request
 	unsent  atomic.Int64 // bytes of responses
 	in, out progress
+	buffers [2]socketBuffer // by env.Direction
 
 	// Of the connection's reader.
 	proven   bool // a request has arrived whole
@@ -51,6 +52,9 @@ func (p *progress) last() time.Duration { return time.Duration(p.at.Load()) }
 func newAccount(g *Gate, ip netip.Addr, conn env.Controls) *Account {
 	a := &Account{gate: g, m: g.memory, ip: ip, conn: conn, closed: make(chan struct{})}
 	a.used.Store(int64(now()))
+	for d := range a.buffers {
+		a.buffers[d].conn, a.buffers[d].direction = conn, env.Direction(d)
+	}
 	return a
 }
 
@@ -64,10 +68,16 @@ func AccountOf(c env.Conn) *Account {
 }
 
 // Received implements env.Ticket.
-func (a *Account) Received(n int) { a.in.add(n) }
+func (a *Account) Received(n int) {
+	a.in.add(n)
+	a.m.sockets.add(&a.buffers[env.Receive], n)
+}
 
 // Sent implements env.Ticket.
-func (a *Account) Sent(n int) { a.out.add(n) }
+func (a *Account) Sent(n int) {
+	a.out.add(n)
+	a.m.sockets.add(&a.buffers[env.Send], n)
+}
 
 // Reserve implements env.Ticket.
 func (a *Account) Reserve(size int, apiKey int16) bool {
@@ -113,6 +123,8 @@ func (a *Account) Close() {
 	a.dropFrame()
 	delete(a.m.unread, a)
 	a.m.mu.Unlock()
+	a.m.sockets.remove(&a.buffers[env.Receive])
+	a.m.sockets.remove(&a.buffers[env.Send])
 	a.gate.c.remove(a)
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
@@ -17,9 +18,11 @@ type idleConn struct{}
 func (idleConn) Abort(error) {}
 func (idleConn) Flush()      {}
 
+func (idleConn) FitBuffer(env.Direction, int64) (int64, bool) { return 0, false }
+
 func testGate(rate int, requestBytes int64) *Gate {
 	limits := ConnectionLimits{Total: Limit{1000, rate}, PerIP: 1000, RateWindow: 10 * time.Second, MaxDelay: time.Second}
-	return NewConnections(slog.New(slog.DiscardHandler), limits).Gate("L", NewMemory(MemoryLimits{requestBytes, 1 << 20, 1 << 20}))
+	return NewConnections(slog.New(slog.DiscardHandler), limits).Gate("L", NewMemory(MemoryLimits{requestBytes, 1 << 20, 1 << 20, 16 << 20}))
 }
 
 func connect(g *Gate) *Account { return g.Admit("127.0.0.1:1", idleConn{}).(*Account) }

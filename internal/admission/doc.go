@@ -1,6 +1,6 @@
 // Package admission owns the node-wide bounds on what clients can make a node hold: connections,
-// their creation rate, request memory, parked requests and unsent responses. docs/limits.md
-// describes them for operators.
+// their creation rate, request memory, parked requests, unsent responses and socket buffers.
+// docs/limits.md describes them for operators.
 //
 // Called by env/real through env.Gate and env.Ticket, and by server, which charges each request
 // and response. It applies back pressure by blocking the goroutine of an acceptor or a connection,

@@ -12,7 +12,7 @@ import (
 
 // MemoryLimits are the settings of a Memory, in bytes.
 type MemoryLimits struct {
-	Requests, Parked, Responses int64
+	Requests, Parked, Responses, SocketBuffers int64
 }
 
 // lane is a class of request memory. Each lane may use 1/laneShare of the limit even when the others
@@ -50,11 +50,12 @@ var (
 	ErrUnreadResponses = errors.New("the client has unread responses, and ottla.queued.max.response.bytes is used up")
 )
 
-// Memory bounds the requests and responses of a set of connections.
+// Memory bounds the requests, responses and socket buffers of a set of connections.
 type Memory struct {
 	limits                      MemoryLimits
 	requests, parked, responses atomic.Int64
 	evicted                     atomic.Int64
+	sockets                     socketBuffers
 
 	mu        sync.Mutex
 	used      [lanes]int64 // smallRequests is not counted here
@@ -74,13 +75,17 @@ type waiter struct {
 
 // NewMemory returns a Memory with nothing charged.
 func NewMemory(limits MemoryLimits) *Memory {
-	return &Memory{limits: limits, receiving: map[*Account]struct{}{}, unread: map[*Account]struct{}{}}
+	m := &Memory{limits: limits, receiving: map[*Account]struct{}{}, unread: map[*Account]struct{}{}}
+	m.sockets.limit, m.sockets.members = limits.SocketBuffers, map[*socketBuffer]struct{}{}
+	m.sockets.share.Store(limits.SocketBuffers)
+	return m
 }
 
 // Usage is a snapshot for metrics.
 type Usage struct {
 	RequestBytes, ParkedBytes, ResponseBytes int64
 	Waiting, Evicted, Rejected               int64
+	SocketBufferBytes, SocketBuffersLimited  int64
 }
 
 // AddUsage adds the current figures to u.
@@ -89,6 +94,8 @@ func (m *Memory) AddUsage(u *Usage) {
 	u.ParkedBytes += m.parked.Load()
 	u.ResponseBytes += m.responses.Load()
 	u.Evicted += m.evicted.Load()
+	u.SocketBufferBytes += m.sockets.used.Load()
+	u.SocketBuffersLimited += m.sockets.limitations.Load()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, list := range m.waiting {

@@ -39,3 +39,12 @@ func (n *Node) checkConnectionLimits() []error {
 	}
 	return nil
 }
+
+// SocketBuffer returns the size that the operator has given to a socket buffer setting, or 0 if the
+// kernel is to size the buffer. Kafka's default is described to clients, but does not apply.
+func (n *Node) SocketBuffer(key string) int {
+	if _, given := n.Given(key); !given {
+		return 0
+	}
+	return max(n.Int(key), 0)
+}

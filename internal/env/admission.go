@@ -17,7 +17,20 @@ type Controls interface {
 	// Flush starts writing the queued frames. The Gate calls it before it blocks the goroutine that
 	// reads the connection, because that goroutine would otherwise have written them.
 	Flush()
+	// FitBuffer keeps the kernel's buffer for one direction within allowed bytes, and lifts that
+	// limit when a later call allows enough. It returns the memory that the buffer can hold until the
+	// next read or write, and whether it is limited. A buffer of a configured size counts as 0.
+	FitBuffer(d Direction, allowed int64) (bytes int64, limited bool)
 }
+
+// Direction selects one of a socket's two buffers.
+type Direction int8
+
+// The directions.
+const (
+	Receive Direction = iota
+	Send
+)
 
 // Ticket is what a Gate issues for an admitted connection. It stands for the connection's place
 // within the connection limits, and grants the memory for the connection's requests.

@@ -39,6 +39,8 @@ type DialOptions struct {
 	// ResetOnClose makes the kernel discard unsent bytes when the connection is closed or the process
 	// dies. Otherwise the kernel retransmits them for minutes.
 	ResetOnClose bool
+	// ReceiveBuffer is in bytes; with 0 or -1 the operating system chooses.
+	ReceiveBuffer int
 }
 
 // Listener accepts connections until it is closed. Closing it leaves its connections open.

@@ -12,6 +12,13 @@ func (n *Node) controllerDialer() rpc.Dialer { return n.dialer(n.cfg.ControllerL
 // brokerDialer returns the settings for connections to other brokers' inter-broker listener.
 func (n *Node) brokerDialer() rpc.Dialer { return n.dialer(n.cfg.InterBrokerListener) }
 
+// replicaDialer returns the settings for the connections over which followers receive records.
+func (n *Node) replicaDialer() rpc.Dialer {
+	d := n.brokerDialer()
+	d.ReceiveBuffer = n.cfg.SocketBuffer("replica.socket.receive.buffer.bytes")
+	return d
+}
+
 func (n *Node) dialer(listener string) rpc.Dialer {
 	return rpc.Dialer{
 		Security:        n.security.All()[listener],

@@ -88,7 +88,7 @@ func (n *Node) wireBroker() {
 	n.replicas = replica.NewManager(n.env, replicaConfig, n.logs)
 	alterChannel := n.newChannel("alter-partition", n.millis("controller.socket.timeout.ms"))
 	n.alterISR = alterpartition.New(n.env, alterChannel, n.cfg.NodeID, n.brokerEpoch)
-	fetchers := fetcher.NewManager(n.env, fetcher.ConfigFrom(n.cfg, n.brokerDialer()), n.replicas, n.brokerEpoch)
+	fetchers := fetcher.NewManager(n.env, fetcher.ConfigFrom(n.cfg, n.replicaDialer()), n.replicas, n.brokerEpoch)
 	n.replicas.Join(replica.Peers{BrokerEpoch: n.brokerEpoch, AlterISR: n.alterISR.Alter, Fetchers: fetchers})
 	n.repairs = n.newRepairs()
 	n.coordinators = new(coordhost.Host)

@@ -19,6 +19,8 @@ type Dialer struct {
 	Security Security
 	// Traffic may be nil.
 	Traffic *Traffic
+	// ReceiveBuffer is the size of each socket's receive buffer. With 0 the kernel sizes it.
+	ReceiveBuffer int
 }
 
 // Peer describes the node that a client talks to.

@@ -57,6 +57,7 @@ func (c *Client) connect() {
 	})
 	s.conn = c.e.Net().Dial(c.addr, env.DialOptions{
 		Timeout: timeout, MaxMessage: maxHandshakeBytes, TLS: c.tlsConfig(), ResetOnClose: c.negotiate,
+		ReceiveBuffer: c.dialer.ReceiveBuffer,
 	}, s)
 }
 

@@ -53,6 +53,8 @@ func (s *Server) initLimits() {
 		Requests:  setting("queued.max.request.bytes", min(totalMemory/8, 512<<20)),
 		Parked:    setting("ottla.parked.max.request.bytes", min(totalMemory/8, 512<<20)),
 		Responses: setting("ottla.queued.max.response.bytes", min(totalMemory/16, 128<<20)),
+
+		SocketBuffers: setting("ottla.socket.buffer.max.bytes", min(totalMemory/16, 2<<30)),
 	}
 	s.maxElements = int(min(setting("ottla.request.max.elements", min(totalMemory/4096, 1<<20)), math.MaxInt32/2))
 	s.interBroker = admission.NewMemory(budgets)

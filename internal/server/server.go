@@ -23,8 +23,8 @@ import (
 type Options struct {
 	MaxRequest    int           // socket.request.max.bytes
 	IdleTimeout   time.Duration // connections.max.idle.ms
-	SendBuffer    int           // socket.send.buffer.bytes
-	ReceiveBuffer int           // socket.receive.buffer.bytes
+	SendBuffer    int           // socket.send.buffer.bytes, or 0 if it is not set
+	ReceiveBuffer int           // socket.receive.buffer.bytes, or 0 if it is not set
 	Backlog       int           // socket.listen.backlog.size, or 0 if it is not set
 
 	// The node-wide limits are derived from Settings and Resources. Without Settings the defaults
@@ -57,7 +57,7 @@ type Options struct {
 func OptionsFrom(n *config.Node) Options {
 	o := Options{
 		MaxRequest: n.Int("socket.request.max.bytes"),
-		SendBuffer: n.Int("socket.send.buffer.bytes"), ReceiveBuffer: n.Int("socket.receive.buffer.bytes"),
+		SendBuffer: n.SocketBuffer("socket.send.buffer.bytes"), ReceiveBuffer: n.SocketBuffer("socket.receive.buffer.bytes"),
 		MaxInFlight: 32, MaxInFlightBytes: 8 << 20, NodeID: n.NodeID, Settings: n,
 	}
 	if _, given := n.Given("socket.listen.backlog.size"); given {

@@ -68,6 +68,7 @@ func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []str
 	c := &checker{cfg: cfg}
 	if c.refuse(err); err == nil {
 		c.checkFile()
+		c.checkSocketBuffers()
 		c.checkDirectories()
 	}
 	if c.client, err = admin.Dial(ctx, s, cmd); err == nil {

@@ -46,6 +46,7 @@ type conn struct {
 	lastPartial atomic.Int64 // monotonic time of the last read that left a frame incomplete
 	reader      reader       // used only by the connection's goroutine
 	writer      writer       // used only by the goroutine that set writing
+	buffers     socketBuffers
 
 	mu            sync.Mutex // guards the fields below
 	resumed       sync.Cond  // signalled when the reader may continue
@@ -382,7 +383,9 @@ func (k *conn) write(wait bool) (finished bool) {
 			if k.ticket != nil {
 				k.ticket.Sent(int(written))
 			}
-			k.lastActive.Store(int64(k.env.Monotonic()))
+			now := k.env.Monotonic()
+			k.lastActive.Store(int64(now))
+			k.buffers.sent(written, now)
 		}
 		k.releaseQueued(w.finishWritten())
 		switch {

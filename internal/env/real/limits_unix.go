@@ -27,7 +27,11 @@ func setBacklog(l net.Listener, backlog int) error {
 // it. Setting it after accept is too late: the kernel derives a connection's largest TCP window
 // from the size during the handshake.
 func setReceiveBuffer(l net.Listener, size int) error {
-	return controlListener(l, func(fd int) error { return syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_RCVBUF, size) })
+	return controlListener(l, func(fd int) error { return setSocketReceiveBuffer(uintptr(fd), size) })
+}
+
+func setSocketReceiveBuffer(fd uintptr, size int) error {
+	return syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, size)
 }
 
 func controlListener(l net.Listener, call func(fd int) error) error {

@@ -31,18 +31,24 @@ func (n *network) LookupFailures() int64 {
 
 // connect dials addr. If the DNS lookup fails or takes longer than lookupTimeout, it dials the last
 // address that worked, if there is one.
-func (l *dnsFallback) connect(ctx context.Context, addr string, logger *slog.Logger) (net.Conn, error) {
+func (l *dnsFallback) connect(ctx context.Context, addr string, receiveBuffer int, logger *slog.Logger) (net.Conn, error) {
 	l.mu.Lock()
 	last := l.lastResolved[addr]
 	l.mu.Unlock()
-	var d net.Dialer
+	stopTimer := func() bool { return false }
+	// Control runs after the lookup and before the connect, so only the lookup is limited.
+	d := net.Dialer{Control: func(_, _ string, raw syscall.RawConn) error {
+		stopTimer()
+		if receiveBuffer <= 0 {
+			return nil
+		}
+		return raw.Control(func(fd uintptr) { _ = setSocketReceiveBuffer(fd, receiveBuffer) })
+	}}
 	lookupCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if last != "" {
-		timer := time.AfterFunc(lookupTimeout, cancel)
-		defer timer.Stop()
-		// Control runs after the lookup and before the connect, so only the lookup is limited.
-		d.Control = func(string, string, syscall.RawConn) error { timer.Stop(); return nil }
+		stopTimer = time.AfterFunc(lookupTimeout, cancel).Stop
+		defer stopTimer()
 	}
 	c, err := d.DialContext(lookupCtx, "tcp", addr)
 	if err != nil && isRefused(err) {

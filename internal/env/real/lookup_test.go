@@ -37,7 +37,7 @@ func TestDialOutlastsDNS(t *testing.T) {
 	var n network
 	connect := func(dns string) error {
 		state.Store(&dns)
-		c, err := n.lookups.connect(t.Context(), "broker.test.:"+port, slog.New(slog.NewTextHandler(&log, nil)))
+		c, err := n.lookups.connect(t.Context(), "broker.test.:"+port, 0, slog.New(slog.NewTextHandler(&log, nil)))
 		if err == nil {
 			c.Close()
 		}

@@ -57,7 +57,7 @@ func (l *listener) Close() error {
 }
 
 func (n *network) acceptLoop(l *listener, o env.ListenOptions, accept func(env.Conn) env.Handler) {
-	backoff := time.Millisecond
+	backoff, largeSend := time.Millisecond, largestSendBuffer()
 	for {
 		c, err := l.l.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -75,11 +75,12 @@ func (n *network) acceptLoop(l *listener, o env.ListenOptions, accept func(env.C
 		}
 		backoff = time.Millisecond
 		setBufferSizes(c, o)
+		k := newConn(n.env, o.MaxMessage, o.IdleTimeout)
+		k.accepted = true
+		k.buffers.attach(c, o, largeSend)
 		if o.TLS != nil {
 			c = tls.Server(newBatchingConn(c), o.TLS)
 		}
-		k := newConn(n.env, o.MaxMessage, o.IdleTimeout)
-		k.accepted = true
 		if !k.passGate(o.Gate, c) || !k.attach(c) {
 			_ = c.Close()
 			continue
@@ -140,7 +141,7 @@ func (n *network) Dial(addr string, o env.DialOptions, h env.Handler) env.Conn {
 }
 
 func (n *network) dial(ctx context.Context, addr string, o env.DialOptions) (net.Conn, error) {
-	c, err := n.lookups.connect(ctx, addr, n.env.logger)
+	c, err := n.lookups.connect(ctx, addr, o.ReceiveBuffer, n.env.logger)
 	if t, ok := c.(*net.TCPConn); ok && o.ResetOnClose {
 		_ = t.SetLinger(0) // fails only if the connection is broken already
 	}

@@ -112,7 +112,7 @@ func (r *reader) fill() error {
 	if err != nil {
 		return err
 	}
-	if r.ticket != nil && r.frame != nil {
+	if r.ticket != nil {
 		r.ticket.Received(n)
 	}
 	intoFrame := min(n, len(dst))

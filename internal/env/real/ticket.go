@@ -56,6 +56,11 @@ func (k *conn) Flush() {
 	k.startWriting()
 }
 
+// FitBuffer implements env.Controls.
+func (k *conn) FitBuffer(d env.Direction, allowed int64) (bytes int64, limited bool) {
+	return k.buffers.fit(d, allowed)
+}
+
 // Ticket implements env.Socket.
 func (k *conn) Ticket() env.Ticket { return k.ticket }
 

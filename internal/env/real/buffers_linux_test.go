@@ -1,0 +1,102 @@
+package real
+
+import (
+	"errors"
+	"io"
+	"net"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/ottla-io/ottla/internal/env"
+)
+
+// acceptedPair returns a client's socket and the listener's side of its connection.
+func acceptedPair(t *testing.T, o env.ListenOptions) (net.Conn, *conn) {
+	accepted := make(chan env.Conn, 1)
+	l, err := New(Options{}).Net().Listen("127.0.0.1:0", o, func(c env.Conn) env.Handler { accepted <- c; return newEcho() })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	client, err := net.Dial("tcp", l.Addr())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { client.Close() })
+	return client, (<-accepted).(*conn)
+}
+
+func socketOption(t *testing.T, k *conn, option int) (value int) {
+	var err error
+	controlErr := rawConn(k.socket).Control(func(fd uintptr) { value, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, option) })
+	if errors.Is(err, unix.ENOPROTOOPT) {
+		t.Skipf("this kernel lacks socket option %d", option)
+	} else if err != nil || controlErr != nil {
+		t.Fatal(err, controlErr)
+	}
+	return value
+}
+
+func TestStalledClientHoldsLittleOfTheSendBuffer(t *testing.T) {
+	_, k := acceptedPair(t, env.ListenOptions{})
+	k.buffers.control(func(fd int) {
+		for chunk := make([]byte, 64<<10); ; {
+			if _, err := unix.Write(fd, chunk); err != nil {
+				return
+			}
+		}
+	})
+	// The client's initial window may still be in flight.
+	if bytes, _ := k.FitBuffer(env.Send, 1<<30); bytes < minUnsentBytes/2 || bytes > 3*minUnsentBytes {
+		t.Errorf("the full socket holds %d bytes, want about %d", bytes, minUnsentBytes)
+	}
+}
+
+func TestFitBufferLimitsAndRestoresAutotuning(t *testing.T) {
+	_, k := acceptedPair(t, env.ListenOptions{})
+	initial, limited := k.FitBuffer(env.Receive, 1<<30)
+	if locks := socketOption(t, k, unix.SO_BUF_LOCK); limited || locks != 0 || initial != int64(socketOption(t, k, unix.SO_RCVBUF)) {
+		t.Fatalf("a new socket has %d bytes, limited %t, locks %d", initial, limited, locks)
+	}
+	for _, step := range []struct {
+		allowed, want int64
+		locks         int
+	}{
+		{initial / 4, initial / 4, unix.SOCK_RCVBUF_LOCK},
+		{initial / 2, initial / 2, unix.SOCK_RCVBUF_LOCK},
+		{initial / 8, initial / 8, unix.SOCK_RCVBUF_LOCK},
+		{1 << 30, initial, 0},
+	} {
+		bytes, limited := k.FitBuffer(env.Receive, step.allowed)
+		if locks := socketOption(t, k, unix.SO_BUF_LOCK); bytes != step.want || locks != step.locks || limited != (locks != 0) {
+			t.Errorf("with %d allowed: %d bytes, limited %t, locks %d; want %d bytes, locks %d", step.allowed, bytes, limited, locks, step.want, step.locks)
+		}
+	}
+}
+
+func TestFitBufferKeepsConfiguredSizes(t *testing.T) {
+	_, k := acceptedPair(t, env.ListenOptions{ReceiveBuffer: 50_000, SendBuffer: 60_000})
+	k.FitBuffer(env.Receive, 8192)
+	k.buffers.sent(rateBytes, 0)
+	if receive, send := socketOption(t, k, unix.SO_RCVBUF), socketOption(t, k, unix.SO_SNDBUF); receive != 100_000 || send != 120_000 {
+		t.Errorf("the buffers have %d and %d bytes, want twice the configured sizes", receive, send)
+	}
+}
+
+func TestBusyConnectionGetsTheLargestSendBuffer(t *testing.T) {
+	want := largestSendBuffer()
+	if want == 0 {
+		t.Skip("net.core.wmem_max allows no more than autotuning")
+	}
+	client, k := acceptedPair(t, env.ListenOptions{})
+	done := make(chan struct{})
+	k.Send(env.Outgoing{Parts: []env.Part{{Bytes: make([]byte, rateBytes)}}, Done: func() { close(done) }})
+	if _, err := io.CopyN(io.Discard, client, rateBytes); err != nil {
+		t.Fatal(err)
+	}
+	<-done
+	if got := socketOption(t, k, unix.SO_SNDBUF); got != want {
+		t.Errorf("the send buffer has %d bytes, want %d", got, want)
+	}
+}
