@@ -60,6 +60,8 @@ type conn struct {
 type stream struct {
 	lastArrival     time.Duration
 	queued          []*frame // frames that wait for the bandwidth of a shaped link
+	inTransit       []*frame // frames whose arrival is scheduled
+	losses          int      // counts the times that a cut has taken inTransit, which voids those arrivals
 	held            []*frame // frames that wait for a cut link to heal
 	heldSince       time.Duration
 	sent            int // the number of frames sent, which numbers them in the trace
@@ -196,7 +198,14 @@ func (c *conn) forward(f *frame) {
 		return
 	}
 	s.lastArrival = max(s.lastArrival, w.Now()+w.latency()+c.linkDelay())
-	w.scheduleAt(s.lastArrival, nil, "arrive", c.name()+" #"+strconv.Itoa(f.seq), func() { c.arrive(f) })
+	s.inTransit = append(s.inTransit, f)
+	losses := s.losses
+	w.scheduleAt(s.lastArrival, nil, "arrive", c.name()+" #"+strconv.Itoa(f.seq), func() {
+		if s.losses == losses {
+			s.inTransit = slices.DeleteFunc(s.inTransit, func(other *frame) bool { return other == f })
+			c.arrive(f)
+		}
+	})
 }
 
 // hold keeps a frame until its cut link heals. If the link stays cut for NetworkFaults.DeadAfter,
@@ -207,7 +216,9 @@ func (c *conn) hold(f *frame) {
 		s.heldSince = w.Now()
 		w.Count("frames held at a cut link")
 	}
-	s.held, w.holding[c.id] = append(s.held, f), c
+	// A frame that was on its way at the cut gets here after the later ones, which the sender has held.
+	i, _ := slices.BinarySearchFunc(s.held, f.seq, func(held *frame, seq int) int { return held.seq - seq })
+	s.held, w.holding[c.id] = slices.Insert(s.held, i, f), c
 	if !s.expiryScheduled {
 		s.expiryScheduled = true
 		since := s.heldSince
@@ -260,7 +271,11 @@ func (c *conn) arrive(f *frame) {
 	w, peer := c.node.w, c.peer
 	switch {
 	case w.cuts[link{c.node.m.name, c.remoteMachine}]:
-		c.hold(f)
+		s := &peer.inbound
+		for _, lost := range append(s.inTransit, f) { // the later frames must not overtake f if the link heals soon
+			c.hold(lost)
+		}
+		s.inTransit, s.losses = nil, s.losses+1
 	case peer.node.dead || peer.state == closed || peer.state == closing && !peer.closedLocally:
 		if peer.node.dead && peer.node.m.poweredOff {
 			return
