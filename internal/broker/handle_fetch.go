@@ -65,6 +65,11 @@ func (b *Broker) Fetch(ctx *rpc.Context, req *protocol.FetchRequest, respond fun
 		// each image before the broker does, so it already applies the ACLs of this image.
 		session.ACLs = b.Image().ACLs
 	}
+	if update, ok := req.StreamUpdate(); ok {
+		c.updateStream(session, update)
+		return
+	}
+	c.offersStream = session.Follower && req.CanStream() && b.replicas.CanStream()
 	if err := b.replicas.Sessions.Begin(f, session); err != nil {
 		c.reply(err, noFetchSession)
 		return
@@ -87,6 +92,8 @@ type fetchCall struct {
 	// fromRepair marks a broker that reads this replica to repair its own. Like a follower, it needs
 	// ClusterAction instead of Read on the topic, and has no quota.
 	fromRepair bool
+	// offersStream marks a follower that may turn its session into a stream; see updateStream.
+	offersStream bool
 
 	positions     map[partitionKey]int // scratch space for dropRepeated
 	forgotten     []replica.ForgottenPart
@@ -153,7 +160,7 @@ func (c *fetchCall) addPartitions(req *protocol.FetchRequest) {
 				Topic: name, TopicID: t.TopicId, Index: p.Partition,
 				CurrentLeaderEpoch: p.CurrentLeaderEpoch, LastFetchedEpoch: p.LastFetchedEpoch,
 				MaxBytes: p.PartitionMaxBytes, Offset: p.FetchOffset, LogStart: p.LogStartOffset, HighWatermark: p.HighWatermark,
-				WantsToStartOver: p.WantsToStartOver(),
+				WantsToStartOver: p.WantsToStartOver(), StreamFlags: p.StreamFlags(),
 			})
 		}
 	}
@@ -259,20 +266,28 @@ func (c *fetchCall) onRead(f *replica.Fetch) {
 // reply sends the response. err is the error of the whole request. After such an error the response
 // lists no partitions, except for the failures of rejectAll before v13.
 func (c *fetchCall) reply(err error, sessionID int32) {
-	c.resp.ErrorCode, c.resp.SessionId = kerr.Code(err), sessionID
+	c.buildReply(err, sessionID)
+	if c.offersStream && err == nil && sessionID != noFetchSession {
+		c.resp.SetCanStream()
+	}
+	c.respond(&c.fetchReply)
+}
+
+// buildReply sets c.fetchReply.
+func (c *fetchCall) buildReply(err error, sessionID int32) {
+	c.resp.ErrorCode, c.resp.SessionId, c.resp.UnknownTags = kerr.Code(err), sessionID, c.resp.UnknownTags[:0]
 	c.resp.Responses, c.recordRegions, c.resp.NodeEndpoints = c.resp.Responses[:0], c.recordRegions[:0], c.resp.NodeEndpoints[:0]
 	if err == nil || errors.Is(err, kerr.UnknownServerError) && c.ctx.APIVersion < 13 {
 		c.fillResponse()
 	}
 	c.fetchReply = rpc.FetchReply{Response: &c.resp, External: c.recordRegions, Release: c.release}
-	c.respond(&c.fetchReply)
 }
 
 // onSent releases the log segments and returns the call to its pool.
 func (c *fetchCall) onSent() {
 	oversized := max(cap(c.fetch.Parts), cap(c.forgotten)) > replica.MaxPooledPartitions
 	c.fetch.Release()
-	c.fetch, c.ctx, c.respond = nil, nil, nil
+	c.fetch, c.ctx, c.respond, c.offersStream = nil, nil, nil, false
 	clear(c.recordRegions)
 	if !oversized {
 		c.b.fetchCalls.Put(c)

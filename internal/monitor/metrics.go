@@ -175,6 +175,9 @@ func (c *collector) broker(e *exposition) {
 	const topics = "kafka_server_brokertopicmetrics_"
 	e.counter(topics+"replicationbytesin_total", "Bytes that this broker fetched from leaders.", t.ReplicationBytesIn.Load())
 	e.counter(topics+"replicationbytesout_total", "Bytes that followers fetched from this broker.", t.ReplicationBytesOut.Load())
+	streams, inFlight := c.n.Replicas().StreamStats()
+	e.gauge("ottla_replication_streams", "Streams from this broker to its followers. A follower without one fetches.", float64(streams))
+	e.gauge("ottla_replication_in_flight_bytes", "Bytes that this broker has streamed and its followers have not reported as received.", float64(inFlight))
 }
 
 func (c *collector) logs(e *exposition) {

@@ -453,6 +453,9 @@ type FetchResponse struct {
 	SessionId      int32 // v7+
 	Responses      []FetchResponseFetchableTopicResponse
 	NodeEndpoints  []FetchResponseNodeEndpoint // v16+, tag 0
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewFetchResponse returns a message with the defaults of its schema.
@@ -543,7 +546,11 @@ func (m *FetchResponse) encode(e *wire.Encoder, version int16) {
 			}
 			e.EndTag(s)
 		}
-		e.EndTags(&t, nil)
+		e.EndTags(&t, m.UnknownTags)
+	} else {
+		if len(m.UnknownTags) != 0 {
+			e.Lost("UnknownTags")
+		}
 	}
 }
 
@@ -558,7 +565,7 @@ func (m *FetchResponse) decode(d *wire.Decoder, version int16) {
 		m.SessionId = d.Int32()
 	}
 	if n := d.ArrayLen(3, flex); n > 0 {
-		a := make([]FetchResponseFetchableTopicResponse, 0, d.Cap(n, 56))
+		a := make([]FetchResponseFetchableTopicResponse, 0, d.Cap(n, 80))
 		for i := 0; i < n && !d.Failed(); i++ {
 			a = append(a, FetchResponseFetchableTopicResponse{})
 			a[i].decode(d, version)
@@ -572,7 +579,7 @@ func (m *FetchResponse) decode(d *wire.Decoder, version int16) {
 			case 0:
 				if version >= 16 {
 					if n := d.ArrayLen(11, true); n > 0 {
-						a := make([]FetchResponseNodeEndpoint, 0, d.Cap(n, 40))
+						a := make([]FetchResponseNodeEndpoint, 0, d.Cap(n, 64))
 						for i := 0; i < n && !d.Failed(); i++ {
 							a = append(a, FetchResponseNodeEndpoint{})
 							a[i].decode(d, version)
@@ -583,7 +590,7 @@ func (m *FetchResponse) decode(d *wire.Decoder, version int16) {
 					d.BadTag()
 				}
 			default:
-				d.Skip(size)
+				m.UnknownTags = d.KeepTag(m.UnknownTags, tag, size)
 			}
 		}
 	}

@@ -97,7 +97,9 @@ func (p *Partition) noteFetchOfCompactedRange(log Log, f *Fetch, part *FetchPart
 	if restarted { // it may have gone back to its old log, or a power cut may have left gaps in its copy
 		log.Absences().ForgetCopy(f.ReplicaID)
 	}
-	log.Absences().OnFetch(f.ReplicaID, part.Offset, part.Offset == part.LogStart, p.m.env.Monotonic())
+	// A copy from an empty log begins with a read. An update has none, and earlier reads may be in flight.
+	beginsCopy := part.Offset == part.LogStart && f.kind != confirmOnly
+	log.Absences().OnFetch(f.ReplicaID, part.confirmedOffset, beginsCopy, p.m.env.Monotonic())
 }
 
 // compactionNotice returns the notice for a follower whose records have just been read.

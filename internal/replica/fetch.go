@@ -38,7 +38,10 @@ type Fetch struct {
 	m          *Manager
 	sessionUse sessionUse
 	done       func(*Fetch)
-	idleParts  int // the number of the session's partitions that have nothing new, and so are not in Parts
+	kind       fetchKind
+	stream     *stream   // set for an update or a push
+	push       pushState // valid for a push
+	idleParts  int       // the number of the session's partitions that have nothing new, and so are not in Parts
 
 	toWake         []*Partition // partitions whose high or low watermark this follower's fetch has moved
 	waiter         purgatory.Waiter
@@ -61,11 +64,19 @@ type FetchPart struct {
 	LogStart           int64 // the follower's log start offset
 	HighWatermark      int64 // the high watermark that the follower knows; math.MaxInt64 if the request has none
 	WantsToStartOver   bool  // the follower asks to leave the ISR and copy the log again
+	StreamFlags        protocol.StreamFlags
 
 	// Err is an error code that was found before the read, such as a failed authorization. It
 	// becomes the part's result. Unlike an error from the read, it does not make the fetch respond
 	// early.
 	Err int16
+
+	// The follower has the records below confirmedOffset, and those from there to sentOffset are in flight.
+	// Outside a stream, both equal Offset.
+	confirmedOffset, sentOffset int64
+	class                       trafficClass // in a push
+	withheld                    bool         // the read checks the part, but returns no records
+	continues                   bool         // a push has had records since the last seek
 
 	partition *Partition        // set by the read; nil if there is no local replica
 	entry     *sessionPartition // the partition's entry in the fetch session; nil unless the fetch is incremental
@@ -94,7 +105,9 @@ type FetchResult struct {
 	// one that may start over as it has asked.
 	Compaction *protocol.CompactionNotice
 
-	settled bool // reading the partition again is pointless until it changes; see Partition.isSettled
+	settled    bool  // reading the partition again is pointless until it changes; see Partition.isSettled
+	logEnd     int64 // the log end offset before the read
+	outsideISR bool  // the reader of a stream is outside the ISR
 }
 
 var noAborted = []AbortedTxn{}
@@ -121,9 +134,13 @@ func (f *Fetch) Release() {
 	f.ReplicaID, f.ReplicaEpoch, f.Version, f.ReadCommitted = 0, 0, 0, false
 	f.MaxWait, f.MinBytes, f.MaxBytes = 0, 0, 0
 	f.Rack, f.Listener = "", ""
-	f.m, f.sessionUse, f.done, f.Check, f.idleParts = nil, sessionUse{}, nil, nil, 0
+	kind, stream := f.kind, f.stream
+	f.m, f.sessionUse, f.done, f.Check, f.idleParts, f.kind, f.stream = nil, sessionUse{}, nil, nil, 0, wholeFetch, nil
 	if cap(f.Parts) <= MaxPooledPartitions {
 		fetchPool.Put(f)
+	}
+	if kind == pushOnly {
+		stream.onPushDone()
 	}
 }
 
@@ -217,6 +234,9 @@ func (f *Fetch) read(firstRead bool) (respondNow bool) {
 	remainingBytes, minOne := f.MaxBytes, true
 	bytes, anyReadable := 0, f.idleParts > 0
 	for i := range f.Parts {
+		if f.kind == pushOnly && bytes >= fullPushBytes {
+			break
+		}
 		f.Results = append(f.Results, FetchResult{
 			HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1,
 			DivergingEpoch: -1, DivergingEnd: -1, PreferredReplica: -1,
@@ -230,7 +250,13 @@ func (f *Fetch) read(firstRead bool) (respondNow bool) {
 			continue
 		}
 		anyReadable = true
-		err := f.readPart(part, min(int(part.MaxBytes), remainingBytes), minOne, firstRead, r)
+		maxBytes := min(int(part.MaxBytes), remainingBytes)
+		if f.kind == pushOnly {
+			maxBytes = f.push.limit(part, maxBytes)
+		} else if f.kind == wholeFetch {
+			part.confirmedOffset, part.sentOffset = part.Offset, part.Offset
+		}
+		err := f.readPart(part, maxBytes, minOne, firstRead, r)
 		if errors.Is(err, kerr.OffsetMovedToTieredStorage) {
 			r.Err = kerr.Code(err) // keep the offsets: a Kafka follower needs the log start offset
 		} else if err != nil {
@@ -241,6 +267,7 @@ func (f *Fetch) read(firstRead bool) (respondNow bool) {
 		}
 		if r.Records.Len > 0 {
 			minOne = false
+			f.push.load.count(r.Records.Len, part.class)
 		}
 		remainingBytes = max(remainingBytes-r.Records.Len, 0)
 		bytes += r.Records.Len
@@ -378,6 +405,7 @@ func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first
 	// A follower counts as caught up if it fetches at the leader's log end offset. Take that offset
 	// before the read, so that records appended during the read do not count against the follower.
 	end := log.EndOffset()
+	r.logEnd, r.outsideISR = end, f.stream != nil && !slices.Contains(p.state.ISR, f.ReplicaID)
 	watermarkMoved := false
 	needsNotice := p.needsCompactionNotice(log, f, part)
 	if needsNotice {
@@ -387,19 +415,19 @@ func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first
 	if needsNotice && r.Records.Len > 0 {
 		r.Compaction = compactionNotice(log, f.ReplicaID, part.Offset)
 	}
-	if f.isFollower() && r.Records.Len > 0 && part.Offset < r.HighWatermark {
+	if f.isFollower() && r.Records.Len > 0 && part.Offset < r.HighWatermark && !part.continues {
 		p.checkResend(log, f.ReplicaID, part.Offset, r.Records)
 	}
 	if err == nil && f.isFollower() && part.WantsToStartOver && p.releaseFollower(f.ReplicaID) {
 		r.Compaction = &protocol.CompactionNotice{StartOver: true, LogBytes: log.Size()}
 	}
 	if err == nil && f.isFollower() && firstRead && r.DivergingEpoch < 0 {
-		watermarkMoved, err = p.updateFollower(f.ReplicaID, f.ReplicaEpoch, part.Offset, part.LogStart, end, part.entry)
+		watermarkMoved, err = p.updateFollower(f.ReplicaID, f.ReplicaEpoch, part, end)
 		if err != nil && r.Records.Len > 0 {
 			r.Records.Release()
 		}
 	}
-	r.settled = err == nil && !part.WantsToStartOver && p.isSettled(f, part, r)
+	r.settled = err == nil && f.kind != confirmOnly && !part.WantsToStartOver && p.isSettled(f, part, r)
 	p.mu.RUnlock()
 	if watermarkMoved {
 		f.toWake = append(f.toWake, p)
@@ -430,7 +458,7 @@ func (p *Partition) readLog(log Log, f *Fetch, part *FetchPart, maxBytes int, mi
 	switch {
 	case part.Offset < start || part.Offset > end:
 		return kerr.OffsetOutOfRange
-	case part.Offset >= readLimit:
+	case part.Offset >= readLimit || part.withheld:
 		return nil
 	case maxBytes < 0:
 		return kerr.UnknownServerError
@@ -447,7 +475,11 @@ func (p *Partition) readLog(log Log, f *Fetch, part *FetchPart, maxBytes int, mi
 		// Allow at least one batch, because a batch larger than the allowance would never be sent.
 		maxBytes, minOne = int(min(int64(maxBytes), allowance)), true
 	}
-	region, err := log.Read(part.Offset, maxBytes, minOne, readLimit)
+	read := Log.Read
+	if f.kind == pushOnly {
+		read = Log.ReadAhead
+	}
+	region, err := read(log, part.Offset, maxBytes, minOne, readLimit)
 	var aborted []AbortedTxn
 	if f.ReadCommitted && region.Len > 0 {
 		aborted = log.AbortedTxns(part.Offset, region.Next)

@@ -84,14 +84,12 @@ func (f *follower) isCaughtUp(leaderEnd int64, now, lagMax time.Duration) bool {
 	return leaderEnd == f.logEnd || now-lastCaughtUp <= lagMax && lastCaughtUp > 0
 }
 
-// updateFollower updates the leader's view of a follower from its fetch. A fetch at offset confirms
-// that the follower has every record below offset. updateFollower rejects a fetch with an outdated
-// broker epoch, and reports whether the high watermark or the low watermark may have moved. entry
-// is the partition's entry in the follower's fetch session, or nil. The caller holds mu for
-// reading.
-func (p *Partition) updateFollower(
-	id int32, brokerEpoch, offset, logStart, leaderEnd int64, entry *sessionPartition,
-) (moved bool, err error) {
+// updateFollower updates the leader's view of a follower from its fetch, which confirms that the
+// follower has every record below the fetch offset. updateFollower rejects a fetch with an outdated
+// broker epoch, and reports whether the high watermark or the low watermark may have moved. The
+// caller holds mu for reading.
+func (p *Partition) updateFollower(id int32, brokerEpoch int64, part *FetchPart, leaderEnd int64) (moved bool, err error) {
+	offset, logStart, entry := part.confirmedOffset, part.LogStart, part.entry
 	now := p.m.env.Monotonic()
 	p.followersMu.Lock()
 	i := slices.IndexFunc(p.followers, func(f follower) bool { return f.id == id })
@@ -112,7 +110,10 @@ func (p *Partition) updateFollower(
 	}
 	endMoved, startMoved := f.logEnd != offset, f.logStart != logStart
 	f.brokerEpoch, f.logEnd, f.logStart = brokerEpoch, offset, logStart
-	f.lastFetch, f.lastFetchLeaderEnd = now, leaderEnd
+	// A stream confirms many times per round trip, so its target stays while the records up to it are in flight.
+	if isInFlight := offset < f.lastFetchLeaderEnd && f.lastFetchLeaderEnd <= part.sentOffset; !isInFlight {
+		f.lastFetch, f.lastFetchLeaderEnd = now, leaderEnd
+	}
 	outsideISR := !f.inISR && !f.joining
 	p.followersMu.Unlock()
 	if outsideISR {

@@ -34,6 +34,10 @@ type Config struct {
 	SessionEviction time.Duration
 	// SessionBudget, which may be nil, bounds the memory of fetch sessions.
 	SessionBudget *budget.Budget
+	// Streaming is ottla.replica.streaming.enable. StreamBytes and FollowerStreamBytes bound the bytes in
+	// flight to all followers and to one.
+	Streaming                        bool
+	StreamBytes, FollowerStreamBytes int64
 	// RackAware lets leaders redirect consumers to a follower in their rack
 	// (replica.selector.class, KIP-392).
 	RackAware bool
@@ -81,6 +85,9 @@ func FromNode(n *config.Node) Config {
 		MoveBackoff:           ms("replica.fetch.backoff.ms"),
 		SessionSlots:          n.Int("max.incremental.fetch.session.cache.slots"),
 		SessionEviction:       2 * time.Minute, // as in Kafka
+		Streaming:             n.Bool("ottla.replica.streaming.enable"),
+		StreamBytes:           n.Long("ottla.replica.streaming.max.bytes"),
+		FollowerStreamBytes:   n.Long("ottla.replica.streaming.follower.max.bytes"),
 		CoordinateCompaction:  n.Bool("ottla.compaction.coordination.enable"),
 		CompactionHold:        time.Duration(n.Int("ottla.compaction.hold.ms")) * time.Millisecond,
 		Movers:                moverCount(n),
@@ -138,6 +145,8 @@ type Manager struct {
 	peers     Peers
 	throttles throttles
 
+	streamBudgets streamBudgets
+
 	applyMu sync.Mutex                  // held while an image is applied; taken before all other locks
 	img     atomic.Pointer[image.Image] // the latest applied image
 
@@ -174,6 +183,7 @@ func NewManager(e env.Env, cfg Config, logs Logs) *Manager {
 		byName: map[string]*topic{}, byID: map[uuid.UUID]*topic{},
 	}
 	m.Sessions.budget = cfg.SessionBudget
+	m.streamBudgets.totalLimit, m.streamBudgets.followerLimit = cfg.StreamBytes, cfg.FollowerStreamBytes
 	m.purgatory.Init(e)
 	m.movers = make([]*mover, max(cfg.Movers, 1))
 	m.throttles = newThrottles(e, &cfg)

@@ -60,6 +60,8 @@ type session struct {
 	readableBytes int                 // the bytes that the parked fetch could return
 	fetches       purgatory.WatchList // the purgatory list on which the parked fetch waits
 	closed        bool
+
+	stream *stream // set once a follower has turned the session into a stream, and then never changed
 }
 
 // readerKind holds the fields of a request that affect the result of every partition. When one of
@@ -86,6 +88,7 @@ type sessionPartition struct {
 	logStart      int64     // as last sent
 	session       *session
 	subscription
+	streamPosition
 }
 
 // sessionUse describes how one fetch uses the session cache.
@@ -140,6 +143,8 @@ type SessionRequest struct {
 	ACLs *image.ACLs
 	// TopicName resolves a topic id, and returns "" for an unknown one.
 	TopicName func(uuid.UUID) string
+	// Stream is set for an update of a stream. Manager.Confirm then takes the place of Manager.Fetch.
+	Stream *StreamRequest
 }
 
 // Begin looks up or closes the request's session. On entry, f.Parts holds the partitions that the
@@ -149,7 +154,7 @@ type SessionRequest struct {
 // Errors: FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, FETCH_SESSION_TOPIC_ID_ERROR.
 func (ss *Sessions) Begin(f *Fetch, r SessionRequest) error {
 	f.sessionUse = sessionUse{kind: sessionless, epoch: r.Epoch, usesIDs: r.UsesIDs, from: r.From}
-	if r.Epoch == InitialSessionEpoch || r.Epoch == finalSessionEpoch {
+	if r.Stream == nil && (r.Epoch == InitialSessionEpoch || r.Epoch == finalSessionEpoch) {
 		if r.ID != 0 {
 			ss.remove(r.ID)
 		}
@@ -169,7 +174,7 @@ func (ss *Sessions) Begin(f *Fetch, r SessionRequest) error {
 	if ended {
 		ss.remove(s.id)
 	}
-	s.wakeFetch() // if the session's previous fetch is still waiting, make it respond now
+	s.m.purgatory.Notify(&s.fetches) // if the session's previous fetch is still waiting, make it respond now
 	return err
 }
 
@@ -184,10 +189,16 @@ func (ss *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, 
 		return false, kerr.InvalidFetchSessionEpoch
 	case s.usesIDs != r.UsesIDs:
 		return false, kerr.FetchSessionTopicIdError
+	case !s.acceptStream(f, r.Stream):
+		return false, kerr.FetchSessionIdNotFound
 	}
 	bytesBefore := s.bytes.Load()
 	for i := range f.Parts {
-		s.put(&f.Parts[i])
+		if part := &f.Parts[i]; s.stream != nil {
+			part.entry = s.stream.put(part)
+		} else {
+			s.put(part)
+		}
 	}
 	for _, p := range r.Forgotten {
 		s.forget(s.key(p.Topic, p.TopicID, p.Index))
@@ -198,11 +209,13 @@ func (ss *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, 
 	if grew && ss.overLimit() || s.bytes.Load() > bytesBefore && !ss.budget.Fits(budget.New, 0) {
 		return true, kerr.FetchSessionIdNotFound
 	}
-	if len(s.byKey) == 0 {
+	if len(s.byKey) == 0 && s.stream == nil {
 		f.sessionUse.kind = sessionless
 		return true, nil
 	}
-	if reader := (readerKind{f.ReplicaID, f.ReplicaEpoch, f.ReadCommitted, f.Rack, r.ACLs}); reader != s.reader {
+	reader := readerKind{f.ReplicaID, f.ReplicaEpoch, f.ReadCommitted, f.Rack, r.ACLs}
+	readerChanged := reader != s.reader
+	if readerChanged {
 		s.reader = reader
 		for _, p := range s.byKey {
 			s.markReady(p)
@@ -210,6 +223,10 @@ func (ss *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, 
 	}
 	s.lastUsed.Store(int64(ss.env.Monotonic()))
 	s.epoch, s.parked = NextSessionEpoch(s.epoch), nil
+	if s.stream != nil {
+		s.stream.beginUpdate(f, r.Stream, readerChanged)
+		return false, nil
+	}
 	f.sessionUse.kind, f.sessionUse.session = sessionIncremental, s
 	for _, p := range s.ready {
 		if p.part.Topic == "" && r.TopicName != nil {
@@ -341,7 +358,7 @@ func (ss *Sessions) open(f *Fetch) int32 {
 const maxSessionPartitions = 250_000
 
 // sessionPartitionBytes is the memory of one sessionPartition, not counting its topic name.
-const sessionPartitionBytes = 320
+const sessionPartitionBytes = 400
 
 // charge adds bytes, which may be negative, to the session's size and to the memory budget. The
 // caller holds mu, unless the session is not in the cache yet.

@@ -108,6 +108,8 @@ func (s *session) markReady(p *sessionPartition) {
 		p.idleUntil.Store(s.lastUsed.Load())
 		p.idle.Store(false)
 		s.ready = append(s.ready, p)
+	} else if p.unready && !p.inBacklog {
+		p.unready, s.ready = false, append(s.ready, p)
 	}
 }
 
@@ -117,6 +119,10 @@ func (s *session) onChange(p *sessionPartition) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.markReady(p)
+	if s.stream != nil {
+		p.changed = true
+		return s.stream.onChange(p)
+	}
 	if p.changed && s.parked == nil {
 		// This is the second change since the last fetch, and no fetch is waiting. Unsubscribe
 		// until the next fetch, so that an abandoned session does not slow down appends.
@@ -126,12 +132,27 @@ func (s *session) onChange(p *sessionPartition) bool {
 	return s.parked != nil && s.unparkIfSatisfied(p)
 }
 
-func (s *session) wakeFetch() { s.m.purgatory.Notify(&s.fetches) }
+// wakeFetch lets the session's parked fetch respond, or its stream push. The caller holds no lock.
+func (s *session) wakeFetch() {
+	s.mu.Lock()
+	st := s.stream
+	s.mu.Unlock()
+	if st != nil {
+		st.push()
+	} else {
+		s.m.purgatory.Notify(&s.fetches)
+	}
+}
+
+// sortReady orders the ready partitions by turn. The caller holds mu.
+func (s *session) sortReady() {
+	s.ready = slices.DeleteFunc(s.ready, func(p *sessionPartition) bool { return p.dropped })
+	slices.SortFunc(s.ready, func(a, b *sessionPartition) int { return cmp.Compare(a.turn, b.turn) })
+}
 
 // collect sets f.Parts to the ready partitions, ordered by turn. The caller holds mu.
 func (s *session) collect(f *Fetch) {
-	s.ready = slices.DeleteFunc(s.ready, func(p *sessionPartition) bool { return p.dropped })
-	slices.SortFunc(s.ready, func(a, b *sessionPartition) int { return cmp.Compare(a.turn, b.turn) })
+	s.sortReady()
 	f.Parts, f.idleParts = f.Parts[:0], len(s.byKey)-len(s.ready)
 	for _, p := range s.ready {
 		// A lookup error is ignored here, because the read looks the partition up again and reports
@@ -247,6 +268,9 @@ func (s *session) close() {
 		s.drop(p)
 	}
 	s.charge(-int(s.bytes.Load()))
+	if s.stream != nil && !s.closed {
+		s.stream.window.close()
+	}
 	s.closed, s.parked, s.byKey, s.ready = true, nil, nil, nil
 	s.mu.Unlock()
 	s.wakeFetch()

@@ -3,6 +3,7 @@ package rpc
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -34,6 +35,7 @@ type Client struct {
 	attempts   []*session // connections being set up, oldest first; at most two
 	waiting    []*call    // not yet sent, in order
 	sent       []*call    // in the order of the answers to come
+	stream     *Stream    // of the established connection, or nil
 	next       int32      // correlation id
 	failures   int        // attempts to connect, since the last that succeeded
 	rejections int        // failures of TLS or SASL
@@ -51,6 +53,7 @@ type call struct {
 	correlationID int32
 	frame         []byte
 	oneWay        bool // nobody will answer
+	isUpdate      bool // of the stream; it has no response, timer or callback
 	timeout       time.Duration
 	timer         env.Timer
 	done          func(protocol.Response, *env.Buffer, error)
@@ -103,7 +106,7 @@ func (c *Client) enqueue(k *call, timeout time.Duration) {
 		return
 	case addr != c.addr:
 		for _, broken := range c.drop() {
-			c.failLater(broken, fmt.Errorf("%w: the node has moved from %s to %s", ErrDisconnected, c.addr, addr))
+			c.failLater(broken, c.errMoved(addr))
 		}
 		c.addr, c.failures = addr, 0
 	}
@@ -113,6 +116,10 @@ func (c *Client) enqueue(k *call, timeout time.Duration) {
 		c.sendWaiting()
 	}
 	c.connect()
+}
+
+func (c *Client) errMoved(addr string) error {
+	return fmt.Errorf("%w: the node has moved from %s to %s", ErrDisconnected, c.addr, addr)
 }
 
 // prepare encodes a call in the highest version that the established connection allows.
@@ -136,7 +143,7 @@ func (c *Client) prepare(k *call) (err error) {
 
 func (c *Client) encode(k *call, req protocol.Request, version int16) error {
 	k.key, k.version, k.correlationID = req.APIKey(), version, c.next
-	c.next++
+	c.next = (c.next + 1) & math.MaxInt32
 	hv := protocol.RequestHeaderVersion(k.key, k.version)
 	if hv < 0 {
 		return fmt.Errorf("encode request: API key %d is unknown", k.key)
@@ -178,8 +185,12 @@ func (k *call) end(err error) { k.finish(nil, nil, err) }
 
 // sendWaiting is called with the lock held.
 func (c *Client) sendWaiting() {
-	for _, k := range c.waiting {
-		if err := c.prepare(k); err != nil {
+	for i, k := range c.waiting {
+		if err := c.prepare(k); err != nil && k.isUpdate {
+			c.waiting = c.waiting[i:]
+			c.failConnection(err)
+			return
+		} else if err != nil {
 			c.failLater(k, err)
 			continue
 		}
@@ -188,7 +199,9 @@ func (c *Client) sendWaiting() {
 		if k.oneWay {
 			o.Done = func() { c.written(k) }
 		}
-		c.sent = append(c.sent, k)
+		if !k.isUpdate {
+			c.sent = append(c.sent, k)
+		}
 		c.session.conn.Send(o)
 	}
 	c.waiting = nil
@@ -295,6 +308,14 @@ func (c *Client) Close() {
 // match finds the request of an answer and decodes it. The lock is held. After an error the connection is of no use
 // any more.
 func (c *Client) match(b []byte) (*call, protocol.Response, error) {
+	if c.isPush(b) {
+		c.dialer.Traffic.received(b)
+		resp, err := c.stream.pushes.decode(b)
+		if err != nil {
+			return nil, nil, fmt.Errorf("decode push from %s: %w", c.addr, err)
+		}
+		return &c.stream.pushes, resp, nil
+	}
 	for len(c.sent) > 0 && c.sent[0].oneWay { // was written, or this answer would not be here
 		k := c.sent[0]
 		c.sent = c.sent[1:]

@@ -151,8 +151,5 @@ func (s *session) checkLogin(err error) {
 		s.checkHandshake(err)
 		return
 	}
-	for _, k := range c.drop() {
-		c.failLater(k, fmt.Errorf("%w: %w", ErrDisconnected, err))
-	}
-	c.connect()
+	c.failConnection(fmt.Errorf("%w: %w", ErrDisconnected, err))
 }

@@ -89,7 +89,7 @@ func (c *Client) drop() (sent []*call) {
 		c.session = nil
 	}
 	sent, c.sent = c.sent, nil
-	return sent
+	return c.endStream(sent)
 }
 
 func (s *session) attempting() bool { return slices.Contains(s.client.attempts, s) }

@@ -34,6 +34,7 @@ type call struct {
 
 	began        time.Duration // monotonic time of arrival
 	hasTimeQuota bool          // the request counts toward the client's request time quota
+	isPush       bool          // the call has no request; see connection.Push
 	state        callState     // guarded by conn.mu
 	next         *call         // the next call on the same connection
 	size         int           // the request's size in bytes
@@ -262,8 +263,13 @@ func (x *fetchCall[T]) recycle() {
 	x.h.pool.Put(x)
 }
 
-// onResponse encodes the response around the file regions that hold its records.
+// onResponse encodes the response around the file regions that hold its records. r is nil for an update
+// of a stream, which has no response.
 func (x *fetchCall[T]) onResponse(r *rpc.FetchReply) {
+	if r == nil {
+		x.finish(callSilent)
+		return
+	}
 	x.release, x.req = r.Release, protocol.FetchRequest{}
 	x.throttle(r.Response)
 	b := x.beginResponse()
@@ -364,9 +370,11 @@ func (x *call) writesDirectly() bool {
 
 // done ends the call after its response has been sent or dropped.
 func (x *call) done() {
-	elapsed := x.conn.server.env.Monotonic() - x.began
-	x.api.times.Observe(elapsed)
-	x.logCompleted(elapsed)
+	if !x.isPush {
+		elapsed := x.conn.server.env.Monotonic() - x.began
+		x.api.times.Observe(elapsed)
+		x.logCompleted(elapsed)
+	}
 	x.conn.account.Written(x.responseCharge)
 	if x.release != nil {
 		x.release()

@@ -31,6 +31,7 @@ type connection struct {
 	awaitsServing bool             // paused until its listener starts serving; guarded by Server.mu
 	lineage       protocol.Lineage // zero unless the peer is an Ottla node; guarded by Server.mu
 	superseded    atomic.Bool      // a later connection of the lineage has closed this one
+	hasStream     atomic.Bool      // see BeginStream
 
 	// Only the goroutine that reads the connection uses the fields in this block.
 	decoder  wire.Decoder
@@ -132,8 +133,8 @@ func (conn *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 	return c.lease.Begin(conn.account, h.key, c.size)
 }
 
-// enqueue queues a call, and pauses reading if too many are in flight. The caller holds mu.
-func (conn *connection) enqueue(c *call) {
+// link puts a call at the end of the list of unsent responses. The caller holds mu.
+func (conn *connection) link(c *call) {
 	c.next = nil
 	if conn.last == nil {
 		conn.first = c
@@ -141,6 +142,11 @@ func (conn *connection) enqueue(c *call) {
 		conn.last.next = c
 	}
 	conn.last = c
+}
+
+// enqueue queues a call, and pauses reading if too many are in flight. The caller holds mu.
+func (conn *connection) enqueue(c *call) {
+	conn.link(c)
 	conn.callsInFlight++
 	conn.bytesInFlight += c.size
 	opts := &conn.server.opts

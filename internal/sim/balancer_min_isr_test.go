@@ -31,6 +31,7 @@ func TestBalancerHoldsPartitionsBelowMinISRForAnOlderBroker(t *testing.T) {
 			r.After(500*time.Millisecond, "report", report)
 		}
 		report()
+		r.RunFor(100 * time.Millisecond) // the brokers report the directories of their new replicas
 		r.expect(r.staysStill(10*time.Second), "nothing moves")
 		r.expect(strings.Contains(r.problems(condition.BalancerBlocked), "6 partitions with fewer replicas than min.insync.replicas"),
 			"a condition says why")

@@ -22,7 +22,7 @@ func TestComposedSeeds(t *testing.T) {
 	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 4)
 	step, total := number(t, "OTTLA_SIM_STEP", 1), map[string]int{}
 	for seed := first; seed < first+n*step; seed += step {
-		r, err := newComposedRun(uint64(seed), number(t, "OTTLA_SIM_TRACE", 0), drawPlan)
+		r, err := newComposedRun(uint64(seed), number(t, "OTTLA_SIM_TRACE", 0), drawStreamingPlan)
 		if err == nil {
 			err = r.playRounds()
 		}
@@ -53,7 +53,11 @@ func TestComposedRegressions(t *testing.T) {
 		{"a reassignment that drops the leader warns of its acks=1 records", 804},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r, err := newComposedRun(c.seed, 0, drawPlan)
+			r, err := newComposedRun(c.seed, 0, func(seed uint64, rand *envsim.Rand) composedPlan {
+				p := drawPlan(seed, rand)
+				p.layout.Settings = append(p.layout.Settings, withoutStreaming) // these seeds need the timing of Fetch
+				return p
+			})
 			if err == nil {
 				err = r.playRounds()
 			}
@@ -78,6 +82,8 @@ type composedPlan struct {
 	faults           []string
 	maxFaults        int    // in a round
 	ambush           string // the start of a log message after which a fault is likely to hit the leader
+	mixed            bool   // a broker streams or not, which is drawn again for each start
+	throttled        string // "leader" or "follower" if the topic is under that throttle
 }
 
 func pick[T any](rand *envsim.Rand, choices ...T) T { return choices[rand.IntN(len(choices))] }
@@ -103,6 +109,20 @@ func drawPlan(seed uint64, rand *envsim.Rand) composedPlan {
 	drawFaults(seed, rand, &p)
 	if p.compacted {
 		p.layout.Settings = append(p.layout.Settings, fmt.Sprint("ottla.compaction.hold.ms=", pick(rand, 0, 300_000)))
+	}
+	return p
+}
+
+// drawStreamingPlan adds what concerns streams: brokers that only fetch, many small pushes in flight, and
+// the limits on them.
+func drawStreamingPlan(seed uint64, rand *envsim.Rand) composedPlan {
+	p := drawPlan(seed, rand)
+	p.mixed, p.throttled = rand.Chance(0.4), pick(rand, "", "", "", "", "leader", "follower")
+	if rand.Chance(0.4) {
+		p.layout.Settings = append(p.layout.Settings, "replica.fetch.max.bytes=600")
+	}
+	if rand.Chance(0.2) {
+		p.layout.Settings = append(p.layout.Settings, "ottla.replica.streaming.max.bytes=5000")
 	}
 	return p
 }
@@ -157,14 +177,21 @@ func newComposedRun(seed uint64, trace int, draw func(uint64, *envsim.Rand) comp
 	r.watch = newInvariantChecker(c)
 	for _, m := range c.Members {
 		m.machine.Disk().SetWholeFileCrashes(0.5)
+		r.drawStreaming(m)
 	}
 	configs := []string{"retention.ms=-1", fmt.Sprint("internal.segment.bytes=", plan.segmentBytes), "index.interval.bytes=300"}
 	if plan.compacted {
 		configs = append(configs, "cleanup.policy=compact", "delete.retention.ms=1000", "min.cleanable.dirty.ratio=0.2")
 	}
+	if plan.throttled != "" {
+		configs = append(configs, plan.throttled+".replication.throttled.replicas=*")
+	}
 	if err := cmp.Or(c.StartAll(), c.createTopic(workloadTopic, plan.partitions, int16(plan.replicas), configs...),
 		c.createTopic(group.OffsetsTopic, 1, int16(plan.replicas), "cleanup.policy=compact", "internal.segment.bytes=1500")); err != nil {
 		return r, err
+	}
+	if plan.throttled != "" {
+		r.fail(c.setClusterDefault(plan.throttled+".replication.throttled.rate", "50000"))
 	}
 	r.RunFor(time.Second)
 	for p := range plan.partitions {
@@ -173,6 +200,13 @@ func newComposedRun(seed uint64, trace int, draw func(uint64, *envsim.Rand) comp
 	r.eachBrokerLink(func(from, to *Member) { r.SetShape(from.name, to.name, plan.link) })
 	r.supervise()
 	return r, nil
+}
+
+// drawStreaming decides whether a member of a mixed cluster streams after its next start.
+func (r *composedRun) drawStreaming(m *Member) {
+	if r.plan.mixed {
+		r.fail(r.configure(m, fmt.Sprint("ottla.replica.streaming.enable=", r.Crashes.Chance(0.6))))
+	}
 }
 
 // patient makes the kernel retransmit for longer than any request waits, as Linux does.
@@ -331,6 +365,7 @@ func (r *composedRun) supervise() {
 			r.onStop(m)
 		case r.Now() >= at || r.stopping:
 			delete(r.restartAt, m)
+			r.drawStreaming(m)
 			r.Restart(m)
 		}
 	}

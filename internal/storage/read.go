@@ -51,9 +51,22 @@ func (s Slice) Bytes() ([]byte, error) {
 // returns at most maxBytes, but at least one batch if minOne is set. The region is empty if no
 // batch qualifies. Errors: OFFSET_OUT_OF_RANGE, *DamageError and I/O errors.
 func (l *Log) Read(offset int64, maxBytes int, minOne bool, upTo int64) (Slice, error) {
+	return l.readCurrent(segment.ReadRequest{Offset: offset, MaxBytes: maxBytes, MinOne: minOne, UpTo: upTo})
+}
+
+// ReadAhead is Read for a caller that continues at Next without waiting for the receiver of the records.
+// Next is then the receiver's log end offset, so that the following read meets any gap or damage as the
+// receiver's own read would.
+func (l *Log) ReadAhead(offset int64, maxBytes int, minOne bool, upTo int64) (Slice, error) {
+	return l.readCurrent(segment.ReadRequest{Offset: offset, MaxBytes: maxBytes, MinOne: minOne, UpTo: upTo, ExactNext: true})
+}
+
+// readCurrent reads from a view that is still current after the read.
+func (l *Log) readCurrent(request segment.ReadRequest) (Slice, error) {
 	for {
-		v := l.view()
-		s, err := l.read(v, segment.ReadRequest{Offset: offset, MaxBytes: maxBytes, MinOne: minOne, UpTo: min(upTo, v.end)})
+		v, r := l.view(), request
+		r.UpTo = min(r.UpTo, v.end)
+		s, err := l.read(v, r)
 		if l.view().generation == v.generation {
 			return s, l.readError(err)
 		}
@@ -200,6 +213,12 @@ func (l *Log) pinRegion(v view, s *segment.Segment, position, size, segmentEnd i
 	if err != nil || end == position {
 		file.Unpin()
 		return Slice{Next: r.Offset}, err
+	}
+	if r.ExactNext && (end < size || s != v.active()) {
+		// The receiver cannot append a damaged batch either, and then asks again from its own log end offset.
+		if exact, err := s.OffsetAfter(position, end, size); err == nil && exact > r.Offset {
+			next = exact
+		}
 	}
 	l.cachePosition(v, readPosition{next, s, end})
 	return Slice{

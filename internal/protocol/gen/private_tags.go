@@ -11,6 +11,7 @@ var withPrivateTags = map[string]bool{
 	"DescribeLogDirsResponseDescribeLogDirsResult": true,
 	"FetchRequestFetchPartition":                   true,
 	"FetchRequest":                                 true,
+	"FetchResponse":                                true,
 	"FetchResponsePartitionData":                   true,
 
 	"ReadShareGroupStateRequest":  true,

@@ -9,14 +9,15 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // fetcher replicates partitions from one leader (Kafka's ReplicaFetcherThread). It has one request
-// in flight at a time. It uses a fetch session, so a request lists only the partitions that have
-// changed (KIP-227). Its fields are accessed only by events on its queue.
+// in flight at a time, or a stream (stream.go). It uses a fetch session, so a request lists only the
+// partitions that have changed (KIP-227). Its fields are accessed only by events on its queue.
 type fetcher struct {
 	m              *Manager
 	id             fetcherID
@@ -32,7 +33,7 @@ type fetcher struct {
 	dirty    []*partitionState
 	inFlight bool // a request is in flight
 	closed   bool
-	timer    env.Timer // set while every partition is backing off
+	timer    env.Timer // set while no response will end a backoff
 	// awaitsStep is set from a request that was limited for a throttle until throttled records arrive.
 	awaitsStep bool
 
@@ -43,6 +44,12 @@ type fetcher struct {
 	sessionID    int32
 	sessionEpoch int32
 	toForget     []*partitionState // partitions that the next request removes from the session
+
+	stream *stream // nil while the fetcher sends Fetch requests
+	// hasResponse is set if the last Fetch has succeeded, so that the leader had its chance to offer a stream.
+	hasResponse bool
+	unflushed   []*partitionState // the partitions of a stream that wait for the next fsync
+	flushing    bool              // an fsync runs in the background
 
 	unsavedStarts []unsavedStart
 	failures      failureLog
@@ -72,6 +79,12 @@ type partitionState struct {
 	inSession          bool          // the leader's fetch session contains the partition
 	sent               sessionEntry  // valid while inSession
 	lastError          string        // the last error that was logged, so that it is not logged again
+
+	// The fields below apply to a stream.
+	continuesAt int64            // the offset at which the next push continues, or noPosition
+	seekedIn    uint64           // the number of the update with the last seek
+	flushed     replica.Position // the last position that owed no fsync, which updates confirm
+	unflushed   bool             // the partition is in fetcher.unflushed
 }
 
 // sessionEntry is what the fetcher last sent for a partition. The leader's session remembers these
@@ -81,6 +94,7 @@ type sessionEntry struct {
 	position         replica.Position
 	highWatermark    int64 // the high watermark that this follower reported to know (KIP-1166)
 	wantsToStartOver bool
+	throttles        protocol.StreamFlags // in a stream
 }
 
 func newFetcher(m *Manager, id fetcherID) *fetcher {
@@ -109,13 +123,13 @@ const interruptDelay = 20 * time.Millisecond
 // replica.fetch.wait.max.ms.
 func (f *fetcher) interrupt() {
 	now, sentAt := f.m.env.Monotonic(), f.sentAt
-	if !f.inFlight || f.interrupting || now < f.nextInterrupt || now >= sentAt+f.m.cfg.MaxWait {
+	if !f.inFlight || f.stream != nil || f.interrupting || now < f.nextInterrupt || now >= sentAt+f.m.cfg.MaxWait {
 		return
 	}
 	f.interrupting = true
 	f.queue.After(interruptDelay, "interrupt", func() {
 		f.interrupting = false
-		if f.inFlight && f.sentAt == sentAt {
+		if f.inFlight && f.stream == nil && f.sentAt == sentAt {
 			f.nextInterrupt = now + f.m.cfg.MaxWait
 			f.client.Close()
 			f.client = f.m.newLeaderClient(f.id)
@@ -225,13 +239,13 @@ func (f *fetcher) onPartitionError(state *partitionState, err error) {
 	f.failures.addPartition(state, err)
 }
 
-// sendNext ends a round by logging its truncations and failures. It then sends the next request, or
-// sets a timer if every partition is backing off.
+// sendNext ends a round by logging its truncations and failures. It then sends the next request or
+// update, and sets a timer if no response would end a backoff in time.
 func (f *fetcher) sendNext() {
 	f.m.replicas.ReportTruncations()
 	f.logPartitionFailures()
 	f.saveStarts()
-	if f.inFlight || f.closed {
+	if f.inFlight && f.stream == nil || f.closed {
 		return
 	}
 	if f.timer != nil {
@@ -240,25 +254,17 @@ func (f *fetcher) sendNext() {
 	}
 	now := f.m.env.Monotonic()
 	firstBackoffEnd := time.Duration(-1)
-	throttleDelay := f.m.replicas.FollowerThrottle().Delay()
 	f.dirty = slices.DeleteFunc(f.dirty, func(state *partitionState) bool { return state.removed })
 	slices.SortFunc(f.dirty, func(a, b *partitionState) int { return a.compare(b.p) })
 	f.flush()
 	var ready, outOfRange []*partitionState
 	for _, state := range f.dirty {
-		if throttleDelay > 0 && !state.caughtUp && state.p.FollowerThrottled() {
-			state.backoffUntil = max(state.backoffUntil, now+throttleDelay)
-		}
-		if !state.caughtUp && state.p.BalancerThrottled() {
-			if delay := f.m.replicas.BalancerThrottle().Delay(); delay > 0 {
-				state.backoffUntil = max(state.backoffUntil, now+delay)
-			}
+		if f.stream == nil { // a stream has credits instead
+			f.awaitThrottles(state, now)
 		}
 		switch {
 		case state.backoffUntil > now:
-			if firstBackoffEnd < 0 || state.backoffUntil < firstBackoffEnd {
-				firstBackoffEnd = state.backoffUntil
-			}
+			firstBackoffEnd = earlier(firstBackoffEnd, state.backoffUntil)
 		case state.outOfRange:
 			outOfRange = append(outOfRange, state)
 		default:
@@ -266,6 +272,11 @@ func (f *fetcher) sendNext() {
 		}
 	}
 	switch {
+	case f.stream != nil:
+		f.wakeAt(earlier(firstBackoffEnd, f.sendUpdate(ready)))
+		if len(outOfRange) > 0 && !f.inFlight {
+			f.resetOutOfRange(outOfRange)
+		}
 	case len(outOfRange) > 0:
 		f.resetOutOfRange(outOfRange)
 	case len(ready) > 0 || len(f.dirty) < len(f.partitions):
@@ -276,7 +287,26 @@ func (f *fetcher) sendNext() {
 			wait = min(wait, firstBackoffEnd-now+time.Millisecond)
 		}
 		f.fetch(ready, wait)
-	case firstBackoffEnd >= 0:
-		f.timer = f.queue.After(firstBackoffEnd-now, "back-off", func() { f.timer = nil; f.sendNext() })
+	default:
+		f.wakeAt(firstBackoffEnd)
+	}
+}
+
+// wakeAt starts a round at the given time, unless that is -1.
+func (f *fetcher) wakeAt(at time.Duration) {
+	if at >= 0 {
+		f.timer = f.queue.After(max(at-f.m.env.Monotonic(), 0), "back-off", func() { f.timer = nil; f.sendNext() })
+	}
+}
+
+// awaitThrottles makes a partition back off until its throttles allow another Fetch.
+func (f *fetcher) awaitThrottles(state *partitionState, now time.Duration) {
+	for i := range protocol.StreamThrottles {
+		if !state.isThrottledBy(i) {
+			continue
+		}
+		if delay := f.throttle(i).Delay(); delay > 0 {
+			state.backoffUntil = max(state.backoffUntil, now+delay)
+		}
 	}
 }

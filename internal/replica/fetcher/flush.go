@@ -7,20 +7,73 @@ import (
 )
 
 // flush fsyncs the logs that need it before the next Fetch, because the leader treats a fetch
-// offset as an acknowledgement of everything below it.
+// offset as an acknowledgement of everything below it. A stream waits only for a partition that
+// seeks. It confirms the others after an fsync in the background, and goes on receiving.
 func (f *fetcher) flush() {
 	var unflushed []*partitionState
 	var logs []replica.Log
 	for _, state := range f.dirty {
-		if log := state.p.Log(); log == nil { // the replica is offline, perhaps because an fsync failed
+		if state.sent.wantsToStartOver != state.p.WantsToStartOver() {
+			state.continuesAt = noPosition // the leader learns of that by a seek
+		}
+		switch log := state.p.Log(); {
+		case log == nil: // the replica is offline, perhaps because an fsync failed
 			f.withhold(state, replica.ErrNotFollowing)
-		} else if log.NeedsFlush() {
+		case !log.NeedsFlush():
+			state.flushed = state.position
+		case f.stream == nil || state.needsSeek():
 			unflushed, logs = append(unflushed, state), append(logs, log)
+		case !state.unflushed:
+			state.unflushed, f.unflushed = true, append(f.unflushed, state)
 		}
 	}
+	f.flushInBackground()
 	if len(logs) > 0 {
 		f.m.replicas.FlushAll(logs, func(i int, err error) { f.withhold(unflushed[i], err) })
 	}
+}
+
+// flushInBackground starts one fsync for the partitions in f.unflushed, unless one is running. It includes
+// the partitions that the fetcher has lost meanwhile, since this broker may now lead them.
+func (f *fetcher) flushInBackground() {
+	if f.flushing || len(f.unflushed) == 0 {
+		return
+	}
+	type pending struct {
+		state    *partitionState
+		position replica.Position
+		seekedIn uint64
+		err      error
+	}
+	var partitions []pending
+	var logs []replica.Log
+	for _, state := range f.unflushed {
+		state.unflushed = false
+		if log := state.p.Log(); log != nil {
+			partitions, logs = append(partitions, pending{state, state.position, state.seekedIn, nil}), append(logs, log)
+		}
+	}
+	st := f.stream
+	f.unflushed, f.flushing = f.unflushed[:0], true
+	f.m.env.Go("flush", func() {
+		f.m.replicas.FlushAll(logs, func(i int, err error) { partitions[i].err = err })
+		f.queue.run(func() {
+			f.flushing = false
+			for _, p := range partitions {
+				switch state := p.state; {
+				case state.removed:
+					continue
+				case p.err != nil:
+					f.withhold(state, p.err)
+				case f.stream == st && state.seekedIn == p.seekedIn && state.flushed.Offset < p.position.Offset:
+					state.flushed = p.position // without a seek, the log has only grown since
+				}
+				f.markDirty(p.state)
+			}
+			f.flushInBackground()
+			f.sendNext()
+		})
+	})
 }
 
 // withhold keeps a partition whose records may not be on disk out of the next request. It adds a

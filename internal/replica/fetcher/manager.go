@@ -24,6 +24,7 @@ type Config struct {
 	PartitionBytes int           // replica.fetch.max.bytes
 	Backoff        time.Duration // replica.fetch.backoff.ms, after an error
 	Timeout        time.Duration // replica.socket.timeout.ms
+	Streaming      bool          // ask the leaders to stream
 	Dialer         rpc.Dialer
 }
 
@@ -40,7 +41,9 @@ func ConfigFrom(n *config.Node, dialer rpc.Dialer) Config {
 		PartitionBytes: n.Int("replica.fetch.max.bytes"),
 		Backoff:        ms("replica.fetch.backoff.ms"),
 		Timeout:        ms("replica.socket.timeout.ms"),
-		Dialer:         dialer,
+		// A stream sends each record at once, so it cannot wait for replica.fetch.min.bytes.
+		Streaming: n.Bool("ottla.replica.streaming.enable") && n.Int("replica.fetch.min.bytes") <= 1,
+		Dialer:    dialer,
 	}
 }
 

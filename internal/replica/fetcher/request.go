@@ -24,8 +24,15 @@ func (f *fetcher) endSession() {
 // partitions that can be fetched now. The changed partitions that are backing off or out of range
 // are removed from the session.
 func (f *fetcher) fetch(ready []*partitionState, wait time.Duration) {
-	version := f.m.replicas.Image().Features.MetadataVersion().FetchVersion()
+	version := f.fetchVersion()
 	req := f.buildRequest(ready, version)
+	req.MaxBytes = f.maxBytes(ready)
+	if f.m.cfg.Streaming {
+		req.SetCanStream()
+		if !f.hasResponse { // an idle partition must not delay the leader's offer
+			wait = 0
+		}
+	}
 	req.MaxWaitMs = int32(wait.Milliseconds())
 	f.inFlight, f.sentAt = true, f.m.env.Monotonic()
 	f.wait.onRequest(f.client, f.sentAt)
@@ -49,7 +56,11 @@ func (f *fetcher) fetch(ready []*partitionState, wait time.Duration) {
 	})
 }
 
-// buildRequest builds the next Fetch request. It lists those of the ready partitions that are new
+func (f *fetcher) fetchVersion() int16 {
+	return f.m.replicas.Image().Features.MetadataVersion().FetchVersion()
+}
+
+// buildRequest builds the next Fetch request or update. It lists those of the ready partitions that are new
 // to the session or differ from what was last sent, and notes them as sent.
 func (f *fetcher) buildRequest(ready []*partitionState, version int16) *protocol.FetchRequest {
 	cfg := &f.m.cfg
@@ -59,7 +70,7 @@ func (f *fetcher) buildRequest(ready []*partitionState, version int16) *protocol
 	} else {
 		req.ReplicaState.ReplicaId, req.ReplicaState.ReplicaEpoch = f.m.cfg.NodeID, f.m.brokerEpoch()
 	}
-	req.MinBytes, req.MaxBytes = int32(cfg.MinBytes), f.maxBytes(ready)
+	req.MinBytes, req.MaxBytes = int32(cfg.MinBytes), int32(cfg.MaxBytes)
 	req.SessionId, req.SessionEpoch = f.sessionID, f.sessionEpoch
 	req.SetOutOfSpace(f.outOfSpace())
 	for _, state := range f.dirty {
@@ -70,20 +81,26 @@ func (f *fetcher) buildRequest(ready []*partitionState, version int16) *protocol
 	for _, state := range ready {
 		state.backoffUntil = 0
 		current := sessionEntry{
-			state.leaderEpoch, state.position, state.p.KnownHighWatermark(f.m.env.Monotonic()), state.p.WantsToStartOver(),
+			leaderEpoch: state.leaderEpoch, position: state.position,
+			highWatermark: state.p.KnownHighWatermark(f.m.env.Monotonic()), wantsToStartOver: state.p.WantsToStartOver(),
 		}
-		if state.inSession && state.sent == current {
+		var seek protocol.StreamFlags
+		if f.stream != nil {
+			current, seek = f.streamEntry(state, current)
+		}
+		if state.inSession && state.sent == current && seek == 0 {
 			continue
 		}
 		state.inSession, state.sent = true, current
 		p := protocol.NewFetchRequestFetchPartition()
 		p.Partition, p.CurrentLeaderEpoch = state.p.Index, state.leaderEpoch
-		p.FetchOffset, p.LastFetchedEpoch = state.position.Offset, state.position.Epoch
-		p.LogStartOffset, p.PartitionMaxBytes = state.position.LogStart, int32(cfg.PartitionBytes)
+		p.FetchOffset, p.LastFetchedEpoch = current.position.Offset, current.position.Epoch
+		p.LogStartOffset, p.PartitionMaxBytes = current.position.LogStart, int32(cfg.PartitionBytes)
 		p.HighWatermark = current.highWatermark
 		if current.wantsToStartOver {
 			p.SetWantsToStartOver()
 		}
+		p.SetStreamFlags(seek | current.throttles)
 		if n := len(req.Topics); n == 0 || req.Topics[n-1].TopicId != state.p.ID {
 			req.Topics = append(req.Topics, protocol.FetchRequestFetchTopic{Topic: state.p.Topic, TopicId: state.p.ID})
 		}
@@ -107,14 +124,33 @@ func (f *fetcher) maxBytes(ready []*partitionState) int32 {
 		return int32(cfg.MaxBytes)
 	}
 	allowance := throttle.Unlimited
-	if slices.ContainsFunc(ready, func(s *partitionState) bool { return !s.caughtUp && s.p.FollowerThrottled() }) {
-		allowance = f.m.replicas.FollowerThrottle().Allowance()
-	}
-	if slices.ContainsFunc(ready, func(s *partitionState) bool { return !s.caughtUp && s.p.BalancerThrottled() }) {
-		allowance = min(allowance, f.m.replicas.BalancerThrottle().Allowance())
+	for i := range protocol.StreamThrottles {
+		if anyThrottledBy(ready, i) {
+			allowance = min(allowance, f.throttle(i).Allowance())
+		}
 	}
 	f.awaitsStep = allowance != throttle.Unlimited
 	return int32(min(int64(cfg.MaxBytes), max(allowance, throttle.StepBytes, int64(cfg.MinBytes))))
+}
+
+// throttle returns protocol.FollowerThrottle or protocol.BalancerThrottle.
+func (f *fetcher) throttle(i int) *throttle.Throttle {
+	if i == protocol.BalancerThrottle {
+		return f.m.replicas.BalancerThrottle()
+	}
+	return f.m.replicas.FollowerThrottle()
+}
+
+// isThrottledBy reports whether a throttle applies to the partition now.
+func (state *partitionState) isThrottledBy(i int) bool {
+	if i == protocol.BalancerThrottle {
+		return !state.caughtUp && state.p.BalancerThrottled()
+	}
+	return !state.caughtUp && state.p.FollowerThrottled()
+}
+
+func anyThrottledBy(partitions []*partitionState, i int) bool {
+	return slices.ContainsFunc(partitions, func(state *partitionState) bool { return state.isThrottledBy(i) })
 }
 
 // forgottenTopics returns the partitions that the request removes from the session, and marks them

@@ -21,6 +21,7 @@ func (f *fetcher) handleResponse(resp *protocol.FetchResponse, err error) {
 		return
 	}
 	f.logRecovery()
+	f.hasResponse = true
 	f.sessionID, f.sessionEpoch = resp.SessionId, replica.NextSessionEpoch(f.sessionEpoch)
 	if f.sessionID == 0 { // the leader did not open a session, or has closed it
 		f.endSession()
@@ -35,7 +36,7 @@ func (f *fetcher) handleResponse(resp *protocol.FetchResponse, err error) {
 			state := f.byID[partitionID{t.TopicId, data.PartitionIndex}]
 			if state != nil && state.leaderEpoch == state.sent.leaderEpoch {
 				f.markDirty(state)
-				f.handlePartition(state, data)
+				f.handlePartition(state, data, state.sent.position.Offset)
 			} else if state != nil {
 				skipped = true
 			}
@@ -45,6 +46,8 @@ func (f *fetcher) handleResponse(resp *protocol.FetchResponse, err error) {
 	if skipped {
 		f.endSession()
 		f.sessionID = resp.SessionId // makes the leader free the old session
+	} else if f.sessionID != 0 && f.m.cfg.Streaming && resp.CanStream() {
+		f.openStream()
 	}
 }
 
@@ -53,6 +56,7 @@ func (f *fetcher) handleResponse(resp *protocol.FetchResponse, err error) {
 // or if the error only concerns the session: a full fetch then follows at once.
 func (f *fetcher) onRequestError(err error) {
 	oldSessionID := f.sessionID
+	f.hasResponse = false
 	requested := slices.DeleteFunc(slices.Clone(f.partitions), func(state *partitionState) bool {
 		return !state.inSession || state.leaderEpoch != state.sent.leaderEpoch
 	})
@@ -74,8 +78,8 @@ func (f *fetcher) onRequestError(err error) {
 	}
 }
 
-// handlePartition processes the response for one partition.
-func (f *fetcher) handlePartition(state *partitionState, data *protocol.FetchResponsePartitionData) {
+// handlePartition processes the response for one partition, which the leader has read from offset on.
+func (f *fetcher) handlePartition(state *partitionState, data *protocol.FetchResponsePartitionData, offset int64) {
 	err := kerr.FromCode(data.ErrorCode)
 	switch {
 	case f.needsRebuild(state, err):
@@ -92,7 +96,7 @@ func (f *fetcher) handlePartition(state *partitionState, data *protocol.FetchRes
 	case err == nil && data.DivergingEpoch.EndOffset >= 0:
 		err = state.p.TruncateDiverged(state.leaderEpoch, data.DivergingEpoch.Epoch, data.DivergingEpoch.EndOffset)
 	case err == nil:
-		err = state.p.AppendAsFollower(state.leaderEpoch, state.sent.position.Offset, data)
+		err = state.p.AppendAsFollower(state.leaderEpoch, offset, data)
 		if len(data.Records) > 0 && !state.caughtUp && (state.p.FollowerThrottled() || state.p.BalancerThrottled()) {
 			f.awaitsStep = false
 		}

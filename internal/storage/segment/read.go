@@ -15,6 +15,22 @@ type ReadRequest struct {
 	MaxBytes int
 	MinOne   bool
 	UpTo     int64
+	// ExactNext makes the read continue right after its last batch, instead of after any gap that follows.
+	ExactNext bool
+}
+
+// OffsetAfter returns the offset after the last batch between two file positions, which are the bounds of a
+// read. It considers only the first size bytes of the segment.
+func (s *Segment) OffsetAfter(position, end, size int64) (next int64, err error) {
+	from, err := s.VerifiedPosition(s.Offsets.Before(end-1, size))
+	if err != nil {
+		return 0, err
+	}
+	err = s.Scan(max(position, from), end, func(h record.Batch, _ int64) bool {
+		next = h.NextOffset()
+		return true
+	})
+	return next, err
 }
 
 // Extent finds where a read ends, given the position of its first batch. It returns the file

@@ -1,0 +1,212 @@
+package fetcher
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// stream is the follower's side of a fetch session that an Ottla leader streams. The leader pushes records
+// as they are appended, and the follower sends updates, which get no response. Both are built and handled
+// as the requests and responses of Fetch are. docs/design/streaming.md gives the reasons.
+type stream struct {
+	conn    *rpc.Stream
+	version int16 // of Fetch, by the metadata.version
+	probes  env.Timer
+
+	updates    uint64                // sent so far
+	next, sent protocol.StreamUpdate // the next update so far, and the last one
+	unreported bool                  // a push with records has arrived since the last update
+	lastPushAt time.Duration
+}
+
+// minProbeInterval keeps a replica.fetch.wait.max.ms of 0 from flooding the leader.
+const minProbeInterval = 10 * time.Millisecond
+
+// noPosition is the value of partitionState.continuesAt that calls for a seek.
+const noPosition = -1
+
+// openStream turns the session into a stream, unless the connection has closed since the leader's offer.
+func (f *fetcher) openStream() {
+	st := &stream{version: f.fetchVersion(), lastPushAt: f.m.env.Monotonic()}
+	st.conn = f.client.OpenStream(st.version, func(resp protocol.Response, buffer *env.Buffer, err error) {
+		if err == nil {
+			f.wait.onResponse()
+		}
+		f.queue.run(func() {
+			if f.stream != st || f.closed {
+				return
+			}
+			r, _ := resp.(*protocol.FetchResponse)
+			if err = cmp.Or(err, f.handlePush(r)); err != nil {
+				f.endStream(err)
+			}
+			if buffer != nil {
+				buffer.Release()
+			}
+			f.sendNext()
+		})
+	})
+	if st.conn == nil {
+		return
+	}
+	f.stream, st.next.Probe = st, true
+	for _, state := range f.partitions {
+		state.continuesAt = noPosition
+		f.markDirty(state)
+	}
+	f.scheduleProbe()
+}
+
+// endStream closes the stream's connection. The fetcher goes on as after a failed Fetch.
+func (f *fetcher) endStream(err error) {
+	st := f.stream
+	f.stream = nil
+	st.probes.Stop()
+	st.conn.Close(fmt.Errorf("%w: the stream on it has ended", rpc.ErrDisconnected))
+	f.wait.onRequest(f.client, f.m.env.Monotonic())
+	f.onRequestError(err)
+}
+
+// scheduleProbe asks the leader for a push after each replica.fetch.wait.max.ms, which is as often as a
+// Fetch gets a response. It also ends a stream whose leader is silent for as long as a Fetch would wait.
+func (f *fetcher) scheduleProbe() {
+	st := f.stream
+	st.probes = f.queue.After(max(f.m.cfg.MaxWait, minProbeInterval), "probe", func() {
+		if f.stream != st || f.closed {
+			return
+		}
+		now, since := f.m.env.Monotonic(), f.wait.silentSince()
+		switch {
+		case since != 0 && now-since >= f.m.cfg.Timeout+f.m.cfg.MaxWait:
+			f.endStream(fmt.Errorf("%w from %s", rpc.ErrTimeout, f.client.Addr()))
+		case st.version != f.fetchVersion():
+			f.endStream(rpc.ErrClosed)
+		default:
+			st.next.Probe = true
+			f.scheduleProbe()
+		}
+		f.sendNext()
+	})
+}
+
+var errInvalidPush = errors.New("the leader has sent an invalid push")
+
+// handlePush processes a push, which is nil if the stream has failed. An error ends the stream.
+func (f *fetcher) handlePush(resp *protocol.FetchResponse) error {
+	if resp == nil {
+		return nil
+	}
+	if resp.ErrorCode != 0 {
+		return kerr.FromCode(resp.ErrorCode)
+	}
+	push, ok := resp.StreamPush()
+	if !ok || resp.SessionId != f.sessionID {
+		return errInvalidPush
+	}
+	st, n := f.stream, 0
+	st.next.Received++
+	for i := range resp.Responses {
+		t := &resp.Responses[i]
+		for j := range t.Partitions {
+			data := &t.Partitions[j]
+			st.unreported = st.unreported || len(data.Records) > 0
+			// What the leader read before it knew of a seek does not continue this log.
+			state := f.byID[partitionID{t.TopicId, data.PartitionIndex}]
+			if state != nil && !state.needsSeek() && push.Updates() >= state.seekedIn {
+				from, next := push.Offsets(n)
+				f.handlePushedPartition(state, data, from, next)
+			}
+			n++
+		}
+	}
+	st.lastPushAt = f.m.env.Monotonic()
+	return nil
+}
+
+// handlePushedPartition processes one partition of a push. The append fails unless the log ends at from, so it
+// never skips a record. If the log does not end at next afterwards, for whatever reason, the partition seeks.
+func (f *fetcher) handlePushedPartition(state *partitionState, data *protocol.FetchResponsePartitionData, from, next int64) {
+	f.markDirty(state)
+	f.handlePartition(state, data, from)
+	notice, _ := data.CompactionNotice()
+	if data.ErrorCode != 0 || data.DivergingEpoch.EndOffset >= 0 || notice.StartOver || state.backoffUntil > 0 {
+		next = noPosition
+	}
+	state.continuesAt = next
+}
+
+// needsSeek reports whether the leader's pushes do not continue where the partition's log ends.
+func (state *partitionState) needsSeek() bool {
+	return !state.inSession || state.continuesAt != state.position.Offset || state.sent.leaderEpoch != state.leaderEpoch
+}
+
+// streamEntry turns what a Fetch would send for a partition into its entry in an update.
+func (f *fetcher) streamEntry(state *partitionState, e sessionEntry) (_ sessionEntry, seek protocol.StreamFlags) {
+	if state.needsSeek() {
+		seek = protocol.Seek
+		state.continuesAt, state.seekedIn, state.flushed = state.position.Offset, f.stream.updates+1, state.position
+	} else {
+		e.wantsToStartOver = state.sent.wantsToStartOver // only a seek changes it
+	}
+	e.position = state.flushed
+	for i := range protocol.StreamThrottles {
+		if state.isThrottledBy(i) {
+			e.throttles |= protocol.ThrottledBy(i)
+		}
+	}
+	return e, seek
+}
+
+// sendUpdate tells the leader what has changed, if anything has. It returns the time at which a throttle
+// that is used up allows more, or -1.
+func (f *fetcher) sendUpdate(ready []*partitionState) (refillAt time.Duration) {
+	st := f.stream
+	refillAt, refilled := f.setCredits(ready)
+	req := f.buildRequest(ready, st.version)
+	if len(req.Topics) == 0 && len(req.ForgottenTopicsData) == 0 && !st.unreported && !st.next.Probe && !refilled {
+		return refillAt
+	}
+	req.MaxWaitMs = int32(max(f.m.cfg.MaxWait, minProbeInterval).Milliseconds())
+	req.SetStreamUpdate(st.next)
+	if st.next.Probe { // a Fetch would have been waiting since the last response
+		f.wait.onRequest(f.client, max(st.lastPushAt, f.m.env.Monotonic()-f.m.cfg.MaxWait))
+	}
+	st.updates++
+	st.sent, st.next.Probe, st.unreported = st.next, false, false
+	f.sessionEpoch = replica.NextSessionEpoch(f.sessionEpoch)
+	st.conn.Update(req)
+	return refillAt
+}
+
+// setCredits puts the allowances of the throttles that are in use into the next update. refilled says that
+// the leader may be waiting for one of them.
+func (f *fetcher) setCredits(ready []*partitionState) (refillAt time.Duration, refilled bool) {
+	st := f.stream
+	refillAt, st.next.Credits = -1, [protocol.StreamThrottles]int64{}
+	for i := range st.next.Credits {
+		if !anyThrottledBy(ready, i) {
+			continue
+		}
+		if st.next.Credits[i] = f.throttle(i).Allowance(); st.next.Credits[i] == 0 {
+			refillAt = earlier(refillAt, f.m.env.Monotonic()+max(f.throttle(i).Delay(), time.Millisecond))
+		}
+		refilled = refilled || st.next.Credits[i] > 0 && st.sent.Credits[i] == 0
+	}
+	return refillAt, refilled
+}
+
+// earlier returns the earlier of two times, each of which may be -1 for never.
+func earlier(a, b time.Duration) time.Duration {
+	if a < 0 || b >= 0 && b < a {
+		return b
+	}
+	return a
+}

@@ -1,0 +1,314 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+const (
+	withoutStreaming = "ottla.replica.streaming.enable=false"
+	streamDelay      = 20 * time.Millisecond
+	streamRoundTrip  = 2 * streamDelay
+)
+
+// streamRun is a cluster of three brokers with a delay between them. Broker 1 leads every topic, and the
+// clients are next to it.
+type streamRun struct {
+	*Cluster
+	t *testing.T
+}
+
+func newStreamRun(t *testing.T, bytesPerSecond int, settings ...string) *streamRun {
+	t.Helper()
+	layout := withDefaultTimeouts(Layout{Controllers: 1, Brokers: 3})
+	layout.Settings = slices.Concat(layout.Settings, []string{"num.replica.fetchers=1", "min.insync.replicas=1"}, settings)
+	c, err := NewClusterOf(1, envsim.Options{Network: patient(goodNetwork())}, layout)
+	r := &streamRun{c, t}
+	r.must(err)
+	r.must(c.StartAll())
+	for _, from := range c.Brokers() {
+		for _, to := range c.Brokers() {
+			c.SetShape(from.name, to.name, envsim.Shape{BytesPerSecond: bytesPerSecond, Delay: streamDelay})
+		}
+	}
+	return r
+}
+
+func (r *streamRun) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+func (r *streamRun) await(what string, limit time.Duration, done func() bool) time.Duration {
+	r.t.Helper()
+	began := r.Now()
+	if !r.RunUntil(limit, done) {
+		r.t.Fatalf("%s has not happened within %s", what, limit)
+	}
+	return r.Now() - began
+}
+
+// create adds a topic with one partition. configs are pairs of key and value.
+func (r *streamRun) create(name string, replicas []int32, configs ...string) {
+	r.t.Helper()
+	topic := protocol.NewCreateTopicsRequestCreatableTopic()
+	topic.Name, topic.NumPartitions, topic.ReplicationFactor = name, -1, -1
+	topic.Assignments = []protocol.CreateTopicsRequestCreatableReplicaAssignment{{BrokerIds: replicas}}
+	for pair := range slices.Chunk(configs, 2) {
+		topic.Configs = append(topic.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: pair[0], Value: &pair[1]})
+	}
+	req := protocol.NewCreateTopicsRequest()
+	req.Topics = append(req.Topics, topic)
+	resp, err := r.request(r.broker(1), req, 7)
+	r.must(err)
+	r.must(kerr.FromCode(resp.(*protocol.CreateTopicsResponse).Topics[0].ErrorCode))
+	r.RunFor(time.Second)
+}
+
+func (r *streamRun) assign(topic string, replicas ...int32) {
+	r.t.Helper()
+	req := protocol.NewAlterPartitionReassignmentsRequest()
+	req.Topics = []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{
+		Name: topic, Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{{Replicas: replicas}},
+	}}
+	_, err := r.request(r.broker(1), req, 1)
+	r.must(err)
+}
+
+func (r *streamRun) replica(broker int32, topic string) *replica.Partition {
+	p, _ := r.broker(broker).node.Replicas().Partition(replica.TopicPartition{Topic: topic})
+	return p
+}
+
+func (r *streamRun) logEnd(broker int32, topic string) int64 {
+	if p := r.replica(broker, topic); p != nil {
+		return p.Log().EndOffset()
+	}
+	return 0
+}
+
+func (r *streamRun) isrSize(topic string) int { return len(r.replica(1, topic).State().ISR) }
+
+func (r *streamRun) streams() (n int, bytesInFlight int64) {
+	return r.broker(1).node.Replicas().StreamStats()
+}
+
+// write sends one record, and calls done with the time that it took.
+func (r *streamRun) write(topic, key string, acks int16, valueBytes int, done func(time.Duration)) {
+	b := record.NewBuilder(0, record.None)
+	b.Append(r.client.Now().UnixMilli(), []byte(key), make([]byte, valueBytes))
+	batch, err := b.Build()
+	r.must(err)
+	req := &protocol.ProduceRequest{Acks: acks, TimeoutMs: 20_000, TopicData: []protocol.ProduceRequestTopicProduceData{
+		{Name: topic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}}},
+	}}
+	began := r.Now()
+	r.client.Do("write", func() {
+		r.send(fmt.Sprint(topic, acks), r.broker(1), req, 9, func(resp protocol.Response, err error) {
+			if err == nil && resp.(*protocol.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode == kerr.None {
+				done(r.Now() - began)
+			}
+		})
+	})
+}
+
+// fill writes records with acks=1, one after the other.
+func (r *streamRun) fill(topic string, records, valueBytes int, key func(i int) string) {
+	r.t.Helper()
+	for i := range records {
+		written := false
+		r.write(topic, key(i), 1, valueBytes, func(time.Duration) { written = true })
+		r.await("a write", time.Second, func() bool { return written })
+	}
+}
+
+func ownKey(i int) string { return fmt.Sprint("k", i) }
+
+// latencies writes a small record with acks=all after each pause, and returns the sorted times.
+func (r *streamRun) latencies(topic string, records int, pause time.Duration) (times []time.Duration) {
+	r.t.Helper()
+	for range records {
+		r.write(topic, "k", -1, 100, func(d time.Duration) { times = append(times, d) })
+		r.RunFor(pause)
+	}
+	r.await("the last response", 10*time.Second, func() bool { return len(times) == records })
+	slices.Sort(times)
+	return times
+}
+
+func TestAStreamedWriteTakesOneRoundTrip(t *testing.T) {
+	for name, c := range map[string]struct {
+		settings []string
+		streams  int
+	}{
+		"streaming":                         {nil, 2},
+		"streaming with fsyncs":             {recipe, 2},
+		"streaming off":                     {[]string{withoutStreaming}, 0},
+		"followers that wait for min.bytes": {[]string{"replica.fetch.min.bytes=2"}, 0},
+		"no fetch sessions":                 {[]string{"max.incremental.fetch.session.cache.slots=0"}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newStreamRun(t, 0, c.settings...)
+			r.create("t", []int32{1, 2, 3})
+			times := r.latencies("t", 60, 7*time.Millisecond)
+			if n, bytes := r.streams(); n != c.streams || bytes != 0 {
+				t.Errorf("the leader has %d streams with %d bytes in flight, want %d without any", n, bytes, c.streams)
+			}
+			if slowest := times[len(times)-1]; (slowest < streamRoundTrip*5/4) != (c.streams > 0) || times[0] < streamRoundTrip {
+				t.Errorf("the writes took %s to %s on a link with a round trip of %s", times[0], slowest, streamRoundTrip)
+			}
+		})
+	}
+}
+
+func TestBothBrokersMustAgreeToStream(t *testing.T) {
+	for off, want := range map[int32]int{1: 0, 2: 1} {
+		r := newStreamRun(t, 0)
+		m := r.broker(off)
+		r.must(cmp.Or(r.Shutdown(m), r.configure(m, withoutStreaming)))
+		r.Restart(m)
+		r.await("the restart", time.Minute, r.allRunning)
+		r.create("t", []int32{1, 2, 3})
+		r.latencies("t", 3, time.Millisecond)
+		if n, _ := r.streams(); n != want {
+			t.Errorf("with streaming off on broker %d, the leader has %d streams, want %d", off, n, want)
+		}
+	}
+}
+
+func TestSentIsNotReplicated(t *testing.T) {
+	r := newStreamRun(t, 0)
+	r.create("t", []int32{1, 2})
+	r.Cut("b2", "b1")
+	r.fill("t", 5, 100, ownKey)
+	r.RunFor(time.Second)
+	if received, committed := r.logEnd(2, "t"), r.replica(1, "t").HighWatermark(); received != 5 || committed != 0 {
+		t.Errorf("without confirmations, the follower has %d records and %d are committed, want 5 and 0", received, committed)
+	}
+	// A leader that gets no updates falls silent too, so that its follower can report it.
+	r.RunFor(2 * time.Second)
+	r.fill("t", 1, 100, ownKey)
+	if r.RunFor(time.Second); r.logEnd(2, "t") != 5 {
+		t.Errorf("the leader still pushes to a follower that has been silent for 3 s")
+	}
+	r.HealAll()
+	r.await("the commit", 2*time.Second, func() bool { return r.replica(1, "t").HighWatermark() == 6 })
+}
+
+// Under steady load a follower never confirms the leader's current log end offset.
+func TestAFollowerWithRecordsInFlightJoinsAndStaysInTheISR(t *testing.T) {
+	r := newStreamRun(t, 0, "replica.lag.time.max.ms=1000")
+	r.create("t", []int32{1})
+	joined := false
+	for i := range 400 {
+		if i == 20 {
+			r.assign("t", 1, 2)
+		}
+		r.write("t", "k", 1, 10, func(time.Duration) {})
+		r.RunFor(streamRoundTrip / 4)
+		if joined && r.isrSize("t") < 2 {
+			t.Fatalf("the follower has left the ISR after %d writes", i)
+		}
+		joined = r.isrSize("t") == 2
+	}
+	if !joined {
+		t.Error("the follower has not joined the ISR")
+	}
+}
+
+func TestACopyFillsTheLinkAndDoesNotDelaySmallPartitions(t *testing.T) {
+	const linkRate, records, recordBytes = 20 << 20, 1000, 32 << 10
+	r := newStreamRun(t, linkRate, "replica.fetch.max.bytes=262144")
+	r.create("large", []int32{1})
+	r.create("small", []int32{1, 2})
+	r.fill("large", records, recordBytes, ownKey)
+	r.assign("large", 1, 2)
+	r.await("half of the copy", 2*time.Second, func() bool { return r.logEnd(2, "large") >= records/2 })
+	began, from := r.Now(), r.logEnd(2, "large")
+	times := r.latencies("small", 20, 20*time.Millisecond)
+	if rate := float64((r.logEnd(2, "large")-from)*recordBytes) / (r.Now() - began).Seconds(); rate < 0.9*linkRate {
+		t.Errorf("the copy uses %.0f%% of the link", 100*rate/linkRate)
+	}
+	if slowest := times[len(times)-1]; slowest > 2*streamRoundTrip {
+		t.Errorf("a small write took %s during the copy, on a link with a round trip of %s", slowest, streamRoundTrip)
+	}
+}
+
+func TestBytesInFlightAreBounded(t *testing.T) {
+	const limit, recordBytes = 200_000, 10_000
+	for _, setting := range []string{"ottla.replica.streaming.follower.max.bytes", "ottla.replica.streaming.max.bytes"} {
+		r := newStreamRun(t, 0, fmt.Sprint(setting, "=", limit), "replica.fetch.max.bytes=30000")
+		r.create("t", []int32{1, 2, 3})
+		r.broker(2).machine.Freeze()
+		r.fill("t", 60, recordBytes, ownKey)
+		r.await("the copy to the other follower", 2*time.Second, func() bool { return r.logEnd(3, "t") == 60 })
+		r.RunFor(streamRoundTrip)
+		if _, bytes := r.streams(); bytes < recordBytes || bytes > limit+30_000 {
+			t.Errorf("%s=%d: %d bytes are in flight to a stalled follower", setting, limit, bytes)
+		}
+		r.Kill(r.broker(2))
+		r.RunFor(time.Second)
+		if n, bytes := r.streams(); n != 1 || bytes != 0 {
+			t.Errorf("after the follower's exit, the leader has %d streams with %d bytes in flight", n, bytes)
+		}
+	}
+}
+
+func TestThrottlesHoldWithRecordsInFlight(t *testing.T) {
+	const rate, records, recordBytes = 500_000, 300, 10_000
+	for _, side := range []string{"leader", "follower"} {
+		r := newStreamRun(t, 0)
+		r.create("large", []int32{1}, side+".replication.throttled.replicas", "*")
+		r.create("small", []int32{1, 2})
+		r.fill("large", records, recordBytes, ownKey)
+		r.must(r.setClusterDefault(side+".replication.throttled.rate", fmt.Sprint(rate)))
+		began := r.Now()
+		r.assign("large", 1, 2)
+		times := r.latencies("small", 20, 100*time.Millisecond)
+		r.await("the copy", time.Minute, func() bool { return r.isrSize("large") == 2 })
+		if took, want := (r.Now() - began).Seconds(), float64(records*recordBytes)/rate; took < 0.95*want || took > 1.15*want {
+			t.Errorf("%s throttle: the copy took %.1f s, want %.1f s", side, took, want)
+		}
+		if slowest := times[len(times)-1]; slowest > streamRoundTrip*5/4 {
+			t.Errorf("%s throttle: a write to another partition took %s", side, slowest)
+		}
+		if sent := r.broker(1).node.Replicas().Traffic.ReplicationBytesOut.Load(); sent > records*recordBytes*102/100 {
+			t.Errorf("%s throttle: the leader has sent %d bytes for a log of %d", side, sent, records*recordBytes)
+		}
+	}
+}
+
+// A follower seeks if its log ends elsewhere than the leader assumes, and drops what is in flight.
+func TestGapsOfCompactionCostNoSeek(t *testing.T) {
+	r := newStreamRun(t, 0, "replica.fetch.max.bytes=3000", "log.cleaner.backoff.ms=500", "log.cleaner.io.buffer.size=65536")
+	r.create("t", []int32{1}, "cleanup.policy", "compact", "internal.segment.bytes", "20000", "min.cleanable.dirty.ratio", "0.01")
+	r.fill("t", 200, 1000, func(i int) string { return ownKey(i * (i % 2)) })
+	log := r.replica(1, "t").Log()
+	r.await("the compaction", time.Minute, func() bool { return log.Size() < 130_000 })
+	r.RunFor(time.Second)
+	r.assign("t", 1, 2)
+	r.await("the copy", 10*streamRoundTrip, func() bool { return r.logEnd(2, "t") == 200 })
+	if sent := r.broker(1).node.Replicas().Traffic.ReplicationBytesOut.Load(); sent != log.Size() {
+		t.Errorf("the leader has sent %d bytes for a log of %d", sent, log.Size())
+	}
+}
+
+func TestAPartitionJoinsARunningStream(t *testing.T) {
+	r := newStreamRun(t, 0)
+	r.create("first", []int32{1, 2})
+	r.create("second", []int32{1})
+	r.fill("second", 1, 10, ownKey)
+	r.assign("second", 1, 2)
+	r.await("the copy", streamRoundTrip*3/2, func() bool { return r.logEnd(2, "second") == 1 })
+}
