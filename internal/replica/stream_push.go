@@ -36,7 +36,11 @@ func (p *Partition) hasNewsFor(follower int32, part *FetchPart) bool {
 // mayPush reports whether a push should start now. A follower that has fallen silent gets none, so that it
 // notices a leader which has stopped reading its updates. The caller holds mu.
 func (st *stream) mayPush() bool {
-	return st.due && !st.pushing && !st.session.closed && st.window.isOpen() && st.session.m.env.Monotonic() < st.silentAt
+	if !st.due || st.pushing || st.session.closed {
+		return false
+	}
+	now := st.session.m.env.Monotonic()
+	return now < st.silentAt && st.window.isOpen(now)
 }
 
 // push reads and sends the next push, if one is due. The caller holds no lock.

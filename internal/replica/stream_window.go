@@ -14,14 +14,14 @@ import (
 const (
 	// maxPushesInFlight bounds the memory that a stream of tiny pushes takes.
 	maxPushesInFlight = 4096
-	// On a link with a round trip below shortRoundTrip, the next push waits until less than smallPushBytes
-	// are received. That costs little latency, and saves the CPU time of many small messages.
+	// A push below smallPushBytes holds the next one back where waiting costs little: on a link with less
+	// than shortRoundTrip, and behind a queue. The records then share messages, which saves CPU time and bandwidth.
 	shortRoundTrip = 500 * time.Microsecond
 	smallPushBytes = 64 << 10
 	// minCopyWindow is the smallest window of the copies.
 	minCopyWindow = 256 << 10
-	// copySlack is how long copies may queue beyond the round trip. It absorbs the follower's appends.
-	copySlack = 5 * time.Millisecond
+	// queueSlack is the delay beyond the round trip that does not count as a queue. It absorbs the follower's appends.
+	queueSlack = 5 * time.Millisecond
 )
 
 // load counts the record bytes of one or more pushes.
@@ -105,12 +105,15 @@ type window struct {
 
 // isOpen reports whether the stream may push now. With nothing in flight it always may, so that the stream
 // of a stalled follower cannot stop the others.
-func (w *window) isOpen() bool {
-	switch {
-	case len(w.inFlight) == 0:
+func (w *window) isOpen(now time.Duration) bool {
+	if len(w.inFlight) == 0 {
 		return true
-	case w.roundTrip > 0 && w.roundTrip < shortRoundTrip && w.load.total < smallPushBytes:
-		return false
+	}
+	if w.roundTrip > 0 && w.inFlight[len(w.inFlight)-1].load.total < smallPushBytes {
+		isShort := w.roundTrip < shortRoundTrip && w.load.total < smallPushBytes
+		if isShort || now-w.inFlight[0].sentAt > 2*w.roundTrip+queueSlack {
+			return false
+		}
 	}
 	return len(w.inFlight) < maxPushesInFlight && w.budget.hasSpace()
 }
@@ -165,7 +168,7 @@ func (w *window) measure(p *sentPush, took time.Duration) {
 	}
 	if p.load.copied > 0 {
 		rate := float64(p.ahead.copied+p.load.copied) / took.Seconds()
-		target := int64(rate*(w.roundTrip*9/8+copySlack).Seconds()) + p.load.copied
+		target := int64(rate*(w.roundTrip*9/8+queueSlack).Seconds()) + p.load.copied
 		w.copyWindow = (max(w.copyWindow, minCopyWindow) + target) / 2
 	}
 }

@@ -92,7 +92,7 @@ func (r *streamRun) replica(broker int32, topic string) *replica.Partition {
 }
 
 func (r *streamRun) logEnd(broker int32, topic string) int64 {
-	if p := r.replica(broker, topic); p != nil {
+	if p := r.replica(broker, topic); p != nil && p.Log() != nil {
 		return p.Log().EndOffset()
 	}
 	return 0
@@ -242,6 +242,31 @@ func TestACopyFillsTheLinkAndDoesNotDelaySmallPartitions(t *testing.T) {
 	}
 	if slowest := times[len(times)-1]; slowest > 2*streamRoundTrip {
 		t.Errorf("a small write took %s during the copy, on a link with a round trip of %s", slowest, streamRoundTrip)
+	}
+}
+
+// A push for each record would need twice the link's rate.
+func TestSmallRecordsShareTheirPushesOnASlowLink(t *testing.T) {
+	r := newStreamRun(t, 60_000)
+	r.create("t", []int32{1, 2})
+	r.latencies("t", 1, 0)
+	for range 2000 {
+		r.write("t", "k", 1, 10, func(time.Duration) {})
+		r.RunFor(2 * time.Millisecond)
+	}
+	r.await("the last record", 10*streamRoundTrip, func() bool { return r.replica(1, "t").HighWatermark() == 2001 })
+}
+
+func TestAFollowerConfirmsOnlyAfterItsFsync(t *testing.T) {
+	r := newStreamRun(t, 0, "log.flush.interval.messages=1")
+	r.create("t", []int32{1, 2})
+	r.latencies("t", 1, 0)
+	r.broker(2).machine.Disk().SetFaults(envsim.DiskFaults{SyncError: 1})
+	r.fill("t", 1, 10, ownKey)
+	r.await("the follower's append", streamRoundTrip, func() bool { return r.logEnd(2, "t") == 2 })
+	r.Cut("b2", "c101") // keeps the follower in the ISR
+	if r.RunFor(2 * streamRoundTrip); r.replica(1, "t").HighWatermark() != 1 {
+		t.Error("the leader has committed a record that its follower has failed to fsync")
 	}
 }
 

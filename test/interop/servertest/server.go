@@ -29,6 +29,7 @@ type Cluster struct {
 	ID         int32
 	Under      []string // what runs the server, if it is to be somewhere else: the beginning of the command
 	Heap       string   // of Apache Kafka; "512m" if it is empty
+	Program    string   // the binary of Ottla that Launch runs, if not the one built from this source
 	how        []string // to format it: the last arguments
 	libs       string   // the jars of Apache Kafka, if not those of Libs
 }
@@ -197,7 +198,7 @@ func (c *Cluster) Start(t testing.TB) *Server {
 // Launch is Start that does not wait.
 func (c *Cluster) Launch(t testing.TB) *Server {
 	t.Helper()
-	return launch(t, c.command(Binary(t), "server", c.Properties))
+	return launch(t, c.command(cmp.Or(c.Program, Binary(t)), "server", c.Properties))
 }
 
 // StartKafka runs Apache Kafka and waits until it serves clients.

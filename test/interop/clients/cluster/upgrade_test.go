@@ -1,0 +1,44 @@
+//go:build interop
+
+package cluster
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/test/interop/servertest"
+)
+
+// TestRollingUpgrade replaces the binary that OTTLA_EARLIER names by this version's, one node at a time and
+// under load, and then goes back. Each version thus leads and follows the other.
+func TestRollingUpgrade(t *testing.T) {
+	earlier := os.Getenv("OTTLA_EARLIER")
+	if earlier == "" {
+		t.Skip("set OTTLA_EARLIER to the binary of an earlier version")
+	}
+	nodes := servertest.Combined(t, 3, settings...)
+	for _, n := range nodes {
+		n.Program = earlier
+	}
+	c := start(t, nodes)
+	l, g := c.load(), c.group("readers")
+	l.flows()
+	for _, program := range []string{servertest.Binary(t), earlier} {
+		for _, m := range c.brokers {
+			gap := l.gap()
+			m.server.Stop(t)
+			m.Program = program
+			m.restart(t)
+			c.whole()
+			c.leads(m.ID)
+			l.flows()
+			t.Logf("node %d, earlier %t: at most %s without an acknowledgement", m.ID, program == earlier, gap().Round(time.Millisecond))
+		}
+	}
+	l.end()
+	g.end(l.total())
+	l.readBack()
+	c.sameLogs(t)
+	t.Logf("%d records", l.total())
+}
