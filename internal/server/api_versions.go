@@ -44,18 +44,17 @@ func (v *versionsHandler) ApiVersions(
 		respond(resp)
 		return
 	}
+	lineage, fromOttla := req.Lineage()
 	for _, key := range slices.Sorted(maps.Keys(v.table)) {
-		if !protocol.IsPrivate(key) { // Ottla's own APIs are not advertised
+		if fromOttla || !protocol.IsPrivate(key) { // Ottla's own APIs are advertised only to its nodes
 			resp.ApiKeys = append(resp.ApiKeys, advertised(v.table[key]))
 		}
 	}
 	v.addFeatures(resp, ctx.APIVersion)
-	if conn, ok := ctx.Conn.(*connection); ok {
-		if lineage, ok := req.Lineage(); ok {
-			conn.login.lineage = &lineage
-			conn.supersedeIfLoggedIn(func() { respond(resp) })
-			return
-		}
+	if conn, ok := ctx.Conn.(*connection); ok && fromOttla {
+		conn.login.lineage = &lineage
+		conn.supersedeIfLoggedIn(func() { respond(resp) })
+		return
 	}
 	respond(resp)
 }

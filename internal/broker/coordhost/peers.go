@@ -23,6 +23,8 @@ type peers struct {
 	mu      sync.Mutex
 	clients map[peerKey]*rpc.Client
 	closed  bool
+	// concurrent has the brokers whose latest connection has shown that they run requests concurrently.
+	concurrent map[int32]bool
 }
 
 type peerKey struct {
@@ -100,5 +102,22 @@ func (h *Host) Send(broker int32, req protocol.Request, version int16, done func
 		done(nil, kerr.BrokerNotAvailable)
 		return
 	}
-	c.Send(req, version, h.requestTimeout, done)
+	isOttla := false
+	c.SendBuilt(func(v rpc.Versions) (protocol.Request, error) {
+		_, isOttla = v[protocol.KeyInspect]
+		return req, nil
+	}, version, h.requestTimeout, func(resp protocol.Response, err error) {
+		h.peers.mu.Lock()
+		h.peers.concurrent[broker] = isOttla
+		h.peers.mu.Unlock()
+		done(resp, err)
+	})
+}
+
+// MayPipeline implements txn.Cluster. Kafka starts a request only after its response to the previous one, so
+// several small requests would take longer there than one large one.
+func (h *Host) MayPipeline(broker int32) bool {
+	h.peers.mu.Lock()
+	defer h.peers.mu.Unlock()
+	return h.peers.concurrent[broker]
 }

@@ -16,6 +16,14 @@ const (
 	maxRetryDelay = 500 * time.Millisecond
 )
 
+// Markers take a round trip and a replicated write, so about twice as long as the commit of their
+// decision. They are overdue after markerPatience times that commit, or after maxMarkerPatience. A request
+// that waits for them delays the later responses of its connection, so it must not wait much longer.
+const (
+	markerPatience    = 3
+	maxMarkerPatience = 500 * time.Millisecond
+)
+
 // completion takes a decided transaction to its end: it waits until the decision is committed,
 // writes a marker to every partition, then writes the final state. It never gives up.
 type completion struct {
@@ -26,6 +34,8 @@ type completion struct {
 	waiting   []*operation
 	waitTimer *coordinator.Timer
 	warned    bool
+	// overdueAt is 0 until the decision is committed. Both times are monotonic.
+	decidedAt, overdueAt time.Duration
 }
 
 func (s *shard) startCompletion(id string) {
@@ -33,6 +43,7 @@ func (s *shard) startCompletion(id string) {
 	for _, p := range c.decided.partitions {
 		c.remaining[p] = true
 	}
+	c.decidedAt = s.svc.env.Monotonic()
 	c.waitTimer = s.rt.NewTimer("wait for markers", c.releaseWaiting)
 	s.completions[id] = c
 	c.awaitDecision()
@@ -42,6 +53,8 @@ func (c *completion) awaitDecision() {
 	c.shard.rt.WhenCommitted(func(err error) {
 		switch {
 		case err == nil:
+			now := c.shard.svc.env.Monotonic()
+			c.overdueAt = now + min(markerPatience*(now-c.decidedAt), maxMarkerPatience)
 			c.send(c.decided.partitions, minRetryDelay)
 		case c.shard.rt.Active():
 			c.awaitDecision()
@@ -54,7 +67,7 @@ func (c *completion) awaitDecision() {
 func (c *completion) park(op *operation) {
 	op.waited, c.waiting = true, append(c.waiting, op)
 	if !c.waitTimer.Running() {
-		c.waitTimer.Reset(c.shard.svc.cfg.MarkerWait)
+		c.waitTimer.Reset(max(c.overdueAt-c.shard.svc.env.Monotonic(), 0) + c.shard.svc.cfg.MarkerWait)
 	}
 }
 

@@ -23,7 +23,7 @@ type Config struct {
 	ExpiryInterval time.Duration // between checks for expired transactional ids
 	CommitTimeout  time.Duration
 	LoadBufferSize int
-	// MarkerWait is how long a request waits for the markers of the previous transaction before it
+	// MarkerWait is how long a request waits for overdue markers of the previous transaction before it
 	// gets CONCURRENT_TRANSACTIONS. A partition leader retries that error for RetryTimeout.
 	MarkerWait, RetryTimeout time.Duration
 	// Budget, which may be nil, bounds the memory of transactional ids.
@@ -60,6 +60,8 @@ type Cluster interface {
 	FeatureLevel(name string) int16
 	// NewProducerID calls done with an id that nobody had before.
 	NewProducerID(done func(int64, *kerr.Error))
+	// MayPipeline reports whether a broker is known to run the requests of one connection concurrently.
+	MayPipeline(broker int32) bool
 	// Send sends a request to a broker, which may be this one, and calls done once.
 	Send(broker int32, req protocol.Request, version int16, done func(protocol.Response, error))
 }
@@ -81,8 +83,12 @@ func NewService(e env.Env, cfg Config, cluster Cluster, logs coordinator.Logs) *
 		Name: "TransactionCoordinator", Topic: StateTopic, CommitTimeout: cfg.CommitTimeout, LoadBufferSize: cfg.LoadBufferSize,
 		Budget: cfg.Budget,
 	}, logs, s.newShard)
-	s.markers.Key, s.markers.Send = func(w *markerWrite) int64 { return w.marker.ProducerId }, s.sendMarkers
-	s.enlistments.Key, s.enlistments.Send = func(c *enlistCall) string { return c.TransactionalID }, s.sendEnlistments
+	s.markers = coordinator.Outbox[int64, *markerWrite]{
+		Env: e, Key: func(w *markerWrite) int64 { return w.marker.ProducerId }, Send: s.sendMarkers, MayPipeline: cluster.MayPipeline,
+	}
+	s.enlistments = coordinator.Outbox[string, *enlistCall]{
+		Env: e, Key: func(c *enlistCall) string { return c.TransactionalID }, Send: s.sendEnlistments, MayPipeline: cluster.MayPipeline,
+	}
 	return s
 }
 

@@ -29,6 +29,7 @@ type rig struct {
 
 func (r *rig) Leader(string, int32) (int32, bool)          { return 2, !r.deleted }
 func (r *rig) PartitionCount(string) int32                 { return 1 }
+func (r *rig) MayPipeline(int32) bool                      { return false }
 func (r *rig) IsInternal(string) bool                      { return false }
 func (r *rig) OffsetsPartition(string) Partition           { return Partition{"t", 0} }
 func (r *rig) FeatureLevel(string) int16                   { return r.level }
