@@ -104,7 +104,7 @@ func (n *Node) wireBroker() {
 		LogDirs: n.logs.DirectoryIDs(), CordonedLogDirs: n.logs.CordonedIDs(),
 		Advertised: n.advertisedEndpoints(), OnRegistered: n.logEnds.SetBrokerEpoch,
 		Lifecycle:      suspicionRelay{n.exchangingClocks(n.heartbeatChannel()), n},
-		Controller:     n.newChannel("forwarding", n.millis("controller.socket.timeout.ms")),
+		Controller:     n.newChannelWith("forwarding", channel.Options{Timeout: n.millis("controller.socket.timeout.ms"), KeepOpen: true}),
 		PeerDialer:     n.brokerDialer(),
 		MetadataOffset: func() int64 { return n.loader.Image().Provenance.Offset },
 		ReplicaPublisher: &replicaPublisher{

@@ -24,6 +24,9 @@ var ErrNoController = errors.New("no active controller could be reached in time"
 // retryDelay is the pause before a request is retried on the same controller.
 const retryDelay = 50 * time.Millisecond
 
+// reopenDelay is the pause before a connection that Options.KeepOpen asks for is made again.
+const reopenDelay = time.Second
+
 // Options configure a Manager.
 type Options struct {
 	NodeID   int32
@@ -34,6 +37,9 @@ type Options struct {
 	// retries it on a new connection. Set it only if all requests are safe to repeat.
 	AttemptTimeout time.Duration
 	Dialer         rpc.Dialer
+	// KeepOpen connects before the first request, and again after the controller has closed an idle
+	// connection. Rare requests then do not wait for TCP, TLS, ApiVersions and SASL.
+	KeepOpen bool
 	// OnDisconnect, if set, runs when the connection breaks or another controller becomes active.
 	OnDisconnect func()
 	// Local handles a request inside the process, and returns false for an API that controllers do
@@ -98,7 +104,7 @@ func (m *Manager) Close() {
 		for _, r := range m.waiting {
 			m.finish(r, nil, ErrNoController)
 		}
-		m.waiting = nil
+		m.waiting, m.KeepOpen = nil, false
 		m.disconnect()
 		m.leader = raft.LeaderAndEpoch{LeaderID: raft.NoNode}
 	})
@@ -132,19 +138,42 @@ func (m *Manager) attemptSend(r *request) {
 			m.finish(r, nil, fmt.Errorf("controllers do not serve API key %d", r.req.APIKey()))
 		}
 	default:
-		if m.client == nil {
-			m.client = m.newClient(m.leader.LeaderID)
-			m.lastClient = m.client
-		}
+		m.ensureClient()
 		m.send(r, onResponse)
 	}
+}
+
+func (m *Manager) ensureClient() {
+	if m.client == nil {
+		m.client = m.newClient(m.leader.LeaderID)
+		m.lastClient = m.client
+	}
+}
+
+// open makes one attempt to connect for KeepOpen. If that fails, the next request connects.
+func (m *Manager) open() {
+	if id := m.leader.LeaderID; m.KeepOpen && id != raft.NoNode && (id != m.NodeID || m.Local == nil) {
+		m.ensureClient()
+		m.client.Send(protocol.NewApiVersionsRequest(), 0, m.Timeout, func(protocol.Response, error) {})
+	}
+}
+
+func (m *Manager) onDisconnect() {
+	if m.OnDisconnect != nil {
+		m.OnDisconnect()
+	}
+	m.queue.Post("disconnected", func() {
+		if m.KeepOpen {
+			m.queue.After(reopenDelay, "reopen", m.open)
+		}
+	})
 }
 
 // newClient continues the lineage of the earlier clients, in case a controller is active a second time.
 func (m *Manager) newClient(id int32) *rpc.Client {
 	peer := rpc.Peer{
 		Name: fmt.Sprint("controller ", id), ClientID: m.ClientID,
-		Address: func() string { return m.Address(id) }, OnDisconnect: m.OnDisconnect,
+		Address: func() string { return m.Address(id) }, OnDisconnect: m.onDisconnect,
 	}
 	if m.lastClient != nil {
 		return m.lastClient.Successor(peer)
@@ -204,6 +233,8 @@ func (m *Manager) HandleLeaderChange(l raft.LeaderAndEpoch) {
 			}
 		}
 		m.leader = l
-		m.retryWaiting()
+		if m.retryWaiting(); m.client == nil {
+			m.open()
+		}
 	})
 }
