@@ -72,6 +72,8 @@ func Handler(i *inspect.Inspector) http.Handler {
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
 		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+		mux.Handle("GET /debug/pprof/mutex", whileSampling(pprof.Handler("mutex")))
+		mux.Handle("GET /debug/pprof/block", whileSampling(pprof.Handler("block")))
 	}
 	return mux
 }
