@@ -128,6 +128,7 @@ func (c *cluster) stop() {
 	}
 	for _, n := range c.nodes {
 		n.End(syscall.SIGKILL)
+		_ = os.RemoveAll(n.Data) // so that its writeback does not slow the other systems
 	}
 	if c.network != nil {
 		c.network.Close()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -85,6 +84,9 @@ type limit struct {
 	megabytes int
 }
 
+// total is the most MB that a meter lets pass, with its lead-in.
+func (l limit) total() int { return l.megabytes * 3 / 2 }
+
 // meter measures the rate of a transfer, after a lead-in in which TCP opens its window. The
 // measurement starts and ends with a completion, so large or batched completions do not bias it.
 type meter struct {
@@ -97,7 +99,7 @@ type meter struct {
 }
 
 func newMeter(l limit, roundTrip time.Duration) *meter {
-	return &meter{leadIn: limit{200*time.Millisecond + 20*roundTrip, l.megabytes / 2}, limit: l, since: time.Now()}
+	return &meter{leadIn: limit{200*time.Millisecond + 20*roundTrip, l.total() - l.megabytes}, limit: l, since: time.Now()}
 }
 
 // add counts a completion, and reports whether the transfer has to go on.
@@ -192,9 +194,14 @@ func producer(from *zones.Host, topic string, partition int32, acks int16, conne
 // produceBulk writes to a new partition with acks=all, and returns the MB/s.
 func (c *cluster) produceBulk(ctx context.Context, from *zones.Host, replicas []int32, connections int, l limit) (rate float64, err error) {
 	err = c.withScratchTopic(ctx, replicas, func(topic string) error {
+		memory := newWarmMemory(len(replicas) * l.total())
+		defer memory.close()
 		m := newMeter(l, c.roundTrip)
 		defer func() { rate = m.rate }()
-		return producer(from, topic, 0, -1, connections, m.add).run(ctx, c)
+		return producer(from, topic, 0, -1, connections, func(bytes int) bool {
+			memory.release(len(replicas) * bytes)
+			return m.add(bytes)
+		}).run(ctx, c)
 	})
 	return rate, err
 }
@@ -206,30 +213,42 @@ func (c *cluster) fill(ctx context.Context, topic string, partition int32, acks 
 	return p.run(ctx, c)
 }
 
-// consumeBulk fetches from another zone with a consumer's default sizes, and returns the MB/s.
-func (c *cluster) consumeBulk(ctx context.Context, l limit) (float64, error) {
-	const topic, version = "consumed", 11
+const fetchVersion = 11
+
+// largeFetch returns a framed Fetch request with a consumer's default sizes. Its response has 1 MB
+// from each of consumedPartitions.
+func (c *cluster) largeFetch(ctx context.Context) ([]byte, error) {
+	const topic = "consumed"
 	exists := c.topics[topic]
 	if err := c.create(ctx, topic, consumedPartitions, nil, firstBroker); err != nil {
-		return 0, err
+		return nil, err
 	}
 	t := kmsg.FetchRequestTopic{Topic: topic}
 	for p := range int32(consumedPartitions) {
 		if !exists {
 			if err := c.fill(ctx, topic, p, -1, 1); err != nil {
-				return 0, err
+				return nil, err
 			}
 		}
 		t.Partitions = append(t.Partitions, kmsg.FetchRequestTopicPartition{
 			Partition: p, FetchOffset: 1, CurrentLeaderEpoch: -1, LogStartOffset: -1, PartitionMaxBytes: 1 << 20,
 		})
 	}
-	req := kmsg.FetchRequest{Version: version, ReplicaID: -1, MinBytes: 1, MaxBytes: 50 << 20, SessionEpoch: -1, Topics: []kmsg.FetchRequestTopic{t}}
+	req := kmsg.FetchRequest{Version: fetchVersion, ReplicaID: -1, MinBytes: 1, MaxBytes: 50 << 20, SessionEpoch: -1, Topics: []kmsg.FetchRequestTopic{t}}
+	return kmsg.NewRequestFormatter().AppendRequest(nil, &req, 1), nil
+}
+
+// consumeBulk fetches from another zone, and returns the MB/s.
+func (c *cluster) consumeBulk(ctx context.Context, l limit) (float64, error) {
+	frame, err := c.largeFetch(ctx)
+	if err != nil {
+		return 0, err
+	}
 	m := newMeter(l, c.roundTrip)
-	err := pump{c.clientHost(), kmsg.NewRequestFormatter().AppendRequest(nil, &req, 1), 1, 1, func(response []byte) (bool, error) {
-		resp := kmsg.FetchResponse{Version: version}
+	err = pump{c.clientHost(), frame, 1, 1, func(response []byte) (bool, error) {
+		resp := kmsg.FetchResponse{Version: fetchVersion}
 		if err := resp.ReadFrom(response[4:]); err != nil || len(resp.Topics) == 0 {
-			return false, errors.Join(fmt.Errorf("a Fetch of %s returned nothing", topic), err)
+			return false, errors.Join(errors.New("a Fetch returned no topic"), err)
 		}
 		bytes := 0
 		for _, p := range resp.Topics[0].Partitions {

@@ -57,7 +57,7 @@ func main() {
 	all := results{}
 	beside.MainWithVariants(o.variants, func(dir string, k *beside.Kind, out *beside.Figures) error {
 		s := &system{options: o, kind: k, dir: dir, out: out, results: all}
-		defer s.stop()
+		defer s.stopUnused(nil)
 		return s.measure(ctx)
 	})
 	all.printTargets(o)

@@ -7,8 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -120,9 +118,11 @@ func (s *system) throughput(ctx context.Context, c *cluster) error {
 // starts the same copy as a new disk does, but keeps the JVM warm.
 func (s *system) catchUp(ctx context.Context, c *cluster) error {
 	return c.withScratchTopic(ctx, firstBroker, func(topic string) error {
-		if err := c.fill(ctx, topic, 0, -1, s.megabytes*3/2+10); err != nil {
+		if err := c.fill(ctx, topic, 0, -1, s.limit().total()+10); err != nil {
 			return err
 		}
+		memory := newWarmMemory(s.limit().total())
+		defer memory.close()
 		resp, err := ask[*kmsg.AlterPartitionAssignmentsResponse](ctx, c, &kmsg.AlterPartitionAssignmentsRequest{
 			TimeoutMillis: 60_000, AllowReplicationFactorChange: true,
 			Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{
@@ -146,6 +146,7 @@ func (s *system) catchUp(ctx context.Context, c *cluster) error {
 			if grown <= 0 {
 				return false
 			}
+			memory.release(grown)
 			if copied += grown; m == nil {
 				m = newMeter(s.limit(), c.roundTrip)
 			}
@@ -212,21 +213,27 @@ func (s *system) journal(ctx context.Context, c *cluster) error {
 // loopback measures what replication costs where there is no delay to hide.
 func (s *system) loopback(ctx context.Context, c *cluster) error {
 	const rate = 2000
+	window := s.window / 2 // short turns share the machine's changes of speed more evenly
 	if err := c.create(ctx, "spread", 6, nil, spread...); err != nil {
 		return err
 	}
 	var times latencies
 	cpu, err := c.cpuOf(func() (err error) {
-		times, err = c.paced(ctx, c.leaderHost(), "spread", rate, s.window)
+		times, err = c.paced(ctx, c.leaderHost(), "spread", rate, window)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	s.add(loopbackCPU, "µs", float64(cpu.Microseconds())/(rate*(c.pacedLeadIn()+s.window).Seconds()))
+	s.add(loopbackCPU, "µs", float64(cpu.Microseconds())/(rate*(c.pacedLeadIn()+window).Seconds()))
 	s.add("loopback, 2,000/s: median", "ms", times.quantile(0.5))
 	s.add(loopbackP99, "ms", times.quantile(0.99))
+	return nil
+}
+
+func (s *system) loopbackBulk(ctx context.Context, c *cluster) error {
 	return c.withScratchTopic(ctx, allBrokers, func(topic string) error {
+		newWarmMemory(len(allBrokers) * s.megabytes).close()
 		cpu, err := c.cpuOf(func() error { return c.fill(ctx, topic, 0, -1, s.megabytes) })
 		if err == nil {
 			s.add(loopbackBulkCPU, "s/GB", cpu.Seconds()*1000/float64(s.megabytes))
@@ -241,53 +248,4 @@ func (c *cluster) cpuOf(f func() error) (time.Duration, error) {
 	err := f()
 	after, afterErr := beside.TotalCPU(c.nodes)
 	return after - before, errors.Join(beforeErr, err, afterErr)
-}
-
-// stall compares the leader's peak memory under the same acks=1 load, without and with a frozen
-// follower.
-func (s *system) stall(ctx context.Context, c *cluster) error {
-	active, _, err := c.quorum(ctx)
-	if err != nil {
-		return err
-	}
-	follower := c.nodes[slices.IndexFunc(c.nodes, func(n *beside.Node) bool { return n.ID != 1 && n.ID != active })]
-	var peaks [2]float64
-	for i := range peaks {
-		err := c.withScratchTopic(ctx, allBrokers, func(topic string) (err error) {
-			if i == 1 {
-				if err := follower.Freeze(); err != nil {
-					return err
-				}
-				defer func() { err = errors.Join(err, follower.Signal(syscall.SIGCONT)) }()
-			}
-			peaks[i], err = c.peakMemory(func() error { return c.fill(ctx, topic, 0, 1, s.megabytes) })
-			return err
-		})
-		if err != nil {
-			return err
-		}
-	}
-	s.add("stalled follower: memory of its leader", "MB", peaks[1])
-	s.add(stalledMemory, "MB", peaks[1]-peaks[0])
-	return nil
-}
-
-// peakMemory samples the RSS and the socket memory of broker 1 while f runs, and for a second more.
-func (c *cluster) peakMemory(f func() error) (peak float64, err error) {
-	result := make(chan error, 1)
-	go func() {
-		err := f()
-		time.Sleep(time.Second)
-		result <- err
-	}()
-	for {
-		resident, residentErr := c.nodes[0].ResidentMB()
-		sockets, socketsErr := c.leaderHost().SocketBytes()
-		peak, err = max(peak, resident+float64(sockets)/(1<<20)), errors.Join(err, residentErr, socketsErr)
-		select {
-		case loadErr := <-result:
-			return peak, errors.Join(err, loadErr)
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
 }

@@ -36,8 +36,8 @@ type job struct {
 	roundTrip time.Duration
 }
 
-// loopbackRounds is the least number of rounds of the step loopback, whose target is close to the noise.
-const loopbackRounds = 5
+// The least numbers of rounds on loopback, where the target is close to the noise.
+const loopbackRounds, loopbackBulkRounds = 15, 5
 
 // jobs lists the selected measurements. The steps that leave many partitions or a sick node behind
 // come last.
@@ -55,6 +55,7 @@ func (o *options) jobs() (list []job) {
 		step{"throughput", inZones, (*system).throughput}, step{"catch-up", inZones, (*system).catchUp},
 		step{"clients", inZones, (*system).remoteClients})
 	add([]time.Duration{0}, max(o.rounds, loopbackRounds), step{"loopback", onLoopback, (*system).loopback})
+	add([]time.Duration{0}, max(o.rounds, loopbackBulkRounds), step{"loopback", onLoopback, (*system).loopbackBulk})
 	add([]time.Duration{stallRoundTrip}, o.rounds, step{"stall", inZones, (*system).stall})
 	add(o.roundTrips, o.rounds, step{"journal", withJournal, (*system).journal})
 	add([]time.Duration{soakRoundTrip}, 1, step{"soak", inZones, (*system).runSoak})
@@ -79,14 +80,20 @@ func (s *system) runs(step string) bool {
 // measure runs the jobs, in turns with the other systems. A step that fails does not end the run.
 func (s *system) measure(ctx context.Context) (failures error) {
 	s.clusters = map[layout]*cluster{}
-	for _, j := range s.jobs() {
-		if s.out.Turn(); ctx.Err() != nil {
+	jobs := s.jobs()
+	for i, j := range jobs {
+		s.stopUnused(jobs[i:])
+		// Kafka needs much CPU time for idle partitions, so each system runs all of journal in one turn.
+		if i == 0 || j.name != "journal" || jobs[i-1].name != j.name {
+			s.out.Turn()
+		}
+		if ctx.Err() != nil {
 			return errors.Join(failures, ctx.Err())
 		}
 		if !s.runs(j.name) {
 			continue
 		}
-		c, err := s.cluster(ctx, j.layout)
+		c, err := s.cluster(ctx, s.layoutOf(j))
 		if err != nil {
 			return errors.Join(failures, err)
 		}
@@ -102,10 +109,24 @@ func (s *system) measure(ctx context.Context) (failures error) {
 	return failures
 }
 
-func (s *system) cluster(ctx context.Context, l layout) (*cluster, error) {
-	if l == withJournal && s.isKafka() {
-		l = inZones // Kafka has no journal
+func (s *system) layoutOf(j job) layout {
+	if j.layout == withJournal && s.isKafka() {
+		return inZones // Kafka has no journal
 	}
+	return j.layout
+}
+
+// stopUnused stops the clusters that none of the remaining jobs needs.
+func (s *system) stopUnused(remaining []job) {
+	for l, c := range s.clusters {
+		if !slices.ContainsFunc(remaining, func(j job) bool { return s.runs(j.name) && s.layoutOf(j) == l }) {
+			c.stop()
+			delete(s.clusters, l)
+		}
+	}
+}
+
+func (s *system) cluster(ctx context.Context, l layout) (*cluster, error) {
 	if c := s.clusters[l]; c != nil {
 		return c, nil
 	}
@@ -132,12 +153,6 @@ func (s *system) warm(ctx context.Context, c *cluster) error {
 		}
 	}
 	return nil
-}
-
-func (s *system) stop() {
-	for _, c := range s.clusters {
-		c.stop()
-	}
 }
 
 func (s *system) limit() limit { return limit{s.window, s.megabytes} }
