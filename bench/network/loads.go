@@ -133,7 +133,6 @@ var errDone = errors.New("the load is complete")
 func (p pump) run(ctx context.Context, c *cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	defer c.startDuring()()
 	group, ctx := errgroup.WithContext(ctx)
 	for range p.connections {
 		group.Go(func() error {
@@ -196,6 +195,7 @@ func (c *cluster) produceBulk(ctx context.Context, from *zones.Host, replicas []
 	err = c.withScratchTopic(ctx, replicas, func(topic string) error {
 		memory := newWarmMemory(len(replicas) * l.total())
 		defer memory.close()
+		defer c.startDuring()()
 		m := newMeter(l, c.roundTrip)
 		defer func() { rate = m.rate }()
 		return producer(from, topic, 0, -1, connections, func(bytes int) bool {
@@ -244,6 +244,7 @@ func (c *cluster) consumeBulk(ctx context.Context, l limit) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
+	defer c.startDuring()()
 	m := newMeter(l, c.roundTrip)
 	err = pump{c.clientHost(), frame, 1, 1, func(response []byte) (bool, error) {
 		resp := kmsg.FetchResponse{Version: fetchVersion}

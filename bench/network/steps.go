@@ -234,6 +234,7 @@ func (s *system) loopback(ctx context.Context, c *cluster) error {
 func (s *system) loopbackBulk(ctx context.Context, c *cluster) error {
 	return c.withScratchTopic(ctx, allBrokers, func(topic string) error {
 		newWarmMemory(len(allBrokers) * s.megabytes).close()
+		defer c.startDuring()()
 		cpu, err := c.cpuOf(func() error { return c.fill(ctx, topic, 0, -1, s.megabytes) })
 		if err == nil {
 			s.add(loopbackBulkCPU, "s/GB", cpu.Seconds()*1000/float64(s.megabytes))
