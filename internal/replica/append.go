@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -74,8 +75,8 @@ func (a *Append) Release() {
 
 // Append appends each entry to its partition as the leader, and then calls done, which must release
 // a. With AcksAll, the call of done is delayed until the whole ISR has the records or the timeout
-// has passed; with AcksLeader, only during a handover. The records are then in the page cache and not necessarily on disk: durability comes
-// from replication, unless flush.messages asks for an fsync.
+// has passed; with AcksLeader, only during a handover. The records are then in the page cache and not
+// necessarily on disk: durability comes from replication, unless flush.messages asks for an fsync.
 //
 // Each entry has its own error: NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR or an error of
 // Log.AppendAsLeader. AcksAll adds three more. After NOT_ENOUGH_REPLICAS, nothing was appended.
@@ -97,9 +98,15 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 		}
 	}
 	if len(a.pendingFlushes) > 0 {
-		wakeAll(appended...) // let the followers fetch while the leader fsyncs
-		a.flush()
+		a.flushInBackground(slices.Clone(appended))
+	} else {
+		a.finish()
 	}
+	wakeAll(appended...)
+}
+
+// finish calls done, or waits in the purgatory, once the leader's log has the records and owes no fsync.
+func (a *Append) finish() {
 	for i := range a.Entries {
 		e := &a.Entries[i]
 		e.complete = e.Err != nil
@@ -112,11 +119,10 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 		}
 	}
 	if a.incompleteEntries == 0 {
-		done(a)
+		a.done(a)
 	} else {
 		a.wait()
 	}
-	wakeAll(appended...)
 }
 
 // check reports whether an entry whose records were appended is complete, and with which error.

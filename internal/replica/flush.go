@@ -14,6 +14,16 @@ func (m *Manager) FlushAll(logs []Log, failed func(i int, err error)) {
 	storage.GroupFlushAll(m.env, logs, failed)
 }
 
+// flushInBackground finishes an append after its fsyncs. The caller's connection reads its next requests
+// meanwhile, whose records then share the next fsync instead of each waiting for its own.
+func (a *Append) flushInBackground(appended []*Partition) {
+	a.m.env.Go("flush", func() {
+		a.flush()
+		a.finish()
+		wakeAll(appended...)
+	})
+}
+
 // flush fsyncs the logs in pendingFlushes. It then checks every successful entry again, including
 // the entries that needed no fsync, because any partition may have changed its leader while the
 // fsyncs ran.

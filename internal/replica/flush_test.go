@@ -17,6 +17,7 @@ func (w *world) produceToAll(acks int16, partitions []*Partition, done func(*App
 		a.Entries = append(a.Entries, AppendEntry{Partition: p, Records: records(1)})
 	}
 	w.Append(a, done)
+	w.sim.RunFor(10 * time.Millisecond) // fsyncs run in the background
 }
 
 // leading creates three partitions that broker 1 leads and broker 2 follows.
@@ -69,6 +70,20 @@ func TestLeaderFlushesBesideReplicationAndBeforeItsResponse(t *testing.T) {
 	w.produceToAll(AcksLeader, partitions, func(*Append) { atResponse = durable() })
 	if atFetch != "0 0 0" || atResponse != "1 0 1" {
 		t.Errorf("durable offsets: %q at the follower's response, %q at the producer's", atFetch, atResponse)
+	}
+}
+
+func TestPipelinedRequestsShareAnFsync(t *testing.T) {
+	w, partitions, _ := leading(t)
+	w.replay(setting("0", "flush.messages", "1"))
+	var durable []int64
+	for range 3 {
+		a := w.NewAppend()
+		a.Acks, a.Entries = AcksLeader, append(a.Entries, AppendEntry{Partition: partitions[0], Records: records(1)})
+		w.Append(a, func(*Append) { durable = append(durable, partitions[0].Log().RecoveryPoint()) })
+	}
+	if w.sim.RunFor(10 * time.Millisecond); fmt.Sprint(durable) != "[3 3 3]" {
+		t.Errorf("durable offsets at the responses: %v, want 3 for each", durable)
 	}
 }
 

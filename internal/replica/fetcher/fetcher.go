@@ -49,7 +49,7 @@ type fetcher struct {
 	// hasResponse is set if the last Fetch has succeeded, so that the leader had its chance to offer a stream.
 	hasResponse bool
 	unflushed   []*partitionState // the partitions of a stream that wait for the next fsync
-	flushing    bool              // an fsync runs in the background
+	flushes     int               // that run in the background
 
 	unsavedStarts []unsavedStart
 	failures      failureLog
@@ -84,6 +84,7 @@ type partitionState struct {
 	continuesAt int64            // the offset at which the next push continues, or noPosition
 	seekedIn    uint64           // the number of the update with the last seek
 	flushed     replica.Position // the last position that owed no fsync, which updates confirm
+	flushingTo  int64            // the offset up to which flushes have been started
 	unflushed   bool             // the partition is in fetcher.unflushed
 }
 

@@ -23,7 +23,7 @@ func (f *fetcher) flush() {
 			state.flushed = state.position
 		case f.stream == nil || state.needsSeek():
 			unflushed, logs = append(unflushed, state), append(logs, log)
-		case !state.unflushed:
+		case !state.unflushed && state.position.Offset > state.flushingTo:
 			state.unflushed, f.unflushed = true, append(f.unflushed, state)
 		}
 	}
@@ -33,10 +33,14 @@ func (f *fetcher) flush() {
 	}
 }
 
-// flushInBackground starts one fsync for the partitions in f.unflushed, unless one is running. It includes
-// the partitions that the fetcher has lost meanwhile, since this broker may now lead them.
+// maxFlushes is how many background flushes of a fetcher may run. They share fsyncs by group commit. With only
+// one, records that the journal has already made durable would wait for the next commit.
+const maxFlushes = 8
+
+// flushInBackground starts one flush for the partitions in f.unflushed, unless too many are running. It
+// includes the partitions that the fetcher has lost meanwhile, since this broker may now lead them.
 func (f *fetcher) flushInBackground() {
-	if f.flushing || len(f.unflushed) == 0 {
+	if f.flushes == maxFlushes || len(f.unflushed) == 0 {
 		return
 	}
 	type pending struct {
@@ -48,17 +52,17 @@ func (f *fetcher) flushInBackground() {
 	var partitions []pending
 	var logs []replica.Log
 	for _, state := range f.unflushed {
-		state.unflushed = false
+		state.unflushed, state.flushingTo = false, state.position.Offset
 		if log := state.p.Log(); log != nil {
 			partitions, logs = append(partitions, pending{state, state.position, state.seekedIn, nil}), append(logs, log)
 		}
 	}
 	st := f.stream
-	f.unflushed, f.flushing = f.unflushed[:0], true
+	f.unflushed, f.flushes = f.unflushed[:0], f.flushes+1
 	f.m.env.Go("flush", func() {
 		f.m.replicas.FlushAll(logs, func(i int, err error) { partitions[i].err = err })
 		f.queue.run(func() {
-			f.flushing = false
+			f.flushes--
 			for _, p := range partitions {
 				switch state := p.state; {
 				case state.removed:

@@ -153,6 +153,7 @@ func (f *fetcher) streamEntry(state *partitionState, e sessionEntry) (_ sessionE
 	if state.needsSeek() {
 		seek = protocol.Seek
 		state.continuesAt, state.seekedIn, state.flushed = state.position.Offset, f.stream.updates+1, state.position
+		state.flushingTo = 0
 	} else {
 		e.wantsToStartOver = state.sent.wantsToStartOver // only a seek changes it
 	}
