@@ -299,7 +299,8 @@ func (c *Client) Close() {
 	if c.backoff != nil {
 		c.backoff.Stop()
 	}
-	for _, k := range append(c.drop(), c.waiting...) {
+	sent := c.drop() // which also removes the waiting updates
+	for _, k := range append(sent, c.waiting...) {
 		c.failLater(k, ErrClosed)
 	}
 	c.waiting = nil
