@@ -20,8 +20,9 @@ import (
 // Arrows that are missing here are missing by intent: two packages that want each other lack a third noun, or the
 // interface belongs to its consumer. Never loosened to fix a build.
 const picture = `
-NONE < uuid, kerr, tree, latency, config, acl, logging, logattr, condition, /schemas;
+NONE < uuid, kerr, tree, config, acl, logging, logattr, condition, /schemas;
 logattr, condition < env;
+NONE < striped < latency, quota, admission, storage/stall, replica/purgatory;
 tree < timeline;
 env < env/objectstore < env/real;
 env < env/sim;

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,19 +19,21 @@ type Account struct {
 	conn   env.Controls
 	closed chan struct{}
 
-	used    atomic.Int64 // time of the last request
-	unsent  atomic.Int64 // bytes of responses
-	in, out progress
-	buffers [2]socketBuffer // by env.Direction
+	used     atomic.Int64 // time of the last request
+	unsent   atomic.Int64 // bytes of responses
+	in, out  progress
+	isUnread atomic.Bool     // the account is in Memory.unread, or has ended
+	buffers  [2]socketBuffer // by env.Direction
 
 	// Of the connection's reader.
 	proven   bool // a request has arrived whole
 	reserved bool // Reserve was called for the next request
+	listed   bool // the account is in Memory.receiving, or has ended
 
-	// Guarded by Memory.mu.
+	mu         sync.Mutex // taken after Memory.mu
 	frameLane  lane
 	frameBytes int64 // reserved for the frame that is arriving
-	ended      bool
+	ended      bool  // set under both locks
 }
 
 // progress notes when a direction of a connection last moved progressBytes.
@@ -91,38 +94,42 @@ func (a *Account) Reserve(size int, apiKey int16) bool {
 		return false
 	}
 	a.in.restart()
-	a.m.mu.Lock()
-	defer a.m.mu.Unlock()
-	a.reserved, a.frameLane, a.frameBytes = true, l, int64(size)
-	a.m.receiving[a] = struct{}{}
-	if a.ended {
-		a.dropFrame()
+	if !a.listed {
+		a.m.mu.Lock()
+		if a.listed = true; !a.ended {
+			a.m.receiving[a] = struct{}{}
+		}
+		a.m.mu.Unlock()
 	}
-	return !a.ended
+	a.mu.Lock()
+	ended := a.ended
+	a.reserved, a.frameLane, a.frameBytes = true, l, int64(size)
+	a.mu.Unlock()
+	if ended {
+		a.m.refund(a.takeFrame())
+	}
+	return !ended
 }
 
-// takeFrame ends the reservation of the arriving frame without releasing it. Memory.mu is held.
-func (a *Account) takeFrame() int64 {
-	bytes := a.frameBytes
-	a.frameBytes = 0
-	delete(a.m.receiving, a)
-	return bytes
-}
-
-// dropFrame releases the reservation of the arriving frame. Memory.mu is held.
-func (a *Account) dropFrame() {
-	a.m.charge(a.frameLane, -a.takeFrame())
-	a.m.grant()
+// takeFrame ends the reservation of the arriving frame without releasing it.
+func (a *Account) takeFrame() (l lane, bytes int64) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	bytes, a.frameBytes = a.frameBytes, 0
+	return a.frameLane, bytes
 }
 
 // Close implements env.Ticket. Requests in progress stay charged until they end.
 func (a *Account) Close() {
 	close(a.closed)
 	a.m.mu.Lock()
+	a.mu.Lock()
 	a.ended = true
-	a.dropFrame()
+	a.mu.Unlock()
+	delete(a.m.receiving, a)
 	delete(a.m.unread, a)
 	a.m.mu.Unlock()
+	a.m.refund(a.takeFrame())
 	a.m.sockets.remove(&a.buffers[env.Receive])
 	a.m.sockets.remove(&a.buffers[env.Send])
 	a.gate.c.remove(a)
@@ -149,9 +156,12 @@ func (a *Account) Queued(bytes int64) {
 	if own-bytes <= progressBytes {
 		a.out.restart()
 	}
+	if total <= m.limits.Responses && a.isUnread.Load() {
+		return
+	}
 	var slowest []*Account
 	m.mu.Lock()
-	if !a.ended {
+	if a.isUnread.Store(true); !a.ended {
 		m.unread[a] = struct{}{}
 	}
 	if total > m.limits.Responses {

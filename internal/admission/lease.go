@@ -37,9 +37,8 @@ func (l *Lease) Begin(a *Account, apiKey int16, size int) bool {
 	switch {
 	case a.reserved:
 		a.reserved = false
-		a.m.mu.Lock()
-		l.held[a.frameLane] = a.takeFrame()
-		a.m.mu.Unlock()
+		from, reserved := a.takeFrame()
+		l.held[from] = reserved
 	case l.produce:
 		return l.acquire(decodedProduce, bytes)
 	default:
@@ -86,10 +85,8 @@ func (l *Lease) Grow(need, most int) int {
 }
 
 func (l *Lease) refund(to lane, bytes int64) {
-	var part [lanes]int64
-	part[to] = bytes
 	l.held[to] -= bytes
-	l.a.m.release(&part)
+	l.a.m.refund(to, bytes)
 }
 
 // Decoded settles the charge for the number of elements that the request really has.
@@ -132,7 +129,9 @@ func (l *Lease) Park(optional bool) bool {
 // Release gives everything back. Any goroutine.
 func (l *Lease) Release() {
 	if l.a != nil {
-		l.a.m.parked.Add(-l.parked)
+		if l.parked != 0 {
+			l.a.m.parked.Add(-l.parked)
+		}
 		l.a.m.release(&l.held)
 		*l = Lease{}
 	}

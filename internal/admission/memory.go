@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/striped"
 )
 
 // MemoryLimits are the settings of a Memory, in bytes.
@@ -50,18 +52,26 @@ var (
 	ErrUnreadResponses = errors.New("the client has unread responses, and ottla.queued.max.response.bytes is used up")
 )
 
-// Memory bounds the requests, responses and socket buffers of a set of connections.
+// Memory bounds the requests, responses and socket buffers of a set of connections. A request takes mu only
+// while memory is short.
 type Memory struct {
-	limits                      MemoryLimits
-	requests, parked, responses atomic.Int64
-	evicted                     atomic.Int64
-	sockets                     socketBuffers
+	limits  MemoryLimits
+	waiters atomic.Int32 // the sum of the lengths of waiting
+	evicted atomic.Int64
+
+	_         striped.Padding
+	requests  atomic.Int64
+	used      [lanes]atomic.Int64 // smallRequests is not counted here
+	_         striped.Padding
+	responses atomic.Int64
+	_         striped.Padding
+	parked    atomic.Int64
+	sockets   socketBuffers
 
 	mu        sync.Mutex
-	used      [lanes]int64 // smallRequests is not counted here
 	waiting   [lanes][]*waiter
-	bySize    [lanes]bool // the next grant goes to the smallest waiter, not to the oldest
-	receiving map[*Account]struct{}
+	bySize    [lanes]bool           // the next grant goes to the smallest waiter, not to the oldest
+	receiving map[*Account]struct{} // the open connections that have ever reserved a frame
 	unread    map[*Account]struct{}
 	sweeping  bool
 }
@@ -96,35 +106,46 @@ func (m *Memory) AddUsage(u *Usage) {
 	u.Evicted += m.evicted.Load()
 	u.SocketBufferBytes += m.sockets.used.Load()
 	u.SocketBuffersLimited += m.sockets.limitations.Load()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, list := range m.waiting {
-		u.Waiting += int64(len(list))
-	}
+	u.Waiting += int64(m.waiters.Load())
 }
 
 // hasRoom reports whether a lane takes another request. As in Kafka, the last one may overdraw the
-// limit, so that no size starves. mu is held.
-func (m *Memory) hasRoom(l lane) bool {
-	return m.requests.Load() < m.limits.Requests || m.used[l] <= m.limits.Requests/laneShare
+// limit, so that no size starves.
+func (m *Memory) hasRoom(requests, usedInLane int64) bool {
+	return requests < m.limits.Requests || usedInLane <= m.limits.Requests/laneShare
 }
 
-// charge adds bytes, which may be negative, to a lane. mu is held.
-func (m *Memory) charge(l lane, bytes int64) {
-	m.used[l] += bytes
-	m.requests.Add(bytes)
+// charge adds bytes, which may be negative, to a lane. It returns the sums from before.
+func (m *Memory) charge(l lane, bytes int64) (requests, usedInLane int64) {
+	return m.requests.Add(bytes) - bytes, m.used[l].Add(bytes) - bytes
+}
+
+// tryCharge charges bytes if the lane has room. A failure hides free memory for a moment, so a caller that
+// does not hold mu must call grant afterwards.
+func (m *Memory) tryCharge(l lane, bytes int64) bool {
+	if m.hasRoom(m.charge(l, bytes)) {
+		return true
+	}
+	m.charge(l, -bytes)
+	return false
 }
 
 // acquire blocks until bytes are charged to a lane; false if the connection closed first.
 func (m *Memory) acquire(a *Account, l lane, bytes int64) bool {
-	m.mu.Lock()
-	if len(m.waiting[l]) == 0 && m.hasRoom(l) {
-		m.charge(l, bytes)
-		m.mu.Unlock()
+	if m.waiters.Load() == 0 && m.tryCharge(l, bytes) {
 		return true
 	}
 	w := &waiter{bytes, a.proven, make(chan struct{})}
+	m.mu.Lock()
 	m.waiting[l] = append(m.waiting[l], w)
+	m.waiters.Add(1)
+	m.grant() // a release that did not see the waiter has freed its bytes by now
+	select {
+	case <-w.granted:
+		m.mu.Unlock()
+		return true
+	default:
+	}
 	m.scheduleSweep()
 	m.mu.Unlock()
 	a.conn.Flush()
@@ -137,6 +158,7 @@ func (m *Memory) acquire(a *Account, l lane, bytes int64) bool {
 	defer m.mu.Unlock()
 	if i := slices.Index(m.waiting[l], w); i >= 0 {
 		m.waiting[l] = slices.Delete(m.waiting[l], i, i+1)
+		m.waiters.Add(-1)
 	} else {
 		m.charge(l, -bytes)
 		m.grant()
@@ -146,19 +168,27 @@ func (m *Memory) acquire(a *Account, l lane, bytes int64) bool {
 
 // release gives back what a request holds.
 func (m *Memory) release(held *[lanes]int64) {
-	m.requests.Add(-held[smallRequests])
-	if held[smallRequests] = 0; *held == [lanes]int64{} {
-		return
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	var total int64
 	for l, bytes := range held {
-		if bytes != 0 {
-			m.charge(lane(l), -bytes)
+		if total += bytes; bytes != 0 && lane(l) != smallRequests {
+			m.used[l].Add(-bytes)
 		}
 	}
-	clear(held[:])
-	m.grant()
+	if clear(held[:]); total == 0 {
+		return
+	}
+	if m.requests.Add(-total); m.waiters.Load() > 0 {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.grant()
+	}
+}
+
+// refund gives back bytes of one lane.
+func (m *Memory) refund(l lane, bytes int64) {
+	var part [lanes]int64
+	part[l] = bytes
+	m.release(&part)
 }
 
 // grant wakes the waiters that there is room for. It alternates between the oldest, so that none
@@ -166,14 +196,17 @@ func (m *Memory) release(held *[lanes]int64) {
 // briefly. mu is held.
 func (m *Memory) grant() {
 	for l := lanes - 1; l >= 0; l-- {
-		for len(m.waiting[l]) > 0 && m.hasRoom(l) {
+		for len(m.waiting[l]) > 0 && m.hasRoom(m.requests.Load(), m.used[l].Load()) {
 			next := 0
-			if m.bySize[l] = !m.bySize[l]; m.bySize[l] {
+			if !m.bySize[l] {
 				next = mostPromising(m.waiting[l])
 			}
 			w := m.waiting[l][next]
-			m.waiting[l] = slices.Delete(m.waiting[l], next, next+1)
-			m.charge(l, w.bytes)
+			if !m.tryCharge(l, w.bytes) {
+				break
+			}
+			m.waiting[l], m.bySize[l] = slices.Delete(m.waiting[l], next, next+1), !m.bySize[l]
+			m.waiters.Add(-1)
 			close(w.granted)
 		}
 	}
@@ -203,7 +236,7 @@ func (m *Memory) sweep() {
 	m.sweeping = false
 	m.grant()
 	senders, readers := m.stalledSenders(), m.stalledReaders(m.limits.Responses, stallTime)
-	if m.responses.Load() > m.limits.Responses || slices.ContainsFunc(m.waiting[:], func(list []*waiter) bool { return len(list) > 0 }) {
+	if m.responses.Load() > m.limits.Responses || m.waiters.Load() > 0 {
 		m.scheduleSweep()
 	}
 	m.mu.Unlock()
@@ -221,8 +254,14 @@ func (m *Memory) evict(accounts []*Account, reason error) {
 // stalledSenders lists the connections that stopped inside a frame of a lane with waiters. mu is held.
 func (m *Memory) stalledSenders() (stalled []*Account) {
 	for a := range m.receiving {
-		waiting, patience := m.waiting[a.frameLane], stallTime
-		if a.frameLane == largeFrames && !slices.ContainsFunc(waiting, func(w *waiter) bool { return 2*w.bytes <= a.frameBytes }) {
+		a.mu.Lock()
+		l, bytes := a.frameLane, a.frameBytes
+		a.mu.Unlock()
+		if bytes == 0 {
+			continue
+		}
+		waiting, patience := m.waiting[l], stallTime
+		if l == largeFrames && !slices.ContainsFunc(waiting, func(w *waiter) bool { return 2*w.bytes <= bytes }) {
 			patience = largeStallTime
 		}
 		if len(waiting) > 0 && now()-a.in.last() >= patience {
@@ -251,6 +290,7 @@ func (m *Memory) stalledReaders(target int64, patience time.Duration) (stalled [
 			excess -= unsent
 			stalled = append(stalled, a)
 			delete(m.unread, a)
+			a.isUnread.Store(false)
 		}
 	}
 	return stalled

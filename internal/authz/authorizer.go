@@ -3,7 +3,6 @@ package authz
 import (
 	"cmp"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/acl"
@@ -13,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/striped"
 )
 
 const standardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
@@ -26,7 +26,7 @@ type Authorizer struct {
 	audit auditLog
 	image atomic.Pointer[image.Image] // nil until the ACLs are loaded
 
-	mu    sync.RWMutex
+	mu    striped.RWMutex
 	index *acl.Index
 }
 
@@ -103,9 +103,9 @@ func (a *Authorizer) Authorize(ctx *rpc.Context, operation, resourceType int8, n
 		return false
 	}
 	act := action(ctx, operation, resourceType, name)
-	a.mu.RLock()
+	stripe := a.mu.RLock()
 	d := a.index.Decide(act)
-	a.mu.RUnlock()
+	stripe.RUnlock()
 	if audit {
 		a.audit.record(ctx.APIKey, act, d)
 	}
@@ -114,8 +114,7 @@ func (a *Authorizer) Authorize(ctx *rpc.Context, operation, resourceType int8, n
 
 // allowsSome reports whether a client may do an operation on any resource of a type.
 func (a *Authorizer) allowsSome(ctx *rpc.Context, operation, resourceType int8) bool {
-	a.mu.RLock()
-	defer a.mu.RUnlock()
+	defer a.mu.RLock().RUnlock()
 	return a.index.AllowsSome(action(ctx, operation, resourceType, ""))
 }
 

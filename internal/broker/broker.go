@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/striped"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -100,8 +101,8 @@ type Broker struct {
 	fetchMaxBytes            int           // fetch.max.bytes
 	requestTimeout           time.Duration // request.timeout.ms
 	producerBudget           *budget.Budget
-	produceOrder             produceOrder
-	produceCalls, fetchCalls sync.Pool // of *produceCall and *fetchCall
+	produceOrders            [striped.Max]produceOrder // by connection id
+	produceCalls, fetchCalls sync.Pool                 // of *produceCall and *fetchCall
 }
 
 // New returns a broker that has not been started.
@@ -116,7 +117,6 @@ func New(d Deps) *Broker {
 
 		fetchMaxBytes:  d.Config.Int("fetch.max.bytes"),
 		requestTimeout: time.Duration(d.Config.Long("request.timeout.ms")) * time.Millisecond,
-		produceOrder:   produceOrder{waiting: make(map[uint64][]func())},
 	}
 	b.img.Store(image.Empty)
 	b.newLeaders.env = d.Env

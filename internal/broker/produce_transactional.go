@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/striped"
 )
 
 // produceError converts a verification error for a Produce response. Transient failures become
@@ -37,7 +38,8 @@ func (b *Broker) appendTransactional(
 ) {
 	conn := ctx.ConnID
 	client := coordhost.TxnClient{KnowsAbortable: ctx.APIVersion >= 11, BumpsEpoch: ctx.APIVersion >= 12}
-	b.produceOrder.enter(conn, func() {
+	order := &b.produceOrders[conn%uint64(len(b.produceOrders))]
+	order.enter(conn, func() {
 		enlistment := txn.Enlistment{TransactionalID: transactionalID, VerifyOnly: !client.BumpsEpoch, From: ctx}
 		unverified := b.startVerifications(appendOp.Entries, client, &enlistment)
 		proceed := func(errs []error) {
@@ -45,7 +47,7 @@ func (b *Broker) appendTransactional(
 				unverified[i].Err = produceError(client, err)
 			}
 			b.replicas.Append(appendOp, done)
-			b.produceOrder.leave(conn)
+			order.leave(conn)
 		}
 		if len(unverified) == 0 {
 			proceed(nil)
@@ -98,12 +100,17 @@ type produceOrder struct {
 	// waiting holds, by connection id, the requests that wait for their turn. A connection has an
 	// entry, possibly an empty one, while one of its requests is between enter and leave.
 	waiting map[uint64][]func()
+
+	_ striped.Padding
 }
 
 // enter runs fn at once if no request of the connection is in progress, or else when all earlier
 // requests have called leave. fn must lead to one call of leave.
 func (o *produceOrder) enter(conn uint64, fn func()) {
 	o.mu.Lock()
+	if o.waiting == nil {
+		o.waiting = make(map[uint64][]func())
+	}
 	waiters, busy := o.waiting[conn]
 	if busy {
 		waiters = append(waiters, fn)

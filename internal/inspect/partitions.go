@@ -23,10 +23,15 @@ func (i *Inspector) topics(_ context.Context, names []string) (map[string]TopicU
 			continue
 		}
 		var u TopicUsage
+		var traffic *replica.TopicTraffic
 		for index := range t.Partitions {
 			if p, log := i.replica(name, int32(index)); log != nil {
-				u = TopicUsage{u.Size + log.Size(), p.Traffic().BytesIn.Load(), p.Traffic().BytesOut.Load()}
+				u.Size, traffic = u.Size+log.Size(), p.Traffic()
 			}
+		}
+		if traffic != nil {
+			u.BytesIn = traffic.Sum(func(p *replica.PartitionTraffic) int64 { return p.BytesIn.Load() })
+			u.BytesOut = traffic.Sum(func(p *replica.PartitionTraffic) int64 { return p.BytesOut.Load() })
 		}
 		usage[name] = u
 	}

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/striped"
 )
 
 // buckets: up to 7 µs each has its own, then there are four from one power of two to the next, up to 2^32 µs.
@@ -21,22 +23,50 @@ const turn = time.Minute
 
 // Histogram counts durations. The zero value is ready. Observing is three atomic additions.
 type Histogram struct {
-	count atomic.Int64
-	sum   atomic.Int64 // microseconds
-
-	windows [2][buckets]atomic.Uint32
-	current atomic.Uint32 // the window that is counted in
+	base    tally
+	stripes atomic.Pointer[[]tally] // nil until two observations collide
+	current atomic.Uint32           // the window that is counted in
 
 	mu     sync.Mutex // of those who look
 	turned time.Duration
 }
 
+// tally is the observations of one stripe.
+type tally struct {
+	count   atomic.Int64
+	sum     atomic.Int64 // microseconds
+	windows [2][buckets]atomic.Uint32
+}
+
+// countIn counts an observation, and returns the tally that it belongs to.
+func (h *Histogram) countIn() *tally {
+	if h.stripes.Load() == nil {
+		if striped.TryAdd(&h.base.count, 1) {
+			return &h.base
+		}
+		h.stripes.CompareAndSwap(nil, new(make([]tally, striped.Count())))
+	}
+	t := &(*h.stripes.Load())[striped.Index()]
+	t.count.Add(1)
+	return t
+}
+
+func (h *Histogram) tallies() []*tally {
+	all := []*tally{&h.base}
+	if stripes := h.stripes.Load(); stripes != nil {
+		for i := range *stripes {
+			all = append(all, &(*stripes)[i])
+		}
+	}
+	return all
+}
+
 // Observe counts a duration; a negative one, which a stepping clock may give, is zero.
 func (h *Histogram) Observe(d time.Duration) {
 	us := max(d.Microseconds(), 0)
-	h.count.Add(1)
-	h.sum.Add(us)
-	h.windows[h.current.Load()][bucketOf(us)].Add(1)
+	t := h.countIn()
+	t.sum.Add(us)
+	t.windows[h.current.Load()][bucketOf(us)].Add(1)
 }
 
 func bucketOf(us int64) int {
@@ -68,21 +98,29 @@ type Summary struct {
 func (h *Histogram) Summarize(now time.Duration, quantiles ...float64) Summary {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	tallies := h.tallies()
 	if now-h.turned >= turn {
 		h.turned = now
 		older := 1 - h.current.Load()
-		for i := range h.windows[older] {
-			h.windows[older][i].Store(0)
+		for _, t := range tallies {
+			for i := range t.windows[older] {
+				t.windows[older][i].Store(0)
+			}
 		}
 		h.current.Store(older)
 	}
 	var counts [buckets]int64
 	total := int64(0)
-	for i := range counts {
-		counts[i] = int64(h.windows[0][i].Load()) + int64(h.windows[1][i].Load())
-		total += counts[i]
+	var s Summary
+	for _, t := range tallies {
+		for i := range counts {
+			n := int64(t.windows[0][i].Load()) + int64(t.windows[1][i].Load())
+			counts[i] += n
+			total += n
+		}
+		s.Count += t.count.Load()
+		s.Sum += time.Duration(t.sum.Load()) * time.Microsecond
 	}
-	s := Summary{Count: h.count.Load(), Sum: time.Duration(h.sum.Load()) * time.Microsecond}
 	for _, q := range quantiles {
 		s.Quantiles = append(s.Quantiles, quantile(&counts, int64(q*float64(total-1))+1))
 	}

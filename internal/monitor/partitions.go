@@ -1,8 +1,6 @@
 package monitor
 
 import (
-	"sync/atomic"
-
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
@@ -14,24 +12,24 @@ func (c *collector) traffic(e *exposition) {
 			first = append(first, p)
 		}
 	})
-	type topic = *replica.TopicTraffic
-	report := func(name, help string, total *atomic.Int64, of func(topic) int64) {
+	type partition = *replica.PartitionTraffic
+	report := func(name, help string, total interface{ Load() int64 }, of func(partition) int64) {
 		sample := e.family(counter, "kafka_server_brokertopicmetrics_"+name, help, "topic")
 		if total != nil {
 			sample(float64(total.Load()))
 		}
 		for _, p := range first {
-			sample(float64(of(p.Traffic())), p.Topic)
+			sample(float64(p.Traffic().Sum(of)), p.Topic)
 		}
 	}
 	all := &c.n.Replicas().Traffic
-	report("messagesin_total", "Records produced to this broker.", &all.MessagesIn, func(t topic) int64 { return t.MessagesIn.Load() })
-	report("bytesin_total", "Bytes produced to this broker.", &all.BytesIn, func(t topic) int64 { return t.BytesIn.Load() })
-	report("bytesout_total", "Bytes that consumers fetched from this broker.", &all.BytesOut, func(t topic) int64 { return t.BytesOut.Load() })
-	report("failedproducerequests_total", "Appends to a partition that failed.", &all.FailedProduceRequests, func(t topic) int64 { return t.FailedProduceRequests.Load() })
-	report("failedfetchrequests_total", "Fetches of a partition that failed.", &all.FailedFetchRequests, func(t topic) int64 { return t.FailedFetchRequests.Load() })
-	report("totalproducerequests_total", "Appends to a partition. Only by topic.", nil, func(t topic) int64 { return t.ProduceRequests.Load() })
-	report("totalfetchrequests_total", "Fetches of a partition, without the idle ones of a fetch session. Only by topic.", nil, func(t topic) int64 { return t.FetchRequests.Load() })
+	report("messagesin_total", "Records produced to this broker.", &all.MessagesIn, func(t partition) int64 { return t.MessagesIn.Load() })
+	report("bytesin_total", "Bytes produced to this broker.", &all.BytesIn, func(t partition) int64 { return t.BytesIn.Load() })
+	report("bytesout_total", "Bytes that consumers fetched from this broker.", &all.BytesOut, func(t partition) int64 { return t.BytesOut.Load() })
+	report("failedproducerequests_total", "Appends to a partition that failed.", &all.FailedProduceRequests, func(t partition) int64 { return t.FailedProduceRequests.Load() })
+	report("failedfetchrequests_total", "Fetches of a partition that failed.", &all.FailedFetchRequests, func(t partition) int64 { return t.FailedFetchRequests.Load() })
+	report("totalproducerequests_total", "Appends to a partition. Only by topic.", nil, func(t partition) int64 { return t.ProduceRequests.Load() })
+	report("totalfetchrequests_total", "Fetches of a partition, without the idle ones of a fetch session. Only by topic.", nil, func(t partition) int64 { return t.FetchRequests.Load() })
 }
 
 // replicas reports each replica. As in Kafka, the ISR gauges are 0 on a follower.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/striped"
 )
 
 const (
@@ -37,7 +38,9 @@ type meter struct {
 	period   time.Duration         // debt expires after one to two periods; 0 means never
 	rates    atomic.Pointer[Rates] // nil without quotas
 
-	mu       sync.Mutex
+	// mu guards the map and the times of the sweep. A bucket needs mu for writing, or mu for reading and
+	// its own lock, so clients with different quotas do not wait for each other.
+	mu       striped.RWMutex
 	buckets  map[Client]*bucket
 	sweepAt  int
 	sweptAt  time.Duration
@@ -45,6 +48,7 @@ type meter struct {
 }
 
 type bucket struct {
+	mu          sync.Mutex
 	rate, level float64
 	at          time.Duration
 	// used is the use in the period that contains at, and usedBefore that in the period before it.
@@ -117,9 +121,31 @@ func (m *Manager) charge(kind Kind, c Client, amount float64, force bool) time.D
 	if rate <= 0 {
 		return x.maxDelay
 	}
+	if delay, ok := m.chargeKnown(x, group, rate, amount, force); ok {
+		return delay
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	b, capacity := x.bucket(group, rate, m.now()), rate*x.burst.Seconds()
+	return x.fill(x.bucket(group, rate, m.now()), amount, force)
+}
+
+// chargeKnown is charge for a group that has a bucket, and returns false for any other.
+func (m *Manager) chargeKnown(x *meter, group Client, rate, amount float64, force bool) (time.Duration, bool) {
+	defer x.mu.RLock().RUnlock()
+	b := x.buckets[keyOf(group)]
+	if b == nil {
+		return 0, false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	x.update(b, rate, m.now())
+	return x.fill(b, amount, force), true
+}
+
+// fill adds an amount to a bucket that is up to date, and returns the throttle time.
+func (x *meter) fill(b *bucket, amount float64, force bool) time.Duration {
+	rate := b.rate
+	capacity := rate * x.burst.Seconds()
 	excess := b.level + amount - capacity
 	if !force {
 		excess = min(excess, b.level)
@@ -133,7 +159,7 @@ func (m *Manager) charge(kind Kind, c Client, amount float64, force bool) time.D
 
 // bucket returns a group's bucket as of now. mu is held.
 func (x *meter) bucket(group Client, rate float64, now time.Duration) *bucket {
-	group.User, group.ClientID = shortKey(group.User), shortKey(group.ClientID)
+	group = keyOf(group)
 	b := x.buckets[group]
 	if b == nil {
 		if full := len(x.buckets) >= maxBuckets; !full && len(x.buckets) >= x.sweepAt || full && now >= x.sweptAt+time.Second {
@@ -148,11 +174,21 @@ func (x *meter) bucket(group Client, rate float64, now time.Duration) *bucket {
 			x.buckets[group] = b
 		}
 	}
+	x.update(b, rate, now)
+	return b
+}
+
+// update brings a bucket to now, and gives it the group's current rate.
+func (x *meter) update(b *bucket, rate float64, now time.Duration) {
 	if x.drain(b, now); rate < b.rate {
 		b.level *= rate / b.rate // use that the old quota allowed must not become debt
 	}
 	b.rate = rate
-	return b
+}
+
+func keyOf(group Client) Client {
+	group.User, group.ClientID = shortKey(group.User), shortKey(group.ClientID)
+	return group
 }
 
 func shortKey(name string) string {

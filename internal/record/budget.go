@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
+	"sync/atomic"
 )
 
 // Decompression memory is bounded per batch and per process. Most batches are streamed through a
@@ -57,31 +58,40 @@ func (d *Decompressor) unreserve() {
 	d.hasSlot, d.hasLargeSlot = false, false
 }
 
-// slots is a counting semaphore.
+// slots is a counting semaphore that takes no lock while a slot is free.
 type slots struct {
-	mu    sync.Mutex
-	freed sync.Cond
-	free  int
+	free atomic.Int64 // below 0, the number of waiters
+
+	mu       sync.Mutex
+	released sync.Cond
+	handed   int // slots that were released to waiters, and are not taken yet
 }
 
 func newSlots(n int) *slots {
-	s := &slots{free: n}
-	s.freed.L = &s.mu
+	s := new(slots)
+	s.released.L = &s.mu
+	s.free.Store(int64(n))
 	return s
 }
 
 func (s *slots) acquire() {
+	if s.free.Add(-1) >= 0 {
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for s.free == 0 {
-		s.freed.Wait()
+	for s.handed == 0 {
+		s.released.Wait()
 	}
-	s.free--
+	s.handed--
 }
 
 func (s *slots) release() {
+	if s.free.Add(1) > 0 {
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.free++
-	s.freed.Signal()
+	s.handed++
+	s.released.Signal()
 }

@@ -16,14 +16,14 @@ func TestLargeRecordsTakeTheLargeSlot(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		dec, free := GetDecompressor(), batchSlots.free
-		if _, ms, _, err := batch.Find(dec, func(_, _ int64) bool { return largeSlot.free == 1 }); ms != 7 {
+		dec, free := GetDecompressor(), batchSlots.free.Load()
+		if _, ms, _, err := batch.Find(dec, func(_, _ int64) bool { return largeSlot.free.Load() == 1 }); ms != 7 {
 			t.Errorf("%s: Find took the large slot, or failed: %v", codec, err)
 		}
-		if it := batch.Iter(dec); !it.Next(new(Record)) || largeSlot.free != 0 || batchSlots.free != free-1 {
+		if it := batch.Iter(dec); !it.Next(new(Record)) || largeSlot.free.Load() != 0 || batchSlots.free.Load() != free-1 {
 			t.Errorf("%s: the record was read without both slots: %v", codec, it.Err())
 		}
-		if dec.Release(); largeSlot.free != 1 || batchSlots.free != free {
+		if dec.Release(); largeSlot.free.Load() != 1 || batchSlots.free.Load() != free {
 			t.Fatalf("%s: Release kept a slot", codec)
 		}
 	}

@@ -167,7 +167,7 @@ func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs 
 	m.mu.RUnlock()
 	var log Log
 	if p == nil {
-		p = &Partition{m: m, Topic: c.Topic.Name, ID: c.Topic.ID, Index: c.ID, traffic: m.trafficOf(c.Topic.Name)}
+		p = &Partition{m: m, Topic: c.Topic.Name, ID: c.Topic.ID, Index: c.ID, traffic: m.trafficOf(c.Topic.Name, c.ID)}
 		p.state.PartitionEpoch, p.state.LeaderEpoch, p.state.Leader = -1, -1, NoLeader
 		p.loadSettings(m.cfg.Settings(img, p.Topic))
 		log = logs[p.Name()]
@@ -232,6 +232,8 @@ func (m *Manager) register(p *Partition) {
 		updated.partitions = slices.Clone(updated.partitions)
 	}
 	updated.partitions[p.Index] = p
+	m.lookupMu.Lock()
+	defer m.lookupMu.Unlock()
 	m.byName[p.Topic], m.byID[p.ID] = updated, updated
 }
 
@@ -247,12 +249,14 @@ func (m *Manager) remove(c image.LocalPartition) (removed, unconfirmed bool) {
 	}
 	updated := &topic{name: t.name, id: t.id, partitions: slices.Clone(t.partitions)}
 	updated.partitions[c.ID] = nil
+	m.lookupMu.Lock()
 	if slices.ContainsFunc(updated.partitions, func(p *Partition) bool { return p != nil }) {
 		m.byName[t.name], m.byID[t.id] = updated, updated
 	} else {
 		delete(m.byName, t.name)
 		delete(m.byID, t.id)
 	}
+	m.lookupMu.Unlock()
 	m.mu.Unlock()
 	m.peers.Fetchers.Unfollow(p)
 	highWatermark := p.HighWatermark()

@@ -15,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
+	"github.com/ottla-io/ottla/internal/striped"
 	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -157,10 +158,13 @@ type Manager struct {
 	startOverMu sync.Mutex
 	salvage     atomic.Pointer[Salvage]
 
-	mu     sync.RWMutex
-	byName map[string]*topic
-	byID   map[uuid.UUID]*topic
-	movers []*mover // they copy replicas between log directories; each is nil until first needed
+	// A change of byName and byID takes mu and then lookupMu, so a reader needs only one of them.
+	// Requests take lookupMu.
+	lookupMu striped.RWMutex
+	mu       sync.RWMutex
+	byName   map[string]*topic
+	byID     map[uuid.UUID]*topic
+	movers   []*mover // they copy replicas between log directories; each is nil until first needed
 
 	// checkpointScheduled is set while a write of the high watermark checkpoint is scheduled. A
 	// write is scheduled only when a high watermark has changed.
@@ -208,9 +212,9 @@ func (m *Manager) Join(p Peers) {
 // Partition returns the local replica of a partition. It fails with NOT_LEADER_OR_FOLLOWER if only
 // other brokers have replicas, and with UNKNOWN_TOPIC_OR_PARTITION if the partition does not exist.
 func (m *Manager) Partition(tp TopicPartition) (*Partition, error) {
-	m.mu.RLock()
+	stripe := m.lookupMu.RLock()
 	p := m.byName[tp.Topic].partition(tp.Partition)
-	m.mu.RUnlock()
+	stripe.RUnlock()
 	if p == nil {
 		return nil, m.notHostedError(tp.Topic, tp.Partition)
 	}
@@ -219,9 +223,9 @@ func (m *Manager) Partition(tp TopicPartition) (*Partition, error) {
 
 // PartitionByID is like Partition, and fails with UNKNOWN_TOPIC_ID for an unknown id.
 func (m *Manager) PartitionByID(id uuid.UUID, index int32) (*Partition, error) {
-	m.mu.RLock()
+	stripe := m.lookupMu.RLock()
 	p := m.byID[id].partition(index)
-	m.mu.RUnlock()
+	stripe.RUnlock()
 	if p != nil {
 		return p, nil
 	}

@@ -34,7 +34,7 @@ type Partition struct {
 	Index int32
 
 	m       *Manager
-	traffic *TopicTraffic
+	traffic *PartitionTraffic
 
 	// mu guards the fields below. Appends and reads hold it for reading. A leadership change locks
 	// it for writing, and so waits until no operation of the old leader epoch is running.

@@ -5,12 +5,13 @@ import (
 	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/striped"
 )
 
 // Traffic holds the broker's counters since its start. Any goroutine may read them.
 type Traffic struct {
-	MessagesIn, BytesIn, BytesOut              atomic.Int64 // client traffic; bytes are those of the batches as stored
-	ReplicationBytesIn, ReplicationBytesOut    atomic.Int64
+	MessagesIn, BytesIn, BytesOut              striped.Counter // client traffic; bytes are those of the batches as stored
+	ReplicationBytesIn, ReplicationBytesOut    striped.Counter
 	ISRShrinks, ISRExpands, FailedISRUpdates   atomic.Int64
 	FailedProduceRequests, FailedFetchRequests atomic.Int64 // once for each failed partition; routine errors do not count
 }
@@ -90,7 +91,7 @@ func (f *Fetch) countTraffic() {
 	}
 }
 
-func (t *TopicTraffic) countFetch(size int64, follower, failed bool) {
+func (t *PartitionTraffic) countFetch(size int64, follower, failed bool) {
 	t.FetchRequests.Add(1)
 	if failed {
 		t.FailedFetchRequests.Add(1)

@@ -4,35 +4,65 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// TopicTraffic counts the client traffic of a topic while this broker has a replica of it. A
-// request counts once for each of its partitions, as in Kafka. Any goroutine may read it.
-type TopicTraffic struct {
+// PartitionTraffic counts the client traffic of one partition. A request counts once for each of its
+// partitions, as in Kafka. Any goroutine may read it.
+type PartitionTraffic struct {
 	MessagesIn, BytesIn, BytesOut              atomic.Int64
 	ProduceRequests, FetchRequests             atomic.Int64
 	FailedProduceRequests, FailedFetchRequests atomic.Int64
+
+	topic *TopicTraffic
 }
 
-// trafficOf returns the counters for a new partition of a topic. All partitions of a topic share
-// one TopicTraffic, so it returns that of an existing partition if there is one.
-func (m *Manager) trafficOf(name string) *TopicTraffic {
+// TopicTraffic counts the client traffic of a topic while this broker has a replica of it. Each partition
+// has its own counters, so that appends to different partitions share no cache line. They stay when the
+// partition leaves, so the sums never fall.
+type TopicTraffic struct {
+	mu         sync.Mutex
+	partitions map[int32]*PartitionTraffic
+}
+
+// Sum adds up one counter of all partitions.
+func (t *TopicTraffic) Sum(counter func(*PartitionTraffic) int64) (sum int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range t.partitions {
+		sum += counter(p)
+	}
+	return sum
+}
+
+func (t *TopicTraffic) of(index int32) *PartitionTraffic {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.partitions[index] == nil {
+		t.partitions[index] = &PartitionTraffic{topic: t}
+	}
+	return t.partitions[index]
+}
+
+// trafficOf returns the counters for a new replica. All partitions of a topic share one TopicTraffic, so
+// it takes that of an existing partition if there is one.
+func (m *Manager) trafficOf(name string, index int32) *PartitionTraffic {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if t := m.byName[name]; t != nil {
 		for _, p := range slices.Backward(t.partitions) {
 			if p != nil {
-				return p.traffic
+				return p.traffic.topic.of(index)
 			}
 		}
 	}
-	return new(TopicTraffic)
+	return (&TopicTraffic{partitions: map[int32]*PartitionTraffic{}}).of(index)
 }
 
 // Traffic returns the counters of the partition's topic.
-func (p *Partition) Traffic() *TopicTraffic { return p.traffic }
+func (p *Partition) Traffic() *TopicTraffic { return p.traffic.topic }
 
 // Status is a snapshot of a replica. The slices of its State must not be modified.
 type Status struct {

@@ -15,22 +15,22 @@ import (
 )
 
 // Purgatory holds the operations that wait for a change of a partition or for their deadline
-// (Kafka's DelayedOperationPurgatory). All deadlines share one heap and one timer, so a waiting
+// (Kafka's DelayedOperationPurgatory). The deadlines share a few heaps and timers, so a waiting
 // operation costs only its own memory: no goroutine, no timer and no polling.
 type Purgatory struct {
 	env env.Env
 
-	mu   sync.Mutex
-	heap []*Waiter // by deadline
-	// The timer fires no later than the earliest deadline. When the operation with that deadline
-	// completes early, the timer is not reset: one needless firing is cheaper than a reset for
-	// every request.
-	timer         env.Timer
-	timerDeadline time.Duration
+	shards [shardCount]shard
+	lists  atomic.Uint32 // the last number that a WatchList was given
 }
 
 // Init prepares a zero Purgatory for use.
-func (p *Purgatory) Init(e env.Env) { p.env = e }
+func (p *Purgatory) Init(e env.Env) {
+	p.env = e
+	for i := range p.shards {
+		p.shards[i].owner = p
+	}
+}
 
 // Operation is a request in the purgatory (Kafka's DelayedOperation).
 type Operation interface {
@@ -52,7 +52,8 @@ type Waiter struct {
 	owner     *Purgatory // nil unless waiting
 	deadline  time.Duration
 	watches   []watch
-	heapIndex int // index in the heap plus one, or 0; guarded by Purgatory.mu
+	shard     *shard // has the deadline; nil unless the operation is parked
+	heapIndex int    // index in the shard's heap plus one, or 0; guarded by shard.mu
 }
 
 // watch is a Waiter's entry in one WatchList.
@@ -65,9 +66,10 @@ type watch struct {
 
 // WatchList holds the waiters of one partition in arrival order. The zero value is empty.
 type WatchList struct {
-	n    atomic.Int32 // the length of the list, readable without mu
-	mu   sync.Mutex
-	root watch // the sentinel of a circular list
+	n      atomic.Int32  // the length of the list, readable without mu
+	number atomic.Uint32 // selects a shard; 0 until the first wait
+	mu     sync.Mutex
+	root   watch // the sentinel of a circular list
 }
 
 func (l *WatchList) add(w *watch) {
@@ -168,10 +170,12 @@ func (p *Purgatory) Wait(w *Waiter, op Operation, deadline time.Duration) {
 			return
 		}
 	}
-	p.mu.Lock()
-	p.push(w)
-	p.armTimer()
-	p.mu.Unlock()
+	s := p.shardOf(w)
+	w.shard = s
+	s.mu.Lock()
+	s.push(w)
+	s.armTimer()
+	s.mu.Unlock()
 	w.mu.Unlock()
 }
 
@@ -183,118 +187,23 @@ func (p *Purgatory) remove(w *Waiter) {
 			l.remove(&w.watches[i])
 		}
 	}
-	p.mu.Lock()
-	if w.heapIndex != 0 {
-		p.removeAt(w.heapIndex - 1)
-	}
-	p.mu.Unlock()
-}
-
-// armTimer makes sure that the timer fires by the earliest deadline. The caller holds p.mu.
-func (p *Purgatory) armTimer() {
-	if len(p.heap) == 0 {
-		return
-	}
-	earliestDeadline := p.heap[0].deadline
-	if p.timer != nil {
-		if p.timerDeadline <= earliestDeadline {
-			return
+	if s := w.shard; s != nil {
+		w.shard = nil
+		s.mu.Lock()
+		if w.heapIndex != 0 {
+			s.removeAt(w.heapIndex - 1)
 		}
-		p.timer.Stop()
+		s.mu.Unlock()
 	}
-	p.timerDeadline = earliestDeadline
-	p.timer = p.env.AfterFunc(max(earliestDeadline-p.env.Monotonic(), 0), p.expire)
-}
-
-// expire completes the operations whose deadline has passed.
-func (p *Purgatory) expire() {
-	now := p.env.Monotonic()
-	pooled := wakeupPool.Get().(*[]wakeup)
-	expired := (*pooled)[:0]
-	p.mu.Lock()
-	p.timer = nil
-	for len(p.heap) > 0 && p.heap[0].deadline <= now {
-		expired = append(expired, wakeup{Waiter: p.heap[0]})
-		p.removeAt(0)
-	}
-	p.armTimer()
-	p.mu.Unlock()
-	for _, entry := range expired {
-		w := entry.Waiter
-		w.mu.Lock()
-		// The operation may have completed meanwhile, and w may already hold another one.
-		op := w.op
-		if w.owner != p || w.deadline > now {
-			w.mu.Unlock()
-			continue
-		}
-		p.remove(w)
-		w.mu.Unlock()
-		op.OnComplete(true)
-	}
-	clear(expired)
-	*pooled = expired
-	wakeupPool.Put(pooled)
 }
 
 // Len returns the number of waiting operations.
-func (p *Purgatory) Len() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.heap)
-}
-
-// The methods below implement a binary min-heap by deadline. Their callers hold p.mu.
-
-func (p *Purgatory) push(w *Waiter) {
-	p.heap = append(p.heap, w)
-	w.heapIndex = len(p.heap)
-	p.up(len(p.heap) - 1)
-}
-
-func (p *Purgatory) removeAt(i int) {
-	last := len(p.heap) - 1
-	p.heap[i].heapIndex = 0
-	if i != last {
-		p.heap[i] = p.heap[last]
-		p.heap[i].heapIndex = i + 1
+func (p *Purgatory) Len() (n int) {
+	for i := range p.shards {
+		s := &p.shards[i]
+		s.mu.Lock()
+		n += len(s.heap)
+		s.mu.Unlock()
 	}
-	p.heap[last] = nil
-	p.heap = p.heap[:last]
-	if i != last {
-		p.down(i)
-		p.up(i)
-	}
-}
-
-func (p *Purgatory) swap(i, j int) {
-	p.heap[i], p.heap[j] = p.heap[j], p.heap[i]
-	p.heap[i].heapIndex, p.heap[j].heapIndex = i+1, j+1
-}
-
-func (p *Purgatory) up(i int) {
-	for i > 0 {
-		parent := (i - 1) / 2
-		if p.heap[parent].deadline <= p.heap[i].deadline {
-			return
-		}
-		p.swap(i, parent)
-		i = parent
-	}
-}
-
-func (p *Purgatory) down(i int) {
-	for {
-		least := i
-		for child := 2*i + 1; child <= 2*i+2 && child < len(p.heap); child++ {
-			if p.heap[child].deadline < p.heap[least].deadline {
-				least = child
-			}
-		}
-		if least == i {
-			return
-		}
-		p.swap(i, least)
-		i = least
-	}
+	return n
 }

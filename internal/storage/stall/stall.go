@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/striped"
 )
 
 // Stalls are counted in ticks, not measured with the clock. A process that was paused as a whole
@@ -121,7 +122,7 @@ func (m *Monitor) onTick() {
 	m.ticking.Store(false)
 	busy := worst.Worst > 0
 	for _, meter := range meters {
-		busy = busy || meter.running[0].Load() > 0 || meter.running[1].Load() > 0
+		busy = busy || meter.isRunning(0) || meter.isRunning(1)
 	}
 	if busy {
 		m.startTicking()
@@ -148,14 +149,18 @@ type Meter struct {
 	monitor   *Monitor
 	directory string
 	current   atomic.Uint32 // 0 or 1
-	running   [2]atomic.Int32
+	stripes   [striped.Max]struct {
+		_       striped.Padding
+		running [2]atomic.Int32 // by generation
+	}
 
 	stuckTicks int32
 	history    [historyTicks]int32 // a ring of stuckTicks
 	ticks      int
 }
 
-// Generation is what Begin returns and End takes.
+// Generation is what Begin returns and End takes. Its lowest bit is the generation, and the rest is the
+// stripe. An append ends in the stripe in which it began, so no stripe is ever negative.
 type Generation uint32
 
 // Begin counts an append that may wait for the disk.
@@ -163,21 +168,32 @@ func (m *Meter) Begin() Generation {
 	if m == nil {
 		return 0
 	}
-	generation := m.current.Load()
-	m.running[generation].Add(1)
+	generation := Generation(striped.Index())<<1 | Generation(m.current.Load())
+	m.counter(generation).Add(1)
 	m.monitor.startTicking()
-	return Generation(generation)
+	return generation
+}
+
+func (m *Meter) counter(g Generation) *atomic.Int32 { return &m.stripes[g>>1].running[g&1] }
+
+func (m *Meter) isRunning(generation uint32) bool {
+	for i := range striped.Count() {
+		if m.stripes[i].running[generation].Load() > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // End counts the end of an append.
 func (m *Meter) End(generation Generation) {
 	if m != nil {
-		m.running[generation].Add(-1)
+		m.counter(generation).Add(-1)
 	}
 }
 
 func (m *Meter) sample() Reading {
-	if previous := 1 - m.current.Load(); m.running[previous].Load() == 0 {
+	if previous := 1 - m.current.Load(); !m.isRunning(previous) {
 		m.current.Store(previous)
 		m.stuckTicks = 0
 	} else {
