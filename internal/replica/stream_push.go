@@ -156,7 +156,7 @@ func (st *stream) finishPush(f *Fetch) (send bool) {
 		st.requeue(p, part, r, sent.total > 0)
 	}
 	s.ready = slices.DeleteFunc(s.ready, func(p *sessionPartition) bool { return p.unready || p.idle.Load() })
-	st.due = st.due || sent.total > 0 && (len(st.backlog) > 0 || len(f.Results) < len(f.Parts))
+	st.due = st.due || len(f.Results) < len(f.Parts) || sent.total > 0 && len(st.backlog) > 0
 	if send {
 		st.probed = false
 		st.window.onSent(sent, s.m.env.Monotonic())

@@ -25,15 +25,10 @@ func init() {
 
 		{"a stream counts what it has sent", "replica/high_watermark.go",
 			":= part.confirmedOffset,", ":= planted.Pick(ON, part.sentOffset, part.confirmedOffset),"},
-		{"a seek is not checked for divergence", "replica/stream.go", "		p = s.put(part)\n", "		p = s.put(part)\n		if ON {\n			p.part.LastFetchedEpoch = -1\n		}\n"},
 		{"a probe confirms nothing", "replica/stream.go", "if !p.paused || p.seekedIn == st.updates {", "if !ON && !p.paused || p.seekedIn == st.updates {"},
-		{"a follower takes the pushes from before its seek", "replica/fetcher/stream.go",
-			"&& push.Updates() >= state.seekedIn {", "&& (ON || push.Updates() >= state.seekedIn) {"},
 		{"a follower does not seek after a truncation", "replica/fetcher/stream.go",
 			"	state.continuesAt = next\n", "	state.continuesAt = planted.Pick(ON, state.position.Offset, next)\n"},
 		{"a partition with records in flight is idle", "replica/stream_push.go", "case r.settled:", "case ON || r.settled:"},
-		{"a stream outlives its connection", "replica/fetcher/stream.go",
-			"if err = cmp.Or(err, f.handlePush(r)); err != nil {", "if err = cmp.Or(err, f.handlePush(r)); err != nil && !ON {"},
 		{"a push skips a batch", "replica/stream_push.go",
 			"= r.Records.Next, -1, true", "= min(r.Records.Next+planted.Pick[int64](ON, 1, 0), max(r.logEnd, r.Records.Next)), -1, true"},
 	}

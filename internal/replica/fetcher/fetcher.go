@@ -211,7 +211,7 @@ func (f *fetcher) markDirty(state *partitionState) {
 // a high watermark, which it stops doing when consumers stop reading from this follower.
 func (f *fetcher) pruneDirty() {
 	f.dirty = slices.DeleteFunc(f.dirty, func(state *partitionState) bool {
-		state.dirty = state.backoffUntil > 0 || state.outOfRange || state.sent.wantsToStartOver ||
+		state.dirty = state.backoffUntil > 0 || state.outOfRange || state.sent.wantsToStartOver || state.sent.throttles != 0 ||
 			!state.caughtUp && (state.p.FollowerThrottled() || state.p.BalancerThrottled()) ||
 			state.sent.highWatermark != math.MaxInt64
 		return !state.dirty

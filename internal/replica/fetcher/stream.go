@@ -1,7 +1,6 @@
 package fetcher
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -44,8 +43,11 @@ func (f *fetcher) openStream() {
 			if f.stream != st || f.closed {
 				return
 			}
-			r, _ := resp.(*protocol.FetchResponse)
-			if err = cmp.Or(err, f.handlePush(r)); err != nil {
+			if err == nil {
+				f.wait.onResponse() // again, because a probe may have had the queue, and the append may hang
+				err = f.handlePush(resp.(*protocol.FetchResponse))
+			}
+			if err != nil {
 				f.endStream(err)
 			}
 			if buffer != nil {
@@ -99,11 +101,8 @@ func (f *fetcher) scheduleProbe() {
 
 var errInvalidPush = errors.New("the leader has sent an invalid push")
 
-// handlePush processes a push, which is nil if the stream has failed. An error ends the stream.
+// handlePush processes a push. An error ends the stream.
 func (f *fetcher) handlePush(resp *protocol.FetchResponse) error {
-	if resp == nil {
-		return nil
-	}
 	if resp.ErrorCode != 0 {
 		return kerr.FromCode(resp.ErrorCode)
 	}
