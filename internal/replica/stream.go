@@ -49,9 +49,10 @@ type stream struct {
 	// silentAt is the time from which the follower counts as silent, and gets no more pushes.
 	silentAt time.Duration
 
-	pushing bool // a push is being read or written
-	due     bool // a push would probably have something to carry
-	probed  bool // the follower waits for a push, even an empty one
+	pushing  bool // a push is being read or written
+	due      bool // a push would probably have something to carry
+	probed   bool // the follower waits for a push, even an empty one
+	timerSet bool // a timer ends the pause between two pushes
 
 	// A partition that is neither ready nor idle is in one of these lists, or is paused.
 	backlog   []*sessionPartition // have unread records, and take turns as far as their limits allow

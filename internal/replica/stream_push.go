@@ -40,7 +40,22 @@ func (st *stream) mayPush() bool {
 		return false
 	}
 	now := st.session.m.env.Monotonic()
-	return now < st.silentAt && st.window.isOpen(now)
+	if now >= st.silentAt || !st.window.isOpen(now) {
+		return false
+	}
+	pause := st.window.pause(now)
+	if pause > 0 && !st.timerSet {
+		st.timerSet = true
+		st.session.m.env.AfterFunc(pause, st.onPauseOver)
+	}
+	return pause <= 0
+}
+
+func (st *stream) onPauseOver() {
+	st.session.mu.Lock()
+	st.timerSet = false
+	st.session.mu.Unlock()
+	st.push()
 }
 
 // push reads and sends the next push, if one is due. The caller holds no lock.

@@ -18,6 +18,9 @@ const (
 	// than shortRoundTrip, and behind a queue. The records then share messages, which saves CPU time and bandwidth.
 	shortRoundTrip = 500 * time.Microsecond
 	smallPushBytes = 64 << 10
+	// Beyond freePushes in flight, small pushes are spread evenly over the round trip, at most maxPushGap apart.
+	freePushes = 8
+	maxPushGap = 2 * time.Millisecond
 	// minCopyWindow is the smallest window of the copies.
 	minCopyWindow = 256 << 10
 	// queueSlack is the delay beyond the round trip that does not count as a queue. It absorbs the follower's appends.
@@ -116,6 +119,15 @@ func (w *window) isOpen(now time.Duration) bool {
 		}
 	}
 	return len(w.inFlight) < maxPushesInFlight && w.budget.hasSpace()
+}
+
+// pause returns how long an open window delays the next push, so that it carries more records.
+func (w *window) pause(now time.Duration) time.Duration {
+	n := len(w.inFlight)
+	if n < freePushes || w.inFlight[n-1].load.total >= smallPushBytes {
+		return 0
+	}
+	return w.inFlight[n-1].sentAt + min(w.roundTrip/freePushes, maxPushGap) - now
 }
 
 // limits returns what the next push may carry. Copies move in steps of a quarter of their window.

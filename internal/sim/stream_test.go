@@ -257,6 +257,26 @@ func TestSmallRecordsShareTheirPushesOnASlowLink(t *testing.T) {
 	r.await("the last record", 10*streamRoundTrip, func() bool { return r.replica(1, "t").HighWatermark() == 2001 })
 }
 
+func TestSmallPushesAreSpreadOverTheRoundTrip(t *testing.T) {
+	r := newStreamRun(t, 0)
+	r.create("t", []int32{1, 2})
+	r.latencies("t", 1, 0)
+	appends, end := 0, int64(1)
+	countAppends := func() bool {
+		if now := r.logEnd(2, "t"); now > end {
+			appends, end = appends+1, now
+		}
+		return false
+	}
+	for range 1000 {
+		r.write("t", "k", 1, 10, func(time.Duration) {})
+		r.RunUntil(200*time.Microsecond, countAppends)
+	}
+	if r.RunUntil(streamDelay+5*time.Millisecond, countAppends); end != 1001 || appends > 150 {
+		t.Errorf("the follower has %d of 1001 records, from %d pushes in 200 ms", end, appends)
+	}
+}
+
 func TestAFollowerConfirmsOnlyAfterItsFsync(t *testing.T) {
 	r := newStreamRun(t, 0, "log.flush.interval.messages=1")
 	r.create("t", []int32{1, 2})
