@@ -78,6 +78,8 @@ func Lookup(key int16) *API {
 			return &reportAPI
 		case KeyUsage:
 			return &usageAPI
+		case KeyMirror:
+			return &mirrorAPI
 		}
 		return nil
 	}

@@ -20,6 +20,9 @@ type BrokerRegistrationRequest struct {
 	IsMigratingZkBroker bool        // v1+
 	LogDirs             []uuid.UUID // v2+, ignorable
 	PreviousBrokerEpoch int64       // v3+, default -1, ignorable
+
+	// UnknownTags are the tagged fields that this version of the schema does not know, in rising order.
+	UnknownTags []wire.Tag
 }
 
 // NewBrokerRegistrationRequest returns a message with the defaults of its schema.
@@ -91,7 +94,8 @@ func (m *BrokerRegistrationRequest) encode(e *wire.Encoder, version int16) {
 	if version >= 3 {
 		e.Int64(m.PreviousBrokerEpoch)
 	}
-	e.NoTags()
+	t := e.BeginTags()
+	e.EndTags(&t, m.UnknownTags)
 }
 
 func (m *BrokerRegistrationRequest) decode(d *wire.Decoder, version int16) {
@@ -100,7 +104,7 @@ func (m *BrokerRegistrationRequest) decode(d *wire.Decoder, version int16) {
 	m.ClusterId = d.String(true)
 	m.IncarnationId = d.UUID()
 	if n := d.ArrayLen(7, true); n > 0 {
-		a := make([]BrokerRegistrationRequestListener, 0, d.Cap(n, 40))
+		a := make([]BrokerRegistrationRequestListener, 0, d.Cap(n, 64))
 		for i := 0; i < n && !d.Failed(); i++ {
 			a = append(a, BrokerRegistrationRequestListener{})
 			a[i].decode(d, version)
@@ -108,7 +112,7 @@ func (m *BrokerRegistrationRequest) decode(d *wire.Decoder, version int16) {
 		m.Listeners = a
 	}
 	if n := d.ArrayLen(6, true); n > 0 {
-		a := make([]BrokerRegistrationRequestFeature, 0, d.Cap(n, 24))
+		a := make([]BrokerRegistrationRequestFeature, 0, d.Cap(n, 48))
 		for i := 0; i < n && !d.Failed(); i++ {
 			a = append(a, BrokerRegistrationRequestFeature{})
 			a[i].decode(d, version)
@@ -131,7 +135,7 @@ func (m *BrokerRegistrationRequest) decode(d *wire.Decoder, version int16) {
 	if version >= 3 {
 		m.PreviousBrokerEpoch = d.Int64()
 	}
-	d.SkipTags()
+	m.UnknownTags = d.KeepTags()
 }
 
 // BrokerRegistrationRequestListener is a part of BrokerRegistrationRequest.

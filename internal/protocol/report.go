@@ -15,7 +15,9 @@ const KeyReport int16 = 20309
 var reportAPI = API{Key: KeyReport, Name: "OttlaReport", On: OnController, ClusterAction: true}
 
 // IsPrivate reports whether an API is Ottla's own. Kafka closes the connection on such a request.
-func IsPrivate(key int16) bool { return key == KeyInspect || key == KeyReport || key == KeyUsage }
+func IsPrivate(key int16) bool {
+	return key == KeyInspect || key == KeyReport || key == KeyUsage || key == KeyMirror
+}
 
 // ReportsLogsSuffix ends the client id of the heartbeats of a broker that reports its logs. The
 // controller waits for no report from any other broker.

@@ -352,6 +352,8 @@ func (k *call) decode(b []byte) (protocol.Response, error) {
 		resp = new(protocol.ReportResponse)
 	case protocol.KeyUsage:
 		resp = new(protocol.UsageResponse)
+	case protocol.KeyMirror:
+		resp = new(protocol.MirrorResponse)
 	}
 	if err := resp.Decode(d, k.version); err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ var withPrivateTags = map[string]bool{
 	"ApiVersionsRequest":                           true,
 	"BrokerHeartbeatRequest":                       true,
 	"BrokerHeartbeatResponse":                      true,
+	"BrokerRegistrationRequest":                    true,
 	"DescribeClusterRequest":                       true,
 	"DescribeClusterResponse":                      true,
 	"DescribeLogDirsResponseDescribeLogDirsResult": true,
