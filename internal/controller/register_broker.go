@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -52,7 +53,7 @@ func (c *Controller) registrationSlice(r *pendingRegistration) (operation.Result
 	// Once the cleanup has begun, a late heartbeat of the previous incarnation must not abort it.
 	provenExited := previous != nil && r.exitedIncarnation != uuid.Zero && r.exitedIncarnation == previous.IncarnationID
 	mayReplace := r.cleanup != nil || provenExited
-	if err := brokers.ValidateRegistration(req, c.quorum.KRaftVersion(), mayReplace); err != nil {
+	if err := cmp.Or(brokers.ValidateRegistration(req, c.quorum.KRaftVersion(), mayReplace), c.checkEnforcesMirrors(req)); err != nil {
 		c.logRejectedRegistration(req, err)
 		return operation.Result[int64]{}, err
 	}

@@ -50,6 +50,7 @@ func (c *Controller) newState() *state {
 		NewTopicID:               c.newID,
 		IntN:                     c.env.Rand().IntN,
 	}, s.features, s.cluster, s.configs)
+	s.configs.TopicID = s.replication.TopicID
 	s.producerIDs = producerids.New(c.logger, r)
 	s.acls = acls.New(c.logger, r, c.newID)
 	s.quotas = quotas.New(c.logger, r)

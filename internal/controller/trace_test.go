@@ -223,6 +223,7 @@ func (w *traceWorld) step() string {
 		"alter-partition": w.cmdAlterPartition, "elect": w.cmdElect, "assign-dirs": w.cmdAssignDirs,
 		"alter-configs": w.cmdAlterConfigs, "update-features": w.cmdUpdateFeatures, "reassign": w.cmdReassign,
 		"list-reassignments": w.cmdListReassignments, "describe-cluster": w.cmdDescribeCluster, "producer-ids": w.cmdProducerIDs,
+		"mirror": w.cmdMirror,
 	}[w.d.Cmd]
 	if !ok {
 		cmd, ok = w.securityCommands()[w.d.Cmd]

@@ -60,6 +60,8 @@ func LocalController(c *controller.Controller, q Quorum) func(*rpc.Context, prot
 			c.AlterPartition(ctx, req, func(r *protocol.AlterPartitionResponse) { respond(r) })
 		case *protocol.AssignReplicasToDirsRequest:
 			c.AssignReplicasToDirs(ctx, req, func(r *protocol.AssignReplicasToDirsResponse) { respond(r) })
+		case *protocol.MirrorRequest:
+			c.Mirror(ctx, req, func(r *protocol.MirrorResponse) { respond(r) })
 		default:
 			return localSecurity(c, ctx, req, respond)
 		}

@@ -61,6 +61,8 @@ func IsNotController(resp protocol.Response) bool {
 		return r.ErrorCode == code
 	case *protocol.AlterPartitionResponse:
 		return r.ErrorCode == code
+	case *protocol.MirrorResponse:
+		return r.ErrorCode == code
 	case *protocol.AssignReplicasToDirsResponse:
 		return r.ErrorCode == code
 	}

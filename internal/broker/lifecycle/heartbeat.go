@@ -76,6 +76,7 @@ func (m *Manager) sendRegistration() {
 	req := protocol.NewBrokerRegistrationRequest()
 	req.BrokerId, req.ClusterId, req.IncarnationId, req.Rack = m.id, m.clusterID, m.incarnation, m.rack
 	req.PreviousBrokerEpoch = m.previousEpoch
+	req.SetEnforcesMirrors()
 	for _, dir := range m.logDirs {
 		if _, failed := m.failedDirsAcked[dir]; !failed {
 			req.LogDirs = append(req.LogDirs, dir)

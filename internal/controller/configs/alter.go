@@ -1,6 +1,7 @@
 package configs
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -86,7 +87,7 @@ func (m *Manager) AlterIncremental(res Resource, alterations []Alteration,
 		}
 		records = append(records, Record(res, a.Key, next, isSet))
 	}
-	if err := m.validate(res, records, nil, isNewTopic, forwarded); err != nil {
+	if err := cmp.Or(m.checkMirrored(res, records), m.validate(res, records, nil, isNewTopic, forwarded)); err != nil {
 		return nil, err
 	}
 	return records, nil
@@ -148,7 +149,11 @@ func (m *Manager) Replace(res Resource, alterations []Alteration, forwarded bool
 	if err := m.validate(res, listedChanges, unlistedDeletions, false, forwarded); err != nil {
 		return nil, err
 	}
-	return append(listedChanges, unlistedDeletions...), nil
+	records := slices.Concat(listedChanges, unlistedDeletions)
+	if err := m.checkMirrored(res, records); err != nil {
+		return nil, err
+	}
+	return records, nil
 }
 
 // ClearELRRecords returns a ClearElrRecord for each change of min.insync.replicas among records.

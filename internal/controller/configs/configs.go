@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/controller/features"
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/timeline"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 // Resource types, as the protocol numbers them.
@@ -76,6 +77,9 @@ func scopeOf(resourceType int8) config.Scope {
 
 // Manager holds all dynamic settings (Kafka's ConfigurationControlManager).
 type Manager struct {
+	// TopicID, if set, returns the id of a topic, or zero.
+	TopicID func(name string) uuid.UUID
+
 	logger      *slog.Logger
 	registry    *timeline.Registry
 	node        *config.Node // this controller's static configuration

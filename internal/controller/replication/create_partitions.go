@@ -23,6 +23,9 @@ func (m *Manager) CreatePartitions(topics []*protocol.CreatePartitionsRequestCre
 	}
 	var records []metadata.Versioned
 	for i, t := range topics {
+		if topicErrs[i] = m.refuseMirrorTopic(t.Name); topicErrs[i] != nil {
+			continue
+		}
 		added, err := m.addPartitions(t)
 		if err == nil {
 			err = charge(len(added))

@@ -1,0 +1,129 @@
+package controller
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/controller/configs"
+	"github.com/ottla-io/ottla/internal/controller/operation"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// Mirror handles the operation MirrorWrite of the private Mirror API. It writes a ledger.Change as one
+// atomic batch, or not at all.
+//
+// Errors: NOT_CONTROLLER; INVALID_UPDATE_VERSION if the change was derived from an outdated image; those
+// of creating a topic, adding partitions and changing settings.
+func (c *Controller) Mirror(_ *rpc.Context, req *protocol.MirrorRequest, respond func(*protocol.MirrorResponse)) {
+	var change ledger.Change
+	if req.Op != protocol.MirrorWrite || json.Unmarshal(req.Body, &change) != nil {
+		respond(api.Response(api.Empty{}, api.Errorf(kerr.InvalidRequest, "a controller does not manage mirrors; send the request to a broker")))
+		return
+	}
+	var written ledger.Written
+	appendWrite(c, "writeMirror", noTimeout, func() (operation.Result[struct{}], error) {
+		records, err := c.mirrorRecords(&change)
+		if change.ValidateOnly {
+			records = nil
+		}
+		return operation.Atomic(struct{}{}, records...), err
+	}, func(lastOffset int64) { written.Offset = lastOffset }, func(_ struct{}, err error) {
+		if err != nil {
+			code, message := operation.CodeAndMessage(err)
+			if message == nil {
+				message = new(kerr.Name(code))
+			}
+			err = &api.Error{Code: code, Message: *message}
+		}
+		respond(api.Response(written, err))
+	})
+}
+
+var errMirrorChanged = operation.Rejectf(kerr.InvalidUpdateVersion, "the mirror, its topics or the brokers have changed meanwhile; try again")
+
+func (c *Controller) mirrorRecords(change *ledger.Change) ([]metadata.Versioned, error) {
+	key := ledger.MirrorKey(change.Mirror)
+	switch stored := c.state.configs.Stored(configs.Mirrors, key); {
+	case stored == change.After && change.After != change.Before && len(change.Topics) == 0:
+		return nil, nil // the retry of a change whose response was lost
+	case stored != change.Before:
+		return nil, errMirrorChanged
+	}
+	if change.Brokers != nil {
+		for id, b := range c.state.cluster.Brokers() {
+			if epoch, ok := change.Brokers[id]; !ok || epoch != b.Epoch {
+				return nil, errMirrorChanged
+			}
+		}
+	}
+	records, err := mirrorEntryRecords(key, change.Before, change.After)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range change.Topics {
+		more, err := c.mirrorTopicRecords(t)
+		if err != nil {
+			return nil, err
+		}
+		records = append(records, more...)
+	}
+	if change.Before != "" && change.After == "" && c.state.configs.HasMirrorTopics(change.Mirror, change.Topics) {
+		return nil, errMirrorChanged
+	}
+	return records, nil
+}
+
+func mirrorEntryRecords(key, before, after string) ([]metadata.Versioned, error) {
+	switch {
+	case len(after) > ledger.MaxBytes:
+		return nil, operation.Rejectf(kerr.InvalidConfig,
+			"%s would have %d bytes, and the limit is %d; keep certificates in files on the brokers", key, len(after), ledger.MaxBytes)
+	case after == before:
+		return nil, nil
+	}
+	return []metadata.Versioned{configs.Record(configs.Mirrors, key, after, after != "")}, nil
+}
+
+func (c *Controller) mirrorTopicRecords(t ledger.TopicChange) (records []metadata.Versioned, err error) {
+	key := ledger.TopicKey(t.Name)
+	if c.state.configs.Stored(configs.Mirrors, key) != t.Before {
+		return nil, errMirrorChanged
+	}
+	if t.After == nil {
+		return mirrorEntryRecords(key, t.Before, "")
+	}
+	entry := *t.After
+	var settings []configs.Alteration
+	for _, name := range slices.Sorted(maps.Keys(t.Settings)) {
+		settings = append(settings, configs.Alteration{Key: name, Op: configs.OpSet, Value: new(t.Settings[name])})
+	}
+	switch existing := c.state.replication.TopicByName(t.Name); {
+	case t.ReplicationFactor != 0:
+		records, entry.ID, err = c.state.replication.CreateMirrorTopic(t.Name, t.Partitions, t.ReplicationFactor, settings)
+	case existing == nil || existing.ID != entry.ID:
+		err = errMirrorChanged
+	default:
+		records, err = c.state.replication.ChangeMirrorTopic(t.Name, t.Partitions, settings)
+	}
+	if err != nil {
+		return nil, err
+	}
+	stored, err := mirrorEntryRecords(key, t.Before, entry.Text())
+	return append(stored, records...), err
+}
+
+// checkEnforcesMirrors refuses the registration of a broker that would accept writes to a mirror topic.
+func (c *Controller) checkEnforcesMirrors(req *protocol.BrokerRegistrationRequest) error {
+	if name, exists := c.state.configs.AnyMirror(); exists && !req.EnforcesMirrors() {
+		return operation.Rejectf(kerr.UnsupportedVersion,
+			"broker %d runs Apache Kafka or an older Ottla, which cannot enforce mirror %s; promote and delete the mirror first",
+			req.BrokerId, name)
+	}
+	return nil
+}

@@ -1,0 +1,210 @@
+// Package api has the bodies of the private Mirror API's requests and responses.
+//
+// Used by package mirror, which serves them, and by the command.
+//
+// Never has a response with the client settings of a source.
+package api
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// Spec is the request to create or alter a mirror. A nil field keeps its value or its default.
+type Spec struct {
+	Mirror      string             `json:"mirror"`
+	Source      []string           `json:"source,omitempty"`
+	Client      *map[string]string `json:"client,omitempty"`
+	Topics      *string            `json:"topics,omitempty"`
+	Groups      *string            `json:"groups,omitempty"`
+	Throttle    *int64             `json:"throttle,omitempty"`
+	Connections *int               `json:"connections,omitempty"`
+	DryRun      bool               `json:"dryRun,omitempty"`
+}
+
+// Plan is the response to a Spec.
+type Plan struct {
+	ClusterID string         `json:"clusterId"`
+	Topics    []PlannedTopic `json:"topics"` // those that are new to the mirror
+	Groups    []string       `json:"groups"`
+}
+
+// PlannedTopic is a topic that a mirror will create.
+type PlannedTopic struct {
+	Name              string `json:"name"`
+	Partitions        int32  `json:"partitions"`
+	ReplicationFactor int16  `json:"replicationFactor"`
+}
+
+// Name is the request to describe, pause, resume or delete a mirror. Describe takes "" for all.
+type Name struct {
+	Mirror string `json:"mirror"`
+}
+
+// Empty is the response of an operation without a result.
+type Empty struct{}
+
+// The states of a partition. A topic or a mirror has the first of these that one of its partitions has.
+const (
+	Stopped   = "stopped"   // until an operator acts
+	Retrying  = "retrying"  // after a failure
+	Offline   = "offline"   // no leader has reported
+	Promoting = "promoting" // a promotion or a failover has not finished
+	Paused    = "paused"
+	Starting  = "starting" // not yet compared with the source
+	Copying   = "copying"
+	Promoted  = "promoted"
+)
+
+// Mirror describes a mirror.
+type Mirror struct {
+	Name         string   `json:"name"`
+	State        string   `json:"state"`
+	Source       []string `json:"source"`
+	ClusterID    string   `json:"sourceClusterId"`
+	TopicPattern string   `json:"topicPattern"`
+	GroupPattern string   `json:"groupPattern"`
+	Throttle     int64    `json:"throttleBytesPerSecond"`
+	Connections  int      `json:"connections"`
+	Problems     []string `json:"problems"`
+	Topics       []Topic  `json:"topics"`
+}
+
+// Topic describes a mirror topic.
+type Topic struct {
+	Name       string      `json:"name"`
+	State      string      `json:"state"`
+	Partitions []Partition `json:"partitions"`
+}
+
+// Partition is what a partition's leader knows. A number that is unknown is -1.
+type Partition struct {
+	Topic       string `json:"topic"`
+	Partition   int32  `json:"partition"`
+	Leader      int32  `json:"leader"`
+	LeaderEpoch int32  `json:"leaderEpoch"`
+	State       string `json:"state"`
+	Cause       string `json:"cause,omitempty"`
+
+	Start         int64 `json:"logStartOffset"`
+	HighWatermark int64 `json:"highWatermark"`
+	End           int64 `json:"logEndOffset"`
+	SourceEnd     int64 `json:"sourceHighWatermark"`
+	// Lag counts offsets. LagMs is the age of the last moment at which the partition had all that the source had.
+	Lag   int64 `json:"lag"`
+	LagMs int64 `json:"lagMs"`
+	// IdleMs is for how long this leader has copied no record.
+	IdleMs int64 `json:"idleMs"`
+	// LastProducer is the source's id of the producer whose records were copied last.
+	LastProducer int64         `json:"lastProducerId"`
+	Open         []Transaction `json:"openTransactions,omitempty"`
+}
+
+// Name returns the partition as Kafka's tools print it.
+func (p *Partition) Name() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+
+// Transaction is a transaction of the source that is open in a mirror partition.
+type Transaction struct {
+	ProducerID  int64 `json:"producerId"` // at the source
+	FirstOffset int64 `json:"firstOffset"`
+}
+
+// Promotion asks for one attempt to promote topics. The caller repeats it until the Progress is done.
+type Promotion struct {
+	Mirror string   `json:"mirror"`
+	Topics []string `json:"topics,omitempty"` // none means the whole mirror
+	// Force makes it a failover, which does not contact the source.
+	Force bool `json:"force,omitempty"`
+	// QuietMs is for how long no record may have arrived.
+	QuietMs int64 `json:"quietMs,omitempty"`
+}
+
+// Progress is the response to a Promotion.
+type Progress struct {
+	Done bool `json:"done"`
+	// Waiting lists what the promotion waits for, and Lag the offsets that remain to be copied.
+	Waiting []string `json:"waiting,omitempty"`
+	Lag     int64    `json:"lag"`
+	// Partitions are those that this attempt has promoted, as they were when they were sealed.
+	Partitions []Partition `json:"partitions,omitempty"`
+	// Forced is set if a failover sealed any of them.
+	Forced bool     `json:"forced,omitempty"`
+	Notes  []string `json:"notes,omitempty"`
+}
+
+// Query asks a broker for its Status, or to copy the offsets of its groups now.
+type Query struct {
+	Mirror string   `json:"mirror"`
+	Topics []string `json:"topics,omitempty"` // none means all
+	// Offset is the metadata offset that the broker must have applied before it responds.
+	Offset int64 `json:"offset"`
+}
+
+// Status is one broker's part of a mirror.
+type Status struct {
+	Partitions []Partition `json:"partitions,omitempty"`
+	Problems   []string    `json:"problems,omitempty"`
+	// Committing is set while copied offsets are on their way into this broker's group coordinator.
+	Committing bool `json:"committing,omitempty"`
+}
+
+// CopiedGroups is the result of one broker's copy of group offsets.
+type CopiedGroups struct {
+	// Epochs has the leader epoch of each partition of __consumer_offsets that the copy has covered.
+	Epochs map[int32]int32 `json:"epochs,omitempty"`
+	// Active are the groups that have members at the source, and InUse those that have members here.
+	Active []string `json:"active,omitempty"`
+	InUse  []string `json:"inUse,omitempty"`
+	// Ahead are the groups with an offset that was lowered to the high watermark.
+	Ahead []string `json:"ahead,omitempty"`
+}
+
+// Error is an error code with a message for the operator.
+type Error struct {
+	Code    int16
+	Message string
+}
+
+// Errorf returns an *Error.
+func Errorf(code *kerr.Error, format string, args ...any) error {
+	return &Error{code.Code, fmt.Sprintf(format, args...)}
+}
+
+func (e *Error) Error() string { return e.Message }
+
+// Unwrap returns the code.
+func (e *Error) Unwrap() error { return kerr.FromCode(e.Code) }
+
+// Request encodes a request.
+func Request[T any](op protocol.MirrorOp, body T) *protocol.MirrorRequest {
+	text, _ := json.Marshal(body) // the types of the API always encode
+	return &protocol.MirrorRequest{Op: op, Body: text}
+}
+
+// Response encodes a result, or err if that is set.
+func Response[T any](result T, err error) *protocol.MirrorResponse {
+	if err != nil {
+		return &protocol.MirrorResponse{ErrorCode: kerr.Code(err), Body: []byte(err.Error())}
+	}
+	text, _ := json.Marshal(result) // the types of the API always encode
+	return &protocol.MirrorResponse{Body: text}
+}
+
+// Result decodes the outcome of a request.
+func Result[T any](resp protocol.Response, err error) (result T, _ error) {
+	r, ok := resp.(*protocol.MirrorResponse)
+	switch {
+	case err != nil:
+		return result, err
+	case !ok:
+		return result, errors.New("the response is not one of the Mirror API")
+	case r.ErrorCode != kerr.None:
+		return result, &Error{r.ErrorCode, string(r.Body)}
+	}
+	err = json.Unmarshal(r.Body, &result)
+	return result, err
+}

@@ -1,0 +1,193 @@
+// Package ledger is the stored state of mirrors: their definitions, and the state of each mirror topic.
+//
+// Used by the controller, which writes it, and by package mirror, which acts on it.
+//
+// Never does I/O. Never treats an entry that it cannot read as absent: its topic stays read-only.
+package ledger
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// The entries are settings of broker -2. No node has that id, so no node applies them, no client can
+// read or change them, and Kafka replays them without effect.
+const (
+	Resource     = "-2"
+	mirrorPrefix = "ottla.mirror.definition."
+	topicPrefix  = "ottla.mirror.topic."
+	// Version is the format of the entries that this release reads and writes.
+	Version = 1
+	// MaxBytes is the longest value of a ConfigRecord.
+	MaxBytes = 32767
+)
+
+// MirrorKey returns the key of a mirror's definition.
+func MirrorKey(name string) string { return mirrorPrefix + name }
+
+// TopicKey returns the key of a topic's entry.
+func TopicKey(name string) string { return topicPrefix + name }
+
+// MirrorOf returns the mirror that a key defines, if it is such a key.
+func MirrorOf(key string) (string, bool) { return strings.CutPrefix(key, mirrorPrefix) }
+
+// TopicOf returns the topic that a key describes, if it is such a key.
+func TopicOf(key string) (string, bool) { return strings.CutPrefix(key, topicPrefix) }
+
+// Definition is what an operator has asked a mirror to do.
+type Definition struct {
+	Version int      `json:"version"`
+	Source  []string `json:"source"` // bootstrap addresses
+	// ClusterID is the source's. A cluster with another id is never read.
+	ClusterID string `json:"clusterId"`
+	// Client holds the client settings for the source, with secrets and unresolved placeholders.
+	Client      map[string]string `json:"client,omitempty"`
+	Topics      string            `json:"topics"`
+	Groups      string            `json:"groups"`
+	Throttle    int64             `json:"throttle,omitempty"` // bytes per second and broker; 0 is no limit
+	Connections int               `json:"connections"`        // from each broker to each source broker
+	Paused      bool              `json:"paused,omitempty"`
+	// Closed is set once the whole mirror is being promoted. It then takes no new topics.
+	Closed bool `json:"closed,omitempty"`
+}
+
+// Phase is how far a topic is on its way to being an ordinary one.
+type Phase string
+
+// The phases, in their order.
+const (
+	Copying Phase = "copying"
+	// Sealed topics take neither the source's records and offsets nor clients' writes.
+	Sealed   Phase = "sealed"
+	Promoted Phase = "promoted"
+)
+
+// Topic is the state of one mirror topic.
+type Topic struct {
+	Version int       `json:"version"`
+	Mirror  string    `json:"mirror"`
+	ID      uuid.UUID `json:"id"` // of the local topic; the entry says nothing about a later topic of that name
+	// SourceID is zero if the source has no topic ids.
+	SourceID  uuid.UUID `json:"sourceId"`
+	CreatedMs int64     `json:"createdMs"`
+	Phase     Phase     `json:"phase"`
+	// Retention holds the source's retention settings, which the topic gets at its promotion.
+	Retention map[string]string `json:"retention,omitempty"`
+	// Stopped holds the causes for which partitions have stopped. AllPartitions stands for every one.
+	Stopped map[int32]string `json:"stopped,omitempty"`
+	// Forced is set if the topic was sealed by a failover.
+	Forced bool `json:"forced,omitempty"`
+	// End is the sum of the partitions' end offsets at the promotion, or -1 if some had no leader.
+	End int64 `json:"end,omitempty"`
+}
+
+// AllPartitions is the key in Topic.Stopped that stops the whole topic.
+const AllPartitions int32 = -1
+
+// StopCause returns why a partition has stopped, or "".
+func (t *Topic) StopCause(partition int32) string {
+	if cause := t.Stopped[partition]; cause != "" {
+		return cause
+	}
+	return t.Stopped[AllPartitions]
+}
+
+// Text returns the value to store.
+func (d Definition) Text() string {
+	d.Version = Version
+	text, _ := json.Marshal(d) // its types always encode
+	return string(text)
+}
+
+// Text returns the value to store.
+func (t Topic) Text() string {
+	t.Version = Version
+	text, _ := json.Marshal(t) // its types always encode
+	return string(text)
+}
+
+// errUnreadable does not quote the entry, which can hold secrets.
+var errUnreadable = fmt.Errorf("its stored state is not of version %d; upgrade this node", Version)
+
+// ParseDefinition reads a stored definition.
+func ParseDefinition(text string) (d Definition, err error) {
+	if json.Unmarshal([]byte(text), &d) != nil || d.Version != Version {
+		return Definition{}, errUnreadable
+	}
+	return d, nil
+}
+
+// ParseTopic reads a stored topic entry.
+func ParseTopic(text string) (t Topic, err error) {
+	if json.Unmarshal([]byte(text), &t) != nil || t.Version != Version {
+		return Topic{}, errUnreadable
+	}
+	return t, nil
+}
+
+// ReadOnly reports whether a stored entry, which may be empty, closes the topic with that id to writes.
+func ReadOnly(text string, id uuid.UUID) (mirror string, isReadOnly bool) {
+	if text == "" {
+		return "", false
+	}
+	t, err := ParseTopic(text)
+	if err != nil {
+		return "(unknown)", true
+	}
+	return t.Mirror, t.ID == id && t.Phase != Promoted
+}
+
+// Pattern compiles an expression that must match a whole name. The empty one matches no name.
+func Pattern(expression string) (*regexp.Regexp, error) {
+	if _, err := regexp.Compile(expression); err != nil {
+		return nil, err
+	}
+	return regexp.Compile("^(?:" + expression + ")$")
+}
+
+// The topic settings that a mirror owns.
+var (
+	// FollowedSettings have the source's effective values.
+	FollowedSettings = []string{
+		"cleanup.policy", "compression.type", "delete.retention.ms", "max.compaction.lag.ms", "max.message.bytes",
+		"message.timestamp.type", "min.compaction.lag.ms",
+	}
+	// RetentionSettings are -1 until the promotion, so that only the source's log start offset deletes records.
+	RetentionSettings = []string{"retention.bytes", "retention.ms"}
+)
+
+// Change is one atomic write of a mirror's state. The controller refuses it unless every Before is the
+// stored text, where "" is no entry.
+type Change struct {
+	Mirror string `json:"mirror"`
+	// The definition changes from Before to After. They are equal if only topics change.
+	Before string        `json:"before"`
+	After  string        `json:"after"`
+	Topics []TopicChange `json:"topics,omitempty"`
+	// Brokers, if set, must have the epoch of every registered broker.
+	Brokers map[int32]int64 `json:"brokers,omitempty"`
+	// ValidateOnly checks the change and writes nothing.
+	ValidateOnly bool `json:"validateOnly,omitempty"`
+}
+
+// TopicChange changes a topic's entry, and with it the topic.
+type TopicChange struct {
+	Name   string `json:"name"`
+	Before string `json:"before"`
+	After  *Topic `json:"after"` // nil removes the entry
+	// ReplicationFactor is set to create the topic. The controller then fills in After.ID.
+	ReplicationFactor int16 `json:"replicationFactor,omitempty"`
+	// Partitions, if set, is the count for a new topic, or the higher count for an existing one.
+	Partitions int32             `json:"partitions,omitempty"`
+	Settings   map[string]string `json:"settings,omitempty"`
+}
+
+// Written is the controller's response to a Change.
+type Written struct {
+	// Offset is one that an image must reach to include the change.
+	Offset int64 `json:"offset"`
+}
