@@ -28,6 +28,9 @@ func (b *Broker) OffsetForLeaderEpoch(
 			if err == nil {
 				result.LeaderEpoch, result.EndOffset, err = partition.EndOfEpoch(p.CurrentLeaderEpoch, p.LeaderEpoch)
 			}
+			if err == nil && req.ReplicaId < 0 {
+				result.LeaderEpoch, result.EndOffset = partition.MirroredEndOfEpoch(result.LeaderEpoch, result.EndOffset)
+			}
 			result.ErrorCode = kerr.Code(err)
 			r.Partitions = append(r.Partitions, result)
 		}

@@ -34,7 +34,7 @@ import (
 //  2. INVALID_RECORD unless there is exactly one v2 batch; UNSUPPORTED_COMPRESSION_TYPE for zstd
 //     before v7
 //  3. INVALID_REQUIRED_ACKS; INVALID_TOPIC_EXCEPTION for an internal topic
-//  4. NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR
+//  4. POLICY_VIOLATION for a mirror topic; NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR
 //  5. NOT_ENOUGH_REPLICAS with acks=all
 //  6. the batch: MESSAGE_TOO_LARGE, CORRUPT_MESSAGE, INVALID_RECORD, INVALID_TIMESTAMP,
 //     UNKNOWN_SERVER_ERROR
@@ -197,6 +197,8 @@ func (c *produceCall) checkedPartition(topic string, p *protocol.ProduceRequestP
 		return nil, kerr.InvalidRequiredAcks
 	case topics.IsInternal(topic) && c.ctx.ClientID != adminClientID:
 		return nil, kerr.InvalidTopicException
+	case err == nil:
+		err = partition.CheckWritable() // before a transaction enlists the partition
 	}
 	return partition, err
 }
@@ -262,6 +264,8 @@ func (c *produceCall) fillPartition(
 		e.Err = errProducerStateFull
 	} else if errors.Is(e.Err, replica.ErrDiskFull) {
 		e.Err = errDiskFull
+	} else if readOnly, ok := errors.AsType[*replica.ReadOnlyError](e.Err); ok {
+		e.Err = &messageError{kerr.PolicyViolation, readOnly.Error()}
 	}
 	var withMessage *messageError
 	if errors.As(e.Err, &withMessage) {

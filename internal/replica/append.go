@@ -189,6 +189,8 @@ func (p *Partition) append(a *Append, e *AppendEntry) {
 	case !p.isLeader:
 		e.Err = kerr.NotLeaderOrFollower
 		return
+	case p.skipsAppend(a, e):
+		return
 	case a.Acks == AcksAll && len(p.state.ISR) < p.effectiveMinISR():
 		p.reject(e, kerr.NotEnoughReplicas)
 		return

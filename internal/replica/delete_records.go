@@ -33,7 +33,7 @@ type delayedDelete struct {
 // DeleteRecords advances the log start offset of each partition on the leader. It calls done when
 // all live replicas have advanced theirs too, or when the timeout has passed (KIP-107).
 //
-// Errors: POLICY_VIOLATION for a topic that is only compacted, OFFSET_OUT_OF_RANGE for an offset
+// Errors: POLICY_VIOLATION for a topic that is only compacted or belongs to a mirror, OFFSET_OUT_OF_RANGE for an offset
 // above the high watermark, NOT_LEADER_OR_FOLLOWER and REQUEST_TIMED_OUT.
 func (m *Manager) DeleteRecords(deletions []Deletion, timeout time.Duration, done func([]Deletion)) {
 	op := &delayedDelete{deletions: deletions, done: done}
@@ -81,7 +81,7 @@ func (p *Partition) advanceLogStart(d *Deletion) error {
 	if err != nil {
 		return err
 	}
-	if !log.Deletable() {
+	if !log.Deletable() || p.CheckWritable() != nil {
 		return kerr.PolicyViolation
 	}
 	if d.Offset == ToHighWatermark {

@@ -148,6 +148,8 @@ type Manager struct {
 
 	streamBudgets streamBudgets
 
+	mirrorTopics atomic.Pointer[map[uuid.UUID]MirrorTopic] // nil until there is a mirror
+
 	applyMu sync.Mutex                  // held while an image is applied; taken before all other locks
 	img     atomic.Pointer[image.Image] // the latest applied image
 
