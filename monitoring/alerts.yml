@@ -255,6 +255,25 @@ groups:
         annotations:
           summary: "Continuous balancing cannot restore a replica or relieve a disk."
 
+      - alert: OttlaMirrorStopped
+        expr: ottla_conditions{kind="mirror_stopped"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has stopped copying partitions of a mirror."
+
+      - alert: OttlaMirrorFailing
+        expr: ottla_conditions{kind="mirror_failing"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot copy everything from a mirror's source."
+
+      - alert: OttlaMirrorSourceWritten
+        expr: ottla_conditions{kind="mirror_source_written"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The old source of a mirror has records that a promoted topic lacks."
+
       - alert: OttlaStrayLog
         expr: ottla_conditions{kind="stray_log"} > 0
         for: 1d

@@ -24,6 +24,9 @@ const (
 	RemoteStoreFailing    Kind = "remote_store_failing"
 	BalancerPaused        Kind = "balancer_paused"
 	BalancerBlocked       Kind = "balancer_blocked"
+	MirrorStopped         Kind = "mirror_stopped"
+	MirrorFailing         Kind = "mirror_failing"
+	MirrorSourceWritten   Kind = "mirror_source_written"
 )
 
 // Description explains a kind to an operator.
@@ -131,6 +134,21 @@ var Kinds = []Description{
 		Kind:    BalancerBlocked,
 		Summary: "Continuous balancing cannot restore a replica or relieve a disk",
 		Remedy:  "Bring the missing brokers back, upgrade the older ones, or add brokers or disk space",
+	},
+	{
+		Kind:    MirrorStopped,
+		Summary: "A mirror partition has stopped, because the source no longer continues its records",
+		Remedy:  "Keep the topic with ottla mirror failover --topic, or delete it here so that the mirror copies it again",
+	},
+	{
+		Kind:    MirrorFailing,
+		Summary: "A mirror cannot copy some records, settings or offsets from its source",
+		Remedy:  "Remove the cause that ottla mirror describe names; the mirror keeps retrying",
+	},
+	{
+		Kind:    MirrorSourceWritten,
+		Summary: "The old source has records that a promoted topic lacks",
+		Remedy:  "Move the producers that still write there, save those records, and run ottla mirror delete",
 	},
 }
 

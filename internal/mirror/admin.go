@@ -1,0 +1,362 @@
+package mirror
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+const (
+	defaultConnections, maxConnections = 4, 32
+	// entriesPerWrite keeps the deletion of a mirror's entries below the controller's limit for one batch.
+	entriesPerWrite = 2000
+)
+
+var validName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,100}$`)
+
+// Handle serves the Mirror API on a broker. The server has authorized the request.
+func (s *Service) Handle(ctx *rpc.Context, req *protocol.MirrorRequest, respond func(*protocol.MirrorResponse)) {
+	op, body, principal := req.Op, req.Body, ctx.Principal
+	s.queue.Post("request", func() {
+		s.applyLatest()
+		switch op {
+		case protocol.MirrorDescribe:
+			serve(body, respond, s.describe)
+		case protocol.MirrorCreate, protocol.MirrorAlter:
+			serve(body, respond, func(spec api.Spec, done func(api.Plan, error)) {
+				s.define(spec, op == protocol.MirrorCreate, principal, done)
+			})
+		case protocol.MirrorPause, protocol.MirrorResume:
+			serve(body, respond, func(name api.Name, done func(api.Empty, error)) {
+				s.setPaused(name.Mirror, op == protocol.MirrorPause, principal, func(err error) { done(api.Empty{}, err) })
+			})
+		case protocol.MirrorDelete:
+			serve(body, respond, func(name api.Name, done func(api.Empty, error)) {
+				s.delete(name.Mirror, principal, func(err error) { done(api.Empty{}, err) })
+			})
+		case protocol.MirrorPromote:
+			serve(body, respond, func(p api.Promotion, done func(api.Progress, error)) { s.promote(p, principal, done) })
+		case protocol.MirrorStatus:
+			serve(body, respond, s.serveStatus)
+		case protocol.MirrorCopyGroups:
+			serve(body, respond, s.serveCopyGroups)
+		case protocol.MirrorWrite:
+			fallthrough
+		default:
+			respond(api.Response(api.Empty{}, api.Errorf(kerr.UnsupportedVersion, "broker %d does not serve mirror operation %d", s.Config.NodeID, op)))
+		}
+	})
+}
+
+func serve[Req, Resp any](body []byte, respond func(*protocol.MirrorResponse), handle func(Req, func(Resp, error))) {
+	var req Req
+	if json.Unmarshal(body, &req) != nil { // its error could quote a secret
+		respond(api.Response(api.Empty{}, api.Errorf(kerr.InvalidRequest, "the request is malformed")))
+		return
+	}
+	handle(req, func(resp Resp, err error) { respond(api.Response(resp, err)) })
+}
+
+func (s *Service) serveStatus(q api.Query, done func(api.Status, error)) {
+	s.whenApplied(q.Offset, func(err error) {
+		var status api.Status
+		if m := s.mirrors[q.Mirror]; m != nil {
+			status = m.status(slices.Sorted(slices.Values(q.Topics)))
+		}
+		done(status, err)
+	})
+}
+
+func (s *Service) serveCopyGroups(q api.Query, done func(api.CopiedGroups, error)) {
+	s.whenApplied(q.Offset, func(err error) {
+		m, unusable := s.usable(q.Mirror)
+		if err = cmp.Or(err, unusable); err != nil {
+			done(api.CopiedGroups{}, err)
+			return
+		}
+		m.copyGroupsNow(slices.Sorted(slices.Values(q.Topics)), done)
+	})
+}
+
+func errUnknownMirror(name string) error {
+	return api.Errorf(kerr.ResourceNotFound, "mirror %q does not exist; ottla mirror list shows the mirrors", name)
+}
+
+func invalid(format string, args ...any) error {
+	return api.Errorf(kerr.InvalidRequest, format, args...)
+}
+
+// usable returns a mirror whose definition this broker can read.
+func (s *Service) usable(name string) (*mirror, error) {
+	m := s.mirrors[name]
+	switch {
+	case m == nil:
+		return nil, errUnknownMirror(name)
+	case m.unreadable != nil:
+		return nil, invalid("mirror %s: %v", name, m.unreadable)
+	}
+	return m, nil
+}
+
+// definition returns the definition that a spec asks for, and the stored text that it replaces.
+func (s *Service) definition(spec api.Spec, isNew bool) (def ledger.Definition, before string, err error) {
+	switch {
+	case !validName.MatchString(spec.Mirror):
+		return def, "", invalid("mirror name %.120q is invalid; use up to 100 letters, digits, '.', '_' and '-'", spec.Mirror)
+	case isNew && s.mirrors[spec.Mirror] != nil:
+		return def, "", invalid("mirror %s already exists", spec.Mirror)
+	case isNew:
+		def = ledger.Definition{Groups: ".*", Connections: defaultConnections}
+	default:
+		m, err := s.usable(spec.Mirror)
+		if err != nil {
+			return def, "", err
+		}
+		def, before = m.def, m.text
+	}
+	if len(spec.Source) > 0 {
+		// The stored secrets must not go to an address that the caller chooses.
+		if len(def.Client) > 0 && spec.Client == nil && !slices.Equal(def.Source, spec.Source) {
+			return def, "", invalid("a new --source needs --source-config again")
+		}
+		def.Source = spec.Source
+	}
+	def.Client, def.Throttle = *cmp.Or(spec.Client, &def.Client), *cmp.Or(spec.Throttle, &def.Throttle)
+	def.Topics, def.Groups = *cmp.Or(spec.Topics, &def.Topics), *cmp.Or(spec.Groups, &def.Groups)
+	def.Connections = *cmp.Or(spec.Connections, &def.Connections)
+	_, topicErr := ledger.Pattern(def.Topics)
+	_, groupErr := ledger.Pattern(def.Groups)
+	switch {
+	case len(def.Source) == 0 || slices.Contains(def.Source, ""):
+		err = invalid("the mirror needs the addresses of its source")
+	case topicErr != nil:
+		err = invalid("--topics: %v", topicErr)
+	case groupErr != nil:
+		err = invalid("--groups: %v", groupErr)
+	case def.Throttle < 0:
+		err = invalid("--throttle is %d; use bytes per second, or 0 for no limit", def.Throttle)
+	case def.Connections < 1 || def.Connections > maxConnections:
+		err = invalid("--connections is %d; use 1 to %d", def.Connections, maxConnections)
+	case def.Closed && spec.Topics != nil:
+		err = invalid("mirror %s has been promoted and takes no new topics; create another mirror", spec.Mirror)
+	}
+	return def, before, err
+}
+
+// define creates or alters a mirror. It writes nothing unless the brokers, the source and every new topic
+// pass their checks.
+func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(api.Plan, error)) {
+	def, before, err := s.definition(spec, isNew)
+	if err != nil {
+		done(api.Plan{}, err)
+		return
+	}
+	change := ledger.Change{Mirror: spec.Mirror, Before: before, ValidateOnly: true}
+	var plan api.Plan
+	var l *link
+	var metadata *source.Metadata
+	var fresh []string
+	steps := []func(next func(error)){
+		func(next func(error)) {
+			if isNew {
+				change.Brokers = map[int32]int64{}
+				s.checkBrokers(change.Brokers, next)
+			} else {
+				next(nil)
+			}
+		},
+		func(next func(error)) {
+			s.openLink(spec.Mirror, def, func(opened *link, err error) { l = opened; next(err) })
+		},
+		func(next func(error)) {
+			l.Metadata(nil, func(m *source.Metadata, err error) {
+				if metadata = m; err != nil {
+					err = fmt.Errorf("broker %d cannot use the source; check --source and --source-config: %w", s.Config.NodeID, err)
+				}
+				next(err)
+			})
+		},
+		func(next func(error)) {
+			def.ClusterID, plan.ClusterID = metadata.ClusterID, metadata.ClusterID
+			if pattern, _ := ledger.Pattern(def.Topics); !def.Closed {
+				fresh = s.newTopics(spec.Mirror, pattern, metadata)
+			}
+			switch {
+			case metadata.ClusterID == s.ClusterID:
+				next(invalid("the source has this cluster's id, %s; a cluster cannot mirror itself", s.ClusterID))
+			case isNew && len(fresh) == 0:
+				next(invalid("no topic of the source matches %q; check --topics, and that the mirror's user has Describe on the topics", def.Topics))
+			default:
+				l.CheckRead(metadata, fresh, next)
+			}
+		},
+		func(next func(error)) {
+			s.surveyTopics(spec.Mirror, l, metadata, fresh, nil, func(found survey, err error) {
+				change.Topics = found.changes
+				next(firstOf(append([]error{err}, found.problems...)))
+			})
+		},
+		func(next func(error)) { planGroups(l, metadata, def, &plan, next) },
+		func(next func(error)) {
+			for _, t := range change.Topics {
+				plan.Topics = append(plan.Topics, api.PlannedTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.ReplicationFactor})
+			}
+			change.After = def.Text()
+			s.write(change, next)
+		},
+	}
+	if !spec.DryRun {
+		steps = append(steps, func(next func(error)) {
+			change.Topics, change.ValidateOnly = nil, false // the lead broker creates the topics
+			s.write(change, next)
+		})
+	}
+	inTurn(steps, func(err error) {
+		if l != nil {
+			l.close()
+		}
+		if err == nil && !spec.DryRun {
+			s.logger.Info("Defined mirror", "mirror", spec.Mirror, "isNew", isNew, "sourceClusterId", def.ClusterID,
+				"topics", def.Topics, "groups", def.Groups, "principal", principal)
+		}
+		done(plan, err)
+	})
+}
+
+// inTurn runs the steps one after the other, until one fails.
+func inTurn(steps []func(next func(error)), done func(error)) {
+	if len(steps) == 0 {
+		done(nil)
+		return
+	}
+	steps[0](func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		inTurn(steps[1:], done)
+	})
+}
+
+func planGroups(l *link, metadata *source.Metadata, def ledger.Definition, plan *api.Plan, done func(error)) {
+	if def.Groups == "" {
+		done(nil)
+		return
+	}
+	pattern, _ := ledger.Pattern(def.Groups)
+	l.Groups(metadata, pattern, func(groups []source.Group, err error) {
+		for _, g := range groups {
+			plan.Groups = append(plan.Groups, g.ID)
+		}
+		done(err)
+	})
+}
+
+// checkBrokers fails unless every registered broker serves the Mirror API, and notes their epochs.
+func (s *Service) checkBrokers(epochs map[int32]int64, done func(error)) {
+	brokers := slices.Collect(s.img.Cluster.Brokers())
+	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
+		b := brokers[i]
+		if epochs[b.ID] = b.Epoch; b.Fenced {
+			next(invalid("broker %d is down, so it is unknown whether it can enforce a mirror; start or unregister it", b.ID))
+			return
+		}
+		askBroker(s, b.ID, protocol.MirrorStatus, api.Query{}, statusTimeout, func(_ api.Status, err error) {
+			if errors.Is(err, rpc.ErrDisconnected) {
+				err = invalid("broker %d cannot enforce a mirror, because it runs Apache Kafka or an older Ottla; upgrade it first", b.ID)
+			}
+			next(err)
+		})
+	}, done)
+}
+
+// setPaused pauses or resumes a mirror. Resuming also makes the stopped partitions compare themselves
+// with the source again.
+func (s *Service) setPaused(name string, isPaused bool, principal string, done func(error)) {
+	m, err := s.usable(name)
+	if err != nil {
+		done(err)
+		return
+	}
+	def := m.def
+	def.Paused = isPaused
+	change := ledger.Change{Mirror: name, Before: m.text, After: def.Text()}
+	for _, t := range m.topicsIn(ledger.Copying) {
+		if entry := t.Topic; !isPaused && len(entry.Stopped) > 0 {
+			entry.Stopped = nil
+			change.Topics = append(change.Topics, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
+		}
+	}
+	s.write(change, func(err error) {
+		if err == nil {
+			m.logger.Info("Paused or resumed mirror", "paused", isPaused, "principal", principal)
+		}
+		done(err)
+	})
+}
+
+// delete removes a mirror whose topics are all promoted or deleted.
+func (s *Service) delete(name, principal string, done func(error)) {
+	m, err := s.usable(name)
+	if err != nil {
+		done(err)
+		return
+	}
+	s.gather(name, nil, func(status clusterStatus) {
+		if err := m.checkDeletable(status); err != nil {
+			done(err)
+			return
+		}
+		var removals []ledger.TopicChange
+		for _, key := range slices.Sorted(maps.Keys(s.entries)) {
+			if topic, isTopic := ledger.TopicOf(key); isTopic {
+				if entry, err := ledger.ParseTopic(s.entries[key]); err == nil && entry.Mirror == name {
+					removals = append(removals, ledger.TopicChange{Name: topic, Before: s.entries[key]})
+				}
+			}
+		}
+		// Closed first, so that a topic whose entry is gone is not mirrored again.
+		closed := m.def
+		closed.Closed = true
+		changes := []ledger.Change{{Mirror: name, Before: m.text, After: closed.Text()}}
+		for some := range slices.Chunk(removals, entriesPerWrite) {
+			changes = append(changes, ledger.Change{Mirror: name, Before: closed.Text(), After: closed.Text(), Topics: some})
+		}
+		var steps []func(func(error))
+		for _, change := range append(changes, ledger.Change{Mirror: name, Before: closed.Text()}) {
+			steps = append(steps, func(next func(error)) { s.write(change, next) })
+		}
+		inTurn(steps, func(err error) {
+			if err == nil {
+				m.logger.Info("Deleted mirror", "principal", principal)
+			}
+			done(err)
+		})
+	})
+}
+
+func (m *mirror) checkDeletable(status clusterStatus) error {
+	for _, t := range sortedValues(m.topics) {
+		if t.Phase != ledger.Promoted {
+			return invalid("topic %s still belongs to mirror %s; keep it with ottla mirror promote or failover, "+
+				"or pause the mirror and delete the topic", t.name, m.name)
+		}
+		for _, p := range status.of(t) {
+			if p.State != api.Promoted || len(p.Open) > 0 {
+				return invalid("%s may still have open transactions of the source; try again when it has a leader and enough replicas", p.Name())
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,155 @@
+package mirror
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/maphash"
+	"math"
+
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+// producerIDPosition is where a batch of format 2 has its producer id.
+const producerIDPosition = 43
+
+// localProducerID maps a source's producer id to one that no controller hands out. Each mirror of a
+// chain adds the same step, so the ids of different clusters stay apart. Ids at the very top wrap around.
+func localProducerID(id int64) int64 {
+	const step = replica.FirstMirroredProducerID
+	return step + id%(math.MaxInt64-step)
+}
+
+func sourceProducerID(id int64) int64 { return id - replica.FirstMirroredProducerID }
+
+// translate turns the records of a Fetch response into batches for the local log, in place if it can.
+// It drops a partial batch at the end, checks each CRC, and maps the producer ids. Messages of format 0
+// and 1 become batches of format 2, because followers learn leader epochs only from those.
+func translate(fetched []byte) ([]byte, error) {
+	var converted []byte // nil until a message needs converting
+	size := 0
+	for rest := fetched; len(rest) > 0; {
+		batch, next, err := record.NextStored(rest)
+		if errors.Is(err, record.ErrShort) {
+			break
+		}
+		if err == nil {
+			err = batch.CheckCRC()
+		}
+		if err != nil {
+			return nil, err
+		}
+		if batch.HasProducerID() {
+			binary.BigEndian.PutUint64(batch[producerIDPosition:], uint64(localProducerID(batch.ProducerID())))
+			batch.UpdateCRC()
+		}
+		if batch.IsLegacy() {
+			if converted == nil {
+				converted = append([]byte{}, fetched[:size]...)
+			}
+			if converted, err = appendConverted(converted, batch); err != nil {
+				return nil, err
+			}
+		} else if converted != nil {
+			converted = append(converted, batch...)
+		}
+		size, rest = size+len(batch), next
+	}
+	if converted != nil {
+		return converted, nil
+	}
+	return fetched[:size], nil
+}
+
+func appendConverted(dst []byte, message record.Batch) ([]byte, error) {
+	b := record.NewBuilder(message.BaseOffset(), message.Compression())
+	if message.TimestampType() == record.LogAppendTime {
+		b.SetLogAppendTime(message.MaxTimestamp())
+	}
+	dec := new(record.Decompressor)
+	var r record.Record
+	it := message.Iter(dec)
+	for it.Next(&r) {
+		b.AppendAt(r.Offset, r.Timestamp, r.Key, r.Value)
+	}
+	if it.Err() != nil {
+		return nil, it.Err()
+	}
+	return b.AppendTo(dst)
+}
+
+// summary describes translated batches that are to follow an offset.
+type summary struct {
+	end          int64
+	hasGap       bool // offsets without records
+	maxTimestamp int64
+	producerID   int64 // of the last batch with records; negative if it has none
+}
+
+func summarize(batches []byte, from int64) summary {
+	s := summary{end: from, maxTimestamp: record.NoTimestamp, producerID: record.NoProducerID}
+	for len(batches) > 0 {
+		b := record.Batch(batches)
+		s.hasGap = s.hasGap || b.BaseOffset() > s.end || b.Count() <= b.LastOffsetDelta()
+		s.end, s.maxTimestamp = b.NextOffset(), b.MaxTimestamp()
+		if b.HasProducerID() {
+			s.producerID = sourceProducerID(b.ProducerID())
+		}
+		batches = batches[b.Length():]
+	}
+	return s
+}
+
+// likeness is the result of comparing the last local batch with the source's.
+type likeness int8
+
+const (
+	different likeness = iota
+	same
+	// compactedAway means that nothing differs, but compaction may have removed the evidence.
+	compactedAway
+)
+
+// compareLast compares the last local batch with the first that the source has at or after its last offset.
+func compareLast(local, fetched record.Batch) (likeness, error) {
+	const crcPosition = 17 // the CRC and all that it covers follow the leader epoch and the magic
+	switch {
+	case fetched.BaseOffset() > local.LastOffset():
+		return compactedAway, nil
+	case fetched.LastOffset() != local.LastOffset(), fetched.IsControl() != local.IsControl(),
+		fetched.ProducerID() != local.ProducerID(), fetched.ProducerEpoch() != local.ProducerEpoch(),
+		fetched.BaseSequence() != local.BaseSequence():
+		return different, nil
+	case bytes.Equal(local[crcPosition:], fetched[crcPosition:]):
+		return same, nil
+	}
+	// The two clusters compact at different times, so the batches may hold different subsets.
+	seed := maphash.MakeSeed()
+	ours, err := digests(local, seed)
+	if err != nil {
+		return different, err
+	}
+	theirs, err := digests(fetched, seed)
+	result := compactedAway
+	for offset, digest := range theirs {
+		if other, ok := ours[offset]; ok && other != digest {
+			return different, err
+		} else if ok {
+			result = same
+		}
+	}
+	return result, err
+}
+
+// digests returns a hash of each record of a batch, by offset.
+func digests(b record.Batch, seed maphash.Seed) (map[int64]uint64, error) {
+	type content struct{ timestamp, key, value uint64 }
+	all := map[int64]uint64{}
+	var r record.Record
+	it := b.Iter(new(record.Decompressor))
+	for it.Next(&r) {
+		all[r.Offset] = maphash.Comparable(seed, content{uint64(r.Timestamp), maphash.Bytes(seed, r.Key), maphash.Bytes(seed, r.Value)})
+	}
+	return all, it.Err()
+}

@@ -1,0 +1,9 @@
+// Package mirror copies topics and group offsets from another Kafka cluster, with the same offsets, and
+// promotes the copies to ordinary topics (docs/design/mirroring.md).
+//
+// Called by the metadata loader and by the server, for the private Mirror API. A broker has one Service,
+// a core whose state only its queue touches.
+//
+// Never writes to a source. Never deletes a record that the source still has, and never truncates: a
+// partition that differs from its source stops. Posts no event while the cluster has no mirror.
+package mirror

@@ -1,0 +1,222 @@
+package mirror
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+)
+
+// survey is a comparison of a source's topics with this cluster's.
+type survey struct {
+	changes []ledger.TopicChange
+	// problems are the topics that cannot be followed. The other changes can still be made.
+	problems []error
+}
+
+// newTopics returns the names of the source's topics that a mirror has to create, sorted.
+func (s *Service) newTopics(mirror string, pattern *regexp.Regexp, metadata *source.Metadata) (names []string) {
+	for name, t := range metadata.Topics {
+		if t.IsInternal || strings.HasPrefix(name, "__") || !pattern.MatchString(name) {
+			continue
+		}
+		// A topic that an operator has deleted here is copied again, unless it was promoted.
+		entry, err := ledger.ParseTopic(s.entries[ledger.TopicKey(name)])
+		local := s.img.Topics.ByName(name)
+		if err != nil || entry.Mirror != mirror || entry.Phase != ledger.Promoted && (local == nil || local.ID != entry.ID) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// surveyTopics finds the changes that create the fresh topics, and that bring the existing ones in line with the source.
+func (s *Service) surveyTopics(mirror string, l *link, metadata *source.Metadata, fresh []string, existing []*topic, done func(survey, error)) {
+	var result survey
+	existing = slices.DeleteFunc(slices.Clone(existing), func(t *topic) bool { return t.checkIdentity(metadata) != nil })
+	names := slices.Clone(fresh)
+	for _, t := range existing {
+		names = append(names, t.name)
+	}
+	l.Settings(metadata, names, slices.Concat(ledger.FollowedSettings, ledger.RetentionSettings), func(all map[string]source.Settings, err error) {
+		if err != nil {
+			done(result, err)
+			return
+		}
+		add := func(change *ledger.TopicChange, err error) {
+			if err != nil {
+				result.problems = append(result.problems, err)
+			} else if change != nil {
+				result.changes = append(result.changes, *change)
+			}
+		}
+		for _, name := range fresh {
+			add(s.creation(mirror, name, metadata.Topics[name], all[name]))
+		}
+		for _, t := range existing {
+			add(s.update(t, metadata.Topics[t.name], all[t.name]))
+		}
+		done(result, nil)
+	})
+}
+
+// splitSettings returns the settings of a mirror topic, and the retention that it gets at its promotion.
+func splitSettings(name string, at source.Settings) (settings, retention map[string]string, err error) {
+	if at.Err != nil {
+		return nil, nil, at.Err
+	}
+	if _, ok := at.Values["cleanup.policy"]; !ok {
+		return nil, nil, fmt.Errorf("the source does not reveal cleanup.policy of topic %s", name)
+	}
+	settings, retention = map[string]string{}, map[string]string{}
+	for _, key := range ledger.FollowedSettings {
+		if value, ok := at.Values[key]; ok {
+			settings[key] = value
+		}
+	}
+	for _, key := range ledger.RetentionSettings {
+		// A source that hides its retention must not leave the topic to a shorter default here.
+		settings[key], retention[key] = "-1", "-1"
+		if value, ok := at.Values[key]; ok {
+			retention[key] = value
+		}
+	}
+	return settings, retention, nil
+}
+
+func (s *Service) creation(mirror, name string, at *source.Topic, effective source.Settings) (*ledger.TopicChange, error) {
+	switch {
+	case s.img.Topics.ByName(name) != nil:
+		return nil, fmt.Errorf("topic %s exists here and does not belong to this mirror; delete it or leave it out of --topics "+
+			"(if the source mirrors it from here, this would be a loop)", name)
+	case at.Err != nil || len(at.Leaders) == 0:
+		return nil, fmt.Errorf("the source lists topic %s without partitions; try again", name)
+	}
+	settings, retention, err := splitSettings(name, effective)
+	brokers := len(slices.Collect(s.img.Cluster.Brokers()))
+	factor := max(min(at.ReplicationFactor, brokers, math.MaxInt16), s.Config.Int("default.replication.factor"))
+	return &ledger.TopicChange{
+		Name: name, Before: s.entries[ledger.TopicKey(name)], Settings: settings,
+		Partitions: int32(len(at.Leaders)), ReplicationFactor: int16(factor),
+		After: &ledger.Topic{Mirror: mirror, SourceID: at.ID, CreatedMs: s.nowMs(), Phase: ledger.Copying, Retention: retention},
+	}, err
+}
+
+// update returns the change that an existing topic needs, or nil.
+func (s *Service) update(t *topic, at *source.Topic, effective source.Settings) (*ledger.TopicChange, error) {
+	settings, retention, err := splitSettings(t.name, effective)
+	if err != nil {
+		return nil, err
+	}
+	current := s.img.Configs.Get(image.ResourceTopic, t.name)
+	maps.DeleteFunc(settings, func(key, value string) bool {
+		own, isSet := current[key]
+		return isSet && own == value
+	})
+	entry := t.Topic
+	entry.Retention = retention
+	change := &ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: settings}
+	if len(at.Leaders) > len(t.local.Partitions) {
+		change.Partitions = int32(len(at.Leaders))
+	}
+	if len(settings) == 0 && change.Partitions == 0 && maps.Equal(retention, t.Retention) {
+		return nil, nil
+	}
+	return change, nil
+}
+
+// topicsIn returns the mirror's topics in a phase, sorted.
+func (m *mirror) topicsIn(phase ledger.Phase) []*topic {
+	var topics []*topic
+	for _, t := range m.topics {
+		if t.Phase == phase {
+			topics = append(topics, t)
+		}
+	}
+	slices.SortFunc(topics, func(a, b *topic) int { return strings.Compare(a.name, b.name) })
+	return topics
+}
+
+// freshTopics returns the topics that the mirror has yet to create.
+func (m *mirror) freshTopics(metadata *source.Metadata) []string {
+	if m.def.Closed || m.unreadable != nil {
+		return nil
+	}
+	return m.s.newTopics(m.name, m.topicPattern, metadata)
+}
+
+// follow takes over the source's new topics, partitions and settings, and looks for writes to promoted topics.
+func (m *mirror) follow(metadata *source.Metadata, done func()) {
+	def, l := m.def, m.link
+	m.s.surveyTopics(m.name, l, metadata, m.freshTopics(metadata), m.topicsIn(ledger.Copying), func(found survey, err error) {
+		m.applySurvey(def, found, func(failure error) {
+			m.setProblem("topics", firstOf(append([]error{err, failure}, found.problems...)))
+			m.watchPromoted(l, metadata, done)
+		})
+	})
+}
+
+// applySurvey makes each change by itself, so that one that the controller refuses holds up no other.
+func (m *mirror) applySurvey(def ledger.Definition, found survey, done func(error)) {
+	const width = 16
+	source.Each(len(found.changes), width, func(i int, next func(error)) {
+		change := found.changes[i]
+		m.write(def, found.changes[i:i+1], func(err error) {
+			if err != nil {
+				err = fmt.Errorf("cannot follow topic %s: %w", change.Name, err)
+			} else if change.ReplicationFactor != 0 {
+				m.logger.Info("Created mirror topic", "topic", change.Name, "partitions", change.Partitions, "replicationFactor", change.ReplicationFactor)
+			} else {
+				m.logger.Info("Mirror topic follows a change at the source", "topic", change.Name)
+			}
+			next(err)
+		})
+	}, done)
+}
+
+// firstOf returns the first error, with the number of the others.
+func firstOf(errs []error) error {
+	switch errs = slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return err == nil }); len(errs) {
+	case 0:
+		return nil
+	case 1:
+		return errs[0]
+	}
+	return fmt.Errorf("%w (and %d more problems)", errs[0], len(errs)-1)
+}
+
+func partitionsOf(topics []*topic, metadata *source.Metadata) (all []source.Partition) {
+	for _, t := range topics {
+		for i := range metadata.Topics[t.name].Leaders {
+			all = append(all, source.Partition{Topic: t.name, Index: int32(i)})
+		}
+	}
+	return all
+}
+
+// watchPromoted finds the promoted topics of which the source has more records than were copied.
+func (m *mirror) watchPromoted(l *link, metadata *source.Metadata, done func()) {
+	watched := slices.DeleteFunc(m.topicsIn(ledger.Promoted), func(t *topic) bool { return t.End < 0 || t.checkIdentity(metadata) != nil })
+	l.Offsets(metadata, partitionsOf(watched, metadata), source.Latest, func(ends map[source.Partition]int64, err error) {
+		sums, written := map[string]int64{}, map[string]int64{}
+		for p, end := range ends {
+			sums[p.Topic] += end
+		}
+		for _, t := range watched {
+			if n := sums[t.name] - t.End; n > 0 {
+				written[t.name] = n
+			} else if err != nil && m.written[t.name] > 0 {
+				written[t.name] = m.written[t.name]
+			}
+		}
+		m.written = written
+		done()
+	})
+}

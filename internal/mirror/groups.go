@@ -1,0 +1,269 @@
+package mirror
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+const (
+	offsetsTopic = "__consumer_offsets"
+	// rewriteInterval is how often unchanged offsets are committed again, so that they do not expire
+	// right after a failover.
+	rewriteInterval = time.Hour
+	// groupsAtOnce bounds the requests in flight.
+	groupsAtOnce = 32
+)
+
+// groupCopy is one round in which a broker copies the offsets of the groups that it coordinates. It
+// commits through its own coordinator, so once it has seen a topic sealed, no copy of an offset follows.
+type groupCopy struct {
+	m       *mirror
+	link    *link
+	topics  []string // none means all
+	isFinal bool     // the round precedes a promotion
+	rewrite bool
+
+	local   map[string]protocol.ListGroupsResponseListedGroup
+	pending []pendingGroup
+	result  api.CopiedGroups
+}
+
+// pendingGroup is a group whose offsets differ from the source's.
+type pendingGroup struct {
+	id           string
+	theirs, ours map[source.Partition]source.Commit
+}
+
+// runGroupCopy runs a round for which copyingGroups is marked as running. done may be nil.
+func (m *mirror) runGroupCopy(topics []string, isFinal bool, done func(api.CopiedGroups, error)) {
+	now := m.s.Env.Monotonic()
+	c := &groupCopy{m: m, link: m.link, topics: topics, isFinal: isFinal, rewrite: isFinal || now-m.groupsRewritten > rewriteInterval}
+	c.run(func(err error) {
+		if !isFinal {
+			m.setProblem("groups", err)
+			if m.groupsInUse = c.result.InUse; err == nil && c.rewrite {
+				m.groupsRewritten = now
+			}
+		}
+		if done != nil {
+			done(c.result, err)
+		}
+		if m.copyingGroups.isRunning = len(m.groupWaiters) > 0; m.copyingGroups.isRunning {
+			next := m.groupWaiters[0]
+			m.groupWaiters = m.groupWaiters[1:]
+			next()
+		}
+	})
+}
+
+// copyGroupsNow runs the final round for some topics. Rounds never overlap, so an older offset cannot
+// overwrite a newer one.
+func (m *mirror) copyGroupsNow(topics []string, done func(api.CopiedGroups, error)) {
+	run := func() { m.runGroupCopy(topics, true /* isFinal */, done) }
+	if m.copyingGroups.isRunning {
+		m.groupWaiters = append(m.groupWaiters, run)
+		return
+	}
+	m.copyingGroups.isRunning = true
+	run()
+}
+
+func (c *groupCopy) isWanted(topic string) bool {
+	_, isListed := slices.BinarySearch(c.topics, topic)
+	return c.m.isCopying(topic) && (len(c.topics) == 0 || isListed)
+}
+
+func (c *groupCopy) run(done func(error)) {
+	s := c.m.s
+	offsets := s.img.Topics.ByName(offsetsTopic)
+	if offsets != nil {
+		c.result.Epochs = map[int32]int32{}
+		for i, p := range offsets.Partitions {
+			if p.Leader == s.Config.NodeID {
+				c.result.Epochs[int32(i)] = p.LeaderEpoch
+			}
+		}
+	}
+	switch {
+	case offsets != nil && len(c.result.Epochs) == 0:
+		done(nil)
+		return
+	case c.link == nil || !c.m.isRunning():
+		done(fmt.Errorf("broker %d is not connected to the source", s.Config.NodeID))
+		return
+	}
+	pattern := c.m.groupPattern
+	c.link.Metadata([]string{}, func(metadata *source.Metadata, err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		c.link.Groups(metadata, pattern, func(groups []source.Group, listErr error) {
+			if offsets == nil && len(groups) > 0 {
+				s.CreateOffsetsTopic()
+				done(fmt.Errorf("%s does not exist yet; it needs offsets.topic.replication.factor brokers", offsetsTopic))
+				return
+			}
+			groups = slices.DeleteFunc(groups, func(g source.Group) bool {
+				_, isOurs := c.result.Epochs[s.Groups.PartitionOf(g.ID)]
+				return !isOurs
+			})
+			c.copy(groups, func(err error) { done(firstOf([]error{listErr, err})) })
+		})
+	})
+}
+
+// onQueue makes a coordinator's response arrive on the service's queue.
+func onQueue[R protocol.Response](s *Service, fn func(R)) func(R) {
+	return func(resp R) { s.queue.Post("coordinator response", func() { fn(resp) }) }
+}
+
+func (c *groupCopy) context(key, version int16) *rpc.Context {
+	return &rpc.Context{APIKey: key, APIVersion: version, ClientID: "ottla-mirror-" + c.m.name, Principal: "User:ANONYMOUS"}
+}
+
+func (c *groupCopy) copy(groups []source.Group, done func(error)) {
+	if len(groups) == 0 {
+		done(nil)
+		return
+	}
+	s := c.m.s
+	s.Groups.ListGroups(c.context(protocol.KeyListGroups, 4), protocol.NewListGroupsRequest(), onQueue(s, func(resp *protocol.ListGroupsResponse) {
+		if err := kerr.FromCode(resp.ErrorCode); err != nil {
+			done(fmt.Errorf("the group coordinator of broker %d responds with %w", s.Config.NodeID, err))
+			return
+		}
+		c.local = map[string]protocol.ListGroupsResponseListedGroup{}
+		for _, g := range resp.Groups {
+			c.local[g.GroupId] = g
+		}
+		source.Each(len(groups), groupsAtOnce, func(i int, next func(error)) { c.read(groups[i], next) }, func(readErr error) {
+			c.commitAll(func(err error) { done(firstOf([]error{readErr, err})) })
+		})
+	}))
+}
+
+// read adds a group to the pending ones if its offsets differ between the clusters.
+func (c *groupCopy) read(g source.Group, done func(error)) {
+	s := c.m.s
+	c.link.Commits(g, c.isFinal, c.isWanted, func(theirs map[source.Partition]source.Commit, err error) {
+		if err != nil || len(theirs) == 0 {
+			done(err)
+			return
+		}
+		ctx, req := c.context(protocol.KeyOffsetFetch, source.OffsetFetchVersion), &protocol.OffsetFetchRequest{GroupId: g.ID}
+		s.Groups.OffsetFetch(ctx, req, onQueue(s, func(resp *protocol.OffsetFetchResponse) {
+			ours, err := source.ReadCommits(resp, c.isWanted)
+			if err != nil {
+				done(fmt.Errorf("cannot read the offsets of group %q here: %w", g.ID, err))
+				return
+			}
+			maps.DeleteFunc(theirs, func(p source.Partition, commit source.Commit) bool { return !c.needsCopy(g.ID, commit, ours, p) })
+			if here, ok := c.local[g.ID]; ok && source.HasMembers(here.GroupState) {
+				c.result.InUse = append(c.result.InUse, g.ID)
+			} else if len(theirs) > 0 {
+				c.pending = append(c.pending, pendingGroup{g.ID, theirs, ours})
+			}
+			if !c.isFinal {
+				done(nil)
+				return
+			}
+			c.link.IsActive(g, func(isActive bool, err error) {
+				if isActive {
+					c.result.Active = append(c.result.Active, g.ID)
+				}
+				done(err)
+			})
+		}))
+	})
+}
+
+// needsCopy reports whether a commit should replace the local one. Consumers that have moved here keep
+// their progress, also while they are stopped: their offsets only ever move forwards. A copied commit has
+// no leader epoch, and creates a group without a protocol type.
+func (c *groupCopy) needsCopy(group string, commit source.Commit, ours map[source.Partition]source.Commit, p source.Partition) bool {
+	local, exists := ours[p]
+	if exists && (local.LeaderEpoch >= 0 || c.local[group].ProtocolType != "") {
+		return commit.Offset > local.Offset
+	}
+	return !exists || c.rewrite || commit.Offset != local.Offset || commit.Metadata != local.Metadata
+}
+
+// commitAll asks the leaders for their high watermarks, and commits the pending groups' offsets.
+func (c *groupCopy) commitAll(done func(error)) {
+	topics := map[string]bool{}
+	for _, g := range c.pending {
+		for p := range g.theirs {
+			topics[p.Topic] = true
+		}
+	}
+	if len(topics) == 0 {
+		done(nil)
+		return
+	}
+	c.m.s.gather(c.m.name, slices.Sorted(maps.Keys(topics)), func(status clusterStatus) {
+		source.Each(len(c.pending), groupsAtOnce, func(i int, next func(error)) { c.commit(c.pending[i], status, next) }, done)
+	})
+}
+
+func (c *groupCopy) commit(g pendingGroup, status clusterStatus, done func(error)) {
+	req := protocol.NewOffsetCommitRequest()
+	req.GroupId = g.id
+	var skipped error
+	for _, name := range slices.SortedFunc(maps.Keys(g.theirs), source.Partition.Compare) {
+		commit, leader := g.theirs[name], status.partitions[name]
+		// The offsets of a partition that is not known to match the source may be those of other records.
+		if !c.isWanted(name.Topic) || leader == nil || leader.State != api.Copying {
+			if c.isFinal {
+				skipped = fmt.Errorf("the offset of group %q for %s waits until that partition is copying", g.id, name)
+			}
+			continue
+		}
+		if commit.Offset > leader.HighWatermark {
+			if commit.Offset = leader.HighWatermark; !slices.Contains(c.result.Ahead, g.id) {
+				c.result.Ahead = append(c.result.Ahead, g.id)
+			}
+		}
+		if !c.needsCopy(g.id, commit, g.ours, name) {
+			continue
+		}
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Name != name.Topic {
+			req.Topics = append(req.Topics, protocol.OffsetCommitRequestTopic{Name: name.Topic})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, protocol.OffsetCommitRequestPartition{
+			PartitionIndex: name.Index, CommittedOffset: commit.Offset, CommittedLeaderEpoch: -1, CommittedMetadata: &commit.Metadata,
+		})
+	}
+	if len(req.Topics) == 0 {
+		done(skipped)
+		return
+	}
+	// A commit without a generation fails if the group has members.
+	c.m.committing++
+	c.m.s.Groups.OffsetCommit(c.context(protocol.KeyOffsetCommit, 8), req, onQueue(c.m.s, func(resp *protocol.OffsetCommitResponse) {
+		c.m.committing--
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				if err := kerr.FromCode(p.ErrorCode); errors.Is(err, kerr.UnknownMemberId) {
+					c.result.InUse = append(c.result.InUse, g.id)
+					done(nil)
+					return
+				} else if err != nil {
+					done(fmt.Errorf("cannot commit the offsets of group %q here: %w", g.id, err))
+					return
+				}
+			}
+		}
+		done(skipped)
+	}))
+}

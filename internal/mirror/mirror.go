@@ -1,0 +1,322 @@
+package mirror
+
+import (
+	"errors"
+	"log/slog"
+	"maps"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+)
+
+// minRetry is the first pause before failed partitions are tried again. It doubles up to pollInterval.
+const minRetry = 100 * time.Millisecond
+
+// topic is a local topic with its entry in the ledger.
+type topic struct {
+	ledger.Topic
+	name  string
+	text  string // the entry as it is stored
+	local *image.Topic
+}
+
+// mirror is this broker's part in one mirror.
+type mirror struct {
+	s      *Service
+	name   string
+	logger *slog.Logger
+
+	text                       string // the definition as it is stored
+	def                        ledger.Definition
+	topicPattern, groupPattern *regexp.Regexp
+	unreadable                 error // why the definition cannot be used
+	topics                     map[string]*topic
+
+	link      *link // nil until it is open
+	isOpening bool
+	metadata  *source.Metadata // the latest
+
+	partitions []*partition // those that this broker leads, sorted
+	fetchers   map[fetcherKey]*fetcher
+	notBefore  time.Duration // the monotonic time at which the throttle allows the next fetch
+
+	refreshTimer env.Timer
+	refreshDue   time.Duration
+	isRefreshing bool
+	retryDelay   time.Duration
+
+	following, copyingGroups task
+	groupWaiters             []func()
+	committing               int           // offset commits in flight
+	groupsRewritten          time.Duration // when all copied offsets were last committed again
+	groupsInUse              []string
+	// problems holds the lasting failures that concern no single partition, by activity.
+	problems map[string]*problem
+	// written holds, for promoted topics, how many more records the source has.
+	written map[string]int64
+	closed  bool
+}
+
+// task is a periodic activity.
+type task struct {
+	isRunning bool
+	next      time.Duration
+}
+
+// begin reports whether the activity is due, and marks it as running if so.
+func (t *task) begin(now time.Duration) bool {
+	if t.isRunning || now < t.next {
+		return false
+	}
+	t.isRunning, t.next = true, now+pollInterval
+	return true
+}
+
+type problem struct {
+	text  string
+	since time.Duration
+}
+
+func newMirror(s *Service, name string) *mirror {
+	return &mirror{
+		s: s, name: name, logger: s.logger.With("mirror", name), retryDelay: minRetry,
+		fetchers: map[fetcherKey]*fetcher{}, problems: map[string]*problem{},
+	}
+}
+
+// setProblem notes the outcome of an activity.
+func (m *mirror) setProblem(activity string, err error) {
+	switch p := m.problems[activity]; {
+	case err == nil:
+		delete(m.problems, activity)
+	case p == nil:
+		m.problems[activity] = &problem{err.Error(), m.s.Env.Monotonic()}
+	default:
+		p.text = err.Error()
+	}
+}
+
+// apply takes the mirror's stored state, and starts or stops what that requires.
+func (m *mirror) apply(text string, topics map[string]*topic) {
+	m.topics = topics
+	if text != m.text {
+		m.applyDefinition(text)
+	}
+	known := map[source.Partition]*partition{}
+	for _, p := range m.partitions {
+		known[p.name] = p
+	}
+	old := m.partitions
+	m.partitions = nil
+	for _, t := range sortedValues(topics) {
+		for i, state := range t.local.Partitions {
+			if state == nil || state.Leader != m.s.Config.NodeID {
+				continue
+			}
+			replica, err := m.s.Replicas.PartitionByID(t.ID, int32(i))
+			if err != nil {
+				continue
+			}
+			name := source.Partition{Topic: t.name, Index: int32(i)}
+			p := known[name]
+			if p == nil || p.replica != replica || p.leaderEpoch != state.LeaderEpoch {
+				p = newPartition(m, name, replica, state.LeaderEpoch)
+			} else {
+				delete(known, name)
+			}
+			p.setTopic(t)
+			m.partitions = append(m.partitions, p)
+		}
+	}
+	for _, p := range old {
+		if known[p.name] == p {
+			p.isRemoved = true
+			p.detach()
+		}
+	}
+	if slices.ContainsFunc(m.partitions, (*partition).isWaiting) {
+		m.refreshIn(0)
+	}
+}
+
+func (m *mirror) applyDefinition(text string) {
+	old := m.def
+	m.text = text
+	if m.def, m.unreadable = ledger.ParseDefinition(text); m.unreadable == nil {
+		var topicErr, groupErr error
+		m.topicPattern, topicErr = ledger.Pattern(m.def.Topics)
+		m.groupPattern, groupErr = ledger.Pattern(m.def.Groups)
+		m.unreadable = errors.Join(topicErr, groupErr)
+	}
+	if m.def.Paused || !sameLink(old, m.def) {
+		m.disconnect()
+	}
+	clear(m.problems)
+	m.setProblem("definition", m.unreadable)
+	m.following.next = 0
+	m.refreshIn(0)
+}
+
+func sameLink(a, b ledger.Definition) bool {
+	return slices.Equal(a.Source, b.Source) && maps.Equal(a.Client, b.Client) && a.Connections == b.Connections && a.ClusterID == b.ClusterID
+}
+
+func (m *mirror) isRunning() bool { return !m.closed && m.unreadable == nil && !m.def.Paused }
+
+// isCopying reports whether the mirror takes the source's records and offsets for a topic.
+func (m *mirror) isCopying(name string) bool {
+	t := m.topics[name]
+	return t != nil && t.Phase == ledger.Copying && m.isRunning()
+}
+
+func (m *mirror) disconnect() {
+	for _, p := range m.partitions {
+		p.detach()
+	}
+	if m.link != nil {
+		m.link.close()
+	}
+	m.link, m.metadata = nil, nil
+}
+
+func (m *mirror) close() {
+	m.closed = true
+	m.disconnect()
+}
+
+func (m *mirror) tick() {
+	for _, p := range m.partitions {
+		p.tick()
+	}
+	if m.link != nil && m.def.Groups != "" && m.hasCopyingTopics() && m.copyingGroups.begin(m.s.Env.Monotonic()) {
+		m.runGroupCopy(nil, false /* isFinal */, nil)
+	}
+	var unfinished error
+	if sealed := m.topicsIn(ledger.Sealed); len(sealed) > 0 {
+		unfinished = errors.New("topic " + sealed[0].name + " is neither copied nor writable; run ottla mirror promote or failover again")
+	}
+	m.setProblem("promotion", unfinished)
+	if !m.hasCopyingTopics() {
+		m.setProblem("groups", nil)
+		m.groupsInUse = nil
+	}
+}
+
+func (m *mirror) hasCopyingTopics() bool {
+	for name := range m.topics {
+		if m.isCopying(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// refreshIn asks the source for its metadata after at most d.
+func (m *mirror) refreshIn(d time.Duration) {
+	due := m.s.Env.Monotonic() + d
+	if m.refreshTimer != nil {
+		if m.refreshDue <= due {
+			return
+		}
+		m.refreshTimer.Stop()
+	}
+	m.refreshDue, m.refreshTimer = due, m.s.queue.After(d, "refresh source", m.refresh)
+}
+
+// refresh reads the source's metadata, and gives the waiting partitions to fetchers.
+func (m *mirror) refresh() {
+	m.refreshTimer = nil
+	if !m.isRunning() || m.isRefreshing {
+		return
+	}
+	if m.link == nil {
+		m.open()
+		return
+	}
+	if !m.s.isLead() {
+		m.setProblem("topics", nil)
+		m.written = nil
+	}
+	follows := m.s.isLead() && m.following.begin(m.s.Env.Monotonic())
+	var names []string // nil asks for all
+	if !follows {
+		names = []string{}
+		for _, p := range m.partitions {
+			if n := len(names); p.wantsRecords() && (n == 0 || names[n-1] != p.name.Topic) {
+				names = append(names, p.name.Topic)
+			}
+		}
+	}
+	// Only metadata that is asked for after a failure may end it.
+	asked, link := slices.DeleteFunc(slices.Clone(m.partitions), func(p *partition) bool { return !p.wantsRecords() }), m.link
+	failures := make([]int, len(asked))
+	for i, p := range asked {
+		failures[i] = p.failures
+	}
+	m.isRefreshing = true
+	link.Metadata(names, func(metadata *source.Metadata, err error) {
+		m.isRefreshing = false
+		if m.link == link {
+			m.noteSourceError(err)
+			if err == nil {
+				m.metadata = metadata
+			}
+			for i, p := range asked {
+				if p.wantsRecords() && p.failures == failures[i] {
+					p.onMetadata(metadata, err)
+				}
+			}
+		}
+		if follows && err == nil && m.link == link {
+			m.follow(metadata, func() { m.following.isRunning = false })
+		} else if follows {
+			m.following.isRunning = false
+		}
+		m.scheduleRefresh()
+	})
+}
+
+// noteSourceError records a failure to reach the source, which is none once nothing is copied any more.
+func (m *mirror) noteSourceError(err error) {
+	if m.def.Closed && !m.hasCopyingTopics() {
+		err = nil
+	}
+	m.setProblem("source", err)
+}
+
+func (m *mirror) scheduleRefresh() {
+	if !slices.ContainsFunc(m.partitions, func(p *partition) bool { return p.wantsRecords() && (p.cause != "" || p.isWaiting()) }) && m.link != nil {
+		m.retryDelay = minRetry
+		m.refreshIn(pollInterval)
+		return
+	}
+	m.refreshIn(m.retryDelay)
+	m.retryDelay = min(2*m.retryDelay, pollInterval)
+}
+
+func (m *mirror) open() {
+	if m.isOpening {
+		return
+	}
+	m.isOpening = true
+	def := m.def
+	m.s.openLink(m.name, def, func(l *link, err error) {
+		m.isOpening = false
+		m.noteSourceError(err)
+		switch {
+		case err != nil:
+			m.refreshIn(pollInterval)
+		case !m.isRunning() || !sameLink(def, m.def):
+			l.close()
+			m.refreshIn(0)
+		default:
+			m.link = l
+			m.refreshIn(0)
+		}
+	})
+}

@@ -1,0 +1,426 @@
+package mirror
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+const (
+	// maxUncommitted is how many bytes a leader appends before it waits for its followers, which would
+	// otherwise fall out of the ISR during a long copy.
+	maxUncommitted = 4 << 20
+	// maxStoppedPartitions bounds a topic's entry. One more stops the whole topic.
+	maxStoppedPartitions = 50
+)
+
+// step says what a partition's next fetch is for.
+type step int8
+
+const (
+	comparing step = iota // the last local batch, with the source's
+	probing               // whether the source's log still reaches the local log end
+	copying
+)
+
+// partition is a partition of a mirror topic that this broker leads in one leader epoch.
+type partition struct {
+	m           *mirror
+	name        source.Partition
+	replica     *replica.Partition
+	leaderEpoch int32
+	topic       *topic
+	isRemoved   bool
+
+	fetcher     *fetcher // nil while the partition waits
+	session     sessionEntry
+	sourceEpoch int32 // the highest leader epoch seen at the source
+	step        step
+	offset      int64 // of the next fetch
+	end         int64 // the local log end offset
+	uncommitted int   // bytes appended since the followers last had everything
+	restartedAt int64 // where this leader has restarted the log, or 0
+	// isLocating is set while the source is asked for its log start offset.
+	isLocating bool
+
+	sourceStart, sourceEnd int64 // -1 until the source has responded
+	isVerified             bool  // the source has been found to continue the local log
+	// syncedMs is the latest time before which every record of the source is known to be here.
+	syncedMs     int64
+	lastCopy     time.Duration
+	lastProducer int64
+
+	failures     int
+	cause        string // of the current failure
+	isLasting    bool   // no retry is expected to end the failure
+	failingSince time.Duration
+	shorterSince time.Duration // when the source's log was first found to end before the local one, or 0
+	// stopCause is set from the decision to stop until the ledger has it.
+	stopCause string
+	isStoring bool
+	isSettled bool // the transactions that were open at the promotion are aborted
+}
+
+func newPartition(m *mirror, name source.Partition, r *replica.Partition, leaderEpoch int32) *partition {
+	return &partition{
+		m: m, name: name, replica: r, leaderEpoch: leaderEpoch,
+		sourceEpoch: -1, sourceStart: -1, sourceEnd: -1, lastProducer: record.NoProducerID, lastCopy: m.s.Env.Monotonic(),
+	}
+}
+
+func (p *partition) setTopic(t *topic) {
+	p.topic, p.syncedMs = t, max(p.syncedMs, t.CreatedMs)
+	if t.StopCause(p.name.Index) != "" {
+		p.stopCause, p.cause, p.shorterSince = "", "", 0
+	}
+	if !p.wantsRecords() {
+		p.detach()
+	}
+	p.settle()
+}
+
+func (p *partition) stoppedBy() string { return cmp.Or(p.topic.StopCause(p.name.Index), p.stopCause) }
+
+func (p *partition) wantsRecords() bool {
+	return !p.isRemoved && p.topic.Phase == ledger.Copying && p.m.isRunning() && p.stoppedBy() == ""
+}
+
+func (p *partition) isWaiting() bool { return p.fetcher == nil && !p.isLocating && p.wantsRecords() }
+
+// caughtUpMs is syncedMs, including the fetches that had nothing to say about the partition.
+func (p *partition) caughtUpMs() int64 {
+	if p.session.isListed && p.isVerified && p.end >= p.sourceEnd {
+		return max(p.syncedMs, p.fetcher.confirmedMs)
+	}
+	return p.syncedMs
+}
+
+func (p *partition) detach() {
+	if p.fetcher != nil {
+		p.syncedMs = p.caughtUpMs()
+		p.fetcher.remove(p)
+	}
+	p.isVerified = false
+}
+
+// fail takes the partition out of its fetcher until newer metadata has arrived. It is then compared with
+// the source again, so no failure can hide a change of the source.
+func (p *partition) fail(err error) {
+	p.detach()
+	if p.cause == "" {
+		p.failingSince = p.m.s.Env.Monotonic()
+	}
+	p.failures++
+	p.cause, p.isLasting = err.Error(), errors.As(err, new(lastingError)) || errors.Is(err, source.ErrReplaced)
+	p.m.refreshIn(p.m.retryDelay)
+}
+
+// lastingError is a failure that only outdated metadata at the source would end by itself.
+type lastingError string
+
+func (e lastingError) Error() string { return string(e) }
+
+// stop ends the copying until an operator acts, also under later leaders.
+func (p *partition) stop(format string, args ...any) {
+	p.detach()
+	p.stopCause = fmt.Sprintf(format, args...)
+	p.storeStop()
+}
+
+func (p *partition) storeStop() {
+	if p.stopCause == "" || p.isStoring || p.topic.Phase != ledger.Copying {
+		return
+	}
+	entry := p.topic.Topic
+	entry.Stopped = map[int32]string{p.name.Index: p.stopCause}
+	if len(p.topic.Stopped) >= maxStoppedPartitions {
+		entry.Stopped = map[int32]string{ledger.AllPartitions: fmt.Sprintf("more than %d partitions of the topic have stopped", maxStoppedPartitions)}
+	}
+	maps.Copy(entry.Stopped, p.topic.Stopped)
+	p.isStoring = true
+	p.m.write(p.m.def, []ledger.TopicChange{{Name: p.name.Topic, Before: p.topic.text, After: &entry}}, func(error) { p.isStoring = false })
+}
+
+func (p *partition) tick() {
+	p.storeStop()
+	p.followStart()
+	p.settle()
+}
+
+// checkIdentity fails unless the source still has the topic that was mirrored.
+func (t *topic) checkIdentity(metadata *source.Metadata) error {
+	switch at := metadata.Topics[t.name]; {
+	case at == nil || errors.Is(at.Err, kerr.UnknownTopicOrPartition):
+		return lastingError("the source no longer lists topic " + t.name)
+	case errors.Is(at.Err, kerr.TopicAuthorizationFailed):
+		return fmt.Errorf("the source denies access to topic %s", t.name)
+	case at.Err != nil:
+		return fmt.Errorf("the source responds with %w for topic %s", at.Err, t.name)
+	case !t.SourceID.IsZero() && at.ID != t.SourceID:
+		return lastingError(fmt.Sprintf("the source has re-created topic %s: its id is %s, and was %s", t.name, at.ID, t.SourceID))
+	}
+	return nil
+}
+
+// onMetadata starts or moves the fetching, given the source's metadata or the error of asking for it.
+func (p *partition) onMetadata(metadata *source.Metadata, err error) {
+	if err != nil && !p.isWaiting() && !errors.Is(err, source.ErrReplaced) {
+		return // the fetcher notices by itself if its broker is gone too
+	}
+	if err == nil {
+		err = p.topic.checkIdentity(metadata)
+	}
+	if err != nil {
+		p.fail(err)
+		return
+	}
+	leader := metadata.Leader(p.name)
+	switch isOutdated := leader.Epoch >= 0 && leader.Epoch < p.sourceEpoch; {
+	case p.isLocating, p.fetcher != nil && (isOutdated || leader.Epoch == p.sourceEpoch && leader.Addr == p.fetcher.key.addr):
+	case leader.Addr == "":
+		p.fail(errors.New("the partition has no leader at the source"))
+	case isOutdated:
+		p.fail(lastingError(fmt.Sprintf("the source's leader epoch has gone back from %d to %d", p.sourceEpoch, leader.Epoch)))
+	default:
+		p.detach()
+		p.sourceEpoch = leader.Epoch
+		p.start(leader.Addr)
+	}
+}
+
+func (p *partition) start(addr string) {
+	log := p.replica.Log()
+	if log == nil {
+		p.fail(errors.New("the local log is offline"))
+		return
+	}
+	switch p.end = log.EndOffset(); {
+	case p.step == probing:
+		p.offset = p.end
+	case p.end > log.StartOffset():
+		p.step, p.offset = comparing, p.end-1
+	default:
+		p.step, p.offset = copying, p.end
+	}
+	p.m.fetcherFor(p, addr).add(p)
+}
+
+// onLogStart continues after OFFSET_OUT_OF_RANGE from the broker at addr, given the source's log start offset.
+func (p *partition) onLogStart(addr string, start int64) {
+	log := p.replica.Log()
+	switch now := p.m.s.Env.Monotonic(); {
+	case log == nil:
+		p.fail(errors.New("the local log is offline"))
+	case start > p.end && p.topic.SourceID.IsZero() && p.end > log.StartOffset():
+		p.stop("the source starts at offset %d, after the mirror's end %d, and has no topic ids to prove that it is the same topic", start, p.end)
+	case start > p.offset: // the source has deleted all that is here, so nothing is left to compare
+		p.step, p.offset = copying, start
+		p.m.fetcherFor(p, addr).add(p)
+	case p.shorterSince > 0 && now-p.shorterSince >= grace:
+		p.stop("the source has lost records: its log ends before offset %d", p.end)
+	default: // a deposed leader responds like this until the metadata names its successor
+		p.shorterSince = cmp.Or(p.shorterSince, now)
+		p.step = comparing
+		p.fail(fmt.Errorf("the source's log ends before offset %d", p.end))
+	}
+}
+
+// onFetched handles the source's response to a fetch at p.offset that was sent at sentMs.
+func (p *partition) onFetched(d *protocol.FetchResponsePartitionData, sentMs int64) {
+	if p.step == probing { // the log reaches far enough, so a new leader's high watermark is only behind
+		p.step, p.shorterSince = comparing, 0
+		p.fail(fmt.Errorf("the source has not committed offset %d again since its leader changed", p.end-1))
+		return
+	}
+	if d.HighWatermark < p.end {
+		p.step = probing
+		p.fail(fmt.Errorf("the source's high watermark %d is below the mirror's end %d", d.HighWatermark, p.end))
+		return
+	}
+	batches, err := translate(d.Records)
+	if err != nil {
+		p.fail(fmt.Errorf("the source's records at offset %d are damaged: %w", p.offset, err))
+		return
+	}
+	p.syncedMs = p.caughtUpMs()
+	p.sourceEnd = d.HighWatermark
+	if p.step == comparing {
+		if batches = p.compare(batches); p.step == comparing {
+			return
+		}
+	}
+	if !p.append(batches) {
+		return
+	}
+	p.isVerified, p.cause, p.shorterSince, p.sourceStart = true, "", 0, d.LogStartOffset
+	if p.end >= p.sourceEnd {
+		p.syncedMs = max(p.syncedMs, sentMs)
+	}
+	p.followStart()
+}
+
+// compare checks that the source still has the last local batch. If so, it moves on to copying and
+// returns the batches that follow.
+func (p *partition) compare(batches []byte) []byte {
+	if len(batches) == 0 {
+		return nil // the response was full
+	}
+	fetched := record.Batch(batches[:record.Batch(batches).Length()])
+	local, err := p.replica.LastBatch()
+	result := compactedAway
+	if err == nil && local != nil {
+		p.noteTimestamp(local.MaxTimestamp())
+		result, err = compareLast(local, fetched)
+	}
+	switch {
+	case err != nil:
+		p.fail(fmt.Errorf("cannot compare the last batch with the source's: %w", err))
+	case result == different, result == compactedAway && local != nil && (!p.isCompacted() || p.shorterSince > 0):
+		p.stop("the source has lost or replaced records: it differs from the mirror at offset %d", p.end-1)
+	default:
+		p.step, p.offset = copying, p.end
+		if fetched.LastOffset() < p.end {
+			return batches[len(fetched):]
+		}
+		return batches
+	}
+	return nil
+}
+
+// noteTimestamp uses the time of a copied batch: the source wrote all that follows it later.
+func (p *partition) noteTimestamp(ms int64) {
+	if ms <= p.m.s.nowMs() {
+		p.syncedMs = max(p.syncedMs, ms)
+	}
+}
+
+func (p *partition) setting(key string) string {
+	return p.m.s.img.Configs.Get(image.ResourceTopic, p.name.Topic)[key]
+}
+
+func (p *partition) isCompacted() bool {
+	return strings.Contains(p.setting("cleanup.policy"), "compact")
+}
+
+// mayMissDeletions reports whether the source's cleaner has had the time to remove a tombstone or a
+// marker that the mirror has not copied.
+func (p *partition) mayMissDeletions() bool {
+	retentionMs, _ := strconv.ParseInt(p.setting("delete.retention.ms"), 10, 64)
+	return p.isCompacted() && p.m.s.nowMs()-p.syncedMs >= retentionMs
+}
+
+// append adds the batches of a fetch at p.offset to the log, and reports whether the partition goes on.
+func (p *partition) append(batches []byte) bool {
+	log := p.replica.Log()
+	if log == nil {
+		p.fail(errors.New("the local log is offline"))
+		return false
+	}
+	first, restartAt := p.offset, int64(-1)
+	if len(batches) > 0 {
+		first = min(first, record.Batch(batches).BaseOffset())
+	} else if p.offset == p.end || p.sourceEnd > p.offset {
+		return true // nothing is new, or the response was full
+	}
+	isEmpty := log.StartOffset() >= p.end
+	s := summarize(batches, first)
+	switch {
+	case first < p.end && !isEmpty:
+		p.stop("the source has lost or replaced records: its batch at offset %d reaches beyond the mirror's end %d", first, p.end)
+		return false
+	case first != p.end:
+		restartAt = first
+	case s.hasGap && !isEmpty && p.mayMissDeletions():
+		p.stop("the mirror was behind for longer than delete.retention.ms, and the source has compacted offsets after %d, "+
+			"so the mirror may keep deleted keys", p.end-1)
+		return false
+	}
+	if log.HighWatermark() >= p.end {
+		p.uncommitted = 0
+	}
+	if err := p.replica.AppendMirrored(p.leaderEpoch, p.end, restartAt, batches); err != nil {
+		p.fail(fmt.Errorf("cannot append to the local log: %w", err))
+		return false
+	}
+	p.restartedAt = max(p.restartedAt, restartAt)
+	if restartAt > p.end && p.end > 0 {
+		p.m.logger.Warn("The source deleted records before the mirror could copy them; raise its retention or the mirror's throttle",
+			"partition", p.name, "from", p.end, "to", restartAt-1)
+	}
+	if isEmpty || restartAt >= 0 { // no earlier record is here that a missed tombstone would delete
+		p.syncedMs = p.m.s.nowMs()
+	}
+	p.noteTimestamp(s.maxTimestamp)
+	p.end, p.offset, p.uncommitted = s.end, s.end, p.uncommitted+len(batches)
+	p.lastCopy, p.lastProducer = p.m.s.Env.Monotonic(), s.producerID
+	return true
+}
+
+// awaitsFollowers reports whether the partition must not fetch yet.
+func (p *partition) awaitsFollowers() bool {
+	return p.uncommitted >= maxUncommitted && p.replica.HighWatermark() < p.end
+}
+
+func (p *partition) followStart() {
+	if !p.isVerified {
+		return
+	}
+	if log := p.replica.Log(); log != nil && min(p.sourceStart, log.HighWatermark()) > log.StartOffset() {
+		if err := p.replica.FollowMirroredStart(p.leaderEpoch, p.sourceStart); err != nil {
+			p.fail(fmt.Errorf("cannot move the local log start offset: %w", err))
+		}
+	}
+}
+
+// openTransactions returns the producers of the source whose transactions are open in a log.
+func openTransactions(log replica.Log) (open []replica.Producer) {
+	for _, producer := range log.Producers() {
+		if producer.ID >= replica.FirstMirroredProducerID && producer.TxnStart >= 0 {
+			open = append(open, producer)
+		}
+	}
+	return open
+}
+
+// settle aborts the source's open transactions in a promoted partition, since no coordinator here knows
+// them. Every new leader checks, because it may lack the markers of its predecessor.
+func (p *partition) settle() {
+	if p.isSettled || p.topic.Phase != ledger.Promoted {
+		return
+	}
+	log := p.replica.Log()
+	writer, err := p.m.s.Replicas.CoordinatorLog(p.name.Topic, p.name.Index)
+	if log == nil || err != nil || log.TopicID() != p.topic.ID {
+		return
+	}
+	for _, producer := range openTransactions(log) {
+		b := record.NewBuilder(0, record.None)
+		b.AppendEndTxn(p.m.s.nowMs(), producer.ID, producer.Epoch, record.EndTxn{CoordinatorEpoch: max(producer.CoordinatorEpoch, 0)})
+		marker, err := b.Build()
+		if err == nil {
+			_, err = writer.AppendAsLeader(p.leaderEpoch, marker)
+		}
+		if err != nil {
+			if p.cause == "" {
+				p.failingSince = p.m.s.Env.Monotonic()
+			}
+			p.cause, p.isLasting = fmt.Sprintf("cannot abort the transaction that is open since offset %d: %v", producer.TxnStart, err), false
+			return
+		}
+		p.m.logger.Warn("Aborted a transaction that was open at the failover; other partitions may have it as committed",
+			"partition", p.name, "sourceProducerId", sourceProducerID(producer.ID), "firstOffset", producer.TxnStart)
+	}
+	p.isSettled, p.cause = true, ""
+}

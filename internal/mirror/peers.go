@@ -1,0 +1,147 @@
+package mirror
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+const (
+	statusTimeout     = 10 * time.Second
+	copyGroupsTimeout = time.Minute
+)
+
+// peerKey identifies a connection to another broker. Each operation has its own, because responses come
+// in order and a copy of groups waits for statuses.
+type peerKey struct {
+	broker int32
+	op     protocol.MirrorOp
+}
+
+// askBroker sends a query to a broker, which may be this one. done runs on the queue.
+func askBroker[T any](s *Service, id int32, op protocol.MirrorOp, q api.Query, timeout time.Duration, done func(T, error)) {
+	finish := func(resp protocol.Response, err error) {
+		s.queue.Post("peer response", func() {
+			result, err := api.Result[T](resp, err)
+			if err != nil {
+				err = fmt.Errorf("broker %d: %w", id, err)
+			}
+			done(result, err)
+		})
+	}
+	if id == s.Config.NodeID {
+		s.Handle(&rpc.Context{}, api.Request(op, q), func(resp *protocol.MirrorResponse) { finish(resp, nil) })
+		return
+	}
+	key := peerKey{id, op}
+	if s.peers[key] == nil {
+		s.peers[key] = s.PeerDialer.NewClient(s.Env, rpc.Peer{
+			Name: fmt.Sprint("broker ", id), ClientID: fmt.Sprint(s.Config.NodeID, "-mirror"),
+			Address: func() string { return s.peerAddress(id) },
+		})
+	}
+	s.peers[key].Send(api.Request(op, q), 0, timeout, finish)
+}
+
+func (s *Service) peerAddress(id int32) string {
+	if b := s.latest.Load().Cluster.Broker(id); b != nil {
+		if e, ok := b.Endpoint(s.Config.InterBrokerListener); ok {
+			return config.HostPort{Host: e.Host, Port: int(e.Port)}.String()
+		}
+	}
+	return ""
+}
+
+func (s *Service) closePeers() {
+	for _, key := range slices.SortedFunc(maps.Keys(s.peers), func(a, b peerKey) int {
+		return cmp.Or(cmp.Compare(a.broker, b.broker), cmp.Compare(a.op, b.op))
+	}) {
+		s.peers[key].Close()
+	}
+}
+
+// unfencedBrokers are the only ones that can lead a partition or coordinate a group. Any other has to
+// apply later metadata before it does.
+func (s *Service) unfencedBrokers() []*image.Broker {
+	return slices.DeleteFunc(slices.Collect(s.img.Cluster.Brokers()), func(b *image.Broker) bool { return b.Fenced })
+}
+
+// clusterStatus is the status of a mirror on all unfenced brokers.
+type clusterStatus struct {
+	partitions map[source.Partition]*api.Partition
+	problems   []string
+	committing bool
+	err        error // of a broker that has not responded
+}
+
+// gather asks the brokers for their statuses, as of this broker's metadata or later.
+func (s *Service) gather(mirror string, topics []string, done func(clusterStatus)) {
+	all := clusterStatus{partitions: map[source.Partition]*api.Partition{}}
+	q, brokers := api.Query{Mirror: mirror, Topics: topics, Offset: s.img.Provenance.Offset}, s.unfencedBrokers()
+	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
+		askBroker(s, brokers[i].ID, protocol.MirrorStatus, q, statusTimeout, func(status api.Status, err error) {
+			for i := range status.Partitions {
+				p := &status.Partitions[i]
+				name := source.Partition{Topic: p.Topic, Index: p.Partition}
+				if other := all.partitions[name]; other == nil || other.LeaderEpoch < p.LeaderEpoch {
+					all.partitions[name] = p
+				}
+			}
+			all.problems, all.committing = append(all.problems, status.Problems...), all.committing || status.Committing
+			next(err)
+		})
+	}, func(err error) {
+		slices.Sort(all.problems)
+		all.problems, all.err = slices.Compact(all.problems), err
+		done(all)
+	})
+}
+
+// of returns the status of each partition of a topic.
+func (c clusterStatus) of(t *topic) []api.Partition {
+	all := make([]api.Partition, len(t.local.Partitions))
+	for i := range all {
+		all[i] = api.Partition{
+			Topic: t.name, Partition: int32(i), State: api.Offline, Cause: "no leader has reported", Leader: -1, LeaderEpoch: -1,
+			Start: -1, HighWatermark: -1, End: -1, SourceEnd: -1, Lag: -1, LagMs: -1, IdleMs: -1, LastProducer: -1,
+		}
+		if p := c.partitions[source.Partition{Topic: t.name, Index: int32(i)}]; p != nil {
+			all[i] = *p
+		}
+	}
+	return all
+}
+
+// write changes topics of a mirror whose definition is still def.
+func (m *mirror) write(def ledger.Definition, topics []ledger.TopicChange, done func(error)) {
+	m.s.write(ledger.Change{Mirror: m.name, Before: def.Text(), After: def.Text(), Topics: topics}, done)
+}
+
+// write sends a change to the controller, and calls done once this broker has applied it.
+func (s *Service) write(change ledger.Change, done func(error)) {
+	s.Controller.Send(nil, api.Request(protocol.MirrorWrite, change), 0, func(resp protocol.Response, err error) {
+		s.queue.Post("mirror written", func() {
+			written, err := api.Result[ledger.Written](resp, err)
+			switch {
+			case err == nil:
+				s.whenApplied(written.Offset, done)
+			case errors.As(err, new(*api.Error)):
+				done(err)
+			default:
+				done(api.Errorf(kerr.RequestTimedOut, "%v; check the controllers, which must run a release with mirroring", err))
+			}
+		})
+	})
+}

@@ -1,0 +1,342 @@
+package mirror
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// maxPromotedTopics keeps a promotion, with three records for each topic, within one batch.
+const maxPromotedTopics = 3000
+
+// errWaiting ends an attempt whose Progress says what it waits for.
+var errWaiting = errors.New("the promotion must wait")
+
+// promotion is one attempt to promote topics. All that it achieves is in the ledger, so any broker can
+// make the next attempt.
+type promotion struct {
+	api.Promotion
+	m         *mirror
+	principal string
+	progress  api.Progress
+
+	// What a planned promotion has seen, before it seals the topics.
+	def      ledger.Definition
+	link     *link
+	topics   []*topic
+	metadata *source.Metadata
+	ends     map[source.Partition]int64
+}
+
+func (s *Service) promote(req api.Promotion, principal string, done func(api.Progress, error)) {
+	m, err := s.usable(req.Mirror)
+	if err != nil {
+		done(api.Progress{}, err)
+		return
+	}
+	req.Topics = slices.Sorted(slices.Values(req.Topics))
+	p := &promotion{Promotion: req, m: m, principal: principal, def: m.def, link: m.link}
+	p.topics = p.selected(ledger.Copying)
+	if err := p.check(); err != nil {
+		done(api.Progress{}, err)
+		return
+	}
+	var steps []func(func(error))
+	switch {
+	case len(p.topics) > 0 && p.Force:
+		steps = append(steps, p.seal)
+	case len(p.topics) > 0, len(p.Topics) == 0 && !p.Force && !m.def.Closed && len(p.selected(ledger.Sealed)) == 0:
+		steps = append(steps, p.readSource, p.followSource, p.checkQuiet, p.copyGroups, p.checkEnds, p.seal)
+	}
+	inTurn(append(steps, p.finish), func(err error) {
+		if err != nil && !errors.Is(err, errWaiting) {
+			if errors.Is(err, kerr.ClusterAuthorizationFailed) {
+				done(api.Progress{}, err)
+				return
+			}
+			p.waitFor("%v", err)
+		}
+		p.progress.Done = err == nil && len(p.selected(ledger.Copying))+len(p.selected(ledger.Sealed)) == 0
+		done(p.progress, nil)
+	})
+}
+
+func (p *promotion) check() error {
+	for _, name := range p.Topics {
+		if p.m.topics[name] == nil {
+			return invalid("mirror %s has no topic %q", p.Mirror, name)
+		}
+	}
+	if n := len(p.topics) + len(p.selected(ledger.Sealed)); n > maxPromotedTopics {
+		return invalid("%d topics cannot be promoted at once; name up to %d with --topic", n, maxPromotedTopics)
+	}
+	if p.Force {
+		return nil
+	}
+	if p.def.Paused && (len(p.topics) > 0 || len(p.Topics) == 0 && !p.def.Closed) {
+		return invalid("mirror %s is paused; resume it, or use ottla mirror failover", p.Mirror)
+	}
+	for _, t := range p.topics {
+		if len(t.Stopped) > 0 {
+			return invalid("topic %s has stopped, so it cannot catch up: %s; ottla mirror failover keeps it as it is", t.name, sortedValues(t.Stopped)[0])
+		}
+	}
+	return nil
+}
+
+// selected returns the requested topics that are in a phase.
+func (p *promotion) selected(phase ledger.Phase) []*topic {
+	return slices.DeleteFunc(p.m.topicsIn(phase), func(t *topic) bool {
+		_, isListed := slices.BinarySearch(p.Topics, t.name)
+		return len(p.Topics) > 0 && !isListed
+	})
+}
+
+func namesOf(topics []*topic) (names []string) {
+	for _, t := range topics {
+		names = append(names, t.name)
+	}
+	return names
+}
+
+func (p *promotion) waitFor(format string, args ...any) {
+	p.progress.Waiting = append(p.progress.Waiting, fmt.Sprintf(format, args...))
+}
+
+// outcome is errWaiting if the attempt has found something to wait for.
+func (p *promotion) outcome() error {
+	if len(p.progress.Waiting) > 0 {
+		return errWaiting
+	}
+	return nil
+}
+
+func (p *promotion) readSource(next func(error)) {
+	if p.link == nil {
+		next(fmt.Errorf("broker %d is not connected to the source", p.m.s.Config.NodeID))
+		return
+	}
+	p.link.Metadata(nil, func(metadata *source.Metadata, err error) {
+		if p.metadata = metadata; err != nil {
+			next(err)
+			return
+		}
+		for _, t := range p.topics {
+			if err := t.checkIdentity(metadata); err != nil {
+				p.waitFor("%v", err)
+			}
+		}
+		// No broker would list the groups of such a partition.
+		if t := metadata.Topics[offsetsTopic]; t != nil && p.def.Groups != "" &&
+			slices.ContainsFunc(t.Leaders, func(l source.Leader) bool { return l.Addr == "" }) {
+			p.waitFor("a partition of the source's %s has no leader", offsetsTopic)
+		}
+		next(p.outcome())
+	})
+}
+
+// followSource takes over the last changes of topics, partitions and settings.
+func (p *promotion) followSource(next func(error)) {
+	var fresh []string
+	if len(p.Topics) == 0 {
+		fresh = p.m.freshTopics(p.metadata)
+	}
+	p.m.s.surveyTopics(p.Mirror, p.link, p.metadata, fresh, p.topics, func(found survey, err error) {
+		for _, problem := range found.problems {
+			p.waitFor("%v", problem)
+		}
+		for _, change := range found.changes {
+			p.waitFor("topic %s has changed at the source", change.Name)
+		}
+		p.m.applySurvey(p.def, found, func(failure error) { next(cmp.Or(err, failure, p.outcome())) })
+	})
+}
+
+// checkQuiet requires that every record of the source is committed here, and that none has arrived lately.
+func (p *promotion) checkQuiet(next func(error)) {
+	p.link.Offsets(p.metadata, partitionsOf(p.topics, p.metadata), source.Latest, func(ends map[source.Partition]int64, err error) {
+		if p.ends = ends; err != nil || len(p.topics) == 0 {
+			next(err)
+			return
+		}
+		p.m.s.gather(p.Mirror, namesOf(p.topics), func(status clusterStatus) {
+			for _, t := range p.topics {
+				for _, local := range status.of(t) {
+					p.checkPartition(local)
+				}
+			}
+			next(status.err)
+		})
+	})
+}
+
+func (p *promotion) checkPartition(local api.Partition) {
+	end, isKnown := p.ends[source.Partition{Topic: local.Topic, Index: local.Partition}]
+	p.progress.Lag += max(end-max(local.HighWatermark, 0), 0)
+	producer := "a producer without an id"
+	if local.LastProducer >= 0 {
+		producer = fmt.Sprint("producer ", local.LastProducer)
+	}
+	switch {
+	case local.State != api.Copying && local.Cause != "":
+		p.waitFor("%s is %s: %s", local.Name(), local.State, local.Cause)
+	case local.State != api.Copying:
+		p.waitFor("%s is %s", local.Name(), local.State)
+	case !isKnown:
+		p.waitFor("the source does not list %s", local.Name())
+	case local.HighWatermark < end:
+		p.waitFor("%s is %d offsets behind; its last records are from %s", local.Name(), end-local.HighWatermark, producer)
+	case local.End != end || local.IdleMs < p.QuietMs:
+		p.waitFor("%s has not been quiet for long enough; its last records are from %s", local.Name(), producer)
+	case len(local.Open) > 0:
+		p.waitFor("%s has an open transaction of producer %d", local.Name(), local.Open[0].ProducerID)
+	}
+}
+
+// copyGroups has every coordinator copy its groups' offsets once more. It also runs while the partitions
+// are not ready, so that an operator learns of producers and groups together.
+func (p *promotion) copyGroups(next func(error)) {
+	if p.def.Groups == "" || len(p.topics) == 0 {
+		next(p.outcome())
+		return
+	}
+	s, epochs := p.m.s, map[int32]int32{}
+	q, brokers := api.Query{Mirror: p.Mirror, Topics: namesOf(p.topics), Offset: s.img.Provenance.Offset}, s.unfencedBrokers()
+	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
+		askBroker(s, brokers[i].ID, protocol.MirrorCopyGroups, q, copyGroupsTimeout, func(copied api.CopiedGroups, err error) {
+			maps.Copy(epochs, copied.Epochs)
+			for _, group := range copied.Active {
+				p.waitFor("group %q has members at the source", group)
+			}
+			for _, group := range copied.InUse {
+				p.progress.Notes = append(p.progress.Notes, fmt.Sprintf("Group %q has members here, and keeps its own offsets.", group))
+			}
+			for _, group := range copied.Ahead {
+				p.progress.Notes = append(p.progress.Notes, fmt.Sprintf("Group %q had committed offsets beyond the last record, and continues after that record.", group))
+			}
+			next(err)
+		})
+	}, func(err error) {
+		if offsets := s.img.Topics.ByName(offsetsTopic); offsets != nil && err == nil {
+			for i, state := range offsets.Partitions {
+				if epoch, ok := epochs[int32(i)]; !ok || epoch != state.LeaderEpoch {
+					err = fmt.Errorf("%s-%d has no leader here, or has just changed it", offsetsTopic, i)
+				}
+			}
+		}
+		next(cmp.Or(err, p.outcome()))
+	})
+}
+
+// checkEnds requires that the source has taken no record while the offsets were copied.
+func (p *promotion) checkEnds(next func(error)) {
+	p.link.Offsets(p.metadata, partitionsOf(p.topics, p.metadata), source.Latest, func(ends map[source.Partition]int64, err error) {
+		if err == nil && !maps.Equal(ends, p.ends) {
+			p.waitFor("the source has taken new records")
+			err = errWaiting
+		}
+		next(err)
+	})
+}
+
+// seal ends the copying of all selected topics in one batch.
+func (p *promotion) seal(next func(error)) {
+	sums := map[string]int64{}
+	for name, end := range p.ends {
+		sums[name.Topic] += end
+	}
+	var changes []ledger.TopicChange
+	for _, t := range p.topics {
+		entry := t.Topic
+		entry.Phase, entry.Forced, entry.End = ledger.Sealed, p.Force, sums[t.name]
+		changes = append(changes, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
+	}
+	p.m.write(p.def, changes, next)
+}
+
+// finish makes the sealed topics writable in one batch, once no broker copies records or offsets for them.
+func (p *promotion) finish(next func(error)) {
+	m, sealed := p.m, p.selected(ledger.Sealed)
+	before, def := m.text, m.def
+	def.Closed = def.Closed || len(p.Topics) == 0
+	if len(sealed) == 0 {
+		m.s.write(ledger.Change{Mirror: p.Mirror, Before: before, After: def.Text()}, next)
+		return
+	}
+	m.s.gather(p.Mirror, namesOf(sealed), func(status clusterStatus) {
+		if status.err != nil {
+			next(status.err)
+			return
+		}
+		if status.committing {
+			p.waitFor("group offsets are being committed")
+		}
+		change := ledger.Change{Mirror: p.Mirror, Before: before, After: def.Text()}
+		var partitions []api.Partition
+		var isForced, hasMoved bool
+		for _, t := range sealed {
+			entry, own := t.Topic, status.of(t)
+			entry.Phase, entry.Stopped, entry.Forced, entry.End = ledger.Promoted, nil, t.Forced || p.Force, sumOfEnds(own)
+			if !entry.Forced && entry.End < 0 {
+				p.waitFor("a partition of topic %s has no leader", t.name)
+			}
+			hasMoved = hasMoved || !entry.Forced && entry.End >= 0 && entry.End != t.End
+			isForced, partitions = isForced || entry.Forced, append(partitions, own...)
+			change.Topics = append(change.Topics, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: t.Retention})
+		}
+		switch {
+		case hasMoved:
+			p.unseal(sealed, next)
+		case p.outcome() != nil:
+			next(errWaiting)
+		default:
+			m.s.write(change, func(err error) {
+				if err == nil {
+					p.progress.Partitions, p.progress.Forced = partitions, isForced
+					p.logPromoted(len(sealed))
+				}
+				next(err)
+			})
+		}
+	})
+}
+
+// sumOfEnds returns the sum of the log end offsets, or -1 if one is unknown.
+func sumOfEnds(partitions []api.Partition) (sum int64) {
+	for _, p := range partitions {
+		if p.End < 0 {
+			return -1
+		}
+		sum += p.End
+	}
+	return sum
+}
+
+// unseal goes back to copying, because a log no longer ends where the source did at the check.
+func (p *promotion) unseal(sealed []*topic, next func(error)) {
+	var changes []ledger.TopicChange
+	for _, t := range sealed {
+		if entry := t.Topic; !entry.Forced {
+			entry.Phase, entry.End = ledger.Copying, 0
+			changes = append(changes, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
+		}
+	}
+	p.waitFor("records have arrived or gone since the last check")
+	p.m.write(p.m.def, changes, func(err error) { next(cmp.Or(err, errWaiting)) })
+}
+
+func (p *promotion) logPromoted(topics int) {
+	if p.progress.Forced {
+		p.m.logger.Warn("Failed over mirror topics; they lack the records that were not copied yet", "topics", topics, "principal", p.principal)
+	} else {
+		p.m.logger.Info("Promoted mirror topics", "topics", topics, "principal", p.principal)
+	}
+}

@@ -1,0 +1,244 @@
+package mirror
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/raft"
+	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+const (
+	tickInterval = time.Second
+	// pollInterval is the time between two looks at the source's topics, settings and groups.
+	pollInterval = 5 * time.Second
+	// grace is how long a failure lasts before it is a condition. An election takes less.
+	grace = 30 * time.Second
+)
+
+// Controller sends requests to the active controller; see channel.Sender.
+type Controller interface {
+	Send(ctx *rpc.Context, req protocol.Request, version int16, done func(protocol.Response, error))
+}
+
+// Groups is this broker's group coordinator.
+type Groups interface {
+	PartitionOf(groupID string) int32
+	ListGroups(*rpc.Context, *protocol.ListGroupsRequest, func(*protocol.ListGroupsResponse))
+	OffsetFetch(*rpc.Context, *protocol.OffsetFetchRequest, func(*protocol.OffsetFetchResponse))
+	OffsetCommit(*rpc.Context, *protocol.OffsetCommitRequest, func(*protocol.OffsetCommitResponse))
+}
+
+// Options configure a Service.
+type Options struct {
+	Env        env.Env
+	Config     *config.Node
+	ClusterID  string
+	Replicas   *replica.Manager
+	Controller Controller
+	Groups     Groups
+	// CreateOffsetsTopic starts the creation of __consumer_offsets.
+	CreateOffsetsTopic func()
+	PeerDialer         rpc.Dialer
+	Conditions         *condition.Set
+}
+
+// Service is a broker's part in all mirrors. It is an image.Publisher that must follow the broker's,
+// so that the replicas exist.
+type Service struct {
+	Options
+	queue  env.Queue
+	logger *slog.Logger
+
+	lags      atomic.Pointer[[]Lag]
+	latest    atomic.Pointer[image.Image]
+	isPending atomic.Bool // the queue will look at the latest image
+
+	// Only the queue uses these.
+	img     *image.Image
+	entries map[string]string // the stored ledger
+	mirrors map[string]*mirror
+	peers   map[peerKey]*rpc.Client
+	ticker  env.Timer
+	raised  map[conditionKey]bool
+	closed  bool
+}
+
+// New returns a Service that has no image yet.
+func New(o Options) *Service {
+	s := &Service{
+		Options: o, queue: o.Env.NewQueue("mirror"), logger: o.Env.Logger(), img: image.Empty,
+		mirrors: map[string]*mirror{}, peers: map[peerKey]*rpc.Client{},
+	}
+	s.latest.Store(image.Empty)
+	return s
+}
+
+// Close stops all copying.
+func (s *Service) Close() {
+	s.queue.Post("close", func() {
+		s.closed = true
+		for _, m := range sortedValues(s.mirrors) {
+			m.close()
+		}
+		s.closePeers()
+	})
+	s.queue.Close(nil)
+}
+
+func sortedValues[K cmp.Ordered, V any](m map[K]V) []V {
+	values := make([]V, 0, len(m))
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		values = append(values, m[key])
+	}
+	return values
+}
+
+func entriesOf(img *image.Image) map[string]string {
+	return img.Configs.Get(image.ResourceBroker, ledger.Resource)
+}
+
+// Name implements image.Publisher.
+func (*Service) Name() string { return "Mirrors" }
+
+// OnControllerChange implements image.Publisher.
+func (*Service) OnControllerChange(raft.LeaderAndEpoch) {}
+
+// OnMetadataUpdate implements image.Publisher.
+func (s *Service) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
+	s.latest.Store(img)
+	if len(entriesOf(img))+len(entriesOf(d.Base())) > 0 && s.isPending.CompareAndSwap(false, true) {
+		s.queue.Post("image", func() {
+			s.isPending.Store(false)
+			s.applyLatest()
+		})
+	}
+}
+
+// applyLatest brings the mirrors in line with the latest image.
+func (s *Service) applyLatest() {
+	before, img := s.img, s.latest.Load()
+	if s.closed || img == before {
+		return
+	}
+	entries := entriesOf(img)
+	isUnchanged := img.Topics == before.Topics && (img.Configs == before.Configs || maps.Equal(entries, s.entries))
+	if s.img, s.entries = img, entries; isUnchanged {
+		return
+	}
+	topics := map[string]map[string]*topic{} // by mirror and name
+	for key, text := range entries {
+		name, isTopic := ledger.TopicOf(key)
+		if !isTopic {
+			continue
+		}
+		entry, err := ledger.ParseTopic(text)
+		if local := img.Topics.ByName(name); err == nil && local != nil && local.ID == entry.ID {
+			if topics[entry.Mirror] == nil {
+				topics[entry.Mirror] = map[string]*topic{}
+			}
+			topics[entry.Mirror][name] = &topic{Topic: entry, name: name, text: text, local: local}
+		}
+	}
+	for _, m := range sortedValues(s.mirrors) {
+		if entries[ledger.MirrorKey(m.name)] == "" {
+			m.close()
+			delete(s.mirrors, m.name)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(entries)) {
+		if name, isMirror := ledger.MirrorOf(key); isMirror {
+			if s.mirrors[name] == nil {
+				s.mirrors[name] = newMirror(s, name)
+			}
+			s.mirrors[name].apply(entries[key], topics[name])
+		}
+	}
+	if s.ticker == nil {
+		s.tick()
+	}
+}
+
+func (s *Service) tick() {
+	if s.ticker = nil; s.closed {
+		return
+	}
+	for _, m := range sortedValues(s.mirrors) {
+		m.tick()
+	}
+	s.updateConditions()
+	s.updateLags()
+	if len(s.mirrors) > 0 {
+		s.ticker = s.queue.After(tickInterval, "tick", s.tick)
+	}
+}
+
+// whenApplied calls done once the service has applied the metadata up to an offset, or with an error
+// if that takes too long.
+func (s *Service) whenApplied(offset int64, done func(error)) {
+	const patience, step = 5 * time.Second, 5 * time.Millisecond
+	deadline := s.Env.Monotonic() + patience
+	var check func()
+	check = func() {
+		switch s.applyLatest(); {
+		case s.img.Provenance.Offset >= offset:
+			done(nil)
+		case s.Env.Monotonic() > deadline:
+			done(fmt.Errorf("broker %d has not applied the latest metadata", s.Config.NodeID))
+		default:
+			s.queue.After(step, "await metadata", check)
+		}
+	}
+	check()
+}
+
+// isLead reports whether this broker follows the sources' topics and settings. Two brokers that both
+// think so do no harm, because the controller refuses a change that rests on outdated state.
+func (s *Service) isLead() bool {
+	for b := range s.img.Cluster.Brokers() {
+		if !b.Fenced && !b.InControlledShutdown {
+			return b.ID == s.Config.NodeID
+		}
+	}
+	return false
+}
+
+func (s *Service) nowMs() int64 { return s.Env.Now().UnixMilli() }
+
+// Guard returns the publisher that closes mirror topics to writes. It must precede the broker's.
+func (s *Service) Guard() image.Publisher { return guard{s.Replicas} }
+
+type guard struct{ replicas *replica.Manager }
+
+func (guard) Name() string { return "MirrorGuard" }
+
+func (guard) OnControllerChange(raft.LeaderAndEpoch) {}
+
+func (g guard) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manifest) {
+	if !slices.Contains(d.Configs(), image.ConfigResource{Type: image.ResourceBroker, Name: ledger.Resource}) {
+		return
+	}
+	topics := map[uuid.UUID]replica.MirrorTopic{}
+	for key, text := range entriesOf(img) {
+		name, isTopic := ledger.TopicOf(key)
+		if local := img.Topics.ByName(name); isTopic && local != nil {
+			if entry, err := ledger.ParseTopic(text); err != nil || entry.ID == local.ID {
+				topics[local.ID] = replica.MirrorTopic{Mirror: cmp.Or(entry.Mirror, "(unknown)"), ReadOnly: entry.Phase != ledger.Promoted}
+			}
+		}
+	}
+	g.replicas.SetMirrorTopics(topics)
+}

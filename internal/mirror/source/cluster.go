@@ -1,0 +1,233 @@
+// Package source is the client with which a mirror asks its source for metadata, settings and offsets.
+//
+// Called by package mirror, on whose queue all methods and callbacks run.
+//
+// Never sends a request that changes the source, and never accepts metadata of another cluster than the
+// expected one.
+package source
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// RequestTimeout bounds each request to the source.
+const RequestTimeout = 10 * time.Second
+
+// ErrReplaced means that another cluster responds at the source's addresses.
+var ErrReplaced = errors.New("the source has been replaced")
+
+// Options describe a source.
+type Options struct {
+	Env       env.Env
+	Queue     env.Queue
+	Dialer    rpc.Dialer
+	Name      string // in log lines
+	ClientID  string
+	Bootstrap []string
+	ClusterID string // "" accepts any
+}
+
+// Cluster holds the connections to a source, apart from those that fetch records.
+type Cluster struct {
+	Options
+	clients map[string]*rpc.Client // by address
+	known   []string               // the brokers' addresses in the last metadata
+	turn    int
+	closed  bool
+}
+
+// New returns a Cluster that has not connected yet.
+func New(o Options) *Cluster { return &Cluster{Options: o, clients: map[string]*rpc.Client{}} }
+
+// Close ends the connections. Running and later requests fail.
+func (c *Cluster) Close() {
+	c.closed = true
+	for _, addr := range slices.Sorted(maps.Keys(c.clients)) {
+		c.clients[addr].Close()
+	}
+}
+
+// Dial returns a new client for an address, which the caller closes.
+func (c *Cluster) Dial(addr string) *rpc.Client {
+	return c.Dialer.NewClient(c.Env, rpc.Peer{Name: c.Name, ClientID: c.ClientID, Address: rpc.At(addr)})
+}
+
+// ask sends a request in the highest version up to limit that the broker serves.
+func ask[R protocol.Response](c *Cluster, addr string, req protocol.Request, limit int16, done func(R, error)) {
+	askBuilt(c, addr, func(rpc.Versions) (protocol.Request, error) { return req, nil }, limit, done)
+}
+
+func askBuilt[R protocol.Response](c *Cluster, addr string, build func(rpc.Versions) (protocol.Request, error), limit int16, done func(R, error)) {
+	finish := func(resp protocol.Response, err error) {
+		c.Queue.Post("source response", func() {
+			r, _ := resp.(R)
+			if err != nil {
+				err = fmt.Errorf("source broker %s: %w", addr, err)
+			}
+			done(r, err)
+		})
+	}
+	if c.closed {
+		finish(nil, rpc.ErrClosed)
+		return
+	}
+	if c.clients[addr] == nil {
+		c.clients[addr] = c.Dial(addr)
+	}
+	c.clients[addr].SendBuilt(build, limit, RequestTimeout, finish)
+}
+
+// Each runs step for 0 to n-1, at most width at once, and then calls done with the first error.
+func Each(n, width int, step func(i int, next func(error)), done func(error)) {
+	var first error
+	var started, running int
+	var isStarting bool
+	var advance func()
+	advance = func() {
+		if isStarting {
+			return
+		}
+		for isStarting = true; started < n && running < width; {
+			started, running = started+1, running+1
+			step(started-1, func(err error) {
+				if running--; first == nil {
+					first = err
+				}
+				advance()
+			})
+		}
+		if isStarting = false; running == 0 {
+			done(first)
+		}
+	}
+	advance()
+}
+
+// Metadata is one broker's view of the source.
+type Metadata struct {
+	ClusterID string
+	Brokers   map[int32]string // addresses
+	Topics    map[string]*Topic
+}
+
+// Topic is a topic of the source.
+type Topic struct {
+	ID                uuid.UUID // zero if the source has no topic ids
+	Err               error
+	IsInternal        bool
+	ReplicationFactor int
+	Leaders           []Leader // by partition
+}
+
+// Leader is the leader of a partition.
+type Leader struct {
+	Addr  string // "" if there is none
+	Epoch int32  // -1 if the source has no reliable epochs
+}
+
+// Leader returns the leader of a partition, whose address is empty if the metadata names none.
+func (m *Metadata) Leader(p Partition) Leader {
+	if t := m.Topics[p.Topic]; t != nil && int(p.Index) < len(t.Leaders) {
+		return t.Leaders[p.Index]
+	}
+	return Leader{Epoch: -1}
+}
+
+// Addresses returns the brokers' addresses, sorted.
+func (m *Metadata) Addresses() []string { return slices.Sorted(maps.Values(m.Brokers)) }
+
+// reliableEpochsFrom is the first version of Metadata whose leader epochs stay right during a reassignment.
+const reliableEpochsFrom = 9
+
+// Metadata asks for the named topics, or for all if topics is nil. Each call starts with another broker,
+// so that one with outdated metadata cannot mislead for long.
+func (c *Cluster) Metadata(topics []string, done func(*Metadata, error)) {
+	req := protocol.NewMetadataRequest()
+	req.AllowAutoTopicCreation, req.Topics = false, nil
+	if topics != nil {
+		req.Topics = make([]protocol.MetadataRequestTopic, len(topics))
+		for i := range topics {
+			req.Topics[i].Name = &topics[i]
+		}
+	}
+	c.turn++
+	first := c.turn % max(len(c.known), 1)
+	addresses := slices.Concat(c.known[first:], c.known[:first])
+	for _, addr := range c.Bootstrap {
+		if !slices.Contains(addresses, addr) {
+			addresses = append(addresses, addr)
+		}
+	}
+	c.tryMetadata(req, addresses, nil, done)
+}
+
+func (c *Cluster) tryMetadata(req *protocol.MetadataRequest, addresses []string, failure error, done func(*Metadata, error)) {
+	if len(addresses) == 0 {
+		done(nil, failure)
+		return
+	}
+	var hasEpochs bool
+	askBuilt(c, addresses[0], func(v rpc.Versions) (protocol.Request, error) {
+		hasEpochs = v[protocol.KeyMetadata].MaxVersion >= reliableEpochsFrom
+		return req, nil
+	}, 12, func(resp *protocol.MetadataResponse, err error) {
+		var m *Metadata
+		if err == nil {
+			m, err = c.readMetadata(addresses[0], resp, hasEpochs)
+		}
+		switch {
+		case err == nil:
+			c.known = m.Addresses()
+			done(m, nil)
+			return
+		case failure == nil, errors.Is(err, ErrReplaced), errors.Is(err, rpc.ErrAuthentication):
+			failure = err
+		}
+		c.tryMetadata(req, addresses[1:], failure, done)
+	})
+}
+
+func (c *Cluster) readMetadata(addr string, resp *protocol.MetadataResponse, hasEpochs bool) (*Metadata, error) {
+	switch {
+	case resp.ClusterId == nil || *resp.ClusterId == "" || len(resp.Brokers) == 0:
+		return nil, fmt.Errorf("source broker %s names no cluster id or no brokers", addr)
+	case c.ClusterID != "" && *resp.ClusterId != c.ClusterID:
+		return nil, fmt.Errorf("%w: %s belongs to cluster %.40q, not to %s", ErrReplaced, addr, *resp.ClusterId, c.ClusterID)
+	}
+	m := &Metadata{ClusterID: *resp.ClusterId, Brokers: map[int32]string{}, Topics: map[string]*Topic{}}
+	for _, b := range resp.Brokers {
+		m.Brokers[b.NodeId] = config.HostPort{Host: b.Host, Port: int(b.Port)}.String()
+	}
+	for _, t := range resp.Topics {
+		if t.Name == nil {
+			continue
+		}
+		topic := &Topic{ID: t.TopicId, Err: kerr.FromCode(t.ErrorCode), IsInternal: t.IsInternal, Leaders: make([]Leader, len(t.Partitions))}
+		for _, p := range t.Partitions {
+			if p.PartitionIndex < 0 || int(p.PartitionIndex) >= len(topic.Leaders) {
+				continue
+			}
+			leader := Leader{m.Brokers[p.LeaderId], -1}
+			if hasEpochs {
+				leader.Epoch = p.LeaderEpoch
+			}
+			topic.Leaders[p.PartitionIndex] = leader
+			if n := len(p.ReplicaNodes); topic.ReplicationFactor == 0 || n < topic.ReplicationFactor {
+				topic.ReplicationFactor = n // a partition that is being reassigned has more
+			}
+		}
+		m.Topics[*t.Name] = topic
+	}
+	return m, nil
+}

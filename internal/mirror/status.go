@@ -1,0 +1,235 @@
+package mirror
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+)
+
+// state returns the partition's state, and its cause if it is a failure.
+func (p *partition) state() (state, cause string) {
+	switch {
+	case p.topic.Phase == ledger.Promoted && (p.isSettled || p.cause == ""):
+		return api.Promoted, ""
+	case p.topic.Phase == ledger.Promoted:
+		return api.Retrying, p.cause
+	case p.topic.Phase == ledger.Sealed:
+		return api.Promoting, p.stoppedBy()
+	case p.stoppedBy() != "":
+		return api.Stopped, p.stoppedBy()
+	case p.m.def.Paused:
+		return api.Paused, ""
+	case p.cause != "" && p.isLasting && p.m.s.Env.Monotonic()-p.failingSince >= grace:
+		return api.Stopped, p.cause
+	case p.cause != "":
+		return api.Retrying, p.cause
+	case !p.isVerified, p.restartedAt > 0 && !p.replica.ISRHasReached(p.restartedAt):
+		return api.Starting, ""
+	}
+	return api.Copying, ""
+}
+
+// lag returns the offsets that are not committed here, or -1, and how long ago the partition was last complete.
+func (p *partition) lag(state string, nowMs int64) (offsets, ms int64) {
+	offsets, ms = -1, max(nowMs-p.caughtUpMs(), 0)
+	if p.sourceEnd >= 0 {
+		offsets = max(p.sourceEnd-p.replica.HighWatermark(), 0)
+	}
+	if state == api.Copying && offsets == 0 && ms <= 3*maxWait.Milliseconds() {
+		ms = 0 // an idle fetch takes that long
+	}
+	return offsets, ms
+}
+
+// Lag sums up the partitions of a mirror that this broker leads and that are not promoted.
+type Lag struct {
+	Mirror  string
+	Offsets int64
+	Longest time.Duration
+}
+
+// Lags returns the lag of each mirror as of the last second. Any goroutine may call it.
+func (s *Service) Lags() []Lag { return *cmp.Or(s.lags.Load(), new([]Lag)) }
+
+func (s *Service) updateLags() {
+	var lags []Lag
+	now := s.nowMs()
+	for _, m := range sortedValues(s.mirrors) {
+		lag := Lag{Mirror: m.name}
+		for _, p := range m.partitions {
+			if p.topic.Phase != ledger.Promoted {
+				state, _ := p.state()
+				offsets, ms := p.lag(state, now)
+				lag.Offsets, lag.Longest = lag.Offsets+max(offsets, 0), max(lag.Longest, time.Duration(ms)*time.Millisecond)
+			}
+		}
+		lags = append(lags, lag)
+	}
+	s.lags.Store(&lags)
+}
+
+func (p *partition) status() (status api.Partition, isOnline bool) {
+	log := p.replica.Log()
+	if log == nil {
+		return status, false
+	}
+	s := p.m.s
+	status = api.Partition{
+		Topic: p.name.Topic, Partition: p.name.Index, Leader: s.Config.NodeID, LeaderEpoch: p.leaderEpoch,
+		Start: log.StartOffset(), HighWatermark: log.HighWatermark(), End: log.EndOffset(), SourceEnd: p.sourceEnd, Lag: -1, LagMs: -1,
+		IdleMs: (s.Env.Monotonic() - p.lastCopy).Milliseconds(), LastProducer: p.lastProducer,
+	}
+	status.State, status.Cause = p.state()
+	if p.topic.Phase != ledger.Promoted {
+		status.Lag, status.LagMs = p.lag(status.State, s.nowMs())
+	}
+	for _, producer := range openTransactions(log) {
+		status.Open = append(status.Open, api.Transaction{ProducerID: sourceProducerID(producer.ID), FirstOffset: producer.TxnStart})
+	}
+	return status, true
+}
+
+// status returns this broker's part of a mirror. topics is sorted.
+func (m *mirror) status(topics []string) api.Status {
+	status := api.Status{Committing: m.committing > 0}
+	for _, p := range m.partitions {
+		if _, isListed := slices.BinarySearch(topics, p.name.Topic); len(topics) == 0 || isListed {
+			if s, isOnline := p.status(); isOnline {
+				status.Partitions = append(status.Partitions, s)
+			}
+		}
+	}
+	for _, p := range sortedValues(m.problems) {
+		status.Problems = append(status.Problems, p.text)
+	}
+	for _, name := range slices.Sorted(maps.Keys(m.written)) {
+		status.Problems = append(status.Problems, "topic "+name+": "+writtenText(m.written[name]))
+	}
+	for _, group := range m.groupsInUse {
+		status.Problems = append(status.Problems, fmt.Sprintf("group %q has members here, so its offsets are not copied", group))
+	}
+	return status
+}
+
+func writtenText(n int64) string {
+	return fmt.Sprintf("the source has %d offsets that the promoted topic lacks", n)
+}
+
+// statesByUrgency orders the states for a summary.
+var statesByUrgency = []string{api.Stopped, api.Retrying, api.Offline, api.Promoting, api.Paused, api.Starting, api.Copying, api.Promoted}
+
+func moreUrgent(a, b string) string {
+	if a == "" || slices.Index(statesByUrgency, b) < slices.Index(statesByUrgency, a) {
+		return b
+	}
+	return a
+}
+
+func (s *Service) describe(req api.Name, done func([]api.Mirror, error)) {
+	mirrors := sortedValues(s.mirrors)
+	if req.Mirror != "" {
+		if mirrors = []*mirror{s.mirrors[req.Mirror]}; mirrors[0] == nil {
+			done(nil, errUnknownMirror(req.Mirror))
+			return
+		}
+	}
+	all := make([]api.Mirror, len(mirrors))
+	source.Each(len(mirrors), len(mirrors), func(i int, next func(error)) {
+		s.gather(mirrors[i].name, nil, func(status clusterStatus) {
+			all[i] = mirrors[i].describe(status)
+			next(nil)
+		})
+	}, func(error) { done(all, nil) })
+}
+
+func (m *mirror) describe(status clusterStatus) api.Mirror {
+	d := api.Mirror{
+		Name: m.name, Source: m.def.Source, ClusterID: m.def.ClusterID, TopicPattern: m.def.Topics, GroupPattern: m.def.Groups,
+		Throttle: m.def.Throttle, Connections: m.def.Connections, Problems: append([]string{}, status.problems...), Topics: []api.Topic{},
+	}
+	if status.err != nil {
+		d.Problems = append(d.Problems, status.err.Error())
+	}
+	for _, t := range sortedValues(m.topics) {
+		described := api.Topic{Name: t.name, Partitions: status.of(t)}
+		for _, p := range described.Partitions {
+			described.State = moreUrgent(described.State, p.State)
+		}
+		d.State, d.Topics = moreUrgent(d.State, described.State), append(d.Topics, described)
+	}
+	switch {
+	case m.unreadable != nil:
+		d.State = api.Stopped
+	case m.def.Paused:
+		d.State = moreUrgent(d.State, api.Paused)
+	case m.def.Closed:
+		d.State = moreUrgent(d.State, api.Promoted)
+	case d.State == "":
+		d.State = api.Starting
+	}
+	return d
+}
+
+type conditionKey struct {
+	kind    condition.Kind
+	subject condition.Subject
+}
+
+// updateConditions raises the conditions that hold now, logs the new ones, and clears the others.
+func (s *Service) updateConditions() {
+	now, raised := s.Env.Monotonic(), map[conditionKey]bool{}
+	raise := func(kind condition.Kind, subject condition.Subject, m *mirror, detail string) (isNew bool) {
+		key := conditionKey{kind, subject}
+		if raised[key] {
+			return false
+		}
+		raised[key] = true
+		s.Conditions.Raise(kind, subject, "mirror "+m.name+": "+detail)
+		return !s.raised[key]
+	}
+	for _, m := range sortedValues(s.mirrors) {
+		var failures, stopped []string
+		var stopCause string
+		for _, p := range sortedValues(m.problems) {
+			if now-p.since >= grace {
+				failures = append(failures, p.text)
+			}
+		}
+		for _, p := range m.partitions {
+			switch state, cause := p.state(); {
+			case state == api.Stopped && raise(condition.MirrorStopped, condition.Subject{Topic: p.name.Topic, Partition: p.name.Index}, m, cause):
+				stopped, stopCause = append(stopped, p.name.String()), cmp.Or(stopCause, cause)
+			case state == api.Retrying && now-p.failingSince >= grace && len(failures) == 0:
+				failures = append(failures, p.name.String()+": "+cause)
+			}
+		}
+		if len(stopped) > 0 {
+			m.logger.Error("Stopped mirroring partitions, which keep their records; run ottla mirror describe",
+				"count", len(stopped), "first", stopped[0], "cause", stopCause)
+		}
+		if detail := strings.Join(failures, "; "); detail != "" && raise(condition.MirrorFailing, condition.Subject{}, m, detail) {
+			m.logger.Warn("Mirror is falling behind its source; run ottla mirror describe", "cause", detail)
+		}
+		if len(m.written) > 0 {
+			name := slices.Min(slices.Collect(maps.Keys(m.written)))
+			if detail := "topic " + name + ": " + writtenText(m.written[name]); raise(condition.MirrorSourceWritten, condition.Subject{}, m, detail) {
+				m.logger.Warn("The source has records that a promoted topic lacks; stop the producers that still write there",
+					"topic", name, "offsets", m.written[name], "topics", len(m.written))
+			}
+		}
+	}
+	for key := range s.raised {
+		if !raised[key] {
+			s.Conditions.Clear(key.kind, key.subject)
+		}
+	}
+	s.raised = raised
+}

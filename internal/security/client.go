@@ -1,0 +1,94 @@
+package security
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/security/certs"
+	"github.com/ottla-io/ottla/internal/security/oauth"
+	"github.com/ottla-io/ottla/internal/security/refresh"
+	"github.com/ottla-io/ottla/internal/security/sasl"
+)
+
+// Client is the TLS and SASL of a client's properties file, for connections to another cluster.
+type Client struct {
+	store     *certs.Store // nil without TLS
+	mechanism string
+	login     sasl.Client // nil without SASL
+	caches    *refresh.Group
+}
+
+// OpenClient loads what security.protocol and the ssl.* and sasl.* properties name. It blocks on files.
+// A node passes its static settings, which bound the URLs and files that the properties may name; a tool
+// passes nil.
+func OpenClient(properties map[string]string, node *config.Node, log *slog.Logger) (c *Client, err error) {
+	v := config.ClientView(properties)
+	c = &Client{caches: refresh.NewGroup(log)}
+	protocol := cmp.Or(strings.ToUpper(v.String("security.protocol")), config.Plaintext)
+	switch protocol {
+	case config.Plaintext, config.SASLPlaintext:
+	case config.SSL, config.SASLSSL:
+		if c.store, err = certs.Open(v, log); err != nil {
+			return nil, err
+		}
+	default:
+		return nil, fmt.Errorf("security.protocol must be %s, %s, %s or %s", config.Plaintext, config.SSL, config.SASLPlaintext, config.SASLSSL)
+	}
+	if protocol == config.SASLPlaintext || protocol == config.SASLSSL {
+		if err := c.addSASL(v, node, log); err != nil {
+			c.Close()
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+func (c *Client) addSASL(v config.View, node *config.Node, log *slog.Logger) (err error) {
+	if node != nil {
+		static := func(key string) string {
+			if v(key) == "" {
+				return ""
+			}
+			return node.String(key)
+		}
+		if err := oauth.CheckDynamic(v, static); err != nil {
+			return err
+		}
+		if v.String("sasl.jaas.config") == "" { // the node's JAAS file has its own secrets
+			return errors.New("sasl.jaas.config is missing")
+		}
+	}
+	c.mechanism = cmp.Or(v.String("sasl.mechanism"), "GSSAPI")
+	o := sasl.Options{Mechanism: c.mechanism, Settings: v, Log: log, Lease: c.caches.NewLease()}
+	if o.Modules, err = sasl.LoginModules("sasl.jaas.config", v.String("sasl.jaas.config"), "KafkaClient"); err != nil {
+		return err
+	}
+	if c.login, err = sasl.NewClient(o); err != nil {
+		return fmt.Errorf("sasl.mechanism %s: %w", c.mechanism, err)
+	}
+	return nil
+}
+
+// Close stops the renewal of tokens and tickets.
+func (c *Client) Close() { c.caches.Keep() }
+
+// ClientTLS returns the configuration for a connection to a host; nil without TLS.
+func (c *Client) ClientTLS(host string) *tls.Config {
+	if c.store == nil {
+		return nil
+	}
+	return c.store.Client(host)
+}
+
+// Login starts an authentication with a host; step is nil without SASL.
+func (c *Client) Login(host string) (mechanism string, step sasl.ClientStep) {
+	if c.login == nil {
+		return "", nil
+	}
+	return c.mechanism, c.login(host)
+}
