@@ -16,6 +16,7 @@ func (c *collector) conditions(e *exposition) {
 		raised(float64(ever), string(d.Kind))
 	}
 	c.balancer(e)
+	c.mirrors(e)
 	if c.n.Broker() != nil {
 		e.gauge("ottla_log_append_stall_seconds", "The longest time that an append was stuck in the last 30 s, in steps of 250 ms.",
 			c.n.Logs().Stalls.Reading().Worst.Seconds())

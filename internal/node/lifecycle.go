@@ -94,6 +94,7 @@ func (n *Node) Shutdown(done func()) {
 	}
 	n.broker.Shutdown(timeout, func() {
 		n.server.Close(server.OnBroker)
+		n.mirrors.Close()
 		n.tier.Close()
 		if n.leadership != nil {
 			n.leadership.Close()

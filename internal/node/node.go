@@ -26,6 +26,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/mirror"
 	"github.com/ottla-io/ottla/internal/quota"
 	"github.com/ottla-io/ottla/internal/raft"
 	"github.com/ottla-io/ottla/internal/replica"
@@ -96,6 +97,7 @@ type Node struct {
 	reportRelay            *report.Relay      // nil without the controller role
 	balancer               *balancer.Balancer // nil without the controller role
 	usage                  *usage.Agent       // nil without the broker role
+	mirrors                *mirror.Service    // nil without the broker role
 	server                 *server.Server
 	telemetry              *telemetry.Service // nil without a collector
 

@@ -16,7 +16,8 @@ func (n *Node) Tier() *tiered.Manager { return n.tier }
 // brokerPublishers returns the image publishers of the broker role. Tiered storage comes last,
 // because it looks up the replicas that the broker's publishers create.
 func (n *Node) brokerPublishers() []image.Publisher {
-	publishers := append(n.broker.Publishers(), &hazardPublisher{n: n}, n.reporter.Publisher(), n.usage, &n.applied)
+	publishers := append([]image.Publisher{n.mirrors.Guard()}, n.broker.Publishers()...)
+	publishers = append(publishers, &hazardPublisher{n: n}, n.reporter.Publisher(), n.usage, n.mirrors, &n.applied)
 	if n.tier != nil {
 		publishers = append(publishers, n.tier)
 	}

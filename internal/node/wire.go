@@ -67,7 +67,7 @@ func (n *Node) wire() {
 		targets.Transactions = n.coordinators.Transactions()
 		targets.ShareCoordinator, targets.SharePartitions = n.coordinators.ShareCoordinator(), n.coordinators.SharePartitions()
 		targets.Broker, targets.Groups, targets.Configs = n.broker, n.groups, configadmin.New(n.cfg, n.broker.Image)
-		targets.Configs.Forward = n.broker.Forward
+		targets.Configs.Forward, targets.Mirrors = n.broker.Forward, n.mirrors.Handle
 	}
 	n.wireBalancer()
 	if n.ctrl != nil {
@@ -99,12 +99,15 @@ func (n *Node) wireBroker() {
 		Host: n.coordinators,
 	})
 	n.cleanShutdownEpoch = n.logs.PreviousEpoch() // before loading removes the markers
+	heartbeats := n.heartbeatChannel()
+	forwarding := n.newChannelWith("forwarding", channel.Options{Timeout: n.millis("controller.socket.timeout.ms"), KeepOpen: true})
+	n.mirrors = n.newMirrors(forwarding)
 	n.broker = broker.New(broker.Deps{
 		Env: n.env, Config: n.cfg, ClusterID: n.ensemble.ClusterID, IncarnationID: n.incarnation,
 		LogDirs: n.logs.DirectoryIDs(), CordonedLogDirs: n.logs.CordonedIDs(),
 		Advertised: n.advertisedEndpoints(), OnRegistered: n.logEnds.SetBrokerEpoch,
-		Lifecycle:      suspicionRelay{n.exchangingClocks(n.heartbeatChannel()), n},
-		Controller:     n.newChannelWith("forwarding", channel.Options{Timeout: n.millis("controller.socket.timeout.ms"), KeepOpen: true}),
+		Lifecycle:      suspicionRelay{n.exchangingClocks(heartbeats), n},
+		Controller:     forwarding,
 		PeerDialer:     n.brokerDialer(),
 		MetadataOffset: func() int64 { return n.loader.Image().Provenance.Offset },
 		ReplicaPublisher: &replicaPublisher{

@@ -373,6 +373,7 @@ type Targets struct {
 	Telemetry        *telemetry.Service // nil without a collector
 	Reports          ReportHandler      // nil without a controller
 	Usage            UsageHandler       // nil without a controller
+	Mirrors          MirrorHandler      // nil without a broker
 	Conditions       *condition.Set
 
 	cluster   *clusterDescriber

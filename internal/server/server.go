@@ -139,6 +139,7 @@ func (s *Server) Bind(t Targets) {
 		if kind == OnController && t.Usage != nil {
 			v.table[protocol.KeyUsage] = t.Usage.api()
 		}
+		addMirrorAPI(v.table, &t, kind)
 		for key, a := range v.table {
 			if s.times[key] == nil {
 				s.times[key] = &requestTimes{name: a.name}
