@@ -62,6 +62,8 @@ raft/raftlog, raft/quorumstate < raft/recovery;
 raft/raftlog, raft/quorumstate, rpc, latency < raft;
 
 # what is in it
+uuid < mirror/ledger < controller/configs;
+kerr, protocol < mirror/api < controller;
 metadata < registration;
 NONE < controller/placement, balance;
 registration < controller/election;
@@ -106,6 +108,10 @@ security/refresh < security/oauth;
 config < security/certs < security/oauth;
 security/oauth, security/jaas, security/principal < security/sasl < security;
 
+# mirrors
+kerr, rpc < mirror/source;
+mirror/api, mirror/ledger, mirror/source, replica, security < mirror < node;
+
 # one process
 image < telemetry < server;
 telemetry < telemetry/otlp < node;
@@ -139,6 +145,7 @@ cli/admin, acl < cli/access;
 cli/admin < cli/perf < cli;
 cli/admin < cli/safestop < cli/serve;
 cli/admin, cli/progress < cli/compare < cli;
+cli/admin, cli/progress, env/real, mirror/api, rpc, security < cli/mirror < cli;
 cli/admin, cli/progress, balance < cli/rebalance < cli;
 cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;
@@ -154,7 +161,7 @@ sim, cli, /ottlatest < /cmd/ottla;
 `
 
 // cores run on queues of env: no goroutine and no channel of their own, and nothing of the outside but through env.
-var cores = []string{"raft", "balance", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "tiered", "record", "metadata", "broker", "sim", "format", "node", "server", "authz", "budget", "rpc", "protocol"}
+var cores = []string{"raft", "balance", "controller", "image", "timeline", "tree", "coordinator", "replica", "storage", "tiered", "record", "metadata", "broker", "sim", "format", "node", "server", "authz", "budget", "rpc", "protocol", "mirror"}
 
 // forbidden imports, by path or by a path that ends in /..., in code that is not a test. What may have them is named in the same way.
 var forbidden = []struct {

@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/group"
 	"github.com/ottla-io/ottla/internal/cli/metadatalog"
 	"github.com/ottla-io/ottla/internal/cli/migrate"
+	"github.com/ottla-io/ottla/internal/cli/mirror"
 	"github.com/ottla-io/ottla/internal/cli/nodes"
 	"github.com/ottla-io/ottla/internal/cli/partition"
 	"github.com/ottla-io/ottla/internal/cli/perf"
@@ -47,6 +48,7 @@ var commands = []struct {
 	{"leader-election", "kafka-leader-election", groupCluster, partition.NewLeaderElection},                   // partition/leader_election.go
 	{"reassign-partitions", "kafka-reassign-partitions", groupCluster, partition.NewReassignPartitions},       // partition/reassign.go
 	{"rebalance", "", groupCluster, rebalance.New},                                                            // rebalance/command.go
+	{"mirror", "", groupCluster, mirror.New},                                                                  // mirror/command.go
 	{"log-dirs", "kafka-log-dirs", groupCluster, partition.NewLogDirs},                                        // partition/log_dirs.go
 	{"delete-records", "kafka-delete-records", groupCluster, partition.NewDeleteRecords},                      // partition/delete_records.go
 	{"consumer-groups", "kafka-consumer-groups", groupCluster, group.NewConsumerGroups},                       // group/groups.go

@@ -12,15 +12,21 @@ import (
 // UseOldestKafka makes FormatByKafka and LaunchKafka run Kafka 3.9 on these nodes.
 func UseOldestKafka(t testing.TB, nodes []*Cluster) {
 	t.Helper()
+	UseKafkaRelease(t, "3.9.1", nodes)
+}
+
+// UseKafkaRelease is UseOldestKafka for any release that has a pom in test/interop.
+func UseKafkaRelease(t testing.TB, release string, nodes []*Cluster) {
+	t.Helper()
 	root, err := source()
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command(filepath.Join(root, "test", "interop", "libs.sh"), "3.9.1")
+	cmd := exec.Command(filepath.Join(root, "test", "interop", "libs.sh"), release)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("find the jars of Kafka 3.9: %v", err)
+		t.Fatalf("find the jars of Kafka %s: %v", release, err)
 	}
 	for _, n := range nodes {
 		n.libs = strings.TrimSpace(string(out))

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// StartZooKeeper runs the ZooKeeper that comes with a node's Kafka, which must be 3.9, and returns
+// StartZooKeeper runs the ZooKeeper that comes with a node's Kafka, which must be 3.9 or older, and returns
 // its address.
 func (c *Cluster) StartZooKeeper(t testing.TB) (address string, s *Server) {
 	t.Helper()
@@ -20,7 +20,7 @@ func (c *Cluster) StartZooKeeper(t testing.TB) (address string, s *Server) {
 	}
 	s = LaunchProgram(t, "java", "-Xmx96m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", c.libs+"/*",
 		"org.apache.zookeeper.server.quorum.QuorumPeerMain", config)
-	s.WaitFor(t, "ZooKeeper audit is disabled") // its last line before it serves
+	s.WaitFor(t, "checkIntervalMs=") // logged once it serves
 	return fmt.Sprint("127.0.0.1:", port), s
 }
 

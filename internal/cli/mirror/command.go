@@ -1,0 +1,169 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// New returns the command mirror.
+func New(s *command.Streams) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "mirror SUBCOMMAND [flags]",
+		Short: "Copy topics and group offsets from another cluster, with the same offsets (preview)",
+		Long: `The brokers read any Kafka cluster as a consumer, and keep read-only copies of its topics with the same
+offsets. Promote the copies to migrate, or fail over to them when the source is lost. Changes need Alter on
+the cluster, and list, describe and verify need Describe.`,
+		Example: `  ottla mirror create --mirror old --source kafka-1:9092 --topics '.*'
+  ottla mirror describe --mirror old
+  ottla mirror promote --mirror old`,
+		Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error { return command.Usage("a subcommand is missing") },
+	}
+	cmd.AddCommand(
+		newDefine(s, protocol.MirrorCreate), newDefine(s, protocol.MirrorAlter), newList(s), newDescribe(s),
+		newSimple(s, "pause", "Stop copying; the topics stay read-only", protocol.MirrorPause, "Paused"),
+		newSimple(s, "resume", "Continue copying, and check stopped partitions again", protocol.MirrorResume, "Resumed"),
+		newVerify(s), newPromote(s), newFailover(s),
+		newSimple(s, "delete", "Remove a mirror whose topics are all promoted or deleted", protocol.MirrorDelete, "Deleted"),
+	)
+	return cmd
+}
+
+// run is one run of a subcommand.
+type run struct {
+	*client
+	cmd    *cobra.Command
+	mirror string
+}
+
+// newSubcommand makes a subcommand that asks the cluster. It has the flag --mirror unless it is list.
+func newSubcommand(s *command.Streams, use, short string, fn func(context.Context, *run) error, required ...string) *cobra.Command {
+	cmd := &cobra.Command{Use: use + " [flags]", Short: short, Args: cobra.NoArgs}
+	admin.Flags(cmd)
+	if use != "list" {
+		cmd.Flags().String("mirror", "", "the `name` of the mirror")
+		required = append([]string{"mirror"}, required...)
+	}
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		for _, flag := range required {
+			if command.Text(cmd, flag) == "" {
+				return command.Usagef("--%s is missing", flag)
+			}
+		}
+		c, err := dial(s, cmd)
+		if err != nil {
+			return err
+		}
+		defer c.close()
+		name, _ := cmd.Flags().GetString("mirror")
+		return fn(cmd.Context(), &run{c, cmd, name})
+	}
+	return cmd
+}
+
+func newSimple(s *command.Streams, name, short string, op protocol.MirrorOp, past string) *cobra.Command {
+	return newSubcommand(s, name+" --mirror NAME", short, func(ctx context.Context, r *run) error {
+		_, err := ask[api.Empty](ctx, r.client, op, api.Name{Mirror: r.mirror})
+		if err == nil {
+			fmt.Fprintf(r.Out, "%s mirror %s.\n", past, r.mirror)
+		}
+		return err
+	})
+}
+
+func newDefine(s *command.Streams, op protocol.MirrorOp) *cobra.Command {
+	define := func(ctx context.Context, r *run) error { return r.define(ctx, op) }
+	var cmd *cobra.Command
+	if op == protocol.MirrorCreate {
+		cmd = newSubcommand(s, "create --mirror NAME --source HOSTS --topics REGEX", "Check a source, and start copying it", define, "source", "topics")
+	} else {
+		cmd = newSubcommand(s, "alter --mirror NAME", "Change the given options of a mirror; topics that it has already stay", define)
+	}
+	f := cmd.Flags()
+	f.String("source", "", "brokers of the source, as `host:port[,host:port]`")
+	f.String("source-config", "", "a properties `file` with the client settings for the source; the brokers open the key and trust stores that it names")
+	f.String("topics", "", "copy the topics whose whole name matches this `regex`, also those created later")
+	f.String("groups", "", "copy the offsets of the groups whose whole id matches this `regex`; all at first, and none for ''")
+	f.Int64("throttle", 0, "the `bytes` per second that each broker may fetch; 0, as at first, is no limit")
+	f.Int("connections", 0, "the `number` of connections from each broker to each broker of the source, 4 at first; raise it for a long link")
+	f.Bool("dry-run", false, "run all checks and list the topics and groups, but change nothing")
+	return cmd
+}
+
+func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {
+	spec, err := r.spec()
+	if err != nil {
+		return err
+	}
+	plan, err := ask[api.Plan](ctx, r.client, op, spec)
+	if err != nil {
+		return err
+	}
+	var partitions int32
+	for _, t := range plan.Topics {
+		if partitions += t.Partitions; spec.DryRun {
+			fmt.Fprintf(r.Out, "Topic %s: %d partitions, replication factor %d\n", t.Name, t.Partitions, t.ReplicationFactor)
+		}
+	}
+	verb := "Altered"
+	if spec.DryRun {
+		for _, group := range plan.Groups {
+			fmt.Fprintf(r.Out, "Group %q\n", group)
+		}
+		verb = "Changed nothing. The checks pass for"
+	} else if op == protocol.MirrorCreate {
+		verb = "Created"
+	}
+	fmt.Fprintf(r.Out, "%s mirror %s of cluster %s. New topics: %d, with %d partitions. Matching groups: %d.\n",
+		verb, r.mirror, printable(plan.ClusterID), len(plan.Topics), partitions, len(plan.Groups))
+	return nil
+}
+
+func (r *run) spec() (spec api.Spec, err error) {
+	f := r.cmd.Flags()
+	spec.Mirror = r.mirror
+	spec.DryRun, _ = f.GetBool("dry-run")
+	spec.Topics, spec.Groups = ifGiven(r.cmd, "topics", f.GetString), ifGiven(r.cmd, "groups", f.GetString)
+	spec.Throttle, spec.Connections = ifGiven(r.cmd, "throttle", f.GetInt64), ifGiven(r.cmd, "connections", f.GetInt)
+	if f.Changed("source") {
+		if spec.Source, err = admin.ParseBootstrap(command.Text(r.cmd, "source")); err != nil {
+			return spec, fmt.Errorf("--source: %w", err)
+		}
+	}
+	if !f.Changed("source-config") {
+		return spec, nil
+	}
+	properties, err := admin.ReadProperties(command.Text(r.cmd, "source-config"))
+	for _, key := range slices.Sorted(maps.Keys(properties)) {
+		if strings.HasPrefix(key, "config.providers") { // they have done their work
+			delete(properties, key)
+		} else if !isClientSetting(key) {
+			fmt.Fprintf(r.Err, "Warning: %q in --source-config has no effect; a mirror uses only TLS, SASL, config providers and client.id.\n", key)
+			delete(properties, key)
+		}
+	}
+	spec.Client = &properties
+	return spec, err
+}
+
+func isClientSetting(key string) bool {
+	return key == "security.protocol" || key == "client.id" || strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl.")
+}
+
+func ifGiven[T any](cmd *cobra.Command, flag string, get func(string) (T, error)) *T {
+	if !cmd.Flags().Changed(flag) {
+		return nil
+	}
+	value, _ := get(flag)
+	return &value
+}

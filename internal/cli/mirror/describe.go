@@ -1,0 +1,116 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+	"unicode"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+func newList(s *command.Streams) *cobra.Command {
+	return newSubcommand(s, "list", "List the mirrors, with their states and lag", func(ctx context.Context, r *run) error {
+		mirrors, err := ask[[]api.Mirror](ctx, r.client, protocol.MirrorDescribe, api.Name{})
+		if err != nil {
+			return err
+		}
+		table := tabwriter.NewWriter(r.Out, 0, 0, 2, ' ', 0)
+		fmt.Fprintln(table, "MIRROR\tSTATE\tTOPICS\tLAG\tPROBLEMS\tSOURCE")
+		for _, m := range mirrors {
+			fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%d\t%s\n", m.Name, m.State, len(m.Topics), number(totalLag(m)), len(m.Problems), printable(strings.Join(m.Source, ",")))
+		}
+		return table.Flush()
+	})
+}
+
+// totalLag returns the lag of the partitions that are not promoted, or -1 if one is unknown.
+func totalLag(m api.Mirror) (lag int64) {
+	for _, t := range m.Topics {
+		for _, p := range t.Partitions {
+			if p.State != api.Promoted && p.Lag < 0 {
+				return -1
+			}
+			lag += max(p.Lag, 0)
+		}
+	}
+	return lag
+}
+
+func newDescribe(s *command.Streams) *cobra.Command {
+	cmd := newSubcommand(s, "describe --mirror NAME", "Show each partition's state and lag, and the cause of a failure", func(ctx context.Context, r *run) error {
+		m, err := r.describe(ctx)
+		if err != nil {
+			return err
+		}
+		if !command.Given(r.cmd, "json") {
+			return r.print(m)
+		}
+		e := json.NewEncoder(r.Out)
+		e.SetIndent("", "  ")
+		return e.Encode(m)
+	})
+	cmd.Flags().Bool("json", false, "print JSON, in which -1 stands for an unknown number")
+	return cmd
+}
+
+func (r *run) describe(ctx context.Context) (api.Mirror, error) {
+	mirrors, err := ask[[]api.Mirror](ctx, r.client, protocol.MirrorDescribe, api.Name{Mirror: r.mirror})
+	if err != nil {
+		return api.Mirror{}, err
+	}
+	return mirrors[0], nil
+}
+
+func (r *run) print(m api.Mirror) error {
+	throttle := "none"
+	if m.Throttle > 0 {
+		throttle = fmt.Sprintf("%d bytes/s for each broker", m.Throttle)
+	}
+	fmt.Fprintf(r.Out, "Mirror:    %s\nState:     %s\nSource:    %s (cluster %s)\nTopics:    %s\nGroups:    %s\nThrottle:  %s\n",
+		m.Name, m.State, printable(strings.Join(m.Source, ",")), printable(m.ClusterID), printable(m.TopicPattern), printable(m.GroupPattern), throttle)
+	for _, problem := range m.Problems {
+		fmt.Fprintf(r.Out, "Problem:   %s\n", printable(problem))
+	}
+	table := tabwriter.NewWriter(r.Out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "\nPARTITION\tSTATE\tLEADER\tOFFSET\tSOURCE-OFFSET\tLAG\tLAG-TIME\tCAUSE")
+	for _, t := range m.Topics {
+		for _, p := range t.Partitions {
+			fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", p.Name(), p.State, number(int64(p.Leader)),
+				number(p.HighWatermark), number(p.SourceEnd), number(p.Lag), duration(p.LagMs), printable(p.Cause))
+		}
+	}
+	return table.Flush()
+}
+
+func number(n int64) string {
+	if n < 0 {
+		return "-"
+	}
+	return strconv.FormatInt(n, 10)
+}
+
+func duration(ms int64) string {
+	if ms < 0 {
+		return "-"
+	}
+	return (time.Duration(ms) * time.Millisecond).Round(100 * time.Millisecond).String()
+}
+
+// printable keeps a source's text from controlling the terminal.
+func printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, text)
+}

@@ -1,0 +1,260 @@
+package mirror
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/ottlatest"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newClient connects as the cluster's administrator.
+func newClient(t *testing.T, c *ottlatest.Cluster, options ...kgo.Opt) *kgo.Client {
+	t.Helper()
+	properties, err := admin.ReadProperties(c.ClientFile())
+	must(t, err)
+	login, err := admin.Options(c.Addrs(), properties)
+	must(t, err)
+	client, err := kgo.NewClient(append(login, options...)...)
+	must(t, err)
+	t.Cleanup(client.Close)
+	return client
+}
+
+func mirror(t *testing.T, args ...string) (code int, output string) {
+	var out strings.Builder
+	s := &command.Streams{Out: &out, Err: &out}
+	cmd := New(s)
+	cmd.SilenceErrors, cmd.SilenceUsage = true, true
+	command.Prepare(s, cmd)
+	cmd.SetArgs(args)
+	ran, err := cmd.ExecuteContextC(t.Context())
+	return command.Report(s, ran, err), out.String()
+}
+
+// expect runs the command for mirror m of a cluster.
+func expect(t *testing.T, c *ottlatest.Cluster, args string, code int, texts ...string) string {
+	t.Helper()
+	got, out := mirror(t, append(strings.Fields(args), "--mirror", "m", "--bootstrap-server", c.BootstrapServers())...)
+	if got != code || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) }) {
+		t.Fatalf("%s: exit code %d, want %d and %q in:\n%s", args, got, code, texts, out)
+	}
+	return out
+}
+
+// awaitRecords returns once a cluster serves the first n records of a topic.
+func awaitRecords(t *testing.T, c *ottlatest.Cluster, topic string, n int) {
+	t.Helper()
+	consumer := newClient(t, c, kgo.ConsumeTopics(topic), kgo.FetchMaxWait(50*time.Millisecond))
+	defer consumer.Close()
+	for n > 0 {
+		n -= consumer.PollFetches(t.Context()).NumRecords()
+	}
+}
+
+func produce(t *testing.T, client *kgo.Client, topic string, pairs ...string) (last *kgo.Record) {
+	t.Helper()
+	for _, pair := range pairs {
+		key, value, _ := strings.Cut(pair, "=")
+		last = &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(value), Timestamp: time.Now().Truncate(24 * time.Hour)}
+		must(t, client.ProduceSync(t.Context(), last).FirstErr())
+	}
+	return last
+}
+
+func writeFile(t *testing.T, text string) string {
+	path := filepath.Join(t.TempDir(), "file")
+	must(t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+const password = "very-secret"
+
+// manualBlocks returns the code blocks in a section of the manual.
+func manualBlocks(t *testing.T, section string) (blocks []string) {
+	page, err := os.ReadFile("../../../docs/mirroring.md")
+	must(t, err)
+	_, text, _ := strings.Cut(strings.ReplaceAll(string(page), "\r\n", "\n"), "\n## "+section+"\n")
+	text, _, _ = strings.Cut(text, "\n## ")
+	for _, m := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(text, -1) {
+		blocks = append(blocks, m[1])
+	}
+	return blocks
+}
+
+// securedSource starts a source with TLS, SCRAM and the ACLs that the manual lists, and returns the manual's
+// client settings for it.
+func securedSource(t *testing.T) (c *ottlatest.Cluster, settings string) {
+	c = ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.TLS(), ottlatest.User("mirror", password), ottlatest.Topic("orders", 1),
+		ottlatest.Allow("mirror", "Read", ottlatest.OnTopic("orders")), ottlatest.Allow("mirror", "DescribeConfigs", ottlatest.OnTopic("orders")),
+		ottlatest.Allow("mirror", "Describe", ottlatest.OnGroup("billing")))
+	return c, strings.NewReplacer("/etc/ottla/source-ca.pem", filepath.ToSlash(filepath.Join(filepath.Dir(c.ClientFile()), "ca.pem")),
+		"/etc/ottla/source.secret", filepath.ToSlash(writeFile(t, "password="+password))).Replace(manualBlocks(t, "Access")[0])
+}
+
+func TestManual(t *testing.T) {
+	for _, section := range []string{"Migrate", "Recover from a disaster"} {
+		t.Run(section, func(t *testing.T) {
+			t.Parallel()
+			old, settings := securedSource(t)
+			target := ottlatest.Start(t, ottlatest.Brokers(1))
+			source := newClient(t, old)
+			produce(t, source, "orders", "a=1", "b=1", "c=1")
+			offsets := kadm.Offsets{}
+			offsets.AddOffset("orders", 0, 2, 0)
+			must(t, kadm.NewClient(source).CommitAllOffsets(t.Context(), "billing", offsets))
+
+			words := strings.NewReplacer("new:9092", target.BootstrapServers(), "old:9092", old.BootstrapServers(),
+				"source.properties", writeFile(t, settings), "'", "", "promote", "promote --quiet-time 0s")
+			for i, block := range manualBlocks(t, section) {
+				if i == 1 {
+					awaitRecords(t, target, "orders", 3)
+					err := newClient(t, target).ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()
+					if !errors.Is(err, kerr.PolicyViolation) {
+						t.Fatalf("a write to the mirror got %v", err)
+					}
+					if section != "Migrate" {
+						old.Close()
+					}
+				}
+				for line := range strings.Lines(block) {
+					if code, out := mirror(t, strings.Fields(words.Replace(line))[2:]...); code != 0 || strings.Contains(out, password) {
+						t.Fatalf("%s: exit code %d:\n%s", line, code, out)
+					} else {
+						t.Log(line + out)
+					}
+				}
+			}
+			client := newClient(t, target)
+			if r := produce(t, client, "orders", "d=1"); r.Offset != 3 {
+				t.Errorf("the first new record has offset %d", r.Offset)
+			}
+			if section == "Migrate" {
+				copied, err := kadm.NewClient(client).FetchOffsets(t.Context(), "billing")
+				if commit, _ := copied.Lookup("orders", 0); err != nil || commit.At != 2 {
+					t.Errorf("the group has offset %d, %v", commit.At, err)
+				}
+			}
+		})
+	}
+}
+
+func TestRefusals(t *testing.T) {
+	t.Parallel()
+	old := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.User("mirror", password), ottlatest.LogLevel(slog.LevelError),
+		ottlatest.Topic("good", 1), ottlatest.Topic("no-read", 1), ottlatest.Topic("no-configs", 1), ottlatest.Topic("hidden", 1),
+		ottlatest.Allow("mirror", "All", ottlatest.OnTopic("good")), ottlatest.Allow("mirror", "Read", ottlatest.OnTopic("no-configs")),
+		ottlatest.Allow("mirror", "Describe", ottlatest.OnTopic("no-read")), ottlatest.Allow("mirror", "DescribeConfigs", ottlatest.OnTopic("no-read")))
+	const fileProvider = "org.apache.kafka.common.config.provider.FileConfigProvider"
+	secret := filepath.ToSlash(writeFile(t, "password="+password))
+	target := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.LogLevel(slog.LevelError), ottlatest.Setting("config.providers", "mirror,other"),
+		ottlatest.Setting("config.providers.mirror.class", fileProvider), ottlatest.Setting("config.providers.other.class", fileProvider),
+		ottlatest.User("viewer", password), ottlatest.Allow("viewer", "Describe", ottlatest.OnCluster()))
+	login := func(user, password string) string {
+		return writeFile(t, fmt.Sprintf("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nacks=all\n"+
+			"sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username=%q password=%q;", user, password))
+	}
+	asAdmin, asViewer, good := " --command-config "+target.ClientFile(), " --command-config "+login("viewer", password), login("mirror", "${mirror:"+secret+":password}")
+	create := func(settings, topics string) string {
+		return fmt.Sprintf("create --source %s --source-config %s --topics %s", old.BootstrapServers(), settings, topics)
+	}
+	for args, text := range map[string]string{
+		create(login("mirror", "not-"+password), "good") + asAdmin: "authentication failed",
+		create(good, "no-read") + asAdmin:                          "denies Read on topic no-read",
+		create(good, "no-configs") + asAdmin:                       "denies DescribeConfigs on topic no-configs",
+		create(good, "hidden") + asAdmin:                           "no topic of the source matches",
+		create(good, "good") + asViewer:                            "lacks the permission Alter",
+		create(writeFile(t, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=x required password="+password+"\" "+password), "good") + asAdmin: "sasl.jaas.config",
+		create(login("mirror", "${other:"+secret+":password}"), "good") + asAdmin:                                                                                       "a placeholder in sasl.jaas.config has no value",
+		"describe" + asViewer: "does not exist",
+	} {
+		if out := expect(t, target, args, 1, text); strings.Contains(out, password) {
+			t.Errorf("%s shows the secret:\n%s", args, out)
+		}
+	}
+	expect(t, target, create(good, "good")+asAdmin, 0, `Warning: "acks"`, "New topics: 1")
+	expect(t, target, "alter --source localhost:1"+asAdmin, 1, "needs --source-config again")
+	expect(t, target, "failover"+asViewer, 1, "lacks the permission Alter")
+	if out := expect(t, target, "describe --json"+asViewer, 0, `"topicPattern": "good"`); strings.Contains(out, password) {
+		t.Errorf("describe shows the secret:\n%s", out)
+	}
+}
+
+func TestVerifyAndTimeout(t *testing.T) {
+	t.Parallel()
+	old, target := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.Topic("t", 1)), ottlatest.Start(t, ottlatest.Brokers(1))
+	source := newClient(t, old)
+	produce(t, source, "t", "a=1", "b=1")
+	expect(t, target, "create --topics t --source "+old.BootstrapServers(), 0)
+	awaitRecords(t, target, "t", 2)
+	expect(t, target, "verify", 0, "1 equal")
+	expect(t, target, "promote --timeout 0s --quiet-time 1h", 1, "t-0 has not been quiet", "producer 0", "still read-only")
+
+	expect(t, target, "pause", 0)
+	produce(t, source, "t", "c=1")
+	expect(t, target, "verify", 0, "1 offsets behind")
+	expect(t, target, "promote", 1, "is paused")
+	expect(t, target, "failover", 0, "t-0 ends at offset 2")
+	expect(t, target, "verify", 1, "the source ends at offset 3")
+	produce(t, newClient(t, target), "t", "c=2")
+	expect(t, target, "verify", 1, "the record at offset 2 has another value")
+}
+
+// TestVerifyExplainsOnlyWhatCompactionRemoves uses aborted transactions for the records that one side lacks.
+func TestVerifyExplainsOnlyWhatCompactionRemoves(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.Brokers(1))
+	producer := newClient(t, c, kgo.TransactionalID("p"))
+	write := func(topic, records string) { // a record after "-" is absent
+		c.CreateTopic(topic, 1)
+		for _, pair := range strings.Fields(records) {
+			pair, isAbsent := strings.CutPrefix(pair, "-")
+			must(t, producer.BeginTransaction())
+			produce(t, producer, topic, pair)
+			must(t, producer.EndTransaction(t.Context(), kgo.TransactionEndTry(!isAbsent)))
+		}
+	}
+	write("whole", "a=1 b=1 a=2 b=2")
+	write("compacted", "-a=1 -b=1 a=2 b=2")
+	write("behind", "a=1 b=1")
+	write("wrong", "a=1 b=1 -a=2 b=2")
+	write("last", "z=1") // its transaction begins only once the markers above are written
+	client, err := admin.New(&command.Streams{}, c.BootstrapServers(), nil)
+	must(t, err)
+	defer client.Close()
+	for _, want := range []struct {
+		theirs, ours         string
+		isCompacted, differs bool
+	}{
+		{"compacted", "whole", true, false}, {"whole", "compacted", true, false}, {"compacted", "behind", true, false},
+		{"compacted", "whole", false, true}, {"whole", "wrong", true, true}, {"wrong", "whole", true, true},
+	} {
+		comparison := &comparison{
+			theirs: &reader{client: client, topic: want.theirs}, ours: &reader{client: client, topic: want.ours},
+			isCompacted: want.isCompacted, keyLimit: 1, onProgress: func(_, _ int64) {},
+		}
+		if err := comparison.run(t.Context()); errors.As(err, new(difference)) != want.differs || err != nil && !want.differs {
+			t.Errorf("%+v: %v", want, err)
+		}
+	}
+}

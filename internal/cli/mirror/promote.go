@@ -1,0 +1,153 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/progress"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+const (
+	firstPause, longestPause = 50 * time.Millisecond, time.Second
+	// plainProgress is the time between progress lines where no bar can be drawn.
+	plainProgress = 10 * time.Second
+	// shownReasons bounds the list of what a promotion has waited for.
+	shownReasons = 30
+)
+
+func newPromote(s *command.Streams) *cobra.Command {
+	cmd := newSubcommand(s, "promote --mirror NAME", "Wait until the source is quiet and everything is copied, and make the topics writable",
+		func(ctx context.Context, r *run) error { return r.promote(ctx, false /* force */) })
+	cmd.Long = `Stop the source's producers and consumers first. The command waits until no record is missing or has
+arrived lately, no transaction is open, and no group with offsets for the topics has members at the source. It
+then copies the offsets once more, and makes all the topics writable at once. After a timeout it names what it
+waited for, and exits with 1. Run it again to continue after an interruption.`
+	promotionFlags(cmd)
+	cmd.Flags().Duration("quiet-time", 5*time.Second, "for how `long` no record may have arrived")
+	return cmd
+}
+
+func newFailover(s *command.Streams) *cobra.Command {
+	cmd := newSubcommand(s, "failover --mirror NAME", "Make the topics writable as they are, without the source",
+		func(ctx context.Context, r *run) error { return r.promote(ctx, true /* force */) })
+	cmd.Long = `Records that were not copied yet are left behind, and open transactions are aborted. The command
+reports both. It cannot be undone. Run it again to continue after an interruption.`
+	promotionFlags(cmd)
+	return cmd
+}
+
+func promotionFlags(cmd *cobra.Command) {
+	cmd.Flags().StringSlice("topic", nil, "only these `topics`; without it, the whole mirror, which then takes no new topics")
+	cmd.Flags().Duration("timeout", 5*time.Minute, "how `long` to wait")
+}
+
+// topics returns the value of --topic. An empty one must not stand for the whole mirror.
+func (r *run) topics() ([]string, error) {
+	topics, _ := r.cmd.Flags().GetStringSlice("topic")
+	if r.cmd.Flags().Changed("topic") && len(topics) == 0 {
+		return nil, command.Usage("--topic is empty")
+	}
+	return topics, nil
+}
+
+func (r *run) promote(ctx context.Context, force bool) (err error) {
+	req := api.Promotion{Mirror: r.mirror, Force: force}
+	if req.Topics, err = r.topics(); err != nil {
+		return err
+	}
+	quiet, _ := r.cmd.Flags().GetDuration("quiet-time")
+	timeout, _ := r.cmd.Flags().GetDuration("timeout")
+	if req.QuietMs = quiet.Milliseconds(); quiet < 0 || timeout < 0 {
+		return command.Usage("a duration is negative")
+	}
+	bar, deadline, lastLine := progress.NewCounter(r.Err), time.Now().Add(timeout), time.Now()
+	defer bar.Clear()
+	var mostLag int64
+	for pause, isFirst := firstPause, true; ; pause, isFirst = min(2*pause, longestPause), false {
+		p, err := ask[api.Progress](ctx, r.client, protocol.MirrorPromote, req)
+		if err != nil && (isFirst || errors.As(err, new(*api.Error))) {
+			return err
+		} else if err != nil {
+			p.Waiting = []string{err.Error()}
+		}
+		if p.Done || len(p.Partitions) > 0 {
+			bar.Clear()
+			r.reportPromoted(p)
+		}
+		if p.Done {
+			return nil
+		}
+		if time.Now().After(deadline) {
+			bar.Clear()
+			return r.reportTimeout(p, timeout)
+		}
+		mostLag = max(mostLag, p.Lag, 1)
+		bar.Set("Offsets copied", mostLag-p.Lag, mostLag)
+		if bar == nil && len(p.Waiting) > 0 && time.Since(lastLine) >= plainProgress {
+			lastLine = time.Now()
+			fmt.Fprintf(r.Err, "Waiting, with a lag of %d: %s\n", p.Lag, printable(p.Waiting[0]))
+		}
+		select {
+		case <-ctx.Done():
+			return errors.New("interrupted; run the command again to continue")
+		case <-time.After(pause):
+		}
+	}
+}
+
+func (r *run) reportTimeout(p api.Progress, timeout time.Duration) error {
+	fmt.Fprintln(r.Err, "Still waiting for:")
+	reasons := p.Waiting
+	if n := len(reasons); n > shownReasons { // the groups come last
+		reasons = append(append(reasons[:shownReasons/2:shownReasons/2], fmt.Sprintf("(%d more)", n-shownReasons)), reasons[n-shownReasons/2:]...)
+	}
+	for _, reason := range reasons {
+		fmt.Fprintf(r.Err, "  %s\n", printable(reason))
+	}
+	return fmt.Errorf("gave up after %v, and the topics are still read-only; remove these causes and run the command again", timeout)
+}
+
+func (r *run) reportPromoted(p api.Progress) {
+	if len(p.Partitions) == 0 {
+		fmt.Fprintln(r.Out, "No topic is left to promote.")
+		return
+	}
+	topics, isTorn := map[string]bool{}, false
+	for _, part := range p.Partitions {
+		if topics[part.Topic] = true; !p.Forced {
+			continue
+		}
+		switch {
+		case part.End < 0:
+			fmt.Fprintf(r.Out, "%s has no leader, so its records are unknown.\n", part.Name())
+		case part.SourceEnd > part.End:
+			fmt.Fprintf(r.Out, "%s lacks at least offsets %d to %d; it was last complete %s ago.\n", part.Name(), part.End, part.SourceEnd-1, duration(part.LagMs))
+		default:
+			fmt.Fprintf(r.Out, "%s ends at offset %d, and may lack the records of the last %s.\n", part.Name(), part.End, duration(part.LagMs))
+		}
+		if part.Cause != "" && part.End >= 0 {
+			fmt.Fprintf(r.Out, "%s had stopped: %s.\n", part.Name(), printable(part.Cause))
+		}
+		for _, t := range part.Open {
+			isTorn = true
+			fmt.Fprintf(r.Out, "%s aborts the transaction of producer %d that began at offset %d.\n", part.Name(), t.ProducerID, t.FirstOffset)
+		}
+	}
+	if isTorn {
+		fmt.Fprintln(r.Out, "An aborted transaction may be committed in other partitions.")
+	}
+	if p.Forced {
+		fmt.Fprintln(r.Out, "Group offsets may be some seconds old, or ahead of the output that an application has written.")
+	}
+	for _, note := range p.Notes {
+		fmt.Fprintln(r.Out, printable(note))
+	}
+	fmt.Fprintf(r.Out, "Topics now writable: %d, with %d partitions.\n", len(topics), len(p.Partitions))
+}

@@ -1,0 +1,264 @@
+package mirror
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/cli/progress"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+)
+
+// keysPerPass bounds the memory for a compacted partition to about 100 MB.
+const keysPerPass = 2_000_000
+
+func newVerify(s *command.Streams) *cobra.Command {
+	cmd := newSubcommand(s, "verify --mirror NAME", "Compare the mirror with its source, record by record", func(ctx context.Context, r *run) error {
+		return r.verify(ctx)
+	})
+	cmd.Long = `Read both clusters as a read_committed consumer, and compare the offset, key, value, headers and timestamp
+of every record that both should have. Lag is no difference, and neither is a record that only one side has
+compacted away. The exit code is 1 if a partition differs or could not be compared. It needs Read and
+DescribeConfigs on the topics here, and Read at the source.`
+	cmd.Flags().String("source-config", "", "a properties `file` with the client settings for the source, which the cluster never reveals")
+	cmd.Flags().StringSlice("topic", nil, "only these `topics`")
+	return cmd
+}
+
+func (r *run) verify(ctx context.Context) error {
+	only, err := r.topics()
+	if err != nil {
+		return err
+	}
+	m, err := r.describe(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range only {
+		if !slices.ContainsFunc(m.Topics, func(t api.Topic) bool { return t.Name == name }) {
+			return fmt.Errorf("mirror %s has no topic %q", m.Name, name)
+		}
+	}
+	source, err := r.dialSource(ctx, m)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	bar := progress.NewCounter(r.Err)
+	var equal, different, failed int
+	for _, t := range m.Topics {
+		if len(only) > 0 && !slices.Contains(only, t.Name) {
+			continue
+		}
+		isCompacted, topicErr := isCompacted(ctx, r.Client, t.Name)
+		for _, p := range t.Partitions {
+			c := &comparison{
+				theirs: &reader{client: source, side: "the source", topic: t.Name, index: p.Partition},
+				ours:   &reader{client: r.Client, side: "the mirror", topic: t.Name, index: p.Partition},
+
+				isCompacted: isCompacted, isPromoted: p.State == api.Promoted, keyLimit: keysPerPass,
+				onProgress: func(done, total int64) { bar.Set(p.Name(), done, total) },
+			}
+			err := topicErr
+			if err == nil {
+				err = c.runWithRetries(ctx)
+			}
+			switch bar.Clear(); {
+			case ctx.Err() != nil:
+				return errors.New("interrupted before all partitions were compared")
+			case errors.As(err, new(difference)):
+				different++
+				fmt.Fprintf(r.Out, "%s differs: %v.\n", p.Name(), err)
+			case err != nil:
+				failed++
+				fmt.Fprintf(r.Out, "%s was not compared: %s.\n", p.Name(), printable(err.Error()))
+			default:
+				if equal++; c.lag > 0 {
+					fmt.Fprintf(r.Out, "%s is equal as far as it goes, and %d offsets behind.\n", p.Name(), c.lag)
+				}
+			}
+		}
+	}
+	fmt.Fprintf(r.Out, "Partitions: %d equal, %d different, %d not compared.\n", equal, different, failed)
+	if different+failed > 0 || equal == 0 {
+		return command.Exit(1)
+	}
+	return nil
+}
+
+func (r *run) dialSource(ctx context.Context, m api.Mirror) (*admin.Client, error) {
+	properties, err := admin.ReadProperties(command.Text(r.cmd, "source-config"))
+	if err != nil {
+		return nil, err
+	}
+	source, err := admin.New(r.Streams, strings.Join(m.Source, ","), properties)
+	if err != nil {
+		return nil, err
+	}
+	metadata, err := metadataOf(ctx, source)
+	if err == nil && *cmp.Or(metadata.ClusterID, new("")) != m.ClusterID {
+		err = fmt.Errorf("it is not cluster %s", printable(m.ClusterID))
+	}
+	if err != nil {
+		source.Close()
+		return nil, fmt.Errorf("cannot use the source; check --source-config: %w", err)
+	}
+	return source, nil
+}
+
+// difference says how the two sides of a partition differ.
+type difference string
+
+func (d difference) Error() string { return string(d) }
+
+func differs(format string, args ...any) error { return difference(fmt.Sprintf(format, args...)) }
+
+// comparison compares one partition.
+type comparison struct {
+	theirs, ours            *reader
+	isCompacted, isPromoted bool
+	keyLimit                int
+	onProgress              func(done, total int64)
+
+	start, end int64 // the offsets that both sides should have
+	lag        int64
+}
+
+// runWithRetries starts again if retention or a leader change interrupts the comparison.
+func (c *comparison) runWithRetries(ctx context.Context) (err error) {
+	const attempts = 3
+	for range attempts {
+		if err = c.run(ctx); !errors.As(err, new(interruption)) {
+			break
+		}
+	}
+	return err
+}
+
+func (c *comparison) run(ctx context.Context) error {
+	// The mirror first: what it has by then, the source must have too.
+	if err := cmp.Or(c.ours.open(ctx), c.theirs.open(ctx)); err != nil {
+		return err
+	}
+	switch {
+	case c.isPromoted && c.theirs.highWatermark > c.ours.highWatermark:
+		return differs("the source ends at offset %d, and the promoted topic at %d", c.theirs.highWatermark, c.ours.highWatermark)
+	case !c.isPromoted && c.ours.highWatermark > c.theirs.highWatermark:
+		return differs("the mirror ends at offset %d, and the source at %d", c.ours.highWatermark, c.theirs.highWatermark)
+	case !c.isPromoted && c.ours.start > c.theirs.start:
+		return differs("the mirror starts at offset %d, and the source at %d", c.ours.start, c.theirs.start)
+	}
+	c.start, c.end = max(c.ours.start, c.theirs.start), min(c.ours.stable, c.theirs.stable)
+	c.lag = max(c.theirs.stable-c.ours.stable, 0)
+	seed := maphash.MakeSeed()
+	for passes := uint64(1); ; passes *= 2 {
+		err := error(nil)
+		for pass := uint64(0); pass < passes && err == nil; pass++ {
+			err = c.pass(ctx, seed, pass, passes)
+		}
+		if !errors.Is(err, errTooManyKeys) {
+			return err
+		}
+	}
+}
+
+var errTooManyKeys = errors.New("too many keys for one pass")
+
+// unmatched holds, by hash of the key, the offsets of records that only one side has. Compaction explains
+// such a record once that side shows a later one with the same key.
+type unmatched map[uint64]int64
+
+// pass reads both sides once, and tracks the keys whose hash modulo passes is pass.
+func (c *comparison) pass(ctx context.Context, seed maphash.Seed, pass, passes uint64) error {
+	c.theirs.seek(c.start)
+	c.ours.seek(c.start)
+	sides, pending := [2]*reader{c.theirs, c.ours}, [2]unmatched{{}, {}}
+	for count := 0; ; count++ {
+		theirs, theirErr := c.theirs.peek(ctx, c.end)
+		ours, ourErr := c.ours.peek(ctx, c.end)
+		if err := cmp.Or(theirErr, ourErr); err != nil {
+			return err
+		}
+		if theirs == nil && ours == nil {
+			return c.checkUnmatched(ctx, seed, pending)
+		}
+		side, r := 0, theirs
+		if theirs == nil || ours != nil && ours.Offset < theirs.Offset {
+			side, r = 1, ours
+		}
+		if count%4096 == 0 {
+			c.onProgress(r.Offset-c.start, c.end-c.start)
+		}
+		hash := maphash.Bytes(seed, r.Key)
+		switch {
+		case theirs != nil && ours != nil && theirs.Offset == ours.Offset:
+			if field := differingField(theirs, ours); field != "" {
+				return differs("the record at offset %d has another %s", r.Offset, field)
+			}
+			delete(pending[0], hash)
+			delete(pending[1], hash)
+			sides[1-side].take()
+		case !c.isCompacted:
+			return differs("only %s has a committed record at offset %d", sides[side].side, r.Offset)
+		case r.Value == nil || r.Key == nil: // the cleaner removes these in the end
+			delete(pending[side], hash)
+		case hash%passes == pass:
+			if pending[side][hash] = r.Offset; len(pending[side]) > c.keyLimit {
+				return errTooManyKeys
+			}
+		}
+		sides[side].take()
+	}
+}
+
+// checkUnmatched fails if a record that only one side has is the last of its key. A side may have
+// compacted it because of a record that the other has not reached yet.
+func (c *comparison) checkUnmatched(ctx context.Context, seed maphash.Seed, pending [2]unmatched) error {
+	sides := [2]*reader{c.theirs, c.ours}
+	for side, keys := range pending {
+		other := sides[1-side]
+		if len(keys) > 0 {
+			if err := other.open(ctx); err != nil {
+				return err
+			}
+		}
+		for len(keys) > 0 {
+			r, err := other.peek(ctx, other.stable)
+			if err != nil {
+				return err
+			}
+			if r == nil {
+				return differs("only %s has the record at offset %d, which is the last of its key", sides[side].side, slices.Min(slices.Collect(maps.Values(keys))))
+			}
+			delete(keys, maphash.Bytes(seed, r.Key))
+			other.take()
+		}
+	}
+	return nil
+}
+
+func differingField(a, b *kgo.Record) string {
+	same := func(x, y []byte) bool { return bytes.Equal(x, y) && (x == nil) == (y == nil) }
+	switch {
+	case !same(a.Key, b.Key):
+		return "key"
+	case !same(a.Value, b.Value):
+		return "value"
+	case a.Attrs.TimestampType() >= 0 && !a.Timestamp.Equal(b.Timestamp): // format 0 has none
+		return "timestamp"
+	case !slices.EqualFunc(a.Headers, b.Headers, func(x, y kgo.RecordHeader) bool { return x.Key == y.Key && same(x.Value, y.Value) }):
+		return "header"
+	}
+	return ""
+}
