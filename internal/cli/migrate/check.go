@@ -69,6 +69,7 @@ func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []str
 	if c.refuse(err); err == nil {
 		c.checkFile()
 		c.checkSocketBuffers()
+		c.checkStreaming()
 		c.checkDirectories()
 	}
 	if c.client, err = admin.Dial(ctx, s, cmd); err == nil {

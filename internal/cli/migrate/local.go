@@ -53,6 +53,15 @@ func (c *checker) checkSocketBuffers() {
 	}
 }
 
+// checkStreaming warns of a setting that keeps a broker from streaming.
+func (c *checker) checkStreaming() {
+	const key = "replica.fetch.min.bytes"
+	if e, _ := c.cfg.Given(key); c.cfg.Int(key) > 1 && c.cfg.Bool("ottla.replica.streaming.enable") {
+		c.add(warn, "%s: %s=%d makes this broker fetch instead of stream, which adds up to a round trip to each acks=all write; remove it",
+			e.Where(), key, c.cfg.Int(key))
+	}
+}
+
 func describeIgnored(i config.Ignored) string {
 	if i.Status == config.Unknown && i.Scope == config.ScopeNode {
 		return "ignored: " + i.Reason // which names the key
