@@ -251,10 +251,12 @@ func (f *Fetch) read(firstRead bool) (respondNow bool) {
 		}
 		anyReadable = true
 		maxBytes := min(int(part.MaxBytes), remainingBytes)
-		if f.kind == pushOnly {
+		switch f.kind {
+		case pushOnly:
 			maxBytes = f.push.limit(part, maxBytes)
-		} else if f.kind == wholeFetch {
+		case wholeFetch:
 			part.confirmedOffset, part.sentOffset = part.Offset, part.Offset
+		case confirmOnly:
 		}
 		err := f.readPart(part, maxBytes, minOne, firstRead, r)
 		if errors.Is(err, kerr.OffsetMovedToTieredStorage) {
