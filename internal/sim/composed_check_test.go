@@ -222,7 +222,9 @@ func (r *composedRun) checkHealed() error {
 	const step, calm, limit = 500 * time.Millisecond, 3 * time.Second, 3 * time.Minute
 	for began, healthySince := r.Now(), r.Now(); r.err == nil && r.Now()-healthySince < calm; {
 		r.RunFor(step)
-		if err := r.unhealed(); err != nil && r.Now()-began > limit {
+		if err := r.unhealed(); err != nil && r.Now()-began > limit && r.restartLackingLeader(err) {
+			began, healthySince = r.Now(), r.Now()
+		} else if err != nil && r.Now()-began > limit {
 			return fmt.Errorf("invariant 17: %s after the last fault: %w", limit, err)
 		} else if err != nil {
 			healthySince = r.Now()
@@ -236,6 +238,23 @@ func (r *composedRun) checkHealed() error {
 		l.reassignments = 0
 	}
 	return cmp.Or(r.err, r.checkGroup())
+}
+
+// restartLackingLeader follows the manual for a follower that refuses to copy from a leader which has lost
+// compacted records unnoticed. It does so once, and only if a fault has damaged that leader.
+func (r *composedRun) restartLackingLeader(problem error) bool {
+	for _, l := range r.allLedgers() {
+		p := r.state(l)
+		if r.hasRestartedLeader || !strings.Contains(problem.Error(), fmt.Sprintf("broker %d, the leader, lacks", p.Leader)) {
+			continue
+		}
+		if leader := r.broker(p.Leader); l.harmed[leader] {
+			r.hasRestartedLeader = true
+			r.shutDown(leader, l)
+			return true
+		}
+	}
+	return false
 }
 
 // checkRecords reads a partition from every replica. Where damage cannot be repaired, or cannot be told

@@ -137,6 +137,7 @@ type composedRun struct {
 
 	logLines, warnings, ambushes int
 	warnedOfLoss                 bool // of acks=1 records
+	hasRestartedLeader           bool // see restartLackingLeader
 
 	restartAt     map[*Member]time.Duration // of the members that are down
 	downFor       time.Duration             // the longest time for which a member stays down
