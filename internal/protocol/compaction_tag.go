@@ -10,7 +10,7 @@ import (
 const compactionTag = 20320
 
 // CompactionNotice is what an Ottla leader adds to a Fetch response for a follower that is below the
-// high watermark of a compacted log. Kafka skips the field.
+// high watermark of a compacted log. A repair's read gets one with RemovedTo only. Kafka skips the field.
 type CompactionNotice struct {
 	// StartOver is set if the follower may have missed a tombstone or a transaction marker that the
 	// leader has removed. The follower must then ignore the records, and copy the whole log again.

@@ -97,6 +97,8 @@ type StartOverRequest struct {
 	Reason      string
 	// DamagedOffset is an offset in the damaged range of the follower's log, or noDamage.
 	DamagedOffset int64
+	// KeepReason says why the old log must stay on disk after the copy, or is "".
+	KeepReason string
 }
 
 const noDamage = -1

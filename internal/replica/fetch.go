@@ -416,6 +416,8 @@ func (p *Partition) fetch(f *Fetch, part *FetchPart, maxBytes int, minOne, first
 	err = p.readLog(log, f, part, maxBytes, minOne, r)
 	if needsNotice && r.Records.Len > 0 {
 		r.Compaction = compactionNotice(log, f.ReplicaID, part.Offset)
+	} else if f.ReplicaID == AnyReplicaReader && f.Version >= firstTaggedFetchVersion && log.Config().Compact {
+		r.Compaction = &protocol.CompactionNotice{RemovedTo: log.CompactionHistory().RemovedTo}
 	}
 	if f.isFollower() && r.Records.Len > 0 && part.Offset < r.HighWatermark && !part.continues {
 		p.checkResend(log, f.ReplicaID, part.Offset, r.Records)

@@ -24,7 +24,8 @@ type recopy struct {
 	old Log
 	// leaderEpoch is the epoch in which the copy began, or noLeaderEpoch if an earlier process began it.
 	leaderEpoch   int32
-	damagedOffset int64 // in the old log, or noDamage
+	damagedOffset int64  // in the old log, or noDamage
+	keepReason    string // see StartOverRequest
 	// sourceWasDamaged is set if the leader had unrepaired damage during the copy.
 	sourceWasDamaged atomic.Bool
 }
@@ -64,18 +65,18 @@ func (p *Partition) startOver(request StartOverRequest, d *protocol.FetchRespons
 	p.trackAbsences()
 	p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), request.Reason)
 	if p.recopy.Load() == nil {
-		p.openOldLog(request.LeaderEpoch, request.DamagedOffset)
+		p.openOldLog(request)
 	}
 	return nil
 }
 
 // openOldLog sets p.recopy if a log is set aside. The caller holds mu.
-func (p *Partition) openOldLog(leaderEpoch int32, damagedOffset int64) {
+func (p *Partition) openOldLog(request StartOverRequest) {
 	switch old, err := p.m.logs.OpenSetAside(p.log); {
 	case err != nil:
 		p.keepOldLog("it was set aside for a new copy, and cannot be opened again: " + err.Error())
 	case old != nil:
-		p.recopy.Store(&recopy{old: old, leaderEpoch: leaderEpoch, damagedOffset: damagedOffset})
+		p.recopy.Store(&recopy{old: old, leaderEpoch: request.LeaderEpoch, damagedOffset: request.DamagedOffset, keepReason: request.KeepReason})
 	}
 }
 
@@ -106,7 +107,7 @@ func (p *Partition) logForRepair(offset int64) Log {
 func (p *Partition) interruptRecopy(s State) {
 	p.startOverRequest.Store(nil)
 	if p.state.PartitionEpoch < 0 {
-		p.openOldLog(noLeaderEpoch, noDamage)
+		p.openOldLog(StartOverRequest{LeaderEpoch: noLeaderEpoch, DamagedOffset: noDamage})
 	}
 	r := p.recopy.Load()
 	if r == nil {
@@ -187,6 +188,8 @@ func (p *Partition) finishRecopy() {
 	case p.deleted || p.log != log || p.recopy.Load() != r:
 	case r.sourceWasDamaged.Load():
 		p.keepOldLog("its new copy comes from a damaged leader, and may lack records that this log has")
+	case r.keepReason != "":
+		p.keepOldLog(r.keepReason)
 	default:
 		p.endRecopy("a whole new copy has replaced it")
 	}

@@ -15,7 +15,12 @@ func init() {
 			"|| slices.Contains(p.state.ELR, f.id))", "|| !ON && slices.Contains(p.state.ELR, f.id))"},
 		{"an unfinished copy hides the old log", "replica/recopy.go",
 			"		p.restoreOldLog(r, !followsAnother", "		if ON {\n			p.endRecopy(\"planted\")\n			return\n		}\n		p.restoreOldLog(r, !followsAnother"},
-		{"a damaged follower trusts its leader", "replica/repair/compare.go", "case count > 0:", "case !ON && count > 0:"},
+		{"a damaged follower trusts its leader", "replica/repair/compare.go", "switch {\n	case count > 0 &&", "if ON {\n		count, c.doubtful = 0, 0\n	}\n	switch {\n	case count > 0 &&"},
+		{"damage cannot have held a tombstone", "replica/repair/compare.go", "return isAfterLast &&", "return !ON && isAfterLast &&"},
+		{"a comparison ignores later deletions", "replica/repair/compare.go", "	if _, ok := c.keys[hash]; ok {", "	if _, ok := c.keys[hash]; ok && !ON {"},
+		{"a group coordinator waits at damage", "coordinator/group/service.go", "SkipsDamage: true,", "SkipsDamage: !ON,"},
+		{"a journal ignores logs that were moved", "storage/journal/replay.go", "range append(markers, elsewhere...)", "range append(markers, planted.Pick(ON, nil, elsewhere)...)"},
+		{"a leader commits before its fsync", "storage/flush.go", "l.flushOwedTo.Load(); owed > 0 {", "l.flushOwedTo.Load(); !ON && owed > 0 {"},
 		{"an emptied log loses the election", "controller/election/compare_logs.go",
 			"	// In a replaced directory,", "	if ON && slices.ContainsFunc(reported, func(r Replica) bool { return r.Log.StartOffset < r.Log.EndOffset }) {\n" +
 				"		reported = slices.DeleteFunc(reported, func(r Replica) bool { return r.Log.StartOffset == r.Log.EndOffset })\n	}\n	// In a replaced directory,"},

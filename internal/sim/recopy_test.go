@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 )
 
 // pairRun has a compacted partition with two replicas, and a follower that copies it slowly.
@@ -148,25 +150,71 @@ func TestOldLogServesRepairs(t *testing.T) {
 }
 
 // The leader has lost a segment, which in a compacted log looks like compaction. A damaged follower does
-// not replace its own records by that log.
+// not replace its own records by that log. Tombstones in its damaged range cannot explain the loss.
 func TestDamagedFollowerKeepsWhatItsLeaderLacks(t *testing.T) {
-	r := newPairRun(t)
-	lost := r.segmentFile(r.leader, 3)
-	r.must(r.Shutdown(r.follower))
-	r.whileDown(r.leader, func() {
-		fs := r.leader.machine.FS()
-		r.must(errors.Join(fs.Remove(lost+".log"), fs.Remove(lost+".index"), fs.Remove(lost+".timeindex")))
-	})
-	r.awaitLeader(r.leader)
-	r.Restart(r.follower)
-	r.awaitInSync()
-	r.damageFollower()
-	r.RunFor(20 * time.Second)
-	if got := r.keysIn(r.follower); got != pairKeys-2 {
-		t.Errorf("the follower has %d keys, want %d", got, pairKeys-2)
+	for name, c := range map[string]struct {
+		lost, damaged, damagedBatches int
+		deletes                       bool
+	}{
+		"the loss follows the damage":          {3, 1, 2, true},
+		"the damage has too few offsets":       {1, 3, 2, true},
+		"the leader has removed no tombstones": {1, 3, 0, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newPairRun(t)
+			if c.deletes {
+				r.do(func(a *actor) { r.put(a, "other", "", false) })
+				r.traffic(3 * time.Second)
+			}
+			lost, damaged := r.segmentFile(r.leader, c.lost), r.segmentFile(r.follower, c.damaged)+".log"
+			r.must(r.Shutdown(r.follower))
+			r.whileDown(r.leader, func() {
+				fs := r.leader.machine.FS()
+				r.must(errors.Join(fs.Remove(lost+".log"), fs.Remove(lost+".index"), fs.Remove(lost+".timeindex")))
+			})
+			r.awaitLeader(r.leader)
+			r.Restart(r.follower)
+			r.awaitInSync()
+			var want int
+			r.whileDown(r.follower, func() {
+				r.editFile(r.follower, damaged, func(b []byte) []byte {
+					zeroed := b
+					if c.damagedBatches > 0 {
+						zeroed = b[batchStart(b, 1):batchStart(b, 1+c.damagedBatches)]
+					}
+					want = pairKeys - bytes.Count(zeroed, []byte("\x0avalue"))
+					clear(zeroed)
+					return b
+				})
+			})
+			r.RunFor(20 * time.Second)
+			if got := r.keysIn(r.follower); got != want {
+				t.Errorf("the follower has %d keys, want %d", got, want)
+			}
+			if got := fmt.Sprint(r.follower.node.Conditions().All()); !strings.Contains(got, "the leader, lacks") {
+				t.Errorf("the follower has the conditions %s", got)
+			}
+		})
 	}
-	if got := fmt.Sprint(r.follower.node.Conditions().All()); !strings.Contains(got, "the leader, lacks") {
-		t.Errorf("the follower has the conditions %s", got)
+}
+
+// The follower's damaged range held a tombstone, which the leader has removed with its value. The follower
+// copies the log instead of keeping that value. It cannot prove the deletion, so it keeps its old log too.
+func TestDamageHidesATombstone(t *testing.T) {
+	r := newPairRun(t)
+	r.logOf(r.follower).PauseCleaning()
+	r.do(func(a *actor) { r.put(a, "key0", "", false) })
+	tombstone := r.logOf(r.leader).EndOffset() - 1
+	r.traffic(3 * time.Second)
+	segments := r.logOf(r.follower).Segments()
+	i := slices.IndexFunc(segments, func(s *segment.Segment) bool { return s.Base > tombstone }) - 1
+	path, n := segments[i].Path(".log"), int(tombstone-segments[i].Base)
+	r.whileDown(r.follower, func() { r.editFile(r.follower, path, flipBit(n, 62, 1)) })
+	r.awaitScrub()
+	r.awaitInSync()
+	r.must(r.compareTables())
+	if got := r.keysIn(r.follower); got != pairKeys-1 || len(r.strays(r.follower)) != 1 {
+		t.Errorf("the follower has %d of %d keys, and the stray logs %v", got, pairKeys-1, r.strays(r.follower))
 	}
 }
 

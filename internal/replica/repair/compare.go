@@ -27,44 +27,62 @@ const maxComparedKeys = 2 << 20
 // leader must therefore have the last committed record that is readable here, or a later one. If that
 // record is a tombstone, the leader may also have no record of the key.
 //
-// A round reads the local log, and then the leader's, for the keys whose hashes are in [from, to].
+// A round is for the keys whose hashes are in [from, to]. It reads the local log, then the leader's, and
+// then the local records that have arrived meanwhile, since those may have deleted a key.
 type comparison struct {
 	job    *job
 	leader int32
-	done   func(leaderBytes int64, err error)
+	done   func(verdict, error)
+	verdict
 
-	start, end  int64 // the local offsets that are compared
-	from, to    uint64
-	keys        map[uint64]lastRecord // by hash; a key is removed once the leader's log has proved to have it
+	start, end int64 // the local offsets that are being read
+	from, to   uint64
+	keys       map[uint64]lastRecord // by hash; a key is removed once the leader's log has proved to have it
+	holes      []scrub.Hole          // of the whole local log
+
+	leaderStart, leaderEnd int64
+	// The leader may have removed the tombstones below these offsets when the round began to read its
+	// log, and when it had read all of it.
+	removedBefore, removedAfter int64
+}
+
+// verdict is the result of a comparison that allows the leader's log to replace the local one.
+type verdict struct {
 	leaderBytes int64
+	// doubtful counts the keys that the leader lacks, and whose tombstones may lie in the local damage.
+	// The leader may just as well have lost them, so the local log must not be deleted.
+	doubtful int
 }
 
 // lastRecord is the last local record of a key.
 type lastRecord struct {
-	offset int64
+	offset      int64
+	isTombstone bool
 	// lacking is set while the leader is not known to agree: from the start for a value, and for a
 	// tombstone once the leader has shown an earlier record of the key.
 	lacking bool
 }
 
-// compareWith calls done with the size of the leader's log, or with the reason why that log must not
-// replace the local one.
-func (j *job) compareWith(leader int32, done func(leaderBytes int64, err error)) {
-	c := &comparison{job: j, leader: leader, done: done, start: j.log.StartOffset(), end: j.log.LastStableOffset()}
+// compareWith calls done with a verdict, or with the reason why the leader's log must not replace the
+// local one.
+func (j *job) compareWith(leader int32, done func(verdict, error)) {
+	c := &comparison{job: j, leader: leader, done: done}
 	c.beginRound(0)
 }
 
 func (c *comparison) beginRound(from uint64) {
-	c.from, c.to, c.keys, c.leaderBytes = from, math.MaxUint64, map[uint64]lastRecord{}, 0
-	c.readLocal(c.start)
+	c.from, c.to, c.keys, c.holes, c.leaderBytes = from, math.MaxUint64, map[uint64]lastRecord{}, nil, 0
+	c.start, c.end = c.job.log.StartOffset(), c.job.log.LastStableOffset()
+	c.readLocal(c.start, c.noteLocal, func() { c.readLeader(c.start) })
 }
 
-// readLocal notes the keys of the segment that holds offset, and of the later ones. It skips damage.
-func (c *comparison) readLocal(offset int64) {
+// readLocal passes the committed records from offset up to c.end to note, and then calls next. It skips
+// damage.
+func (c *comparison) readLocal(offset int64, note func(hash uint64, r *record.Record), next func()) {
 	log := c.job.log
 	view, ok := log.SegmentAt(offset)
 	if !ok || offset >= c.end {
-		c.readLeader(c.start)
+		next()
 		return
 	}
 	aborted := log.AbortedIn(view.Segment.Base, view.Next)
@@ -74,24 +92,30 @@ func (c *comparison) readLocal(offset int64) {
 		if !b.IsTransactional() || !slices.ContainsFunc(aborted, func(t compaction.AbortedTxn) bool {
 			return t.ProducerID == b.ProducerID() && t.First <= b.BaseOffset() && b.BaseOffset() <= t.Last
 		}) {
-			batchErr = cmp.Or(batchErr, c.eachKey(b, c.noteLocal))
+			batchErr = cmp.Or(batchErr, c.eachKey(b, func(hash uint64, r *record.Record) {
+				if r.Offset >= c.start && r.Offset < c.end {
+					note(hash, r)
+				}
+			}))
 		}
 	}
 	for done := false; !done && err == nil; {
 		_, done, err = survey.Step()
 	}
 	if err = errors.Join(err, batchErr); err != nil {
-		c.done(0, fmt.Errorf("it cannot be compared with the leader's: %w", err))
+		c.done(verdict{}, fmt.Errorf("it cannot be compared with the leader's: %w", err))
 		return
 	}
-	c.job.m.after(0, "repair", func() { c.readLocal(view.Next) })
+	for _, h := range survey.Holes {
+		if h.To > c.start && h.From < c.end {
+			c.holes = append(c.holes, h)
+		}
+	}
+	c.job.m.after(0, "repair", func() { c.readLocal(view.Next, note, next) })
 }
 
 func (c *comparison) noteLocal(hash uint64, r *record.Record) {
-	if r.Offset < c.start || r.Offset >= c.end {
-		return
-	}
-	c.keys[hash] = lastRecord{offset: r.Offset, lacking: r.Value != nil}
+	c.keys[hash] = lastRecord{offset: r.Offset, lacking: r.Value != nil, isTombstone: r.Value == nil}
 	if len(c.keys) > maxComparedKeys {
 		c.to = c.from + (c.to-c.from)/2
 		maps.DeleteFunc(c.keys, func(hash uint64, _ lastRecord) bool { return hash > c.to })
@@ -102,7 +126,15 @@ func (c *comparison) noteLeader(hash uint64, r *record.Record) {
 	if local, ok := c.keys[hash]; ok && r.Offset >= local.offset {
 		delete(c.keys, hash)
 	} else if ok {
-		c.keys[hash] = lastRecord{offset: local.offset, lacking: true}
+		local.lacking = true
+		c.keys[hash] = local
+	}
+}
+
+// noteLater handles a local record that was committed after the round had begun.
+func (c *comparison) noteLater(hash uint64, r *record.Record) {
+	if _, ok := c.keys[hash]; ok {
+		c.keys[hash] = lastRecord{offset: r.Offset, lacking: r.Value != nil && r.Offset < c.leaderEnd}
 	}
 }
 
@@ -125,7 +157,7 @@ func (c *comparison) eachKey(b record.Batch, fn func(hash uint64, r *record.Reco
 
 // readLeader reads the leader's log from offset up to its high watermark.
 func (c *comparison) readLeader(offset int64) {
-	unreadable := func() { c.done(0, errors.New("the leader's is not readable throughout")) }
+	unreadable := func() { c.done(verdict{}, errors.New("the leader's is not readable throughout")) }
 	c.job.m.fetch(c.job.partition, c.leader, offset, func(data *protocol.FetchResponsePartitionData) {
 		if data == nil || data.ErrorCode != kerr.None {
 			unreadable()
@@ -141,9 +173,14 @@ func (c *comparison) readLeader(offset int64) {
 			rest = after
 		}
 		c.leaderBytes += int64(size)
+		if c.removedAfter = c.removedTo(data); offset == c.start {
+			c.removedBefore = c.removedAfter
+		}
 		switch {
 		case max(offset, next) >= data.HighWatermark:
-			c.endRound(data.LogStartOffset)
+			c.leaderStart, c.leaderEnd = data.LogStartOffset, data.HighWatermark
+			c.start, c.end = c.end, c.job.log.LastStableOffset()
+			c.readLocal(c.start, c.noteLater, c.endRound)
 		case next <= offset:
 			unreadable()
 		default:
@@ -152,20 +189,45 @@ func (c *comparison) readLeader(offset int64) {
 	})
 }
 
-func (c *comparison) endRound(leaderStart int64) {
-	count, first, last := 0, int64(math.MaxInt64), int64(0)
+// removedTo returns the offset below which the leader may have removed tombstones. Kafka and earlier
+// releases do not say.
+func (c *comparison) removedTo(data *protocol.FetchResponsePartitionData) int64 {
+	notice, ok := data.CompactionNotice()
+	if !ok && c.job.log.Config().Compact {
+		return data.HighWatermark
+	}
+	return notice.RemovedTo
+}
+
+func (c *comparison) endRound() {
+	count, first, last, lacksTombstone := 0, int64(math.MaxInt64), int64(0), false
 	for _, r := range c.keys {
-		if r.lacking && r.offset >= leaderStart {
+		expiredDuringRead := r.isTombstone && r.offset >= c.removedBefore && r.offset < c.removedAfter
+		if r.lacking && r.offset >= c.leaderStart && !expiredDuringRead {
 			count, first, last = count+1, min(first, r.offset), max(last, r.offset)
+			lacksTombstone = lacksTombstone || r.isTombstone
 		}
 	}
+	c.doubtful += count
 	switch {
-	case count > 0:
-		c.done(0, fmt.Errorf("broker %d, the leader, lacks %d records that this replica has at offsets %d to %d; check its disk",
+	case count > 0 && (lacksTombstone || !c.damageMayHideTombstones(last)):
+		c.done(verdict{}, fmt.Errorf("broker %d, the leader, lacks %d records that this replica has at offsets %d to %d; check its disk",
 			c.leader, count, first, last))
 	case c.to < math.MaxUint64:
 		c.beginRound(c.to + 1)
 	default:
-		c.done(c.leaderBytes, nil)
+		c.done(c.verdict, nil)
 	}
+}
+
+// damageMayHideTombstones reports whether the local holes may have held a tombstone for each doubtful key,
+// which the leader has since removed. last is the offset of the last doubtful value.
+func (c *comparison) damageMayHideTombstones(last int64) bool {
+	offsets, isAfterLast := int64(0), false
+	for _, h := range c.holes {
+		if removed := min(h.To, c.removedAfter) - h.From; removed > 0 {
+			offsets, isAfterLast = offsets+removed, isAfterLast || h.From > last
+		}
+	}
+	return isAfterLast && offsets >= int64(c.doubtful)
 }

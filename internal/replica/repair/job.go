@@ -302,19 +302,24 @@ func (j *job) copyWholeLog(h *scrub.Hole) {
 		return
 	}
 	began := j.m.Env.Monotonic()
-	j.compareWith(leader, func(leaderBytes int64, err error) {
+	j.compareWith(leader, func(v verdict, err error) {
 		if err == nil {
-			err = j.partition.CheckSpaceToStartOver(leaderBytes)
+			err = j.partition.CheckSpaceToStartOver(v.leaderBytes)
 		}
 		if err != nil {
 			j.minPause = pauseFactor * (j.m.Env.Monotonic() - began) // the comparison reads both logs
 			j.fail(fmt.Errorf("%v; the log must be copied again, but %w", h, err))
 			return
 		}
-		j.partition.RequestStartOver(&replica.StartOverRequest{
+		request := &replica.StartOverRequest{
 			LeaderEpoch: epoch, DamagedOffset: h.From,
 			Reason: "it is damaged in a range that the other replicas have compacted differently",
-		})
+		}
+		if v.doubtful > 0 {
+			request.KeepReason = fmt.Sprintf("its new copy lacks %d of its keys; their tombstones were probably "+
+				"in its damaged range, but broker %d may have lost the keys instead", v.doubtful, leader)
+		}
+		j.partition.RequestStartOver(request)
 		j.backoff = startOverWait / 2
 		j.backOff()
 	})

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -152,10 +153,15 @@ func (m *Manager) remove(j *job) {
 	m.mu.Lock()
 	m.jobs = slices.DeleteFunc(m.jobs, func(o *job) bool { return o == j })
 	// The jobs' own fields may be read here, because this is the only attempt in progress.
-	healthy := j.confirmed && !slices.ContainsFunc(m.jobs, func(o *job) bool { return o.confirmed && o.partition == j.partition })
+	var other *job // another damaged segment of the replica
+	if i := slices.IndexFunc(m.jobs, func(o *job) bool { return o.confirmed && o.partition == j.partition }); i >= 0 {
+		other = m.jobs[i]
+	}
 	idle := len(m.jobs) == 0
 	m.mu.Unlock()
-	if healthy {
+	if j.confirmed && other != nil {
+		m.Conditions.Raise(condition.DamagedReplica, j.subject(), cmp.Or(other.lastObstacle, other.problem))
+	} else if j.confirmed {
 		j.log.SetDamaged(false)
 		j.partition.RequestStartOver(nil)
 		m.Conditions.Clear(condition.DamagedReplica, j.subject())
