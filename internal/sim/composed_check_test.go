@@ -49,7 +49,9 @@ type partitionLedger struct {
 	flushedTo     map[*Member]string
 	lostDisks     int
 	reassignments int
-	mayHaveLost   bool // for the group's partition, whose records the ledger does not list
+	// mayLookCompacted is set after damage that a compacted log need not notice.
+	mayLookCompacted bool
+	mayHaveLost      bool // for the group's partition, whose records the ledger does not list
 }
 
 func newPartitionLedger(topic string, index int32) *partitionLedger {
@@ -176,9 +178,25 @@ func (r *composedRun) checkRunning() {
 				l, l.deletedTo, p.Log().StartOffset(), p.State().Leader))
 		}
 	}
+	r.checkCommittedIsDurable()
 	if m := r.activeController(); m != nil && !r.mayLookSick {
 		if _, raised := m.node.Conditions().Count(condition.BrokerDemoted); raised > 0 {
 			r.fail(errors.New("invariant 18: a broker was demoted although nothing was broken"))
+		}
+	}
+}
+
+// checkCommittedIsDurable checks that a leader which owes fsyncs commits its own records only after them.
+func (r *composedRun) checkCommittedIsDurable() {
+	if !slices.Contains(r.plan.layout.Settings, recipe[0]) {
+		return
+	}
+	for _, l := range r.ledgers {
+		if p := r.leaderReplica(l); p != nil {
+			log := p.Log()
+			if end := log.HighWatermark(); end > max(log.DurableEnd(), log.StartOffset()) && log.EpochAt(end-1) == p.State().LeaderEpoch {
+				r.fail(fmt.Errorf("invariant 15: %s is committed up to %d, but its leader has fsynced it only up to %d", l, end, log.DurableEnd()))
+			}
 		}
 	}
 }
@@ -260,7 +278,7 @@ func (r *composedRun) restartLackingLeader(problem error) bool {
 // checkRecords reads a partition from every replica. Where damage cannot be repaired, or cannot be told
 // from compaction, it is enough that the records are still on some disk.
 func (r *composedRun) checkRecords(l *partitionLedger) error {
-	if l.wasDamaged() && (r.plan.compacted || !r.isRepairable(l)) {
+	if l.wasDamaged() && (r.plan.compacted && l.mayLookCompacted || !r.isRepairable(l)) {
 		found := contents{}
 		for _, m := range r.Brokers() {
 			for _, name := range l.segmentFiles(m) {

@@ -3,7 +3,6 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -11,9 +10,7 @@ import (
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/format"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
-	"github.com/ottla-io/ottla/internal/storage/layout"
 )
 
 // composedFault is a fault, or an operator's action, that concerns a member and a partition. Each ends
@@ -51,35 +48,54 @@ var composedFaults = []composedFault{
 }
 
 func faultNamed(name string) composedFault {
-	return composedFaults[slices.IndexFunc(composedFaults, func(f composedFault) bool { return f.name == name })]
+	all := slices.Concat(composedFaults, fileFaults)
+	return all[slices.IndexFunc(all, func(f composedFault) bool { return f.name == name })]
 }
 
-// drawFaults adds a few kinds of fault to a plan, so that each combination is likely in some seeds. Half
-// of the seeds, by their last digit, begin with kinds that concern one mechanism, on a topic that gives it work.
+// drawFaults adds a few kinds of fault to a plan, so that each combination is likely in some seeds. Most
+// seeds, by their remainder, begin with kinds that concern one mechanism, on a topic that gives it work.
 func drawFaults(seed uint64, rand *envsim.Rand, p *composedPlan) {
 	p.maxFaults = 6
-	switch seed % 10 {
-	case 0: // copies of compacted logs
+	switch seed % 20 {
+	case 0, 10: // copies of compacted logs
 		p.faults, p.ambush = []string{pick(rand, "damage a segment", "shut down"), pick(rand, "replace the disks", "replace the disks", "stop all nodes")}, "Set a log aside"
 		p.compacted, p.segmentBytes, p.pause, p.partitions = true, 1500, 200*time.Millisecond, 1
 		p.replicas, p.minISR, p.acks = pick(rand, 2, 2, 2, 3), 1, []int16{-1, -1}
-	case 1: // repairs
+	case 1, 11: // repairs
 		p.faults, p.ambush = []string{"damage a segment"}, pick(rand, "", "Found a damaged segment")
 		p.compacted, p.segmentBytes, p.pause, p.partitions = rand.Chance(0.7), 1500, 200*time.Millisecond, 1
 		p.replicas, p.minISR = pick(rand, 2, 2, 3), pick(rand, 1, 1, 1, 2)
-	case 2: // elections
+	case 2, 12: // elections
 		p.faults = []string{"delete records", "stop or start", "stop or start", pick(rand, "stop or start", "cut one link", "burst")}
 		p.compacted, p.replicas, p.partitions, p.pause, p.maxFaults = false, pick(rand, 2, 2, 3), 1, pick(rand, p.pause, time.Hour, time.Hour), 14
-	case 3: // moves
+	case 3, 13: // moves
 		p.faults = []string{pick(rand, "move a log", "reassign")}
 		p.replicas, p.segmentBytes, p.pause = pick(rand, 1, p.replicas), 1500, 200*time.Millisecond
 		p.layout.Settings = append(p.layout.Settings, recipe[:rand.IntN(3)]...)
-	case 4: // handovers
+	case 4, 14: // handovers
 		p.faults = []string{"burst", pick(rand, "burst", "cut from the brokers", "hang a disk", "ask for a handover")}
 		p.replicas, p.segmentBytes, p.acks, p.pause = pick(rand, 2, 3, 3), 1<<20, []int16{1, pick[int16](rand, 1, -1)}, 200*time.Millisecond
 		if !p.layout.Combined {
 			p.link = envsim.Shape{BytesPerSecond: pick(rand, 0, 20_000), Delay: 40 * time.Millisecond}
 		}
+	case 15: // reassignments under acks=1
+		p.faults, p.maxFaults = []string{"reassign"}, 1
+		p.segmentBytes, p.acks, p.pause, p.partitions = 1<<20, []int16{1}, 60*time.Millisecond, 1
+		if !p.layout.Combined {
+			p.link = envsim.Shape{Delay: 40 * time.Millisecond}
+		}
+	case 16: // damage that the cleaner meets before the scrub
+		p.faults, p.maxFaults = []string{"cut a segment between batches"}, 1
+		p.compacted, p.segmentBytes, p.pause, p.partitions = true, 1500, 200*time.Millisecond, 1
+		p.replicas, p.minISR = pick(rand, 2, 3), 1
+		p.layout.Settings = append(p.layout.Settings, "log.cleaner.backoff.ms=300")
+	case 17: // files that change while their broker is down
+		p.faults, p.maxFaults, p.pause = []string{pick(rand, "kill all and cut a log", "move a log by hand")}, 3, 200*time.Millisecond
+		if p.faults[0] == "move a log by hand" {
+			p.replicas, p.layout.Settings = pick(rand, 1, p.replicas), append(p.layout.Settings, recipe[:2]...)
+		}
+	case 18: // damage that no replica can repair
+		p.faults, p.replicas = []string{"damage the offsets", "damage a segment"}, 1
 	default:
 		p.faults = []string{pick(rand, composedFaults...).name}
 	}
@@ -213,54 +229,6 @@ func (r *composedRun) unregister(m *Member, _ *partitionLedger) {
 	r.restartAt[m], r.unregistered[m] = r.Now()+6*time.Second+r.lastsUpTo(r.downFor), true
 	r.loseDisks(m)
 	r.administer(r.broker(m.ID%int32(len(r.Brokers()))+1), 0, &protocol.UnregisterBrokerRequest{BrokerId: m.ID})
-}
-
-// damageSegment stops a broker and damages one of its sealed segments. The scrub runs after the restart.
-func (r *composedRun) damageSegment(m *Member, l *partitionLedger) {
-	if r.Crashes.Chance(0.15) {
-		l = r.offsets
-		m = r.drawVictim(l)
-	}
-	if !m.Broker {
-		return
-	}
-	if r.shutDown(m, l); !r.RunUntil(r.Crashes.Between(0, 20*time.Second), func() bool { return !m.machine.Alive() }) {
-		r.Kill(m)
-	}
-	_, notClean := m.machine.Disk().ReadFile(path.Join(firstDir, layout.CleanShutdownFile))
-	disk := m.machine.Disk()
-	segments := slices.DeleteFunc(l.segmentFiles(m), func(name string) bool { return path.Base(path.Dir(name)) != l.String() })
-	if len(segments) < 3 {
-		return
-	}
-	name := segments[r.Crashes.IntN(len(segments)-1)]
-	data, err := disk.ReadFile(name)
-	if r.fail(err); len(data) < record.BatchHeaderSize {
-		return
-	}
-	kind := pick(r.Crashes, "flip", "zero", "cut", "remove")
-	switch at := r.Crashes.IntN(len(data)); {
-	case kind == "remove" && name != segments[0]: // a lost first segment looks like a deletion
-		for _, file := range disk.Files() {
-			if strings.HasPrefix(file, strings.TrimSuffix(name, "log")) {
-				r.fail(disk.RemoveFile(file))
-			}
-		}
-	case kind == "cut":
-		r.fail(disk.WriteFile(name, data[:at], 0o644))
-	case kind == "zero":
-		clear(data[at:min(at+400, len(data))])
-		r.fail(disk.WriteFile(name, data, 0o644))
-	default:
-		data[min(record.BatchHeaderSize, len(data)-1)] ^= 1
-		r.fail(disk.WriteFile(name, data, 0o644))
-	}
-	r.history = append(r.history, fmt.Sprintf("(%s %s:%s);", kind, m.name, name))
-	if l.flushedTo[m] = ""; notClean == nil {
-		l.flushedTo[m] = path.Base(segments[len(segments)-1])
-	}
-	l.harmed[m] = true
-	r.excuseDestroyed()
 }
 
 // moveLog moves a replica to the broker's other directory, and often cuts the power meanwhile.

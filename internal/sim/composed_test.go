@@ -34,7 +34,7 @@ func TestComposedSeeds(t *testing.T) {
 		if t.Failed() && number(t, "OTTLA_SIM_KEEP_GOING", 0) == 0 {
 			return
 		}
-		for _, f := range composedFaults {
+		for _, f := range slices.Concat(composedFaults, fileFaults) {
 			total[f.name] += r.Counted(f.name)
 		}
 		for _, name := range []string{"demanded record", "demanded acks=1 record", "excused record", "acknowledged deletion", "ambush"} {
@@ -44,26 +44,32 @@ func TestComposedSeeds(t *testing.T) {
 	t.Log(total)
 }
 
+// Each of these seeds has found a fault. A change of timing can make it miss its scenario, so it names a
+// log line of that; search for another seed with the line then.
 func TestComposedRegressions(t *testing.T) {
+	withFetch := func(seed uint64, rand *envsim.Rand) composedPlan {
+		p := drawPlan(seed, rand)
+		p.layout.Settings = append(p.layout.Settings, withoutStreaming)
+		return p
+	}
 	for _, c := range []struct {
 		name string
 		seed uint64
+		draw func(uint64, *envsim.Rand) composedPlan
+		logs string
 	}{
-		{"a coordinator does not wait for a copy that has no source", 1781},
-		{"a reassignment that drops the leader warns of its acks=1 records", 804},
+		{"a coordinator does not wait for a copy that has no source", 1781, withFetch, "no other replica leads it"},
+		{"a reassignment that drops the leader warns of its acks=1 records", 804, withFetch, "with acks=1"},
+		{"keys are deleted during a comparison", 1210, drawStreamingPlan, "a whole new copy has replaced it"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r, err := newComposedRun(c.seed, 0, func(seed uint64, rand *envsim.Rand) composedPlan {
-				p := drawPlan(seed, rand)
-				p.layout.Settings = append(p.layout.Settings, withoutStreaming) // these seeds need the timing of Fetch
-				return p
-			})
-			if err == nil {
+			r, err := newComposedRun(c.seed, 0, c.draw)
+			if r.expectedLog = c.logs; err == nil {
 				err = r.playRounds()
 			}
 			r.close()
-			if err != nil {
-				t.Error(err)
+			if err != nil || r.expectedLog != "" {
+				t.Errorf("error %v, missing log line %q", err, r.expectedLog)
 			}
 		})
 	}
@@ -136,8 +142,9 @@ type composedRun struct {
 	history []string
 
 	logLines, warnings, ambushes int
-	warnedOfLoss                 bool // of acks=1 records
-	hasRestartedLeader           bool // see restartLackingLeader
+	warnedOfLoss                 bool   // of acks=1 records
+	hasRestartedLeader           bool   // see restartLackingLeader
+	expectedLog                  string // a text until a node has logged it
 
 	restartAt     map[*Member]time.Duration // of the members that are down
 	downFor       time.Duration             // the longest time for which a member stays down
@@ -317,9 +324,17 @@ func (r *composedRun) onLog(line slog.Record) {
 		r.ambushes++
 	}
 	r.warnedOfLoss = r.warnedOfLoss || line.Level >= slog.LevelWarn && strings.Contains(line.Message, "with acks=1")
+	if r.expectedLog != "" && strings.Contains(fmt.Sprint(line.Message, attrsOf(line)), r.expectedLog) {
+		r.expectedLog = ""
+	}
 	if line.Message == "Fenced broker" { // which can end before supervise sees it
 		r.forcedChange = true
 	}
+}
+
+func attrsOf(line slog.Record) (attrs []slog.Attr) {
+	line.Attrs(func(a slog.Attr) bool { attrs = append(attrs, a); return true })
+	return attrs
 }
 
 // newest returns the latest metadata that a controller has committed.
