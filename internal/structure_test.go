@@ -144,6 +144,7 @@ cli/command, storage, security/sasl < cli/admin;
 cli/admin, acl < cli/access;
 cli/admin < cli/perf < cli;
 cli/admin < cli/safestop < cli/serve;
+cli/admin < cli/committed < cli/compare, cli/mirror;
 cli/admin, cli/progress < cli/compare < cli;
 cli/admin, cli/progress, env/real, mirror/api, rpc, security < cli/mirror < cli;
 cli/admin, cli/progress, balance < cli/rebalance < cli;

@@ -115,7 +115,7 @@ func (r *run) compare(ctx context.Context, p partition, onProgress func(done, to
 	var skipped error
 	for _, id := range p.replicas {
 		if slices.Contains(p.isr, id) {
-			c.readers = append(c.readers, &reader{brokers: r.brokers, partition: p, broker: id})
+			c.readers = append(c.readers, r.brokers.reader(p, id))
 		} else {
 			skipped = fmt.Errorf("the replica on broker %d is offline or not in the ISR; run again when it has caught up", id)
 		}

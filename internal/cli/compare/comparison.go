@@ -71,14 +71,14 @@ func (c *comparison) run(ctx context.Context) (d differences, err error) {
 // replica, and returns that offset.
 func (c *comparison) rewind(ctx context.Context) (start int64, _ error) {
 	for _, r := range c.readers {
-		offset, err := r.logStart(ctx)
+		offset, err := r.LogStart(ctx)
 		if err != nil {
 			return 0, err
 		}
 		start = max(start, offset)
 	}
 	for _, r := range c.readers {
-		r.seek(start)
+		r.MoveTo(start)
 	}
 	return start, nil
 }
@@ -92,22 +92,22 @@ func (c *comparison) compareTransactions(ctx context.Context) (open []openTransa
 	var highest, stablest int64
 	var stablestBroker int32
 	for _, r := range c.readers {
-		w, err := r.watermarks(ctx)
+		w, err := r.Watermarks(ctx)
 		if err != nil {
 			return nil, err
 		}
-		highest = max(highest, w.high)
-		if w.lastStable > stablest {
-			stablest, stablestBroker = w.lastStable, r.broker
+		highest = max(highest, w.High)
+		if w.LastStable > stablest {
+			stablest, stablestBroker = w.LastStable, r.broker
 		}
 	}
 	for _, r := range c.readers {
-		w, err := r.awaitHighWatermark(ctx, highest)
+		w, err := r.AwaitHighWatermark(ctx, highest)
 		if err != nil {
 			return nil, err
 		}
-		if w.lastStable < stablest {
-			open = append(open, openTransaction{r.broker, stablestBroker, w.lastStable})
+		if w.LastStable < stablest {
+			open = append(open, openTransaction{r.broker, stablestBroker, w.LastStable})
 		}
 	}
 	return open, nil
@@ -177,11 +177,11 @@ func (c *comparison) pass(ctx context.Context, v visitor) error {
 	}
 	end := int64(math.MaxInt64)
 	for _, r := range c.readers {
-		w, err := r.watermarks(ctx)
+		w, err := r.Watermarks(ctx)
 		if err != nil {
 			return err
 		}
-		end = min(end, w.lastStable)
+		end = min(end, w.LastStable)
 	}
 	for reported := start; ; {
 		record, holders, err := c.nextRecord(ctx, end)
@@ -206,7 +206,7 @@ func (c *comparison) hash(r *kgo.Record) uint64 { return maphash.Bytes(c.seed, r
 // nextRecord takes the record with the lowest offset from all replicas that have that very record.
 func (c *comparison) nextRecord(ctx context.Context, end int64) (first *kgo.Record, holders replicaSet, _ error) {
 	for i, r := range c.readers {
-		switch record, err := r.peek(ctx, end); {
+		switch record, err := r.Peek(ctx, end); {
 		case err != nil:
 			return nil, 0, err
 		case record == nil:
@@ -218,7 +218,7 @@ func (c *comparison) nextRecord(ctx context.Context, end int64) (first *kgo.Reco
 	}
 	for i, r := range c.readers {
 		if holders&(1<<i) != 0 {
-			r.take()
+			r.Take()
 		}
 	}
 	return first, holders, nil
@@ -230,14 +230,14 @@ func isSameRecord(a, b *kgo.Record) bool {
 
 func (c *comparison) readTails(ctx context.Context, v visitor) error {
 	for _, r := range c.readers {
-		w, err := r.watermarks(ctx)
+		w, err := r.Watermarks(ctx)
 		for err == nil {
 			var record *kgo.Record
-			if record, err = r.peek(ctx, w.lastStable); record == nil {
+			if record, err = r.Peek(ctx, w.LastStable); record == nil {
 				break
 			}
 			v.excuse(c.hash(record))
-			r.take()
+			r.Take()
 		}
 		if err != nil {
 			return fmt.Errorf("read the newest records: %w", err)

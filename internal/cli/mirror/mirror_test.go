@@ -250,7 +250,7 @@ func TestVerifyExplainsOnlyWhatCompactionRemoves(t *testing.T) {
 		{"compacted", "whole", false, true}, {"whole", "wrong", true, true}, {"wrong", "whole", true, true},
 	} {
 		comparison := &comparison{
-			theirs: &reader{client: client, topic: want.theirs}, ours: &reader{client: client, topic: want.ours},
+			theirs: newReader(client, "theirs", want.theirs, 0), ours: newReader(client, "ours", want.ours, 0),
 			isCompacted: want.isCompacted, keyLimit: 1, onProgress: func(_, _ int64) {},
 		}
 		if err := comparison.run(t.Context()); errors.As(err, new(difference)) != want.differs || err != nil && !want.differs {

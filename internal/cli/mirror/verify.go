@@ -64,8 +64,8 @@ func (r *run) verify(ctx context.Context) error {
 		isCompacted, topicErr := isCompacted(ctx, r.Client, t.Name)
 		for _, p := range t.Partitions {
 			c := &comparison{
-				theirs: &reader{client: source, side: "the source", topic: t.Name, index: p.Partition},
-				ours:   &reader{client: r.Client, side: "the mirror", topic: t.Name, index: p.Partition},
+				theirs: newReader(source, "the source", t.Name, p.Partition),
+				ours:   newReader(r.Client, "the mirror", t.Name, p.Partition),
 
 				isCompacted: isCompacted, isPromoted: p.State == api.Promoted, keyLimit: keysPerPass,
 				onProgress: func(done, total int64) { bar.Set(p.Name(), done, total) },
@@ -139,7 +139,7 @@ type comparison struct {
 func (c *comparison) runWithRetries(ctx context.Context) (err error) {
 	const attempts = 3
 	for range attempts {
-		if err = c.run(ctx); !errors.As(err, new(interruption)) {
+		if err = c.run(ctx); !isTransient(err) {
 			break
 		}
 	}
@@ -181,12 +181,12 @@ type unmatched map[uint64]int64
 
 // pass reads both sides once, and tracks the keys whose hash modulo passes is pass.
 func (c *comparison) pass(ctx context.Context, seed maphash.Seed, pass, passes uint64) error {
-	c.theirs.seek(c.start)
-	c.ours.seek(c.start)
+	c.theirs.MoveTo(c.start)
+	c.ours.MoveTo(c.start)
 	sides, pending := [2]*reader{c.theirs, c.ours}, [2]unmatched{{}, {}}
 	for count := 0; ; count++ {
-		theirs, theirErr := c.theirs.peek(ctx, c.end)
-		ours, ourErr := c.ours.peek(ctx, c.end)
+		theirs, theirErr := c.theirs.Peek(ctx, c.end)
+		ours, ourErr := c.ours.Peek(ctx, c.end)
 		if err := cmp.Or(theirErr, ourErr); err != nil {
 			return err
 		}
@@ -208,9 +208,9 @@ func (c *comparison) pass(ctx context.Context, seed maphash.Seed, pass, passes u
 			}
 			delete(pending[0], hash)
 			delete(pending[1], hash)
-			sides[1-side].take()
+			sides[1-side].Take()
 		case !c.isCompacted:
-			return differs("only %s has a committed record at offset %d", sides[side].side, r.Offset)
+			return differs("only %s has a committed record at offset %d", sides[side].Name, r.Offset)
 		case r.Value == nil || r.Key == nil: // the cleaner removes these in the end
 			delete(pending[side], hash)
 		case hash%passes == pass:
@@ -218,7 +218,7 @@ func (c *comparison) pass(ctx context.Context, seed maphash.Seed, pass, passes u
 				return errTooManyKeys
 			}
 		}
-		sides[side].take()
+		sides[side].Take()
 	}
 }
 
@@ -234,15 +234,15 @@ func (c *comparison) checkUnmatched(ctx context.Context, seed maphash.Seed, pend
 			}
 		}
 		for len(keys) > 0 {
-			r, err := other.peek(ctx, other.stable)
+			r, err := other.Peek(ctx, other.stable)
 			if err != nil {
 				return err
 			}
 			if r == nil {
-				return differs("only %s has the record at offset %d, which is the last of its key", sides[side].side, slices.Min(slices.Collect(maps.Values(keys))))
+				return differs("only %s has the record at offset %d, which is the last of its key", sides[side].Name, slices.Min(slices.Collect(maps.Values(keys))))
 			}
 			delete(keys, maphash.Bytes(seed, r.Key))
-			other.take()
+			other.Take()
 		}
 	}
 	return nil
