@@ -44,7 +44,7 @@ func (s *Service) openLink(name string, def ledger.Definition, done func(*link, 
 				clientID = "ottla-mirror-" + name
 			}
 			done(&link{security: client, Cluster: source.New(source.Options{
-				Env: s.Env, Queue: s.queue, Dialer: rpc.Dialer{Security: client}, Name: "source of mirror " + name,
+				Env: s.Env, Queue: s.queue, Dialer: rpc.Dialer{Security: client, AnyRelease: true}, Name: "source of mirror " + name,
 				ClientID: clientID, Bootstrap: def.Source, ClusterID: def.ClusterID,
 			})}, nil)
 		})

@@ -21,6 +21,9 @@ type Dialer struct {
 	Traffic *Traffic
 	// ReceiveBuffer is the size of each socket's receive buffer. With 0 the kernel sizes it.
 	ReceiveBuffer int
+	// AnyRelease makes the handshake work with a Kafka that is older than KRaft. It then carries no
+	// protocol.Lineage, so the client must send nothing whose order matters.
+	AnyRelease bool
 }
 
 // Peer describes the node that a client talks to.

@@ -33,6 +33,9 @@ func (s *session) handshake() error {
 		return nil
 	}
 	req := protocol.NewApiVersionsRequest()
+	if s.client.dialer.AnyRelease {
+		return s.exchange(req, 0, s.onAPIVersions)
+	}
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "ottla", "4.4.0"
 	req.SetLineage(s.client.lineage)
 	return s.exchange(req, handshakeVersion, s.onAPIVersions)

@@ -124,9 +124,15 @@ func (s *session) ready() bool {
 
 // loginExchange is exchange that also works on an established connection, behind requests in flight.
 func (s *session) loginExchange(req protocol.Request, then func(protocol.Response) error) error {
-	c := s.client
+	c, version := s.client, int16(saslVersion)
+	if c.dialer.AnyRelease { // Kafka has version 1 of SaslAuthenticate since 2.2
+		var err error
+		if version, err = s.versions.Pick(req.APIKey(), saslVersion); err != nil {
+			return err
+		}
+	}
 	if c.session != s {
-		return s.exchange(req, saslVersion, then)
+		return s.exchange(req, version, then)
 	}
 	k := &call{done: func(resp protocol.Response, _ *env.Buffer, err error) {
 		c.mu.Lock()
@@ -136,7 +142,7 @@ func (s *session) loginExchange(req protocol.Request, then func(protocol.Respons
 		}
 		c.connect() // for the held requests, if the connection is gone
 	}}
-	if err := c.encode(k, req, saslVersion); err != nil {
+	if err := c.encode(k, req, version); err != nil {
 		return err
 	}
 	c.sent = append(c.sent, k)

@@ -147,6 +147,11 @@ func (m *Metadata) Leader(p Partition) Leader {
 // Addresses returns the brokers' addresses, sorted.
 func (m *Metadata) Addresses() []string { return slices.Sorted(maps.Values(m.Brokers)) }
 
+// oldestFetch is the last version of Fetch in Kafka 2.0.
+const oldestFetch = 8
+
+var errTooOld = errors.New("it is older than Kafka 2.0, or is no broker; a mirror needs version 8 of Fetch")
+
 // reliableEpochsFrom is the first version of Metadata whose leader epochs stay right during a reassignment.
 const reliableEpochsFrom = 9
 
@@ -179,6 +184,9 @@ func (c *Cluster) tryMetadata(req *protocol.MetadataRequest, addresses []string,
 	}
 	var hasEpochs bool
 	askBuilt(c, addresses[0], func(v rpc.Versions) (protocol.Request, error) {
+		if v[protocol.KeyFetch].MaxVersion < oldestFetch {
+			return nil, errTooOld
+		}
 		hasEpochs = v[protocol.KeyMetadata].MaxVersion >= reliableEpochsFrom
 		return req, nil
 	}, 12, func(resp *protocol.MetadataResponse, err error) {
