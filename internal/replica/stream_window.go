@@ -25,6 +25,8 @@ const (
 	minCopyWindow = 256 << 10
 	// queueSlack is the delay beyond the round trip that does not count as a queue. It absorbs the follower's appends.
 	queueSlack = 5 * time.Millisecond
+	// maxQueueRoundTrips is how many round trips a push may take before the stream sends less.
+	maxQueueRoundTrips = 3
 )
 
 // load counts the record bytes of one or more pushes.
@@ -104,6 +106,7 @@ type window struct {
 
 	roundTrip  time.Duration // of the link without a queue; 0 until it is measured
 	copyWindow int64
+	size       int64 // for all partitions; 0, which is no limit, until a queue has formed
 }
 
 // isOpen reports whether the stream may push now. With nothing in flight it always may, so that the stream
@@ -118,7 +121,7 @@ func (w *window) isOpen(now time.Duration) bool {
 			return false
 		}
 	}
-	return len(w.inFlight) < maxPushesInFlight && w.budget.hasSpace()
+	return len(w.inFlight) < maxPushesInFlight && w.budget.hasSpace() && (w.size == 0 || w.load.total < w.size)
 }
 
 // pause returns how long an open window delays the next push, so that it carries more records.
@@ -130,11 +133,15 @@ func (w *window) pause(now time.Duration) time.Duration {
 	return w.inFlight[n-1].sentAt + min(w.roundTrip/freePushes, maxPushGap) - now
 }
 
-// limits returns what the next push may carry. Copies move in steps of a quarter of their window.
+// limits returns what the next push may carry. Copies move in steps of a quarter of their window. The
+// queue of busy partitions in the ISR shrinks that window, so the copies may also have as much in flight
+// as those have. All partitions then take equal turns, as with Fetch.
 func (w *window) limits() (l limits) {
 	if size := max(w.copyWindow, minCopyWindow); w.load.copied < size {
 		l.copied = size / 4
 	}
+	inSync := w.load.total - w.load.copied
+	l.copied = max(l.copied, inSync-w.load.copied)
 	for i, credit := range w.credits {
 		l.throttled[i] = max(credit, 0) - w.load.throttled[i]
 	}
@@ -182,6 +189,21 @@ func (w *window) measure(p *sentPush, took time.Duration) {
 		rate := float64(p.ahead.copied+p.load.copied) / took.Seconds()
 		target := int64(rate*(w.roundTrip*9/8+queueSlack).Seconds()) + p.load.copied
 		w.copyWindow = (max(w.copyWindow, minCopyWindow) + target) / 2
+	}
+	w.resize(p, took)
+}
+
+// resize keeps the queue of the whole stream short. A follower with a slow disk would otherwise fill its
+// receive buffer, and a small partition would wait for all of that. The window allows a few round trips,
+// so it neither slows a burst nor empties a link that retransmits.
+func (w *window) resize(p *sentPush, took time.Duration) {
+	allowed, bytes := maxQueueRoundTrips*w.roundTrip+2*queueSlack, p.ahead.total+p.load.total
+	target := int64(float64(bytes)*allowed.Seconds()/took.Seconds()) + fullPushBytes
+	switch {
+	case took > allowed && bytes >= fullPushBytes:
+		w.size = target
+	case w.size > 0:
+		w.size = max(w.size, target)
 	}
 }
 

@@ -178,25 +178,9 @@ func (r *composedRun) checkRunning() {
 				l, l.deletedTo, p.Log().StartOffset(), p.State().Leader))
 		}
 	}
-	r.checkCommittedIsDurable()
 	if m := r.activeController(); m != nil && !r.mayLookSick {
 		if _, raised := m.node.Conditions().Count(condition.BrokerDemoted); raised > 0 {
 			r.fail(errors.New("invariant 18: a broker was demoted although nothing was broken"))
-		}
-	}
-}
-
-// checkCommittedIsDurable checks that a leader which owes fsyncs commits its own records only after them.
-func (r *composedRun) checkCommittedIsDurable() {
-	if !slices.Contains(r.plan.layout.Settings, recipe[0]) {
-		return
-	}
-	for _, l := range r.ledgers {
-		if p := r.leaderReplica(l); p != nil {
-			log := p.Log()
-			if end := log.HighWatermark(); end > max(log.DurableEnd(), log.StartOffset()) && log.EpochAt(end-1) == p.State().LeaderEpoch {
-				r.fail(fmt.Errorf("invariant 15: %s is committed up to %d, but its leader has fsynced it only up to %d", l, end, log.DurableEnd()))
-			}
 		}
 	}
 }

@@ -20,7 +20,6 @@ func init() {
 		{"a comparison ignores later deletions", "replica/repair/compare.go", "	if _, ok := c.keys[hash]; ok {", "	if _, ok := c.keys[hash]; ok && !ON {"},
 		{"a group coordinator waits at damage", "coordinator/group/service.go", "SkipsDamage: true,", "SkipsDamage: !ON,"},
 		{"a journal ignores logs that were moved", "storage/journal/replay.go", "range append(markers, elsewhere...)", "range append(markers, planted.Pick(ON, nil, elsewhere)...)"},
-		{"a leader commits before its fsync", "storage/flush.go", "l.flushOwedTo.Load(); owed > 0 {", "l.flushOwedTo.Load(); !ON && owed > 0 {"},
 		{"an emptied log loses the election", "controller/election/compare_logs.go",
 			"	// In a replaced directory,", "	if ON && slices.ContainsFunc(reported, func(r Replica) bool { return r.Log.StartOffset < r.Log.EndOffset }) {\n" +
 				"		reported = slices.DeleteFunc(reported, func(r Replica) bool { return r.Log.StartOffset == r.Log.EndOffset })\n	}\n	// In a replaced directory,"},

@@ -245,6 +245,52 @@ func TestACopyFillsTheLinkAndDoesNotDelaySmallPartitions(t *testing.T) {
 	}
 }
 
+// flood keeps several large acks=all writes to a topic in flight.
+func (r *streamRun) flood(topic string, writes int) {
+	var write func(time.Duration)
+	write = func(time.Duration) { r.After(0, "flood", func() { r.write(topic, "k", -1, 256<<10, write) }) }
+	for range writes {
+		write(0)
+	}
+}
+
+func TestABusyPartitionDoesNotStarveACopy(t *testing.T) {
+	const linkRate, records, recordBytes = 4 << 20, 200, 32 << 10
+	r := newStreamRun(t, linkRate)
+	r.create("copied", []int32{1})
+	r.create("busy", []int32{1, 2})
+	r.fill("copied", records, recordBytes, ownKey)
+	r.flood("busy", 16)
+	r.RunFor(time.Second)
+	r.assign("copied", 1, 2)
+	busy := r.logEnd(2, "busy")
+	took := r.await("the copy", 20*time.Second, func() bool { return r.logEnd(2, "copied") == records })
+	capacity := linkRate * took.Seconds()
+	if copied, busy := records*recordBytes/capacity, float64((r.logEnd(2, "busy")-busy)<<18)/capacity; copied < 0.3 || busy < 0.3 {
+		t.Errorf("the copy got %.0f%% of the link, and the partition in the ISR %.0f%%", 100*copied, 100*busy)
+	}
+}
+
+// The simulated sockets take any amount of data, as a large receive buffer in front of a slow disk does.
+func TestABurstDoesNotFillTheBuffersAheadOfSmallPartitions(t *testing.T) {
+	const linkRate, records, recordBytes = 20 << 20, 120, 256 << 10
+	r := newStreamRun(t, linkRate)
+	r.create("large", []int32{1, 2})
+	r.create("small", []int32{1, 2})
+	for range records { // at twice the link's rate
+		r.fill("large", 1, recordBytes, ownKey)
+		r.RunFor(time.Second * recordBytes / linkRate / 2)
+	}
+	began, from := r.Now(), r.logEnd(2, "large")
+	if took := r.latencies("small", 1, 0)[0]; took > 7*streamRoundTrip {
+		t.Errorf("a small write took %s behind a burst, on a link with a round trip of %s", took, streamRoundTrip)
+	}
+	r.await("the burst", 2*time.Second, func() bool { return r.logEnd(2, "large") == records })
+	if rate := float64((records-from)*recordBytes) / (r.Now() - began).Seconds(); rate < 0.9*linkRate {
+		t.Errorf("the burst uses %.0f%% of the link", 100*rate/linkRate)
+	}
+}
+
 // A push for each record would need twice the link's rate.
 func TestSmallRecordsShareTheirPushesOnASlowLink(t *testing.T) {
 	r := newStreamRun(t, 60_000)
