@@ -154,7 +154,8 @@ func (st *stream) finishPush(f *Fetch) (send bool) {
 		part, r := &f.Parts[i], &f.Results[i]
 		if r.Omit = part.entry.dropped || part.entry.seekedIn > f.push.updates; !r.Omit {
 			sent.count(r.Records.Len, part.class)
-			send = send || r.Records.Len > 0 || r.endsRun() || f.needsHighWatermark(part, r.HighWatermark)
+			// The first result after a seek is always sent. Every later push would otherwise read it again.
+			send = send || r.Records.Len > 0 || r.endsRun() || f.needsHighWatermark(part, r.HighWatermark) || part.entry.highWatermark < 0
 		}
 	}
 	f.push.tag = f.push.tag.Reset(f.push.updates)

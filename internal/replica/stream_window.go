@@ -140,8 +140,9 @@ func (w *window) limits() (l limits) {
 	if size := max(w.copyWindow, minCopyWindow); w.load.copied < size {
 		l.copied = size / 4
 	}
-	inSync := w.load.total - w.load.copied
-	l.copied = max(l.copied, inSync-w.load.copied)
+	if inSync := w.load.total - w.load.copied; inSync > w.load.copied {
+		l.copied = max(l.copied, inSync)
+	}
 	for i, credit := range w.credits {
 		l.throttled[i] = max(credit, 0) - w.load.throttled[i]
 	}

@@ -47,9 +47,10 @@ type fetcher struct {
 
 	stream *stream // nil while the fetcher sends Fetch requests
 	// hasResponse is set if the last Fetch has succeeded, so that the leader had its chance to offer a stream.
-	hasResponse bool
-	unflushed   []*partitionState // the partitions of a stream that wait for the next fsync
-	flushes     int               // that run in the background
+	hasResponse  bool
+	sendIsPosted bool
+	unflushed    []*partitionState // the partitions of a stream that wait for the next fsync
+	flushes      int               // that run in the background
 
 	unsavedStarts []unsavedStart
 	failures      failureLog
@@ -160,8 +161,19 @@ func (f *fetcher) follow(p *replica.Partition, epoch int32) {
 		if p.WantsToStartOver() {
 			f.markDirty(f.partitions[i])
 		}
-		f.sendNext()
+		f.sendAfterPosted()
 	})
+}
+
+// sendAfterPosted is sendNext for the events that come in bulk. A stream waits for those that are already
+// posted, so that a leader change of many partitions takes few updates.
+func (f *fetcher) sendAfterPosted() {
+	if f.stream == nil {
+		f.sendNext()
+	} else if !f.sendIsPosted {
+		f.sendIsPosted = true
+		f.queue.Post("send update", func() { f.sendIsPosted = false; f.sendNext() })
+	}
 }
 
 // unfollow stops replicating a partition. It may be called from any goroutine.
@@ -208,12 +220,13 @@ func (f *fetcher) markDirty(state *partitionState) {
 // pruneDirty runs after a request has been built, and removes the partitions from f.dirty that need
 // no attention until a response mentions them. A partition stays dirty if its next request can
 // change even without a response: it is backing off, out of range or throttled, or it has reported
-// a high watermark, which it stops doing when consumers stop reading from this follower.
+// a high watermark, which it stops doing when consumers stop reading from this follower. A stream has too
+// many rounds for that last check, and makes it at the partition's next push.
 func (f *fetcher) pruneDirty() {
 	f.dirty = slices.DeleteFunc(f.dirty, func(state *partitionState) bool {
 		state.dirty = state.backoffUntil > 0 || state.outOfRange || state.sent.wantsToStartOver || state.sent.throttles != 0 ||
 			!state.caughtUp && (state.p.FollowerThrottled() || state.p.BalancerThrottled()) ||
-			state.sent.highWatermark != math.MaxInt64
+			state.sent.highWatermark != math.MaxInt64 && f.stream == nil
 		return !state.dirty
 	})
 }
