@@ -48,16 +48,20 @@ type move struct {
 	committed            []string // the values in topic orders
 }
 
-func newMove(t *testing.T, old *servertest.Cluster, kafka *servertest.Server) *move {
-	m := &move{t: t, old: old, kafka: kafka, target: servertest.New(t, quickRestart...)}
+func newMove(t *testing.T, old *servertest.Cluster, kafka *servertest.Server, targetSettings ...string) *move {
+	m := &move{t: t, old: old, kafka: kafka, target: servertest.New(t, slices.Concat(quickRestart, targetSettings)...)}
 	m.target.Format(t)
 	m.ottla = m.target.Start(t)
 	manual := kgo.RecordPartitioner(kgo.ManualPartitioner())
 	m.admin = shop.Client(t, old.Bootstrap, manual, kgo.ProducerBatchCompression(kgo.GzipCompression()))
 	m.transactional = shop.Client(t, old.Bootstrap, manual, kgo.TransactionalID("shop"), kgo.ProducerBatchCompression(kgo.ZstdCompression()))
-	shop.CreateTopic(t, m.admin, "orders", partitions)
-	shop.CreateTopic(t, m.admin, "stock", 1, "cleanup.policy=compact", "segment.ms=100", "min.cleanable.dirty.ratio=0")
-	shop.CreateTopic(t, m.admin, "trimmed", 1)
+	create := func(topic string, partitions int32, settings map[string]*string) { // Kafka 2.0 has no default replication factor
+		_, err := kadm.NewClient(m.admin).CreateTopic(t.Context(), partitions, 1, settings, topic)
+		shop.Check(t, err)
+	}
+	create("orders", partitions, nil)
+	create("stock", 1, map[string]*string{"cleanup.policy": new("compact"), "segment.ms": new("100"), "min.cleanable.dirty.ratio": new("0")})
+	create("trimmed", 1, nil)
 	return m
 }
 
