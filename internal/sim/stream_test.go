@@ -403,3 +403,16 @@ func TestAPartitionJoinsARunningStream(t *testing.T) {
 	r.assign("second", 1, 2)
 	r.await("the copy", streamRoundTrip*3/2, func() bool { return r.logEnd(2, "second") == 1 })
 }
+
+// A partition whose seek got no push would be read again for every later seek, so a leader change of
+// thousands of idle partitions would stall the stream.
+func TestASeekGetsAPushWithoutRecords(t *testing.T) {
+	r := newStreamRun(t, 0, "replica.fetch.wait.max.ms=5000")
+	r.create("t", []int32{1, 2, 3})
+	r.latencies("t", 1, 0)
+	if r.RunFor(streamRoundTrip); r.replica(2, "t").HighWatermark() != 0 {
+		t.Fatal("the follower knows the high watermark before its seek")
+	}
+	r.assign("t", 1, 2) // starts a new leader epoch
+	r.await("a push with the high watermark", 2*streamRoundTrip, func() bool { return r.replica(2, "t").HighWatermark() == 1 })
+}
