@@ -29,7 +29,7 @@ func (b *Broker) OffsetForLeaderEpoch(
 				result.LeaderEpoch, result.EndOffset, err = partition.EndOfEpoch(p.CurrentLeaderEpoch, p.LeaderEpoch)
 			}
 			if err == nil && req.ReplicaId < 0 {
-				result.LeaderEpoch, result.EndOffset = partition.MirroredEndOfEpoch(result.LeaderEpoch, result.EndOffset)
+				result.LeaderEpoch, result.EndOffset = partition.MirroredEndOfEpoch(p.LeaderEpoch, result.LeaderEpoch, result.EndOffset)
 			}
 			result.ErrorCode = kerr.Code(err)
 			r.Partitions = append(r.Partitions, result)

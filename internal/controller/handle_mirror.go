@@ -111,6 +111,9 @@ func (c *Controller) mirrorTopicRecords(t ledger.TopicChange) (records []metadat
 	default:
 		records, err = c.state.replication.ChangeMirrorTopic(t.Name, t.Partitions, settings)
 	}
+	if err == nil {
+		records, err = c.mirrorEpochRecords(t.Name, &entry, records)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -74,6 +74,9 @@ func (s *Service) serveStatus(q api.Query, done func(api.Status, error)) {
 		if m := s.mirrors[q.Mirror]; m != nil {
 			status = m.status(slices.Sorted(slices.Values(q.Topics)))
 		}
+		if err == nil {
+			status.Tails, err = s.tails(q.Origins)
+		}
 		done(status, err)
 	})
 }
@@ -85,7 +88,7 @@ func (s *Service) serveCopyGroups(q api.Query, done func(api.CopiedGroups, error
 			done(api.CopiedGroups{}, err)
 			return
 		}
-		m.copyGroupsNow(slices.Sorted(slices.Values(q.Topics)), done)
+		m.copyGroupsNow(q, done)
 	})
 }
 
@@ -157,11 +160,16 @@ func (s *Service) definition(spec api.Spec, isNew bool) (def ledger.Definition, 
 // define creates or alters a mirror. It writes nothing unless the brokers, the source and every new topic
 // pass their checks.
 func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(api.Plan, error)) {
+	if m := s.mirrors[spec.Mirror]; spec.Failback && m != nil && m.def.Failback && !m.def.Closed {
+		isNew = false // an interrupted run goes on
+	}
 	def, before, err := s.definition(spec, isNew)
 	if err != nil {
 		done(api.Plan{}, err)
 		return
 	}
+	def.Failback = def.Failback || spec.Failback
+	back := &failback{s: s, mirror: spec.Mirror}
 	change := ledger.Change{Mirror: spec.Mirror, Before: before, ValidateOnly: true}
 	var plan api.Plan
 	var l *link
@@ -202,6 +210,21 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 			}
 		},
 		func(next func(error)) {
+			s.readLineage(l, metadata, fresh, spec.Failback, func(found lineage, err error) {
+				if back.link, back.metadata, back.lineage = l, metadata, found; err == nil {
+					def.Upstream, err = s.checkLoop(found, fresh, def.Upstream)
+				}
+				next(err)
+			})
+		},
+		func(next func(error)) {
+			if spec.Failback {
+				back.topics = slices.DeleteFunc(slices.Clone(fresh), func(name string) bool { return s.img.Topics.ByName(name) == nil })
+				fresh = slices.DeleteFunc(fresh, func(name string) bool { return s.img.Topics.ByName(name) != nil })
+			}
+			back.plan(next)
+		},
+		func(next func(error)) {
 			s.surveyTopics(spec.Mirror, l, metadata, fresh, nil, func(found survey, err error) {
 				change.Topics = found.changes
 				next(firstOf(append([]error{err}, found.problems...)))
@@ -212,7 +235,7 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 			for _, t := range change.Topics {
 				plan.Topics = append(plan.Topics, api.PlannedTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.ReplicationFactor})
 			}
-			change.After = def.Text()
+			change.After, change.Topics, plan.Cuts = def.Text(), append(change.Topics, back.changes...), back.cuts
 			s.write(change, next)
 		},
 	}
@@ -220,7 +243,7 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 		steps = append(steps, func(next func(error)) {
 			change.Topics, change.ValidateOnly = nil, false // the lead broker creates the topics
 			s.write(change, next)
-		})
+		}, func(next func(error)) { back.apply(change.After, principal, next) })
 	}
 	inTurn(steps, func(err error) {
 		if l != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/maphash"
+	"iter"
 	"math"
 
 	"github.com/ottla-io/ottla/internal/record"
@@ -21,12 +22,40 @@ func localProducerID(id int64) int64 {
 	return step + id%(math.MaxInt64-step)
 }
 
-func sourceProducerID(id int64) int64 { return id - replica.FirstMirroredProducerID }
+// returningProducerID is localProducerID for a topic that has failed back. A mapped id at its source is one of
+// this cluster's, as in the marker with which a failover has aborted a transaction that began here.
+func returningProducerID(id int64) int64 {
+	if id >= replica.FirstMirroredProducerID {
+		return sourceProducerID(id)
+	}
+	return localProducerID(id)
+}
+
+// sourceProducerID undoes localProducerID. It keeps an id that is not mapped.
+func sourceProducerID(id int64) int64 {
+	if id < replica.FirstMirroredProducerID {
+		return id
+	}
+	return id - replica.FirstMirroredProducerID
+}
+
+// eachBatch walks whole batches.
+func eachBatch(batches []byte) iter.Seq[record.Batch] {
+	return func(yield func(record.Batch) bool) {
+		for len(batches) > 0 {
+			n := record.Batch(batches).Length()
+			if !yield(batches[:n]) {
+				return
+			}
+			batches = batches[n:]
+		}
+	}
+}
 
 // translate turns the records of a Fetch response into batches for the local log, in place if it can.
 // It drops a partial batch at the end, checks each CRC, and maps the producer ids. Messages of format 0
 // and 1 become batches of format 2, because followers learn leader epochs only from those.
-func translate(fetched []byte) ([]byte, error) {
+func translate(fetched []byte, mapID func(int64) int64) ([]byte, error) {
 	var converted []byte // nil until a message needs converting
 	size := 0
 	for rest := fetched; len(rest) > 0; {
@@ -41,7 +70,7 @@ func translate(fetched []byte) ([]byte, error) {
 			return nil, err
 		}
 		if batch.HasProducerID() {
-			binary.BigEndian.PutUint64(batch[producerIDPosition:], uint64(localProducerID(batch.ProducerID())))
+			binary.BigEndian.PutUint64(batch[producerIDPosition:], uint64(mapID(batch.ProducerID())))
 			batch.UpdateCRC()
 		}
 		if batch.IsLegacy() {
@@ -114,11 +143,19 @@ const (
 // compareLast compares the last local batch with the first that the source has at or after its last offset.
 func compareLast(local, fetched record.Batch) (likeness, error) {
 	const crcPosition = 17 // the CRC and all that it covers follow the leader epoch and the magic
+	if local.IsLegacy() {  // only in a topic that has failed back
+		converted, err := appendConverted(nil, local)
+		if err != nil {
+			return different, err
+		}
+		local = converted
+	}
 	switch {
 	case fetched.BaseOffset() > local.LastOffset():
 		return compactedAway, nil
 	case fetched.LastOffset() != local.LastOffset(), fetched.IsControl() != local.IsControl(),
-		fetched.ProducerID() != local.ProducerID(), fetched.ProducerEpoch() != local.ProducerEpoch(),
+		(fetched.ProducerID()-local.ProducerID())%replica.FirstMirroredProducerID != 0, // after failbacks, an id can be mapped more or less often
+		fetched.ProducerEpoch() != local.ProducerEpoch(),
 		fetched.BaseSequence() != local.BaseSequence():
 		return different, nil
 	case bytes.Equal(local[crcPosition:], fetched[crcPosition:]):

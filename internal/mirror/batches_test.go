@@ -52,7 +52,7 @@ func TestTranslate(t *testing.T) {
 	message = append(binary.BigEndian.AppendUint32(message, crc32.ChecksumIEEE(body)), body...)
 
 	whole := batch(t, "a", 10, 11, 12)
-	got, err := translate(bytes.Join([][]byte{whole, message, whole[:30]}, nil))
+	got, err := translate(bytes.Join([][]byte{whole, message, whole[:30]}, nil), localProducerID)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func TestTranslate(t *testing.T) {
 	}
 
 	whole[len(whole)-1]++
-	if _, err := translate(whole); err == nil {
+	if _, err := translate(whole, localProducerID); err == nil {
 		t.Error("a damaged batch got a new CRC")
 	}
 }

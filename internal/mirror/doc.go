@@ -4,6 +4,7 @@
 // Called by the metadata loader and by the server, for the private Mirror API. A broker has one Service,
 // a core whose state only its queue touches.
 //
-// Never writes to a source. Never deletes a record that the source still has, and never truncates: a
-// partition that differs from its source stops. Posts no event while the cluster has no mirror.
+// Never writes to a source. Never deletes a record that the source still has. A partition that differs from
+// its source stops; only a failback truncates, and it sets the records aside. Posts no event while the cluster
+// has no mirror.
 package mirror

@@ -95,7 +95,7 @@ func (s *Service) creation(mirror, name string, at *source.Topic, effective sour
 	switch {
 	case s.img.Topics.ByName(name) != nil:
 		return nil, fmt.Errorf("topic %s exists here and does not belong to this mirror; delete it or leave it out of --topics "+
-			"(if the source mirrors it from here, this would be a loop)", name)
+			"(if the source mirrors it from here, this would be a loop; if it has promoted it, run ottla mirror create with --failback)", name)
 	case at.Err != nil || len(at.Leaders) == 0:
 		return nil, fmt.Errorf("the source lists topic %s without partitions; try again", name)
 	}
@@ -105,7 +105,9 @@ func (s *Service) creation(mirror, name string, at *source.Topic, effective sour
 	return &ledger.TopicChange{
 		Name: name, Before: s.entries[ledger.TopicKey(name)], Settings: settings,
 		Partitions: int32(len(at.Leaders)), ReplicationFactor: int16(factor),
-		After: &ledger.Topic{Mirror: mirror, SourceID: at.ID, CreatedMs: s.nowMs(), Phase: ledger.Copying, Retention: retention},
+		After: &ledger.Topic{
+			Mirror: mirror, SourceID: at.ID, CreatedMs: s.nowMs(), Phase: ledger.Copying, Retention: retention, FirstEpoch: firstEpoch(highestEpoch(at)),
+		},
 	}, err
 }
 

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -31,6 +32,8 @@ type groupCopy struct {
 	topics  []string // none means all
 	isFinal bool     // the round precedes a promotion
 	rewrite bool
+	// isRewind makes it a round that only lowers offsets; see rewind.go.
+	isRewind bool
 
 	local   map[string]protocol.ListGroupsResponseListedGroup
 	pending []pendingGroup
@@ -44,11 +47,11 @@ type pendingGroup struct {
 }
 
 // runGroupCopy runs a round for which copyingGroups is marked as running. done may be nil.
-func (m *mirror) runGroupCopy(topics []string, isFinal bool, done func(api.CopiedGroups, error)) {
+func (m *mirror) runGroupCopy(c *groupCopy, done func(api.CopiedGroups, error)) {
 	now := m.s.Env.Monotonic()
-	c := &groupCopy{m: m, link: m.link, topics: topics, isFinal: isFinal, rewrite: isFinal || now-m.groupsRewritten > rewriteInterval}
+	c.m, c.link, c.rewrite = m, m.link, c.isFinal || now-m.groupsRewritten > rewriteInterval
 	c.run(func(err error) {
-		if !isFinal {
+		if !c.isFinal && !c.isRewind {
 			m.setProblem("groups", err)
 			if m.groupsInUse = c.result.InUse; err == nil && c.rewrite {
 				m.groupsRewritten = now
@@ -65,10 +68,12 @@ func (m *mirror) runGroupCopy(topics []string, isFinal bool, done func(api.Copie
 	})
 }
 
-// copyGroupsNow runs the final round for some topics. Rounds never overlap, so an older offset cannot
+// copyGroupsNow runs the round that a query asks for. Rounds never overlap, so an older offset cannot
 // overwrite a newer one.
-func (m *mirror) copyGroupsNow(topics []string, done func(api.CopiedGroups, error)) {
-	run := func() { m.runGroupCopy(topics, true /* isFinal */, done) }
+func (m *mirror) copyGroupsNow(q api.Query, done func(api.CopiedGroups, error)) {
+	run := func() {
+		m.runGroupCopy(&groupCopy{topics: slices.Sorted(slices.Values(q.Topics)), isFinal: !q.Rewind, isRewind: q.Rewind}, done)
+	}
 	if m.copyingGroups.isRunning {
 		m.groupWaiters = append(m.groupWaiters, run)
 		return
@@ -79,7 +84,7 @@ func (m *mirror) copyGroupsNow(topics []string, done func(api.CopiedGroups, erro
 
 func (c *groupCopy) isWanted(topic string) bool {
 	_, isListed := slices.BinarySearch(c.topics, topic)
-	return c.m.isCopying(topic) && (len(c.topics) == 0 || isListed)
+	return c.m.isCopying(topic) && !c.m.topics[topic].HasOldOffsets && (len(c.topics) == 0 || isListed)
 }
 
 func (c *groupCopy) run(done func(error)) {
@@ -96,6 +101,9 @@ func (c *groupCopy) run(done func(error)) {
 	switch {
 	case offsets != nil && len(c.result.Epochs) == 0:
 		done(nil)
+		return
+	case c.isRewind:
+		c.rewind(done)
 		return
 	case c.link == nil || !c.m.isRunning():
 		done(fmt.Errorf("broker %d is not connected to the source", s.Config.NodeID))
@@ -136,20 +144,15 @@ func (c *groupCopy) copy(groups []source.Group, done func(error)) {
 		done(nil)
 		return
 	}
-	s := c.m.s
-	s.Groups.ListGroups(c.context(protocol.KeyListGroups, 4), protocol.NewListGroupsRequest(), onQueue(s, func(resp *protocol.ListGroupsResponse) {
-		if err := kerr.FromCode(resp.ErrorCode); err != nil {
-			done(fmt.Errorf("the group coordinator of broker %d responds with %w", s.Config.NodeID, err))
+	c.listLocal(func(err error) {
+		if err != nil {
+			done(err)
 			return
-		}
-		c.local = map[string]protocol.ListGroupsResponseListedGroup{}
-		for _, g := range resp.Groups {
-			c.local[g.GroupId] = g
 		}
 		source.Each(len(groups), groupsAtOnce, func(i int, next func(error)) { c.read(groups[i], next) }, func(readErr error) {
 			c.commitAll(func(err error) { done(firstOf([]error{readErr, err})) })
 		})
-	}))
+	})
 }
 
 // read adds a group to the pending ones if its offsets differ between the clusters.
@@ -189,10 +192,15 @@ func (c *groupCopy) read(g source.Group, done func(error)) {
 
 // needsCopy reports whether a commit should replace the local one. Consumers that have moved here keep
 // their progress, also while they are stopped: their offsets only ever move forwards. A copied commit has
-// no leader epoch, and creates a group without a protocol type.
+// no leader epoch, and creates a group without a protocol type. After a failback, only its leader epoch
+// proves that a commit is not an old one.
 func (c *groupCopy) needsCopy(group string, commit source.Commit, ours map[source.Partition]source.Commit, p source.Partition) bool {
 	local, exists := ours[p]
-	if exists && (local.LeaderEpoch >= 0 || c.local[group].ProtocolType != "") {
+	isOwn := local.LeaderEpoch >= 0 || c.local[group].ProtocolType != ""
+	if t := c.m.topics[p.Topic]; t != nil && t.IsFailback() {
+		isOwn = local.LeaderEpoch >= t.FirstEpoch
+	}
+	if exists && isOwn {
 		return commit.Offset > local.Offset
 	}
 	return !exists || c.rewrite || commit.Offset != local.Offset || commit.Metadata != local.Metadata
@@ -233,37 +241,45 @@ func (c *groupCopy) commit(g pendingGroup, status clusterStatus, done func(error
 				c.result.Ahead = append(c.result.Ahead, g.id)
 			}
 		}
-		if !c.needsCopy(g.id, commit, g.ours, name) {
-			continue
+		if c.needsCopy(g.id, commit, g.ours, name) {
+			addCommit(req, name, commit)
 		}
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Name != name.Topic {
-			req.Topics = append(req.Topics, protocol.OffsetCommitRequestTopic{Name: name.Topic})
-		}
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, protocol.OffsetCommitRequestPartition{
-			PartitionIndex: name.Index, CommittedOffset: commit.Offset, CommittedLeaderEpoch: -1, CommittedMetadata: &commit.Metadata,
-		})
 	}
+	c.send(req, func(err error) { done(cmp.Or(err, skipped)) })
+}
+
+func addCommit(req *protocol.OffsetCommitRequest, name source.Partition, commit source.Commit) {
+	if n := len(req.Topics); n == 0 || req.Topics[n-1].Name != name.Topic {
+		req.Topics = append(req.Topics, protocol.OffsetCommitRequestTopic{Name: name.Topic})
+	}
+	t := &req.Topics[len(req.Topics)-1]
+	t.Partitions = append(t.Partitions, protocol.OffsetCommitRequestPartition{
+		PartitionIndex: name.Index, CommittedOffset: commit.Offset, CommittedLeaderEpoch: -1, CommittedMetadata: &commit.Metadata,
+	})
+}
+
+// send commits offsets, if the request has any. It has no generation, so it fails if the group has members,
+// which send adds to the result.
+func (c *groupCopy) send(req *protocol.OffsetCommitRequest, done func(error)) {
 	if len(req.Topics) == 0 {
-		done(skipped)
+		done(nil)
 		return
 	}
-	// A commit without a generation fails if the group has members.
 	c.m.committing++
 	c.m.s.Groups.OffsetCommit(c.context(protocol.KeyOffsetCommit, 8), req, onQueue(c.m.s, func(resp *protocol.OffsetCommitResponse) {
 		c.m.committing--
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				if err := kerr.FromCode(p.ErrorCode); errors.Is(err, kerr.UnknownMemberId) {
-					c.result.InUse = append(c.result.InUse, g.id)
+					c.result.InUse = append(c.result.InUse, req.GroupId)
 					done(nil)
 					return
 				} else if err != nil {
-					done(fmt.Errorf("cannot commit the offsets of group %q here: %w", g.id, err))
+					done(fmt.Errorf("cannot commit the offsets of group %q here: %w", req.GroupId, err))
 					return
 				}
 			}
 		}
-		done(skipped)
+		done(nil)
 	}))
 }

@@ -45,6 +45,9 @@ type mirror struct {
 	fetchers   map[fetcherKey]*fetcher
 	notBefore  time.Duration // the monotonic time at which the throttle allows the next fetch
 
+	audits        int          // those that have started
+	waitingAudits []*partition // in the order in which they start
+
 	refreshTimer env.Timer
 	refreshDue   time.Duration
 	isRefreshing bool
@@ -55,6 +58,7 @@ type mirror struct {
 	committing               int           // offset commits in flight
 	groupsRewritten          time.Duration // when all copied offsets were last committed again
 	groupsInUse              []string
+	isRewinding              bool
 	// problems holds the lasting failures that concern no single partition, by activity.
 	problems map[string]*problem
 	// written holds, for promoted topics, how many more records the source has.
@@ -194,7 +198,10 @@ func (m *mirror) tick() {
 		p.tick()
 	}
 	if m.link != nil && m.def.Groups != "" && m.hasCopyingTopics() && m.copyingGroups.begin(m.s.Env.Monotonic()) {
-		m.runGroupCopy(nil, false /* isFinal */, nil)
+		m.runGroupCopy(&groupCopy{}, nil)
+	}
+	if m.def.Failback {
+		m.tickRewind()
 	}
 	var unfinished error
 	if sealed := m.topicsIn(ledger.Sealed); len(sealed) > 0 {

@@ -32,6 +32,7 @@ type step int8
 const (
 	comparing step = iota // the last local batch, with the source's
 	probing               // whether the source's log still reaches the local log end
+	auditing              // the source's whole log, for deletions that the mirror has missed
 	copying
 )
 
@@ -57,10 +58,15 @@ type partition struct {
 
 	sourceStart, sourceEnd int64 // -1 until the source has responded
 	isVerified             bool  // the source has been found to continue the local log
+	verifiedEpoch          int32 // the source's leader epoch in which that was last so, or -1
 	// syncedMs is the latest time before which every record of the source is known to be here.
 	syncedMs     int64
 	lastCopy     time.Duration
 	lastProducer int64
+
+	audit       *audit       // set while the step is auditing
+	restoration *restoration // the result of the last audit, or nil
+	overruns    int          // audits in a row that took too long
 
 	failures     int
 	cause        string // of the current failure
@@ -76,11 +82,14 @@ type partition struct {
 func newPartition(m *mirror, name source.Partition, r *replica.Partition, leaderEpoch int32) *partition {
 	return &partition{
 		m: m, name: name, replica: r, leaderEpoch: leaderEpoch,
-		sourceEpoch: -1, sourceStart: -1, sourceEnd: -1, lastProducer: record.NoProducerID, lastCopy: m.s.Env.Monotonic(),
+		sourceEpoch: -1, verifiedEpoch: -1, sourceStart: -1, sourceEnd: -1, lastProducer: record.NoProducerID, lastCopy: m.s.Env.Monotonic(),
 	}
 }
 
 func (p *partition) setTopic(t *topic) {
+	if cut, exists := t.Cut(p.name.Index); exists && p.topic == nil && !cut.Whole { // a follower may have had to give up more
+		p.restartedAt = cut.Offset
+	}
 	p.topic, p.syncedMs = t, max(p.syncedMs, t.CreatedMs)
 	if t.StopCause(p.name.Index) != "" {
 		p.stopCause, p.cause, p.shorterSince = "", "", 0
@@ -112,7 +121,11 @@ func (p *partition) detach() {
 		p.syncedMs = p.caughtUpMs()
 		p.fetcher.remove(p)
 	}
-	p.isVerified = false
+	// The source's log may change before the next fetch, so an audit says nothing about it.
+	if p.isVerified, p.restoration = false, nil; p.audit != nil {
+		p.step, p.offset = comparing, -1
+		p.dropAudit()
+	}
 }
 
 // fail takes the partition out of its fetcher until newer metadata has arrived. It is then compared with
@@ -223,6 +236,8 @@ func (p *partition) onLogStart(addr string, start int64) {
 	switch now := p.m.s.Env.Monotonic(); {
 	case log == nil:
 		p.fail(errors.New("the local log is offline"))
+	case p.offset < 0:
+		p.fail(errors.New("the source's log start offset has moved while the mirror was reading it for missed deletions"))
 	case start > p.end && p.topic.SourceID.IsZero() && p.end > log.StartOffset():
 		p.stop("the source starts at offset %d, after the mirror's end %d, and has no topic ids to prove that it is the same topic", start, p.end)
 	case start > p.offset: // the source has deleted all that is here, so nothing is left to compare
@@ -249,13 +264,21 @@ func (p *partition) onFetched(d *protocol.FetchResponsePartitionData, sentMs int
 		p.fail(fmt.Errorf("the source's high watermark %d is below the mirror's end %d", d.HighWatermark, p.end))
 		return
 	}
-	batches, err := translate(d.Records)
+	mapID := localProducerID
+	if p.topic.IsFailback() {
+		mapID = returningProducerID
+	}
+	batches, err := translate(d.Records, mapID)
 	if err != nil {
 		p.fail(fmt.Errorf("the source's records at offset %d are damaged: %w", p.offset, err))
 		return
 	}
 	p.syncedMs = p.caughtUpMs()
-	p.sourceEnd = d.HighWatermark
+	p.sourceStart, p.sourceEnd = d.LogStartOffset, d.HighWatermark
+	if p.step == auditing {
+		p.continueAudit(batches)
+		return
+	}
 	if p.step == comparing {
 		if batches = p.compare(batches); p.step == comparing {
 			return
@@ -264,7 +287,7 @@ func (p *partition) onFetched(d *protocol.FetchResponsePartitionData, sentMs int
 	if !p.append(batches) {
 		return
 	}
-	p.isVerified, p.cause, p.shorterSince, p.sourceStart = true, "", 0, d.LogStartOffset
+	p.isVerified, p.cause, p.shorterSince, p.verifiedEpoch = true, "", 0, p.sourceEpoch
 	if p.end >= p.sourceEnd {
 		p.syncedMs = max(p.syncedMs, sentMs)
 	}
@@ -287,6 +310,7 @@ func (p *partition) compare(batches []byte) []byte {
 	switch {
 	case err != nil:
 		p.fail(fmt.Errorf("cannot compare the last batch with the source's: %w", err))
+	case result == different && p.cutFurther():
 	case result == different, result == compactedAway && local != nil && (!p.isCompacted() || p.shorterSince > 0):
 		p.stop("the source has lost or replaced records: it differs from the mirror at offset %d", p.end-1)
 	default:
@@ -317,8 +341,16 @@ func (p *partition) isCompacted() bool {
 // mayMissDeletions reports whether the source's cleaner has had the time to remove a tombstone or a
 // marker that the mirror has not copied.
 func (p *partition) mayMissDeletions() bool {
-	retentionMs, _ := strconv.ParseInt(p.setting("delete.retention.ms"), 10, 64)
-	return p.isCompacted() && p.m.s.nowMs()-p.syncedMs >= retentionMs
+	since := p.syncedMs
+	if p.restoration != nil {
+		since = max(since, p.restoration.checkedMs)
+	}
+	return p.isCompacted() && p.m.s.nowMs()-since >= p.deleteRetentionMs()
+}
+
+func (p *partition) deleteRetentionMs() int64 {
+	ms, _ := strconv.ParseInt(p.setting("delete.retention.ms"), 10, 64)
+	return ms
 }
 
 // append adds the batches of a fetch at p.offset to the log, and reports whether the partition goes on.
@@ -341,10 +373,15 @@ func (p *partition) append(batches []byte) bool {
 		p.stop("the source has lost or replaced records: its batch at offset %d reaches beyond the mirror's end %d", first, p.end)
 		return false
 	case first != p.end:
-		restartAt = first
+		restartAt, p.restoration = first, nil
 	case s.hasGap && !isEmpty && p.mayMissDeletions():
-		p.stop("the mirror was behind for longer than delete.retention.ms, and the source has compacted offsets after %d, "+
-			"so the mirror may keep deleted keys", p.end-1)
+		p.cause = ""
+		p.beginAudit(log)
+		return false
+	}
+	batches, err := p.restoration.into(batches)
+	if err != nil {
+		p.fail(fmt.Errorf("cannot restore missed deletions: %w", err))
 		return false
 	}
 	if log.HighWatermark() >= p.end {
@@ -370,6 +407,9 @@ func (p *partition) append(batches []byte) bool {
 
 // awaitsFollowers reports whether the partition must not fetch yet.
 func (p *partition) awaitsFollowers() bool {
+	if p.audit != nil {
+		return p.audit.startedMs == 0 // the local log is still being read
+	}
 	return p.uncommitted >= maxUncommitted && p.replica.HighWatermark() < p.end
 }
 
@@ -384,10 +424,18 @@ func (p *partition) followStart() {
 	}
 }
 
-// openTransactions returns the producers of the source whose transactions are open in a log.
-func openTransactions(log replica.Log) (open []replica.Producer) {
+// openTransactions returns the producers whose open transactions no coordinator here will end. Those are the
+// source's, and after a failback all that began before the promotion.
+func (p *partition) openTransactions(log replica.Log) (open []replica.Producer) {
+	cut, isCut := p.topic.Cut(p.name.Index)
+	copiedTo := cut.Offset
+	if end, isKnown := p.replica.MirroredEnd(); isCut && isKnown {
+		copiedTo = end
+	} else if isCut && p.topic.Phase != ledger.Promoted {
+		copiedTo = log.EndOffset()
+	}
 	for _, producer := range log.Producers() {
-		if producer.ID >= replica.FirstMirroredProducerID && producer.TxnStart >= 0 {
+		if producer.TxnStart >= 0 && (producer.ID >= replica.FirstMirroredProducerID || producer.TxnStart < copiedTo) {
 			open = append(open, producer)
 		}
 	}
@@ -405,9 +453,9 @@ func (p *partition) settle() {
 	if log == nil || err != nil || log.TopicID() != p.topic.ID {
 		return
 	}
-	for _, producer := range openTransactions(log) {
+	for _, producer := range p.openTransactions(log) {
 		b := record.NewBuilder(0, record.None)
-		b.AppendEndTxn(p.m.s.nowMs(), producer.ID, producer.Epoch, record.EndTxn{CoordinatorEpoch: max(producer.CoordinatorEpoch, 0)})
+		appendAbort(b, p.m.s.nowMs(), producer)
 		marker, err := b.Build()
 		if err == nil {
 			_, err = writer.AppendAsLeader(p.leaderEpoch, marker)

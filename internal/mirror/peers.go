@@ -115,7 +115,7 @@ func (c clusterStatus) of(t *topic) []api.Partition {
 	for i := range all {
 		all[i] = api.Partition{
 			Topic: t.name, Partition: int32(i), State: api.Offline, Cause: "no leader has reported", Leader: -1, LeaderEpoch: -1,
-			Start: -1, HighWatermark: -1, End: -1, SourceEnd: -1, Lag: -1, LagMs: -1, IdleMs: -1, LastProducer: -1,
+			Start: -1, HighWatermark: -1, End: -1, SourceEnd: -1, Lag: -1, LagMs: -1, IdleMs: -1, LastProducer: -1, SourceEpoch: -1,
 		}
 		if p := c.partitions[source.Partition{Topic: t.name, Index: int32(i)}]; p != nil {
 			all[i] = *p

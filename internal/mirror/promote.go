@@ -11,7 +11,6 @@ import (
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
-	"github.com/ottla-io/ottla/internal/protocol"
 )
 
 // maxPromotedTopics keeps a promotion, with three records for each topic, within one batch.
@@ -50,7 +49,11 @@ func (s *Service) promote(req api.Promotion, principal string, done func(api.Pro
 		return
 	}
 	var steps []func(func(error))
-	switch {
+	switch old := slices.DeleteFunc(slices.Clone(p.topics), func(t *topic) bool { return !t.HasOldOffsets }); {
+	case len(old) > 0:
+		steps = append(steps, func(next func(error)) {
+			m.rewindGroups(old, func(err error) { next(cmp.Or(err, errors.New("the failback has only just lowered the group offsets"))) })
+		})
 	case len(p.topics) > 0 && p.Force:
 		steps = append(steps, p.seal)
 	case len(p.topics) > 0, len(p.Topics) == 0 && !p.Force && !m.def.Closed && len(p.selected(ledger.Sealed)) == 0:
@@ -208,29 +211,16 @@ func (p *promotion) copyGroups(next func(error)) {
 		next(p.outcome())
 		return
 	}
-	s, epochs := p.m.s, map[int32]int32{}
-	q, brokers := api.Query{Mirror: p.Mirror, Topics: namesOf(p.topics), Offset: s.img.Provenance.Offset}, s.unfencedBrokers()
-	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
-		askBroker(s, brokers[i].ID, protocol.MirrorCopyGroups, q, copyGroupsTimeout, func(copied api.CopiedGroups, err error) {
-			maps.Copy(epochs, copied.Epochs)
-			for _, group := range copied.Active {
-				p.waitFor("group %q has members at the source", group)
-			}
-			for _, group := range copied.InUse {
-				p.progress.Notes = append(p.progress.Notes, fmt.Sprintf("Group %q has members here, and keeps its own offsets.", group))
-			}
-			for _, group := range copied.Ahead {
-				p.progress.Notes = append(p.progress.Notes, fmt.Sprintf("Group %q had committed offsets beyond the last record, and continues after that record.", group))
-			}
-			next(err)
-		})
-	}, func(err error) {
-		if offsets := s.img.Topics.ByName(offsetsTopic); offsets != nil && err == nil {
-			for i, state := range offsets.Partitions {
-				if epoch, ok := epochs[int32(i)]; !ok || epoch != state.LeaderEpoch {
-					err = fmt.Errorf("%s-%d has no leader here, or has just changed it", offsetsTopic, i)
-				}
-			}
+	q := api.Query{Mirror: p.Mirror, Topics: namesOf(p.topics), Offset: p.m.s.img.Provenance.Offset}
+	p.m.s.askCoordinators(q, func(copied api.CopiedGroups, err error) {
+		for _, group := range copied.Active {
+			p.waitFor("group %q has members at the source", group)
+		}
+		for _, group := range copied.InUse {
+			p.progress.Notes = append(p.progress.Notes, fmt.Sprintf("Group %q has members here, and keeps its own offsets.", group))
+		}
+		for _, group := range copied.Ahead {
+			p.progress.Notes = append(p.progress.Notes, fmt.Sprintf("Group %q had committed offsets beyond the last record, and continues after that record.", group))
 		}
 		next(cmp.Or(err, p.outcome()))
 	})
@@ -285,7 +275,8 @@ func (p *promotion) finish(next func(error)) {
 		for _, t := range sealed {
 			entry, own := t.Topic, status.of(t)
 			entry.Phase, entry.Stopped, entry.Forced, entry.End = ledger.Promoted, nil, t.Forced || p.Force, sumOfEnds(own)
-			if !entry.Forced && entry.End < 0 {
+			entry.PromotedMs = m.s.nowMs()
+			if recordEnds(&entry, t, own); !entry.Forced && entry.End < 0 {
 				p.waitFor("a partition of topic %s has no leader", t.name)
 			}
 			hasMoved = hasMoved || !entry.Forced && entry.End >= 0 && entry.End != t.End

@@ -236,7 +236,7 @@ func (g guard) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.Manife
 		name, isTopic := ledger.TopicOf(key)
 		if local := img.Topics.ByName(name); isTopic && local != nil {
 			if entry, err := ledger.ParseTopic(text); err != nil || entry.ID == local.ID {
-				topics[local.ID] = replica.MirrorTopic{Mirror: cmp.Or(entry.Mirror, "(unknown)"), ReadOnly: entry.Phase != ledger.Promoted}
+				topics[local.ID] = forReplicas(entry)
 			}
 		}
 	}

@@ -31,6 +31,8 @@ func (p *partition) state() (state, cause string) {
 		return api.Stopped, p.cause
 	case p.cause != "":
 		return api.Retrying, p.cause
+	case p.audit != nil:
+		return api.Starting, "it was behind for longer than delete.retention.ms, and is reading the source's log for missed deletions"
 	case !p.isVerified, p.restartedAt > 0 && !p.replica.ISRHasReached(p.restartedAt):
 		return api.Starting, ""
 	}
@@ -85,13 +87,13 @@ func (p *partition) status() (status api.Partition, isOnline bool) {
 	status = api.Partition{
 		Topic: p.name.Topic, Partition: p.name.Index, Leader: s.Config.NodeID, LeaderEpoch: p.leaderEpoch,
 		Start: log.StartOffset(), HighWatermark: log.HighWatermark(), End: log.EndOffset(), SourceEnd: p.sourceEnd, Lag: -1, LagMs: -1,
-		IdleMs: (s.Env.Monotonic() - p.lastCopy).Milliseconds(), LastProducer: p.lastProducer,
+		IdleMs: (s.Env.Monotonic() - p.lastCopy).Milliseconds(), LastProducer: p.lastProducer, SourceEpoch: p.verifiedEpoch, Origin: p.origin(),
 	}
 	status.State, status.Cause = p.state()
 	if p.topic.Phase != ledger.Promoted {
 		status.Lag, status.LagMs = p.lag(status.State, s.nowMs())
 	}
-	for _, producer := range openTransactions(log) {
+	for _, producer := range p.openTransactions(log) {
 		status.Open = append(status.Open, api.Transaction{ProducerID: sourceProducerID(producer.ID), FirstOffset: producer.TxnStart})
 	}
 	return status, true
@@ -154,12 +156,15 @@ func (m *mirror) describe(status clusterStatus) api.Mirror {
 	d := api.Mirror{
 		Name: m.name, Source: m.def.Source, ClusterID: m.def.ClusterID, TopicPattern: m.def.Topics, GroupPattern: m.def.Groups,
 		Throttle: m.def.Throttle, Connections: m.def.Connections, Problems: append([]string{}, status.problems...), Topics: []api.Topic{},
+		Upstream: m.def.Upstream,
 	}
 	if status.err != nil {
 		d.Problems = append(d.Problems, status.err.Error())
 	}
 	for _, t := range sortedValues(m.topics) {
-		described := api.Topic{Name: t.name, Partitions: status.of(t)}
+		described := api.Topic{
+			Name: t.name, Partitions: status.of(t), SourceID: t.SourceID.String(), IsPromoted: t.Phase == ledger.Promoted, PromotedMs: t.PromotedMs,
+		}
 		for _, p := range described.Partitions {
 			described.State = moreUrgent(described.State, p.State)
 		}

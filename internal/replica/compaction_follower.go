@@ -20,14 +20,15 @@ const (
 )
 
 // mayBeCompacted reports whether a response has records that the leader's cleaner may have reached.
-// They lie below its high watermark, unless a crash has set that back.
-func mayBeCompacted(log Log, d *protocol.FetchResponsePartitionData) bool {
+// They lie below its high watermark, unless a crash has set that back. Above it, the gaps in a mirror
+// topic are its source's, and its leader is no Kafka broker, so it sends a notice if one is needed.
+func (p *Partition) mayBeCompacted(log Log, d *protocol.FetchResponsePartitionData) bool {
 	if len(d.Records) == 0 {
 		return false
 	}
 	_, hasNotice := d.CompactionNotice()
 	end := log.EndOffset()
-	return hasNotice || end < d.HighWatermark || log.Config().Compact && endOfLastGap(d.Records, end) > 0
+	return hasNotice || end < d.HighWatermark || log.Config().Compact && endOfLastGap(d.Records, end) > 0 && !p.isMirrorTopic()
 }
 
 // checkHistory runs before a follower appends records that may have been compacted. It

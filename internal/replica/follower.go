@@ -71,7 +71,7 @@ func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protoco
 		if end := log.EndOffset(); end != offset {
 			return fmt.Errorf("fetched from offset %d, but the log of %s ends at %d", offset, p.Name(), end)
 		}
-		if p.m.cfg.CoordinateCompaction && mayBeCompacted(log, d) {
+		if p.m.cfg.CoordinateCompaction && p.mayBeCompacted(log, d) {
 			if startOverReason, err = p.checkHistory(log, d); startOverReason != "" || err != nil {
 				return err
 			}

@@ -16,8 +16,11 @@ const FirstMirroredProducerID int64 = 1 << 48
 
 // MirrorTopic says that a mirror has created a topic.
 type MirrorTopic struct {
-	Mirror   string
-	ReadOnly bool // the topic has not been promoted
+	Mirror    string
+	ReadOnly  bool        // the topic has not been promoted
+	IsCopying bool        // its promotion has not begun
+	Ends      []MirrorEnd // by partition
+	Cuts      []MirrorCut // by partition
 }
 
 // SetMirrorTopics replaces the mirror topics. The caller must not modify the map afterwards, and must
@@ -29,6 +32,11 @@ func (p *Partition) mirrorTopic() (t MirrorTopic, exists bool) {
 		t, exists = (*topics)[p.ID]
 	}
 	return t, exists
+}
+
+func (p *Partition) isMirrorTopic() bool {
+	_, exists := p.mirrorTopic()
+	return exists
 }
 
 // ReadOnlyError is the POLICY_VIOLATION with which a mirror topic refuses a change.
@@ -62,18 +70,6 @@ func (p *Partition) skipsAppend(a *Append, e *AppendEntry) bool {
 		e.Err = err
 	}
 	return true
-}
-
-// MirroredEndOfEpoch corrects a result of EndOfEpoch for a consumer whose epoch may be the source's.
-// Offsets mean the same in both clusters, so the consumer's position stands. Told that its epoch is
-// unknown, the consumer would apply auto.offset.reset.
-func (p *Partition) MirroredEndOfEpoch(epoch int32, end int64) (int32, int64) {
-	if t, exists := p.mirrorTopic(); exists && (t.ReadOnly || end < 0) {
-		if log := p.Log(); log != nil {
-			return max(log.LatestEpoch(), 0), log.EndOffset()
-		}
-	}
-	return epoch, end
 }
 
 // ErrMirrorMoved means that a mirror partition does not end where its mirror has left it.

@@ -197,6 +197,7 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 	if p.log != nil && newEpoch {
 		p.log.Absences().ForgetCopies()
 		p.interruptRecopy(s)
+		p.applyCut(s)
 	}
 	p.state = s
 	p.trackAbsences()

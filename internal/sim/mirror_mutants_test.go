@@ -12,12 +12,25 @@ func init() {
 		{"a lagging high watermark is a truncation", "mirror/partition.go", "	if d.HighWatermark < p.end {\n",
 			"	if ON && d.HighWatermark < p.end {\n		p.stop(\"truncated\")\n		return\n	}\n	if d.HighWatermark < p.end {\n"},
 		{"the compared batch is appended again", "mirror/partition.go", "if fetched.LastOffset() < p.end {", "if !ON && fetched.LastOffset() < p.end {"},
-	}
-	mutantsByTest["Test(Mirror[^S]|MirrorStops|Promotion|FailoverAborts).*"] = []mutant{
-		{"the last batch is not compared", "mirror/partition.go", "	case p.end > log.StartOffset():", "	case !ON && p.end > log.StartOffset():"},
 		{"a missed tombstone goes unnoticed", "mirror/partition.go", "case s.hasGap &&", "case !ON && s.hasGap &&"},
+		{"a failback does not set records aside", "replica/mirror_cut.go", "log.EndOffset(); from < end {", "log.EndOffset(); !ON && from < end {"},
+		{"a failback maps a marker's producer id again", "mirror/partition.go", "if p.topic.IsFailback() {", "if !ON && p.topic.IsFailback() {"},
+		{"a failback leaves a group beyond the cut", "mirror/rewind.go", "exists && commit.Offset >", "!ON && exists && commit.Offset >"},
+		{"a failback keeps a log that was compacted beyond the cut", "replica/mirror_cut.go", "return max(h.CleanedTo,", "if ON {\n		return 0\n	}\n	return max(h.CleanedTo,"},
+	}
+	mutantsByTest["TestMirrorDeletionSeeds"] = []mutant{
+		{"a missed abort marker is not restored", "mirror/deletions.go", "case !t.survives && precedes(gaps):", "case ON && !t.survives:\n		case !t.survives && precedes(gaps):"},
+		{"an emptied marker is copied as it is", "mirror/restore.go", "case len(within) == 0 ||", "case ON && b.IsControl() || len(within) == 0 ||"},
+		{"a tombstone that expires after the audit is missed", "mirror/deletions.go", "			items = append(items, restored{offset: versions.source.next - 1, key: key})\n",
+			"			if !ON {\n				items = append(items, restored{offset: versions.source.next - 1, key: key})\n			}\n"},
+		{"an aborted value counts at the source", "mirror/deletions.go", "bytesPerKey; marker.Commit {", "bytesPerKey; ON || marker.Commit {"},
+	}
+	mutantsByTest["Test(Mirror[^SD]|MirrorStops|Promotion|Failover[AD]|Failback).*"] = []mutant{
+		{"a failback trusts the promotion's end offset", "mirror/partition.go", "case result == different && p.cutFurther():", "case !ON && result == different && p.cutFurther():"},
+		{"the source's epoch ends with the log", "replica/mirror_epochs.go", "p.MirroredEnd(); isKnown {", "p.MirroredEnd(); !ON && isKnown {"},
+		{"the last batch is not compared", "mirror/partition.go", "	case p.end > log.StartOffset():", "	case !ON && p.end > log.StartOffset():"},
 		{"offsets are not clamped", "mirror/groups.go", "if commit.Offset > leader.HighWatermark {", "if !ON && commit.Offset > leader.HighWatermark {"},
-		{"a local group is rewound", "mirror/groups.go", "if exists && (local", "if !ON && exists && (local"},
+		{"a local group is rewound", "mirror/groups.go", "if exists && isOwn", "if !ON && exists && isOwn"},
 		{"a leader outruns its followers", "mirror/partition.go", "return p.uncommitted >=", "return !ON && p.uncommitted >="},
 		{"a local marker takes an offset", "replica/append.go", "case p.skipsAppend(a, e):", "case !ON && p.skipsAppend(a, e):"},
 		{"any broker may register", "controller/handle_mirror.go", "exists && !req.EnforcesMirrors()", "!ON && exists && !req.EnforcesMirrors()"},

@@ -59,10 +59,13 @@ func oneNode(settings ...string) Layout {
 }
 
 // newSource formats a second cluster, with one controller.
-func (r *mirrorRun) newSource(l Layout, id string) *Cluster {
-	c := &Cluster{World: r.World, Members: l.members(), layout: l, conns: map[string]*rpc.Client{}, client: r.NewNode("source-client")}
+func (r *mirrorRun) newSource(l Layout, id string) *Cluster { return r.newSourceAs("source-", l, id) }
+
+// newSourceAs formats a further cluster, whose machines have names with a prefix.
+func (r *mirrorRun) newSourceAs(prefix string, l Layout, id string) *Cluster {
+	c := &Cluster{World: r.World, Members: l.members(), layout: l, conns: map[string]*rpc.Client{}, client: r.NewNode(prefix + "client")}
 	for _, m := range c.Members {
-		m.name = "source-" + m.name
+		m.name = prefix + m.name
 	}
 	for _, m := range c.Members {
 		r.must(c.configure(m))
@@ -245,17 +248,23 @@ func committedRecords(c *Cluster, topic string, index int32) (lines []string, st
 			return lines, start, end, err
 		}
 		for batch, rest, err := record.Next(b); err == nil; batch, rest, err = record.Next(rest) {
-			var rec record.Record
-			for it := batch.Iter(new(record.Decompressor)); it.Next(&rec); {
-				if rec.Offset >= start {
-					lines = append(lines, fmt.Sprintf("%d %q=%q at %d by %d/%d %s", rec.Offset, rec.Key, rec.Value, rec.Timestamp,
-						batch.ProducerID()%replica.FirstMirroredProducerID, batch.ProducerEpoch(), batch.Compression()))
-				}
-			}
+			lines = append(lines, describeRecords(batch, start)...)
 			offset = batch.NextOffset()
 		}
 	}
 	return lines, start, end, nil
+}
+
+// describeRecords returns a line for each of a batch's records from an offset on.
+func describeRecords(batch record.Batch, start int64) (lines []string) {
+	var rec record.Record
+	for it := batch.Iter(new(record.Decompressor)); it.Next(&rec); {
+		if rec.Offset >= start {
+			lines = append(lines, fmt.Sprintf("%d %q=%q at %d by %d/%d %s", rec.Offset, rec.Key, rec.Value, rec.Timestamp,
+				batch.ProducerID()%replica.FirstMirroredProducerID, batch.ProducerEpoch(), batch.Compression()))
+		}
+	}
+	return lines
 }
 
 // sameRecords fails unless a topic has the same partitions, offsets and records on both sides.

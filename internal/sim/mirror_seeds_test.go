@@ -13,6 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/txn"
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica"
 )
 
 const plainTopic, tableTopic = "plain", "table"
@@ -20,7 +21,8 @@ const plainTopic, tableTopic = "plain", "table"
 // TestMirrorSeeds mirrors a transactional and an idempotent workload through faults in both clusters and
 // between them. An even seed then promotes the mirror during more faults, and the destination must pass the
 // exactly-once check of the source's workload. An odd seed fails over under load, and the destination must
-// have a prefix of the source and no open transaction. New producers must lose nothing in either case.
+// have a prefix of the source and no open transaction. New producers must lose nothing in either case. The
+// source then fails back during more faults, must have set aside what it has given up, and is promoted again.
 func TestMirrorSeeds(t *testing.T) {
 	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 2)
 	for seed := first; seed < first+n; seed++ {
@@ -43,7 +45,9 @@ func TestMirrorSeeds(t *testing.T) {
 			} else {
 				s.failOver()
 			}
-			s.checkNewProducers()
+			s.checkNewProducers(s.producer.producerID)
+			s.failBackUnderFaults()
+			s.checkNewProducers(-1)
 		})
 	}
 }
@@ -62,7 +66,7 @@ func (s *mirrorSeed) start() {
 		s.must(s.src.createTopic(name, workloadPartitions, 3))
 	}
 	s.must(s.src.createTopic(plainTopic, 1, 3))
-	s.must(s.src.createTopic(tableTopic, 1, 3, "cleanup.policy=compact", "segment.ms=2000"))
+	s.must(s.src.createTopic(tableTopic, 1, 3, "cleanup.policy=compact", "segment.ms=2000", "delete.retention.ms=12000"))
 	s.RunFor(time.Second)
 	s.source.storm, s.target.storm = NewStorm(s.src, workloadTopic, workloadPartitions), NewStorm(s.dst, workloadTopic, workloadPartitions)
 	s.ledger = &ledger{commitSent: map[string]bool{}}
@@ -76,10 +80,10 @@ func (s *mirrorSeed) start() {
 	s.await(func() error { return s.create(s.spec(".*")) }) // the workload kills brokers too
 }
 
-// writeTable sets and deletes a few keys.
+// writeTable sets and deletes a few keys again and again, and others once.
 func (s *mirrorSeed) writeTable(a *actor) {
 	for n := 0; !a.stopping; n++ {
-		pairs := []string{fmt.Sprintf("k%d=%d", s.Workload.IntN(8), n), fmt.Sprint("k", s.Workload.IntN(16))}
+		pairs := []string{fmt.Sprintf("k%d=%d", s.Workload.IntN(8), n), fmt.Sprint("k", s.Workload.IntN(16)), fmt.Sprintf("once%d=1", n), fmt.Sprint("once", n-3)}
 		batch, _ := s.batchOf(pairs...).Build()
 		_, err := retry(a, a.leader(tableTopic, 0), 9, produceTo(tableTopic, batch), func(r *protocol.ProduceResponse) int16 {
 			return r.Responses[0].PartitionResponses[0].ErrorCode
@@ -91,12 +95,16 @@ func (s *mirrorSeed) writeTable(a *actor) {
 
 // step injects a fault. The requests in it may fail like any other.
 func (s *mirrorSeed) step() {
-	switch s.Crashes.IntN(8) {
+	switch s.Crashes.IntN(10) {
 	case 0:
 		s.cutLink()
 		s.After(s.Crashes.Between(0, 15*time.Second), "heal the link", s.HealAll)
 	case 1:
-		_ = s.do(protocol.MirrorPause)
+		if _ = s.do(protocol.MirrorPause); s.Crashes.Chance(0.5) {
+			s.RunFor(20 * time.Second) // the source removes tombstones
+		}
+	case 6:
+		s.electWithOldHighWatermark()
 	case 2, 3:
 		_ = s.do(protocol.MirrorResume)
 	case 4, 5:
@@ -110,6 +118,21 @@ func (s *mirrorSeed) step() {
 		s.target.storm.Step()
 	}
 	s.checkNothingStopped()
+}
+
+// electWithOldHighWatermark kills a leader of the source while a follower is frozen. If the other follower takes
+// over, its high watermark stays behind what the mirror has copied.
+func (s *mirrorSeed) electWithOldHighWatermark() {
+	leader, _, err := leaderReplica(s.src, tableTopic, 0)
+	if err != nil || !s.src.allRunning() || !s.src.allInSync() || !s.source.storm.canStopUncleanly(leader, false) {
+		return
+	}
+	followers := slices.DeleteFunc(slices.Clone(knownImage(s.src).Topics.Partition(tableTopic, 0).Replicas), func(id int32) bool { return id == leader.ID })
+	frozen := s.src.broker(followers[1]).machine
+	frozen.Freeze()
+	s.After(3*time.Second, "thaw", frozen.Thaw)
+	s.source.storm.stopAndRestart(leader, leader.machine.Kill)
+	s.RunFor(3 * time.Second)
 }
 
 // checkNothingStopped relies on the storm, which never loses a committed record.
@@ -155,6 +178,11 @@ func (s *mirrorSeed) promoteUnderFaults() {
 	s.await(func() error { return s.do(protocol.MirrorResume) })
 	s.promoteThroughStorm(api.Promotion{QuietMs: 60_000}) // too early
 	s.stopWorkload()
+	for range 3 {
+		_, err := s.attempt(api.Promotion{QuietMs: time.Hour.Milliseconds()})
+		s.expect(err != nil, "the promotion has not waited for the source to be quiet")
+		s.RunFor(time.Second)
+	}
 	s.promoteThroughStorm(api.Promotion{})
 	s.heal(s.target)
 	s.promote(api.Promotion{})
@@ -217,17 +245,87 @@ func (s *mirrorSeed) checkPrefix(topic string, index int32, isComplete bool) {
 	}
 }
 
-// checkNewProducers starts producers whose ids, counted from zero, the source has used too.
-func (s *mirrorSeed) checkNewProducers() {
+// failBackUnderFaults makes the old source a mirror of the promoted cluster, and promotes it.
+func (s *mirrorSeed) failBackUnderFaults() {
+	s.produce(s.dst, tableTopic, "k0=promoted", "k1")
+	s.commit(s.dst, counterIDs[0], plainTopic, 0, -1)
+	s.reverse()
+	s.source, s.target = s.target, s.source
+	type name struct {
+		topic string
+		index int32
+	}
+	names, before := []name{{plainTopic, 0}}, map[name][]string{}
+	for i := range int32(workloadPartitions) {
+		names = append(names, name{workloadTopic, i})
+	}
+	var plainEnd int64
+	for _, n := range names {
+		lines, _, end, err := committedRecords(s.dst, n.topic, n.index)
+		if before[n] = lines; n.topic == plainTopic {
+			plainEnd = end
+		}
+		s.must(err)
+	}
+	s.commit(s.dst, "left behind", plainTopic, plainEnd, 0)
+	var plan api.Plan
+	s.await(func() (err error) {
+		plan, err = s.failBack(".*", true /* dryRun */)
+		return err
+	})
+
+	spec := s.spec(".*")
+	spec.Failback = true
+	for range 3 {
+		s.dst.client.AfterFunc(s.Crashes.Between(0, 50*time.Millisecond), func() {
+			s.dst.send("fail back", s.dst.broker(-1), api.Request(protocol.MirrorCreate, spec), 0, func(protocol.Response, error) {})
+		})
+		s.RunFor(s.Crashes.Between(0, 100*time.Millisecond))
+		s.target.storm.Step()
+	}
+	s.heal(s.target)
+	s.await(func() error { return s.create(spec) })
+	s.promoteThroughStorm(api.Promotion{})
+	s.heal(s.target)
+	s.promote(api.Promotion{})
+	s.checkNothingStopped()
+	s.await(func() error { _, err := s.sameCommittedTable(tableTopic); return err })
+
+	for _, n := range names {
+		s.checkPrefix(n.topic, n.index, true /* isComplete */)
+		kept, start, end, err := committedRecords(s.dst, n.topic, n.index)
+		s.must(err)
+		for _, log := range replicaLogs(s.dst, n.topic, n.index) {
+			isOpen := slices.ContainsFunc(log.Producers(), func(p replica.Producer) bool { return p.TxnStart >= 0 })
+			s.expect(log.EndOffset() == end && !isOpen, "%s ends at %d and not at %d, or has an open transaction", log.Dir(), log.EndOffset(), end)
+		}
+		for _, m := range s.dst.Brokers() {
+			kept = append(kept, s.setAside(m, n.topic, n.index)...)
+		}
+		slices.Sort(kept)
+		cut := plan.Cuts[slices.IndexFunc(plan.Cuts, func(c api.PlannedCut) bool { return c.Topic == n.topic && c.Partition == n.index })]
+		for i, line := range before[n] {
+			_, isKept := slices.BinarySearch(kept, line)
+			s.expect(isKept || cut.Start+int64(i) < min(start, cut.Common), "%s-%d has lost %s", n.topic, n.index, line)
+		}
+		if n.topic == plainTopic {
+			offset := s.committed("left behind", plainTopic).CommittedOffset
+			s.expect(offset == min(cut.Common, plainEnd), "a group has offset %d after the cut %+v", offset, cut)
+		}
+	}
+}
+
+// checkNewProducers starts producers whose ids, counted from zero, the source has used too. One has sameID, unless that is -1.
+func (s *mirrorSeed) checkNewProducers(sameID int64) {
 	var producers []*plainProducer
 	for i := range 4 {
 		producers = append(producers, newPlainProducer(s.dst, fmt.Sprint("new", i), plainTopic, 0))
 		producers[i].start()
 	}
 	same := newPlainProducer(s.dst, "same id", plainTopic, 0)
-	same.producerID = s.producer.producerID
+	same.producerID = sameID
 	s.RunFor(time.Second)
-	if !slices.ContainsFunc(producers, func(p *plainProducer) bool { return p.producerID == same.producerID || p.producerID < 0 }) {
+	if sameID >= 0 && !slices.ContainsFunc(producers, func(p *plainProducer) bool { return p.producerID == same.producerID || p.producerID < 0 }) {
 		same.start()
 		producers = append(producers, same)
 	}

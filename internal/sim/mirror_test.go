@@ -204,18 +204,6 @@ func TestPromotionWaitsForTheSource(t *testing.T) {
 	r.expect(r.dst.newestImage().Topics.ByName("t3") == nil, "a promoted mirror has created a topic")
 }
 
-func TestMirrorAnswersAnEpochOfTheSource(t *testing.T) {
-	r := newMirroredTopic(t, nil)
-	r.promote(api.Promotion{})
-	req := &protocol.OffsetForLeaderEpochRequest{ReplicaId: -1, Topics: []protocol.OffsetForLeaderEpochRequestOffsetForLeaderTopic{
-		{Topic: "t", Partitions: []protocol.OffsetForLeaderEpochRequestOffsetForLeaderPartition{{CurrentLeaderEpoch: -1, LeaderEpoch: 40}}},
-	}}
-	resp, err := r.dst.request(r.dst.broker(1), req, 4)
-	r.must(err)
-	end := resp.(*protocol.OffsetForLeaderEpochResponse).Topics[0].Partitions[0].EndOffset
-	r.expect(end == 3, "a consumer with the source's epoch is told that it ends at %d", end)
-}
-
 func TestFailoverAbortsOpenTransactions(t *testing.T) {
 	r := newMirroredTopic(t, nil)
 	_, p, err := leaderReplica(r.src, "t", 0)
@@ -304,26 +292,6 @@ func TestMirrorStopsForAnotherSource(t *testing.T) {
 			r.RunFor(2 * time.Second)
 			r.expect(r.hasCondition(condition.MirrorStopped) != nil, "the condition stays")
 		})
-	}
-}
-
-func TestMirrorThatMissesATombstone(t *testing.T) {
-	for _, pause := range []time.Duration{10 * time.Second, 90 * time.Second} {
-		r := newMirroredTopic(t, []string{"log.cleaner.backoff.ms=500"},
-			"cleanup.policy=compact", "delete.retention.ms=30000", "segment.ms=1000", "min.cleanable.dirty.ratio=0")
-		r.must(r.do(protocol.MirrorPause))
-		r.produce(r.src, "t", "a", "c=2")
-		for deadline := r.Now() + pause; r.Now() < deadline; r.RunFor(2 * time.Second) {
-			r.produce(r.src, "t", "d=1")
-		}
-		lines, _, end, _ := committedRecords(r.src, "t", 0)
-		r.expect(int64(len(lines)) < end, "the source has not compacted")
-		r.must(r.do(protocol.MirrorResume))
-		if pause > 30*time.Second {
-			r.awaitState("t", api.Stopped, "delete.retention.ms")
-			r.deleteTopic(r.dst, "t")
-		}
-		r.await(func() error { return r.sameTable("t") })
 	}
 }
 

@@ -86,6 +86,8 @@ func newDefine(s *command.Streams, op protocol.MirrorOp) *cobra.Command {
 	var cmd *cobra.Command
 	if op == protocol.MirrorCreate {
 		cmd = newSubcommand(s, "create --mirror NAME --source HOSTS --topics REGEX", "Check a source, and start copying it", define, "source", "topics")
+		cmd.Flags().Bool("failback", false, "take over the topics here from which the source's were promoted; "+
+			"they keep the common records, and set aside those that were never mirrored")
 	} else {
 		cmd = newSubcommand(s, "alter --mirror NAME", "Change the given options of a mirror; topics that it has already stay", define)
 	}
@@ -115,6 +117,7 @@ func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {
 			fmt.Fprintf(r.Out, "Topic %s: %d partitions, replication factor %d\n", t.Name, t.Partitions, t.ReplicationFactor)
 		}
 	}
+	r.reportCuts(plan.Cuts, spec.DryRun)
 	verb := "Altered"
 	if spec.DryRun {
 		for _, group := range plan.Groups {
@@ -133,6 +136,7 @@ func (r *run) spec() (spec api.Spec, err error) {
 	f := r.cmd.Flags()
 	spec.Mirror = r.mirror
 	spec.DryRun, _ = f.GetBool("dry-run")
+	spec.Failback, _ = f.GetBool("failback") // only create has it
 	spec.Topics, spec.Groups = ifGiven(r.cmd, "topics", f.GetString), ifGiven(r.cmd, "groups", f.GetString)
 	spec.Throttle, spec.Connections = ifGiven(r.cmd, "throttle", f.GetInt64), ifGiven(r.cmd, "connections", f.GetInt)
 	if f.Changed("source") {

@@ -24,6 +24,8 @@ type Spec struct {
 	Throttle    *int64             `json:"throttle,omitempty"`
 	Connections *int               `json:"connections,omitempty"`
 	DryRun      bool               `json:"dryRun,omitempty"`
+	// Failback takes over the topics here from which the source's were promoted.
+	Failback bool `json:"failback,omitempty"`
 }
 
 // Plan is the response to a Spec.
@@ -31,6 +33,7 @@ type Plan struct {
 	ClusterID string         `json:"clusterId"`
 	Topics    []PlannedTopic `json:"topics"` // those that are new to the mirror
 	Groups    []string       `json:"groups"`
+	Cuts      []PlannedCut   `json:"cuts,omitempty"`
 }
 
 // PlannedTopic is a topic that a mirror will create.
@@ -72,6 +75,8 @@ type Mirror struct {
 	Connections  int      `json:"connections"`
 	Problems     []string `json:"problems"`
 	Topics       []Topic  `json:"topics"`
+	// Upstream holds the ids of the clusters that the source was mirroring itself.
+	Upstream []string `json:"upstreamClusterIds,omitempty"`
 }
 
 // Topic describes a mirror topic.
@@ -79,6 +84,9 @@ type Topic struct {
 	Name       string      `json:"name"`
 	State      string      `json:"state"`
 	Partitions []Partition `json:"partitions"`
+	SourceID   string      `json:"sourceTopicId"`
+	IsPromoted bool        `json:"promoted"`
+	PromotedMs int64       `json:"promotedMs,omitempty"`
 }
 
 // Partition is what a partition's leader knows. A number that is unknown is -1.
@@ -102,6 +110,10 @@ type Partition struct {
 	// LastProducer is the source's id of the producer whose records were copied last.
 	LastProducer int64         `json:"lastProducerId"`
 	Open         []Transaction `json:"openTransactions,omitempty"`
+	// SourceEpoch is the source's leader epoch in which this leader has last found its records there.
+	SourceEpoch int32 `json:"sourceLeaderEpoch"`
+	// Origin is set for a promoted partition.
+	Origin *Origin `json:"origin,omitempty"`
 }
 
 // Name returns the partition as Kafka's tools print it.
@@ -142,6 +154,10 @@ type Query struct {
 	Topics []string `json:"topics,omitempty"` // none means all
 	// Offset is the metadata offset that the broker must have applied before it responds.
 	Offset int64 `json:"offset"`
+	// Origins asks for the Tails of topics that are to fail back, by topic and partition.
+	Origins map[string][]Origin `json:"origins,omitempty"`
+	// Rewind asks to lower the offsets that are beyond the topics' cuts, instead of a copy.
+	Rewind bool `json:"rewind,omitempty"`
 }
 
 // Status is one broker's part of a mirror.
@@ -149,7 +165,8 @@ type Status struct {
 	Partitions []Partition `json:"partitions,omitempty"`
 	Problems   []string    `json:"problems,omitempty"`
 	// Committing is set while copied offsets are on their way into this broker's group coordinator.
-	Committing bool `json:"committing,omitempty"`
+	Committing bool   `json:"committing,omitempty"`
+	Tails      []Tail `json:"tails,omitempty"`
 }
 
 // CopiedGroups is the result of one broker's copy of group offsets.

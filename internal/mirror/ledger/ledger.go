@@ -53,6 +53,10 @@ type Definition struct {
 	Paused      bool              `json:"paused,omitempty"`
 	// Closed is set once the whole mirror is being promoted. It then takes no new topics.
 	Closed bool `json:"closed,omitempty"`
+	// Failback is set if the mirror was created to take over topics that exist here.
+	Failback bool `json:"failback,omitempty"`
+	// Upstream holds the ids of the clusters that the source was mirroring itself.
+	Upstream []string `json:"upstream,omitempty"`
 }
 
 // Phase is how far a topic is on its way to being an ordinary one.
@@ -83,6 +87,14 @@ type Topic struct {
 	Forced bool `json:"forced,omitempty"`
 	// End is the sum of the partitions' end offsets at the promotion, or -1 if some had no leader.
 	End int64 `json:"end,omitempty"`
+	// FirstEpoch is the leader epoch in which the partitions began to copy. It is above the source's, or 0.
+	FirstEpoch int32 `json:"firstEpoch,omitempty"`
+	PromotedMs int64 `json:"promotedMs,omitempty"`
+	// Ends is set at the promotion, unless the topic has too many partitions for an entry.
+	Ends []End `json:"ends,omitempty"`
+	Cuts []Cut `json:"cuts,omitempty"`
+	// HasOldOffsets is set from a cut until no group has an offset beyond it.
+	HasOldOffsets bool `json:"hasOldOffsets,omitempty"`
 }
 
 // AllPartitions is the key in Topic.Stopped that stops the whole topic.

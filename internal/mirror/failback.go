@@ -1,0 +1,301 @@
+package mirror
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+// maxFailbackEntryBytes leaves space in an entry for the leader epochs of its cuts and for stopped partitions.
+const maxFailbackEntryBytes = 14 << 10
+
+// failback turns topics of this cluster into mirror topics of the source that was promoted from them.
+type failback struct {
+	s        *Service
+	mirror   string
+	topics   []string // sorted
+	link     *link
+	metadata *source.Metadata
+	lineage  lineage
+
+	origins map[string][]api.Origin
+	tails   map[source.Partition][]api.Tail
+	changes []ledger.TopicChange
+	cuts    []api.PlannedCut
+}
+
+// plan finds the changes. It changes nothing.
+func (f *failback) plan(done func(error)) {
+	if len(f.topics) == 0 {
+		done(nil)
+		return
+	}
+	f.origins = map[string][]api.Origin{}
+	for _, name := range f.topics {
+		if err := f.readOrigins(name); err != nil {
+			done(err)
+			return
+		}
+	}
+	inTurn([]func(func(error)){f.gatherTails, f.planChanges}, done)
+}
+
+// readOrigins checks that the source's topic was promoted from the local one, and notes where.
+func (f *failback) readOrigins(name string) error {
+	s := f.s
+	local, text := s.img.Topics.ByName(name), s.entries[ledger.TopicKey(name)]
+	at, isMirrored := f.lineage[name]
+	if local == nil {
+		return invalid("topic %s has just been deleted here; try again", name)
+	}
+	isTiered, _ := strconv.ParseBool(s.img.Configs.Get(image.ResourceTopic, name)["remote.storage.enable"])
+	switch other, isReadOnly := ledger.ReadOnly(text, local.ID); {
+	case isReadOnly:
+		return invalid("topic %s belongs to mirror %s here; leave it out of --topics", name, other)
+	case !isMirrored || !at.IsPromoted || at.mirror.ClusterID != s.ClusterID || at.SourceID != local.ID.String():
+		return invalid("topic %s cannot fail back, because no mirror of the source has promoted it from the topic here, or that mirror has been deleted; "+
+			"delete the topic here, or leave it out of --topics", name)
+	case isTiered:
+		return invalid("topic %s is tiered here, and cannot fail back; delete it here, or leave it out of --topics", name)
+	case len(at.Partitions) < len(local.Partitions):
+		return invalid("topic %s has %d partitions here and %d at the source; add the others there", name, len(local.Partitions), len(at.Partitions))
+	}
+	for _, p := range at.Partitions[:len(local.Partitions)] {
+		switch {
+		case p.State == api.Offline:
+			return invalid("%s has no leader at the source; try again", p.Name())
+		case p.Origin == nil:
+			return invalid("the source has not stored where %s was promoted, as happens for topics with many hundreds of partitions; "+
+				"delete the topic here, or leave it out of --topics", p.Name())
+		}
+		f.origins[name] = append(f.origins[name], *p.Origin)
+	}
+	return nil
+}
+
+// gatherTails asks every replica that is up. One that is down checks its own log when it returns.
+func (f *failback) gatherTails(done func(error)) {
+	s := f.s
+	f.tails = map[source.Partition][]api.Tail{}
+	q, brokers := api.Query{Origins: f.origins, Offset: s.img.Provenance.Offset}, s.unfencedBrokers()
+	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
+		askBroker(s, brokers[i].ID, protocol.MirrorStatus, q, statusTimeout, func(status api.Status, err error) {
+			for _, tail := range status.Tails {
+				name := source.Partition{Topic: tail.Topic, Index: tail.Partition}
+				f.tails[name] = append(f.tails[name], tail)
+			}
+			next(err)
+		})
+	}, done)
+}
+
+// tails describes this broker's replicas of topics that are to fail back.
+func (s *Service) tails(origins map[string][]api.Origin) (tails []api.Tail, _ error) {
+	for _, name := range slices.Sorted(maps.Keys(origins)) {
+		for i, origin := range origins[name] {
+			p, err := s.Replicas.Partition(replica.TopicPartition{Topic: name, Partition: int32(i)})
+			if err != nil {
+				continue
+			}
+			log := p.Log()
+			if log == nil {
+				continue
+			}
+			tail := api.Tail{
+				Topic: name, Partition: int32(i), LeaderEpoch: -1, Start: log.StartOffset(), End: log.EndOffset(), CompactedTo: replica.CompactedTo(log),
+			}
+			tail.Common = max(min(origin.End, tail.End), 0)
+			if _, end := log.EndOffsetForEpoch(origin.SourceEpoch); end >= 0 { // later leaders here may have lost copied records
+				tail.Common = min(tail.Common, end)
+			}
+			if leader, epoch := p.Leadership(); leader == s.Config.NodeID {
+				tail.LeaderEpoch = epoch
+			}
+			for _, producer := range log.Producers() {
+				if producer.TxnStart >= 0 {
+					tail.Open = append(tail.Open, api.Transaction{ProducerID: producer.ID, FirstOffset: producer.TxnStart})
+				}
+			}
+			from := min(tail.Common, origin.FirstOpen)
+			if needsWholeCopy(tail, tail.Common, from) {
+				from = 0
+			}
+			if err := p.CheckSpaceToSetAside(log, from); err != nil {
+				return nil, fmt.Errorf("%s cannot fail back: %w", p.Name(), err)
+			}
+			tails = append(tails, tail)
+		}
+	}
+	return tails, nil
+}
+
+// needsWholeCopy reports whether records that a replica gives up may have made its cleaner remove earlier ones.
+func needsWholeCopy(tail api.Tail, common, firstOpen int64) bool {
+	return tail.End > common && tail.CompactedTo > firstOpen
+}
+
+func (f *failback) planChanges(done func(error)) {
+	f.link.Settings(f.metadata, f.topics, slices.Concat(ledger.FollowedSettings, ledger.RetentionSettings), func(all map[string]source.Settings, err error) {
+		for _, name := range f.topics {
+			if err == nil {
+				err = f.planChange(name, all[name])
+			}
+		}
+		done(err)
+	})
+}
+
+func (f *failback) planChange(name string, effective source.Settings) error {
+	s, at := f.s, f.metadata.Topics[name]
+	local := s.img.Topics.ByName(name)
+	if local == nil || local.ID.String() != f.lineage[name].SourceID || len(local.Partitions) != len(f.origins[name]) {
+		return invalid("topic %s has just changed here; try again", name)
+	}
+	settings, retention, err := splitSettings(name, effective)
+	if err != nil {
+		return err
+	}
+	// The source has written nothing before its promotion that the log here lacks.
+	entry := &ledger.Topic{
+		Mirror: f.mirror, ID: local.ID, SourceID: at.ID, CreatedMs: min(f.lineage[name].PromotedMs, s.nowMs()),
+		Phase: ledger.Copying, Retention: retention, HasOldOffsets: true,
+	}
+	highest := highestEpoch(at)
+	for i, origin := range f.origins[name] {
+		cut, err := f.planCut(source.Partition{Topic: name, Index: int32(i)}, origin)
+		if err != nil {
+			return err
+		}
+		if cut.Common < origin.End {
+			entry.CreatedMs = 0 // that does not hold for the records that were lost here
+		}
+		f.cuts, highest = append(f.cuts, cut), max(highest, local.Partitions[i].LeaderEpoch)
+		entry.Cuts = append(entry.Cuts, ledger.Cut{Offset: cut.Common, Open: cut.Common - cut.FirstOpen, Whole: cut.Whole})
+	}
+	if entry.FirstEpoch = firstEpoch(highest); len(entry.Text()) > maxFailbackEntryBytes {
+		return invalid("topic %s has too many partitions to fail back; delete it here, or leave it out of --topics", name)
+	}
+	change := ledger.TopicChange{Name: name, Before: s.entries[ledger.TopicKey(name)], After: entry, Settings: settings}
+	if len(at.Leaders) > len(local.Partitions) {
+		change.Partitions = int32(len(at.Leaders))
+	}
+	f.changes = append(f.changes, change)
+	return nil
+}
+
+func (f *failback) planCut(name source.Partition, origin api.Origin) (api.PlannedCut, error) {
+	leader := api.Tail{LeaderEpoch: -1}
+	for _, tail := range f.tails[name] {
+		if tail.LeaderEpoch > leader.LeaderEpoch {
+			leader = tail
+		}
+	}
+	switch {
+	case leader.LeaderEpoch < 0:
+		return api.PlannedCut{}, invalid("%s has no leader here; try again", name)
+	case len(leader.Open) > 0: // its producer could be told that it has committed
+		return api.PlannedCut{}, invalid("%s has an open transaction of producer %d here; stop that producer, and try again when the transaction has ended",
+			name, leader.Open[0].ProducerID)
+	}
+	cut := api.PlannedCut{
+		Topic: name.Topic, Partition: name.Index, Start: leader.Start, Common: leader.Common, End: leader.End,
+		FirstOpen: max(min(origin.FirstOpen, leader.Common), 0),
+	}
+	cut.Whole = slices.ContainsFunc(f.tails[name], func(tail api.Tail) bool { return needsWholeCopy(tail, cut.Common, cut.FirstOpen) })
+	return cut, nil
+}
+
+// apply takes the topics over, each in one batch, for a mirror whose stored definition is text.
+func (f *failback) apply(text, principal string, done func(error)) {
+	const width = 16
+	source.Each(len(f.changes), width, func(i int, next func(error)) {
+		f.s.write(ledger.Change{Mirror: f.mirror, Before: text, After: text, Topics: f.changes[i : i+1]}, func(err error) {
+			if err != nil {
+				next(fmt.Errorf("topic %s may not have failed back; run the command again: %w", f.changes[i].Name, err))
+				return
+			}
+			f.s.logger.Warn("Topic fails back, and is read-only; each replica sets aside the records that the source lacks",
+				"mirror", f.mirror, "topic", f.changes[i].Name, "principal", principal)
+			next(nil)
+		})
+	}, done)
+}
+
+// cutFurther moves a partition's cut back by one leader epoch, and reports whether it has done so. It is called when
+// the last batch differs from the source's. If that batch is from before the cut, this cluster has lost records
+// that the source had copied, and a later leader has written others.
+func (p *partition) cutFurther() bool {
+	cut, exists := p.topic.Cut(p.name.Index)
+	log := p.replica.Log()
+	if !exists || log == nil || log.EpochAt(p.end-1) >= cut.Epoch {
+		return false
+	}
+	_, offset := log.EndOffsetForEpoch(log.EpochAt(p.end-1) - 1)
+	offset = min(max(offset, log.StartOffset()), cut.Offset)
+	from := min(offset, cut.Offset-cut.Open)
+	entry := p.topic.Topic
+	entry.Cuts, entry.HasOldOffsets, entry.CreatedMs = slices.Clone(entry.Cuts), true, 0
+	entry.Cuts[p.name.Index] = ledger.Cut{Offset: offset, Open: offset - from, Whole: replica.CompactedTo(log) > from}
+	p.fail(fmt.Errorf("the records here differ from the source's before offset %d; setting aside those from offset %d on", p.end, offset))
+	p.m.write(p.m.def, []ledger.TopicChange{{Name: p.name.Topic, Before: p.topic.text, After: &entry}}, func(error) {}) // the next comparison retries
+	return true
+}
+
+// origin returns how much of a promoted partition was copied, or nil if that is unknown.
+func (p *partition) origin() *api.Origin {
+	if p.topic.Phase != ledger.Promoted || len(p.topic.Ends) == 0 {
+		return nil
+	}
+	if int(p.name.Index) >= len(p.topic.Ends) { // it was added later
+		return &api.Origin{SourceEpoch: -1}
+	}
+	end, isKnown := p.replica.MirroredEnd()
+	if !isKnown {
+		return nil
+	}
+	stored := p.topic.Ends[p.name.Index]
+	origin := &api.Origin{End: end, FirstOpen: end, SourceEpoch: stored.SourceEpoch}
+	if stored.Offset >= 0 {
+		origin.FirstOpen = min(end, stored.Offset-stored.Open)
+	}
+	return origin
+}
+
+// recordEnds stores in the entry of a topic that is being promoted where its copied records end.
+func recordEnds(entry *ledger.Topic, t *topic, partitions []api.Partition) {
+	entry.Ends = make([]ledger.End, len(partitions))
+	for i, p := range partitions {
+		if p.End < 0 { // any later leader has a higher epoch
+			entry.Ends[i] = ledger.End{Offset: -1, LeaderEpoch: t.local.Partitions[i].LeaderEpoch, SourceEpoch: -1}
+			continue
+		}
+		entry.Ends[i] = ledger.End{Offset: p.End, LeaderEpoch: p.LeaderEpoch, SourceEpoch: p.SourceEpoch}
+		if len(p.Open) > 0 {
+			entry.Ends[i].Open = p.End - slices.MinFunc(p.Open, func(a, b api.Transaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) }).FirstOffset
+		}
+	}
+	if len(entry.Text()) > ledger.MaxBytes {
+		entry.Ends = nil
+	}
+}
+
+// forReplicas returns what the replicas of a topic must know of its entry.
+func forReplicas(entry ledger.Topic) replica.MirrorTopic {
+	t := replica.MirrorTopic{Mirror: cmp.Or(entry.Mirror, "(unknown)"), ReadOnly: entry.Phase != ledger.Promoted, IsCopying: entry.Phase == ledger.Copying}
+	for _, end := range entry.Ends {
+		t.Ends = append(t.Ends, replica.MirrorEnd{Offset: end.Offset, LeaderEpoch: end.LeaderEpoch})
+	}
+	for _, cut := range entry.Cuts {
+		t.Cuts = append(t.Cuts, replica.MirrorCut{Offset: cut.Offset, SaveFrom: cut.Offset - cut.Open, Epoch: cut.Epoch, Whole: cut.Whole})
+	}
+	return t
+}

@@ -1,0 +1,88 @@
+package mirror
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+// highestEpoch returns the highest leader epoch of a source's topic, or -1.
+func highestEpoch(at *source.Topic) int32 {
+	highest := int32(-1)
+	for _, leader := range at.Leaders {
+		highest = max(highest, leader.Epoch)
+	}
+	return highest
+}
+
+// firstEpoch returns the leader epoch in which a mirror topic starts, given the highest of its source. It is 0
+// if the epochs have run out.
+func firstEpoch(highest int32) int32 {
+	const step = replica.MirrorEpochStep
+	if highest >= math.MaxInt32-2*step {
+		return 0
+	}
+	return (max(highest, 0)/step + 1) * step
+}
+
+// lineage holds the source's own mirror topics, by name.
+type lineage map[string]ancestry
+
+// ancestry is a mirror topic of the source, with its mirror.
+type ancestry struct {
+	*api.Topic
+	mirror *api.Mirror
+}
+
+// readLineage asks the source for its mirrors. Only an Ottla mirror makes topics with such high leader epochs,
+// so no other source gets the request, unless isNeeded.
+func (s *Service) readLineage(l *link, metadata *source.Metadata, topics []string, isNeeded bool, done func(lineage, error)) {
+	if !isNeeded && !slices.ContainsFunc(topics, func(name string) bool { return highestEpoch(metadata.Topics[name]) >= replica.MirrorEpochStep }) {
+		done(nil, nil)
+		return
+	}
+	addr := metadata.Addresses()[0]
+	client := l.Dial(addr)
+	client.Send(api.Request(protocol.MirrorDescribe, api.Name{}), 0, statusTimeout+source.RequestTimeout, func(resp protocol.Response, err error) {
+		s.queue.Post("source's mirrors", func() {
+			client.Close()
+			mirrors, err := api.Result[[]api.Mirror](resp, err)
+			if err != nil && isNeeded {
+				done(nil, fmt.Errorf("source broker %s does not describe its mirrors; a failback needs an Ottla source, and Describe on that cluster: %w", addr, err))
+				return
+			}
+			found := lineage{}
+			for i := range mirrors {
+				for j := range mirrors[i].Topics {
+					found[mirrors[i].Topics[j].Name] = ancestry{&mirrors[i].Topics[j], &mirrors[i]}
+				}
+			}
+			done(found, nil)
+		})
+	})
+}
+
+// checkLoop fails if the source is copying one of the topics from this cluster. Otherwise it returns the ids of
+// the clusters that it copies them from, added to the known ones.
+func (s *Service) checkLoop(found lineage, topics, known []string) (upstream []string, err error) {
+	upstream = slices.Clone(known)
+	for _, name := range topics {
+		at, isMirrored := found[name]
+		if !isMirrored || at.IsPromoted {
+			continue
+		}
+		// The clusters further up may have supplied only other topics of that mirror.
+		if at.mirror.ClusterID == s.ClusterID || slices.Contains(at.mirror.Upstream, s.ClusterID) && s.img.Topics.ByName(name) != nil {
+			return nil, invalid("this would be a loop of mirrors: the source's mirror %.100s copies topic %s, which comes from this cluster; "+
+				"leave the topic out of --topics, or promote it there and use --failback", at.mirror.Name, name)
+		}
+		upstream = append(append(upstream, at.mirror.ClusterID), at.mirror.Upstream...)
+	}
+	slices.Sort(upstream)
+	return slices.Compact(upstream), nil
+}

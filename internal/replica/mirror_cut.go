@@ -1,0 +1,162 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+
+	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/uuid"
+)
+
+// A topic that fails back gives up the records that its new source lacks. The metadata names them, and
+// each replica removes them by itself when it enters the leader epoch of the cut or a later one. The leader
+// has not appended in that epoch yet, so no follower can miss the truncation.
+
+const (
+	// unmirroredPrefix starts the name of a directory with such records. The name ends like that of a stray
+	// log, so neither Ottla nor Kafka serves or removes it.
+	unmirroredPrefix = "unmirrored."
+	// unmirroredFileBytes keeps each file within the size of a segment.
+	unmirroredFileBytes = 1 << 30
+	unmirroredReadBytes = 4 << 20
+)
+
+// MirrorCut removes the records from Offset on whose leader epoch is below Epoch.
+type MirrorCut struct {
+	Offset int64
+	// SaveFrom is at most Offset. The records from there on are copied to a directory of their own first.
+	SaveFrom int64
+	Epoch    int32
+	Whole    bool // all records go
+}
+
+// CompactedTo returns the offset below which a record may have made compaction remove an earlier one.
+func CompactedTo(log Log) int64 {
+	h := log.CompactionHistory()
+	return max(h.CleanedTo, h.GapsTo, log.CleanedOffset())
+}
+
+// applyCut runs before the state of a new leader epoch applies. The caller holds mu.
+func (p *Partition) applyCut(s State) {
+	t, _ := p.mirrorTopic()
+	if int(p.Index) >= len(t.Cuts) || p.log == nil {
+		return
+	}
+	log, cut := p.log, t.Cuts[p.Index]
+	if cut.Whole {
+		cut.Offset, cut.SaveFrom = 0, 0
+	}
+	// An empty log has no epoch that could tell whether it is from before the cut.
+	isEmpty := log.StartOffset() >= log.EndOffset()
+	if s.LeaderEpoch < cut.Epoch || log.LatestEpoch() >= cut.Epoch || log.EndOffset() <= cut.Offset || isEmpty && !t.IsCopying {
+		return
+	}
+	if err := p.cut(log, cut); err != nil {
+		p.log = nil
+		p.m.env.Logger().Error("Replica is offline, because it cannot set aside its unmirrored records; check the disk and its free space, "+
+			"then restart the broker", "partition", p.Name(), "error", err)
+	}
+	p.gate.follow()
+	p.gate.truncated(log.EndOffset())
+	p.followersMu.Lock()
+	p.followers = nil // their log end offsets are those from before the cut
+	p.followersMu.Unlock()
+}
+
+func (p *Partition) cut(log Log, cut MirrorCut) error {
+	if log.PauseCleaning(); p.future == nil {
+		defer log.ResumeCleaning()
+	}
+	if CompactedTo(log) > cut.SaveFrom { // the rest could lack values that the removed records have superseded
+		cut.Offset, cut.SaveFrom = 0, 0
+	}
+	if from, end := max(cut.SaveFrom, log.StartOffset()), log.EndOffset(); from < end {
+		dir, err := p.saveRecords(log, from, end)
+		if err != nil {
+			return err
+		}
+		p.m.env.Logger().Warn("Set aside records for a failback; read them with ottla dump-log, and remove the directory when you no longer need them",
+			"partition", p.Name(), "firstOffset", from, "lastOffset", end-1, "dir", dir)
+	}
+	if err := log.TruncateTo(cut.Offset); err != nil {
+		return err
+	}
+	if p.future != nil {
+		_ = p.future.TruncateTo(cut.Offset) // an error fails the future log, and with it the move
+	}
+	p.m.scheduleCheckpoint()
+	return nil
+}
+
+// CheckSpaceToSetAside returns an error if a copy of the records from an offset on would fill the disk.
+func (p *Partition) CheckSpaceToSetAside(log Log, from int64) error {
+	if from = max(from, log.StartOffset()); from >= log.EndOffset() {
+		return nil
+	}
+	region, err := log.Read(from, math.MaxInt32, true, log.EndOffset())
+	if err != nil {
+		return err
+	}
+	bytes := int64(region.Len) // a read ends with its segment
+	region.Release()
+	for _, s := range log.Segments() {
+		if s.Base > from {
+			bytes += s.Size.Load()
+		}
+	}
+	if !p.m.logs.HasSpaceToStartOver(log, bytes) {
+		return fmt.Errorf("the disk of %s lacks the space to set aside %d bytes", log.Dir(), bytes)
+	}
+	return nil
+}
+
+// saveRecords durably copies batches into a new directory beside the log's. After a crash, the next attempt
+// makes another directory, so that it cannot overwrite records that the log has lost meanwhile.
+func (p *Partition) saveRecords(log Log, from, end int64) (dir string, err error) {
+	if err := p.CheckSpaceToSetAside(log, from); err != nil {
+		return "", err
+	}
+	fsys, parent := p.m.env.FS(), filepath.Dir(log.Dir())
+	name := TopicPartition{Topic: unmirroredPrefix + p.Topic, Partition: p.Index}
+	dir = filepath.Join(parent, layout.SetAsideDir(name, uuid.Draw(p.m.env.Rand().Read)))
+	if err := fsys.Mkdir(dir, 0o755); err != nil {
+		return "", err
+	}
+	for from < end && err == nil {
+		from, err = saveFile(fsys, dir, log, from, end)
+	}
+	if err = errors.Join(err, fsys.SyncDir(dir), fsys.SyncDir(parent)); err != nil {
+		_ = fsys.RemoveAll(dir) // the log still has all of its records
+	}
+	return dir, err
+}
+
+// saveFile writes one file of batches, and returns the offset that follows them.
+func saveFile(fsys env.FS, dir string, log Log, from, end int64) (next int64, err error) {
+	f, err := fsys.Open(filepath.Join(dir, layout.OffsetName(from, layout.LogSuffix)), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o644)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	for size := int64(0); from < end && size < unmirroredFileBytes; {
+		b, err := readVerified(log, from, unmirroredReadBytes, end)
+		if err != nil {
+			return 0, err
+		}
+		if len(b) == 0 { // compaction has left nothing up to the end
+			return end, f.Sync()
+		}
+		if _, err := f.WriteAt(b, size); err != nil {
+			return 0, err
+		}
+		for size += int64(len(b)); len(b) > 0; b = b[record.Batch(b).Length():] {
+			from = record.Batch(b[:record.Batch(b).Length()]).NextOffset()
+		}
+	}
+	return from, f.Sync()
+}

@@ -1,0 +1,254 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+var quickCompaction = []string{"cleanup.policy=compact", "delete.retention.ms=10000", "segment.ms=1000", "min.cleanable.dirty.ratio=0"}
+
+const smallCleaner = "log.cleaner.dedupe.buffer.size=2097152"
+
+// appendDirectly writes a batch to partition 0 of topic t without a transaction coordinator.
+func (r *mirrorRun) appendDirectly(c *Cluster, b *record.Builder) {
+	r.t.Helper()
+	batch, err := b.Build()
+	r.must(err)
+	m, p, err := leaderReplica(c, "t", 0)
+	r.must(err)
+	m.machine.Do("append", func() {
+		log, _ := m.node.Replicas().CoordinatorLog("t", 0)
+		_, epoch := p.Leadership()
+		_, err = log.AppendAsLeader(epoch, batch)
+	})
+	r.RunFor(20 * time.Millisecond)
+	r.must(err)
+}
+
+// rawProducer writes transactions to partition 0 of topic t.
+type rawProducer struct {
+	id       int64
+	epoch    int16
+	sequence int32
+	isOpen   bool
+}
+
+func (p *rawProducer) write(r *mirrorRun, c *Cluster, pairs ...string) {
+	b := r.batchOf(pairs...)
+	b.SetProducer(p.id, p.epoch, p.sequence)
+	b.SetTransactional()
+	r.appendDirectly(c, b)
+	p.sequence, p.isOpen = p.sequence+int32(len(pairs)), true
+}
+
+// end writes the marker. A producer with an odd id raises its epoch with it, as in transaction version 2.
+func (p *rawProducer) end(r *mirrorRun, c *Cluster, commit bool) {
+	if p.isOpen = false; p.id%2 == 1 {
+		p.epoch, p.sequence = p.epoch+1, 0
+	}
+	b := record.NewBuilder(0, record.None)
+	b.AppendEndTxn(c.client.Now().UnixMilli(), p.id, p.epoch, record.EndTxn{Commit: commit})
+	r.appendDirectly(c, b)
+}
+
+// readCommitted applies a log's stable records from an offset on to a table, as a read_committed consumer does.
+func readCommitted(log replica.Log, offset int64, table map[string]string) (next int64, err error) {
+	end := log.LastStableOffset()
+	for offset = max(offset, log.StartOffset()); offset < end; {
+		region, err := log.Read(offset, math.MaxInt32, true, end)
+		if err != nil {
+			return offset, err
+		}
+		b, err := region.Bytes()
+		if region.Release(); err != nil || len(b) == 0 {
+			return end, err
+		}
+		aborted := log.AbortedIn(offset, end)
+		for batch, rest, err := record.Next(b); err == nil; batch, rest, err = record.Next(rest) {
+			isVisible := !batch.IsControl()
+			for _, t := range aborted {
+				isVisible = isVisible && (t.ProducerID != batch.ProducerID() || batch.BaseOffset() < t.First || batch.BaseOffset() > t.Last)
+			}
+			var rec record.Record
+			for it := batch.Iter(new(record.Decompressor)); isVisible && it.Next(&rec); {
+				if table[string(rec.Key)] = fmt.Sprintf("%s at %d", rec.Value, rec.Offset); rec.Value == nil {
+					delete(table, string(rec.Key))
+				}
+			}
+			offset = batch.NextOffset()
+		}
+	}
+	return offset, nil
+}
+
+// replicaLogs returns the logs of a partition on the running brokers.
+func replicaLogs(c *Cluster, topic string, index int32) (logs []replica.Log) {
+	for _, m := range c.Brokers() {
+		if !m.running {
+			continue
+		}
+		if p, err := m.node.Replicas().Partition(replica.TopicPartition{Topic: topic, Partition: index}); err == nil && p.Log() != nil {
+			logs = append(logs, p.Log())
+		}
+	}
+	return logs
+}
+
+// sameCommittedTable fails unless every replica of partition 0 has the source's table, and no open transaction.
+func (r *mirrorRun) sameCommittedTable(topic string) (want map[string]string, _ error) {
+	_, source, err := leaderReplica(r.src, topic, 0)
+	if err != nil {
+		return nil, err
+	}
+	want = map[string]string{}
+	if _, err = readCommitted(source.Log(), 0, want); err != nil {
+		return nil, err
+	}
+	for _, log := range replicaLogs(r.dst, topic, 0) {
+		got := map[string]string{}
+		log.SetHighWatermark(log.EndOffset()) // a follower learns the last one only with further records
+		if next, err := readCommitted(log, 0, got); err != nil || next != source.Log().EndOffset() || !maps.Equal(got, want) {
+			return nil, errors.Join(err, fmt.Errorf("%s has %v before offset %d, and the source %v before %d; it is %+v",
+				log.Dir(), got, next, want, source.Log().EndOffset(), r.partition(topic, 0)))
+		}
+	}
+	return want, nil
+}
+
+func (r *mirrorRun) hasLogged(prefix string) bool {
+	return slices.ContainsFunc(r.logged, func(line string) bool { return strings.HasPrefix(line, prefix) })
+}
+
+// idle lets the source's cleaner work on topic t, which needs new segments.
+func (r *mirrorRun) idle(d time.Duration) {
+	for deadline := r.Now() + d; r.Now() < deadline; r.RunFor(2 * time.Second) {
+		r.produce(r.src, "t", "hot=1")
+	}
+}
+
+const restoredWarning = "The source has removed tombstones"
+
+func TestMirrorThatMissesATombstone(t *testing.T) {
+	for _, pause := range []time.Duration{5 * time.Second, 40 * time.Second} {
+		r := newMirroredTopic(t, []string{"log.cleaner.backoff.ms=500", smallCleaner}, quickCompaction...)
+		r.must(r.do(protocol.MirrorPause))
+		r.produce(r.src, "t", "a", "c=2")
+		r.idle(pause)
+		r.must(r.do(protocol.MirrorResume))
+		r.promote(api.Promotion{})
+		r.must(r.sameTable("t"))
+		r.expect(r.hasLogged(restoredWarning) == (pause > 10*time.Second), "after %v, the log has %q", pause, r.logged)
+	}
+}
+
+// The source dies while the mirror reads its log. The standby must have all that it had.
+func TestMirrorKeepsItsTableWhileItLooksForDeletions(t *testing.T) {
+	r := newMirroredTopic(t, []string{"log.cleaner.backoff.ms=500", smallCleaner}, quickCompaction...)
+	before, _, _, _ := committedRecords(r.dst, "t", 0)
+	_, err := askMirror[api.Plan](r, protocol.MirrorAlter, api.Spec{Mirror: mirrorName, Throttle: new(int64(100))})
+	r.must(errors.Join(err, r.do(protocol.MirrorPause)))
+	r.produce(r.src, "t", "a")
+	for i := range 20 {
+		r.produce(r.src, "t", fmt.Sprintf("k%d=1", i))
+	}
+	r.idle(40 * time.Second)
+	r.must(r.do(protocol.MirrorResume))
+	r.awaitState("t", api.Starting, "missed deletions")
+	_, err = r.attempt(api.Promotion{})
+	r.refused(err, "missed deletions")
+	r.awaitState("t", api.Stopped, "takes longer") // at this rate
+	r.must(r.do(protocol.MirrorResume))
+	r.awaitState("t", api.Starting, "missed deletions")
+
+	r.src.Kill(r.src.broker(1))
+	r.promote(api.Promotion{Force: true})
+	after, _, _, _ := committedRecords(r.dst, "t", 0)
+	r.expect(slices.Equal(before, after), "the mirror has changed from %q to %q", before, after)
+}
+
+// TestMirrorDeletionSeeds pauses a mirror in the middle of random transactions, until the source has removed their
+// tombstones and markers. The mirror's leader is killed while it catches up. Every replica, and a consumer that has
+// read the mirror all along, must end with the source's table.
+func TestMirrorDeletionSeeds(t *testing.T) {
+	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 3)
+	for seed := first; seed < first+n; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			r := newMirrorRun(t, uint64(seed), oneNode("log.cleaner.backoff.ms=1000", smallCleaner),
+				Layout{Controllers: 1, Brokers: 3, Settings: []string{"default.replication.factor=3", smallCleaner}})
+			r.must(r.src.createTopic("t", 1, 1, quickCompaction...))
+			producers, writes := []*rawProducer{{id: 1}, {id: 2}, {id: 3}}, 0
+			write := func(steps int) {
+				for range steps {
+					var pairs []string
+					for range 1 + r.Workload.IntN(3) {
+						writes++
+						pairs = append(pairs, fmt.Sprintf("k%d", r.Workload.IntN(20))+[]string{"", fmt.Sprint("=", writes)}[r.Workload.IntN(2)])
+					}
+					switch p := producers[r.Workload.IntN(len(producers))]; {
+					case r.Workload.Chance(0.4):
+						r.produce(r.src, "t", pairs...)
+					case p.isOpen && r.Workload.Chance(0.5):
+						p.end(r, r.src, r.Workload.Chance(0.5))
+					default:
+						p.write(r, r.src, pairs...)
+					}
+					r.RunFor(r.Workload.Between(0, 200*time.Millisecond))
+				}
+			}
+			endAll := func() {
+				for _, p := range producers {
+					if p.isOpen {
+						p.end(r, r.src, r.Workload.Chance(0.5))
+					}
+				}
+			}
+			spec := r.spec("t")
+			spec.Groups, spec.Throttle = new(""), new(int64(2000)) // so that the catching up takes several fetches
+			r.must(r.create(spec))
+			write(30)
+			r.RunFor(2 * time.Second)
+			consumed, position := map[string]string{}, int64(0)
+			consume := func() {
+				if _, p, err := leaderReplica(r.dst, "t", 0); err == nil && p.Log() != nil {
+					position, err = readCommitted(p.Log(), position, consumed)
+					r.must(err)
+				}
+			}
+			consume()
+
+			r.must(r.do(protocol.MirrorPause))
+			write(5 + r.Workload.IntN(30))
+			endAll()
+			r.idle(r.Workload.Between(8*time.Second, 30*time.Second))
+			write(r.Workload.IntN(10))
+			endAll()
+			r.must(r.do(protocol.MirrorResume))
+			r.RunFor(r.Crashes.Between(0, 3*time.Second))
+			consume()
+			leader, _, err := leaderReplica(r.dst, "t", 0)
+			r.must(err)
+			r.dst.Kill(leader)
+			r.idle(4 * time.Second)
+			r.dst.Restart(leader)
+			r.RunUntil(time.Minute, func() bool { return r.dst.allRunning() && r.dst.allInSync() })
+
+			r.promote(api.Promotion{})
+			want, err := r.sameCommittedTable("t")
+			r.must(err)
+			r.expect(!r.hasLogged("Set a log aside"), "a follower has taken the source's gaps for its leader's compaction")
+			consume()
+			r.expect(maps.Equal(consumed, want), "the consumer has %v, and the source %v", consumed, want)
+		})
+	}
+}
