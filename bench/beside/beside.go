@@ -2,6 +2,7 @@
 package beside
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -18,6 +19,7 @@ import (
 type Kind struct {
 	Name     string
 	Heap     string   // of Kafka's servers, as -Xmx takes it
+	Cluster  string   // the cluster id of new nodes, if it is not ClusterID
 	settings []string // that every node gets
 	format   func(args ...string) []string
 	topics   []string // the command line of the tool
@@ -77,6 +79,14 @@ func (k *Kind) Topics(args ...string) *exec.Cmd {
 	return exec.Command(k.topics[0], slices.Concat(k.topics[1:], args)...)
 }
 
+// Tool returns a run of any command of Ottla's binary.
+func (k *Kind) Tool(args ...string) *exec.Cmd { return exec.Command(k.topics[0], args...) }
+
+// NewProcess returns a program that is no server, but is started and measured like one.
+func NewProcess(line ...string) *Node {
+	return &Node{kind: &Kind{command: func(*Kind, string) []string { return line }}}
+}
+
 // Node is one process of a cluster, on a folder of its own.
 type Node struct {
 	ID   int32
@@ -97,7 +107,7 @@ type Node struct {
 func (k *Kind) NewNode(dir string, id int32, addr string, settings []string, format ...string) (*Node, error) {
 	base := filepath.Join(dir, fmt.Sprintf("%s-%d", k.Name, id))
 	n := &Node{ID: id, Addr: addr, Data: base, kind: k, properties: base + ".properties"}
-	n.format = append([]string{"-t", ClusterID, "-c", n.properties}, format...)
+	n.format = append([]string{"-t", cmp.Or(k.Cluster, ClusterID), "-c", n.properties}, format...)
 	lines := slices.Concat([]string{fmt.Sprintf("node.id=%d", id), "log.dirs=" + n.Data}, k.settings, settings)
 	return n, os.WriteFile(n.properties, []byte(strings.Join(lines, "\n")+"\n"), 0o644)
 }

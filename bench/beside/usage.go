@@ -19,6 +19,13 @@ func TotalCPU(nodes []*Node) (sum time.Duration, err error) {
 	return sum, nil
 }
 
+// PreciseCPU is CPU with a resolution of nanoseconds instead of 10 ms.
+func (n *Node) PreciseCPU() (time.Duration, error) {
+	var t unix.Timespec
+	err := unix.ClockGettime(int32(^n.cmd.Process.Pid<<3|2), &t) // the clock that clock_getcpuclockid returns
+	return time.Duration(t.Nano()), err
+}
+
 // AwaitQuiet waits until the nodes use less than a tenth of a core, for at most two minutes, and
 // until the disk has written what it was given.
 func AwaitQuiet(nodes []*Node) error {

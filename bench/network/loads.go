@@ -193,13 +193,13 @@ func producer(from *zones.Host, topic string, partition int32, acks int16, conne
 // produceBulk writes to a new partition with acks=all, and returns the MB/s.
 func (c *cluster) produceBulk(ctx context.Context, from *zones.Host, replicas []int32, connections int, l limit) (rate float64, err error) {
 	err = c.withScratchTopic(ctx, replicas, func(topic string) error {
-		memory := newWarmMemory(len(replicas) * l.total())
-		defer memory.close()
+		memory := beside.NewWarmMemory(len(replicas) * l.total())
+		defer memory.Close()
 		defer c.startDuring()()
 		m := newMeter(l, c.roundTrip)
 		defer func() { rate = m.rate }()
 		return producer(from, topic, 0, -1, connections, func(bytes int) bool {
-			memory.release(len(replicas) * bytes)
+			memory.Release(len(replicas) * bytes)
 			return m.add(bytes)
 		}).run(ctx, c)
 	})

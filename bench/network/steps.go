@@ -121,8 +121,8 @@ func (s *system) catchUp(ctx context.Context, c *cluster) error {
 		if err := c.fill(ctx, topic, 0, -1, s.limit().total()+10); err != nil {
 			return err
 		}
-		memory := newWarmMemory(s.limit().total())
-		defer memory.close()
+		memory := beside.NewWarmMemory(s.limit().total())
+		defer memory.Close()
 		resp, err := ask[*kmsg.AlterPartitionAssignmentsResponse](ctx, c, &kmsg.AlterPartitionAssignmentsRequest{
 			TimeoutMillis: 60_000, AllowReplicationFactorChange: true,
 			Topics: []kmsg.AlterPartitionAssignmentsRequestTopic{
@@ -146,7 +146,7 @@ func (s *system) catchUp(ctx context.Context, c *cluster) error {
 			if grown <= 0 {
 				return false
 			}
-			memory.release(grown)
+			memory.Release(grown)
 			if copied += grown; m == nil {
 				m = newMeter(s.limit(), c.roundTrip)
 			}
@@ -233,7 +233,7 @@ func (s *system) loopback(ctx context.Context, c *cluster) error {
 
 func (s *system) loopbackBulk(ctx context.Context, c *cluster) error {
 	return c.withScratchTopic(ctx, allBrokers, func(topic string) error {
-		newWarmMemory(len(allBrokers) * s.megabytes).close()
+		beside.NewWarmMemory(len(allBrokers) * s.megabytes).Close()
 		defer c.startDuring()()
 		cpu, err := c.cpuOf(func() error { return c.fill(ctx, topic, 0, -1, s.megabytes) })
 		if err == nil {

@@ -1,4 +1,4 @@
-package main
+package beside
 
 import (
 	"sync"
@@ -6,10 +6,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// warmMemory supplies the page cache with memory that has just been used. A VM returns its free memory
+// WarmMemory supplies the page cache with memory that has just been used. A VM returns its free memory
 // to its host within seconds, and the next use of such a page costs several times as much as
 // the write that needs it. Without this, the same transfer varies by a factor of five.
-type warmMemory struct {
+type WarmMemory struct {
 	mu            sync.Mutex
 	all           []byte
 	due, released int // bytes
@@ -17,22 +17,22 @@ type warmMemory struct {
 
 const releaseBytes = 16 << 20
 
-// newWarmMemory touches so many MB. Where that fails, it holds nothing.
-func newWarmMemory(megabytes int) *warmMemory {
+// NewWarmMemory touches so many MB. Where that fails, it holds nothing.
+func NewWarmMemory(megabytes int) *WarmMemory {
 	const headStart = 64 << 20
 	all, err := unix.Mmap(-1, 0, megabytes<<20+headStart, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
-		return &warmMemory{}
+		return &WarmMemory{}
 	}
 	_ = unix.Madvise(all, unix.MADV_HUGEPAGE)
 	_ = unix.Madvise(all, unix.MADV_POPULATE_WRITE)
-	w := &warmMemory{all: all}
-	w.release(headStart)
+	w := &WarmMemory{all: all}
+	w.Release(headStart)
 	return w
 }
 
-// release frees memory for the next writes.
-func (w *warmMemory) release(bytes int) {
+// Release frees memory for the next writes.
+func (w *WarmMemory) Release(bytes int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.due += bytes
@@ -42,7 +42,8 @@ func (w *warmMemory) release(bytes int) {
 	}
 }
 
-func (w *warmMemory) close() {
+// Close frees the rest.
+func (w *WarmMemory) Close() {
 	if w.all != nil {
 		_ = unix.Munmap(w.all)
 	}

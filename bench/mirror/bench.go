@@ -1,0 +1,211 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/ottla-io/ottla/bench/beside"
+	"github.com/ottla-io/ottla/bench/zones"
+)
+
+const (
+	roundTrip = 80 * time.Millisecond
+	// stepTimeout bounds each step, besides its warm-up and its windows.
+	stepTimeout     = 15 * time.Minute
+	sourceClusterID = "AAAAAAAAAAAAAAAAAAAAAg"
+)
+
+// quickDeletion keeps finished rounds from filling the disk.
+var quickDeletion = []string{"log.segment.delete.delay.ms=100", "log.retention.check.interval.ms=1000"}
+
+// bench is a run. The source is on the near host, and the far host is a round trip away.
+type bench struct {
+	options
+	ottla, kafka *beside.Kind
+	dir          string
+	out          *beside.Figures
+	results      results
+
+	near, far *zones.Host
+	source    *node   // Kafka, started on first use
+	nodes     []*node // the others, which end with their step
+	started   int
+}
+
+// node is a cluster of one node.
+type node struct {
+	*beside.Node
+	host  *zones.Host
+	http  string // the address of its profiles
+	admin *kadm.Client
+}
+
+// measure runs the steps. One that fails does not end the run.
+func (b *bench) measure(ctx context.Context) (failures error) {
+	network, err := zones.New(2)
+	if err != nil {
+		return err
+	}
+	defer network.Close()
+	defer b.stopSource()
+	b.near, b.far, b.logs = network.Hosts[0], network.Hosts[1], cmp.Or(b.logs, b.dir)
+	err = errors.Join(network.Set(zones.Link{RoundTrip: roundTrip}), os.MkdirAll(b.logs, 0o755), os.MkdirAll(cmp.Or(b.profiles, b.dir), 0o755))
+	if err != nil {
+		return err
+	}
+	for _, name := range b.steps {
+		ctx, cancel := context.WithTimeout(ctx, stepTimeout+b.warmUp+2*b.window)
+		if err := steps[name](b, ctx); err != nil {
+			fmt.Fprintf(os.Stderr, "  step %s: %v\n", name, err)
+			failures = errors.Join(failures, fmt.Errorf("step %s: %w", name, err))
+		}
+		cancel()
+		b.stopNodes()
+	}
+	return failures
+}
+
+// add reports a figure.
+func (b *bench) add(name, unit string, value float64) {
+	b.out.Add(name, unit, 0, value)
+	b.results[name] = append(b.results[name], value)
+}
+
+// start starts a node that stopNodes ends, and waits until it serves clients.
+func (b *bench) start(ctx context.Context, k *beside.Kind, h *zones.Host, settings ...string) (*node, error) {
+	b.started++
+	port := 9000 + 10*b.started
+	n := &node{host: h, http: fmt.Sprint("127.0.0.1:", port+2)}
+	addr, controller := fmt.Sprint(h.IP, ":", port), fmt.Sprint(h.IP, ":", port+1)
+	settings = slices.Concat(settings, []string{
+		"process.roles=broker,controller", "controller.listener.names=CONTROLLER", fmt.Sprintf("controller.quorum.voters=%d@%s", b.started, controller),
+		"listeners=PLAINTEXT://" + addr + ",CONTROLLER://" + controller, "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",
+		"offsets.topic.replication.factor=1",
+	})
+	if b.profiles != "" && k.Name == b.ottla.Name {
+		settings = append(settings, "ottla.http.listener="+n.http, "ottla.http.pprof.enable=true")
+	}
+	var err error
+	if n.Node, err = k.NewNode(b.dir, int32(b.started), addr, settings); err != nil {
+		return nil, err
+	}
+	n.Under, n.Log = h.Prefix(), filepath.Join(b.logs, fmt.Sprintf("%s-%d.log", k.Name, n.ID))
+	client, err := n.client(h)
+	if err != nil {
+		return nil, err
+	}
+	n.admin, b.nodes = kadm.NewClient(client), append(b.nodes, n)
+	n.admin.SetTimeoutMillis(120_000)
+	if err := n.Format(); err != nil {
+		return nil, err
+	}
+	if err := n.Start(); err != nil {
+		return nil, err
+	}
+	return n, until(ctx, "the start of "+k.Name, 50*time.Millisecond, func() bool {
+		metadata, err := n.admin.BrokerMetadata(ctx)
+		return err == nil && len(metadata.Brokers) > 0
+	})
+}
+
+// asSource returns a kind whose nodes form another cluster than the destinations.
+func asSource(k *beside.Kind) *beside.Kind {
+	source := k.Variant(k.Name)
+	source.Cluster = sourceClusterID
+	return source
+}
+
+// startSource starts Kafka, unless an earlier step has.
+func (b *bench) startSource(ctx context.Context) error {
+	if b.source != nil {
+		return nil
+	}
+	n, err := b.start(ctx, asSource(b.kafka), b.near, quickDeletion...)
+	if err == nil {
+		b.source, b.nodes = n, b.nodes[:len(b.nodes)-1]
+	}
+	return err
+}
+
+func (b *bench) stopSource() {
+	if b.source != nil {
+		b.source.stop()
+	}
+	b.source = nil
+}
+
+func (b *bench) stopNodes() {
+	for _, n := range b.nodes {
+		n.stop()
+	}
+	b.nodes = nil
+}
+
+func (n *node) stop() {
+	n.admin.Close()
+	n.End(syscall.SIGKILL)
+	_ = os.RemoveAll(n.Data) // so that its writeback does not slow later steps
+}
+
+// client returns a client of the node on a host.
+func (n *node) client(h *zones.Host, o ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append([]kgo.Opt{
+		kgo.SeedBrokers(n.Addr), kgo.Dialer(h.Dial), kgo.MetadataMinAge(50 * time.Millisecond), kgo.UnknownTopicRetries(-1),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	}, o...)...)
+}
+
+// mirror runs a subcommand of ottla mirror against a node.
+func (b *bench) mirror(n *node, args ...string) error {
+	cmd := b.ottla.Tool(slices.Concat([]string{"mirror"}, args, []string{"--mirror", "bench", "--bootstrap-server", n.Addr})...)
+	return n.host.Do(func() error {
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("mirror %s: %w: %s", args[0], err, out)
+		}
+		return nil
+	})
+}
+
+func (b *bench) createMirror(from, to *node, topics string) error {
+	return b.mirror(to, append([]string{"create", "--source", from.Addr, "--topics", topics}, b.mirrorFlags...)...)
+}
+
+// until polls a condition for at most five minutes.
+func until(ctx context.Context, what string, interval time.Duration, holds func() bool) error {
+	for deadline := time.Now().Add(5 * time.Minute); !holds(); time.Sleep(interval) {
+		if ctx.Err() != nil || time.Now().After(deadline) {
+			return errors.Join(errors.New("gave up waiting for "+what), ctx.Err())
+		}
+	}
+	return nil
+}
+
+// profile saves one of a node's profiles, if -profiles asks for them. It prints its errors.
+func (b *bench) profile(n *node, path, name string) {
+	if b.profiles == "" {
+		return
+	}
+	client := http.Client{Transport: &http.Transport{DialContext: n.host.Dial, DisableKeepAlives: true}, Timeout: time.Minute}
+	resp, err := client.Get("http://" + n.http + "/debug/pprof/" + path)
+	if err == nil {
+		defer resp.Body.Close()
+		data, readErr := io.ReadAll(resp.Body)
+		err = errors.Join(readErr, os.WriteFile(filepath.Join(b.profiles, name+".pprof"), data, 0o644))
+	}
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "  profile %s: %v\n", name, err)
+	}
+}
