@@ -62,7 +62,7 @@ raft/raftlog, raft/quorumstate < raft/recovery;
 raft/raftlog, raft/quorumstate, rpc, latency < raft;
 
 # what is in it
-uuid < mirror/ledger < controller/configs;
+acl, uuid < mirror/ledger < controller/configs, controller/acls, cli/dump;
 kerr, protocol < mirror/api < controller;
 metadata < registration;
 NONE < controller/placement, balance;
@@ -109,7 +109,7 @@ config < security/certs < security/oauth;
 security/oauth, security/jaas, security/principal < security/sasl < security;
 
 # mirrors
-kerr, rpc < mirror/source;
+acl, kerr, rpc < mirror/source;
 mirror/api, mirror/ledger, mirror/source, replica, security < mirror < node;
 
 # one process

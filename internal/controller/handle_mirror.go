@@ -76,7 +76,8 @@ func (c *Controller) mirrorRecords(change *ledger.Change) ([]metadata.Versioned,
 	if change.Before != "" && change.After == "" && c.state.configs.HasMirrorTopics(change.Mirror, change.Topics) {
 		return nil, errMirrorChanged
 	}
-	return records, nil
+	acls, err := c.mirrorACLRecords(change)
+	return append(records, acls...), err
 }
 
 func mirrorEntryRecords(key, before, after string) ([]metadata.Versioned, error) {

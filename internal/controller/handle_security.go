@@ -59,7 +59,7 @@ func (c *Controller) CreateAcls(ctx *rpc.Context, req *protocol.CreateAclsReques
 		if !c.cfg.HasAuthorizer {
 			return operation.Result[*protocol.CreateAclsResponse]{}, errNoAuthorizer
 		}
-		return c.state.acls.Create(req, c.state.features.MetadataVersion(), ctx.Principal)
+		return c.state.acls.Create(req, c.state.features.MetadataVersion(), c.state.configs.ACLOwners(), ctx.Principal)
 	}, nil, func(resp *protocol.CreateAclsResponse, err error) {
 		if err != nil {
 			resp = protocol.NewCreateAclsResponse()

@@ -154,7 +154,7 @@ func (s *Service) definition(spec api.Spec, isNew bool) (def ledger.Definition, 
 	case def.Closed && spec.Topics != nil:
 		err = invalid("mirror %s has been promoted and takes no new topics; create another mirror", spec.Mirror)
 	}
-	return def, before, err
+	return def, before, cmp.Or(err, s.setACLs(&def, spec.ACLs), s.setLocalRetention(&def, spec.LocalRetentionMs))
 }
 
 // define creates or alters a mirror. It writes nothing unless the brokers, the source and every new topic
@@ -225,15 +225,23 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 			back.plan(next)
 		},
 		func(next func(error)) {
-			s.surveyTopics(spec.Mirror, l, metadata, fresh, nil, func(found survey, err error) {
+			s.surveyTopics(spec.Mirror, def, l, metadata, fresh, nil, func(found survey, err error) {
 				change.Topics = found.changes
 				next(firstOf(append([]error{err}, found.problems...)))
 			})
 		},
 		func(next func(error)) { planGroups(l, metadata, def, &plan, next) },
 		func(next func(error)) {
+			s.planACLs(spec.Mirror, l, metadata, def, slices.Concat(fresh, back.topics), &plan, next)
+		},
+		func(next func(error)) {
 			for _, t := range change.Topics {
-				plan.Topics = append(plan.Topics, api.PlannedTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.ReplicationFactor})
+				plan.Topics = append(plan.Topics, api.PlannedTopic{
+					Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.ReplicationFactor, IsTiered: t.Settings[tieredSetting] != "",
+				})
+			}
+			if def.ACLs {
+				change.ACLs = &ledger.ACLChange{} // the controller needs an authorizer too
 			}
 			change.After, change.Topics, plan.Cuts = def.Text(), append(change.Topics, back.changes...), back.cuts
 			s.write(change, next)
@@ -360,6 +368,7 @@ func (s *Service) delete(name, principal string, done func(error)) {
 		for _, change := range append(changes, ledger.Change{Mirror: name, Before: closed.Text()}) {
 			steps = append(steps, func(next func(error)) { s.write(change, next) })
 		}
+		steps = slices.Insert(steps, 1, m.dropACLs) // while the entries still say which topics were promoted
 		inTurn(steps, func(err error) {
 			if err == nil {
 				m.logger.Info("Deleted mirror", "principal", principal)

@@ -38,7 +38,7 @@ func (s *Service) newTopics(mirror string, pattern *regexp.Regexp, metadata *sou
 }
 
 // surveyTopics finds the changes that create the fresh topics, and that bring the existing ones in line with the source.
-func (s *Service) surveyTopics(mirror string, l *link, metadata *source.Metadata, fresh []string, existing []*topic, done func(survey, error)) {
+func (s *Service) surveyTopics(mirror string, def ledger.Definition, l *link, metadata *source.Metadata, fresh []string, existing []*topic, done func(survey, error)) {
 	var result survey
 	existing = slices.DeleteFunc(slices.Clone(existing), func(t *topic) bool { return t.checkIdentity(metadata) != nil })
 	names := slices.Clone(fresh)
@@ -58,10 +58,10 @@ func (s *Service) surveyTopics(mirror string, l *link, metadata *source.Metadata
 			}
 		}
 		for _, name := range fresh {
-			add(s.creation(mirror, name, metadata.Topics[name], all[name]))
+			add(s.creation(mirror, def, name, metadata.Topics[name], all[name]))
 		}
 		for _, t := range existing {
-			add(s.update(t, metadata.Topics[t.name], all[t.name]))
+			add(s.update(def, t, metadata.Topics[t.name], all[t.name]))
 		}
 		done(result, nil)
 	})
@@ -91,7 +91,7 @@ func splitSettings(name string, at source.Settings) (settings, retention map[str
 	return settings, retention, nil
 }
 
-func (s *Service) creation(mirror, name string, at *source.Topic, effective source.Settings) (*ledger.TopicChange, error) {
+func (s *Service) creation(mirror string, def ledger.Definition, name string, at *source.Topic, effective source.Settings) (*ledger.TopicChange, error) {
 	switch {
 	case s.img.Topics.ByName(name) != nil:
 		return nil, fmt.Errorf("topic %s exists here and does not belong to this mirror; delete it or leave it out of --topics "+
@@ -100,6 +100,7 @@ func (s *Service) creation(mirror, name string, at *source.Topic, effective sour
 		return nil, fmt.Errorf("the source lists topic %s without partitions; try again", name)
 	}
 	settings, retention, err := splitSettings(name, effective)
+	addTiering(def, settings, nil)
 	brokers := len(slices.Collect(s.img.Cluster.Brokers()))
 	factor := max(min(at.ReplicationFactor, brokers, math.MaxInt16), s.Config.Int("default.replication.factor"))
 	return &ledger.TopicChange{
@@ -112,12 +113,13 @@ func (s *Service) creation(mirror, name string, at *source.Topic, effective sour
 }
 
 // update returns the change that an existing topic needs, or nil.
-func (s *Service) update(t *topic, at *source.Topic, effective source.Settings) (*ledger.TopicChange, error) {
+func (s *Service) update(def ledger.Definition, t *topic, at *source.Topic, effective source.Settings) (*ledger.TopicChange, error) {
 	settings, retention, err := splitSettings(t.name, effective)
 	if err != nil {
 		return nil, err
 	}
 	current := s.img.Configs.Get(image.ResourceTopic, t.name)
+	addTiering(def, settings, current)
 	maps.DeleteFunc(settings, func(key, value string) bool {
 		own, isSet := current[key]
 		return isSet && own == value
@@ -154,13 +156,28 @@ func (m *mirror) freshTopics(metadata *source.Metadata) []string {
 	return m.s.newTopics(m.name, m.topicPattern, metadata)
 }
 
-// follow takes over the source's new topics, partitions and settings, and looks for writes to promoted topics.
+// follow takes over the source's ACLs, new topics, partitions and settings, and looks for writes to promoted
+// topics. A new topic gets its DENYs before it exists, and its ALLOWs afterwards.
 func (m *mirror) follow(metadata *source.Metadata, done func()) {
 	def, l := m.def, m.link
-	m.s.surveyTopics(m.name, l, metadata, m.freshTopics(metadata), m.topicsIn(ledger.Copying), func(found survey, err error) {
-		m.applySurvey(def, found, func(failure error) {
-			m.setProblem("topics", firstOf(append([]error{err, failure}, found.problems...)))
-			m.watchPromoted(l, metadata, done)
+	m.copyACLs(l, metadata, func(isDenied bool, err error) {
+		if def.ACLs {
+			m.setProblem("acls", err)
+		}
+		var fresh []string
+		if isDenied {
+			fresh = m.freshTopics(metadata)
+		}
+		m.s.surveyTopics(m.name, def, l, metadata, fresh, m.topicsIn(ledger.Copying), func(found survey, err error) {
+			m.applySurvey(def, found, func(failure error) {
+				m.setProblem("topics", firstOf(append([]error{err, failure}, found.problems...)))
+				if len(fresh) == 0 || len(found.changes) == 0 {
+					m.watchPromoted(l, metadata, done)
+					return
+				}
+				// The next round reports a failure.
+				m.copyACLs(l, metadata, func(bool, error) { m.watchPromoted(l, metadata, done) })
+			})
 		})
 	})
 }

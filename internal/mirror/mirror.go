@@ -54,6 +54,7 @@ type mirror struct {
 	retryDelay   time.Duration
 
 	following, copyingGroups task
+	droppingACLs             task
 	groupWaiters             []func()
 	committing               int           // offset commits in flight
 	groupsRewritten          time.Duration // when all copied offsets were last committed again
@@ -203,6 +204,7 @@ func (m *mirror) tick() {
 	if m.def.Failback {
 		m.tickRewind()
 	}
+	m.tickACLs()
 	var unfinished error
 	if sealed := m.topicsIn(ledger.Sealed); len(sealed) > 0 {
 		unfinished = errors.New("topic " + sealed[0].name + " is neither copied nor writable; run ottla mirror promote or failover again")

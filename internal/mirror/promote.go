@@ -57,7 +57,7 @@ func (s *Service) promote(req api.Promotion, principal string, done func(api.Pro
 	case len(p.topics) > 0 && p.Force:
 		steps = append(steps, p.seal)
 	case len(p.topics) > 0, len(p.Topics) == 0 && !p.Force && !m.def.Closed && len(p.selected(ledger.Sealed)) == 0:
-		steps = append(steps, p.readSource, p.followSource, p.checkQuiet, p.copyGroups, p.checkEnds, p.seal)
+		steps = append(steps, p.readSource, p.copyACLs, p.followSource, p.checkQuiet, p.copyGroups, p.copyACLs, p.checkEnds, p.seal)
 	}
 	inTurn(append(steps, p.finish), func(err error) {
 		if err != nil && !errors.Is(err, errWaiting) {
@@ -152,7 +152,7 @@ func (p *promotion) followSource(next func(error)) {
 	if len(p.Topics) == 0 {
 		fresh = p.m.freshTopics(p.metadata)
 	}
-	p.m.s.surveyTopics(p.Mirror, p.link, p.metadata, fresh, p.topics, func(found survey, err error) {
+	p.m.s.surveyTopics(p.Mirror, p.def, p.link, p.metadata, fresh, p.topics, func(found survey, err error) {
 		for _, problem := range found.problems {
 			p.waitFor("%v", problem)
 		}

@@ -156,7 +156,8 @@ func (m *mirror) describe(status clusterStatus) api.Mirror {
 	d := api.Mirror{
 		Name: m.name, Source: m.def.Source, ClusterID: m.def.ClusterID, TopicPattern: m.def.Topics, GroupPattern: m.def.Groups,
 		Throttle: m.def.Throttle, Connections: m.def.Connections, Problems: append([]string{}, status.problems...), Topics: []api.Topic{},
-		Upstream: m.def.Upstream,
+		Upstream:   m.def.Upstream,
+		CopiesACLs: m.def.ACLs, CopiedACLs: m.copiedACLs(), LocalRetentionMs: m.def.LocalRetentionMs,
 	}
 	if status.err != nil {
 		d.Problems = append(d.Problems, status.err.Error())

@@ -150,6 +150,9 @@ func (p *Partition) LastBatch() (record.Batch, error) {
 		return nil, nil
 	}
 	b, err := readVerified(log, end-1, 1, end)
+	if log.IsRemote(end - 1) { // checked last, because local retention may delete the segment at any time
+		return p.remoteBatch(log, end-1)
+	}
 	if err != nil || len(b) == 0 {
 		return nil, err
 	}

@@ -64,7 +64,7 @@ func TestMirrorTopicIsReadOnly(t *testing.T) {
 	r.expect(errors.Is(err, kerr.PolicyViolation) && strings.Contains(*p.ErrorMessage, "mirror m"), "a write got %v", err)
 	for _, err := range []error{
 		r.deleteRecords(r.dst, "t", 1), r.addPartitions(r.dst, "t", 2), r.setTopicConfig(r.dst, "t", "retention.ms", "1"),
-		r.setTopicConfig(r.dst, "t", "cleanup.policy", "compact"), r.setTopicConfig(r.dst, "t", "remote.storage.enable", "true"),
+		r.setTopicConfig(r.dst, "t", "cleanup.policy", "compact"),
 	} {
 		r.expect(errors.Is(err, kerr.PolicyViolation), "a change got %v", err)
 	}

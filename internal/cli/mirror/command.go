@@ -3,9 +3,7 @@ package mirror
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -98,7 +96,9 @@ func newDefine(s *command.Streams, op protocol.MirrorOp) *cobra.Command {
 	f.String("groups", "", "copy the offsets of the groups whose whole id matches this `regex`; all at first, and none for ''")
 	f.Int64("throttle", 0, "the `bytes` per second that each broker may fetch; 0, as at first, is no limit")
 	f.Int("connections", 0, "the `number` of connections from each broker to each broker of the source, 4 at first; raise it for a long link")
-	f.Bool("dry-run", false, "run all checks and list the topics and groups, but change nothing")
+	f.Bool("acls", false, "copy the ACLs of the topics and groups until their promotion; --acls=false removes the copies")
+	f.Duration("local-retention", 0, "tier the topics that are neither compacted nor tiered yet, and keep this `duration` on disk; 0, as at first, tiers none")
+	f.Bool("dry-run", false, "run all checks and list the topics, groups and ACLs, but change nothing")
 	return cmd
 }
 
@@ -114,7 +114,11 @@ func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {
 	var partitions int32
 	for _, t := range plan.Topics {
 		if partitions += t.Partitions; spec.DryRun {
-			fmt.Fprintf(r.Out, "Topic %s: %d partitions, replication factor %d\n", t.Name, t.Partitions, t.ReplicationFactor)
+			tiered := ""
+			if t.IsTiered {
+				tiered = ", tiered"
+			}
+			fmt.Fprintf(r.Out, "Topic %s: %d partitions, replication factor %d%s\n", t.Name, t.Partitions, t.ReplicationFactor, tiered)
 		}
 	}
 	r.reportCuts(plan.Cuts, spec.DryRun)
@@ -127,6 +131,7 @@ func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {
 	} else if op == protocol.MirrorCreate {
 		verb = "Created"
 	}
+	r.printACLs(plan.ACLs, spec.DryRun)
 	fmt.Fprintf(r.Out, "%s mirror %s of cluster %s. New topics: %d, with %d partitions. Matching groups: %d.\n",
 		verb, r.mirror, printable(plan.ClusterID), len(plan.Topics), partitions, len(plan.Groups))
 	return nil
@@ -139,6 +144,13 @@ func (r *run) spec() (spec api.Spec, err error) {
 	spec.Failback, _ = f.GetBool("failback") // only create has it
 	spec.Topics, spec.Groups = ifGiven(r.cmd, "topics", f.GetString), ifGiven(r.cmd, "groups", f.GetString)
 	spec.Throttle, spec.Connections = ifGiven(r.cmd, "throttle", f.GetInt64), ifGiven(r.cmd, "connections", f.GetInt)
+	spec.ACLs = ifGiven(r.cmd, "acls", f.GetBool)
+	if d := ifGiven(r.cmd, "local-retention", f.GetDuration); d != nil {
+		if *d != 0 && *d < time.Millisecond {
+			return spec, command.Usagef("--local-retention is %v; use at least 1ms, or 0 to tier no more topics", *d)
+		}
+		spec.LocalRetentionMs = new(d.Milliseconds())
+	}
 	if f.Changed("source") {
 		if spec.Source, err = admin.ParseBootstrap(command.Text(r.cmd, "source")); err != nil {
 			return spec, fmt.Errorf("--source: %w", err)
@@ -147,21 +159,9 @@ func (r *run) spec() (spec api.Spec, err error) {
 	if !f.Changed("source-config") {
 		return spec, nil
 	}
-	properties, err := admin.ReadProperties(command.Text(r.cmd, "source-config"))
-	for _, key := range slices.Sorted(maps.Keys(properties)) {
-		if strings.HasPrefix(key, "config.providers") { // they have done their work
-			delete(properties, key)
-		} else if !isClientSetting(key) {
-			fmt.Fprintf(r.Err, "Warning: %q in --source-config has no effect; a mirror uses only TLS, SASL, config providers and client.id.\n", key)
-			delete(properties, key)
-		}
-	}
+	properties, err := readSourceConfig(command.Text(r.cmd, "source-config"), r.Err)
 	spec.Client = &properties
 	return spec, err
-}
-
-func isClientSetting(key string) bool {
-	return key == "security.protocol" || key == "client.id" || strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl.")
 }
 
 func ifGiven[T any](cmd *cobra.Command, flag string, get func(string) (T, error)) *T {

@@ -77,6 +77,14 @@ func (r *run) print(m api.Mirror) error {
 	}
 	fmt.Fprintf(r.Out, "Mirror:    %s\nState:     %s\nSource:    %s (cluster %s)\nTopics:    %s\nGroups:    %s\nThrottle:  %s\n",
 		m.Name, m.State, printable(strings.Join(m.Source, ",")), printable(m.ClusterID), printable(m.TopicPattern), printable(m.GroupPattern), throttle)
+	if m.CopiesACLs {
+		fmt.Fprintf(r.Out, "ACLs:      copied, %d entries here\n", m.CopiedACLs)
+	} else {
+		fmt.Fprintln(r.Out, "ACLs:      not copied")
+	}
+	if m.LocalRetentionMs > 0 {
+		fmt.Fprintf(r.Out, "Tiering:   local retention %v\n", time.Duration(m.LocalRetentionMs)*time.Millisecond)
+	}
 	for _, problem := range m.Problems {
 		fmt.Fprintf(r.Out, "Problem:   %s\n", printable(problem))
 	}
@@ -89,6 +97,26 @@ func (r *run) print(m api.Mirror) error {
 		}
 	}
 	return table.Flush()
+}
+
+// printACLs lists the ACLs of a plan, or only counts them.
+func (r *run) printACLs(acls *api.PlannedACLs, isListed bool) {
+	list := func(label string, first []string, total int) {
+		for _, text := range first {
+			fmt.Fprintf(r.Out, "%s: %s\n", label, printable(text))
+		}
+		if total > len(first) {
+			fmt.Fprintf(r.Out, "%s: %d more\n", label, total-len(first))
+		}
+	}
+	if acls == nil {
+		return
+	}
+	if isListed {
+		list("ACL", acls.FirstCopies, acls.Copies)
+		list("ACL left out", acls.FirstLeftOut, acls.LeftOut)
+	}
+	fmt.Fprintf(r.Out, "ACLs for the topics and groups: %d. ACLs of the source that are left out: %d.\n", acls.Copies, acls.LeftOut)
 }
 
 func number(n int64) string {

@@ -44,8 +44,9 @@ func (m *Manager) All() iter.Seq2[uuid.UUID, *metadata.AccessControlEntryRecord]
 }
 
 // Create returns the records for a CreateAcls request. An ACL that already exists succeeds without
-// a record.
-func (m *Manager) Create(req *protocol.CreateAclsRequest, version metadata.Version,
+// a record. If it is a copy by a mirror with one of the owners, an ordinary entry takes its place, so
+// that the mirror does not revoke it.
+func (m *Manager) Create(req *protocol.CreateAclsRequest, version metadata.Version, owners []uuid.UUID,
 	principal string) (operation.Result[*protocol.CreateAclsResponse], error) {
 	resp := protocol.NewCreateAclsResponse()
 	var records []metadata.Versioned
@@ -59,11 +60,9 @@ func (m *Manager) Create(req *protocol.CreateAclsRequest, version metadata.Versi
 		if err := cmp.Or(checkBinding(b), checkHost(b.Host, version)); err != nil {
 			result.ErrorCode, result.ErrorMessage = operation.CodeAndMessage(err)
 		} else if !created[b] && !m.bindingCounts.Has(b) {
-			created[b] = true
-			r := metadata.NewAccessControlEntryRecord()
-			r.Id, r.ResourceType, r.ResourceName, r.PatternType = m.newEntryID(), b.ResourceType, b.ResourceName, b.PatternType
-			r.Principal, r.Host, r.Operation, r.PermissionType = b.Principal, b.Host, b.Operation, b.Permission
-			records = append(records, metadata.Versioned{Record: r})
+			created[b], records = true, append(records, entry(m.newEntryID(), b))
+		} else if id, isCopy := m.copyOf(b, owners); isCopy && !created[b] {
+			created[b], records = true, append(records, removal(id), entry(m.newEntryID(), b))
 		}
 		resp.Results = append(resp.Results, result)
 	}
@@ -71,7 +70,9 @@ func (m *Manager) Create(req *protocol.CreateAclsRequest, version metadata.Versi
 		return operation.Result[*protocol.CreateAclsResponse]{}, operation.ErrTooManyRecords
 	}
 	for _, v := range records {
-		m.logger.Info("Created ACL", "acl", bindingOf(v.Record.(*metadata.AccessControlEntryRecord)), "principal", principal)
+		if r, ok := v.Record.(*metadata.AccessControlEntryRecord); ok {
+			m.logger.Info("Created ACL", "acl", bindingOf(r), "principal", principal)
+		}
 	}
 	return operation.Atomic(resp, records...), nil
 }
@@ -147,9 +148,7 @@ func (m *Manager) Delete(req *protocol.DeleteAclsRequest,
 			})
 			if !removed[id] {
 				removed[id] = true
-				rec := metadata.NewRemoveAccessControlEntryRecord()
-				rec.Id = id
-				records = append(records, metadata.Versioned{Record: rec})
+				records = append(records, removal(id))
 			}
 			if len(records) > operation.MaxRecordsPerRequest {
 				return operation.Result[*protocol.DeleteAclsResponse]{}, operation.ErrTooManyRecords

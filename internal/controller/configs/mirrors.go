@@ -50,7 +50,7 @@ func (m *Manager) HasMirrorTopics(mirror string, except []ledger.TopicChange) bo
 func (m *Manager) AlterForMirror(topic string, settings []Alteration) ([]metadata.Versioned, error) {
 	res := Resource{Topic, topic}
 	var records []metadata.Versioned
-	for _, s := range settings {
+	for _, s := range slices.Concat(settings, m.fitLocalRetention(res, settings)) {
 		if current, isSet := m.value(res, s.Key); !isSet || current != *s.Value {
 			records = append(records, Record(res, s.Key, *s.Value, true))
 		}
@@ -71,9 +71,10 @@ func (m *Manager) checkMirrored(res Resource, changes []metadata.Versioned) erro
 		return nil
 	}
 	for _, v := range changes {
-		key := v.Record.(*metadata.ConfigRecord).Name
-		if key == "remote.storage.enable" {
-			return operation.Rejectf(kerr.PolicyViolation, "%s: a topic of mirror %s cannot be tiered; promote it first", res, mirror)
+		r := v.Record.(*metadata.ConfigRecord)
+		key := r.Name
+		if key == tieredKey && m.isTiered(res) && !isTrue(r.Value) {
+			return operation.Rejectf(kerr.PolicyViolation, "%s: without its remote tier, the topic would lack records of mirror %s; promote it first", res, mirror)
 		}
 		if slices.Contains(ledger.FollowedSettings, key) || slices.Contains(ledger.RetentionSettings, key) {
 			return operation.Rejectf(kerr.PolicyViolation,

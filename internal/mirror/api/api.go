@@ -16,14 +16,16 @@ import (
 
 // Spec is the request to create or alter a mirror. A nil field keeps its value or its default.
 type Spec struct {
-	Mirror      string             `json:"mirror"`
-	Source      []string           `json:"source,omitempty"`
-	Client      *map[string]string `json:"client,omitempty"`
-	Topics      *string            `json:"topics,omitempty"`
-	Groups      *string            `json:"groups,omitempty"`
-	Throttle    *int64             `json:"throttle,omitempty"`
-	Connections *int               `json:"connections,omitempty"`
-	DryRun      bool               `json:"dryRun,omitempty"`
+	Mirror           string             `json:"mirror"`
+	Source           []string           `json:"source,omitempty"`
+	Client           *map[string]string `json:"client,omitempty"`
+	Topics           *string            `json:"topics,omitempty"`
+	Groups           *string            `json:"groups,omitempty"`
+	Throttle         *int64             `json:"throttle,omitempty"`
+	Connections      *int               `json:"connections,omitempty"`
+	ACLs             *bool              `json:"acls,omitempty"`
+	LocalRetentionMs *int64             `json:"localRetentionMs,omitempty"`
+	DryRun           bool               `json:"dryRun,omitempty"`
 	// Failback takes over the topics here from which the source's were promoted.
 	Failback bool `json:"failback,omitempty"`
 }
@@ -34,6 +36,16 @@ type Plan struct {
 	Topics    []PlannedTopic `json:"topics"` // those that are new to the mirror
 	Groups    []string       `json:"groups"`
 	Cuts      []PlannedCut   `json:"cuts,omitempty"`
+	ACLs      *PlannedACLs   `json:"acls,omitempty"` // nil unless the mirror copies them
+}
+
+// PlannedACLs counts the ACLs that a mirror needs here, and those of the source that none of them stands
+// for. Each list has the first thousand.
+type PlannedACLs struct {
+	Copies       int      `json:"copies"`
+	FirstCopies  []string `json:"firstCopies"`
+	LeftOut      int      `json:"leftOut"`
+	FirstLeftOut []string `json:"firstLeftOut"`
 }
 
 // PlannedTopic is a topic that a mirror will create.
@@ -41,6 +53,7 @@ type PlannedTopic struct {
 	Name              string `json:"name"`
 	Partitions        int32  `json:"partitions"`
 	ReplicationFactor int16  `json:"replicationFactor"`
+	IsTiered          bool   `json:"isTiered,omitempty"`
 }
 
 // Name is the request to describe, pause, resume or delete a mirror. Describe takes "" for all.
@@ -65,16 +78,19 @@ const (
 
 // Mirror describes a mirror.
 type Mirror struct {
-	Name         string   `json:"name"`
-	State        string   `json:"state"`
-	Source       []string `json:"source"`
-	ClusterID    string   `json:"sourceClusterId"`
-	TopicPattern string   `json:"topicPattern"`
-	GroupPattern string   `json:"groupPattern"`
-	Throttle     int64    `json:"throttleBytesPerSecond"`
-	Connections  int      `json:"connections"`
-	Problems     []string `json:"problems"`
-	Topics       []Topic  `json:"topics"`
+	Name             string   `json:"name"`
+	State            string   `json:"state"`
+	Source           []string `json:"source"`
+	ClusterID        string   `json:"sourceClusterId"`
+	TopicPattern     string   `json:"topicPattern"`
+	GroupPattern     string   `json:"groupPattern"`
+	Throttle         int64    `json:"throttleBytesPerSecond"`
+	Connections      int      `json:"connections"`
+	CopiesACLs       bool     `json:"copiesAcls"`
+	CopiedACLs       int      `json:"copiedAcls"`
+	LocalRetentionMs int64    `json:"localRetentionMs"` // 0 unless the mirror tiers its topics
+	Problems         []string `json:"problems"`
+	Topics           []Topic  `json:"topics"`
 	// Upstream holds the ids of the clusters that the source was mirroring itself.
 	Upstream []string `json:"upstreamClusterIds,omitempty"`
 }

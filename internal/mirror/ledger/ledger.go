@@ -51,6 +51,11 @@ type Definition struct {
 	Throttle    int64             `json:"throttle,omitempty"` // bytes per second and broker; 0 is no limit
 	Connections int               `json:"connections"`        // from each broker to each source broker
 	Paused      bool              `json:"paused,omitempty"`
+	// ACLs is set if the mirror copies ACLs. ACLOwner marks the copies, and stays when ACLs is cleared.
+	ACLs     bool      `json:"acls,omitempty"`
+	ACLOwner uuid.UUID `json:"aclOwner,omitzero"`
+	// LocalRetentionMs, if set, makes the mirror tier its topics.
+	LocalRetentionMs int64 `json:"localRetentionMs,omitempty"`
 	// Closed is set once the whole mirror is being promoted. It then takes no new topics.
 	Closed bool `json:"closed,omitempty"`
 	// Failback is set if the mirror was created to take over topics that exist here.
@@ -180,6 +185,7 @@ type Change struct {
 	Before string        `json:"before"`
 	After  string        `json:"after"`
 	Topics []TopicChange `json:"topics,omitempty"`
+	ACLs   *ACLChange    `json:"acls,omitempty"`
 	// Brokers, if set, must have the epoch of every registered broker.
 	Brokers map[int32]int64 `json:"brokers,omitempty"`
 	// ValidateOnly checks the change and writes nothing.

@@ -1,0 +1,32 @@
+package mirror
+
+import (
+	"strconv"
+
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+)
+
+const tieredSetting = "remote.storage.enable"
+
+// addTiering adds the settings that tier a topic to those that it gets, if the mirror asks for that. A topic
+// that is tiered already keeps its local retention, and a compacted one cannot be tiered.
+func addTiering(def ledger.Definition, settings, current map[string]string) {
+	isTiered, _ := strconv.ParseBool(current[tieredSetting])
+	if def.LocalRetentionMs > 0 && !isTiered && settings["cleanup.policy"] == "delete" {
+		settings[tieredSetting], settings["local.retention.ms"] = "true", strconv.FormatInt(def.LocalRetentionMs, 10)
+	}
+}
+
+// setLocalRetention applies --local-retention to a definition.
+func (s *Service) setLocalRetention(def *ledger.Definition, ms *int64) error {
+	switch {
+	case ms == nil:
+		return nil
+	case *ms < 0:
+		return invalid("--local-retention is negative; use a duration such as 1h, or 0 to tier no more topics")
+	case *ms > 0 && !s.Config.Bool("remote.log.storage.system.enable"):
+		return invalid("--local-retention needs tiered storage, which broker %d lacks; set remote.log.storage.system.enable=true on all nodes", s.Config.NodeID)
+	}
+	def.LocalRetentionMs = *ms
+	return nil
+}
