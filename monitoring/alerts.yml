@@ -268,6 +268,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot copy everything from a mirror's source."
 
+      - alert: OttlaMirrorLagging
+        expr: max by (job, mirror) (ottla_mirror_lag_seconds) > 300
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Mirror {{ $labels.mirror }} is more than five minutes behind its source, and a failover would lose that much."
+
       - alert: OttlaMirrorSourceWritten
         expr: ottla_conditions{kind="mirror_source_written"} > 0
         labels: {severity: critical}

@@ -99,6 +99,9 @@ func (r *request) menu(p page) (items []menuItem) {
 		add("Metadata log", "/metadata-log", "m")
 		add("Brokers", "/brokers", "b")
 		add("Balance", "/balance", "a")
+		if len(r.mirrorLedger()) > 0 {
+			add("Mirrors", "/mirrors", "i")
+		}
 	}
 	add("Topics", "/topics", "t")
 	add("Groups", "/groups", "g")

@@ -32,6 +32,7 @@ func (c *Console) routes() http.Handler {
 		"GET /brokers":                        ofCluster((*request).brokers),
 		"GET /brokers/{id}":                   ofCluster((*request).broker),
 		"GET /balance":                        ofCluster((*request).balance),
+		"GET /mirrors":                        ofCluster((*request).mirrors),
 		"GET /topics":                         (*request).topics,
 		"GET /topics/{topic}":                 ofTopic(acl.Describe, (*request).topic),
 		"GET /topics/{topic}/{index}":         ofPartition(acl.Describe, (*request).partition),

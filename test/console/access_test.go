@@ -129,7 +129,7 @@ func TestACLsOverTLS(t *testing.T) {
 		dev.lacks(path, "payroll", "Configuration", "Producers")
 	}
 	for _, path := range []string{
-		"/overview.json", "/quorum", "/problems", "/metadata-log", "/brokers", "/brokers/1", "/balance", "/lab", "/group?id=payroll",
+		"/overview.json", "/quorum", "/problems", "/metadata-log", "/brokers", "/brokers/1", "/balance", "/mirrors", "/lab", "/group?id=payroll",
 		"/topics/payroll", "/topics/payroll/0.json", "/topics/none", "/topics/orders/0/records",
 	} {
 		dev.expect(http.StatusForbidden, path, nil)

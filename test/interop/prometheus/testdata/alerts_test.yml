@@ -41,3 +41,15 @@ tests:
       - {expr: 'count(ALERTS{alertname="OttlaLogReadErrors"})', eval_time: 6m, exp_samples: *one}
       - {expr: 'count(ALERTS{alertname="OttlaDoubtedLogStart"})', eval_time: 6m, exp_samples: *one}
       - {expr: count(ALERTS), eval_time: 70m, exp_samples: []}
+
+  - name: a mirror that falls behind on two brokers, and stops on one
+    interval: 1m
+    input_series:
+      - {series: 'ottla_mirror_lag_seconds{job="j",instance="a",mirror="m"}', values: 0+60x30 0x10}
+      - {series: 'ottla_mirror_lag_seconds{job="j",instance="b",mirror="m"}', values: 0+50x30 0x10}
+      - {series: 'ottla_conditions{job="j",instance="a",kind="mirror_stopped"}', values: 0x19 1x10 0x10}
+    promql_expr_test:
+      - {expr: 'count(ALERTS{alertname=~"OttlaMirror.*",alertstate="firing"})', eval_time: 15m, exp_samples: []}
+      - {expr: 'count(ALERTS{alertname="OttlaMirrorLagging",alertstate="firing"})', eval_time: 25m, exp_samples: *one}
+      - {expr: 'count(ALERTS{alertname="OttlaMirrorStopped",alertstate="firing"})', eval_time: 25m, exp_samples: *one}
+      - {expr: count(ALERTS), eval_time: 35m, exp_samples: []}

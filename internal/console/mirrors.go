@@ -1,0 +1,155 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/inspect"
+	"github.com/ottla-io/ottla/internal/mirror"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+)
+
+type mirrorsPage struct {
+	Mirrors []*mirrorCard
+	// Topics are those of all mirrors, the most urgent first.
+	Topics []mirrorTopicRow
+	Pager  pager
+	Gaps   []string
+}
+
+// mirrorCard is a mirror. It takes single fields of the definition, which also has the source's secrets.
+type mirrorCard struct {
+	Name, ClusterID            string
+	Source                     []string
+	TopicPattern, GroupPattern string
+	CopiesACLs                 bool
+	Throttle                   int64 // bytes per second and broker; 0 is no limit
+	Topics                     int
+	mirrorLag
+	// Problems can name any topic or group, so they need Describe on all topics of the mirror.
+	Problems       []string
+	ProblemsHidden bool `json:",omitempty"`
+
+	def ledger.Definition
+	sum mirror.TopicOverview
+}
+
+type mirrorTopicRow struct {
+	Mirror, Topic, Cause string
+	mirrorLag
+}
+
+// mirrorLag sums up partitions. Lag counts offsets. It and LagTime are -1 if unknown, and after a promotion.
+type mirrorLag struct {
+	State      string
+	Tone       string `json:"-"`
+	Partitions int
+	Lag        int64
+	LagTime    time.Duration
+}
+
+var mirrorTones = map[string]string{
+	api.Stopped: "bad", api.Offline: "bad", api.Retrying: "warn", api.Paused: "warn", api.Promoting: "accent", api.Copying: "good",
+}
+
+func mirrorLagOf(o mirror.TopicOverview) mirrorLag {
+	l := mirrorLag{o.State, cmp.Or(mirrorTones[o.State], "plain"), o.Partitions, o.Lag, time.Duration(o.LagMs) * time.Millisecond}
+	if o.State == api.Promoted || o.State == api.Offline || o.Partitions == 0 {
+		l.Lag, l.LagTime = -1, -1
+	}
+	return l
+}
+
+// mirrorLedger returns the stored state of the mirrors, which is empty without any.
+func (r *request) mirrorLedger() map[string]string {
+	return r.img.Configs.Get(image.ResourceBroker, ledger.Resource)
+}
+
+func (r *request) mirrors() page {
+	var p mirrorsPage
+	var replies []inspect.Reply[map[string]mirror.Overview]
+	entries, cards := r.mirrorLedger(), map[string]*mirrorCard{}
+	if len(entries) > 0 {
+		replies = inspect.Mirrors.AskAll(r.ctx, r.node, r.unfencedBrokers(), struct{}{})
+	}
+	keys := slices.Sorted(maps.Keys(entries))
+	for _, key := range keys {
+		if name, isMirror := ledger.MirrorOf(key); isMirror {
+			cards[name] = newMirrorCard(name, entries[key], replies)
+			p.Mirrors = append(p.Mirrors, cards[name])
+		}
+	}
+	for _, key := range keys {
+		name, isTopic := ledger.TopicOf(key)
+		entry, err := ledger.ParseTopic(entries[key])
+		local, card := r.img.Topics.ByName(name), cards[entry.Mirror]
+		if !isTopic || err != nil || local == nil || local.ID != entry.ID || card == nil {
+			continue
+		}
+		sum := sumUpMirrorTopic(entry.Mirror, local, replies)
+		card.sum.Add(sum)
+		if card.Topics++; r.mayTopic(acl.Describe, name) {
+			p.Topics = append(p.Topics, mirrorTopicRow{entry.Mirror, name, sum.Cause, mirrorLagOf(sum)})
+		} else if len(card.Problems) > 0 {
+			card.Problems, card.ProblemsHidden = nil, true
+		}
+	}
+	for _, card := range p.Mirrors {
+		card.finish()
+	}
+	slices.SortStableFunc(p.Topics, func(a, b mirrorTopicRow) int { return mirror.CompareStates(a.State, b.State) })
+	p.Gaps, p.Pager, p.Topics = gaps(replies), r.pager(len(p.Topics)), p.Topics[min(r.skip(), len(p.Topics)):]
+	p.Topics = p.Topics[:min(len(p.Topics), inspect.PageSize)]
+	return page{Title: "Mirrors", template: "mirrors", data: p, Command: r.command("mirror list")}
+}
+
+func newMirrorCard(name, stored string, replies []inspect.Reply[map[string]mirror.Overview]) *mirrorCard {
+	def, err := ledger.ParseDefinition(stored)
+	card := &mirrorCard{
+		Name: name, ClusterID: def.ClusterID, Source: def.Source, TopicPattern: def.Topics, GroupPattern: def.Groups,
+		CopiesACLs: def.ACLs, Throttle: def.Throttle, def: def,
+	}
+	if err != nil {
+		card.sum.State = api.Stopped
+	}
+	for _, reply := range replies {
+		card.Problems = append(card.Problems, reply.Value[name].Problems...)
+	}
+	slices.Sort(card.Problems)
+	if card.Problems = slices.Compact(card.Problems); len(card.Problems) > maxEvidence {
+		card.Problems = append(card.Problems[:maxEvidence], fmt.Sprintf("%d more problems", len(card.Problems)-maxEvidence))
+	}
+	return card
+}
+
+// finish gives the mirror the state that ottla mirror describe gives it.
+func (c *mirrorCard) finish() {
+	switch {
+	case c.def.Paused:
+		c.sum.Add(mirror.TopicOverview{State: api.Paused})
+	case c.def.Closed:
+		c.sum.Add(mirror.TopicOverview{State: api.Promoted})
+	case c.sum.State == "":
+		c.sum.State = api.Starting
+	}
+	c.mirrorLag = mirrorLagOf(c.sum)
+}
+
+func sumUpMirrorTopic(name string, t *image.Topic, replies []inspect.Reply[map[string]mirror.Overview]) (sum mirror.TopicOverview) {
+	for _, reply := range replies {
+		if part, ok := reply.Value[name].Topics[t.Name]; ok {
+			sum.Add(part)
+		}
+	}
+	if missing := len(t.Partitions) - sum.Partitions; missing > 0 {
+		sum.Add(mirror.TopicOverview{State: api.Offline, Cause: "no leader has reported for " + plural(missing, "partition"), Lag: -1})
+	}
+	sum.Partitions = len(t.Partitions) // two brokers report one while its leader changes
+	return sum
+}
