@@ -13,6 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/cli/java"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/metadata"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/registration"
 )
 
@@ -127,7 +128,7 @@ func configsTree(dir *entry, img *image.Image) {
 		}
 		e := dir.add(name, folder())
 		for key, value := range settings {
-			e.add(key, file(value))
+			e.add(key, file(ledger.Redact(resource.Name, key, value)))
 		}
 	}
 }
