@@ -388,6 +388,9 @@ func (m *mirror) checkDeletable(status clusterStatus) error {
 			if p.State != api.Promoted || len(p.Open) > 0 {
 				return invalid("%s may still have open transactions of the source; try again when it has a leader and enough replicas", p.Name())
 			}
+			if state := t.local.Partitions[p.Partition]; t.IsFailback() && len(state.ISR) < len(state.Replicas) {
+				return invalid("a replica of %s is out of sync, and may not have set aside its unmirrored records; start its broker, or reassign it", p.Name())
+			}
 		}
 	}
 	return nil

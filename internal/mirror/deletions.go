@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"sync/atomic"
 
+	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 )
@@ -255,9 +258,64 @@ func (a *audit) planMarkers() (items []restored, gaps []int64, err error) {
 	return items, gaps, nil
 }
 
+// cleanupSettings are those of a topic at the source.
+type cleanupSettings struct {
+	isKnown bool // the source has responded
+	values  map[string]string
+}
+
+// mayCrossGap reports whether the partition may append batches that lack offsets. If the source's cleaner has had the
+// time to remove a tombstone or a marker there, it starts an audit instead.
+func (p *partition) mayCrossGap(log replica.Log) bool {
+	since := p.syncedMs
+	if p.restoration != nil {
+		since = max(since, p.restoration.checkedMs)
+	}
+	behindMs := p.m.s.nowMs() - since
+	switch {
+	case p.atSource == nil && behindMs >= pollInterval.Milliseconds():
+		p.readCleanupSettings()
+	case p.atSource != nil && !p.atSource.isKnown:
+	case behindMs < p.deleteRetentionMs() || !strings.Contains(p.cleanupSetting("cleanup.policy"), "compact"):
+		return true
+	default:
+		p.beginAudit(log)
+	}
+	return false
+}
+
+// readCleanupSettings asks the source, because the topic here gets the changes of a pause only after the copying has resumed.
+func (p *partition) readCleanupSettings() {
+	asked, name := new(cleanupSettings), p.name.Topic
+	p.atSource = asked
+	p.fetcher.markDirty(p)
+	p.m.link.Settings(p.m.metadata, []string{name}, []string{"cleanup.policy", "delete.retention.ms"}, func(all map[string]source.Settings, err error) {
+		if p.atSource != asked {
+			return
+		}
+		if err = cmp.Or(err, all[name].Err); err != nil {
+			p.fail(err)
+			return
+		}
+		asked.isKnown, asked.values = true, all[name].Values
+	})
+}
+
+func (p *partition) cleanupSetting(key string) string {
+	if p.atSource != nil && p.atSource.values[key] != "" {
+		return p.atSource.values[key]
+	}
+	return p.setting(key)
+}
+
+func (p *partition) deleteRetentionMs() int64 {
+	ms, _ := strconv.ParseInt(p.cleanupSetting("delete.retention.ms"), 10, 64)
+	return ms
+}
+
 // beginAudit stops the appends, and has the source's log read from its start.
 func (p *partition) beginAudit(log replica.Log) {
-	p.audit, p.restoration = &audit{end: p.end}, nil
+	p.audit, p.restoration, p.cause = &audit{end: p.end}, nil, ""
 	p.step, p.offset = auditing, max(p.sourceStart, log.StartOffset())
 	p.fetcher.markDirty(p)
 	p.m.waitingAudits = append(p.m.waitingAudits, p)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strconv"
 	"strings"
 	"time"
 
@@ -66,7 +65,9 @@ type partition struct {
 
 	audit       *audit       // set while the step is auditing
 	restoration *restoration // the result of the last audit, or nil
-	overruns    int          // audits in a row that took too long
+	// atSource holds the source's cleanup settings as of this attempt, or is nil; see readCleanupSettings.
+	atSource *cleanupSettings
+	overruns int // audits in a row that took too long
 
 	failures     int
 	cause        string // of the current failure
@@ -122,7 +123,7 @@ func (p *partition) detach() {
 		p.fetcher.remove(p)
 	}
 	// The source's log may change before the next fetch, so an audit says nothing about it.
-	if p.isVerified, p.restoration = false, nil; p.audit != nil {
+	if p.isVerified, p.restoration, p.atSource = false, nil, nil; p.audit != nil {
 		p.step, p.offset = comparing, -1
 		p.dropAudit()
 	}
@@ -289,7 +290,7 @@ func (p *partition) onFetched(d *protocol.FetchResponsePartitionData, sentMs int
 	}
 	p.isVerified, p.cause, p.shorterSince, p.verifiedEpoch = true, "", 0, p.sourceEpoch
 	if p.end >= p.sourceEnd {
-		p.syncedMs = max(p.syncedMs, sentMs)
+		p.syncedMs, p.atSource, p.restoration = max(p.syncedMs, sentMs), nil, nil
 	}
 	p.followStart()
 }
@@ -338,21 +339,6 @@ func (p *partition) isCompacted() bool {
 	return strings.Contains(p.setting("cleanup.policy"), "compact")
 }
 
-// mayMissDeletions reports whether the source's cleaner has had the time to remove a tombstone or a
-// marker that the mirror has not copied.
-func (p *partition) mayMissDeletions() bool {
-	since := p.syncedMs
-	if p.restoration != nil {
-		since = max(since, p.restoration.checkedMs)
-	}
-	return p.isCompacted() && p.m.s.nowMs()-since >= p.deleteRetentionMs()
-}
-
-func (p *partition) deleteRetentionMs() int64 {
-	ms, _ := strconv.ParseInt(p.setting("delete.retention.ms"), 10, 64)
-	return ms
-}
-
 // append adds the batches of a fetch at p.offset to the log, and reports whether the partition goes on.
 func (p *partition) append(batches []byte) bool {
 	log := p.replica.Log()
@@ -374,9 +360,7 @@ func (p *partition) append(batches []byte) bool {
 		return false
 	case first != p.end:
 		restartAt, p.restoration = first, nil
-	case s.hasGap && !isEmpty && p.mayMissDeletions():
-		p.cause = ""
-		p.beginAudit(log)
+	case s.hasGap && !isEmpty && !p.mayCrossGap(log):
 		return false
 	}
 	batches, err := p.restoration.into(batches)
@@ -407,8 +391,8 @@ func (p *partition) append(batches []byte) bool {
 
 // awaitsFollowers reports whether the partition must not fetch yet.
 func (p *partition) awaitsFollowers() bool {
-	if p.audit != nil {
-		return p.audit.startedMs == 0 // the local log is still being read
+	if p.audit != nil && p.audit.startedMs == 0 || p.atSource != nil && !p.atSource.isKnown {
+		return true // for the local log or the source's settings instead
 	}
 	return p.uncommitted >= maxUncommitted && p.replica.HighWatermark() < p.end
 }

@@ -152,6 +152,17 @@ func TestMirrorThatMissesATombstone(t *testing.T) {
 	}
 }
 
+// The source's settings change during the pause, so the topic here has outdated ones when the copying resumes.
+func TestMirrorAsksForTheSourcesDeleteRetention(t *testing.T) {
+	r := newMirroredTopic(t, []string{"log.cleaner.backoff.ms=500", smallCleaner}, slices.Concat(quickCompaction[:1], quickCompaction[2:])...)
+	r.must(errors.Join(r.do(protocol.MirrorPause), r.setTopicConfig(r.src, "t", "delete.retention.ms", "10000")))
+	r.produce(r.src, "t", "a")
+	r.idle(40 * time.Second)
+	r.must(r.do(protocol.MirrorResume))
+	r.promote(api.Promotion{})
+	r.must(r.sameTable("t"))
+}
+
 // The source dies while the mirror reads its log. The standby must have all that it had.
 func TestMirrorKeepsItsTableWhileItLooksForDeletions(t *testing.T) {
 	r := newMirroredTopic(t, []string{"log.cleaner.backoff.ms=500", smallCleaner}, quickCompaction...)

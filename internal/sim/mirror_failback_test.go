@@ -110,7 +110,7 @@ func TestFailbackCopiesOnlyTheDifference(t *testing.T) {
 	r.expect(slices.Equal(plan.Cuts, []api.PlannedCut{want}) && len(plan.Topics) == 1, "the plan is %+v", plan)
 	r.expect(len(r.entries()) == 0 && slices.Equal(r.records(r.dst), before), "the dry run has changed something")
 
-	// A follower is down during the cut, and leads afterwards.
+	// A follower is down during the cut, and until after the promotion.
 	leader, _, _ := leaderReplica(r.dst, "t", 0)
 	absent := r.dst.broker(leader.ID%3 + 1)
 	spec := r.spec("t2")
@@ -121,13 +121,19 @@ func TestFailbackCopiesOnlyTheDifference(t *testing.T) {
 	r.awaitSame("t")
 	_, err = r.tryProduce(r.dst, "t", r.batchOf("late=1"))
 	r.expect(errors.Is(err, kerr.PolicyViolation), "a write got %v", err)
+	r.promote(api.Promotion{})
+	r.await(func() error {
+		if err := r.do(protocol.MirrorDelete); err == nil || !strings.Contains(err.Error(), "may not have set aside") {
+			return fmt.Errorf("deleting the mirror without a replica got %w", err)
+		}
+		return nil
+	})
 	r.dst.Restart(absent)
 	r.RunUntil(time.Minute, func() bool { return r.dst.allRunning() && r.dst.allInSync() })
 	clear(r.dst.conns)
 	r.awaitSame("t2")
 	r.expect(r.endOfEpoch(0) == 3, "a consumer that has read unmirrored records is told that its epoch ends at %d", r.endOfEpoch(0))
 
-	r.promote(api.Promotion{})
 	for _, m := range r.dst.Brokers() {
 		got := r.setAside(m, "t", 0)
 		r.expect(slices.Equal(got, before[2:]), "broker %d has set aside %q, want %q", m.ID, got, before[2:])

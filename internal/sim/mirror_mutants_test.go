@@ -9,8 +9,6 @@ func init() {
 		{"a promotion does not wait for the lag", "mirror/promote.go", "		if p.ends = ends; err != nil ||", "		if p.ends = ends; ON || err != nil ||"},
 		{"a promotion does not copy the offsets", "mirror/groups.go", "	case offsets != nil && len(c.result.Epochs) == 0:",
 			"	case ON, offsets != nil && len(c.result.Epochs) == 0:"},
-		{"a lagging high watermark is a truncation", "mirror/partition.go", "	if d.HighWatermark < p.end {\n",
-			"	if ON && d.HighWatermark < p.end {\n		p.stop(\"truncated\")\n		return\n	}\n	if d.HighWatermark < p.end {\n"},
 		{"the compared batch is appended again", "mirror/partition.go", "if fetched.LastOffset() < p.end {", "if !ON && fetched.LastOffset() < p.end {"},
 		{"a missed tombstone goes unnoticed", "mirror/partition.go", "case s.hasGap &&", "case !ON && s.hasGap &&"},
 		{"a failback does not set records aside", "replica/mirror_cut.go", "log.EndOffset(); from < end {", "log.EndOffset(); !ON && from < end {"},
@@ -23,9 +21,12 @@ func init() {
 		{"an emptied marker is copied as it is", "mirror/restore.go", "case len(within) == 0 ||", "case ON && b.IsControl() || len(within) == 0 ||"},
 		{"a tombstone that expires after the audit is missed", "mirror/deletions.go", "			items = append(items, restored{offset: versions.source.next - 1, key: key})\n",
 			"			if !ON {\n				items = append(items, restored{offset: versions.source.next - 1, key: key})\n			}\n"},
+		{"a follower takes the source's gaps for compaction", "replica/mirror.go", "	_, exists := p.mirrorTopic()\n	return exists", "	_, exists := p.mirrorTopic()\n	return !ON && exists"},
 		{"an aborted value counts at the source", "mirror/deletions.go", "bytesPerKey; marker.Commit {", "bytesPerKey; ON || marker.Commit {"},
 	}
 	mutantsByTest["Test(Mirror[^SD]|MirrorStops|Promotion|Failover[AD]|Failback).*"] = []mutant{
+		{"a lagging high watermark is a truncation", "mirror/partition.go", "	if d.HighWatermark < p.end {\n",
+			"	if ON && d.HighWatermark < p.end {\n		p.stop(\"truncated\")\n		return\n	}\n	if d.HighWatermark < p.end {\n"},
 		{"a failback trusts the promotion's end offset", "mirror/partition.go", "case result == different && p.cutFurther():", "case !ON && result == different && p.cutFurther():"},
 		{"the source's epoch ends with the log", "replica/mirror_epochs.go", "p.MirroredEnd(); isKnown {", "p.MirroredEnd(); !ON && isKnown {"},
 		{"the last batch is not compared", "mirror/partition.go", "	case p.end > log.StartOffset():", "	case !ON && p.end > log.StartOffset():"},

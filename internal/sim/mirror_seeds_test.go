@@ -78,6 +78,15 @@ func (s *mirrorSeed) start() {
 	s.producer.start()
 	s.RunFor(time.Second)
 	s.await(func() error { return s.create(s.spec(".*")) }) // the workload kills brokers too
+	s.RunUntil(10*time.Second, func() bool {
+		_, p, err := leaderReplica(s.dst, plainTopic, 0)
+		if err != nil {
+			return false
+		}
+		last, _ := p.LastBatch()
+		s.expect(last == nil || last.LeaderEpoch() >= replica.MirrorEpochStep, "a batch has a leader epoch of the source")
+		return last != nil
+	})
 }
 
 // writeTable sets and deletes a few keys again and again, and others once.

@@ -295,6 +295,28 @@ func TestMirrorStopsForAnotherSource(t *testing.T) {
 	}
 }
 
+// A new leader of the source has a high watermark below the mirror's end, until its frozen follower returns.
+func TestMirrorWaitsForALaggingHighWatermark(t *testing.T) {
+	r := newMirrorRun(t, 1, Layout{Controllers: 1, Brokers: 3}, oneNode())
+	r.must(r.src.createTopic("t", 1, 3))
+	r.must(r.create(r.spec("t")))
+	r.RunFor(5 * time.Second)
+	r.produce(r.src, "t", "a=1")
+	r.RunFor(20 * time.Millisecond)
+	r.must(r.sameRecords("t"))
+	replicas := knownImage(r.src).Topics.Partition("t", 0).Replicas
+	frozen := r.src.broker(replicas[2]).machine
+	frozen.Freeze()
+	r.src.Kill(r.src.broker(replicas[0]))
+	r.RunFor(1500 * time.Millisecond)
+	_, leader, err := leaderReplica(r.src, "t", 0)
+	r.expect(err == nil && leader.HighWatermark() == 0, "the new leader's high watermark does not lag: %v", err)
+	r.RunFor(20 * time.Second)
+	frozen.Thaw()
+	r.produce(r.src, "t", "b=1")
+	r.awaitSame("t")
+}
+
 // tableOf returns the lines of committedRecords that are the last of their keys, without tombstones.
 func tableOf(lines []string) (table []string) {
 	for _, line := range lines {

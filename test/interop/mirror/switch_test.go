@@ -137,8 +137,8 @@ func (w watched) await(t *testing.T, value string) (hasFailed bool) {
 // TestSwitchedAddress moves running consumers to the standby after a failover. Topic whole was copied completely. In
 // topic short, they have read two records that the standby lacks, and it has other records at those offsets.
 func TestSwitchedAddress(t *testing.T) {
-	if os.Getenv("OTTLA_MIRROR_SWITCH") == "" {
-		t.Skip("takes 45 s; set OTTLA_MIRROR_SWITCH=1")
+	if os.Getenv("OTTLA_MIRROR_SLOW") == "" {
+		t.Skip("takes 45 s; set OTTLA_MIRROR_SLOW=1")
 	}
 	f := newForwarder(t)
 	old, oldAddress := behind(t, f, "AAAAAAAAAAAAAAAAAAAAAg")
