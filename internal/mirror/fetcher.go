@@ -55,7 +55,7 @@ type fetcher struct {
 
 	sessionID, sessionEpoch int32
 	requests                int
-	isBusy                  bool // a request is in flight or scheduled
+	isBusy                  bool // a request is in flight or scheduled, or its records are being appended
 	needsNewSession         bool
 	// confirmedMs is when the last request was sent whose response left no change out.
 	confirmedMs int64
@@ -153,11 +153,12 @@ func (f *fetcher) send() {
 	f.client.SendLent(req, version, source.RequestTimeout+maxWait, func(resp protocol.Response, buffer *env.Buffer, err error) {
 		f.m.s.queue.Post("fetched from source", func() {
 			r, _ := resp.(*protocol.FetchResponse)
-			f.onResponse(r, err, sentMs)
-			if buffer != nil {
-				buffer.Release()
-			}
-			f.send()
+			f.runAppends(f.onResponse(r, err, sentMs), sentMs, func() {
+				if buffer != nil {
+					buffer.Release()
+				}
+				f.send()
+			})
 		})
 	})
 }
@@ -223,7 +224,8 @@ func addToRequest(req *protocol.FetchRequest, p *partition) {
 	t.Partitions = append(t.Partitions, part)
 }
 
-func (f *fetcher) onResponse(resp *protocol.FetchResponse, err error, sentMs int64) {
+// onResponse handles a response, apart from the appends that it returns.
+func (f *fetcher) onResponse(resp *protocol.FetchResponse, err error, sentMs int64) (appends []*plainAppend) {
 	if err == nil {
 		err = kerr.FromCode(resp.ErrorCode)
 	}
@@ -231,7 +233,7 @@ func (f *fetcher) onResponse(resp *protocol.FetchResponse, err error, sentMs int
 		for _, p := range f.sorted() {
 			p.fail(fmt.Errorf("cannot fetch from source broker %s: %w", f.key.addr, err))
 		}
-		return
+		return nil
 	}
 	if f.sessionEpoch == 0 || resp.SessionId != 0 || resp.ThrottleTimeMs == 0 {
 		f.sessionID = resp.SessionId
@@ -250,11 +252,13 @@ func (f *fetcher) onResponse(resp *protocol.FetchResponse, err error, sentMs int
 			bytes += len(d.Records)
 			p := f.partitions[source.Partition{Topic: name, Index: d.PartitionIndex}]
 			switch {
-			case p == nil || !p.session.isListed || p.session.isDirty: // the response is to an earlier offset
+			case p == nil || !p.session.isListed || p.session.isDirty || p.isAppending: // the response is to an earlier offset
 			case d.ErrorCode == kerr.OffsetOutOfRange.Code:
 				outOfRange = append(outOfRange, p)
 			case d.ErrorCode != kerr.None:
 				p.fail(fmt.Errorf("source broker %s responds with %s", f.key.addr, kerr.Name(d.ErrorCode)))
+			case p.isContinuedBy(d):
+				appends = append(appends, p.beginAppend(d))
 			default:
 				offset := p.offset
 				if p.onFetched(d, sentMs); p.fetcher == f && p.offset != offset {
@@ -270,6 +274,7 @@ func (f *fetcher) onResponse(resp *protocol.FetchResponse, err error, sentMs int
 	if throttle := f.m.def.Throttle; throttle > 0 {
 		f.m.notBefore = max(f.m.notBefore, f.m.s.Env.Monotonic()) + time.Duration(float64(bytes)/float64(throttle)*float64(time.Second))
 	}
+	return appends
 }
 
 // locate asks for the log start offsets of partitions whose fetch offsets were out of range.

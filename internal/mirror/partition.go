@@ -54,6 +54,8 @@ type partition struct {
 	restartedAt int64 // where this leader has restarted the log, or 0
 	// isLocating is set while the source is asked for its log start offset.
 	isLocating bool
+	// isAppending is set while a background job appends to the log, even if the partition has left its fetcher.
+	isAppending bool
 
 	sourceStart, sourceEnd int64 // -1 until the source has responded
 	isVerified             bool  // the source has been found to continue the local log
@@ -107,7 +109,9 @@ func (p *partition) wantsRecords() bool {
 	return !p.isRemoved && p.topic.Phase == ledger.Copying && p.m.isRunning() && p.stoppedBy() == ""
 }
 
-func (p *partition) isWaiting() bool { return p.fetcher == nil && !p.isLocating && p.wantsRecords() }
+func (p *partition) isWaiting() bool {
+	return p.fetcher == nil && !p.isLocating && !p.isAppending && p.wantsRecords()
+}
 
 // caughtUpMs is syncedMs, including the fetches that had nothing to say about the partition.
 func (p *partition) caughtUpMs() int64 {
@@ -202,7 +206,7 @@ func (p *partition) onMetadata(metadata *source.Metadata, err error) {
 	}
 	leader := metadata.Leader(p.name)
 	switch isOutdated := leader.Epoch >= 0 && leader.Epoch < p.sourceEpoch; {
-	case p.isLocating, p.fetcher != nil && (isOutdated || leader.Epoch == p.sourceEpoch && leader.Addr == p.fetcher.key.addr):
+	case p.isLocating, p.isAppending, p.fetcher != nil && (isOutdated || leader.Epoch == p.sourceEpoch && leader.Addr == p.fetcher.key.addr):
 	case leader.Addr == "":
 		p.fail(errors.New("the partition has no leader at the source"))
 	case isOutdated:
@@ -265,13 +269,9 @@ func (p *partition) onFetched(d *protocol.FetchResponsePartitionData, sentMs int
 		p.fail(fmt.Errorf("the source's high watermark %d is below the mirror's end %d", d.HighWatermark, p.end))
 		return
 	}
-	mapID := localProducerID
-	if p.topic.IsFailback() {
-		mapID = returningProducerID
-	}
-	batches, err := translate(d.Records, mapID)
+	batches, err := translate(d.Records, p.producerIDMapping())
 	if err != nil {
-		p.fail(fmt.Errorf("the source's records at offset %d are damaged: %w", p.offset, err))
+		p.fail(errDamaged(p.offset, err))
 		return
 	}
 	p.syncedMs = p.caughtUpMs()
@@ -285,9 +285,24 @@ func (p *partition) onFetched(d *protocol.FetchResponsePartitionData, sentMs int
 			return
 		}
 	}
-	if !p.append(batches) {
-		return
+	if p.append(batches) {
+		p.onCopied(sentMs)
 	}
+}
+
+func errDamaged(offset int64, err error) error {
+	return fmt.Errorf("the source's records at offset %d are damaged: %w", offset, err)
+}
+
+func (p *partition) producerIDMapping() func(int64) int64 {
+	if p.topic.IsFailback() {
+		return returningProducerID
+	}
+	return localProducerID
+}
+
+// onCopied runs once the log has all batches of a fetch that was sent at sentMs.
+func (p *partition) onCopied(sentMs int64) {
 	p.isVerified, p.cause, p.shorterSince, p.verifiedEpoch = true, "", 0, p.sourceEpoch
 	if p.end >= p.sourceEnd {
 		p.syncedMs, p.atSource, p.restoration = max(p.syncedMs, sentMs), nil, nil
@@ -383,10 +398,15 @@ func (p *partition) append(batches []byte) bool {
 	if isEmpty || restartAt >= 0 { // no earlier record is here that a missed tombstone would delete
 		p.syncedMs = p.m.s.nowMs()
 	}
-	p.noteTimestamp(s.maxTimestamp)
-	p.end, p.offset, p.uncommitted = s.end, s.end, p.uncommitted+len(batches)
-	p.lastCopy, p.lastProducer = p.m.s.Env.Monotonic(), s.producerID
+	p.advance(s, len(batches))
 	return true
+}
+
+// advance moves past batches that have been appended.
+func (p *partition) advance(s summary, bytes int) {
+	p.noteTimestamp(s.maxTimestamp)
+	p.end, p.offset, p.uncommitted = s.end, s.end, p.uncommitted+bytes
+	p.lastCopy, p.lastProducer = p.m.s.Env.Monotonic(), s.producerID
 }
 
 // awaitsFollowers reports whether the partition must not fetch yet.

@@ -267,7 +267,7 @@ func (p *promotion) finish(next func(error)) {
 			return
 		}
 		if status.committing {
-			p.waitFor("group offsets are being committed")
+			p.waitFor("copied records or group offsets are being written")
 		}
 		change := ledger.Change{Mirror: p.Mirror, Before: before, After: def.Text()}
 		var partitions []api.Partition

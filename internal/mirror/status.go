@@ -104,6 +104,7 @@ func (m *mirror) status(topics []string) api.Status {
 	status := api.Status{Committing: m.committing > 0}
 	for _, p := range m.partitions {
 		if _, isListed := slices.BinarySearch(topics, p.name.Topic); len(topics) == 0 || isListed {
+			status.Committing = status.Committing || p.isAppending
 			if s, isOnline := p.status(); isOnline {
 				status.Partitions = append(status.Partitions, s)
 			}

@@ -180,7 +180,7 @@ type Query struct {
 type Status struct {
 	Partitions []Partition `json:"partitions,omitempty"`
 	Problems   []string    `json:"problems,omitempty"`
-	// Committing is set while copied offsets are on their way into this broker's group coordinator.
+	// Committing is set while copied offsets or records are on their way into this broker's logs.
 	Committing bool   `json:"committing,omitempty"`
 	Tails      []Tail `json:"tails,omitempty"`
 }
