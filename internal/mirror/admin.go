@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	defaultConnections, maxConnections = 4, 32
+	defaultConnections, maxConnections = 8, 32
 	// entriesPerWrite keeps the deletion of a mirror's entries below the controller's limit for one batch.
 	entriesPerWrite = 2000
 )

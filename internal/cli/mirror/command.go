@@ -95,7 +95,7 @@ func newDefine(s *command.Streams, op protocol.MirrorOp) *cobra.Command {
 	f.String("topics", "", "copy the topics whose whole name matches this `regex`, also those created later")
 	f.String("groups", "", "copy the offsets of the groups whose whole id matches this `regex`; all at first, and none for ''")
 	f.Int64("throttle", 0, "the `bytes` per second that each broker may fetch; 0, as at first, is no limit")
-	f.Int("connections", 0, "the `number` of connections from each broker to each broker of the source, 4 at first; raise it for a long link")
+	f.Int("connections", 0, "the `number` of connections from each broker to each broker of the source, 8 at first; raise it for a long link")
 	f.Bool("acls", false, "copy the ACLs of the topics and groups until their promotion; --acls=false removes the copies")
 	f.Duration("local-retention", 0, "tier the topics that are neither compacted nor tiered yet, and keep this `duration` on disk; 0, as at first, tiers none")
 	f.Bool("dry-run", false, "run all checks and list the topics, groups and ACLs, but change nothing")
