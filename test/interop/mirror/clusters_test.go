@@ -32,6 +32,7 @@ type trio struct {
 	launch  func(*servertest.Cluster, testing.TB) *servertest.Server
 	started string // what a node logs when it serves
 
+	lacksTopicIDs bool
 	mirrorAddress string   // at which a mirror reaches it, if not that of the other clients
 	mirrorFlags   []string // for create and verify
 }
@@ -138,7 +139,7 @@ func startZooKeeperSource(t *testing.T) *trio {
 			"zookeeper.connection.timeout.ms=30000", "listeners=PLAINTEXT://" + n.Bootstrap, "log.dirs=" + n.Data,
 		})...)
 	}
-	c.started = "] started"
+	c.started, c.lacksTopicIDs = "] started", true
 	c.start(0, 1, 2)
 	return c
 }

@@ -51,7 +51,7 @@ type cutover struct {
 
 func TestClustersUnderLoad(t *testing.T) {
 	if os.Getenv("OTTLA_MIRROR_CLUSTERS") == "" {
-		t.Skip("takes about two minutes for each source; set OTTLA_MIRROR_CLUSTERS=1")
+		t.Skip("takes two to three minutes for each source; set OTTLA_MIRROR_CLUSTERS=1")
 	}
 	for _, source := range []struct {
 		name  string
@@ -110,6 +110,9 @@ func (c *cutover) run(old *trio) {
 	c.consume(old, c.count()/2)
 	c.read(old, c.count(), kgo.ConsumeTopics(streamsApp))
 	apps.Kill()
+	if old.lacksTopicIDs {
+		c.copyRepartitionTopicAgain(target)
+	}
 	c.awaitRecords(c.count() + 100) // which the applications can only process after the promotion
 	stopLoad()
 	_, _, err := shop.Client(t, old.bootstrap(), kgo.TransactionalID(javaCopy)).ProducerID(t.Context())
@@ -142,6 +145,24 @@ func (c *cutover) run(old *trio) {
 // launchApps starts the Java copier and the Streams application. Streams has no local state, so it restores its counts.
 func (c *cutover) launchApps(on *trio) *servertest.Server {
 	return servertest.LaunchTool(c.t, "../applications/Apps.java", on.bootstrap(), c.t.TempDir(), javaCopy, streamsApp)
+}
+
+// copyRepartitionTopicAgain is the manual's step for a source without topic ids. If Streams has purged records
+// there before they were copied, the mirror has stopped that partition.
+func (c *cutover) copyRepartitionTopicAgain(target *trio) {
+	const topic = streamsApp + "-KSTREAM-AGGREGATE-STATE-STORE-0000000002-repartition"
+	admin := kadm.NewClient(shop.Client(c.t, target.bootstrap()))
+	before, err := admin.ListTopics(c.t.Context(), topic)
+	shop.Check(c.t, err)
+	_, err = admin.DeleteTopic(c.t.Context(), topic)
+	shop.Check(c.t, err)
+	shop.Eventually(c.t, func() error {
+		after, err := admin.ListTopics(c.t.Context())
+		if !after.Has(topic) || after[topic].ID == before[topic].ID {
+			return errors.Join(errors.New("the mirror has not created the repartition topic again"), err)
+		}
+		return nil
+	})
 }
 
 func (c *cutover) count() int {
