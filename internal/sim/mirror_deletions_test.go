@@ -152,15 +152,21 @@ func TestMirrorThatMissesATombstone(t *testing.T) {
 	}
 }
 
-// The source's settings change during the pause, so the topic here has outdated ones when the copying resumes.
+// The source's settings change while it is unreachable. Without its controller, the topic here keeps the old ones.
 func TestMirrorAsksForTheSourcesDeleteRetention(t *testing.T) {
-	r := newMirroredTopic(t, []string{"log.cleaner.backoff.ms=500", smallCleaner}, slices.Concat(quickCompaction[:1], quickCompaction[2:])...)
-	r.must(errors.Join(r.do(protocol.MirrorPause), r.setTopicConfig(r.src, "t", "delete.retention.ms", "10000")))
+	r := newMirrorRun(t, 1, oneNode("log.cleaner.backoff.ms=500", smallCleaner), Layout{Controllers: 1, Brokers: 1, Settings: []string{smallCleaner}})
+	r.must(r.src.createTopic("t", 1, 1, slices.Concat(quickCompaction[:1], quickCompaction[2:])...))
+	r.produce(r.src, "t", "a=1", "b=1")
+	r.must(r.create(r.spec("t")))
+	r.awaitSame("t")
+	r.cutLink()
+	r.must(r.setTopicConfig(r.src, "t", "delete.retention.ms", "10000"))
+	r.RunFor(12 * time.Second) // the mirror's fetch times out
 	r.produce(r.src, "t", "a")
 	r.idle(40 * time.Second)
-	r.must(r.do(protocol.MirrorResume))
-	r.promote(api.Promotion{})
-	r.must(r.sameTable("t"))
+	r.dst.Kill(r.dst.Members[0])
+	r.HealAll()
+	r.await(func() error { return r.sameTable("t") })
 }
 
 // The source dies while the mirror reads its log. The standby must have all that it had.

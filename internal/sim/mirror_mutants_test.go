@@ -27,6 +27,7 @@ func init() {
 	mutantsByTest["Test(Mirror[^SD]|MirrorStops|Promotion|Failover[AD]|Failback).*"] = []mutant{
 		{"a lagging high watermark is a truncation", "mirror/partition.go", "	if d.HighWatermark < p.end {\n",
 			"	if ON && d.HighWatermark < p.end {\n		p.stop(\"truncated\")\n		return\n	}\n	if d.HighWatermark < p.end {\n"},
+		{"the source's settings are taken from before an outage", "mirror/deletions.go", "case p.atSource == nil &&", "case !ON && p.atSource == nil &&"},
 		{"a failback trusts the promotion's end offset", "mirror/partition.go", "case result == different && p.cutFurther():", "case !ON && result == different && p.cutFurther():"},
 		{"the source's epoch ends with the log", "replica/mirror_epochs.go", "p.MirroredEnd(); isKnown {", "p.MirroredEnd(); !ON && isKnown {"},
 		{"the last batch is not compared", "mirror/partition.go", "	case p.end > log.StartOffset():", "	case !ON && p.end > log.StartOffset():"},
