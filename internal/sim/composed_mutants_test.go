@@ -30,8 +30,6 @@ func init() {
 		{"a stream counts what it has sent", "replica/high_watermark.go",
 			":= part.confirmedOffset,", ":= planted.Pick(ON, part.sentOffset, part.confirmedOffset),"},
 		{"a probe confirms nothing", "replica/stream.go", "if !p.paused || p.seekedIn == st.updates {", "if !ON && !p.paused || p.seekedIn == st.updates {"},
-		{"a follower does not seek after a truncation", "replica/fetcher/stream.go",
-			"	state.continuesAt = next\n", "	state.continuesAt = planted.Pick(ON, state.position.Offset, next)\n"},
 		{"a partition with records in flight is idle", "replica/stream_push.go", "case r.settled:", "case ON || r.settled:"},
 		{"a push skips a batch", "replica/stream_push.go",
 			"= r.Records.Next, -1, true", "= min(r.Records.Next+planted.Pick[int64](ON, 1, 0), max(r.logEnd, r.Records.Next)), -1, true"},

@@ -15,9 +15,9 @@ import (
 
 // TestMutants builds the simulator once with all mutants disabled, and enables one at a time. Each
 // must break a seed that passes without it. OTTLA_SIM_SEEDS limits the seeds per mutant. The test
-// first runs them all without mutants, which takes five minutes on an idle core.
+// first runs them all without mutants, which takes hours for all families; name one to shorten that.
 //
-//	go test -tags mutants -run 'TestMutants$' -timeout 60m -v ./internal/sim
+//	go test -tags mutants -run 'TestMutants$/Composed' -timeout 0 -v ./internal/sim
 func TestMutants(t *testing.T) {
 	binary := buildMutants(t)
 	for test, list := range mutantsByTest {
@@ -26,9 +26,9 @@ func TestMutants(t *testing.T) {
 }
 
 func findMutants(t *testing.T, binary, test string, mutants []mutant) {
-	seeds := number(t, "OTTLA_SIM_SEEDS", 1000)
+	seeds := number(t, "OTTLA_SIM_SEEDS", 1500)
 	run := func(t *testing.T, name string, seeds int) (out string, found bool) {
-		cmd := exec.Command(binary, "-test.run", test+"$", "-test.timeout", "20m")
+		cmd := exec.Command(binary, "-test.run", test+"$", "-test.timeout", "2h")
 		cmd.Env = append(os.Environ(), fmt.Sprintf("OTTLA_SIM_SEEDS=%d", seeds), "OTTLA_MUTANT="+name)
 		b, err := cmd.CombinedOutput()
 		return string(b), err != nil

@@ -24,6 +24,7 @@ var mutants = []mutant{
 	{"a follower does not truncate", "replica/follower.go", "		return p.truncate(log, target, \"log diverges from the leader's\")\n", "		if ON {\n			return nil\n		}\n		return p.truncate(log, target, \"log diverges from the leader's\")\n"},
 	{"a follower does not say of which epoch its last record is", "replica/fetcher/request.go", "		p.LogStartOffset, p.PartitionMaxBytes = ", "		if ON {\n			p.LastFetchedEpoch = -1\n		}\n		p.LogStartOffset, p.PartitionMaxBytes = "},
 	{"a seek is not checked for divergence", "replica/stream.go", "		p = s.put(part)\n", "		p = s.put(part)\n		if ON {\n			p.part.LastFetchedEpoch = -1\n		}\n"},
+	{"a follower does not seek after a truncation", "replica/fetcher/stream.go", "	state.continuesAt = next\n", "	state.continuesAt = planted.Pick(ON, state.position.Offset, next)\n"},
 	{"a leader does not look for diverging epochs", "replica/fetch.go", "		if epoch < part.LastFetchedEpoch || epochEnd < part.Offset {", "		if !ON && (epoch < part.LastFetchedEpoch || epochEnd < part.Offset) {"},
 	{"a topic that was made anew answers for the one before", "replica/fetch.go", "	if part.TopicID != uuid.Zero && part.TopicID != p.ID {", "	if !ON && part.TopicID != uuid.Zero && part.TopicID != p.ID {"},
 	{"the start of a leader's epoch is not noted", "replica/partition.go", "			err = p.log.AssignEpochStart(s.LeaderEpoch, p.epochStartOffset)", "			if !ON {\n				err = p.log.AssignEpochStart(s.LeaderEpoch, p.epochStartOffset)\n			}"},
