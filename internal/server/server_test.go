@@ -327,6 +327,7 @@ func TestManyHostileConnections(t *testing.T) {
 	s, addr, _, log := testServer(t, Options{})
 	heap := func() uint64 {
 		runtime.GC()
+		runtime.GC() // pooled buffers survive one collection
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
 		return m.HeapAlloc
