@@ -112,8 +112,15 @@ func TestFranzGo(t *testing.T) {
 	if _, err := admin.DeleteTopic(deadline(t), "franz-none"); err != nil {
 		t.Error(err)
 	}
-	if md, err := admin.Metadata(deadline(t)); err != nil || md.Controller != 1 || md.Topics.Has("franz-none") {
-		t.Errorf("metadata: %+v %v", md, err)
+	// As in Kafka, the controller responds before the broker has applied the deletion.
+	for ctx := deadline(t); ; time.Sleep(10 * time.Millisecond) {
+		md, err := admin.Metadata(ctx)
+		if err != nil || md.Controller != 1 || ctx.Err() != nil {
+			t.Fatalf("metadata: %+v %v", md, err)
+		}
+		if !md.Topics.Has("franz-none") {
+			break
+		}
 	}
 }
 
