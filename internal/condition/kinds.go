@@ -138,7 +138,7 @@ var Kinds = []Description{
 	{
 		Kind:    MirrorStopped,
 		Summary: "A mirror partition has stopped, because the source no longer continues its records",
-		Remedy:  "Keep the topic with ottla mirror failover --topic, or delete it here so that the mirror copies it again",
+		Remedy:  "See the cause with ottla mirror describe. The records here may be the only copy; ottla mirror failover --topic keeps them",
 	},
 	{
 		Kind:    MirrorFailing,
@@ -148,7 +148,7 @@ var Kinds = []Description{
 	{
 		Kind:    MirrorSourceWritten,
 		Summary: "The old source has records that a promoted topic lacks",
-		Remedy:  "Move the producers that still write there, save those records, and run ottla mirror delete",
+		Remedy:  "Move the producers that still write there. Then fail back, or save those records and run ottla mirror delete",
 	},
 }
 

@@ -28,6 +28,7 @@ type mirrorCard struct {
 	Name, ClusterID            string
 	Source                     []string
 	TopicPattern, GroupPattern string
+	ExcludePattern             string `json:",omitempty"`
 	CopiesACLs                 bool
 	Throttle                   int64 // bytes per second and broker; 0 is no limit
 	Topics                     int
@@ -113,7 +114,7 @@ func newMirrorCard(name, stored string, replies []inspect.Reply[map[string]mirro
 	def, err := ledger.ParseDefinition(stored)
 	card := &mirrorCard{
 		Name: name, ClusterID: def.ClusterID, Source: def.Source, TopicPattern: def.Topics, GroupPattern: def.Groups,
-		CopiesACLs: def.ACLs, Throttle: def.Throttle, def: def,
+		ExcludePattern: def.Exclude, CopiesACLs: def.ACLs, Throttle: def.Throttle, def: def,
 	}
 	if err != nil {
 		card.sum.State = api.Stopped

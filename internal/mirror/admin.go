@@ -137,21 +137,21 @@ func (s *Service) definition(spec api.Spec, isNew bool) (def ledger.Definition, 
 	}
 	def.Client, def.Throttle = *cmp.Or(spec.Client, &def.Client), *cmp.Or(spec.Throttle, &def.Throttle)
 	def.Topics, def.Groups = *cmp.Or(spec.Topics, &def.Topics), *cmp.Or(spec.Groups, &def.Groups)
-	def.Connections = *cmp.Or(spec.Connections, &def.Connections)
-	_, topicErr := ledger.Pattern(def.Topics)
+	def.Exclude, def.Connections = *cmp.Or(spec.Exclude, &def.Exclude), *cmp.Or(spec.Connections, &def.Connections)
+	_, topicErr := def.TopicFilter()
 	_, groupErr := ledger.Pattern(def.Groups)
 	switch {
 	case len(def.Source) == 0 || slices.Contains(def.Source, ""):
 		err = invalid("the mirror needs the addresses of its source")
 	case topicErr != nil:
-		err = invalid("--topics: %v", topicErr)
+		err = invalid("%v", topicErr)
 	case groupErr != nil:
 		err = invalid("--groups: %v", groupErr)
 	case def.Throttle < 0:
 		err = invalid("--throttle is %d; use bytes per second, or 0 for no limit", def.Throttle)
 	case def.Connections < 1 || def.Connections > maxConnections:
 		err = invalid("--connections is %d; use 1 to %d", def.Connections, maxConnections)
-	case def.Closed && spec.Topics != nil:
+	case def.Closed && (spec.Topics != nil || spec.Exclude != nil):
 		err = invalid("mirror %s has been promoted and takes no new topics; create another mirror", spec.Mirror)
 	}
 	return def, before, cmp.Or(err, s.setACLs(&def, spec.ACLs), s.setLocalRetention(&def, spec.LocalRetentionMs))
@@ -197,14 +197,14 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 		},
 		func(next func(error)) {
 			def.ClusterID, plan.ClusterID = metadata.ClusterID, metadata.ClusterID
-			if pattern, _ := ledger.Pattern(def.Topics); !def.Closed {
-				fresh = s.newTopics(spec.Mirror, pattern, metadata)
+			if selects, _ := def.TopicFilter(); !def.Closed {
+				fresh = s.newTopics(spec.Mirror, selects, metadata)
 			}
 			switch {
 			case metadata.ClusterID == s.ClusterID:
 				next(invalid("the source has this cluster's id, %s; a cluster cannot mirror itself", s.ClusterID))
 			case isNew && len(fresh) == 0:
-				next(invalid("no topic of the source matches %q; check --topics, and that the mirror's user has Describe on the topics", def.Topics))
+				next(invalid("no topic of the source matches %q; check --topics and --exclude, and that the mirror's user has Describe on the topics", def.Topics))
 			default:
 				l.CheckRead(metadata, fresh, next)
 			}
@@ -259,7 +259,7 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 		}
 		if err == nil && !spec.DryRun {
 			s.logger.Info("Defined mirror", "mirror", spec.Mirror, "isNew", isNew, "sourceClusterId", def.ClusterID,
-				"topics", def.Topics, "groups", def.Groups, "principal", principal)
+				"topics", def.Topics, "exclude", def.Exclude, "groups", def.Groups, "principal", principal)
 		}
 		done(plan, err)
 	})
@@ -290,7 +290,15 @@ func planGroups(l *link, metadata *source.Metadata, def ledger.Definition, plan 
 		for _, g := range groups {
 			plan.Groups = append(plan.Groups, g.ID)
 		}
-		done(err)
+		// With Describe on the cluster, the list has groups that the user may not read.
+		source.Each(len(groups), groupsAtOnce, func(i int, next func(error)) {
+			l.Commits(groups[i], false /* stable */, func(string) bool { return false }, func(_ map[source.Partition]source.Commit, err error) {
+				if !errors.Is(err, kerr.GroupAuthorizationFailed) {
+					err = nil
+				}
+				next(err)
+			})
+		}, func(denied error) { done(cmp.Or(err, denied)) })
 	})
 }
 
@@ -313,7 +321,7 @@ func (s *Service) checkBrokers(epochs map[int32]int64, done func(error)) {
 }
 
 // setPaused pauses or resumes a mirror. Resuming also makes the stopped partitions compare themselves
-// with the source again.
+// with the source again, and calls off an interrupted promotion.
 func (s *Service) setPaused(name string, isPaused bool, principal string, done func(error)) {
 	m, err := s.usable(name)
 	if err != nil {
@@ -328,6 +336,9 @@ func (s *Service) setPaused(name string, isPaused bool, principal string, done f
 			entry.Stopped = nil
 			change.Topics = append(change.Topics, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
 		}
+	}
+	if !isPaused {
+		change.Topics = append(change.Topics, unsealed(m.topicsIn(ledger.Sealed))...)
 	}
 	s.write(change, func(err error) {
 		if err == nil {
@@ -385,7 +396,7 @@ func (m *mirror) checkDeletable(status clusterStatus) error {
 				"or pause the mirror and delete the topic", t.name, m.name)
 		}
 		for _, p := range status.of(t) {
-			if p.State != api.Promoted || len(p.Open) > 0 {
+			if p.State != api.Promoted || len(p.Open) > 0 || p.IsAborting {
 				return invalid("%s may still have open transactions of the source; try again when it has a leader and enough replicas", p.Name())
 			}
 			if state := t.local.Partitions[p.Partition]; t.IsFailback() && len(state.ISR) < len(state.Replicas) {

@@ -7,6 +7,7 @@ import (
 	"hash/maphash"
 	"iter"
 	"math"
+	"sync"
 
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
@@ -22,13 +23,24 @@ func localProducerID(id int64) int64 {
 	return step + id%(math.MaxInt64-step)
 }
 
-// returningProducerID is localProducerID for a topic that has failed back. A mapped id at its source is one of
-// this cluster's, as in the marker with which a failover has aborted a transaction that began here.
-func returningProducerID(id int64) int64 {
-	if id >= replica.FirstMirroredProducerID {
-		return sourceProducerID(id)
+// returningProducerIDs returns localProducerID for a log that has failed back. A producer whose transaction is open
+// there keeps its id, as in the marker with which a failover has aborted a transaction that began here.
+func returningProducerIDs(log replica.Log) func(int64) int64 {
+	open := sync.OnceValue(func() map[int64]bool {
+		ids := map[int64]bool{}
+		for _, producer := range log.Producers() {
+			if producer.TxnStart >= 0 {
+				ids[producer.ID] = true
+			}
+		}
+		return ids
+	})
+	return func(id int64) int64 {
+		if id >= replica.FirstMirroredProducerID && open()[sourceProducerID(id)] {
+			return sourceProducerID(id)
+		}
+		return localProducerID(id)
 	}
-	return localProducerID(id)
 }
 
 // sourceProducerID undoes localProducerID. It keeps an id that is not mapped.
@@ -54,9 +66,10 @@ func eachBatch(batches []byte) iter.Seq[record.Batch] {
 
 // translate turns the records of a Fetch response into batches for the local log, in place if it can.
 // It drops a partial batch at the end, checks each CRC, and maps the producer ids. Messages of format 0
-// and 1 become batches of format 2, because followers learn leader epochs only from those.
+// and 1 become batches of format 2, because followers learn leader epochs only from those. A batch loses its
+// delete horizon, or the cleaner here could remove a tombstone before a consumer has had the time to read it.
 func translate(fetched []byte, mapID func(int64) int64) ([]byte, error) {
-	var converted []byte // nil until a message needs converting
+	var converted []byte // nil until a batch needs rebuilding
 	size := 0
 	for rest := fetched; len(rest) > 0; {
 		batch, next, err := record.NextStored(rest)
@@ -73,15 +86,20 @@ func translate(fetched []byte, mapID func(int64) int64) ([]byte, error) {
 			binary.BigEndian.PutUint64(batch[producerIDPosition:], uint64(mapID(batch.ProducerID())))
 			batch.UpdateCRC()
 		}
-		if batch.IsLegacy() {
-			if converted == nil {
-				converted = append([]byte{}, fetched[:size]...)
-			}
-			if converted, err = appendConverted(converted, batch); err != nil {
-				return nil, err
-			}
-		} else if converted != nil {
+		hasHorizon := !batch.IsLegacy() && batch.HasDeleteHorizon() && batch.Count() > 0
+		if converted == nil && (batch.IsLegacy() || hasHorizon) {
+			converted = append([]byte{}, fetched[:size]...)
+		}
+		switch {
+		case batch.IsLegacy():
+			converted, err = appendConverted(converted, batch)
+		case hasHorizon:
+			converted, err = appendWithTombstones(converted, batch, nil)
+		case converted != nil:
 			converted = append(converted, batch...)
+		}
+		if err != nil {
+			return nil, err
 		}
 		size, rest = size+len(batch), next
 	}

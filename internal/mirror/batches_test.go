@@ -72,6 +72,33 @@ func TestTranslate(t *testing.T) {
 	}
 }
 
+func TestTranslateDropsDeleteHorizons(t *testing.T) {
+	for name, add := range map[string]func(*record.Builder){
+		"tombstone": func(b *record.Builder) {
+			b.AppendAt(11, 1000, []byte("key"), nil, record.Header{Key: []byte("h")})
+			b.SetLastOffset(12)
+		},
+		"marker": func(b *record.Builder) { b.AppendEndTxn(1000, 7, 1, record.EndTxn{Commit: true}) },
+	} {
+		cleaned, plain := record.NewBuilder(10, record.None), record.NewBuilder(10, record.None)
+		cleaned.SetDeleteHorizon(5000)
+		var translated [2][]byte
+		for i, b := range []*record.Builder{cleaned, plain} {
+			add(b)
+			fetched, err := b.AppendTo(batch(t, "a", 10))
+			if err == nil {
+				translated[i], err = translate(fetched, localProducerID)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		if !bytes.Equal(translated[0], translated[1]) {
+			t.Errorf("%s: got %x, want %x", name, translated[0], translated[1])
+		}
+	}
+}
+
 func TestProducerIDsStayApart(t *testing.T) {
 	seen := map[int64]bool{}
 	for _, id := range []int64{0, 1, localProducerID(0), localProducerID(localProducerID(0)), math.MaxInt64 - 1} {

@@ -6,12 +6,14 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
@@ -27,10 +29,11 @@ type failback struct {
 	metadata *source.Metadata
 	lineage  lineage
 
-	origins map[string][]api.Origin
-	tails   map[source.Partition][]api.Tail
-	changes []ledger.TopicChange
-	cuts    []api.PlannedCut
+	settings map[string]source.Settings
+	origins  map[string][]api.Origin
+	tails    map[source.Partition][]api.Tail
+	changes  []ledger.TopicChange
+	cuts     []api.PlannedCut
 }
 
 // plan finds the changes. It changes nothing.
@@ -46,7 +49,39 @@ func (f *failback) plan(done func(error)) {
 			return
 		}
 	}
-	inTurn([]func(func(error)){f.gatherTails, f.planChanges}, done)
+	inTurn([]func(func(error)){f.readSettings, f.readRetained, f.gatherTails, f.planChanges}, done)
+}
+
+func (f *failback) readSettings(done func(error)) {
+	f.link.Settings(f.metadata, f.topics, slices.Concat(ledger.FollowedSettings, ledger.RetentionSettings), func(all map[string]source.Settings, err error) {
+		f.settings = all
+		done(err)
+	})
+}
+
+// readRetained finds each partition's first record that has not expired at the source. The two clusters delete expired
+// records at different times, so only a later one counts as missing here.
+func (f *failback) readRetained(done func(error)) {
+	const width = 16
+	source.Each(len(f.topics), width, func(i int, next func(error)) {
+		name := f.topics[i]
+		origins, settings, since := f.origins[name], f.settings[name].Values, source.Earliest
+		if ms, err := strconv.ParseInt(settings["retention.ms"], 10, 64); err == nil && ms >= 0 && strings.Contains(settings["cleanup.policy"], "delete") {
+			since = max(f.s.nowMs()-ms, 0)
+		}
+		partitions := make([]source.Partition, len(origins))
+		for i := range partitions {
+			partitions[i] = source.Partition{Topic: name, Index: int32(i)}
+		}
+		f.link.Offsets(f.metadata, partitions, since, func(offsets map[source.Partition]int64, err error) {
+			for p, offset := range offsets {
+				if p.Topic == name && p.Index >= 0 && int(p.Index) < len(origins) {
+					origins[p.Index].Retained = offset
+				}
+			}
+			next(err)
+		})
+	}, done)
 }
 
 // readOrigins checks that the source's topic was promoted from the local one, and notes where.
@@ -60,12 +95,12 @@ func (f *failback) readOrigins(name string) error {
 	isTiered, _ := strconv.ParseBool(s.img.Configs.Get(image.ResourceTopic, name)["remote.storage.enable"])
 	switch other, isReadOnly := ledger.ReadOnly(text, local.ID); {
 	case isReadOnly:
-		return invalid("topic %s belongs to mirror %s here; leave it out of --topics", name, other)
+		return invalid("topic %s belongs to mirror %s here; leave it out with --exclude", name, other)
 	case !isMirrored || !at.IsPromoted || at.mirror.ClusterID != s.ClusterID || at.SourceID != local.ID.String():
 		return invalid("topic %s cannot fail back, because no mirror of the source has promoted it from the topic here, or that mirror has been deleted; "+
-			"delete the topic here, or leave it out of --topics", name)
+			"delete the topic here, or leave it out with --exclude", name)
 	case isTiered:
-		return invalid("topic %s is tiered here, and cannot fail back; delete it here, or leave it out of --topics", name)
+		return invalid("topic %s is tiered here, and cannot fail back; delete it here, or leave it out with --exclude", name)
 	case len(at.Partitions) < len(local.Partitions):
 		return invalid("topic %s has %d partitions here and %d at the source; add the others there", name, len(local.Partitions), len(at.Partitions))
 	}
@@ -75,7 +110,7 @@ func (f *failback) readOrigins(name string) error {
 			return invalid("%s has no leader at the source; try again", p.Name())
 		case p.Origin == nil:
 			return invalid("the source has not stored where %s was promoted, as happens for topics with many hundreds of partitions; "+
-				"delete the topic here, or leave it out of --topics", p.Name())
+				"delete the topic here, or leave it out with --exclude", p.Name())
 		}
 		f.origins[name] = append(f.origins[name], *p.Origin)
 	}
@@ -125,6 +160,7 @@ func (s *Service) tails(origins map[string][]api.Origin) (tails []api.Tail, _ er
 					tail.Open = append(tail.Open, api.Transaction{ProducerID: producer.ID, FirstOffset: producer.TxnStart})
 				}
 			}
+			tail.LacksStart = origin.Retained < min(tail.Start, tail.Common)
 			from := min(tail.Common, origin.FirstOpen)
 			if needsWholeCopy(tail, tail.Common, from) {
 				from = 0
@@ -138,20 +174,20 @@ func (s *Service) tails(origins map[string][]api.Origin) (tails []api.Tail, _ er
 	return tails, nil
 }
 
-// needsWholeCopy reports whether records that a replica gives up may have made its cleaner remove earlier ones.
+// needsWholeCopy reports whether a replica lacks earlier records: it has deleted them, or the records that it
+// gives up may have made its cleaner remove them.
 func needsWholeCopy(tail api.Tail, common, firstOpen int64) bool {
-	return tail.End > common && tail.CompactedTo > firstOpen
+	return tail.LacksStart || tail.End > common && tail.CompactedTo > firstOpen
 }
 
 func (f *failback) planChanges(done func(error)) {
-	f.link.Settings(f.metadata, f.topics, slices.Concat(ledger.FollowedSettings, ledger.RetentionSettings), func(all map[string]source.Settings, err error) {
-		for _, name := range f.topics {
-			if err == nil {
-				err = f.planChange(name, all[name])
-			}
+	for _, name := range f.topics {
+		if err := f.planChange(name, f.settings[name]); err != nil {
+			done(err)
+			return
 		}
-		done(err)
-	})
+	}
+	done(nil)
 }
 
 func (f *failback) planChange(name string, effective source.Settings) error {
@@ -179,10 +215,13 @@ func (f *failback) planChange(name string, effective source.Settings) error {
 			entry.CreatedMs = 0 // that does not hold for the records that were lost here
 		}
 		f.cuts, highest = append(f.cuts, cut), max(highest, local.Partitions[i].LeaderEpoch)
-		entry.Cuts = append(entry.Cuts, ledger.Cut{Offset: cut.Common, Open: cut.Common - cut.FirstOpen, Whole: cut.Whole})
+		entry.Cuts = append(entry.Cuts, ledger.Cut{
+			Offset: cut.Common, Open: cut.Common - cut.FirstOpen, Whole: cut.Whole,
+			SourceEpoch: f.metadata.Leader(source.Partition{Topic: name, Index: int32(i)}).Epoch,
+		})
 	}
 	if entry.FirstEpoch = firstEpoch(highest); len(entry.Text()) > maxFailbackEntryBytes {
-		return invalid("topic %s has too many partitions to fail back; delete it here, or leave it out of --topics", name)
+		return invalid("topic %s has too many partitions to fail back; delete it here, or leave it out with --exclude", name)
 	}
 	change := ledger.TopicChange{Name: name, Before: s.entries[ledger.TopicKey(name)], After: entry, Settings: settings}
 	if len(at.Leaders) > len(local.Partitions) {
@@ -210,6 +249,7 @@ func (f *failback) planCut(name source.Partition, origin api.Origin) (api.Planne
 		Topic: name.Topic, Partition: name.Index, Start: leader.Start, Common: leader.Common, End: leader.End,
 		FirstOpen: max(min(origin.FirstOpen, leader.Common), 0),
 	}
+	cut.LacksStart = slices.ContainsFunc(f.tails[name], func(tail api.Tail) bool { return tail.LacksStart })
 	cut.Whole = slices.ContainsFunc(f.tails[name], func(tail api.Tail) bool { return needsWholeCopy(tail, cut.Common, cut.FirstOpen) })
 	return cut, nil
 }
@@ -231,12 +271,12 @@ func (f *failback) apply(text, principal string, done func(error)) {
 }
 
 // cutFurther moves a partition's cut back by one leader epoch, and reports whether it has done so. It is called when
-// the last batch differs from the source's. If that batch is from before the cut, this cluster has lost records
+// the last batch differs from the fetched one. If both are from before the cut, this cluster has lost records
 // that the source had copied, and a later leader has written others.
-func (p *partition) cutFurther() bool {
+func (p *partition) cutFurther(fetched record.Batch) bool {
 	cut, exists := p.topic.Cut(p.name.Index)
 	log := p.replica.Log()
-	if !exists || log == nil || log.EpochAt(p.end-1) >= cut.Epoch {
+	if !exists || log == nil || log.EpochAt(p.end-1) >= cut.Epoch || fetched.LeaderEpoch() > cut.SourceEpoch {
 		return false
 	}
 	_, offset := log.EndOffsetForEpoch(log.EpochAt(p.end-1) - 1)
@@ -244,10 +284,35 @@ func (p *partition) cutFurther() bool {
 	from := min(offset, cut.Offset-cut.Open)
 	entry := p.topic.Topic
 	entry.Cuts, entry.HasOldOffsets, entry.CreatedMs = slices.Clone(entry.Cuts), true, 0
-	entry.Cuts[p.name.Index] = ledger.Cut{Offset: offset, Open: offset - from, Whole: replica.CompactedTo(log) > from}
+	entry.Cuts[p.name.Index] = ledger.Cut{Offset: offset, Open: offset - from, Whole: replica.CompactedTo(log) > from, SourceEpoch: cut.SourceEpoch}
 	p.fail(fmt.Errorf("the records here differ from the source's before offset %d; setting aside those from offset %d on", p.end, offset))
 	p.m.write(p.m.def, []ledger.TopicChange{{Name: p.name.Topic, Before: p.topic.text, After: &entry}}, func(error) {}) // the next comparison retries
 	return true
+}
+
+// cutsWithin returns a topic's cuts, lowered to the ends of its logs. A log that was set aside whole is shorter than its
+// cut until it has been copied again, and a group beyond its end would skip the records that are written after a failover.
+func cutsWithin(t *topic, partitions []api.Partition) (cuts []ledger.Cut, isLower bool) {
+	cuts = slices.Clone(t.Cuts)
+	for i, cut := range cuts {
+		if end := partitions[i].End; end >= 0 && end < cut.Offset {
+			cuts[i].Offset, cuts[i].Open, isLower = end, max(end-(cut.Offset-cut.Open), 0), true
+		}
+	}
+	return cuts, isLower
+}
+
+// unfinishedCopies names the logs that a failback has set aside whole, and has not copied again.
+func unfinishedCopies(topics []*topic, status clusterStatus) (notes []string) {
+	for _, t := range topics {
+		for i, p := range status.of(t)[:len(t.Cuts)] {
+			if t.Cuts[i].Whole && p.End >= 0 && (p.SourceEnd < 0 || p.End < p.SourceEnd) {
+				notes = append(notes, fmt.Sprintf("%s has set aside its whole log for a failback, and has copied it again only up to offset %d; "+
+					"its unmirrored.* directories have the old log.", p.Name(), p.End))
+			}
+		}
+	}
+	return notes
 }
 
 // origin returns how much of a promoted partition was copied, or nil if that is unknown.
@@ -290,7 +355,7 @@ func recordEnds(entry *ledger.Topic, t *topic, partitions []api.Partition) {
 
 // forReplicas returns what the replicas of a topic must know of its entry.
 func forReplicas(entry ledger.Topic) replica.MirrorTopic {
-	t := replica.MirrorTopic{Mirror: cmp.Or(entry.Mirror, "(unknown)"), ReadOnly: entry.Phase != ledger.Promoted, IsCopying: entry.Phase == ledger.Copying}
+	t := replica.MirrorTopic{Mirror: cmp.Or(entry.Mirror, "(unknown)"), ReadOnly: entry.Phase != ledger.Promoted}
 	for _, end := range entry.Ends {
 		t.Ends = append(t.Ends, replica.MirrorEnd{Offset: end.Offset, LeaderEpoch: end.LeaderEpoch})
 	}

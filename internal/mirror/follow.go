@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -21,9 +20,9 @@ type survey struct {
 }
 
 // newTopics returns the names of the source's topics that a mirror has to create, sorted.
-func (s *Service) newTopics(mirror string, pattern *regexp.Regexp, metadata *source.Metadata) (names []string) {
+func (s *Service) newTopics(mirror string, selects func(name string) bool, metadata *source.Metadata) (names []string) {
 	for name, t := range metadata.Topics {
-		if t.IsInternal || strings.HasPrefix(name, "__") || !pattern.MatchString(name) {
+		if t.IsInternal || strings.HasPrefix(name, "__") || !selects(name) {
 			continue
 		}
 		// A topic that an operator has deleted here is copied again, unless it was promoted.
@@ -92,9 +91,14 @@ func splitSettings(name string, at source.Settings) (settings, retention map[str
 }
 
 func (s *Service) creation(mirror string, def ledger.Definition, name string, at *source.Topic, effective source.Settings) (*ledger.TopicChange, error) {
+	if local := s.img.Topics.ByName(name); local != nil {
+		if other, isCopy := ledger.ReadOnly(s.entries[ledger.TopicKey(name)], local.ID); isCopy && other != mirror {
+			return nil, fmt.Errorf("topic %s exists here and belongs to mirror %s; leave it out with --exclude", name, other)
+		}
+	}
 	switch {
 	case s.img.Topics.ByName(name) != nil:
-		return nil, fmt.Errorf("topic %s exists here and does not belong to this mirror; delete it or leave it out of --topics "+
+		return nil, fmt.Errorf("topic %s exists here and does not belong to this mirror; delete it or leave it out with --exclude "+
 			"(if the source mirrors it from here, this would be a loop; if it has promoted it, run ottla mirror create with --failback)", name)
 	case at.Err != nil || len(at.Leaders) == 0:
 		return nil, fmt.Errorf("the source lists topic %s without partitions; try again", name)
@@ -153,7 +157,7 @@ func (m *mirror) freshTopics(metadata *source.Metadata) []string {
 	if m.def.Closed || m.unreadable != nil {
 		return nil
 	}
-	return m.s.newTopics(m.name, m.topicPattern, metadata)
+	return m.s.newTopics(m.name, m.selectsTopic, metadata)
 }
 
 // follow takes over the source's ACLs, new topics, partitions and settings, and looks for writes to promoted
@@ -222,14 +226,11 @@ func partitionsOf(topics []*topic, metadata *source.Metadata) (all []source.Part
 
 // watchPromoted finds the promoted topics of which the source has more records than were copied.
 func (m *mirror) watchPromoted(l *link, metadata *source.Metadata, done func()) {
-	watched := slices.DeleteFunc(m.topicsIn(ledger.Promoted), func(t *topic) bool { return t.End < 0 || t.checkIdentity(metadata) != nil })
+	watched := slices.DeleteFunc(m.topicsIn(ledger.Promoted), func(t *topic) bool { return t.End < 0 && len(t.Ends) == 0 || t.checkIdentity(metadata) != nil })
 	l.Offsets(metadata, partitionsOf(watched, metadata), source.Latest, func(ends map[source.Partition]int64, err error) {
-		sums, written := map[string]int64{}, map[string]int64{}
-		for p, end := range ends {
-			sums[p.Topic] += end
-		}
+		written := map[string]int64{}
 		for _, t := range watched {
-			if n := sums[t.name] - t.End; n > 0 {
+			if n := t.offsetsLeftBehind(len(metadata.Topics[t.name].Leaders), ends); n > 0 {
 				written[t.name] = n
 			} else if err != nil && m.written[t.name] > 0 {
 				written[t.name] = m.written[t.name]
@@ -238,4 +239,20 @@ func (m *mirror) watchPromoted(l *link, metadata *source.Metadata, done func()) 
 		m.written = written
 		done()
 	})
+}
+
+// offsetsLeftBehind returns how many more offsets the source has than were copied. It leaves out a partition
+// that had no leader at the failover.
+func (t *topic) offsetsLeftBehind(partitions int, ends map[source.Partition]int64) int64 {
+	n := -max(t.End, 0)
+	for i := range partitions {
+		end := ends[source.Partition{Topic: t.name, Index: int32(i)}]
+		switch {
+		case t.End >= 0 || i >= len(t.Ends):
+			n += end
+		case t.Ends[i].Offset >= 0:
+			n += max(end-t.Ends[i].Offset, 0)
+		}
+	}
+	return n
 }

@@ -46,6 +46,22 @@ type pendingGroup struct {
 	theirs, ours map[source.Partition]source.Commit
 }
 
+// copiedOffsets are the offsets of a group that are known to be copies, in one leader epoch of its coordinator.
+type copiedOffsets struct {
+	epoch   int32
+	offsets map[source.Partition]int64
+}
+
+// copiesOf returns the group's known copies, for the caller to change. It forgets those of an earlier epoch, since
+// another coordinator may have copied others.
+func (c *groupCopy) copiesOf(group string) map[source.Partition]int64 {
+	epoch := c.result.Epochs[c.m.s.Groups.PartitionOf(group)]
+	if known, exists := c.m.copied[group]; !exists || known.epoch != epoch {
+		c.m.copied[group] = copiedOffsets{epoch, map[source.Partition]int64{}}
+	}
+	return c.m.copied[group].offsets
+}
+
 // runGroupCopy runs a round for which copyingGroups is marked as running. done may be nil.
 func (m *mirror) runGroupCopy(c *groupCopy, done func(api.CopiedGroups, error)) {
 	now := m.s.Env.Monotonic()
@@ -125,6 +141,10 @@ func (c *groupCopy) run(done func(error)) {
 				_, isOurs := c.result.Epochs[s.Groups.PartitionOf(g.ID)]
 				return !isOurs
 			})
+			maps.DeleteFunc(c.m.copied, func(id string, _ copiedOffsets) bool {
+				_, isListed := slices.BinarySearchFunc(groups, id, func(g source.Group, id string) int { return cmp.Compare(g.ID, id) })
+				return !isListed && listErr == nil
+			})
 			c.copy(groups, func(err error) { done(firstOf([]error{listErr, err})) })
 		})
 	})
@@ -170,6 +190,12 @@ func (c *groupCopy) read(g source.Group, done func(error)) {
 				done(fmt.Errorf("cannot read the offsets of group %q here: %w", g.ID, err))
 				return
 			}
+			copies := c.copiesOf(g.ID)
+			for p, local := range ours {
+				if _, isKnown := copies[p]; !isKnown && local.Offset == theirs[p].Offset {
+					copies[p] = local.Offset
+				}
+			}
 			maps.DeleteFunc(theirs, func(p source.Partition, commit source.Commit) bool { return !c.needsCopy(g.ID, commit, ours, p) })
 			if here, ok := c.local[g.ID]; ok && source.HasMembers(here.GroupState) {
 				c.result.InUse = append(c.result.InUse, g.ID)
@@ -193,12 +219,15 @@ func (c *groupCopy) read(g source.Group, done func(error)) {
 // needsCopy reports whether a commit should replace the local one. Consumers that have moved here keep
 // their progress, also while they are stopped: their offsets only ever move forwards. A copied commit has
 // no leader epoch, and creates a group without a protocol type. After a failback, only its leader epoch
-// proves that a commit is not an old one.
+// proves that a commit is not an old one. A commit that looks like a copy is none if it differs from the last copy.
 func (c *groupCopy) needsCopy(group string, commit source.Commit, ours map[source.Partition]source.Commit, p source.Partition) bool {
 	local, exists := ours[p]
 	isOwn := local.LeaderEpoch >= 0 || c.local[group].ProtocolType != ""
 	if t := c.m.topics[p.Topic]; t != nil && t.IsFailback() {
 		isOwn = local.LeaderEpoch >= t.FirstEpoch
+	}
+	if copied, isKnown := c.copiesOf(group)[p]; isKnown && copied != local.Offset {
+		isOwn = true
 	}
 	if exists && isOwn {
 		return commit.Offset > local.Offset
@@ -266,8 +295,14 @@ func (c *groupCopy) send(req *protocol.OffsetCommitRequest, done func(error)) {
 		return
 	}
 	c.m.committing++
+	copies := c.copiesOf(req.GroupId)
 	c.m.s.Groups.OffsetCommit(c.context(protocol.KeyOffsetCommit, 8), req, onQueue(c.m.s, func(resp *protocol.OffsetCommitResponse) {
 		c.m.committing--
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions { // after an error, the commit may or may not be stored
+				delete(copies, source.Partition{Topic: t.Name, Index: p.PartitionIndex})
+			}
+		}
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				if err := kerr.FromCode(p.ErrorCode); errors.Is(err, kerr.UnknownMemberId) {
@@ -278,6 +313,11 @@ func (c *groupCopy) send(req *protocol.OffsetCommitRequest, done func(error)) {
 					done(fmt.Errorf("cannot commit the offsets of group %q here: %w", req.GroupId, err))
 					return
 				}
+			}
+		}
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions {
+				copies[source.Partition{Topic: t.Name, Index: p.PartitionIndex}] = p.CommittedOffset
 			}
 		}
 		done(nil)

@@ -79,7 +79,7 @@ func (s *Service) checkLoop(found lineage, topics, known []string) (upstream []s
 		// The clusters further up may have supplied only other topics of that mirror.
 		if at.mirror.ClusterID == s.ClusterID || slices.Contains(at.mirror.Upstream, s.ClusterID) && s.img.Topics.ByName(name) != nil {
 			return nil, invalid("this would be a loop of mirrors: the source's mirror %.100s copies topic %s, which comes from this cluster; "+
-				"leave the topic out of --topics, or promote it there and use --failback", at.mirror.Name, name)
+				"leave the topic out with --exclude, or promote it there and use --failback", at.mirror.Name, name)
 		}
 		upstream = append(append(upstream, at.mirror.ClusterID), at.mirror.Upstream...)
 	}

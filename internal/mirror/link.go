@@ -68,6 +68,9 @@ func resolve(client map[string]string, node *config.Node) (map[string]string, er
 		}
 	}
 	own := len(entries)
+	if err := checkProviderIsBounded(client, entries); err != nil {
+		return nil, err
+	}
 	for _, key := range slices.Sorted(maps.Keys(client)) {
 		if !strings.HasPrefix(key, providers) {
 			entries = append(entries, config.Entry{Key: key, Value: client[key]})
@@ -78,9 +81,30 @@ func resolve(client map[string]string, node *config.Node) (map[string]string, er
 	for _, e := range entries[own:] {
 		properties[e.Key] = e.Value
 		if slices.ContainsFunc(placeholder.FindAllString(client[e.Key], -1), func(text string) bool { return strings.Contains(e.Value, text) }) {
-			problems = append(problems, fmt.Errorf("a placeholder in %s has no value; declare its provider in --source-config, "+
-				"or use ${%s:...} and declare the provider %[2]s in every broker's properties file", e.Key, providerName))
+			problems = append(problems, fmt.Errorf("a placeholder in %s has no value; check its path and key, and declare its provider in --source-config; "+
+				"for ${%s:...}, every broker's properties file must declare that provider, and allow the path", e.Key, providerName))
 		}
 	}
 	return properties, errors.Join(problems...)
+}
+
+// checkProviderIsBounded fails if the client settings use a provider that may read any file or variable of the broker.
+func checkProviderIsBounded(client map[string]string, provider []config.Entry) error {
+	const prefix = "config.providers." + providerName
+	settings := map[string]string{}
+	for _, e := range provider {
+		settings[e.Key] = config.Trim(e.Value)
+	}
+	var bound string
+	switch strings.TrimPrefix(settings[prefix+".class"], "org.apache.kafka.common.config.provider.") {
+	case "FileConfigProvider", "DirectoryConfigProvider":
+		bound = prefix + ".param.allowed.paths"
+	case "EnvVarConfigProvider":
+		bound = prefix + ".param.allowlist.pattern"
+	}
+	isUsed := slices.ContainsFunc(slices.Collect(maps.Values(client)), func(value string) bool { return strings.Contains(value, "${"+providerName+":") })
+	if isUsed && bound != "" && strings.Trim(settings[bound], ", ") == "" {
+		return fmt.Errorf("%s is not set in its properties file, so a mirror could send any of its secrets to a source", bound)
+	}
+	return nil
 }

@@ -31,11 +31,12 @@ type mirror struct {
 	name   string
 	logger *slog.Logger
 
-	text                       string // the definition as it is stored
-	def                        ledger.Definition
-	topicPattern, groupPattern *regexp.Regexp
-	unreadable                 error // why the definition cannot be used
-	topics                     map[string]*topic
+	text         string // the definition as it is stored
+	def          ledger.Definition
+	selectsTopic func(name string) bool
+	groupPattern *regexp.Regexp
+	unreadable   error // why the definition cannot be used
+	topics       map[string]*topic
 
 	link      *link // nil until it is open
 	isOpening bool
@@ -59,6 +60,7 @@ type mirror struct {
 	committing               int           // offset commits in flight
 	groupsRewritten          time.Duration // when all copied offsets were last committed again
 	groupsInUse              []string
+	copied                   map[string]copiedOffsets // by group
 	isRewinding              bool
 	// problems holds the lasting failures that concern no single partition, by activity.
 	problems map[string]*problem
@@ -90,7 +92,7 @@ type problem struct {
 func newMirror(s *Service, name string) *mirror {
 	return &mirror{
 		s: s, name: name, logger: s.logger.With("mirror", name), retryDelay: minRetry,
-		fetchers: map[fetcherKey]*fetcher{}, problems: map[string]*problem{},
+		fetchers: map[fetcherKey]*fetcher{}, problems: map[string]*problem{}, copied: map[string]copiedOffsets{},
 	}
 }
 
@@ -154,12 +156,15 @@ func (m *mirror) applyDefinition(text string) {
 	m.text = text
 	if m.def, m.unreadable = ledger.ParseDefinition(text); m.unreadable == nil {
 		var topicErr, groupErr error
-		m.topicPattern, topicErr = ledger.Pattern(m.def.Topics)
+		m.selectsTopic, topicErr = m.def.TopicFilter()
 		m.groupPattern, groupErr = ledger.Pattern(m.def.Groups)
 		m.unreadable = errors.Join(topicErr, groupErr)
 	}
 	if m.def.Paused || !sameLink(old, m.def) {
 		m.disconnect()
+	}
+	if m.def.Throttle != old.Throttle {
+		m.notBefore = 0
 	}
 	clear(m.problems)
 	m.setProblem("definition", m.unreadable)
@@ -182,6 +187,7 @@ func (m *mirror) isCopying(name string) bool {
 func (m *mirror) disconnect() {
 	for _, p := range m.partitions {
 		p.detach()
+		p.sourceEpoch = -1 // a source that was restored has lower epochs; the comparison decides
 	}
 	if m.link != nil {
 		m.link.close()
@@ -207,7 +213,7 @@ func (m *mirror) tick() {
 	m.tickACLs()
 	var unfinished error
 	if sealed := m.topicsIn(ledger.Sealed); len(sealed) > 0 {
-		unfinished = errors.New("topic " + sealed[0].name + " is neither copied nor writable; run ottla mirror promote or failover again")
+		unfinished = errors.New("topic " + sealed[0].name + " is neither copied nor writable; run ottla mirror promote or failover again, or resume to go on copying")
 	}
 	m.setProblem("promotion", unfinished)
 	if !m.hasCopyingTopics() {

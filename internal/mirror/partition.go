@@ -79,7 +79,8 @@ type partition struct {
 	// stopCause is set from the decision to stop until the ledger has it.
 	stopCause string
 	isStoring bool
-	isSettled bool // the transactions that were open at the promotion are aborted
+	isSettled bool  // the transactions that were open at the promotion are aborted
+	settledAt int64 // the log end offset at that time
 }
 
 func newPartition(m *mirror, name source.Partition, r *replica.Partition, leaderEpoch int32) *partition {
@@ -181,7 +182,7 @@ func (p *partition) tick() {
 func (t *topic) checkIdentity(metadata *source.Metadata) error {
 	switch at := metadata.Topics[t.name]; {
 	case at == nil || errors.Is(at.Err, kerr.UnknownTopicOrPartition):
-		return lastingError("the source no longer lists topic " + t.name)
+		return lastingError("the source no longer lists topic " + t.name + "; it has deleted it, or the mirror's user has lost Describe on it")
 	case errors.Is(at.Err, kerr.TopicAuthorizationFailed):
 		return fmt.Errorf("the source denies access to topic %s", t.name)
 	case at.Err != nil:
@@ -227,7 +228,7 @@ func (p *partition) start(addr string) {
 	switch p.end = log.EndOffset(); {
 	case p.step == probing:
 		p.offset = p.end
-	case p.end > log.StartOffset():
+	case p.end > 0:
 		p.step, p.offset = comparing, p.end-1
 	default:
 		p.step, p.offset = copying, p.end
@@ -295,8 +296,8 @@ func errDamaged(offset int64, err error) error {
 }
 
 func (p *partition) producerIDMapping() func(int64) int64 {
-	if p.topic.IsFailback() {
-		return returningProducerID
+	if log := p.replica.Log(); log != nil && p.topic.IsFailback() {
+		return returningProducerIDs(log)
 	}
 	return localProducerID
 }
@@ -326,7 +327,9 @@ func (p *partition) compare(batches []byte) []byte {
 	switch {
 	case err != nil:
 		p.fail(fmt.Errorf("cannot compare the last batch with the source's: %w", err))
-	case result == different && p.cutFurther():
+	case local == nil && p.hasReturned(fetched):
+		p.fail(lastingError(fmt.Sprintf("the source has lost its log, or deleted records have returned: it has offset %d again, and the mirror starts after it", p.end-1)))
+	case result == different && p.cutFurther(fetched):
 	case result == different, result == compactedAway && local != nil && (!p.isCompacted() || p.shorterSince > 0):
 		p.stop("the source has lost or replaced records: it differs from the mirror at offset %d", p.end-1)
 	default:
@@ -337,6 +340,16 @@ func (p *partition) compare(batches []byte) []byte {
 		return batches
 	}
 	return nil
+}
+
+// hasReturned reports whether the source's batch before an empty log may be another than the one that the source had
+// deleted. A new leader of the source can have an older log start offset, but its batches are then of a known epoch.
+func (p *partition) hasReturned(fetched record.Batch) bool {
+	log := p.replica.Log()
+	if cut, exists := p.topic.Cut(p.name.Index); log == nil || log.StartOffset() < p.end || exists && p.end <= cut.Offset {
+		return false // before a cut, this cluster has deleted the records itself
+	}
+	return fetched.BaseOffset() < p.end && (p.verifiedEpoch < 0 || fetched.LeaderEpoch() > p.verifiedEpoch)
 }
 
 // noteTimestamp uses the time of a copied batch: the source wrote all that follows it later.
@@ -474,5 +487,5 @@ func (p *partition) settle() {
 		p.m.logger.Warn("Aborted a transaction that was open at the failover; other partitions may have it as committed",
 			"partition", p.name, "sourceProducerId", sourceProducerID(producer.ID), "firstOffset", producer.TxnStart)
 	}
-	p.isSettled, p.cause = true, ""
+	p.isSettled, p.settledAt, p.cause = true, log.EndOffset(), ""
 }

@@ -49,6 +49,7 @@ func (s *Service) promote(req api.Promotion, principal string, done func(api.Pro
 		return
 	}
 	var steps []func(func(error))
+	sealed := p.selected(ledger.Sealed)
 	switch old := slices.DeleteFunc(slices.Clone(p.topics), func(t *topic) bool { return !t.HasOldOffsets }); {
 	case len(old) > 0:
 		steps = append(steps, func(next func(error)) {
@@ -56,7 +57,11 @@ func (s *Service) promote(req api.Promotion, principal string, done func(api.Pro
 		})
 	case len(p.topics) > 0 && p.Force:
 		steps = append(steps, p.seal)
-	case len(p.topics) > 0, len(p.Topics) == 0 && !p.Force && !m.def.Closed && len(p.selected(ledger.Sealed)) == 0:
+	case len(sealed) > 0 && !p.Force: // the source's clients may have gone on since an earlier attempt checked them
+		steps = append(steps, func(next func(error)) {
+			p.startAgain(unsealed(sealed), "an interrupted promotion checks the source again", next)
+		})
+	case len(p.topics) > 0, len(p.Topics) == 0 && !p.Force && !m.def.Closed:
 		steps = append(steps, p.readSource, p.copyACLs, p.followSource, p.checkQuiet, p.copyGroups, p.copyACLs, p.checkEnds, p.seal)
 	}
 	inTurn(append(steps, p.finish), func(err error) {
@@ -271,6 +276,7 @@ func (p *promotion) finish(next func(error)) {
 		}
 		change := ledger.Change{Mirror: p.Mirror, Before: before, After: def.Text()}
 		var partitions []api.Partition
+		var shortened []ledger.TopicChange
 		var isForced, hasMoved bool
 		for _, t := range sealed {
 			entry, own := t.Topic, status.of(t)
@@ -279,19 +285,27 @@ func (p *promotion) finish(next func(error)) {
 			if recordEnds(&entry, t, own); !entry.Forced && entry.End < 0 {
 				p.waitFor("a partition of topic %s has no leader", t.name)
 			}
+			if cuts, isLower := cutsWithin(t, own); isLower {
+				again := unsealed([]*topic{t})[0]
+				again.After.Cuts, again.After.HasOldOffsets = cuts, true
+				shortened = append(shortened, again)
+			}
 			hasMoved = hasMoved || !entry.Forced && entry.End >= 0 && entry.End != t.End
 			isForced, partitions = isForced || entry.Forced, append(partitions, own...)
 			change.Topics = append(change.Topics, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: t.Retention})
 		}
 		switch {
 		case hasMoved:
-			p.unseal(sealed, next)
+			p.startAgain(unsealed(sealed), "records have arrived or gone since the last check", next)
+		case len(shortened) > 0:
+			p.startAgain(shortened, "a log is shorter than before its failback, so the group offsets are lowered again", next)
 		case p.outcome() != nil:
 			next(errWaiting)
 		default:
 			m.s.write(change, func(err error) {
 				if err == nil {
 					p.progress.Partitions, p.progress.Forced = partitions, isForced
+					p.progress.Notes = append(p.progress.Notes, unfinishedCopies(sealed, status)...)
 					p.logPromoted(len(sealed))
 				}
 				next(err)
@@ -311,16 +325,19 @@ func sumOfEnds(partitions []api.Partition) (sum int64) {
 	return sum
 }
 
-// unseal goes back to copying, because a log no longer ends where the source did at the check.
-func (p *promotion) unseal(sealed []*topic, next func(error)) {
-	var changes []ledger.TopicChange
+// unsealed returns the changes with which sealed topics go back to copying.
+func unsealed(sealed []*topic) (changes []ledger.TopicChange) {
 	for _, t := range sealed {
-		if entry := t.Topic; !entry.Forced {
-			entry.Phase, entry.End = ledger.Copying, 0
-			changes = append(changes, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
-		}
+		entry := t.Topic
+		entry.Phase, entry.Forced, entry.End = ledger.Copying, false, 0
+		changes = append(changes, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
 	}
-	p.waitFor("records have arrived or gone since the last check")
+	return changes
+}
+
+// startAgain writes changes that unseal topics, and ends the attempt.
+func (p *promotion) startAgain(changes []ledger.TopicChange, reason string, next func(error)) {
+	p.waitFor("%s", reason)
 	p.m.write(p.m.def, changes, func(err error) { next(cmp.Or(err, errWaiting)) })
 }
 

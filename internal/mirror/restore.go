@@ -102,11 +102,14 @@ func appendAbort(b *record.Builder, timestamp int64, producer replica.Producer) 
 	b.AppendEndTxn(timestamp, producer.ID, producer.Epoch, record.EndTxn{CoordinatorEpoch: max(producer.CoordinatorEpoch, 0)})
 }
 
-// appendWithTombstones appends a committed batch with tombstones in its holes. It drops the batch's delete
-// horizon, which has passed, so that consumers here get the time to read them.
+// appendWithTombstones appends a batch without its delete horizon. If it is committed, items may add tombstones in its holes.
 func appendWithTombstones(dst []byte, batch record.Batch, items []restored) ([]byte, error) {
 	b := record.NewBuilder(batch.BaseOffset(), batch.Compression())
+	b.SetLeaderEpoch(batch.LeaderEpoch())
 	b.SetProducer(batch.ProducerID(), batch.ProducerEpoch(), batch.BaseSequence())
+	if batch.IsControl() {
+		b.SetControl()
+	}
 	if batch.IsTransactional() {
 		b.SetTransactional()
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
@@ -21,6 +22,8 @@ func (p *partition) state() (state, cause string) {
 		return api.Promoted, ""
 	case p.topic.Phase == ledger.Promoted:
 		return api.Retrying, p.cause
+	case p.topic.Phase == ledger.Sealed && p.isLasting:
+		return api.Promoting, cmp.Or(p.stoppedBy(), p.cause)
 	case p.topic.Phase == ledger.Sealed:
 		return api.Promoting, p.stoppedBy()
 	case p.stoppedBy() != "":
@@ -42,8 +45,9 @@ func (p *partition) state() (state, cause string) {
 // lag returns the offsets that are not committed here, or -1, and how long ago the partition was last complete.
 func (p *partition) lag(state string, nowMs int64) (offsets, ms int64) {
 	offsets, ms = -1, max(nowMs-p.caughtUpMs(), 0)
-	if p.sourceEnd >= 0 {
-		offsets = max(p.sourceEnd-p.replica.HighWatermark(), 0)
+	// Without contact to the source, a lag is a lower bound, and none at all says nothing.
+	if behind := p.sourceEnd - p.replica.HighWatermark(); p.sourceEnd >= 0 && (behind > 0 || p.isVerified) {
+		offsets = max(behind, 0)
 	}
 	if state == api.Copying && offsets == 0 && ms <= 3*maxWait.Milliseconds() {
 		ms = 0 // an idle fetch takes that long
@@ -90,6 +94,7 @@ func (p *partition) status() (status api.Partition, isOnline bool) {
 		IdleMs: (s.Env.Monotonic() - p.lastCopy).Milliseconds(), LastProducer: p.lastProducer, SourceEpoch: p.verifiedEpoch, Origin: p.origin(),
 	}
 	status.State, status.Cause = p.state()
+	status.IsAborting = p.topic.Forced && status.HighWatermark < p.settledAt
 	if p.topic.Phase != ledger.Promoted {
 		status.Lag, status.LagMs = p.lag(status.State, s.nowMs())
 	}
@@ -157,7 +162,8 @@ func (m *mirror) describe(status clusterStatus) api.Mirror {
 	d := api.Mirror{
 		Name: m.name, Source: m.def.Source, ClusterID: m.def.ClusterID, TopicPattern: m.def.Topics, GroupPattern: m.def.Groups,
 		Throttle: m.def.Throttle, Connections: m.def.Connections, Problems: append([]string{}, status.problems...), Topics: []api.Topic{},
-		Upstream:   m.def.Upstream,
+		Upstream: m.def.Upstream, ExcludePattern: m.def.Exclude,
+		IsSecured:  !strings.EqualFold(cmp.Or(config.Trim(m.def.Client["security.protocol"]), config.Plaintext), config.Plaintext),
 		CopiesACLs: m.def.ACLs, CopiedACLs: m.copiedACLs(), LocalRetentionMs: m.def.LocalRetentionMs,
 	}
 	if status.err != nil {

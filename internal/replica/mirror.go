@@ -18,7 +18,6 @@ const FirstMirroredProducerID int64 = 1 << 48
 type MirrorTopic struct {
 	Mirror    string
 	ReadOnly  bool        // the topic has not been promoted
-	IsCopying bool        // its promotion has not begun
 	Ends      []MirrorEnd // by partition
 	Cuts      []MirrorCut // by partition
 }
@@ -112,7 +111,7 @@ func (p *Partition) AppendMirrored(leaderEpoch int32, end, restartAt int64, batc
 			record.Batch(rest).SetLeaderEpoch(leaderEpoch)
 			records += int64(record.Batch(rest).Count())
 		}
-		if err := log.AppendAsFollower(batches); err != nil {
+		if err := log.AppendMirrored(batches); err != nil {
 			return err
 		}
 		p.m.Traffic.MessagesIn.Add(records)

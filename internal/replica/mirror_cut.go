@@ -3,13 +3,18 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/layout"
+	"github.com/ottla-io/ottla/internal/storage/segment"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -51,9 +56,13 @@ func (p *Partition) applyCut(s State) {
 	if cut.Whole {
 		cut.Offset, cut.SaveFrom = 0, 0
 	}
-	// An empty log has no epoch that could tell whether it is from before the cut.
-	isEmpty := log.StartOffset() >= log.EndOffset()
-	if s.LeaderEpoch < cut.Epoch || log.LatestEpoch() >= cut.Epoch || log.EndOffset() <= cut.Offset || isEmpty && !t.IsCopying {
+	if s.LeaderEpoch < cut.Epoch || log.LatestEpoch() >= cut.Epoch || log.EndOffset() <= cut.Offset {
+		return
+	}
+	// An empty log may have no epoch that tells whether it is from before the cut. It keeps its offset only if it
+	// can lead a promoted topic, since the promotion has waited for the replicas that were in sync.
+	canLead := slices.Contains(s.ISR, p.m.cfg.NodeID) || s.Leader == NoLeader
+	if log.StartOffset() >= log.EndOffset() && !t.ReadOnly && canLead {
 		return
 	}
 	if err := p.cut(log, cut); err != nil {
@@ -71,6 +80,12 @@ func (p *Partition) applyCut(s State) {
 func (p *Partition) cut(log Log, cut MirrorCut) error {
 	if log.PauseCleaning(); p.future == nil {
 		defer log.ResumeCleaning()
+	}
+	if region, err := log.Read(max(cut.Offset, log.StartOffset()), 1, true, log.EndOffset()); err == nil {
+		region.Release()
+	} else if errors.As(err, new(*storage.DamageError)) { // a truncation would not find its position either
+		cut.Offset = min(cut.Offset, segmentsFrom(log, cut.Offset)[0].Base)
+		cut.SaveFrom = min(cut.SaveFrom, cut.Offset)
 	}
 	if CompactedTo(log) > cut.SaveFrom { // the rest could lack values that the removed records have superseded
 		cut.Offset, cut.SaveFrom = 0, 0
@@ -98,21 +113,30 @@ func (p *Partition) CheckSpaceToSetAside(log Log, from int64) error {
 	if from = max(from, log.StartOffset()); from >= log.EndOffset() {
 		return nil
 	}
-	region, err := log.Read(from, math.MaxInt32, true, log.EndOffset())
-	if err != nil {
-		return err
-	}
-	bytes := int64(region.Len) // a read ends with its segment
-	region.Release()
-	for _, s := range log.Segments() {
-		if s.Base > from {
-			bytes += s.Size.Load()
+	var bytes int64
+	for i, s := range segmentsFrom(log, from) {
+		size := s.Size.Load()
+		if i == 0 {
+			if region, err := log.Read(from, math.MaxInt32, true, log.EndOffset()); err == nil { // a read ends with its segment
+				size = int64(region.Len)
+				region.Release()
+			}
 		}
+		bytes += size
 	}
 	if !p.m.logs.HasSpaceToStartOver(log, bytes) {
 		return fmt.Errorf("the disk of %s lacks the space to set aside %d bytes", log.Dir(), bytes)
 	}
 	return nil
+}
+
+// segmentsFrom returns the segments that hold the records from an offset on.
+func segmentsFrom(log Log, offset int64) []*segment.Segment {
+	segments := log.Segments()
+	for len(segments) > 1 && segments[1].Base <= offset {
+		segments = segments[1:]
+	}
+	return segments
 }
 
 // saveRecords durably copies batches into a new directory beside the log's. After a crash, the next attempt
@@ -127,8 +151,17 @@ func (p *Partition) saveRecords(log Log, from, end int64) (dir string, err error
 	if err := fsys.Mkdir(dir, 0o755); err != nil {
 		return "", err
 	}
-	for from < end && err == nil {
-		from, err = saveFile(fsys, dir, log, from, end)
+	for next := from; next < end && err == nil; {
+		next, err = saveFile(fsys, dir, log, next, end)
+	}
+	if errors.Is(err, kerr.CorruptMessage) || errors.Is(err, kerr.OffsetNotAvailable) {
+		p.m.env.Logger().Warn("The records to set aside are damaged, so their segments are copied whole", "partition", p.Name(), "error", err)
+		err = errors.Join(fsys.RemoveAll(dir), fsys.Mkdir(dir, 0o755))
+		for _, s := range segmentsFrom(log, from) {
+			if name := layout.OffsetName(s.Base, layout.LogSuffix); err == nil {
+				err = copyFile(fsys, filepath.Join(log.Dir(), name), filepath.Join(dir, name), s.Size.Load())
+			}
+		}
 	}
 	if err = errors.Join(err, fsys.SyncDir(dir), fsys.SyncDir(parent)); err != nil {
 		_ = fsys.RemoveAll(dir) // the log still has all of its records
@@ -159,4 +192,19 @@ func saveFile(fsys env.FS, dir string, log Log, from, end int64) (next int64, er
 		}
 	}
 	return from, f.Sync()
+}
+
+// copyFile durably copies at most size bytes to a new file.
+func copyFile(fsys env.FS, from, to string, size int64) (err error) {
+	in, err := fsys.Open(from, os.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, in.Close()) }()
+	out, err := fsys.Open(to, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(io.NewOffsetWriter(out, 0), io.NewSectionReader(in, 0, size))
+	return errors.Join(err, out.Sync(), out.Close())
 }

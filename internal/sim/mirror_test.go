@@ -149,19 +149,23 @@ func TestMirrorCopiesGroupOffsets(t *testing.T) {
 	r.commit(r.src, "g", "t", 2, 40)
 	r.commit(r.src, "ahead", "t", 100, 0)
 	r.commit(r.src, "moved", "t", 1, 0)
+	r.commit(r.src, "plain", "t", 1, -1) // as with assign() and a commit without a leader epoch
 	expectOffset("g", 2)
 	r.expect(r.committed("g", "t").CommittedLeaderEpoch == -1, "the commit has the source's leader epoch")
 	expectOffset("ahead", 3)
 
 	r.commit(r.dst, "moved", "t", 3, 0) // its consumer now reads the mirror
 	r.commit(r.src, "g", "t", 1, 40)    // a reset
+	r.commit(r.dst, "plain", "t", 3, -1)
 	expectOffset("g", 1)
 	expectOffset("moved", 3)
+	expectOffset("plain", 3)
 
 	r.commit(r.src, "g", "t", 3, 40)
 	r.promote(api.Promotion{})
 	r.commit(r.src, "g", "t", 0, 40)
 	expectOffset("g", 3)
+	expectOffset("plain", 3)
 }
 
 func TestPromotionWaitsForTheSource(t *testing.T) {
@@ -367,4 +371,52 @@ func TestMirrorThrottleAndLargeCopy(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// The mirror's log is empty at offset 3, so it has no batch to compare when the source's log starts again at 0.
+func TestMirrorStopsAnEmptyLogWhoseSourceHasLostItsOwn(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.must(r.deleteRecords(r.src, "t", 3))
+	r.awaitSame("t")
+	r.restart(r.src, r.src.broker(1))
+	r.awaitState("t", api.Copying, "")
+	r.must(r.do(protocol.MirrorPause))
+	r.expect(r.partition("t", 0).Lag == -1, "a paused partition claims to have no lag")
+	r.loseLogAndWrite(5)
+	r.must(r.do(protocol.MirrorResume))
+	r.awaitState("t", api.Stopped, "has lost its log")
+	r.await(func() error { return r.hasCondition(condition.MirrorStopped) })
+	r.deleteTopic(r.dst, "t")
+	r.awaitSame("t")
+}
+
+func TestMirrorForgetsTheDebtOfAnEarlierThrottle(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	setThrottle := func(bytes int64) {
+		_, err := askMirror[api.Plan](r, protocol.MirrorAlter, api.Spec{Mirror: mirrorName, Throttle: &bytes})
+		r.must(err)
+	}
+	setThrottle(1)
+	r.produce(r.src, "t", "large="+strings.Repeat("x", 10_000))
+	r.awaitSame("t")
+	r.produce(r.src, "t", "d=1")
+	r.RunFor(10 * time.Second)
+	r.expect(r.sameRecords("t") != nil, "the throttle has no effect")
+	setThrottle(1 << 20)
+	r.awaitSame("t")
+}
+
+func TestMirrorLeavesTheDiskReserve(t *testing.T) {
+	r := newMirrorRun(t, 1, oneNode(), oneNode(fmt.Sprint("ottla.log.disk.reserve.bytes=", testReserve)))
+	r.must(r.src.createTopic("t", 1, 1))
+	r.produce(r.src, "t", "a=1")
+	r.must(r.create(r.spec("t")))
+	r.awaitSame("t")
+	disks := &diskRun{tableRun: &tableRun{t: t}}
+	disks.leaveFree(testReserve*7/8, r.dst.broker(1))
+	r.RunFor(15 * time.Second)
+	r.produce(r.src, "t", "b=1")
+	r.awaitState("t", api.Retrying, "cannot append")
+	disks.leaveFree(4*testReserve, r.dst.broker(1))
+	r.awaitSame("t")
 }

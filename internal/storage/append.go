@@ -208,13 +208,22 @@ func explainRecordErrors(err error, o record.ValidateOptions, tp TopicPartition)
 
 // AppendAsFollower appends batches that already carry their offsets and epochs. If any batch is
 // invalid, it appends none. The offsets must not be below the log end offset. It does not retain b.
-func (l *Log) AppendAsFollower(b []byte) error { return l.appendAsFollower(b, false /* deferFlush */) }
+func (l *Log) AppendAsFollower(b []byte) error {
+	return l.appendAsFollower(b, space.Replicated, false /* deferFlush */)
+}
+
+// AppendMirrored is like AppendAsFollower, but for a leader, which must leave the disk's reserve as a producer does.
+func (l *Log) AppendMirrored(b []byte) error {
+	return l.appendAsFollower(b, space.Produced, false /* deferFlush */)
+}
 
 // AppendUnflushed is like AppendAsFollower, but never flushes. The caller must flush if NeedsFlush
 // reports true.
-func (l *Log) AppendUnflushed(b []byte) error { return l.appendAsFollower(b, true /* deferFlush */) }
+func (l *Log) AppendUnflushed(b []byte) error {
+	return l.appendAsFollower(b, space.Replicated, true /* deferFlush */)
+}
 
-func (l *Log) appendAsFollower(b []byte, deferFlush bool) error {
+func (l *Log) appendAsFollower(b []byte, priority space.Priority, deferFlush bool) error {
 	if err := validateReplicated(b); err != nil {
 		return err
 	}
@@ -228,7 +237,7 @@ func (l *Log) appendAsFollower(b []byte, deferFlush bool) error {
 		return fmt.Errorf("batch at offset %d is below the log end offset %d of %s: %w",
 			first.BaseOffset(), l.published.end, l.tp, kerr.OffsetOutOfRange)
 	}
-	if err := l.admit(b, space.Replicated); err != nil {
+	if err := l.admit(b, priority); err != nil {
 		return err
 	}
 	return l.write(b, l.env.Now().UnixMilli(), deferFlush)

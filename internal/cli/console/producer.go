@@ -300,6 +300,9 @@ func produceLines(ctx context.Context, s *command.Streams, client *kgo.Client, r
 
 // produceError is a client's error with the description of the protocol error inside it, if there is one.
 func produceError(err error) error {
+	if errors.Is(err, kerr.PolicyViolation) { // franz-go drops the broker's message
+		return errors.New("the topic is read-only, as a mirror's is until ottla mirror promote (POLICY_VIOLATION)")
+	}
 	var protocolErr *kerr.Error
 	if errors.As(err, &protocolErr) {
 		return fmt.Errorf("%s (%s)", protocolErr.Description, protocolErr.Message)

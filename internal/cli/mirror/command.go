@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,10 +18,10 @@ import (
 func New(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mirror SUBCOMMAND [flags]",
-		Short: "Copy topics and group offsets from another cluster, with the same offsets (preview)",
+		Short: "Copy topics and group offsets from another cluster, with the same offsets",
 		Long: `The brokers read any Kafka cluster as a consumer, and keep read-only copies of its topics with the same
 offsets. Promote the copies to migrate, or fail over to them when the source is lost. Changes need Alter on
-the cluster, and list, describe and verify need Describe.`,
+the cluster, and list and describe need Describe.`,
 		Example: `  ottla mirror create --mirror old --source kafka-1:9092 --topics '.*'
   ottla mirror describe --mirror old
   ottla mirror promote --mirror old`,
@@ -30,7 +31,7 @@ the cluster, and list, describe and verify need Describe.`,
 	cmd.AddCommand(
 		newDefine(s, protocol.MirrorCreate), newDefine(s, protocol.MirrorAlter), newList(s), newDescribe(s),
 		newSimple(s, "pause", "Stop copying; the topics stay read-only", protocol.MirrorPause, "Paused"),
-		newSimple(s, "resume", "Continue copying, and check stopped partitions again", protocol.MirrorResume, "Resumed"),
+		newSimple(s, "resume", "Continue copying, also after an interrupted promotion, and check stopped partitions again", protocol.MirrorResume, "Resumed"),
 		newVerify(s), newPromote(s), newFailover(s),
 		newSimple(s, "delete", "Remove a mirror whose topics are all promoted or deleted", protocol.MirrorDelete, "Deleted"),
 	)
@@ -92,10 +93,11 @@ func newDefine(s *command.Streams, op protocol.MirrorOp) *cobra.Command {
 	f := cmd.Flags()
 	f.String("source", "", "brokers of the source, as `host:port[,host:port]`")
 	f.String("source-config", "", "a properties `file` with the client settings for the source; the brokers open the key and trust stores that it names")
-	f.String("topics", "", "copy the topics whose whole name matches this `regex`, also those created later")
+	f.String("topics", "", "copy the topics whose whole name matches this `regex` (RE2), also those created later")
+	f.String("exclude", "", "leave out the topics whose whole name matches this `regex`")
 	f.String("groups", "", "copy the offsets of the groups whose whole id matches this `regex`; all at first, and none for ''")
 	f.Int64("throttle", 0, "the `bytes` per second that each broker may fetch; 0, as at first, is no limit")
-	f.Int("connections", 0, "the `number` of connections from each broker to each broker of the source, 8 at first; raise it for a long link")
+	f.Int("connections", 0, "the `number` of connections from each broker to each broker of the source, up to 32 and 8 at first; raise it for a long link")
 	f.Bool("acls", false, "copy the ACLs of the topics and groups until their promotion; --acls=false removes the copies")
 	f.Duration("local-retention", 0, "tier the topics that are neither compacted nor tiered yet, and keep this `duration` on disk; 0, as at first, tiers none")
 	f.Bool("dry-run", false, "run all checks and list the topics, groups and ACLs, but change nothing")
@@ -106,6 +108,9 @@ func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {
 	spec, err := r.spec()
 	if err != nil {
 		return err
+	}
+	if reflect.DeepEqual(spec, api.Spec{Mirror: r.mirror}) {
+		return command.Usage("no option to change is given")
 	}
 	plan, err := ask[api.Plan](ctx, r.client, op, spec)
 	if err != nil {
@@ -144,7 +149,7 @@ func (r *run) spec() (spec api.Spec, err error) {
 	spec.Failback, _ = f.GetBool("failback") // only create has it
 	spec.Topics, spec.Groups = ifGiven(r.cmd, "topics", f.GetString), ifGiven(r.cmd, "groups", f.GetString)
 	spec.Throttle, spec.Connections = ifGiven(r.cmd, "throttle", f.GetInt64), ifGiven(r.cmd, "connections", f.GetInt)
-	spec.ACLs = ifGiven(r.cmd, "acls", f.GetBool)
+	spec.Exclude, spec.ACLs = ifGiven(r.cmd, "exclude", f.GetString), ifGiven(r.cmd, "acls", f.GetBool)
 	if d := ifGiven(r.cmd, "local-retention", f.GetDuration); d != nil {
 		if *d != 0 && *d < time.Millisecond {
 			return spec, command.Usagef("--local-retention is %v; use at least 1ms, or 0 to tier no more topics", *d)

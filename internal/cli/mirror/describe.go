@@ -24,9 +24,10 @@ func newList(s *command.Streams) *cobra.Command {
 			return err
 		}
 		table := tabwriter.NewWriter(r.Out, 0, 0, 2, ' ', 0)
-		fmt.Fprintln(table, "MIRROR\tSTATE\tTOPICS\tLAG\tPROBLEMS\tSOURCE")
+		fmt.Fprintln(table, "MIRROR\tSTATE\tTOPICS\tLAG\tLAG-TIME\tPROBLEMS\tSOURCE")
 		for _, m := range mirrors {
-			fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%d\t%s\n", m.Name, m.State, len(m.Topics), number(totalLag(m)), len(m.Problems), printable(strings.Join(m.Source, ",")))
+			fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%d\t%s\n", m.Name, m.State, len(m.Topics), number(totalLag(m)), duration(longestLagMs(m)),
+				len(m.Problems), printable(strings.Join(m.Source, ",")))
 		}
 		return table.Flush()
 	})
@@ -43,6 +44,17 @@ func totalLag(m api.Mirror) (lag int64) {
 		}
 	}
 	return lag
+}
+
+// longestLagMs returns -1 if no partition has a lag.
+func longestLagMs(m api.Mirror) int64 {
+	longest := int64(-1)
+	for _, t := range m.Topics {
+		for _, p := range t.Partitions {
+			longest = max(longest, p.LagMs)
+		}
+	}
+	return longest
 }
 
 func newDescribe(s *command.Streams) *cobra.Command {
@@ -75,8 +87,12 @@ func (r *run) print(m api.Mirror) error {
 	if m.Throttle > 0 {
 		throttle = fmt.Sprintf("%d bytes/s for each broker", m.Throttle)
 	}
+	topics := m.TopicPattern
+	if m.ExcludePattern != "" {
+		topics += " except " + m.ExcludePattern
+	}
 	fmt.Fprintf(r.Out, "Mirror:    %s\nState:     %s\nSource:    %s (cluster %s)\nTopics:    %s\nGroups:    %s\nThrottle:  %s\n",
-		m.Name, m.State, printable(strings.Join(m.Source, ",")), printable(m.ClusterID), printable(m.TopicPattern), printable(m.GroupPattern), throttle)
+		m.Name, m.State, printable(strings.Join(m.Source, ",")), printable(m.ClusterID), printable(topics), printable(m.GroupPattern), throttle)
 	if m.CopiesACLs {
 		fmt.Fprintf(r.Out, "ACLs:      copied, %d entries here\n", m.CopiedACLs)
 	} else {

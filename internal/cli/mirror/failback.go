@@ -17,17 +17,18 @@ func (r *run) reportCuts(cuts []api.PlannedCut, dryRun bool) {
 		if c.Start < c.Common && !c.Whole {
 			kept = fmt.Sprintf("keeps offsets %d to %d", c.Start, c.Common-1)
 		}
-		if from >= c.End {
-			if dryRun {
-				fmt.Fprintf(r.Out, "%s %s, and sets aside nothing.\n", name, kept)
-			}
-			continue
+		if from < c.End {
+			unmirrored, setsAside = unmirrored+c.End-from, true
+			fmt.Fprintf(r.Out, "%s %s, and sets aside offsets %d to %d, which were never mirrored.\n", name, kept, from, c.End-1)
+		} else if dryRun && !c.Whole {
+			fmt.Fprintf(r.Out, "%s %s, and sets aside nothing.\n", name, kept)
 		}
-		unmirrored, setsAside = unmirrored+c.End-from, true
-		fmt.Fprintf(r.Out, "%s %s, and sets aside offsets %d to %d, which were never mirrored.\n", name, kept, from, c.End-1)
-		if c.Whole {
+		switch {
+		case c.LacksStart:
+			fmt.Fprintf(r.Out, "%s has deleted records that the source retains, so it sets aside its whole log and copies it again.\n", name)
+		case c.Whole:
 			fmt.Fprintf(r.Out, "%s has been compacted with those records, so it sets aside its whole log and copies it again.\n", name)
-		} else if c.FirstOpen < c.Common {
+		case from < c.End && c.FirstOpen < c.Common:
 			fmt.Fprintf(r.Out, "%s also saves offsets %d to %d, since the failover has aborted transactions there.\n", name, c.FirstOpen, c.Common-1)
 		}
 	}

@@ -3,6 +3,7 @@ package mirror
 import (
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -169,6 +170,7 @@ func TestRefusals(t *testing.T) {
 	secret := filepath.ToSlash(writeFile(t, "password="+password))
 	target := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.LogLevel(slog.LevelError), ottlatest.Setting("config.providers", "mirror,other"),
 		ottlatest.Setting("config.providers.mirror.class", fileProvider), ottlatest.Setting("config.providers.other.class", fileProvider),
+		ottlatest.Setting("config.providers.mirror.param.allowed.paths", secret),
 		ottlatest.User("viewer", password), ottlatest.Allow("viewer", "Describe", ottlatest.OnCluster()))
 	login := func(user, password string) string {
 		return writeFile(t, fmt.Sprintf("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nacks=all\n"+
@@ -186,16 +188,34 @@ func TestRefusals(t *testing.T) {
 		create(good, "good") + asViewer:                            "lacks the permission Alter",
 		create(writeFile(t, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.jaas.config=x required password="+password+"\" "+password), "good") + asAdmin: "sasl.jaas.config",
 		create(login("mirror", "${other:"+secret+":password}"), "good") + asAdmin:                                                                                       "a placeholder in sasl.jaas.config has no value",
+		create(login("mirror", "${mirror:"+filepath.ToSlash(writeFile(t, "password="+password))+":password}"), "good") + asAdmin:                                        "allow the path",
+		create(good, "good") + " --exclude go.*" + asAdmin:                                                                                                              "no topic of the source matches",
+		create(good, "good") + " --exclude (" + asAdmin:                                                                                                                 "--exclude: ",
 		"describe" + asViewer: "does not exist",
 	} {
 		if out := expect(t, target, args, 1, text); strings.Contains(out, password) {
 			t.Errorf("%s shows the secret:\n%s", args, out)
 		}
 	}
-	expect(t, target, create(good, "good")+asAdmin, 0, `Warning: "acks"`, "New topics: 1")
+	unbounded := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.LogLevel(slog.LevelError), ottlatest.Setting("config.providers", "mirror"),
+		ottlatest.Setting("config.providers.mirror.class", fileProvider), ottlatest.Setting("config.providers.mirror.allowed.paths", secret))
+	expect(t, unbounded, create(good, "good"), 1, "config.providers.mirror.param.allowed.paths is not set")
+	expect(t, target, create(good, ".*")+" --exclude no-.*"+asAdmin, 0, `Warning: "acks"`, "New topics: 1")
+	expect(t, target, "alter"+asAdmin, 1, "no option to change")
+	expect(t, target, "verify"+asAdmin, 1, "pass --source-config")
+	expect(t, target, "verify --source-config "+good+asAdmin, 1, "must declare the provider mirror")
+	text, err := os.ReadFile(good)
+	must(t, err)
+	declared := writeFile(t, string(text)+"\nconfig.providers=mirror\nconfig.providers.mirror.class="+fileProvider)
+	if stored, err := readSourceConfig(declared, io.Discard); err != nil || strings.Contains(fmt.Sprint(stored), password) {
+		t.Errorf("the brokers would get the secret itself, or %v", err)
+	}
+	expect(t, target, "promote --quiet-time 0s"+asAdmin, 0)
+	expect(t, target, "verify --source-config "+declared+asAdmin, 0, "1 equal")
+	expect(t, target, "verify --source-config "+declared+asViewer, 1, "verify needs Read and DescribeConfigs")
 	expect(t, target, "alter --source localhost:1"+asAdmin, 1, "needs --source-config again")
 	expect(t, target, "failover"+asViewer, 1, "lacks the permission Alter")
-	if out := expect(t, target, "describe --json"+asViewer, 0, `"topicPattern": "good"`); strings.Contains(out, password) {
+	if out := expect(t, target, "describe --json"+asViewer, 0, `"excludePattern": "no-.*"`); strings.Contains(out, password) {
 		t.Errorf("describe shows the secret:\n%s", out)
 	}
 }

@@ -37,8 +37,12 @@ func TestACLs(t *testing.T) {
 	expect(t, target, from("mirror")+" --local-retention 1h"+asAdmin, 1, "--local-retention needs tiered storage")
 	expect(t, target, from("mirror")+" --dry-run"+asAdmin, 0, `ACL: ALLOW "User:reader" to ALL TOPIC:LITERAL:"t"`,
 		`ACL left out: ALLOW "User:mirror" to DESCRIBE CLUSTER`, "ACLs for the topics and groups: 2. ACLs of the source that are left out: 1.")
+	offsets := kadm.Offsets{}
+	offsets.AddOffset("t", 0, 0, -1)
+	must(t, kadm.NewClient(newClient(t, secured)).CommitAllOffsets(t.Context(), "denied", offsets))
+	expect(t, target, from("mirror")+asAdmin, 1, `group "denied"`, "leave it out of --groups")
 	expect(t, target, "describe"+asAdmin, 1, "does not exist")
-	expect(t, target, from("mirror")+asAdmin, 0)
+	expect(t, target, from("mirror")+" --groups other"+asAdmin, 0)
 	expect(t, target, "promote --quiet-time 0s"+asAdmin, 0)
 	expect(t, target, "describe"+asAdmin, 0, "ACLs:      copied, 2 entries here")
 }
@@ -104,7 +108,24 @@ func TestWarningsShowNoPieceOfASecret(t *testing.T) {
 	var out strings.Builder
 	settings, err := readSourceConfig(writeFile(t, "ssl.keystore.key=-----BEGIN PRIVATE KEY-----\nMIIEvQIBADAN\n"+password+"\nlinger.ms=5\n"), &out)
 	if must(t, err); len(settings) != 1 || strings.Contains(out.String(), "MIIE") || strings.Contains(out.String(), password) ||
-		!strings.Contains(out.String(), `"linger.ms"`) || !strings.Contains(out.String(), "no settings (2,") {
+		!strings.Contains(out.String(), `"linger.ms"`) || !strings.Contains(out.String(), "no settings, 2 in all") {
 		t.Errorf("%d settings, and the warnings:\n%s", len(settings), &out)
+	}
+}
+
+func TestWarnsOfUnusedSecuritySettings(t *testing.T) {
+	for settings, want := range map[string]string{
+		"security.protocol=SSL\nssl.truststore.locaton=/x":                          "a misspelling of ssl.truststore.location",
+		"security.protocol=SASL_SSL\nsasl.unheard.of=1":                             "no such setting",
+		"security.protocol=SSL\nssl.provider=Foo":                                   "Go's cryptography",
+		"sasl.mechanism=PLAIN":                                                      "security.protocol is PLAINTEXT",
+		"security.protocol=sasl_plaintext\nssl.truststore.type=PEM":                 "security.protocol is SASL_PLAINTEXT",
+		"security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nssl.truststore.type=PEM": "",
+	} {
+		var out strings.Builder
+		_, err := readSourceConfig(writeFile(t, settings), &out)
+		if must(t, err); !strings.Contains(out.String(), want) || want == "" && out.Len() > 0 {
+			t.Errorf("%q gives the warnings %q, want %q", settings, &out, want)
+		}
 	}
 }

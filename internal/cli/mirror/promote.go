@@ -28,9 +28,9 @@ func newPromote(s *command.Streams) *cobra.Command {
 	cmd.Long = `Stop the source's producers and consumers first. The command waits until no record is missing or has
 arrived lately, no transaction is open, and no group with offsets for the topics has members at the source. It
 then copies the offsets once more, and makes all the topics writable at once. After a timeout it names what it
-waited for, and exits with 1. Run it again to continue after an interruption.`
+waited for, and exits with 1. After an interruption, run it again, or run resume to go on copying.`
 	promotionFlags(cmd)
-	cmd.Flags().Duration("quiet-time", 5*time.Second, "for how `long` no record may have arrived")
+	cmd.Flags().Duration("quiet-time", 5*time.Second, "the `duration` for which no record may have arrived; 5s by default")
 	return cmd
 }
 
@@ -45,7 +45,7 @@ reports both. It cannot be undone. Run it again to continue after an interruptio
 
 func promotionFlags(cmd *cobra.Command) {
 	cmd.Flags().StringSlice("topic", nil, "only these `topics`; without it, the whole mirror, which then takes no new topics")
-	cmd.Flags().Duration("timeout", 5*time.Minute, "how `long` to wait")
+	cmd.Flags().Duration("timeout", 5*time.Minute, "the `duration` to wait, such as 30s; 5m by default")
 }
 
 // topics returns the value of --topic. An empty one must not stand for the whole mirror.

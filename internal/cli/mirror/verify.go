@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
@@ -29,8 +30,8 @@ func newVerify(s *command.Streams) *cobra.Command {
 	})
 	cmd.Long = `Read both clusters as a read_committed consumer, and compare the offset, key, value, headers and timestamp
 of every record that both should have. Lag is no difference, and neither is a record that only one side has
-compacted away. The exit code is 1 if a partition differs or could not be compared. It needs Read and
-DescribeConfigs on the topics here, and Read at the source.`
+compacted away. The exit code is 1 if a partition differs or could not be compared. It needs Describe on
+this cluster, Read and DescribeConfigs on the topics here, and Read at the source.`
 	cmd.Flags().String("source-config", "", "a properties `file` with the client settings for the source, which the cluster never reveals")
 	cmd.Flags().StringSlice("topic", nil, "only these `topics`")
 	return cmd
@@ -81,7 +82,9 @@ func (r *run) verify(ctx context.Context) error {
 				different++
 				fmt.Fprintf(r.Out, "%s differs: %v.\n", p.Name(), err)
 			case err != nil:
-				failed++
+				if failed++; errors.Is(err, kerr.TopicAuthorizationFailed) {
+					err = errors.New("verify needs Read and DescribeConfigs on the topic here, and Read at the source")
+				}
 				fmt.Fprintf(r.Out, "%s was not compared: %s.\n", p.Name(), printable(err.Error()))
 			default:
 				if equal++; c.lag > 0 {
@@ -101,6 +104,14 @@ func (r *run) dialSource(ctx context.Context, m api.Mirror) (*admin.Client, erro
 	properties, err := admin.ReadProperties(command.Text(r.cmd, "source-config"))
 	if err != nil {
 		return nil, err
+	}
+	if m.IsSecured && len(properties) == 0 {
+		return nil, errors.New("the source needs TLS or SASL, and the cluster does not reveal the mirror's settings; pass --source-config")
+	}
+	for _, key := range slices.Sorted(maps.Keys(properties)) {
+		if strings.Contains(properties[key], "${mirror:") {
+			return nil, fmt.Errorf("a placeholder in %s has no value; verify runs here, so --source-config must declare the provider mirror too", key)
+		}
 	}
 	source, err := admin.New(r.Streams, strings.Join(m.Source, ","), properties)
 	if err != nil {

@@ -58,7 +58,9 @@ type Node struct {
 	dead   bool
 	rand   *Rand
 	logger *slog.Logger
-	conns  map[int]*conn
+
+	heldJobs map[string][]func() // by name; see HoldJobs
+	conns    map[int]*conn
 }
 
 var _ env.Env = (*Node)(nil)
@@ -92,7 +94,7 @@ func (w *World) Node(name string) *Node {
 
 func (m *machine) start() *Node {
 	m.incarnation++
-	n := &Node{m: m, w: m.w, conns: map[int]*conn{}}
+	n := &Node{m: m, w: m.w, conns: map[int]*conn{}, heldJobs: map[string][]func(){}}
 	m.rebase()
 	m.mono = 0
 	n.rand = newRand(m.w.seed, fmt.Sprintf("node %s life %d", m.name, m.incarnation))
@@ -146,7 +148,23 @@ func (n *Node) after(d time.Duration, kind, name string, fn func()) timer {
 
 // Go runs fn as one event.
 func (n *Node) Go(name string, fn func()) {
+	if held, isHeld := n.heldJobs[name]; isHeld {
+		n.heldJobs[name] = append(held, fn)
+		return
+	}
 	n.w.schedule(n.w.Scheduling.Between(0, n.w.opts.SchedulingDelay), n, "job", name, fn)
+}
+
+// HoldJobs keeps the jobs with a name from starting until release is called.
+func (n *Node) HoldJobs(name string) (release func()) {
+	n.heldJobs[name] = nil
+	return func() {
+		held := n.heldJobs[name]
+		delete(n.heldJobs, name)
+		for _, fn := range held {
+			n.Go(name, fn)
+		}
+	}
 }
 
 // Each runs the jobs in sequence, within the calling event.

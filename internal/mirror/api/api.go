@@ -20,6 +20,7 @@ type Spec struct {
 	Source           []string           `json:"source,omitempty"`
 	Client           *map[string]string `json:"client,omitempty"`
 	Topics           *string            `json:"topics,omitempty"`
+	Exclude          *string            `json:"exclude,omitempty"`
 	Groups           *string            `json:"groups,omitempty"`
 	Throttle         *int64             `json:"throttle,omitempty"`
 	Connections      *int               `json:"connections,omitempty"`
@@ -83,12 +84,14 @@ type Mirror struct {
 	Source           []string `json:"source"`
 	ClusterID        string   `json:"sourceClusterId"`
 	TopicPattern     string   `json:"topicPattern"`
+	ExcludePattern   string   `json:"excludePattern,omitempty"`
 	GroupPattern     string   `json:"groupPattern"`
 	Throttle         int64    `json:"throttleBytesPerSecond"`
 	Connections      int      `json:"connections"`
 	CopiesACLs       bool     `json:"copiesAcls"`
 	CopiedACLs       int      `json:"copiedAcls"`
 	LocalRetentionMs int64    `json:"localRetentionMs"` // 0 unless the mirror tiers its topics
+	IsSecured        bool     `json:"secured"`          // the source needs TLS or SASL
 	Problems         []string `json:"problems"`
 	Topics           []Topic  `json:"topics"`
 	// Upstream holds the ids of the clusters that the source was mirroring itself.
@@ -126,6 +129,8 @@ type Partition struct {
 	// LastProducer is the source's id of the producer whose records were copied last.
 	LastProducer int64         `json:"lastProducerId"`
 	Open         []Transaction `json:"openTransactions,omitempty"`
+	// IsAborting is set while the markers that a failover may have written are not committed.
+	IsAborting bool `json:"aborting,omitempty"`
 	// SourceEpoch is the source's leader epoch in which this leader has last found its records there.
 	SourceEpoch int32 `json:"sourceLeaderEpoch"`
 	// Origin is set for a promoted partition.

@@ -8,6 +8,8 @@ type Origin struct {
 	FirstOpen int64 `json:"firstOpenOffset"`
 	// SourceEpoch is a leader epoch in which that cluster had all of those records, or -1.
 	SourceEpoch int32 `json:"sourceLeaderEpoch"`
+	// Retained is the promoted partition's first record that has not expired. Only a Query has it.
+	Retained int64 `json:"retained,omitempty"`
 }
 
 // Tail is one replica's view of the records that a failback would set aside.
@@ -22,6 +24,8 @@ type Tail struct {
 	End         int64         `json:"logEndOffset"`
 	CompactedTo int64         `json:"compactedTo"`
 	Open        []Transaction `json:"openTransactions,omitempty"`
+	// LacksStart is set if the replica has deleted records that the source retains.
+	LacksStart bool `json:"lacksStart,omitempty"`
 }
 
 // PlannedCut is a partition that fails back. It keeps the offsets from Start to Common, unless it is copied
@@ -35,4 +39,6 @@ type PlannedCut struct {
 	// FirstOpen is below Common if the failover has aborted a transaction that began there.
 	FirstOpen int64 `json:"firstOpenOffset"`
 	Whole     bool  `json:"whole,omitempty"`
+	// LacksStart is a reason for Whole; see Tail. The other is compaction.
+	LacksStart bool `json:"lacksStart,omitempty"`
 }

@@ -47,6 +47,7 @@ type Definition struct {
 	// Client holds the client settings for the source, with secrets and unresolved placeholders.
 	Client      map[string]string `json:"client,omitempty"`
 	Topics      string            `json:"topics"`
+	Exclude     string            `json:"exclude,omitempty"` // topics that are left out although Topics matches them
 	Groups      string            `json:"groups"`
 	Throttle    int64             `json:"throttle,omitempty"` // bytes per second and broker; 0 is no limit
 	Connections int               `json:"connections"`        // from each broker to each source broker
@@ -164,6 +165,19 @@ func Pattern(expression string) (*regexp.Regexp, error) {
 		return nil, err
 	}
 	return regexp.Compile("^(?:" + expression + ")$")
+}
+
+// TopicFilter returns a function that reports whether the definition selects a topic.
+func (d Definition) TopicFilter() (func(name string) bool, error) {
+	included, err := Pattern(d.Topics)
+	if err != nil {
+		return nil, fmt.Errorf("--topics: %w", err)
+	}
+	excluded, err := Pattern(d.Exclude)
+	if err != nil {
+		return nil, fmt.Errorf("--exclude: %w", err)
+	}
+	return func(name string) bool { return included.MatchString(name) && !excluded.MatchString(name) }, nil
 }
 
 // The topic settings that a mirror owns.

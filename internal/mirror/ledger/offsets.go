@@ -23,8 +23,10 @@ type Cut struct {
 	// Open is how far before Offset a transaction began that the failover has aborted. Its records stay in
 	// the log, and are set aside too.
 	Open int64 `json:"t,omitempty"`
-	// Whole gives up all records, because compaction has removed some in favor of unmirrored ones.
+	// Whole gives up all records, because the log lacks earlier ones that the source has.
 	Whole bool `json:"w,omitempty"`
+	// SourceEpoch is the source's leader epoch when the cut was planned.
+	SourceEpoch int32 `json:"s,omitempty"`
 }
 
 // Cut returns the cut of a partition, if the topic has failed back and had that partition then.

@@ -24,6 +24,9 @@ import (
 // RequestTimeout bounds each request to the source.
 const RequestTimeout = 10 * time.Second
 
+// tlsAlert is the first two bytes of the alert with which a TLS listener refuses plain text.
+const tlsAlert = 0x1503
+
 // ErrReplaced means that another cluster responds at the source's addresses.
 var ErrReplaced = errors.New("the source has been replaced")
 
@@ -72,6 +75,9 @@ func askBuilt[R protocol.Response](c *Cluster, addr string, build func(rpc.Versi
 	finish := func(resp protocol.Response, err error) {
 		c.Queue.Post("source response", func() {
 			r, _ := resp.(R)
+			if frame, isBad := errors.AsType[*env.FrameError](err); isBad && frame.Size>>16 == tlsAlert {
+				err = errors.New("it responds with TLS; set security.protocol to SSL or SASL_SSL")
+			}
 			if err != nil {
 				err = fmt.Errorf("source broker %s: %w", addr, err)
 			}

@@ -33,7 +33,8 @@ const (
 	Earliest int64 = -2
 )
 
-// Offsets asks the leaders for an offset of each partition. With an error, the result lacks some.
+// Offsets asks the leaders for an offset of each partition. With an error, the result lacks some. A partition
+// without a record from a timestamp on gets math.MaxInt64.
 func (c *Cluster) Offsets(m *Metadata, partitions []Partition, timestamp int64, done func(map[Partition]int64, error)) {
 	requests := map[string]*protocol.ListOffsetsRequest{}
 	var failure error
@@ -67,6 +68,8 @@ func (c *Cluster) Offsets(m *Metadata, partitions []Partition, timestamp int64, 
 				for _, p := range t.Partitions {
 					if name := (Partition{t.Name, p.PartitionIndex}); p.ErrorCode == kerr.None && p.Offset >= 0 {
 						offsets[name] = p.Offset
+					} else if p.ErrorCode == kerr.None && timestamp >= 0 {
+						offsets[name] = math.MaxInt64
 					} else {
 						err = fmt.Errorf("the source gives no offset for %s: %s", name, kerr.Name(p.ErrorCode))
 					}
@@ -220,6 +223,9 @@ func (c *Cluster) Commits(g Group, stable bool, isWanted func(topic string) bool
 		var commits map[Partition]Commit
 		if err == nil {
 			commits, err = ReadCommits(resp, isWanted)
+		}
+		if errors.Is(err, kerr.GroupAuthorizationFailed) {
+			err = fmt.Errorf("%w; grant Describe on it to the mirror's user, or leave it out of --groups", err)
 		}
 		if err != nil {
 			err = fmt.Errorf("cannot read the offsets of group %q at the source: %w", g.ID, err)
