@@ -346,10 +346,14 @@ func (p *partition) compare(batches []byte) []byte {
 // deleted. A new leader of the source can have an older log start offset, but its batches are then of a known epoch.
 func (p *partition) hasReturned(fetched record.Batch) bool {
 	log := p.replica.Log()
-	if cut, exists := p.topic.Cut(p.name.Index); log == nil || log.StartOffset() < p.end || exists && p.end <= cut.Offset {
-		return false // before a cut, this cluster has deleted the records itself
+	if log == nil || log.StartOffset() < p.end || fetched.BaseOffset() >= p.end {
+		return false
 	}
-	return fetched.BaseOffset() < p.end && (p.verifiedEpoch < 0 || fetched.LeaderEpoch() > p.verifiedEpoch)
+	known := p.verifiedEpoch
+	if cut, exists := p.topic.Cut(p.name.Index); exists && p.end <= cut.Offset { // this cluster has deleted the records itself
+		known = max(known, cut.SourceEpoch)
+	}
+	return known < 0 || fetched.LeaderEpoch() > known
 }
 
 // noteTimestamp uses the time of a copied batch: the source wrote all that follows it later.

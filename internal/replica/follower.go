@@ -158,7 +158,10 @@ func (p *Partition) ResetOutOfRange(leaderEpoch int32, leaderStart, leaderEnd in
 			return p.truncate(log, leaderEnd, "log is longer than the leader's")
 		case leaderStart > end:
 			p.logTruncation(end, leaderStart, "the leader has deleted the records that come next")
-			return log.TruncateFullyAndStartAt(leaderStart)
+			if err := log.TruncateFullyAndStartAt(leaderStart); err != nil {
+				return err
+			}
+			return p.markAfterCut(log, leaderEpoch)
 		}
 		return nil
 	})

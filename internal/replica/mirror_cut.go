@@ -59,10 +59,10 @@ func (p *Partition) applyCut(s State) {
 	if s.LeaderEpoch < cut.Epoch || log.LatestEpoch() >= cut.Epoch || log.EndOffset() <= cut.Offset {
 		return
 	}
-	// An empty log may have no epoch that tells whether it is from before the cut. It keeps its offset only if it
-	// can lead a promoted topic, since the promotion has waited for the replicas that were in sync.
+	// An empty log may have no epoch that tells whether it is from before the cut. It keeps its offset if this process
+	// has passed the cut already, or if it can lead a promoted topic: the promotion has waited for the replicas in the ISR.
 	canLead := slices.Contains(s.ISR, p.m.cfg.NodeID) || s.Leader == NoLeader
-	if log.StartOffset() >= log.EndOffset() && !t.ReadOnly && canLead {
+	if log.StartOffset() >= log.EndOffset() && (p.state.LeaderEpoch >= cut.Epoch || !t.ReadOnly && canLead) {
 		return
 	}
 	if err := p.cut(log, cut); err != nil {
@@ -75,6 +75,19 @@ func (p *Partition) applyCut(s State) {
 	p.followersMu.Lock()
 	p.followers = nil // their log end offsets are those from before the cut
 	p.followersMu.Unlock()
+}
+
+// markAfterCut gives a follower's log that has just restarted the current leader epoch, so that applyCut does not
+// take it for one from before a cut.
+func (p *Partition) markAfterCut(log Log, leaderEpoch int32) error {
+	t, _ := p.mirrorTopic()
+	if int(p.Index) >= len(t.Cuts) {
+		return nil
+	}
+	if cut := t.Cuts[p.Index]; leaderEpoch < cut.Epoch || log.EndOffset() <= cut.Offset && !cut.Whole {
+		return nil
+	}
+	return errors.Join(log.AssignEpochStart(leaderEpoch, log.EndOffset()), log.FlushEpochs())
 }
 
 func (p *Partition) cut(log Log, cut MirrorCut) error {

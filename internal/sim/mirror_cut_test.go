@@ -155,3 +155,73 @@ func TestFailbackKeepsCopiedProducerIDsApart(t *testing.T) {
 	p, err := r.tryProduce(r.dst, "t", b)
 	r.expect(err == nil && p.BaseOffset == 8, "a local producer got offset %d, %v", p.BaseOffset, err)
 }
+
+// A consumer that has read unmirrored records commits once more when it shuts down.
+func TestFailbackReplacesALateCommitOfUnmirroredRecords(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.failOverAndDiverge(func() { r.produce(r.src, "t", "lost=1", "lost=2", "lost=3") })
+	r.commit(r.src, "g", "t", 4, -1)
+	_, err := r.failBack("t", false)
+	r.must(err)
+	r.RunFor(20 * time.Second)
+	r.commit(r.dst, "g", "t", 6, 0)
+	r.promote(api.Promotion{})
+	r.expect(r.committed("g", "t").CommittedOffset == 4, "the group would skip records")
+}
+
+// The source's log is empty beyond the cut, so no batch gives the follower a leader epoch.
+func TestFailbackCutsAnEmptyReplicaOnlyOnce(t *testing.T) {
+	r := newMirrorRun(t, 1, Layout{Controllers: 1, Brokers: 2}, oneNode())
+	r.must(r.src.createTopic("t", 1, 2, "min.insync.replicas=1"))
+	r.produce(r.src, "t", "a=1")
+	r.must(r.create(r.spec("t")))
+	r.awaitSame("t")
+	r.failOverAndDiverge(func() {})
+	r.must(r.deleteRecords(r.src, "t", 5))
+	_, err := r.failBack("t", false)
+	r.must(err)
+	r.awaitState("t", api.Copying, "")
+	r.cutLink()
+	leader, _, _ := leaderReplica(r.dst, "t", 0)
+	for _, m := range []*Member{r.dst.broker(3 - leader.ID), leader} {
+		r.restart(r.dst, m)
+		r.RunUntil(time.Minute, r.dst.allInSync)
+		for _, log := range replicaLogs(r.dst, "t", 0) {
+			r.expect(log.EndOffset() == 5, "a replica ends at offset %d after the restart of broker %d", log.EndOffset(), m.ID)
+		}
+	}
+	r.expect(!r.hasLogged("Discarded"), "the log has %q", r.logged)
+}
+
+func TestFailbackStopsAnEmptyLogWhoseSourceHasLostItsOwn(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.must(r.deleteRecords(r.src, "t", 3))
+	r.awaitSame("t")
+	r.promote(api.Promotion{})
+	r.reverse()
+	r.failBackPaused()
+	r.loseLogAndWrite(5)
+	r.must(r.do(protocol.MirrorResume))
+	r.awaitState("t", api.Stopped, "has lost its log")
+}
+
+func TestFailoverAwaitsALeaderForALogThatWasSetAsideWhole(t *testing.T) {
+	r := newMirrorRun(t, 1, Layout{Controllers: 1, Brokers: 2}, oneNode())
+	r.must(r.src.createTopic("t", 1, 1, "retention.ms=-1"))
+	r.produce(r.src, "t", "a=1")
+	r.must(r.create(r.spec("t.*")))
+	r.awaitSame("t")
+	r.failOverAndDiverge(func() { r.must(r.deleteRecords(r.src, "t", 1)) })
+	r.failBackPaused()
+	r.RunFor(5 * time.Second)
+	leader, _, _ := leaderReplica(r.dst, "t", 0)
+	r.must(r.dst.Shutdown(leader))
+	r.await(func() error {
+		if _, err := r.attempt(api.Promotion{Force: true}); err == nil || !strings.Contains(err.Error(), "elect one") {
+			return fmt.Errorf("the failover got %w", err)
+		}
+		return nil
+	})
+	r.dst.Restart(leader)
+	r.promote(api.Promotion{Force: true})
+}
