@@ -126,54 +126,44 @@ func (p *Partition) interruptRecopy(s State) {
 		// The copy stands in the election, and the next leader epoch decides.
 		p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), "the new copy is unfinished, and the partition has no leader")
 	default:
-		// The copy's source has all that the copy has. Once it may be gone, only the old log can prove that, since
-		// it and the other replicas may be damaged.
-		sourceMayBeGone := !followsAnother || slices.ContainsFunc(s.Replicas, func(id int32) bool { return id != self && !slices.Contains(s.ISR, id) })
-		p.restoreOldLog(r, sourceMayBeGone && !holdsBatchesOf(r.old, p.log))
+		// If its source may be gone, the copy may be the only one that has the records of a damaged range.
+		p.restoreOldLog(r, (!followsAnother || p.hasLostReplica(s)) && r.isDamagedBelow(end))
 	}
 }
 
-// maxProofBytes bounds what holdsBatchesOf reads of each log, because metadata waits for it.
-const maxProofBytes = 32 << 20
+// hasLostReplica reports whether another replica has left the ISR without a controlled shutdown.
+func (p *Partition) hasLostReplica(s State) bool {
+	img := p.m.img.Load()
+	return slices.ContainsFunc(s.Replicas, func(id int32) bool {
+		b := img.Cluster.Broker(id)
+		return id != p.m.cfg.NodeID && !slices.Contains(s.ISR, id) && !slices.Contains(s.Adding, id) && (b == nil || !b.InControlledShutdown)
+	})
+}
 
-// holdsBatchesOf reports whether old is known to have each batch of an unfinished copy, intact and with as many records.
-func holdsBatchesOf(old, unfinished Log) bool {
-	start, end := unfinished.StartOffset(), unfinished.EndOffset()
-	if start >= end {
+// isDamagedBelow reports whether the old log has damage before an offset. It searches only the start of a
+// large log, because metadata waits for it.
+func (r *recopy) isDamagedBelow(end int64) bool {
+	const readBytes, maxBytes = 1 << 20, 32 << 20
+	if r.damagedOffset != noDamage && r.damagedOffset < end {
 		return true
 	}
-	if unfinished.Size() > maxProofBytes || old.StartOffset() > start {
-		return false
-	}
-	needed, isWhole := recordCounts(unfinished, start, end)
-	held, _ := recordCounts(old, start, min(end, old.EndOffset()))
-	for lastOffset, count := range needed {
-		isWhole = isWhole && held[lastOffset] >= count
-	}
-	return isWhole
-}
-
-// recordCounts returns the number of records in each batch of a range, by its last offset. It stops at the first damage.
-func recordCounts(log Log, from, end int64) (counts map[int64]int32, isWhole bool) {
-	const readBytes = 1 << 20
-	counts = map[int64]int32{}
-	for read := 0; from < end; {
-		region, err := log.Read(from, readBytes, true, end)
+	end = min(end, r.old.EndOffset())
+	for offset, read := r.old.LocalStartOffset(), 0; offset < end && read < maxBytes; {
+		region, err := r.old.Read(offset, readBytes, true, end)
 		if err != nil {
-			return counts, false
+			return true
 		}
 		b, err := region.Bytes()
 		region.Release()
-		size, _ := ValidPrefix(b, log.EndOffset())
-		if read += size; err != nil || size == 0 || read > maxProofBytes {
-			return counts, err == nil && len(b) == 0
+		size, _ := ValidPrefix(b, r.old.EndOffset())
+		if read += size; err != nil || size == 0 {
+			return err != nil || len(b) > 0
 		}
-		for b = b[:size]; len(b) > 0; {
-			batch := record.Batch(b[:record.Batch(b).Length()])
-			counts[batch.LastOffset()], from, b = batch.Count(), batch.NextOffset(), b[len(batch):]
+		for b = b[:size]; len(b) > 0; b = b[record.Batch(b).Length():] {
+			offset = record.Batch(b[:record.Batch(b).Length()]).NextOffset()
 		}
 	}
-	return counts, true
+	return false
 }
 
 // restoreOldLog replaces the unfinished copy by the old log. The caller holds mu.

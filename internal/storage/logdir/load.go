@@ -166,7 +166,7 @@ func (ld *directoryLoad) run(all []directoryLoad) error {
 		return errStopped
 	}
 	if n := ld.strays.Load(); n > 0 {
-		m.env.Logger().Warn("Log directory holds stray logs; remove the *-stray subdirectories to free their space",
+		m.env.Logger().Warn("Log directory holds stray logs; remove the *-stray subdirectories once you no longer need their records",
 			"dir", d.Path, "count", n)
 	}
 	ld.markStale()
