@@ -219,15 +219,17 @@ func (c *groupCopy) read(g source.Group, done func(error)) {
 // needsCopy reports whether a commit should replace the local one. Consumers that have moved here keep
 // their progress, also while they are stopped: their offsets only ever move forwards. A copied commit has
 // no leader epoch, and creates a group without a protocol type; a commit that looks so is none if it differs from
-// the last copy. After a failback, only its leader epoch proves that a commit is not of an unmirrored record.
+// the last copy. After a failback, only its leader epoch proves that a commit beyond the cut is not of an unmirrored record.
 func (c *groupCopy) needsCopy(group string, commit source.Commit, ours map[source.Partition]source.Commit, p source.Partition) bool {
 	local, exists := ours[p]
 	isOwn := local.LeaderEpoch >= 0 || c.local[group].ProtocolType != ""
+	copied, isKnown := c.copiesOf(group)[p]
+	hasMoved := isKnown && copied != local.Offset
 	if t := c.m.topics[p.Topic]; t != nil && t.IsFailback() {
-		isOwn = local.LeaderEpoch >= t.FirstEpoch
-	} else if copied, isKnown := c.copiesOf(group)[p]; isKnown && copied != local.Offset {
-		isOwn = true
+		cut, _ := t.Cut(p.Index)
+		isOwn, hasMoved = local.LeaderEpoch >= t.FirstEpoch, hasMoved && local.Offset <= cut.Offset
 	}
+	isOwn = isOwn || hasMoved
 	if exists && isOwn {
 		return commit.Offset > local.Offset
 	}

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
@@ -129,15 +128,17 @@ func (c *groupCopy) rewindGroup(group string, done func(error)) {
 // listLocal reads the groups that this broker coordinates into c.local.
 func (c *groupCopy) listLocal(done func(error)) {
 	s := c.m.s
-	s.Groups.ListGroups(c.context(protocol.KeyListGroups, 4), protocol.NewListGroupsRequest(), onQueue(s, func(resp *protocol.ListGroupsResponse) {
-		if err := kerr.FromCode(resp.ErrorCode); err != nil {
-			done(fmt.Errorf("the group coordinator of broker %d responds with %w", s.Config.NodeID, err))
-			return
-		}
-		c.local = map[string]protocol.ListGroupsResponseListedGroup{}
-		for _, g := range resp.Groups {
-			c.local[g.GroupId] = g
-		}
-		done(nil)
-	}))
+	s.Groups.ListGroupsOf(slices.Sorted(maps.Keys(c.result.Epochs)), func(groups []protocol.ListGroupsResponseListedGroup, err error) {
+		s.queue.Post("coordinator response", func() {
+			if err != nil {
+				done(fmt.Errorf("the group coordinator of broker %d responds with %w", s.Config.NodeID, err))
+				return
+			}
+			c.local = map[string]protocol.ListGroupsResponseListedGroup{}
+			for _, g := range groups {
+				c.local[g.GroupId] = g
+			}
+			done(nil)
+		})
+	})
 }

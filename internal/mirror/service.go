@@ -37,7 +37,7 @@ type Controller interface {
 // Groups is this broker's group coordinator.
 type Groups interface {
 	PartitionOf(groupID string) int32
-	ListGroups(*rpc.Context, *protocol.ListGroupsRequest, func(*protocol.ListGroupsResponse))
+	ListGroupsOf(partitions []int32, done func([]protocol.ListGroupsResponseListedGroup, error))
 	OffsetFetch(*rpc.Context, *protocol.OffsetFetchRequest, func(*protocol.OffsetFetchResponse))
 	OffsetCommit(*rpc.Context, *protocol.OffsetCommitRequest, func(*protocol.OffsetCommitResponse))
 }

@@ -16,10 +16,10 @@ const FirstMirroredProducerID int64 = 1 << 48
 
 // MirrorTopic says that a mirror has created a topic.
 type MirrorTopic struct {
-	Mirror    string
-	ReadOnly  bool        // the topic has not been promoted
-	Ends      []MirrorEnd // by partition
-	Cuts      []MirrorCut // by partition
+	Mirror   string
+	ReadOnly bool        // the topic has not been promoted
+	Ends     []MirrorEnd // by partition
+	Cuts     []MirrorCut // by partition
 }
 
 // SetMirrorTopics replaces the mirror topics. The caller must not modify the map afterwards, and must

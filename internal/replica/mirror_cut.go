@@ -77,17 +77,18 @@ func (p *Partition) applyCut(s State) {
 	p.followersMu.Unlock()
 }
 
-// markAfterCut gives a follower's log that has just restarted the current leader epoch, so that applyCut does not
-// take it for one from before a cut.
+// markAfterCut gives a follower's log that has just restarted beyond a cut the epoch of that cut, so that applyCut does
+// not take it for one from before. A later epoch could be above that of the records that follow.
 func (p *Partition) markAfterCut(log Log, leaderEpoch int32) error {
 	t, _ := p.mirrorTopic()
 	if int(p.Index) >= len(t.Cuts) {
 		return nil
 	}
-	if cut := t.Cuts[p.Index]; leaderEpoch < cut.Epoch || log.EndOffset() <= cut.Offset && !cut.Whole {
+	cut := t.Cuts[p.Index]
+	if leaderEpoch < cut.Epoch || log.EndOffset() <= cut.Offset && !cut.Whole {
 		return nil
 	}
-	return errors.Join(log.AssignEpochStart(leaderEpoch, log.EndOffset()), log.FlushEpochs())
+	return errors.Join(log.AssignEpochStart(cut.Epoch, log.EndOffset()), log.FlushEpochs())
 }
 
 func (p *Partition) cut(log Log, cut MirrorCut) error {

@@ -161,11 +161,14 @@ func TestFailbackReplacesALateCommitOfUnmirroredRecords(t *testing.T) {
 	r := newMirroredTopic(t, nil)
 	r.failOverAndDiverge(func() { r.produce(r.src, "t", "lost=1", "lost=2", "lost=3") })
 	r.commit(r.src, "g", "t", 4, -1)
+	r.commit(r.src, "moved", "t", 1, -1)
 	_, err := r.failBack("t", false)
 	r.must(err)
 	r.RunFor(20 * time.Second)
 	r.commit(r.dst, "g", "t", 6, 0)
+	r.commit(r.dst, "moved", "t", 3, 0)
 	r.promote(api.Promotion{})
+	r.expect(r.committed("moved", "t").CommittedOffset == 3, "a group that has read common records here is moved back")
 	r.expect(r.committed("g", "t").CommittedOffset == 4, "the group would skip records")
 }
 
@@ -205,10 +208,11 @@ func TestFailbackStopsAnEmptyLogWhoseSourceHasLostItsOwn(t *testing.T) {
 	r.awaitState("t", api.Stopped, "has lost its log")
 }
 
-func TestFailoverAwaitsALeaderForALogThatWasSetAsideWhole(t *testing.T) {
-	r := newMirrorRun(t, 1, Layout{Controllers: 1, Brokers: 2}, oneNode())
+func TestFailoverWithoutALeaderForALogThatWasSetAsideWhole(t *testing.T) {
+	r := newMirrorRun(t, 1, Layout{Controllers: 1, Brokers: 3}, oneNode())
 	r.must(r.src.createTopic("t", 1, 1, "retention.ms=-1"))
 	r.produce(r.src, "t", "a=1")
+	r.commit(r.src, "g", "t", 1, 0)
 	r.must(r.create(r.spec("t.*")))
 	r.awaitSame("t")
 	r.failOverAndDiverge(func() { r.must(r.deleteRecords(r.src, "t", 1)) })
@@ -216,12 +220,53 @@ func TestFailoverAwaitsALeaderForALogThatWasSetAsideWhole(t *testing.T) {
 	r.RunFor(5 * time.Second)
 	leader, _, _ := leaderReplica(r.dst, "t", 0)
 	r.must(r.dst.Shutdown(leader))
-	r.await(func() error {
-		if _, err := r.attempt(api.Promotion{Force: true}); err == nil || !strings.Contains(err.Error(), "elect one") {
-			return fmt.Errorf("the failover got %w", err)
-		}
-		return nil
-	})
+	notes := r.promote(api.Promotion{Force: true}).Notes
+	r.expect(slices.ContainsFunc(notes, func(note string) bool { return strings.Contains(note, "start at its first record") }), "the notes are %q", notes)
+	r.expect(r.committed("g", "t").CommittedOffset == 0, "the group would skip new records")
+}
+
+// A follower restarts its log in a leader epoch without records, and then copies those of an earlier one.
+func TestFailbackLeavesAFollowerTheEpochsOfItsRecords(t *testing.T) {
+	r := newMirrorRun(t, 1, Layout{Controllers: 1, Brokers: 2}, oneNode())
+	r.must(r.src.createTopic("t", 1, 2, "min.insync.replicas=1"))
+	r.produce(r.src, "t", "a=1")
+	r.must(r.create(r.spec("t")))
+	r.awaitSame("t")
+	r.failOverAndDiverge(func() {})
+	_, err := r.failBack("t", false)
+	r.must(err)
+	r.promote(api.Promotion{})
+	leader, _, _ := leaderReplica(r.dst, "t", 0)
+	follower := r.dst.broker(3 - leader.ID)
+	r.must(r.dst.Shutdown(follower))
+	r.produce(r.dst, "t", "deleted=1")
+	r.produce(r.dst, "t", "kept=1")
+	r.must(r.deleteRecords(r.dst, "t", 6))
+	r.must(r.dst.Shutdown(leader))
 	r.dst.Restart(leader)
-	r.promote(api.Promotion{Force: true})
+	r.RunFor(5 * time.Second)
+	r.dst.Restart(follower)
+	r.expect(r.RunUntil(time.Minute, func() bool { return r.dst.allRunning() && r.dst.allInSync() }), "the follower does not return")
+	logs := replicaLogs(r.dst, "t", 0)
+	r.expect(logs[0].EpochAt(6) == logs[1].EpochAt(6), "the record has the leader epochs %d and %d", logs[0].EpochAt(6), logs[1].EpochAt(6))
+}
+
+// The coordinator cannot load a group's partition, so it does not list that group.
+func TestFailbackWaitsForACoordinatorThatHasFailed(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.failOverAndDiverge(func() {
+		r.produce(r.src, "t", "lost=1")
+		r.commit(r.src, "g", "t", 4, 0)
+	})
+	m := r.dst.broker(1)
+	groups := m.node.Groups()
+	partition := groups.PartitionOf("g")
+	epoch := knownImage(r.dst).Topics.Partition("__consumer_offsets", partition).LeaderEpoch
+	m.machine.Do("unload", func() { groups.OnResignation(partition, epoch) })
+	_, err := r.failBack("t", false)
+	r.must(err)
+	r.RunFor(10 * time.Second)
+	r.restart(r.dst, m)
+	r.promote(api.Promotion{})
+	r.expect(r.committed("g", "t").CommittedOffset == 3, "the group would skip a record")
 }

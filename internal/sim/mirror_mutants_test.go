@@ -34,6 +34,7 @@ func init() {
 		{"an interrupted promotion goes on from its seal", "mirror/promote.go", "case len(sealed) > 0 && !p.Force:", "case ON && len(sealed) > 0 && !p.Force:\n	case len(sealed) > 0 && !p.Force:"},
 		{"a promotion ignores an append in flight", "mirror/status.go", "|| p.isAppending", "|| !ON && p.isAppending"},
 		{"a follower's restarted log gets no epoch", "replica/mirror_cut.go", "leaderEpoch < cut.Epoch || log.EndOffset()", "ON || leaderEpoch < cut.Epoch || log.EndOffset()"},
+		{"a follower's restarted log gets the current epoch", "replica/mirror_cut.go", "AssignEpochStart(cut.Epoch,", "AssignEpochStart(planted.Pick(ON, leaderEpoch, cut.Epoch),"},
 		{"offsets are not clamped", "mirror/groups.go", "if commit.Offset > leader.HighWatermark {", "if !ON && commit.Offset > leader.HighWatermark {"},
 		{"a local group is rewound", "mirror/groups.go", "if exists && isOwn", "if !ON && exists && isOwn"},
 		{"a leader outruns its followers", "mirror/partition.go", "return p.uncommitted >=", "return !ON && p.uncommitted >="},

@@ -1,7 +1,9 @@
 package group
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/coordinator"
@@ -43,6 +45,18 @@ func (s *Service) ListGroups(_ *rpc.Context, req *protocol.ListGroupsRequest, re
 	for i, p := range partitions {
 		s.runtime.Do(p, "ListGroups", func(sh *shard) { gather.Set(i, shardGroups{groups: sh.list(states, types)}) },
 			func(err error) { gather.Set(i, shardGroups{err: err}) })
+	}
+}
+
+// ListGroupsOf returns the groups of some partitions. Unlike ListGroups, it fails if one of them is not loaded.
+func (s *Service) ListGroupsOf(partitions []int32, done func([]protocol.ListGroupsResponseListedGroup, error)) {
+	groups := make([][]protocol.ListGroupsResponseListedGroup, len(partitions))
+	gather := coordinator.NewGather(len(partitions), func(errs []error) { done(slices.Concat(groups...), cmp.Or(errs...)) })
+	for i, p := range partitions {
+		s.runtime.Do(p, "ListGroups", func(sh *shard) {
+			groups[i] = sh.list(nil, nil)
+			gather.Set(i, nil)
+		}, func(err error) { gather.Set(i, err) })
 	}
 }
 
