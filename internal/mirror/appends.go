@@ -95,7 +95,7 @@ func (f *fetcher) endAppend(a *plainAppend, sentMs int64) {
 	case p.fetcher != f:
 	case a.err != nil:
 		p.fail(a.err)
-	case a.bytes > 0, a.left != nil && p.append(a.left):
+	case a.bytes > 0, a.left != nil && p.append(a.left, sentMs):
 		f.markDirty(p)
 		p.onCopied(sentMs)
 	}

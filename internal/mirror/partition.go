@@ -286,7 +286,7 @@ func (p *partition) onFetched(d *protocol.FetchResponsePartitionData, sentMs int
 			return
 		}
 	}
-	if p.append(batches) {
+	if p.append(batches, sentMs) {
 		p.onCopied(sentMs)
 	}
 }
@@ -371,8 +371,8 @@ func (p *partition) isCompacted() bool {
 	return strings.Contains(p.setting("cleanup.policy"), "compact")
 }
 
-// append adds the batches of a fetch at p.offset to the log, and reports whether the partition goes on.
-func (p *partition) append(batches []byte) bool {
+// append adds the batches of a fetch at p.offset that was sent at sentMs, and reports whether the partition goes on.
+func (p *partition) append(batches []byte, sentMs int64) bool {
 	log := p.replica.Log()
 	if log == nil {
 		p.fail(errors.New("the local log is offline"))
@@ -413,7 +413,7 @@ func (p *partition) append(batches []byte) bool {
 			"partition", p.name, "from", p.end, "to", restartAt-1)
 	}
 	if isEmpty || restartAt >= 0 { // no earlier record is here that a missed tombstone would delete
-		p.syncedMs = p.m.s.nowMs()
+		p.syncedMs = sentMs
 	}
 	p.advance(s, len(batches))
 	return true

@@ -152,6 +152,21 @@ func TestMirrorThatMissesATombstone(t *testing.T) {
 	}
 }
 
+// The response with the first records arrives after the source has removed their tombstone.
+func TestMirrorThatGetsItsFirstRecordsLate(t *testing.T) {
+	r := newMirrorRun(t, 1, oneNode("log.cleaner.backoff.ms=200", smallCleaner), oneNode(smallCleaner))
+	r.must(r.src.createTopic("t", 1, 1, "cleanup.policy=compact", "delete.retention.ms=2000", "segment.ms=1000", "min.cleanable.dirty.ratio=0"))
+	r.must(r.create(r.spec("t")))
+	r.awaitState("t", api.Copying, "")
+	r.Cut(r.src.broker(1).name, r.dst.broker(1).name)
+	r.produce(r.src, "t", "a=1", "b=1")
+	r.produce(r.src, "t", "a")
+	r.idle(7 * time.Second)
+	r.HealAll()
+	r.await(func() error { return r.sameTable("t") })
+	r.expect(r.hasLogged(restoredWarning), "the log has %q", r.logged)
+}
+
 // The source's settings change while it is unreachable. Without its controller, the topic here keeps the old ones.
 func TestMirrorAsksForTheSourcesDeleteRetention(t *testing.T) {
 	r := newMirrorRun(t, 1, oneNode("log.cleaner.backoff.ms=500", smallCleaner), Layout{Controllers: 1, Brokers: 1, Settings: []string{smallCleaner}})

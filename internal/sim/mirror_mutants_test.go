@@ -35,6 +35,7 @@ func init() {
 		{"a promotion ignores an append in flight", "mirror/status.go", "|| p.isAppending", "|| !ON && p.isAppending"},
 		{"a follower's restarted log gets no epoch", "replica/mirror_cut.go", "leaderEpoch < cut.Epoch || log.EndOffset()", "ON || leaderEpoch < cut.Epoch || log.EndOffset()"},
 		{"a follower's restarted log gets the current epoch", "replica/mirror_cut.go", "AssignEpochStart(cut.Epoch,", "AssignEpochStart(planted.Pick(ON, leaderEpoch, cut.Epoch),"},
+		{"the first records count as read when they arrive", "mirror/partition.go", "		p.syncedMs = sentMs\n", "		p.syncedMs = planted.Pick(ON, p.m.s.nowMs(), sentMs)\n"},
 		{"offsets are not clamped", "mirror/groups.go", "if commit.Offset > leader.HighWatermark {", "if !ON && commit.Offset > leader.HighWatermark {"},
 		{"a local group is rewound", "mirror/groups.go", "if exists && isOwn", "if !ON && exists && isOwn"},
 		{"a leader outruns its followers", "mirror/partition.go", "return p.uncommitted >=", "return !ON && p.uncommitted >="},
