@@ -40,6 +40,7 @@ func TestSafeToStopABroker(t *testing.T) {
 		ottlatest.Setting("ottla.broker.early.fencing.enable", "false"), ottlatest.Setting("broker.session.timeout.ms", "60000"))
 	at := " --bootstrap-server " + c.Node(1).Addr()
 	check := "cluster safe-to-stop" + at + " --id "
+	expect(t, 0, check+"1 --wait", "") // until the followers have created their logs
 	expect(t, 0, check+"1", "", "Node 1 is safe to stop.")
 	expect(t, 1, check+"101", "", "three or more voters")
 	expect(t, 1, check+"7 --wait", "", "no broker, voter or running controller with this id")
