@@ -220,7 +220,14 @@ func (c *cluster) goBack() {
 	reassign("1", "1")
 	c.spareBroker.stop()
 	c.controller.runOttla()
-	shows(t, "", "cluster", "unregister", "--bootstrap-server", c.broker.Bootstrap, "--id", "2")
+	// A broker that learns of the new epoch before the response forwards the request again, so the controller's log decides.
+	eventually(t, "unregister broker 2", func() error {
+		out, _ := servertest.Ottla(t, "cluster", "unregister", "--bootstrap-server", c.broker.Bootstrap, "--id", "2")
+		if !strings.Contains(c.controller.Log(), "Unregistered broker (broker=2") {
+			return errors.New(out)
+		}
+		return nil
+	})
 }
 
 func (c *cluster) upgradeFeatures() {
