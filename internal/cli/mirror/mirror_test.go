@@ -215,7 +215,7 @@ func TestRefusals(t *testing.T) {
 	expect(t, target, "verify --source-config "+declared+asViewer, 1, "verify needs Read and DescribeConfigs")
 	expect(t, target, "alter --source localhost:1"+asAdmin, 1, "needs --source-config again")
 	expect(t, target, "failover"+asViewer, 1, "lacks the permission Alter")
-	if out := expect(t, target, "describe --json"+asViewer, 0, `"excludePattern": "no-.*"`); strings.Contains(out, password) {
+	if out := expect(t, target, "describe --json"+asViewer, 0, `"topicPattern": ".*"`, `"excludePattern": "no-.*"`); strings.Contains(out, password) {
 		t.Errorf("describe shows the secret:\n%s", out)
 	}
 }
