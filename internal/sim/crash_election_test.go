@@ -20,8 +20,13 @@ type electionRun struct {
 
 func newElectionRun(t *testing.T, l Layout) *electionRun {
 	t.Helper()
+	return newSeededElectionRun(t, 1, l)
+}
+
+func newSeededElectionRun(t *testing.T, seed uint64, l Layout) *electionRun {
+	t.Helper()
 	l.Settings = append([]string{"auto.leader.rebalance.enable=false", "replica.lag.time.max.ms=30000"}, l.Settings...)
-	c, err := NewClusterOf(1, envsim.Options{}, l)
+	c, err := NewClusterOf(seed, envsim.Options{}, l)
 	if err != nil {
 		t.Fatal(err)
 	}
