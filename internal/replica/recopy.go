@@ -92,7 +92,7 @@ func (p *Partition) checkSpaceToStartOver(log Log, copyBytes int64) error {
 		return nil
 	}
 	return fmt.Errorf("its disk lacks the space for a second copy of %s; "+
-		"let the other copies finish, free space, or remove that directory while the broker is down", log.Dir())
+		"let the other copies finish, remove stray logs, free space, or remove that directory while the broker is down", log.Dir())
 }
 
 // logForRepair returns the log that serves another replica's repair at offset. The caller holds mu.
@@ -127,7 +127,9 @@ func (p *Partition) interruptRecopy(s State) {
 		p.m.cfg.Conditions.Raise(condition.RecopyingReplica, p.subject(), "the new copy is unfinished, and the partition has no leader")
 	default:
 		// If its source may be gone, the copy may be the only one that has the records of a damaged range.
-		p.restoreOldLog(r, (!followsAnother || p.hasLostReplica(s)) && r.isDamagedBelow(end))
+		// The state at a start can be older than the source's death.
+		sourceMayBeGone := r.leaderEpoch == noLeaderEpoch || !followsAnother || p.hasLostReplica(s)
+		p.restoreOldLog(r, sourceMayBeGone && r.mayBeDamagedBelow(end))
 	}
 }
 
@@ -140,15 +142,19 @@ func (p *Partition) hasLostReplica(s State) bool {
 	})
 }
 
-// isDamagedBelow reports whether the old log has damage before an offset. It searches only the start of a
-// large log, because metadata waits for it.
-func (r *recopy) isDamagedBelow(end int64) bool {
+// mayBeDamagedBelow reports whether the old log has damage before an offset. It searches only the start of a
+// large log, because metadata waits for it. The rest counts as damaged after a restart, which forgets why the
+// log was set aside.
+func (r *recopy) mayBeDamagedBelow(end int64) bool {
 	const readBytes, maxBytes = 1 << 20, 32 << 20
 	if r.damagedOffset != noDamage && r.damagedOffset < end {
 		return true
 	}
 	end = min(end, r.old.EndOffset())
-	for offset, read := r.old.LocalStartOffset(), 0; offset < end && read < maxBytes; {
+	for offset, read := r.old.LocalStartOffset(), 0; offset < end; {
+		if read >= maxBytes {
+			return r.leaderEpoch == noLeaderEpoch
+		}
 		region, err := r.old.Read(offset, readBytes, true, end)
 		if err != nil {
 			return true

@@ -117,6 +117,38 @@ func TestOldLogOutlivesTheSourceOfItsCopy(t *testing.T) {
 	}
 }
 
+// A broker that restarts cannot tell whether the source of its copy has died meanwhile. It keeps a copy that
+// covers damage, and one that is too large to rule that out.
+func TestARestartKeepsACopyThatMayCoverDamage(t *testing.T) {
+	expectStray := func(r *tableRun, follower *Member, copiedBytes int64) {
+		r.await("a partial copy", func() bool {
+			return follower.running && len(r.strays(follower)) > 0 && r.logOf(follower) != nil && r.logOf(follower).Size() > copiedBytes
+		})
+		r.whileDown(follower, func() {})
+		r.must(r.setClusterDefault("follower.replication.throttled.rate", "1000000000"))
+		r.awaitInSync()
+		r.raised(condition.RecopyingReplica)
+		r.expect(len(r.strays(follower)) == 1, "the stray logs are %v", r.strays(follower))
+	}
+	small := newPairRun(t)
+	small.damageFollower()
+	small.awaitPartialCopy()
+	expectStray(small.tableRun, small.follower, 2500)
+
+	large := newTableRun(t, 1, nil, "ottla.compaction.hold.ms=0")
+	follower := large.createPair(slices.Concat(eagerCompaction[:3], []string{"min.cleanable.dirty.ratio=0"})...)[1]
+	large.do(func(a *actor) {
+		for i := range 48 {
+			large.put(a, fmt.Sprint("key", i), strings.Repeat("x", 1_000_000), false)
+		}
+	})
+	large.must(large.Shutdown(follower))
+	large.do(func(a *actor) { large.put(a, "key0", "", false) })
+	large.traffic(3 * time.Second)
+	large.Restart(follower)
+	expectStray(large, follower, 35<<20)
+}
+
 // The old log returns when the follower restarts. Its leader, which saw the copy begin, must not take
 // that log for the copy.
 func TestRestoredLogIsCopiedAgain(t *testing.T) {
