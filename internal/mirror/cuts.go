@@ -39,11 +39,7 @@ func (p *partition) cutFurther(fetched record.Batch) bool {
 func cutsWithin(t *topic, partitions []api.Partition) (cuts []ledger.Cut, isLower bool) {
 	cuts = slices.Clone(t.Cuts)
 	for i, cut := range cuts {
-		end := partitions[i].End
-		if cut.Whole { // without a leader, it may be empty
-			end = max(end, 0)
-		}
-		if end >= 0 && end < cut.Offset {
+		if end := partitions[i].End; end >= 0 && end < cut.Offset {
 			cuts[i].Offset, cuts[i].Open, isLower = end, max(end-(cut.Offset-cut.Open), 0), true
 		}
 	}
@@ -54,11 +50,7 @@ func cutsWithin(t *topic, partitions []api.Partition) (cuts []ledger.Cut, isLowe
 func unfinishedCopies(topics []*topic, status clusterStatus) (notes []string) {
 	for _, t := range topics {
 		for i, p := range status.of(t)[:len(t.Cuts)] {
-			switch {
-			case !t.Cuts[i].Whole:
-			case p.End < 0:
-				notes = append(notes, p.Name()+" may not have been copied again since a failback set it aside, so its groups start at its first record.")
-			case p.SourceEnd < 0 || p.End < p.SourceEnd:
+			if t.Cuts[i].Whole && (p.SourceEnd < 0 || p.End < p.SourceEnd) {
 				notes = append(notes, fmt.Sprintf("%s has set aside its whole log for a failback, and has copied it again only up to offset %d; "+
 					"its unmirrored.* directories have the old log.", p.Name(), p.End))
 			}

@@ -285,6 +285,12 @@ func (p *promotion) finish(next func(error)) {
 			if recordEnds(&entry, t, own); !entry.Forced && entry.End < 0 {
 				p.waitFor("a partition of topic %s has no leader", t.name)
 			}
+			for i, cut := range t.Cuts {
+				if cut.Whole && own[i].End < 0 { // a group may be beyond its end, and any guessed offset may be below its start
+					p.waitFor("%s has no leader, and a failback may not have copied it again yet; start one of its brokers, "+
+						"or name the other topics with --topic", own[i].Name())
+				}
+			}
 			if cuts, isLower := cutsWithin(t, own); isLower {
 				again := unsealed([]*topic{t})[0]
 				again.After.Cuts, again.After.HasOldOffsets = cuts, true

@@ -186,7 +186,15 @@ func TestFailbackCutsAnEmptyReplicaOnlyOnce(t *testing.T) {
 	r.awaitState("t", api.Copying, "")
 	r.cutLink()
 	leader, _, _ := leaderReplica(r.dst, "t", 0)
-	for _, m := range []*Member{r.dst.broker(3 - leader.ID), leader} {
+	follower := r.dst.broker(3 - leader.ID)
+	r.RunFor(10 * time.Second)        // for the checkpoints
+	r.Cut(follower.name, leader.name) // or the leader would make up for a second cut
+	r.restart(r.dst, follower)
+	r.RunFor(time.Second)
+	end := onlineReplica(follower, "t").Log().EndOffset()
+	r.expect(end == 5, "the follower ends at offset %d after its restart", end)
+	r.Heal(follower.name, leader.name)
+	for _, m := range []*Member{follower, leader} {
 		r.restart(r.dst, m)
 		r.RunUntil(time.Minute, r.dst.allInSync)
 		for _, log := range replicaLogs(r.dst, "t", 0) {
@@ -208,7 +216,7 @@ func TestFailbackStopsAnEmptyLogWhoseSourceHasLostItsOwn(t *testing.T) {
 	r.awaitState("t", api.Stopped, "has lost its log")
 }
 
-func TestFailoverWithoutALeaderForALogThatWasSetAsideWhole(t *testing.T) {
+func TestFailoverAwaitsALeaderForALogThatWasSetAsideWhole(t *testing.T) {
 	r := newMirrorRun(t, 1, Layout{Controllers: 1, Brokers: 3}, oneNode())
 	r.must(r.src.createTopic("t", 1, 1, "retention.ms=-1"))
 	r.produce(r.src, "t", "a=1")
@@ -220,8 +228,15 @@ func TestFailoverWithoutALeaderForALogThatWasSetAsideWhole(t *testing.T) {
 	r.RunFor(5 * time.Second)
 	leader, _, _ := leaderReplica(r.dst, "t", 0)
 	r.must(r.dst.Shutdown(leader))
-	notes := r.promote(api.Promotion{Force: true}).Notes
-	r.expect(slices.ContainsFunc(notes, func(note string) bool { return strings.Contains(note, "start at its first record") }), "the notes are %q", notes)
+	r.await(func() error {
+		if _, err := r.attempt(api.Promotion{Force: true}); err == nil || !strings.Contains(err.Error(), "start one of its brokers") {
+			return fmt.Errorf("the failover got %w", err)
+		}
+		return nil
+	})
+	r.expect(r.committed("g", "t").CommittedOffset == 1, "the group's offset was lowered on a guess")
+	r.dst.Restart(leader)
+	r.promote(api.Promotion{Force: true})
 	r.expect(r.committed("g", "t").CommittedOffset == 0, "the group would skip new records")
 }
 
