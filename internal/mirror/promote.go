@@ -50,7 +50,7 @@ func (s *Service) promote(req api.Promotion, principal string, done func(api.Pro
 	}
 	var steps []func(func(error))
 	sealed := p.selected(ledger.Sealed)
-	switch old := slices.DeleteFunc(slices.Clone(p.topics), func(t *topic) bool { return !t.HasOldOffsets }); {
+	switch old := slices.DeleteFunc(slices.Concat(p.topics, sealed), func(t *topic) bool { return !t.HasOldOffsets }); {
 	case len(old) > 0:
 		steps = append(steps, func(next func(error)) {
 			m.rewindGroups(old, func(err error) { next(cmp.Or(err, errors.New("the failback has only just lowered the group offsets"))) })
@@ -292,9 +292,9 @@ func (p *promotion) finish(next func(error)) {
 				}
 			}
 			if cuts, isLower := cutsWithin(t, own); isLower {
-				again := unsealed([]*topic{t})[0]
-				again.After.Cuts, again.After.HasOldOffsets = cuts, true
-				shortened = append(shortened, again)
+				lowered := t.Topic // stays sealed, or its log could move past the lowered offsets
+				lowered.Cuts, lowered.HasOldOffsets = cuts, true
+				shortened = append(shortened, ledger.TopicChange{Name: t.name, Before: t.text, After: &lowered})
 			}
 			hasMoved = hasMoved || !entry.Forced && entry.End >= 0 && entry.End != t.End
 			isForced, partitions = isForced || entry.Forced, append(partitions, own...)
@@ -341,7 +341,7 @@ func unsealed(sealed []*topic) (changes []ledger.TopicChange) {
 	return changes
 }
 
-// startAgain writes changes that unseal topics, and ends the attempt.
+// startAgain writes changes that call for another attempt, and ends this one.
 func (p *promotion) startAgain(changes []ledger.TopicChange, reason string, next func(error)) {
 	p.waitFor("%s", reason)
 	p.m.write(p.m.def, changes, func(err error) { next(cmp.Or(err, errWaiting)) })

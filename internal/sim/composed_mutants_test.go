@@ -15,7 +15,7 @@ func init() {
 			"|| slices.Contains(p.state.ELR, f.id))", "|| !ON && slices.Contains(p.state.ELR, f.id))"},
 		{"an unfinished copy hides the old log", "replica/recopy.go",
 			"		p.restoreOldLog(r, ", "		if ON {\n			p.endRecopy(\"planted\")\n			return\n		}\n		p.restoreOldLog(r, "},
-		{"an unfinished copy is deleted although its source is lost", "replica/recopy.go", "sourceMayBeGone && r.", "!ON && sourceMayBeGone && r."},
+		{"an unfinished copy is deleted although its source is lost", "replica/recopy.go", "|| p.hasLostReplica(s)", "|| !ON && p.hasLostReplica(s)"},
 		{"a damaged follower trusts its leader", "replica/repair/compare.go", "switch {\n	case count > 0 &&", "if ON {\n		count, c.doubtful = 0, 0\n	}\n	switch {\n	case count > 0 &&"},
 		{"damage cannot have held a tombstone", "replica/repair/compare.go", "return isAfterLast &&", "return !ON && isAfterLast &&"},
 		{"a comparison ignores later deletions", "replica/repair/compare.go", "	if _, ok := c.keys[hash]; ok {", "	if _, ok := c.keys[hash]; ok && !ON {"},
@@ -34,6 +34,10 @@ func init() {
 		{"a partition with records in flight is idle", "replica/stream_push.go", "case r.settled:", "case ON || r.settled:"},
 		{"a push skips a batch", "replica/stream_push.go",
 			"= r.Records.Next, -1, true", "= min(r.Records.Next+planted.Pick[int64](ON, 1, 0), max(r.logEnd, r.Records.Next)), -1, true"},
+	}
+	mutantsByTest["TestARestartKeepsACopyThatMayCoverDamage"] = []mutant{
+		{"a restart trusts the metadata about a copy's source", "replica/recopy.go", ":= r.leaderEpoch == noLeaderEpoch ||", ":= !ON && r.leaderEpoch == noLeaderEpoch ||"},
+		{"an unsearched log counts as intact", "replica/recopy.go", "return r.leaderEpoch == noLeaderEpoch", "return !ON && r.leaderEpoch == noLeaderEpoch"},
 	}
 	mutantsByTest["TestLateMarkerSeeds"] = []mutant{
 		{"an abandoned connection stays open", "server/lineage.go",

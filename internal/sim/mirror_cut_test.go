@@ -27,6 +27,30 @@ func TestFailoverAfterAWholeLogWasSetAside(t *testing.T) {
 	r.expect(r.committed("g", "t").CommittedOffset == 0, "the group would skip new records")
 }
 
+// The source is still there. Copying on would move the log start past the offset to which a group is lowered.
+func TestFailoverStaysSealedWhileItLowersGroups(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.failOverAndDiverge(func() {
+		r.commit(r.src, "g", "t", 3, 0)
+		r.must(r.deleteRecords(r.src, "t", 1))
+	})
+	r.must(r.deleteRecords(r.src, "t", 2))
+	r.failBackPaused()
+	r.cutLink()
+	r.must(r.do(protocol.MirrorResume))
+	r.await(func() error {
+		if _, err := r.attempt(api.Promotion{Force: true}); err == nil || !strings.Contains(err.Error(), "shorter than before") {
+			return fmt.Errorf("the failover got %w", err)
+		}
+		return nil
+	})
+	r.HealAll()
+	r.RunFor(time.Minute)
+	r.promote(api.Promotion{Force: true})
+	offset, log := r.committed("g", "t").CommittedOffset, replicaLogs(r.dst, "t", 0)[0]
+	r.expect(offset == 0 && log.EndOffset() == 0, "the group is at offset %d, and the log has %d to %d", offset, log.StartOffset(), log.EndOffset())
+}
+
 // failBackPaused cuts topic t, and copies nothing.
 func (r *mirrorRun) failBackPaused() {
 	spec := r.spec("t2")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/storage/segment"
 )
@@ -145,6 +146,7 @@ func TestARestartKeepsACopyThatMayCoverDamage(t *testing.T) {
 	large.must(large.Shutdown(follower))
 	large.do(func(a *actor) { large.put(a, "key0", "", false) })
 	large.traffic(3 * time.Second)
+	large.SetShape(large.broker(large.partitionState().Leader).name, follower.name, envsim.Shape{BytesPerSecond: 20 << 20})
 	large.Restart(follower)
 	expectStray(large, follower, 35<<20)
 }
