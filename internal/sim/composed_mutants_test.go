@@ -15,7 +15,7 @@ func init() {
 			"|| slices.Contains(p.state.ELR, f.id))", "|| !ON && slices.Contains(p.state.ELR, f.id))"},
 		{"an unfinished copy hides the old log", "replica/recopy.go",
 			"		p.restoreOldLog(r, ", "		if ON {\n			p.endRecopy(\"planted\")\n			return\n		}\n		p.restoreOldLog(r, "},
-		{"an unfinished copy is deleted although its source is lost", "replica/recopy.go", "|| p.hasLostReplica(s)", "|| !ON && p.hasLostReplica(s)"},
+		{"an unfinished copy is deleted although its source is lost", "replica/recopy.go", "sourceMayBeGone && r.", "!ON && sourceMayBeGone && r."},
 		{"a damaged follower trusts its leader", "replica/repair/compare.go", "switch {\n	case count > 0 &&", "if ON {\n		count, c.doubtful = 0, 0\n	}\n	switch {\n	case count > 0 &&"},
 		{"damage cannot have held a tombstone", "replica/repair/compare.go", "return isAfterLast &&", "return !ON && isAfterLast &&"},
 		{"a comparison ignores later deletions", "replica/repair/compare.go", "	if _, ok := c.keys[hash]; ok {", "	if _, ok := c.keys[hash]; ok && !ON {"},

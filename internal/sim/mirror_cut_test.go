@@ -29,13 +29,13 @@ func TestFailoverAfterAWholeLogWasSetAside(t *testing.T) {
 
 // The source is still there. Copying on would move the log start past the offset to which a group is lowered.
 func TestFailoverStaysSealedWhileItLowersGroups(t *testing.T) {
-	r := newMirroredTopic(t, nil)
+	r := newMirroredTopic(t, nil, "retention.ms=-1")
 	r.failOverAndDiverge(func() {
 		r.commit(r.src, "g", "t", 3, 0)
 		r.must(r.deleteRecords(r.src, "t", 1))
 	})
-	r.must(r.deleteRecords(r.src, "t", 2))
 	r.failBackPaused()
+	r.must(r.deleteRecords(r.src, "t", 5))
 	r.cutLink()
 	r.must(r.do(protocol.MirrorResume))
 	r.await(func() error {
