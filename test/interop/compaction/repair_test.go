@@ -99,7 +99,11 @@ func TestRepairBesideKafka(t *testing.T) {
 	ottla := ours.Start(t)
 	ottla.WaitFor(t, "Repaired a damaged segment")
 	ottla.WaitFor(t, "a whole new copy has replaced it")
-	kafka.WaitForMatch(t, `Partition table-0 broker=2.*ISR updated to (1,2|2,1)`)
+	for isInSync := false; !isInSync; { // Kafka logs no ISR change that it learns from the metadata first
+		must(ctx.Err())
+		out, err := servertest.Ottla(t, "topics", "--describe", "--topic", "table", "--bootstrap-server", theirs.Bootstrap)
+		isInSync = err == nil && (strings.Contains(out, "Isr: 1,2") || strings.Contains(out, "Isr: 2,1"))
+	}
 
 	kafka.Stop(t)
 	ottla.Stop(t)
