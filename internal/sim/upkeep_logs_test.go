@@ -82,7 +82,7 @@ func walkDamage(t *testing.T, seed uint64, rand *envsim.Rand) {
 }
 
 // walkCompactedPair writes and deletes large and small values while one of two replicas is away, and may
-// elect that one uncleanly. A returning replica has room for a copy of the leader's log, and no more. It must
+// elect that one uncleanly. A returning replica has room for twice the leader's log, however large its own is. It must
 // rejoin, with a compaction history that lies within its log.
 func walkCompactedPair(t *testing.T, seed uint64, rand *envsim.Rand) {
 	r := newDiskRun(t, seed, nil, fmt.Sprint("ottla.compaction.hold.ms=", pick(rand, 0, 0, 2000)), "log.segment.delete.delay.ms=10")
