@@ -300,8 +300,7 @@ func TestFailbackWaitsForACoordinatorThatHasFailed(t *testing.T) {
 	m := r.dst.broker(1)
 	groups := m.node.Groups()
 	partition := groups.PartitionOf("g")
-	epoch := knownImage(r.dst).Topics.Partition("__consumer_offsets", partition).LeaderEpoch
-	m.machine.Do("unload", func() { groups.OnResignation(partition, epoch) })
+	m.machine.Do("unload", func() { groups.OnResignation(partition, -1) })
 	_, err := r.failBack("t", false)
 	r.must(err)
 	r.RunFor(10 * time.Second)
