@@ -22,6 +22,8 @@ const (
 	rewriteInterval = time.Hour
 	// groupsAtOnce bounds the requests in flight.
 	groupsAtOnce = 32
+	// unlistedGrace is for how long a group that the source no longer lists may only be changing its coordinator.
+	unlistedGrace = 10 * time.Second
 )
 
 // groupCopy is one round in which a broker copies the offsets of the groups that it coordinates. It
@@ -34,6 +36,8 @@ type groupCopy struct {
 	rewrite bool
 	// isRewind makes it a round that only lowers offsets; see rewind.go.
 	isRewind bool
+	// starts makes it a round that only raises offsets; see raise.go.
+	starts api.Starts
 
 	local   map[string]protocol.ListGroupsResponseListedGroup
 	pending []pendingGroup
@@ -50,6 +54,8 @@ type pendingGroup struct {
 type copiedOffsets struct {
 	epoch   int32
 	offsets map[source.Partition]int64
+	// forgetAt is set while the source does not list the group.
+	forgetAt time.Duration
 }
 
 // copiesOf returns the group's known copies, for the caller to change. It forgets those of an earlier epoch, since
@@ -57,7 +63,7 @@ type copiedOffsets struct {
 func (c *groupCopy) copiesOf(group string) map[source.Partition]int64 {
 	epoch := c.result.Epochs[c.m.s.Groups.PartitionOf(group)]
 	if known, exists := c.m.copied[group]; !exists || known.epoch != epoch {
-		c.m.copied[group] = copiedOffsets{epoch, map[source.Partition]int64{}}
+		c.m.copied[group] = copiedOffsets{epoch: epoch, offsets: map[source.Partition]int64{}}
 	}
 	return c.m.copied[group].offsets
 }
@@ -84,9 +90,14 @@ func (m *mirror) runGroupCopy(c *groupCopy, done func(api.CopiedGroups, error)) 
 	})
 }
 
-// copyGroupsNow runs the round that a query asks for. Rounds never overlap, so an older offset cannot
-// overwrite a newer one.
+// copyGroupsNow runs the round that a query asks for. Rounds for the same topics never overlap, so an older offset
+// cannot overwrite a newer one.
 func (m *mirror) copyGroupsNow(q api.Query, done func(api.CopiedGroups, error)) {
+	if q.Starts != nil { // its topics are sealed, and the running round may be waiting for a dead source
+		c := &groupCopy{m: m, starts: q.Starts}
+		c.run(func(err error) { done(c.result, err) })
+		return
+	}
 	run := func() {
 		m.runGroupCopy(&groupCopy{topics: slices.Sorted(slices.Values(q.Topics)), isFinal: !q.Rewind, isRewind: q.Rewind}, done)
 	}
@@ -121,6 +132,9 @@ func (c *groupCopy) run(done func(error)) {
 	case c.isRewind:
 		c.rewind(done)
 		return
+	case c.starts != nil:
+		c.raise(done)
+		return
 	case c.link == nil || !c.m.isRunning():
 		done(fmt.Errorf("broker %d is not connected to the source", s.Config.NodeID))
 		return
@@ -137,17 +151,43 @@ func (c *groupCopy) run(done func(error)) {
 				done(fmt.Errorf("%s does not exist yet; it needs offsets.topic.replication.factor brokers", offsetsTopic))
 				return
 			}
+			if listErr == nil {
+				listErr = c.noteUnlisted(groups)
+			}
 			groups = slices.DeleteFunc(groups, func(g source.Group) bool {
 				_, isOurs := c.result.Epochs[s.Groups.PartitionOf(g.ID)]
 				return !isOurs
 			})
-			maps.DeleteFunc(c.m.copied, func(id string, _ copiedOffsets) bool {
-				_, isListed := slices.BinarySearchFunc(groups, id, func(g source.Group, id string) int { return cmp.Compare(g.ID, id) })
-				return !isListed && listErr == nil
-			})
 			c.copy(groups, func(err error) { done(firstOf([]error{listErr, err})) })
 		})
 	})
+}
+
+// noteUnlisted forgets the copies of groups that have left the source, or this coordinator. No broker lists a group
+// while it moves between two, so a final round fails for one that has only just disappeared.
+func (c *groupCopy) noteUnlisted(listed []source.Group) (err error) {
+	now := c.m.s.Env.Monotonic()
+	for _, id := range slices.Sorted(maps.Keys(c.m.copied)) {
+		known := c.m.copied[id]
+		_, isOurs := c.result.Epochs[c.m.s.Groups.PartitionOf(id)]
+		if _, isListed := slices.BinarySearchFunc(listed, id, func(g source.Group, id string) int { return cmp.Compare(g.ID, id) }); isListed {
+			known.forgetAt = 0
+		} else {
+			known.forgetAt = cmp.Or(known.forgetAt, now+unlistedGrace)
+		}
+		c.m.copied[id] = known
+		switch {
+		case !isOurs, known.forgetAt > 0 && now >= known.forgetAt:
+			delete(c.m.copied, id)
+		case known.forgetAt > 0 && c.isFinal && c.wantsAnyOf(known):
+			err = fmt.Errorf("the source has just stopped listing group %q, which may be changing its coordinator", id)
+		}
+	}
+	return err
+}
+
+func (c *groupCopy) wantsAnyOf(known copiedOffsets) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(known.offsets)), func(p source.Partition) bool { return c.isWanted(p.Topic) })
 }
 
 // onQueue makes a coordinator's response arrive on the service's queue.

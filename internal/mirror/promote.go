@@ -26,6 +26,7 @@ type promotion struct {
 	m         *mirror
 	principal string
 	progress  api.Progress
+	starts    api.Starts // to which a failover has raised the group offsets
 
 	// What a planned promotion has seen, before it seals the topics.
 	def      ledger.Definition
@@ -42,7 +43,7 @@ func (s *Service) promote(req api.Promotion, principal string, done func(api.Pro
 		return
 	}
 	req.Topics = slices.Sorted(slices.Values(req.Topics))
-	p := &promotion{Promotion: req, m: m, principal: principal, def: m.def, link: m.link}
+	p := &promotion{Promotion: req, m: m, principal: principal, starts: api.Starts{}, def: m.def, link: m.link}
 	p.topics = p.selected(ledger.Copying)
 	if err := p.check(); err != nil {
 		done(api.Progress{}, err)
@@ -307,6 +308,8 @@ func (p *promotion) finish(next func(error)) {
 			p.startAgain(shortened, "a log is shorter than before its failback, so the group offsets are lowered again", next)
 		case p.outcome() != nil:
 			next(errWaiting)
+		case p.Force && p.noteStarts(partitions):
+			p.raiseGroups(m.s.Env.Monotonic()+raisePatience, func() { p.finish(next) })
 		default:
 			m.s.write(change, func(err error) {
 				if err == nil {

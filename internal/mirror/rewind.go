@@ -73,6 +73,7 @@ func (s *Service) askCoordinators(q api.Query, done func(api.CopiedGroups, error
 		askBroker(s, brokers[i].ID, protocol.MirrorCopyGroups, q, copyGroupsTimeout, func(copied api.CopiedGroups, err error) {
 			maps.Copy(all.Epochs, copied.Epochs)
 			all.Active, all.InUse, all.Ahead = append(all.Active, copied.Active...), append(all.InUse, copied.InUse...), append(all.Ahead, copied.Ahead...)
+			all.Raised = append(all.Raised, copied.Raised...)
 			next(err)
 		})
 	}, func(err error) {
@@ -98,13 +99,10 @@ func (c *groupCopy) rewind(done func(error)) {
 }
 
 func (c *groupCopy) rewindGroup(group string, done func(error)) {
-	s := c.m.s
 	hasOldOffsets := func(name string) bool { return c.m.topics[name] != nil && c.m.topics[name].HasOldOffsets }
-	ctx, req := c.context(protocol.KeyOffsetFetch, source.OffsetFetchVersion), &protocol.OffsetFetchRequest{GroupId: group, RequireStable: true}
-	s.Groups.OffsetFetch(ctx, req, onQueue(s, func(resp *protocol.OffsetFetchResponse) {
-		commits, err := source.ReadCommits(resp, hasOldOffsets)
+	c.readStable(group, hasOldOffsets, func(commits map[source.Partition]source.Commit, err error) {
 		if err != nil {
-			done(fmt.Errorf("cannot read the offsets of group %q here: %w", group, err))
+			done(err)
 			return
 		}
 		req := protocol.NewOffsetCommitRequest()
@@ -122,6 +120,18 @@ func (c *groupCopy) rewindGroup(group string, done func(error)) {
 			}
 			done(err)
 		})
+	})
+}
+
+// readStable reads a local group's offsets of the wanted topics. It fails while a transaction may change one.
+func (c *groupCopy) readStable(group string, isWanted func(topic string) bool, done func(map[source.Partition]source.Commit, error)) {
+	ctx, req := c.context(protocol.KeyOffsetFetch, source.OffsetFetchVersion), &protocol.OffsetFetchRequest{GroupId: group, RequireStable: true}
+	c.m.s.Groups.OffsetFetch(ctx, req, onQueue(c.m.s, func(resp *protocol.OffsetFetchResponse) {
+		commits, err := source.ReadCommits(resp, isWanted)
+		if err != nil {
+			err = fmt.Errorf("cannot read the offsets of group %q here: %w", group, err)
+		}
+		done(commits, err)
 	}))
 }
 

@@ -112,6 +112,7 @@ func (m *mirror) status(topics []string) api.Status {
 			status.Committing = status.Committing || p.isAppending
 			if s, isOnline := p.status(); isOnline {
 				status.Partitions = append(status.Partitions, s)
+				status.Committing = status.Committing || s.Start > 0 && !p.replica.ISRHasReached(s.Start)
 			}
 		}
 	}

@@ -24,7 +24,7 @@ func init() {
 		{"a follower takes the source's gaps for compaction", "replica/mirror.go", "	_, exists := p.mirrorTopic()\n	return exists", "	_, exists := p.mirrorTopic()\n	return !ON && exists"},
 		{"an aborted value counts at the source", "mirror/deletions.go", "bytesPerKey; marker.Commit {", "bytesPerKey; ON || marker.Commit {"},
 	}
-	mutantsByTest["Test(Mirror[^SD]|MirrorStops|Promotion|Failover[ADS]|Failback).*"] = []mutant{
+	mutantsByTest["Test(Mirror[^SD]|MirrorStops|Promotion|Failover[ADRS]|Failback).*"] = []mutant{
 		{"a lagging high watermark is a truncation", "mirror/partition.go", "	if d.HighWatermark < p.end {\n",
 			"	if ON && d.HighWatermark < p.end {\n		p.stop(\"truncated\")\n		return\n	}\n	if d.HighWatermark < p.end {\n"},
 		{"the source's settings are taken from before an outage", "mirror/deletions.go", "case p.atSource == nil &&", "case !ON && p.atSource == nil &&"},
@@ -38,6 +38,11 @@ func init() {
 		{"the first records count as read when they arrive", "mirror/partition.go", "		p.syncedMs = sentMs\n", "		p.syncedMs = planted.Pick(ON, p.m.s.nowMs(), sentMs)\n"},
 		{"a topic copies on while its groups are lowered", "mirror/promote.go", "lowered.Cuts, lowered.HasOldOffsets = cuts, true",
 			"lowered.Cuts, lowered.HasOldOffsets, lowered.Phase = cuts, true, planted.Pick(ON, ledger.Copying, t.Phase)"},
+		{"a failover leaves offsets below the log start", "mirror/promote.go", "case p.Force && p.noteStarts(", "case !ON && p.Force && p.noteStarts("},
+		{"a failover raises a local group", "mirror/raise.go", "&& commit.LeaderEpoch < c.m.topics[name.Topic].FirstEpoch {",
+			"&& (ON || commit.LeaderEpoch < c.m.topics[name.Topic].FirstEpoch) {"},
+		{"a failover ignores the followers of a restarted log", "mirror/status.go", "|| s.Start > 0 &&", "|| !ON && s.Start > 0 &&"},
+		{"a promotion misses a moving group", "mirror/groups.go", "case known.forgetAt > 0 &&", "case !ON && known.forgetAt > 0 &&"},
 		{"offsets are not clamped", "mirror/groups.go", "if commit.Offset > leader.HighWatermark {", "if !ON && commit.Offset > leader.HighWatermark {"},
 		{"a local group is rewound", "mirror/groups.go", "if exists && isOwn", "if !ON && exists && isOwn"},
 		{"a leader outruns its followers", "mirror/partition.go", "return p.uncommitted >=", "return !ON && p.uncommitted >="},

@@ -168,6 +168,29 @@ func TestMirrorCopiesGroupOffsets(t *testing.T) {
 	expectOffset("plain", 3)
 }
 
+// The old coordinator has given the group up, and the new one has not begun to load it.
+func TestPromotionAwaitsAGroupThatChangesItsCoordinator(t *testing.T) {
+	for _, returns := range []bool{true, false} {
+		r := newMirroredTopic(t, nil)
+		r.commit(r.src, "g", "t", 1, 0)
+		r.RunFor(15 * time.Second)
+		r.commit(r.src, "g", "t", 3, 0)
+		m := r.src.broker(1)
+		groups := m.node.Groups()
+		partition := groups.PartitionOf("g")
+		epoch := knownImage(r.src).Topics.Partition("__consumer_offsets", partition).LeaderEpoch
+		m.machine.Do("unload", func() { groups.OnResignation(partition, -1) })
+		want := int64(1)
+		if returns {
+			want = 3
+			r.After(7*time.Second, "load", func() { m.machine.Do("load", func() { groups.OnElection(partition, epoch) }) })
+		}
+		r.promote(api.Promotion{})
+		got := r.committed("g", "t").CommittedOffset
+		r.expect(got == want, "the group is at offset %d, want %d", got, want)
+	}
+}
+
 func TestPromotionWaitsForTheSource(t *testing.T) {
 	r := newMirroredTopic(t, nil)
 	r.must(r.src.createTopic("t2", 1, 1))

@@ -179,13 +179,19 @@ type Query struct {
 	Origins map[string][]Origin `json:"origins,omitempty"`
 	// Rewind asks to lower the offsets that are beyond the topics' cuts, instead of a copy.
 	Rewind bool `json:"rewind,omitempty"`
+	// Starts asks to raise the offsets that are below them, instead of a copy.
+	Starts Starts `json:"starts,omitempty"`
 }
+
+// Starts holds log start offsets by topic and partition.
+type Starts map[string]map[int32]int64
 
 // Status is one broker's part of a mirror.
 type Status struct {
 	Partitions []Partition `json:"partitions,omitempty"`
 	Problems   []string    `json:"problems,omitempty"`
-	// Committing is set while copied offsets or records are on their way into this broker's logs.
+	// Committing is set while copied offsets or records are on their way into this broker's logs, or while
+	// a follower in an ISR has not reached its leader's log start.
 	Committing bool   `json:"committing,omitempty"`
 	Tails      []Tail `json:"tails,omitempty"`
 }
@@ -199,6 +205,8 @@ type CopiedGroups struct {
 	InUse  []string `json:"inUse,omitempty"`
 	// Ahead are the groups with an offset that was lowered to the high watermark.
 	Ahead []string `json:"ahead,omitempty"`
+	// Raised are the groups with an offset that was raised to the log start.
+	Raised []string `json:"raised,omitempty"`
 }
 
 // Error is an error code with a message for the operator.

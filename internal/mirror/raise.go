@@ -1,0 +1,106 @@
+package mirror
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+// The log start offset follows the source's at once, and the group offsets some seconds later. If the source deletes
+// records soon after they are read, a failover therefore finds offsets below the log start. With
+// auto.offset.reset=latest their groups would skip the whole log, so every coordinator raises them to the start.
+
+const (
+	// raisePatience is for how long a failover waits for a coordinator. Producers must not depend on one.
+	raisePatience = 15 * time.Second
+	raiseRetry    = 500 * time.Millisecond
+	// namedGroups bounds the groups in a note. The coordinators log all of them.
+	namedGroups = 10
+)
+
+// noteStarts stores the log start offsets of sealed partitions, and reports whether any is higher than before.
+func (p *promotion) noteStarts(partitions []api.Partition) (isHigher bool) {
+	for _, part := range partitions {
+		if part.Start > p.starts[part.Topic][part.Partition] {
+			if p.starts[part.Topic] == nil {
+				p.starts[part.Topic] = map[int32]int64{}
+			}
+			p.starts[part.Topic][part.Partition], isHigher = part.Start, true
+		}
+	}
+	return isHigher
+}
+
+// raiseGroups has every coordinator raise the offsets to p.starts. It retries until the deadline, and notes the outcome.
+func (p *promotion) raiseGroups(deadline time.Duration, done func()) {
+	s := p.m.s
+	q := api.Query{Mirror: p.Mirror, Offset: s.img.Provenance.Offset, Starts: p.starts}
+	s.askCoordinators(q, func(result api.CopiedGroups, err error) {
+		if groups := slices.Sorted(slices.Values(result.Raised)); len(groups) > 0 {
+			names := fmt.Sprintf("%q", groups[:min(len(groups), namedGroups)])
+			if len(groups) > namedGroups {
+				names += fmt.Sprintf(" and %d more", len(groups)-namedGroups)
+			}
+			p.progress.Notes = append(p.progress.Notes, "Groups "+names+" had offsets of records that the source has deleted, and continue at the log start.")
+		}
+		if err != nil && s.Env.Monotonic() < deadline {
+			s.queue.After(raiseRetry, "raise group offsets", func() { p.raiseGroups(deadline, done) })
+			return
+		}
+		if err != nil {
+			p.m.logger.Warn("Cannot check all group offsets for a failover; some may be below the log start, so start consumers with auto.offset.reset=earliest", "cause", err)
+			p.progress.Notes = append(p.progress.Notes, fmt.Sprintf("Some groups may have offsets below the log start, since they could not be checked: %v. "+
+				"Start their consumers with auto.offset.reset=earliest.", err))
+		}
+		done()
+	})
+}
+
+// raise raises the offsets of the groups that this broker coordinates. A group with members has chosen its positions.
+func (c *groupCopy) raise(done func(error)) {
+	c.listLocal(func(err error) {
+		groups := slices.DeleteFunc(sortedValues(c.local), func(g protocol.ListGroupsResponseListedGroup) bool {
+			return g.ProtocolType == "share" || source.HasMembers(g.GroupState)
+		})
+		source.Each(len(groups), groupsAtOnce, func(i int, next func(error)) { c.raiseGroup(groups[i].GroupId, next) }, func(failure error) {
+			done(cmp.Or(err, failure))
+		})
+	})
+}
+
+func (c *groupCopy) raiseGroup(group string, done func(error)) {
+	isSealed := func(name string) bool {
+		t := c.m.topics[name]
+		return c.starts[name] != nil && t != nil && t.Phase == ledger.Sealed
+	}
+	c.readStable(group, isSealed, func(commits map[source.Partition]source.Commit, err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		req := protocol.NewOffsetCommitRequest()
+		req.GroupId = group
+		for _, name := range slices.SortedFunc(maps.Keys(commits), source.Partition.Compare) {
+			// A commit with one of the mirror's leader epochs is no copy: its consumer has fallen behind here.
+			commit, start := commits[name], c.starts[name.Topic][name.Index]
+			if commit.Offset < start && commit.LeaderEpoch < c.m.topics[name.Topic].FirstEpoch {
+				commit.Offset = start
+				addCommit(req, name, commit)
+			}
+		}
+		c.send(req, func(err error) {
+			if err == nil && len(req.Topics) > 0 && !slices.Contains(c.result.InUse, group) {
+				c.result.Raised = append(c.result.Raised, group)
+				c.m.logger.Warn("Raised a group's offsets to the log start for a failover; the source had deleted the records at its copied offsets", "group", group)
+			}
+			done(err)
+		})
+	})
+}
