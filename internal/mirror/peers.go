@@ -24,10 +24,11 @@ const (
 )
 
 // peerKey identifies a connection to another broker. Each operation has its own, because responses come
-// in order and a copy of groups waits for statuses.
+// in order and a copy of groups waits for statuses. A raise of offsets must not wait behind a copy from a dead source.
 type peerKey struct {
-	broker int32
-	op     protocol.MirrorOp
+	broker  int32
+	op      protocol.MirrorOp
+	isRaise bool
 }
 
 // askBroker sends a query to a broker, which may be this one. done runs on the queue.
@@ -45,7 +46,7 @@ func askBroker[T any](s *Service, id int32, op protocol.MirrorOp, q api.Query, t
 		s.Handle(&rpc.Context{}, api.Request(op, q), func(resp *protocol.MirrorResponse) { finish(resp, nil) })
 		return
 	}
-	key := peerKey{id, op}
+	key := peerKey{id, op, q.Starts != nil}
 	if s.peers[key] == nil {
 		s.peers[key] = s.PeerDialer.NewClient(s.Env, rpc.Peer{
 			Name: fmt.Sprint("broker ", id), ClientID: fmt.Sprint(s.Config.NodeID, "-mirror"),
@@ -66,7 +67,7 @@ func (s *Service) peerAddress(id int32) string {
 
 func (s *Service) closePeers() {
 	for _, key := range slices.SortedFunc(maps.Keys(s.peers), func(a, b peerKey) int {
-		return cmp.Or(cmp.Compare(a.broker, b.broker), cmp.Compare(a.op, b.op))
+		return cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)) // any fixed order keeps the simulator deterministic
 	}) {
 		s.peers[key].Close()
 	}

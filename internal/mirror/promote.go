@@ -218,7 +218,7 @@ func (p *promotion) copyGroups(next func(error)) {
 		return
 	}
 	q := api.Query{Mirror: p.Mirror, Topics: namesOf(p.topics), Offset: p.m.s.img.Provenance.Offset}
-	p.m.s.askCoordinators(q, func(copied api.CopiedGroups, err error) {
+	p.m.s.askCoordinators(q, copyGroupsTimeout, func(copied api.CopiedGroups, err error) {
 		for _, group := range copied.Active {
 			p.waitFor("group %q has members at the source", group)
 		}
@@ -308,7 +308,7 @@ func (p *promotion) finish(next func(error)) {
 			p.startAgain(shortened, "a log is shorter than before its failback, so the group offsets are lowered again", next)
 		case p.outcome() != nil:
 			next(errWaiting)
-		case p.Force && p.noteStarts(partitions):
+		case p.mayHaveStaleOffsets() && p.noteStarts(partitions):
 			p.raiseGroups(m.s.Env.Monotonic()+raisePatience, func() { p.finish(next) })
 		default:
 			m.s.write(change, func(err error) {

@@ -25,6 +25,11 @@ const (
 	namedGroups = 10
 )
 
+// mayHaveStaleOffsets reports whether any group can have offsets from the source's time.
+func (p *promotion) mayHaveStaleOffsets() bool {
+	return p.Force && (p.def.Groups != "" || p.def.Failback)
+}
+
 // noteStarts stores the log start offsets of sealed partitions, and reports whether any is higher than before.
 func (p *promotion) noteStarts(partitions []api.Partition) (isHigher bool) {
 	for _, part := range partitions {
@@ -42,15 +47,10 @@ func (p *promotion) noteStarts(partitions []api.Partition) (isHigher bool) {
 func (p *promotion) raiseGroups(deadline time.Duration, done func()) {
 	s := p.m.s
 	q := api.Query{Mirror: p.Mirror, Offset: s.img.Provenance.Offset, Starts: p.starts}
-	s.askCoordinators(q, func(result api.CopiedGroups, err error) {
-		if groups := slices.Sorted(slices.Values(result.Raised)); len(groups) > 0 {
-			names := fmt.Sprintf("%q", groups[:min(len(groups), namedGroups)])
-			if len(groups) > namedGroups {
-				names += fmt.Sprintf(" and %d more", len(groups)-namedGroups)
-			}
-			p.progress.Notes = append(p.progress.Notes, "Groups "+names+" had offsets of records that the source has deleted, and continue at the log start.")
-		}
-		if err != nil && s.Env.Monotonic() < deadline {
+	s.askCoordinators(q, deadline-s.Env.Monotonic(), func(result api.CopiedGroups, err error) {
+		p.noteGroups(result.Raised, "had offsets of records that the source has deleted, and continue at the log start.")
+		p.noteGroups(result.InUse, "have members here, and keep offsets below the log start. Start their consumers with auto.offset.reset=earliest.")
+		if err != nil && s.Env.Monotonic()+2*raiseRetry < deadline {
 			s.queue.After(raiseRetry, "raise group offsets", func() { p.raiseGroups(deadline, done) })
 			return
 		}
@@ -63,12 +63,22 @@ func (p *promotion) raiseGroups(deadline time.Duration, done func()) {
 	})
 }
 
-// raise raises the offsets of the groups that this broker coordinates. A group with members has chosen its positions.
+// noteGroups adds a note about some groups, once.
+func (p *promotion) noteGroups(groups []string, predicate string) {
+	slices.Sort(groups)
+	names := fmt.Sprintf("%q", groups[:min(len(groups), namedGroups)])
+	if len(groups) > namedGroups {
+		names += fmt.Sprintf(" and %d more", len(groups)-namedGroups)
+	}
+	if note := "Groups " + names + " " + predicate; len(groups) > 0 && !slices.Contains(p.progress.Notes, note) {
+		p.progress.Notes = append(p.progress.Notes, note)
+	}
+}
+
+// raise raises the offsets of the groups that this broker coordinates.
 func (c *groupCopy) raise(done func(error)) {
 	c.listLocal(func(err error) {
-		groups := slices.DeleteFunc(sortedValues(c.local), func(g protocol.ListGroupsResponseListedGroup) bool {
-			return g.ProtocolType == "share" || source.HasMembers(g.GroupState)
-		})
+		groups := slices.DeleteFunc(sortedValues(c.local), func(g protocol.ListGroupsResponseListedGroup) bool { return g.ProtocolType == "share" })
 		source.Each(len(groups), groupsAtOnce, func(i int, next func(error)) { c.raiseGroup(groups[i].GroupId, next) }, func(failure error) {
 			done(cmp.Or(err, failure))
 		})
@@ -80,7 +90,8 @@ func (c *groupCopy) raiseGroup(group string, done func(error)) {
 		t := c.m.topics[name]
 		return c.starts[name] != nil && t != nil && t.Phase == ledger.Sealed
 	}
-	c.readStable(group, isSealed, func(commits map[source.Partition]source.Commit, err error) {
+	// A group with members refuses the commit and is only named, so its transactions must not delay the failover.
+	c.readLocal(group, !source.HasMembers(c.local[group].GroupState), isSealed, func(commits map[source.Partition]source.Commit, err error) {
 		if err != nil {
 			done(err)
 			return
@@ -96,7 +107,10 @@ func (c *groupCopy) raiseGroup(group string, done func(error)) {
 			}
 		}
 		c.send(req, func(err error) {
-			if err == nil && len(req.Topics) > 0 && !slices.Contains(c.result.InUse, group) {
+			switch {
+			case slices.Contains(c.result.InUse, group):
+				c.m.logger.Warn("A group with members keeps offsets below the log start after a failover; start its consumers with auto.offset.reset=earliest", "group", group)
+			case err == nil && len(req.Topics) > 0:
 				c.result.Raised = append(c.result.Raised, group)
 				c.m.logger.Warn("Raised a group's offsets to the log start for a failover; the source had deleted the records at its copied offsets", "group", group)
 			}

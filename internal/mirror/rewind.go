@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
@@ -24,7 +25,7 @@ func (m *mirror) topicsWithOldOffsets() []*topic {
 func (m *mirror) rewindGroups(topics []*topic, done func(error)) {
 	s, def := m.s, m.def
 	q := api.Query{Mirror: m.name, Topics: namesOf(topics), Offset: s.img.Provenance.Offset, Rewind: true}
-	s.askCoordinators(q, func(result api.CopiedGroups, err error) {
+	s.askCoordinators(q, copyGroupsTimeout, func(result api.CopiedGroups, err error) {
 		if err == nil && len(result.InUse) > 0 {
 			err = fmt.Errorf("group %q has members here, and an offset of a record that the failback has set aside; stop its consumers", result.InUse[0])
 		}
@@ -67,10 +68,10 @@ func (m *mirror) tickRewind() {
 }
 
 // askCoordinators sends a query to every broker, and fails unless that covers all of __consumer_offsets.
-func (s *Service) askCoordinators(q api.Query, done func(api.CopiedGroups, error)) {
+func (s *Service) askCoordinators(q api.Query, timeout time.Duration, done func(api.CopiedGroups, error)) {
 	all, brokers := api.CopiedGroups{Epochs: map[int32]int32{}}, s.unfencedBrokers()
 	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
-		askBroker(s, brokers[i].ID, protocol.MirrorCopyGroups, q, copyGroupsTimeout, func(copied api.CopiedGroups, err error) {
+		askBroker(s, brokers[i].ID, protocol.MirrorCopyGroups, q, timeout, func(copied api.CopiedGroups, err error) {
 			maps.Copy(all.Epochs, copied.Epochs)
 			all.Active, all.InUse, all.Ahead = append(all.Active, copied.Active...), append(all.InUse, copied.InUse...), append(all.Ahead, copied.Ahead...)
 			all.Raised = append(all.Raised, copied.Raised...)
@@ -100,7 +101,7 @@ func (c *groupCopy) rewind(done func(error)) {
 
 func (c *groupCopy) rewindGroup(group string, done func(error)) {
 	hasOldOffsets := func(name string) bool { return c.m.topics[name] != nil && c.m.topics[name].HasOldOffsets }
-	c.readStable(group, hasOldOffsets, func(commits map[source.Partition]source.Commit, err error) {
+	c.readLocal(group, true /* stable */, hasOldOffsets, func(commits map[source.Partition]source.Commit, err error) {
 		if err != nil {
 			done(err)
 			return
@@ -123,9 +124,9 @@ func (c *groupCopy) rewindGroup(group string, done func(error)) {
 	})
 }
 
-// readStable reads a local group's offsets of the wanted topics. It fails while a transaction may change one.
-func (c *groupCopy) readStable(group string, isWanted func(topic string) bool, done func(map[source.Partition]source.Commit, error)) {
-	ctx, req := c.context(protocol.KeyOffsetFetch, source.OffsetFetchVersion), &protocol.OffsetFetchRequest{GroupId: group, RequireStable: true}
+// readLocal reads a local group's offsets of the wanted topics. With stable, it fails while a transaction may change one.
+func (c *groupCopy) readLocal(group string, stable bool, isWanted func(topic string) bool, done func(map[source.Partition]source.Commit, error)) {
+	ctx, req := c.context(protocol.KeyOffsetFetch, source.OffsetFetchVersion), &protocol.OffsetFetchRequest{GroupId: group, RequireStable: stable}
 	c.m.s.Groups.OffsetFetch(ctx, req, onQueue(c.m.s, func(resp *protocol.OffsetFetchResponse) {
 		commits, err := source.ReadCommits(resp, isWanted)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // purgeAfterACopy copies offset 1 for group "old" and 3 for "new". The source then deletes up to offset 2, and is lost.
@@ -34,6 +35,18 @@ func TestFailoverRaisesCopiedOffsetsToTheLogStart(t *testing.T) {
 		got := r.committed(group, "t").CommittedOffset
 		r.expect(got == want, "group %s is at offset %d, want %d", group, got, want)
 	}
+}
+
+func TestFailoverReportsAGroupWithMembersBelowTheLogStart(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.purgeAfterACopy()
+	join := protocol.NewJoinGroupRequest()
+	join.GroupId, join.SessionTimeoutMs, join.RebalanceTimeoutMs, join.ProtocolType = "old", 20_000, 20_000, "consumer"
+	join.Protocols = []protocol.JoinGroupRequestProtocol{{Name: "range"}}
+	_, err := r.dst.request(r.dst.broker(1), join, 3)
+	r.must(err)
+	notes := r.promote(api.Promotion{Force: true}).Notes
+	r.expect(len(notes) == 1 && strings.Contains(notes[0], `["old"] have members here`), "the notes are %q", notes)
 }
 
 // The source would have refused that offset too.
@@ -104,5 +117,50 @@ func TestFailoverAwaitsTheFollowersOfARestartedLog(t *testing.T) {
 	r.promote(api.Promotion{Force: true})
 	for _, log := range replicaLogs(r.dst, "t", 0) {
 		r.expect(log.EndOffset() == 3, "%s ends at offset %d", log.Dir(), log.EndOffset())
+	}
+}
+
+func TestFailoverAwaitsNoCoordinatorForLong(t *testing.T) {
+	for name, c := range map[string]struct {
+		limit time.Duration
+		fault func(r *mirrorRun, asked, other *Member)
+	}{
+		"an interrupted promotion waits for the source": {time.Second, func(r *mirrorRun, asked, _ *Member) {
+			r.HealAll()
+			r.RunFor(time.Minute)
+			for _, m := range r.dst.Brokers() {
+				if m != asked {
+					r.Cut(m.name, r.src.broker(1).name)
+				}
+			}
+			r.dst.send("promote", asked, api.Request(protocol.MirrorPromote, api.Promotion{Mirror: mirrorName}), 0, func(protocol.Response, error) {})
+			r.RunFor(time.Second)
+		}},
+		"a broker freezes while another's coordinator has failed": {20 * time.Second, func(r *mirrorRun, asked, other *Member) {
+			asked.machine.Do("unload", func() {
+				for p := range int32(len(knownImage(r.dst).Topics.ByName("__consumer_offsets").Partitions)) {
+					asked.node.Groups().OnResignation(p, -1)
+				}
+			})
+			r.After(2*time.Second, "freeze", other.machine.Freeze)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newMirrorRun(t, 1, oneNode(), Layout{Controllers: 1, Brokers: 3})
+			r.must(r.src.createTopic("t", 1, 1))
+			r.produce(r.src, "t", "a=1", "b=1", "c=1")
+			r.must(r.create(r.spec("t")))
+			r.awaitSame("t")
+			r.purgeAfterACopy()
+			asked, _, err := leaderReplica(r.dst, "t", 0)
+			r.must(err)
+			c.fault(r, asked, r.dst.broker(asked.ID%3+1))
+			var progress api.Progress
+			req := api.Request(protocol.MirrorPromote, api.Promotion{Mirror: mirrorName, Force: true})
+			rpc.NewClient(r.dst.client, asked.addr, "sim").Send(req, 0, c.limit, func(resp protocol.Response, err error) {
+				progress, _ = api.Result[api.Progress](resp, err)
+			})
+			r.expect(r.RunUntil(c.limit, func() bool { return progress.Done }), "after %v, the failover has got %+v", c.limit, progress)
+		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -70,6 +71,7 @@ func (r *run) promote(ctx context.Context, force bool) (err error) {
 	bar, deadline, lastLine := progress.NewCounter(r.Err), time.Now().Add(timeout), time.Now()
 	defer bar.Clear()
 	var mostLag int64
+	var notes []string
 	for pause, isFirst := firstPause, true; ; pause, isFirst = min(2*pause, longestPause), false {
 		p, err := ask[api.Progress](ctx, r.client, protocol.MirrorPromote, req)
 		if err != nil && (isFirst || errors.As(err, new(*api.Error))) {
@@ -77,9 +79,14 @@ func (r *run) promote(ctx context.Context, force bool) (err error) {
 		} else if err != nil {
 			p.Waiting = []string{err.Error()}
 		}
+		if force { // an attempt that must be repeated may have changed offsets
+			notes = append(notes, slices.DeleteFunc(p.Notes, func(note string) bool { return slices.Contains(notes, note) })...)
+			p.Notes = notes
+		}
 		if p.Done || len(p.Partitions) > 0 {
 			bar.Clear()
 			r.reportPromoted(p)
+			notes = nil
 		}
 		if p.Done {
 			return nil
