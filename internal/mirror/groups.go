@@ -239,6 +239,10 @@ func (c *groupCopy) read(g source.Group, done func(error)) {
 			maps.DeleteFunc(theirs, func(p source.Partition, commit source.Commit) bool { return !c.needsCopy(g.ID, commit, ours, p) })
 			if here, ok := c.local[g.ID]; ok && source.HasMembers(here.GroupState) {
 				c.result.InUse = append(c.result.InUse, g.ID)
+				if err := c.checkInUse(pendingGroup{g.ID, theirs, ours}); err != nil {
+					done(err)
+					return
+				}
 			} else if len(theirs) > 0 {
 				c.pending = append(c.pending, pendingGroup{g.ID, theirs, ours})
 			}
@@ -254,6 +258,17 @@ func (c *groupCopy) read(g source.Group, done func(error)) {
 			})
 		}))
 	})
+}
+
+// checkInUse fails a final round for a group with members here that has no offset at all for some partition. Its
+// members read other topics, and would later skip this one's records with auto.offset.reset=latest.
+func (c *groupCopy) checkInUse(g pendingGroup) error {
+	for _, p := range slices.SortedFunc(maps.Keys(g.theirs), source.Partition.Compare) {
+		if _, exists := g.ours[p]; !exists && c.isFinal {
+			return fmt.Errorf("group %q has members here, so its offset for %s cannot be copied; stop its consumers here for a moment", g.id, p)
+		}
+	}
+	return nil
 }
 
 // needsCopy reports whether a commit should replace the local one. Consumers that have moved here keep
@@ -315,7 +330,12 @@ func (c *groupCopy) commit(g pendingGroup, status clusterStatus, done func(error
 			addCommit(req, name, commit)
 		}
 	}
-	c.send(req, func(err error) { done(cmp.Or(err, skipped)) })
+	c.send(req, func(err error) {
+		if slices.Contains(c.result.InUse, g.id) {
+			err = cmp.Or(err, c.checkInUse(g))
+		}
+		done(cmp.Or(err, skipped))
+	})
 }
 
 func addCommit(req *protocol.OffsetCommitRequest, name source.Partition, commit source.Commit) {

@@ -34,6 +34,7 @@ func (s *Service) openLink(name string, def ledger.Definition, done func(*link, 
 		if err == nil {
 			client, err = security.OpenClient(properties, s.Config, s.logger.With("mirror", name))
 		}
+		err = withoutProvidedValues(err, def.Client, properties)
 		s.queue.Post("source opened", func() {
 			if err != nil {
 				done(nil, fmt.Errorf("broker %d cannot use the source's client settings: %w", s.Config.NodeID, err))
@@ -49,6 +50,20 @@ func (s *Service) openLink(name string, def ledger.Definition, done func(*link, 
 			})}, nil)
 		})
 	})
+}
+
+// withoutProvidedValues hides what a provider has supplied, which an error quotes if the setting is a path or the like.
+func withoutProvidedValues(err error, stored, resolved map[string]string) error {
+	if err == nil {
+		return nil
+	}
+	text := err.Error()
+	for _, key := range slices.Sorted(maps.Keys(resolved)) {
+		if value := config.Trim(resolved[key]); value != "" && resolved[key] != stored[key] {
+			text = strings.ReplaceAll(text, value, "(the provider's value of "+key+")")
+		}
+	}
+	return errors.New(text)
 }
 
 // providerName is the only config provider of a broker that a mirror may use. The broker sends what it

@@ -120,6 +120,19 @@ func (p *promotion) waitFor(format string, args ...any) {
 	p.progress.Waiting = append(p.progress.Waiting, fmt.Sprintf(format, args...))
 }
 
+// noteAbout adds a note about some groups or topics, once. The log names all of them.
+func (p *promotion) noteAbout(kind string, names []string, predicate string) {
+	const shown = 10
+	slices.Sort(names)
+	list := fmt.Sprintf("%q", names[:min(len(names), shown)])
+	if len(names) > shown {
+		list += fmt.Sprintf(" and %d more", len(names)-shown)
+	}
+	if note := kind + " " + list + " " + predicate; len(names) > 0 && !slices.Contains(p.progress.Notes, note) {
+		p.progress.Notes = append(p.progress.Notes, note)
+	}
+}
+
 // outcome is errWaiting if the attempt has found something to wait for.
 func (p *promotion) outcome() error {
 	if len(p.progress.Waiting) > 0 {
@@ -262,7 +275,9 @@ func (p *promotion) seal(next func(error)) {
 func (p *promotion) finish(next func(error)) {
 	m, sealed := p.m, p.selected(ledger.Sealed)
 	before, def := m.text, m.def
-	def.Closed = def.Closed || len(p.Topics) == 0
+	if !def.Closed && len(p.Topics) == 0 { // nothing is left to pause, and the source must be watched for late writes
+		def.Closed, def.Paused = true, false
+	}
 	if len(sealed) == 0 {
 		m.s.write(ledger.Change{Mirror: p.Mirror, Before: before, After: def.Text()}, next)
 		return
@@ -278,6 +293,7 @@ func (p *promotion) finish(next func(error)) {
 		change := ledger.Change{Mirror: p.Mirror, Before: before, After: def.Text()}
 		var partitions []api.Partition
 		var shortened []ledger.TopicChange
+		var stopped []string
 		var isForced, hasMoved bool
 		for _, t := range sealed {
 			entry, own := t.Topic, status.of(t)
@@ -299,7 +315,11 @@ func (p *promotion) finish(next func(error)) {
 			}
 			hasMoved = hasMoved || !entry.Forced && entry.End >= 0 && entry.End != t.End
 			isForced, partitions = isForced || entry.Forced, append(partitions, own...)
-			change.Topics = append(change.Topics, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: t.Retention})
+			retention := t.Retention
+			if entry.Forced && (len(t.Stopped) > 0 || slices.ContainsFunc(own, func(p api.Partition) bool { return p.State == api.Promoting && p.Cause != "" })) {
+				retention, stopped = nil, append(stopped, t.name) // it may be the only copy
+			}
+			change.Topics = append(change.Topics, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: retention})
 		}
 		switch {
 		case hasMoved:
@@ -308,14 +328,15 @@ func (p *promotion) finish(next func(error)) {
 			p.startAgain(shortened, "a log is shorter than before its failback, so the group offsets are lowered again", next)
 		case p.outcome() != nil:
 			next(errWaiting)
-		case p.mayHaveStaleOffsets() && p.noteStarts(partitions):
+		case p.Force && p.noteStarts(partitions):
 			p.raiseGroups(m.s.Env.Monotonic()+raisePatience, func() { p.finish(next) })
 		default:
 			m.s.write(change, func(err error) {
 				if err == nil {
 					p.progress.Partitions, p.progress.Forced = partitions, isForced
 					p.progress.Notes = append(p.progress.Notes, unfinishedCopies(sealed, status)...)
-					p.logPromoted(len(sealed))
+					p.noteAbout("Topics", stopped, "had stopped and may be the only copy, so their retention.ms and retention.bytes stay -1. Set them with ottla configs.")
+					p.logPromoted(len(sealed), stopped)
 				}
 				next(err)
 			})
@@ -350,7 +371,10 @@ func (p *promotion) startAgain(changes []ledger.TopicChange, reason string, next
 	p.m.write(p.m.def, changes, func(err error) { next(cmp.Or(err, errWaiting)) })
 }
 
-func (p *promotion) logPromoted(topics int) {
+func (p *promotion) logPromoted(topics int, stopped []string) {
+	for _, name := range stopped {
+		p.m.logger.Warn("A stopped mirror topic keeps unlimited retention after its failover, since it may be the only copy; set retention.ms when it is saved", "topic", name)
+	}
 	if p.progress.Forced {
 		p.m.logger.Warn("Failed over mirror topics; they lack the records that were not copied yet", "topics", topics, "principal", p.principal)
 	} else {

@@ -21,14 +21,7 @@ const (
 	// raisePatience is for how long a failover waits for a coordinator. Producers must not depend on one.
 	raisePatience = 15 * time.Second
 	raiseRetry    = 500 * time.Millisecond
-	// namedGroups bounds the groups in a note. The coordinators log all of them.
-	namedGroups = 10
 )
-
-// mayHaveStaleOffsets reports whether any group can have offsets from the source's time.
-func (p *promotion) mayHaveStaleOffsets() bool {
-	return p.Force && (p.def.Groups != "" || p.def.Failback)
-}
 
 // noteStarts stores the log start offsets of sealed partitions, and reports whether any is higher than before.
 func (p *promotion) noteStarts(partitions []api.Partition) (isHigher bool) {
@@ -48,8 +41,8 @@ func (p *promotion) raiseGroups(deadline time.Duration, done func()) {
 	s := p.m.s
 	q := api.Query{Mirror: p.Mirror, Offset: s.img.Provenance.Offset, Starts: p.starts}
 	s.askCoordinators(q, deadline-s.Env.Monotonic(), func(result api.CopiedGroups, err error) {
-		p.noteGroups(result.Raised, "had offsets of records that the source has deleted, and continue at the log start.")
-		p.noteGroups(result.InUse, "have members here, and keep offsets below the log start. Start their consumers with auto.offset.reset=earliest.")
+		p.noteAbout("Groups", result.Raised, "had offsets of records that the source has deleted, and continue at the log start.")
+		p.noteAbout("Groups", result.InUse, "have members here, and keep offsets below the log start. Start their consumers with auto.offset.reset=earliest.")
 		if err != nil && s.Env.Monotonic()+2*raiseRetry < deadline {
 			s.queue.After(raiseRetry, "raise group offsets", func() { p.raiseGroups(deadline, done) })
 			return
@@ -61,18 +54,6 @@ func (p *promotion) raiseGroups(deadline time.Duration, done func()) {
 		}
 		done()
 	})
-}
-
-// noteGroups adds a note about some groups, once.
-func (p *promotion) noteGroups(groups []string, predicate string) {
-	slices.Sort(groups)
-	names := fmt.Sprintf("%q", groups[:min(len(groups), namedGroups)])
-	if len(groups) > namedGroups {
-		names += fmt.Sprintf(" and %d more", len(groups)-namedGroups)
-	}
-	if note := "Groups " + names + " " + predicate; len(groups) > 0 && !slices.Contains(p.progress.Notes, note) {
-		p.progress.Notes = append(p.progress.Notes, note)
-	}
 }
 
 // raise raises the offsets of the groups that this broker coordinates.

@@ -168,6 +168,32 @@ func TestMirrorCopiesGroupOffsets(t *testing.T) {
 	expectOffset("plain", 3)
 }
 
+// The group has moved here for another topic.
+func TestPromotionAwaitsAGroupInUseThatLacksAnOffset(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.commit(r.src, "other", "t", 0, 0)
+	r.RunFor(15 * time.Second) // creates __consumer_offsets
+	join := protocol.NewJoinGroupRequest()
+	join.GroupId, join.SessionTimeoutMs, join.RebalanceTimeoutMs, join.ProtocolType = "g", 20_000, 20_000, "consumer"
+	join.Protocols = []protocol.JoinGroupRequestProtocol{{Name: "range"}}
+	_, err := r.dst.request(r.dst.broker(1), join, 3)
+	r.must(err)
+	r.commit(r.src, "g", "t", 2, 0)
+	_, err = r.attempt(api.Promotion{})
+	r.refused(err, "stop its consumers here")
+	r.promote(api.Promotion{}) // the member's session expires
+	r.expect(r.committed("g", "t").CommittedOffset == 2, "the group has no offset")
+}
+
+func TestFailoverStartsWatchingTheSourceOfAPausedMirror(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.must(r.do(protocol.MirrorPause))
+	r.promote(api.Promotion{Force: true})
+	r.expect(r.setting("t", "retention.ms") == "604800000", "retention.ms is %s", r.setting("t", "retention.ms"))
+	r.produce(r.src, "t", "late=1")
+	r.await(func() error { return r.hasCondition(condition.MirrorSourceWritten) })
+}
+
 // The old coordinator has given the group up, and the new one has not begun to load it.
 func TestPromotionAwaitsAGroupThatChangesItsCoordinator(t *testing.T) {
 	for _, returns := range []bool{true, false} {
@@ -310,7 +336,8 @@ func TestMirrorStopsForAnotherSource(t *testing.T) {
 			r.expect(isStored == c.isDurable, "stored: %t", isStored)
 
 			if name == "deleted" || name == "replaced" {
-				r.promote(api.Promotion{Force: true, Topics: []string{"t"}})
+				notes := r.promote(api.Promotion{Force: true, Topics: []string{"t"}}).Notes
+				r.expect(r.setting("t", "retention.ms") == "-1" && len(notes) == 1, "the only copy has retention.ms=%s, and the notes are %q", r.setting("t", "retention.ms"), notes)
 				r.produce(r.dst, "t", "x=1")
 			} else {
 				r.deleteTopic(r.dst, "t")

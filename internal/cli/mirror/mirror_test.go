@@ -19,6 +19,9 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/security"
 	"github.com/ottla-io/ottla/ottlatest"
 )
 
@@ -192,6 +195,7 @@ func TestRefusals(t *testing.T) {
 		create(good, "good") + " --exclude go.*" + asAdmin:                                                                                                              "no topic of the source matches",
 		create(good, "good") + " --exclude (" + asAdmin:                                                                                                                 "--exclude: ",
 		"describe" + asViewer: "does not exist",
+		create(writeFile(t, "security.protocol=SSL\nssl.truststore.location=${mirror:"+secret+":password}"), "good") + asAdmin: "the provider's value of ssl.truststore.location",
 	} {
 		if out := expect(t, target, args, 1, text); strings.Contains(out, password) {
 			t.Errorf("%s shows the secret:\n%s", args, out)
@@ -220,6 +224,27 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
+func TestOnlyBrokersMayUseTheInternalOperations(t *testing.T) {
+	t.Parallel()
+	c := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.LogLevel(slog.LevelError), ottlatest.User("operator", password),
+		ottlatest.Allow("operator", "Alter", ottlatest.OnCluster()))
+	properties := map[string]string{
+		"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN",
+		"sasl.jaas.config": `org.apache.kafka.common.security.plain.PlainLoginModule required username="operator" password="` + password + `";`,
+	}
+	a, err := admin.New(&command.Streams{Out: io.Discard, Err: io.Discard}, c.BootstrapServers(), properties)
+	must(t, err)
+	operator := &client{Client: a}
+	operator.security, err = security.OpenClient(properties, nil, slog.Default())
+	must(t, err)
+	defer operator.close()
+	for _, op := range []protocol.MirrorOp{protocol.MirrorWrite, protocol.MirrorStatus, protocol.MirrorCopyGroups} {
+		if _, err := ask[api.Empty](t.Context(), operator, op, api.Query{}); err == nil || !strings.Contains(err.Error(), "lacks the permission ClusterAction") {
+			t.Errorf("operation %d got %v", op, err)
+		}
+	}
+}
+
 func TestVerifyAndTimeout(t *testing.T) {
 	t.Parallel()
 	old, target := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.Topic("t", 1)), ottlatest.Start(t, ottlatest.Brokers(1))
@@ -238,6 +263,25 @@ func TestVerifyAndTimeout(t *testing.T) {
 	expect(t, target, "verify", 1, "the source ends at offset 3")
 	produce(t, newClient(t, target), "t", "c=2")
 	expect(t, target, "verify", 1, "the record at offset 2 has another value")
+}
+
+func TestVerifyFindsMissingPartitions(t *testing.T) {
+	t.Parallel()
+	old, target := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.Topic("t", 1), ottlatest.Topic("other", 1)), ottlatest.Start(t, ottlatest.Brokers(1))
+	source := newClient(t, old)
+	produce(t, source, "t", "a=1")
+	expect(t, target, "create --topics t.* --source "+old.BootstrapServers(), 0)
+	awaitRecords(t, target, "t", 1)
+	expect(t, target, "pause", 0)
+	_, err := kadm.NewClient(source).UpdatePartitions(t.Context(), 2, "t")
+	must(t, err)
+	_, err = kadm.NewClient(source).CreateTopic(t.Context(), 2, 1, nil, "t2")
+	must(t, err)
+	produce(t, source, "t2", "a=1") // the broker now knows both changes
+	expect(t, target, "verify", 0, "t has 1 partitions at the source that are not copied yet", "t2 has 2 partitions")
+	expect(t, target, "failover", 0)
+	expect(t, target, "verify", 1, "t differs: the source has 2 partitions, and the mirror 1", "t2 differs", "1 equal, 3 different")
+	expect(t, target, "verify --topic t", 1, "1 equal, 1 different")
 }
 
 // TestVerifyExplainsOnlyWhatCompactionRemoves uses aborted transactions for the records that one side lacks.

@@ -72,6 +72,7 @@ func (r *run) promote(ctx context.Context, force bool) (err error) {
 	defer bar.Clear()
 	var mostLag int64
 	var notes []string
+	defer func() { r.printNotes(notes) }() // of a failover that has not finished
 	for pause, isFirst := firstPause, true; ; pause, isFirst = min(2*pause, longestPause), false {
 		p, err := ask[api.Progress](ctx, r.client, protocol.MirrorPromote, req)
 		if err != nil && (isFirst || errors.As(err, new(*api.Error))) {
@@ -153,8 +154,12 @@ func (r *run) reportPromoted(p api.Progress) {
 	if p.Forced {
 		fmt.Fprintln(r.Out, "Group offsets may be some seconds old, or ahead of the output that an application has written.")
 	}
-	for _, note := range p.Notes {
+	r.printNotes(p.Notes)
+	fmt.Fprintf(r.Out, "Topics now writable: %d, with %d partitions.\n", len(topics), len(p.Partitions))
+}
+
+func (r *run) printNotes(notes []string) {
+	for _, note := range notes {
 		fmt.Fprintln(r.Out, printable(note))
 	}
-	fmt.Fprintf(r.Out, "Topics now writable: %d, with %d partitions.\n", len(topics), len(p.Partitions))
 }

@@ -30,8 +30,8 @@ func newVerify(s *command.Streams) *cobra.Command {
 	})
 	cmd.Long = `Read both clusters as a read_committed consumer, and compare the offset, key, value, headers and timestamp
 of every record that both should have. Lag is no difference, and neither is a record that only one side has
-compacted away. The exit code is 1 if a partition differs or could not be compared. It needs Describe on
-this cluster, Read and DescribeConfigs on the topics here, and Read at the source.`
+compacted away. The exit code is 1 if a partition differs, is missing after a promotion, or could not be
+compared. It needs Describe on this cluster, Read and DescribeConfigs on the topics here, and Read at the source.`
 	cmd.Flags().String("source-config", "", "a properties `file` with the client settings for the source, which the cluster never reveals")
 	cmd.Flags().StringSlice("topic", nil, "only these `topics`")
 	return cmd
@@ -56,8 +56,12 @@ func (r *run) verify(ctx context.Context) error {
 		return err
 	}
 	defer source.Close()
+	different, err := r.reportMissing(ctx, source, m, only)
+	if err != nil {
+		return err
+	}
 	bar := progress.NewCounter(r.Err)
-	var equal, different, failed int
+	var equal, failed int
 	for _, t := range m.Topics {
 		if len(only) > 0 && !slices.Contains(only, t.Name) {
 			continue

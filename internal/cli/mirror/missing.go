@@ -1,0 +1,51 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/ottla-io/ottla/internal/cli/admin"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+)
+
+// reportMissing prints the source's partitions that the mirror should have and lacks. That is lag until the promotion.
+// It returns how many will never be copied.
+func (r *run) reportMissing(ctx context.Context, source *admin.Client, m api.Mirror, only []string) (different int, err error) {
+	selects, err := ledger.Definition{Topics: m.TopicPattern, Exclude: m.ExcludePattern}.TopicFilter()
+	if err != nil {
+		return 0, err
+	}
+	resp, err := source.Ask(ctx, "Metadata", kmsg.NewPtrMetadataRequest())
+	if err != nil {
+		return 0, fmt.Errorf("cannot list the source's topics: %w", err)
+	}
+	ours, areAllPromoted := map[string]api.Topic{}, len(m.Topics) > 0
+	for _, t := range m.Topics {
+		ours[t.Name], areAllPromoted = t, areAllPromoted && t.IsPromoted
+	}
+	var lines []string
+	for _, theirs := range resp.(*kmsg.MetadataResponse).Topics {
+		if theirs.Topic == nil || len(only) > 0 && !slices.Contains(only, *theirs.Topic) {
+			continue
+		}
+		name := *theirs.Topic
+		t, exists := ours[name]
+		missing := len(theirs.Partitions) - len(t.Partitions)
+		switch {
+		case missing <= 0, !exists && (theirs.IsInternal || strings.HasPrefix(name, "__") || !selects(name)):
+		case t.IsPromoted, !exists && areAllPromoted:
+			different += missing
+			lines = append(lines, fmt.Sprintf("%s differs: the source has %d partitions, and the mirror %d.\n", printable(name), len(theirs.Partitions), len(t.Partitions)))
+		default:
+			lines = append(lines, fmt.Sprintf("%s has %d partitions at the source that are not copied yet.\n", printable(name), missing))
+		}
+	}
+	slices.Sort(lines)
+	fmt.Fprint(r.Out, strings.Join(lines, ""))
+	return different, nil
+}
