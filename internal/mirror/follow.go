@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -38,7 +39,7 @@ func (s *Service) newTopics(mirror string, selects func(name string) bool, metad
 
 // surveyTopics finds the changes that create the fresh topics, and that bring the existing ones in line with the source.
 func (s *Service) surveyTopics(mirror string, def ledger.Definition, l *link, metadata *source.Metadata, fresh []string, existing []*topic, done func(survey, error)) {
-	var result survey
+	result := survey{changes: onlyCopies(existing, metadata)}
 	existing = slices.DeleteFunc(slices.Clone(existing), func(t *topic) bool { return t.checkIdentity(metadata) != nil })
 	names := slices.Clone(fresh)
 	for _, t := range existing {
@@ -64,6 +65,18 @@ func (s *Service) surveyTopics(mirror string, def ledger.Definition, l *link, me
 		}
 		done(result, nil)
 	})
+}
+
+// onlyCopies returns the changes that mark the topics which the source no longer has. A failover must still know
+// that once the source is unreachable.
+func onlyCopies(topics []*topic, metadata *source.Metadata) (changes []ledger.TopicChange) {
+	for _, t := range topics {
+		if entry := t.Topic; !t.IsOnlyCopy && errors.As(t.checkIdentity(metadata), new(lastingError)) {
+			entry.IsOnlyCopy = true
+			changes = append(changes, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
+		}
+	}
+	return changes
 }
 
 // splitSettings returns the settings of a mirror topic, and the retention that it gets at its promotion.
@@ -129,12 +142,12 @@ func (s *Service) update(def ledger.Definition, t *topic, at *source.Topic, effe
 		return isSet && own == value
 	})
 	entry := t.Topic
-	entry.Retention = retention
+	entry.Retention, entry.IsOnlyCopy = retention, false
 	change := &ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: settings}
 	if len(at.Leaders) > len(t.local.Partitions) {
 		change.Partitions = int32(len(at.Leaders))
 	}
-	if len(settings) == 0 && change.Partitions == 0 && maps.Equal(retention, t.Retention) {
+	if len(settings) == 0 && change.Partitions == 0 && maps.Equal(retention, t.Retention) && !t.IsOnlyCopy {
 		return nil, nil
 	}
 	return change, nil

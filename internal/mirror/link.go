@@ -52,18 +52,22 @@ func (s *Service) openLink(name string, def ledger.Definition, done func(*link, 
 	})
 }
 
-// withoutProvidedValues hides what a provider has supplied, which an error quotes if the setting is a path or the like.
+// withoutProvidedValues hides the paths and URLs that a provider has supplied, which an error may quote. No error quotes a
+// password, and replacing one would reveal it where it occurs in known text.
 func withoutProvidedValues(err error, stored, resolved map[string]string) error {
 	if err == nil {
 		return nil
 	}
-	text := err.Error()
-	for _, key := range slices.Sorted(maps.Keys(resolved)) {
-		if value := config.Trim(resolved[key]); value != "" && resolved[key] != stored[key] {
-			text = strings.ReplaceAll(text, value, "(the provider's value of "+key+")")
-		}
+	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(resolved)), func(key string) bool {
+		isQuoted := strings.HasSuffix(key, ".location") || strings.HasSuffix(key, ".url") || strings.HasSuffix(key, ".file")
+		return !isQuoted || resolved[key] == stored[key] || config.Trim(resolved[key]) == ""
+	})
+	slices.SortStableFunc(keys, func(a, b string) int { return len(resolved[b]) - len(resolved[a]) })
+	var pairs []string
+	for _, key := range keys {
+		pairs = append(pairs, config.Trim(resolved[key]), "(the provider's value of "+key+")")
 	}
-	return errors.New(text)
+	return errors.New(strings.NewReplacer(pairs...).Replace(err.Error()))
 }
 
 // providerName is the only config provider of a broker that a mirror may use. The broker sends what it

@@ -316,7 +316,7 @@ func (p *promotion) finish(next func(error)) {
 			hasMoved = hasMoved || !entry.Forced && entry.End >= 0 && entry.End != t.End
 			isForced, partitions = isForced || entry.Forced, append(partitions, own...)
 			retention := t.Retention
-			if entry.Forced && (len(t.Stopped) > 0 || slices.ContainsFunc(own, func(p api.Partition) bool { return p.State == api.Promoting && p.Cause != "" })) {
+			if entry.Forced && t.hasStopped(own) {
 				retention, stopped = nil, append(stopped, t.name) // it may be the only copy
 			}
 			change.Topics = append(change.Topics, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: retention})
@@ -342,6 +342,11 @@ func (p *promotion) finish(next func(error)) {
 			})
 		}
 	})
+}
+
+// hasStopped reports whether the source no longer continues a sealed topic.
+func (t *topic) hasStopped(partitions []api.Partition) bool {
+	return t.IsOnlyCopy || len(t.Stopped) > 0 || slices.ContainsFunc(partitions, func(p api.Partition) bool { return p.State == api.Promoting && p.Cause != "" })
 }
 
 // sumOfEnds returns the sum of the log end offsets, or -1 if one is unknown.

@@ -185,6 +185,16 @@ func TestPromotionAwaitsAGroupInUseThatLacksAnOffset(t *testing.T) {
 	r.expect(r.committed("g", "t").CommittedOffset == 2, "the group has no offset")
 }
 
+func TestFailoverRemembersThatTheSourceHasDeletedATopic(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.deleteTopic(r.src, "t")
+	r.awaitState("t", api.Stopped, "no longer lists")
+	r.cutLink()
+	r.restart(r.dst, r.dst.broker(1))
+	r.promote(api.Promotion{Force: true})
+	r.expect(r.setting("t", "retention.ms") == "-1", "the only copy has retention.ms=%s", r.setting("t", "retention.ms"))
+}
+
 func TestFailoverStartsWatchingTheSourceOfAPausedMirror(t *testing.T) {
 	r := newMirroredTopic(t, nil)
 	r.must(r.do(protocol.MirrorPause))

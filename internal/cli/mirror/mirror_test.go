@@ -282,6 +282,11 @@ func TestVerifyFindsMissingPartitions(t *testing.T) {
 	expect(t, target, "failover", 0)
 	expect(t, target, "verify", 1, "t differs: the source has 2 partitions, and the mirror 1", "t2 differs", "1 equal, 3 different")
 	expect(t, target, "verify --topic t", 1, "1 equal, 1 different")
+	local := newClient(t, target)
+	_, err = kadm.NewClient(local).CreateTopic(t.Context(), 1, 1, nil, "t2")
+	must(t, err)
+	produce(t, local, "t2", "a=1")
+	expect(t, target, "verify", 1, "t2 exists in both clusters", "1 equal, 1 different")
 }
 
 // TestVerifyExplainsOnlyWhatCompactionRemoves uses aborted transactions for the records that one side lacks.

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,6 +25,14 @@ func (r *run) reportMissing(ctx context.Context, source *admin.Client, m api.Mir
 	if err != nil {
 		return 0, fmt.Errorf("cannot list the source's topics: %w", err)
 	}
+	here, err := r.Ask(ctx, "Metadata", kmsg.NewPtrMetadataRequest())
+	if err != nil {
+		return 0, err
+	}
+	isHere := map[string]bool{}
+	for _, t := range here.(*kmsg.MetadataResponse).Topics {
+		isHere[*cmp.Or(t.Topic, new(""))] = true
+	}
 	ours, areAllPromoted := map[string]api.Topic{}, len(m.Topics) > 0
 	for _, t := range m.Topics {
 		ours[t.Name], areAllPromoted = t, areAllPromoted && t.IsPromoted
@@ -38,7 +47,12 @@ func (r *run) reportMissing(ctx context.Context, source *admin.Client, m api.Mir
 		missing := len(theirs.Partitions) - len(t.Partitions)
 		switch {
 		case missing <= 0, !exists && (theirs.IsInternal || strings.HasPrefix(name, "__") || !selects(name)):
-		case t.IsPromoted, !exists && areAllPromoted:
+		case !exists && isHere[name]:
+			lines = append(lines, printable(name)+" exists in both clusters, and is not part of the mirror.\n")
+		case !exists && areAllPromoted:
+			different += missing
+			lines = append(lines, printable(name)+" differs: only the source has it. If you have deleted it here, name the other topics with --topic.\n")
+		case t.IsPromoted:
 			different += missing
 			lines = append(lines, fmt.Sprintf("%s differs: the source has %d partitions, and the mirror %d.\n", printable(name), len(theirs.Partitions), len(t.Partitions)))
 		default:

@@ -89,6 +89,8 @@ type Topic struct {
 	Retention map[string]string `json:"retention,omitempty"`
 	// Stopped holds the causes for which partitions have stopped. AllPartitions stands for every one.
 	Stopped map[int32]string `json:"stopped,omitempty"`
+	// IsOnlyCopy is set if the source had deleted or re-created the topic when it last responded.
+	IsOnlyCopy bool `json:"onlyCopy,omitempty"`
 	// Forced is set if the topic was sealed by a failover.
 	Forced bool `json:"forced,omitempty"`
 	// End is the sum of the partitions' end offsets at the promotion, or -1 if some had no leader.

@@ -11,7 +11,7 @@ func TestEntriesOfVersion1KeepEveryField(t *testing.T) {
 		t.Errorf("the definition became %s, %v", d.Text(), err)
 	}
 	const topic = `{"version":1,"mirror":"m","id":"AAAAAAAAAAAAAAAAAAAAAg","sourceId":"AAAAAAAAAAAAAAAAAAAAAw","createdMs":1,"phase":"promoted",` +
-		`"retention":{"retention.ms":"5"},"stopped":{"-1":"cause"},"forced":true,"end":9,"firstEpoch":1048576,"promotedMs":2,` +
+		`"retention":{"retention.ms":"5"},"stopped":{"-1":"cause"},"onlyCopy":true,"forced":true,"end":9,"firstEpoch":1048576,"promotedMs":2,` +
 		`"ends":[{"o":9,"e":1048577,"s":3,"t":1}],"cuts":[{"o":4,"e":1048576,"t":1,"w":true,"s":3}],"hasOldOffsets":true}`
 	if entry, err := ParseTopic(topic); err != nil || entry.Text() != topic {
 		t.Errorf("the topic's entry became %s, %v", entry.Text(), err)
