@@ -267,10 +267,11 @@ func TestVerifyAndTimeout(t *testing.T) {
 
 func TestVerifyFindsMissingPartitions(t *testing.T) {
 	t.Parallel()
-	old, target := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.Topic("t", 1), ottlatest.Topic("other", 1)), ottlatest.Start(t, ottlatest.Brokers(1))
+	old, target := ottlatest.Start(t, ottlatest.Brokers(1), ottlatest.Topic("t", 1), ottlatest.Topic("other", 1), ottlatest.Topic("tmp", 1)),
+		ottlatest.Start(t, ottlatest.Brokers(1))
 	source := newClient(t, old)
 	produce(t, source, "t", "a=1")
-	expect(t, target, "create --topics t.* --source "+old.BootstrapServers(), 0)
+	expect(t, target, "create --topics t.* --exclude tmp --source "+old.BootstrapServers(), 0)
 	awaitRecords(t, target, "t", 1)
 	expect(t, target, "pause", 0)
 	_, err := kadm.NewClient(source).UpdatePartitions(t.Context(), 2, "t")

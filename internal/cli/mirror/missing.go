@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -11,14 +12,14 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/mirror/api"
-	"github.com/ottla-io/ottla/internal/mirror/ledger"
 )
 
 // reportMissing prints the source's partitions that the mirror should have and lacks. That is lag until the promotion.
 // It returns how many will never be copied.
 func (r *run) reportMissing(ctx context.Context, source *admin.Client, m api.Mirror, only []string) (different int, err error) {
-	selects, err := ledger.Definition{Topics: m.TopicPattern, Exclude: m.ExcludePattern}.TopicFilter()
-	if err != nil {
+	included, includeErr := regexp.Compile("^(?:" + m.TopicPattern + ")$")
+	excluded, excludeErr := regexp.Compile("^(?:" + m.ExcludePattern + ")$")
+	if err := cmp.Or(includeErr, excludeErr); err != nil {
 		return 0, err
 	}
 	resp, err := source.Ask(ctx, "Metadata", kmsg.NewPtrMetadataRequest())
@@ -46,7 +47,7 @@ func (r *run) reportMissing(ctx context.Context, source *admin.Client, m api.Mir
 		t, exists := ours[name]
 		missing := len(theirs.Partitions) - len(t.Partitions)
 		switch {
-		case missing <= 0, !exists && (theirs.IsInternal || strings.HasPrefix(name, "__") || !selects(name)):
+		case missing <= 0, !exists && (theirs.IsInternal || strings.HasPrefix(name, "__") || !included.MatchString(name) || excluded.MatchString(name)):
 		case !exists && isHere[name]:
 			lines = append(lines, printable(name)+" exists in both clusters, and is not part of the mirror.\n")
 		case !exists && areAllPromoted:
