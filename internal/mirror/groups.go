@@ -130,10 +130,10 @@ func (c *groupCopy) run(done func(error)) {
 		done(nil)
 		return
 	case c.isRewind:
-		c.rewind(done)
+		c.eachLocalGroup(c.rewindGroup, done)
 		return
 	case c.starts != nil:
-		c.raise(done)
+		c.eachLocalGroup(c.raiseGroup, done)
 		return
 	case c.link == nil || !c.m.isRunning():
 		done(fmt.Errorf("broker %d is not connected to the source", s.Config.NodeID))

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -53,16 +52,6 @@ func (p *promotion) raiseGroups(deadline time.Duration, done func()) {
 				"Start their consumers with auto.offset.reset=earliest.", err))
 		}
 		done()
-	})
-}
-
-// raise raises the offsets of the groups that this broker coordinates.
-func (c *groupCopy) raise(done func(error)) {
-	c.listLocal(func(err error) {
-		groups := slices.DeleteFunc(sortedValues(c.local), func(g protocol.ListGroupsResponseListedGroup) bool { return g.ProtocolType == "share" })
-		source.Each(len(groups), groupsAtOnce, func(i int, next func(error)) { c.raiseGroup(groups[i].GroupId, next) }, func(failure error) {
-			done(cmp.Or(err, failure))
-		})
 	})
 }
 

@@ -89,11 +89,11 @@ func (s *Service) askCoordinators(q api.Query, timeout time.Duration, done func(
 	})
 }
 
-// rewind lowers the offsets of the groups that this broker coordinates.
-func (c *groupCopy) rewind(done func(error)) {
+// eachLocalGroup runs step for the groups that this broker coordinates, except share groups.
+func (c *groupCopy) eachLocalGroup(step func(group string, done func(error)), done func(error)) {
 	c.listLocal(func(err error) {
 		groups := slices.DeleteFunc(sortedValues(c.local), func(g protocol.ListGroupsResponseListedGroup) bool { return g.ProtocolType == "share" })
-		source.Each(len(groups), groupsAtOnce, func(i int, next func(error)) { c.rewindGroup(groups[i].GroupId, next) }, func(failure error) {
+		source.Each(len(groups), groupsAtOnce, func(i int, next func(error)) { step(groups[i].GroupId, next) }, func(failure error) {
 			done(cmp.Or(err, failure))
 		})
 	})

@@ -92,7 +92,7 @@ func TestFailoverAwaitsACoordinatorForALimitedTime(t *testing.T) {
 	}
 }
 
-// The leader has restarted its log after the follower's end, and then fails. A group at its start would be beyond the new end.
+// The leader has restarted its log after the follower's end. If it failed now, a group at its start would be beyond the new end.
 func TestFailoverAwaitsTheFollowersOfARestartedLog(t *testing.T) {
 	r := newMirrorRun(t, 1, oneNode(), Layout{Controllers: 1, Brokers: 3, Settings: []string{"default.replication.factor=2"}})
 	r.must(r.src.createTopic("t", 1, 1))
