@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -68,7 +69,7 @@ func run(ctx context.Context, s *command.Streams, cmd *cobra.Command, args []str
 	c := &checker{cfg: cfg}
 	if c.refuse(err); err == nil {
 		c.checkFile()
-		c.checkSocketBuffers()
+		c.checkSocketBuffers(os.DirFS("/proc/sys"))
 		c.checkStreaming()
 		c.checkDirectories()
 	}

@@ -61,7 +61,7 @@ func TestFindings(t *testing.T) {
 		{"", 0, "below min.insync.replicas while node 1 is down: orders\n"},
 		{"create.topic.policy.class.name=com.example.Policy", 0, "the policy is not enforced"},
 		{"socket.send.buffer.bytes=102400", 0, "socket.send.buffer.bytes=102400 limits a connection to about 51 MB/s at a round trip of 2 ms, and to 5.1 MB/s"},
-		{"socket.receive.buffer.bytes=-1\nreplica.socket.receive.buffer.bytes=8388608", 0, "Blockers: 0, warnings: 1,"},
+		{"socket.receive.buffer.bytes=-1\nreplica.socket.receive.buffer.bytes=-1", 0, "Blockers: 0, warnings: 1,"},
 		{"replica.fetch.min.bytes=2", 0, "replica.fetch.min.bytes=2 makes this broker fetch instead of stream"},
 		{"num.partition=3", 0, "is it num.partitions?"},
 		{"log.retention.ms=1000", 0, "CHANGE  log.retention.ms differs"},

@@ -39,29 +39,6 @@ func (c *checker) checkFile() {
 	}
 }
 
-// checkSocketBuffers warns of fixed socket buffers, such as the 100 KiB of Kafka's sample file. A TCP
-// connection moves about one buffer per round trip.
-func (c *checker) checkSocketBuffers() {
-	const ampleBytes = 4 << 20 // Linux autotunes send buffers up to this size
-	for _, key := range []string{"socket.send.buffer.bytes", "socket.receive.buffer.bytes", "replica.socket.receive.buffer.bytes"} {
-		size := c.cfg.SocketBuffer(key)
-		if e, _ := c.cfg.Given(key); size > 0 && size < ampleBytes {
-			megabytes := float64(size) / 1e6
-			c.add(warn, "%s: %s=%d limits a connection to about %.0f MB/s at a round trip of 2 ms, and to %.1f MB/s at 20 ms; "+
-				"remove it, and the buffer follows the link", e.Where(), key, size, megabytes/0.002, megabytes/0.02)
-		}
-	}
-}
-
-// checkStreaming warns of a setting that keeps a broker from streaming.
-func (c *checker) checkStreaming() {
-	const key = "replica.fetch.min.bytes"
-	if e, _ := c.cfg.Given(key); c.cfg.Int(key) > 1 && c.cfg.Bool("ottla.replica.streaming.enable") {
-		c.add(warn, "%s: %s=%d makes this broker fetch instead of stream, which adds up to a round trip to each acks=all write; remove it",
-			e.Where(), key, c.cfg.Int(key))
-	}
-}
-
 func describeIgnored(i config.Ignored) string {
 	if i.Status == config.Unknown && i.Scope == config.ScopeNode {
 		return "ignored: " + i.Reason // which names the key
