@@ -1,6 +1,10 @@
 package config
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+	"strings"
+)
 
 // Nearest is the setting of a node that was probably meant by an unknown key: the one from which it is at most two letters away.
 // It is empty if there is none.
@@ -14,12 +18,16 @@ func Nearest(key string) string {
 	return found
 }
 
-// UnknownSetting says that a key is none of Kafka's, and which one is like it.
+// UnknownSetting says that a key is neither Kafka's nor Ottla's, and which one is like it.
 func UnknownSetting(key string) string {
-	if meant := Nearest(key); meant != "" {
-		return fmt.Sprintf("Kafka 4.4 knows no setting %q; is it %s?", key, meant)
+	owner, meant := "Kafka 4.4", Nearest(key)
+	if strings.HasPrefix(cmp.Or(meant, key), "ottla.") {
+		owner = "Ottla"
 	}
-	return fmt.Sprintf("Kafka 4.4 knows no setting %q", key)
+	if meant != "" {
+		return fmt.Sprintf("%s knows no setting %q; is it %s?", owner, key, meant)
+	}
+	return fmt.Sprintf("%s knows no setting %q", owner, key)
 }
 
 // distance is the number of letters to insert, remove or replace to make b of a, or limit if it is at least that.

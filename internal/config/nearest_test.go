@@ -17,3 +17,16 @@ func TestNearest(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnknownKeyOfOttlaIsNotBlamedOnKafka(t *testing.T) {
+	for key, want := range map[string]string{
+		"ottla.http.listner": `Ottla knows no setting "ottla.http.listner"; is it ottla.http.listener?`,
+		"otla.http.listener": `Ottla knows no setting "otla.http.listener"; is it ottla.http.listener?`,
+		"ottla.colour":       `Ottla knows no setting "ottla.colour"`,
+		"colour":             `Kafka 4.4 knows no setting "colour"`,
+	} {
+		if got := UnknownSetting(key); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
