@@ -23,3 +23,33 @@ func TestAPartitionThatWasSentAsThrottledStaysDirty(t *testing.T) {
 		t.Error("no later update would tell the leader that the throttle is gone")
 	}
 }
+
+// After a truncation, the leader may have read a push from the very offset that the follower has sought since.
+// The leader had not yet compared the logs there.
+func TestAPushFromBeforeASeekIsDropped(t *testing.T) {
+	for updatesApplied, wantEnd := range map[uint64]int64{2: 5, 3: 6} {
+		w, p := ledBy(t, &testLeader{})
+		f := w.fetchers.assigned[p]
+		w.node.Do("push", func() {
+			f.stream = &stream{updates: 2}
+			defer func() { f.stream = nil }()
+			state := f.partitions[0]
+			state.inSession, state.continuesAt = true, noPosition
+			if _, flags := f.streamEntry(state, state.sent); flags != protocol.Seek {
+				t.Errorf("the third update has the flags %v, want a seek", flags)
+			}
+			push := protocol.NewFetchResponse()
+			push.SessionId = f.sessionID
+			push.Responses = []protocol.FetchResponseFetchableTopicResponse{
+				{TopicId: p.ID, Partitions: []protocol.FetchResponsePartitionData{*partitionData(5, 0, leaderBatch(5, 0, 1))}},
+			}
+			push.SetStreamPush(protocol.StreamPush{}.Reset(updatesApplied).Add(5, 6))
+			if err := f.handlePush(push); err != nil {
+				t.Error(err)
+			}
+		})
+		if w.sim.RunFor(time.Millisecond); p.Log().EndOffset() != wantEnd {
+			t.Errorf("after a push that follows %d updates, the log ends at %d, want %d", updatesApplied, p.Log().EndOffset(), wantEnd)
+		}
+	}
+}
