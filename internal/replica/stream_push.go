@@ -159,6 +159,9 @@ func (st *stream) finishPush(f *Fetch) (send bool) {
 		}
 	}
 	f.push.tag = f.push.tag.Reset(f.push.updates)
+	if send {
+		st.takeTurns(f)
+	}
 	for i := range f.Results {
 		part, r := &f.Parts[i], &f.Results[i]
 		if r.Omit {
@@ -180,6 +183,27 @@ func (st *stream) finishPush(f *Fetch) (send bool) {
 	return send
 }
 
+// takeTurns moves the partitions that a push has records of to the end of the read order. Those that it
+// drains with a few bytes keep their place, so they come before any burst. They get at most a quarter of a
+// push. None keeps its place if a partition got nothing, because a batch above the limits must be read first.
+func (st *stream) takeTurns(f *Fetch) {
+	spareBytes := min(fullPushBytes, f.MaxBytes) / 4
+	for i := range f.Results {
+		if r := &f.Results[i]; r.Records.Len == 0 && f.Parts[i].Offset < r.logEnd {
+			spareBytes = 0
+		}
+	}
+	for i := range f.Results {
+		switch r := &f.Results[i]; {
+		case r.Omit || r.Records.Len == 0:
+		case r.Records.Next >= r.logEnd && r.Records.Len <= spareBytes:
+			spareBytes -= r.Records.Len
+		default:
+			st.session.nextTurn(f.Parts[i].entry)
+		}
+	}
+}
+
 // endsRun reports whether the follower reacts to a result with a seek.
 func (r *FetchResult) endsRun() bool {
 	return r.Err != 0 || r.DivergingEpoch >= 0 || r.Compaction != nil && r.Compaction.StartOver
@@ -192,7 +216,6 @@ func (p *sessionPartition) advance(r *FetchResult) {
 	if r.Records.Len > 0 {
 		// The read has found no divergence, and a leader's log only grows within its epoch.
 		p.part.Offset, p.part.LastFetchedEpoch, p.part.continues = r.Records.Next, -1, true
-		p.session.nextTurn(p)
 	}
 }
 

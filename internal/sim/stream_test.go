@@ -291,6 +291,25 @@ func TestABurstDoesNotFillTheBuffersAheadOfSmallPartitions(t *testing.T) {
 	}
 }
 
+func TestSteadySmallWritesDoNotWaitForTheTurnsOfManyBursts(t *testing.T) {
+	const linkRate, topics, records = 10 << 20, 16, 12
+	r := newStreamRun(t, linkRate)
+	r.create("small", []int32{1, 2})
+	for i := range topics {
+		r.create(fmt.Sprint("large", i), []int32{1, 2})
+	}
+	for range records { // at twice the link's rate
+		for i := range topics {
+			r.fill(fmt.Sprint("large", i), 1, 512<<10, ownKey)
+			r.RunFor(time.Second * (512 << 10) / linkRate / 2)
+		}
+	}
+	// One turn of all takes at least 0.8 s.
+	if slowest := slices.Max(r.latencies("small", 20, 100*time.Millisecond)); slowest > 500*time.Millisecond {
+		t.Errorf("a small write took %s beside %d bursts", slowest, topics)
+	}
+}
+
 // A push for each record would need twice the link's rate.
 func TestSmallRecordsShareTheirPushesOnASlowLink(t *testing.T) {
 	r := newStreamRun(t, 60_000)
