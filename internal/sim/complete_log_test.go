@@ -140,6 +140,39 @@ func TestTheMostCompleteLogIsElected(t *testing.T) {
 	})
 }
 
+// Broker 2 misses a deletion, and then has the only copy of the records after it.
+func TestAnElectionThatBringsDeletedRecordsBackWarns(t *testing.T) {
+	for deletedTo, wantWarnings := range map[int64]int{0: 0, 4: 1} {
+		var trace strings.Builder
+		layout := Layout{Controllers: 1, Brokers: 2, Settings: []string{"min.insync.replicas=1"}}
+		c, err := NewClusterOf(1, envsim.Options{Trace: &trace}, layout)
+		s := &streamRun{c, t}
+		s.must(err)
+		s.must(c.StartAll())
+		s.create("t", []int32{1, 2})
+		s.fill("t", 10, 100, ownKey)
+		s.RunFor(time.Second)
+		s.Kill(s.broker(2))
+		s.await("the fencing", time.Minute, func() bool { return s.isrSize("t") == 1 })
+		_, err = s.request(s.broker(1), &protocol.DeleteRecordsRequest{TimeoutMs: 3000, Topics: []protocol.DeleteRecordsRequestDeleteRecordsTopic{{
+			Name: "t", Partitions: []protocol.DeleteRecordsRequestDeleteRecordsPartition{{Offset: deletedTo}},
+		}}}, 2)
+		s.must(err)
+		s.Kill(s.broker(1))
+		s.broker(1).machine.Reboot()
+		s.must(s.broker(1).machine.Disk().WriteFile(firstDir+"/t-0/00000000000000000000.log", nil, 0o644))
+		s.Restart(s.broker(1))
+		s.Restart(s.broker(2))
+		s.RunFor(20 * time.Second)
+		if leader := s.replica(2, "t").State().Leader; leader != 2 {
+			t.Fatalf("the leader is %d, want 2", leader)
+		}
+		if n := strings.Count(trace.String(), fmt.Sprintf("partitions=[t-0] offsets=[%d]", deletedTo)); n != wantWarnings {
+			t.Errorf("after a deletion up to %d, the controller has logged %d warnings, want %d", deletedTo, n, wantWarnings)
+		}
+	}
+}
+
 func TestWithoutReportsTheLastLeaderIsElected(t *testing.T) {
 	const off = "ottla.unclean.recovery.enable=false"
 	for name, member := range map[string]int{"on the controller": 0, "on one broker": 1} {

@@ -203,3 +203,30 @@ func (m *Manager) logComparedElections(partitions []string, leaders []int32) {
 			"partitions", logattr.List(partitions), "leaders", logattr.List(leaders))
 	}
 }
+
+// undeletedBy returns the log start offset of a partition's last leader if the elected replica still has
+// records below it, and 0 otherwise. That replica was away when they were deleted.
+func (m *Manager) undeletedBy(elected int32, tp topicPartition, p *partition) int64 {
+	if len(p.LastKnownELR) != 1 {
+		return 0
+	}
+	last, next := m.cluster.Broker(p.LastKnownELR[0]), m.cluster.Broker(elected)
+	if last == nil || next == nil {
+		return 0
+	}
+	lastLog, nextLog := m.reportedLog(tp, p, last), m.reportedLog(tp, p, next)
+	if lastLog == nil || nextLog == nil || nextLog.StartOffset >= min(lastLog.StartOffset, nextLog.EndOffset) {
+		return 0
+	}
+	return lastLog.StartOffset
+}
+
+// logUndeleted warns of elections that have made deleted records readable again. The controller does not
+// repeat the deletion, because the last leader's log start offset may be part of what its crash has damaged.
+func (m *Manager) logUndeleted(partitions []string, offsets []int64) {
+	if len(partitions) > 0 {
+		m.logger.Warn("Elected replicas that still have deleted records; run delete-records with these offsets to delete them again",
+			"reason", "the last leader has lost later records, and these replicas were away during the deletion", "count", len(partitions),
+			"partitions", logattr.List(partitions), "offsets", logattr.List(offsets))
+	}
+}

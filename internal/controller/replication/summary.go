@@ -43,26 +43,33 @@ func (s *Summary) Attrs(attrs ...any) []any {
 // controller is about to replay, and returns their number. It works on the batch because many
 // different operations can cause such an election.
 func (m *Manager) ReportUncleanElections(batch []metadata.Versioned) (count int) {
-	var partitions, compared []string
+	var partitions, compared, undeleted []string
 	var leaders, comparedLeaders []int32
+	var deletedTo []int64
 	for _, v := range batch {
 		r, ok := v.Record.(*metadata.PartitionChangeRecord)
 		if !ok {
 			continue
 		}
 		tp := topicPartition{r.TopicId, r.PartitionId}
-		switch t, p := m.find(tp); {
-		case p == nil || !electsUncleanly(r, p):
-		case m.reports.bestOfAll[tp]:
+		t, p := m.find(tp)
+		if p == nil || !electsUncleanly(r, p) {
+			continue
+		}
+		if offset := m.undeletedBy(r.Leader, tp, p); offset > 0 {
+			undeleted, deletedTo = append(undeleted, t.partitionName(r.PartitionId)), append(deletedTo, offset)
+		}
+		if m.reports.bestOfAll[tp] {
 			delete(m.reports.bestOfAll, tp)
 			compared = append(compared, t.partitionName(r.PartitionId))
 			comparedLeaders = append(comparedLeaders, r.Leader)
-		default:
+		} else {
 			partitions = append(partitions, t.partitionName(r.PartitionId))
 			leaders = append(leaders, r.Leader)
 		}
 	}
 	m.logComparedElections(compared, comparedLeaders)
+	m.logUndeleted(undeleted, deletedTo)
 	if len(partitions) > 0 {
 		m.logger.Warn("Elected leaders uncleanly; committed records may be lost, so check these partitions",
 			"reason", "no replica in the ISR or ELR was available", "count", len(partitions),
