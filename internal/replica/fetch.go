@@ -77,6 +77,7 @@ type FetchPart struct {
 	class                       trafficClass // in a push
 	withheld                    bool         // the read checks the part, but returns no records
 	continues                   bool         // a push has had records since the last seek
+	unsent                      int64        // the records after Offset; set only by chooseExtras
 
 	partition *Partition        // set by the read; nil if there is no local replica
 	entry     *sessionPartition // the partition's entry in the fetch session; nil unless the fetch is incremental
@@ -235,7 +236,9 @@ func (f *Fetch) read(firstRead bool) (respondNow bool) {
 	bytes, anyReadable := 0, f.idleParts > 0
 	for i := range f.Parts {
 		if f.kind == pushOnly && bytes >= fullPushBytes {
-			break
+			if remainingBytes = f.spaceForExtra(i, remainingBytes); remainingBytes == 0 {
+				break
+			}
 		}
 		f.Results = append(f.Results, FetchResult{
 			HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1,

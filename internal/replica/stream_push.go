@@ -10,7 +10,7 @@ import (
 // meanwhile share the next push, and a follower that does not read holds only one push on its leader.
 
 const (
-	// fullPushBytes is the size from which a push takes no further partitions, so that all get their turn soon.
+	// fullPushBytes is the size from which a push gives no further partition its turn, so that all get one soon.
 	fullPushBytes = 1 << 20
 	// backlogPerPush is how many partitions of the backlog one push considers.
 	backlogPerPush = 64
@@ -125,6 +125,8 @@ type pushState struct {
 	limits  limits
 	load    load
 	tag     protocol.StreamPush
+	// The parts from firstExtra to endOfExtras are read out of turn. Both are 0 until the push is full.
+	firstExtra, endOfExtras int
 }
 
 // limit returns how many of maxBytes a part may return, and withholds its records if that is none.
@@ -159,9 +161,6 @@ func (st *stream) finishPush(f *Fetch) (send bool) {
 		}
 	}
 	f.push.tag = f.push.tag.Reset(f.push.updates)
-	if send {
-		st.takeTurns(f)
-	}
 	for i := range f.Results {
 		part, r := &f.Parts[i], &f.Results[i]
 		if r.Omit {
@@ -170,6 +169,9 @@ func (st *stream) finishPush(f *Fetch) (send bool) {
 		p := part.entry
 		if r.Omit = !send || !p.recordResult(r); !r.Omit {
 			p.advance(r)
+			if r.Records.Len > 0 && !f.push.isExtra(i) {
+				s.nextTurn(p)
+			}
 			f.push.tag = f.push.tag.Add(part.Offset, p.part.Offset)
 		}
 		st.requeue(p, part, r, sent.total > 0)
@@ -181,27 +183,6 @@ func (st *stream) finishPush(f *Fetch) (send bool) {
 		st.window.onSent(sent, s.m.env.Monotonic())
 	}
 	return send
-}
-
-// takeTurns moves the partitions that a push has records of to the end of the read order. Those that it
-// drains with a few bytes keep their place, so they come before any burst. They get at most a quarter of a
-// push. None keeps its place if a partition got nothing, because a batch above the limits must be read first.
-func (st *stream) takeTurns(f *Fetch) {
-	spareBytes := min(fullPushBytes, f.MaxBytes) / 4
-	for i := range f.Results {
-		if r := &f.Results[i]; r.Records.Len == 0 && f.Parts[i].Offset < r.logEnd {
-			spareBytes = 0
-		}
-	}
-	for i := range f.Results {
-		switch r := &f.Results[i]; {
-		case r.Omit || r.Records.Len == 0:
-		case r.Records.Next >= r.logEnd && r.Records.Len <= spareBytes:
-			spareBytes -= r.Records.Len
-		default:
-			st.session.nextTurn(f.Parts[i].entry)
-		}
-	}
 }
 
 // endsRun reports whether the follower reacts to a result with a seek.
@@ -222,11 +203,10 @@ func (p *sessionPartition) advance(r *FetchResult) {
 // requeue decides where a partition waits after a push has read it. progress says that the push has records.
 func (st *stream) requeue(p *sessionPartition, part *FetchPart, r *FetchResult, progress bool) {
 	p.class.isCopy = r.outsideISR
-	isLimited := p.class.isCopy || p.class.flags&^protocol.Seek != 0
 	switch {
 	case p.paused:
 		p.unready = true
-	case p.part.Offset < r.logEnd && (isLimited || !progress):
+	case p.part.Offset < r.logEnd && (p.class.isLimited() || !progress):
 		p.unready, p.inBacklog, st.backlog = true, true, append(st.backlog, p)
 	case p.part.Offset < r.logEnd:
 		st.due = true

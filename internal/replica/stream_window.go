@@ -64,6 +64,8 @@ type trafficClass struct {
 	flags  protocol.StreamFlags
 }
 
+func (c trafficClass) isLimited() bool { return c.isCopy || c.flags&^protocol.Seek != 0 }
+
 func (c trafficClass) isThrottledBy(throttle int) bool {
 	return c.flags&protocol.ThrottledBy(throttle) != 0
 }

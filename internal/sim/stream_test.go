@@ -294,10 +294,10 @@ func TestABurstDoesNotFillTheBuffersAheadOfSmallPartitions(t *testing.T) {
 func TestSteadySmallWritesDoNotWaitForTheTurnsOfManyBursts(t *testing.T) {
 	const linkRate, topics, records = 10 << 20, 16, 12
 	r := newStreamRun(t, linkRate)
-	r.create("small", []int32{1, 2})
 	for i := range topics {
 		r.create(fmt.Sprint("large", i), []int32{1, 2})
 	}
+	r.create("small", []int32{1, 2})
 	for range records { // at twice the link's rate
 		for i := range topics {
 			r.fill(fmt.Sprint("large", i), 1, 512<<10, ownKey)
@@ -307,6 +307,9 @@ func TestSteadySmallWritesDoNotWaitForTheTurnsOfManyBursts(t *testing.T) {
 	// One turn of all takes at least 0.8 s.
 	if slowest := slices.Max(r.latencies("small", 20, 100*time.Millisecond)); slowest > 500*time.Millisecond {
 		t.Errorf("a small write took %s beside %d bursts", slowest, topics)
+	}
+	for i := range topics {
+		r.await("the end of each burst", 10*time.Second, func() bool { return r.logEnd(2, fmt.Sprint("large", i)) == records })
 	}
 }
 
