@@ -137,7 +137,18 @@ func (b *socketBuffers) restore(fd int, d env.Direction) {
 	lock := [...]int{env.Receive: unix.SOCK_RCVBUF_LOCK, env.Send: unix.SOCK_SNDBUF_LOCK}[d]
 	if locks, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK); err == nil {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_BUF_LOCK, locks&^lock)
+		if size, _ := measureBuffer(fd, d); d == env.Receive && size < b.previous[d] {
+			growReceiveBuffer(fd, b.previous[d])
+		}
 	}
+}
+
+// growReceiveBuffer gives an autotuned buffer at least half of size, even where net.core.rmem_max clips
+// SO_RCVBUF. The kernel makes room for SO_RCVLOWAT bytes, within net.ipv4.tcp_rmem. Lowering that mark
+// again keeps the room, and wakes a reader for what has arrived in between.
+func growReceiveBuffer(fd int, size int64) {
+	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT, int(size/2))
+	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT, 1)
 }
 
 func setBuffer(fd int, d env.Direction, size int64) {

@@ -75,6 +75,24 @@ func TestFitBufferLimitsAndRestoresAutotuning(t *testing.T) {
 	}
 }
 
+func TestARestoredReceiveBufferExceedsTheCapOfFixedOnes(t *testing.T) {
+	_, fixed := acceptedPair(t, env.ListenOptions{ReceiveBuffer: 1 << 29})
+	_, k := acceptedPair(t, env.ListenOptions{})
+	socketOption(t, k, unix.SO_BUF_LOCK)
+	k.buffers.control(func(fd int) { growReceiveBuffer(fd, 1<<29) }) // as far as autotuning goes
+	grown := socketOption(t, k, unix.SO_RCVBUF)
+	if grown/2 <= socketOption(t, fixed, unix.SO_RCVBUF) {
+		t.Skip("net.core.rmem_max allows about as much as autotuning")
+	}
+	k.FitBuffer(env.Receive, 64<<10)
+	if bytes, limited := k.FitBuffer(env.Receive, 1<<31); limited || bytes < int64(grown/2) {
+		t.Errorf("a buffer of %d bytes was restored to %d, limited %t", grown, bytes, limited)
+	}
+	if mark := socketOption(t, k, unix.SO_RCVLOWAT); mark != 1 {
+		t.Errorf("the reader waits for %d bytes, want 1", mark)
+	}
+}
+
 func TestFitBufferKeepsConfiguredSizes(t *testing.T) {
 	_, k := acceptedPair(t, env.ListenOptions{ReceiveBuffer: 50_000, SendBuffer: 60_000})
 	k.FitBuffer(env.Receive, 8192)
