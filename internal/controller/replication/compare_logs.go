@@ -204,8 +204,8 @@ func (m *Manager) logComparedElections(partitions []string, leaders []int32) {
 	}
 }
 
-// undeletedBy returns the log start offset of a partition's last leader if the elected replica still has
-// records below it, and 0 otherwise. That replica was away when they were deleted.
+// undeletedBy returns the offset below which the elected replica has records that the partition's last
+// leader has deleted, or 0 if it has none. That replica was away during the deletion.
 func (m *Manager) undeletedBy(elected int32, tp topicPartition, p *partition) int64 {
 	if len(p.LastKnownELR) != 1 {
 		return 0
@@ -218,7 +218,7 @@ func (m *Manager) undeletedBy(elected int32, tp topicPartition, p *partition) in
 	if lastLog == nil || nextLog == nil || nextLog.StartOffset >= min(lastLog.StartOffset, nextLog.EndOffset) {
 		return 0
 	}
-	return lastLog.StartOffset
+	return min(lastLog.StartOffset, nextLog.EndOffset) // new records get the offsets from the log end on
 }
 
 // logUndeleted warns of elections that have made deleted records readable again. The controller does not
