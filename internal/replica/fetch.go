@@ -77,6 +77,7 @@ type FetchPart struct {
 	class                       trafficClass // in a push
 	withheld                    bool         // the read checks the part, but returns no records
 	continues                   bool         // a push has had records since the last seek
+	tooLargeForExtra            bool         // the batch at Offset must wait for the partition's turn
 	unsent                      int64        // the records after Offset; set only by chooseExtras
 
 	partition *Partition        // set by the read; nil if there is no local replica

@@ -33,7 +33,7 @@ func (f *Fetch) spaceForExtra(i, remainingBytes int) int {
 func chooseExtras(parts []FetchPart, unsentRecords func(*FetchPart) int64) (count int) {
 	for i := range parts {
 		part := &parts[i]
-		if part.class.isLimited() {
+		if part.class.isLimited() || part.tooLargeForExtra {
 			continue
 		}
 		part.unsent = unsentRecords(part)
@@ -49,6 +49,18 @@ func chooseExtras(parts []FetchPart, unsentRecords func(*FetchPart) int64) (coun
 		parts[at] = extra
 	}
 	return count
+}
+
+// skipLargeExtras finds the extras that got nothing although at least half of the space was free. They
+// wait for their turn, because a few large records would otherwise keep the places of the small partitions.
+// The caller holds the session's mu.
+func (f *Fetch) skipLargeExtras() {
+	bytes := 0
+	for i := f.push.firstExtra; f.push.isExtra(i) && i < len(f.Results) && bytes <= maxExtraBytes/2; i++ {
+		size := f.Results[i].Records.Len
+		f.Parts[i].entry.part.tooLargeForExtra = size == 0
+		bytes += size
+	}
 }
 
 // unsentRecords is 0 for a partition that cannot be read. Its turn reports the error.

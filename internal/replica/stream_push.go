@@ -161,6 +161,7 @@ func (st *stream) finishPush(f *Fetch) (send bool) {
 		}
 	}
 	f.push.tag = f.push.tag.Reset(f.push.updates)
+	f.skipLargeExtras()
 	for i := range f.Results {
 		part, r := &f.Parts[i], &f.Results[i]
 		if r.Omit {
@@ -197,6 +198,7 @@ func (p *sessionPartition) advance(r *FetchResult) {
 	if r.Records.Len > 0 {
 		// The read has found no divergence, and a leader's log only grows within its epoch.
 		p.part.Offset, p.part.LastFetchedEpoch, p.part.continues = r.Records.Next, -1, true
+		p.part.tooLargeForExtra = false
 	}
 }
 
