@@ -224,9 +224,11 @@ func (m *Manager) undeletedBy(elected int32, tp topicPartition, p *partition) in
 // logUndeleted warns of elections that have made deleted records readable again. The controller does not
 // repeat the deletion, because the last leader's log start offset may be part of what its crash has damaged.
 func (m *Manager) logUndeleted(partitions []string, offsets []int64) {
-	if len(partitions) > 0 {
+	for len(partitions) > 0 { // the operator needs every offset
+		n := min(len(partitions), logattr.MaxItems)
 		m.logger.Warn("Elected replicas that still have deleted records; run delete-records with these offsets to delete them again",
-			"reason", "the last leader has lost later records, and these replicas were away during the deletion", "count", len(partitions),
-			"partitions", logattr.List(partitions), "offsets", logattr.List(offsets))
+			"reason", "the last leader has lost later records, and these replicas were away during the deletion", "count", n,
+			"partitions", logattr.List(partitions[:n]), "offsets", logattr.List(offsets[:n]))
+		partitions, offsets = partitions[n:], offsets[n:]
 	}
 }
