@@ -77,8 +77,6 @@ type FetchPart struct {
 	class                       trafficClass // in a push
 	withheld                    bool         // the read checks the part, but returns no records
 	continues                   bool         // a push has had records since the last seek
-	tooLargeForExtra            bool         // the batch at Offset must wait for the partition's turn
-	unsent                      int64        // the records after Offset; set only by chooseExtras
 
 	partition *Partition        // set by the read; nil if there is no local replica
 	entry     *sessionPartition // the partition's entry in the fetch session; nil unless the fetch is incremental
@@ -237,7 +235,8 @@ func (f *Fetch) read(firstRead bool) (respondNow bool) {
 	bytes, anyReadable := 0, f.idleParts > 0
 	for i := range f.Parts {
 		if f.kind == pushOnly && bytes >= fullPushBytes {
-			if remainingBytes = f.spaceForExtra(i, remainingBytes); remainingBytes == 0 {
+			var ok bool
+			if remainingBytes, ok = f.continueFullPush(i, remainingBytes); !ok {
 				break
 			}
 		}
@@ -254,15 +253,15 @@ func (f *Fetch) read(firstRead bool) (respondNow bool) {
 			continue
 		}
 		anyReadable = true
-		maxBytes := min(int(part.MaxBytes), remainingBytes)
+		maxBytes, mayExceed := min(int(part.MaxBytes), remainingBytes), false
 		switch f.kind {
 		case pushOnly:
-			maxBytes = f.push.limit(part, maxBytes)
+			maxBytes, mayExceed = f.push.limit(part, maxBytes)
 		case wholeFetch:
 			part.confirmedOffset, part.sentOffset = part.Offset, part.Offset
 		case confirmOnly:
 		}
-		err := f.readPart(part, maxBytes, minOne, firstRead, r)
+		err := f.readPart(part, maxBytes, minOne || mayExceed, firstRead, r)
 		if errors.Is(err, kerr.OffsetMovedToTieredStorage) {
 			r.Err = kerr.Code(err) // keep the offsets: a Kafka follower needs the log start offset
 		} else if err != nil {

@@ -71,6 +71,8 @@ type streamPosition struct {
 	// follower cannot continue from until the next seek.
 	paused  bool
 	refusal int16 // an error of a confirmation, for the next push
+	// unsent belongs to the push in progress, which uses it without the lock.
+	unsent unsentSize
 
 	unready, inBacklog, inUnsettled bool // the partition is outside session.ready, and in these lists
 }

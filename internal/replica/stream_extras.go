@@ -6,69 +6,66 @@ import (
 )
 
 // The partitions of a stream take turns, so a small write would wait for a push of each busy partition. A
-// full push therefore ends with extras: partitions that have few unsent records, and are read out of turn.
-// They come on top of the push and keep their place in the order, so every partition still gets its turn.
+// full push therefore ends with extras: the partitions with the fewest unsent bytes, read out of turn. They
+// come on top of the push and keep their place in the order, so every partition still gets its turn.
 
-// The extras of one push.
-const (
-	maxExtraBytes = 128 << 10
-	maxExtraParts = 64
-)
+// maxExtraBytes bounds the records of all extras of one push.
+const maxExtraBytes = 512 << 10
+
+// unsentSize says that a partition has at least bytes from offset on. It saves reading the index of each
+// waiting partition for each push.
+type unsentSize struct{ offset, bytes int64 }
 
 func (p *pushState) isExtra(part int) bool { return p.firstExtra <= part && part < p.endOfExtras }
 
-// spaceForExtra returns how many of remainingBytes a full push has for its parts from i on. The push ends at 0.
-func (f *Fetch) spaceForExtra(i, remainingBytes int) int {
+// continueFullPush reports whether a full push reads its part i, and how many of remainingBytes it may still
+// use. After a probe it reads every part, for the offsets and errors that each Fetch response would have.
+func (f *Fetch) continueFullPush(i, remainingBytes int) (bytes int, ok bool) {
 	if f.push.firstExtra == 0 {
-		f.push.firstExtra, f.push.endOfExtras = i, i+chooseExtras(f.Parts[i:], f.unsentRecords)
+		f.push.firstExtra, f.push.endOfExtras = i, i+f.sortExtras(f.Parts[i:])
 	}
-	if !f.push.isExtra(i) {
-		return 0
+	bytes = min(remainingBytes, maxExtraBytes)
+	if f.push.isExtra(i) && f.Parts[i].entry.unsent.bytes <= int64(bytes) {
+		return bytes, true
 	}
-	return min(remainingBytes, maxExtraBytes)
+	return 0, f.push.probed
 }
 
-// chooseExtras moves the extras to the front of parts, those with the fewest unsent records first, and
-// returns their number. Copies and throttled partitions always wait for their turn.
-func chooseExtras(parts []FetchPart, unsentRecords func(*FetchPart) int64) (count int) {
+// sortExtras moves the parts that may be extras to the front, smallest first, and returns their number.
+// Copies and throttled partitions always wait for their turn.
+func (f *Fetch) sortExtras(parts []FetchPart) (count int) {
 	for i := range parts {
-		part := &parts[i]
-		if part.class.isLimited() || part.tooLargeForExtra {
+		part, unsent := &parts[i], &parts[i].entry.unsent
+		if part.class.isLimited() {
 			continue
 		}
-		part.unsent = unsentRecords(part)
-		if part.unsent <= 0 || count == maxExtraParts && part.unsent >= parts[count-1].unsent {
-			continue
+		if unsent.offset != part.Offset || unsent.bytes == 0 {
+			*unsent = unsentSize{part.Offset, f.unsentBytes(part)}
 		}
-		// Insert the part behind its equals, which have waited longer.
-		at, _ := slices.BinarySearchFunc(parts[:count], part.unsent+1, func(p FetchPart, n int64) int { return cmp.Compare(p.unsent, n) })
-		count = min(count+1, maxExtraParts)
-		extra := *part
-		*part = parts[count-1]
-		copy(parts[at+1:count], parts[at:])
-		parts[at] = extra
+		if unsent.bytes <= maxExtraBytes {
+			parts[count], parts[i] = parts[i], parts[count]
+			count++
+		}
 	}
+	slices.SortFunc(parts[:count], func(a, b FetchPart) int { return cmp.Compare(a.entry.unsent.bytes, b.entry.unsent.bytes) })
 	return count
 }
 
-// skipLargeExtras finds the extras that got nothing although at least half of the space was free. They
-// wait for their turn, because a few large records would otherwise keep the places of the small partitions.
-// The caller holds the session's mu.
-func (f *Fetch) skipLargeExtras() {
-	bytes := 0
-	for i := f.push.firstExtra; f.push.isExtra(i) && i < len(f.Results) && bytes <= maxExtraBytes/2; i++ {
-		size := f.Results[i].Records.Len
-		f.Parts[i].entry.part.tooLargeForExtra = size == 0
-		bytes += size
+// unsentBytes is 0 after an error, so that the part is read at once and the read reports it.
+func (f *Fetch) unsentBytes(part *FetchPart) int64 {
+	p, err := f.m.Partition(TopicPartition{Topic: part.Topic, Partition: part.Index})
+	if err != nil {
+		return 0
 	}
-}
-
-// unsentRecords is 0 for a partition that cannot be read. Its turn reports the error.
-func (f *Fetch) unsentRecords(part *FetchPart) int64 {
-	if p, err := f.m.Partition(TopicPartition{Topic: part.Topic, Partition: part.Index}); err == nil {
-		if log := p.Log(); log != nil {
-			return log.EndOffset() - part.Offset
-		}
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	log, err := p.logForRead(part.CurrentLeaderEpoch, f.onlyLeader())
+	if err != nil {
+		return 0
 	}
-	return 0
+	bytes, err := log.BytesBetween(part.Offset, log.EndOffset())
+	if err != nil {
+		return 0
+	}
+	return bytes
 }

@@ -86,7 +86,7 @@ func (st *stream) beginPush() *Fetch {
 	f.kind, f.stream = pushOnly, st
 	f.ReplicaID, f.ReplicaEpoch = st.request.replicaID, st.request.replicaEpoch
 	f.Version, f.MaxBytes = st.request.version, st.request.maxBytes
-	f.push = pushState{updates: st.updates, limits: st.window.limits(), tag: f.push.tag}
+	f.push = pushState{updates: st.updates, probed: st.probed, limits: st.window.limits(), tag: f.push.tag}
 	st.takeBacklog(f.push.limits)
 	s.ready = slices.DeleteFunc(s.ready, func(p *sessionPartition) bool {
 		p.unready = p.paused
@@ -122,6 +122,7 @@ func (st *stream) takeBacklog(l limits) {
 // pushState is the part of a Fetch that only a push has.
 type pushState struct {
 	updates uint64 // that the stream had applied when it took the partitions
+	probed  bool   // the push responds to a probe
 	limits  limits
 	load    load
 	tag     protocol.StreamPush
@@ -129,11 +130,12 @@ type pushState struct {
 	firstExtra, endOfExtras int
 }
 
-// limit returns how many of maxBytes a part may return, and withholds its records if that is none.
-func (p *pushState) limit(part *FetchPart, maxBytes int) int {
+// limit returns how many of maxBytes a part may return, and withholds its records if that is none. One batch
+// may exceed the allowance of a copy or a throttle, because it could otherwise never follow other records.
+func (p *pushState) limit(part *FetchPart, maxBytes int) (bytes int, mayExceed bool) {
 	allowance := p.limits.allowance(part.class, p.load)
 	part.withheld = allowance == 0
-	return int(min(int64(maxBytes), allowance))
+	return int(min(int64(maxBytes), allowance)), allowance < int64(maxBytes)
 }
 
 // Push returns the session id and the tagged field for the response that carries f, a push.
@@ -161,7 +163,6 @@ func (st *stream) finishPush(f *Fetch) (send bool) {
 		}
 	}
 	f.push.tag = f.push.tag.Reset(f.push.updates)
-	f.skipLargeExtras()
 	for i := range f.Results {
 		part, r := &f.Parts[i], &f.Results[i]
 		if r.Omit {
@@ -198,7 +199,6 @@ func (p *sessionPartition) advance(r *FetchResult) {
 	if r.Records.Len > 0 {
 		// The read has found no divergence, and a leader's log only grows within its epoch.
 		p.part.Offset, p.part.LastFetchedEpoch, p.part.continues = r.Records.Next, -1, true
-		p.part.tooLargeForExtra = false
 	}
 }
 

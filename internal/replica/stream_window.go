@@ -107,7 +107,6 @@ type window struct {
 	credits  [protocol.StreamThrottles]int64
 
 	roundTrip  time.Duration // of the link without a queue; 0 until it is measured
-	route      routeDetector
 	copyWindow int64
 	size       int64 // for all partitions; 0, which is no limit, until a queue has formed
 }
@@ -169,7 +168,6 @@ func (w *window) onUpdate(u protocol.StreamUpdate, now time.Duration) {
 		w.load.add(p.load, -1)
 		w.budget.add(-p.load.total)
 		w.measure(p, max(now-p.sentAt, time.Microsecond))
-		w.roundTrip = w.route.onReport(p, now, w.roundTrip)
 	}
 	if n == len(w.inFlight) {
 		w.inFlight = w.inFlight[:0]

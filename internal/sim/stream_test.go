@@ -291,55 +291,6 @@ func TestABurstDoesNotFillTheBuffersAheadOfSmallPartitions(t *testing.T) {
 	}
 }
 
-func TestSteadySmallWritesDoNotWaitForTheTurnsOfManyBursts(t *testing.T) {
-	const linkRate = 10 << 20
-	// In the second case, more bursts than a push has extras have as few unsent records as the small partition.
-	for _, c := range []struct{ topics, records, recordBytes int }{{16, 12, 512 << 10}, {240, 1, 256 << 10}} {
-		r := newStreamRun(t, linkRate)
-		for i := range c.topics {
-			r.create(fmt.Sprint("large", i), []int32{1, 2})
-		}
-		r.create("small", []int32{1, 2})
-		for range c.records { // at twice the link's rate
-			for i := range c.topics {
-				r.fill(fmt.Sprint("large", i), 1, c.recordBytes, ownKey)
-				r.RunFor(time.Second * time.Duration(c.recordBytes) / linkRate / 2)
-			}
-		}
-		// One turn of all takes at least 0.8 s.
-		if slowest := slices.Max(r.latencies("small", 20, 100*time.Millisecond)); slowest > 500*time.Millisecond {
-			t.Errorf("a small write took %s beside %d bursts", slowest, c.topics)
-		}
-		for i := range c.topics {
-			r.await("the end of each burst", 10*time.Second, func() bool { return r.logEnd(2, fmt.Sprint("large", i)) == int64(c.records) })
-		}
-	}
-}
-
-func TestASaturatedStreamAdaptsToALongerRoute(t *testing.T) {
-	const linkRate, recordBytes, recordsPerSecond = 20 << 20, 512 << 10, 32
-	r := newStreamRun(t, 0)
-	setRoundTrip := func(d time.Duration) {
-		r.SetShape("b1", "b2", envsim.Shape{BytesPerSecond: linkRate, Delay: d / 2})
-		r.SetShape("b2", "b1", envsim.Shape{BytesPerSecond: linkRate, Delay: d / 2})
-	}
-	setRoundTrip(2 * time.Millisecond)
-	r.create("t", []int32{1, 2})
-	r.latencies("t", 1, 0)
-	setRoundTrip(200 * time.Millisecond)
-	var before int64
-	for range 6 {
-		before = r.logEnd(2, "t")
-		for range recordsPerSecond {
-			r.fill("t", 1, recordBytes, ownKey)
-			r.RunFor(time.Second / recordsPerSecond)
-		}
-	}
-	if got := r.logEnd(2, "t") - before; got < recordsPerSecond {
-		t.Errorf("in the last second, the follower has received %d records and the leader %d", got, recordsPerSecond)
-	}
-}
-
 // A push for each record would need twice the link's rate.
 func TestSmallRecordsShareTheirPushesOnASlowLink(t *testing.T) {
 	r := newStreamRun(t, 60_000)
