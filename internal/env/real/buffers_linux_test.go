@@ -79,7 +79,13 @@ func TestARestoredReceiveBufferExceedsTheCapOfFixedOnes(t *testing.T) {
 	_, fixed := acceptedPair(t, env.ListenOptions{ReceiveBuffer: 1 << 29})
 	_, k := acceptedPair(t, env.ListenOptions{})
 	socketOption(t, k, unix.SO_BUF_LOCK)
-	k.buffers.control(func(fd int) { growReceiveBuffer(fd, 1<<29) }) // as far as autotuning goes
+	k.buffers.control(func(fd int) { // grows the buffer as far as autotuning goes
+		for _, mark := range []int{1 << 28, 1} {
+			if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVLOWAT, mark); err != nil {
+				t.Error(err)
+			}
+		}
+	})
 	grown := socketOption(t, k, unix.SO_RCVBUF)
 	if grown/2 <= socketOption(t, fixed, unix.SO_RCVBUF) {
 		t.Skip("net.core.rmem_max allows about as much as autotuning")
