@@ -172,6 +172,7 @@ func (r *composedRun) checkRunning() {
 	if r.watch != nil {
 		r.fail(r.watch.err)
 	}
+	r.checkFailedDirectories()
 	for _, l := range r.ledgers {
 		if p := r.leaderReplica(l); p != nil && p.State().LeaderEpoch > l.deletedInEpoch && p.Log().StartOffset() < l.deletedTo {
 			r.fail(fmt.Errorf("invariant 16: %s was deleted up to %d, but starts at %d on its leader %d",

@@ -47,8 +47,12 @@ var composedFaults = []composedFault{
 	{name: "burst", inject: (*composedRun).burstAtRandom, isHealthy: true},
 }
 
+func allComposedFaults() []composedFault {
+	return slices.Concat(composedFaults, fileFaults, directoryFaults)
+}
+
 func faultNamed(name string) composedFault {
-	all := slices.Concat(composedFaults, fileFaults)
+	all := allComposedFaults()
 	return all[slices.IndexFunc(all, func(f composedFault) bool { return f.name == name })]
 }
 
@@ -96,6 +100,10 @@ func drawFaults(seed uint64, rand *envsim.Rand, p *composedPlan) {
 		}
 	case 18: // damage that no replica can repair
 		p.faults, p.replicas = []string{"damage the offsets", "damage a segment"}, 1
+	case 19: // failed directories
+		if drawDirectoryFaults(rand, p) {
+			return
+		}
 	default:
 		p.faults = []string{pick(rand, composedFaults...).name}
 	}
@@ -240,12 +248,16 @@ func (r *composedRun) moveLog(m *Member, l *partitionLedger) {
 	if log := m.node.Logs().Log(l.name()); log != nil && strings.HasPrefix(log.Dir(), firstDir) {
 		target = secondDir
 	}
-	r.administer(m, 2, &protocol.AlterReplicaLogDirsRequest{Dirs: []protocol.AlterReplicaLogDirsRequestAlterReplicaLogDir{{
-		Path: target, Topics: []protocol.AlterReplicaLogDirsRequestAlterReplicaLogDirTopic{{Name: l.topic, Partitions: []int32{l.index}}},
-	}}})
+	r.moveLogTo(m, l, target)
 	if r.Crashes.Chance(0.6) {
 		m.machine.CrashAfter(1 + r.Crashes.IntN(300))
 	}
+}
+
+func (r *composedRun) moveLogTo(m *Member, l *partitionLedger, dir string) {
+	r.administer(m, 2, &protocol.AlterReplicaLogDirsRequest{Dirs: []protocol.AlterReplicaLogDirsRequestAlterReplicaLogDir{{
+		Path: dir, Topics: []protocol.AlterReplicaLogDirsRequestAlterReplicaLogDirTopic{{Name: l.topic, Partitions: []int32{l.index}}},
+	}}})
 }
 
 // askForHandover does what a broker does for a damaged replica or a full disk.

@@ -34,7 +34,7 @@ func TestComposedSeeds(t *testing.T) {
 		if t.Failed() && number(t, "OTTLA_SIM_KEEP_GOING", 0) == 0 {
 			return
 		}
-		for _, f := range slices.Concat(composedFaults, fileFaults) {
+		for _, f := range allComposedFaults() {
 			total[f.name] += r.Counted(f.name)
 		}
 		for _, name := range []string{"demanded record", "demanded acks=1 record", "excused record", "acknowledged deletion", "ambush"} {
@@ -91,6 +91,7 @@ type composedPlan struct {
 	ambush           string // the start of a log message after which a fault is likely to hit the leader
 	mixed            bool   // a broker streams or not, which is drawn again for each start
 	throttled        string // "leader" or "follower" if the topic is under that throttle
+	withoutELR       bool
 }
 
 func pick[T any](rand *envsim.Rand, choices ...T) T { return choices[rand.IntN(len(choices))] }
@@ -199,6 +200,9 @@ func newComposedRun(seed uint64, trace int, draw func(uint64, *envsim.Rand) comp
 		c.createTopic(group.OffsetsTopic, 1, int16(plan.replicas), "cleanup.policy=compact", "internal.segment.bytes=1500")); err != nil {
 		return r, err
 	}
+	if plan.withoutELR {
+		r.fail(c.disableELR())
+	}
 	if plan.throttled != "" {
 		r.fail(c.setClusterDefault(plan.throttled+".replication.throttled.rate", "50000"))
 	}
@@ -281,6 +285,7 @@ func (r *composedRun) endRound() error {
 	for _, m := range r.Members {
 		m.machine.CrashAfter(0)
 	}
+	r.repairDirectories()
 	r.stopping = true
 	return r.checkHealed()
 }
