@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"reflect"
+	"slices"
 
 	"github.com/ottla-io/ottla/internal/metadata"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -42,6 +43,12 @@ type Broker struct {
 	IsMigratingZkBroker  bool // only in logs that a 3.x controller wrote
 	Directories          []uuid.UUID
 	CordonedDirs         []uuid.UUID // directories that take no new replicas; nil if the broker never reported them
+}
+
+// HasOnlineDirectory reports whether a replica's directory is online. A directory that is not known yet
+// counts as online, as does any of a broker that registered before KIP-858.
+func (b *Broker) HasOnlineDirectory(dir uuid.UUID) bool {
+	return dir != uuid.DirLost && (dir.Reserved() || len(b.Directories) == 0 || slices.Contains(b.Directories, dir))
 }
 
 // Controller is Kafka's ControllerRegistration. It is immutable.

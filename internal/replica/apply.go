@@ -192,6 +192,7 @@ func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs 
 		}
 	}
 	m.reportDirectoryIfChanged(img, p, s.Directory)
+	m.reportIfLost(img, p, s.Directory)
 	p.logState(s, newEpoch)
 	p.checkRecopy(s)
 	m.updateFetcher(p, s)

@@ -50,7 +50,7 @@ func (p *Partition) maybeExpand(id int32) {
 		return
 	}
 	f := &p.followers[i]
-	if f.inISR || f.logEnd < p.log.HighWatermark() || f.logEnd < p.epochStartOffset || !p.m.isISREligible(f) {
+	if f.inISR || f.logEnd < p.log.HighWatermark() || f.logEnd < p.epochStartOffset || !p.isISREligible(f) {
 		return
 	}
 	if p.m.env.Monotonic() < f.mayJoinAt || p.joinRemovesLeader(id) && !p.drainForReassignment(f) {
@@ -61,10 +61,11 @@ func (p *Partition) maybeExpand(id int32) {
 }
 
 // isISREligible reports whether a follower may join an ISR: its broker is unfenced, is not shutting
-// down, and is registered with the epoch that its fetch carried (KIP-903).
-func (m *Manager) isISREligible(f *follower) bool {
-	b := m.img.Load().Cluster.Broker(f.id)
-	return b != nil && !b.Fenced && !b.InControlledShutdown && (f.brokerEpoch == -1 || f.brokerEpoch == b.Epoch) && !m.isRefused(f)
+// down, and is registered with the epoch that its fetch carried (KIP-903), and its directory is online.
+func (p *Partition) isISREligible(f *follower) bool {
+	b := p.m.img.Load().Cluster.Broker(f.id)
+	return b != nil && !b.Fenced && !b.InControlledShutdown && (f.brokerEpoch == -1 || f.brokerEpoch == b.Epoch) &&
+		!p.m.isRefused(f) && !p.isOfflineOn(f.id)
 }
 
 // registeredBrokerEpoch returns a broker's epoch in the metadata, or -1 if it is not registered.

@@ -63,6 +63,9 @@ func (m *Manager) alterISR(brokerID int32, t *Topic, req *protocol.AlterPartitio
 		err = m.checkEligible(members)
 	}
 	if err == nil {
+		err = m.checkDirsOnline(p, isr)
+	}
+	if err == nil {
 		err = m.checkNotDemoted(t, p, isr)
 	}
 	if err != nil {
@@ -166,6 +169,18 @@ func (m *Manager) checkEligible(members []isrMember) error {
 		case member.epoch != -1 && member.epoch != b.Epoch:
 			return operation.Rejectf(kerr.IneligibleReplica,
 				"broker %d has epoch %d, not %d", member.id, b.Epoch, member.epoch)
+		}
+	}
+	return nil
+}
+
+// checkDirsOnline rejects an ISR that adds a replica whose directory is offline. The leader may still see
+// that replica as caught up. It would never remove it from a quiet partition, so it could become the last
+// member, which cannot lead.
+func (m *Manager) checkDirsOnline(p *partition, isr []int32) error {
+	for _, id := range isr {
+		if dir := p.Directory(id); !slices.Contains(p.ISR, id) && !m.cluster.IsDirOnline(id, dir) {
+			return operation.Rejectf(kerr.IneligibleReplica, "log directory %s of broker %d is offline", dir, id)
 		}
 	}
 	return nil

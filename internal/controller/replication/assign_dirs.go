@@ -11,7 +11,8 @@ import (
 )
 
 // AssignReplicasToDirs returns the records that store the directory of each of a broker's replicas
-// (KIP-858). A replica that is assigned to an offline directory also leaves the ISR.
+// (KIP-858). A replica that is assigned to an offline directory also leaves the ISR. One that comes
+// from an offline directory leaves the ELR, because its broker may have created an empty log in its place.
 func (m *Manager) AssignReplicasToDirs(
 	req *protocol.AssignReplicasToDirsRequest,
 ) (operation.Result[*protocol.AssignReplicasToDirsResponse], error) {
@@ -25,12 +26,11 @@ func (m *Manager) AssignReplicasToDirs(
 	if err := m.cluster.CheckBrokerEpoch(brokerID, req.BrokerEpoch); err != nil {
 		return res, err
 	}
-	broker := m.cluster.Broker(brokerID)
 	var offlineReplicas []topicPartition
 	for i := range req.Directories {
 		dir := &req.Directories[i]
 		dirResult := protocol.AssignReplicasToDirsResponseDirectoryData{Id: dir.Id}
-		offline := !broker.HasOnlineDir(dir.Id)
+		offline := !m.cluster.IsDirOnline(brokerID, dir.Id)
 		for j := range dir.Topics {
 			topicResult := protocol.AssignReplicasToDirsResponseTopicData{TopicId: dir.Topics[j].TopicId}
 			for _, replica := range dir.Topics[j].Partitions {
@@ -46,6 +46,9 @@ func (m *Manager) AssignReplicasToDirs(
 				default:
 					builder := m.newBuilder(p, t, replica.PartitionIndex)
 					builder.TargetDirs = map[int32]uuid.UUID{brokerID: dir.Id}
+					if !offline && !m.cluster.IsDirOnline(brokerID, p.Directory(brokerID)) {
+						builder.UncleanShutdownReplicas = []int32{brokerID}
+					}
 					if record, ok := builder.Build(); ok {
 						res.Records = append(res.Records, record)
 					}
