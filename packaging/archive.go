@@ -36,6 +36,7 @@ func (b *build) writeArchive(w io.Writer) error {
 		{name: top + "config/server.properties", source: "linux/server.properties"},
 		{name: top + "README.md", source: checkout + "/README.md"},
 		{name: top + "CHANGELOG.md", source: checkout + "/CHANGELOG.md"},
+		{name: top + "NOTICE", source: checkout + "/NOTICE"},
 		{name: top + "LICENSES", source: b.licenses()},
 	}, scriptLinks(top+"bin/", "ottla")...))
 }

@@ -31,6 +31,7 @@ func (b *build) imageRoot() []entry {
 	return append([]entry{
 		{name: "usr/bin/ottla", source: b.binary(), mode: 0o755},
 		{name: "usr/share/doc/ottla/copyright", source: b.licenses()},
+		{name: "usr/share/doc/ottla/NOTICE", source: checkout + "/NOTICE"},
 		{name: "etc/passwd", data: fmt.Appendf(nil, "root:x:0:0::/:/sbin/nologin\nottla:x:%d:%[1]d::/var/lib/kafka:/sbin/nologin\n", imageUID)},
 		{name: "etc/group", data: fmt.Appendf(nil, "root:x:0:\nottla:x:%d:\n", imageUID)},
 		{name: "etc/ssl/certs/ca-certificates.crt", data: rootCertificates()},

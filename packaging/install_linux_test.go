@@ -26,6 +26,7 @@ func TestArchive(t *testing.T) {
 	m := newMachine(t)
 	m.run("tar", "--strip-components=1", "-xzf", artifactPath(t, ".tar.gz"))
 	contains(t, readFile(t, m.path("LICENSES")), "==== "+module+": LICENSE", "==== github.com/twmb/franz-go: LICENSE")
+	contains(t, readFile(t, m.path("NOTICE")), "trademarks of The Apache Software")
 	isolate(t)
 	m.start("bin/ottla", "server")
 	m.roundTrip("bin/ottla", "localhost:9092")
