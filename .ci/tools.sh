@@ -1,0 +1,31 @@
+# shellcheck shell=bash
+# Sourced by .ci/run and .ci/release in the root of the checkout: their environment, and the installation of what
+# they need besides Go, Java, Maven, Node and micromamba.
+export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath" # as in the packages, so that all steps share the build cache
+cache=${XDG_CACHE_HOME:-$HOME/.cache}
+export PYTHONPATH=$cache/ottla-python${PYTHONPATH:+:$PYTHONPATH}
+export PATH=$PATH:$cache/ottla-seaweedfs/bin
+
+quiet_apt() { DEBIAN_FRONTEND=noninteractive apt-get "$@" >/dev/null; }
+
+# debian PACKAGE... installs those that are missing, and starts none of their services.
+debian() (
+	missing=()
+	for package in "$@"; do
+		[ "$(dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null)" = installed ] || missing+=("$package")
+	done
+	[ ${#missing[@]} -gt 0 ] || return 0
+	policy=/usr/sbin/policy-rc.d
+	if [ ! -e $policy ]; then
+		trap 'rm $policy' EXIT
+		printf '#!/bin/sh\nexit 101\n' >$policy && chmod +x $policy
+	fi
+	quiet_apt update
+	quiet_apt install -y --no-install-recommends "${missing[@]}"
+)
+
+# kafka_jars fetches Kafka 4.4.0 and exports KAFKA_LIBS.
+kafka_jars() {
+	KAFKA_LIBS=$(test/interop/libs.sh)
+	export KAFKA_LIBS
+}
