@@ -3,7 +3,10 @@ package conformance;
 import java.io.File;
 import java.io.FileOutputStream;
 import java.io.IOException;
+import java.io.InputStream;
 import java.io.PrintStream;
+import java.lang.annotation.Annotation;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -64,7 +67,7 @@ public final class Runner implements ExecutionCondition, AfterTestExecutionCallb
             .configurationParameter("junit.jupiter.params.displayname.default", "{displayName}.{argumentsWithNames}").build();
     }
 
-    private static Queue<Method> discover(List<String> classes, Pattern wanted) {
+    private static Queue<Method> discover(List<String> classes, Pattern wanted) throws IOException {
         Queue<Method> methods = new ConcurrentLinkedQueue<>();
         Launcher launcher = LauncherFactory.create();
         for (String c : classes) {
@@ -73,7 +76,7 @@ public final class Runner implements ExecutionCondition, AfterTestExecutionCallb
                 for (TestIdentifier test : plan.getDescendants(root)) {
                     if (test.getSource().orElse(null) instanceof MethodSource source) {
                         String name = c.substring(c.lastIndexOf('.') + 1) + "#" + source.getMethodName();
-                        if (wanted.matcher(name).find()) {
+                        if (wanted.matcher(name).find() && startsServers(source)) {
                             methods.add(new Method(name, test.getUniqueId()));
                         }
                     }
@@ -81,6 +84,28 @@ public final class Runner implements ExecutionCondition, AfterTestExecutionCallb
             }
         }
         return methods;
+    }
+
+    /**
+     * Tells an integration test from a unit test in the same class, which says nothing about Ottla and
+     * can fail when lanes share the JVM. A server comes from the class's harness, from the method's
+     * annotation, or from a KafkaClusterTestKit that the class builds.
+     */
+    private static boolean startsServers(MethodSource source) throws IOException {
+        for (Annotation a : source.getJavaMethod().getAnnotations()) {
+            if (a.annotationType().getSimpleName().startsWith("Cluster")) {
+                return true;
+            }
+        }
+        Class<?> test = source.getJavaClass();
+        for (Class<?> c = test; c != null; c = c.getSuperclass()) {
+            if (c.getSimpleName().equals("QuorumTestHarness")) {
+                return true;
+            }
+        }
+        try (InputStream code = test.getResourceAsStream(test.getSimpleName() + ".class")) {
+            return new String(code.readAllBytes(), StandardCharsets.ISO_8859_1).contains("KafkaClusterTestKit");
+        }
     }
 
     private static void runLane(Queue<Method> methods, File results, long deadline) {
