@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/broker/lifecycle"
 	"github.com/ottla-io/ottla/internal/broker/topics"
 	"github.com/ottla-io/ottla/internal/budget"
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
@@ -70,6 +71,8 @@ type Deps struct {
 	CaughtUp func()
 	// OnFault is called, on any goroutine, with the reason why the broker must exit.
 	OnFault func(error)
+	// Conditions may be nil.
+	Conditions *condition.Set
 	// The budgets limit the memory that the broker uses for idempotent producers, transactions,
 	// groups and share sessions. Each may be nil.
 	ProducerBudget, TransactionBudget, GroupBudget, ShareSessionBudget *budget.Budget
@@ -97,6 +100,7 @@ type Broker struct {
 	assignments *assignments.Manager
 	autoCreator *topics.AutoCreator
 	newLeaders  newLeaders
+	mistakes    mistakes
 
 	fetchMaxBytes            int           // fetch.max.bytes
 	requestTimeout           time.Duration // request.timeout.ms
@@ -113,7 +117,7 @@ func New(d Deps) *Broker {
 	b := &Broker{
 		env: d.Env, cfg: d.Config, id: d.Config.NodeID, clusterID: d.ClusterID, onFault: d.OnFault,
 		replicas: d.Replicas, replicaPublisher: d.ReplicaPublisher, coordinators: d.Coordinators, groups: d.Groups,
-		controller: d.Controller, producerBudget: d.ProducerBudget,
+		controller: d.Controller, producerBudget: d.ProducerBudget, mistakes: newMistakes(d.Env),
 
 		fetchMaxBytes:  d.Config.Int("fetch.max.bytes"),
 		requestTimeout: time.Duration(d.Config.Long("request.timeout.ms")) * time.Millisecond,
@@ -128,7 +132,7 @@ func New(d Deps) *Broker {
 	// A replica cannot be elected until the controller knows its directory, so the broker reports
 	// its directory assignments before it asks to be unfenced.
 	b.publisher = &publisher{b: b, onFirstImage: func() { b.assignments.AfterPending(b.lifecycle.SetReadyToUnfence) }}
-	b.autoCreator = topics.NewAutoCreator(d.Env, d.Config, d.Controller, b.Image)
+	b.autoCreator = topics.NewAutoCreator(d.Env, d.Config, d.Controller, b.Image, d.Conditions)
 	b.coordinators.Bind(coordhost.Deps{
 		Env: d.Env, Config: d.Config, Image: b.Image, BrokerEpoch: b.Epoch, Replicas: d.Replicas, Groups: d.Groups,
 		Controller: d.Controller, PeerDialer: d.PeerDialer, AutoCreator: b.autoCreator, WriteTxnMarkers: b.WriteTxnMarkers,

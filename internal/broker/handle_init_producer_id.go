@@ -27,7 +27,10 @@ func (b *Broker) InitProducerId(
 	case id != nil && *id == "":
 		fail(kerr.InvalidRequest)
 	case id != nil:
-		b.coordinators.Transactions().InitProducerId(ctx, req, respond)
+		b.coordinators.Transactions().InitProducerId(ctx, req, func(resp *protocol.InitProducerIdResponse) {
+			b.mistakes.initProducer.Note(ctx, kerr.FromCode(resp.ErrorCode), "transactionalId", *id)
+			respond(resp)
+		})
 	default:
 		b.coordinators.NewProducerID(func(id int64, err *kerr.Error) {
 			if err != nil {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/acl"
@@ -54,6 +55,9 @@ func (b *Broker) Metadata(ctx *rpc.Context, req *protocol.MetadataRequest, respo
 		}
 	default:
 		b.metadataTopics(ctx, req, v, resp)
+	}
+	if v.withoutListener != nil {
+		b.mistakes.metadata.Note(ctx, fmt.Errorf("%w: broker %d does not advertise it", kerr.ListenerNotFound, v.withoutListener.ID), "listener", ctx.Listener)
 	}
 	if ctx.APIVersion >= 8 && req.IncludeTopicAuthorizedOperations {
 		for i := range resp.Topics {
@@ -158,7 +162,9 @@ func (b *Broker) randomUnfencedBroker(img *image.Image) int32 {
 type topicView struct {
 	img      *image.Image
 	listener string
-	version  int16
+	// withoutListener is a leader that was found to lack the listener.
+	withoutListener *image.Broker
+	version         int16
 }
 
 // byID describes the topic with an id. A client without Describe does not learn its name.
@@ -196,6 +202,9 @@ func (v *topicView) partition(r *protocol.MetadataResponsePartition, id int32, p
 	r.OfflineReplicas = v.offlineReplicas(p)
 	leader := v.img.Cluster.Broker(p.Leader)
 	_, leaderHasListener := routing.NodeOf(leader, v.listener)
+	if !leaderHasListener && leader != nil {
+		v.withoutListener = leader
+	}
 	switch {
 	case !leaderHasListener && leader != nil && v.version >= 6:
 		r.LeaderId, r.ErrorCode = image.NoLeader, kerr.ListenerNotFound.Code

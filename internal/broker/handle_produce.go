@@ -267,6 +267,7 @@ func (c *produceCall) fillPartition(
 	} else if readOnly, ok := errors.AsType[*replica.ReadOnlyError](e.Err); ok {
 		e.Err = &messageError{kerr.PolicyViolation, readOnly.Error()}
 	}
+	c.b.mistakes.produce.Note(c.ctx, e.Err, "partition", fmt.Sprintf("%s-%d", c.topicName(t), index))
 	var withMessage *messageError
 	if errors.As(e.Err, &withMessage) {
 		r.ErrorMessage = &withMessage.message

@@ -48,6 +48,7 @@ func (p *publisher) OnMetadataUpdate(d *image.Delta, img *image.Image, _ image.M
 	}
 	b.newLeaders.end()
 	b.coordinators.OnMetadataUpdate(d, img)
+	b.autoCreator.OnMetadataUpdate(img)
 	if topics, all := topicsToReconfigure(d, img, b.id); all || len(topics) > 0 {
 		b.replicaPublisher.ConfigsChanged(topics, img)
 	}

@@ -1,5 +1,5 @@
 // Package condition owns the list of what is wrong on one node right now: a stalled disk, a damaged
-// replica, a suspended deletion. docs/self-healing.md describes each kind for operators.
+// replica, a suspended deletion. docs/runbooks.md describes each kind for operators.
 //
 // Called from any goroutine. The mechanism that detects a fault raises its condition, and clears it
 // when the fault ends. Metrics, the console and `ottla explain` read the list.

@@ -19,6 +19,7 @@ const (
 	BrokerReplaced        Kind = "broker_replaced"
 	ControllerUnreachable Kind = "controller_unreachable"
 	UnsafeSetting         Kind = "unsafe_setting"
+	TopicCreationFailing  Kind = "topic_creation_failing"
 	StrayLog              Kind = "stray_log"
 	RemoteMetadataMissing Kind = "remote_metadata_missing"
 	RemoteStoreFailing    Kind = "remote_store_failing"
@@ -109,6 +110,11 @@ var Kinds = []Description{
 		Kind:    UnsafeSetting,
 		Summary: "The settings give less protection than they appear to",
 		Remedy:  "Change the setting as described",
+	},
+	{
+		Kind:    TopicCreationFailing,
+		Summary: "Clients wait for a topic that the broker cannot create",
+		Remedy:  "Change what is described; the next request then creates the topic",
 	},
 	{
 		Kind: StrayLog, Routine: true,

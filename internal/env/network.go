@@ -2,6 +2,7 @@ package env
 
 import (
 	"crypto/tls"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"time"
@@ -92,7 +93,14 @@ func (e *FrameError) Error() string {
 	if e.Size < 0 {
 		return fmt.Sprintf("invalid frame: its length is %d", e.Size)
 	}
-	return fmt.Sprintf("invalid frame: %d bytes announced, at most %d allowed", e.Size, e.Limit)
+	text := fmt.Sprintf("invalid frame: %d bytes announced, at most %d allowed", e.Size, e.Limit)
+	switch start := string(binary.BigEndian.AppendUint32(nil, uint32(e.Size))); {
+	case start[:2] == "\x16\x03" || start[:2] == "\x15\x03": // a handshake or an alert
+		text += ": the peer uses TLS, and this side does not; check security.protocol and the port"
+	case start == "GET " || start == "POST" || start == "HEAD":
+		text += ": the peer sends HTTP; probes and scrapes belong on ottla.http.listener"
+	}
+	return text
 }
 
 // ErrIdle closes a connection that was idle for longer than ListenOptions.IdleTimeout.

@@ -116,7 +116,7 @@ func (n *Node) wireBroker() {
 		},
 		Replicas: n.replicas, Coordinators: n.coordinators, Groups: n.groups,
 		CaughtUp: func() { n.settings.dynamic.whenApplied(func() { n.loader.AddPublisher(n.brokerPublishers()...) }) },
-		OnFault:  n.onFault,
+		OnFault:  n.onFault, Conditions: n.conditions,
 
 		ProducerBudget: n.budgets.producers, TransactionBudget: n.budgets.transactions,
 		GroupBudget: n.budgets.groups, ShareSessionBudget: n.budgets.shareSessions,

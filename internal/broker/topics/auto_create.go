@@ -1,10 +1,12 @@
 package topics
 
 import (
+	"cmp"
 	"strconv"
 	"sync"
 
 	"github.com/ottla-io/ottla/internal/broker/channel"
+	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/coordinator/group"
 	"github.com/ottla-io/ottla/internal/coordinator/share"
@@ -24,15 +26,23 @@ type AutoCreator struct {
 	cfg        *config.Node
 	controller channel.Sender
 	image      func() *image.Image
+	failures   *creationFailures
 
 	mu       sync.Mutex
 	inFlight map[string]struct{} // the topics whose creation has been requested
 }
 
 // NewAutoCreator returns an AutoCreator that takes its defaults from cfg and the current image.
-func NewAutoCreator(e env.Env, cfg *config.Node, controller channel.Sender, img func() *image.Image) *AutoCreator {
-	return &AutoCreator{env: e, cfg: cfg, controller: controller, image: img, inFlight: map[string]struct{}{}}
+func NewAutoCreator(e env.Env, cfg *config.Node, controller channel.Sender, img func() *image.Image, conditions *condition.Set) *AutoCreator {
+	return &AutoCreator{
+		env: e, cfg: cfg, controller: controller, image: img,
+		failures: newCreationFailures(e, conditions), inFlight: map[string]struct{}{},
+	}
 }
+
+// OnMetadataUpdate ends the condition about topics that could not be created, once they exist or
+// are no longer asked for.
+func (c *AutoCreator) OnMetadataUpdate(img *image.Image) { c.failures.prune(img) }
 
 // Create asks the controller to create topics, whose names must be legal. It does not wait for the
 // result, because clients retry until the topics exist. ctx is the client request that needs the
@@ -70,15 +80,14 @@ func (c *AutoCreator) Create(ctx *rpc.Context, names ...string) {
 	})
 }
 
-// logResults logs the created topics at INFO. It logs failures at DEBUG only, because clients
-// repeat their requests many times a second.
+// logResults logs the created topics at INFO. It passes the others to failures.
 func (c *AutoCreator) logResults(resp *protocol.CreateTopicsResponse) {
 	var created []string
 	for _, t := range resp.Topics {
 		if t.ErrorCode == kerr.None {
 			created = append(created, t.Name)
 		} else {
-			c.env.Logger().Debug("Automatic topic creation failed", "topic", t.Name, "error", kerr.FromCode(t.ErrorCode))
+			c.failures.note(t.Name, t.ErrorCode, *cmp.Or(t.ErrorMessage, new(kerr.Name(t.ErrorCode))))
 		}
 	}
 	if len(created) > 0 {

@@ -64,6 +64,7 @@ func (s *Service) ConsumerGroupHeartbeat(
 		})
 	}, func(err error) {
 		if err != nil {
+			s.noteHeartbeatError(ctx, req.GroupId, req.MemberEpoch, err)
 			resp = protocol.NewConsumerGroupHeartbeatResponse()
 			resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
 		}
@@ -89,6 +90,7 @@ func (s *Service) ShareGroupHeartbeat(
 		})
 	}, func(err error) {
 		if err != nil {
+			s.noteHeartbeatError(ctx, req.GroupId, req.MemberEpoch, err)
 			resp = protocol.NewShareGroupHeartbeatResponse()
 			resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
 		}
@@ -121,6 +123,7 @@ func (s *Service) StreamsGroupHeartbeat(
 		})
 	}, func(err error) {
 		if err != nil {
+			s.noteHeartbeatError(ctx, req.GroupId, req.MemberEpoch, err)
 			resp = protocol.NewStreamsGroupHeartbeatResponse()
 			resp.ErrorCode, resp.ErrorMessage = coordinator.ErrorFields(err)
 		}

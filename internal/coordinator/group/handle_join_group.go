@@ -24,6 +24,7 @@ func (s *Service) JoinGroup(ctx *rpc.Context, req *protocol.JoinGroupRequest, re
 		if version < 7 && resp.ProtocolName == nil {
 			resp.ProtocolName = new(string) // the field cannot be null before v7
 		}
+		s.joinRejections.Note(ctx, kerr.FromCode(resp.ErrorCode), "group", req.GroupId)
 		respond(resp)
 	}
 	switch {

@@ -8,6 +8,7 @@ import (
 	"github.com/ottla-io/ottla/internal/coordinator/group/membership"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
+	"github.com/ottla-io/ottla/internal/rpc"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -36,11 +37,13 @@ type Service struct {
 	topics  Topics
 	host    Host
 	runtime *coordinator.Runtime[*shard]
+
+	joinRejections *rpc.RejectionLog
 }
 
 // NewService creates a coordinator without partitions. OnElection loads them.
 func NewService(e env.Env, cfg Config, d Deps) *Service {
-	s := &Service{env: e, cfg: cfg, topics: d.Topics, host: d.Host}
+	s := &Service{env: e, cfg: cfg, topics: d.Topics, host: d.Host, joinRejections: newJoinRejections(e)}
 	s.runtime = coordinator.NewRuntime(e, coordinator.Config{
 		Name: "GroupCoordinator", Topic: OffsetsTopic, CommitTimeout: cfg.CommitTimeout,
 		LoadBufferSize: cfg.LoadBufferSize, Compression: cfg.Compression, AppendLinger: cfg.AppendLinger, Budget: cfg.Budget,

@@ -167,3 +167,13 @@ func TestNamesOfDifferentTypesStayApart(t *testing.T) {
 		}
 	}
 }
+
+func TestExplainAClientThatDistrustsTheNode(t *testing.T) {
+	root := issueBy(t, nil, &x509.Certificate{IsCA: true})
+	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
+		distrusting := &tls.Config{MaxVersion: version, VerifyConnection: func(tls.ConnectionState) error { return io.ErrClosedPipe }}
+		if _, err := handshake(t, root, distrusting, "none"); err == nil || !strings.Contains(Explain(err).Error(), distrusted) {
+			t.Errorf("%s: %v", tls.VersionName(version), err)
+		}
+	}
+}
