@@ -2,6 +2,7 @@ package authz
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/ottla-io/ottla/internal/acl"
 	"github.com/ottla-io/ottla/internal/image"
@@ -89,6 +90,9 @@ func (c call) configResource(operation, resourceType int8, name string) *kerr.Er
 var DescribeConfigs = filter(func(c call, req *protocol.DescribeConfigsRequest) func(*protocol.DescribeConfigsResponse) {
 	type resource = protocol.DescribeConfigsRequestDescribeConfigsResource
 	type result = protocol.DescribeConfigsResponseDescribeConfigsResult
+	if slices.ContainsFunc(req.Resources, func(r resource) bool { return !image.IsResourceType(r.ResourceType) }) {
+		return func(*protocol.DescribeConfigsResponse) {} // the handler fails the whole request, and describes nothing
+	}
 	refused := sift(&req.Resources, func(r resource) *kerr.Error {
 		return c.configResource(acl.DescribeConfigs, r.ResourceType, r.ResourceName)
 	}, func(r resource, code int16) result {

@@ -18,6 +18,11 @@ const (
 	ResourceGroup         int8 = 32
 )
 
+// IsResourceType reports whether t is one of the types above.
+func IsResourceType(t int8) bool {
+	return t == ResourceTopic || t == ResourceBroker || t == ResourceBrokerLogger || t == ResourceClientMetrics || t == ResourceGroup
+}
+
 // ConfigResource identifies a resource that has dynamic settings.
 type ConfigResource struct {
 	Type int8

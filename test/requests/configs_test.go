@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
@@ -167,4 +168,16 @@ func TestDescribeConfigs(t *testing.T) {
 		v := n.setting(ofBroker, "1", "listener.name.plaintext.ssl.key.password")
 		return strings.HasPrefix(v, "null/2") && !strings.Contains(v, "secret")
 	})
+}
+
+func TestAnUnknownResourceTypeFailsAllOfDescribeConfigs(t *testing.T) {
+	n := start(t)
+	n.create("t", 1)
+	r := protocol.NewDescribeConfigsRequest()
+	r.Resources = []protocol.DescribeConfigsRequestDescribeConfigsResource{{ResourceType: ofTopic, ResourceName: "t"}, {ResourceType: 9, ResourceName: "x"}}
+	var got []string
+	for _, res := range ask[*protocol.DescribeConfigsResponse](n.dial(), 4, r).Results {
+		got = append(got, fmt.Sprint(res.ResourceName, " ", kerr.Name(res.ErrorCode), " ", len(res.Configs)))
+	}
+	is(t, "results", strings.Join(got, ", "), "t INVALID_REQUEST 0, x INVALID_REQUEST 0")
 }

@@ -38,7 +38,8 @@ const (
 // sources in order of precedence, and sensitive values are null.
 //
 // Errors by resource: UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION (an illegal name), and
-// INVALID_REQUEST (another broker's id, an empty name, an unknown resource type).
+// INVALID_REQUEST (another broker's id, an empty name). One resource of an unknown type fails all of
+// them with INVALID_REQUEST.
 func (m *Manager) DescribeConfigs(
 	_ *rpc.Context, req *protocol.DescribeConfigsRequest, respond func(*protocol.DescribeConfigsResponse),
 ) {
@@ -46,14 +47,21 @@ func (m *Manager) DescribeConfigs(
 	d := describer{cfg: m.cfg, img: m.image(), levels: m.Levels, includeSynonyms: req.IncludeSynonyms}
 	d.layers = d.img.Configs.Layers(m.cfg)
 	describedConfigs := 0
+	unknown := slices.IndexFunc(req.Resources, func(r protocol.DescribeConfigsRequestDescribeConfigsResource) bool {
+		return !image.IsResourceType(r.ResourceType)
+	})
 	for _, r := range req.Resources {
 		result := protocol.NewDescribeConfigsResponseDescribeConfigsResult()
 		result.ResourceType, result.ResourceName = r.ResourceType, r.ResourceName
 		d.keys = r.ConfigurationKeys
-		if m.MaxDescribed > 0 && describedConfigs > m.MaxDescribed {
+		switch {
+		case unknown >= 0:
+			result.ErrorCode = kerr.InvalidRequest.Code
+			result.ErrorMessage = new(fmt.Sprintf("the request has a resource of the unknown type %d", req.Resources[unknown].ResourceType))
+		case m.MaxDescribed > 0 && describedConfigs > m.MaxDescribed:
 			result.ErrorCode = kerr.InvalidRequest.Code
 			result.ErrorMessage = new("the response would hold too many configs; describe fewer resources at once")
-		} else {
+		default:
 			d.describe(&result)
 		}
 		describedConfigs += len(result.Configs)
@@ -113,8 +121,6 @@ func (d *describer) describe(r *describedResource) {
 			return
 		}
 		d.describeGroup(r)
-	default:
-		fail(kerr.InvalidRequest, "resource %q: this API cannot describe resources of type %d", name, r.ResourceType)
 	}
 }
 
