@@ -64,9 +64,14 @@ func (f *osFile) control(call func(fd int) error) error {
 
 // lockFile takes an open file description (OFD) lock. Such a lock conflicts with the classic fcntl
 // lock that Kafka takes, so it keeps Kafka out. Unlike a classic lock, it also excludes a second
-// node in the same process.
-func lockFile(f *os.File) (unlock func(), err error) {
-	err = unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK, Whence: 0})
+// node in the same process. A kernel or a sandbox without OFD locks gets the classic lock.
+func lockFile(f *os.File) (unlock func(), err error) { return lockWith(f, unix.F_OFD_SETLK) }
+
+func lockWith(f *os.File, command int) (unlock func(), err error) {
+	err = unix.FcntlFlock(f.Fd(), command, &unix.Flock_t{Type: unix.F_WRLCK, Whence: 0})
+	if errors.Is(err, unix.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
+		return lockForProcess(f)
+	}
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EACCES) {
 		return nil, env.ErrLocked
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/ottla-io/ottla/internal/env"
 )
 
 // An operation on a closed file must not affect the next file that gets the same descriptor.
@@ -46,5 +48,25 @@ func TestClosedFileDoesNotTouchReusedDescriptor(t *testing.T) {
 	next.Reserve(0, 1<<20)
 	if blocks() == before {
 		t.Error("nothing was reserved for an open file")
+	}
+}
+
+func TestLockOnAKernelWithoutOFDLocks(t *testing.T) {
+	const unknownCommand = 9999 // fails with EINVAL, as F_OFD_SETLK does there
+	f, err := os.Create(filepath.Join(t.TempDir(), ".lock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	unlock, err := lockWith(f, unknownCommand)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unlock()
+	if _, err := lockWith(f, unknownCommand); !errors.Is(err, env.ErrLocked) {
+		t.Errorf("a second node in this process: %v", err)
+	}
+	if _, err := lockFile(f); !errors.Is(err, env.ErrLocked) { // an OFD lock conflicts as another process would
+		t.Errorf("another owner: %v", err)
 	}
 }

@@ -57,7 +57,7 @@ func (l *listener) Close() error {
 }
 
 func (n *network) acceptLoop(l *listener, o env.ListenOptions, accept func(env.Conn) env.Handler) {
-	backoff, largeSend := time.Millisecond, largestSendBuffer()
+	backoff := time.Millisecond
 	for {
 		c, err := l.l.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -77,7 +77,7 @@ func (n *network) acceptLoop(l *listener, o env.ListenOptions, accept func(env.C
 		setBufferSizes(c, o)
 		k := newConn(n.env, o.MaxMessage, o.IdleTimeout)
 		k.accepted = true
-		k.buffers.attach(c, o, largeSend)
+		k.buffers.attach(c, o, largestSendBuffer()) // read each time, because operators tune a running machine
 		if o.TLS != nil {
 			c = tls.Server(newBatchingConn(c), o.TLS)
 		}
