@@ -29,6 +29,7 @@ const (
 type Inspector struct {
 	n     *node.Node
 	slots map[string]chan struct{} // by query
+	tails tails
 
 	mu     sync.Mutex
 	peers  map[peerKey]*peer

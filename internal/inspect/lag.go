@@ -36,7 +36,7 @@ func (i *Inspector) Positions(ctx context.Context, groups []string) ([]Position,
 			}
 		}
 	}
-	ends := i.highWatermarks(ctx, all)
+	ends := i.offsetsAt(ctx, replica.LatestTimestamp, all)
 	for k := range all {
 		if end, ok := ends[all[k].TopicPartition]; ok {
 			all[k].End, all[k].Lag = end, max(end-all[k].Offset, 0)
@@ -45,15 +45,15 @@ func (i *Inspector) Positions(ctx context.Context, groups []string) ([]Position,
 	return all, nil
 }
 
-// highWatermarks asks the leaders with ListOffsets, which Kafka brokers serve as well. It leaves
+// offsetsAt asks the leaders with ListOffsets, which Kafka brokers serve as well. It leaves
 // out the partitions whose leader does not respond.
-func (i *Inspector) highWatermarks(ctx context.Context, of []Position) map[replica.TopicPartition]int64 {
+func (i *Inspector) offsetsAt(ctx context.Context, timestamp int64, of []Position) map[replica.TopicPartition]int64 {
 	ctx, cancel := context.WithTimeout(ctx, Timeout/2)
 	defer cancel()
 	ends := map[replica.TopicPartition]int64{}
 	var mu sync.Mutex
 	var all sync.WaitGroup
-	for leader, req := range i.latestOffsetRequests(of) {
+	for leader, req := range i.offsetRequests(timestamp, of) {
 		all.Go(func() {
 			resp, err := i.listOffsets(ctx, leader, req)
 			if err != nil {
@@ -84,9 +84,8 @@ func (i *Inspector) listOffsets(ctx context.Context, leader int32, req *protocol
 	return typed, err
 }
 
-// latestOffsetRequests makes one request for each leader.
-func (i *Inspector) latestOffsetRequests(of []Position) map[int32]*protocol.ListOffsetsRequest {
-	const latest = -1
+// offsetRequests makes one request for each leader.
+func (i *Inspector) offsetRequests(timestamp int64, of []Position) map[int32]*protocol.ListOffsetsRequest {
 	topics, seen := i.n.Image().Topics, map[replica.TopicPartition]bool{}
 	requests := map[int32]*protocol.ListOffsetsRequest{}
 	for _, at := range of {
@@ -104,7 +103,7 @@ func (i *Inspector) latestOffsetRequests(of []Position) map[int32]*protocol.List
 			req.Topics = append(req.Topics, protocol.ListOffsetsRequestListOffsetsTopic{Name: at.Topic})
 		}
 		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, protocol.ListOffsetsRequestListOffsetsPartition{PartitionIndex: at.Partition, CurrentLeaderEpoch: -1, Timestamp: latest})
+		t.Partitions = append(t.Partitions, protocol.ListOffsetsRequestListOffsetsPartition{PartitionIndex: at.Partition, CurrentLeaderEpoch: -1, Timestamp: timestamp})
 	}
 	return requests
 }

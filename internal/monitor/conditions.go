@@ -8,7 +8,7 @@ import (
 
 // conditions reports what is wrong on the node. It reads nothing that a hung disk can block.
 func (c *collector) conditions(e *exposition) {
-	active := e.family(gauge, "ottla_conditions", "Conditions that are active on this node; see Self-healing.", "kind")
+	active := e.family(gauge, "ottla_conditions", "Conditions that are active on this node; see Runbooks.", "kind")
 	raised := e.family(counter, "ottla_conditions_raised_total", "Conditions that this node has raised since it started.", "kind")
 	for _, d := range condition.Kinds {
 		now, ever := c.n.Conditions().Count(d.Kind)

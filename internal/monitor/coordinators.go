@@ -79,6 +79,7 @@ func (c *collector) lag(ctx context.Context, e *exposition, groups []group.Summa
 	labels := []string{"consumergroup", "topic", "partition"}
 	current := e.family(gauge, "kafka_consumergroup_current_offset", "The committed offset of a group.", labels...)
 	lag := e.family(gauge, "kafka_consumergroup_lag", "Offsets between a group's committed offset and the high watermark.", labels...)
+	caughtUp := e.family(gauge, "ottla_consumergroup_caught_up", "1 if a group's lag holds no record to read, only deleted or aborted ones and transaction markers.", labels...)
 	groups = slices.DeleteFunc(groups, func(g group.Summary) bool { return g.Offsets == 0 })
 	slices.SortFunc(groups, func(a, b group.Summary) int { return strings.Compare(a.ID, b.ID) })
 	var ids []string
@@ -99,5 +100,8 @@ func (c *collector) lag(ctx context.Context, e *exposition, groups []group.Summa
 		if p.Lag >= 0 {
 			lag(float64(p.Lag), p.Group, p.Topic, partition)
 		}
+	}
+	for _, p := range c.inspector.CaughtUp(ctx, positions) {
+		caughtUp(1, p.Group, p.Topic, strconv.Itoa(int(p.Partition)))
 	}
 }

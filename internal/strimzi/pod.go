@@ -17,6 +17,7 @@ const ConfigDir = "/opt/kafka/custom-config"
 
 const (
 	metricsListener = ":9404"
+	lagSetting      = "ottla.metrics.max.group.offsets"
 	jmxReporter     = "org.apache.kafka.common.metrics.JmxReporter"
 )
 
@@ -117,7 +118,8 @@ func refusePlugins(settings map[string]string) error {
 }
 
 // replaceMetricsPlugins serves Ottla's metrics on the port of the JMX exporter or of Strimzi's
-// metrics reporter.
+// metrics reporter. It leaves consumer lag to the operator's Kafka Exporter, which serves it under the
+// same names, so that the dashboards would count it twice.
 func (p *Pod) replaceMetricsPlugins(settings map[string]string) {
 	exporter := os.Getenv("KAFKA_JMX_EXPORTER_ENABLED") == "true"
 	if exporter {
@@ -126,5 +128,8 @@ func (p *Pod) replaceMetricsPlugins(settings map[string]string) {
 	reporter := settings["prometheus.metrics.reporter.listener.enable"] == "true"
 	if _, given := settings["ottla.http.listener"]; !given && (exporter || reporter) {
 		p.Overrides = append(p.Overrides, config.Entry{Key: "ottla.http.listener", Value: metricsListener, File: "Strimzi's metrics port"})
+	}
+	if _, given := settings[lagSetting]; !given && (exporter || reporter) {
+		p.Overrides = append(p.Overrides, config.Entry{Key: lagSetting, Value: "0", File: "Strimzi's metrics port"})
 	}
 }

@@ -85,8 +85,13 @@ func TestReadPod(t *testing.T) {
 	}
 	valid["server.config"] = "metric.reporters=io.strimzi.kafka.metrics.prometheus.ServerKafkaMetricsReporter\n" +
 		"prometheus.metrics.reporter.listener.enable=true"
-	if p, err := ReadPod(writeFiles(t, valid), nil); err != nil || p.ClusterID != "id" || len(p.Overrides) != 1 {
-		t.Errorf("got %+v, %v; want the metrics port", p, err)
+	if p, err := ReadPod(writeFiles(t, valid), nil); err != nil || p.ClusterID != "id" || len(p.Overrides) != 2 ||
+		p.Overrides[0].Value != metricsListener || p.Overrides[1].Key != lagSetting || p.Overrides[1].Value != "0" {
+		t.Errorf("got %+v, %v; want the metrics port without consumer lag", p, err)
+	}
+	valid["server.config"] += "\n" + lagSetting + "=500"
+	if p, err := ReadPod(writeFiles(t, valid), nil); err != nil || len(p.Overrides) != 1 {
+		t.Errorf("got %+v, %v; want the operator's own bound on consumer lag", p, err)
 	}
 }
 

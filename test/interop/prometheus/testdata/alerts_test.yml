@@ -53,3 +53,13 @@ tests:
       - {expr: 'count(ALERTS{alertname="OttlaMirrorLagging",alertstate="firing"})', eval_time: 25m, exp_samples: *one}
       - {expr: 'count(ALERTS{alertname="OttlaMirrorStopped",alertstate="firing"})', eval_time: 25m, exp_samples: *one}
       - {expr: count(ALERTS), eval_time: 35m, exp_samples: []}
+
+  - name: a lag without a record to read is no stall
+    interval: 1m
+    input_series:
+      - {series: 'kafka_consumergroup_lag{job="j",instance="a",consumergroup="g",topic="t",partition="0"}', values: 1x30 2x30}
+      - {series: 'kafka_consumergroup_current_offset{job="j",instance="a",consumergroup="g",topic="t",partition="0"}', values: 5x61}
+      - {series: 'ottla_consumergroup_caught_up{job="j",instance="a",consumergroup="g",topic="t",partition="0"}', values: _ 1x29 stale}
+    promql_expr_test:
+      - {expr: &stalled 'count(ALERTS{alertname="OttlaConsumerStalled",alertstate="firing"})', eval_time: 30m, exp_samples: []}
+      - {expr: *stalled, eval_time: 50m, exp_samples: *one}
