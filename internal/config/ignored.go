@@ -68,12 +68,19 @@ func IgnoredIn(scope Scope, settings map[string]string) []Ignored {
 	var out []Ignored
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		if d := Lookup(scope, key); d == nil {
-			out = append(out, Ignored{scope, key, Unknown, "Kafka 4.4.0 has no such setting"})
+			out = append(out, Ignored{scope, key, Unknown, unknownIn(key)})
 		} else if d.Status != Effective {
 			out = append(out, Ignored{scope, key, d.Status, d.Reason})
 		}
 	}
 	return out
+}
+
+func unknownIn(key string) string {
+	if strings.HasPrefix(key, "ottla.") {
+		return "Ottla's own settings belong to nodes"
+	}
+	return "Kafka 4.4.0 has no such setting"
 }
 
 // statusOf says what a node does with one of its settings.

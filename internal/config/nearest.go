@@ -30,6 +30,11 @@ func UnknownSetting(key string) string {
 	return fmt.Sprintf("%s knows no setting %q", owner, key)
 }
 
+// IsMisspelledOwn reports whether a key is unknown, and looks like one of Ottla's own.
+func IsMisspelledOwn(key string) bool {
+	return !known(key) && strings.HasPrefix(cmp.Or(Nearest(key), key), "ottla.")
+}
+
 // distance is the number of letters to insert, remove or replace to make b of a, or limit if it is at least that.
 func distance(a, b string, limit int) int {
 	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -156,7 +157,7 @@ func Patience(props map[string]string) time.Duration {
 }
 
 // Client asks the brokers it was given, one after the other, until one answers. It needs no metadata of its own:
-// brokers pass what the controller has to decide on to the controller, so a question costs one round trip.
+// KRaft brokers pass what the controller has to decide on to the controller, so a question costs one round trip.
 type Client struct {
 	*command.Streams // of the tool: while nobody answers, Err is told so
 	Seeds            []string
@@ -164,10 +165,11 @@ type Client struct {
 	Timeout          time.Duration     // of one question
 	Controllers      bool              // those asked are controllers
 
-	kgo   *kgo.Client
-	opts  []kgo.Opt
-	told  bool              // that the cluster is out of reach
-	nodes map[int32]*Client // that were asked by their id
+	kgo    *kgo.Client
+	writes *writes
+	opts   []kgo.Opt
+	told   bool              // that the cluster is out of reach
+	nodes  map[int32]*Client // that were asked by their id
 }
 
 // New makes a client for a list of brokers. Nothing is sent yet.
@@ -180,11 +182,12 @@ func New(s *command.Streams, bootstrap string, props map[string]string) (*Client
 	if err != nil {
 		return nil, err
 	}
-	client, err := kgo.NewClient(opts...)
+	w := new(writes)
+	client, err := kgo.NewClient(append(slices.Clip(opts), kgo.WithHooks(w))...)
 	if err != nil {
 		return nil, err
 	}
-	return &Client{Streams: s, kgo: client, opts: opts, Seeds: seeds, Props: props, Timeout: Patience(props)}, nil
+	return &Client{Streams: s, kgo: client, writes: w, opts: opts, Seeds: seeds, Props: props, Timeout: Patience(props)}, nil
 }
 
 // Kadm is a client of the same brokers with whole questions about groups. It is closed with a.
@@ -205,18 +208,57 @@ func (e errTimedOut) Error() string {
 	return e.call + " timed out because no node was reachable; check the bootstrap address and the security settings"
 }
 
+// errNoResponse reports that a node has received a request, and has not responded in time.
+type errNoResponse struct {
+	call, address string
+	timeout       time.Duration
+}
+
+func (e errNoResponse) Error() string {
+	return fmt.Sprintf("%s got no response from %s within %v, and may still take effect; run ottla explain problems", e.call, e.address, e.timeout)
+}
+
+// writes counts, by API key, the requests that a client has written to a connection.
+type writes [kmsg.MaxKey + 1]atomic.Int64
+
+// OnBrokerWrite implements kgo.HookBrokerWrite.
+func (w *writes) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
+	if err == nil && int(key) < len(w) {
+		w[key].Add(1)
+	}
+}
+
+func (w *writes) of(key int16) int64 {
+	if int(key) >= len(w) { // one of Ottla's private APIs
+		return 0
+	}
+	return w[key].Load()
+}
+
 // Ask sends a request to the first broker that can be reached, and tries again for as long as the tool is
-// patient: a script may start a broker and its first tool at the same time.
+// patient: a script may start a broker and its first tool at the same time. A request that only the
+// controller serves goes on to the controller.
 func (a *Client) Ask(ctx context.Context, call string, req kmsg.Request) (kmsg.Response, error) {
-	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, a.Timeout)
 	defer cancel()
+	resp, err := a.askSeeds(ctx, call, req)
+	if err != nil {
+		return nil, err
+	}
+	return a.followController(ctx, call, req, resp)
+}
+
+func (a *Client) askSeeds(ctx context.Context, call string, req kmsg.Request) (kmsg.Response, error) {
+	began := time.Now()
 	for tries := 0; ; tries++ {
 		for i, broker := range a.kgo.SeedBrokers() {
+			written := a.writes.of(req.Key())
 			resp, err := broker.Request(ctx, req)
 			switch {
 			case err == nil:
 				return resp, nil
+			case ctx.Err() != nil && a.writes.of(req.Key()) > written && req.Key() != kmsg.ApiVersions.Int16():
+				return nil, errNoResponse{call, a.Seeds[i], a.Timeout}
 			case ctx.Err() != nil:
 				return nil, errTimedOut{call}
 			case Rejected(err):

@@ -19,6 +19,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/config"
 )
 
 func (t *configs) alter(ctx context.Context) error {
@@ -130,6 +131,10 @@ func (t *configs) alterResource(ctx context.Context, added map[string]string, de
 	}
 	for _, key := range slices.Sorted(maps.Keys(added)) {
 		op(key, kmsg.StringPtr(added[key]), kmsg.IncrementalAlterConfigOpSet)
+		// A broker stores any key. This is no error, because the broker may be newer than the tool.
+		if kind == entityBrokers && config.IsMisspelledOwn(key) {
+			fmt.Fprintf(t.Err, "Warning: %s\n", config.UnknownSetting(key))
+		}
 	}
 	req.Resources = append(req.Resources, r)
 	return t.AlterConfigs(ctx, req)

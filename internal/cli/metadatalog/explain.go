@@ -21,8 +21,8 @@ func NewExplain(s *command.Streams) *cobra.Command {
 		Use:   "explain",
 		Short: "Explain the state of a partition, group, broker or the quorum, and how to fix it",
 		Long: `Explain in a few lines why something is offline, fenced, lagging or out of sync, which metadata records
-		led there, and how to fix it. The metadata log is read from the active controller, found through any
-		broker or controller. With --snapshot it is read from the files of a running or stopped node.`,
+led there, and how to fix it. The metadata log is read from the active controller, found through any
+broker or controller. With --snapshot it is read from the files of a running or stopped node.`,
 		Example: `  ottla explain partition orders-0
   ottla explain group billing
   ottla explain problems

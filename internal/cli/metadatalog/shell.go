@@ -22,12 +22,12 @@ func NewMetadataShell(s *command.Streams) *cobra.Command {
 		Use:   "metadata-shell [--snapshot PATH | --bootstrap-server HOST:PORT | --bootstrap-controller HOST:PORT] [COMMAND [ARGUMENT...]]",
 		Short: "Browse the cluster's metadata as if it were files",
 		Long: `Browse the cluster's current metadata as a tree of directories and files, as kafka-metadata-shell.sh
-		does. With --snapshot the metadata log is read from PATH: a log directory, its __cluster_metadata-0, or
-		a snapshot (.checkpoint) or segment (.log) in that. Otherwise it is read from the active controller
-		of a running cluster, by default that of localhost:9092.
-		
-		Without a command the shell is interactive: help lists the commands, Tab completes, and the arrow keys
-		recall earlier input.`,
+does. With --snapshot the metadata log is read from PATH: a log directory, its __cluster_metadata-0, or
+a snapshot (.checkpoint) or segment (.log) in that. Otherwise it is read from the active controller
+of a running cluster, by default that of localhost:9092.
+
+Without a command the shell is interactive: help lists the commands, Tab completes, and the arrow keys
+recall earlier input.`,
 		Example: `  ottla metadata-shell ls /image
   ottla metadata-shell --bootstrap-server kafka-1:9092 cat /image/topics/byName/orders/0
   ottla metadata-shell --snapshot ottla-data/__cluster_metadata-0 tree /image/features`,

@@ -17,7 +17,7 @@ import (
 // New returns the command mirror.
 func New(s *command.Streams) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "mirror SUBCOMMAND [flags]",
+		Use:   "mirror",
 		Short: "Copy topics and group offsets from another cluster, with the same offsets",
 		Long: `The brokers read any Kafka cluster as a consumer, and keep read-only copies of its topics with the same
 offsets. Promote the copies to migrate, or fail over to them when the source is lost. Changes need Alter on

@@ -1,9 +1,15 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -53,17 +59,25 @@ func deleteRecords(ctx context.Context, s *command.Streams, cmd *cobra.Command) 
 	if err != nil {
 		return err
 	}
+	results := map[storage.TopicPartition]deletion{}
+	for _, leader := range slices.Compact(slices.Sorted(maps.Values(leaders))) {
+		led := slices.DeleteFunc(slices.Clone(partitions), func(tp storage.TopicPartition) bool {
+			id, ok := leaders[tp]
+			return !ok || id != leader
+		})
+		maps.Copy(results, deleteOn(ctx, a, leader, led, offsets))
+	}
 	fmt.Fprintln(s.Out, "Records delete operation completed:")
 	for _, tp := range partitions {
-		low, err := int64(0), admin.AnswerError(kerr.UnknownTopicOrPartition.Code, nil)
-		if leader, ok := leaders[tp]; ok {
-			low, err = deleteBefore(ctx, a, leader, tp, offsets[tp])
+		d, ok := results[tp]
+		if !ok {
+			d.err = admin.AnswerError(kerr.UnknownTopicOrPartition.Code, nil)
 		}
-		if err != nil {
-			fmt.Fprintf(s.Out, "partition: %s\terror: %s\n", tp, admin.WithClass(err))
+		if d.err != nil {
+			fmt.Fprintf(s.Out, "partition: %s\terror: %s\n", tp, admin.WithClass(d.err))
 			continue
 		}
-		fmt.Fprintf(s.Out, "partition: %s\tlow_watermark: %d\n", tp, low)
+		fmt.Fprintf(s.Out, "partition: %s\tlow_watermark: %d\n", tp, d.lowWatermark)
 	}
 	return nil
 }
@@ -102,24 +116,79 @@ func deletionOffsets(path string) (map[storage.TopicPartition]int64, error) {
 	return offsets, nil
 }
 
-// deleteBefore deletes what is in front of offset, and returns the offset of the oldest record that is left.
-func deleteBefore(ctx context.Context, a *admin.Client, leader int32, tp storage.TopicPartition, offset int64) (int64, error) {
+// deletion is the result for one partition.
+type deletion struct {
+	lowWatermark int64 // the offset of the oldest record that is left
+	err          error
+}
+
+// deleteOn deletes the records in front of their offsets from partitions that one broker leads.
+// partitions are sorted.
+func deleteOn(
+	ctx context.Context, a *admin.Client, leader int32, partitions []storage.TopicPartition, offsets map[storage.TopicPartition]int64,
+) map[storage.TopicPartition]deletion {
 	req := kmsg.NewPtrDeleteRecordsRequest()
-	req.TimeoutMillis = int32(a.Timeout.Milliseconds())
-	rt := kmsg.NewDeleteRecordsRequestTopic()
-	rt.Topic = tp.Topic
-	rp := kmsg.NewDeleteRecordsRequestTopicPartition()
-	rp.Partition, rp.Offset = tp.Partition, offset
-	rt.Partitions = append(rt.Partitions, rp)
-	req.Topics = append(req.Topics, rt)
+	req.TimeoutMillis = int32(min(a.Timeout/2, math.MaxInt32*time.Millisecond).Milliseconds()) // so that the leader's response arrives in time
+	for _, tp := range partitions {
+		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != tp.Topic {
+			req.Topics = append(req.Topics, kmsg.DeleteRecordsRequestTopic{Topic: tp.Topic})
+		}
+		t := &req.Topics[len(req.Topics)-1]
+		t.Partitions = append(t.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: tp.Partition, Offset: offsets[tp]})
+	}
 	answer, err := a.AskNode(ctx, leader, "deleteRecords", req)
+	results := map[storage.TopicPartition]deletion{}
+	for _, tp := range partitions {
+		results[tp] = deletion{err: cmp.Or(err, errors.New("the broker's response lacks the requested partition"))}
+	}
 	if err != nil {
-		return 0, err
+		return results
 	}
-	deleted := answer.(*kmsg.DeleteRecordsResponse)
-	if len(deleted.Topics) != 1 || len(deleted.Topics[0].Partitions) != 1 {
-		return 0, errors.New("the broker's response lacks the requested partition")
+	for _, t := range answer.(*kmsg.DeleteRecordsResponse).Topics {
+		for _, p := range t.Partitions {
+			tp := storage.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+			var message *string
+			if p.ErrorCode == kerr.RequestTimedOut.Code {
+				message = new(describeUnconfirmed(ctx, a, leader, tp))
+			}
+			results[tp] = deletion{p.LowWatermark, admin.AnswerError(p.ErrorCode, message)}
+		}
 	}
-	p := deleted.Topics[0].Partitions[0]
-	return p.LowWatermark, admin.AnswerError(p.ErrorCode, nil)
+	return results
+}
+
+// describeUnconfirmed says what a leader has deleted although the request timed out, and whom it waits for.
+func describeUnconfirmed(ctx context.Context, a *admin.Client, leader int32, tp storage.TopicPartition) string {
+	done := fmt.Sprintf("the leader, broker %d, has deleted the records", leader)
+	if start, err := a.OffsetAt(ctx, leader, tp, admin.OffsetTimes["earliest"]); err == nil {
+		done += fmt.Sprintf(" before offset %d", start)
+	}
+	missing := "a follower"
+	if ids := followersBehind(ctx, a, leader, tp); len(ids) > 0 {
+		missing = "the replica on broker " + strings.ReplaceAll(admin.JoinIDs(ids), ",", " or ")
+	}
+	return fmt.Sprintf("%s, but %s has not confirmed it; the records can return if that replica becomes the leader, "+
+		"so bring it back and run this command again", done, missing)
+}
+
+// followersBehind returns the replicas outside the ISR, or else all followers.
+func followersBehind(ctx context.Context, a *admin.Client, leader int32, tp storage.TopicPartition) []int32 {
+	topics, err := a.TopicsNamed(ctx, []string{tp.Topic})
+	if err != nil {
+		return nil
+	}
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			if p.Partition != tp.Partition {
+				continue
+			}
+			followers := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return id == leader })
+			behind := slices.DeleteFunc(slices.Clone(followers), func(id int32) bool { return slices.Contains(p.ISR, id) })
+			if len(behind) > 0 {
+				return behind
+			}
+			return followers
+		}
+	}
+	return nil
 }

@@ -28,7 +28,7 @@ func newAddController(s *command.Streams) *cobra.Command {
 		Use:   "add-controller [--dry-run]",
 		Short: "Add a controller to the quorum",
 		Long: `Make a running controller a voter. --command-config names that controller's configuration, which
-		supplies its node id, metadata directory and listeners, so run this command on its machine.`,
+supplies its node id, metadata directory and listeners, so run this command on its machine.`,
 		Args: command.ArgparseNoArgs,
 		RunE: func(cmd *cobra.Command, args []string) error { return addController(cmd.Context(), s, cmd) },
 	}

@@ -23,7 +23,7 @@ func NewFeatures(s *command.Streams) *cobra.Command {
 		Use:   "features",
 		Short: "Show the features of a cluster, and raise or lower their levels",
 		Long: `Show a cluster's features and raise or lower their levels, as kafka-features.sh does. The feature
-		metadata.version determines which records the controllers may write; the others follow the release.`,
+metadata.version determines which records the controllers may write; the others follow the release.`,
 		Example: `  ottla features describe
   ottla features upgrade --release-version 4.4 --dry-run
   ottla features downgrade --feature transaction.version=1`,

@@ -27,8 +27,8 @@ func NewMetadataQuorum(s *command.Streams) *cobra.Command {
 		Use:   "metadata-quorum",
 		Short: "Describe the controller quorum, and add or remove controllers",
 		Long: `Describe and change the quorum of controllers that holds the cluster's metadata, as
-		kafka-metadata-quorum.sh does. It shows the leader, the epoch and each replica's lag, and adds or
-		removes controllers. Unlike Kafka's tool, it can also recover a quorum that has lost its majority.`,
+kafka-metadata-quorum.sh does. It shows the leader, the epoch and each replica's lag, and adds or
+removes controllers. Unlike Kafka's tool, it can also recover a quorum that has lost its majority.`,
 		Example: `  ottla metadata-quorum describe --status
   ottla metadata-quorum describe --replication --human-readable
   ottla metadata-quorum --bootstrap-controller localhost:9093 describe --status

@@ -36,19 +36,19 @@ func newRecover(s *command.Streams) *cobra.Command {
 		Use:   "recover --config FILE [DIR...] [--execute]",
 		Short: "Recover a quorum that has permanently lost its majority",
 		Long: `When a majority of the controllers is lost for good, the rest cannot elect a leader and the cluster's
-		metadata can no longer change. This command lets one controller continue alone with the surviving
-		metadata. Kafka has no such command, but it works on Apache Kafka's directories too.
-		
-		Stop all nodes first, including the brokers: each has a copy of the metadata log, which may be longer
-		than the surviving controllers'. Then run this on the chosen controller's machine, with its
-		configuration. Each DIR is another node's metadata directory, or a copy of it. The longest log wins.
-		Without --execute the command only prints its plan and what could be lost.
-		
-		Afterwards start this controller, then the other nodes. Lost controllers must not restart with their
-		old data: format them (storage format --no-initial-controllers), start them, and add them
-		(metadata-quorum add-controller). Add the other surviving controllers the same way, without
-		formatting. Replace any controller.quorum.voters setting with controller.quorum.bootstrap.servers,
-		because the voters are now stored in the log.
+metadata can no longer change. This command lets one controller continue alone with the surviving
+metadata. Kafka has no such command, but it works on Apache Kafka's directories too.
+
+Stop all nodes first, including the brokers: each has a copy of the metadata log, which may be longer
+than the surviving controllers'. Then run this on the chosen controller's machine, with its
+configuration. Each DIR is another node's metadata directory, or a copy of it. The longest log wins.
+Without --execute the command only prints its plan and what could be lost.
+
+Afterwards start this controller, then the other nodes. Lost controllers must not restart with their
+old data: format them (storage format --no-initial-controllers), start them, and add them
+(metadata-quorum add-controller). Add the other surviving controllers the same way, without
+formatting. Replace any controller.quorum.voters setting with controller.quorum.bootstrap.servers,
+because the voters are now stored in the log.
 
 ` + lostBrokersWarning,
 		Example: `  ottla metadata-quorum recover --config controller-1.properties /mnt/controller-2/data /mnt/broker-7/data

@@ -28,7 +28,7 @@ func NewStorage(s *command.Streams) *cobra.Command {
 		Use:   "storage",
 		Short: "Format and inspect a node's log directories",
 		Long: `Format a node's log directories before its first start, as kafka-storage.sh does. Formatting stores
-		the cluster id, the node id and the cluster's initial controllers.`,
+the cluster id, the node id and the cluster's initial controllers.`,
 		Example: `  ottla storage format --cluster-id $(ottla storage random-uuid) --config server.properties --standalone
   ottla storage info --config server.properties`,
 		Annotations: command.ReadAs(command.Argparse4j),

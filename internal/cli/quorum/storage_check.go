@@ -23,10 +23,10 @@ func newStorageCheck(s *command.Streams) *cobra.Command {
 		Use:   "check DIR...",
 		Short: "Check every file in log directories for damage",
 		Long: `Check the log directories of a stopped Ottla or Apache Kafka node: batches, CRCs, records, indexes,
-		leader epochs, producer snapshots, checkpoints, quorum-state and metadata snapshots. Nothing is
-		changed. Each line names a file, a position and the problem. "note:" marks what a crash can leave and
-		the next start repairs, and missing records that may have been compacted. Any other finding makes the
-		exit code 1.`,
+leader epochs, producer snapshots, checkpoints, quorum-state and metadata snapshots. Nothing is
+changed. Each line names a file, a position and the problem. "note:" marks what a crash can leave and
+the next start repairs, and missing records that may have been compacted. Any other finding makes the
+exit code 1.`,
 		Example: "  ottla storage check /var/lib/kafka/data",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {

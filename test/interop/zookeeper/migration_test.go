@@ -96,6 +96,7 @@ func (c *cluster) createUnderZooKeeper() {
 	tool(t, c.at("acls --add --topic orders --operation Describe --allow-principal User:alice")...)
 	tool(t, c.at("configs --broker 1 --alter --add-config-file "+writeFile(t, usersJAAS+` user_alice="retired";`))...)
 	c.broker.refuses(c.broker.Bootstrap, "cannot run in ZooKeeper mode")
+	c.administerThroughAnotherBroker()
 	c.broker.stop()
 
 	// The topic old gets messages of formats 0 and 1, which Kafka 3.9 no longer writes by default.
@@ -109,6 +110,34 @@ func (c *cluster) createUnderZooKeeper() {
 
 	c.configureBroker("current", "process.roles=broker", c.staticQuorum(), kraftACLs)
 	c.broker.refuses(c.broker.Bootstrap, "belongs to a broker in ZooKeeper mode")
+}
+
+// administerThroughAnotherBroker runs the tools that only the controller serves against a broker that is
+// not the controller. In ZooKeeper mode, it does not forward their requests.
+func (c *cluster) administerThroughAnotherBroker() {
+	other := &node{Cluster: servertest.New(c.t), t: c.t}
+	servertest.UseOldestKafka(c.t, []*servertest.Cluster{other.Cluster})
+	other.Heap = "256m"
+	other.configure(c.zooKeeperMode(), "broker.id=9", "listeners=PLAINTEXT://"+other.Bootstrap, "log.cleaner.enable=false")
+	other.run((*servertest.Cluster).LaunchKafka, "[KafkaServer id=9] started")
+	run := func(command string) []string {
+		return append(strings.Fields(command), "--bootstrap-server", other.Bootstrap)
+	}
+	shows(c.t, "orders", run("topics --list")...)
+	for _, command := range []string{"topics --create --topic scratch --replica-assignment 1", "reassign-partitions --list"} {
+		if out, err := servertest.Ottla(c.t, run(command)...); err != nil {
+			c.t.Fatalf("%s: %v\n%s", command, err, out)
+		}
+	}
+	shows(c.t, "scratch", run("topics --list")...)
+	tool(c.t, run("topics --delete --topic scratch")...)
+	eventually(c.t, "the deletion", func() error {
+		if left, _ := filepath.Glob(filepath.Join(c.broker.Data, "scratch-0")); len(left) > 0 {
+			return fmt.Errorf("%s remains", left[0])
+		}
+		return nil
+	})
+	other.stop()
 }
 
 func (c *cluster) migrateToKRaft() {
