@@ -8,6 +8,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not respond to scrapes."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlanodedown
 
       - alert: OttlaNoActiveController
         expr: (sum by (job) (kafka_controller_kafkacontroller_activecontrollercount) or 0 * sum by (job) (last_over_time(ottla_throttled_total[1h]))) != 1
@@ -15,12 +16,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} active controllers. Run ottla explain quorum."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlanoactivecontroller
 
       - alert: OttlaFrequentElections
         expr: max by (job) (changes(kafka_server_raftmetrics_current_epoch[15m])) > 5
         labels: {severity: warning}
         annotations:
           summary: "The quorum of {{ $labels.job }} changed its epoch {{ $value }} times in 15 minutes."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlafrequentelections
 
       - alert: OttlaBrokerFenced
         expr: kafka_controller_kafkacontroller_fencedbrokercount > 0 and kafka_controller_kafkacontroller_activecontrollercount == 1
@@ -28,6 +31,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} fenced brokers. Run ottla explain broker."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlabrokerfenced
 
       - alert: OttlaOfflinePartitions
         expr: kafka_controller_kafkacontroller_offlinepartitionscount > 0 and kafka_controller_kafkacontroller_activecontrollercount == 1
@@ -35,6 +39,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.job }} have no leader."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaofflinepartitions
 
       - alert: OttlaUnderMinISR
         expr: kafka_server_replicamanager_underminisrpartitioncount > 0
@@ -42,6 +47,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} partitions led by {{ $labels.instance }} refuse writes with acks=all."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaunderminisr
 
       - alert: OttlaUnderReplicated
         expr: kafka_server_replicamanager_underreplicatedpartitions > 0
@@ -49,6 +55,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} partitions led by {{ $labels.instance }} lack replicas in their ISR."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaunderreplicated
 
       # increase() misses an event before a process's first scrape. The second term covers a series that is
       # new or has had a gap, and the third a restart after which the counter has its old value.
@@ -60,12 +67,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "An unclean election in {{ $labels.job }} may have lost committed records."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlauncleanelection
 
       - alert: OttlaLogDirectoryOffline
         expr: kafka_log_logmanager_logdirectoryoffline == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.logDirectory }} on {{ $labels.instance }} is offline."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlalogdirectoryoffline
 
       - alert: OttlaDiskAlmostFull
         expr: ottla_log_directory_usable_bytes / ottla_log_directory_size_bytes < 0.1
@@ -73,6 +82,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.logDirectory }} on {{ $labels.instance }} has less than 10% free space."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottladiskalmostfull
 
       - alert: OttlaCompactionFailed
         expr: kafka_log_logcleanermanager_uncleanable_partitions_count > 0
@@ -80,6 +90,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot compact {{ $value }} logs."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlacompactionfailed
 
       - alert: OttlaCoordinatorUnavailable
         expr: ottla_coordinator_partitions{state!="active"} > 0
@@ -87,6 +98,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Partitions of the {{ $labels.coordinator }} coordinator on {{ $labels.instance }} are {{ $labels.state }}."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlacoordinatorunavailable
 
       - alert: OttlaTransactionStuck
         expr: ottla_oldest_open_transaction_seconds > 1200
@@ -94,25 +106,31 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A transaction on {{ $labels.instance }} has been open for more than 20 minutes."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlatransactionstuck
 
       - alert: OttlaConsumerStalled
-        expr: sum by (job, consumergroup, topic) (kafka_consumergroup_lag > 0 and changes(kafka_consumergroup_current_offset[10m]) == 0)
+        expr: >-
+          sum by (job, consumergroup, topic) (kafka_consumergroup_lag > 0 and changes(kafka_consumergroup_current_offset[10m]) == 0
+          unless ottla_consumergroup_caught_up)
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.consumergroup }} has a lag on {{ $labels.topic }} and does not advance."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaconsumerstalled
 
       - alert: OttlaCertificateExpires
         expr: ottla_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}
         annotations:
           summary: "A certificate of listener {{ $labels.listener }} on {{ $labels.instance }} expires within 14 days."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlacertificateexpires
 
       - alert: OttlaUnsupportedSetting
         expr: ottla_ignored_settings{status="unsupported"} > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.key }} has no effect on {{ $labels.instance }}."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaunsupportedsetting
 
       - alert: OttlaClientStateNearLimit
         expr: ottla_client_state_bytes > 0.8 * ottla_client_state_limit_bytes
@@ -120,6 +138,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "State of {{ $labels.state }} on {{ $labels.instance }} is near the limit at which new clients are refused."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaclientstatenearlimit
 
       - alert: OttlaLogReadErrors
         expr: >-
@@ -129,6 +148,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot read a log. Its log output names the partition and the file."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlalogreaderrors
 
   # `ottla explain problems` and the console's Problems page give the details of each condition.
   - name: ottla-self-healing
@@ -139,6 +159,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Partitions have no leader while the controller waits for missing replicas."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaawaitingreplicas
 
       - alert: OttlaDamagedReplica
         expr: ottla_conditions{kind="damaged_replica"} > 0
@@ -146,12 +167,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has damaged records that it could not repair yet."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottladamagedreplica
 
       - alert: OttlaDamagedJournal
         expr: ottla_conditions{kind="damaged_journal"} > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} could not replay a journal in full, and may have lost acknowledged records."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottladamagedjournal
 
       - alert: OttlaRecopyingReplica
         expr: ottla_conditions{kind="recopying_replica"} > 0
@@ -159,6 +182,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is still copying a compacted log again."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlarecopyingreplica
 
       - alert: OttlaTombstonesHeld
         expr: ottla_conditions{kind="tombstones_held"} > 0
@@ -166,6 +190,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} keeps tombstones for a replica that is behind."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlatombstonesheld
 
       # The condition is raised at a start, and can end before the first scrape.
       - alert: OttlaDoubtedLogStart
@@ -176,6 +201,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has ignored a checkpointed log start offset that was too high."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottladoubtedlogstart
 
       - alert: OttlaClockDisagrees
         expr: ottla_conditions{kind="clock_disagrees"} > 0
@@ -183,36 +209,42 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The clock of {{ $labels.instance }} disagrees with the cluster's, so deletion by age is suspended."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaclockdisagrees
 
       - alert: OttlaDiskFull
         expr: ottla_conditions{kind="disk_full"} > 0
         labels: {severity: critical}
         annotations:
           summary: "A log directory of {{ $labels.instance }} is full, so it refuses producers."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottladiskfull
 
       - alert: OttlaDiskStalled
         expr: ottla_conditions{kind="disk_stalled"} > 0
         labels: {severity: critical}
         annotations:
           summary: "A log directory of {{ $labels.instance }} hangs or is very slow."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottladiskstalled
 
       - alert: OttlaBrokerDemoted
         expr: ottla_conditions{kind="broker_demoted"} > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} reports that a sick broker has lost its partitions to others."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlabrokerdemoted
 
       - alert: OttlaHandoverBlocked
         expr: ottla_conditions{kind="handover_blocked"} > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} reports that a sick broker keeps partitions, because a handover could lose records."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlahandoverblocked
 
       - alert: OttlaBrokerReplaced
         expr: ottla_conditions{kind="broker_replaced"} > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has outdated metadata, and has stopped serving partitions."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlabrokerreplaced
 
       - alert: OttlaControllerUnreachable
         expr: ottla_conditions{kind="controller_unreachable"} > 0
@@ -220,12 +252,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot reach the active controller."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlacontrollerunreachable
 
       - alert: OttlaUnsafeSetting
         expr: ottla_conditions{kind="unsafe_setting"} > 0
         labels: {severity: warning}
         annotations:
           summary: "A setting of {{ $labels.instance }} gives less protection than it appears to."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaunsafesetting
+
+      - alert: OttlaTopicCreationFailing
+        expr: ottla_conditions{kind="topic_creation_failing"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Clients of {{ $labels.instance }} wait for a topic that it cannot create."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlatopiccreationfailing
 
       - alert: OttlaRemoteMetadataMissing
         expr: ottla_conditions{kind="remote_metadata_missing"} > 0
@@ -233,6 +275,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} leads tiered partitions whose remote segments __remote_log_metadata has lost."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaremotemetadatamissing
 
       - alert: OttlaRemoteStoreFailing
         expr: ottla_conditions{kind="remote_store_failing"} > 0
@@ -240,6 +283,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot use the remote store."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlaremotestorefailing
 
       - alert: OttlaBalancerPaused
         expr: ottla_conditions{kind="balancer_paused"} > 0
@@ -247,6 +291,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} reports that continuous balancing is on, but cannot run."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlabalancerpaused
 
       - alert: OttlaBalancerBlocked
         expr: ottla_conditions{kind="balancer_blocked"} > 0
@@ -254,12 +299,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Continuous balancing cannot restore a replica or relieve a disk."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlabalancerblocked
 
       - alert: OttlaMirrorStopped
         expr: ottla_conditions{kind="mirror_stopped"} > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has stopped copying partitions of a mirror."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlamirrorstopped
 
       - alert: OttlaMirrorFailing
         expr: ottla_conditions{kind="mirror_failing"} > 0
@@ -267,6 +314,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot copy everything from a mirror's source."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlamirrorfailing
 
       - alert: OttlaMirrorLagging
         expr: max by (job, mirror) (ottla_mirror_lag_seconds) > 300
@@ -274,12 +322,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Mirror {{ $labels.mirror }} is more than five minutes behind its source, and a failover would lose that much."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlamirrorlagging
 
       - alert: OttlaMirrorSourceWritten
         expr: ottla_conditions{kind="mirror_source_written"} > 0
         labels: {severity: critical}
         annotations:
           summary: "The old source of a mirror has records that a promoted topic lacks."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlamirrorsourcewritten
 
       - alert: OttlaStrayLog
         expr: ottla_conditions{kind="stray_log"} > 0
@@ -287,3 +337,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} keeps logs that it no longer serves."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlastraylog

@@ -44,6 +44,8 @@ func properties(text string, id int, addresses map[string]string) string {
 		switch key, _, _ := strings.Cut(line, "="); key {
 		case "node.id", "advertised.listeners":
 			line = strings.ReplaceAll(strings.ReplaceAll(line, "=1", fmt.Sprint("=", id)), "kafka-1", fmt.Sprint("kafka-", id))
+		case "ottla.http.listener":
+			line = "ottla.http.listener=127.0.0.1:0\n"
 		case "log.dirs":
 			line = fmt.Sprintf("log.dirs=%d\n", id)
 		case "listeners":

@@ -61,6 +61,7 @@ type Def struct {
 	Dynamic    Dynamic
 	Status     Status
 	Reason     string // why the setting is not effective
+	Doc        string // what one of Ottla's own settings does
 }
 
 // Sensitive reports whether the value must never leave the node in clear.
@@ -96,10 +97,10 @@ var loadTable = sync.OnceValue(func() table {
 			continue
 		}
 		c := strings.Split(strings.TrimRight(line, "\n"), "\t")
-		for len(c) < 9 {
+		for len(c) < 10 {
 			c = append(c, "")
 		}
-		d := &Def{Scope: Scope(c[0]), Name: c[1], Type: Type(c[2]), Default: c[3], Valid: c[4], Importance: c[5], Internal: c[6] != "", Dynamic: Dynamic(c[7])}
+		d := &Def{Scope: Scope(c[0]), Name: c[1], Type: Type(c[2]), Default: c[3], Valid: c[4], Importance: c[5], Internal: c[6] != "", Dynamic: Dynamic(c[7]), Doc: c[9]}
 		d.Status, d.Reason = parseStatus(c[8])
 		d.Null, d.Required = c[3] == "null", c[3] == "(required)"
 		if d.Type == TypeList {

@@ -22,7 +22,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	intro, _, _ := strings.Cut(string(page), referenceMarker)
-	want := intro + referenceMarker + referenceTable("Node settings", ScopeNode) +
+	want := intro + referenceMarker + ownTable(t) + referenceTable("Node settings", ScopeNode) +
 		referenceTable("Topic settings", ScopeTopic) + referenceTable("Group settings", ScopeGroup) +
 		referenceTable("Replication throttles", ScopeBrokerQuota) +
 		referenceTable("Client metrics subscriptions", ScopeClientMetrics)
@@ -35,10 +35,37 @@ func TestReferenceIsCurrent(t *testing.T) {
 	}
 }
 
+func isOwn(d *Def) bool { return strings.HasPrefix(d.Name, "ottla.") }
+
+func ownTable(t *testing.T) string {
+	var b strings.Builder
+	b.WriteString("\n## Ottla's own settings\n\nThese are node settings, which Kafka ignores.\n\n| Key | Type | Default | Update mode | What it does |\n|---|---|---|---|---|\n")
+	for _, d := range Defs(ScopeNode) {
+		if !isOwn(d) {
+			continue
+		}
+		if d.Doc == "" {
+			t.Errorf("%s has no description in the last column of own.tsv", d.Name)
+		}
+		kind, value := strings.ToLower(string(d.Type)), d.Default
+		if d.Valid != "" {
+			kind += " `" + d.Valid + "`"
+		}
+		if value != "" {
+			value = "`" + value + "`"
+		}
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", d.Name, kind, value, d.Dynamic, d.Doc)
+	}
+	return b.String()
+}
+
 func referenceTable(title string, scope Scope) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n## %s\n\n| Key | Type | Default | Update mode | Status |\n|---|---|---|---|---|\n", title)
 	for _, d := range Defs(scope) {
+		if isOwn(d) {
+			continue
+		}
 		value, mode := d.Default, string(d.Dynamic)
 		if value != "" && !d.Null && !d.Required {
 			value = "`" + value + "`"

@@ -44,13 +44,7 @@ func TestHowToPages(t *testing.T) {
 func walk(t *testing.T, secured bool) {
 	t.Helper()
 	t.Parallel()
-	w := &walkthrough{site: newSite(t, 4), blocks: map[blockID]string{}, used: map[blockID]bool{}}
-	if w.secured = secured; secured {
-		w.issueCertificates()
-	}
-	for _, page := range []string{"three-nodes.md", "operations.md", "migration.md"} {
-		w.read(page)
-	}
+	w := newWalkthrough(t, secured)
 	for _, procedure := range []func(){w.setUp, w.restart, w.finishMigration, w.replaceNode, w.addBroker, w.recoverQuorum, w.removeBroker} {
 		procedure()
 		w.await(1, w.block("Check replication", 0), `^$`)
@@ -61,11 +55,25 @@ func walk(t *testing.T, secured bool) {
 		}
 	}
 	w.run(1, w.block("Troubleshoot", 0))
+	for i := range 3 { // those of the runbooks, which must do no harm to a healthy cluster
+		w.run(1, w.block("Procedures", i))
+	}
 	for id := range w.blocks {
 		if !w.used[id] && (secured || id.heading != securing) {
 			t.Errorf("code block %d under %q was not run", id.index, id.heading)
 		}
 	}
+}
+
+func newWalkthrough(t *testing.T, secured bool) *walkthrough {
+	w := &walkthrough{site: newSite(t, 4), blocks: map[blockID]string{}, used: map[blockID]bool{}}
+	if w.secured = secured; secured {
+		w.issueCertificates()
+	}
+	for _, page := range []string{"three-nodes.md", "operations.md", "migration.md", "upgrade.md", "runbooks.md"} {
+		w.read(page)
+	}
+	return w
 }
 
 func (w *walkthrough) read(page string) {
@@ -91,8 +99,7 @@ func (w *walkthrough) block(heading string, index int) string {
 // properties is the documented file for machine id, with a shorter session to save time.
 func (w *walkthrough) properties(id int) string {
 	own := strings.NewReplacer("node.id=1", fmt.Sprint("node.id=", id), "://kafka-1", fmt.Sprint("://kafka-", id))
-	return own.Replace(w.block("Configure", 0)) + w.block("Monitor", 0) +
-		"broker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=200\n"
+	return own.Replace(w.block("Configure", 0)) + "broker.session.timeout.ms=3000\nbroker.heartbeat.interval.ms=200\n"
 }
 
 func (w *walkthrough) issueCertificates() {
@@ -141,6 +148,7 @@ func (w *walkthrough) restart() {
 		w.run(2, start)
 		w.run(2, ready)
 	}
+	w.upgrade(2)
 }
 
 func (w *walkthrough) finishMigration() {

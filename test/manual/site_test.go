@@ -38,6 +38,7 @@ func check(t *testing.T, err error) {
 type site struct {
 	t         *testing.T
 	root      string
+	current   string   // the binary of this version
 	addresses []string // pairs of documented and actual address
 	variables []string // shell variables that the commands have set
 	secured   bool     // tools need admin.properties
@@ -49,11 +50,12 @@ func newSite(t *testing.T, machines int) *site {
 	s := &site{t: t, root: t.TempDir(), servers: map[int]*exec.Cmd{}}
 	self, err := os.Executable()
 	check(t, err)
-	check(t, os.Symlink(self, filepath.Join(s.root, "ottla")))
+	s.current = self
 	free, err := real.FreeAddrs(4 * machines)
 	check(t, err)
 	for id := 1; id <= machines; id++ {
-		check(t, os.Mkdir(s.path(id, ""), 0o755))
+		check(t, os.MkdirAll(s.path(id, "bin"), 0o755))
+		s.installBinary(id, self)
 		for i, port := range []int{9092, 9093, 9094, 9095} {
 			s.addresses = append(s.addresses, fmt.Sprintf("kafka-%d:%d", id, port), free[4*(id-1)+i])
 		}
@@ -74,6 +76,13 @@ func (s *site) path(id int, name string) string {
 	return filepath.Join(s.root, fmt.Sprint("kafka-", id), name)
 }
 
+// installBinary replaces the command ottla on machine id.
+func (s *site) installBinary(id int, binary string) {
+	s.t.Helper()
+	check(s.t, os.RemoveAll(s.path(id, "bin/ottla")))
+	check(s.t, os.Symlink(binary, s.path(id, "bin/ottla")))
+}
+
 var documentedPort = regexp.MustCompile(`:909\d\b`)
 
 // localize replaces the documented addresses and paths in text that is meant for machine id.
@@ -81,7 +90,7 @@ func (s *site) localize(id int, text string) string {
 	s.t.Helper()
 	text = strings.NewReplacer(
 		"://:", fmt.Sprintf("://kafka-%d:", id),
-		"127.0.0.1:9095", fmt.Sprintf("kafka-%d:9095", id),
+		"=:9095", fmt.Sprintf("=kafka-%d:9095", id),
 		"/var/lib/ottla", s.path(id, "data"),
 		"/etc/ottla", s.path(id, ""),
 		"/mnt/kafka-4", s.path(4, "data"),
@@ -103,7 +112,7 @@ func (s *site) start(id int) {
 	log, err := os.Create(s.path(id, "server.log"))
 	check(s.t, err)
 	defer log.Close()
-	cmd := exec.Command(filepath.Join(s.root, "ottla"), "server", "server.properties")
+	cmd := exec.Command(s.path(id, "bin/ottla"), "server", "server.properties")
 	cmd.Dir, cmd.Stdout, cmd.Stderr = s.path(id, ""), log, log
 	check(s.t, cmd.Start())
 	s.servers[id] = cmd
@@ -174,7 +183,7 @@ func (s *site) await(id int, line, want string) {
 	for {
 		cmd := exec.CommandContext(ctx, "bash", "-uc", s.localize(id, line))
 		cmd.Dir, cmd.WaitDelay = s.path(id, ""), time.Second
-		cmd.Env = append([]string{"PATH=" + s.root + ":" + os.Getenv("PATH")}, s.variables...)
+		cmd.Env = append([]string{"PATH=" + s.path(id, "bin") + ":" + os.Getenv("PATH")}, s.variables...)
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that a timeout ends a whole pipeline
 		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 		out, err := cmd.CombinedOutput()

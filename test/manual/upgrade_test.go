@@ -1,0 +1,90 @@
+package manual
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// TestUpgradePage follows docs/upgrade.md on three secured nodes, from the binary that OTTLA_EARLIER names
+// to this version and back. An application writes meanwhile, and must find each record once, in order.
+func TestUpgradePage(t *testing.T) {
+	earlier := os.Getenv("OTTLA_EARLIER")
+	if earlier == "" {
+		t.Skip("set OTTLA_EARLIER to the binary of an earlier release, as .ci/release upgrade does")
+	}
+	w := newWalkthrough(t, true)
+	for id := 1; id <= 3; id++ {
+		w.installBinary(id, earlier)
+	}
+	w.setUp()
+	w.await(1, w.block(securing, 4), "^orders\n$")
+	stopWriting := w.keepWriting()
+	for _, binary := range []string{w.current, earlier} {
+		for id := 1; id <= 3; id++ {
+			w.installBinary(id, binary)
+			w.upgrade(id)
+		}
+	}
+	want := "first-order\n" + stopWriting()
+	read := w.application("console-consumer", "--from-beginning", "--group", "shop", "--timeout-ms", "10000")
+	if got, err := read.Output(); string(got) != want {
+		t.Errorf("read %d records, which are not the %d that were written (%v)", strings.Count(string(got), "\n"), strings.Count(want, "\n"), err)
+	}
+	t.Logf("%d records", strings.Count(want, "\n"))
+}
+
+// upgrade restarts a node on its installed binary. The page's example is node 2.
+func (w *walkthrough) upgrade(id int) {
+	own := strings.NewReplacer("kafka-2", fmt.Sprint("kafka-", id), "--id 2", fmt.Sprint("--id ", id))
+	w.await(id, own.Replace(w.block("Upgrade", 0)), "Nothing blocks")
+	w.run(id, own.Replace(w.block("Upgrade", 1)))
+	w.signal(syscall.SIGTERM, id)
+	w.run(id, w.block("Upgrade", 2))
+}
+
+// application returns a tool of this version that uses the topic orders as the user shop.
+func (w *walkthrough) application(tool string, flags ...string) *exec.Cmd {
+	servers := w.localize(1, "kafka-1:9094,kafka-2:9094,kafka-3:9094")
+	args := []string{tool, "--bootstrap-server", servers, "--command-config", w.path(1, "shop.properties"), "--topic", "orders"}
+	cmd := exec.CommandContext(w.t.Context(), w.path(4, "bin/ottla"), append(args, flags...)...)
+	cmd.Stderr = w.t.Output()
+	return cmd
+}
+
+// keepWriting starts a producer. stop waits until all its records are acknowledged, and returns them.
+func (w *walkthrough) keepWriting() (stop func() string) {
+	cmd := w.application("console-producer", "--request-required-acks", "all", "--message-send-max-retries", "1000")
+	input, err := cmd.StdinPipe()
+	check(w.t, err)
+	check(w.t, cmd.Start())
+	stopping, written := make(chan struct{}), make(chan string, 1)
+	go func() {
+		var all strings.Builder
+		defer func() { written <- all.String() }()
+		defer input.Close()
+		tick := time.NewTicker(time.Millisecond)
+		defer tick.Stop()
+		for n := 0; ; n++ {
+			select {
+			case <-stopping:
+				return
+			case <-w.t.Context().Done():
+				return
+			case <-tick.C:
+				fmt.Fprintln(io.MultiWriter(&all, input), "order", n)
+			}
+		}
+	}()
+	return func() string {
+		close(stopping)
+		records := <-written
+		check(w.t, cmd.Wait())
+		return records
+	}
+}
