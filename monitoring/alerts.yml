@@ -263,7 +263,7 @@ groups:
 
       - alert: OttlaTopicCreationFailing
         expr: ottla_conditions{kind="topic_creation_failing"} > 0
-        for: 1m
+        for: 2m
         labels: {severity: critical}
         annotations:
           summary: "Clients of {{ $labels.instance }} wait for a topic that it cannot create."

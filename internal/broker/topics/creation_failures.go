@@ -21,8 +21,9 @@ const (
 	// failureLogInterval is the time between two lines about one error of one internal topic, or of
 	// all other topics together. Clients repeat their requests many times a second.
 	failureLogInterval = time.Minute
-	// failureLifetime is how long a failure counts after the last client has asked for the topic.
-	failureLifetime = 5 * time.Minute
+	// failureLifetime is how long a failure counts after the last client has asked for the topic. It is
+	// shorter than the alert's delay, so that a single request raises no alert.
+	failureLifetime = time.Minute
 )
 
 // creationFailures tells the operator why topics are not created on first use. Clients only see a
@@ -67,7 +68,7 @@ func replicationFactorSetting(topic string) string {
 // note records that the controller has refused to create a topic. reason is its message.
 func (f *creationFailures) note(topic string, code int16, reason string) {
 	kind, remedy := failureKind{replicationFactorSetting(topic), code}, "remove the cause, or create the topic with ottla topics"
-	lasting := IsInternal(topic)
+	lasting, reason := IsInternal(topic), strings.TrimPrefix(reason, "topic "+topic+": ")
 	switch code {
 	case kerr.TopicAlreadyExists.Code, kerr.NotController.Code, kerr.RequestTimedOut.Code, kerr.ThrottlingQuotaExceeded.Code:
 		f.env.Logger().Debug("Automatic topic creation failed", "topic", topic, "error", kerr.Name(code))
