@@ -9,6 +9,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica/flow"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -74,9 +75,9 @@ type FetchPart struct {
 	// The follower has the records below confirmedOffset, and those from there to sentOffset are in flight.
 	// Outside a stream, both equal Offset.
 	confirmedOffset, sentOffset int64
-	class                       trafficClass // in a push
-	withheld                    bool         // the read checks the part, but returns no records
-	continues                   bool         // a push has had records since the last seek
+	class                       flow.Class // in a push
+	withheld                    bool       // the read checks the part, but returns no records
+	continues                   bool       // a push has had records since the last seek
 
 	partition *Partition        // set by the read; nil if there is no local replica
 	entry     *sessionPartition // the partition's entry in the fetch session; nil unless the fetch is incremental
@@ -234,7 +235,7 @@ func (f *Fetch) read(firstRead bool) (respondNow bool) {
 	remainingBytes, minOne := f.MaxBytes, true
 	bytes, anyReadable := 0, f.idleParts > 0
 	for i := range f.Parts {
-		if f.kind == pushOnly && bytes >= fullPushBytes {
+		if f.kind == pushOnly && f.push.load.IsFull() {
 			var ok bool
 			if remainingBytes, ok = f.continueFullPush(i, remainingBytes); !ok {
 				break
@@ -272,7 +273,7 @@ func (f *Fetch) read(firstRead bool) (respondNow bool) {
 		}
 		if r.Records.Len > 0 {
 			minOne = false
-			f.push.load.count(r.Records.Len, part.class)
+			f.push.load.Count(r.Records.Len, part.class)
 		}
 		remainingBytes = max(remainingBytes-r.Records.Len, 0)
 		bytes += r.Records.Len

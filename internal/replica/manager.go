@@ -14,6 +14,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/replica/flow"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/striped"
 	"github.com/ottla-io/ottla/internal/tiered"
@@ -146,7 +147,7 @@ type Manager struct {
 	peers     Peers
 	throttles throttles
 
-	streamBudgets streamBudgets
+	streamBudgets *flow.Budgets
 
 	mirrorTopics atomic.Pointer[map[uuid.UUID]MirrorTopic] // nil until there is a mirror
 
@@ -189,7 +190,7 @@ func NewManager(e env.Env, cfg Config, logs Logs) *Manager {
 		byName: map[string]*topic{}, byID: map[uuid.UUID]*topic{},
 	}
 	m.Sessions.budget = cfg.SessionBudget
-	m.streamBudgets.totalLimit, m.streamBudgets.followerLimit = cfg.StreamBytes, cfg.FollowerStreamBytes
+	m.streamBudgets = flow.NewBudgets(cfg.StreamBytes, cfg.FollowerStreamBytes)
 	m.purgatory.Init(e)
 	m.movers = make([]*mover, max(cfg.Movers, 1))
 	m.throttles = newThrottles(e, &cfg)

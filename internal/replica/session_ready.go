@@ -269,7 +269,7 @@ func (s *session) close() {
 	}
 	s.charge(-int(s.bytes.Load()))
 	if s.stream != nil && !s.closed {
-		s.stream.window.close()
+		s.stream.window.Close()
 	}
 	s.closed, s.parked, s.byKey, s.ready = true, nil, nil, nil
 	s.mu.Unlock()

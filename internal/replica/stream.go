@@ -6,6 +6,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica/flow"
 )
 
 // A stream is a follower's fetch session in which the two halves of a Fetch travel apart. An update is a
@@ -36,7 +37,7 @@ type stream struct {
 	session    *session
 	connection uint64
 	send       func(*Fetch)
-	window     window
+	window     *flow.Window
 
 	// request holds the parameters of the latest update, which also apply to the pushes.
 	request struct {
@@ -64,7 +65,7 @@ type stream struct {
 type streamPosition struct {
 	confirmedOffset int64
 	confirmedEpoch  int32
-	class           trafficClass
+	class           flow.Class
 	seekedIn        uint64 // the number of the update with the latest seek
 	confirmedIn     uint64 // the number of the latest update that has confirmed the partition
 	// paused keeps the partition out of pushes: until its seek is confirmed, and from a push that the
@@ -79,6 +80,9 @@ type streamPosition struct {
 
 // CanStream reports whether this broker streams to the followers that ask for it.
 func (m *Manager) CanStream() bool { return m.cfg.Streaming }
+
+// StreamStats returns the number of streams to followers, and the record bytes that they have in flight.
+func (m *Manager) StreamStats() (streams int, bytesInFlight int64) { return m.streamBudgets.Stats() }
 
 // silenceMargin is how much longer than two probe intervals a follower may be silent.
 const silenceMargin = time.Second
@@ -95,7 +99,7 @@ func (s *session) acceptStream(f *Fetch, r *StreamRequest) bool {
 		return false
 	}
 	s.stream = &stream{
-		session: s, connection: r.Connection, send: r.Send, window: window{budget: s.m.streamBudgets.acquire(f.ReplicaID)},
+		session: s, connection: r.Connection, send: r.Send, window: s.m.streamBudgets.NewWindow(f.ReplicaID),
 	}
 	s.stream.request.replicaID = f.ReplicaID
 	for _, p := range s.byKey {
@@ -117,7 +121,7 @@ func (st *stream) put(part *FetchPart) *sessionPartition {
 	p.part.LogStart = part.LogStart
 	// The follower will know the high watermark of the pushes in flight.
 	p.part.HighWatermark = max(part.HighWatermark, p.highWatermark)
-	p.confirmedOffset, p.confirmedEpoch, p.class.flags = part.Offset, part.LastFetchedEpoch, part.StreamFlags
+	p.confirmedOffset, p.confirmedEpoch, p.class.Flags = part.Offset, part.LastFetchedEpoch, part.StreamFlags
 	return p
 }
 
@@ -129,7 +133,7 @@ func (st *stream) beginUpdate(f *Fetch, r *StreamRequest, allReady bool) {
 	st.updates++
 	st.request.replicaEpoch, st.request.version, st.request.maxBytes = f.ReplicaEpoch, f.Version, f.MaxBytes
 	st.silentAt = now + 2*f.MaxWait + silenceMargin
-	st.window.onUpdate(r.StreamUpdate, now)
+	st.window.OnUpdate(r.StreamUpdate, now)
 	st.probed = st.probed || r.Probe
 	st.due = st.due || len(st.backlog) > 0
 
@@ -193,7 +197,7 @@ func (st *stream) finishUpdate(f *Fetch) {
 		if p.dropped {
 			continue
 		}
-		p.class.isCopy = r.outsideISR
+		p.class.IsCopy = r.outsideISR
 		switch {
 		case p.seekedIn == st.updates:
 			p.paused, st.due = false, true

@@ -18,6 +18,11 @@ type unsentSize struct{ offset, bytes int64 }
 
 func (p *pushState) isExtra(part int) bool { return p.firstExtra <= part && part < p.endOfExtras }
 
+// isCrowded reports whether a push was full while partitions with a backlog still waited for their turn.
+func (f *Fetch) isCrowded() bool {
+	return f.push.firstExtra > 0 && (f.push.endOfExtras < len(f.Parts) || len(f.Results) < len(f.Parts))
+}
+
 // continueFullPush reports whether a full push reads its part i, and how many of remainingBytes it may still
 // use. After a probe it reads every part, for the offsets and errors that each Fetch response would have.
 func (f *Fetch) continueFullPush(i, remainingBytes int) (bytes int, ok bool) {
@@ -36,7 +41,7 @@ func (f *Fetch) continueFullPush(i, remainingBytes int) (bytes int, ok bool) {
 func (f *Fetch) sortExtras(parts []FetchPart) (count int) {
 	for i := range parts {
 		part, unsent := &parts[i], &parts[i].entry.unsent
-		if part.class.isLimited() {
+		if part.class.IsLimited() {
 			continue
 		}
 		if unsent.offset != part.Offset || unsent.bytes == 0 {

@@ -4,17 +4,14 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica/flow"
 )
 
 // A stream has one push at a time, from its read until the socket has taken it. The records that arrive
 // meanwhile share the next push, and a follower that does not read holds only one push on its leader.
 
-const (
-	// fullPushBytes is the size from which a push gives no further partition its turn, so that all get one soon.
-	fullPushBytes = 1 << 20
-	// backlogPerPush is how many partitions of the backlog one push considers.
-	backlogPerPush = 64
-)
+// backlogPerPush is how many partitions of the backlog one push considers.
+const backlogPerPush = 64
 
 // onChange runs after a partition of the stream has changed, and reports whether push should be called. A
 // new high watermark or log start offset waits for the next push, as it would for the next response. The
@@ -40,10 +37,10 @@ func (st *stream) mayPush() bool {
 		return false
 	}
 	now := st.session.m.env.Monotonic()
-	if now >= st.silentAt || !st.window.isOpen(now) {
+	if now >= st.silentAt || !st.window.IsOpen(now) {
 		return false
 	}
-	pause := st.window.pause(now)
+	pause := st.window.Pause(now)
 	if pause > 0 && !st.timerSet {
 		st.timerSet = true
 		st.session.m.env.AfterFunc(pause, st.onPauseOver)
@@ -86,7 +83,10 @@ func (st *stream) beginPush() *Fetch {
 	f.kind, f.stream = pushOnly, st
 	f.ReplicaID, f.ReplicaEpoch = st.request.replicaID, st.request.replicaEpoch
 	f.Version, f.MaxBytes = st.request.version, st.request.maxBytes
-	f.push = pushState{updates: st.updates, probed: st.probed, limits: st.window.limits(), tag: f.push.tag}
+	f.push = pushState{updates: st.updates, probed: st.probed, limits: st.window.Limits(), tag: f.push.tag}
+	if f.push.isPing = st.window.NeedsPing(s.m.env.Monotonic()); f.push.isPing {
+		return f
+	}
 	st.takeBacklog(f.push.limits)
 	s.ready = slices.DeleteFunc(s.ready, func(p *sessionPartition) bool {
 		p.unready = p.paused
@@ -102,14 +102,14 @@ func (st *stream) beginPush() *Fetch {
 }
 
 // takeBacklog makes the first partitions of the backlog ready that their limits allow to be read.
-func (st *stream) takeBacklog(l limits) {
+func (st *stream) takeBacklog(l flow.Limits) {
 	if len(st.backlog) == 0 {
 		return
 	}
 	taken, leaderMayCopy := 0, st.session.m.throttles.leader.Allowance() > 0
 	st.backlog = slices.DeleteFunc(st.backlog, func(p *sessionPartition) bool {
-		isLimited := taken == backlogPerPush || l.allowance(p.class, load{}) == 0 ||
-			!leaderMayCopy && p.class.isCopy && p.source != nil && p.source.leaderThrottled.Load()
+		isLimited := taken == backlogPerPush || l.Allowance(p.class, flow.Load{}) == 0 ||
+			!leaderMayCopy && p.class.IsCopy && p.source != nil && p.source.leaderThrottled.Load()
 		if isLimited && !p.dropped && p.refusal == 0 {
 			return false
 		}
@@ -123,17 +123,18 @@ func (st *stream) takeBacklog(l limits) {
 type pushState struct {
 	updates uint64 // that the stream had applied when it took the partitions
 	probed  bool   // the push responds to a probe
-	limits  limits
-	load    load
+	isPing  bool   // the push reads no partition, and times the round trip
+	limits  flow.Limits
+	load    flow.Load
 	tag     protocol.StreamPush
 	// The parts from firstExtra to endOfExtras are read out of turn. Both are 0 until the push is full.
 	firstExtra, endOfExtras int
 }
 
 // limit returns how many of maxBytes a part may return, and withholds its records if that is none. One batch
-// may exceed the allowance of a copy or a throttle, because it could otherwise never follow other records.
+// may exceed the allowance of a throttle, because it could otherwise never follow other records.
 func (p *pushState) limit(part *FetchPart, maxBytes int) (bytes int, mayExceed bool) {
-	allowance := p.limits.allowance(part.class, p.load)
+	allowance := p.limits.Allowance(part.class, p.load)
 	part.withheld = allowance == 0
 	return int(min(int64(maxBytes), allowance)), allowance < int64(maxBytes)
 }
@@ -151,18 +152,23 @@ func (st *stream) finishPush(f *Fetch) (send bool) {
 	if s.closed {
 		return false
 	}
+	f.push.tag = f.push.tag.Reset(f.push.updates)
+	if f.push.isPing {
+		st.due = true
+		st.window.OnSent(flow.Load{}, false, s.m.env.Monotonic())
+		return true
+	}
 	// A probe that has arrived during the read has made another push due.
 	send = st.probed
-	var sent load
+	var sent flow.Load
 	for i := range f.Results {
 		part, r := &f.Parts[i], &f.Results[i]
 		if r.Omit = part.entry.dropped || part.entry.seekedIn > f.push.updates; !r.Omit {
-			sent.count(r.Records.Len, part.class)
+			sent.Count(r.Records.Len, part.class)
 			// The first result after a seek is always sent. Every later push would otherwise read it again.
 			send = send || r.Records.Len > 0 || r.endsRun() || f.needsHighWatermark(part, r.HighWatermark) || part.entry.highWatermark < 0
 		}
 	}
-	f.push.tag = f.push.tag.Reset(f.push.updates)
 	for i := range f.Results {
 		part, r := &f.Parts[i], &f.Results[i]
 		if r.Omit {
@@ -176,13 +182,13 @@ func (st *stream) finishPush(f *Fetch) (send bool) {
 			}
 			f.push.tag = f.push.tag.Add(part.Offset, p.part.Offset)
 		}
-		st.requeue(p, part, r, sent.total > 0)
+		st.requeue(p, part, r, sent.HasRecords())
 	}
 	s.ready = slices.DeleteFunc(s.ready, func(p *sessionPartition) bool { return p.unready || p.idle.Load() })
-	st.due = st.due || len(f.Results) < len(f.Parts) || sent.total > 0 && len(st.backlog) > 0
+	st.due = st.due || len(f.Results) < len(f.Parts) || sent.HasRecords() && len(st.backlog) > 0
 	if send {
 		st.probed = false
-		st.window.onSent(sent, s.m.env.Monotonic())
+		st.window.OnSent(sent, f.isCrowded(), s.m.env.Monotonic())
 	}
 	return send
 }
@@ -204,11 +210,11 @@ func (p *sessionPartition) advance(r *FetchResult) {
 
 // requeue decides where a partition waits after a push has read it. progress says that the push has records.
 func (st *stream) requeue(p *sessionPartition, part *FetchPart, r *FetchResult, progress bool) {
-	p.class.isCopy = r.outsideISR
+	p.class.IsCopy = r.outsideISR
 	switch {
 	case p.paused:
 		p.unready = true
-	case p.part.Offset < r.logEnd && (p.class.isLimited() || !progress):
+	case p.part.Offset < r.logEnd && (p.class.IsLimited() || !progress):
 		p.unready, p.inBacklog, st.backlog = true, true, append(st.backlog, p)
 	case p.part.Offset < r.logEnd:
 		st.due = true

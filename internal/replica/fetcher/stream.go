@@ -22,7 +22,6 @@ type stream struct {
 
 	updates    uint64                // sent so far
 	next, sent protocol.StreamUpdate // the next update so far, and the last one
-	unreported bool                  // a push with records has arrived since the last update
 	lastPushAt time.Duration
 }
 
@@ -116,7 +115,6 @@ func (f *fetcher) handlePush(resp *protocol.FetchResponse) error {
 		t := &resp.Responses[i]
 		for j := range t.Partitions {
 			data := &t.Partitions[j]
-			st.unreported = st.unreported || len(data.Records) > 0
 			// What the leader read before it knew of a seek does not continue this log.
 			state := f.byID[partitionID{t.TopicId, data.PartitionIndex}]
 			if state != nil && !state.needsSeek() && push.Updates() >= state.seekedIn {
@@ -165,13 +163,13 @@ func (f *fetcher) streamEntry(state *partitionState, e sessionEntry) (_ sessionE
 	return e, seek
 }
 
-// sendUpdate tells the leader what has changed, if anything has. It returns the time at which a throttle
-// that is used up allows more, or -1.
+// sendUpdate tells the leader what has changed, if anything has. It reports even an empty push, with which the
+// leader times the round trip. It returns the time at which a throttle that is used up allows more, or -1.
 func (f *fetcher) sendUpdate(ready []*partitionState) (refillAt time.Duration) {
 	st := f.stream
 	refillAt, refilled := f.setCredits(ready)
 	req := f.buildRequest(ready, st.version)
-	if len(req.Topics) == 0 && len(req.ForgottenTopicsData) == 0 && !st.unreported && !st.next.Probe && !refilled {
+	if len(req.Topics) == 0 && len(req.ForgottenTopicsData) == 0 && st.next.Received == st.sent.Received && !st.next.Probe && !refilled {
 		return refillAt
 	}
 	req.MaxWaitMs = int32(max(f.m.cfg.MaxWait, minProbeInterval).Milliseconds())
@@ -180,7 +178,7 @@ func (f *fetcher) sendUpdate(ready []*partitionState) (refillAt time.Duration) {
 		f.wait.onRequest(f.client, max(st.lastPushAt, f.m.env.Monotonic()-f.m.cfg.MaxWait))
 	}
 	st.updates++
-	st.sent, st.next.Probe, st.unreported = st.next, false, false
+	st.sent, st.next.Probe = st.next, false
 	f.sessionEpoch = replica.NextSessionEpoch(f.sessionEpoch)
 	st.conn.Update(req)
 	return refillAt
