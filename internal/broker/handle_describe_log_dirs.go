@@ -37,7 +37,7 @@ func (b *Broker) DescribeLogDirs(
 			r.TotalBytes, r.UsableBytes = d.Total, d.Usable
 			r.IsCordoned = d.Cordoned && b.Image().Features.MetadataVersion().CordonedLogDirs()
 			r.Topics = logsByTopic(d.Logs, wanted)
-			if d.Full && c.APIVersion >= firstTaggedVersion {
+			if d.Full && c.APIVersion >= firstTaggedVersion && c.IsFromOttla() {
 				r.SetFull()
 			}
 		}

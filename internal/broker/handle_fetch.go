@@ -39,6 +39,7 @@ func (b *Broker) Fetch(ctx *rpc.Context, req *protocol.FetchRequest, respond fun
 	c.ctx, c.respond = ctx, respond
 	f := b.replicas.NewFetch()
 	c.fetch = f
+	c.wantsNotices = ctx.IsFromOttla() || req.CanStream()
 	c.setParameters(req)
 	c.unauthorizedFollower = f.ReplicaID >= 0 && !ctx.AuthorizeCluster(acl.ClusterAction)
 	if c.unauthorizedFollower {
@@ -94,6 +95,8 @@ type fetchCall struct {
 	fromRepair bool
 	// offersStream marks a follower that may turn its session into a stream; see updateStream.
 	offersStream bool
+	// wantsNotices marks an Ottla broker. No other peer gets compaction notices.
+	wantsNotices bool
 
 	positions     map[partitionKey]int // scratch space for dropRepeated
 	forgotten     []replica.ForgottenPart
@@ -326,7 +329,7 @@ func (c *fetchCall) fillPartition(p *protocol.FetchResponsePartitionData, part *
 		CurrentLeader:  protocol.FetchResponseLeaderIdAndEpoch{LeaderId: -1, LeaderEpoch: -1},
 		SnapshotId:     protocol.FetchResponseSnapshotId{EndOffset: -1, Epoch: -1}, PreferredReadReplica: r.PreferredReplica,
 	}
-	if r.Compaction != nil {
+	if r.Compaction != nil && c.wantsNotices {
 		p.SetCompactionNotice(*r.Compaction)
 	}
 	if r.Aborted != nil {

@@ -51,7 +51,7 @@ func (c *fetchCall) updateStream(session replica.SessionRequest, update protocol
 // sendPush sends a push as the response to a Fetch would be sent.
 func (b *Broker) sendPush(conn rpc.Pusher, ctx *rpc.Context, push *replica.Fetch) {
 	c := b.newFetchCall()
-	c.ctx, c.fetch, c.resp.ThrottleTimeMs = ctx, push, 0
+	c.ctx, c.fetch, c.resp.ThrottleTimeMs, c.wantsNotices = ctx, push, 0, true
 	sessionID, tag := push.Push()
 	c.buildReply(nil, sessionID)
 	c.resp.SetStreamPush(tag)

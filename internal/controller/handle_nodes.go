@@ -77,7 +77,7 @@ func (c *Controller) BrokerHeartbeat(ctx *rpc.Context, req *protocol.BrokerHeart
 				if !brokerClock.IsZero() {
 					resp.SetClusterTime(c.clocks.Exchange(c.env, c.cfg.NodeID, broker.ID, brokerClock))
 				}
-				if c.health.looksSick[broker.ID] {
+				if c.health.looksSick[broker.ID] && (ctx.IsFromOttla() || !brokerClock.IsZero()) {
 					resp.SetSuspect()
 				}
 			}

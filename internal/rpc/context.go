@@ -51,6 +51,10 @@ type Context struct {
 // A request that the node makes itself has a nil Context.
 func (c *Context) IsAbandoned() bool { return c != nil && c.Superseded != nil && c.Superseded.Load() }
 
+// IsFromOttla reports whether the peer has named itself in ApiVersions as the nodes and tools of every release
+// do. With that it asks for the private tagged fields of responses (docs/design/extensions.md).
+func (c *Context) IsFromOttla() bool { return c.ClientSoftwareName == "ottla" }
+
 // Conn is what a handler may ask of a connection.
 type Conn interface {
 	// WhenClosed calls fn once, when the connection has ended; fn must not block.

@@ -46,6 +46,9 @@ type fetcher struct {
 	toForget     []*partitionState // partitions that the next request removes from the session
 
 	stream *stream // nil while the fetcher sends Fetch requests
+	// streamFailures counts the streams that have failed since the last stable one or fallback. streamErr has ended the last.
+	streamFailures int
+	streamErr      error
 	// hasResponse is set if the last Fetch has succeeded, so that the leader had its chance to offer a stream.
 	hasResponse  bool
 	sendIsPosted bool

@@ -62,9 +62,10 @@ type Manager struct {
 	replicas    *replica.Manager
 	brokerEpoch func() int64
 
-	fetchers map[fetcherID]*fetcher
-	assigned map[*replica.Partition]*fetcher
-	waits    responseWaits
+	fetchers  map[fetcherID]*fetcher
+	assigned  map[*replica.Partition]*fetcher
+	waits     responseWaits
+	fallbacks fallbacks
 }
 
 // NewManager returns a Manager without fetchers. Pass it to replicas.Join.
@@ -72,6 +73,7 @@ func NewManager(e env.Env, cfg Config, replicas *replica.Manager, brokerEpoch fu
 	return &Manager{
 		env: e, cfg: cfg, replicas: replicas, brokerEpoch: brokerEpoch,
 		fetchers: map[fetcherID]*fetcher{}, assigned: map[*replica.Partition]*fetcher{},
+		fallbacks: fallbacks{byLeader: map[int32]fallback{}},
 	}
 }
 

@@ -27,7 +27,7 @@ func (f *fetcher) fetch(ready []*partitionState, wait time.Duration) {
 	version := f.fetchVersion()
 	req := f.buildRequest(ready, version)
 	req.MaxBytes = f.maxBytes(ready)
-	if f.m.cfg.Streaming {
+	if f.mayStream() {
 		req.SetCanStream()
 		if !f.hasResponse { // an idle partition must not delay the leader's offer
 			wait = 0

@@ -21,6 +21,7 @@ func (f *fetcher) handleResponse(resp *protocol.FetchResponse, err error) {
 		return
 	}
 	f.logRecovery()
+	f.checkStreamFailures()
 	f.hasResponse = true
 	f.sessionID, f.sessionEpoch = resp.SessionId, replica.NextSessionEpoch(f.sessionEpoch)
 	if f.sessionID == 0 { // the leader did not open a session, or has closed it
@@ -46,7 +47,7 @@ func (f *fetcher) handleResponse(resp *protocol.FetchResponse, err error) {
 	if skipped {
 		f.endSession()
 		f.sessionID = resp.SessionId // makes the leader free the old session
-	} else if f.sessionID != 0 && f.m.cfg.Streaming && resp.CanStream() {
+	} else if f.sessionID != 0 && resp.CanStream() && f.mayStream() {
 		f.openStream()
 	}
 }

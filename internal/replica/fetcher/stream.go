@@ -20,9 +20,9 @@ type stream struct {
 	version int16 // of Fetch, by the metadata.version
 	probes  env.Timer
 
-	updates    uint64                // sent so far
-	next, sent protocol.StreamUpdate // the next update so far, and the last one
-	lastPushAt time.Duration
+	updates              uint64                // sent so far
+	next, sent           protocol.StreamUpdate // the next update so far, and the last one
+	openedAt, lastPushAt time.Duration
 }
 
 // minProbeInterval keeps a replica.fetch.wait.max.ms of 0 from flooding the leader.
@@ -33,7 +33,8 @@ const noPosition = -1
 
 // openStream turns the session into a stream, unless the connection has closed since the leader's offer.
 func (f *fetcher) openStream() {
-	st := &stream{version: f.fetchVersion(), lastPushAt: f.m.env.Monotonic()}
+	now := f.m.env.Monotonic()
+	st := &stream{version: f.fetchVersion(), openedAt: now, lastPushAt: now}
 	st.conn = f.client.OpenStream(st.version, func(resp protocol.Response, buffer *env.Buffer, err error) {
 		if err == nil {
 			f.wait.onResponse()
@@ -66,14 +67,20 @@ func (f *fetcher) openStream() {
 	f.scheduleProbe()
 }
 
-// endStream closes the stream's connection. The fetcher goes on as after a failed Fetch.
+// endStream closes the stream's connection. A full Fetch follows without a backoff, because it may well work.
 func (f *fetcher) endStream(err error) {
 	st := f.stream
 	f.stream = nil
 	st.probes.Stop()
 	st.conn.Close(fmt.Errorf("%w: the stream on it has ended", rpc.ErrDisconnected))
 	f.wait.onRequest(f.client, f.m.env.Monotonic())
-	f.onRequestError(err)
+	if !errors.Is(err, rpc.ErrClosed) {
+		f.streamFailures, f.streamErr = f.streamFailures+1, err
+		f.m.env.Logger().Debug("Stream from the leader failed", "leader", f.id.leader, "error", err)
+	}
+	sessionID := f.sessionID
+	f.endSession()
+	f.sessionID, f.hasResponse = sessionID, false // the id makes the leader free the old session
 }
 
 // scheduleProbe asks the leader for a push after each replica.fetch.wait.max.ms, which is as often as a
@@ -85,12 +92,19 @@ func (f *fetcher) scheduleProbe() {
 			return
 		}
 		now, since := f.m.env.Monotonic(), f.wait.silentSince()
+		timeout := f.m.cfg.Timeout + f.m.cfg.MaxWait
+		if st.next.Received == 0 {
+			timeout = min(timeout, firstPushTimeout)
+		}
 		switch {
-		case since != 0 && now-since >= f.m.cfg.Timeout+f.m.cfg.MaxWait:
+		case since != 0 && now-since >= timeout:
 			f.endStream(fmt.Errorf("%w from %s", rpc.ErrTimeout, f.client.Addr()))
 		case st.version != f.fetchVersion():
 			f.endStream(rpc.ErrClosed)
 		default:
+			if now-st.openedAt >= stableAfter {
+				f.onStreamStable()
+			}
 			st.next.Probe = true
 			f.scheduleProbe()
 		}
