@@ -91,6 +91,7 @@ tiered/reader, tiered/metalog < tiered;
 # partitions, and the coordinators over them, which get their log as an interface
 env < replica/purgatory, replica/throttle;
 protocol < replica/flow < replica;
+NONE < replica/ackgate < replica;
 storage/logdir, tiered, image, replica/purgatory, replica/throttle < replica < replica/fetcher;
 storage < storage/scrub;
 replica, storage/scrub < replica/repair < node;

@@ -134,7 +134,7 @@ func (a *Append) check(e *AppendEntry) (complete bool, err error) {
 	case AcksLeader:
 		return e.Partition.checkAcknowledged(e.leaderEpoch, end)
 	}
-	e.Partition.gate.pass(e.leaderEpoch, end) // a handover waits for these records too
+	e.Partition.gate.Pass(e.leaderEpoch, end) // a handover waits for these records too
 	return true, nil
 }
 

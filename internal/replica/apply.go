@@ -268,5 +268,5 @@ func (m *Manager) remove(c image.LocalPartition) (removed, unconfirmed bool) {
 	}
 	p.endRecopy("the topic was deleted or the replica was reassigned")
 	p.logDeleted()
-	return true, p.gate.isUnconfirmed(highWatermark)
+	return true, p.gate.IsUnconfirmed(highWatermark)
 }

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/replica/ackgate"
 )
 
 // A leader takes part in two kinds of leader change: the controller asks it to release a partition
 // because it is sick, damaged or full, and a reassignment removes it. In both, it first drains the
-// records that it has acknowledged with acks=1 (ack_gate.go). docs/design/handovers.md has the reasons.
+// records that it has acknowledged with acks=1 (package ackgate). docs/design/handovers.md has the reasons.
 
 const (
 	// releaseDrain bounds the delay of acks=1 writes for a handover that the controller asks for.
@@ -22,12 +23,12 @@ const (
 // checkAcknowledged is checkCommitted for an acks=1 write. That is complete at once, unless the
 // leadership is about to move.
 func (p *Partition) checkAcknowledged(leaderEpoch int32, offset int64) (complete bool, err error) {
-	switch p.gate.pass(leaderEpoch, offset) {
-	case mayAcknowledge:
+	switch p.gate.Pass(leaderEpoch, offset) {
+	case ackgate.MayAcknowledge:
 		return true, nil
-	case lostLeadership:
+	case ackgate.LostLeadership:
 		return true, kerr.NotLeaderOrFollower
-	case mustAwaitCommit:
+	case ackgate.MustAwaitCommit:
 	}
 	if complete, err = p.checkCommitted(offset); errors.Is(err, kerr.NotEnoughReplicasAfterAppend) {
 		return true, nil
@@ -39,7 +40,7 @@ func (p *Partition) checkAcknowledged(leaderEpoch int32, offset int64) (complete
 // returns true, the leader acknowledges only committed records for the rest of the leader epoch, or until
 // Withdraw. Otherwise the caller may try again. Release never waits for a disk.
 func (p *Partition) Release(leaderEpoch int32) bool {
-	released, worthDraining := p.gate.release(leaderEpoch)
+	released, worthDraining := p.gate.Release(leaderEpoch)
 	if worthDraining { // the followers are fetching, and only new writes keep them behind
 		p.drain(releaseDrain)
 	}
@@ -48,23 +49,23 @@ func (p *Partition) Release(leaderEpoch int32) bool {
 
 // Withdraw undoes Release. The caller knows that no controller will act on the release.
 func (p *Partition) Withdraw(leaderEpoch int32) {
-	p.gate.withdraw(leaderEpoch)
+	p.gate.Withdraw(leaderEpoch)
 	p.m.env.Go("wake held writes", p.wake)
 }
 
 // drain makes acks=1 writes wait for the high watermark, for at most limit. It returns false while drains
 // are paused.
 func (p *Partition) drain(limit time.Duration) bool {
-	before, id := p.gate.startDrain()
-	if before == notDraining {
+	before, id := p.gate.StartDrain()
+	if before == ackgate.NotDraining {
 		p.m.env.AfterFunc(limit, func() {
-			if p.gate.changeDrain(id, draining, drainPaused) {
-				p.m.env.AfterFunc(drainPause, func() { p.gate.changeDrain(id, drainPaused, notDraining) })
+			if p.gate.ChangeDrain(id, ackgate.Draining, ackgate.DrainPaused) {
+				p.m.env.AfterFunc(drainPause, func() { p.gate.ChangeDrain(id, ackgate.DrainPaused, ackgate.NotDraining) })
 				p.m.env.Go("wake held writes", p.wake)
 			}
 		})
 	}
-	return before != drainPaused
+	return before != ackgate.DrainPaused
 }
 
 // joinRemovesLeader reports whether a follower's entry into the ISR completes a reassignment that
@@ -94,16 +95,16 @@ func (p *Partition) drainForReassignment(joining *follower) bool {
 		}
 	}
 	lagMax := p.m.cfg.ReplicaLagMax
-	if replicatedTo < p.gate.needed() && !joining.isCaughtUp(p.log.EndOffset(), p.m.env.Monotonic(), lagMax) {
+	if replicatedTo < p.gate.Needed() && !joining.isCaughtUp(p.log.EndOffset(), p.m.env.Monotonic(), lagMax) {
 		return false // a drain would hold the writes for longer than acks=all does
 	}
-	return p.drain(max(lagMax, releaseDrain)) && replicatedTo >= p.gate.needed()
+	return p.drain(max(lagMax, releaseDrain)) && replicatedTo >= p.gate.Needed()
 }
 
 // logLostAcknowledged warns if a truncation has discarded records that this broker has acknowledged, or
 // may have before a crash. The caller holds mu.
 func (p *Partition) logLostAcknowledged(newEnd int64) {
-	acknowledged, recovered := p.gate.truncated(newEnd)
+	acknowledged, recovered := p.gate.Truncated(newEnd)
 	if acknowledged+recovered == 0 {
 		return
 	}
@@ -122,7 +123,7 @@ func (p *Partition) logLostAcknowledged(newEnd int64) {
 func (m *Manager) logUnconfirmed() {
 	var unconfirmed []TopicPartition
 	for _, p := range m.All() {
-		if p.Log() != nil && p.gate.isUnconfirmed(p.HighWatermark()) {
+		if p.Log() != nil && p.gate.IsUnconfirmed(p.HighWatermark()) {
 			unconfirmed = append(unconfirmed, p.Name())
 		}
 	}

@@ -60,7 +60,7 @@ func (p *Partition) advanceHighWatermark() bool {
 	if highWatermark <= p.log.HighWatermark() {
 		return false
 	}
-	p.gate.committedTo.Store(highWatermark)
+	p.gate.Commit(highWatermark)
 	p.log.SetHighWatermark(highWatermark)
 	p.m.scheduleCheckpoint()
 	return true

@@ -70,8 +70,8 @@ func (p *Partition) applyCut(s State) {
 		p.m.env.Logger().Error("Replica is offline, because it cannot set aside its unmirrored records; check the disk and its free space, "+
 			"then restart the broker", "partition", p.Name(), "error", err)
 	}
-	p.gate.follow()
-	p.gate.truncated(log.EndOffset())
+	p.gate.Follow()
+	p.gate.Truncated(log.EndOffset())
 	p.followersMu.Lock()
 	p.followers = nil // their log end offsets are those from before the cut
 	p.followersMu.Unlock()

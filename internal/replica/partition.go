@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/replica/ackgate"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -59,7 +60,7 @@ type Partition struct {
 	followers   []follower     // sorted by broker id; empty unless this broker leads
 	pendingISR  *pendingChange // the change that awaits the controller's decision, or nil
 
-	gate ackGate
+	gate ackgate.Gate
 
 	lagging          atomic.Bool  // the partition is in Manager.lagging, awaiting the next ISR check
 	minISR           atomic.Int32 // min.insync.replicas of the topic
@@ -189,7 +190,7 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 	if log != nil {
 		p.log = log
 		if p.m.logs.FollowsCrash() {
-			p.gate.setRecovered(log.EndOffset())
+			p.gate.SetRecovered(log.EndOffset())
 		}
 	}
 	newEpoch = s.LeaderEpoch > p.state.LeaderEpoch || p.state.PartitionEpoch < 0
@@ -205,7 +206,7 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 	if p.isLeader {
 		if newEpoch {
 			p.epochStartOffset = p.log.EndOffset()
-			p.gate.lead(s.LeaderEpoch, p.log.HighWatermark(), p.epochStartOffset)
+			p.gate.Lead(s.LeaderEpoch, p.log.HighWatermark(), p.epochStartOffset)
 			// Store the epoch's start offset now, before the epoch has any records, because
 			// followers may already ask where the previous epoch ends (KIP-279).
 			err = p.log.AssignEpochStart(s.LeaderEpoch, p.epochStartOffset)
@@ -214,7 +215,7 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 		p.resetFollowers(newEpoch, newPartitionEpoch)
 		p.advanceHighWatermark()
 	} else {
-		p.gate.follow()
+		p.gate.Follow()
 		p.followersMu.Lock()
 		p.followers, p.pendingISR = nil, nil
 		p.followersMu.Unlock()
@@ -286,7 +287,7 @@ func (p *Partition) hasFollower(id int32) bool {
 func (p *Partition) stop() {
 	p.mu.Lock()
 	p.deleted, p.isLeader = true, false
-	p.gate.follow() // an append that has left mu may not have passed the gate yet
+	p.gate.Follow() // an append that has left mu may not have passed the gate yet
 	if r := p.recopy.Load(); r != nil {
 		_ = r.old.CloseFiles() // it has only been read
 	}

@@ -5,10 +5,10 @@ func init() {
 	mutantsByTest["TestComposedSeeds"] = []mutant{
 		{"a slow response is silence", "replica/fetcher/silence.go",
 			"return max(since, w.client.Load().LastProgress())", "return planted.Pick(ON, since, max(since, w.client.Load().LastProgress()))"},
-		{"a leader releases whatever it has acknowledged", "replica/ack_gate.go",
+		{"a leader releases whatever it has acknowledged", "replica/ackgate/gate.go",
 			"g.released = g.released || max(", "g.released = ON || g.released || max("},
-		{"the gate never closes", "replica/ack_gate.go",
-			"case g.released || g.drain == draining:", "case !ON && (g.released || g.drain == draining):"},
+		{"the gate never closes", "replica/ackgate/gate.go",
+			"case g.released || g.drain == Draining:", "case !ON && (g.released || g.drain == Draining):"},
 		{"a reassignment does not drain", "replica/isr.go", "|| p.joinRemovesLeader(id) &&", "|| !ON && p.joinRemovesLeader(id) &&"},
 		{"added replicas raise the minimum", "replica/high_watermark.go", "if len(p.state.ELR) == 0 {", "if !ON && len(p.state.ELR) == 0 {"},
 		{"a deletion does not wait for the ELR", "replica/high_watermark.go",
