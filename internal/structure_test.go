@@ -92,6 +92,8 @@ tiered/reader, tiered/metalog < tiered;
 env < replica/purgatory, replica/throttle;
 protocol < replica/flow < replica;
 NONE < replica/ackgate < replica;
+storage < replica/logcopy;
+replica/logcopy, replica/throttle < replica/mover < replica;
 storage/logdir, tiered, image, replica/purgatory, replica/throttle < replica < replica/fetcher;
 storage < storage/scrub;
 replica, storage/scrub < replica/repair < node;

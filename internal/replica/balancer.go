@@ -2,7 +2,6 @@ package replica
 
 import (
 	"slices"
-	"sync"
 
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
@@ -30,42 +29,10 @@ func (p *Partition) noteBalancerCopy(img *image.Image, s State) {
 	cfg := &p.m.cfg
 	if slices.Contains(s.Adding, cfg.NodeID) && !slices.Contains(s.ISR, cfg.NodeID) &&
 		cfg.Balancer != nil && cfg.Balancer.Reassigns(img, p.ID, p.Index) {
-		p.balancerCopy.CompareAndSwap(nil, new(backlog))
+		p.balancerCopy.CompareAndSwap(nil, new(throttle.Backlog))
 	} else {
 		p.balancerCopy.Store(nil)
 	}
-}
-
-// backlog decides which bytes of one of the balancer's copies count against the throttle. The records
-// that existed when the copy began all count. Later ones count only as far as they take the lag to a
-// new low, so the copy catches up however fast producers write.
-type backlog struct {
-	mu sync.Mutex
-	// initialEnd is the source's end offset when the copy began, or 0 before that.
-	initialEnd int64
-	// end is the copy's log end offset after the last charge, and lowestLag its lowest lag since it
-	// passed initialEnd.
-	end, lowestLag int64
-}
-
-// charge returns the part of bytes that counts. They have taken the log end offset from before to
-// end, and left the given lag.
-func (b *backlog) charge(bytes int, before, end, lag int64) int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if end <= before {
-		return bytes
-	}
-	if b.initialEnd == 0 || before < b.end { // the copy has just begun, or has begun again
-		b.initialEnd = end + lag
-	}
-	if b.end = end; before < b.initialEnd {
-		b.lowestLag = lag
-		return bytes
-	}
-	gained := min(max(b.lowestLag-lag, 0), end-before)
-	b.lowestLag = min(b.lowestLag, lag)
-	return int(float64(bytes) * float64(gained) / float64(end-before))
 }
 
 // StartRelocation moves the replica to another log directory, under the balancer's throttle. Its
@@ -92,21 +59,4 @@ func (p *Partition) EndRelocation(dir uuid.UUID, cancel bool) error {
 	p.m.endMove(p)
 	defer p.m.logs.ReportSummaries()
 	return p.m.logs.DropFuture(p.Name())
-}
-
-// throttle returns the limit on a move between directories.
-func (mv *move) throttle() *throttle.Throttle {
-	if mv.p.balancerRelocation.Load() {
-		return mv.p.m.throttles.balancer
-	}
-	return mv.p.m.throttles.moves
-}
-
-// recordCopy charges the move's throttle with a copy to a future log that ended at before.
-func (mv *move) recordCopy(bytes int, before int64) {
-	if log := mv.p.Log(); log != nil && mv.p.balancerRelocation.Load() {
-		end := mv.future.EndOffset()
-		bytes = mv.backlog.charge(bytes, before, end, max(log.EndOffset()-end, 0))
-	}
-	mv.throttle().Record(bytes)
 }

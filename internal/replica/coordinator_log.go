@@ -3,6 +3,7 @@ package replica
 import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica/logcopy"
 )
 
 // CoordinatorLog gives a coordinator access to one partition of its internal topic, such as
@@ -54,7 +55,8 @@ func (l *CoordinatorLog) Read(offset int64, maxBytes int) ([]byte, error) {
 	if offset >= end {
 		return nil, nil
 	}
-	return readVerified(log, offset, maxBytes, end)
+	b, err := logcopy.ReadVerified(log, offset, maxBytes, end)
+	return b, diskError(err)
 }
 
 // ReadPastDamage returns the good batches that follow the damage at which Read has failed, up to about

@@ -1,15 +1,11 @@
 package replica
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/record"
-	"github.com/ottla-io/ottla/internal/storage"
+	"github.com/ottla-io/ottla/internal/replica/logcopy"
 )
 
 // This file holds the partition's share in finding and repairing damaged records. Package repair does
@@ -18,46 +14,6 @@ import (
 // AnyReplicaReader is the replica id of a Fetch that reads committed records from any replica, without
 // being a follower. Kafka calls it the debugging consumer.
 const AnyReplicaReader int32 = -2
-
-// ValidPrefix returns the size of the leading batches of b that have valid CRCs and ascending offsets
-// below end, and the offset after them, or 0.
-func ValidPrefix(b []byte, end int64) (size int, next int64) {
-	previousSize, previousNext := 0, int64(0)
-	for {
-		batch, _, err := record.NextStored(b[size:])
-		if err != nil || batch.CheckCRC() != nil || batch.LastOffset() >= end || batch.BaseOffset() < 0 {
-			return size, next
-		}
-		if batch.BaseOffset() < next { // the CRC does not cover base offsets, so either batch may be the damaged one
-			return previousSize, previousNext
-		}
-		previousSize, previousNext = size, next
-		size, next = size+len(batch), batch.NextOffset()
-	}
-}
-
-// readVerified returns the valid batches from offset on, up to about maxBytes. If the first one is
-// damaged, it reports that, and fails with OFFSET_NOT_AVAILABLE while a repair is under way, and
-// otherwise with CORRUPT_MESSAGE.
-func readVerified(log Log, offset int64, maxBytes int, end int64) ([]byte, error) {
-	region, err := log.Read(offset, maxBytes, true, end)
-	var b []byte
-	if err == nil {
-		b, err = region.Bytes()
-		region.Release()
-	}
-	if _, damaged := errors.AsType[*storage.DamageError](err); err != nil && !damaged {
-		return nil, diskError(err)
-	}
-	if size, _ := ValidPrefix(b, log.EndOffset()); err == nil && (size > 0 || len(b) == 0) {
-		return b[:size], nil
-	}
-	code := kerr.CorruptMessage
-	if log.ReportBadRead(offset) {
-		code = kerr.OffsetNotAvailable
-	}
-	return nil, fmt.Errorf("the batch at offset %d of %s is damaged: %w", offset, log.TopicPartition(), code)
-}
 
 // checkResend runs when committed records are sent to a follower. A follower that asks for the same
 // records again may have rejected them for a wrong CRC, so the leader then checks them once. The caller
@@ -77,7 +33,7 @@ func (p *Partition) checkResend(log Log, id int32, offset int64, region Slice) {
 		return
 	}
 	if b, err := region.Bytes(); err == nil {
-		if size, _ := ValidPrefix(b, log.EndOffset()); size < len(b) {
+		if size, _ := logcopy.ValidPrefix(b, log.EndOffset()); size < len(b) {
 			log.ReportBadRead(offset)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica/logcopy"
 )
 
 // ErrNotFollowing means that the replica's role or leader epoch has changed since the fetcher was
@@ -78,7 +79,7 @@ func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protoco
 		}
 		if b := appendableBatches(d.Records, leaderEpoch); len(b) > 0 {
 			// On a full disk, the leader's log start offset still applies, since it may free space.
-			if err = appendCopied(log, b); err == nil {
+			if err = logcopy.Append(log, b); err == nil {
 				p.m.Traffic.ReplicationBytesIn.Add(int64(len(b)))
 			} else if !errors.Is(err, ErrDiskFull) {
 				return err
@@ -90,7 +91,7 @@ func (p *Partition) AppendAsFollower(leaderEpoch int32, offset int64, d *protoco
 		lag := max(d.HighWatermark-log.EndOffset(), 0)
 		p.lagPlusOne.Store(lag + 1)
 		if copying := p.balancerCopy.Load(); copying != nil {
-			p.m.throttles.balancer.Record(copying.charge(len(d.Records), offset, log.EndOffset(), lag))
+			p.m.throttles.balancer.Record(copying.Charge(len(d.Records), offset, log.EndOffset(), lag))
 		}
 		log.NotePartitionStart(d.LogStartOffset)
 		if start := min(d.LogStartOffset, log.HighWatermark()); start > log.StartOffset() {

@@ -15,6 +15,7 @@ import (
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica/flow"
+	"github.com/ottla-io/ottla/internal/replica/mover"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/striped"
 	"github.com/ottla-io/ottla/internal/tiered"
@@ -167,7 +168,7 @@ type Manager struct {
 	mu       sync.RWMutex
 	byName   map[string]*topic
 	byID     map[uuid.UUID]*topic
-	movers   []*mover // they copy replicas between log directories; each is nil until first needed
+	movers   []*mover.Mover // they copy replicas between log directories; each is nil until first needed
 
 	// checkpointScheduled is set while a write of the high watermark checkpoint is scheduled. A
 	// write is scheduled only when a high watermark has changed.
@@ -192,7 +193,7 @@ func NewManager(e env.Env, cfg Config, logs Logs) *Manager {
 	m.Sessions.budget = cfg.SessionBudget
 	m.streamBudgets = flow.NewBudgets(cfg.StreamBytes, cfg.FollowerStreamBytes)
 	m.purgatory.Init(e)
-	m.movers = make([]*mover, max(cfg.Movers, 1))
+	m.movers = make([]*mover.Mover, max(cfg.Movers, 1))
 	m.throttles = newThrottles(e, &cfg)
 	logs.OnRetention(func(tp TopicPartition) {
 		if p, err := m.Partition(tp); err == nil {

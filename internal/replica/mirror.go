@@ -7,6 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica/logcopy"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -148,12 +149,12 @@ func (p *Partition) LastBatch() (record.Batch, error) {
 	if end <= log.StartOffset() {
 		return nil, nil
 	}
-	b, err := readVerified(log, end-1, 1, end)
+	b, err := logcopy.ReadVerified(log, end-1, 1, end)
 	if log.IsRemote(end - 1) { // checked last, because local retention may delete the segment at any time
 		return p.remoteBatch(log, end-1)
 	}
 	if err != nil || len(b) == 0 {
-		return nil, err
+		return nil, diskError(err)
 	}
 	batch, _, err := record.NextStored(b)
 	return batch, err

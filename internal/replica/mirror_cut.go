@@ -12,6 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica/logcopy"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/layout"
 	"github.com/ottla-io/ottla/internal/storage/segment"
@@ -191,7 +192,7 @@ func saveFile(fsys env.FS, dir string, log Log, from, end int64) (next int64, er
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	for size := int64(0); from < end && size < unmirroredFileBytes; {
-		b, err := readVerified(log, from, unmirroredReadBytes, end)
+		b, err := logcopy.ReadVerified(log, from, unmirroredReadBytes, end)
 		if err != nil {
 			return 0, err
 		}

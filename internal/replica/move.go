@@ -3,11 +3,12 @@ package replica
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"math"
+	"strconv"
 
 	"github.com/ottla-io/ottla/internal/kerr"
-	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica/logcopy"
+	"github.com/ottla-io/ottla/internal/replica/mover"
+	"github.com/ottla-io/ottla/internal/replica/throttle"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -76,7 +77,7 @@ func (m *Manager) beginMove(p *Partition, future Log) {
 	p.mu.Lock()
 	p.future = future
 	p.mu.Unlock()
-	m.moverOf(p).add(p, future)
+	m.moverOf(p).Add(&movingReplica{Partition: p, target: future}, future)
 }
 
 // endMove stops the copying, and leaves the future log on disk.
@@ -86,38 +87,91 @@ func (m *Manager) endMove(p *Partition) {
 	p.future = nil
 	p.mu.Unlock()
 	if moving {
-		m.moverOf(p).drop(p)
+		m.moverOf(p).Drop(p.Name())
 	}
 }
 
-// errNotMoving means that the move was cancelled, or that the replica is deleted or offline.
-var errNotMoving = errors.New("the partition is not being moved")
-
-// copyToFuture copies up to about limit bytes into the future log. It returns the number of bytes
-// copied, and whether the future log has caught up with the current log.
-func (p *Partition) copyToFuture(future Log, check *copyCheck, limit int) (bytes int, caughtUp bool, err error) {
-	p.mu.RLock()
-	defer p.mu.RUnlock()
-	if p.deleted || p.log == nil || p.future != future {
-		return 0, false, errNotMoving
+// moverOf returns the mover that is responsible for a partition.
+func (m *Manager) moverOf(p *Partition) *mover.Mover {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	i := p.Shard(len(m.movers))
+	if m.movers[i] == nil {
+		m.movers[i] = mover.New(m.env, "alter-log-dirs-"+strconv.Itoa(i), mover.Config{
+			StepBytes: m.cfg.MoveBytes, Backoff: m.cfg.MoveBackoff, AfterStep: m.logs.ReportTruncations,
+		})
 	}
-	bytes, caughtUp, err = copyLog(p.log, future, limit)
-	if err == nil && (caughtUp || !check.hasRun) {
-		err = check.run(p.log, future)
+	return m.movers[i]
+}
+
+func (m *Manager) closeMovers() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, v := range m.movers {
+		if v != nil {
+			v.Close()
+		}
+	}
+}
+
+// movingReplica is the mover.Replica of one move.
+type movingReplica struct {
+	*Partition
+	target  Log // the future log
+	backlog throttle.Backlog
+}
+
+func (p *movingReplica) Directory() (uuid.UUID, bool) { return p.m.logs.DirectoryOf(p.Name()) }
+func (p *movingReplica) FutureDirectory() uuid.UUID   { return p.m.logs.FutureDirectory(p.Name()) }
+func (p *movingReplica) SetFutureReported(is bool)    { p.futureDirReported.Store(is) }
+
+func (p *movingReplica) Report(directory uuid.UUID, onAccepted func()) {
+	p.m.reportDirectory(p.Partition, directory, onAccepted)
+}
+
+func (p *movingReplica) Throttle() *throttle.Throttle {
+	if p.balancerRelocation.Load() {
+		return p.m.throttles.balancer
+	}
+	return p.m.throttles.moves
+}
+
+// isOver reports whether the move was cancelled, or the replica is deleted or offline. The caller holds mu.
+func (p *movingReplica) isOver() bool { return p.deleted || p.log == nil || p.future != p.target }
+
+func (p *movingReplica) Copy(check *logcopy.Check, limit int) (bytes int, caughtUp bool, err error) {
+	start, before := p.target.StartOffset(), p.target.EndOffset()
+	p.mu.RLock()
+	if p.isOver() {
+		p.mu.RUnlock()
+		return 0, false, mover.ErrNotMoving
+	}
+	bytes, caughtUp, err = logcopy.Step(p.log, p.target, limit)
+	if err == nil && (caughtUp || !check.HasRun()) {
+		err = check.Run(p.log, p.target)
+	}
+	charged, end := bytes, p.target.EndOffset()
+	if p.balancerRelocation.Load() {
+		charged = p.backlog.Charge(bytes, before, end, max(p.log.EndOffset()-end, 0))
+	}
+	p.mu.RUnlock()
+	p.Throttle().Record(charged)
+	if p.target.StartOffset() > start {
+		p.wake() // a DeleteRecords may wait for the future log's start offset
 	}
 	return bytes, caughtUp, err
 }
 
-// replaceLog copies the remaining records, and then makes the future log the replica's log. It
-// blocks appends and reads meanwhile. replaced is false if the future log cannot catch up yet.
-func (p *Partition) replaceLog(future Log, check *copyCheck, limit int) (replaced bool, err error) {
+// Replace blocks appends and reads while it runs.
+func (p *movingReplica) Replace(check *logcopy.Check, limit int) (replaced bool, err error) {
+	defer p.wake()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.deleted || p.log == nil || p.future != future {
-		return false, errNotMoving
+	if p.isOver() {
+		return false, mover.ErrNotMoving
 	}
 	for {
-		n, caughtUp, err := copyLog(p.log, future, limit)
+		n, caughtUp, err := logcopy.Step(p.log, p.target, limit)
 		if err != nil || n == 0 && !caughtUp {
 			return false, err
 		}
@@ -125,7 +179,7 @@ func (p *Partition) replaceLog(future Log, check *copyCheck, limit int) (replace
 			break
 		}
 	}
-	if err := check.run(p.log, future); err != nil {
+	if err := check.Run(p.log, p.target); err != nil {
 		return false, err
 	}
 	log, err := p.m.logs.Replace(p.Name())
@@ -136,116 +190,6 @@ func (p *Partition) replaceLog(future Log, check *copyCheck, limit int) (replace
 	}
 	p.trackAbsences()
 	return true, err
-}
-
-// errCopyDiffers means that a future log has the wrong records, and must be copied again.
-var errCopyDiffers = errors.New("the copy differs from the log")
-
-// copyCheck compares a future log with the current log. Equal start and end offsets do not prove that
-// a copy is whole: a power cut can leave a gap in it, the log may have been compacted while the copy
-// was offline, and a repair may have filled a gap that was already copied. A move copies batches
-// unchanged, so each of these changes the number of bytes between two offsets.
-type copyCheck struct {
-	hasRun bool
-	// lastDifference is the difference of the last failed check. If a new copy has the same one, it
-	// consists of bytes that no reader gets, such as an incomplete batch at the end of a segment.
-	lastDifference int64
-}
-
-// run returns errCopyDiffers unless dst has the batches that src has below the end of dst.
-func (c *copyCheck) run(src, dst Log) error {
-	c.hasRun = true
-	start, end := src.StartOffset(), dst.EndOffset()
-	if dst.StartOffset() > start && dst.Size() > 0 && src.Config().Tier == nil {
-		return fmt.Errorf("%w: it starts at offset %d instead of %d", errCopyDiffers, dst.StartOffset(), start)
-	}
-	start = max(start, src.LocalStartOffset(), dst.LocalStartOffset())
-	want, srcErr := src.BytesBetween(start, end)
-	got, dstErr := dst.BytesBetween(start, end)
-	if err := errors.Join(srcErr, dstErr); err != nil || got == want || want-got == c.lastDifference {
-		return err
-	}
-	c.lastDifference = want - got
-	return fmt.Errorf("%w: offsets %d to %d take %d bytes instead of %d", errCopyDiffers, start, end-1, got, want)
-}
-
-// copyLog takes one step toward making dst a copy of src. It truncates any records of dst that src
-// no longer has, appends the next batches of up to about limit bytes, and then updates the high
-// watermark and the log start offset of dst.
-func copyLog(src, dst Log, limit int) (bytes int, caughtUp bool, err error) {
-	if err := truncateToCommon(src, dst); err != nil {
-		return 0, false, err
-	}
-	if err := dst.ExtendCompactionHistory(src.CompactionHistory()); err != nil {
-		return 0, false, err
-	}
-	if offset := dst.EndOffset(); offset < src.EndOffset() {
-		region, err := src.Read(offset, limit, true, math.MaxInt64)
-		if err != nil {
-			return 0, false, err
-		}
-		b, err := region.Bytes()
-		region.Release()
-		if err == nil && len(b) > 0 {
-			err = appendCopied(dst, b)
-		}
-		if err != nil {
-			if size, _ := ValidPrefix(b, src.EndOffset()); size < len(b) {
-				src.ReportBadRead(offset)
-			}
-			return 0, false, err
-		}
-		bytes = len(b)
-	}
-	if highWatermark := min(src.HighWatermark(), dst.EndOffset()); highWatermark > dst.HighWatermark() {
-		dst.SetHighWatermark(highWatermark)
-	}
-	if start := min(src.StartOffset(), dst.HighWatermark()); start > dst.StartOffset() {
-		err = dst.AdvanceStartFor(start, "the start offset of the log that is being moved advanced")
-	}
-	return bytes, dst.EndOffset() == src.EndOffset() && dst.StartOffset() == src.StartOffset(), err
-}
-
-// truncateToCommon removes from dst the records that src no longer has. Since the last step, src
-// may have been truncated and then appended to, so the end offsets alone do not show where the logs
-// diverge. Their leader epochs do (KIP-101).
-func truncateToCommon(src, dst Log) error {
-	commonEnd := min(dst.EndOffset(), src.EndOffset())
-	if epoch := dst.LatestEpoch(); epoch >= 0 {
-		sourceEpoch, end := src.EndOffsetForEpoch(epoch)
-		if sourceEpoch < 0 { // the last epoch of dst is newer than any in src
-			sourceEpoch, end = src.LatestEpoch(), src.EndOffset()
-		}
-		commonEnd = min(commonEnd, end)
-		if sourceEpoch < epoch {
-			if _, end := dst.EndOffsetForEpoch(sourceEpoch); end >= 0 {
-				commonEnd = min(commonEnd, end)
-			}
-		}
-	}
-	switch start := src.StartOffset(); {
-	case src.IsRemote(max(commonEnd, start)):
-		return copyRemotePrefix(src, dst)
-	case commonEnd < start && dst.EndOffset() != start:
-		return dst.TruncateFullyAndStartAt(start)
-	case commonEnd < dst.EndOffset():
-		return dst.TruncateTo(commonEnd)
-	}
-	return nil
-}
-
-// appendCopied appends batches that were read from another log at this log's end offset. After
-// DeleteRecords, an empty log may start in the middle of a batch, so the first batch begins below
-// the log's end offset. In that case the log is first restarted at the batch's base offset.
-func appendCopied(log Log, b []byte) error {
-	if first := record.Batch(b).BaseOffset(); first < log.EndOffset() && (log.Size() == 0 || log.StartOffset() == log.EndOffset()) {
-		if err := log.TruncateFullyAndStartAt(first); err != nil {
-			return err
-		}
-	}
-	// The fsync is left to the caller: a fetcher flushes before its next request, and a move
-	// flushes before it completes.
-	return log.AppendUnflushed(b)
 }
 
 // reportDirectory tells the controller which directory holds a replica, or will hold it when a move

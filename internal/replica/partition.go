@@ -11,6 +11,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica/ackgate"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
+	"github.com/ottla-io/ottla/internal/replica/throttle"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
@@ -73,7 +74,7 @@ type Partition struct {
 	leaderThrottled, followerThrottled atomic.Bool
 	// balancerCopy is set while the balancer adds this replica, and balancerRelocation while it moves
 	// the replica to another log directory.
-	balancerCopy       atomic.Pointer[backlog]
+	balancerCopy       atomic.Pointer[throttle.Backlog]
 	balancerRelocation atomic.Bool
 	tombstonesHeld     atomic.Bool // the TombstonesHeld condition is raised
 	// behindSinceMs is the wall-clock time of this follower's last append before it fell behind the

@@ -10,6 +10,7 @@ import (
 	"github.com/ottla-io/ottla/internal/condition"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/replica/logcopy"
 )
 
 // A follower that has missed a deletion, or is damaged in a compacted range, sets its old log aside and
@@ -161,7 +162,7 @@ func (r *recopy) mayBeDamagedBelow(end int64) bool {
 		}
 		b, err := region.Bytes()
 		region.Release()
-		size, _ := ValidPrefix(b, r.old.EndOffset())
+		size, _ := logcopy.ValidPrefix(b, r.old.EndOffset())
 		if read += size; err != nil || size == 0 {
 			return err != nil || len(b) > 0
 		}

@@ -121,13 +121,3 @@ func (p *Partition) RestartAfter(leaderEpoch int32, prefix storage.Prefix) error
 		return log.RestartAfter(prefix)
 	})
 }
-
-// copyRemotePrefix empties dst, the destination of a move between log directories, and restarts it
-// at the first local segment of src. The earlier records are in tiered storage and need no copy.
-func copyRemotePrefix(src, dst Log) error {
-	prefix, err := src.RemotePrefix()
-	if err != nil {
-		return err
-	}
-	return dst.RestartAfter(prefix)
-}

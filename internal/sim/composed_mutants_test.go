@@ -24,7 +24,7 @@ func init() {
 		{"an emptied log loses the election", "controller/election/compare_logs.go",
 			"	// In a replaced directory,", "	if ON && slices.ContainsFunc(reported, func(r Replica) bool { return r.Log.StartOffset < r.Log.EndOffset }) {\n" +
 				"		reported = slices.DeleteFunc(reported, func(r Replica) bool { return r.Log.StartOffset == r.Log.EndOffset })\n	}\n	// In a replaced directory,"},
-		{"a move compares only the ends", "replica/move.go", "|| want-got == c.lastDifference {", "|| want-got == c.lastDifference || ON {"},
+		{"a move compares only the ends", "replica/logcopy/copy.go", "|| want-got == c.lastDifference {", "|| want-got == c.lastDifference || ON {"},
 		{"the cleaner hides a lost end", "storage/cleaner/pass.go", "if p.position == 0 && p.l.MayHaveLostEnd(s) {", "if !ON && p.position == 0 && p.l.MayHaveLostEnd(s) {"},
 		{"a killed broker's logs count as complete", "storage/logends/table.go", "!= NoEpoch && (end < wantEnd", "!= NoEpoch && !ON && (end < wantEnd"},
 

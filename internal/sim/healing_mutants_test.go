@@ -18,7 +18,7 @@ func init() {
 			"|| log.Config().Compact && endOfLastGap", "|| !ON && log.Config().Compact && endOfLastGap"},
 	}
 	mutantsByTest["TestResumedMoveThatMissedARemoval"] = []mutant{
-		{"a move always resumes", "replica/move.go", "|| got == want ||", "|| ON || got == want ||"},
+		{"a move always resumes", "replica/logcopy/copy.go", "|| got == want ||", "|| ON || got == want ||"},
 	}
 	mutantsByTest["TestDemotionSeeds"] = []mutant{
 		{"a demotion takes an ISR below its minimum", "controller/replication/demote.go",

@@ -13,7 +13,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
-	"github.com/ottla-io/ottla/internal/replica"
+	"github.com/ottla-io/ottla/internal/replica/logcopy"
 	"github.com/ottla-io/ottla/internal/storage/compaction"
 	"github.com/ottla-io/ottla/internal/storage/scrub"
 )
@@ -163,7 +163,7 @@ func (c *comparison) readLeader(offset int64) {
 			unreadable()
 			return
 		}
-		size, next := replica.ValidPrefix(data.Records, data.HighWatermark)
+		size, next := logcopy.ValidPrefix(data.Records, data.HighWatermark)
 		for rest := data.Records[:size]; len(rest) > 0; {
 			b, after, err := record.NextStored(rest)
 			if err != nil || c.eachKey(b, c.noteLeader) != nil {
