@@ -93,6 +93,7 @@ env < replica/purgatory, replica/throttle;
 protocol < replica/flow < replica;
 NONE < replica/ackgate < replica;
 storage < replica/logcopy;
+replica/logcopy < replica/unmirrored < replica;
 replica/logcopy, replica/throttle < replica/mover < replica;
 storage/logdir, tiered, image, replica/purgatory, replica/throttle < replica < replica/fetcher;
 storage < storage/scrub;

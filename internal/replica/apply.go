@@ -173,18 +173,20 @@ func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs 
 		log = logs[p.Name()]
 	}
 	p.noteBalancerCopy(img, s)
-	newEpoch, err := p.applyState(s, log)
-	if err != nil {
-		m.env.Logger().Error("Cannot record a new leader epoch; check the disk",
-			"topic", p.Topic, "partition", p.Index, "error", err)
-	}
+	newEpoch := p.applyState(s, log)
 	m.register(p)
-	if _, online := m.logs.DirectoryOf(p.Name()); log != nil && !online {
-		// The directory failed before this Partition was registered, so Manager.Offline missed it.
+	p.logState(s, newEpoch)
+	m.startReplica(img, p, s, log != nil)
+	return p
+}
+
+// startReplica starts or stops the work that a replica's new state calls for. The caller holds applyMu.
+func (m *Manager) startReplica(img *image.Image, p *Partition, s State, hasNewLog bool) {
+	if _, online := m.logs.DirectoryOf(p.Name()); hasNewLog && !online {
+		// The directory failed before this Partition had the log, so Manager.Offline missed it.
 		p.goOffline()
-		log = nil
 	}
-	if log != nil && p.Log() != nil {
+	if hasNewLog && p.Log() != nil {
 		// A future log on disk is a move between log directories that the broker had not finished
 		// when it last stopped. Resume that move.
 		if future := m.logs.Future(p.Name()); future != nil {
@@ -193,11 +195,9 @@ func (m *Manager) applyPartition(img *image.Image, c image.LocalPartition, logs 
 	}
 	m.reportDirectoryIfChanged(img, p, s.Directory)
 	m.reportIfLost(img, p, s.Directory)
-	p.logState(s, newEpoch)
 	p.checkRecopy(s)
 	m.updateFetcher(p, s)
 	p.wake()
-	return p
 }
 
 // reportDirectoryIfChanged tells the controller which log directory holds a replica, if that

@@ -71,7 +71,7 @@ func (s *changeSummary) addApplied(p *Partition, c image.LocalPartition, previou
 	leader, self := c.Partition.Leader, p.m.cfg.NodeID
 	sameRole := old != nil && old.HasReplica(self) && old.Leader == leader
 	switch {
-	case p.Log() == nil: // offline replicas are reported separately
+	case p.IsOffline(): // offline replicas are reported separately
 	case sameRole && leader == self:
 		s.addISRGrowth(p.Name(), old.ISR, c.Partition.ISR)
 		s.addISRLoss(p, old.ISR, c.Partition)

@@ -160,7 +160,9 @@ type Manager struct {
 	movesMu sync.Mutex
 	// startOverMu keeps two partitions from counting on the same free space for their new copies.
 	startOverMu sync.Mutex
-	salvage     atomic.Pointer[Salvage]
+	// cutMu is held while a failback cuts a log, for the same reason and so that Close can wait for it.
+	cutMu   sync.Mutex
+	salvage atomic.Pointer[Salvage]
 
 	// A change of byName and byID takes mu and then lookupMu, so a reader needs only one of them.
 	// Requests take lookupMu.
@@ -320,6 +322,8 @@ func (m *Manager) Close() error {
 	for _, p := range m.All() {
 		p.stop()
 	}
+	m.cutMu.Lock() // a cut ends at its next read, and removes its unfinished copy
+	defer m.cutMu.Unlock()
 	m.logUnconfirmed()
 	if err := m.logs.CheckpointHighWatermarks(); err != nil {
 		return fmt.Errorf("checkpoint high watermarks: %w", err)

@@ -78,7 +78,7 @@ func (m *Manager) unfollowOffline() {
 // A directory has then failed before the controller learned that it holds the replica, so the failure
 // alone would leave the replica in the ISR, or even as the leader.
 func (m *Manager) reportIfLost(img *image.Image, p *Partition, assigned uuid.UUID) {
-	if p.Log() != nil || assigned == uuid.DirLost {
+	if !p.IsOffline() || assigned == uuid.DirLost {
 		return
 	}
 	online := m.logs.DirectoryIDs()

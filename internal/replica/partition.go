@@ -40,8 +40,9 @@ type Partition struct {
 
 	// mu guards the fields below. Appends and reads hold it for reading. A leadership change locks
 	// it for writing, and so waits until no operation of the old leader epoch is running.
-	mu  sync.RWMutex
-	log Log // nil if its directory is offline
+	mu        sync.RWMutex
+	log       Log  // nil if its directory is offline, and while isCutting is set
+	isCutting bool // a failback is removing records from the log; see applyCut
 	// future is the copy that will replace log, during a move between log directories.
 	future Log
 	// futureDirReported is set once the controller has been told the future log's directory. While
@@ -118,7 +119,14 @@ type follower struct {
 // Name returns the partition's topic and index.
 func (p *Partition) Name() TopicPartition { return TopicPartition{Topic: p.Topic, Partition: p.Index} }
 
-// Log returns the replica's log, or nil if its directory is offline.
+// IsOffline reports whether the replica has lost its log until the broker restarts.
+func (p *Partition) IsOffline() bool {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return p.log == nil && !p.isCutting
+}
+
+// Log returns the replica's log, or nil if the replica is offline or a failback is cutting it.
 func (p *Partition) Log() Log {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -168,6 +176,8 @@ func (p *Partition) logForRead(epoch int32, onlyLeader bool) (Log, error) {
 	switch {
 	case p.deleted:
 		return nil, p.m.notHostedError(p.Topic, p.Index)
+	case p.isCutting:
+		return nil, kerr.NotLeaderOrFollower
 	case p.log == nil:
 		return nil, kerr.KafkaStorageError
 	case epoch >= 0 && epoch < p.state.LeaderEpoch:
@@ -182,11 +192,11 @@ func (p *Partition) logForRead(epoch int32, onlyLeader bool) (Log, error) {
 
 // applyState makes the replica leader or follower, as the metadata says, and reports whether the
 // leader epoch is new. log is given on the first call only, and is nil if it could not be opened.
-func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
+func (p *Partition) applyState(s State, log Log) (newEpoch bool) {
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	if s.PartitionEpoch < p.state.PartitionEpoch { // an AlterPartition response has already brought a newer state
-		p.mu.Unlock()
-		return false, nil
+		return false
 	}
 	if log != nil {
 		p.log = log
@@ -195,6 +205,13 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 		}
 	}
 	newEpoch = s.LeaderEpoch > p.state.LeaderEpoch || p.state.PartitionEpoch < 0
+	p.enterState(s, newEpoch)
+	return newEpoch
+}
+
+// enterState takes the role that a state gives this broker. The caller holds Manager.applyMu and mu.
+func (p *Partition) enterState(s State, newEpoch bool) {
+	var err error
 	newPartitionEpoch := s.PartitionEpoch > p.state.PartitionEpoch
 	if p.log != nil && newEpoch {
 		p.log.Absences().ForgetCopies()
@@ -221,11 +238,10 @@ func (p *Partition) applyState(s State, log Log) (newEpoch bool, err error) {
 		p.followers, p.pendingISR = nil, nil
 		p.followersMu.Unlock()
 	}
-	p.mu.Unlock()
 	if err != nil {
-		err = fmt.Errorf("start leader epoch %d of %s-%d: %w", s.LeaderEpoch, p.Topic, p.Index, err)
+		p.m.env.Logger().Error("Cannot record a new leader epoch; check the disk",
+			"topic", p.Topic, "partition", p.Index, "leaderEpoch", s.LeaderEpoch, "error", err)
 	}
-	return newEpoch, err
 }
 
 // resetFollowers rebuilds the followers from the replica list and the ISR. newEpoch means that the

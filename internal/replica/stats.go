@@ -41,7 +41,7 @@ func (p *Partition) addToStats(s *Stats) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	s.Partitions++
-	if p.log == nil {
+	if p.log == nil && !p.isCutting {
 		s.Offline++
 	}
 	if !p.isLeader {

@@ -249,7 +249,7 @@ func (f *fetcher) updatePosition(state *partitionState) {
 // onPartitionError makes a partition back off. If the partition's log directory has failed, the
 // fetcher also stops following it.
 func (f *fetcher) onPartitionError(state *partitionState, err error) {
-	if state.p.Log() == nil {
+	if state.p.IsOffline() {
 		f.unfollow(state.p)
 	}
 	state.backoffUntil = f.m.env.Monotonic() + f.m.cfg.Backoff
