@@ -161,7 +161,7 @@ func (f *Fetch) Discard() (sessionID int32) {
 	clear(f.Results)
 	f.Results = f.Results[:0]
 	if f.sessionUse.kind == sessionIncremental {
-		return f.sessionUse.session.id
+		return f.sessionUse.session.ID()
 	}
 	return 0
 }

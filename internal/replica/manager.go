@@ -17,6 +17,7 @@ import (
 	"github.com/ottla-io/ottla/internal/replica/flow"
 	"github.com/ottla-io/ottla/internal/replica/mover"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
+	"github.com/ottla-io/ottla/internal/replica/sessioncache"
 	"github.com/ottla-io/ottla/internal/striped"
 	"github.com/ottla-io/ottla/internal/tiered"
 	"github.com/ottla-io/ottla/internal/uuid"
@@ -189,10 +190,12 @@ type topic struct {
 // NewManager returns a Manager without replicas. Apply adds them.
 func NewManager(e env.Env, cfg Config, logs Logs) *Manager {
 	m := &Manager{
-		env: e, cfg: cfg, logs: logs, Sessions: NewSessions(e, cfg.SessionSlots, cfg.SessionEviction),
+		env: e, cfg: cfg, logs: logs,
 		byName: map[string]*topic{}, byID: map[uuid.UUID]*topic{},
 	}
-	m.Sessions.budget = cfg.SessionBudget
+	m.Sessions = &Sessions{sessioncache.New[*session](e, sessioncache.Limits{
+		Sessions: cfg.SessionSlots, Partitions: sessioncache.MaxPartitions, Memory: cfg.SessionBudget, EvictionAge: cfg.SessionEviction,
+	})}
 	m.streamBudgets = flow.NewBudgets(cfg.StreamBytes, cfg.FollowerStreamBytes)
 	m.purgatory.Init(e)
 	m.movers = make([]*mover.Mover, max(cfg.Movers, 1))

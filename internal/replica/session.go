@@ -3,14 +3,12 @@ package replica
 import (
 	"math"
 	"sync"
-	"sync/atomic"
-	"time"
 
 	"github.com/ottla-io/ottla/internal/budget"
-	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
+	"github.com/ottla-io/ottla/internal/replica/sessioncache"
 	"github.com/ottla-io/ottla/internal/uuid"
 )
 
@@ -21,30 +19,19 @@ const (
 )
 
 // Sessions remembers each fetcher's partitions and last results, so that requests and responses
-// carry only what changed (KIP-227; Kafka's FetchSessionCache). The cache is bounded. A session may
-// be evicted at any time, and its fetcher then sends a full request again.
+// carry only what changed (KIP-227). A session may be evicted at any time, and its fetcher then
+// sends a full request again.
 type Sessions struct {
-	env           env.Env
-	slots         int            // the maximum number of sessions
-	maxPartitions int            // the maximum number of partitions in all sessions together
-	evictionAge   time.Duration  // a session that is unused for this long may be evicted by any other
-	budget        *budget.Budget // bounds the sessions' memory; may be nil
-
-	mu              sync.Mutex
-	sessions        map[int32]*session
-	expiryScheduled bool
+	cache *sessioncache.Cache[*session]
 }
+
+// Len returns the number of sessions.
+func (ss *Sessions) Len() int { return ss.cache.Len() }
 
 // session is the state of one fetcher (Kafka's FetchSession).
 type session struct {
-	id         int32
-	follower   bool // the fetcher is a follower, whose session may evict a consumer's
-	usesIDs    bool // partitions are keyed by topic id instead of name; fixed when the session is opened
-	created    time.Duration
-	lastUsed   atomic.Int64 // monotonic nanoseconds
-	partitions atomic.Int32 // len(byKey), readable without mu for eviction
-	bytes      atomic.Int64 // the session's memory, as charged to budget
-	budget     *budget.Budget
+	sessioncache.Entry
+	usesIDs bool // partitions are keyed by topic id instead of name; fixed when the session is opened
 
 	mu    sync.Mutex
 	epoch int32 // the epoch that the next request must carry
@@ -109,21 +96,6 @@ const (
 	sessionError                          // the fetch names a session that it cannot use
 )
 
-// NewSessions returns a cache of up to slots sessions. A session that has been unused for
-// evictionAge may be evicted by any new session; see evictionCandidate for the other rules.
-func NewSessions(e env.Env, slots int, evictionAge time.Duration) *Sessions {
-	return &Sessions{
-		env: e, slots: slots, maxPartitions: maxSessionPartitions, evictionAge: evictionAge, sessions: map[int32]*session{},
-	}
-}
-
-// Len returns the number of sessions.
-func (ss *Sessions) Len() int {
-	ss.mu.Lock()
-	defer ss.mu.Unlock()
-	return len(ss.sessions)
-}
-
 // ForgottenPart names a partition that leaves a session.
 type ForgottenPart struct {
 	Topic   string
@@ -156,7 +128,7 @@ func (ss *Sessions) Begin(f *Fetch, r SessionRequest) error {
 	f.sessionUse = sessionUse{kind: sessionless, epoch: r.Epoch, usesIDs: r.UsesIDs, from: r.From}
 	if r.Stream == nil && (r.Epoch == InitialSessionEpoch || r.Epoch == finalSessionEpoch) {
 		if r.ID != 0 {
-			ss.remove(r.ID)
+			ss.cache.Remove(r.ID)
 		}
 		if r.Epoch == InitialSessionEpoch {
 			f.sessionUse.kind = sessionFull
@@ -164,15 +136,13 @@ func (ss *Sessions) Begin(f *Fetch, r SessionRequest) error {
 		return nil
 	}
 	f.sessionUse.kind = sessionError
-	ss.mu.Lock()
-	s := ss.sessions[r.ID]
-	ss.mu.Unlock()
+	s := ss.cache.Get(r.ID)
 	if s == nil {
 		return kerr.FetchSessionIdNotFound
 	}
 	ended, err := ss.update(s, f, r)
 	if ended {
-		ss.remove(s.id)
+		ss.cache.Remove(s.ID())
 	}
 	s.m.purgatory.Notify(&s.fetches) // if the session's previous fetch is still waiting, make it respond now
 	return err
@@ -192,7 +162,7 @@ func (ss *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, 
 	case !s.acceptStream(f, r.Stream):
 		return false, kerr.FetchSessionIdNotFound
 	}
-	bytesBefore := s.bytes.Load()
+	bytesBefore := s.Bytes()
 	for i := range f.Parts {
 		if part := &f.Parts[i]; s.stream != nil {
 			part.entry = s.stream.put(part)
@@ -203,10 +173,8 @@ func (ss *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, 
 	for _, p := range r.Forgotten {
 		s.forget(s.key(p.Topic, p.TopicID, p.Index))
 	}
-	s.charge(len(f.Rack) - len(s.reader.rack)) // the session stores the rack string
-	count := int32(len(s.byKey))
-	grew := count > s.partitions.Swap(count)
-	if grew && ss.overLimit() || s.bytes.Load() > bytesBefore && !ss.budget.Fits(budget.New, 0) {
+	s.Charge(len(f.Rack) - len(s.reader.rack)) // the session stores the rack string
+	if !ss.cache.Resize(s, len(s.byKey), bytesBefore) {
 		return true, kerr.FetchSessionIdNotFound
 	}
 	if len(s.byKey) == 0 && s.stream == nil {
@@ -221,7 +189,7 @@ func (ss *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, 
 			s.markReady(p)
 		}
 	}
-	s.lastUsed.Store(int64(ss.env.Monotonic()))
+	s.Use(s.m.env.Monotonic())
 	s.epoch, s.parked = NextSessionEpoch(s.epoch), nil
 	if s.stream != nil {
 		s.stream.beginUpdate(f, r.Stream, readerChanged)
@@ -235,17 +203,6 @@ func (ss *Sessions) update(s *session, f *Fetch, r SessionRequest) (ended bool, 
 	}
 	s.collect(f)
 	return false, nil
-}
-
-// remove closes a session, if it exists.
-func (ss *Sessions) remove(id int32) {
-	ss.mu.Lock()
-	s := ss.sessions[id]
-	delete(ss.sessions, id)
-	ss.mu.Unlock()
-	if s != nil {
-		s.close()
-	}
 }
 
 // Finish stores f.Results in the session as the last ones sent, and sets Omit on the results that
@@ -264,14 +221,14 @@ func (ss *Sessions) Finish(f *Fetch) (id int32, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.epoch != NextSessionEpoch(f.sessionUse.epoch) {
-		return s.id, kerr.InvalidFetchSessionEpoch
+		return s.ID(), kerr.InvalidFetchSessionEpoch
 	}
 	for i := range f.Results {
 		r := &f.Results[i]
 		r.Omit = !f.Parts[i].entry.recordResult(r)
 	}
 	s.settle(f)
-	return s.id, nil
+	return s.ID(), nil
 }
 
 // recordResult remembers a result as the last one sent, and reports whether the response must
@@ -305,135 +262,22 @@ func NextSessionEpoch(epoch int32) int32 {
 
 // open creates a session from a full fetch and returns its id, or 0 if there is no space.
 func (ss *Sessions) open(f *Fetch) int32 {
-	follower := f.ReplicaID >= 0
-	now := ss.env.Monotonic()
-	s := &session{
-		budget: ss.budget, m: f.m, follower: follower, usesIDs: f.sessionUse.usesIDs, created: now,
-		epoch: InitialSessionEpoch + 1,
-		byKey: make(map[sessionKey]*sessionPartition, len(f.Parts)),
-	}
-	s.lastUsed.Store(int64(now))
-	var evicted []*session
-	defer func() { // runs after ss.mu has been unlocked
-		for _, old := range evicted {
-			old.close()
-		}
-	}()
-
-	ss.mu.Lock()
-	defer ss.mu.Unlock()
-	var neededBytes, freedBytes int64
+	s := &session{m: f.m, usesIDs: f.sessionUse.usesIDs, epoch: InitialSessionEpoch + 1}
+	need := sessioncache.Need{IsFollower: f.isFollower(), Partitions: len(f.Parts), From: f.sessionUse.from}
 	for i := range f.Parts {
-		neededBytes += int64(sessionPartitionBytes + len(s.key(f.Parts[i].Topic, uuid.Zero, 0).name))
+		need.Bytes += int64(sessionPartitionBytes + len(s.key(f.Parts[i].Topic, uuid.Zero, 0).name))
 	}
-	tooLarge := len(f.Parts) > ss.maxPartitions || ss.budget != nil && neededBytes > ss.budget.Limit
-	for len(ss.sessions) >= ss.slots || ss.partitionCount()+len(f.Parts) > ss.maxPartitions ||
-		!ss.budget.Fits(budget.New, neededBytes-freedBytes) {
-		old := ss.evictionCandidate(follower, int32(len(f.Parts)), now)
-		if tooLarge || old == nil {
-			if !ss.budget.Fits(budget.New, neededBytes-freedBytes) {
-				ss.budget.Refuse(f.sessionUse.from)
-			}
-			return 0
+	return ss.cache.Add(s, need, func() int {
+		s.byKey = make(map[sessionKey]*sessionPartition, len(f.Parts))
+		for i := range f.Parts {
+			s.put(&f.Parts[i]).recordResult(&f.Results[i])
 		}
-		delete(ss.sessions, old.id)
-		freedBytes += old.bytes.Load()
-		evicted = append(evicted, old)
-	}
-	for i := range f.Parts {
-		p := s.put(&f.Parts[i])
-		p.recordResult(&f.Results[i])
-	}
-	s.partitions.Store(int32(len(s.byKey)))
-	for s.id == 0 || ss.sessions[s.id] != nil {
-		s.id = int32(ss.env.Rand().IntN(math.MaxInt32))
-	}
-	ss.sessions[s.id] = s
-	ss.scheduleExpiry()
-	return s.id
+		return len(s.byKey)
+	})
 }
-
-// maxSessionPartitions limits the partitions of all sessions together. The number of partitions in
-// the cluster is no limit, because clients may name partitions that do not exist.
-const maxSessionPartitions = 250_000
 
 // sessionPartitionBytes is the memory of one sessionPartition, not counting its topic name.
 const sessionPartitionBytes = 400
-
-// charge adds bytes, which may be negative, to the session's size and to the memory budget. The
-// caller holds mu, unless the session is not in the cache yet.
-func (s *session) charge(bytes int) {
-	if bytes != 0 {
-		s.bytes.Add(int64(bytes))
-		s.budget.Add(int64(bytes))
-	}
-}
-
-// partitionCount counts the partitions of all sessions. The caller holds mu.
-func (ss *Sessions) partitionCount() (n int) {
-	for _, s := range ss.sessions {
-		n += int(s.partitions.Load())
-	}
-	return n
-}
-
-// overLimit reports whether the sessions together hold more than maxPartitions.
-func (ss *Sessions) overLimit() bool {
-	ss.mu.Lock()
-	defer ss.mu.Unlock()
-	return ss.partitionCount() > ss.maxPartitions
-}
-
-// evictionCandidate returns the session that a new session of n partitions may evict, or nil. The
-// first choice is the least recently used session, if it has been unused for evictionAge. The
-// second choice is the least valuable of the evictable sessions (see sessionWorth), unless the new
-// session is worth even less.
-//
-// A session is evictable once it was created more than evictionAge ago. If the new session is a
-// follower's, every consumer's session is evictable too.
-func (ss *Sessions) evictionCandidate(follower bool, n int32, now time.Duration) *session {
-	var leastRecent, leastValuable *session
-	for _, s := range ss.sessions { // ties are broken by id, so map order does not matter
-		if leastRecent == nil || s.lastUsed.Load() < leastRecent.lastUsed.Load() ||
-			s.lastUsed.Load() == leastRecent.lastUsed.Load() && s.id < leastRecent.id {
-			leastRecent = s
-		}
-		if now-s.created > ss.evictionAge || follower && !s.follower {
-			if leastValuable == nil || s.worth().less(leastValuable.worth()) {
-				leastValuable = s
-			}
-		}
-	}
-	switch {
-	case leastRecent == nil:
-		return nil
-	case now-time.Duration(leastRecent.lastUsed.Load()) > ss.evictionAge:
-		return leastRecent
-	case leastValuable == nil || sessionWorth{follower: follower, partitions: n}.less(leastValuable.worth()):
-		return nil
-	}
-	return leastValuable
-}
-
-// sessionWorth ranks sessions for eviction. A follower's session is worth more than a consumer's.
-// Between two of the same kind, the one with more partitions is worth more, and the session id
-// breaks a tie.
-type sessionWorth struct {
-	follower       bool
-	partitions, id int32
-}
-
-func (s *session) worth() sessionWorth { return sessionWorth{s.follower, s.partitions.Load(), s.id} }
-
-func (w sessionWorth) less(other sessionWorth) bool {
-	if w.follower != other.follower {
-		return other.follower
-	}
-	if w.partitions != other.partitions {
-		return w.partitions < other.partitions
-	}
-	return w.id < other.id
-}
 
 func (s *session) key(topic string, id uuid.UUID, index int32) sessionKey {
 	if s.usesIDs {
@@ -452,7 +296,7 @@ func (s *session) put(part *FetchPart) *sessionPartition {
 		p.part.partition, p.part.Err, p.part.entry = nil, 0, p
 		s.byKey[k], s.ready = p, append(s.ready, p)
 		s.nextTurn(p)
-		s.charge(sessionPartitionBytes + len(k.name))
+		s.Charge(sessionPartitionBytes + len(k.name))
 		return p
 	}
 	topic := p.part.Topic
@@ -470,7 +314,7 @@ func (s *session) put(part *FetchPart) *sessionPartition {
 func (s *session) forget(k sessionKey) {
 	if p := s.byKey[k]; p != nil {
 		delete(s.byKey, k)
-		s.charge(-sessionPartitionBytes - len(k.name))
+		s.Charge(-sessionPartitionBytes - len(k.name))
 		s.drop(p)
 	}
 }

@@ -20,7 +20,7 @@ import (
 //  2. After any change, Partition.wake sets the flag.
 //  3. After the read, settle makes the partition idle only if the flag is still clear.
 //
-// Lock order: the purgatory's Waiter, session.mu, then Sessions.mu, subscribers.mu or Partition.mu.
+// Lock order: the purgatory's Waiter, session.mu, then the session cache, subscribers.mu or Partition.mu.
 
 // subscription is the state of one session partition with regard to the ready set. session.mu
 // guards the fields that are not atomic, except slot.
@@ -34,7 +34,7 @@ type subscription struct {
 	readableBytes int        // this partition's share of session.readableBytes
 
 	idle      atomic.Bool  // the partition is outside the ready set
-	idleUntil atomic.Int64 // the value of session.lastUsed when the partition last stopped being idle
+	idleUntil atomic.Int64 // the value of session.LastUsed when the partition last stopped being idle
 }
 
 // subscribers are the session partitions that one Partition notifies.
@@ -96,8 +96,8 @@ func (p *sessionPartition) lastCaughtUpWhileIdle() time.Duration {
 	if p == nil {
 		return 0
 	}
-	if lastUsed := p.session.lastUsed.Load(); p.idle.Load() {
-		return time.Duration(lastUsed)
+	if lastUsed := p.session.LastUsed(); p.idle.Load() {
+		return lastUsed
 	}
 	return time.Duration(p.idleUntil.Load())
 }
@@ -105,7 +105,7 @@ func (p *sessionPartition) lastCaughtUpWhileIdle() time.Duration {
 // markReady puts a partition into the ready set. The caller holds mu.
 func (s *session) markReady(p *sessionPartition) {
 	if p.idle.Load() {
-		p.idleUntil.Store(s.lastUsed.Load())
+		p.idleUntil.Store(int64(s.LastUsed()))
 		p.idle.Store(false)
 		s.ready = append(s.ready, p)
 	} else if p.unready && !p.inBacklog {
@@ -261,13 +261,13 @@ func (s *session) drop(p *sessionPartition) {
 	p.dropped = true
 }
 
-// close releases a session that has left the cache, and ends the wait of its fetch.
-func (s *session) close() {
+// Close releases a session that has left the cache, and ends the wait of its fetch.
+func (s *session) Close() {
 	s.mu.Lock()
 	for _, p := range s.byKey {
 		s.drop(p)
 	}
-	s.charge(-int(s.bytes.Load()))
+	s.Charge(-int(s.Bytes()))
 	if s.stream != nil && !s.closed {
 		s.stream.window.Close()
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/replica/sessioncache"
 )
 
 // sessionFetch is the result of a fetch in a session: the returned parts and the session id.
@@ -172,12 +173,17 @@ func TestSessionIsTakenOver(t *testing.T) {
 	}
 }
 
+// limitSessions replaces the cache by one with an eviction age of a minute.
+func (w *world) limitSessions(sessions, partitions int) *Sessions {
+	w.Sessions.cache = sessioncache.New[*session](w.node, sessioncache.Limits{Sessions: sessions, Partitions: partitions, EvictionAge: time.Minute})
+	return w.Sessions
+}
+
 func TestSessionsAreBounded(t *testing.T) {
 	w := newWorld(t)
 	w.create("t", 1, 1)
 	w.create("u", 2, 1)
-	c := NewSessions(w.node, 2, time.Minute)
-	w.Sessions = c
+	c := w.limitSessions(2, sessioncache.MaxPartitions)
 	one := w.session(0, 0, 0, nil, part("t", 0)).id
 	two := w.session(0, 0, 0, nil, part("t", 0)).id
 	if s := w.session(0, 0, 0, nil, part("t", 0)); s.id != 0 {
@@ -215,7 +221,7 @@ func TestSessionsAreBounded(t *testing.T) {
 
 func TestSessionsShareALimitOfPartitions(t *testing.T) {
 	w := newWorld(t)
-	w.Sessions.maxPartitions = 3
+	w.limitSessions(10, 3)
 	open := func() int32 { return w.session(0, 0, 0, nil, part("a", 0), part("b", 0)).id }
 	id := open()
 	if id == 0 || open() != 0 {
@@ -229,7 +235,7 @@ func TestSessionsShareALimitOfPartitions(t *testing.T) {
 
 func TestAbandonedSessionsExpire(t *testing.T) {
 	w := newWorld(t)
-	w.Sessions.evictionAge = time.Minute
+	w.limitSessions(10, 10)
 	w.create("t", 1, 1)
 	w.session(0, 0, 0, nil, part("t", 0))
 	used := w.session(0, 0, 0, nil, part("t", 0)).id

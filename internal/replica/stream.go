@@ -95,7 +95,7 @@ func (s *session) acceptStream(f *Fetch, r *StreamRequest) bool {
 		return r != nil && r.Connection == s.stream.connection && f.ReplicaID == s.stream.request.replicaID
 	case r == nil:
 		return true
-	case r.Send == nil || !s.follower || !f.isFollower() || !s.usesIDs || s.parked != nil:
+	case r.Send == nil || !s.IsFollower() || !f.isFollower() || !s.usesIDs || s.parked != nil:
 		return false
 	}
 	s.stream = &stream{
@@ -215,9 +215,7 @@ func (st *stream) finishUpdate(f *Fetch) {
 
 // EndStream closes the session of a stream whose connection has closed.
 func (ss *Sessions) EndStream(id int32, connection uint64) {
-	ss.mu.Lock()
-	s := ss.sessions[id]
-	ss.mu.Unlock()
+	s := ss.cache.Get(id)
 	if s == nil {
 		return
 	}
@@ -225,6 +223,6 @@ func (ss *Sessions) EndStream(id int32, connection uint64) {
 	isOwn := s.stream != nil && s.stream.connection == connection
 	s.mu.Unlock()
 	if isOwn {
-		ss.remove(id)
+		ss.cache.Remove(id)
 	}
 }

@@ -141,7 +141,7 @@ func (p *pushState) limit(part *FetchPart, maxBytes int) (bytes int, mayExceed b
 
 // Push returns the session id and the tagged field for the response that carries f, a push.
 func (f *Fetch) Push() (sessionID int32, tag protocol.StreamPush) {
-	return f.stream.session.id, f.push.tag
+	return f.stream.session.ID(), f.push.tag
 }
 
 // finishPush reports whether a push is worth sending. If so, it counts its results as sent.

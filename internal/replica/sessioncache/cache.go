@@ -1,0 +1,179 @@
+// Package sessioncache holds a broker's fetch sessions by id, and bounds their number, their partitions
+// and their memory (KIP-227; Kafka's FetchSessionCache).
+//
+// Called by package replica, from any goroutine, and also under a session's lock.
+//
+// Never looks into a session, and never closes one while it holds its own lock.
+package sessioncache
+
+import (
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/budget"
+	"github.com/ottla-io/ottla/internal/env"
+)
+
+// MaxPartitions is the usual limit on the partitions of all sessions together. The number of partitions
+// in the cluster is no limit, because clients may name partitions that do not exist.
+const MaxPartitions = 250_000
+
+// Limits bound all sessions together.
+type Limits struct {
+	Sessions, Partitions int
+	Memory               *budget.Budget // may be nil
+	// EvictionAge is how long a session must have been unused before any other may evict it.
+	EvictionAge time.Duration
+}
+
+// Session is a pointer to a struct that embeds an Entry.
+type Session interface {
+	entry() *Entry
+	// Close releases a session that has left the cache.
+	Close()
+}
+
+// Entry is what the cache knows about a session. Any goroutine may use it.
+type Entry struct {
+	id         int32
+	isFollower bool
+	created    time.Duration
+	memory     *budget.Budget
+	lastUsed   atomic.Int64
+	partitions atomic.Int32
+	bytes      atomic.Int64
+}
+
+func (e *Entry) entry() *Entry { return e }
+
+// ID returns the session id.
+func (e *Entry) ID() int32 { return e.id }
+
+// IsFollower reports whether a follower has opened the session.
+func (e *Entry) IsFollower() bool { return e.isFollower }
+
+// Use notes the monotonic time of a request.
+func (e *Entry) Use(now time.Duration) { e.lastUsed.Store(int64(now)) }
+
+// LastUsed returns the time of the last Use.
+func (e *Entry) LastUsed() time.Duration { return time.Duration(e.lastUsed.Load()) }
+
+// Bytes returns the sum of the charges.
+func (e *Entry) Bytes() int64 { return e.bytes.Load() }
+
+// Charge adds bytes, which may be negative, to the session's size and to the memory budget.
+func (e *Entry) Charge(bytes int) {
+	if bytes != 0 {
+		e.bytes.Add(int64(bytes))
+		e.memory.Add(int64(bytes))
+	}
+}
+
+// Cache holds sessions.
+type Cache[S Session] struct {
+	env    env.Env
+	limits Limits
+
+	mu              sync.Mutex
+	sessions        map[int32]S
+	expiryScheduled bool
+}
+
+// New returns an empty cache.
+func New[S Session](e env.Env, limits Limits) *Cache[S] {
+	return &Cache[S]{env: e, limits: limits, sessions: map[int32]S{}}
+}
+
+// Len returns the number of sessions.
+func (c *Cache[S]) Len() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.sessions)
+}
+
+// Get returns a session, or nil.
+func (c *Cache[S]) Get(id int32) S {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.sessions[id]
+}
+
+// Remove closes a session, if it exists.
+func (c *Cache[S]) Remove(id int32) {
+	c.mu.Lock()
+	s, exists := c.sessions[id]
+	delete(c.sessions, id)
+	c.mu.Unlock()
+	if exists {
+		s.Close()
+	}
+}
+
+// Need describes a new session.
+type Need struct {
+	IsFollower bool
+	Partitions int
+	Bytes      int64
+	From       budget.Requester // the client, for reporting that the memory budget has refused it
+}
+
+// Add evicts sessions until a new one fits, and returns its id, or 0 if there is no space. With space, it
+// calls fill, which charges the session's memory and returns the number of its partitions.
+func (c *Cache[S]) Add(s S, need Need, fill func() (partitions int)) int32 {
+	var evicted []S
+	defer func() { // runs after mu has been unlocked
+		for _, old := range evicted {
+			old.Close()
+		}
+	}()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now, memory, bytes := c.env.Monotonic(), c.limits.Memory, need.Bytes
+	tooLarge := need.Partitions > c.limits.Partitions || memory != nil && need.Bytes > memory.Limit
+	for len(c.sessions) >= c.limits.Sessions || c.partitionCount()+need.Partitions > c.limits.Partitions || !memory.Fits(budget.New, bytes) {
+		old := c.evictionCandidate(need.IsFollower, int32(need.Partitions), now)
+		if tooLarge || old == nil {
+			if !memory.Fits(budget.New, bytes) {
+				memory.Refuse(need.From)
+			}
+			return 0
+		}
+		evicted, bytes = append(evicted, c.sessions[old.id]), bytes-old.Bytes()
+		delete(c.sessions, old.id)
+	}
+	e := s.entry()
+	e.isFollower, e.created, e.memory = need.IsFollower, now, memory
+	e.Use(now)
+	e.partitions.Store(int32(fill()))
+	for isTaken := true; isTaken || e.id == 0; _, isTaken = c.sessions[e.id] {
+		e.id = int32(c.env.Rand().IntN(math.MaxInt32))
+	}
+	c.sessions[e.id] = s
+	c.scheduleExpiry()
+	return e.id
+}
+
+// Resize notes a session's partitions after a request, before which it had bytesBefore. It returns false
+// if the session has grown beyond a limit. The caller must then remove it.
+func (c *Cache[S]) Resize(s S, partitions int, bytesBefore int64) (fits bool) {
+	e := s.entry()
+	if e.Bytes() > bytesBefore && !c.limits.Memory.Fits(budget.New, 0) {
+		return false
+	}
+	if int32(partitions) <= e.partitions.Swap(int32(partitions)) {
+		return true
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.partitionCount() <= c.limits.Partitions
+}
+
+// partitionCount counts the partitions of all sessions. The caller holds mu.
+func (c *Cache[S]) partitionCount() (n int) {
+	for _, s := range c.sessions {
+		n += int(s.entry().partitions.Load())
+	}
+	return n
+}
