@@ -92,6 +92,7 @@ tiered/reader, tiered/metalog < tiered;
 env < replica/purgatory, replica/throttle;
 protocol < replica/flow < replica;
 NONE < replica/ackgate < replica;
+image, storage < replica/eventlog < replica;
 budget < replica/sessioncache < replica;
 storage < replica/logcopy;
 replica/logcopy < replica/unmirrored < replica;

@@ -7,6 +7,7 @@ import (
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/image"
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/replica/eventlog"
 	"github.com/ottla-io/ottla/internal/replica/throttle"
 	"github.com/ottla-io/ottla/internal/storage"
 	"github.com/ottla-io/ottla/internal/storage/logdir"
@@ -26,18 +27,18 @@ func (m *Manager) Apply(d *image.Delta, img *image.Image) {
 	m.img.Store(img)
 	m.throttles.configure(img, &m.cfg)
 	changes := d.Topics().LocalChanges(m.cfg.NodeID)
-	var summary changeSummary
+	var summary eventlog.Summary
 	for _, c := range changes.Deletes {
 		if m.closed.Load() {
 			break
 		}
 		if removed, unconfirmed := m.remove(c); removed {
-			summary.addDeleted(c, img, unconfirmed)
+			summary.AddDeleted(c, img, unconfirmed)
 		}
 	}
 	m.applyPartitions(d, img, changes.Leaders, &summary)
 	m.applyPartitions(d, img, changes.Followers, &summary)
-	summary.log(m.env.Logger())
+	summary.Log(m.env.Logger())
 	m.logs.ReportSummaries()
 	m.peers.Fetchers.CloseIdle()
 	if len(d.Brokers()) > 0 {
@@ -101,15 +102,16 @@ func (p *Partition) loadSettings(settings config.Topic) {
 const openBatchSize = 64
 
 // applyPartitions makes replicas leaders or followers, creating them if needed.
-func (m *Manager) applyPartitions(d *image.Delta, img *image.Image, changes []image.LocalPartition, summary *changeSummary) {
+func (m *Manager) applyPartitions(d *image.Delta, img *image.Image, changes []image.LocalPartition, summary *eventlog.Summary) {
 	for batch := range slices.Chunk(changes, openBatchSize) {
 		logs := m.openNewLogs(img, batch, summary)
 		for _, c := range batch {
 			if m.closed.Load() {
 				return
 			}
-			p := m.applyPartition(img, c, logs)
-			summary.addApplied(p, c, d.Base())
+			if p := m.applyPartition(img, c, logs); !p.IsOffline() { // offline replicas are reported separately
+				summary.AddApplied(m.cfg.NodeID, c, d.Base(), img)
+			}
 		}
 	}
 }
@@ -117,7 +119,7 @@ func (m *Manager) applyPartitions(d *image.Delta, img *image.Image, changes []im
 // openNewLogs opens or creates the logs of the partitions that have no Partition object yet, and
 // returns the logs that it could open.
 func (m *Manager) openNewLogs(
-	img *image.Image, changes []image.LocalPartition, summary *changeSummary,
+	img *image.Image, changes []image.LocalPartition, summary *eventlog.Summary,
 ) map[TopicPartition]Log {
 	var requests []logdir.OpenRequest
 	m.mu.RLock()
@@ -144,10 +146,10 @@ func (m *Manager) openNewLogs(
 		if opened.Err == nil {
 			logs[requests[i].TopicPartition] = opened.Log
 			if opened.Log != existing[i] {
-				summary.created = append(summary.created, requests[i].TopicPartition)
+				summary.AddCreated(requests[i].TopicPartition)
 			}
 		} else if !m.closed.Load() { // the replica is offline, and its requests fail with KAFKA_STORAGE_ERROR
-			summary.addUnopened(requests[i].TopicPartition, opened.Err)
+			summary.AddUnopened(requests[i].TopicPartition, opened.Err)
 			m.logOpenFailure(requests[i].TopicPartition, opened.Err)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica/eventlog"
 	"github.com/ottla-io/ottla/internal/storage"
 )
 
@@ -27,7 +28,7 @@ func (m *Manager) FollowerOutOfSpace(id int32, partitions []protocol.FollowedPar
 	}
 	if len(removed) > 0 {
 		m.env.Logger().Info("Removing a lagging follower from the ISR",
-			partitionAttrs(removed, "follower", id, "reason", "its log directory is full")...)
+			eventlog.Partitions(removed, "follower", id, "reason", "its log directory is full")...)
 	}
 }
 

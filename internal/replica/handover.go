@@ -7,6 +7,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica/ackgate"
+	"github.com/ottla-io/ottla/internal/replica/eventlog"
 )
 
 // A leader takes part in two kinds of leader change: the controller asks it to release a partition
@@ -129,6 +130,6 @@ func (m *Manager) logUnconfirmed() {
 	}
 	if len(unconfirmed) > 0 {
 		m.env.Logger().Warn("Shutting down with uncommitted records that were accepted with acks=1 or acks=0, which the next leader may lack; "+
-			"use acks=all to survive a leader change", partitionAttrs(unconfirmed)...)
+			"use acks=all to survive a leader change", eventlog.Partitions(unconfirmed)...)
 	}
 }
