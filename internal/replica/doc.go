@@ -1,27 +1,52 @@
 // Package replica owns the replicas of one broker (Kafka's ReplicaManager and Partition): their
 // roles, the leader's view of its followers, the high watermark, and fetch sessions.
 //
-// The replication protocol reads in this order:
+// # The replication protocol
 //
-//   - apply.go makes each replica leader or follower, as the metadata says.
-//   - append.go writes to the leader's log. With acks=all, the request waits in the purgatory.
-//   - fetch.go serves consumers and followers. A follower's fetch offset confirms all records
-//     below it.
-//   - high_watermark.go commits the records that the whole ISR has confirmed.
-//   - isr.go proposes to the controller that followers join or leave the ISR.
-//   - follower.go appends and truncates on behalf of package fetcher.
+// Follow one record that is written with acks=all:
+//
+//  1. Roles. Manager.Apply (apply.go) makes each replica leader or follower, as the metadata says.
+//     Partition.enterState (partition.go) starts the leader epoch.
+//  2. Append. Manager.Append (append.go) writes the record to the leader's log. The request then
+//     waits in the purgatory until the high watermark has passed it.
+//  3. Fetch. Manager.Fetch (fetch.go) runs a follower's request, and Partition.serveFollower
+//     (fetch_partition.go) returns the record. The follower appends it, or first truncates what the
+//     leader lacks (follower.go, called by package fetcher). Its next fetch offset confirms the record.
+//  4. ISR. Partition.updateFollower notes that offset, and when the follower was last caught up. From
+//     these, isr.go and isr_check.go propose to the controller that followers join or leave the ISR.
+//  5. High watermark. Partition.advanceHighWatermark (high_watermark.go) commits what the whole ISR
+//     has confirmed. wake.go then completes the append, and the fetches of consumers.
+//
+// # The rest of Kafka's behaviour
+//
+//   - Fetch sessions: session.go, session_ready.go and package sessioncache.
+//   - Reads from followers, ListOffsets and DeleteRecords: read_replica.go, list_offsets.go, delete_records.go.
+//   - Log directories: move.go with packages mover and logcopy, and offline.go.
+//   - Throttles, fsyncs, tiered storage and coordinators: throttles.go, flush.go, remote.go, coordinator_log.go.
+//
+// # Ottla's additions
+//
+// The five steps hold without them. Each has a page in docs/design.
+//
+//   - Streaming sends records before the follower asks: stream*.go and package flow.
+//   - Handovers keep acks=1 writes through a planned leader change: handover.go and package ackgate.
+//   - Self-healing handles missed deletions, damage and full disks: compaction_*.go, recopy.go,
+//     damage.go, full_follower.go, refusal.go and package repair.
+//   - Mirroring appends another cluster's batches, and fails back: mirror*.go and package unmirrored.
+//   - Balancing throttles its own copies: balancer.go.
+//
+// # Rules
 //
 // Called from any goroutine: by the broker's handlers and its metadata publisher, by the
-// coordinators and by the fetchers. The lock order is Manager, purgatory.Waiter, session,
-// Partition.mu, Partition.followersMu, log; the purgatory's lists and heap come last.
+// coordinators and by the fetchers. ARCHITECTURE.md has the lock order.
 //
 // Never decides the ISR or the leader: the controller does. Never blocks a request's goroutine: a
 // request that must wait goes into the purgatory, which calls it back later. Never reads a clock
 // other than env's.
 //
-// Fetch sessions are part of this package because a separate package would need access to private
-// state in both directions. A session subscribes to changes of its partitions. The leader, in turn,
-// reads a follower's session to learn when an idle follower was last caught up.
+// Fetch sessions and streams are part of this package because a separate package would need access to
+// private state in both directions. A session subscribes to changes of its partitions. The leader, in
+// turn, reads a follower's session to learn when an idle follower was last caught up.
 //
 // Sources: KIP-101, KIP-279, KIP-320 (leader epochs), KIP-107 (DeleteRecords), KIP-227 (fetch
 // sessions), KIP-516 (topic ids), KIP-903 (replica epochs), KIP-951 (leader hints), KIP-966 (the

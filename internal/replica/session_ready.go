@@ -284,6 +284,9 @@ func (s *session) Close() {
 //   - a read served by a follower, which notes the time of its last consumer read;
 //   - a read by a follower outside the ISR, which may expand the ISR.
 func (p *Partition) isSettled(f *Fetch, part *FetchPart, r *FetchResult) bool {
+	if f.kind == confirmOnly || part.WantsToStartOver {
+		return false
+	}
 	if part.entry == nil || !p.isLeader || r.DivergingEpoch >= 0 || part.Offset < f.readLimit(p.log) {
 		return false
 	}
