@@ -1,0 +1,38 @@
+package sim
+
+import (
+	"testing"
+	"time"
+
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// The cluster's own client sends no ApiVersions, and so stands for Kafka.
+func TestOnlyOttlaGetsPrivateFieldsWithoutARequestField(t *testing.T) {
+	r := newStreamRun(t, 0)
+	r.must(r.Shutdown(r.broker(3)))
+	r.create("t", []int32{1, 3}, "cleanup.policy", "compact")
+	r.fill("t", 3, 10, ownKey)
+	leader := r.broker(1)
+	leader.machine.Disk().SetFaults(envsim.DiskFaults{Capacity: 1})
+	r.write("t", "k", 1, 100_000, func(time.Duration) {})
+	r.RunFor(time.Second)
+	for _, want := range []int{0, 1} {
+		part, fetch := protocol.NewFetchRequestFetchPartition(), protocol.NewFetchRequest()
+		part.PartitionMaxBytes, fetch.ReplicaId = 1000, 3
+		fetch.Topics = []protocol.FetchRequestFetchTopic{{Topic: "t", Partitions: []protocol.FetchRequestFetchPartition{part}}}
+		fetched, err := r.request(leader, fetch, 12)
+		r.must(err)
+		if data := fetched.(*protocol.FetchResponse).Responses[0].Partitions[0]; len(data.UnknownTags) != want || len(data.Records) == 0 {
+			t.Errorf("a follower that is behind gets %d bytes and the private fields %v, want %d", len(data.Records), data.UnknownTags, want)
+		}
+		dirs, err := r.request(leader, protocol.NewDescribeLogDirsRequest(), 4)
+		r.must(err)
+		if tags := dirs.(*protocol.DescribeLogDirsResponse).Results[0].UnknownTags; len(tags) != want {
+			t.Errorf("a full directory has the private fields %v, want %d", tags, want)
+		}
+		r.conns["test>"+leader.addr] = rpc.Dialer{}.NewClient(r.client, rpc.Peer{Address: func() string { return leader.addr }})
+	}
+}
