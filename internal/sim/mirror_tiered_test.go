@@ -148,7 +148,7 @@ func TestMirrorBetweenTieredTopics(t *testing.T) {
 	r.must(r.do(protocol.MirrorPause))
 	leader, _, err := leaderReplica(r.dst, "t", 0)
 	r.must(err)
-	absent := r.dst.broker(leader.ID%3 + 1)
+	absent := r.dst.broker(2 + (leader.ID+1)%2) // not broker 1, which gets the requests
 	r.must(r.dst.Shutdown(absent))
 	r.fillSource(10)
 	r.must(r.deleteRecords(r.src, "t", 35))
