@@ -1,8 +1,11 @@
 package fetcher
 
 import (
+	"errors"
 	"sync"
 	"time"
+
+	"github.com/ottla-io/ottla/internal/rpc"
 )
 
 // A proxy between two brokers may pass Fetch, and still close or stall a connection on which a request gets
@@ -10,11 +13,13 @@ import (
 // Fetch, and tries a stream only now and then.
 
 const (
-	// A stream that has lasted for stableAfter works. maxStreamFailures shorter ones in a row cause a fallback.
+	// maxStreamFailures cause a fallback, unless a stream between them has lasted for stableAfter.
 	stableAfter       = time.Minute
 	maxStreamFailures = 3
 	// firstPushTimeout is short, because the leader has just responded to a Fetch, and pushes at once.
 	firstPushTimeout = 3 * time.Second
+	// earlyEnd is the age below which a closed connection counts as a failure of its stream.
+	earlyEnd = 3 * time.Second
 	// A fallback lasts twice as long as the one before, within these bounds.
 	minFallback, maxFallback = time.Minute, time.Hour
 )
@@ -61,6 +66,18 @@ func (fs *fallbacks) forget(leader int32, now time.Duration) bool {
 func (f *fetcher) mayStream() bool {
 	fb, _ := f.m.fallbacks.get(f.id.leader)
 	return f.m.cfg.Streaming && f.m.env.Monotonic() >= fb.until
+}
+
+// countStreamEnd counts a stream that has stalled, or was closed early. A later close is more likely a reset of
+// the network, and costs only a new connection.
+func (f *fetcher) countStreamEnd(st *stream, err error) {
+	if errors.Is(err, rpc.ErrClosed) { // by the fetcher itself
+		return
+	}
+	f.m.env.Logger().Debug("Stream from the leader failed", "leader", f.id.leader, "error", err)
+	if errors.Is(err, rpc.ErrTimeout) || st.lastPushAt-st.openedAt < earlyEnd {
+		f.streamFailures, f.streamErr = f.streamFailures+1, err
+	}
 }
 
 // checkStreamFailures runs after a Fetch has succeeded, which shows that neither the leader nor the link is

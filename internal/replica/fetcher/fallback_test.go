@@ -104,7 +104,7 @@ func TestAFollowerFallsBackToFetchBehindAProxy(t *testing.T) {
 func TestOccasionalResetsCauseNoFallback(t *testing.T) {
 	w, l := behindProxy(t, passUpdate)
 	for range 5 {
-		w.sim.RunFor(stableAfter + 5*time.Second)
+		w.sim.RunFor(5 * time.Second)
 		w.sim.Reset("n1", "n2")
 	}
 	if w.sim.RunFor(time.Second); l.streams != 6 || w.fallbackWarnings() != 0 {

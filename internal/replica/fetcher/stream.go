@@ -74,10 +74,7 @@ func (f *fetcher) endStream(err error) {
 	st.probes.Stop()
 	st.conn.Close(fmt.Errorf("%w: the stream on it has ended", rpc.ErrDisconnected))
 	f.wait.onRequest(f.client, f.m.env.Monotonic())
-	if !errors.Is(err, rpc.ErrClosed) {
-		f.streamFailures, f.streamErr = f.streamFailures+1, err
-		f.m.env.Logger().Debug("Stream from the leader failed", "leader", f.id.leader, "error", err)
-	}
+	f.countStreamEnd(st, err)
 	sessionID := f.sessionID
 	f.endSession()
 	f.sessionID, f.hasResponse = sessionID, false // the id makes the leader free the old session
