@@ -3,7 +3,10 @@ package zones
 import (
 	"errors"
 	"fmt"
+	"os"
+	"regexp"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -12,11 +15,16 @@ import (
 )
 
 // Disk gives the fsync and fdatasync calls of processes a fixed duration. It intercepts them with
-// seccomp, so reads and writes use the real file system at its full speed. Concurrent calls overlap,
+// seccomp, so reads and writes use the real file system. Concurrent calls overlap,
 // as on a network disk with a deep queue. A delayed call flushes nothing: never use it for real data.
 //
 // The zero Disk passes the calls on to the file system.
-type Disk struct{ fsync atomic.Int64 }
+type Disk struct {
+	// WriteRate, if it is set before Do, limits the writes to log segments to so many bytes per second.
+	WriteRate int64
+
+	fsync atomic.Int64
+}
 
 // SetFsync sets the duration, also for running processes. 0 passes the calls on to the file system.
 func (d *Disk) SetFsync(duration time.Duration) { d.fsync.Store(int64(duration)) }
@@ -24,7 +32,7 @@ func (d *Disk) SetFsync(duration time.Duration) { d.fsync.Store(int64(duration))
 // Do calls f on a thread that uses the disk. So do the processes that f starts, and their children.
 func (d *Disk) Do(f func() error) error {
 	return onOwnThread(func() error {
-		listener, err := interceptFsync()
+		listener, err := d.intercept()
 		if err != nil {
 			return err
 		}
@@ -33,17 +41,20 @@ func (d *Disk) Do(f func() error) error {
 	})
 }
 
-// interceptFsync installs the seccomp filter on this thread, and returns the descriptor that
+// intercept installs the seccomp filter on this thread, and returns the descriptor that
 // receives its notifications.
-func interceptFsync() (int, error) {
+func (d *Disk) intercept() (int, error) {
 	const equals = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
-	filter := []unix.SockFilter{
-		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the system call
-		{Code: equals, K: unix.SYS_FSYNC, Jt: 2},
-		{Code: equals, K: unix.SYS_FDATASYNC, Jt: 1},
-		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW},
-		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_USER_NOTIF},
+	calls := []uint32{unix.SYS_FSYNC, unix.SYS_FDATASYNC}
+	if d.WriteRate > 0 {
+		calls = append(calls, unix.SYS_WRITE, unix.SYS_PWRITE64)
 	}
+	filter := []unix.SockFilter{{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}} // the number of the system call
+	for i, call := range calls {
+		filter = append(filter, unix.SockFilter{Code: equals, K: call, Jt: uint8(len(calls) - i)})
+	}
+	filter = append(filter,
+		unix.SockFilter{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW}, unix.SockFilter{Code: unix.BPF_RET, K: unix.SECCOMP_RET_USER_NOTIF})
 	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	// Like a real fsync, the wait is not interrupted by signals. SPEC_ALLOW keeps the filter from
 	// turning on CPU mitigations, which would slow the process down.
@@ -58,8 +69,12 @@ func interceptFsync() (int, error) {
 // notification is struct seccomp_notif, and response is struct seccomp_notif_resp.
 type (
 	notification struct {
-		id uint64
-		_  [72]byte
+		id     uint64
+		thread uint32
+		_      uint32
+		call   uint32
+		_      [12]byte
+		args   [6]uint64
 	}
 	response struct {
 		id    uint64
@@ -77,7 +92,8 @@ func (d *Disk) serve(listener int) {
 		response
 		due time.Time
 	}
-	var waiting []call
+	var waiting []call // sorted by due
+	var busyUntil time.Time
 	for {
 		var timeout *unix.Timespec
 		if len(waiting) > 0 {
@@ -91,16 +107,36 @@ func (d *Disk) serve(listener int) {
 		if n := new(notification); fds[0].Revents != 0 && ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(n)) {
 			duration := time.Duration(d.fsync.Load())
 			c := call{response{id: n.id}, time.Now().Add(duration)}
-			if duration == 0 {
+			isWrite := n.call == unix.SYS_WRITE || n.call == unix.SYS_PWRITE64
+			if isWrite {
+				c.due = d.endOfWrite(n, &busyUntil)
+			}
+			if duration == 0 || isWrite {
 				c.flags = unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE
 			}
-			waiting = append(waiting, c)
+			i, _ := slices.BinarySearchFunc(waiting, c.due, func(w call, due time.Time) int { return w.due.Compare(due) })
+			waiting = slices.Insert(waiting, i, c)
 		}
 		for ; len(waiting) > 0 && time.Until(waiting[0].due) <= 0; waiting = waiting[1:] {
 			ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&waiting[0].response))
 		}
 	}
 }
+
+// endOfWrite returns when a write may proceed. Writes to segments take turns.
+func (d *Disk) endOfWrite(n *notification, busyUntil *time.Time) time.Time {
+	now := time.Now()
+	if path, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", n.thread, n.args[0])); !segmentName.MatchString(path) {
+		return now
+	}
+	if busyUntil.Before(now) {
+		*busyUntil = now
+	}
+	*busyUntil = busyUntil.Add(time.Duration(n.args[2]) * time.Second / time.Duration(d.WriteRate))
+	return *busyUntil
+}
+
+var segmentName = regexp.MustCompile(`/\d{20}\.log$`)
 
 func ioctl(fd int, request uintptr, argument unsafe.Pointer) (ok bool) {
 	for {
