@@ -126,6 +126,24 @@ func (l *Lease) Park(optional bool) bool {
 	return true
 }
 
+// ReleaseFrame gives back the charge for the frame of a Produce request. Its elements stay charged.
+func (l *Lease) ReleaseFrame(size int) {
+	if l.a == nil {
+		return
+	}
+	if l.parked > 0 {
+		l.parked -= int64(size)
+		l.a.m.parked.Add(-int64(size))
+		return
+	}
+	for _, from := range [...]lane{largeFrames, produceFrames, decodedProduce} {
+		if l.held[from] > 0 {
+			l.refund(from, int64(size))
+			return
+		}
+	}
+}
+
 // Release gives everything back. Any goroutine.
 func (l *Lease) Release() {
 	if l.a != nil {

@@ -35,7 +35,7 @@ import (
 //     before v7
 //  3. INVALID_REQUIRED_ACKS; INVALID_TOPIC_EXCEPTION for an internal topic
 //  4. POLICY_VIOLATION for a mirror topic; NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR
-//  5. NOT_ENOUGH_REPLICAS with acks=all
+//  5. NOT_ENOUGH_REPLICAS with acks=all; it or REQUEST_TIMED_OUT if the request has waited too long (see pace)
 //  6. the batch: MESSAGE_TOO_LARGE, CORRUPT_MESSAGE, INVALID_RECORD, INVALID_TIMESTAMP,
 //     UNKNOWN_SERVER_ERROR
 //  7. the producer: INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_TXN_STATE
@@ -70,11 +70,8 @@ func (b *Broker) Produce(ctx *rpc.Context, req *protocol.ProduceRequest, respond
 			appendOp.Entries = append(appendOp.Entries, e)
 		}
 	}
-	if req.TransactionalId != nil {
-		b.appendTransactional(ctx, *req.TransactionalId, appendOp, c.done)
-		return
-	}
-	b.replicas.Append(appendOp, c.done)
+	appendOp.OnAppended = c.onAppended
+	c.pace(appendOp)
 }
 
 // produceCall is the state of one Produce request. It is pooled.
@@ -83,8 +80,10 @@ type produceCall struct {
 	ctx     *rpc.Context
 	req     *protocol.ProduceRequest
 	respond func(*protocol.ProduceResponse)
-	done    func(*replica.Append) // the method finish, bound once to avoid an allocation per request
 	resp    protocol.ProduceResponse
+	// The methods finish and releaseRecords, bound once to avoid allocations per request.
+	done       func(*replica.Append)
+	onAppended func()
 
 	seen      map[partitionKey]struct{} // scratch space for hasRepeats
 	malformed map[partitionKey]error    // the errors of malformed entries for repeated partitions; see mergeRepeated
@@ -95,7 +94,7 @@ func (b *Broker) newProduceCall() *produceCall {
 		return c
 	}
 	c := &produceCall{b: b}
-	c.done = c.finish
+	c.done, c.onAppended = c.finish, c.releaseRecords
 	return c
 }
 

@@ -77,6 +77,9 @@ func (b *Buffer) Retain() {
 	}
 }
 
+// IsShared reports whether the buffer has a reference besides the caller's.
+func (b *Buffer) IsShared() bool { return b.refs.Load() > 1 }
+
 // Release drops a reference. The last release returns the buffer to its pool.
 func (b *Buffer) Release() {
 	switch n := b.refs.Add(-1); {

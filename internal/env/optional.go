@@ -36,3 +36,16 @@ func ExpiryTime(e Env) time.Time {
 	}
 	return e.Now()
 }
+
+// ReceiveBuffer is an accepted Conn that can see and limit what waits in its kernel.
+type ReceiveBuffer interface {
+	// Arrived returns how many bytes have reached this machine since the connection opened, read or not.
+	// Each frame counts with its length prefix. If the buffer is full, more may wait at the peer.
+	Arrived() (bytes int64, isFull bool)
+	// LimitReceiveBuffer keeps the kernel from buffering more than bytes, and 0 lifts the limit. Bytes
+	// that have arrived stay. It has no effect on a buffer of a configured size.
+	LimitReceiveBuffer(bytes int64)
+}
+
+// LengthPrefixBytes is the size of the length in front of each frame.
+const LengthPrefixBytes = 4

@@ -93,6 +93,12 @@ func (m *Manager) resolve(kind Kind, c Client) (rate float64, group Client, ok b
 	return 0, group, false
 }
 
+// Rate returns a client's quota per second, if it has one.
+func (m *Manager) Rate(kind Kind, c Client) (rate float64, ok bool) {
+	rate, _, ok = m.resolve(kind, c)
+	return rate, ok
+}
+
 // Burst is the most that a client can use at once without being throttled.
 func (m *Manager) Burst(kind Kind, c Client) float64 {
 	if rate, _, ok := m.resolve(kind, c); ok {

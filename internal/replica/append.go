@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/replica/pacing"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/storage"
 )
@@ -26,10 +27,13 @@ type Append struct {
 	Timeout time.Duration
 	Options AppendOptions
 	Entries []AppendEntry
+	// OnAppended, if set, is called when the entries' Records are no longer needed, before any wait.
+	OnAppended func()
 
 	m                 *Manager
 	done              func(*Append)
 	waiter            purgatory.Waiter
+	paced             pacing.Write   // empty unless Admit was called
 	pendingFlushes    []Log          // the logs that must be fsynced before the response
 	pendingEntries    []*AppendEntry // the entry for each of those logs
 	incompleteEntries int            // the number of entries that still wait for the high watermark
@@ -39,7 +43,7 @@ type Append struct {
 type AppendEntry struct {
 	Partition *Partition // may be nil if the caller has set Err
 	// Records holds one or more whole batches. Manager.Append changes their headers in place, and
-	// does not use the bytes after it has returned.
+	// sets Records to nil.
 	Records []byte
 	// Verification is set for a transactional batch. It is the result of checking with the
 	// transaction coordinator that this partition belongs to the producer's transaction.
@@ -66,9 +70,10 @@ func (m *Manager) NewAppend() *Append {
 
 // Release returns a to the pool.
 func (a *Append) Release() {
+	a.m.Pacer.Finish(&a.paced, a.outcome())
 	clear(a.Entries)
 	a.Entries = a.Entries[:0]
-	a.Acks, a.Timeout, a.Options = 0, 0, AppendOptions{}
+	a.Acks, a.Timeout, a.Options, a.OnAppended = 0, 0, AppendOptions{}, nil
 	a.m, a.done, a.incompleteEntries = nil, nil, 0
 	appendPool.Put(a)
 }
@@ -90,12 +95,13 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 		e := &a.Entries[i]
 		if e.Err != nil {
 			e.Info, e.LogStart = nothingAppended, -1
-			continue
-		}
-		e.Partition.append(a, e)
-		if e.Err == nil {
+		} else if e.Partition.append(a, e); e.Err == nil {
 			appended = append(appended, e.Partition)
 		}
+		e.Records = nil
+	}
+	if a.OnAppended != nil {
+		a.OnAppended()
 	}
 	if len(a.pendingFlushes) > 0 {
 		a.flushInBackground(slices.Clone(appended))
@@ -109,12 +115,12 @@ func (m *Manager) Append(a *Append, done func(*Append)) {
 func (a *Append) finish() {
 	for i := range a.Entries {
 		e := &a.Entries[i]
-		e.complete = e.Err != nil
-		if e.complete {
-			continue
+		if e.complete = e.Err != nil; !e.complete {
+			e.complete, e.Err = a.check(e)
 		}
-		e.complete, e.Err = a.check(e)
-		if !e.complete {
+		if e.complete {
+			a.m.Pacer.CompletePart(&a.paced, i)
+		} else {
 			a.incompleteEntries++
 		}
 	}
@@ -158,6 +164,7 @@ func (a *Append) TryComplete(i int) bool {
 	}
 	e.complete, e.Err = a.check(e)
 	if e.complete {
+		a.m.Pacer.CompletePart(&a.paced, i)
 		a.incompleteEntries--
 	}
 	return a.incompleteEntries == 0

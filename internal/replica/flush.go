@@ -31,7 +31,7 @@ func (a *Append) flush() {
 	a.m.FlushAll(a.pendingFlushes, func(i int, err error) { a.pendingEntries[i].failIf(diskError(err)) })
 	for i := range a.Entries {
 		if e := &a.Entries[i]; e.Err == nil {
-			e.failIf(e.Partition.completeAfterFlush(e.leaderEpoch))
+			e.failIf(e.Partition.completeAfterFlush(e))
 		}
 	}
 	clear(a.pendingFlushes)
@@ -46,17 +46,21 @@ func (e *AppendEntry) failIf(err error) {
 	}
 }
 
-// completeAfterFlush advances the high watermark after the fsync of an append in leaderEpoch. It
-// fails with NOT_LEADER_OR_FOLLOWER if the leader epoch has changed since the append, because the
-// records may then have been truncated.
-func (p *Partition) completeAfterFlush(leaderEpoch int32) error {
+// completeAfterFlush advances the high watermark after the fsync of an entry. In a later leader epoch, the entry
+// goes on as one of that epoch if this broker leads and still has its records: a reassignment starts an epoch
+// without changing the leader. Otherwise it fails with NOT_LEADER_OR_FOLLOWER.
+func (p *Partition) completeAfterFlush(e *AppendEntry) error {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
-	if p.isLeader {
-		p.advanceHighWatermark() // in a later epoch too, since it may have waited for this fsync
-	}
-	if !p.isLeader || p.state.LeaderEpoch != leaderEpoch {
+	if !p.isLeader {
 		return kerr.NotLeaderOrFollower
+	}
+	p.advanceHighWatermark() // whatever becomes of the entry, since the high watermark may have waited for this fsync
+	if p.state.LeaderEpoch != e.leaderEpoch {
+		if epoch, end := p.log.EndOffsetForEpoch(e.leaderEpoch); epoch != e.leaderEpoch || end <= e.Info.LastOffset {
+			return kerr.NotLeaderOrFollower
+		}
+		e.leaderEpoch = p.state.LeaderEpoch
 	}
 	return nil
 }

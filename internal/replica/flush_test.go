@@ -87,14 +87,30 @@ func TestPipelinedRequestsShareAnFsync(t *testing.T) {
 	}
 }
 
-func TestLeaderChangeDuringAFlushFailsTheAppend(t *testing.T) {
-	w, partitions, parts := leading(t)
-	w.replay(setting("0", "flush.messages", "1"))
-	w.Fetch((&scanModel{w: w, replica: 2}).newFetch(parts, 1<<20, 1), func(*Fetch) { w.replay(change(1, 2, 1, 2), change(1, 1, 1, 2)) })
-	var err error
-	w.produceToAll(AcksLeader, partitions, func(a *Append) { err = a.Entries[0].Err })
-	if !errors.Is(err, kerr.NotLeaderOrFollower) {
-		t.Errorf("got %v, want NOT_LEADER_OR_FOLLOWER", err)
+// A failed append whose records stay in the log is stored twice by its retry.
+func TestANewEpochDuringAFlushFailsTheAppendOnlyIfItsRecordsMayBeGone(t *testing.T) {
+	for name, c := range map[string]struct {
+		during func(w *world, p *Partition)
+		want   error
+	}{
+		"the same leader": {func(w *world, _ *Partition) { w.replay(change(1, 1, 1, 2)) }, nil},
+		"a skipped epoch": {func(w *world, _ *Partition) { w.replay(change(1, 2, 1, 2), change(1, 1, 1, 2)) }, nil},
+		"another leader":  {func(w *world, _ *Partition) { w.replay(change(1, 2, 1, 2)) }, kerr.NotLeaderOrFollower},
+		"replaced records": {func(w *world, p *Partition) {
+			w.replay(change(1, 2, 2))
+			must(t, p.TruncateDiverged(1, 0, 0))
+			must(t, p.AppendAsFollower(1, 0, answerOf(3, 0, leaderBatch(0, 1, 3))))
+			w.replay(change(1, 1, 1))
+		}, kerr.NotLeaderOrFollower},
+	} {
+		w, partitions, parts := leading(t)
+		w.replay(setting("0", "flush.messages", "1"))
+		w.Fetch((&scanModel{w: w, replica: 2}).newFetch(parts, 1<<20, 1), func(*Fetch) { c.during(w, partitions[0]) })
+		err := errors.New("no response")
+		w.produceToAll(AcksLeader, partitions, func(a *Append) { err = a.Entries[0].Err })
+		if !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
 	}
 }
 

@@ -16,7 +16,7 @@ func TestOneProducersFsyncDoesNotCommitAnothersAppend(t *testing.T) {
 	first := pendingAppend()
 	must(t, p.Log().GroupFlush())
 	second := pendingAppend()
-	must(t, p.completeAfterFlush(first.Entries[0].leaderEpoch))
+	must(t, p.completeAfterFlush(&first.Entries[0]))
 	p.expectHigh(t, 1)
 	second.flush()
 	p.expectHigh(t, 2)

@@ -16,6 +16,7 @@ import (
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica/flow"
 	"github.com/ottla-io/ottla/internal/replica/mover"
+	"github.com/ottla-io/ottla/internal/replica/pacing"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/replica/sessioncache"
 	"github.com/ottla-io/ottla/internal/striped"
@@ -145,6 +146,7 @@ type Manager struct {
 	logs      Logs
 	purgatory purgatory.Purgatory
 	Sessions  *Sessions
+	Pacer     *pacing.Pacer
 	Traffic   Traffic
 	peers     Peers
 	throttles throttles
@@ -176,7 +178,8 @@ type Manager struct {
 	// checkpointScheduled is set while a write of the high watermark checkpoint is scheduled. A
 	// write is scheduled only when a high watermark has changed.
 	checkpointScheduled atomic.Bool
-	lagging             laggingSet // the partitions for the next ISR check
+	lagging             laggingSet   // the partitions for the next ISR check
+	nextSlowFollowerLog atomic.Int64 // a monotonic time
 	closed              atomic.Bool
 }
 
@@ -199,6 +202,7 @@ func NewManager(e env.Env, cfg Config, logs Logs) *Manager {
 	m.streamBudgets = flow.NewBudgets(cfg.StreamBytes, cfg.FollowerStreamBytes)
 	m.purgatory.Init(e)
 	m.movers = make([]*mover.Mover, max(cfg.Movers, 1))
+	m.Pacer = pacing.New(e, cfg.ReplicaLagMax)
 	m.throttles = newThrottles(e, &cfg)
 	logs.OnRetention(func(tp TopicPartition) {
 		if p, err := m.Partition(tp); err == nil {

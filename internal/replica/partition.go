@@ -10,6 +10,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/replica/ackgate"
+	"github.com/ottla-io/ottla/internal/replica/pacing"
 	"github.com/ottla-io/ottla/internal/replica/purgatory"
 	"github.com/ottla-io/ottla/internal/replica/throttle"
 	"github.com/ottla-io/ottla/internal/storage"
@@ -64,6 +65,8 @@ type Partition struct {
 
 	gate ackgate.Gate
 
+	paced pacing.Partition
+
 	lagging          atomic.Bool  // the partition is in Manager.lagging, awaiting the next ISR check
 	minISR           atomic.Int32 // min.insync.replicas of the topic
 	lastConsumerRead atomic.Int64 // monotonic time of the last consumer read on this follower, or 0
@@ -107,6 +110,7 @@ type follower struct {
 	// lastFetchLeaderEnd is the leader's log end offset at lastFetch. A follower that reaches this
 	// offset was caught up as of that time.
 	lastFetchLeaderEnd int64
+	ends               logEnds // earlier ones, while it is in the ISR
 	// entry is this partition's entry in the follower's fetch session, or nil.
 	entry    *sessionPartition
 	refusals refusals
@@ -276,7 +280,7 @@ func (p *Partition) resetFollowers(newEpoch, newPartitionEpoch bool) {
 		f.joining = f.joining && !newPartitionEpoch
 		if newEpoch {
 			f.lastFetchLeaderEnd = p.epochStartOffset
-			f.lastFetch = 0
+			f.lastFetch, f.ends = 0, nil
 			f.lastCaughtUp = 0
 			if f.inISR {
 				f.lastFetch, f.lastCaughtUp = now, now

@@ -41,6 +41,8 @@ type Context struct {
 	Quotas *quota.Manager
 	// Conn is the connection that the request came by; nil if it came from inside the process. Set by server.
 	Conn Conn
+	// Flow is nil like Conn. Set by server.
+	Flow Flow
 	// CloseConn ends the connection after a request that cannot be answered. Set by server.
 	CloseConn func(reason string)
 	// Superseded turns true when a newer connection of the same node replaces Conn. Set by server.

@@ -20,7 +20,7 @@ type call struct {
 	ctx            rpc.Context
 	conn           *connection
 	api            *api
-	frame          *env.Buffer     // the request's bytes; nil once the handler has responded
+	frame          *env.Buffer     // the request's bytes; nil once the handler has consumed them or responded
 	lease          admission.Lease // the request's share of the memory budget
 	responseCharge int64           // the bytes charged to the memory budget until the response is written
 
@@ -34,11 +34,15 @@ type call struct {
 
 	began        time.Duration // monotonic time of arrival
 	hasTimeQuota bool          // the request counts toward the client's request time quota
-	isPush       bool          // the call has no request; see connection.Push
-	state        callState     // guarded by conn.mu
-	next         *call         // the next call on the same connection
-	size         int           // the request's size in bytes
-	pooled       exchange      // returned to its pool at the end; nil if the call is not reused
+	waited       time.Duration // in the sockets; see unread
+	produceDelay time.Duration // the throttle time for its bytes, once isCharged is set
+	isCharged    bool
+	holds        bool      // see Hold
+	isPush       bool      // the call has no request; see connection.Push
+	state        callState // guarded by conn.mu
+	next         *call     // the next call on the same connection
+	size         int       // the request's size in bytes
+	pooled       exchange  // returned to its pool at the end; nil if the call is not reused
 }
 
 type callState int8
@@ -370,8 +374,9 @@ func (x *call) writesDirectly() bool {
 
 // done ends the call after its response has been sent or dropped.
 func (x *call) done() {
+	now := x.conn.server.env.Monotonic()
 	if !x.isPush {
-		elapsed := x.conn.server.env.Monotonic() - x.began
+		elapsed := now - x.began
 		x.api.times.Observe(elapsed)
 		x.logCompleted(elapsed)
 	}
@@ -382,7 +387,7 @@ func (x *call) done() {
 	if x.buf != nil {
 		x.buf.Release()
 	}
-	x.conn.onWritten(x)
+	x.conn.onWritten(x, now)
 	if x.pooled == nil {
 		return
 	}

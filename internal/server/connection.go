@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/admission"
+	"github.com/ottla-io/ottla/internal/budget"
 	"github.com/ottla-io/ottla/internal/env"
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/protocol/wire"
+	"github.com/ottla-io/ottla/internal/quota"
 	"github.com/ottla-io/ottla/internal/rpc"
 )
 
@@ -32,6 +34,7 @@ type connection struct {
 	lineage       protocol.Lineage // zero unless the peer is an Ottla node; guarded by Server.mu
 	superseded    atomic.Bool      // a later connection of the lineage has closed this one
 	hasStream     atomic.Bool      // see BeginStream
+	unread        unread
 
 	// Only the goroutine that reads the connection uses the fields in this block.
 	decoder  wire.Decoder
@@ -43,12 +46,16 @@ type connection struct {
 	first, last                   *call         // a list of the calls whose responses have not been sent
 	callsInFlight                 int           // the calls whose responses are not fully written
 	bytesInFlight                 int           // the size of their requests
+	answered                      budget.Recent // the size of the requests that have ended; see window
+	held                          bool          // reading is paused by call.Hold
+	refusal                       string        // why reading has ended; see call.Refuse
 	paused                        bool          // reading is paused because too many calls are in flight
 	mutedUntil                    time.Duration // the end of the throttle time, or 0
 	unmuteTimer                   env.Timer
-	closing                       bool // responses are dropped from now on
-	closed                        bool // the method Closed has been called
-	closeWhenDone                 bool // close after the last response has been written
+	lastClient                    quota.Client // see setClient; written only by the goroutine that reads the connection
+	closing                       bool         // responses are dropped from now on
+	closed                        bool         // the method Closed has been called
+	closeWhenDone                 bool         // close after the last response has been written
 	whenClosed                    []func()
 	softwareName, softwareVersion string
 }
@@ -58,6 +65,7 @@ func (conn *connection) Opened(env.Conn) {}
 
 // Message implements env.Handler. It decodes a request and runs its handler.
 func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
+	waited, shouldWatch := conn.unread.consume(len(b.B), conn.server.env)
 	if conn.login.state == exchangingSASL && conn.login.headerless {
 		conn.headerlessMessage(b)
 		return
@@ -86,7 +94,11 @@ func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
 		conn.drop("unsupported version", fmt.Errorf("version %d of %s", h.version, a))
 		return
 	}
+	if shouldWatch && h.key == protocol.KeyProduce {
+		conn.watchUnread()
+	}
 	x := a.newCall()
+	x.base().waited = waited
 	if !conn.begin(x.base(), a, h, b) {
 		x.base().finish(callSilent)
 		return
@@ -107,6 +119,9 @@ func (conn *connection) Message(_ env.Conn, b *env.Buffer) {
 	}
 	conn.saveSoftware(x)
 	conn.run(x)
+	if conn.listener.kind == OnBroker && conn.server.opts.Quotas.Limits(quota.Produce) {
+		conn.setClient() // after the handler, which may have ended a login
+	}
 }
 
 // begin queues a call behind those in flight, and charges its memory. It returns false if the
@@ -123,7 +138,7 @@ func (conn *connection) begin(c *call, a *api, h header, b *env.Buffer) bool {
 		Principal: conn.login.principal, Authenticated: conn.login.authenticated, TokenAuthenticated: conn.login.usedToken,
 		Listener: conn.listener.name, RemoteAddr: conn.remote, LocalAddr: conn.local, ConnID: conn.id,
 		ClientSoftwareName: conn.softwareName, ClientSoftwareVersion: conn.softwareVersion,
-		Quotas: conn.server.opts.Quotas, CloseConn: conn.closeFor, Conn: conn, Superseded: &conn.superseded,
+		Quotas: conn.server.opts.Quotas, CloseConn: conn.closeFor, Conn: conn, Flow: c, Superseded: &conn.superseded,
 	}
 	if a := conn.server.opts.Authorizer; a != nil {
 		c.ctx.Authorizer = a
@@ -151,7 +166,7 @@ func (conn *connection) enqueue(c *call) {
 	conn.bytesInFlight += c.size
 	opts := &conn.server.opts
 	if !conn.paused &&
-		(conn.callsInFlight >= opts.MaxInFlight || conn.bytesInFlight >= opts.MaxInFlightBytes || conn.account.Short()) {
+		(conn.callsInFlight >= opts.MaxInFlight || conn.bytesInFlight >= conn.window(c.began) || conn.account.Short()) {
 		conn.paused = true
 		conn.socket.Pause()
 	}
@@ -219,17 +234,21 @@ func (conn *connection) onResponse(c *call, state callState) {
 
 // onWritten runs when a call's response has been written or dropped. It resumes reading once the
 // calls in flight have fallen to half of the limits.
-func (conn *connection) onWritten(c *call) {
+func (conn *connection) onWritten(c *call, now time.Duration) {
 	conn.mu.Lock()
 	conn.callsInFlight--
 	conn.bytesInFlight -= c.size
+	conn.answered.Add(now, int64(c.size))
 	opts := &conn.server.opts
-	resume := conn.paused && conn.callsInFlight <= opts.MaxInFlight/2 && conn.bytesInFlight <= opts.MaxInFlightBytes/2 &&
+	resume := conn.paused && conn.callsInFlight <= opts.MaxInFlight/2 && conn.bytesInFlight <= conn.window(now)/2 &&
 		(conn.callsInFlight == 0 || !conn.account.Short())
 	shouldClose := conn.closeWhenDone && conn.callsInFlight == 0
 	if resume && !shouldClose {
 		conn.paused = false
 		conn.resume()
+	}
+	if conn.refusal != "" && conn.callsInFlight == 0 {
+		conn.closeAfterRefusal(conn.refusal)
 	}
 	conn.mu.Unlock()
 	if shouldClose {

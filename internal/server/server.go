@@ -39,7 +39,7 @@ type Options struct {
 	Authorizer *authz.Authorizer
 
 	// The server stops reading a connection while it has MaxInFlight unanswered requests, or
-	// unanswered requests of MaxInFlightBytes in total.
+	// unanswered requests of MaxInFlightBytes in total. With slow responses it stops earlier; see flow.go.
 	MaxInFlight      int
 	MaxInFlightBytes int
 
@@ -190,7 +190,7 @@ func (s *Server) Listen(name, addr string, kind Kind) (string, error) {
 func (l *listener) accept(c env.Conn) env.Handler {
 	conn := &connection{
 		listener: l, server: l.server, socket: c, account: admission.AccountOf(c),
-		id: l.server.connIDs.Add(1), remote: c.RemoteAddr(), local: c.LocalAddr(),
+		id: l.server.connIDs.Add(1), remote: c.RemoteAddr(), local: c.LocalAddr(), answered: budget.Recent{Period: windowPeriod},
 	}
 	l.server.mu.Lock()
 	defer l.server.mu.Unlock()

@@ -52,9 +52,7 @@ func (x *call) quotaClient() quota.Client { return quota.ClientOf(x.ctx.Principa
 func (x *call) throttle(resp protocol.Response) {
 	quotas := x.conn.server.opts.Quotas
 	delay := time.Duration(handlerThrottleMs(resp)) * time.Millisecond
-	if x.api.key == protocol.KeyProduce && quotas.Limits(quota.Produce) {
-		delay = quotas.Charge(quota.Produce, x.quotaClient(), float64(x.size))
-	}
+	x.chargeProduce()
 	if shareFetch, ok := resp.(*protocol.ShareFetchResponse); ok {
 		delay = quotas.Charge(quota.Fetch, x.quotaClient(), float64(shareFetchBytes(shareFetch)))
 	}
@@ -62,7 +60,10 @@ func (x *call) throttle(resp protocol.Response) {
 		// Charging 0 only asks for the current delay; run charges the handler's time.
 		delay = max(delay, quotas.Charge(quota.RequestTime, x.quotaClient(), 0))
 	}
-	if delay <= 0 {
+	if delay > 0 {
+		x.conn.mute(delay)
+	}
+	if delay = max(delay, x.produceDelay); delay <= 0 {
 		return
 	}
 	if resp != nil {
@@ -71,7 +72,6 @@ func (x *call) throttle(resp protocol.Response) {
 		}
 	}
 	x.conn.server.countThrottled(x.ctx.Client(), x.api.String(), delay)
-	x.conn.mute(delay)
 }
 
 // handlerThrottleMs returns the throttle time that a handler has put into its response, for the
@@ -120,10 +120,9 @@ func (conn *connection) mute(d time.Duration) {
 	})
 }
 
-// resume resumes reading, unless too many calls are in flight or the connection is muted. The
-// caller holds mu.
+// resume resumes reading, unless there is another reason for the pause. The caller holds mu.
 func (conn *connection) resume() {
-	if !conn.paused && conn.mutedUntil == 0 {
+	if !conn.paused && conn.mutedUntil == 0 && !conn.held && conn.refusal == "" {
 		conn.socket.Resume()
 	}
 }

@@ -1,6 +1,8 @@
 package real
 
 import (
+	"cmp"
+	"math"
 	"net"
 	"os"
 	"strconv"
@@ -42,6 +44,8 @@ type socketBuffers struct {
 	enlarged bool     // the send buffer has the size largeSend
 	limit    [2]int64 // the size that fit has imposed, or 0
 	previous [2]int64 // the size before that
+	// The receive buffer's limits from the node's budget and from limitReceive, or 0.
+	budgeted, slowed int64
 }
 
 // largestSendBuffer returns the size that net.core.wmem_max lets a program set, if that is more than
@@ -104,6 +108,39 @@ func (b *socketBuffers) fit(d env.Direction, allowed int64) (bytes int64, limite
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if d == env.Receive {
+		if b.budgeted = allowed; b.slowed > 0 && b.slowed < allowed {
+			return b.resize(d, b.slowed), false
+		}
+	}
+	return b.resize(d, allowed), b.limit[d] > 0
+}
+
+// limitReceive implements env.ReceiveBuffer.LimitReceiveBuffer.
+func (b *socketBuffers) limitReceive(bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.automatic[env.Receive] && bytes != b.slowed {
+		b.slowed = bytes
+		b.resize(env.Receive, min(cmp.Or(b.slowed, math.MaxInt32), cmp.Or(b.budgeted, math.MaxInt32)))
+	}
+}
+
+// unread returns the bytes in the receive buffer. The kernel closes the window somewhere beyond half of
+// the buffer's size, depending on the overhead of the packets.
+func (b *socketBuffers) unread() (bytes int64, isFull bool) {
+	if b.raw != nil {
+		b.control(func(fd int) {
+			n, _ := unix.IoctlGetInt(fd, unix.SIOCINQ)
+			info := memoryInfo(fd)
+			bytes, isFull = int64(n), n > 0 && info[unix.SK_MEMINFO_RMEM_ALLOC] >= info[unix.SK_MEMINFO_RCVBUF]/2
+		})
+	}
+	return bytes, isFull
+}
+
+// resize keeps a buffer within allowed bytes, and returns the memory that it can hold. The caller holds mu.
+func (b *socketBuffers) resize(d env.Direction, allowed int64) (bytes int64) {
 	b.control(func(fd int) {
 		var size int64
 		size, bytes = measureBuffer(fd, d)
@@ -124,7 +161,7 @@ func (b *socketBuffers) fit(d env.Direction, allowed int64) (bytes int64, limite
 		}
 		_, bytes = measureBuffer(fd, d)
 	})
-	return bytes, b.limit[d] > 0
+	return bytes
 }
 
 // restore returns a buffer to autotuning, which needs Linux 5.14. It first sets the previous size,
@@ -159,16 +196,19 @@ func setBuffer(fd int, d env.Direction, size int64) {
 // measureBuffer returns the size of a buffer, and the memory that it can hold without a further read
 // or write: the peer can fill a receive buffer, but a send buffer only drains.
 func measureBuffer(fd int, d env.Direction) (size, bytes int64) {
-	// x/sys has no getter for SO_MEMINFO. This one reads a struct of 32 bytes, which covers the
-	// counters up to SK_MEMINFO_BACKLOG.
-	raw, err := unix.GetsockoptICMPv6Filter(fd, unix.SOL_SOCKET, unix.SO_MEMINFO)
-	if err != nil {
-		return 0, 0
-	}
-	info := raw.Data
+	info := memoryInfo(fd)
 	if d == env.Send {
 		return int64(info[unix.SK_MEMINFO_SNDBUF]), int64(info[unix.SK_MEMINFO_WMEM_QUEUED])
 	}
 	size = int64(info[unix.SK_MEMINFO_RCVBUF])
 	return size, max(size, int64(info[unix.SK_MEMINFO_RMEM_ALLOC]))
+}
+
+// memoryInfo returns the counters of SO_MEMINFO up to SK_MEMINFO_BACKLOG, or zeros. x/sys has no getter for
+// them, so it uses one that reads a struct of the same size.
+func memoryInfo(fd int) (info [8]uint32) {
+	if raw, err := unix.GetsockoptICMPv6Filter(fd, unix.SOL_SOCKET, unix.SO_MEMINFO); err == nil {
+		info = raw.Data
+	}
+	return info
 }

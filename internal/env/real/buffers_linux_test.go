@@ -124,3 +124,17 @@ func TestBusyConnectionGetsTheLargestSendBuffer(t *testing.T) {
 		t.Errorf("the send buffer has %d bytes, want %d", got, want)
 	}
 }
+
+func TestTheSmallerOfTheTwoLimitsOfAReceiveBufferApplies(t *testing.T) {
+	_, k := acceptedPair(t, env.ListenOptions{})
+	initial := int64(socketOption(t, k, unix.SO_RCVBUF))
+	for i, step := range []struct{ slowed, budgeted, want int64 }{
+		{initial / 2, 1 << 30, initial / 2}, {initial / 2, initial / 4, initial / 4}, {0, initial / 4, initial / 4}, {0, 1 << 30, initial},
+	} {
+		k.LimitReceiveBuffer(step.slowed)
+		_, limited := k.FitBuffer(env.Receive, step.budgeted)
+		if size := int64(socketOption(t, k, unix.SO_RCVBUF)); size != step.want || limited != (step.budgeted < initial) {
+			t.Errorf("step %d: the buffer has %d bytes, want %d; limited by the budget: %t", i, size, step.want, limited)
+		}
+	}
+}

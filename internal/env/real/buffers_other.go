@@ -19,3 +19,7 @@ func (*socketBuffers) attach(net.Conn, env.ListenOptions, int) {}
 func (*socketBuffers) sent(int64, time.Duration) {}
 
 func (*socketBuffers) fit(env.Direction, int64) (bytes int64, limited bool) { return 0, false }
+
+func (*socketBuffers) unread() (bytes int64, isFull bool) { return 0, false }
+
+func (*socketBuffers) limitReceive(int64) {}

@@ -3,6 +3,7 @@ package real
 import (
 	"encoding/binary"
 	"net"
+	"sync/atomic"
 
 	"github.com/ottla-io/ottla/internal/env"
 )
@@ -28,10 +29,11 @@ const (
 // frame's whole size.
 type reader struct {
 	source          source
-	ticket          env.Ticket  // the memory budget; nil if frames need no reservation
-	readBuf         *env.Buffer // nil when empty
-	lo, hi          int         // the unread bytes are readBuf.B[lo:hi]
-	lengthPrefix    [4]byte     // an incomplete length, saved while readBuf is released
+	received        atomic.Int64 // all bytes so far; any goroutine may read it
+	ticket          env.Ticket   // the memory budget; nil if frames need no reservation
+	readBuf         *env.Buffer  // nil when empty
+	lo, hi          int          // the unread bytes are readBuf.B[lo:hi]
+	lengthPrefix    [4]byte      // an incomplete length, saved while readBuf is released
 	lengthPrefixLen int
 
 	frame        *env.Buffer // the incomplete frame, if any
@@ -112,6 +114,7 @@ func (r *reader) fill() error {
 	if err != nil {
 		return err
 	}
+	r.received.Add(int64(n))
 	if r.ticket != nil {
 		r.ticket.Received(n)
 	}

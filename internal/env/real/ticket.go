@@ -61,6 +61,15 @@ func (k *conn) FitBuffer(d env.Direction, allowed int64) (bytes int64, limited b
 	return k.buffers.fit(d, allowed)
 }
 
+// Arrived implements env.ReceiveBuffer.
+func (k *conn) Arrived() (bytes int64, isFull bool) {
+	unread, isFull := k.buffers.unread()
+	return unread + k.reader.received.Load(), isFull
+}
+
+// LimitReceiveBuffer implements env.ReceiveBuffer.
+func (k *conn) LimitReceiveBuffer(bytes int64) { k.buffers.limitReceive(bytes) }
+
 // Ticket implements env.Socket.
 func (k *conn) Ticket() env.Ticket { return k.ticket }
 

@@ -54,6 +54,7 @@ type conn struct {
 	discarding     bool // the kernel has dropped the frames that this end had not got through
 
 	inbound stream // from the peer to this end
+	buffer  receiveBuffer
 }
 
 // stream is one direction of a connection. Its frames arrive in order.
@@ -110,6 +111,7 @@ func (c *conn) Send(o env.Outgoing) {
 	}
 	c.node.crashPoint("send")
 	c.sendQueue = append(c.sendQueue, o)
+	c.countSent(o)
 	c.wakeWriter()
 	c.node.crashPoint("send")
 }
@@ -287,6 +289,7 @@ func (c *conn) arrive(f *frame) {
 		f.release()
 	default:
 		peer.inbox = append(peer.inbox, f)
+		peer.buffer.offer(f.wireBytes())
 		peer.drain()
 	}
 }
@@ -309,7 +312,12 @@ func (c *conn) drain() {
 		if c.paused || c.state != open || c.closedLocally {
 			return
 		}
+		if !c.reserveMemory(f) {
+			c.drain()
+			return
+		}
 		c.inbox = c.inbox[1:]
+		c.buffer.read(f.wireBytes())
 		c.deliver(f)
 		c.drain()
 	})

@@ -226,6 +226,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 		w.Count("short write")
 		p, err = p[:w.Disks.IntN(want)], syscall.EIO
 	}
+	w.spend(faults.writeTime(len(p)))
 	n := f.fs.d.writeAt(f.in, p, off)
 	if n < len(p) {
 		err = syscall.ENOSPC

@@ -61,6 +61,7 @@ type Node struct {
 
 	heldJobs map[string][]func() // by name; see HoldJobs
 	conns    map[int]*conn
+	requests requestMemory
 }
 
 var _ env.Env = (*Node)(nil)

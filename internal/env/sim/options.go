@@ -65,6 +65,10 @@ type DiskFaults struct {
 	MinSync, MaxSync time.Duration
 	Slow             float64
 	SlowBy           time.Duration
+	// Each write takes WriteTime, plus the time for its bytes at BytesPerSecond unless that is 0. The whole
+	// node hangs meanwhile.
+	WriteTime      time.Duration
+	BytesPerSecond int
 	// WriteError fails a write without writing anything, and ShortWrite fails it partway. SyncError
 	// fails an fsync: the data stays readable but never becomes durable, even if a later fsync
 	// succeeds. ReadError fails a read.
@@ -103,6 +107,13 @@ func (f *DiskFaults) setDefaults() {
 	if f.Capacity == 0 {
 		f.Capacity = 1 << 40
 	}
+}
+
+func (f *DiskFaults) writeTime(bytes int) time.Duration {
+	if f.BytesPerSecond == 0 {
+		return f.WriteTime
+	}
+	return f.WriteTime + time.Duration(bytes)*time.Second/time.Duration(f.BytesPerSecond)
 }
 
 func orDefault(d *time.Duration, value time.Duration) {

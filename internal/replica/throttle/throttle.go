@@ -38,7 +38,11 @@ type Throttle struct {
 	rate       int64   // bytes per second
 	tokens     float64 // in bytes; negative when overdrawn
 	refilledAt time.Duration
+	drainedAt  time.Duration // when a copy last used up most tokens, or 0 if the last one did not
 }
+
+// slowRoundWindows is the longest time between two steps of a copy, in windows, for which no tokens are lost.
+const slowRoundWindows = 10
 
 // New returns a Throttle with an Unlimited rate. window and windows are the size and the number of
 // the quota windows.
@@ -51,14 +55,19 @@ func (t *Throttle) SetRate(rate int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if rate != t.rate {
-		t.rate, t.tokens, t.refilledAt = rate, 0, t.env.Monotonic()
+		t.rate, t.tokens, t.refilledAt, t.drainedAt = rate, 0, t.env.Monotonic(), 0
 	}
 }
 
-// refill adds the tokens that have accrued. The caller holds mu.
+// refill adds the tokens that have accrued. On a slow link, a copy's next step can be several windows away, and it
+// would get only a fraction of the rate if the bucket overflowed meanwhile. The caller holds mu.
 func (t *Throttle) refill() {
 	now := t.env.Monotonic()
-	t.tokens = min(t.tokens+float64(t.rate)*(now-t.refilledAt).Seconds(), float64(t.rate)*t.window.Seconds())
+	capacity := t.window
+	if round := now - t.drainedAt; t.drainedAt > 0 && round <= slowRoundWindows*t.window {
+		capacity = max(capacity, round)
+	}
+	t.tokens = min(t.tokens+float64(t.rate)*(now-t.refilledAt).Seconds(), float64(t.rate)*capacity.Seconds())
 	t.refilledAt = now
 }
 
@@ -118,6 +127,9 @@ func (t *Throttle) Record(n int) {
 	// Replicas in the ISR use up tokens but are never delayed, so they can overdraw the bucket
 	// without limit. Cap the debt, so that their traffic cannot starve the other replicas forever.
 	t.tokens = max(t.tokens-float64(n), -float64(t.rate)*t.maxDebt.Seconds())
+	if t.drainedAt = 0; t.tokens < float64(t.rate)*t.window.Seconds()/2 {
+		t.drainedAt = t.refilledAt
+	}
 }
 
 // Includes reports whether a topic's list of throttled replicas covers one replica. The list holds

@@ -1,0 +1,107 @@
+package replica
+
+import (
+	"errors"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/replica/pacing"
+)
+
+// This file connects a client's acks=all append to package pacing, which delays it while its followers are
+// seconds behind.
+
+// Admit reports whether a may be appended now. Otherwise the caller calls AwaitAdmission, or gives a up.
+func (m *Manager) Admit(a *Append) bool {
+	if a.Acks != AcksAll {
+		return true
+	}
+	for i := range a.Entries {
+		if e := &a.Entries[i]; e.Err == nil {
+			a.paced.Add(&e.Partition.paced, e.Partition.followersInISR(), len(e.Records))
+		} else {
+			a.paced.Add(nil, 0, 0)
+		}
+	}
+	return m.Pacer.Admit(&a.paced)
+}
+
+// AwaitAdmission calls resume in a job, once a may be appended or the monotonic deadline has passed.
+func (m *Manager) AwaitAdmission(a *Append, deadline time.Duration, resume func(admitted bool)) {
+	began := m.env.Monotonic()
+	m.Pacer.Await(&a.paced, deadline, func(admitted bool) {
+		m.logSlowFollower(a, m.env.Monotonic()-began)
+		resume(admitted)
+	})
+}
+
+// Refuse fails the entries of an append that was not admitted with err, and calls done as Append does.
+func (m *Manager) Refuse(a *Append, err error, done func(*Append)) {
+	for i := range a.Entries {
+		if e := &a.Entries[i]; e.Err == nil {
+			e.Err = err
+		}
+	}
+	m.Append(a, done)
+}
+
+// followersInISR is empty unless this broker leads.
+func (p *Partition) followersInISR() (followers pacing.Followers) {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	for _, id := range p.state.ISR {
+		if p.isLeader && id != p.m.cfg.NodeID {
+			followers = followers.With(id)
+		}
+	}
+	return followers
+}
+
+// outcome tells what a complete append has meant for the followers.
+func (a *Append) outcome() pacing.Outcome {
+	outcome := pacing.Failed
+	for i := range a.Entries {
+		if e := &a.Entries[i]; errors.Is(e.Err, kerr.RequestTimedOut) {
+			return pacing.TimedOut
+		} else if e.Err == nil {
+			outcome = pacing.Committed
+		}
+	}
+	return outcome
+}
+
+// logSlowFollower names the follower that has made an append wait for seconds, at most once a minute.
+func (m *Manager) logSlowFollower(a *Append, waited time.Duration) {
+	now, next := m.env.Monotonic(), m.nextSlowFollowerLog.Load()
+	if waited < 2*time.Second || int64(now) < next {
+		return
+	}
+	var slowest *Partition
+	var follower int32
+	var lag int64
+	for i := range a.Entries {
+		if p := a.Entries[i].Partition; p != nil {
+			if id, records := p.slowestFollower(); records > lag {
+				slowest, follower, lag = p, id, records
+			}
+		}
+	}
+	if slowest != nil && m.nextSlowFollowerLog.CompareAndSwap(next, int64(now+time.Minute)) {
+		m.env.Logger().Warn("Delaying acks=all producers, because they write faster than a follower replicates; check its link and its disk",
+			"follower", follower, "topic", slowest.Topic, "partition", slowest.Index, "lag", lag, "delay", waited.Round(time.Millisecond))
+	}
+}
+
+// slowestFollower returns the member of the ISR that lacks the most offsets, and how many.
+func (p *Partition) slowestFollower() (id int32, lag int64) {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	p.followersMu.Lock()
+	defer p.followersMu.Unlock()
+	for i := range p.followers {
+		if f := &p.followers[i]; f.inISR && p.log != nil && p.log.EndOffset()-f.logEnd > lag {
+			id, lag = f.id, p.log.EndOffset()-f.logEnd
+		}
+	}
+	return id, lag
+}

@@ -1,0 +1,148 @@
+package pacing
+
+import (
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env/sim"
+)
+
+const (
+	large   = 1_000_000
+	horizon = 2500 * time.Millisecond
+)
+
+var two, three = Followers(0).With(2), Followers(0).With(3)
+
+type world struct {
+	*sim.World
+	*Pacer
+}
+
+func newWorld() world {
+	w := sim.NewWorld(1, sim.Options{})
+	return world{w, New(w.NewNode("n"), 30*time.Second)}
+}
+
+type write struct {
+	Write
+	admitted, refused bool
+}
+
+// write offers a write that waits for at most a minute, and calls then once it is admitted.
+func (w world) write(p *Partition, followers Followers, bytes int, then func(*write)) *write {
+	x := new(write)
+	x.Add(p, followers, bytes)
+	resume := func(admitted bool) {
+		if x.admitted, x.refused = admitted, !admitted; admitted && then != nil {
+			then(x)
+		}
+	}
+	if w.Admit(&x.Write) {
+		resume(true)
+	} else {
+		w.Await(&x.Write, w.Now()+time.Minute, resume)
+	}
+	return x
+}
+
+// saturate runs closed-loop producers for a minute over a link that commits their writes in order. It returns the
+// bytes per second and the longest time from an admission to its commit.
+func (w world) saturate(producers, partitions, bytes, rate int, roundTrip time.Duration) (moved int, slowest time.Duration) {
+	all := make([]Partition, partitions)
+	var busyUntil time.Duration
+	var produce func(*Partition)
+	produce = func(p *Partition) {
+		w.write(p, two, bytes, func(x *write) {
+			busyUntil = max(busyUntil, w.Now()) + time.Duration(bytes)*time.Second/time.Duration(rate)
+			took := busyUntil + roundTrip - w.Now()
+			slowest = max(slowest, took)
+			w.After(took, "commit", func() {
+				moved += bytes
+				w.Finish(&x.Write, Committed)
+				produce(p)
+			})
+		})
+	}
+	for i := range producers {
+		produce(&all[i%partitions])
+	}
+	w.RunFor(time.Minute)
+	return moved / 60, slowest
+}
+
+func TestTheBacklogTakesSecondsAndFillsTheLink(t *testing.T) {
+	for _, c := range []struct {
+		producers, partitions, bytes, rate int
+		roundTrip                          time.Duration
+	}{
+		{500, 1, large, 2_000_000, time.Millisecond},
+		{500, 500, large, 300_000, time.Millisecond},
+		{2000, 10, 16_000, 2_000_000, 80 * time.Millisecond},
+		{200, 20, large, 500_000_000, 80 * time.Millisecond},
+		{50, 1, large, 5_000_000, time.Second},
+	} {
+		moved, slowest := newWorld().saturate(c.producers, c.partitions, c.bytes, c.rate, c.roundTrip)
+		if moved < c.rate*9/10 || slowest > 3*horizon {
+			t.Errorf("%+v: moved %d bytes a second, and a commit took %s", c, moved, slowest)
+		}
+	}
+}
+
+func TestAFullLaneHoldsBackOnlyItsOwnWrites(t *testing.T) {
+	w := newWorld()
+	var busy, other, quiet Partition
+	w.write(&busy, two, large, nil)
+	for name, c := range map[string]struct {
+		*write
+		want bool
+	}{
+		"a large write for the same follower": {w.write(&other, two, large, nil), false},
+		"one for another follower":            {w.write(&other, three, large, nil), true},
+		"one without followers":               {w.write(nil, 0, large, nil), true},
+		"a small write to a quiet partition":  {w.write(&quiet, two, 100, nil), true},
+		"a small write to the busy partition": {w.write(&busy, two, 100, nil), true},
+	} {
+		if c.admitted != c.want {
+			t.Errorf("%s is admitted: %t", name, c.admitted)
+		}
+	}
+}
+
+func TestAStuckPartitionGivesWayAndItsWritesAreRefusedInTime(t *testing.T) {
+	w := newWorld()
+	var stuck, healthy Partition
+	w.write(&stuck, two, large, nil)
+	second := w.write(&stuck, two, large, nil)
+	commits := 0
+	var commit func(*write)
+	commit = func(x *write) {
+		w.After(10*time.Millisecond, "commit", func() {
+			commits++
+			w.Finish(&x.Write, Committed)
+			w.write(&healthy, two, large, commit)
+		})
+	}
+	w.write(&healthy, two, large, commit)
+	if w.RunFor(4*horizon + time.Second); commits < 50 || second.admitted {
+		t.Errorf("the healthy partition has %d commits; the stuck one got a second write: %t", commits, second.admitted)
+	}
+	if w.RunFor(time.Minute); !second.refused || w.Counters().Refused != 1 || w.Counters().Waiting != 0 {
+		t.Errorf("the second write is refused: %t; counters %+v", second.refused, w.Counters())
+	}
+}
+
+func TestOnlyAWriteThatTheFollowersNeedNotReplicateMakesRoomAtOnce(t *testing.T) {
+	for outcome, want := range map[Outcome]bool{Failed: true, Committed: true, TimedOut: false} {
+		w := newWorld()
+		var p Partition
+		first, second := w.write(&p, two, large, nil), w.write(&p, two, large, nil)
+		w.Finish(&first.Write, outcome)
+		if w.RunFor(time.Second); second.admitted != want {
+			t.Errorf("after outcome %d, the next write is admitted: %t", outcome, second.admitted)
+		}
+		if w.RunFor(4 * horizon); !second.admitted {
+			t.Errorf("after outcome %d, the next write is never admitted", outcome)
+		}
+	}
+}
