@@ -1,0 +1,223 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/env"
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/protocol/wire"
+	"github.com/ottla-io/ottla/internal/record"
+)
+
+// clientLibrary is how a producer library behaves with its defaults when its broker is slow.
+type clientLibrary struct {
+	software       string
+	sendBuffer     int64         // of its socket
+	inFlight       int           // requests, without idempotence
+	patience       time.Duration // it disconnects if a request has no response for this long
+	obeysThrottles bool
+}
+
+var (
+	javaClient = clientLibrary{"apache-kafka-java", 256 << 10, 5, 30 * time.Second, true}
+	librdkafka = clientLibrary{"librdkafka", 4 << 20, 1_000_000, 60 * time.Second, false}
+)
+
+// producerPlan describes a bulkProducer.
+type producerPlan struct {
+	clientLibrary
+	idempotent bool
+	batchBytes int
+	unacked    int // the application keeps at most this many batches unacknowledged
+}
+
+func (p producerPlan) maxInFlight() int {
+	if p.idempotent {
+		return min(p.unacked, 5)
+	}
+	return min(p.unacked, p.inFlight)
+}
+
+// bulkProducer writes batches of one record to a partition of broker 1, with acks=all and as fast as they are
+// acknowledged. It retries for ever, and after a disconnect it sends all unacknowledged batches again, in order.
+type bulkProducer struct {
+	producerPlan
+	c          *Cluster
+	topic      string
+	producerID int64
+
+	conn     env.Conn
+	isReady  bool
+	sent     []sentBatch
+	retries  []int // sorted
+	offsets  []int64
+	resumeAt time.Duration
+	timerSet bool
+	stop     bool
+
+	acked         int
+	interruptions int // timeouts, disconnects and errors
+	firstProblem  string
+	err           error
+}
+
+type sentBatch struct {
+	number int
+	at     time.Duration
+}
+
+const (
+	bulkClientID   = "bulk"
+	produceVersion = 9
+	unacknowledged = -1
+)
+
+func (p *bulkProducer) connect() {
+	p.conn = p.c.client.Net().Dial(p.c.broker(1).addr, env.DialOptions{}, p)
+}
+
+func (p *bulkProducer) isDone() bool { return p.acked == len(p.offsets) || p.err != nil }
+
+func (p *bulkProducer) Opened(env.Conn) {
+	req := protocol.NewApiVersionsRequest()
+	req.ClientSoftwareName, req.ClientSoftwareVersion = p.software, "1"
+	p.send(req, 3, 0)
+}
+
+func (p *bulkProducer) send(req protocol.Request, version int16, recordBytes int) {
+	h := protocol.NewRequestHeader()
+	h.RequestApiKey, h.RequestApiVersion, h.ClientId = req.APIKey(), version, new(bulkClientID)
+	b := env.NewBuffer(recordBytes + 256)
+	frame, err := h.Encode(b.B[:0], protocol.RequestHeaderVersion(req.APIKey(), version))
+	if err == nil {
+		frame, err = req.Encode(frame, version)
+	}
+	p.err = cmp.Or(p.err, err)
+	p.conn.Send(env.Outgoing{Parts: []env.Part{{Bytes: frame}}, Done: b.Release})
+}
+
+// pump sends what it may. A request is created once the one before it fits into the socket.
+func (p *bulkProducer) pump() {
+	now := p.c.Now()
+	if len(p.sent) > 0 && now-p.sent[0].at > p.patience {
+		p.interrupt("a request timed out")
+		p.conn.Close()
+		p.Closed(p.conn, nil)
+	}
+	for p.isReady && now >= p.resumeAt && len(p.sent) < p.maxInFlight() && envsim.Unsent(p.conn) <= p.sendBuffer {
+		number := len(p.offsets)
+		if len(p.retries) > 0 {
+			number, p.retries = p.retries[0], p.retries[1:]
+		} else if p.stop {
+			break
+		} else {
+			p.offsets = append(p.offsets, unacknowledged)
+		}
+		p.sent = append(p.sent, sentBatch{number, now})
+		batch := p.batch(number)
+		p.send(&protocol.ProduceRequest{Acks: -1, TimeoutMs: 30_000, TopicData: []protocol.ProduceRequestTopicProduceData{
+			{Name: p.topic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}}},
+		}}, produceVersion, len(batch))
+	}
+	if !p.timerSet && !(p.stop && p.isDone()) {
+		p.timerSet = true
+		p.c.client.AfterFunc(200*time.Millisecond, func() { p.timerSet = false; p.pump() })
+	}
+}
+
+var (
+	bulkBuilder = record.NewBuilder(0, record.None)
+	bulkValue   = make([]byte, 1_000_000)
+)
+
+// batch is valid until the next call.
+func (p *bulkProducer) batch(number int) record.Batch {
+	bulkBuilder.Reset(0, record.None)
+	if p.idempotent {
+		bulkBuilder.SetProducer(p.producerID, 0, int32(number))
+	}
+	bulkBuilder.Append(p.c.client.Now().UnixMilli(), nil, bulkValue[:p.batchBytes])
+	batch, err := bulkBuilder.Build()
+	p.err = cmp.Or(p.err, err)
+	return batch
+}
+
+func (p *bulkProducer) Message(c env.Conn, b *env.Buffer) {
+	defer b.Release()
+	if c != p.conn {
+		return
+	}
+	defer p.pump()
+	if !p.isReady {
+		p.isReady = true
+		return
+	}
+	var header protocol.ResponseHeader
+	var resp protocol.ProduceResponse
+	d := wire.NewDecoder(b.B)
+	if err := cmp.Or(header.Decode(d, 1), resp.Decode(d, produceVersion)); err != nil {
+		p.err = err
+		return
+	}
+	number, result := p.sent[0].number, resp.Responses[0].PartitionResponses[0]
+	p.sent = p.sent[1:]
+	if p.obeysThrottles {
+		p.resumeAt = max(p.resumeAt, p.c.Now()+time.Duration(resp.ThrottleTimeMs)*time.Millisecond)
+	}
+	switch err := kerr.FromCode(result.ErrorCode); {
+	case err == nil:
+		p.offsets[number] = result.BaseOffset
+		p.acked++
+	case kerr.Retriable(err):
+		p.interrupt(kerr.Name(result.ErrorCode))
+		p.retry(number)
+	default:
+		p.err = fmt.Errorf("batch %d: %w", number, err)
+	}
+}
+
+func (p *bulkProducer) retry(number int) {
+	i, _ := slices.BinarySearch(p.retries, number)
+	p.retries, p.resumeAt = slices.Insert(p.retries, i, number), max(p.resumeAt, p.c.Now()+retryBackoff)
+}
+
+// interrupt counts a problem, unless it belongs to one whose batches still await their retry.
+func (p *bulkProducer) interrupt(problem string) {
+	if len(p.retries) == 0 {
+		p.interruptions++
+		p.firstProblem = cmp.Or(p.firstProblem, fmt.Sprintf("%s at %s", problem, p.c.Now().Round(time.Second)))
+	}
+}
+
+func (p *bulkProducer) Closed(c env.Conn, _ error) {
+	if c != p.conn {
+		return
+	}
+	for _, batch := range p.sent {
+		p.retry(batch.number)
+	}
+	p.conn, p.isReady, p.sent = nil, false, nil
+	p.c.client.AfterFunc(retryBackoff, p.connect)
+}
+
+// bystander writes to a topic that has nothing to do with the bulk producers, once a second.
+type bystander struct {
+	topic      string
+	valueBytes int
+	since      time.Duration // of the write in flight, or 0
+	slowest    time.Duration
+}
+
+func (b *bystander) tick(r *streamRun) {
+	if b.since > 0 {
+		b.slowest = max(b.slowest, r.Now()-b.since)
+		return
+	}
+	b.since = r.Now()
+	r.write(b.topic, "k", -1, b.valueBytes, func(took time.Duration) { b.since, b.slowest = 0, max(b.slowest, took) })
+}

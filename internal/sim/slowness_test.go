@@ -1,0 +1,410 @@
+package sim
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+// TestSlownessSeeds breaks nothing. Each seed has one bottleneck, producers that write as fast as they are
+// acknowledged, and a reassignment. The producers must slow down, and nothing else may happen
+// (docs/design/backpressure.md). Seeds that end in the same digit have the same kind of bottleneck.
+func TestSlownessSeeds(t *testing.T) {
+	first, n := number(t, "OTTLA_SIM_FIRST", 1), number(t, "OTTLA_SIM_SEEDS", 1)
+	step := number(t, "OTTLA_SIM_STEP", 1)
+	for seed := first; seed < first+n*step; seed += step {
+		plan := drawSlownessPlan(uint64(seed))
+		if err := plan.check(t); err != nil {
+			t.Errorf("seed %d: %v\nplan: %+v", seed, err, plan)
+		}
+		if t.Failed() && number(t, "OTTLA_SIM_KEEP_GOING", 0) == 0 {
+			return
+		}
+	}
+}
+
+func TestBulkProducersSlowDown(t *testing.T) {
+	bulk := producerPlan{clientLibrary: librdkafka, batchBytes: 1_000_000, unacked: 16}
+	small := producerPlan{clientLibrary: librdkafka, batchBytes: 500, unacked: 64}
+	for name, p := range map[string]slownessPlan{
+		"one on a slow link":           {bottleneck: slowLink, rates: []int{300_000}, phase: time.Minute, producers: 1, producer: bulk},
+		"one that gets a quota":        {bottleneck: clientQuota, rates: []int{100_000}, phase: 150 * time.Second, startsFast: true, producers: 1, producer: bulk},
+		"while a follower is replaced": {bottleneck: slowFsyncs, rates: []int{0}, phase: 10 * time.Second, producers: 4, producer: small},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p.seed, p.topics, p.replicas, p.streaming = 1, 1, []int32{1, 2}, true
+			if p.bottleneck == slowFsyncs {
+				p.replicas = []int32{1, 2, 3}
+			}
+			if err := p.check(t); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// bottleneck is what limits the producers of a seed.
+type bottleneck string
+
+const (
+	slowLink    bottleneck = "link"     // from the leader to broker 2
+	slowDisk    bottleneck = "disk"     // of broker 2
+	slowFsyncs  bottleneck = "fsyncs"   // of all brokers, with flush.messages=1, while broker 3 leaves and joins
+	clientQuota bottleneck = "quota"    // shared by the producers
+	throttle    bottleneck = "throttle" // on the copy, beside a slow link
+	memoryLimit bottleneck = "memory"   // for the leader's requests, which wait for a slow link
+	// With these two, the right rate is the one that Fetch reaches.
+	longerRoute bottleneck = "route"  // the round trip to broker 2 grows
+	slowWrites  bottleneck = "writes" // each takes 10 ms on broker 2, which copies small batches
+)
+
+type slownessPlan struct {
+	seed       uint64
+	bottleneck bottleneck
+	// rates has the bottleneck's bytes per second in each phase. A quota of 0 is none.
+	rates      []int
+	phase      time.Duration
+	startsFast bool          // for the first seconds, which fill the buffers
+	delay      time.Duration // between the brokers
+	replicas   []int32
+	topics     int // that the producers share
+	producers  int
+	producer   producerPlan
+	streaming  bool
+}
+
+func drawSlownessPlan(seed uint64) slownessPlan {
+	rand := envsim.NewWorld(seed, envsim.Options{}).Workload
+	p := slownessPlan{
+		seed: seed, bottleneck: [...]bottleneck{
+			slowLink, slowLink, slowLink, slowDisk, slowFsyncs, clientQuota, throttle, memoryLimit, longerRoute, slowWrites,
+		}[seed%10],
+		rates: []int{pick(rand, 200_000, 300_000, 500_000)}, phase: 3 * time.Minute, delay: pick(rand, 0, time.Millisecond, 40*time.Millisecond),
+		replicas: pick(rand, []int32{1, 2}, []int32{1, 2}, []int32{1, 2, 3}), streaming: rand.Chance(0.8),
+		producers: pick(rand, 1, 1, 4, 20, 200), topics: pick(rand, 1, 1, 4, 20),
+		producer: producerPlan{
+			clientLibrary: pick(rand, javaClient, librdkafka), idempotent: rand.Chance(0.3), batchBytes: pick(rand, 16_000, 100_000, 1_000_000),
+		},
+	}
+	switch p.bottleneck {
+	case slowDisk:
+		p.rates, p.phase, p.replicas = []int{1_500_000}, 80*time.Second, []int32{1, 2}
+	case slowFsyncs:
+		p.rates, p.phase, p.replicas = []int{0}, 15*time.Second, []int32{1, 2, 3}
+		p.producers, p.topics, p.producer.batchBytes = min(p.producers, 4), 1, 500
+	case clientQuota:
+		p.rates, p.producers = []int{100_000}, min(p.producers, 4)
+	case memoryLimit:
+		p.producers, p.producer.batchBytes, p.phase = 24, 1_000_000, time.Minute
+	case longerRoute:
+		p.rates, p.phase, p.streaming, p.replicas, p.topics, p.producers = []int{0}, 10*time.Second, true, []int32{1, 2}, 12, 0
+	case slowWrites:
+		p.rates, p.phase, p.streaming, p.replicas, p.producers = []int{0}, 5*time.Second, true, []int32{1, 2}, 0
+		p.delay = min(p.delay, time.Millisecond)
+	default:
+		p.topics = min(p.topics, p.producers)
+	}
+	if rate := p.rates[0]; rate > 0 && p.bottleneck != memoryLimit && rand.Chance(0.4) {
+		p.rates, p.phase = pick(rand, []int{2 * rate, rate}, []int{rate, 2 * rate}), p.phase/2
+	}
+	p.startsFast = p.producers <= 4 && (p.bottleneck == slowLink || p.bottleneck == clientQuota) && rand.Chance(0.5)
+	if p.producers > 24 { // keeps the simulator's memory in bounds
+		p.producer.batchBytes = min(p.producer.batchBytes, 100_000)
+	}
+	p.producer.unacked = min(12_000_000, 120_000_000/max(p.producers, 1)) / p.producer.batchBytes
+	p.producer.unacked = min(p.producer.unacked, 64)
+	return p
+}
+
+func (p slownessPlan) check(t *testing.T) error {
+	r := p.start(t)
+	switch p.bottleneck {
+	case longerRoute:
+		return p.compareWithFetch(t, r, (*slownessRun).lengthenRoute)
+	case slowWrites:
+		return p.compareWithFetch(t, r, (*slownessRun).copySmallBatches)
+	default:
+		err := r.play()
+		if err != nil {
+			r.Report(t.Output(), number(t, "OTTLA_SIM_TRACE", 0))
+		}
+		return err
+	}
+}
+
+// slownessRun is a cluster whose broker 1 leads all topics, each of which has one partition.
+type slownessRun struct {
+	*streamRun
+	plan      slownessPlan
+	topics    []string
+	producers []*bulkProducer
+	// alone has one replica, and quiet the same ones as the producers' topics.
+	alone, quiet bystander
+}
+
+func (p slownessPlan) start(t *testing.T) *slownessRun {
+	layout := withDefaultTimeouts(Layout{Controllers: 1, Brokers: 3})
+	layout.Settings = append(layout.Settings, "num.replica.fetchers=1", "min.insync.replicas=1")
+	if !p.streaming {
+		layout.Settings = append(layout.Settings, withoutStreaming)
+	}
+	if p.bottleneck == slowFsyncs {
+		layout.Settings = append(layout.Settings, "log.flush.interval.messages=1")
+	}
+	c, err := NewClusterOf(p.seed, envsim.Options{Network: patient(goodNetwork()), TraceLength: number(t, "OTTLA_SIM_TRACE", 0)}, layout)
+	r := &slownessRun{
+		streamRun: &streamRun{c, t}, plan: p,
+		alone: bystander{topic: "alone", valueBytes: 70_000}, quiet: bystander{topic: "quiet", valueBytes: 100},
+	}
+	r.must(err)
+	r.must(c.StartAll())
+	for i := range p.topics {
+		r.topics = append(r.topics, fmt.Sprint("bulk", i))
+		r.create(r.topics[i], p.replicas)
+	}
+	r.create(r.alone.topic, []int32{1})
+	r.create(r.quiet.topic, p.replicas)
+	if p.bottleneck == throttle {
+		r.create("copied", []int32{1}, "leader.replication.throttled.replicas", "*", "follower.replication.throttled.replicas", "*")
+	} else {
+		r.create("copied", []int32{1})
+	}
+	r.shapeLinks(0, p.delay)
+	return r
+}
+
+func (r *slownessRun) shapeLinks(bytesPerSecond int, delay time.Duration) {
+	r.SetShape("b1", "b2", envsim.Shape{BytesPerSecond: bytesPerSecond, Delay: delay})
+	for _, link := range [][2]string{{"b2", "b1"}, {"b1", "b3"}, {"b3", "b1"}} {
+		r.SetShape(link[0], link[1], envsim.Shape{Delay: delay})
+	}
+}
+
+// setRate sets the bottleneck, and 0 removes it. Fsyncs are slow from the first call to the second.
+func (r *slownessRun) setRate(rate int) {
+	switch r.plan.bottleneck {
+	case slowDisk:
+		r.broker(2).machine.Disk().SetFaults(envsim.DiskFaults{BytesPerSecond: rate})
+	case slowFsyncs:
+		for _, m := range r.Brokers() {
+			m.machine.Disk().SetFaults(envsim.DiskFaults{MinSync: 5 * time.Millisecond, MaxSync: 30 * time.Millisecond})
+		}
+	case clientQuota:
+		_, err := r.request(r.broker(1), &protocol.AlterClientQuotasRequest{Entries: []protocol.AlterClientQuotasRequestEntryData{{
+			Entity: []protocol.AlterClientQuotasRequestEntityData{{EntityType: "client-id", EntityName: new(bulkClientID)}},
+			Ops:    []protocol.AlterClientQuotasRequestOpData{{Key: "producer_byte_rate", Value: float64(rate), Remove: rate == 0}},
+		}}}, 1)
+		r.must(err)
+		r.RunFor(100 * time.Millisecond)
+	case throttle:
+		if rate > 0 {
+			r.must(r.setClusterDefault(pick(r.Workload, "leader", "follower")+".replication.throttled.rate", fmt.Sprint(rate/4)))
+		}
+		r.shapeLinks(rate, r.plan.delay)
+	case memoryLimit:
+		r.broker(1).machine.SetRequestMemory(64 << 20)
+		r.shapeLinks(rate, r.plan.delay)
+	default:
+		r.shapeLinks(rate, r.plan.delay)
+	}
+}
+
+func (r *slownessRun) startProducers() {
+	for i := range r.plan.producers {
+		p := &bulkProducer{producerPlan: r.plan.producer, c: r.Cluster, topic: r.topics[i%len(r.topics)]}
+		if p.idempotent {
+			r.must(r.retry(func() error {
+				resp, err := r.request(r.broker(1), initProducerID(), 5)
+				if err != nil {
+					return err
+				}
+				p.producerID = resp.(*protocol.InitProducerIdResponse).ProducerId
+				return kerr.FromCode(resp.(*protocol.InitProducerIdResponse).ErrorCode)
+			}))
+		}
+		r.producers = append(r.producers, p)
+	}
+	for _, p := range r.producers {
+		r.client.Do("connect", p.connect)
+	}
+}
+
+const copiedBatchBytes = 20_000
+
+// play runs the phases, lets the producers finish without the bottleneck, and checks the result.
+func (r *slownessRun) play() error {
+	p := &r.plan
+	total := time.Duration(len(p.rates)) * p.phase
+	// The copy starts after a sixth of the time, and ends in time if it gets about half of its share.
+	copiedBatches := max(slices.Min(p.rates)*int(total.Seconds())/max(p.topics+1, 5)/3/copiedBatchBytes, 1)
+	r.fill("copied", copiedBatches, copiedBatchBytes, ownKey)
+	if p.startsFast {
+		r.setRate(10 * p.rates[0])
+		r.startProducers()
+		r.RunFor(3 * time.Second)
+	}
+	if r.setRate(p.rates[0]); !p.startsFast {
+		r.startProducers()
+	}
+	before := r.moved()
+	var partitions []*replica.Partition
+	for _, topic := range append(slices.Clone(r.topics), r.quiet.topic) {
+		partitions = append(partitions, r.replica(1, topic))
+	}
+	hasShrunk := func() bool {
+		return slices.ContainsFunc(partitions, func(p *replica.Partition) bool {
+			s := p.State()
+			return len(s.ISR) < len(s.Replicas)-len(s.Adding)
+		})
+	}
+	began, capacity, moves := r.Now(), 0.0, 0
+	for phase, rate := range p.rates {
+		if phase > 0 {
+			r.setRate(rate)
+		}
+		capacity += float64(rate) * p.phase.Seconds()
+		for end := r.Now() + p.phase; r.Now() < end; {
+			if moves == 0 && r.Now()-began > total/6 {
+				r.assign("copied", 1, 2)
+				moves++
+			} else if moves > 0 && p.bottleneck == slowFsyncs {
+				r.assign(r.topics[0], p.replicas[:2+moves%2]...)
+				moves++
+			}
+			r.alone.tick(r.streamRun)
+			r.quiet.tick(r.streamRun)
+			if r.RunUntil(time.Second, hasShrunk) { // at once, because nothing limits the producers then
+				return fmt.Errorf("a follower that works has left the ISR after %s", (r.Now() - began).Round(time.Second))
+			}
+		}
+	}
+	err := errors.Join(checkRate(r.moved()-before, capacity), r.checkBystanders(), r.checkInterruptions())
+	if copied := r.logEnd(2, "copied"); copied < int64(copiedBatches) {
+		err = errors.Join(err, fmt.Errorf("the copy has %d of %d batches, which is less than a fair share", copied, copiedBatches))
+	}
+	for _, producer := range r.producers {
+		producer.stop = true
+	}
+	r.setRate(0)
+	if !r.RunUntil(3*time.Minute, func() bool {
+		return !slices.ContainsFunc(r.producers, func(p *bulkProducer) bool { return !p.isDone() })
+	}) {
+		return errors.Join(err, errors.New("the producers are stuck after the bottleneck has gone"))
+	}
+	r.RunFor(5 * time.Second) // for requests on connections that their producer has given up
+	return errors.Join(err, r.checkRecords())
+}
+
+// moved returns the bytes that have passed the bottleneck.
+func (r *slownessRun) moved() (bytes int64) {
+	for _, topic := range append(slices.Clone(r.topics), "copied") {
+		if p := r.replica(2, topic); p != nil && (topic != "copied" || r.plan.bottleneck != clientQuota) {
+			bytes += p.Log().Size()
+		}
+	}
+	return bytes
+}
+
+func checkRate(moved int64, capacity float64) error {
+	if float64(moved) < 0.8*capacity {
+		return fmt.Errorf("the producers and the copy use %.0f%% of the bottleneck", 100*float64(moved)/capacity)
+	}
+	return nil
+}
+
+func (r *slownessRun) checkBystanders() error {
+	if r.alone.slowest > time.Second {
+		return fmt.Errorf("a write to a topic without followers took %s", r.alone.slowest)
+	}
+	// With Fetch, a small write waits for the response in progress and for its own, each with up to 1 MB a
+	// partition and 10 MB in all. A stream must not be worse.
+	limit := 3 * time.Second
+	if rate := slices.Min(r.plan.rates); rate > 0 && r.plan.bottleneck != clientQuota {
+		limit += 2 * time.Duration(min(r.plan.topics+1, 10)) * time.Second << 20 / time.Duration(rate)
+	}
+	if r.quiet.slowest > limit && limit < 5*time.Second { // the timeout of its requests
+		return fmt.Errorf("a small write to another topic took %s", r.quiet.slowest)
+	}
+	return nil
+}
+
+// checkInterruptions demands that no request fails which Kafka would answer in time. There a request waits for those
+// ahead of it in the sockets, of which Kafka takes one at a time from each connection. A request is refused
+// after two thirds of its client's patience, and the bottleneck also has to carry the copy.
+func (r *slownessRun) checkInterruptions() error {
+	p := r.plan.producer
+	queued := min(int64(p.maxInFlight()*p.batchBytes), p.sendBuffer+200_000+2*int64(p.batchBytes))
+	if rate := int64(slices.Min(r.plan.rates)); rate > 0 && time.Duration(int64(r.plan.producers)*queued/rate)*time.Second > p.patience/3 {
+		return nil
+	}
+	for i, producer := range r.producers {
+		if producer.interruptions > 0 {
+			return fmt.Errorf("producer %d had to retry %d times, first for %s", i, producer.interruptions, producer.firstProblem)
+		}
+	}
+	return nil
+}
+
+// checkRecords demands each record once, and those of a producer in order.
+func (r *slownessRun) checkRecords() error {
+	written := map[string]int64{}
+	for i, p := range r.producers {
+		if p.err != nil || !slices.IsSorted(p.offsets) {
+			return fmt.Errorf("producer %d: %w", i, cmp.Or(p.err, errors.New("its records are out of order")))
+		}
+		written[p.topic] += int64(p.acked)
+	}
+	for _, topic := range r.topics {
+		if leader, follower := r.logEnd(1, topic), r.logEnd(2, topic); leader != written[topic] || follower != leader {
+			return fmt.Errorf("%s has duplicates: %d records were written, the leader has %d and the follower %d", topic, written[topic], leader, follower)
+		}
+	}
+	return nil
+}
+
+// compareWithFetch demands that a stream moves about as many bytes as Fetch does in its place.
+func (p slownessPlan) compareWithFetch(t *testing.T, streamed *slownessRun, load func(*slownessRun) (bytes int64)) error {
+	p.streaming = false
+	if got, want := load(streamed), load(p.start(t)); got < want*8/10 {
+		return fmt.Errorf("the stream moved %d bytes, and Fetch %d", got, want)
+	}
+	return nil
+}
+
+// lengthenRoute writes at a fixed rate, and returns what the follower gets of that after the round trip has grown.
+func (r *slownessRun) lengthenRoute() int64 {
+	const recordBytes = 500_000
+	rand := envsim.NewWorld(r.plan.seed, envsim.Options{}).Workload
+	pause, delay := rand.Between(70*time.Millisecond, 100*time.Millisecond), rand.Between(200*time.Millisecond, 300*time.Millisecond)
+	r.shapeLinks(0, time.Millisecond)
+	var records int64
+	for i := range int(r.plan.phase / pause) {
+		if i == 12 {
+			r.shapeLinks(0, delay)
+		}
+		r.write(r.topics[i%len(r.topics)], "k", 1, recordBytes, func(time.Duration) {})
+		r.RunFor(pause)
+	}
+	for _, topic := range r.topics {
+		records += r.logEnd(2, topic)
+	}
+	return records * recordBytes
+}
+
+// copySmallBatches returns the bytes per second of a copy to a disk with slow writes.
+func (r *slownessRun) copySmallBatches() int64 {
+	const batches = 1200
+	r.fill("copied", batches, 16_000, ownKey)
+	r.broker(2).machine.Disk().SetFaults(envsim.DiskFaults{WriteTime: 10 * time.Millisecond})
+	r.assign("copied", 1, 2)
+	took := r.await("the copy", time.Minute, func() bool { return r.logEnd(2, "copied") == batches })
+	return int64(batches * 16_000 / took.Seconds())
+}
