@@ -38,7 +38,7 @@ func (w world) write(p *Partition, followers Followers, bytes int, then func(*wr
 			then(x)
 		}
 	}
-	if w.Admit(&x.Write) {
+	if w.Pacer.Admit(&x.Write) {
 		resume(true)
 	} else {
 		w.Await(&x.Write, w.Now()+time.Minute, resume)
