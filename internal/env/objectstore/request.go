@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -14,6 +15,9 @@ import (
 const (
 	// stallTimeout ends an attempt during which no byte has moved.
 	stallTimeout = 30 * time.Second
+	// keepAliveTimeout is how long the bytes of responses keep an attempt alive if they bring no data. S3
+	// sends spaces while it completes a multipart upload, which can take several minutes.
+	keepAliveTimeout = 15 * time.Minute
 	// maxAttempts and minBackoff are the defaults of the AWS SDK for Java.
 	maxAttempts = 4
 	minBackoff  = 100 * time.Millisecond
@@ -74,9 +78,16 @@ func (r request) try(ctx context.Context, stopCallTimeout func(), send func(atte
 		}
 	})
 	defer stall.Stop()
+	began := time.Now()
+	var progressAt atomic.Int64 // since began
+	keepAlive := func() {
+		if time.Since(began)-time.Duration(progressAt.Load()) < r.keepAliveTimeout {
+			stall.Reset(r.stallTimeout)
+		}
+	}
 	err := send(attempt{
-		ctx:       ctx,
-		progress:  func() { stall.Reset(r.stallTimeout) },
+		ctx:       context.WithValue(ctx, keepAliveKey{}, keepAlive),
+		progress:  func() { progressAt.Store(int64(time.Since(began))); stall.Reset(r.stallTimeout) },
 		responded: func() { stopTimeout(); stopCallTimeout() },
 	})
 	if err != nil {

@@ -51,7 +51,7 @@ func openS3(ctx context.Context, o env.ObjectStoreOptions, authorities []*x509.C
 	if s.transport, err = minio.DefaultTransport(options.Secure); err != nil {
 		return nil, err
 	}
-	options.Transport = s.transport
+	options.Transport = keepAliveTransport{s.transport}
 	if options.Secure {
 		s.transport.TLSClientConfig.InsecureSkipVerify = o.SkipTLSVerify
 		trust(s.transport.TLSClientConfig, authorities)

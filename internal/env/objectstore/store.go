@@ -34,14 +34,14 @@ var (
 
 // store implements env.ObjectStore. It runs each request of its backend on a new goroutine.
 type store struct {
-	opts         env.ObjectStoreOptions
-	backend      backend
-	deliver      func(name string, callback func())
-	yield        func()
-	pacer        pacer
-	stallTimeout time.Duration
-	ctx          context.Context
-	cancel       context.CancelFunc
+	opts                           env.ObjectStoreOptions
+	backend                        backend
+	deliver                        func(name string, callback func())
+	yield                          func()
+	pacer                          pacer
+	stallTimeout, keepAliveTimeout time.Duration
+	ctx                            context.Context
+	cancel                         context.CancelFunc
 }
 
 // Open returns a store without contacting it. The store passes every callback to deliver, which
@@ -51,7 +51,10 @@ func Open(
 	o env.ObjectStoreOptions, fsys env.FS, deliver func(name string, callback func()), yield func(),
 	authorities ...*x509.Certificate,
 ) (env.ObjectStore, error) {
-	s := &store{opts: o, backend: directory{fsys, o.Dir}, deliver: deliver, yield: yield, stallTimeout: stallTimeout}
+	s := &store{
+		opts: o, backend: directory{fsys, o.Dir}, deliver: deliver, yield: yield,
+		stallTimeout: stallTimeout, keepAliveTimeout: keepAliveTimeout,
+	}
 	s.pacer.bytesPerSecond = o.UploadBytesPerSecond
 	s.opts.OnDelay = func(verb env.ObjectVerb, err error) {
 		if o.OnDelay != nil {
