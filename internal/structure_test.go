@@ -117,7 +117,7 @@ config < security/certs < security/oauth;
 security/oauth, security/jaas, security/principal < security/sasl < security;
 
 # mirrors
-acl, kerr, rpc < mirror/source;
+acl, kerr, record, rpc < mirror/source;
 mirror/api, mirror/ledger, mirror/source, replica, security < mirror < node;
 
 # one process

@@ -9,6 +9,7 @@ import (
 	"math"
 	"sync"
 
+	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 )
@@ -168,15 +169,18 @@ func compareLast(local, fetched record.Batch) (likeness, error) {
 		}
 		local = converted
 	}
+	last := local.LastOffset()
 	switch {
-	case fetched.BaseOffset() > local.LastOffset():
+	case source.IsFiller(local):
+		return compareFiller(local, fetched)
+	case fetched.BaseOffset() > last, source.IsFiller(fetched):
 		return compactedAway, nil
-	case fetched.LastOffset() != local.LastOffset(), fetched.IsControl() != local.IsControl(),
+	case fetched.LastOffset() < last, fetched.IsControl() != local.IsControl(),
 		(fetched.ProducerID()-local.ProducerID())%replica.FirstMirroredProducerID != 0, // after failbacks, an id can be mapped more or less often
 		fetched.ProducerEpoch() != local.ProducerEpoch(),
-		fetched.BaseSequence() != local.BaseSequence():
+		source.SequenceAt(fetched, last) != source.SequenceAt(local, last):
 		return different, nil
-	case bytes.Equal(local[crcPosition:], fetched[crcPosition:]):
+	case fetched.LastOffset() == last && bytes.Equal(local[crcPosition:], fetched[crcPosition:]):
 		return same, nil
 	}
 	// The two clusters compact at different times, so the batches may hold different subsets.
@@ -187,6 +191,9 @@ func compareLast(local, fetched record.Batch) (likeness, error) {
 	}
 	theirs, err := digests(fetched, seed)
 	result := compactedAway
+	if fetched.LastOffset() != last { // compaction keeps boundaries, so only a record in common explains this
+		result = different
+	}
 	for offset, digest := range theirs {
 		if other, ok := ours[offset]; ok && other != digest {
 			return different, err
@@ -195,6 +202,39 @@ func compareLast(local, fetched record.Batch) (likeness, error) {
 		}
 	}
 	return result, err
+}
+
+// compareFiller checks that the source still has no record at the offsets of a filler.
+func compareFiller(filler, fetched record.Batch) (likeness, error) {
+	var r record.Record
+	it := fetched.Iter(new(record.Decompressor))
+	for it.Next(&r) {
+		if filler.BaseOffset() <= r.Offset && r.Offset <= filler.LastOffset() {
+			return different, nil
+		}
+	}
+	return same, it.Err()
+}
+
+// withoutOverlap cuts the records below end off a first batch that reaches across end, if they are
+// those of the last local batch. Otherwise it returns the batches as they are.
+func withoutOverlap(batches []byte, end int64, lastBatch func() (record.Batch, error)) ([]byte, error) {
+	if len(batches) == 0 {
+		return batches, nil
+	}
+	first := record.Batch(batches[:record.Batch(batches).Length()])
+	if first.BaseOffset() >= end || first.LastOffset() < end {
+		return batches, nil
+	}
+	local, err := lastBatch()
+	if err != nil || local == nil {
+		return batches, err
+	}
+	if result, err := compareLast(local, first); err != nil || result == different {
+		return batches, err
+	}
+	rest, err := source.BatchFrom(first, end)
+	return append(rest, batches[len(first):]...), err
 }
 
 // digests returns a hash of each record of a batch, by offset.

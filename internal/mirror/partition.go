@@ -378,6 +378,11 @@ func (p *partition) append(batches []byte, sentMs int64) bool {
 		p.fail(errors.New("the local log is offline"))
 		return false
 	}
+	batches, err := withoutOverlap(batches, p.end, p.replica.LastBatch)
+	if err != nil {
+		p.fail(fmt.Errorf("cannot compare the last batch with the source's: %w", err))
+		return false
+	}
 	first, restartAt := p.offset, int64(-1)
 	if len(batches) > 0 {
 		first = min(first, record.Batch(batches).BaseOffset())
@@ -395,7 +400,7 @@ func (p *partition) append(batches []byte, sentMs int64) bool {
 	case s.hasGap && !isEmpty && !p.mayCrossGap(log):
 		return false
 	}
-	batches, err := p.restoration.into(batches)
+	batches, err = p.restoration.into(batches)
 	if err != nil {
 		p.fail(fmt.Errorf("cannot restore missed deletions: %w", err))
 		return false

@@ -124,6 +124,7 @@ func (c *Cluster) Settings(m *Metadata, topics, keys []string, done func(map[str
 					s.Values[entry.Name] = *entry.Value
 				}
 			}
+			toKafkaSettings(s.Values)
 			settings[r.ResourceName] = s
 		}
 		done(settings, nil)
