@@ -83,6 +83,7 @@ image < controller/balancer/ledger;
 balance, controller, controller/balancer/ledger < controller/balancer < node;
 
 # tiered storage
+config, env < remotestore < tiered;
 protocol, storage/checkpoint < tiered/catalog < tiered/objects;
 storage, tiered/objects < tiered/reader;
 image, tiered/catalog < tiered/metalog;

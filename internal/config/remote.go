@@ -153,6 +153,9 @@ func (n *Node) RemoteStorage() (*RemoteStorage, error) {
 	if err := cmp.Or(errors.Join(problems...), n.checkRemoteVariant(r), n.locateRemoteStore(r)); err != nil {
 		return nil, err
 	}
+	if key, err := r.checkLogin(n.values[storePrefixKey]); err != nil {
+		return nil, n.problem(key, "%w", err)
+	}
 	return r, nil
 }
 
@@ -172,9 +175,6 @@ func (n *Node) checkRemoteVariant(r *RemoteStorage) error {
 		if r.Bool(name) {
 			problems = append(problems, n.problem(prefix+name, "%s is true, but Ottla reads and writes only plain objects", prefix+name))
 		}
-	}
-	if id, secret := "storage.aws.access.key.id", "storage.aws.secret.access.key"; (r.String(id) == "") != (r.String(secret) == "") {
-		problems = append(problems, n.problem(prefix+id, "%s and %s must be set together", prefix+id, prefix+secret))
 	}
 	return errors.Join(problems...)
 }
@@ -200,7 +200,7 @@ func (n *Node) locateRemoteStore(r *RemoteStorage) error {
 	}
 	u, ok := parseStoreURL(text)
 	if !ok { // the value may hold a secret
-		return n.problem(remoteURLKey, "%s must be file:///DIRECTORY or s3://BUCKET/PREFIX, without credentials or parameters", remoteURLKey)
+		return n.problem(remoteURLKey, "%s must be %s", remoteURLKey, storeURLForms)
 	}
 	u.KeyPrefix, u.values = cmp.Or(u.KeyPrefix, r.KeyPrefix), r.values
 	if class != "" && u.AivenLayout != r.AivenLayout || r.Dir != "" && filepath.Clean(r.Dir) != u.Dir ||

@@ -9,6 +9,7 @@ import (
 // The causes of a failed ObjectStore request that callers handle differently.
 var (
 	ErrObjectMissing    = errors.New("the object does not exist")
+	ErrObjectExists     = errors.New("the object exists already")
 	ErrObjectShort      = errors.New("the object is shorter than expected")
 	ErrStoreDenied      = errors.New("the object store denies access")
 	ErrStoreThrottled   = errors.New("the object store throttles requests")
@@ -23,6 +24,10 @@ var (
 type ObjectStore interface {
 	// Put stores an object durably. It reads body piece by piece until it calls done.
 	Put(key string, body *io.SectionReader, done func(error))
+	// PutIfAbsent is Put that fails with ErrObjectExists if the key has an object. The object appears
+	// whole or not at all. After a lost response, the existing object can be the caller's own, even
+	// within one call: read it to find out.
+	PutIfAbsent(key string, body *io.SectionReader, done func(error))
 	// ReadAt fills p with the object's bytes from offset on.
 	ReadAt(key string, p []byte, offset int64, done func(error))
 	// Get returns a whole object, and fails for one that is larger than maxBytes.
@@ -31,10 +36,19 @@ type ObjectStore interface {
 	Delete(key string, done func(error))
 	// List returns all keys directly under a prefix that ends with a slash, sorted.
 	List(prefix string, done func([]string, error))
+	// ListAfter returns the first limit objects, at any depth, whose keys start with a prefix and sort
+	// after the key after, in byte order. Fewer than limit means that there are no more.
+	ListAfter(prefix, after string, limit int, done func([]ObjectInfo, error))
 	// AbortUploads discards the parts of interrupted uploads whose keys start with a prefix.
 	AbortUploads(prefix string, done func(error))
 	// Close cancels the requests in flight.
 	Close() error
+}
+
+// ObjectInfo is an entry of a listing.
+type ObjectInfo struct {
+	Key  string
+	Size int64
 }
 
 // ObjectStoreOptions name a directory or an S3 bucket.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/remotestore"
 	"github.com/ottla-io/ottla/internal/tiered/metalog"
 	"github.com/ottla-io/ottla/internal/tiered/objects"
 	"github.com/ottla-io/ottla/internal/tiered/reader"
@@ -80,24 +81,5 @@ func layoutOf(r *config.RemoteStorage) objects.Layout {
 }
 
 func (m *Manager) storeOptions() env.ObjectStoreOptions {
-	r := m.remote
-	o := env.ObjectStoreOptions{
-		UploadBytesPerSecond: r.Long("upload.rate.limit.bytes.per.second"), Rand: m.env.Rand(), OnDelay: m.storeDelayed, Dir: r.Dir,
-	}
-	if r.Dir != "" {
-		return o
-	}
-	o.Bucket, o.Region, o.Endpoint = r.Bucket, r.String("storage.s3.region"), r.String("storage.s3.endpoint.url")
-	o.StorageClass, o.PartBytes = r.String("storage.s3.storage.class"), r.Long("storage.s3.multipart.upload.part.size")
-	o.Timeout, o.AttemptTimeout = millis(r.Long("storage.s3.api.call.timeout")), millis(r.Long("storage.s3.api.call.attempt.timeout"))
-	o.SignPayload, o.SkipTLSVerify = r.Bool("storage.aws.checksum.check.enabled"), !r.Bool("storage.aws.certificate.check.enabled")
-	if key := "storage.s3.path.style.access.enabled"; r.String(key) != "" {
-		o.PathStyle = new(r.Bool(key))
-	}
-	if path := r.String("storage.aws.credentials.file"); path != "" {
-		o.Credentials = (&credentialsFile{fsys: m.env.FS(), path: path, report: m.storeDelayed}).get
-	} else if c := credentialsOf(func(key string) string { return r.String("storage." + key) }); c.AccessKeyID != "" {
-		o.Credentials = func() (env.ObjectCredentials, error) { return c, nil }
-	}
-	return o
+	return remotestore.Options(m.env, m.remote, m.storeDelayed)
 }

@@ -1,7 +1,9 @@
 package objectstore
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -9,25 +11,63 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// directory is the backend that keeps each object in the file root/key. It writes the file
-// directly, without a temporary name. That is safe because tiered storage reads an object only
-// after it has recorded the upload as finished.
+// directory is the backend that keeps each object in the file root/key. Put writes that file directly,
+// which is safe because tiered storage reads an object only after it has recorded the upload as
+// finished. PutIfAbsent writes a file in uploadsDir, and renames it while it holds a file lock.
 type directory struct {
 	fsys env.FS
 	root string
+
+	renaming sync.Mutex // spares the writers of one process the polling for the file lock
 }
 
-func (d directory) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }
+// The keys that a directory keeps for itself, and never lists.
+const (
+	uploadsDir  = ".uploads"
+	uploadsLock = uploadsDir + "/lock"
+)
 
-func (d directory) put(r request, body *io.SectionReader) error {
+func (d *directory) path(key string) string { return filepath.Join(d.root, filepath.FromSlash(key)) }
+
+func (d *directory) put(r request, body *io.SectionReader, ifAbsent bool) (err error) {
+	if ifAbsent {
+		temporary := path.Join(uploadsDir, rand.Text())
+		if err = d.write(r, temporary, body); err == nil {
+			err = r.call(func(a attempt) error { return fileError(d.renameIfAbsent(a.ctx, temporary, r.key)) })
+		}
+		if err != nil {
+			_ = d.fsys.Remove(d.path(temporary)) // it may not exist, and nothing reads it
+		}
+	} else {
+		err = d.write(r, r.key, body)
+	}
+	if err != nil && !errors.Is(err, env.ErrObjectExists) {
+		return err
+	}
+	// fsync each directory up to the root, also for an existing object: its writer may have died before that.
+	return cmp.Or(r.call(func(attempt) (err error) {
+		for dir := r.key; err == nil && dir != path.Dir(dir); {
+			dir = path.Dir(dir)
+			err = d.fsys.SyncDir(d.path(dir))
+		}
+		return err
+	}), err)
+}
+
+// write writes and fsyncs the file of a key.
+func (d *directory) write(r request, key string, body *io.SectionReader) error {
 	var f env.File
 	err := r.call(func(attempt) (err error) {
-		if err = d.fsys.MkdirAll(d.path(path.Dir(r.key)), 0o755); err == nil {
-			f, err = d.fsys.Open(d.path(r.key), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
+		if err = d.fsys.MkdirAll(d.path(path.Dir(key)), 0o755); err == nil {
+			f, err = d.fsys.Open(d.path(key), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
 		}
 		return fileError(err)
 	})
@@ -37,15 +77,29 @@ func (d directory) put(r request, body *io.SectionReader) error {
 	if err := writePieces(r, f, body); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	// fsync the file, and then each directory on its path up to the root.
-	return r.call(func(attempt) error {
-		err := errors.Join(f.Sync(), f.Close())
-		for dir := r.key; err == nil && dir != path.Dir(dir); {
-			dir = path.Dir(dir)
-			err = d.fsys.SyncDir(d.path(dir))
+	return r.call(func(attempt) error { return errors.Join(f.Sync(), f.Close()) })
+}
+
+func (d *directory) renameIfAbsent(ctx context.Context, temporary, key string) error {
+	d.renaming.Lock()
+	defer d.renaming.Unlock()
+	lock, err := d.fsys.Lock(d.path(uploadsLock))
+	for errors.Is(err, env.ErrLocked) {
+		if err = sleep(ctx, time.Millisecond); err == nil { // the stall timer ends the wait
+			lock, err = d.fsys.Lock(d.path(uploadsLock))
 		}
+	}
+	if err != nil {
 		return err
-	})
+	}
+	defer lock.Close()
+	if _, err := d.fsys.Stat(d.path(key)); !errors.Is(err, fs.ErrNotExist) {
+		return cmp.Or(err, env.ErrObjectExists)
+	}
+	if err := d.fsys.MkdirAll(d.path(path.Dir(key)), 0o755); err != nil {
+		return err
+	}
+	return d.fsys.Rename(d.path(temporary), d.path(key))
 }
 
 func writePieces(r request, f env.File, body *io.SectionReader) error {
@@ -69,7 +123,7 @@ func writePieces(r request, f env.File, body *io.SectionReader) error {
 	return nil
 }
 
-func (d directory) open(_ context.Context, key string, offset, length int64) (io.ReadCloser, int64, error) {
+func (d *directory) open(_ context.Context, key string, offset, length int64) (io.ReadCloser, int64, error) {
 	f, err := d.fsys.Open(d.path(key), os.O_RDONLY, 0)
 	if err != nil {
 		return nil, 0, fileError(err)
@@ -87,26 +141,61 @@ func (d directory) open(_ context.Context, key string, offset, length int64) (io
 	}{io.NewSectionReader(f, offset, size), f}, size, nil
 }
 
-func (d directory) delete(_ context.Context, key string) error {
+func (d *directory) delete(_ context.Context, key string) error {
 	return fileError(d.fsys.Remove(d.path(key)))
 }
 
-func (d directory) list(_ context.Context, prefix, _ string, found func(string)) error {
-	entries, err := d.fsys.ReadDir(d.path(prefix))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	for _, e := range entries {
-		found(prefix + e.Name())
-	}
+func (d *directory) list(_ context.Context, l listing, found func(env.ObjectInfo) bool) error {
+	_, err := d.walk(l.prefix[:strings.LastIndex(l.prefix, "/")+1], l, found)
 	return fileError(err)
 }
 
-func (directory) abortUploads(request) error { return nil }
+// walk lists the keys below dir, which is empty or ends with a slash, and reports whether found wants more.
+func (d *directory) walk(dir string, l listing, found func(env.ObjectInfo) bool) (wantsMore bool, err error) {
+	entries, err := d.fsys.ReadDir(d.path(dir))
+	if err != nil {
+		return true, unlessMissing(err)
+	}
+	keys := make([]string, len(entries))
+	for i, e := range entries {
+		if keys[i] = dir + e.Name(); e.IsDir() && l.isRecursive {
+			keys[i] += "/"
+		}
+	}
+	slices.Sort(keys) // "a/b" sorts after "a-b", although "a" does not
+	for _, key := range keys {
+		switch wantsMore = true; {
+		case !strings.HasPrefix(key, l.prefix), strings.TrimSuffix(key, "/") == uploadsDir:
+		case strings.HasSuffix(key, "/") && (key > l.after || strings.HasPrefix(l.after, key)):
+			wantsMore, err = d.walk(key, l, found)
+		case key <= l.after:
+		case !l.isRecursive:
+			wantsMore = found(env.ObjectInfo{Key: key})
+		default:
+			var info fs.FileInfo
+			if info, err = d.fsys.Stat(d.path(key)); err == nil {
+				wantsMore = found(env.ObjectInfo{Key: key, Size: info.Size()})
+			}
+		}
+		if err = unlessMissing(err); err != nil || !wantsMore {
+			return false, err
+		}
+	}
+	return true, nil
+}
 
-func (directory) transient(error) bool { return false }
+func unlessMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
 
-func (directory) close() {}
+func (*directory) abortUploads(request) error { return nil }
+
+func (*directory) transient(error) bool { return false }
+
+func (*directory) close() {}
 
 // fileError converts a file system error to the matching error of env.ObjectStore.
 func fileError(err error) error {

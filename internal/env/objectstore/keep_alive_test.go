@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/minio/minio-go/v7"
+
 	"github.com/ottla-io/ottla/internal/env"
 )
 
@@ -42,9 +44,9 @@ func (s *spaces) Read(p []byte) (int, error) {
 
 // The clock is virtual, so the timeouts are the real ones.
 func TestASlowResponseIsNoStall(t *testing.T) {
-	complete := func(r request, s *s3) error { return s.sendParts(r, "id", nil) }
+	complete := func(r request, s *s3) error { return s.sendParts(r, "id", nil, minio.PutObjectOptions{}) }
 	list := func(r request, s *s3) error {
-		return r.call(func(a attempt) error { return s.list(a.ctx, "", "", func(string) {}) })
+		return r.call(func(a attempt) error { return s.list(a.ctx, listing{}, func(env.ObjectInfo) bool { return true }) })
 	}
 	const completed = "<CompleteMultipartUploadResult><Bucket>bucket</Bucket></CompleteMultipartUploadResult>"
 	for name, c := range map[string]struct {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,13 @@ const (
 )
 
 var errStalled = errors.New("the object store stopped responding")
+
+// isFinal reports whether a retry would end with the same error in any store.
+func isFinal(err error) bool {
+	return slices.ContainsFunc([]error{
+		env.ErrObjectMissing, env.ErrObjectExists, env.ErrObjectShort, env.ErrNoCredentials, errRangeIgnored, errTooLarge, errors.ErrUnsupported,
+	}, func(final error) bool { return errors.Is(err, final) })
+}
 
 // request is one call of a method of env.ObjectStore. It consists of one or more API calls to the
 // backend, each of which may take several attempts.

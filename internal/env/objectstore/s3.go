@@ -104,12 +104,18 @@ func (s *s3) delete(ctx context.Context, key string) error {
 	return s.classify(s.client.RemoveObject(ctx, s.opts.Bucket, key, minio.RemoveObjectOptions{}))
 }
 
-func (s *s3) list(ctx context.Context, prefix, after string, found func(string)) error {
-	for object := range s.client.ListObjectsIter(ctx, s.opts.Bucket, minio.ListObjectsOptions{Prefix: prefix, StartAfter: after}) {
+func (s *s3) list(ctx context.Context, l listing, found func(env.ObjectInfo) bool) error {
+	if s.directoryBucket && l.isRecursive {
+		return fmt.Errorf("%w: a directory bucket does not list its keys in order", errors.ErrUnsupported)
+	}
+	options := minio.ListObjectsOptions{Prefix: l.prefix, StartAfter: l.after, Recursive: l.isRecursive, MaxKeys: l.pageSize}
+	for object := range s.client.ListObjectsIter(ctx, s.opts.Bucket, options) {
 		if object.Err != nil {
 			return s.classify(object.Err)
 		}
-		found(object.Key)
+		if !found(env.ObjectInfo{Key: object.Key, Size: object.Size}) {
+			return nil
+		}
 	}
 	return ctx.Err()
 }
@@ -124,6 +130,8 @@ func (s *s3) classify(err error) error {
 	switch r := minio.ToErrorResponse(err); {
 	case r.Code == "NoSuchKey":
 		return env.ErrObjectMissing
+	case r.StatusCode == http.StatusPreconditionFailed:
+		return env.ErrObjectExists
 	case r.StatusCode == http.StatusRequestedRangeNotSatisfiable:
 		return env.ErrObjectShort
 	case r.StatusCode == http.StatusForbidden, r.StatusCode == http.StatusUnauthorized, r.Code == "ExpiredToken":
@@ -145,11 +153,11 @@ func (s *s3) transient(err error) bool {
 	switch {
 	case is(env.ErrStoreThrottled), is(env.ErrDamagedInTransit):
 		return true
-	case is(env.ErrObjectMissing), is(env.ErrObjectShort), is(env.ErrNoCredentials), is(errRangeIgnored), is(errTooLarge):
+	case isFinal(err):
 		return false
 	case !errors.As(err, &r): // the connection failed, or the response was garbled
 		return true
 	}
 	return r.StatusCode >= http.StatusInternalServerError && r.StatusCode != http.StatusNotImplemented ||
-		r.StatusCode == http.StatusRequestTimeout || slices.Contains([]string{"RequestTimeout", "InternalError", "IncompleteBody"}, r.Code)
+		r.StatusCode == http.StatusRequestTimeout || slices.Contains([]string{"RequestTimeout", "InternalError", "IncompleteBody", "ConditionalRequestConflict"}, r.Code)
 }

@@ -60,10 +60,15 @@ func (s *s3) send(r request, body *io.SectionReader, call func(attempt, io.Reade
 	return r.call(func(a attempt) error { return s.classify(call(a, a.watch(body), sums)) })
 }
 
-func (s *s3) put(r request, body *io.SectionReader) error {
-	options := minio.PutObjectOptions{DisableContentSha256: true, StorageClass: s.opts.StorageClass}
+func (s *s3) put(r request, body *io.SectionReader, ifAbsent bool) error {
+	var condition minio.PutObjectOptions // for the request that makes the object appear
+	if ifAbsent {
+		condition.SetMatchETagExcept("*")
+	}
+	options := condition
+	options.DisableContentSha256, options.StorageClass = true, s.opts.StorageClass
 	if partBytes := cmp.Or(s.opts.PartBytes, defaultPartBytes); body.Size() > partBytes {
-		return s.putParts(r, pieces(body, partBytes), options)
+		return s.putParts(r, pieces(body, partBytes), condition)
 	}
 	return s.send(r, body, func(a attempt, data io.Reader, c checksums) error {
 		_, err := s.client.PutObject(a.ctx, s.opts.Bucket, r.key, data, body.Size(), c.md5Base64, c.sha256Hex, options)
@@ -73,26 +78,26 @@ func (s *s3) put(r request, body *io.SectionReader) error {
 
 // putParts makes a multipart upload. It aborts an upload that fails, because the store charges for
 // the parts until then. If the abort fails too, the next upload of the same key tries again.
-func (s *s3) putParts(r request, parts []*io.SectionReader, options minio.PutObjectOptions) error {
+func (s *s3) putParts(r request, parts []*io.SectionReader, condition minio.PutObjectOptions) error {
 	if _, failed := s.keysToAbort.LoadAndDelete(r.key); failed {
 		// An error is ignored: listing uploads needs a permission that the upload itself does not.
 		_ = s.abortUploads(r)
 	}
 	var uploadID string
 	err := r.call(func(a attempt) (err error) {
-		uploadID, err = s.client.NewMultipartUpload(a.ctx, s.opts.Bucket, r.key, options)
+		uploadID, err = s.client.NewMultipartUpload(a.ctx, s.opts.Bucket, r.key, minio.PutObjectOptions{StorageClass: s.opts.StorageClass})
 		return s.classify(err)
 	})
 	if err != nil {
 		return err
 	}
-	if err = s.sendParts(r, uploadID, parts); err != nil && s.abort(r, r.key, uploadID) != nil {
+	if err = s.sendParts(r, uploadID, parts, condition); err != nil && s.abort(r, r.key, uploadID) != nil {
 		s.keysToAbort.Store(r.key, true)
 	}
 	return err
 }
 
-func (s *s3) sendParts(r request, id string, parts []*io.SectionReader) error {
+func (s *s3) sendParts(r request, id string, parts []*io.SectionReader, condition minio.PutObjectOptions) error {
 	sent := make([]minio.CompletePart, len(parts))
 	for i, part := range parts {
 		err := s.send(r, part, func(a attempt, data io.Reader, c checksums) error {
@@ -106,7 +111,7 @@ func (s *s3) sendParts(r request, id string, parts []*io.SectionReader) error {
 		}
 	}
 	return r.call(func(a attempt) error {
-		_, err := s.client.CompleteMultipartUpload(a.ctx, s.opts.Bucket, r.key, id, sent, minio.PutObjectOptions{})
+		_, err := s.client.CompleteMultipartUpload(a.ctx, s.opts.Bucket, r.key, id, sent, condition)
 		return s.classify(err)
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/env"
@@ -13,19 +14,29 @@ import (
 
 // backend is a directory or an S3 bucket. Its methods block until they have finished.
 type backend interface {
-	put(r request, body *io.SectionReader) error
+	put(r request, body *io.SectionReader, ifAbsent bool) error
 	// open returns a reader for length bytes from offset on, or for the whole object if length is
 	// negative. It also returns the number of bytes that the reader will actually yield.
 	open(ctx context.Context, key string, offset, length int64) (io.ReadCloser, int64, error)
 	delete(ctx context.Context, key string) error
-	// list calls found for each key under prefix that sorts after the key after. A retry uses that
-	// to continue where the failed attempt stopped.
-	list(ctx context.Context, prefix, after string, found func(key string)) error
+	// list calls found for each object of a listing, in order, until found returns false.
+	list(ctx context.Context, l listing, found func(env.ObjectInfo) bool) error
 	abortUploads(r request) error
 	// transient reports whether an API call that failed with err should be retried.
 	transient(err error) bool
 	close()
 }
+
+// listing selects the keys that start with prefix and sort after the key after. A retry uses that
+// to continue where the failed attempt stopped.
+type listing struct {
+	prefix, after string
+	isRecursive   bool // otherwise it leaves out the keys with a slash after the prefix
+	pageSize      int
+}
+
+// maxPageSize is the most keys that every store returns in one response.
+const maxPageSize = 1000
 
 var (
 	errRangeIgnored = errors.New("the object store ignores byte ranges")
@@ -52,7 +63,7 @@ func Open(
 	authorities ...*x509.Certificate,
 ) (env.ObjectStore, error) {
 	s := &store{
-		opts: o, backend: directory{fsys, o.Dir}, deliver: deliver, yield: yield,
+		opts: o, backend: &directory{fsys: fsys, root: o.Dir}, deliver: deliver, yield: yield,
 		stallTimeout: stallTimeout, keepAliveTimeout: keepAliveTimeout,
 	}
 	s.pacer.bytesPerSecond = o.UploadBytesPerSecond
@@ -122,8 +133,16 @@ func pieces(body *io.SectionReader, size int64) (all []*io.SectionReader) {
 }
 
 func (s *store) Put(key string, body *io.SectionReader, done func(error)) {
+	s.put(key, body, false /* ifAbsent */, done)
+}
+
+func (s *store) PutIfAbsent(key string, body *io.SectionReader, done func(error)) {
+	s.put(key, body, true /* ifAbsent */, done)
+}
+
+func (s *store) put(key string, body *io.SectionReader, ifAbsent bool, done func(error)) {
 	s.run(env.ObjectPut, key, func(r request) error {
-		return s.backend.put(r, io.NewSectionReader(yieldingBody{body, &yielder{yield: s.timedYield}}, 0, body.Size()))
+		return s.backend.put(r, io.NewSectionReader(yieldingBody{body, &yielder{yield: s.timedYield}}, 0, body.Size()), ifAbsent)
 	}, done)
 }
 
@@ -205,17 +224,35 @@ func (s *store) Delete(key string, done func(error)) {
 }
 
 func (s *store) List(prefix string, done func([]string, error)) {
-	var keys []string
-	var last string
-	s.run(env.ObjectList, prefix, func(r request) error {
+	s.list(listing{prefix: prefix}, math.MaxInt, func(objects []env.ObjectInfo, err error) {
+		var keys []string
+		for _, o := range objects {
+			keys = append(keys, o.Key)
+		}
+		done(keys, err)
+	})
+}
+
+func (s *store) ListAfter(prefix, after string, limit int, done func([]env.ObjectInfo, error)) {
+	s.list(listing{prefix: prefix, after: after, isRecursive: true}, limit, done)
+}
+
+func (s *store) list(l listing, limit int, done func([]env.ObjectInfo, error)) {
+	var objects []env.ObjectInfo
+	l.pageSize = min(limit, maxPageSize)
+	s.run(env.ObjectList, l.prefix, func(r request) error {
 		return r.call(func(a attempt) error {
-			return s.backend.list(a.ctx, prefix, last, func(key string) {
-				keys, last = append(keys, key), key
+			if len(objects) >= limit {
+				return nil
+			}
+			return s.backend.list(a.ctx, l, func(o env.ObjectInfo) bool {
+				objects, l.after = append(objects, o), o.Key
 				a.responded()
 				a.progress()
+				return len(objects) < limit
 			})
 		})
-	}, func(err error) { done(keys, err) })
+	}, func(err error) { done(objects, err) })
 }
 
 func (s *store) AbortUploads(prefix string, done func(error)) {

@@ -88,6 +88,20 @@ func (c bucketClient) Put(key string, body *io.SectionReader, done func(error)) 
 	}, done)
 }
 
+func (c bucketClient) PutIfAbsent(key string, body *io.SectionReader, done func(error)) {
+	data := make([]byte, body.Size())
+	_, err := io.ReadFull(body, data)
+	c.request("object put if absent", func(bool) error {
+		if _, exists := c.b.Objects[key]; exists {
+			return fmt.Errorf("put %s: %w", key, env.ErrObjectExists)
+		}
+		if err == nil {
+			c.b.Objects[key] = data
+		}
+		return err
+	}, done)
+}
+
 func (c bucketClient) ReadAt(key string, p []byte, offset int64, done func(error)) {
 	c.Get(key, math.MaxInt64, func(data []byte, err error) {
 		if err == nil && copy(p, data[min(offset, int64(len(data))):]) < len(p) {
@@ -125,6 +139,19 @@ func (c bucketClient) List(prefix string, done func([]string, error)) {
 		keys = slices.DeleteFunc(slices.Sorted(maps.Keys(c.b.Objects)), func(key string) bool { return !strings.HasPrefix(key, prefix) })
 		return nil
 	}, func(err error) { done(keys, err) })
+}
+
+func (c bucketClient) ListAfter(prefix, after string, limit int, done func([]env.ObjectInfo, error)) {
+	var found []env.ObjectInfo
+	c.request("object list", func(bool) error {
+		for key, data := range c.b.Objects {
+			if key > after && strings.HasPrefix(key, prefix) {
+				found = append(found, env.ObjectInfo{Key: key, Size: int64(len(data))})
+			}
+		}
+		slices.SortFunc(found, func(a, b env.ObjectInfo) int { return strings.Compare(a.Key, b.Key) })
+		return nil
+	}, func(err error) { done(found[:min(len(found), max(limit, 0))], err) })
 }
 
 func (c bucketClient) AbortUploads(_ string, done func(error)) {
