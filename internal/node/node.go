@@ -172,7 +172,7 @@ func (n *Node) open() error {
 		return err
 	}
 	o := server.OptionsFrom(n.cfg)
-	o.ClusterID, o.Image, o.KRaftVersion = n.ensemble.ClusterID, n.image, func() int16 { return n.quorum.KRaftVersion() }
+	o.ClusterID, o.Image, o.KRaftVersion = n.ensemble.ClusterID, n.imageInEffect, func() int16 { return n.quorum.KRaftVersion() }
 	o.Resources, o.Security = n.resources, n.security
 	o.Quotas = quota.NewManager(n.cfg, n.env.Monotonic)
 	o.Authorizer = n.authorizer
@@ -236,6 +236,15 @@ func (n *Node) image() *image.Image {
 		return image.Empty
 	}
 	return n.loader.Image()
+}
+
+// imageInEffect returns the image that requests are handled with. The broker's is briefly behind the loader's, and
+// a client that has been told of a feature level must find it in effect.
+func (n *Node) imageInEffect() *image.Image {
+	if n.broker != nil && n.broker.Image() != image.Empty {
+		return n.broker.Image()
+	}
+	return n.image()
 }
 
 // Address returns the host:port that a listener is bound to, or "" if no such listener is open.
