@@ -204,7 +204,7 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 			case metadata.ClusterID == s.ClusterID:
 				next(invalid("the source has this cluster's id, %s; a cluster cannot mirror itself", s.ClusterID))
 			case isNew && len(fresh) == 0:
-				next(invalid("no topic of the source matches %q; check --topics and --exclude, and that the mirror's user has Describe on the topics", def.Topics))
+				next(invalid("no topic of the source matches %q; %s", def.Topics, whyNoTopics(def, metadata)))
 			default:
 				l.CheckRead(metadata, fresh, next)
 			}

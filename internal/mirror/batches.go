@@ -178,7 +178,7 @@ func compareLast(local, fetched record.Batch) (likeness, error) {
 	case fetched.LastOffset() < last, fetched.IsControl() != local.IsControl(),
 		(fetched.ProducerID()-local.ProducerID())%replica.FirstMirroredProducerID != 0, // after failbacks, an id can be mapped more or less often
 		fetched.ProducerEpoch() != local.ProducerEpoch(),
-		source.SequenceAt(fetched, last) != source.SequenceAt(local, last):
+		local.HasProducerID() && source.SequenceAt(fetched, last) != source.SequenceAt(local, last):
 		return different, nil
 	case fetched.LastOffset() == last && bytes.Equal(local[crcPosition:], fetched[crcPosition:]):
 		return same, nil

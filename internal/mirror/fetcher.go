@@ -59,24 +59,20 @@ type fetcher struct {
 	needsNewSession         bool
 	// confirmedMs is when the last request was sent whose response left no change out.
 	confirmedMs int64
+
+	pace       source.Pace
+	askedBytes int32         // the MaxBytes of the last request
+	nextProbe  time.Duration // the monotonic time at which it next looks for hidden offsets
+	isProbing  bool
 }
 
 // fetcherFor returns the fetcher with the fewest partitions among those for the source's broker at addr.
 func (m *mirror) fetcherFor(p *partition, addr string) *fetcher {
-	var key fetcherKey
-	fewest := -1
-	for lane := range max(m.def.Connections, 1) {
-		candidate, n := fetcherKey{addr, lane, !p.topic.SourceID.IsZero()}, 0
-		if f := m.fetchers[candidate]; f != nil {
-			n = len(f.partitions)
-		}
-		if fewest < 0 || n < fewest {
-			key, fewest = candidate, n
-		}
-	}
+	key := m.leastUsedLane(addr, !p.topic.SourceID.IsZero())
 	if m.fetchers[key] == nil {
 		m.fetchers[key] = &fetcher{
-			m: m, key: key, client: m.link.Dial(addr), partitions: map[source.Partition]*partition{}, names: map[uuid.UUID]string{},
+			m: m, key: key, client: m.link.Dial(addr), pace: m.link.NewPace(addr, maxResponseBytes),
+			partitions: map[source.Partition]*partition{}, names: map[uuid.UUID]string{},
 		}
 	}
 	return m.fetchers[key]
@@ -139,6 +135,10 @@ func (f *fetcher) send() {
 		f.sendIn(min(wait, maxWait))
 		return
 	}
+	if wait := f.pace.Wait(); wait > 0 {
+		f.sendIn(wait)
+		return
+	}
 	req := f.request()
 	if req == nil {
 		f.sendIn(f.holdDelay)
@@ -150,6 +150,8 @@ func (f *fetcher) send() {
 	}
 	f.isBusy = true
 	sentMs := f.m.s.nowMs()
+	f.askedBytes = req.MaxBytes
+	f.pace.OnRequest()
 	f.client.SendLent(req, version, source.RequestTimeout+maxWait, func(resp protocol.Response, buffer *env.Buffer, err error) {
 		f.m.s.queue.Post("fetched from source", func() {
 			r, _ := resp.(*protocol.FetchResponse)
@@ -179,9 +181,9 @@ func (f *fetcher) request() *protocol.FetchRequest {
 	}
 	f.dirty, f.held = nil, nil
 	req := protocol.NewFetchRequest()
-	req.MaxWaitMs, req.MinBytes, req.MaxBytes = int32(maxWait.Milliseconds()), 1, maxResponseBytes
+	req.MaxWaitMs, req.MinBytes, req.MaxBytes = int32(maxWait.Milliseconds()), 1, f.pace.MaxBytes()
 	if throttle := f.m.def.Throttle; throttle > 0 {
-		req.MaxBytes = int32(min(max(throttle/int64(len(f.m.fetchers)), 1), maxResponseBytes))
+		req.MaxBytes = int32(min(max(throttle/int64(len(f.m.fetchers)), 1), int64(req.MaxBytes)))
 	}
 	for _, p := range listed {
 		switch {
@@ -226,7 +228,10 @@ func addToRequest(req *protocol.FetchRequest, p *partition) {
 
 // onResponse handles a response, apart from the appends that it returns.
 func (f *fetcher) onResponse(resp *protocol.FetchResponse, err error, sentMs int64) (appends []*plainAppend) {
-	if err == nil {
+	if err != nil {
+		f.pace.OnFailure(err)
+	} else {
+		f.followLimits(resp)
 		err = kerr.FromCode(resp.ErrorCode)
 	}
 	if err != nil {
@@ -251,6 +256,9 @@ func (f *fetcher) onResponse(resp *protocol.FetchResponse, err error, sentMs int
 			d := &t.Partitions[j]
 			bytes += len(d.Records)
 			p := f.partitions[source.Partition{Topic: name, Index: d.PartitionIndex}]
+			if p != nil {
+				d.Records = source.WithoutBatchesBelow(d.Records, p.offset)
+			}
 			switch {
 			case p == nil || !p.session.isListed || p.session.isDirty || p.isAppending: // the response is to an earlier offset
 			case d.ErrorCode == kerr.OffsetOutOfRange.Code:
@@ -260,10 +268,7 @@ func (f *fetcher) onResponse(resp *protocol.FetchResponse, err error, sentMs int
 			case p.isContinuedBy(d):
 				appends = append(appends, p.beginAppend(d))
 			default:
-				offset := p.offset
-				if p.onFetched(d, sentMs); p.fetcher == f && p.offset != offset {
-					f.markDirty(p)
-				}
+				f.deliver(p, d, sentMs)
 			}
 		}
 	}
@@ -271,10 +276,21 @@ func (f *fetcher) onResponse(resp *protocol.FetchResponse, err error, sentMs int
 	if resp.ThrottleTimeMs == 0 {
 		f.confirmedMs = sentMs
 	}
+	if resp.ThrottleTimeMs == 0 && bytes < int(f.askedBytes)/2 { // no partition was left out for lack of space
+		f.probeStalled()
+	}
 	if throttle := f.m.def.Throttle; throttle > 0 {
 		f.m.notBefore = max(f.m.notBefore, f.m.s.Env.Monotonic()) + time.Duration(float64(bytes)/float64(throttle)*float64(time.Second))
 	}
 	return appends
+}
+
+// deliver gives a partition its part of a response.
+func (f *fetcher) deliver(p *partition, d *protocol.FetchResponsePartitionData, sentMs int64) {
+	offset := p.offset
+	if p.onFetched(d, sentMs); p.fetcher == f && p.offset != offset {
+		f.markDirty(p)
+	}
 }
 
 // locate asks for the log start offsets of partitions whose fetch offsets were out of range.

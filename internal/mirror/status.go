@@ -37,9 +37,9 @@ func (p *partition) state() (state, cause string) {
 	case p.audit != nil:
 		return api.Starting, "it was behind for longer than delete.retention.ms, and is reading the source's log for missed deletions"
 	case !p.isVerified, p.restartedAt > 0 && !p.replica.ISRHasReached(p.restartedAt):
-		return api.Starting, ""
+		return api.Starting, p.fetcher.limitation()
 	}
-	return api.Copying, ""
+	return api.Copying, p.fetcher.limitation()
 }
 
 // lag returns the offsets that are not committed here, or -1, and how long ago the partition was last complete.

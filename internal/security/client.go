@@ -5,7 +5,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
+	"path/filepath"
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/config"
@@ -34,7 +36,7 @@ func OpenClient(properties map[string]string, node *config.Node, log *slog.Logge
 	case config.Plaintext, config.SASLPlaintext:
 	case config.SSL, config.SASLSSL:
 		if c.store, err = certs.Open(v, log); err != nil {
-			return nil, err
+			return nil, withPathHint(err, v, node)
 		}
 	default:
 		return nil, fmt.Errorf("security.protocol must be %s, %s, %s or %s", config.Plaintext, config.SSL, config.SASLPlaintext, config.SASLSSL)
@@ -46,6 +48,19 @@ func OpenClient(properties map[string]string, node *config.Node, log *slog.Logge
 		}
 	}
 	return c, nil
+}
+
+// withPathHint explains why a node does not find a store that the client's own host has.
+func withPathHint(err error, v config.View, node *config.Node) error {
+	if node == nil || !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, key := range []string{"ssl.keystore.location", "ssl.truststore.location"} {
+		if path := v.String(key); path != "" && !filepath.IsAbs(path) {
+			return fmt.Errorf("%w; the brokers open this file, so copy it to each of them, and write its absolute path in %s", err, key)
+		}
+	}
+	return fmt.Errorf("%w; the brokers open this file, so copy it to each of them", err)
 }
 
 func (c *Client) addSASL(v config.View, node *config.Node, log *slog.Logger) (err error) {
@@ -60,7 +75,8 @@ func (c *Client) addSASL(v config.View, node *config.Node, log *slog.Logger) (er
 			return err
 		}
 		if v.String("sasl.jaas.config") == "" { // the node's JAAS file has its own secrets
-			return errors.New("sasl.jaas.config is missing")
+			return errors.New("sasl.jaas.config is missing, and a broker reads no JAAS file for another cluster; " +
+				"write the entry of that file's section KafkaClient as sasl.jaas.config=MODULE required OPTIONS;")
 		}
 	}
 	c.mechanism = cmp.Or(v.String("sasl.mechanism"), "GSSAPI")

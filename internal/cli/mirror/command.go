@@ -112,6 +112,7 @@ func (r *run) define(ctx context.Context, op protocol.MirrorOp) error {
 	if reflect.DeepEqual(spec, api.Spec{Mirror: r.mirror}) {
 		return command.Usage("no option to change is given")
 	}
+	warnOfLists(spec, r.Err)
 	plan, err := ask[api.Plan](ctx, r.client, op, spec)
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/cli/admin"
 	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/mirror/api"
 )
 
 // settingName matches the keys that are safe to print. Any other may be a piece of a password or of a
@@ -22,11 +23,19 @@ var settingName = regexp.MustCompile(`^(acks|retries|[a-z]+(\.[a-z]+)+)$`)
 func readSourceConfig(file string, warnings io.Writer) (map[string]string, error) {
 	const uses = "a mirror uses only TLS, SASL, config providers and client.id"
 	properties, err := readForBrokers(file)
+	if err == nil {
+		err = checkIsJavaFile(properties)
+	}
+	if err != nil {
+		return nil, err
+	}
 	strays := 0
 	for _, key := range slices.Sorted(maps.Keys(properties)) {
 		switch {
 		case key == "security.protocol", key == "client.id":
 			continue
+		case javaSettings[key] != "":
+			fmt.Fprintf(warnings, "Warning: %q in --source-config has no effect, because it is librdkafka's; write %s.\n", key, javaSettings[key])
 		case strings.HasPrefix(key, "ssl."), strings.HasPrefix(key, "sasl."):
 			if reason := whyUnused(key, properties["security.protocol"]); reason != "" {
 				fmt.Fprintf(warnings, "Warning: %q in --source-config has no effect; %s.\n", key, reason)
@@ -44,7 +53,52 @@ func readSourceConfig(file string, warnings io.Writer) (map[string]string, error
 		fmt.Fprintf(warnings, "Warning: --source-config has lines that are no settings, %d in all, which are not shown because they may hold a secret; "+
 			"write keys in lower case, and end a line with \\ to continue its value.\n", strays)
 	}
-	return properties, err
+	return properties, nil
+}
+
+const loginSetting = `sasl.jaas.config=%s required username="NAME" password="PASSWORD";`
+
+// javaSettings says what a Java client's file has in place of librdkafka's settings.
+var javaSettings = map[string]string{
+	"sasl.mechanisms":          "sasl.mechanism",
+	"sasl.username":            "it into sasl.jaas.config",
+	"sasl.password":            "it into sasl.jaas.config",
+	"ssl.ca.location":          "ssl.truststore.type=PEM and ssl.truststore.location",
+	"ssl.ca.pem":               "ssl.truststore.type=PEM and ssl.truststore.certificates",
+	"ssl.certificate.location": "ssl.keystore.type=PEM and ssl.keystore.location, with the key and the certificate in one file",
+	"ssl.key.location":         "ssl.keystore.type=PEM and ssl.keystore.location, with the key and the certificate in one file",
+	"ssl.certificate.pem":      "ssl.keystore.type=PEM and ssl.keystore.certificate.chain",
+	"ssl.key.pem":              "ssl.keystore.type=PEM and ssl.keystore.key",
+}
+
+// jaasSection matches a value that begins like a section of a JAAS file.
+var jaasSection = regexp.MustCompile(`^\s*(\w+\s*)?\{`)
+
+// checkIsJavaFile fails if the login is written in the form of librdkafka or of a JAAS file.
+func checkIsJavaFile(properties map[string]string) error {
+	login := properties["sasl.jaas.config"]
+	switch {
+	case !strings.HasPrefix(strings.ToUpper(config.Trim(properties["security.protocol"])), "SASL_"):
+	case jaasSection.MatchString(login), login == "" && jaasSection.MatchString(properties["KafkaClient"]):
+		return fmt.Errorf("--source-config has a section of a JAAS file; write only what is between its braces, on one line: "+loginSetting, "MODULE")
+	case login == "" && properties["sasl.username"] != "":
+		mechanism, module := "PLAIN", "org.apache.kafka.common.security.plain.PlainLoginModule"
+		if name := strings.ToUpper(config.Trim(cmp.Or(properties["sasl.mechanism"], properties["sasl.mechanisms"]))); name == "SCRAM-SHA-256" || name == "SCRAM-SHA-512" {
+			mechanism, module = name, "org.apache.kafka.common.security.scram.ScramLoginModule"
+		}
+		return fmt.Errorf("--source-config has librdkafka's sasl.username, but must be a Java client's file; write sasl.mechanism=%s and "+loginSetting, mechanism, module)
+	}
+	return nil
+}
+
+// warnOfLists warns of a comma in a pattern, which matches only a comma and separates nothing.
+func warnOfLists(spec api.Spec, warnings io.Writer) {
+	for i, pattern := range []*string{spec.Topics, spec.Exclude, spec.Groups} {
+		if pattern != nil && strings.Contains(*pattern, ",") && !strings.ContainsAny(*pattern, `{[\`) {
+			fmt.Fprintf(warnings, "Warning: --%s takes one regular expression, not a list; separate names with |, as in '%s'.\n",
+				[]string{"topics", "exclude", "groups"}[i], strings.NewReplacer(", ", "|", ",", "|").Replace(*pattern))
+		}
+	}
 }
 
 // readForBrokers reads a properties file, and resolves its placeholders except those of the brokers' provider. The

@@ -2,6 +2,9 @@
 //
 // Called by package mirror, on whose queue all methods and callbacks run.
 //
+// It is also the boundary to other implementations of the protocol: the files foreign_*.go turn their settings,
+// batches and hidden offsets into Kafka's, and connection.go and limits.go follow their quotas and connection limits.
+//
 // Never sends a request that changes the source, and never accepts metadata of another cluster than the
 // expected one.
 package source
@@ -24,9 +27,6 @@ import (
 // RequestTimeout bounds each request to the source.
 const RequestTimeout = 10 * time.Second
 
-// tlsAlert is the first two bytes of the alert with which a TLS listener refuses plain text.
-const tlsAlert = 0x1503
-
 // ErrReplaced means that another cluster responds at the source's addresses.
 var ErrReplaced = errors.New("the source has been replaced")
 
@@ -44,54 +44,27 @@ type Options struct {
 // Cluster holds the connections to a source, apart from those that fetch records.
 type Cluster struct {
 	Options
-	clients map[string]*rpc.Client // by address
-	known   []string               // the brokers' addresses in the last metadata
-	turn    int
-	closed  bool
+	connections map[string]*connection // by address
+	known       []string               // the brokers' addresses in the last metadata
+	knownID     string                 // the cluster id in the last metadata
+	turn        int
+	closed      bool
 }
 
 // New returns a Cluster that has not connected yet.
-func New(o Options) *Cluster { return &Cluster{Options: o, clients: map[string]*rpc.Client{}} }
+func New(o Options) *Cluster { return &Cluster{Options: o, connections: map[string]*connection{}} }
 
 // Close ends the connections. Running and later requests fail.
 func (c *Cluster) Close() {
 	c.closed = true
-	for _, addr := range slices.Sorted(maps.Keys(c.clients)) {
-		c.clients[addr].Close()
+	for _, addr := range slices.Sorted(maps.Keys(c.connections)) {
+		c.connections[addr].close()
 	}
 }
 
 // Dial returns a new client for an address, which the caller closes.
 func (c *Cluster) Dial(addr string) *rpc.Client {
 	return c.Dialer.NewClient(c.Env, rpc.Peer{Name: c.Name, ClientID: c.ClientID, Address: rpc.At(addr)})
-}
-
-// ask sends a request in the highest version up to limit that the broker serves.
-func ask[R protocol.Response](c *Cluster, addr string, req protocol.Request, limit int16, done func(R, error)) {
-	askBuilt(c, addr, func(rpc.Versions) (protocol.Request, error) { return req, nil }, limit, done)
-}
-
-func askBuilt[R protocol.Response](c *Cluster, addr string, build func(rpc.Versions) (protocol.Request, error), limit int16, done func(R, error)) {
-	finish := func(resp protocol.Response, err error) {
-		c.Queue.Post("source response", func() {
-			r, _ := resp.(R)
-			if frame, isBad := errors.AsType[*env.FrameError](err); isBad && frame.Size>>16 == tlsAlert {
-				err = errors.New("it responds with TLS; set security.protocol to SSL or SASL_SSL")
-			}
-			if err != nil {
-				err = fmt.Errorf("source broker %s: %w", addr, err)
-			}
-			done(r, err)
-		})
-	}
-	if c.closed {
-		finish(nil, rpc.ErrClosed)
-		return
-	}
-	if c.clients[addr] == nil {
-		c.clients[addr] = c.Dial(addr)
-	}
-	c.clients[addr].SendBuilt(build, limit, RequestTimeout, finish)
 }
 
 // Each runs step for 0 to n-1, at most width at once, and then calls done with the first error.
@@ -153,10 +126,22 @@ func (m *Metadata) Leader(p Partition) Leader {
 // Addresses returns the brokers' addresses, sorted.
 func (m *Metadata) Addresses() []string { return slices.Sorted(maps.Values(m.Brokers)) }
 
-// oldestFetch is the last version of Fetch in Kafka 2.0.
-const oldestFetch = 8
+// checkVersions fails unless a peer is a broker whose Fetch tells the log start offset, and whose Metadata can be
+// kept from creating topics. Kafka has both since 1.0.
+func checkVersions(v rpc.Versions) error {
+	for _, needed := range []struct{ key, version int16 }{{protocol.KeyMetadata, 4}, {protocol.KeyFetch, 5}} {
+		switch served, ok := v[needed.key]; {
+		case !ok:
+			return fmt.Errorf("it does not serve %s, so it is no broker; name a listener for clients, not that of a controller", protocol.Lookup(needed.key).Name)
+		case served.MaxVersion < needed.version:
+			return fmt.Errorf("it serves %s only up to version %d, and a mirror needs version %d", protocol.Lookup(needed.key).Name, served.MaxVersion, needed.version)
+		}
+	}
+	return nil
+}
 
-var errTooOld = errors.New("it is older than Kafka 2.0, or is no broker; a mirror needs version 8 of Fetch")
+// metadataVersion is the highest version of Metadata that a mirror sends.
+const metadataVersion = 12
 
 // reliableEpochsFrom is the first version of Metadata whose leader epochs stay right during a reassignment.
 const reliableEpochsFrom = 9
@@ -189,20 +174,21 @@ func (c *Cluster) tryMetadata(req *protocol.MetadataRequest, addresses []string,
 		return
 	}
 	var hasEpochs bool
-	askBuilt(c, addresses[0], func(v rpc.Versions) (protocol.Request, error) {
-		if v[protocol.KeyFetch].MaxVersion < oldestFetch {
-			return nil, errTooOld
-		}
+	conn := c.connectionTo(addresses[0])
+	send(conn, func(v rpc.Versions) (protocol.Request, error) {
 		hasEpochs = v[protocol.KeyMetadata].MaxVersion >= reliableEpochsFrom
-		return req, nil
-	}, 12, func(resp *protocol.MetadataResponse, err error) {
+		return req, checkVersions(v)
+	}, metadataVersion, func(resp *protocol.MetadataResponse, err error) {
 		var m *Metadata
 		if err == nil {
 			m, err = c.readMetadata(addresses[0], resp, hasEpochs)
 		}
 		switch {
 		case err == nil:
-			c.known = m.Addresses()
+			c.known, c.knownID, conn.isIdentified = m.Addresses(), m.ClusterID, true
+			if !slices.Contains(c.known, conn.addr) { // a second connection to some broker, which may allow only a few
+				conn.hangUpIfIdle()
+			}
 			done(m, nil)
 			return
 		case failure == nil, errors.Is(err, ErrReplaced), errors.Is(err, rpc.ErrAuthentication):
