@@ -48,7 +48,7 @@ var composedFaults = []composedFault{
 }
 
 func allComposedFaults() []composedFault {
-	return slices.Concat(composedFaults, fileFaults, directoryFaults)
+	return slices.Concat(composedFaults, fileFaults, directoryFaults, copyFaults)
 }
 
 func faultNamed(name string) composedFault {
@@ -82,6 +82,9 @@ func drawFaults(seed uint64, rand *envsim.Rand, p *composedPlan) {
 		if !p.layout.Combined {
 			p.link = envsim.Shape{BytesPerSecond: pick(rand, 0, 20_000), Delay: 40 * time.Millisecond}
 		}
+	case 9: // interrupted copies
+		drawCopyFaults(rand, p)
+		return
 	case 15: // reassignments under acks=1
 		p.faults, p.maxFaults = []string{"reassign"}, 1
 		p.segmentBytes, p.acks, p.pause, p.partitions = 1<<20, []int16{1}, 60*time.Millisecond, 1

@@ -92,6 +92,7 @@ type composedPlan struct {
 	mixed            bool   // a broker streams or not, which is drawn again for each start
 	throttled        string // "leader" or "follower" if the topic is under that throttle
 	withoutELR       bool
+	missesNothing    bool // no replica misses a deletion
 }
 
 func pick[T any](rand *envsim.Rand, choices ...T) T { return choices[rand.IntN(len(choices))] }
@@ -115,7 +116,7 @@ func drawPlan(seed uint64, rand *envsim.Rand) composedPlan {
 		p.layout.Settings = append(p.layout.Settings, recipe[:1+rand.IntN(2)]...)
 	}
 	drawFaults(seed, rand, &p)
-	if p.compacted {
+	if p.compacted && !p.missesNothing {
 		p.layout.Settings = append(p.layout.Settings, fmt.Sprint("ottla.compaction.hold.ms=", pick(rand, 0, 300_000)))
 	}
 	return p
@@ -160,6 +161,7 @@ type composedRun struct {
 	mayLookSick     bool
 	committedOffset int64 // the group's, as acknowledged
 	offsets         *partitionLedger
+	copyCompactedTo int64 // how far all replicas were compacted when interruptCopy last added one
 }
 
 const (
@@ -323,6 +325,7 @@ func (r *composedRun) pauseBetweenFaults() {
 // onLog counts the steps of recovery, which the nodes log.
 func (r *composedRun) onLog(line slog.Record) {
 	r.logLines++
+	r.checkStartOver(line)
 	if line.Level >= slog.LevelWarn {
 		r.warnings++
 	}

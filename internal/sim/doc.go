@@ -41,4 +41,5 @@
 //  18. While every node and link works, however slowly, no broker is demoted, and moving a partition's
 //     only replica fails no write.
 //  19. A replica in a failed directory leaves the ISR, unless it is the last member, and does not rejoin.
+//  20. A copy of a compacted log that has missed no deletion continues after any restart.
 package sim
