@@ -13,7 +13,8 @@ const compactionTag = 20320
 // high watermark of a compacted log. A repair's read gets one with RemovedTo only. Kafka skips the field.
 type CompactionNotice struct {
 	// StartOver is set if the follower may have missed a tombstone or a transaction marker that the
-	// leader has removed. The follower must then ignore the records, and copy the whole log again.
+	// leader has removed. The follower must then ignore the records and copy the whole log again, unless
+	// CompactedTo shows that it needs none of those.
 	StartOver bool
 	// RemovedTo and GapsTo are the offsets below which the leader's log may lack tombstones and
 	// markers, and below which it may lack any record.
@@ -22,10 +23,15 @@ type CompactionNotice struct {
 	Damaged bool
 	// LogBytes is the size of the leader's log, or 0 if the leader does not say.
 	LogBytes int64
+	// CompactedTo is an offset below which no record supersedes a value in the response.
+	CompactedTo int64
+	// RemovalStamp changes whenever the leader removes a tombstone or a marker. It is 0, as is
+	// CompactedTo, if the leader does not say.
+	RemovalStamp int64
 }
 
-// The field has a byte of flags, the two offsets and, optionally, the size. Later versions may append
-// to it.
+// The field has a byte of flags, the two offsets and, optionally, the size, followed by CompactedTo
+// and the stamp. Later versions may append to it.
 const (
 	compactionNoticeBytes = 1 + 8 + 8
 	startOverFlag         = 1
@@ -34,7 +40,7 @@ const (
 
 // SetCompactionNotice adds the notice to a partition of a response of version 12 or later.
 func (m *FetchResponsePartitionData) SetCompactionNotice(n CompactionNotice) {
-	b := make([]byte, 1, compactionNoticeBytes+8)
+	b := make([]byte, 1, compactionNoticeBytes+3*8)
 	if n.StartOver {
 		b[0] = startOverFlag
 	}
@@ -43,6 +49,7 @@ func (m *FetchResponsePartitionData) SetCompactionNotice(n CompactionNotice) {
 	}
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(n.RemovedTo)), uint64(n.GapsTo))
 	b = binary.BigEndian.AppendUint64(b, uint64(n.LogBytes))
+	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(n.CompactedTo)), uint64(n.RemovalStamp))
 	m.UnknownTags = append(m.UnknownTags, wire.Tag{Number: compactionTag, Value: b})
 }
 
@@ -57,7 +64,11 @@ func (m *FetchResponsePartitionData) CompactionNotice() (CompactionNotice, bool)
 			if len(b) >= compactionNoticeBytes+8 {
 				n.LogBytes = int64(binary.BigEndian.Uint64(b[compactionNoticeBytes:]))
 			}
-			return n, n.RemovedTo >= 0 && n.GapsTo >= 0 && n.LogBytes >= 0
+			if len(b) >= compactionNoticeBytes+3*8 {
+				n.CompactedTo = int64(binary.BigEndian.Uint64(b[compactionNoticeBytes+8:]))
+				n.RemovalStamp = int64(binary.BigEndian.Uint64(b[compactionNoticeBytes+2*8:]))
+			}
+			return n, n.RemovedTo >= 0 && n.GapsTo >= 0 && n.LogBytes >= 0 && n.CompactedTo >= 0
 		}
 	}
 	return CompactionNotice{}, false

@@ -12,6 +12,9 @@ import (
 // since, would serve a deleted value or an aborted record once it leads. Such a follower starts over:
 // it sets its log aside and copies the leader's log from the start (recopy.go).
 // compaction_leader.go has the leader's side.
+//
+// The leader vouches only for a copy that it has watched from the beginning. After a restart or a leader
+// change, the copy itself knows whether it needs the removed records; see continueCopy.
 
 // The values of Partition.behindSinceMs that are not times.
 const (
@@ -28,12 +31,14 @@ func (p *Partition) mayBeCompacted(log Log, d *protocol.FetchResponsePartitionDa
 	}
 	_, hasNotice := d.CompactionNotice()
 	end := log.EndOffset()
-	return hasNotice || end < d.HighWatermark || log.Config().Compact && endOfLastGap(d.Records, end) > 0 && !p.isMirrorTopic()
+	return hasNotice || end < max(d.HighWatermark, log.CompactedTo()) ||
+		log.Config().Compact && endOfLastGap(d.Records, end) > 0 && !p.isMirrorTopic()
 }
 
 // checkHistory runs before a follower appends records that may have been compacted. It
 // returns the reason why the follower must start over instead, or "". If the follower may continue,
-// its log inherits the leader's compaction history. The caller holds mu for reading.
+// its log inherits the leader's compaction history. If it has to truncate its log first, checkHistory
+// removes the records from d. The caller holds mu for reading.
 func (p *Partition) checkHistory(log Log, d *protocol.FetchResponsePartitionData) (startOverReason string, err error) {
 	end := log.EndOffset()
 	isEmpty := end == log.StartOffset()
@@ -51,13 +56,22 @@ func (p *Partition) checkHistory(log Log, d *protocol.FetchResponsePartitionData
 	}
 	// A copy inherits the leader's history with its first records, so a log without it is no such copy.
 	missedRemoval := !isEmpty && max(end, log.CompactionHistory().RemovedTo) < notice.RemovedTo
+	isInDoubt := hasNotice && (notice.StartOver || missedRemoval) && !log.Absences().IsCleared(notice.RemovalStamp)
 	switch {
-	case hasNotice && (notice.StartOver || missedRemoval):
+	case isInDoubt && (notice.RemovalStamp == 0 || log.CompactedTo() < notice.RemovedTo):
 		return "the leader has removed tombstones or transaction markers that this replica has not fetched", nil
-	case notice.StartOver:
+	case !hasNotice && notice.StartOver:
 		return "this replica was behind for delete.retention.ms, and the leader has compacted the records that it lacks", nil
-	case end >= notice.GapsTo:
-		return "", nil
+	}
+	if truncated, err := p.continueCopy(log, isInDoubt); truncated || err != nil {
+		d.Records = nil
+		return "", err
+	}
+	if isInDoubt {
+		log.Absences().Clear(notice.RemovalStamp)
+	}
+	if err := inheritCompactedTo(log, notice.CompactedTo); err != nil || end >= notice.GapsTo {
+		return "", err
 	}
 	if isEmpty && slices.ContainsFunc(log.Producers(), func(p Producer) bool { return p.TxnStart >= 0 }) {
 		// All records have been deleted, but a transaction is still open, and its marker may be gone.
@@ -66,6 +80,49 @@ func (p *Partition) checkHistory(log Log, d *protocol.FetchResponsePartitionData
 		}
 	}
 	return "", log.ExtendCompactionHistory(storage.CompactionHistory{RemovedTo: notice.RemovedTo, GapsTo: notice.GapsTo})
+}
+
+// continueCopy truncates what an interrupted copy cannot keep, and reports whether there was any. That is
+// everything after a possible hole. If the leader has removed records that the copy has not reached, it is
+// also each open transaction, whose marker may be among them. The tombstones among them do not matter,
+// because the caller has checked that the copy's sources were compacted beyond them.
+func (p *Partition) continueCopy(log Log, markersMayBeGone bool) (truncated bool, err error) {
+	end, compactedTo := log.EndOffset(), log.CompactedTo()
+	keepTo := end
+	if offset, ok := log.PossibleHole(); ok {
+		keepTo = offset
+	}
+	if markersMayBeGone {
+		for _, producer := range log.Producers() {
+			if producer.TxnStart >= 0 {
+				keepTo = min(keepTo, producer.TxnStart)
+			}
+		}
+	}
+	if keepTo >= end {
+		return false, nil
+	}
+	p.m.env.Logger().Info("Continuing an interrupted copy from before its open transactions and unflushed segments",
+		"partition", p.Name(), "logEndOffset", end, "offset", keepTo)
+	history := log.CompactionHistory()
+	if err := log.TruncateTo(keepTo); err != nil {
+		return true, err
+	}
+	// The same records return, so what the truncation has forgotten about them still holds.
+	if err := log.ExtendCompactionHistory(storage.CompactionHistory{RemovedTo: history.RemovedTo, GapsTo: history.GapsTo}); err != nil {
+		return true, err
+	}
+	return true, log.SetSourceCompactedTo(compactedTo)
+}
+
+// inheritCompactedTo runs before a log appends records from a source that is compacted up to an offset.
+func inheritCompactedTo(log Log, source int64) error {
+	end := log.EndOffset()
+	source = max(source, end) // only later records can supersede the new ones
+	if isEmpty := end == log.StartOffset(); isEmpty && source > end || source < log.CompactedTo() {
+		return log.SetSourceCompactedTo(source)
+	}
+	return nil
 }
 
 // guessNotice stands in for the notice of a leader that sends none, such as Kafka. If the fetched

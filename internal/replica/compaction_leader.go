@@ -100,13 +100,15 @@ func (p *Partition) noteFetchOfCompactedRange(log Log, f *Fetch, part *FetchPart
 	// A copy from an empty log begins with a read. An update has none, and earlier reads may be in flight.
 	beginsCopy := part.Offset == part.LogStart && f.kind != confirmOnly
 	log.Absences().OnFetch(f.ReplicaID, part.confirmedOffset, beginsCopy, p.m.env.Monotonic())
+	log.Absences().NoteCompactedTo(f.ReplicaID, log.CompactedTo(), beginsCopy)
 }
 
 // compactionNotice returns the notice for a follower whose records have just been read.
 func compactionNotice(log Log, follower int32, offset int64) *protocol.CompactionNotice {
 	h := log.CompactionHistory()
+	compactedTo, stamp := log.Absences().Evidence(follower)
 	return &protocol.CompactionNotice{
 		StartOver: !log.Absences().MayContinue(follower, offset, h.RemovedTo), RemovedTo: h.RemovedTo, GapsTo: h.GapsTo,
-		Damaged: log.IsDamaged(), LogBytes: log.Size(),
+		Damaged: log.IsDamaged(), LogBytes: log.Size(), CompactedTo: compactedTo, RemovalStamp: stamp,
 	}
 }

@@ -15,7 +15,7 @@ func init() {
 		{"an old high watermark hides the removals", "replica/compaction_leader.go",
 			"if part.Offset >= max(h.RemovedTo, h.GapsTo) ||", "if ON || part.Offset >= max(h.RemovedTo, h.GapsTo) ||"},
 		{"a follower sees no gaps above the high watermark", "replica/compaction_follower.go",
-			"|| log.Config().Compact && endOfLastGap", "|| !ON && log.Config().Compact && endOfLastGap"},
+			"log.Config().Compact && endOfLastGap", "!ON && log.Config().Compact && endOfLastGap"},
 	}
 	mutantsByTest["TestResumedMoveThatMissedARemoval"] = []mutant{
 		{"a move always resumes", "replica/logcopy/copy.go", "|| got == want ||", "|| ON || got == want ||"},

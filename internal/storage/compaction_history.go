@@ -50,7 +50,7 @@ func (l *Log) ExtendCompactionHistory(h CompactionHistory) error {
 // it, because the records that it appends are not the ones that the history describes. The history
 // can reach further if the log is an unfinished copy, or has lost its end in a crash.
 func (l *Log) TrimCompactionHistory() error {
-	if h := l.CompactionHistory(); h.Below(l.EndOffset()) == h {
+	if h := l.CompactionHistory(); h.Below(l.EndOffset()) == h && l.source().compactedTo <= l.EndOffset() {
 		return nil
 	}
 	l.flushMu.Lock()
@@ -65,6 +65,11 @@ func (l *Log) TrimCompactionHistory() error {
 
 // trimHistory is TrimCompactionHistory for a caller that holds flushMu and mu.
 func (l *Log) trimHistory() error {
+	if end := l.published.end; l.source().compactedTo > end {
+		if err := l.storeSource(end); err != nil {
+			return err
+		}
+	}
 	old := l.CompactionHistory()
 	h := old.Below(l.published.end)
 	if h == old {

@@ -160,6 +160,9 @@ func (ld *loader) run() error {
 	}
 	ld.setStart()
 	ld.loadCompactionHistory()
+	if err := ld.loadCompactedSource(); err != nil {
+		return err
+	}
 	l.epochs.TruncateEnd(ld.logEnd)
 	lostEpochs := ld.keepEmptyEpoch(storedEpochs)
 	// Provisional settings do not say whether the log is tiered and so still needs its older

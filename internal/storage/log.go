@@ -113,6 +113,8 @@ type Log struct {
 	// moves to another directory. If compaction removed a tombstone from the source before it was
 	// copied, the copy would keep the deleted value forever.
 	cleaningPaused atomic.Bool
+	// compactedSource is nil unless the log was copied from a compacted one. It is written under flushMu.
+	compactedSource atomic.Pointer[compactedSource]
 	// history is nil if compaction has never removed anything. It is written under flushMu.
 	history  atomic.Pointer[CompactionHistory]
 	absences absence.Tracker

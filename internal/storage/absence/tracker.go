@@ -20,6 +20,15 @@ type Tracker struct {
 	copies   []continuousCopy
 	// removingTo is the offset after the highest removal that is being swapped in now, or 0.
 	removingTo int64
+	// removalStamp changes with each removal. It starts from the time, so that it also differs from the
+	// stamps of a log that this one has replaced.
+	removalStamp int64
+	// compactedTo holds, for each follower, how far the log was compacted before its first read.
+	compactedTo map[int32]int64
+	// doubts holds the last fetch of each follower for which MayContinue was false.
+	doubts map[int32]doubt
+	// clearedStamp is the leader's stamp at which this follower has last proved that it has missed nothing.
+	clearedStamp int64
 }
 
 // absentReplica is an assigned replica that is outside the ISR.
@@ -40,6 +49,10 @@ type continuousCopy struct {
 	removedTo int64
 }
 
+// doubt is a fetch by a follower that may have missed a removal. A follower gets past that offset only
+// by proving that it has not, so it is a continuous copy from then on.
+type doubt struct{ offset, removalStamp int64 }
+
 // SetAbsent sets the assigned replicas that are outside the ISR. Each holds back removals until it
 // has made no progress for holdTime. onHeld is called whenever the cleaner has kept something for
 // one of them.
@@ -47,6 +60,9 @@ func (t *Tracker) SetAbsent(ids []int32, now, holdTime time.Duration, onHeld fun
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.holdTime, t.onHeld = holdTime, onHeld
+	if t.removalStamp == 0 {
+		t.removalStamp = int64(now) + 1
+	}
 	t.absent = slices.DeleteFunc(t.absent, func(r absentReplica) bool { return !slices.Contains(ids, r.id) })
 	for _, id := range ids {
 		if !slices.ContainsFunc(t.absent, func(r absentReplica) bool { return r.id == id }) {
@@ -88,7 +104,9 @@ func (t *Tracker) OnFetch(id int32, offset int64, logIsEmpty bool, now time.Dura
 			r.offset, r.progressAt = offset, now
 		}
 	}
-	if logIsEmpty {
+	d, isDoubted := t.doubts[id]
+	if logIsEmpty || isDoubted && offset > d.offset && d.removalStamp == t.removalStamp {
+		delete(t.doubts, id)
 		// A removal that is being swapped in counts as a later one, because this fetch may still
 		// read the old segments.
 		t.copies = slices.DeleteFunc(t.copies, func(c continuousCopy) bool { return c.id == id })
@@ -107,7 +125,48 @@ func (t *Tracker) MayContinue(id int32, offset, removedTo int64) bool {
 			removedTo = c.removedTo
 		}
 	}
+	if offset < removedTo {
+		if t.doubts == nil {
+			t.doubts = map[int32]doubt{}
+		}
+		t.doubts[id] = doubt{offset, t.removalStamp}
+	}
 	return offset >= removedTo
+}
+
+// NoteCompactedTo notes how far the log is compacted. Call it before reading the log for a follower. Only
+// the first call counts until the follower's log is empty again, since earlier reads may be in flight.
+func (t *Tracker) NoteCompactedTo(id int32, offset int64, logIsEmpty bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.compactedTo == nil {
+		t.compactedTo = map[int32]int64{}
+	}
+	if _, known := t.compactedTo[id]; logIsEmpty || !known {
+		t.compactedTo[id] = max(offset, 0)
+	}
+}
+
+// Evidence returns what a follower needs to see for itself that it has missed nothing: how far the records
+// that were read for it are compacted, and a stamp that changes with each removal.
+func (t *Tracker) Evidence(id int32) (compactedTo, removalStamp int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.compactedTo[id], t.removalStamp
+}
+
+// Clear notes on a follower that it has missed none of its leader's removals up to a stamp.
+func (t *Tracker) Clear(removalStamp int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.clearedStamp = removalStamp
+}
+
+// IsCleared reports whether Clear was called with this stamp in the current leader epoch.
+func (t *Tracker) IsCleared(removalStamp int64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return removalStamp != 0 && t.clearedStamp == removalStamp
 }
 
 // ForgetCopy is called when a follower has restarted. Its log may no longer be the continuous copy.
@@ -115,6 +174,7 @@ func (t *Tracker) ForgetCopy(id int32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.copies = slices.DeleteFunc(t.copies, func(c continuousCopy) bool { return c.id == id })
+	delete(t.doubts, id)
 }
 
 // ForgetCopies is called in each new leader epoch. A follower may have fetched from another broker, or
@@ -122,7 +182,7 @@ func (t *Tracker) ForgetCopy(id int32) {
 func (t *Tracker) ForgetCopies() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.copies = nil
+	t.copies, t.compactedTo, t.doubts, t.clearedStamp = nil, nil, nil, 0
 }
 
 // BeginRemoval is called before the cleaner swaps in a segment. removedTo is the offset after the
@@ -131,6 +191,9 @@ func (t *Tracker) BeginRemoval(removedTo int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.removingTo = removedTo
+	if removedTo > 0 {
+		t.removalStamp++
+	}
 	for i := range t.copies {
 		t.copies[i].removedTo = max(t.copies[i].removedTo, removedTo)
 	}

@@ -50,3 +50,24 @@ func TestOnlyAContinuousCopyMayContinueBelowARemoval(t *testing.T) {
 	tracker.ForgetCopies()
 	expect(10, false)
 }
+
+func TestAFollowerThatGetsPastADoubtIsAContinuousCopy(t *testing.T) {
+	for name, c := range map[string]struct {
+		meanwhile func(*Tracker)
+		offset    int64
+		want      bool
+	}{
+		"it has appended":     {func(*Tracker) {}, 11, true},
+		"it has not appended": {func(*Tracker) {}, 10, false},
+		"it has restarted":    {func(t *Tracker) { t.ForgetCopy(2) }, 11, false},
+		"a later removal":     {func(t *Tracker) { t.BeginRemoval(50); t.EndRemoval() }, 11, false},
+	} {
+		var tracker Tracker
+		tracker.MayContinue(2, 10, 100)
+		c.meanwhile(&tracker)
+		tracker.OnFetch(2, c.offset, false, 0)
+		if got := tracker.MayContinue(2, c.offset, 100); got != c.want {
+			t.Errorf("%s: MayContinue = %t, want %t", name, got, c.want)
+		}
+	}
+}

@@ -100,6 +100,9 @@ func (l *logCheck) checkOtherFile(name string) {
 	case name == layout.CompactionHistoryFile:
 		_, err := checkpoint.ReadCompactionHistory(l.fsys, l.dir)
 		l.reportIfError(path, err)
+	case name == layout.CompactedSourceFile:
+		_, err := checkpoint.ReadCompactedSource(l.fsys, l.dir)
+		l.reportIfError(path, err)
 	case name == layout.PartitionMetadataFile:
 		_, err := checkpoint.ReadPartitionMetadata(l.fsys, l.dir)
 		l.reportIfError(path, err)

@@ -35,6 +35,7 @@ const (
 	LeaderEpochFile         = "leader-epoch-checkpoint"
 	AbortedCountsFile       = "ottla-aborted-counts"     // Ottla only; Kafka ignores it
 	CompactionHistoryFile   = "ottla-compaction-history" // Ottla only; Kafka ignores it
+	CompactedSourceFile     = "ottla-compacted-source"   // Ottla only; Kafka ignores it
 )
 
 // Suffixes of the files in a partition's directory.

@@ -1,0 +1,95 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/condition"
+)
+
+// newSlowCopyRun adds a replica to a compacted partition that has lost a tombstone. With transactional, the
+// copy is within a transaction at almost every offset.
+func newSlowCopyRun(t *testing.T, transactional bool) (r *pairRun, added *Member) {
+	t.Helper()
+	r = newPairRun(t)
+	r.do(func(a *actor) {
+		for i := range 40 {
+			if r.put(a, fmt.Sprint("late", i), "value", transactional); transactional && i%10 == 9 {
+				r.endTransaction(a, true)
+			}
+		}
+		r.put(a, "key1", "", false)
+	})
+	r.traffic(3 * time.Second)
+	r.expect(r.logOf(r.leader).CompactionHistory().RemovedTo > 0, "no tombstone was removed")
+	added = r.Brokers()[slices.IndexFunc(r.Brokers(), func(m *Member) bool { return m != r.leader && m != r.follower })]
+	r.must(r.setClusterDefault("follower.replication.throttled.rate", "500"))
+	r.reassignVia(r.leader, r.topic, []int32{r.leader.ID, r.follower.ID, added.ID})
+	r.await("a partial copy", func() bool { return r.logOf(added) != nil && r.logOf(added).EndOffset() > 2*pairKeys+25 })
+	return r, added
+}
+
+// A new replica has not reached a removed tombstone, but never had its value either. It goes on from where it
+// is, or from the start of its open transaction.
+func TestInterruptedCopyContinues(t *testing.T) {
+	for name, interrupt := range map[string]func(r *pairRun, added *Member){
+		"leader restarts":   func(r *pairRun, _ *Member) { r.whileDown(r.leader, func() {}) },
+		"follower restarts": func(r *pairRun, added *Member) { r.whileDown(added, func() {}) },
+		"power cut":         func(r *pairRun, added *Member) { added.running = false; added.machine.Crash(); r.Restart(added) },
+	} {
+		for _, transactional := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, "/", transactional), func(t *testing.T) {
+				r, added := newSlowCopyRun(t, transactional)
+				interrupt(r, added)
+				r.await("the restart", r.allRunning)
+				wentBack := r.RunUntil(2*time.Second, func() bool { return r.logOf(added).EndOffset() < 2*pairKeys+20 })
+				r.expect(!wentBack || name == "power cut", "the copy went back to offset %d", r.logOf(added).EndOffset())
+				r.must(r.setClusterDefault("follower.replication.throttled.rate", "1000000"))
+				r.awaitInSync()
+				r.must(r.compareTables())
+				r.expect(r.raised(condition.RecopyingReplica) == 0 && len(r.strays(added)) == 0, "the copy has started over")
+				r.expectCleanFiles(added)
+			})
+		}
+	}
+}
+
+// While a copy is down, the leader removes a record that it needs: the tombstone of a value that it has, or
+// the marker of its open transaction.
+func TestInterruptedCopyThatMissedARemoval(t *testing.T) {
+	for _, transactional := range []bool{false, true} {
+		r, added := newSlowCopyRun(t, transactional)
+		r.must(r.Shutdown(added))
+		r.do(func(a *actor) {
+			if !transactional {
+				r.put(a, "key0", "", false)
+			}
+			for i := 20; i < 30; i++ {
+				r.put(a, fmt.Sprint("late", i), "new", false)
+			}
+		})
+		r.traffic(4 * time.Second)
+		r.must(r.setClusterDefault("follower.replication.throttled.rate", "1000000"))
+		r.Restart(added)
+		r.awaitInSync()
+		r.must(r.compareTables())
+	}
+}
+
+// A power cut loses the end of a segment of an unfinished copy, but not the next segment.
+func TestInterruptedCopyRefetchesAHole(t *testing.T) {
+	r, added := newSlowCopyRun(t, false)
+	path := r.segmentFile(added, 1) + ".log"
+	r.Kill(added)
+	added.machine = added.machine.Restart()
+	r.editFile(added, path, cutAtBatch(2))
+	for _, dir := range added.cfg.LogDirs {
+		r.must(added.machine.Disk().WriteFile(dir+"/recovery-point-offset-checkpoint", []byte("0\n0\n"), 0o644))
+	}
+	r.must(r.setClusterDefault("follower.replication.throttled.rate", "1000000"))
+	r.Start(added)
+	r.awaitInSync()
+	r.must(r.compareTables())
+}
