@@ -30,6 +30,8 @@ type recopy struct {
 	keepReason    string // see StartOverRequest
 	// sourceWasDamaged is set if the leader had unrepaired damage during the copy.
 	sourceWasDamaged atomic.Bool
+	// isWhole is set once the copy is finished, and is being compared with the old log. Guarded by mu.
+	isWhole bool
 }
 
 // startOver sets a follower's log aside and replaces it by an empty one. d is the leader's response
@@ -43,6 +45,9 @@ func (p *Partition) startOver(request StartOverRequest, d *protocol.FetchRespons
 	}
 	p.m.startOverMu.Lock()
 	defer p.m.startOverMu.Unlock()
+	if r := p.recopy.Load(); r != nil && r.isWhole {
+		p.keepOldLog("the replica had to start over again before this log was compared with its copy")
+	}
 	notice, _ := d.CompactionNotice()
 	copyBytes := cmp.Or(notice.LogBytes, p.log.Size()) // a Kafka leader does not say
 	if err := p.checkSpaceToStartOver(p.log, copyBytes); err != nil {
@@ -112,7 +117,7 @@ func (p *Partition) interruptRecopy(s State) {
 		p.openOldLog(StartOverRequest{LeaderEpoch: noLeaderEpoch, DamagedOffset: noDamage})
 	}
 	r := p.recopy.Load()
-	if r == nil {
+	if r == nil || r.isWhole {
 		return
 	}
 	defer p.m.logs.ReportSummaries()
@@ -209,7 +214,7 @@ func (p *Partition) checkRecopy(s State) {
 	}
 }
 
-// finishRecopy deletes the old log once the copy is whole and durable. It must reach the end of the old
+// finishRecopy releases the old log once the copy is whole and durable. It must reach the end of the old
 // log. It must also reach the end of the leader's compacted range, because a value that the old log has
 // may be missing here in favor of a later one. The caller holds no lock.
 func (p *Partition) finishRecopy() {
@@ -228,13 +233,38 @@ func (p *Partition) finishRecopy() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.deleted || p.log != log || p.recopy.Load() != r:
+	case p.deleted || p.log != log || p.recopy.Load() != r || r.isWhole:
 	case r.sourceWasDamaged.Load():
 		p.keepOldLog("its new copy comes from a damaged leader, and may lack records that this log has")
 	case r.keepReason != "":
 		p.keepOldLog(r.keepReason)
+	case r.damagedOffset == noDamage: // a repair has compared the logs before the copy
+		r.isWhole = true
+		p.m.env.Go("compare copy", func() { p.compareCopy(r, log) })
 	default:
-		p.endRecopy("a whole new copy has replaced it")
+		p.endRecopy(reasonReplaced)
+	}
+	p.m.logs.ReportSummaries()
+}
+
+const reasonReplaced = "a whole new copy has replaced it"
+
+// compareCopy deletes the old log of a replica that has missed a deletion, unless it may be the only one
+// with the keys of a segment that the leader has lost. It reads both logs. The caller holds no lock.
+func (p *Partition) compareCopy(r *recopy, copied Log) {
+	isObsolete := func() bool { return p.m.closed.Load() || p.recopy.Load() != r }
+	lacking, err := r.old.KeysLackingIn(copied, isObsolete)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.deleted || isObsolete():
+	case err != nil:
+		p.keepOldLog("it cannot be compared with its new copy: " + err.Error())
+	case lacking.AreNeighbors:
+		p.keepOldLog(fmt.Sprintf("its new copy lacks %d of its keys, among them neighbors at offsets %d and %d; either they were "+
+			"deleted while this replica was away, or the leader has lost a segment", lacking.Count, lacking.First, lacking.Second))
+	default:
+		p.endRecopy(reasonReplaced)
 	}
 	p.m.logs.ReportSummaries()
 }

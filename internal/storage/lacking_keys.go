@@ -1,0 +1,165 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/ottla-io/ottla/internal/record"
+	"github.com/ottla-io/ottla/internal/storage/compaction"
+)
+
+// A new copy of a compacted log lacks the keys that were deleted, and those in any segment that its source has
+// lost unnoticed. No record tells them apart, but a lost segment takes neighboring keys with it.
+
+// LackingKeys describes the keys that have a value in a log, and neither that nor a later record in its copy.
+type LackingKeys struct {
+	Count int
+	// AreNeighbors is set if the copy has no batch between two of them, which are at these offsets.
+	AreNeighbors  bool
+	First, Second int64
+}
+
+// maxComparedKeys bounds the memory of a comparison to about 100 MB. A log with more keys is compared in
+// several rounds.
+const maxComparedKeys = 2 << 20
+
+// KeysLackingIn compares the log with a new copy of its partition. It reads both, and fails if either is
+// damaged or closed, or once stop returns true.
+func (l *Log) KeysLackingIn(copied *Log, stop func() bool) (lacking LackingKeys, err error) {
+	firstInGap := map[int64]int64{} // by the offset at which the gap ends
+	for from, done := uint64(0), false; !done; {
+		c := keyRound{from: from, to: math.MaxUint64, values: map[uint64]int64{}, stop: stop}
+		if err := c.scan(l, c.noteOld); err != nil {
+			return lacking, err
+		}
+		if err := c.scan(copied, c.noteCopied); err != nil {
+			return lacking, err
+		}
+		offsets := slices.DeleteFunc(slices.Sorted(maps.Values(c.values)), func(o int64) bool { return o < copied.StartOffset() })
+		lacking.Count += len(offsets)
+		for i := 0; i < len(offsets) && !lacking.AreNeighbors; i++ {
+			gapEnd, err := copied.baseOfBatchFrom(offsets[i])
+			if err != nil {
+				return lacking, err
+			}
+			if first, ok := firstInGap[gapEnd]; ok && gapEnd > offsets[i] {
+				lacking.AreNeighbors, lacking.First, lacking.Second = true, min(first, offsets[i]), max(first, offsets[i])
+			} else if gapEnd > offsets[i] {
+				firstInGap[gapEnd] = offsets[i]
+			}
+		}
+		from, done = c.to+1, c.to == math.MaxUint64
+	}
+	return lacking, nil
+}
+
+// keyRound compares the keys whose hashes are in [from, to].
+type keyRound struct {
+	from, to uint64
+	values   map[uint64]int64 // the offset of each key's last value, until the copy has proved to have it
+	stop     func() bool
+}
+
+func (c *keyRound) noteOld(hash uint64, r *record.Record) {
+	if r.Value == nil {
+		delete(c.values, hash)
+		return
+	}
+	if c.values[hash] = r.Offset; len(c.values) > maxComparedKeys {
+		c.to = c.from + (c.to-c.from)/2
+		maps.DeleteFunc(c.values, func(hash uint64, _ int64) bool { return hash > c.to })
+	}
+}
+
+func (c *keyRound) noteCopied(hash uint64, r *record.Record) {
+	if offset, ok := c.values[hash]; ok && r.Offset >= offset {
+		delete(c.values, hash)
+	}
+}
+
+var errComparisonStopped = errors.New("the comparison was stopped")
+
+// scan passes the round's records of a log to note, except those of aborted and open transactions.
+func (c *keyRound) scan(l *Log, note func(hash uint64, r *record.Record)) error {
+	const readBytes = 1 << 20
+	var open []compaction.AbortedTxn
+	for _, p := range l.Producers() {
+		if p.TxnStart >= 0 {
+			open = append(open, compaction.AbortedTxn{ProducerID: p.ID, First: p.TxnStart, Last: math.MaxInt64})
+		}
+	}
+	for offset, end := l.StartOffset(), l.EndOffset(); offset < end; {
+		if c.stop() {
+			return errComparisonStopped
+		}
+		batches, err := l.readBatches(offset, readBytes, end)
+		if err != nil || len(batches) == 0 {
+			return err
+		}
+		next := batches[len(batches)-1].NextOffset()
+		if next <= offset {
+			return fmt.Errorf("the offsets of %s go back at %d", l.tp, offset)
+		}
+		uncommitted := append(l.AbortedIn(offset, next), open...)
+		for _, b := range batches {
+			if b.IsControl() || b.IsTransactional() && slices.ContainsFunc(uncommitted, func(t compaction.AbortedTxn) bool {
+				return t.ProducerID == b.ProducerID() && t.First <= b.BaseOffset() && b.BaseOffset() <= t.Last
+			}) {
+				continue
+			}
+			if err := c.scanBatch(b, note); err != nil {
+				return err
+			}
+		}
+		offset = next
+	}
+	return nil
+}
+
+func (c *keyRound) scanBatch(b record.Batch, note func(hash uint64, r *record.Record)) error {
+	dec := record.GetDecompressor()
+	defer dec.Release()
+	it, h := b.Iter(dec), fnv.New64a()
+	for r := new(record.Record); it.Next(r); {
+		h.Reset()
+		_, _ = h.Write(r.Key)
+		if hash := h.Sum64(); r.Key != nil && hash >= c.from && hash <= c.to {
+			note(hash, r)
+		}
+	}
+	return it.Err()
+}
+
+// readBatches returns the verified batches from offset on: at least one if there is any below end, and up
+// to about maxBytes.
+func (l *Log) readBatches(offset int64, maxBytes int, end int64) (batches []record.Batch, err error) {
+	region, err := l.Read(offset, maxBytes, true, end)
+	if err != nil {
+		return nil, err
+	}
+	defer region.Release()
+	data, err := region.Bytes()
+	for err == nil && len(data) > 0 {
+		var b record.Batch
+		if b, data, err = record.NextStored(data); errors.Is(err, record.ErrShort) && len(batches) > 0 {
+			return batches, nil
+		} else if err == nil {
+			batches, err = append(batches, b), b.CheckCRC()
+		}
+	}
+	return batches, err
+}
+
+// baseOfBatchFrom returns the base offset of the batch that holds offset, or else of the next one.
+func (l *Log) baseOfBatchFrom(offset int64) (int64, error) {
+	end := l.EndOffset()
+	batches, err := l.readBatches(offset, 1, end)
+	if err != nil || len(batches) == 0 {
+		return end, err
+	}
+	return batches[0].BaseOffset(), nil
+}
