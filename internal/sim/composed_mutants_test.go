@@ -27,6 +27,7 @@ func init() {
 		{"a move compares only the ends", "replica/logcopy/copy.go", "|| want-got == c.lastDifference {", "|| want-got == c.lastDifference || ON {"},
 		{"the cleaner hides a lost end", "storage/cleaner/pass.go", "if p.position == 0 && p.l.MayHaveLostEnd(s) {", "if !ON && p.position == 0 && p.l.MayHaveLostEnd(s) {"},
 		{"a killed broker's logs count as complete", "storage/logends/table.go", "!= NoEpoch && (end < wantEnd", "!= NoEpoch && !ON && (end < wantEnd"},
+		{"a restart forgets how far a copy's source was compacted", "storage/compacted_source.go", "if !ld.hasFile(", "if ON || !ld.hasFile("},
 
 		{"a stream counts what it has sent", "replica/high_watermark.go",
 			":= part.confirmedOffset,", ":= planted.Pick(ON, part.sentOffset, part.confirmedOffset),"},
@@ -38,6 +39,22 @@ func init() {
 	mutantsByTest["TestARestartKeepsACopyThatMayCoverDamage"] = []mutant{
 		{"a restart trusts the metadata about a copy's source", "replica/recopy.go", ":= r.leaderEpoch == noLeaderEpoch ||", ":= !ON && r.leaderEpoch == noLeaderEpoch ||"},
 		{"an unsearched log counts as intact", "replica/recopy.go", "return r.leaderEpoch == noLeaderEpoch", "return !ON && r.leaderEpoch == noLeaderEpoch"},
+	}
+	mutantsByTest["TestReplicaOfARemovedDirectoryLeavesTheELR"] = []mutant{
+		{"a new empty log stays in the ELR", "controller/replication/assign_dirs.go", "if !offline && !m.cluster", "if !ON && !offline && !m.cluster"},
+	}
+	mutantsByTest["TestLeaderThatCannotCreateItsLogIsReplaced"] = []mutant{
+		{"a replica without a log is not reported", "replica/offline.go", "if p.Log() != nil || assigned ==", "if ON || p.Log() != nil || assigned =="},
+	}
+	mutantsByTest["TestInterruptedCopy.*"] = []mutant{
+		{"a copy continues whatever was removed", "replica/compaction_follower.go", "|| log.CompactedTo() < notice", "|| !ON && log.CompactedTo() < notice"},
+		{"a copy continues behind a hole", "replica/compaction_follower.go", "log.PossibleHole(); ok {", "log.PossibleHole(); ok && !ON {"},
+	}
+	mutantsByTest["TestOldLogWithTheKeysOfALostSegmentStays"] = []mutant{
+		{"all lacking keys count as deleted", "replica/recopy.go", "case lacking.AreNeighbors:", "case !ON && lacking.AreNeighbors:"},
+	}
+	mutantsByTest["TestReplicasThatAreDamagedInDifferentRanges"] = []mutant{
+		{"a range that another replica has is discarded", "replica/repair/job.go", "r.fillable, r.substitutable)", "r.fillable, planted.Pick(ON, nil, r.substitutable))"},
 	}
 	mutantsByTest["TestLateMarkerSeeds"] = []mutant{
 		{"an abandoned connection stays open", "server/lineage.go",

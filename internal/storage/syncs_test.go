@@ -186,6 +186,7 @@ const swapOrder = "keeps the steps of a swap in order, whatever the folder would
 var otherSyncs = map[string]string{
 	"WriteMetaProperties WriteFileAtomic":    "no history formats a directory",
 	"WriteCompactionHistory WriteFileAtomic": "only other replicas need it; the simulator of clusters covers it",
+	"WriteCompactedSource WriteFileAtomic":   "only a copy from another replica has the file; the simulator of clusters covers it",
 	"Log.saveAbortedCounts WriteFileAtomic":  "the file is only a hint",
 	"Report.SaveHole Sync":                   "only an operator reads the copy",
 	"Report.SaveHole SyncDir":                "only an operator reads the copy",

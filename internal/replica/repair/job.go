@@ -58,6 +58,7 @@ type job struct {
 	problem      string        // the damage that has confirmed the job
 	handedOver   bool          // the controller has been asked to move the leadership
 	discarded    []scrub.Hole  // the holes that the rebuild in progress leaves out
+	substituted  []scrub.Hole  // those that it fills with batches that were compacted differently
 	lastObstacle string        // already logged
 }
 
@@ -156,6 +157,8 @@ func (j *job) confirm(detail string, lostRecords bool) {
 // probeResult collects the outcomes for the holes of a segment.
 type probeResult struct {
 	fillable []scrub.Hole
+	// substitutable are the certain holes whose ranges other replicas have compacted differently.
+	substitutable []scrub.Hole
 	// The first certain hole with each of the other outcomes, or nil.
 	differing, lost, unanswered *scrub.Hole
 	// undecided is set if a replica that may settle an uncertain hole has not responded.
@@ -181,7 +184,7 @@ func (j *job) probe(holes []scrub.Hole, result probeResult) {
 		case !h.Certain:
 			result.undecided = result.undecided || o == someoneMayHave
 		case o == otherBatches:
-			result.differing = cmp.Or(result.differing, h)
+			result.differing, result.substitutable = cmp.Or(result.differing, h), append(result.substitutable, *h)
 		case o == nobodyHasIt:
 			result.lost = cmp.Or(result.lost, h)
 		default:
@@ -199,7 +202,7 @@ func (j *job) decide(r probeResult) {
 	acceptGap := func() { j.report.View.Segment.GapAccepted.Store(true) }
 	switch {
 	case cmp.Or(r.unanswered, r.lost, r.differing) != nil && j.mayDiscard():
-		j.discard(r.fillable)
+		j.discard(r.fillable, r.substitutable)
 	case r.unanswered != nil:
 		j.fail(fmt.Errorf("%v; a replica that may have a good copy has not responded", r.unanswered))
 	case r.lost != nil:
@@ -210,7 +213,7 @@ func (j *job) decide(r probeResult) {
 	case r.differing != nil:
 		j.copyWholeLog(r.differing)
 	case len(r.fillable) > 0 || j.indexProblem != "":
-		j.rebuild(r.fillable, nil)
+		j.rebuild(r.fillable, nil, nil)
 	case r.undecided:
 		if j.m.Env.Monotonic()-j.createdAt >= maxGapWait {
 			acceptGap()
@@ -227,8 +230,8 @@ func (j *job) decide(r probeResult) {
 }
 
 // rebuild replaces the segment by one in which the given holes are filled, except for the discarded ones
-// among them, which are left out.
-func (j *job) rebuild(holes, discarded []scrub.Hole) {
+// among them, which are left out. The substituted ones may get other batches than they had.
+func (j *job) rebuild(holes, discarded, substituted []scrub.Hole) {
 	if j.report.View.Active {
 		if err := j.log.SealForRepair(j.report.View); err != nil {
 			j.fail(err)
@@ -243,7 +246,7 @@ func (j *job) rebuild(holes, discarded []scrub.Hole) {
 		j.fail(err)
 		return
 	}
-	j.discarded = discarded
+	j.discarded, j.substituted = discarded, substituted
 	j.fillNext(r, holes, len(holes)-len(discarded))
 }
 
@@ -263,7 +266,7 @@ func (j *job) fillNext(r *scrub.Rebuild, holes []scrub.Hole, total int) {
 			return
 		}
 		logger := j.m.Env.Logger().With("partition", j.partition.Name(), "baseOffset", j.base, "rangesFromOtherReplicas", total)
-		if len(j.discarded) > 0 {
+		if len(j.discarded)+len(j.substituted) > 0 {
 			logger.Warn("Rewrote a segment without its discarded records; remove the segment from the setting",
 				"rangesDiscarded", len(j.discarded), "setting", discardSetting)
 		} else {
@@ -282,7 +285,7 @@ func (j *job) fillNext(r *scrub.Rebuild, holes []scrub.Hole, total int) {
 		return
 	}
 	j.download(holes[0], r.Write, func(o outcome, err error) {
-		if err != nil || o != filled {
+		if isSubstitute := o == otherBatches && slices.Contains(j.substituted, holes[0]); err != nil || o != filled && !isSubstitute {
 			abort(cmp.Or(err, fmt.Errorf("%v; the download failed", holes[0])))
 			return
 		}
@@ -298,7 +301,7 @@ func (j *job) copyWholeLog(h *scrub.Hole) {
 		if j.m.Env.Monotonic()-j.createdAt >= maxGapWait { // no handover has come, so no repair is in sight
 			j.releaseReaders()
 		}
-		j.fail(fmt.Errorf("%v; the log must be copied again, but no other replica leads it", h))
+		j.fail(fmt.Errorf("%v; the log must be copied again, but no other replica leads it; %s", h, j.substitutionHint()))
 		return
 	}
 	began := j.m.Env.Monotonic()
@@ -308,7 +311,7 @@ func (j *job) copyWholeLog(h *scrub.Hole) {
 		}
 		if err != nil {
 			j.minPause = pauseFactor * (j.m.Env.Monotonic() - began) // the comparison reads both logs
-			j.fail(fmt.Errorf("%v; the log must be copied again, but %w", h, err))
+			j.fail(fmt.Errorf("%v; the log must be copied again, but %w; %s", h, err, j.substitutionHint()))
 			return
 		}
 		request := &replica.StartOverRequest{
