@@ -48,6 +48,7 @@ func init() {
 	}
 	mutantsByTest["TestInterruptedCopy.*"] = []mutant{
 		{"a copy continues whatever was removed", "replica/compaction_follower.go", "|| log.CompactedTo() < notice", "|| !ON && log.CompactedTo() < notice"},
+		{"a second start forgets a hole", "storage/compacted_source.go", "if known != checkpoint.NoHole {", "if !ON && known != checkpoint.NoHole {"},
 		{"a copy continues behind a hole", "replica/compaction_follower.go", "log.PossibleHole(); ok {", "log.PossibleHole(); ok && !ON {"},
 	}
 	mutantsByTest["TestOldLogWithTheKeysOfALostSegmentStays"] = []mutant{

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/ottla-io/ottla/internal/condition"
+	envsim "github.com/ottla-io/ottla/internal/env/sim"
 )
 
 // newSlowCopyRun adds a replica to a compacted partition that has lost a tombstone. With transactional, the
@@ -78,7 +79,8 @@ func TestInterruptedCopyThatMissedARemoval(t *testing.T) {
 	}
 }
 
-// A power cut loses the end of a segment of an unfinished copy, but not the next segment.
+// A power cut loses the end of a segment of an unfinished copy, but not the next segment. The broker
+// restarts once more before it has fetched anything, and that start recovers no segment.
 func TestInterruptedCopyRefetchesAHole(t *testing.T) {
 	r, added := newSlowCopyRun(t, false)
 	path := r.segmentFile(added, 1) + ".log"
@@ -89,7 +91,11 @@ func TestInterruptedCopyRefetchesAHole(t *testing.T) {
 		r.must(added.machine.Disk().WriteFile(dir+"/recovery-point-offset-checkpoint", []byte("0\n0\n"), 0o644))
 	}
 	r.must(r.setClusterDefault("follower.replication.throttled.rate", "1000000"))
+	r.SetShape(r.leader.name, added.name, envsim.Shape{Delay: 20 * time.Second})
 	r.Start(added)
+	r.await("the recovery", func() bool { return added.running && r.logOf(added) != nil })
+	r.whileDown(added, func() { r.SetShape(r.leader.name, added.name, envsim.Shape{}) })
 	r.awaitInSync()
 	r.must(r.compareTables())
+	r.expect(r.raised(condition.RecopyingReplica) == 0, "the copy has started over")
 }

@@ -50,7 +50,7 @@ func (l *Log) ExtendCompactionHistory(h CompactionHistory) error {
 // it, because the records that it appends are not the ones that the history describes. The history
 // can reach further if the log is an unfinished copy, or has lost its end in a crash.
 func (l *Log) TrimCompactionHistory() error {
-	if h := l.CompactionHistory(); h.Below(l.EndOffset()) == h && l.source().compactedTo <= l.EndOffset() {
+	if h := l.CompactionHistory(); h.Below(l.EndOffset()) == h && l.source().CompactedTo <= l.EndOffset() {
 		return nil
 	}
 	l.flushMu.Lock()
@@ -65,7 +65,7 @@ func (l *Log) TrimCompactionHistory() error {
 
 // trimHistory is TrimCompactionHistory for a caller that holds flushMu and mu.
 func (l *Log) trimHistory() error {
-	if end := l.published.end; l.source().compactedTo > end {
+	if end := l.published.end; l.source().CompactedTo > end {
 		if err := l.storeSource(end); err != nil {
 			return err
 		}

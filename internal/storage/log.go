@@ -114,7 +114,7 @@ type Log struct {
 	// copied, the copy would keep the deleted value forever.
 	cleaningPaused atomic.Bool
 	// compactedSource is nil unless the log was copied from a compacted one. It is written under flushMu.
-	compactedSource atomic.Pointer[compactedSource]
+	compactedSource atomic.Pointer[checkpoint.CompactedSource]
 	// history is nil if compaction has never removed anything. It is written under flushMu.
 	history  atomic.Pointer[CompactionHistory]
 	absences absence.Tracker
