@@ -238,7 +238,7 @@ func (p *Partition) finishRecopy() {
 		p.keepOldLog("its new copy comes from a damaged leader, and may lack records that this log has")
 	case r.keepReason != "":
 		p.keepOldLog(r.keepReason)
-	case r.damagedOffset == noDamage: // a repair has compared the logs before the copy
+	case r.damagedOffset == noDamage: // otherwise a repair has compared the logs before the copy
 		r.isWhole = true
 		p.m.env.Go("compare copy", func() { p.compareCopy(r, log) })
 	default:
@@ -260,6 +260,9 @@ func (p *Partition) compareCopy(r *recopy, copied Log) {
 	case p.deleted || isObsolete():
 	case err != nil:
 		p.keepOldLog("it cannot be compared with its new copy: " + err.Error())
+	case lacking.Count > lacking.MaxDeleted:
+		p.keepOldLog(fmt.Sprintf("its new copy lacks %d of its keys, of which at most %d were deleted; the leader has lost the others",
+			lacking.Count, lacking.MaxDeleted))
 	case lacking.AreNeighbors:
 		p.keepOldLog(fmt.Sprintf("its new copy lacks %d of its keys, among them neighbors at offsets %d and %d; either they were "+
 			"deleted while this replica was away, or the leader has lost a segment", lacking.Count, lacking.First, lacking.Second))

@@ -53,6 +53,7 @@ func init() {
 	}
 	mutantsByTest["TestOldLogWithTheKeysOfALostSegmentStays"] = []mutant{
 		{"all lacking keys count as deleted", "replica/recopy.go", "case lacking.AreNeighbors:", "case !ON && lacking.AreNeighbors:"},
+		{"one tombstone explains two lacking keys", "replica/recopy.go", "case lacking.Count >", "case !ON && lacking.Count >"},
 	}
 	mutantsByTest["TestReplicasThatAreDamagedInDifferentRanges"] = []mutant{
 		{"a range that another replica has is discarded", "replica/repair/job.go", "r.fillable, r.substitutable)", "r.fillable, planted.Pick(ON, nil, r.substitutable))"},

@@ -15,20 +15,46 @@ import (
 // The leader has lost a segment unnoticed, and its follower has missed a deletion. The follower copies the
 // log, but its old one has the only copy of some keys.
 func TestOldLogWithTheKeysOfALostSegmentStays(t *testing.T) {
-	r := newPairRun(t)
-	lost := r.segmentFile(r.leader, 2)
+	t.Run("neighboring keys", func(t *testing.T) {
+		r := newPairRun(t)
+		kept := r.loseSegmentAndMissDeletion(r.segmentFile(r.leader, 2), pairKeys)
+		r.expect(r.keysIn(r.leader) < pairKeys-2, "the leader has lost nothing")
+		if got := bytes.Count(kept, []byte("\x0avalue")); got != pairKeys {
+			t.Errorf("the stray logs have %d of %d keys", got, pairKeys)
+		}
+	})
+	t.Run("one key", func(t *testing.T) {
+		r, value := newPairRun(t), strings.Repeat("x", 900) // it fills a segment
+		r.do(func(a *actor) { r.put(a, "lone", value, false) })
+		segments := r.logOf(r.leader).Segments()
+		lost := strings.TrimSuffix(segments[len(segments)-1].Path(".log"), ".log")
+		r.do(func(a *actor) { r.put(a, "next", "value", false) })
+		if kept := r.loseSegmentAndMissDeletion(lost, 0); !bytes.Contains(kept, []byte(value)) {
+			t.Error("no stray log has the key")
+		}
+	})
+}
+
+// loseSegmentAndMissDeletion removes a segment of the leader while the follower is down. The follower
+// misses some overwritten records, and then a deletion. The result is what its stray logs hold in the end.
+func (r *pairRun) loseSegmentAndMissDeletion(lost string, overwritten int) (kept []byte) {
+	r.t.Helper()
 	r.must(r.Shutdown(r.follower))
 	r.whileDown(r.leader, func() {
 		fs := r.leader.machine.FS()
 		r.must(errors.Join(fs.Remove(lost+".log"), fs.Remove(lost+".index"), fs.Remove(lost+".timeindex")))
 	})
 	r.awaitLeader(r.leader)
-	r.do(func(a *actor) { r.put(a, "key0", "", false) })
+	r.do(func(a *actor) {
+		for i := range overwritten {
+			r.put(a, "traffic", fmt.Sprint(i), false)
+		}
+		r.put(a, "key0", "", false)
+	})
 	r.traffic(3 * time.Second)
 	r.Restart(r.follower)
 	r.awaitInSync()
-	r.expect(r.raised(condition.RecopyingReplica) == 1 && r.keysIn(r.leader) < pairKeys-2, "the leader has lost nothing")
-	var kept []byte
+	r.expect(r.raised(condition.RecopyingReplica) == 1, "the follower has not copied its log again")
 	for _, name := range r.follower.machine.Disk().Files() {
 		if strings.Contains(name, "-stray/") && strings.HasSuffix(name, ".log") {
 			data, err := r.follower.machine.Disk().ReadFile(name)
@@ -36,9 +62,7 @@ func TestOldLogWithTheKeysOfALostSegmentStays(t *testing.T) {
 			kept = append(kept, data...)
 		}
 	}
-	if got := bytes.Count(kept, []byte("\x0avalue")); got != pairKeys {
-		t.Errorf("the stray logs have %d of %d keys", got, pairKeys)
-	}
+	return kept
 }
 
 // Both replicas are damaged, in different compacted ranges, so neither log can replace the other. The operator

@@ -13,11 +13,14 @@ import (
 )
 
 // A new copy of a compacted log lacks the keys that were deleted, and those in any segment that its source has
-// lost unnoticed. No record tells them apart, but a lost segment takes neighboring keys with it.
+// lost unnoticed. No record tells them apart, but a lost segment takes neighboring keys with it, and
+// each deletion leaves an offset without a record.
 
 // LackingKeys describes the keys that have a value in a log, and neither that nor a later record in its copy.
 type LackingKeys struct {
-	Count int
+	Count int64
+	// MaxDeleted is the number of offsets at which the copy may have had a tombstone that the log has missed.
+	MaxDeleted int64
 	// AreNeighbors is set if the copy has no batch between two of them, which are at these offsets.
 	AreNeighbors  bool
 	First, Second int64
@@ -29,18 +32,29 @@ const maxComparedKeys = 2 << 20
 
 // KeysLackingIn compares the log with a new copy of its partition. It reads both, and fails if either is
 // damaged or closed, or once stop returns true.
-func (l *Log) KeysLackingIn(copied *Log, stop func() bool) (lacking LackingKeys, err error) {
+func (l *Log) KeysLackingIn(copied *Log, stop func() bool) (LackingKeys, error) {
+	var lacking LackingKeys
 	firstInGap := map[int64]int64{} // by the offset at which the gap ends
+	missedFrom, missedTo := l.EndOffset(), copied.CompactionHistory().RemovedTo
+	for _, t := range l.openTransactions() {
+		missedFrom = min(missedFrom, t.First)
+	}
+	var surviving int64 // the copy's records between those offsets
 	for from, done := uint64(0), false; !done; {
 		c := keyRound{from: from, to: math.MaxUint64, values: map[uint64]int64{}, stop: stop}
 		if err := c.scan(l, c.noteOld); err != nil {
 			return lacking, err
 		}
-		if err := c.scan(copied, c.noteCopied); err != nil {
+		err := c.scan(copied, func(hash uint64, r *record.Record) {
+			if c.noteCopied(hash, r); r.Offset >= missedFrom && r.Offset < missedTo {
+				surviving++
+			}
+		})
+		if err != nil {
 			return lacking, err
 		}
 		offsets := slices.DeleteFunc(slices.Sorted(maps.Values(c.values)), func(o int64) bool { return o < copied.StartOffset() })
-		lacking.Count += len(offsets)
+		lacking.Count += int64(len(offsets))
 		for i := 0; i < len(offsets) && !lacking.AreNeighbors; i++ {
 			gapEnd, err := copied.baseOfBatchFrom(offsets[i])
 			if err != nil {
@@ -54,7 +68,19 @@ func (l *Log) KeysLackingIn(copied *Log, stop func() bool) (lacking LackingKeys,
 		}
 		from, done = c.to+1, c.to == math.MaxUint64
 	}
+	// The copy's cleaner may have removed more tombstones meanwhile.
+	lacking.MaxDeleted = max(copied.CompactionHistory().RemovedTo-missedFrom-surviving, 0)
 	return lacking, nil
+}
+
+// openTransactions returns the log's open transactions, as if they were aborted.
+func (l *Log) openTransactions() (open []compaction.AbortedTxn) {
+	for _, p := range l.Producers() {
+		if p.TxnStart >= 0 {
+			open = append(open, compaction.AbortedTxn{ProducerID: p.ID, First: p.TxnStart, Last: math.MaxInt64})
+		}
+	}
+	return open
 }
 
 // keyRound compares the keys whose hashes are in [from, to].
@@ -86,12 +112,7 @@ var errComparisonStopped = errors.New("the comparison was stopped")
 // scan passes the round's records of a log to note, except those of aborted and open transactions.
 func (c *keyRound) scan(l *Log, note func(hash uint64, r *record.Record)) error {
 	const readBytes = 1 << 20
-	var open []compaction.AbortedTxn
-	for _, p := range l.Producers() {
-		if p.TxnStart >= 0 {
-			open = append(open, compaction.AbortedTxn{ProducerID: p.ID, First: p.TxnStart, Last: math.MaxInt64})
-		}
-	}
+	open := l.openTransactions()
 	for offset, end := l.StartOffset(), l.EndOffset(); offset < end; {
 		if c.stop() {
 			return errComparisonStopped
@@ -104,7 +125,7 @@ func (c *keyRound) scan(l *Log, note func(hash uint64, r *record.Record)) error 
 		if next <= offset {
 			return fmt.Errorf("the offsets of %s go back at %d", l.tp, offset)
 		}
-		uncommitted := append(l.AbortedIn(offset, next), open...)
+		uncommitted := slices.Concat(l.AbortedIn(offset, next), open)
 		for _, b := range batches {
 			if b.IsControl() || b.IsTransactional() && slices.ContainsFunc(uncommitted, func(t compaction.AbortedTxn) bool {
 				return t.ProducerID == b.ProducerID() && t.First <= b.BaseOffset() && b.BaseOffset() <= t.Last
