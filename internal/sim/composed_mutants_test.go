@@ -44,7 +44,7 @@ func init() {
 		{"a new empty log stays in the ELR", "controller/replication/assign_dirs.go", "if !offline && !m.cluster", "if !ON && !offline && !m.cluster"},
 	}
 	mutantsByTest["TestLeaderThatCannotCreateItsLogIsReplaced"] = []mutant{
-		{"a replica without a log is not reported", "replica/offline.go", "if p.Log() != nil || assigned ==", "if ON || p.Log() != nil || assigned =="},
+		{"a replica without a log is not reported", "replica/offline.go", "if !p.IsOffline() || assigned ==", "if ON || !p.IsOffline() || assigned =="},
 	}
 	mutantsByTest["TestInterruptedCopy.*"] = []mutant{
 		{"a copy continues whatever was removed", "replica/compaction_follower.go", "|| log.CompactedTo() < notice", "|| !ON && log.CompactedTo() < notice"},
