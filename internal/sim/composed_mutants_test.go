@@ -51,6 +51,9 @@ func init() {
 		{"a second start forgets a hole", "storage/compacted_source.go", "if known != checkpoint.NoHole {", "if !ON && known != checkpoint.NoHole {"},
 		{"a copy continues behind a hole", "replica/compaction_follower.go", "log.PossibleHole(); ok {", "log.PossibleHole(); ok && !ON {"},
 	}
+	mutantsByTest["TestOldBackupIsNoInterruptedCopy"] = []mutant{
+		{"a checkpoint above the log end counts", "storage/compacted_source.go", "if cleaned > l.EndOffset() {", "if !ON && cleaned > l.EndOffset() {"},
+	}
 	mutantsByTest["TestOldLogWithTheKeysOfALostSegmentStays"] = []mutant{
 		{"all lacking keys count as deleted", "replica/recopy.go", "case lacking.AreNeighbors:", "case !ON && lacking.AreNeighbors:"},
 		{"one tombstone explains two lacking keys", "replica/recopy.go", "case lacking.Count >", "case !ON && lacking.Count >"},

@@ -2,7 +2,9 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -98,4 +100,35 @@ func TestInterruptedCopyRefetchesAHole(t *testing.T) {
 	r.awaitInSync()
 	r.must(r.compareTables())
 	r.expect(r.raised(condition.RecopyingReplica) == 0, "the copy has started over")
+}
+
+// An operator puts an old backup of a partition's directory back. The cleaner's checkpoint lies outside that
+// directory, and still says that the log is compacted beyond the tombstone that the backup lacks.
+func TestOldBackupIsNoInterruptedCopy(t *testing.T) {
+	r := newPairRun(t)
+	dir, backup := r.logOf(r.follower).Dir()+"/", map[string][]byte{}
+	files := func() []string {
+		return slices.DeleteFunc(r.follower.machine.Disk().Files(), func(name string) bool { return !strings.HasPrefix(name, dir) })
+	}
+	r.whileDown(r.follower, func() {
+		for _, name := range files() {
+			data, err := r.follower.machine.Disk().ReadFile(name)
+			r.must(err)
+			backup[name] = slices.Clone(data)
+		}
+	})
+	r.awaitInSync()
+	r.do(func(a *actor) { r.put(a, "key0", "", false) })
+	r.traffic(4 * time.Second)
+	r.expect(r.logOf(r.leader).CompactionHistory().RemovedTo > 0, "no tombstone was removed")
+	r.whileDown(r.follower, func() {
+		for _, name := range files() {
+			r.must(r.follower.machine.FS().Remove(name))
+		}
+		for _, name := range slices.Sorted(maps.Keys(backup)) {
+			r.must(r.follower.machine.Disk().WriteFile(name, backup[name], 0o644))
+		}
+	})
+	r.awaitInSync()
+	r.must(r.compareTables())
 }

@@ -18,7 +18,13 @@ func (l *Log) source() checkpoint.CompactedSource {
 
 // CompactedTo returns an offset below which no record of the partition supersedes a value in this log. It
 // is above the log end offset in an unfinished copy.
-func (l *Log) CompactedTo() int64 { return max(l.CleanedOffset(), l.source().CompactedTo) }
+func (l *Log) CompactedTo() int64 {
+	cleaned := l.CleanedOffset()
+	if cleaned > l.EndOffset() { // the checkpoint describes another log, such as the one that a backup has replaced
+		cleaned = 0
+	}
+	return max(cleaned, l.source().CompactedTo)
+}
 
 // PossibleHole returns the offset at which a crash may have left a hole in an unfinished copy. A truncation
 // to that offset removes the doubt.
