@@ -163,6 +163,8 @@ type Manager struct {
 	movesMu sync.Mutex
 	// startOverMu keeps two partitions from counting on the same free space for their new copies.
 	startOverMu sync.Mutex
+	// compareMu lets one finished copy at a time be compared with its old log, which takes up to 100 MB.
+	compareMu sync.Mutex
 	// cutMu is held while a failback cuts a log, for the same reason and so that Close can wait for it.
 	cutMu   sync.Mutex
 	salvage atomic.Pointer[Salvage]

@@ -253,7 +253,9 @@ const reasonReplaced = "a whole new copy has replaced it"
 // with the keys of a segment that the leader has lost. It reads both logs. The caller holds no lock.
 func (p *Partition) compareCopy(r *recopy, copied Log) {
 	isObsolete := func() bool { return p.m.closed.Load() || p.recopy.Load() != r }
+	p.m.compareMu.Lock()
 	lacking, err := r.old.KeysLackingIn(copied, isObsolete)
+	p.m.compareMu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
