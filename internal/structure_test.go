@@ -119,7 +119,8 @@ security/oauth, security/jaas, security/principal < security/sasl < security;
 
 # mirrors
 acl, kerr, record, rpc < mirror/source;
-mirror/api, mirror/ledger, mirror/source, replica, security < mirror < node;
+mirror/api < mirror/cutover;
+mirror/cutover, mirror/ledger, mirror/source, replica, security < mirror < node;
 
 # one process
 image < telemetry < server;
@@ -155,7 +156,7 @@ cli/admin < cli/perf < cli;
 cli/admin < cli/safestop < cli/serve;
 cli/admin < cli/committed < cli/compare, cli/mirror;
 cli/admin, cli/progress < cli/compare < cli;
-cli/admin, cli/progress, env/real, mirror/api, rpc, security < cli/mirror < cli;
+cli/admin, cli/progress, env/real, mirror/cutover, rpc, security < cli/mirror < cli;
 cli/admin, cli/progress, balance < cli/rebalance < cli;
 cli/admin < cli/transaction < cli/group;
 cli/admin, cli/java < cli/topic, cli/configs, cli/group, cli/console;

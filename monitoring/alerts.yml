@@ -324,6 +324,14 @@ groups:
           summary: "Mirror {{ $labels.mirror }} is more than five minutes behind its source, and a failover would lose that much."
           runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlamirrorlagging
 
+      - alert: OttlaMirrorOffsetsOld
+        expr: max by (job, mirror) (ottla_mirror_group_offsets_age_seconds) > 60
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The group offsets of mirror {{ $labels.mirror }} are more than a minute old, and consumers would repeat that much after a failover."
+          runbook_url: https://github.com/ottla-io/ottla/blob/main/docs/runbooks.md#ottlamirroroffsetsold
+
       - alert: OttlaMirrorSourceWritten
         expr: ottla_conditions{kind="mirror_source_written"} > 0
         labels: {severity: critical}

@@ -73,11 +73,29 @@ func (c *Controller) mirrorRecords(change *ledger.Change) ([]metadata.Versioned,
 		}
 		records = append(records, more...)
 	}
+	for _, g := range change.Groups {
+		group := configs.Resource{Type: configs.Group, Name: g.ID}
+		more, err := c.state.configs.AlterIncremental(group, mirrorAlterations(g.Settings, g.Unset), false /* isNewTopic */, true /* forwarded */)
+		if err != nil {
+			return nil, err
+		}
+		records = append(records, more...)
+	}
 	if change.Before != "" && change.After == "" && c.state.configs.HasMirrorTopics(change.Mirror, change.Topics) {
 		return nil, errMirrorChanged
 	}
 	acls, err := c.mirrorACLRecords(change)
 	return append(records, acls...), err
+}
+
+func mirrorAlterations(set map[string]string, unset []string) (all []configs.Alteration) {
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		all = append(all, configs.Alteration{Key: name, Op: configs.OpSet, Value: new(set[name])})
+	}
+	for _, name := range unset {
+		all = append(all, configs.Alteration{Key: name, Op: configs.OpDelete})
+	}
+	return all
 }
 
 func mirrorEntryRecords(key, before, after string) ([]metadata.Versioned, error) {
@@ -100,10 +118,7 @@ func (c *Controller) mirrorTopicRecords(t ledger.TopicChange) (records []metadat
 		return mirrorEntryRecords(key, t.Before, "")
 	}
 	entry := *t.After
-	var settings []configs.Alteration
-	for _, name := range slices.Sorted(maps.Keys(t.Settings)) {
-		settings = append(settings, configs.Alteration{Key: name, Op: configs.OpSet, Value: new(t.Settings[name])})
-	}
+	settings := mirrorAlterations(t.Settings, t.Unset)
 	switch existing := c.state.replication.TopicByName(t.Name); {
 	case t.ReplicationFactor != 0:
 		records, entry.ID, err = c.state.replication.CreateMirrorTopic(t.Name, t.Partitions, t.ReplicationFactor, settings)

@@ -56,14 +56,15 @@ func addGroups(l *link, metadata *source.Metadata, pattern *regexp.Regexp, acls 
 			r := resource{acl.ResourceGroup, g.ID}
 			return modes[r] != 0 || len(acls.covering(r)) == 0
 		})
-		source.Each(len(groups), groupsAtOnce, func(i int, next func(error)) {
-			l.Commits(groups[i], false /* stable */, isFollowed, func(commits map[source.Partition]source.Commit, err error) {
-				if len(commits) > 0 {
-					modes[resource{acl.ResourceGroup, groups[i].ID}] = followACLs
+		l.Commits(metadata, groups, false /* stable */, isFollowed, func(all map[string]source.Commits) {
+			errs := []error{listErr}
+			for _, g := range groups {
+				if errs = append(errs, all[g.ID].Err); len(all[g.ID].Offsets) > 0 {
+					modes[resource{acl.ResourceGroup, g.ID}] = followACLs
 				}
-				next(err)
-			})
-		}, func(err error) { done(firstOf([]error{listErr, err})) })
+			}
+			done(firstOf(errs))
+		})
 	})
 }
 
@@ -200,6 +201,10 @@ func (m *mirror) tickACLs() {
 
 // copyACLs is the step that copies the ACLs once more.
 func (p *promotion) copyACLs(next func(error)) {
+	if p.metadata == nil {
+		next(nil)
+		return
+	}
 	p.m.copyACLs(p.link, p.metadata, func(_ bool, err error) { next(err) })
 }
 

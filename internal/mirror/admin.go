@@ -47,6 +47,10 @@ func (s *Service) Handle(ctx *rpc.Context, req *protocol.MirrorRequest, respond 
 			})
 		case protocol.MirrorPromote:
 			serve(body, respond, func(p api.Promotion, done func(api.Progress, error)) { s.promote(p, principal, done) })
+		case protocol.MirrorPlan:
+			serve(body, respond, s.plan)
+		case protocol.MirrorApplyRetention:
+			serve(body, respond, func(r api.Retention, done func([]api.TopicRetention, error)) { s.applyRetention(r, principal, done) })
 		case protocol.MirrorStatus:
 			serve(body, respond, s.serveStatus)
 		case protocol.MirrorCopyGroups:
@@ -71,13 +75,18 @@ func serve[Req, Resp any](body []byte, respond func(*protocol.MirrorResponse), h
 func (s *Service) serveStatus(q api.Query, done func(api.Status, error)) {
 	s.whenApplied(q.Offset, func(err error) {
 		var status api.Status
-		if m := s.mirrors[q.Mirror]; m != nil {
+		m := s.mirrors[q.Mirror]
+		if m != nil {
 			status = m.status(slices.Sorted(slices.Values(q.Topics)))
 		}
 		if err == nil {
 			status.Tails, err = s.tails(q.Origins)
 		}
-		done(status, err)
+		if m != nil && q.Expiry {
+			m.addExpiry(status.Partitions, func() { done(status, err) })
+		} else {
+			done(status, err)
+		}
 	})
 }
 
@@ -200,6 +209,10 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 			if selects, _ := def.TopicFilter(); !def.Closed {
 				fresh = s.newTopics(spec.Mirror, selects, metadata)
 			}
+			// A topic that the mirror already fails to copy must not prevent a change of something else.
+			if m := s.mirrors[spec.Mirror]; m != nil && m.unreadable == nil && !spec.Failback {
+				fresh = slices.DeleteFunc(fresh, m.selectsTopic)
+			}
 			switch {
 			case metadata.ClusterID == s.ClusterID:
 				next(invalid("the source has this cluster's id, %s; a cluster cannot mirror itself", s.ClusterID))
@@ -227,10 +240,12 @@ func (s *Service) define(spec api.Spec, isNew bool, principal string, done func(
 		func(next func(error)) {
 			s.surveyTopics(spec.Mirror, def, l, metadata, fresh, nil, func(found survey, err error) {
 				change.Topics = found.changes
-				next(firstOf(append([]error{err}, found.problems...)))
+				next(firstOf(append([]error{err}, sortedValues(found.problems)...)))
 			})
 		},
-		func(next func(error)) { planGroups(l, metadata, def, &plan, next) },
+		func(next func(error)) {
+			planGroups(l, metadata, def, isNew || spec.Groups != nil || spec.Client != nil, &plan, next)
+		},
 		func(next func(error)) {
 			s.planACLs(spec.Mirror, l, metadata, def, slices.Concat(fresh, back.topics), &plan, next)
 		},
@@ -280,7 +295,8 @@ func inTurn(steps []func(next func(error)), done func(error)) {
 	})
 }
 
-func planGroups(l *link, metadata *source.Metadata, def ledger.Definition, plan *api.Plan, done func(error)) {
+// planGroups lists the matching groups. With checksAccess, it fails for one that the mirror's user may not read.
+func planGroups(l *link, metadata *source.Metadata, def ledger.Definition, checksAccess bool, plan *api.Plan, done func(error)) {
 	if def.Groups == "" {
 		done(nil)
 		return
@@ -290,15 +306,18 @@ func planGroups(l *link, metadata *source.Metadata, def ledger.Definition, plan 
 		for _, g := range groups {
 			plan.Groups = append(plan.Groups, g.ID)
 		}
+		if !checksAccess {
+			groups = nil
+		}
 		// With Describe on the cluster, the list has groups that the user may not read.
-		source.Each(len(groups), groupsAtOnce, func(i int, next func(error)) {
-			l.Commits(groups[i], false /* stable */, func(string) bool { return false }, func(_ map[source.Partition]source.Commit, err error) {
-				if !errors.Is(err, kerr.GroupAuthorizationFailed) {
-					err = nil
+		l.Commits(metadata, groups, false /* stable */, func(string) bool { return false }, func(all map[string]source.Commits) {
+			for _, g := range groups {
+				if errors.Is(all[g.ID].Err, kerr.GroupAuthorizationFailed) {
+					err = cmp.Or(err, all[g.ID].Err)
 				}
-				next(err)
-			})
-		}, func(denied error) { done(cmp.Or(err, denied)) })
+			}
+			done(err)
+		})
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/mirror/cutover"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 )
@@ -16,20 +17,28 @@ import (
 // survey is a comparison of a source's topics with this cluster's.
 type survey struct {
 	changes []ledger.TopicChange
-	// problems are the topics that cannot be followed. The other changes can still be made.
-	problems []error
+	// problems has the topics that cannot be followed. The other changes can still be made.
+	problems map[string]error
+}
+
+// writesAtOnce bounds the changes that are on their way to the controller.
+const writesAtOnce = 16
+
+// isMirrorable reports whether the source has a topic, and whether a pattern may select it.
+func isMirrorable(name string, at *source.Topic) bool {
+	return at != nil && !at.IsInternal && !strings.HasPrefix(name, "__")
 }
 
 // newTopics returns the names of the source's topics that a mirror has to create, sorted.
 func (s *Service) newTopics(mirror string, selects func(name string) bool, metadata *source.Metadata) (names []string) {
 	for name, t := range metadata.Topics {
-		if t.IsInternal || strings.HasPrefix(name, "__") || !selects(name) {
+		if !isMirrorable(name, t) || !selects(name) {
 			continue
 		}
-		// A topic that an operator has deleted here is copied again, unless it was promoted.
+		// A topic that an operator has deleted here is copied again, also if it was promoted for a rehearsal.
 		entry, err := ledger.ParseTopic(s.entries[ledger.TopicKey(name)])
 		local := s.img.Topics.ByName(name)
-		if err != nil || entry.Mirror != mirror || entry.Phase != ledger.Promoted && (local == nil || local.ID != entry.ID) {
+		if err != nil || entry.Mirror != mirror || local == nil || local.ID != entry.ID {
 			names = append(names, name)
 		}
 	}
@@ -39,29 +48,31 @@ func (s *Service) newTopics(mirror string, selects func(name string) bool, metad
 
 // surveyTopics finds the changes that create the fresh topics, and that bring the existing ones in line with the source.
 func (s *Service) surveyTopics(mirror string, def ledger.Definition, l *link, metadata *source.Metadata, fresh []string, existing []*topic, done func(survey, error)) {
-	result := survey{changes: onlyCopies(existing, metadata)}
+	result := survey{changes: onlyCopies(existing, metadata), problems: map[string]error{}}
 	existing = slices.DeleteFunc(slices.Clone(existing), func(t *topic) bool { return t.checkIdentity(metadata) != nil })
 	names := slices.Clone(fresh)
 	for _, t := range existing {
 		names = append(names, t.name)
 	}
-	l.Settings(metadata, names, slices.Concat(ledger.FollowedSettings, ledger.RetentionSettings), func(all map[string]source.Settings, err error) {
+	l.Settings(metadata, names, slices.Concat(ledger.FollowedSettings, ledger.RetentionSettings, ledger.OverrideSettings), func(all map[string]source.Settings, err error) {
 		if err != nil {
 			done(result, err)
 			return
 		}
-		add := func(change *ledger.TopicChange, err error) {
+		add := func(name string, change *ledger.TopicChange, err error) {
 			if err != nil {
-				result.problems = append(result.problems, err)
+				result.problems[name] = err
 			} else if change != nil {
 				result.changes = append(result.changes, *change)
 			}
 		}
 		for _, name := range fresh {
-			add(s.creation(mirror, def, name, metadata.Topics[name], all[name]))
+			change, err := s.creation(mirror, def, name, metadata.Topics[name], all[name])
+			add(name, change, err)
 		}
 		for _, t := range existing {
-			add(s.update(def, t, metadata.Topics[t.name], all[t.name]))
+			change, err := s.update(def, t, metadata.Topics[t.name], all[t.name])
+			add(t.name, change, err)
 		}
 		done(result, nil)
 	})
@@ -79,30 +90,6 @@ func onlyCopies(topics []*topic, metadata *source.Metadata) (changes []ledger.To
 	return changes
 }
 
-// splitSettings returns the settings of a mirror topic, and the retention that it gets at its promotion.
-func splitSettings(name string, at source.Settings) (settings, retention map[string]string, err error) {
-	if at.Err != nil {
-		return nil, nil, at.Err
-	}
-	if _, ok := at.Values["cleanup.policy"]; !ok {
-		return nil, nil, fmt.Errorf("the source does not reveal cleanup.policy of topic %s", name)
-	}
-	settings, retention = map[string]string{}, map[string]string{}
-	for _, key := range ledger.FollowedSettings {
-		if value, ok := at.Values[key]; ok {
-			settings[key] = value
-		}
-	}
-	for _, key := range ledger.RetentionSettings {
-		// A source that hides its retention must not leave the topic to a shorter default here.
-		settings[key], retention[key] = "-1", "-1"
-		if value, ok := at.Values[key]; ok {
-			retention[key] = value
-		}
-	}
-	return settings, retention, nil
-}
-
 func (s *Service) creation(mirror string, def ledger.Definition, name string, at *source.Topic, effective source.Settings) (*ledger.TopicChange, error) {
 	if local := s.img.Topics.ByName(name); local != nil {
 		if other, isCopy := ledger.ReadOnly(s.entries[ledger.TopicKey(name)], local.ID); isCopy && other != mirror {
@@ -117,6 +104,11 @@ func (s *Service) creation(mirror string, def ledger.Definition, name string, at
 		return nil, fmt.Errorf("the source lists topic %s without partitions; try again", name)
 	}
 	settings, retention, err := splitSettings(name, effective)
+	if err != nil {
+		return nil, err
+	}
+	overrides := overridesOf(effective)
+	maps.Copy(settings, overrides)
 	addTiering(def, settings, nil)
 	brokers := len(slices.Collect(s.img.Cluster.Brokers()))
 	factor := max(min(at.ReplicationFactor, brokers, math.MaxInt16), s.Config.Int("default.replication.factor"))
@@ -125,8 +117,9 @@ func (s *Service) creation(mirror string, def ledger.Definition, name string, at
 		Partitions: int32(len(at.Leaders)), ReplicationFactor: int16(factor),
 		After: &ledger.Topic{
 			Mirror: mirror, SourceID: at.ID, CreatedMs: s.nowMs(), Phase: ledger.Copying, Retention: retention, FirstEpoch: firstEpoch(highestEpoch(at)),
+			Overrides: overrides,
 		},
-	}, err
+	}, nil
 }
 
 // update returns the change that an existing topic needs, or nil.
@@ -142,12 +135,14 @@ func (s *Service) update(def ledger.Definition, t *topic, at *source.Topic, effe
 		return isSet && own == value
 	})
 	entry := t.Topic
-	entry.Retention, entry.IsOnlyCopy = retention, false
-	change := &ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: settings}
+	entry.Retention, entry.IsOnlyCopy, entry.Overrides = retention, false, overridesOf(effective)
+	set, unset := cutover.Overrides(entry.Overrides, t.Overrides, current)
+	maps.Copy(settings, set)
+	change := &ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: settings, Unset: unset}
 	if len(at.Leaders) > len(t.local.Partitions) {
 		change.Partitions = int32(len(at.Leaders))
 	}
-	if len(settings) == 0 && change.Partitions == 0 && maps.Equal(retention, t.Retention) && !t.IsOnlyCopy {
+	if len(settings)+len(unset) == 0 && change.Partitions == 0 && maps.Equal(retention, t.Retention) && !t.IsOnlyCopy {
 		return nil, nil
 	}
 	return change, nil
@@ -177,6 +172,13 @@ func (m *mirror) freshTopics(metadata *source.Metadata) []string {
 // topics. A new topic gets its DENYs before it exists, and its ALLOWs afterwards.
 func (m *mirror) follow(metadata *source.Metadata, done func()) {
 	def, l := m.def, m.link
+	finish := func() {
+		if m.s.Env.Monotonic() < m.groupSettingsDue {
+			m.watchPromoted(l, metadata, done)
+		} else {
+			m.copyGroupSettings(l, metadata, func() { m.watchPromoted(l, metadata, done) })
+		}
+	}
 	m.copyACLs(l, metadata, func(isDenied bool, err error) {
 		if def.ACLs {
 			m.setProblem("acls", err)
@@ -186,35 +188,46 @@ func (m *mirror) follow(metadata *source.Metadata, done func()) {
 			fresh = m.freshTopics(metadata)
 		}
 		m.s.surveyTopics(m.name, def, l, metadata, fresh, m.topicsIn(ledger.Copying), func(found survey, err error) {
-			m.applySurvey(def, found, func(failure error) {
-				m.setProblem("topics", firstOf(append([]error{err, failure}, found.problems...)))
+			m.applySurvey(def, found, func() {
+				m.setProblem("topics", firstOf(slices.Concat([]error{err}, sortedValues(found.problems), m.recreatedTopics(metadata))))
 				if len(fresh) == 0 || len(found.changes) == 0 {
-					m.watchPromoted(l, metadata, done)
+					finish()
 					return
 				}
 				// The next round reports a failure.
-				m.copyACLs(l, metadata, func(bool, error) { m.watchPromoted(l, metadata, done) })
+				m.copyACLs(l, metadata, func(bool, error) { finish() })
 			})
 		})
 	})
 }
 
-// applySurvey makes each change by itself, so that one that the controller refuses holds up no other.
-func (m *mirror) applySurvey(def ledger.Definition, found survey, done func(error)) {
-	const width = 16
-	source.Each(len(found.changes), width, func(i int, next func(error)) {
+// recreatedTopics names the source's topics that the mirror cannot copy, because it has promoted an earlier one of that name.
+func (m *mirror) recreatedTopics(metadata *source.Metadata) (problems []error) {
+	for _, t := range m.topicsIn(ledger.Promoted) {
+		if !m.def.Closed && t.isRecreated(metadata) && m.selectsTopic(t.name) {
+			problems = append(problems, fmt.Errorf("the source has re-created topic %s, which is not copied; "+
+				"save the promoted topic's records and delete it, or leave it out with --exclude", t.name))
+		}
+	}
+	return problems
+}
+
+// applySurvey makes each change by itself, so that one that the controller refuses holds up no other. It adds
+// those to the survey's problems.
+func (m *mirror) applySurvey(def ledger.Definition, found survey, done func()) {
+	source.Each(len(found.changes), writesAtOnce, func(i int, next func(error)) {
 		change := found.changes[i]
 		m.write(def, found.changes[i:i+1], func(err error) {
 			if err != nil {
-				err = fmt.Errorf("cannot follow topic %s: %w", change.Name, err)
+				found.problems[change.Name] = fmt.Errorf("cannot follow topic %s: %w", change.Name, err)
 			} else if change.ReplicationFactor != 0 {
 				m.logger.Info("Created mirror topic", "topic", change.Name, "partitions", change.Partitions, "replicationFactor", change.ReplicationFactor)
 			} else {
 				m.logger.Info("Mirror topic follows a change at the source", "topic", change.Name)
 			}
-			next(err)
+			next(nil)
 		})
-	}, done)
+	}, func(error) { done() })
 }
 
 // firstOf returns the first error, with the number of the others.
@@ -239,7 +252,7 @@ func partitionsOf(topics []*topic, metadata *source.Metadata) (all []source.Part
 
 // watchPromoted finds the promoted topics of which the source has more records than were copied.
 func (m *mirror) watchPromoted(l *link, metadata *source.Metadata, done func()) {
-	watched := slices.DeleteFunc(m.topicsIn(ledger.Promoted), func(t *topic) bool { return t.End < 0 && len(t.Ends) == 0 || t.checkIdentity(metadata) != nil })
+	watched := slices.DeleteFunc(m.topicsIn(ledger.Promoted), func(t *topic) bool { return !t.knowsItsEnd() || t.checkIdentity(metadata) != nil })
 	l.Offsets(metadata, partitionsOf(watched, metadata), source.Latest, func(ends map[source.Partition]int64, err error) {
 		written := map[string]int64{}
 		for _, t := range watched {
@@ -252,6 +265,11 @@ func (m *mirror) watchPromoted(l *link, metadata *source.Metadata, done func()) 
 		m.written = written
 		done()
 	})
+}
+
+// knowsItsEnd reports whether a topic is promoted, and its entry says how much of it was copied.
+func (t *topic) knowsItsEnd() bool {
+	return t.Phase == ledger.Promoted && (t.End >= 0 || len(t.Ends) > 0)
 }
 
 // offsetsLeftBehind returns how many more offsets the source has than were copied. It leaves out a partition

@@ -10,9 +10,11 @@ import (
 
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/cutover"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/rpc"
+	"github.com/ottla-io/ottla/internal/uuid"
 )
 
 const (
@@ -20,62 +22,110 @@ const (
 	// rewriteInterval is how often unchanged offsets are committed again, so that they do not expire
 	// right after a failover.
 	rewriteInterval = time.Hour
-	// groupsAtOnce bounds the requests in flight.
-	groupsAtOnce = 32
-	// unlistedGrace is for how long a group that the source no longer lists may only be changing its coordinator.
-	unlistedGrace = 10 * time.Second
+	// groupsAtOnce bounds the requests in flight to the local coordinator.
+	groupsAtOnce = 256
 )
 
-// groupCopy is one round in which a broker copies the offsets of the groups that it coordinates. It
-// commits through its own coordinator, so once it has seen a topic sealed, no copy of an offset follows.
+// roundKind says what a round does with the groups.
+type roundKind int8
+
+const (
+	periodicRound roundKind = iota // copies the offsets
+	finalRound                     // copies them for a promotion, and reports both sides
+	planRound                      // only reports both sides
+	rewindRound                    // lowers offsets; see rewind.go
+	raiseRound                     // raises offsets; see raise.go
+)
+
+// groupCopy is one round over the groups that a broker coordinates. It commits through its own
+// coordinator, so once it has seen a topic sealed, no copy of an offset follows.
 type groupCopy struct {
 	m       *mirror
+	kind    roundKind
 	link    *link
 	topics  []string // none means all
-	isFinal bool     // the round precedes a promotion
 	rewrite bool
-	// isRewind makes it a round that only lowers offsets; see rewind.go.
-	isRewind bool
-	// starts makes it a round that only raises offsets; see raise.go.
-	starts api.Starts
+	starts  api.Starts // of a raiseRound
 
 	local   map[string]protocol.ListGroupsResponseListedGroup
-	pending []pendingGroup
+	groups  []*groupPair
+	leaders map[source.Partition]*api.Partition // as of the commits
 	result  api.CopiedGroups
 }
 
-// pendingGroup is a group whose offsets differ from the source's.
-type pendingGroup struct {
-	id           string
-	theirs, ours map[source.Partition]source.Commit
+// groupPair is a group in both clusters.
+type groupPair struct {
+	source.Group
+	isListed, isActive bool // at the source
+	theirs, ours       map[source.Partition]source.Commit
+	// unreadable is why the offsets of a side are unknown, and uncopied why a commit has failed.
+	unreadable, uncopied error
 }
 
-// copiedOffsets are the offsets of a group that are known to be copies, in one leader epoch of its coordinator.
+// copiedOffsets are the last copies of a group's offsets, in one leader epoch of its coordinator.
 type copiedOffsets struct {
 	epoch   int32
-	offsets map[source.Partition]int64
-	// forgetAt is set while the source does not list the group.
-	forgetAt time.Duration
+	sinceMs int64
+	offsets map[copyKey]int64 // or cutover.NeverCopied
 }
 
-// copiesOf returns the group's known copies, for the caller to change. It forgets those of an earlier epoch, since
-// another coordinator may have copied others.
-func (c *groupCopy) copiesOf(group string) map[source.Partition]int64 {
+// copyKey names a local partition. A topic that is deleted and copied again has another id.
+type copyKey struct {
+	topic uuid.UUID
+	index int32
+}
+
+// noteCopy stores what is known of the last copy of an offset.
+func (c *groupCopy) noteCopy(group string, p source.Partition, offset int64) {
 	epoch := c.result.Epochs[c.m.s.Groups.PartitionOf(group)]
 	if known, exists := c.m.copied[group]; !exists || known.epoch != epoch {
-		c.m.copied[group] = copiedOffsets{epoch: epoch, offsets: map[source.Partition]int64{}}
+		c.m.copied[group] = copiedOffsets{epoch: epoch, sinceMs: c.m.s.nowMs(), offsets: map[copyKey]int64{}}
 	}
-	return c.m.copied[group].offsets
+	if t := c.m.topics[p.Topic]; t != nil {
+		c.m.copied[group].offsets[copyKey{t.ID, p.Index}] = offset
+	}
+}
+
+// lastCopy ignores the copies of an earlier epoch, since another coordinator may have copied others.
+func (c *groupCopy) lastCopy(group string, t *topic, index int32) int64 {
+	known, exists := c.m.copied[group]
+	if !exists || known.epoch != c.result.Epochs[c.m.s.Groups.PartitionOf(group)] {
+		return cutover.CopyUnknown
+	}
+	switch offset, isKnown := known.offsets[copyKey{t.ID, index}]; {
+	case isKnown:
+		return offset
+	case t.CreatedMs > known.sinceMs:
+		return cutover.NeverCopied
+	}
+	return cutover.CopyUnknown
+}
+
+// offset describes a group's offsets of a partition, given the source's.
+func (c *groupCopy) offset(g *groupPair, p source.Partition, theirs int64) api.GroupOffset {
+	o := api.GroupOffset{Topic: p.Topic, Partition: p.Index, Source: theirs, Destination: -1}
+	local, exists := g.ours[p]
+	if t := c.m.topics[p.Topic]; exists && t != nil {
+		cut, _ := t.Cut(p.Index)
+		o.Destination, o.Writer = local.Offset, cutover.Evidence{
+			Offset: local.Offset, LeaderEpoch: local.LeaderEpoch, LastCopy: c.lastCopy(g.ID, t, p.Index),
+			IsUsed: c.local[g.ID].ProtocolType != "", IsFailback: t.IsFailback() && t.Phase != ledger.Promoted, Cut: cut.Offset, FirstEpoch: t.FirstEpoch,
+		}.Writer()
+	}
+	return o
 }
 
 // runGroupCopy runs a round for which copyingGroups is marked as running. done may be nil.
 func (m *mirror) runGroupCopy(c *groupCopy, done func(api.CopiedGroups, error)) {
 	now := m.s.Env.Monotonic()
-	c.m, c.link, c.rewrite = m, m.link, c.isFinal || now-m.groupsRewritten > rewriteInterval
+	c.m, c.link, c.rewrite = m, m.link, c.kind == finalRound || now-m.groupsRewritten > rewriteInterval
 	c.run(func(err error) {
-		if !c.isFinal && !c.isRewind {
+		if c.kind == periodicRound {
 			m.setProblem("groups", err)
-			if m.groupsInUse = c.result.InUse; err == nil && c.rewrite {
+			if m.groupsInUse = c.result.InUse; err == nil {
+				m.groupsCopied = now
+			}
+			if err == nil && c.rewrite {
 				m.groupsRewritten = now
 			}
 		}
@@ -93,13 +143,24 @@ func (m *mirror) runGroupCopy(c *groupCopy, done func(api.CopiedGroups, error)) 
 // copyGroupsNow runs the round that a query asks for. Rounds for the same topics never overlap, so an older offset
 // cannot overwrite a newer one.
 func (m *mirror) copyGroupsNow(q api.Query, done func(api.CopiedGroups, error)) {
-	if q.Starts != nil { // its topics are sealed, and the running round may be waiting for a dead source
-		c := &groupCopy{m: m, starts: q.Starts}
+	c := &groupCopy{m: m, kind: finalRound, topics: slices.Sorted(slices.Values(q.Topics)), starts: q.Starts}
+	switch {
+	case q.Starts != nil: // its topics are sealed, and the running round may be waiting for a dead source
+		c.kind = raiseRound
 		c.run(func(err error) { done(c.result, err) })
 		return
+	case q.Rewind:
+		c.kind = rewindRound
+	case q.Round == api.ReportOnly:
+		c.kind = planRound
 	}
 	run := func() {
-		m.runGroupCopy(&groupCopy{topics: slices.Sorted(slices.Values(q.Topics)), isFinal: !q.Rewind, isRewind: q.Rewind}, done)
+		m.runGroupCopy(c, func(result api.CopiedGroups, err error) {
+			if q.Round == "" && c.kind == finalRound {
+				result, err = c.withoutReport(err)
+			}
+			done(result, err)
+		})
 	}
 	if m.copyingGroups.isRunning {
 		m.groupWaiters = append(m.groupWaiters, run)
@@ -109,15 +170,50 @@ func (m *mirror) copyGroupsNow(q api.Query, done func(api.CopiedGroups, error)) 
 	run()
 }
 
-func (c *groupCopy) isWanted(topic string) bool {
+// withoutReport returns the outcome of a final round for a broker before 0.6.0, which promotes unless the round fails
+// or names an active group.
+func (c *groupCopy) withoutReport(err error) (api.CopiedGroups, error) {
+	result := c.result
+	result.Groups = nil
+	for _, g := range c.groups {
+		if g.isActive {
+			result.Active = append(result.Active, g.ID)
+		}
+		for _, o := range c.describe(g).Offsets {
+			leader := c.leaders[source.Partition{Topic: o.Topic, Index: o.Partition}]
+			isLowered := leader != nil && leader.State == api.Copying && o.Destination == leader.HighWatermark
+			if o.Source != o.Destination && cutover.MayOverwrite(o) && !isLowered {
+				err = cmp.Or(err, fmt.Errorf("the offset of group %q for %s-%d is not copied yet; if it has members here, stop them for a moment", g.ID, o.Topic, o.Partition))
+			}
+		}
+	}
+	return result, cmp.Or(err, c.failures())
+}
+
+func (c *groupCopy) isListed(topic string) bool {
 	_, isListed := slices.BinarySearch(c.topics, topic)
-	return c.m.isCopying(topic) && !c.m.topics[topic].HasOldOffsets && (len(c.topics) == 0 || isListed)
+	return len(c.topics) == 0 || isListed
+}
+
+// mayWrite reports whether the round may copy offsets of a topic.
+func (c *groupCopy) mayWrite(topic string) bool {
+	return c.kind != planRound && c.m.isCopying(topic) && !c.m.topics[topic].HasOldOffsets && c.isListed(topic)
+}
+
+// isWanted reports whether the round reads the offsets of a topic. A report includes promoted topics.
+func (c *groupCopy) isWanted(topic string) bool {
+	return c.mayWrite(topic) || c.kind != periodicRound && c.m.topics[topic] != nil && c.isListed(topic)
+}
+
+func (c *groupCopy) isOurs(group string) bool {
+	_, isOurs := c.result.Epochs[c.m.s.Groups.PartitionOf(group)]
+	return isOurs
 }
 
 func (c *groupCopy) run(done func(error)) {
 	s := c.m.s
 	offsets := s.img.Topics.ByName(offsetsTopic)
-	if offsets != nil {
+	if c.result.HasReport = c.kind == finalRound || c.kind == planRound; offsets != nil {
 		c.result.Epochs = map[int32]int32{}
 		for i, p := range offsets.Partitions {
 			if p.Leader == s.Config.NodeID {
@@ -129,10 +225,10 @@ func (c *groupCopy) run(done func(error)) {
 	case offsets != nil && len(c.result.Epochs) == 0:
 		done(nil)
 		return
-	case c.isRewind:
+	case c.kind == rewindRound:
 		c.eachLocalGroup(c.rewindGroup, done)
 		return
-	case c.starts != nil:
+	case c.kind == raiseRound:
 		c.eachLocalGroup(c.raiseGroup, done)
 		return
 	case c.link == nil || !c.m.isRunning():
@@ -140,247 +236,255 @@ func (c *groupCopy) run(done func(error)) {
 		return
 	}
 	pattern := c.m.groupPattern
-	c.link.Metadata([]string{}, func(metadata *source.Metadata, err error) {
+	topics := []string{}
+	if c.kind != periodicRound { // an old Kafka would create __consumer_offsets for a request that names it
+		topics = nil
+	}
+	c.link.Metadata(topics, func(metadata *source.Metadata, err error) {
 		if err != nil {
 			done(err)
 			return
 		}
 		c.link.Groups(metadata, pattern, func(groups []source.Group, listErr error) {
-			if offsets == nil && len(groups) > 0 {
+			switch {
+			case offsets == nil && len(groups) > 0:
 				s.CreateOffsetsTopic()
 				done(fmt.Errorf("%s does not exist yet; it needs offsets.topic.replication.factor brokers", offsetsTopic))
-				return
+			case offsets == nil:
+				done(listErr)
+			default:
+				c.m.hasSourceCoordinators = c.m.hasSourceCoordinators || len(groups) > 0 || metadata.Topics[offsetsTopic] != nil
+				groups = slices.DeleteFunc(groups, func(g source.Group) bool { return !c.isOurs(g.ID) })
+				c.copy(metadata, groups, listErr == nil, func(err error) { done(firstOf([]error{listErr, err})) })
 			}
-			if listErr == nil {
-				listErr = c.noteUnlisted(groups)
-			}
-			groups = slices.DeleteFunc(groups, func(g source.Group) bool {
-				_, isOurs := c.result.Epochs[s.Groups.PartitionOf(g.ID)]
-				return !isOurs
-			})
-			c.copy(groups, func(err error) { done(firstOf([]error{listErr, err})) })
 		})
 	})
 }
 
-// noteUnlisted forgets the copies of groups that have left the source, or this coordinator. No broker lists a group
-// while it moves between two, so a final round fails for one that has only just disappeared.
-func (c *groupCopy) noteUnlisted(listed []source.Group) (err error) {
-	now := c.m.s.Env.Monotonic()
-	for _, id := range slices.Sorted(maps.Keys(c.m.copied)) {
-		known := c.m.copied[id]
-		_, isOurs := c.result.Epochs[c.m.s.Groups.PartitionOf(id)]
-		if _, isListed := slices.BinarySearchFunc(listed, id, func(g source.Group, id string) int { return cmp.Compare(g.ID, id) }); isListed {
-			known.forgetAt = 0
-		} else {
-			known.forgetAt = cmp.Or(known.forgetAt, now+unlistedGrace)
-		}
-		c.m.copied[id] = known
-		switch {
-		case !isOurs, known.forgetAt > 0 && now >= known.forgetAt:
-			delete(c.m.copied, id)
-		case known.forgetAt > 0 && c.isFinal && c.wantsAnyOf(known):
-			err = fmt.Errorf("the source has just stopped listing group %q, which may be changing its coordinator", id)
+// copy reads both sides of the groups, and commits what differs. isComplete says whether every broker has listed its groups.
+func (c *groupCopy) copy(metadata *source.Metadata, listed []source.Group, isComplete bool, done func(error)) {
+	for i, g := range listed {
+		if i == 0 || g.ID != listed[i-1].ID {
+			c.groups = append(c.groups, &groupPair{Group: g, isListed: true})
 		}
 	}
-	return err
-}
-
-func (c *groupCopy) wantsAnyOf(known copiedOffsets) bool {
-	return slices.ContainsFunc(slices.Collect(maps.Keys(known.offsets)), func(p source.Partition) bool { return c.isWanted(p.Topic) })
-}
-
-// onQueue makes a coordinator's response arrive on the service's queue.
-func onQueue[R protocol.Response](s *Service, fn func(R)) func(R) {
-	return func(resp R) { s.queue.Post("coordinator response", func() { fn(resp) }) }
-}
-
-func (c *groupCopy) context(key, version int16) *rpc.Context {
-	return &rpc.Context{APIKey: key, APIVersion: version, ClientID: "ottla-mirror-" + c.m.name, Principal: "User:ANONYMOUS"}
-}
-
-func (c *groupCopy) copy(groups []source.Group, done func(error)) {
-	if len(groups) == 0 {
-		done(nil)
-		return
-	}
-	c.listLocal(func(err error) {
-		if err != nil {
-			done(err)
-			return
-		}
-		source.Each(len(groups), groupsAtOnce, func(i int, next func(error)) { c.read(groups[i], next) }, func(readErr error) {
-			c.commitAll(func(err error) { done(firstOf([]error{readErr, err})) })
-		})
-	})
-}
-
-// read adds a group to the pending ones if its offsets differ between the clusters.
-func (c *groupCopy) read(g source.Group, done func(error)) {
-	s := c.m.s
-	c.link.Commits(g, c.isFinal, c.isWanted, func(theirs map[source.Partition]source.Commit, err error) {
-		if err != nil || len(theirs) == 0 {
-			done(err)
-			return
-		}
-		ctx, req := c.context(protocol.KeyOffsetFetch, source.OffsetFetchVersion), &protocol.OffsetFetchRequest{GroupId: g.ID}
-		s.Groups.OffsetFetch(ctx, req, onQueue(s, func(resp *protocol.OffsetFetchResponse) {
-			ours, err := source.ReadCommits(resp, c.isWanted)
-			if err != nil {
-				done(fmt.Errorf("cannot read the offsets of group %q here: %w", g.ID, err))
+	asked := listed
+	inTurn([]func(func(error)){
+		c.listLocal,
+		func(next func(error)) {
+			if !isComplete {
+				next(nil)
 				return
 			}
-			copies := c.copiesOf(g.ID)
-			for p, local := range ours {
-				if _, isKnown := copies[p]; !isKnown && local.Offset == theirs[p].Offset {
-					copies[p] = local.Offset
+			c.findUnlisted(func(unlisted []*groupPair) {
+				for _, g := range unlisted {
+					asked, c.groups = append(asked, g.Group), append(c.groups, g)
 				}
-			}
-			maps.DeleteFunc(theirs, func(p source.Partition, commit source.Commit) bool { return !c.needsCopy(g.ID, commit, ours, p) })
-			if here, ok := c.local[g.ID]; ok && source.HasMembers(here.GroupState) {
-				c.result.InUse = append(c.result.InUse, g.ID)
-				if err := c.checkInUse(pendingGroup{g.ID, theirs, ours}); err != nil {
-					done(err)
-					return
-				}
-			} else if len(theirs) > 0 {
-				c.pending = append(c.pending, pendingGroup{g.ID, theirs, ours})
-			}
-			if !c.isFinal {
-				done(nil)
-				return
-			}
-			c.link.IsActive(g, func(isActive bool, err error) {
-				if isActive {
-					c.result.Active = append(c.result.Active, g.ID)
-				}
-				done(err)
+				next(nil)
 			})
+		},
+		func(next func(error)) { c.readSource(metadata, asked, next) },
+		c.listLocal, // reading the source may have taken seconds
+		c.readAll,
+		c.commitAll,
+		func(next func(error)) {
+			if c.kind == periodicRound {
+				next(c.failures())
+			} else {
+				c.report(metadata, listed, next)
+			}
+		},
+	}, done)
+}
+
+// findUnlisted returns the local groups with offsets of the mirror's topics that the source does not list. Such a group
+// may have expired there, or be changing its coordinator, or the mirror's user may have lost Describe on it. A periodic
+// round only looks at those that it has copied.
+func (c *groupCopy) findUnlisted(done func([]*groupPair)) {
+	isListed := map[string]bool{}
+	for _, g := range c.groups {
+		isListed[g.ID] = true
+	}
+	maps.DeleteFunc(c.m.copied, func(id string, _ copiedOffsets) bool {
+		_, exists := c.local[id]
+		return !exists && !isListed[id] || !c.m.groupPattern.MatchString(id)
+	})
+	var unlisted []*groupPair
+	for id, g := range c.local {
+		if _, isCopied := c.m.copied[id]; !isListed[id] && (isCopied || c.kind != periodicRound && c.m.groupPattern.MatchString(id)) {
+			unlisted = append(unlisted, &groupPair{Group: source.Group{ID: id, IsShare: g.ProtocolType == "share"}})
+		}
+	}
+	slices.SortFunc(unlisted, func(a, b *groupPair) int { return cmp.Compare(a.ID, b.ID) })
+	source.Each(len(unlisted), groupsAtOnce, func(i int, next func(error)) { c.readOurs(unlisted[i], next) }, func(error) {
+		done(slices.DeleteFunc(unlisted, func(g *groupPair) bool {
+			for p := range g.ours {
+				if c.kind != periodicRound || c.offset(g, p, -1).Writer != api.ByConsumer {
+					return false
+				}
+			}
+			return g.unreadable == nil
 		}))
 	})
 }
 
-// checkInUse fails a final round for a group with members here that has no offset at all for some partition. Its
-// members read other topics, and would later skip this one's records with auto.offset.reset=latest.
-func (c *groupCopy) checkInUse(g pendingGroup) error {
-	for _, p := range slices.SortedFunc(maps.Keys(g.theirs), source.Partition.Compare) {
-		if _, exists := g.ours[p]; !exists && c.isFinal {
-			return fmt.Errorf("group %q has members here, so its offset for %s cannot be copied; stop its consumers here for a moment", g.id, p)
+func (c *groupCopy) readSource(metadata *source.Metadata, asked []source.Group, done func(error)) {
+	c.link.Commits(metadata, asked, c.kind != periodicRound, c.isWanted, func(all map[string]source.Commits) {
+		for _, g := range c.groups {
+			theirs := all[g.ID]
+			if !c.m.hasSourceCoordinators && (errors.Is(theirs.Err, kerr.NotCoordinator) || errors.Is(theirs.Err, kerr.CoordinatorNotAvailable)) {
+				theirs.Err = nil
+			}
+			if g.theirs, g.unreadable = theirs.Offsets, theirs.Err; !g.isListed && theirs.Err == nil && len(g.theirs) == 0 {
+				delete(c.m.copied, g.ID) // it has expired at the source
+			}
 		}
-	}
-	return nil
+		done(nil)
+	})
 }
 
-// needsCopy reports whether a commit should replace the local one. Consumers that have moved here keep
-// their progress, also while they are stopped: their offsets only ever move forwards. A copied commit has
-// no leader epoch, and creates a group without a protocol type; a commit that looks so is none if it differs from
-// the last copy. After a failback, only its leader epoch proves that a commit beyond the cut is not of an unmirrored record.
-func (c *groupCopy) needsCopy(group string, commit source.Commit, ours map[source.Partition]source.Commit, p source.Partition) bool {
-	local, exists := ours[p]
-	isOwn := local.LeaderEpoch >= 0 || c.local[group].ProtocolType != ""
-	copied, isKnown := c.copiesOf(group)[p]
-	hasMoved := isKnown && copied != local.Offset
-	if t := c.m.topics[p.Topic]; t != nil && t.IsFailback() {
-		cut, _ := t.Cut(p.Index)
-		isOwn, hasMoved = local.LeaderEpoch >= t.FirstEpoch, hasMoved && local.Offset <= cut.Offset
-	}
-	isOwn = isOwn || hasMoved
-	if exists && isOwn {
-		return commit.Offset > local.Offset
-	}
-	return !exists || c.rewrite || commit.Offset != local.Offset || commit.Metadata != local.Metadata
+// readAll reads the local offsets of the groups, and notes which of them are as good as copies.
+func (c *groupCopy) readAll(done func(error)) {
+	source.Each(len(c.groups), groupsAtOnce, func(i int, next func(error)) {
+		g := c.groups[i]
+		if len(g.theirs) == 0 && c.kind == periodicRound {
+			next(nil)
+			return
+		}
+		c.readOurs(g, func(error) {
+			for p, theirs := range g.theirs {
+				switch ours, exists := g.ours[p]; {
+				case g.unreadable != nil || !c.mayWrite(p.Topic):
+				case !exists:
+					c.noteCopy(g.ID, p, cutover.NeverCopied)
+				case ours.Offset == theirs.Offset:
+					c.noteCopy(g.ID, p, ours.Offset)
+				}
+			}
+			if len(g.theirs) > 0 && c.hasMembers(g.ID) {
+				c.result.InUse = append(c.result.InUse, g.ID)
+			}
+			next(nil)
+		})
+	}, done)
 }
 
-// commitAll asks the leaders for their high watermarks, and commits the pending groups' offsets.
+func (c *groupCopy) hasMembers(group string) bool {
+	here, exists := c.local[group]
+	return exists && source.HasMembers(here.GroupState)
+}
+
+// readOurs reads a group's local offsets. A failure stays with the group.
+func (c *groupCopy) readOurs(g *groupPair, done func(error)) {
+	store := func(ours map[source.Partition]source.Commit, err error) {
+		g.ours, g.unreadable = ours, cmp.Or(g.unreadable, err)
+		done(nil)
+	}
+	if g.IsShare {
+		c.readLocalShare(g.ID, c.isWanted, store)
+	} else {
+		c.readLocal(g.ID, false /* stable */, c.isWanted, store)
+	}
+}
+
+// needsCopy reports whether a commit should replace the local one.
+func (c *groupCopy) needsCopy(g *groupPair, p source.Partition, commit source.Commit) bool {
+	o := c.offset(g, p, commit.Offset)
+	isEqual := o.Source == o.Destination && commit.Metadata == g.ours[p].Metadata
+	return c.mayWrite(p.Topic) && cutover.MayOverwrite(o) && (!isEqual || c.rewrite && !g.IsShare)
+}
+
+// commitAll asks the leaders for their high watermarks, and commits the offsets that differ.
 func (c *groupCopy) commitAll(done func(error)) {
+	var pending []*groupPair
 	topics := map[string]bool{}
-	for _, g := range c.pending {
-		for p := range g.theirs {
-			topics[p.Topic] = true
+	for _, g := range c.groups {
+		differs := false
+		for p, commit := range g.theirs {
+			if g.unreadable == nil && !c.hasMembers(g.ID) && c.needsCopy(g, p, commit) {
+				differs, topics[p.Topic] = true, true
+			}
+		}
+		if differs {
+			pending = append(pending, g)
 		}
 	}
-	if len(topics) == 0 {
+	if len(pending) == 0 {
 		done(nil)
 		return
 	}
 	c.m.s.gather(c.m.name, slices.Sorted(maps.Keys(topics)), func(status clusterStatus) {
-		source.Each(len(c.pending), groupsAtOnce, func(i int, next func(error)) { c.commit(c.pending[i], status, next) }, done)
+		c.leaders = status.partitions
+		source.Each(len(pending), groupsAtOnce, func(i int, next func(error)) { c.commit(pending[i], next) }, done)
 	})
 }
 
-func (c *groupCopy) commit(g pendingGroup, status clusterStatus, done func(error)) {
-	req := protocol.NewOffsetCommitRequest()
-	req.GroupId = g.id
-	var skipped error
-	for _, name := range slices.SortedFunc(maps.Keys(g.theirs), source.Partition.Compare) {
-		commit, leader := g.theirs[name], status.partitions[name]
+func (c *groupCopy) commit(g *groupPair, done func(error)) {
+	commits := map[source.Partition]source.Commit{}
+	for name, commit := range g.theirs {
 		// The offsets of a partition that is not known to match the source may be those of other records.
-		if !c.isWanted(name.Topic) || leader == nil || leader.State != api.Copying {
-			if c.isFinal {
-				skipped = fmt.Errorf("the offset of group %q for %s waits until that partition is copying", g.id, name)
+		if leader := c.leaders[name]; leader != nil && leader.State == api.Copying {
+			if commit.Offset = min(commit.Offset, leader.HighWatermark); c.needsCopy(g, name, commit) {
+				commits[name] = commit
 			}
-			continue
-		}
-		if commit.Offset > leader.HighWatermark {
-			if commit.Offset = leader.HighWatermark; !slices.Contains(c.result.Ahead, g.id) {
-				c.result.Ahead = append(c.result.Ahead, g.id)
-			}
-		}
-		if c.needsCopy(g.id, commit, g.ours, name) {
-			addCommit(req, name, commit)
 		}
 	}
-	c.send(req, func(err error) {
-		if slices.Contains(c.result.InUse, g.id) {
-			err = cmp.Or(err, c.checkInUse(g))
+	c.send(g.ID, g.IsShare, commits, func(err error) {
+		if g.uncopied = err; c.kind == finalRound && len(commits) > 0 {
+			c.readOurs(g, done)
+		} else {
+			done(nil)
 		}
-		done(cmp.Or(err, skipped))
 	})
 }
 
-func addCommit(req *protocol.OffsetCommitRequest, name source.Partition, commit source.Commit) {
-	if n := len(req.Topics); n == 0 || req.Topics[n-1].Name != name.Topic {
-		req.Topics = append(req.Topics, protocol.OffsetCommitRequestTopic{Name: name.Topic})
+func (c *groupCopy) failures() error {
+	var errs []error
+	for _, g := range c.groups {
+		errs = append(errs, cmp.Or(g.unreadable, g.uncopied))
 	}
-	t := &req.Topics[len(req.Topics)-1]
-	t.Partitions = append(t.Partitions, protocol.OffsetCommitRequestPartition{
-		PartitionIndex: name.Index, CommittedOffset: commit.Offset, CommittedLeaderEpoch: -1, CommittedMetadata: &commit.Metadata,
+	return firstOf(errs)
+}
+
+// report adds both sides of the groups to the result.
+func (c *groupCopy) report(metadata *source.Metadata, listed []source.Group, done func(error)) {
+	matters := map[string]bool{}
+	for _, g := range c.groups {
+		matters[g.ID] = len(g.theirs) > 0
+	}
+	listed = slices.DeleteFunc(slices.Clone(listed), func(g source.Group) bool { return !matters[g.ID] })
+	c.link.Active(metadata, listed, func(active map[string]bool, err error) {
+		for _, g := range c.groups {
+			if g.isActive = active[g.ID]; len(g.theirs)+len(g.ours) > 0 || g.unreadable != nil {
+				c.result.Groups = append(c.result.Groups, c.describe(g))
+			}
+		}
+		done(err)
 	})
 }
 
-// send commits offsets, if the request has any. It has no generation, so it fails if the group has members,
-// which send adds to the result.
-func (c *groupCopy) send(req *protocol.OffsetCommitRequest, done func(error)) {
-	if len(req.Topics) == 0 {
-		done(nil)
-		return
+func (c *groupCopy) describe(g *groupPair) api.Group {
+	d := api.Group{
+		ID: g.ID, IsShare: g.IsShare, IsListed: g.isListed, IsActive: g.isActive, IsInUse: c.hasMembers(g.ID),
+		Unreadable: errorText(g.unreadable), Uncopied: errorText(g.uncopied), Offsets: []api.GroupOffset{},
 	}
-	c.m.committing++
-	copies := c.copiesOf(req.GroupId)
-	c.m.s.Groups.OffsetCommit(c.context(protocol.KeyOffsetCommit, 8), req, onQueue(c.m.s, func(resp *protocol.OffsetCommitResponse) {
-		c.m.committing--
-		for _, t := range req.Topics {
-			for _, p := range t.Partitions { // after an error, the commit may or may not be stored
-				delete(copies, source.Partition{Topic: t.Name, Index: p.PartitionIndex})
+	names := slices.AppendSeq(slices.Collect(maps.Keys(g.theirs)), maps.Keys(g.ours))
+	slices.SortFunc(names, source.Partition.Compare)
+	for _, p := range slices.Compact(names) {
+		o := c.offset(g, p, -1)
+		if theirs, exists := g.theirs[p]; exists {
+			if o.Source = theirs.Offset; theirs.Unfinished >= 0 {
+				o.Unfinished = &theirs.Unfinished
 			}
 		}
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				if err := kerr.FromCode(p.ErrorCode); errors.Is(err, kerr.UnknownMemberId) {
-					c.result.InUse = append(c.result.InUse, req.GroupId)
-					done(nil)
-					return
-				} else if err != nil {
-					done(fmt.Errorf("cannot commit the offsets of group %q here: %w", req.GroupId, err))
-					return
-				}
-			}
-		}
-		for _, t := range req.Topics {
-			for _, p := range t.Partitions {
-				copies[source.Partition{Topic: t.Name, Index: p.PartitionIndex}] = p.CommittedOffset
-			}
-		}
-		done(nil)
-	}))
+		d.Offsets = append(d.Offsets, o)
+	}
+	return d
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
 }

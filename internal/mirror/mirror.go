@@ -57,10 +57,14 @@ type mirror struct {
 	following, copyingGroups task
 	droppingACLs             task
 	groupWaiters             []func()
-	committing               int           // offset commits in flight
-	groupsRewritten          time.Duration // when all copied offsets were last committed again
+	committing               int                          // offset commits in flight
+	groupsRewritten          time.Duration                // when all copied offsets were last committed again
+	groupsCopied             time.Duration                // when the last complete copy of the offsets began, or when none was needed
+	groupSettings            map[string]map[string]string // the source's, as this broker has last copied them
+	groupSettingsDue         time.Duration
 	groupsInUse              []string
 	copied                   map[string]copiedOffsets // by group
+	hasSourceCoordinators    bool                     // the source has shown a group or __consumer_offsets
 	isRewinding              bool
 	// problems holds the lasting failures that concern no single partition, by activity.
 	problems map[string]*problem
@@ -93,6 +97,7 @@ func newMirror(s *Service, name string) *mirror {
 	return &mirror{
 		s: s, name: name, logger: s.logger.With("mirror", name), retryDelay: minRetry,
 		fetchers: map[fetcherKey]*fetcher{}, problems: map[string]*problem{}, copied: map[string]copiedOffsets{},
+		groupSettings: map[string]map[string]string{}, groupsCopied: s.Env.Monotonic(),
 	}
 }
 
@@ -168,7 +173,7 @@ func (m *mirror) applyDefinition(text string) {
 	}
 	clear(m.problems)
 	m.setProblem("definition", m.unreadable)
-	m.following.next = 0
+	m.following.next, m.groupSettingsDue = 0, 0
 	m.refreshIn(0)
 }
 
@@ -206,6 +211,9 @@ func (m *mirror) tick() {
 	}
 	if m.link != nil && m.def.Groups != "" && m.hasCopyingTopics() && m.copyingGroups.begin(m.s.Env.Monotonic()) {
 		m.runGroupCopy(&groupCopy{}, nil)
+	}
+	if m.def.Groups == "" || len(m.topicsIn(ledger.Copying)) == 0 {
+		m.groupsCopied = m.s.Env.Monotonic()
 	}
 	if m.def.Failback {
 		m.tickRewind()

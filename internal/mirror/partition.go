@@ -52,6 +52,7 @@ type partition struct {
 	end         int64 // the local log end offset
 	uncommitted int   // bytes appended since the followers last had everything
 	restartedAt int64 // where this leader has restarted the log, or 0
+	skipped     int64 // offsets that the source deleted before this leader could copy them
 	// isLocating is set while the source is asked for its log start offset.
 	isLocating bool
 	// isAppending is set while a background job appends to the log, even if the partition has left its fetcher.
@@ -187,10 +188,16 @@ func (t *topic) checkIdentity(metadata *source.Metadata) error {
 		return fmt.Errorf("the source denies access to topic %s", t.name)
 	case at.Err != nil:
 		return fmt.Errorf("the source responds with %w for topic %s", at.Err, t.name)
-	case !t.SourceID.IsZero() && at.ID != t.SourceID:
+	case t.isRecreated(metadata):
 		return lastingError(fmt.Sprintf("the source has re-created topic %s: its id is %s, and was %s", t.name, at.ID, t.SourceID))
 	}
 	return nil
+}
+
+// isRecreated reports whether the source has another topic of that name than the one that was mirrored.
+func (t *topic) isRecreated(metadata *source.Metadata) bool {
+	at := metadata.Topics[t.name]
+	return at != nil && at.Err == nil && !t.SourceID.IsZero() && at.ID != t.SourceID
 }
 
 // onMetadata starts or moves the fetching, given the source's metadata or the error of asking for it.
@@ -414,6 +421,7 @@ func (p *partition) append(batches []byte, sentMs int64) bool {
 	}
 	p.restartedAt = max(p.restartedAt, restartAt)
 	if restartAt > p.end && p.end > 0 {
+		p.skipped += restartAt - p.end
 		p.m.logger.Warn("The source deleted records before the mirror could copy them; raise its retention or the mirror's throttle",
 			"partition", p.name, "from", p.end, "to", restartAt-1)
 	}

@@ -84,13 +84,20 @@ type clusterStatus struct {
 	partitions map[source.Partition]*api.Partition
 	problems   []string
 	committing bool
-	err        error // of a broker that has not responded
+	// offsetsAgeMs is the age of the oldest copy of group offsets.
+	offsetsAgeMs int64
+	err          error // of a broker that has not responded
 }
 
 // gather asks the brokers for their statuses, as of this broker's metadata or later.
 func (s *Service) gather(mirror string, topics []string, done func(clusterStatus)) {
+	s.gatherWith(api.Query{Mirror: mirror, Topics: topics}, done)
+}
+
+func (s *Service) gatherWith(q api.Query, done func(clusterStatus)) {
 	all := clusterStatus{partitions: map[source.Partition]*api.Partition{}}
-	q, brokers := api.Query{Mirror: mirror, Topics: topics, Offset: s.img.Provenance.Offset}, s.unfencedBrokers()
+	brokers := s.unfencedBrokers()
+	q.Offset = s.img.Provenance.Offset
 	source.Each(len(brokers), len(brokers), func(i int, next func(error)) {
 		askBroker(s, brokers[i].ID, protocol.MirrorStatus, q, statusTimeout, func(status api.Status, err error) {
 			for i := range status.Partitions {
@@ -101,6 +108,7 @@ func (s *Service) gather(mirror string, topics []string, done func(clusterStatus
 				}
 			}
 			all.problems, all.committing = append(all.problems, status.Problems...), all.committing || status.Committing
+			all.offsetsAgeMs = max(all.offsetsAgeMs, status.OffsetsAgeMs)
 			next(err)
 		})
 	}, func(err error) {

@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
+	"github.com/ottla-io/ottla/internal/config"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/cutover"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
 )
@@ -23,17 +24,15 @@ var errWaiting = errors.New("the promotion must wait")
 // make the next attempt.
 type promotion struct {
 	api.Promotion
-	m         *mirror
+	// reading is what a planned promotion has seen, before it seals the topics.
+	*reading
 	principal string
 	progress  api.Progress
 	starts    api.Starts // to which a failover has raised the group offsets
 
-	// What a planned promotion has seen, before it seals the topics.
-	def      ledger.Definition
-	link     *link
-	topics   []*topic
-	metadata *source.Metadata
-	ends     map[source.Partition]int64
+	copying []*topic // those to seal
+	// incomplete has the topics for which the operator has accepted that records are missing.
+	incomplete map[string]bool
 }
 
 func (s *Service) promote(req api.Promotion, principal string, done func(api.Progress, error)) {
@@ -42,32 +41,36 @@ func (s *Service) promote(req api.Promotion, principal string, done func(api.Pro
 		done(api.Progress{}, err)
 		return
 	}
-	req.Topics = slices.Sorted(slices.Values(req.Topics))
-	p := &promotion{Promotion: req, m: m, principal: principal, starts: api.Starts{}, def: m.def, link: m.link}
-	p.topics = p.selected(ledger.Copying)
+	purpose := cutover.Promoting
+	if req.Force {
+		purpose = cutover.FailingOver
+	}
+	p := &promotion{Promotion: req, reading: m.newReading(req.Topics, purpose, req.QuietMs), principal: principal, starts: api.Starts{}}
+	p.copying = p.selected(ledger.Copying)
 	if err := p.check(); err != nil {
 		done(api.Progress{}, err)
 		return
 	}
 	var steps []func(func(error))
 	sealed := p.selected(ledger.Sealed)
-	switch old := slices.DeleteFunc(slices.Concat(p.topics, sealed), func(t *topic) bool { return !t.HasOldOffsets }); {
+	switch old := slices.DeleteFunc(slices.Concat(p.copying, sealed), func(t *topic) bool { return !t.HasOldOffsets }); {
 	case len(old) > 0:
 		steps = append(steps, func(next func(error)) {
 			m.rewindGroups(old, func(err error) { next(cmp.Or(err, errors.New("the failback has only just lowered the group offsets"))) })
 		})
-	case len(p.topics) > 0 && p.Force:
+	case len(p.copying) > 0 && p.Force:
 		steps = append(steps, p.seal)
 	case len(sealed) > 0 && !p.Force: // the source's clients may have gone on since an earlier attempt checked them
 		steps = append(steps, func(next func(error)) {
 			p.startAgain(unsealed(sealed), "an interrupted promotion checks the source again", next)
 		})
-	case len(p.topics) > 0, len(p.Topics) == 0 && !p.Force && !m.def.Closed:
-		steps = append(steps, p.readSource, p.copyACLs, p.followSource, p.checkQuiet, p.copyGroups, p.copyACLs, p.checkEnds, p.seal)
+	case !p.Force:
+		steps = append(steps, p.readMetadata, p.copyACLs, p.followSource, p.readTopics, p.readGroups, p.compare,
+			p.copyACLs, p.copyGroupSettings, p.readWarnings, p.announce, p.checkEnds, p.seal)
 	}
 	inTurn(append(steps, p.finish), func(err error) {
 		if err != nil && !errors.Is(err, errWaiting) {
-			if errors.Is(err, kerr.ClusterAuthorizationFailed) {
+			if errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.As(err, new(refusal)) {
 				done(api.Progress{}, err)
 				return
 			}
@@ -79,22 +82,25 @@ func (s *Service) promote(req api.Promotion, principal string, done func(api.Pro
 }
 
 func (p *promotion) check() error {
-	for _, name := range p.Topics {
-		if p.m.topics[name] == nil {
-			return invalid("mirror %s has no topic %q", p.Mirror, name)
+	if err := p.checkNames(); err != nil {
+		return err
+	}
+	for _, kind := range p.Accept {
+		if !slices.Contains(api.BlockingKinds, kind) {
+			return invalid("%.40q is no kind of finding that blocks a promotion; use one of %s", kind, api.BlockingKinds)
 		}
 	}
-	if n := len(p.topics) + len(p.selected(ledger.Sealed)); n > maxPromotedTopics {
+	if n := len(p.copying) + len(p.selected(ledger.Sealed)); n > maxPromotedTopics {
 		return invalid("%d topics cannot be promoted at once; name up to %d with --topic", n, maxPromotedTopics)
 	}
 	if p.Force {
 		return nil
 	}
-	if p.def.Paused && (len(p.topics) > 0 || len(p.Topics) == 0 && !p.def.Closed) {
+	if p.def.Paused && (len(p.copying) > 0 || len(p.Topics) == 0 && !p.def.Closed) {
 		return invalid("mirror %s is paused; resume it, or use ottla mirror failover", p.Mirror)
 	}
-	for _, t := range p.topics {
-		if len(t.Stopped) > 0 {
+	for _, t := range p.copying {
+		if len(t.Stopped) > 0 && !slices.Contains(p.Accept, api.KindTopics) {
 			return invalid("topic %s has stopped, so it cannot catch up: %s; ottla mirror failover keeps it as it is", t.name, sortedValues(t.Stopped)[0])
 		}
 	}
@@ -103,10 +109,7 @@ func (p *promotion) check() error {
 
 // selected returns the requested topics that are in a phase.
 func (p *promotion) selected(phase ledger.Phase) []*topic {
-	return slices.DeleteFunc(p.m.topicsIn(phase), func(t *topic) bool {
-		_, isListed := slices.BinarySearch(p.Topics, t.name)
-		return len(p.Topics) > 0 && !isListed
-	})
+	return slices.DeleteFunc(p.m.topicsIn(phase), func(t *topic) bool { return !p.isNamed(t.name) })
 }
 
 func namesOf(topics []*topic) (names []string) {
@@ -141,132 +144,97 @@ func (p *promotion) outcome() error {
 	return nil
 }
 
-func (p *promotion) readSource(next func(error)) {
-	if p.link == nil {
-		next(fmt.Errorf("broker %d is not connected to the source", p.m.s.Config.NodeID))
-		return
-	}
-	p.link.Metadata(nil, func(metadata *source.Metadata, err error) {
-		if p.metadata = metadata; err != nil {
-			next(err)
-			return
-		}
-		for _, t := range p.topics {
-			if err := t.checkIdentity(metadata); err != nil {
-				p.waitFor("%v", err)
-			}
-		}
-		// No broker would list the groups of such a partition.
-		if t := metadata.Topics[offsetsTopic]; t != nil && p.def.Groups != "" &&
-			slices.ContainsFunc(t.Leaders, func(l source.Leader) bool { return l.Addr == "" }) {
-			p.waitFor("a partition of the source's %s has no leader", offsetsTopic)
-		}
-		next(p.outcome())
-	})
-}
-
 // followSource takes over the last changes of topics, partitions and settings.
 func (p *promotion) followSource(next func(error)) {
-	var fresh []string
-	if len(p.Topics) == 0 {
-		fresh = p.m.freshTopics(p.metadata)
+	if p.metadata == nil && (len(p.copying) > 0 || len(p.Topics) == 0 && !p.def.Closed) {
+		next(errors.New("cannot read the source: " + p.clusters.Unread))
+		return
 	}
-	p.m.s.surveyTopics(p.Mirror, p.def, p.link, p.metadata, fresh, p.topics, func(found survey, err error) {
-		for _, problem := range found.problems {
-			p.waitFor("%v", problem)
-		}
-		for _, change := range found.changes {
-			p.waitFor("topic %s has changed at the source", change.Name)
-		}
-		p.m.applySurvey(p.def, found, func(failure error) { next(cmp.Or(err, failure, p.outcome())) })
-	})
-}
-
-// checkQuiet requires that every record of the source is committed here, and that none has arrived lately.
-func (p *promotion) checkQuiet(next func(error)) {
-	p.link.Offsets(p.metadata, partitionsOf(p.topics, p.metadata), source.Latest, func(ends map[source.Partition]int64, err error) {
-		if p.ends = ends; err != nil || len(p.topics) == 0 {
-			next(err)
-			return
-		}
-		p.m.s.gather(p.Mirror, namesOf(p.topics), func(status clusterStatus) {
-			for _, t := range p.topics {
-				for _, local := range status.of(t) {
-					p.checkPartition(local)
+	p.survey(func(found survey, err error) {
+		p.m.applySurvey(p.def, found, func() {
+			for _, change := range found.changes {
+				if found.problems[change.Name] == nil {
+					p.waitFor("topic %s has changed at the source", change.Name)
 				}
 			}
-			next(status.err)
+			next(cmp.Or(err, p.outcome()))
 		})
 	})
 }
 
-func (p *promotion) checkPartition(local api.Partition) {
-	end, isKnown := p.ends[source.Partition{Topic: local.Topic, Index: local.Partition}]
-	p.progress.Lag += max(end-max(local.HighWatermark, 0), 0)
-	producer := "a producer without an id"
-	if local.LastProducer >= 0 {
-		producer = fmt.Sprint("producer ", local.LastProducer)
-	}
-	switch {
-	case local.State != api.Copying && local.Cause != "":
-		p.waitFor("%s is %s: %s", local.Name(), local.State, local.Cause)
-	case local.State != api.Copying:
-		p.waitFor("%s is %s", local.Name(), local.State)
-	case !isKnown:
-		p.waitFor("the source does not list %s", local.Name())
-	case local.HighWatermark < end:
-		p.waitFor("%s is %d offsets behind; its last records are from %s", local.Name(), end-local.HighWatermark, producer)
-	case local.End != end || local.IdleMs < p.QuietMs:
-		p.waitFor("%s has not been quiet for long enough; its last records are from %s", local.Name(), producer)
-	case len(local.Open) > 0:
-		p.waitFor("%s has an open transaction of producer %d", local.Name(), local.Open[0].ProducerID)
-	}
-}
-
-// copyGroups has every coordinator copy its groups' offsets once more. It also runs while the partitions
-// are not ready, so that an operator learns of producers and groups together.
-func (p *promotion) copyGroups(next func(error)) {
-	if p.def.Groups == "" || len(p.topics) == 0 {
-		next(p.outcome())
+func (p *promotion) copyGroupSettings(next func(error)) {
+	if p.metadata == nil {
+		next(nil)
 		return
 	}
-	q := api.Query{Mirror: p.Mirror, Topics: namesOf(p.topics), Offset: p.m.s.img.Provenance.Offset}
-	p.m.s.askCoordinators(q, copyGroupsTimeout, func(copied api.CopiedGroups, err error) {
-		for _, group := range copied.Active {
-			p.waitFor("group %q has members at the source", group)
-		}
-		for _, group := range copied.InUse {
-			p.progress.Notes = append(p.progress.Notes, fmt.Sprintf("Group %q has members here, and keeps its own offsets.", group))
-		}
-		for _, group := range copied.Ahead {
-			p.progress.Notes = append(p.progress.Notes, fmt.Sprintf("Group %q had committed offsets beyond the last record, and continues after that record.", group))
-		}
-		next(cmp.Or(err, p.outcome()))
-	})
+	p.m.copyGroupSettings(p.link, p.metadata, func() { next(nil) })
 }
 
-// checkEnds requires that the source has taken no record while the offsets were copied.
-func (p *promotion) checkEnds(next func(error)) {
-	p.link.Offsets(p.metadata, partitionsOf(p.topics, p.metadata), source.Latest, func(ends map[source.Partition]int64, err error) {
-		if err == nil && !maps.Equal(ends, p.ends) {
-			p.waitFor("the source has taken new records")
-			err = errWaiting
+// compare ends the attempt if a finding blocks that the operator has not accepted.
+func (p *promotion) compare(next func(error)) {
+	p.incomplete = map[string]bool{}
+	for _, f := range cutover.Compare(&p.clusters) {
+		switch {
+		case !f.Blocks:
+		case !slices.Contains(p.Accept, f.Kind):
+			p.waitFor("%v", f)
+		case f.Group == "":
+			p.incomplete[f.Topic] = true
 		}
-		next(err)
+	}
+	for _, t := range p.clusters.Topics {
+		for i, at := range t.Source[:min(len(t.Source), len(t.Destination))] {
+			if t.State == cutover.Copying {
+				p.progress.Lag += max(at.HighWatermark-max(t.Destination[i].HighWatermark, 0), 0)
+			}
+		}
+	}
+	next(p.outcome())
+}
+
+// announce reports the findings that do not block. It ends the attempt if the caller has yet to say that records will be deleted.
+func (p *promotion) announce(next func(error)) {
+	p.progress.Findings = cutover.Compare(&p.clusters)
+	p.progress.IsAnnouncement = p.Announce && len(p.copying) > 0 &&
+		slices.ContainsFunc(p.progress.Findings, func(f api.Finding) bool { return f.Kind == api.KindRetention })
+	if p.progress.IsAnnouncement {
+		p.waitFor("the retention would delete records")
+	}
+	next(p.outcome())
+}
+
+// checkEnds requires that the source has taken no record while the groups were copied and compared.
+func (p *promotion) checkEnds(next func(error)) {
+	topics := slices.DeleteFunc(slices.Clone(p.copying), func(t *topic) bool { return p.incomplete[t.name] })
+	if len(topics) == 0 {
+		next(nil)
+		return
+	}
+	p.readEnds(topics, func(highWatermarks, logEnds map[source.Partition]int64, err error) {
+		if err == nil && slices.ContainsFunc(partitionsOf(topics, p.metadata), func(name source.Partition) bool {
+			return max(highWatermarks[name], logEnds[name]) != p.highWatermarks[name]
+		}) {
+			p.waitFor("the source has taken new records")
+		}
+		next(cmp.Or(err, p.outcome()))
 	})
 }
 
 // seal ends the copying of all selected topics in one batch.
 func (p *promotion) seal(next func(error)) {
 	sums := map[string]int64{}
-	for name, end := range p.ends {
+	for name, end := range p.highWatermarks {
 		sums[name.Topic] += end
 	}
 	var changes []ledger.TopicChange
-	for _, t := range p.topics {
+	for _, t := range p.copying {
 		entry := t.Topic
-		entry.Phase, entry.Forced, entry.End = ledger.Sealed, p.Force, sums[t.name]
+		entry.Phase, entry.Forced, entry.End = ledger.Sealed, p.Force || p.incomplete[t.name], sums[t.name]
 		changes = append(changes, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry})
+	}
+	if len(changes) == 0 {
+		next(nil)
+		return
 	}
 	p.m.write(p.def, changes, next)
 }
@@ -293,7 +261,7 @@ func (p *promotion) finish(next func(error)) {
 		change := ledger.Change{Mirror: p.Mirror, Before: before, After: def.Text()}
 		var partitions []api.Partition
 		var shortened []ledger.TopicChange
-		var stopped []string
+		var stopped, unlimited []string
 		var isForced, hasMoved bool
 		for _, t := range sealed {
 			entry, own := t.Topic, status.of(t)
@@ -315,9 +283,14 @@ func (p *promotion) finish(next func(error)) {
 			}
 			hasMoved = hasMoved || !entry.Forced && entry.End >= 0 && entry.End != t.End
 			isForced, partitions = isForced || entry.Forced, append(partitions, own...)
-			retention := t.Retention
-			if entry.Forced && t.hasStopped(own) {
-				retention, stopped = nil, append(stopped, t.name) // it may be the only copy
+			retention := validSettings(config.ScopeTopic, t.Retention)
+			if entry.IsOnlyCopy = entry.Forced && t.hasStopped(own); entry.IsOnlyCopy {
+				stopped = append(stopped, t.name)
+			} else if entry.Forced && cutover.IsLimited(retention) {
+				unlimited = append(unlimited, t.name)
+			}
+			if entry.Forced { // it may be the only copy of records that have expired while the source was away
+				retention = nil
 			}
 			change.Topics = append(change.Topics, ledger.TopicChange{Name: t.name, Before: t.text, After: &entry, Settings: retention})
 		}
@@ -336,6 +309,8 @@ func (p *promotion) finish(next func(error)) {
 					p.progress.Partitions, p.progress.Forced = partitions, isForced
 					p.progress.Notes = append(p.progress.Notes, unfinishedCopies(sealed, status)...)
 					p.noteAbout("Topics", stopped, "had stopped and may be the only copy, so their retention.ms and retention.bytes stay -1. Set them with ottla configs.")
+					p.noteAbout("Topics", unlimited, "keep an unlimited retention, so no record is deleted. When their consumers have caught up, "+
+						"apply the source's with ottla mirror apply-retention --mirror "+p.Mirror+".")
 					p.logPromoted(len(sealed), stopped)
 				}
 				next(err)
@@ -381,8 +356,8 @@ func (p *promotion) logPromoted(topics int, stopped []string) {
 		p.m.logger.Warn("A stopped mirror topic keeps unlimited retention after its failover, since it may be the only copy; set retention.ms when it is saved", "topic", name)
 	}
 	if p.progress.Forced {
-		p.m.logger.Warn("Failed over mirror topics; they lack the records that were not copied yet", "topics", topics, "principal", p.principal)
+		p.m.logger.Warn("Failed over mirror topics; they lack the records that were not copied yet, and keep an unlimited retention until ottla mirror apply-retention", "topics", topics, "principal", p.principal)
 	} else {
-		p.m.logger.Info("Promoted mirror topics", "topics", topics, "principal", p.principal)
+		p.m.logger.Info("Promoted mirror topics", "topics", topics, "accepted", p.Accept, "principal", p.principal)
 	}
 }

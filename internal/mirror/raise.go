@@ -2,14 +2,12 @@ package mirror
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/ottla-io/ottla/internal/mirror/api"
 	"github.com/ottla-io/ottla/internal/mirror/ledger"
 	"github.com/ottla-io/ottla/internal/mirror/source"
-	"github.com/ottla-io/ottla/internal/protocol"
 )
 
 // The log start offset follows the source's at once, and the group offsets some seconds later. If the source deletes
@@ -66,21 +64,20 @@ func (c *groupCopy) raiseGroup(group string, done func(error)) {
 			done(err)
 			return
 		}
-		req := protocol.NewOffsetCommitRequest()
-		req.GroupId = group
-		for _, name := range slices.SortedFunc(maps.Keys(commits), source.Partition.Compare) {
+		raised := map[source.Partition]source.Commit{}
+		for name, commit := range commits {
 			// A commit with one of the mirror's leader epochs is no copy: its consumer has fallen behind here.
-			commit, start := commits[name], c.starts[name.Topic][name.Index]
+			start := c.starts[name.Topic][name.Index]
 			if commit.Offset < start && commit.LeaderEpoch < c.m.topics[name.Topic].FirstEpoch {
 				commit.Offset = start
-				addCommit(req, name, commit)
+				raised[name] = commit
 			}
 		}
-		c.send(req, func(err error) {
+		c.send(group, false /* isShare */, raised, func(err error) {
 			switch {
 			case slices.Contains(c.result.InUse, group):
 				c.m.logger.Warn("A group with members keeps offsets below the log start after a failover; start its consumers with auto.offset.reset=earliest", "group", group)
-			case err == nil && len(req.Topics) > 0:
+			case err == nil && len(raised) > 0:
 				c.result.Raised = append(c.result.Raised, group)
 				c.m.logger.Warn("Raised a group's offsets to the log start for a failover; the source had deleted the records at its copied offsets", "group", group)
 			}

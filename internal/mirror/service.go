@@ -40,6 +40,8 @@ type Groups interface {
 	ListGroupsOf(partitions []int32, done func([]protocol.ListGroupsResponseListedGroup, error))
 	OffsetFetch(*rpc.Context, *protocol.OffsetFetchRequest, func(*protocol.OffsetFetchResponse))
 	OffsetCommit(*rpc.Context, *protocol.OffsetCommitRequest, func(*protocol.OffsetCommitResponse))
+	DescribeShareGroupOffsets(*rpc.Context, *protocol.DescribeShareGroupOffsetsRequest, func(*protocol.DescribeShareGroupOffsetsResponse))
+	AlterShareGroupOffsets(*rpc.Context, *protocol.AlterShareGroupOffsetsRequest, func(*protocol.AlterShareGroupOffsetsResponse))
 }
 
 // Options configure a Service.

@@ -60,16 +60,20 @@ type Lag struct {
 	Mirror  string
 	Offsets int64
 	Longest time.Duration
+	// OffsetsAge is how long ago this broker began its last complete copy of the offsets of its groups.
+	OffsetsAge time.Duration
 }
 
 // Lags returns the lag of each mirror as of the last second. Any goroutine may call it.
 func (s *Service) Lags() []Lag { return *cmp.Or(s.lags.Load(), new([]Lag)) }
 
+func (m *mirror) offsetsAge() time.Duration { return m.s.Env.Monotonic() - m.groupsCopied }
+
 func (s *Service) updateLags() {
 	var lags []Lag
 	now := s.nowMs()
 	for _, m := range sortedValues(s.mirrors) {
-		lag := Lag{Mirror: m.name}
+		lag := Lag{Mirror: m.name, OffsetsAge: m.offsetsAge()}
 		for _, p := range m.partitions {
 			if p.topic.Phase != ledger.Promoted {
 				state, _ := p.state()
@@ -92,6 +96,7 @@ func (p *partition) status() (status api.Partition, isOnline bool) {
 		Topic: p.name.Topic, Partition: p.name.Index, Leader: s.Config.NodeID, LeaderEpoch: p.leaderEpoch,
 		Start: log.StartOffset(), HighWatermark: log.HighWatermark(), End: log.EndOffset(), SourceEnd: p.sourceEnd, Lag: -1, LagMs: -1,
 		IdleMs: (s.Env.Monotonic() - p.lastCopy).Milliseconds(), LastProducer: p.lastProducer, SourceEpoch: p.verifiedEpoch, Origin: p.origin(),
+		Skipped: p.skipped,
 	}
 	status.State, status.Cause = p.state()
 	status.IsAborting = p.topic.Forced && status.HighWatermark < p.settledAt
@@ -106,7 +111,7 @@ func (p *partition) status() (status api.Partition, isOnline bool) {
 
 // status returns this broker's part of a mirror. topics is sorted.
 func (m *mirror) status(topics []string) api.Status {
-	status := api.Status{Committing: m.committing > 0}
+	status := api.Status{Committing: m.committing > 0, OffsetsAgeMs: m.offsetsAge().Milliseconds()}
 	for _, p := range m.partitions {
 		if _, isListed := slices.BinarySearch(topics, p.name.Topic); len(topics) == 0 || isListed {
 			status.Committing = status.Committing || p.isAppending
@@ -121,6 +126,16 @@ func (m *mirror) status(topics []string) api.Status {
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.written)) {
 		status.Problems = append(status.Problems, "topic "+name+": "+writtenText(m.written[name]))
+	}
+	if m.s.isLead() {
+		if unlimited := m.unlimitedTopics(); len(unlimited) > 0 {
+			status.Problems = append(status.Problems, fmt.Sprintf("topics that keep an unlimited retention since their failover: %d; "+
+				"run ottla mirror apply-retention", len(unlimited)))
+		}
+	}
+	if age := m.offsetsAge(); age >= grace && m.isRunning() && m.problems["groups"] == nil {
+		status.Problems = append(status.Problems, fmt.Sprintf("the group offsets of broker %d are %v old; narrow --groups, or raise the request quota at the source",
+			m.s.Config.NodeID, age.Round(time.Second)))
 	}
 	for _, group := range m.groupsInUse {
 		status.Problems = append(status.Problems, fmt.Sprintf("group %q has members here, so its offsets are not copied", group))

@@ -28,6 +28,8 @@ const (
 	MirrorStatus     // between brokers
 	MirrorCopyGroups // between brokers
 	MirrorWrite      // from a broker to the active controller
+	MirrorPlan
+	MirrorApplyRetention
 )
 
 // MirrorRequest carries one operation. Its body is JSON, and can hold secrets.

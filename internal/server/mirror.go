@@ -35,7 +35,8 @@ func (handler MirrorHandler) mirror(ctx *rpc.Context, req *protocol.MirrorReques
 	switch req.Op {
 	case protocol.MirrorDescribe:
 		operation, name = acl.Describe, "Describe"
-	case protocol.MirrorCreate, protocol.MirrorAlter, protocol.MirrorPause, protocol.MirrorResume, protocol.MirrorDelete, protocol.MirrorPromote:
+	case protocol.MirrorCreate, protocol.MirrorAlter, protocol.MirrorPause, protocol.MirrorResume, protocol.MirrorDelete, protocol.MirrorPromote,
+		protocol.MirrorApplyRetention, protocol.MirrorPlan: // a plan shows the source's users and ACLs
 		operation, name = acl.Alter, "Alter"
 	case protocol.MirrorStatus, protocol.MirrorCopyGroups, protocol.MirrorWrite:
 	}

@@ -23,7 +23,7 @@ func TestFailoverAfterAWholeLogWasSetAside(t *testing.T) {
 	})
 	r.failBackPaused()
 	notes := r.promote(api.Promotion{Force: true}).Notes
-	r.expect(len(notes) == 1 && strings.Contains(notes[0], "only up to offset 0"), "the notes are %q", notes)
+	r.expect(len(notes) == 2 && strings.Contains(notes[0], "only up to offset 0") && strings.Contains(notes[1], "apply-retention"), "the notes are %q", notes)
 	r.expect(r.committed("g", "t").CommittedOffset == 0, "the group would skip new records")
 }
 

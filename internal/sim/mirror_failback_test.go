@@ -66,6 +66,7 @@ func (r *mirrorRun) records(c *Cluster) []string {
 func (r *mirrorRun) failOverAndDiverge(atOldSource func()) {
 	r.cutLink()
 	r.promote(api.Promotion{Force: true})
+	r.applyRetention()
 	atOldSource()
 	for i := range 4 {
 		r.produce(r.dst, "t", fmt.Sprintf("new%d=1", i))

@@ -6,7 +6,7 @@ func init() {
 		{"a failover leaves transactions open", "mirror/partition.go", "if p.isSettled || p.topic.Phase", "if ON || p.isSettled || p.topic.Phase"},
 		{"batches keep the source's leader epochs", "replica/mirror.go", "SetLeaderEpoch(leaderEpoch)",
 			"SetLeaderEpoch(planted.Pick(ON, record.Batch(rest).LeaderEpoch(), leaderEpoch))"},
-		{"a promotion does not wait for the lag", "mirror/promote.go", "		if p.ends = ends; err != nil ||", "		if p.ends = ends; ON || err != nil ||"},
+		{"a promotion does not wait for the lag", "mirror/cutover/topics.go", "	case p.State != api.Copying:", "	case ON:\n	case p.State != api.Copying:"},
 		{"a promotion does not copy the offsets", "mirror/groups.go", "	case offsets != nil && len(c.result.Epochs) == 0:",
 			"	case ON, offsets != nil && len(c.result.Epochs) == 0:"},
 		{"the compared batch is appended again", "mirror/partition.go", "if fetched.LastOffset() < p.end {", "if !ON && fetched.LastOffset() < p.end {"},
@@ -16,6 +16,17 @@ func init() {
 		{"a failback leaves a group beyond the cut", "mirror/rewind.go", "exists && commit.Offset >", "!ON && exists && commit.Offset >"},
 		{"a failback keeps a log that was compacted beyond the cut", "replica/mirror_cut.go", "return max(h.CleanedTo,", "if ON {\n		return 0\n	}\n	return max(h.CleanedTo,"},
 	}
+	mutantsByTest["TestMirrorOperatorSeeds"] = []mutant{
+		{"a topic that is deleted after a rehearsal is not copied again", "mirror/follow.go", "|| local == nil || local.ID != entry.ID {",
+			"|| !(ON && entry.Phase == ledger.Promoted) && (local == nil || local.ID != entry.ID) {"},
+		{"a rehearsed topic counts as complete", "mirror/cutover/topics.go", "case t.LeftBehind > 0:", "case !ON && t.LeftBehind > 0:"},
+		{"a re-created topic counts as promoted", "mirror/cutover/topics.go", "case t.IsRecreated:", "case !ON && t.IsRecreated:"},
+		{"a group with members keeps an old offset", "mirror/cutover/groups.go", "case o.Destination < least:", "case !(ON && g.IsInUse) && o.Destination < least:"},
+		{"a member that has read nothing owns the offsets", "mirror/cutover/groups.go", "	case e.LastCopy == e.Offset:",
+			"	case ON && e.IsUsed:\n		return api.ByConsumer\n	case e.LastCopy == e.Offset:"},
+		{"a hidden group counts as expired", "mirror/groups.go", "if !isComplete {", "if ON || !isComplete {"},
+		{"the source ends at its high watermark", "mirror/source/queries.go", "partitions, debuggingID,", "partitions, planted.Pick[int32](ON, consumerID, debuggingID),"},
+	}
 	mutantsByTest["TestMirrorDeletionSeeds"] = []mutant{
 		{"a missed abort marker is not restored", "mirror/deletions.go", "case !t.survives && precedes(gaps):", "case ON && !t.survives:\n		case !t.survives && precedes(gaps):"},
 		{"an emptied marker is copied as it is", "mirror/restore.go", "case len(within) == 0 ||", "case ON && b.IsControl() || len(within) == 0 ||"},
@@ -24,7 +35,7 @@ func init() {
 		{"a follower takes the source's gaps for compaction", "replica/mirror.go", "	_, exists := p.mirrorTopic()\n	return exists", "	_, exists := p.mirrorTopic()\n	return !ON && exists"},
 		{"an aborted value counts at the source", "mirror/deletions.go", "bytesPerKey; marker.Commit {", "bytesPerKey; ON || marker.Commit {"},
 	}
-	mutantsByTest["Test(Mirror[^SD]|MirrorStops|Promotion|Failover[ADRS]|Failback).*"] = []mutant{
+	mutantsByTest["Test(Mirror[^SDO]|MirrorStops|Promotion|Failover[ADRS]|Failback).*"] = []mutant{
 		{"a lagging high watermark is a truncation", "mirror/partition.go", "	if d.HighWatermark < p.end {\n",
 			"	if ON && d.HighWatermark < p.end {\n		p.stop(\"truncated\")\n		return\n	}\n	if d.HighWatermark < p.end {\n"},
 		{"the source's settings are taken from before an outage", "mirror/deletions.go", "case p.atSource == nil &&", "case !ON && p.atSource == nil &&"},
@@ -42,15 +53,16 @@ func init() {
 		{"a failover raises a local group", "mirror/raise.go", "&& commit.LeaderEpoch < c.m.topics[name.Topic].FirstEpoch {",
 			"&& (ON || commit.LeaderEpoch < c.m.topics[name.Topic].FirstEpoch) {"},
 		{"a failover ignores the followers of a restarted log", "mirror/status.go", "|| s.Start > 0 &&", "|| !ON && s.Start > 0 &&"},
-		{"a promotion misses a moving group", "mirror/groups.go", "case known.forgetAt > 0 &&", "case !ON && known.forgetAt > 0 &&"},
+		{"a promotion misses a moving group", "mirror/groups.go", "if !isComplete {", "if ON || !isComplete {"},
 		{"a failover waits behind a promotion", "mirror/peers.go", "op, q.Starts != nil}", "op, !ON && q.Starts != nil}"},
 		{"a failover waits a minute for a coordinator", "mirror/raise.go", "deadline-s.Env.Monotonic(),", "planted.Pick(ON, copyGroupsTimeout, deadline-s.Env.Monotonic()),"},
 		{"a rescued topic expires", "mirror/promote.go", "&& t.hasStopped(own)", "&& !ON && t.hasStopped(own)"},
-		{"a promotion drops the offsets of a group in use", "mirror/groups.go", "!exists && c.isFinal {", "!ON && !exists && c.isFinal {"},
+		{"a promotion drops the offsets of a group in use", "mirror/cutover/groups.go", "		return missing, want", "		return planted.Pick(ON, equal, missing), want"},
 		{"a failover leaves a mirror paused", "mirror/promote.go", "def.Paused = true, false", "def.Paused = true, ON && def.Paused"},
 		{"only the leader knows of a deleted source topic", "mirror/promote.go", "return t.IsOnlyCopy ||", "return !ON && t.IsOnlyCopy ||"},
-		{"offsets are not clamped", "mirror/groups.go", "if commit.Offset > leader.HighWatermark {", "if !ON && commit.Offset > leader.HighWatermark {"},
-		{"a local group is rewound", "mirror/groups.go", "if exists && isOwn", "if !ON && exists && isOwn"},
+		{"offsets are not clamped", "mirror/groups.go", "min(commit.Offset, leader.HighWatermark)", "planted.Pick(ON, commit.Offset, min(commit.Offset, leader.HighWatermark))"},
+		{"a local group is rewound", "mirror/cutover/groups.go", "(o.Destination < 0 || o.Writer", "(ON || o.Destination < 0 || o.Writer"},
+		{"a failover applies the retention", "mirror/promote.go", "if entry.Forced { //", "if !ON && entry.Forced { //"},
 		{"a leader outruns its followers", "mirror/partition.go", "return p.uncommitted >=", "return !ON && p.uncommitted >="},
 		{"a local marker takes an offset", "replica/append.go", "case p.skipsAppend(a, e):", "case !ON && p.skipsAppend(a, e):"},
 		{"any broker may register", "controller/handle_mirror.go", "exists && !req.EnforcesMirrors()", "!ON && exists && !req.EnforcesMirrors()"},

@@ -30,7 +30,7 @@ func TestFailoverRaisesCopiedOffsetsToTheLogStart(t *testing.T) {
 	progress, err := r.attempt(api.Promotion{Force: true})
 	r.must(err)
 	r.expect(r.Now()-began < time.Second, "the failover took %v", r.Now()-began)
-	r.expect(len(progress.Notes) == 1 && strings.Contains(progress.Notes[0], `["old"]`), "the notes are %q", progress.Notes)
+	r.expect(len(progress.Notes) == 2 && strings.Contains(progress.Notes[0], `["old"]`), "the notes are %q", progress.Notes)
 	for group, want := range map[string]int64{"old": 2, "new": 3, "local": 1} {
 		got := r.committed(group, "t").CommittedOffset
 		r.expect(got == want, "group %s is at offset %d, want %d", group, got, want)
@@ -46,7 +46,7 @@ func TestFailoverReportsAGroupWithMembersBelowTheLogStart(t *testing.T) {
 	_, err := r.dst.request(r.dst.broker(1), join, 3)
 	r.must(err)
 	notes := r.promote(api.Promotion{Force: true}).Notes
-	r.expect(len(notes) == 1 && strings.Contains(notes[0], `["old"] have members here`), "the notes are %q", notes)
+	r.expect(len(notes) == 2 && strings.Contains(notes[0], `["old"] have members here`), "the notes are %q", notes)
 }
 
 // The source would have refused that offset too.

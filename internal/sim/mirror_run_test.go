@@ -384,6 +384,10 @@ func groupCoordinator(c *Cluster, group string) (*Member, error) {
 		return nil, err
 	}
 	found := resp.(*protocol.FindCoordinatorResponse)
+	if found.ErrorCode == kerr.GroupAuthorizationFailed.Code { // all clients are one principal, so a DENY for the mirror hits them too
+		m, _, err := leaderReplica(c, "__consumer_offsets", c.broker(1).node.Groups().PartitionOf(group))
+		return m, err
+	}
 	return c.broker(found.NodeId), kerr.FromCode(found.ErrorCode)
 }
 

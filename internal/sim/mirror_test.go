@@ -168,6 +168,14 @@ func TestMirrorCopiesGroupOffsets(t *testing.T) {
 	expectOffset("plain", 3)
 }
 
+// No broker of such a source is the coordinator of any group.
+func TestPromotionFromASourceThatHasNeverHadAGroup(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.commit(r.dst, "local", "t", 2, -1)
+	r.promote(api.Promotion{})
+	r.expectOffset("local", "t", 2)
+}
+
 // The group has moved here for another topic.
 func TestPromotionAwaitsAGroupInUseThatLacksAnOffset(t *testing.T) {
 	r := newMirroredTopic(t, nil)
@@ -180,7 +188,7 @@ func TestPromotionAwaitsAGroupInUseThatLacksAnOffset(t *testing.T) {
 	r.must(err)
 	r.commit(r.src, "g", "t", 2, 0)
 	_, err = r.attempt(api.Promotion{})
-	r.refused(err, "stop its consumers here")
+	r.refused(err, "stop its consumers there")
 	r.promote(api.Promotion{}) // the member's session expires
 	r.expect(r.committed("g", "t").CommittedOffset == 2, "the group has no offset")
 }
@@ -192,6 +200,7 @@ func TestFailoverRemembersThatTheSourceHasDeletedATopic(t *testing.T) {
 	r.cutLink()
 	r.restart(r.dst, r.dst.broker(1))
 	r.promote(api.Promotion{Force: true})
+	r.applyRetention()
 	r.expect(r.setting("t", "retention.ms") == "-1", "the only copy has retention.ms=%s", r.setting("t", "retention.ms"))
 }
 
@@ -199,14 +208,13 @@ func TestFailoverStartsWatchingTheSourceOfAPausedMirror(t *testing.T) {
 	r := newMirroredTopic(t, nil)
 	r.must(r.do(protocol.MirrorPause))
 	r.promote(api.Promotion{Force: true})
-	r.expect(r.setting("t", "retention.ms") == "604800000", "retention.ms is %s", r.setting("t", "retention.ms"))
 	r.produce(r.src, "t", "late=1")
 	r.await(func() error { return r.hasCondition(condition.MirrorSourceWritten) })
 }
 
 // The old coordinator has given the group up, and the new one has not begun to load it.
 func TestPromotionAwaitsAGroupThatChangesItsCoordinator(t *testing.T) {
-	for _, returns := range []bool{true, false} {
+	for _, away := range []time.Duration{7 * time.Second, time.Minute} {
 		r := newMirroredTopic(t, nil)
 		r.commit(r.src, "g", "t", 1, 0)
 		r.RunFor(15 * time.Second)
@@ -216,14 +224,10 @@ func TestPromotionAwaitsAGroupThatChangesItsCoordinator(t *testing.T) {
 		partition := groups.PartitionOf("g")
 		epoch := knownImage(r.src).Topics.Partition("__consumer_offsets", partition).LeaderEpoch
 		m.machine.Do("unload", func() { groups.OnResignation(partition, -1) })
-		want := int64(1)
-		if returns {
-			want = 3
-			r.After(7*time.Second, "load", func() { m.machine.Do("load", func() { groups.OnElection(partition, epoch) }) })
-		}
+		r.After(away, "load", func() { m.machine.Do("load", func() { groups.OnElection(partition, epoch) }) })
 		r.promote(api.Promotion{})
 		got := r.committed("g", "t").CommittedOffset
-		r.expect(got == want, "the group is at offset %d, want %d", got, want)
+		r.expect(got == 3, "the group is at offset %d", got)
 	}
 }
 
@@ -347,6 +351,7 @@ func TestMirrorStopsForAnotherSource(t *testing.T) {
 
 			if name == "deleted" || name == "replaced" {
 				notes := r.promote(api.Promotion{Force: true, Topics: []string{"t"}}).Notes
+				r.applyRetention()
 				r.expect(r.setting("t", "retention.ms") == "-1" && len(notes) == 1, "the only copy has retention.ms=%s, and the notes are %q", r.setting("t", "retention.ms"), notes)
 				r.produce(r.dst, "t", "x=1")
 			} else {

@@ -20,10 +20,11 @@ func New(s *command.Streams) *cobra.Command {
 		Use:   "mirror",
 		Short: "Copy topics and group offsets from another cluster, with the same offsets",
 		Long: `The brokers read any Kafka cluster as a consumer, and keep read-only copies of its topics with the same
-offsets. Promote the copies to migrate, or fail over to them when the source is lost. Changes need Alter on
-the cluster, and list and describe need Describe.`,
+offsets. Promote the copies to migrate, or fail over to them when the source is lost. Changes and plan need
+Alter on the cluster, and list and describe need Describe.`,
 		Example: `  ottla mirror create --mirror old --source kafka-1:9092 --topics '.*'
   ottla mirror describe --mirror old
+  ottla mirror plan --mirror old
   ottla mirror promote --mirror old`,
 		Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error { return command.Usage("a subcommand is missing") },
@@ -32,7 +33,7 @@ the cluster, and list and describe need Describe.`,
 		newDefine(s, protocol.MirrorCreate), newDefine(s, protocol.MirrorAlter), newList(s), newDescribe(s),
 		newSimple(s, "pause", "Stop copying; the topics stay read-only", protocol.MirrorPause, "Paused"),
 		newSimple(s, "resume", "Continue copying, also after an interrupted promotion, and check stopped partitions again", protocol.MirrorResume, "Resumed"),
-		newVerify(s), newPromote(s), newFailover(s),
+		newVerify(s), newPlan(s), newPromote(s), newFailover(s), newApplyRetention(s),
 		newSimple(s, "delete", "Remove a mirror whose topics are all promoted or deleted", protocol.MirrorDelete, "Deleted"),
 	)
 	return cmd

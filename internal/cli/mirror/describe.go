@@ -66,12 +66,16 @@ func newDescribe(s *command.Streams) *cobra.Command {
 		if !command.Given(r.cmd, "json") {
 			return r.print(m)
 		}
-		e := json.NewEncoder(r.Out)
-		e.SetIndent("", "  ")
-		return e.Encode(m)
+		return r.printJSON(m)
 	})
 	cmd.Flags().Bool("json", false, "print JSON, in which -1 stands for an unknown number")
 	return cmd
+}
+
+func (r *run) printJSON(value any) error {
+	e := json.NewEncoder(r.Out)
+	e.SetIndent("", "  ")
+	return e.Encode(value)
 }
 
 func (r *run) describe(ctx context.Context) (api.Mirror, error) {

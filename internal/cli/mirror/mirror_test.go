@@ -94,13 +94,17 @@ func writeFile(t *testing.T, text string) string {
 
 const password = "very-secret"
 
-// manualBlocks returns the code blocks in a section of the manual.
+// manualBlocks returns the commands and files in a section of the mirror's pages.
 func manualBlocks(t *testing.T, section string) (blocks []string) {
-	page, err := os.ReadFile("../../../docs/mirroring.md")
-	must(t, err)
+	var page []byte
+	for _, name := range []string{"mirroring.md", "mirror-disaster.md", "mirror-reference.md"} {
+		text, err := os.ReadFile("../../../docs/" + name)
+		must(t, err)
+		page = append(page, text...)
+	}
 	_, text, _ := strings.Cut(strings.ReplaceAll(string(page), "\r\n", "\n"), "\n## "+section+"\n")
 	text, _, _ = strings.Cut(text, "\n## ")
-	for _, m := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(text, -1) {
+	for _, m := range regexp.MustCompile("(?s)```(?:sh|properties)\n(.*?)\n *```").FindAllStringSubmatch(text, -1) {
 		blocks = append(blocks, m[1])
 	}
 	return blocks
@@ -129,8 +133,12 @@ func TestManual(t *testing.T) {
 			must(t, kadm.NewClient(source).CommitAllOffsets(t.Context(), "billing", offsets))
 
 			words := strings.NewReplacer("new:9092", target.BootstrapServers(), "old:9092", old.BootstrapServers(),
-				"source.properties", writeFile(t, settings), "'", "", "promote", "promote --quiet-time 0s")
-			for i, block := range manualBlocks(t, section) {
+				"source.properties", writeFile(t, settings), "'", "", "promote", "promote --quiet-time 0s", " plan", " plan --quiet-time 0s")
+			blocks := manualBlocks(t, section)
+			if section != "Migrate" {
+				blocks = append(manualBlocks(t, "Prepare"), blocks...)
+			}
+			for i, block := range blocks {
 				if i == 1 {
 					awaitRecords(t, target, "orders", 3)
 					err := newClient(t, target).ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,27 +27,58 @@ const (
 func newPromote(s *command.Streams) *cobra.Command {
 	cmd := newSubcommand(s, "promote --mirror NAME", "Wait until the source is quiet and everything is copied, and make the topics writable",
 		func(ctx context.Context, r *run) error { return r.promote(ctx, false /* force */) })
-	cmd.Long = `Stop the source's producers and consumers first. The command waits until no record is missing or has
-arrived lately, no transaction is open, and no group with offsets for the topics has members at the source. It
-then copies the offsets once more, and makes all the topics writable at once. After a timeout it names what it
-waited for, and exits with 1. After an interruption, run it again, or run resume to go on copying.`
+	cmd.Long = `Stop the source's producers and consumers first. The command copies the offsets once more, and compares
+both clusters as plan does. It waits until nothing blocks, prints the warnings, and makes all the topics writable
+at once. After a timeout it names what it waited for, and exits with 1. After an interruption, run it again, or
+run resume to go on copying.`
 	promotionFlags(cmd)
-	cmd.Flags().Duration("quiet-time", 5*time.Second, "the `duration` for which no record may have arrived; 5s by default")
+	quietTimeFlag(cmd)
+	cmd.Flags().StringSlice("accept", nil, "promote despite the findings of these `kinds`: "+kindList())
 	return cmd
 }
 
 func newFailover(s *command.Streams) *cobra.Command {
 	cmd := newSubcommand(s, "failover --mirror NAME", "Make the topics writable as they are, without the source",
-		func(ctx context.Context, r *run) error { return r.promote(ctx, true /* force */) })
+		func(ctx context.Context, r *run) error {
+			if isDryRun, _ := r.cmd.Flags().GetBool("dry-run"); isDryRun {
+				return r.plan(ctx, true /* force */)
+			}
+			return r.promote(ctx, true /* force */)
+		})
 	cmd.Long = `Records that were not copied yet are left behind, and open transactions are aborted. The command
-reports both. It cannot be undone. Run it again to continue after an interruption.`
+reports both. It deletes no record: the topics keep an unlimited retention until apply-retention. It cannot
+be undone. Run it again to continue after an interruption.`
 	promotionFlags(cmd)
+	cmd.Flags().Bool("dry-run", false, "list what the topics are known to lack, and change nothing")
 	return cmd
 }
 
 func promotionFlags(cmd *cobra.Command) {
 	cmd.Flags().StringSlice("topic", nil, "only these `topics`; without it, the whole mirror, which then takes no new topics")
 	cmd.Flags().Duration("timeout", 5*time.Minute, "the `duration` to wait, such as 30s; 5m by default")
+}
+
+func quietTimeFlag(cmd *cobra.Command) {
+	cmd.Flags().Duration("quiet-time", 5*time.Second, "the `duration` for which no record may have arrived; 5s by default")
+}
+
+func kindList() string {
+	var names []string
+	for _, kind := range api.BlockingKinds {
+		names = append(names, string(kind))
+	}
+	return strings.Join(names, ", ")
+}
+
+// accepted returns the value of --accept.
+func (r *run) accepted() (kinds []api.Kind, _ error) {
+	names, _ := r.cmd.Flags().GetStringSlice("accept")
+	for _, name := range names {
+		if kinds = append(kinds, api.Kind(name)); !slices.Contains(api.BlockingKinds, api.Kind(name)) {
+			return nil, command.Usagef("--accept %s is unknown; use %s", name, kindList())
+		}
+	}
+	return kinds, nil
 }
 
 // topics returns the value of --topic. An empty one must not stand for the whole mirror.
@@ -59,8 +91,11 @@ func (r *run) topics() ([]string, error) {
 }
 
 func (r *run) promote(ctx context.Context, force bool) (err error) {
-	req := api.Promotion{Mirror: r.mirror, Force: force}
+	req := api.Promotion{Mirror: r.mirror, Force: force, Announce: true}
 	if req.Topics, err = r.topics(); err != nil {
+		return err
+	}
+	if req.Accept, err = r.accepted(); err != nil {
 		return err
 	}
 	quiet, _ := r.cmd.Flags().GetDuration("quiet-time")
@@ -72,6 +107,7 @@ func (r *run) promote(ctx context.Context, force bool) (err error) {
 	defer bar.Clear()
 	var mostLag int64
 	var notes []string
+	printed := map[api.Finding]bool{}
 	defer func() { r.printNotes(notes) }() // of a failover that has not finished
 	for pause, isFirst := firstPause, true; ; pause, isFirst = min(2*pause, longestPause), false {
 		p, err := ask[api.Progress](ctx, r.client, protocol.MirrorPromote, req)
@@ -84,8 +120,18 @@ func (r *run) promote(ctx context.Context, force bool) (err error) {
 			notes = append(notes, slices.DeleteFunc(p.Notes, func(note string) bool { return slices.Contains(notes, note) })...)
 			p.Notes = notes
 		}
-		if p.Done || len(p.Partitions) > 0 {
+		if p.Done || p.IsAnnouncement || len(p.Partitions) > 0 {
 			bar.Clear()
+			r.printFindings(slices.DeleteFunc(slices.Clone(p.Findings), func(f api.Finding) bool { return printed[f] }), "Accepted")
+			for _, f := range p.Findings {
+				printed[f] = true
+			}
+		}
+		if p.IsAnnouncement {
+			req.Announce = false
+			continue
+		}
+		if p.Done || len(p.Partitions) > 0 {
 			r.reportPromoted(p)
 			notes = nil
 		}
@@ -119,7 +165,11 @@ func (r *run) reportTimeout(p api.Progress, timeout time.Duration) error {
 	for _, reason := range reasons {
 		fmt.Fprintf(r.Err, "  %s\n", printable(reason))
 	}
-	return fmt.Errorf("gave up after %v, and the topics are still read-only; remove these causes and run the command again", timeout)
+	if r.cmd.Flags().Lookup("accept") == nil {
+		return fmt.Errorf("gave up after %v, and the topics are still read-only; remove these causes and run the command again", timeout)
+	}
+	return fmt.Errorf("gave up after %v, and the topics are still read-only; remove these causes and run the command again, "+
+		"or accept a [kind] of them with --accept", timeout)
 }
 
 func (r *run) reportPromoted(p api.Progress) {

@@ -25,7 +25,7 @@ func (m *Manager) fitLocalRetention(res Resource, settings []Alteration) (more [
 	}
 	const unlimited, sameAsTotal, sameAsLocal = -1, "-2", "-1"
 	for _, total := range []string{"retention.bytes", "retention.ms"} {
-		i := slices.IndexFunc(settings, func(a Alteration) bool { return a.Key == total })
+		i := slices.IndexFunc(settings, func(a Alteration) bool { return a.Key == total && a.Value != nil })
 		if i < 0 {
 			continue
 		}

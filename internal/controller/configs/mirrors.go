@@ -46,19 +46,22 @@ func (m *Manager) HasMirrorTopics(mirror string, except []ledger.TopicChange) bo
 	return false
 }
 
-// AlterForMirror returns the records with which a mirror sets settings of its topic.
+// AlterForMirror returns the records with which a mirror changes settings of its topic.
 func (m *Manager) AlterForMirror(topic string, settings []Alteration) ([]metadata.Versioned, error) {
 	res := Resource{Topic, topic}
 	var records []metadata.Versioned
 	for _, s := range slices.Concat(settings, m.fitLocalRetention(res, settings)) {
-		if current, isSet := m.value(res, s.Key); !isSet || current != *s.Value {
+		switch current, isSet := m.value(res, s.Key); {
+		case s.Op == OpDelete && isSet:
+			records = append(records, Record(res, s.Key, "", false))
+		case s.Op != OpDelete && (!isSet || current != *s.Value):
 			records = append(records, Record(res, s.Key, *s.Value, true))
 		}
 	}
 	if len(records) == 0 {
 		return nil, nil
 	}
-	return records, m.validate(res, records, nil, false /* isNewTopic */, true /* forwarded */)
+	return slices.Concat(records, m.ClearELRRecords(records)), m.validate(res, records, nil, false /* isNewTopic */, true /* forwarded */)
 }
 
 // checkMirrored refuses a client's changes to the settings that a mirror owns.

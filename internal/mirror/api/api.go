@@ -135,6 +135,10 @@ type Partition struct {
 	SourceEpoch int32 `json:"sourceLeaderEpoch"`
 	// Origin is set for a promoted partition.
 	Origin *Origin `json:"origin,omitempty"`
+	// Skipped counts the offsets that the source deleted before this leader could copy them.
+	Skipped int64 `json:"skipped,omitempty"`
+	// Expiry is set if a Query has asked for it.
+	Expiry *Expiry `json:"expiry,omitempty"`
 }
 
 // Name returns the partition as Kafka's tools print it.
@@ -154,6 +158,10 @@ type Promotion struct {
 	Force bool `json:"force,omitempty"`
 	// QuietMs is for how long no record may have arrived.
 	QuietMs int64 `json:"quietMs,omitempty"`
+	// Accept lists the kinds of findings that do not block.
+	Accept []Kind `json:"accept,omitempty"`
+	// Announce makes the attempt end before its seal if the retention would delete records, so that the caller can say so first.
+	Announce bool `json:"announce,omitempty"`
 }
 
 // Progress is the response to a Promotion.
@@ -167,6 +175,10 @@ type Progress struct {
 	// Forced is set if a failover sealed any of them.
 	Forced bool     `json:"forced,omitempty"`
 	Notes  []string `json:"notes,omitempty"`
+	// Findings are the warnings and the accepted findings of an attempt that nothing has blocked.
+	Findings []Finding `json:"findings,omitempty"`
+	// IsAnnouncement is set if the attempt has ended only because of Promotion.Announce.
+	IsAnnouncement bool `json:"announcement,omitempty"`
 }
 
 // Query asks a broker for its Status, or to copy the offsets of its groups now.
@@ -181,7 +193,20 @@ type Query struct {
 	Rewind bool `json:"rewind,omitempty"`
 	// Starts asks to raise the offsets that are below them, instead of a copy.
 	Starts Starts `json:"starts,omitempty"`
+	// Round asks for a report on the groups. Brokers before 0.6.0 neither send nor heed it.
+	Round Round `json:"round,omitempty"`
+	// Expiry asks for that field of each Partition.
+	Expiry bool `json:"expiry,omitempty"`
 }
+
+// Round says whether a coordinator copies its groups' offsets before it reports them.
+type Round string
+
+// The rounds of a plan and of a promotion.
+const (
+	ReportOnly    Round = "report"
+	CopyAndReport Round = "copy"
+)
 
 // Starts holds log start offsets by topic and partition.
 type Starts map[string]map[int32]int64
@@ -194,17 +219,20 @@ type Status struct {
 	// a follower in an ISR has not reached its leader's log start.
 	Committing bool   `json:"committing,omitempty"`
 	Tails      []Tail `json:"tails,omitempty"`
+	// OffsetsAgeMs is how long ago the broker began its last complete copy of group offsets.
+	OffsetsAgeMs int64 `json:"offsetsAgeMs,omitempty"`
 }
 
 // CopiedGroups is the result of one broker's copy of group offsets.
 type CopiedGroups struct {
 	// Epochs has the leader epoch of each partition of __consumer_offsets that the copy has covered.
 	Epochs map[int32]int32 `json:"epochs,omitempty"`
-	// Active are the groups that have members at the source, and InUse those that have members here.
+	// HasReport is set if Groups has both sides of each group with offsets of the topics.
+	HasReport bool    `json:"hasReport,omitempty"`
+	Groups    []Group `json:"groups,omitempty"`
+	// InUse are the groups that have members here. Active are those that have members at the source, for a broker before 0.6.0.
 	Active []string `json:"active,omitempty"`
 	InUse  []string `json:"inUse,omitempty"`
-	// Ahead are the groups with an offset that was lowered to the high watermark.
-	Ahead []string `json:"ahead,omitempty"`
 	// Raised are the groups with an offset that was raised to the log start.
 	Raised []string `json:"raised,omitempty"`
 }

@@ -87,11 +87,14 @@ type Topic struct {
 	Phase     Phase     `json:"phase"`
 	// Retention holds the source's retention settings, which the topic gets at its promotion.
 	Retention map[string]string `json:"retention,omitempty"`
+	// Overrides holds the source's own values of OverrideSettings, as of their last copy.
+	Overrides map[string]string `json:"overrides,omitempty"`
 	// Stopped holds the causes for which partitions have stopped. AllPartitions stands for every one.
 	Stopped map[int32]string `json:"stopped,omitempty"`
-	// IsOnlyCopy is set if the source had deleted or re-created the topic when it last responded.
+	// IsOnlyCopy is set if the source had deleted or re-created the topic when it last responded, or if the
+	// topic had stopped at its failover.
 	IsOnlyCopy bool `json:"onlyCopy,omitempty"`
-	// Forced is set if the topic was sealed by a failover.
+	// Forced is set if the topic was sealed by a failover, or by a promotion that accepted missing records.
 	Forced bool `json:"forced,omitempty"`
 	// End is the sum of the partitions' end offsets at the promotion, or -1 if some had no leader.
 	End int64 `json:"end,omitempty"`
@@ -193,6 +196,14 @@ var (
 	RetentionSettings = []string{"retention.bytes", "retention.ms"}
 )
 
+// OverrideSettings are copied if a topic sets them itself at the source. An operator may set other values here.
+var OverrideSettings = []string{
+	"compression.gzip.level", "compression.lz4.level", "compression.zstd.level", "errors.deadletterqueue.group.enable",
+	"file.delete.delay.ms", "flush.messages", "flush.ms", "index.interval.bytes", "max.decompressed.message.bytes",
+	"message.timestamp.after.max.ms", "message.timestamp.before.max.ms", "min.cleanable.dirty.ratio", "min.insync.replicas",
+	"preallocate", "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms", "unclean.leader.election.enable",
+}
+
 // Change is one atomic write of a mirror's state. The controller refuses it unless every Before is the
 // stored text, where "" is no entry.
 type Change struct {
@@ -202,6 +213,7 @@ type Change struct {
 	After  string        `json:"after"`
 	Topics []TopicChange `json:"topics,omitempty"`
 	ACLs   *ACLChange    `json:"acls,omitempty"`
+	Groups []GroupChange `json:"groups,omitempty"`
 	// Brokers, if set, must have the epoch of every registered broker.
 	Brokers map[int32]int64 `json:"brokers,omitempty"`
 	// ValidateOnly checks the change and writes nothing.
@@ -218,6 +230,15 @@ type TopicChange struct {
 	// Partitions, if set, is the count for a new topic, or the higher count for an existing one.
 	Partitions int32             `json:"partitions,omitempty"`
 	Settings   map[string]string `json:"settings,omitempty"`
+	// Unset lists the settings that an existing topic loses.
+	Unset []string `json:"unset,omitempty"`
+}
+
+// GroupChange changes the settings of a group.
+type GroupChange struct {
+	ID       string            `json:"id"`
+	Settings map[string]string `json:"settings,omitempty"`
+	Unset    []string          `json:"unset,omitempty"`
 }
 
 // Written is the controller's response to a Change.

@@ -10,6 +10,12 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 )
 
+// Errors of Cluster.ACLs.
+var (
+	ErrNoAuthorizer  = errors.New("the source has no authorizer, so it has no ACLs to copy; use --acls=false")
+	ErrClusterDenied = errors.New("the source denies Describe on the cluster, which --acls needs; grant it to the mirror's user")
+)
+
 // ACLs returns all ACLs of the source. It asks the first broker that responds, and so usually the same
 // one: a broker that lags would otherwise bring a revoked ACL back.
 func (c *Cluster) ACLs(m *Metadata, done func([]acl.Binding, error)) { c.tryACLs(m.Addresses(), done) }
@@ -34,9 +40,9 @@ func readACLs(resp *protocol.DescribeAclsResponse) (all []acl.Binding, _ error) 
 	switch resp.ErrorCode {
 	case kerr.None:
 	case kerr.SecurityDisabled.Code:
-		return nil, errors.New("the source has no authorizer, so it has no ACLs to copy; use --acls=false")
+		return nil, ErrNoAuthorizer
 	case kerr.ClusterAuthorizationFailed.Code:
-		return nil, errors.New("the source denies Describe on the cluster, which --acls needs; grant it to the mirror's user")
+		return nil, ErrClusterDenied
 	default:
 		return nil, fmt.Errorf("the source does not list its ACLs: %s: %.200q", kerr.Name(resp.ErrorCode), *cmp.Or(resp.ErrorMessage, new("")))
 	}

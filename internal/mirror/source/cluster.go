@@ -107,6 +107,8 @@ type Topic struct {
 	IsInternal        bool
 	ReplicationFactor int
 	Leaders           []Leader // by partition
+	// ShrunkISRs has the size of the ISR for the partitions that have a replica outside it.
+	ShrunkISRs map[int32]int
 }
 
 // Leader is the leader of a partition.
@@ -223,6 +225,12 @@ func (c *Cluster) readMetadata(addr string, resp *protocol.MetadataResponse, has
 				leader.Epoch = p.LeaderEpoch
 			}
 			topic.Leaders[p.PartitionIndex] = leader
+			if len(p.IsrNodes) < len(p.ReplicaNodes) {
+				if topic.ShrunkISRs == nil {
+					topic.ShrunkISRs = map[int32]int{}
+				}
+				topic.ShrunkISRs[p.PartitionIndex] = len(p.IsrNodes)
+			}
 			if n := len(p.ReplicaNodes); topic.ReplicationFactor == 0 || n < topic.ReplicationFactor {
 				topic.ReplicationFactor = n // a partition that is being reassigned has more
 			}

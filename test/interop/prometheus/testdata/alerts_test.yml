@@ -54,6 +54,16 @@ tests:
       - {expr: 'count(ALERTS{alertname="OttlaMirrorStopped",alertstate="firing"})', eval_time: 25m, exp_samples: *one}
       - {expr: count(ALERTS), eval_time: 35m, exp_samples: []}
 
+  - name: group offsets of a mirror that grow old on one broker, and are briefly late on another
+    interval: 1m
+    input_series:
+      - {series: 'ottla_mirror_group_offsets_age_seconds{job="j",instance="a",mirror="m"}', values: 5x19 90x14 5x10}
+      - {series: 'ottla_mirror_group_offsets_age_seconds{job="j",instance="b",mirror="m"}', values: 90x4 5x40}
+    promql_expr_test:
+      - {expr: &old 'count(ALERTS{alertname="OttlaMirrorOffsetsOld",alertstate="firing"})', eval_time: 15m, exp_samples: []}
+      - {expr: *old, eval_time: 32m, exp_samples: *one}
+      - {expr: *old, eval_time: 40m, exp_samples: []}
+
   - name: a lag without a record to read is no stall
     interval: 1m
     input_series:

@@ -1,0 +1,55 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/ottla-io/ottla/internal/cli/command"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/cutover"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+func newApplyRetention(s *command.Streams) *cobra.Command {
+	cmd := newSubcommand(s, "apply-retention --mirror NAME", "Give topics that have failed over the retention of their source",
+		func(ctx context.Context, r *run) error { return r.applyRetention(ctx) })
+	cmd.Long = `A failover leaves retention.ms and retention.bytes unlimited. This command sets the values that the source
+had, which may delete old records at once. It leaves out the topics whose retention you have set since, and
+unless you name them, those that had stopped.`
+	cmd.Flags().StringSlice("topic", nil, "only these `topics`")
+	cmd.Flags().Bool("dry-run", false, "list the settings and what they would delete, and change nothing")
+	return cmd
+}
+
+func (r *run) applyRetention(ctx context.Context) (err error) {
+	req := api.Retention{Mirror: r.mirror}
+	req.DryRun, _ = r.cmd.Flags().GetBool("dry-run")
+	if req.Topics, err = r.topics(); err != nil {
+		return err
+	}
+	topics, err := ask[[]api.TopicRetention](ctx, r.client, protocol.MirrorApplyRetention, req)
+	if err != nil {
+		return err
+	}
+	if len(topics) == 0 {
+		fmt.Fprintln(r.Out, "No topic is waiting for its retention.")
+	}
+	for _, t := range topics {
+		settings, deletes := printable(cutover.Assignments(t.Settings)), cmp.Or(t.Deletes, "nothing")
+		switch {
+		case t.Failure != "":
+			fmt.Fprintf(r.Out, "Topic %s cannot get %s: %s.\n", t.Topic, settings, printable(t.Failure))
+			err = command.Exit(1)
+		case t.Skipped != "":
+			fmt.Fprintf(r.Out, "Topic %s keeps an unlimited retention: %s.\n", t.Topic, t.Skipped)
+		case req.DryRun:
+			fmt.Fprintf(r.Out, "Topic %s would get %s, which deletes %s at once.\n", t.Topic, settings, deletes)
+		default:
+			fmt.Fprintf(r.Out, "Topic %s has %s, which deletes %s at once.\n", t.Topic, settings, deletes)
+		}
+	}
+	return err
+}

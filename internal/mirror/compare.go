@@ -1,0 +1,297 @@
+package mirror
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/cutover"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+)
+
+const (
+	minISRSetting = "min.insync.replicas"
+	// planPatience is for how long a plan waits for coordinators, which may just be created or loading.
+	planPatience = 5 * time.Second
+	planRetry    = 200 * time.Millisecond
+)
+
+// reading reads both clusters for one comparison, which package cutover makes. This file reads all that can
+// block a promotion, and compare_warnings.go the rest.
+type reading struct {
+	m     *mirror
+	named []string // sorted; none means the whole mirror
+	def   ledger.Definition
+	link  *link
+
+	metadata *source.Metadata // nil if the source was not read
+	problems map[string]error // of following the source, by topic
+	topics   []*topic         // the mirror's, in any phase
+	// highWatermarks and logEnds are the source's.
+	highWatermarks, logEnds map[source.Partition]int64
+	clusters                cutover.Clusters
+}
+
+func (m *mirror) newReading(named []string, purpose cutover.Purpose, quietMs int64) *reading {
+	r := &reading{
+		m: m, named: slices.Sorted(slices.Values(named)), def: m.def, link: m.link,
+		clusters: cutover.Clusters{Mirror: m.name, Purpose: purpose, IsClosed: m.def.Closed, QuietMs: quietMs, OffsetsAgeMs: -1},
+	}
+	r.topics = slices.DeleteFunc(sortedValues(m.topics), func(t *topic) bool { return !r.isNamed(t.name) })
+	return r
+}
+
+// Plan compares the clusters of a mirror, and changes nothing. Any goroutine may call it.
+func (s *Service) Plan(req api.Cutover, done func(api.Comparison, error)) {
+	s.queue.Post("plan", func() {
+		s.applyLatest()
+		s.plan(req, done)
+	})
+}
+
+func (s *Service) plan(req api.Cutover, done func(api.Comparison, error)) {
+	m, err := s.usable(req.Mirror)
+	if err != nil {
+		done(api.Comparison{}, err)
+		return
+	}
+	purpose := cutover.Planning
+	if req.Force {
+		purpose = cutover.FailingOver
+	}
+	r := m.newReading(req.Topics, purpose, req.QuietMs)
+	steps := []func(func(error)){
+		func(next func(error)) { next(r.checkNames()) },
+		r.readMetadata,
+		func(next func(error)) { r.survey(func(_ survey, err error) { next(err) }) },
+		r.readTopics, r.readGroups, r.readWarnings,
+	}
+	inTurn(steps, func(err error) {
+		done(api.Comparison{Findings: cutover.Compare(&r.clusters), Groups: append([]api.Group{}, r.clusters.Groups...)}, err)
+	})
+}
+
+func (r *reading) isNamed(topic string) bool {
+	_, isListed := slices.BinarySearch(r.named, topic)
+	return len(r.named) == 0 || isListed
+}
+
+// refusal is an error that another attempt would not end.
+type refusal struct{ error }
+
+func (r refusal) Unwrap() error { return r.error }
+
+// checkNames fails for a named topic that the mirror neither has nor will create.
+func (r *reading) checkNames() error {
+	for _, name := range r.named {
+		isComing := r.clusters.Purpose != cutover.FailingOver && !r.def.Closed && r.m.selectsTopic(name) &&
+			(r.metadata == nil || isMirrorable(name, r.metadata.Topics[name]))
+		if r.m.topics[name] == nil && !isComing {
+			return refusal{invalid("mirror %s has no topic %q", r.m.name, name)}
+		}
+	}
+	return nil
+}
+
+// readMetadata leaves the reason in r.clusters if the source cannot be read.
+func (r *reading) readMetadata(next func(error)) {
+	c := &r.clusters
+	c.UnreadRemedy = "restore the connection, or use ottla mirror failover --mirror " + r.m.name
+	switch {
+	case c.Purpose == cutover.FailingOver:
+		c.Unread = "a failover does not need it"
+	case r.def.Paused:
+		c.Unread, c.UnreadRemedy = "the mirror is paused", "run ottla mirror resume --mirror "+r.m.name
+	case r.link == nil:
+		c.Unread = fmt.Sprintf("broker %d is not connected to it", r.m.s.Config.NodeID)
+	default:
+		r.link.Metadata(nil, func(metadata *source.Metadata, err error) {
+			r.metadata, c.Unread = metadata, errorText(err)
+			next(r.checkNames())
+		})
+		return
+	}
+	next(nil)
+}
+
+// survey finds the changes that the topics need, and notes why any cannot follow the source.
+func (r *reading) survey(done func(survey, error)) {
+	if r.metadata == nil {
+		done(survey{}, nil)
+		return
+	}
+	fresh := slices.DeleteFunc(r.m.freshTopics(r.metadata), func(name string) bool { return !r.isNamed(name) })
+	copying := slices.DeleteFunc(slices.Clone(r.topics), func(t *topic) bool { return t.Phase != ledger.Copying })
+	r.m.s.surveyTopics(r.m.name, r.def, r.link, r.metadata, fresh, copying, func(found survey, err error) {
+		r.problems = found.problems
+		done(found, err)
+	})
+}
+
+// atSource returns the topics that the source still has.
+func (r *reading) atSource() []*topic {
+	return slices.DeleteFunc(slices.Clone(r.topics), func(t *topic) bool { return r.metadata == nil || t.checkIdentity(r.metadata) != nil })
+}
+
+// readEnds returns the source's high watermarks, with the reason why it lacks some, and its log end offsets.
+func (r *reading) readEnds(topics []*topic, done func(highWatermarks, logEnds map[source.Partition]int64, err error)) {
+	partitions := partitionsOf(topics, r.metadata)
+	r.link.Offsets(r.metadata, partitions, source.Latest, func(highWatermarks map[source.Partition]int64, err error) {
+		r.link.LogEnds(r.metadata, partitions, func(logEnds map[source.Partition]int64, _ error) { done(highWatermarks, logEnds, err) })
+	})
+}
+
+// readTopics reads the source first, so that a partition which has as much is complete.
+func (r *reading) readTopics(next func(error)) {
+	var endErr error
+	var settings map[string]source.Settings
+	steps := []func(func(error)){
+		func(next func(error)) {
+			r.readEnds(r.atSource(), func(highWatermarks, logEnds map[source.Partition]int64, err error) {
+				r.highWatermarks, r.logEnds, endErr = highWatermarks, logEnds, err
+				next(nil)
+			})
+		},
+		func(next func(error)) {
+			shrunk := slices.DeleteFunc(r.atSource(), func(t *topic) bool { return len(r.metadata.Topics[t.name].ShrunkISRs) == 0 })
+			r.link.Settings(r.metadata, namesOf(shrunk), []string{minISRSetting}, func(all map[string]source.Settings, err error) {
+				settings = all
+				next(err)
+			})
+		},
+	}
+	if r.metadata == nil {
+		steps = nil
+	}
+	inTurn(append(steps, func(next func(error)) {
+		r.m.s.gather(r.m.name, r.named, func(status clusterStatus) {
+			for _, t := range r.topics {
+				r.clusters.Topics = append(r.clusters.Topics, r.describeTopic(t, status, settings[t.name], endErr))
+			}
+			if r.clusters.Topics = append(r.clusters.Topics, r.uncopiedTopics()...); r.def.Groups != "" {
+				r.clusters.OffsetsAgeMs = status.offsetsAgeMs
+			}
+			if r.clusters.Purpose != cutover.Promoting { // the partitions of that broker count as offline
+				status.err = nil
+			}
+			next(status.err)
+		})
+	}), next)
+}
+
+func (r *reading) describeTopic(t *topic, status clusterStatus, settings source.Settings, endErr error) cutover.Topic {
+	d := cutover.Topic{
+		Name: t.name, State: cutover.Copying, Problem: errorText(r.problems[t.name]), Destination: status.of(t), Retention: r.m.s.pendingRetention(t),
+	}
+	if t.Phase == ledger.Promoted && t.Forced {
+		d.State = cutover.FailedOver
+	} else if t.Phase == ledger.Promoted {
+		d.State = cutover.Promoted
+	}
+	if r.metadata == nil {
+		return d
+	}
+	at := r.metadata.Topics[t.name]
+	if err := t.checkIdentity(r.metadata); err != nil {
+		d.Lost, d.IsRecreated = err.Error(), t.isRecreated(r.metadata) && r.m.selectsTopic(t.name)
+		return d
+	}
+	minISR, _ := strconv.Atoi(settings.Values[minISRSetting])
+	d.MinISR = min(minISR, at.ReplicationFactor)
+	for i := range int32(len(at.Leaders)) {
+		name := source.Partition{Topic: t.name, Index: i}
+		p := cutover.SourcePartition{Start: -1, HighWatermark: offsetOf(r.highWatermarks, name), End: offsetOf(r.logEnds, name), ShrunkISR: at.ShrunkISRs[i]}
+		if p.HighWatermark < 0 {
+			p.Unread = errorText(endErr)
+		}
+		d.Source = append(d.Source, p)
+	}
+	if t.knowsItsEnd() {
+		d.LeftBehind = max(t.offsetsLeftBehind(len(at.Leaders), r.highWatermarks), t.offsetsLeftBehind(len(at.Leaders), r.logEnds))
+	}
+	return d
+}
+
+func offsetOf(offsets map[source.Partition]int64, p source.Partition) int64 {
+	if offset, isKnown := offsets[p]; isKnown {
+		return offset
+	}
+	return -1
+}
+
+// uncopiedTopics returns the topics that the patterns select, and that the mirror lacks. Without the source, only
+// those are known that it has had.
+func (r *reading) uncopiedTopics() (topics []cutover.Topic) {
+	s := r.m.s
+	var names []string
+	if r.metadata != nil {
+		names = slices.DeleteFunc(slices.Collect(maps.Keys(r.metadata.Topics)), func(name string) bool { return !isMirrorable(name, r.metadata.Topics[name]) })
+	} else {
+		for key := range s.entries {
+			if name, isTopic := ledger.TopicOf(key); isTopic && r.m.entryOf(name) != nil {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		_, isCopied := slices.BinarySearchFunc(r.topics, name, func(t *topic, name string) int { return strings.Compare(t.name, name) })
+		if isCopied || !r.isNamed(name) || !r.m.selectsTopic(name) {
+			continue
+		}
+		d, entry := cutover.Topic{Name: name, Problem: errorText(r.problems[name])}, r.m.entryOf(name)
+		switch {
+		case r.m.topics[name] != nil: // it has been created since the reading began
+		case entry != nil && entry.Phase == ledger.Promoted && r.def.Closed:
+			d.State = cutover.Deleted
+		case s.img.Topics.ByName(name) != nil:
+			d.State = cutover.Unrelated
+		}
+		topics = append(topics, d)
+	}
+	return topics
+}
+
+// entryOf returns the mirror's entry for a topic, which may have been deleted, or nil.
+func (m *mirror) entryOf(name string) *ledger.Topic {
+	if entry, err := ledger.ParseTopic(m.s.entries[ledger.TopicKey(name)]); err == nil && entry.Mirror == m.name {
+		return &entry
+	}
+	return nil
+}
+
+// readGroups has every coordinator report its groups. For a promotion, it copies their offsets first.
+func (r *reading) readGroups(next func(error)) {
+	if r.metadata == nil || r.def.Groups == "" || len(r.topics) == 0 {
+		next(nil)
+		return
+	}
+	q := api.Query{Mirror: r.m.name, Topics: namesOf(r.topics), Offset: r.m.s.img.Provenance.Offset, Round: api.ReportOnly}
+	if r.clusters.Purpose == cutover.Promoting {
+		q.Round = api.CopyAndReport
+	}
+	r.askGroups(q, r.m.s.Env.Monotonic()+planPatience, next)
+}
+
+// askGroups retries for a plan until the deadline. A promotion makes another attempt instead.
+func (r *reading) askGroups(q api.Query, deadline time.Duration, next func(error)) {
+	s := r.m.s
+	s.askCoordinators(q, copyGroupsTimeout, func(result api.CopiedGroups, err error) {
+		if err != nil && r.clusters.Purpose == cutover.Planning && s.Env.Monotonic() < deadline {
+			s.queue.After(planRetry, "compare groups", func() { r.askGroups(q, deadline, next) })
+			return
+		}
+		// No broker would list the groups of such a partition.
+		if t := r.metadata.Topics[offsetsTopic]; t != nil && slices.ContainsFunc(t.Leaders, func(l source.Leader) bool { return l.Addr == "" }) {
+			err = cmp.Or(err, fmt.Errorf("a partition of the source's %s has no leader", offsetsTopic))
+		}
+		r.clusters.Groups, r.clusters.GroupsUnread = result.Groups, errorText(err)
+		next(nil)
+	})
+}

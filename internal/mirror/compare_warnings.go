@@ -1,0 +1,237 @@
+package mirror
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/acl"
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/cutover"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/protocol"
+	"github.com/ottla-io/ottla/internal/rpc"
+)
+
+// readWarnings reads what cannot block a promotion. It never fails: the comparison reports what is unknown.
+func (r *reading) readWarnings(done func(error)) {
+	reads := []func(func()){r.readExpiry}
+	if r.metadata != nil && slices.ContainsFunc(r.topics, func(t *topic) bool { return t.Phase != ledger.Promoted }) {
+		reads = append(reads, r.readStarts, r.readSettings, r.readGroupSettings, r.readUsers, r.readQuotas, r.readACLs)
+	}
+	source.Each(len(reads), 1, func(i int, next func(error)) { reads[i](func() { next(nil) }) }, done)
+}
+
+func (r *reading) noteUnchecked(remedy, format string, args ...any) {
+	r.clusters.Unchecked = append(r.clusters.Unchecked, api.Finding{Text: fmt.Sprintf(format, args...), Remedy: remedy})
+}
+
+// whyUnread explains why the source has not listed something, for which it wants an operation on the cluster.
+func whyUnread(err error, operation string) string {
+	switch {
+	case errors.Is(err, rpc.ErrUnsupportedVersion), errors.Is(err, kerr.UnsupportedVersion):
+		return "the source has no API that lists them"
+	case errors.Is(err, kerr.ClusterAuthorizationFailed), errors.Is(err, source.ErrClusterDenied):
+		return "the mirror's user lacks " + operation + " on the source's cluster"
+	}
+	return errorText(err)
+}
+
+func (r *reading) readExpiry(done func()) {
+	r.m.s.gatherWith(api.Query{Mirror: r.m.name, Topics: r.named, Expiry: true}, func(status clusterStatus) {
+		for i, t := range r.topics {
+			for j, p := range status.of(t) {
+				r.clusters.Topics[i].Destination[j].Expiry = p.Expiry
+			}
+		}
+		done()
+	})
+}
+
+func (r *reading) readStarts(done func()) {
+	r.link.Offsets(r.metadata, partitionsOf(r.atSource(), r.metadata), source.Earliest, func(starts map[source.Partition]int64, _ error) {
+		for _, t := range r.clusters.Topics {
+			for i := range t.Source {
+				t.Source[i].Start = offsetOf(starts, source.Partition{Topic: t.Name, Index: int32(i)})
+			}
+		}
+		done()
+	})
+}
+
+func (r *reading) readSettings(done func()) {
+	s := r.m.s
+	copying := slices.DeleteFunc(r.atSource(), func(t *topic) bool { return t.Phase == ledger.Promoted })
+	r.link.Settings(r.metadata, namesOf(copying), nil /* keys */, func(all map[string]source.Settings, err error) {
+		if err != nil {
+			r.noteUnchecked("try again", "the topics' settings were not compared: %v", err)
+		}
+		for i := range r.clusters.Topics {
+			t := &r.clusters.Topics[i]
+			theirs, ours := all[t.Name], s.img.Configs.Topic(s.Config, t.Name)
+			for _, key := range slices.Sorted(maps.Keys(theirs.Values)) {
+				_, isOwn := theirs.Own[key]
+				setting := newSetting(config.ScopeTopic, key, theirs.Values[key], isOwn)
+				if config.Lookup(config.ScopeTopic, key) != nil {
+					setting.Destination, _ = ours.Lookup(key)
+				}
+				if isComparable(setting) {
+					t.Settings = append(t.Settings, setting)
+				}
+			}
+		}
+		done()
+	})
+}
+
+func newSetting(scope config.Scope, key, value string, isOwn bool) cutover.Setting {
+	canonical, err := parseSetting(scope, key, value)
+	if err != nil {
+		return cutover.Setting{Key: key, Source: value, IsOwn: isOwn, Invalid: err.Error()}
+	}
+	return cutover.Setting{Key: key, Source: canonical, IsOwn: isOwn}
+}
+
+// isComparable reports whether a difference in a topic's setting would tell an operator anything.
+func isComparable(s cutover.Setting) bool {
+	switch {
+	case slices.Contains(ledger.FollowedSettings, s.Key), strings.HasSuffix(s.Key, ".replication.throttled.replicas"):
+		return false
+	case slices.Contains(ledger.RetentionSettings, s.Key):
+		return s.Invalid != ""
+	}
+	return s.IsOwn || slices.Contains(ledger.OverrideSettings, s.Key)
+}
+
+func (r *reading) readGroupSettings(done func()) {
+	if r.def.Groups == "" {
+		r.noteUnchecked("to copy them, run ottla mirror alter --mirror "+r.m.name+" --groups", "the mirror copies no groups, so none was compared")
+		done()
+		return
+	}
+	r.link.GroupSettings(r.metadata, r.m.groupPattern, func(all map[string]map[string]string, err error) {
+		if err != nil {
+			r.noteUnchecked("grant DescribeConfigs on the groups to the mirror's user", "not all groups' settings were compared: %v", err)
+		}
+		for _, id := range slices.Sorted(maps.Keys(all)) {
+			g, ours := cutover.GroupSettings{Group: id}, r.m.s.img.Configs.Get(image.ResourceGroup, id)
+			for _, key := range slices.Sorted(maps.Keys(all[id])) {
+				setting := newSetting(config.ScopeGroup, key, all[id][key], true /* isOwn */)
+				if value, isSet := ours[key]; isSet {
+					setting.Destination, _ = parseSetting(config.ScopeGroup, key, value)
+				}
+				g.Settings = append(g.Settings, setting)
+			}
+			r.clusters.GroupSettings = append(r.clusters.GroupSettings, g)
+		}
+		done()
+	})
+}
+
+func credentialItem(user string, mechanism int8) cutover.Item {
+	name := map[int8]string{1: "SCRAM-SHA-256", 2: "SCRAM-SHA-512"}[mechanism]
+	return cutover.Item{
+		Text:   fmt.Sprintf("the %s password of user %q", name, user),
+		Create: []string{"configs", "--alter", "--user", user, "--add-config", name + "=[password=PASSWORD]"},
+	}
+}
+
+func (r *reading) readUsers(done func()) {
+	r.link.Credentials(r.metadata, func(all []source.Credential, err error) {
+		users := cutover.Inventory{Destination: map[string]bool{}, Unread: whyUnread(err, "Describe")}
+		for _, c := range all {
+			users.Source = append(users.Source, credentialItem(c.User, c.Mechanism))
+		}
+		for c := range r.m.s.img.Scram.All() {
+			users.Destination[credentialItem(c.Name, c.Mechanism).Text] = true
+		}
+		r.clusters.Users = users
+		done()
+	})
+}
+
+func quotaItem(entity []image.QuotaEntity, key string, value float64) cutover.Item {
+	quota := key + "=" + strconv.FormatFloat(value, 'f', -1, 64)
+	item := cutover.Item{Text: "the quota " + quota + " of", Create: []string{"configs", "--alter", "--add-config", quota}}
+	for _, part := range slices.SortedFunc(slices.Values(entity), func(a, b image.QuotaEntity) int { return strings.Compare(b.Type, a.Type) }) {
+		flag := "--" + strings.TrimSuffix(part.Type, "-id")
+		if part.Name == nil {
+			item.Text, item.Create = item.Text+" the default "+part.Type, append(item.Create, flag+"-defaults")
+		} else {
+			item.Text, item.Create = fmt.Sprintf("%s %s %q", item.Text, part.Type, *part.Name), append(item.Create, flag, *part.Name)
+		}
+	}
+	return item
+}
+
+func (r *reading) readQuotas(done func()) {
+	r.link.Quotas(r.metadata, func(all []protocol.DescribeClientQuotasResponseEntryData, err error) {
+		quotas := cutover.Inventory{Destination: map[string]bool{}, Unread: whyUnread(err, "DescribeConfigs")}
+		for _, q := range all {
+			var entity []image.QuotaEntity
+			for _, part := range q.Entity {
+				entity = append(entity, image.QuotaEntity{Type: part.EntityType, Name: part.EntityName})
+			}
+			for _, v := range q.Values {
+				quotas.Source = append(quotas.Source, quotaItem(entity, v.Key, v.Value))
+			}
+		}
+		for q := range r.m.s.img.ClientQuotas.All() {
+			for key, value := range q.Values {
+				quotas.Destination[quotaItem(q.Entity, key, value).Text] = true
+			}
+		}
+		r.clusters.Quotas = quotas
+		done()
+	})
+}
+
+func aclItem(b acl.Binding) cutover.Item {
+	permission := "--" + strings.ToLower(acl.PermissionText(b.Permission))
+	create := []string{
+		"acls", "--add", permission + "-principal", b.Principal, permission + "-host", b.Host, "--operation", acl.OperationText(b.Operation),
+		"--resource-pattern-type", strings.ToLower(acl.PatternText(b.PatternType)),
+	}
+	switch flag := "--" + strings.ReplaceAll(strings.ToLower(acl.ResourceText(b.ResourceType)), "_", "-"); b.ResourceType {
+	case acl.ResourceCluster:
+		create = append(create, flag)
+	case acl.ResourceUser:
+		create = append(create, "--user-principal", b.ResourceName)
+	default:
+		create = append(create, flag, b.ResourceName)
+	}
+	return cutover.Item{Text: "the ACL " + b.String(), Create: create}
+}
+
+// readACLs leaves out the ACLs that the mirror's copies stand for.
+func (r *reading) readACLs(done func()) {
+	r.m.s.readACLs(r.link, r.metadata, func(theirs *sourceACLs, err error) {
+		if errors.Is(err, source.ErrNoAuthorizer) {
+			err = nil
+		} else if errors.Is(err, source.ErrClusterDenied) {
+			r.noteUnchecked("check the groups in ottla mirror plan --json, or grant that user Describe on the cluster",
+				"the source does not list the groups that the mirror's user may not describe, so some may never have been copied")
+		}
+		acls, modes := cutover.Inventory{Destination: map[string]bool{}, Unread: whyUnread(err, "Describe")}, map[resource]aclMode{}
+		for b, isCopy := range r.m.s.localACLs(r.def.ACLOwner) {
+			if acls.Destination[aclItem(b).Text] = true; isCopy {
+				modes[resourceOf(b)] = followACLs
+			}
+		}
+		copied := theirs.narrow(modes).used
+		for _, b := range theirs.all {
+			if !copied[b] {
+				acls.Source = append(acls.Source, aclItem(b))
+			}
+		}
+		r.clusters.ACLs = acls
+		done()
+	})
+}

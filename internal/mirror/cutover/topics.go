@@ -1,0 +1,242 @@
+package cutover
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/mirror/api"
+)
+
+// State says what the destination has of a topic.
+type State int8
+
+// The states of a topic.
+const (
+	Absent     State = iota // the destination has no topic of that name
+	Deleted                 // it was promoted, and has been deleted at the destination since
+	Unrelated               // the destination's topic of that name is not this mirror's
+	Copying                 // it is read-only, and may be sealed
+	Promoted                // it was complete at its promotion
+	FailedOver              // an operator has accepted that it lacks records
+)
+
+// Topic is a topic that the mirror has, or that its patterns select at the source.
+type Topic struct {
+	Name  string
+	State State
+	// Problem is why the mirror cannot create the topic, or cannot follow its partitions and settings.
+	Problem string
+	// Lost is why the source no longer shows the topic that was copied. IsRecreated is set if it has another of that name.
+	Lost        string
+	IsRecreated bool
+
+	Destination []api.Partition
+	Source      []SourcePartition // empty if the source was not read
+	// MinISR is the source's min.insync.replicas, capped at its replication factor.
+	MinISR int
+	// LeftBehind counts the offsets that the source has beyond those of a promoted topic.
+	LeftBehind int64
+
+	// Retention holds the source's retention settings, unless the topic has them already.
+	Retention map[string]string
+	Settings  []Setting
+}
+
+// SourcePartition is a partition at the source. An offset that is unknown is -1.
+type SourcePartition struct {
+	Start, HighWatermark, End int64
+	// ShrunkISR is the size of the ISR if a replica is outside it, and otherwise 0.
+	ShrunkISR int
+	// Unread is why HighWatermark is unknown.
+	Unread string
+}
+
+func (t *Topic) isWritable() bool { return t.State == Promoted || t.State == FailedOver }
+
+func (c *comparison) compareTopic(t *Topic) {
+	about := c.about(api.KindTopics, t.Name, "")
+	exclude := "leave it out with " + c.command("alter") + " --exclude"
+	copyAgain := "delete it at the destination with ottla topics --delete --topic " + t.Name + " to have it copied again"
+	if c.IsClosed {
+		exclude, copyAgain = "go on without it with --accept topics", "delete it at the destination, and copy it with ottla mirror create"
+	}
+	switch {
+	case t.State == Copying:
+		c.compareCopy(t, copyAgain)
+	case t.isWritable():
+		c.comparePromoted(t, copyAgain)
+	case t.State == Unrelated:
+		// Once the mirror is closed, clients of the destination and other mirrors create such topics.
+		about.add(!c.IsClosed, copyAgain+", or "+exclude, "topic %s exists in both clusters, and is not part of the mirror", t.Name)
+	case c.IsClosed && t.State == Deleted:
+		about.block("copy it with ottla mirror create, or "+exclude, "topic %s was deleted at the destination after its promotion", t.Name)
+	case c.IsClosed:
+		about.block("copy it with ottla mirror create, or "+exclude, "only the source has topic %s, and the promoted mirror takes no new topics", t.Name)
+	case t.Problem != "":
+		about.block("remove the cause, or "+exclude, "topic %s cannot be copied: %s", t.Name, t.Problem)
+	default:
+		about.block("wait until "+c.command("describe")+" shows it, or "+exclude, "topic %s is not copied yet", t.Name)
+	}
+	c.compareRetention(t)
+}
+
+func (c *comparison) compareCopy(t *Topic, copyAgain string) {
+	about := c.about(api.KindTopics, t.Name, "")
+	keep := "keep it as it is with " + c.command("failover") + " --topic " + t.Name
+	switch {
+	case t.Lost != "":
+		about.block(keep+", or "+copyAgain, "%s", t.Lost)
+		return
+	case t.Problem != "":
+		about.block("remove the cause, or "+keep, "%s", t.Problem)
+	case len(t.Source) > len(t.Destination):
+		about.block("wait until "+c.command("describe")+" shows them", "topic %s has %d partitions at the source, and %d at the destination",
+			t.Name, len(t.Source), len(t.Destination))
+	}
+	for i, p := range t.Destination {
+		switch {
+		case p.State == api.Stopped:
+			about.block(keep+", or "+copyAgain, "%s has stopped: %s", p.Name(), p.Cause)
+		case c.Purpose == FailingOver:
+			c.predictFailover(p)
+		case c.Unread != "":
+		case i >= len(t.Source):
+			about.block(keep, "the source does not list %s", p.Name())
+		default:
+			c.compareRecords(p, t.Source[i])
+			c.compareUncommitted(t, p, t.Source[i])
+		}
+	}
+}
+
+func (c *comparison) compareRecords(p api.Partition, at SourcePartition) {
+	records, producers := c.about(api.KindRecords, p.Topic, ""), c.about(api.KindProducers, p.Topic, "")
+	watch, stop := "watch it with "+c.command("describe"), "stop the source's producers"
+	producer := "a producer without an id"
+	if p.LastProducer >= 0 {
+		producer = fmt.Sprint("producer ", p.LastProducer)
+	}
+	switch {
+	case p.State != api.Copying:
+		records.block(watch, "%s is %s", p.Name(), strings.TrimSuffix(p.State+": "+p.Cause, ": "))
+	case at.HighWatermark < 0:
+		records.block("repair the source", "the end of %s at the source is unknown: %s", p.Name(), at.Unread)
+	case p.HighWatermark < at.HighWatermark:
+		records.block(stop+", and "+watch, "%s is %d offsets behind; its last records are from %s", p.Name(), at.HighWatermark-p.HighWatermark, producer)
+	case p.End != at.HighWatermark || p.IdleMs < c.QuietMs:
+		producers.block(stop, "%s has not been quiet for long enough; its last records are from %s", p.Name(), producer)
+	case len(p.Open) > 0:
+		producers.block("end it, or wait for its timeout; ottla transactions describe-producers shows it at the source",
+			"%s has an open transaction of producer %d", p.Name(), p.Open[0].ProducerID)
+	}
+	if p.Skipped > 0 {
+		records.warn("raise the source's retention, or the throttle with "+c.command("alter")+" --throttle",
+			"the source deleted %d offsets of %s before the mirror could copy them", p.Skipped, p.Name())
+	}
+	if at.Start >= 0 && at.Start < p.Start {
+		records.warn("compare them with "+c.command("verify"), "the source has offsets %d to %d of %s again, which it had deleted", at.Start, p.Start-1, p.Name())
+	}
+}
+
+// compareUncommitted finds the records that the source has acknowledged with acks=1, and shows to no consumer yet.
+// Below the min ISR, they stay so until a follower returns.
+func (c *comparison) compareUncommitted(t *Topic, p api.Partition, at SourcePartition) {
+	repair := "restore the source's replicas, or lower min.insync.replicas there with ottla configs --alter --topic " + t.Name
+	minISR, uncommitted := c.about(api.KindMinISR, t.Name, ""), at.End-at.HighWatermark
+	isBelow := at.ShrunkISR > 0 && at.ShrunkISR < t.MinISR
+	below := fmt.Sprintf("%s has %d in-sync replicas at the source, and needs %d", p.Name(), at.ShrunkISR, t.MinISR)
+	switch {
+	case at.HighWatermark < 0:
+	case isBelow && at.End < 0:
+		minISR.block(repair, "%s, so it may have records that it cannot commit", below)
+	case isBelow && uncommitted > 0:
+		minISR.block(repair, "%s, so it cannot commit its last %d offsets", below, uncommitted)
+	case isBelow:
+		minISR.warn(repair, "%s; it has committed all its records", below)
+	case uncommitted > 0:
+		c.about(api.KindProducers, t.Name, "").block("stop the source's producers, and wait for its followers",
+			"%s has %d offsets at the source that are not committed yet", p.Name(), uncommitted)
+	}
+}
+
+// comparePromoted checks a topic of an earlier wave or of a rehearsal.
+func (c *comparison) comparePromoted(t *Topic, copyAgain string) {
+	remedy := "if the promotion was a rehearsal, " + copyAgain + "; otherwise move the source's producers, and copy those records yourself"
+	switch {
+	case t.IsRecreated:
+		c.about(api.KindTopics, t.Name, "").block("save its records, and "+copyAgain,
+			"the source has re-created topic %s, and the destination has only the earlier one", t.Name)
+	case t.LeftBehind > 0:
+		c.about(api.KindRecords, t.Name, "").add(t.State == Promoted, remedy, "the source has %d offsets that the promoted topic %s lacks", t.LeftBehind, t.Name)
+	default:
+		for i, at := range t.Source {
+			if at.HighWatermark < 0 {
+				c.about(api.KindRecords, t.Name, "").add(t.State == Promoted, "repair the source",
+					"the end of the promoted %s-%d at the source is unknown: %s", t.Name, i, at.Unread)
+				return
+			}
+		}
+	}
+}
+
+// predictFailover says what a partition is known to lack.
+func (c *comparison) predictFailover(p api.Partition) {
+	records, promote := c.about(api.KindRecords, p.Topic, ""), "if the source is reachable, use "+c.command("promote")
+	switch {
+	case p.End < 0:
+		records.warn("start one of its brokers", "%s has no leader, so its records are unknown", p.Name())
+	case p.SourceEnd > p.End:
+		records.warn(promote, "%s lacks at least offsets %d to %d, and was last complete %s ago", p.Name(), p.End, p.SourceEnd-1, seconds(p.LagMs))
+	case p.LagMs != 0:
+		records.warn(promote, "%s ends at offset %d, and may lack the records of the last %s", p.Name(), p.End, seconds(p.LagMs))
+	}
+	for _, t := range p.Open {
+		c.about(api.KindProducers, p.Topic, "").warn("check its other partitions, which may have it as committed",
+			"%s would abort the transaction of producer %d that began at offset %d", p.Name(), t.ProducerID, t.FirstOffset)
+	}
+}
+
+func seconds(ms int64) string { return fmt.Sprintf("%.1f s", float64(ms)/1000) }
+
+func (c *comparison) compareRetention(t *Topic) {
+	about := c.about(api.KindRetention, t.Name, "")
+	apply := "apply the source's with " + c.command("apply-retention") + " --topic " + t.Name
+	switch deletes := Expiring(t.Destination); {
+	case !IsLimited(t.Retention):
+	case t.isWritable() || c.Purpose == FailingOver:
+		about.warn(apply, "topic %s keeps an unlimited retention; the source's is %s, and would delete %s at once", t.Name, Assignments(t.Retention), cmp.Or(deletes, "nothing"))
+	case deletes != "":
+		about.warn("to keep them, raise the retention at the source with ottla configs --alter --topic "+t.Name,
+			"topic %s gets %s at its promotion, which then deletes %s", t.Name, Assignments(t.Retention), deletes)
+	}
+}
+
+// IsLimited reports whether retention settings ever delete a record.
+func IsLimited(retention map[string]string) bool {
+	for _, value := range retention {
+		if !strings.HasPrefix(value, "-") {
+			return true
+		}
+	}
+	return false
+}
+
+// Expiring describes what the source's retention would delete from a topic's partitions at once, or returns "".
+func Expiring(partitions []api.Partition) string {
+	var sum api.Expiry
+	var parts []string
+	for _, p := range partitions {
+		if p.Expiry == nil || p.Expiry.Offsets < 0 {
+			return "any records that are beyond it"
+		}
+		sum.Offsets, sum.Bytes = sum.Offsets+p.Expiry.Offsets, sum.Bytes+p.Expiry.Bytes
+	}
+	if sum.Offsets > 0 {
+		parts = append(parts, fmt.Sprintf("up to %d expired offsets", sum.Offsets))
+	}
+	if sum.Bytes > 0 {
+		parts = append(parts, fmt.Sprintf("up to %d bytes of the oldest records", sum.Bytes))
+	}
+	return strings.Join(parts, " and ")
+}

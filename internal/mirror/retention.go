@@ -1,0 +1,116 @@
+package mirror
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/mirror/cutover"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+	"github.com/ottla-io/ottla/internal/replica"
+)
+
+// A mirror topic has an unlimited retention. A planned promotion gives it the source's. A failover does not, because
+// the topic may be the only copy of records that have expired while the source was away.
+
+// pendingRetention returns the source's retention of a topic that still has an unlimited one, and otherwise nil.
+func (s *Service) pendingRetention(t *topic) map[string]string {
+	current := s.img.Configs.Get(image.ResourceTopic, t.name)
+	if slices.ContainsFunc(ledger.RetentionSettings, func(key string) bool { return current[key] != "-1" }) ||
+		t.Phase == ledger.Promoted && !t.Forced {
+		return nil
+	}
+	return validSettings(config.ScopeTopic, t.Retention)
+}
+
+// unlimitedTopics returns the topics that have failed over, and have yet to get the source's retention.
+func (m *mirror) unlimitedTopics() []*topic {
+	return slices.DeleteFunc(m.topicsIn(ledger.Promoted), func(t *topic) bool { return !cutover.IsLimited(m.s.pendingRetention(t)) })
+}
+
+// addExpiry adds to the statuses what the source's retention would delete. A background job searches the logs.
+func (m *mirror) addExpiry(partitions []api.Partition, done func()) {
+	var jobs []func()
+	now := m.s.nowMs()
+	for i := range partitions {
+		status := &partitions[i]
+		at, exists := slices.BinarySearchFunc(m.partitions, source.Partition{Topic: status.Topic, Index: status.Partition},
+			func(p *partition, name source.Partition) int { return p.name.Compare(name) })
+		if !exists {
+			continue
+		}
+		p := m.partitions[at]
+		log, retention := p.replica.Log(), m.s.pendingRetention(p.topic)
+		if status.Expiry = new(api.Expiry); log != nil && cutover.IsLimited(retention) && strings.Contains(p.setting("cleanup.policy"), "delete") {
+			jobs = append(jobs, func() { *status.Expiry = expiryOf(log, retention, now) })
+		}
+	}
+	m.s.Env.Go("find expired mirrored records", func() {
+		for _, job := range jobs {
+			job()
+		}
+		m.s.queue.Post("expired mirrored records found", done)
+	})
+}
+
+func expiryOf(log replica.Log, retention map[string]string, nowMs int64) (e api.Expiry) {
+	start, end := log.StartOffset(), log.EndOffset()
+	if log.IsRemote(start) {
+		return api.Expiry{Offsets: -1}
+	}
+	if limit, err := strconv.ParseInt(retention["retention.bytes"], 10, 64); err == nil && limit >= 0 {
+		e.Bytes = max(log.Size()-limit, 0)
+	}
+	if ms, err := strconv.ParseInt(retention["retention.ms"], 10, 64); err == nil && ms >= 0 && ms < nowMs {
+		switch found, ok, err := log.OffsetForTimestamp(nowMs - ms); {
+		case err != nil:
+			e.Offsets = -1
+		case ok:
+			e.Offsets = max(found.Offset-start, 0)
+		default:
+			e.Offsets = end - start
+		}
+	}
+	return e
+}
+
+// applyRetention gives topics that have failed over the retention of their source, each by itself.
+func (s *Service) applyRetention(req api.Retention, principal string, done func([]api.TopicRetention, error)) {
+	m, err := s.usable(req.Mirror)
+	if err != nil {
+		done(nil, err)
+		return
+	}
+	for _, name := range req.Topics {
+		if t := m.topics[name]; t == nil || t.Phase != ledger.Promoted {
+			done(nil, invalid("mirror %s has no promoted topic %q", m.name, name))
+			return
+		}
+	}
+	def, topics := m.def, slices.DeleteFunc(m.unlimitedTopics(), func(t *topic) bool { return len(req.Topics) > 0 && !slices.Contains(req.Topics, t.name) })
+	s.gatherWith(api.Query{Mirror: m.name, Topics: req.Topics, Expiry: true}, func(status clusterStatus) {
+		results := make([]api.TopicRetention, len(topics))
+		source.Each(len(topics), writesAtOnce, func(i int, next func(error)) {
+			t, result := topics[i], &results[i]
+			*result = api.TopicRetention{Topic: t.name, Settings: s.pendingRetention(t), Deletes: cutover.Expiring(status.of(t))}
+			if t.IsOnlyCopy && len(req.Topics) == 0 {
+				result.Skipped = "it had stopped and may be the only copy; name it with --topic when its records are saved"
+			}
+			if req.DryRun || result.Skipped != "" {
+				next(nil)
+				return
+			}
+			m.write(def, []ledger.TopicChange{{Name: t.name, Before: t.text, After: &t.Topic, Settings: result.Settings}}, func(err error) {
+				if result.Failure = errorText(err); err == nil {
+					m.logger.Info("Applied the source's retention to a topic that has failed over", "topic", t.name,
+						"retention", cutover.Assignments(result.Settings), "principal", principal)
+				}
+				next(nil)
+			})
+		}, func(error) { done(results, nil) })
+	})
+}

@@ -1,0 +1,113 @@
+package mirror
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/config"
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/mirror/cutover"
+	"github.com/ottla-io/ottla/internal/mirror/ledger"
+	"github.com/ottla-io/ottla/internal/mirror/source"
+)
+
+// groupSettingsInterval is the time between two copies of the groups' settings. A promotion makes one more.
+const groupSettingsInterval = 30 * time.Second
+
+// parseSetting returns the canonical form of a source's value, or why this cluster would refuse it.
+func parseSetting(scope config.Scope, key, value string) (string, error) {
+	def := config.Lookup(scope, key)
+	if def == nil {
+		return "", errors.New("Ottla has no such setting")
+	}
+	return def.Parse(value)
+}
+
+// validSettings returns those of a source's settings that this cluster takes. The comparison lists the others.
+func validSettings(scope config.Scope, settings map[string]string) map[string]string {
+	valid := map[string]string{}
+	for key, value := range settings {
+		if _, err := parseSetting(scope, key, value); err == nil {
+			valid[key] = value
+		}
+	}
+	return valid
+}
+
+// splitSettings returns the settings that a mirror owns, and the retention that the topic gets at its promotion.
+func splitSettings(name string, at source.Settings) (settings, retention map[string]string, err error) {
+	if at.Err != nil {
+		return nil, nil, at.Err
+	}
+	if _, ok := at.Values["cleanup.policy"]; !ok {
+		return nil, nil, fmt.Errorf("the source does not reveal cleanup.policy of topic %s", name)
+	}
+	settings, retention = map[string]string{}, map[string]string{}
+	for _, key := range ledger.FollowedSettings {
+		if value, ok := at.Values[key]; ok {
+			settings[key] = value
+		}
+	}
+	for _, key := range ledger.RetentionSettings {
+		// A source that hides its retention must not leave the topic to a shorter default here.
+		settings[key], retention[key] = "-1", "-1"
+		if value, ok := at.Values[key]; ok {
+			retention[key] = value
+		}
+	}
+	return settings, retention, nil
+}
+
+// overridesOf returns the settings that a topic sets itself at the source, and that a mirror copies.
+func overridesOf(at source.Settings) map[string]string {
+	own := validSettings(config.ScopeTopic, at.Own)
+	maps.DeleteFunc(own, func(key, _ string) bool { return !slices.Contains(ledger.OverrideSettings, key) })
+	return own
+}
+
+// copyGroupSettings takes over the settings of the matching groups. A failure is no problem of the mirror, since
+// its user may lack the permission. The comparison lists what differs, and what it could not read.
+func (m *mirror) copyGroupSettings(l *link, metadata *source.Metadata, done func()) {
+	if m.def.Groups == "" || !m.hasCopyingTopics() {
+		done()
+		return
+	}
+	def, pattern := m.def, m.groupPattern
+	m.groupSettingsDue = m.s.Env.Monotonic() + groupSettingsInterval
+	l.GroupSettings(metadata, pattern, func(all map[string]map[string]string, err error) {
+		for id := range m.groupSettings {
+			if _, exists := all[id]; !exists && err == nil && pattern.MatchString(id) {
+				all[id] = nil // the source has removed its last setting
+			}
+		}
+		ids := slices.Sorted(maps.Keys(all))
+		source.Each(len(ids), writesAtOnce, func(i int, next func(error)) {
+			m.applyGroupSettings(def, ids[i], validSettings(config.ScopeGroup, all[ids[i]]), func() { next(nil) })
+		}, func(error) { done() })
+	})
+}
+
+func (m *mirror) applyGroupSettings(def ledger.Definition, id string, theirs map[string]string, done func()) {
+	set, unset := cutover.Overrides(theirs, m.groupSettings[id], m.s.img.Configs.Get(image.ResourceGroup, id))
+	remember := func() {
+		if m.groupSettings[id] = theirs; len(theirs) == 0 {
+			delete(m.groupSettings, id)
+		}
+	}
+	if len(set)+len(unset) == 0 || !m.hasCopyingTopics() {
+		remember()
+		done()
+		return
+	}
+	change := ledger.Change{Mirror: m.name, Before: def.Text(), After: def.Text(), Groups: []ledger.GroupChange{{ID: id, Settings: set, Unset: unset}}}
+	m.s.write(change, func(err error) {
+		if err == nil {
+			remember()
+			m.logger.Info("Copied the settings of a group", "group", id, "set", cutover.Assignments(set), "removed", unset)
+		}
+		done()
+	})
+}

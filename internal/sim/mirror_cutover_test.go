@@ -1,0 +1,330 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ottla-io/ottla/internal/image"
+	"github.com/ottla-io/ottla/internal/kerr"
+	"github.com/ottla-io/ottla/internal/mirror/api"
+	"github.com/ottla-io/ottla/internal/protocol"
+)
+
+func (r *mirrorRun) plan(c api.Cutover) api.Comparison {
+	r.t.Helper()
+	c.Mirror = mirrorName
+	comparison, err := askMirror[api.Comparison](r, protocol.MirrorPlan, c)
+	r.must(err)
+	return comparison
+}
+
+// expectFindings requires exactly these findings, each given by a part of its text. "!" starts one that blocks.
+func (r *mirrorRun) expectFindings(c api.Cutover, want ...string) {
+	r.t.Helper()
+	got := r.plan(c).Findings
+	r.expect(slices.EqualFunc(got, want, func(f api.Finding, text string) bool {
+		text, blocks := strings.CutPrefix(text, "!")
+		return f.Blocks == blocks && strings.Contains(f.String(), text)
+	}), "the plan has %+v, want %q", got, want)
+}
+
+// staysRefused requires that attempts at a promotion are refused for longer than any grace period.
+func (r *mirrorRun) staysRefused(p api.Promotion, text string) {
+	r.t.Helper()
+	for range 3 {
+		r.RunFor(6 * time.Second)
+		_, err := r.attempt(p)
+		r.refused(err, text)
+	}
+}
+
+func (r *mirrorRun) applyRetention(topics ...string) []api.TopicRetention {
+	r.t.Helper()
+	results, err := askMirror[[]api.TopicRetention](r, protocol.MirrorApplyRetention, api.Retention{Mirror: mirrorName, Topics: topics})
+	r.must(err)
+	return results
+}
+
+func (r *mirrorRun) problems() string {
+	mirrors, err := askMirror[[]api.Mirror](r, protocol.MirrorDescribe, api.Name{Mirror: mirrorName})
+	r.must(err)
+	return strings.Join(mirrors[0].Problems, "\n")
+}
+
+func (r *mirrorRun) expectOffset(group, topic string, want int64) {
+	r.t.Helper()
+	got := r.committed(group, topic).CommittedOffset
+	r.expect(got == want, "group %s is at offset %d of %s, want %d", group, got, topic, want)
+}
+
+// alterConfig sets a setting of a topic or a group, or deletes it if value is empty.
+func (r *mirrorRun) alterConfig(c *Cluster, kind int8, name, key, value string) {
+	r.t.Helper()
+	change := protocol.IncrementalAlterConfigsRequestAlterableConfig{Name: key, Value: &value}
+	if value == "" {
+		change.ConfigOperation, change.Value = 1, nil
+	}
+	resp, err := c.request(c.broker(1), &protocol.IncrementalAlterConfigsRequest{Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
+		ResourceType: kind, ResourceName: name, Configs: []protocol.IncrementalAlterConfigsRequestAlterableConfig{change},
+	}}}, 1)
+	r.must(err)
+	r.must(kerr.FromCode(resp.(*protocol.IncrementalAlterConfigsResponse).Responses[0].ErrorCode))
+}
+
+var onlyT = []string{"t"}
+
+func TestPromotionAfterARehearsal(t *testing.T) {
+	for name, test := range map[string]func(r *mirrorRun){
+		"the topic is deleted": func(r *mirrorRun) {
+			r.deleteTopic(r.dst, "t")
+		},
+		"the topic is forgotten": func(r *mirrorRun) {
+			r.produce(r.src, "t", "d=1")
+			r.staysRefused(api.Promotion{}, "the source has 1 offsets that the promoted topic t lacks")
+			r.deleteTopic(r.dst, "t")
+		},
+		"a consumer has created the topic again": func(r *mirrorRun) {
+			r.must(r.do(protocol.MirrorPause))
+			r.deleteTopic(r.dst, "t")
+			r.must(errors.Join(r.dst.createTopic("t", 1, 1), r.do(protocol.MirrorResume)))
+			r.staysRefused(api.Promotion{}, "topic t exists in both clusters")
+			r.deleteTopic(r.dst, "t")
+		},
+		"the source has re-created the topic": func(r *mirrorRun) {
+			r.deleteTopic(r.src, "t")
+			r.must(r.src.createTopic("t", 1, 1))
+			r.produce(r.src, "t", "x=1", "y=1")
+			r.commit(r.src, "g", "t", 2, 0)
+			r.staysRefused(api.Promotion{}, "has re-created topic t")
+			r.expect(strings.Contains(r.problems(), "has re-created topic t"), "the problems are %q", r.problems())
+			r.deleteTopic(r.dst, "t")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newMirroredTopic(t, nil)
+			r.commit(r.src, "g", "t", 2, 0)
+			r.promote(api.Promotion{Topics: onlyT})
+			r.commit(r.dst, "g", "t", 3, r.partition("t", 0).LeaderEpoch)
+			test(r)
+			r.promote(api.Promotion{})
+			r.must(r.sameRecords("t"))
+			r.expectOffset("g", "t", 2)
+		})
+	}
+}
+
+func TestPromotionOfAPromotedMirrorNamesADeletedTopic(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.promote(api.Promotion{})
+	r.cutLink()
+	r.expect(len(r.plan(api.Cutover{Force: true}).Findings) == 0, "a promoted mirror has findings")
+	r.HealAll()
+	r.src.Kill(r.src.broker(1))
+	r.promote(api.Promotion{}) // a script repeats it after the source was shut down
+	r.deleteTopic(r.dst, "t")
+	r.staysRefused(api.Promotion{}, "topic t was deleted at the destination")
+	r.promote(api.Promotion{Accept: []api.Kind{api.KindTopics}})
+}
+
+func TestPromotionOfASecondWaveWithTheSameGroup(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	r.must(r.src.createTopic("t2", 1, 1))
+	r.commit(r.src, "g", "t", 1, 0)
+	r.commit(r.src, "g", "t2", 0, 0)
+	r.promote(api.Promotion{Topics: []string{"t2"}})
+	r.RunFor(10 * time.Second)
+	r.join(r.dst, "g", 40*time.Second)
+	r.commit(r.src, "g", "t", 3, 0)
+	r.must(r.deleteRecords(r.src, "t", 2))
+	r.staysRefused(api.Promotion{Topics: onlyT}, "is at offset 1 of t-0 at the destination, and at 3 at the source")
+	r.expectFindings(api.Cutover{Topics: onlyT}, "!stop its consumers there for a moment")
+	r.promote(api.Promotion{})
+	r.expectOffset("g", "t", 3)
+}
+
+func TestPromotionOfARewoundGroupAfterASmokeTest(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		r := newMirroredTopic(t, nil)
+		r.commit(r.src, "g", "t", 3, 0)
+		r.RunFor(15 * time.Second)
+		r.join(r.dst, "g", 6*time.Second)
+		r.commit(r.src, "g", "t", 1, 0)
+		if restarts { // the coordinator no longer knows that the offset is a copy
+			r.restart(r.dst, r.dst.broker(1))
+			r.staysRefused(api.Promotion{}, "--reset-offsets --execute --group g --topic t:0 --to-offset 1")
+			r.commit(r.dst, "g", "t", 1, -1)
+		}
+		r.promote(api.Promotion{})
+		r.expectOffset("g", "t", 1)
+	}
+}
+
+func TestPromotionAwaitsAGroupThatTheSourceHides(t *testing.T) {
+	r := newMirroredTopic(t, openAuthorizer)
+	r.hideGroups()
+	r.commit(r.src, "g", "t", 1, 0)
+	r.RunFor(15 * time.Second)
+	r.grant(r.src, denyDescribe("g")...)
+	r.grant(r.src, denyDescribe("local")...)
+	r.commit(r.src, "g", "t", 3, 0)
+	r.commit(r.dst, "local", "t", 2, r.partition("t", 0).LeaderEpoch)
+	r.staysRefused(api.Promotion{}, "grant Describe on it")
+	r.expect(strings.Contains(r.problems(), `group "g"`) && !strings.Contains(r.problems(), "local"), "the problems are %q", r.problems())
+	r.must(r.alterMirror(api.Spec{Throttle: new(int64(1 << 30))}))
+	r.restart(r.dst, r.dst.broker(1))
+	r.staysRefused(api.Promotion{}, "grant Describe on it")
+	r.revoke(r.src, denyDescribe("g")...)
+	r.promote(api.Promotion{})
+	r.expectOffset("g", "t", 3)
+}
+
+func TestPromotionAwaitsASourceBelowItsMinISR(t *testing.T) {
+	for _, accepts := range []bool{false, true} {
+		r := newMirrorRun(t, 1, Layout{Controllers: 1, Brokers: 2}, oneNode())
+		r.must(r.src.createTopic("t", 1, 2, "min.insync.replicas=2"))
+		r.produce(r.src, "t", "a=1")
+		r.must(r.create(r.spec("t")))
+		r.must(r.src.Shutdown(r.src.broker(2)))
+		r.RunFor(10 * time.Second)
+		r.expectFindings(api.Cutover{}, "it has committed all its records")
+		r.produceUncommitted("t")
+		r.staysRefused(api.Promotion{Accept: []api.Kind{api.KindRecords, api.KindProducers}}, "[min-isr] t-0 has 1 in-sync replicas")
+		if accepts {
+			progress := r.promote(api.Promotion{Accept: []api.Kind{api.KindMinISR}})
+			r.expect(progress.Forced && progress.Findings[0].Blocks && progress.Partitions[0].End == 1, "the promotion reports %+v", progress)
+			continue
+		}
+		r.src.Restart(r.src.broker(2))
+		r.expect(r.promote(api.Promotion{}).Partitions[0].End == 2, "the acknowledged record is missing")
+	}
+}
+
+func TestFailoverDeletesNoRecord(t *testing.T) {
+	r := newMirroredTopic(t, nil, "retention.ms=20000")
+	r.cutLink()
+	r.RunFor(time.Minute)
+	r.expectFindings(api.Cutover{Force: true}, "t-0 ends at offset 3, and may lack the records of the last", "group offsets were last copied",
+		"retention.ms=20000, and would delete up to 3 expired offsets")
+	notes := r.promote(api.Promotion{Force: true}).Notes
+	r.RunFor(10 * time.Second)
+	r.expect(len(r.records(r.dst)) == 3 && strings.Contains(notes[0], "apply-retention") && strings.Contains(r.problems(), "apply-retention"),
+		"the topic has %q, and the notes are %q", r.records(r.dst), notes)
+	applied := r.applyRetention()
+	r.RunFor(10 * time.Second)
+	r.expect(len(r.records(r.dst)) == 0 && applied[0].Deletes == "up to 3 expired offsets", "the topic has %q after %+v", r.records(r.dst), applied)
+	r.expect(len(r.applyRetention()) == 0 && r.problems() == "", "the retention is still pending")
+}
+
+func TestPromotionAnnouncesWhatTheRetentionDeletes(t *testing.T) {
+	r := newMirroredTopic(t, []string{"log.retention.check.interval.ms=3600000", "log.initial.task.delay.ms=3600000"}, "retention.ms=20000")
+	r.expectFindings(api.Cutover{})
+	r.RunFor(time.Minute)
+	progress, _ := r.attempt(api.Promotion{Announce: true})
+	r.expect(progress.IsAnnouncement && strings.Contains(progress.Findings[0].Text, "deletes up to 3 expired offsets"), "the attempt reports %+v", progress)
+	r.expect(r.partition("t", 0).State == api.Copying, "the topic is sealed before the announcement")
+	r.promote(api.Promotion{})
+}
+
+func TestMirrorCopiesTheSettingsOfTopicsAndGroups(t *testing.T) {
+	r := newMirroredTopic(t, []string{"log.message.timestamp.after.max.ms=5000", "group.share.max.delivery.count.limit=20"},
+		"segment.bytes=2000000", "flush.messages=1", "min.insync.replicas=2", "local.retention.ms=1000")
+	expectSettings := func(kind int8, name string, want map[string]string) {
+		t.Helper()
+		r.RunFor(40 * time.Second)
+		for _, key := range slices.Sorted(maps.Keys(want)) {
+			got := r.dst.newestImage().Configs.Get(kind, name)[key]
+			r.expect(got == want[key], "%s has %s=%s, want %s", name, key, got, want[key])
+		}
+	}
+	r.alterConfig(r.src, image.ResourceGroup, "g", "share.isolation.level", "read_committed")
+	r.alterConfig(r.src, image.ResourceGroup, "g", "share.auto.offset.reset", "earliest")
+	r.alterConfig(r.src, image.ResourceGroup, "strict", "share.delivery.count.limit", "20") // above the destination's limit
+	expectSettings(image.ResourceTopic, "t", map[string]string{"segment.bytes": "2000000", "flush.messages": "1", "min.insync.replicas": "2", "segment.ms": ""})
+	expectSettings(image.ResourceGroup, "g", map[string]string{"share.isolation.level": "read_committed", "share.auto.offset.reset": "earliest"})
+
+	r.alterConfig(r.dst, image.ResourceTopic, "t", "segment.bytes", "3000000")
+	r.alterConfig(r.src, image.ResourceTopic, "t", "segment.bytes", "4000000")
+	r.alterConfig(r.src, image.ResourceTopic, "t", "flush.messages", "")
+	r.alterConfig(r.src, image.ResourceTopic, "t", "min.insync.replicas", "1")
+	r.alterConfig(r.src, image.ResourceGroup, "g", "share.auto.offset.reset", "")
+	expectSettings(image.ResourceTopic, "t", map[string]string{"segment.bytes": "3000000", "flush.messages": "", "min.insync.replicas": "1"})
+	expectSettings(image.ResourceGroup, "g", map[string]string{"share.isolation.level": "read_committed", "share.auto.offset.reset": ""})
+	r.expectFindings(api.Cutover{}, "sets local.retention.ms=1000", "--topic t --add-config segment.bytes=4000000",
+		"inherits message.timestamp.after.max.ms=5000", "group strict sets share.delivery.count.limit=20")
+
+	r.alterConfig(r.src, image.ResourceGroup, "g", "share.isolation.level", "read_uncommitted")
+	r.promote(api.Promotion{})
+	expectSettings(image.ResourceGroup, "g", map[string]string{"share.isolation.level": "read_uncommitted"})
+}
+
+func TestMirrorCopiesTheStartOffsetsOfShareGroups(t *testing.T) {
+	shareTopic := []string{"share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1", "share.coordinator.state.topic.num.partitions=1"}
+	r := newMirrorRun(t, 1, oneNode(shareTopic...), oneNode(shareTopic...))
+	r.must(r.src.createTopic("t", 1, 1))
+	r.produce(r.src, "t", "a=1", "b=1", "c=1")
+	r.must(r.create(r.spec("t")))
+	for _, start := range []int64{2, 1} {
+		r.await(func() error {
+			m, err := groupCoordinator(r.src, "s")
+			if err != nil {
+				return err
+			}
+			resp, err := r.src.request(m, &protocol.AlterShareGroupOffsetsRequest{GroupId: "s", Topics: []protocol.AlterShareGroupOffsetsRequestTopic{
+				{TopicName: "t", Partitions: []protocol.AlterShareGroupOffsetsRequestPartition{{StartOffset: start}}},
+			}}, 0)
+			if err != nil {
+				return err
+			}
+			return kerr.FromCode(resp.(*protocol.AlterShareGroupOffsetsResponse).ErrorCode)
+		})
+		r.RunFor(20 * time.Second)
+		groups := r.plan(api.Cutover{}).Groups
+		r.expect(len(groups) == 1 && groups[0].IsShare && groups[0].Offsets[0].Destination == start, "the groups are %+v, want offset %d", groups, start)
+	}
+	r.promote(api.Promotion{})
+}
+
+func TestPromotionRightAfterCreate(t *testing.T) {
+	r := newMirrorRun(t, 1, oneNode(), oneNode())
+	r.must(r.src.createTopic("t", 1, 1))
+	r.produce(r.src, "t", "a=1")
+	r.must(r.create(r.spec("t.*")))
+	progress, err := askMirror[api.Progress](r, protocol.MirrorPromote, api.Promotion{Mirror: mirrorName, Topics: onlyT})
+	r.expect(err == nil && !progress.Done, "the first attempt got %+v, %v", progress, err)
+	r.promote(api.Promotion{Topics: onlyT})
+	r.must(r.sameRecords("t"))
+	for _, name := range []string{"other", "typo"} {
+		_, err = askMirror[api.Progress](r, protocol.MirrorPromote, api.Promotion{Mirror: mirrorName, Topics: []string{name}})
+		r.refused(err, "has no topic")
+	}
+}
+
+func TestMirrorCanBeAlteredBesideAnUnrelatedTopic(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	for _, name := range []string{"t2", "u"} {
+		r.must(errors.Join(r.dst.createTopic(name, 1, 1), r.src.createTopic(name, 1, 1)))
+	}
+	r.RunFor(time.Second)
+	r.must(r.alterMirror(api.Spec{Throttle: new(int64(1 << 20))}))
+	r.refused(r.alterMirror(api.Spec{Topics: new(".*")}), "topic u exists here")
+}
+
+func TestMirrorReportsTheAgeOfItsOffsets(t *testing.T) {
+	r := newMirroredTopic(t, nil)
+	const groups = 1200 // more than two requests take
+	for i := range groups {
+		r.commit(r.src, fmt.Sprint("g", i), "t", 2, 0)
+	}
+	r.RunFor(15 * time.Second)
+	age := func() time.Duration { return r.dst.broker(1).node.Mirrors().Lags()[0].OffsetsAge }
+	copied := slices.DeleteFunc(r.plan(api.Cutover{}).Groups, func(g api.Group) bool { return g.Offsets[0].Destination != 2 })
+	r.expect(len(copied) == groups && age() < 7*time.Second, "%d groups are copied, %v ago", len(copied), age())
+	r.cutLink()
+	r.RunFor(time.Minute)
+	r.expect(age() > 59*time.Second, "the offsets are %v old", age())
+}
