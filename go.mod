@@ -17,6 +17,7 @@ require github.com/magiconair/properties v1.18.13
 
 require (
 	github.com/KimMachineGun/automemlimit v1.0.1
+	github.com/aws/smithy-go/aws-http-auth v1.2.2
 	github.com/cockroachdb/datadriven v1.0.3
 	github.com/go-jose/go-jose/v4 v4.1.9
 	github.com/jcmturner/gofork v1.7.6

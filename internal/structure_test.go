@@ -24,7 +24,8 @@ NONE < uuid, kerr, tree, config, acl, logging, logattr, condition, /schemas;
 logattr, condition < env;
 NONE < striped < latency, quota, admission, storage/stall, replica/purgatory;
 tree < timeline;
-env < env/objectstore < env/real;
+NONE < env/awsauth;
+env/awsauth, env < env/objectstore < env/real;
 env < env/sim;
 env/real < env/process;
 /schemas < protocol/gen;
@@ -115,7 +116,7 @@ coordinator/group/membership, coordinator/share < coordinator/sharepartition;
 NONE < security/jaas, security/principal, security/refresh;
 security/refresh < security/oauth;
 config < security/certs < security/oauth;
-security/oauth, security/jaas, security/principal < security/sasl < security;
+env/awsauth, security/oauth, security/jaas, security/principal < security/sasl < security;
 
 # mirrors
 acl, kerr, record, rpc < mirror/source;
@@ -185,7 +186,7 @@ var forbidden = []struct {
 	{imports: "C", reason: "the binary is static"},
 	{imports: "testing", reason: "test code does not belong into the product", but: []string{"/ottlatest", "protocol/protocoltest", "storage/storagetest"}},
 	{imports: "os/exec", reason: "the product starts no processes"},
-	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"env/objectstore", "cli/serve", "monitor", "console", "strimzi", "telemetry/otlp", "security/oauth"}},
+	{imports: "net/http", reason: "the product speaks Kafka's protocol only", but: []string{"env/awsauth", "env/objectstore", "cli/serve", "monitor", "console", "strimzi", "telemetry/otlp", "security/oauth"}},
 	{imports: "syscall", reason: "the operating system is behind env", but: []string{"env/real", "env/sim", "cli", "cli/serve"}},
 	{imports: "math/rand", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim"}},
 	{imports: "math/rand/v2", reason: "randomness comes from env, by seed", but: []string{"env/real", "env/sim", "cli/partition", "cli/perf", "protocol/protocoltest"}},
@@ -217,7 +218,8 @@ var dependencies = map[string]struct {
 	"github.com/prometheus/procfs":        {[]string{"monitor"}, "disk I/O of the process"},
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4": {[]string{"security/certs"}, "JKS stores"},
-	"github.com/minio/minio-go/v7":               {[]string{"env/objectstore"}, "S3 requests, signatures and credentials"},
+	"github.com/minio/minio-go/v7":               {[]string{"env/objectstore", "env/awsauth"}, "S3 requests, signatures and credentials"},
+	"github.com/aws/smithy-go/aws-http-auth":     {[]string{"env/awsauth"}, "signatures for Amazon MSK, without further dependencies"},
 	"github.com/xdg-go/scram":                    {[]string{"security/sasl"}, "the SCRAM server"},
 	"github.com/go-jose/go-jose/v4":              {[]string{"security/oauth"}, "JWT signatures and key sets, without further dependencies"},
 	"github.com/jcmturner/gokrb5/v8":             {[]string{"security/sasl"}, "Kerberos"},

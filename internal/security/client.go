@@ -80,7 +80,10 @@ func (c *Client) addSASL(v config.View, node *config.Node, log *slog.Logger) (er
 		}
 	}
 	c.mechanism = cmp.Or(v.String("sasl.mechanism"), "GSSAPI")
-	o := sasl.Options{Mechanism: c.mechanism, Settings: v, Log: log, Lease: c.caches.NewLease()}
+	o := sasl.Options{Mechanism: c.mechanism, Settings: v, Log: log, Lease: c.caches.NewLease(), CheckAWSHost: sasl.AnyHost}
+	if node != nil {
+		o.CheckAWSHost = awsHostCheck(node, v, c.store != nil)
+	}
 	if o.Modules, err = sasl.LoginModules("sasl.jaas.config", v.String("sasl.jaas.config"), "KafkaClient"); err != nil {
 		return err
 	}

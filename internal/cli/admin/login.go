@@ -59,7 +59,7 @@ func saslOption(v config.View) (kgo.Opt, error) {
 	if err != nil {
 		return nil, err
 	}
-	client, err := sasl.NewClient(sasl.Options{Mechanism: name, Settings: v, Modules: modules, Log: slog.Default()})
+	client, err := sasl.NewClient(sasl.Options{Mechanism: name, Settings: v, Modules: modules, Log: slog.Default(), CheckAWSHost: sasl.AnyHost})
 	if err != nil {
 		return nil, fmt.Errorf("sasl.mechanism %s: %w", name, err)
 	}

@@ -7,15 +7,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
-	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/awsauth"
 )
 
 // provider adapts a function to the S3 client's credentials.Provider. It always claims to be
@@ -43,7 +41,6 @@ func (p provider) Retrieve() (credentials.Value, error) {
 }
 
 const (
-	lookupTimeout     = 10 * time.Second
 	minLookupInterval = time.Second
 	maxLookupBackoff  = time.Minute
 	// staticLifetime is how often credentials without an expiry are looked up again.
@@ -72,24 +69,10 @@ type ambientCredentials struct {
 	renewing chan struct{} // closed when the lookup in progress ends
 }
 
-// The variables of the AWS SDK that name a source of credentials.
-const (
-	webIdentityVariable      = "AWS_WEB_IDENTITY_TOKEN_FILE"
-	profileVariable          = "AWS_PROFILE"
-	instanceEndpointVariable = "AWS_EC2_METADATA_SERVICE_ENDPOINT"
-)
-
-// containerRoleURI returns the URI from which an ECS task or EKS pod gets its credentials, or "".
-func containerRoleURI() string {
-	return cmp.Or(os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"), os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI"))
-}
-
 func newAmbientCredentials(ctx context.Context, o env.ObjectStoreOptions) *ambientCredentials {
-	namedSource := cmp.Or(os.Getenv(webIdentityVariable), os.Getenv(profileVariable), containerRoleURI(),
-		os.Getenv(instanceEndpointVariable))
 	return &ambientCredentials{
 		ctx: ctx, report: o.OnDelay, now: time.Now, rand: o.Rand, proxy: http.ProxyFromEnvironment,
-		allowUnsigned: o.Endpoint != "" && namedSource == "",
+		allowUnsigned: o.Endpoint != "" && !awsauth.HasNamedSource(),
 	}
 }
 
@@ -138,9 +121,9 @@ func (a *ambientCredentials) whyUnsigned() error {
 // renew looks the credentials up and sets the time of the next lookup: after a backoff if this one
 // failed, or else after half of the new credentials' lifetime.
 func (a *ambientCredentials) renew() {
-	ctx, cancel := context.WithTimeout(a.ctx, lookupTimeout)
+	ctx, cancel := context.WithTimeout(a.ctx, awsauth.LookupTimeout)
 	defer cancel()
-	value, err := lookUpCredentials(ctx, a.proxy)
+	value, err := awsauth.LookUp(ctx, a.proxy)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	wait := staticLifetime
@@ -160,57 +143,4 @@ func (a *ambientCredentials) renew() {
 	a.renewAt = a.now().Add(wait - jitter(a.rand, wait/5))
 	close(a.renewing)
 	a.renewing = nil
-}
-
-// lookUpCredentials tries the sources in the order of the AWS SDK for Java.
-//
-// Only a web identity uses the proxy, for HTTPS to STS. The endpoints of a container and an instance
-// are local and speak plain HTTP, so a proxy would see the token and the keys, or return its own role.
-func lookUpCredentials(ctx context.Context, proxy func(*http.Request) (*url.URL, error)) (credentials.Value, error) {
-	transport := &http.Transport{DisableKeepAlives: true}
-	client := &http.Client{Transport: transport, Timeout: lookupTimeout}
-	from := func(source string, p credentials.Provider) (credentials.Value, error) {
-		value, err := p.RetrieveWithCredContext(&credentials.CredContext{Client: client, Context: ctx})
-		if err != nil || value.AccessKeyID == "" || value.SecretAccessKey == "" {
-			return credentials.Value{}, fmt.Errorf("%s: %w", source, cmp.Or(err, errors.New("no access key")))
-		}
-		return value, nil
-	}
-	if value, err := from("environment", &credentials.EnvAWS{}); err == nil {
-		return value, nil
-	}
-	if os.Getenv(webIdentityVariable) != "" {
-		transport.Proxy = proxy
-		return from("web identity role", &credentials.IAM{})
-	}
-	if value, err := from("AWS profile", readProfile()); err == nil || os.Getenv(profileVariable) != "" {
-		return value, err
-	}
-	switch {
-	case containerRoleURI() != "":
-		return from("container role", &credentials.IAM{})
-	case strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true"):
-		return credentials.Value{}, errors.New("the settings and the environment have none, and AWS_EC2_METADATA_DISABLED is true")
-	}
-	return from("instance role", &credentials.IAM{Endpoint: strings.TrimSuffix(os.Getenv(instanceEndpointVariable), "/")})
-}
-
-// readProfile returns the static keys of a profile in the shared credentials file, if the profile
-// has any. It parses the file itself, because the S3 library's reader would also run the profile's
-// credential_process, and Ottla never starts another process.
-func readProfile() *credentials.Static {
-	home, _ := os.UserHomeDir()
-	text, _ := os.ReadFile(cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), filepath.Join(home, ".aws", "credentials")))
-	keys, inProfile := map[string]string{}, false
-	for line := range strings.Lines(string(text)) {
-		if section, ok := strings.CutPrefix(strings.TrimSpace(line), "["); ok {
-			name, _, _ := strings.Cut(section, "]")
-			inProfile = strings.TrimSpace(name) == cmp.Or(os.Getenv(profileVariable), "default")
-		} else if key, value, ok := strings.Cut(line, "="); ok && inProfile {
-			keys[strings.TrimSpace(key)] = strings.TrimSpace(value)
-		}
-	}
-	return &credentials.Static{Value: credentials.Value{
-		AccessKeyID: keys["aws_access_key_id"], SecretAccessKey: keys["aws_secret_access_key"], SessionToken: keys["aws_session_token"],
-	}}
 }

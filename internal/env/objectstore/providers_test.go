@@ -10,7 +10,10 @@ import (
 	"testing"
 
 	"github.com/ottla-io/ottla/internal/env"
+	"github.com/ottla-io/ottla/internal/env/awsauth"
 )
+
+const instanceEndpointVariable = "AWS_EC2_METADATA_SERVICE_ENDPOINT"
 
 // The test sets the proxy itself, because net/http reads HTTP_PROXY only once and exempts loopback.
 func TestRolesOfContainersAndInstancesUseNoProxy(t *testing.T) {
@@ -37,7 +40,7 @@ func TestRolesOfContainersAndInstancesUseNoProxy(t *testing.T) {
 		t.Setenv(variable, role.URL)
 		t.Setenv("AWS_EC2_METADATA_DISABLED", "")
 		t.Setenv("AWS_CONTAINER_AUTHORIZATION_TOKEN", "token")
-		if value, err := lookUpCredentials(t.Context(), http.ProxyURL(proxyURL)); value.AccessKeyID != "role" {
+		if value, err := awsauth.LookUp(t.Context(), http.ProxyURL(proxyURL)); value.AccessKeyID != "role" {
 			t.Errorf("%s: the key is %q: %v", variable, value.AccessKeyID, err)
 		}
 	}

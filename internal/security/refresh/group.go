@@ -17,6 +17,7 @@ const (
 	JWKS          Dependency = "jwks"
 	TokenEndpoint Dependency = "token_endpoint"
 	KDC           Dependency = "kdc"
+	AWS           Dependency = "aws"
 )
 
 // Group is the caches of one node. Listeners with the same settings share a cache.
@@ -36,7 +37,7 @@ type member interface {
 
 // NewGroup returns a group without caches.
 func NewGroup(log *slog.Logger) *Group {
-	return &Group{log: log, caches: map[string]member{}, failures: map[Dependency]*atomic.Int64{JWKS: {}, TokenEndpoint: {}, KDC: {}}}
+	return &Group{log: log, caches: map[string]member{}, failures: map[Dependency]*atomic.Int64{JWKS: {}, TokenEndpoint: {}, KDC: {}, AWS: {}}}
 }
 
 // Lease records which caches one configuration uses.

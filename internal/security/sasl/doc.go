@@ -6,5 +6,5 @@
 // Never implements cryptography, and never puts a password or a token into an error.
 //
 // Sources: RFC 4616 (PLAIN), RFC 5802 and KIP-84 (SCRAM), KIP-48 (delegation tokens), RFC 7628
-// (OAUTHBEARER), RFC 4752 and RFC 4121 (GSSAPI).
+// (OAUTHBEARER), RFC 4752 and RFC 4121 (GSSAPI), and the messages of Amazon's aws-msk-iam-auth.
 package sasl

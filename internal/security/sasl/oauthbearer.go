@@ -19,7 +19,7 @@ const (
 var oauthMechanism = mechanism{
 	module: kafkaSecurity + "oauthbearer.OAuthBearerLoginModule",
 	handlers: []string{
-		oauthValidatorHandler, oauthLoginHandler,
+		oauthValidatorHandler, oauthLoginHandler, iamOAuthHandler,
 		kafkaSecurity + "oauthbearer.internals.OAuthBearerRefreshingLogin",
 		kafkaSecurity + "oauthbearer.internals.OAuthBearerSaslClientCallbackHandler",
 		kafkaSecurity + "oauthbearer.internals.unsecured.OAuthBearerUnsecuredLoginCallbackHandler",
@@ -38,6 +38,9 @@ func (o Options) oauth(module map[string]string) oauth.Options {
 }
 
 func oauthServer(o Options, options map[string]string) (Server, error) {
+	if o.names(iamOAuthHandler, "sasl.server.callback.handler.class", "sasl.login.callback.handler.class", "sasl.login.class") {
+		return nil, errors.New("only Amazon MSK can verify the tokens of " + iamOAuthHandler)
+	}
 	newValidator := oauth.NewUnsecuredValidator
 	if o.Settings.String("sasl.server.callback.handler.class") == oauthValidatorHandler || o.Settings.String("sasl.oauthbearer.jwks.endpoint.url") != "" {
 		newValidator = oauth.NewValidator
@@ -71,7 +74,16 @@ func (x *bearerExchange) step(message []byte) ([]byte, *Identity, error) {
 	return []byte{}, &Identity{User: user, Expires: expires}, nil
 }
 
+// names reports whether one of some settings has a class as its value.
+func (o Options) names(class string, keys ...string) bool {
+	return slices.ContainsFunc(keys, func(key string) bool { return o.Settings.String(key) == class })
+}
+
 func oauthClient(o Options, options map[string]string) (Client, error) {
+	if o.names(iamOAuthHandler, "sasl.client.callback.handler.class", "sasl.login.callback.handler.class") {
+		tokenFor, err := iamTokens(o, options)
+		return bearerClient(tokenFor, ""), err
+	}
 	newSource, prefix := oauth.NewUnsecuredSource, "unsecuredLoginExtension_"
 	if o.Settings.String("sasl.login.callback.handler.class") == oauthLoginHandler {
 		newSource, prefix = oauth.NewSource, "extension_"
@@ -83,7 +95,11 @@ func oauthClient(o Options, options map[string]string) (Client, error) {
 			extensions += name + "=" + options[key] + "\x01"
 		}
 	}
-	return func(string) ClientStep {
+	return bearerClient(func(string) (string, error) { return source() }, extensions), err
+}
+
+func bearerClient(tokenFor func(host string) (string, error), extensions string) Client {
+	return func(host string) ClientStep {
 		sent := false
 		return func(reply []byte) ([]byte, error) {
 			switch {
@@ -93,8 +109,8 @@ func oauthClient(o Options, options map[string]string) (Client, error) {
 				return nil, nil
 			}
 			sent = true
-			token, err := source()
+			token, err := tokenFor(host)
 			return []byte("n,,\x01auth=Bearer " + token + "\x01" + extensions + "\x01"), err
 		}
-	}, err
+	}
 }

@@ -82,6 +82,8 @@ type Options struct {
 	Lease       *refresh.Lease // nil in a tool
 	// Starting allows NewServer to wait for an identity provider.
 	Starting bool
+	// CheckAWSHost fails for a host that must not get a login with AWS credentials. Nil refuses all.
+	CheckAWSHost func(host string) error
 }
 
 // kafkaSecurity is the package of Kafka's built-in classes.
@@ -97,7 +99,7 @@ type mechanism struct {
 
 var mechanisms = map[string]mechanism{
 	"PLAIN": plainMechanism, "SCRAM-SHA-256": scramMechanism, "SCRAM-SHA-512": scramMechanism,
-	"OAUTHBEARER": oauthMechanism, "GSSAPI": gssapiMechanism,
+	"OAUTHBEARER": oauthMechanism, "GSSAPI": gssapiMechanism, "AWS_MSK_IAM": iamMechanism,
 }
 
 // NewServer configures the server side of a mechanism.
