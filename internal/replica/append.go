@@ -175,6 +175,9 @@ func (a *Append) OnComplete(timedOut bool) {
 	for i := range a.Entries {
 		if e := &a.Entries[i]; timedOut && !e.complete {
 			e.Err = kerr.RequestTimedOut
+			if log := e.Partition.Log(); log != nil {
+				a.paced.TimeOutPart(i, log, e.Info.LastOffset+1)
+			}
 		}
 	}
 	a.done(a)

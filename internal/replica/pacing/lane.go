@@ -24,8 +24,8 @@ type lane struct {
 
 	// The admitted writes that count against the window, and their bytes.
 	oldest, newest *Write
+	overdue        []overduePart // in the order of their timeouts
 	bytes          int64
-	timedOut       budget.Recent // these have ended, but are still on their way to the followers
 
 	movedAt time.Duration // of the latest admission or commit
 	// overtakenTo is the latest time of admission among the committed writes.
@@ -35,18 +35,26 @@ type lane struct {
 	isBlocked bool     // it is in Pacer.blocked
 }
 
+// overduePart has timed out, but is still on its way to the followers.
+type overduePart struct {
+	part
+	timedOutAt time.Duration
+}
+
 func newLane(horizon time.Duration) *lane {
-	return &lane{horizon: horizon, committed: budget.Recent{Period: horizon}, timedOut: budget.Recent{Period: 2 * horizon}}
+	return &lane{horizon: horizon, committed: budget.Recent{Period: horizon}}
 }
 
 // hasRoom reports whether the lane takes another write, of whatever size. A lane that stands still takes one after
 // four horizons: its commit would show that only the earlier writes are stuck, and not the followers.
 func (l *lane) hasRoom(now time.Duration) bool {
-	return l.bytes+l.timedOut.Sum(now) < max(l.committed.Sum(now), minWindow) || now-l.movedAt >= 4*l.horizon
+	l.discountOverdue(now)
+	return l.bytes < max(l.committed.Sum(now), minWindow) || now-l.movedAt >= 4*l.horizon
 }
 
 func (l *lane) isIdle(now time.Duration) bool {
-	return !l.isBlocked && l.oldest == nil && l.committed.Sum(now)+l.timedOut.Sum(now) == 0
+	l.discountOverdue(now)
+	return !l.isBlocked && l.oldest == nil && l.bytes+l.committed.Sum(now) == 0
 }
 
 func (l *lane) count(w *Write) {
@@ -77,13 +85,30 @@ func (l *lane) discount(w *Write) {
 func (l *lane) finish(w *Write, outcome Outcome, now time.Duration) {
 	if w.isCounted {
 		l.discount(w)
-		if outcome == TimedOut {
-			l.timedOut.Add(now, w.bytes)
+		for _, p := range w.parts {
+			if p.log != nil {
+				l.overdue, l.bytes = append(l.overdue, overduePart{p, now}), l.bytes+p.bytes
+			}
 		}
 	}
 	if outcome == Committed {
 		l.committed.Add(now, w.bytes)
 		l.movedAt, l.overtakenTo = now, max(l.overtakenTo, w.admittedAt)
+	}
+}
+
+// discountOverdue stops counting the parts that were committed after their timeout. It gives a part up after
+// four horizons, because its partition may be stuck or have another leader.
+func (l *lane) discountOverdue(now time.Duration) {
+	for len(l.overdue) > 0 {
+		if p := &l.overdue[0]; now-p.timedOutAt < 4*l.horizon {
+			if p.log.HighWatermark() < p.endOffset {
+				return
+			}
+			l.committed.Add(now, p.bytes)
+		}
+		l.bytes -= l.overdue[0].bytes
+		l.overdue[0], l.overdue = overduePart{}, l.overdue[1:]
 	}
 }
 

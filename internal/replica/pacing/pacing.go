@@ -72,6 +72,20 @@ type part struct {
 	partition  *Partition // nil if the part does not count
 	bytes      int64
 	isComplete bool
+	// If the part has timed out, it is committed once the high watermark of log reaches endOffset.
+	log       Log
+	endOffset int64
+}
+
+// Log is the log of a partition. Its method is called under the Pacer's lock, and must take no lock.
+type Log interface{ HighWatermark() int64 }
+
+// TimeOutPart notes that the i-th part of a write was appended to log up to endOffset, and has timed out. It
+// counts against the window beyond Finish, until it is committed.
+func (w *Write) TimeOutPart(i int, log Log, endOffset int64) {
+	if w.isAdmitted {
+		w.parts[i].log, w.parts[i].endOffset = log, endOffset
+	}
 }
 
 // Add adds the next part. One without followers never waits for them, and its partition may be nil.
@@ -149,7 +163,7 @@ type Outcome int8
 // The outcomes.
 const (
 	Failed    Outcome = iota // the followers have nothing to do for it
-	TimedOut                 // they still have to replicate it
+	TimedOut                 // they still have to replicate the parts that were given to TimeOutPart
 	Committed                // they have done so
 )
 

@@ -137,6 +137,9 @@ func TestOnlyAWriteThatTheFollowersNeedNotReplicateMakesRoomAtOnce(t *testing.T)
 		w := newWorld()
 		var p Partition
 		first, second := w.write(&p, two, large, nil), w.write(&p, two, large, nil)
+		if outcome == TimedOut {
+			first.TimeOutPart(0, new(fakeLog), 1)
+		}
 		w.Finish(&first.Write, outcome)
 		if w.RunFor(time.Second); second.admitted != want {
 			t.Errorf("after outcome %d, the next write is admitted: %t", outcome, second.admitted)
@@ -144,5 +147,25 @@ func TestOnlyAWriteThatTheFollowersNeedNotReplicateMakesRoomAtOnce(t *testing.T)
 		if w.RunFor(4 * horizon); !second.admitted {
 			t.Errorf("after outcome %d, the next write is never admitted", outcome)
 		}
+	}
+}
+
+type fakeLog struct{ highWatermark int64 }
+
+func (l *fakeLog) HighWatermark() int64 { return l.highWatermark }
+
+func TestATimedOutWriteMakesRoomWhenItIsCommitted(t *testing.T) {
+	w := newWorld()
+	var p Partition
+	log := &fakeLog{highWatermark: 9}
+	first, second := w.write(&p, two, large, nil), w.write(&p, two, large, nil)
+	first.TimeOutPart(0, log, 10)
+	w.Finish(&first.Write, TimedOut)
+	if w.RunFor(time.Second); second.admitted {
+		t.Error("the next write is admitted before the commit")
+	}
+	log.highWatermark = 10
+	if w.RunFor(2 * checkInterval); !second.admitted {
+		t.Error("the next write still waits after the commit")
 	}
 }
