@@ -18,9 +18,9 @@ func (m *Manager) Admit(a *Append) bool {
 	}
 	for i := range a.Entries {
 		if e := &a.Entries[i]; e.Err == nil {
-			a.paced.Add(&e.Partition.paced, e.Partition.followersInISR(), len(e.Records))
+			a.paced.Add(&e.Partition.paced, len(e.Records))
 		} else {
-			a.paced.Add(nil, 0, 0)
+			a.paced.Add(nil, 0)
 		}
 	}
 	return m.Pacer.Admit(&a.paced)
@@ -45,16 +45,18 @@ func (m *Manager) Refuse(a *Append, err error, done func(*Append)) {
 	m.Append(a, done)
 }
 
-// followersInISR is empty unless this broker leads.
-func (p *Partition) followersInISR() (followers pacing.Followers) {
-	p.mu.RLock()
-	defer p.mu.RUnlock()
-	for _, id := range p.state.ISR {
-		if p.isLeader && id != p.m.cfg.NodeID {
-			followers = followers.With(id)
+// updatePacing tells the pacer whom an append waits for. That is nobody if the append would be rejected, which
+// the client must learn at once. The caller holds mu, and has changed the role, the ISR or the min ISR.
+func (p *Partition) updatePacing() {
+	var followers pacing.Followers
+	if p.isLeader && len(p.state.ISR) >= p.effectiveMinISR() {
+		for _, id := range p.state.ISR {
+			if id != p.m.cfg.NodeID {
+				followers = followers.With(id)
+			}
 		}
 	}
-	return followers
+	p.paced.SetFollowers(followers)
 }
 
 // outcome tells what a complete append has meant for the followers.

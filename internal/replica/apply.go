@@ -86,6 +86,7 @@ func (p *Partition) configure(settings config.Topic) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	if p.isLeader {
+		p.updatePacing()
 		p.advanceHighWatermark()
 	}
 }

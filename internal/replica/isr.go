@@ -195,6 +195,7 @@ func (p *Partition) onProposalResult(c *pendingChange, result ISRResult, err err
 	}
 	p.followersMu.Unlock()
 	if accepted {
+		p.updatePacing()
 		p.advanceHighWatermark()
 	}
 	p.mu.Unlock()

@@ -225,6 +225,7 @@ func (p *Partition) enterState(s State, newEpoch bool) {
 	p.state = s
 	p.trackAbsences()
 	p.isLeader = s.Leader == p.m.cfg.NodeID && p.log != nil
+	p.updatePacing()
 	if p.isLeader {
 		if newEpoch {
 			p.epochStartOffset = p.log.EndOffset()
@@ -308,6 +309,7 @@ func (p *Partition) hasFollower(id int32) bool {
 func (p *Partition) stop() {
 	p.mu.Lock()
 	p.deleted, p.isLeader = true, false
+	p.updatePacing()
 	p.gate.Follow() // an append that has left mu may not have passed the gate yet
 	if r := p.recopy.Load(); r != nil {
 		_ = r.old.CloseFiles() // it has only been read

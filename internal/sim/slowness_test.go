@@ -11,7 +11,6 @@ import (
 	envsim "github.com/ottla-io/ottla/internal/env/sim"
 	"github.com/ottla-io/ottla/internal/kerr"
 	"github.com/ottla-io/ottla/internal/protocol"
-	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/replica"
 )
 
@@ -49,29 +48,6 @@ func TestBulkProducersSlowDown(t *testing.T) {
 				t.Error(err)
 			}
 		})
-	}
-}
-
-// One client's write times out while the follower pauses. Once the follower has it, others must not wait for it.
-func TestTimedOutWriteHoldsNobodyBackOnceItIsReplicated(t *testing.T) {
-	r := slownessPlan{seed: 1, topics: 2, replicas: []int32{1, 2}, streaming: true}.start(t)
-	b := record.NewBuilder(0, record.None)
-	b.Append(r.client.Now().UnixMilli(), nil, make([]byte, 1_000_000))
-	batch, err := b.Build()
-	r.must(err)
-	r.broker(2).machine.Freeze()
-	resp, err := r.request(r.broker(1), &protocol.ProduceRequest{Acks: -1, TimeoutMs: 500, TopicData: []protocol.ProduceRequestTopicProduceData{
-		{Name: r.topics[0], PartitionData: []protocol.ProduceRequestPartitionProduceData{{Records: batch}}},
-	}}, 9)
-	r.must(err)
-	if code := resp.(*protocol.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode; code != kerr.RequestTimedOut.Code {
-		t.Fatalf("the first write got %v", kerr.FromCode(code))
-	}
-	r.broker(2).machine.Thaw()
-	var took time.Duration
-	r.write(r.topics[1], "k", -1, 100_000, func(d time.Duration) { took = d })
-	if r.await("the second write", time.Minute, func() bool { return took > 0 }); took > time.Second {
-		t.Errorf("the second write took %s", took)
 	}
 }
 

@@ -49,7 +49,11 @@ func (f Followers) With(id int32) Followers { return f | 1<<(uint32(id)%64) }
 type Partition struct {
 	bytes      atomic.Int64
 	progressAt atomic.Int64 // when bytes last fell, or rose from 0
+	followers  atomic.Uint64
 }
+
+// SetFollowers sets the brokers that a write to the partition waits for. There are none if the write would fail.
+func (p *Partition) SetFollowers(f Followers) { p.followers.Store(uint64(f)) }
 
 // Write is one Produce request. The zero value is empty.
 type Write struct {
@@ -89,13 +93,32 @@ func (w *Write) TimeOutPart(i int, log Log, endOffset int64) {
 }
 
 // Add adds the next part. One without followers never waits for them, and its partition may be nil.
-func (w *Write) Add(p *Partition, followers Followers, bytes int) {
-	if followers == 0 {
-		p, bytes = nil, 0
-	}
+func (w *Write) Add(p *Partition, bytes int) {
 	w.parts = append(w.parts, part{partition: p, bytes: int64(bytes)})
-	w.bytes += int64(bytes)
+	w.tally(&w.parts[len(w.parts)-1])
+}
+
+// tally adds a part to the write's bytes and followers. A part without followers counts no longer.
+func (w *Write) tally(p *part) {
+	var followers Followers
+	if p.partition != nil {
+		followers = Followers(p.partition.followers.Load())
+	}
+	if followers == 0 {
+		*p = part{}
+	}
+	w.bytes += p.bytes
 	w.followers |= followers
+}
+
+// changesLane brings a waiting write up to date with its partitions, and reports whether that has changed it.
+func (w *Write) changesLane() bool {
+	bytes, followers := w.bytes, w.followers
+	w.bytes, w.followers = 0, 0
+	for i := range w.parts {
+		w.tally(&w.parts[i])
+	}
+	return w.bytes != bytes || w.followers != followers
 }
 
 // New returns a Pacer for followers that leave the ISR after lagMax.
@@ -132,19 +155,24 @@ func (p *Pacer) Await(w *Write, deadline time.Duration, resume func(admitted boo
 	now := p.env.Monotonic()
 	w.deadline, w.resume = deadline, resume
 	p.mu.Lock()
-	l := p.laneOf(w, now)
-	l.waiting = append(l.waiting, w)
 	p.counters.Waiting++
 	p.counters.Delayed++
-	if !l.isBlocked {
-		l.isBlocked, p.blocked = true, append(p.blocked, l)
-		if len(p.blocked) == 1 {
-			p.env.AfterFunc(checkInterval, p.check)
-		}
+	if len(p.blocked) == 0 {
+		p.env.AfterFunc(checkInterval, p.check)
 	}
-	ready := p.admitWaiting(l, now, nil) // there may have been a commit since Admit
+	ready := p.admitWaiting(p.enqueue(w, now), now, nil) // there may have been a commit since Admit
 	p.mu.Unlock()
 	p.resume(ready)
+}
+
+// enqueue makes a write the last that waits in its lane, which it returns. The caller holds mu.
+func (p *Pacer) enqueue(w *Write, now time.Duration) *lane {
+	l := p.laneOf(w, now)
+	l.waiting = append(l.waiting, w)
+	if !l.isBlocked {
+		l.isBlocked, p.blocked = true, append(p.blocked, l)
+	}
+	return l
 }
 
 // CompletePart notes that the i-th part of a write waits no longer.
@@ -253,8 +281,8 @@ func (p *Pacer) admitWaiting(l *lane, now time.Duration, ready []*Write) []*Writ
 // check refuses the writes whose deadline has passed, and admits those that time has made room for.
 func (p *Pacer) check() {
 	now := p.env.Monotonic()
-	var ready []*Write
 	p.mu.Lock()
+	ready := p.changeLanes(now)
 	for _, l := range p.blocked {
 		l.waiting = slices.DeleteFunc(l.waiting, func(w *Write) bool {
 			if now >= w.deadline {
@@ -273,6 +301,31 @@ func (p *Pacer) check() {
 	}
 	p.mu.Unlock()
 	p.resume(ready)
+}
+
+// changeLanes moves the waiting writes whose ISR or leader has changed, so that they do not wait for a follower
+// that has left. It returns those that need no lane any more. The caller holds mu.
+func (p *Pacer) changeLanes(now time.Duration) (ready []*Write) {
+	var moved []*Write
+	for _, l := range p.blocked {
+		l.waiting = slices.DeleteFunc(l.waiting, func(w *Write) bool {
+			changes := now < w.deadline && w.changesLane()
+			if changes {
+				moved = append(moved, w)
+			}
+			return changes
+		})
+	}
+	for _, w := range moved {
+		if w.isSmallAndQuiet() {
+			w.admit(now, nil)
+			ready = append(ready, w)
+			p.counters.Waiting--
+		} else {
+			p.enqueue(w, now)
+		}
+	}
+	return ready
 }
 
 // resume hands writes back to their owners. An append may block, so each gets a job.

@@ -32,7 +32,10 @@ type write struct {
 // write offers a write that waits for at most a minute, and calls then once it is admitted.
 func (w world) write(p *Partition, followers Followers, bytes int, then func(*write)) *write {
 	x := new(write)
-	x.Add(p, followers, bytes)
+	if p != nil {
+		p.SetFollowers(followers)
+	}
+	x.Add(p, bytes)
 	resume := func(admitted bool) {
 		if x.admitted, x.refused = admitted, !admitted; admitted && then != nil {
 			then(x)
@@ -167,5 +170,22 @@ func TestATimedOutWriteMakesRoomWhenItIsCommitted(t *testing.T) {
 	log.highWatermark = 10
 	if w.RunFor(2 * checkInterval); !second.admitted {
 		t.Error("the next write still waits after the commit")
+	}
+}
+
+func TestAWaitingWriteFollowsTheISR(t *testing.T) {
+	w := newWorld()
+	var stuck, first, second, moved Partition
+	w.write(&stuck, two|three, large, nil)
+	a, b, c := w.write(&first, two|three, large, nil), w.write(&second, two|three, large, nil), w.write(&moved, two|three, large, nil)
+	first.SetFollowers(two)
+	second.SetFollowers(two)
+	moved.SetFollowers(0)
+	if w.RunFor(2 * checkInterval); !a.admitted || b.admitted || !c.admitted {
+		t.Errorf("admitted: %t, %t and %t; want all but the second, whose new lane is full", a.admitted, b.admitted, c.admitted)
+	}
+	w.Finish(&a.Write, Committed)
+	if w.RunFor(time.Millisecond); !b.admitted || w.Counters().Waiting != 0 {
+		t.Errorf("the second write is admitted: %t; counters %+v", b.admitted, w.Counters())
 	}
 }
