@@ -19,9 +19,8 @@ func TestOldLogWithTheKeysOfALostSegmentStays(t *testing.T) {
 		r := newPairRun(t)
 		kept := r.loseSegmentAndMissDeletion(r.segmentFile(r.leader, 2), pairKeys)
 		r.expect(r.keysIn(r.leader) < pairKeys-2, "the leader has lost nothing")
-		if got := bytes.Count(kept, []byte("\x0avalue")); got != pairKeys {
-			t.Errorf("the stray logs have %d of %d keys", got, pairKeys)
-		}
+		got := bytes.Count(kept, []byte("\x0avalue"))
+		r.expect(got == pairKeys, "the stray logs have %d of %d keys", got, pairKeys)
 	})
 	t.Run("one key", func(t *testing.T) {
 		r, value := newPairRun(t), strings.Repeat("x", 900) // it fills a segment
@@ -29,9 +28,7 @@ func TestOldLogWithTheKeysOfALostSegmentStays(t *testing.T) {
 		segments := r.logOf(r.leader).Segments()
 		lost := strings.TrimSuffix(segments[len(segments)-1].Path(".log"), ".log")
 		r.do(func(a *actor) { r.put(a, "next", "value", false) })
-		if kept := r.loseSegmentAndMissDeletion(lost, 0); !bytes.Contains(kept, []byte(value)) {
-			t.Error("no stray log has the key")
-		}
+		r.expect(bytes.Contains(r.loseSegmentAndMissDeletion(lost, 0), []byte(value)), "no stray log has the key")
 	})
 }
 

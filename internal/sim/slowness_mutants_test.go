@@ -1,0 +1,15 @@
+package sim
+
+func init() {
+	mutantsByTest["TestSlownessSeeds"] = []mutant{
+		{"every write is admitted at once", "replica/admit.go", "if a.Acks != AcksAll {", "if ON || a.Acks != AcksAll {"},
+		{"a window never forgets", "replica/pacing/lane.go", "budget.Recent{Period: horizon}", "budget.Recent{Period: planted.Pick(ON, time.Hour, horizon)}"},
+		{"a write waits beyond its client's timeout", "broker/produce_pacing.go", "patience*2/3-waited,", "planted.Pick(ON, time.Hour, patience*2/3-waited),"},
+		{"later requests overtake a refused one", "broker/produce_pacing.go", "	c.ctx.Flow.Refuse(err.message)\n", "	if !ON {\n		c.ctx.Flow.Refuse(err.message)\n	}\n"},
+	}
+	mutantsByTest["TestPacingEnds.*"] = []mutant{
+		{"a write counts after its late commit", "replica/pacing/lane.go", "if p.log.HighWatermark() <", "if ON || p.log.HighWatermark() <"},
+		{"a waiting write keeps its lane", "replica/pacing/pacing.go", "&& w.changesLane()", "&& !ON && w.changesLane()"},
+		{"a write below the min ISR is paced", "replica/admit.go", "len(p.state.ISR) >= p.effectiveMinISR()", "(ON || len(p.state.ISR) >= p.effectiveMinISR())"},
+	}
+}
