@@ -4,7 +4,7 @@
 export CGO_ENABLED=0 GOFLAGS="${GOFLAGS:-} -trimpath" # as in the packages, so that all steps share the build cache
 cache=${XDG_CACHE_HOME:-$HOME/.cache}
 export PYTHONPATH=$cache/ottla-python${PYTHONPATH:+:$PYTHONPATH}
-export PATH=$PATH:$cache/ottla-seaweedfs/bin
+export PATH=$PATH:$cache/ottla-seaweedfs/bin:$cache/ottla-emulators/bin:$cache/ottla-emulators/node_modules/.bin
 
 quiet_apt() { DEBIAN_FRONTEND=noninteractive apt-get "$@" >/dev/null; }
 
@@ -23,6 +23,13 @@ debian() (
 	quiet_apt update
 	quiet_apt install -y --no-install-recommends "${missing[@]}"
 )
+
+# store_emulators installs the emulators of Azure Blob Storage and Google Cloud Storage.
+store_emulators() {
+	local dir=$cache/ottla-emulators
+	command -v azurite-blob >/dev/null || npm install --loglevel=error --no-audit --no-fund --ignore-scripts --prefix "$dir" azurite@3.37.0
+	command -v fake-gcs-server >/dev/null || GOBIN=$dir/bin go install github.com/fsouza/fake-gcs-server@v1.56.1
+}
 
 # kafka_jars fetches Kafka 4.4.0 and exports KAFKA_LIBS.
 kafka_jars() {

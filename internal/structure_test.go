@@ -217,13 +217,17 @@ var dependencies = map[string]struct {
 	"golang.org/x/net":                    {[]string{"console", "monitor", "strimzi"}, "a listener with a connection limit"},
 	"github.com/prometheus/procfs":        {[]string{"monitor"}, "disk I/O of the process"},
 
-	"github.com/pavlo-v-chernykh/keystore-go/v4": {[]string{"security/certs"}, "JKS stores"},
-	"github.com/minio/minio-go/v7":               {[]string{"env/objectstore", "env/awsauth"}, "S3 requests, signatures and credentials"},
-	"github.com/aws/smithy-go/aws-http-auth":     {[]string{"env/awsauth"}, "signatures for Amazon MSK, without further dependencies"},
-	"github.com/xdg-go/scram":                    {[]string{"security/sasl"}, "the SCRAM server"},
-	"github.com/go-jose/go-jose/v4":              {[]string{"security/oauth"}, "JWT signatures and key sets, without further dependencies"},
-	"github.com/jcmturner/gokrb5/v8":             {[]string{"security/sasl"}, "Kerberos"},
-	"github.com/jcmturner/gofork":                {[]string{"security/sasl"}, "the ASN.1 dialect of the Kerberos library"},
+	"github.com/pavlo-v-chernykh/keystore-go/v4":           {[]string{"security/certs"}, "JKS stores"},
+	"github.com/minio/minio-go/v7":                         {[]string{"env/objectstore", "env/awsauth"}, "S3 requests, signatures and credentials"},
+	"github.com/aws/smithy-go/aws-http-auth":               {[]string{"env/awsauth"}, "signatures for Amazon MSK, without further dependencies"},
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore":         {[]string{"env/objectstore"}, "the request pipeline of Azure's SDK"},
+	"github.com/Azure/azure-sdk-for-go/sdk/azidentity":     {[]string{"env/objectstore"}, "Azure's workload and managed identities"},
+	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob": {[]string{"env/objectstore"}, "Azure Blob requests; 1.8.4 would add Apache Arrow"},
+	"golang.org/x/oauth2":                                  {[]string{"env/objectstore"}, "Google's credentials, without its storage SDK of 28 MB"},
+	"github.com/xdg-go/scram":                              {[]string{"security/sasl"}, "the SCRAM server"},
+	"github.com/go-jose/go-jose/v4":                        {[]string{"security/oauth"}, "JWT signatures and key sets, without further dependencies"},
+	"github.com/jcmturner/gokrb5/v8":                       {[]string{"security/sasl"}, "Kerberos"},
+	"github.com/jcmturner/gofork":                          {[]string{"security/sasl"}, "the ASN.1 dialect of the Kerberos library"},
 }
 
 const module = "github.com/ottla-io/ottla"

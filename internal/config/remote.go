@@ -23,6 +23,8 @@ const (
 	aivenPackage    = "io.aiven.kafka.tieredstorage."
 	aivenStoreClass = aivenPackage + "RemoteStorageManager"
 	aivenS3Class    = aivenPackage + "storage.s3.S3Storage"
+	aivenAzureClass = aivenPackage + "storage.azure.AzureBlobStorage"
+	aivenGCSClass   = aivenPackage + "storage.gcs.GcsStorage"
 	aivenFilesClass = aivenPackage + "storage.filesystem.FileSystemStorage"
 
 	scopeRemoteMetadata Scope = "remote-log-metadata"
@@ -58,6 +60,19 @@ var storeSettings = []Def{
 	{Name: "storage.aws.credentials.file", Type: TypeString},
 	{Name: "storage.aws.checksum.check.enabled", Type: TypeBoolean, Default: "false"},
 	{Name: "storage.aws.certificate.check.enabled", Type: TypeBoolean, Default: "true"},
+	{Name: "storage.azure.container.name", Type: TypeString},
+	{Name: "storage.azure.account.name", Type: TypeString},
+	{Name: "storage.azure.account.key", Type: TypePassword},
+	{Name: "storage.azure.sas.token", Type: TypePassword},
+	{Name: "storage.azure.connection.string", Type: TypePassword},
+	{Name: "storage.azure.endpoint.url", Type: TypeString},
+	{Name: "storage.azure.upload.block.size", Type: TypeInt, Default: "26214400", Valid: "[102400,...]"},
+	{Name: "storage.gcs.bucket.name", Type: TypeString},
+	{Name: "storage.gcs.endpoint.url", Type: TypeString},
+	{Name: "storage.gcs.resumable.upload.chunk.size", Type: TypeInt, Default: "26214400", Valid: "[262144,...]"},
+	{Name: "storage.gcs.credentials.json", Type: TypePassword},
+	{Name: "storage.gcs.credentials.path", Type: TypeString},
+	{Name: "storage.gcs.credentials.default", Type: TypeBoolean},
 }
 
 func storeSetting(name string) *Def {
@@ -93,11 +108,13 @@ func (n *Node) pluginStatus(key, value string, d *Def) (Status, string) {
 		return Unsupported, reasons["interbroker"]
 	case d == nil:
 		return Unsupported, "the built-in remote store has no such setting"
+	case n.storeService().ignores(d.Name):
+		return Unsupported, "it belongs to another kind of store"
 	case d.Name == "fetch.chunk.cache.size" && strings.Contains(cache, "Disk"):
 		return Unsupported, "it sizes a disk cache, and Ottla caches remote chunks in memory"
 	case d.Name == "storage.s3.legacy.md5.plugin.enabled" && strings.EqualFold(strings.TrimSpace(value), "false"):
 		return Unsupported, "uploads always carry Content-MD5"
-	case d.Type == TypePassword && n.originals[n.values[storePrefixKey]+"storage.aws.credentials.file"].Value != "":
+	case d.Type == TypePassword && strings.HasPrefix(d.Name, "storage.aws.") && n.originals[n.values[storePrefixKey]+"storage.aws.credentials.file"].Value != "":
 		return Unsupported, "the credentials come from storage.aws.credentials.file"
 	case strings.HasSuffix(d.Name, "cache.size") && strings.TrimSpace(value) == "-1":
 		return Unsupported, "the caches are always bounded"
@@ -107,8 +124,9 @@ func (n *Node) pluginStatus(key, value string, d *Def) (Status, string) {
 
 // RemoteStorage holds the checked settings of a broker's remote store and metadata topic.
 type RemoteStorage struct {
-	// Either Dir or Bucket is set.
+	// Either Dir is set, or Bucket and Service are.
 	Dir, Bucket string
+	Service     StoreService
 	KeyPrefix   string
 	AivenLayout bool
 
@@ -169,7 +187,7 @@ func (n *Node) checkRemoteVariant(r *RemoteStorage) error {
 	prefix := n.values[storePrefixKey]
 	allow(storeClassKey, n.values[storeClassKey], localStoreClass, aivenStoreClass)
 	allow(metadataClassKey, n.values[metadataClassKey], Lookup(ScopeNode, metadataClassKey).Default)
-	allow(prefix+"storage.backend.class", r.String("storage.backend.class"), aivenS3Class, aivenFilesClass)
+	allow(prefix+"storage.backend.class", r.String("storage.backend.class"), aivenS3Class, aivenAzureClass, aivenGCSClass, aivenFilesClass)
 	allow(prefix+"segment.format", strings.ToLower(r.String("segment.format")), "kafka")
 	for _, name := range []string{"compression.enabled", "encryption.enabled"} {
 		if r.Bool(name) {
@@ -190,7 +208,8 @@ func (n *Node) locateRemoteStore(r *RemoteStorage) error {
 	case class == localStoreClass:
 		r.Dir = r.String("dir")
 	default:
-		r.Bucket = r.String("storage.s3.bucket.name")
+		r.Service = cmp.Or(backendServices[r.String("storage.backend.class")], n.storeService())
+		r.Bucket = r.String(bucketKeys[r.Service])
 	}
 	if text == "" {
 		if class == "" || r.Dir+r.Bucket == "" {
@@ -203,8 +222,9 @@ func (n *Node) locateRemoteStore(r *RemoteStorage) error {
 		return n.problem(remoteURLKey, "%s must be %s", remoteURLKey, storeURLForms)
 	}
 	u.KeyPrefix, u.values = cmp.Or(u.KeyPrefix, r.KeyPrefix), r.values
+	namesService := r.Service != "" && u.Service != ""
 	if class != "" && u.AivenLayout != r.AivenLayout || r.Dir != "" && filepath.Clean(r.Dir) != u.Dir ||
-		r.Bucket != "" && r.Bucket != u.Bucket || r.Bucket+r.KeyPrefix != "" && r.KeyPrefix != u.KeyPrefix {
+		namesService && r.Service != u.Service || r.Bucket != "" && r.Bucket != u.Bucket || r.Bucket+r.KeyPrefix != "" && r.KeyPrefix != u.KeyPrefix {
 		return n.problem(remoteURLKey, "%s names another store than %s and its settings", remoteURLKey, storeClassKey)
 	}
 	*r = u
@@ -216,8 +236,8 @@ func parseStoreURL(text string) (RemoteStorage, bool) {
 	case err != nil || u.User != nil || u.RawQuery != "" || u.Fragment != "" || u.Port() != "":
 	case u.Scheme == "file" && u.Host == "" && u.Path != "":
 		return RemoteStorage{Dir: filepath.Clean(u.Path)}, true
-	case u.Scheme == "s3" && u.Host != "":
-		return RemoteStorage{Bucket: u.Host, KeyPrefix: strings.TrimPrefix(strings.Trim(u.Path, "/")+"/", "/"), AivenLayout: true}, true
+	case bucketKeys[StoreService(u.Scheme)] != "" && u.Host != "":
+		return RemoteStorage{Service: StoreService(u.Scheme), Bucket: u.Host, KeyPrefix: strings.TrimPrefix(strings.Trim(u.Path, "/")+"/", "/"), AivenLayout: true}, true
 	}
 	return RemoteStorage{}, false
 }

@@ -31,7 +31,7 @@ func TestRemoteStorageSettings(t *testing.T) {
 		local + storePrefixKey + "=x. x.dir=/d": "/d|||false",
 
 		"":                          "no store is named",
-		url + "gs://b":              "must be file:",
+		url + "ftp://b":             "must be file:",
 		url + "file://relative/dir": "must be file:",
 		url + "s3://id:hunter2@b":   "without credentials",
 		aiven + url + "s3://other":  "another store",

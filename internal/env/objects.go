@@ -51,7 +51,7 @@ type ObjectInfo struct {
 	Size int64
 }
 
-// ObjectStoreOptions name a directory or an S3 bucket.
+// ObjectStoreOptions name a directory, or a bucket of S3, Azure Blob Storage or Google Cloud Storage.
 type ObjectStoreOptions struct {
 	UploadBytesPerSecond int64 // the limit for all uploads together; 0 for none
 	Rand                 Rand  // for the jitter of retries; nil retries at once
@@ -59,10 +59,14 @@ type ObjectStoreOptions struct {
 	// keeps waiting, or keeps using its current credentials. It runs on any goroutine.
 	OnDelay func(ObjectVerb, error)
 
-	Dir string // the directory that holds the objects; if set, the S3 fields below are unused
+	Dir string // the directory that holds the objects; if set, the fields below are unused
+
+	// One of these selects its service in place of S3. Only Bucket, Endpoint, PartBytes and the timeouts apply then.
+	Azure *AzureLogin
+	GCS   *GCSLogin
 
 	Bucket, Region string
-	Endpoint       string // URL; empty for Amazon S3
+	Endpoint       string // URL; empty for the service's own
 	PathStyle      *bool  // nil chooses the addressing style from the endpoint
 	StorageClass   string
 	PartBytes      int64 // a larger object is uploaded in parts of this size; 0 for 25 MiB
@@ -73,6 +77,17 @@ type ObjectStoreOptions struct {
 	// Credentials is called for each request. If it is nil, the credentials come from the
 	// environment, an AWS profile, or the role of the pod or instance.
 	Credentials func() (ObjectCredentials, error)
+}
+
+// AzureLogin has at most one of Key, SASToken and ConnectionString. Without any, the process's identity is used.
+type AzureLogin struct{ Account, Key, SASToken, ConnectionString string }
+
+// GCSLogin says how requests to Google Cloud Storage are authorized.
+type GCSLogin struct {
+	IsAnonymous bool
+	// Credentials is called for each request, and returns JSON. If it is nil, the application default
+	// credentials are used.
+	Credentials func() ([]byte, error)
 }
 
 // ObjectVerb is the kind of a request to an ObjectStore.

@@ -63,7 +63,7 @@ func (b blocking) get(key string) ([]byte, error) {
 
 func openBlocking(t *testing.T, url string, properties map[string]string) blocking {
 	t.Helper()
-	store, err := Open(real.New(real.Options{}), url, properties, nil)
+	store, err := Open(real.New(real.Options{}), url, properties, func(_ env.ObjectVerb, err error) { t.Log("retrying:", err) })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,10 +36,36 @@ func Options(e env.Env, r *config.RemoteStorage, onDelay func(env.ObjectVerb, er
 	o := env.ObjectStoreOptions{
 		UploadBytesPerSecond: r.Long("upload.rate.limit.bytes.per.second"), Rand: e.Rand(), OnDelay: onDelay, Dir: r.Dir, Bucket: r.Bucket,
 	}
-	if r.Dir == "" {
+	switch r.Service {
+	case config.S3:
 		addS3(&o, r, e.FS())
+	case config.AzureBlob:
+		addAzure(&o, r)
+	case config.GCS:
+		addGCS(&o, r, e.FS())
 	}
 	return o
+}
+
+func addAzure(o *env.ObjectStoreOptions, r *config.RemoteStorage) {
+	o.Endpoint, o.PartBytes = r.String("storage.azure.endpoint.url"), r.Long("storage.azure.upload.block.size")
+	o.Azure = &env.AzureLogin{
+		Account: r.String("storage.azure.account.name"), Key: r.String("storage.azure.account.key"),
+		SASToken: r.String("storage.azure.sas.token"), ConnectionString: r.String("storage.azure.connection.string"),
+	}
+}
+
+func addGCS(o *env.ObjectStoreOptions, r *config.RemoteStorage, fsys env.FS) {
+	o.Endpoint, o.PartBytes = r.String("storage.gcs.endpoint.url"), r.Long("storage.gcs.resumable.upload.chunk.size")
+	o.GCS = &env.GCSLogin{}
+	switch text, path := r.String("storage.gcs.credentials.json"), r.String("storage.gcs.credentials.path"); {
+	case text != "":
+		o.GCS.Credentials = func() ([]byte, error) { return []byte(text), nil }
+	case path != "":
+		o.GCS.Credentials = func() ([]byte, error) { return env.ReadFile(fsys, path) }
+	default:
+		o.GCS.IsAnonymous = r.String("storage.gcs.credentials.default") == "false"
+	}
 }
 
 func addS3(o *env.ObjectStoreOptions, r *config.RemoteStorage, fsys env.FS) {

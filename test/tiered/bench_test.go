@@ -25,13 +25,15 @@ import (
 	"github.com/ottla-io/ottla/internal/protocol"
 	"github.com/ottla-io/ottla/internal/record"
 	"github.com/ottla-io/ottla/internal/rpc"
+
+	"github.com/ottla-io/ottla/test/interop/storetest"
 )
 
 // The benchmarks run once: go test -tags interop -run '^$' -bench . -benchtime 1x ./test/tiered
 
 // benchCluster starts one broker whose topic holds so many MiB, none of them uploaded yet.
 func benchCluster(b *testing.B, segmentMiB, totalMiB int) (*cluster, *minio.Client) {
-	s3 := startSeaweed(b)
+	s3 := storetest.StartSeaweed(b)
 	c := startCluster(b, 1, map[string]*string{"segment.bytes": new(fmt.Sprint(segmentMiB << 20)), "remote.storage.enable": new("false")},
 		s3Settings(s3.EndpointURL().String())...)
 	producer := c.client()

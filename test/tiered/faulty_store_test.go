@@ -27,6 +27,7 @@ import (
 
 	"github.com/ottla-io/ottla/internal/security/certs"
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/interop/storetest"
 )
 
 // faultyProxy refuses 2.5% of the requests, and flips one bit in another 2.5%: in the request's body,
@@ -145,7 +146,7 @@ func startSecuredCluster(t *testing.T, settings ...string) *securedCluster {
 // Kafka's Java clients read every committed record once, although 5% of the requests to the store fail.
 // All records are remote by then, and one replica has been rebuilt from the store.
 func TestJavaClientsOverAFaultyStore(t *testing.T) {
-	s3 := startSeaweed(t)
+	s3 := storetest.StartSeaweed(t)
 	proxy := &faultyProxy{next: httputil.NewSingleHostReverseProxy(s3.EndpointURL()), dice: map[string]*rand.Rand{}, counts: map[string]int{}}
 	front := httptest.NewServer(proxy)
 	t.Cleanup(front.Close)

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/interop/storetest"
 )
 
 // fetchRemote returns the size and the error of one Fetch of offset 0.
@@ -33,7 +34,7 @@ func (c *cluster) fetchRemote() (int, error) {
 
 // The store is slow, hangs, refuses and comes back. Producers go on throughout.
 func TestS3Outages(t *testing.T) {
-	proxy := httputil.NewSingleHostReverseProxy(startSeaweed(t).EndpointURL())
+	proxy := httputil.NewSingleHostReverseProxy(storetest.StartSeaweed(t).EndpointURL())
 	var outage atomic.Pointer[http.HandlerFunc]
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if serve := outage.Load(); serve != nil {

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
-	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -18,44 +17,16 @@ import (
 	"testing"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/ottla-io/ottla/test/interop/servertest"
+	"github.com/ottla-io/ottla/test/interop/storetest"
 )
 
 const (
-	bucket, region       = "segments", "us-east-1"
-	accessKey, secretKey = "test-access", "test-secret"
+	bucket, region       = storetest.Bucket, storetest.Region
+	accessKey, secretKey = storetest.AccessKey, storetest.SecretKey
 )
-
-// startSeaweed runs an S3 server on the loopback interface, with an empty bucket.
-func startSeaweed(t testing.TB) *minio.Client {
-	t.Helper()
-	dir, ports := t.TempDir(), servertest.FreePorts(t, 8)
-	identities := fmt.Sprintf(`{"identities":[{"name":"test","credentials":[{"accessKey":%q,"secretKey":%q}],"actions":["Admin"]}]}`, accessKey, secretKey)
-	if err := os.WriteFile(dir+"/s3.json", []byte(identities), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	args := []string{"-logtostderr", "server", "-dir=" + dir, "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3", "-s3.ip.bind=127.0.0.1",
-		"-s3.config=" + dir + "/s3.json", "-s3.port.iceberg=0", "-master.telemetry=false", "-master.peers=none",
-		"-master.volumeSizeLimitMB=1024", "-volume.max=32", "-volume.minFreeSpace=0", "-volume.preStopSeconds=0"}
-	for i, part := range []string{"s3", "master", "volume", "filer"} {
-		args = append(args, fmt.Sprintf("-%s.port=%d", part, ports[2*i]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[2*i+1]))
-	}
-	server := servertest.LaunchProgram(t, "weed", args...)
-	client, err := minio.New(fmt.Sprint("127.0.0.1:", ports[0]), &minio.Options{Creds: credentials.NewStaticV4(accessKey, secretKey, ""), Region: region, MaxRetries: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	await(t, "SeaweedFS serves", func() bool {
-		if !server.Running() {
-			t.Fatal(server.Log())
-		}
-		return client.MakeBucket(t.Context(), bucket, minio.MakeBucketOptions{}) == nil
-	})
-	return client
-}
 
 func s3Settings(endpoint string) []string {
 	return []string{
@@ -92,7 +63,7 @@ func (p *trap) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func TestS3(t *testing.T) {
 	const localMiB = 3
-	s3 := startSeaweed(t)
+	s3 := storetest.StartSeaweed(t)
 	p := &trap{proxy: httputil.NewSingleHostReverseProxy(s3.EndpointURL()), caught: make(chan string, 1)}
 	front := httptest.NewServer(p)
 	t.Cleanup(front.Close)

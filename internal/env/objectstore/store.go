@@ -12,7 +12,7 @@ import (
 	"github.com/ottla-io/ottla/internal/env"
 )
 
-// backend is a directory or an S3 bucket. Its methods block until they have finished.
+// backend is a directory or a bucket. Its methods block until they have finished.
 type backend interface {
 	put(r request, body *io.SectionReader, ifAbsent bool) error
 	// open returns a reader for length bytes from offset on, or for the whole object if length is
@@ -56,7 +56,7 @@ type store struct {
 }
 
 // Open returns a store without contacting it. The store passes every callback to deliver, which
-// must run it. Uploads call yield between reads to give up the CPU. An S3 server's certificate
+// must run it. Uploads call yield between reads to give up the CPU. A server's certificate
 // may come from the system's authorities or from the given ones.
 func Open(
 	o env.ObjectStoreOptions, fsys env.FS, deliver func(name string, callback func()), yield func(),
@@ -73,12 +73,19 @@ func Open(
 		}
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	if o.Dir == "" {
-		var err error
-		if s.backend, err = openS3(s.ctx, s.opts, authorities); err != nil {
-			s.cancel()
-			return nil, err
-		}
+	var err error
+	switch {
+	case o.Dir != "":
+	case o.Azure != nil:
+		s.backend, err = openAzure(s.opts, authorities)
+	case o.GCS != nil:
+		s.backend, err = openGCS(s.ctx, s.opts, authorities)
+	default:
+		s.backend, err = openS3(s.ctx, s.opts, authorities)
+	}
+	if err != nil {
+		s.cancel()
+		return nil, err
 	}
 	return s, nil
 }
