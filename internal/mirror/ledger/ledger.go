@@ -169,7 +169,7 @@ func Pattern(expression string) (*regexp.Regexp, error) {
 	if _, err := regexp.Compile(expression); err != nil {
 		return nil, err
 	}
-	return regexp.Compile("^(?:" + expression + ")$")
+	return regexp.Compile("^(?s:" + expression + ")$") // a group id may have a line break
 }
 
 // TopicFilter returns a function that reports whether the definition selects a topic.
