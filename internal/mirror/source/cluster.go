@@ -151,14 +151,6 @@ const reliableEpochsFrom = 9
 // Metadata asks for the named topics, or for all if topics is nil. Each call starts with another broker,
 // so that one with outdated metadata cannot mislead for long.
 func (c *Cluster) Metadata(topics []string, done func(*Metadata, error)) {
-	req := protocol.NewMetadataRequest()
-	req.AllowAutoTopicCreation, req.Topics = false, nil
-	if topics != nil {
-		req.Topics = make([]protocol.MetadataRequestTopic, len(topics))
-		for i := range topics {
-			req.Topics[i].Name = &topics[i]
-		}
-	}
 	c.turn++
 	first := c.turn % max(len(c.known), 1)
 	addresses := slices.Concat(c.known[first:], c.known[:first])
@@ -167,7 +159,24 @@ func (c *Cluster) Metadata(topics []string, done func(*Metadata, error)) {
 			addresses = append(addresses, addr)
 		}
 	}
-	c.tryMetadata(req, addresses, nil, done)
+	c.tryMetadata(metadataRequest(topics), addresses, nil, done)
+}
+
+// MetadataAt is Metadata from one broker.
+func (c *Cluster) MetadataAt(addr string, topics []string, done func(*Metadata, error)) {
+	c.tryMetadata(metadataRequest(topics), []string{addr}, nil, done)
+}
+
+func metadataRequest(topics []string) *protocol.MetadataRequest {
+	req := protocol.NewMetadataRequest()
+	req.AllowAutoTopicCreation, req.Topics = false, nil
+	if topics != nil {
+		req.Topics = make([]protocol.MetadataRequestTopic, len(topics))
+		for i := range topics {
+			req.Topics[i].Name = &topics[i]
+		}
+	}
+	return req
 }
 
 func (c *Cluster) tryMetadata(req *protocol.MetadataRequest, addresses []string, failure error, done func(*Metadata, error)) {
